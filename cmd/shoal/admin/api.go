@@ -93,6 +93,7 @@ var endpoints = slices.Concat(userEndpoints, []endpoint{
 	deleteEndpoint("/api/v1/bans", func(b *Backend) deleter { return b.Bans.LiftBans }, "address", "client", "user").withRole(Operate),
 	get("/api/v1/connectors", listConnectors),
 	get("/api/v1/connector", showConnector, "name"),
+	post("/api/v1/connector/test", testConnector).withRole(Operate),
 	post("/api/v1/connector/pause", pauseConnector).withRole(Operate),
 	post("/api/v1/connector/resume", resumeConnector).withRole(Operate),
 	post("/api/v1/connector/skip", skipMessage).withRole(Operate),

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"encoding"
 	"encoding/json"
 	"fmt"
@@ -41,7 +42,8 @@ type content struct {
 // schema is the part of JSON Schema that openapi.json uses.
 type schema struct {
 	Ref                         string `json:"$ref"`
-	Type, ContentEncoding       string
+	Type                        any    // a string, or a list with "null"
+	ContentEncoding             string
 	Items, AdditionalProperties *schema
 	Properties                  map[string]*schema
 	Required                    []string
@@ -158,7 +160,8 @@ func (d *described) resolve(s *schema) *schema {
 // differs returns how a schema differs from the JSON of a type, "" if it does not. The result
 // begins with the place.
 func (d *described) differs(s *schema, t reflect.Type) string {
-	if t.Kind() == reflect.Pointer {
+	isPointer := t.Kind() == reflect.Pointer
+	if isPointer {
 		t = t.Elem()
 	}
 	s = d.resolve(s)
@@ -166,8 +169,8 @@ func (d *described) differs(s *schema, t reflect.Type) string {
 	switch {
 	case s == nil:
 		return " has no schema"
-	case s.Type != want:
-		return fmt.Sprintf(" is of type %s, and in openapi.json %s", want, s.Type)
+	case s.Type != want && !(isPointer && reflect.DeepEqual(s.Type, []any{want, "null"})):
+		return fmt.Sprintf(" is of type %s, and in openapi.json %s", want, cmp.Or(s.Type, ""))
 	case t == reflect.TypeFor[json.RawMessage](), want == "string" && t.Kind() == reflect.Struct:
 		return ""
 	case want == "string" && t.Kind() == reflect.Slice && s.ContentEncoding != "base64":

@@ -87,6 +87,8 @@ type RetainedMessage struct {
 	// Payload is set if the payload is text, otherwise PayloadBase64.
 	Payload       string `json:"payload,omitempty"`
 	PayloadBase64 []byte `json:"payload_base64,omitempty"`
+	// Sparkplug is the payload as JSON, if it is Sparkplug B.
+	Sparkplug string `json:"sparkplug,omitempty"`
 	// Properties has no Message Expiry Interval: see Register.
 	Properties topics.Properties `json:"properties,omitzero"`
 }
@@ -99,6 +101,8 @@ func retainedMessage(r *request) (*RetainedMessage, error) {
 	m, err := r.backend.Messages.RetainedMessage(r.Context(), topic)
 	if err == nil && m == nil {
 		err = &Refusal{http.StatusNotFound, fmt.Sprintf("topic %q has no retained message", topic)}
+	} else if err == nil {
+		decodeRetained(topic, m)
 	}
 	return m, err
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/devices"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -111,6 +112,9 @@ func (willingConnectors) Resume(context.Context, string) (s connector.Status, er
 func (willingConnectors) Skip(context.Context, connector.Skip) (s connector.Skipped, err error) {
 	return
 }
+func (willingConnectors) Test(context.Context, string, *target.Message) (t connector.Tested, err error) {
+	return
+}
 func (willingConnectors) Remove(context.Context, string, bool) (s connector.Status, err error) {
 	return
 }
@@ -181,6 +185,8 @@ func TestRoles(t *testing.T) {
 			body = `{"level": "info"}`
 		case strings.HasSuffix(e.path, "/retry") || strings.HasSuffix(e.path, "/discard"):
 			body = `{"name": "a", "all": true}`
+		case e.path == "/api/v1/connector/test":
+			body = `{"name": "a", "topic": "a"}`
 		case strings.HasPrefix(e.path, "/api/v1/connector/") && e.body != nil:
 			body = `{"name": "a"}`
 		case (strings.HasPrefix(e.path, "/api/v1/user") || strings.HasPrefix(e.path, "/api/v1/rules")) && e.body != nil:

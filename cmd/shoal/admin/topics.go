@@ -47,6 +47,7 @@ func topicMessages(r *request) (topics.Messages, error) {
 	if continues := r.guard.readers.note(r.token.Name, q.Topic, time.Now()); !continues || q.Cursor == "" {
 		r.logChange(err, "topic", q.Topic)
 	}
+	decodeSparkplug(r, q.Topic, m.Items)
 	return m, err
 }
 

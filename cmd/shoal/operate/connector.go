@@ -26,6 +26,7 @@ func connectorCommand() *cobra.Command {
 	return commandGroup("connector", "Show and steer the connectors that write messages to other systems",
 		apiCommand("list", "List the connectors, with their states and queues", (*api).connectors, writeConnectors),
 		connectorShowCommand(),
+		connectorTestCommand(),
 		connectorStateCommand("pause", "Stop the writing of a connector",
 			"Stop the writing of a connector. Its messages are queued until it is resumed, also\nafter a restart."),
 		connectorStateCommand("resume", "Let a connector write again",
@@ -94,13 +95,18 @@ func differenceText(s *connector.Status) string {
 	return strings.Join(parts, "; ")
 }
 
+func (a *api) connector(ctx context.Context, name string) (*connector.Status, error) {
+	s := new(connector.Status)
+	return s, a.call(ctx, "show a connector", http.MethodGet, "/api/v1/connector?"+url.Values{"name": {name}}.Encode(), nil, s)
+}
+
 func connectorShowCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "show NAME", Short: "Show one connector: its state, queue and last error", Args: cobra.ExactArgs(1)}
 	a := apiFlags(cmd)
 	output := cli.OutputFlag(cmd, "table")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		s := new(connector.Status)
-		if err := a.call(cmd.Context(), "show a connector", http.MethodGet, "/api/v1/connector?"+url.Values{"name": args}.Encode(), nil, s); err != nil {
+		s, err := a.connector(cmd.Context(), args[0])
+		if err != nil {
 			return err
 		}
 		return output.Write(cmd.OutOrStdout(), s, func(w io.Writer) error { return writeConnector(w, s) })
@@ -121,6 +127,7 @@ func writeConnector(out io.Writer, s *connector.Status) error {
 	row("reason", s.Reason)
 	row("node", s.Node)
 	row("topics", strings.Join(s.Topics, ", "))
+	row("excluded topics", strings.Join(s.ExcludedTopics, ", "))
 	if s.Node != "" {
 		row("queue", queueSizeText(s.Queued, s.MaxQueued, s.QueuedBytes, s.MaxQueuedBytes))
 		row("oldest", oldestText(s))

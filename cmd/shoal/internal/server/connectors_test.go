@@ -17,6 +17,10 @@ func (rejectingTarget) Check(context.Context) error { return nil }
 func (t rejectingTarget) Open(context.Context, target.Source) (target.Writer, error) {
 	return t, nil
 }
+func (rejectingTarget) Preview(_ context.Context, m *target.Message) (p target.Preview) {
+	p.Add(m.Payload, nil)
+	return p
+}
 func (rejectingTarget) Position() (uint64, bool) { return 0, false }
 func (rejectingTarget) Close()                   {}
 func (rejectingTarget) Write(_ context.Context, batch []target.Message) error {
@@ -50,6 +54,8 @@ func (d *described) askConnectors(nodes ...*node) {
 	})
 	d.ask(200, "POST", "/api/v1/publish", `{"topic": "picky/1", "payload": "\u001b[2J"}`, nil)
 	await("a message is set aside", func(s connector.Status) bool { return s.SetAside == 1 })
+	d.ask(200, "POST", "/api/v1/connector/test", `{"name": "picky", "topic": "picky/1", "payload": "x"}`, nil)
+	d.ask(400, "POST", "/api/v1/connector/test", `{"name": "picky", "topic": "picky/#"}`, nil)
 	d.ask(200, "GET", "/api/v1/connectors", "", nil)
 	d.ask(200, "GET", "/api/v1/connector/set-aside?name=picky", "", nil)
 	for args, want := range map[string]string{"list": "picky  test", "show picky": "set aside  1", "set-aside picky": `"\x1b[2J"`} {

@@ -21,6 +21,8 @@ type Message struct {
 	// Bytes is the size of the whole payload.
 	Bytes   int    `json:"bytes"`
 	Payload []byte `json:"payload_base64,omitempty"`
+	// Sparkplug is the payload as JSON, if it is Sparkplug B. The HTTP API sets it.
+	Sparkplug string `json:"sparkplug,omitempty"`
 	// Truncated means that the end of the payload, the properties or the publisher were not kept.
 	Truncated  bool       `json:"truncated,omitempty"`
 	Properties Properties `json:"properties,omitzero"`

@@ -1,0 +1,77 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"time"
+
+	"github.com/shoalmq/shoal/broker/topic"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/sparkplug"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
+)
+
+// ConnectorSample is the body of a request to test a connector: a message that is not published.
+type ConnectorSample struct {
+	Name          string            `json:"name"`
+	Topic         string            `json:"topic"`
+	Payload       string            `json:"payload,omitempty"`
+	PayloadBase64 []byte            `json:"payload_base64,omitempty"`
+	Client        string            `json:"client,omitempty"`
+	User          string            `json:"user,omitempty"`
+	QoS           uint8             `json:"qos,omitempty"`
+	Retain        bool              `json:"retain,omitempty"`
+	Properties    topics.Properties `json:"properties,omitzero"`
+	// Birth is the payload of the Sparkplug birth that names its aliases.
+	Birth []byte `json:"birth_base64,omitempty"`
+}
+
+// Message checks the sample, and returns it as a message that arrives now.
+func (s *ConnectorSample) Message() (*target.Message, error) {
+	switch err := topic.ValidateName(s.Topic); {
+	case err != nil:
+		return nil, &Refusal{http.StatusBadRequest, "topic: " + err.Error()}
+	case s.QoS > 2:
+		return nil, &Refusal{http.StatusBadRequest, "qos: want 0, 1 or 2"}
+	case s.Payload != "" && len(s.PayloadBase64) > 0:
+		return nil, &Refusal{http.StatusBadRequest, "body: want either payload or payload_base64"}
+	}
+	p := &s.Properties
+	m := &target.Message{
+		Topic: s.Topic, Payload: []byte(cmp.Or(s.Payload, string(s.PayloadBase64))), QoS: s.QoS, Retain: s.Retain, Client: s.Client, User: s.User,
+		Received: time.Now(), ContentType: p.ContentType, ResponseTopic: p.ResponseTopic, CorrelationData: p.CorrelationData,
+	}
+	for _, u := range p.User {
+		m.UserProperties = append(m.UserProperties, target.Property(u))
+	}
+	if s.Birth != nil {
+		m.Birth = sparkplug.ParseBirth(s.Birth)
+	}
+	return m, nil
+}
+
+// tester is a Connectors that can show what a message becomes.
+type tester interface {
+	Test(ctx context.Context, name string, m *target.Message) (connector.Tested, error)
+}
+
+func testConnector(r *request, s ConnectorSample) (connector.Tested, error) {
+	tested, err := withConnector(r, s.Name, func(c Connectors) (connector.Tested, error) {
+		connectors, ok := c.(tester)
+		if !ok {
+			return connector.Tested{}, &Refusal{http.StatusNotFound, "the connectors of this node cannot be tested"}
+		}
+		m, err := s.Message()
+		if err != nil {
+			return connector.Tested{}, err
+		}
+		if t, ok := sparkplug.ParseTopic(m.Topic); ok && m.Birth == nil {
+			m.Birth = findBirths(r, t)(m.Received)
+		}
+		return connectors.Test(r.Context(), s.Name, m)
+	})
+	r.logChange(err, "connector", s.Name)
+	return tested, err
+}

@@ -1,0 +1,83 @@
+package admin
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/sparkplug"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
+)
+
+// These limit the decoding for one answer, because a small payload can be a large document.
+const (
+	maxDecodedBytes = 4 << 20
+	maxDecodingTime = 2 * time.Second
+)
+
+// birthSource is a Connectors that knows Sparkplug births.
+type birthSource interface {
+	LatestBirth(context.Context, sparkplug.Topic) target.Birth
+}
+
+// findBirths returns a function that has the birth for a message on t by its time, or nil. It takes the births that
+// were published while topics were watched. If there is none, it takes that of a connector.
+func findBirths(r *request, t sparkplug.Topic) func(time.Time) target.Birth {
+	var seen topics.Messages
+	if r.backend.Topics != nil && !t.IsBirth() {
+		seen, _ = r.backend.Topics.Messages(r.Context(), t.Birth(), "") // without them, aliases have no names
+	}
+	ofConnector := sync.OnceValue(func() target.Birth {
+		if source, ok := r.backend.Connectors.(birthSource); ok && !t.IsBirth() {
+			return source.LatestBirth(r.Context(), t)
+		}
+		return nil
+	})
+	parsedIndex, parsed := -1, target.Birth(nil)
+	return func(at time.Time) target.Birth {
+		i := len(seen.Items) - 1
+		if i < 0 || seen.Items[i].Truncated && !seen.Items[i].Time.After(at) {
+			return ofConnector()
+		}
+		for i >= 0 && seen.Items[i].Time.After(at) {
+			i--
+		}
+		if i < 0 {
+			return nil
+		}
+		if i != parsedIndex {
+			parsedIndex, parsed = i, sparkplug.ParseBirth(seen.Items[i].Payload)
+		}
+		return parsed
+	}
+}
+
+// decodeSparkplug sets Message.Sparkplug if the messages of a topic are Sparkplug B. It begins with the newest.
+func decodeSparkplug(r *request, topic string, messages []topics.Message) {
+	t, ok := sparkplug.ParseTopic(topic)
+	if !ok {
+		return
+	}
+	birthAt := findBirths(r, t) // also without messages, so that the nodes keep whole births
+	room, began := maxDecodedBytes, time.Now()
+	for i, m := range slices.Backward(messages) {
+		if len(m.Payload) < m.Bytes || time.Since(began) > maxDecodingTime {
+			continue
+		}
+		if p, err := sparkplug.Decode(m.Payload, birthAt(m.Time)); err == nil {
+			messages[i].Sparkplug, _ = p.JSON(t, m.Time, room) // otherwise it is shown as bytes
+			room -= len(messages[i].Sparkplug)
+		}
+	}
+}
+
+// decodeRetained does the same for a retained message. No birth is known to be as old, so aliases get no names.
+func decodeRetained(topic string, m *RetainedMessage) {
+	if t, ok := sparkplug.ParseTopic(topic); ok {
+		if p, err := sparkplug.Decode(append([]byte(m.Payload), m.PayloadBase64...), nil); err == nil {
+			m.Sparkplug, _ = p.JSON(t, time.Now().Add(-time.Duration(m.AgeSeconds)*time.Second), maxDecodedBytes)
+		}
+	}
+}
