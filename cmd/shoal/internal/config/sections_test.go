@@ -147,13 +147,14 @@ var sectionCases = map[string][]sectionCase{
 		{key: "acl-claim", value: "acl", bad: "[]", want: "want a plain value"},
 	}, httpClientCases...),
 	"connectors: history": {
+		{key: "exclude-topics", value: "[plant/b]", bad: "[[a]]", want: "part 1: want a plain value"},
 		{key: "name", value: "history", bad: "[]", want: "want a plain value"},
 		{key: "topics", value: "[plant/a]", bad: "[[a]]", want: `part 1: want a plain value`},
 		{key: "max-queued-messages", value: "1000", bad: "-1", want: `want a whole number from 1 to 2147483647`},
 		{key: "max-queued-bytes", value: "30GiB", bad: "-1", want: `"-1": ` + wantSize},
 		{key: "queue-overflow", value: "block", bad: "[]", want: "want a plain value"},
 	},
-	"connectors: history: postgres": {
+	"connectors: history: postgres": append([]sectionCase{
 		{key: "url-file", value: "url", bad: "[]", want: "want a plain value", with: postgresKeys},
 		{key: "url", value: "postgres://shoal@db/plant", bad: "[]", want: "want a plain value", with: "table: readings"},
 		{key: "password-file", value: "password", bad: "[]", want: "want a plain value", with: postgresKeys},
@@ -163,8 +164,11 @@ var sectionCases = map[string][]sectionCase{
 		{key: "ca", value: "ca.pem", bad: "[]", want: "want a plain value", with: postgresKeys},
 		{key: "cert", value: "client.pem", bad: "[]", want: "want a plain value", with: postgresKeys + "key: client.key"},
 		{key: "key", value: "client.key", bad: "[]", want: "want a plain value", with: postgresKeys + "cert: client.pem"},
-	},
-	"connectors: history: kafka": {
+		{key: "on-conflict", value: "update", bad: "[]", want: "want a plain value", with: postgresKeys},
+		{key: "conflict-columns", value: "[topic]", bad: "[[a]]", want: "part 1: want a plain value", with: postgresKeys + "on-conflict: ignore"},
+		{key: "update-if-newer", value: "time", bad: "[]", want: "want a plain value", with: postgresKeys + "on-conflict: update"},
+	}, payloadCases(postgresKeys+"columns: {source: topic}\n")...),
+	"connectors: history: kafka": append([]sectionCase{
 		{key: "brokers", value: "[kafka:9092]", bad: "[[a]]", want: `part 1: want a plain value`, with: kafkaKeys},
 		{key: "topic", value: "history", bad: "[]", want: "want a plain value", with: kafkaKeys},
 		{key: "record-key", value: "topic", bad: "[]", want: "want a plain value", with: kafkaKeys},
@@ -178,8 +182,9 @@ var sectionCases = map[string][]sectionCase{
 		{key: "ca", value: "ca.pem", bad: "[]", want: "want a plain value", with: kafkaKeys},
 		{key: "cert", value: "client.pem", bad: "[]", want: "want a plain value", with: kafkaKeys + "key: client.key"},
 		{key: "key", value: "client.key", bad: "[]", want: "want a plain value", with: kafkaKeys + "cert: client.pem"},
-	},
-	"connectors: history: http": {
+		{key: "record-value", value: "{source: topic}", bad: "topic", want: `want lines of the form "key: value"`, with: kafkaKeys},
+	}, payloadCases(kafkaKeys)...),
+	"connectors: history: http": append([]sectionCase{
 		{key: "url", value: "https://example.com/in", bad: "[]", want: "want a plain value"},
 		{key: "url-file", value: "url", bad: "[]", want: "want a plain value"},
 		{key: "secret-file", value: "secret", bad: "[]", want: "want a plain value", with: httpKeys},
@@ -189,7 +194,8 @@ var sectionCases = map[string][]sectionCase{
 		{key: "ca", value: "ca.pem", bad: "[]", want: "want a plain value", with: httpKeys},
 		{key: "cert", value: "client.pem", bad: "[]", want: "want a plain value", with: httpKeys + "key: client.key"},
 		{key: "key", value: "client.key", bad: "[]", want: "want a plain value", with: httpKeys + "cert: client.pem"},
-	},
+		{key: "fields", value: "{source: topic}", bad: "topic", want: `want lines of the form "key: value"`, with: httpKeys},
+	}, payloadCases(httpKeys)...),
 	"connectors: history: mqtt": {
 		{key: "url", value: "mqtts://example.com", bad: "[]", want: "want a plain value", with: bridgeKeys},
 		{key: "fallback-urls", value: "['mqtts://example.org']", bad: "[[a]]", want: "part 1: want a plain value", with: bridgeKeys},
@@ -223,6 +229,17 @@ var sectionCases = map[string][]sectionCase{
 		{key: "integer-fields", value: "{count: json.count}", bad: "topic", want: `want lines of the form "key: value"`},
 		{key: "time", value: "json.time", bad: "[]", want: "want a plain value", with: "fields: {value: json.value}"},
 	},
+}
+
+// payloadCases are the keys that all targets have, with those that one requires.
+func payloadCases(with string) []sectionCase {
+	return []sectionCase{
+		{key: "each", value: "json.values", bad: "[]", want: "want a plain value", with: with},
+		{key: "request-rebirth", value: "true", bad: "[]", want: "want true or false", with: with + "each: sparkplug"},
+		{key: "time-format", value: "unix-ms", bad: "[]", want: "want a plain value", with: with},
+		{key: "time-zone", value: "Europe/Berlin", bad: "[]", want: "want a plain value", with: with},
+		{key: "decimal-comma", value: "true", bad: "[]", want: "want true or false", with: with},
+	}
 }
 
 // These are the keys that the targets of connectors require.
