@@ -147,6 +147,7 @@ var sectionCases = map[string][]sectionCase{
 		{key: "acl-claim", value: "acl", bad: "[]", want: "want a plain value"},
 	}, httpClientCases...),
 	"connectors: history": {
+		{key: "max-attempts", value: "5", bad: "-1", want: "want 1 or more, or leave it out for no limit"},
 		{key: "exclude-topics", value: "[plant/b]", bad: "[[a]]", want: "part 1: want a plain value"},
 		{key: "name", value: "history", bad: "[]", want: "want a plain value"},
 		{key: "topics", value: "[plant/a]", bad: "[[a]]", want: `part 1: want a plain value`},
@@ -190,6 +191,8 @@ var sectionCases = map[string][]sectionCase{
 		{key: "secret-file", value: "secret", bad: "[]", want: "want a plain value", with: httpKeys},
 		{key: "headers-file", value: "headers", bad: "[]", want: "want a plain value", with: httpKeys},
 		{key: "format", value: "raw", bad: "[]", want: "want a plain value", with: httpKeys},
+		{key: "parallel", value: "64", bad: "[]", want: "want a whole number", with: httpKeys},
+		{key: "timeout-seconds", value: "5", bad: "[]", want: "want a whole number", with: httpKeys},
 		{key: "batch", value: "100", bad: "many", want: `"many": want a whole number`, with: httpKeys},
 		{key: "ca", value: "ca.pem", bad: "[]", want: "want a plain value", with: httpKeys},
 		{key: "cert", value: "client.pem", bad: "[]", want: "want a plain value", with: httpKeys + "key: client.key"},
@@ -222,7 +225,11 @@ var sectionCases = map[string][]sectionCase{
 		{key: "session-expiry", value: "1h", bad: "[]", want: "want a plain value", with: bridgeKeys},
 		{key: "no-retained-refresh", value: "true", bad: "[]", want: "want true or false", with: bridgeKeys},
 	},
+	"connectors: history: postgres: codes": codeCases("[21000]", "delivered", "set-aside", "retry"),
+	"connectors: history: kafka: codes":    codeCases("[POLICY_VIOLATION]", "set-aside", "retry"),
+	"connectors: history: http: codes":     codeCases("[409, 5xx]", "delivered", "set-aside", "retry"),
 	"connectors: history: http: line": {
+		{key: "on-type-conflict", value: "rename", bad: "[]", want: "want a plain value"},
 		{key: "measurement", value: "readings", bad: "[]", want: "want a plain value", with: "fields: {value: json.value}"},
 		{key: "tags", value: "{source: topic}", bad: "topic", want: `want lines of the form "key: value"`, with: "fields: {value: json.value}"},
 		{key: "fields", value: "{value: json.value}", bad: "topic", want: `want lines of the form "key: value"`},
@@ -240,6 +247,13 @@ func payloadCases(with string) []sectionCase {
 		{key: "time-zone", value: "Europe/Berlin", bad: "[]", want: "want a plain value", with: with},
 		{key: "decimal-comma", value: "true", bad: "[]", want: "want true or false", with: with},
 	}
+}
+
+func codeCases(value string, keys ...string) (cases []sectionCase) {
+	for _, key := range keys {
+		cases = append(cases, sectionCase{key: key, value: value, bad: "[[a]]", want: "part 1: want a plain value"})
+	}
+	return cases
 }
 
 // These are the keys that the targets of connectors require.
@@ -264,6 +278,12 @@ func completeConnector(m map[string]any) {
 	}
 	if m["postgres"] == nil && m["kafka"] == nil && m["http"] == nil {
 		m["http"] = map[string]any{}
+	}
+	if p, ok := m["postgres"].(map[string]any); ok && p["codes"] != nil {
+		p["url-file"], p["table"] = "url", "readings"
+	}
+	if k, ok := m["kafka"].(map[string]any); ok && k["codes"] != nil {
+		k["brokers"], k["topic"] = []any{"kafka:9092"}, "readings"
 	}
 	if h, ok := m["http"].(map[string]any); ok && h["url"] == nil && h["url-file"] == nil {
 		h["url-file"] = "url"

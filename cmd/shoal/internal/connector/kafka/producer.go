@@ -160,7 +160,7 @@ func isSuspect(err error) bool { return section.IsKafkaRecordError(codeOf(err)) 
 
 // isRefusal reports whether Kafka refuses records for their contents.
 func (k *cluster) isRefusal(err error) bool {
-	if verdict := k.Config.Codes.Lookup(codeOf(err)); verdict != target.Unlisted {
+	if verdict := k.Config.Codes.All().Lookup(codeOf(err)); verdict != target.Unlisted {
 		return verdict == target.SetAside
 	}
 	return isTooLarge(err) || errors.Is(err, kerr.InvalidRecord) || errors.Is(err, kerr.InvalidTimestamp)

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/section"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	tt "github.com/shoalmq/shoal/cmd/shoal/internal/connector/targettest"
 )
@@ -80,9 +81,9 @@ func TestCodes(t *testing.T) {
 	if failure, ok := errors.AsType[*target.Failure](err); !ok || failure.Seq != 3 || !failure.IsSuspect {
 		t.Errorf("%#v", err)
 	}
-	c.Codes = &target.Codes{SetAside: []string{"policy_violation"}}
+	c.Codes = &section.KafkaCodes{SetAside: []string{"policy_violation"}}
 	tt.WantRejected(t, tt.Deliver(t, open(t, fake, c), batch), map[uint64]string{3: "POLICY_VIOLATION"})
 	wantValues(t, fake, "plant", "1", "2", "3")
-	c.Brokers, c.Codes = fake.ListenAddrs(), &target.Codes{Retry: []string{"TOO_LARGE"}}
+	c.Brokers, c.Codes = fake.ListenAddrs(), &section.KafkaCodes{Retry: []string{"TOO_LARGE"}}
 	tt.WantError(t, c.Validate(), "want one of MESSAGE_TOO_LARGE")
 }

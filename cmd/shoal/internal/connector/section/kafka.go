@@ -25,7 +25,7 @@ type Kafka struct {
 	Compression   string            `yaml:"compression,omitempty" doc:"snappy (the default), lz4, zstd, gzip or none"`
 	AtLeastOnce   bool              `yaml:"at-least-once,omitempty" doc:"write without transactions, for services that have none; messages may then be repeated"`
 	PositionTopic string            `yaml:"position-topic,omitempty" doc:"compacted topic that records how far the connector has written; shoal-positions if missing"`
-	Codes         *target.Codes     `yaml:"codes,omitempty" doc:"what errors such as POLICY_VIOLATION mean; a record that is too large or invalid is set aside if missing"`
+	Codes         *KafkaCodes       `yaml:"codes,omitempty" doc:"what errors such as POLICY_VIOLATION mean; a record that is too large or invalid is set aside if missing"`
 	SASL          string            `yaml:"sasl,omitempty" doc:"plain, scram-sha-256 or scram-sha-512; no login if missing"`
 	Username      string            `yaml:"username,omitempty" doc:"user name for sasl"`
 	PasswordFile  string            `yaml:"password-file,omitempty" doc:"file with the password for sasl"`
@@ -62,10 +62,7 @@ func (c Kafka) Parse() (*ParsedKafka, error) {
 	if err := c.TLS.Validate(); err != nil {
 		return nil, err
 	}
-	if c.Codes != nil && len(c.Codes.Delivered) > 0 {
-		return nil, errors.New("codes: delivered: no error of Kafka means that it has the record; use set-aside")
-	}
-	if err := c.Codes.Validate(IsKafkaRecordError, "one of "+strings.Join(kafkaRecordErrors, ", ")); err != nil {
+	if err := c.Codes.All().Validate(IsKafkaRecordError, "one of "+strings.Join(kafkaRecordErrors, ", ")); err != nil {
 		return nil, err
 	}
 	var err error
@@ -104,6 +101,20 @@ func (c Kafka) Parse() (*ParsedKafka, error) {
 		return nil, fmt.Errorf("record-key: %w", err)
 	}
 	return k, nil
+}
+
+// KafkaCodes is target.Codes without delivered: no error of Kafka means that it has the record.
+type KafkaCodes struct {
+	SetAside []string `yaml:"set-aside,omitempty" doc:"errors at which the message is set aside"`
+	Retry    []string `yaml:"retry,omitempty" doc:"errors at which the connector waits and tries again"`
+}
+
+// All converts c, which may be nil.
+func (c *KafkaCodes) All() *target.Codes {
+	if c == nil {
+		return nil
+	}
+	return &target.Codes{SetAside: c.SetAside, Retry: c.Retry}
 }
 
 var kafkaRecordErrors = []string{
