@@ -38,10 +38,10 @@ func TestConsoleShowsProblems(t *testing.T) {
 			return nil
 		})
 	}
-	whileDropping(`.problem[data-severity="critical"]`, "connector history")
+	whileDropping(`.problem[data-severity="critical"]`, "Connector history has lost")
 	whileDropping(".tiles", "of 10, for connector history")
 	whileDropping(".tiles", "/s lost")
-	whileDropping(".problems", "Connector history does not move")
+	whileDropping(".problems", "It does not move")
 	p.lacks(".problems", "No problem")
 	p.look("overview with problems")
 	for view := range strings.SplitSeq(p.run(`[...document.querySelectorAll("nav a")].map((a) => a.innerText).join()`), ",") {
