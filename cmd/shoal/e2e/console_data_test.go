@@ -13,6 +13,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/targettest"
 )
 
 // openConsole opens the console of a node, with axe-core loaded. The test fails if the page throws an error, or
@@ -123,6 +124,32 @@ func TestConsoleShowsPayloads(t *testing.T) {
 	p.click("All topics")
 	p.shows(".tree", "retained")
 	p.lacks("main", "ä!")
+}
+
+// TestConsoleDecodesSparkplug: metrics have their aliases, and their names as soon as a birth has come.
+//
+//test:long
+func TestConsoleDecodesSparkplug(t *testing.T) {
+	skipIfShort(t)
+	n := newCluster(t, 1, 1).serve().nodes[0]
+	p := openConsole(t, n.http)
+	p.click("Topics")
+	p.shows("main", "Nothing was published")
+	device := mqtttest.DialTest(t, n.mqtt, packet.V5)
+	device.Connect(mqtttest.ID("device"))
+	send := func(topic, name string) {
+		device.Write(&packet.Publish{Topic: []byte(topic), Payload: []byte(targettest.Sparkplug(name))})
+	}
+	send(targettest.DeviceData, "data")
+	p.click(targettest.DeviceData)
+	p.shows(".payload", `"value": -900`)
+	p.shows(".topic", "only an alias")
+	send(targettest.DeviceBirth, "swapped-birth")
+	send(targettest.DeviceData, "swapped-data")
+	p.shows(".payload", `"name": "temp"`)
+	p.tick("temp")
+	p.shows(".chart", "Value 21.5")
+	p.look("topic with Sparkplug")
 }
 
 // TestConsoleLists: totals agree with their lists, which sort over all pages. The trace and bans work, and the

@@ -24,6 +24,9 @@ export interface Decoded {
   lines?: Line[];
   tooDeep?: boolean;
   tooLong?: boolean;
+  // sparkplug is the JSON that the node has made of a Sparkplug B payload. hasAliases means that names are missing.
+  sparkplug?: string;
+  hasAliases?: boolean;
   // fields has the values by path.
   fields: Map<string, string>;
 }
@@ -38,7 +41,8 @@ export function fromBase64(text = ""): Uint8Array {
 export const bytesOf = (m: RetainedMessage): Uint8Array => (m.payload === undefined ? fromBase64(m.payload_base64) : new TextEncoder().encode(m.payload));
 
 // decode reads a payload. If it is cut, it may end within a character.
-export function decode(bytes: Uint8Array, cut = false): Decoded {
+export function decode(bytes: Uint8Array, cut = false, sparkplug?: string): Decoded {
+  if (sparkplug) return decodeSparkplug(bytes, sparkplug);
   let text;
   try {
     text = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes, { stream: cut });
@@ -49,6 +53,25 @@ export function decode(bytes: Uint8Array, cut = false): Decoded {
   const decoded: Decoded = { bytes, text, fields: new Map(), ...(!cut && isJSON(json) && indent(json)) };
   for (const { path, token } of decoded.lines ?? []) if (path !== undefined) decoded.fields.set(path, token);
   if (!decoded.lines && !cut && numberOf(text) !== undefined) decoded.fields.set("", text.trim());
+  return decoded;
+}
+
+// decodeSparkplug makes each metric a field with its name, because its place differs from message to message.
+function decodeSparkplug(bytes: Uint8Array, sparkplug: string): Decoded {
+  const decoded: Decoded = { bytes, sparkplug, fields: new Map(), ...indent(sparkplug) };
+  const names = new Map<string, string>();
+  for (const line of decoded.lines ?? []) {
+    const [, index = "", member, rest = ""] = /^metrics\[(\d+)\]\.(name|alias|value)(.*)$/s.exec(line.path ?? "") ?? [];
+    if (member === "name") {
+      names.set(index, shorten(line.token.slice(1, -1), 10 * maxKeyLength));
+    } else if (member === "alias" && !names.has(index)) {
+      names.set(index, `alias ${line.token}`);
+      decoded.hasAliases = true;
+    } else if (member === "value") {
+      line.path = (names.get(index) ?? `metric ${index}`) + rest;
+      decoded.fields.set(line.path, line.token);
+    }
+  }
   return decoded;
 }
 

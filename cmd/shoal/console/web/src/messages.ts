@@ -60,13 +60,13 @@ export function useMessages(topic: string): Poll<History> {
 function fromLive(m: TopicMessage): Message {
   const bytes = fromBase64(m.payload_base64);
   const { node, publisher, qos, retain, truncated, properties } = m;
-  return { time: Date.parse(m.time), node, publisher, qos, retain, truncated, properties, size: m.bytes, payload: decode(bytes, bytes.length < m.bytes) };
+  return { time: Date.parse(m.time), node, publisher, qos, retain, truncated, properties, size: m.bytes, payload: decode(bytes, bytes.length < m.bytes, m.sparkplug) };
 }
 
 function fromRetained(m: RetainedMessage): Message {
   const bytes = bytesOf(m);
   const properties = { ...m.properties, expiry_seconds: m.expires_seconds };
-  return { time: Date.now() - 1000 * m.age_seconds, publisher: m.publisher, qos: m.qos, retain: true, size: bytes.length, properties, payload: decode(bytes) };
+  return { time: Date.now() - 1000 * m.age_seconds, publisher: m.publisher, qos: m.qos, retain: true, size: bytes.length, properties, payload: decode(bytes, false, m.sparkplug) };
 }
 
 // withRetained adds the retained message, unless it is among the others. It completes one that is cut.
@@ -80,7 +80,7 @@ function withRetained(messages: Message[], stored: Message): Message[] {
 function latest(messages: Message[]): Message[] {
   let size = 0;
   const tooOld = messages.findLastIndex((m, i) => {
-    size += m.payload.bytes.length + JSON.stringify(m.properties ?? {}).length;
+    size += m.payload.bytes.length + (m.payload.sparkplug?.length ?? 0) + JSON.stringify(m.properties ?? {}).length;
     return messages.length - i > (size > maxBytes ? 2 : maxMessages);
   });
   return tooOld < 0 ? messages : messages.slice(tooOld + 1);

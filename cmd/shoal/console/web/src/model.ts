@@ -52,6 +52,7 @@ export interface TopicMessage {
   retain?: boolean;
   bytes: number;
   payload_base64?: string;
+  sparkplug?: string;
   truncated?: boolean;
   properties?: Properties;
 }
@@ -70,6 +71,7 @@ export interface RetainedMessage {
   expires_seconds?: number;
   payload?: string;
   payload_base64?: string;
+  sparkplug?: string;
   properties?: Properties;
 }
 

@@ -35,12 +35,13 @@ export function Payload({ payload, before }: { payload: Decoded; before?: Decode
     <>
       <div class="toolbar">
         <div class="segments" role="group" aria-label="Show the payload as">
-          {forms.map((f) => <button key={f} aria-pressed={f === form} disabled={f === "JSON" && !payload.lines} onClick={() => setChosen(f)}>{f}</button>)}
+          {forms.map((f) => <button key={f} aria-pressed={f === form} disabled={f === "JSON" && !payload.lines} onClick={() => setChosen(f)}>{f === "JSON" && payload.sparkplug ? "Sparkplug B" : f}</button>)}
         </div>
         <button class="quiet" onClick={() => save(payload.bytes)}>Save as a file</button>
       </div>
       {payload.bytes.length === 0 ? <p class="card payload muted">The payload is empty.</p>
         : <pre class={`card payload ${form.toLowerCase()}`} tabIndex={0} role="region" aria-label="Payload">{body}</pre>}
+      {form === "JSON" && payload.hasAliases && <p class="hint">Some metrics have only an alias. Their names come with the next birth, or from a connector that reads Sparkplug B.</p>}
       {payload.tooDeep && <p class="hint">This JSON has more than {maxDepth} levels, so it is not indented.</p>}
       {form === "JSON" && payload.tooLong && <p class="hint">These are the first {count(maxLines)} lines. Only they are compared and charted.</p>}
       {payload.bytes.length > limit && <p class="hint">These are the first {bytes(limit)} of {bytes(payload.bytes.length)}.</p>}
@@ -63,7 +64,7 @@ function save(data: Uint8Array): void {
 }
 
 export function RetainedPayload({ message }: { message: RetainedMessage }): VNode {
-  return <Payload payload={useMemo(() => decode(bytesOf(message)), [message.payload, message.payload_base64])} />;
+  return <Payload payload={useMemo(() => decode(bytesOf(message), false, message.sparkplug), [message.payload, message.payload_base64])} />;
 }
 
 export const fieldName = (path: string): string => (path === "" ? "value" : shown(path));
@@ -75,6 +76,7 @@ export function Changes({ before, now }: { before: Decoded; now: Decoded }): VNo
   const [start] = commonEnds(before.bytes, now.bytes);
   if (start === before.bytes.length && start === now.bytes.length) return <p class="muted">The payload is the same.</p>;
   const list = before.fields.size && now.fields.size ? changes(before, now) : [];
+  if (list.length === 0 && before.sparkplug && now.sparkplug) return <p class="muted">The metrics have the same values.</p>;
   if (list.length === 0) return <Difference before={before} now={now} />;
   const value = (token?: string): VNode => (token === undefined ? <td class="muted">missing</td> : <td class="id">{shown(token, 100)}</td>);
   return (
@@ -101,7 +103,7 @@ function delta(before?: string, now?: string): string {
 
 // Difference marks the part of two payloads between their common start and their common end.
 function Difference({ before, now }: { before: Decoded; now: Decoded }): VNode {
-  const isText = bestForm(before) !== "Hex" && bestForm(now) !== "Hex";
+  const isText = [before, now].every((d) => !d.sparkplug && bestForm(d) !== "Hex");
   const pieces = (d: Decoded): string[] => (isText ? Array.from(d.text ?? "") : Array.from(d.bytes, (b) => `${hex(Uint8Array.of(b))} `));
   const [a, b] = [pieces(before), pieces(now)];
   const [start, end] = commonEnds(a, b);
