@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"math/bits"
 	"slices"
 	"time"
 
@@ -124,34 +123,39 @@ func (c *connection) blameUnanswered(end error) {
 	}
 }
 
-// chooseWitness returns the first of the entries after suspect that are least like those that have failed, or nil. Brokers
-// refuse topics and sizes, and a witness of another topic keeps the order by topic.
+// chooseWitness returns the entry after suspect that is least like those that have failed, or nil. Brokers refuse topics and
+// sizes. Within its topic, a witness overtakes only messages that have failed or are about as large as a large suspect.
 func (c *connection) chooseWitness(suspect *entry) *entry {
 	c.takeEntries()
-	sizeClass := func(e *entry) int { return bits.Len(uint(len(e.Message.Payload) >> 6)) }
-	byTopic, bySize := map[string]int{}, map[int]int{}
+	doubt := func(e *entry) int {
+		if size := len(suspect.Message.Payload); size >= largeBytes && len(e.Message.Payload) >= size-size/8 {
+			return e.lossesAlone + 1
+		}
+		return e.lossesAlone
+	}
+	losses, hasGood := map[string]int{}, map[string]bool{} // by topic
 	var candidates []*entry
 	for _, e := range c.pending {
 		if e.isFinished || e.Released || e.awaits == packet.TypePubrel || c.isIncoming(e) {
 			continue
 		}
-		byTopic[e.Message.Topic] += e.lossesAlone
-		if bySize[sizeClass(e)] += e.lossesAlone; e != suspect {
-			candidates = append(candidates, e)
+		name := e.Message.Topic
+		if losses[name] += e.lossesAlone; e != suspect && !hasGood[name] {
+			candidates, hasGood[name] = append(candidates, e), doubt(e) == 0
 		}
 	}
 	if len(candidates) == 0 {
 		return nil
 	}
 	return slices.MinFunc(candidates, func(a, b *entry) int {
-		return cmp.Or(byTopic[a.Message.Topic]-byTopic[b.Message.Topic], bySize[sizeClass(a)]-bySize[sizeClass(b)], a.lossesAlone-b.lossesAlone)
+		return cmp.Or(losses[a.Message.Topic]-losses[b.Message.Topic], doubt(a)-doubt(b))
 	})
 }
 
 // giveUpBlamed rejects the blamed entry after maxStrikes, or if the operator wants that.
 func (c *connection) giveUpBlamed() {
 	e := c.trial.blamed
-	if e == nil || e.isFinished || e.awaits == packet.TypePubrel || !c.isReady || len(c.rejected) > 0 {
+	if e == nil || e.isFinished || e.awaits == packet.TypePubrel || c.isIncoming(e) || !c.isReady || len(c.rejected) > 0 {
 		return
 	}
 	if reason, ok := c.session.GivesUp(e.Seq); ok {

@@ -1,6 +1,8 @@
 package bridge
 
 import (
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -58,6 +60,23 @@ func TestMessageThatEndsTheConnection(t *testing.T) {
 			p.expectSetAside("up/a: connection has ended", "up/a: connection has ended")
 		})
 	}
+}
+
+// TestWitnessKeepsTheOrder: it passes a run of large messages at once, but no good message of its topic.
+func TestWitnessKeepsTheOrder(t *testing.T) {
+	isLarge := func(p packet.Packet) bool { return len(p.Append(nil, packet.V5)) > largeBytes }
+	runPair(t, "by size", faults{ClosesAt: isLarge}, func(p *pair) {
+		p.start(Config{Out: outRules})
+		good := []string{strings.Repeat("x", 1000), "x", "xx", "xxx"}
+		for _, payload := range append(slices.Repeat([]string{strings.Repeat("x", largeBytes)}, 4), good...) {
+			p.publish(localMessage("up/a", payload, 2))
+		}
+		if time.Sleep(3 * time.Second); len(p.remote) == 0 {
+			p.t.Error("the first witness has not crossed")
+		}
+		p.settle()
+		p.want(p.gotThere(), good...)
+	})
 }
 
 func TestMessageThatGetsNoAnswer(t *testing.T) {

@@ -44,6 +44,8 @@ const (
 	// maxSendBackoff is above the longest wait between connections, so that the bridge is connected most of the time.
 	firstSendBackoff = 100 * time.Millisecond
 	maxSendBackoff   = 10 * time.Second
+	// largeBytes is the least payload that is suspected for its size.
+	largeBytes = 8 << 10
 	// lookAhead and lookAheadBytes bound the entries beyond the window, among which a witness is chosen.
 	lookAhead      = 1024
 	lookAheadBytes = 8 << 20
