@@ -81,7 +81,7 @@ func (w *world) connectorAfterRestore() *connectorRun {
 // definitions returns a version of a node's configuration. All versions have the topics of the load.
 func (w *world) definitions(p *servertest.Process, version uint64) []connector.Definition {
 	if w.connector == nil {
-		return nil
+		return w.bridgeDefinitions(p)
 	}
 	return []connector.Definition{{
 		Name: w.connector.name, Topics: []string{"t/#", "t/+/+", restoredTopics + "#", fmt.Sprint("unused/", version)}, Hash: version,

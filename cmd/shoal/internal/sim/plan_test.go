@@ -27,6 +27,7 @@ type plan struct {
 	lasts   time.Duration // for so long acts begin
 
 	hasConnector bool
+	hasBridge    bool // unless it has a connector
 }
 
 // newPlan makes the choices of a seed. A seed uses only some kinds of acts, so that each of them comes often.
@@ -41,6 +42,7 @@ func newPlan(seed uint64) plan {
 		p.tails = tinyTails(seed)
 	}
 	p.hasConnector = oneIn(connectorStream(seed, 0), 3)
+	p.hasBridge = seed%3 == 0
 	return p
 }
 
@@ -72,11 +74,14 @@ func (p plan) run(t *testing.T, h *servertest.History) {
 	h.Note("%v", p)
 	if p.hasConnector {
 		p.connector = newConnectorRun(connectorStream(p.seed, 1))
+	} else if p.hasBridge {
+		p.bridge = newBridgeRun(connectorStream(p.seed, 1))
 	}
 	w := newWorld(t, h, r, p.settings)
 	l := w.newLoad()
 	if w.awaitHealed() {
 		w.beginConnector()
+		l.beginBridge()
 		w.watchHealth()
 		l.addClients(r)
 		l.addProbes(r)
@@ -100,7 +105,7 @@ func (p plan) run(t *testing.T, h *servertest.History) {
 
 // finish checks all that can be known only when the faults are over.
 func (w *world) finish(l *load) {
-	for _, check := range []func(){func() { w.awaitHealed() }, w.awaitServing, w.noteSpill, l.settleConnector, l.drain, w.checkSettled} {
+	for _, check := range []func(){func() { w.awaitHealed() }, w.awaitServing, w.noteSpill, l.settleConnector, l.settleBridge, l.drain, w.checkSettled} {
 		if !w.HasFailed() {
 			check()
 		}

@@ -22,6 +22,7 @@ var (
 	logLevel    slog.Level
 
 	connectorFlag = flag.Bool("connector", false, "run a connector, also with a seed that chooses none")
+	bridgeFlag    = flag.Bool("bridge", false, "run a bridge instead of a connector, whatever a seed chooses")
 )
 
 func init() { flag.TextVar(&logLevel, "log-level", slog.LevelInfo, "of the nodes") }
@@ -46,6 +47,9 @@ func (p plan) flags() []string {
 	if p.hasConnector && !chosen.hasConnector {
 		args = append(args, "-connector")
 	}
+	if p.hasBridge && !p.hasConnector {
+		args = append(args, "-bridge")
+	}
 	return args
 }
 
@@ -59,6 +63,9 @@ func planOf(t *testing.T, seed uint64) plan {
 		p.nodes = min(*nodesFlag, mostNodes)
 	}
 	p.hasConnector = p.hasConnector || *connectorFlag
+	if *bridgeFlag {
+		p.hasConnector, p.hasBridge = false, true
+	}
 	if *actsFlag != "" {
 		p.acts = strings.Split(*actsFlag, ",")
 	}

@@ -31,6 +31,7 @@ type settings struct {
 	clockBehind   time.Duration // by so much all clocks are wrong at first
 	connector     *connectorRun // nil for none
 	tails         cluster.TailSizes
+	bridge        *bridgeRun // nil for none; never beside connector
 }
 
 func (s settings) serveFlags() []string {
