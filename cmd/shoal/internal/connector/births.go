@@ -141,7 +141,7 @@ func (k *birthKeeper) watchEdgeNode(t sparkplug.Topic, m *target.Message) {
 		node.isDead = !t.IsBirth()
 	case t.IsData() && time.Since(node.askedAt) >= rebirthInterval && m.Received.After(node.askedAt) && (node.isDead || lacksNames(t, m)):
 		node.askedAt = time.Now()
-		k.session.PublishQoS0(&shoalpb.Message{Topic: t.OfNode("NCMD"), Payload: sparkplug.RebirthRequest(node.askedAt), Publisher: k.session.Client()})
+		k.session.job.node.PublishQoS0(&shoalpb.Message{Topic: t.OfNode("NCMD"), Payload: sparkplug.RebirthRequest(node.askedAt), Publisher: k.session.Client()})
 	default:
 		return
 	}

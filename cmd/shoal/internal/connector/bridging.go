@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cluster/link"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -88,8 +89,17 @@ func (s *Session) SetAside(ctx context.Context, entries []session.Delivery, reas
 	return s.setAside(ctx, list)
 }
 
-// PublishQoS0 publishes a message of QoS 0. The Link publishes the others.
-func (s *Session) PublishQoS0(m *shoalpb.Message) { s.job.node.PublishQoS0(m) }
+// PublishQoS0 publishes a message behind the earlier ones of the Link. If it has to keep the message for that, it
+// calls hold, and later its result.
+func (s *Session) PublishQoS0(m *shoalpb.Message, hold func() (done func(error))) {
+	l := s.Link.(*link.Link)
+	if l.IsPublishing() {
+		l.Follow(shoalpb.Clone(m), func() {}, hold())
+		return
+	}
+	s.job.node.PublishQoS0(m)
+	l.Bypassed()
+}
 
 // StartOver commits that the other system has begun a new session: see ACTION_START_OVER. The retained messages of
 // filters are queued.

@@ -93,11 +93,12 @@ func (c *connection) handlePublish(in incoming) {
 	c.session.Observe(m)
 	switch link := c.session.Link; {
 	case p.QoS == packet.QoS0:
+		hold := func() func(error) { return c.awaitCommit(m, func(error) error { return nil }) }
 		if m.Retain { // first the register: see session.Link.Retain
-			done := c.awaitCommit(m, func(error) error { return nil })
+			done := hold()
 			link.Retain(shoalpb.Clone(m), func() { done(nil) })
 		}
-		c.session.PublishQoS0(m)
+		c.session.PublishQoS0(m, hold)
 		c.session.CountReceived()
 	case p.QoS == packet.QoS1:
 		link.Publish(m, c.replyAfterCommit(replyTo(p), m))

@@ -68,3 +68,13 @@ func TestOrderAcrossQoS(t *testing.T) {
 		r.expectLocal("local/a Online")
 	})
 }
+
+// TestIncomingOrderAcrossQoS: a message that needs no commit waits for one that does.
+func TestIncomingOrderAcrossQoS(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		r := startRig(t)
+		r.define(1, Config{In: inRules})
+		r.accept(packet.Connack{}).send(remoteMessage("down/a", "Offline", 2, 1), remoteMessage("down/a", "Online", 0, 0))
+		r.expectLocal("local/a Offline", "local/a Online")
+	})
+}
