@@ -112,6 +112,9 @@ func (m *machine) deliverCopies(b **body.Body, message *shoalpb.Message, copies 
 	m.unordered = true
 	m.quotas.Suspend()
 	for i := range copies {
+		if message.Qos == 0 && m.hasFormat14() && m.dropAtBlockingConnector(copies[i].session, message) {
+			continue
+		}
 		if copies[i].extra && held == nil && *b != nil {
 			held = m.useBody(b, message)
 		}

@@ -68,6 +68,7 @@ const FormatFlow = 13
 //   - A member that leaves a Shared Subscription passes on all that it was not sent, and its tail.
 //   - Shards limit the messages that connectors set aside.
 //   - A connector may keep notes and exclude topics, and a message may name its publisher's user.
+//   - QoS 0 messages may follow others through the log, and a connection may ask whether its QoS 2 message has arrived.
 const FormatLosses = 14
 
 // FormatOf returns the format of entries for a cluster version: the newest format that this build
