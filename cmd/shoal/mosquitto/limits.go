@@ -22,7 +22,7 @@ type limits struct {
 const (
 	// maxQueued is the highest value of the key max-queued-messages.
 	maxQueued = 1_000_000_000
-	// maxQueuedBytes is nearly the most that a queue can have, and fits into 32 bits.
+	// maxQueuedBytes stands for no limit. A clean session keeps its queue in memory, so it is not higher.
 	maxQueuedBytes = 2047 << 20
 	// leastPacketBytes and maxPacketBytes are the range of max-packet-bytes.
 	leastPacketBytes, maxPacketBytes = 64, 268_435_460
