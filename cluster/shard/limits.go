@@ -175,6 +175,9 @@ const (
 	minSpilledCopies = 8
 	// inTransitBytes is what publishers may send until they learn that a tail blocks them.
 	inTransitBytes = 16 << 20
+	// maxReservedBytes bounds the reserved messages that may exceed the disk budget, or large ones would fill any disk. It is
+	// what a queue holds without a tail.
+	maxReservedBytes = maxLimit
 
 	// sessionsPerDebtEntry limits the cost of payDebt: it scans at most this many sessions for each
 	// entry of debt.

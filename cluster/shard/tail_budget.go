@@ -113,7 +113,12 @@ func (m *machine) tailRoom(s *session) int {
 }
 
 // reserveLeft returns how many more messages s may have whatever other queues hold. It is negative beyond the reserve.
-func (s *session) reserveLeft() int { return s.reservedRoom(0) - s.queued() }
+func (s *session) reserveLeft() int {
+	if s.queuedBytes() > maxReservedBytes {
+		return -1
+	}
+	return s.reservedRoom(0) - s.queued()
+}
 
 // isTailBlocking reports whether publishers have to wait because a limit for all tails is near.
 func (m *machine) isTailBlocking(s *session) bool {
@@ -263,7 +268,7 @@ func (t *tail) mayDropForDisk() bool {
 		return s.reserveLeft() < 0
 	}
 	front := t.spool.Front()
-	return t.len()-int(front.To-front.From) >= s.reservedRoom(0)
+	return t.len()-int(front.To-front.From) >= s.reservedRoom(0) || t.size()-int(front.Size) >= maxReservedBytes
 }
 
 // dropForDisk drops the oldest part of t. The unsent entries of the head are older, so they go first: what the client

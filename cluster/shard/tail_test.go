@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/shoalmq/shoal/cluster/internal/spool"
 	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -168,6 +169,41 @@ func TestReservedMessagesOutlastAFullDisk(t *testing.T) {
 				t.Fatalf("%v: %d of %d messages are queued", policy, f.queued("app"), f.last)
 			}
 		}
+	}
+}
+
+func TestLargeReservedMessagesDoNotFillTheDisk(t *testing.T) {
+	const size = 1 << 20
+	for policy := range shoalpb.QueuePolicy(4) {
+		f := newSpillFixture(t, tinyTails, 1<<30)
+		f.away("app", "t", 1, &shoalpb.QueueLimits{Reserved: 2_000_000, Policy: policy})
+		f.padding = size
+		r := spool.Record{Message: f.next("t").Append.Message, Flag: 1}
+		for range maxReservedBytes/size - 2 { // equal records share their memory
+			f.m.appendRecord(f.m.sessions.byClient["app"], r)
+		}
+		f.publish("t", 12)
+		if over := f.queued("app") - maxReservedBytes/size; over < 0 || over > 5 {
+			t.Errorf("%v: the queue has %d messages beyond its reserve", policy, over)
+		}
+		if blocks := len(f.m.Blocking()) > 0; blocks != (policy == shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK) {
+			t.Errorf("%v: publishers wait: %t", policy, blocks)
+		}
+	}
+}
+
+func TestQoS0WaitsForAShortTail(t *testing.T) {
+	f := newSpillFixture(t, tinyTails, 1<<30)
+	f.away("app", "t", 1, nil)
+	f.publish("t", 20)
+	f.open("app")
+	var after uint64
+	f.m.MatchVolatile(&shoalpb.Message{Topic: "t"}, nil, func(v Volatile) bool {
+		after = v.After
+		return true
+	})
+	if records := f.m.Stats().TailMessages; after != 20 || records == 0 {
+		t.Errorf("it follows entry %d of 20, of which %d are in the tail", after, records)
 	}
 }
 
