@@ -2,6 +2,7 @@ package leader
 
 import (
 	"context"
+	"iter"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -50,12 +51,17 @@ func (dp *dispatcher) runDispatch(ctx context.Context) {
 
 // oldestDue returns the oldest due messages.
 func (dp *dispatcher) oldestDue() (list []shard.Due) {
-	dp.shard.replica.Read(func(m *Machine) {
-		m.Due(func(d shard.Due) bool {
-			list = append(list, d)
-			return len(list) < dispatchBatch
-		})
-	})
+	dp.shard.replica.Read(func(m *Machine) { list = firstBatch(m.Due) })
+	return list
+}
+
+func firstBatch(due iter.Seq[shard.Due]) (list []shard.Due) {
+	size := 0
+	for d := range due {
+		if list, size = append(list, d), size+d.Stored.Size; len(list) == dispatchBatch || size >= dispatchBatchBytes {
+			break
+		}
+	}
 	return list
 }
 

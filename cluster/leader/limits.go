@@ -88,6 +88,8 @@ const (
 	// dispatchBatch is how many due messages are matched and proposed at once. The Wills of a
 	// dead node's clients fill a few entries each.
 	dispatchBatch = 256
+	// dispatchBatchBytes ends a batch early, because its messages may be read from disk and copied into the proposals.
+	dispatchBatchBytes = 2 << 20
 
 	// announceBatch is how many changes of clients' statuses are announced in one entry if nobody
 	// subscribes to them, announceBatchSubscribed if somebody does. The next entry follows after

@@ -105,6 +105,15 @@ func TestLimitsOfTheLeader(t *testing.T) {
 	})
 }
 
+func TestLargeDueMessagesGoInSmallBatches(t *testing.T) {
+	for size, want := range map[int]int{200: dispatchBatch, 1 << 20: 2, 16 << 20: 1} {
+		due := slices.Repeat([]shard.Due{{Stored: shard.Stored{Size: size}}}, 1000)
+		if n := len(firstBatch(slices.Values(due))); n != want {
+			t.Errorf("a batch has %d messages of %d bytes, want %d", n, size, want)
+		}
+	}
+}
+
 // TestDeadlines: sessions and Wills end when their time has come, although nobody sends the shard
 // anything.
 func TestDeadlines(t *testing.T) {
