@@ -105,3 +105,41 @@ func TestRoomIsNotPromisedTwice(t *testing.T) {
 		t.Error("shard 2 should fit only where shard 1 does not go")
 	}
 }
+
+// TestLastCopyOfAFileStays: b is replaced while c lacks a file. It stays without a vote until one of these things happens.
+func TestLastCopyOfAFileStays(t *testing.T) {
+	for name, end := range map[string]func(*rig, *Survey){
+		"the file is repaired":    func(x *rig, s *Survey) { x.revive("b"); s.Damaged[1] = []string{"b"} },
+		"b is removed":            func(x *rig, _ *Survey) { x.set("b", true, true) },
+		"b has a new disk":        func(x *rig, _ *Survey) { x.Up("b", "new", 9) },
+		"another replica is away": func(x *rig, _ *Survey) { x.die("d"); x.pass(time.Hour) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			worldtest.Run(t, func(t *testing.T) {
+				x, size := newBacklogRig(t, nil, "c b d"), map[uint32]uint64{1: 9}
+				damaged := Survey{Size: size, Backlog: size, Damaged: map[uint32][]string{1: {"c"}}}
+				survey := damaged
+				x.control.c.Survey = func(context.Context) Survey { return survey }
+				expectWait := func(steps string) {
+					t.Helper()
+					if waits, got := x.finish(), x.taken(); got != steps || !strings.Contains(waits, "b may have the last intact copy") {
+						t.Fatalf("steps %q, want %q; waits for %q", got, steps, waits)
+					}
+				}
+				x.set("a", true, false)
+				x.die("b")
+				x.pass(time.Hour)
+				expectWait("place, add e/d, demote b/d, vote e/d")
+				x.die("e")
+				survey = Survey{Size: map[uint32]uint64{1: 0}} // nobody answers
+				expectWait("")
+				x.revive("e")
+				survey = damaged
+				end(x, &survey)
+				x.next()
+				x.next()
+				x.expect("remove b/d, place", "c/d e/d d/d")
+			})
+		})
+	}
+}

@@ -83,6 +83,9 @@ func (s *shards) Reconfigure(_ context.Context, r *shoalpb.ReconfigureRequest) (
 	case shoalpb.ReconfigureRequest_CHANGE_ADD_VOTER:
 		s.note("vote " + r.Server)
 		all[at].Voter = true
+	case shoalpb.ReconfigureRequest_CHANGE_DEMOTE:
+		s.note("demote " + r.Server)
+		all[at].Voter = false
 	case shoalpb.ReconfigureRequest_CHANGE_REMOVE:
 		s.note("remove " + r.Server)
 		all = slices.Delete(slices.Clone(all), at, at+1)

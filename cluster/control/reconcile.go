@@ -25,7 +25,7 @@ import (
 //	Place{joining, leaving}    the joining node opens an empty replica
 //	ADD_NONVOTER joining       it gets the log, or a snapshot and the log
 //	ADD_VOTER joining          once it is caught up
-//	REMOVE leaving
+//	REMOVE leaving             or DEMOTE first: see retire
 //	Place{replicas}            the leaving node deletes its replica
 //
 // If the leaving replica is down, it is removed just before ADD_VOTER. Otherwise the group would have four voters
@@ -309,10 +309,12 @@ func (r *reconciler) advanceMove(ctx context.Context, id uint32, p directory.Pla
 		return &stalledError{err}
 	}
 	joining, joined := s.Find(p.Joining)
-	_, remains := s.Find(p.Leaving)
+	leaving, remains := s.Find(p.Leaving)
 	switch {
 	case p.Joining != "" && joining.Voter && !remains:
 		return r.endMove(ctx, id, p, p.Finished(), "moved a replica")
+	case remains && !leaving.Voter && (p.Joining == "" || joining.Voter):
+		return r.retire(ctx, id, p, s)
 	case joined && !joining.Voter && r.mayResume(p.Joining) && r.hasBacklog(ctx, id):
 		return &stalledError{fmt.Errorf("%s is down; its copy goes on if it is back within %v", raftgroup.NodeOf(p.Joining), resumeTimeout)}
 	case p.Joining != "" && (!r.canJoin(p.Joining) || !joining.Voter && r.isFull(p)):
@@ -331,8 +333,8 @@ func (r *reconciler) advanceMove(ctx context.Context, id uint32, p directory.Pla
 		if err := r.checkCaughtUp(id, s, joining); err != nil {
 			return err
 		}
-		if r.countUp(p.Leaving) == 0 && canLeaveFirst(s, p.Leaving, p.Joining) {
-			return r.reconfigure(ctx, id, shoalpb.ReconfigureRequest_CHANGE_REMOVE, p.Leaving)
+		if leaving.Voter && r.countUp(p.Leaving) == 0 && canLeaveFirst(s, p.Leaving, p.Joining) {
+			return r.retire(ctx, id, p, s)
 		}
 		return r.reconfigure(ctx, id, shoalpb.ReconfigureRequest_CHANGE_ADD_VOTER, p.Joining)
 	case remains:
@@ -361,7 +363,7 @@ func (r *reconciler) removeLeaving(ctx context.Context, id uint32, p directory.P
 			return err
 		}
 	}
-	return r.reconfigure(ctx, id, shoalpb.ReconfigureRequest_CHANGE_REMOVE, p.Leaving)
+	return r.retire(ctx, id, p, s)
 }
 
 // checkCaughtUp returns nil if the joining replica of a shard is alive and caught up.

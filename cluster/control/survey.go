@@ -18,6 +18,8 @@ type Survey struct {
 	Size map[uint32]uint64
 	// Backlog is how much of Size is in the files of long queues. Copying them may take hours.
 	Backlog map[uint32]uint64
+	// Damaged has, for each shard, the nodes that wait for another replica's copy of such a file.
+	Damaged map[uint32][]string
 	// Down is the longest time that any node has counted since a process has ended: see DownFor.
 	Down map[lease.Member]time.Duration
 }

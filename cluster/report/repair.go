@@ -159,8 +159,11 @@ func Survey(ctx context.Context, n *Reporter, reserve uint64) control.Survey {
 }
 
 func surveyOf(shards int, statuses map[string]Status, reserve uint64) control.Survey {
-	s := control.Survey{Room: map[string]uint64{}, Size: map[uint32]uint64{}, Backlog: map[uint32]uint64{}, Down: map[lease.Member]time.Duration{}}
-	sizes, backlogs := make(map[string]uint64), make(map[string]uint64)
+	s := control.Survey{
+		Room: map[string]uint64{}, Size: map[uint32]uint64{}, Backlog: map[uint32]uint64{},
+		Damaged: map[uint32][]string{}, Down: map[lease.Member]time.Duration{},
+	}
+	sizes, backlogs, damaged := make(map[string]uint64), make(map[string]uint64), make(map[string][]string)
 	for node, status := range statuses {
 		if status.DiskFree > 0 {
 			s.Room[node] = status.DiskFree - min(status.DiskFree, reserve)
@@ -168,6 +171,9 @@ func surveyOf(shards int, statuses map[string]Status, reserve uint64) control.Su
 		for _, g := range status.Groups {
 			sizes[g.Group] = max(sizes[g.Group], g.FileBytes, uint64(g.Bytes)) // the file lacks the newest messages
 			backlogs[g.Group] = max(backlogs[g.Group], g.BacklogBytes)
+			if g.AwaitedFiles > 0 {
+				damaged[g.Group] = append(damaged[g.Group], node)
+			}
 		}
 		for _, x := range status.Nodes {
 			m := lease.Member{Node: x.Node, Boot: x.Boot}
@@ -176,7 +182,7 @@ func surveyOf(shards int, statuses map[string]Status, reserve uint64) control.Su
 	}
 	for id := range uint32(shards) {
 		name := raftgroup.Name(id + 1)
-		s.Size[id+1], s.Backlog[id+1] = sizes[name]+backlogs[name], backlogs[name]
+		s.Size[id+1], s.Backlog[id+1], s.Damaged[id+1] = sizes[name]+backlogs[name], backlogs[name], damaged[name]
 	}
 	return s
 }

@@ -75,10 +75,10 @@ func TestRepairStates(t *testing.T) {
 func TestSurvey(t *testing.T) {
 	s := surveyOf(1, map[string]Status{
 		"a": {DiskFree: 100, Groups: []GroupStatus{{Group: "shard-1", FileBytes: 50, Bytes: 20}}, Nodes: []NodeStatus{{Node: "d", Boot: 2, DownSeconds: 7}}},
-		"b": {DiskFree: 10, Groups: []GroupStatus{{Group: "shard-1", Bytes: 30, BacklogBytes: 900}}, Nodes: []NodeStatus{{Node: "d", Boot: 2, DownSeconds: 3}}},
+		"b": {DiskFree: 10, Groups: []GroupStatus{{Group: "shard-1", Bytes: 30, BacklogBytes: 900, AwaitedFiles: 1}}, Nodes: []NodeStatus{{Node: "d", Boot: 2, DownSeconds: 3}}},
 		"c": {},
 	}, 40)
-	if fmt.Sprint(s.Room, s.Size, s.Backlog) != "map[a:60 b:0] map[1:950] map[1:900]" || s.Down[lease.Member{Node: "d", Boot: 2}] != 7*time.Second {
+	if fmt.Sprint(s.Room, s.Size, s.Backlog, s.Damaged) != "map[a:60 b:0] map[1:950] map[1:900] map[1:[b]]" || s.Down[lease.Member{Node: "d", Boot: 2}] != 7*time.Second {
 		t.Errorf("%+v", s)
 	}
 }

@@ -125,6 +125,8 @@ type GroupStatus struct {
 	// BacklogBytes is the size of the files of its long queues. Copy is set while it fetches them.
 	BacklogBytes uint64        `json:"backlog_bytes,omitempty"`
 	Copy         *CopyProgress `json:"copy,omitempty"`
+	// AwaitedFiles counts those that are damaged or missing here, and that another replica may have.
+	AwaitedFiles int `json:"awaited_files,omitempty"`
 }
 
 // Status returns the present status of this node.
@@ -186,6 +188,11 @@ func groupStatus(g *raftgroup.Replica) GroupStatus {
 		size, free := g.State().Usage()
 		s.FileBytes = size - min(size, free)
 		s.BacklogBytes, s.Copy = g.State().PartUsage().DiskBytes, copyProgress(g.Parts.Status().Copy)
+		for _, p := range leader.BadPartsOf(leader.Replica{Replica: g}) {
+			if !p.Lost {
+				s.AwaitedFiles++
+			}
+		}
 		leader.Replica{Replica: g}.Read(func(m *leader.Machine) {
 			stats := m.Stats()
 			s.Sessions, s.Queued, s.Retained, s.Outbox = stats.Sessions, stats.Queued, stats.Retained, stats.OutboxEntries
