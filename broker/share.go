@@ -138,6 +138,9 @@ func (c *conn) takeShared(m *shoalpb.Message, g *subscriptions.Grant, p *shoalpb
 	c.io.Lock()
 	defer c.unlockAndReport()
 	if qos == 0 {
+		if c.delayShared(session.Delivery{Retain: retain, Identifiers: g.IDs, Message: m}) {
+			return notDropped, false
+		}
 		f := message.NewFanout(m)
 		defer f.Free()
 		reason := c.appendQoS0(f, retain, g.IDs)
@@ -163,6 +166,22 @@ func (c *conn) takeShared(m *shoalpb.Message, g *subscriptions.Grant, p *shoalpb
 	d.Message = shoalpb.Clone(m) // it may share its memory with a whole request
 	c.enqueue(d)
 	return notDropped, c.trackLag()
+}
+
+// delayShared keeps a QoS 0 delivery behind the member's queue, and reports whether it does. It keeps none that
+// the member refuses, because the next one has to be asked now. Locked.
+func (c *conn) delayShared(d session.Delivery) bool {
+	out := c.outgoing
+	if out == nil || out.session.Queued() == 0 && !out.hasDelayed() || c.phase.Load() != phaseServing {
+		return false
+	}
+	d.After = out.session.LastSeq()
+	if !c.mayReceive(d.Message) || c.format.maxPacket > 0 && !c.fitsMaxPacket(&d) || !c.mustDelay(&d) {
+		return false
+	}
+	d.Message = shoalpb.Clone(d.Message)
+	c.delay(d)
+	return true
 }
 
 // isFullFor reports whether the queue would have to drop a message for d. Locked.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/shoalmq/shoal/broker/brokertest"
@@ -282,4 +283,21 @@ func TestSharedMessagesKeepNoRequest(t *testing.T) {
 	if took := heaptest.Live() - before; took > 5<<20 {
 		t.Errorf("200 messages of 10 bytes take %d bytes", took)
 	}
+}
+
+// TestSharedOrderAcrossQoS: QoS 0 waits behind a member's queue.
+func TestSharedOrderAcrossQoS(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := startPiped(t)
+		member, pub := n.connect(packet.V5, "m", mqtttest.ReceiveMaximum(1)), n.connect(packet.V5, "p")
+		member.Subscribe(share, 1)
+		levels := []packet.QoS{1, 1, 0, 0, 1, 0}
+		for i, qos := range levels {
+			pub.Publish("a/b", fmt.Sprint(i), qos)
+		}
+		pub.ExpectNothing()
+		for i, qos := range levels {
+			expectOne(t, member, fmt.Sprint(i), qos)
+		}
+	})
 }
