@@ -151,7 +151,7 @@ func (out *outgoing) unexpiredMessage(d *session.Delivery) (m *shoalpb.Message, 
 	ms := uint64(left / time.Millisecond)
 	return &shoalpb.Message{
 		Topic: d.Message.Topic, Payload: d.Message.Payload, Properties: d.Message.Properties, Qos: d.Message.Qos,
-		Retain: d.Message.Retain, ExpiryMs: &ms, Publisher: d.Message.Publisher,
+		Retain: d.Message.Retain, ExpiryMs: &ms, Publisher: d.Message.Publisher, User: d.Message.User,
 	}, true
 }
 
