@@ -88,7 +88,7 @@ func skipMessage(r *request, b connector.Skip) (connector.Skipped, error) {
 		}
 		return connector.Skipped{}, &Refusal{http.StatusNotFound, "the connectors of this node cannot skip messages"}
 	})
-	r.logChange(err, "connector", b.Name, "id", done.Message.ID, "set_aside", done.IsSetAside)
+	r.logChange(err, "connector", b.Name, "id", done.Message.ID, "set_aside", done.IsSetAside, "dropped", done.IsDropped)
 	return done, err
 }
 

@@ -29,7 +29,9 @@ one. "shoal connector retry" sends it again later.`,
 			return err
 		}
 		outcome := "is set aside"
-		if !s.IsSetAside {
+		if s.IsDropped {
+			outcome = "is dropped: there was no room to set it aside"
+		} else if !s.IsSetAside {
 			outcome = "has reached the target after all, and is not set aside"
 		}
 		_, err := fmt.Fprintf(cmd.OutOrStdout(), "message %s on %s %s\n", s.Message.ID, quoteName(s.Message.Topic), outcome)

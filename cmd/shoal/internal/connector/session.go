@@ -39,7 +39,8 @@ type Session struct {
 
 	paused        atomic.Bool
 	setAsideCount atomic.Uint64
-	stateChanged  task.Signal // see StateChanged
+	dropped       atomic.Uint64 // how many messages the queue has lost
+	stateChanged  task.Signal   // see StateChanged
 }
 
 // sessionError is a failure of the cluster, not of the other system. The session has to be opened again.
@@ -59,6 +60,7 @@ func (s *Session) begin(cluster string, i *shoalpb.ConnectorInfo) {
 
 func (s *Session) follow(i *shoalpb.ConnectorInfo) {
 	s.setAsideCount.Store(i.SetAside)
+	s.dropped.Store(i.Session.Dropped)
 	if s.paused.Swap(i.State.Paused) != i.State.Paused {
 		s.stateChanged.Set()
 	}
@@ -124,6 +126,28 @@ type rejection struct {
 // setAside finishes entries and keeps their messages for the operator. It returns when that is committed.
 // Only then may later entries be written: a position in the target would hide these from the next owner.
 func (s *Session) setAside(ctx context.Context, list []rejection) error {
+	store := s.storeRejected
+	if s.isSkipping(list) {
+		store = s.storeSkipped
+	}
+	if err := store(ctx, list); err != nil {
+		return err
+	}
+	s.setAsideCount.Add(uint64(len(list)))
+	s.job.rejected.Add(uint64(len(list)))
+	for i := range list {
+		s.endBlame(list[i].Seq, skipSetAside)
+	}
+	if now := time.Now(); now.Sub(s.rejectionLogged) >= logInterval {
+		s.rejectionLogged = now
+		s.job.log.Warn("the target of a connector rejects messages; they are set aside", "messages", len(list), "topic", shorten(list[0].Message.Topic), "reason", list[0].reason,
+			"remedy", "list them with: shoal connector set-aside "+s.job.Name)
+	}
+	return nil
+}
+
+// storeRejected commits the commands of setAside.
+func (s *Session) storeRejected(ctx context.Context, list []rejection) error {
 	if err := s.checkSetAsideRoom(ctx); err != nil {
 		return err
 	}
@@ -143,16 +167,6 @@ func (s *Session) setAside(ctx context.Context, list []rejection) error {
 		if err := s.change(ctx, c); err != nil {
 			return setAsideError(err, len(list) > len(c.Entries)+len(rest))
 		}
-	}
-	s.setAsideCount.Add(uint64(len(list)))
-	s.job.rejected.Add(uint64(len(list)))
-	for i := range list {
-		s.endBlame(list[i].Seq, skipSetAside)
-	}
-	if now.Sub(s.rejectionLogged) >= logInterval {
-		s.rejectionLogged = now
-		s.job.log.Warn("the target of a connector rejects messages; they are set aside", "messages", len(list), "topic", shorten(list[0].Message.Topic), "reason", list[0].reason,
-			"remedy", "list them with: shoal connector set-aside "+s.job.Name)
 	}
 	return nil
 }

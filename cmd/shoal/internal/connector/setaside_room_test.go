@@ -1,10 +1,15 @@
 package connector
 
 import (
+	"context"
+	"errors"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -41,5 +46,59 @@ func TestBlockingConnectorDropsNoRejectedMessage(t *testing.T) {
 		r.must(err)
 		r.awaitRows("1")
 		r.awaitStatus("the counts", func(s Status) bool { return s.SetAside == 1 && s.SetAsideDropped == 0 })
+	})
+}
+
+// startBlockedWithoutRoom starts a connector that can set no more messages aside, and whose target fails until it is mended.
+func startBlockedWithoutRoom(t *testing.T, policy shoalpb.QueuePolicy, maxAttempts int) (r *rig, id string, isMended *atomic.Bool) {
+	isMended = new(atomic.Bool)
+	r = startRig(t, func(r *rig, d *Definition) {
+		r.target.rejects, d.Queue.Messages, d.Queue.Policy, d.MaxAttempts = "bad", 3, policy, maxAttempts
+		d.Kind = Writing{opener(func(ctx context.Context, from target.Source) (target.Writer, error) {
+			w, err := r.target.Open(ctx, from)
+			return hookedWriter{w, func(ctx context.Context, w target.Writer, batch []target.Message) error {
+				if string(batch[0].Payload) == "blocker" && !isMended.Load() {
+					return &target.Failure{IsSuspect: true, Err: errors.New("500")}
+				}
+				return w.Write(ctx, batch)
+			}}, err
+		})}
+	})
+	r.publish("t/x", 1, "bad1", "bad2", "bad3")
+	r.awaitRows()
+	r.publish("t/x", 1, "blocker")
+	return r, r.awaitStatus("it blocks", func(s Status) bool { return s.BlockedBy != nil }).BlockedBy.ID, isMended
+}
+
+func TestSkipWithoutRoom(t *testing.T) {
+	skip := func(r *rig, id string, want skipOutcome) {
+		r.t.Helper()
+		j := r.m.currentJobs()[0]
+		j.requestSkip(id)
+		time.Sleep(skipTimeout)
+		if got := j.requestSkip(id); got != want {
+			r.t.Errorf("the outcome is %s, not %s", got, want)
+		}
+	}
+	worldtest.Run(t, func(t *testing.T) {
+		r, id, _ := startBlockedWithoutRoom(t, shoalpb.QueuePolicy_QUEUE_POLICY_DROP_NEW, 0)
+		skip(r, id, skipDropped)
+	})
+	worldtest.Run(t, func(t *testing.T) {
+		r, id, _ := startBlockedWithoutRoom(t, shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK, 0)
+		skip(r, id, skipRefused)
+		_, err := r.m.Discard(t.Context(), Selection{Name: "c", All: true})
+		r.must(err)
+		skip(r, id, skipSetAside)
+	})
+}
+
+// TestMaxAttemptsWithoutRoom: a message that cannot be set aside is written when the target works again.
+func TestMaxAttemptsWithoutRoom(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		r, _, isMended := startBlockedWithoutRoom(t, shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK, 1)
+		r.awaitLog("no room to set more aside")
+		isMended.Store(true)
+		r.awaitRows("blocker")
 	})
 }

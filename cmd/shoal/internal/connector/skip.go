@@ -3,7 +3,9 @@ package connector
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/shoalmq/shoal/cluster/task"
@@ -21,8 +23,10 @@ type Skip struct {
 // Skipped is the result of a Skip.
 type Skipped struct {
 	Message Blocker `json:"message"`
-	// IsSetAside is false if the target has taken the message after all.
+	// IsSetAside is false if the target has taken the message after all, or with IsDropped.
 	IsSetAside bool `json:"set_aside"`
+	// IsDropped: there was no room to set it aside.
+	IsDropped bool `json:"dropped,omitempty"`
 }
 
 // skipOutcome is the answer to SkipQuestion.
@@ -33,6 +37,8 @@ const (
 	skipPending   skipOutcome = "pending"
 	skipSetAside  skipOutcome = "set-aside"
 	skipDelivered skipOutcome = "delivered"
+	skipDropped   skipOutcome = "dropped"
+	skipRefused   skipOutcome = "refused" // there is no room, and it must not be dropped
 )
 
 // skipRequest is the last Skip that a job has accepted. While it is pending, id is that of the Blocker.
@@ -57,8 +63,10 @@ func (m *Manager) Skip(ctx context.Context, q Skip) (Skipped, error) {
 			return Skipped{}, err
 		case outcome == skipUnknown:
 			return Skipped{}, Conflict{fmt.Errorf("message %s no longer blocks connector %s on node %s: see shoal connector show %[2]s", q.ID, q.Name, s.Node)}
+		case outcome == skipRefused:
+			return Skipped{}, Conflict{fmt.Errorf("connector %s has no room to set message %s aside: retry or discard some, and repeat this", q.Name, q.ID)}
 		case outcome != skipPending:
-			return Skipped{*s.BlockedBy, outcome == skipSetAside}, nil
+			return Skipped{*s.BlockedBy, outcome == skipSetAside, outcome == skipDropped}, nil
 		}
 	}
 	return Skipped{}, fmt.Errorf("message %s is not set aside yet; node %s does that when it reaches the target again: see shoal connector show %s", q.ID, s.Node, q.Name)
@@ -111,6 +119,10 @@ func (m *Manager) AnswerSkip(query []byte) ([]byte, error) {
 func (j *job) requestSkip(id string) skipOutcome {
 	j.mu.Lock()
 	defer j.mu.Unlock()
+	if j.skip == (skipRequest{id, skipRefused}) {
+		j.skip = skipRequest{} // the next request tries again
+		return skipRefused
+	}
 	if b := j.progress.BlockedBy; b != nil && b.ID == id && j.skip.outcome != skipPending {
 		j.skip = skipRequest{id, skipPending}
 		if j.session.stateChanged.Set(); j.interrupt != nil {
@@ -121,4 +133,35 @@ func (j *job) requestSkip(id string) skipOutcome {
 		return skipUnknown
 	}
 	return j.skip.outcome
+}
+
+// isSkipping reports whether an operator waits for one of these entries to be set aside.
+func (s *Session) isSkipping(list []rejection) bool {
+	s.job.mu.Lock()
+	defer s.job.mu.Unlock()
+	return s.job.skip.outcome == skipPending && slices.ContainsFunc(list, func(r rejection) bool { return r.Seq == s.blame.seq })
+}
+
+// storeSkipped is storeRejected for such entries. It finds the operator's answer, because the shard does not say what it drops.
+func (s *Session) storeSkipped(ctx context.Context, list []rejection) error {
+	inventory := s.job.node.Inventory
+	before, err := inventory.Connector(ctx, s.Client(), 0, 0)
+	if err != nil {
+		return sessionError{fmt.Errorf("read its state: %w", err)}
+	}
+	if err := s.storeRejected(ctx, list); err != nil {
+		if !errors.As(err, new(sessionError)) {
+			s.job.mu.Lock()
+			s.job.skip.outcome = skipRefused
+			s.job.mu.Unlock()
+		}
+		return err
+	}
+	switch after, err := inventory.Connector(ctx, s.Client(), 0, 0); {
+	case err != nil:
+		s.endBlame(s.blame.seq, skipUnknown)
+	case after.GetLastSetAside() == before.GetLastSetAside():
+		s.endBlame(s.blame.seq, skipDropped)
+	}
+	return nil
 }

@@ -125,6 +125,9 @@ func (p *pump) giveUp(ctx context.Context, w target.Writer) error {
 	err := p.setAside(ctx, p.pending[i:i+1], target.Rejections{{Seq: seq, Reason: reason}})
 	if err == nil {
 		p.backoff = 0
+	} else if !errors.As(err, new(sessionError)) { // there is no room, but the target may take it by now
+		s.failed(err)
+		return nil
 	}
 	return err
 }
