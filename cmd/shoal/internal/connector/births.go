@@ -40,6 +40,9 @@ type birthKeeper struct {
 	hasEvicted   bool
 	// edgeNodes are by the hash of their birth's topic.
 	edgeNodes map[uint64]edgeNode
+	// dropped follows that of the session, and lostAt is when it last rose. Any birth may have been among those messages.
+	dropped uint64
+	lostAt  time.Time
 }
 
 type edgeNode struct {
@@ -62,6 +65,7 @@ func loadBirths(ctx context.Context, s *Session) (*birthKeeper, error) {
 	}
 	k := &birthKeeper{
 		session: s, requestsRebirth: MappingOf(s.job.Kind).Options.RequestRebirth, births: sparkplug.NewBirths(maxBirthBytes), edgeNodes: map[uint64]edgeNode{},
+		dropped: i.Session.Dropped,
 	}
 	for _, n := range i.State.Notes {
 		k.births.Restore(sparkplug.Note{Key: n.Key, Value: n.Value})
@@ -74,6 +78,9 @@ func loadBirths(ctx context.Context, s *Session) (*birthKeeper, error) {
 func (k *birthKeeper) prepare(ctx context.Context, batch []target.Message) error {
 	if k == nil {
 		return nil
+	}
+	if n := k.session.dropped.Load(); n > k.dropped {
+		k.dropped, k.lostAt = n, time.Now()
 	}
 	prune := sync.OnceValue(func() error { return k.prune(ctx) })
 	for i := range batch {
@@ -132,14 +139,15 @@ func (k *birthKeeper) commit(ctx context.Context) error {
 	return k.session.change(ctx, c)
 }
 
-// watchEdgeNode asks an edge node for its births if data show that one was missed.
+// watchEdgeNode asks an edge node for its births if data show that one was missed, or the queue may have lost one.
 func (k *birthKeeper) watchEdgeNode(t sparkplug.Topic, m *target.Message) {
 	key := topic.Hash(t.OfNode("NBIRTH"))
 	node := k.edgeNodes[key]
 	switch {
 	case t.Type == "NBIRTH" || t.Type == "NDEATH":
 		node.isDead = !t.IsBirth()
-	case t.IsData() && time.Since(node.askedAt) >= rebirthInterval && m.Received.After(node.askedAt) && (node.isDead || lacksNames(t, m)):
+	case t.IsData() && time.Since(node.askedAt) >= rebirthInterval && m.Received.After(node.askedAt) &&
+		(node.isDead || node.askedAt.Before(k.lostAt) || lacksNames(t, m)):
 		node.askedAt = time.Now()
 		k.session.job.node.PublishQoS0(&shoalpb.Message{Topic: t.OfNode("NCMD"), Payload: sparkplug.RebirthRequest(node.askedAt), Publisher: k.session.Client()})
 	default:
@@ -147,6 +155,7 @@ func (k *birthKeeper) watchEdgeNode(t sparkplug.Topic, m *target.Message) {
 	}
 	if len(k.edgeNodes) >= maxEdgeNodes {
 		clear(k.edgeNodes)
+		k.lostAt = time.Time{} // or all would be asked again and again
 	}
 	k.edgeNodes[key] = node
 }

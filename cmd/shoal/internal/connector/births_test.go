@@ -11,6 +11,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/field"
 	tt "github.com/shoalmq/shoal/cmd/shoal/internal/connector/targettest"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // mappedModel is a model that reads Sparkplug B.
@@ -127,4 +128,31 @@ func TestRebirthIsRequestedOnlyIfAllowed(t *testing.T) {
 			wantRequests(2)
 		})
 	}
+}
+
+// TestRebirthIsRequestedAfterALoss: the aliases of a dropped birth have names, but the wrong ones.
+func TestRebirthIsRequestedAfterALoss(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		r := startRig(t, func(r *rig, d *Definition) {
+			mapping, err := field.NewMapping(field.Options{Each: "sparkplug", RequestRebirth: true})
+			r.must(err)
+			d.Topics, d.Kind = []string{"spBv1.0/#"}, Writing{mappedModel{r.target, mapping}}
+			d.Queue.Messages, d.Queue.Policy = 3, shoalpb.QueuePolicy_QUEUE_POLICY_DROP_NEW
+		})
+		r.publishSparkplug("birth")
+		r.awaitMetrics(1)
+		_, err := r.m.Pause(t.Context(), "c")
+		r.must(err)
+		r.publishSparkplug("birth", "birth", "birth", "swapped-birth")
+		_, err = r.m.Resume(t.Context(), "c")
+		r.must(err)
+		r.awaitMetrics(4)
+		for range 2 {
+			r.publishSparkplug("swapped-data")
+			time.Sleep(rebirthInterval + time.Second)
+		}
+		if n := strings.Count(strings.Join(r.target.payloads(), ""), "Node Control/Rebirth"); n != 1 {
+			t.Errorf("%d requests", n)
+		}
+	})
 }
