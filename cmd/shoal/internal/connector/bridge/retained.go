@@ -22,6 +22,9 @@ type refresh struct {
 	isBusy bool
 	// wasEarly: there has been a refresh without a pause, so another follows at the first one.
 	wasEarly bool
+	// liveTopics has the hashes of the topics on which retained messages of QoS 1 have come before that. Their copies may be
+	// behind a backlog, and a repeat is better than a loss.
+	liveTopics map[uint64]bool
 }
 
 // replay recognizes the retained messages that follow a SUBACK and that this cluster has already. With Retain As Published
@@ -81,7 +84,7 @@ func (c *connection) continueRefresh() {
 		delete(s.subscribed, filter)
 	}
 	if s.isDue, c.refresh.wasEarly = true, isBusy; !isBusy {
-		s.toRefresh = nil
+		s.toRefresh, c.refresh.liveTopics = nil, nil
 	}
 }
 
@@ -126,9 +129,24 @@ func (c *connection) readRetained(r *replay, filter string, from session.Retaine
 	})
 }
 
+// mayBeOfBacklog fills liveTopics until an early refresh, and then reports whether p is on one of them.
+func (c *connection) mayBeOfBacklog(p *packet.Publish) bool {
+	if !p.Retain || p.QoS != packet.QoS1 || len(c.setup.toRefresh) == 0 {
+		return false
+	}
+	f, key := &c.refresh, maphash.Bytes(seed, p.Topic)
+	if f.liveTopics == nil {
+		f.liveTopics = map[uint64]bool{}
+	}
+	if !f.wasEarly && len(f.liveTopics) < maxReplayValues {
+		f.liveTopics[key] = true
+	}
+	return f.wasEarly && f.liveTopics[key]
+}
+
 // isReplayed reports whether a message of the other broker is a retained one that this cluster has, or is about to replace.
 func (c *connection) isReplayed(p *packet.Publish) bool {
-	r := c.replay
+	r, mayBeLive := c.replay, c.mayBeOfBacklog(p)
 	if r == nil || !p.Retain {
 		return false
 	}
@@ -151,7 +169,7 @@ func (c *connection) isReplayed(p *packet.Publish) bool {
 		r.quietIntervals = 0
 	}
 	if payload == have.payload {
-		return !p.HasExpiry || p.QoS > packet.QoS0 // a missed message may have renewed it
+		return !mayBeLive && (!p.HasExpiry || p.QoS > packet.QoS0) // a missed message may have renewed it
 	}
 	// Otherwise the brokers would swap their values.
 	c.takeEntries()

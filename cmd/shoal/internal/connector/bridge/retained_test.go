@@ -101,3 +101,24 @@ func TestCopiesOfRetainedMessages(t *testing.T) {
 		p.want(p.gotThere(), "a")
 	})
 }
+
+// TestRefreshWithinABacklog: a queued message with an unchanged payload is not taken for the copy, which comes last.
+func TestRefreshWithinABacklog(t *testing.T) {
+	runPair(t, "QoS 1", faults{}, func(p *pair) {
+		const backlog = 2600 // at 200 a second, longer than maxRefreshDelay
+		p.start(Config{In: inRules})
+		p.other.Set(faults{IsDown: true})
+		for range backlog {
+			p.retainThere("down/a", "on", 1)
+		}
+		p.retainThere("down/a", "off", 1)
+		p.other.Set(faults{BytesPerSecond: 800})
+		var got []string
+		for end := time.Now().Add(time.Minute); !slices.Contains(got, "off") && time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+			got = append(got, p.gotHere()...)
+		}
+		if n := slices.Index(got, "off"); n != backlog {
+			p.t.Errorf("%d of %d messages have come", n, backlog)
+		}
+	})
+}
