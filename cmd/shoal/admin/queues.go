@@ -132,6 +132,9 @@ func showQueue(r *request) (QueuePage, error) {
 	}
 	page, now := QueuePage{Queued: reply.Queued, OnDisk: reply.OnDisk, Items: []QueuedMessage{}, Next: reply.Next}, time.Now()
 	for _, m := range reply.Messages {
+		if mqtt.IsConnector(whose.session()) {
+			unpin(m)
+		}
 		page.Items = append(page.Items, queuedMessage(m, now))
 	}
 	for _, x := range reply.Missing {

@@ -9,6 +9,7 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/sparkplug"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // These limit the decoding for one answer, because a small payload can be a large document.
@@ -79,5 +80,13 @@ func decodeRetained(topic string, m *RetainedMessage) {
 		if p, err := sparkplug.Decode(append([]byte(m.Payload), m.PayloadBase64...), nil); err == nil {
 			m.Sparkplug, _ = p.JSON(t, time.Now().Add(-time.Duration(m.AgeSeconds)*time.Second), maxDecodedBytes)
 		}
+	}
+}
+
+// unpin removes the names that a connector has attached to a retried message, unless its payload is truncated.
+func unpin(q *shoalpb.QueuedMessage) {
+	if m := q.Message; q.PayloadBytes == uint64(len(m.Payload)) {
+		m.Payload, _ = sparkplug.Unpin(m.Payload)
+		q.PayloadBytes = uint64(len(m.Payload))
 	}
 }
