@@ -46,7 +46,7 @@ func queuedMessages(c *conversion, s *setting) error {
 	n, err := c.limit(s, maxCount)
 	if c.remarks.forget(s); n == 0 || n > maxQueued {
 		n = maxQueued
-		c.remarks.add(note, s, "a queue still ends at 2GiB, and all queues together at max-total-queued-messages and memory-limit")
+		c.remarks.add(note, s, "a queue still ends at 2GiB. Without max-queued-messages and max-queued-bytes, only the disks limit that of a persistent session")
 	}
 	c.limits.client.MaxQueuedMessages = n
 	return err
