@@ -32,6 +32,8 @@ type refresh struct {
 type replay struct {
 	// values has this cluster's retained messages whose topics have not come yet, by the hash of the topic.
 	values map[uint64]retainedValue
+	// exactlyOnce has the Topic Filters of the rules that have brought one of them with QoS 2.
+	exactlyOnce []string
 	// reading counts the Topic Filters that are being read into values.
 	reading int
 	// isAsked: the open SUBSCRIBE asks for retained messages. expected has the granted filters that did.
@@ -101,32 +103,46 @@ func (c *connection) beginReplay(subscriptions section.Routes) {
 	for _, in := range c.in {
 		if slices.ContainsFunc(subscriptions, func(s section.Route) bool { return topic.Intersects(s.Filter, in.Filter) }) {
 			c.replay.reading++
-			c.readRetained(c.replay, in.OtherFilter(), session.RetainedCursor{})
+			c.readRetained(c.replay, in, session.RetainedCursor{})
 		}
 	}
 }
 
 // readRetained reads the pages from a cursor on. A value that it cannot read is only published once more.
-func (c *connection) readRetained(r *replay, filter string, from session.RetainedCursor) {
+func (c *connection) readRetained(r *replay, in section.Route, from session.RetainedCursor) {
 	var page session.RetainedPage
 	done := c.mailbox.expect(func(err error) error {
 		for _, m := range page.Messages {
+			if m.Qos == 2 && m.Publisher == c.session.Client() && !slices.Contains(r.exactlyOnce, in.Filter) {
+				r.exactlyOnce = append(r.exactlyOnce, in.Filter)
+			}
 			key := maphash.String(seed, m.Topic)
 			if _, isNewer := r.values[key]; !isNewer {
 				r.values[key] = retainedValue{payload: maphash.Bytes(seed, m.Payload), goesOut: m.Publisher != c.session.Client() && c.out.Match(m.Topic)}
 			}
 		}
 		if err == nil && !page.Next.Done && len(r.values) < maxReplayValues && c.replay == r {
-			c.readRetained(r, filter, page.Next)
+			c.readRetained(r, in, page.Next)
 		} else {
 			r.reading, c.setup.isDue = r.reading-1, true
 		}
 		return nil
 	})
-	c.session.ReadRetained(filter, from, func(messages []*shoalpb.Message, next session.RetainedCursor, err error) {
+	c.session.ReadRetained(in.OtherFilter(), from, func(messages []*shoalpb.Message, next session.RetainedCursor, err error) {
 		page = session.RetainedPage{Messages: messages, Next: next}
 		done(err)
 	})
+}
+
+// skipsRefresh reports whether a filter must not be refreshed, because it has retained messages of QoS 2. Their copies look
+// like new messages, so they could be doubled.
+func (c *connection) skipsRefresh(filter string) bool {
+	if !c.isReady || !c.connack.SessionPresent || !slices.ContainsFunc(c.replay.exactlyOnce, func(f string) bool { return topic.Intersects(f, filter) }) {
+		return false
+	}
+	c.warn("a bridge does not fetch retained messages that it has missed, because that could double those of QoS 2", "topic", filter,
+		"remedy", "give the topics of QoS 0 a rule of their own, or set no-retained-refresh")
+	return true
 }
 
 // mayBeOfBacklog fills liveTopics until an early refresh, and then reports whether p is on one of them.

@@ -17,7 +17,7 @@ func TestRetainedAfterAnOutage(t *testing.T) {
 			for _, n := range numbers(20) {
 				p.retainThere("down/"+n, "old", 0)
 			}
-			p.retainThere("down/same", "same", 2)
+			p.retainThere("down/same", "same", 1)
 			if p.start(c); len(p.gotHere()) != 21 {
 				p.t.Error("retained messages are missing")
 			}
@@ -35,7 +35,7 @@ func TestRetainedAfterAnOutage(t *testing.T) {
 				p.define(2, c)
 			})
 			p.want(p.gotHere(), "next owner")
-			p.retainThere("down/same", "same", 2)
+			p.retainThere("down/same", "same", 1)
 			p.expectLocal("local/same same")
 		})
 	}
@@ -45,11 +45,11 @@ func TestRetainedAfterAnOutage(t *testing.T) {
 		p.retainThere("down/a", "missed", 0)
 		p.other.Set(faults{})
 		for _, n := range numbers(70) {
-			p.retainThere("down/busy", n, 2)
+			p.retainThere("down/busy", n, 1)
 			time.Sleep(200 * time.Millisecond)
 		}
 		got := p.gotHere()
-		if p.settle(); !slices.Contains(got, "missed") || len(got)+len(p.gotHere()) != 71 {
+		if p.settle(); !slices.Contains(got, "missed") || len(slices.Compact(slices.Sorted(slices.Values(append(got, p.gotHere()...))))) != 71 {
 			p.t.Errorf("got %q", got)
 		}
 	})
@@ -58,6 +58,27 @@ func TestRetainedAfterAnOutage(t *testing.T) {
 		p.outage(func() { p.retainThere("down/a", "missed", 0) })
 		p.want(p.gotHere())
 	})
+}
+
+// TestNoRefreshBesideQoS2: only the rule without retained messages of QoS 2 asks for copies.
+func TestNoRefreshBesideQoS2(t *testing.T) {
+	for _, version := range []string{"5", "3.1.1"} {
+		runPair(t, version, faults{}, func(p *pair) {
+			orders, values := inRules[0], inRules[0]
+			orders.Topic, values.Topic = "orders/#", "values/#"
+			p.retainThere("down/orders/1", "once", 2)
+			p.start(Config{Version: version, In: []section.Rule{orders, values}})
+			p.other.Set(faults{IsDown: true})
+			p.retainThere("down/orders/2", "missed", 0)
+			p.retainThere("down/values/1", "fetched", 0)
+			if version == "5" { // after a lost CONNACK the bridge subscribes again, which in MQTT 3 always brings copies
+				time.Sleep(time.Second)
+			}
+			p.other.Set(faults{})
+			p.settle()
+			p.want(p.gotHere(), "once", "fetched")
+		})
+	}
 }
 
 // TestRetainedInBothDirections: the brokers agree after the first connection, and after a change on either side.

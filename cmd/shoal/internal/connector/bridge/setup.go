@@ -72,6 +72,9 @@ func (c *connection) planSetup(ctx context.Context) error {
 			return c.planSetup(ctx)
 		}
 	}
+	if c.subscribedAt != c.server {
+		clear(c.granted)
+	}
 	c.setup = setup{
 		isDue: true, subscribed: map[string]bool{}, notedFilters: state.RemoteFilters, notedIncarnation: state.RemoteIncarnation,
 		mustRelease: state.RemoteIncarnation != state.Incarnation && min(c.maxQoS, highestQoS(c.out)) == packet.QoS2,
@@ -217,6 +220,12 @@ func (c *connection) subscribe(ctx context.Context, missing section.Routes) erro
 	if c.replay.reading > 0 {
 		return nil
 	}
+	first := missing[0].Filter
+	noRefresh := c.config.NoRetainedRefresh || c.skipsRefresh(first)
+	if _, isGranted := c.granted[first]; isGranted && noRefresh && c.isReady && c.refused[first] == nil && slices.Contains(c.setup.notedFilters, first) {
+		c.setup.subscribed[first], c.setup.isDue = true, true
+		return c.continueSetup(ctx)
+	}
 	filters := slices.Clone(c.setup.notedFilters)
 	for _, r := range missing {
 		if !slices.Contains(filters, r.Filter) {
@@ -228,7 +237,7 @@ func (c *connection) subscribe(ctx context.Context, missing section.Routes) erro
 	}
 	c.isSubscribing = !c.isReady
 	sub := packet.Subscription{Filter: missing[0].Filter, QoS: missing[0].QoS, NoLocal: true, RetainAsPublished: true}
-	if c.config.NoRetainedRefresh {
+	if noRefresh {
 		sub.RetainHandling = 1
 	} else if !c.isReady && c.connack.SessionPresent { // the backlog comes first
 		sub.RetainHandling, c.setup.toRefresh = 2, append(c.setup.toRefresh, sub.Filter)
