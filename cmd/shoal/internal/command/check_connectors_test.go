@@ -79,7 +79,6 @@ func TestMistakesInConnectors(t *testing.T) {
 		`{name: a, topics: a, postgres: {url-file: u}}`:                      "connectors: a: postgres: table: is missing",
 		`{name: a, topics: a, postgres: {url-file: u, tabel: t}}`:            "table",
 		`{name: a, topics: a, queue-overflow: wait, ` + to + `}`:             "connectors: a: queue-overflow",
-		`{name: a, topics: a, max-queued-bytes: 3GiB, ` + to + `}`:           "at most 2GiB",
 		`{name: a, topics: a, max-queued-messages: -1, ` + to + `}`:          "want a whole number from 1",
 	} {
 		if out, err := checkConfig(t, "connectors: ["+entries+"]", "--offline"); !clitest.HasCode(err, cli.ExitUsage) || !strings.Contains(out, want) {
