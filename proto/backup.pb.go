@@ -25,17 +25,14 @@ const (
 
 // BackupBlock is one block of the file. Exactly one field is set.
 type BackupBlock struct {
-	state    protoimpl.MessageState `protogen:"open.v1"`
-	Head     *BackupHead            `protobuf:"bytes,1,opt,name=head,proto3" json:"head,omitempty"`
-	Shard    *BackupShard           `protobuf:"bytes,2,opt,name=shard,proto3" json:"shard,omitempty"`
-	Rows     *Load                  `protobuf:"bytes,3,opt,name=rows,proto3" json:"rows,omitempty"`
-	ShardEnd *BackupShardEnd        `protobuf:"bytes,4,opt,name=shard_end,json=shardEnd,proto3" json:"shard_end,omitempty"`
-	End      *BackupEnd             `protobuf:"bytes,5,opt,name=end,proto3" json:"end,omitempty"`
-	Users    *BackupUsers           `protobuf:"bytes,6,opt,name=users,proto3" json:"users,omitempty"`
-	// tail, in files of format 2, is an encoded LoadTail, compressed with zstd.
-	Tail []byte `protobuf:"bytes,7,opt,name=tail,proto3" json:"tail,omitempty"`
-	// tail_records is how many records tail has.
-	TailRecords   uint32 `protobuf:"varint,8,opt,name=tail_records,json=tailRecords,proto3" json:"tail_records,omitempty"`
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Head          *BackupHead            `protobuf:"bytes,1,opt,name=head,proto3" json:"head,omitempty"`
+	Shard         *BackupShard           `protobuf:"bytes,2,opt,name=shard,proto3" json:"shard,omitempty"`
+	Rows          *Load                  `protobuf:"bytes,3,opt,name=rows,proto3" json:"rows,omitempty"`
+	ShardEnd      *BackupShardEnd        `protobuf:"bytes,4,opt,name=shard_end,json=shardEnd,proto3" json:"shard_end,omitempty"`
+	End           *BackupEnd             `protobuf:"bytes,5,opt,name=end,proto3" json:"end,omitempty"`
+	Users         *BackupUsers           `protobuf:"bytes,6,opt,name=users,proto3" json:"users,omitempty"`
+	Tail          *BackupTail            `protobuf:"bytes,7,opt,name=tail,proto3" json:"tail,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -112,16 +109,64 @@ func (x *BackupBlock) GetUsers() *BackupUsers {
 	return nil
 }
 
-func (x *BackupBlock) GetTail() []byte {
+func (x *BackupBlock) GetTail() *BackupTail {
 	if x != nil {
 		return x.Tail
 	}
 	return nil
 }
 
-func (x *BackupBlock) GetTailRecords() uint32 {
+// BackupTail, in files of format 2, is a piece of a queue's tail.
+type BackupTail struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// data is an encoded LoadTail, compressed with zstd.
+	Data []byte `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
+	// records is how many that has.
+	Records       uint32 `protobuf:"varint,2,opt,name=records,proto3" json:"records,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BackupTail) Reset() {
+	*x = BackupTail{}
+	mi := &file_backup_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BackupTail) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BackupTail) ProtoMessage() {}
+
+func (x *BackupTail) ProtoReflect() protoreflect.Message {
+	mi := &file_backup_proto_msgTypes[1]
 	if x != nil {
-		return x.TailRecords
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BackupTail.ProtoReflect.Descriptor instead.
+func (*BackupTail) Descriptor() ([]byte, []int) {
+	return file_backup_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *BackupTail) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
+func (x *BackupTail) GetRecords() uint32 {
+	if x != nil {
+		return x.Records
 	}
 	return 0
 }
@@ -145,7 +190,7 @@ type BackupHead struct {
 
 func (x *BackupHead) Reset() {
 	*x = BackupHead{}
-	mi := &file_backup_proto_msgTypes[1]
+	mi := &file_backup_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -157,7 +202,7 @@ func (x *BackupHead) String() string {
 func (*BackupHead) ProtoMessage() {}
 
 func (x *BackupHead) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_proto_msgTypes[1]
+	mi := &file_backup_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -170,7 +215,7 @@ func (x *BackupHead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupHead.ProtoReflect.Descriptor instead.
 func (*BackupHead) Descriptor() ([]byte, []int) {
-	return file_backup_proto_rawDescGZIP(), []int{1}
+	return file_backup_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *BackupHead) GetFormat() uint32 {
@@ -241,7 +286,7 @@ type BackupShard struct {
 
 func (x *BackupShard) Reset() {
 	*x = BackupShard{}
-	mi := &file_backup_proto_msgTypes[2]
+	mi := &file_backup_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -253,7 +298,7 @@ func (x *BackupShard) String() string {
 func (*BackupShard) ProtoMessage() {}
 
 func (x *BackupShard) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_proto_msgTypes[2]
+	mi := &file_backup_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -266,7 +311,7 @@ func (x *BackupShard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupShard.ProtoReflect.Descriptor instead.
 func (*BackupShard) Descriptor() ([]byte, []int) {
-	return file_backup_proto_rawDescGZIP(), []int{2}
+	return file_backup_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *BackupShard) GetShard() uint32 {
@@ -316,7 +361,7 @@ type BackupShardEnd struct {
 
 func (x *BackupShardEnd) Reset() {
 	*x = BackupShardEnd{}
-	mi := &file_backup_proto_msgTypes[3]
+	mi := &file_backup_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -328,7 +373,7 @@ func (x *BackupShardEnd) String() string {
 func (*BackupShardEnd) ProtoMessage() {}
 
 func (x *BackupShardEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_proto_msgTypes[3]
+	mi := &file_backup_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -341,7 +386,7 @@ func (x *BackupShardEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupShardEnd.ProtoReflect.Descriptor instead.
 func (*BackupShardEnd) Descriptor() ([]byte, []int) {
-	return file_backup_proto_rawDescGZIP(), []int{3}
+	return file_backup_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *BackupShardEnd) GetShard() uint32 {
@@ -375,7 +420,7 @@ type BackupEnd struct {
 
 func (x *BackupEnd) Reset() {
 	*x = BackupEnd{}
-	mi := &file_backup_proto_msgTypes[4]
+	mi := &file_backup_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -387,7 +432,7 @@ func (x *BackupEnd) String() string {
 func (*BackupEnd) ProtoMessage() {}
 
 func (x *BackupEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_proto_msgTypes[4]
+	mi := &file_backup_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -400,7 +445,7 @@ func (x *BackupEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupEnd.ProtoReflect.Descriptor instead.
 func (*BackupEnd) Descriptor() ([]byte, []int) {
-	return file_backup_proto_rawDescGZIP(), []int{4}
+	return file_backup_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *BackupEnd) GetCounts() *BackupCounts {
@@ -430,7 +475,7 @@ type BackupCounts struct {
 
 func (x *BackupCounts) Reset() {
 	*x = BackupCounts{}
-	mi := &file_backup_proto_msgTypes[5]
+	mi := &file_backup_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -442,7 +487,7 @@ func (x *BackupCounts) String() string {
 func (*BackupCounts) ProtoMessage() {}
 
 func (x *BackupCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_proto_msgTypes[5]
+	mi := &file_backup_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -455,7 +500,7 @@ func (x *BackupCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupCounts.ProtoReflect.Descriptor instead.
 func (*BackupCounts) Descriptor() ([]byte, []int) {
-	return file_backup_proto_rawDescGZIP(), []int{5}
+	return file_backup_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *BackupCounts) GetSessions() uint64 {
@@ -532,16 +577,19 @@ var File_backup_proto protoreflect.FileDescriptor
 
 const file_backup_proto_rawDesc = "" +
 	"\n" +
-	"\fbackup.proto\x12\bshoal.v1\x1a\fstream.proto\x1a\vusers.proto\"\xca\x02\n" +
+	"\fbackup.proto\x12\bshoal.v1\x1a\fstream.proto\x1a\vusers.proto\"\xbd\x02\n" +
 	"\vBackupBlock\x12(\n" +
 	"\x04head\x18\x01 \x01(\v2\x14.shoal.v1.BackupHeadR\x04head\x12+\n" +
 	"\x05shard\x18\x02 \x01(\v2\x15.shoal.v1.BackupShardR\x05shard\x12\"\n" +
 	"\x04rows\x18\x03 \x01(\v2\x0e.shoal.v1.LoadR\x04rows\x125\n" +
 	"\tshard_end\x18\x04 \x01(\v2\x18.shoal.v1.BackupShardEndR\bshardEnd\x12%\n" +
 	"\x03end\x18\x05 \x01(\v2\x13.shoal.v1.BackupEndR\x03end\x12+\n" +
-	"\x05users\x18\x06 \x01(\v2\x15.shoal.v1.BackupUsersR\x05users\x12\x12\n" +
-	"\x04tail\x18\a \x01(\fR\x04tail\x12!\n" +
-	"\ftail_records\x18\b \x01(\rR\vtailRecords\"\xb0\x01\n" +
+	"\x05users\x18\x06 \x01(\v2\x15.shoal.v1.BackupUsersR\x05users\x12(\n" +
+	"\x04tail\x18\a \x01(\v2\x14.shoal.v1.BackupTailR\x04tail\":\n" +
+	"\n" +
+	"BackupTail\x12\x12\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\x12\x18\n" +
+	"\arecords\x18\x02 \x01(\rR\arecords\"\xb0\x01\n" +
 	"\n" +
 	"BackupHead\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x0e\n" +
@@ -589,33 +637,35 @@ func file_backup_proto_rawDescGZIP() []byte {
 	return file_backup_proto_rawDescData
 }
 
-var file_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_backup_proto_goTypes = []any{
 	(*BackupBlock)(nil),    // 0: shoal.v1.BackupBlock
-	(*BackupHead)(nil),     // 1: shoal.v1.BackupHead
-	(*BackupShard)(nil),    // 2: shoal.v1.BackupShard
-	(*BackupShardEnd)(nil), // 3: shoal.v1.BackupShardEnd
-	(*BackupEnd)(nil),      // 4: shoal.v1.BackupEnd
-	(*BackupCounts)(nil),   // 5: shoal.v1.BackupCounts
-	(*Load)(nil),           // 6: shoal.v1.Load
-	(*BackupUsers)(nil),    // 7: shoal.v1.BackupUsers
-	(*LoadSent)(nil),       // 8: shoal.v1.LoadSent
+	(*BackupTail)(nil),     // 1: shoal.v1.BackupTail
+	(*BackupHead)(nil),     // 2: shoal.v1.BackupHead
+	(*BackupShard)(nil),    // 3: shoal.v1.BackupShard
+	(*BackupShardEnd)(nil), // 4: shoal.v1.BackupShardEnd
+	(*BackupEnd)(nil),      // 5: shoal.v1.BackupEnd
+	(*BackupCounts)(nil),   // 6: shoal.v1.BackupCounts
+	(*Load)(nil),           // 7: shoal.v1.Load
+	(*BackupUsers)(nil),    // 8: shoal.v1.BackupUsers
+	(*LoadSent)(nil),       // 9: shoal.v1.LoadSent
 }
 var file_backup_proto_depIdxs = []int32{
-	1, // 0: shoal.v1.BackupBlock.head:type_name -> shoal.v1.BackupHead
-	2, // 1: shoal.v1.BackupBlock.shard:type_name -> shoal.v1.BackupShard
-	6, // 2: shoal.v1.BackupBlock.rows:type_name -> shoal.v1.Load
-	3, // 3: shoal.v1.BackupBlock.shard_end:type_name -> shoal.v1.BackupShardEnd
-	4, // 4: shoal.v1.BackupBlock.end:type_name -> shoal.v1.BackupEnd
-	7, // 5: shoal.v1.BackupBlock.users:type_name -> shoal.v1.BackupUsers
-	5, // 6: shoal.v1.BackupShardEnd.counts:type_name -> shoal.v1.BackupCounts
-	8, // 7: shoal.v1.BackupShardEnd.heard:type_name -> shoal.v1.LoadSent
-	5, // 8: shoal.v1.BackupEnd.counts:type_name -> shoal.v1.BackupCounts
-	9, // [9:9] is the sub-list for method output_type
-	9, // [9:9] is the sub-list for method input_type
-	9, // [9:9] is the sub-list for extension type_name
-	9, // [9:9] is the sub-list for extension extendee
-	0, // [0:9] is the sub-list for field type_name
+	2,  // 0: shoal.v1.BackupBlock.head:type_name -> shoal.v1.BackupHead
+	3,  // 1: shoal.v1.BackupBlock.shard:type_name -> shoal.v1.BackupShard
+	7,  // 2: shoal.v1.BackupBlock.rows:type_name -> shoal.v1.Load
+	4,  // 3: shoal.v1.BackupBlock.shard_end:type_name -> shoal.v1.BackupShardEnd
+	5,  // 4: shoal.v1.BackupBlock.end:type_name -> shoal.v1.BackupEnd
+	8,  // 5: shoal.v1.BackupBlock.users:type_name -> shoal.v1.BackupUsers
+	1,  // 6: shoal.v1.BackupBlock.tail:type_name -> shoal.v1.BackupTail
+	6,  // 7: shoal.v1.BackupShardEnd.counts:type_name -> shoal.v1.BackupCounts
+	9,  // 8: shoal.v1.BackupShardEnd.heard:type_name -> shoal.v1.LoadSent
+	6,  // 9: shoal.v1.BackupEnd.counts:type_name -> shoal.v1.BackupCounts
+	10, // [10:10] is the sub-list for method output_type
+	10, // [10:10] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_backup_proto_init() }
@@ -631,7 +681,7 @@ func file_backup_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_backup_proto_rawDesc), len(file_backup_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   6,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1763,6 +1763,47 @@ func (m *BackupBlock) findUnknown() string {
 			return name
 		}
 	}
+	if m.Tail != nil {
+		if name := m.Tail.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+// PresentFields has bit i set if the field with index i in the descriptor is set.
+func (m *BackupBlock) PresentFields() (bits uint64) {
+	if m.Head != nil {
+		bits |= 1 << 0
+	}
+	if m.Shard != nil {
+		bits |= 1 << 1
+	}
+	if m.Rows != nil {
+		bits |= 1 << 2
+	}
+	if m.ShardEnd != nil {
+		bits |= 1 << 3
+	}
+	if m.End != nil {
+		bits |= 1 << 4
+	}
+	if m.Users != nil {
+		bits |= 1 << 5
+	}
+	if m.Tail != nil {
+		bits |= 1 << 6
+	}
+	return bits
+}
+
+func (m *BackupTail) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "BackupTail"
+	}
 	return ""
 }
 

@@ -190,6 +190,8 @@ func (m *Skip) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *BackupBlock) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
+func (m *BackupTail) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
 func (m *BackupHead) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *BackupShard) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }

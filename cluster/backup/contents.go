@@ -119,8 +119,8 @@ func (r *Reader) skipRecords(s *Shard, progress func()) error {
 		switch {
 		case err != nil:
 			return err
-		case len(b.Tail) > 0:
-			s.tails, s.backlog = cmp.Or(s.tails, at), s.backlog+uint64(b.TailRecords)
+		case b.Tail != nil:
+			s.tails, s.backlog = cmp.Or(s.tails, at), s.backlog+uint64(b.Tail.GetRecords())
 			progress()
 		case b.Rows != nil && (s.tails != position{} || len(b.Rows.Tails) > 0):
 			return inconsistent(fmt.Sprintf("the records of shard %d are out of order", s.Begin.Shard))

@@ -171,7 +171,7 @@ func (r *Restore) eachRecord(source uint32, take func(*shoalpb.Load) error) erro
 	from, err := continueAt(r.File, shard.rows, buffered)
 	for err == nil {
 		var b *shoalpb.BackupBlock
-		if b, err = from.Next(); err != nil || b.ShardEnd != nil || len(b.Tail) > 0 {
+		if b, err = from.Next(); err != nil || b.ShardEnd != nil || b.Tail != nil {
 			break
 		}
 		if b.Rows == nil {

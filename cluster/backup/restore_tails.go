@@ -63,8 +63,8 @@ func (r *Restore) loadTail(ctx context.Context, source uint32, t *shoalpb.LoadTa
 
 func unpackTail(decoder *zstd.Decoder, b *shoalpb.BackupBlock) (*shoalpb.LoadTail, error) {
 	t := &shoalpb.LoadTail{}
-	data, err := decoder.DecodeAll(b.Tail, nil)
-	if err != nil || t.UnmarshalVT(data) != nil || len(t.Records) == 0 || len(t.Records) != int(b.TailRecords) {
+	data, err := decoder.DecodeAll(b.Tail.Data, nil)
+	if err != nil || t.UnmarshalVT(data) != nil || len(t.Records) == 0 || len(t.Records) != int(b.Tail.GetRecords()) {
 		return nil, inconsistent("a block of a long queue cannot be decoded")
 	}
 	return t, nil

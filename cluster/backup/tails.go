@@ -103,5 +103,5 @@ func (p *packer) pack(l *shoalpb.Load) (*shoalpb.BackupBlock, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &shoalpb.BackupBlock{Tail: p.encoder.EncodeAll(data, nil), TailRecords: uint32(len(l.Tails[0].Records))}, nil
+	return &shoalpb.BackupBlock{Tail: &shoalpb.BackupTail{Data: p.encoder.EncodeAll(data, nil), Records: uint32(len(l.Tails[0].Records))}}, nil
 }

@@ -146,7 +146,7 @@ func TestTailsAreNotLeftOut(t *testing.T) {
 	if _, err := Read(bytes.NewReader(written(t, slices.Concat(blocks[:i], blocks[i+1:])...))); !errors.Is(err, errInconsistent) {
 		t.Errorf("a run is missing: %v", err)
 	}
-	blocks[i].Tail = blocks[i].Tail[:20]
+	blocks[i].Tail.Data = blocks[i].Tail.Data[:20]
 	if err := newShards(t, 1).restore(t, written(t, blocks...), -1); !errors.Is(err, errInconsistent) {
 		t.Errorf("a run is cut off: %v", err)
 	}
