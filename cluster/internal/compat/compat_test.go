@@ -139,7 +139,7 @@ func TestBytesAreKnown(t *testing.T) {
 	opaque := strings.Fields(`Message.payload Message.properties ConnectorNote.value Fence.slots ShardMeta.slots
 		LoadQueue.queue QueueRow.queue SessionRow.queue RouteChange.seats RouteTarget.seats RuleList.rules
 		AskRequest.query AskReply.answer HelloReply.status WatchReply.events TunnelFrame.data
-		BackupBlock.tail PartRow.records Refill.records RemovedRecords.bits`)
+		BackupTail.data PartRow.records Refill.records RemovedRecords.bits`)
 	found := map[string]bool{}
 	eachMessage(func(m protoreflect.MessageDescriptor) {
 		for i := 0; m.ParentFile().Path() != "storage.proto" && i < m.Fields().Len(); i++ {
