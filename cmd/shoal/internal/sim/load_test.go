@@ -90,7 +90,11 @@ func (l *load) addClients(r *rand.Rand) {
 	add("kept1", servertest.Role{Topic: "t/kept/*", QoS: 1, Retain: true, Clean: oneIn(r, 3)})
 	add("kept2", servertest.Role{Topic: "t/kept/*", QoS: 2, Retain: true, Will: oneIn(r, 2)})
 	if oneIn(r, 5) {
-		add("burst", servertest.Role{Topic: "burst", QoS: 1, Burst: 1000})
+		burst := 1000
+		if l.w.tails.PartBytes > 0 { // each message may become a file, and the simulated disks keep all files open
+			burst = 100
+		}
+		add("burst", servertest.Role{Topic: "burst", QoS: 1, Burst: burst})
 		add("fast", servertest.Role{Filter: "burst", QoS: 1, Clean: oneIn(r, 2)})
 	}
 }
