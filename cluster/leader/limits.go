@@ -55,11 +55,21 @@ const (
 	diskMaxAge     = 4 * task.Grid
 	diskIdleMaxAge = time.Minute
 
-	// refillRecords and refillBytes bound one page of a tail, because other clients' messages wait behind it in the log.
-	// With refillsInFlight pages, one is read while the other is committed.
-	refillRecords   = 1024
-	refillBytes     = 128 << 10
-	refillsInFlight = 2
+	// A page of a tail is small, because other clients' messages wait behind it. It has minRefillRecords for each
+	// refillCommitTime that the disks and the network take, so that slow ones do not slow the reader. It has at most
+	// maxRefillRecords, and refillRecordBytes for each record that it may have.
+	minRefillRecords  = 256
+	maxRefillRecords  = 1024
+	refillRecordBytes = 256
+	refillCommitTime  = 2 * time.Millisecond
+	// maxRefillRest bounds the rest after a page, so that a backlog also drains on a busy node.
+	maxRefillRest = 5 * time.Millisecond
+	// A tail gets refillsPerArrival records back at once for each new one. So it shrinks at least as fast as it grew,
+	// if its reader can follow. For that, refillsInFlight pages may be under way.
+	refillsPerArrival = 2
+	refillsInFlight   = 2
+	// maxOwedRecords bounds the burst after a slow reader has let them add up. It must exceed what is in flight.
+	maxOwedRecords = 8 * maxRefillRecords
 	// refillRetryDelay is how long a tail pauses if its file cannot be read.
 	refillRetryDelay = time.Second
 	// maxKeptBlocks bounds the blocks that stay in memory between pages. If more tails are read, each page reads its own.

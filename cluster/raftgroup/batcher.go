@@ -60,6 +60,8 @@ type batcher struct {
 	onCommit func(time.Duration)
 	// known is Config.Known, and may be nil.
 	known func() (bool, <-chan struct{})
+	// fastest is changed only by complete.
+	fastest recentMinimum
 
 	// Owned by run:
 	lastEntryAt time.Time // time of the last entry
@@ -258,13 +260,20 @@ func (b *batcher) complete(ctx context.Context) {
 	for {
 		select {
 		case f := <-b.out:
-			if f.answer() && b.onCommit != nil {
-				b.onCommit(time.Since(f.at))
+			if f.answer() {
+				b.noteCommit(time.Since(f.at))
 			}
 			<-b.slots
 		case <-ctx.Done():
 			return
 		}
+	}
+}
+
+func (b *batcher) noteCommit(took time.Duration) {
+	b.fastest.add(took)
+	if b.onCommit != nil {
+		b.onCommit(took)
 	}
 }
 

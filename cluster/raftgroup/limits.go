@@ -42,6 +42,9 @@ const (
 	// leave unanswered.
 	maxQueuedProposals = 256
 
+	// recentSamples is how many commits show the speed of the disks. Some of them are small, and meet idle processors.
+	recentSamples = 64
+
 	// firstElectionDelay is the least time that a replica waits for a leader after its start, and
 	// twice that the longest. Leaders reach a restarted node sooner.
 	firstElectionDelay = 500 * time.Millisecond

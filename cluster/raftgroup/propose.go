@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -75,6 +76,10 @@ func commit(ctx context.Context, propose func(context.Context, *shoalpb.Proposal
 
 // Waiting is the number of proposals that are not in an entry yet.
 func (g *Replica) Waiting() int { return len(g.batcher.in) }
+
+// FastestCommit returns the shortest time in which this replica has lately committed an entry, or 0 before the first.
+// That is about what the disks and the network take.
+func (g *Replica) FastestCommit() time.Duration { return g.batcher.fastest.load() }
 
 // CheckBatch returns an error for an encoded Batch that would stop every replica if it were
 // committed. So a faulty peer harms only itself.

@@ -18,6 +18,8 @@ type Refill struct {
 	Spool, From, To uint64
 	// Messages and Bytes are the room in the head. A single record may be larger.
 	Messages, Bytes int
+	// End is the offset that the next new record will get.
+	End uint64
 }
 
 // Refills visits the tails that want a refill now.
@@ -30,7 +32,7 @@ func (m *machine) Refills(yield func(Refill) bool) {
 		if !low {
 			messages, bytes = min(m.headLimit(t.session), int(m.refillShare())), m.tails.sizes.headBytes
 		}
-		if !yield(Refill{t.session.client, t.spool.ID(), t.spool.Cursor(), t.spool.SealedEnd(messages), messages, bytes}) {
+		if !yield(Refill{t.session.client, t.spool.ID(), t.spool.Cursor(), t.spool.SealedEnd(messages), messages, bytes, t.spool.End()}) {
 			return
 		}
 	}
