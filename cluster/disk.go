@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"sync"
@@ -108,6 +109,21 @@ func (n *Node) readDisk() (err error) {
 	n.diskOpen.Store(true)
 	n.view.RaiseVersion(version)
 	return n.dir.Failed()
+}
+
+// raiseDiskFormat gives the data directory its newest format, once no node can go back to an earlier release.
+func (n *Node) raiseDiskFormat(ctx context.Context) {
+	for ctx.Err() == nil {
+		changed := n.view.Changed.Next()
+		if n.view.Format() >= stream.FormatLosses {
+			_ = n.dir.RaiseFormat() // a failed write ends the node through diskFailed
+			return
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+	}
 }
 
 // logEngine returns the engine with which the log is opened. The first release cannot read a log of

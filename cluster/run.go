@@ -28,6 +28,7 @@ func (n *Node) run(ctx context.Context) {
 		n.tasks.Run(n.runShards)
 		n.tasks.Run(n.runCheckpoints)
 		n.tasks.Run(n.clearBirthPromise)
+		n.tasks.Run(n.raiseDiskFormat)
 		n.tasks.Run(n.control.CountAbsences)
 		n.tasks.Run(n.view.Visible.Run)
 		n.tasks.Run(func(ctx context.Context) {

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/shoalmq/shoal/storage/durable"
 	"github.com/shoalmq/shoal/storage/internal/partfile"
@@ -56,6 +57,8 @@ type Dir struct {
 	health *durable.Health
 	disk   string // the disk id, which never changes
 	codec  func() *partfile.Codec
+	// isRaised says that the identity has partsFormat. The committer reads it, and must not wait for mu.
+	isRaised atomic.Bool
 
 	mu        sync.Mutex
 	id        Identity
@@ -120,6 +123,7 @@ func (d *Dir) load() error {
 		return err
 	}
 	d.id, d.disk = id, id.DiskID
+	d.isRaised.Store(id.Format >= partsFormat)
 	if err := removeLeftovers(d.path, &id); err != nil || id.NodeID == d.opt.NodeID {
 		return err
 	}
@@ -202,7 +206,17 @@ func (d *Dir) saveIdentity(id Identity) error {
 	}
 	d.opt.step("identity after")
 	d.id = id
+	d.isRaised.Store(id.Format >= partsFormat)
 	return nil
+}
+
+// RaiseFormat gives the directory the newest format, in which the log writes less. Earlier releases refuse it from then
+// on, so call it when no node can go back any more.
+func (d *Dir) RaiseFormat() error {
+	if d.isRaised.Load() {
+		return nil
+	}
+	return d.updateIdentity(func(id *Identity) { id.Format = partsFormat })
 }
 
 // updateIdentity applies edit to a copy of the identity and saves the result.

@@ -54,6 +54,9 @@ func testConvertLog(t *testing.T) {
 		if otherEngine() == EngineSegments {
 			format = segmentsFormat
 		}
+		if testRaised {
+			format = partsFormat
+		}
 		if id, err := ReadIdentity(crashed); id.Format != format || err != nil {
 			t.Errorf("step %d: the directory has format %d, %v", i, id.Format, err)
 		}

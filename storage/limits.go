@@ -14,7 +14,7 @@ const Format = 3
 const (
 	boltFormat     = 1 // of bbolt files, and of directories that have only such files
 	segmentsFormat = 2 // the log has segments
-	partsFormat    = 3 // there are or were parts
+	partsFormat    = 3 // there may be parts, and commits in the head of the segments
 )
 
 const (

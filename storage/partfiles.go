@@ -105,10 +105,8 @@ func (p *Parts) changeNames(fn func() error) error {
 
 // prepare raises the format of the data directory, and creates the subdirectory. The caller holds namesMu.
 func (p *Parts) prepare() error {
-	if !p.prepared && p.dir.Identity().Format < partsFormat {
-		if err := p.dir.updateIdentity(func(id *Identity) { id.Format = partsFormat }); err != nil {
-			return err
-		}
+	if err := p.dir.RaiseFormat(); err != nil {
+		return err
 	}
 	err := os.Mkdir(p.path(), 0o700) // each time, because somebody may have deleted it
 	if exists := errors.Is(err, fs.ErrExist); exists && p.prepared {

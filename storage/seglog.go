@@ -11,6 +11,7 @@ import (
 	"slices"
 	"sort"
 	"sync"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
@@ -34,8 +35,9 @@ import (
 type segLog struct {
 	*durable.Segments
 	health     *durable.Health
-	slackBytes int64     // garbage that is always tolerated: see logSlackBytes
-	next       segCommit // memory for the next commit
+	isRaised   *atomic.Bool // that of the Dir
+	slackBytes int64        // garbage that is always tolerated: see logSlackBytes
+	next       segCommit    // memory for the next commit
 
 	mu        sync.RWMutex // only the committer writes, so it reads without a lock
 	groups    map[uint32]*segGroup
@@ -128,7 +130,7 @@ func openSegLog(path string, d *Dir) (*segLog, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.health, s.slackBytes = d.health, cmp.Or(d.opt.segmentBytes, logSlackBytes)
+	s.health, s.isRaised, s.slackBytes = d.health, &d.isRaised, cmp.Or(d.opt.segmentBytes, logSlackBytes)
 	if err := s.Start(d.health, d.opt.OpenFile, d.opt.ReserveBytes); err != nil {
 		_ = s.Close()
 		return nil, d.health.Fail(fmt.Errorf("open %s: %w", path, err))
@@ -194,6 +196,9 @@ func (s *segLog) commit(changes []*change) error {
 	}
 	if len(c.buf) == durable.CommitHeader {
 		return nil
+	}
+	if s.isRaised.Load() {
+		s.AllowCommitsInHead()
 	}
 	c.buf = slices.Grow(c.buf, durable.PageBytes) // Commit appends as much
 	if err := s.Commit(c.buf); err != nil {

@@ -26,7 +26,15 @@ func eachEngine(t *testing.T, test func(t *testing.T)) {
 			test(t)
 		})
 	}
+	t.Run("segments of format 3", func(t *testing.T) {
+		defer func(was LogEngine) { testEngine, testRaised = was, false }(testEngine)
+		testEngine, testRaised = EngineSegments, true
+		test(t)
+	})
 }
+
+// testRaised makes openDirWith raise the format of directories.
+var testRaised bool
 
 // logFile returns the name of the log of testEngine.
 func logFile() string { return logNames[testEngine] }
@@ -50,6 +58,9 @@ func openDirWith(t testing.TB, path string, o Options) *Dir {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = d.Close() })
+	if testRaised {
+		must(t, d.RaiseFormat())
+	}
 	return d
 }
 

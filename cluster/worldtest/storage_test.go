@@ -80,6 +80,7 @@ func (s *store) live(alive context.Context, acked *atomic.Pointer[promises]) err
 		s.checkpoint, s.install, s.append, s.addAndRemoveGroup,
 		func() error { return s.open(storage.EngineSegments) }, // converts the log
 		s.append, s.append, s.boot,
+		s.appendSmall, s.appendSmall, s.appendSmall, s.appendSmall, // every other one goes through the log's head
 	} {
 		if err := step(); err != nil || alive.Err() != nil {
 			return err
@@ -133,6 +134,11 @@ var (
 func (s *store) append() error {
 	s.last.entry++
 	return s.log.Group(1).StoreLog(&raft.Log{Index: s.last.entry, Term: 1, Data: manySectors})
+}
+
+func (s *store) appendSmall() error {
+	s.last.entry++
+	return s.log.Group(1).StoreLog(&raft.Log{Index: s.last.entry, Term: 1, Data: manySectors[:2*sectorBytes]})
 }
 
 func (s *store) checkpoint() error {

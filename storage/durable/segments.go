@@ -38,6 +38,7 @@ import (
 //     head are both right. The segments before it are used again only when it is durable.
 //   - What was read is made durable before the first commit: after the end of a process it may still
 //     be only in the page cache.
+//   - Every other small commit may become durable in the head first: see segments_head.go.
 //
 // One goroutine at a time may call the methods that write. ReadAt, Usage and Path are safe for
 // concurrent use.
@@ -59,6 +60,10 @@ type Segments struct {
 	head      [PageBytes]byte // memory for writeHead
 	readErr   error           // why load could not read a part of the file
 
+	headMayHold bool       // set by AllowCommitsInHead
+	headIsDirty bool       // the next flush will write the head
+	held        heldCommit // what load has found in the head; empty after Start
+
 	mu    sync.RWMutex
 	slots map[int64]int64 // by segment number: its slot in the file
 	free  []int64         // slots that can be reused
@@ -72,11 +77,6 @@ const (
 	commitMagic  = 0x746d6d63
 	commitAlign  = 8
 
-	headMagic   = 0x676f6c73
-	headVersion = 1
-	// headEnd is where the head has the end of the log: checksum 4, position 8. It is in the same
-	// sector as the rest, so it cannot be lost alone. Release 0.2.0 ignores it, and writes zeros.
-	headEnd      = 500
 	segmentMagic = 0x676d6573
 	numberBytes  = 16
 )
@@ -181,6 +181,9 @@ func (s *Segments) Start(h *Health, open OpenFunc, size int64) error {
 		}
 		s.free = append(s.free, place)
 	}
+	if err := s.placeHeld(); err != nil {
+		return err
+	}
 	if err := s.flush(); err != nil {
 		return err
 	}
@@ -189,6 +192,7 @@ func (s *Segments) Start(h *Health, open OpenFunc, size int64) error {
 
 // flush makes all writes durable.
 func (s *Segments) flush() error {
+	s.headIsDirty = false
 	s.health.notifySync(filepath.Base(s.path))
 	return fsync.With(s.path, s.f, func() error { return syncData(s.f) })
 }
@@ -221,23 +225,35 @@ func (s *Segments) Commit(b []byte) error {
 func (s *Segments) write(b []byte) error {
 	end := nextCommitAt(s.next, int64(len(b)-CommitHeader))
 	s.putHeader(b, s.next)
-	// The system need not read a page from the disk if all of it is written.
-	b = append(b, zeros[:-(s.next+int64(len(b)))&(PageBytes-1)]...)
-	saved := s.from
-	if s.savedFrom != saved {
-		if err := s.writeHead(saved); err != nil {
+	if s.fitsHead(len(b)) {
+		return s.writeThroughHead(b, end)
+	}
+	if s.savedFrom != s.from {
+		if err := s.writeHead(s.from); err != nil {
 			return err
 		}
 	}
-	if err := s.writeAt(b, s.next); err != nil {
+	if err := s.writeInPlace(b); err != nil {
 		return err
 	}
 	if err := s.flush(); err != nil {
 		return err
 	}
-	s.last, s.next, s.savedFrom, s.sealed = s.next, end, saved, false
+	s.advance(end)
+	s.headIsDirty = true
+	return s.writeHead(s.from)
+}
+
+// writeInPlace writes the next commit at its position, and zeros up to the end of the page. The system need not read
+// a page from the disk if all of it is written.
+func (s *Segments) writeInPlace(b []byte) error {
+	return s.writeAt(append(b, zeros[:-(s.next+int64(len(b)))&(PageBytes-1)]...), s.next)
+}
+
+// advance notes that the next commit, and the head's record of where reading begins, are durable.
+func (s *Segments) advance(end int64) {
+	s.last, s.next, s.savedFrom, s.sealed = s.next, end, s.from, false
 	s.release()
-	return s.writeHead(saved)
 }
 
 // release frees the slots of the segments that the durable head no longer needs.
@@ -317,6 +333,7 @@ func (s *Segments) ReadAt(b []byte, at int64) error {
 			return fmt.Errorf("segment %d: %w", number, errNoSegment)
 		}
 		_, err := s.f.ReadAt(b, s.offset(place)+off)
+		s.held.overlay(b, number*s.segmentBytes+off)
 		return err
 	})
 }
@@ -411,7 +428,14 @@ func (s *Segments) putHeader(b []byte, at int64) {
 // readHeader reads the header of a commit. ok is false if none is at the position.
 func (s *Segments) readHeader(at int64) (length int64, sum uint32, ok bool) {
 	var b [CommitHeader]byte
-	if !s.read(b[:], at) || binary.LittleEndian.Uint32(b[:]) != commitMagic || binary.LittleEndian.Uint32(b[4:]) != s.checksum(at, b[8:]) {
+	if !s.read(b[:], at) {
+		return 0, 0, false
+	}
+	return s.parseHeader(b[:], at)
+}
+
+func (s *Segments) parseHeader(b []byte, at int64) (length int64, sum uint32, ok bool) {
+	if binary.LittleEndian.Uint32(b) != commitMagic || binary.LittleEndian.Uint32(b[4:]) != s.checksum(at, b[8:CommitHeader]) {
 		return 0, 0, false
 	}
 	return int64(binary.LittleEndian.Uint64(b[8:])), binary.LittleEndian.Uint32(b[16:]), true
@@ -471,54 +495,6 @@ func (s *Segments) findCommitIn(number, at int64, b []byte) int64 {
 		}
 	}
 	return 0
-}
-
-// writeHead writes that the log goes from a position to s.next. All of that must be durable.
-func (s *Segments) writeHead(from int64) error {
-	b := binary.LittleEndian.AppendUint32(s.head[:0], headMagic)
-	b = binary.LittleEndian.AppendUint32(b, 0)
-	b = binary.LittleEndian.AppendUint32(b, headVersion)
-	b = binary.LittleEndian.AppendUint64(b, uint64(s.segmentBytes))
-	b = binary.LittleEndian.AppendUint64(b, uint64(from))
-	b = append(b, byte(len(s.disk)))
-	b = append(b, s.disk...)
-	binary.LittleEndian.PutUint32(b[4:], Checksum(b[8:]))
-	binary.LittleEndian.PutUint64(s.head[headEnd+4:], uint64(s.next))
-	binary.LittleEndian.PutUint32(s.head[headEnd:], s.checksum(headEnd, s.head[headEnd+4:headEnd+12]))
-	_, err := s.f.WriteAt(s.head[:], 0)
-	return err
-}
-
-func (s *Segments) readHead(disk string) error {
-	b := make([]byte, PageBytes)
-	if _, err := s.f.ReadAt(b, 0); err != nil {
-		return fmt.Errorf("head: %w", err)
-	}
-	const fixed = 29
-	end := fixed + int(b[fixed-1])
-	switch {
-	case binary.LittleEndian.Uint32(b) != headMagic || binary.LittleEndian.Uint32(b[4:]) != Checksum(b[8:end]):
-		return fmt.Errorf("the head is damaged")
-	case binary.LittleEndian.Uint32(b[8:]) != headVersion:
-		return fmt.Errorf("has version %d, this program knows %d", binary.LittleEndian.Uint32(b[8:]), headVersion)
-	}
-	s.segmentBytes, s.from = int64(binary.LittleEndian.Uint64(b[12:])), int64(binary.LittleEndian.Uint64(b[20:]))
-	s.disk = string(b[fixed:end])
-	s.salt = Checksum([]byte(s.disk))
-	if disk != "" && disk != s.disk {
-		return fmt.Errorf("belongs to disk %s, not %s", s.disk, disk)
-	}
-	if s.segmentBytes < PageBytes || s.segmentBytes%PageBytes != 0 || s.from < 0 {
-		return fmt.Errorf("segments of %d bytes, from %d", s.segmentBytes, s.from)
-	}
-	if field := b[headEnd : headEnd+12]; string(field) != string(zeros[:len(field)]) {
-		if binary.LittleEndian.Uint32(field) != s.checksum(headEnd, field[4:]) {
-			return errors.New("the head is damaged")
-		}
-		s.end = int64(binary.LittleEndian.Uint64(field[4:]))
-	}
-	s.savedFrom, s.oldest = s.from, s.from/s.segmentBytes
-	return nil
 }
 
 // readNumbers finds out which segment is in which slot.

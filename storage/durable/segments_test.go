@@ -48,6 +48,7 @@ type serialLog struct {
 	last    uint64 // last commit
 	keep    uint64 // first commit that is needed
 	written []byte // the file when the last fsync began
+	inHead  bool   // commits may be in the head
 }
 
 func newSerialLog(t *testing.T, pages int64) *serialLog {
@@ -71,6 +72,9 @@ func (l *serialLog) open(t *testing.T) {
 	}
 	must(t, s.Start(l.health, os.OpenFile, 0))
 	l.Segments = s
+	if l.inHead {
+		s.AllowCommitsInHead()
+	}
 }
 
 // commit writes the next commit. Some later, the earlier ones are no longer needed.
@@ -90,12 +94,13 @@ func (l *serialLog) commit(t *testing.T, r *rand.Rand) {
 // remainders of earlier crashes.
 func TestTornSegments(t *testing.T) {
 	var old, complete int
-	for seed := range uint64(40) {
+	for seed := range uint64(80) {
 		r := rand.New(rand.NewPCG(seed, 2))
 		l := newSerialLog(t, 1+int64(seed%3))
+		l.inHead = seed >= 40
 		for range 60 {
 			l.commit(t, r)
-			if r.IntN(2) == 0 {
+			if r.IntN(2) == 0 && seed < 60 {
 				must(t, l.Seal())
 			}
 			if r.IntN(3) > 0 {
