@@ -1,47 +1,25 @@
 package listener
 
 import (
-	"context"
-	"net"
-	"net/http"
-	"runtime"
 	"testing"
-	"time"
-	"weak"
 
-	"github.com/coder/websocket"
+	"github.com/shoalmq/shoal/broker/heaptest"
 )
 
 // TestClosedWebSocketIsGarbage: closing the connection is all that the broker does at its end. Then nothing must keep
-// what the library has allocated for it.
+// what the library has allocated for the handshake.
 func TestClosedWebSocketIsGarbage(t *testing.T) {
-	t.Parallel()
-	here, there := net.Pipe()
-	dialled := make(chan error, 1)
-	go func() {
-		_, _, err := websocket.Dial(context.Background(), "ws://127.0.0.1/mqtt", &websocket.DialOptions{
-			HTTPClient:   &http.Client{Transport: &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) { return there, nil }}},
-			Subprotocols: []string{"mqtt"},
-		})
-		dialled <- err
-	}()
-	f, err := (&WebSocket{Path: "/mqtt"}).accept(here, false)
-	if err != nil {
-		t.Fatal(err)
+	if heaptest.RanInChild(t) {
+		return
 	}
-	if err := <-dialled; err != nil {
-		t.Fatal(err)
+	const count = 500
+	acceptScript(t, nil) // for what is allocated only once
+	before := heaptest.Live()
+	for range count {
+		f, _ := acceptScript(t, nil)
+		f.Close()
 	}
-	here.Close()
-	if _, err := f.Read(make([]byte, 1)); err == nil {
-		t.Fatal("the connection is still open")
-	}
-	ws := weak.Make(f.ws)
-	f = nil
-	for end := time.Now().Add(10 * time.Second); ws.Value() != nil; runtime.GC() {
-		if time.Now().After(end) {
-			t.Fatal("the WebSocket stays in memory")
-		}
-		time.Sleep(time.Millisecond)
+	if each := (heaptest.Live() - before) / count; each > 100 {
+		t.Errorf("each leaves %d bytes", each)
 	}
 }

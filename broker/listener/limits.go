@@ -8,19 +8,16 @@ const (
 	maxProxyBytes = 4 << 10
 	// maxRequestBytes bounds the HTTP request for a WebSocket. Browsers send cookies with it.
 	maxRequestBytes = 16 << 10
-	// frameBytes is the size of the buffer for each direction of a WebSocket. Frames may be
-	// larger than the buffer.
-	frameBytes = 2 << 10
-	// maxPingWaitMillis is how many milliseconds a ping waits for a frame that is being written. The wait counts sleeps
-	// instead of reading the clock, because the whole process may stall for longer.
-	maxPingWaitMillis = 1000
-	// maxFrameReadBytes limits one read from a WebSocket, so that a large frame is handled before all of it has arrived.
-	maxFrameReadBytes = 4 << 10
+	// requestBufferBytes is the size of the buffer for that request. Lines may be longer.
+	requestBufferBytes = 2 << 10
+	// closeTimeout is how long the answer to a Close frame waits for a client that does not read.
+	closeTimeout = 5 * time.Second
 
 	// tlsBytes and webSocketBytes estimate the memory of TLS and WebSocket for an idle
-	// connection. TLS holds up to 16 KiB more if the client has sent records of that size.
+	// connection. crypto/tls never shrinks its buffers: it holds about 3 KiB less if the client offers
+	// no post-quantum key, and 16 KiB or more on top if the client has sent records of that size.
 	tlsBytes       = 7 << 10
-	webSocketBytes = 8 << 10
+	webSocketBytes = 512
 
 	// keepAliveIdle is the time after which the kernel sends the first probe to a silent
 	// client. It sends up to keepAliveCount probes, one every keepAliveInterval. MQTT's Keep

@@ -3,17 +3,13 @@ package listener
 import (
 	"bufio"
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"net/url"
-	"runtime"
 	"strings"
-	"sync/atomic"
-	"time"
 
 	"github.com/coder/websocket"
 )
@@ -34,43 +30,11 @@ type WebSocket struct {
 // MQTT 3.1 clients.
 var subprotocols = []string{"mqtt", "mqttv3.1"}
 
-// webSocketConn presents a WebSocket as a stream of bytes. Each Write sends one binary frame.
-type webSocketConn struct {
-	net.Conn
-	ws      *websocket.Conn
-	writing atomic.Bool
-}
-
-// canAnswer reports whether no frame is being written. A client may send a ping as soon as it has read a
-// frame, and the write of that frame has not returned yet. So canAnswer waits for up to maxPingWaitMillis milliseconds.
-func (f *webSocketConn) canAnswer() bool {
-	for range maxPingWaitMillis {
-		if !f.writing.Load() {
-			return true
-		}
-		time.Sleep(time.Millisecond)
-	}
-	return false
-}
-
-// Read is part of net.Conn. The library returns only when a frame has ended or b is full. On a slow line that
-// may take longer than the client's Keep Alive, so b must be small.
-func (f *webSocketConn) Read(b []byte) (int, error) {
-	return f.Conn.Read(b[:min(len(b), maxFrameReadBytes)])
-}
-
-// Write is part of net.Conn.
-func (f *webSocketConn) Write(b []byte) (int, error) {
-	f.writing.Store(true)
-	defer f.writing.Store(false)
-	return f.Conn.Write(b)
-}
-
 // accept answers the HTTP request for a WebSocket. certified says that the client has shown a
 // certificate.
 func (w *WebSocket) accept(nc net.Conn, certified bool) (*webSocketConn, error) {
 	limited := &io.LimitedReader{R: nc, N: maxRequestBytes}
-	in := bufio.NewReaderSize(limited, frameBytes)
+	in := bufio.NewReaderSize(limited, requestBufferBytes)
 	if first, err := in.Peek(1); err == nil && (first[0] < 'A' || first[0] > 'Z') {
 		first, _ = in.Peek(min(in.Buffered(), 8))
 		return nil, fmt.Errorf("%s on a WebSocket listener", guessProtocol(first))
@@ -85,7 +49,7 @@ func (w *WebSocket) accept(nc net.Conn, certified bool) (*webSocketConn, error) 
 		}
 		return nil, fmt.Errorf("read WebSocket request: %w", err)
 	}
-	a := &responseWriter{nc: nc, in: in, header: make(http.Header)}
+	a := &responseWriter{nc: nc, header: make(http.Header)}
 	if refused := w.check(a, r); refused != nil {
 		return nil, errors.Join(refused, a.flush())
 	}
@@ -94,24 +58,20 @@ func (w *WebSocket) accept(nc net.Conn, certified bool) (*webSocketConn, error) 
 		// its own at this listener (DNS rebinding).
 		r.Host = "(see origins)"
 	}
-	f := &webSocketConn{}
-	f.ws, err = websocket.Accept(a, r, &websocket.AcceptOptions{
+	ws, err := websocket.Accept(a, r, &websocket.AcceptOptions{
 		Subprotocols:       subprotocols,
 		InsecureSkipVerify: len(w.Origins) == 0 && !certified,
 		OriginPatterns:     w.Origins,
 		CompressionMode:    websocket.CompressionDisabled,
-		// The library ends the connection if it cannot write a pong within 5 s. While a frame is
-		// being written, the client sees that the server is alive.
-		OnPingReceived: func(context.Context, []byte) bool { return f.canAnswer() },
 	})
 	if err != nil {
 		return nil, errors.Join(err, a.flush())
 	}
-	// The library sets a finalizer, and removes it when it closes the connection. But conn.Close closes the connection without
-	// the library. A WebSocket refers to itself, and Go never frees a cycle with a finalizer.
-	runtime.SetFinalizer(f.ws, nil)
-	f.Conn = websocket.NetConn(context.Background(), f.ws, websocket.MessageBinary)
-	return f, nil
+	_ = ws.CloseNow() // the library does only the handshake: see Hijack
+	if early, _ := in.Peek(in.Buffered()); len(early) > 0 {
+		nc = &prefixedConn{Conn: nc, prefix: bytes.Clone(early)}
+	}
+	return newWebSocketConn(nc), nil
 }
 
 // addSlash puts a slash before a request's path that lacks one, because net/http would refuse it.
@@ -149,18 +109,10 @@ func (w *WebSocket) check(a *responseWriter, r *http.Request) error {
 	return errors.New("WebSocket request without the subprotocol mqtt")
 }
 
-// CloseWrite closes the WebSocket and waits for the client to close it too, because nothing
-// can be read after that. Closing the connection from NetConn interrupts it.
-func (f *webSocketConn) CloseWrite() error {
-	_ = f.ws.Close(websocket.StatusNormalClosure, "")
-	return net.ErrClosed
-}
-
 // responseWriter is the http.ResponseWriter of one request. Hijack sends the switch to WebSocket, and
 // flush sends any other response.
 type responseWriter struct {
 	nc     net.Conn
-	in     *bufio.Reader
 	header http.Header
 	status int
 	body   bytes.Buffer
@@ -179,12 +131,14 @@ func (a *responseWriter) Write(p []byte) (int, error) {
 	return a.body.Write(p)
 }
 
-// Hijack is part of http.Hijacker.
+// Hijack is part of http.Hijacker. It returns a connection that leads nowhere, because the frames
+// are left to webSocketConn.
 func (a *responseWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 	if err := a.write(); err != nil {
 		return nil, nil, err
 	}
-	return a.nc, bufio.NewReadWriter(a.in, bufio.NewWriterSize(a.nc, frameBytes)), nil
+	unused, _ := net.Pipe()
+	return unused, bufio.NewReadWriter(bufio.NewReaderSize(unused, 1), bufio.NewWriterSize(unused, 1)), nil
 }
 
 // flush sends the whole response. The connection must be closed after it.
