@@ -55,6 +55,10 @@ func (c *conn) handshake(a access.Handshaker) {
 			held = 0
 		}
 	}
+	if err := c.io.Park(); err != nil {
+		c.abort(err.Error())
+		return
+	}
 	c.io.Lock()
 	defer c.unlock()
 	if c.phase.Load() != phaseAwaitingConnect {

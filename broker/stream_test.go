@@ -19,7 +19,7 @@ func (l plainListener) Accept() (net.Conn, error) {
 	return struct{ net.Conn }{nc}, err
 }
 
-// TestStreams: connections that have a waiting goroutine: TLS, and TCP as on
+// TestStreams: connections that have a waiting goroutine: TLS of another listener, and TCP as on
 // systems without epoll.
 func TestStreams(t *testing.T) {
 	source := httptest.NewTLSServer(nil) // for its certificate

@@ -2,21 +2,35 @@ package listener_test
 
 import (
 	"crypto/tls"
+	"net"
 	"testing"
 
 	"github.com/shoalmq/shoal/broker/heaptest"
+	"github.com/shoalmq/shoal/broker/listener"
 	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
 )
 
-// TestBufferOfPublisher: a client of TLS that publishes all the time does not lose its buffer after each message. To grow
-// it again takes more time than everything else.
+// opaqueListener hides the sockets of its connections, so that they cannot be parked.
+type opaqueListener struct{ net.Listener }
+
+func (l opaqueListener) Accept() (net.Conn, error) {
+	nc, err := l.Listener.Accept()
+	return struct{ net.Conn }{nc}, err
+}
+
+// TestBufferOfPublisher: a client of TLS that has a buffer of its own, as on systems without epoll, does not lose it
+// after each message if it publishes all the time. To grow it again takes more time than everything else.
 func TestBufferOfPublisher(t *testing.T) {
 	if heaptest.RanInChild(t) {
 		return
 	}
 	d := startTLS(t)
-	nc := tls.Client(dial(t, "tcp", d.addr), d.client())
+	addr := d.listen(listener.Config{Name: "opaque", TLS: d.config, Listen: func(addr string) (net.Listener, error) {
+		l, err := net.Listen("tcp", addr)
+		return opaqueListener{l}, err
+	}})
+	nc := tls.Client(dial(t, "tcp", addr), d.client())
 	c := mqtttest.Over(t, nc, packet.V5)
 	c.Connect(mqtttest.ID("c"))
 	for _, test := range []struct {

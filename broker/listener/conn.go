@@ -9,7 +9,7 @@ import (
 )
 
 // conn is a connection with a PROXY header, TLS or WebSocket. Handshake is called before Read
-// and Write; NetConn and Close may be called at any time.
+// and Write; NetConn and Close may be called at any time, except during MoveTo.
 type conn struct {
 	// Conn is the innermost layer, which reads and writes MQTT. Handshake sets it.
 	net.Conn
@@ -19,7 +19,7 @@ type conn struct {
 
 	// Handshake sets the fields below.
 	remote net.Addr
-	read   []byte // read from raw after the PROXY header; nil with TLS or WebSocket
+	base   prefixedConn // the lowest layer: what was read after the PROXY header, then raw
 	frames *webSocketConn
 	// records is the layer below TLS; nil without TLS.
 	records *recordTracker
@@ -33,6 +33,7 @@ func (c *conn) Proxied() bool { return c.proxied }
 // Handshake is part of access.Handshaker.
 func (c *conn) Handshake(admit func(client net.Addr) error) (*access.Peer, error) {
 	peer := &access.Peer{Remote: c.remote}
+	c.base.Conn, c.Conn = c.raw, &c.base
 	if c.proxied {
 		h, rest, err := readProxy(c.raw)
 		if err != nil {
@@ -45,7 +46,7 @@ func (c *conn) Handshake(admit func(client net.Addr) error) (*access.Peer, error
 			}
 		} // otherwise it is a health check of the proxy, which must not be banned
 		peer.CommonName = h.commonName
-		c.Conn, c.read = &prefixedConn{Conn: c.raw, prefix: rest}, rest
+		c.base.prefix = rest
 	}
 	if k := c.listener.keys; k != nil {
 		c.records = &recordTracker{Conn: c.Conn}
@@ -72,8 +73,12 @@ func (c *conn) Unwrap() (*net.TCPConn, []byte) {
 	if !ok || c.listener.keys != nil || c.frames != nil {
 		return nil, nil
 	}
-	return tcp, c.read
+	return tcp, c.base.prefix
 }
+
+// MoveTo makes the layers continue on another connection to the same socket. A Read that times
+// out there can be repeated. Package transport calls it after Handshake.
+func (c *conn) MoveTo(below net.Conn) { c.raw, c.base.Conn = below, below }
 
 // Held is part of access.Handshaker.
 func (c *conn) Held() (bytes int) {

@@ -7,8 +7,10 @@
 // connection, and limits the number and the duration of handshakes.
 //
 // A plain connection is returned as the operating system's connection. If nothing is left
-// around it after the handshake, the broker gets that too (access.Unwrapper). Such a
-// connection needs no goroutine while it is idle.
+// around it after the handshake, the broker gets that too (access.Unwrapper). TLS and WebSocket
+// can continue on a socket that does not block (conn.MoveTo). So on Linux no connection needs a
+// goroutine while it is idle. For this, the package decodes WebSocket frames itself (frames.go):
+// the library cannot continue a frame after a read has timed out.
 //
 // Certificates, authorities and revocation lists are read again when their files change
 // (keys.go). A handshake uses the files that are valid when it begins; established

@@ -20,8 +20,8 @@ type Conn struct {
 
 	hub  *Hub // immutable, like user, after Open
 	user User
-	// The wire is stream, or socket if stream is nil. socket is a value, because most connections
-	// are idle sockets and a second allocation would cost memory.
+	// The wire is stream, or socket if stream is nil. A parked stream lies on socket. socket is a
+	// value, because most connections are idle sockets and a second allocation would cost memory.
 	stream *stream
 	socket socket
 
@@ -38,10 +38,13 @@ type Conn struct {
 const freed = -1 << 30
 
 func (c *Conn) wire() wire {
-	if c.stream != nil {
-		return c.stream
+	switch {
+	case c.stream == nil:
+		return c.socket.wire()
+	case c.stream.parked != nil:
+		return c.stream.parked
 	}
-	return c.socket.wire()
+	return c.stream
 }
 
 // The states of a Conn.

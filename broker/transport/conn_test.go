@@ -83,18 +83,26 @@ func await(t *testing.T, what string, ok func() bool) {
 	}
 }
 
-// openPair opens p and begins to read it: over a socket, or over a stream, whose
-// operations wait. It returns the client's end.
-func openPair(t *testing.T, p *peer, socket bool) net.Conn {
+// wireKind says what carries a connection.
+type wireKind string
+
+const (
+	overSocket wireKind = "socket"
+	overStream wireKind = "stream" // its operations wait
+	overTLS    wireKind = "parked TLS"
+)
+
+// openPair opens p and begins to read it. It returns the client's end.
+func openPair(t *testing.T, p *peer, over wireKind) net.Conn {
 	t.Helper()
 	h := NewHub(1 << 20)
 	h.Start()
 	t.Cleanup(h.Close)
-	return openAt(t, h, p, p, socket)
+	return openAt(t, h, p, p, over)
 }
 
 // openAt is openPair for a connection of h. p is part of u.
-func openAt(t *testing.T, h *Hub, u User, p *peer, socket bool) net.Conn {
+func openAt(t *testing.T, h *Hub, u User, p *peer, over wireKind) net.Conn {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -109,11 +117,21 @@ func openAt(t *testing.T, h *Hub, u User, p *peer, socket bool) net.Conn {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !socket {
+	switch over {
+	case overStream:
 		near = plain{near.(*net.TCPConn)}
+	case overTLS:
+		near, far = shakeHands(t, near, far)
 	}
+	openOn(t, h, u, p, near, far)
+	return far
+}
+
+// openOn is openAt for the two ends of a connection.
+func openOn(t *testing.T, h *Hub, u User, p *peer, near, far net.Conn) {
+	t.Helper()
 	p.released = make(chan struct{})
-	if err := p.Open(h, u, near); err != nil {
+	if err := errors.Join(p.Open(h, u, near), p.Park()); err != nil {
 		t.Fatal(err)
 	}
 	p.Lock()
@@ -132,21 +150,20 @@ func openAt(t *testing.T, h *Hub, u User, p *peer, socket bool) net.Conn {
 		}
 	})
 	far.SetDeadline(time.Now().Add(patience))
-	return far
 }
 
-// both runs a test over a socket and over a stream.
-func both(t *testing.T, test func(t *testing.T, socket bool)) {
-	for name, socket := range map[string]bool{"socket": true, "stream": false} {
-		t.Run(name, func(t *testing.T) { test(t, socket) })
+// eachWire runs a test over each kind of wire.
+func eachWire(t *testing.T, test func(t *testing.T, over wireKind)) {
+	for _, over := range []wireKind{overSocket, overStream, overTLS} {
+		t.Run(string(over), func(t *testing.T) { test(t, over) })
 	}
 }
 
 // Packets arrive whole and in order, however their bytes come, and so do the answers.
 func TestPacketsInPieces(t *testing.T) {
-	both(t, func(t *testing.T, socket bool) {
+	eachWire(t, func(t *testing.T, over wireKind) {
 		p := &peer{echoes: true}
-		far := openPair(t, p, socket)
+		far := openPair(t, p, over)
 		var all []byte
 		for i := range 200 {
 			all = append(append(all, byte(i)), bytes.Repeat([]byte{byte(i)}, i)...)
@@ -173,9 +190,9 @@ func TestPacketsInPieces(t *testing.T) {
 
 // Nothing is handled while a connection is paused, not even what has been read.
 func TestPause(t *testing.T) {
-	both(t, func(t *testing.T, socket bool) {
+	eachWire(t, func(t *testing.T, over wireKind) {
 		p := &peer{holds: true}
-		far := openPair(t, p, socket)
+		far := openPair(t, p, over)
 		far.Write([]byte{1, 'a', 1, 'b', 1, 'c', 1})
 		for want := 1; want <= 3; want++ {
 			await(t, "the next packet", func() bool { return p.received() == want })
@@ -201,10 +218,10 @@ func TestPause(t *testing.T) {
 // when something is left to read: after a pause, after a read that filled its room, and when the
 // client goes right after its last packet.
 func TestNothingIsForgotten(t *testing.T) {
-	both(t, func(t *testing.T, socket bool) {
+	eachWire(t, func(t *testing.T, over wireKind) {
 		for seed := range uint64(20) {
 			p := &peer{holds: seed%2 == 0}
-			far := openPair(t, p, socket)
+			far := openPair(t, p, over)
 			over := make(chan struct{})
 			go func() { // ends every pause at once
 				for {
@@ -245,9 +262,9 @@ func TestNothingIsForgotten(t *testing.T) {
 
 // TestEndWithLastPacket: what arrives at once with the end of the connection does not hide it.
 func TestEndWithLastPacket(t *testing.T) {
-	both(t, func(t *testing.T, socket bool) {
+	eachWire(t, func(t *testing.T, over wireKind) {
 		p := &peer{}
-		far := openPair(t, p, socket)
+		far := openPair(t, p, over)
 		far.Write([]byte{1, 'a'})
 		await(t, "the first packet", func() bool { return p.received() == 1 })
 		p.Lock()
@@ -268,9 +285,9 @@ func TestEndWithLastPacket(t *testing.T) {
 // Whole packets that were read are handled after a pause, however short it was: nothing more
 // may come that would wake the reader.
 func TestShortPauses(t *testing.T) {
-	both(t, func(t *testing.T, socket bool) {
+	eachWire(t, func(t *testing.T, over wireKind) {
 		p := &peer{}
-		far := openPair(t, p, socket)
+		far := openPair(t, p, over)
 		const bursts, burst = 300, 100
 		for i := range bursts {
 			far.Write(bytes.Repeat([]byte{1, 'x'}, burst))
@@ -292,9 +309,9 @@ func TestShortPauses(t *testing.T) {
 
 // A client that does not read is not read either, and gets everything once it reads.
 func TestClientDoesNotRead(t *testing.T) {
-	both(t, func(t *testing.T, socket bool) {
+	eachWire(t, func(t *testing.T, over wireKind) {
 		p := &peer{echoes: true}
-		far := openPair(t, p, socket)
+		far := openPair(t, p, over)
 		packet := append([]byte{255}, make([]byte, 255)...)
 		big := make([]byte, 16<<20)
 		p.Lock()
@@ -320,9 +337,9 @@ func TestClientDoesNotRead(t *testing.T) {
 
 // Finish lets the client read what was written before, and discards what it sends.
 func TestFinish(t *testing.T) {
-	both(t, func(t *testing.T, socket bool) {
+	eachWire(t, func(t *testing.T, over wireKind) {
 		p := &peer{}
-		far := openPair(t, p, socket)
+		far := openPair(t, p, over)
 		word := bytes.Repeat([]byte("goodbye"), 100_000)
 		p.Lock()
 		p.SetOutput(append(p.Output(), word...))
@@ -349,7 +366,7 @@ func TestHungUp(t *testing.T) {
 		t.Skip("it cannot be known without epoll")
 	}
 	p := &peer{holds: true}
-	far := openPair(t, p, true)
+	far := openPair(t, p, overSocket)
 	far.Write([]byte{1, 'a'})
 	hungUp := func() bool {
 		p.Lock()

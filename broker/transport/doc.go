@@ -10,8 +10,13 @@
 // another goroutine goes on, and reads alone until nothing is left. So a User must handle packets
 // without waiting for anything. If many sockets can be read, more goroutines take part.
 //
-// Other connections (TLS, WebSocket, pipes, other systems: stream.go) have a goroutine that
-// waits in Read, and another that waits in Write while there is something to write.
+// After its handshake, a connection with TLS or WebSocket is such a descriptor too: it is parked
+// (layered.go). Its layers decode what has arrived, and continue when more comes. They may hold
+// input of which epoll knows nothing, so they are read until they have asked an empty socket for
+// more. They write to a pooled buffer, because crypto/tls cannot continue a write that has failed.
+//
+// Other connections (pipes, TLS that cannot be parked, other systems: stream.go) have a goroutine
+// that waits in Read, and another that waits in Write while there is something to write.
 //
 // # Writing
 //
@@ -30,4 +35,5 @@
 // Each Conn has one lock, which its User shares, so that an acknowledgement gets its place in
 // the output in the same step. No two of these locks are ever held together, and none is held
 // while reading or writing. The locks of flusher, taskQueue and poller may be taken while holding it.
+// A parked connection has a second lock for its layers, which is never held together with these.
 package transport

@@ -24,9 +24,12 @@ const (
 	KeptBytes = 256 << 10
 	// bufferFullBytes is the size at which further output goes into a new buffer.
 	bufferFullBytes = KeptBytes / 2
-	// maxStreamWrite bounds one write to a connection whose Write blocks, so that progress
-	// can be measured.
+	// maxStreamWrite bounds one write to TLS, to WebSocket, or to a connection whose Write blocks,
+	// so that progress can be measured.
 	maxStreamWrite = 32 << 10
+	// maxUnsentBytes bounds the encoded output of a parked connection that waits for the socket: one
+	// write, and the answers to some hundred pings or key updates. Above it the connection ends.
+	maxUnsentBytes = 2 * maxStreamWrite
 	// maxWriteRounds is how often a flush writes to one connection before a separate goroutine
 	// continues: the flusher must serve other connections too.
 	maxWriteRounds = 4

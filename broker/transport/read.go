@@ -82,7 +82,7 @@ func (c *Conn) Resume(off Pause) {
 	}
 	switch {
 	case !c.mayRead():
-	case c.wire().isBlocking() || c.input.unhandled != nil:
+	case c.wire().isBlocking() || c.input.unhandled != nil || c.wire().hasBuffered():
 		c.input.reading = true
 		c.Spawn(func() { c.read(false) })
 	default:
@@ -118,16 +118,24 @@ func (c *Conn) read(inline bool) {
 func (c *Conn) readChunk(r *Reader, maxBytes int) readResult {
 	lockorder.NoneHeld("a read from a connection")
 	room := r.buf[r.n:min(len(r.buf), r.n+maxBytes)]
-	n, err := c.wire().Read(room)
+	w := c.wire()
+	n, err := w.Read(room)
 	r.read = n
+	if w.unsentBytes() > 0 { // reading may have produced an answer that the socket did not take
+		c.mu.Lock()
+		c.scheduleFlush()
+		c.mu.Unlock()
+	}
 	switch {
+	case errors.Is(err, errNotReady) && w.hasBuffered():
+		return readMore
 	case errors.Is(err, errNotReady):
 		return readWait
 	case n == 0 && err != nil:
 		c.endInput(err)
 		return readEnded
 	}
-	drained := n < len(room) && !c.wire().isBlocking()
+	drained := n < len(room) && !w.isBlocking() && !w.hasBuffered()
 	r.n += n
 	c.Heard.Store(now())
 	c.hub.Received.Add(uint64(n))

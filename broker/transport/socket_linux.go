@@ -189,6 +189,10 @@ func (*socket) isBlocking() bool { return false }
 
 func (*socket) isReading() bool { return false }
 
+func (*socket) hasBuffered() bool { return false }
+
+func (*socket) unsentBytes() int { return 0 }
+
 // arm is called with the connection locked. The first call adds the socket to the epoll set.
 // If that fails because there is no memory, the connection ends at its deadline.
 func (s *socket) arm(c *Conn, read, write, once bool) {

@@ -156,11 +156,11 @@ func TestSlowPacketsLeavePoller(t *testing.T) {
 	h.Start()
 	t.Cleanup(h.Close)
 	slow := &slowPeer{served: make(chan struct{})}
-	far := openAt(t, h, slow, &slow.peer, true)
+	far := openAt(t, h, slow, &slow.peer, overSocket)
 	others := make([]peer, runtime.GOMAXPROCS(0)) // one of them has the same poller
 	ends := make([]net.Conn, len(others))
 	for i := range others {
-		ends[i] = openAt(t, h, &others[i], &others[i], true)
+		ends[i] = openAt(t, h, &others[i], &others[i], overSocket)
 	}
 	defer close(slow.served)
 	far.Write([]byte{1, 'a', 1, 'b', 1, 'c'})
@@ -237,7 +237,7 @@ func TestLongFlushRelievesPoller(t *testing.T) {
 	t.Cleanup(h.Close)
 	peers := make([]peer, connsPerFlush+1)
 	for i := range peers {
-		openAt(t, h, &peers[i], &peers[i], true)
+		openAt(t, h, &peers[i], &peers[i], overSocket)
 	}
 	relieved := 0
 	h.flusher.beforeLongFlush = func() { relieved++ }

@@ -10,6 +10,8 @@ import (
 type stream struct {
 	net.Conn
 	reading atomic.Bool // Read is in progress
+	// parked is the wire in place of this one after Conn.Park; nil before.
+	parked *layered
 }
 
 func (s *stream) Read(p []byte) (int, error) {
@@ -35,6 +37,10 @@ func (s *stream) RemoteAddr() net.Addr {
 func (*stream) reported() {}
 
 func (*stream) resetArm() {}
+
+func (*stream) hasBuffered() bool { return false }
+
+func (*stream) unsentBytes() int { return 0 }
 
 // hungUp asks the connection if it can tell, and otherwise the socket below it.
 func (s *stream) hungUp() bool {

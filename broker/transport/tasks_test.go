@@ -10,10 +10,10 @@ import (
 // TestLater: however many are due at once, all are done and their output is written, but they leave half of the
 // processors to others. The connection is freed after the last one: see openAt.
 func TestLater(t *testing.T) {
-	both(t, func(t *testing.T, socket bool) {
+	eachWire(t, func(t *testing.T, over wireKind) {
 		const burst = 5000
 		p := &peer{}
-		far := openPair(t, p, socket)
+		far := openPair(t, p, over)
 		var running, tooMany atomic.Int32
 		do := func() {
 			if n := running.Add(1); int(n) > max(runtime.GOMAXPROCS(0)/2, 1) {

@@ -24,6 +24,12 @@ type wire interface {
 	reported()
 	// resetArm makes the next arm also report input that arrived earlier.
 	resetArm()
+	// hasBuffered reports whether a non-blocking wire must be read again without waiting for
+	// c.ready, because its layers may hold input.
+	hasBuffered() bool
+	// unsentBytes returns the size of the output that a non-blocking wire holds because the socket
+	// was full. Write sends it first, even if p is empty.
+	unsentBytes() int
 	// closeWrite tells the client that no more output follows; the client's input can still
 	// be read. It returns false if the wire cannot do that.
 	closeWrite() bool

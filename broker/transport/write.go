@@ -36,6 +36,14 @@ func (b *buffer) free() {
 	}
 }
 
+// size returns the bytes in b, sent or not. b may be nil.
+func (b *buffer) size() int {
+	if b == nil {
+		return 0
+	}
+	return len(b.b)
+}
+
 func (o *output) discard() { o.next, o.unsent, o.pending = nil, nil, 0 }
 
 // Output returns the buffer to which packets are appended. Give it back with SetOutput.
@@ -85,7 +93,7 @@ func (c *Conn) flush() {
 	c.output.dirty = false
 	switch {
 	case c.output.writing || c.output.blocked || c.state.Load() == closed:
-		c.user.HoldsOutput(c.output.heldBytes(&c.Times))
+		c.user.HoldsOutput(c.heldOutput())
 		c.Unlock()
 	case c.wire().isBlocking():
 		c.output.writing = true
@@ -110,7 +118,7 @@ func (c *Conn) write() {
 		}
 		n, err := c.Times.write(c.wire(), buf.b[buf.sent:])
 		c.hub.Sent.Add(uint64(n))
-		if buf.sent += n; buf.sent == len(buf.b) {
+		if buf.sent += n; buf.sent == len(buf.b) && !errors.Is(err, errNotReady) {
 			buf.free()
 			buf = nil
 		}
@@ -181,6 +189,8 @@ func (c *Conn) nextOutput(round int) (buf *buffer) {
 		out.next.before = out.next.before[1:]
 	case out.next != nil && len(out.next.b) > 0:
 		buf, out.next = out.next, nil
+	case c.wire().unsentBytes() > 0:
+		buf = buffers.Get().(*buffer) // an empty write sends them
 	default:
 		c.endWrite()
 		return nil
@@ -210,7 +220,7 @@ func (c *Conn) written(n int, unsent *buffer) {
 	if unsent != nil {
 		c.output.unsent, c.output.blocked = unsent, true
 	}
-	c.user.HoldsOutput(c.output.heldBytes(&c.Times))
+	c.user.HoldsOutput(c.heldOutput())
 	if unsent != nil {
 		c.Unlock()
 		return
@@ -218,13 +228,14 @@ func (c *Conn) written(n int, unsent *buffer) {
 	c.user.Written()
 }
 
-// heldBytes returns the memory of output that waits because the client does not read it at once,
-// including the free room in the buffers.
-func (o *output) heldBytes(t *Times) int {
-	if t.Stuck.Load() == 0 {
+// heldOutput returns the memory of output that waits because the client does not read it at once,
+// including the free room in the buffers. Locked.
+func (c *Conn) heldOutput() int {
+	if c.Stuck.Load() == 0 {
 		return 0
 	}
-	n := int(o.pending)
+	o := &c.output
+	n := int(o.pending) + c.wire().unsentBytes()
 	for _, b := range []*buffer{o.unsent, o.next} {
 		if b != nil {
 			n += cap(b.b) - len(b.b)
@@ -239,9 +250,15 @@ func (c *Conn) endWrite() {
 	last := c.state.Load() == finishing
 	gone := c.input.eof
 	c.Unlock()
-	if last && (gone || !c.wire().closeWrite()) {
+	switch {
+	case !last:
+	case gone || !c.wire().closeWrite():
 		c.mu.Lock()
 		c.Close()
+		c.Unlock()
+	case c.wire().unsentBytes() > 0: // the closing message waits for room
+		c.mu.Lock()
+		c.scheduleFlush()
 		c.Unlock()
 	}
 }

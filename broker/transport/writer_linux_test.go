@@ -14,7 +14,7 @@ import (
 // reports that there is room again. Still only one goroutine writes, so all bytes arrive in order.
 func TestOneWriter(t *testing.T) {
 	p := &peer{}
-	far := openPair(t, p, true)
+	far := openPair(t, p, overSocket)
 	p.hub.Enter() // the flusher leaves the output to this test
 	defer p.hub.Leave()
 	first := bytes.Repeat([]byte{'a'}, 8<<20)

@@ -48,7 +48,7 @@ func beIdleClients(url, count string) int {
 //test:long
 func TestIdleConnections(t *testing.T) {
 	skipIfShort(t)
-	for scheme, most := range map[string]int{"mqtt": 2000, "mqtts": 12500, "ws": 13500, "wss": 21000} {
+	for scheme, most := range map[string]int{"mqtt": 2000, "mqtts": 10000, "ws": 2800, "wss": 10500} {
 		t.Run(scheme, func(t *testing.T) {
 			if !heaptest.RanInChild(t) {
 				measureIdle(t, scheme, most)
