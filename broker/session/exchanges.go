@@ -43,7 +43,7 @@ func (x *exchanges) find(id uint16) *exchangeSlot {
 func (x *exchanges) add(id uint16, s inboundStage) {
 	if x.n++; 2*x.n > len(x.slots) {
 		old := x.slots
-		x.slots = make([]exchangeSlot, max(2*len(old), 2*minRing))
+		x.slots = make([]exchangeSlot, max(2*len(old), minExchangeSlots))
 		for _, e := range old {
 			if e.id != 0 {
 				x.slots[x.index(e.id)] = e

@@ -9,9 +9,12 @@ const (
 	// its shard does not know them any more. A session cannot have had more open exchanges.
 	maxRecovered = 1024
 
-	// minRing is the first size of a ring. Most connections have few packets in flight, and
-	// idle ones have no ring at all.
-	minRing = 8
+	// minRing is the first size of a ring. Most devices have one packet in flight at a time, and keep
+	// their ring while they are idle.
+	minRing = 1
+
+	// minExchangeSlots is the first size of the table of QoS 2 exchanges.
+	minExchangeSlots = 16
 
 	// maxIdleRing is the largest ring that is kept when it is empty, so that an idle connection does not
 	// hold the memory of an earlier burst for ever. It equals the default initial window;
