@@ -1,6 +1,7 @@
 package link
 
 import (
+	"cmp"
 	"hash/maphash"
 	"slices"
 	"sync"
@@ -16,8 +17,10 @@ import (
 // groupQueues has a link's queue of publishes to each group. The zero value is empty. Safe for concurrent
 // use.
 type groupQueues struct {
-	mu      sync.Mutex
-	byGroup map[uint32]*groupQueue // guarded by mu
+	mu sync.Mutex
+	// sorted is in the order of the groups, and guarded by mu. Most links have one or two queues, for
+	// which a map would take ten times the memory.
+	sorted []*groupQueue
 }
 
 // groupQueue has a link's publishes to one group.
@@ -34,6 +37,8 @@ type groupQueue struct {
 	bypasses             uint32
 	feedPosition         uint64
 	bypassed, downgraded bool
+
+	group uint32 // immutable
 }
 
 // path names a list of groupQueue.
@@ -55,15 +60,21 @@ func (x *groupQueues) to(group uint32) *groupQueue {
 
 // get is to for a caller that holds mu.
 func (x *groupQueues) get(group uint32) *groupQueue {
-	q := x.byGroup[group]
+	q, i := x.find(group)
 	if q == nil {
-		if x.byGroup == nil {
-			x.byGroup = make(map[uint32]*groupQueue, 2)
-		}
-		q = &groupQueue{}
-		x.byGroup[group] = q
+		q = &groupQueue{group: group}
+		x.sorted = slices.Insert(x.sorted, i, q)
 	}
 	return q
+}
+
+// find returns the queue of a group, nil for none, and its place in sorted. The caller holds mu.
+func (x *groupQueues) find(group uint32) (*groupQueue, int) {
+	i, ok := slices.BinarySearchFunc(x.sorted, group, func(q *groupQueue, group uint32) int { return cmp.Compare(q.group, group) })
+	if !ok {
+		return nil, i
+	}
+	return x.sorted[i], i
 }
 
 // topicMark is one entry in a list of groupQueue.
@@ -114,7 +125,7 @@ func (x *groupQueues) bypass(group uint32, topic string) bool {
 func (x *groupQueues) hasDirect(group uint32, topic string) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	q := x.byGroup[group]
+	q, _ := x.find(group)
 	return q != nil && (hasTopic(q.logged, topic) || hasTopic(q.followers, topic))
 }
 
@@ -154,7 +165,7 @@ func (x *groupQueues) follow(group uint32) bool {
 func (x *groupQueues) hasFollowers() bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	for _, q := range x.byGroup {
+	for _, q := range x.sorted {
 		if len(q.followers) > 0 {
 			return true
 		}
@@ -166,7 +177,7 @@ func (x *groupQueues) hasFollowers() bool {
 func (x *groupQueues) hasBypassing(group uint32, topic string) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	q := x.byGroup[group]
+	q, _ := x.find(group)
 	return q != nil && hasTopic(q.bypassing, topic)
 }
 

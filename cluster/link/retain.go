@@ -84,7 +84,9 @@ func (r *registerWrites) release(topic string, err error) (retry bool) {
 			r.undecided[topic] = true
 		}
 		if p.count--; p.count == 0 {
-			delete(r.busy, topic)
+			if delete(r.busy, topic); len(r.busy) == 0 {
+				r.busy = nil // most devices retain one status, and an empty map would keep 250 bytes
+			}
 			retry, r.contended = r.contended, false
 		}
 	}

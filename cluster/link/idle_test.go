@@ -1,0 +1,33 @@
+package link
+
+import "testing"
+
+// A link that has retained its status keeps nothing for it afterwards.
+func TestRegisterWritesKeepNothing(t *testing.T) {
+	var r registerWrites
+	r.claim("a", false)
+	r.claim("b", false)
+	r.release("a", nil)
+	if r.claim("b", true) {
+		t.Error("the end of one topic's write has freed another topic")
+	}
+	r.release("b", nil)
+	if r.busy != nil {
+		t.Errorf("it keeps %#v", r.busy)
+	}
+}
+
+// Each group has one queue, in whatever order a link first uses the groups.
+func TestOneQueueForEachGroup(t *testing.T) {
+	var x groupQueues
+	groups := []uint32{5, 1, 128, 0, 3, 2}
+	queues := make(map[*groupQueue]uint32)
+	for _, g := range groups {
+		queues[x.to(g)] = g
+	}
+	for _, g := range groups {
+		if of, ok := queues[x.to(g)]; !ok || of != g {
+			t.Errorf("group %d has a new queue, or that of group %d", g, of)
+		}
+	}
+}
