@@ -12,7 +12,6 @@ import (
 	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/cluster/directory"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/postgres/pgtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/targettest"
 )
@@ -68,7 +67,7 @@ func TestBacklogOfAnApplication(t *testing.T) {
 	queueThroughFaults(c, s, numberFromEnv(t, "SHOAL_MESSAGES", 1_500_000))
 	began := time.Now()
 	c.read(t, "app", sensorFilter, got)
-	s.goOnUntil(got.distinct.Load)
+	s.goOnUntil(2000, got.distinct.Load)
 	if _, late := got.await(t, "the application", s.sent); late > 0 {
 		t.Error("not in order")
 	}
@@ -101,11 +100,13 @@ func TestBacklogExactlyOnce(t *testing.T) {
 	for _, id := range members {
 		c.read(t, id, "$share/g/"+sensorFilter, &shared)
 	}
-	s.goOnUntil(func() int64 { return min(bridged.distinct.Load(), shared.distinct.Load()) })
-	awaitCount(t, "rows", func() int64 {
-		return int64(s.sent) - int64(c.nodes[0].awaitConnector(table.name, "it runs", isRunning).Queued)
-	}, int64(s.sent))
-	c.nodes[0].awaitConnector("site", "an empty queue", func(s connector.Status) bool { return s.Queued == 0 })
+	// Each reading has three readers here.
+	s.goOnUntil(500, func() int64 { return min(bridged.distinct.Load(), shared.distinct.Load()) })
+	for _, name := range []string{table.name, "site"} {
+		awaitCount(t, "what "+name+" has written", func() int64 {
+			return int64(s.sent) - int64(c.nodes[0].awaitConnector(name, "it runs", isRunning).Queued)
+		}, int64(s.sent))
+	}
 	t.Logf("drained in %v", time.Since(began).Round(time.Second))
 	if doubled, late := bridged.await(t, "the other broker", s.sent); doubled+late > 0 {
 		t.Error("over the bridge: not once and in order")
@@ -181,7 +182,7 @@ func TestBacklogDrainRate(t *testing.T) {
 		s.settle()
 		measure("draining", func() {
 			app = c.read(t, "app", sensorFilter, got)
-			s.goOnUntil(got.distinct.Load)
+			s.goOnUntil(2000, got.distinct.Load)
 		})
 	}
 }

@@ -88,13 +88,13 @@ func (s *sensors) settle() {
 	}
 }
 
-// goOnUntil publishes 2,000 readings a second until a count has reached those that were sent before. It is patient as
+// goOnUntil publishes so many readings a second until a count has reached those that were sent before. It is patient as
 // long as the count rises.
-func (s *sensors) goOnUntil(count func() int64) {
+func (s *sensors) goOnUntil(perSecond int, count func() int64) {
 	s.t.Helper()
 	goal, last, rose := int64(s.sent), int64(0), time.Now()
 	for tick := time.Tick(50 * time.Millisecond); last < goal; <-tick {
-		s.sendUpTo(s.sent + 100)
+		s.sendUpTo(s.sent + perSecond/20)
 		if now := count(); now > last {
 			last, rose = now, time.Now()
 		} else if time.Since(rose) > patience {
