@@ -23,13 +23,17 @@ import (
 // node is one process of a broker.
 type node struct {
 	name, dir string
-	ports     [4]int // the first is for MQTT
+	ports     [5]int // the first is for MQTT, and the last for MQTT over TLS
+	secure    bool   // it listens there
 	cluster   []*node
 	process   *exec.Cmd
 }
 
 func (n *node) addr(port int) string { return fmt.Sprintf("127.0.0.1:%d", n.ports[port]) }
 func (n *node) config() string       { return filepath.Join(n.dir, "bench.conf") }
+func (n *node) certificate() string  { return n.dir + ".pem" }
+
+const tlsPort = 4
 
 // all returns the addresses of all nodes, with commas between them.
 func (n *node) all(port int, before string) string {
@@ -58,7 +62,7 @@ const (
 func start(ctx context.Context, p *product, program, dir string, size int) (*broker, error) {
 	b := &broker{product: p, nodes: make([]*node, size)}
 	for i := range b.nodes {
-		n := &node{name: fmt.Sprint("n", i+1), cluster: b.nodes}
+		n := &node{name: fmt.Sprint("n", i+1), cluster: b.nodes, secure: p.secure}
 		b.nodes[i] = n
 		var err error
 		if n.dir, err = os.MkdirTemp(dir, strings.ToLower(p.name)+"-"); err != nil {
@@ -85,6 +89,9 @@ func start(ctx context.Context, p *product, program, dir string, size int) (*bro
 func (n *node) start(p *product, program string) error {
 	args, config := p.command(n)
 	if err := os.WriteFile(n.config(), []byte(config), 0o600); err != nil {
+		return err
+	}
+	if err := writeCertificate(n.certificate()); err != nil {
 		return err
 	}
 	log, err := os.Create(n.dir + ".log")
@@ -137,7 +144,7 @@ func (b *broker) awaitReady(ctx context.Context) error {
 
 func (b *broker) target() (t load.Target) {
 	for _, n := range b.nodes {
-		t.Addrs = append(t.Addrs, n.addr(0))
+		t.Addrs, t.TLSAddrs, t.Dir = append(t.Addrs, n.addr(0)), append(t.TLSAddrs, n.addr(tlsPort)), n.dir
 		t.PIDs = append(t.PIDs, n.process.Process.Pid)
 	}
 	return t
@@ -154,7 +161,7 @@ func (b *broker) stop() (err error) {
 		n.process = nil
 	}
 	for _, n := range b.nodes {
-		err = errors.Join(err, os.RemoveAll(n.dir), os.RemoveAll(n.dir+".log"))
+		err = errors.Join(err, os.RemoveAll(n.dir), os.RemoveAll(n.dir+".log"), os.RemoveAll(n.certificate()))
 	}
 	return err
 }

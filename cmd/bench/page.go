@@ -94,13 +94,20 @@ func (r *results) Rounds() string {
 	return count(most, "run")
 }
 
-// Table returns the rows of all scenarios with this number of nodes, with a column for each
-// product that can run on as many.
+// FleetTable returns the rows of the fleet.
+func (r *results) FleetTable() string { return r.table(func(s scenario) bool { return s.fleet }) }
+
+// Table returns the rows of all other scenarios with this number of nodes.
 func (r *results) Table(nodes int) string {
+	return r.table(func(s scenario) bool { return !s.fleet && s.nodes == nodes })
+}
+
+// table has a column for each product that took part in one of its scenarios.
+func (r *results) table(has func(scenario) bool) string {
 	var b, failures strings.Builder
 	var able []measured
 	for _, p := range r.Products {
-		if slices.ContainsFunc(r.Runs, func(run run) bool { return run.Product == p.Name && nodesOf(run.Scenario) == nodes }) {
+		if slices.ContainsFunc(r.Runs, func(run run) bool { return run.Product == p.Name && has(scenarioOf(run.Scenario)) }) {
 			able = append(able, p)
 		}
 	}
@@ -110,7 +117,7 @@ func (r *results) Table(nodes int) string {
 	}
 	b.WriteString("\n|---|---|" + strings.Repeat("---|", len(able)) + "\n")
 	for _, s := range scenarios {
-		if s.nodes != nodes || !slices.ContainsFunc(r.Runs, func(run run) bool { return run.Scenario == s.name }) {
+		if !has(s) || !slices.ContainsFunc(r.Runs, func(run run) bool { return run.Scenario == s.name }) {
 			continue
 		}
 		title := "**" + s.title + "**"
@@ -150,13 +157,13 @@ func (r *results) cell(scenario, product, figure string) string {
 	return median
 }
 
-func nodesOf(name string) int {
+func scenarioOf(name string) scenario {
 	for _, s := range scenarios {
 		if s.name == name {
-			return s.nodes
+			return s
 		}
 	}
-	return 0
+	return scenario{}
 }
 
 // costChart shows what a message costs at each rate.
@@ -188,7 +195,7 @@ func (r *results) nodesChart() chart {
 			l := line{name: p.Name + ", " + kind.name, colour: i, dashed: kind.name != "QoS 0"}
 			for _, scenario := range kind.scenarios {
 				if cost, has := r.of(scenario, p.Name, load.CPU); has {
-					nodes := float64(nodesOf(scenario))
+					nodes := float64(scenarioOf(scenario).nodes)
 					l.points = append(l.points, point{nodes, nodes * 1e6 / cost.median})
 				}
 			}

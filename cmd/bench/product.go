@@ -18,6 +18,7 @@ type product struct {
 	name     string
 	settings string // what differs from its defaults, and what it has on disk: for the page
 	clusters bool   // can run on several nodes here
+	secure   bool   // its nodes also listen for TLS
 	// find returns the path of the program. It installs it if need be. An error says how to get it.
 	find func(ctx context.Context) (string, error)
 	// version are arguments that make the program print its version; nil if its folder has it.
@@ -33,6 +34,7 @@ const (
 	nats      = "NATS"
 	mochi     = "Mochi"
 	flashMQ   = "FlashMQ"
+	baseline  = "Baseline"
 )
 
 const (
@@ -48,12 +50,13 @@ func products(shoalProgram string) []*product {
 			command:  shoalCommand,
 		},
 		{
+			name: baseline, clusters: true, version: []string{"version"}, find: given(os.Getenv("BASELINE")),
+			settings: "another build of Shoal", command: shoalCommand,
+		},
+		{
 			name: mosquitto, version: []string{"-h"}, find: onPath("mosquitto", "/usr/sbin/mosquitto"),
 			settings: "`persistence true`, `max_inflight_messages 0`. Everything is in memory, and written to disk every 30 minutes, without fsync",
-			command: func(n *node) ([]string, string) {
-				return []string{"-c", n.config()}, fmt.Sprintf("listener %d 127.0.0.1\nallow_anonymous true\nmax_inflight_messages 0\npersistence true\n"+
-					"persistence_location %s/\nlog_type error\n", n.ports[0], n.dir)
-			},
+			command:  mosquittoCommand,
 		},
 		{
 			name: nats, clusters: true, version: []string{"-v"}, find: module(natsModule),
@@ -92,7 +95,20 @@ func shoalCommand(n *node) ([]string, string) {
 	if len(n.cluster) > 1 {
 		args = append(args, "--join="+n.all(3, ""))
 	}
+	if n.secure {
+		args = append(args, "--mqtts-addr="+n.addr(tlsPort), "--tls-cert="+n.certificate(), "--tls-key="+n.certificate())
+	}
 	return args, ""
+}
+
+func mosquittoCommand(n *node) ([]string, string) {
+	// "user" matters only to root, who could not read the certificate as somebody else.
+	config := fmt.Sprintf("user root\nlistener %d 127.0.0.1\nallow_anonymous true\nmax_inflight_messages 0\npersistence true\n"+
+		"persistence_location %s/\nlog_type error\n", n.ports[0], n.dir)
+	if n.secure {
+		config += fmt.Sprintf("listener %d 127.0.0.1\ncertfile %s\nkeyfile %[2]s\n", n.ports[tlsPort], n.certificate())
+	}
+	return []string{"-c", n.config()}, config
 }
 
 func natsCommand(n *node) ([]string, string) {

@@ -114,9 +114,11 @@ func (b *bench) choose(taking []*contender) (chosen []*scenario) {
 	return chosen
 }
 
-// able returns the products that can run on as many nodes as a scenario has.
+// able returns the products that take part in a scenario.
 func able(s *scenario, taking []*contender) []*contender {
-	return slices.DeleteFunc(slices.Clone(taking), func(c *contender) bool { return s.nodes > 1 && !c.clusters })
+	return slices.DeleteFunc(slices.Clone(taking), func(c *contender) bool {
+		return s.nodes > 1 && !c.clusters || s.fleet && c.name != shoal && c.name != baseline && !slices.Contains(s.peers, c.name)
+	})
 }
 
 // measure gives a load to each product in turn, several times if that fits into a time.
@@ -168,6 +170,11 @@ func (b *bench) broker(ctx context.Context, s *scenario, c *contender) (*broker,
 		if running.name == c.name {
 			return running, nil
 		}
+	}
+	if s.secure {
+		p := *c.product
+		p.secure = true
+		c = &contender{&p, c.program, c.version}
 	}
 	if s.slow {
 		c = withSlowDisks(c)

@@ -4,6 +4,7 @@ package main
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/shoalmq/shoal/broker/packet"
@@ -16,9 +17,12 @@ type scenario struct {
 	nodes int
 	fresh bool // each run needs new processes, because it measures their memory
 	slow  bool // each flush of a disk takes 3 ms longer
-	title string
-	load  func(d time.Duration) runner // d is how long to measure
-	rows  []row
+	// fleet puts it into the first table. Only its peers take part beside Shoal, and listen for TLS if secure is set.
+	fleet, secure bool
+	peers         []string
+	title         string
+	load          func(d time.Duration) runner // d is how long to measure
+	rows          []row
 }
 
 // runner is a kind of load.
@@ -60,9 +64,37 @@ func fanIn(devices, readers int, qos packet.QoS, rate float64) func(time.Duratio
 	return flow(load.Flow{Publishers: devices, Subscribers: readers, FanIn: true, QoS: qos, Payload: 200, Durable: true, Rate: rate})
 }
 
+// fleet is a scenario of the first table. Its devices send a reading every five seconds.
+func fleet(s scenario, d load.Devices) scenario {
+	s.fleet, s.fresh, s.secure = true, true, d.TLS
+	s.load = func(unit time.Duration) runner {
+		d.Count, d.QoS, d.Every, d.For = cmp.Or(d.Count, 10000), cmp.Or(d.QoS, 1), 5*time.Second, 5*unit // as long as from one checkpoint to the next
+		return d
+	}
+	return s
+}
+
+var (
+	deviceRows  = []row{{load.Memory, "resident bytes per device"}, {load.Join, "CPU-µs until it has sent its status"}, {load.Seconds, "seconds for all"}}
+	readingRows = []row{{load.CPU, "CPU-µs per reading"}, {load.P50, "p50, ms"}, {load.P99, "p99, ms"}, {load.Flushes, "flushes/s"}}
+	diskRows    = []row{{load.Written, "bytes written per reading"}}
+	allRows     = slices.Concat(deviceRows, readingRows, diskRows)
+)
+
 // scenarios are in the order of the page. Those with the same number of nodes stand together, and
 // share processes.
 var scenarios = []scenario{
+	fleet(scenario{name: "fleet", nodes: 1, title: "one node", peers: []string{mosquitto, nats}, rows: allRows}, load.Devices{}),
+	fleet(scenario{name: "fleet-tls", nodes: 1, title: "one node, TLS", peers: []string{mosquitto}, rows: deviceRows}, load.Devices{TLS: true}),
+	fleet(scenario{name: "fleet-100", nodes: 1, title: "one node, 100 devices", peers: []string{mosquitto, nats}, rows: diskRows}, load.Devices{Count: 100}),
+	fleet(scenario{name: "fleet-three", nodes: 3, title: "three nodes", rows: allRows}, load.Devices{}),
+	fleet(scenario{name: "fleet-three-tls", nodes: 3, title: "three nodes, TLS", rows: deviceRows}, load.Devices{TLS: true}),
+	fleet(scenario{name: "fleet-three-qos2", nodes: 3, title: "three nodes, QoS 2", rows: readingRows}, load.Devices{QoS: 2}),
+	fleet(scenario{name: "fleet-three-retain", nodes: 3, title: "three nodes, retained readings", rows: readingRows}, load.Devices{Retain: true}),
+	fleet(scenario{name: "fleet-three-flaky", nodes: 3, title: "three nodes, a reconnect after one reading in 20", rows: readingRows}, load.Devices{Flaky: 0.05}),
+	fleet(scenario{name: "fleet-three-slow", nodes: 3, slow: true, title: "three nodes, 3 ms for each fsync", rows: readingRows}, load.Devices{}),
+	fleet(scenario{name: "fleet-three-1000", nodes: 3, title: "three nodes, 1,000 devices", peers: []string{nats}, rows: slices.Concat(readingRows, diskRows)}, load.Devices{Count: 1000}),
+
 	{name: "qos0", nodes: 1, title: "QoS 0", load: flow(load.Flow{}), rows: costAndRate},
 	{name: "qos1", nodes: 1, title: "QoS 1", load: flow(load.Flow{QoS: 1}), rows: costAndRate},
 	{name: "qos2", nodes: 1, title: "QoS 2", load: flow(load.Flow{QoS: 2}), rows: costAndRate},

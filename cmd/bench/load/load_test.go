@@ -20,6 +20,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/topic"
+	"github.com/shoalmq/shoal/cmd/internal/tally"
 )
 
 // host lets everybody in.
@@ -80,6 +81,7 @@ func TestLoads(t *testing.T) {
 		"fleet":     {Fleet{Clients: 150, AtOnce: 20, Filters: 3}, []string{CPU, Rate}},
 		"interest":  {Interest{Clients: 2, Filters: 150}, []string{CPU, Rate, Memory}},
 		"replay":    {Replay{Messages: 100}, []string{CPU, Seconds}},
+		"devices":   {Devices{Count: 20, Every: short / 5, QoS: 2, Retain: true, For: 4 * short}, []string{CPU, Join, Seconds, Memory, P50, P99}},
 		"idle":      {Idle{For: short}, []string{Share}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -142,6 +144,21 @@ func TestWrongMessages(t *testing.T) {
 		if got := fmt.Sprint(err); err == nil != (tc.want == "") || !strings.Contains(got, tc.want) {
 			t.Errorf("%v at QoS %d: %v, want %q", tc.arrived, tc.qos, err, tc.want)
 		}
+	}
+}
+
+// TestWrongReadings is TestWrongMessages for Devices.
+func TestWrongReadings(t *testing.T) {
+	r := &devices{Devices: Devices{Count: 1, QoS: 2}, acknowledged: make([]tally.Messages, 1), arrived: make([]tally.Messages, 1)}
+	r.acknowledged[0].Add(0)
+	if r.awaitReadings(0) == nil {
+		t.Error("a lost reading is no error")
+	}
+	if err := errors.Join(r.count(encodeReading(0, 0)), r.awaitReadings(0)); err != nil {
+		t.Error(err)
+	}
+	if r.count(encodeReading(0, 0)) == nil || r.count(encodeReading(1, 0)) == nil {
+		t.Error("a repeat, or a reading of no device, is no error")
 	}
 }
 

@@ -16,6 +16,9 @@ import (
 type Target struct {
 	Addrs []string // IPv4 address and port of each node
 	PIDs  []int    // process ID of each node
+	// TLSAddrs are like Addrs, and Dir is a directory on the disk of the nodes. Only Devices need them.
+	TLSAddrs []string
+	Dir      string
 	// Clusters, if above 1, says that the nodes form so many separate clusters of equal size, one after the other.
 	Clusters int
 }
@@ -43,6 +46,9 @@ const (
 	Ping      = "ping"      // µs of the processors for each PINGREQ
 	Share     = "share"     // percent of a processor that a node takes
 	Seconds   = "seconds"   // until all messages had arrived, or all clients were back
+	Join      = "join"      // µs of the processors until a device has connected, subscribed and sent its status
+	Written   = "written"   // bytes that the disk got for each message
+	Flushes   = "flushes"   // of the disk, a second
 	Twice     = "twice"     // messages that arrived more than once, if there were any
 )
 
@@ -100,6 +106,27 @@ func (t Target) resident() []float64 {
 		}
 	}
 	return all
+}
+
+// diskWrites is what a disk has done since the machine started.
+type diskWrites struct{ bytes, flushes float64 }
+
+// diskWrites counts at the disk, and so includes the file system's journal and other programs. It returns nil if
+// the directory is not on a block device.
+func (t Target) diskWrites() *diskWrites {
+	var dir unix.Stat_t
+	if unix.Stat(t.Dir, &dir) != nil {
+		return nil
+	}
+	const sectorsField, flushesField, sectorBytes = 6, 15, 512 // Documentation/block/stat.rst of Linux
+	b, _ := os.ReadFile(fmt.Sprintf("/sys/dev/block/%d:%d/stat", unix.Major(dir.Dev), unix.Minor(dir.Dev)))
+	var w diskWrites
+	if f := strings.Fields(string(b)); len(f) > flushesField {
+		_, _ = fmt.Sscan(f[sectorsField]+" "+f[flushesField], &w.bytes, &w.flushes)
+		w.bytes *= sectorBytes
+		return &w
+	}
+	return nil
 }
 
 // perUnit returns µs for each of n things.
