@@ -190,7 +190,7 @@ var clusterGroups = []clusterGroup{
 		packages: []string{"raftnet", "gossip", "trust", "internal/relay", "internal/compat", "early", "quiet"},
 	},
 	{name: "state", packages: []string{"shard", "directory", "stream", "lease", "internal/spool"}},
-	{name: "scheduling", packages: []string{"task", "sender", "round"}},
+	{name: "scheduling", packages: []string{"task", "sender", "round", "internal/beat"}},
 }
 
 // groupOf returns the group of a package of this module, or nil.

@@ -1,0 +1,152 @@
+package beat
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"time"
+)
+
+var start = time.Unix(1_800_000_000, 0)
+
+// TestTempo: a group's interval follows its share of the log.
+func TestTempo(t *testing.T) {
+	var tempo Tempo
+	now := start
+	for _, step := range []struct {
+		name  string
+		bytes []int
+		want  string // in units of the shortest interval
+	}{
+		{"one application", []int{100, 0}, "14"},
+		{"retained readings", []int{7, 1, 1, 1, 1, 1}, "144444"},
+		{"three readers", []int{0, 5, 5, 5}, "4222"},
+		{"a storm of connects", []int{9, 9, 9, 9, 9, 9}, "444444"},
+	} {
+		for end := now.Add(3 * tempoPeriod); now.Before(end); now = now.Add(longest) {
+			for g, bytes := range step.bytes {
+				tempo.Count(uint32(g), bytes, now)
+			}
+		}
+		got := ""
+		for g := range step.bytes {
+			got += fmt.Sprint(int(tempo.Interval(uint32(g)) / shortest))
+		}
+		if got != step.want {
+			t.Errorf("%s: %s, want %s", step.name, got, step.want)
+		}
+	}
+}
+
+// TestOnlyBusyGroupsWait: a few entries in a row are made at once, and again after a pause.
+func TestOnlyBusyGroupsWait(t *testing.T) {
+	var s Schedule
+	now := start.Add(2 * window)
+	for range 2 {
+		for i := range burst + 2 {
+			s.Came("a")
+			due := s.Due(now, now, longest)
+			if waits, busy := due.After(now), i > burst; waits != busy || (s.Close(due, longest).Interval > 0) != busy {
+				t.Fatalf("entry %d is due after %v", i, due.Sub(now))
+			}
+		}
+		now = now.Add(time.Minute)
+	}
+}
+
+// fleet is a model of three nodes whose messages come at random, and of their leader.
+type fleet struct {
+	perSecond        float64
+	interval, commit time.Duration
+	distance         time.Duration // from the last node to the leader, one way
+}
+
+type modelSender struct {
+	pace          Pace
+	distance      time.Duration
+	waiting, sent []time.Time // when the messages came
+	left          time.Time   // when sent left
+	isInEntry     bool
+	answer        time.Time // when it arrives; zero if the leader has not given it
+	beats         Beats
+}
+
+// run returns the entries a second, and the mean time from a message to its commit.
+func (f fleet) run() (entries float64, latency time.Duration) {
+	const step, length = 50 * time.Microsecond, 5 * time.Second
+	random, senders := rand.New(rand.NewPCG(1, 2)), []*modelSender{{}, {}, {distance: f.distance}}
+	var s Schedule
+	var committed time.Time
+	messages := 0
+	for now := start; now.Before(start.Add(length)); now = now.Add(step) {
+		isOpen := false
+		for i, x := range senders {
+			if random.Float64() < f.perSecond/3*step.Seconds() {
+				x.waiting = append(x.waiting, now)
+			}
+			if !x.answer.IsZero() && !now.Before(x.answer) {
+				x.pace.Answered(x.beats, now)
+				x.sent, x.answer = nil, time.Time{}
+			}
+			if x.sent == nil && x.waiting != nil && x.pace.Rest(now) == 0 {
+				x.pace.Sent()
+				x.sent, x.waiting, x.left = x.waiting, nil, now
+			}
+			if x.isInEntry = x.sent != nil && x.answer.IsZero() && now.Sub(x.left) > x.distance; x.isInEntry {
+				s.Came(fmt.Sprint(i))
+				isOpen = true
+			}
+		}
+		if !isOpen || now.Before(committed) || s.Due(now, committed, f.interval).After(now) {
+			continue
+		}
+		beats := s.Close(now, f.interval)
+		committed, entries = now.Add(f.commit), entries+1/length.Seconds()
+		for _, x := range senders {
+			if x.isInEntry {
+				x.answer, x.beats = committed.Add(x.distance), Beats{beats.At.Add(-x.distance), beats.Interval}
+				for _, came := range x.sent {
+					messages, latency = messages+1, latency+committed.Sub(came)
+				}
+			}
+		}
+	}
+	return entries, latency / time.Duration(messages)
+}
+
+// TestFleet: a message waits for half an interval on average, and not for one more at the leader. Slow disks set their
+// own pace, and keep the senders in step too.
+func TestFleet(t *testing.T) {
+	const ms = time.Millisecond
+	for name, tc := range map[string]struct {
+		fleet
+		entries float64
+		latency time.Duration
+	}{
+		"lone messages":   {fleet{20, shortest, ms, 0}, 30, ms + ms/5},
+		"one busy group":  {fleet{2000, shortest, ms, 0}, 1.05 / shortest.Seconds(), shortest/2 + ms + window/2},
+		"six busy groups": {fleet{330, longest, ms, 0}, 1.1 / longest.Seconds(), longest/2 + ms + window + ms},
+		"a distant node":  {fleet{2000, longest, ms, 4 * ms}, 1.1 / longest.Seconds(), longest/2 + ms + window + 2*ms},
+		"a slow disk":     {fleet{2000, shortest, 8 * ms, 0}, 125, 12*ms + window},
+	} {
+		if entries, latency := tc.run(); entries > tc.entries || latency > tc.latency {
+			t.Errorf("%s: %.0f entries a second and %v, want at most %.0f and %v", name, entries, latency, tc.entries, tc.latency)
+		}
+	}
+}
+
+// TestPace: a batch keeps the beat that it was given, and an old beat is forgotten.
+func TestPace(t *testing.T) {
+	var p Pace
+	p.Answered(Beats{start, longest}, start)
+	if rest := p.Rest(start.Add(longest / 2)); rest != longest/2 {
+		t.Errorf("between two beats it rests for %v", rest)
+	}
+	if rest := p.Rest(start.Add(longest + longest/2)); rest != 0 {
+		t.Errorf("after a late timer it rests for %v", rest)
+	}
+	p.Sent()
+	if rest := p.Rest(start.Add(beatExpiry + longest/2)); rest != 0 {
+		t.Errorf("after a silence it rests for %v", rest)
+	}
+}

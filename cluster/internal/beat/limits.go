@@ -1,0 +1,30 @@
+package beat
+
+import "time"
+
+const (
+	// shortest and longest bound the interval. A command waits for half of it on average.
+	shortest = 5 * time.Millisecond
+	longest  = 4 * shortest
+
+	// largeShare of a node's log gives a group the shortest interval, and half of that the next one. So the groups
+	// with short intervals make at most 500 entries a second together.
+	largeShare = 0.4
+
+	// window is how long after its beat an entry may wait for senders, whose timers fire up to a millisecond late.
+	window = 1500 * time.Microsecond
+
+	// burst is how many entries a group may make at once before it is busy: more than one client needs to connect.
+	// It stays busy until maxDebt-burst beats have passed without an entry.
+	burst   = 12
+	maxDebt = burst + 4
+
+	// regularEntries is for how many entries a sender is expected after its last batch.
+	regularEntries = 3
+
+	// tempoPeriod is how long a node counts before it changes its intervals.
+	tempoPeriod = 250 * time.Millisecond
+
+	// beatExpiry is how long a sender keeps to a beat that no answer has confirmed.
+	beatExpiry = 100 * time.Millisecond
+)
