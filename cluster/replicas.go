@@ -201,7 +201,7 @@ func (n *Node) openReplica(c raftgroup.Config) (err error) {
 	commits := n.metrics.Commits.WithLabelValues(report.GroupKind(c.ID))
 	c.Self, c.Logs, c.Mux = n.self, n.logs.Group(c.ID), n.mux
 	c.Election, c.Format, c.Unwilling = n.view.Detection.Election, n.view.Format, n.isUnwilling
-	c.Down, c.Throttle = n.isDown, &n.replicas.Throttle
+	c.Down, c.Throttle, c.Tempo = n.isDown, &n.replicas.Throttle, &n.replicas.Tempo
 	c.DirtyLimit, c.Unsaved = n.dirtyLimit(), n.checkpointDue
 	c.Took = func(d time.Duration) { commits.Observe(d.Seconds()) }
 	c.Log, c.Fatal = n.log.With("group", raftgroup.Name(c.ID)), n.fatal

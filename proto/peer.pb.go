@@ -149,12 +149,13 @@ type AppendRequest struct {
 	// joined: the leader may wait for the entry that is under way, so that more
 	// batches share the next one.
 	Joined bool `protobuf:"varint,3,opt,name=joined,proto3" json:"joined,omitempty"`
-	// sender names the node or shard that sends a joined batch. again: it expects
-	// to send another one soon, because there is a crowd of clients. The leader
-	// may wait for that batch.
+	// sender names the node that sends a joined batch, or the shard that sends
+	// any batch. again: it expects to send another one soon, because there is a
+	// crowd of clients. The leader may wait for that batch.
 	Sender string `protobuf:"bytes,4,opt,name=sender,proto3" json:"sender,omitempty"`
 	Again  bool   `protobuf:"varint,5,opt,name=again,proto3" json:"again,omitempty"`
-	// brief: a joined batch has messages, so it waits less.
+	// brief: a joined batch is paced. It waits for the group's next beat, and not
+	// for a crowd.
 	Brief         bool `protobuf:"varint,6,opt,name=brief,proto3" json:"brief,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -241,9 +242,13 @@ type AppendReply struct {
 	Leader    string       `protobuf:"bytes,2,opt,name=leader,proto3" json:"leader,omitempty"`
 	Answer    *BatchAnswer `protobuf:"bytes,3,opt,name=answer,proto3" json:"answer,omitempty"`
 	// error is set when the outcome is unknown: send again.
-	Error         string `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Error string `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
+	// beat_interval_us is set if the group makes its paced entries on beats. One
+	// of them was beat_after_us after this request arrived.
+	BeatIntervalUs uint32 `protobuf:"varint,5,opt,name=beat_interval_us,json=beatIntervalUs,proto3" json:"beat_interval_us,omitempty"`
+	BeatAfterUs    int64  `protobuf:"zigzag64,6,opt,name=beat_after_us,json=beatAfterUs,proto3" json:"beat_after_us,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *AppendReply) Reset() {
@@ -302,6 +307,20 @@ func (x *AppendReply) GetError() string {
 		return x.Error
 	}
 	return ""
+}
+
+func (x *AppendReply) GetBeatIntervalUs() uint32 {
+	if x != nil {
+		return x.BeatIntervalUs
+	}
+	return 0
+}
+
+func (x *AppendReply) GetBeatAfterUs() int64 {
+	if x != nil {
+		return x.BeatAfterUs
+	}
+	return 0
 }
 
 type FeedRequest struct {
@@ -5925,13 +5944,15 @@ const file_peer_proto_rawDesc = "" +
 	"\x06joined\x18\x03 \x01(\bR\x06joined\x12\x16\n" +
 	"\x06sender\x18\x04 \x01(\tR\x06sender\x12\x14\n" +
 	"\x05again\x18\x05 \x01(\bR\x05again\x12\x14\n" +
-	"\x05brief\x18\x06 \x01(\bR\x05brief\"\x89\x01\n" +
+	"\x05brief\x18\x06 \x01(\bR\x05brief\"\xd7\x01\n" +
 	"\vAppendReply\x12\x1d\n" +
 	"\n" +
 	"not_leader\x18\x01 \x01(\bR\tnotLeader\x12\x16\n" +
 	"\x06leader\x18\x02 \x01(\tR\x06leader\x12-\n" +
 	"\x06answer\x18\x03 \x01(\v2\x15.shoal.v1.BatchAnswerR\x06answer\x12\x14\n" +
-	"\x05error\x18\x04 \x01(\tR\x05error\"\x84\x02\n" +
+	"\x05error\x18\x04 \x01(\tR\x05error\x12(\n" +
+	"\x10beat_interval_us\x18\x05 \x01(\rR\x0ebeatIntervalUs\x12\"\n" +
+	"\rbeat_after_us\x18\x06 \x01(\x12R\vbeatAfterUs\"\x84\x02\n" +
 	"\vFeedRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x12\n" +

@@ -131,6 +131,16 @@ func (m *AppendReply) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.BeatAfterUs != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64((uint64(m.BeatAfterUs)<<1)^uint64((m.BeatAfterUs>>63))))
+		i--
+		dAtA[i] = 0x30
+	}
+	if m.BeatIntervalUs != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.BeatIntervalUs))
+		i--
+		dAtA[i] = 0x28
+	}
 	if len(m.Error) > 0 {
 		i -= len(m.Error)
 		copy(dAtA[i:], m.Error)
@@ -2256,6 +2266,12 @@ func (m *AppendReply) SizeVT() (n int) {
 	if l > 0 {
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
+	if m.BeatIntervalUs != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.BeatIntervalUs))
+	}
+	if m.BeatAfterUs != 0 {
+		n += 1 + protohelpers.SizeOfZigzag(uint64(m.BeatAfterUs))
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -3419,6 +3435,46 @@ func (m *AppendReply) UnmarshalVT(dAtA []byte) error {
 			}
 			m.Error = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
+		case 5:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field BeatIntervalUs", wireType)
+			}
+			m.BeatIntervalUs = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.BeatIntervalUs |= uint32(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 6:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field BeatAfterUs", wireType)
+			}
+			var v uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			v = (v >> 1) ^ uint64((int64(v&1)<<63)>>63)
+			m.BeatAfterUs = int64(v)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

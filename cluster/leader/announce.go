@@ -55,7 +55,8 @@ func (a *announcer) announce(ctx context.Context) (more bool) {
 	}
 	begun, left := a.begun.Add(1), 0
 	if a.shard.view.Certain(func() { p.Runs, left = a.findTargets(list) }) {
-		unknown = a.shard.commit(ctx, &shoalpb.Proposal{Announce: p}) != nil
+		_, err := a.shard.replica.CommitPaced(ctx, &shoalpb.Proposal{Announce: p})
+		unknown = err != nil
 	} else {
 		left = len(list)
 	}

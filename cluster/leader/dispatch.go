@@ -81,7 +81,7 @@ func (dp *dispatcher) dispatch(ctx context.Context, list []shard.Due) bool {
 		if hasTails {
 			dp.addMessage(p, d)
 		}
-		if p == nil || !dp.shard.replica.Propose(ctx, &shoalpb.Proposal{Dispatch: p}, func(_ raftgroup.Result, err error) { results <- err }) {
+		if p == nil || !dp.shard.replica.ProposePaced(ctx, &shoalpb.Proposal{Dispatch: p}, func(_ raftgroup.Result, err error) { results <- err }) {
 			results <- raftgroup.ErrNotLeader
 		} else if d.Pick == nil && !isRevoked { // a Will
 			dp.shard.config.Events.Observe(d.Message)

@@ -44,9 +44,11 @@ func (p *groupOutbox) Send(run outboxRun) error {
 	if err != nil {
 		panic("encode batch: " + err.Error()) // cannot fail: no required fields
 	}
-	r := &shoalpb.AppendRequest{Group: p.target.Group, Batch: data, Joined: p.target.Group == 0}
-	if r.Joined { // if this node has a crowd, the others probably have one too
-		r.Sender, r.Again = p.shard.replica.Name(), len(run.commands) > 1 && p.shard.config.Peers.Cycle.IsCrowded()
+	r := &shoalpb.AppendRequest{Group: p.target.Group, Batch: data, Sender: p.shard.replica.Name()}
+	if p.target.Group == 0 { // if this node has a crowd, the others probably have one too
+		r.Joined, r.Again = true, len(run.commands) > 1 && p.shard.config.Peers.Cycle.IsCrowded()
+	} else if !p.shard.replica.IsHurried() {
+		r.Joined, r.Brief = true, true
 	}
 	return p.pipe.Send(r)
 }

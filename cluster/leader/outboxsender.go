@@ -211,7 +211,7 @@ func (s *outboxSender) handleAnswer(last uint64, refused []*shoalpb.Answer) {
 }
 
 func (s *outboxSender) removeAnswered(ctx context.Context) {
-	commit := s.shard.replica.Commit
+	commit := s.shard.replica.CommitPaced
 	if s.target.Group == 0 && s.target.Node == "" { // no client waits until changes of routes are removed
 		commit = raftgroup.Joined{Replica: s.shard.replica.Replica}.Commit
 	}

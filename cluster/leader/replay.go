@@ -166,7 +166,7 @@ func (rp *replayer) commitFirstPages(ctx context.Context, list []shard.Replay) {
 
 // commitPages commits pages of different replays, in this order. Those that fail are read again.
 func (rp *replayer) commitPages(ctx context.Context, pages []*shoalpb.Page) {
-	done, propose := make(chan struct{}, len(pages)), rp.shard.replica.Propose
+	done, propose := make(chan struct{}, len(pages)), rp.shard.replica.ProposePaced
 	if rp.shard.config.Peers.Cycle.IsCrowded() { // then the pages of other sessions follow
 		propose = raftgroup.Joined{Replica: rp.shard.replica.Replica}.Propose
 	}

@@ -299,6 +299,7 @@ func TestTakenOver(t *testing.T) {
 		l.Close(session.CloseRequest{})
 		l.Close(session.CloseRequest{}) // may be called again
 		x.expect("closed", "close 1 drained")
+		x.answer()
 		x.endConnection("c", 1)
 		x.expect("closed before", "drained 1")
 		x.got(c, "after the end", "")

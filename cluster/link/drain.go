@@ -101,9 +101,15 @@ func (l *Link) drain() bool {
 	if l.closeRequest != nil {
 		l.sendClose()
 	} else {
-		l.proc.Control(l.slot, &shoalpb.Command{Drained: &shoalpb.Drained{Client: l.client, Conn: l.conn}}, false, nil)
+		l.proc.sendDrained(l.client, l.conn)
 	}
 	return true
+}
+
+// sendDrained tells a session's shard that nothing more comes from a connection.
+func (p *Process) sendDrained(client string, conn uint64) {
+	c := &outbound.Command{Data: outbound.EncodeCommand(&shoalpb.Command{Drained: &shoalpb.Drained{Client: client, Conn: conn}})}
+	p.ToSession(outbound.SlotOf(client), c.Paced())
 }
 
 // sendClose queues Close behind all answered publishes of the connection. Called with mu held.
@@ -113,10 +119,14 @@ func (l *Link) sendClose() {
 	if !hasFormat12(l.proc.N.View) {
 		r.SentHi = nil
 	}
-	l.proc.ToSession(l.slot, &outbound.Command{Haste: outbound.LazyIf(l.lazyClose), Data: outbound.EncodeCommand(&shoalpb.Command{Close: &shoalpb.Close{
+	c := &outbound.Command{Haste: outbound.Lazy, Data: outbound.EncodeCommand(&shoalpb.Command{Close: &shoalpb.Close{
 		Client: l.client, Conn: l.conn, Drained: l.drained,
 		ExpiryS: r.ExpirySeconds, DiscardWill: r.DiscardWill, SentHi: r.SentHi,
-	}})})
+	}})}
+	if !l.lazyClose {
+		c.Paced()
+	}
+	l.proc.ToSession(l.slot, c)
 }
 
 // HasDrained reports whether the link is closed and all its publishes are settled.

@@ -114,7 +114,7 @@ func (o *opening) send(step round.Step, c *outbound.Command) {
 	if o.stage.since.IsZero() {
 		o.proc.InRound(o.link.slot, step, c)
 	} else {
-		o.proc.ToSession(o.link.slot, c)
+		o.proc.ToSession(o.link.slot, c.Paced())
 	}
 }
 
@@ -122,7 +122,7 @@ func (o *opening) send(step round.Step, c *outbound.Command) {
 // fire just when they have ended. Then only one Open may follow, because each Open that the shard accepts
 // is a connection.
 func (o *opening) sendOpen(at openingStep, force bool) {
-	c := &outbound.Command{Haste: outbound.Joined, Owned: true, Keep: true, Done: o.openAnswered}
+	c := &outbound.Command{Owned: true, Keep: true, Done: o.openAnswered}
 	if o.open.Ask {
 		c.Encode = func() []byte {
 			o.open.Force, o.open.Seen = force, o.proc.knownIndex(o.link.shard())

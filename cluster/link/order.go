@@ -58,6 +58,9 @@ func (x *groupQueues) to(group uint32) *groupQueue {
 	return x.get(group)
 }
 
+// wasPaced reports whether the last publish to a group came after a pause.
+func (x *groupQueues) wasPaced(group uint32) bool { return x.to(group).commands.WasPaced() }
+
 // get is to for a caller that holds mu.
 func (x *groupQueues) get(group uint32) *groupQueue {
 	q, i := x.find(group)

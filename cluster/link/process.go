@@ -9,7 +9,6 @@ import (
 	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cluster/routing"
 	"github.com/shoalmq/shoal/cluster/task"
-	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // Process is one boot of this node: it has everything that other nodes know by (node, boot). When the boot is
@@ -239,7 +238,7 @@ func (p *Process) endConnection(client string, conn uint64) {
 		return
 	}
 	if !opening {
-		p.Control(outbound.SlotOf(client), &shoalpb.Command{Drained: &shoalpb.Drained{Client: client, Conn: conn}}, false, nil)
+		p.sendDrained(client, conn)
 	}
 }
 

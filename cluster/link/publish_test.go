@@ -31,8 +31,10 @@ func TestCloseFollowsPublishes(t *testing.T) {
 			if late {
 				time.Sleep(settleTimeout)
 				synctest.Wait()
+				x.Source(l.shard()).Hurry() // the rig has one shard, which still owes the answer
 				x.expect("no answer", "close 1")
 				x.answer() // to the publish
+				x.answer()
 				want = "drained 1"
 			} else {
 				x.answer()

@@ -20,9 +20,10 @@ type releases struct {
 // release is one PUBREL. The notice may arrive before the shard's answer.
 type release struct {
 	// Immutable.
-	link *Link
-	id   uint16
-	done func(known bool, err error)
+	link  *Link
+	id    uint16
+	done  func(known bool, err error)
+	paced bool // like its PUBLISH
 
 	asked    time.Time // when the command was last queued
 	answered bool      // the shard has answered "pending"
@@ -31,7 +32,10 @@ type release struct {
 
 // Released implements session.Link.
 func (l *Link) Released(id uint16, done func(known bool, err error)) {
-	r := &release{link: l, id: id, done: done, asked: time.Now()}
+	l.mu.Lock()
+	pub := l.pub // nil if the PUBLISH came on an earlier connection
+	l.mu.Unlock()
+	r := &release{link: l, id: id, done: done, paced: pub != nil && pub.queues.wasPaced(l.shard()), asked: time.Now()}
 	l.durable.releases.add(r)
 	l.proc.awaitsNotices.Store(true)
 	r.send(r.handleAnswer)
@@ -53,7 +57,12 @@ func (l *Link) repeatReleased(limit time.Time) {
 // send queues the Released command.
 func (r *release) send(done func(uint64, *shoalpb.Answer, error)) {
 	l := r.link
-	l.proc.Control(l.slot, &shoalpb.Command{Released: &shoalpb.Released{Client: l.client, Conn: l.conn, Id: uint32(r.id)}}, true, done)
+	data := outbound.EncodeCommand(&shoalpb.Command{Released: &shoalpb.Released{Client: l.client, Conn: l.conn, Id: uint32(r.id)}})
+	c := &outbound.Command{Data: data, Owned: true, Done: done}
+	if r.paced {
+		c.Paced()
+	}
+	l.proc.ToSession(l.slot, c)
 }
 
 // handleAnswer handles the answer to the first command.

@@ -6,6 +6,7 @@ import (
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/outbound"
+	"github.com/shoalmq/shoal/cluster/routing"
 	"github.com/shoalmq/shoal/cluster/shard/outbox"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -196,7 +197,11 @@ func (l *Link) routePublish(p *publish, t *directory.Targets, f *fanout) {
 	}
 	if p.m.Retain {
 		f.missing.Add(1)
-		l.enqueue(l.proc.N.View.RegisterOf(p.m.Topic), &outbound.Command{Data: encodeRetain(p.m), Done: f.answered})
+		group, c := l.proc.N.View.RegisterOf(p.m.Topic), &outbound.Command{Data: encodeRetain(p.m), Done: f.answered}
+		if routing.QoSOf(t, group) > 0 && l.pub.queues.wasPaced(group) { // the same message has just gone there
+			c.Paced()
+		}
+		l.enqueue(group, c)
 	}
 }
 

@@ -3,6 +3,7 @@ package outbound
 import (
 	"context"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/shoalmq/shoal/broker/lockorder"
@@ -30,6 +31,7 @@ type backlog struct {
 	closed  bool            // the source has ended; further commands fail
 	paused  bool            // control commands wait, because slots move between shards
 	haste   Haste           // the most urgent among the waiting commands
+	inRound bool            // some belong to the round of a crowd, which does not wait for a beat
 	// lazyTimer calls hurry after lazyTime. It is nil before the first lazy command, and runs while all
 	// waiting commands are lazy.
 	lazyTimer *time.Timer
@@ -42,10 +44,14 @@ type CommandQueue struct {
 	listed bool // it is in backlog.queues
 	// lastQueued is when the last publish was queued, since clockStart; 0 before the first.
 	lastQueued time.Duration
+	wasPaced   atomic.Bool // that publish
 	// failed: a publish has timed out, so no later one may be sent. The client sends all of them
 	// again, in order, on its next connection.
 	failed bool
 }
+
+// WasPaced reports whether the last publish came after a pause. Safe for concurrent use.
+func (q *CommandQueue) WasPaced() bool { return q.wasPaced.Load() }
 
 // clockStart is the zero point of times that are stored as durations.
 var clockStart = time.Now()
@@ -106,15 +112,15 @@ func (b *backlog) hurry() {
 	b.wake.Set()
 }
 
-// join makes lazy commands leave when the round of t begins. Outside a crowd they leave with haste.
-func (b *backlog) join(t *round.Ticket, step round.Step, haste Haste) {
+// join makes lazy commands leave when the round of t begins. Outside a crowd, those for a shard are paced.
+func (b *backlog) join(t *round.Ticket, step round.Step) {
 	b.cycle.Join(t, step, func(crowded bool) {
-		if haste == Now && !crowded {
-			b.hurry()
-			return
-		}
 		b.mu.Lock()
 		b.haste = min(b.haste, Joined)
+		if len(b.control) > 0 && b.group > 0 {
+			b.inRound = b.inRound || crowded
+			b.control[0].paced = b.control[0].paced || !crowded
+		}
 		b.mu.Unlock()
 		b.wake.Set()
 	})
@@ -147,7 +153,7 @@ func (b *backlog) enqueueControls(list []Command) {
 	}
 }
 
-// enqueue queues a publish of the link that q belongs to. A publish becomes Joined if its link was quiet
+// enqueue queues a publish of the link that q belongs to. A publish is paced if its link was quiet
 // before: such a client does not wait for the answer to send more, and a fleet of them would cause one
 // commit for each message.
 func (b *backlog) enqueue(q *CommandQueue, c *Command) {
@@ -163,18 +169,25 @@ func (b *backlog) enqueue(q *CommandQueue, c *Command) {
 		go c.finish(nil, err) // the caller may hold a lock
 		return
 	}
+	isAwaited := len(b.queues) > 0 // the source was woken for these, and will come back to them
 	q.list = append(q.list, c)
 	if !q.listed {
 		q.listed = true
 		b.queues = append(b.queues, q)
 	}
-	if q.lastQueued != 0 && now-q.lastQueued >= quietTime {
-		c.Haste, c.brief = Joined, true
+	if q.lastQueued == 0 || now-q.lastQueued >= quietTime {
+		c.Paced()
+	}
+	if c.paced != q.wasPaced.Load() {
+		q.wasPaced.Store(c.paced)
 	}
 	q.lastQueued = now
 	b.addWaiting(1, c.Haste)
+	wake := !isAwaited || c.Haste == Now
 	b.mu.Unlock()
-	b.wake.Set()
+	if wake {
+		b.wake.Set()
+	}
 }
 
 // cancel removes and fails a control command that has no number yet. It returns false if the command has
@@ -235,6 +248,7 @@ func (b *backlog) take() []*Command {
 	}
 	b.waiting -= len(out)
 	b.taken += len(out)
+	b.inRound = b.inRound && len(b.control) > 0
 	if b.lazyTimer != nil {
 		b.lazyTimer.Stop()
 	}
@@ -309,6 +323,13 @@ func (b *backlog) has(haste Haste) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.waiting > 0 && b.haste <= haste
+}
+
+// awaitsBeat reports whether commands wait, and may stay until the group's next beat.
+func (b *backlog) awaitsBeat() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.waiting > 0 && b.haste == Joined && !b.inRound
 }
 
 // wait blocks until a command waits that is not lazy. It returns false if ctx ends first.

@@ -3,6 +3,7 @@ package outbound
 import (
 	"errors"
 	"fmt"
+	"math"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -112,10 +113,13 @@ func TestJoinedCommandsShareBatches(t *testing.T) {
 	open()
 	s.EnqueueControl(&Command{Haste: Lazy})
 	s.Enqueue(&q, &Command{})
-	expect("with a publish", 3, false)
+	expect("with a client's first publish", 0, true)
+	q.lastQueued = math.MaxInt64 // the next one follows without a pause
+	s.Enqueue(&q, &Command{})
+	expect("with its second", 4, false)
 }
 
-// TestQuietPublishersShareEntries: only a message that follows a pause of its client waits for others.
+// TestQuietPublishersShareEntries: only a client's first message, and one that follows a pause, waits for others.
 func TestQuietPublishersShareEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := idleSource()
@@ -123,7 +127,7 @@ func TestQuietPublishersShareEntries(t *testing.T) {
 		for i, step := range []struct {
 			pause time.Duration
 			waits bool
-		}{{time.Hour, false}, {quietTime - time.Millisecond, false}, {quietTime, true}, {0, false}} {
+		}{{time.Hour, true}, {quietTime - time.Millisecond, false}, {quietTime, true}, {0, false}} {
 			time.Sleep(step.pause)
 			s.Enqueue(&q, &Command{})
 			if r, _ := s.Next(); r.Joined != step.waits || r.Brief != step.waits {

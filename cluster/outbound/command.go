@@ -32,8 +32,8 @@ type Command struct {
 	// Keep: AwayTimeout does not end the command once it has a number, because its answer is
 	// needed even if it comes late.
 	Keep bool
-	// brief: it is a publish that is Joined, so the leader may delay it only briefly.
-	brief bool
+	// paced: it has the Haste Joined, and waits for the group's next beat if that is busy: see package beat.
+	paced bool
 	// n is its number, or that of the last of several, 0 until it is in a batch.
 	n uint64
 	// Queued is when the command was queued; AwayTimeout counts from then.
@@ -68,6 +68,12 @@ func LazyIf(lazy bool) Haste {
 		return Lazy
 	}
 	return Now
+}
+
+// Paced makes c the command of a client that does not wait for the answer in order to send more, and returns it.
+func (c *Command) Paced() *Command {
+	c.Haste, c.paced = Joined, true
+	return c
 }
 
 // size is the size of the encoded command, if that is known already.

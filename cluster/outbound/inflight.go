@@ -38,7 +38,7 @@ type batch struct {
 	built      time.Duration
 	deductedAt time.Duration // the Message Expiry Intervals in data are correct for this time
 	joined     bool          // no command has the Haste Now
-	brief      bool          // some command is brief
+	paced      bool          // some command is paced
 }
 
 // finish ends the commands of an answered batch. A command without an answer of its own has succeeded.
@@ -61,7 +61,7 @@ func (f *inflight) add(commands []*Command) {
 	now, at := task.BootTime(), time.Now()
 	b := &batch{first: f.next, commands: commands, built: now, deductedAt: now, joined: true}
 	for _, c := range commands {
-		b.joined, b.brief = b.joined && c.Haste != Now, b.brief || c.brief
+		b.joined, b.paced = b.joined && c.Haste != Now, b.paced || c.paced
 		if c.Encode != nil { // its message may be newer than c.Queued
 			c.Data = c.Encode()
 		} else if waited := at.Sub(c.Queued); waited >= expiryStep && f.target != 0 {

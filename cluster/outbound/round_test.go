@@ -10,7 +10,7 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// TestCommandsLeaveInRounds: a single client's command leaves at once and keeps its haste. In a crowd, commands wait
+// TestCommandsLeaveInRounds: a single client's command leaves at once. In a crowd, commands wait
 // for their turn, and the leader is told that more will come.
 func TestCommandsLeaveInRounds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -40,7 +40,7 @@ func TestCommandsLeaveInRounds(t *testing.T) {
 		answer := func() { p.Source(1).complete(&shoalpb.BatchAnswer{}) }
 
 		step(round.Subscribe, Now, 1)
-		next("a single SUBSCRIBE", 1, 1, false, false)
+		next("a single SUBSCRIBE", 1, 1, true, false)
 		answer()
 		step(round.Open, Joined, 3)
 		next("a few CONNECTs", 1, 3, true, false)

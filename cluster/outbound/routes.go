@@ -214,7 +214,7 @@ func (c *routeChanges) send() {
 	}
 	c.owner.source.backlog.enqueueControls(c.commands)
 	if haste == Lazy {
-		c.owner.source.backlog.join(&c.ticket, round.Subscribe, Joined)
+		c.owner.source.backlog.join(&c.ticket, round.Subscribe)
 	}
 }
 

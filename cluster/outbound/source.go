@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cluster/internal/beat"
 	"github.com/shoalmq/shoal/cluster/leader"
 	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
@@ -40,6 +41,8 @@ type source struct {
 	// Owned by the goroutine of run.
 	inflight    inflight
 	leader      peers.Search
+	pace        beat.Pace
+	beatTimer   *time.Timer // wakes the source on a beat; nil before the first
 	isFenced    bool
 	lastWarning string        // the reason that warn has logged last
 	retryDelay  time.Duration // pause before the next attempt; set by warn
@@ -124,9 +127,10 @@ func (s *source) Next() (*shoalpb.AppendRequest, bool) {
 		return nil, false
 	}
 	if f.sent == len(f.list) {
-		if f.sent > 0 && !s.backlog.has(Now) {
+		if f.sent > 0 && !s.backlog.has(Now) || s.restsUntilBeat() {
 			return nil, false
 		}
+		s.pace.Sent()
 		commands := s.backlog.take()
 		if len(commands) == 0 {
 			return nil, false
@@ -136,10 +140,36 @@ func (s *source) Next() (*shoalpb.AppendRequest, bool) {
 	b := f.send()
 	r := &shoalpb.AppendRequest{Group: f.target, Batch: b.data, Joined: b.joined}
 	if b.joined {
-		r.Brief = b.brief
+		r.Brief = b.paced
 		r.Sender, r.Again = f.node, (f.target == 0 || len(b.commands) >= regularCommands) && s.backlog.cycle.IsCrowded()
 	}
 	return r, true
+}
+
+// restsUntilBeat reports whether the waiting commands stay for now. If so, the source is woken in time.
+func (s *source) restsUntilBeat() bool {
+	if !s.backlog.awaitsBeat() {
+		return false
+	}
+	switch rest := s.pace.Rest(time.Now()); {
+	case rest == 0:
+		return false
+	case s.beatTimer == nil:
+		s.beatTimer = time.AfterFunc(rest, s.backlog.wake.Set)
+	default:
+		s.beatTimer.Reset(rest)
+	}
+	return true
+}
+
+// learnBeats takes the group's beats from the reply to the oldest batch. The batch took as long on its way as the next
+// one will, so that time cancels out.
+func (s *source) learnBeats(r *shoalpb.AppendReply) {
+	if b, now := s.inflight.list[0], time.Now(); b.joined && b.paced {
+		left := now.Add(b.built - task.BootTime())
+		at, interval := left.Add(time.Duration(r.BeatAfterUs)*time.Microsecond), time.Duration(r.BeatIntervalUs)*time.Microsecond
+		s.pace.Answered(beat.Beats{At: at, Interval: interval}, now)
+	}
 }
 
 // Take implements sender.Stream. r answers the oldest batch that was sent.
@@ -160,6 +190,7 @@ func (s *source) Take(r *shoalpb.AppendReply) error {
 		s.lastWarning, s.retryDelay = "", 0
 		s.failingSince.Store(0)
 		s.lastAnswer.Store(int64(task.BootTime()))
+		s.learnBeats(r)
 		s.complete(a)
 		return nil
 	case shoalpb.Refusal_REFUSAL_FENCED:

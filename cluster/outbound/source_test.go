@@ -219,3 +219,39 @@ func TestGroupIsAwayNoLonger(t *testing.T) {
 		t.Error("still away")
 	}
 }
+
+// TestPacedCommandsLeaveOnBeats: they gather here, and not at the leader. A command in a hurry takes them along.
+func TestPacedCommandsLeaveOnBeats(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := idleSource()
+		publish := func() { s.Enqueue(new(CommandQueue), &Command{}) }
+		expect := func(step string, commands int) {
+			t.Helper()
+			if _, some := s.Next(); some != (commands > 0) || some && len(s.inflight.list[0].commands) != commands {
+				t.Fatalf("%s: a batch leaves: %t", step, some)
+			}
+		}
+		answer := func() {
+			time.Sleep(7 * time.Millisecond)
+			if err := s.Take(&shoalpb.AppendReply{Answer: &shoalpb.BatchAnswer{}, BeatIntervalUs: 20_000, BeatAfterUs: 3000}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		began := time.Now()
+		publish()
+		expect("no beat is known", 1)
+		answer()
+		publish()
+		<-s.Wake()
+		expect("before the beat", 0)
+		publish()
+		<-s.Wake()
+		if expect("on the beat", 2); time.Since(began) != 23*time.Millisecond {
+			t.Errorf("the second batch has left after %v", time.Since(began))
+		}
+		answer()
+		publish()
+		s.EnqueueControl(&Command{})
+		expect("in a hurry", 2)
+	})
+}

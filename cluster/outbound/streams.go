@@ -137,10 +137,10 @@ func (p *Streams) ToSession(slot uint16, c *Command) {
 }
 
 // InRound is ToSession for a command that is one step of a connecting client. In a crowd, the command
-// leaves with the next round of that step, whatever its Haste. c.Done must not be nil.
+// leaves with the next round of that step; otherwise it is paced. c.Done must not be nil.
 func (p *Streams) InRound(slot uint16, step round.Step, c *Command) {
 	var t round.Ticket
-	haste, done := c.Haste, c.Done
+	done := c.Done
 	c.Haste, c.Done = Lazy, func(n uint64, a *shoalpb.Answer, err error) {
 		if began := p.N.Peers.Cycle.Began(&t); began.After(c.Queued) {
 			c.Held = began.Sub(c.Queued)
@@ -149,7 +149,7 @@ func (p *Streams) InRound(slot uint16, step round.Step, c *Command) {
 		p.N.Peers.Cycle.Leave(&t)
 	}
 	p.ToSession(slot, c)
-	p.Source(p.ShardOf(slot)).backlog.join(&t, step, haste) // if the slot has just moved, c leaves at once anyway
+	p.Source(p.ShardOf(slot)).backlog.join(&t, step) // if the slot has just moved, c leaves at once anyway
 }
 
 // Report tells a session's shard that a connection has sent all entries up to seq. While slots move, the

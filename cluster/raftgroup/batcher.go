@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/shoalmq/shoal/broker/lockorder"
+	"github.com/shoalmq/shoal/cluster/internal/beat"
 	"github.com/shoalmq/shoal/cluster/round"
 	"github.com/shoalmq/shoal/cluster/stream"
 )
@@ -32,10 +34,11 @@ type proposal struct {
 	err error
 	// joined lets the proposal wait for others until no entry is in flight.
 	joined bool
-	// brief limits the wait for others to briefEntryInterval after the last entry.
-	brief bool
-	// from is the sender of a batch.
+	// paced lets package beat decide how long a joined proposal waits.
+	paced bool
+	// from is the sender of a batch, and came its time of arrival.
 	from round.Sender
+	came time.Time
 	// done is called once, from the batcher's goroutines, in the order of the proposals. It
 	// must not block. An error means that the outcome is unknown.
 	done func(Result, error)
@@ -60,12 +63,17 @@ type batcher struct {
 	onCommit func(time.Duration)
 	// known is Config.Known, and may be nil.
 	known func() (bool, <-chan struct{})
-	// fastest is changed only by complete.
-	fastest recentMinimum
+	// tempo chooses the interval of group.
+	tempo *beat.Tempo
+	group uint32
+	// fastest and answeredAt, the time of the last entry's answers, are changed only by complete.
+	fastest    recentMinimum
+	answeredAt atomic.Pointer[time.Time]
 
 	// Owned by run:
 	lastEntryAt time.Time // time of the last entry
 	regulars    round.Regulars
+	schedule    beat.Schedule
 }
 
 type pendingEntry struct {
@@ -73,14 +81,18 @@ type pendingEntry struct {
 	err       error
 	proposals []*proposal
 	at        time.Time // when the entry was proposed
+	beats     beat.Beats
 }
 
 func newBatcher() *batcher {
-	return &batcher{
+	b := &batcher{
 		in:    make(chan *proposal, maxQueuedProposals),
 		slots: make(chan struct{}, maxEntriesInFlight),
 		out:   make(chan pendingEntry, maxEntriesInFlight),
+		tempo: new(beat.Tempo),
 	}
+	b.answeredAt.Store(new(time.Time))
+	return b
 }
 
 // propose queues p. It blocks while the queue is full. If ctx ends first, it returns false and
@@ -119,93 +131,14 @@ func (b *batcher) run(ctx context.Context, apply func(entry []byte) (future, err
 		at := time.Now()
 		b.lastEntryAt = at
 		b.regulars.Close(at)
+		beats := b.schedule.Close(at, b.tempo.Interval(b.group))
 		format := b.entryFormat()
 		entry := appendEntry(format, b.clock(), props)
 		if format >= stream.FormatFlow {
 			entry = protowire.AppendFixed64(protowire.AppendTag(entry, fieldEntryWall, protowire.Fixed64Type), uint64(at.UnixMicro()))
 		}
 		f, err := apply(entry)
-		b.out <- pendingEntry{f, err, props, at}
-	}
-}
-
-// gather takes the waiting proposals, beginning with first, up to the size limit of an entry.
-func (b *batcher) gather(ctx context.Context, first *proposal) (props []*proposal, next *proposal) {
-	bytes, joined, brief := 0, true, false
-	for p := first; p != nil; p = b.nextProposal(ctx, joined, brief) {
-		if bytes += p.size(); bytes > maxEntryBytes && len(props) > 0 {
-			return props, p
-		}
-		if p.batch && p.joined {
-			b.regulars.Came(p.from, time.Now())
-		}
-		props = append(props, p)
-		joined, brief = joined && p.joined, brief || p.brief
-	}
-	return props, nil
-}
-
-// nextProposal returns the next proposal, nil if none waits. If wait is set, it waits for one until all
-// of these hold: joinedEntryInterval has passed since the last entry, the regular senders have
-// come, no other entry is in flight, and all nodes know the last entry. If brief is set,
-// briefEntryInterval replaces the first two conditions.
-func (b *batcher) nextProposal(ctx context.Context, wait, brief bool) *proposal {
-	select {
-	case p := <-b.in:
-		return p
-	default:
-	}
-	if !wait {
-		return nil
-	}
-	now := time.Now()
-	pause := b.lastEntryAt.Add(briefEntryInterval).Sub(now)
-	if !brief {
-		pause = max(b.lastEntryAt.Add(joinedEntryInterval).Sub(now), b.regulars.Wait(now))
-	}
-	if pause > 0 {
-		t := time.NewTimer(pause)
-		defer t.Stop()
-		select {
-		case p := <-b.in:
-			return p
-		case <-t.C:
-		case <-ctx.Done():
-			return nil
-		}
-	}
-	select {
-	case p := <-b.in:
-		return p
-	case b.slots <- struct{}{}: // run holds one of the two slots, so no entry is in flight
-		<-b.slots
-	case <-ctx.Done():
-	}
-	return b.awaitKnown(ctx)
-}
-
-// awaitKnown waits until all nodes know the last entry, or for maxKnownWait after it. If a proposal comes
-// meanwhile, it returns that.
-func (b *batcher) awaitKnown(ctx context.Context) *proposal {
-	if b.known == nil {
-		return nil
-	}
-	late := time.NewTimer(time.Until(b.lastEntryAt.Add(maxKnownWait)))
-	defer late.Stop()
-	for {
-		known, moves := b.known()
-		if known {
-			return nil
-		}
-		select {
-		case p := <-b.in:
-			return p
-		case <-moves:
-		case <-late.C:
-			return nil
-		case <-ctx.Done():
-			return nil
-		}
+		b.out <- pendingEntry{f, err, props, at, beats}
 	}
 }
 
@@ -260,6 +193,8 @@ func (b *batcher) complete(ctx context.Context) {
 	for {
 		select {
 		case f := <-b.out:
+			now := time.Now()
+			b.answeredAt.Store(&now)
 			if f.answer() {
 				b.noteCommit(time.Since(f.at))
 			}
@@ -294,6 +229,9 @@ func (f pendingEntry) answer() (committed bool) {
 		if err := cmp.Or(p.err, err); err != nil {
 			p.done(Result{}, err)
 		} else {
+			if p.paced && f.beats.Interval > 0 {
+				results[0].BeatInterval, results[0].BeatAfter = f.beats.Interval, f.beats.At.Sub(p.came)
+			}
 			p.done(results[0], nil)
 			results = results[1:]
 		}

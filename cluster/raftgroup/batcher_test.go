@@ -40,7 +40,7 @@ type batcherRig struct {
 	t      *testing.T
 	cancel context.CancelFunc
 	joined bool // what is sent next
-	brief  bool
+	paced  bool
 	from   round.Sender
 
 	mu   sync.Mutex // guards the fields below; the test may read them when the batcher is idle
@@ -88,7 +88,7 @@ func (x *batcherRig) send(size int, numbers ...uint64) {
 				x.t.Fatal(err)
 			}
 		}
-		if !x.propose(x.t.Context(), &proposal{data: data, batch: batch, joined: x.joined, brief: x.brief, from: x.from, done: func(r Result, err error) {
+		if !x.propose(x.t.Context(), &proposal{data: data, batch: batch, joined: x.joined, paced: x.paced, from: x.from, done: func(r Result, err error) {
 			x.mu.Lock()
 			defer x.mu.Unlock()
 			x.over = append(x.over, fmt.Sprint(n, r.Refused, err))
@@ -198,8 +198,9 @@ func TestJoinedProposalsWait(t *testing.T) {
 	})
 }
 
-// TestBriefProposalsWaitLess: one of them shortens the wait of all.
-func TestBriefProposalsWaitLess(t *testing.T) {
+// TestPacedProposalsWaitInABusyGroup: the first ones do not wait, not even for a round. Later ones wait for the beat
+// that their answer names, unless they are large or somebody is in a hurry.
+func TestPacedProposalsWaitInABusyGroup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newBatcherRig(t)
 		defer x.cancel()
@@ -208,12 +209,45 @@ func TestBriefProposalsWaitLess(t *testing.T) {
 		x.apply()
 		x.forget()
 		x.send(0, 2)
-		x.brief = true
+		x.paced = true
 		x.send(0, 3)
-		x.expect("so soon", "", "")
-		time.Sleep(briefEntryInterval)
-		synctest.Wait()
-		x.expect("later", "23", "")
+		x.expect("an idle group", "23", "")
+		hasEntry := func() bool {
+			synctest.Wait()
+			x.mu.Lock()
+			defer x.mu.Unlock()
+			return len(x.log) > 0
+		}
+		time.Sleep(2 * time.Millisecond)
+		for entries := 0; hasEntry(); entries++ {
+			if entries > 100 {
+				t.Fatal("the group never gets busy")
+			}
+			x.apply()
+			x.forget()
+			x.send(0, 4)
+		}
+		var got Result
+		x.propose(t.Context(), &proposal{joined: true, paced: true, came: time.Now(), done: func(r Result, _ error) { got = r }})
+		began := time.Now()
+		for !hasEntry() {
+			time.Sleep(time.Microsecond * 100)
+		}
+		x.apply()
+		x.forget()
+		if waited := time.Since(began); got.BeatAfter != waited || got.BeatInterval < waited {
+			t.Errorf("it has waited for %v, and is told %+v", waited, got)
+		}
+		x.send(0, 5)
+		x.expect("the next beat", "", "")
+		x.send(pacedEntryBytes, 6)
+		x.expect("a large one", "56", "")
+		x.apply()
+		x.forget()
+		x.send(0, 7)
+		x.joined, x.paced = false, false
+		x.send(0, 8)
+		x.expect("in a hurry", "78", "")
 		x.apply()
 	})
 }

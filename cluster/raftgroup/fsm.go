@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"runtime"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -35,6 +36,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	entries := make([]*shoalpb.Entry, len(logs))
 	for i, l := range logs {
 		f.replica.Checkpoints.logged.Add(int64(len(l.Data)))
+		f.replica.batcher.tempo.Count(f.replica.cfg.ID, len(l.Data), time.Now())
 		if l.Type == raft.LogConfiguration {
 			f.replica.Membership.setCommitted(l.Index, raft.DecodeConfiguration(l.Data).Servers)
 		}

@@ -28,7 +28,7 @@ func (f *failing) Apply(index, term uint64, e *shoalpb.Entry) ([]Result, error) 
 
 // bare returns a replica without raft.
 func bare(t *testing.T, m Machine) *Replica {
-	g := &Replica{machine: m, tasks: task.NewSet(t.Context()), progress: task.NewSignal()}
+	g := &Replica{batcher: newBatcher(), machine: m, tasks: task.NewSet(t.Context()), progress: task.NewSignal()}
 	g.Checkpoints, g.Membership = &Checkpoints{replica: g}, &Membership{replica: g}
 	g.cfg.DirtyLimit, g.cfg.Unsaved = 100, task.NewSignal()
 	return g

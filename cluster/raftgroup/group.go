@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"sync"
+
+	"github.com/shoalmq/shoal/cluster/internal/beat"
 )
 
 // Group is a Replica whose machine has the type M. The zero value has no replica: see Exists.
@@ -30,8 +32,9 @@ func (g Group[M]) Hold(f func(m M)) {
 
 // Replicas are the replicas of a node. The zero value is empty. Safe for concurrent use.
 type Replicas struct {
-	// Throttle is for their Config.
+	// Throttle and Tempo are for their Config.
 	Throttle Throttle
+	Tempo    beat.Tempo
 
 	mu   sync.RWMutex
 	byID map[uint32]*Replica

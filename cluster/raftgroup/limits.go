@@ -22,9 +22,11 @@ const (
 	// each costs about as much as handling three clients.
 	joinedEntryInterval = 10 * time.Millisecond
 
-	// briefEntryInterval replaces it for the messages of clients that publish seldom. It halves the
-	// cost of a fleet of such clients, and adds little to the longest latencies.
-	briefEntryInterval = 6 * time.Millisecond
+	// pacedEntryBytes is the size from which an entry does not wait for a beat: its contents cost more than it does.
+	pacedEntryBytes = 64 << 10
+
+	// hurryTime is how long a group counts as hurried after a batch that could not wait.
+	hurryTime = 100 * time.Millisecond
 
 	// shardRoundWait and directoryRoundWait are how long an entry waits for the nodes that have crowds of
 	// clients: see package round. The directory waits longer, because its entries cost most, and

@@ -1,6 +1,8 @@
 package raftgroup
 
 import (
+	"time"
+
 	shoalpb "github.com/shoalmq/shoal/proto"
 	"github.com/shoalmq/shoal/storage"
 )
@@ -53,4 +55,6 @@ type Result struct {
 	Batch *shoalpb.BatchAnswer
 	// Refused says why the directory rejected a proposal, "" if it accepted it.
 	Refused string
+	// BeatInterval is not 0 if a paced batch has waited for a beat. That was BeatAfter after the batch came.
+	BeatInterval, BeatAfter time.Duration
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/internal/compat"
 	"github.com/shoalmq/shoal/cluster/round"
 	"github.com/shoalmq/shoal/cluster/stream"
+	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -33,8 +34,27 @@ func (g *Replica) encode(p *shoalpb.Proposal, joined bool, done func(Result, err
 // ProposeBatch is like Propose for a Batch of another process. Its bytes go into the log unchanged:
 // their sender has downgraded them, and may know of a newer format than this node.
 func (g *Replica) ProposeBatch(ctx context.Context, r *shoalpb.AppendRequest, done func(Result, error)) bool {
+	if !r.Joined && r.Sender == "" { // not for a shard's batch, or shards could keep each other hurried for ever
+		g.hurriedUntil.Store(int64(task.BootTime() + hurryTime))
+	}
 	from := round.Sender{Name: r.Sender, Again: r.Again}
-	return g.batcher.propose(ctx, &proposal{data: r.Batch, batch: true, joined: r.Joined, brief: r.Brief, from: from, done: done})
+	return g.batcher.propose(ctx, &proposal{data: r.Batch, batch: true, joined: r.Joined, paced: r.Brief, from: from, came: time.Now(), done: done})
+}
+
+// IsHurried reports whether a client has lately sent something that could not wait. Otherwise the leader's own work
+// for clients is paced: see package beat.
+func (g *Replica) IsHurried() bool { return task.BootTime() < time.Duration(g.hurriedUntil.Load()) }
+
+// ProposePaced is like Propose, but p may wait for the next beat unless the group is hurried.
+func (g *Replica) ProposePaced(ctx context.Context, p *shoalpb.Proposal, done func(Result, error)) bool {
+	x := g.encode(p, !g.IsHurried(), done)
+	x.paced = x.joined
+	return g.batcher.propose(ctx, x)
+}
+
+// CommitPaced is Commit for ProposePaced.
+func (g *Replica) CommitPaced(ctx context.Context, p *shoalpb.Proposal) (refused string, err error) {
+	return commit(ctx, g.ProposePaced, p)
 }
 
 // Commit proposes p and waits for the outcome. refused says why the machine rejected p; an

@@ -1,6 +1,7 @@
 package raftgroup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/shoalmq/shoal/broker/lockorder"
+	"github.com/shoalmq/shoal/cluster/internal/beat"
 	"github.com/shoalmq/shoal/cluster/raftnet"
 	"github.com/shoalmq/shoal/cluster/task"
 	"github.com/shoalmq/shoal/storage"
@@ -47,6 +49,8 @@ type Config struct {
 	Down func(node string) bool
 	// Throttle is shared by the replicas of a node. With nil the replica has its own.
 	Throttle *Throttle
+	// Tempo is shared in the same way.
+	Tempo *beat.Tempo
 
 	// Fresh creates the machine from the state that scan reads.
 	Fresh func(scan Scan) (Machine, error)
@@ -100,6 +104,8 @@ type Replica struct {
 	instanceMu sync.Mutex // guards the change of instances, and closed
 	closed     bool
 	instance   atomic.Pointer[instance]
+	// hurriedUntil is a time on the boot-time clock: see IsHurried.
+	hurriedUntil atomic.Int64
 }
 
 // Open restores the group's state and starts its raft instance. The replica also ends when
@@ -129,6 +135,7 @@ func Open(parent context.Context, c Config) (*Replica, error) {
 	m.Publish()
 	g.Membership.setCommitted(marker.ConfigurationIndex, marker.Configuration.Servers)
 	g.Checkpoints.last.Store(marker.Index)
+	g.batcher.tempo, g.batcher.group = cmp.Or(c.Tempo, g.batcher.tempo), c.ID
 	g.batcher.regulars.Patience = shardRoundWait
 	if c.ID == 0 {
 		g.batcher.regulars.Patience = directoryRoundWait
