@@ -15,11 +15,16 @@ import (
 var lastWithoutTails = releasetest.All[2]
 
 // upgradeFullQueue fills the queue of an offline session, upgrades, and lets the queue grow to twice that length.
-// shoal runs a command.
-func upgradeFullQueue(t *testing.T, c *cluster, shoal func(...string) string, upgrade func()) {
+// shoal runs a command. upgrade returns how many messages other clients have sent meanwhile: until the last node is
+// upgraded, these take their room from the full queue.
+func upgradeFullQueue(t *testing.T, c *cluster, shoal func(...string) string, upgrade func() (others int)) {
+	dropped := 0
 	queued := func() int {
-		var list struct{ Items []struct{ Queued int } }
+		var list struct {
+			Items []struct{ Queued, Dropped int }
+		}
 		must(t, json.Unmarshal([]byte(shoal("session", "list", "--prefix=weekend", "--output=json")), &list))
+		dropped = list.Items[0].Dropped
 		return list.Items[0].Queued
 	}
 	got := new(readingTally)
@@ -30,14 +35,19 @@ func upgradeFullQueue(t *testing.T, c *cluster, shoal func(...string) string, up
 		s.settle()
 	}
 	full := queued()
-	upgrade()
+	droppedBefore, others := dropped, upgrade()
+	kept := queued()
+	t.Logf("the queue had %d messages, and has %d after the upgrade; %d more count as dropped", full, kept, dropped-droppedBefore)
+	if full-kept != dropped-droppedBefore || full-kept > others {
+		t.Errorf("other clients have sent %d messages", others)
+	}
 	s.sendUpTo(s.sent + full)
 	s.settle()
-	if now := queued(); now < 2*full {
-		t.Fatalf("the queue had %d messages, got as many more, and has %d", full, now)
+	if now := queued(); now != kept+full {
+		t.Fatalf("the queue had %d messages, got %d more, and has %d", kept, full, now)
 	}
 	c.read(t, "weekend", sensorFilter, got)
-	if _, late := got.await(t, "the application", 2*full); late > 0 {
+	if _, late := got.await(t, "the application", kept+full); late > 0 {
 		t.Error("not in order")
 	}
 }
@@ -51,7 +61,7 @@ func TestReleaseFullQueue(t *testing.T) {
 		n.program = old
 		n.configure("memory-limit: 384MiB")
 	}
-	upgradeFullQueue(t, c.serve(), c.nodes[0].shoal, func() {
+	upgradeFullQueue(t, c.serve(), c.nodes[0].shoal, func() int {
 		for _, step := range []struct {
 			node    int
 			program string
@@ -61,6 +71,7 @@ func TestReleaseFullQueue(t *testing.T) {
 		}
 		c.awaitVersion(formats.LastFormat)
 		c.awaitPreferredLeaders()
+		return 0
 	})
 	c.awaitEqual()
 }
@@ -75,7 +86,7 @@ func TestKubernetesFullQueue(t *testing.T) {
 	k.run("go", "build", "-C", source, "-buildvcs=false", "-o", old, "./cmd/shoal") // an image needs a static program
 	k.install(old, filepath.Join(source, "helm", "shoal"))
 	c := &cluster{t: t, balancers: []string{k.balancer, k.balancer, k.balancer}, access: k.access}
-	upgradeFullQueue(t, c, k.shoal, func() {
+	upgradeFullQueue(t, c, k.shoal, func() int {
 		l := startLoad(t, c, loadConfig{seed: 1, window: 30, pace: 200 * time.Millisecond})
 		partition := func(from string) {
 			k.kubectl("patch", "statefulset/shoal", "--field-manager=helm", "-p", `{"spec": {"updateStrategy": {"rollingUpdate": {"partition": `+from+`}}}}`)
@@ -93,5 +104,6 @@ func TestKubernetesFullQueue(t *testing.T) {
 		k.whole()
 		awaitAcked(l, l.ackedNow()+500)
 		t.Log(l.finish())
+		return l.ackedNow()
 	})
 }
