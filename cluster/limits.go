@@ -35,9 +35,11 @@ const (
 	freezeMax           = time.Second
 	freezeLimit         = 1500 * time.Millisecond
 
-	// shardProbeTimeout is how long a node that starts waits for leaders of all shards before it lets
-	// clients in. Usually they are there after some seconds, or when large states have been loaded.
+	// shardProbeTimeout is how long a node that starts waits for leaders of all shards, and for its replicas
+	// to catch up, before it lets clients in. Usually that takes some seconds.
 	shardProbeTimeout = time.Minute
+	// catchUpCheckInterval is how often it asks a leader how far its replica is.
+	catchUpCheckInterval = 100 * time.Millisecond
 
 	// leaseCheckInterval is how often a process without a lease checks whether it has lacked it for too long.
 	leaseCheckInterval = 50 * time.Millisecond

@@ -82,7 +82,7 @@ func (n *Node) runProcesses(ctx context.Context) error {
 		n.view.Lease.Report() // asks for a lease at once
 		n.lifecycle.setPhase("")
 		p.Start()
-		p.Run(func(ctx context.Context) { n.shardProbe.run(ctx, int(shards), n.Links.RetainedReader, n.log) })
+		p.Run(func(ctx context.Context) { n.probeShards(ctx, int(shards)) })
 		p.Run(func(ctx context.Context) { n.completeRecord(ctx, boot) })
 		n.log.Info("the cluster has accepted this process", "boot", boot)
 		n.warnIfTwoNodes()
