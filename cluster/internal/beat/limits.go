@@ -4,11 +4,11 @@ import "time"
 
 const (
 	// shortest and longest bound the interval. A command waits for half of it on average.
-	shortest = 5 * time.Millisecond
+	shortest = 7 * time.Millisecond
 	longest  = 4 * shortest
 
 	// largeShare of a node's log gives a group the shortest interval, and half of that the next one. So the groups
-	// with short intervals make at most 500 entries a second together.
+	// with short intervals make at most 360 entries a second together.
 	largeShare = 0.4
 
 	// window is how long after its beat an entry may wait for senders, whose timers fire up to a millisecond late.
