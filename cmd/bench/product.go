@@ -60,7 +60,7 @@ func products(shoalProgram string) []*product {
 		},
 		{
 			name: nats, clusters: true, version: []string{"-v"}, find: module(natsModule),
-			settings: "JetStream with its defaults. Messages at QoS 1 and 2 are in files on one node, or on three; fsync is every two minutes, and acknowledgements do not wait for it",
+			settings: "JetStream with its defaults, but without the limit of 1,000 subscriptions. Messages at QoS 1 and 2 are in files on one node, or on three; fsync is every two minutes, and acknowledgements do not wait for it",
 			command:  natsCommand,
 		},
 		{
@@ -112,7 +112,7 @@ func mosquittoCommand(n *node) ([]string, string) {
 }
 
 func natsCommand(n *node) ([]string, string) {
-	config := fmt.Sprintf("server_name: %s\nlisten: %q\njetstream { store_dir: %q }\nmqtt { listen: %q }\n", n.name, n.addr(1), n.dir, n.addr(0))
+	config := fmt.Sprintf("server_name: %s\nlisten: %q\njetstream { store_dir: %q, limits { default_max_consumers: -1 } }\nmqtt { listen: %q }\n", n.name, n.addr(1), n.dir, n.addr(0))
 	if len(n.cluster) > 1 {
 		config += fmt.Sprintf("cluster { name: bench, listen: %q, routes: [%s] }\n", n.addr(2), n.all(2, "nats://"))
 	}
