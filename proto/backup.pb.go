@@ -279,7 +279,9 @@ type BackupShard struct {
 	// of the node that wrote the file. Message Expiry Intervals are what was left of them then.
 	AtMs int64 `protobuf:"varint,4,opt,name=at_ms,json=atMs,proto3" json:"at_ms,omitempty"`
 	// backlog, in files of format 2, is about how many records its tails have.
-	Backlog       uint64 `protobuf:"varint,5,opt,name=backlog,proto3" json:"backlog,omitempty"`
+	Backlog uint64 `protobuf:"varint,5,opt,name=backlog,proto3" json:"backlog,omitempty"`
+	// histories, in files of format 2, is how many it has.
+	Histories     uint32 `protobuf:"varint,6,opt,name=histories,proto3" json:"histories,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -345,6 +347,13 @@ func (x *BackupShard) GetAtMs() int64 {
 func (x *BackupShard) GetBacklog() uint64 {
 	if x != nil {
 		return x.Backlog
+	}
+	return 0
+}
+
+func (x *BackupShard) GetHistories() uint32 {
+	if x != nil {
+		return x.Histories
 	}
 	return 0
 }
@@ -467,10 +476,12 @@ type BackupCounts struct {
 	// users and rules are only in BackupEnd.
 	Users uint64 `protobuf:"varint,8,opt,name=users,proto3" json:"users,omitempty"`
 	Rules uint64 `protobuf:"varint,9,opt,name=rules,proto3" json:"rules,omitempty"`
-	// backlog, in files of format 2, counts those of queued that are in tails.
-	Backlog       uint64 `protobuf:"varint,10,opt,name=backlog,proto3" json:"backlog,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// backlog, in files of format 2, counts those of queued that are in tails, and history_messages.
+	Backlog         uint64 `protobuf:"varint,10,opt,name=backlog,proto3" json:"backlog,omitempty"`
+	Histories       uint64 `protobuf:"varint,11,opt,name=histories,proto3" json:"histories,omitempty"`
+	HistoryMessages uint64 `protobuf:"varint,12,opt,name=history_messages,json=historyMessages,proto3" json:"history_messages,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *BackupCounts) Reset() {
@@ -573,6 +584,20 @@ func (x *BackupCounts) GetBacklog() uint64 {
 	return 0
 }
 
+func (x *BackupCounts) GetHistories() uint64 {
+	if x != nil {
+		return x.Histories
+	}
+	return 0
+}
+
+func (x *BackupCounts) GetHistoryMessages() uint64 {
+	if x != nil {
+		return x.HistoryMessages
+	}
+	return 0
+}
+
 var File_backup_proto protoreflect.FileDescriptor
 
 const file_backup_proto_rawDesc = "" +
@@ -599,19 +624,20 @@ const file_backup_proto_rawDesc = "" +
 	"\x05build\x18\x04 \x01(\tR\x05build\x12\x13\n" +
 	"\x05at_ms\x18\x05 \x01(\x03R\x04atMs\x12\x16\n" +
 	"\x06shards\x18\x06 \x01(\rR\x06shards\x12\x18\n" +
-	"\abacklog\x18\a \x01(\x04R\abacklog\"|\n" +
+	"\abacklog\x18\a \x01(\x04R\abacklog\"\x9a\x01\n" +
 	"\vBackupShard\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x14\n" +
 	"\x05index\x18\x03 \x01(\x04R\x05index\x12\x13\n" +
 	"\x05at_ms\x18\x04 \x01(\x03R\x04atMs\x12\x18\n" +
-	"\abacklog\x18\x05 \x01(\x04R\abacklog\"\x80\x01\n" +
+	"\abacklog\x18\x05 \x01(\x04R\abacklog\x12\x1c\n" +
+	"\thistories\x18\x06 \x01(\rR\thistories\"\x80\x01\n" +
 	"\x0eBackupShardEnd\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x12.\n" +
 	"\x06counts\x18\x02 \x01(\v2\x16.shoal.v1.BackupCountsR\x06counts\x12(\n" +
 	"\x05heard\x18\x03 \x03(\v2\x12.shoal.v1.LoadSentR\x05heard\";\n" +
 	"\tBackupEnd\x12.\n" +
-	"\x06counts\x18\x01 \x01(\v2\x16.shoal.v1.BackupCountsR\x06counts\"\x9a\x02\n" +
+	"\x06counts\x18\x01 \x01(\v2\x16.shoal.v1.BackupCountsR\x06counts\"\xe3\x02\n" +
 	"\fBackupCounts\x12\x1a\n" +
 	"\bsessions\x18\x01 \x01(\x04R\bsessions\x12$\n" +
 	"\rsubscriptions\x18\x02 \x01(\x04R\rsubscriptions\x12\x1a\n" +
@@ -623,7 +649,9 @@ const file_backup_proto_rawDesc = "" +
 	"\x05users\x18\b \x01(\x04R\x05users\x12\x14\n" +
 	"\x05rules\x18\t \x01(\x04R\x05rules\x12\x18\n" +
 	"\abacklog\x18\n" +
-	" \x01(\x04R\abacklogB(Z&github.com/shoalmq/shoal/proto;shoalpbb\x06proto3"
+	" \x01(\x04R\abacklog\x12\x1c\n" +
+	"\thistories\x18\v \x01(\x04R\thistories\x12)\n" +
+	"\x10history_messages\x18\f \x01(\x04R\x0fhistoryMessagesB(Z&github.com/shoalmq/shoal/proto;shoalpbb\x06proto3"
 
 var (
 	file_backup_proto_rawDescOnce sync.Once

@@ -270,6 +270,11 @@ func (m *BackupShard) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Histories != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Histories))
+		i--
+		dAtA[i] = 0x30
+	}
 	if m.Backlog != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Backlog))
 		i--
@@ -432,6 +437,16 @@ func (m *BackupCounts) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.HistoryMessages != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.HistoryMessages))
+		i--
+		dAtA[i] = 0x60
+	}
+	if m.Histories != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Histories))
+		i--
+		dAtA[i] = 0x58
 	}
 	if m.Backlog != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Backlog))
@@ -597,6 +612,9 @@ func (m *BackupShard) SizeVT() (n int) {
 	if m.Backlog != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Backlog))
 	}
+	if m.Histories != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.Histories))
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -673,6 +691,12 @@ func (m *BackupCounts) SizeVT() (n int) {
 	}
 	if m.Backlog != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Backlog))
+	}
+	if m.Histories != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.Histories))
+	}
+	if m.HistoryMessages != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.HistoryMessages))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -1445,6 +1469,25 @@ func (m *BackupShard) UnmarshalVT(dAtA []byte) error {
 					break
 				}
 			}
+		case 6:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Histories", wireType)
+			}
+			m.Histories = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.Histories |= uint32(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -1909,6 +1952,44 @@ func (m *BackupCounts) UnmarshalVT(dAtA []byte) error {
 				b := dAtA[iNdEx]
 				iNdEx++
 				m.Backlog |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 11:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Histories", wireType)
+			}
+			m.Histories = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.Histories |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 12:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field HistoryMessages", wireType)
+			}
+			m.HistoryMessages = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.HistoryMessages |= uint64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}

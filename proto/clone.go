@@ -9,5 +9,6 @@ func Clone(m *Message) *Message {
 	return &Message{
 		Topic: m.Topic, Payload: data[:n:n], Properties: data[n:], Qos: m.Qos, Retain: m.Retain,
 		ExpiryMs: m.ExpiryMs, Publisher: m.Publisher, User: m.User, Payer: m.Payer, PublishedUs: m.PublishedUs, ReceivedUs: m.ReceivedUs,
+		History: m.History,
 	}
 }

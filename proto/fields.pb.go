@@ -177,6 +177,31 @@ func (m *Message) findUnknown() string {
 	if len(m.unknownFields) > 0 {
 		return "Message"
 	}
+	if m.History != nil {
+		if name := m.History.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *HistoryOrigin) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "HistoryOrigin"
+	}
+	return ""
+}
+
+func (m *HistoryCursor) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "HistoryCursor"
+	}
 	return ""
 }
 
@@ -186,6 +211,11 @@ func (m *Subscription) findUnknown() string {
 	}
 	if len(m.unknownFields) > 0 {
 		return "Subscription"
+	}
+	if m.History != nil {
+		if name := m.History.findUnknown(); name != "" {
+			return name
+		}
 	}
 	return ""
 }
@@ -216,6 +246,164 @@ func (m *Login) findUnknown() string {
 	}
 	if len(m.unknownFields) > 0 {
 		return "Login"
+	}
+	return ""
+}
+
+func (m *HistoryDefinition) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "HistoryDefinition"
+	}
+	return ""
+}
+
+func (m *HistoryState) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "HistoryState"
+	}
+	if m.Definition != nil {
+		if name := m.Definition.findUnknown(); name != "" {
+			return name
+		}
+	}
+	if m.Declared != nil {
+		if name := m.Declared.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *HistoryCommand) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "HistoryCommand"
+	}
+	if m.Definition != nil {
+		if name := m.Definition.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *HistoryBudget) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "HistoryBudget"
+	}
+	return ""
+}
+
+func (m *HistoryPage) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "HistoryPage"
+	}
+	if m.From != nil {
+		if name := m.From.findUnknown(); name != "" {
+			return name
+		}
+	}
+	if m.Next != nil {
+		if name := m.Next.findUnknown(); name != "" {
+			return name
+		}
+	}
+	for _, x := range m.Messages {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *LoadHistory) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "LoadHistory"
+	}
+	if m.State != nil {
+		if name := m.State.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+// PresentFields has bit i set if the field with index i in the descriptor is set.
+func (m *LoadHistory) PresentFields() (bits uint64) {
+	if m.State != nil {
+		bits |= 1 << 0
+	}
+	return bits
+}
+
+func (m *HistoryRequest) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "HistoryRequest"
+	}
+	if m.Cursor != nil {
+		if name := m.Cursor.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *HistoryReply) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "HistoryReply"
+	}
+	for _, x := range m.Histories {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	for _, x := range m.Messages {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	if m.Next != nil {
+		if name := m.Next.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *HistoryInfo) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "HistoryInfo"
+	}
+	if m.State != nil {
+		if name := m.State.findUnknown(); name != "" {
+			return name
+		}
 	}
 	return ""
 }
@@ -462,6 +650,16 @@ func (m *Proposal) findUnknown() string {
 			return name
 		}
 	}
+	if m.HistoryBudget != nil {
+		if name := m.HistoryBudget.findUnknown(); name != "" {
+			return name
+		}
+	}
+	if m.HistoryPage != nil {
+		if name := m.HistoryPage.findUnknown(); name != "" {
+			return name
+		}
+	}
 	if m.Birth != nil {
 		if name := m.Birth.findUnknown(); name != "" {
 			return name
@@ -581,41 +779,47 @@ func (m *Proposal) PresentFields() (bits uint64) {
 	if m.Skip != nil {
 		bits |= 1 << 17
 	}
-	if m.Birth != nil {
+	if m.HistoryBudget != nil {
 		bits |= 1 << 18
 	}
-	if m.NodeUp != nil {
+	if m.HistoryPage != nil {
 		bits |= 1 << 19
 	}
-	if m.NodeDown != nil {
+	if m.Birth != nil {
 		bits |= 1 << 20
 	}
-	if m.Place != nil {
+	if m.NodeUp != nil {
 		bits |= 1 << 21
 	}
-	if m.SetNode != nil {
+	if m.NodeDown != nil {
 		bits |= 1 << 22
 	}
-	if m.RemoveNode != nil {
+	if m.Place != nil {
 		bits |= 1 << 23
 	}
-	if m.SetBan != nil {
+	if m.SetNode != nil {
 		bits |= 1 << 24
 	}
-	if m.AddShards != nil {
+	if m.RemoveNode != nil {
 		bits |= 1 << 25
 	}
-	if m.Transfer != nil {
+	if m.SetBan != nil {
 		bits |= 1 << 26
 	}
-	if m.SetReplicas != nil {
+	if m.AddShards != nil {
 		bits |= 1 << 27
 	}
-	if m.ChangeUsers != nil {
+	if m.Transfer != nil {
 		bits |= 1 << 28
 	}
-	if m.Recover != nil {
+	if m.SetReplicas != nil {
 		bits |= 1 << 29
+	}
+	if m.ChangeUsers != nil {
+		bits |= 1 << 30
+	}
+	if m.Recover != nil {
+		bits |= 1 << 31
 	}
 	return bits
 }
@@ -712,6 +916,11 @@ func (m *Command) findUnknown() string {
 			return name
 		}
 	}
+	if m.History != nil {
+		if name := m.History.findUnknown(); name != "" {
+			return name
+		}
+	}
 	return ""
 }
 
@@ -758,6 +967,9 @@ func (m *Command) PresentFields() (bits uint64) {
 	}
 	if m.Connector != nil {
 		bits |= 1 << 13
+	}
+	if m.History != nil {
+		bits |= 1 << 14
 	}
 	return bits
 }
@@ -1048,6 +1260,11 @@ func (m *ConnectorCommand) findUnknown() string {
 			return name
 		}
 	}
+	if m.History != nil {
+		if name := m.History.findUnknown(); name != "" {
+			return name
+		}
+	}
 	return ""
 }
 
@@ -1249,6 +1466,11 @@ func (m *Load) findUnknown() string {
 		}
 	}
 	for _, x := range m.Tails {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	for _, x := range m.Histories {
 		if name := x.findUnknown(); name != "" {
 			return name
 		}
@@ -2609,6 +2831,11 @@ func (m *SessionRow) findUnknown() string {
 	}
 	if m.Tail != nil {
 		if name := m.Tail.findUnknown(); name != "" {
+			return name
+		}
+	}
+	if m.History != nil {
+		if name := m.History.findUnknown(); name != "" {
 			return name
 		}
 	}

@@ -34,11 +34,31 @@ func (m *NodeDown) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *Recover) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
+func (m *HistoryCursor) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
 func (m *Subscription) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *Will) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *Login) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *HistoryDefinition) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *HistoryState) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *HistoryCommand) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *HistoryBudget) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *HistoryPage) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *LoadHistory) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *HistoryRequest) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *HistoryReply) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *HistoryInfo) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *User) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
@@ -560,6 +580,13 @@ func (m *ShardSpace) MarshalToVT(b []byte) (int, error)            { return mars
 func (m *ShardSpace) MarshalToSizedBufferVT(b []byte) (int, error) { return marshalTo(m, b) }
 func (m *ShardSpace) UnmarshalVT(b []byte) error                   { return unmarshal(m, b) }
 func (m *ShardSpace) UnmarshalVTUnsafe(b []byte) error             { return m.UnmarshalVT(b) }
+
+func (m *HistorySpace) SizeVT() int                                  { return proto.Size(m) }
+func (m *HistorySpace) MarshalVT() ([]byte, error)                   { return marshal(m) }
+func (m *HistorySpace) MarshalToVT(b []byte) (int, error)            { return marshalTo(m, b[:m.SizeVT()]) }
+func (m *HistorySpace) MarshalToSizedBufferVT(b []byte) (int, error) { return marshalTo(m, b) }
+func (m *HistorySpace) UnmarshalVT(b []byte) error                   { return unmarshal(m, b) }
+func (m *HistorySpace) UnmarshalVTUnsafe(b []byte) error             { return m.UnmarshalVT(b) }
 
 func (m *ProbeRequest) SizeVT() int                                  { return proto.Size(m) }
 func (m *ProbeRequest) MarshalVT() ([]byte, error)                   { return marshal(m) }

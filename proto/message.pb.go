@@ -55,7 +55,9 @@ type Message struct {
 	// It is 0 if no connector has got it.
 	ReceivedUs uint64 `protobuf:"fixed64,10,opt,name=received_us,json=receivedUs,proto3" json:"received_us,omitempty"`
 	// user, of format 14, is the publisher's user name. Only a node with a connector that writes it sets it.
-	User          string `protobuf:"bytes,11,opt,name=user,proto3" json:"user,omitempty"`
+	User string `protobuf:"bytes,11,opt,name=user,proto3" json:"user,omitempty"`
+	// history, of format 14, is set if the message was read from a history. received_us is then when that stored it.
+	History       *HistoryOrigin `protobuf:"bytes,12,opt,name=history,proto3" json:"history,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -167,6 +169,208 @@ func (x *Message) GetUser() string {
 	return ""
 }
 
+func (x *Message) GetHistory() *HistoryOrigin {
+	if x != nil {
+		return x.History
+	}
+	return nil
+}
+
+// HistoryOrigin says where in a history a message is.
+type HistoryOrigin struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Name   string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Id     uint64                 `protobuf:"fixed64,2,opt,name=id,proto3" json:"id,omitempty"`
+	Offset uint64                 `protobuf:"varint,3,opt,name=offset,proto3" json:"offset,omitempty"`
+	// prefix goes before the topic when the message is sent to a client.
+	Prefix        string `protobuf:"bytes,4,opt,name=prefix,proto3" json:"prefix,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HistoryOrigin) Reset() {
+	*x = HistoryOrigin{}
+	mi := &file_message_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HistoryOrigin) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HistoryOrigin) ProtoMessage() {}
+
+func (x *HistoryOrigin) ProtoReflect() protoreflect.Message {
+	mi := &file_message_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HistoryOrigin.ProtoReflect.Descriptor instead.
+func (*HistoryOrigin) Descriptor() ([]byte, []int) {
+	return file_message_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *HistoryOrigin) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *HistoryOrigin) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *HistoryOrigin) GetOffset() uint64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
+func (x *HistoryOrigin) GetPrefix() string {
+	if x != nil {
+		return x.Prefix
+	}
+	return ""
+}
+
+// HistoryCursor is a reader's place in a history, and says what it reads.
+type HistoryCursor struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// It reads the topics that match one of filters, or all if there are none, except those of excluded.
+	Filters  []string `protobuf:"bytes,2,rep,name=filters,proto3" json:"filters,omitempty"`
+	Excluded []string `protobuf:"bytes,3,rep,name=excluded,proto3" json:"excluded,omitempty"`
+	// prefix is as in HistoryOrigin.
+	Prefix string `protobuf:"bytes,4,opt,name=prefix,proto3" json:"prefix,omitempty"`
+	// offset is the next record to look at. If id is not that of the history, the reader begins at its oldest one.
+	Id     uint64 `protobuf:"fixed64,5,opt,name=id,proto3" json:"id,omitempty"`
+	Offset uint64 `protobuf:"varint,6,opt,name=offset,proto3" json:"offset,omitempty"`
+	// It reads what was stored from since_us on, and before until_us unless that is 0. Without end, since_us
+	// holds only until the first such record.
+	SinceUs uint64 `protobuf:"fixed64,7,opt,name=since_us,json=sinceUs,proto3" json:"since_us,omitempty"`
+	UntilUs uint64 `protobuf:"fixed64,8,opt,name=until_us,json=untilUs,proto3" json:"until_us,omitempty"`
+	// end is the offset at which it stops. The first page lowers it to the history's end. Without it, the reader
+	// waits for new messages.
+	End *uint64 `protobuf:"varint,9,opt,name=end,proto3,oneof" json:"end,omitempty"`
+	// missed counts the records, of any topic, that were removed or lost before it could look at them.
+	Missed        uint64 `protobuf:"varint,10,opt,name=missed,proto3" json:"missed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HistoryCursor) Reset() {
+	*x = HistoryCursor{}
+	mi := &file_message_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HistoryCursor) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HistoryCursor) ProtoMessage() {}
+
+func (x *HistoryCursor) ProtoReflect() protoreflect.Message {
+	mi := &file_message_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HistoryCursor.ProtoReflect.Descriptor instead.
+func (*HistoryCursor) Descriptor() ([]byte, []int) {
+	return file_message_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *HistoryCursor) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *HistoryCursor) GetFilters() []string {
+	if x != nil {
+		return x.Filters
+	}
+	return nil
+}
+
+func (x *HistoryCursor) GetExcluded() []string {
+	if x != nil {
+		return x.Excluded
+	}
+	return nil
+}
+
+func (x *HistoryCursor) GetPrefix() string {
+	if x != nil {
+		return x.Prefix
+	}
+	return ""
+}
+
+func (x *HistoryCursor) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *HistoryCursor) GetOffset() uint64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
+func (x *HistoryCursor) GetSinceUs() uint64 {
+	if x != nil {
+		return x.SinceUs
+	}
+	return 0
+}
+
+func (x *HistoryCursor) GetUntilUs() uint64 {
+	if x != nil {
+		return x.UntilUs
+	}
+	return 0
+}
+
+func (x *HistoryCursor) GetEnd() uint64 {
+	if x != nil && x.End != nil {
+		return *x.End
+	}
+	return 0
+}
+
+func (x *HistoryCursor) GetMissed() uint64 {
+	if x != nil {
+		return x.Missed
+	}
+	return 0
+}
+
 // Subscription is one Topic Filter with its options (MQTT 5 §3.8.3.1).
 type Subscription struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -177,14 +381,16 @@ type Subscription struct {
 	RetainAsPublished bool   `protobuf:"varint,4,opt,name=retain_as_published,json=retainAsPublished,proto3" json:"retain_as_published,omitempty"`
 	RetainHandling    uint32 `protobuf:"varint,5,opt,name=retain_handling,json=retainHandling,proto3" json:"retain_handling,omitempty"`
 	// identifier is the Subscription Identifier, 0 for none.
-	Identifier    uint32 `protobuf:"varint,6,opt,name=identifier,proto3" json:"identifier,omitempty"`
+	Identifier uint32 `protobuf:"varint,6,opt,name=identifier,proto3" json:"identifier,omitempty"`
+	// history, of format 14, is set if the subscription reads a history. Then it has no route.
+	History       *HistoryCursor `protobuf:"bytes,7,opt,name=history,proto3" json:"history,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Subscription) Reset() {
 	*x = Subscription{}
-	mi := &file_message_proto_msgTypes[1]
+	mi := &file_message_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -196,7 +402,7 @@ func (x *Subscription) String() string {
 func (*Subscription) ProtoMessage() {}
 
 func (x *Subscription) ProtoReflect() protoreflect.Message {
-	mi := &file_message_proto_msgTypes[1]
+	mi := &file_message_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -209,7 +415,7 @@ func (x *Subscription) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Subscription.ProtoReflect.Descriptor instead.
 func (*Subscription) Descriptor() ([]byte, []int) {
-	return file_message_proto_rawDescGZIP(), []int{1}
+	return file_message_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Subscription) GetFilter() string {
@@ -254,6 +460,13 @@ func (x *Subscription) GetIdentifier() uint32 {
 	return 0
 }
 
+func (x *Subscription) GetHistory() *HistoryCursor {
+	if x != nil {
+		return x.History
+	}
+	return nil
+}
+
 // Will is the Will of a connection.
 type Will struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -267,7 +480,7 @@ type Will struct {
 
 func (x *Will) Reset() {
 	*x = Will{}
-	mi := &file_message_proto_msgTypes[2]
+	mi := &file_message_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -279,7 +492,7 @@ func (x *Will) String() string {
 func (*Will) ProtoMessage() {}
 
 func (x *Will) ProtoReflect() protoreflect.Message {
-	mi := &file_message_proto_msgTypes[2]
+	mi := &file_message_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -292,7 +505,7 @@ func (x *Will) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Will.ProtoReflect.Descriptor instead.
 func (*Will) Descriptor() ([]byte, []int) {
-	return file_message_proto_rawDescGZIP(), []int{2}
+	return file_message_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Will) GetMessage() *Message {
@@ -329,7 +542,7 @@ type Login struct {
 
 func (x *Login) Reset() {
 	*x = Login{}
-	mi := &file_message_proto_msgTypes[3]
+	mi := &file_message_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -341,7 +554,7 @@ func (x *Login) String() string {
 func (*Login) ProtoMessage() {}
 
 func (x *Login) ProtoReflect() protoreflect.Message {
-	mi := &file_message_proto_msgTypes[3]
+	mi := &file_message_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -354,7 +567,7 @@ func (x *Login) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Login.ProtoReflect.Descriptor instead.
 func (*Login) Descriptor() ([]byte, []int) {
-	return file_message_proto_rawDescGZIP(), []int{3}
+	return file_message_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Login) GetUser() string {
@@ -375,7 +588,7 @@ var File_message_proto protoreflect.FileDescriptor
 
 const file_message_proto_rawDesc = "" +
 	"\n" +
-	"\rmessage.proto\x12\bshoal.v1\"\xbf\x02\n" +
+	"\rmessage.proto\x12\bshoal.v1\"\xf2\x02\n" +
 	"\aMessage\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x18\n" +
 	"\apayload\x18\x02 \x01(\fR\apayload\x12\x1e\n" +
@@ -391,9 +604,28 @@ const file_message_proto_rawDesc = "" +
 	"\vreceived_us\x18\n" +
 	" \x01(\x06R\n" +
 	"receivedUs\x12\x12\n" +
-	"\x04user\x18\v \x01(\tR\x04userB\f\n" +
+	"\x04user\x18\v \x01(\tR\x04user\x121\n" +
+	"\ahistory\x18\f \x01(\v2\x17.shoal.v1.HistoryOriginR\ahistoryB\f\n" +
 	"\n" +
-	"_expiry_ms\"\xcc\x01\n" +
+	"_expiry_ms\"c\n" +
+	"\rHistoryOrigin\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\x06R\x02id\x12\x16\n" +
+	"\x06offset\x18\x03 \x01(\x04R\x06offset\x12\x16\n" +
+	"\x06prefix\x18\x04 \x01(\tR\x06prefix\"\x86\x02\n" +
+	"\rHistoryCursor\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
+	"\afilters\x18\x02 \x03(\tR\afilters\x12\x1a\n" +
+	"\bexcluded\x18\x03 \x03(\tR\bexcluded\x12\x16\n" +
+	"\x06prefix\x18\x04 \x01(\tR\x06prefix\x12\x0e\n" +
+	"\x02id\x18\x05 \x01(\x06R\x02id\x12\x16\n" +
+	"\x06offset\x18\x06 \x01(\x04R\x06offset\x12\x19\n" +
+	"\bsince_us\x18\a \x01(\x06R\asinceUs\x12\x19\n" +
+	"\buntil_us\x18\b \x01(\x06R\auntilUs\x12\x15\n" +
+	"\x03end\x18\t \x01(\x04H\x00R\x03end\x88\x01\x01\x12\x16\n" +
+	"\x06missed\x18\n" +
+	" \x01(\x04R\x06missedB\x06\n" +
+	"\x04_end\"\xff\x01\n" +
 	"\fSubscription\x12\x16\n" +
 	"\x06filter\x18\x01 \x01(\tR\x06filter\x12\x10\n" +
 	"\x03qos\x18\x02 \x01(\rR\x03qos\x12\x19\n" +
@@ -402,7 +634,8 @@ const file_message_proto_rawDesc = "" +
 	"\x0fretain_handling\x18\x05 \x01(\rR\x0eretainHandling\x12\x1e\n" +
 	"\n" +
 	"identifier\x18\x06 \x01(\rR\n" +
-	"identifier\"s\n" +
+	"identifier\x121\n" +
+	"\ahistory\x18\a \x01(\v2\x17.shoal.v1.HistoryCursorR\ahistory\"s\n" +
 	"\x04Will\x12+\n" +
 	"\amessage\x18\x01 \x01(\v2\x11.shoal.v1.MessageR\amessage\x12\x17\n" +
 	"\adelay_s\x18\x02 \x01(\rR\x06delayS\x12%\n" +
@@ -423,21 +656,25 @@ func file_message_proto_rawDescGZIP() []byte {
 	return file_message_proto_rawDescData
 }
 
-var file_message_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_message_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_message_proto_goTypes = []any{
-	(*Message)(nil),      // 0: shoal.v1.Message
-	(*Subscription)(nil), // 1: shoal.v1.Subscription
-	(*Will)(nil),         // 2: shoal.v1.Will
-	(*Login)(nil),        // 3: shoal.v1.Login
+	(*Message)(nil),       // 0: shoal.v1.Message
+	(*HistoryOrigin)(nil), // 1: shoal.v1.HistoryOrigin
+	(*HistoryCursor)(nil), // 2: shoal.v1.HistoryCursor
+	(*Subscription)(nil),  // 3: shoal.v1.Subscription
+	(*Will)(nil),          // 4: shoal.v1.Will
+	(*Login)(nil),         // 5: shoal.v1.Login
 }
 var file_message_proto_depIdxs = []int32{
-	0, // 0: shoal.v1.Will.message:type_name -> shoal.v1.Message
-	3, // 1: shoal.v1.Will.login:type_name -> shoal.v1.Login
-	2, // [2:2] is the sub-list for method output_type
-	2, // [2:2] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	1, // 0: shoal.v1.Message.history:type_name -> shoal.v1.HistoryOrigin
+	2, // 1: shoal.v1.Subscription.history:type_name -> shoal.v1.HistoryCursor
+	0, // 2: shoal.v1.Will.message:type_name -> shoal.v1.Message
+	5, // 3: shoal.v1.Will.login:type_name -> shoal.v1.Login
+	4, // [4:4] is the sub-list for method output_type
+	4, // [4:4] is the sub-list for method input_type
+	4, // [4:4] is the sub-list for extension type_name
+	4, // [4:4] is the sub-list for extension extendee
+	0, // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_message_proto_init() }
@@ -446,13 +683,14 @@ func file_message_proto_init() {
 		return
 	}
 	file_message_proto_msgTypes[0].OneofWrappers = []any{}
+	file_message_proto_msgTypes[2].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_message_proto_rawDesc), len(file_message_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   4,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

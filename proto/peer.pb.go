@@ -5215,9 +5215,11 @@ func (x *HoldReply) GetTerm() uint64 {
 // CopyRequest asks a shard's leader for the shard's part of a backup. The leader refuses if
 // it leads in another term.
 type CopyRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Group         uint32                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
-	Term          uint64                 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Group uint32                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
+	Term  uint64                 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
+	// histories asks for their messages too.
+	Histories     bool `protobuf:"varint,3,opt,name=histories,proto3" json:"histories,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5264,6 +5266,13 @@ func (x *CopyRequest) GetTerm() uint64 {
 		return x.Term
 	}
 	return 0
+}
+
+func (x *CopyRequest) GetHistories() bool {
+	if x != nil {
+		return x.Histories
+	}
+	return false
 }
 
 // LoadRequest asks a shard's leader to load a part of a backup. Without load it only asks
@@ -5813,9 +5822,11 @@ type DiskSpace struct {
 	// capacity is in bytes of files, for all shards together.
 	Capacity uint64 `protobuf:"varint,1,opt,name=capacity,proto3" json:"capacity,omitempty"`
 	// shards are the node's replicas that have tails.
-	Shards        []*ShardSpace `protobuf:"bytes,2,rep,name=shards,proto3" json:"shards,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Shards []*ShardSpace `protobuf:"bytes,2,rep,name=shards,proto3" json:"shards,omitempty"`
+	// history_capacity is capacity for histories, which use even a small disk.
+	HistoryCapacity uint64 `protobuf:"varint,3,opt,name=history_capacity,json=historyCapacity,proto3" json:"history_capacity,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *DiskSpace) Reset() {
@@ -5862,14 +5873,23 @@ func (x *DiskSpace) GetShards() []*ShardSpace {
 	return nil
 }
 
+func (x *DiskSpace) GetHistoryCapacity() uint64 {
+	if x != nil {
+		return x.HistoryCapacity
+	}
+	return 0
+}
+
 type ShardSpace struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Group uint32                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
 	// used is the size of the records in the shard's tails.
 	Used uint64 `protobuf:"varint,2,opt,name=used,proto3" json:"used,omitempty"`
 	// Its files take file_bytes, and have records of record_bytes.
-	FileBytes     uint64 `protobuf:"varint,3,opt,name=file_bytes,json=fileBytes,proto3" json:"file_bytes,omitempty"`
-	RecordBytes   uint64 `protobuf:"varint,4,opt,name=record_bytes,json=recordBytes,proto3" json:"record_bytes,omitempty"`
+	FileBytes   uint64 `protobuf:"varint,3,opt,name=file_bytes,json=fileBytes,proto3" json:"file_bytes,omitempty"`
+	RecordBytes uint64 `protobuf:"varint,4,opt,name=record_bytes,json=recordBytes,proto3" json:"record_bytes,omitempty"`
+	// histories has the same figures for the shard's histories, if it has any.
+	Histories     *HistorySpace `protobuf:"bytes,5,opt,name=histories,proto3" json:"histories,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5926,6 +5946,73 @@ func (x *ShardSpace) GetFileBytes() uint64 {
 }
 
 func (x *ShardSpace) GetRecordBytes() uint64 {
+	if x != nil {
+		return x.RecordBytes
+	}
+	return 0
+}
+
+func (x *ShardSpace) GetHistories() *HistorySpace {
+	if x != nil {
+		return x.Histories
+	}
+	return nil
+}
+
+type HistorySpace struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Used          uint64                 `protobuf:"varint,1,opt,name=used,proto3" json:"used,omitempty"`
+	FileBytes     uint64                 `protobuf:"varint,2,opt,name=file_bytes,json=fileBytes,proto3" json:"file_bytes,omitempty"`
+	RecordBytes   uint64                 `protobuf:"varint,3,opt,name=record_bytes,json=recordBytes,proto3" json:"record_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HistorySpace) Reset() {
+	*x = HistorySpace{}
+	mi := &file_peer_proto_msgTypes[68]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HistorySpace) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HistorySpace) ProtoMessage() {}
+
+func (x *HistorySpace) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_proto_msgTypes[68]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HistorySpace.ProtoReflect.Descriptor instead.
+func (*HistorySpace) Descriptor() ([]byte, []int) {
+	return file_peer_proto_rawDescGZIP(), []int{68}
+}
+
+func (x *HistorySpace) GetUsed() uint64 {
+	if x != nil {
+		return x.Used
+	}
+	return 0
+}
+
+func (x *HistorySpace) GetFileBytes() uint64 {
+	if x != nil {
+		return x.FileBytes
+	}
+	return 0
+}
+
+func (x *HistorySpace) GetRecordBytes() uint64 {
 	if x != nil {
 		return x.RecordBytes
 	}
@@ -6390,10 +6477,11 @@ const file_peer_proto_rawDesc = "" +
 	"\vHoldRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\"\x1f\n" +
 	"\tHoldReply\x12\x12\n" +
-	"\x04term\x18\x01 \x01(\x04R\x04term\"7\n" +
+	"\x04term\x18\x01 \x01(\x04R\x04term\"U\n" +
 	"\vCopyRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x12\n" +
-	"\x04term\x18\x02 \x01(\x04R\x04term\"R\n" +
+	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1c\n" +
+	"\thistories\x18\x03 \x01(\bR\thistories\"R\n" +
 	"\vLoadRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x12\n" +
 	"\x04load\x18\x02 \x01(\fR\x04load\x12\x19\n" +
@@ -6445,17 +6533,24 @@ const file_peer_proto_rawDesc = "" +
 	"QueueRange\x12\x1a\n" +
 	"\bmessages\x18\x01 \x01(\x04R\bmessages\x12\x17\n" +
 	"\afrom_ms\x18\x02 \x01(\x03R\x06fromMs\x12\x13\n" +
-	"\x05to_ms\x18\x03 \x01(\x03R\x04toMs\"U\n" +
+	"\x05to_ms\x18\x03 \x01(\x03R\x04toMs\"\x80\x01\n" +
 	"\tDiskSpace\x12\x1a\n" +
 	"\bcapacity\x18\x01 \x01(\x04R\bcapacity\x12,\n" +
-	"\x06shards\x18\x02 \x03(\v2\x14.shoal.v1.ShardSpaceR\x06shards\"x\n" +
+	"\x06shards\x18\x02 \x03(\v2\x14.shoal.v1.ShardSpaceR\x06shards\x12)\n" +
+	"\x10history_capacity\x18\x03 \x01(\x04R\x0fhistoryCapacity\"\xae\x01\n" +
 	"\n" +
 	"ShardSpace\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x12\n" +
 	"\x04used\x18\x02 \x01(\x04R\x04used\x12\x1d\n" +
 	"\n" +
 	"file_bytes\x18\x03 \x01(\x04R\tfileBytes\x12!\n" +
-	"\frecord_bytes\x18\x04 \x01(\x04R\vrecordBytesB(Z&github.com/shoalmq/shoal/proto;shoalpbb\x06proto3"
+	"\frecord_bytes\x18\x04 \x01(\x04R\vrecordBytes\x124\n" +
+	"\thistories\x18\x05 \x01(\v2\x16.shoal.v1.HistorySpaceR\thistories\"d\n" +
+	"\fHistorySpace\x12\x12\n" +
+	"\x04used\x18\x01 \x01(\x04R\x04used\x12\x1d\n" +
+	"\n" +
+	"file_bytes\x18\x02 \x01(\x04R\tfileBytes\x12!\n" +
+	"\frecord_bytes\x18\x03 \x01(\x04R\vrecordBytesB(Z&github.com/shoalmq/shoal/proto;shoalpbb\x06proto3"
 
 var (
 	file_peer_proto_rawDescOnce sync.Once
@@ -6470,7 +6565,7 @@ func file_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 68)
+var file_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 69)
 var file_peer_proto_goTypes = []any{
 	(ReconfigureRequest_Change)(0), // 0: shoal.v1.ReconfigureRequest.Change
 	(QueueRequest_Action)(0),       // 1: shoal.v1.QueueRequest.Action
@@ -6542,61 +6637,62 @@ var file_peer_proto_goTypes = []any{
 	(*QueueRange)(nil),             // 67: shoal.v1.QueueRange
 	(*DiskSpace)(nil),              // 68: shoal.v1.DiskSpace
 	(*ShardSpace)(nil),             // 69: shoal.v1.ShardSpace
-	(*BatchAnswer)(nil),            // 70: shoal.v1.BatchAnswer
-	(*Message)(nil),                // 71: shoal.v1.Message
-	(*Pick)(nil),                   // 72: shoal.v1.Pick
-	(Refusal)(0),                   // 73: shoal.v1.Refusal
-	(*Transfer)(nil),               // 74: shoal.v1.Transfer
-	(*SetBan)(nil),                 // 75: shoal.v1.SetBan
-	(*ChangeUsers)(nil),            // 76: shoal.v1.ChangeUsers
-	(*ConnectorState)(nil),         // 77: shoal.v1.ConnectorState
-	(*ConnectorEntry)(nil),         // 78: shoal.v1.ConnectorEntry
-	(*QueueLimits)(nil),            // 79: shoal.v1.QueueLimits
-	(*Subscription)(nil),           // 80: shoal.v1.Subscription
-	(*Owner)(nil),                  // 81: shoal.v1.Owner
+	(*HistorySpace)(nil),           // 70: shoal.v1.HistorySpace
+	(*BatchAnswer)(nil),            // 71: shoal.v1.BatchAnswer
+	(*Message)(nil),                // 72: shoal.v1.Message
+	(*Pick)(nil),                   // 73: shoal.v1.Pick
+	(Refusal)(0),                   // 74: shoal.v1.Refusal
+	(*Transfer)(nil),               // 75: shoal.v1.Transfer
+	(*SetBan)(nil),                 // 76: shoal.v1.SetBan
+	(*ChangeUsers)(nil),            // 77: shoal.v1.ChangeUsers
+	(*ConnectorState)(nil),         // 78: shoal.v1.ConnectorState
+	(*ConnectorEntry)(nil),         // 79: shoal.v1.ConnectorEntry
+	(*QueueLimits)(nil),            // 80: shoal.v1.QueueLimits
+	(*Subscription)(nil),           // 81: shoal.v1.Subscription
+	(*Owner)(nil),                  // 82: shoal.v1.Owner
 }
 var file_peer_proto_depIdxs = []int32{
-	70, // 0: shoal.v1.AppendReply.answer:type_name -> shoal.v1.BatchAnswer
+	71, // 0: shoal.v1.AppendReply.answer:type_name -> shoal.v1.BatchAnswer
 	6,  // 1: shoal.v1.FeedRequest.fetches:type_name -> shoal.v1.Fetch
-	71, // 2: shoal.v1.FeedRequest.volatiles:type_name -> shoal.v1.Message
+	72, // 2: shoal.v1.FeedRequest.volatiles:type_name -> shoal.v1.Message
 	5,  // 3: shoal.v1.FeedRequest.picks:type_name -> shoal.v1.MessagePick
-	72, // 4: shoal.v1.MessagePick.pick:type_name -> shoal.v1.Pick
+	73, // 4: shoal.v1.MessagePick.pick:type_name -> shoal.v1.Pick
 	8,  // 5: shoal.v1.FeedReply.sessions:type_name -> shoal.v1.FeedEntries
 	11, // 6: shoal.v1.FeedReply.notices:type_name -> shoal.v1.Notice
 	9,  // 7: shoal.v1.FeedEntries.entries:type_name -> shoal.v1.FeedEntry
-	71, // 8: shoal.v1.FeedEntry.message:type_name -> shoal.v1.Message
+	72, // 8: shoal.v1.FeedEntry.message:type_name -> shoal.v1.Message
 	10, // 9: shoal.v1.FeedEntry.backlog:type_name -> shoal.v1.Backlog
-	71, // 10: shoal.v1.ForwardRequest.messages:type_name -> shoal.v1.Message
-	71, // 11: shoal.v1.ForwardRequest.volatiles:type_name -> shoal.v1.Message
+	72, // 10: shoal.v1.ForwardRequest.messages:type_name -> shoal.v1.Message
+	72, // 11: shoal.v1.ForwardRequest.volatiles:type_name -> shoal.v1.Message
 	5,  // 12: shoal.v1.ForwardRequest.picks:type_name -> shoal.v1.MessagePick
 	5,  // 13: shoal.v1.ForwardRequest.volatile_picks:type_name -> shoal.v1.MessagePick
 	13, // 14: shoal.v1.ForwardRequest.slowdowns:type_name -> shoal.v1.Slowdown
 	14, // 15: shoal.v1.Slowdown.subscribers:type_name -> shoal.v1.Starved
-	73, // 16: shoal.v1.ForwardReply.refusal:type_name -> shoal.v1.Refusal
-	71, // 17: shoal.v1.RetainedReply.messages:type_name -> shoal.v1.Message
-	74, // 18: shoal.v1.TransferRequest.transfer:type_name -> shoal.v1.Transfer
+	74, // 16: shoal.v1.ForwardReply.refusal:type_name -> shoal.v1.Refusal
+	72, // 17: shoal.v1.RetainedReply.messages:type_name -> shoal.v1.Message
+	75, // 18: shoal.v1.TransferRequest.transfer:type_name -> shoal.v1.Transfer
 	0,  // 19: shoal.v1.ReconfigureRequest.change:type_name -> shoal.v1.ReconfigureRequest.Change
-	75, // 20: shoal.v1.OperateRequest.set_ban:type_name -> shoal.v1.SetBan
-	76, // 21: shoal.v1.OperateRequest.users:type_name -> shoal.v1.ChangeUsers
+	76, // 20: shoal.v1.OperateRequest.set_ban:type_name -> shoal.v1.SetBan
+	77, // 21: shoal.v1.OperateRequest.users:type_name -> shoal.v1.ChangeUsers
 	64, // 22: shoal.v1.SessionsRequest.queue:type_name -> shoal.v1.QueueRequest
 	36, // 23: shoal.v1.SessionsReply.sessions:type_name -> shoal.v1.SessionInfo
 	35, // 24: shoal.v1.SessionsReply.connectors:type_name -> shoal.v1.ConnectorInfo
 	34, // 25: shoal.v1.SessionsReply.topics:type_name -> shoal.v1.QueueTopics
 	65, // 26: shoal.v1.SessionsReply.queue:type_name -> shoal.v1.QueueReply
 	36, // 27: shoal.v1.ConnectorInfo.session:type_name -> shoal.v1.SessionInfo
-	77, // 28: shoal.v1.ConnectorInfo.state:type_name -> shoal.v1.ConnectorState
-	78, // 29: shoal.v1.ConnectorInfo.entries:type_name -> shoal.v1.ConnectorEntry
-	79, // 30: shoal.v1.SessionInfo.limits:type_name -> shoal.v1.QueueLimits
-	80, // 31: shoal.v1.SessionInfo.list:type_name -> shoal.v1.Subscription
+	78, // 28: shoal.v1.ConnectorInfo.state:type_name -> shoal.v1.ConnectorState
+	79, // 29: shoal.v1.ConnectorInfo.entries:type_name -> shoal.v1.ConnectorEntry
+	80, // 30: shoal.v1.SessionInfo.limits:type_name -> shoal.v1.QueueLimits
+	81, // 31: shoal.v1.SessionInfo.list:type_name -> shoal.v1.Subscription
 	48, // 32: shoal.v1.ClientsRequest.list:type_name -> shoal.v1.Connection
 	39, // 33: shoal.v1.ClientsReply.clients:type_name -> shoal.v1.ClientInfo
-	80, // 34: shoal.v1.ClientInfo.subscriptions:type_name -> shoal.v1.Subscription
+	81, // 34: shoal.v1.ClientInfo.subscriptions:type_name -> shoal.v1.Subscription
 	44, // 35: shoal.v1.RegistersReply.registers:type_name -> shoal.v1.RegisterInfo
 	48, // 36: shoal.v1.TakeoverRequest.list:type_name -> shoal.v1.Connection
 	51, // 37: shoal.v1.AwaitRequest.list:type_name -> shoal.v1.AwaitQuestion
-	81, // 38: shoal.v1.AwaitReply.former:type_name -> shoal.v1.Owner
+	82, // 38: shoal.v1.AwaitReply.former:type_name -> shoal.v1.Owner
 	53, // 39: shoal.v1.AwaitReply.answers:type_name -> shoal.v1.AwaitAnswer
-	81, // 40: shoal.v1.AwaitAnswer.former:type_name -> shoal.v1.Owner
+	82, // 40: shoal.v1.AwaitAnswer.former:type_name -> shoal.v1.Owner
 	56, // 41: shoal.v1.HelloRequest.promise:type_name -> shoal.v1.Promise
 	56, // 42: shoal.v1.HelloReply.promise:type_name -> shoal.v1.Promise
 	68, // 43: shoal.v1.HelloReply.space:type_name -> shoal.v1.DiskSpace
@@ -6604,13 +6700,14 @@ var file_peer_proto_depIdxs = []int32{
 	66, // 45: shoal.v1.QueueReply.messages:type_name -> shoal.v1.QueuedMessage
 	67, // 46: shoal.v1.QueueReply.removed:type_name -> shoal.v1.QueueRange
 	67, // 47: shoal.v1.QueueReply.missing:type_name -> shoal.v1.QueueRange
-	71, // 48: shoal.v1.QueuedMessage.message:type_name -> shoal.v1.Message
+	72, // 48: shoal.v1.QueuedMessage.message:type_name -> shoal.v1.Message
 	69, // 49: shoal.v1.DiskSpace.shards:type_name -> shoal.v1.ShardSpace
-	50, // [50:50] is the sub-list for method output_type
-	50, // [50:50] is the sub-list for method input_type
-	50, // [50:50] is the sub-list for extension type_name
-	50, // [50:50] is the sub-list for extension extendee
-	0,  // [0:50] is the sub-list for field type_name
+	70, // 50: shoal.v1.ShardSpace.histories:type_name -> shoal.v1.HistorySpace
+	51, // [51:51] is the sub-list for method output_type
+	51, // [51:51] is the sub-list for method input_type
+	51, // [51:51] is the sub-list for extension type_name
+	51, // [51:51] is the sub-list for extension extendee
+	0,  // [0:51] is the sub-list for field type_name
 }
 
 func init() { file_peer_proto_init() }
@@ -6632,7 +6729,7 @@ func file_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_peer_proto_rawDesc), len(file_peer_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   68,
+			NumMessages:   69,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

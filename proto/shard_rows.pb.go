@@ -76,8 +76,10 @@ type ShardMeta struct {
 	LastSpool uint64 `protobuf:"varint,24,opt,name=last_spool,json=lastSpool,proto3" json:"last_spool,omitempty"`
 	// disk_budget, of format 14, is bytes of the last DiskBudget. disk_debt is how many bytes the
 	// longest tails have yet to lose for newer ones; negative if they have lost more.
-	DiskBudget    uint64 `protobuf:"varint,25,opt,name=disk_budget,json=diskBudget,proto3" json:"disk_budget,omitempty"`
-	DiskDebt      int64  `protobuf:"zigzag64,26,opt,name=disk_debt,json=diskDebt,proto3" json:"disk_debt,omitempty"`
+	DiskBudget uint64 `protobuf:"varint,25,opt,name=disk_budget,json=diskBudget,proto3" json:"disk_budget,omitempty"`
+	DiskDebt   int64  `protobuf:"zigzag64,26,opt,name=disk_debt,json=diskDebt,proto3" json:"disk_debt,omitempty"`
+	// history_budget, of format 14, is bytes of the last HistoryBudget.
+	HistoryBudget uint64 `protobuf:"varint,27,opt,name=history_budget,json=historyBudget,proto3" json:"history_budget,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -301,6 +303,13 @@ func (x *ShardMeta) GetDiskDebt() int64 {
 	return 0
 }
 
+func (x *ShardMeta) GetHistoryBudget() uint64 {
+	if x != nil {
+		return x.HistoryBudget
+	}
+	return 0
+}
+
 // LossRow counts the messages that a shard has lost for one reason within ten seconds.
 type LossRow struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -478,8 +487,10 @@ type ShardCounters struct {
 	Denied   uint64 `protobuf:"varint,17,opt,name=denied,proto3" json:"denied,omitempty"`
 	TooLarge uint64 `protobuf:"varint,18,opt,name=too_large,json=tooLarge,proto3" json:"too_large,omitempty"`
 	// cut and missing, of format 14, count what Cut and Skip have removed.
-	Cut           uint64 `protobuf:"varint,19,opt,name=cut,proto3" json:"cut,omitempty"`
-	Missing       uint64 `protobuf:"varint,20,opt,name=missing,proto3" json:"missing,omitempty"`
+	Cut     uint64 `protobuf:"varint,19,opt,name=cut,proto3" json:"cut,omitempty"`
+	Missing uint64 `protobuf:"varint,20,opt,name=missing,proto3" json:"missing,omitempty"`
+	// overtaken, of format 14, is the sum of HistoryCursor.missed.
+	Overtaken     uint64 `protobuf:"varint,21,opt,name=overtaken,proto3" json:"overtaken,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -650,6 +661,13 @@ func (x *ShardCounters) GetCut() uint64 {
 func (x *ShardCounters) GetMissing() uint64 {
 	if x != nil {
 		return x.Missing
+	}
+	return 0
+}
+
+func (x *ShardCounters) GetOvertaken() uint64 {
+	if x != nil {
+		return x.Overtaken
 	}
 	return 0
 }
@@ -1028,7 +1046,7 @@ type SessionRow struct {
 	Will    *Will    `protobuf:"bytes,8,opt,name=will,proto3" json:"will,omitempty"`
 	// detached_ms is the shard's clock when the session was detached.
 	DetachedMs uint64 `protobuf:"varint,9,opt,name=detached_ms,json=detachedMs,proto3" json:"detached_ms,omitempty"`
-	// subscriptions ascending by filter.
+	// subscriptions ascending by filter, and then those to histories in the same order.
 	Subscriptions []*Subscription `protobuf:"bytes,10,rep,name=subscriptions,proto3" json:"subscriptions,omitempty"`
 	// next_seq is the seq of the next queue entry.
 	NextSeq uint64 `protobuf:"varint,11,opt,name=next_seq,json=nextSeq,proto3" json:"next_seq,omitempty"`
@@ -1074,7 +1092,9 @@ type SessionRow struct {
 	// ShardMeta on.
 	QueueRows uint32 `protobuf:"varint,30,opt,name=queue_rows,json=queueRows,proto3" json:"queue_rows,omitempty"`
 	// tail, of format 14, has the messages behind the entries of the queue.
-	Tail          *TailRow `protobuf:"bytes,42,opt,name=tail,proto3" json:"tail,omitempty"`
+	Tail *TailRow `protobuf:"bytes,42,opt,name=tail,proto3" json:"tail,omitempty"`
+	// history, of format 14, is set if the session is that of a history.
+	History       *HistoryState `protobuf:"bytes,43,opt,name=history,proto3" json:"history,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1322,6 +1342,13 @@ func (x *SessionRow) GetQueueRows() uint32 {
 func (x *SessionRow) GetTail() *TailRow {
 	if x != nil {
 		return x.Tail
+	}
+	return nil
+}
+
+func (x *SessionRow) GetHistory() *HistoryState {
+	if x != nil {
+		return x.History
 	}
 	return nil
 }
@@ -2169,8 +2196,10 @@ type SpoolRow struct {
 	Cursor uint64                 `protobuf:"varint,1,opt,name=cursor,proto3" json:"cursor,omitempty"`
 	End    uint64                 `protobuf:"varint,2,opt,name=end,proto3" json:"end,omitempty"`
 	// taken_bytes and taken_size are those of the records before the cursor in its part or open block.
-	TakenBytes    uint64 `protobuf:"varint,3,opt,name=taken_bytes,json=takenBytes,proto3" json:"taken_bytes,omitempty"`
-	TakenSize     uint64 `protobuf:"varint,4,opt,name=taken_size,json=takenSize,proto3" json:"taken_size,omitempty"`
+	TakenBytes uint64 `protobuf:"varint,3,opt,name=taken_bytes,json=takenBytes,proto3" json:"taken_bytes,omitempty"`
+	TakenSize  uint64 `protobuf:"varint,4,opt,name=taken_size,json=takenSize,proto3" json:"taken_size,omitempty"`
+	// by_topic: its files are sorted by topic.
+	ByTopic       bool `protobuf:"varint,5,opt,name=by_topic,json=byTopic,proto3" json:"by_topic,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2231,6 +2260,13 @@ func (x *SpoolRow) GetTakenSize() uint64 {
 		return x.TakenSize
 	}
 	return 0
+}
+
+func (x *SpoolRow) GetByTopic() bool {
+	if x != nil {
+		return x.ByTopic
+	}
+	return false
 }
 
 // PartRow is a sealed part in the manifest of a spool, or a block of its open part. The fields are
@@ -2372,7 +2408,7 @@ var File_shard_rows_proto protoreflect.FileDescriptor
 
 const file_shard_rows_proto_rawDesc = "" +
 	"\n" +
-	"\x10shard_rows.proto\x12\bshoal.v1\x1a\rmessage.proto\x1a\fstream.proto\"\xe7\x06\n" +
+	"\x10shard_rows.proto\x12\bshoal.v1\x1a\rhistory.proto\x1a\rmessage.proto\x1a\fstream.proto\"\x8e\a\n" +
 	"\tShardMeta\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\rR\x05group\x12\x18\n" +
@@ -2404,7 +2440,8 @@ const file_shard_rows_proto_rawDesc = "" +
 	"last_spool\x18\x18 \x01(\x04R\tlastSpool\x12\x1f\n" +
 	"\vdisk_budget\x18\x19 \x01(\x04R\n" +
 	"diskBudget\x12\x1b\n" +
-	"\tdisk_debt\x18\x1a \x01(\x12R\bdiskDebt\"V\n" +
+	"\tdisk_debt\x18\x1a \x01(\x12R\bdiskDebt\x12%\n" +
+	"\x0ehistory_budget\x18\x1b \x01(\x04R\rhistoryBudget\"V\n" +
 	"\aLossRow\x12\x17\n" +
 	"\awall_ms\x18\x01 \x01(\x04R\x06wallMs\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x1a\n" +
@@ -2414,7 +2451,7 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\x06target\x18\x01 \x01(\v2\x10.shoal.v1.TargetR\x06target\x12\x12\n" +
 	"\x04base\x18\x02 \x01(\x04R\x04base\x12\x12\n" +
 	"\x04next\x18\x03 \x01(\x04R\x04next\x12\x16\n" +
-	"\x06unsent\x18\x04 \x01(\x04R\x06unsent\"\xfc\x04\n" +
+	"\x06unsent\x18\x04 \x01(\x04R\x06unsent\"\x9a\x05\n" +
 	"\rShardCounters\x12\x1a\n" +
 	"\bappended\x18\x01 \x01(\x04R\bappended\x12\x1a\n" +
 	"\benqueued\x18\x02 \x01(\x04R\benqueued\x12\x14\n" +
@@ -2437,7 +2474,8 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\x06denied\x18\x11 \x01(\x04R\x06denied\x12\x1b\n" +
 	"\ttoo_large\x18\x12 \x01(\x04R\btooLarge\x12\x10\n" +
 	"\x03cut\x18\x13 \x01(\x04R\x03cut\x12\x18\n" +
-	"\amissing\x18\x14 \x01(\x04R\amissing\"K\n" +
+	"\amissing\x18\x14 \x01(\x04R\amissing\x12\x1c\n" +
+	"\tovertaken\x18\x15 \x01(\x04R\tovertaken\"K\n" +
 	"\aBodyRow\x12+\n" +
 	"\amessage\x18\x01 \x01(\v2\x11.shoal.v1.MessageR\amessage\x12\x13\n" +
 	"\x05at_ms\x18\x02 \x01(\x04R\x04atMs\"e\n" +
@@ -2462,7 +2500,7 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\x04conn\x18\x03 \x01(\x04R\x04conn\x12\"\n" +
 	"\x04pick\x18\x04 \x01(\v2\x0e.shoal.v1.PickR\x04pick\x12%\n" +
 	"\x05login\x18\x05 \x01(\v2\x0f.shoal.v1.LoginR\x05login\x12\x10\n" +
-	"\x03seq\x18\x06 \x01(\x04R\x03seq\"\x83\b\n" +
+	"\x03seq\x18\x06 \x01(\x04R\x03seq\"\xb5\b\n" +
 	"\n" +
 	"SessionRow\x12\x18\n" +
 	"\adurable\x18\x01 \x01(\bR\adurable\x12\x12\n" +
@@ -2500,7 +2538,8 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\tconnector\x18) \x01(\v2\x18.shoal.v1.ConnectorStateR\tconnector\x12\x1d\n" +
 	"\n" +
 	"queue_rows\x18\x1e \x01(\rR\tqueueRows\x12%\n" +
-	"\x04tail\x18* \x01(\v2\x11.shoal.v1.TailRowR\x04tail\"\x82\x01\n" +
+	"\x04tail\x18* \x01(\v2\x11.shoal.v1.TailRowR\x04tail\x120\n" +
+	"\ahistory\x18+ \x01(\v2\x16.shoal.v1.HistoryStateR\ahistory\"\x82\x01\n" +
 	"\x06BidRow\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
 	"\x04boot\x18\x02 \x01(\x04R\x04boot\x12\x12\n" +
@@ -2565,14 +2604,15 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\x03end\x18\x02 \x01(\x04R\x03end\":\n" +
 	"\x0eRemovedRecords\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x12\n" +
-	"\x04bits\x18\x02 \x01(\fR\x04bits\"t\n" +
+	"\x04bits\x18\x02 \x01(\fR\x04bits\"\x8f\x01\n" +
 	"\bSpoolRow\x12\x16\n" +
 	"\x06cursor\x18\x01 \x01(\x04R\x06cursor\x12\x10\n" +
 	"\x03end\x18\x02 \x01(\x04R\x03end\x12\x1f\n" +
 	"\vtaken_bytes\x18\x03 \x01(\x04R\n" +
 	"takenBytes\x12\x1d\n" +
 	"\n" +
-	"taken_size\x18\x04 \x01(\x04R\ttakenSize\"\xac\x02\n" +
+	"taken_size\x18\x04 \x01(\x04R\ttakenSize\x12\x19\n" +
+	"\bby_topic\x18\x05 \x01(\bR\abyTopic\"\xac\x02\n" +
 	"\aPartRow\x12\x14\n" +
 	"\x05spool\x18\x01 \x01(\x04R\x05spool\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\x04R\x04from\x12\x0e\n" +
@@ -2638,7 +2678,8 @@ var file_shard_rows_proto_goTypes = []any{
 	(*Subscription)(nil),   // 33: shoal.v1.Subscription
 	(*QueueLimits)(nil),    // 34: shoal.v1.QueueLimits
 	(*ConnectorState)(nil), // 35: shoal.v1.ConnectorState
-	(*Open)(nil),           // 36: shoal.v1.Open
+	(*HistoryState)(nil),   // 36: shoal.v1.HistoryState
+	(*Open)(nil),           // 37: shoal.v1.Open
 }
 var file_shard_rows_proto_depIdxs = []int32{
 	2,  // 0: shoal.v1.ShardMeta.outboxes:type_name -> shoal.v1.OutboxMeta
@@ -2663,21 +2704,22 @@ var file_shard_rows_proto_depIdxs = []int32{
 	11, // 19: shoal.v1.SessionRow.wills:type_name -> shoal.v1.WillRow
 	35, // 20: shoal.v1.SessionRow.connector:type_name -> shoal.v1.ConnectorState
 	17, // 21: shoal.v1.SessionRow.tail:type_name -> shoal.v1.TailRow
-	36, // 22: shoal.v1.BidRow.open:type_name -> shoal.v1.Open
-	16, // 23: shoal.v1.WillRow.pending:type_name -> shoal.v1.PendingRow
-	33, // 24: shoal.v1.ReplayRow.subscription:type_name -> shoal.v1.Subscription
-	14, // 25: shoal.v1.ReplayRow.seen:type_name -> shoal.v1.LiveRow
-	16, // 26: shoal.v1.ReceivedRow.pending:type_name -> shoal.v1.PendingRow
-	16, // 27: shoal.v1.ReceivedRow.retained:type_name -> shoal.v1.PendingRow
-	26, // 28: shoal.v1.PendingRow.target:type_name -> shoal.v1.Target
-	18, // 29: shoal.v1.TailRow.marks:type_name -> shoal.v1.TailMarks
-	19, // 30: shoal.v1.TailMarks.shares:type_name -> shoal.v1.ShareMark
-	20, // 31: shoal.v1.TailMarks.removed:type_name -> shoal.v1.RemovedRecords
-	32, // [32:32] is the sub-list for method output_type
-	32, // [32:32] is the sub-list for method input_type
-	32, // [32:32] is the sub-list for extension type_name
-	32, // [32:32] is the sub-list for extension extendee
-	0,  // [0:32] is the sub-list for field type_name
+	36, // 22: shoal.v1.SessionRow.history:type_name -> shoal.v1.HistoryState
+	37, // 23: shoal.v1.BidRow.open:type_name -> shoal.v1.Open
+	16, // 24: shoal.v1.WillRow.pending:type_name -> shoal.v1.PendingRow
+	33, // 25: shoal.v1.ReplayRow.subscription:type_name -> shoal.v1.Subscription
+	14, // 26: shoal.v1.ReplayRow.seen:type_name -> shoal.v1.LiveRow
+	16, // 27: shoal.v1.ReceivedRow.pending:type_name -> shoal.v1.PendingRow
+	16, // 28: shoal.v1.ReceivedRow.retained:type_name -> shoal.v1.PendingRow
+	26, // 29: shoal.v1.PendingRow.target:type_name -> shoal.v1.Target
+	18, // 30: shoal.v1.TailRow.marks:type_name -> shoal.v1.TailMarks
+	19, // 31: shoal.v1.TailMarks.shares:type_name -> shoal.v1.ShareMark
+	20, // 32: shoal.v1.TailMarks.removed:type_name -> shoal.v1.RemovedRecords
+	33, // [33:33] is the sub-list for method output_type
+	33, // [33:33] is the sub-list for method input_type
+	33, // [33:33] is the sub-list for extension type_name
+	33, // [33:33] is the sub-list for extension extendee
+	0,  // [0:33] is the sub-list for field type_name
 }
 
 func init() { file_shard_rows_proto_init() }
@@ -2685,6 +2727,7 @@ func file_shard_rows_proto_init() {
 	if File_shard_rows_proto != nil {
 		return
 	}
+	file_history_proto_init()
 	file_message_proto_init()
 	file_stream_proto_init()
 	type x struct{}

@@ -63,6 +63,13 @@ func (m *ShardMeta) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 			dAtA[i] = 0xc2
 		}
 	}
+	if m.HistoryBudget != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.HistoryBudget))
+		i--
+		dAtA[i] = 0x1
+		i--
+		dAtA[i] = 0xd8
+	}
 	if m.DiskDebt != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64((uint64(m.DiskDebt)<<1)^uint64((m.DiskDebt>>63))))
 		i--
@@ -392,6 +399,13 @@ func (m *ShardCounters) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.Overtaken != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Overtaken))
+		i--
+		dAtA[i] = 0x1
+		i--
+		dAtA[i] = 0xa8
 	}
 	if m.Missing != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Missing))
@@ -840,6 +854,18 @@ func (m *SessionRow) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.History != nil {
+		size, err := m.History.MarshalToSizedBufferVT(dAtA[:i])
+		if err != nil {
+			return 0, err
+		}
+		i -= size
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
+		i--
+		dAtA[i] = 0x2
+		i--
+		dAtA[i] = 0xda
 	}
 	if m.Tail != nil {
 		size, err := m.Tail.MarshalToSizedBufferVT(dAtA[:i])
@@ -1888,6 +1914,16 @@ func (m *SpoolRow) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.ByTopic {
+		i--
+		if m.ByTopic {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x28
+	}
 	if m.TakenSize != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.TakenSize))
 		i--
@@ -2105,6 +2141,9 @@ func (m *ShardMeta) SizeVT() (n int) {
 	if m.DiskDebt != 0 {
 		n += 2 + protohelpers.SizeOfZigzag(uint64(m.DiskDebt))
 	}
+	if m.HistoryBudget != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.HistoryBudget))
+	}
 	if len(m.Readings) > 0 {
 		for _, e := range m.Readings {
 			l = e.SizeVT()
@@ -2223,6 +2262,9 @@ func (m *ShardCounters) SizeVT() (n int) {
 	}
 	if m.Missing != 0 {
 		n += 2 + protohelpers.SizeOfVarint(uint64(m.Missing))
+	}
+	if m.Overtaken != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.Overtaken))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -2471,6 +2513,10 @@ func (m *SessionRow) SizeVT() (n int) {
 	}
 	if m.Tail != nil {
 		l = m.Tail.SizeVT()
+		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.History != nil {
+		l = m.History.SizeVT()
 		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
 	n += len(m.unknownFields)
@@ -2792,6 +2838,9 @@ func (m *SpoolRow) SizeVT() (n int) {
 	}
 	if m.TakenSize != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.TakenSize))
+	}
+	if m.ByTopic {
+		n += 2
 	}
 	n += len(m.unknownFields)
 	return n
@@ -3491,6 +3540,25 @@ func (m *ShardMeta) UnmarshalVT(dAtA []byte) error {
 			}
 			v = (v >> 1) ^ uint64((int64(v&1)<<63)>>63)
 			m.DiskDebt = int64(v)
+		case 27:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field HistoryBudget", wireType)
+			}
+			m.HistoryBudget = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.HistoryBudget |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		case 40:
 			if wireType != 2 {
 				return fmt.Errorf("proto: wrong wireType = %d for field Readings", wireType)
@@ -4217,6 +4285,25 @@ func (m *ShardCounters) UnmarshalVT(dAtA []byte) error {
 				b := dAtA[iNdEx]
 				iNdEx++
 				m.Missing |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 21:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Overtaken", wireType)
+			}
+			m.Overtaken = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.Overtaken |= uint64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}
@@ -5805,6 +5892,42 @@ func (m *SessionRow) UnmarshalVT(dAtA []byte) error {
 				m.Tail = &TailRow{}
 			}
 			if err := m.Tail.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
+		case 43:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field History", wireType)
+			}
+			var msglen int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				msglen |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			if msglen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + msglen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			if m.History == nil {
+				m.History = &HistoryState{}
+			}
+			if err := m.History.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -7749,6 +7872,26 @@ func (m *SpoolRow) UnmarshalVT(dAtA []byte) error {
 					break
 				}
 			}
+		case 5:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field ByTopic", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.ByTopic = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

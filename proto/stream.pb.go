@@ -264,6 +264,9 @@ const (
 	ConnectorCommand_ACTION_CLAIM ConnectorCommand_Action = 12
 	// From the owner, of format 14. It stores notes, and deletes those without a value.
 	ConnectorCommand_ACTION_NOTE ConnectorCommand_Action = 14
+	// From any node, of format 14. A connector that reads a history queues again what it has passed, from
+	// history.since_us to history.until_us. That replaces an earlier such command.
+	ConnectorCommand_ACTION_REWIND ConnectorCommand_Action = 15
 )
 
 // Enum value maps for ConnectorCommand_Action.
@@ -284,6 +287,7 @@ var (
 		13: "ACTION_NOTE_REMOTE",
 		12: "ACTION_CLAIM",
 		14: "ACTION_NOTE",
+		15: "ACTION_REWIND",
 	}
 	ConnectorCommand_Action_value = map[string]int32{
 		"ACTION_NONE":        0,
@@ -301,6 +305,7 @@ var (
 		"ACTION_NOTE_REMOTE": 13,
 		"ACTION_CLAIM":       12,
 		"ACTION_NOTE":        14,
+		"ACTION_REWIND":      15,
 	}
 )
 
@@ -430,10 +435,12 @@ type Proposal struct {
 	Behind *Behind `protobuf:"bytes,30,opt,name=behind,proto3" json:"behind,omitempty"`
 	Budget *Budget `protobuf:"bytes,23,opt,name=budget,proto3" json:"budget,omitempty"`
 	// From format 14 on.
-	DiskBudget *DiskBudget `protobuf:"bytes,24,opt,name=disk_budget,json=diskBudget,proto3" json:"disk_budget,omitempty"`
-	Refill     *Refill     `protobuf:"bytes,25,opt,name=refill,proto3" json:"refill,omitempty"`
-	Cut        *Cut        `protobuf:"bytes,26,opt,name=cut,proto3" json:"cut,omitempty"`
-	Skip       *Skip       `protobuf:"bytes,27,opt,name=skip,proto3" json:"skip,omitempty"`
+	DiskBudget    *DiskBudget    `protobuf:"bytes,24,opt,name=disk_budget,json=diskBudget,proto3" json:"disk_budget,omitempty"`
+	Refill        *Refill        `protobuf:"bytes,25,opt,name=refill,proto3" json:"refill,omitempty"`
+	Cut           *Cut           `protobuf:"bytes,26,opt,name=cut,proto3" json:"cut,omitempty"`
+	Skip          *Skip          `protobuf:"bytes,27,opt,name=skip,proto3" json:"skip,omitempty"`
+	HistoryBudget *HistoryBudget `protobuf:"bytes,28,opt,name=history_budget,json=historyBudget,proto3" json:"history_budget,omitempty"`
+	HistoryPage   *HistoryPage   `protobuf:"bytes,29,opt,name=history_page,json=historyPage,proto3" json:"history_page,omitempty"`
 	// Of the directory:
 	Birth      *Birth      `protobuf:"bytes,8,opt,name=birth,proto3" json:"birth,omitempty"`
 	NodeUp     *NodeUp     `protobuf:"bytes,9,opt,name=node_up,json=nodeUp,proto3" json:"node_up,omitempty"`
@@ -607,6 +614,20 @@ func (x *Proposal) GetCut() *Cut {
 func (x *Proposal) GetSkip() *Skip {
 	if x != nil {
 		return x.Skip
+	}
+	return nil
+}
+
+func (x *Proposal) GetHistoryBudget() *HistoryBudget {
+	if x != nil {
+		return x.HistoryBudget
+	}
+	return nil
+}
+
+func (x *Proposal) GetHistoryPage() *HistoryPage {
+	if x != nil {
+		return x.HistoryPage
 	}
 	return nil
 }
@@ -845,7 +866,9 @@ type Command struct {
 	// To shards, from nodes; of format 12:
 	Confirm *Confirm `protobuf:"bytes,13,opt,name=confirm,proto3" json:"confirm,omitempty"`
 	// To shards, from nodes; of format 13:
-	Connector     *ConnectorCommand `protobuf:"bytes,14,opt,name=connector,proto3" json:"connector,omitempty"`
+	Connector *ConnectorCommand `protobuf:"bytes,14,opt,name=connector,proto3" json:"connector,omitempty"`
+	// To shards, from nodes; of format 14:
+	History       *HistoryCommand `protobuf:"bytes,15,opt,name=history,proto3" json:"history,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -974,6 +997,13 @@ func (x *Command) GetConfirm() *Confirm {
 func (x *Command) GetConnector() *ConnectorCommand {
 	if x != nil {
 		return x.Connector
+	}
+	return nil
+}
+
+func (x *Command) GetHistory() *HistoryCommand {
+	if x != nil {
+		return x.History
 	}
 	return nil
 }
@@ -2494,8 +2524,11 @@ type ConnectorCommand struct {
 	Notes   []*ConnectorNote `protobuf:"bytes,14,rep,name=notes,proto3" json:"notes,omitempty"`
 	// excluded and keep_notes, of format 14, belong to the definition. Without keep_notes,
 	// ACTION_DEFINE deletes all notes.
-	Excluded      []string `protobuf:"bytes,15,rep,name=excluded,proto3" json:"excluded,omitempty"`
-	KeepNotes     bool     `protobuf:"varint,16,opt,name=keep_notes,json=keepNotes,proto3" json:"keep_notes,omitempty"`
+	Excluded  []string `protobuf:"bytes,15,rep,name=excluded,proto3" json:"excluded,omitempty"`
+	KeepNotes bool     `protobuf:"varint,16,opt,name=keep_notes,json=keepNotes,proto3" json:"keep_notes,omitempty"`
+	// history, of format 14, belongs to the definition: the connector reads filters there, and has no routes. It
+	// keeps its place as long as the name stays.
+	History       *HistoryCursor `protobuf:"bytes,17,opt,name=history,proto3" json:"history,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2640,6 +2673,13 @@ func (x *ConnectorCommand) GetKeepNotes() bool {
 		return x.KeepNotes
 	}
 	return false
+}
+
+func (x *ConnectorCommand) GetHistory() *HistoryCursor {
+	if x != nil {
+		return x.History
+	}
+	return nil
 }
 
 // ConnectorEntry is an entry of one of a connector's two queues.
@@ -3700,7 +3740,9 @@ type Load struct {
 	// without it the restore is given up. It comes again like done.
 	End bool `protobuf:"varint,10,opt,name=end,proto3" json:"end,omitempty"`
 	// tails, of format 14, come after their sessions, the oldest records first.
-	Tails         []*LoadTail `protobuf:"bytes,11,rep,name=tails,proto3" json:"tails,omitempty"`
+	Tails []*LoadTail `protobuf:"bytes,11,rep,name=tails,proto3" json:"tails,omitempty"`
+	// histories, of format 14, come before their records, which are in tails.
+	Histories     []*LoadHistory `protobuf:"bytes,12,rep,name=histories,proto3" json:"histories,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3808,6 +3850,13 @@ func (x *Load) GetEnd() bool {
 func (x *Load) GetTails() []*LoadTail {
 	if x != nil {
 		return x.Tails
+	}
+	return nil
+}
+
+func (x *Load) GetHistories() []*LoadHistory {
+	if x != nil {
+		return x.Histories
 	}
 	return nil
 }
@@ -5550,8 +5599,10 @@ type LoadTail struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Client string                 `protobuf:"bytes,1,opt,name=client,proto3" json:"client,omitempty"`
 	// first is how many records of this tail come before these.
-	First         uint64        `protobuf:"varint,2,opt,name=first,proto3" json:"first,omitempty"`
-	Records       []*LoadRecord `protobuf:"bytes,3,rep,name=records,proto3" json:"records,omitempty"`
+	First   uint64        `protobuf:"varint,2,opt,name=first,proto3" json:"first,omitempty"`
+	Records []*LoadRecord `protobuf:"bytes,3,rep,name=records,proto3" json:"records,omitempty"`
+	// offset is that of the first record, if they belong to a history.
+	Offset        uint64 `protobuf:"varint,4,opt,name=offset,proto3" json:"offset,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5607,6 +5658,13 @@ func (x *LoadTail) GetRecords() []*LoadRecord {
 	return nil
 }
 
+func (x *LoadTail) GetOffset() uint64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
 // LoadRecord is a message in a tail, with the rest of its Message Expiry Interval.
 type LoadRecord struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -5616,7 +5674,9 @@ type LoadRecord struct {
 	Identifiers []uint32 `protobuf:"varint,3,rep,packed,name=identifiers,proto3" json:"identifiers,omitempty"`
 	Share       string   `protobuf:"bytes,4,opt,name=share,proto3" json:"share,omitempty"`
 	// wall_ms is when it was queued, in milliseconds since 1970.
-	WallMs        uint64 `protobuf:"varint,5,opt,name=wall_ms,json=wallMs,proto3" json:"wall_ms,omitempty"`
+	WallMs uint64 `protobuf:"varint,5,opt,name=wall_ms,json=wallMs,proto3" json:"wall_ms,omitempty"`
+	// wall_us takes its place in a history.
+	WallUs        uint64 `protobuf:"fixed64,6,opt,name=wall_us,json=wallUs,proto3" json:"wall_us,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5682,6 +5742,13 @@ func (x *LoadRecord) GetShare() string {
 func (x *LoadRecord) GetWallMs() uint64 {
 	if x != nil {
 		return x.WallMs
+	}
+	return 0
+}
+
+func (x *LoadRecord) GetWallUs() uint64 {
+	if x != nil {
+		return x.WallUs
 	}
 	return 0
 }
@@ -5915,13 +5982,12 @@ var File_stream_proto protoreflect.FileDescriptor
 
 const file_stream_proto_rawDesc = "" +
 	"\n" +
-	"\fstream.proto\x12\bshoal.v1\x1a\x0fdirectory.proto\x1a\rmessage.proto\x1a\vusers.proto\"\x85\x01\n" +
+	"\fstream.proto\x12\bshoal.v1\x1a\x0fdirectory.proto\x1a\rhistory.proto\x1a\rmessage.proto\x1a\vusers.proto\"\x85\x01\n" +
 	"\x05Entry\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x19\n" +
 	"\bclock_ms\x18\x02 \x01(\x04R\aclockMs\x120\n" +
 	"\tproposals\x18\x03 \x03(\v2\x12.shoal.v1.ProposalR\tproposals\x12\x17\n" +
-	"\awall_us\x18\x04 \x01(\x06R\x06wallUs\"\xcd\n" +
-	"\n" +
+	"\awall_us\x18\x04 \x01(\x06R\x06wallUs\"\xc7\v\n" +
 	"\bProposal\x12%\n" +
 	"\x05batch\x18\x01 \x01(\v2\x0f.shoal.v1.BatchR\x05batch\x12%\n" +
 	"\x05fence\x18\x02 \x01(\v2\x0f.shoal.v1.FenceR\x05fence\x12A\n" +
@@ -5941,7 +6007,9 @@ const file_stream_proto_rawDesc = "" +
 	"diskBudget\x12(\n" +
 	"\x06refill\x18\x19 \x01(\v2\x10.shoal.v1.RefillR\x06refill\x12\x1f\n" +
 	"\x03cut\x18\x1a \x01(\v2\r.shoal.v1.CutR\x03cut\x12\"\n" +
-	"\x04skip\x18\x1b \x01(\v2\x0e.shoal.v1.SkipR\x04skip\x12%\n" +
+	"\x04skip\x18\x1b \x01(\v2\x0e.shoal.v1.SkipR\x04skip\x12>\n" +
+	"\x0ehistory_budget\x18\x1c \x01(\v2\x17.shoal.v1.HistoryBudgetR\rhistoryBudget\x128\n" +
+	"\fhistory_page\x18\x1d \x01(\v2\x15.shoal.v1.HistoryPageR\vhistoryPage\x12%\n" +
 	"\x05birth\x18\b \x01(\v2\x0f.shoal.v1.BirthR\x05birth\x12)\n" +
 	"\anode_up\x18\t \x01(\v2\x10.shoal.v1.NodeUpR\x06nodeUp\x12/\n" +
 	"\tnode_down\x18\n" +
@@ -5970,7 +6038,7 @@ const file_stream_proto_rawDesc = "" +
 	"\x05fence\x18\b \x01(\x04R\x05fence\x12\x1a\n" +
 	"\banswered\x18\t \x01(\x04R\banswered\x12-\n" +
 	"\bcommands\x18\n" +
-	" \x03(\v2\x11.shoal.v1.CommandR\bcommands\"\x83\x05\n" +
+	" \x03(\v2\x11.shoal.v1.CommandR\bcommands\"\xb7\x05\n" +
 	"\aCommand\x12(\n" +
 	"\x06append\x18\x01 \x01(\v2\x10.shoal.v1.AppendR\x06append\x12\"\n" +
 	"\x04open\x18\x02 \x01(\v2\x0e.shoal.v1.OpenR\x04open\x12%\n" +
@@ -5986,7 +6054,8 @@ const file_stream_proto_rawDesc = "" +
 	"\x05route\x18\v \x01(\v2\x15.shoal.v1.RouteChangeR\x05route\x12(\n" +
 	"\x06retain\x18\f \x01(\v2\x10.shoal.v1.RetainR\x06retain\x12+\n" +
 	"\aconfirm\x18\r \x01(\v2\x11.shoal.v1.ConfirmR\aconfirm\x128\n" +
-	"\tconnector\x18\x0e \x01(\v2\x1a.shoal.v1.ConnectorCommandR\tconnector\"[\n" +
+	"\tconnector\x18\x0e \x01(\v2\x1a.shoal.v1.ConnectorCommandR\tconnector\x122\n" +
+	"\ahistory\x18\x0f \x01(\v2\x18.shoal.v1.HistoryCommandR\ahistory\"[\n" +
 	"\x06Append\x12+\n" +
 	"\amessage\x18\x01 \x01(\v2\x11.shoal.v1.MessageR\amessage\x12$\n" +
 	"\x05picks\x18\x02 \x03(\v2\x0e.shoal.v1.PickR\x05picks\"\xfa\x01\n" +
@@ -6110,7 +6179,7 @@ const file_stream_proto_rawDesc = "" +
 	"\bexcluded\x18\v \x03(\tR\bexcluded\"7\n" +
 	"\rConnectorNote\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value\"\xc6\x06\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value\"\x8c\a\n" +
 	"\x10ConnectorCommand\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x129\n" +
 	"\x06action\x18\x02 \x01(\x0e2!.shoal.v1.ConnectorCommand.ActionR\x06action\x12\x12\n" +
@@ -6131,7 +6200,8 @@ const file_stream_proto_rawDesc = "" +
 	"\x05notes\x18\x0e \x03(\v2\x17.shoal.v1.ConnectorNoteR\x05notes\x12\x1a\n" +
 	"\bexcluded\x18\x0f \x03(\tR\bexcluded\x12\x1d\n" +
 	"\n" +
-	"keep_notes\x18\x10 \x01(\bR\tkeepNotes\"\xa9\x02\n" +
+	"keep_notes\x18\x10 \x01(\bR\tkeepNotes\x121\n" +
+	"\ahistory\x18\x11 \x01(\v2\x17.shoal.v1.HistoryCursorR\ahistory\"\xbc\x02\n" +
 	"\x06Action\x12\x0f\n" +
 	"\vACTION_NONE\x10\x00\x12\x11\n" +
 	"\rACTION_CREATE\x10\x01\x12\x10\n" +
@@ -6148,7 +6218,8 @@ const file_stream_proto_rawDesc = "" +
 	"\x11ACTION_START_OVER\x10\v\x12\x16\n" +
 	"\x12ACTION_NOTE_REMOTE\x10\r\x12\x10\n" +
 	"\fACTION_CLAIM\x10\f\x12\x0f\n" +
-	"\vACTION_NOTE\x10\x0e\"O\n" +
+	"\vACTION_NOTE\x10\x0e\x12\x11\n" +
+	"\rACTION_REWIND\x10\x0f\"O\n" +
 	"\x0eConnectorEntry\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12+\n" +
 	"\amessage\x18\x02 \x01(\v2\x11.shoal.v1.MessageR\amessage\"k\n" +
@@ -6238,7 +6309,7 @@ const file_stream_proto_rawDesc = "" +
 	"\vAnnounceRun\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\rR\x05count\x12*\n" +
 	"\atargets\x18\x02 \x03(\v2\x10.shoal.v1.TargetR\atargets\x12*\n" +
-	"\x05picks\x18\x03 \x03(\v2\x14.shoal.v1.TargetPickR\x05picks\"\x9c\x03\n" +
+	"\x05picks\x18\x03 \x03(\v2\x14.shoal.v1.TargetPickR\x05picks\"\xd1\x03\n" +
 	"\x04Load\x12\x16\n" +
 	"\x06backup\x18\x01 \x01(\tR\x06backup\x12\x16\n" +
 	"\x06source\x18\x02 \x01(\rR\x06source\x121\n" +
@@ -6251,7 +6322,8 @@ const file_stream_proto_rawDesc = "" +
 	"\x04done\x18\t \x01(\bR\x04done\x12\x10\n" +
 	"\x03end\x18\n" +
 	" \x01(\bR\x03end\x12(\n" +
-	"\x05tails\x18\v \x03(\v2\x12.shoal.v1.LoadTailR\x05tails\"R\n" +
+	"\x05tails\x18\v \x03(\v2\x12.shoal.v1.LoadTailR\x05tails\x123\n" +
+	"\thistories\x18\f \x03(\v2\x15.shoal.v1.LoadHistoryR\thistories\"R\n" +
 	"\vLoadMessage\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12+\n" +
 	"\amessage\x18\x02 \x01(\v2\x11.shoal.v1.MessageR\amessage\"Q\n" +
@@ -6377,18 +6449,20 @@ const file_stream_proto_rawDesc = "" +
 	"\x05route\x18\x01 \x01(\x04R\x05route\x12\x18\n" +
 	"\aexisted\x18\x02 \x03(\bR\aexisted\"-\n" +
 	"\x11UnsubscribeAnswer\x12\x18\n" +
-	"\aexisted\x18\x01 \x03(\bR\aexisted\"h\n" +
+	"\aexisted\x18\x01 \x03(\bR\aexisted\"\x80\x01\n" +
 	"\bLoadTail\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x14\n" +
 	"\x05first\x18\x02 \x01(\x04R\x05first\x12.\n" +
-	"\arecords\x18\x03 \x03(\v2\x14.shoal.v1.LoadRecordR\arecords\"\x9e\x01\n" +
+	"\arecords\x18\x03 \x03(\v2\x14.shoal.v1.LoadRecordR\arecords\x12\x16\n" +
+	"\x06offset\x18\x04 \x01(\x04R\x06offset\"\xb7\x01\n" +
 	"\n" +
 	"LoadRecord\x12+\n" +
 	"\amessage\x18\x01 \x01(\v2\x11.shoal.v1.MessageR\amessage\x12\x12\n" +
 	"\x04flag\x18\x02 \x01(\rR\x04flag\x12 \n" +
 	"\videntifiers\x18\x03 \x03(\rR\videntifiers\x12\x14\n" +
 	"\x05share\x18\x04 \x01(\tR\x05share\x12\x17\n" +
-	"\awall_ms\x18\x05 \x01(\x04R\x06wallMs\"<\n" +
+	"\awall_ms\x18\x05 \x01(\x04R\x06wallMs\x12\x17\n" +
+	"\awall_us\x18\x06 \x01(\x06R\x06wallUs\"<\n" +
 	"\n" +
 	"DiskBudget\x12\x14\n" +
 	"\x05bytes\x18\x01 \x01(\x04R\x05bytes\x12\x18\n" +
@@ -6517,22 +6591,27 @@ var file_stream_proto_goTypes = []any{
 	(*Refill)(nil),               // 67: shoal.v1.Refill
 	(*Cut)(nil),                  // 68: shoal.v1.Cut
 	(*Skip)(nil),                 // 69: shoal.v1.Skip
-	(*Birth)(nil),                // 70: shoal.v1.Birth
-	(*NodeUp)(nil),               // 71: shoal.v1.NodeUp
-	(*NodeDown)(nil),             // 72: shoal.v1.NodeDown
-	(*Place)(nil),                // 73: shoal.v1.Place
-	(*SetNode)(nil),              // 74: shoal.v1.SetNode
-	(*RemoveNode)(nil),           // 75: shoal.v1.RemoveNode
-	(*SetBan)(nil),               // 76: shoal.v1.SetBan
-	(*AddShards)(nil),            // 77: shoal.v1.AddShards
-	(*Transfer)(nil),             // 78: shoal.v1.Transfer
-	(*SetReplicas)(nil),          // 79: shoal.v1.SetReplicas
-	(*ChangeUsers)(nil),          // 80: shoal.v1.ChangeUsers
-	(*Recover)(nil),              // 81: shoal.v1.Recover
-	(*Message)(nil),              // 82: shoal.v1.Message
-	(*Will)(nil),                 // 83: shoal.v1.Will
-	(*Subscription)(nil),         // 84: shoal.v1.Subscription
-	(*Login)(nil),                // 85: shoal.v1.Login
+	(*HistoryBudget)(nil),        // 70: shoal.v1.HistoryBudget
+	(*HistoryPage)(nil),          // 71: shoal.v1.HistoryPage
+	(*Birth)(nil),                // 72: shoal.v1.Birth
+	(*NodeUp)(nil),               // 73: shoal.v1.NodeUp
+	(*NodeDown)(nil),             // 74: shoal.v1.NodeDown
+	(*Place)(nil),                // 75: shoal.v1.Place
+	(*SetNode)(nil),              // 76: shoal.v1.SetNode
+	(*RemoveNode)(nil),           // 77: shoal.v1.RemoveNode
+	(*SetBan)(nil),               // 78: shoal.v1.SetBan
+	(*AddShards)(nil),            // 79: shoal.v1.AddShards
+	(*Transfer)(nil),             // 80: shoal.v1.Transfer
+	(*SetReplicas)(nil),          // 81: shoal.v1.SetReplicas
+	(*ChangeUsers)(nil),          // 82: shoal.v1.ChangeUsers
+	(*Recover)(nil),              // 83: shoal.v1.Recover
+	(*HistoryCommand)(nil),       // 84: shoal.v1.HistoryCommand
+	(*Message)(nil),              // 85: shoal.v1.Message
+	(*Will)(nil),                 // 86: shoal.v1.Will
+	(*Subscription)(nil),         // 87: shoal.v1.Subscription
+	(*HistoryCursor)(nil),        // 88: shoal.v1.HistoryCursor
+	(*LoadHistory)(nil),          // 89: shoal.v1.LoadHistory
+	(*Login)(nil),                // 90: shoal.v1.Login
 }
 var file_stream_proto_depIdxs = []int32{
 	5,   // 0: shoal.v1.Entry.proposals:type_name -> shoal.v1.Proposal
@@ -6554,107 +6633,112 @@ var file_stream_proto_depIdxs = []int32{
 	67,  // 16: shoal.v1.Proposal.refill:type_name -> shoal.v1.Refill
 	68,  // 17: shoal.v1.Proposal.cut:type_name -> shoal.v1.Cut
 	69,  // 18: shoal.v1.Proposal.skip:type_name -> shoal.v1.Skip
-	70,  // 19: shoal.v1.Proposal.birth:type_name -> shoal.v1.Birth
-	71,  // 20: shoal.v1.Proposal.node_up:type_name -> shoal.v1.NodeUp
-	72,  // 21: shoal.v1.Proposal.node_down:type_name -> shoal.v1.NodeDown
-	73,  // 22: shoal.v1.Proposal.place:type_name -> shoal.v1.Place
-	74,  // 23: shoal.v1.Proposal.set_node:type_name -> shoal.v1.SetNode
-	75,  // 24: shoal.v1.Proposal.remove_node:type_name -> shoal.v1.RemoveNode
-	76,  // 25: shoal.v1.Proposal.set_ban:type_name -> shoal.v1.SetBan
-	77,  // 26: shoal.v1.Proposal.add_shards:type_name -> shoal.v1.AddShards
-	78,  // 27: shoal.v1.Proposal.transfer:type_name -> shoal.v1.Transfer
-	79,  // 28: shoal.v1.Proposal.set_replicas:type_name -> shoal.v1.SetReplicas
-	80,  // 29: shoal.v1.Proposal.change_users:type_name -> shoal.v1.ChangeUsers
-	81,  // 30: shoal.v1.Proposal.recover:type_name -> shoal.v1.Recover
-	7,   // 31: shoal.v1.Batch.commands:type_name -> shoal.v1.Command
-	8,   // 32: shoal.v1.Command.append:type_name -> shoal.v1.Append
-	11,  // 33: shoal.v1.Command.open:type_name -> shoal.v1.Open
-	14,  // 34: shoal.v1.Command.close:type_name -> shoal.v1.Close
-	15,  // 35: shoal.v1.Command.drained:type_name -> shoal.v1.Drained
-	16,  // 36: shoal.v1.Command.subscribe:type_name -> shoal.v1.Subscribe
-	17,  // 37: shoal.v1.Command.unsubscribe:type_name -> shoal.v1.Unsubscribe
-	18,  // 38: shoal.v1.Command.received:type_name -> shoal.v1.Received
-	21,  // 39: shoal.v1.Command.released:type_name -> shoal.v1.Released
-	22,  // 40: shoal.v1.Command.release:type_name -> shoal.v1.Release
-	23,  // 41: shoal.v1.Command.ack:type_name -> shoal.v1.Ack
-	29,  // 42: shoal.v1.Command.route:type_name -> shoal.v1.RouteChange
-	10,  // 43: shoal.v1.Command.retain:type_name -> shoal.v1.Retain
-	12,  // 44: shoal.v1.Command.confirm:type_name -> shoal.v1.Confirm
-	26,  // 45: shoal.v1.Command.connector:type_name -> shoal.v1.ConnectorCommand
-	82,  // 46: shoal.v1.Append.message:type_name -> shoal.v1.Message
-	9,   // 47: shoal.v1.Append.picks:type_name -> shoal.v1.Pick
-	20,  // 48: shoal.v1.Pick.without:type_name -> shoal.v1.Target
-	82,  // 49: shoal.v1.Retain.message:type_name -> shoal.v1.Message
-	83,  // 50: shoal.v1.Open.will:type_name -> shoal.v1.Will
-	13,  // 51: shoal.v1.Open.limits:type_name -> shoal.v1.QueueLimits
-	0,   // 52: shoal.v1.QueueLimits.policy:type_name -> shoal.v1.QueuePolicy
-	84,  // 53: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
-	82,  // 54: shoal.v1.Received.message:type_name -> shoal.v1.Message
-	20,  // 55: shoal.v1.Received.targets:type_name -> shoal.v1.Target
-	19,  // 56: shoal.v1.Received.picks:type_name -> shoal.v1.TargetPick
-	20,  // 57: shoal.v1.TargetPick.target:type_name -> shoal.v1.Target
-	9,   // 58: shoal.v1.TargetPick.pick:type_name -> shoal.v1.Pick
-	25,  // 59: shoal.v1.ConnectorState.notes:type_name -> shoal.v1.ConnectorNote
-	3,   // 60: shoal.v1.ConnectorCommand.action:type_name -> shoal.v1.ConnectorCommand.Action
-	13,  // 61: shoal.v1.ConnectorCommand.limits:type_name -> shoal.v1.QueueLimits
-	27,  // 62: shoal.v1.ConnectorCommand.entries:type_name -> shoal.v1.ConnectorEntry
-	25,  // 63: shoal.v1.ConnectorCommand.notes:type_name -> shoal.v1.ConnectorNote
-	82,  // 64: shoal.v1.ConnectorEntry.message:type_name -> shoal.v1.Message
-	82,  // 65: shoal.v1.RejectedMessage.message:type_name -> shoal.v1.Message
-	31,  // 66: shoal.v1.Tick.readings:type_name -> shoal.v1.ClockReading
-	82,  // 67: shoal.v1.Page.messages:type_name -> shoal.v1.Message
-	82,  // 68: shoal.v1.Live.message:type_name -> shoal.v1.Message
-	38,  // 69: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
-	20,  // 70: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
-	19,  // 71: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
-	40,  // 72: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
-	41,  // 73: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
-	42,  // 74: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
-	45,  // 75: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
-	46,  // 76: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
-	47,  // 77: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
-	64,  // 78: shoal.v1.Load.tails:type_name -> shoal.v1.LoadTail
-	82,  // 79: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
-	83,  // 80: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
-	84,  // 81: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
-	13,  // 82: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
-	43,  // 83: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
-	24,  // 84: shoal.v1.LoadSession.connector:type_name -> shoal.v1.ConnectorState
-	44,  // 85: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
-	82,  // 86: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
-	83,  // 87: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
-	82,  // 88: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
-	9,   // 89: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
-	44,  // 90: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
-	40,  // 91: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
-	41,  // 92: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
-	50,  // 93: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
-	49,  // 94: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
-	36,  // 95: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
-	85,  // 96: shoal.v1.ArrivalWill.login:type_name -> shoal.v1.Login
-	20,  // 97: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
-	19,  // 98: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
-	82,  // 99: shoal.v1.Dispatch.message:type_name -> shoal.v1.Message
-	56,  // 100: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
-	55,  // 101: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
-	20,  // 102: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
-	20,  // 103: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
-	59,  // 104: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
-	1,   // 105: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
-	59,  // 106: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
-	20,  // 107: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
-	2,   // 108: shoal.v1.Answer.code:type_name -> shoal.v1.Code
-	60,  // 109: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
-	62,  // 110: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
-	63,  // 111: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
-	61,  // 112: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
-	65,  // 113: shoal.v1.LoadTail.records:type_name -> shoal.v1.LoadRecord
-	82,  // 114: shoal.v1.LoadRecord.message:type_name -> shoal.v1.Message
-	115, // [115:115] is the sub-list for method output_type
-	115, // [115:115] is the sub-list for method input_type
-	115, // [115:115] is the sub-list for extension type_name
-	115, // [115:115] is the sub-list for extension extendee
-	0,   // [0:115] is the sub-list for field type_name
+	70,  // 19: shoal.v1.Proposal.history_budget:type_name -> shoal.v1.HistoryBudget
+	71,  // 20: shoal.v1.Proposal.history_page:type_name -> shoal.v1.HistoryPage
+	72,  // 21: shoal.v1.Proposal.birth:type_name -> shoal.v1.Birth
+	73,  // 22: shoal.v1.Proposal.node_up:type_name -> shoal.v1.NodeUp
+	74,  // 23: shoal.v1.Proposal.node_down:type_name -> shoal.v1.NodeDown
+	75,  // 24: shoal.v1.Proposal.place:type_name -> shoal.v1.Place
+	76,  // 25: shoal.v1.Proposal.set_node:type_name -> shoal.v1.SetNode
+	77,  // 26: shoal.v1.Proposal.remove_node:type_name -> shoal.v1.RemoveNode
+	78,  // 27: shoal.v1.Proposal.set_ban:type_name -> shoal.v1.SetBan
+	79,  // 28: shoal.v1.Proposal.add_shards:type_name -> shoal.v1.AddShards
+	80,  // 29: shoal.v1.Proposal.transfer:type_name -> shoal.v1.Transfer
+	81,  // 30: shoal.v1.Proposal.set_replicas:type_name -> shoal.v1.SetReplicas
+	82,  // 31: shoal.v1.Proposal.change_users:type_name -> shoal.v1.ChangeUsers
+	83,  // 32: shoal.v1.Proposal.recover:type_name -> shoal.v1.Recover
+	7,   // 33: shoal.v1.Batch.commands:type_name -> shoal.v1.Command
+	8,   // 34: shoal.v1.Command.append:type_name -> shoal.v1.Append
+	11,  // 35: shoal.v1.Command.open:type_name -> shoal.v1.Open
+	14,  // 36: shoal.v1.Command.close:type_name -> shoal.v1.Close
+	15,  // 37: shoal.v1.Command.drained:type_name -> shoal.v1.Drained
+	16,  // 38: shoal.v1.Command.subscribe:type_name -> shoal.v1.Subscribe
+	17,  // 39: shoal.v1.Command.unsubscribe:type_name -> shoal.v1.Unsubscribe
+	18,  // 40: shoal.v1.Command.received:type_name -> shoal.v1.Received
+	21,  // 41: shoal.v1.Command.released:type_name -> shoal.v1.Released
+	22,  // 42: shoal.v1.Command.release:type_name -> shoal.v1.Release
+	23,  // 43: shoal.v1.Command.ack:type_name -> shoal.v1.Ack
+	29,  // 44: shoal.v1.Command.route:type_name -> shoal.v1.RouteChange
+	10,  // 45: shoal.v1.Command.retain:type_name -> shoal.v1.Retain
+	12,  // 46: shoal.v1.Command.confirm:type_name -> shoal.v1.Confirm
+	26,  // 47: shoal.v1.Command.connector:type_name -> shoal.v1.ConnectorCommand
+	84,  // 48: shoal.v1.Command.history:type_name -> shoal.v1.HistoryCommand
+	85,  // 49: shoal.v1.Append.message:type_name -> shoal.v1.Message
+	9,   // 50: shoal.v1.Append.picks:type_name -> shoal.v1.Pick
+	20,  // 51: shoal.v1.Pick.without:type_name -> shoal.v1.Target
+	85,  // 52: shoal.v1.Retain.message:type_name -> shoal.v1.Message
+	86,  // 53: shoal.v1.Open.will:type_name -> shoal.v1.Will
+	13,  // 54: shoal.v1.Open.limits:type_name -> shoal.v1.QueueLimits
+	0,   // 55: shoal.v1.QueueLimits.policy:type_name -> shoal.v1.QueuePolicy
+	87,  // 56: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
+	85,  // 57: shoal.v1.Received.message:type_name -> shoal.v1.Message
+	20,  // 58: shoal.v1.Received.targets:type_name -> shoal.v1.Target
+	19,  // 59: shoal.v1.Received.picks:type_name -> shoal.v1.TargetPick
+	20,  // 60: shoal.v1.TargetPick.target:type_name -> shoal.v1.Target
+	9,   // 61: shoal.v1.TargetPick.pick:type_name -> shoal.v1.Pick
+	25,  // 62: shoal.v1.ConnectorState.notes:type_name -> shoal.v1.ConnectorNote
+	3,   // 63: shoal.v1.ConnectorCommand.action:type_name -> shoal.v1.ConnectorCommand.Action
+	13,  // 64: shoal.v1.ConnectorCommand.limits:type_name -> shoal.v1.QueueLimits
+	27,  // 65: shoal.v1.ConnectorCommand.entries:type_name -> shoal.v1.ConnectorEntry
+	25,  // 66: shoal.v1.ConnectorCommand.notes:type_name -> shoal.v1.ConnectorNote
+	88,  // 67: shoal.v1.ConnectorCommand.history:type_name -> shoal.v1.HistoryCursor
+	85,  // 68: shoal.v1.ConnectorEntry.message:type_name -> shoal.v1.Message
+	85,  // 69: shoal.v1.RejectedMessage.message:type_name -> shoal.v1.Message
+	31,  // 70: shoal.v1.Tick.readings:type_name -> shoal.v1.ClockReading
+	85,  // 71: shoal.v1.Page.messages:type_name -> shoal.v1.Message
+	85,  // 72: shoal.v1.Live.message:type_name -> shoal.v1.Message
+	38,  // 73: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
+	20,  // 74: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
+	19,  // 75: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
+	40,  // 76: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
+	41,  // 77: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
+	42,  // 78: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
+	45,  // 79: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
+	46,  // 80: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
+	47,  // 81: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
+	64,  // 82: shoal.v1.Load.tails:type_name -> shoal.v1.LoadTail
+	89,  // 83: shoal.v1.Load.histories:type_name -> shoal.v1.LoadHistory
+	85,  // 84: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
+	86,  // 85: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
+	87,  // 86: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
+	13,  // 87: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
+	43,  // 88: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
+	24,  // 89: shoal.v1.LoadSession.connector:type_name -> shoal.v1.ConnectorState
+	44,  // 90: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
+	85,  // 91: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
+	86,  // 92: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
+	85,  // 93: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
+	9,   // 94: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
+	44,  // 95: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
+	40,  // 96: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
+	41,  // 97: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
+	50,  // 98: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
+	49,  // 99: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
+	36,  // 100: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
+	90,  // 101: shoal.v1.ArrivalWill.login:type_name -> shoal.v1.Login
+	20,  // 102: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
+	19,  // 103: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
+	85,  // 104: shoal.v1.Dispatch.message:type_name -> shoal.v1.Message
+	56,  // 105: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
+	55,  // 106: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
+	20,  // 107: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
+	20,  // 108: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
+	59,  // 109: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
+	1,   // 110: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
+	59,  // 111: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
+	20,  // 112: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
+	2,   // 113: shoal.v1.Answer.code:type_name -> shoal.v1.Code
+	60,  // 114: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
+	62,  // 115: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
+	63,  // 116: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
+	61,  // 117: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
+	65,  // 118: shoal.v1.LoadTail.records:type_name -> shoal.v1.LoadRecord
+	85,  // 119: shoal.v1.LoadRecord.message:type_name -> shoal.v1.Message
+	120, // [120:120] is the sub-list for method output_type
+	120, // [120:120] is the sub-list for method input_type
+	120, // [120:120] is the sub-list for extension type_name
+	120, // [120:120] is the sub-list for extension extendee
+	0,   // [0:120] is the sub-list for field type_name
 }
 
 func init() { file_stream_proto_init() }
@@ -6663,6 +6747,7 @@ func file_stream_proto_init() {
 		return
 	}
 	file_directory_proto_init()
+	file_history_proto_init()
 	file_message_proto_init()
 	file_users_proto_init()
 	file_stream_proto_msgTypes[10].OneofWrappers = []any{}

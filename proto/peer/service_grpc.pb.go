@@ -38,6 +38,7 @@ const (
 	Peer_Operate_FullMethodName     = "/shoal.v1.Peer/Operate"
 	Peer_Sessions_FullMethodName    = "/shoal.v1.Peer/Sessions"
 	Peer_Registers_FullMethodName   = "/shoal.v1.Peer/Registers"
+	Peer_History_FullMethodName     = "/shoal.v1.Peer/History"
 	Peer_Clients_FullMethodName     = "/shoal.v1.Peer/Clients"
 	Peer_Ask_FullMethodName         = "/shoal.v1.Peer/Ask"
 	Peer_Watch_FullMethodName       = "/shoal.v1.Peer/Watch"
@@ -87,6 +88,8 @@ type PeerClient interface {
 	// time, at its leader.
 	Sessions(ctx context.Context, in *proto.SessionsRequest, opts ...grpc.CallOption) (*proto.SessionsReply, error)
 	Registers(ctx context.Context, in *proto.RegistersRequest, opts ...grpc.CallOption) (*proto.RegistersReply, error)
+	// History describes the histories of a shard, or reads a page of one, at its leader.
+	History(ctx context.Context, in *proto.HistoryRequest, opts ...grpc.CallOption) (*proto.HistoryReply, error)
 	// Clients describes clients that are connected to the node that is asked.
 	Clients(ctx context.Context, in *proto.ClientsRequest, opts ...grpc.CallOption) (*proto.ClientsReply, error)
 	// Ask asks the program of a node what the replicated side does not know.
@@ -273,6 +276,16 @@ func (c *peerClient) Registers(ctx context.Context, in *proto.RegistersRequest, 
 	return out, nil
 }
 
+func (c *peerClient) History(ctx context.Context, in *proto.HistoryRequest, opts ...grpc.CallOption) (*proto.HistoryReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(proto.HistoryReply)
+	err := c.cc.Invoke(ctx, Peer_History_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *peerClient) Clients(ctx context.Context, in *proto.ClientsRequest, opts ...grpc.CallOption) (*proto.ClientsReply, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(proto.ClientsReply)
@@ -419,6 +432,8 @@ type PeerServer interface {
 	// time, at its leader.
 	Sessions(context.Context, *proto.SessionsRequest) (*proto.SessionsReply, error)
 	Registers(context.Context, *proto.RegistersRequest) (*proto.RegistersReply, error)
+	// History describes the histories of a shard, or reads a page of one, at its leader.
+	History(context.Context, *proto.HistoryRequest) (*proto.HistoryReply, error)
 	// Clients describes clients that are connected to the node that is asked.
 	Clients(context.Context, *proto.ClientsRequest) (*proto.ClientsReply, error)
 	// Ask asks the program of a node what the replicated side does not know.
@@ -487,6 +502,9 @@ func (UnimplementedPeerServer) Sessions(context.Context, *proto.SessionsRequest)
 }
 func (UnimplementedPeerServer) Registers(context.Context, *proto.RegistersRequest) (*proto.RegistersReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method Registers not implemented")
+}
+func (UnimplementedPeerServer) History(context.Context, *proto.HistoryRequest) (*proto.HistoryReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method History not implemented")
 }
 func (UnimplementedPeerServer) Clients(context.Context, *proto.ClientsRequest) (*proto.ClientsReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method Clients not implemented")
@@ -759,6 +777,24 @@ func _Peer_Registers_Handler(srv interface{}, ctx context.Context, dec func(inte
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Peer_History_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(proto.HistoryRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PeerServer).History(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Peer_History_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PeerServer).History(ctx, req.(*proto.HistoryRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Peer_Clients_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(proto.ClientsRequest)
 	if err := dec(in); err != nil {
@@ -932,6 +968,10 @@ var Peer_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Registers",
 			Handler:    _Peer_Registers_Handler,
+		},
+		{
+			MethodName: "History",
+			Handler:    _Peer_History_Handler,
 		},
 		{
 			MethodName: "Clients",
