@@ -46,7 +46,7 @@ func (p *Parts) pathOf(part Part) string { return filepath.Join(p.dir.path, p.fi
 func openParts(d *Dir, group uint32, index uint64, listed []Part) (*Parts, error) {
 	p := &Parts{
 		dir: d, name: partsName(group), index: index, work: make(chan struct{}, 1),
-		files: make(map[partfile.ID]*partState), garbage: make(map[partfile.ID]struct{}), bad: make(map[partfile.ID]Damage),
+		bySpool: make(map[uint64]PartUsage), files: make(map[partfile.ID]*partState), garbage: make(map[partfile.ID]struct{}), bad: make(map[partfile.ID]Damage),
 	}
 	entries, err := p.readDir()
 	if err != nil {
@@ -274,6 +274,17 @@ func (p *Parts) readBlock(part Part, offset uint64) (block Block, err error) {
 		return err
 	})
 	return block, err
+}
+
+func (p *Parts) readBlocks(part Part, from, to uint64) (blocks []Block, err error) {
+	err = p.read(part, func(r io.ReaderAt, size int64) error {
+		list, err := p.dir.codec().ReadRange(r, size, part.id(), from, to)
+		for _, b := range list {
+			blocks = append(blocks, Block(b))
+		}
+		return err
+	})
+	return blocks, err
 }
 
 // Load returns the checked contents of a part's file, for another replica. The error is ErrNoBlock if this

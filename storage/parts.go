@@ -63,6 +63,7 @@ type Parts struct {
 	bad       map[partfile.ID]Damage
 	index     uint64 // of the last checkpoint
 	usage     PartUsage
+	bySpool   map[uint64]PartUsage
 	suspended int // see suspendRemoval
 	closed    bool
 	// While expecting is set, some parts are expected. A checkpoint at expectedIndex ends that.
@@ -94,6 +95,13 @@ func (s *StateFile) PartUsage() PartUsage {
 	return s.parts.usage
 }
 
+// SpoolUsage is PartUsage for one spool.
+func (s *StateFile) SpoolUsage(spool uint64) PartUsage {
+	s.parts.mu.Lock()
+	defer s.parts.mu.Unlock()
+	return s.parts.bySpool[spool]
+}
+
 // update is the only way to change what is known of a part. The caller holds p.mu.
 func (p *Parts) update(part Part, change func(*partState)) {
 	id := part.id()
@@ -102,9 +110,15 @@ func (p *Parts) update(part Part, change func(*partState)) {
 		f = &partState{Part: part}
 		p.files[id] = f
 	}
+	own := p.bySpool[part.Spool]
 	p.usage.add(f, -1)
+	own.add(f, -1)
 	change(f)
 	p.usage.add(f, 1)
+	own.add(f, 1)
+	if p.bySpool[part.Spool] = own; own == (PartUsage{}) {
+		delete(p.bySpool, part.Spool)
+	}
 	delete(p.garbage, id)
 	if f.isNeeded() {
 		return

@@ -158,6 +158,18 @@ func (s *stateReader) ReadBlock(spool, offset uint64) (block Block, err error) {
 	return block, nil
 }
 
+// ReadBlocks is ReadBlock for all blocks with offsets from <= n < to, which must lie in one part.
+func (s *stateReader) ReadBlocks(spool, from, to uint64) (blocks []Block, err error) {
+	part, err := s.partAt(spool, from)
+	if err == nil {
+		blocks, err = s.parts.readBlocks(part, from, to)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read offset %d of spool %d: %w", from, spool, err)
+	}
+	return blocks, nil
+}
+
 // partAt returns the part that has offset, or ErrNoBlock.
 func (s *stateReader) partAt(spool, offset uint64) (part Part, err error) {
 	err = s.view(func(tx *bolt.Tx) error {

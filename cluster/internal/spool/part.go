@@ -77,6 +77,22 @@ func (s *Spool) findPart(offset uint64) (int, bool) {
 	return i, i < len(s.sealed) && s.sealed[i].From <= offset
 }
 
+// Next returns the first sealed part or open block that has records from an offset on, and that is wanted.
+func (s *Spool) Next(offset uint64, wanted func(*Part) bool) (Part, bool) {
+	first, _ := s.findPart(offset)
+	for _, p := range s.sealed[first:] {
+		if wanted(&p.Part) {
+			return p.Part, true
+		}
+	}
+	for _, b := range s.open {
+		if offset < b.To && wanted(&b.Part) {
+			return b.Part, true
+		}
+	}
+	return Part{}, false
+}
+
 // Block returns the block with an offset if it is in memory: in the open part, or in one that no checkpoint has
 // written yet.
 func (s *Spool) Block(offset uint64) (Block, bool) {

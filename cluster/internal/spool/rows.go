@@ -21,7 +21,7 @@ func (s *Spool) Key() (bucket, name string, number uint64) { return bucketSpools
 
 // Row implements statefile.Object.
 func (s *Spool) Row(statefile.Encoder) []byte {
-	return statefile.Encode(&shoalpb.SpoolRow{Cursor: s.cursor, End: s.end, TakenBytes: s.takenBytes, TakenSize: s.takenSize})
+	return statefile.Encode(&shoalpb.SpoolRow{Cursor: s.cursor, End: s.end, TakenBytes: s.takenBytes, TakenSize: s.takenSize, ByTopic: s.byTopic})
 }
 
 func (p *sealedPart) Key() (bucket, name string, number uint64) {
@@ -101,7 +101,7 @@ func (set *Set) restoreSpool(k, v []byte) error {
 	if !ok {
 		return fmt.Errorf("invalid key %x: %w", k, statefile.ErrCorrupt)
 	}
-	set.byID[id] = &Spool{set: set, id: id, cursor: row.Cursor, end: row.End, takenBytes: row.TakenBytes, takenSize: row.TakenSize}
+	set.byID[id] = &Spool{set: set, id: id, cursor: row.Cursor, end: row.End, takenBytes: row.TakenBytes, takenSize: row.TakenSize, byTopic: row.ByTopic}
 	return nil
 }
 

@@ -45,6 +45,13 @@ func (set *Set) Create(wallUs uint64) *Spool {
 	return s
 }
 
+// CreateByTopic is Create for a spool whose files are sorted by topic: see ReadByTopic.
+func (set *Set) CreateByTopic(wallUs uint64) *Spool {
+	s := set.Create(wallUs)
+	s.byTopic = true
+	return s
+}
+
 // Delete removes a spool. It reads none of the records.
 func (set *Set) Delete(s *Spool) {
 	for s.records > 0 {
@@ -176,6 +183,9 @@ func (w *writing) Write(rows statefile.Rows) error {
 }
 
 func writePart(files Files, p *sealedPart, blocks []Block) error {
+	if p.byTopic {
+		blocks = sortByTopic(&p.Part, blocks)
+	}
 	for _, b := range blocks {
 		if err := files.PutBlock(p.spool, b.From, b.To, b.Data); err != nil {
 			return err

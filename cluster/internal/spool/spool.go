@@ -20,6 +20,8 @@ type Spool struct {
 	set         *Set
 	id          uint64
 	cursor, end uint64
+	// byTopic: its files are sorted by topic (bytopic.go). Such a spool loses only whole parts.
+	byTopic bool
 	// takenBytes and takenSize are those of the records before the cursor in its sealed part or open block.
 	takenBytes, takenSize uint64
 	sealed                []*sealedPart
@@ -33,7 +35,8 @@ type Spool struct {
 // sealedPart is a row of the manifest.
 type sealedPart struct {
 	Part
-	spool uint64
+	spool   uint64
+	byTopic bool
 	// blocks is nil once a checkpoint has written the part, or the part is removed.
 	blocks []Block
 	// offered: a checkpoint has tried to write the part, so it may have a file.
@@ -142,7 +145,7 @@ func (s *Spool) Seal() {
 	if len(s.open) == 0 {
 		return
 	}
-	p := &sealedPart{spool: s.id}
+	p := &sealedPart{spool: s.id, byTopic: s.byTopic}
 	for _, b := range s.open {
 		p.extend(&b.Part)
 		p.Sum = crc32.Update(p.Sum, castagnoli, b.data)
@@ -151,6 +154,26 @@ func (s *Spool) Seal() {
 	}
 	s.open, s.sealed = nil, append(s.sealed, p)
 	s.set.addPart(p)
+}
+
+// OpenSince returns the time of the oldest record in the open part, if there is one.
+func (s *Spool) OpenSince() (at uint64, isOpen bool) {
+	if len(s.open) == 0 {
+		return 0, false
+	}
+	return s.open[0].MinAt, true
+}
+
+// SkipTo gives the next record this offset, unless it would get a higher one.
+func (s *Spool) SkipTo(offset uint64) {
+	if offset <= s.end {
+		return
+	}
+	s.set.file.Touch(s)
+	if s.Seal(); s.records == 0 {
+		s.cursor = offset
+	}
+	s.end = offset
 }
 
 func (s *Spool) forgetBlock(b *openBlock) {

@@ -5,7 +5,7 @@
 //	        CRC32C of header and index (4)
 //	blocks  each a zstd frame, or the data itself if that is no longer
 //
-// Numbers are big-endian. A format with more sections, such as an index of topics, gets the next version.
+// Numbers are big-endian.
 package partfile
 
 import (
@@ -181,7 +181,23 @@ func (c *Codec) Read(r io.ReaderAt, size int64, id ID, offset uint64) (Block, er
 	if i < 0 {
 		return Block{}, fmt.Errorf("it does not have offset %d", offset)
 	}
-	e := index[i]
+	return c.readBlock(r, size, index[i])
+}
+
+// ReadRange returns the blocks that have offsets from <= n < to.
+func (c *Codec) ReadRange(r io.ReaderAt, size int64, id ID, from, to uint64) (blocks []Block, err error) {
+	index, err := readIndex(r, size, id)
+	for i := 0; err == nil && i < len(index); i++ {
+		if e := index[i]; e.to > from && e.from < to {
+			var b Block
+			b, err = c.readBlock(r, size, e)
+			blocks = append(blocks, b)
+		}
+	}
+	return blocks, err
+}
+
+func (c *Codec) readBlock(r io.ReaderAt, size int64, e entry) (Block, error) {
 	data, err := e.readStored(r, size, nil)
 	if err != nil {
 		return Block{}, err
