@@ -6,16 +6,17 @@ package event
 const (
 	// Reasons of Drop and Expire.
 
-	LostOldest   = "the queue was full, so the oldest message was dropped"
-	LostNew      = "the queue was full, so the new message was dropped"
-	LostRejected = "the queue was full, so the new message was dropped, and its publisher was told"
-	LostTooLarge = "it was too large for the client"
-	LostSlow     = "the client did not read fast enough"
-	LostMemory   = "the node was short of memory, and the client did not read fast enough"
-	LostClosed   = "the connection ended before the client had it"
-	LostExpired  = "its Message Expiry Interval had passed"
-	LostRefused  = "the client answered it with an error"
-	LostDetached = LostQoS0 + "the subscriber was not connected any more"
+	LostOldest    = "the queue was full, so the oldest message was dropped"
+	LostNew       = "the queue was full, so the new message was dropped"
+	LostRejected  = "the queue was full, so the new message was dropped, and its publisher was told"
+	LostTooLarge  = "it was too large for the client"
+	LostSlow      = "the client did not read fast enough"
+	LostMemory    = "the node was short of memory, and the client did not read fast enough"
+	LostClosed    = "the connection ended before the client had it"
+	LostExpired   = "its Message Expiry Interval had passed"
+	LostRefused   = "the client answered it with an error"
+	LostOvertaken = "the history had removed them before the client read them"
+	LostDetached  = LostQoS0 + "the subscriber was not connected any more"
 	// LostQoS0 begins the reasons for which a message of QoS 0 is lost in the cluster.
 	LostQoS0 = "QoS 0, and "
 
@@ -34,13 +35,17 @@ const (
 
 	// Reasons of Deny for a subscription. Older releases look for "subscri" in them.
 
-	DeniedSubscribe    = "the client may not subscribe to it"
-	DeniedFilter       = "the filter of the subscription is not valid"
-	DeniedFilterLength = "the filter of the subscription exceeds the limit for length or levels"
-	DeniedNoRoom       = "there is no room for another subscription"
+	DeniedSubscribe     = "the client may not subscribe to it"
+	DeniedFilter        = "the filter of the subscription is not valid"
+	DeniedFilterLength  = "the filter of the subscription exceeds the limit for length or levels"
+	DeniedNoRoom        = "there is no room for another subscription"
+	DeniedHistory       = "the client may not subscribe to this history: no rule lets it read $history/NAME"
+	DeniedHistoryFilter = "a subscription to a history is $history/NAME/FROM/FILTER, and FROM is earliest, latest, an age such as -2h, or a UTC time"
 
 	// Resubscribed is the reason of a Subscribe that has changed no filter.
 	Resubscribed = "replaces an earlier subscription"
+	// NoSuchHistory is the reason of a Subscribe whose filter only looks as if it read a history.
+	NoSuchHistory = "there is no history of that name, so this is an ordinary filter"
 	// ClientDisconnected is the reason of a Disconnect after the client has sent DISCONNECT.
 	ClientDisconnected = "client disconnected"
 )

@@ -2,9 +2,11 @@
 package message
 
 import (
+	"strconv"
 	"time"
 	"unsafe"
 
+	"github.com/shoalmq/shoal/broker/history"
 	"github.com/shoalmq/shoal/broker/packet"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -32,10 +34,25 @@ func FillPublish(p *packet.Publish, m *shoalpb.Message) {
 	// 47 in a loop, for a topic of 37 bytes. A whole message of QoS 1 takes about 1 µs.
 	p.Topic = unsafe.Slice(unsafe.StringData(m.Topic), len(m.Topic))
 	p.Payload, p.Forward = m.Payload, m.Properties
+	if m.History != nil {
+		addOrigin(p, m)
+	}
 	if m.ExpiryMs != nil {
 		p.HasExpiry = true
 		p.MessageExpiry = ExpirySeconds(time.Duration(*m.ExpiryMs) * time.Millisecond)
 	}
+}
+
+// addOrigin tells the client where in a history a message is.
+func addOrigin(p *packet.Publish, m *shoalpb.Message) {
+	if m.History.Prefix != "" {
+		p.Topic = []byte(m.History.Prefix + m.Topic)
+	}
+	origin := packet.MessageProperties{UserProperties: []packet.UserProperty{
+		{Key: history.TimeProperty, Value: time.UnixMicro(int64(m.ReceivedUs)).UTC().Format("2006-01-02T15:04:05.000000Z")},
+		{Key: history.OffsetProperty, Value: strconv.FormatUint(m.History.Offset, 10)},
+	}}
+	p.Forward = origin.AppendForward(append(make([]byte, 0, len(m.Properties)+96), m.Properties...))
 }
 
 // ExpirySeconds converts the rest of a Message Expiry Interval to seconds. It rounds up, and

@@ -1,0 +1,118 @@
+package history
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/shoalmq/shoal/broker/topic"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// The first levels of the two forms, $history/NAME/FROM/FILTER and EMQX's $stream/NAME[/FILTER].
+const (
+	historyLevel = "$history/"
+	streamLevel  = "$stream/"
+)
+
+// User Properties: StreamOffset says in a SUBSCRIBE where a $stream begins, and a delivery has the other two.
+const (
+	StreamOffset   = "stream-offset"
+	TimeProperty   = "history-time"
+	OffsetProperty = "history-offset"
+)
+
+var (
+	// ErrFrom is the error for a start that cannot be read.
+	ErrFrom = errors.New("want earliest, latest, an age such as -2h, or a UTC time such as 2026-12-24T06:00:00Z")
+	// ErrFilter is the error for a subscription that names a history, and then has the wrong form.
+	ErrFilter = errors.New("want $history/NAME/FROM/FILTER or $stream/NAME/FILTER")
+)
+
+// MayOccurIn reports whether an encoded SUBSCRIBE may have a filter that NameIn accepts.
+func MayOccurIn(packet []byte) bool {
+	return bytes.Contains(packet, []byte(historyLevel)) || bytes.Contains(packet, []byte(streamLevel))
+}
+
+// NameIn returns the name of the history that a Topic Filter would read. If there is no such history, it is an
+// ordinary filter.
+func NameIn(filter string) (name string, ok bool) {
+	rest, ok := strings.CutPrefix(filter, historyLevel)
+	if !ok {
+		rest, ok = strings.CutPrefix(filter, streamLevel)
+	}
+	name, _, _ = strings.Cut(rest, "/")
+	return name, ok && CheckName(name) == nil
+}
+
+// Open returns the cursor of a new subscription to the history h. streamOffset is the value of StreamOffset, or "".
+func Open(h *shoalpb.HistoryInfo, filter, streamOffset string) (*shoalpb.HistoryCursor, error) {
+	c := &shoalpb.HistoryCursor{Name: h.State.Definition.Name, Id: h.State.Id, Offset: h.First}
+	rest, isStream := strings.CutPrefix(filter, streamLevel+c.Name)
+	from, hasFilter := cmp.Or(streamOffset, "latest"), rest != ""
+	if isStream {
+		rest = strings.TrimPrefix(rest, "/")
+		if us, err := strconv.ParseInt(from, 10, 64); err == nil && us >= 0 {
+			from = time.UnixMicro(us).UTC().Format(time.RFC3339Nano)
+		}
+	} else {
+		from, rest, hasFilter = strings.Cut(strings.TrimPrefix(filter, historyLevel+c.Name+"/"), "/")
+		c.Prefix = filter[:len(filter)-len(rest)]
+	}
+	if hasFilter {
+		c.Filters = []string{rest}
+	}
+	if !isStream && (!hasFilter || filter == Topic(c.Name)) || hasFilter && topic.ValidateFilter(rest) != nil || len(filter) > MaxFilterBytes {
+		return nil, ErrFilter
+	}
+	if from == "latest" {
+		c.Offset = h.End
+		return c, nil
+	}
+	since, err := Since(from, time.UnixMicro(int64(h.NowUs)))
+	c.SinceUs = since
+	return c, err
+}
+
+// Since returns the time at which a reader starts, in microseconds since 1970. It is 0 for "earliest".
+func Since(from string, now time.Time) (us uint64, err error) {
+	at := now
+	if age, isAge := strings.CutPrefix(from, "-"); isAge {
+		d, ok := parseAge(age)
+		if !ok {
+			return 0, ErrFrom
+		}
+		at = now.Add(-d)
+	} else if from == "earliest" {
+		return 0, nil
+	} else if from != "latest" {
+		if at, err = parseTime(from); err != nil {
+			return 0, ErrFrom
+		}
+	}
+	return uint64(max(at.UnixMicro(), 0)), nil
+}
+
+// parseAge is time.ParseDuration without a sign, and with days in front.
+func parseAge(text string) (age time.Duration, ok bool) {
+	if digits, rest, hasDays := strings.Cut(text, "d"); hasDays {
+		days, err := strconv.ParseUint(digits, 10, 16)
+		if age, text = time.Duration(days)*24*time.Hour, cmp.Or(rest, "0"); err != nil {
+			return 0, false
+		}
+	}
+	rest, err := time.ParseDuration(text)
+	return age + rest, err == nil && text[0] != '-' && text[0] != '+' && age+rest >= 0
+}
+
+func parseTime(text string) (at time.Time, err error) {
+	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04Z07:00", "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateOnly} {
+		if at, err = time.Parse(layout, text); err == nil {
+			break
+		}
+	}
+	return at, err
+}

@@ -1,0 +1,105 @@
+// Package history has the names by which clients, shards and operators refer to a history: the stored messages of some
+// topics. It is pure, and for Shoal's own packages.
+package history
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/shoalmq/shoal/broker/topic"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+const (
+	// MaxNameBytes, MaxFilters and MaxFilterBytes bound a definition.
+	MaxNameBytes   = 64
+	MaxFilters     = 100
+	MaxFilterBytes = 1024
+	// MaxSubscriptions is how many subscriptions to histories a session may have. Each reads for itself.
+	MaxSubscriptions = 16
+
+	// DefaultBytes limits a history whose definition names no size.
+	DefaultBytes = 1 << 30
+
+	// sessionPrefix has U+0000, which no Client Identifier may have ([MQTT-1.5.4-2]).
+	sessionPrefix = "\x00" + historyLevel
+)
+
+// Session returns the name of the reserved session that has a history's subscriptions.
+func Session(name string) string { return sessionPrefix + name }
+
+// OfSession returns the history to which a session belongs. ok is false for all other sessions.
+func OfSession(client string) (name string, ok bool) { return strings.CutPrefix(client, sessionPrefix) }
+
+// Topic returns the Topic Name that stands for a history in access rules and traces. Only a client that may receive
+// it may read the history.
+func Topic(name string) string { return historyLevel + name }
+
+// CheckName returns an error unless name can be that of a history.
+func CheckName(name string) error {
+	isOther := func(r rune) bool {
+		return r != '-' && r != '_' && r != '.' && (r < '0' || r > '9') && (r < 'a' || r > 'z') && (r < 'A' || r > 'Z')
+	}
+	if name == "" || len(name) > MaxNameBytes || strings.ContainsFunc(name, isOther) {
+		return fmt.Errorf("want 1 to %d letters, digits, dots, hyphens or underscores", MaxNameBytes)
+	}
+	return nil
+}
+
+// CheckFilters returns an error unless a history can have these Topic Filters.
+func CheckFilters(filters []string) error {
+	if len(filters) == 0 || len(filters) > MaxFilters {
+		return fmt.Errorf("want 1 to %d Topic Filters, such as plant/#", MaxFilters)
+	}
+	for _, filter := range filters {
+		_, _, shared, err := topic.ParseShare(filter)
+		switch {
+		case len(filter) > MaxFilterBytes:
+			return fmt.Errorf("%.40q...: want at most %d bytes", filter, MaxFilterBytes)
+		case shared:
+			return fmt.Errorf("%q: want no Shared Subscription, because a history keeps every message", filter)
+		case err != nil:
+			return fmt.Errorf("%q: %w", filter, err)
+		}
+	}
+	return nil
+}
+
+// CheckMaxAge returns an error unless an operator may choose this limit. 0 is none.
+func CheckMaxAge(seconds float64) error {
+	if seconds != 0 && (seconds < 60 || seconds > 100*365*24*3600) {
+		return errors.New("want a time from a minute to 100 years, such as 7d, or 0 for no limit")
+	}
+	return nil
+}
+
+// CheckMaxBytes returns an error unless an operator may choose this limit. 0 stands for DefaultBytes.
+func CheckMaxBytes(bytes uint64) error {
+	if bytes != 0 && (bytes < 1<<20 || bytes > 1<<50) {
+		return errors.New("want a size from 1MiB to 1024TiB, such as 5GiB")
+	}
+	return nil
+}
+
+// CheckDefinition returns an error unless a shard can apply d.
+func CheckDefinition(d *shoalpb.HistoryDefinition) error {
+	if d.GetMaxBytes() == 0 {
+		return errors.New("a history needs a limit for its size")
+	}
+	return errors.Join(CheckName(d.Name), CheckFilters(d.Filters))
+}
+
+// Selects reports whether a cursor reads the messages of a topic.
+func Selects(c *shoalpb.HistoryCursor, name string) bool {
+	return (len(c.Filters) == 0 || matchesAny(c.Filters, name)) && !matchesAny(c.Excluded, name)
+}
+
+func matchesAny(filters []string, name string) bool {
+	for _, filter := range filters {
+		if topic.MatchOne(filter, name) {
+			return true
+		}
+	}
+	return false
+}
