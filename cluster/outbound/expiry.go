@@ -69,5 +69,6 @@ func withWaitDeducted(m *shoalpb.Message, waited time.Duration) *shoalpb.Message
 	return &shoalpb.Message{
 		Topic: m.Topic, Payload: m.Payload, Properties: m.Properties, Qos: m.Qos, Retain: m.Retain,
 		ExpiryMs: &left, Publisher: m.Publisher, User: m.User, Payer: m.Payer, PublishedUs: m.PublishedUs, ReceivedUs: m.ReceivedUs,
+		History: m.History,
 	}
 }

@@ -83,6 +83,9 @@ func (m *machine) applyLoad(c *shoalpb.Load) {
 		for _, s := range c.Sessions {
 			m.loadSession(s)
 		}
+		for _, h := range c.Histories {
+			m.loadHistory(h)
+		}
 		for _, t := range c.Tails {
 			m.loadTail(t)
 		}
@@ -106,7 +109,7 @@ func (m *machine) applyLoad(c *shoalpb.Load) {
 	if c.End && row.queue.Len() == 0 {
 		m.removeSession(row)
 		if m.eff != nil {
-			m.eff.ReplayMoved = true
+			m.eff.ReplayMoved, m.eff.DeadlineMoved = true, true
 		}
 		if c.Done {
 			m.loadedBackup = c.Backup
@@ -187,7 +190,7 @@ func (m *machine) loadSession(c *shoalpb.LoadSession) {
 	s.expiry, s.detachedAt = c.ExpiryS, m.clock+sleepMs
 	s.setLimits(m.internLimits(c.Limits))
 	for _, want := range c.Subscriptions {
-		m.setSubscription(s, want)
+		m.restoreSubscription(s, want)
 	}
 	for _, x := range c.Received {
 		r := newExchange(s, 0, x.Id, x.Hash)
@@ -207,6 +210,10 @@ func (m *machine) loadSession(c *shoalpb.LoadSession) {
 // loadTail appends the records that continue the tail of a loaded session.
 func (m *machine) loadTail(c *shoalpb.LoadTail) {
 	s, have := m.sessions.byClient[c.Client], m.TailEnd(c.Client)
+	if h := s.history(); h != nil {
+		m.loadHistoryRecords(h, c)
+		return
+	}
 	if !m.hasFormat14() || s == nil || !s.durable || m.isFromBeforeLoad(s) || c.First > have {
 		return
 	}
@@ -221,8 +228,12 @@ func (m *machine) loadTail(c *shoalpb.LoadTail) {
 	m.noteShareBacklog(s, "")
 }
 
-// TailEnd returns how many records the tail of a client has ever had. No tail ends while a backup is loaded.
+// TailEnd returns how many records the tail of a client has ever had, or how many a history has. Neither loses any while a
+// backup is loaded.
 func (m *machine) TailEnd(client string) uint64 {
+	if h := m.sessions.byClient[client].history(); h != nil {
+		return uint64(h.spool.Len())
+	}
 	if s := m.sessions.byClient[client]; s != nil && s.tail() != nil {
 		return s.tail().spool.End()
 	}

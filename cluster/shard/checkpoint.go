@@ -77,6 +77,8 @@ func (m *machine) metaRow() []byte {
 		LastSpool:   m.spools.LastID(),
 		DiskBudget:  m.tails.budget,
 		DiskDebt:    m.tails.debt,
+
+		HistoryBudget: m.histories.budget,
 	})
 }
 

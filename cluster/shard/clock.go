@@ -50,5 +50,10 @@ func (m *machine) NextDeadline() (clockMs uint64, ok bool) {
 	if m.deadlines.Len() > 0 {
 		clockMs = min(clockMs, m.deadlines.First().at)
 	}
+	for _, h := range m.histories.list {
+		if m.sessions.loading == nil {
+			clockMs = min(clockMs, h.nextExpiry())
+		}
+	}
 	return clockMs, clockMs != body.Never
 }

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	names "github.com/shoalmq/shoal/broker/history"
 	mqtt "github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/shard/body"
@@ -122,6 +123,9 @@ func (m *machine) applyConnector(c *shoalpb.ConnectorCommand) *shoalpb.Answer {
 		}
 		return routeAnswer(s)
 	}
+	if state != nil && c.Action == shoalpb.ConnectorCommand_ACTION_REWIND {
+		return m.rewindConnector(s, c.History)
+	}
 	if state == nil || c.Action >= shoalpb.ConnectorCommand_ACTION_DEFINE && m.sessions.owned(c.Client, c.Conn) == nil {
 		return notOwner()
 	}
@@ -216,16 +220,31 @@ func (m *machine) defineConnector(s *session, c *shoalpb.ConnectorCommand) {
 	if state.Excluded = c.Excluded; !c.KeepNotes {
 		state.Notes = nil
 	}
-	gone := &shoalpb.Unsubscribe{}
-	for _, sub := range s.subs {
-		if !slices.Contains(c.Filters, sub.filter.name) {
-			gone.Filters = append(gone.Filters, sub.filter.name)
-		}
+	if readers := s.readers(); len(readers) > 0 && readers[0].History.Name != c.History.GetName() {
+		m.removeReaders(s)
 	}
-	for _, filter := range c.Filters { // first, so that a topic that both match always has a route
-		m.setSubscription(s, &shoalpb.Subscription{Filter: filter, Qos: 1 + uint32(boolToInt(c.Bridge)), NoLocal: c.Bridge, RetainHandling: 2})
+	if c.History == nil {
+		m.replaceSubscriptions(s, c.Filters, &shoalpb.Subscription{Qos: 1 + uint32(boolToInt(c.Bridge)), NoLocal: c.Bridge, RetainHandling: 2})
+		return
 	}
-	m.applyUnsubscribe(s, gone)
+	m.replaceSubscriptions(s, nil, nil)
+	m.setReader(s, &shoalpb.Subscription{Filter: names.Topic(c.History.Name), Qos: 1, History: &shoalpb.HistoryCursor{
+		Name: c.History.Name, Filters: c.Filters, Excluded: c.Excluded, SinceUs: c.History.SinceUs,
+	}})
+}
+
+// rewindConnector gives a connector a second reader, for a range of what its first one has passed.
+func (m *machine) rewindConnector(s *session, times *shoalpb.HistoryCursor) *shoalpb.Answer {
+	if len(s.readers()) == 0 || times == nil {
+		return refuse(shoalpb.Code_CODE_UNKNOWN_ID)
+	}
+	first := s.readers()[0].History
+	again := &shoalpb.Subscription{Filter: names.Topic(first.Name) + "/again", Qos: 1, History: &shoalpb.HistoryCursor{
+		Name: first.Name, Filters: first.Filters, Excluded: first.Excluded, SinceUs: times.SinceUs, UntilUs: times.UntilUs, End: new(first.Offset),
+	}}
+	m.removeReader(s, again.Filter)
+	m.setReader(s, again)
+	return nil
 }
 
 // startOver adapts the session of a bridge to a new session at the other broker, and queues the retained messages of
@@ -279,9 +298,9 @@ func (m *machine) forgetIncarnations() {
 }
 
 // hasOnlyIdleConnectors reports whether the shard is empty enough for a backup. Nodes create the sessions of their
-// connectors as soon as a new cluster is ready, so these do not count while they have no messages.
+// connectors as soon as a new cluster is ready, so these do not count while they have no messages. The same holds for histories.
 func (m *machine) hasOnlyIdleConnectors() bool {
-	idle := 0
+	idle := m.emptyHistories()
 	m.eachReserved(func(s *session) {
 		idle += boolToInt(m.hasFormat13() && s.queued() == 0 && m.isFromBeforeLoad(s))
 	})

@@ -32,7 +32,9 @@ func (m *machine) applyAppend(c *shoalpb.Append) *shoalpb.Answer {
 
 // applyLive applies a message that MatchVolatile has marked with Volatile.Joins.
 func (m *machine) applyLive(c *shoalpb.Live) {
-	if s := m.receiverOf(c); s != nil && !m.isPaused() {
+	if h := m.sessions.byClient[c.Client].history(); h != nil && !m.tailsAreFrozen() {
+		m.storeInHistory(h, c.Message)
+	} else if s := m.receiverOf(c); s != nil && !m.isPaused() {
 		m.deliverLive(s, c.Message)
 	} else if m.eff != nil {
 		m.eff.Detached = append(m.eff.Detached, Lost{Client: c.Client, Message: c.Message})
@@ -89,7 +91,7 @@ func (m *machine) deliver(b **body.Body, message *shoalpb.Message, picks []*shoa
 	}
 	if len(picks) == 0 || !picks[0].Only {
 		copies := m.matcher.match(&m.filters.plain, message, m.limits.SeparateCopies)
-		if m.sessions.connectorRows > 0 {
+		if copies = m.storeInHistories(message, copies); m.sessions.connectorRows > 0 {
 			copies = slices.DeleteFunc(copies, func(f match) bool { return f.session.excludes(message.Topic) })
 		}
 		stored, stamped := m.forConnectors(b, message, copies)
@@ -296,7 +298,7 @@ func (m *machine) MatchVolatile(message *shoalpb.Message, picks []*shoalpb.Pick,
 		found = mt.match(&m.filters.plain, message, m.limits.SeparateCopies)
 	}
 	for i := range found {
-		if s := found[i].session; s.connector() != nil {
+		if s := found[i].session; s.connector() != nil || s.history() != nil {
 			if !s.excludes(message.Topic) && !yield(Volatile{Client: s.client, Message: message, Connector: true}) {
 				return missed
 			}

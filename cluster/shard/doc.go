@@ -23,6 +23,7 @@
 //	Shared Subscriptions  share*.go
 //	delivery              deliver.go, queue*.go, qos2.go, dispatch.go, outbox.go
 //	long queues           tail*.go
+//	histories             history*.go
 //	retained messages     retained*.go, replay*.go
 //	connectors            connector*.go
 //	limits                limits.go, charges.go, budget*.go

@@ -56,6 +56,10 @@ type Effects struct {
 	DiskBudgetLow bool
 	// RefillWanted: Machine.Refills has tails to visit.
 	RefillWanted bool
+	// HistoryGrew: a history has new records.
+	HistoryGrew bool
+	// Reading has the clients whose Machine.Readers may be new or have room.
+	Reading []string
 }
 
 // ReadyRef is a session with new deliverable entries: see Machine.Entries.
@@ -85,7 +89,7 @@ type Volatile struct {
 	// Extra: an earlier delivery has another copy of the message for the same session. One Live brings
 	// all of them.
 	Extra bool
-	// Connector: the session is that of a connector, which stores such messages. Propose it as a Live. Only
+	// Connector: the session is that of a connector or a history, which stores such messages. Propose it as a Live. Only
 	// MatchVolatile sets it, and then only Client and Message.
 	Connector bool
 	// Share is the text of the pick by which the member was chosen, empty for none: see
@@ -169,6 +173,7 @@ func (e *Effects) Reset() {
 	e.OutboxGrew = truncate(e.OutboxGrew)
 	e.DueGrew, e.StatusChanged, e.DeadlineMoved, e.ReplayMoved, e.Stranded = false, false, false, false, false
 	e.BlockingMoved, e.BudgetLow, e.DiskBudgetLow, e.RefillWanted = false, false, false, false
+	e.HistoryGrew, e.Reading = false, truncate(e.Reading)
 }
 
 // truncate empties s. It keeps the array but drops all references in it.

@@ -43,6 +43,8 @@ var proposalKinds = stream.NewKinds(
 	newProposalKind("refill", (*shoalpb.Proposal).GetRefill, check.Refill, (*machine).applyRefill),
 	newProposalKind("cut", (*shoalpb.Proposal).GetCut, check.Known, (*machine).applyCut),
 	newProposalKind("skip", (*shoalpb.Proposal).GetSkip, check.Known, (*machine).applySkip),
+	newProposalKind("history_budget", (*shoalpb.Proposal).GetHistoryBudget, check.Known, (*machine).applyHistoryBudget),
+	unlessPaused(newProposalKind("history_page", (*shoalpb.Proposal).GetHistoryPage, check.HistoryPage, (*machine).applyHistoryPage)),
 	newProposalKind("limits", (*shoalpb.Proposal).GetLimits, check.Known, (*machine).applyLimits),
 	unlessPaused(newProposalKind("announce", (*shoalpb.Proposal).GetAnnounce, check.Announce, (*machine).applyAnnounce)),
 	newProposalKind("load", (*shoalpb.Proposal).GetLoad, check.Load, (*machine).applyLoad),
@@ -64,6 +66,7 @@ var commandKinds = stream.NewKinds(
 	nodeCommand("confirm", (*shoalpb.Command).GetConfirm, check.Known, (*machine).applyConfirm),
 	nodeCommand("drained", (*shoalpb.Command).GetDrained, check.Known, (*machine).applyDrained),
 	nodeCommand("connector", (*shoalpb.Command).GetConnector, check.Connector, (*machine).applyConnector),
+	nodeCommand("history", (*shoalpb.Command).GetHistory, check.History, (*machine).applyHistory),
 )
 
 // newProposalKind returns the table row for a kind whose proposer gets no result.

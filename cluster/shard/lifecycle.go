@@ -148,7 +148,7 @@ func (m *machine) resetSession(s *session) {
 // notifyEnded tells the leader that a durable session ends with subscriptions or messages. Call it
 // before resetSession.
 func (m *machine) notifyEnded(s *session, why string) {
-	if m.eff != nil && s.durable && len(s.subs)+s.queued() > 0 {
+	if m.eff != nil && s.durable && len(s.subs)+len(s.readers())+s.queued() > 0 {
 		m.eff.Ended = append(m.eff.Ended, Ended{s.client, why})
 	}
 }

@@ -14,6 +14,8 @@ const (
 	reasonExpired  = "expired"
 	reasonCut      = "cut"
 	reasonMissing  = "missing"
+	// reasonOvertaken counts what readers of histories have missed.
+	reasonOvertaken = "history_overtaken"
 
 	// The history has one row for each reason and step.
 	lossStepMs    = 10_000
@@ -23,7 +25,7 @@ const (
 // lossReasons are the labels of the metric, in the order of lossCounts.
 var lossReasons = [...]string{
 	"queue_full", "dropped_oldest", "rejected", "session_ended", "no_member",
-	reasonExpired, "subscriber_node_dead", "refused_by_target", reasonDenied, reasonTooLarge, reasonCut, reasonMissing,
+	reasonExpired, "subscriber_node_dead", "refused_by_target", reasonDenied, reasonTooLarge, reasonCut, reasonMissing, reasonOvertaken,
 }
 
 type lossCounts [len(lossReasons)]uint64
@@ -32,7 +34,7 @@ func (m *machine) lossCounts() lossCounts {
 	c := m.counters
 	return lossCounts{
 		c.QueueFull, c.DroppedOldest, c.Rejected, c.SessionEnded, c.NoMember,
-		c.Expired, c.OutboxFenced, c.OutboxRefused, c.Denied, c.TooLarge, c.Cut, c.Missing,
+		c.Expired, c.OutboxFenced, c.OutboxRefused, c.Denied, c.TooLarge, c.Cut, c.Missing, c.Overtaken,
 	}
 }
 

@@ -111,6 +111,8 @@ type machine struct {
 	spools   *spool.Set
 	tails    tailTable
 
+	histories historyTable
+
 	// Indexes and sums, derived from the above. Restore rebuilds them.
 
 	processes processTable
@@ -217,6 +219,8 @@ func New(c Config) *Machine {
 		spools:   spool.NewSet(file),
 		tails:    tailTable{byUser: map[uint64]tailUsage{}},
 
+		histories: historyTable{readers: map[*session]struct{}{}},
+
 		processes:       processTable{streams: streams, byKey: map[processKey]*process{}},
 		quotas:          quotas,
 		deadlines:       newDeadlines(),
@@ -269,6 +273,7 @@ func (m *machine) Apply(index uint64, e *shoalpb.Entry, eff *Effects) ([]Result,
 		results[i] = proposalKinds.Apply(p)(m, p)
 	}
 	m.payDebt()
+	m.trimHistories()
 	m.settleTails()
 	m.recordLosses(lost)
 	m.notifyBudgetLow()
@@ -313,6 +318,7 @@ func (m *machine) applyBatch(b *shoalpb.Batch) Result {
 func (m *machine) applyRecover(r *shoalpb.Recover) {
 	m.streams.Adopt(r.Shards)
 	m.forgetIncarnations()
+	m.interruptHistories()
 	m.sendAllRoutes()
 }
 

@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"slices"
 	"strings"
 	"time"
 
@@ -155,6 +156,18 @@ func (m *machine) matchesRequest(q *shoalpb.SessionsRequest, s *session) bool {
 		uint64(s.queued()) >= q.MinQueued
 }
 
+// subscriptionsWith returns the subscriptions of both sorts whose filters begin with prefix, ascending by filter.
+func (s *session) subscriptionsWith(prefix string) []*shoalpb.Subscription {
+	list := s.subs.withPrefix(prefix)
+	for _, r := range s.readers() {
+		if strings.HasPrefix(r.Filter, prefix) {
+			i, _ := slices.BinarySearchFunc(list, r, func(a, b *shoalpb.Subscription) int { return strings.Compare(a.Filter, b.Filter) })
+			list = slices.Insert(list, i, r)
+		}
+	}
+	return list
+}
+
 // Session returns the one session that an exact request selects, nil if there is none. now
 // is the shard's clock as its leader knows it.
 func (m *machine) Session(q *shoalpb.SessionsRequest, now uint64) *shoalpb.SessionInfo {
@@ -166,7 +179,7 @@ func (m *machine) Session(q *shoalpb.SessionsRequest, now uint64) *shoalpb.Sessi
 	limits, _ := m.shownLimits(s)
 	i.Limits = limits.row()
 	if q.Subscriptions {
-		i.List = s.subs.withPrefix(q.Filter)
+		i.List = s.subscriptionsWith(q.Filter)
 	}
 	return i
 }
@@ -194,7 +207,7 @@ func (m *machine) Sessions(q *shoalpb.SessionsRequest, now uint64, yield func(*s
 		}
 		var list []*shoalpb.Subscription
 		if q.Subscriptions {
-			list = s.subs.withPrefix(q.Filter)
+			list = s.subscriptionsWith(q.Filter)
 			left -= len(list)
 			if s.durable && len(list) == 0 {
 				return true

@@ -18,6 +18,7 @@ func (m *machine) advanceWindow(s *session, acked int) bool {
 	if !s.attached() || s.pendingBid() != nil { // the bidder was told SentHi, so it must not change
 		return false
 	}
+	m.notifyReaders(s)
 	if !m.hasFormat13() {
 		return s.queue.Advance(s.window, m.fastAcks(s, acked))
 	}

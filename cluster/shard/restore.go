@@ -52,6 +52,7 @@ func (r *restorer) metaRow(_, v []byte) error {
 	m.lossHistory = row.Losses
 	m.spools.SetLastID(row.LastSpool)
 	m.tails.budget, m.tails.debt = row.DiskBudget, row.DiskDebt
+	m.histories.budget = row.HistoryBudget
 	m.updateTailSizes()
 	r.bodies.SetLastSeq(row.BodySeq)
 	if row.Limits != nil {
@@ -174,7 +175,7 @@ func (r *restorer) check() error {
 	if seq, ok := r.bodies.Unused(); ok {
 		return fmt.Errorf("message body %d is not referenced: %w", seq, statefile.ErrCorrupt)
 	}
-	if m.spools.Len() != len(m.tails.list) {
+	if m.spools.Len() != len(m.tails.list)+len(m.histories.list) {
 		return fmt.Errorf("a spool belongs to no session: %w", statefile.ErrCorrupt)
 	}
 	if err := r.queues.Done(); err != nil {
@@ -205,6 +206,10 @@ func (m *machine) restoreFilter(k, v []byte) error {
 
 // restoreSubscriptions restores the subscriptions of a session.
 func (m *machine) restoreSubscriptions(s *session, rows []*shoalpb.Subscription) error {
+	for n := len(rows); n > 0 && isReader(rows[n-1]); n-- {
+		m.addReader(s, rows[n-1])
+		rows = rows[:n-1]
+	}
 	if len(rows) > 0 {
 		s.subs = make([]*subscription, len(rows))
 	}

@@ -56,6 +56,8 @@ type extra struct {
 
 	tail      *tail                   // nil if all messages are in session.queue
 	connector *shoalpb.ConnectorState // nil for a client's session
+	history   *history                // nil unless it is that of a history
+	readers   []*shoalpb.Subscription // its subscriptions to histories, ascending by filter
 }
 
 // former is a connection that lost its session, but may still have commands in transit:

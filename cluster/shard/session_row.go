@@ -54,7 +54,8 @@ func (s *session) record(enc statefile.Encoder, whole bool) *shoalpb.SessionRow 
 func (x *extra) record(row *shoalpb.SessionRow) {
 	row.Will, row.WillConn, row.RestoredSeq = x.will, x.willConn, x.restoredSeq
 	row.Dropped, row.Limits = x.dropped, x.limits.row()
-	row.Connector, row.Tail = x.connector, x.tail.row()
+	row.Connector, row.Tail, row.History = x.connector, x.tail.row(), x.history.row()
+	row.Subscriptions = append(row.Subscriptions, x.readers...)
 	if b := x.bid; b != nil {
 		row.Bid = &shoalpb.BidRow{Node: b.process.node, Boot: b.process.boot, Conn: b.conn, Present: b.present, Open: b.open}
 	}
@@ -99,6 +100,9 @@ func (r *restorer) sessionRow(k, v []byte) error {
 	}
 	if err == nil {
 		err = m.restoreTail(s, row.Tail)
+	}
+	if err == nil {
+		err = m.restoreHistory(s, row.History)
 	}
 	if err == nil {
 		m.quotas.CountQueued(m.payerOf(s), s.queue.Len(), s.queue.Heavy())
@@ -165,7 +169,7 @@ func (r *restorer) pendingWill(s *session, row *shoalpb.WillRow) error {
 func (s *session) info(now uint64) *shoalpb.SessionInfo {
 	fetched, _ := s.queue.Sent() // by the client's node, ahead of what the client takes
 	i := &shoalpb.SessionInfo{
-		Client: s.client, Conn: s.conn, Durable: s.durable, ExpiryS: s.expiry, Subscriptions: uint64(len(s.subs)),
+		Client: s.client, Conn: s.conn, Durable: s.durable, ExpiryS: s.expiry, Subscriptions: uint64(len(s.subs) + len(s.readers())),
 		Queued: uint64(s.queued()), QueuedBytes: uint64(s.queuedBytes()), TailMessages: uint64(s.tail().len()),
 		InFlight: min(uint64(fetched), uint64(s.window)), Window: uint32(s.window),
 	}

@@ -65,7 +65,7 @@ func (m *machine) Stats() Stats {
 	entries, bytes := m.outboxes.Size()
 	records, counted := m.tails.records()
 	return Stats{
-		Sessions:      len(m.sessions.byClient),
+		Sessions:      len(m.sessions.byClient) - len(m.histories.list),
 		Durable:       int(total.Sessions),
 		Attached:      m.processes.attached,
 		Subscriptions: m.subscriptionCount,

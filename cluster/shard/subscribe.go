@@ -17,8 +17,12 @@ func (m *machine) applySubscribe(s *session, c *shoalpb.Subscribe) *shoalpb.Answ
 	if c.NoSpace && !m.isFormat1() {
 		limit = min(limit, len(s.subs))
 	}
-	if s.subs.countWith(c.Subscriptions) > limit || !m.longFiltersFit(s, c.Subscriptions) || !m.patternsFit(s, c.Subscriptions) ||
-		!m.mayHoldBytes(m.payerOf(s).User, m.newSubscriptionBytes(s, c.Subscriptions)) ||
+	routed := c.Subscriptions
+	if slices.ContainsFunc(routed, isReader) {
+		routed = slices.DeleteFunc(slices.Clone(routed), isReader)
+	}
+	if s.subs.countWith(routed) > limit || !m.longFiltersFit(s, routed) || !m.patternsFit(s, routed) ||
+		!m.mayHoldBytes(m.payerOf(s).User, m.newSubscriptionBytes(s, routed)) || !s.readersFit(c.Subscriptions) ||
 		slices.ContainsFunc(c.Subscriptions, isInvalidSubscription) {
 		return refuse(shoalpb.Code_CODE_QUOTA)
 	}
@@ -32,8 +36,12 @@ func (m *machine) applySubscribe(s *session, c *shoalpb.Subscribe) *shoalpb.Answ
 		m.endReplays(s, func(sub *subscription) bool { return restarted[sub.filter.name] })
 	}
 	for i, want := range c.Subscriptions {
+		if isReader(want) {
+			a.Existed[i] = m.setReader(s, want)
+			continue
+		}
 		sub, existed := m.setSubscription(s, want)
-		a.Existed[i] = existed
+		a.Existed[i] = m.removeReader(s, want.Filter) || existed // its history has gone
 		a.Route = max(a.Route, sub.filter.route)
 		// A Shared Subscription gets no retained messages (MQTT 5 §4.8.2).
 		if i < len(c.Replay) && !isShared(want.Filter) {
@@ -120,6 +128,21 @@ func (m *machine) setSubscription(s *session, want *shoalpb.Subscription) (sub *
 	return s.subs[i], existed
 }
 
+// replaceSubscriptions gives a reserved session exactly these filters, with the options of like. It adds the new ones
+// first, so that a topic that both match always has a route.
+func (m *machine) replaceSubscriptions(s *session, filters []string, like *shoalpb.Subscription) {
+	gone := &shoalpb.Unsubscribe{}
+	for _, sub := range s.subs {
+		if !slices.Contains(filters, sub.filter.name) {
+			gone.Filters = append(gone.Filters, sub.filter.name)
+		}
+	}
+	for _, like.Filter = range filters {
+		m.setSubscription(s, like)
+	}
+	m.applyUnsubscribe(s, gone)
+}
+
 // countSubscription counts a subscription that a session got (delta is 1) or lost (-1).
 func (m *machine) countSubscription(s *session, filter string, delta int) {
 	m.subscriptionCount += delta
@@ -201,6 +224,7 @@ func (m *machine) applyUnsubscribe(s *session, c *shoalpb.Unsubscribe) *shoalpb.
 	for n, name := range c.Filters {
 		var i int
 		if i, a.Existed[n] = s.subs.find(name); !a.Existed[n] {
+			a.Existed[n] = m.removeReader(s, name)
 			continue
 		}
 		m.file.Touch(s)
@@ -238,4 +262,5 @@ func (m *machine) unsubscribeAll(s *session) {
 		m.removeSubscription(sub)
 	}
 	s.subs = nil
+	m.removeReaders(s)
 }

@@ -39,6 +39,7 @@ func (m *machine) followSlots(c *shoalpb.Fence) {
 	m.arrivedPages = 0
 	if m.eff != nil && !m.isPaused() { // resume what has waited for the pause to end
 		m.eff.DeadlineMoved, m.eff.ReplayMoved, m.eff.DueGrew, m.eff.StatusChanged, m.eff.Stranded = true, true, true, true, true
+		m.eff.Reading = append(m.eff.Reading, m.ReadingClients()...)
 	}
 }
 
@@ -92,6 +93,7 @@ func (m *machine) removeTransferred(s *session) {
 		delete(m.withFormer, s)
 	}
 	m.unsubscribeAll(s)
+	m.deleteRecords(s.history())
 	left := s.queue.Len()
 	m.quotas.CountQueued(m.payerOf(s), -left, -s.queue.Heavy())
 	s.queue.Discard(m.pool, func(uint64, *queue.Ref) {})

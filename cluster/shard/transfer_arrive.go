@@ -111,7 +111,7 @@ func (a *arrival) addSession(row *shoalpb.SessionRow) {
 		s.conn = row.LastConn
 	}
 	for _, sub := range row.Subscriptions {
-		m.setSubscription(s, sub)
+		m.restoreSubscription(s, sub)
 	}
 	for _, r := range row.Replays {
 		m.nextReplay = max(m.nextReplay, r.Id)

@@ -42,6 +42,9 @@ func (m *machine) TailSlots() (slots []uint32) {
 	for client := range m.Tails {
 		slots = append(slots, uint32(m.cfg.SlotOf(client)))
 	}
+	for _, h := range m.histories.list {
+		slots = append(slots, uint32(m.cfg.SlotOf(h.session.client)))
+	}
 	return slots
 }
 
@@ -127,6 +130,9 @@ func (d *departure) addRetained(from Departure) (next Departure, err error) {
 func (d *departure) addSession(s *session, after uint64) (last uint64, err error) {
 	if s.hasUnanswered() {
 		return 0, fmt.Errorf("client %q still has messages in transit to other shards", s.client)
+	}
+	if h := s.history(); h != nil {
+		return 0, fmt.Errorf("history %s stays in its shard", h.state.Definition.Name)
 	}
 	if s.tail().len() > 0 {
 		return 0, fmt.Errorf("client %q has a backlog on disk, which stays in its shard until it is delivered", s.client)

@@ -69,6 +69,7 @@ const FormatFlow = 13
 //   - Shards limit the messages that connectors set aside.
 //   - A connector may keep notes and exclude topics, and a message may name its publisher's user.
 //   - QoS 0 messages may follow others through the log, and a connection may ask whether its QoS 2 message has arrived.
+//   - Shards keep histories, and the cursors of subscriptions and connectors that read them.
 const FormatLosses = 14
 
 // FormatOf returns the format of entries for a cluster version: the newest format that this build

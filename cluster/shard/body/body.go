@@ -90,6 +90,7 @@ func Remaining(m *shoalpb.Message, at, now uint64) *shoalpb.Message {
 	return &shoalpb.Message{
 		Topic: m.Topic, Payload: m.Payload, Properties: m.Properties, Qos: m.Qos, Retain: m.Retain,
 		ExpiryMs: &left, Publisher: m.Publisher, User: m.User, Payer: m.Payer, PublishedUs: m.PublishedUs, ReceivedUs: m.ReceivedUs,
+		History: m.History,
 	}
 }
 

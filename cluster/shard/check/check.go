@@ -78,6 +78,11 @@ func Load(l *shoalpb.Load) error {
 			return err
 		}
 	}
+	for _, h := range l.Histories {
+		if err := errors.Join(checkDefinition(h.State.GetDefinition()), checkNumber(h.State.GetResumeAt())); err != nil {
+			return err
+		}
+	}
 	for _, t := range l.Tails {
 		if err := checkLoadTail(t); err != nil {
 			return err
@@ -326,7 +331,7 @@ func Subscribe(s *shoalpb.Subscribe) error {
 		if sub.Qos > 2 || sub.RetainHandling > 2 {
 			return fmt.Errorf("subscription options: %w", ErrValue)
 		}
-		if err := Known(sub); err != nil {
+		if err := errors.Join(Known(sub), checkCursor(sub.History)); err != nil {
 			return err
 		}
 	}
@@ -345,7 +350,7 @@ func Page(p *shoalpb.Page) error {
 
 // Live returns an error if a shoalpb.Live is invalid.
 func Live(l *shoalpb.Live) error {
-	if l.Client == "" || l.Conn == 0 && !session.IsConnector(l.Client) {
+	if l.Client == "" || l.Conn == 0 && !session.IsConnector(l.Client) && !isHistory(l.Client) {
 		return errIncomplete
 	}
 	if err := checkMessage(l.Message); err != nil {

@@ -33,5 +33,8 @@ func checkLoadTail(t *shoalpb.LoadTail) error {
 			return err
 		}
 	}
+	if isHistory(t.Client) {
+		return checkNumber(t.Offset)
+	}
 	return checkClient(t.Client)
 }

@@ -1,0 +1,198 @@
+package shard
+
+import (
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	names "github.com/shoalmq/shoal/broker/history"
+	"github.com/shoalmq/shoal/cluster/shard/body"
+	"github.com/shoalmq/shoal/cluster/shard/queue"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// A reader is a subscription to a history. It has a cursor instead of a route. While its client is connected, the
+// leader reads pages at the cursor and proposes them, so the entries and the cursor are committed together.
+//
+// A reader's Subscription is immutable: a change replaces it.
+
+// readerMessages is how many unsent entries readers keep in a queue, so that one page is read while another is sent.
+const (
+	readerMessages = 2048
+	readerBytes    = 1 << 20
+)
+
+// readers returns the readers of s, ascending by filter.
+func (s *session) readers() []*shoalpb.Subscription {
+	if s.extra == nil {
+		return nil
+	}
+	return s.extra.readers
+}
+
+func (s *session) findReader(filter string) (int, bool) {
+	return slices.BinarySearchFunc(s.readers(), filter, func(r *shoalpb.Subscription, filter string) int { return strings.Compare(r.Filter, filter) })
+}
+
+func isReader(sub *shoalpb.Subscription) bool { return sub.History != nil }
+
+// readersFit reports whether s has room for the readers among added.
+func (s *session) readersFit(added []*shoalpb.Subscription) bool {
+	n := len(s.readers())
+	for _, sub := range added {
+		if _, has := s.findReader(sub.Filter); isReader(sub) && !has {
+			n++
+		}
+	}
+	return n <= names.MaxSubscriptions
+}
+
+// setReader adds a reader, or changes the options of one. That keeps its place, or every reconnect would begin again.
+func (m *machine) setReader(s *session, want *shoalpb.Subscription) (existed bool) {
+	m.file.Touch(s)
+	if _, isOrdinary := s.subs.find(want.Filter); isOrdinary { // from before the history existed
+		m.applyUnsubscribe(s, &shoalpb.Unsubscribe{Filters: []string{want.Filter}})
+		existed = true
+	}
+	if i, has := s.findReader(want.Filter); has {
+		was := s.extra.readers[i].History
+		want = proto.CloneOf(want)
+		want.History.Id, want.History.Offset, want.History.SinceUs, want.History.Missed = was.Id, was.Offset, was.SinceUs, was.Missed
+		s.extra.readers[i], existed = want, true
+	} else {
+		m.addReader(s, want)
+	}
+	m.notifyReaders(s)
+	return existed
+}
+
+// addReader adds a reader with a filter that s does not have.
+func (m *machine) addReader(s *session, r *shoalpb.Subscription) {
+	i, _ := s.findReader(r.Filter)
+	s.ensureExtra().readers = slices.Insert(s.readers(), i, r)
+	m.histories.readers[s] = struct{}{}
+}
+
+// removeReader reports whether s had a reader with a filter.
+func (m *machine) removeReader(s *session, filter string) bool {
+	i, has := s.findReader(filter)
+	if !has {
+		return false
+	}
+	m.file.Touch(s)
+	if s.extra.readers = slices.Delete(s.extra.readers, i, i+1); len(s.extra.readers) == 0 {
+		m.removeReaders(s)
+	}
+	return true
+}
+
+func (m *machine) removeReaders(s *session) {
+	if s.extra != nil && s.extra.readers != nil {
+		s.extra.readers = nil
+		delete(m.histories.readers, s)
+	}
+}
+
+// restoreSubscription adds a subscription of either sort that comes from a backup or another shard.
+func (m *machine) restoreSubscription(s *session, sub *shoalpb.Subscription) {
+	if isReader(sub) {
+		m.setReader(s, sub)
+	} else {
+		m.setSubscription(s, sub)
+	}
+}
+
+// readerRoom returns how much the readers of s may add to its queue. They leave half of each limit to other messages,
+// and wait while it has a tail. low says that this is worth a page.
+func (m *machine) readerRoom(s *session) (messages, bytes int, low bool) {
+	if !s.attached() || s.pendingBid() != nil || s.tail() != nil || m.tailsAreFrozen() {
+		return 0, 0, false
+	}
+	l, most := m.limitsOf(s), min(readerMessages, m.headLimit(s)/2)
+	sent, sentBytes := s.queue.Sent()
+	unsent, unsentBytes := s.queue.Len()-sent, s.queue.Bytes()-sentBytes
+	messages = min(most-unsent, l.messages/2-s.queue.Len(), m.memoryRoom(s)/2)
+	bytes = min(readerBytes-unsentBytes, l.bytes/2-s.queue.Bytes())
+	if s.queue.Len() == 0 {
+		return max(messages, 1), max(bytes, 1), true
+	}
+	return messages, bytes, messages > 0 && bytes > 0 && 2*unsent <= most && 2*unsentBytes <= readerBytes
+}
+
+// notifyReaders tells the leader that the readers of s, if it has any, may have room.
+func (m *machine) notifyReaders(s *session) {
+	if eff := m.eff; eff != nil && len(s.readers()) > 0 && (len(eff.Reading) == 0 || eff.Reading[len(eff.Reading)-1] != s.client) {
+		eff.Reading = append(eff.Reading, s.client)
+	}
+}
+
+// applyHistoryPage queues as much of a page as there is room for. A repeated or late page does nothing.
+func (m *machine) applyHistoryPage(c *shoalpb.HistoryPage) {
+	s := m.sessions.byClient[c.Client]
+	if s == nil {
+		return
+	}
+	i, has := s.findReader(c.Filter)
+	if !has || !proto.Equal(s.extra.readers[i].History, c.From) {
+		return
+	}
+	m.file.Touch(s)
+	r, done := proto.CloneOf(s.extra.readers[i]), c.Done
+	r.History = c.Next
+	var from *queue.Origin
+	if r.Identifier != 0 {
+		from = &queue.Origin{IDs: []uint32{r.Identifier}}
+	}
+	messages, bytes, _ := m.readerRoom(s)
+	for n, message := range c.Messages {
+		if n >= messages || bytes <= 0 {
+			r.History = proto.CloneOf(c.Next)
+			r.History.Offset, done = message.History.Offset, false
+			break
+		}
+		var b *body.Body
+		m.pushTo(s, nil, &b, message, from, queue.Flag(r.Qos))
+		bytes -= body.ContentBytes(message)
+	}
+	if missed := c.Next.Missed - c.From.Missed; missed > 0 {
+		m.counters.Overtaken += missed
+		s.extra.dropped += missed
+		m.noteRecentLoss(s.client, reasonOvertaken, int(min(missed, maxLimit)))
+	}
+	if s.extra.readers[i] = r; done {
+		m.removeReader(s, c.Filter)
+	}
+}
+
+// Reader is a subscription to a history at one moment.
+type Reader struct {
+	// Subscription is read only.
+	Subscription *shoalpb.Subscription
+	// Messages and Bytes are the room in its queue. Messages is 0 if it has to wait.
+	Messages, Bytes int
+	IsConnector     bool
+}
+
+// Readers returns the readers of a client, if it is connected.
+func (m *machine) Readers(client string) (list []Reader) {
+	s := m.sessions.byClient[client]
+	if s == nil || !s.attached() {
+		return nil
+	}
+	messages, bytes, low := m.readerRoom(s)
+	for _, sub := range s.readers() {
+		list = append(list, Reader{sub, messages * boolToInt(low), bytes, s.connector() != nil})
+	}
+	return list
+}
+
+// ReadingClients returns the connected clients with readers, in no order.
+func (m *machine) ReadingClients() (clients []string) {
+	for s := range m.histories.readers {
+		if s.attached() {
+			clients = append(clients, s.client)
+		}
+	}
+	return clients
+}

@@ -1,0 +1,85 @@
+package shard
+
+import (
+	"github.com/shoalmq/shoal/cluster/shard/body"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// This file removes the oldest parts of histories: for their own limits, and for the room that tails leave on the disks.
+
+// HistoryUsage says what the histories of a shard hold, in bytes of records before compression.
+type HistoryUsage struct {
+	// Budget is 0 if there is none yet.
+	Used, Budget uint64
+	Spools       []uint64
+}
+
+// HistoryUsage returns what the histories hold.
+func (m *machine) HistoryUsage() HistoryUsage {
+	u := HistoryUsage{Budget: m.histories.budget}
+	for _, h := range m.histories.list {
+		u.Used, u.Spools = u.Used+h.spool.Bytes(), append(u.Spools, h.spool.ID())
+	}
+	return u
+}
+
+func (m *machine) applyHistoryBudget(c *shoalpb.HistoryBudget) {
+	m.file.Changed()
+	m.histories.budget = c.Bytes
+}
+
+// trimHistories ends each log entry.
+func (m *machine) trimHistories() {
+	if len(m.histories.list) == 0 {
+		return
+	}
+	m.spools.LimitOpen(m.tails.sizes.openBytes, m.clock)
+	if m.tailsAreFrozen() {
+		return
+	}
+	for _, h := range m.histories.list {
+		for h.nextExpiry() <= m.clock {
+			m.removeOldest(h, &h.state.RemovedForAge)
+		}
+		for h.spool.Bytes() > h.state.Definition.MaxBytes {
+			m.removeOldest(h, &h.state.RemovedForSize)
+		}
+	}
+	for h := m.historyBeyondBudget(); h != nil; h = m.historyBeyondBudget() {
+		m.removeOldest(h, &h.state.RemovedForDisk)
+		h.state.DiskFullUs = m.wallUs
+	}
+}
+
+// historyBeyondBudget returns the largest history if all together exceed their budget, or have more parts than memory
+// allows. Otherwise it returns nil.
+func (m *machine) historyBeyondBudget() (largest *history) {
+	var bytes, parts uint64
+	for _, h := range m.histories.list {
+		if bytes, parts = bytes+h.spool.Bytes(), parts+uint64(h.spool.Parts()); largest == nil || h.spool.Bytes() > largest.spool.Bytes() {
+			largest = h
+		}
+	}
+	if budget := m.histories.budget; (budget == 0 || bytes <= budget) && parts <= m.tails.maxParts() {
+		return nil
+	}
+	return largest
+}
+
+// removeOldest removes the oldest part of h, and adds its records to count.
+func (m *machine) removeOldest(h *history, count *uint64) {
+	m.file.Touch(h.session)
+	gone := h.spool.RemoveFront()
+	*count += gone.To - gone.From
+	h.state.RemovedEnd, h.state.RemovedWallUs = gone.To, max(h.state.RemovedWallUs, gone.MaxWallUs)
+}
+
+// nextExpiry returns when all of the oldest part is too old, or body.Never.
+func (h *history) nextExpiry() uint64 {
+	age := h.state.Definition.MaxAgeMs
+	if age == 0 || h.spool.Len() == 0 {
+		return body.Never
+	}
+	at := h.spool.Front().MaxAt
+	return at + min(age, body.Never-at)
+}
