@@ -91,6 +91,10 @@ func (s *peerServer) Registers(ctx context.Context, r *shoalpb.RegistersRequest)
 	return s.n.Links.Leads.AcceptRegisters(ctx, r), nil
 }
 
+func (s *peerServer) History(ctx context.Context, r *shoalpb.HistoryRequest) (*shoalpb.HistoryReply, error) {
+	return s.n.Links.Leads.AcceptHistory(ctx, r), nil
+}
+
 func (s *peerServer) Clients(_ context.Context, r *shoalpb.ClientsRequest) (*shoalpb.ClientsReply, error) {
 	return s.n.Links.AcceptClients(r), nil
 }

@@ -44,7 +44,8 @@ func (n *Node) diskSpace() *shoalpb.DiskSpace {
 		s := leader.Space(g)
 		space.Shards, hasTails = append(space.Shards, s), hasTails || s.Used > 0
 	}
-	if c := n.config.tailCapacity(free); hasTails || c >= minTailCapacity || c == n.config.MaxBacklogBytes {
+	space.HistoryCapacity = n.config.tailCapacity(free)
+	if c := space.HistoryCapacity; hasTails || c >= minTailCapacity || c == n.config.MaxBacklogBytes {
 		space.Capacity = c
 	}
 	return space

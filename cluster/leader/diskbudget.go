@@ -21,6 +21,7 @@ func (l *Lead) runDiskBudget(ctx context.Context) {
 		if next := l.shard.view.Changed.Next(); l.shard.view.Format() < stream.FormatLosses || !l.updateDiskBudget(ctx, &plan) {
 			changed = next // the first budget must not wait
 		}
+		l.updateHistoryBudget(ctx)
 		select {
 		case <-changed:
 		case <-l.diskBudgetLow:
@@ -90,12 +91,19 @@ func smallestShare(group uint32, disks map[string]diskReport) (least diskShare, 
 	return least, known
 }
 
-// compressed estimates what a shard's tails take once they are all in files.
-func compressed(s *shoalpb.ShardSpace) uint64 {
-	if s.RecordBytes == 0 {
-		return s.Used
+// spoolSpace is what the tails or the histories of a shard take.
+type spoolSpace interface {
+	GetUsed() uint64
+	GetFileBytes() uint64
+	GetRecordBytes() uint64
+}
+
+// compressed estimates what they take once they are all in files.
+func compressed(s spoolSpace) uint64 {
+	if s.GetRecordBytes() == 0 {
+		return s.GetUsed()
 	}
-	return scale(s.Used, s.FileBytes, s.RecordBytes)
+	return scale(s.GetUsed(), s.GetFileBytes(), s.GetRecordBytes())
 }
 
 func scale(n, times, per uint64) uint64 { return uint64(float64(n) * float64(times) / float64(per)) }
@@ -148,11 +156,11 @@ func (p *diskPlan) next(share diskShare, own *shoalpb.ShardSpace, present uint64
 
 // recordsThatFit returns how many bytes of records a shard can have in space. Only those in files count as compressed,
 // because the next ones may not compress at all. So the result rises with each file.
-func recordsThatFit(own *shoalpb.ShardSpace, space uint64) uint64 {
-	if space >= own.FileBytes {
-		return own.RecordBytes + space - own.FileBytes
+func recordsThatFit(own spoolSpace, space uint64) uint64 {
+	if space >= own.GetFileBytes() {
+		return own.GetRecordBytes() + space - own.GetFileBytes()
 	}
-	return scale(own.RecordBytes, space, own.FileBytes)
+	return scale(own.GetRecordBytes(), space, own.GetFileBytes())
 }
 
 // tolerate updates tolerated, given by how much the shard's files exceed its share.

@@ -8,15 +8,26 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/raftgroup"
 	"github.com/shoalmq/shoal/cluster/routing"
+	"github.com/shoalmq/shoal/cluster/shard"
+	"github.com/shoalmq/shoal/cluster/shard/quota"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// Space returns what the tails of a replica take.
+// Space returns what the tails and the histories of a replica take.
 func Space(g Replica) *shoalpb.ShardSpace {
-	files := g.State().PartUsage()
-	s := &shoalpb.ShardSpace{Group: g.ID(), FileBytes: files.DiskBytes, RecordBytes: files.DataBytes}
-	g.Read(func(m *Machine) { s.Used = m.DiskUsage().Used })
+	s := &shoalpb.ShardSpace{Group: g.ID()}
+	var histories shard.HistoryUsage
+	g.Read(func(m *Machine) { s.Used, histories = m.DiskUsage().Used, m.HistoryUsage() })
+	if len(histories.Spools) > 0 {
+		s.Histories = &shoalpb.HistorySpace{Used: histories.Used}
+	}
+	for _, id := range histories.Spools {
+		files := g.State().SpoolUsage(id)
+		s.Histories.FileBytes, s.Histories.RecordBytes = s.Histories.FileBytes+files.DiskBytes, s.Histories.RecordBytes+files.DataBytes
+	}
+	all := g.State().PartUsage()
+	s.FileBytes, s.RecordBytes = quota.Free(all.DiskBytes, s.Histories.GetFileBytes()), quota.Free(all.DataBytes, s.Histories.GetRecordBytes())
 	return s
 }
 

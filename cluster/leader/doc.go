@@ -17,11 +17,12 @@
 //   - dispatcher finds the targets of due messages, such as Wills.
 //   - announcer tells subscribers which clients have connected and disconnected.
 //   - replayer sends retained messages to new subscriptions.
+//   - historyReaders fills the queues of sessions that subscribe to a history.
 //   - reliever moves the backlog of a member of a Shared Subscription to other members.
 //   - ownership tells new connections when the former owners of their sessions have ended.
 //
 // The Lead itself does what needs several parts, or no state of its own. It answers reads (inventory.go,
-// retained.go, settle.go), copies the directory's fences into the shard, keeps the shard's clock and
+// retained.go, settle.go, history_page.go), copies the directory's fences into the shard, keeps the shard's clock and
 // limits, borrows room for queues from other shards, and warns of queues that fill up.
 //
 // A lead has no state that its successor would miss: everything that matters is in the shard's

@@ -4,6 +4,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/shoalmq/shoal/broker/event"
+	"github.com/shoalmq/shoal/broker/history"
 	"github.com/shoalmq/shoal/cluster/shard"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -16,7 +17,7 @@ var dropReasons = map[string]string{
 	"leader_moved":     event.LostQoS0 + "the subscriber was moving to another node, or its shard was changing leaders",
 	"no_lease":         event.LostQoS0 + "this node had no contact with the cluster",
 	"no_member":        "the Shared Subscription has no member who may receive it",
-	"no_space":         event.LostQoS0 + "the connector's shard had no disk space",
+	"no_space":         event.LostQoS0 + "the shard of the connector or history had no disk space",
 	"not_in_memory":    event.LostQoS0 + "the message had been evicted from memory",
 	"redispatch":       "no other member of the Shared Subscription could get it in time",
 	"session_detached": event.LostDetached,
@@ -39,7 +40,15 @@ func withMessage(e event.Event, m *shoalpb.Message) event.Event {
 }
 
 func (c *Config) drop(reason, client string, m *shoalpb.Message) {
-	Lose(c.Dropped, c.Events, reason, client, m)
+	Lose(c.Dropped, c.Events, reason, shownName(client), m)
+}
+
+// shownName returns a Client Identifier, or the name under which operators see a history.
+func shownName(client string) string {
+	if name, ok := history.OfSession(client); ok {
+		return history.Topic(name)
+	}
+	return client
 }
 
 // dropForLeaderChange counts and records QoS 0 messages that were lost because the shard's leader changed, or
@@ -56,7 +65,7 @@ func (l *Lead) isTraced() bool { return l.shard.config.Events.Watched() }
 // recordAppends records the messages that were added to queues. It is called while the state is locked.
 func (l *Lead) recordAppends(list []shard.Lost) {
 	for _, x := range list {
-		l.shard.config.Events.Note(withMessage(event.Event{Kind: event.Append, Client: x.Client, Shard: l.shard.replica.Name()}, x.Message))
+		l.shard.config.Events.Note(withMessage(event.Event{Kind: event.Append, Client: shownName(x.Client), Shard: l.shard.replica.Name()}, x.Message))
 	}
 }
 

@@ -27,6 +27,7 @@ type Lead struct {
 	reliever   *reliever
 	replayer   *replayer
 	refiller   *refiller
+	readers    *historyReaders
 	ownership  *ownership
 
 	// Each of these wakes one of the Lead's own goroutines.
@@ -37,18 +38,21 @@ type Lead struct {
 	diskBudgetLow task.Signal     // runDiskBudget
 	firstLoss     chan shard.Lost // runLossLog; the first loss since its last warning
 
+	historyGrew *task.Broadcast // wakes the requests that wait at the end of a history
+
 	forecast  atomic.Pointer[forecast]  // written by runForecast; nil before its first measurement
 	diskShare atomic.Pointer[diskShare] // written by runDiskBudget; nil while it is unknown
 	confirms  *task.Together            // lets concurrent reads share one confirmation of the leadership
 }
 
-func newLead(ctx context.Context, c *Config, usage *usageCache, disks *diskCache, g Replica, term uint64) *Lead {
+func newLead(ctx context.Context, leads *Leads, g Replica, term uint64) *Lead {
+	c := &leads.config
 	s := &ledShard{config: c, view: c.Peers.View(), replica: g, term: term, tasks: task.NewSet(ctx)}
 	dispatchMu := new(sync.RWMutex)
 	l := &Lead{
 		shard: s,
-		usage: usage,
-		disks: disks,
+		usage: leads.usage,
+		disks: leads.disks,
 
 		feeds:      newFeeds(s),
 		outboxes:   newOutboxes(s, dispatchMu),
@@ -57,6 +61,7 @@ func newLead(ctx context.Context, c *Config, usage *usageCache, disks *diskCache
 		reliever:   &reliever{shard: s, stranded: task.NewSignal()},
 		replayer:   newReplayer(s),
 		refiller:   newRefiller(s),
+		readers:    newHistoryReaders(s, leads),
 		ownership:  &ownership{shard: s, waiters: newOwnerWaiters()},
 
 		fenceGrew:     task.NewSignal(),
@@ -66,7 +71,8 @@ func newLead(ctx context.Context, c *Config, usage *usageCache, disks *diskCache
 		diskBudgetLow: task.NewSignal(),
 		firstLoss:     make(chan shard.Lost, 1),
 
-		confirms: new(task.Together),
+		historyGrew: task.NewBroadcast(),
+		confirms:    new(task.Together),
 	}
 	l.announcer.begun.Store(1) // see awaitFormerLeads
 	l.dispatcher.begun.Store(1)
@@ -82,7 +88,7 @@ func (l *Lead) start() {
 	for _, run := range []func(context.Context){
 		l.runFences, l.outboxes.runOutbox, l.runClock, l.dispatcher.runDispatch, l.reliever.runRelieve,
 		l.ownership.runEndFormerOwners, l.replayer.runReplays, l.announcer.runAnnounce, l.runBlocking, l.runLimits,
-		l.runBudget, l.runDiskBudget, l.refiller.runRefills, l.runForecast, l.runLossLog, l.runMissingLog,
+		l.runBudget, l.runDiskBudget, l.refiller.runRefills, l.runForecast, l.runLossLog, l.runMissingLog, l.readers.run,
 	} {
 		l.shard.tasks.Run(run)
 	}
@@ -187,6 +193,10 @@ func (l *Lead) handleEffects(eff *shard.Effects) {
 	if eff.RefillWanted {
 		l.refiller.wanted.Set()
 	}
+	if eff.HistoryGrew {
+		l.historyGrew.Wake()
+	}
+	l.readers.notify(eff.Reading)
 	if eff.DeadlineMoved {
 		l.deadlineMoved.Set()
 	}

@@ -23,6 +23,7 @@ type Leads struct {
 	view   *routing.View
 	usage  *usageCache
 	disks  *diskCache
+	files  *historyFiles
 
 	mu      sync.RWMutex
 	byShard map[uint32]*Lead
@@ -30,7 +31,7 @@ type Leads struct {
 
 // NewLeads returns the leads of a node, and makes them available to Registers.
 func NewLeads(c Config) *Leads {
-	l := &Leads{config: c, view: c.Peers.View(), byShard: make(map[uint32]*Lead)}
+	l := &Leads{config: c, view: c.Peers.View(), files: newHistoryFiles(), byShard: make(map[uint32]*Lead)}
 	l.usage = &usageCache{view: l.view, fetch: l.askUsage}
 	l.disks = &diskCache{view: l.view, fetch: l.askSpace}
 	c.Registers.readLocal = l.AcceptRetained
@@ -64,7 +65,7 @@ func (l *Leads) Fenced() {
 
 // Run starts the lead of a shard. It is used as raftgroup.Config.Lead.
 func (l *Leads) Run(ctx context.Context, g *raftgroup.Replica, term uint64) (wait func()) {
-	lead := newLead(ctx, &l.config, l.usage, l.disks, Replica{Replica: g}, term)
+	lead := newLead(ctx, l, Replica{Replica: g}, term)
 	lead.beginClock(ctx)
 	l.mu.Lock()
 	l.byShard[g.ID()] = lead

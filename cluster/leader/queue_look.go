@@ -14,7 +14,6 @@ import (
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/internal/spool"
 	"github.com/shoalmq/shoal/cluster/peers"
-	"github.com/shoalmq/shoal/cluster/raftgroup"
 	"github.com/shoalmq/shoal/cluster/shard"
 	"github.com/shoalmq/shoal/cluster/shard/queue"
 	"github.com/shoalmq/shoal/cluster/task"
@@ -228,7 +227,7 @@ func partAt(v spool.View, offset uint64) *spool.Part {
 func (s *ledShard) scanBlock(ctx context.Context, id, offset uint64, yield func(offset uint64, r *spool.Record) bool) error {
 	b, err := ReadBlock(s.replica, id, offset)
 	for end := time.Now().Add(mendWait); errors.Is(err, storage.ErrBadPart); b, err = ReadBlock(s.replica, id, offset) {
-		if slices.ContainsFunc(s.replica.Parts.Status().Bad, func(p raftgroup.BadPart) bool { return p.Lost && p.Spool == id && p.From <= offset && offset < p.To }) {
+		if IsLost(s.replica.Replica, id, offset) {
 			return errMissing
 		}
 		if task.Pause(ctx, 5*peers.RetryDelay); ctx.Err() != nil || time.Now().After(end) {

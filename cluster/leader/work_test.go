@@ -28,10 +28,10 @@ import (
 func TestEffects(t *testing.T) {
 	replicas := new(raftgroup.Replicas)
 	view := routing.New("a", replicas, routing.Config{})
-	l := newLead(t.Context(), &Config{
+	l := newLead(t.Context(), &Leads{config: Config{
 		Peers:   peers.New("a", nil, replicas, view, nil, nil),
 		Dropped: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "dropped"}, []string{"reason"}),
-	}, nil, nil, Replica{}, 1)
+	}}, Replica{}, 1)
 	node := newNodeFeed()
 	l.feeds.add(node)
 	node.handleFetch(&shoalpb.Fetch{Client: "c", Conn: 2})
@@ -489,7 +489,7 @@ func TestSettleAfterChangeOfLead(t *testing.T) {
 		x.g.Read(func(m *Machine) { m.Due(func(d shard.Due) bool { late.Due = d.ID; return false }) })
 		x.subscribe("a", "watcher", x.open("a", &shoalpb.Open{Client: "watcher", ExpiryS: 1000}), "wills")
 
-		next := newLead(t.Context(), &x.leads.config, x.leads.usage, x.leads.disks, x.g, former.shard.term)
+		next := newLead(t.Context(), x.leads, x.g, former.shard.term)
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 		defer cancel()
 		err := next.awaitRetainedSettled(ctx, 0)
@@ -518,7 +518,7 @@ func TestLeadWithADueMessage(t *testing.T) {
 		defer former.dispatcher.dispatchMu.RUnlock()
 		conn := x.open("a", &shoalpb.Open{Client: "c", ExpiryS: 1000, Will: &shoalpb.Will{Message: &shoalpb.Message{Topic: "wills", Qos: 1, Retain: true}}})
 		x.send("a", &shoalpb.Command{Close: &shoalpb.Close{Client: "c", Conn: conn, Drained: true}})
-		next := newLead(t.Context(), &x.leads.config, x.leads.usage, x.leads.disks, x.g, former.shard.term)
+		next := newLead(t.Context(), x.leads, x.g, former.shard.term)
 		next.dispatcher.dispatchMu.RLock()
 		next.start()
 		if err := next.awaitRetainedSettled(clustertest.Context(t), 0); err != nil {

@@ -18,17 +18,10 @@ func (n *Inventory) Connectors(parent context.Context) (all Page[*shoalpb.Connec
 	if n.links.SupportsConnectors() != nil {
 		return all, nil
 	}
-	read := func(ctx context.Context, group uint32, _ string, _ int) ([]*shoalpb.ConnectorInfo, string, bool, error) {
+	return readAll(ctx, uint32(n.view.Shards()), func(ctx context.Context, group uint32) ([]*shoalpb.ConnectorInfo, error) {
 		r, err := n.readSessions(ctx, &shoalpb.SessionsRequest{Group: group, Connectors: true})
-		return r.GetConnectors(), "", false, err
-	}
-	for cursor := ""; ; {
-		page, err := readPage(ctx, cursor, 1, uint32(n.view.Shards()), 1<<30, read)
-		all.Items, all.Missing = append(all.Items, page.Items...), append(all.Missing, page.Missing...)
-		if cursor = page.Next; err != nil || cursor == "" {
-			return all, err
-		}
-	}
+		return r.GetConnectors(), err
+	})
 }
 
 // Connector returns the connector whose session has the name client, nil if there is none. It has up to setAside

@@ -29,6 +29,9 @@ type Subscription struct {
 	RetainAsPublished bool   `json:"retain_as_published"`
 	RetainHandling    uint32 `json:"retain_handling"`
 	Identifier        uint32 `json:"identifier,omitempty"`
+	// History is the history that it reads, if any, and HistoryFilter selects topics there, if it has exactly one.
+	History       string `json:"history,omitempty"`
+	HistoryFilter string `json:"history_filter,omitempty"`
 }
 
 // SubscriptionQuery selects subscriptions.
@@ -123,7 +126,7 @@ func subscriptionsOf(sessions []*shoalpb.SessionInfo, limit int) (list []Subscri
 func newSubscription(client string, s *shoalpb.Subscription) Subscription {
 	return Subscription{
 		Client: client, Filter: s.Filter, QoS: s.Qos, NoLocal: s.NoLocal, RetainAsPublished: s.RetainAsPublished,
-		RetainHandling: s.RetainHandling, Identifier: s.Identifier,
+		RetainHandling: s.RetainHandling, Identifier: s.Identifier, History: s.History.GetName(), HistoryFilter: onlyOne(s.History.GetFilters()),
 	}
 }
 
@@ -235,4 +238,12 @@ var overflowNames = map[shoalpb.QueuePolicy]string{
 	shoalpb.QueuePolicy_QUEUE_POLICY_DROP_NEW:    "drop-new",
 	shoalpb.QueuePolicy_QUEUE_POLICY_REJECT:      "reject",
 	shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK:       "block",
+}
+
+// onlyOne returns "" unless list has exactly one element.
+func onlyOne(list []string) string {
+	if len(list) != 1 {
+		return ""
+	}
+	return list[0]
 }
