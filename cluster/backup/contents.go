@@ -40,6 +40,8 @@ type Shard struct {
 func (c *Contents) CheckVersion(version uint32) error {
 	var has string
 	switch {
+	case version < stream.FormatLosses && c.Counts.GetHistories() > 0:
+		has = "histories"
 	case version < stream.FormatLosses && c.Counts.GetBacklog() > 0:
 		has = "queues on disk"
 	case version >= stream.FormatFlow:

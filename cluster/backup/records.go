@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/shoalmq/shoal/cluster/internal/spool"
 	"github.com/shoalmq/shoal/cluster/shard"
 	"github.com/shoalmq/shoal/cluster/shard/outbox"
 	"github.com/shoalmq/shoal/cluster/shard/queue"
@@ -20,6 +21,7 @@ type rows interface {
 	Scan(bucket string, fn func(key, value []byte) error) error
 	Read(bucket string, key []byte) ([]byte, error)
 	ReadBlock(spool, offset uint64) (storage.Block, error)
+	ReadBlocks(spool, from, to uint64) ([]storage.Block, error)
 }
 
 // recorder turns the rows of one shard into the records of a backup.
@@ -38,6 +40,10 @@ type recorder struct {
 	skippedSessions map[string]bool
 	isRevoked       func(*shoalpb.Login) bool // see Source
 	tails           []sessionTail
+	spools          map[uint64]spool.View
+	// withHistories asks for the messages of histories. Then histories has those whose messages follow.
+	withHistories bool
+	histories     []*shoalpb.HistoryState
 }
 
 // omitsWill reports whether the user of a Will has lost its access. That is decided here, and a backup has no
@@ -67,8 +73,13 @@ func lastReceived(meta *shoalpb.ShardMeta) (list []*shoalpb.LoadSent, err error)
 
 // emitRecords calls emit with all records of a shard, in the order in which they can be loaded. clock
 // is the shard's clock at the time of the copy. It may be later than that of the last entry.
-func emitRecords(r rows, clock uint64, isRevoked func(*shoalpb.Login) bool, emit func(*shoalpb.Load) error) (*shoalpb.BackupCounts, error) {
+func emitRecords(r rows, clock uint64, withHistories bool, isRevoked func(*shoalpb.Login) bool, emit func(*shoalpb.Load) error) (*shoalpb.BackupCounts, error) {
 	x := &recorder{rows: r, emit: emit, isRevoked: isRevoked, clock: clock, counts: &shoalpb.BackupCounts{}, load: &shoalpb.Load{}, queued: numberSet{}, names: map[string]string{}, skippedSessions: map[string]bool{}}
+	var err error
+	x.withHistories = withHistories
+	if x.spools, err = spool.Views(r.Scan); err != nil {
+		return nil, err
+	}
 	for _, step := range []struct {
 		bucket string
 		row    func(k, v []byte) error
@@ -291,6 +302,9 @@ func (x *recorder) session(k, v []byte) error {
 	row := &shoalpb.SessionRow{}
 	if err := statefile.Decode(v, row); err != nil {
 		return err
+	}
+	if row.History != nil {
+		return x.addHistory(row.History)
 	}
 	client, err := statefile.NameOf(k, row.Client)
 	if err != nil || strings.HasPrefix(client, "\x00") { // the shard itself is loading a backup

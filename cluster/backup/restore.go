@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/shoalmq/shoal/broker/history"
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/shard/queue"
 	"github.com/shoalmq/shoal/cluster/task"
@@ -239,6 +240,12 @@ func (r *Restore) distribute(ctx context.Context, source uint32, l *shoalpb.Load
 	}
 	for _, q := range l.Queues {
 		if err := r.add(ctx, r.shardOf(q.Client), source, q.SizeVT(), func(to *shoalpb.Load) { to.Queues = append(to.Queues, q) }); err != nil {
+			return err
+		}
+	}
+	for _, h := range l.Histories {
+		shard := r.shardOf(history.Session(h.State.GetDefinition().GetName()))
+		if err := r.add(ctx, shard, source, h.SizeVT(), func(to *shoalpb.Load) { to.Histories = append(to.Histories, h) }); err != nil {
 			return err
 		}
 	}

@@ -132,18 +132,25 @@ func (s *Source) copy(ctx context.Context, g *raftgroup.Replica, req *shoalpb.Co
 	if err := checkNothingMissing(g); err != nil {
 		return err
 	}
-	var backlog uint64
-	leader.Replica{Replica: g}.Read(func(m *leader.Machine) { backlog = uint64(m.Stats().TailMessages) })
+	first := &shoalpb.BackupShard{Shard: req.Group, Node: s.Node}
+	leader.Replica{Replica: g}.Read(func(m *leader.Machine) {
+		first.Backlog = uint64(m.Stats().TailMessages)
+		for _, h := range m.Histories("") {
+			if first.Histories++; req.Histories {
+				first.Backlog += h.Messages
+			}
+		}
+	})
 	copying, clock := false, uint64(0)
 	c, err := g.State().Copy(ctx, func(ctx context.Context, index uint64, bytes int64) error {
 		if term, _ := g.LedTo(); term != req.Term {
 			return raftgroup.ErrNotLeader
 		}
-		clock = g.Clock().Now()
+		clock, first.Index = g.Clock().Now(), index
 		if err := s.checkDiskSpace(g, bytes); err != nil {
 			return err
 		}
-		if err := send(&shoalpb.BackupBlock{Shard: &shoalpb.BackupShard{Shard: req.Group, Node: s.Node, Index: index, Backlog: backlog}}); err != nil {
+		if err := send(&shoalpb.BackupBlock{Shard: first}); err != nil {
 			return err
 		}
 		if err := lock(ctx, &s.copyMu); err != nil {
@@ -169,7 +176,7 @@ func (s *Source) copy(ctx context.Context, g *raftgroup.Replica, req *shoalpb.Co
 		return err
 	}
 	begun, blocks := time.Now(), new(packer)
-	end.Counts, err = emitRecords(mendedCopy{c, ctx, g}, max(clock, meta.ClockMs), s.IsRevoked, func(l *shoalpb.Load) error {
+	end.Counts, err = emitRecords(mendedCopy{c, ctx, g}, max(clock, meta.ClockMs), req.Histories, s.IsRevoked, func(l *shoalpb.Load) error {
 		b, err := blocks.pack(l)
 		if err != nil {
 			return err
@@ -193,17 +200,35 @@ type mendedCopy struct {
 	replica *raftgroup.Replica
 }
 
-func (c mendedCopy) ReadBlock(spool, offset uint64) (storage.Block, error) {
+func (c mendedCopy) ReadBlock(spool, offset uint64) (b storage.Block, err error) {
+	err = c.untilMended(func() (err error) {
+		b, err = c.Copy.ReadBlock(spool, offset)
+		return err
+	})
+	return b, err
+}
+
+func (c mendedCopy) ReadBlocks(spool, from, to uint64) (blocks []storage.Block, err error) {
+	err = c.untilMended(func() (err error) {
+		if blocks, err = c.Copy.ReadBlocks(spool, from, to); err != nil && leader.IsLost(c.replica, spool, from) {
+			return errLostPart
+		}
+		return err
+	})
+	return blocks, err
+}
+
+func (c mendedCopy) untilMended(read func() error) error {
 	for end := time.Now().Add(mendTimeout); ; task.Pause(c.ctx, mendEvery) {
-		b, err := c.Copy.ReadBlock(spool, offset)
+		err := read()
 		if !errors.Is(err, storage.ErrBadPart) || c.ctx.Err() != nil {
-			return b, err
+			return err
 		}
 		if missing := checkNothingMissing(c.replica); missing != nil {
-			return b, missing
+			return missing
 		}
 		if time.Now().After(end) {
-			return b, refusef(`no other replica has supplied a file, see "shoal health": %v`, err)
+			return refusef(`no other replica has supplied a file, see "shoal health": %v`, err)
 		}
 	}
 }

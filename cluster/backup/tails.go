@@ -19,14 +19,15 @@ type sessionTail struct {
 	row    *shoalpb.TailRow
 }
 
-// emitTails emits the records of all tails, in Loads that have one LoadTail and nothing else.
+// emitTails emits the records of all tails and histories, in Loads that have one LoadTail and nothing else.
 func (x *recorder) emitTails() error {
-	views, err := spool.Views(x.rows.Scan)
-	if err != nil {
-		return err
+	for _, h := range x.histories {
+		if err := x.emitHistory(h); err != nil {
+			return err
+		}
 	}
 	for _, t := range x.tails {
-		if err := x.emitTail(t, views[t.row.Spool]); err != nil {
+		if err := x.emitTail(t, x.spools[t.row.Spool]); err != nil {
 			return fmt.Errorf("the queue of %q: %w", t.client, err)
 		}
 	}

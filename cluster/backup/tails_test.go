@@ -35,6 +35,15 @@ func (m memory) ReadBlock(id, offset uint64) (b storage.Block, err error) {
 	return b, storage.ErrNoBlock
 }
 
+func (m memory) ReadBlocks(id, from, to uint64) (blocks []storage.Block, err error) {
+	for from < to && err == nil {
+		var b storage.Block
+		b, err = m.ReadBlock(id, from)
+		blocks, from = append(blocks, b), b.To
+	}
+	return blocks, err
+}
+
 var spilledClients = []string{"a", "b", "c"}
 
 // spilled returns two shards with tails that begin within a block, have a gap, and take several Loads.

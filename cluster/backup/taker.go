@@ -47,10 +47,12 @@ type Taker struct {
 	Clocks *peers.Clocks
 	Build  string
 	Log    *slog.Logger
+
+	withHistories bool
 }
 
 // Take writes a backup of the whole cluster to w, and returns what it contains. It is complete
-// only if err is nil.
+// only if err is nil. It has the definitions of histories, but not their messages.
 func (t *Taker) Take(ctx context.Context, w io.Writer) (*shoalpb.BackupCounts, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // ends the copies
@@ -68,6 +70,13 @@ func (t *Taker) Take(ctx context.Context, w io.Writer) (*shoalpb.BackupCounts, e
 		return nil, fmt.Errorf("take a backup: %w", err)
 	}
 	return total, nil
+}
+
+// TakeWithHistories is Take with the messages of histories.
+func (t *Taker) TakeWithHistories(ctx context.Context, w io.Writer) (*shoalpb.BackupCounts, error) {
+	own := *t
+	own.withHistories = true
+	return own.Take(ctx, w)
 }
 
 // take writes the file. If a copy breaks off, all shards begin again: a message may have moved from
@@ -88,7 +97,7 @@ func (t *Taker) take(ctx context.Context, head *shoalpb.BackupHead, w io.Writer)
 		if out == nil {
 			head.Shards = uint32(len(copies))
 			for _, c := range copies {
-				if head.Backlog += c.first.Shard.GetBacklog(); head.Backlog > 0 {
+				if head.Backlog += c.first.Shard.GetBacklog(); head.Backlog > 0 || c.first.Shard.GetHistories() > 0 {
 					head.Format = formatTails
 				}
 			}
@@ -165,7 +174,7 @@ func (t *Taker) tryBegin(ctx context.Context) (copies []*shardCopy, err error) {
 	}
 	copies = make([]*shardCopy, len(groups))
 	for i, group := range groups {
-		copies[i] = t.copy(ctx, &shoalpb.CopyRequest{Group: group, Term: holds[i].term})
+		copies[i] = t.copy(ctx, &shoalpb.CopyRequest{Group: group, Term: holds[i].term, Histories: t.withHistories})
 	}
 	err = forEachGroup(groups, func(i int, _ uint32) error { return copies[i].awaitFirstBlock(holding) })
 	for _, h := range holds {
@@ -341,6 +350,8 @@ func (c *shardCopy) writeTo(out *Writer, total *shoalpb.BackupCounts) (broken, e
 }
 
 func addCounts(sum, more *shoalpb.BackupCounts) {
+	sum.Histories += more.GetHistories()
+	sum.HistoryMessages += more.GetHistoryMessages()
 	sum.Sessions += more.GetSessions()
 	sum.Subscriptions += more.GetSubscriptions()
 	sum.Messages += more.GetMessages()
