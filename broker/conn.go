@@ -262,7 +262,7 @@ func (c *conn) resume(off transport.Pause) {
 // delivery: live, queued, shared or retained.
 func (c *conn) mayReceive(m *shoalpb.Message) bool {
 	permissions := c.permissions.Load()
-	return permissions == nil || (*permissions).Receive(m.Topic)
+	return permissions == nil || (*permissions).Receive(m.Topic) && mayReadHistoryOf(*permissions, m)
 }
 
 // appendPacket puts a packet into the output. write appends nothing if the packet is too large for

@@ -11,7 +11,7 @@
 //	connecting  handshake.go, connect.go, enhanced_auth.go, open.go
 //	reading     receive.go, order.go, pending.go, ratelimit.go
 //	publishing  publish.go, publish_ack.go
-//	subscribing subscribe.go, replay*.go (retained messages), share*.go (Shared Subscriptions)
+//	subscribing subscribe.go, replay*.go (retained messages), share*.go (Shared Subscriptions), history.go
 //	delivering  deliver.go, outgoing.go, window.go
 //	overload    backlog.go, slowdown.go, block.go, waits.go, memory.go
 //	closing     close.go, deadlines.go, revoke.go, gate.go, move.go
@@ -62,5 +62,5 @@
 //
 // Broker owns all goroutines. While it is open it runs sweep (deadlines), memory.Watch.Run,
 // slowdowns.run (flow control), gateRetries.run, sys.Tree.Run (the topics below $SYS) and those of transport.Hub.
-// transport.Conn counts the goroutines of each connection. Close returns when all have ended.
+// A transient session's subscription to a history has one, too. transport.Conn counts the goroutines of each connection. Close returns when all have ended.
 package broker

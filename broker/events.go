@@ -97,7 +97,7 @@ func refusalCode(err error) packet.Code {
 }
 
 // recordSubscription records a subscription with the code of its SUBACK. Locked.
-func (c *conn) recordSubscription(s *packet.Subscription, code packet.Code, replaces bool) {
+func (c *conn) recordSubscription(s *packet.Subscription, code packet.Code, replaces, readsHistory bool) {
 	e := event.Event{Kind: event.Subscribe, Client: c.accepted.clientID, Topic: s.Filter, QoS: uint8(s.QoS)}
 	switch {
 	case code.Failed():
@@ -105,6 +105,9 @@ func (c *conn) recordSubscription(s *packet.Subscription, code packet.Code, repl
 	case replaces:
 		e.Reason = event.Resubscribed
 	default:
+		if !readsHistory && namesHistory(s.Filter) {
+			e.Reason = event.NoSuchHistory
+		}
 		c.subscribedBy = uint32(c.broker.metrics.clock()/time.Second) + 1
 	}
 	if code.Failed() || c.broker.hasEventWatchers() {

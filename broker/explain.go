@@ -1,11 +1,13 @@
 package broker
 
 import (
+	"strings"
 	"time"
 
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/transport"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // Subscriber describes a connected client for operators, with regard to the messages of one topic.
@@ -80,6 +82,12 @@ func (c *conn) Describe(filters string) session.Client {
 	c.io.Lock()
 	a, identity := c.accepted, c.identity
 	d := session.Client{Address: c.remotePeer().Remote.String(), Listener: c.listener.name, Protocol: uint8(c.format.version)}
+	var readers []*shoalpb.Subscription
+	for i := 0; c.outgoing != nil && i < len(c.outgoing.readers); i++ {
+		if sub := c.outgoing.readers[i].sub; strings.HasPrefix(sub.Filter, filters) {
+			readers = append(readers, sub)
+		}
+	}
 	c.io.Unlock()
 	if a == nil {
 		return session.Client{}
@@ -89,6 +97,7 @@ func (c *conn) Describe(filters string) session.Client {
 	}
 	if !a.durable {
 		d.Subscriptions, d.Examined = c.broker.subs.List(c, filters)
+		d.Subscriptions, d.Examined = append(d.Subscriptions, readers...), d.Examined+len(readers)
 	}
 	return d
 }

@@ -72,11 +72,12 @@ func (c *conn) judgeQueued(d *session.Delivery) (allowed, waits bool) {
 	permissions, out := c.permissions.Load(), c.outgoing
 	switch {
 	case permissions == nil:
-	case (*permissions).Receive(d.Message.Topic):
+	case c.mayReceive(d.Message):
 		if out.readable.topic == "" && c.accepted.durable {
 			out.readable.topic = strings.Clone(d.Message.Topic)
 		}
-	case c.queueLink() == nil:
+	case c.queueLink() == nil, d.Message.History != nil && mayReadHistoryOf(*permissions, d.Message): // it stays in its history
+		c.endHold()
 		return false, false
 	case out.readable.topic != "" && (*permissions).Receive(out.readable.topic) || c.mayReadSome(out.readable.subscription):
 		c.endHold()

@@ -7,6 +7,7 @@ import "github.com/shoalmq/shoal/broker/session"
 type FullCluster interface {
 	Cluster
 	flowControlCluster
+	historyCluster
 	pagingCluster
 	shareBalancer
 }

@@ -19,6 +19,8 @@ import "github.com/shoalmq/shoal/broker/packet"
 //   - PUBLISH, SUBSCRIBE and UNSUBSCRIBE wait while the client's gate is closed (gate.go), and
 //     while a QoS 0 message waits for earlier ones (publish_order.go).
 //
+// A SUBSCRIBE that may name a history is always pending, because its handler asks the cluster (history.go).
+//
 // A packet that has to wait becomes pending (pending.go), and so does every later packet that
 // must not overtake it. Acknowledgements, PINGREQ and AUTH do not wait, and PUBREL waits only if
 // its PUBLISH is pending. Pending packets have been read: they take effect even if the network

@@ -52,6 +52,8 @@ type outgoing struct {
 	// readable and hold decide what becomes of denied messages: see hold.go. hold is nil unless the queue waits.
 	readable readable
 	hold     *queueHold
+	// readers are the subscriptions of a transient session to histories.
+	readers []*historyReader
 }
 
 // finishedDelivery is a delivery to report: it belongs to a durable session, or another member of
@@ -231,6 +233,7 @@ func (c *conn) sendWaiting() {
 		c.sendDelayed(false)
 	}
 	c.continueReplays()
+	c.wakeHistoryReaders()
 }
 
 // sendReplayed sends the first replayed message. Locked.
@@ -425,6 +428,9 @@ func (c *conn) discardDelivery(d *session.Delivery, reason dropReason) {
 func (c *conn) countDiscard(m *shoalpb.Message, reason dropReason) dropReason {
 	b, client := c.broker, c.accepted.clientID
 	if c.accepted.durable {
+		if reason == dropNotAuthorized && m.History != nil { // the history keeps it
+			return notDropped
+		}
 		if reason == dropNotAuthorized && b.lossLogGate.allow(b.metrics.clock(), lossLogInterval) {
 			b.log.Warn("a persistent session loses messages: the access rules forbid them", "client", client, "topic", access.Logged(m.Topic),
 				"remedy", "allow the topic (shoal rule check), or let the client subscribe only to what it may read")
@@ -593,6 +599,9 @@ func (c *conn) dropQueue() (left []sharedMessage) {
 	}
 	c.sendDelayed(true) // counts them as lost
 	c.endHold()
+	for c.outgoing != nil && len(c.outgoing.readers) > 0 {
+		c.removeHistoryReader(c.outgoing.readers[0].sub.Filter)
+	}
 	if c.outgoing != nil && c.outgoing.probe != nil {
 		c.outgoing.probe.Stop()
 	}

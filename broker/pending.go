@@ -58,7 +58,7 @@ func (c *conn) queueIfMustWait(h packet.Header, body []byte) bool {
 		if !c.isPublishPending(leadingPacketID(body)) {
 			return false
 		}
-	case c.pending == nil && c.mayHandle(&p):
+	case c.pending == nil && c.mayHandle(&p) && !c.mayNameHistory(h, body):
 		return false
 	}
 	p.body = append([]byte(nil), body...)

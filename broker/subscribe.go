@@ -5,9 +5,12 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/admission"
 	"github.com/shoalmq/shoal/broker/event"
+	"github.com/shoalmq/shoal/broker/history"
 	"github.com/shoalmq/shoal/broker/memory"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/session"
@@ -23,6 +26,10 @@ func (c *conn) handleSubscribe(p *packet.Subscribe) error {
 	if err := c.limitRequestRate(packet.TypeSubscribe); err != nil {
 		return err
 	}
+	histories, err := c.findHistories(p)
+	if err != nil {
+		return err
+	}
 	count := len(p.Subscriptions)
 	s := &subscribeRequest{
 		id: p.PacketID, identifier: p.SubscriptionID, requested: p.Subscriptions,
@@ -30,12 +37,10 @@ func (c *conn) handleSubscribe(p *packet.Subscribe) error {
 	}
 	for i := range s.requested {
 		sub := &s.requested[i]
-		code, err := c.checkSubscription(*sub)
-		if err != nil {
+		if s.codes[i], err = c.checkRequested(s, p, i, histories); err != nil {
 			return err
 		}
-		s.codes[i] = code
-		if code.Failed() {
+		if s.codes[i].Failed() {
 			continue
 		}
 		if sys.Concerns(sub.Filter) && sub.RetainHandling != 2 && c.broker.sys.IsOn() {
@@ -74,6 +79,21 @@ func (c *conn) handleSubscribe(p *packet.Subscribe) error {
 	return nil
 }
 
+// checkRequested returns the code for subscription i of p, and notes its cursor if it reads one of histories.
+func (c *conn) checkRequested(s *subscribeRequest, p *packet.Subscribe, i int, histories map[string]*shoalpb.HistoryInfo) (code packet.Code, err error) {
+	sub := &s.requested[i]
+	name, ok := history.NameIn(sub.Filter)
+	if !ok || histories[name] == nil {
+		return c.checkSubscription(*sub)
+	}
+	if s.cursors == nil {
+		s.cursors = map[int]*shoalpb.HistoryCursor{}
+	}
+	s.cursors[i], code = c.openHistory(p, sub, histories[name])
+	sub.RetainHandling = 2
+	return code, c.checkFilterSyntax(packet.TypeSubscribe, sub.Filter)
+}
+
 // subscribeRequest is a SUBSCRIBE that is not answered yet. The packet handler (see order.go) owns
 // the request until the handler calls the Link or requests routes. From then on, the callback that
 // gets the last answer owns the request.
@@ -86,6 +106,7 @@ type subscribeRequest struct {
 	replaced   []int // positions in granted of those that have replaced another, ascending
 	bytes      int   // its part of conn.requestBytes
 	sysFilters []sysFilter
+	cursors    map[int]*shoalpb.HistoryCursor // of those in requested that read a history
 
 	// The other fields are only for transient sessions.
 
@@ -112,6 +133,7 @@ func (s *subscribeRequest) fillSubscription(p *shoalpb.Subscription, granted int
 	sub := &s.requested[s.granted[granted]]
 	p.Filter, p.Qos, p.Identifier = sub.Filter, uint32(sub.QoS), s.identifier
 	p.NoLocal, p.RetainAsPublished, p.RetainHandling = sub.NoLocal, sub.RetainAsPublished, uint32(sub.RetainHandling)
+	p.History = s.cursors[s.granted[granted]]
 }
 
 // noteReplaced records whether a granted subscription has replaced another.
@@ -130,6 +152,15 @@ func (c *conn) subscribeTransient(s *subscribeRequest) {
 	var p shoalpb.Subscription // reused for each subscription
 	for i, at := range s.granted {
 		s.fillSubscription(&p, i)
+		if p.History != nil {
+			s.noteReplaced(i, c.addHistoryReader(proto.CloneOf(&p), &s.codes[at]))
+			continue
+		}
+		if namesHistory(p.Filter) { // its history may have gone
+			c.io.Lock()
+			c.removeHistoryReader(p.Filter)
+			c.io.Unlock()
+		}
 		s.noteReplaced(i, c.addSubscription(s, &p, &s.codes[at], &r))
 	}
 	c.requestRoutes(s, &r)
@@ -252,6 +283,7 @@ func (c *conn) completeSubscribe(s *subscribeRequest, err error, values []*shoal
 	}
 	c.endBarrier(&c.subscribing)
 	c.releaseHeld()
+	c.wakeHistoryReaders()
 	c.unlockAndReport()
 	c.endRequest(s.bytes)
 }
@@ -278,7 +310,7 @@ func (c *conn) appendSuback(s *subscribeRequest, err error) {
 	}
 	for n, i := range s.granted {
 		_, replaces := slices.BinarySearch(s.replaced, n)
-		c.recordSubscription(&s.requested[i], s.codes[i], replaces)
+		c.recordSubscription(&s.requested[i], s.codes[i], replaces, s.cursors[i] != nil)
 	}
 	p := packet.Suback{PacketID: s.id, Codes: s.codes}
 	c.appendPacket(packet.TypeSuback, func(dst []byte) []byte { return p.AppendLimit(dst, c.format.version, c.format.maxPacket) })
@@ -394,13 +426,16 @@ func (c *conn) unsubscribeTransient(filters []string) (existed []bool) {
 		qos := c.broker.subs.Remove(c, filter)
 		c.io.Lock()
 		c.cancelReplay(filter)
+		had := c.removeHistoryReader(filter) || qos >= 0
 		c.unlockAndReport()
-		if qos >= 0 {
+		if had {
 			c.recordOwnEvent(event.Event{Kind: event.Unsubscribe, Topic: filter})
+		}
+		if qos >= 0 {
 			c.addMemory(memory.Subscriptions, -subscriptions.Bytes(filter))
 			routes = append(routes, topic.Route{Filter: filter, QoS: uint8(qos)})
 		}
-		existed = append(existed, qos >= 0)
+		existed = append(existed, had)
 	}
 	if len(routes) > 0 {
 		c.broker.cluster.RemoveRoutes(routes)
