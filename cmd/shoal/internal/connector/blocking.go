@@ -49,7 +49,7 @@ func (s *Session) Blame(e *session.Delivery, err error, isSuspect bool) {
 	s.job.mu.Lock()
 	defer s.job.mu.Unlock()
 	s.job.progress.BlockedBy = &Blocker{
-		ID: s.Source.MessageID(e.Seq), Topic: shorten(m.Topic), Client: shorten(m.Client), PayloadBytes: len(m.Payload), ReceivedAt: m.Received,
+		ID: m.ID(s.Source), Topic: shorten(m.Topic), Client: shorten(m.Client), PayloadBytes: len(m.Payload), ReceivedAt: m.Received,
 		Attempts: b.attempts, IsSuspect: isSuspect,
 	}
 }

@@ -17,7 +17,9 @@ type Definition struct {
 	Topics []string
 	// Excluded are Topic Filters whose messages are not queued.
 	Excluded []string
-	Queue    *shoalpb.QueueLimits
+	// History is the history that it reads instead of new messages, "" for none. Start says where it begins there.
+	History, Start string
+	Queue          *shoalpb.QueueLimits
 	// Bridge: entries keep QoS 2, and what the connector publishes does not come back to it.
 	Bridge bool
 	// MaxAttempts bounds the failures that one message may have caused; 0 for no bound.

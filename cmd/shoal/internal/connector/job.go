@@ -85,7 +85,10 @@ func (j *job) createSession(ctx context.Context) {
 		}
 		attempt, cancel := context.WithTimeout(ctx, createTimeout)
 		j.awaitTopics(attempt)
-		err := j.node.ChangeConnector(attempt, j.defineCommand(shoalpb.ConnectorCommand_ACTION_CREATE))
+		err := j.checkSupported()
+		if err == nil || j.History == "" { // older nodes would subscribe to the topics instead
+			err = j.node.ChangeConnector(attempt, j.defineCommand(shoalpb.ConnectorCommand_ACTION_CREATE))
+		}
 		cancel()
 		if j.started.Store(true); err == nil || ctx.Err() != nil {
 			return
@@ -110,6 +113,9 @@ func (j *job) awaitTopics(ctx context.Context) {
 }
 
 func topicsOf(i *shoalpb.ConnectorInfo) (filters []string) {
+	if readers := readersOf(i); len(readers) > 0 {
+		return readers[0].Filters
+	}
 	for _, sub := range i.Session.List {
 		filters = append(filters, sub.Filter)
 	}
@@ -119,7 +125,7 @@ func topicsOf(i *shoalpb.ConnectorInfo) (filters []string) {
 func (j *job) defineCommand(action shoalpb.ConnectorCommand_Action) *shoalpb.ConnectorCommand {
 	return &shoalpb.ConnectorCommand{
 		Client: clientOf(j.Name), Action: action, Incarnation: newIncarnation(), Definition: j.Hash, Filters: j.Topics, Limits: j.Queue, Payer: payer,
-		Bridge: j.Bridge, Excluded: j.Excluded, KeepNotes: j.readsSparkplug(),
+		Bridge: j.Bridge, Excluded: j.Excluded, KeepNotes: j.readsSparkplug(), History: j.historyCursor(),
 	}
 }
 
@@ -154,6 +160,9 @@ func (j *job) own(parent context.Context) error {
 	if err := j.define(ctx, s); err != nil {
 		return err
 	}
+	if err := j.requireHistory(ctx, lose); err != nil {
+		return err
+	}
 	for !j.started.Load() && ctx.Err() == nil { // "running" promises that the subscriptions are visible
 		task.Pause(ctx, pollInterval)
 	}
@@ -173,8 +182,8 @@ func (j *job) own(parent context.Context) error {
 
 // checkSupported returns an error while some nodes are too old for the definition.
 func (j *job) checkSupported() error {
-	if j.node.View.Format() < stream.FormatLosses && (len(j.Excluded) > 0 || j.readsSparkplug() || MappingOf(j.Kind).ReadsUser()) {
-		return errors.New("some nodes run an older version of shoal, which has no exclude-topics, Sparkplug or field user: upgrade all nodes")
+	if j.node.View.Format() < stream.FormatLosses && (len(j.Excluded) > 0 || j.History != "" || j.readsSparkplug() || MappingOf(j.Kind).ReadsUser()) {
+		return errors.New("some nodes run an older version of shoal, which has no exclude-topics, history, Sparkplug or field user: upgrade all nodes")
 	}
 	return j.node.SupportsConnectors()
 }

@@ -82,8 +82,13 @@ func (p *pump) checkBehind(ctx context.Context, w target.Writer) error {
 	if position == 0 {
 		alarm += "; or it is another target than before"
 	}
-	s.job.log.Error("the target of a connector has lost committed messages, and the connector cannot write them again", "position", position, "confirmed", s.written,
-		"remedy", "check whether the target was restored or has failed over to a copy that lagged; then end the alarm with: shoal connector resume "+s.job.Name)
+	remedy := "check whether the target was restored or has failed over to a copy that lagged"
+	if s.job.History != "" {
+		again := "write them again with: shoal connector rewind " + s.job.Name + " --since TIME"
+		alarm, remedy = alarm+"; "+again, again
+	}
+	s.job.log.Error("the target of a connector has lost committed messages", "position", position, "confirmed", s.written,
+		"remedy", remedy+"; then end the alarm with: shoal connector resume "+s.job.Name)
 	s.written = position
 	return s.change(ctx, &shoalpb.ConnectorCommand{Action: shoalpb.ConnectorCommand_ACTION_ALARM, Alarm: alarm, Written: position})
 }

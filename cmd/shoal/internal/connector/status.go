@@ -44,6 +44,11 @@ type Status struct {
 	// Topics are the Topic Filters in force.
 	Topics         []string `json:"topics,omitempty"`
 	ExcludedTopics []string `json:"excluded_topics,omitempty"`
+	// History is the history that it reads, if any. HistoryUnread is about how many messages of any topic it has not
+	// looked at there. Rewinding: it writes a range again.
+	History       string `json:"history,omitempty"`
+	HistoryUnread uint64 `json:"history_unread,omitempty"`
+	Rewinding     bool   `json:"rewinding,omitempty"`
 	// Queued counts the messages that are not written yet, and OldestSeconds is the age of the first.
 	Queued         uint64 `json:"queued"`
 	QueuedBytes    uint64 `json:"queued_bytes"`
@@ -147,7 +152,11 @@ func (m *Manager) List(ctx context.Context) (cluster.Page[Status], error) {
 		noSession = "its shard has no leader"
 	}
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
-		page.Items = append(page.Items, statusOf(name, byName[name], reports, silent, noSession))
+		s := statusOf(name, byName[name], reports, silent, noSession)
+		if i := byName[name]; i != nil {
+			m.addHistory(ctx, &s, readersOf(i))
+		}
+		page.Items = append(page.Items, s)
 	}
 	return page, nil
 }

@@ -328,6 +328,7 @@ func messageOf(e *session.Delivery) target.Message {
 	out := target.Message{
 		Seq: e.Seq, Topic: m.Topic, QoS: uint8(m.Qos), Retain: m.Retain, Client: m.Publisher, User: m.User, Received: time.UnixMicro(int64(m.ReceivedUs)).UTC(),
 	}
+	out.History, out.Offset = m.History.GetId(), m.History.GetOffset()
 	out.Payload, out.Birth = sparkplug.Unpin(m.Payload)
 	if m.ReceivedUs == 0 { // the shard's leader had not heard yet that the last older node was upgraded
 		out.Received = time.Now().Add(-e.Age).UTC()

@@ -111,6 +111,14 @@ func MustParse(name string) Field {
 	return f
 }
 
+// JSONPath converts PATH of json.PATH for gjson. It is "" for the whole payload.
+func JSONPath(path string) (string, error) {
+	if path == "" {
+		return "", nil
+	}
+	return escapePath(path)
+}
+
 // escapePath turns off gjson's wildcards, queries and modifiers in a path.
 func escapePath(path string) (string, error) {
 	keys := []string{""}

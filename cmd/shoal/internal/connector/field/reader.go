@@ -98,9 +98,9 @@ func (r *Reader) Object(fields []Named) ([]byte, error) {
 // ID returns the identifier of the row, which is the same in every attempt to write it.
 func (r *Reader) ID() string {
 	if r.mapping.HasItems() {
-		return r.from.MessageID(r.message.Seq) + "-" + strconv.Itoa(r.row-1)
+		return r.message.ID(r.from) + "-" + strconv.Itoa(r.row-1)
 	}
-	return r.from.MessageID(r.message.Seq)
+	return r.message.ID(r.from)
 }
 
 // Item returns the item of the row. The Mapping must have items.

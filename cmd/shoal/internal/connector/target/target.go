@@ -73,11 +73,29 @@ type Message struct {
 	Birth Birth
 	// Received is when the cluster accepted the message. It is the same in every attempt to write it.
 	Received time.Time
+	// History identifies the history from which it was read, 0 for none. Offset is its place there.
+	History, Offset uint64
 
 	ContentType     string
 	ResponseTopic   string
 	CorrelationData []byte
 	UserProperties  []Property
+}
+
+// ID returns the identifier of m. That of a message from a history is also the same when a range is written again.
+func (m *Message) ID(from Source) string {
+	if m.History != 0 {
+		from.Incarnation = m.History
+	}
+	return from.MessageID(m.Number())
+}
+
+// Number returns the part of ID that counts messages.
+func (m *Message) Number() uint64 {
+	if m.History != 0 {
+		return m.Offset
+	}
+	return m.Seq
 }
 
 // Property is a User Property. A message may have several with the same name.

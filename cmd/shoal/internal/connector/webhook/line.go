@@ -184,7 +184,7 @@ func (f *lineFormat) addFields(set *fieldSet, r *field.Reader) error {
 func (f *lineFormat) timestamp(r *field.Reader, m *target.Message) (int64, error) {
 	if f.time.IsReceived() {
 		// InfluxDB keeps one point for each series and time, and many messages arrive in one millisecond.
-		return m.Received.UnixMilli()*1e6 + int64(m.Seq%1e6), nil
+		return m.Received.UnixMilli()*1e6 + int64(m.Number()%1e6), nil
 	}
 	t, exists, err := r.Time(f.time)
 	switch {

@@ -159,13 +159,13 @@ func (w *writer) post(ctx context.Context, parts []part) error {
 // requestID is equal only for requests with the same messages, because receivers drop a request
 // whose id they have seen.
 func (w *writer) requestID(parts []part) string {
-	id := w.from.MessageID(parts[0].message.Seq)
+	id := parts[0].message.ID(w.from)
 	if len(parts) == 1 {
 		return id
 	}
 	hash := sha256.New()
 	for _, p := range parts {
-		fmt.Fprintln(hash, p.message.Seq)
+		fmt.Fprintln(hash, p.message.Number())
 	}
 	return fmt.Sprintf("%s-%.12x", id, hash.Sum(nil))
 }

@@ -1,0 +1,116 @@
+package connector
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/shoalmq/shoal/broker/history"
+	"github.com/shoalmq/shoal/broker/topic"
+	"github.com/shoalmq/shoal/cluster/task"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// This file is about connectors that read a history. Their shard fills their queues from it, so all else is the same.
+
+// historyCheckInterval is how often a running connector looks whether its history still exists.
+const historyCheckInterval = 10 * time.Second
+
+// historyCursor returns nil unless the connector reads a history.
+func (d *Definition) historyCursor() *shoalpb.HistoryCursor {
+	if d.History == "" {
+		return nil
+	}
+	since, _ := history.Since(cmp.Or(d.Start, "earliest"), time.Now()) // the configuration has checked it
+	return &shoalpb.HistoryCursor{Name: d.History, SinceUs: since}
+}
+
+// readersOf returns the cursors of a connector: none, one, or a second one while it writes a range again.
+func readersOf(i *shoalpb.ConnectorInfo) (list []*shoalpb.HistoryCursor) {
+	for _, sub := range i.Session.List {
+		if sub.History != nil {
+			list = append(list, sub.History)
+		}
+	}
+	return list
+}
+
+// requireHistory returns an error if the connector's history does not exist. If it goes later, lose gets that error.
+func (j *job) requireHistory(ctx context.Context, lose func(error)) error {
+	if j.History == "" {
+		return nil
+	}
+	missing := fmt.Errorf(`there is no history %s: add it with "shoal history add"`, j.History)
+	h, err := j.node.FindHistory(ctx, j.History)
+	if err != nil || h == nil {
+		return cmp.Or(err, missing)
+	}
+	for _, filter := range j.Topics {
+		if !slices.ContainsFunc(h.State.Definition.Filters, func(kept string) bool { return topic.Covers(kept, filter) }) {
+			j.log.Warn("a connector gets only those of its topics that its history keeps", "topic", filter, "history", j.History)
+		}
+	}
+	j.tasks.Run(func(context.Context) {
+		for task.Pause(ctx, historyCheckInterval); ctx.Err() == nil; task.Pause(ctx, historyCheckInterval) {
+			if h, err := j.node.FindHistory(ctx, j.History); err == nil && h == nil {
+				lose(missing)
+			}
+		}
+	})
+	return nil
+}
+
+// addHistory completes the status of a connector that reads a history.
+func (m *Manager) addHistory(ctx context.Context, s *Status, readers []*shoalpb.HistoryCursor) {
+	if len(readers) == 0 {
+		return
+	}
+	s.History, s.Rewinding = readers[0].Name, len(readers) > 1
+	limited, cancel := context.WithTimeout(ctx, time.Second) // the rest of the status does not depend on it
+	defer cancel()
+	if h, _ := m.node.FindHistory(limited, s.History); h != nil {
+		s.HistoryUnread = h.Messages
+		if c := readers[0]; c.Id == h.State.Id {
+			s.HistoryUnread = min(h.End-min(c.Offset, h.End), h.Messages)
+		}
+	}
+}
+
+// Rewind asks a connector to write the messages with Since <= time < Until again. Until may be zero.
+type Rewind struct {
+	Name  string    `json:"name"`
+	Since time.Time `json:"since"`
+	Until time.Time `json:"until,omitzero"`
+}
+
+// Check returns an error if r has no range.
+func (r *Rewind) Check() error {
+	switch {
+	case r.Since.IsZero():
+		return errors.New("since: is missing; want the time of the first message to write again")
+	case !r.Until.IsZero() && !r.Since.Before(r.Until):
+		return errors.New("until: want a time after since")
+	}
+	return nil
+}
+
+// Rewind lets a connector write a range of its history again, beside new messages. It replaces an unfinished earlier one.
+func (m *Manager) Rewind(ctx context.Context, r Rewind) (Status, error) {
+	s, err := m.Status(ctx, r.Name)
+	switch {
+	case err != nil:
+		return s, err
+	case s.History == "":
+		return s, Conflict{fmt.Errorf("connector %s reads no history, so it has no past: give it the key history", r.Name)}
+	case slices.ContainsFunc(m.definitions(), func(d Definition) bool { return d.Name == r.Name && d.readsSparkplug() }):
+		return s, Conflict{fmt.Errorf("connector %s reads Sparkplug B, and old births would rename new metrics: add a second connector with the key start", r.Name)}
+	}
+	times := &shoalpb.HistoryCursor{Name: s.History, SinceUs: uint64(max(r.Since.UnixMicro(), 0))}
+	if !r.Until.IsZero() {
+		times.UntilUs = uint64(max(r.Until.UnixMicro(), 1))
+	}
+	return s, m.change(ctx, r.Name, &shoalpb.ConnectorCommand{Action: shoalpb.ConnectorCommand_ACTION_REWIND, History: times})
+}
