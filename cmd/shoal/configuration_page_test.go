@@ -230,6 +230,7 @@ func configSections(t *testing.T) (all []section) {
 		"listeners":      reflect.TypeFor[config.Listener](),
 		"authentication": reflect.TypeFor[config.Authentication](),
 		"connectors":     reflect.TypeFor[config.Connector](),
+		"histories":      reflect.TypeFor[config.History](),
 	}
 	seen, flags := map[reflect.Type]string{}, keyFlags()
 	for i := 0; i < len(root.Content[0].Content); i += 2 {

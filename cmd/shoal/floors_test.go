@@ -51,7 +51,9 @@ var floors = []floor{
 	{prefix: "broker/tracing", not: []string{"net", "log", "sync", "google.golang.org"}},
 	{prefix: "broker/alias", ours: []string{"broker/packet"}, not: []string{"net", "time", "log", "sync"}},
 	{prefix: "broker/subscriptions", ours: []string{"broker/lockorder", "broker/topic", "proto"}, not: []string{"net", "time", "log"}},
-	{prefix: "broker/message", ours: []string{"broker/packet", "broker/transport", "proto"}, not: []string{"net", "log"}},
+	// time is for parsing: history asks no clock.
+	{prefix: "broker/history", ours: []string{"broker/topic", "proto"}, not: []string{"net", "log", "sync"}},
+	{prefix: "broker/message", ours: []string{"broker/history", "broker/packet", "broker/transport", "proto"}, not: []string{"net", "log"}},
 	{prefix: "broker/sys", ours: []string{"proto"}, not: append([]string{"net", "log"}, replicated...)},
 	{prefix: "broker/internal/textfile", not: []string{"log", "google.golang.org"}},
 	{prefix: "broker/watch", ours: []string{"broker/internal/textfile"}},
@@ -66,7 +68,7 @@ var floors = []floor{
 	{prefix: "broker", ours: []string{"broker", "proto"}, not: replicated},
 	// The tests of every package of cluster can use the world, because it knows none of them.
 	{prefix: "cluster/worldtest", tests: []string{"storage"}, never: []string{"broker", "cluster", "cmd"}},
-	{prefix: "cluster", ours: []string{"broker/event", "broker/lockorder", "broker/watch", "cluster", "storage", "broker/session", "broker/topic", "proto"}, not: []string{"net/http"}, tests: []string{"broker/listener"}},
+	{prefix: "cluster", ours: []string{"broker/event", "broker/history", "broker/lockorder", "broker/watch", "cluster", "storage", "broker/session", "broker/topic", "proto"}, not: []string{"net/http"}, tests: []string{"broker/listener"}},
 	// The MQTT client also runs inside a node, for bridges: it knows no flags, terminal or configuration.
 	{prefix: "cmd/shoal/mqtt", ours: []string{"broker/packet", "broker/transport", "cmd/shoal/internal/dialer", "cmd/shoal/internal/neterr"}, not: append(commandLine, "os", "log"), tests: []string{"broker"}},
 	{prefix: "cmd/shoal/internal/neterr", not: commandLine},
@@ -95,14 +97,15 @@ var floors = []floor{
 
 	// Reading a configuration needs neither a node nor a driver.
 	inShoal("config", "./internal/config ./internal/connector/kinds"), // only its released names
-	inShoal("internal/config", targetParts+" ./internal/connector/sparkplug ./internal/connector/webhook broker/topic broker/watch storage").neverReaching(nodeAndDrivers...),
+	inShoal("internal/config", targetParts+" ./internal/connector/sparkplug ./internal/connector/webhook broker/history broker/topic broker/watch storage").neverReaching(nodeAndDrivers...),
 	inShoal("cli", "broker/watch ./internal/config ./internal/value").neverReaching(nodeAndDrivers...),
 
 	// The services of a node do not know how they are asked.
-	inShoal("internal/connector", "broker/packet broker/session broker/topic broker/watch cluster proto ./internal/health").without(frontEnds...).neverReaching(apiAndDrivers...),
+	inShoal("internal/connector", "broker/history broker/packet broker/session broker/topic broker/watch cluster proto ./internal/health").without(frontEnds...).neverReaching(apiAndDrivers...),
 	inShoal("internal/users", "broker cluster proto").without(frontEnds...).neverReaching(apiAndDrivers...),
 	inShoal("internal/devices", "broker cluster storage/durable").without(frontEnds...).neverReaching(apiAndDrivers...),
 	inShoal("internal/topics", "broker proto").without(frontEnds...).neverReaching(apiAndDrivers...),
+	inShoal("internal/histories", "broker cluster proto ./internal/connector/field ./internal/topics").without(frontEnds...).neverReaching(apiAndDrivers...),
 	inShoal("internal/agreement", "broker/access cluster/task").without(frontEnds...),
 	inShoal("internal/losses", "").without(frontEnds...),
 	inShoal("internal/health", "broker/session cluster/task ./internal/agreement").without(frontEnds...),
@@ -143,7 +146,7 @@ func (f floor) neverReaching(packages ...string) floor { f.never = packages; ret
 const (
 	shoalDir     = "cmd/shoal"
 	targetParts  = " ./internal/value ./internal/connector/target ./internal/connector/field ./internal/connector/credential ./internal/connector/section"
-	services     = " broker cluster storage proto ./internal/connector ./internal/users ./internal/topics ./internal/devices ./internal/agreement ./internal/health ./internal/losses ./explain"
+	services     = " broker cluster storage proto ./internal/connector ./internal/users ./internal/topics ./internal/devices ./internal/agreement ./internal/health ./internal/histories ./internal/losses ./explain"
 	processParts = " ./internal/dialer ./cli ./internal/config ./internal/buildinfo ./internal/logqueue ./internal/system ./internal/value"
 	commands     = " ./internal/server ./operate ./pubsub ./mosquitto"
 )

@@ -55,6 +55,8 @@ type Config struct {
 	Limits Limits
 	// Connectors write messages to other systems.
 	Connectors []Connector
+	// Histories are added to the cluster, or changed there.
+	Histories []History
 	// HTTPAddr is the listener for health, metrics and status; empty means none.
 	HTTPAddr string
 	// GossipAddr is the gossip listener of memberlist (TCP and UDP).

@@ -23,6 +23,8 @@ type Connector struct {
 	Name              string               `yaml:"name" doc:"its name in commands, metrics and the log; another name is another connector, with an empty queue"`
 	Topics            []string             `yaml:"topics,omitempty" doc:"the Topic Filters whose messages it writes; not for mqtt"`
 	ExcludeTopics     []string             `yaml:"exclude-topics,omitempty" doc:"Topic Filters whose messages it leaves out; not for mqtt"`
+	History           string               `yaml:"history,omitempty" doc:"a history from which it reads these topics, so that it can begin in the past and write a range again; not for mqtt"`
+	Start             string               `yaml:"start,omitempty" doc:"where it begins in that history: earliest, latest, an age such as -2h, or a UTC time; earliest if missing"`
 	MaxQueuedMessages int                  `yaml:"max-queued-messages,omitempty" doc:"maximum messages that wait for the target; as many as the disks have room for if missing"`
 	MaxQueuedBytes    Size                 `yaml:"max-queued-bytes,omitempty" doc:"maximum size of these messages; no limit of its own if missing"`
 	QueueOverflow     string               `yaml:"queue-overflow,omitempty" doc:"what happens when the queue is full: drop-oldest, drop-new, reject or block; the node's queue-overflow if missing"`
@@ -140,7 +142,7 @@ func (c *Connector) check(at position) error {
 			errs = append(errs, at.key("topics").errorf("%s: %w", value.Quoted(filter), err))
 		}
 	}
-	errs = append(errs, c.checkExcluded(at), c.checkBirths(at))
+	errs = append(errs, c.checkExcluded(at), c.checkBirths(at), c.checkHistory(at))
 	if c.MaxQueuedMessages < 0 || c.MaxQueuedMessages > math.MaxInt32 {
 		errs = append(errs, at.key("max-queued-messages").errorf("want a whole number from 1 to %d", math.MaxInt32))
 	}

@@ -206,6 +206,7 @@ func (c *draft) check() []error {
 		c.checkAuthentication(),
 		c.Limits.check(c.section("limits")),
 		c.checkConnectors(),
+		c.checkHistories(),
 		c.deriveListeners(),
 		c.checkAnonymous(),
 		c.checkSecrets(),

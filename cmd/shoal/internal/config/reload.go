@@ -1,6 +1,7 @@
 package config
 
 import (
+	"errors"
 	"log/slog"
 	"strings"
 	"sync"
@@ -18,6 +19,12 @@ type Running interface {
 	SetConnectors(*Config) error
 }
 
+// historyKeeper is a Running with histories.
+type historyKeeper interface {
+	// SetHistories adds and changes histories.
+	SetHistories(*Config) error
+}
+
 // applier puts a changed value in force. Only a key or section that has one can be reloaded. Rows
 // may share an applier; a reload then calls it once.
 type applier struct{ apply func(Running, *Config) error }
@@ -25,7 +32,13 @@ type applier struct{ apply func(Running, *Config) error }
 var (
 	applyConnectors = &applier{Running.SetConnectors}
 	applyLimits     = &applier{Running.SetLimits}
-	applyLogLevel   = &applier{func(n Running, c *Config) error {
+	applyHistories  = &applier{func(n Running, c *Config) error {
+		if keeper, ok := n.(historyKeeper); ok {
+			return keeper.SetHistories(c)
+		}
+		return errors.New("this node has no histories")
+	}}
+	applyLogLevel = &applier{func(n Running, c *Config) error {
 		n.SetLogLevel(c.LogLevel)
 		return nil
 	}}

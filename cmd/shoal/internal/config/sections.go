@@ -28,6 +28,7 @@ var sections = []section{
 	{"authentication", nil, func(c *Config) any { return &c.Authentication }},
 	{"limits", applyLimits, func(c *Config) any { return &c.Limits }},
 	{"connectors", applyConnectors, func(c *Config) any { return &c.Connectors }},
+	{"histories", applyHistories, func(c *Config) any { return &c.Histories }},
 }
 
 // format returns the section as YAML. The result is the same for a missing and an empty list.

@@ -48,6 +48,7 @@ type NodeFacts struct {
 	// Connectors are those that it has to run. Definitions has the hashes of those in its configuration.
 	Connectors   []Connector            `json:",omitempty"`
 	Definitions  map[string]uint64      `json:",omitempty"`
+	Histories    []History              `json:",omitempty"`
 	Differences  []agreement.Difference `json:",omitempty"`
 	Certificates []Certificate          `json:",omitempty"`
 	Listeners    []Listener             `json:",omitempty"`

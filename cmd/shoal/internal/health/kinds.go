@@ -25,6 +25,8 @@ var kinds = []struct {
 	{"queue_held", Warning, heldQueues},
 	{"queue_full", Warning, fullQueues},
 	{"queue_filling", Warning, fillingQueues},
+	{"history_shortened", Warning, eachHistory(shortenedHistory)},
+	{"history_damaged", Warning, eachHistory(damagedHistory)},
 	{"disk_full", Critical, eachNode(fullDisk)},
 	{"disk_hangs", Critical, eachNode(hangingDisk)},
 	{"disk_filling", Warning, eachNode(fillingDisk)},

@@ -18,6 +18,7 @@ var lossCauses = map[string]struct {
 	"no_member":         {Warning, "a Shared Subscription had no member to take them", "Keep a member with a persistent session subscribed, and check its access rules."},
 	"refused_by_target": {Warning, "a node or shard had no room for them", "Look for full queues and disks, and check max-retained-messages."},
 	"missing":           {Warning, "no replica could read them, and an operator has skipped them", "Check the disks, and what else writes to the data directories."},
+	"history_overtaken": {Warning, "a history had removed them before they were read", "Let the reader connect sooner or read faster, or raise the history's limits (`shoal history change`)."},
 	"cut":               {Notice, "an operator has cut the queue", "The log of the node that was asked says who it was."},
 	"expired":           {Notice, "the Message Expiry Interval passed", "If they are needed, let the client connect sooner, or the publisher set a longer interval."},
 	"session_ended":     {Notice, "the session expired, was deleted, or was replaced by Clean Start", "If they are needed, connect without Clean Start and with a longer Session Expiry Interval."},

@@ -67,7 +67,7 @@ type Problem struct {
 
 // Party is somebody whom a problem hits.
 type Party struct {
-	// Kind is client, connector, node, listener, shard or cluster.
+	// Kind is client, connector, history, node, listener, shard or cluster.
 	Kind string `json:"kind"`
 	Name string `json:"name"`
 }

@@ -1,0 +1,62 @@
+package config
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/shoalmq/shoal/broker/history"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
+)
+
+// History declares a history, as "shoal history add" does.
+type History struct {
+	Name     string   `yaml:"name" doc:"its name in commands and subscriptions"`
+	Topics   []string `yaml:"topics,omitempty" doc:"the Topic Filters whose messages it keeps"`
+	MaxAge   Duration `yaml:"max-age,omitempty" doc:"how long it keeps a message; no limit if missing"`
+	MaxBytes Size     `yaml:"max-bytes,omitempty" doc:"maximum size of its messages before compression; 1GiB if missing"`
+}
+
+func (c *draft) checkHistories() error {
+	var errs []error
+	seen := map[string]bool{}
+	for i, h := range c.Histories {
+		at := c.section("histories").item(i, fmt.Sprintf("part %d", i+1))
+		if err := history.CheckName(h.Name); err != nil {
+			errs = append(errs, at.key("name").errorf("%s: %w", value.Quoted(h.Name), err))
+		} else if at = c.section("histories").item(i, h.Name); seen[h.Name] {
+			errs = append(errs, at.errorf("another history has this name"))
+		}
+		seen[h.Name] = true
+		errs = append(errs, at.key("topics").wrap(history.CheckFilters(h.Topics)),
+			at.key("max-age").wrap(history.CheckMaxAge(time.Duration(h.MaxAge).Seconds())), at.key("max-bytes").wrap(history.CheckMaxBytes(uint64(h.MaxBytes))))
+	}
+	return errors.Join(errs...)
+}
+
+// wrap adds the place to err, which may be nil.
+func (p position) wrap(err error) error {
+	if err == nil {
+		return nil
+	}
+	return p.errorf("%w", err)
+}
+
+// checkHistory checks the keys with which a connector reads a history.
+func (c *Connector) checkHistory(at position) error {
+	switch {
+	case c.History == "" && c.Start != "":
+		return at.key("start").errorf("needs the key history: only a history has past messages")
+	case c.History == "":
+		return nil
+	case c.MQTT != nil:
+		return at.key("history").errorf("is not for a bridge: let the other broker's clients subscribe to the history here")
+	}
+	if err := history.CheckName(c.History); err != nil {
+		return at.key("history").errorf("%s: %w", value.Quoted(c.History), err)
+	}
+	if _, err := history.Since(c.Start, time.Now()); err != nil && c.Start != "" {
+		return at.key("start").errorf("%s: %w", value.Quoted(c.Start), err)
+	}
+	return nil
+}

@@ -1,0 +1,164 @@
+package histories
+
+import (
+	"cmp"
+	"context"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"math"
+	"time"
+	"unicode/utf8"
+
+	"github.com/shoalmq/shoal/broker/history"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// The budget of one request. A step is a page of the history's leader, which bounds the work for that.
+const (
+	maxSteps     = 32
+	stepMessages = 4096
+	stepBytes    = 1 << 20
+	maxPageBytes = 4 << 20
+)
+
+// Query selects messages of a history.
+type Query struct {
+	Name string
+	// Filters are Topic Filters. Without any, all topics are selected.
+	Filters []string
+	// It selects Since <= time < Until. Each may be zero. A Cursor has those of the first page.
+	Since, Until time.Time
+	Cursor       string
+}
+
+// Progress says how an answer goes on.
+type Progress struct {
+	// Next is the cursor of the next page, "" after the last.
+	Next string `json:"next,omitempty"`
+	// Missed counts the messages, of any topic, that this page has skipped: they were removed after the
+	// first page, or no replica can read them.
+	Missed uint64 `json:"missed,omitempty"`
+}
+
+var errCursor = Invalid{errors.New("cursor: want the value of next in the previous answer, for the same history")}
+
+// open returns the cursor at which a query begins or goes on.
+func (s *Service) open(ctx context.Context, q *Query) (*shoalpb.HistoryCursor, error) {
+	if len(q.Filters) > 0 {
+		if err := history.CheckFilters(q.Filters); err != nil {
+			return nil, Invalid{fmt.Errorf("filter: %w", err)}
+		}
+	}
+	if !q.Until.IsZero() && !q.Since.Before(q.Until) {
+		return nil, Invalid{fmt.Errorf("until %s: want a time after %s", q.Until.Format(time.RFC3339), q.Since.Format(time.RFC3339))}
+	}
+	i, err := s.node.FindHistory(ctx, q.Name)
+	if err != nil || i == nil {
+		return nil, cmp.Or(err, notFound(q.Name))
+	}
+	c := &shoalpb.HistoryCursor{Id: i.State.Id, Offset: i.First, End: new(uint64(math.MaxUint64)), SinceUs: uint64(max(q.Since.UnixMicro(), 0))}
+	if !q.Until.IsZero() {
+		c.UntilUs = uint64(max(q.Until.UnixMicro(), 1))
+	}
+	if q.Cursor != "" {
+		data, err := base64.RawURLEncoding.DecodeString(q.Cursor)
+		if c.Reset(); err != nil || c.UnmarshalVT(data) != nil || c.Id != i.State.Id || c.End == nil {
+			return nil, errCursor
+		}
+	}
+	return &shoalpb.HistoryCursor{Name: q.Name, Filters: q.Filters, Id: c.Id, Offset: c.Offset, End: c.End, SinceUs: c.SinceUs, UntilUs: c.UntilUs}, nil
+}
+
+func cursorText(c *shoalpb.HistoryCursor, offset uint64) string {
+	data, _ := (&shoalpb.HistoryCursor{Id: c.Id, Offset: offset, End: c.End, SinceUs: c.SinceUs, UntilUs: c.UntilUs}).MarshalVT() // numbers cannot fail
+	return base64.RawURLEncoding.EncodeToString(data)
+}
+
+// scan offers the messages of a query to take, in the order of their arrival, until it refuses one or the budget is
+// spent. most is about how many it wants.
+func (s *Service) scan(ctx context.Context, q *Query, most int, take func(*shoalpb.Message) bool) (p Progress, err error) {
+	c, err := s.open(ctx, q)
+	if err != nil {
+		return p, err
+	}
+	select {
+	case s.turns <- struct{}{}:
+		defer func() { <-s.turns }()
+	case <-ctx.Done():
+		return p, errors.New("this node is busy with other queries of histories: try again, or ask another node")
+	}
+	for steps := 0; steps < maxSteps && most > 0 && (steps == 0 || hasTimeLeft(ctx)); steps++ {
+		reply, err := s.node.Leads.AskHistory(ctx, &shoalpb.HistoryRequest{Name: c.Name, Cursor: c, Limit: uint32(min(most, stepMessages)), Bytes: stepBytes})
+		if err != nil || reply.Next.GetId() != c.Id {
+			return p, cmp.Or(err, notFound(q.Name))
+		}
+		c, p.Missed, most = reply.Next, reply.Next.Missed, most-len(reply.Messages)
+		for _, m := range reply.Messages {
+			if !take(m) {
+				p.Next = cursorText(c, m.History.Offset)
+				return p, nil
+			}
+		}
+		if reply.AtEnd {
+			return p, nil
+		}
+	}
+	p.Next = cursorText(c, c.Offset)
+	return p, nil
+}
+
+// hasTimeLeft reports whether a request has time for another step. On a slow disk it answers with a shorter page.
+func hasTimeLeft(ctx context.Context) bool {
+	end, has := ctx.Deadline()
+	return !has || time.Until(end) > 10*time.Second
+}
+
+// Message is a message in a history.
+type Message struct {
+	Offset uint64 `json:"offset"`
+	// Time is when the history stored it.
+	Time      time.Time `json:"time"`
+	Topic     string    `json:"topic"`
+	Publisher string    `json:"publisher,omitempty"`
+	// QoS and Retain are as it was published.
+	QoS    uint32 `json:"qos"`
+	Retain bool   `json:"retain,omitempty"`
+	// Payload is set if the payload is UTF-8, and otherwise PayloadBase64.
+	Payload       string            `json:"payload,omitempty"`
+	PayloadBase64 []byte            `json:"payload_base64,omitempty"`
+	Properties    topics.Properties `json:"properties,omitzero"`
+}
+
+// Messages is a page of messages. It may be short or empty although more follow.
+type Messages struct {
+	Items []Message `json:"items"`
+	Progress
+}
+
+// Messages returns up to limit messages of a query.
+func (s *Service) Messages(ctx context.Context, q Query, limit int) (page Messages, err error) {
+	page.Items = []Message{}
+	bytes := 0
+	page.Progress, err = s.scan(ctx, &q, limit, func(m *shoalpb.Message) bool {
+		if bytes += m.SizeVT(); bytes > maxPageBytes && len(page.Items) > 0 {
+			return false
+		}
+		x := Message{
+			Offset: m.History.Offset, Time: timeOf(m.ReceivedUs), Topic: m.Topic, Publisher: m.Publisher, QoS: m.Qos, Retain: m.Retain,
+			Properties: topics.ParseProperties(m.Properties),
+		}
+		if m.ExpiryMs != nil {
+			x.Properties.ExpirySeconds = new(uint32(*m.ExpiryMs / 1000))
+		}
+		if utf8.Valid(m.Payload) {
+			x.Payload = string(m.Payload)
+		} else {
+			x.PayloadBase64 = m.Payload
+		}
+		page.Items = append(page.Items, x)
+		return true
+	})
+	return page, err
+}

@@ -1,0 +1,237 @@
+// Package histories is what operators do with histories: define them, query them, and watch them. The shards own all
+// state. cluster/internal/spool/DESIGN.md has the design, and docs/history.md the promises.
+package histories
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"runtime"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/shoalmq/shoal/broker/history"
+	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/link"
+	"github.com/shoalmq/shoal/cluster/raftgroup"
+	"github.com/shoalmq/shoal/cluster/task"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+type (
+	// Invalid is the error for a request with a wrong value. Its text begins with the name of that.
+	Invalid struct{ error }
+	// NotFound is the error for a history that does not exist.
+	NotFound struct{ error }
+	// Conflict is the error for a request that does not fit the cluster's state.
+	Conflict struct{ error }
+)
+
+func notFound(name string) error {
+	return NotFound{fmt.Errorf(`there is no history %q: "shoal history list" has their names`, name)}
+}
+
+// Service is the part of one node. It is safe for concurrent use.
+type Service struct {
+	node     *cluster.Node
+	log      *slog.Logger
+	declared declarations
+	// turns bounds the queries that run at once, and so their memory and processor time.
+	turns chan struct{}
+}
+
+// New returns the service of a node whose configuration declares some histories. They are added by Run.
+func New(node *cluster.Node, log *slog.Logger, declared []Definition) *Service {
+	s := &Service{node: node, log: log, declared: declarations{changed: task.NewSignal()}, turns: make(chan struct{}, max(runtime.GOMAXPROCS(0)/2, 2))}
+	s.Declare(declared)
+	return s
+}
+
+// Definition says what a history keeps.
+type Definition struct {
+	Name   string   `json:"name"`
+	Topics []string `json:"topics"`
+	// MaxAgeSeconds is 0 for no limit. MaxBytes counts messages before compression; 0 stands for the default.
+	MaxAgeSeconds uint64 `json:"max_age_seconds,omitempty"`
+	MaxBytes      uint64 `json:"max_bytes,omitempty"`
+}
+
+func (d *Definition) check() error {
+	if err := history.CheckName(d.Name); err != nil {
+		return Invalid{fmt.Errorf("name %.100q: %w", d.Name, err)}
+	}
+	if err := history.CheckFilters(d.Topics); err != nil {
+		return Invalid{fmt.Errorf("topics: %w", err)}
+	}
+	if err := history.CheckMaxAge(float64(d.MaxAgeSeconds)); err != nil {
+		return Invalid{fmt.Errorf("max_age_seconds: %w", err)}
+	}
+	if err := history.CheckMaxBytes(d.MaxBytes); err != nil {
+		return Invalid{fmt.Errorf("max_bytes: %w", err)}
+	}
+	return nil
+}
+
+func (d *Definition) row() *shoalpb.HistoryDefinition {
+	return &shoalpb.HistoryDefinition{
+		Name: d.Name, Filters: slices.Compact(slices.Sorted(slices.Values(d.Topics))), MaxAgeMs: 1000 * d.MaxAgeSeconds, MaxBytes: cmp.Or(d.MaxBytes, history.DefaultBytes),
+	}
+}
+
+// Status describes a history.
+type Status struct {
+	Definition
+	// Declared: the configuration of the node that answers has it.
+	Declared bool   `json:"declared,omitempty"`
+	Shard    string `json:"shard"`
+	Node     string `json:"node"`
+	Messages uint64 `json:"messages"`
+	// Bytes is what counts for MaxBytes. DiskBytes is the size of its files on Node, which lack the newest messages.
+	Bytes     uint64    `json:"bytes"`
+	DiskBytes uint64    `json:"disk_bytes"`
+	Oldest    time.Time `json:"oldest,omitzero"`
+	Newest    time.Time `json:"newest,omitzero"`
+	// These count the messages that have left it, by the reason. DiskFullAt is when RemovedForDisk grew last.
+	RemovedForAge  uint64    `json:"removed_for_age"`
+	RemovedForSize uint64    `json:"removed_for_size"`
+	RemovedForDisk uint64    `json:"removed_for_disk"`
+	DiskFullAt     time.Time `json:"disk_full_at,omitzero"`
+	// Missing counts those of Messages that no replica can read.
+	Missing uint64 `json:"missing,omitempty"`
+}
+
+func (s *Service) statusOf(i *shoalpb.HistoryInfo) Status {
+	state, d := i.State, i.State.Definition
+	x := Status{
+		Definition: Definition{d.Name, d.Filters, d.MaxAgeMs / 1000, d.MaxBytes}, Declared: s.declared.has(d.Name), Shard: raftgroup.Name(i.Group), Node: i.Leader,
+		Messages: i.Messages, Bytes: i.Bytes, DiskBytes: i.FileBytes, Missing: i.Missing,
+		RemovedForAge: state.RemovedForAge, RemovedForSize: state.RemovedForSize, RemovedForDisk: state.RemovedForDisk, DiskFullAt: timeOf(state.DiskFullUs),
+	}
+	if i.Messages > 0 {
+		x.Oldest, x.Newest = timeOf(i.FirstWallUs), timeOf(state.LastWallUs)
+	}
+	return x
+}
+
+// timeOf returns the zero time for 0.
+func timeOf(us uint64) time.Time {
+	if us == 0 {
+		return time.Time{}
+	}
+	return time.UnixMicro(int64(us)).UTC()
+}
+
+// List returns all histories of the cluster in one page, by name.
+func (s *Service) List(ctx context.Context) (cluster.Page[Status], error) {
+	all, err := s.node.Inventory.Histories(ctx)
+	page := cluster.Page[Status]{Items: []Status{}, Missing: all.Missing}
+	for _, i := range all.Items {
+		page.Items = append(page.Items, s.statusOf(i))
+	}
+	slices.SortFunc(page.Items, func(a, b Status) int { return strings.Compare(a.Name, b.Name) })
+	return page, err
+}
+
+// Led returns the histories of the shards that this node leads. It asks no other node.
+func (s *Service) Led() (list []Status) {
+	for _, i := range s.node.Leads.LedHistories() {
+		list = append(list, s.statusOf(i))
+	}
+	return list
+}
+
+// Status returns one history.
+func (s *Service) Status(ctx context.Context, name string) (Status, error) {
+	i, err := s.node.FindHistory(ctx, name)
+	if err != nil || i == nil {
+		return Status{}, cmp.Or(err, notFound(name))
+	}
+	return s.statusOf(i), nil
+}
+
+// Add returns when the history gets the messages of all nodes.
+func (s *Service) Add(ctx context.Context, d Definition) (Status, error) {
+	return s.define(ctx, shoalpb.HistoryCommand_ACTION_ADD, d)
+}
+
+// Change has the parts of a Definition that are to change.
+type Change struct {
+	Name          string   `json:"name"`
+	Topics        []string `json:"topics,omitempty"`
+	MaxAgeSeconds *uint64  `json:"max_age_seconds,omitempty"`
+	MaxBytes      *uint64  `json:"max_bytes,omitempty"`
+	// Force allows limits that remove messages at once.
+	Force bool `json:"force,omitempty"`
+}
+
+// Change changes the topics or limits of a history.
+func (s *Service) Change(ctx context.Context, c Change) (Status, error) {
+	was, err := s.Status(ctx, c.Name)
+	if err != nil {
+		return was, err
+	}
+	d := Definition{c.Name, was.Topics, *cmp.Or(c.MaxAgeSeconds, &was.MaxAgeSeconds), *cmp.Or(c.MaxBytes, &was.MaxBytes)}
+	if c.Topics != nil {
+		d.Topics = c.Topics
+	}
+	if err := d.check(); err != nil {
+		return was, err
+	}
+	isShorter := d.MaxAgeSeconds != 0 && (was.MaxAgeSeconds == 0 || d.MaxAgeSeconds < was.MaxAgeSeconds)
+	if !c.Force && was.Messages > 0 && (d.row().MaxBytes < was.Bytes || isShorter && time.Since(was.Oldest).Seconds() > float64(d.MaxAgeSeconds)) {
+		return was, Conflict{fmt.Errorf("these limits delete the oldest messages of history %s, which has %d bytes since %s: confirm that with --force",
+			c.Name, was.Bytes, was.Oldest.Format(time.RFC3339))}
+	}
+	return s.define(ctx, shoalpb.HistoryCommand_ACTION_CHANGE, d)
+}
+
+func (s *Service) define(ctx context.Context, action shoalpb.HistoryCommand_Action, d Definition) (Status, error) {
+	if err := d.check(); err != nil {
+		return Status{}, err
+	}
+	if err := s.commit(ctx, action, d.row()); err != nil {
+		return Status{}, err
+	}
+	return s.Status(ctx, d.Name)
+}
+
+// Removal names a history to remove.
+type Removal struct {
+	Name string `json:"name"`
+	// Force removes it although it has messages.
+	Force bool `json:"force,omitempty"`
+}
+
+// Remove deletes a history with its messages, and returns what it had.
+func (s *Service) Remove(ctx context.Context, r Removal) (Status, error) {
+	was, err := s.Status(ctx, r.Name)
+	switch {
+	case err != nil:
+		return was, err
+	case was.Declared:
+		return was, Conflict{fmt.Errorf("history %s is in the configuration, and would come back: first take it out there on all nodes, and send them SIGHUP", r.Name)}
+	case was.Messages > 0 && !r.Force:
+		return was, Conflict{fmt.Errorf("history %s has %d messages: delete them with --force", r.Name, was.Messages)}
+	}
+	return was, s.commit(ctx, shoalpb.HistoryCommand_ACTION_REMOVE, &shoalpb.HistoryDefinition{Name: r.Name})
+}
+
+func (s *Service) commit(ctx context.Context, action shoalpb.HistoryCommand_Action, d *shoalpb.HistoryDefinition) error {
+	if err := s.node.SupportsHistories(); err != nil && s.node.Ready() == nil {
+		return Conflict{err}
+	}
+	switch err := s.node.ChangeHistory(ctx, &shoalpb.HistoryCommand{Action: action, Definition: d}); {
+	case errors.Is(err, link.ErrNoHistory):
+		return notFound(d.Name)
+	case errors.Is(err, link.ErrHistoryExists):
+		return Conflict{fmt.Errorf(`history %s exists: "shoal history change" sets its topics and limits`, d.Name)}
+	case errors.Is(err, session.ErrQuota):
+		return Conflict{fmt.Errorf("the shard for the name %s has as many histories as it can: choose another name, or remove one", d.Name)}
+	default:
+		return err
+	}
+}
