@@ -34,6 +34,8 @@ type endpoint struct {
 	fileName string // file name of the download
 	// hasLargeBody means that the body may be large and take partTimeout.
 	hasLargeBody bool
+	// hasManyFilters means that the parameter filter may be repeated.
+	hasManyFilters bool
 }
 
 // request is a request while it is being answered.
@@ -54,7 +56,7 @@ func (r *request) logChange(err error, args ...any) {
 }
 
 // endpoints is the whole API.
-var endpoints = slices.Concat(userEndpoints, []endpoint{
+var endpoints = slices.Concat(userEndpoints, historyEndpoints, []endpoint{
 	get("/api/v1/openapi.json", openAPIDocument),
 	get("/api/v1/status", func(r *request) (cluster.Status, error) { return r.backend.Reports.Status(), nil }),
 	get("/api/v1/digest", func(r *request) ([]cluster.GroupDigest, error) { return r.backend.Reports.Digests(), nil }).withRole(Operate),
@@ -97,6 +99,7 @@ var endpoints = slices.Concat(userEndpoints, []endpoint{
 	post("/api/v1/connector/pause", pauseConnector).withRole(Operate),
 	post("/api/v1/connector/resume", resumeConnector).withRole(Operate),
 	post("/api/v1/connector/skip", skipMessage).withRole(Operate),
+	post("/api/v1/connector/rewind", rewindConnector),
 	post("/api/v1/connector/remove", removeConnector),
 	get("/api/v1/connector/set-aside", listSetAside, paged("name")...).withRole(Operate),
 	post("/api/v1/connector/retry", handleSetAside(Connectors.Retry)).withRole(Operate),
@@ -105,7 +108,7 @@ var endpoints = slices.Concat(userEndpoints, []endpoint{
 	download("/api/v1/profile/cpu", "cpu.pprof", cpuProfile, "for"),
 	download("/api/v1/profile/heap", "heap.pprof", runtimeProfile("heap")),
 	download("/api/v1/profile/goroutines", "goroutines.pprof", runtimeProfile("goroutine")),
-	download("/api/v1/backup", "shoal.backup", takeBackup),
+	download("/api/v1/backup", "shoal.backup", takeBackup, "histories"),
 	get("/api/v1/restore", slots).withRole(Admin),
 	postLarge("/api/v1/restore", restore),
 	get("/api/v1/retained", retained, paged("filter", "all", "older_than")...),
@@ -116,6 +119,12 @@ var endpoints = slices.Concat(userEndpoints, []endpoint{
 // withRole returns the endpoint with another role.
 func (e endpoint) withRole(r Role) endpoint {
 	e.role = r
+	return e
+}
+
+// withManyFilters returns the endpoint with a parameter filter that may be repeated. It is not in Query.
+func (e endpoint) withManyFilters() endpoint {
+	e.hasManyFilters = true
 	return e
 }
 

@@ -32,6 +32,7 @@ type Backend struct {
 	Losses      *losses.Ledger // nil for one that follows Diagnostics.Drops
 	Problems    Problems       // nil for none
 	Queues      Queues         // nil for none
+	Histories   Histories      // nil for none
 	// MemoryLimit is that of the node in bytes, 0 if it is unknown. It bounds the bodies of requests.
 	MemoryLimit int64
 }

@@ -129,10 +129,21 @@ func readSlots(r *request) (Slots, error) {
 	return Slots{Slots: list, Retained: retained}, nil
 }
 
+// historyTaker is an optional interface of Backend.Backups.
+type historyTaker interface {
+	TakeWithHistories(context.Context, io.Writer) (*shoalpb.BackupCounts, error)
+}
+
+var _ historyTaker = (*backup.Taker)(nil)
+
 // takeBackup writes a backup to w.
 func takeBackup(r *request, w io.Writer) error {
 	counted := &countingWriter{w: w}
-	_, err := r.backend.Backups.Take(r.Context(), counted)
+	take := r.backend.Backups.Take
+	if t, ok := r.backend.Backups.(historyTaker); ok && r.query.Histories {
+		take = t.TakeWithHistories
+	}
+	_, err := take(r.Context(), counted)
 	r.logChange(err, "bytes", counted.bytes)
 	return err
 }

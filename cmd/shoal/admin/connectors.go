@@ -27,6 +27,11 @@ type skipper interface {
 	Skip(context.Context, connector.Skip) (connector.Skipped, error)
 }
 
+// rewinder is a Connectors that can write messages again.
+type rewinder interface {
+	Rewind(context.Context, connector.Rewind) (connector.Status, error)
+}
+
 // ConnectorName is the body of a request to pause or resume a connector.
 type ConnectorName struct {
 	Name string `json:"name"`
@@ -90,6 +95,20 @@ func skipMessage(r *request, b connector.Skip) (connector.Skipped, error) {
 	})
 	r.logChange(err, "connector", b.Name, "id", done.Message.ID, "set_aside", done.IsSetAside, "dropped", done.IsDropped)
 	return done, err
+}
+
+func rewindConnector(r *request, b connector.Rewind) (connector.Status, error) {
+	if err := b.Check(); err != nil {
+		return connector.Status{}, &Refusal{http.StatusBadRequest, err.Error()}
+	}
+	s, err := withConnector(r, b.Name, func(c Connectors) (connector.Status, error) {
+		if s, ok := c.(rewinder); ok {
+			return s.Rewind(r.Context(), b)
+		}
+		return connector.Status{}, &Refusal{http.StatusNotFound, "the connectors of this node cannot write messages again"}
+	})
+	r.logChange(err, "connector", b.Name, "since", b.Since, "until", b.Until)
+	return s, err
 }
 
 func removeConnector(r *request, b ConnectorRemoval) (connector.Status, error) {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/event"
+	"github.com/shoalmq/shoal/broker/history"
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
 )
@@ -61,6 +62,12 @@ type Query struct {
 	// MaxAge is the maximum age of queued messages, and PayloadBytes how much of each payload is wanted.
 	MaxAge       time.Duration
 	PayloadBytes int
+	// Histories asks for a backup with the messages of histories.
+	Histories bool
+	// Since, Until, Field and Interval belong to a query of a history.
+	Since, Until time.Time
+	Field        string
+	Interval     time.Duration
 }
 
 const (
@@ -86,6 +93,10 @@ var parameters = map[string]func(q *Query, v string) error{
 	"user":          stringParam(func(q *Query) *string { return &q.User }),
 	"group":         stringParam(func(q *Query) *string { return &q.Group }),
 	"search":        stringParam(func(q *Query) *string { return &q.Search }),
+	"field":         stringParam(func(q *Query) *string { return &q.Field }),
+	"since":         timeParam(func(q *Query) *time.Time { return &q.Since }),
+	"until":         timeParam(func(q *Query) *time.Time { return &q.Until }),
+	"histories":     boolParam(func(q *Query) *bool { return &q.Histories }),
 	"cursor":        stringParam(func(q *Query) *string { return &q.Cursor }),
 	"connected": func(q *Query, v string) error {
 		q.Connected, q.Away = v == "true", v == "false"
@@ -149,6 +160,12 @@ var parameters = map[string]func(q *Query, v string) error{
 		}
 		return nil
 	},
+	"interval": func(q *Query, v string) (err error) {
+		if q.Interval, err = time.ParseDuration(v); err != nil {
+			return errors.New("want a time, such as 5m")
+		}
+		return nil
+	},
 	"payload_bytes": func(q *Query, v string) (err error) {
 		if q.PayloadBytes, err = strconv.Atoi(v); err != nil || q.PayloadBytes < 1 || q.PayloadBytes > maxPayloadBytes {
 			return fmt.Errorf("want a number from 1 to %d", maxPayloadBytes)
@@ -176,6 +193,14 @@ func stringParam(field func(*Query) *string) func(*Query, string) error {
 	}
 }
 
+func timeParam(field func(*Query) *time.Time) func(*Query, string) error {
+	return func(q *Query, v string) error {
+		us, err := history.Since(v, time.Now())
+		*field(q) = time.UnixMicro(int64(us)).UTC()
+		return err
+	}
+}
+
 func boolParam(field func(*Query) *bool) func(*Query, string) error {
 	return func(q *Query, v string) error {
 		if *field(q) = v == "true"; v != "true" && v != "false" {
@@ -197,6 +222,8 @@ func (e *endpoint) parseQuery(raw string) (Query, error) {
 		switch {
 		case !slices.Contains(e.params, name):
 			return q, fmt.Errorf("unknown parameter %q: want %s", name, cmp.Or(strings.Join(e.params, ", "), "none"))
+		case name == "filter" && e.hasManyFilters: // the endpoint checks them
+			continue
 		case len(values[name]) > 1:
 			return q, fmt.Errorf("parameter %q is given %d times", name, len(values[name]))
 		case v == "":

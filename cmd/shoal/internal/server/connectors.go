@@ -45,7 +45,7 @@ func connectorDefinitions(c *config.Config, memory int64) (list []connector.Defi
 		}
 		list = append(list, connector.Definition{
 			Name: x.Name, Topics: x.Filters(), Queue: queue, Bridge: x.MQTT != nil, Hash: x.Hash(), KindName: kind, Kind: to,
-			MaxAttempts: x.MaxAttempts, Files: x.Files(), Excluded: x.ExcludeTopics,
+			MaxAttempts: x.MaxAttempts, Files: x.Files(), Excluded: x.ExcludeTopics, History: x.History, Start: x.Start,
 		})
 	}
 	return list, nil

@@ -24,6 +24,7 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/devices"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/histories"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/losses"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
@@ -58,6 +59,7 @@ type Server struct {
 	health     *health.Monitor
 	topics     *topics.Tree
 	resources  resources
+	histories  *histories.Service
 	connectors *connector.Manager
 	// connectorMemory is the memory limit at the start. A later change would restart all connectors.
 	connectorMemory int64
@@ -132,6 +134,7 @@ func (s *Server) open() (err error) {
 	s.node.Attach(s.broker)
 	s.updateFileBudget()
 	s.readiness = &readiness{node: s.node, broker: s.broker, log: s.log.Logger, drainDelay: s.config.DrainDelay}
+	s.histories = histories.New(s.node, s.log.With("component", "history", "node", s.config.NodeID), declaredHistories(s.config))
 	if err := s.openConnectors(memory); err != nil {
 		return err
 	}
@@ -150,14 +153,14 @@ func (s *Server) open() (err error) {
 	s.questions.Users = apiUsers{s.users}
 	s.agreement = &agreement.Monitor{Compare: s.questions.Compare, Log: s.log.With("component", "config", "node", s.config.NodeID)}
 	s.health = &health.Monitor{Gather: s.questions.GatherHealth}
-	s.api.Registry().MustRegister(s.agreement, s.health)
+	s.api.Registry().MustRegister(s.agreement, s.health, s.histories)
 	s.questions.Tap = topics.NewTap(s.config.NodeID, b.Events, topicMemory(memory))
 	s.topics = topics.NewTree(questions.Taps{Node: s.questions}, topicMemory(memory))
 	s.isOpen.Store(true)
 	s.api.Attach(admin.Backend{
 		Health: s.readiness, Agreement: s.questions, Reports: s.node, Placement: s.node, Backups: s.node.Backups, Queues: s.node.Inventory,
 		Sessions: apiSessions{s.node}, Messages: apiMessages{s.node, b.Events}, Topics: s.topics, Traffic: s.questions,
-		Nodes: s.questions, Bans: s.questions, Diagnostics: s.questions, Connectors: s.connectors,
+		Nodes: s.questions, Bans: s.questions, Diagnostics: s.questions, Connectors: s.connectors, Histories: s.histories,
 		Users: warningUsers{usersWithSessions{apiUsers{s.users}, apiSessions{s.node}}, s}, Devices: s.devices, Problems: s.health, Losses: s.questions.Losses, MemoryLimit: memory,
 	})
 	return nil

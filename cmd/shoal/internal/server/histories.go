@@ -1,0 +1,32 @@
+package server
+
+import (
+	"time"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/histories"
+)
+
+func declaredHistories(c *config.Config) (list []histories.Definition) {
+	for _, h := range c.Histories {
+		list = append(list, histories.Definition{Name: h.Name, Topics: h.Topics, MaxAgeSeconds: uint64(time.Duration(h.MaxAge).Seconds()), MaxBytes: uint64(h.MaxBytes)})
+	}
+	return list
+}
+
+// SetHistories applies the section histories at a reload.
+func (s *Server) SetHistories(c *config.Config) error {
+	s.histories.Declare(declaredHistories(c))
+	return nil
+}
+
+// Histories returns what defines and queries the cluster's histories.
+func (s *Server) Histories() *histories.Service { return s.histories }
+
+func (s *Server) historyFacts() (list []health.History) {
+	for _, h := range s.histories.Led() {
+		list = append(list, health.History{Name: h.Name, Oldest: h.Oldest, DiskFullAt: h.DiskFullAt, Missing: h.Missing})
+	}
+	return list
+}
