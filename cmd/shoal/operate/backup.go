@@ -29,7 +29,8 @@ their subscriptions and queues, retained messages, Wills, and the state of QoS 2
 exchanges. It has every message that was acknowledged before the command began.
 Messages that are published later may be missing. It has the cluster's users with
 their hashes, and its rules. It has no bans, and no configuration, password files
-or keys: keep copies of those files yourself.
+or keys: keep copies of those files yourself. Of histories it has the definitions,
+and with --histories also the messages.
 
 FILE appears when the backup is complete. If it is the backup of another cluster, that
 one is kept as FILE.ID, with the id of its cluster. With - the backup goes to the
@@ -42,6 +43,7 @@ files of long queues.`,
 	a := apiFlags(cmd)
 	check := cmd.Flags().Bool("check", false, "check FILE and show what is in it; this needs no cluster")
 	keep := cmd.Flags().Int("keep", 1, "how many backups to keep: former ones become FILE.1, FILE.2 and so on")
+	cmd.Flags().Bool("histories", false, "include the messages of histories")
 	output := cli.OutputFlag(cmd, "table")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if *keep < 1 {
@@ -218,20 +220,22 @@ func (a *api) load(ctx context.Context, body admin.Restore) (*shoalpb.LoadReply,
 
 // backupSummary is what a backup contains, as JSON.
 type backupSummary struct {
-	ID            string    `json:"id"`
-	ClusterID     string    `json:"cluster_id"`
-	Build         string    `json:"build"`
-	Taken         time.Time `json:"taken"`
-	Bytes         int64     `json:"bytes"`
-	Shards        int       `json:"shards"`
-	Sessions      uint64    `json:"sessions"`
-	Subscriptions uint64    `json:"subscriptions"`
-	Queued        uint64    `json:"queued"`
-	Retained      uint64    `json:"retained"`
-	Wills         uint64    `json:"wills"`
-	Exchanges     uint64    `json:"qos2_exchanges"`
-	Users         uint64    `json:"users,omitempty"`
-	Rules         uint64    `json:"rules,omitempty"`
+	ID              string    `json:"id"`
+	ClusterID       string    `json:"cluster_id"`
+	Build           string    `json:"build"`
+	Taken           time.Time `json:"taken"`
+	Bytes           int64     `json:"bytes"`
+	Shards          int       `json:"shards"`
+	Sessions        uint64    `json:"sessions"`
+	Subscriptions   uint64    `json:"subscriptions"`
+	Queued          uint64    `json:"queued"`
+	Retained        uint64    `json:"retained"`
+	Wills           uint64    `json:"wills"`
+	Exchanges       uint64    `json:"qos2_exchanges"`
+	Users           uint64    `json:"users,omitempty"`
+	Rules           uint64    `json:"rules,omitempty"`
+	Histories       uint64    `json:"histories,omitempty"`
+	HistoryMessages uint64    `json:"history_messages,omitempty"`
 	// Again lists the shards that are in the file more than once, because a node was lost while it sent.
 	Again []uint32 `json:"again,omitempty"`
 }
@@ -241,6 +245,7 @@ func summarizeBackup(c *backup.Contents) backupSummary {
 		ID: c.Head.Id, ClusterID: c.Head.ClusterId, Build: c.Head.Build, Taken: time.UnixMilli(c.Head.AtMs).UTC(), Bytes: c.Bytes, Shards: len(c.Shards),
 		Sessions: c.Counts.Sessions, Subscriptions: c.Counts.Subscriptions, Queued: c.Counts.Queued, Retained: c.Counts.Retained,
 		Wills: c.Counts.Wills, Exchanges: c.Counts.Exchanges, Users: c.Counts.Users, Rules: c.Counts.Rules,
+		Histories: c.Counts.Histories, HistoryMessages: c.Counts.HistoryMessages,
 	}
 	for _, s := range c.Shards {
 		if s.Again > 0 {
@@ -259,6 +264,9 @@ func writeBackupSummary(out io.Writer, c *backup.Contents) error {
 		x.Sessions, x.Subscriptions, x.Queued, x.Retained, x.Wills, x.Exchanges)
 	if x.Users+x.Rules > 0 {
 		fmt.Fprintf(w, "users\t%d\nrules\t%d\n", x.Users, x.Rules)
+	}
+	if x.Histories > 0 {
+		fmt.Fprintf(w, "histories\t%d, with %s\n", x.Histories, messagesText(x.HistoryMessages))
 	}
 	if len(x.Again) > 0 {
 		fmt.Fprintf(w, "begun again\tshards %v: a node failed during the transfer\n", x.Again)

@@ -32,6 +32,7 @@ func connectorCommand() *cobra.Command {
 		connectorStateCommand("resume", "Let a connector write again",
 			"Let a connector write again. This also ends its alarm."),
 		connectorSkipCommand(),
+		connectorRewindCommand(),
 		connectorRemoveCommand(),
 		listCommand[connector.SetAsideMessage]{
 			use: "set-aside NAME", kind: "connector/set-aside", short: "List the messages that the target of a connector has rejected", write: writeSetAside,
@@ -128,6 +129,7 @@ func writeConnector(out io.Writer, s *connector.Status) error {
 	row("node", s.Node)
 	row("topics", strings.Join(s.Topics, ", "))
 	row("excluded topics", strings.Join(s.ExcludedTopics, ", "))
+	row("history", connectorHistoryText(s))
 	if s.Node != "" {
 		row("queue", queueSizeText(s.Queued, s.MaxQueued, s.QueuedBytes, s.MaxQueuedBytes))
 		row("oldest", oldestText(s))

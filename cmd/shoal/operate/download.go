@@ -160,7 +160,11 @@ func withoutPath(err error) error {
 
 // download takes a backup and checks it on its way to out.
 func (a *api) download(ctx context.Context, name string, out io.Writer) (*backup.Contents, error) {
-	resp, err := a.send(ctx, "take a backup", http.MethodGet, "/api/v1/backup", nil)
+	path := "/api/v1/backup"
+	if with, _ := a.cmd.Flags().GetBool("histories"); with { // older nodes refuse the parameter
+		path += "?histories=true"
+	}
+	resp, err := a.send(ctx, "take a backup", http.MethodGet, path, nil)
 	if err != nil {
 		return nil, err
 	}

@@ -16,7 +16,6 @@ import (
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cmd/shoal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/explain"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
 func explainCommand() *cobra.Command {
@@ -57,7 +56,7 @@ not in a connector's target.`,
 		q := url.Values{"client": {client}, "topic": {topic}}
 		maps.DeleteFunc(q, func(_ string, values []string) bool { return values[0] == "" })
 		if at != "" {
-			t, err := parseTime(at, time.Now())
+			t, _, err := parseTime(at, time.Now())
 			if err != nil {
 				return cli.Usage(fmt.Errorf("--at %q: %w", at, err))
 			}
@@ -70,28 +69,6 @@ not in a connector's target.`,
 		return output.Write(cmd.OutOrStdout(), x, func(w io.Writer) error { return writeExplanation(w, x) })
 	}
 	return cmd
-}
-
-// parseTime reads a point in time: a time of the last 24 hours, a full time, or how long ago.
-func parseTime(text string, now time.Time) (time.Time, error) {
-	if d, err := value.Duration(text); err == nil && d >= 0 {
-		return now.Add(-d), nil
-	}
-	for _, form := range []string{"15:04", "15:04:05"} {
-		if t, err := time.Parse(form, text); err == nil {
-			at := time.Date(now.Year(), now.Month(), now.Day(), t.Hour(), t.Minute(), t.Second(), 0, now.Location())
-			if at.After(now) {
-				at = at.AddDate(0, 0, -1)
-			}
-			return at, nil
-		}
-	}
-	for _, form := range []string{time.RFC3339, time.DateTime, "2006-01-02 15:04"} {
-		if t, err := time.ParseInLocation(form, text, now.Location()); err == nil {
-			return t, nil
-		}
-	}
-	return time.Time{}, errors.New("want a time such as 02:15 or 2026-12-21T02:15:00Z, or how long ago, such as 3h")
 }
 
 func writeExplanation(out io.Writer, x *explain.Explanation) error {

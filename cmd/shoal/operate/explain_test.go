@@ -13,9 +13,9 @@ func TestParseTime(t *testing.T) {
 	now := time.Date(2026, 12, 21, 14, 0, 0, 0, time.FixedZone("CET", 3600))
 	for text, want := range map[string]string{
 		"02:15": "2026-12-21T02:15:00+01:00", "23:15:10": "2026-12-20T23:15:10+01:00", "3h": "2026-12-21T11:00:00+01:00",
-		"2026-12-20T02:15:00Z": "2026-12-20T02:15:00Z", "2026-12-20 02:15": "2026-12-20T02:15:00+01:00", "yesterday": "", "-3h": "",
+		"2026-12-20T02:15:00Z": "2026-12-20T02:15:00Z", "2026-12-20 02:15": "2026-12-20T02:15:00+01:00", "yesterday": "", "-3h": "2026-12-21T11:00:00+01:00",
 	} {
-		got, err := parseTime(text, now)
+		got, _, err := parseTime(text, now)
 		if want == "" {
 			if err == nil {
 				t.Errorf("%s: %v", text, got)

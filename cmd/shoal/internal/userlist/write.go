@@ -44,6 +44,9 @@ func WriteCSV(w io.Writer, u *admin.UserRecord) error {
 	return err
 }
 
+// TextCell returns a cell of CSV that a spreadsheet takes for text.
+func TextCell(text string) string { return quote(guard(text)) }
+
 func quote(text string) string { return `"` + strings.ReplaceAll(text, `"`, `""`) + `"` }
 
 // asJSON encodes lists of texts and of rules, which cannot fail.

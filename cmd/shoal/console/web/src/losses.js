@@ -21,6 +21,7 @@ const reasons = {
     expired: "The message expired before it was sent",
     not_authorized: "The access rules forbid the message to the client",
     packet_too_large: "The message was larger than the client accepts",
+    history_overtaken: "A history had removed the message before the client read it",
     cut: "An operator has cut the queue",
     missing: "No replica could read the message, and an operator has skipped it",
     session_ended: "The session ended before the client took the message",
@@ -41,6 +42,7 @@ const reasons = {
     no_space: "There was no disk space to retain the message",
     retain_full: "Too many retained messages were waiting for a shard",
     retain_lost: "The shard could not keep the retained message",
+    history_overtaken: "A history had removed the message before the client read it",
     redispatch: "Another client of the shared subscription could not take it",
   },
 };

@@ -1,0 +1,197 @@
+package operate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/shoalmq/shoal/broker/history"
+	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cmd/shoal/cli"
+	"github.com/shoalmq/shoal/cmd/shoal/explain"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/histories"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
+)
+
+func historyCommand() *cobra.Command {
+	return commandGroup("history", "Keep the messages of some topics, and read them later",
+		historyAddCommand(),
+		apiCommand("list", "List the histories, with their sizes and limits", (*api).histories, writeHistories),
+		historyShowCommand(), historyChangeCommand(), historyRemoveCommand(), historyReadCommand(), historyStatsCommand())
+}
+
+// definitionFlags adds the flags of add and change. The result reads those that are set.
+func definitionFlags(cmd *cobra.Command) func(name string) (histories.Change, error) {
+	flags := cmd.Flags()
+	topics := flags.StringArray("topic", nil, "a Topic Filter whose messages it keeps; may be repeated")
+	age := flags.Duration("max-age", 0, "how long it keeps a message, such as 7d; 0 for no limit")
+	bytes := flags.Uint64("max-bytes", 0, "maximum size of its messages before compression; 1GiB for a new history")
+	cli.ReadWith(flags, cli.Bytes, "max-bytes")
+	return func(name string) (histories.Change, error) {
+		c := histories.Change{Name: name, Topics: *topics}
+		if err := history.CheckFilters(c.Topics); err != nil && (len(c.Topics) > 0 || cmd.Name() == "add") {
+			return c, cli.Usage(fmt.Errorf("--topic: %w", err))
+		}
+		if err := history.CheckMaxAge(age.Seconds()); err != nil {
+			return c, cli.Usage(fmt.Errorf("--max-age %v: %w", *age, err))
+		}
+		if flags.Changed("max-age") {
+			c.MaxAgeSeconds = new(uint64(age.Seconds()))
+		}
+		if flags.Changed("max-bytes") {
+			c.MaxBytes = new(max(*bytes, 1)) // 0 is not "no limit"
+		}
+		return c, nil
+	}
+}
+
+func historyAddCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "add NAME --topic FILTER", Short: "Begin to keep the messages of some topics", Args: cobra.ExactArgs(1),
+		Long: `Begin to keep the messages of some topics.
+
+Each message that is acknowledged after the command is in the history, on a majority
+of disks. At a limit, or if queues need the disks, the oldest messages go.`,
+		Example: "  shoal history add plant --topic 'plant/#' --max-age 7d --max-bytes 5GiB",
+	}
+	a, read := apiFlags(cmd), definitionFlags(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		c, err := read(args[0])
+		if err != nil {
+			return err
+		}
+		var s histories.Status
+		if err := a.call(cmd.Context(), "add a history", http.MethodPost, "/api/v1/histories", c, &s); err != nil {
+			return err
+		}
+		_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s\nread it with \"shoal history read %s\", or subscribe to %s\n", keepsText(&s), s.Name,
+			explain.InShell(history.Topic(s.Name)+"/earliest/"+s.Topics[0]))
+		return err
+	}
+	return cmd
+}
+
+func keepsText(s *histories.Status) string {
+	return oneLine(fmt.Sprintf("history %s keeps %s: %s", s.Name, strings.Join(s.Topics, ", "), historyLimitsText(s)))
+}
+
+func historyLimitsText(s *histories.Status) string {
+	text := sizeText(float64(s.MaxBytes))
+	if day := uint64(24 * time.Hour / time.Second); s.MaxAgeSeconds > 0 && s.MaxAgeSeconds%day == 0 {
+		text += fmt.Sprintf(", %dd", s.MaxAgeSeconds/day)
+	} else if s.MaxAgeSeconds > 0 {
+		text += ", " + secondsText(s.MaxAgeSeconds)
+	}
+	return "at most " + text
+}
+
+func historyChangeCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "change NAME", Short: "Change the topics or limits of a history", Args: cobra.ExactArgs(1),
+		Long:    "Change the topics or limits of a history.\n\n--topic replaces all its topics. The messages of the former ones stay.",
+		Example: "  shoal history change plant --max-age 30d --max-bytes 20GiB",
+	}
+	a, read := apiFlags(cmd), definitionFlags(cmd)
+	force := cmd.Flags().Bool("force", false, "confirm limits that delete messages at once")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		c, err := read(args[0])
+		if c.Force = *force; err != nil {
+			return err
+		}
+		if c.Topics == nil && c.MaxAgeSeconds == nil && c.MaxBytes == nil {
+			return cli.Usage(errors.New("nothing to change: want --topic, --max-age or --max-bytes"))
+		}
+		var s histories.Status
+		if err := a.call(cmd.Context(), "change a history", http.MethodPost, "/api/v1/history/change", c, &s); err != nil {
+			return err
+		}
+		text := keepsText(&s)
+		if s.Declared {
+			text += "\nthis holds until its definition in the configuration changes"
+		}
+		_, err = fmt.Fprintln(cmd.OutOrStdout(), text)
+		return err
+	}
+	return cmd
+}
+
+func historyRemoveCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "remove NAME", Short: "Remove a history with its messages", Args: cobra.ExactArgs(1),
+		Long: "Remove a history with its messages.\n\nIts subscribers and connectors get nothing until one of that name is added again.",
+	}
+	a, force := apiFlags(cmd), cmd.Flags().Bool("force", false, "confirm that its messages are deleted for good")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		var s histories.Status
+		if err := a.call(cmd.Context(), "remove a history", http.MethodPost, "/api/v1/history/remove", histories.Removal{Name: args[0], Force: *force}, &s); err != nil {
+			return err
+		}
+		_, err := fmt.Fprintf(cmd.OutOrStdout(), "history %s is removed, with %s\n", s.Name, messagesText(s.Messages))
+		return err
+	}
+	return cmd
+}
+
+func (a *api) histories(ctx context.Context) (page cluster.Page[histories.Status], err error) {
+	err = a.call(ctx, "list histories", http.MethodGet, "/api/v1/histories", nil, &page)
+	return page, err
+}
+
+func writeHistories(out io.Writer, page cluster.Page[histories.Status]) error {
+	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(w, "NAME\tMESSAGES\tSIZE\tOLDEST\tLIMITS\tTOPICS")
+	for _, s := range page.Items {
+		fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\t%s\n", s.Name, s.Messages, sizeText(float64(s.Bytes)), localTimeText(s.Oldest), historyLimitsText(&s), oneLine(strings.Join(s.Topics, ", ")))
+	}
+	return errors.Join(w.Flush(), missingShardsError(page.Missing))
+}
+
+func localTimeText(t time.Time) string {
+	if t.IsZero() {
+		return "-"
+	}
+	return t.Local().Format(time.RFC3339)
+}
+
+func (a *api) history(ctx context.Context, name string) (*histories.Status, error) {
+	s := new(histories.Status)
+	return s, a.call(ctx, "show a history", http.MethodGet, "/api/v1/history?"+url.Values{"name": {value.Trim(name)}}.Encode(), nil, s)
+}
+
+func historyShowCommand() *cobra.Command {
+	cmd := &cobra.Command{Use: "show NAME", Short: "Show one history: what it has, and what has left it", Args: cobra.ExactArgs(1)}
+	a, output := apiFlags(cmd), cli.OutputFlag(cmd, "table")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		s, err := a.history(cmd.Context(), args[0])
+		if err != nil {
+			return err
+		}
+		return output.Write(cmd.OutOrStdout(), s, func(w io.Writer) error { return writeHistory(w, s) })
+	}
+	return cmd
+}
+
+func writeHistory(out io.Writer, s *histories.Status) error {
+	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	fmt.Fprintf(w, "history\t%s\ntopics\t%s\nlimits\t%s\n", s.Name, oneLine(strings.Join(s.Topics, ", ")), historyLimitsText(s))
+	if s.Declared {
+		fmt.Fprintln(w, "declared\tin the configuration")
+	}
+	fmt.Fprintf(w, "shard\t%s, led by %s\nmessages\t%d\nsize\t%s; its compressed files take %s\n", s.Shard, s.Node, s.Messages, sizeText(float64(s.Bytes)), sizeText(float64(s.DiskBytes)))
+	fmt.Fprintf(w, "oldest\t%s\nnewest\t%s\nremoved\t%d for max-age, %d for max-bytes\n", localTimeText(s.Oldest), localTimeText(s.Newest), s.RemovedForAge, s.RemovedForSize)
+	if s.RemovedForDisk > 0 {
+		fmt.Fprintf(w, "removed early\t%d, because the disks had no room; the last at %s\n", s.RemovedForDisk, localTimeText(s.DiskFullAt))
+	}
+	if s.Missing > 0 {
+		fmt.Fprintf(w, "missing\t%d, which no replica can read\n", s.Missing)
+	}
+	return w.Flush()
+}

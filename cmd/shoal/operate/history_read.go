@@ -1,0 +1,203 @@
+package operate
+
+import (
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/shoalmq/shoal/broker/history"
+	"github.com/shoalmq/shoal/cmd/shoal/admin"
+	"github.com/shoalmq/shoal/cmd/shoal/cli"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/histories"
+)
+
+const (
+	// maxStatsRows bounds the memory of "history stats".
+	maxStatsRows = 1_000_000
+	// shownHistoryBytes is how much of a payload the table of "history read" shows.
+	shownHistoryBytes = 200
+	tableTime         = "2006-01-02T15:04:05.000Z07:00"
+	exportTime        = "2006-01-02T15:04:05.000000Z"
+)
+
+// historyQuery has what read and stats have in common.
+type historyQuery struct {
+	api    *api
+	topics *[]string
+	times  *timeRange
+	output *cli.Output
+
+	values url.Values // of the next request
+	missed uint64
+}
+
+func historyQueryFlags(cmd *cobra.Command) *historyQuery {
+	topics := cmd.Flags().StringArray("topic", nil, "only topics that match this Topic Filter; may be repeated")
+	return &historyQuery{api: apiFlags(cmd), topics: topics, times: timeFlags(cmd), output: cli.OutputFlag(cmd, "table", "json", "csv")}
+}
+
+func (q *historyQuery) begin(name string) error {
+	if err := history.CheckFilters(*q.topics); err != nil && len(*q.topics) > 0 {
+		return cli.Usage(fmt.Errorf("--topic: %w", err))
+	}
+	since, until, err := q.times.resolve(time.Now())
+	q.values = url.Values{"name": {name}, "filter": *q.topics, "since": {apiTime(since)}, "until": {apiTime(until)}}
+	return err
+}
+
+// next reads a page, which has progress in it. Unlike api.call it takes an answer of any size: a payload is never cut.
+func (q *historyQuery) next(parent context.Context, kind string, page any, progress *histories.Progress) error {
+	ctx, cancel := context.WithTimeout(parent, 2*requestTimeout)
+	defer cancel()
+	resp, err := q.api.send(ctx, "read a history", http.MethodGet, "/api/v1/history/"+kind+"?"+q.values.Encode(), nil)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	if err := json.NewDecoder(resp.Body).Decode(page); err != nil {
+		return fmt.Errorf("read a history: the answer of %s was cut short: %w", resp.Request.URL.Host, err)
+	}
+	q.values.Set("cursor", progress.Next)
+	q.missed += progress.Missed
+	return nil
+}
+
+// end returns an error if the result has a gap. If it is empty, it says what the history has.
+func (q *historyQuery) end(cmd *cobra.Command, found int) error {
+	if q.missed > 0 {
+		return fmt.Errorf(`the result may be incomplete: %s left the history meanwhile, or cannot be read; see "shoal history show"`, messagesText(q.missed))
+	}
+	if found > 0 {
+		return nil
+	}
+	if s, err := q.api.history(cmd.Context(), q.values.Get("name")); err == nil {
+		fmt.Fprintf(cmd.ErrOrStderr(), "no message matches; the history has %s from %s to %s\n", messagesText(s.Messages), localTimeText(s.Oldest), localTimeText(s.Newest))
+	}
+	return nil
+}
+
+func historyReadCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "read NAME", Short: "Print the messages of a history, the oldest first", Args: cobra.ExactArgs(1),
+		Long: "Print the messages of a history, the oldest first.\n\n" + timesHelp + `
+
+The table shows the beginning of each payload. JSON and CSV have all of it, in base64
+if it is not text. In CSV an apostrophe keeps a spreadsheet from changing a text.`,
+		Example: "  shoal history read plant --topic plant/press-4/temp --since 22:00 --until 06:00 --output csv",
+	}
+	q := historyQueryFlags(cmd)
+	limit := cmd.Flags().Uint("limit", 0, "print at most so many messages; 0 for all")
+	cursor := cmd.Flags().String("cursor", "", "continue where an earlier command with the same --topic has ended")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if err := q.begin(args[0]); err != nil {
+			return err
+		}
+		q.values.Set("cursor", *cursor)
+		rows := newRowWriter(cmd.OutOrStdout(), q.output.String(), messageFormat)
+		for more := true; more; {
+			var page histories.Messages
+			if q.values.Set("limit", strconv.Itoa(admin.MaxLimit)); *limit > 0 {
+				q.values.Set("limit", strconv.Itoa(int(min(*limit-uint(rows.count), admin.MaxLimit))))
+			}
+			if err := q.next(cmd.Context(), "messages", &page, &page.Progress); err != nil {
+				return err
+			}
+			if err := rows.write(page.Items); err != nil {
+				return err
+			}
+			if more = page.Next != ""; more && *limit > 0 && uint(rows.count) >= *limit {
+				defer fmt.Fprintf(cmd.ErrOrStderr(), "there may be more: continue with --cursor %s\n", page.Next)
+				break
+			}
+		}
+		return errors.Join(rows.close(), q.end(cmd, rows.count))
+	}
+	return cmd
+}
+
+var messageFormat = rowFormat[histories.Message]{
+	tableHead: "TIME\tTOPIC\tPAYLOAD",
+	tableRow: func(m *histories.Message) string {
+		payload := cli.Visible(m.Payload)
+		if m.PayloadBase64 != nil {
+			payload = fmt.Sprintf("%q", m.PayloadBase64)
+		}
+		return fmt.Sprintf("%s\t%s\t%s", m.Time.Local().Format(tableTime), quoteName(m.Topic), clipLine(payload, shownHistoryBytes))
+	},
+	csvHead: []string{"time", "topic", "payload", "payload_base64", "qos", "retain", "publisher", "offset"},
+	csvRow: func(m *histories.Message) []string {
+		text, binary := payloadCell(m.Payload), m.PayloadBase64
+		if !isPlainText(m.Payload) {
+			text, binary = "", []byte(m.Payload)
+		}
+		return []string{
+			m.Time.Format(exportTime), textCell(m.Topic), text, textCell(base64.StdEncoding.EncodeToString(binary)),
+			fmt.Sprint(m.QoS), strconv.FormatBool(m.Retain), textCell(m.Publisher), fmt.Sprint(m.Offset),
+		}
+	},
+}
+
+func historyStatsCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "stats NAME", Short: "Print minimum, mean and maximum of a number, by topic and interval", Args: cobra.ExactArgs(1),
+		Long: "Print minimum, mean and maximum of a number, by topic and interval.\n\n" + timesHelp + `
+
+Intervals are aligned to UTC. A number may be in quotes, and true counts as 1.`,
+		Example: "  shoal history stats plant --topic 'plant/+/+/data' --field temperature --interval 15m --since 1d",
+	}
+	q := historyQueryFlags(cmd)
+	field := cmd.Flags().String("field", "", "the number in a JSON payload, such as motor.rpm or values.0; without it, the whole payload")
+	interval := cmd.Flags().Duration("interval", time.Hour, "the length of an interval")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if err := q.begin(args[0]); err != nil {
+			return err
+		}
+		q.values.Set("field", *field)
+		q.values.Set("interval", interval.String())
+		all, skipped, meter := histories.Intervals{}, uint64(0), newMeter(cmd.ErrOrStderr())
+		for more := true; more; {
+			var page histories.Stats
+			if err := q.next(cmd.Context(), "stats", &page, &page.Progress); err != nil {
+				return err
+			}
+			for _, x := range page.Items {
+				all.Add(x)
+			}
+			if len(all) > maxStatsRows {
+				return fmt.Errorf("the result has more than %d rows: choose a longer --interval, fewer topics or a shorter time", maxStatsRows)
+			}
+			more, skipped = page.Next != "", skipped+page.WithoutNumber
+			meter.printf("reading: %d intervals so far", len(all))
+		}
+		rows := newRowWriter(cmd.OutOrStdout(), q.output.String(), intervalFormat)
+		if err := errors.Join(rows.write(all.Sorted()), rows.close()); err != nil {
+			return err
+		}
+		if skipped > 0 && *field == "" {
+			fmt.Fprintf(cmd.ErrOrStderr(), "left out: %s whose payload is not a number; --field names one in JSON\n", messagesText(skipped))
+		} else if skipped > 0 {
+			fmt.Fprintf(cmd.ErrOrStderr(), "left out: %s without a number in %q\n", messagesText(skipped), *field)
+		}
+		return q.end(cmd, len(all)+int(skipped))
+	}
+	return cmd
+}
+
+var intervalFormat = rowFormat[histories.Interval]{
+	tableHead: "TOPIC\tSTART\tCOUNT\tMIN\tMEAN\tMAX",
+	tableRow: func(x *histories.Interval) string {
+		return fmt.Sprintf("%s\t%s\t%d\t%.10g\t%.10g\t%.10g", quoteName(x.Topic), x.Start.Local().Format(time.RFC3339Nano), x.Count, x.Min, x.Mean, x.Max)
+	},
+	csvHead: []string{"topic", "start", "count", "min", "mean", "max"},
+	csvRow: func(x *histories.Interval) []string {
+		return []string{textCell(x.Topic), x.Start.Format(time.RFC3339Nano), fmt.Sprint(x.Count), fmt.Sprint(x.Min), fmt.Sprint(x.Mean), fmt.Sprint(x.Max)}
+	},
+}
