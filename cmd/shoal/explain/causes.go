@@ -34,6 +34,7 @@ var causes = []func(*facts) *verdict{
 	checkQueued,
 	checkDiskFull,
 	checkPublishDenied,
+	checkHistoryReader,
 	checkRoutes,
 	checkRepeatedTakeovers,
 	checkRetained,
@@ -150,6 +151,9 @@ func checkNoMatch(f *facts) *verdict {
 	if e := f.lastEvent(f.clientEvents, event.Takeover); e != nil && len(f.Session.Filters) == 0 {
 		return takeoverVerdict(f, e)
 	}
+	if v := checkUnknownHistory(f); v != nil {
+		return v
+	}
 	if v := checkNotResubscribed(f); v != nil {
 		return v
 	}
@@ -165,10 +169,12 @@ func checkNoMatch(f *facts) *verdict {
 
 // subscriptionDenials has the reasons for which a subscription is refused, and what to do about each.
 var subscriptionDenials = map[string]string{
-	event.DeniedSubscribe:    "Let the client receive the topic in the access rules, or correct its subscription.",
-	event.DeniedFilter:       "Correct the filter: + and # must each be a whole level, and # the last one.",
-	event.DeniedFilterLength: "Use a shorter filter, or raise the limits for topics.",
-	event.DeniedNoRoom:       "Let the client make fewer subscriptions, or raise its limit. A node without memory or disk space also refuses them.",
+	event.DeniedSubscribe:     "Let the client receive the topic in the access rules, or correct its subscription.",
+	event.DeniedFilter:        "Correct the filter: + and # must each be a whole level, and # the last one.",
+	event.DeniedFilterLength:  "Use a shorter filter, or raise the limits for topics.",
+	event.DeniedHistory:       "Let the client subscribe to $history/NAME in the access rules, if it may read the past.",
+	event.DeniedHistoryFilter: "Correct the subscription, for example to $history/NAME/-2h/plant/#.",
+	event.DeniedNoRoom:        "Let the client make fewer subscriptions, or raise its limit. A node without memory or disk space also refuses them.",
 }
 
 // isSubscription reports whether an event is a Deny about a subscription, and not about a message.
@@ -207,7 +213,7 @@ func checkDeniedFilter(f *facts) *verdict {
 		if i := strings.IndexAny(begin, "+#"); i >= 0 {
 			begin = begin[:i]
 		}
-		if e.Reason == event.DeniedFilter && strings.HasPrefix(f.Topic, begin) || findNearMiss([]cluster.Subscription{{Filter: e.Topic}}, f.Topic) != nil {
+		if e.Reason == event.DeniedFilter && strings.HasPrefix(f.Topic, begin) || namesHistory(e.Topic) || findNearMiss([]cluster.Subscription{{Filter: e.Topic}}, f.Topic) != nil {
 			return subscriptionDeniedVerdict(f, &e)
 		}
 	}
@@ -389,16 +395,17 @@ const (
 
 // dropCauses has the causes of an event.Drop or event.Expire by its reason.
 var dropCauses = map[string]cause{
-	event.LostOldest:   {DroppedOldest, enlargeQueue},
-	event.LostNew:      {DroppedNew, enlargeQueue},
-	event.LostRejected: {Rejected, enlargeQueue},
-	event.LostTooLarge: {TooLarge, "Publish smaller messages, or let the client accept larger packets."},
-	event.LostSlow:     {SlowClient, readFaster},
-	event.LostMemory:   {SlowClient, readFaster},
-	event.LostDetached: {OfflineQoS0, keepWithQoS1},
-	event.LostClosed:   {Dropped, keepSession},
-	event.LostExpired:  {Expired, expireLater},
-	event.LostRefused:  {Dropped, "Look for the cause in the client. A message that it refuses is not sent again."},
+	event.LostOldest:    {DroppedOldest, enlargeQueue},
+	event.LostNew:       {DroppedNew, enlargeQueue},
+	event.LostRejected:  {Rejected, enlargeQueue},
+	event.LostTooLarge:  {TooLarge, "Publish smaller messages, or let the client accept larger packets."},
+	event.LostSlow:      {SlowClient, readFaster},
+	event.LostMemory:    {SlowClient, readFaster},
+	event.LostDetached:  {OfflineQoS0, keepWithQoS1},
+	event.LostClosed:    {Dropped, keepSession},
+	event.LostExpired:   {Expired, expireLater},
+	event.LostOvertaken: {Dropped, "Let the client connect sooner or read faster, or raise the history's limits."},
+	event.LostRefused:   {Dropped, "Look for the cause in the client. A message that it refuses is not sent again."},
 }
 
 // dropCause returns the cause of a loss.

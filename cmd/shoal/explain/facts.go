@@ -130,7 +130,7 @@ func newFacts(in *Facts) *facts {
 	f := &facts{Facts: in, bans: slices.Clone(in.Bans)}
 	if f.Session != nil && f.Topic != "" {
 		for _, s := range f.Session.Filters {
-			if matches(s.Filter, f.Topic) {
+			if selects(&s, f.Topic) {
 				f.matching = append(f.matching, s)
 			}
 		}
@@ -155,6 +155,8 @@ func newFacts(in *Facts) *facts {
 				f.clientEvents = append(f.clientEvents, e)
 			} else if f.Topic == "" && e.Client == f.Client || f.Topic != "" && matches(e.Topic, f.Topic) {
 				f.topicEvents = append(f.topicEvents, e)
+			} else if e.Client == f.Client && e.Reason == event.LostOvertaken { // of any topic
+				f.clientEvents = append(f.clientEvents, e)
 			} else if e.Client == f.Client && isSubscription(&e) {
 				f.deniedFilters = append(f.deniedFilters, e)
 			}

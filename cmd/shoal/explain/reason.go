@@ -32,6 +32,7 @@ const (
 	SubscriptionDenied Reason = "subscription_denied"
 	OtherSpelling      Reason = "other_spelling"   // a space, another separator or wildcard, or a typing mistake
 	NotResubscribed    Reason = "not_resubscribed" // its subscription ended with an earlier session
+	NoHistory          Reason = "no_history"       // it names a history that did not exist
 	SubscribedLater    Reason = "subscribed_later" // than the message was published
 
 	// No message of the topic came. The publisher's topic may also differ as a subscription does.
@@ -65,6 +66,7 @@ const (
 	QueueHeld      Reason = "queue_held"       // until a rule lets the client read them
 	WaitsForClient Reason = "waits_for_client" // until it connects
 	WaitsForWindow Reason = "waits_for_window" // until it acknowledges others
+	ReadsHistory   Reason = "reads_history"    // if the history has them
 	Unacknowledged Reason = "unacknowledged"   // sent, and not answered
 
 	// Nothing is wrong, but the client may have expected something else.
