@@ -116,6 +116,10 @@ connectors: []
 # A change of this list restarts the nodes; a change inside a secret does not.
 connectorSecrets: []
 
+# Histories, as docs/history.md writes them. A change reaches the nodes as one of connectors does.
+histories: []
+#  - {name: plant, topics: ["plant/#"], max-age: 7d, max-bytes: 5GiB}
+
 # Further flags of shoal serve, such as ["--name=value"].
 extraArgs: []
 

@@ -39,6 +39,7 @@ metrics: {serviceMonitor: {enabled: true, labels: {e: f}}, prometheusRule: {enab
 networkPolicy: {enabled: true, egress: [{to: [{podSelector: {matchLabels: {app: postgres}}}], ports: [{port: 5432}]}]}
 connectors: [{name: history, topics: ["plant/#"], max-queued-messages: 5000000, postgres: {url-file: /etc/shoal/connectors/postgres-app/uri, table: readings}}]
 connectorSecrets: [postgres-app]
+histories: [{name: plant, topics: ["plant/#"], max-age: 7d, max-bytes: 5GiB}]
 initContainers: [{name: first, image: busybox}]
 sidecars: [{name: second, image: busybox}]
 extraEnvFrom: [{secretRef: {name: more}}]

@@ -1,7 +1,7 @@
-{{/* Connectors are in the nodes' configuration file, but not in the pods' checksum of it: the nodes watch
+{{/* Connectors and histories are in the nodes' configuration file, but not in the pods' checksum of it: the nodes watch
 the file, so a changed connector restarts none of them. */}}
 {{- define "shoal.hasConnectors" -}}
-{{- if or .Values.connectors .Values.connectorSecrets }}true{{ end }}
+{{- if or .Values.connectors .Values.connectorSecrets .Values.histories }}true{{ end }}
 {{- end }}
 
 {{- define "shoal.hasConfigFile" -}}
@@ -19,6 +19,9 @@ upgradecheck.yaml checks their keys. */}}
 {{- if include "shoal.hasConnectors" . }}
 {{- if hasKey .Values.configFile "connectors" }}
 {{- fail "configFile.connectors: move them to the value connectors" }}
+{{- end }}
+{{- if and .Values.histories (hasKey .Values.configFile "histories") }}
+{{- fail "configFile.histories: move them to the value histories" }}
 {{- end }}
 {{- range .Values.extraArgs }}
 {{- if regexMatch "^(-c|--config$|--config=)" . }}

@@ -35,6 +35,7 @@ tls: {hosts: []}
 configFile: {}
 connectors: []
 connectorSecrets: []
+histories: []
 service: {nodePorts: {}, spec: {}}
 ingress: {enabled: false, className: "", annotations: {}, hosts: [], tls: [], anyPath: false}
 gateway: {parentRefs: [], hostnames: [], anyPath: false}

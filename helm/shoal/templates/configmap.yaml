@@ -8,5 +8,6 @@ data:
   shoal.yaml: |
     {{- $file := deepCopy .Values.configFile }}
     {{- with .Values.connectors }}{{ $_ := set $file "connectors" . }}{{ end }}
+    {{- with .Values.histories }}{{ $_ := set $file "histories" . }}{{ end }}
     {{- toYaml $file | nindent 4 }}
 {{- end }}

@@ -10,9 +10,11 @@ metadata:
     sidecar.istio.io/inject: "false"
   annotations:
     linkerd.io/inject: disabled
-    {{- with .Values.connectors }}
-    # The ConfigMap still has the former connectors while the job runs.
-    connectors.yaml: {{ dict "connectors" . | toYaml | quote }}
+    {{- if or .Values.connectors .Values.histories }}
+    # The ConfigMap still has the former connectors and histories while the job runs.
+    {{- $sections := dict "connectors" .Values.connectors }}
+    {{- with .Values.histories }}{{ $_ := set $sections "histories" . }}{{ end }}
+    connectors.yaml: {{ toYaml $sections | quote }}
     {{- end }}
 spec:
   restartPolicy: Never
@@ -48,7 +50,7 @@ spec:
       resources:
         requests: {cpu: 50m, memory: 64Mi}
         limits: {cpu: 200m, memory: 128Mi}
-    {{- if .Values.connectors }}
+    {{- if or .Values.connectors .Values.histories }}
     # A running node ignores a file with a mistake, but it would not start again with it.
     - name: connectors
       image: {{ include "shoal.image" . | quote }}
