@@ -372,7 +372,7 @@ func isPure(name string) bool {
 	if g := groupOf(name); g != nil {
 		return g.name == "state" && !forTests(name)
 	}
-	return name == "broker/session" || name == "broker/topic" || name == "proto"
+	return name == "broker/history" || name == "broker/session" || name == "broker/topic" || name == "proto"
 }
 
 // pureLibraries are what pure packages may import from other modules, with the packages below them.
@@ -412,6 +412,11 @@ func isImpureName(library, name string) bool {
 	return false
 }
 
+// parsesTimes reports whether a package may use a name of package time that reads no clock.
+func parsesTimes(pkg, name string) bool {
+	return pkg == "broker/history" && slices.Contains(strings.Fields("Time Parse ParseDuration UnixMicro RFC3339 RFC3339Nano DateOnly"), name)
+}
+
 // impurities returns what is not pure in a file of the package name. If src is nil, it reads the file.
 func impurities(t *testing.T, name, file string, src any) (problems []string) {
 	t.Helper()
@@ -438,7 +443,7 @@ func impurities(t *testing.T, name, file string, src any) (problems []string) {
 		case *ast.ChanType:
 			problems = append(problems, "has a channel")
 		case *ast.SelectorExpr:
-			if x, ok := n.X.(*ast.Ident); ok && isImpureName(libraries[x.Name], n.Sel.Name) {
+			if x, ok := n.X.(*ast.Ident); ok && isImpureName(libraries[x.Name], n.Sel.Name) && !parsesTimes(name, n.Sel.Name) {
 				problems = append(problems, "uses "+libraries[x.Name]+"."+n.Sel.Name)
 			}
 		}
