@@ -11,7 +11,7 @@ metadata:
   annotations:
     linkerd.io/inject: disabled
     {{- if or .Values.connectors .Values.histories }}
-    # The ConfigMap still has the former connectors and histories while the job runs.
+    # The ConfigMap still has the former connectors while the job runs.
     {{- $sections := dict "connectors" .Values.connectors }}
     {{- with .Values.histories }}{{ $_ := set $sections "histories" . }}{{ end }}
     connectors.yaml: {{ toYaml $sections | quote }}
