@@ -33,6 +33,9 @@ type Role struct {
 	Absent         bool    // stays away from its SUBACK until the load ends
 	Limited        bool    // has a small queue, which may overflow
 	ReceiveMaximum uint16
+	After          time.Duration // it first connects after this time, or when the load ends
+	// Receive, if not nil, gets the messages of Filter instead of the ledger. Such a client often subscribes again.
+	Receive func(*Conn, *packet.Publish)
 
 	Topic    string // publishes to it
 	Retain   bool
@@ -83,7 +86,7 @@ func (c *Client) upTo(most time.Duration) time.Duration {
 
 func (c *Client) run() {
 	l := c.load
-	var returns time.Time
+	returns := time.Now().Add(c.After)
 	for worldtest.Pause(l.ctx, 20*time.Millisecond+c.upTo(l.config.Backoff)) {
 		if !l.IsEnding() && (c.Absent && c.isSubscribed.Load() || time.Now().Before(returns)) {
 			continue
@@ -132,6 +135,9 @@ func (c *Client) resume(x *Conn) {
 			return
 		}
 	}
+	if c.Receive != nil && c.oneIn(2) {
+		c.subacks = 0
+	}
 	c.subscribe(x)
 }
 
@@ -140,7 +146,7 @@ func (c *Client) beginSession() {
 	c.session, c.readers, c.subacks, c.due = newSession(l), nil, 0, time.Now()
 	if c.Group != nil {
 		c.readers = append(c.readers, c.Group)
-	} else if c.Filter != "" {
+	} else if c.Filter != "" && c.Receive == nil {
 		c.readers = append(c.readers, l.NewReader(Reader{Name: c.Name, Filter: c.Filter, QoS: c.QoS, Lossy: c.Limited}))
 	}
 	if c.Overlap != "" {
@@ -148,10 +154,17 @@ func (c *Client) beginSession() {
 	}
 }
 
+func (c *Client) subscriptions() int {
+	if c.Receive != nil {
+		return 1
+	}
+	return len(c.readers)
+}
+
 // subscribe asks for the next subscription that the client lacks.
 func (c *Client) subscribe(x *Conn) {
 	c.asked = time.Time{}
-	if c.isSubscribed.Store(c.subacks == len(c.readers)); c.isSubscribed.Load() {
+	if c.isSubscribed.Store(c.subacks == c.subscriptions()); c.isSubscribed.Load() {
 		return
 	}
 	filter := []string{c.Filter, c.Overlap}[c.subacks]
@@ -308,9 +321,11 @@ func (c *Client) handle(x *Conn, p packet.Packet) {
 
 func (c *Client) handlePublish(x *Conn, p *packet.Publish) {
 	switch ids := p.SubscriptionIDs; {
-	case len(c.readers) == 0:
+	case c.subscriptions() == 0:
 		x.violate("gets %s without a subscription", Show(p))
 	case !c.session.isNew(x, p):
+	case c.Receive != nil:
+		c.Receive(x, p)
 	case c.Overlap == "" && len(ids) == 0:
 		c.readers[0].Received(x, p)
 	case c.Overlap != "" && len(ids) == 1 && ids[0] <= 2:
@@ -333,7 +348,7 @@ func (c *Client) handleSuback(x *Conn, p *packet.Suback) {
 	case p.Codes[0] != packet.Code(c.QoS):
 		x.violate("gets SUBACK with %v for QoS %d", p.Codes[0], c.QoS)
 	default:
-		if !c.Fickle { // otherwise its group may be without members later
+		if !c.Fickle && c.Receive == nil { // a fickle client's group may be without members later
 			c.readers[c.subacks].Subscribed()
 		}
 		c.subacks++

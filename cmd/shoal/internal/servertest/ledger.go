@@ -211,9 +211,14 @@ func (l *Ledger) Check() {
 // CheckStored judges the payloads in a connector's target as it would a subscriber of everything. Each list has its own
 // order. It records no violation, so the caller can ask again when more is written.
 func (l *Ledger) CheckStored(lists ...[]string) error {
+	return l.CheckStoredIn("the target", "#", lists...)
+}
+
+// CheckStoredIn is CheckStored for a store that has a name, and gets only the messages of a Topic Filter.
+func (l *Ledger) CheckStoredIn(name, filter string, lists ...[]string) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	r := &Reader{Name: "the target", Filter: "#", QoS: packet.QoS2, ledger: l, from: 1}
+	r := &Reader{Name: name, Filter: filter, QoS: packet.QoS2, ledger: l, from: 1}
 	for _, list := range lists {
 		r.last = map[stream]int{}
 		for _, payload := range list {

@@ -229,7 +229,11 @@ func takeBackup(w *world, r *rand.Rand, _ time.Duration) bool {
 	var file bytes.Buffer
 	began := time.Now()
 	err := w.command(r, "backup", func(ctx context.Context, p *process) error {
-		_, err := p.Node().Backups.Take(ctx, &file)
+		take := p.Node().Backups.Take
+		if w.histories != nil && w.histories.areBackedUp {
+			take = p.Node().Backups.TakeWithHistories
+		}
+		_, err := take(ctx, &file)
 		return err
 	})
 	if err == nil {

@@ -28,6 +28,7 @@ type plan struct {
 
 	hasConnector bool
 	hasBridge    bool // unless it has a connector
+	hasHistories bool
 }
 
 // newPlan makes the choices of a seed. A seed uses only some kinds of acts, so that each of them comes often.
@@ -43,6 +44,7 @@ func newPlan(seed uint64) plan {
 	}
 	p.hasConnector = oneIn(connectorStream(seed, 0), 3)
 	p.hasBridge = seed%3 == 0
+	p.hasHistories = seed%7 == 0 || seed%7 >= 5
 	return p
 }
 
@@ -77,10 +79,14 @@ func (p plan) run(t *testing.T, h *servertest.History) {
 	} else if p.hasBridge {
 		p.bridge = newBridgeRun(connectorStream(p.seed, 1))
 	}
+	if p.hasHistories {
+		p.histories = newHistoryRun(p.seed)
+	}
 	w := newWorld(t, h, r, p.settings)
 	l := w.newLoad()
 	if w.awaitHealed() {
 		w.beginConnector()
+		l.beginHistories()
 		l.beginBridge()
 		w.watchHealth()
 		l.addClients(r)
@@ -105,7 +111,7 @@ func (p plan) run(t *testing.T, h *servertest.History) {
 
 // finish checks all that can be known only when the faults are over.
 func (w *world) finish(l *load) {
-	for _, check := range []func(){func() { w.awaitHealed() }, w.awaitServing, w.noteSpill, l.settleConnector, l.settleBridge, l.drain, w.checkSettled} {
+	for _, check := range []func(){func() { w.awaitHealed() }, w.awaitServing, w.noteSpill, l.settleConnector, l.settleBridge, l.drain, w.settleHistories, w.checkSettled} {
 		if !w.HasFailed() {
 			check()
 		}
@@ -138,6 +144,7 @@ func (p plan) runRestore(t *testing.T, r *rand.Rand, old *world, clients []*serv
 	}
 	time.Sleep(grace)
 	w.checkRestoredConnector(old, file)
+	w.checkRestoredHistory(old, file)
 	if w.checkRestored(r, old.ledger, clients, file); !w.HasFailed() {
 		w.checkRestoredAgain(r, old.ledger, clients, file)
 	}

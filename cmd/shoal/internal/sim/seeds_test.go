@@ -23,6 +23,7 @@ var (
 
 	connectorFlag = flag.Bool("connector", false, "run a connector, also with a seed that chooses none")
 	bridgeFlag    = flag.Bool("bridge", false, "run a bridge instead of a connector, whatever a seed chooses")
+	historiesFlag = flag.Bool("histories", false, "keep and replay histories of messages, also with a seed that chooses none")
 )
 
 func init() { flag.TextVar(&logLevel, "log-level", slog.LevelInfo, "of the nodes") }
@@ -50,6 +51,9 @@ func (p plan) flags() []string {
 	if p.hasBridge && !p.hasConnector {
 		args = append(args, "-bridge")
 	}
+	if p.hasHistories && !chosen.hasHistories {
+		args = append(args, "-histories")
+	}
 	return args
 }
 
@@ -63,6 +67,7 @@ func planOf(t *testing.T, seed uint64) plan {
 		p.nodes = min(*nodesFlag, mostNodes)
 	}
 	p.hasConnector = p.hasConnector || *connectorFlag
+	p.hasHistories = p.hasHistories || *historiesFlag
 	if *bridgeFlag {
 		p.hasConnector, p.hasBridge = false, true
 	}

@@ -31,7 +31,8 @@ type settings struct {
 	clockBehind   time.Duration // by so much all clocks are wrong at first
 	connector     *connectorRun // nil for none
 	tails         cluster.TailSizes
-	bridge        *bridgeRun // nil for none; never beside connector
+	bridge        *bridgeRun  // nil for none; never beside connector
+	histories     *historyRun // nil for none
 }
 
 func (s settings) serveFlags() []string {
