@@ -113,6 +113,7 @@ var endpoints = slices.Concat(userEndpoints, historyEndpoints, []endpoint{
 	postLarge("/api/v1/restore", restore),
 	get("/api/v1/retained", retained, paged("filter", "all", "older_than")...),
 	get("/api/v1/retained/message", retainedMessage, "topic").withRole(Operate),
+	post("/api/v1/retained/previews", retainedPreviews).withRole(Operate),
 	deleteEndpoint("/api/v1/retained", func(b *Backend) deleter { return b.Messages.ClearRetained }, paged("filter")...).withRole(Operate),
 })
 

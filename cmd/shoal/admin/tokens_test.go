@@ -181,6 +181,8 @@ func TestRoles(t *testing.T) {
 			path += "?client=a&topic=a"
 		case e.path == "/api/v1/topics":
 			path += "?branch=a/"
+		case e.path == "/api/v1/retained/previews":
+			body = `{"topics": ["a"]}`
 		case e.path == "/api/v1/log-level":
 			body = `{"level": "info"}`
 		case strings.HasSuffix(e.path, "/retry") || strings.HasSuffix(e.path, "/discard"):

@@ -108,11 +108,12 @@ func (r *record) toMessage(node string, start time.Time) Message {
 // previewBytes is how much of a payload a row of the tree shows.
 const previewBytes = 80
 
-// preview returns the beginning of the payload, or "" if that is not text.
-func (r *record) preview() string {
-	start := r.data[r.propertiesEnd:]
+func (r *record) preview() string { return Preview(r.data[r.propertiesEnd:], int(r.payloadBytes)) }
+
+// Preview returns the beginning of a payload, or "" if that is not text. start may have fewer bytes than the payload.
+func Preview(start []byte, payloadBytes int) string {
 	start = start[:min(len(start), previewBytes)]
-	if len(start) == int(r.payloadBytes) {
+	if len(start) == payloadBytes {
 		if !utf8.Valid(start) {
 			return ""
 		}
