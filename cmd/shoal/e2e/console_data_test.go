@@ -20,28 +20,55 @@ import (
 // breaks the Content-Security-Policy.
 func openConsole(t *testing.T, httpAddr string) *consolePage {
 	t.Helper()
-	axe, err := os.ReadFile("node/node_modules/axe-core/axe.min.js")
-	if err != nil {
-		unavailable(t, "no axe-core: cd cmd/shoal/e2e/node && npm ci")
-	}
 	chromium, err := exec.LookPath("chromium")
 	if err != nil {
 		unavailable(t, "no chromium: apt-get install chromium")
 	}
 	p := &consolePage{openPage(t, chromium, "http://"+httpAddr+"/console/")}
 	p.resize(1280, 800)
+	p.watch()
+	t.Cleanup(func() {
+		if !t.Failed() {
+			p.checkFaults()
+		}
+	})
+	return p
+}
+
+// watch loads axe-core, and begins to collect the page's faults.
+func (p *consolePage) watch() {
+	p.t.Helper()
+	axe, err := os.ReadFile("node/node_modules/axe-core/axe.min.js")
+	if err != nil {
+		unavailable(p.t, "no axe-core: cd cmd/shoal/e2e/node && npm ci")
+	}
 	p.run(string(axe) + `; window.faults = [];
 		addEventListener("securitypolicyviolation", (e) => faults.push("blocked " + e.blockedURI + " " + e.violatedDirective));
 		addEventListener("error", (e) => e.error && faults.push(e.error.stack));
 		addEventListener("unhandledrejection", (e) => faults.push(e.reason.stack))`)
-	t.Cleanup(func() {
-		if !t.Failed() {
-			if faults := p.run(`window.faults?.join("\n")`); faults != "" {
-				t.Errorf("in the page: %s", faults)
-			}
+}
+
+func (p *consolePage) checkFaults() {
+	p.t.Helper()
+	if faults := p.run(`window.faults?.join("\n")`); faults != "" {
+		p.t.Errorf("in the page: %s", faults)
+	}
+}
+
+// reload loads the page again, as its user would.
+func (p *consolePage) reload() {
+	p.t.Helper()
+	p.checkFaults()
+	p.do("Page.reload", nil, nil)
+	eventually(p.t, "the new page", func() error {
+		var r struct{ Result struct{ Value bool } }
+		err := p.try("Runtime.evaluate", map[string]any{"expression": `!window.faults && document.readyState === "complete"`}, &r)
+		if err == nil && !r.Result.Value {
+			err = fmt.Errorf("it is not loaded")
 		}
+		return err
 	})
-	return p
+	p.watch()
 }
 
 // TestConsoleShowsPayloads: the console shows each kind of payload and its changes, as text whatever it contains,
@@ -81,18 +108,18 @@ func TestConsoleShowsPayloads(t *testing.T) {
 	p.shows(".payload", `"id": 9007199254740993`)
 	p.shows(".topic", `<u>site: north\u202e`)
 	p.shows(".choices", `__proto__["a.b"][1]`)
-	p.tick("cold")
-	p.shows(".chart", "Value -4.5") // the next field is added to those that the page shows
+	p.shows(".chart", "Value -4.5")
 	p.tick("id")
+	p.shows(".chart h2", "id")
 	send(`{"cold": -3, "id": 9007199254740995, "note": "<img src=x onerror=alert(1)>\u001b`+"\u202e"+`"}`, ".topic tbody", "cold\t-4.5\t-3")
 	p.shows(".topic tbody", "gone\ttrue\tmissing")
 	p.shows(".payload", `<img src=x onerror=alert(1)>\u001b\u202e`)
-	p.shows(".chart", "Value -3")
+	p.shows(".charts", "Value -3")
 	p.look("topic with markup")
 	p.click("Older")
 	p.shows(".payload", "-4.5")
 	p.click("Follow")
-	send(`{"cold": 1e299, "id": -1e999}`, ".chart", "1e+299")
+	send(`{"cold": 1e299, "id": -1e999}`, ".charts", "1e+299")
 	send(strings.Repeat("[", 50_000)+strings.Repeat("]", 50_000), ".topic", "more than 32 levels")
 	send("["+strings.Repeat("1,", 50_000)+"1]", ".topic", "the first 2,000 lines")
 	send(strings.Repeat("long ", 150_000), ".topic", "Only the first 256 KiB")
@@ -124,6 +151,12 @@ func TestConsoleShowsPayloads(t *testing.T) {
 	p.click("All topics")
 	p.shows(".tree", "retained")
 	p.lacks("main", "ä!")
+	p.click("Retained")
+	p.shows(".count", "1 retained message")
+	if got := p.run(`fetch("/api/v1/retained/previews", {method: "POST", body: '{"topics": []}',
+		headers: {"Content-Type": "application/json", Authorization: "Bearer the token of a viewer"}}).then((r) => r.status)`); got != "403" {
+		t.Errorf("a viewer who asks for retained values gets %s", got)
+	}
 }
 
 // TestConsoleDecodesSparkplug: metrics have their aliases, and their names as soon as a birth has come.
@@ -295,12 +328,8 @@ func TestConsoleAddsAndRevokesDevice(t *testing.T) {
 	p.look("rules")
 
 	p.click("Topics")
-	p.click("plant/")
-	p.click("line-1/")
-	p.click("press-1/")
 	p.click("data")
 	p.shows(".payload", "temp")
-	p.tick("temp")
 	p.shows(".topic tbody", "seq")
 	p.look("topic")
 	p.click("All topics")
@@ -315,7 +344,6 @@ func TestConsoleAddsAndRevokesDevice(t *testing.T) {
 	oven.Publish("bakery/oven-1/heat", `{"celsius": 180.5, "time": 1798330000}`, 1)
 	p.click("bakery/oven-1/heat")
 	p.shows(".payload", "180.5")
-	p.tick("celsius")
 	oven.Publish("bakery/oven-1/heat", `{"celsius": 182, "time": 1798330001}`, 1)
 	p.shows(".chart", "Value 182")
 	if charts := p.run(`document.querySelectorAll(".chart").length`); charts != "1" {

@@ -30,7 +30,8 @@ func TestConsole(t *testing.T) {
 	defer hook.Close()
 	for _, n := range c.nodes {
 		n.flags = append(n.flags, "--http-token-file="+file)
-		n.configure(`connectors: [{name: erp, topics: [orders/+], http: {url: "` + hook.URL + `"}}]`)
+		n.configure(`{histories: [{name: orders, topics: [orders/+]}], connectors: [{name: erp, topics: [orders/+], http: {url: "` + hook.URL + `"}},
+			{name: archive, topics: [orders/done], history: orders, http: {url: "` + hook.URL + `"}}]}`)
 	}
 	c.serve()
 
@@ -150,7 +151,7 @@ func TestConsole(t *testing.T) {
 	p.shows("main", "This client has no session")
 
 	p.click("Retained")
-	p.shows("tbody", "hall/state")
+	p.shows("tbody", "hall/state\topen")
 	p.look("retained")
 	p.click("hall/state")
 	p.shows("main", "sensor <b>9</b>") // has published it
@@ -173,6 +174,12 @@ func TestConsole(t *testing.T) {
 	p.click("Send all again…")
 	p.click("Send again")
 	p.lacks("main", "12 pieces")
+	p.click("Connectors")
+	p.click("archive")
+	p.shows(".tiles", "Unread in the history")
+	p.look("connector with a history")
+	p.click("orders")
+	p.shows("main", "The configuration declares this history")
 
 	p.click("Subscriptions")
 	p.shows("main", "commands/#")

@@ -1,4 +1,4 @@
-export type Params = Record<string, string | number | boolean | undefined>;
+export type Params = Record<string, string | string[] | number | boolean | undefined>;
 
 export class Problem extends Error {
   constructor(status: number, detail: string);

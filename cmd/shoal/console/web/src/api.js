@@ -33,7 +33,7 @@ export const authorization = () => (token ? { Authorization: `Bearer ${latin(tok
 
 // send returns the answer. It throws a Problem, or what signal was aborted with.
 async function send(method, path, params, { body, signal } = {}) {
-  const query = new URLSearchParams(Object.entries(params ?? {}).filter(([, v]) => v !== undefined && v !== ""));
+  const query = new URLSearchParams(Object.entries(params ?? {}).flatMap(([name, values]) => [values].flat().map((v) => [name, v])).filter(([, v]) => v !== undefined && v !== ""));
   const headers = authorization();
   if (body) headers["Content-Type"] = "application/json";
   const late = AbortSignal.timeout(patience);

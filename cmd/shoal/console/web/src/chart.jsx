@@ -3,7 +3,7 @@ import uPlot from "uplot";
 import { clock } from "./format.js";
 
 // colour returns a colour of style.css as a canvas wants it.
-function colour(element, name) {
+export function colour(element, name) {
   const probe = element.appendChild(document.createElement("i"));
   probe.style.color = `var(${name})`;
   const value = getComputedStyle(probe).color;
@@ -12,7 +12,7 @@ function colour(element, name) {
 }
 
 // useColours changes when the colours do, which a canvas does not notice.
-function useColours() {
+export function useColours() {
   const [colours, setColours] = useState(0);
   useLayoutEffect(() => {
     const changed = () => setColours((n) => n + 1);
@@ -28,13 +28,15 @@ function useColours() {
 }
 
 const font = "12px system-ui, sans-serif";
+
+export const axisOf = (element) => ({ font, stroke: colour(element, "--muted"), grid: { stroke: colour(element, "--line"), width: 1 }, ticks: { show: false } });
+
 const steps = [1, 5, 10, 30, 60, 120, 300, 600, 900, 1800, 3600, 10800, 21600, 86400]; // seconds between marks of the time axis
 const powers = Array.from({ length: 16 }, (_, n) => 10 ** n);
 
 // Chart draws figures over time. data has the times in seconds, and then one array for each of
 // series. With whole the figures are whole numbers.
-// With fit the y axis covers only the values, and each has a point if there is room.
-export function Chart({ title, series, data, format, whole, fit, note }) {
+export function Chart({ title, series, data, format, whole, note }) {
   const box = useRef();
   const plot = useRef();
   const [pointed, setPointed] = useState(null); // the index under the pointer
@@ -42,19 +44,19 @@ export function Chart({ title, series, data, format, whole, fit, note }) {
   useLayoutEffect(() => {
     const element = box.current;
     const height = 180;
-    const axis = { font, stroke: colour(element, "--muted"), grid: { stroke: colour(element, "--line"), width: 1 }, ticks: { show: false } };
+    const axis = axisOf(element);
     const u = new uPlot({
       width: element.clientWidth,
       height,
       padding: [8, 28, 0, 0],
       legend: { show: false },
       cursor: { drag: { x: false, y: false }, points: { size: 6 } },
-      scales: { x: { range: (u) => period(u.data[0]) }, y: { range: (_, min, max) => span(min, max, fit) } },
+      scales: { x: { range: (u) => period(u.data[0]) }, y: { range: (_u, _min, max) => [0, max > 0 ? max * 1.1 : 1] } },
       axes: [
         { ...axis, values: (_, times) => times.map((t) => clock(t * 1000)), space: 80, size: 28, incrs: steps },
         { ...axis, values: (_, values) => values.map(format), size: (_, texts) => Math.max(72, ...(texts ?? []).map((t) => 7 * t.length + 16)), ...(whole && { incrs: [1, 2, 5].flatMap((n) => powers.map((p) => n * p)).sort((a, b) => a - b) }) },
       ],
-      series: [{}, ...series.map((s) => ({ stroke: colour(element, s.colour), width: 1.75, points: fit ? { size: 5, fill: colour(element, s.colour) } : { show: false }, spanGaps: true }))],
+      series: [{}, ...series.map((s) => ({ stroke: colour(element, s.colour), width: 1.75, points: { show: false }, spanGaps: true }))],
       hooks: { setCursor: [(u) => setPointed(u.cursor.idx ?? null)] },
     }, data, element);
     const resized = new ResizeObserver(() => u.setSize({ width: element.clientWidth, height }));
@@ -64,7 +66,7 @@ export function Chart({ title, series, data, format, whole, fit, note }) {
       resized.disconnect();
       u.destroy();
     };
-  }, [colours, fit]);
+  }, [colours]);
   useLayoutEffect(() => plot.current.setData(data), data); // new figures come in new arrays
 
   const i = pointed ?? data[0].length - 1;
@@ -85,12 +87,4 @@ export function Chart({ title, series, data, format, whole, fit, note }) {
 function period(times) {
   const end = times.at(-1) ?? Date.now() / 1000;
   return [Math.min(times[0] ?? end, end - 10), end];
-}
-
-// span returns what the y axis shows. With fit it shows changes, otherwise it begins at 0.
-function span(min, max, fit) {
-  if (min == null) return [0, 1];
-  if (!fit) return [0, max > 0 ? max * 1.1 : 1];
-  const room = max > min ? Math.max((max - min) * 0.1, Math.abs(max) * 1e-12) : Math.abs(max) * 0.1 || 1;
-  return [min - room, max + room];
 }

@@ -52,9 +52,9 @@ export function Connectors() {
             <tr key={c.name}>
               <th scope="row" class="id"><a href={href("connectors", c.name)}>{c.name}</a></th>
               <td class="optional">{c.kind}</td>
-              <td><State of={c} /></td>
+              <td><State of={c} />{c.rewinding && <Badge>rewinding</Badge>}</td>
               <td class="optional">{c.node}</td>
-              <td class="number">{count(c.queued)}</td>
+              <td class="number">{count(c.queued)}{c.history_unread > 0 && <div class="muted description">{count(c.history_unread)} unread</div>}</td>
               <td class="number optional">{oldest(c)}</td>
               <td class="number optional">{fullIn(c)}</td>
               <td class="number">{count(c.set_aside)}</td>
@@ -87,10 +87,12 @@ export function Connector({ route: { item: name } }) {
           <dl class="tiles">
             <Tile label="State" value={c.state} tone={tones[c.state]} note={c.node && `on node ${c.node}`} />
             <Tile label="Queued" value={count(c.queued)} note={ofLimit(c.max_queued, count, "; ") + bytes(c.queued_bytes)} />
+            {c.history && <Tile label="Unread in the history" value={count(c.history_unread ?? 0)} note="of any topic" />}
             <Tile label="Oldest" value={oldest(c)} />
             <Tile label="Full in" value={fullIn(c)} />
             <Tile label="Set aside" value={count(c.set_aside)} />
           </dl>
+          {c.history && <Notice tone="plain">It reads its messages from history <a href={href("histories", c.history)}>{c.history}</a>.{c.rewinding && " It is rewinding: it writes a range again."}</Notice>}
           {c.last_error && !c.reason && <p class="muted">The last error was at {clock(c.last_error_at)}: {visible(c.last_error)}.</p>}
           {c.set_aside > 0 && <SetAside name={name} changed={poll.reload} />}
           <Queue key={name} of={{ connector: name }} />

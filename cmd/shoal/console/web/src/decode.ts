@@ -1,6 +1,5 @@
 // Turns payloads into text. Clients choose them, so the work and the result are bounded.
 import { visible } from "./format.js";
-import type { RetainedMessage } from "./model.ts";
 
 export const maxDepth = 32;
 export const maxLines = 2000;
@@ -38,7 +37,7 @@ export function fromBase64(text = ""): Uint8Array {
   return bytes;
 }
 
-export const bytesOf = (m: RetainedMessage): Uint8Array => (m.payload === undefined ? fromBase64(m.payload_base64) : new TextEncoder().encode(m.payload));
+export const bytesOf = (m: { payload?: string; payload_base64?: string }): Uint8Array => (m.payload === undefined ? fromBase64(m.payload_base64) : new TextEncoder().encode(m.payload));
 
 // decode reads a payload. If it is cut, it may end within a character.
 export function decode(bytes: Uint8Array, cut = false, sparkplug?: string): Decoded {
@@ -129,6 +128,20 @@ function pathOf(parent: string, quoted: string): string {
   const key = shorten(quoted.slice(1, -1), maxKeyLength);
   if (!/^[\p{L}\p{N}_$@-]+$/u.test(key)) return `${parent}["${key}"]`;
   return parent ? `${parent}.${key}` : key;
+}
+
+// apiField returns a path as the API wants it: a["x.y"][0] becomes a.x\.y.0. The API cannot name an empty key, and a
+// path lacks the end of a long one.
+export function apiField(path: string): string | undefined {
+  const keys = [];
+  const step = /\.?([\p{L}\p{N}_$@-]+)|\[(\d+)\]|\[("(?:[^"\\]|\\.)+")\]/uy;
+  while (step.lastIndex < path.length) {
+    const [, name, index, quoted] = step.exec(path) ?? [];
+    const key = name ?? index ?? (quoted && quoted.length <= maxKeyLength + 2 && isJSON(quoted) ? JSON.parse(quoted) as string : undefined);
+    if (key === undefined) return undefined;
+    keys.push(key.replace(/[.[\]\\]/g, "\\$&"));
+  }
+  return keys.join(".");
 }
 
 // numberOf returns the figure in a value: a number, also in quotes, or 1 and 0 for true and false.

@@ -98,6 +98,6 @@ const ProblemList = ({ problems }: { problems: HealthProblem[] }): VNode | null 
 
 function AffectedLink({ kind, name = "" }: Affected): VNode {
   if (kind === "cluster") return <>the whole cluster</>;
-  const page = { client: href("clients", name), connector: href("connectors", name), user: href("users", name), node: href("cluster"), shard: href("cluster") }[kind];
+  const page = { client: href("clients", name), connector: href("connectors", name), history: href("histories", name), user: href("users", name), node: href("cluster"), shard: href("cluster") }[kind];
   return <>{kind !== "shard" && `${kind} `}{page ? <a class="id" href={page}>{shown(name)}</a> : <span class="id">{shown(name)}</span>}</>;
 }

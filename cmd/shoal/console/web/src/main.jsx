@@ -10,6 +10,7 @@ import { Connector, Connectors } from "./connectors.jsx";
 import { Devices } from "./devices.tsx";
 import { Explain } from "./explain.jsx";
 import { HealthBadge, useHealth } from "./health.tsx";
+import { Histories, HistoryPage } from "./histories.tsx";
 import { href, usePoll, useRoute } from "./hooks.js";
 import { Menu } from "./menu.tsx";
 import { Message } from "./message.jsx";
@@ -44,6 +45,7 @@ const views = {
   Messages: {
     topics: ["Topics", Topics],
     retained: ["Retained", Retained, Message],
+    histories: ["Histories", Histories, HistoryPage],
     connectors: ["Connectors", Connectors, Connector],
   },
   Access: {

@@ -3,12 +3,13 @@ import { useRef } from "preact/hooks";
 import { get, Problem } from "./api.js";
 import { bytesOf, commonEnds, decode, type Decoded, fromBase64 } from "./decode.ts";
 import { type Poll, usePoll } from "./hooks.js";
-import type { Properties, RetainedMessage, SilentNode, TopicMessage, TopicMessages } from "./model.ts";
+import type { HistoryMessage, Properties, RetainedMessage, SilentNode, TopicMessage, TopicMessages } from "./model.ts";
 
 export interface Message {
   time: number;
-  // node is missing for a retained message that was read from the store.
+  // node is missing for a message that was read from the retained ones, or from the history that is named.
   node?: string;
+  history?: string;
   publisher?: string;
   qos: number;
   retain?: boolean;
@@ -18,7 +19,7 @@ export interface Message {
   payload: Decoded;
 }
 
-export interface History {
+export interface Collected {
   messages: Message[]; // the oldest first
   skipped?: boolean;
   // interrupted means that the page did not ask for so long that the nodes stopped keeping the messages.
@@ -32,8 +33,8 @@ const retainedEvery = 5000; // milliseconds
 const followTime = 10_000; // as in package topics
 
 // useMessages collects the messages of a topic. A component must not change the topic.
-export function useMessages(topic: string): Poll<History> {
-  const state = useRef<{ history: History; cursor?: string; askedAt?: number; refusal?: Problem; retainedAt: number }>({ history: { messages: [] }, retainedAt: 0 }).current;
+export function useMessages(topic: string): Poll<Collected> {
+  const state = useRef<{ collected: Collected; cursor?: string; askedAt?: number; refusal?: Problem; retainedAt: number }>({ collected: { messages: [] }, retainedAt: 0 }).current;
   return usePoll(async (signal) => {
     if (state.refusal) throw state.refusal; // each refusal is a line in the audit log
     let page;
@@ -43,17 +44,17 @@ export function useMessages(topic: string): Poll<History> {
       if (error instanceof Problem && (error.status === 400 || error.status === 403)) state.refusal = error;
       throw error;
     }
-    let messages = page.items.length ? [...state.history.messages, ...page.items.map(fromLive)] : state.history.messages;
+    let messages = page.items.length ? [...state.collected.messages, ...page.items.map(fromLive)] : state.collected.messages;
     if (messages.length === 0 && Date.now() - state.retainedAt > retainedEvery || state.cursor === undefined) {
       state.retainedAt = Date.now();
       const stored = await get<RetainedMessage>("retained/message", { topic }, signal).then(fromRetained, () => undefined);
       if (stored) messages = withRetained(messages, stored);
     }
-    const interrupted = state.history.interrupted === true || (page.items.length > 0 && Date.now() - (state.askedAt ?? Infinity) > followTime);
+    const interrupted = state.collected.interrupted === true || (page.items.length > 0 && Date.now() - (state.askedAt ?? Infinity) > followTime);
     state.cursor = page.next;
     state.askedAt = Date.now();
-    state.history = { messages: latest(messages), skipped: state.history.skipped ?? page.skipped, interrupted, silent: page.silent };
-    return state.history;
+    state.collected = { messages: latest(messages), skipped: state.collected.skipped ?? page.skipped, interrupted, silent: page.silent };
+    return state.collected;
   }, 1000, []);
 }
 
@@ -67,6 +68,12 @@ function fromRetained(m: RetainedMessage): Message {
   const bytes = bytesOf(m);
   const properties = { ...m.properties, expiry_seconds: m.expires_seconds };
   return { time: Date.now() - 1000 * m.age_seconds, publisher: m.publisher, qos: m.qos, retain: true, size: bytes.length, properties, payload: decode(bytes, false, m.sparkplug) };
+}
+
+export function fromHistory(m: HistoryMessage, history: string): Message {
+  const bytes = bytesOf(m);
+  const { publisher, qos, retain, properties } = m;
+  return { time: Date.parse(m.time), history, publisher, qos, retain, properties, size: bytes.length, payload: decode(bytes) };
 }
 
 // withRetained adds the retained message, unless it is among the others. It completes one that is cut.

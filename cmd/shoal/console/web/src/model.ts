@@ -75,6 +75,41 @@ export interface RetainedMessage {
   properties?: Properties;
 }
 
+export interface History {
+  name: string;
+  topics: string[];
+  max_age_seconds?: number;
+  max_bytes: number;
+  declared?: boolean;
+  shard: string;
+  node: string;
+  messages: number;
+  bytes: number;
+  disk_bytes: number;
+  oldest?: string;
+  newest?: string;
+  removed_for_age: number;
+  removed_for_size: number;
+  removed_for_disk: number;
+  missing?: number;
+}
+
+export interface HistoryMessage {
+  time: string;
+  publisher?: string;
+  qos: number;
+  retain?: boolean;
+  payload?: string;
+  payload_base64?: string;
+  properties?: Properties;
+}
+
+export interface HistoryStats {
+  items: { topic: string; start: string; count: number; min: number; mean: number; max: number }[];
+  next?: string;
+  missed?: number;
+}
+
 export interface TraceEvent {
   time: string;
   node: string;

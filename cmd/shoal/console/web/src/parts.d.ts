@@ -20,7 +20,7 @@ export interface List {
 
 export function Page(props: Parent & { title: string; intro?: ComponentChildren; actions?: ComponentChildren }): VNode;
 export function Badge(props: Parent & { tone?: Tone }): VNode;
-export function Notice(props: Parent & { tone?: Tone }): VNode;
+export function Notice(props: Parent & { tone?: Tone | "plain" }): VNode;
 export function Stale(props: { error?: Problem; at?: number }): VNode;
 export function Tile(props: { label: string; value: ComponentChildren; note?: ComponentChildren; tone?: Tone }): VNode;
 export function Scroll(props: Parent & { label: string }): VNode;

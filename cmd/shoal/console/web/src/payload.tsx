@@ -37,7 +37,7 @@ export function Payload({ payload, before }: { payload: Decoded; before?: Decode
         <div class="segments" role="group" aria-label="Show the payload as">
           {forms.map((f) => <button key={f} aria-pressed={f === form} disabled={f === "JSON" && !payload.lines} onClick={() => setChosen(f)}>{f === "JSON" && payload.sparkplug ? "Sparkplug B" : f}</button>)}
         </div>
-        <button class="quiet" onClick={() => save(payload.bytes)}>Save as a file</button>
+        <button class="quiet" onClick={() => save("payload.bin", new Blob([payload.bytes.slice()], { type: "application/octet-stream" }))}>Save as a file</button>
       </div>
       {payload.bytes.length === 0 ? <p class="card payload muted">The payload is empty.</p>
         : <pre class={`card payload ${form.toLowerCase()}`} tabIndex={0} role="region" aria-label="Payload">{body}</pre>}
@@ -55,10 +55,10 @@ function JSONLine({ line: l, changed }: { line: Line; changed: boolean }): VNode
   return <>{"  ".repeat(l.depth)}{l.key && <><bdi>{shown(l.key)}</bdi>: </>}{changed ? <mark>{value}</mark> : value}{l.comma && ","}{"\n"}</>;
 }
 
-function save(data: Uint8Array): void {
+export function save(name: string, data: Blob): void {
   const link = document.createElement("a");
-  link.href = URL.createObjectURL(new Blob([data.slice()], { type: "application/octet-stream" }));
-  link.download = "payload.bin";
+  link.href = URL.createObjectURL(data);
+  link.download = name;
   link.click();
   setTimeout(() => URL.revokeObjectURL(link.href), 10_000);
 }

@@ -2,6 +2,7 @@ import { bytes, seconds, visible } from "./format.js";
 import { href, useFilters } from "./hooks.js";
 import { expires } from "./message.jsx";
 import { Field, More, Page, Scroll, Search } from "./parts.jsx";
+import { usePreviews } from "./previews.ts";
 import { Count, Th, useTable } from "./table.tsx";
 
 const columns = { topic: (m) => m.topic, age: (m) => m.age_seconds, size: (m) => m.bytes, qos: (m) => m.qos, expires: (m) => m.expires_seconds };
@@ -9,6 +10,8 @@ const columns = { topic: (m) => m.topic, age: (m) => m.age_seconds, size: (m) =>
 export function Retained({ route }) {
   const { filters, type } = useFilters(route);
   const list = useTable("retained", { filter: filters.filter, all: true }, columns);
+  const valueOf = usePreviews(list.items.map((m) => m.topic), list.at);
+  const hasValues = list.items.some((m) => valueOf(m.topic)); // not for a role that may not read them
   return (
     <Page title="Retained" intro="The cluster keeps the last retained message of each topic for new subscribers." actions={<button onClick={list.reload}>Refresh</button>}>
       <form class="filters" role="search" onSubmit={(e) => e.preventDefault()}>
@@ -22,13 +25,14 @@ export function Retained({ route }) {
         <table>
           <thead>
             <tr>
-              <Th table={list} by="topic">Topic</Th><Th table={list} by="age" class="number">Age</Th><Th table={list} by="size" class="number">Size</Th>
+              <Th table={list} by="topic">Topic</Th>{hasValues && <th scope="col">Value</th>}<Th table={list} by="age" class="number">Age</Th><Th table={list} by="size" class="number">Size</Th>
               <Th table={list} by="qos" class="number optional">QoS</Th><Th table={list} by="expires" class="optional">Expires</Th>
             </tr>
           </thead>
           <tbody>{list.items.map((m) => (
             <tr key={m.topic}>
               <th scope="row" class="id"><a href={href("retained", m.topic)}>{visible(m.topic)}</a></th>
+              {hasValues && <td class="id">{visible(valueOf(m.topic) ?? "")}</td>}
               <td class="number">{seconds(m.age_seconds)}</td>
               <td class="number">{bytes(m.bytes)}</td>
               <td class="number optional">{m.qos}</td>

@@ -1,13 +1,14 @@
 import type { VNode } from "preact";
-import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
-import { Chart } from "./chart.jsx";
-import { numberOf, shown } from "./decode.ts";
-import { bytes, count, plural } from "./format.js";
-import { href } from "./hooks.js";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import { Charts } from "./charts.tsx";
+import { shown } from "./decode.ts";
+import { bytes, count } from "./format.js";
+import { href, type RouteParams } from "./hooks.js";
 import { type Message, useMessages } from "./messages.ts";
 import type { SilentNode } from "./model.ts";
 import { Badge, Notice, Stale } from "./parts.jsx";
-import { Changes, fieldName, Payload, PropertyFacts } from "./payload.tsx";
+import { keeping, useHistories, useLastMessage } from "./past.ts";
+import { Changes, Payload, PropertyFacts } from "./payload.tsx";
 
 export const Silent = ({ nodes = [] }: { nodes?: SilentNode[] }): VNode => (
   <>{nodes.map((n) => <Notice key={n.node}>Messages that are published at node {n.node} are missing: {n.reason}.</Notice>)}</>
@@ -15,19 +16,24 @@ export const Silent = ({ nodes = [] }: { nodes?: SilentNode[] }): VNode => (
 
 interface Props {
   topic: string;
-  // fields are the paths of the fields to chart.
-  fields: string[];
-  setFields: (fields: string[]) => void;
+  // now is the cluster's time.
+  now: number;
+  params: RouteParams;
+  set: (change: RouteParams) => void;
   publish: () => void;
 }
 
-// Topic shows the messages of one topic: the latest, or an earlier one that the user has chosen.
-export function Topic({ topic, fields, setFields, publish }: Props): VNode {
+// Topic shows the charts of one topic, and its messages: the latest, or an earlier one that the user has chosen.
+export function Topic({ topic, now, params, set, publish }: Props): VNode {
   const { data, error, at } = useMessages(topic);
+  const histories = useHistories();
+  const isQuiet = data?.messages.length === 0;
+  const history = isQuiet ? keeping(histories.data?.items ?? [], topic, params.history)[0] : undefined;
+  const last = useLastMessage(history, topic);
   const [paused, setPaused] = useState<{ messages: Message[]; index: number }>();
   const heading = useRef<HTMLHeadingElement>(null);
   useLayoutEffect(() => heading.current?.scrollIntoView({ block: "nearest" }), []);
-  const messages = paused?.messages ?? data?.messages ?? [];
+  const messages = paused?.messages ?? (isQuiet && last.data ? [last.data] : data?.messages ?? []);
   const index = paused?.index ?? messages.length - 1;
   const [message, before] = [messages[index], messages[index - 1]];
   return (
@@ -44,7 +50,9 @@ export function Topic({ topic, fields, setFields, publish }: Props): VNode {
       {data?.skipped && <Notice>Messages came faster than the console fetches them, so it shows a sample. Subscribers are not affected.</Notice>}
       {data?.interrupted && <p class="hint">Messages from while this page was hidden or had no answer may be missing.</p>}
       <Silent nodes={data?.silent} />
-      {data && !message && <p class="muted" role="status">Waiting for the first message.</p>}
+      {data && <Charts topic={topic} messages={messages} current={message} histories={histories} now={now} params={params} set={set} />}
+      {last.error && <Notice tone="bad">The last message of the history is unknown: {shown(last.error.message, 500)}.</Notice>}
+      {data && !message && <p class="muted" role="status">{history && last.data === undefined && !last.error ? `Searching history ${history.name}…` : "Waiting for the first message."}</p>}
       {message && <>
         <div class="toolbar">
           <div class="segments" role="group" aria-label="Messages">
@@ -52,14 +60,12 @@ export function Topic({ topic, fields, setFields, publish }: Props): VNode {
             <button disabled={index === messages.length - 1} onClick={() => setPaused({ messages, index: index + 1 })}>Newer</button>
             <button onClick={() => setPaused(paused ? undefined : { messages, index })}>{paused ? "Follow" : "Pause"}</button>
           </div>
-          <span class="hint">Message {count(index + 1)} of {count(messages.length)}</span>
+          <span class="hint">{message.history ? `The last message in history ${message.history}` : `Message ${count(index + 1)} of ${count(messages.length)}`}</span>
         </div>
         {message.truncated && <Notice>{message.payload.bytes.length < message.size
           ? `Only the first ${bytes(message.payload.bytes.length)} of this payload were kept.` : "The publisher or the properties of this message were not kept."} While a topic is open, up to 256 KiB of each message are kept.</Notice>}
         <Payload payload={message.payload} before={before?.payload} />
         <Facts message={message} />
-        <h3>Chart</h3>
-        <Charts messages={messages} current={message} fields={fields} setFields={setFields} />
         <h3>Changes since the message before</h3>
         {before ? <Changes before={before.payload} now={message.payload} /> : <p class="muted">This is the first message that the console has seen.</p>}
       </>}
@@ -76,48 +82,3 @@ const Facts = ({ message: m }: { message: Message }): VNode => (
     <PropertyFacts properties={m.properties} />
   </dl>
 );
-
-const maxChoices = 200;
-const maxCharts = 8;
-
-// Charts has a chart for each chosen field, because fields differ in their units.
-function Charts({ messages, current, fields, setFields }: { messages: Message[]; current: Message } & Pick<Props, "fields" | "setFields">): VNode {
-  const figures = [...current.payload.fields].filter(([, token]) => numberOf(token) !== undefined).map(([path]) => path);
-  const choices = [...new Set([...figures.slice(0, maxChoices), ...fields])];
-  if (choices.length === 0) return <p class="muted">This payload has no numbers.</p>;
-  return (
-    <>
-      <fieldset class="choices">
-        <legend>Choose the fields to chart{figures.length > maxChoices && ` (the first ${maxChoices} of ${plural(figures.length, "number")})`}</legend>
-        {choices.map((path) => {
-          const chosen = fields.includes(path);
-          return (
-            <label key={path} class="id">
-              <input type="checkbox" checked={chosen} disabled={!chosen && fields.length >= maxCharts}
-                onChange={() => setFields(chosen ? fields.filter((f) => f !== path) : [...fields, path])} />
-              {fieldName(path)}
-            </label>
-          );
-        })}
-      </fieldset>
-      <div class="charts">{fields.slice(0, maxCharts).map((path) => <FieldChart key={path} messages={messages} path={path} />)}</div>
-    </>
-  );
-}
-
-const plain = new Intl.NumberFormat("en", { maximumSignificantDigits: 15 });
-
-const figure = (n: number): string => (n !== 0 && (Math.abs(n) >= 1e15 || Math.abs(n) < 1e-6) ? Number(n.toPrecision(10)).toExponential() : plain.format(n));
-
-function FieldChart({ messages, path }: { messages: Message[]; path: string }): VNode {
-  const data = useMemo((): [number[], number[]] => {
-    const points = messages.flatMap((m) => {
-      const value = numberOf(m.payload.fields.get(path));
-      return value === undefined ? [] : [{ time: m.time / 1000, value, stored: !m.node }];
-    }).sort((a, b) => a.time - b.time); // the clocks of nodes differ
-    const live = points.filter((p) => !p.stored); // an old retained message would squeeze them into a corner
-    const drawn = live.length > 1 ? live : points;
-    return [drawn.map((p) => p.time), drawn.map((p) => p.value)];
-  }, [messages, path]);
-  return <Chart fit title={fieldName(path)} series={[{ label: "Value", colour: "--series-1" }]} data={data} format={figure} />;
-}

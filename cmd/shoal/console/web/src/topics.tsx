@@ -1,16 +1,22 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { get, type Params } from "./api.js";
+import { searchParams } from "./compare.tsx";
 import { shown } from "./decode.ts";
 import { brief, clock, count, plural } from "./format.js";
+import type { Health } from "./health.tsx";
 import { href, type Poll, type Route, type RouteParams, useFilters, usePoll } from "./hooks.js";
 import type { TopicList, TopicRow } from "./model.ts";
 import { Badge, Field, Notice, Page, Search, Stale } from "./parts.jsx";
+import { usePreviews } from "./previews.ts";
 import { Publish } from "./publish.tsx";
 import { Silent, Topic } from "./topic.tsx";
 
 const firstRows = 100;
 const maxRows = 1000; // the API's limit
+// The first levels of a small tree are open, so that a topic takes one click. Each open branch makes its own requests.
+const smallTree = 60;
+const openLevels = 4;
 
 // Level is one list of the tree. The node counts and sorts, so the browser has only the rows that it shows.
 interface Level extends Poll<TopicList> {
@@ -30,22 +36,23 @@ function useLevel(params: Params, every: number): Level {
   return { ...poll, data: poll.data ?? (kept?.key === key ? kept.data : undefined), more: limit < maxRows ? more : undefined };
 }
 
-// fieldsOf reads the charted fields from the URL, where they are a list in JSON.
-function fieldsOf(params: RouteParams): string[] {
-  try {
-    const list: unknown = JSON.parse(params.fields ?? "[]");
-    return Array.isArray(list) ? list.filter((f) => typeof f === "string") : [];
-  } catch {
-    return [];
-  }
+// The browser's clock may be wrong. A smaller difference from the node's may be the age of its answer.
+const maxClockError = 10_000;
+
+function clusterTime({ report, at }: Health): number {
+  const error = report && at ? at - Date.parse(report.time) : 0;
+  return Date.now() - (Math.abs(error) > maxClockError ? error : 0);
 }
 
+// otherTopic is the change of the link that opens a topic. The range stays.
+const otherTopic = (topic: string): RouteParams => ({ topic, fields: "", with: "", history: "" });
+
 // Topics is the tree of all topics, and beside it the chosen one.
-export function Topics({ route }: { route: Route }): VNode {
+export function Topics({ route, health }: { route: Route; health: Health }): VNode {
   const { filters, set, type } = useFilters(route);
   const { filter = "", sort, topic } = filters;
-  const isFilter = /(^|\/)(\+(\/|$)|#$)/.test(filter);
-  const top = useLevel({ sort, [isFilter ? "filter" : "search"]: filter }, 1000);
+  const isFilter = "filter" in searchParams(filter);
+  const top = useLevel({ sort, ...searchParams(filter) }, 1000);
   const [publishTo, setPublishTo] = useState<string>();
   const list = top.data;
   return (
@@ -67,14 +74,14 @@ export function Topics({ route }: { route: Route }): VNode {
             <p class="hint summary">{plural(list.total.topics, "topic")}, {count(list.total.retained)} retained · {plural(list.total.messages, "message")} since {clock(Date.parse(list.since))} · {brief(list.total.rate)}/s</p>
             {list.items.length > 0 ? <div class="tree card">
               <div class="row head" aria-hidden="true"><span>Topic</span><span>Messages</span><span>Rate</span></div>
-              <Rows level={top} branch="" params={filters} />
+              <Rows level={top} branch="" params={filters} isSmall={list.total.topics <= smallTree} />
             </div> : <p class="muted" role="status">{filter ? "No topic matches so far." : "Nothing was published since then, and nothing is retained."}</p>}
-            {filter && !isFilter && (list.items.length === 0 || list.full) && <p class="more"><a href={href(route.view, undefined, { ...filters, topic: filter, fields: "" })}>Wait for messages of exactly this topic</a></p>}
+            {filter && !isFilter && (list.items.length === 0 || list.full) && <p class="more"><a href={href(route.view, undefined, { ...filters, ...otherTopic(filter) })}>Wait for messages of exactly this topic</a></p>}
           </>}
         </section>
         {topic ? <div>
           <p class="back"><a href={href(route.view, undefined, { filter, sort })}>All topics</a></p>
-          <Topic key={topic} topic={topic} fields={fieldsOf(filters)} setFields={(f) => set({ fields: f.length ? JSON.stringify(f) : "" })} publish={() => setPublishTo(topic)} />
+          <Topic key={topic} topic={topic} now={clusterTime(health)} params={filters} set={set} publish={() => setPublishTo(topic)} />
         </div> : <p class="placeholder muted">Choose a topic to see its messages.</p>}
       </div>
       {publishTo !== undefined && <Publish topic={publishTo} close={() => setPublishTo(undefined)} />}
@@ -93,13 +100,15 @@ interface Place {
   // branch is the beginning of all names in the list.
   branch: string;
   params: RouteParams;
+  isSmall: boolean;
 }
 
 function Rows({ level, ...place }: { level: Level } & Place): VNode {
   const { items = [], more = 0 } = level.data ?? {};
+  const retainedValue = usePreviews(items.filter((row) => !row.branch && row.retained > 0 && !row.preview).map((row) => row.name));
   return (
     <ul>
-      {items.map((row) => (row.branch ? <Branch key={`b${row.name}`} row={row} {...place} /> : <Leaf key={`t${row.name}`} row={row} {...place} />))}
+      {items.map((row) => (row.branch ? <Branch key={`b${row.name}`} row={row} {...place} /> : <Leaf key={`t${row.name}`} row={{ ...row, preview: row.preview ?? retainedValue(row.name) }} {...place} />))}
       {more > 0 && <li class="rest hint">{count(more)} more. {level.more ? <button class="quiet" onClick={level.more}>Show more</button> : "Search to find them."}</li>}
     </ul>
   );
@@ -115,20 +124,19 @@ const Figures = ({ row }: { row: TopicRow }): VNode => (
   </>
 );
 
-function Branch({ row, branch, params }: { row: TopicRow } & Place): VNode {
-  const [toggled, setToggled] = useState<boolean>();
-  const [hadTopic] = useState(params.topic?.startsWith(row.name) ?? false); // a link to a topic opens the way to it
-  const open = toggled ?? hadTopic;
+function Branch({ row, branch, params, isSmall }: { row: TopicRow } & Place): VNode {
+  const hasTopic = params.topic?.startsWith(row.name) ?? false; // a link to a topic opens the way to it
+  const [open, setOpen] = useState(hasTopic || (isSmall && row.name.split("/").length - 1 <= openLevels));
   return (
     <li>
       <div class="row">
         <span class="name">
-          <button class="twist" aria-expanded={open} onClick={() => setToggled(!open)}>{label(row.name, branch)}</button>
+          <button class="twist" aria-expanded={open} onClick={() => setOpen(!open)}>{label(row.name, branch)}</button>
           <small>{plural(row.topics, "topic")}</small>
         </span>
         <Figures row={row} />
       </div>
-      {open && <Below branch={row.name} params={params} />}
+      {open && <Below branch={row.name} params={params} isSmall={isSmall} />}
     </li>
   );
 }
@@ -141,7 +149,7 @@ const Leaf = ({ row, branch, params }: { row: TopicRow } & Place): VNode => (
   <li>
     <div class={`row ${row.name === params.topic ? "current" : ""}`}>
       <span class="name leaf">
-        <a href={href("topics", undefined, { ...params, topic: row.name, fields: "" })} aria-current={row.name === params.topic ? "true" : undefined}>{label(row.name, branch)}</a>
+        <a href={href("topics", undefined, { ...params, ...otherTopic(row.name) })} aria-current={row.name === params.topic ? "true" : undefined}>{label(row.name, branch)}</a>
         {row.retained > 0 && <Badge>retained</Badge>}
         {row.preview && <small class="preview">{shown(row.preview)}</small>}
       </span>

@@ -1,0 +1,17 @@
+// CSV for spreadsheets, by the rules of the commands: see TextCell in package userlist.
+import { visible } from "./format.js";
+
+const formulaLike = /^['\s]*[-=+@＝＋－＠]/u;
+const valueLike = /^['\s]*([\d#%]|[.,(\p{Sc}] ?\d|(true|false|wahr|falsch)$|(jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)[a-z]*[-/. ]*\d+$)/iu;
+
+// textCell returns a cell that a spreadsheet takes for text. It is always quoted, because some split at semicolons.
+function textCell(text: string): string {
+  text = visible(text);
+  return `"${formulaLike.test(text) || valueLike.test(text) ? "'" : ""}${text.replaceAll('"', '""')}"`;
+}
+
+const cell = (value: string | number | Date): string => (typeof value === "string" ? textCell(value) : value instanceof Date ? value.toISOString() : String(value));
+
+// csv begins with a byte order mark, without which Excel does not read UTF-8.
+export const csv = (head: string[], rows: (string | number | Date)[][]): Blob =>
+  new Blob(["\ufeff", ...[head, ...rows.map((row) => row.map(cell))].map((cells) => `${cells.join(",")}\r\n`)], { type: "text/csv" });

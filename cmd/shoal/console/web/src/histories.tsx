@@ -1,0 +1,151 @@
+import type { VNode } from "preact";
+import { useState } from "preact/hooks";
+import { get, post, Problem } from "./api.js";
+import { shown } from "./decode.ts";
+import { Check, FormDialog, Input, type Values } from "./form.tsx";
+import { bytes, count, leaderless, plural, seconds } from "./format.js";
+import { type Health, ProblemsOf } from "./health.tsx";
+import { href, type Route, usePoll } from "./hooks.js";
+import type { History } from "./model.ts";
+import { Confirm, Field, Notice, Page, Scroll, Stale, Tile } from "./parts.jsx";
+import { useHistories } from "./past.ts";
+import { amountText, parseAmount, timeUnits, type Units } from "./range.ts";
+import { type Columns, Th, useSort } from "./table.tsx";
+import { date } from "./text.tsx";
+
+const sizeUnits: Units = [["TiB", 2 ** 40], ["GiB", 2 ** 30], ["MiB", 2 ** 20], ["KiB", 2 ** 10], ["B", 1]];
+
+const columns: Columns<History> = {
+  name: (h) => h.name, messages: (h) => h.messages, size: (h) => h.bytes, oldest: (h) => (h.oldest ? -Date.parse(h.oldest) : undefined), age: (h) => h.max_age_seconds,
+};
+
+const maxAge = (h: History): string => (h.max_age_seconds ? seconds(h.max_age_seconds) : "no limit");
+const dateOf = (time?: string): string => (time ? date(time) : "–");
+
+const Filters = ({ topics }: { topics: string[] }): VNode => (
+  <>{topics.map((f, i) => <>{i > 0 && ", "}<a class="id" href={href("topics", undefined, /[+#]/.test(f) ? { filter: f } : { topic: f })}>{shown(f)}</a></>)}</>
+);
+
+const listedFilters = 3;
+
+export function Histories(): VNode {
+  const poll = useHistories();
+  const { items, missing = [] } = poll.data ?? {};
+  const table = useSort(items, columns);
+  const [adding, setAdding] = useState(false);
+  return (
+    <Page title="Histories" intro="A history keeps the messages of some topics, for charts, queries and replay."
+      actions={<button class="primary" onClick={() => setAdding(true)}>Add history…</button>}>
+      <Stale error={poll.error} at={poll.at} />
+      {missing.length > 0 && <Notice>The list may be old or incomplete: {leaderless(missing)}.</Notice>}
+      {items?.length === 0 && missing.length === 0 && <p class="more muted" role="status">There are no histories, so charts begin empty.</p>}
+      {table.items.length > 0 && <Scroll label="Histories">
+        <table>
+          <thead>
+            <tr>
+              <Th table={table} by="name">Name</Th><th scope="col">Topics</th><Th table={table} by="messages" class="number">Messages</Th>
+              <Th table={table} by="size" class="number">Size</Th><Th table={table} by="oldest" class="optional">Oldest</Th><Th table={table} by="age" class="optional">Maximum age</Th>
+            </tr>
+          </thead>
+          <tbody>{table.items.map((h) => (
+            <tr key={h.name}>
+              <th scope="row" class="id"><a href={href("histories", h.name)}>{h.name}</a></th>
+              <td><Filters topics={h.topics.slice(0, listedFilters)} />{h.topics.length > listedFilters && ` and ${h.topics.length - listedFilters} more`}</td>
+              <td class="number">{count(h.messages)}</td>
+              <td class="number">{bytes(h.bytes)}<span class="optional muted"> of {bytes(h.max_bytes)}</span></td>
+              <td class="optional time">{dateOf(h.oldest)}</td>
+              <td class="optional">{maxAge(h)}</td>
+            </tr>
+          ))}</tbody>
+        </table>
+      </Scroll>}
+      {adding && <AddHistory topics={[]} close={() => { setAdding(false); poll.reload(); }} />}
+    </Page>
+  );
+}
+
+export function HistoryPage({ route: { item: name = "" }, health }: { route: Route; health: Health }): VNode {
+  const poll = usePoll((signal) => get<History>("history", { name }, signal), 3000, [name]);
+  const [asked, setAsked] = useState<{ action: "change" | "remove"; of: History }>();
+  const isGone = poll.error?.status === 404;
+  const h = isGone ? undefined : poll.data;
+  const close = (): void => {
+    setAsked(undefined);
+    poll.reload();
+  };
+  return (
+    <Page title={shown(name)} intro={<a href={href("histories")}>All histories</a>} actions={h && <>
+      <button onClick={() => setAsked({ action: "change", of: h })}>Change…</button>
+      <button class="danger" disabled={h.declared} onClick={() => setAsked({ action: "remove", of: h })}>Remove…</button>
+    </>}>
+      {isGone ? <Notice>There is no such history.</Notice> : <Stale error={poll.error} at={poll.at} />}
+      {h && <>
+        {h.declared && <Notice tone="plain">The configuration declares this history. Change it there, and take it out there before you remove it.</Notice>}
+        <ProblemsOf health={health} kind="history" name={name} />
+        <dl class="tiles">
+          <Tile label="Messages" value={count(h.messages)} note={h.missing ? <span class="bad">{count(h.missing)} unreadable</span> : undefined} />
+          <Tile label="Size" value={bytes(h.bytes)} note={`of ${bytes(h.max_bytes)}`} />
+          <Tile label="Files on one node" value={bytes(h.disk_bytes)} />
+          <Tile label="Maximum age" value={maxAge(h)} />
+        </dl>
+        <dl class="facts card">
+          <dt>Topics</dt><dd><Filters topics={h.topics} /></dd>
+          <dt>Oldest</dt><dd>{dateOf(h.oldest)}</dd>
+          <dt>Newest</dt><dd>{dateOf(h.newest)}</dd>
+          <dt>Removed</dt><dd>{count(h.removed_for_age)} for their age, {count(h.removed_for_size)} for the size, {count(h.removed_for_disk)} for lack of disk space</dd>
+          <dt>Kept in</dt><dd>{h.shard}, led by node {h.node}</dd>
+          <dt>Replay</dt><dd>Subscribe to <code>$history/{h.name}/-1h/{shown(h.topics[0] ?? "#")}</code> for the last hour and all that follows.</dd>
+        </dl>
+      </>}
+      {asked?.action === "change" && (
+        <FormDialog title={`Change ${name}`} action="Save" submit={(v) => changeHistory(name, v)} close={close}>
+          <Definition of={asked.of} />
+          <Check label={forceLabel} name="force" />
+        </FormDialog>
+      )}
+      {asked?.action === "remove" && (
+        <Confirm title={`Remove ${name}?`} action="Remove" danger close={close} run={async () => void await post("history/remove", { name, force: true })}>
+          <p>This deletes its {plural(asked.of.messages, "message")} on all nodes. Clients and connectors that read it get nothing more.</p>
+        </Confirm>
+      )}
+    </Page>
+  );
+}
+
+const Definition = ({ of }: { of: Pick<History, "topics" | "max_age_seconds" | "max_bytes"> }): VNode => (
+  <>
+    <Field label="Topic Filters, one on each line" class="wide"><textarea name="topics" rows={3} required spellcheck={false} placeholder="plant/#" defaultValue={of.topics.join("\n")} /></Field>
+    <Input label="Maximum age" name="age" placeholder="no limit" defaultValue={of.max_age_seconds ? amountText(1000 * of.max_age_seconds, timeUnits) : ""} />
+    <Input label="Maximum size" name="size" required defaultValue={amountText(of.max_bytes, sizeUnits)} />
+    <p class="hint">Write them as in 12h or 7d, and 500MiB or 5GiB. The size counts messages before compression.</p>
+  </>
+);
+
+function definitionOf(v: Values): object {
+  const age = /^0?$/.test(v.text("age").trim()) ? 0 : parseAmount(v.text("age"), timeUnits);
+  const size = parseAmount(v.text("size"), sizeUnits);
+  if (age === undefined) throw new Error("The maximum age is not a time such as 12h or 7d");
+  if (!size) throw new Error("The maximum size is not a size such as 500MiB or 5GiB");
+  // Spaces are part of a Topic Filter.
+  return { topics: v.text("topics").split(/\r?\n/).filter((f) => f.trim()), max_age_seconds: Math.ceil(age / 1000), max_bytes: size };
+}
+
+const forceLabel = "Delete messages that exceed the new limits";
+
+async function changeHistory(name: string, v: Values): Promise<undefined> {
+  try {
+    await post("history/change", { name, ...definitionOf(v), force: v.text("force") !== "" });
+  } catch (error) {
+    throw error instanceof Problem ? new Problem(error.status, error.message.replace("--force", `"${forceLabel}"`)) : error;
+  }
+}
+
+export function AddHistory({ topics, close }: { topics: string[]; close: () => void }): VNode {
+  const add = async (v: Values): Promise<undefined> => void await post("histories", { name: v.text("name").trim(), ...definitionOf(v) });
+  return (
+    <FormDialog title="Add a history" action="Add" submit={add} close={close}>
+      <Input label="Name" name="name" required wide defaultValue={topics[0]?.replace(/[^\w.-]+/g, "-").slice(0, 64)} />
+      <Definition of={{ topics, max_age_seconds: 7 * 86_400, max_bytes: 2 ** 30 }} />
+    </FormDialog>
+  );
+}

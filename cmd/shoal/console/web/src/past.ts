@@ -1,0 +1,185 @@
+// Reads the past of topics from the histories that keep them.
+import { useMemo, useRef, useState } from "preact/hooks";
+import { get, type Params, type Problem } from "./api.js";
+import { type Poll, usePoll } from "./hooks.js";
+import { fromHistory, type Message } from "./messages.ts";
+import type { History, HistoryMessage, HistoryStats, Page } from "./model.ts";
+import { intervalOf, iso, type Range } from "./range.ts";
+
+// useHistories lists the histories. Those of a shard that has no leader stay in the list.
+export function useHistories(): Poll<Page<History>> {
+  const known = useRef<History[]>([]);
+  return usePoll(async (signal) => {
+    const page = await get<Page<History>>("histories", {}, signal);
+    known.current = [...page.items, ...known.current.filter((h) => page.missing?.includes(h.shard))];
+    return { ...page, items: known.current };
+  }, 5000, []);
+}
+
+function matches(filter: string, topic: string): boolean {
+  if (topic.startsWith("$") && /^[+#]/.test(filter)) return false;
+  const [wanted, levels] = [filter.split("/"), topic.split("/")];
+  const isOpen = wanted.at(-1) === "#";
+  if (isOpen) wanted.pop();
+  return (isOpen ? levels.length >= wanted.length : levels.length === wanted.length) && wanted.every((w, i) => w === "+" || w === levels[i]);
+}
+
+const maxFilterBytes = 1024; // of a query
+
+export const oldestOf = (h: History): number => (h.oldest ? Date.parse(h.oldest) : Number.MAX_SAFE_INTEGER);
+export const newestOf = (h: History): number => (h.newest ? Date.parse(h.newest) : 0);
+
+// keeping returns the histories that have a topic. The first is the preferred one, or else reaches back furthest.
+export function keeping(histories: History[], topic: string, preferred?: string): History[] {
+  if (new TextEncoder().encode(topic).length > maxFilterBytes) return [];
+  return histories.filter((h) => h.topics.some((f) => matches(f, topic)))
+    .sort((a, b) => Number(b.name === preferred) - Number(a.name === preferred) || oldestOf(a) - oldestOf(b));
+}
+
+// Point sums up the numbers of one interval, or is one number.
+export interface Point {
+  time: number;
+  count: number;
+  min: number;
+  mean: number;
+  max: number;
+}
+
+// Points has the points of each topic by their time.
+type Points = Map<string, Map<number, Point>>;
+
+// add joins a point with the one of its interval, which may have begun in an earlier page.
+function add(all: Points, topic: string, p: Point): void {
+  const points = all.get(topic) ?? new Map<number, Point>();
+  const was = points.get(p.time);
+  const count = p.count + (was?.count ?? 0);
+  points.set(p.time, !was ? p : { time: p.time, count, min: Math.min(was.min, p.min), mean: was.mean + (p.mean - was.mean) * (p.count / count), max: Math.max(was.max, p.max) });
+  all.set(topic, points);
+}
+
+// StatsReader reads one field of some topics from one history. What lies before the history's newest message does not
+// change, so it reads that once. Only the few seconds after it are read at each update.
+class StatsReader {
+  // points is what the chart shows, by topic.
+  points = new Map<string, Point[]>();
+  hasMissed = false;
+  isComplete = false;
+
+  readonly #settled: Points = new Map();
+  #settledUntil = 0;
+  // #unfinished is the read that goes on after a failure.
+  #unfinished?: { until: number; params: Params };
+
+  constructor(readonly history: string, readonly query: Params, readonly interval: number) {}
+
+  // update reads from since to until, which may be Infinity. During the first read it calls progress after each page.
+  async update(since: number, until: number, newest: number, signal: AbortSignal, progress: () => void): Promise<void> {
+    since = Math.floor(since / this.interval) * this.interval;
+    until = Math.ceil(until / this.interval) * this.interval;
+    const [begin, end] = [Math.max(since, this.#settledUntil), Math.min(until, newest)];
+    if (begin < end) this.#unfinished ??= { until: end, params: { since: iso(begin), until: iso(end) } };
+    while (this.#unfinished) {
+      const cursor = await this.#readPage(this.#unfinished.params, this.#settled, signal);
+      if (cursor) this.#unfinished.params = { cursor };
+      else [this.#settledUntil, this.#unfinished] = [this.#unfinished.until, undefined];
+      if (cursor && !this.isComplete) {
+        this.#show(this.#settled);
+        progress();
+      }
+    }
+    for (const points of this.#settled.values()) for (const time of points.keys()) if (time < since) points.delete(time);
+
+    const all: Points = new Map([...this.#settled].map(([topic, points]) => [topic, new Map(points)]));
+    const rest = Math.max(since, this.#settledUntil);
+    if (rest < until) {
+      let cursor = await this.#readPage({ since: iso(rest), until: until < Infinity ? iso(until) : undefined }, all, signal);
+      while (cursor) cursor = await this.#readPage({ cursor }, all, signal);
+    }
+    this.#show(all);
+    this.isComplete = true;
+  }
+
+  async #readPage(params: Params, into: Points, signal: AbortSignal): Promise<string | undefined> {
+    const page = await get<HistoryStats>("history/stats", { name: this.history, interval: `${this.interval}ms`, ...this.query, ...params }, signal);
+    for (const { topic, start, ...figures } of page.items) add(into, topic, { time: Date.parse(start), ...figures });
+    this.hasMissed ||= Boolean(page.missed);
+    return page.next;
+  }
+
+  #show(all: Points): void {
+    this.points = new Map([...all].map(([topic, points]) => [topic, [...points.values()].sort((a, b) => a.time - b.time)]));
+  }
+}
+
+export interface Past {
+  points: Map<string, Point[]>;
+  interval: number;
+  isComplete: boolean;
+  // hasMissed means that a history had lost messages of the range.
+  hasMissed: boolean;
+  error?: Problem;
+}
+
+// usePast reads a field, in the API's syntax, of topics from their histories. from is where the range begins now.
+export function usePast(topics: { topic: string; history: History }[], field: string, range: Range, from: number): Past {
+  const interval = intervalOf(range.span);
+  const latest = useRef({ topics, from });
+  latest.current = { topics, from };
+  const readers = useMemo(() => [...new Set(topics.map((t) => t.history.name))].map((name) =>
+    new StatsReader(name, { field, filter: topics.filter((t) => t.history.name === name).map((t) => t.topic) }, interval),
+  ), [JSON.stringify([topics.map((t) => [t.topic, t.history.name]), field, range])]);
+  const [, setPages] = useState(0);
+  const { error } = usePoll(async (signal) => {
+    for (const reader of readers) {
+      const history = latest.current.topics.find((t) => t.history.name === reader.history)?.history;
+      if (history) await reader.update(latest.current.from, range.end ?? Infinity, newestOf(history), signal, () => setPages((n) => n + 1));
+    }
+  }, interval < 60_000 ? 1000 : 5000, [readers]);
+  return {
+    points: new Map(readers.flatMap((r) => [...r.points])), interval, error,
+    isComplete: readers.every((r) => r.isComplete), hasMissed: readers.some((r) => r.hasMissed),
+  };
+}
+
+// lastMessage finds the newest message of a topic. The API reads only forwards, so it looks back in growing steps until
+// it finds a message, and then halves the time in which a later one may be.
+async function lastMessage(history: History, topic: string, signal: AbortSignal): Promise<HistoryMessage | undefined> {
+  let last: HistoryMessage | undefined;
+  // look reads the first messages of a time, or all. It reports whether it has found the last one of that time.
+  const look = async (since: number, until: number, all = false): Promise<"none" | "some" | "last"> => {
+    let [cursor, found]: [string | undefined, boolean] = [undefined, false];
+    do {
+      const page: Page<HistoryMessage> = await get("history/messages", { name: history.name, filter: topic, since: iso(since), until: iso(until), cursor, limit: all ? 1000 : 20 }, signal);
+      [cursor, found, last] = [page.next, found || page.items.length > 0, page.items.at(-1) ?? last];
+    } while (cursor && (all || !found));
+    return !found ? "none" : cursor ? "some" : "last";
+  };
+  let until = newestOf(history) + 1; // no message of the topic is later
+  for (let step = 60_000; !last && until > oldestOf(history); step *= 8) {
+    const since = Math.max(until - step, 0);
+    const found = await look(since, until);
+    if (found === "last") return last;
+    if (found === "none") until = since;
+  }
+  while (last) {
+    const since = Date.parse(last.time);
+    const isShort = until - since <= 1000;
+    const middle = isShort ? since : Math.floor((since + until) / 2);
+    const found = await look(middle, until, isShort);
+    if (found === "last" || isShort) break;
+    if (found === "none") until = middle;
+  }
+  return last;
+}
+
+// useLastMessage reads the newest message that a history has of a topic, once. data is null if it has none.
+export function useLastMessage(history: History | undefined, topic: string): Poll<Message | null> {
+  const state = useMemo((): { found?: Message | null } => ({}), [history?.name, topic]);
+  return usePoll(async (signal) => {
+    if (state.found === undefined) {
+      const last = history && await lastMessage(history, topic, signal);
+      state.found = history && last ? fromHistory(last, history.name) : null;
+    }
+    return state.found;
+  }, 5000, [state]);
+}

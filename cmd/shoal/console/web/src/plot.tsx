@@ -1,0 +1,168 @@
+// Draws numbers of topics over time.
+import type { VNode } from "preact";
+import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
+import uPlot from "uplot";
+import { axisOf, colour, useColours } from "./chart.jsx";
+import type { Point } from "./past.ts";
+
+export interface Line {
+  label: string;
+  // colour is a variable of style.css.
+  colour: string;
+  points: Point[];
+}
+
+interface Props {
+  title: string;
+  lines: Line[];
+  from: number;
+  to: number;
+  zoom: (from: number, to: number) => void;
+}
+
+const height = 220;
+const minDrag = 8; // pixels
+const maxDots = 40;
+// A line breaks at a pause that is so many times as long as its usual one.
+const gapFactor = 10;
+
+const exact = new Intl.NumberFormat("en", { maximumSignificantDigits: 15 });
+const rounded = new Intl.NumberFormat("en", { maximumSignificantDigits: 5, maximumFractionDigits: 0, roundingPriority: "morePrecision" });
+
+const figure = (n: number, format = exact): string =>
+  (n !== 0 && (Math.abs(n) >= 1e15 || Math.abs(n) < 1e-6) ? Number(n.toPrecision(10)).toExponential() : format.format(n));
+
+const valueOf = (p?: Point): string => (p ? figure(p.mean, p.min < p.max ? rounded : exact) : "–");
+
+export const moment = (time: number): string => new Date(time).toLocaleString("en-GB", { dateStyle: "medium", timeStyle: "medium" });
+
+// Plot draws each line as its means, in a band from its minima to its maxima.
+export function Plot({ title, lines, from, to, zoom }: Props): VNode {
+  const box = useRef<HTMLDivElement>(null);
+  const plot = useRef<uPlot>();
+  const [pointed, setPointed] = useState<number>(); // the time under the pointer
+  const data = useMemo(() => columns(lines), [lines]);
+  const latest = useRef({ lines, from, to, zoom });
+  latest.current = { lines, from, to, zoom };
+  const colours = useColours();
+  useLayoutEffect(() => {
+    const element = box.current!;
+    const axis = axisOf(element);
+    const strokes = lines.map((l) => colour(element, l.colour));
+    const edge: uPlot.Series = { width: 0, points: { show: false } };
+    const u = new uPlot({
+      width: element.clientWidth,
+      height,
+      ms: 1,
+      padding: [8, 24, 0, 0],
+      legend: { show: false },
+      cursor: { y: false, drag: { x: false, y: false }, points: { show: false } },
+      scales: { x: { range: () => [latest.current.from, latest.current.to] }, y: { range: (_, min, max) => around(min, max) } },
+      axes: [
+        { ...axis, space: 76, size: 28, values: (_u, times, _axis, _space, step) => times.map((t) => mark(t, step)) },
+        { ...axis, values: (_, values) => values.map((v) => figure(v)), size: (_, texts: string[] | null) => Math.max(44, ...(texts ?? []).map((t) => 7 * t.length + 16)) },
+      ],
+      series: [{}, ...strokes.flatMap((stroke, n): uPlot.Series[] => [
+        { stroke, width: 1.75, points: { show: false, size: 5, fill: stroke, filter: (u, i) => dots(u.data[i] ?? [], latest.current.lines[n]?.points.length ?? 0) } }, edge, edge,
+      ])],
+      bands: strokes.map((stroke, n) => ({ series: [3 * n + 2, 3 * n + 3], fill: stroke.replace(")", ", 0.2)") })),
+      hooks: { setCursor: [({ cursor: { left = -1 } }) => setPointed(left < 0 ? undefined : plot.current?.posToVal(left, "x"))] },
+    }, data, element);
+    onDrag(u, (a, b) => latest.current.zoom(a, b));
+    const resized = new ResizeObserver(() => u.setSize({ width: element.clientWidth, height }));
+    resized.observe(element);
+    plot.current = u;
+    return () => {
+      resized.disconnect();
+      u.destroy();
+    };
+  }, [colours, lines.map((l) => l.colour).join()]);
+  useLayoutEffect(() => plot.current?.setData(data), [data, from, to]);
+
+  const shown = lines.map((l) => (pointed === undefined ? l.points.at(-1) : nearest(l.points, pointed, (to - from) / 20)));
+  const at = pointed === undefined ? undefined : nearest(shown.filter((p) => p !== undefined), pointed, Infinity)?.time ?? pointed;
+  return (
+    <>
+      <div ref={box} class="plot" role="img" aria-label={`${title}: ${lines.map((l, n) => `${l.label} ${valueOf(shown[n])}`).join(", ")}`} />
+      <ul>
+        {lines.map((l, n) => {
+          const p = shown[n];
+          return (
+            <li key={l.colour}>
+              <i class="swatch" style={{ background: `var(${l.colour})` }} /><bdi>{l.label}</bdi> <b>{valueOf(p)}</b>
+              {p && p.min < p.max && ` (${figure(p.min)} to ${figure(p.max)})`}
+            </li>
+          );
+        })}
+        {at !== undefined && <li class="time">{moment(at)}</li>}
+      </ul>
+    </>
+  );
+}
+
+function nearest(points: Point[], time: number, within: number): Point | undefined {
+  let best: Point | undefined;
+  for (const p of points) if (Math.abs(p.time - time) <= within) [best, within] = [p, Math.abs(p.time - time)];
+  return best;
+}
+
+// columns returns all times, and then mean, maximum and minimum of each line. uPlot draws across undefined, and breaks at null.
+function columns(lines: Line[]): uPlot.AlignedData {
+  const byTime = lines.map(({ points }) => {
+    const pauses = points.slice(1).map((p, i) => p.time - points[i]!.time);
+    const usual = Math.max(pauses.toSorted((a, b) => a - b)[pauses.length >> 1] ?? 0, 1000);
+    const all = new Map<number, Point | null>(points.map((p) => [p.time, p]));
+    for (const [i, pause] of pauses.entries()) if (pause > gapFactor * usual) all.set(points[i]!.time + pause / 2, null);
+    return all;
+  });
+  const times = [...new Set(byTime.flatMap((all) => [...all.keys()]))].sort((a, b) => a - b);
+  return [times, ...byTime.flatMap((all) => (["mean", "max", "min"] as const).map((key) => times.map((t) => {
+    const p = all.get(t);
+    return p && p[key];
+  })))];
+}
+
+// dots returns the places that get a dot: all if there are few, and otherwise those that no line touches.
+function dots(values: ArrayLike<number | null | undefined>, count: number): number[] {
+  const places = Array.from(values, (_, i) => i).filter((i) => values[i] !== undefined);
+  const isNumber = (k: number): boolean => typeof values[places[k] ?? -1] === "number";
+  return places.filter((_, k) => isNumber(k) && (count <= maxDots || (!isNumber(k - 1) && !isNumber(k + 1))));
+}
+
+// around returns what the y axis shows: only the values, so that their changes can be seen.
+function around(min: number | null, max: number): [number, number] {
+  if (min === null || !Number.isFinite(min)) return [0, 1];
+  const room = max > min ? Math.max((max - min) * 0.1, Math.abs(max) * 1e-12) : Math.abs(max) * 0.1 || 1;
+  return [min - room, max + room];
+}
+
+// mark labels the time axis, whose marks are step apart. Midnight has the date.
+function mark(time: number, step: number): string {
+  const t = new Date(time);
+  if (step >= 28 * 86_400_000) return t.toLocaleDateString("en-GB", { month: "short", year: "numeric" });
+  if (step >= 86_400_000 || new Date(time).setHours(0, 0, 0, 0) === time) return t.toLocaleDateString("en-GB", { day: "numeric", month: "short" });
+  return t.toLocaleTimeString("en-GB", { hour: "2-digit", minute: "2-digit", second: step < 60_000 ? "2-digit" : undefined, fractionalSecondDigits: step < 1000 ? 2 : undefined });
+}
+
+// onDrag reports the times between which a mouse or a finger was dragged. uPlot itself knows only the mouse.
+function onDrag(u: uPlot, dragged: (from: number, to: number) => void): void {
+  let start: number | undefined;
+  const place = (e: PointerEvent): number => Math.min(Math.max(e.clientX - u.over.getBoundingClientRect().left, 0), u.over.clientWidth);
+  const select = (a: number, b: number): void => u.setSelect({ left: Math.min(a, b), width: Math.abs(a - b), top: 0, height: u.over.clientHeight }, false);
+  const stop = (): void => {
+    start = undefined;
+    select(0, 0);
+  };
+  u.over.addEventListener("pointerdown", (e) => {
+    if (e.button !== 0 || !e.isPrimary) return;
+    start = place(e);
+    u.over.setPointerCapture(e.pointerId);
+  });
+  u.over.addEventListener("pointermove", (e) => start !== undefined && select(start, place(e)));
+  u.over.addEventListener("pointercancel", stop);
+  u.over.addEventListener("pointerup", (e) => {
+    const [a, b] = [start ?? place(e), place(e)];
+    stop();
+    if (Math.abs(a - b) >= minDrag) dragged(u.posToVal(Math.min(a, b), "x"), u.posToVal(Math.max(a, b), "x"));
+  });
+}
