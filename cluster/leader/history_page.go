@@ -33,10 +33,11 @@ const (
 )
 
 // readHistory answers with a page, or with nil if another node has to be asked. Committed records never change, so a
-// deposed leader may serve a reader that follows a history which it has.
+// deposed leader may serve a reader that follows a history which it has. It would end a range too early.
 func (l *Lead) readHistory(ctx context.Context, req *shoalpb.HistoryRequest, files *historyFiles) *shoalpb.HistoryReply {
 	p := &historyPage{shard: l.shard, files: files, req: req, reply: &shoalpb.HistoryReply{Next: req.Cursor}}
-	if step, ok := p.seek(); (!ok || !req.Follow || step.Cursor.Id != req.Cursor.Id) && !l.confirmHistory(ctx, req.Cursor.Name) {
+	isEndless := req.Follow && req.Cursor.End == nil
+	if step, ok := p.seek(); (!ok || !isEndless || step.Cursor.Id != req.Cursor.Id) && !l.confirmHistory(ctx, req.Cursor.Name) {
 		return nil
 	}
 	timeout := time.NewTimer(followTime)

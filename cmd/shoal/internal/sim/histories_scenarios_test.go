@@ -7,7 +7,9 @@ import (
 
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/histories"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // historyScenario runs f on a cluster with histories in small files, takes a backup, and restores it.
@@ -70,5 +72,34 @@ func TestHistoryIsRestoredEmpty(t *testing.T) {
 		s.powerOff(s.machines()...)
 		time.Sleep(3 * time.Second)
 		s.start(s.machines()[0])
+	})
+}
+
+// TestIsolatedLeaderEndsNoRange: a connector's rewind ends at the end of the history. A leader that may lack the newest
+// messages does not know where that is, so it must not answer.
+func TestIsolatedLeaderEndsNoRange(t *testing.T) {
+	simulate(t, t.Name(), func(t *testing.T, h *servertest.History) {
+		w := newWorld(t, h, rand.New(rand.NewPCG(1, 1)), usual(3, 1))
+		defer w.close()
+		if !w.awaitHealed() {
+			return
+		}
+		w.cluster.AwaitLeaders()
+		leader, others := scene{world: w}.leaderOf("shard-1")
+		p := leader.process.Load()
+		_, err := p.Histories().Add(w.running, histories.Definition{Name: "h", Topics: []string{"t"}})
+		info, _ := p.Node().FindHistory(w.running, "h")
+		if info == nil {
+			t.Fatal(err)
+		}
+		cursor := &shoalpb.HistoryCursor{Name: "h", Id: info.State.Id, End: new(uint64(10))}
+		request := &shoalpb.HistoryRequest{Group: info.Group, Name: "h", Cursor: cursor, Limit: 1, Bytes: 1, Follow: true}
+		if reply := p.Node().Leads.AcceptHistory(w.running, request); !reply.AtEnd {
+			t.Fatalf("with a majority, the leader answers %v", reply)
+		}
+		defer w.cut([]*machine{leader}, others, true)()
+		if reply := p.Node().Leads.AcceptHistory(w.running, request); !reply.NotLeader {
+			t.Errorf("without a majority, the leader answers %v", reply)
+		}
 	})
 }
