@@ -1,0 +1,108 @@
+package history
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/shoalmq/shoal/broker/topic"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+var now = time.Date(2026, 12, 24, 12, 0, 0, 0, time.UTC)
+
+func micros(ago time.Duration) uint64 { return uint64(now.Add(-ago).UnixMicro()) }
+
+func infoOf(name string) *shoalpb.HistoryInfo {
+	return &shoalpb.HistoryInfo{State: &shoalpb.HistoryState{Id: 7, Definition: &shoalpb.HistoryDefinition{Name: name}}, First: 10, End: 20, NowUs: micros(0)}
+}
+
+func TestSince(t *testing.T) {
+	for from, want := range map[string]uint64{
+		"earliest": 0, "latest": micros(0), "-0": micros(0), "-90s": micros(90 * time.Second), "-1.5h": micros(90 * time.Minute),
+		"-7d": micros(7 * 24 * time.Hour), "-1d2h": micros(26 * time.Hour), "-65535d": 0,
+		"2026-12-24T06:00:00Z": micros(6 * time.Hour), "2026-12-24T06:00:00.5Z": micros(6*time.Hour - time.Second/2),
+		"2026-12-24T06:00": micros(6 * time.Hour), "2026-12-24T06:00-02:00": micros(4 * time.Hour), "2026-12-24": micros(12 * time.Hour),
+		"2026-12-25": micros(-12 * time.Hour), "1960-01-01": 0,
+	} {
+		if got, err := Since(from, now); got != want || err != nil {
+			t.Errorf("%q: %d and %v, want %d", from, got, err, want)
+		}
+	}
+	for _, from := range []string{"", "-", "-d", "2h", "-2", "--2h", "-+2h", "-1d-2h", "-1.5d", "-1d1d", "-65536d", "-65535d2562047h", "Earliest", "06:00", "2026-13-01"} {
+		if got, err := Since(from, now); !errors.Is(err, ErrFrom) {
+			t.Errorf("%q: %d and %v", from, got, err)
+		}
+	}
+}
+
+func TestOpen(t *testing.T) {
+	for _, c := range []struct {
+		filter, streamOffset string
+		prefix, reads        string
+		offset, since        uint64
+		err                  error
+	}{
+		{filter: "$history/h/earliest/a/#", prefix: "$history/h/earliest/", reads: "a/#", offset: 10},
+		{filter: "$history/h/latest//", streamOffset: "earliest", prefix: "$history/h/latest/", reads: "/", offset: 20},
+		{filter: "$history/h/-2h/+", prefix: "$history/h/-2h/", reads: "+", offset: 10, since: micros(2 * time.Hour)},
+		{filter: "$stream/h", offset: 20},
+		{filter: "$stream/h/a/+", streamOffset: "earliest", reads: "a/+", offset: 10},
+		{filter: "$stream/h", streamOffset: "1700000000000001", offset: 10, since: 1700000000000001},
+		{filter: "$stream/h", streamOffset: "-1h", offset: 10, since: micros(time.Hour)},
+		{filter: "$stream/h", streamOffset: "-1", err: ErrFrom},
+		{filter: "$stream/h", streamOffset: "9223372036854775807", err: ErrFrom},
+		{filter: "$stream/h/", err: ErrFilter},
+		{filter: "$history/h", err: ErrFilter},
+		{filter: "$history/h/#", err: ErrFilter},
+		{filter: "$history/h/earliest", err: ErrFilter},
+		{filter: "$history/h/earliest/", err: ErrFilter},
+		{filter: "$history/h/earliest/#/a", err: ErrFilter},
+		{filter: "$history/h/earliest/" + strings.Repeat("a", MaxFilterBytes), err: ErrFilter},
+		{filter: "$history/h/+/a", err: ErrFrom},
+		{filter: "$history/h//a", err: ErrFrom},
+	} {
+		got, err := Open(infoOf("h"), c.filter, c.streamOffset)
+		if name, ok := NameIn(c.filter); !ok || name != "h" || !errors.Is(err, c.err) {
+			t.Errorf("%.40q with %q names %q: %v, want %v", c.filter, c.streamOffset, name, err, c.err)
+		} else if err == nil && (got.Id != 7 || got.Prefix != c.prefix || strings.Join(got.Filters, " ") != c.reads || got.Offset != c.offset || got.SinceUs != c.since) {
+			t.Errorf("%q with %q: %v", c.filter, c.streamOffset, got)
+		}
+	}
+}
+
+func TestOrdinaryFilters(t *testing.T) {
+	for _, filter := range []string{"h", "history/h", "$history", "$history/", "$history/#", "$stream/+/a", "$streams/h", "$share/g/$stream/h", "$stream/" + strings.Repeat("h", MaxNameBytes+1)} {
+		if name, ok := NameIn(filter); ok {
+			t.Errorf("%q names the history %q", filter, name)
+		}
+	}
+}
+
+// FuzzOpen: a shard refuses a cursor with an invalid filter, and clients drop a message that does not match their own.
+func FuzzOpen(f *testing.F) {
+	for _, filter := range []string{"$history/h/earliest/a/#", "$history/h/-1d2h/+/b", "$history/h/2026-12-24T06:00:00Z/#", "$history/h", "$stream/h", "$stream/h//+"} {
+		f.Add(filter, "1700000000000000", "a/b")
+	}
+	f.Fuzz(func(t *testing.T, filter, streamOffset, stored string) {
+		name, ok := NameIn(filter)
+		if !ok {
+			return
+		}
+		if !MayOccurIn([]byte(filter)) {
+			t.Fatal("a SUBSCRIBE with this filter would not wait for its history")
+		}
+		c, err := Open(infoOf(name), filter, streamOffset)
+		if err != nil {
+			return
+		}
+		if slices.ContainsFunc(c.Filters, func(f string) bool { return topic.ValidateFilter(f) != nil }) {
+			t.Fatalf("the cursor is %v", c)
+		}
+		if c.Prefix != "" && topic.ValidateFilter(filter) == nil && stored != "" && Selects(c, stored) && !topic.MatchOne(filter, c.Prefix+stored) {
+			t.Fatalf("the cursor %v selects a topic that does not match", c)
+		}
+	})
+}
