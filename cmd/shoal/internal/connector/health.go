@@ -29,7 +29,7 @@ func (m *Manager) Health() (list []health.Connector, definitions map[string]uint
 		i, failure, now := led[name], m.failureOf(name), time.Now()
 		c := health.Connector{
 			Name: name, Queued: i.Session.Queued, MaxQueued: i.Session.Limits.GetMessages(), SetAside: i.SetAside, IsPaused: i.State.Paused,
-			Alarm: i.State.Alarm, Failure: failure, StillFor: now.Sub(m.queues[name].lastMoved(i, failure != "", now)),
+			Alarm: i.State.Alarm, Failure: failure, StillFor: now.Sub(m.lastMoved(m.queues[name], i, now)),
 		}
 		if j := m.jobs[name]; j != nil {
 			p := j.currentProgress()
@@ -56,13 +56,22 @@ func (m *Manager) failureOf(name string) string {
 }
 
 // lastMoved returns when the connector last finished a message, or ran and had none. i is its present state. A new leader,
-// whose q is nil or empty, goes by the age of the first message.
-func (q *ledQueue) lastMoved(i *shoalpb.ConnectorInfo, fails bool, now time.Time) time.Time {
-	switch {
-	case q == nil || q.last == nil:
-		return now.Add(-time.Duration(i.OldestMs) * time.Millisecond)
-	case i.State.Written > q.last.State.Written, i.LastSetAside > q.last.LastSetAside, i.Session.Queued == 0 && !fails:
+// whose q is nil or empty, goes by the age of the first message, and by what it saw when it led before: the shard's clock
+// stands still while nodes without a lease pass the leadership around. The caller holds mu.
+func (m *Manager) lastMoved(q *ledQueue, i *shoalpb.ConnectorInfo, now time.Time) time.Time {
+	if q == nil || q.last == nil {
+		queued := now.Add(-time.Duration(i.OldestMs) * time.Millisecond)
+		if q = m.formerQueues[nameOf(i)]; q != nil && q.last.Session.Queued > 0 && i.Session.Queued > 0 && !q.hasMoved(i) && q.moved.Before(queued) {
+			return q.moved
+		}
+		return queued
+	}
+	if q.hasMoved(i) || i.Session.Queued == 0 && m.failureOf(nameOf(i)) == "" {
 		return now
 	}
 	return q.moved
+}
+
+func (q *ledQueue) hasMoved(i *shoalpb.ConnectorInfo) bool {
+	return i.State.Written > q.last.State.Written || i.LastSetAside > q.last.LastSetAside
 }

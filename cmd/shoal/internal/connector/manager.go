@@ -30,11 +30,13 @@ type Manager struct {
 	wanted []Definition
 	jobs   map[string]*job      // only Run changes it
 	queues map[string]*ledQueue // of the connectors whose shards this node leads
+	// formerQueues also has those that it has led in the last minute.
+	formerQueues map[string]*ledQueue
 }
 
 // New returns the connectors of a node. They start with Run.
 func New(node *cluster.Node, log *slog.Logger, list []Definition) *Manager {
-	return &Manager{node: node, log: log, changed: task.NewSignal(), created: time.Now(), wanted: list, jobs: map[string]*job{}}
+	return &Manager{node: node, log: log, changed: task.NewSignal(), created: time.Now(), wanted: list, jobs: map[string]*job{}, formerQueues: map[string]*ledQueue{}}
 }
 
 // Define replaces the definitions of this node. Connectors whose definitions are the same are not interrupted.

@@ -1,6 +1,7 @@
 package connector
 
 import (
+	"maps"
 	"time"
 
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -24,6 +25,8 @@ func (m *Manager) followQueues(led []*shoalpb.ConnectorInfo, now time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	before := m.queues
+	maps.Copy(m.formerQueues, before)
+	maps.DeleteFunc(m.formerQueues, func(_ string, q *ledQueue) bool { return now.Sub(q.at) > time.Minute })
 	m.queues = make(map[string]*ledQueue, len(led))
 	for _, i := range led {
 		name := nameOf(i)
@@ -32,7 +35,7 @@ func (m *Manager) followQueues(led []*shoalpb.ConnectorInfo, now time.Time) {
 			q = &ledQueue{loggedDropped: i.Session.Dropped}
 		}
 		m.queues[name] = q
-		q.moved = q.lastMoved(i, m.failureOf(name) != "", now)
+		q.moved = m.lastMoved(q, i, now)
 		q.measure(i, now)
 		if q.isUndefinedForLong(m.jobs[name] != nil, now) && q.undefinedLogged.IsZero() {
 			q.undefinedLogged = now
