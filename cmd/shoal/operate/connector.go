@@ -134,7 +134,7 @@ func writeConnector(out io.Writer, s *connector.Status) error {
 		row("queue", queueSizeText(s.Queued, s.MaxQueued, s.QueuedBytes, s.MaxQueuedBytes))
 		row("oldest", oldestText(s))
 		row("full in", timeUntilFullText(s))
-		row("dropped", fmt.Sprintf("%d, because the queue was full", s.Dropped))
+		row("dropped", droppedText(s.Dropped, s.History != ""))
 		row("set aside", setAsideText(s.SetAside, s.SetAsideDropped))
 	}
 	if s.LastError != "" {

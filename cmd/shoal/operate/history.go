@@ -185,7 +185,10 @@ func writeHistory(out io.Writer, s *histories.Status) error {
 	if s.Declared {
 		fmt.Fprintln(w, "declared\tin the configuration")
 	}
-	fmt.Fprintf(w, "shard\t%s, led by %s\nmessages\t%d\nsize\t%s; its compressed files take %s\n", s.Shard, s.Node, s.Messages, sizeText(float64(s.Bytes)), sizeText(float64(s.DiskBytes)))
+	fmt.Fprintf(w, "shard\t%s, led by %s\nmessages\t%d\nsize\t%s\n", s.Shard, s.Node, s.Messages, sizeText(float64(s.Bytes)))
+	if s.DiskBytes > 0 {
+		fmt.Fprintf(w, "compressed\t%s, without the newest messages\n", sizeText(float64(s.DiskBytes)))
+	}
 	fmt.Fprintf(w, "oldest\t%s\nnewest\t%s\nremoved\t%d for max-age, %d for max-bytes\n", localTimeText(s.Oldest), localTimeText(s.Newest), s.RemovedForAge, s.RemovedForSize)
 	if s.RemovedForDisk > 0 {
 		fmt.Fprintf(w, "removed early\t%d, because the disks had no room; the last at %s\n", s.RemovedForDisk, localTimeText(s.DiskFullAt))

@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"text/tabwriter"
 
@@ -32,6 +33,13 @@ func sessionShowCommand() *cobra.Command {
 	return cmd
 }
 
+func droppedText(count uint64, readsHistory bool) string {
+	if readsHistory {
+		return fmt.Sprintf("%d, because a history had removed them or the queue was full", count)
+	}
+	return fmt.Sprintf("%d, because the queue was full", count)
+}
+
 func writeSession(out io.Writer, s *cluster.SessionDetails) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintf(w, "client\t%s\n", quoteName(s.Client))
@@ -40,7 +48,8 @@ func writeSession(out io.Writer, s *cluster.SessionDetails) error {
 	if s.Durable {
 		fmt.Fprintf(w, "queue\t%s\n", queueSizeText(s.Queued, s.MaxQueued, s.QueuedBytes, s.MaxQueuedBytes))
 		fmt.Fprintf(w, "in flight\t%d; the client takes %d at a time\n", s.InFlight, s.ReceiveMaximum)
-		fmt.Fprintf(w, "dropped\t%d, because the queue was full (%s)\n", s.Dropped, s.QueueOverflow)
+		readsHistory := slices.ContainsFunc(s.Filters, func(f cluster.Subscription) bool { return f.History != "" })
+		fmt.Fprintf(w, "dropped\t%s (%s)\n", droppedText(s.Dropped, readsHistory), s.QueueOverflow)
 		if s.FullInSeconds != nil {
 			fmt.Fprintf(w, "full in\t%s\n", secondsText(*s.FullInSeconds))
 		}

@@ -153,7 +153,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The target of connector {{ $labels.connector }} has lost messages that it had committed"
-          description: It was restored, or has failed over to a copy that lagged. Shoal cannot write these messages again. `shoal connector show` says how many, and `shoal connector resume` ends the alarm.
+          description: It was restored, or has failed over to a copy that lagged. Only a connector that reads a history can write these messages again, with `shoal connector rewind`. `shoal connector show` says how many, and `shoal connector resume` ends the alarm.
 
       - alert: ShoalNodesDisagree
         expr: max by (namespace, job, setting, node) (max_over_time(shoal_setting_differs{certain="true"}[2m]))
