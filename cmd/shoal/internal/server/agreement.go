@@ -34,6 +34,7 @@ func (s *Server) commonSettings() agreement.Report {
 	if r["limits"].SetSection("limits", values["limits"]) != nil {
 		delete(r, "limits")
 	}
+	r["histories"] = historySettings(values["histories"])
 	reportAuthentication(r["access"], "", c.PasswordFile, c.Authentication, s.access.chain)
 	reportRules(r["access"], "", c.ACLFile, c.ACLRules, s.access.rules)
 	for i := range c.AllListeners {

@@ -1,8 +1,14 @@
 package server
 
 import (
+	"fmt"
+	"slices"
+	"strings"
 	"time"
 
+	"go.yaml.in/yaml/v3"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/agreement"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/histories"
@@ -23,6 +29,18 @@ func (s *Server) SetHistories(c *config.Config) error {
 
 // Histories returns what defines and queries the cluster's histories.
 func (s *Server) Histories() *histories.Service { return s.histories }
+
+// historySettings returns the declared histories, given as YAML. Nodes that disagree would undo each other's limits.
+func historySettings(section string) agreement.Area {
+	var list []config.History
+	_ = yaml.Unmarshal([]byte(section), &list) // the node has printed it
+	area := agreement.Area{}
+	for _, h := range list {
+		text := fmt.Sprintf("%s, max-age %v, max-bytes %d", strings.Join(slices.Sorted(slices.Values(h.Topics)), " "), time.Duration(h.MaxAge), h.MaxBytes)
+		area["histories."+h.Name] = agreement.Value{Text: text}
+	}
+	return area
+}
 
 func (s *Server) historyFacts() (list []health.History) {
 	for _, h := range s.histories.Led() {
