@@ -100,6 +100,7 @@ limits:
         exempt:
             - 10.0.0.0/8
 connectors: []
+histories: []
 `
 
 // TestPrinted: the effective configuration is a file, in the order of the documentation, and

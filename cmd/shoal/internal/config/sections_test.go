@@ -146,7 +146,15 @@ var sectionCases = map[string][]sectionCase{
 		{key: "groups-claim", value: "groups", bad: "[]", want: "want a plain value"},
 		{key: "acl-claim", value: "acl", bad: "[]", want: "want a plain value"},
 	}, httpClientCases...),
+	"histories: plant": {
+		{key: "name", value: "plant", bad: "[]", want: "want a plain value", with: "topics: [t]"},
+		{key: "topics", value: "[plant/#]", bad: "[[a]]", want: "part 1: want a plain value", with: "name: plant"},
+		{key: "max-age", value: "1h0m0s", bad: "1s", want: "want a time from a minute to 100 years, such as 7d, or 0 for no limit", with: "{name: plant, topics: [t]}"},
+		{key: "max-bytes", value: "5GiB", bad: "5", want: "want a size from 1MiB to 1024TiB, such as 5GiB", with: "{name: plant, topics: [t]}"},
+	},
 	"connectors: history": {
+		{key: "history", value: "plant", bad: "a/b", want: `"a/b": want 1 to 64 letters, digits, dots, hyphens or underscores`},
+		{key: "start", value: "-2h", bad: "2h", want: `"2h": want earliest, latest, an age such as -2h, or a UTC time such as 2026-12-24T06:00:00Z`, with: "history: plant"},
 		{key: "max-attempts", value: "5", bad: "-1", want: "want 1 or more, or leave it out for no limit"},
 		{key: "exclude-topics", value: "[plant/b]", bad: "[[a]]", want: "part 1: want a plain value"},
 		{key: "name", value: "history", bad: "[]", want: "want a plain value"},
@@ -311,6 +319,8 @@ func eachKey(prefix string, t reflect.Type, f func(prefix, key string)) {
 	switch {
 	case t.Kind() == reflect.Slice && prefix == "listeners":
 		prefix += ": x"
+	case t.Kind() == reflect.Slice && prefix == "histories":
+		prefix += ": plant"
 	case t.Kind() == reflect.Slice && prefix == "connectors":
 		prefix += ": history"
 	case t.Kind() == reflect.Slice:
@@ -345,7 +355,7 @@ func (c *sectionCase) document(t *testing.T, prefix, value string) string {
 	names := strings.Split(prefix, ": ")
 	for i := len(names) - 1; i >= 0; i-- {
 		switch m, _ := all.(map[string]any); names[i] {
-		case "part 1":
+		case "part 1", "plant":
 			all = []any{all}
 		case "history":
 			completeConnector(m)
@@ -452,7 +462,7 @@ func TestEverySectionKeyRefusesWhatCannotBe(t *testing.T) {
 			fmt.Sscanf(err.Error(), "c.yaml:%d: ", &line)
 			names := prefix + ": " + c.key
 			if c.key == "name" { // by which the error calls it
-				names = strings.NewReplacer(": x:", ": a b:", ": history:", ": part 1:").Replace(names)
+				names = strings.NewReplacer(": x:", ": a b:", ": history:", ": part 1:", ": plant:", ": part 1:").Replace(names)
 			}
 			if want := fmt.Sprintf("c.yaml:%d: %s: %s", line, names, c.want); err.Error() != want {
 				t.Errorf("got\n%v\nwant\n%s", err, want)

@@ -72,6 +72,13 @@ var situations = []struct {
 		a.Connectors, a.Shards[0].Filling = []Connector{{Name: "db", StillFor: stallTime}}, Queues{[]Queue{{Client: "$connector/db"}}, 1}
 	}},
 	{"connector_degraded", Warning, "one replica", func(_ *Facts, a *NodeFacts) { a.Connectors = []Connector{{Problems: []string{"one replica"}}} }},
+	{"history_shortened", Warning, "reaches back 3 hours", func(_ *Facts, a *NodeFacts) {
+		a.Histories = []History{{Name: "h", Oldest: a.Time.Add(-3 * time.Hour), DiskFullAt: a.Time.Add(-time.Minute)}}
+	}},
+	{"", Healthy, "", func(_ *Facts, a *NodeFacts) {
+		a.Histories = []History{{Name: "g"}, {Name: "h", DiskFullAt: a.Time.Add(-shortenedFor)}}
+	}},
+	{"history_damaged", Warning, "7 messages of history h", func(_ *Facts, a *NodeFacts) { a.Histories = []History{{Name: "h", Missing: 7}} }},
 	{"connector_rejects", Warning, "2 messages", func(_ *Facts, a *NodeFacts) { a.Connectors = []Connector{{SetAside: 2}} }},
 	{"connector_alarm", Critical, "fell", func(_ *Facts, a *NodeFacts) { a.Connectors = []Connector{{Alarm: "its position fell"}} }},
 	{"queue_held", Warning, `"app"`, func(_ *Facts, a *NodeFacts) { a.Held.Add("app", 0, noon) }},

@@ -178,6 +178,7 @@ func TestAnswersAreAsDescribed(t *testing.T) {
 		api.askBans(a)
 		api.askUsers(a)
 		api.askDevices(a)
+		api.askHistories()
 		api.askConnectors(a, b, c)
 		var loss cluster.Loss
 		eventually(t, "node a may stop", func() bool {

@@ -75,6 +75,7 @@ func (d *described) askConnectors(nodes ...*node) {
 	d.ask(400, "POST", "/api/v1/connector/discard", `{"name": "picky"}`, nil)
 	d.ask(200, "POST", "/api/v1/connector/resume", `{"name": "picky"}`, nil)
 	d.ask(409, "POST", "/api/v1/connector/skip", `{"name": "picky"}`, nil)
+	d.ask(409, "POST", "/api/v1/connector/rewind", `{"name": "picky", "since": "2026-12-24T06:00:00Z"}`, nil)
 	d.ask(200, "POST", "/api/v1/publish", `{"topic": "picky/blocks", "payload": "x"}`, nil)
 	await("a message blocks", func(s connector.Status) bool { return s.BlockedBy != nil })
 	d.ask(200, "POST", "/api/v1/connector/skip", `{"name": "picky"}`, nil)
@@ -87,4 +88,5 @@ func (d *described) askConnectors(nodes ...*node) {
 	define()
 	d.ask(409, "POST", "/api/v1/connector/remove", `{"name": "picky"}`, nil)
 	d.ask(200, "POST", "/api/v1/connector/remove", `{"name": "picky", "force": true}`, nil)
+	d.answered["POST /api/v1/connector/rewind"] = true // by TestConnectorReadsHistory
 }
