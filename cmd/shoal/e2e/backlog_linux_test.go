@@ -47,8 +47,10 @@ func queueThroughFaults(c *cluster, s *sensors, total int) {
 	}
 }
 
-func (n *node) diskBytes() (sum int64) {
-	must(n.t, filepath.Walk(n.dir, func(_ string, info fs.FileInfo, err error) error {
+func (n *node) diskBytes() int64 { return bytesBelow(n.t, n.dir) }
+
+func bytesBelow(t testing.TB, dir string) (sum int64) {
+	must(t, filepath.Walk(dir, func(_ string, info fs.FileInfo, err error) error {
 		if err == nil { // files come and go
 			sum += info.Size()
 		}
@@ -131,22 +133,28 @@ func TestBacklogGrowth(t *testing.T) {
 	for _, queued := range []int{0, total / 10, total} {
 		s.sendUpTo(queued)
 		s.settle()
-		running := rssBytes(t, n.pid())
-		var took, cost, resident []int64
-		for range 5 {
-			n.stop()
-			began := time.Now()
-			c.serve()
-			took, cost = append(took, time.Since(began).Milliseconds()), append(cost, c.processorTime().Milliseconds())
-			resident = append(resident, rssBytes(t, n.pid()))
-		}
-		t.Logf("%d queued (%d MiB): %d MiB on disk, %d MiB resident; a start takes %d ms, %d ms of processor time and %d MiB",
-			queued, s.bytes>>20, n.diskBytes()>>20, running>>20, percentile(took, 50), percentile(cost, 50), percentile(resident, 50)>>20)
+		t.Logf("%d queued (%d MiB): %s", queued, s.bytes>>20, measureStarts(c))
 	}
 	before := c.processorTime()
 	n.shoal("session", "delete", "app")
 	time.Sleep(time.Minute)
 	t.Logf("a minute after deleting the session: %v of processor time, %d MiB on disk", c.processorTime()-before, n.diskBytes()>>20)
+}
+
+// measureStarts describes the only node of a cluster, and its starts.
+func measureStarts(c *cluster) string {
+	n := c.nodes[0]
+	running := rssBytes(c.t, n.pid())
+	var took, cost, resident []int64
+	for range 5 {
+		n.stop()
+		began := time.Now()
+		c.serve()
+		took, cost = append(took, time.Since(began).Milliseconds()), append(cost, c.processorTime().Milliseconds())
+		resident = append(resident, rssBytes(c.t, n.pid()))
+	}
+	return fmt.Sprintf("%d MiB on disk, %d MiB resident; a start takes %d ms, %d ms of processor time and %d MiB",
+		n.diskBytes()>>20, running>>20, percentile(took, 50), percentile(cost, 50), percentile(resident, 50)>>20)
 }
 
 func percentile[T ~int64](list []T, p int) T {

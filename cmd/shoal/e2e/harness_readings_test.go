@@ -29,10 +29,12 @@ type sensors struct {
 	rand     *rand.Rand
 	// sent counts the readings, and bytes their payloads.
 	sent, bytes int
+	// topics is how many there are. A readingTally needs sensorCount.
+	topics int
 }
 
 func newSensors(t *testing.T, c *cluster, qos packet.QoS) *sensors {
-	s := &sensors{t: t, qos: qos, rand: rand.New(rand.NewPCG(1, 1))}
+	s := &sensors{t: t, qos: qos, topics: sensorCount, rand: rand.New(rand.NewPCG(1, 1))}
 	for i := range gatewayCount {
 		o := c.options(fmt.Sprint("gateway-", i))
 		o.First, o.Window = i%len(o.Servers), 500
@@ -59,20 +61,25 @@ func (c *cluster) read(t *testing.T, id, filter string, into *readingTally) *mqt
 	return openClient(t, o)
 }
 
+// reading returns the payload of reading n of all sensors.
+func reading(r *rand.Rand, n int) []byte {
+	payload := fmt.Appendf(make([]byte, 0, 176), `{"d":%d,"n":%d,"t":%d`, n%sensorCount, n/sensorCount, time.Now().UnixMicro())
+	number := func(name string, value float64, digits int) {
+		payload = strconv.AppendFloat(append(append(append(payload, `,"`...), name...), `":`...), value, 'f', digits, 64)
+	}
+	number("temperature", 20+r.NormFloat64(), 2)
+	number("humidity", 45+r.NormFloat64(), 1)
+	number("pressure", 1013+r.NormFloat64(), 1)
+	number("vibration", r.Float64(), 4)
+	number("rssi", -50-30*r.Float64(), 0)
+	return append(payload, `,"state":"running","firmware":"4.2.1"}`...)
+}
+
 // sendUpTo publishes until there are so many readings. The last ones are not acknowledged yet.
 func (s *sensors) sendUpTo(total int) {
-	for r := s.rand; s.sent < total; s.sent++ {
-		sensor := s.sent % sensorCount
-		payload := fmt.Appendf(make([]byte, 0, 176), `{"d":%d,"n":%d,"t":%d`, sensor, s.sent/sensorCount, time.Now().UnixMicro())
-		number := func(name string, value float64, digits int) {
-			payload = strconv.AppendFloat(append(append(append(payload, `,"`...), name...), `":`...), value, 'f', digits, 64)
-		}
-		number("temperature", 20+r.NormFloat64(), 2)
-		number("humidity", 45+r.NormFloat64(), 1)
-		number("pressure", 1013+r.NormFloat64(), 1)
-		number("vibration", r.Float64(), 4)
-		number("rssi", -50-30*r.Float64(), 0)
-		payload = append(payload, `,"state":"running","firmware":"4.2.1"}`...)
+	for ; s.sent < total; s.sent++ {
+		sensor := s.sent % s.topics
+		payload := reading(s.rand, s.sent)
 		s.bytes += len(payload)
 		p := &packet.Publish{Topic: strconv.AppendInt([]byte("plant/data/sensor-"), int64(sensor), 10), QoS: s.qos, Payload: payload}
 		if err := s.gateways[sensor%gatewayCount].Publish(s.t.Context(), p); err != nil {
