@@ -21,6 +21,7 @@ type fixture struct {
 	n     uint64
 	// format of the entries, the newest if 0.
 	format uint32
+	wallUs uint64
 }
 
 func newFixture(t testing.TB, m *Machine) *fixture {
@@ -30,7 +31,7 @@ func newFixture(t testing.TB, m *Machine) *fixture {
 func (f *fixture) propose(p *shoalpb.Proposal) Result {
 	f.t.Helper()
 	f.index++
-	e := &shoalpb.Entry{Format: cmp.Or(f.format, stream.LastFormat), Proposals: []*shoalpb.Proposal{p}}
+	e := &shoalpb.Entry{Format: cmp.Or(f.format, stream.LastFormat), WallUs: f.wallUs, Proposals: []*shoalpb.Proposal{p}}
 	results, err := f.m.Apply(f.index, e, f.eff)
 	if err != nil {
 		f.t.Fatal(err)

@@ -20,6 +20,9 @@ const filesBucket = "files"
 func recordKey(id, offset uint64) string { return fmt.Sprint(id, "/", offset) }
 
 func (r memRows) PutBlock(id, from, to uint64, data []byte) error {
+	if r.isByTopic(id) {
+		return r.putPage(id, from, to, data)
+	}
 	for offset := from; offset < to; offset++ {
 		record, rest, n := spool.Split(data, 1, 0)
 		if n != 1 || r[filesBucket][recordKey(id, offset)] != nil {

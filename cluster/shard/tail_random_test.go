@@ -145,6 +145,11 @@ func (w *world) tailProposal(m *Machine) *shoalpb.Proposal {
 
 // TestRandomWithTails is TestRandom with tiny tails and budgets, late refills, cuts and skips, and without the model.
 func TestRandomWithTails(t *testing.T) {
+	randomWithTails(t, func(*world, *replica) []*shoalpb.Proposal { return nil })
+}
+
+// randomWithTails adds the proposals of more to each entry.
+func randomWithTails(t *testing.T, more func(*world, *replica) []*shoalpb.Proposal) {
 	rapid.Check(t, func(t *rapid.T) {
 		config := Config{Group: 1, Life: 1, RestoreBytes: 1, segmentEntries: 2, inlineEntries: 3}
 		m, w, eff := New(config), newWorld(t, Limits{}), &Effects{}
@@ -206,7 +211,7 @@ func TestRandomWithTails(t *testing.T) {
 					e.Proposals[i] = w.withTails(limitsFromProto(p.Limits)).Proposal()
 				}
 			}
-			e.Proposals = append(append(e.Proposals, w.tailProposal(m)), refills...)
+			e.Proposals = slices.Concat(e.Proposals, more(w, r), []*shoalpb.Proposal{w.tailProposal(m)}, refills)
 			if apply(e); w.choose(3, "repeat refills") < 2 {
 				refills = r.rows.refills(t, r.m)
 			}
