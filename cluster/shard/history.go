@@ -206,7 +206,9 @@ func (m *machine) loadHistory(c *shoalpb.LoadHistory) {
 	}
 	state := proto.CloneOf(c.State)
 	state.ResumeAt = max(state.ResumeAt, 1)
-	m.defineHistory(m.createHistory(state), state.Definition)
+	h := m.createHistory(state)
+	h.spool.SkipTo(state.RemovedEnd) // or a new reader would begin before that, and count the removed records as missed
+	m.defineHistory(h, state.Definition)
 }
 
 // loadHistoryRecords appends the records that continue a loaded history. They keep their offsets.
@@ -264,16 +266,16 @@ func (m *machine) SeekHistory(from *shoalpb.HistoryCursor) (step HistoryStep, ok
 	if c.Id != state.Id { // it has read nothing yet, or a history that was removed
 		c.Id, c.Offset = state.Id, state.RemovedEnd
 	}
-	if c.Offset < state.RemovedEnd {
-		if c.SinceUs <= state.RemovedWallUs {
-			c.Missed += min(state.RemovedEnd-c.Offset, state.Stored-uint64(h.spool.Len()))
-		}
-		c.Offset = state.RemovedEnd
-	}
 	end := h.spool.End()
 	if c.End != nil {
 		end = min(*c.End, end)
 		c.End = &end
+	}
+	if removed := min(state.RemovedEnd, end); c.Offset < removed {
+		if c.SinceUs <= state.RemovedWallUs {
+			c.Missed += min(removed-c.Offset, state.Stored-uint64(h.spool.Len()))
+		}
+		c.Offset = removed
 	}
 	step = HistoryStep{Cursor: c, Spool: h.spool.ID()}
 	part, found := h.spool.Next(c.Offset, func(p *spool.Part) bool {
