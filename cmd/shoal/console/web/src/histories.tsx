@@ -85,7 +85,7 @@ export function HistoryPage({ route: { item: name = "" }, health }: { route: Rou
         <dl class="tiles">
           <Tile label="Messages" value={count(h.messages)} note={h.missing ? <span class="bad">{count(h.missing)} unreadable</span> : undefined} />
           <Tile label="Size" value={bytes(h.bytes)} note={`of ${bytes(h.max_bytes)}`} />
-          <Tile label="Files on one node" value={bytes(h.disk_bytes)} />
+          <Tile label="Files on one node" value={bytes(h.disk_bytes)} note="without the newest messages" />
           <Tile label="Maximum age" value={maxAge(h)} />
         </dl>
         <dl class="facts card">

@@ -76,7 +76,7 @@ export function Topics({ route, health }: { route: Route; health: Health }): VNo
               <div class="row head" aria-hidden="true"><span>Topic</span><span>Messages</span><span>Rate</span></div>
               <Rows level={top} branch="" params={filters} isSmall={list.total.topics <= smallTree} />
             </div> : <p class="muted" role="status">{filter ? "No topic matches so far." : "Nothing was published since then, and nothing is retained."}</p>}
-            {filter && !isFilter && (list.items.length === 0 || list.full) && <p class="more"><a href={href(route.view, undefined, { ...filters, ...otherTopic(filter) })}>Wait for messages of exactly this topic</a></p>}
+            {filter && !isFilter && (list.items.length === 0 || list.full) && <p class="more"><a href={href(route.view, undefined, { ...filters, ...otherTopic(filter) })}>Open exactly this topic</a></p>}
           </>}
         </section>
         {topic ? <div>
