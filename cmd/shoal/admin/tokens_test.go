@@ -156,6 +156,7 @@ func TestRoles(t *testing.T) {
 	s.backend.Topics = noTopics{}
 	s.backend.Devices = noDevices{}
 	s.backend.Queues = emptyQueues{}
+	s.backend.Histories = willingHistories{}
 	s.backend.Problems = &health.Monitor{Gather: func(context.Context) *health.Facts {
 		return &health.Facts{Nodes: []*health.NodeFacts{{HasLease: true}}}
 	}}
@@ -171,6 +172,11 @@ func TestRoles(t *testing.T) {
 		switch {
 		case e.path == "/api/v1/publish":
 			body = `{"topic": "a"}`
+		case strings.HasPrefix(e.path, "/api/v1/histor") && e.body != nil:
+			body = `{"name": "a"}`
+		case e.path == "/api/v1/connector/rewind":
+			body = `{"name": "a", "since": "2026-12-24T06:00:00Z"}`
+		case e.path == "/api/v1/backup":
 		case e.path == "/api/v1/queue/cut":
 			body = `{"client": "a", "older_than": "1h"}`
 		case e.path == "/api/v1/bans" && e.body != nil, e.path == "/api/v1/queue/skip":
