@@ -57,12 +57,16 @@ func fill(m protoreflect.Message) {
 			fill(m.Mutable(fd).List().AppendMutable().Message())
 		case fd.Message() != nil:
 			fill(m.Mutable(fd).Message())
+		case m.Descriptor().Name() == "HistoryDefinition" && fd.Name() == "filters":
+			m.Mutable(fd).List().Append(protoreflect.ValueOfString("c"))
+		case m.Descriptor().Name() == "HistoryCommand" && fd.Name() == "action":
+			m.Set(fd, protoreflect.ValueOfEnum(shoalpb.HistoryCommand_ACTION_ADD.Number()))
 		case fd.IsList():
 		case fd.Kind() == protoreflect.Uint32Kind:
 			m.Set(fd, protoreflect.ValueOfUint32(1))
 		case fd.Kind() == protoreflect.Uint64Kind:
 			m.Set(fd, protoreflect.ValueOfUint64(1))
-		case fd.Kind() == protoreflect.StringKind && (fd.Name() == "client" || fd.Name() == "filter" || fd.Name() == "topic" || m.Descriptor().Name() == "NodeBoot"):
+		case fd.Kind() == protoreflect.StringKind && (fd.Name() == "client" || fd.Name() == "name" || fd.Name() == "filter" || fd.Name() == "topic" || m.Descriptor().Name() == "NodeBoot"):
 			m.Set(fd, protoreflect.ValueOfString("c"))
 		}
 	}

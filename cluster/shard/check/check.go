@@ -284,6 +284,9 @@ func checkMessage(m *shoalpb.Message) error {
 	if m.Qos > 2 {
 		return fmt.Errorf("QoS %d: %w", m.Qos, ErrValue)
 	}
+	if m.History != nil {
+		return errors.Join(Known(m), Known(m.History))
+	}
 	return Known(m)
 }
 
