@@ -15,6 +15,7 @@ var notInLoadSession = map[protoreflect.Name]string{
 	"queue_rows":   "in LoadQueue",
 	"shares":       "in LoadQueue",
 	"tail":         "in LoadTail",
+	"history":      "in LoadHistory",
 	"conn":         "no connection survives",
 	"node":         "no connection survives",
 	"boot":         "no connection survives",
