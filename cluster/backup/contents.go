@@ -19,7 +19,8 @@ type Contents struct {
 	Shards []Shard // in the order of their numbers
 	Bytes  int64   // size of the file
 
-	users position // where the users and rules begin; zero if there are none
+	users       position // where the users and rules begin; zero if there are none
+	definitions bool     // it has definitions of connectors
 }
 
 // Shard is the part of one shard.
@@ -44,6 +45,8 @@ func (c *Contents) CheckVersion(version uint32) error {
 		has = "histories"
 	case version < stream.FormatLosses && c.Counts.GetBacklog() > 0:
 		has = "queues on disk"
+	case version < stream.FormatLosses && c.definitions:
+		has = "definitions of connectors"
 	case version >= stream.FormatFlow:
 		return nil
 	case c.users != position{}:
@@ -82,7 +85,7 @@ func ReadWithProgress(file io.Reader, progress func(done, total uint64)) (*Conte
 		}
 		switch {
 		case b.Users != nil:
-			c.users = cmp.Or(c.users, at)
+			c.users, c.definitions = cmp.Or(c.users, at), c.definitions || slices.ContainsFunc(b.Users.Changes, isDefinition)
 		case b.Shard != nil && c.users != position{}:
 			return nil, inconsistent("a shard comes after the users")
 		case b.Shard != nil:

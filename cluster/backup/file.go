@@ -15,7 +15,7 @@ import (
 
 const (
 	// Format is the version of a file without tails, which older builds can read too. formatTails is that of a
-	// file with them, and the newest that this build reads.
+	// file with them or with definitions of connectors, and the newest that this build reads.
 	Format      = 1
 	formatTails = 2
 

@@ -96,6 +96,9 @@ func (t *Taker) take(ctx context.Context, head *shoalpb.BackupHead, w io.Writer)
 		}
 		if out == nil {
 			head.Shards = uint32(len(copies))
+			if hasDefinitions(t.Peers.View().Users()) { // older builds would take them for rules
+				head.Format = formatTails
+			}
 			for _, c := range copies {
 				if head.Backlog += c.first.Shard.GetBacklog(); head.Backlog > 0 || c.first.Shard.GetHistories() > 0 {
 					head.Format = formatTails

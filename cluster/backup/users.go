@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/shoalmq/shoal/cluster/directory"
@@ -20,6 +21,24 @@ const (
 	usersPerBlock = 1000
 )
 
+// The directory keeps the definition and the secrets of a connector like the rules of two groups, whose names are these
+// prefixes and the connector's name. No real group has a control character in its name. Both need format 14.
+const (
+	DefinitionPrefix = "\x01connector/"
+	// SecretsPrefix marks what backups leave out: they are downloaded through the API.
+	SecretsPrefix = "\x01secrets/"
+)
+
+func isDefinition(c *shoalpb.UserChange) bool { return strings.HasPrefix(c.Group, DefinitionPrefix) }
+
+func hasDefinitions(users *directory.Users) (has bool) {
+	users.EachGroup(DefinitionPrefix, func(first directory.UserGroup) bool {
+		has = strings.HasPrefix(first.Name, DefinitionPrefix)
+		return false
+	})
+	return has
+}
+
 // writeUsers writes all rules and users, and adds them to total. The rules come first, so that no
 // restored user is without them.
 func (t *Taker) writeUsers(ctx context.Context, out *Writer, total *shoalpb.BackupCounts) error {
@@ -33,7 +52,7 @@ func (t *Taker) writeUsers(ctx context.Context, out *Writer, total *shoalpb.Back
 	}
 	w := &usersWriter{out: out}
 	users.EachGroup("", func(g directory.UserGroup) bool {
-		if g.Rules != nil {
+		if g.Rules != nil && !strings.HasPrefix(g.Name, SecretsPrefix) {
 			total.Rules += uint64(g.Rules.Count)
 			w.add(&shoalpb.UserChange{Group: g.Name, Rules: g.Rules})
 		}

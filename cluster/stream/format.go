@@ -66,7 +66,7 @@ const FormatFlow = 13
 //   - Long queues have tails on disk, within a disk budget, and their limits may exceed 2 GiB. Operators may cut a
 //     queue by age, and skip a missing file.
 //   - A member that leaves a Shared Subscription passes on all that it was not sent, and its tail.
-//   - Shards limit the messages that connectors set aside.
+//   - Shards limit the messages that connectors set aside. The directory keeps their definitions: see backup.DefinitionPrefix.
 //   - A connector may keep notes and exclude topics, and a message may name its publisher's user.
 //   - QoS 0 messages may follow others through the log, and a connection may ask whether its QoS 2 message has arrived.
 //   - Shards keep histories, and the cursors of subscriptions and connectors that read them.

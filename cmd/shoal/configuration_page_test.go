@@ -299,7 +299,7 @@ func (s section) eachField(f func(reflect.StructField)) {
 		switch tag := field.Tag.Get("yaml"); {
 		case strings.HasSuffix(tag, ",inline"):
 			section{of: field.Type}.eachField(f)
-		case tag != "":
+		case tag != "" && tag != "-":
 			f(field)
 		}
 	}

@@ -93,6 +93,7 @@ var floors = []floor{
 	inShoal("internal/connector/kafka", targetParts).without(frontEnds...),
 	inShoal("internal/connector/webhook", targetParts).without(commandLine...),
 	inShoal("internal/connector/bridge", "broker cluster/task proto ./internal/connector ./internal/neterr ./internal/value ./mqtt").without(frontEnds...),
+	inShoal("internal/connector/defined", "broker/watch cluster proto ./internal/config ./internal/connector").without(frontEnds...).neverReaching(apiAndDrivers...),
 	inShoal("internal/connector/kinds", "./internal/config ./internal/connector").without(frontEnds...),
 
 	// Reading a configuration needs neither a node nor a driver.

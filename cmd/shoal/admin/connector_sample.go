@@ -26,6 +26,9 @@ type ConnectorSample struct {
 	Properties    topics.Properties `json:"properties,omitzero"`
 	// Birth is the payload of the Sparkplug birth that names its aliases.
 	Birth []byte `json:"birth_base64,omitempty"`
+	// YAML and Files are a definition to test instead of the one in force. They need the role Admin.
+	YAML  string            `json:"yaml,omitempty"`
+	Files map[string]string `json:"files,omitempty"`
 }
 
 // Message checks the sample, and returns it as a message that arrives now.
@@ -64,11 +67,20 @@ func testConnector(r *request, s ConnectorSample) (connector.Tested, error) {
 			return connector.Tested{}, &Refusal{http.StatusNotFound, "the connectors of this node cannot be tested"}
 		}
 		m, err := s.Message()
+		isDraft := s.YAML != "" || len(s.Files) > 0
+		if isDraft {
+			err = cmp.Or(r.token.checkRole(Admin), err)
+		}
 		if err != nil {
 			return connector.Tested{}, err
 		}
 		if t, ok := sparkplug.ParseTopic(m.Topic); ok && m.Birth == nil {
 			m.Birth = findBirths(r, t)(m.Received)
+		}
+		if isDraft {
+			return withDefiner(r, s.Name, func(d definer) (connector.Tested, error) {
+				return d.Preview(r.Context(), connector.Draft{Name: s.Name, YAML: s.YAML, Files: s.Files}, m)
+			})
 		}
 		return connectors.Test(r.Context(), s.Name, m)
 	})

@@ -57,7 +57,7 @@ func withConnector[T any](r *request, name string, f func(Connectors) (T, error)
 		err = &Refusal{http.StatusNotFound, err.Error()}
 	case errors.As(err, new(connector.Conflict)):
 		err = &Refusal{http.StatusConflict, err.Error()}
-	case errors.Is(err, cluster.ErrCursor):
+	case errors.Is(err, cluster.ErrCursor), errors.As(err, new(connector.Invalid)):
 		err = &Refusal{http.StatusBadRequest, err.Error()}
 	}
 	return answer, err

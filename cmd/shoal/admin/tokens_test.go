@@ -115,6 +115,17 @@ func (willingConnectors) Skip(context.Context, connector.Skip) (s connector.Skip
 func (willingConnectors) Test(context.Context, string, *target.Message) (t connector.Tested, err error) {
 	return
 }
+func (willingConnectors) Add(context.Context, connector.Draft) (s connector.Status, err error) {
+	return
+}
+func (willingConnectors) Edit(context.Context, connector.Draft) (s connector.Status, err error) {
+	return
+}
+func (willingConnectors) Source(context.Context, string) (s connector.Source, err error) { return }
+func (willingConnectors) Restore(context.Context, string, []byte) error                  { return nil }
+func (willingConnectors) Preview(context.Context, connector.Draft, *target.Message) (t connector.Tested, err error) {
+	return
+}
 func (willingConnectors) Remove(context.Context, string, bool) (s connector.Status, err error) {
 	return
 }
@@ -195,7 +206,7 @@ func TestRoles(t *testing.T) {
 			body = `{"name": "a", "all": true}`
 		case e.path == "/api/v1/connector/test":
 			body = `{"name": "a", "topic": "a"}`
-		case strings.HasPrefix(e.path, "/api/v1/connector/") && e.body != nil:
+		case strings.HasPrefix(e.path, "/api/v1/connector") && e.body != nil:
 			body = `{"name": "a"}`
 		case (strings.HasPrefix(e.path, "/api/v1/user") || strings.HasPrefix(e.path, "/api/v1/rules")) && e.body != nil:
 			body = `{}`

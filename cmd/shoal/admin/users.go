@@ -152,10 +152,14 @@ func restoreUsers(r *request, data []byte) error {
 	if err := r.decodePart("users", data, part); err != nil {
 		return err
 	}
-	_, err := withUsers(r, func(u Users, ctx context.Context, part *shoalpb.BackupUsers) (any, error) {
-		return nil, u.Restore(ctx, part)
-	}, part)
-	r.logChange(err, "restore", "users", "records", len(part.Changes))
+	records := len(part.Changes)
+	err := restoreDefinitions(r, part)
+	if err == nil {
+		_, err = withUsers(r, func(u Users, ctx context.Context, part *shoalpb.BackupUsers) (any, error) {
+			return nil, u.Restore(ctx, part)
+		}, part)
+	}
+	r.logChange(err, "restore", "users", "records", records)
 	return err
 }
 

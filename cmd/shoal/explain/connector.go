@@ -64,7 +64,7 @@ func checkConnectorExists(f *facts) *verdict {
 	if len(c.Others) > 0 {
 		text += fmt.Sprintf(" It has %s.", namesText(c.Others))
 	}
-	return &verdict{NoConnector, text, "Check the name, or add the connector to the configuration of all nodes and send them SIGHUP."}
+	return &verdict{NoConnector, text, "Check the name, or add the connector with `shoal connector add`."}
 }
 
 // checkConnectorCreated applies if the connector has a definition, but no session yet.

@@ -28,9 +28,9 @@ The cluster serves its clients meanwhile. The backup has the durable sessions wi
 their subscriptions and queues, retained messages, Wills, and the state of QoS 2
 exchanges. It has every message that was acknowledged before the command began.
 Messages that are published later may be missing. It has the cluster's users with
-their hashes, and its rules. It has no bans, and no configuration, password files
-or keys: keep copies of those files yourself. Of histories it has the definitions,
-and with --histories also the messages.
+their hashes, its rules, and the definitions of its connectors without their secrets.
+It has no bans, and no configuration, password files or keys: keep copies of those
+yourself. Of histories it has the definitions, and with --histories also the messages.
 
 FILE appears when the backup is complete. If it is the backup of another cluster, that
 one is kept as FILE.ID, with the id of its cluster. With - the backup goes to the
@@ -85,8 +85,9 @@ The cluster may have another number of nodes and shards than the one of the back
 It must have no sessions: start the nodes with empty data directories, and keep
 clients away. While the backup is being loaded, the cluster refuses clients by
 itself. The command first reads the whole file and changes nothing if it is damaged.
-If it is interrupted, run it again with the same file. The backup's users and rules
-replace those of the same names.
+If it is interrupted, run it again with the same file. The backup's users, rules and
+connectors replace those of the same names. Give the connectors their secrets again
+with "shoal connector edit".
 
 What clients notice:
 - What happened after the backup is forgotten: messages, subscriptions, sessions.

@@ -23,7 +23,8 @@ import (
 const shownPayloadBytes = 40
 
 func connectorCommand() *cobra.Command {
-	return commandGroup("connector", "Show and steer the connectors that write messages to other systems",
+	return commandGroup("connector", "Add, show and steer the connectors that write messages to other systems",
+		connectorAddCommand(), connectorEditCommand(), connectorDefinitionCommand(),
 		apiCommand("list", "List the connectors, with their states and queues", (*api).connectors, writeConnectors),
 		connectorShowCommand(),
 		connectorTestCommand(),
@@ -87,6 +88,9 @@ func timeUntilFullText(s *connector.Status) string {
 // differenceText names the nodes whose configurations do not have the definition that is in force.
 func differenceText(s *connector.Status) string {
 	var parts []string
+	if len(s.ClashesOn) > 0 {
+		return fmt.Sprintf("it is defined in the cluster and in the files of %s, which use their files; %s", strings.Join(s.ClashesOn, ", "), connector.ClashRemedy(s.Name))
+	}
 	if len(s.DiffersOn) > 0 {
 		parts = append(parts, "its definition differs on "+strings.Join(s.DiffersOn, ", "))
 	}
@@ -124,6 +128,9 @@ func writeConnector(out io.Writer, s *connector.Status) error {
 	}
 	row("connector", s.Name)
 	row("kind", s.Kind)
+	if s.InCluster {
+		row("defined", "in the cluster: shoal connector definition "+s.Name)
+	}
 	row("state", s.State)
 	row("reason", s.Reason)
 	row("node", s.Node)
@@ -167,11 +174,12 @@ func connectorStateCommand(verb, short, long string) *cobra.Command {
 
 func connectorRemoveCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "remove NAME", Short: "Remove a connector that no node's configuration has any more", Args: cobra.ExactArgs(1),
-		Long: `Remove a connector that no node's configuration has any more.
+		Use: "remove NAME", Short: "Remove a connector with its queue", Args: cobra.ExactArgs(1),
+		Long: `Remove a connector with its queue. This changes nothing in the target.
 
-Such a connector is orphaned: it writes nothing, and queues messages until it is
-added again or removed. The command changes nothing in the target.`,
+If it is defined in configuration files, take it out of those first. It is then
+orphaned: it writes nothing, and queues messages until it is added again or removed.
+If both the cluster and files define it, only the cluster's definition is removed.`,
 	}
 	a := apiFlags(cmd)
 	force := cmd.Flags().Bool("force", false, "delete its queued messages and those that are set aside")
@@ -180,7 +188,11 @@ added again or removed. The command changes nothing in the target.`,
 		if err := a.call(cmd.Context(), "remove a connector", http.MethodPost, "/api/v1/connector/remove", admin.ConnectorRemoval{Name: args[0], Force: *force}, &s); err != nil {
 			return err
 		}
-		_, err := fmt.Fprintf(cmd.OutOrStdout(), "connector %s is removed, with %s\n", s.Name, countText(int(s.Queued+s.SetAside), "message"))
+		text := fmt.Sprintf("connector %s is removed, with %s", s.Name, countText(int(s.Queued+s.SetAside), "message"))
+		if len(s.ClashesOn) > 0 {
+			text = fmt.Sprintf("the cluster's definition of %s is removed; its queue stays, for the definition in the files of %s", s.Name, strings.Join(s.ClashesOn, ", "))
+		}
+		_, err := fmt.Fprintln(cmd.OutOrStdout(), text)
 		return err
 	}
 	return cmd

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"hash/fnv"
 	"math"
-	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -86,17 +85,12 @@ func (c *Connector) Filters() []string {
 
 // Files returns those that the connector reads when it connects.
 func (c *Connector) Files() (paths []string) {
-	switch {
-	case c.Postgres != nil:
-		paths = append(c.Postgres.TLS.Files(), c.Postgres.URLFile, c.Postgres.PasswordFile)
-	case c.Kafka != nil:
-		paths = append(c.Kafka.TLS.Files(), c.Kafka.PasswordFile)
-	case c.HTTP != nil:
-		paths = append(c.HTTP.TLS.Files(), c.HTTP.URLFile, c.HTTP.SecretFile, c.HTTP.HeadersFile)
-	case c.MQTT != nil:
-		paths = append(c.MQTT.TLS.Files(), c.MQTT.PasswordFile)
+	for _, k := range FileKeys(c) {
+		if *k.Path != "" {
+			paths = append(paths, *k.Path)
+		}
 	}
-	return slices.DeleteFunc(paths, func(path string) bool { return path == "" })
+	return paths
 }
 
 // Hash returns a number that is the same on nodes whose files say the same about the connector.

@@ -19,7 +19,15 @@ func (p position) String() string {
 	if p.node == nil {
 		return p.name
 	}
-	return fmt.Sprintf("%s:%d: %s", p.file, p.node.Line, p.name)
+	return p.lineOf(p.node) + p.name
+}
+
+// lineOf returns "file:line: ", or "" for a node that a flag has made.
+func (p position) lineOf(n *yaml.Node) string {
+	if n.Line == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%s:%d: ", p.file, n.Line)
 }
 
 func (p position) errorf(format string, args ...any) error {

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"reflect"
@@ -186,11 +187,11 @@ func (p position) readMapping(t reflect.Type) (*yaml.Node, error) {
 		}
 		switch {
 		case !known:
-			errs = append(errs, unknownSectionKeyError(fmt.Sprintf("%s:%d", p.file, key.Line), section, key.Value, names))
+			errs = append(errs, unknownSectionKeyError(cmp.Or(strings.TrimSuffix(p.lineOf(key), ": "), p.name), section, key.Value, names))
 		case key.Tag == "!!null": // the decoder would leave it out
-			errs = append(errs, fmt.Errorf("%s:%d: %s: YAML reads this name as null; write it in quotes", p.file, key.Line, at.name))
+			errs = append(errs, fmt.Errorf("%s%s: YAML reads this name as null; write it in quotes", p.lineOf(key), at.name))
 		case seen[key.Value]:
-			errs = append(errs, fmt.Errorf("%s:%d: %s: given twice", p.file, key.Line, at.name))
+			errs = append(errs, fmt.Errorf("%s%s: given twice", p.lineOf(key), at.name))
 		case of == reflect.TypeFor[*ClusterUsers]() && (at.node.Kind != yaml.MappingNode || len(at.node.Content) > 0):
 			errs = append(errs, at.errorf("has no settings: write cluster: {}"))
 		case slices.Contains(accessControlTypes, t) && isEmpty(at.node, of):

@@ -10,7 +10,7 @@ import (
 // payer is the user to whom the sessions of all connectors are charged. Those of clients are hashes.
 const payer = 1
 
-// Definition is a connector in the configuration of this node. It is immutable.
+// Definition is a connector as this node knows it, from its configuration or from the cluster. It is immutable.
 type Definition struct {
 	// Name has no slash.
 	Name   string
@@ -28,6 +28,8 @@ type Definition struct {
 	Files []string
 	// Hash is the same on nodes whose files say the same about the connector.
 	Hash uint64
+	// InCluster: it is the cluster's definition. Clashes: it is from this node's file, and the cluster has one too.
+	InCluster, Clashes bool
 	// KindName is the key of the kind in the configuration, such as "postgres".
 	KindName string
 	Kind     Kind

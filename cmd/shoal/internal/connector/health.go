@@ -10,14 +10,17 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// Health describes the connectors that this node has to run, and returns the hashes of its definitions.
+// Health describes the connectors that this node has to run, and returns the hashes of the definitions in its file.
 func (m *Manager) Health() (list []health.Connector, definitions map[string]uint64) {
 	unsupported := m.node.SupportsConnectors()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	definitions = map[string]uint64{}
 	for _, d := range m.wanted {
-		if definitions[d.Name] = d.Hash; unsupported != nil { // it has no session, and so no leader
+		if !d.InCluster {
+			definitions[d.Name] = d.Hash
+		}
+		if unsupported != nil { // it has no session, and so no leader
 			list = append(list, health.Connector{Name: d.Name, Failure: unsupported.Error(), StillFor: time.Since(m.created)})
 		}
 	}
@@ -41,6 +44,9 @@ func (m *Manager) Health() (list []health.Connector, definitions map[string]uint
 					c.Problems = append(c.Problems, n.Text)
 				}
 			}
+		}
+		if slices.ContainsFunc(m.wanted, func(d Definition) bool { return d.Name == name && d.Clashes }) {
+			c.Problems = append(c.Problems, "it is defined both in the cluster and in a node's file, which is in force; "+ClashRemedy(name))
 		}
 		list = append(list, c)
 	}

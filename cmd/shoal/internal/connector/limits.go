@@ -54,7 +54,7 @@ const (
 	topicsTimeout = 2 * time.Second
 	// pollInterval is how often these waits, and that for a pause, check their condition.
 	pollInterval = 25 * time.Millisecond
-	// pauseTimeout is how long Pause waits for the batch that is being written.
+	// pauseTimeout is how long Pause waits for the batch that is being written, and a new definition for its start.
 	pauseTimeout = 5 * time.Second
 
 	// lookInterval is how often a node reads the connectors of the shards that it leads.

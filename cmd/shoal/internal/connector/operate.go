@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -23,7 +25,18 @@ type (
 	NotFound struct{ error }
 	// Conflict is the error for a request that does not fit the connector's state.
 	Conflict struct{ error }
+	// Invalid is the error for a definition with a mistake.
+	Invalid struct{ error }
 )
+
+// NotFoundf formats a NotFound.
+func NotFoundf(format string, args ...any) error { return NotFound{fmt.Errorf(format, args...)} }
+
+// Conflictf formats a Conflict.
+func Conflictf(format string, args ...any) error { return Conflict{fmt.Errorf(format, args...)} }
+
+// Invalidf formats an Invalid.
+func Invalidf(format string, args ...any) error { return Invalid{fmt.Errorf(format, args...)} }
 
 func notFound(name string) error {
 	return NotFound{fmt.Errorf("the cluster has no connector %q, or it has not started yet: see shoal connector list", name)}
@@ -62,17 +75,18 @@ func (m *Manager) Resume(ctx context.Context, name string) (Status, error) {
 }
 
 // awaitNone waits until no node reports a state of the connector that is selects, or for pauseTimeout.
-func (m *Manager) awaitNone(parent context.Context, name string, is func(state string) bool) {
+func (m *Manager) awaitNone(ctx context.Context, name string, is func(state string) bool) {
+	m.awaitReports(ctx, func(all []nodeReport) bool {
+		return !slices.ContainsFunc(all, func(r nodeReport) bool { return is(r.Defined[name].State) })
+	})
+}
+
+// awaitReports waits until the reports of the nodes that answer satisfy isDone, or for pauseTimeout.
+func (m *Manager) awaitReports(parent context.Context, isDone func([]nodeReport) bool) {
 	ctx, cancel := context.WithTimeout(parent, pauseTimeout)
 	defer cancel()
-	for ; ctx.Err() == nil; task.Pause(ctx, pollInterval) {
-		some := false
-		for _, r := range m.askNodes(ctx) {
-			some = some || is(r.Defined[name].State)
-		}
-		if !some {
-			return
-		}
+	for ctx.Err() == nil && !isDone(slices.Collect(maps.Values(m.askNodes(ctx)))) {
+		task.Pause(ctx, pollInterval)
 	}
 }
 

@@ -63,5 +63,5 @@ func (m *Manager) Test(ctx context.Context, name string, message *target.Message
 			return d.Test(ctx, message)
 		}
 	}
-	return Tested{}, NotFound{fmt.Errorf("the configuration of this node has no connector %q: see shoal connector list", name)}
+	return Tested{}, NotFound{fmt.Errorf("this node has no definition of connector %q: see shoal connector list", name)}
 }

@@ -72,6 +72,9 @@ type Status struct {
 	// DiffersOn are the nodes with another definition than the one in force, and MissingOn those without any.
 	DiffersOn []string `json:"differs_on,omitempty"`
 	MissingOn []string `json:"missing_on,omitempty"`
+	// InCluster: the cluster has its definition. ClashesOn are the nodes whose files have one too, which they prefer.
+	InCluster bool     `json:"in_cluster,omitempty"`
+	ClashesOn []string `json:"clashes_on,omitempty"`
 }
 
 // Question is what nodes ask each other about their connectors: see Manager.Answer.
@@ -80,14 +83,18 @@ const Question = "connectors"
 // report is what one node knows about one of its definitions.
 type report struct {
 	progress
-	Hash uint64 `json:"hash"`
-	Kind string `json:"kind"`
+	Hash      uint64 `json:"hash"`
+	Kind      string `json:"kind"`
+	InCluster bool   `json:"in_cluster,omitempty"`
+	Clashes   bool   `json:"clashes,omitempty"`
 }
 
 // nodeReport is the answer of one node. FullInSeconds also has the connectors that the node has no definition of.
 type nodeReport struct {
 	Defined       map[string]report  `json:"defined"`
 	FullInSeconds map[string]*uint64 `json:"full_in_seconds"`
+	// Jobs also names those that have lost their definition, and have not stopped yet.
+	Jobs []string `json:"jobs,omitempty"`
 }
 
 // Answer answers Question. It first reads the replicated state, so that an operator's change takes effect at once.
@@ -95,13 +102,13 @@ func (m *Manager) Answer() ([]byte, error) {
 	m.look()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	r := nodeReport{Defined: map[string]report{}, FullInSeconds: map[string]*uint64{}}
+	r := nodeReport{Defined: map[string]report{}, FullInSeconds: map[string]*uint64{}, Jobs: slices.Collect(maps.Keys(m.jobs))}
 	for _, d := range m.wanted {
 		p := progress{State: Waiting, Reason: notStarted}
-		if j := m.jobs[d.Name]; j != nil {
+		if j := m.jobs[d.Name]; j != nil && j.Hash == d.Hash {
 			p = j.currentProgress()
 		}
-		r.Defined[d.Name] = report{progress: p, Hash: d.Hash, Kind: d.KindName}
+		r.Defined[d.Name] = report{progress: p, Hash: d.Hash, Kind: d.KindName, InCluster: d.InCluster, Clashes: d.Clashes}
 	}
 	for name, q := range m.queues {
 		r.FullInSeconds[name] = q.secondsUntilFull()
@@ -182,7 +189,10 @@ func statusOf(name string, i *shoalpb.ConnectorInfo, reports map[string]nodeRepo
 	s := Status{Name: name, State: Waiting, Reason: noSession}
 	for _, node := range slices.Sorted(maps.Keys(reports)) {
 		r, defined := reports[node].Defined[name]
-		s.Kind = cmp.Or(s.Kind, r.Kind)
+		s.Kind, s.InCluster = cmp.Or(s.Kind, r.Kind), s.InCluster || r.InCluster || r.Clashes
+		if r.Clashes {
+			s.ClashesOn = append(s.ClashesOn, node)
+		}
 		switch {
 		case !defined:
 			s.MissingOn = append(s.MissingOn, node)
@@ -211,6 +221,8 @@ func statusOf(name string, i *shoalpb.ConnectorInfo, reports map[string]nodeRepo
 	case len(s.MissingOn) == len(reports):
 		s.State, s.MissingOn = Orphaned, nil
 		s.Reason = "no node's configuration has it, but it still queues messages; add it again, or end it with: shoal connector remove " + name
+	case !defined && s.InCluster:
+		s.Reason = fmt.Sprintf("node %s, which leads its shard, has not read the cluster's definition yet", i.Leader)
 	case !defined:
 		s.State, s.Reason = Stalled, fmt.Sprintf("node %s leads its shard, and that node's configuration lacks it; add it there", i.Leader)
 	case i.State.Paused:

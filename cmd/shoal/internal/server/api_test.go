@@ -179,6 +179,7 @@ func TestAnswersAreAsDescribed(t *testing.T) {
 		api.askUsers(a)
 		api.askDevices(a)
 		api.askHistories()
+		api.askDefinitions()
 		api.askConnectors(a, b, c)
 		var loss cluster.Loss
 		eventually(t, "node a may stop", func() bool {

@@ -11,8 +11,10 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/watch"
+	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/defined"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/kinds"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -28,52 +30,130 @@ const (
 	targetCheckTimeout = 15 * time.Second
 )
 
-// connectorDefinitions converts the configured connectors. memory is that of the process, 0 if it is unknown.
-func connectorDefinitions(c *config.Config, memory int64) (list []connector.Definition, err error) {
-	for i := range c.Connectors {
-		x := &c.Connectors[i]
-		kind, to, err := kinds.New(x)
-		if err != nil {
-			return nil, fmt.Errorf("connector %s: %w", x.Name, err)
-		}
-		queue := &shoalpb.QueueLimits{
-			Messages: cmp.Or(uint64(x.MaxQueuedMessages), connector.DefaultQueuedMessages), Bytes: cmp.Or(uint64(x.MaxQueuedBytes), connector.DefaultQueuedBytes),
-			Policy: queuePolicy(cmp.Or(x.QueueOverflow, c.QueueOverflow)),
-		}
-		if queue.Reserved = uint64(cmp.Or(x.MaxQueuedMessages, defaultReservedMessages)); memory > 0 {
-			queue.Reserved = min(queue.Reserved, uint64(memory)/memoryPerReservedMessage/uint64(len(c.Connectors)))
-		}
-		list = append(list, connector.Definition{
-			Name: x.Name, Topics: x.Filters(), Queue: queue, Bridge: x.MQTT != nil, Hash: x.Hash(), KindName: kind, Kind: to,
-			MaxAttempts: x.MaxAttempts, Files: x.Files(), Excluded: x.ExcludeTopics, History: x.History, Start: x.Start,
-		})
-	}
-	return list, nil
-}
+// connectorSources has what the connectors of a node are made of. mu guards all but memory.
+type connectorSources struct {
+	// memory is the limit at the start, 0 if it is unknown. A later change would restart all connectors.
+	memory int64
 
-func readsUser(d connector.Definition) bool { return connector.MappingOf(d.Kind).ReadsUser() }
+	mu        sync.Mutex
+	config    *config.Config // the one in force
+	inCluster []defined.Connector
+	revision  uint64 // the RulesRevision at which inCluster was read
+}
 
 // openConnectors creates the connectors of the node. They start with their Run.
 func (s *Server) openConnectors(memory int64) error {
-	list, err := connectorDefinitions(s.config, memory)
-	if err != nil {
+	log := s.log.With("component", "connector", "node", s.config.NodeID)
+	s.sources.memory, s.connectors = memory, connector.New(s.node, log, nil)
+	s.defined = &defined.Service{Manager: s.connectors, Node: s.node, Log: log, NewKind: kinds.New}
+	if s.env.NewKind != nil {
+		s.defined.NewKind = s.env.NewKind
+	}
+	if err := s.SetConnectors(s.config); err != nil {
 		return err
 	}
-	s.connectorMemory, list = memory, append(list, s.env.Connectors...)
-	s.broker.SetNamesUsers(slices.ContainsFunc(list, readsUser))
-	s.connectors = connector.New(s.node, s.log.With("component", "connector", "node", s.config.NodeID), list)
 	return s.api.Registry().Register(s.connectors)
 }
 
 // SetConnectors implements config.Running.
 func (s *Server) SetConnectors(c *config.Config) error {
-	list, err := connectorDefinitions(c, s.connectorMemory)
-	if err == nil {
-		list = append(list, s.env.Connectors...)
-		s.broker.SetNamesUsers(slices.ContainsFunc(list, readsUser))
-		s.connectors.Define(list)
+	s.sources.mu.Lock()
+	defer s.sources.mu.Unlock()
+	return s.defineConnectors(c)
+}
+
+// defineConnectors puts the connectors of c and of the cluster in force. The caller holds sources.mu.
+func (s *Server) defineConnectors(c *config.Config) error {
+	list, err := connectorDefinitions(s.defined, c, s.sources.inCluster, s.sources.memory)
+	if err != nil {
+		return err
 	}
-	return err
+	for _, d := range list {
+		if d.Clashes {
+			s.defined.Log.Warn("a connector is defined both in the cluster and in this node's file; the node uses its file", "connector", d.Name, "remedy", connector.ClashRemedy(d.Name))
+		}
+	}
+	s.sources.config, list = c, append(list, s.env.Connectors...)
+	s.broker.SetNamesUsers(slices.ContainsFunc(list, readsUser))
+	s.connectors.Define(list)
+	return nil
+}
+
+// connectorDefinitions joins the connectors of c and those of the cluster. Of two with one name, that of c counts.
+func connectorDefinitions(s *defined.Service, c *config.Config, inCluster []defined.Connector, memory int64) (list []connector.Definition, err error) {
+	for i := range c.Connectors {
+		x := &c.Connectors[i]
+		d, err := s.Definition(x)
+		if err != nil {
+			return nil, fmt.Errorf("connector %s: %w", x.Name, err)
+		}
+		d.Hash, d.Files, d.Queue = x.Hash(), x.Files(), queueOf(x, c)
+		list = append(list, d)
+	}
+	for _, x := range inCluster {
+		if i := slices.IndexFunc(list, func(d connector.Definition) bool { return d.Name == x.Name }); i >= 0 {
+			list[i].Clashes = true
+			continue
+		}
+		x.Queue = queueOf(x.Keys, c)
+		list = append(list, x.Definition)
+	}
+	if memory > 0 {
+		for _, d := range list {
+			d.Queue.Reserved = min(d.Queue.Reserved, uint64(memory)/memoryPerReservedMessage/uint64(len(list)))
+		}
+	}
+	return list, nil
+}
+
+func queueOf(x *config.Connector, c *config.Config) *shoalpb.QueueLimits {
+	return &shoalpb.QueueLimits{
+		Messages: cmp.Or(uint64(x.MaxQueuedMessages), connector.DefaultQueuedMessages), Bytes: cmp.Or(uint64(x.MaxQueuedBytes), connector.DefaultQueuedBytes),
+		Policy: queuePolicy(cmp.Or(x.QueueOverflow, c.QueueOverflow)), Reserved: uint64(cmp.Or(x.MaxQueuedMessages, defaultReservedMessages)),
+	}
+}
+
+func readsUser(d connector.Definition) bool { return connector.MappingOf(d.Kind).ReadsUser() }
+
+// followDefinitions keeps the cluster's connectors in force until ctx ends. It begins with the first lease: before that
+// the node replays its log, and would run connectors that were removed long ago.
+func (s *Server) followDefinitions(ctx context.Context) {
+	if _, err := s.node.CurrentUsers(ctx); err != nil {
+		return
+	}
+	for {
+		changed := s.node.UsersChanged()
+		s.readDefinitions(s.node.Users())
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (s *Server) readDefinitions(all *directory.Users) {
+	s.sources.mu.Lock()
+	defer s.sources.mu.Unlock()
+	if all.RulesRevision() <= s.sources.revision {
+		return
+	}
+	list := s.defined.Load(all, s.sources.inCluster)
+	isSame := slices.EqualFunc(list, s.sources.inCluster, func(a, b defined.Connector) bool { return a.Keys == b.Keys })
+	if s.sources.revision, s.sources.inCluster = all.RulesRevision(), list; !isSame {
+		_ = s.defineConnectors(s.sources.config) // it has accepted this configuration before
+	}
+}
+
+// connectorsStarting returns an error while a ready node should keep its first clients out, because a connector may miss
+// their messages or their user names.
+func (s *Server) connectorsStarting() error {
+	all, certain := s.node.CertainUsers()
+	if !certain {
+		return errors.New("reading the definitions of connectors")
+	}
+	s.readDefinitions(all)
+	return s.connectors.Starting()
 }
 
 // CheckTargets connects to the targets of all connectors at once. Unlike other checks, it contacts other hosts.

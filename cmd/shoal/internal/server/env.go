@@ -11,6 +11,7 @@ import (
 
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/peers"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/system"
 )
@@ -32,6 +33,10 @@ type Env struct {
 	NotifySocket string
 	// Connectors run beside the configured ones. The simulator's have a model as their target.
 	Connectors []connector.Definition
+	// NewKind replaces kinds.New, unless it is nil.
+	NewKind func(*config.Connector) (key string, kind connector.Kind, err error)
+	// Version lets a test play an older node: see cluster.Config.
+	Version uint32
 	// Tails lets tests make short queues continue on disk.
 	Tails cluster.TailSizes
 }

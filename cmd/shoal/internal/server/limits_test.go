@@ -14,6 +14,8 @@ import (
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/admission"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/defined"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/kinds"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -134,7 +136,7 @@ func TestDefaultQueueOfAConnector(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := loadConfig(t, "--queue-overflow=block", "--config="+file)
-	list, err := connectorDefinitions(c, 384<<20)
+	list, err := connectorDefinitions(&defined.Service{NewKind: kinds.New}, c, nil, 384<<20)
 	if err != nil {
 		t.Fatal(err)
 	}

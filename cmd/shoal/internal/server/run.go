@@ -56,7 +56,7 @@ func (s *Server) startLoops() {
 	s.devices.Start()
 	for _, loop := range []func(context.Context){
 		s.watchReady, s.watcher.Run, s.reloadOnHangup, s.watchResources, s.agreement.Run, s.health.Run, s.logAccessGaps,
-		s.api.RememberTraffic, s.questions.Mover.Run, s.connectors.Run, s.histories.Run,
+		s.api.RememberTraffic, s.questions.Mover.Run, s.connectors.Run, s.followDefinitions, s.histories.Run,
 	} {
 		s.loops.Run(loop)
 	}
@@ -109,7 +109,7 @@ func (s *Server) watchReady(ctx context.Context) {
 		err := s.node.Ready()
 		bans.sync()
 		if err == nil && !s.readiness.listening.Load() {
-			err = cmp.Or(s.node.Stray(), s.histories.Starting(), s.connectors.Starting())
+			err = cmp.Or(s.node.Stray(), s.histories.Starting(), s.connectorsStarting())
 		}
 		if s.node.IsGone() {
 			stopAccepting()

@@ -22,6 +22,7 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/agreement"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/defined"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/devices"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/histories"
@@ -61,8 +62,8 @@ type Server struct {
 	resources  resources
 	histories  *histories.Service
 	connectors *connector.Manager
-	// connectorMemory is the memory limit at the start. A later change would restart all connectors.
-	connectorMemory int64
+	defined    *defined.Service
+	sources    connectorSources
 
 	isOpen       atomic.Bool // all parts above are set
 	tasks        tasks
@@ -160,7 +161,7 @@ func (s *Server) open() (err error) {
 	s.api.Attach(admin.Backend{
 		Health: s.readiness, Agreement: s.questions, Reports: s.node, Placement: s.node, Backups: s.node.Backups, Queues: s.node.Inventory,
 		Sessions: apiSessions{s.node}, Messages: apiMessages{s.node, b.Events}, Topics: s.topics, Traffic: s.questions,
-		Nodes: s.questions, Bans: s.questions, Diagnostics: s.questions, Connectors: s.connectors, Histories: s.histories,
+		Nodes: s.questions, Bans: s.questions, Diagnostics: s.questions, Connectors: s.defined, Histories: s.histories,
 		Users: warningUsers{usersWithSessions{apiUsers{s.users}, apiSessions{s.node}}, s}, Devices: s.devices, Problems: s.health, Losses: s.questions.Losses, MemoryLimit: memory,
 	})
 	return nil

@@ -49,7 +49,7 @@ func (s *Server) clusterConfig(memory int64) cluster.Config {
 		SingleCopy:      c.OverlappingSubscriptions == "single",
 		RouteCacheBytes: b.RouteCacheBytes,
 		Build:           buildinfo.Version(), Log: s.log.Logger, Metrics: s.api.Registry(),
-		Net: s.env.Net, Disk: s.env.Disk, Clocks: s.env.Clocks,
+		Net: s.env.Net, Disk: s.env.Disk, Clocks: s.env.Clocks, Version: s.env.Version,
 	}
 }
 

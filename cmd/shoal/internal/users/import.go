@@ -6,8 +6,10 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/shoalmq/shoal/broker/access"
+	"github.com/shoalmq/shoal/cluster/backup"
 	"github.com/shoalmq/shoal/cluster/directory"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -168,6 +170,8 @@ func checkRestored(c *shoalpb.UserChange) error {
 	switch {
 	case c.Name == "" && c.User != nil, c.Name != "" && c.User == nil:
 		return errors.New("the record is incomplete")
+	case strings.HasPrefix(c.Group, backup.SecretsPrefix):
+		return errors.New("no backup has the secrets of connectors")
 	case c.Name != "":
 		if err := checkUser(c.Name, c.User); err != nil {
 			return err

@@ -88,7 +88,7 @@ func (s *Service) Groups(ctx context.Context, q Query) (p cluster.Page[Group], e
 		case len(p.Items) == q.Limit:
 			p.Next = g.Name
 			return false
-		case g.Name != "":
+		case checkName("group", g.Name) == nil: // not the list for everybody, nor the definition of a connector
 			p.Items = append(p.Items, Group{Name: g.Name, Members: g.Members, RuleCount: int(g.Rules.GetCount())})
 		}
 		return true

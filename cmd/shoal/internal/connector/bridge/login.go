@@ -13,7 +13,6 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/cluster/task"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/credential"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/section"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/neterr"
 	"github.com/shoalmq/shoal/cmd/shoal/mqtt"
@@ -116,23 +115,41 @@ func highestQoS(list section.Routes) (qos packet.QoS) {
 	return qos
 }
 
+// CheckFiles implements target.FileChecker.
+func (b *bridge) CheckFiles() error {
+	_, err := b.config.TLS.Load(b.config.Stored)
+	if err == nil && b.config.PasswordFile != "" {
+		_, err = b.readPassword()
+	}
+	return err
+}
+
+func (b *bridge) readPassword() (string, error) {
+	c := &b.config
+	password, err := c.Stored.ReadSecret(c.PasswordFile)
+	if err == nil && len(password) > packet.MaxStringBytes {
+		err = fmt.Errorf("%s: want at most %d bytes", c.PasswordFile, packet.MaxStringBytes)
+	}
+	if err != nil {
+		return "", fmt.Errorf("password-file: %w", err)
+	}
+	return password, nil
+}
+
 func (b *bridge) tryLogin(parent context.Context, s *section.Server, connect packet.Connect, mayConnect func() error) (net.Conn, *packet.Connack, error) {
 	c, dialer := &b.config, mqtt.Dialer{Network: "tcp", WebSocket: s.WebSocket, Path: s.Path, Via: b.network}
 	connect.KeepAlive = uint16(cmp.Or(c.KeepAliveSeconds, defaultKeepAliveSeconds))
 	connect.HasUsername, connect.Username = c.Username != "", c.Username
 	if c.PasswordFile != "" {
-		password, err := credential.ReadSecret(c.PasswordFile)
-		if err == nil && len(password) > packet.MaxStringBytes {
-			err = fmt.Errorf("%s: want at most %d bytes", c.PasswordFile, packet.MaxStringBytes)
-		}
+		password, err := b.readPassword()
 		if err != nil {
-			return nil, nil, fmt.Errorf("password-file: %w", err)
+			return nil, nil, err
 		}
 		connect.HasPassword, connect.Password = true, []byte(password)
 	}
 	var err error
 	if s.UsesTLS {
-		if dialer.TLS, err = c.TLS.Load(); err != nil {
+		if dialer.TLS, err = c.TLS.Load(c.Stored); err != nil {
 			return nil, nil, err
 		}
 		if c.ALPN != "" {

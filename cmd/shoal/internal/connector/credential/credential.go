@@ -3,6 +3,8 @@
 package credential
 
 import (
+	"bytes"
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -18,10 +20,57 @@ import (
 // maxFileBytes is enough for the longest tokens.
 const maxFileBytes = 64 << 10
 
+// Stored has the files of a connector that is defined in the cluster. It never reads the disk, whatever a key names. A nil
+// *Stored reads only the disk. It is immutable.
+type Stored struct{ files map[string]string }
+
+// Store returns files with these contents, by their names.
+func Store(files map[string]string) *Stored { return &Stored{files} }
+
+// String keeps the contents out of anything that prints a configuration.
+func (*Stored) String() string { return "(stored files)" }
+
+func (s *Stored) read(name string) ([]byte, error) {
+	text, has := s.files[name]
+	if !has {
+		return nil, errors.New("its contents are missing, because backups have no secrets: give them again with shoal connector edit")
+	}
+	return []byte(text), nil
+}
+
+func (s *Stored) readText(path string) ([]byte, error) {
+	if s == nil {
+		return watch.ReadTextAtMost(path, maxFileBytes)
+	}
+	return s.read(path)
+}
+
+func (s *Stored) readPEM(path string) ([]byte, error) {
+	if s == nil {
+		return watch.ReadPEM(path)
+	}
+	return s.read(path)
+}
+
+func (s *Stored) readKeyPair(certPath, keyPath string) (tls.Certificate, error) {
+	if s == nil {
+		return watch.ReadKeyPair(certPath, keyPath)
+	}
+	cert, certErr := s.read(certPath)
+	key, keyErr := s.read(keyPath)
+	if err := cmp.Or(certErr, keyErr); err != nil {
+		return tls.Certificate{}, err
+	}
+	if bytes.Contains(key, []byte("ENCRYPTED")) {
+		return tls.Certificate{}, errors.New("the key is encrypted; remove its password with openssl pkey")
+	}
+	return tls.X509KeyPair(cert, key)
+}
+
 // ReadLines returns the lines of a file, without blanks around them, empty lines and comments.
 // A file's only line is never a comment, because a password may begin with #.
-func ReadLines(path string) ([]string, error) {
-	text, err := watch.ReadTextAtMost(path, maxFileBytes)
+func (s *Stored) ReadLines(path string) ([]string, error) {
+	text, err := s.readText(path)
 	if err != nil {
 		return nil, err
 	}
@@ -39,8 +88,8 @@ func ReadLines(path string) ([]string, error) {
 }
 
 // ReadSecret returns the one line of a file, such as a password.
-func ReadSecret(path string) (string, error) {
-	lines, err := ReadLines(path)
+func (s *Stored) ReadSecret(path string) (string, error) {
+	lines, err := s.ReadLines(path)
 	if err != nil {
 		return "", err
 	}
@@ -54,8 +103,8 @@ func ReadSecret(path string) (string, error) {
 var assignment = regexp.MustCompile(`^(export\s+)?[A-Z][A-Z0-9_]*\s*=`)
 
 // ReadURL is ReadSecret for a URL. It may be in quotes, and follow the name of a variable.
-func ReadURL(path string) (string, error) {
-	line, err := ReadSecret(path)
+func (s *Stored) ReadURL(path string) (string, error) {
+	line, err := s.ReadSecret(path)
 	return value.Trim(assignment.ReplaceAllString(line, "")), err
 }
 
@@ -77,9 +126,6 @@ type TLS struct {
 	Key  string `yaml:"key,omitempty" doc:"PEM file with its private key"`
 }
 
-// Files returns the three paths, which may be empty.
-func (t TLS) Files() []string { return []string{t.CA, t.Cert, t.Key} }
-
 // IsSet reports whether any file is named.
 func (t TLS) IsSet() bool { return t != TLS{} }
 
@@ -92,10 +138,10 @@ func (t TLS) Validate() error {
 }
 
 // Load reads the files. The result verifies the server's certificate and name.
-func (t TLS) Load() (*tls.Config, error) {
+func (t TLS) Load(from *Stored) (*tls.Config, error) {
 	config := &tls.Config{MinVersion: tls.VersionTLS12}
 	if t.CA != "" {
-		data, err := watch.ReadPEM(t.CA)
+		data, err := from.readPEM(t.CA)
 		if err != nil {
 			return nil, fmt.Errorf("ca: %w", err)
 		}
@@ -104,7 +150,7 @@ func (t TLS) Load() (*tls.Config, error) {
 		}
 	}
 	if t.Cert != "" {
-		pair, err := watch.ReadKeyPair(t.Cert, t.Key)
+		pair, err := from.readKeyPair(t.Cert, t.Key)
 		if err != nil {
 			return nil, fmt.Errorf("cert and key: %w", err)
 		}

@@ -9,20 +9,21 @@ import (
 
 func TestFilesAsPeopleSaveThem(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "secret")
+	var disk *Stored
 	for _, tc := range []struct {
 		read                func(string) (string, error)
 		file, want, wantErr string
 	}{
-		{ReadSecret, "hunter2", "hunter2", ""},
-		{ReadSecret, "\ufeffhunter2 \r\n\r\n", "hunter2", ""},
-		{ReadSecret, "\xff\xfep\x00w\x00\r\x00\n\x00", "pw", ""},
-		{ReadSecret, "#hunter2\n", "#hunter2", ""},
-		{ReadSecret, "A=\"a b\"\n", `A="a b"`, ""},
-		{ReadSecret, "# of the plant\nhunter2\n", "hunter2", ""},
-		{ReadSecret, " \n", "", "is empty"},
-		{ReadSecret, "user\nhunter2\n", "", "has 2 lines"},
-		{ReadURL, "export DATABASE_URL=\"postgres://a/b?c=d\"\n", "postgres://a/b?c=d", ""},
-		{ReadURL, "host=a user=b\n", "host=a user=b", ""},
+		{disk.ReadSecret, "hunter2", "hunter2", ""},
+		{disk.ReadSecret, "\ufeffhunter2 \r\n\r\n", "hunter2", ""},
+		{disk.ReadSecret, "\xff\xfep\x00w\x00\r\x00\n\x00", "pw", ""},
+		{disk.ReadSecret, "#hunter2\n", "#hunter2", ""},
+		{disk.ReadSecret, "A=\"a b\"\n", `A="a b"`, ""},
+		{disk.ReadSecret, "# of the plant\nhunter2\n", "hunter2", ""},
+		{disk.ReadSecret, " \n", "", "is empty"},
+		{disk.ReadSecret, "user\nhunter2\n", "", "has 2 lines"},
+		{disk.ReadURL, "export DATABASE_URL=\"postgres://a/b?c=d\"\n", "postgres://a/b?c=d", ""},
+		{disk.ReadURL, "host=a user=b\n", "host=a user=b", ""},
 	} {
 		if err := os.WriteFile(path, []byte(tc.file), 0o600); err != nil {
 			t.Fatal(err)

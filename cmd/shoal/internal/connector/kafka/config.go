@@ -9,7 +9,6 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
-	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/credential"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/section"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 )
@@ -31,6 +30,12 @@ var codecs = map[string]kgo.CompressionCodec{
 	"gzip": kgo.GzipCompression(), "none": kgo.NoCompression(),
 }
 
+// CheckFiles implements target.FileChecker.
+func (k *cluster) CheckFiles() error {
+	_, err := clientOptions(&k.Config)
+	return err
+}
+
 // clientOptions reads the files with the password and the certificates.
 func clientOptions(c *Config) ([]kgo.Opt, error) {
 	options := []kgo.Opt{
@@ -43,14 +48,14 @@ func clientOptions(c *Config) ([]kgo.Opt, error) {
 		kgo.MetadataMinAge(250 * time.Millisecond),
 	}
 	if c.UseTLS || c.TLS.IsSet() {
-		config, err := c.TLS.Load()
+		config, err := c.TLS.Load(c.Stored)
 		if err != nil {
 			return nil, err
 		}
 		options = append(options, kgo.DialTLSConfig(config))
 	}
 	if c.SASL != "" {
-		password, err := credential.ReadSecret(c.PasswordFile)
+		password, err := c.Stored.ReadSecret(c.PasswordFile)
 		if err != nil {
 			return nil, fmt.Errorf("password-file: %w", err)
 		}

@@ -12,7 +12,6 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/credential"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/section"
 )
 
@@ -34,27 +33,37 @@ func parseURL(url string) (*pgconn.Config, error) {
 	return nil, section.ErrPostgresURL
 }
 
+// CheckFiles implements target.FileChecker.
+func (d *database) CheckFiles() error {
+	_, err := settings(&d.Config)
+	return err
+}
+
 // settings reads the files with the URL, the password and the certificates.
 func settings(c *Config) (*pgconn.Config, error) {
 	url, origin := c.URL, "url"
 	if c.URLFile != "" {
 		var err error
-		if url, err = credential.ReadURL(c.URLFile); err != nil {
+		if url, err = c.Stored.ReadURL(c.URLFile); err != nil {
 			return nil, fmt.Errorf("url-file: %w", err)
 		}
 		origin = "url-file: " + c.URLFile
 	}
-	config, err := parseURL(url)
+	parse := parseURL
+	if c.Stored != nil {
+		parse = parseIsolated
+	}
+	config, err := parse(url)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", origin, err)
 	}
 	if c.PasswordFile != "" {
-		if config.Password, err = credential.ReadSecret(c.PasswordFile); err != nil {
+		if config.Password, err = c.Stored.ReadSecret(c.PasswordFile); err != nil {
 			return nil, fmt.Errorf("password-file: %w", err)
 		}
 	}
 	if c.TLS.IsSet() {
-		if err := requireTLS(config, c.TLS); err != nil {
+		if err := requireTLS(config, c); err != nil {
 			return nil, err
 		}
 	}
@@ -71,9 +80,9 @@ func settings(c *Config) (*pgconn.Config, error) {
 	return config, nil
 }
 
-// requireTLS replaces the URL's sslmode by verify-full with these files, for all hosts.
-func requireTLS(config *pgconn.Config, files credential.TLS) error {
-	base, err := files.Load()
+// requireTLS replaces the URL's sslmode by verify-full with the files of c, for all hosts.
+func requireTLS(config *pgconn.Config, c *Config) error {
+	base, err := c.TLS.Load(c.Stored)
 	if err != nil {
 		return err
 	}

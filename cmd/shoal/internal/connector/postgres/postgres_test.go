@@ -355,6 +355,17 @@ func TestTLS(t *testing.T) {
 	wantRows(t, inURL, "SELECT count(*) FROM readings", "2")
 	tt.Must(t, newTarget(t, inURL, Config{}).Check(t.Context()))
 	tt.WantError(t, newTarget(t, url, Config{TLS: credential.TLS{CA: files.CA}}).Check(t.Context()), "client certificate")
+	stored := map[string]string{"url": url}
+	for _, path := range []string{files.CA, files.Cert, files.Key} {
+		data, err := os.ReadFile(path)
+		tt.Must(t, err)
+		stored[path] = string(data)
+	}
+	to, err := New(Config{URLFile: "url", Table: "readings", TLS: files, Stored: credential.Store(stored)})
+	tt.Must(t, err)
+	tt.Must(t, to.Check(t.Context()))
+	delete(stored, files.Key) // the disk still has it
+	tt.WantError(t, to.Check(t.Context()), "contents are missing")
 	other, _ := tt.Certificates(t)
 	tt.WantError(t, newTarget(t, url, Config{TLS: other}).Check(t.Context()), "unknown authority")
 }

@@ -31,6 +31,8 @@ type Kafka struct {
 	PasswordFile  string            `yaml:"password-file,omitempty" doc:"file with the password for sasl"`
 	UseTLS        bool              `yaml:"tls,omitempty" doc:"connect with TLS; ca and cert also turn it on"`
 	TLS           credential.TLS    `yaml:",inline"`
+
+	Stored *credential.Stored `yaml:"-"` // nil unless it is defined in the cluster
 }
 
 // Validate checks the keys. It reads no file and does not connect.

@@ -50,6 +50,8 @@ type MQTT struct {
 	CleanSession      bool           `yaml:"clean-session,omitempty" doc:"keep no session at the other broker, which then queues nothing for the bridge"`
 	SessionExpiry     string         `yaml:"session-expiry,omitempty" doc:"with MQTT 5, how long the other broker keeps the session after a connection, such as 1h; for ever if missing"`
 	NoRetainedRefresh bool           `yaml:"no-retained-refresh,omitempty" doc:"do not fetch the retained messages of in again after each reconnection"`
+
+	Stored *credential.Stored `yaml:"-"` // nil unless it is defined in the cluster
 }
 
 // Rule selects the topics of one direction, and says what they are called on each side.

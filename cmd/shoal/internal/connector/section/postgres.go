@@ -27,6 +27,8 @@ type Postgres struct {
 	Codes           *target.Codes     `yaml:"codes,omitempty" doc:"what SQLSTATEs such as 21000 or 23xxx mean; errors of values, constraints and RAISE set a message aside if missing"`
 	PositionTable   string            `yaml:"position-table,omitempty" doc:"table that records how far the connector has written; shoal_positions in the schema of table if missing"`
 	TLS             credential.TLS    `yaml:",inline"`
+
+	Stored *credential.Stored `yaml:"-"` // nil unless it is defined in the cluster
 }
 
 // Validate checks the keys. It reads no file and does not connect.

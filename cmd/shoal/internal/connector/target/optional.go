@@ -2,6 +2,11 @@ package target
 
 import "context"
 
+// FileChecker is a Target, or a kind of connector, that can check its secrets and certificates without connecting.
+type FileChecker interface {
+	CheckFiles() error
+}
+
 // Pinger is a Writer that can test its own connection. An idle connector calls Ping every few seconds, or
 // Target.Check if the Writer is no Pinger. After an error it opens another Writer.
 type Pinger interface {

@@ -38,7 +38,7 @@ func Certificates(t testing.TB) (credential.TLS, *tls.Config) {
 		Cert: file("CERTIFICATE")(x509.CreateCertificate(rand.Reader, leaf, ca, &key.PublicKey, caKey)),
 		Key:  file("PRIVATE KEY")(x509.MarshalPKCS8PrivateKey(key)),
 	}
-	server, err := files.Load()
+	server, err := files.Load(nil)
 	Must(t, err)
 	server.ClientCAs, server.ClientAuth = server.RootCAs, tls.RequireAndVerifyClientCert
 	return files, server

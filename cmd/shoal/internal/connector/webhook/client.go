@@ -45,11 +45,17 @@ type client struct {
 	timeout   time.Duration
 }
 
+// CheckFiles implements target.FileChecker.
+func (e *endpoint) CheckFiles() error {
+	_, err := e.config.newClient()
+	return err
+}
+
 func (c *Config) newClient() (*client, error) {
 	text, origin := c.URL, "url"
 	var err error
 	if c.URLFile != "" {
-		if text, err = credential.ReadURL(c.URLFile); err != nil {
+		if text, err = c.Stored.ReadURL(c.URLFile); err != nil {
 			return nil, fmt.Errorf("url-file: %w", err)
 		}
 		origin = "url-file: " + c.URLFile
@@ -59,7 +65,7 @@ func (c *Config) newClient() (*client, error) {
 		return nil, fmt.Errorf("%s: %w", origin, err)
 	}
 	if c.HeadersFile != "" {
-		if cl.headers, err = readHeaders(c.HeadersFile); err != nil {
+		if cl.headers, err = readHeaders(c.Stored, c.HeadersFile); err != nil {
 			return nil, fmt.Errorf("headers-file: %w", err)
 		}
 	}
@@ -67,11 +73,11 @@ func (c *Config) newClient() (*client, error) {
 		(&http.Request{Header: cl.headers}).SetBasicAuth(cl.url.User.Username(), password)
 	}
 	if c.SecretFile != "" {
-		if cl.keys, err = readKeys(c.SecretFile); err != nil {
+		if cl.keys, err = readKeys(c.Stored, c.SecretFile); err != nil {
 			return nil, fmt.Errorf("secret-file: %w", err)
 		}
 	}
-	config, err := c.TLS.Load()
+	config, err := c.TLS.Load(c.Stored)
 	if err != nil {
 		return nil, err
 	}
@@ -87,8 +93,8 @@ func (c *Config) newClient() (*client, error) {
 
 var headerLine = regexp.MustCompile("^([-\\w!#$%&'*+.^`|~]+)\\s*:\\s*(.*)$")
 
-func readHeaders(path string) (http.Header, error) {
-	lines, err := credential.ReadLines(path)
+func readHeaders(from *credential.Stored, path string) (http.Header, error) {
+	lines, err := from.ReadLines(path)
 	if err != nil {
 		return nil, err
 	}

@@ -37,6 +37,8 @@ type Config struct {
 	Fields         map[string]string `yaml:"fields,omitempty" doc:"for json: the field of the message for each member of the object fields in the body"`
 	Line           *Line             `yaml:"line,omitempty" doc:"how a message becomes a point of line protocol"`
 	TLS            credential.TLS    `yaml:",inline"`
+
+	Stored *credential.Stored `yaml:"-"` // nil unless it is defined in the cluster
 }
 
 // Validate checks the keys. It reads no file and does not connect.

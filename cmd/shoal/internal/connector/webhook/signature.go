@@ -18,8 +18,8 @@ import (
 //
 // Standard Webhooks writes a key as "whsec_" and base64. Without that prefix, its libraries still decode
 // a secret, while other receivers take it as it is. Such a secret yields both keys.
-func readKeys(path string) (keys [][]byte, err error) {
-	lines, err := credential.ReadLines(path)
+func readKeys(from *credential.Stored, path string) (keys [][]byte, err error) {
+	lines, err := from.ReadLines(path)
 	if err != nil {
 		return nil, err
 	}

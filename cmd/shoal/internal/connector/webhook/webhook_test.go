@@ -95,7 +95,7 @@ func TestSignatureOfStandardWebhooks(t *testing.T) {
 	for file, count := range map[string]int{
 		"whsec_" + secret: 1, "\ufeff\"whsec_" + secret + "\"\r\n": 1, secret + "\n": 2, "# new\nwhsec_" + secret + "\n# old\nnot base64!\n": 2,
 	} {
-		keys, err := readKeys(tt.File(t, file))
+		keys, err := readKeys(nil, tt.File(t, file))
 		tt.Must(t, err)
 		headers := http.Header{}
 		sign(headers, keys, "msg_p5jXN8AQM9LWM0D4loKWxJek", time.Unix(1614265330, 0), []byte(`{"test": 2432232314}`))
@@ -103,7 +103,7 @@ func TestSignatureOfStandardWebhooks(t *testing.T) {
 			t.Errorf("%q: %q", file, got)
 		}
 	}
-	_, err := readKeys(tt.File(t, "whsec_"+tt.Password+"!"))
+	_, err := readKeys(nil, tt.File(t, "whsec_"+tt.Password+"!"))
 	tt.WantError(t, err, "want base64")
 }
 

@@ -1,0 +1,224 @@
+// Package defined keeps the definitions of connectors in the cluster: it checks, stores and loads them. A definition has
+// the keys of the configuration file, and the contents of the files that they name. ../DESIGN.md has the reasons.
+package defined
+
+import (
+	"crypto/rand"
+	"encoding/json"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"hash/fnv"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/shoalmq/shoal/broker/watch"
+	"github.com/shoalmq/shoal/cluster/backup"
+	"github.com/shoalmq/shoal/cluster/directory"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/credential"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+const (
+	// maxBytes bounds a definition with its files. It is one entry of the directory's log, and holds a bundle of authorities.
+	maxBytes = 512 << 10
+	// maxConnectors bounds what each node keeps in memory, and the jobs that it runs.
+	maxConnectors = 256
+)
+
+// record is a stored definition. Its JSON is part of log format 14, and of backups.
+type record struct {
+	name string
+	// YAML has config.StoredFile in place of each path.
+	YAML string `json:"yaml"`
+	// Revision is random, and new with each edit. A hash of the secrets would let its readers test guesses.
+	Revision string `json:"revision"`
+	// Certificates and secrets are the files, by their keys. The secrets are stored apart.
+	Certificates map[string]string `json:"certificates,omitempty"`
+	secrets      map[string]string
+}
+
+// find returns nil if there is no such definition. What cannot be decoded is left empty, so that it can still be replaced.
+func find(all *directory.Users, name string) *record {
+	list := all.Group(backup.DefinitionPrefix + name).Rules
+	if list == nil {
+		return nil
+	}
+	r := &record{name: name}
+	_ = json.Unmarshal(list.Rules, r)
+	_ = json.Unmarshal(all.Group(backup.SecretsPrefix+name).Rules.GetRules(), &r.secrets)
+	return r
+}
+
+func names(all *directory.Users) (list []string) {
+	all.EachGroup(backup.DefinitionPrefix, func(g directory.UserGroup) bool {
+		name, is := strings.CutPrefix(g.Name, backup.DefinitionPrefix)
+		if is {
+			list = append(list, name)
+		}
+		return is
+	})
+	return list
+}
+
+// changes returns those that store r under a name, or delete the definition if r is nil.
+func changes(name string, r *record) []*shoalpb.UserChange {
+	definition, secrets := &shoalpb.UserChange{Group: backup.DefinitionPrefix + name}, &shoalpb.UserChange{Group: backup.SecretsPrefix + name}
+	if r != nil {
+		definition.Rules, secrets.Rules = &shoalpb.RuleList{Rules: encode(r)}, &shoalpb.RuleList{Rules: encode(r.secrets)}
+	}
+	return []*shoalpb.UserChange{definition, secrets}
+}
+
+func encode(v any) []byte {
+	data, err := json.Marshal(v)
+	if err != nil { // cannot fail: only strings
+		panic(err)
+	}
+	return data
+}
+
+// hash is connector.Definition.Hash. A restore can take secrets away and keep the revision.
+func (r *record) hash() uint64 {
+	h := fnv.New64a()
+	fmt.Fprintf(h, "%s %d", encode(r), len(r.secrets))
+	return h.Sum64()
+}
+
+// files returns the map for the file of a key.
+func (r *record) files(k config.FileKey) map[string]string {
+	if k.IsSecret() {
+		return r.secrets
+	}
+	return r.Certificates
+}
+
+func parse(name, text string, files []string) (*config.Connector, error) {
+	keys, err := config.FindConnector("yaml", name, []byte(text))
+	if err != nil {
+		return nil, err
+	}
+	return config.ReadConnector("yaml", name, keys, files)
+}
+
+// keys returns the connector, which reads the files of r. No path in the YAML counts, so not even a forged backup makes
+// a node read its disk. missing are the keys without a file.
+func (r *record) keys() (c *config.Connector, missing []string, err error) {
+	if c, err = parse(r.name, r.YAML, nil); err != nil {
+		return nil, nil, err
+	}
+	files := map[string]string{}
+	for _, k := range config.FileKeys(c) {
+		if *k.Path == "" {
+			continue
+		}
+		*k.Path = "the stored " + k.Name // errors name it
+		if text, has := r.files(k)[k.Name]; has {
+			files[*k.Path] = text
+		} else {
+			missing = append(missing, k.Name)
+		}
+	}
+	config.UseStored(c, credential.Store(files))
+	return c, missing, nil
+}
+
+// destination returns all that decides who gets the secrets, and how they are protected on the way. It lacks the contents
+// of url-file, and is empty if r is nil or invalid.
+func (r *record) destination() string {
+	if r == nil {
+		return ""
+	}
+	c, _, err := r.keys()
+	if err != nil {
+		return ""
+	}
+	var parts []any
+	switch {
+	case c.Postgres != nil:
+		parts = []any{"postgres", c.Postgres.URL}
+	case c.Kafka != nil:
+		parts = []any{"kafka", c.Kafka.Brokers, c.Kafka.UseTLS || c.Kafka.TLS.IsSet(), c.Kafka.SASL, c.Kafka.Username}
+	case c.HTTP != nil:
+		parts = []any{"http", c.HTTP.URL}
+	case c.MQTT != nil:
+		parts = []any{"mqtt", c.MQTT.URL, c.MQTT.FallbackURLs, c.MQTT.ALPN, c.MQTT.Username}
+	}
+	// With a client certificate, PostgreSQL's server is verified whatever the URL says.
+	return string(encode(append(parts, r.Certificates["ca"], r.Certificates["cert"] != "")))
+}
+
+// newRecord checks a draft, and completes it with the files of old, which may be nil. It does not connect.
+func newRecord(d connector.Draft, old *record) (*record, error) {
+	text, size := d.YAML, len(d.YAML)
+	if text == "" && old != nil {
+		text = old.YAML
+	}
+	for _, contents := range d.Files {
+		size += len(contents)
+	}
+	if size > maxBytes {
+		return nil, fmt.Errorf("the definition has %d KiB with its files; want at most %d", size>>10, maxBytes>>10)
+	}
+	c, err := parse(d.Name, text, slices.Collect(maps.Keys(d.Files)))
+	if err != nil {
+		return nil, err
+	}
+	r := &record{name: d.Name, Revision: rand.Text(), Certificates: map[string]string{}, secrets: map[string]string{}}
+	var keptSecrets []string
+	for _, k := range config.FileKeys(c) {
+		contents, has := d.Files[k.Name]
+		switch {
+		case *k.Path == "":
+			continue
+		case has:
+			contents, err = cleanFile(k, contents)
+		case *k.Path != config.StoredFile: // not quoted, because it may be the secret itself
+			err = errors.New("a connector that is defined in the cluster reads no files of nodes; send the contents in files")
+		default:
+			if old != nil {
+				contents, has = old.files(k)[k.Name]
+			}
+			if !has {
+				err = errors.New("the cluster does not have this file; give it, or take the key out")
+			} else if k.IsSecret() {
+				keptSecrets = append(keptSecrets, k.Name)
+			}
+		}
+		if err != nil {
+			return nil, fmt.Errorf("connector %s: %s: %w", d.Name, k.Name, err)
+		}
+		r.files(k)[k.Name], *k.Path = contents, config.StoredFile
+	}
+	r.YAML = config.FormatConnector(c)
+	// A URL that is given always counts as new. Comparing it with the stored one would confirm a guess.
+	if _, hasNewURL := d.Files["url-file"]; len(keptSecrets) > 0 && (hasNewURL || r.destination() != old.destination()) {
+		return nil, fmt.Errorf("connector %s: its target or its login changes, and secrets go only where they were given for: give %s again, or take that out",
+			d.Name, strings.Join(keptSecrets, " and "))
+	}
+	return r, nil
+}
+
+// cleanFile returns a file as the readers of files on disk would.
+func cleanFile(k config.FileKey, contents string) (string, error) {
+	text, err := watch.DecodeText([]byte(contents))
+	if err != nil || !k.IsPEM() {
+		return string(text), err
+	}
+	var lines, blocks []byte
+	for line := range strings.Lines(string(text)) {
+		lines = append(append(lines, strings.TrimSpace(line)...), '\n')
+	}
+	for block, rest := pem.Decode(lines); block != nil; block, rest = pem.Decode(rest) {
+		if k.IsSecret() || block.Type == "CERTIFICATE" { // one file may have a certificate and its key
+			blocks = append(blocks, pem.EncodeToMemory(block)...)
+		}
+	}
+	if blocks == nil {
+		return "", errors.New("want the contents of a PEM file, with lines such as -----BEGIN CERTIFICATE-----")
+	}
+	return string(blocks), nil
+}

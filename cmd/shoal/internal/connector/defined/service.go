@@ -1,0 +1,283 @@
+package defined
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/directory"
+	"github.com/shoalmq/shoal/cluster/stream"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+const (
+	// readTimeout is how long a request waits for a lease. It is longer than an election.
+	readTimeout = 5 * time.Second
+	// checkTimeout leaves a request the time to store the definition, and to wait for its start.
+	checkTimeout = 8 * time.Second
+)
+
+// Service is a Manager whose connectors can also be defined in the cluster. It is safe for concurrent use.
+type Service struct {
+	*connector.Manager
+	Node *cluster.Node
+	Log  *slog.Logger
+	// NewKind is kinds.New.
+	NewKind func(*config.Connector) (key string, kind connector.Kind, err error)
+}
+
+// Connector is one that the cluster defines. It has no Queue, which depends on the node.
+type Connector struct {
+	connector.Definition
+	Keys *config.Connector
+}
+
+// Definition converts the keys of any connector. The result lacks Queue, Hash and Files.
+func (s *Service) Definition(c *config.Connector) (connector.Definition, error) {
+	key, kind, err := s.NewKind(c)
+	return connector.Definition{
+		Name: c.Name, Topics: c.Filters(), Excluded: c.ExcludeTopics, History: c.History, Start: c.Start,
+		Bridge: c.MQTT != nil, MaxAttempts: c.MaxAttempts, KindName: key, Kind: kind,
+	}, err
+}
+
+func (s *Service) load(r *record) (c Connector, err error) {
+	if c.Keys, _, err = r.keys(); err == nil {
+		c.Definition, err = s.Definition(c.Keys)
+	}
+	c.Hash, c.InCluster = r.hash(), true
+	return c, err
+}
+
+// Load returns the cluster's connectors by name. It reuses those of known that have not changed.
+func (s *Service) Load(all *directory.Users, known []Connector) (list []Connector) {
+	for _, name := range names(all) {
+		r := find(all, name)
+		if i := slices.IndexFunc(known, func(c Connector) bool { return c.Name == name && c.Hash == r.hash() }); i >= 0 {
+			list = append(list, known[i])
+		} else if c, err := s.load(r); err == nil {
+			list = append(list, c)
+		} else {
+			s.Log.Error("this node cannot run a connector that is defined in the cluster", "connector", name, "err", err,
+				"remedy", "upgrade this node, or replace the definition with: shoal connector edit "+name+" --file FILE")
+		}
+	}
+	return list
+}
+
+// current returns the definition with every change that has returned, nil if there is none.
+func (s *Service) current(ctx context.Context, name string) (*record, error) {
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	all, err := s.Node.CurrentUsers(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("read the definitions of connectors: %w", err)
+	}
+	return find(all, name), nil
+}
+
+// existing is current with an error for nil.
+func (s *Service) existing(ctx context.Context, name string) (*record, error) {
+	r, err := s.current(ctx, name)
+	if r != nil || err != nil {
+		return r, err
+	}
+	if nodes := s.InFilesOf(ctx, name); len(nodes) > 0 {
+		return nil, connector.Conflictf("connector %s is defined in the configuration files of %s, not in the cluster: edit it there", name, strings.Join(nodes, ", "))
+	}
+	return nil, connector.NotFoundf("the cluster has no definition of connector %q: see shoal connector list", name)
+}
+
+// change commits what edit returns for the present definition, which may be nil. A nil result deletes it.
+func (s *Service) change(ctx context.Context, name string, edit func(now *record) (*record, error)) error {
+	err := s.Node.ChangeUsers(ctx, func(all *directory.Users) ([]*shoalpb.UserChange, error) {
+		now := find(all, name)
+		r, err := edit(now)
+		if err == nil && r != nil && now == nil && len(names(all)) >= maxConnectors {
+			err = connector.Conflictf("the cluster defines %d connectors, which is the limit: remove some first", maxConnectors)
+		}
+		return changes(name, r), err
+	})
+	if refused, ok := errors.AsType[*cluster.Refused](err); ok {
+		return connector.Conflictf("%s", refused.Reason)
+	}
+	return err
+}
+
+// checkFormat needs a node that has had a lease. The format never falls.
+func (s *Service) checkFormat() error {
+	if s.Node.View.Format() < stream.FormatLosses {
+		return connector.Conflictf("some nodes run an older version of shoal, which reads connectors only from its file: upgrade all nodes first")
+	}
+	return nil
+}
+
+// Source returns a definition without its files.
+func (s *Service) Source(ctx context.Context, name string) (connector.Source, error) {
+	r, err := s.existing(ctx, name)
+	if err != nil {
+		return connector.Source{}, err
+	}
+	_, missing, _ := r.keys()
+	return connector.Source{Name: name, YAML: r.YAML, Revision: r.Revision, Missing: missing}, nil
+}
+
+// Add stores a new definition. An orphaned connector of that name goes on with its queue.
+func (s *Service) Add(ctx context.Context, d connector.Draft) (connector.Status, error) {
+	old, err := s.current(ctx, d.Name)
+	if old != nil {
+		err = connector.Conflictf("the cluster has a connector %s already: change it with shoal connector edit, or choose another name", d.Name)
+	}
+	if err != nil {
+		return connector.Status{}, err
+	}
+	return s.store(ctx, d, nil)
+}
+
+// Edit replaces a definition. The queue stays.
+func (s *Service) Edit(ctx context.Context, d connector.Draft) (connector.Status, error) {
+	old, err := s.existing(ctx, d.Name)
+	if err == nil && d.Revision != "" && d.Revision != old.Revision {
+		err = errChanged(d.Name)
+	}
+	if err != nil {
+		return connector.Status{}, err
+	}
+	return s.store(ctx, d, old)
+}
+
+func errChanged(name string) error {
+	return connector.Conflictf("somebody else has changed connector %s meanwhile: look at its definition, and try again", name)
+}
+
+// prepare checks all that needs no connection.
+func (s *Service) prepare(d connector.Draft, old *record) (r *record, c Connector, err error) {
+	if r, err = newRecord(d, old); err == nil {
+		c, err = s.load(r)
+	}
+	if err != nil {
+		return nil, c, connector.Invalidf("%w", err)
+	}
+	if err := connector.CheckFiles(c.Kind); err != nil {
+		return nil, c, connector.Invalidf("connector %s: %s: %w", d.Name, c.KindName, err)
+	}
+	return r, c, nil
+}
+
+// store replaces old, which may be nil.
+func (s *Service) store(ctx context.Context, d connector.Draft, old *record) (none connector.Status, err error) {
+	if err := s.checkFormat(); err != nil {
+		return none, err
+	}
+	r, c, err := s.prepare(d, old)
+	if err != nil {
+		return none, err
+	}
+	if nodes := s.InFilesOf(ctx, d.Name); len(nodes) > 0 {
+		return none, connector.Conflictf("the configuration files of %s have a connector %s: take it out there and send SIGHUP first, which keeps its queue, or choose another name",
+			strings.Join(nodes, ", "), d.Name)
+	}
+	if !d.NoCheck && (len(d.Files) > 0 || !hasSameTarget(c.Keys, old)) {
+		limited, cancel := context.WithTimeout(ctx, checkTimeout)
+		defer cancel()
+		if err := c.Kind.Check(limited); err != nil { // without target.FullText: a server may quote a secret in any form
+			return none, connector.Conflictf("connector %s: %s: %v. Nothing was changed: correct that, or skip this check with --no-check", d.Name, c.KindName, err)
+		}
+	}
+	err = s.change(ctx, d.Name, func(now *record) (*record, error) {
+		if (now == nil) != (old == nil) || now != nil && now.Revision != old.Revision {
+			return nil, errChanged(d.Name)
+		}
+		return r, nil
+	})
+	if err != nil {
+		return none, err
+	}
+	s.AwaitDefinition(ctx, d.Name, c.Hash)
+	status, err := s.Status(ctx, d.Name)
+	if err != nil {
+		return none, fmt.Errorf("the definition is stored, but the state of the connector is unknown: %v", err)
+	}
+	return status, nil
+}
+
+// hasSameTarget reports whether only keys such as topics change. They can then be edited while the target is away.
+func hasSameTarget(c *config.Connector, old *record) bool {
+	if old == nil {
+		return false
+	}
+	was, _, err := old.keys()
+	return err == nil && reflect.DeepEqual([]any{c.Postgres, c.Kafka, c.HTTP, c.MQTT}, []any{was.Postgres, was.Kafka, was.HTTP, was.MQTT})
+}
+
+// Preview is Definition.Test for a draft. It gets the stored files that an edit would get.
+func (s *Service) Preview(ctx context.Context, d connector.Draft, m *target.Message) (connector.Tested, error) {
+	old, err := s.current(ctx, d.Name)
+	if err != nil {
+		return connector.Tested{}, err
+	}
+	_, c, err := s.prepare(d, old)
+	if err != nil {
+		return connector.Tested{}, err
+	}
+	return c.Test(ctx, m)
+}
+
+// Remove is Manager.Remove, and also removes a connector that is defined in the cluster. If a file defines it too, the
+// queue stays.
+func (s *Service) Remove(ctx context.Context, name string, force bool) (connector.Status, error) {
+	old, err := s.current(ctx, name)
+	if err != nil {
+		return connector.Status{}, err
+	} else if old == nil {
+		return s.Manager.Remove(ctx, name, force)
+	}
+	status, err := s.Status(ctx, name)
+	if errors.As(err, new(connector.NotFound)) { // no node can run it
+		status, err = connector.Status{Name: name, State: connector.Waiting}, nil
+	}
+	endsQueue := len(status.ClashesOn) == 0
+	switch {
+	case err != nil:
+		return status, err
+	case endsQueue && status.Node == "" && !force:
+		return status, connector.Conflictf("it is not known whether connector %s has messages: try again later, or delete them with --force", name)
+	case endsQueue && status.Queued+status.SetAside > 0 && !force:
+		return status, connector.Conflictf("connector %s has %d queued messages and %d that are set aside: wait until they are written, or delete them with --force", name, status.Queued, status.SetAside)
+	}
+	if err := s.change(ctx, name, func(*record) (*record, error) { return nil, nil }); err != nil || !endsQueue {
+		return status, err
+	}
+	if err := s.End(ctx, name); err != nil && !errors.As(err, new(connector.NotFound)) {
+		return status, fmt.Errorf("the definition is removed, but maybe not the queue; repeat this: %w", err)
+	}
+	return status, nil
+}
+
+// Restore stores a definition of a backup, which has no secrets. It keeps those that the cluster has for the same target.
+func (s *Service) Restore(ctx context.Context, name string, data []byte) error {
+	r := &record{name: name}
+	err := json.Unmarshal(data, r)
+	if err == nil {
+		_, err = s.load(r)
+	}
+	if err != nil {
+		return connector.Invalidf("the backup's definition of connector %.63q: %w", name, err)
+	}
+	return s.change(ctx, name, func(now *record) (*record, error) {
+		if r.secrets = nil; r.destination() == now.destination() {
+			r.secrets = now.secrets
+		}
+		return r, s.checkFormat()
+	})
+}
