@@ -1,5 +1,6 @@
 import { useState } from "preact/hooks";
 import { get, post } from "./api.js";
+import { AddConnector, EditConnector, RemoveConnector } from "./connector_form.tsx";
 import { bytes, clock, count, leaderless, list, plural, seconds, visible } from "./format.js";
 import { href, useList, usePoll } from "./hooks.js";
 import { Badge, Confirm, More, Notice, Page, Scroll, Stale, Tile } from "./parts.jsx";
@@ -24,6 +25,7 @@ const Problems = ({ of: c }) => (
     {c.notices?.map((n) => <Notice key={n.text} tone={n.level === "note" ? "" : "warn"}>{c.name}: {visible(n.text)}.</Notice>)}
     {c.alarm && <Notice tone="bad">{c.name}: {c.alarm}. Resuming the connector ends this alarm.</Notice>}
     {c.dropped > 0 && <Notice tone="bad">{c.name} has lost {plural(c.dropped, "message")}, because its queue was full.</Notice>}
+    {c.clashes_on && <Notice>{c.name} is defined in the cluster and in the files of {list(c.clashes_on)}, which use their files. Take it out of the files, or remove the cluster's definition.</Notice>}
     {c.differs_on && <Notice>The definition of {c.name} on {list(c.differs_on)} differs from the one in force.</Notice>}
     {c.missing_on && <Notice>The definition of {c.name} is missing on {list(c.missing_on)}.</Notice>}
   </>
@@ -33,12 +35,14 @@ export function Connectors() {
   const poll = usePoll((signal) => get("connectors", {}, signal), 3000, []);
   const { items, missing } = poll.data ?? {};
   const table = useSort(items, columns);
+  const [adding, setAdding] = useState(false);
   return (
-    <Page title="Connectors" intro="A connector writes the messages of some topics to another system, and queues them while that is away.">
+    <Page title="Connectors" intro="A connector writes the messages of some topics to another system, and queues them while that is away."
+      actions={<button class="primary" onClick={() => setAdding(true)}>Add connector…</button>}>
       <Stale {...poll} />
       {missing && <Notice>The list is not complete: {leaderless(missing)}.</Notice>}
       {items?.map((c) => <Problems key={c.name} of={c} />)}
-      {items?.length === 0 && !missing && <p class="more muted" role="status">There are no connectors. Add them under <code>connectors</code> in the configuration of each node.</p>}
+      {items?.length === 0 && !missing && <p class="more muted" role="status">There are no connectors. Add one to write messages to PostgreSQL, Kafka, HTTP or another broker.</p>}
       {items?.length > 0 && <Scroll label="Connectors">
         <table>
           <thead>
@@ -62,6 +66,7 @@ export function Connectors() {
           ))}</tbody>
         </table>
       </Scroll>}
+      {adding && <AddConnector close={() => (setAdding(false), poll.reload())} />}
     </Page>
   );
 }
@@ -75,6 +80,8 @@ export function Connector({ route: { item: name } }) {
     <>
       {c.state !== "paused" && <button onClick={() => setAsked("pause")}>Pause…</button>}
       {(c.state === "paused" || c.alarm) && <button onClick={() => setAsked("resume")}>Resume…</button>}
+      {c.in_cluster && !c.clashes_on && <button onClick={() => setAsked("edit")}>Edit…</button>}
+      {c.in_cluster && <button onClick={() => setAsked("remove")}>Remove…</button>}
     </>
   );
   const steer = async () => void (await post(`connector/${asked}`, { name }));
@@ -98,7 +105,9 @@ export function Connector({ route: { item: name } }) {
           <Queue key={name} of={{ connector: name }} />
         </>
       )}
-      {asked && (
+      {asked === "edit" && <EditConnector name={name} topics={c?.topics} close={close} />}
+      {asked === "remove" && <RemoveConnector name={name} clashes={Boolean(c?.clashes_on)} close={close} />}
+      {(asked === "pause" || asked === "resume") && (
         <Confirm title={`${asked === "pause" ? "Pause" : "Resume"} ${name}?`} action={asked === "pause" ? "Pause" : "Resume"} run={steer} close={close}>
           <p>{asked === "pause" ? "It queues its messages until it is resumed." : "It writes its queued messages."}</p>
         </Confirm>

@@ -1,0 +1,147 @@
+// The forms that add, edit and remove a connector that is defined in the cluster.
+import type { VNode } from "preact";
+import { useEffect, useState } from "preact/hooks";
+import { get, post } from "./api.js";
+import { Preview, type Draft } from "./connector_preview.tsx";
+import { Check, FormDialog, Input, messageOf, type Values } from "./form.tsx";
+import { href } from "./hooks.js";
+import { Field, Notice } from "./parts.jsx";
+
+interface Definition {
+  yaml: string;
+  revision: string;
+  missing?: string[];
+}
+
+const fileKeys = ["url-file", "password-file", "secret-file", "headers-file", "ca", "cert", "key"];
+
+const targets = { postgres: "PostgreSQL", kafka: "Kafka", http: "HTTP", yaml: "Any, with all keys as YAML" };
+
+const bridgeExample = `mqtt:
+  url: mqtts://cloud.example.org
+  username: site-7
+  out: [{topic: "plant/#", qos: 2}]`;
+
+const Lines = ({ label, name, rows = 2, ...props }: { label: string; name: string; rows?: number; placeholder?: string; defaultValue?: string; required?: boolean }): VNode => (
+  <Field label={label} class="wide"><textarea name={name} rows={rows} spellcheck={false} autocapitalize="off" autocomplete="off" {...props} /></Field>
+);
+
+function columnsOf(lines: string[]): Record<string, string> {
+  const columns = new Map<string, string>();
+  for (const line of lines) {
+    const [, column, field] = /^([^:]+?)\s*:\s*(.+)$/.exec(line) ?? [];
+    if (!column || !field) throw new Error(`Columns: write "${line}" as a column and its field, such as temp: json.temp`);
+    if (columns.has(column)) throw new Error(`Columns: ${column} is there twice`);
+    columns.set(column, field);
+  }
+  return Object.fromEntries(columns);
+}
+
+// draftOf gives the same defaults as shoal connector add. JSON is YAML too.
+function draftOf(v: Values): Draft {
+  const name = v.text("name").trim();
+  const topics = v.list("topics", "\n");
+  const files = { "url-file": v.text("url") };
+  switch (v.text("target")) {
+    case "postgres": {
+      const table = v.text("table").trim() || name.toLowerCase().replace(/[.-]/g, "_");
+      return { name, files, yaml: JSON.stringify({ topics, postgres: { table, columns: columnsOf(v.list("columns", "\n")) } }) };
+    }
+    case "kafka":
+      return { name, yaml: JSON.stringify({ topics, kafka: { brokers: v.list("brokers", ","), topic: v.text("kafka-topic").trim() || name } }) };
+    case "http":
+      return { name, files, yaml: JSON.stringify({ topics, http: {} }) };
+  }
+  return { name, yaml: v.text("yaml"), files: Object.fromEntries(fileKeys.filter((key) => v.text(key).trim()).map((key) => [key, v.text(key)])) };
+}
+
+// send leaves the line out of errors about YAML that the form has made.
+async function send<T>(path: string, v: Values, more: object): Promise<T> {
+  try {
+    return await post<T>(path, { ...draftOf(v), ...more });
+  } catch (error) {
+    throw v.text("yaml") === "" && error instanceof Error ? new Error(error.message.replaceAll("yaml:1: ", ""), { cause: error }) : error;
+  }
+}
+
+const Keys = ({ of }: { of?: Definition }): VNode => (
+  <>
+    <Lines label="Keys, as in the configuration file" name="yaml" rows={8} placeholder={bridgeExample} defaultValue={of?.yaml} required />
+    {of?.missing && <Notice>Backups have no secrets. Give these again: {of.missing.join(", ")}.</Notice>}
+    <details open={Boolean(of?.missing)}>
+      <summary>Secrets and certificates</summary>
+      <div class="fields">
+        <p class="hint">Paste the contents of each file.{of && " An empty field keeps what is stored. If the target changes, give its secrets again."}</p>
+        {fileKeys.map((key) => <Lines key={key} label={key} name={key} rows={1} />)}
+      </div>
+    </details>
+  </>
+);
+
+const Last = ({ filters }: { filters: (v: Values) => string[] }): VNode => (
+  <>
+    <Check label="Save it even if the target is away or refuses" name="no-check" />
+    <Preview filters={filters} test={(v, message) => send("connector/test", v, message)} />
+  </>
+);
+
+export function AddConnector({ close }: { close: () => void }): VNode {
+  const [target, setTarget] = useState("postgres");
+  const add = async (v: Values): Promise<undefined> => {
+    const { name } = await send<{ name: string }>("connectors", v, { no_check: v.text("no-check") !== "" });
+    location.hash = href("connectors", name);
+  };
+  return (
+    <FormDialog title="Add a connector" action="Add" submit={add} close={close}>
+      <Input label="Name" name="name" required />
+      <Field label="Target">
+        <select name="target" value={target} onChange={(e) => setTarget(e.currentTarget.value)}>
+          {Object.entries(targets).map(([value, text]) => <option key={value} value={value}>{text}</option>)}
+        </select>
+      </Field>
+      {target === "yaml" ? <Keys /> : <Lines label="Topic Filters, one on each line" name="topics" placeholder="plant/#" required />}
+      {target === "postgres" && <>
+        <Input label="URL" name="url" placeholder="postgres://user:password@host/database" required wide />
+        <Input label="Table" name="table" placeholder="the name of the connector" wide />
+        <Lines label="Columns, one on each line" name="columns" placeholder={"time: received\ntemp: json.temp"} />
+        <p class="hint">Without columns, Shoal creates a table for whole messages. The URL is never shown again.</p>
+      </>}
+      {target === "kafka" && <>
+        <Input label="Brokers" name="brokers" placeholder="kafka:9092" required />
+        <Input label="Kafka topic" name="kafka-topic" placeholder="the name of the connector" />
+      </>}
+      {target === "http" && <Input label="URL" name="url" placeholder="https://example.org/hook" required wide />}
+      <Last filters={(v) => v.list("topics", "\n")} />
+    </FormDialog>
+  );
+}
+
+export function EditConnector({ name, topics = [], close }: { name: string; topics?: string[]; close: () => void }): VNode {
+  const [stored, setStored] = useState<{ data?: Definition; error?: string }>({});
+  // It is read once, so that the revision stays that of the text in the form.
+  useEffect(() => void get<Definition>("connector/definition", { name }).then((data) => setStored({ data }), (e) => setStored({ error: messageOf(e) })), [name]);
+  const edit = async (v: Values): Promise<undefined> => {
+    if (!stored.data) throw new Error("The definition has not been read");
+    await send("connector/edit", v, { revision: stored.data.revision, no_check: v.text("no-check") !== "" });
+  };
+  return (
+    <FormDialog title={`Edit ${name}`} action="Save" submit={edit} close={close}>
+      <input type="hidden" name="name" value={name} />
+      {stored.error && <Notice tone="bad">{stored.error}.</Notice>}
+      {stored.data && <><Keys of={stored.data} /><Last filters={() => topics} /></>}
+    </FormDialog>
+  );
+}
+
+export function RemoveConnector({ name, clashes, close }: { name: string; clashes: boolean; close: () => void }): VNode {
+  const remove = async (v: Values): Promise<undefined> => {
+    await post("connector/remove", { name, force: v.text("force") !== "" });
+    location.hash = href("connectors");
+  };
+  return (
+    <FormDialog title={`Remove ${name}?`} action="Remove" danger submit={remove} close={close}>
+      <p>{clashes ? "Only the cluster's definition is deleted. The connector goes on with that in the files." : "Its definition, secrets and queue are deleted. Nothing changes in its target."}</p>
+      {!clashes && <Check label="Delete its queued and rejected messages" name="force" />}
+    </FormDialog>
+  );
+}
