@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"time"
 
@@ -156,6 +157,8 @@ func (n *Node) proposeBirth(ctx context.Context, g routing.Replica) {
 		node, disk, _ := strings.Cut(m, "/")
 		b.Members = append(b.Members, &shoalpb.NodeDisk{Node: node, Disk: disk})
 	}
+	// The directory wants the order of the names. That of r.Members differs: "mq-2/…" comes before "mq/…".
+	slices.SortFunc(b.Members, func(x, y *shoalpb.NodeDisk) int { return strings.Compare(x.Node, y.Node) })
 	for ctx.Err() == nil {
 		known := ""
 		g.Read(func(m *routing.Machine) { known = m.ClusterID() })
