@@ -173,6 +173,8 @@ type Config struct {
 
 	// defaultNodeID is the name for a new data directory, in place of the host name.
 	defaultNodeID string
+	// baseDir is absolute, or "" for the working directory. Load has applied it to all paths.
+	baseDir string
 	// origin contains the source of each value, by key.
 	origin map[string]source
 	reload func() (*Config, error)

@@ -32,6 +32,8 @@ type Connector struct {
 	Kafka             *targetkeys.Kafka    `yaml:"kafka,omitempty" doc:"writes each message as a record of Kafka"`
 	HTTP              *webhook.Config      `yaml:"http,omitempty" doc:"posts the messages to an HTTP server or to InfluxDB"`
 	MQTT              *targetkeys.MQTT     `yaml:"mqtt,omitempty" doc:"exchanges messages with another MQTT broker"`
+
+	hashAsWritten uint64 // Hash before base-dir changed the paths; 0 without base-dir
 }
 
 // Kind checks the keys of the connector's target, and returns the key of their section. It reads no file and does not
@@ -95,6 +97,9 @@ func (c *Connector) Files() (paths []string) {
 
 // Hash returns a number that is the same on nodes whose files say the same about the connector.
 func (c *Connector) Hash() uint64 {
+	if c.hashAsWritten != 0 {
+		return c.hashAsWritten
+	}
 	h := fnv.New64a()
 	if err := yaml.NewEncoder(h).Encode(c); err != nil { // as in section.format
 		panic(err)

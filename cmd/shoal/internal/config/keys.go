@@ -27,6 +27,10 @@ type key struct {
 var keys = []key{
 	fixed(text("node-id", "", "stable name of this node (default: the name in data-dir, else default-node-id or the host name)\nThe name in data-dir counts only once the node is in a cluster", checkNodeID, func(c *Config) *string { return &c.NodeID })),
 	fixed(text("default-node-id", "", "name of this node if node-id is not set and data-dir is new (default: none)\nNodes of a cluster take their host names instead", checkNodeID, func(c *Config) *string { return &c.defaultNodeID })),
+	{
+		name: baseDirKey, parse: parseBaseDir, format: func(c *Config) string { return c.baseDir }, // before all paths
+		usage: "directory in which the relative paths of the file begin (default: the working directory)\nIn the file, . is the file's own directory. It also applies to the default of data-dir",
+	},
 	text("data-dir", "./data", "directory for all data of this node", checkDataDir, func(c *Config) *string { return &c.DataDir }),
 	listenAddr("mqtt-addr", "127.0.0.1:1883", "MQTT listener", func(c *Config) *string { return &c.MQTTAddr }),
 	listenAddr("mqtts-addr", off, "listener for MQTT over TLS", func(c *Config) *string { return &c.MQTTSAddr }),

@@ -30,6 +30,7 @@ const (
 var keyCases = []keyCase{
 	{name: "node-id", fallback: "a", value: "b", bad: "a/b", want: "want 1 to 128 letters, digits, '.', '_' or '-', a letter or digit at both ends"},
 	{name: "default-node-id", fallback: "", value: "b", bad: "a/b", want: "want 1 to 128 letters, digits, '.', '_' or '-', a letter or digit at both ends"},
+	{name: "base-dir", fallback: "", value: "/", bad: "plain", want: "is a file; want a directory"},
 	{name: "data-dir", fallback: "./data", value: "other", bad: "plain", want: "is a file; want a directory"},
 	{name: "mqtt-addr", fallback: "127.0.0.1:1883", value: "127.0.0.1:1", bad: "1883", want: wantAddress + `, or "off"`},
 	{name: "mqtts-addr", fallback: "off", value: "127.0.0.1:1", with: certified, bad: "localhost", want: wantAddress + `, or "off"`},

@@ -126,6 +126,7 @@ func build(fs *pflag.FlagSet, environ []string) (_ *Config, valueErr, combinatio
 		err := c.section(s.name).decode(s.field(c.Config))
 		errs, sectionsAreValid = append(errs, err), sectionsAreValid && err == nil
 	}
+	c.resolveSections()
 	combinationErr = errors.Join(c.check()...)
 	if !sectionsAreValid || c.hasInvalidAccessKey { // the errors might only follow from what is missing
 		combinationErr = nil
@@ -166,7 +167,7 @@ func (c *draft) parse() (errs []error) {
 			s = source{fromDefault, k.name + " (default)", k.defaultValue}
 			c.origin[k.name] = s
 		}
-		if err := k.set(c.Config, s.value); err != nil {
+		if err := k.set(c.Config, c.resolve(&k, s)); err != nil {
 			errs = append(errs, fmt.Errorf("%s: %s: %w", s.where, value.Quoted(redactURL(s.value)), err))
 			c.hasInvalidAccessKey = c.hasInvalidAccessKey || k.isBool || strings.HasSuffix(k.name, "-addr") || k.name == "tls-client-cert"
 		}

@@ -9,6 +9,7 @@ import (
 // printed is what the program shows of the configuration that TestPrinted loads.
 const printed = `node-id: a # --node-id
 default-node-id: "" # default
+base-dir: "" # default
 data-dir: ./data # default
 mqtt-addr: off # c.yaml:1: mqtt-addr
 mqtts-addr: 127.0.0.1:8883 # SHOAL_MQTTS_ADDR
