@@ -41,13 +41,14 @@ type api struct {
 	cmd          *cobra.Command // the command that uses the client
 	pollInterval time.Duration  // between two checks of --wait
 	client       *http.Client   // trusts ca; nil until it is needed
+	chosen       string         // the node in use, if addr is a list; see chooseNode
 }
 
 // apiFlags adds the flags that select the node.
 func apiFlags(cmd *cobra.Command) *api {
 	a := &api{apiLocation: locationFromEnv(os.Getenv), cmd: cmd, pollInterval: waitInterval}
 	flags := cmd.Flags()
-	flags.StringVar(&a.addr, "http-addr", a.addr, "HTTP address of any node of the cluster; https://host:port if the node uses TLS (SHOAL_API_ADDR)")
+	flags.StringVar(&a.addr, "http-addr", a.addr, "HTTP address of any node, or several with commas; https://host:port with TLS (SHOAL_API_ADDR)")
 	flags.StringVar(&a.ca, "ca", a.ca, "use TLS; PEM file with the CAs that may have signed the node's certificate (SHOAL_API_CA)")
 	flags.StringVar(&a.tokenFile, "http-token-file", a.tokenFile, "file with the token of the HTTP API, if the node requires one (SHOAL_API_TOKEN_FILE)")
 	return a
@@ -62,7 +63,7 @@ func (a *api) target() (base string, client *http.Client, err error) {
 	if strings.Contains(a.addr, "://") && a.addrName() == "SHOAL_HTTP_ADDR" {
 		return "", nil, cli.Usage(fmt.Errorf("SHOAL_HTTP_ADDR %q: want host:port, the address at which a node listens; to choose the node that commands ask, set SHOAL_API_ADDR", a.addr))
 	}
-	if base = strings.TrimSuffix(a.addr, "/"); !strings.Contains(base, "://") {
+	if base = strings.TrimSuffix(cmp.Or(a.chosen, a.addr), "/"); !strings.Contains(base, "://") {
 		if _, port, err := net.SplitHostPort(base); err != nil || port == "" {
 			return "", nil, a.addrError()
 		}
@@ -127,6 +128,9 @@ func (a *api) callWithoutTimeout(ctx context.Context, what, method, path string,
 // send sends a request. It returns an error unless the status is 200; else the caller must close
 // the body.
 func (a *api) send(ctx context.Context, what, method, path string, body any) (*http.Response, error) {
+	if err := a.chooseNode(ctx); err != nil {
+		return nil, err
+	}
 	base, client, err := a.target()
 	if err != nil {
 		return nil, err
@@ -156,6 +160,9 @@ func (a *api) send(ctx context.Context, what, method, path string, body any) (*h
 		return nil, fmt.Errorf("%s: interrupted before the answer; the request may still have been carried out", what)
 	}
 	if err != nil {
+		if a.chosen != "" {
+			a.chosen = "" // a command that goes on, such as top, then asks another node
+		}
 		return nil, unreachableError{fmt.Errorf("%s: no answer from %s: %w (--http-addr names a node to ask)", what, addr, explainHTTPError(err))}
 	}
 	if resp.StatusCode == http.StatusOK {
