@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/url"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -41,7 +42,7 @@ func (f *serverFlags) add(cmd *cobra.Command) {
 	fs := cmd.Flags()
 	f.flagSet = fs
 	fs.Bool("help", false, "show this help") // so that cobra does not use -h
-	fs.StringVarP(&f.hosts, "host", "h", "127.0.0.1", "host to connect to, or a list such as a,b:1884,c whose hosts are tried in turn")
+	fs.StringVarP(&f.hosts, "host", "h", "127.0.0.1", "host, or a list such as a,b:1884,c whose hosts are tried in turn (SHOAL_BROKER)")
 	fs.Uint16VarP(&f.port, "port", "p", 0, "port to connect to (default 1883, with TLS 8883, with --ws 8083 and 8084)")
 	fs.StringVar(&f.unix, "unix", "", "Unix socket to connect to, in place of a host")
 	fs.BoolVar(&f.webSocket, "ws", false, "speak MQTT over a WebSocket")
@@ -79,7 +80,12 @@ func (f *serverFlags) check() error {
 	if given > 1 {
 		return errors.New("want one of -h, -L and --unix")
 	}
-	if f.url != "" {
+	if broker := os.Getenv("SHOAL_BROKER"); broker != "" && given == 0 && !f.flagSet.Changed("port") && !f.webSocket {
+		f.hosts = broker
+		if err := f.readHosts(); err != nil {
+			return fmt.Errorf("SHOAL_BROKER, which stands for -h: %w", err)
+		}
+	} else if f.url != "" {
 		if err := f.readURL(); err != nil {
 			return err
 		}
@@ -87,6 +93,10 @@ func (f *serverFlags) check() error {
 		return err
 	}
 	f.tls.useSystemCAs = f.tls.useSystemCAs || f.port == 8883 && !f.tls.isEnabled() && f.unix == "" // as Mosquitto does
+	if ca := os.Getenv("SHOAL_BROKER_CA"); ca != "" && f.tls.isEnabled() && f.tls.ca == "" && f.tls.caDir == "" && !f.flagSet.Changed("tls-use-os-certs") {
+		f.tls.ca, f.tls.caFrom = ca, "SHOAL_BROKER_CA"
+		f.tls.useSystemCAs = given > 0 // a host on the command line may be another broker
+	}
 	switch {
 	case f.qos > 2:
 		return fmt.Errorf("-q %d: want 0, 1 or 2", f.qos)

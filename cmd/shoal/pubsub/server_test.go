@@ -1,7 +1,10 @@
 package pubsub
 
 import (
+	"errors"
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/spf13/cobra"
@@ -37,6 +40,32 @@ func TestServers(t *testing.T) {
 		}
 		if got := f.servers(); !slices.Equal(got, tc.servers) || f.user != tc.user || f.password != tc.password || f.topic != tc.topic || f.tls.isEnabled() != tc.tls {
 			t.Errorf("%q: %q, user %q, password %q, topic %q, TLS %t", tc.args, got, f.user, f.password, f.topic, f.tls.isEnabled())
+		}
+	}
+}
+
+// TestServersFromVariables: the variables stand in for -h and --cafile, and give way to flags.
+func TestServersFromVariables(t *testing.T) {
+	t.Setenv("SHOAL_BROKER", "mqtts://a:8883,mqtts://b:8884")
+	t.Setenv("SHOAL_BROKER_CA", "ours")
+	for args, want := range map[string]string{
+		"":                             "[a:8883 b:8884] CA=ours system=false",
+		"--cafile x":                   "[a:8883 b:8884] CA=x system=false",
+		"-p 1884":                      "[127.0.0.1:1884] CA= system=false",
+		"-h c":                         "[c:1883] CA= system=false",
+		"-h c -p 8883":                 "[c:8883] CA=ours system=true",
+		"-L mqtts://c/t":               "[c:8883] CA=ours system=true",
+		"-h c --tls-use-os-certs=true": "[c:8883] CA= system=true",
+		"--unix /s":                    "[/s] CA= system=false",
+	} {
+		var f clientFlags
+		cmd := &cobra.Command{}
+		f.add(cmd)
+		if err := errors.Join(cmd.ParseFlags(strings.Fields(args)), f.check()); err != nil {
+			t.Fatal(err)
+		}
+		if got := fmt.Sprintf("%v CA=%s system=%t", f.servers(), f.tls.ca, f.tls.useSystemCAs); got != want {
+			t.Errorf("%s: %s, want %s", args, got, want)
 		}
 	}
 }

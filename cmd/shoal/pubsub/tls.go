@@ -1,6 +1,7 @@
 package pubsub
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
@@ -16,13 +17,14 @@ import (
 // clientTLS are the TLS flags.
 type clientTLS struct {
 	ca, caDir, cert, key        string
+	caFrom                      string // the variable that has set ca, for errors
 	alpn                        []string
 	version                     string
 	useSystemCAs, skipHostCheck bool
 }
 
 func (t *clientTLS) add(fs *pflag.FlagSet) {
-	fs.StringVar(&t.ca, "cafile", "", "use TLS; PEM file with the CAs that may have signed the server's certificate")
+	fs.StringVar(&t.ca, "cafile", "", "use TLS; PEM file with the CAs that may have signed the server's certificate (SHOAL_BROKER_CA)")
 	fs.StringVar(&t.caDir, "capath", "", "use TLS; directory with PEM files of CAs")
 	fs.BoolVar(&t.useSystemCAs, "tls-use-os-certs", false, "use TLS; one of this machine's CAs must have signed the server's certificate")
 	fs.StringVar(&t.cert, "cert", "", "PEM file with the client's certificate")
@@ -89,7 +91,7 @@ func (t *clientTLS) rootCAs() (*x509.CertPool, error) {
 	}
 	if t.ca != "" {
 		if found, err := addCAs(pool, t.ca); err != nil || !found {
-			return nil, noCAError("--cafile", t.ca, err)
+			return nil, noCAError(cmp.Or(t.caFrom, "--cafile"), t.ca, err)
 		}
 	}
 	if t.caDir != "" {
