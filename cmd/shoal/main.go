@@ -110,7 +110,7 @@ func awaitSecondSignal(signals <-chan os.Signal, atFirst func()) {
 
 func rootCommand() *cobra.Command {
 	return cli.Root("A clustered MQTT broker that acknowledges only what a majority has stored", pubsub.Commands(), operate.Commands(), []*cobra.Command{
-		command.Serve(), command.Dev(), command.Config(), command.User(), command.KubernetesSecrets(),
+		command.Init(), command.Serve(), command.Dev(), command.Config(), command.User(), command.KubernetesSecrets(),
 		command.WithUpgradeCheck(versionCommand()), command.Completion(), command.ManPages(),
 	})
 }

@@ -20,7 +20,7 @@ http-addr: 127.0.0.1:18083
 # password-file: /etc/shoal/passwords
 
 # A node of a cluster needs these before its first start: without them it makes a
-# cluster of its own. "shoal cluster secrets" creates the four files.
+# cluster of its own. "shoal init HOST..." writes all of it, in place of this file.
 #
 # node-id: a
 # join: [10.0.0.1, 10.0.0.2, 10.0.0.3]

@@ -20,7 +20,7 @@ func TestMain(m *testing.M) {
 }
 
 func rootCommand() *cobra.Command {
-	return cli.Root("", []*cobra.Command{Dev(), Config(), User()})
+	return cli.Root("", []*cobra.Command{Init(), Dev(), Config(), User()})
 }
 
 // shoal runs one command line to its end.

@@ -1,0 +1,375 @@
+package command
+
+import (
+	"bytes"
+	"crypto/rand"
+	_ "embed"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+	"text/template"
+	"time"
+
+	"github.com/spf13/cobra"
+	"go.yaml.in/yaml/v3"
+
+	"github.com/shoalmq/shoal/broker/watch"
+	"github.com/shoalmq/shoal/cluster/trust"
+	"github.com/shoalmq/shoal/cmd/shoal/cli"
+)
+
+var (
+	//go:embed initfiles/shoal.yaml.tmpl
+	nodeConfigText string
+	//go:embed initfiles/rules.yaml
+	initialRules string
+)
+
+const (
+	planFile = "nodes.yaml"
+	// certificateValidity is the longest that Apple's systems accept.
+	certificateValidity = 825 * 24 * time.Hour
+)
+
+// operatorFiles lie beside the nodes' folders.
+var operatorFiles = []string{planFile, "ca.crt", "ca.key", "gossip.key", "token", "rules.yaml", "env"}
+
+// sharedFiles are the operator's files of which each node has a copy.
+var sharedFiles = []struct {
+	from, to string
+	mode     fs.FileMode
+}{{"ca.crt", "ca.crt", 0o644}, {"gossip.key", "gossip.key", 0o600}, {"token", "tokens", 0o600}, {"rules.yaml", "rules.yaml", 0o644}}
+
+// Init writes the files of a secure cluster.
+func Init() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "init HOST...",
+		Short: "Write the configuration and the certificates of a secure cluster",
+		Long: `Write the configuration and the certificates of a secure cluster.
+
+HOST is the name or address at which clients and other nodes reach a node. Repeat a
+host to run several nodes on it, each with the next ports:
+
+  shoal init 10.0.0.1 10.0.0.2 10.0.0.3
+  shoal init localhost localhost localhost
+
+Each node gets a folder in --dir, which you copy to its machine. Clients need TLS and
+a user of the cluster. Members of the group "devices" may publish below devices/USER,
+and members of "applications" may read that. The other files are for you: ca.key signs
+certificates, token opens the console, and env points a shell's commands to the cluster.
+
+The command writes only files that are missing. Run it again with a new host to add a
+node. To renew a certificate, which lasts 825 days, delete node.crt and node.key in the
+node's folder, run it with that host, and copy the two files. The node needs no restart.`,
+		Args: cobra.MinimumNArgs(1),
+	}
+	dir := cmd.Flags().String("dir", "shoal-cluster", "directory for the files; keep it private, and keep it for later nodes")
+	aliases := cmd.Flags().StringSlice("alias", nil, "further name or address for new certificates, such as that of a load balancer")
+	cmd.RunE = func(cmd *cobra.Command, hosts []string) error {
+		if *dir == "" {
+			return cli.Usage(errors.New("--dir is empty: name a directory, or leave it out"))
+		}
+		if err := errors.Join(normalizeHosts("HOST", hosts), normalizeHosts("--alias", *aliases)); err != nil {
+			return cli.Usage(err)
+		}
+		return clusterDir(*dir).init(hosts, *aliases, cmd.OutOrStdout(), cmd.ErrOrStderr())
+	}
+	return cmd
+}
+
+func normalizeHosts(what string, hosts []string) (err error) {
+	for i := range hosts {
+		if hosts[i], err = normalHost(hosts[i]); err != nil {
+			return fmt.Errorf("%s %w", what, err)
+		}
+	}
+	return nil
+}
+
+// clusterDir is the directory that init fills. A run that was interrupted can be repeated, because each
+// step writes only what is missing.
+type clusterDir string
+
+func (d clusterDir) path(names ...string) string {
+	return filepath.Join(append([]string{string(d)}, names...)...)
+}
+
+func (d clusterDir) has(names ...string) bool {
+	_, err := os.Lstat(d.path(names...))
+	return err == nil
+}
+
+func (d clusterDir) init(hosts, aliases []string, out, notes io.Writer) error {
+	plan, err := d.readPlan()
+	if err != nil {
+		return err
+	}
+	known := len(plan.Hosts)
+	positions := plan.include(hosts)
+	for _, alias := range aliases {
+		if !slices.Contains(plan.Aliases, alias) {
+			plan.Aliases = append(plan.Aliases, alias)
+		}
+	}
+	all, err := plan.nodes()
+	if err != nil {
+		return cli.Usage(err)
+	}
+	if err := d.checkUnused(all[known:], known == 0); err != nil {
+		return cli.Usage(err)
+	}
+	if known == 0 {
+		err = d.writeSecrets()
+	} else {
+		err = d.checkSecrets(all, positions)
+	}
+	if err != nil {
+		return err
+	}
+	if err := d.writeOperatorFiles(plan, all); err != nil {
+		return err
+	}
+
+	var report bytes.Buffer
+	table := tabwriter.NewWriter(&report, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, "FOLDER\tCLIENTS\tCONSOLE\tFILES")
+	for _, at := range positions {
+		n := &all[at]
+		written, err := d.writeNode(n, plan.certificateHosts(n))
+		if err != nil {
+			return fmt.Errorf("node %s: %w", n.Name, err)
+		}
+		fmt.Fprintf(table, "%s\tmqtts://%s\thttps://%s\t%s\n", d.path(n.Name), n.Dial.MQTTS, n.Dial.HTTP, written)
+		if len(aliases) > 0 && !(trust.Wanted{Name: "node", Hosts: aliases}).Serves(d.path(n.Name), 0) {
+			fmt.Fprintf(notes, "note: %s lacks the alias: delete it and node.key, and run this again\n", d.path(n.Name, "node.crt"))
+		}
+	}
+	table.Flush()
+	if len(all) > known {
+		d.writeNextSteps(&report, &all[known], known == 0)
+		writeNotes(notes, plan, all)
+	}
+	_, err = report.WriteTo(out)
+	return err
+}
+
+// readPlan returns an empty plan for a new directory.
+func (d clusterDir) readPlan() (*clusterPlan, error) {
+	plan := new(clusterPlan)
+	if info, err := os.Stat(d.path()); err == nil && !info.IsDir() {
+		return nil, cli.Usage(fmt.Errorf("--dir %s: is a file; want a directory", d))
+	}
+	text, err := watch.ReadText(d.path(planFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return plan, nil
+	} else if err != nil {
+		return nil, err
+	}
+	if err = yaml.Unmarshal(text, plan); err == nil && (plan.Founders < 1 || plan.Founders > len(plan.Hosts)) {
+		err = errors.New("want a list of hosts, and the number of founders among them")
+	}
+	if err = errors.Join(err, normalizeHosts("host", plan.Hosts), normalizeHosts("alias", plan.Aliases)); err != nil {
+		return nil, fmt.Errorf("%s: %w; restore that file, or choose another --dir for a new cluster", d.path(planFile), err)
+	}
+	return plan, nil
+}
+
+// checkUnused keeps init from taking somebody else's files for its own. It does take the CA and the
+// gossip key of "shoal cluster secrets".
+func (d clusterDir) checkUnused(added []plannedNode, isNew bool) error {
+	var names []string
+	if isNew {
+		names = []string{"env", "rules.yaml"}
+	}
+	for _, n := range added {
+		names = append(names, n.Name)
+	}
+	for _, name := range names {
+		if d.has(name) {
+			return fmt.Errorf("%s exists, but %s does not know it: move it away, or choose another --dir", d.path(name), d.path(planFile))
+		}
+	}
+	return nil
+}
+
+func (d clusterDir) writeSecrets() error {
+	if _, err := trust.Create(d.path(), nil, certificateValidity); err != nil {
+		return err
+	}
+	return d.writeIfMissing("token", rand.Text()+"\n", 0o600)
+}
+
+// checkSecrets reports a missing secret of an existing cluster. Its nodes would not accept a new one.
+func (d clusterDir) checkSecrets(all []plannedNode, positions []int) error {
+	needed := []string{"ca.crt", "gossip.key", "token"}
+	if slices.ContainsFunc(positions, func(at int) bool { return !d.has(all[at].Name, "node.crt") }) {
+		needed = append(needed, "ca.key")
+	}
+	for _, name := range needed {
+		if !d.has(name) {
+			return fmt.Errorf("%s is missing: put it back, because the cluster's nodes would not accept a new one", d.path(name))
+		}
+	}
+	return nil
+}
+
+func (d clusterDir) writeOperatorFiles(plan *clusterPlan, all []plannedNode) error {
+	text, err := yaml.Marshal(plan)
+	if err != nil {
+		return err
+	}
+	if err := d.write(planFile, "# The nodes that shoal init has written. It needs this file to add one.\n"+string(text), 0o644); err != nil {
+		return err
+	}
+	absolute, err := filepath.Abs(d.path())
+	if err != nil {
+		return err
+	}
+	var consoles, brokers []string
+	for _, n := range all {
+		consoles, brokers = append(consoles, "https://"+n.Dial.HTTP), append(brokers, "mqtts://"+n.Dial.MQTTS)
+	}
+	env := `# ". ./env" points the commands of a shell to this cluster. If you move the directory, delete this
+# file and run shoal init again.
+`
+	for _, v := range [][2]string{
+		{"SHOAL_API_ADDR", strings.Join(consoles, ",")},
+		{"SHOAL_API_CA", filepath.Join(absolute, "ca.crt")},
+		{"SHOAL_API_TOKEN_FILE", filepath.Join(absolute, "token")},
+		{"SHOAL_BROKER", strings.Join(brokers, ",")},
+		{"SHOAL_BROKER_CA", filepath.Join(absolute, "ca.crt")},
+	} {
+		env += "export " + v[0] + "=" + shellWord(v[1]) + "\n"
+	}
+	return errors.Join(d.writeIfMissing("env", env, 0o644), d.writeIfMissing("rules.yaml", initialRules, 0o644))
+}
+
+// writeNode fills the folder of a node, and says what it has written.
+func (d clusterDir) writeNode(n *plannedNode, hosts []string) (string, error) {
+	folder, isNew := clusterDir(d.path(n.Name)), !d.has(n.Name)
+	if err := os.MkdirAll(folder.path(), 0o700); err != nil {
+		return "", err
+	}
+	var written []string
+	switch hasCert, hasKey := folder.has("node.crt"), folder.has("node.key"); {
+	case hasCert != hasKey:
+		return "", fmt.Errorf("%s has only one of node.crt and node.key: delete it to get a new pair", folder)
+	case !hasCert:
+		if _, err := trust.Certify(d.path(), []trust.Wanted{{Name: filepath.Join(n.Name, "node"), Hosts: hosts}}, certificateValidity); err != nil {
+			return "", err
+		}
+		written = append(written, "node.crt", "node.key")
+	}
+	for _, f := range sharedFiles {
+		if folder.has(f.to) {
+			continue
+		}
+		text, err := os.ReadFile(d.path(f.from))
+		if err == nil {
+			err = folder.write(f.to, string(text), f.mode)
+		}
+		if err != nil {
+			return "", err
+		}
+		written = append(written, f.to)
+	}
+	if !folder.has("shoal.yaml") {
+		var text strings.Builder
+		nodeConfig := template.Must(template.New("").Funcs(template.FuncMap{"yaml": yamlWord}).Parse(nodeConfigText))
+		if err := nodeConfig.Execute(&text, n); err != nil {
+			return "", err
+		}
+		if err := folder.write("shoal.yaml", text.String(), 0o644); err != nil {
+			return "", err
+		}
+		written = append(written, "shoal.yaml")
+	}
+	switch {
+	case isNew:
+		return "new", nil
+	case written == nil:
+		return "unchanged", nil
+	}
+	return "new " + strings.Join(written, ", "), nil
+}
+
+func (d clusterDir) writeIfMissing(name, text string, mode fs.FileMode) error {
+	if d.has(name) {
+		return nil
+	}
+	return d.write(name, text, mode)
+}
+
+// write makes a file appear whole or not at all, because the next run would keep a part of it.
+func (d clusterDir) write(name, text string, mode fs.FileMode) error {
+	f, err := os.CreateTemp(d.path(), ".new-")
+	if err != nil {
+		return err
+	}
+	defer os.Remove(f.Name()) // after the rename there is nothing to remove
+	_, err = f.WriteString(text)
+	if err = errors.Join(err, f.Chmod(mode), f.Sync(), f.Close()); err != nil {
+		return fmt.Errorf("write %s: %w", d.path(name), err)
+	}
+	return os.Rename(f.Name(), d.path(name))
+}
+
+func (d clusterDir) writeNextSteps(w io.Writer, first *plannedNode, isNew bool) {
+	if isLoopback(first.Host) {
+		fmt.Fprintf(w, "\nStart each new node:\n\n    shoal serve --config %s\n", shellWord(d.path(first.Name, "shoal.yaml")))
+	} else {
+		fmt.Fprintf(w, "\nCopy each new folder to its machine, and start the node there:\n\n    shoal serve --config %s/shoal.yaml\n", first.Name)
+	}
+	if !isNew {
+		return
+	}
+	env := d.path("env")
+	if env == "env" { // the shell would look for it in PATH
+		env = "./env"
+	}
+	fmt.Fprintf(w, `
+When the nodes are ready, add a device and let it publish:
+
+    . %s
+    secret=$(shoal user add sensor-1 --group devices)
+    shoal pub -u sensor-1 -P "$secret" -q 1 -r -t devices/sensor-1/temp -m 21.5
+
+The console asks for the token in %s. Browsers and devices need %s.
+Keep %s safe, and off the nodes: it signs their certificates.
+`, shellWord(env), d.path("token"), d.path("ca.crt"), d.path("ca.key"))
+}
+
+func writeNotes(notes io.Writer, plan *clusterPlan, all []plannedNode) {
+	if len(all) == 2 {
+		fmt.Fprintln(notes, "note: a cluster of two nodes does not survive the loss of one; add a third")
+	}
+	if plan.Founders == 1 && len(all) > 1 {
+		fmt.Fprintf(notes, "note: once the cluster runs, add \"join: %s\" to the configuration of %s; without it, that node creates another cluster if it loses its disk\n",
+			all[1].Dial.Gossip, all[0].Name)
+	}
+}
+
+var plainWord = regexp.MustCompile(`^[\w./][\w./:,-]*$`)
+
+func shellWord(s string) string {
+	if plainWord.MatchString(s) {
+		return s
+	}
+	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+}
+
+// yamlWord quotes a name or an address if YAML would read it as something else.
+func yamlWord(s string) string {
+	if plainWord.MatchString(s) && s != "null" && !strings.Contains(s, "::") {
+		return s
+	}
+	return strconv.Quote(s)
+}

@@ -1,0 +1,161 @@
+package command
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// maxFounders is the limit of bootstrap-expect.
+const maxFounders = 9
+
+// clusterPlan is what init remembers of a cluster. The names and ports of all nodes follow from it.
+type clusterPlan struct {
+	// Hosts has an entry for each node, in the order in which they were added.
+	Hosts []string `yaml:"hosts,flow"`
+	// Founders is how many of the first nodes create the cluster. The others only join.
+	Founders int `yaml:"founders"`
+	// Aliases are in the certificates of all nodes.
+	Aliases []string `yaml:"aliases,flow,omitempty"`
+}
+
+// plannedNode has the values of a node's configuration.
+type plannedNode struct {
+	Name, Host    string
+	Listen, Dial  nodeAddrs
+	Join          []string
+	Founders      int  // 0 if the node does not create the cluster with others
+	SharesMachine bool // false on loopback, where the cluster has only one machine
+}
+
+type nodeAddrs struct{ MQTTS, HTTP, Gossip, RPC string }
+
+// addrsAt returns the addresses of a node. turn is the number of earlier nodes on its machine.
+func addrsAt(host string, turn int) nodeAddrs {
+	at := func(port int) string { return net.JoinHostPort(host, strconv.Itoa(port)) }
+	return nodeAddrs{MQTTS: at(8883 + turn), HTTP: at(18083 + turn), Gossip: at(7946 + 2*turn), RPC: at(7947 + 2*turn)}
+}
+
+var (
+	hostName  = regexp.MustCompile(`^[a-z0-9]([a-z0-9._-]{0,118}[a-z0-9])?$`) // with a suffix, it is still a node-id
+	onlyDigit = regexp.MustCompile(`^[0-9.]+$`)
+)
+
+// normalHost returns the one spelling of a host that init uses.
+func normalHost(host string) (string, error) {
+	if ip, err := netip.ParseAddr(strings.Trim(host, "[]")); err == nil {
+		if ip.IsUnspecified() || ip.IsMulticast() || ip.Zone() != "" {
+			return "", fmt.Errorf("%q: want the address at which clients and other nodes reach the machine", host)
+		}
+		return ip.Unmap().String(), nil
+	}
+	name := strings.ToLower(strings.TrimSuffix(host, "."))
+	switch {
+	case strings.ContainsAny(name, ", "):
+		return "", fmt.Errorf("%q: give each host as an argument of its own", host)
+	case !hostName.MatchString(name) || onlyDigit.MatchString(name):
+		return "", fmt.Errorf("%q: want a host name or an IP address, without a port, such as mq1.example.org, 10.0.0.1 or localhost", host)
+	}
+	return name, nil
+}
+
+// bindHost returns where the node of a host listens. Beyond loopback that is everywhere, because behind
+// NAT the machine does not have the address itself.
+func bindHost(host string) string {
+	switch ip, _ := netip.ParseAddr(host); {
+	case host == "localhost":
+		return "127.0.0.1"
+	case ip.IsLoopback():
+		return host
+	case ip.Is6():
+		return "::"
+	}
+	return "0.0.0.0"
+}
+
+func isLoopback(host string) bool { return net.ParseIP(bindHost(host)).IsLoopback() }
+
+func sameMachine(a, b string) bool { return a == b || isLoopback(a) && bindHost(a) == bindHost(b) }
+
+func count(hosts []string, is func(string) bool) (n int) {
+	for _, host := range hosts {
+		if is(host) {
+			n++
+		}
+	}
+	return n
+}
+
+// include adds nodes until the plan has at least as many on each host as hosts names. It returns their
+// positions in the plan.
+func (p *clusterPlan) include(hosts []string) (positions []int) {
+	for _, host := range hosts {
+		at := 0
+		for at < len(p.Hosts) && (p.Hosts[at] != host || slices.Contains(positions, at)) {
+			at++
+		}
+		if at == len(p.Hosts) {
+			p.Hosts = append(p.Hosts, host)
+		}
+		positions = append(positions, at)
+	}
+	if p.Founders == 0 {
+		p.Founders = len(p.Hosts)
+	}
+	return positions
+}
+
+// nodes returns all nodes of the plan, or why they cannot be a cluster.
+func (p *clusterPlan) nodes() ([]plannedNode, error) {
+	if p.Founders > maxFounders {
+		return nil, fmt.Errorf("%d hosts: a cluster has up to %d nodes", p.Founders, maxFounders)
+	}
+	if local := count(p.Hosts, isLoopback); local > 0 && local < len(p.Hosts) {
+		return nil, errors.New("other machines cannot reach " + p.Hosts[slices.IndexFunc(p.Hosts, isLoopback)] + ": want all hosts on loopback, or none")
+	}
+	var all []plannedNode
+	for i, host := range p.Hosts {
+		isNeighbour := func(other string) bool { return sameMachine(host, other) }
+		turn := count(p.Hosts[:i], isNeighbour)
+		n := plannedNode{
+			Name: strings.Trim(strings.ReplaceAll(host, ":", "-"), "-"), Host: host, Listen: addrsAt(bindHost(host), turn), Dial: addrsAt(host, turn),
+			SharesMachine: !isLoopback(host) && count(p.Hosts, isNeighbour) > 1,
+		}
+		if turn > 0 {
+			n.Name += "-" + strconv.Itoa(turn+1)
+		}
+		if slices.Contains(operatorFiles, n.Name) || slices.ContainsFunc(all, func(m plannedNode) bool { return m.Name == n.Name }) {
+			return nil, fmt.Errorf("%s: its folder would have the name %s, which is taken; use the host's address or full name", host, n.Name)
+		}
+		all = append(all, n)
+	}
+	for i := range all {
+		isFounder := i < p.Founders
+		if isFounder && p.Founders == 1 {
+			continue // with join, it would never create the cluster
+		}
+		if isFounder {
+			all[i].Founders = p.Founders
+		}
+		for k, other := range all {
+			if k != i {
+				all[i].Join = append(all[i].Join, other.Dial.Gossip)
+			}
+		}
+	}
+	return all, nil
+}
+
+// certificateHosts returns the names in a node's certificate. Other nodes know it by the first.
+func (p *clusterPlan) certificateHosts(n *plannedNode) []string {
+	hosts := []string{n.Host}
+	if n.Host == "localhost" {
+		hosts = append(hosts, "127.0.0.1")
+	}
+	return append(hosts, p.Aliases...)
+}
