@@ -125,14 +125,14 @@ func TestChartStarts(t *testing.T) {
 			t.Errorf("values %s: %v", values, err)
 			continue
 		}
-		if err := loadConfiguration(t, objects(t, files)); err != nil {
+		if _, err := loadConfiguration(t, objects(t, files)); err != nil {
 			t.Errorf("values %s: the node does not start: %v", values, err)
 		}
 	}
 }
 
 // loadConfiguration reads the configuration of a node's pod, with what its volumes have.
-func loadConfiguration(t *testing.T, all []object) error {
+func loadConfiguration(t *testing.T, all []object) (*config.Config, error) {
 	t.Helper()
 	root := t.TempDir()
 	inPod := strings.NewReplacer("/etc/shoal/", root+"/", "$(POD_NAME)", "shoal-0")
@@ -184,8 +184,30 @@ func loadConfiguration(t *testing.T, all []object) error {
 			environ = append(environ, v.Name+"="+inPod.Replace(v.Value))
 		}
 	}
-	_, err = config.Load(serve.Flags(), environ)
-	return err
+	return config.Load(serve.Flags(), environ)
+}
+
+// TestChartFleetIsLikeInit: with fleet.yaml, clients find the same cluster as after shoal init.
+//
+//test:norace
+func TestChartFleetIsLikeInit(t *testing.T) {
+	t.Parallel()
+	files, err := renderChart(string(read(t, filepath.Join(chartDir, "fleet.yaml"))))
+	must(err)
+	inPod, err := loadConfiguration(t, objects(t, files))
+	must(err)
+	dir := t.TempDir()
+	_, err = shoal(testContext(t), nil, "init", "--dir="+dir, "a", "b", "c")
+	must(err)
+	onMachine := loadConfig(t, "--config="+filepath.Join(dir, "a", "shoal.yaml"))
+	for _, key := range []string{"mqtt-addr", "mqtts-addr", "allow-anonymous", "password-file", "authentication", "session-owner", "histories"} {
+		if got, want := inPod.Values()[key], onMachine.Values()[key]; got != want {
+			t.Errorf("%s is %q, and after init %q", key, got, want)
+		}
+	}
+	if got, want := charttest.Values(read(t, inPod.ACLRules)), charttest.Values(read(t, onMachine.ACLRules)); !reflect.DeepEqual(got, want) {
+		t.Errorf("the rules are %v, and after init %v", got, want)
+	}
 }
 
 // TestChartScales: an upgrade that only changes the number of nodes restarts none of them, and
@@ -316,11 +338,12 @@ func TestChartRefuses(t *testing.T) {
 		"{auth: {user: ''}, tls: {clientCert: request, existingSecret: c}}":                                     "tls.clientCert=require",
 		"{auth: {user: ''}, tls: {clientCert: require, existingSecret: c}, listeners: {mqtt: {enabled: true}}}": "listeners.mqtt",
 		"auth: {allowAnonymous: true, existingSecret: x}":                                                       "auth.allowAnonymous",
-		"auth: {acl: true}":                          "auth.acl",
-		"backup: {schedule: '@daily'}":               "backup.existingClaim",
-		"tls: {clientCert: require}":                 "tls.clientCert",
-		"nodes: {insecure: true, existingSecret: x}": "nodes.insecure",
-		"listeners: {mqtts: {enabled: false}}":       "listeners",
+		"auth: {acl: true}": "auth.acl",
+		"auth: {existingSecret: x, acl: true, rules: {default: deny}}": "auth.rules",
+		"backup: {schedule: '@daily'}":                                 "backup.existingClaim",
+		"tls: {clientCert: require}":                                   "tls.clientCert",
+		"nodes: {insecure: true, existingSecret: x}":                   "nodes.insecure",
+		"listeners: {mqtts: {enabled: false}}":                         "listeners",
 		"{listeners: {mqtts: {enabled: false}}, configFile: {listeners: [{name: s, addr: '127.0.0.1:1883'}]}}": "listeners",
 		"configFile: {mqtt-addr: 'off'}": "configFile.mqtt-addr",
 		"bootstrapExpect: 5":             "bootstrapExpect",
@@ -387,7 +410,7 @@ func TestKubernetesPage(t *testing.T) {
 	for _, e := range examples {
 		files, err := renderChart(e[1])
 		if err == nil {
-			err = loadConfiguration(t, objects(t, files))
+			_, err = loadConfiguration(t, objects(t, files))
 		}
 		if err != nil {
 			t.Errorf("docs/kubernetes.md: %s%v", e[1], err)

@@ -1,6 +1,7 @@
-# helm install shoal helm/shoal needs no other values. helm/shoal/README.md tells
-# more about users, certificates and upgrades. Some defaults are null, with their
-# meaning beside them, so that the chart can tell what you have set.
+# helm install shoal helm/shoal needs no other values. For a user for each device, as after
+# shoal init, add -f helm/shoal/fleet.yaml. helm/shoal/README.md tells more about
+# users, certificates and upgrades. Some defaults are null, with their meaning
+# beside them, so that the chart can tell what you have set.
 
 # Nodes of the cluster: 3 survive the loss of one; 5 of two, one after the other, or with
 # shardReplicas: 5 at once. Raising it adds nodes, which get replicas by themselves.
@@ -52,6 +53,9 @@ auth:
   # acl: true also "acl", the rules of what clients may do.
   existingSecret: ""
   acl: false
+  # Access rules in YAML, as docs/security.md writes them: {default: deny, rules: [...]}.
+  # A change restarts no node.
+  rules: {}
   # Lets in everybody who reaches the listeners, without a user or a certificate.
   allowAnonymous: null  # false
 

@@ -5,7 +5,7 @@ the file, so a changed connector restarts none of them. */}}
 {{- end }}
 
 {{- define "shoal.hasConfigFile" -}}
-{{- if or .Values.configFile (include "shoal.hasConnectors" .) }}true{{ end }}
+{{- if or .Values.configFile .Values.auth.rules (include "shoal.hasConnectors" .) }}true{{ end }}
 {{- end }}
 
 {{/* The volume of a connectors' secret. The name of a secret may have dots, and be too long for a volume. */}}

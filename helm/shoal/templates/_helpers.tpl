@@ -149,6 +149,9 @@ ports:
 {{- if and .Values.auth.allowAnonymous .Values.auth.existingSecret }}
 {{- fail "auth.allowAnonymous lets in everybody, auth.existingSecret only its users: set one of them" }}
 {{- end }}
+{{- if and .Values.auth.acl .Values.auth.rules }}
+{{- fail "auth.acl and auth.rules both have access rules: set one of them" }}
+{{- end }}
 {{- if and .Values.auth.acl (not .Values.auth.existingSecret) }}
 {{- fail "auth.acl wants auth.existingSecret: a secret with the rules in \"acl\"" }}
 {{- end }}

@@ -28,7 +28,7 @@ shardReplicas: 3
 repairAfter: ""
 commonLabels: {}
 commonAnnotations: {}
-auth: {user: shoal, existingSecret: "", acl: false}
+auth: {user: shoal, existingSecret: "", acl: false, rules: {}}
 nodes: {existingSecret: "", gossipSecret: "", security: require, insecure: false}
 listeners: {mqtt: {port: 1883}}
 tls: {hosts: []}

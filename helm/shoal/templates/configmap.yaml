@@ -10,4 +10,8 @@ data:
     {{- with .Values.connectors }}{{ $_ := set $file "connectors" . }}{{ end }}
     {{- with .Values.histories }}{{ $_ := set $file "histories" . }}{{ end }}
     {{- toYaml $file | nindent 4 }}
+  {{- with .Values.auth.rules }}
+  rules.yaml: |
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
 {{- end }}

@@ -98,6 +98,9 @@ spec:
             - --acl-file=/etc/shoal/users/acl
             {{- end }}
             {{- end }}
+            {{- if .Values.auth.rules }}
+            - --acl-rules=/etc/shoal/config/rules.yaml
+            {{- end }}
             - --http-addr=0.0.0.0:18083
             - --gossip-addr=0.0.0.0:7946
             - --rpc-addr=0.0.0.0:7947
