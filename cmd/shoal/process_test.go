@@ -118,6 +118,10 @@ func (p *process) get(t *testing.T, path string) (int, string) {
 func TestServeFromStartToStop(t *testing.T) {
 	t.Parallel()
 	p := startNode(t, t.TempDir())
+	start, _, _ := strings.Cut(p.said.String(), " clients=mqtt://127.0.0.1:"+p.mqtt+" console=http://"+p.http+"\n")
+	if start == p.said.String() || strings.Contains(start, "level=INFO msg=\"leader changed") || strings.Contains(start, "leads the group") {
+		t.Errorf("the start does not end with the URLs, or has lines for each shard:\n%s", &p.said)
+	}
 	for path, want := range map[string]string{
 		"/livez": "ok\n", "/startupz": "ok\n", "/readyz": "ok\n", "/metrics": "shoal_", "/api/v1/status": `"ready": true`,
 		"/api/v1/profile/cpu?for=1s": "\x1f\x8b", // gzip

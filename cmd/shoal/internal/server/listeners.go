@@ -124,6 +124,22 @@ func (ls *listeners) describe(address func(net.Addr) string) (list []cluster.Lis
 	return list
 }
 
+// urls returns the listeners in the form that clients take, such as mqtts://host:8883.
+func (ls *listeners) urls(address func(net.Addr) string) (all []string) {
+	for i, l := range ls.describe(address) {
+		c := ls.all[i].config
+		switch network, _ := c.Endpoint(); {
+		case network == "unix":
+			all = append(all, l.Addr)
+		case l.TLS:
+			all = append(all, l.Protocol+"s://"+l.Addr+c.Path)
+		default:
+			all = append(all, l.Protocol+"://"+l.Addr+c.Path)
+		}
+	}
+	return all
+}
+
 func (ls *listeners) close() {
 	for _, each := range ls.all {
 		each.Close()

@@ -3,6 +3,7 @@ package server
 import (
 	"io"
 	"log/slog"
+	"sync/atomic"
 
 	"github.com/shoalmq/shoal/cmd/shoal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
@@ -11,7 +12,8 @@ import (
 // logger is a logger whose level can change. All loggers made from it follow.
 type logger struct {
 	*slog.Logger
-	level *slog.LevelVar
+	level    *slog.LevelVar
+	wasReady *atomic.Bool // see quietStart
 }
 
 // newLogger returns the configured logger.
@@ -19,10 +21,11 @@ func newLogger(c *config.Config, w io.Writer) logger {
 	level := new(slog.LevelVar)
 	level.Set(c.LogLevel)
 	o := &slog.HandlerOptions{Level: level}
+	h := quietStart{slog.NewTextHandler(w, o), new(atomic.Bool)}
 	if c.LogFormat == "json" {
-		return logger{slog.New(slog.NewJSONHandler(cli.JSONWriter(w), o)), level}
+		h.Handler = slog.NewJSONHandler(cli.JSONWriter(w), o)
 	}
-	return logger{slog.New(slog.NewTextHandler(w, o)), level}
+	return logger{slog.New(h), level, h.wasReady}
 }
 
 // setLevel changes the level, and logs that.

@@ -93,7 +93,7 @@ func (t *tasks) fail(err error) {
 }
 
 // watchReady opens the listeners for clients when the node is ready for the first time. It
-// logs every change of readiness: what the node waits for, and all addresses once it is
+// logs changes of readiness: what the node waits for, and all addresses once it is
 // ready. Later the listeners stay open even if the node is not ready, so that clients get an
 // answer with the reason. They close when the node was removed: a load balancer that only tests
 // the port would send all new clients to the node with the fewest, which is this one.
@@ -103,6 +103,7 @@ func (s *Server) watchReady(ctx context.Context) {
 	accepting, stopAccepting := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopAccepting()
 	last := errors.New("starting")
+	reasons := reasonLog{at: time.Now()}
 	bans := &banSync{node: s.node, broker: s.broker}
 	for {
 		s.readiness.refusals.record(s.broker.Refusing(), time.Now())
@@ -129,14 +130,15 @@ func (s *Server) watchReady(ctx context.Context) {
 		}
 		switch {
 		case err == nil && last != nil:
-			s.log.Info("ready", "node", s.config.NodeID, "mqtt", s.MQTTAddr(), "http", s.HTTPAddr(),
-				"gossip", s.config.GossipAddr, "rpc", s.config.RPCAddr, "data", s.config.DataDir)
+			s.logReady()
 			s.notify("READY=1\nSTATUS=ready")
 			last = nil
 		case err != nil && (last == nil || err.Error() != last.Error()):
-			s.log.Info("not ready", "node", s.config.NodeID, "reason", err)
 			s.notify("STATUS=not ready: " + strings.ReplaceAll(err.Error(), "\n", "; "))
 			last = err
+		}
+		if reasons.isDue(err, s.log.wasReady.Load(), time.Now()) {
+			s.log.Info("not ready", "node", s.config.NodeID, "reason", err)
 		}
 		select {
 		case <-tick.C:
@@ -145,6 +147,19 @@ func (s *Server) watchReady(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// logReady logs the line that ends a start. It ends with what a person needs next.
+func (s *Server) logReady() {
+	line := []any{"node", s.config.NodeID, "mqtt", s.MQTTAddr(), "http", s.HTTPAddr(), "gossip", s.config.GossipAddr, "rpc", s.config.RPCAddr,
+		"data", s.config.DataDir, "clients", strings.Join(s.listeners.urls(s.publicAddr), ",")}
+	if s.config.HTTPTLSCert != "" && s.HTTPAddr() != "" {
+		line = append(line, "console", "https://"+s.HTTPAddr())
+	} else if s.HTTPAddr() != "" {
+		line = append(line, "console", "http://"+s.HTTPAddr())
+	}
+	s.log.Info("ready", line...)
+	s.log.wasReady.Store(true)
 }
 
 // notify reports the state of the node to the service manager, if there is one.
