@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/shoalmq/shoal/cmd/shoal/cli"
 	"github.com/shoalmq/shoal/storage/durable"
 )
 
@@ -44,10 +45,15 @@ func TestDev(t *testing.T) {
 	defer stop()
 	var said buffer
 	result := make(chan error, 1)
-	go func() { result <- runDev(ctx, t, &said, "--restart-after=1ms") }()
+	file := writeTestFile(t, "shoal.yaml", "histories: [{name: mine, topics: [t]}]")
+	go func() { result <- runDev(ctx, t, &said, "--restart-after=1ms", "--config="+file) }()
 	count := 0
 	eventually(t, "three nodes", &said, func() bool { _, count = devReady(&said); return count == devNodes })
 	nodes, _ := devReady(&said)
+
+	if out, err := shoal(testContext(t), nil, "history", "list", "--http-addr", nodes["a"][1]); !strings.Contains(out, "mine") {
+		t.Errorf("the nodes lack the history of --config: %v\n%s", err, out)
+	}
 
 	victim, err := strconv.Atoi(nodes["c"][2])
 	if err != nil {
@@ -116,8 +122,20 @@ func TestDevDemo(t *testing.T) {
 		out, _ := shoal(testContext(t), nil, "session", "list", "--http-addr", nodes["a"][1])
 		return strings.Contains(out, "demo-historian")
 	})
+	ask := func(args string) (string, error) {
+		return shoal(testContext(t), nil, append(strings.Fields(args), "--http-addr", nodes["a"][1])...)
+	}
+	if out, err := ask("session list --user historian"); !strings.Contains(out, "demo-historian") {
+		t.Errorf("the historian has not logged in: %v\n%s", err, out)
+	}
+	if out, err := ask("rule check press-1 publish plant/line-1/press-2/data"); !hasCode(err, cli.ExitNo) {
+		t.Errorf("a press may publish for another: %v\n%s", err, out)
+	}
+	if _, err := shoal(testContext(t), nil, "pub", "-p", nodes["a"][0], "-q", "1", "-t", "hello", "-n"); err != nil {
+		t.Errorf("a visitor cannot publish: %v", err)
+	}
 	stop()
-	if err := <-result; err != nil {
+	if err := <-result; err != nil || strings.Contains(said.String(), "demo    the sensors will not") {
 		t.Errorf("after Ctrl-C: %v\n%s", err, &said)
 	}
 }

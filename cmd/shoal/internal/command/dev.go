@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/shoalmq/shoal/broker/listener"
 	"github.com/shoalmq/shoal/cmd/shoal/cli"
@@ -45,13 +47,18 @@ Each node is a process of its own. Kill one (kill -9 PID) and watch the other
 two go on; it is started again after a while. Ctrl-C stops all three.
 
 With --demo, the sensors of "shoal demo" publish to the cluster, so that the
-console has something to show.`,
+console has something to show. They log in as users of the cluster, with rules
+for their groups. Your own clients need no login.
+
+All nodes get the file of --config, for example with connectors or limits. Their
+names, addresses and data directories come from dev.`,
 	}
 	cmd.Flags().Uint16Var(&o.basePort, "base-port", 1883, "MQTT port of the first node; the others use the next two ports (0: any free ports)")
 	cmd.Flags().StringVar(&o.dataDir, "data-dir", "", "directory for the nodes' data (default: a temporary directory, removed at the end)")
 	cmd.Flags().StringVar(&o.shards, "shards", "6", "number of shards (raft groups) that the sessions are divided into")
 	cmd.Flags().StringVar(&o.logLevel, "log-level", "warn", "lowest log level of the nodes: debug, info, warn or error")
 	cmd.Flags().DurationVar(&o.restartAfter, "restart-after", 5*time.Second, "start a killed node again after this time")
+	cmd.Flags().StringVarP(&o.config, "config", "c", "", "YAML file with further keys for all nodes (SHOAL_CONFIG)")
 	cmd.Flags().BoolVar(&o.demo, "demo", false, "also run the simulated sensors of a small factory")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if o.basePort > maxBasePort {
@@ -61,7 +68,9 @@ console has something to show.`,
 		if err != nil {
 			return fmt.Errorf("find this program: %w", err)
 		}
-		o.program = self
+		o.program, o.config = self, cmp.Or(o.config, os.Getenv("SHOAL_CONFIG"))
+		o.isGiven = map[string]bool{}
+		cmd.Flags().Visit(func(f *pflag.Flag) { o.isGiven[f.Name] = true })
 		return dev(cmd.Context(), o, cmd.OutOrStdout())
 	}
 	return cmd
@@ -71,8 +80,10 @@ type devOptions struct {
 	program      string
 	basePort     uint16
 	dataDir      string
-	shards       string
+	config       string
+	shards       string // "" leaves this, and logLevel, to config
 	logLevel     string
+	isGiven      map[string]bool // the flags on the command line
 	restartAfter time.Duration
 	demo         bool
 }
@@ -91,6 +102,10 @@ func dev(ctx context.Context, o devOptions, out io.Writer) error {
 	if err != nil {
 		return err
 	}
+	c, err := o.readConfig(nodes[0])
+	if err != nil {
+		return cli.Usage(err)
+	}
 	if err := checkPortsFree(nodes); err != nil {
 		return err
 	}
@@ -107,7 +122,7 @@ func dev(ctx context.Context, o devOptions, out io.Writer) error {
 	output.printf("%s", introduction(nodes))
 	var demo sync.WaitGroup
 	if o.demo {
-		demo.Go(func() { runDemo(ctx, nodes, output) })
+		demo.Go(func() { runDemo(ctx, nodes, c, output) })
 	}
 	defer demo.Wait()
 	var errs []error
@@ -186,12 +201,13 @@ func devPorts(base int) (ports [devNodes][5]int, err error) {
 }
 
 func (n *devNode) args(o devOptions) []string {
-	return []string{
+	all := []string{
 		"serve", "--node-id=" + n.name, "--data-dir=" + n.dir,
 		"--mqtt-addr=" + n.mqtt, "--ws-addr=" + n.ws, "--http-addr=" + n.http, "--gossip-addr=" + n.gossip, "--rpc-addr=" + n.rpc,
 		"--join=" + n.join, "--bootstrap-expect=" + strconv.Itoa(devNodes),
-		"--shards=" + o.shards, "--log-level=" + o.logLevel, "--log-format=text",
+		"--shards=" + o.shards, "--log-level=" + o.logLevel, "--config=" + o.config, "--log-format=text",
 	}
+	return slices.DeleteFunc(all, func(arg string) bool { return slices.Contains([]string{"--shards=", "--log-level=", "--config="}, arg) })
 }
 
 // keepRunning runs the node, and starts it again whenever somebody has killed it with a

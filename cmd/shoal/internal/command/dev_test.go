@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -27,6 +29,26 @@ func TestDevPlan(t *testing.T) {
 	}
 	if _, err := shoal(t.Context(), nil, "dev", "--base-port=60000"); !clitest.HasCode(err, cli.ExitUsage) {
 		t.Errorf("ports beyond 65535: %v", err)
+	}
+}
+
+func TestDevConfig(t *testing.T) {
+	nodes, err := planNodes(devOptions{basePort: 1883, dataDir: t.TempDir()})
+	must(err)
+	file := filepath.Join(t.TempDir(), "c.yaml")
+	for text, want := range map[string]string{
+		"mqtt-addr: 0.0.0.0:1883":                "--shards=6 --log-level=warn --config=" + file,
+		"{shards: 2, log-level: debug}":          "--bootstrap-expect=3 --log-level=warn --config=" + file,
+		"shard: 2":                               `c.yaml:1: unknown key "shard"`,
+		"listeners: [{name: a, addr: 'unix:a'}]": "c.yaml: listeners: dev chooses the addresses",
+		"advertise-host: mq1":                    "c.yaml: advertise-host: dev chooses the addresses",
+	} {
+		must(os.WriteFile(file, []byte(text), 0o600))
+		o := devOptions{config: file, shards: "6", logLevel: "warn", isGiven: map[string]bool{"log-level": true}}
+		_, err := o.readConfig(nodes[0])
+		if got := fmt.Sprint(nodes[0].args(o), err); !strings.Contains(got, want) {
+			t.Errorf("%s: %s\nwant %s", text, got, want)
+		}
 	}
 }
 

@@ -27,6 +27,8 @@ const (
 	// Presses is the number of presses.
 	Presses = lines * pressesPerLine
 
+	panel, historian = "panel", "historian"
+
 	// sessionExpiry ends the sessions of a simulation that has stopped, so that no queue grows for ever.
 	sessionExpiry = 300
 	// willDelay is longer than a failover, so a press that moves to another node is not reported offline.
@@ -42,12 +44,25 @@ const (
 type Config struct {
 	// Broker says how to connect, with MQTT 5. The clients are spread over its servers.
 	Broker mqtt.Options
+	// Passwords has the logins of PressNames and ReaderNames. A client without one logs in as Broker says.
+	Passwords map[string]string
 	// Step is the time between two readings of a press. One second is real time.
 	Step time.Duration
 	// Failed reports that a client cannot go on, once for each reason. The client tries again.
 	// Several goroutines call it.
 	Failed func(client string, err error)
 }
+
+// PressNames returns the names of the presses, which are a level of their topics.
+func PressNames() (names []string) {
+	for i := range Presses {
+		names = append(names, fmt.Sprint("press-", i+1))
+	}
+	return names
+}
+
+// ReaderNames returns the names of the clients that read.
+func ReaderNames() []string { return []string{panel, historian} }
 
 // Run runs the plant until ctx ends.
 func Run(ctx context.Context, c Config) {
@@ -58,15 +73,18 @@ func Run(ctx context.Context, c Config) {
 		o := c.Broker
 		o.First = number
 		o.Connect.ClientID, o.Connect.CleanStart, o.Connect.KeepAlive = "demo-"+name, true, keepAlive
+		if password, ok := c.Passwords[name]; ok {
+			o.Connect.HasUsername, o.Connect.Username, o.Connect.HasPassword, o.Connect.Password = true, name, true, []byte(password)
+		}
 		return &client{hub: hub, options: o, step: c.Step, failed: c.Failed}
 	}
-	for i := range Presses {
-		line, name := fmt.Sprint("line-", i/pressesPerLine+1), fmt.Sprint("press-", i+1)
+	for i, name := range PressNames() {
+		line := fmt.Sprint("line-", i/pressesPerLine+1)
 		s := &sensor{topic: "plant/" + line + "/" + name + "/", press: newPress(i, rand.New(rand.NewPCG(rand.Uint64(), 0)))}
 		all.Go(func() { s.run(ctx, newClient(i, name)) })
 	}
-	all.Go(func() { runPanel(ctx, newClient(Presses, "panel")) })
-	all.Go(func() { runHistorian(ctx, newClient(Presses+1, "historian")) })
+	all.Go(func() { runPanel(ctx, newClient(Presses, panel)) })
+	all.Go(func() { runHistorian(ctx, newClient(Presses+1, historian)) })
 	all.Wait()
 }
 
