@@ -3,10 +3,13 @@
 //	go run ./docs/examples/go mqtt://127.0.0.1:1883 mqtt://127.0.0.1:1884
 //
 // With several addresses it continues at the next node when its own dies.
+// The variables MQTT_USER, MQTT_PASSWORD and MQTT_CA give it a login, and the file with the CA for TLS.
 package main
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"log"
 	"net/url"
@@ -31,6 +34,9 @@ func main() {
 	}
 	client, err := autopaho.NewConnection(ctx, autopaho.ClientConfig{
 		ServerUrls:                    nodes,
+		TlsCfg:                        tlsConfig(), // for mqtts://
+		ConnectUsername:               os.Getenv("MQTT_USER"),
+		ConnectPassword:               []byte(os.Getenv("MQTT_PASSWORD")),
 		KeepAlive:                     20,
 		CleanStartOnInitialConnection: false,         // continue the session of the last run
 		SessionExpiryInterval:         7 * 24 * 3600, // seconds for which messages wait while this program is away
@@ -48,9 +54,26 @@ func main() {
 	<-client.Done()
 }
 
+// tlsConfig trusts the CA in MQTT_CA, or else those of the system.
+func tlsConfig() *tls.Config {
+	file := os.Getenv("MQTT_CA")
+	if file == "" {
+		return nil
+	}
+	pem, err := os.ReadFile(file)
+	if err != nil {
+		log.Fatal(err)
+	}
+	roots := x509.NewCertPool()
+	if !roots.AppendCertsFromPEM(pem) {
+		log.Fatalf("%s has no certificate", file)
+	}
+	return &tls.Config{RootCAs: roots}
+}
+
 func subscribe(client *autopaho.ConnectionManager, _ *paho.Connack) {
 	log.Print("connected")
-	filters := []paho.SubscribeOptions{{Topic: "sensors/#", QoS: 1}}
+	filters := []paho.SubscribeOptions{{Topic: "devices/#", QoS: 1}}
 	if _, err := client.Subscribe(context.Background(), &paho.Subscribe{Subscriptions: filters}); err != nil {
 		log.Print(err)
 	}

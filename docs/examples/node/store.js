@@ -1,21 +1,26 @@
 // Appends each reading to readings.txt. Install the library with: npm install mqtt
 //
 //     node store.js mqtt://127.0.0.1:1883
+//
+// The variables MQTT_USER, MQTT_PASSWORD and MQTT_CA give it a login, and the file with the CA for TLS.
 "use strict";
 
-const { appendFileSync } = require("node:fs");
+const { appendFileSync, readFileSync } = require("node:fs");
 const mqtt = require("mqtt");
 
 const client = mqtt.connect(process.argv[2], {
   protocolVersion: 5,
   clientId: "store-node",
+  username: process.env.MQTT_USER,
+  password: process.env.MQTT_PASSWORD,
+  ca: process.env.MQTT_CA && readFileSync(process.env.MQTT_CA), // for mqtts://
   clean: false, // continue the session of the last run
   properties: { sessionExpiryInterval: 7 * 24 * 3600 }, // seconds for which messages wait while this program is away
 });
 
 client.on("connect", () => {
   console.log("connected");
-  client.subscribe("sensors/#", { qos: 1 });
+  client.subscribe("devices/#", { qos: 1 });
 });
 client.on("error", (err) => console.error(err.message)); // the library connects again by itself
 

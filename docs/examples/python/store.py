@@ -1,8 +1,11 @@
 """Appends each reading to readings.txt. Install the library with: pip install paho-mqtt
 
     python3 store.py 127.0.0.1 1883
+
+The variables MQTT_USER, MQTT_PASSWORD and MQTT_CA give it a login, and the file with the CA for TLS.
 """
 
+import os
 import sys
 
 import paho.mqtt.client as mqtt
@@ -12,7 +15,7 @@ from paho.mqtt.properties import Properties
 
 def on_connect(client, userdata, flags, reason_code, properties):
     print("connected:", reason_code, flush=True)
-    client.subscribe("sensors/#", qos=1)
+    client.subscribe("devices/#", qos=1)
 
 
 def on_message(client, userdata, message):
@@ -27,6 +30,10 @@ session = Properties(PacketTypes.CONNECT)
 session.SessionExpiryInterval = 7 * 24 * 3600  # seconds for which messages wait while this program is away
 
 client = mqtt.Client(mqtt.CallbackAPIVersion.VERSION2, client_id="store-python", protocol=mqtt.MQTTv5)
+if user := os.environ.get("MQTT_USER"):
+    client.username_pw_set(user, os.environ["MQTT_PASSWORD"])
+if ca := os.environ.get("MQTT_CA"):
+    client.tls_set(ca)
 client.on_connect = on_connect
 client.on_message = on_message
 client.connect(host, port, clean_start=False, properties=session)

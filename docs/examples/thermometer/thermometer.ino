@@ -9,16 +9,23 @@
 #else
 #include <WiFi.h>
 #endif
+#include <WiFiClientSecure.h>
 #include <PubSubClient.h>
+#include <time.h>
 
 const char *wifiName = "factory";
 const char *wifiPassword = "secret";
-const char *broker = "192.168.1.10";
-const char *id = "thermometer-7"; // every device needs a name of its own, which stays the same
+const char *broker = "mq1.example.org"; // a name in the broker's certificate; these libraries may not accept an IP address there
+const char *id = "thermometer-7"; // every device needs a name of its own, which stays the same; it is also the user
+const char *password = "SECRET";  // from: shoal user add thermometer-7 --group devices
+const char ca[] = R"(-----BEGIN CERTIFICATE-----
+The lines of ca.crt belong here.
+-----END CERTIFICATE-----
+)";
 const int relay = 5;
 const unsigned long every = 5000; // milliseconds
 
-WiFiClient network;
+WiFiClientSecure network;
 PubSubClient client(network);
 unsigned long published;
 
@@ -30,17 +37,24 @@ void onMessage(char *topic, byte *payload, unsigned int length) {
 void setup() {
   pinMode(relay, OUTPUT);
   WiFi.begin(wifiName, wifiPassword); // connects again by itself
-  client.setServer(broker, 1883);
+  configTime(0, 0, "pool.ntp.org");   // a certificate is valid only for some time
+#ifdef ESP8266
+  static X509List roots(ca);
+  network.setTrustAnchors(&roots);
+#else
+  network.setCACert(ca);
+#endif
+  client.setServer(broker, 8883);
   client.setCallback(onMessage);
 }
 
 bool connectToBroker() {
   // The last argument is Clean Session: false continues the session, with the commands that wait in it. The Will tells
   // others when the device is gone.
-  if (!client.connect(id, NULL, NULL, "state/thermometer-7", 1, true, "offline", false)) {
+  if (!client.connect(id, id, password, "devices/thermometer-7/state", 1, true, "offline", false)) {
     return false;
   }
-  client.publish("state/thermometer-7", "online", true);
+  client.publish("devices/thermometer-7/state", "online", true);
   return client.subscribe("commands/thermometer-7/relay", 1);
 }
 
@@ -54,6 +68,6 @@ void loop() {
     published = millis();
     char reading[16];
     snprintf(reading, sizeof reading, "%.1f", analogRead(A0) * 0.1);
-    client.publish("sensors/thermometer-7/temperature", reading);
+    client.publish("devices/thermometer-7/temp", reading);
   }
 }

@@ -1,5 +1,15 @@
 package com.example.readings;
 
+import java.io.IOException;
+import java.nio.charset.StandardCharsets;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.security.GeneralSecurityException;
+import java.security.KeyStore;
+import java.security.cert.CertificateFactory;
+import javax.net.SocketFactory;
+import javax.net.ssl.SSLContext;
+import javax.net.ssl.TrustManagerFactory;
 import org.eclipse.paho.client.mqttv3.MqttConnectOptions;
 import org.eclipse.paho.mqttv5.client.MqttConnectionOptions;
 import org.eclipse.paho.mqttv5.client.persist.MemoryPersistence;
@@ -23,7 +33,7 @@ public class Application {
     private static final long SESSION_EXPIRY_SECONDS = 7L * 24 * 3600;
 
     @ConfigurationProperties("mqtt")
-    record Mqtt(String[] urls, String clientId) {}
+    record Mqtt(String[] urls, String clientId, String user, String password, String ca) {}
 
     public static void main(String[] args) {
         SpringApplication.run(Application.class, args);
@@ -31,10 +41,17 @@ public class Application {
 
     @Bean
     @ConditionalOnProperty(name = "mqtt.version", havingValue = "5")
-    Mqttv5PahoMessageDrivenChannelAdapter mqtt5(Mqtt mqtt) {
+    Mqttv5PahoMessageDrivenChannelAdapter mqtt5(Mqtt mqtt) throws IOException, GeneralSecurityException {
         MqttConnectionOptions options = new MqttConnectionOptions();
         options.setServerURIs(mqtt.urls());
         options.setAutomaticReconnect(true);
+        if (mqtt.user() != null) {
+            options.setUserName(mqtt.user());
+            options.setPassword(mqtt.password().getBytes(StandardCharsets.UTF_8));
+        }
+        if (mqtt.ca() != null) {
+            options.setSocketFactory(trusting(mqtt.ca()));
+        }
         options.setCleanStart(false);
         options.setSessionExpiryInterval(SESSION_EXPIRY_SECONDS);
         // With more messages on their way, Paho does not read the SUBACK that the adapter waits for.
@@ -48,10 +65,17 @@ public class Application {
 
     @Bean
     @ConditionalOnProperty(name = "mqtt.version", havingValue = "3")
-    MqttPahoMessageDrivenChannelAdapter mqtt3(Mqtt mqtt) {
+    MqttPahoMessageDrivenChannelAdapter mqtt3(Mqtt mqtt) throws IOException, GeneralSecurityException {
         MqttConnectOptions options = new MqttConnectOptions();
         options.setServerURIs(mqtt.urls());
         options.setAutomaticReconnect(true);
+        if (mqtt.user() != null) {
+            options.setUserName(mqtt.user());
+            options.setPassword(mqtt.password().toCharArray());
+        }
+        if (mqtt.ca() != null) {
+            options.setSocketFactory(trusting(mqtt.ca()));
+        }
         options.setCleanSession(false);
         DefaultMqttPahoClientFactory factory = new DefaultMqttPahoClientFactory();
         factory.setConnectionOptions(options);
@@ -62,6 +86,20 @@ public class Application {
         adapter.setConverter(converter);
         configure(adapter);
         return adapter;
+    }
+
+    /** Returns sockets that trust the CA in a PEM file. */
+    private static SocketFactory trusting(String file) throws IOException, GeneralSecurityException {
+        KeyStore roots = KeyStore.getInstance(KeyStore.getDefaultType());
+        roots.load(null, null);
+        try (var in = Files.newInputStream(Path.of(file))) {
+            roots.setCertificateEntry("ca", CertificateFactory.getInstance("X.509").generateCertificate(in));
+        }
+        TrustManagerFactory trust = TrustManagerFactory.getInstance(TrustManagerFactory.getDefaultAlgorithm());
+        trust.init(roots);
+        SSLContext context = SSLContext.getInstance("TLS");
+        context.init(null, trust.getTrustManagers(), null);
+        return context.getSocketFactory();
     }
 
     private static void configure(AbstractMqttMessageDrivenChannelAdapter<?, ?> adapter) {
