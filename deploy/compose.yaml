@@ -22,28 +22,37 @@ x-node: &node
     SHOAL_JOIN: a,b,c
     SHOAL_BOOTSTRAP_EXPECT: "3"
     SHOAL_CLUSTER_CA: /secrets/ca.crt
+    SHOAL_CLUSTER_CERT: /secrets/node.crt
+    SHOAL_CLUSTER_KEY: /secrets/node.key
     SHOAL_GOSSIP_KEY_FILE: /secrets/gossip.key
 
 services:
-  # What the nodes know each other by.
+  # Writes a folder for each node. A node mounts only its own, for its certificate and the gossip key,
+  # so none sees the CA's key. That needs Docker 26.
   secrets:
     image: shoal
     build: {context: .., dockerfile: deploy/Dockerfile}
-    command: [cluster, secrets, /data, a, b, c]
+    command: [init, --dir=/data, a, b, c]
     volumes: ["secrets:/data"]
 
   a:
     <<: *node
-    command: [serve, --node-id=a, --cluster-cert=/secrets/a.crt, --cluster-key=/secrets/a.key]
-    volumes: ["data-a:/data", "secrets:/secrets:ro"]
+    command: [serve, --node-id=a]
+    volumes:
+      - data-a:/data
+      - {type: volume, source: secrets, target: /secrets, read_only: true, volume: {subpath: a, nocopy: true}}
   b:
     <<: *node
-    command: [serve, --node-id=b, --cluster-cert=/secrets/b.crt, --cluster-key=/secrets/b.key]
-    volumes: ["data-b:/data", "secrets:/secrets:ro"]
+    command: [serve, --node-id=b]
+    volumes:
+      - data-b:/data
+      - {type: volume, source: secrets, target: /secrets, read_only: true, volume: {subpath: b, nocopy: true}}
   c:
     <<: *node
-    command: [serve, --node-id=c, --cluster-cert=/secrets/c.crt, --cluster-key=/secrets/c.key]
-    volumes: ["data-c:/data", "secrets:/secrets:ro"]
+    command: [serve, --node-id=c]
+    volumes:
+      - data-c:/data
+      - {type: volume, source: secrets, target: /secrets, read_only: true, volume: {subpath: c, nocopy: true}}
 
   haproxy:
     image: haproxy:3.0

@@ -36,6 +36,7 @@ func TestDeployedFlagsExist(t *testing.T) {
 		t.Fatal(err)
 	}
 	secrets.Flags().VisitAll(func(f *pflag.Flag) { known["--"+f.Name] = true })
+	known["--dir"] = true // of init
 	found := 0
 	for _, file := range []string{"helm/shoal/templates/statefulset.yaml", "helm/shoal/templates/secrets.yaml", "deploy/shoal.service", "deploy/Dockerfile", "deploy/compose.yaml", "cmd/shoal/internal/command/dev.go"} {
 		text, err := os.ReadFile(filepath.Join("..", "..", file))
@@ -112,33 +113,67 @@ func loadDeployed(command, environ []string) (*config.Config, error) {
 	return config.Load(serve.Flags(), append(environ, "SHOAL_CONFIG="+deployDir+"/shoal.yaml"))
 }
 
+// mount is a volume of a service in Compose, in the long or the short form.
+type mount struct {
+	Source, Target string
+	Volume         struct{ Subpath string }
+}
+
+func (m *mount) UnmarshalYAML(n *yaml.Node) error {
+	if parts := strings.Split(n.Value, ":"); len(parts) > 1 {
+		m.Source, m.Target = parts[0], parts[1]
+		return nil
+	}
+	type long mount
+	return n.Decode((*long)(m))
+}
+
+// fillSecrets runs the command of the service secrets, and returns the directory that stands for its volume.
+func fillSecrets(t *testing.T, command []string) string {
+	t.Helper()
+	dir := t.TempDir()
+	for range 2 { // it runs at each docker compose up
+		if out, err := shoal(testContext(t), nil, strings.Fields(strings.Replace(strings.Join(command, " "), "/data", dir, 1))...); err != nil {
+			t.Fatalf("%v\n%s", err, out)
+		}
+	}
+	return dir
+}
+
+// mountedSecrets returns what a node has at /secrets/. The key of the CA must not be there.
+func mountedSecrets(t *testing.T, volume, node string, mounts []mount) string {
+	t.Helper()
+	i := slices.IndexFunc(mounts, func(m mount) bool { return m.Source == "secrets" && m.Target == "/secrets" })
+	if i < 0 || mounts[i].Volume.Subpath != node {
+		t.Fatalf("node %s must mount its own folder of the volume secrets, and has %v", node, mounts)
+	}
+	return filepath.Join(volume, node) + "/"
+}
+
 // TestComposeNodesStart: each node's configuration can be used, HAProxy leads to all of them,
 // and the files that compose.yaml mounts are there.
 func TestComposeNodesStart(t *testing.T) {
 	t.Parallel()
 	var compose struct {
 		Services map[string]struct {
-			Image            string
-			Build            any
-			PullPolicy       string `yaml:"pull_policy"`
-			Command, Volumes []string
-			Environment      map[string]string
+			Image       string
+			Build       any
+			PullPolicy  string `yaml:"pull_policy"`
+			Command     []string
+			Volumes     []mount
+			Environment map[string]string
 		}
 	}
 	if err := yaml.Unmarshal(read(t, deployDir+"/compose.yaml"), &compose); err != nil {
 		t.Fatal(err)
 	}
-	secrets := t.TempDir()
-	inContainer := strings.NewReplacer("/secrets/", secrets+"/")
-	command, args, err := rootCommand().Find(compose.Services["secrets"].Command)
-	must(err)
-	must(command.RunE(command, append([]string{secrets}, args[1:]...)))
+	secrets := fillSecrets(t, compose.Services["secrets"].Command)
 	var nodes []string
 	for _, name := range slices.Sorted(maps.Keys(compose.Services)) {
 		s := compose.Services[name]
 		for _, v := range s.Volumes {
-			if from, _, _ := strings.Cut(v, ":"); strings.HasPrefix(from, ".") {
-				read(t, filepath.Join(deployDir, from))
+			if strings.HasPrefix(v.Source, ".") {
+				read(t, filepath.Join(deployDir, v.Source))
 			}
 		}
 		if s.Image != "shoal" || name == "secrets" {
@@ -148,9 +183,7 @@ func TestComposeNodesStart(t *testing.T) {
 			t.Errorf("node %s must take the image that the service secrets builds", name)
 		}
 		nodes = append(nodes, name)
-		for i := range s.Command {
-			s.Command[i] = inContainer.Replace(s.Command[i])
-		}
+		inContainer := strings.NewReplacer("/secrets/", mountedSecrets(t, secrets, name, s.Volumes))
 		var environ []string
 		for k, v := range s.Environment {
 			environ = append(environ, k+"="+inContainer.Replace(v))

@@ -28,8 +28,9 @@ import (
 const factoryDir = deployDir + "/factory"
 
 type factoryService struct {
-	Command, Volumes []string
-	Environment      map[string]string
+	Command, Ports []string
+	Volumes        []mount
+	Environment    map[string]string
 }
 
 func factoryServices(t *testing.T) map[string]factoryService {
@@ -41,17 +42,13 @@ func factoryServices(t *testing.T) map[string]factoryService {
 // TestFactoryNodesStart: the mounted files exist, each node accepts its configuration, and the sensors their flags.
 func TestFactoryNodesStart(t *testing.T) {
 	t.Parallel()
-	services, secrets := factoryServices(t), t.TempDir()
-	if out, err := shoal(testContext(t), nil, strings.Fields(strings.Replace(strings.Join(services["secrets"].Command, " "), "/data", secrets, 1))...); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	inContainer := strings.NewReplacer("/secrets/", secrets+"/", "/etc/shoal/", factoryDir+"/shoal/", "data-dir: /data", "data-dir: "+t.TempDir())
-	file := writeTestFile(t, "shoal.yaml", inContainer.Replace(string(read(t, factoryDir+"/shoal/shoal.yaml"))))
+	services := factoryServices(t)
+	secrets := fillSecrets(t, services["secrets"].Command)
 	var nodes []string
 	for name, s := range services {
 		for _, v := range s.Volumes {
-			if from, _, _ := strings.Cut(v, ":"); strings.HasPrefix(from, ".") {
-				if _, err := os.Stat(filepath.Join(factoryDir, from)); err != nil {
+			if strings.HasPrefix(v.Source, ".") {
+				if _, err := os.Stat(filepath.Join(factoryDir, v.Source)); err != nil {
 					t.Errorf("service %s: %v", name, err)
 				}
 			}
@@ -60,9 +57,15 @@ func TestFactoryNodesStart(t *testing.T) {
 			continue
 		}
 		nodes = append(nodes, name)
-		args := append([]string{"config", "check", "--offline", "--strict", file}, strings.Fields(inContainer.Replace(strings.Join(s.Command[1:], " ")))...)
-		if out, err := shoal(testContext(t), nil, args...); err != nil || !slices.Contains(s.Volumes, "./shoal:/etc/shoal:ro") {
-			t.Errorf("node %s with the volumes %q: %v\n%s", name, s.Volumes, err, out)
+		inContainer := strings.NewReplacer("/secrets/", mountedSecrets(t, secrets, name, s.Volumes), "/etc/shoal/", factoryDir+"/shoal/", "data-dir: /data", "data-dir: "+t.TempDir())
+		file := writeTestFile(t, "shoal.yaml", inContainer.Replace(string(read(t, factoryDir+"/shoal/shoal.yaml"))))
+		token := "--http-token-file=" + inContainer.Replace(s.Environment["SHOAL_HTTP_TOKEN_FILE"]) // without one, the console answers only inside the container
+		args := append([]string{"config", "check", "--offline", "--strict", file, token}, s.Command[1:]...)
+		if out, err := shoal(testContext(t), nil, args...); err != nil || !slices.Contains(s.Volumes, mount{Source: "./shoal", Target: "/etc/shoal"}) {
+			t.Errorf("node %s with the volumes %v: %v\n%s", name, s.Volumes, err, out)
+		}
+		if addr := loadConfig(t, "--config="+file).HTTPAddr; name == "a" && (addr != "0.0.0.0:18083" || !slices.Contains(s.Ports, "127.0.0.1:18083:18083")) {
+			t.Errorf("the console at %s cannot be reached through the ports %v", addr, s.Ports)
 		}
 	}
 	slices.Sort(nodes)

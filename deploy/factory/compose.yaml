@@ -13,31 +13,43 @@ x-node: &node
   <<: *shoal
   restart: unless-stopped
   stop_grace_period: 60s  # a node needs 45 s at most to hand over
+  environment:
+    SHOAL_HTTP_TOKEN_FILE: /etc/shoal/token  # a variable, because commands in the container need it too
   depends_on:
     secrets: {condition: service_completed_successfully}
     postgres: {condition: service_healthy}
 
 services:
-  # The certificates with which the nodes recognise each other.
+  # Writes a folder for each node. A node mounts only its own, for its certificate and the gossip key,
+  # so none sees the CA's key. That needs Docker 26.
   secrets:
     image: shoal
     build: {context: ../.., dockerfile: deploy/Dockerfile}
-    command: [cluster, secrets, /data, a, b, c]
+    command: [init, --dir=/data, a, b, c]
     volumes: ["secrets:/data"]
 
   a:
     <<: *node
-    command: [serve, --node-id=a, --cluster-cert=/secrets/a.crt, --cluster-key=/secrets/a.key]
-    volumes: ["data-a:/data", "secrets:/secrets:ro", "./shoal:/etc/shoal:ro"]
-    ports: ["127.0.0.1:1883:1883"]
+    command: [serve, --node-id=a]
+    volumes:
+      - data-a:/data
+      - ./shoal:/etc/shoal:ro
+      - {type: volume, source: secrets, target: /secrets, read_only: true, volume: {subpath: a, nocopy: true}}
+    ports: ["127.0.0.1:1883:1883", "127.0.0.1:18083:18083"]
   b:
     <<: *node
-    command: [serve, --node-id=b, --cluster-cert=/secrets/b.crt, --cluster-key=/secrets/b.key]
-    volumes: ["data-b:/data", "secrets:/secrets:ro", "./shoal:/etc/shoal:ro"]
+    command: [serve, --node-id=b]
+    volumes:
+      - data-b:/data
+      - ./shoal:/etc/shoal:ro
+      - {type: volume, source: secrets, target: /secrets, read_only: true, volume: {subpath: b, nocopy: true}}
   c:
     <<: *node
-    command: [serve, --node-id=c, --cluster-cert=/secrets/c.crt, --cluster-key=/secrets/c.key]
-    volumes: ["data-c:/data", "secrets:/secrets:ro", "./shoal:/etc/shoal:ro"]
+    command: [serve, --node-id=c]
+    volumes:
+      - data-c:/data
+      - ./shoal:/etc/shoal:ro
+      - {type: volume, source: secrets, target: /secrets, read_only: true, volume: {subpath: c, nocopy: true}}
 
   sensors:
     <<: *shoal
@@ -54,7 +66,7 @@ services:
       - ./schema.sql:/docker-entrypoint-initdb.d/schema.sql:ro
     healthcheck:
       # Over TCP, because the server that runs schema.sql listens only on a socket.
-      test: [CMD, pg_isready, -h, 127.0.0.1]
+      test: [CMD, pg_isready, -h, 127.0.0.1, -U, postgres, -d, factory]
       interval: 2s
       retries: 60
 

@@ -26,9 +26,12 @@ connectors:
 data-dir: /data
 mqtt-addr: 0.0.0.0:1883
 allow-anonymous: true
+http-addr: 0.0.0.0:18083
 gossip-addr: 0.0.0.0:7946
 rpc-addr: 0.0.0.0:7947
 join: [a, b, c]
 bootstrap-expect: 3
 cluster-ca: /secrets/ca.crt
+cluster-cert: /secrets/node.crt
+cluster-key: /secrets/node.key
 gossip-key-file: /secrets/gossip.key
