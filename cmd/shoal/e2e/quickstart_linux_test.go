@@ -8,69 +8,69 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
+	"time"
 )
 
-// TestQuickStart runs the commands for three machines in docs/quickstart.md. Three addresses
-// of loopback are the machines, and scp copies to directories with their names.
-//
-//test:long
-func TestQuickStart(t *testing.T) {
+// unusedLoopback returns an address whose ports are all free, because nobody else uses it.
+func unusedLoopback() string {
+	return fmt.Sprintf("127.%d.%d.%d", 1+rand.IntN(250), rand.IntN(250), 1+rand.IntN(250))
+}
+
+// awaitThreeReady is what the reader does after starting the nodes. The brackets keep the shell's trace of
+// this command from matching.
+const awaitThreeReady = `until [ "$(grep -c 'msg=read[y] ' log)" -ge 3 ]; do [ "$(jobs -pr | wc -l)" = 3 ]; sleep 0.05; done`
+
+// TestTutorial runs each command of docs/quickstart.md in one shell, and checks what the page says they print.
+func TestTutorial(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	page, err := os.ReadFile("../../../docs/quickstart.md")
 	must(t, err)
-	_, section, _ := strings.Cut(string(page), "\n## Three machines\n")
-	section, _, _ = strings.Cut(section, "\n## ")
-	network := fmt.Sprintf("127.%d.%d.", 1+rand.IntN(250), rand.IntN(250)) // nobody else uses it
-	section = strings.ReplaceAll(section, "10.0.0.", network)
-	section = strings.NewReplacer("add ann", "add ann --stdin <<<secret", "PASSWORD", "secret").Replace(section)
-	blocks := regexp.MustCompile(`(?m)(?:^    .*\n)+`).FindAllString(section, -1)
-	if len(blocks) != 3 {
-		t.Fatalf("the section has %d blocks, not 3", len(blocks))
-	}
-
-	dir := t.TempDir()
-	must(t, os.Mkdir(filepath.Join(dir, "bin"), 0o755))
-	must(t, os.Symlink(program, filepath.Join(dir, "bin/shoal")))
-	run := func(dir, script string) *exec.Cmd {
-		cmd := exec.CommandContext(t.Context(), "bash", "-euc", "make() { :; }\nscp() { cp \"${@:1:$#-1}\" \"${@: -1:1}\"; }\n"+script)
-		cmd.Dir, cmd.Env = dir, environment()
-		return cmd
-	}
-	finish := func(script string) {
-		t.Helper()
-		if out, err := run(dir, script).CombinedOutput(); err != nil {
-			t.Fatalf("%s%v\n%s", script, err, out)
+	host := unusedLoopback()
+	lines := regexp.MustCompile(`(?m)^    (.*?)(?: +# prints (.*))?$`).FindAllStringSubmatch(strings.ReplaceAll(string(page), "localhost", host), -1)
+	script := ""
+	for i, line := range lines {
+		script += fmt.Sprintf("{ %s; } >out.%d\n", line[1], i)
+		if strings.Contains(line[1], "shoal serve") {
+			script += awaitThreeReady + "\n"
 		}
 	}
-	for i := range 3 {
-		must(t, os.Mkdir(filepath.Join(dir, fmt.Sprint(network, i+1, ":")), 0o755)) // where scp copies to
+	dir := t.TempDir()
+	read := func(name string) string {
+		text, _ := os.ReadFile(filepath.Join(dir, name))
+		return string(text)
 	}
-	finish(blocks[0])
-	for i := range 3 {
-		host := fmt.Sprint(network, i+1)
-		// exec, so that the end of the test ends the node and not only the shell.
-		script := strings.NewReplacer("HOST="+network+"1", "HOST="+host, "./shoal serve", "exec ./shoal serve").Replace(blocks[1])
-		cmd := run(filepath.Join(dir, host+":"), script)
-		cmd.Env = append(cmd.Env, "SHOAL_HTTP_ADDR="+host+":18083", fmt.Sprint("SHOAL_NODE_ID=machine-", i+1)) // by default the host name
-		log, err := os.Create(filepath.Join(dir, host+".log"))
-		must(t, err)
-		cmd.Stdout, cmd.Stderr = log, log
-		must(t, cmd.Start())
-		t.Cleanup(func() {
-			cmd.Process.Kill()
-			cmd.Wait()
-			if text, _ := os.ReadFile(log.Name()); t.Failed() {
-				t.Logf("%s:\n%s", host, text)
+	must(t, os.Symlink(program, filepath.Join(dir, "shoal")))
+	log, err := os.Create(filepath.Join(dir, "log"))
+	must(t, err)
+	defer log.Close()
+	shell := exec.Command("bash", "-xeuo", "pipefail", "-c", script+"wait")
+	shell.Dir, shell.Stderr, shell.SysProcAttr = dir, log, &syscall.SysProcAttr{Setpgid: true}
+	shell.Env = append(environment(), "PATH="+dir+":"+os.Getenv("PATH"))
+	must(t, shell.Start())
+	killAll := func() { syscall.Kill(-shell.Process.Pid, syscall.SIGKILL) }
+	defer killAll()
+	defer time.AfterFunc(time.Duration(len(lines))*patience, killAll).Stop()
+	if err := shell.Wait(); err != nil {
+		t.Fatalf("%v\n%s", err, read("log"))
+	}
+
+	checked := 0
+	for i, line := range lines {
+		out, want := strings.TrimSpace(read(fmt.Sprint("out.", i))), line[2]
+		t.Logf("$ %s\n%s", line[1], out)
+		if want != "" {
+			if checked++; out != want {
+				t.Errorf("that is not %s", want)
 			}
-			log.Close()
-		})
+		}
+		if strings.HasPrefix(line[1], "shoal history read") && !strings.Contains(out, "22.4") {
+			t.Error("the history lacks a reading")
+		}
 	}
-	for i := range 3 { // the commands go to all of them
-		eventually(t, fmt.Sprint("node ", i+1), func() error {
-			return run(dir, fmt.Sprint("bin/shoal pub -h ", network, i+1, " -p 8883 --cafile secrets/ca.crt -u ann -P secret -q 1 -t t -n")).Run()
-		})
+	if checked < 2 || !strings.Contains(read("log"), " Killed ") {
+		t.Errorf("only %d outputs were checked, or no node was killed:\n%s", checked, read("log"))
 	}
-	finish(blocks[2])
 }
