@@ -56,14 +56,14 @@ func idle(nodes, shards int) float64 {
 	return 2 * (replica*2*float64(shards) + others*(1+2/lease.Normal.Renew.Seconds())) / float64(nodes)
 }
 
-// What a device takes, in bytes. It has a connection over TLS, a durable session and a subscription of its
+// What a device takes, in resident bytes. It has a connection over TLS, a durable session and a subscription of its
 // own: see docs/limits.md#sizing. The route is on every node, the session on three.
 const (
-	connectionBytes = 17 << 10
-	sessionBytes    = 800
+	connectionBytes = 15_000
+	sessionBytes    = 8_000
 	routeBytes      = 110
-	// used is how much of a machine's memory may be in use when new clients are accepted.
-	used = 0.75 * 0.7
+	// used is the part of a machine's memory that a node takes as its limit.
+	used = 0.75
 	// One message a minute from each device, to a durable session.
 	messageSeconds = 15e-6 // processor time of all nodes
 	messageBytes   = 380   // between nodes
