@@ -9,12 +9,12 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 )
 
-// TestHistoryGrowth measures a node with a tenth of a history, and with all: SHOAL_MESSAGES readings on SHOAL_TOPICS topics.
+// TestHistoryGrowth measures a node with a tenth of a history, and with all: SHOAL_MESSAGES readings on SHOAL_BENCH_TOPICS topics.
 func TestHistoryGrowth(t *testing.T) {
 	onlyForBench(t)
 	c, total := startSmallNodes(t, 1, ""), numberFromEnv(t, "SHOAL_MESSAGES", 20_000_000)
 	n, s := c.nodes[0], newSensors(t, c, 1)
-	s.topics = numberFromEnv(t, "SHOAL_TOPICS", sensorCount)
+	s.topics = numberFromEnv(t, "SHOAL_BENCH_TOPICS", sensorCount)
 	n.shoal("history", "add", "plant", "--topic=plant/#", "--max-bytes=20GiB")
 	for _, stored := range []int{total / 10, total} {
 		s.sendUpTo(stored)
@@ -37,7 +37,7 @@ func TestHistoryGrowth(t *testing.T) {
 }
 
 // TestHistoryCost measures three nodes that store SHOAL_MESSAGES readings and replay them: with a history, with a
-// persistent session that keeps up, and with NATS JetStream if SHOAL_NATS names its program.
+// persistent session that keeps up, and with NATS JetStream if SHOAL_BENCH_NATS names its program.
 func TestHistoryCost(t *testing.T) {
 	onlyForBench(t)
 	total := numberFromEnv(t, "SHOAL_MESSAGES", 2_000_000)

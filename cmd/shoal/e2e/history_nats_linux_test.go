@@ -98,9 +98,9 @@ func (c natsConn) mustSucceed(subject, request string) {
 // measureJetStream stores readings in a stream with three replicas, and replays them to a durable consumer that
 // acknowledges each. The client speaks NATS's own protocol, with as many messages in flight as sensors have.
 func measureJetStream(t *testing.T, total int, compression string) {
-	program := os.Getenv("SHOAL_NATS")
+	program := os.Getenv("SHOAL_BENCH_NATS")
 	if program == "" {
-		t.Skip("SHOAL_NATS is not set")
+		t.Skip("SHOAL_BENCH_NATS is not set")
 	}
 	m, clients, routes := costMeter{t: t, total: total}, []string{}, []string{}
 	for range 3 {
