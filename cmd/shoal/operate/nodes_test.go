@@ -26,7 +26,7 @@ func TestListOfNodes(t *testing.T) {
 	defer dead.Close()
 	unready, ready := node("unready", http.StatusServiceUnavailable), node("ready", http.StatusOK)
 	a := apiFlags(&cobra.Command{})
-	a.addr, a.addrVariable = dead.URL + "," + unready.URL + ", " + ready.URL, "SHOAL_API_ADDR"
+	a.addr, a.addrVariable = dead.URL+","+unready.URL+", "+ready.URL, "SHOAL_API_ADDR"
 	if s, err := a.status(t.Context()); err != nil || s.Node != "ready" {
 		t.Errorf("asked %q: %v", s.Node, err)
 	}
@@ -39,7 +39,7 @@ func TestListOfNodes(t *testing.T) {
 	}
 
 	a = apiFlags(&cobra.Command{})
-	a.addr, a.addrVariable = dead.URL + ",b", "SHOAL_API_ADDR"
+	a.addr, a.addrVariable = dead.URL+",b", "SHOAL_API_ADDR"
 	if _, err := a.status(t.Context()); err == nil || !strings.Contains(err.Error(), "want host:port") {
 		t.Errorf("a list with a wrong address: %v", err)
 	}
