@@ -41,6 +41,9 @@ func newFDListener(l net.Listener) (net.Listener, error) {
 func (l *fdListener) Addr() net.Addr { return l.addr }
 func (l *fdListener) Close() error   { return l.file.Close() }
 
+// SyscallConn is part of syscall.Conn.
+func (l *fdListener) SyscallConn() (syscall.RawConn, error) { return l.raw, nil }
+
 // AcceptSocket returns the next connection as a descriptor that does not block, and the client's
 // address.
 func (l *fdListener) AcceptSocket() (fd int, from netip.AddrPort, err error) {

@@ -2,6 +2,7 @@ package listener
 
 import (
 	"crypto/tls"
+	"io"
 	"net"
 	"time"
 
@@ -49,9 +50,11 @@ func (c *conn) Handshake(admit func(client net.Addr) error) (*access.Peer, error
 		c.base.prefix = rest
 	}
 	if k := c.listener.keys; k != nil {
-		c.records = &recordTracker{Conn: c.Conn}
+		c.records = &recordTracker{Conn: c.Conn, turn: turn{of: c.listener.turns}}
 		over := tls.Server(c.records, k.config())
-		if err := over.Handshake(); err != nil {
+		err := over.Handshake()
+		c.records.turn.end()
+		if err != nil {
 			return nil, describeTLS(err, c.records.hasInput)
 		}
 		state := over.ConnectionState()
@@ -65,6 +68,16 @@ func (c *conn) Handshake(admit func(client net.Addr) error) (*access.Peer, error
 		c.Conn, c.frames = f, f
 	}
 	return peer, nil
+}
+
+// refuseAbandoned ends the handshake of a client that has given up while it waited.
+func refuseAbandoned(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+	if r, ok := hello.Conn.(*recordTracker); ok {
+		if base, ok := r.Conn.(*prefixedConn); ok && hasGivenUp(base.Conn) {
+			return nil, io.ErrUnexpectedEOF
+		}
+	}
+	return nil, nil // the Config stays
 }
 
 // Unwrap is part of access.Unwrapper.

@@ -6,6 +6,9 @@
 // Handshake reads everything that precedes MQTT. The broker calls it from a goroutine of the
 // connection, and limits the number and the duration of handshakes.
 //
+// In a storm of connections, TLS handshakes take turns at the processors (turns.go), and the kernel's queue is kept so
+// short that clients are served before they give up (backlog.go).
+//
 // A plain connection is returned as the operating system's connection. If nothing is left
 // around it after the handshake, the broker gets that too (access.Unwrapper). TLS and WebSocket
 // can continue on a socket that does not block (conn.MoveTo). So on Linux no connection needs a

@@ -95,6 +95,8 @@ func (t *TLS) read() (*tlsSnapshot, error) {
 	c := &tls.Config{
 		Certificates: []tls.Certificate{cert},
 		MinVersion:   max(t.MinVersion, tls.VersionTLS12),
+		// It is called after ClientHello, and before any cryptography.
+		GetConfigForClient: refuseAbandoned,
 	}
 	next := &tlsSnapshot{config: c, authorities: make(map[string]bool)}
 	switch t.ClientCert {

@@ -27,6 +27,16 @@ const (
 	keepAliveInterval = 30 * time.Second
 	keepAliveCount    = 4
 
+	// maxBacklogWait is how long a connection should wait to be accepted. Clients give up after 10 to 60 s, and
+	// they need part of that for the handshake and CONNACK.
+	maxBacklogWait = 5 * time.Second
+	// minBacklog is the lowest limit of the kernel's queue: what the lowest rate of a node accepts in maxBacklogWait.
+	minBacklog = 250
+	// The limit is adapted every backlogInterval. While the node keeps up, it is multiplied by backlogGrowth each
+	// second. It does not jump, because clients repeat their SYNs in waves, between which the queue may be empty.
+	backlogInterval = time.Second
+	backlogGrowth   = 1.2
+
 	// probeTimeout is how long the check whether another process listens on a Unix socket may
 	// take.
 	probeTimeout = 2 * time.Second

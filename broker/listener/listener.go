@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"time"
 
 	"github.com/shoalmq/shoal/broker/watch"
 )
@@ -36,8 +37,10 @@ type Config struct {
 // precede MQTT. Its methods may be called from any goroutine.
 type Listener struct {
 	net.Listener
-	config Config
-	keys   *keys // nil without TLS
+	config  Config
+	keys    *keys // nil without TLS
+	turns   turns // nil without TLS
+	backlog *backlog
 }
 
 // Listen opens a Listener. Clients can connect at once, but are not served before Accept is
@@ -89,6 +92,9 @@ func (r *Reserved) Addr() net.Addr { return r.addr }
 // Listen opens the Listener. Call it only once.
 func (r *Reserved) Listen() (*Listener, error) {
 	l := &Listener{config: r.config, keys: r.keys}
+	if l.keys != nil {
+		l.turns = newTurns()
+	}
 	var err error
 	if r.config.Network == "unix" {
 		l.Listener, err = listenUnix(r.config.Addr, r.config.Mode)
@@ -99,6 +105,9 @@ func (r *Reserved) Listen() (*Listener, error) {
 		r.tcp = nil
 		if err == nil && l.isPlain() {
 			l.Listener, err = newFDListener(l.Listener)
+		}
+		if err == nil {
+			l.backlog = backlogOf(l.Listener)
 		}
 	}
 	if err != nil {
@@ -130,17 +139,24 @@ func (l *Listener) AcceptSocket() (fd int, from netip.AddrPort, err error) {
 	if s, ok := l.Listener.(interface {
 		AcceptSocket() (int, netip.AddrPort, error)
 	}); ok {
-		return s.AcceptSocket()
+		if fd, from, err = s.AcceptSocket(); err == nil {
+			l.backlog.accepted(time.Now())
+		}
+		return fd, from, err
 	}
 	return -1, from, errors.ErrUnsupported
 }
 
 // Accept returns the next connection.
 func (l *Listener) Accept() (net.Conn, error) {
+	if l.turns != nil {
+		l.turns.await() // more connections would only wait there, and hold memory
+	}
 	nc, err := l.Listener.Accept()
 	if err != nil {
 		return nil, err
 	}
+	l.backlog.accepted(time.Now())
 	proxied := l.isProxied(nc.RemoteAddr())
 	if !proxied && l.keys == nil && l.config.WebSocket == nil {
 		return nc, nil

@@ -16,6 +16,7 @@ type recordTracker struct {
 	got      int     // bytes of head that have arrived
 	left     int     // bytes of the record's body that have not arrived
 	hasInput bool    // anything has arrived
+	turn     turn    // held during the handshake, from each Read to the next Read or Write
 	// lastArrival is when bytes of an incomplete record last arrived, as time since started; 0 if there is none.
 	lastArrival atomic.Int64
 }
@@ -24,12 +25,20 @@ var started = time.Now()
 
 // Read is part of net.Conn.
 func (r *recordTracker) Read(b []byte) (int, error) {
+	r.turn.release()
 	n, err := r.Conn.Read(b)
 	if n > 0 {
 		r.hasInput = true
 		r.track(b[:n])
+		r.turn.take()
 	}
 	return n, err
+}
+
+// Write is part of net.Conn.
+func (r *recordTracker) Write(b []byte) (int, error) {
+	r.turn.release()
+	return r.Conn.Write(b)
 }
 
 func (r *recordTracker) track(b []byte) {
