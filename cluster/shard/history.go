@@ -143,6 +143,9 @@ func (m *machine) storeInHistories(message *shoalpb.Message, copies []match) []m
 }
 
 func (m *machine) storeInHistory(h *history, message *shoalpb.Message) {
+	if message.Qos == 0 && h.state.ResumeAt != 0 && m.sessions.loading != nil {
+		return // one of $SYS, since clients are refused: no record of the backup could follow it
+	}
 	m.file.Touch(h.session)
 	if h.state.ResumeAt != 0 { // readers and targets may know the offsets of lost records, and no history gets one each microsecond
 		h.spool.SkipTo(max(h.state.ResumeAt, m.wallUs))

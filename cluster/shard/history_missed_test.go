@@ -3,6 +3,7 @@ package shard
 import (
 	"testing"
 
+	names "github.com/shoalmq/shoal/broker/history"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -33,5 +34,23 @@ func TestRangeMissesOnlyItsOwnMessages(t *testing.T) {
 		if step.Cursor.Missed != missed || step.Part.From != step.Part.To {
 			t.Errorf("a range from %d to 20 misses %d messages, want %d, and goes on with %+v", offset, step.Cursor.Missed, missed, step.Part)
 		}
+	}
+}
+
+// TestHistoryIsLoadedBesideSystemTopics: nodes go on publishing below $SYS during a restore.
+func TestHistoryIsLoadedBesideSystemTopics(t *testing.T) {
+	f := newHistoryFixture(t)
+	state := &shoalpb.HistoryState{Definition: definition("h", 0, 1<<20, "$SYS/#"), Id: 7, Stored: 2, ResumeAt: 2}
+	part := func(i uint64) *shoalpb.Load {
+		record := &shoalpb.LoadRecord{Message: &shoalpb.Message{Topic: "$SYS/old"}}
+		return &shoalpb.Load{Source: 1, Tails: []*shoalpb.LoadTail{{Client: names.Session("h"), First: i, Offset: i, Records: []*shoalpb.LoadRecord{record}}}}
+	}
+	for _, l := range []*shoalpb.Load{{}, {Source: 1, Histories: []*shoalpb.LoadHistory{{State: state}}}, part(0), part(1), {End: true, Done: true}} {
+		l.Backup = "b"
+		f.propose(&shoalpb.Proposal{Load: l})
+		f.do(&shoalpb.Command{Append: &shoalpb.Append{Message: &shoalpb.Message{Topic: "$SYS/new"}}})
+	}
+	if i := f.info("h"); i.First != 0 || i.Messages != 3 {
+		t.Errorf("the history has %d messages from offset %d, want two of the backup and the one after it", i.Messages, i.First)
 	}
 }
