@@ -204,8 +204,8 @@ var descriptions = []description{
 	gauge("connections", "Open connections.", func(b *Broker) *atomic.Int64 { return &b.metrics.connections }),
 	single("connections_limit", "Most clients that the limit of open files allows; 0 for no limit.", prometheus.GaugeValue, func(b *Broker) float64 { return float64(b.admission.FileBudget().Clients) }),
 	total("connections_accepted_total", "Connections that clients have opened.", func(b *Broker) *atomic.Uint64 { return &b.metrics.accepted }),
-	gauge("subscriptions_transient", "Subscriptions of transient sessions.", func(b *Broker) *atomic.Int64 { return &b.subs.Count }),
-	gauge("messages_queued", "QoS 1 and 2 messages that wait for the window of a transient client.", func(b *Broker) *atomic.Int64 { return &b.metrics.queued }),
+	gauge("subscriptions_transient", "Subscriptions of clean sessions.", func(b *Broker) *atomic.Int64 { return &b.subs.Count }),
+	gauge("messages_queued", "QoS 1 and 2 messages that wait for the window of a client with a clean session.", func(b *Broker) *atomic.Int64 { return &b.metrics.queued }),
 	total("connects_accepted_total", "CONNECT packets answered with success.", func(b *Broker) *atomic.Uint64 { return &b.metrics.connects }),
 	total("connects_refused_total", "CONNECT packets refused.", func(b *Broker) *atomic.Uint64 { return &b.metrics.refused }),
 	total("received_bytes_total", "Bytes read from clients.", func(b *Broker) *atomic.Uint64 { return &b.hub.Received }),
@@ -306,7 +306,7 @@ var (
 	descAckDelays = prometheus.NewDesc("shoal_publish_ack_seconds",
 		"Time from PUBLISH to its PUBACK or PUBREC. It includes the commit by a quorum, and the wait for earlier messages.", []string{"qos"}, nil)
 	descDeliveries = prometheus.NewDesc("shoal_delivery_seconds",
-		"Time from storing a message for a subscriber, or from its arrival at the node of a transient one, until it was put into the output. Excludes QoS 0, retained and repeated messages, and those from before the subscriber connected.", []string{"qos"}, nil)
+		"Time from storing a message for a subscriber, or from its arrival at the node of a clean session, until it was put into the output. Excludes QoS 0, retained and repeated messages, and those from before the subscriber connected.", []string{"qos"}, nil)
 	descEndToEnd = prometheus.NewDesc("shoal_end_to_end_seconds",
 		"Time from PUBLISH at any node until the message was put into a subscriber's output on this node, by the wall clocks of both. Excludes the same messages as shoal_delivery_seconds, and all but the first of those that a client sends at once.", []string{"qos"}, nil)
 	descMessageSizes = prometheus.NewDesc("shoal_message_size_bytes", "Payload sizes of the messages published by clients.", []string{"qos"}, nil)

@@ -112,7 +112,7 @@ var shardMetrics = []metricDef[*shardState]{
 		emit(float64(s.Durable), "durable")
 		emit(float64(s.Sessions-s.Durable), "transient")
 	}},
-	gauge("shoal_shard_sessions_bytes", "Memory used by the subscriptions of durable sessions and the Wills of all clients, in this replica and in a node's routes.", func(s *shardState) float64 { return float64(s.HeldBytes) }),
+	gauge("shoal_shard_sessions_bytes", "Memory used by the subscriptions of persistent sessions and the Wills of all clients, in this replica and in a node's routes.", func(s *shardState) float64 { return float64(s.HeldBytes) }),
 	gauge("shoal_shard_queued_messages", "Queued messages in this replica that are not acknowledged yet.", func(s *shardState) float64 { return float64(s.Queued) }),
 	{"shoal_shard_oldest_queued_seconds", "How long the oldest queued message has waited for its client, connected or not. Up to 10 s old. Reported only by the shard's leader.", nil, func(s *shardState, emit emitFunc) {
 		if s.leads {
@@ -138,7 +138,7 @@ var shardMetrics = []metricDef[*shardState]{
 	gauge("shoal_shard_outbox_entries", "Unanswered outbox entries in this replica.", func(s *shardState) float64 { return float64(s.OutboxEntries) }),
 	gauge("shoal_shard_retained_messages", "Retained messages of the topics in this replica.", func(s *shardState) float64 { return float64(s.Retained) }),
 	gauge("shoal_shard_retained_bytes", "Size of the retained messages in this replica: topics, payloads, properties and publishers.", func(s *shardState) float64 { return float64(s.RetainedBytes) }),
-	gauge("shoal_shard_replaying_sessions", "Durable sessions in this replica that still have retained messages to receive.", func(s *shardState) float64 { return float64(s.Replays) }),
+	gauge("shoal_shard_replaying_sessions", "Persistent sessions in this replica that still have retained messages to receive.", func(s *shardState) float64 { return float64(s.Replays) }),
 	gauge("shoal_shard_due_messages", "Wills and re-dispatched messages in this replica that wait to be matched.", func(s *shardState) float64 { return float64(s.Due) }),
 }
 
@@ -146,11 +146,11 @@ var shardMetrics = []metricDef[*shardState]{
 // over all nodes are correct.
 var shardCounters = []metricDef[*shardState]{
 	gauge("shoal_shard_wills_total", "Wills that became due. Reported only by the shard's leader.", func(s *shardState) float64 { return float64(s.Wills) }),
-	gauge("shoal_shard_messages_enqueued_total", "Messages put into the queues of durable sessions, counted once for each queue. Reported only by the shard's leader.", func(s *shardState) float64 { return float64(s.Enqueued) }),
-	gauge("shoal_shard_messages_acked_total", "Queued messages of durable sessions that their clients acknowledged. Reported only by the shard's leader.", func(s *shardState) float64 { return float64(s.Acked) }),
+	gauge("shoal_shard_messages_enqueued_total", "Messages put into the queues of persistent sessions, counted once for each queue. Reported only by the shard's leader.", func(s *shardState) float64 { return float64(s.Enqueued) }),
+	gauge("shoal_shard_messages_acked_total", "Queued messages of persistent sessions that their clients acknowledged. Reported only by the shard's leader.", func(s *shardState) float64 { return float64(s.Acked) }),
 	gauge("shoal_shard_messages_redispatched_total", "Queued messages that moved from one member of a Shared Subscription to another. Reported only by the shard's leader.", func(s *shardState) float64 { return float64(s.Redispatched) }),
 	gauge("shoal_shard_messages_transferred_total", "Queued messages that moved with their session to another shard, which counts them as enqueued again. Reported only by the shard's leader.", func(s *shardState) float64 { return float64(s.Transferred) }),
-	{"shoal_shard_messages_dropped_total", "Messages for durable sessions, and messages in outboxes, that were dropped. Reported only by the shard's leader.", []string{"reason"}, func(s *shardState, emit emitFunc) {
+	{"shoal_shard_messages_dropped_total", "Messages for persistent sessions, and messages in outboxes, that were dropped. Reported only by the shard's leader.", []string{"reason"}, func(s *shardState, emit emitFunc) {
 		for reason, v := range s.losses {
 			emit(float64(v), reason)
 		}

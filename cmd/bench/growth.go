@@ -30,7 +30,7 @@ const allShards = 6
 // growing are the loads that each layout gets.
 var growing = []scenario{
 	{title: "QoS 0", load: flow(load.Flow{})},
-	{title: "QoS 1, durable sessions", load: flow(load.Flow{QoS: 1, Durable: true})},
+	{title: "QoS 1, persistent sessions", load: flow(load.Flow{QoS: 1, Durable: true})},
 	{title: "connect with three subscriptions", load: func(time.Duration) runner { return load.Fleet{Clients: 3000, AtOnce: 200, Filters: 3} }},
 }
 

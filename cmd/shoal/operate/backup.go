@@ -24,7 +24,7 @@ func backupCommand() *cobra.Command {
 		Short: "Take a backup of the running cluster",
 		Long: `Take a backup of the running cluster.
 
-The cluster serves its clients meanwhile. The backup has the durable sessions with
+The cluster serves its clients meanwhile. The backup has the persistent sessions with
 their subscriptions and queues, retained messages, Wills, and the state of QoS 2
 exchanges. It has every message that was acknowledged before the command began.
 Messages that are published later may be missing. It has the cluster's users with

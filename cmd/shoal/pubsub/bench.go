@@ -62,7 +62,7 @@ var scenarios = []scenario{
 		plan:     func(clients int) plan { return plan{publishers: 1, subscribers: clients} },
 	},
 	{
-		name: "durable", short: "Like sub with durable sessions: it fails if an acknowledged message is lost", clientsUsage: "publishers, and subscribers",
+		name: "durable", short: "Like sub with persistent sessions: it fails if an acknowledged message is lost", clientsUsage: "publishers, and subscribers",
 		defaultClients: 10, rate: 1000, unit: "messages", qos: 1, duration: 10 * time.Second,
 		plan: func(clients int) plan { return plan{publishers: clients, subscribers: clients, durable: true} },
 	},

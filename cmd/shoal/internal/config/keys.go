@@ -119,7 +119,7 @@ var keys = []key{
 		usage: "host names that new nodes may have, comma-separated; * matches any characters\nauto: in a StatefulSet the pods of this node's Service, otherwise any name",
 	},
 	file("gossip-key-file", "file with gossip keys, one per line; the first encrypts, all of them decrypt", func(c *Config) *string { return &c.GossipKeyFile }),
-	reloaded(applyLimits, countOrAuto("max-queued-messages", "maximum queued messages of a persistent session\nauto: as many as the disks have room for. Transient sessions: 1,000", func(c *Config) *int { return &c.MaxQueuedMessages })),
+	reloaded(applyLimits, countOrAuto("max-queued-messages", "maximum queued messages of a persistent session\nauto: as many as the disks have room for. Clean sessions: 1,000", func(c *Config) *int { return &c.MaxQueuedMessages })),
 	reloaded(applyLimits, size("max-queued-bytes", "default", "default", "maximum bytes in the queue of a persistent session; \"default\" is as many as the disks have room for", func(c *Config) *int64 { return &c.MaxQueuedBytes })),
 	reloaded(applyLimits, choice("queue-overflow", dropOldest, "what happens when a queue is full: drop-oldest, drop-new, reject or block\nreject drops the new message and tells its QoS 1 publisher. block makes publishers wait", func(c *Config) *string { return &c.QueueOverflow }, dropOldest, "drop-new", "reject", "block")),
 	countOrAuto("max-retained-messages", "maximum retained messages in the cluster; further ones are refused\nauto: one for each 4KiB of memory-limit", func(c *Config) *int { return &c.MaxRetainedMessages }),

@@ -48,7 +48,7 @@ type ClientLimits struct {
 	MaxSessionExpiry  Duration `yaml:"max-session-expiry,omitempty" doc:"longest time that a session outlives its connection"`
 	MaxTopicBytes     int      `yaml:"max-topic-bytes,omitempty" doc:"maximum bytes of a Topic Name or Topic Filter"`
 	MaxTopicLevels    int      `yaml:"max-topic-levels,omitempty" doc:"maximum levels of a Topic Name and Topic Filter"`
-	MaxSubscriptions  int      `yaml:"max-subscriptions,omitempty" doc:"maximum subscriptions of a session; 10,000 if missing, of a transient session 100,000"`
+	MaxSubscriptions  int      `yaml:"max-subscriptions,omitempty" doc:"maximum subscriptions of a session; 10,000 if missing, of a clean session 100,000"`
 	MaxQueuedMessages int      `yaml:"max-queued-messages,omitempty" doc:"maximum queued messages of a session, instead of the key max-queued-messages"`
 	MaxQueuedBytes    Size     `yaml:"max-queued-bytes,omitempty" doc:"maximum bytes in the queue of a session, instead of the key max-queued-bytes"`
 	ReservedMessages  int      `yaml:"reserved-messages,omitempty" doc:"queued messages that a persistent session keeps when max-total-queued-messages is reached; up to 100 if missing"`
