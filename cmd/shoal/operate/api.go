@@ -128,7 +128,13 @@ func (a *api) callWithoutTimeout(ctx context.Context, what, method, path string,
 // send sends a request. It returns an error unless the status is 200; else the caller must close
 // the body.
 func (a *api) send(ctx context.Context, what, method, path string, body any) (*http.Response, error) {
-	if err := a.chooseNode(ctx); err != nil {
+	var err error
+	if method == http.MethodGet {
+		_, err = a.chooseNode(ctx)
+	} else {
+		err = a.awaitNode(ctx)
+	}
+	if err != nil {
 		return nil, err
 	}
 	base, client, err := a.target()
