@@ -22,6 +22,9 @@ func unusedLoopback() string {
 // this command from matching.
 const awaitThreeReady = `until [ "$(grep -c 'msg=read[y] ' log)" -ge 3 ]; do [ "$(jobs -pr | wc -l)" = 3 ]; sleep 0.05; done`
 
+// awaitLastRow is the reader's patience with a connector that moves to another node.
+const awaitLastRow = `until psql "$db" -Atc "SELECT 'there' FROM archive WHERE payload_text = '2000'" | grep there; do sleep 0.1; done`
+
 // TestTutorial runs each command of docs/quickstart.md in one shell, and checks what the page says they print.
 func TestTutorial(t *testing.T) {
 	skipIfShort(t)
@@ -29,9 +32,13 @@ func TestTutorial(t *testing.T) {
 	page, err := os.ReadFile("../../../docs/quickstart.md")
 	must(t, err)
 	host := unusedLoopback()
-	lines := regexp.MustCompile(`(?m)^    (.*?)(?: +# prints (.*))?$`).FindAllStringSubmatch(strings.ReplaceAll(string(page), "localhost", host), -1)
+	text := strings.NewReplacer("localhost", host, "postgres://shoal:secret@db.example.org/plant", "'"+startDatabase(t).url+"'").Replace(string(page))
+	lines := regexp.MustCompile(`(?m)^    (.*?)(?: +# prints (.*))?$`).FindAllStringSubmatch(text, -1)
 	script := ""
 	for i, line := range lines {
+		if strings.HasPrefix(line[1], "psql ") {
+			script += awaitLastRow + "\n"
+		}
 		script += fmt.Sprintf("{ %s; } >out.%d\n", line[1], i)
 		if strings.Contains(line[1], "shoal serve") {
 			script += awaitThreeReady + "\n"
@@ -70,7 +77,7 @@ func TestTutorial(t *testing.T) {
 			t.Error("the history lacks a reading")
 		}
 	}
-	if checked < 2 || !strings.Contains(read("log"), " Killed ") {
+	if checked < 3 || !strings.Contains(read("log"), " Killed ") {
 		t.Errorf("only %d outputs were checked, or no node was killed:\n%s", checked, read("log"))
 	}
 }
