@@ -117,7 +117,8 @@ func (b *bench) choose(taking []*contender) (chosen []*scenario) {
 // able returns the products that take part in a scenario.
 func able(s *scenario, taking []*contender) []*contender {
 	return slices.DeleteFunc(slices.Clone(taking), func(c *contender) bool {
-		return s.nodes > 1 && !c.clusters || s.fleet && c.name != shoal && c.name != baseline && !slices.Contains(s.peers, c.name)
+		return s.nodes > 1 && !c.clusters || s.shared && c.name == nats ||
+			s.fleet && c.name != shoal && c.name != baseline && !slices.Contains(s.peers, c.name)
 	})
 }
 

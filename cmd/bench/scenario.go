@@ -20,9 +20,11 @@ type scenario struct {
 	// fleet puts it into the first table. Only its peers take part beside Shoal, and listen for TLS if secure is set.
 	fleet, secure bool
 	peers         []string
-	title         string
-	load          func(d time.Duration) runner // d is how long to measure
-	rows          []row
+	// shared leaves out NATS, which has no Shared Subscriptions.
+	shared bool
+	title  string
+	load   func(d time.Duration) runner // d is how long to measure
+	rows   []row
 }
 
 // runner is a kind of load.
@@ -116,7 +118,7 @@ var scenarios = []scenario{
 	{name: "three-durable-300", nodes: 3, title: "QoS 1, persistent sessions, 300 messages/s", load: flow(load.Flow{QoS: 1, Durable: true, Rate: 300}), rows: costAndLatency},
 	{name: "three-durable-qos2", nodes: 3, title: "QoS 2, persistent sessions", load: flow(load.Flow{QoS: 2, Durable: true}), rows: costAndRate},
 	{name: "three-fan-in", nodes: 3, title: "QoS 1, 200 devices to one persistent session", load: fanIn(200, 1, 1, 0), rows: costAndRate},
-	{name: "three-fan-in-shared", nodes: 3, title: "QoS 1, 200 devices to a Shared Subscription of 4 persistent sessions", load: fanIn(200, 4, 1, 0), rows: costAndRate},
+	{name: "three-fan-in-shared", nodes: 3, shared: true, title: "QoS 1, 200 devices to a Shared Subscription of 4 persistent sessions", load: fanIn(200, 4, 1, 0), rows: costAndRate},
 	{name: "three-fan-in-quiet", nodes: 3, title: "QoS 1, 4,000 devices to one persistent session, 2,000 messages/s", load: fanIn(4000, 1, 1, 2000), rows: costAndLatency},
 	{name: "three-large", nodes: 3, title: "QoS 1, persistent sessions, 64 KiB, 8 on the way", load: flow(load.Flow{QoS: 1, Durable: true, Payload: 64 << 10, Lag: 8}), rows: costAndRate},
 	{name: "three-store", nodes: 3, title: "QoS 1, 20,000 retained messages are stored", load: func(time.Duration) runner { return load.Store{Messages: 20000} }, rows: costAndRate},
