@@ -65,9 +65,9 @@ const (
 	// used is the part of a machine's memory that a node takes as its limit.
 	used = 0.75
 	// One message a minute from each device, to a durable session.
-	messageSeconds = 15e-6 // processor time of all nodes
-	messageBytes   = 380   // between nodes
-	gibPrice       = 5     // dollars a month
+	messageSeconds = 390e-6 // processor time of all nodes, for a reading of the fleet in docs/benchmarks.md
+	messageBytes   = 380    // between nodes
+	gibPrice       = 5      // dollars a month
 )
 
 // fleet is what a number of devices needs in a cluster, if it still serves all of them when a node is away.
@@ -112,7 +112,7 @@ func TestScalingPage(t *testing.T) {
 		nodes   int
 	}{{1e6, 5}, {10e6, 9}, {100e6, 9}} {
 		gib, processors, megabytes, dollars := fleet(f.devices, f.nodes)
-		fmt.Fprintf(&b, "| %.0f million | %d | %.0f GiB | %.2g | %.0f MB/s | $%.0f a month |\n", f.devices/1e6, f.nodes, gib, processors, megabytes, dollars)
+		fmt.Fprintf(&b, "| %.0f million | %d | %.0f GiB | %.0f | %.0f MB/s | $%.0f a month |\n", f.devices/1e6, f.nodes, gib, processors, megabytes, dollars)
 	}
 	for table := range strings.SplitSeq(b.String(), "\n\n") {
 		if !strings.Contains(string(page), table) {
