@@ -87,13 +87,13 @@ func TestLinks(t *testing.T) {
 	}
 }
 
-// TestEveryPageIsListed: docs/README.md lists each page, so that readers can find it.
+// TestEveryPageIsListed: the README lists each page, so that readers can find it.
 func TestEveryPageIsListed(t *testing.T) {
 	t.Parallel()
 	all := pages(t)
 	for name := range all {
-		if file, ok := strings.CutPrefix(name, "docs/"); ok && file != "README.md" && !strings.Contains(all["docs/README.md"], "]("+file+")") {
-			t.Errorf("docs/README.md does not list %s", file)
+		if strings.HasPrefix(name, "docs/") && !strings.Contains(all["README.md"], "]("+name+")") {
+			t.Errorf("README.md does not list %s", name)
 		}
 	}
 }
