@@ -81,15 +81,14 @@ func sendHello(c net.Conn) {
 	_ = tls.Client(helloOnly{c}, &tls.Config{InsecureSkipVerify: true}).Handshake()
 }
 
-// TestHandshakesTakeTurns: few handshakes compute at once, and clients that stop halfway hold no turn.
+// TestHandshakesTakeTurns: a handshake computes only in its turn, and clients that stop halfway hold no turn.
 func TestHandshakesTakeTurns(t *testing.T) {
-	var computing, excess atomic.Int32
-	l := listenSigning(t, func() {
-		if computing.Add(1) > 2 {
+	var excess atomic.Int32
+	var l *Listener
+	l = listenSigning(t, func() {
+		if len(l.turns) == 0 {
 			excess.Add(1)
 		}
-		time.Sleep(2 * time.Millisecond)
-		computing.Add(-1)
 	})
 	var stalled, served sync.WaitGroup
 	t.Cleanup(stalled.Wait)
@@ -152,7 +151,7 @@ func TestKernelKeepsToTheLimit(t *testing.T) {
 	for _, l := range []*Listener{plain, listenSigning(t, nil)} {
 		const waiting = minBacklog + 50
 		if l.backlog.full <= waiting {
-			t.Skip("net.core.somaxconn is too small")
+			t.Fatalf("the kernel allows a queue of %d: raise net.core.somaxconn above %d", l.backlog.full, waiting)
 		}
 		for range waiting {
 			dialTo(t, l)
