@@ -27,8 +27,10 @@ var pageText string
 var pageTemplate = template.Must(template.New("page").Parse(pageText))
 
 // writePage writes the results, and the page and its pictures as they are made from them.
-func writePage(r *results, docs string) error {
-	r.Products = slices.DeleteFunc(r.Products, func(p measured) bool {
+// It leaves out the products that have no run yet, but all keeps them for the scenarios to come.
+func writePage(all *results, docs string) error {
+	r := *all
+	r.Products = slices.DeleteFunc(slices.Clone(r.Products), func(p measured) bool {
 		return !slices.ContainsFunc(r.Runs, func(run run) bool { return run.Product == p.Name })
 	})
 	files, err := r.files()

@@ -54,6 +54,26 @@ func TestTable(t *testing.T) {
 	}
 }
 
+// The page is written after each scenario, and not every broker takes part in the first one.
+func TestPageHasBrokerOfLaterScenario(t *testing.T) {
+	docs := t.TempDir()
+	r := &results{Products: []measured{{Name: shoal}, {Name: mochi}}}
+	for _, next := range []run{{Scenario: "qos0", Product: shoal}, {Scenario: "qos1", Product: mochi}} {
+		next.Figures = load.Figures{load.CPU: 1}
+		r.Runs = append(r.Runs, next)
+		if err := writePage(r, docs); err != nil {
+			t.Fatal(err)
+		}
+		page, err := os.ReadFile(filepath.Join(docs, pageFile))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, want := strings.Contains(string(page), "| Mochi |"), next.Product == mochi; got != want {
+			t.Errorf("after %s, the page has Mochi: %v, want %v", next.Scenario, got, want)
+		}
+	}
+}
+
 // TestGrowthTable: a ratio is the median of those of the rounds, not that of the medians.
 func TestGrowthTable(t *testing.T) {
 	costs := func(all ...float64) (runs []load.Figures) {
