@@ -437,7 +437,7 @@ func (p *podLogs) follow(pods int) {
 
 // read takes what a pod's container says until it ends, and tells whether there was one.
 func (p *podLogs) read(pod string, over <-chan struct{}) (was bool) {
-	cmd := lowPriority("kubectl", inRelease([]string{"logs", "--follow", pod})...)
+	cmd := lowPriority("kubectl", inRelease([]string{"logs", "--follow", "--timestamps", pod})...)
 	out, err := cmd.StdoutPipe()
 	if err != nil || cmd.Start() != nil {
 		return false
@@ -451,7 +451,11 @@ func (p *podLogs) read(pod string, over <-chan struct{}) (was bool) {
 		}
 	}()
 	for lines := bufio.NewScanner(out); lines.Scan(); {
-		p.add(pod, lines.Bytes())
+		stamp, text, _ := bytes.Cut(lines.Bytes(), []byte(" "))
+		if _, err := time.Parse(time.RFC3339Nano, string(stamp)); err != nil {
+			continue // the kubelet's own words, when the container is gone
+		}
+		p.add(pod, text)
 		was = true
 	}
 	close(ended)
@@ -463,9 +467,6 @@ func (p *podLogs) read(pod string, over <-chan struct{}) (was bool) {
 func (p *podLogs) add(pod string, text []byte) {
 	line := logLine{text: string(bytes.TrimSpace(text))}
 	if json.Unmarshal(text, &line) != nil {
-		if bytes.Contains(text, []byte("container")) {
-			return // kubectl's own words
-		}
 		line.Level = "ERROR" // a panic
 	}
 	p.mu.Lock()

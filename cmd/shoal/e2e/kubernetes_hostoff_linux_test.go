@@ -25,14 +25,18 @@ func (k *kube) refused(want []string, name string, args ...string) {
 	}
 }
 
-// preSync runs the chart's hooks as Argo CD does: rendered without a cluster. Their job must fail, and it
-// returns what Kubernetes and the job say about that.
-func (k *kube) preSync(values ...string) string {
+// preSync runs the chart's hooks as Argo CD does: rendered without a cluster, from the release's values
+// and the given ones. Their job must end with the condition end. It returns what Kubernetes and the job say.
+func (k *kube) preSync(end string, values ...string) string {
 	k.t.Helper()
-	hooks := k.run("helm", append(helmArgs("template", values...), "--kube-version=1.28.0", "--show-only=templates/upgradecheck.yaml")...)
+	// The last revision may be a refused one.
+	deployed := k.kubectl("get", "secrets", "-l", "owner=helm,name=shoal,status=deployed", "-o", "jsonpath={..metadata.labels.version}")
+	released := k.run("helm", inRelease([]string{"get", "values", "shoal", "--revision=" + deployed, "-o", "yaml"})...)
+	hooks := k.feed(released, "helm", append(helmArgs("template", values...), "--values=-", "--kube-version=1.28.0", "--show-only=templates/upgradecheck.yaml")...)
+	k.feed(hooks, "kubectl", inRelease([]string{"delete", "--ignore-not-found", "--cascade=foreground", "-f", "-"})...) // what a refused upgrade has left
 	made := strings.Fields(k.feed(hooks, "kubectl", inRelease([]string{"apply", "-f", "-", "-o", "name"})...))
 	job := made[len(made)-1]
-	k.kubectl("wait", job, "--for=condition=Failed", "--timeout="+kubeTime.String())
+	k.kubectl("wait", job, "--for=condition="+end, "--timeout="+kubeTime.String())
 	said := k.kubectl("get", job, "-o", "jsonpath={.status.conditions[-1].reason} {.metadata.annotations.kubernetes\\.io/description}") + "\n" +
 		k.kubectl("get", "pods", "-l", "job-name="+strings.TrimPrefix(job, "job.batch/"), "-o", "jsonpath={..terminated.message}")
 	k.t.Logf("the job with %v: %s", values, said)
@@ -67,10 +71,17 @@ func (k *kube) upgradeWithMachineOff() {
 	k.kubectl("cordon", lost) // a job that Kubernetes sent there would only time out
 	k.turnOff(lost, func() { k.refused(why, "helm", helmArgs("upgrade", restart)...) })
 	k.refused(why, "helm", helmArgs("upgrade", wrong)...)
-	if said := k.preSync("image.tag=next"); !strings.Contains(said, why[0]) {
-		k.t.Errorf("the job does not say %q", why[0])
+	k.preSync("Complete") // it restarts no pod
+	otherImage := "image.tag=next"
+	if k.kubectl("get", "pod", pod(1), "-o", `jsonpath={.spec.containers[?(@.name=="shoal")].image}`) == "shoal:next" {
+		otherImage = "image.tag=first"
 	}
-	if said := k.preSync(wrong, hurry); !strings.HasPrefix(said, "DeadlineExceeded") {
+	for _, change := range []string{otherImage, restart} {
+		if said := k.preSync("Failed", change); !strings.Contains(said, why[0]) {
+			k.t.Errorf("the job with %s does not say %q", change, why[0])
+		}
+	}
+	if said := k.preSync("Failed", wrong, hurry); !strings.HasPrefix(said, "DeadlineExceeded") {
 		k.t.Error("the job with a wrong image did not time out")
 	}
 	k.helm("upgrade", "upgradeCheck.admissionPolicy=true") // it restarts no pod
@@ -90,9 +101,11 @@ func (k *kube) upgradeWithMachineOff() {
 	k.turnOn(lost)
 }
 
+const brokenFlag = "--no-such-flag"
+
 // repairBrokenPod breaks the highest pod by an upgrade, and repairs it by a rollback.
 func (k *kube) repairBrokenPod() {
-	k.helm("upgrade", "extraArgs={--no-such-flag}")
+	k.helm("upgrade", "extraArgs={"+brokenFlag+"}")
 	within(k.t, kubeTime, "the highest pod fails", func() error {
 		if codes := k.kubectl("get", "pods", "-l", "app.kubernetes.io/name=shoal", "-o", "jsonpath={..terminated.exitCode}"); !slices.Contains(strings.Fields(codes), "2") {
 			time.Sleep(time.Second)

@@ -267,6 +267,9 @@ func (k *kube) try(m move) string {
 			if strings.Contains(line, "-cluster") || strings.Contains(line, "cluster-") {
 				continue // a node says at each start how open it is
 			}
+			if strings.Contains(line, brokenFlag) {
+				continue // from repairBrokenPod: a line without a time counts for all later moves, as a panic should
+			}
 			k.t.Errorf("%s: a planned move has this in the log: %s", m.name, line)
 		}
 	}
