@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -110,6 +111,8 @@ spec:
           imagePullPolicy: Never
           command: ["/%[3]s", wait]
           securityContext: {privileged: true}
+          # Clients run here. Without a request they get no processor on a busy machine, and measure that.
+          resources: {requests: {cpu: 250m}}
 `
 
 // strangerManifest is a pod that asks the release's nodes to take it in.
@@ -148,10 +151,14 @@ func (k *kube) run(name string, args ...string) string {
 // lowPriority returns a command. kubectl and helm run at the lowest priority: each takes a
 // tenth of a second of a processor, and what they delay is not to be measured.
 func lowPriority(name string, args ...string) *exec.Cmd {
-	if name == "kubectl" || name == "helm" {
-		name, args = "nice", append([]string{"-n", "19", name}, args...)
+	if name != "kubectl" && name != "helm" {
+		return exec.Command(name, args...)
 	}
-	return exec.Command(name, args...)
+	// With autogroups, nice counts only within a session, and pods are outside it: see sched(7).
+	const yield = `echo 19 2>/dev/null >/proc/self/autogroup; exec nice -n 19 "$@"`
+	cmd := exec.Command("sh", append([]string{"-c", yield, "sh", name}, args...)...)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	return cmd
 }
 
 // feed runs a command with an input.

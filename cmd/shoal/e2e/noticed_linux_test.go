@@ -29,6 +29,7 @@ type mover struct {
 	Moved        bool
 	Away, Silent time.Duration
 	Longest      string // what the time away was made of
+	SilentFrom   time.Time
 }
 
 type refused struct {
@@ -55,13 +56,16 @@ func (n *noticed) longest(stays bool) (away, silent time.Duration) {
 
 func (n noticed) String() string {
 	away, silent := n.longest(false)
-	how := ""
+	how, from := "", ""
 	for _, c := range n.Clients {
 		if c.Away == away && c.Longest != "" {
 			how = " (" + c.Longest + ")"
 		}
+		if c.Silent == silent {
+			from = c.SilentFrom.UTC().Format("15:04:05.000") // to look it up in the nodes' logs
+		}
 	}
-	return fmt.Sprintf("%d clients, away for %v%s, without PUBACK for %v, %d of %d connects refused", len(n.Clients), away, how, silent, len(n.Refused), n.Tries)
+	return fmt.Sprintf("%d clients, away for %v%s, without PUBACK for %v from %s, %d of %d connects refused", len(n.Clients), away, how, silent, from, len(n.Refused), n.Tries)
 }
 
 // watchClients has clients at work until the context ends.
@@ -85,7 +89,7 @@ func watchClients(ctx context.Context, name, balancer string, a *access) (n noti
 	}
 	tasks.Wait()
 	for i := range all {
-		n.Clients = append(n.Clients, mover{len(all[i].away) > 0, slices.Max(append(all[i].away, 0)), all[i].silent, all[i].longest})
+		n.Clients = append(n.Clients, mover{len(all[i].away) > 0, slices.Max(append(all[i].away, 0)), all[i].silent, all[i].longest, all[i].silentFrom})
 	}
 	return n
 }

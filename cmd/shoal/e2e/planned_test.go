@@ -62,12 +62,13 @@ type moving struct {
 	nodes  []string
 	access *access
 	// keepAlive is how long it waits for an answer; 0 is for patience.
-	keepAlive time.Duration
-	pause     time.Duration // between two messages
-	expiry    uint32
-	away      []time.Duration // from each end of a connection to the next CONNACK
-	longest   string          // what the longest of them was made of
-	silent    time.Duration   // the longest time for which a message waited for its PUBACK
+	keepAlive  time.Duration
+	pause      time.Duration // between two messages
+	expiry     uint32
+	away       []time.Duration // from each end of a connection to the next CONNACK
+	longest    string          // what the longest of them was made of
+	silent     time.Duration   // the longest time for which a message waited for its PUBACK
+	silentFrom time.Time       // when that began
 }
 
 func (m *moving) run(ctx context.Context) {
@@ -127,7 +128,9 @@ func (m *moving) publish(ctx context.Context, c *mqtttest.Conn, due *time.Time) 
 			}
 			heard = time.Now()
 			if a, ok := p.(*packet.Ack); ok && a.Type == packet.TypePuback && a.PacketID == id {
-				m.silent = max(m.silent, time.Since(*due))
+				if waited := time.Since(*due); waited > m.silent {
+					m.silent, m.silentFrom = waited, *due
+				}
 				*due, end = time.Time{}, time.Now().Add(m.pause)
 			}
 		}
