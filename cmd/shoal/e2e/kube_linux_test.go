@@ -230,12 +230,23 @@ func (k *kube) rollout() {
 // grow adds nodes, and waits until they have their share of the replicas.
 func (k *kube) grow(to int) {
 	k.t.Helper()
+	k.scale(to)
+	k.spread()
+}
+
+func (k *kube) scale(to int) {
+	k.t.Helper()
 	k.replicas = to
 	k.upgrade(fmt.Sprint("replicaCount=", to))
+}
+
+// spread waits until all nodes have replicas.
+func (k *kube) spread() {
+	k.t.Helper()
 	k.shoal("cluster", "rebalance")
 	within(k.t, kubeTime, "replicas on all nodes", func() error {
 		shards := k.shoal("cluster", "shards")
-		for i := range to {
+		for i := range k.replicas {
 			if !strings.Contains(shards, pod(i)) {
 				time.Sleep(time.Second)
 				return fmt.Errorf("%s has none:\n%s", pod(i), shards)

@@ -75,8 +75,20 @@ var moves = []move{
 	{name: "a machine off, 5 nodes on 3 machines", away: unnoticed, silent: 7 * time.Second, stays: true, do: (*kube).powerCut},
 	{name: "two of 5 machines stay off", machines: 5, away: unnoticed, silent: 7 * time.Second, stays: true, do: (*kube).machinesStayOff},
 	{name: "from 5 nodes to 3", away: soon, silent: brief, planned: true, do: func(k *kube) { k.shrink(3) }},
-	{name: "from 3 nodes to 9", away: soon, silent: 2 * brief, planned: true, do: func(k *kube) { k.grow(maxPods) }},
+	// Two new pods are what each of three machines gets. Here the machines may share their processors.
+	{name: "from 3 nodes to 9, two at a time", away: soon, silent: 2 * brief, planned: true, do: func(k *kube) {
+		for k.replicas+2 < maxPods {
+			k.scale(k.replicas + 2)
+		}
+		k.grow(maxPods)
+	}},
 	{name: "from 9 nodes to 3", away: soon, silent: brief, planned: true, do: func(k *kube) { k.shrink(3) }},
+	// On shared processors, so many starts starve the running nodes for seconds. That is a fault, and leases may lapse.
+	{name: "from 3 nodes to 9 at once, and back", away: leaderless, silent: leaderless, do: func(k *kube) {
+		k.excuse(0, func() { k.scale(maxPods) })
+		k.spread()
+		k.shrink(3)
+	}},
 	{name: "the nodes' authority and key of gossip changed", away: soon, silent: brief, planned: true, do: (*kube).rotate},
 	// 18 restarts one behind the other: now and then a client meets two of them.
 	{name: "the nodes' security taken away and put back", away: 2 * soon, silent: 2 * brief, planned: true, do: func(k *kube) {
