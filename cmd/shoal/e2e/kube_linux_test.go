@@ -51,7 +51,7 @@ type span struct{ from, to time.Time }
 type machine struct{ name, ip string }
 
 // install brings a program and its chart onto the cluster, and asks how to get in.
-func (k *kube) install(first, chart string) {
+func (k *kube) install(first, chart string, values ...string) {
 	for line := range strings.Lines(k.kubectl("get", "nodes", "-o", `jsonpath={range .items[*]}{.metadata.name} {.status.addresses[?(@.type=="InternalIP")].address}{"\n"}{end}`)) {
 		if name, ip, ok := strings.Cut(strings.TrimSpace(line), " "); ok {
 			k.machines = append(k.machines, machine{name, ip})
@@ -67,7 +67,7 @@ func (k *kube) install(first, chart string) {
 	k.logs.follow(maxPods)
 	k.t.Cleanup(k.uninstall)
 	k.apply(fmt.Sprintf(besideManifest, releaseNamespace, faultsNamespace, filepath.Base(self)))
-	values := []string{"image.tag=first", "service.type=NodePort", "persistence.size=1Gi", "tls.hosts={" + k.machines[0].ip + "}"}
+	values = append(values, "image.tag=first", "service.type=NodePort", "persistence.size=1Gi", "tls.hosts={"+k.machines[0].ip+"}")
 	args := helmArgs("install", append(values, strings.Fields(os.Getenv("SHOAL_K8S_VALUES"))...)...)
 	args[slices.Index(args, thisChart)] = chart
 	k.run("helm", args...)

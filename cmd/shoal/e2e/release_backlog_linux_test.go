@@ -84,7 +84,8 @@ func TestKubernetesFullQueue(t *testing.T) {
 	}
 	source, old := lastWithoutTails.Source(t), filepath.Join(t.TempDir(), "shoal")
 	k.run("go", "build", "-C", source, "-buildvcs=false", "-o", old, "./cmd/shoal") // an image needs a static program
-	k.install(old, filepath.Join(source, "helm", "shoal"))
+	// Without a limit, the length of a full queue would follow the machine's memory.
+	k.install(old, filepath.Join(source, "helm", "shoal"), "resources.limits.memory=384Mi")
 	c := &cluster{t: t, balancers: []string{k.balancer, k.balancer, k.balancer}, access: k.access}
 	upgradeFullQueue(t, c, k.shoal, func() int {
 		l := startLoad(t, c, loadConfig{seed: 1, window: 30, pace: 200 * time.Millisecond})
