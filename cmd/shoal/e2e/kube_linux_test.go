@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -64,7 +65,7 @@ func (k *kube) install(first, chart string, values ...string) {
 	k.image("shoal:first", first)
 	k.image("shoal:next", program) // now: machines are busy while they get an image
 	k.image("shoal-faults:test", self)
-	k.logs.follow(maxPods)
+	k.logs.follow()
 	k.t.Cleanup(k.uninstall)
 	k.apply(fmt.Sprintf(besideManifest, releaseNamespace, faultsNamespace, filepath.Base(self)))
 	values = append(values, "image.tag=first", "service.type=NodePort", "persistence.size=1Gi", "tls.hosts={"+k.machines[0].ip+"}")
@@ -74,6 +75,7 @@ func (k *kube) install(first, chart string, values ...string) {
 	if _, err := fmt.Sscan(k.kubectl("get", "statefulset/shoal", "-o", "jsonpath={.spec.replicas}"), &k.replicas); err != nil {
 		k.t.Fatal(err)
 	}
+	k.expect(k.replicas)
 	k.ready()
 	k.run("helm", "test", "shoal", "--namespace", releaseNamespace)
 	roots := x509.NewCertPool()
@@ -236,8 +238,14 @@ func (k *kube) grow(to int) {
 
 func (k *kube) scale(to int) {
 	k.t.Helper()
-	k.replicas = to
+	k.expect(to)
 	k.upgrade(fmt.Sprint("replicaCount=", to))
+}
+
+// expect notes how many pods there are to be.
+func (k *kube) expect(pods int) {
+	k.replicas = pods
+	k.logs.pods.Store(int32(pods))
 }
 
 // spread waits until all nodes have replicas.
@@ -261,7 +269,7 @@ func (k *kube) spread() {
 func (k *kube) shrink(to int) {
 	k.t.Helper()
 	for k.replicas > to {
-		k.replicas--
+		k.expect(k.replicas - 1)
 		last := pod(k.replicas)
 		k.shoal("cluster", "drain", last, "--wait")
 		k.shoal("cluster", "remove", last, "--wait")
@@ -420,6 +428,7 @@ func (k *kube) deviceSecret() (flags []string) {
 // podLogs are what the nodes have said, also those whose pods are gone.
 type podLogs struct {
 	stop  func()
+	pods  atomic.Int32 // how many there are to be
 	mu    sync.Mutex
 	lines map[string][]logLine // by pod
 }
@@ -430,16 +439,17 @@ type logLine struct {
 	text  string
 }
 
-// follow reads the logs of so many pods until stop is called.
-func (p *podLogs) follow(pods int) {
+// follow reads the logs of the pods until stop is called.
+func (p *podLogs) follow() {
 	p.lines = map[string][]logLine{}
+	p.pods.Store(maxPods) // until the chart is installed
 	over := make(chan struct{})
 	var tasks sync.WaitGroup
-	for i := range pods {
+	for i := range maxPods {
 		tasks.Go(func() {
 			for {
-				pause := 5 * time.Second // each try costs a tenth of a second of a core
-				if p.read(pod(i), over) {
+				pause := 5 * time.Second // each try costs a quarter of a second of a core
+				if i < int(p.pods.Load()) && p.read(pod(i), over) {
 					pause = 300 * time.Millisecond
 				}
 				select {
