@@ -48,6 +48,15 @@ const (
 	leaderless = 7 * time.Second
 )
 
+// slower is what the move adds to the pace of the checked publishers. Faults get the full pace. But that
+// leaves little of two cores, and none on nine nodes, so short bounds would measure the wait for a processor.
+func (m move) slower() time.Duration {
+	if m.planned || m.away == soon {
+		return 400 * time.Millisecond
+	}
+	return 0
+}
+
 // moves are tried in this order.
 var moves = []move{
 	{name: "pods deleted one by one", away: soon, silent: brief, planned: true, do: func(k *kube) {
@@ -150,6 +159,7 @@ func TestKubernetes(t *testing.T) {
 		if len(k.machines) < m.machines {
 			t.Logf("left out, because it needs %d machines: %s", m.machines, m.name)
 		} else if picked.MatchString(m.name) {
+			l.clients.Slow(m.slower())
 			rows = append(rows, k.try(m))
 			t.Log(rows[len(rows)-1])
 		}
