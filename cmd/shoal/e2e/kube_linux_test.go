@@ -151,7 +151,7 @@ func (k *kube) run(name string, args ...string) string {
 }
 
 // lowPriority returns a command. kubectl and helm run at the lowest priority: each takes a
-// tenth of a second of a processor, and what they delay is not to be measured.
+// quarter of a second of a processor, and what they delay is not to be measured.
 func lowPriority(name string, args ...string) *exec.Cmd {
 	if name != "kubectl" && name != "helm" {
 		return exec.Command(name, args...)
