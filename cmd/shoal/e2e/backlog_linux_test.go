@@ -63,6 +63,7 @@ func bytesBelow(t testing.TB, dir string) (sum int64) {
 //
 //test:long
 func TestBacklogOfAnApplication(t *testing.T) {
+	skipIfShort(t)
 	c, got := startSmallNodes(t, 3, ""), new(readingTally)
 	c.read(t, "app", sensorFilter, got).Close()
 	s := newSensors(t, c, 1)
@@ -81,6 +82,7 @@ func TestBacklogOfAnApplication(t *testing.T) {
 //
 //test:long
 func TestBacklogExactlyOnce(t *testing.T) {
+	skipIfShort(t)
 	db, other := startDatabase(t), startSmallNodes(t, 1, "limits: {client: {receive-maximum: 2000}}")
 	table, relay := db.sink(), targettest.StartRelay(t, other.nodes[0].mqtt)
 	table.relay.SetDown(true)

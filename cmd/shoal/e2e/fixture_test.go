@@ -34,6 +34,7 @@ var fixtureMessages = []string{"one", "two", "three", "four", "five"}
 // TestOldDataDirectory: this build opens a data directory of format 1 and finds
 // everything that was acknowledged.
 func TestOldDataDirectory(t *testing.T) {
+	skipIfShort(t)
 	c, n := fixtureNode(t)
 	must(t, unpack(dataDirectory, n.dir))
 	c.serve()

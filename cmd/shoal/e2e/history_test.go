@@ -61,6 +61,7 @@ func tallyOutput(t *testing.T, program string, args ...string) *readingTally {
 //
 //test:long
 func TestHistoryReplayWithRealClients(t *testing.T) {
+	skipIfShort(t)
 	needMosquitto(t)
 	needPython(t)
 	needNode(t)

@@ -4,6 +4,7 @@
 package e2e
 
 import (
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -28,13 +29,14 @@ func TestMain(m *testing.M) {
 	os.Exit(run(m))
 }
 
-// run builds the program once for all tests.
+// run builds the program once for all tests. With -short, no test may start it.
 func run(m *testing.M) int {
 	if len(os.Args) > 1 && commands[os.Args[1]] != nil {
 		return commands[os.Args[1]](os.Args[2:])
 	}
 	envtest.ClearButSwitches()
-	if program = os.Getenv("SHOAL_BINARY"); program != "" {
+	flag.Parse()
+	if program = os.Getenv("SHOAL_BINARY"); program != "" || testing.Short() {
 		return m.Run()
 	}
 	defer pahoC.remove()

@@ -56,6 +56,7 @@ func upgradeFullQueue(t *testing.T, c *cluster, shoal func(...string) string, up
 //
 //test:long
 func TestReleaseFullQueue(t *testing.T) {
+	skipIfShort(t)
 	c, old := newCluster(t, 3, 6), lastWithoutTails.Program(t)
 	for _, n := range c.nodes {
 		n.program = old

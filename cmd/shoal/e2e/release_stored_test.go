@@ -182,6 +182,7 @@ func (f fixture) check(t *testing.T, nodes int) {
 // The test needs no history of the repository, and no compiler that still builds the releases. It
 // makes the files of a new release.
 func TestReleaseFixtures(t *testing.T) {
+	skipIfShort(t)
 	eachRelease(t, releasetest.All, func(t *testing.T, r releasetest.Release) {
 		f := fixtureIn("testdata", r)
 		if _, err := os.Stat(f.data); errors.Is(err, fs.ErrNotExist) {
