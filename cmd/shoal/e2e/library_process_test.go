@@ -135,7 +135,7 @@ func (x *lineClient) connect(addr, name string, clean bool) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	answer, err := x.ask("connected", "connect", host, port, name, flag(clean))
+	answer, err := x.ask("connected", "connect", host, port, name, zeroOrOne(clean))
 	return err == nil && answer[0] == "1", err
 }
 
@@ -148,7 +148,7 @@ func (x *lineClient) subscribe(filter string, qos byte) (byte, error) {
 	return byte(granted), err
 }
 
-func flag(b bool) string {
+func zeroOrOne(b bool) string {
 	if b {
 		return "1"
 	}
@@ -161,12 +161,12 @@ func (x *lineClient) through(d endpoint) error {
 }
 
 func (x *lineClient) will(m received) error {
-	_, err := x.ask("ready", "will", m.topic, fmt.Sprint(m.qos), flag(m.retain), m.payload)
+	_, err := x.ask("ready", "will", m.topic, fmt.Sprint(m.qos), zeroOrOne(m.retain), m.payload)
 	return err
 }
 
 func (x *lineClient) publish(m received) error {
-	_, err := x.ask("published", "publish", m.topic, fmt.Sprint(m.qos), flag(m.retain), m.payload)
+	_, err := x.ask("published", "publish", m.topic, fmt.Sprint(m.qos), zeroOrOne(m.retain), m.payload)
 	return err
 }
 
