@@ -2,8 +2,11 @@ package broker
 
 import "github.com/shoalmq/shoal/broker/session"
 
-// FullCluster is a Cluster with all that the broker looks for by type assertion. Without a method its feature is
-// silently off, so let the compiler check a real cluster against this interface.
+// The broker finds the optional methods of a Cluster and a session.Link by type assertion. Without a method its feature
+// is silently off, so let the compiler check a real cluster against all interfaces of this file. A released interface
+// never gains a method, because that would break whoever implements it: a new feature gets a new interface.
+
+// FullCluster is a Cluster with flow control, histories, reads for many filters, and balanced Shared Subscriptions.
 type FullCluster interface {
 	Cluster
 	flowControlCluster
@@ -12,8 +15,20 @@ type FullCluster interface {
 	shareBalancer
 }
 
-// FullLink is to a session.Link what FullCluster is to a Cluster.
+// FullLink is a session.Link whose shard follows the window of the connection.
 type FullLink interface {
 	session.Link
 	windowLink
+}
+
+// QueueLink is a session.Link whose shard helps with entries that the client may not receive.
+type QueueLink interface {
+	session.Link
+	queueLink
+}
+
+// OrderedLink is a session.Link that keeps the order of a client's messages across QoS.
+type OrderedLink interface {
+	session.Link
+	orderedLink
 }

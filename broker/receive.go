@@ -204,6 +204,11 @@ func (c *conn) handleAck(s *scratch, h packet.Header, body []byte) error {
 	return nil
 }
 
+// twoWayPacket is a packet that both sides send, with contents that only a server may use.
+type twoWayPacket interface{ CheckClient() error }
+
+var _, _ twoWayPacket = (*packet.Disconnect)(nil), (*packet.Auth)(nil)
+
 // decodePacket decodes a packet that is not a PUBLISH. It checks that a client may send this type,
 // and may send it now.
 func (c *conn) decodePacket(h packet.Header, body []byte) (packet.Packet, error) {
@@ -230,7 +235,7 @@ func (c *conn) decodePacket(h packet.Header, body []byte) (packet.Packet, error)
 	if err != nil {
 		return nil, err
 	}
-	if p, ok := p.(interface{ CheckClient() error }); ok {
+	if p, ok := p.(twoWayPacket); ok {
 		err = p.CheckClient()
 	}
 	return p, err
