@@ -115,14 +115,19 @@ notice:
 	.ci/notice >NOTICE
 
 # bench measures Shoal beside other brokers, and writes docs/benchmarks.md, which says how to
-# choose what is measured. BENCH has flags.
+# choose what is measured. BENCH has flags. With MEASURE it runs measurements of Shoal alone by
+# name, such as those of docs/performance.md: make bench MEASURE=list.
 bench:
+ifdef MEASURE
+	$(RUNTEST) measure $(foreach name,$(MEASURE),'$(name)')
+else
 	$(GO) build -trimpath -buildvcs=auto -o bin/ ./cmd/shoal ./cmd/bench
 	bin/bench $(BENCH)
+endif
 
 # microbench runs the benchmarks of single functions.
 microbench:
-	$(GOTEST) -run '^$$' -bench . -benchmem ./...
+	$(GOTEST) -run '^$$' -bench . -skip '^BenchmarkMeasure' -benchmem ./...
 
 # interop installs other people's software, and compares what it does with Shoal and with
 # Mosquitto. INTEROP chooses programs: make interop INTEROP='node-red spring'. With kafka, a connector

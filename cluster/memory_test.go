@@ -34,7 +34,7 @@ func memoryOf(n *testNode) (memory, all int) {
 }
 
 // within waits until a node keeps its budget.
-func within(t *testing.T, n *testNode, budget int) {
+func within(t testing.TB, n *testNode, budget int) {
 	t.Helper()
 	eventually(t, n.config.NodeID+" keeps its budget", func() error {
 		if memory, all := memoryOf(n); memory > budget {
@@ -247,17 +247,10 @@ func (c *testCluster) restartAll() {
 	c.ready()
 }
 
-// TestQueueFigures stores a million messages on one node and drains them, for the
-// figures in docs/performance.md.
-func TestQueueFigures(t *testing.T) {
-	if os.Getenv("SHOAL_FIGURES") == "" {
-		t.Skip("takes long: SHOAL_FIGURES=1")
-	}
-	if heaptest.RanInChild(t) {
-		return
-	}
+// BenchmarkMeasureQueueMemory stores a million messages on one node with 64 MiB for queues, and drains them.
+func BenchmarkMeasureQueueMemory(b *testing.B) {
 	const sessions, each, size = 10, 100_000, 256
-	c := newMeasured(t, 1, 6, func(c *Config) { c.QueueMemory = 64 << 20 })
+	c := newMeasured(b, 1, 6, func(c *Config) { c.QueueMemory = 64 << 20 })
 	for i := range sessions {
 		c.away("n1", fmt.Sprintf("s%d", i), fmt.Sprintf("t/%d", i))
 	}
@@ -265,27 +258,27 @@ func TestQueueFigures(t *testing.T) {
 	start := time.Now()
 	var wg sync.WaitGroup
 	for i := range sessions {
-		p := c.node("n1").open(t, fmt.Sprintf("p%d", i), true, 0)
+		p := c.node("n1").open(b, fmt.Sprintf("p%d", i), true, 0)
 		wg.Go(func() { p.flood(fmt.Sprintf("t/%d", i), each, size) })
 	}
 	wg.Wait()
 	stored := time.Since(start)
-	within(t, c.node("n1"), 64<<20)
+	within(b, c.node("n1"), 64<<20)
 	memory, all := memoryOf(c.node("n1"))
-	t.Logf("%d messages of %d bytes stored in %v; heap %d MB more, %d of %d MB of messages in memory; resident: %s",
+	b.Logf("%d messages of %d bytes stored in %v; heap %d MB more, %d of %d MB of messages in memory; resident: %s",
 		sessions*each, size, stored, (heaptest.Live()-before)>>20, memory>>20, all>>20, resident())
 	start = time.Now()
 	c.restartAll()
-	eventually(t, "the queues are restored", func() error {
+	eventually(b, "the queues are restored", func() error {
 		if _, now := memoryOf(c.node("n1")); now != all {
 			return fmt.Errorf("%d bytes of %d", now, all)
 		}
 		return nil
 	})
-	t.Logf("restarted in %v, heap %d MB; resident: %s", time.Since(start), heaptest.Live()>>20, resident())
+	b.Logf("restarted in %v, heap %d MB; resident: %s", time.Since(start), heaptest.Live()>>20, resident())
 	start = time.Now()
 	for i := range sessions {
-		c.node("n1").open(t, fmt.Sprintf("s%d", i), false, 3600)
+		c.node("n1").open(b, fmt.Sprintf("s%d", i), false, 3600)
 	}
 	deadline := time.Now().Add(10 * time.Minute)
 	left := 1
@@ -293,7 +286,7 @@ func TestQueueFigures(t *testing.T) {
 		task.Pause(context.Background(), 10*time.Millisecond)
 		_, left = memoryOf(c.node("n1"))
 	}
-	t.Logf("drained in %v, %d bytes left", time.Since(start), left)
+	b.Logf("drained in %v, %d bytes left", time.Since(start), left)
 }
 
 // resident is the process's memory by kind, where the system tells.
@@ -412,18 +405,12 @@ func TestDrainThroughTrouble(t *testing.T) {
 	})
 }
 
-// TestRetainedFigures retains a gigabyte on one node with a tenth of it for memory,
-// restarts it and reads all, for the figures in docs/performance.md.
-func TestRetainedFigures(t *testing.T) {
-	if os.Getenv("SHOAL_FIGURES") == "" {
-		t.Skip("takes long: SHOAL_FIGURES=1")
-	}
-	if heaptest.RanInChild(t) {
-		return
-	}
+// BenchmarkMeasureRetainedMemory retains a gigabyte on one node with a tenth of it for memory.
+// Then it restarts the node and reads all.
+func BenchmarkMeasureRetainedMemory(b *testing.B) {
 	const n, size = 10_000, 100 << 10
-	c := newMeasured(t, 1, 6, func(c *Config) { c.QueueMemory = n * size / 10 })
-	p := c.node("n1").open(t, "publisher", true, 0)
+	c := newMeasured(b, 1, 6, func(c *Config) { c.QueueMemory = n * size / 10 })
+	p := c.node("n1").open(b, "publisher", true, 0)
 	start := time.Now()
 	for i := 0; i < n; i += 100 {
 		part := map[string]string{}
@@ -433,13 +420,13 @@ func TestRetainedFigures(t *testing.T) {
 		p.retain(part)
 	}
 	stored := time.Since(start)
-	within(t, c.node("n1"), n*size/10)
-	t.Logf("%d retained messages of %d KiB stored in %v; heap %d MB; resident: %s", n, size>>10, stored, heaptest.Live()>>20, resident())
-	peak := watchAnonymous(t)
+	within(b, c.node("n1"), n*size/10)
+	b.Logf("%d retained messages of %d KiB stored in %v; heap %d MB; resident: %s", n, size>>10, stored, heaptest.Live()>>20, resident())
+	peak := watchAnonymous(b)
 	start = time.Now()
 	c.restartAll()
-	t.Logf("restarted in %v, at most %d MB beside files; heap %d MB; resident: %s", time.Since(start), peak()>>20, heaptest.Live()>>20, resident())
-	peak = watchAnonymous(t)
+	b.Logf("restarted in %v, at most %d MB beside files; heap %d MB; resident: %s", time.Since(start), peak()>>20, heaptest.Live()>>20, resident())
+	peak = watchAnonymous(b)
 	start = time.Now()
 	got := 0
 	for at := (session.RetainedCursor{}); !at.Done; {
@@ -449,15 +436,15 @@ func TestRetainedFigures(t *testing.T) {
 			done <- err
 		})
 		if err := <-done; err != nil {
-			t.Fatal(err)
+			b.Fatal(err)
 		}
 	}
-	t.Logf("read %d in %v, at most %d MB beside files", got, time.Since(start), peak()>>20)
+	b.Logf("read %d in %v, at most %d MB beside files", got, time.Since(start), peak()>>20)
 }
 
 // watchAnonymous looks all the time at what the process has in memory that is no
 // mapped file; peak ends it and tells the most there was.
-func watchAnonymous(t *testing.T) (peak func() int) {
+func watchAnonymous(t testing.TB) (peak func() int) {
 	ctx, cancel := context.WithCancel(context.Background())
 	t.Cleanup(cancel)
 	most := make(chan int, 1)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -45,6 +46,7 @@ var (
 	commandInPage  = regexp.MustCompile(`(?:^ +(?:\./|bin/)?|-- /|\bdo |\| |&& )shoal ([a-z].*)`)
 	commandSpan    = regexp.MustCompile("`(shoal [^`]+)`")
 	testCommand    = regexp.MustCompile(`go test [^\n` + "`" + `]*-run[ =]'?([^' ]+)'?[^\n` + "`" + `]* (\./[\w/]+)`)
+	measureCommand = regexp.MustCompile(`make bench MEASURE=(?:'([^']+)'|(\w+))`)
 	declaredTest   = regexp.MustCompile(`(?m)^func (Test\w+)\(`)
 	promiseOfTable = regexp.MustCompile("(?m)^\\| .* \\| `(Test\\w+)` \\|$")
 )
@@ -171,6 +173,34 @@ func checkFlags(cmd *cobra.Command, args []string) string {
 		}
 	}
 	return ""
+}
+
+// TestMeasurementsOfPages: each measurement that a page tells people to run exists.
+//
+//test:norace
+func TestMeasurementsOfPages(t *testing.T) {
+	t.Parallel()
+	var source []byte
+	for _, dir := range []string{"cluster", "cmd/shoal/e2e"} {
+		files, _ := filepath.Glob(filepath.Join(pagesDir, dir, "*_test.go"))
+		for _, file := range files {
+			source = append(source, read(t, file)...)
+		}
+	}
+	found := 0
+	for name, page := range pages(t) {
+		for _, m := range measureCommand.FindAllStringSubmatch(page, -1) {
+			for _, word := range strings.Fields(m[1] + m[2]) {
+				found++
+				if first, _, _ := strings.Cut(word, "/"); first != "list" && !bytes.Contains(source, []byte("\nfunc BenchmarkMeasure"+first+"(")) {
+					t.Errorf("%s: %s: there is no measurement %s", name, m[0], first)
+				}
+			}
+		}
+	}
+	if found < 10 {
+		t.Errorf("found only %d measurements: does the pattern still fit?", found)
+	}
 }
 
 // TestTestsOfPages: each test that a page tells people to run exists.

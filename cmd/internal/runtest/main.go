@@ -1,8 +1,9 @@
 // Runtest runs the tests of one size for the Makefile. It reads the marks that tests and
 // packages carry, calls go test, and ends with the tests that failed or were skipped.
-// docs/contributing.md#testing describes the sizes and the marks.
+// docs/contributing.md#testing describes the sizes and the marks. It also runs measurements by name.
 //
 //	go run ./cmd/internal/runtest [-list] test|long|race|chaos [packages]
+//	go run ./cmd/internal/runtest measure list|names
 package main
 
 import (
@@ -24,7 +25,13 @@ const virtualTimeTag, virtualTimeLinking = "-tags=virtualtime", "-ldflags=-check
 func main() {
 	list := flag.Bool("list", false, "print the go test commands, and do not run them")
 	flag.Parse()
-	if err := run(os.Stdout, flag.Arg(0), flag.Args()[min(1, flag.NArg()):], *list); err != nil {
+	var err error
+	if args := flag.Args()[min(1, flag.NArg()):]; flag.Arg(0) == "measure" {
+		err = measure(os.Stdout, args)
+	} else {
+		err = run(os.Stdout, flag.Arg(0), args, *list)
+	}
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "runtest:", err)
 		os.Exit(1)
 	}

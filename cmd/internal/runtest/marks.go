@@ -44,6 +44,8 @@ type pkg struct {
 	path  string // as go test takes it
 	marks []mark
 	tests []test
+
+	measurements []measurement
 }
 
 type test struct {
@@ -92,7 +94,7 @@ func load(patterns []string) (packages []*pkg, err error) {
 	return packages, nil
 }
 
-// parse reads the marks of one package. A mark that would have no effect is an error.
+// parse reads the marks of one package. A mark that would have no effect is an error, and so is a hidden test.
 func parse(dir string, names []string) (*pkg, error) {
 	p := &pkg{path: "./" + filepath.ToSlash(dir)}
 	fset := token.NewFileSet()
@@ -117,6 +119,12 @@ func parse(dir string, names []string) (*pkg, error) {
 			if isTestFile(name) && isTest(f) {
 				t.marks, allowed[f.Doc] = marksIn(f.Doc), testMarks
 				p.tests = append(p.tests, t)
+			}
+			if m, is := measurementOf(f, p.path); is && isTestFile(name) {
+				p.measurements = append(p.measurements, m)
+			}
+			if message := hiddenSkip(f); message != nil {
+				return nil, fmt.Errorf("%s: a variable hides this test: name the target of make that runs it, or make a measurement a %s…", fset.Position(message.Pos()), measurePrefix)
 			}
 			if !t.has(race) && startsGoroutine(f) {
 				concurrent = append(concurrent, fmt.Sprintf("%s: %s", fset.Position(f.Pos()), t.name))
@@ -168,4 +176,23 @@ func startsGoroutine(f *ast.FuncDecl) (starts bool) {
 		return !starts
 	})
 	return starts
+}
+
+// hiddenSkip returns the message with which f skips for want of a variable, or nil. A message
+// does not count if it names the target of make that runs the test, or says "on request".
+func hiddenSkip(f *ast.FuncDecl) (message *ast.BasicLit) {
+	ast.Inspect(f, func(n ast.Node) bool {
+		call, is := n.(*ast.CallExpr)
+		if !is || len(call.Args) == 0 {
+			return true
+		}
+		method, isMethod := call.Fun.(*ast.SelectorExpr)
+		text, isText := call.Args[0].(*ast.BasicLit)
+		if isMethod && isText && strings.HasPrefix(method.Sel.Name, "Skip") && strings.Contains(text.Value, "SHOAL_") &&
+			!strings.Contains(text.Value, "make ") && !strings.Contains(text.Value, "on request") {
+			message = text
+		}
+		return true
+	})
+	return message
 }

@@ -109,7 +109,7 @@ func (r *report) fail(what string) {
 }
 
 // skip remembers a skipped test with its last message. A message that names a variable SHOAL_…, or says so,
-// is of a test that runs only on request, such as a measurement: nothing is missing for it.
+// is of a test that runs only on request: nothing is missing for it.
 func (r *report) skip(test string, lines []string) {
 	var why string
 	for _, line := range lines {

@@ -87,6 +87,7 @@ func TestRefusals(t *testing.T) {
 		"mark of a helper":   {"test", source("", "long helper"), `mark "long" is unknown or misplaced`},
 		"mark of a test":     {"test", source("//test:long", "TestA"), `mark "long" is unknown or misplaced`},
 		"serial, but is not": {"test", source("//test:package serial", "TestA") + "func f() { go f() }", "f starts a goroutine"},
+		"behind a variable":  {"test", source("") + `func f(t *testing.T) { t.Skip("SHOAL_FIGURES=1") }`, "a_test.go:6:31: a variable hides this test"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inModule(t, map[string]string{"a/a_test.go": tc.file})
@@ -106,7 +107,7 @@ func TestOutput(t *testing.T) {
 	inModule(t, map[string]string{
 		"good/a_test.go": file(`func TestQuiet(t *testing.T) { t.Log("chatter") }
 			func TestTool(t *testing.T) { t.Log("chatter"); t.Skip("no hammer:\nbuy one") }
-			func TestFigures(t *testing.T) { t.Skip("SHOAL_FIGURES=1") }`),
+			func TestOthers(t *testing.T) { t.Skip("make interop, or SHOAL_INTEROP=all") }`),
 		"fails/a_test.go":  file(`func TestWrong(t *testing.T) { t.Run("part", func(t *testing.T) { t.Error("2 is not 3\ndetails") }) }`),
 		"panics/a_test.go": file(`func TestCrash(t *testing.T) { go func() { panic("boom") }(); select {} }`),
 		"broken/a_test.go": file(`func TestBroken(t *testing.T) { missing() }`),
@@ -126,7 +127,7 @@ func TestOutput(t *testing.T) {
 				t.Errorf("%s: %q is not in\n%s", dir, text, &out)
 			}
 		}
-		for _, text := range []string{"chatter", "TestFigures"} {
+		for _, text := range []string{"chatter", "TestOthers"} {
 			if strings.Contains(out.String(), text) {
 				t.Errorf("%s: %q is in\n%s", dir, text, &out)
 			}

@@ -18,7 +18,7 @@ import (
 
 // In these tests, SHOAL_MESSAGES sets the length of the backlog.
 
-func startSmallNodes(t *testing.T, size int, config string) *cluster {
+func startSmallNodes(t testing.TB, size int, config string) *cluster {
 	c := newCluster(t, size, 6)
 	for _, n := range c.nodes {
 		n.configure("memory-limit: 384MiB\n" + config)
@@ -126,21 +126,21 @@ func TestBacklogExactlyOnce(t *testing.T) {
 	}
 }
 
-// TestBacklogGrowth measures a node with a tenth of a backlog, and with all.
-func TestBacklogGrowth(t *testing.T) {
-	onlyForBench(t)
-	c, total := startSmallNodes(t, 1, ""), numberFromEnv(t, "SHOAL_MESSAGES", 20_000_000)
-	c.read(t, "app", sensorFilter, new(readingTally)).Close()
-	n, s := c.nodes[0], newSensors(t, c, 1)
+// BenchmarkMeasureBacklogGrowth measures the disk, memory and start of a node with a long backlog.
+// It does so with a tenth of the backlog, and with all.
+func BenchmarkMeasureBacklogGrowth(b *testing.B) {
+	c, total := startSmallNodes(b, 1, ""), numberFromEnv(b, "SHOAL_MESSAGES", 20_000_000)
+	c.read(b, "app", sensorFilter, new(readingTally)).Close()
+	n, s := c.nodes[0], newSensors(b, c, 1)
 	for _, queued := range []int{0, total / 10, total} {
 		s.sendUpTo(queued)
 		s.settle()
-		t.Logf("%d queued (%d MiB): %s", queued, s.bytes>>20, measureStarts(c))
+		b.Logf("%d queued (%d MiB): %s", queued, s.bytes>>20, measureStarts(c))
 	}
 	before := c.processorTime()
 	n.shoal("session", "delete", "app")
 	time.Sleep(time.Minute)
-	t.Logf("a minute after deleting the session: %v of processor time, %d MiB on disk", c.processorTime()-before, n.diskBytes()>>20)
+	b.Logf("a minute after deleting the session: %v of processor time, %d MiB on disk", c.processorTime()-before, n.diskBytes()>>20)
 }
 
 // measureStarts describes the only node of a cluster, and its starts.
@@ -164,20 +164,19 @@ func percentile[T ~int64](list []T, p int) T {
 	return list[len(list)*p/100]
 }
 
-// TestBacklogDrainRate compares a backlog that drains with messages that are read as they come, at full speed and at
-// 2,000 a second. Meanwhile another client sends itself messages through the same shard.
-func TestBacklogDrainRate(t *testing.T) {
-	onlyForBench(t)
-	c, got, count := startSmallNodes(t, 3, ""), new(readingTally), numberFromEnv(t, "SHOAL_MESSAGES", 2_000_000)
+// BenchmarkMeasureBacklogDrainRate compares a backlog that drains with messages that are read as they come.
+// These come at full speed and at 2,000 a second. Meanwhile another client sends itself messages through the same shard.
+func BenchmarkMeasureBacklogDrainRate(b *testing.B) {
+	c, got, count := startSmallNodes(b, 3, ""), new(readingTally), numberFromEnv(b, "SHOAL_MESSAGES", 2_000_000)
 	c.awaitPreferredLeaders()
-	s, app := newSensors(t, c, 1), c.read(t, "app", sensorFilter, got)
+	s, app := newSensors(b, c, 1), c.read(b, "app", sensorFilter, got)
 	measure := func(what string, work func()) {
-		stop := startEcho(t, c.nodes[0].mqtt, neighbourOf("app"))
+		stop := startEcho(b, c.nodes[0].mqtt, neighbourOf("app"))
 		began, from := time.Now(), got.distinct.Load()
 		work()
-		awaitCount(t, what, got.distinct.Load, int64(s.sent))
+		awaitCount(b, what, got.distinct.Load, int64(s.sent))
 		rate, delays := float64(got.distinct.Load()-from)/time.Since(began).Seconds(), stop()
-		t.Logf("%s: %.0f a second; the other client's p50 is %v, its p99 %v", what, rate, percentile(delays, 50), percentile(delays, 99))
+		b.Logf("%s: %.0f a second; the other client's p50 is %v, its p99 %v", what, rate, percentile(delays, 50), percentile(delays, 99))
 	}
 	for range 2 {
 		measure("steady", func() {
@@ -191,7 +190,7 @@ func TestBacklogDrainRate(t *testing.T) {
 		s.sendUpTo(s.sent + count)
 		s.settle()
 		measure("draining", func() {
-			app = c.read(t, "app", sensorFilter, got)
+			app = c.read(b, "app", sensorFilter, got)
 			s.goOnUntil(2000, got.distinct.Load)
 		})
 	}
@@ -207,7 +206,7 @@ func neighbourOf(client string) string {
 }
 
 // startEcho lets a persistent session send itself messages. stop returns how long each took.
-func startEcho(t *testing.T, addr, id string) (stop func() []time.Duration) {
+func startEcho(t testing.TB, addr, id string) (stop func() []time.Duration) {
 	c := mqtttest.DialTest(t, addr, packet.V5)
 	c.Connect(mqtttest.ID(id), mqtttest.Expiry(60))
 	c.Subscribe("echo", 1)

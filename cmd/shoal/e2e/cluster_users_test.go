@@ -183,15 +183,14 @@ func TestReleaseRefusesUsers(t *testing.T) {
 	old.importDevices(1)
 }
 
-// TestConnectRateOfUsers prints how fast 20,000 devices connect to three nodes with generated secrets and a rule,
-// and anonymously at listeners without authentication. The two kinds take turns. SHOAL_DEVICES sets another
-// even number.
-func TestConnectRateOfUsers(t *testing.T) {
-	onlyForBench(t)
+// BenchmarkMeasureConnectRateOfUsers compares the connect rate of devices with secrets with that of anonymous ones.
+// 20,000 devices connect to three nodes with generated secrets and a rule, and at listeners without authentication.
+// The two kinds take turns. SHOAL_DEVICES sets another even number.
+func BenchmarkMeasureConnectRateOfUsers(b *testing.B) {
 	const rounds = 3
 	devices, err := strconv.Atoi(cmp.Or(os.Getenv("SHOAL_DEVICES"), "20000"))
-	must(t, err)
-	c := newCluster(t, 3, 3)
+	must(b, err)
+	c := newCluster(b, 3, 3)
 	for _, n := range c.nodes {
 		n.flags = append(n.flags, "--failure-detection=slow", "--connect-rate=1000000") // a limit would make both rates equal
 	}
@@ -204,7 +203,7 @@ func TestConnectRateOfUsers(t *testing.T) {
 	for round := range rounds + 1 { // the first one warms up
 		var rates [2]float64
 		for _, kind := range []int{round % 2, 1 - round%2} {
-			rate, cpu, refused := connectFleet(t, c, [][]string{c.addrs(), addrs}[kind], [][]string{make([]string, devices), secrets}[kind])
+			rate, cpu, refused := connectFleet(b, c, [][]string{c.addrs(), addrs}[kind], [][]string{make([]string, devices), secrets}[kind])
 			rates[kind] = rate
 			fmt.Printf("| %d | %s | %.0f | %.0f | %d |\n", round, []string{"anonymous", "with secrets"}[kind], rate, cpu*1e6/float64(devices), refused)
 		}
@@ -213,14 +212,14 @@ func TestConnectRateOfUsers(t *testing.T) {
 	ratios = slices.Sorted(slices.Values(ratios[1:]))
 	fmt.Printf("with secrets / anonymous, without round 0: %.2f\n", ratios)
 	if median := ratios[rounds/2]; median < 0.7 {
-		t.Errorf("the median is %.2f, want 0.7 or more", median)
+		b.Errorf("the median is %.2f, want 0.7 or more", median)
 	}
 }
 
 // connectFleet connects a device for each secret, and disconnects them when all are there. It returns their
 // rate, and the processor seconds that the nodes took to connect them. They come in two waves, because this
 // process may have too few file descriptors for all.
-func connectFleet(t *testing.T, c *cluster, addrs, secrets []string) (rate, cpu float64, refused int64) {
+func connectFleet(t testing.TB, c *cluster, addrs, secrets []string) (rate, cpu float64, refused int64) {
 	sum := func(metric string) (sum float64) {
 		for _, n := range c.nodes {
 			sum += n.metric(metric)
@@ -277,7 +276,7 @@ func connectFleet(t *testing.T, c *cluster, addrs, secrets []string) (rate, cpu 
 }
 
 // parkWires hands connections to child processes, which keep them open until release is called.
-func parkWires(t *testing.T, wires []*wire) (release func()) {
+func parkWires(t testing.TB, wires []*wire) (release func()) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var children sync.WaitGroup
 	for some := range slices.Chunk(wires, 2000) {

@@ -149,7 +149,7 @@ func (a *numberTally) count(p *packet.Publish) {
 }
 
 // awaitCount waits until count reaches least. It is patient as long as count rises.
-func awaitCount(t *testing.T, what string, count func() int64, least int64) {
+func awaitCount(t testing.TB, what string, count func() int64, least int64) {
 	t.Helper()
 	for was := count(); was < least; was = count() {
 		eventually(t, what, func() error {

@@ -65,7 +65,7 @@ func openPersistent(t *testing.T, servers []string, id string, window int, filte
 }
 
 // openClient returns a client that has its subscriptions, and closes with the test.
-func openClient(t *testing.T, o mqtt.Options) *mqtt.Client {
+func openClient(t testing.TB, o mqtt.Options) *mqtt.Client {
 	hub, subscribed := mqtt.NewHub(), make(chan struct{})
 	o.Subscribed = sync.OnceFunc(func() { close(subscribed) })
 	var c *mqtt.Client

@@ -21,15 +21,15 @@ func (c *cluster) processorTime() time.Duration {
 	return target.ProcessorTime()
 }
 
-// TestConnectorOutage measures how a connector with default settings catches up after its target was away for ten
-// minutes, or for SHOAL_OUTAGE_SECONDS. 2,000 messages a second are published all the time, and none may be lost.
-func TestConnectorOutage(t *testing.T) {
-	onlyForBench(t)
-	t.Run("postgres", func(t *testing.T) { measureOutage(t, startDatabase(t).sink()) })
-	t.Run("kafka", func(t *testing.T) { measureOutage(t, startKafkaSink(t)) })
+// BenchmarkMeasureConnectorOutage measures how a connector catches up after its target was away.
+// That lasts ten minutes, or SHOAL_OUTAGE_SECONDS. The connector has default settings. 2,000 messages a second are
+// published all the time, and none may be lost.
+func BenchmarkMeasureConnectorOutage(b *testing.B) {
+	b.Run("postgres", func(b *testing.B) { measureOutage(b, startDatabase(b).sink()) })
+	b.Run("kafka", func(b *testing.B) { measureOutage(b, startKafkaSink(b)) })
 }
 
-func measureOutage(t *testing.T, s *sink) {
+func measureOutage(t testing.TB, s *sink) {
 	const rate, publishers = 2000, 12
 	away := time.Duration(numberFromEnv(t, "SHOAL_OUTAGE_SECONDS", 600)) * time.Second
 	c := newCluster(t, 3, 6)
@@ -69,21 +69,20 @@ func measureOutage(t *testing.T, s *sink) {
 	l.finish()
 }
 
-// TestConnectorCost compares the nodes' processor time for a message into PostgreSQL and into Kafka with that for one
-// to a persistent MQTT session. The three take turns in one cluster, and the reader changes its node in each round.
-// SHOAL_MESSAGES is the number of messages in a turn.
-func TestConnectorCost(t *testing.T) {
-	onlyForBench(t)
+// BenchmarkMeasureConnectorCost compares the cost of a message to PostgreSQL, Kafka and a persistent session.
+// The three take turns in one cluster, and the reader changes its node in each round. SHOAL_MESSAGES is the number of
+// messages in a turn.
+func BenchmarkMeasureConnectorCost(b *testing.B) {
 	const rounds = 6
-	each := numberFromEnv(t, "SHOAL_MESSAGES", 60_000) / 3
-	sinks := []*sink{startDatabase(t).sink(), startKafkaSink(t)}
+	each := numberFromEnv(b, "SHOAL_MESSAGES", 60_000) / 3
+	sinks := []*sink{startDatabase(b).sink(), startKafkaSink(b)}
 	type way struct {
 		name, client string
 		took, used   time.Duration
 		costs        []string
 	}
 	reader := &way{name: "mqtt", client: "reader"}
-	c, config, ways := newCluster(t, 3, 6), "connectors:\n", []*way{reader}
+	c, config, ways := newCluster(b, 3, 6), "connectors:\n", []*way{reader}
 	for _, s := range sinks {
 		config, ways = config+s.entry(s.name+"/#"), append(ways, &way{name: s.name, client: "$connector/" + s.name})
 	}
@@ -92,7 +91,7 @@ func TestConnectorCost(t *testing.T) {
 	}
 	c.serve().awaitPreferredLeaders()
 	for round := range 1 + rounds { // the first one warms up
-		stopReading := startReader(t, c.nodes[round%3], reader.client, reader.name+"/#")
+		stopReading := startReader(b, c.nodes[round%3], reader.client, reader.name+"/#")
 		for i := range ways {
 			w := ways[(round/2+i)%len(ways)]
 			began, before := time.Now(), c.processorTime()
@@ -100,12 +99,12 @@ func TestConnectorCost(t *testing.T) {
 			for _, n := range c.nodes {
 				publishers.Go(func() {
 					if err := publishReadings(n, w.name, each); err != nil {
-						t.Errorf("publish at node %s: %v", n.name, err)
+						b.Errorf("publish at node %s: %v", n.name, err)
 					}
 				})
 			}
 			publishers.Wait()
-			eventually(t, "an empty queue", func() error {
+			eventually(b, "an empty queue", func() error {
 				var session struct{ Queued int }
 				if err := c.nodes[0].read("/api/v1/session?client="+w.client, &session); err != nil || session.Queued > 0 {
 					return fmt.Errorf("%d are queued: %v", session.Queued, err)
@@ -117,7 +116,7 @@ func TestConnectorCost(t *testing.T) {
 			}
 		}
 		if got := stopReading(); got != 3*each {
-			t.Fatalf("the reader has %d of %d messages", got, 3*each)
+			b.Fatalf("the reader has %d of %d messages", got, 3*each)
 		}
 	}
 	measured := float64(rounds * 3 * each)
@@ -128,7 +127,7 @@ func TestConnectorCost(t *testing.T) {
 	}
 	for _, s := range sinks {
 		if got, want := len(s.read()), (1+rounds)*3*each; got != want {
-			t.Errorf("%s has %d of %d messages", s.name, got, want)
+			b.Errorf("%s has %d of %d messages", s.name, got, want)
 		}
 	}
 }
@@ -180,7 +179,7 @@ func exchange(w *wire, got func(packet.Packet)) error {
 
 // startReader connects a persistent session that acknowledges all that it has read with one write. stop returns
 // how many messages have come.
-func startReader(t *testing.T, n *node, client, filter string) (stop func() int) {
+func startReader(t testing.TB, n *node, client, filter string) (stop func() int) {
 	w, err := dialWire(n.mqtt, packet.V5)
 	must(t, err)
 	_, err = ask[*packet.Connack](w, &packet.Connect{ClientID: client, HasSessionExpiry: true, SessionExpiry: 3600}, patience)

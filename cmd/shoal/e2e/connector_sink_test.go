@@ -81,7 +81,7 @@ func (l advertising) Addr() net.Addr { return l.addr }
 
 // startKafkaSink runs Apache Kafka if SHOAL_INTEROP asks for it. Otherwise it runs kfake, whose crash only ends
 // its connections.
-func startKafkaSink(t *testing.T) *sink {
+func startKafkaSink(t testing.TB) *sink {
 	addr := unusedAddr(t)
 	s := &sink{t: t, name: nameInSlot("kafka", lastSlot), relay: targettest.StartRelay(t, addr)}
 	s.section = fmt.Sprintf("kafka: {brokers: [%q], topic: plant}", s.relay.Addr)

@@ -18,11 +18,11 @@ import (
 // database is PostgreSQL for the connectors of a test.
 type database struct {
 	*pgtest.Server
-	t            *testing.T
+	t            testing.TB
 	url, urlFile string
 }
 
-func startDatabase(t *testing.T) *database {
+func startDatabase(t testing.TB) *database {
 	d := &database{Server: pgtest.Start(t), t: t, urlFile: filepath.Join(t.TempDir(), "postgres.url")}
 	d.url = d.NewDatabase(t)
 	must(t, os.WriteFile(d.urlFile, []byte(d.url+"\n"), 0o600))

@@ -10,14 +10,13 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 )
 
-// TestDeadNode measures, for docs/performance.md: from kill -9 of a node to SUBACK and PUBACK for
-// its clients, which reconnect to other nodes at once. Each node dies once, and comes back with the same state as the others.
-func TestDeadNode(t *testing.T) {
-	onlyForBench(t)
+// BenchmarkMeasureDeadNode measures the time from kill -9 of a node to SUBACK and PUBACK for its clients.
+// They reconnect to other nodes at once. Each node dies once, and comes back with the same state as the others.
+func BenchmarkMeasureDeadNode(b *testing.B) {
 	for _, detection := range []string{"fast", "normal", "slow"} {
 		for _, size := range []struct{ nodes, clients int }{{3, 200}, {3, 2000}, {3, 5000}, {5, 3000}, {7, 2000}} { // clients of each node
-			t.Run(fmt.Sprint(detection, "/", size.nodes, "x", size.clients), func(t *testing.T) {
-				c := newCluster(t, size.nodes, 6)
+			b.Run(fmt.Sprint(detection, "/", size.nodes, "x", size.clients), func(b *testing.B) {
+				c := newCluster(b, size.nodes, 6)
 				for _, n := range c.nodes {
 					n.flags = append(n.flags, "--failure-detection="+detection)
 				}

@@ -14,37 +14,33 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 )
 
-// TestFailover measures, for docs/performance.md: from kill -9 of a node to the first
-// acknowledgement of each publisher to a shard that it led. SHOAL_FAILOVERS says
-// how many kills (50).
-func TestFailover(t *testing.T) {
-	onlyForBench(t)
+// BenchmarkMeasureFailover measures the time from kill -9 of a leader to the next PUBACK of its shards.
+// SHOAL_FAILOVERS says how many kills (50).
+func BenchmarkMeasureFailover(b *testing.B) {
 	kills := 50
 	if s := os.Getenv("SHOAL_FAILOVERS"); s != "" {
 		kills, _ = strconv.Atoi(s)
 	}
-	c := newCluster(t, 3, 6).serve()
-	clients := shardClients(t, c)
+	c := newCluster(b, 3, 6).serve()
+	clients := shardClients(b, c)
 	rng := rand.New(rand.NewPCG(1, 12))
 	var all []time.Duration
 	for range kills {
 		c.awaitReady()
 		c.awaitLeaders()
 		n := c.nodes[rng.IntN(len(c.nodes))]
-		all = append(all, failover(t, c, n, clients)...)
+		all = append(all, failover(b, c, n, clients)...)
 		n.start()
 	}
 	slices.Sort(all)
 	at := func(p float64) time.Duration { return all[int(p*float64(len(all)-1))].Round(time.Millisecond) }
-	line := fmt.Sprintf("failover, kill -9 to PUBACK at QoS 1 of the dead leader's shards, %d kills, %d shards: p50 %v, p99 %v, most %v",
+	b.Logf("failover, kill -9 to PUBACK at QoS 1 of the dead leader's shards, %d kills, %d shards: p50 %v, p99 %v, most %v",
 		kills, len(all), at(.5), at(.99), at(1))
-	t.Log(line)
-	fmt.Println(line)
 }
 
 // failover kills n and returns how long each shard that it led did not
 // acknowledge. The client of each shard publishes to itself, on another node.
-func failover(t *testing.T, c *cluster, n *node, clients map[string]*person) (took []time.Duration) {
+func failover(t testing.TB, c *cluster, n *node, clients map[string]*person) (took []time.Duration) {
 	t.Helper()
 	s, err := n.status()
 	must(t, err)
@@ -80,7 +76,7 @@ func failover(t *testing.T, c *cluster, n *node, clients map[string]*person) (to
 // shardClients returns a durable client for each shard, subscribed to a topic of
 // its own: what is published there has to be committed in its shard. It finds
 // them by trying names and looking which shard has one more session.
-func shardClients(t *testing.T, c *cluster) map[string]*person {
+func shardClients(t testing.TB, c *cluster) map[string]*person {
 	t.Helper()
 	sessions := func() map[string]int {
 		s, err := c.nodes[0].status()

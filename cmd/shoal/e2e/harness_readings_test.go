@@ -23,7 +23,7 @@ const (
 
 // sensors publish numbered readings of JSON, in turn. One goroutine at a time uses them.
 type sensors struct {
-	t        *testing.T
+	t        testing.TB
 	qos      packet.QoS
 	gateways []*mqtt.Client
 	rand     *rand.Rand
@@ -33,7 +33,7 @@ type sensors struct {
 	topics int
 }
 
-func newSensors(t *testing.T, c *cluster, qos packet.QoS) *sensors {
+func newSensors(t testing.TB, c *cluster, qos packet.QoS) *sensors {
 	s := &sensors{t: t, qos: qos, topics: sensorCount, rand: rand.New(rand.NewPCG(1, 1))}
 	for i := range gatewayCount {
 		o := c.options(fmt.Sprint("gateway-", i))
@@ -54,7 +54,7 @@ func (c *cluster) options(id string) mqtt.Options {
 }
 
 // read connects a persistent session that gives its messages to a tally.
-func (c *cluster) read(t *testing.T, id, filter string, into *readingTally) *mqtt.Client {
+func (c *cluster) read(t testing.TB, id, filter string, into *readingTally) *mqtt.Client {
 	o := c.options(id)
 	o.Subscribe.Subscriptions = []packet.Subscription{{Filter: filter, QoS: 2}}
 	o.Message = func(p *packet.Publish) bool { into.count(p.Payload); return true }
@@ -143,7 +143,7 @@ func (a *readingTally) count(payload []byte) {
 }
 
 // await waits for so many readings. It returns how many came twice, and after a later one of their sensor.
-func (a *readingTally) await(t *testing.T, who string, total int) (doubled, late int) {
+func (a *readingTally) await(t testing.TB, who string, total int) (doubled, late int) {
 	t.Helper()
 	awaitCount(t, "the readings of "+who, a.distinct.Load, int64(total))
 	a.mu.Lock()

@@ -14,14 +14,6 @@ import (
 // isLong reports whether chaos tests run for a long time, as in make chaos.
 func isLong() bool { return os.Getenv("SHOAL_CHAOS") == "long" }
 
-// onlyForBench skips a test that measures performance, unless SHOAL_BENCH is set.
-func onlyForBench(t testing.TB) {
-	t.Helper()
-	if os.Getenv("SHOAL_BENCH") == "" {
-		t.Skip("it takes long: SHOAL_BENCH=1")
-	}
-}
-
 // unavailable skips a test because a tool or a right is missing. For root in CI, who can have
 // everything, and with SHOAL_E2E=all, it fails the test instead.
 func unavailable(t testing.TB, format string, args ...any) {

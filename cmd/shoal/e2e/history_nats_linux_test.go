@@ -19,7 +19,7 @@ import (
 
 // costMeter measures some servers while they handle total messages.
 type costMeter struct {
-	t     *testing.T
+	t     testing.TB
 	total int
 	pids  []int
 	dirs  []string
@@ -45,10 +45,10 @@ func (m *costMeter) measure(what string, work func()) {
 // natsConn speaks as much of the protocol of NATS as measureJetStream needs.
 type natsConn struct {
 	*bufio.ReadWriter
-	t *testing.T
+	t testing.TB
 }
 
-func dialNATS(t *testing.T, addr string) (c natsConn) {
+func dialNATS(t testing.TB, addr string) (c natsConn) {
 	eventually(t, "NATS listens", func() error {
 		nc, err := net.Dial("tcp", addr)
 		if err == nil {
@@ -97,10 +97,10 @@ func (c natsConn) mustSucceed(subject, request string) {
 
 // measureJetStream stores readings in a stream with three replicas, and replays them to a durable consumer that
 // acknowledges each. The client speaks NATS's own protocol, with as many messages in flight as sensors have.
-func measureJetStream(t *testing.T, total int, compression string) {
+func measureJetStream(t testing.TB, total int, compression string) {
 	program := os.Getenv("SHOAL_BENCH_NATS")
 	if program == "" {
-		t.Skip("SHOAL_BENCH_NATS is not set")
+		t.Skip("no NATS: make bench MEASURE=HistoryCost SHOAL_BENCH_NATS=/usr/bin/nats-server")
 	}
 	m, clients, routes := costMeter{t: t, total: total}, []string{}, []string{}
 	for range 3 {

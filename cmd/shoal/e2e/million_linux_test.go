@@ -10,17 +10,15 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 )
 
-// TestMoveMeasure measures, for docs/performance.md, what a million queued messages add to
-// the replacement of a disk: a node is killed, its data directory deleted, and it
-// starts again. And what they take in memory, by the budget.
-func TestMoveMeasure(t *testing.T) {
-	onlyForBench(t)
+// BenchmarkMeasureReplacedDisk measures how long a node takes to copy a million queued messages to an empty disk.
+// The node is killed, its data directory deleted, and it starts again. It also measures their memory, by the budget.
+func BenchmarkMeasureReplacedDisk(b *testing.B) {
 	for _, budget := range []string{"512MiB", "64MiB"} {
-		t.Run(budget, func(t *testing.T) { measureMove(t, budget) })
+		b.Run(budget, func(b *testing.B) { measureMove(b, budget) })
 	}
 }
 
-func measureMove(t *testing.T, budget string) {
+func measureMove(t testing.TB, budget string) {
 	const sessions, each, size = 10, 100_000, 256
 	c := newCluster(t, 3, 6)
 	for _, n := range c.nodes {
@@ -52,14 +50,12 @@ func measureMove(t *testing.T, budget string) {
 	c.awaitReady()
 	ready := time.Since(begin)
 	c.awaitPlaces(3, []string{"a", "b", "c"}, nil)
-	line := fmt.Sprintf("queue-memory "+budget+", 1,000,000 queued messages of %d B: stored in %v (3 processes, RSS of one %d MB); a wiped node serves after %v and has all replicas after %v",
+	t.Logf("queue-memory "+budget+", 1,000,000 queued messages of %d B: stored in %v (3 processes, RSS of one %d MB); a wiped node serves after %v and has all replicas after %v",
 		size, stored.Round(time.Millisecond), rss>>20, ready.Round(time.Millisecond), time.Since(begin).Round(time.Millisecond))
-	t.Log(line)
-	fmt.Println(line)
 }
 
 // fillQueue publishes at QoS 1 to a session that is away.
-func fillQueue(t *testing.T, c *cluster, i, count, size int) {
+func fillQueue(t testing.TB, c *cluster, i, count, size int) {
 	p := newPerson(c.addrs(), i, packet.Connect{ClientID: fmt.Sprint("filler-", i), CleanStart: true})
 	if err := p.online(); err != nil {
 		t.Error(err)

@@ -14,12 +14,10 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 )
 
-// TestPlannedStops measures, for docs/performance.md: nodes are told to stop, one after the other,
-// and each stays away for a while. How long is a client without a node, and a publisher
-// without its PUBACK?
-func TestPlannedStops(t *testing.T) {
-	onlyForBench(t)
-	c := newCluster(t, 3, 6).serve()
+// BenchmarkMeasurePlannedStops measures how long clients are without a node or a PUBACK when nodes stop in turn.
+// Each node is told to stop, and stays away for a while.
+func BenchmarkMeasurePlannedStops(b *testing.B) {
+	c := newCluster(b, 3, 6).serve()
 	ctx, stop := context.WithCancel(context.Background())
 	var tasks sync.WaitGroup
 	clients := make([]moving, 12)
@@ -47,12 +45,10 @@ func TestPlannedStops(t *testing.T) {
 		away, silent = append(away, clients[i].away...), append(silent, clients[i].silent)
 	}
 	if len(away) < len(c.nodes) {
-		t.Fatalf("clients have moved %d times", len(away))
+		b.Fatalf("clients have moved %d times", len(away))
 	}
-	line := fmt.Sprintf("planned stops: clients moved %d times, were away for %v at most, and waited for a PUBACK for %v at most",
+	b.Logf("planned stops: clients moved %d times, were away for %v at most, and waited for a PUBACK for %v at most",
 		len(away), slices.Max(away).Round(time.Millisecond), slices.Max(silent).Round(time.Millisecond))
-	t.Log(line)
-	fmt.Println(line)
 }
 
 // moving is a client that publishes to itself, one message after the other, and goes to

@@ -13,12 +13,12 @@ import (
 
 // operator runs the commands for users and rules against one node.
 type operator struct {
-	t    *testing.T
+	t    testing.TB
 	addr string
 }
 
 // serveWithClusterUsers starts nodes that accept the cluster's users.
-func serveWithClusterUsers(t *testing.T, size int) (*cluster, operator) {
+func serveWithClusterUsers(t testing.TB, size int) (*cluster, operator) {
 	c := newCluster(t, size, 3)
 	config := scratchFile(t, "shoal.yaml", "authentication: [{cluster: {}}]\n")
 	for _, n := range c.nodes {
@@ -27,7 +27,7 @@ func serveWithClusterUsers(t *testing.T, size int) (*cluster, operator) {
 	return c.serve(), operator{t, c.nodes[0].http}
 }
 
-func scratchFile(t *testing.T, name, text string) string {
+func scratchFile(t testing.TB, name, text string) string {
 	path := filepath.Join(t.TempDir(), name)
 	must(t, os.WriteFile(path, []byte(text), 0o600))
 	return path
@@ -62,7 +62,7 @@ func personAs(addr, user, password, client string) *person {
 	return newPerson([]string{addr}, 0, *login.sign(&packet.Connect{ClientID: client, CleanStart: true}))
 }
 
-func wantLoginAt(t *testing.T, n *node, want bool, user, password, client string) {
+func wantLoginAt(t testing.TB, n *node, want bool, user, password, client string) {
 	t.Helper()
 	eventually(t, "an answer to CONNECT", func() error {
 		c, ack, err := personAs(n.mqtt, user, password, client).dial()

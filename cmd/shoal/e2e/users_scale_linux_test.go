@@ -22,23 +22,22 @@ type usersCost struct {
 	memory                int64
 }
 
-// TestManyUsers imports 100,000 and 1,000,000 devices into three nodes while messages flow. Ten times
-// the users must cost about ten times as much.
-func TestManyUsers(t *testing.T) {
-	onlyForBench(t)
+// BenchmarkMeasureManyUsers imports 100,000 and 1,000,000 devices into three nodes while messages flow.
+// Ten times the users must cost about ten times as much.
+func BenchmarkMeasureManyUsers(b *testing.B) {
 	var costs []usersCost
 	for _, count := range []int{100_000, 1_000_000} {
-		t.Run(strconv.Itoa(count), func(t *testing.T) { costs = append(costs, measureUsers(t, count)) })
+		b.Run(strconv.Itoa(count), func(b *testing.B) { costs = append(costs, measureUsers(b, count)) })
 	}
 	const most = 15
 	if len(costs) == 2 {
 		if few, many := costs[0], costs[1]; many.importCPU > most*few.importCPU || many.restartCPU > most*few.restartCPU || many.memory > most*few.memory {
-			t.Errorf("ten times the users cost more than %d times as much: %+v, and then %+v", most, few, many)
+			b.Errorf("ten times the users cost more than %d times as much: %+v, and then %+v", most, few, many)
 		}
 	}
 }
 
-func measureUsers(t *testing.T, count int) (cost usersCost) {
+func measureUsers(t testing.TB, count int) (cost usersCost) {
 	c, o := serveWithClusterUsers(t, 3)
 	name := func(i int) string { return fmt.Sprintf("device-%07d", i*7919%count) } // not in order
 	table := []byte("user,groups,client_id\n")
@@ -94,7 +93,7 @@ func measureUsers(t *testing.T, count int) (cost usersCost) {
 
 // startRoundTrips sends messages of QoS 1 from one node to a durable session at another, one at a time.
 // None may be lost, and neither connection may end. stop returns their times, sorted.
-func startRoundTrips(t *testing.T, c *cluster, secret string) (stop func() []time.Duration) {
+func startRoundTrips(t testing.TB, c *cluster, secret string) (stop func() []time.Duration) {
 	pub, sub := personAs(c.nodes[0].mqtt, "probe", secret, "pub"), personAs(c.nodes[1].mqtt, "probe", secret, "sub")
 	sub.connect.HasSessionExpiry, sub.connect.SessionExpiry = true, 3600
 	must(t, pub.online())
@@ -125,7 +124,7 @@ func startRoundTrips(t *testing.T, c *cluster, secret string) (stop func() []tim
 }
 
 // processorTime returns the time that a process has run.
-func processorTime(t *testing.T, pid int) time.Duration {
+func processorTime(t testing.TB, pid int) time.Duration {
 	var ts unix.Timespec
 	must(t, unix.ClockGettime(int32(^pid<<3|2), &ts)) // the clock of clock_getcpuclockid(3)
 	return time.Duration(ts.Nano())
