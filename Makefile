@@ -140,6 +140,7 @@ interop:
 # e2e-k8s tries the chart on the Kubernetes of KUBECONFIG, see docs/contributing.md#testing. The
 # programs are static: their images have nothing else.
 e2e-k8s:
+	@[ -n "$$SHOAL_K8S_LOAD" ] || { echo "set SHOAL_K8S_LOAD: see the comment of TestKubernetes"; exit 1; }
 	CGO_ENABLED=0 $(GO) test -count=1 -timeout 4h -v -run TestKubernetes ./cmd/shoal/e2e
 
 # fuzz runs every fuzz target for FUZZTIME.

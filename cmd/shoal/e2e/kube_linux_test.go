@@ -40,14 +40,7 @@ type kube struct {
 	access   *access
 	balancer string // where clients from outside come in: the service's port on the first machine
 	logs     podLogs
-	excused  []span // when connects may fail
-	// killedLeader tells that a node was killed that led the directory.
-	killedLeader bool
-	// restart is how long Kubernetes took to start a killed container again.
-	restart time.Duration
 }
-
-type span struct{ from, to time.Time }
 
 type machine struct{ name, ip string }
 
@@ -306,14 +299,6 @@ func (k *kube) whole() {
 	})
 }
 
-// excuse lets connects fail during a fault, and for a while more.
-func (k *kube) excuse(more time.Duration, fault func()) {
-	s := span{from: time.Now()}
-	fault()
-	s.to = time.Now().Add(more)
-	k.excused = append(k.excused, s)
-}
-
 // onMachine runs a command of this program in the pod for faults of a machine.
 func (k *kube) onMachine(machine string, args ...string) *exec.Cmd {
 	k.t.Helper()
@@ -329,9 +314,7 @@ func (k *kube) kill(pod string) {
 		return k.kubectl("get", "pod", pod, "-o", "jsonpath={.status.containerStatuses[?(@.name==\"shoal\")].restartCount}")
 	}
 	before := restarts()
-	_, directory, _ := strings.Cut(k.shoal("cluster", "status"), "\ndirectory ") // then: its state here, its leader
-	k.killedLeader = k.killedLeader || len(strings.Fields(directory)) > 1 && strings.Fields(directory)[1] == pod
-	k.excuse(3*time.Second, func() { k.signal("KILL", pod) })
+	k.signal("KILL", pod)
 	killed := time.Now()
 	within(k.t, kubeTime, "a restart of "+pod, func() error {
 		if restarts() == before {
@@ -343,10 +326,11 @@ func (k *kube) kill(pod string) {
 	k.ready()
 	within(k.t, kubeTime, "the log of "+pod, func() error {
 		first := k.logs.first(pod, killed)
-		if k.restart = first.Sub(killed); first.IsZero() {
+		if first.IsZero() {
 			time.Sleep(time.Second)
 			return errors.New("it has no line since the restart")
 		}
+		k.t.Logf("Kubernetes started %s again after %v", pod, first.Sub(killed))
 		return nil
 	})
 }
@@ -528,13 +512,13 @@ func (p *podLogs) first(pod string, begin time.Time) (at time.Time) {
 	return at
 }
 
-// complaints are the warnings and errors since begin.
-func (p *podLogs) complaints(begin time.Time) (all []string) {
+// ofLevel returns the lines of a level since begin, and those without a time.
+func (p *podLogs) ofLevel(level string, begin time.Time) (all []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for pod, lines := range p.lines {
 		for _, l := range lines {
-			if (l.Level == "WARN" || l.Level == "ERROR") && (l.At.IsZero() || l.At.After(begin)) {
+			if l.Level == level && (l.At.IsZero() || l.At.After(begin)) {
 				all = append(all, pod+": "+l.text)
 			}
 		}

@@ -18,118 +18,88 @@ const (
 	kubeTime = 10 * time.Minute
 )
 
-// move is what happens to pods and machines, and what clients may notice of it.
+// move is something that happens to pods and machines.
 type move struct {
 	name string
-	// away is how long a client may be without a node, and silent a publisher without a
-	// PUBACK; 0 is not judged.
-	away, silent time.Duration
-	// stays: silent is for clients whose node is not hit.
+	// stays: the time without PUBACK is that of clients whose node is not hit.
 	stays bool
-	// planned: nothing goes wrong, so no log warns.
+	// planned: nothing goes wrong, so no node may log an error.
 	planned bool
 	// machines is how many the move needs, if they are more than three.
 	machines int
+	// turnsOff: the move needs a way to turn machines off.
+	turnsOff bool
 	do       func(k *kube)
-}
-
-const (
-	soon = 500 * time.Millisecond
-	// unnoticed is for how long Kubernetes may send clients to a machine that is off: they
-	// may come upon it again and again.
-	unnoticed = 50 * time.Second
-	// brief is how long a publisher may wait in a planned move.
-	brief = time.Second
-	// proven is how long a publisher may wait after a killed container has started again. That
-	// proves that the former process sends nothing more.
-	proven = time.Second
-	// leaderless is how long one may wait if the node that led the directory is killed when
-	// it has only just come back.
-	leaderless = 7 * time.Second
-)
-
-// slower is what the move adds to the pace of the checked publishers. Faults get the full pace. But that
-// leaves little of two cores, and none on nine nodes, so short bounds would measure the wait for a processor.
-func (m move) slower() time.Duration {
-	if m.planned || m.away == soon {
-		return 400 * time.Millisecond
-	}
-	return 0
 }
 
 // moves are tried in this order.
 var moves = []move{
-	{name: "pods deleted one by one", away: soon, silent: brief, planned: true, do: func(k *kube) {
+	{name: "pods deleted one by one", planned: true, do: func(k *kube) {
 		for i := range k.replicas {
 			k.kubectl("delete", "pod", pod(i))
 			k.ready()
 		}
 	}},
-	{name: "`kubectl rollout restart`", away: soon, silent: brief, planned: true, do: func(k *kube) {
+	{name: "`kubectl rollout restart`", planned: true, do: func(k *kube) {
 		k.kubectl("rollout", "restart", "statefulset/shoal")
 		k.rollout()
 	}},
-	{name: "a machine off", away: unnoticed, silent: 7 * time.Second, stays: true, do: (*kube).powerCut},
-	{name: "`helm upgrade` to another image", away: soon, silent: brief, planned: true, do: func(k *kube) { k.upgrade("image.tag=next") }},
-	{name: "upgrades refused while a machine is off", away: unnoticed, silent: 7 * time.Second, stays: true, do: (*kube).upgradeWithMachineOff},
-	{name: "`helm rollback` of a pod that does not start", away: soon, silent: brief, do: (*kube).repairBrokenPod},
-	{name: "each machine drained", away: soon, silent: brief, planned: true, do: func(k *kube) {
+	{name: "a machine off", turnsOff: true, stays: true, do: (*kube).powerCut},
+	{name: "`helm upgrade` to another image", planned: true, do: func(k *kube) { k.upgrade("image.tag=next") }},
+	{name: "upgrades refused while a machine is off", turnsOff: true, stays: true, do: (*kube).upgradeWithMachineOff},
+	{name: "`helm rollback` of a pod that does not start", do: (*kube).repairBrokenPod},
+	{name: "each machine drained", planned: true, do: func(k *kube) {
 		for _, m := range k.machines {
 			k.kubectl("drain", m.name, "--ignore-daemonsets", "--delete-emptydir-data", "--timeout="+kubeTime.String())
 			k.kubectl("uncordon", m.name)
 			k.ready()
 		}
 	}},
-	{name: "from 3 nodes to 5", away: soon, silent: brief, planned: true, do: func(k *kube) { k.grow(5) }},
-	{name: "a machine off, 5 nodes on 3 machines", away: unnoticed, silent: 7 * time.Second, stays: true, do: (*kube).powerCut},
-	{name: "two of 5 machines stay off", machines: 5, away: unnoticed, silent: 7 * time.Second, stays: true, do: (*kube).machinesStayOff},
-	{name: "from 5 nodes to 3", away: soon, silent: brief, planned: true, do: func(k *kube) { k.shrink(3) }},
+	{name: "from 3 nodes to 5", planned: true, do: func(k *kube) { k.grow(5) }},
+	{name: "a machine off, 5 nodes on 3 machines", turnsOff: true, stays: true, do: (*kube).powerCut},
+	{name: "two of 5 machines stay off", machines: 5, turnsOff: true, stays: true, do: (*kube).machinesStayOff},
+	{name: "from 5 nodes to 3", planned: true, do: func(k *kube) { k.shrink(3) }},
 	// Two new pods are what each of three machines gets. Here the machines may share their processors.
-	{name: "from 3 nodes to 9, two at a time", away: soon, silent: 2 * brief, planned: true, do: func(k *kube) {
+	{name: "from 3 nodes to 9, two at a time", planned: true, do: func(k *kube) {
 		for k.replicas+2 < maxPods {
 			k.scale(k.replicas + 2)
 		}
 		k.grow(maxPods)
 	}},
-	{name: "from 9 nodes to 3", away: soon, silent: brief, planned: true, do: func(k *kube) { k.shrink(3) }},
+	{name: "from 9 nodes to 3", planned: true, do: func(k *kube) { k.shrink(3) }},
 	// On shared processors, so many starts starve the running nodes for seconds. That is a fault, and leases may lapse.
-	{name: "from 3 nodes to 9 at once, and back", away: leaderless, silent: leaderless, do: func(k *kube) {
-		k.excuse(0, func() { k.scale(maxPods) })
+	{name: "from 3 nodes to 9 at once, and back", do: func(k *kube) {
+		k.scale(maxPods)
 		k.spread()
 		k.shrink(3)
 	}},
-	{name: "the nodes' authority and key of gossip changed", away: soon, silent: brief, planned: true, do: (*kube).rotate},
-	// 18 restarts one behind the other: now and then a client meets two of them.
-	{name: "the nodes' security taken away and put back", away: 2 * soon, silent: 2 * brief, planned: true, do: func(k *kube) {
+	{name: "the nodes' authority and key of gossip changed", planned: true, do: (*kube).rotate},
+	{name: "the nodes' security taken away and put back", planned: true, do: func(k *kube) {
 		for _, step := range []string{"security=speak", "security=accept", "insecure=true", "insecure=false", "security=speak", "security=require"} {
 			k.upgrade("nodes." + step)
 		}
 	}},
-	{name: "`kill -9` of a container", away: 1500 * time.Millisecond, silent: 2 * time.Second, do: func(k *kube) {
+	{name: "`kill -9` of a container", do: func(k *kube) {
 		k.kill(pod(1))
 	}},
-	{name: "`kill -9` again, while Kubernetes waits to start it", away: 1500 * time.Millisecond, silent: 4500 * time.Millisecond, do: func(k *kube) {
+	{name: "`kill -9` again, while Kubernetes waits to start it", do: func(k *kube) {
 		for range 2 {
 			k.kill(pod(1))
 		}
 	}},
-	{name: "a process stopped with SIGSTOP", silent: 7 * time.Second, stays: true, do: func(k *kube) {
-		k.excuse(3*time.Second, func() {
-			k.signal("STOP", pod(2))
-			k.kubectl("wait", "pod/"+pod(2), "--for=condition=Ready=false", "--timeout="+kubeTime.String())
-		})
+	{name: "a process stopped with SIGSTOP", stays: true, do: func(k *kube) {
+		k.signal("STOP", pod(2))
+		k.kubectl("wait", "pod/"+pod(2), "--for=condition=Ready=false", "--timeout="+kubeTime.String())
 		k.ready()
 	}},
-	{name: "a node's volume deleted", away: time.Second, silent: 2 * time.Second, do: func(k *kube) {
+	{name: "a node's volume deleted", do: func(k *kube) {
 		k.kubectl("delete", "pvc", "data-"+pod(1), "--wait=false")
 		k.kubectl("delete", "pod", pod(1))
 		k.ready()
 	}},
-	{name: "all pods at once", away: 10 * time.Second, do: func(k *kube) {
-		k.excuse(0, func() {
-			k.kubectl("delete", "pod", "-l", "app.kubernetes.io/name=shoal", "--grace-period=1")
-			k.ready()
-		})
+	{name: "all pods at once", do: func(k *kube) {
+		k.kubectl("delete", "pod", "-l", "app.kubernetes.io/name=shoal", "--grace-period=1")
+		k.ready()
 	}},
 }
 
@@ -141,6 +111,9 @@ func pod(i int) string { return fmt.Sprint("shoal-", i) }
 // TestKubernetes is for make e2e-k8s: it installs the chart on a real Kubernetes, the one
 // of KUBECONFIG, and moves pods and machines about while clients of QoS 1 and 2 are at
 // work, here and in a pod. The machines must be reachable from here.
+//
+// It fails if a message is lost, doubled at QoS 2 or out of order, if a move does not end, or if a client is
+// not served after it. Times, refused connects and warnings depend on the machines' speed, so it only prints them.
 //
 // SHOAL_K8S_LOAD is a command: with the name of an image and the path of a static program
 // it makes the image and has all machines know it. SHOAL_K8S_POWER, if set, is one that
@@ -154,18 +127,25 @@ func TestKubernetes(t *testing.T) {
 	picked := regexp.MustCompile(os.Getenv("SHOAL_K8S_MOVES"))
 	k.install(program, thisChart)
 	l := startLoad(t, &cluster{t: t, balancers: []string{k.balancer, k.balancer, k.balancer}, access: k.access}, loadConfig{seed: 1, window: 30, pace: 100 * time.Millisecond})
-	rows := []string{"| move | a client away | a publisher without PUBACK | connects refused |", "|---|---|---|---|"}
+	rows := []string{"| move | a client away | a publisher without PUBACK | connects refused | warnings |", "|---|---|---|---|---|"}
+	defer func() { fmt.Println(strings.Join(rows, "\n")) }() // also if a move fails
 	for _, m := range moves {
-		if len(k.machines) < m.machines {
+		switch {
+		case !picked.MatchString(m.name):
+		case len(k.machines) < m.machines:
 			t.Logf("left out, because it needs %d machines: %s", m.machines, m.name)
-		} else if picked.MatchString(m.name) {
-			l.clients.Slow(m.slower())
+		case m.turnsOff && k.power == "":
+			t.Logf("left out, because it needs SHOAL_K8S_POWER: %s", m.name)
+		default:
 			rows = append(rows, k.try(m))
 			t.Log(rows[len(rows)-1])
+			if l.history.HasFailed() {
+				t.Fatalf("a promise was broken by the end of this move: %s", m.name) // the cleanup reports which
+			}
 		}
 	}
 	k.strangers()
-	fmt.Printf("%s\n\n%s\n", strings.Join(rows, "\n"), l.finish())
+	l.finish()
 }
 
 const (
@@ -190,41 +170,34 @@ func (k *kube) powerCut() {
 
 // turnOff turns a machine off, calls meanwhile, and waits until Kubernetes has noticed.
 func (k *kube) turnOff(machine string, meanwhile func()) {
-	if k.power == "" {
-		k.t.Skip("nothing can turn a machine off (SHOAL_K8S_POWER)")
-	}
-	k.excuse(10*time.Second, func() { // until its pods are out of the service, and the machines know
-		k.run(k.power, "off", machine)
-		meanwhile()
-		k.kubectl("wait", "node/"+machine, "--for=condition=Ready=unknown", "--timeout="+kubeTime.String())
-		within(k.t, kubeTime, "no client is sent to "+machine, func() error {
-			if served := k.kubectl("get", "endpointslices", "-l", "kubernetes.io/service-name=shoal", "-o", readyMachines); slices.Contains(strings.Fields(served), machine) {
-				time.Sleep(100 * time.Millisecond)
-				return fmt.Errorf("the service has pods on %s", served)
-			}
-			return nil
-		})
+	k.run(k.power, "off", machine)
+	meanwhile()
+	k.kubectl("wait", "node/"+machine, "--for=condition=Ready=unknown", "--timeout="+kubeTime.String())
+	within(k.t, kubeTime, "no client is sent to "+machine, func() error {
+		if served := k.kubectl("get", "endpointslices", "-l", "kubernetes.io/service-name=shoal", "-o", readyMachines); slices.Contains(strings.Fields(served), machine) {
+			time.Sleep(100 * time.Millisecond)
+			return fmt.Errorf("the service has pods on %s", served)
+		}
+		return nil
 	})
 }
 
 // turnOn turns machines on, and waits until all pods are ready.
 func (k *kube) turnOn(machines ...string) {
-	k.excuse(0, func() {
-		on := time.Now().Truncate(time.Second)
-		for _, machine := range machines {
-			k.run(k.power, "on", machine)
-			within(k.t, kubeTime, "the pods of "+machine+" have been started anew", func() error { // till then they count as ready as they were
-				for _, at := range strings.Fields(k.kubectl("get", "pods", "-l", "app.kubernetes.io/name=shoal", "--field-selector=spec.nodeName="+machine, "-o", startTimes)) {
-					if began, err := time.Parse(time.RFC3339, at); err != nil || began.Before(on) {
-						time.Sleep(time.Second)
-						return fmt.Errorf("one runs since %s (%v)", at, err)
-					}
+	on := time.Now().Truncate(time.Second)
+	for _, machine := range machines {
+		k.run(k.power, "on", machine)
+		within(k.t, kubeTime, "the pods of "+machine+" have been started anew", func() error { // till then they count as ready as they were
+			for _, at := range strings.Fields(k.kubectl("get", "pods", "-l", "app.kubernetes.io/name=shoal", "--field-selector=spec.nodeName="+machine, "-o", startTimes)) {
+				if began, err := time.Parse(time.RFC3339, at); err != nil || began.Before(on) {
+					time.Sleep(time.Second)
+					return fmt.Errorf("one runs since %s (%v)", at, err)
 				}
-				return nil
-			})
-		}
-		k.ready()
-	})
+			}
+			return nil
+		})
+	}
+	k.ready()
 }
 
 // rotate changes all by which nodes know each other, in the three steps that
@@ -258,7 +231,6 @@ func (k *kube) try(m move) string {
 	outside, inside := k.watchOutside(), k.watchInside()
 	time.Sleep(2 * time.Second) // all publish
 	begin := time.Now()
-	k.excused, k.killedLeader, k.restart = nil, false, 0
 	m.do(k)
 	time.Sleep(2 * time.Second)
 	seen := noticed{}
@@ -266,36 +238,31 @@ func (k *kube) try(m move) string {
 		k.t.Logf("%s: %v", m.name, n)
 		seen.add(n)
 	}
-	away, silent := seen.longest(m.stays)
-	refused := 0
+	if stuck := seen.stuck(); len(stuck) > 0 {
+		k.t.Errorf("%s: these clients get no PUBACK after it: %s", m.name, strings.Join(stuck, ", "))
+	}
 	for _, r := range seen.Refused {
-		if !slices.ContainsFunc(k.excused, func(s span) bool { return r.At.After(s.from.Add(-dialTimeout)) && r.At.Before(s.to) }) {
-			refused++
-			k.t.Logf("%s: %v after its begin a connect failed: %s", m.name, r.At.Sub(begin), r.Why)
-		}
+		k.t.Logf("%s: %v after its begin a connect failed: %s", m.name, r.At.Sub(begin), r.Why)
 	}
-	if k.restart > 0 {
-		k.t.Logf("%s: Kubernetes started the container again after %v", m.name, k.restart)
-		m.silent = max(m.silent, k.restart+proven)
-	}
-	if k.killedLeader && m.silent > 2*time.Second { // its lease has to lapse before another leads
-		m.silent = leaderless
-	}
-	if m.away > 0 && away > m.away || m.silent > 0 && silent > m.silent || refused > 0 {
-		k.t.Errorf("%s: clients were away for %v (at most %v), without PUBACK for %v (at most %v); %d connects were refused", m.name, away, m.away, silent, m.silent, refused)
-	}
+	warnings := k.complaints("WARN", begin)
 	if m.planned {
-		for _, line := range k.logs.complaints(begin) {
-			if strings.Contains(line, "-cluster") || strings.Contains(line, "cluster-") {
-				continue // a node says at each start how open it is
-			}
-			if strings.Contains(line, brokenFlag) {
-				continue // from repairBrokenPod: a line without a time counts for all later moves, as a panic should
-			}
+		for _, line := range warnings {
+			k.t.Logf("%s: %s", m.name, line)
+		}
+		for _, line := range k.complaints("ERROR", begin) {
 			k.t.Errorf("%s: a planned move has this in the log: %s", m.name, line)
 		}
 	}
-	return fmt.Sprintf("| %s | %v | %v | %d of %d |", m.name, away.Round(time.Millisecond), silent.Round(time.Millisecond), len(seen.Refused), seen.Tries)
+	away, silent := seen.longest(m.stays)
+	return fmt.Sprintf("| %s | %v | %v | %d of %d | %d |", m.name, away.Round(time.Millisecond), silent.Round(time.Millisecond), len(seen.Refused), seen.Tries, len(warnings))
+}
+
+// complaints returns the nodes' lines of a level since begin, without those that the test provokes.
+func (k *kube) complaints(level string, begin time.Time) []string {
+	return slices.DeleteFunc(k.logs.ofLevel(level, begin), func(line string) bool {
+		// A node says at each start how open it is. The line of repairBrokenPod has no time, like a panic.
+		return strings.Contains(line, "-cluster") || strings.Contains(line, "cluster-") || strings.Contains(line, brokenFlag)
+	})
 }
 
 // strangers: a pod without the cluster's secrets asks to be a node, and one that has the

@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"testing"
 	"time"
 
 	"github.com/shoalmq/shoal/broker/mqtttest"
@@ -26,6 +27,8 @@ type noticed struct {
 // mover is a client that publishes all the time: how long it was without a node at most, if it
 // ever was, and without a PUBACK.
 type mover struct {
+	ID           string
+	Stuck        bool // it got no PUBACK after the move
 	Moved        bool
 	Away, Silent time.Duration
 	Longest      string // what the time away was made of
@@ -54,6 +57,16 @@ func (n *noticed) longest(stays bool) (away, silent time.Duration) {
 	return away, silent
 }
 
+// stuck returns the clients that were not served after the move.
+func (n *noticed) stuck() (ids []string) {
+	for _, c := range n.Clients {
+		if c.Stuck {
+			ids = append(ids, c.ID)
+		}
+	}
+	return ids
+}
+
 func (n noticed) String() string {
 	away, silent := n.longest(false)
 	how, from := "", ""
@@ -68,8 +81,10 @@ func (n noticed) String() string {
 	return fmt.Sprintf("%d clients, away for %v%s, without PUBACK for %v from %s, %d of %d connects refused", len(n.Clients), away, how, silent, from, len(n.Refused), n.Tries)
 }
 
-// watchClients has clients at work until the context ends.
-func watchClients(ctx context.Context, name, balancer string, a *access) (n noticed) {
+// watchClients has clients at work until the context ends, and then until each has had one more message
+// acknowledged. A client that waits longer than limit for that is stuck.
+func watchClients(ctx context.Context, name, balancer string, a *access, limit time.Duration) (n noticed) {
+	working, stop := context.WithCancel(context.Background())
 	var tasks sync.WaitGroup
 	all := make([]moving, 8)
 	for i := range all {
@@ -77,7 +92,7 @@ func watchClients(ctx context.Context, name, balancer string, a *access) (n noti
 		if i%2 == 0 {
 			all[i].expiry = 3600
 		}
-		tasks.Go(func() { all[i].run(ctx) })
+		tasks.Go(func() { all[i].run(working) })
 	}
 	for ctx.Err() == nil {
 		begin := time.Now()
@@ -87,9 +102,21 @@ func watchClients(ctx context.Context, name, balancer string, a *access) (n noti
 		}
 		time.Sleep(time.Until(begin.Add(100 * time.Millisecond)))
 	}
+	stuck, before, end := make([]bool, len(all)), make([]int64, len(all)), time.Now().Add(limit)
+	for i := range all {
+		before[i] = all[i].acked.Load()
+	}
+	for i := range all {
+		for all[i].acked.Load() == before[i] && time.Now().Before(end) {
+			time.Sleep(20 * time.Millisecond)
+		}
+		stuck[i] = all[i].acked.Load() == before[i]
+	}
+	stop()
 	tasks.Wait()
 	for i := range all {
-		n.Clients = append(n.Clients, mover{len(all[i].away) > 0, slices.Max(append(all[i].away, 0)), all[i].silent, all[i].longest, all[i].silentFrom})
+		m := &all[i]
+		n.Clients = append(n.Clients, mover{m.id, stuck[i], len(m.away) > 0, slices.Max(append(m.away, 0)), m.silent, m.longest, m.silentFrom})
 	}
 	return n
 }
@@ -107,11 +134,31 @@ func tryConnect(balancer, name string, a *access) error {
 	return err
 }
 
+// TestStuckClientsAreNoticed checks, without Kubernetes, what fails a move of TestKubernetes: clients that are
+// not served after it, but not those that only have to wait.
+func TestStuckClientsAreNoticed(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	c := newCluster(t, 1, 1)
+	moved, end := context.WithCancel(t.Context())
+	end()
+	watch := func(limit time.Duration) noticed { return watchClients(moved, "watcher", c.nodes[0].mqtt, nil, limit) }
+	if n := watch(100 * time.Millisecond); len(n.Clients) == 0 || len(n.stuck()) != len(n.Clients) {
+		t.Errorf("without a node, only %q of %d clients are stuck", n.stuck(), len(n.Clients))
+	}
+	result := make(chan noticed, 1)
+	go func() { result <- watch(patience) }()
+	c.serve()
+	if n := <-result; len(n.stuck()) > 0 {
+		t.Errorf("with a node that comes late, %q are stuck", n.stuck())
+	}
+}
+
 // watchOutside has clients at work here, until the result is asked for.
 func (k *kube) watchOutside() (result func() noticed) {
 	ctx, stop := context.WithCancel(context.Background())
 	done := make(chan noticed, 1)
-	go func() { done <- watchClients(ctx, "outside", k.balancer, k.access) }()
+	go func() { done <- watchClients(ctx, "outside", k.balancer, k.access, patience) }()
 	return func() noticed { stop(); return <-done }
 }
 
@@ -177,7 +224,7 @@ func init() {
 		roots.AppendCertsFromPEM(w.Authority)
 		ctx, stop := context.WithCancel(context.Background())
 		go func() { io.Copy(io.Discard, os.Stdin); stop() }()
-		n := watchClients(ctx, "inside", w.Door, &access{tls: &tls.Config{RootCAs: roots}, user: w.User, password: w.Password})
+		n := watchClients(ctx, "inside", w.Door, &access{tls: &tls.Config{RootCAs: roots}, user: w.User, password: w.Password}, patience)
 		if err := json.NewEncoder(os.Stdout).Encode(n); err != nil {
 			return 1
 		}

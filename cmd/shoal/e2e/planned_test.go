@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -65,6 +66,7 @@ type moving struct {
 	longest    string          // what the longest of them was made of
 	silent     time.Duration   // the longest time for which a message waited for its PUBACK
 	silentFrom time.Time       // when that began
+	acked      atomic.Int64    // counts the PUBACKs; only this field may be read during run
 }
 
 func (m *moving) run(ctx context.Context) {
@@ -124,6 +126,7 @@ func (m *moving) publish(ctx context.Context, c *mqtttest.Conn, due *time.Time) 
 			}
 			heard = time.Now()
 			if a, ok := p.(*packet.Ack); ok && a.Type == packet.TypePuback && a.PacketID == id {
+				m.acked.Add(1)
 				if waited := time.Since(*due); waited > m.silent {
 					m.silent, m.silentFrom = waited, *due
 				}

@@ -265,7 +265,7 @@ func (c *Client) ping(x *Conn) {
 func (c *Client) publishDue(x *Conn, now time.Time) {
 	if c.Window > 0 {
 		for !c.due.After(now) && !c.load.isAhead() && c.publish(x, c.Window, c.Padding) {
-			c.due = c.due.Add(c.Pace + time.Duration(c.load.delay.Load()))
+			c.due = c.due.Add(c.Pace)
 		}
 	} else if !c.due.After(now) {
 		c.due = now.Add(time.Millisecond + c.upTo(cmp.Or(c.Pace, time.Second)))

@@ -35,7 +35,6 @@ type Load struct {
 	cancel   context.CancelFunc
 	running  sync.WaitGroup
 	isEnding atomic.Bool
-	delay    atomic.Int64 // see Slow
 }
 
 // NewLoad returns a load without clients.
@@ -54,9 +53,6 @@ func (l *Load) Add(r *rand.Rand, role Role) {
 	l.Clients = append(l.Clients, c)
 	l.running.Go(c.run)
 }
-
-// Slow makes steady publishers wait longer than their Pace after each message. 0 ends that.
-func (l *Load) Slow(by time.Duration) { l.delay.Store(int64(by)) }
 
 // Stop ends all clients, and waits for them.
 func (l *Load) Stop() {
