@@ -11,6 +11,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/birth"
 	"github.com/shoalmq/shoal/cluster/fencing"
 	"github.com/shoalmq/shoal/cluster/gossip"
+	"github.com/shoalmq/shoal/cluster/internal/callpb"
 	"github.com/shoalmq/shoal/cluster/internal/compat"
 	"github.com/shoalmq/shoal/cluster/internal/relay"
 	"github.com/shoalmq/shoal/cluster/raftnet"
@@ -45,7 +46,7 @@ func (n *Node) servePeers(codec compat.Codec) error {
 	n.mux.CheckBoots(raftnet.Boots{Own: n.boot.Load, Told: n.announcedBoot.Load, Known: n.view.KnownBoot, RolledBack: n.condemnRolledBack})
 	n.mux.CheckEnds(raftnet.Ends{Own: n.logEnd, Led: n.ledTo, Short: n.suspectRollback})
 	n.birth = birth.New(n.birthConfig())
-	peerpb.RegisterPeerServer(n.server, &peerServer{n: n})
+	callpb.Register(n.server, &peerServer{n: n})
 	peerpb.RegisterRelayServer(n.server, n.router.Server())
 	if err := n.startGossip(); err != nil {
 		return err

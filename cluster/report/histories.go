@@ -3,9 +3,9 @@ package report
 import (
 	"context"
 
+	"github.com/shoalmq/shoal/cluster/internal/callpb"
 	"github.com/shoalmq/shoal/cluster/link"
 	shoalpb "github.com/shoalmq/shoal/proto"
-	peerpb "github.com/shoalmq/shoal/proto/peer"
 )
 
 // Histories returns the histories of all shards, in one page. A shard that has no leader is left out, and the page
@@ -23,7 +23,7 @@ func (n *Inventory) Histories(parent context.Context) (all Page[*shoalpb.History
 		req := &shoalpb.HistoryRequest{Group: group}
 		r, err := askLeaderWithRetry(ctx, n, group, func(ctx context.Context) *shoalpb.HistoryReply {
 			return n.links.Leads.AcceptHistory(ctx, req)
-		}, func(ctx context.Context, p peerpb.PeerClient) (*shoalpb.HistoryReply, error) {
+		}, callpb.NewPeerClient, func(ctx context.Context, p callpb.PeerClient) (*shoalpb.HistoryReply, error) {
 			return p.History(ctx, req)
 		})
 		return r.GetHistories(), err
