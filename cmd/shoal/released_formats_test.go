@@ -16,7 +16,10 @@ import (
 const releasedFormats = "../../cluster/internal/compat/released.txt"
 
 // storedProtos are the files with the messages of logs and state files.
-var storedProtos = []string{"stream.proto", "directory.proto", "message.proto", "directory_rows.proto", "shard_rows.proto", "users.proto"}
+var storedProtos = []string{"stream.proto", "directory.proto", "message.proto", "directory_rows.proto", "shard_rows.proto", "users.proto", "history.proto"}
+
+// onlyInCalls are their messages that nothing stores. If they were listed, nodes would strip their fields during an upgrade.
+var onlyInCalls = []string{"HistoryRequest", "HistoryReply", "HistoryInfo"}
 
 // TestReleasedFormats: what nodes take for the formats of the releases is what the releases have.
 // With -update it writes the list, from their sources.
@@ -40,6 +43,7 @@ func TestReleasedFormats(t *testing.T) {
 				}
 			}
 		}
+		maps.DeleteFunc(now, func(owner string, _ []string) bool { return slices.Contains(onlyInCalls, owner) })
 		for _, owner := range slices.Sorted(maps.Keys(now)) {
 			old, existed := before[owner]
 			added := slices.DeleteFunc(slices.Clone(now[owner]), func(m string) bool { return slices.Contains(old, m) })
@@ -69,6 +73,9 @@ func addMembers(to map[string][]string, source string) {
 	for _, token := range protoToken.FindAllStringSubmatch(protoComment.ReplaceAllString(source, ""), -1) {
 		switch owner, member := token[1], token[2]; {
 		case owner != "":
+			if len(open) > 0 { // two messages may each have an enum of this name
+				owner = open[len(open)-1] + "." + owner
+			}
 			open, to[owner] = append(open, owner), nil
 		case member != "":
 			to[open[len(open)-1]] = append(to[open[len(open)-1]], member)

@@ -36,6 +36,7 @@ func TestCodec(t *testing.T) {
 		{Code: shoalpb.Code_CODE_ATTACHED, Open: &shoalpb.OpenAnswer{Bid: true}},
 	}}}
 	ban := &shoalpb.OperateRequest{SetBan: &shoalpb.SetBan{Ban: &shoalpb.Ban{Client: "c"}}}
+	page := &shoalpb.HistoryReply{NotLeader: true, Next: &shoalpb.HistoryCursor{Offset: 1}}
 	forward := func(payer uint64) *shoalpb.ForwardRequest {
 		return &shoalpb.ForwardRequest{Node: "a", Messages: []*shoalpb.Message{{Topic: "t", Payer: payer}, {}}}
 	}
@@ -56,6 +57,7 @@ func TestCodec(t *testing.T) {
 		"a reply that is passed on":         {sent: &raftnet.Raw{Data: encode(t, &shoalpb.ForwardReply{Refusal: 1, Last: 2, Ends: true})}, want: &shoalpb.ForwardReply{Refusal: 1, Last: 2, Ends: true}},
 		"answers are complete":              {sent: answer, want: answer},
 		"a type that old nodes skip":        {sent: ban, want: ban},
+		"a call about histories":            {sent: page, want: page},
 		"a kind of command": {
 			sent:    &shoalpb.AppendRequest{Batch: encode(t, batch(&shoalpb.Command{Confirm: &shoalpb.Confirm{}}))},
 			refused: "Command.confirm cannot be used until all nodes are upgraded",
@@ -85,6 +87,15 @@ func TestEnumValueIsRefused(t *testing.T) {
 		p := &shoalpb.Proposal{OutboxAnswered: &shoalpb.OutboxAnswered{Refused: []*shoalpb.Answer{{Code: code}}}}
 		if _, err := Downgrade(stream.FirstFormat, p, encode(t, p)); (err != nil) != refused {
 			t.Errorf("%v: %v", code, err)
+		}
+	}
+}
+
+// TestEnumsOfOneName: a value counts as released only in the enum that has had it.
+func TestEnumsOfOneName(t *testing.T) {
+	for want, e := range map[uint32]protoreflect.Enum{13: shoalpb.ConnectorCommand_ACTION_NONE, 14: shoalpb.HistoryCommand_ACTION_NONE} {
+		if v := e.Descriptor().Values().ByNumber(e.Number()); released().since(v) != want {
+			t.Errorf("%s is of format %d, want %d", nameOf(v), released().since(v), want)
 		}
 	}
 }

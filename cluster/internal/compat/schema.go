@@ -34,7 +34,12 @@ type name struct{ owner, member protoreflect.Name }
 
 func (n name) String() string { return string(n.owner + "." + n.member) }
 
-func nameOf(d protoreflect.Descriptor) name { return name{d.Parent().Name(), d.Name()} }
+func nameOf(d protoreflect.Descriptor) name { return name{ownerName(d.Parent()), d.Name()} }
+
+// ownerName returns the name of a message or enum. That of a nested one begins with its message, which makes it unique.
+func ownerName(d protoreflect.Descriptor) protoreflect.Name {
+	return protoreflect.Name(d.FullName()[len(d.ParentFile().Package())+1:])
+}
 
 // parse reads lines with a format, a message or enum, and the members that the format added to it.
 // Formats ascend.
@@ -79,14 +84,14 @@ func (s *schema) since(d protoreflect.Descriptor) uint32 {
 // isListed reports whether a release stores messages of this type. The others are requests and
 // replies, whose unknown fields are ignored, or lie inside a field that no release has.
 func (s *schema) isListed(m protoreflect.MessageDescriptor) bool {
-	return s.formats[name{owner: m.Name()}] != 0
+	return s.formats[name{owner: ownerName(m)}] != 0
 }
 
 // isExempt reports whether inner, a part of a request or reply, reaches no log of a node that has only
 // format. Such a node does not decode a type that is new. And the answer to a batch has only what the
 // batch has asked for: it must be complete even if its sender has not heard of the upgrade's end yet.
 func (s *schema) isExempt(format uint32, outer, inner protoreflect.MessageDescriptor) bool {
-	return !s.isListed(outer) && (s.formats[name{owner: inner.Name()}] > format || inner.Name() == "BatchAnswer")
+	return !s.isListed(outer) && (s.formats[name{owner: ownerName(inner)}] > format || inner.Name() == "BatchAnswer")
 }
 
 // kinds are the messages that have exactly one field set, and so mean nothing without it.

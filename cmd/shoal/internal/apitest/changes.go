@@ -44,10 +44,9 @@ func compare(old, now *apidiff.Module) (changes []change) {
 // newestFormats are constants whose purpose is to grow.
 var newestFormats = []string{"cluster/backup.Format", "cluster/stream.LastFormat", "storage.Format"}
 
-// isGrowth reports whether the change is what a new format or a new RPC has to bring.
+// isGrowth reports whether the change is what a new format has to bring.
 func (c change) isGrowth() bool {
-	return slices.Contains(newestFormats, c.name) && strings.HasPrefix(c.what, "value changed") ||
-		strings.HasPrefix(c.name, "proto/peer.") && strings.Contains(c.name, "Client.") && c.what == "added"
+	return slices.Contains(newestFormats, c.name) && strings.HasPrefix(c.what, "value changed")
 }
 
 // move is a type that a package offers under its old name, but that another package declares.

@@ -48,7 +48,7 @@ func TestSurfaceChanges(t *testing.T) {
 		{"type shrunk behind an alias", tree{"p": alias, "internal/q": whole}, tree{"p": alias, "internal/q": shrunk}, []change{{"p.T.M", "removed"}, {"p.T.B", "removed"}}},
 		{"new format", tree{"storage": "const Format = 1"}, tree{"storage": "const Format = 2"}, nil},
 		{"other constant", tree{"p": "const C = 1"}, tree{"p": "const C = 2"}, []change{{"p.C", "value changed from 1 to 2"}}},
-		{"new RPC", tree{"proto/peer": "type PeerClient interface{}"}, tree{"proto/peer": "type PeerClient interface{ M() }"}, nil},
+		{"new RPC", tree{"proto/peer": "type PeerClient interface{}"}, tree{"proto/peer": "type PeerClient interface{ M() }"}, []change{{"proto/peer.PeerClient.M", "added"}}},
 		{"new method", tree{"p": "type I interface{}"}, tree{"p": "type I interface{ M() }"}, []change{{"p.I.M", "added"}}},
 	} {
 		got := incompatible(c.old.load(t), c.now.load(t))

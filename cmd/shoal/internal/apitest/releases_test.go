@@ -54,7 +54,7 @@ func remedy(c change) string {
 	case "removed":
 		return "Keep it, for example as an alias or a forwarder in the package's deprecated.go."
 	case "added":
-		return "Other implementations of the interface lack the method: declare it in a second interface."
+		return "Other implementations of the interface lack the method: declare it in a second interface, and a new call between nodes in cluster/internal/callpb."
 	}
 	return "Keep it as it was, and give the new form another name."
 }
