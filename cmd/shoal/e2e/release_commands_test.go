@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -18,13 +19,15 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/releasetest"
 )
 
-// scriptLines are what scripts rely on: a command's exit code, and the columns of its tables. They
-// run in this order.
-var scriptLines = []struct {
+// scriptLine is what scripts rely on: a command's exit code, and the columns of its tables.
+type scriptLine struct {
 	line   string
 	exit   int
 	tables string // separated by semicolons
-}{
+}
+
+// scriptLines has the lines by the release from which on they hold. They run in this order.
+var scriptLines = map[string][]scriptLine{"0.3.0": {
 	{"--version", 0, ""},
 	{"--help", 0, ""},
 	{"unknown", 2, ""},
@@ -81,6 +84,40 @@ var scriptLines = []struct {
 	{"backup {dir}/backup {api}", 0, ""},
 	{"backup --check {dir}/wrong", 1, ""},
 	{"restore {dir}/backup {api}", 1, ""},
+}, "0.4.0": {
+	{"init --dir={dir}/cluster localhost", 0, "FOLDER,CLIENTS,CONSOLE,FILES"},
+	{"init --dir={dir}/cluster localhost:1883", 2, ""},
+	{"history add kept --topic=t {api}", 0, ""},
+	{"pub {mqtt} -t t -q 1 -m 21.5", 0, ""},
+	{"history list {api}", 0, "NAME,MESSAGES,SIZE,OLDEST,LIMITS,TOPICS"},
+	{"history read kept {api}", 0, "TIME,TOPIC,PAYLOAD"},
+	{"history read kept --output=csv {api}", 0, "\ufefftime,topic,payload,payload_base64,qos,retain,publisher,offset"},
+	{"history stats kept {api}", 0, "TOPIC,START,COUNT,MIN,MEAN,MAX"},
+	{"history stats kept --output=csv {api}", 0, "\ufefftopic,start,count,min,mean,max"},
+	{"history show unknown {api}", 1, ""},
+	{"sub {mqtt} -c -i absent -t queued -q 1 -E", 0, ""},
+	{"pub {mqtt} -t queued -q 1 -m x", 0, ""},
+	{"queue show absent {api}", 0, "QUEUED,STATE,QOS,TOPIC,BYTES,PAYLOAD"},
+	{"queue show nobody {api}", 1, ""},
+	{"client list --all {api}", 0, "CLIENT,USER,STATE,CONNECTED FOR,LAST SEEN,LAST PUBLISH,PUBLISHED,DENIED,REFUSED LOGINS"},
+	{"client show reader {api}", 0, ""},
+	{"client show nobody {api}", 1, ""},
+	{"connector test hook -t large -m x {api}", 0, ""},
+	{"connector add points --topic=points --http=http://{closed} --set=http.format=line {api}", 1, ""},
+	{"connector add points --topic=points --http=http://{closed} --set=http.format=line --no-check {api}", 0, ""},
+	{"connector test points -m {} {api}", 1, ""},
+	{"connector definition points {api}", 0, ""},
+	{"connector remove points {api}", 0, ""},
+	{"health {api}", 3, ""},
+	{"health --http-addr={closed}", 1, ""},
+}}
+
+// linesOf returns the scriptLines that hold for a release.
+func linesOf(r releasetest.Release) (lines []scriptLine) {
+	for _, x := range releasetest.All[:slices.Index(releasetest.All, r)+1] {
+		lines = append(lines, scriptLines[x.Version]...)
+	}
+	return lines
 }
 
 // TestReleaseCommands: commands keep their exit codes, and tables get new columns only at the end.
@@ -89,15 +126,32 @@ func TestReleaseCommands(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	r := releasetest.Latest()
-	t.Run("this build", func(t *testing.T) { runScriptLines(t, program, "(,.*)?") })
-	t.Run(r.Version, func(t *testing.T) { runScriptLines(t, r.Program(t), "") })
+	t.Run("this build", func(t *testing.T) { runScriptLines(t, program, linesOf(r), "(,.*)?") })
+	t.Run(r.Version, func(t *testing.T) { runScriptLines(t, r.Program(t), linesOf(r), "") })
+}
+
+// TestReleaseCommandsOfOlder: the commands of older releases still work with a node of this build.
+//
+//test:long
+func TestReleaseCommandsOfOlder(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	for _, r := range releasetest.Older() {
+		lines := linesOf(r)
+		for i := range lines {
+			lines[i].tables = "" // they have the columns of the latest release
+		}
+		if len(lines) > 0 {
+			t.Run(r.Version, func(t *testing.T) { runScriptLines(t, r.Program(t), lines, "") })
+		}
+	}
 }
 
 var columnGap = regexp.MustCompile(`  +`)
 
 // runScriptLines runs the commands of a program against a node of this build. moreColumns matches
 // what may follow the known columns.
-func runScriptLines(t *testing.T, shoal, moreColumns string) {
+func runScriptLines(t *testing.T, shoal string, lines []scriptLine, moreColumns string) {
 	t.Parallel()
 	n, dir := startListedNode(t), t.TempDir()
 	for name, text := range map[string]string{
@@ -109,7 +163,7 @@ func runScriptLines(t *testing.T, shoal, moreColumns string) {
 	}
 	here := strings.NewReplacer("{dir}", dir, "{api}", "--http-addr="+n.http, "{mqtt}", "-h "+n.mqtt, "{closed}", unusedAddr(t),
 		"{node}", fmt.Sprintf("--data-dir=%s --mqtt-addr=%s --http-addr=%s --gossip-addr=%s --rpc-addr=%s", n.dir, n.mqtt, n.http, n.gossip, n.rpc))
-	for _, c := range scriptLines {
+	for _, c := range lines {
 		out, err := runLine(shoal, chosenPassword, here.Replace(c.line))
 		if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() != c.exit || !ok && (err != nil || c.exit != 0) {
 			t.Errorf("shoal %s: want exit code %d, got %v\n%s", c.line, c.exit, err, out)

@@ -12,6 +12,7 @@ import (
 	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
 	formats "github.com/shoalmq/shoal/cluster/stream"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/releasetest"
 )
 
@@ -46,6 +47,10 @@ func TestReleaseQuestions(t *testing.T) {
 			now.awaitOutput("members", "the settings of "+old.name+" are not compared: it runs an older version")
 		}
 		old.awaitOutput("members", now.name+" ")
+		if hasTails(r) {
+			askAboutHealthAndDevices(t, now, old)
+			askAboutHealthAndDevices(t, old, now)
+		}
 		askAllQuestions(t, now, old, "1")
 		askAllQuestions(t, old, now, "2")
 		old.restart(program)
@@ -88,6 +93,36 @@ func askForTopics(t *testing.T, asker, other *node) {
 			return err
 		})
 	}
+}
+
+// askAboutHealthAndDevices makes asker find the disk of other and a device there, and makes other forget the device.
+func askAboutHealthAndDevices(t *testing.T, asker, other *node) {
+	t.Helper()
+	eventually(t, "the health of both nodes", func() error {
+		var report health.Report
+		err := asker.read("/api/v1/health", &report)
+		if err == nil && (!report.Complete || len(report.Disks) != 2) {
+			err = fmt.Errorf("%+v", report)
+		}
+		return err
+	})
+	id := "device-at-" + other.name
+	device := newPerson([]string{other.mqtt}, 0, packet.Connect{ClientID: id, CleanStart: true})
+	must(t, device.online())
+	device.leave()
+	awaitDevices := func(n *node, want int) {
+		t.Helper()
+		eventually(t, "the offline devices at node "+n.name, func() error {
+			list, err := listDevices(n)
+			if err == nil && (len(list) != want || want > 0 && list[0].State != "offline") {
+				err = fmt.Errorf("%+v, want %d", list, want)
+			}
+			return err
+		})
+	}
+	awaitDevices(asker, 1)
+	asker.shoal("client", "forget", id)
+	awaitDevices(other, 0)
 }
 
 // askAllQuestions makes asker put every question to other. round makes the names of clients unique.

@@ -17,7 +17,7 @@ var upgradeValues = map[string]string{
 }
 
 // TestReleaseRollingUpgrade: three nodes of the latest release get this build one by one, under load, with
-// what the charts and the images give them. Half-way, one goes back.
+// what the charts and the images give them. Half-way, one goes back, and at the end too if the formats allow it.
 func TestReleaseRollingUpgrade(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -56,9 +56,24 @@ func rollingUpgrade(t *testing.T, r releasetest.Release, oldValues, newValues st
 			s.config[n] = usersListener(listeners[n]) + connectors.config
 		}
 	}
+	var (
+		spools      storedSpools
+		definitions storedDefinitions
+		devices     storedDevices
+	)
+	if hasTails(r) {
+		definitions.startTarget(t, s.cluster)
+		for _, n := range s.nodes {
+			s.config[n] += spoolsConfig
+		}
+	}
 	s.install(old)
 	if hasConnectors(r) {
 		connectors.store(s.cluster, func() {})
+	}
+	if hasTails(r) {
+		spools.store(s.cluster, func() { definitions.store(s.cluster, func() {}) })
+		devices.store(s.cluster, s.nodes[2], func() {})
 	}
 	clients := chaosConfig(t, 0, 0).load()
 	clients.pace = max(clients.pace, 200*time.Millisecond) // most of the time goes to waiting for nodes
@@ -83,6 +98,11 @@ func rollingUpgrade(t *testing.T, r releasetest.Release, oldValues, newValues st
 			for n, addr := range listeners {
 				users.check(n, addr)
 				connectors.checkWaiting(n)
+				if hasTails(r) {
+					spools.checkWaiting(n)
+					definitions.checkWaiting(n)
+					devices.check(n)
+				}
 			}
 		}
 	}
@@ -117,10 +137,18 @@ func rollingUpgrade(t *testing.T, r releasetest.Release, oldValues, newValues st
 	s.awaitVersion(formats.LastFormat)
 	s.awaitHosts()
 	serve()
+	if r.LogEntries == formats.LastFormat { // the way back is still open
+		s.replace(s.nodes[2], old)
+		serve()
+	}
 	checkBefore()
 	checkWentBack()
 	if hasConnectors(r) {
 		connectors.check(s.cluster, false)
+	}
+	if hasTails(r) {
+		spools.check(s.cluster)
+		definitions.check(s.cluster, false)
 	}
 	l.finish()
 	s.awaitEqual()

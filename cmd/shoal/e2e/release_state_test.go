@@ -237,12 +237,17 @@ func (s *storedState) expect(p *person, payloads ...string) {
 	}))
 }
 
+// leaveAcknowledged disconnects when the client's acknowledgements are stored, which a SUBACK after them shows.
+func (s *storedState) leaveAcknowledged(p *person) {
+	s.t.Helper()
+	must(s.t, p.subscribe(nil, packet.Subscription{Filter: s.topic("unused")}))
+	p.leave()
+}
+
 // finish ends a session, so that no queue keeps anything.
 func (s *storedState) finish(p *person) {
 	s.t.Helper()
-	// SUBACK shows that the acknowledgements before it are stored. Else their messages count as dropped.
-	must(s.t, p.subscribe(nil, packet.Subscription{Filter: s.topic("unused")}))
-	p.leave()
+	s.leaveAcknowledged(p) // else its last messages count as dropped
 	p.connect.CleanStart = true
 	must(s.t, p.online())
 	p.leave()

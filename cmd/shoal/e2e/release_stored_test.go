@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -32,21 +33,33 @@ func hasOperators(r releasetest.Release) bool { return r.LogEntries > 1 }
 // hasConnectors reports whether a release has connectors, and the cluster's users and rules.
 func hasConnectors(r releasetest.Release) bool { return r.LogEntries >= 13 }
 
+// hasTails reports whether a release has tails, and what came with them: histories, connectors that the cluster
+// defines, Sparkplug, the table of devices and shoal init.
+func hasTails(r releasetest.Release) bool { return r.LogEntries >= 14 }
+
+// ownShoal runs a command of the program that the node runs.
+func (n *node) ownShoal(args ...string) string {
+	n.t.Helper()
+	return command(n.t, "", cmp.Or(n.program, program), append(args, "--http-addr="+n.http)...)
+}
+
 // fixture is the files that a single node of a release has left.
 type fixture struct {
-	release               releasetest.Release
-	data, backup, outside string
+	release                       releasetest.Release
+	data, backup, outside, folder string
 }
 
 func fixtureIn(dir string, r releasetest.Release) fixture {
 	name := filepath.Join(dir, r.Version)
-	return fixture{r, name + ".tar.gz", name + ".backup.tar.gz", name + ".json"}
+	return fixture{r, name + ".tar.gz", name + ".backup.tar.gz", name + ".json", name + ".init.tar.gz"}
 }
 
 // outside is what devices and targets remember of a cluster.
 type outside struct {
 	Users      storedUsers
 	Connectors storedConnectors
+	Spools     storedSpools  `json:",omitzero"`
+	Devices    storedDevices `json:",omitzero"`
 }
 
 // write stores everything that the release can store: some of it in checkpoints, the rest only in
@@ -59,6 +72,20 @@ func (f fixture) write(t *testing.T, end func(*node)) {
 	if hasConnectors(f.release) {
 		o.Connectors.startTargets(t)
 		n.configure(o.Connectors.config)
+	}
+	var definitions storedDefinitions
+	checkpoint := func() { awaitCheckpoint(t, n) }
+	halfWay := checkpoint
+	if hasTails(f.release) {
+		f.writeInit(t, end)
+		definitions.startTarget(t, c)
+		n.configure(spoolsConfig + o.Connectors.config)
+		c.serve()
+		o.Devices.store(c, n, func() { // a stop saves the table at once
+			n.restart(n.program)
+			c.awaitReady()
+		})
+		halfWay = func() { o.Spools.store(c, func() { definitions.store(c, checkpoint) }) }
 	}
 	c.serve()
 	mortal := (&storedState{t: t, c: c, name: "single"}).store(func() {
@@ -74,17 +101,19 @@ func (f fixture) write(t *testing.T, end func(*node)) {
 			})
 		}
 		if !hasConnectors(f.release) {
-			awaitCheckpoint(t, n)
+			halfWay()
 			return
 		}
-		o.Users.store(n, func() {
-			o.Connectors.store(c, func() { awaitCheckpoint(t, n) })
-		})
+		o.Users.store(n, func() { o.Connectors.store(c, halfWay) })
 	})
 	defer mortal.offline()
 	if f.release.Backup != 0 {
 		dir := t.TempDir()
-		command(t, "", n.program, "backup", "--http-addr="+n.http, filepath.Join(dir, "shoal.backup"))
+		args := []string{"backup", filepath.Join(dir, "shoal.backup")}
+		if hasTails(f.release) {
+			args = append(args, "--histories")
+		}
+		n.ownShoal(args...)
 		must(t, pack(f.backup, dir))
 	}
 	end(n)
@@ -128,11 +157,23 @@ func (f fixture) prepare(t *testing.T, c *cluster) (check func(isRestored bool))
 		listeners[n] = unusedAddr(t)
 		n.configure("allow-anonymous: true\n" + usersListener(listeners[n]) + o.Connectors.config)
 	}
+	var definitions storedDefinitions
+	if hasTails(f.release) {
+		definitions.startTarget(t, c)
+	}
 	return func(isRestored bool) {
 		o.Connectors.check(c, isRestored)
 		state.check()
 		for n, addr := range listeners {
 			o.Users.check(n, addr)
+		}
+		if !hasTails(f.release) {
+			return
+		}
+		o.Spools.check(c)
+		definitions.check(c, isRestored)
+		if !isRestored { // backups lack the table
+			o.Devices.check(c.nodes[0])
 		}
 	}
 }
@@ -162,9 +203,12 @@ func (f fixture) checkData(t *testing.T) {
 	}
 }
 
-// check opens the data directory, and restores the backup to a cluster of some nodes.
+// check opens the data directory and the folder from shoal init, and restores the backup to a cluster of some nodes.
 func (f fixture) check(t *testing.T, nodes int) {
 	t.Run("data", f.checkData)
+	if hasTails(f.release) {
+		t.Run("init", f.checkInit)
+	}
 	if f.release.Backup == 0 {
 		return
 	}
