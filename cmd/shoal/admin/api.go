@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/losses"
 )
 
@@ -94,10 +95,10 @@ var endpoints = slices.Concat(userEndpoints, historyEndpoints, []endpoint{
 	post("/api/v1/bans", addBan).withRole(Operate),
 	deleteEndpoint("/api/v1/bans", func(b *Backend) deleter { return b.Bans.LiftBans }, "address", "client", "user").withRole(Operate),
 	get("/api/v1/connectors", listConnectors),
-	post("/api/v1/connectors", defineConnector(definer.Add)),
+	post("/api/v1/connectors", defineConnector(connector.Tools.Add)),
 	get("/api/v1/connector", showConnector, "name"),
 	get("/api/v1/connector/definition", showDefinition, "name").withRole(Admin),
-	post("/api/v1/connector/edit", defineConnector(definer.Edit)),
+	post("/api/v1/connector/edit", defineConnector(connector.Tools.Edit)),
 	post("/api/v1/connector/test", testConnector).withRole(Operate),
 	post("/api/v1/connector/pause", pauseConnector).withRole(Operate),
 	post("/api/v1/connector/resume", resumeConnector).withRole(Operate),

@@ -8,6 +8,7 @@ import (
 	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cmd/shoal/explain"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/losses"
 )
 
@@ -35,6 +36,8 @@ type Backend struct {
 	Histories   Histories      // nil for none
 	// MemoryLimit is that of the node in bytes, 0 if it is unknown. It bounds the bodies of requests.
 	MemoryLimit int64
+	// ConnectorTools works on the same connectors as Connectors. It is nil for none.
+	ConnectorTools connector.Tools
 }
 
 // Health answers the probes. Its methods return nil if all is well, else the reason.

@@ -2,7 +2,6 @@ package admin
 
 import (
 	"cmp"
-	"context"
 	"net/http"
 	"time"
 
@@ -55,17 +54,8 @@ func (s *ConnectorSample) Message() (*target.Message, error) {
 	return m, nil
 }
 
-// tester is a Connectors that can show what a message becomes.
-type tester interface {
-	Test(ctx context.Context, name string, m *target.Message) (connector.Tested, error)
-}
-
 func testConnector(r *request, s ConnectorSample) (connector.Tested, error) {
-	tested, err := withConnector(r, s.Name, func(c Connectors) (connector.Tested, error) {
-		connectors, ok := c.(tester)
-		if !ok {
-			return connector.Tested{}, &Refusal{http.StatusNotFound, "the connectors of this node cannot be tested"}
-		}
+	tested, err := withTools(r, s.Name, func(c connector.Tools) (connector.Tested, error) {
 		m, err := s.Message()
 		isDraft := s.YAML != "" || len(s.Files) > 0
 		if isDraft {
@@ -78,11 +68,9 @@ func testConnector(r *request, s ConnectorSample) (connector.Tested, error) {
 			m.Birth = findBirths(r, t)(m.Received)
 		}
 		if isDraft {
-			return withDefiner(r, s.Name, func(d definer) (connector.Tested, error) {
-				return d.Preview(r.Context(), connector.Draft{Name: s.Name, YAML: s.YAML, Files: s.Files}, m)
-			})
+			return c.Preview(r.Context(), connector.Draft{Name: s.Name, YAML: s.YAML, Files: s.Files}, m)
 		}
-		return connectors.Test(r.Context(), s.Name, m)
+		return c.Test(r.Context(), s.Name, m)
 	})
 	r.logChange(err, "connector", s.Name)
 	return tested, err

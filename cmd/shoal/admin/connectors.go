@@ -22,16 +22,6 @@ type Connectors interface {
 	Discard(context.Context, connector.Selection) (connector.Handled, error)
 }
 
-// skipper is a Connectors that can skip messages.
-type skipper interface {
-	Skip(context.Context, connector.Skip) (connector.Skipped, error)
-}
-
-// rewinder is a Connectors that can write messages again.
-type rewinder interface {
-	Rewind(context.Context, connector.Rewind) (connector.Status, error)
-}
-
 // ConnectorName is the body of a request to pause or resume a connector.
 type ConnectorName struct {
 	Name string `json:"name"`
@@ -63,6 +53,16 @@ func withConnector[T any](r *request, name string, f func(Connectors) (T, error)
 	return answer, err
 }
 
+// withTools is withConnector for the methods of Backend.ConnectorTools.
+func withTools[T any](r *request, name string, f func(connector.Tools) (T, error)) (T, error) {
+	return withConnector(r, name, func(Connectors) (none T, _ error) {
+		if r.backend.ConnectorTools == nil {
+			return none, &Refusal{http.StatusNotFound, "this node cannot define, test, skip or rewind connectors"}
+		}
+		return f(r.backend.ConnectorTools)
+	})
+}
+
 func listConnectors(r *request) (cluster.Page[connector.Status], error) {
 	if r.backend.Connectors == nil {
 		return cluster.Page[connector.Status]{Items: []connector.Status{}}, nil
@@ -87,12 +87,7 @@ func resumeConnector(r *request, b ConnectorName) (connector.Status, error) {
 }
 
 func skipMessage(r *request, b connector.Skip) (connector.Skipped, error) {
-	done, err := withConnector(r, b.Name, func(c Connectors) (connector.Skipped, error) {
-		if s, ok := c.(skipper); ok {
-			return s.Skip(r.Context(), b)
-		}
-		return connector.Skipped{}, &Refusal{http.StatusNotFound, "the connectors of this node cannot skip messages"}
-	})
+	done, err := withTools(r, b.Name, func(c connector.Tools) (connector.Skipped, error) { return c.Skip(r.Context(), b) })
 	r.logChange(err, "connector", b.Name, "id", done.Message.ID, "set_aside", done.IsSetAside, "dropped", done.IsDropped)
 	return done, err
 }
@@ -101,12 +96,7 @@ func rewindConnector(r *request, b connector.Rewind) (connector.Status, error) {
 	if err := b.Check(); err != nil {
 		return connector.Status{}, &Refusal{http.StatusBadRequest, err.Error()}
 	}
-	s, err := withConnector(r, b.Name, func(c Connectors) (connector.Status, error) {
-		if s, ok := c.(rewinder); ok {
-			return s.Rewind(r.Context(), b)
-		}
-		return connector.Status{}, &Refusal{http.StatusNotFound, "the connectors of this node cannot write messages again"}
-	})
+	s, err := withTools(r, b.Name, func(c connector.Tools) (connector.Status, error) { return c.Rewind(r.Context(), b) })
 	r.logChange(err, "connector", b.Name, "since", b.Since, "until", b.Until)
 	return s, err
 }

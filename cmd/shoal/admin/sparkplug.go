@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"context"
 	"slices"
 	"sync"
 	"time"
@@ -18,11 +17,6 @@ const (
 	maxDecodingTime = 2 * time.Second
 )
 
-// birthSource is a Connectors that knows Sparkplug births.
-type birthSource interface {
-	LatestBirth(context.Context, sparkplug.Topic) target.Birth
-}
-
 // findBirths returns a function that has the birth for a message on t by its time, or nil. It takes the births that
 // were published while topics were watched. If there is none, it takes that of a connector.
 func findBirths(r *request, t sparkplug.Topic) func(time.Time) target.Birth {
@@ -31,8 +25,8 @@ func findBirths(r *request, t sparkplug.Topic) func(time.Time) target.Birth {
 		seen, _ = r.backend.Topics.Messages(r.Context(), t.Birth(), "") // without them, aliases have no names
 	}
 	ofConnector := sync.OnceValue(func() target.Birth {
-		if source, ok := r.backend.Connectors.(birthSource); ok && !t.IsBirth() {
-			return source.LatestBirth(r.Context(), t)
+		if tools := r.backend.ConnectorTools; tools != nil && !t.IsBirth() {
+			return tools.LatestBirth(r.Context(), t)
 		}
 		return nil
 	})

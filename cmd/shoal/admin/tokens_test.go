@@ -14,6 +14,7 @@ import (
 
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/sparkplug"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/devices"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
@@ -112,6 +113,7 @@ func (willingConnectors) Resume(context.Context, string) (s connector.Status, er
 func (willingConnectors) Skip(context.Context, connector.Skip) (s connector.Skipped, err error) {
 	return
 }
+func (willingConnectors) LatestBirth(context.Context, sparkplug.Topic) target.Birth { return nil }
 func (willingConnectors) Test(context.Context, string, *target.Message) (t connector.Tested, err error) {
 	return
 }
@@ -171,7 +173,7 @@ func TestRoles(t *testing.T) {
 	s.backend.Problems = &health.Monitor{Gather: func(context.Context) *health.Facts {
 		return &health.Facts{Nodes: []*health.NodeFacts{{HasLease: true}}}
 	}}
-	s.backend.Connectors = willingConnectors{}
+	s.backend.Connectors, s.backend.ConnectorTools = willingConnectors{}, willingConnectors{}
 	s.backend.Users = willingUsers{}
 	url := start(t, s)
 	ask := func(by Token, method, path, body string) int {

@@ -41,7 +41,6 @@ type (
 	Quota          = config.Quota
 	Reloaded       = config.Reloaded
 	Reloader       = config.Reloader
-	Running        = config.Running
 	SCRAM          = config.SCRAM
 	Size           = config.Size
 	UserLimits     = config.UserLimits
@@ -68,8 +67,6 @@ func LoadPartly(fs *pflag.FlagSet, environ []string) (*Config, error) {
 func Loopback(addr string) bool { return config.Loopback(addr) }
 
 func Nearest(name string, known []string) string { return config.Nearest(name, known) }
-
-func NewReloader(c *Config, node Running) *Reloader { return config.NewReloader(c, node) }
 
 func Similar(name string, known []string) string { return config.Similar(name, known) }
 

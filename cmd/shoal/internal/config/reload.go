@@ -1,7 +1,6 @@
 package config
 
 import (
-	"errors"
 	"log/slog"
 	"strings"
 	"sync"
@@ -17,10 +16,6 @@ type Running interface {
 	SetLimits(*Config) error
 	// SetConnectors starts, changes and stops connectors.
 	SetConnectors(*Config) error
-}
-
-// historyKeeper is a Running with histories.
-type historyKeeper interface {
 	// SetHistories adds and changes histories.
 	SetHistories(*Config) error
 }
@@ -32,13 +27,8 @@ type applier struct{ apply func(Running, *Config) error }
 var (
 	applyConnectors = &applier{Running.SetConnectors}
 	applyLimits     = &applier{Running.SetLimits}
-	applyHistories  = &applier{func(n Running, c *Config) error {
-		if keeper, ok := n.(historyKeeper); ok {
-			return keeper.SetHistories(c)
-		}
-		return errors.New("this node has no histories")
-	}}
-	applyLogLevel = &applier{func(n Running, c *Config) error {
+	applyHistories  = &applier{Running.SetHistories}
+	applyLogLevel   = &applier{func(n Running, c *Config) error {
 		n.SetLogLevel(c.LogLevel)
 		return nil
 	}}

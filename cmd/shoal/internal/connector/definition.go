@@ -42,6 +42,10 @@ type Kind interface {
 	// Run works until ctx ends, which it does when s is lost. It handles the failures of the other
 	// system itself. After an error the session is opened again, and the unfinished entries come again.
 	Run(ctx context.Context, s *Session) error
+	// CheckFiles checks the secrets and certificates, without connecting.
+	CheckFiles() error
+	// CopiesRetained reports whether the other system wants the retained messages of the connector's topics.
+	CopiesRetained() bool
 }
 
 // clientOf returns the Client Identifier of a connector's session.

@@ -5,7 +5,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -32,18 +31,6 @@ type Source struct {
 // ClashRemedy says what to do about a connector that both the cluster and a file define.
 func ClashRemedy(name string) string {
 	return "take it out of the files, or delete the cluster's definition with: shoal connector remove " + name
-}
-
-// CheckFiles checks the secrets and certificates of a Kind, without connecting.
-func CheckFiles(k Kind) error {
-	var driver any = k
-	if w, ok := k.(Writing); ok {
-		driver = w.Target
-	}
-	if c, ok := driver.(target.FileChecker); ok {
-		return c.CheckFiles()
-	}
-	return nil
 }
 
 // InFilesOf returns the nodes that answer and have a connector in their files.

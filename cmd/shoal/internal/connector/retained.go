@@ -9,12 +9,7 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// RetainedCopier is a Kind whose other system may want the retained messages of the connector's topics.
-type RetainedCopier interface {
-	CopiesRetained() bool
-}
-
-// queueRetainedOfNewTopics subscribes a RetainedCopier to the topics that the former definition lacks, with their retained
+// queueRetainedOfNewTopics subscribes to the topics that the former definition lacks, if the Kind copies retained
 // messages. The subscription and its replay are one command, so a failover cannot separate them.
 func (s *Session) queueRetainedOfNewTopics(ctx context.Context, former []string) error {
 	var added []*shoalpb.Subscription
@@ -23,7 +18,7 @@ func (s *Session) queueRetainedOfNewTopics(ctx context.Context, former []string)
 			added = append(added, &shoalpb.Subscription{Filter: filter, Qos: 2, NoLocal: true})
 		}
 	}
-	if kind, ok := s.job.Kind.(RetainedCopier); !ok || !kind.CopiesRetained() || len(added) == 0 {
+	if !s.job.Kind.CopiesRetained() || len(added) == 0 {
 		return nil
 	}
 	done := make(chan error, 1)

@@ -17,6 +17,19 @@ import (
 // Writing is the Kind that writes a connector's queue to a target in batches.
 type Writing struct{ target.Target }
 
+var _ Kind = Writing{}
+
+// CheckFiles implements Kind.
+func (k Writing) CheckFiles() error {
+	if c, ok := k.Target.(target.FileChecker); ok {
+		return c.CheckFiles()
+	}
+	return nil
+}
+
+// CopiesRetained implements Kind.
+func (Writing) CopiesRetained() bool { return false }
+
 // Run implements Kind.
 func (k Writing) Run(ctx context.Context, s *Session) error {
 	births, err := loadBirths(ctx, s)

@@ -10,6 +10,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/shoalmq/shoal/broker/access"
+	"github.com/shoalmq/shoal/broker/acl"
 	"github.com/shoalmq/shoal/broker/auth"
 	"github.com/shoalmq/shoal/cmd/shoal/admin"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/agreement"
@@ -67,6 +68,13 @@ func (s *Server) listenerSettings(l *config.Listener) agreement.Area {
 
 // fingerprinted is a method of authentication, or a set of rules, that reads files.
 type fingerprinted interface{ Fingerprint() access.Fingerprint }
+
+var (
+	_ fingerprinted = (*auth.Passwords)(nil)
+	_ fingerprinted = (*auth.SCRAM)(nil)
+	_ fingerprinted = (*auth.JWT)(nil)
+	_ fingerprinted = (*acl.Set)(nil)
+)
 
 // reportAuthentication reports the kinds of the methods, and their files. chain has the opened methods.
 func reportAuthentication(area agreement.Area, prefix, passwordFile string, methods []config.Authentication, chain auth.Chain) {

@@ -161,7 +161,7 @@ func (s *Server) open() (err error) {
 	s.api.Attach(admin.Backend{
 		Health: s.readiness, Agreement: s.questions, Reports: s.node, Placement: s.node, Backups: s.node.Backups, Queues: s.node.Inventory,
 		Sessions: apiSessions{s.node}, Messages: apiMessages{s.node, b.Events}, Topics: s.topics, Traffic: s.questions,
-		Nodes: s.questions, Bans: s.questions, Diagnostics: s.questions, Connectors: s.defined, Histories: s.histories,
+		Nodes: s.questions, Bans: s.questions, Diagnostics: s.questions, Connectors: s.defined, ConnectorTools: s.defined, Histories: s.histories,
 		Users: warningUsers{usersWithSessions{apiUsers{s.users}, apiSessions{s.node}}, s}, Devices: s.devices, Problems: s.health, Losses: s.questions.Losses, MemoryLimit: memory,
 	})
 	return nil

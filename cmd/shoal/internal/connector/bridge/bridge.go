@@ -42,6 +42,8 @@ type bridge struct {
 	network       mqtt.Network
 }
 
+var _ connector.Kind = (*bridge)(nil)
+
 // New returns the bridge that c describes. It reads no file and does not connect.
 func New(c Config) (connector.Kind, error) { return NewVia(c, nil) }
 
@@ -54,7 +56,7 @@ func NewVia(c Config, network mqtt.Network) (connector.Kind, error) {
 	return &bridge{config: c, servers: p.Servers, firstVersion: p.Version, sessionExpiry: p.SessionExpirySeconds, out: p.Out, in: p.In, network: network}, nil
 }
 
-// CopiesRetained implements connector.RetainedCopier. With a clean session, the next connection copies all anyway.
+// CopiesRetained implements connector.Kind. With a clean session, the next connection copies all anyway.
 func (b *bridge) CopiesRetained() bool { return !b.config.NoRetain && !b.config.CleanSession }
 
 // Run implements connector.Kind.

@@ -69,7 +69,7 @@ func TestNoKeyReadsTheDisk(t *testing.T) {
 			forged := &record{name: "c", YAML: strings.Replace(r.YAML, key+": "+config.StoredFile, key+": '"+paths[key]+"'", 1), Certificates: others, secrets: others}
 			loaded, err := service.load(forged)
 			tt.Must(t, err)
-			tt.WantError(t, connector.CheckFiles(loaded.Kind), "its contents are missing")
+			tt.WantError(t, loaded.Kind.CheckFiles(), "its contents are missing")
 		}
 	}
 }

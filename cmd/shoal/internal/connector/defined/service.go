@@ -168,7 +168,7 @@ func (s *Service) prepare(d connector.Draft, old *record) (r *record, c Connecto
 	if err != nil {
 		return nil, c, connector.Invalidf("%w", err)
 	}
-	if err := connector.CheckFiles(c.Kind); err != nil {
+	if err := c.Kind.CheckFiles(); err != nil {
 		return nil, c, connector.Invalidf("connector %s: %s: %w", d.Name, c.KindName, err)
 	}
 	return r, c, nil

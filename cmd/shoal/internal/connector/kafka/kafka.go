@@ -34,6 +34,8 @@ const (
 // cluster is the target. It is immutable.
 type cluster struct{ section.ParsedKafka }
 
+var _ section.Driver = (*cluster)(nil)
+
 // connect returns a client that has reached a broker and logged in.
 func (k *cluster) connect(ctx context.Context, more ...kgo.Opt) (*kgo.Client, error) {
 	options, err := clientOptions(&k.Config)

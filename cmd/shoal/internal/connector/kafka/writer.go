@@ -45,6 +45,12 @@ type writer struct {
 	raiseErr          error
 }
 
+var (
+	_ target.Pinger  = (*writer)(nil)
+	_ target.Partial = (*writer)(nil)
+	_ target.Noticer = (*writer)(nil)
+)
+
 // IsDelivered implements target.Partial. With transactions, the position tells the next writer.
 func (w *writer) IsDelivered(seq uint64) bool {
 	return w.cluster.Config.AtLeastOnce && seq <= w.position

@@ -34,6 +34,8 @@ type Config = section.Postgres
 // database is the target. It is safe for concurrent use.
 type database struct{ section.ParsedPostgres }
 
+var _ section.Driver = (*database)(nil)
+
 // New returns the target that c describes. It reads no file and does not connect.
 func New(c Config) (target.Target, error) {
 	parsed, err := c.Parse()

@@ -30,6 +30,8 @@ type writer struct {
 	conflictClause string
 }
 
+var _ target.Pinger = (*writer)(nil)
+
 func newWriter(d *database, conn *pgconn.PgConn, from target.Source, conflictClause string) *writer {
 	hash := fnv.New64a()
 	fmt.Fprintf(hash, "%q %q", from.Cluster, from.Connector)

@@ -2,12 +2,25 @@
 // configuration needs none. The keys of http are in package webhook, which needs only the standard library's client.
 package section
 
-import "context"
+import (
+	"context"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/field"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
+)
 
 // Checker is the part of connector.Kind that needs no node.
 type Checker interface {
 	// Check connects and reports what would keep the connector from working. It changes nothing.
 	Check(ctx context.Context) error
+}
+
+// Driver is all that a real target must implement. The models of tests implement only target.Target.
+type Driver interface {
+	target.Target
+	target.FileChecker
+	target.Previewer
+	Mapping() *field.Mapping
 }
 
 // Drivers returns the Checker of a *config.Connector, for its method Kind. It is nil in a program without package kinds.

@@ -2,7 +2,7 @@ package target
 
 import "context"
 
-// FileChecker is a Target, or a kind of connector, that can check its secrets and certificates without connecting.
+// FileChecker is a Target that can check its secrets and certificates without connecting.
 type FileChecker interface {
 	CheckFiles() error
 }

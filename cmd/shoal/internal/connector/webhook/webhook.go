@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/field"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/section"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 )
 
@@ -33,6 +34,8 @@ type endpoint struct {
 	// renamesFields: see conflict.go.
 	renamesFields bool
 }
+
+var _ section.Driver = (*endpoint)(nil)
 
 // Check implements target.Target.
 func (e *endpoint) Check(ctx context.Context) error {
@@ -78,6 +81,11 @@ type writer struct {
 	from      target.Source
 	connected time.Time
 }
+
+var (
+	_ target.Pinger  = (*writer)(nil)
+	_ target.Partial = (*writer)(nil)
+)
 
 // Ping implements target.Pinger.
 func (w *writer) Ping(ctx context.Context) error { return w.endpoint.check(ctx, w.client) }

@@ -1,0 +1,22 @@
+package connector
+
+import (
+	"context"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/sparkplug"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
+)
+
+// Tools is what the API needs beyond the released admin.Connectors. It is declared below internal so that it may gain
+// methods. Those of Manager and defined.Service say what each does.
+type Tools interface {
+	Add(context.Context, Draft) (Status, error)
+	Edit(context.Context, Draft) (Status, error)
+	Source(ctx context.Context, name string) (Source, error)
+	Restore(ctx context.Context, name string, data []byte) error
+	Preview(context.Context, Draft, *target.Message) (Tested, error)
+	Test(ctx context.Context, name string, m *target.Message) (Tested, error)
+	Skip(context.Context, Skip) (Skipped, error)
+	Rewind(context.Context, Rewind) (Status, error)
+	LatestBirth(context.Context, sparkplug.Topic) target.Birth
+}
