@@ -23,6 +23,8 @@ type sink struct {
 	done     bool // the checkpoint is written
 }
 
+var _ CheckpointSink = (*sink)(nil)
+
 func (k *sink) ID() string { return snapshotID(k.marker) }
 
 func (k *sink) Checkpoint(write func(Rows) error) error {

@@ -169,6 +169,8 @@ type snapshotReader struct {
 	err      error    // error from making the copy
 }
 
+var _ Snapshot = (*snapshotReader)(nil)
+
 func (c *snapshotReader) Parts() []Part { return c.parts }
 
 func (c *snapshotReader) Read(b []byte) (int, error) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/shoalmq/shoal/cluster/leader"
 	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
 	"github.com/shoalmq/shoal/cluster/task"
@@ -63,12 +64,17 @@ func (n *Groups) Reconfigure(ctx context.Context, req *shoalpb.ReconfigureReques
 	}
 	reply := s.Reply()
 	g.Read(func(m raftgroup.Machine) {
-		if shard, ok := m.(interface{ TailSlots() []uint32 }); ok {
+		if shard, ok := m.(tailKeeper); ok {
 			reply.TailSlots = shard.TailSlots()
 		}
 	})
 	return reply
 }
+
+// tailKeeper is the machine of a shard. That of the directory has no queues.
+type tailKeeper interface{ TailSlots() []uint32 }
+
+var _ tailKeeper = (*leader.Machine)(nil)
 
 // isLeadershipLost reports whether a request failed because this node does not lead the group any more.
 func isLeadershipLost(err error) bool {

@@ -3,6 +3,7 @@ package leader
 import (
 	"sync/atomic"
 
+	"github.com/shoalmq/shoal/cluster/internal/spool"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
 	"github.com/shoalmq/shoal/cluster/shard"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -21,6 +22,9 @@ func Replicas(all *raftgroup.Replicas) (shards []Replica) {
 	}
 	return shards
 }
+
+// A checkpoint of the machine finds these methods of the rows by type assertion.
+var _ spool.Files = storage.SpoolRows(nil)
 
 // Machine is a shard's state. It passes the effects of entries to the shard's lead.
 type Machine struct {

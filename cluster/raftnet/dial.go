@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 
 	"github.com/shoalmq/shoal/cluster/early"
+	"github.com/shoalmq/shoal/cluster/trust"
 )
 
 // dialer dials one node for one class. It looks up the addresses each time.
@@ -150,6 +151,8 @@ type dialledConn struct {
 	net.Conn
 	host string
 }
+
+var _ trust.Hosted = (*dialledConn)(nil)
 
 // Host returns the host that the peer's certificate must name.
 func (c *dialledConn) Host() string { return c.host }
