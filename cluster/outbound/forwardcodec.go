@@ -48,6 +48,9 @@ type ForwardReader struct {
 	rest    []byte             // the fields that are not messages
 }
 
+// The codec of raftnet finds this method by type assertion.
+var _ interface{ UnmarshalVT([]byte) error } = (*ForwardReader)(nil)
+
 // UnmarshalVT is part of the codec's interface.
 func (x *ForwardReader) UnmarshalVT(b []byte) error {
 	r := &x.Request

@@ -45,6 +45,8 @@ type nameGate struct {
 	last   atomic.Pointer[nameState]
 }
 
+var _ broker.LoginGate = (*nameGate)(nil)
+
 // nameState is what one revision of the users says about a name. It is immutable.
 type nameState struct {
 	revision uint64

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/shoalmq/shoal/broker"
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/auth"
 	"github.com/shoalmq/shoal/cluster/directory"
@@ -147,6 +148,8 @@ type proof struct {
 	epoch              uint64
 	last               atomic.Pointer[verdict]
 }
+
+var _ broker.LoginGate = (*proof)(nil)
 
 // verdict says what a proof is worth at one state of the users. It is immutable.
 type verdict struct {
