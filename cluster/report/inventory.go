@@ -45,24 +45,29 @@ func NewInventory(links *link.Links, log *slog.Logger) *Inventory {
 // Session is the session of one Client Identifier.
 type Session struct {
 	Client string `json:"client"`
-	// Node is the node to which the client is connected, "" if it is not.
+	// Node is where the client is connected. It is missing while the client is away.
 	Node string `json:"node,omitempty"`
-	// User and Address are those of the connection: see Inventory.AddConnections.
-	User    string `json:"user,omitempty"`
+	// In lists: the user of the connection. It is missing for an anonymous client.
+	//
+	// Inventory.AddConnections sets it, and Address.
+	User string `json:"user,omitempty"`
+	// In lists: the address of the connection. It is missing if its node does not answer.
 	Address string `json:"address,omitempty"`
-	// Durable sessions outlive their connection, by ExpirySeconds.
-	Durable       bool   `json:"durable"`
+	// Durable: the session outlives its connection.
+	Durable bool `json:"durable"`
+	// ExpirySeconds is the Session Expiry Interval.
 	ExpirySeconds uint32 `json:"expiry_seconds"`
 	// AwaySeconds is how long ago the client disconnected.
 	AwaySeconds uint64 `json:"away_seconds,omitempty"`
-	// The figures below are known for durable sessions only. Queued counts messages that are
-	// not acknowledged, InFlight those of them that may have been sent, Dropped those that
-	// were lost because of the queue's limits, the access rules or their size.
+	// This and the figures below are known for persistent sessions only.
 	Subscriptions uint64 `json:"subscriptions"`
-	Queued        uint64 `json:"queued"`
-	QueuedBytes   uint64 `json:"queued_bytes"`
-	InFlight      uint64 `json:"in_flight"`
-	Dropped       uint64 `json:"dropped"`
+	// Queued: messages that the client has not acknowledged.
+	Queued      uint64 `json:"queued"`
+	QueuedBytes uint64 `json:"queued_bytes"`
+	// InFlight is how many of them may have been sent.
+	InFlight uint64 `json:"in_flight"`
+	// Dropped: messages that were lost because of the queue's limits, the access rules or their size.
+	Dropped uint64 `json:"dropped"`
 
 	boot, conn uint64 // identify the present connection; without one, conn identifies the last connection
 	payer      uint64
@@ -74,20 +79,22 @@ func (s *Session) Payer() uint64 { return s.payer }
 // Register describes a retained message, without its payload.
 type Register struct {
 	Topic string `json:"topic"`
+	// Bytes is what the message takes: topic, payload and properties.
 	Bytes uint64 `json:"bytes"`
 	QoS   uint32 `json:"qos"`
-	// AgeSeconds is how long ago the message was retained. ExpiresSeconds is the rest of its
-	// Message Expiry Interval, nil if it has none.
-	AgeSeconds     uint64  `json:"age_seconds"`
+	// AgeSeconds is how long ago the message was retained.
+	AgeSeconds uint64 `json:"age_seconds"`
+	// ExpiresSeconds is what is left of the Message Expiry Interval.
 	ExpiresSeconds *uint64 `json:"expires_seconds,omitempty"`
 }
 
 // Page is one page of a list.
 type Page[T any] struct {
 	Items []T `json:"items"`
-	// Missing are the shards whose part of the list is missing, because no leader of theirs answers.
+	// Missing are the shards whose part of the list is missing, because they have no leader at the moment. It is left out if there
+	// are none.
 	Missing []string `json:"missing,omitempty"`
-	// Next is the cursor of the next page, "" after the last.
+	// Next is the cursor of the next page. It is missing on the last page.
 	Next string `json:"next,omitempty"`
 }
 

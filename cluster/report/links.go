@@ -2,10 +2,10 @@ package report
 
 // CutLink is a link between two nodes that does not work in one direction.
 type CutLink struct {
-	// From cannot connect to To.
+	// From is the node that cannot connect.
 	From string `json:"from"`
 	To   string `json:"to"`
-	// Via is the node that relays their traffic; "" if From finds no way to To.
+	// Via is the node that relays the traffic. Absent if there is no way through other nodes.
 	Via string `json:"via,omitempty"`
 }
 

@@ -15,11 +15,11 @@ import (
 // Loss says whether a node can be stopped now, in words for an operator.
 type Loss struct {
 	Node string `json:"node"`
-	// Can: the other nodes can do its work, and the cluster is in good order.
+	// Can: the node can be stopped now.
 	Can bool `json:"can"`
-	// Reasons say why not. They are empty if Can is true.
+	// Reasons: why it cannot. Empty if it can.
 	Reasons []string `json:"reasons"`
-	// Effects say what happens if the node stops.
+	// Effects: what happens if it stops.
 	Effects []string `json:"effects"`
 }
 

@@ -17,8 +17,9 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// Overview describes the whole cluster as one node sees it: the contents of the directory, and
-// what every reachable node reports about itself.
+// Overview is the whole cluster.
+//
+// It has the contents of the directory, and what every reachable node reports about itself.
 type Overview struct {
 	ClusterID string   `json:"cluster_id"`
 	Version   uint32   `json:"version"`
@@ -26,36 +27,35 @@ type Overview struct {
 	Shards    []Shard  `json:"shards"`
 	// ReplicaCount is how many replicas each shard has if there are enough nodes.
 	ReplicaCount int `json:"replica_count"`
-	// CanLose is how many more nodes may fail at once, whichever they are. It is -1 if the directory or a
-	// shard has no majority.
+	// CanLose is how many more nodes may fail at once, whichever they are; -1 if the directory or a shard has no majority.
 	CanLose int `json:"can_lose"`
 	// Repairs has the nodes that are down and still have replicas.
 	Repairs []Repair `json:"repairs,omitempty"`
-	// Waiting says what keeps replicas from moving to where they should be, "" if nothing
-	// does.
+	// Waiting says what keeps replicas from moving to where they should be.
 	Waiting string `json:"waiting,omitempty"`
 }
 
-// Member is one node of the cluster.
+// Member is a node of the cluster.
 type Member struct {
 	Node string `json:"node"`
 	Disk string `json:"disk"`
 	Boot uint64 `json:"boot"`
-	// State is up, down or silent. Silent means that the node is up according to the
-	// directory, but did not answer.
-	State string `json:"state"`
-	// Wish is what an operator has asked for: drained, leaving, or "".
-	Wish    string `json:"wish,omitempty"`
+	// silent: the node should be up, but does not answer.
+	State string `json:"state" jsonschema:"enum=up,enum=down,enum=silent"`
+	// Wish says whether an operator has ordered a drain or a removal.
+	Wish    string `json:"wish,omitempty" jsonschema:"enum=drained,enum=leaving"`
 	Build   string `json:"build"`
 	Version uint32 `json:"version"`
 	Ready   bool   `json:"ready"`
-	// Reason says why it is not ready.
+	// Reason says why the node is not ready.
 	Reason string `json:"reason,omitempty"`
-	// Lease and DiskFree (bytes, 0 if unknown) are reported by the node itself.
-	Lease    bool   `json:"lease"`
+	// This and disk_free are reported by the node itself.
+	Lease bool `json:"lease"`
+	// DiskFree: free bytes on the disk; 0 if unknown.
 	DiskFree uint64 `json:"disk_free"`
-	// Leads counts the shards that the node leads, Replicas those placed on it.
-	Leads    int    `json:"leads"`
+	// Leads is how many shards the node leads.
+	Leads int `json:"leads"`
+	// Replicas is how many replicas of shards are placed on it.
 	Replicas int    `json:"replicas"`
 	MQTT     string `json:"mqtt_addr"`
 	Host     string `json:"host,omitempty"`
@@ -63,41 +63,48 @@ type Member struct {
 	HTTP     string `json:"http_addr"`
 	// Listeners are reported by the node itself.
 	Listeners []Listener `json:"listeners,omitempty"`
-	// CutLinks are the links from it that do not work, as it reports them.
+	// CutLinks are the links from this node that do not work.
 	CutLinks []CutLink `json:"cut_links,omitempty"`
-	// Figures are those of Status; nil if the node does not answer.
+	// Figures are the node's statistics of its clients, by the names of the topics below $SYS/broker.
+	//
+	// It is nil if the node does not answer.
 	Figures map[string]float64 `json:"figures,omitempty"`
 }
 
-// Shard is one shard with its replicas.
+// A shard keeps a part of the sessions and retained messages.
 type Shard struct {
-	Shard    string    `json:"shard"`
+	Shard string `json:"shard"`
+	// Leader is the node that leads it, "" for none.
 	Leader   string    `json:"leader"`
 	Replicas []Replica `json:"replicas"`
-	// Slots is how many of the 1,024 slots of Client Identifiers the shard has.
+	// Its share of all clients: how many of the 1,024 slots it has.
 	Slots int `json:"slots"`
-	// The figures below are the leader's: see GroupStatus.
-	Sessions      int    `json:"sessions"`
-	Subscriptions int    `json:"subscriptions"`
-	Shared        int    `json:"shared_subscriptions"`
-	Queued        int    `json:"queued"`
-	Dropped       uint64 `json:"dropped"`
-	Retained      int    `json:"retained"`
-	Outbox        int    `json:"outbox"`
-	Bytes         int    `json:"bytes"`
+	// This and the figures below are the leader's: see GroupStatus.
+	Sessions int `json:"sessions"`
+	// Subscriptions are the subscriptions of persistent sessions.
+	Subscriptions int `json:"subscriptions"`
+	// Shared is how many of these are Shared Subscriptions.
+	Shared int `json:"shared_subscriptions"`
+	Queued int `json:"queued"`
+	// Dropped: messages for which queues of persistent sessions had no room, since the cluster was created.
+	Dropped  uint64 `json:"dropped"`
+	Retained int    `json:"retained"`
+	Outbox   int    `json:"outbox"`
+	// Bytes is the size of the retained messages and of those in queues.
+	Bytes int `json:"bytes"`
 }
 
-// Replica is one replica of a shard, as its node reports it.
+// Replica is a copy of a shard on one node.
 type Replica struct {
 	Node string `json:"node"`
 	Disk string `json:"disk"`
-	// State is leader, follower, another state of raft, or unknown.
+	// leader, follower, another state of raft, or unknown.
 	State string `json:"state"`
-	// Change is joining or leaving while the replica is being moved.
-	Change string `json:"change,omitempty"`
-	// Behind is how many entries it lacks that the leader has applied.
+	// Change: set while the replica is being moved.
+	Change string `json:"change,omitempty" jsonschema:"enum=joining,enum=leaving"`
+	// Behind is how many log entries it lags behind the leader.
 	Behind uint64 `json:"behind"`
-	// Copy is set while it fetches the files of long queues.
+	// Copy: present while it fetches the files of long queues.
 	Copy *CopyProgress `json:"copy,omitempty"`
 }
 

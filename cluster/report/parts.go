@@ -12,13 +12,15 @@ import (
 
 // CopyProgress says how far a replica has copied the files of long queues. The totals change with the queues.
 type CopyProgress struct {
+	// From is the node from which a replica copies the files of long queues.
 	From      string `json:"from"`
 	Files     int    `json:"files"`
 	FilesDone int    `json:"files_done"`
 	Bytes     uint64 `json:"bytes"`
 	BytesDone uint64 `json:"bytes_done"`
-	Seconds   uint64 `json:"seconds"`
-	// Error says why the copy waits.
+	// Seconds is how long the copy has taken so far.
+	Seconds uint64 `json:"seconds"`
+	// Error says why it waits.
 	Error string `json:"error,omitempty"`
 }
 

@@ -15,14 +15,14 @@ import (
 	"github.com/shoalmq/shoal/cluster/routing"
 )
 
-// Repair says what becomes of the replicas of a node that is down.
+// Repair is the state of the repair of a down node's replicas.
 type Repair struct {
 	Node string `json:"node"`
-	// Shards are those that still have a replica on the node.
+	// Shards are the shards that still have a replica on the node.
 	Shards []string `json:"shards"`
-	// State is waiting (for repair-after), running, blocked, or off.
-	State string `json:"state"`
-	// StartsIn is how many seconds it still waits.
+	// waiting: the node has not been down for repair-after yet.
+	State string `json:"state" jsonschema:"enum=waiting,enum=running,enum=blocked,enum=off"`
+	// StartsIn is how long it still waits.
 	StartsIn int `json:"starts_in_seconds,omitempty"`
 	// Reason says why it is blocked.
 	Reason string `json:"reason,omitempty"`

@@ -13,27 +13,28 @@ import (
 	"github.com/shoalmq/shoal/cluster/shard/body"
 )
 
-// Status describes this node, and the cluster as this node sees it, for operators and their
-// tools.
+// Status is what one node knows of itself and its cluster.
 type Status struct {
-	Node      string `json:"node"`
-	Disk      string `json:"disk"`
+	Node string `json:"node"`
+	// Disk: identifies the node's data directory.
+	Disk string `json:"disk"`
+	// Boot: increases with each start of the node.
 	Boot      uint64 `json:"boot"`
 	ClusterID string `json:"cluster_id"`
-	Version   uint32 `json:"version"`
-	Build     string `json:"build"`
-	Ready     bool   `json:"ready"`
+	// Version is the version of the cluster: what all nodes support.
+	Version uint32 `json:"version"`
+	Build   string `json:"build"`
+	// Ready: clients can be served.
+	Ready bool `json:"ready"`
 	// Reason says why the node is not ready.
 	Reason string `json:"reason,omitempty"`
-	// Lease says whether the node holds a lease from the directory's leader.
+	// Lease: the node has a lease, which permits it to serve clients.
 	Lease bool `json:"lease"`
-	// DiskFree is the free space of the data directory's file system in bytes, 0
-	// if it is unknown.
+	// DiskFree: free bytes on the disk; 0 if unknown.
 	DiskFree uint64 `json:"disk_free"`
-	// Listeners are those of this node for clients.
+	// Listeners are the listeners of this node for clients.
 	Listeners []Listener `json:"listeners,omitempty"`
-	// Figures are what the node counts of its clients, by the names of their topics below
-	// $SYS/broker.
+	// Figures are the node's statistics of its clients, by the names of the topics below $SYS/broker.
 	Figures map[string]float64 `json:"figures,omitempty"`
 	Nodes   []NodeStatus       `json:"nodes"`
 	Groups  []GroupStatus      `json:"groups"`
@@ -41,40 +42,42 @@ type Status struct {
 	Placement []PlacementStatus `json:"placement"`
 	// ReplicaCount is how many replicas each shard has if there are enough nodes.
 	ReplicaCount int `json:"replica_count"`
-	// Voters are the servers, "node/disk", that vote in the directory.
+	// Voters are the servers, node/disk, that vote in the directory.
 	Voters []string `json:"voters,omitempty"`
 	// Repairs has the nodes that are down and still have replicas.
 	Repairs []Repair `json:"repairs,omitempty"`
-	// Slow names what has kept others waiting for more than a second, as this node sees it.
+	// Slow: nodes and shards that have delayed others for more than a second.
 	Slow []string `json:"slow,omitempty"`
 	// CutLinks are the links from this node that do not work.
 	CutLinks []CutLink `json:"cut_links,omitempty"`
-	// Waiting says what keeps replicas from moving to where they should be. Only the
-	// directory's leader sets it.
+	// Waiting says what keeps replicas from moving to where they should be.
+	//
+	// Only the directory's leader sets it.
 	Waiting string `json:"waiting,omitempty"`
 }
 
 // Listener is an address at which clients connect to a node.
 type Listener struct {
 	Name string `json:"name"`
-	// Addr is host:port, or unix: followed by a path.
+	// host:port, or unix: followed by a path.
 	Addr string `json:"addr"`
-	// Protocol is mqtt, or ws for MQTT over WebSocket.
-	Protocol string `json:"protocol"`
+	// mqtt, or ws for MQTT over WebSocket.
+	Protocol string `json:"protocol" jsonschema:"enum=mqtt,enum=ws"`
 	TLS      bool   `json:"tls"`
 	// AllowAnonymous: clients need no authentication there.
 	AllowAnonymous bool `json:"allow_anonymous"`
 }
 
-// PlacementStatus is the placement of one shard.
+// PlacementStatus says where the replicas of a shard should be.
 type PlacementStatus struct {
 	Group string `json:"group"`
-	// Replicas are "node/disk", the preferred leader first.
+	// node/disk, the preferred leader first.
 	Replicas []string `json:"replicas"`
-	// Version counts changes; 1 is the placement with which the cluster was created.
+	// It counts changes; 1 is the placement with which the cluster was created.
 	Version uint64 `json:"version"`
-	// Joining is the replica that is being added, Leaving the one that is being removed.
+	// Joining is the replica that is being added.
 	Joining string `json:"joining,omitempty"`
+	// Leaving is the replica that is being removed.
 	Leaving string `json:"leaving,omitempty"`
 	// Slots is how many of the 1,024 slots of Client Identifiers the shard has.
 	Slots int `json:"slots"`
@@ -88,10 +91,11 @@ type NodeStatus struct {
 	Up   bool   `json:"up"`
 	// DownSeconds is how long it has been down, not counting times in which the cluster did not work.
 	DownSeconds int `json:"down_seconds,omitempty"`
-	// Drained and Leaving are what an operator has asked for.
+	// Drained means that an operator has asked to drain it.
 	Drained bool `json:"drained,omitempty"`
+	// It is being removed.
 	Leaving bool `json:"leaving,omitempty"`
-	// Build and Version are those of its latest process.
+	// This and version are those of its latest process.
 	Build   string `json:"build"`
 	Version uint32 `json:"version"`
 	RPC     string `json:"rpc_addr"`
@@ -101,31 +105,38 @@ type NodeStatus struct {
 	Zone    string `json:"zone,omitempty"`
 }
 
-// GroupStatus describes this node's replica of one raft group.
+// GroupStatus is a node's replica of a raft group: of a shard, or of the directory.
 type GroupStatus struct {
-	Group    string   `json:"group"`
-	State    string   `json:"state"`
-	Leader   string   `json:"leader"`
-	Term     uint64   `json:"term"`
+	Group string `json:"group"`
+	// State: Leader, Follower, or another state of raft.
+	State  string `json:"state"`
+	Leader string `json:"leader"`
+	Term   uint64 `json:"term"`
+	// Applied is the index of the last log entry that was applied.
 	Applied  uint64   `json:"applied"`
 	Replicas []string `json:"replicas"`
-	// The figures below are set for shards only. Subscriptions, Shared (some of them), Queued and
-	// Dropped are those of durable sessions. Dropped counts messages for which a queue had no
-	// room. Bytes is the size of all messages that the shard has.
-	Sessions      int    `json:"sessions"`
-	Subscriptions int    `json:"subscriptions"`
-	Shared        int    `json:"shared_subscriptions"`
-	Queued        int    `json:"queued"`
-	Dropped       uint64 `json:"dropped"`
-	Retained      int    `json:"retained"`
-	Outbox        int    `json:"outbox"`
-	Bytes         int    `json:"bytes"`
+	// The figures from here to bytes are set for shards only.
+	Sessions int `json:"sessions"`
+	// Subscriptions are the subscriptions of persistent sessions.
+	Subscriptions int `json:"subscriptions"`
+	// Shared is how many of these are Shared Subscriptions.
+	Shared int `json:"shared_subscriptions"`
+	// Queued is the number of messages in the queues of persistent sessions.
+	Queued int `json:"queued"`
+	// Dropped: messages for which queues of persistent sessions had no room, since the cluster was created.
+	Dropped  uint64 `json:"dropped"`
+	Retained int    `json:"retained"`
+	// Outbox: messages that still have to be sent to other shards or nodes.
+	Outbox int `json:"outbox"`
+	// Bytes is the size of the retained messages and of those in queues.
+	Bytes int `json:"bytes"`
 	// FileBytes is how much of its state file is in use.
 	FileBytes uint64 `json:"file_bytes"`
-	// BacklogBytes is the size of the files of its long queues. Copy is set while it fetches them.
-	BacklogBytes uint64        `json:"backlog_bytes,omitempty"`
-	Copy         *CopyProgress `json:"copy,omitempty"`
-	// AwaitedFiles counts those that are damaged or missing here, and that another replica may have.
+	// BacklogBytes is the size of the files of its long queues.
+	BacklogBytes uint64 `json:"backlog_bytes,omitempty"`
+	// Copy: present while it fetches the files of long queues.
+	Copy *CopyProgress `json:"copy,omitempty"`
+	// AwaitedFiles is how many of these files are damaged or missing here, and may be intact on another replica.
 	AwaitedFiles int `json:"awaited_files,omitempty"`
 }
 
@@ -210,9 +221,9 @@ func suffrage(s raft.ServerSuffrage) string {
 	return "non-voter"
 }
 
-// GroupDigest is a hash of one replica's complete state at one index. Replicas of a group that
-// have applied the same index must have the same digest. A difference means that their states
-// have diverged.
+// GroupDigest is a hash of the state of one replica. Replicas that have applied the same index have the same hash.
+//
+// A difference means that their states have diverged.
 type GroupDigest struct {
 	Group   string `json:"group"`
 	Applied uint64 `json:"applied"`

@@ -23,14 +23,16 @@ type Subscription struct {
 	Client string `json:"client"`
 	Filter string `json:"filter"`
 	QoS    uint32 `json:"qos"`
-	// NoLocal, RetainAsPublished and RetainHandling are options of MQTT 5. Identifier is the
-	// Subscription Identifier, 0 if there is none.
-	NoLocal           bool   `json:"no_local"`
-	RetainAsPublished bool   `json:"retain_as_published"`
-	RetainHandling    uint32 `json:"retain_handling"`
-	Identifier        uint32 `json:"identifier,omitempty"`
-	// History is the history that it reads, if any, and HistoryFilter selects topics there, if it has exactly one.
-	History       string `json:"history,omitempty"`
+	// This, retain_as_published and retain_handling are options of MQTT 5.
+	NoLocal           bool `json:"no_local"`
+	RetainAsPublished bool `json:"retain_as_published"`
+	// 0: the client gets the retained messages, 1: only if the subscription is new, 2: it gets none.
+	RetainHandling uint32 `json:"retain_handling"`
+	// Identifier is the Subscription Identifier.
+	Identifier uint32 `json:"identifier,omitempty"`
+	// History is the history that it reads, if any.
+	History string `json:"history,omitempty"`
+	// HistoryFilter is the Topic Filter that selects messages there, if it has exactly one.
 	HistoryFilter string `json:"history_filter,omitempty"`
 }
 
@@ -47,35 +49,39 @@ type SubscriptionQuery struct {
 	Limit int
 }
 
-// SessionDetails is what the cluster knows of one session.
+// SessionDetails is one session, and what the node of its connection knows.
 type SessionDetails struct {
 	Session
-	// Shard keeps the session.
+	// Shard is the shard that keeps the session.
 	Shard string `json:"shard"`
 	// ReceiveMaximum is how many messages the client takes at a time.
 	ReceiveMaximum uint32 `json:"receive_maximum"`
-	// FullInSeconds is the time until the queue reaches a limit: 0 if it has, and nil if it does not fill up.
+	// FullInSeconds is the time until the queue reaches a limit, 0 if it has. It is missing unless the queue fills up.
 	FullInSeconds *uint64 `json:"full_in_seconds,omitempty"`
-	// MaxQueued and MaxQueuedBytes limit the queue. QueueOverflow says which message is
-	// dropped when it is full: drop-oldest, drop-new, reject, which tells the publisher, or none: block.
+	// 2^53 - 1 if only the disks limit the queue. So is max_queued_bytes.
 	MaxQueued      uint64 `json:"max_queued_messages"`
 	MaxQueuedBytes uint64 `json:"max_queued_bytes"`
-	QueueOverflow  string `json:"queue_overflow"`
-	// Connection is nil if the client is not connected.
+	// QueueOverflow is what happens when the queue is full.
+	//
+	// reject tells the publisher, and block drops no message.
+	QueueOverflow string `json:"queue_overflow" jsonschema:"enum=drop-oldest,enum=drop-new,enum=reject,enum=block"`
+	// Connection is missing if the client is not connected.
 	Connection *Connection `json:"connection,omitempty"`
-	// Filters are the subscriptions, ascending by Topic Filter.
+	// Filters: all subscriptions of the session.
+	//
+	// They ascend by Topic Filter.
 	Filters []Subscription `json:"filters"`
 }
 
 // Connection is what the node of a connection knows of its client.
 type Connection struct {
-	// User is the authenticated user, "" for an anonymous client.
+	// User is the authenticated user. It is missing for an anonymous client.
 	User     string `json:"user,omitempty"`
 	Address  string `json:"address,omitempty"`
 	Listener string `json:"listener,omitempty"`
 	// Protocol is the version in CONNECT: 3 for MQTT 3.1, 4 for 3.1.1, 5.
-	Protocol uint32 `json:"protocol,omitempty"`
-	// Unknown says why nothing else is known, for example that the node does not answer.
+	Protocol uint32 `json:"protocol,omitempty" jsonschema:"enum=3,enum=4,enum=5"`
+	// Unknown says why the other fields are missing.
 	Unknown string `json:"unknown,omitempty"`
 }
 

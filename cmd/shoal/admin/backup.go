@@ -29,8 +29,11 @@ type Backups interface {
 // request only asks for the state of the shard.
 type Restore struct {
 	Shard uint32 `json:"shard"`
-	Part  []byte `json:"part,omitempty"`
-	// Users is an encoded shoalpb.BackupUsers. With it, Shard and Part are ignored.
+	// Part: without a part, the request only asks for the state of the shard.
+	Part []byte `json:"part,omitempty"`
+	// Users and rules of a backup. With them, shard and part are ignored.
+	//
+	// It is an encoded shoalpb.BackupUsers.
 	Users []byte `json:"users,omitempty"`
 }
 
@@ -38,10 +41,11 @@ type Restore struct {
 type Restored struct {
 	// Refused says why the shard does not accept the backup.
 	Refused string `json:"refused,omitempty"`
-	// Outbox is the number of messages and subscriptions that the shard has not passed on yet.
+	// Outbox is how many messages and subscriptions the shard has not passed on yet.
 	Outbox uint64 `json:"outbox"`
-	// Left means that the same request must be repeated. Loaded means that the shard has all of the backup.
-	Left   bool `json:"left"`
+	// Left says whether the same request has to be repeated.
+	Left bool `json:"left"`
+	// Loaded says whether the shard has all of the backup.
 	Loaded bool `json:"loaded"`
 	// TailRecords is how many messages the shard has of the long queue that the part continues.
 	TailRecords uint64 `json:"tail_records,omitempty"`
@@ -49,9 +53,9 @@ type Restored struct {
 
 // Slots says how a cluster divides sessions and retained messages among its shards.
 type Slots struct {
-	// Slots has the number of the shard of each slot of Client Identifiers, Retained that of each slot
-	// of topics.
-	Slots    []uint32 `json:"slots"`
+	// Slots has the number of the shard of each slot of Client Identifiers.
+	Slots []uint32 `json:"slots"`
+	// Retained has the number of the shard of each slot of topics, for retained messages.
 	Retained []uint32 `json:"retained"`
 	// WallMs is the time by the clocks of most nodes, in milliseconds since 1970.
 	WallMs int64 `json:"wall_ms,omitempty"`

@@ -13,22 +13,23 @@ import (
 	"github.com/shoalmq/shoal/cluster"
 )
 
-// Ban is a ban on one node, which the node has set itself, or one by an operator on all nodes.
+// Ban is a ban by an operator on all nodes, or one that a node has set itself.
 type Ban struct {
-	// Node is "" for a ban by an operator.
+	// Node is the node that has set the ban, and applies it. It is missing if an operator has.
 	Node string `json:"node,omitempty"`
-	// Limit is the limit that was exceeded: address_rate, failed_logins or flapping. It is
-	// ByOperator for a ban by an operator.
-	Limit string `json:"limit"`
-	// Address is an address or a range. If a node has set Client, only this client of User is
-	// banned there. An operator bans one of the three.
+	// Limit is the limit that was exceeded, or operator.
+	Limit string `json:"limit" jsonschema:"enum=operator,enum=address_rate,enum=failed_logins,enum=flapping"`
+	// Address is an address or a range. If a node has set client, it has banned only this client there.
 	Address string `json:"address,omitempty"`
 	Client  string `json:"client,omitempty"`
 	User    string `json:"user,omitempty"`
-	// Reason is what the operator gave, By the name of the operator's token.
+	// Reason is what the operator gave. Clients do not see it.
 	Reason string `json:"reason,omitempty"`
-	By     string `json:"by,omitempty"`
-	// EndsSeconds is the time until the ban ends, at least 1; 0 if it does not end by itself.
+	// By is the name of the operator's token.
+	By string `json:"by,omitempty"`
+	// EndsSeconds is the time until the ban ends. It is missing if the ban does not end by itself.
+	//
+	// Otherwise it is at least 1.
 	EndsSeconds uint64 `json:"ends_seconds,omitempty"`
 }
 
@@ -43,16 +44,18 @@ func (b *Ban) Compare(c *Ban) int {
 	)
 }
 
-// NewBan is the body of a request to ban clients on all nodes. One of Client, User and Address
-// is set.
+// NewBan: requires exactly one of client, user and address.
+//
+// It is the body of a request to ban clients on all nodes.
 type NewBan struct {
+	// Client is a Client Identifier.
 	Client string `json:"client,omitempty"`
 	User   string `json:"user,omitempty"`
-	// Address is an address, or a range such as 192.0.2.0/24.
+	// Address is an address, or a range such as 192.0.2.0/24. IPv4 ranges have /8 or more bits, IPv6 ranges /16.
 	Address string `json:"address,omitempty"`
-	// Seconds is how long the ban lasts; 0 if it does not end by itself.
+	// Seconds is how long the ban lasts. If it is missing, the ban does not end by itself.
 	Seconds uint64 `json:"seconds,omitempty"`
-	Reason  string `json:"reason,omitempty"`
+	Reason  string `json:"reason,omitempty" jsonschema:"maxLength=256"`
 }
 
 const (

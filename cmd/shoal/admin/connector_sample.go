@@ -14,18 +14,20 @@ import (
 
 // ConnectorSample is the body of a request to test a connector: a message that is not published.
 type ConnectorSample struct {
-	Name          string            `json:"name"`
-	Topic         string            `json:"topic"`
-	Payload       string            `json:"payload,omitempty"`
+	// Name is the connector.
+	Name    string `json:"name"`
+	Topic   string `json:"topic"`
+	Payload string `json:"payload,omitempty"`
+	// PayloadBase64: instead of payload.
 	PayloadBase64 []byte            `json:"payload_base64,omitempty"`
 	Client        string            `json:"client,omitempty"`
 	User          string            `json:"user,omitempty"`
 	QoS           uint8             `json:"qos,omitempty"`
 	Retain        bool              `json:"retain,omitempty"`
 	Properties    topics.Properties `json:"properties,omitzero"`
-	// Birth is the payload of the Sparkplug birth that names its aliases.
+	// Birth is the Sparkplug birth that names the aliases; the one that the cluster knows if missing.
 	Birth []byte `json:"birth_base64,omitempty"`
-	// YAML and Files are a definition to test instead of the one in force. They need the role Admin.
+	// YAML: with files, a definition to test as in ConnectorDraft. Both need the role admin.
 	YAML  string            `json:"yaml,omitempty"`
 	Files map[string]string `json:"files,omitempty"`
 }

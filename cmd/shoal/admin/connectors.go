@@ -30,7 +30,7 @@ type ConnectorName struct {
 // ConnectorRemoval is the body of a request to remove a connector.
 type ConnectorRemoval struct {
 	Name string `json:"name"`
-	// Force removes it although it has messages.
+	// Force: delete its messages, too.
 	Force bool `json:"force,omitempty"`
 }
 

@@ -8,17 +8,18 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/losses"
 )
 
-// Drop counts the messages that a node or a shard has lost for one reason.
+// Drop has the messages that a node or a shard has lost for one reason.
 type Drop struct {
-	// Node is the node that counted the losses. A shard's leader reports for the shard.
+	// Node is the node that has counted them. A shard's leader reports for the shard.
 	Node string `json:"node"`
-	// Where is "client" for messages to clients of the node, "cluster" for messages between nodes, or
-	// the name of a shard. docs/monitoring.md has the reasons of each.
+	// client: on the way to a client of the node; cluster: between nodes; or the name of a shard.
+	//
+	// docs/monitoring.md has the reasons of each.
 	Where  string `json:"where"`
 	Reason string `json:"reason"`
 	// Messages are counted since the node's process began, and in shards for ever.
 	Messages uint64 `json:"messages"`
-	// LastHour is how many of them were lost in the last hour.
+	// LastHour has the messages lost in the last hour.
 	LastHour uint64 `json:"last_hour"`
 }
 

@@ -6,15 +6,14 @@ import (
 	"github.com/shoalmq/shoal/cluster"
 )
 
-// Ended is a connection that ended or was refused. Repeats of the same event for one client are
-// merged into one entry.
+// Ended is a connection that ended or was refused. Repeats for one client are merged into one entry.
 type Ended struct {
-	// Time is when it last happened.
+	// Time is when it happened, the last time.
 	Time   time.Time `json:"time"`
 	Node   string    `json:"node"`
 	Client string    `json:"client,omitempty"`
 	User   string    `json:"user,omitempty"`
-	// Address is that of the client, with its port.
+	// Address is the address of the client, with its port.
 	Address string `json:"address,omitempty"`
 	// Times is how often it happened.
 	Times uint64 `json:"times"`

@@ -10,22 +10,29 @@ import (
 	"github.com/shoalmq/shoal/cluster"
 )
 
-// Latency says how long something took on a node since its process began. It is a histogram.
+// Latency is a histogram of how long something took on a node.
+//
+// It counts from the start of the node's process.
 type Latency struct {
 	Node string `json:"node"`
-	// Of says what was measured: "acknowledge" for published messages, "deliver" for messages that
-	// waited for their subscriber, "commit" for raft entries, and "disk" for writes to the raft log.
+	// acknowledge: from a PUBLISH with QoS 1 or 2 to its acknowledgement; deliver: how long such messages waited for a connected
+	// subscriber; commit: from the proposal of a raft entry until it was applied, on leaders; disk: a write to the raft log, fsync
+	// included.
 	Of string `json:"of"`
-	// Count is how often it was measured, Seconds the sum.
-	Count   uint64   `json:"count"`
-	Seconds float64  `json:"seconds"`
+	// Count is the number of measurements.
+	Count uint64 `json:"count"`
+	// Seconds is the sum of all measurements, in seconds.
+	Seconds float64 `json:"seconds"`
+	// Buckets: in ascending order.
 	Buckets []Bucket `json:"buckets"`
 }
 
-// Bucket counts the measurements of at most UpTo seconds.
+// Bucket has the number of measurements up to a time.
 type Bucket struct {
-	UpTo  float64 `json:"up_to"`
-	Count uint64  `json:"count"`
+	// UpTo is a time in seconds.
+	UpTo float64 `json:"up_to"`
+	// Count is the number of measurements up to this time.
+	Count uint64 `json:"count"`
 }
 
 func latencies(r *request) (cluster.Page[Latency], error) {
@@ -36,13 +43,14 @@ func latencies(r *request) (cluster.Page[Latency], error) {
 // LogLevel is the body of a request to change what nodes log, until they read their
 // configuration again.
 type LogLevel struct {
-	Level string `json:"level"`
-	// Node is the node to change; all nodes if it is empty.
+	Level string `json:"level" jsonschema:"enum=debug,enum=info,enum=warn,enum=error"`
+	// Node is the node to change. Without it, all nodes that answer change.
 	Node string `json:"node,omitempty"`
 }
 
-// Changed lists the nodes that a request has changed.
+// Changed has the nodes that a request has changed.
 type Changed struct {
+	// Nodes are the nodes that have changed.
 	Nodes []string `json:"nodes"`
 }
 

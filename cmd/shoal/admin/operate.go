@@ -15,16 +15,18 @@ var operations = []string{"drain", "undrain", "remove", "rebalance", "shards", "
 
 // Operation is the body of a request to change the cluster.
 type Operation struct {
+	// Node: for drain, undrain and remove.
 	Node string `json:"node,omitempty"`
-	// Force skips checks that only protect from mistakes.
+	// Force: skip checks that only protect from mistakes.
 	Force bool `json:"force,omitempty"`
-	// Shards is how many shards the cluster is to have.
+	// Shards is how many shards the cluster is to have: for shards only.
 	Shards uint32 `json:"shards,omitempty"`
-	// Replicas is how many replicas each shard is to have.
+	// Replicas is how many replicas each shard is to have, 3 or 5: for replicas only.
 	Replicas uint32 `json:"replicas,omitempty"`
-	// Clients is for rebalance: MoveClients moves clients, too, and StopClients only ends that.
-	Clients string `json:"clients,omitempty"`
-	// Rate is how many clients may be disconnected per second; 0 means as configured.
+	// For rebalance: move disconnects clients of the nodes that have most, so that they connect to others; stop ends
+	// that, and changes nothing else. Without it, clients stay where they are.
+	Clients string `json:"clients,omitempty" jsonschema:"enum=move,enum=stop"`
+	// Rate is how many clients the whole cluster may disconnect per second; as configured if it is missing.
 	Rate int `json:"rate,omitempty"`
 }
 

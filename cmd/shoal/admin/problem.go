@@ -5,11 +5,12 @@ import (
 	"net/http"
 )
 
-// Problem is the body of every error of the API (RFC 9457).
+// Problem: every error has this form (RFC 9457).
 type Problem struct {
+	// Title is the HTTP status in words.
 	Title  string `json:"title"`
 	Status int    `json:"status"`
-	// Detail explains to the user what is wrong.
+	// Detail is what is wrong, and what to do.
 	Detail string `json:"detail"`
 }
 

@@ -7,14 +7,16 @@ import (
 	"github.com/shoalmq/shoal/broker/topic"
 )
 
-// Publish is the body of a request to publish a message.
+// Publish is a message. It has either payload or payload_base64, or neither for an empty payload.
 type Publish struct {
+	// Topic is the Topic Name.
 	Topic string `json:"topic"`
-	// Payload is text, PayloadBase64 any bytes. At most one of them is set.
-	Payload       string `json:"payload,omitempty"`
+	// Payload is the payload as text.
+	Payload string `json:"payload,omitempty"`
+	// PayloadBase64 is the payload as base64.
 	PayloadBase64 []byte `json:"payload_base64,omitempty"`
 	// QoS is 1 if it is missing, so that the answer means that the message is stored.
-	QoS    *uint8 `json:"qos,omitempty"`
+	QoS    *uint8 `json:"qos,omitempty" jsonschema:"enum=0,enum=1,enum=2,default=1"`
 	Retain bool   `json:"retain,omitempty"`
 }
 
@@ -26,7 +28,7 @@ type Message struct {
 	Retain  bool
 }
 
-// Published is the answer to a Publish.
+// Published is the answer to a request to publish.
 type Published struct {
 	Topic string `json:"topic"`
 	// Bytes is the size of the payload.

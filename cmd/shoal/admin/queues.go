@@ -27,59 +27,71 @@ const (
 
 // QueuePage has some messages of a queue, in the order of delivery.
 type QueuePage struct {
-	// Queued counts all messages of the queue, OnDisk those that take no memory.
-	Queued uint64          `json:"queued"`
+	// Queued: all messages of the queue.
+	Queued uint64 `json:"queued"`
+	// OnDisk: those of them that are only on disk.
 	OnDisk uint64          `json:"on_disk"`
 	Items  []QueuedMessage `json:"items"`
 	// Missing has the messages that no replica can read.
 	Missing []QueueRange `json:"missing_messages,omitempty"`
-	Next    string       `json:"next,omitempty"`
+	// Next is the cursor of the next page.
+	Next string `json:"next,omitempty"`
 }
 
 // QueuedMessage is a message in a queue.
 type QueuedMessage struct {
-	QueuedAt  time.Time `json:"queued_at"`
-	Topic     string    `json:"topic"`
-	Publisher string    `json:"publisher,omitempty"`
-	// QoS and Retain are those of the delivery. Share is the Shared Subscription through which it came.
+	QueuedAt time.Time `json:"queued_at"`
+	Topic    string    `json:"topic"`
+	// Publisher is a Client Identifier.
+	Publisher string `json:"publisher,omitempty"`
+	// QoS is the QoS of the delivery.
 	QoS    uint32 `json:"qos"`
 	Retain bool   `json:"retain,omitempty"`
-	Share  string `json:"share,omitempty"`
+	// Share is the Shared Subscription through which it came.
+	Share string `json:"share,omitempty"`
 	// InFlight: it may have been sent, and is not acknowledged.
 	InFlight bool `json:"in_flight,omitempty"`
 	OnDisk   bool `json:"on_disk,omitempty"`
-	// Bytes is the size of the whole payload. Its beginning is in Payload if it is UTF-8.
-	Bytes         uint64            `json:"bytes"`
-	Payload       string            `json:"payload,omitempty"`
-	PayloadBase64 []byte            `json:"payload_base64,omitempty"`
-	Truncated     bool              `json:"truncated,omitempty"`
-	Properties    topics.Properties `json:"properties,omitzero"`
+	// Bytes is the size of the whole payload.
+	Bytes uint64 `json:"bytes"`
+	// Payload is the payload, if it is UTF-8.
+	Payload string `json:"payload,omitempty"`
+	// PayloadBase64 is the payload, if it is not UTF-8.
+	PayloadBase64 []byte `json:"payload_base64,omitempty"`
+	// Truncated means that the payload is longer than payload_bytes.
+	Truncated  bool              `json:"truncated,omitempty"`
+	Properties topics.Properties `json:"properties,omitzero"`
 }
 
-// QueueRange counts messages, and says when the first and the last of them were queued.
+// QueueRange is a number of messages, with the times at which the first and the last of them were queued.
 type QueueRange struct {
-	Messages uint64    `json:"messages"`
-	From     time.Time `json:"from,omitzero"`
-	To       time.Time `json:"to,omitzero"`
+	Messages uint64 `json:"messages"`
+	// From is when the first of them was queued.
+	From time.Time `json:"from,omitzero"`
+	// To is when the last of them was queued.
+	To time.Time `json:"to,omitzero"`
 }
 
 // QueueSelection is the body of a request to skip the missing messages of a queue.
 type QueueSelection struct {
-	Client    string `json:"client,omitempty"`
+	Client string `json:"client,omitempty"`
+	// Connector: instead of client.
 	Connector string `json:"connector,omitempty"`
-	// DryRun only asks what would be removed.
+	// DryRun: only say what would be deleted.
 	DryRun bool `json:"dry_run,omitempty"`
 }
 
 // QueueCut is the body of a request to remove the old messages of a queue.
 type QueueCut struct {
 	QueueSelection
+	// OlderThan is a time, such as 24h; 0s for all messages.
 	OlderThan string `json:"older_than"`
 }
 
 // QueueRemoval says what has left a queue, or would in a dry run.
 type QueueRemoval struct {
 	QueueRange
+	// Left is how many messages stay in the queue.
 	Left   uint64 `json:"left"`
 	DryRun bool   `json:"dry_run"`
 }

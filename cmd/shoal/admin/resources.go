@@ -9,7 +9,7 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
 )
 
-// NodeListener is a listener of one node.
+// NodeListener is a listener, and the node that has it.
 type NodeListener struct {
 	Node string `json:"node"`
 	cluster.Listener
@@ -34,10 +34,10 @@ func listeners(r *request) (cluster.Page[NodeListener], error) {
 	return cluster.Page[NodeListener]{Items: list}, nil
 }
 
-// Configuration is the effective configuration of a node.
+// Configuration is the effective configuration of a node. Secrets are in files, of which it has only the names.
 type Configuration struct {
 	Node string `json:"node"`
-	// Settings are the values by key. They contain no secrets, only the names of the files that do.
+	// Settings are the values by key. Sections are in YAML.
 	Settings map[string]string `json:"settings"`
 }
 
@@ -78,18 +78,18 @@ func subscriptions(r *request) (cluster.Page[cluster.Subscription], error) {
 	return r.backend.Sessions.Subscriptions(r.Context(), r.query)
 }
 
-// RetainedMessage is a retained message with its payload, in the form of Publish.
+// RetainedMessage is a retained message with its payload.
 type RetainedMessage struct {
 	cluster.Register
-	// Publisher is the Client Identifier of the client that has published it. It is "" for a
-	// message that was published over HTTP.
+	// Publisher is the client that has published it. It is missing if the message was published over HTTP.
 	Publisher string `json:"publisher,omitempty"`
-	// Payload is set if the payload is text, otherwise PayloadBase64.
-	Payload       string `json:"payload,omitempty"`
+	// Payload is the payload, if it is text.
+	Payload string `json:"payload,omitempty"`
+	// PayloadBase64 is the payload, if it is not text.
 	PayloadBase64 []byte `json:"payload_base64,omitempty"`
 	// Sparkplug is the payload as JSON, if it is Sparkplug B.
 	Sparkplug string `json:"sparkplug,omitempty"`
-	// Properties has no Message Expiry Interval: see Register.
+	// Properties: without the Message Expiry Interval, which is in expires_seconds.
 	Properties topics.Properties `json:"properties,omitzero"`
 }
 

@@ -7,7 +7,7 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
 )
 
-// The requests and answers about rules. openapi.json describes their fields.
+// The requests and answers about rules.
 type (
 	Rule           = users.Rule
 	RuleList       = users.RuleList

@@ -32,25 +32,28 @@ type TrafficReading struct {
 	Latencies []Latency
 }
 
-// TrafficSample is the traffic of one node, or of all, in the interval that ends at Time.
+// TrafficSample is the traffic in the interval that ends at time. All figures but clients are per second.
 type TrafficSample struct {
 	Time time.Time `json:"time"`
-	// Clients is how many were connected at Time. The other figures are per second.
-	Clients       float64 `json:"clients"`
-	Received      float64 `json:"received"`
-	Delivered     float64 `json:"delivered"`
+	// Clients: connected clients.
+	Clients float64 `json:"clients"`
+	// Received: messages from clients.
+	Received float64 `json:"received"`
+	// Delivered: messages to clients.
+	Delivered float64 `json:"delivered"`
+	// Lost messages of every kind, as in /api/v1/drops. A shard's losses belong to its leader.
 	Lost          float64 `json:"lost"`
 	BytesReceived float64 `json:"bytes_received"`
 	BytesSent     float64 `json:"bytes_sent"`
-	// Latencies has an entry for each value of Latency.Of that was measured in the interval.
+	// Latencies: by what was measured, as in GET latencies.
 	Latencies map[string]Percentiles `json:"latencies,omitempty"`
-	// LostMessages is Lost as a number of messages.
+	// LostMessages is the same as a number of messages, not per second.
 	LostMessages uint64 `json:"lost_messages"`
-	// LossesOnly marks a sample from before this node's first one. Its other figures are unknown.
+	// LossesOnly: the sample is from before the first one of the node that answers. Only its losses are known.
 	LossesOnly bool `json:"losses_only,omitempty"`
 }
 
-// Percentiles are estimated from the buckets of a histogram, in seconds.
+// Percentiles: seconds, estimated from a histogram.
 type Percentiles struct {
 	Median float64 `json:"p50"`
 	P99    float64 `json:"p99"`

@@ -39,7 +39,7 @@ type Users interface {
 	CheckAccess(context.Context, AccessQuestion) (AccessAnswer, error)
 }
 
-// The requests and answers about users and groups. openapi.json describes their fields.
+// The requests and answers about users and groups.
 type (
 	User          = users.User
 	Secret        = users.Secret

@@ -4,40 +4,39 @@ import (
 	"time"
 )
 
-// Explanation is the answer for a client, a topic, or both.
+// Explanation says why a client got no messages of a topic.
 type Explanation struct {
 	Client string `json:"client"`
 	Topic  string `json:"topic"`
-	// Reason is the verdict for programs, Verdict the same in words. Todo says what to do.
-	Reason  Reason `json:"reason"`
+	// Reason is a machine-readable cause. docs/api.md lists the values; there may be new ones.
+	Reason Reason `json:"reason"`
+	// Verdict is the cause in words.
 	Verdict string `json:"verdict"`
-	Todo    string `json:"todo,omitempty"`
-	// Steps follow the way of a message to the client.
+	// Todo is what to do.
+	Todo string `json:"todo,omitempty"`
+	// Steps are the findings for each stage of delivery.
 	Steps []Step `json:"steps"`
-	// Messages are what the nodes remember of this topic and client, the latest first.
+	// Messages: what happened to the topic's messages for the client, the latest first.
 	Messages []Message `json:"messages"`
 }
 
-// Step describes one stage of a message's way to the client.
+// Step is one stage of delivery.
 type Step struct {
-	// About is the name of the stage: session or connector, subscriptions, rules, route, queue, publishers, retained,
-	// activity, subscribers, connections.
-	About string `json:"about"`
+	// About is the name of the stage.
+	About string `json:"about" jsonschema:"enum=session,enum=connector,enum=subscriptions,enum=rules,enum=route,enum=queue,enum=publishers,enum=retained,enum=activity,enum=subscribers,enum=connections"`
 	Text  string `json:"text"`
 }
 
-// Message is the fate of one message, or of several with the same fate.
+// Message is what happened to a message, or to several with the same outcome.
 type Message struct {
-	// Time is when it happened; for several messages, when it happened to the last one. It is missing
-	// for messages that wait.
+	// Time is when it happened to the last of them. It is missing for messages that wait.
 	Time  *time.Time `json:"time,omitempty"`
 	Node  string     `json:"node,omitempty"`
 	Count uint64     `json:"count"`
-	// Fate is waiting, in flight, acknowledged, dropped, expired or refused.
-	Fate string `json:"fate"`
+	Fate  string     `json:"fate" jsonschema:"enum=waiting,enum=in flight,enum=acknowledged,enum=dropped,enum=expired,enum=refused"`
 	// Why is the reason, in words.
 	Why string `json:"why,omitempty"`
-	// Publisher is the client that published it, if it is known.
+	// Publisher is the client that published it.
 	Publisher string `json:"publisher,omitempty"`
 }
 

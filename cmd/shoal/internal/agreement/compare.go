@@ -16,7 +16,7 @@ import (
 // Comparison is the result of comparing the nodes that are up.
 type Comparison struct {
 	Differences []Difference `json:"differences"`
-	// NotCompared has the nodes that are up, and have sent no report.
+	// NotCompared are the nodes that do not answer, or run a version that cannot compare.
 	NotCompared []Skipped `json:"not_compared"`
 }
 
@@ -28,8 +28,9 @@ type Skipped struct {
 
 // Difference is a setting on which nodes disagree.
 type Difference struct {
+	// Setting: such as password-file or limits.client.publish-rate.
 	Setting string `json:"setting"`
-	// Certain is false if only the hashes of passwords differ. That may be due to their salts.
+	// Certain is false if only the hashes of passwords differ, which may be due to their salts.
 	Certain bool `json:"certain"`
 	// Groups has the nodes that agree with each other, the largest group first.
 	Groups []Group `json:"groups"`

@@ -10,8 +10,9 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 )
 
-// Blocker is a message that has failed, and behind which the others wait. It has no payload, because the role view
-// may read it. It is immutable.
+// Blocker is a message that has failed, and behind which the others wait.
+//
+// It has no payload, because the role view may read it. It is immutable.
 type Blocker struct {
 	// ID is the identifier that the target gets.
 	ID           string    `json:"id"`
@@ -19,7 +20,7 @@ type Blocker struct {
 	Client       string    `json:"client,omitempty"`
 	PayloadBytes int       `json:"payload_bytes"`
 	ReceivedAt   time.Time `json:"received_at"`
-	// Attempts counts the failures on the node that runs the connector.
+	// Its failures on the node that runs the connector.
 	Attempts int `json:"attempts"`
 	// IsSuspect is false if the last failure looks like an outage of the target.
 	IsSuspect bool `json:"suspect"`

@@ -10,21 +10,31 @@ import (
 
 // This file has what package defined needs of the Manager, and its requests and answers.
 
-// Draft asks the cluster to store a definition. openapi.json describes its fields. Files has secrets: never log it.
+// Draft is a request to store a definition in the cluster.
+//
+// Files has secrets: never log it.
 type Draft struct {
-	Name     string            `json:"name"`
-	YAML     string            `json:"yaml,omitempty"`
-	Files    map[string]string `json:"files,omitempty"`
-	Revision string            `json:"revision,omitempty"`
-	NoCheck  bool              `json:"no_check,omitempty"`
+	Name string `json:"name"`
+	// YAML is the keys of one connector as in the configuration file, in YAML or JSON. An edit without it keeps them. A key that
+	// names a file has the value (stored), unless files has its contents.
+	YAML string `json:"yaml,omitempty"`
+	// Files are the contents of files by their keys: url-file, password-file, secret-file, headers-file, ca, cert and key. An
+	// entry also sets its key.
+	Files map[string]string `json:"files,omitempty"`
+	// An edit is refused if the definition has another revision.
+	Revision string `json:"revision,omitempty"`
+	// NoCheck: do not connect to the target first.
+	NoCheck bool `json:"no_check,omitempty"`
 }
 
 // Source is a definition that the cluster stores, without its files.
 type Source struct {
-	Name     string `json:"name"`
-	YAML     string `json:"yaml"`
+	Name string `json:"name"`
+	// Its keys. Those that name files have the value (stored).
+	YAML string `json:"yaml"`
+	// It changes with each edit.
 	Revision string `json:"revision"`
-	// Missing are the keys whose files the cluster lacks.
+	// Missing are the keys whose secrets must be given again after a restore.
 	Missing []string `json:"missing,omitempty"`
 }
 

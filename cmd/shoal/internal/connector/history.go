@@ -79,10 +79,11 @@ func (m *Manager) addHistory(ctx context.Context, s *Status, readers []*shoalpb.
 	}
 }
 
-// Rewind asks a connector to write the messages with Since <= time < Until again. Until may be zero.
+// Rewind is a request that a connector write the messages with since <= time < until again.
 type Rewind struct {
 	Name  string    `json:"name"`
 	Since time.Time `json:"since"`
+	// Until: absent for all that it has read.
 	Until time.Time `json:"until,omitzero"`
 }
 

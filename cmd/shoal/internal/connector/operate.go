@@ -107,15 +107,17 @@ func (m *Manager) Remove(ctx context.Context, name string, force bool) (Status, 
 
 // SetAsideMessage is a message that a target has rejected.
 type SetAsideMessage struct {
-	// ID counts the messages that a connector has set aside.
+	// It counts the messages that the connector has set aside.
 	ID         uint64    `json:"id"`
 	Reason     string    `json:"reason"`
 	RejectedAt time.Time `json:"rejected_at"`
 	ReceivedAt time.Time `json:"received_at"`
 	Topic      string    `json:"topic"`
-	Client     string    `json:"client,omitempty"`
-	// Payload is set if the payload is UTF-8, and otherwise PayloadBase64.
-	Payload       string `json:"payload,omitempty"`
+	// Client is the publisher's Client Identifier.
+	Client string `json:"client,omitempty"`
+	// Payload is the payload, if it is UTF-8.
+	Payload string `json:"payload,omitempty"`
+	// PayloadBase64 is the payload, if it is not UTF-8.
 	PayloadBase64 []byte `json:"payload_base64,omitempty"`
 }
 
@@ -215,10 +217,10 @@ func (m *Manager) SetAside(ctx context.Context, name, cursor string, limit int) 
 	return out, err
 }
 
-// Handled is the result of Retry and Discard.
+// Handled is the result of a retry or a discard.
 type Handled struct {
 	Messages int `json:"messages"`
-	// Next is the Cursor for the next request, "" if nothing is left.
+	// Next is the cursor for the next request. It is missing if nothing is left.
 	Next string `json:"next,omitempty"`
 }
 

@@ -30,7 +30,7 @@ type Tested struct {
 	// Ignored says why the connector would not get the message.
 	Ignored string `json:"ignored,omitempty"`
 	target.Preview
-	// Absent are the fields of the configuration that the message lacks.
+	// Absent: fields of the configuration that the message lacks.
 	Absent []string `json:"absent,omitempty"`
 }
 

@@ -9,17 +9,22 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// Selection selects messages that a connector has set aside: the one with ID, or those of the page at Cursor that
-// match Topic and Reason. All is needed to select a page without these.
+// Selection: either id is needed, or some of all, topic and reason.
+//
+// It selects messages that a connector has set aside: the one with ID, or those of the page at Cursor that match Topic and
+// Reason.
 type Selection struct {
 	Name string `json:"name"`
 	ID   uint64 `json:"id,omitempty"`
-	All  bool   `json:"all,omitempty"`
-	// Topic is a Topic Filter. Reason is a text that the reason must contain.
-	Topic  string `json:"topic,omitempty"`
+	// All is one page of all messages. Repeat the request while the answer has next.
+	All bool `json:"all,omitempty"`
+	// Topic: like all, but only messages whose topic matches this Topic Filter. A page may have none.
+	Topic string `json:"topic,omitempty"`
+	// Reason: like all, but only messages whose reason contains this text.
 	Reason string `json:"reason,omitempty"`
+	// Cursor is the next of the previous answer.
 	Cursor string `json:"cursor,omitempty"`
-	// DryRun only counts the messages.
+	// DryRun: only count the messages.
 	DryRun bool `json:"dry_run,omitempty"`
 }
 

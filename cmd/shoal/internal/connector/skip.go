@@ -14,16 +14,17 @@ import (
 // SkipQuestion asks the node that runs a connector to set its Blocker aside: see Manager.AnswerSkip.
 const SkipQuestion = "connector-skip"
 
-// Skip asks to set aside the message that blocks a connector. With ID, it must be that message.
+// Skip is a request to set aside the message that blocks a connector.
 type Skip struct {
 	Name string `json:"name"`
-	ID   string `json:"id,omitempty"`
+	// ID is the id of blocked_by. With it, a repeated request skips no other message.
+	ID string `json:"id,omitempty"`
 }
 
 // Skipped is the result of a Skip.
 type Skipped struct {
 	Message Blocker `json:"message"`
-	// IsSetAside is false if the target has taken the message after all, or with IsDropped.
+	// IsSetAside is false if the target has taken the message after all, or with dropped.
 	IsSetAside bool `json:"set_aside"`
 	// IsDropped: there was no room to set it aside.
 	IsDropped bool `json:"dropped,omitempty"`

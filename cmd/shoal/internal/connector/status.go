@@ -34,46 +34,54 @@ const (
 // Status describes a connector for operators. Its texts may quote messages and targets.
 type Status struct {
 	Name string `json:"name"`
-	// Kind is empty if no node has the definition.
+	// Kind is the key of its target in the configuration. It is missing if no node has the definition.
 	Kind string `json:"kind,omitempty"`
-	// Reason says why State is not Running or Paused.
-	State  string `json:"state"`
+	// retrying: the target is away or refuses. waiting: the cluster cannot run it now. stalled: the node that leads its shard
+	// lacks the definition. orphaned: all nodes do.
+	State string `json:"state" jsonschema:"enum=running,enum=retrying,enum=paused,enum=waiting,enum=stalled,enum=orphaned"`
+	// Reason says why it is neither running nor paused.
 	Reason string `json:"reason,omitempty"`
-	// Node leads the connector's shard, and so runs it.
+	// Node is the node that leads its shard, and so runs it.
 	Node string `json:"node,omitempty"`
 	// Topics are the Topic Filters in force.
-	Topics         []string `json:"topics,omitempty"`
+	Topics []string `json:"topics,omitempty"`
+	// ExcludedTopics: Topic Filters whose messages it leaves out.
 	ExcludedTopics []string `json:"excluded_topics,omitempty"`
-	// History is the history that it reads, if any. HistoryUnread is about how many messages of any topic it has not
-	// looked at there. Rewinding: it writes a range again.
-	History       string `json:"history,omitempty"`
+	// History is the history that it reads, if any.
+	History string `json:"history,omitempty"`
+	// HistoryUnread: about how many messages of any topic it has not looked at there.
 	HistoryUnread uint64 `json:"history_unread,omitempty"`
-	Rewinding     bool   `json:"rewinding,omitempty"`
-	// Queued counts the messages that are not written yet, and OldestSeconds is the age of the first.
+	// It writes a range again.
+	Rewinding bool `json:"rewinding,omitempty"`
+	// Queued: messages that are not written yet.
 	Queued         uint64 `json:"queued"`
 	QueuedBytes    uint64 `json:"queued_bytes"`
 	MaxQueued      uint64 `json:"max_queued"`
 	MaxQueuedBytes uint64 `json:"max_queued_bytes"`
-	OldestSeconds  uint64 `json:"oldest_seconds"`
-	// FullInSeconds is nil unless the queue grows.
+	// OldestSeconds is the age of the first queued message.
+	OldestSeconds uint64 `json:"oldest_seconds"`
+	// FullInSeconds is the time until the queue reaches one of its limits. It is missing unless the queue grows.
 	FullInSeconds *uint64 `json:"full_in_seconds,omitempty"`
-	// Dropped counts the messages that were lost because the queue was full.
-	Dropped  uint64 `json:"dropped"`
+	// Dropped: messages that were lost because the queue was full.
+	Dropped uint64 `json:"dropped"`
+	// SetAside: messages that the target has rejected.
 	SetAside uint64 `json:"set_aside"`
-	// SetAsideDropped counts the rejected messages for which there was no room.
+	// SetAsideDropped: rejected messages that were dropped for lack of room.
 	SetAsideDropped uint64 `json:"set_aside_dropped,omitempty"`
-	// LastError is the last failure of the target that Node has seen, also if that is over.
+	// LastError is the last failure of the target that node has seen, also if that is over.
 	LastError   string          `json:"last_error,omitempty"`
 	LastErrorAt time.Time       `json:"last_error_at,omitzero"`
 	BlockedBy   *Blocker        `json:"blocked_by,omitempty"`
 	Notices     []target.Notice `json:"notices,omitempty"`
-	// Alarm says that the target has lost commits. It stays until the connector is resumed.
+	// Alarm: the target has lost commits. It stays until the connector is resumed.
 	Alarm string `json:"alarm,omitempty"`
-	// DiffersOn are the nodes with another definition than the one in force, and MissingOn those without any.
+	// DiffersOn: nodes with another definition than the one in force.
 	DiffersOn []string `json:"differs_on,omitempty"`
+	// MissingOn: nodes without a definition.
 	MissingOn []string `json:"missing_on,omitempty"`
-	// InCluster: the cluster has its definition. ClashesOn are the nodes whose files have one too, which they prefer.
-	InCluster bool     `json:"in_cluster,omitempty"`
+	// InCluster: the cluster has its definition.
+	InCluster bool `json:"in_cluster,omitempty"`
+	// ClashesOn: nodes whose files define it too. They use their files.
 	ClashesOn []string `json:"clashes_on,omitempty"`
 }
 

@@ -13,41 +13,51 @@ const (
 	NeverConnected = "never_connected"
 )
 
-// Device is a Client Identifier that has connected, or a user of the cluster without a known client.
+// Device is a client that has connected, or a user of which no client is known. Counts are those of all nodes since
+// first_seen, and may be too low after a crash.
 type Device struct {
 	// Client is empty for such a user.
 	Client string `json:"client"`
 	User   string `json:"user,omitempty"`
-	State  string `json:"state"`
+	State  string `json:"state" jsonschema:"enum=connected,enum=offline,enum=never_connected"`
 	// BeingDenied: a publish was denied, and none was accepted a minute or more after it.
 	BeingDenied bool `json:"being_denied"`
-	// SilentSeconds counts from LastPublish, else from FirstSeen, else from the creation of the user.
+	// SilentSeconds is the time since last_publish, else since first_seen, else since the user was created.
 	SilentSeconds uint64 `json:"silent_seconds"`
 
-	// These describe the latest connection.
-	Node             string `json:"node,omitempty"`
-	Listener         string `json:"listener,omitempty"`
-	Address          string `json:"address,omitempty"`
-	Protocol         uint8  `json:"protocol,omitempty"`
-	Durable          bool   `json:"durable"`
+	// This and the next seven fields describe the latest connection.
+	Node     string `json:"node,omitempty"`
+	Listener string `json:"listener,omitempty"`
+	// Address is the IP address.
+	Address string `json:"address,omitempty"`
+	// 3 for MQTT 3.1, 4 for 3.1.1, or 5.
+	Protocol uint8 `json:"protocol,omitempty"`
+	// Durable means that the session is persistent.
+	Durable bool `json:"durable"`
+	// 0 for none.
 	KeepAliveSeconds uint32 `json:"keep_alive_seconds"`
 	WillTopic        string `json:"will_topic,omitempty"`
-	EndReason        string `json:"end_reason,omitempty"`
+	// EndReason: missing while the client is connected, and if its node was lost.
+	EndReason string `json:"end_reason,omitempty"`
 
-	// LastSeen is the last packet of any kind, and LastPublish the last PUBLISH that was accepted.
-	FirstSeen   *Moment `json:"first_seen,omitempty"`
+	FirstSeen *Moment `json:"first_seen,omitempty"`
+	// ConnectedAt is when the latest connection began.
 	ConnectedAt *Moment `json:"connected_at,omitempty"`
-	LastSeen    *Moment `json:"last_seen,omitempty"`
+	// LastSeen is the last packet of any kind.
+	LastSeen *Moment `json:"last_seen,omitempty"`
+	// LastPublish is the last publish that was accepted.
 	LastPublish *Moment `json:"last_publish,omitempty"`
 	LastDenied  *Moment `json:"last_denied,omitempty"`
 	LastRefused *Moment `json:"last_refused,omitempty"`
 
-	// These count since FirstSeen, on all nodes. Denied counts publishes, and Refused logins.
 	Connects  uint64 `json:"connects"`
 	Published uint64 `json:"published"`
+	// Delivered: messages sent to the client.
 	Delivered uint64 `json:"delivered"`
-	Denied    uint64 `json:"denied"`
-	Refused   uint64 `json:"refused"`
+	// Denied: publishes that were denied.
+	Denied uint64 `json:"denied"`
+	// Refused: logins with this name that were refused.
+	Refused uint64 `json:"refused"`
 
 	DeniedTopic   string `json:"denied_topic,omitempty"`
 	DeniedReason  string `json:"denied_reason,omitempty"`

@@ -27,13 +27,16 @@ type Query struct {
 	Limit                      int
 }
 
-// Page is a part of a list: the clients in order, and then the users without a known client.
+// Page is a page of devices.
+//
+// It has the clients in order, and then the users without a known client.
 type Page struct {
 	Items []Device `json:"items"`
-	// Missing are the nodes that are up and did not answer. Their clients may be absent or out of date.
+	// On the first page: the nodes that are up and did not answer. Their clients may be absent or out of date.
 	Missing []string `json:"missing,omitempty"`
-	// Next is the cursor of the next page, "" after the last.
+	// Next is the cursor of the next page. It is missing on the last page.
 	Next string `json:"next,omitempty"`
+	// Note says why the list may be incomplete.
 	Note string `json:"note,omitempty"`
 }
 

@@ -35,31 +35,40 @@ const (
 	Window = time.Minute
 )
 
-// Report has the present problems of a cluster.
+// Report has the present problems of a cluster, and what to watch beside them.
 type Report struct {
-	// Status is Healthy, Warning or Critical.
-	Status Severity `json:"status"`
-	// Complete is false if a node or a shard's leader has not answered. A problem then says so.
+	// healthy if no problem needs action.
+	Status Severity `json:"status" jsonschema:"enum=healthy,enum=warning,enum=critical"`
+	// Complete is false if a node or the leader of a shard has not answered. The status is not healthy then.
 	Complete bool      `json:"complete"`
 	Time     time.Time `json:"time"`
 	// Problems has the worst first.
-	Problems       []Problem `json:"problems"`
-	Connections    int       `json:"connections"`
-	LongestBacklog *Backlog  `json:"longest_backlog,omitempty"`
-	Disks          []Disk    `json:"disks"`
+	Problems []Problem `json:"problems"`
+	// Connections: clients that are connected to the nodes that answer.
+	Connections int `json:"connections"`
+	// LongestBacklog is the longest queue of a persistent session or a connector, up to 5 s old. Absent if no message waits to be
+	// sent.
+	LongestBacklog *Backlog `json:"longest_backlog,omitempty"`
+	// Disks are the file systems of the data directories.
+	Disks []Disk `json:"disks"`
 }
 
-// Problem is one thing that is wrong. Its texts may quote clients and targets.
+// Problem is one thing that is wrong. Its texts are for people, and may quote clients.
 type Problem struct {
-	Kind         string    `json:"kind"`
-	Severity     Severity  `json:"severity"`
+	// Kind: such as messages_lost. docs/monitoring.md lists the kinds; later versions add more.
+	Kind string `json:"kind"`
+	// A notice needs no action.
+	Severity Severity `json:"severity" jsonschema:"enum=critical,enum=warning,enum=notice"`
+	// Since is when it began, or when a node first saw it.
 	Since        time.Time `json:"since"`
 	SinceSeconds int       `json:"since_seconds"`
 	Summary      string    `json:"summary"`
-	Affected     []Party   `json:"affected"`
-	// MoreAffected is how many are left out of Affected, at least.
-	MoreAffected int    `json:"more_affected"`
-	Action       string `json:"action"`
+	// Affected: up to ten of those whom it hits. Names are cut after 256 bytes.
+	Affected []Party `json:"affected"`
+	// MoreAffected is how many more it hits, at least.
+	MoreAffected int `json:"more_affected"`
+	// Action is what to do.
+	Action string `json:"action"`
 
 	// subject tells the problems of a kind apart. It stays the same while a problem lasts.
 	subject string
@@ -67,7 +76,7 @@ type Problem struct {
 
 // Party is somebody whom a problem hits.
 type Party struct {
-	// Kind is client, connector, history, node, listener, shard or cluster.
+	// client, connector, history, node, listener, shard, or cluster with an empty name.
 	Kind string `json:"kind"`
 	Name string `json:"name"`
 }
@@ -78,7 +87,7 @@ type Backlog struct {
 	Connector string `json:"connector,omitempty"`
 	Queued    uint64 `json:"queued"`
 	Limit     uint64 `json:"limit"`
-	// FullInSeconds is 0 unless the queue fills up.
+	// FullInSeconds is the time until the queue is full. It is missing unless the queue fills up.
 	FullInSeconds uint64 `json:"full_in_seconds,omitempty"`
 }
 

@@ -35,10 +35,10 @@ type Query struct {
 
 // Progress says how an answer goes on.
 type Progress struct {
-	// Next is the cursor of the next page, "" after the last.
+	// Next is the cursor of the next page.
 	Next string `json:"next,omitempty"`
-	// Missed counts the messages, of any topic, that this page has skipped: they were removed after the
-	// first page, or no replica can read them.
+	// Missed: messages of any topic that this page has skipped: they were removed after the first page, or no replica can read
+	// them.
 	Missed uint64 `json:"missed,omitempty"`
 }
 
@@ -117,16 +117,19 @@ func hasTimeLeft(ctx context.Context) bool {
 
 // Message is a message in a history.
 type Message struct {
+	// Its place in the history.
 	Offset uint64 `json:"offset"`
 	// Time is when the history stored it.
-	Time      time.Time `json:"time"`
-	Topic     string    `json:"topic"`
-	Publisher string    `json:"publisher,omitempty"`
-	// QoS and Retain are as it was published.
+	Time  time.Time `json:"time"`
+	Topic string    `json:"topic"`
+	// Publisher is a Client Identifier.
+	Publisher string `json:"publisher,omitempty"`
+	// QoS: as it was published.
 	QoS    uint32 `json:"qos"`
 	Retain bool   `json:"retain,omitempty"`
-	// Payload is set if the payload is UTF-8, and otherwise PayloadBase64.
-	Payload       string            `json:"payload,omitempty"`
+	// Payload is the payload, if it is UTF-8.
+	Payload string `json:"payload,omitempty"`
+	// PayloadBase64 is the payload, if it is not UTF-8.
 	PayloadBase64 []byte            `json:"payload_base64,omitempty"`
 	Properties    topics.Properties `json:"properties,omitzero"`
 }

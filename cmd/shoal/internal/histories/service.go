@@ -53,11 +53,13 @@ func New(node *cluster.Node, log *slog.Logger, declared []Definition) *Service {
 
 // Definition says what a history keeps.
 type Definition struct {
-	Name   string   `json:"name"`
+	Name string `json:"name"`
+	// Topics: Topic Filters.
 	Topics []string `json:"topics"`
-	// MaxAgeSeconds is 0 for no limit. MaxBytes counts messages before compression; 0 stands for the default.
+	// MaxAgeSeconds: absent or 0 for no limit.
 	MaxAgeSeconds uint64 `json:"max_age_seconds,omitempty"`
-	MaxBytes      uint64 `json:"max_bytes,omitempty"`
+	// MaxBytes is the limit for its messages before compression. Absent or 0 for 1 GiB.
+	MaxBytes uint64 `json:"max_bytes,omitempty"`
 }
 
 func (d *Definition) check() error {
@@ -88,19 +90,23 @@ type Status struct {
 	// Declared: the configuration of the node that answers has it.
 	Declared bool   `json:"declared,omitempty"`
 	Shard    string `json:"shard"`
+	// Node is the leader of the shard.
 	Node     string `json:"node"`
 	Messages uint64 `json:"messages"`
-	// Bytes is what counts for MaxBytes. DiskBytes is the size of its files on Node, which lack the newest messages.
-	Bytes     uint64    `json:"bytes"`
+	// Bytes is what counts for max_bytes.
+	Bytes uint64 `json:"bytes"`
+	// DiskBytes is the size of its files on node, which lack the newest messages.
 	DiskBytes uint64    `json:"disk_bytes"`
 	Oldest    time.Time `json:"oldest,omitzero"`
 	Newest    time.Time `json:"newest,omitzero"`
-	// These count the messages that have left it, by the reason. DiskFullAt is when RemovedForDisk grew last.
-	RemovedForAge  uint64    `json:"removed_for_age"`
-	RemovedForSize uint64    `json:"removed_for_size"`
-	RemovedForDisk uint64    `json:"removed_for_disk"`
-	DiskFullAt     time.Time `json:"disk_full_at,omitzero"`
-	// Missing counts those of Messages that no replica can read.
+	// This and the next two fields count the messages that have left it, by the reason.
+	RemovedForAge  uint64 `json:"removed_for_age"`
+	RemovedForSize uint64 `json:"removed_for_size"`
+	// RemovedForDisk: messages that went early, because the disks had no room.
+	RemovedForDisk uint64 `json:"removed_for_disk"`
+	// DiskFullAt is when that happened last.
+	DiskFullAt time.Time `json:"disk_full_at,omitzero"`
+	// Missing: messages that no replica can read.
 	Missing uint64 `json:"missing,omitempty"`
 }
 
@@ -158,13 +164,15 @@ func (s *Service) Add(ctx context.Context, d Definition) (Status, error) {
 	return s.define(ctx, shoalpb.HistoryCommand_ACTION_ADD, d)
 }
 
-// Change has the parts of a Definition that are to change.
+// Change has the parts of a history's definition that are to change.
 type Change struct {
-	Name          string   `json:"name"`
-	Topics        []string `json:"topics,omitempty"`
-	MaxAgeSeconds *uint64  `json:"max_age_seconds,omitempty"`
-	MaxBytes      *uint64  `json:"max_bytes,omitempty"`
-	// Force allows limits that remove messages at once.
+	Name string `json:"name"`
+	// Topics: these replace all its Topic Filters.
+	Topics []string `json:"topics,omitempty"`
+	// 0 for no limit.
+	MaxAgeSeconds *uint64 `json:"max_age_seconds,omitempty"`
+	MaxBytes      *uint64 `json:"max_bytes,omitempty"`
+	// Force: allow limits that delete messages at once.
 	Force bool `json:"force,omitempty"`
 }
 
@@ -199,10 +207,10 @@ func (s *Service) define(ctx context.Context, action shoalpb.HistoryCommand_Acti
 	return s.Status(ctx, d.Name)
 }
 
-// Removal names a history to remove.
+// Removal is a request to remove a history.
 type Removal struct {
 	Name string `json:"name"`
-	// Force removes it although it has messages.
+	// Force: remove it although it has messages.
 	Force bool `json:"force,omitempty"`
 }
 

@@ -23,7 +23,7 @@ import (
 // maxIntervals bounds a page of statistics.
 const maxIntervals = 10_000
 
-// Interval sums up the numbers of one topic in one interval.
+// Interval is a summary of the numbers of one topic in one interval.
 type Interval struct {
 	Topic string    `json:"topic"`
 	Start time.Time `json:"start"`
@@ -33,10 +33,13 @@ type Interval struct {
 	Max   float64   `json:"max"`
 }
 
-// Stats is a page of statistics. An interval may go on in the next page: see Intervals.
+// Stats is a page of statistics. An interval may go on in the next page.
+//
+// See Intervals.
 type Stats struct {
+	// Items: by topic and time.
 	Items []Interval `json:"items"`
-	// WithoutNumber counts the selected messages that have no number in the field.
+	// WithoutNumber: selected messages that have no number in the field.
 	WithoutNumber uint64 `json:"without_number,omitempty"`
 	Progress
 }

@@ -24,14 +24,14 @@ type Query struct {
 	Previews bool
 }
 
-// Row is a topic, or a branch with several topics.
+// Row is a topic, or a branch with several. A level with only one topic below it is listed as that topic. A topic with others
+// below it has two rows.
 type Row struct {
-	// Name is a Topic Name, or a value for Query.Branch. A level with only one topic below it is listed
-	// as that topic. A topic with others below it has two rows.
+	// Name is a Topic Name, or a value for the parameter branch.
 	Name     string `json:"name"`
 	IsBranch bool   `json:"branch,omitempty"`
 	Counts
-	// Preview is the beginning of a topic's last payload, if that is text.
+	// Preview is the beginning of a topic's last payload, if that is text. The role view does not get it.
 	Preview string `json:"preview,omitempty"`
 
 	lastFrom *string
@@ -40,10 +40,11 @@ type Row struct {
 // Counts are the figures of one or more topics.
 type Counts struct {
 	Topics int `json:"topics"`
-	// Retained is how many of them have a retained message.
-	Retained int    `json:"retained"`
+	// Retained is how many of the topics have a retained message.
+	Retained int `json:"retained"`
+	// Messages: published since the counting began.
 	Messages uint64 `json:"messages"`
-	// Rate is in messages per second.
+	// Rate: messages per second, averaged over about 10 seconds.
 	Rate float64 `json:"rate"`
 }
 
@@ -57,23 +58,24 @@ func (c *Counts) add(t *topicState) {
 // round keeps the rate of a topic that has become quiet from approaching 0 for ever.
 func (c *Counts) round() { c.Rate = math.Round(c.Rate*100) / 100 }
 
-// List is the answer to a Query.
+// List has rows of the topic tree.
 type List struct {
 	Items []Row `json:"items"`
 	// More is the number of rows beyond the limit.
 	More int `json:"more"`
-	// Total covers all rows.
+	// Total has the figures of all rows.
 	Total Counts `json:"total"`
 	// Since is when the counting began.
 	Since time.Time `json:"since"`
-	// Sampling is more than 1 if the counts are estimates: at times, a node counted one of so many messages.
+	// Sampling: more than 1 if the counts are estimates: at times, a node counted only one of so many messages.
 	Sampling uint32 `json:"sampling"`
 	// Full means that topics are missing, because the memory for them is used up.
-	Full   bool         `json:"full,omitempty"`
+	Full bool `json:"full,omitempty"`
+	// Silent are the nodes whose messages are missing.
 	Silent []SilentNode `json:"silent,omitempty"`
 }
 
-// SilentNode is a node whose messages are missing.
+// SilentNode is a node that is down, does not answer, or is too old.
 type SilentNode struct {
 	Node   string `json:"node"`
 	Reason string `json:"reason"`

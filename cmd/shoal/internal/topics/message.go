@@ -9,19 +9,21 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// Message is a message that a Tap has seen.
+// Message is a published message.
 type Message struct {
-	// Time is when Node got it, by that node's clock.
+	// Time is when the node got it.
 	Time time.Time `json:"time"`
 	Node string    `json:"node"`
-	// Publisher is a Client Identifier; "" for the HTTP API.
+	// Publisher is a Client Identifier. It is missing if the message was published over HTTP.
 	Publisher string `json:"publisher,omitempty"`
 	QoS       uint8  `json:"qos"`
 	Retain    bool   `json:"retain,omitempty"`
 	// Bytes is the size of the whole payload.
 	Bytes   int    `json:"bytes"`
 	Payload []byte `json:"payload_base64,omitempty"`
-	// Sparkplug is the payload as JSON, if it is Sparkplug B. The HTTP API sets it.
+	// Sparkplug is the payload as JSON, if it is Sparkplug B.
+	//
+	// The HTTP API sets it.
 	Sparkplug string `json:"sparkplug,omitempty"`
 	// Truncated means that the end of the payload, the properties or the publisher were not kept.
 	Truncated  bool       `json:"truncated,omitempty"`
@@ -38,7 +40,9 @@ type Properties struct {
 	User            []UserProperty `json:"user,omitempty"`
 }
 
-// UserProperty is a User Property. A message may have several with the same name.
+// UserProperty is a User Property.
+//
+// A message may have several with the same name.
 type UserProperty struct {
 	Name  string `json:"name"`
 	Value string `json:"value"`

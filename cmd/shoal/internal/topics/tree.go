@@ -207,14 +207,15 @@ func (t *Tree) addPreviews(ctx context.Context, l *List) {
 	})
 }
 
-// Messages is the answer of Tree.Messages.
+// Messages has messages of one topic, the oldest first.
 type Messages struct {
-	Items []Message `json:"items"` // the oldest first
+	Items []Message `json:"items"`
 	// Next is the cursor for the messages that follow.
 	Next string `json:"next"`
 	// Skipped means that messages since the cursor are missing, because they came too fast.
-	Skipped bool         `json:"skipped,omitempty"`
-	Silent  []SilentNode `json:"silent,omitempty"`
+	Skipped bool `json:"skipped,omitempty"`
+	// Silent are the nodes whose messages are missing.
+	Silent []SilentNode `json:"silent,omitempty"`
 }
 
 // ErrCursor is returned for a cursor that did not come from Tree.Messages.

@@ -28,22 +28,25 @@ type User struct {
 	Name        string   `json:"name"`
 	Description string   `json:"description,omitempty"`
 	Groups      []string `json:"groups,omitempty"`
-	// ClientID, if not empty, is the only Client Identifier that the user may have.
-	ClientID  string    `json:"client_id,omitempty"`
+	// ClientID is the only Client Identifier that the user may have.
+	ClientID string `json:"client_id,omitempty"`
+	// Expires is the user's end date.
 	Expires   time.Time `json:"expires,omitzero"`
 	Expired   bool      `json:"expired,omitempty"`
 	Disabled  bool      `json:"disabled,omitempty"`
 	Created   time.Time `json:"created"`
 	Secrets   []Secret  `json:"secrets"`
 	RuleCount int       `json:"rule_count"`
-	// Note is something that the operator should know. Only Show sets it.
+	// Note is something that the operator should know.
+	//
+	// Only Show sets it.
 	Note string `json:"note,omitempty"`
 }
 
 // Secret describes a password or a generated secret of a user.
 type Secret struct {
 	ID uint32 `json:"id"`
-	// Kind is "generated", or the kind of the password's hash.
+	// generated, or the kind of a password's hash.
 	Kind    string    `json:"kind"`
 	Created time.Time `json:"created"`
 }
@@ -51,10 +54,12 @@ type Secret struct {
 // UserPage is a page of users, in the order of their names.
 type UserPage struct {
 	Items []User `json:"items"`
-	Next  string `json:"next,omitempty"`
-	// Total counts all users of the cluster.
-	Total int    `json:"total"`
-	Note  string `json:"note,omitempty"`
+	// Next is the cursor of the next page. It is missing on the last page.
+	Next string `json:"next,omitempty"`
+	// Total is the number of all users of the cluster.
+	Total int `json:"total"`
+	// Note is something that the operator should know.
+	Note string `json:"note,omitempty"`
 }
 
 // Group is a group of users. It exists while it has members or rules.
@@ -67,75 +72,90 @@ type Group struct {
 // UserResult is the answer to a change of a user.
 type UserResult struct {
 	User User `json:"user"`
-	// Secret is a secret that the request has generated. It cannot be read again.
+	// Secret is the secret that the request has generated. It cannot be read again.
 	Secret string `json:"secret,omitempty"`
 	// Note is something that the operator should know.
 	Note string `json:"note,omitempty"`
 }
 
-// NewUser is a request to add a user. Without Password and Hash, a secret is generated.
+// NewUser: without password and hash, a secret is generated.
+//
+// It is a request to add a user.
 type NewUser struct {
-	Name        string    `json:"name"`
-	Password    string    `json:"password,omitempty"`
-	Hash        string    `json:"hash,omitempty"`
-	Description string    `json:"description,omitempty"`
-	Groups      []string  `json:"groups,omitempty"`
-	ClientID    string    `json:"client_id,omitempty"`
-	Expires     time.Time `json:"expires,omitzero"`
-	Disabled    bool      `json:"disabled,omitempty"`
-	Rules       []Rule    `json:"rules,omitempty"`
+	Name string `json:"name"`
+	// Password is a chosen password. It is stored as an Argon2id hash.
+	Password string `json:"password,omitempty"`
+	// Hash is the hash of a password, in a form that docs/security.md lists.
+	Hash        string   `json:"hash,omitempty"`
+	Description string   `json:"description,omitempty"`
+	Groups      []string `json:"groups,omitempty"`
+	// ClientID is the only Client Identifier that the user may have.
+	ClientID string `json:"client_id,omitempty"`
+	// Expires is the user's end date.
+	Expires  time.Time `json:"expires,omitzero"`
+	Disabled bool      `json:"disabled,omitempty"`
+	Rules    []Rule    `json:"rules,omitempty"`
 }
 
-// UserChange is a request to change a user. A nil field stays as it is, and an empty value
-// clears it.
+// UserChange: a missing field stays as it is. An empty text or list clears it.
+//
+// It is a request to change a user.
 type UserChange struct {
 	Name        string    `json:"name"`
 	Description *string   `json:"description,omitempty"`
 	Groups      *[]string `json:"groups,omitempty"`
-	ClientID    *string   `json:"client_id,omitempty"`
-	// Expires is a time in the form of RFC 3339.
+	// ClientID is the only Client Identifier that the user may have.
+	ClientID *string `json:"client_id,omitempty"`
+	// Expires is the end date by RFC 3339, or empty for none.
 	Expires  *string `json:"expires,omitempty"`
 	Disabled *bool   `json:"disabled,omitempty"`
 }
 
-// NewSecret is a request to give a user a new secret. Without Password and Hash, one is
-// generated.
+// NewSecret: without password and hash, a secret is generated.
+//
+// It is a request to give a user a new secret.
 type NewSecret struct {
-	Name     string `json:"name"`
+	Name string `json:"name"`
+	// Password is a chosen password. It is stored as an Argon2id hash.
 	Password string `json:"password,omitempty"`
-	Hash     string `json:"hash,omitempty"`
-	// Keep keeps the present secret beside the new one.
+	// Hash is the hash of a password, in a form that docs/security.md lists.
+	Hash string `json:"hash,omitempty"`
+	// Keep the present secret beside the new one.
 	Keep bool `json:"keep,omitempty"`
 }
 
 // SecretRemoval is a request to take a secret away.
 type SecretRemoval struct {
 	Name string `json:"name"`
-	// ID is 0 for the older of two secrets.
+	// ID: without it, the older of two secrets is removed.
 	ID uint32 `json:"id,omitempty"`
 }
 
 // UserRecord is a user in an import or an export.
 type UserRecord struct {
-	Name        string    `json:"name"`
-	Description string    `json:"description,omitempty"`
-	Groups      []string  `json:"groups,omitempty"`
-	ClientID    string    `json:"client_id,omitempty"`
-	Expires     time.Time `json:"expires,omitzero"`
-	Disabled    bool      `json:"disabled,omitempty"`
-	Created     time.Time `json:"created,omitzero"`
-	// Hashes have a form that auth.CheckHash accepts. An import may have a Password instead.
-	Hashes   []string `json:"hashes,omitempty"`
-	Password string   `json:"password,omitempty"`
-	Rules    []Rule   `json:"rules,omitempty"`
+	Name        string   `json:"name"`
+	Description string   `json:"description,omitempty"`
+	Groups      []string `json:"groups,omitempty"`
+	// ClientID is the only Client Identifier that the user may have.
+	ClientID string `json:"client_id,omitempty"`
+	// Expires is the user's end date.
+	Expires  time.Time `json:"expires,omitzero"`
+	Disabled bool      `json:"disabled,omitempty"`
+	Created  time.Time `json:"created,omitzero"`
+	// Hashes: at most two. Each is the hash of a password, in a form that docs/security.md lists.
+	Hashes []string `json:"hashes,omitempty"`
+	// Password: only in an import, in place of hashes.
+	Password string `json:"password,omitempty"`
+	Rules    []Rule `json:"rules,omitempty"`
 }
 
 // Import is a request to add many users. It may be repeated.
 type Import struct {
+	// Users: at most 5,000, and at most 50 of them with a password.
 	Users []UserRecord `json:"users"`
-	// Replace replaces users that exist and differ.
+	// Replace users that exist and differ.
 	Replace bool `json:"replace,omitempty"`
-	// DryRun only says what would happen.
+	// DryRun: change nothing.
 	DryRun bool `json:"dry_run,omitempty"`
 }
 
@@ -147,14 +167,17 @@ const (
 
 // Imported is the answer to an Import.
 type Imported struct {
-	// Results has one entry for each user, in order.
+	// Results has one for each user, in order.
 	Results []ImportResult `json:"results"`
-	Note    string         `json:"note,omitempty"`
+	// Note is something that the operator should know.
+	Note string `json:"note,omitempty"`
 }
 
 // ImportResult says what has happened to one user of an Import.
 type ImportResult struct {
-	Status string `json:"status"`
+	// exists means that the user differs, and replace is not set.
+	Status string `json:"status" jsonschema:"enum=created,enum=unchanged,enum=replaced,enum=exists,enum=refused"`
+	// Reason says why the user is refused.
 	Reason string `json:"reason,omitempty"`
 }
 

@@ -11,29 +11,32 @@ import (
 // Rule is one access rule. It has the keys of a rule in a file of acl-rules.
 type Rule = acl.Spec
 
-// RuleList has the rules of a user or of a group. With neither, it has those for everybody.
+// RuleList has the rules of a user, of a group, or with neither for everybody.
 type RuleList struct {
 	User  string `json:"user,omitempty"`
 	Group string `json:"group,omitempty"`
 	Rules []Rule `json:"rules"`
-	// Default is "allow", "deny" or "". Only the list for everybody has one.
-	Default string `json:"default,omitempty"`
-	// Revision is another text when the list has changed.
+	// Default is what holds if no rule applies. Only the list for everybody has it.
+	Default string `json:"default,omitempty" jsonschema:"enum=allow,enum=deny"`
+	// It changes with the list.
 	Revision string `json:"revision"`
 	// Note is something that the operator should know.
 	Note string `json:"note,omitempty"`
 }
 
-// RulesChange is a request to replace a list of rules, or to set the default.
+// rules or yaml replaces the list.
+//
+// It is a request to replace a list of rules, or to set the default.
 type RulesChange struct {
 	User  string `json:"user,omitempty"`
 	Group string `json:"group,omitempty"`
-	// Rules replace the list unless they are nil. So does YAML, the text of a file of acl-rules.
+	// They replace the list, unless they are missing.
 	Rules []Rule `json:"rules,omitzero"`
-	YAML  string `json:"yaml,omitempty"`
-	// Default is "allow", "deny", "auto" to remove it, or "" to keep it.
-	Default string `json:"default,omitempty"`
-	// Revision, if not empty, must be that of the list.
+	// YAML is the text of a file of acl-rules.
+	YAML string `json:"yaml,omitempty"`
+	// auto removes the default.
+	Default string `json:"default,omitempty" jsonschema:"enum=allow,enum=deny,enum=auto"`
+	// Revision: if it is given, the list must still have this revision.
 	Revision string `json:"revision,omitempty"`
 }
 
@@ -42,52 +45,59 @@ type NewRule struct {
 	User  string `json:"user,omitempty"`
 	Group string `json:"group,omitempty"`
 	Rule  Rule   `json:"rule"`
-	// Position counts from 1. With 0, the rule is appended, unless the list has it already.
-	Position int    `json:"position,omitempty"`
+	// It counts from 1. Without it the rule is appended, unless the list has it already.
+	Position int `json:"position,omitempty"`
+	// Revision: if it is given, the list must still have this revision.
 	Revision string `json:"revision,omitempty"`
 }
 
 // RuleRemoval is a request to remove a rule from a list.
 type RuleRemoval struct {
-	User     string `json:"user,omitempty"`
-	Group    string `json:"group,omitempty"`
-	Position int    `json:"position"`
+	User  string `json:"user,omitempty"`
+	Group string `json:"group,omitempty"`
+	// It counts from 1.
+	Position int `json:"position"`
+	// Revision: if it is given, the list must still have this revision.
 	Revision string `json:"revision,omitempty"`
 }
 
-// AccessQuestion asks whether a user may do something.
+// AccessQuestion is the question whether a user may do something.
 type AccessQuestion struct {
-	// User is empty for an anonymous client.
-	User string `json:"user,omitempty"`
-	// Action is publish, subscribe or connect.
-	Action string `json:"action"`
-	Topic  string `json:"topic,omitempty"`
-	// Client is the Client Identifier. It defaults to the user's fixed one, or else to its name.
-	Client   string `json:"client,omitempty"`
-	QoS      int    `json:"qos,omitempty"`
-	Retain   bool   `json:"retain,omitempty"`
-	Address  string `json:"address,omitempty"`
+	// User: missing for an anonymous client.
+	User   string `json:"user,omitempty"`
+	Action string `json:"action" jsonschema:"enum=publish,enum=subscribe,enum=connect"`
+	// Topic is a Topic Name to publish to, or a Topic Filter to subscribe to.
+	Topic string `json:"topic,omitempty"`
+	// Client is the Client Identifier. By default it is the user's fixed one, or else its name.
+	Client string `json:"client,omitempty"`
+	QoS    int    `json:"qos,omitempty"`
+	Retain bool   `json:"retain,omitempty"`
+	// Address is the client's IP address.
+	Address string `json:"address,omitempty"`
+	// Listener: by default, the first one with the cluster's users.
 	Listener string `json:"listener,omitempty"`
 }
 
 // AccessAnswer is the answer to an AccessQuestion.
 type AccessAnswer struct {
 	Allowed bool `json:"allowed"`
-	// By is the place of the rule that decides, such as "group plant, rule 1". It is empty if none does.
+	// By is the place of the rule that decides. It is missing if no rule applies.
 	By   string `json:"by,omitempty"`
 	Rule *Rule  `json:"rule,omitempty"`
-	// Reason explains the answer in words.
+	// Reason is the answer in words.
 	Reason string `json:"reason"`
-	// Listeners has the answer for each listener and login. It is a pointer so that answers can be compared.
+	// Listeners has the answer for each listener and login.
+	//
+	// It is a pointer so that answers can be compared.
 	Listeners *[]ListenerAnswer `json:"listeners,omitempty"`
 	// Note is something that the operator should know.
 	Note string `json:"note,omitempty"`
 }
 
-// ListenerAnswer is an AccessAnswer for one way to log in at one listener.
+// ListenerAnswer is the answer for one way to log in at one listener.
 type ListenerAnswer struct {
 	Listener string `json:"listener"`
-	// Login is the part of the authentication, such as "cluster". It is empty if none admits the name.
+	// Login is the part of the authentication, such as cluster. It is missing if none admits the name.
 	Login   string `json:"login,omitempty"`
 	Allowed bool   `json:"allowed"`
 	By      string `json:"by,omitempty"`

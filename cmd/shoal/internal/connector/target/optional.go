@@ -25,9 +25,11 @@ type Noticer interface {
 	Notices() []Notice
 }
 
-// Notice is a lasting fact about a connector that works. Text has nothing of a message or a secret, and no figure
-// that keeps changing, because each new text is logged.
+// Notice is a lasting fact about a connector that works.
+//
+// Text has nothing of a message or a secret, and no figure that keeps changing, because each new text is logged.
 type Notice struct {
+	// note, warning, or problem if it is also among the cluster's problems.
 	Level Level  `json:"level"`
 	Text  string `json:"text"`
 }

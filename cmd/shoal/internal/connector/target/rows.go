@@ -22,14 +22,17 @@ type Previewer interface {
 
 // Preview is what a message becomes in a target. Its texts quote the message.
 type Preview struct {
-	// Columns name the values in each of Rows, which are rows, records, points or bodies. A null is nil.
-	Columns []string    `json:"columns,omitempty"`
-	Rows    [][]*string `json:"rows,omitempty"`
-	// More counts the rows that are left out.
+	// Columns are the names of the values in each row.
+	Columns []string `json:"columns,omitempty"`
+	// Rows: up to 100 rows, records, points or bodies. Long values are shortened.
+	Rows [][]*string `json:"rows,omitempty"`
+	// More: rows that are left out.
 	More int `json:"more,omitempty"`
 	// Rejection is why the message would be set aside.
 	Rejection string `json:"rejection,omitempty"`
-	// Failure is why the target could not convert the values. Rows then has them as the message does.
+	// Failure says why the target could not convert the values.
+	//
+	// Rows then has them as the message does.
 	Failure string `json:"failure,omitempty"`
 }
 
