@@ -11,7 +11,8 @@
 // the packages that the assets contain. A test fails if the sources have changed since then.
 //
 // New sources are TypeScript, which "make console-check" gives to the compiler and to ESLint. The .d.ts files
-// declare what they use of the JavaScript sources, which are not checked.
+// declare what they use of the JavaScript sources, which are not checked. "make console" generates the types of the
+// API, web/src/model.ts, from its OpenAPI document, and the path of a request selects the type of its answer.
 //
 // # Security
 //

@@ -11,7 +11,7 @@ const unchecked = [
 ];
 
 export default defineConfig(
-  globalIgnores(["build.mjs", ...unchecked.map((name) => `src/${name}`)]),
+  globalIgnores(["build.mjs", "src/model.ts", ...unchecked.map((name) => `src/${name}`)]),
   { files: ["**/*.{js,jsx,mjs,ts,tsx}"], extends: [js.configs.recommended] },
   {
     files: ["src/**/*.{js,jsx,mjs}"],

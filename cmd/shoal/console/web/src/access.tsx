@@ -12,7 +12,7 @@ export function AccessCheck({ user }: { user?: string }): VNode {
   const [result, setResult] = useState<{ answer?: AccessAnswer; error?: string }>({});
   const ask = (v: Values): void => {
     const action = v.text("action");
-    post<AccessAnswer>("rules/check", { user: user ?? v.text("user"), action, topic: action === "connect" ? undefined : v.optional("topic"), client: v.optional("client") })
+    post("rules/check", { user: user ?? v.text("user"), action, topic: action === "connect" ? undefined : v.optional("topic"), client: v.optional("client") })
       .then((answer) => setResult({ answer }), (e) => setResult({ error: messageOf(e) }));
   };
   const { answer, error } = result;

@@ -9,7 +9,7 @@ import { list, plural, seconds } from "./format.js";
 import { AddHistory } from "./histories.tsx";
 import { href, type Poll, type RouteParams } from "./hooks.js";
 import { type Message, useMessages } from "./messages.ts";
-import type { History, Page } from "./model.ts";
+import type { History, HistoryPage } from "./model.ts";
 import { Notice, Stale } from "./parts.jsx";
 import { keeping, newestOf, oldestOf, type Point, usePast } from "./past.ts";
 import { fieldName, save } from "./payload.tsx";
@@ -49,7 +49,7 @@ interface Props {
   messages: Message[];
   // current is the message whose fields are offered.
   current?: Message;
-  histories: Poll<Page<History>>;
+  histories: Poll<HistoryPage>;
   // now is the cluster's time.
   now: number;
   params: RouteParams;
@@ -138,7 +138,7 @@ function Follower({ topic, got }: { topic: string; got: (messages: Message[]) =>
 }
 
 // Unkept names the topics that no history keeps, and offers to add one.
-function Unkept({ sources, histories }: { sources: Source[]; histories: Poll<Page<History>> }): VNode {
+function Unkept({ sources, histories }: { sources: Source[]; histories: Poll<HistoryPage> }): VNode {
   const [adding, setAdding] = useState<string[]>();
   const topics = sources.filter((s) => !s.history).map((s) => s.topic);
   const unknown = histories.error?.message ?? (histories.data?.missing?.length ? "a shard has no leader" : undefined);

@@ -5,7 +5,6 @@ import { shown } from "./decode.ts";
 import { Check, Input } from "./form.tsx";
 import { count } from "./format.js";
 import { usePoll } from "./hooks.js";
-import type { TopicList } from "./model.ts";
 import { Notice } from "./parts.jsx";
 
 // maxCompared is one less than the colours for series in style.css.
@@ -27,7 +26,7 @@ export function Compare({ topic, others, setOthers, close }: { topic: string; ot
   useLayoutEffect(() => dialog.current?.showModal(), []);
   const [search, setSearch] = useState(alike(topic));
   const params = searchParams(search);
-  const { data, error } = usePoll((signal) => get<TopicList>("topics", search ? { ...params, limit: maxOffered } : { filter: "#", limit: maxOffered }, signal), 1500, [search]);
+  const { data, error } = usePoll((signal) => get("topics", search ? { ...params, limit: maxOffered } : { filter: "#", limit: maxOffered }, signal), 1500, [search]);
   const found = data?.items.map((row) => row.name) ?? [];
   // The tree lacks a topic that has been quiet, but a history may have it.
   const isUnlisted = data !== undefined && search !== "" && !/[+#]/.test(search) && found.length === 0;

@@ -1,17 +1,12 @@
 // The forms that add, edit and remove a connector that is defined in the cluster.
 import type { VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import { get, post } from "./api.js";
-import { Preview, type Draft } from "./connector_preview.tsx";
+import { type Answer, get, post, type PostPath } from "./api.js";
+import { Preview } from "./connector_preview.tsx";
 import { Check, FormDialog, Input, messageOf, type Values } from "./form.tsx";
 import { href } from "./hooks.js";
+import type { ConnectorDefinition, ConnectorDraft } from "./model.ts";
 import { Field, Notice } from "./parts.jsx";
-
-interface Definition {
-  yaml: string;
-  revision: string;
-  missing?: string[];
-}
 
 const fileKeys = ["url-file", "password-file", "secret-file", "headers-file", "ca", "cert", "key"];
 
@@ -38,7 +33,7 @@ function columnsOf(lines: string[]): Record<string, string> {
 }
 
 // draftOf gives the same defaults as shoal connector add. JSON is YAML too.
-function draftOf(v: Values): Draft {
+function draftOf(v: Values): ConnectorDraft {
   const name = v.text("name").trim();
   const topics = v.list("topics", "\n");
   const files = { "url-file": v.text("url") };
@@ -56,15 +51,15 @@ function draftOf(v: Values): Draft {
 }
 
 // send leaves the line out of errors about YAML that the form has made.
-async function send<T>(path: string, v: Values, more: object): Promise<T> {
+async function send<P extends PostPath>(path: P, v: Values, more: object): Promise<Answer<"post", P>> {
   try {
-    return await post<T>(path, { ...draftOf(v), ...more });
+    return await post(path, { ...draftOf(v), ...more });
   } catch (error) {
     throw v.text("yaml") === "" && error instanceof Error ? new Error(error.message.replaceAll("yaml:1: ", ""), { cause: error }) : error;
   }
 }
 
-const Keys = ({ of }: { of?: Definition }): VNode => (
+const Keys = ({ of }: { of?: ConnectorDefinition }): VNode => (
   <>
     <Lines label="Keys, as in the configuration file" name="yaml" rows={8} placeholder={bridgeExample} defaultValue={of?.yaml} required />
     {of?.missing && <Notice>Backups have no secrets. Give these again: {of.missing.join(", ")}.</Notice>}
@@ -88,7 +83,7 @@ const Last = ({ filters }: { filters: (v: Values) => string[] }): VNode => (
 export function AddConnector({ close }: { close: () => void }): VNode {
   const [target, setTarget] = useState("postgres");
   const add = async (v: Values): Promise<undefined> => {
-    const { name } = await send<{ name: string }>("connectors", v, { no_check: v.text("no-check") !== "" });
+    const { name } = await send("connectors", v, { no_check: v.text("no-check") !== "" });
     location.hash = href("connectors", name);
   };
   return (
@@ -117,9 +112,9 @@ export function AddConnector({ close }: { close: () => void }): VNode {
 }
 
 export function EditConnector({ name, topics = [], close }: { name: string; topics?: string[]; close: () => void }): VNode {
-  const [stored, setStored] = useState<{ data?: Definition; error?: string }>({});
+  const [stored, setStored] = useState<{ data?: ConnectorDefinition; error?: string }>({});
   // It is read once, so that the revision stays that of the text in the form.
-  useEffect(() => void get<Definition>("connector/definition", { name }).then((data) => setStored({ data }), (e) => setStored({ error: messageOf(e) })), [name]);
+  useEffect(() => void get("connector/definition", { name }).then((data) => setStored({ data }), (e) => setStored({ error: messageOf(e) })), [name]);
   const edit = async (v: Values): Promise<undefined> => {
     if (!stored.data) throw new Error("The definition has not been read");
     await send("connector/edit", v, { revision: stored.data.revision, no_check: v.text("no-check") !== "" });

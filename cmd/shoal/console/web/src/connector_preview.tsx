@@ -4,25 +4,8 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import { get } from "./api.js";
 import { shown } from "./decode.ts";
 import { Input, messageOf, Values } from "./form.tsx";
-import type { Page, TopicList, TopicMessages } from "./model.ts";
+import type { Tested } from "./model.ts";
 import { Notice, Scroll } from "./parts.jsx";
-
-export interface Draft {
-  name: string;
-  yaml: string;
-  files?: Record<string, string>;
-}
-
-interface Tested {
-  topic: string;
-  columns?: string[];
-  rows?: (string | null)[][];
-  more?: number;
-  absent?: string[];
-  ignored?: string;
-  rejection?: string;
-  failure?: string;
-}
 
 // pollInterval is the time between two looks for a message, in milliseconds.
 const pollInterval = 500;
@@ -30,10 +13,10 @@ const pollInterval = 500;
 // latest returns a whole message of the busiest topic that has one. Nodes keep messages only from the first look on.
 async function latest(filters: string[], signal: AbortSignal): Promise<object | undefined> {
   for (const filter of filters) {
-    const topic = (await get<TopicList>("topics", { filter, sort: "messages", limit: 1 }, signal)).items.find((row) => row.messages > 0)?.name;
-    const m = topic && (await get<TopicMessages>("topic/messages", { topic }, signal)).items.filter((m) => !m.truncated).pop();
+    const topic = (await get("topics", { filter, sort: "messages", limit: 1 }, signal)).items.find((row) => row.messages > 0)?.name;
+    const m = topic && (await get("topic/messages", { topic }, signal)).items.filter((m) => !m.truncated).pop();
     if (m) {
-      const devices = m.publisher ? (await get<Page<{ user?: string }>>("devices", { client: m.publisher }, signal)).items : [];
+      const devices = m.publisher ? (await get("devices", { client: m.publisher }, signal)).items : [];
       return { topic, payload_base64: m.payload_base64, client: m.publisher, user: devices[0]?.user, qos: m.qos, retain: m.retain, properties: m.properties };
     }
   }

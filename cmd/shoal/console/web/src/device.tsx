@@ -4,15 +4,15 @@ import { get } from "./api.js";
 import { shown } from "./decode.ts";
 import { count, seconds } from "./format.js";
 import { href, type Poll, usePoll } from "./hooks.js";
-import type { Connection, Device, Page } from "./model.ts";
+import type { Connection, Device, DevicePage } from "./model.ts";
 import { Badge, Notice } from "./parts.jsx";
 import { Ago } from "./text.tsx";
 
 // useDevices reads on until it has enough devices, because a page may be empty before the end.
-export const useDevices = (query: { client?: string; user?: string }, enough: number, every: number): Poll<Page<Device>> => usePoll(async (signal) => {
-  let all: Page<Device> = { items: [] };
+export const useDevices = (query: { client?: string; user?: string }, enough: number, every: number): Poll<DevicePage> => usePoll(async (signal) => {
+  let all: DevicePage = { items: [] };
   do {
-    const page: Page<Device> = await get("devices", { ...query, cursor: all.next, limit: enough - all.items.length }, signal);
+    const page = await get("devices", { ...query, cursor: all.next, limit: enough - all.items.length }, signal);
     all = { ...all, ...page, next: page.next, items: [...all.items, ...page.items] };
   } while (all.next && all.items.length < enough);
   return all;

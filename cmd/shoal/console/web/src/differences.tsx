@@ -3,14 +3,9 @@ import { get } from "./api.js";
 import { usePoll } from "./hooks.js";
 import { Notice } from "./parts.jsx";
 
-interface Comparison {
-  differences: { setting: string; certain: boolean; text: string }[];
-  not_compared: { node: string; reason: string }[];
-}
-
 // Differences names the users, rules, tokens and limits on which the nodes disagree.
 export function Differences(): VNode {
-  const { data } = usePoll((signal) => get<Comparison>("differences", {}, signal), 5000, []);
+  const { data } = usePoll((signal) => get("differences", {}, signal), 5000, []);
   return (
     <>
       {data?.differences.map((d) => <Notice key={d.setting}>Nodes {d.certain ? "disagree" : "may disagree"} on {d.text}.</Notice>)}

@@ -1,8 +1,9 @@
 // Forms in dialogs.
 import type { ComponentChildren, InputHTMLAttributes, VNode } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
-import { post } from "./api.js";
+import { type PathOf, post } from "./api.js";
 import { shown } from "./decode.ts";
+import type { RuleList, UserResult } from "./model.ts";
 import { Field, Notice } from "./parts.jsx";
 import { notes } from "./text.tsx";
 
@@ -39,7 +40,7 @@ export const messageOf = (error: unknown): string => shown(error instanceof Erro
 export const outcome = (note?: string): VNode | undefined => (note ? <><p>The change is saved.</p>{notes(note)}</> : undefined);
 
 // change changes users or rules, and returns the outcome.
-export const change = async (path: string, body: object): Promise<VNode | undefined> => outcome((await post<{ note?: string }>(path, body)).note);
+export const change = async (path: PathOf<"post", UserResult | RuleList>, body: object): Promise<VNode | undefined> => outcome((await post(path, body)).note);
 
 interface Props {
   title: string;

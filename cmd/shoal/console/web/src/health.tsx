@@ -6,7 +6,7 @@ import { get } from "./api.js";
 import { shown } from "./decode.ts";
 import { clock, count, plural, seconds } from "./format.js";
 import { href, usePoll } from "./hooks.js";
-import type { Affected, HealthProblem, HealthReport } from "./model.ts";
+import type { Health as HealthReport, HealthParty, HealthProblem } from "./model.ts";
 import { Badge, Notice, type Tone } from "./parts.jsx";
 import { date, Prose } from "./text.tsx";
 
@@ -23,7 +23,7 @@ const askEvery = 3000;
 const validFor = 10_000;
 
 export function useHealth(): Health {
-  const { data, error, at } = usePoll((signal) => get<HealthReport>("health", {}, signal), askEvery, []);
+  const { data, error, at } = usePoll((signal) => get("health", {}, signal), askEvery, []);
   const [expired, setExpired] = useState<number>();
   useLayoutEffect(() => {
     if (at === undefined) return;
@@ -96,7 +96,7 @@ const ProblemList = ({ problems }: { problems: HealthProblem[] }): VNode | null 
   </ul>
 ));
 
-function AffectedLink({ kind, name = "" }: Affected): VNode {
+function AffectedLink({ kind, name = "" }: HealthParty): VNode {
   if (kind === "cluster") return <>the whole cluster</>;
   const page = { client: href("clients", name), connector: href("connectors", name), history: href("histories", name), user: href("users", name), node: href("cluster"), shard: href("cluster") }[kind];
   return <>{kind !== "shard" && `${kind} `}{page ? <a class="id" href={page}>{shown(name)}</a> : <span class="id">{shown(name)}</span>}</>;

@@ -52,7 +52,7 @@ export function Histories(): VNode {
               <th scope="row" class="id"><a href={href("histories", h.name)}>{h.name}</a></th>
               <td><Filters topics={h.topics.slice(0, listedFilters)} />{h.topics.length > listedFilters && ` and ${h.topics.length - listedFilters} more`}</td>
               <td class="number">{count(h.messages)}</td>
-              <td class="number">{bytes(h.bytes)}<span class="optional muted"> of {bytes(h.max_bytes)}</span></td>
+              <td class="number">{bytes(h.bytes)}<span class="optional muted"> of {bytes(h.max_bytes ?? 0)}</span></td>
               <td class="optional time">{dateOf(h.oldest)}</td>
               <td class="optional">{maxAge(h)}</td>
             </tr>
@@ -65,7 +65,7 @@ export function Histories(): VNode {
 }
 
 export function HistoryPage({ route: { item: name = "" }, health }: { route: Route; health: Health }): VNode {
-  const poll = usePoll((signal) => get<History>("history", { name }, signal), 3000, [name]);
+  const poll = usePoll((signal) => get("history", { name }, signal), 3000, [name]);
   const [asked, setAsked] = useState<{ action: "change" | "remove"; of: History }>();
   const isGone = poll.error?.status === 404;
   const h = isGone ? undefined : poll.data;
@@ -84,7 +84,7 @@ export function HistoryPage({ route: { item: name = "" }, health }: { route: Rou
         <ProblemsOf health={health} kind="history" name={name} />
         <dl class="tiles">
           <Tile label="Messages" value={count(h.messages)} note={h.missing ? <span class="bad">{count(h.missing)} unreadable</span> : undefined} />
-          <Tile label="Size" value={bytes(h.bytes)} note={`of ${bytes(h.max_bytes)}`} />
+          <Tile label="Size" value={bytes(h.bytes)} note={`of ${bytes(h.max_bytes ?? 0)}`} />
           <Tile label="Files on one node" value={bytes(h.disk_bytes)} note="without the newest messages" />
           <Tile label="Maximum age" value={maxAge(h)} />
         </dl>
@@ -116,7 +116,7 @@ const Definition = ({ of }: { of: Pick<History, "topics" | "max_age_seconds" | "
   <>
     <Field label="Topic Filters, one on each line" class="wide"><textarea name="topics" rows={3} required spellcheck={false} placeholder="plant/#" defaultValue={of.topics.join("\n")} /></Field>
     <Input label="Maximum age" name="age" placeholder="no limit" defaultValue={of.max_age_seconds ? amountText(1000 * of.max_age_seconds, timeUnits) : ""} />
-    <Input label="Maximum size" name="size" required defaultValue={amountText(of.max_bytes, sizeUnits)} />
+    <Input label="Maximum size" name="size" required defaultValue={amountText(of.max_bytes ?? 0, sizeUnits)} />
     <p class="hint">Write them as in 12h or 7d, and 500MiB or 5GiB. The size counts messages before compression.</p>
   </>
 );

@@ -1,9 +1,10 @@
 import type { VNode } from "preact";
 import { get } from "./api.js";
 import { type Poll, usePoll } from "./hooks.js";
+import type { Overview } from "./model.ts";
 import { Field } from "./parts.jsx";
 
-export const useCluster = (every = 3000): Poll<{ members: { node: string }[] }> => usePoll((signal) => get("cluster", {}, signal), every, []);
+export const useCluster = (every = 3000): Poll<Overview> => usePoll((signal) => get("cluster", {}, signal), every, []);
 
 // NodeFilter also offers the node that a link names, so that no filter is in force unseen.
 export function NodeFilter({ value = "", choose }: { value?: string; choose: (node: string) => void }): VNode {

@@ -3,7 +3,7 @@ import { useRef } from "preact/hooks";
 import { get, Problem } from "./api.js";
 import { bytesOf, commonEnds, decode, type Decoded, fromBase64 } from "./decode.ts";
 import { type Poll, usePoll } from "./hooks.js";
-import type { HistoryMessage, Properties, RetainedMessage, SilentNode, TopicMessage, TopicMessages } from "./model.ts";
+import type { HistoryMessage, MessageProperties, RetainedMessage, SilentNode, TopicMessage } from "./model.ts";
 
 export interface Message {
   time: number;
@@ -15,7 +15,7 @@ export interface Message {
   retain?: boolean;
   size: number;
   truncated?: boolean;
-  properties?: Properties;
+  properties?: MessageProperties;
   payload: Decoded;
 }
 
@@ -39,7 +39,7 @@ export function useMessages(topic: string): Poll<Collected> {
     if (state.refusal) throw state.refusal; // each refusal is a line in the audit log
     let page;
     try {
-      page = await get<TopicMessages>("topic/messages", { topic, cursor: state.cursor }, signal);
+      page = await get("topic/messages", { topic, cursor: state.cursor }, signal);
     } catch (error) {
       if (error instanceof Problem && (error.status === 400 || error.status === 403)) state.refusal = error;
       throw error;
@@ -47,7 +47,7 @@ export function useMessages(topic: string): Poll<Collected> {
     let messages = page.items.length ? [...state.collected.messages, ...page.items.map(fromLive)] : state.collected.messages;
     if (messages.length === 0 && Date.now() - state.retainedAt > retainedEvery || state.cursor === undefined) {
       state.retainedAt = Date.now();
-      const stored = await get<RetainedMessage>("retained/message", { topic }, signal).then(fromRetained, () => undefined);
+      const stored = await get("retained/message", { topic }, signal).then(fromRetained, () => undefined);
       if (stored) messages = withRetained(messages, stored);
     }
     const interrupted = state.collected.interrupted === true || (page.items.length > 0 && Date.now() - (state.askedAt ?? Infinity) > followTime);

@@ -3,7 +3,7 @@ import { shown } from "./decode.ts";
 import { bytes, count } from "./format.js";
 import { type Health, HealthUnknown, Problems } from "./health.tsx";
 import { href } from "./hooks.js";
-import type { Disk, HealthReport } from "./model.ts";
+import type { HealthDisk, Health as HealthReport } from "./model.ts";
 import { Page, Stale, Tile } from "./parts.jsx";
 import { ofLimit, timeLeft } from "./queue.ts";
 import { MessagesChart, RateTiles, useTraffic } from "./throughput.tsx";
@@ -43,7 +43,7 @@ function Backlog({ report }: { report?: HealthReport }): VNode {
   return <Tile label="Longest backlog" value={count(longest.queued)} note={<>{ofLimit(longest.limit)}for {owner}{timeLeft(longest.full_in_seconds)}</>} />;
 }
 
-const DiskUse = ({ disk: { node, free_bytes: free, total_bytes: total } }: { disk: Disk }): VNode => (
+const DiskUse = ({ disk: { node, free_bytes: free, total_bytes: total } }: { disk: HealthDisk }): VNode => (
   <li>
     <p><b>{node}</b> <span class="muted">{bytes(free)} free{total > 0 && ` of ${bytes(total)}`}</span></p>
     {total > 0 && <div class="bar" aria-hidden="true"><i style={{ width: `${100 * (1 - free / total)}%` }} /></div>}

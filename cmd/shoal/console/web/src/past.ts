@@ -3,14 +3,14 @@ import { useMemo, useRef, useState } from "preact/hooks";
 import { get, type Params, type Problem } from "./api.js";
 import { type Poll, usePoll } from "./hooks.js";
 import { fromHistory, type Message } from "./messages.ts";
-import type { History, HistoryMessage, HistoryStats, Page } from "./model.ts";
+import type { History, HistoryMessage, HistoryMessages, HistoryPage } from "./model.ts";
 import { intervalOf, iso, type Range } from "./range.ts";
 
 // useHistories lists the histories. Those of a shard that has no leader stay in the list.
-export function useHistories(): Poll<Page<History>> {
+export function useHistories(): Poll<HistoryPage> {
   const known = useRef<History[]>([]);
   return usePoll(async (signal) => {
-    const page = await get<Page<History>>("histories", {}, signal);
+    const page = await get("histories", {}, signal);
     known.current = [...page.items, ...known.current.filter((h) => page.missing?.includes(h.shard))];
     return { ...page, items: known.current };
   }, 5000, []);
@@ -100,7 +100,7 @@ class StatsReader {
   }
 
   async #readPage(params: Params, into: Points, signal: AbortSignal): Promise<string | undefined> {
-    const page = await get<HistoryStats>("history/stats", { name: this.history, interval: `${this.interval}ms`, ...this.query, ...params }, signal);
+    const page = await get("history/stats", { name: this.history, interval: `${this.interval}ms`, ...this.query, ...params }, signal);
     for (const { topic, start, ...figures } of page.items) add(into, topic, { time: Date.parse(start), ...figures });
     this.hasMissed ||= Boolean(page.missed);
     return page.next;
@@ -149,7 +149,7 @@ async function lastMessage(history: History, topic: string, signal: AbortSignal)
   const look = async (since: number, until: number, all = false): Promise<"none" | "some" | "last"> => {
     let [cursor, found]: [string | undefined, boolean] = [undefined, false];
     do {
-      const page: Page<HistoryMessage> = await get("history/messages", { name: history.name, filter: topic, since: iso(since), until: iso(until), cursor, limit: all ? 1000 : 20 }, signal);
+      const page: HistoryMessages = await get("history/messages", { name: history.name, filter: topic, since: iso(since), until: iso(until), cursor, limit: all ? 1000 : 20 }, signal);
       [cursor, found, last] = [page.next, found || page.items.length > 0, page.items.at(-1) ?? last];
     } while (cursor && (all || !found));
     return !found ? "none" : cursor ? "some" : "last";

@@ -2,7 +2,7 @@ import type { VNode } from "preact";
 import { useMemo, useState } from "preact/hooks";
 import { bytesOf, changes, commonEnds, decode, type Decoded, fromBase64, hex, hexDump, type Line, maxDepth, maxLines, numberOf, shown, visibleLines } from "./decode.ts";
 import { bytes, count, plural, seconds } from "./format.js";
-import type { Properties, RetainedMessage } from "./model.ts";
+import type { MessageProperties, RetainedMessage } from "./model.ts";
 import { Scroll } from "./parts.jsx";
 
 const forms = ["JSON", "Text", "Hex"] as const;
@@ -121,7 +121,7 @@ function Difference({ before, now }: { before: Decoded; now: Decoded }): VNode {
 const maxUserProperties = 50;
 
 // PropertyFacts are the entries of a list of facts for the MQTT 5 properties.
-export function PropertyFacts({ properties: p = {} }: { properties?: Properties }): VNode {
+export function PropertyFacts({ properties: p = {} }: { properties?: MessageProperties }): VNode {
   const user = p.user ?? [];
   return (
     <>

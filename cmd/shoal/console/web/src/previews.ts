@@ -2,7 +2,6 @@
 import { useMemo } from "preact/hooks";
 import { authorization, post, Problem } from "./api.js";
 import { usePoll } from "./hooks.js";
-import type { Page } from "./model.ts";
 
 // A request has at most so many topics, and ends with the one that reaches so many characters.
 const maxTopics = 100;
@@ -32,7 +31,7 @@ export function usePreviews(topics: string[], version?: number): (topic: string)
     if (batch.length === 0 || login === refused) return;
     for (const topic of batch) entries.set(topic, { ...entries.get(topic), dueAt: Date.now() + retryAfter });
     try {
-      const page = await post<Page<{ topic: string; preview?: string }>>("retained/previews", { topics: batch });
+      const page = await post("retained/previews", { topics: batch });
       for (const { topic, preview } of page.items) entries.set(topic, { preview, dueAt: Date.now() + validFor });
     } catch (error) { // the list itself says when the node does not answer
       if (error instanceof Problem && error.status === 403) refused = login;

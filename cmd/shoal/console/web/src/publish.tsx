@@ -20,7 +20,7 @@ function payloadOf(form: string, text: string): object {
 }
 
 async function publish(v: Values): Promise<VNode> {
-  const sent = await post<{ bytes: number }>("publish", {
+  const sent = await post("publish", {
     topic: v.text("topic"), qos: Number(v.text("qos")), retain: v.text("retain") !== "", ...payloadOf(v.text("form"), v.text("payload")),
   });
   return <Notice tone="good">Published {bytes(sent.bytes)} at {clock(Date.now())}.</Notice>;

@@ -1,48 +1,23 @@
 // The messages in the queue of a session or connector.
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { get, post } from "./api.js";
+import { get, type PathOf, post } from "./api.js";
 import { fromBase64, hex, shown } from "./decode.ts";
 import { Choice, Input, messageOf, Values } from "./form.tsx";
 import { bytes, count, plural } from "./format.js";
+import type { QueuedMessage, QueuePage, QueueRange, QueueRemoval } from "./model.ts";
 import { Badge, Confirm, Notice, Scroll } from "./parts.jsx";
 
 type Owner = { client: string } | { connector: string };
-
-interface Range {
-  messages: number;
-  from?: string;
-  to?: string;
-}
-
-interface Message {
-  queued_at: string;
-  topic: string;
-  qos: number;
-  bytes: number;
-  in_flight?: boolean;
-  payload?: string;
-  payload_base64?: string;
-  truncated?: boolean;
-}
 
 interface Search {
   filter?: string;
   newer_than?: string;
 }
 
-interface QueuePage {
-  queued: number;
-  on_disk: number;
-  items: Message[];
-  missing_messages?: Range[];
-  next?: string;
-}
-
 // Removal is a request that waits for the user's confirmation, with the result of its dry run.
-interface Removal extends Range {
-  left: number;
-  path: string;
+interface Removal extends QueueRemoval {
+  path: PathOf<"post", QueueRemoval>;
   body: object;
 }
 
@@ -51,8 +26,8 @@ const shownBytes = 120;
 const ages: [string, string][] = [["168h", "7 days"], ["48h", "2 days"], ["24h", "1 day"], ["6h", "6 hours"], ["1h", "1 hour"], ["10m", "10 minutes"], ["1m", "1 minute"]];
 
 const moment = (time = ""): string => new Date(time).toLocaleString("en-GB", { dateStyle: "medium", timeStyle: "medium" });
-const rangeText = (r: Range): string => `${plural(r.messages, "message")}, queued from ${moment(r.from)} to ${moment(r.to)}`;
-const payloadText = (m: Message): string => (m.payload === undefined ? hex(fromBase64(m.payload_base64)) : shown(m.payload)) + (m.truncated ? "…" : "");
+const rangeText = (r: QueueRange): string => `${plural(r.messages, "message")}, queued from ${moment(r.from)} to ${moment(r.to)}`;
+const payloadText = (m: QueuedMessage): string => (m.payload === undefined ? hex(fromBase64(m.payload_base64)) : shown(m.payload)) + (m.truncated ? "…" : "");
 
 // Queue reads messages only on request, because that needs a role and is audited.
 export function Queue({ of }: { of: Owner }): VNode {
@@ -64,14 +39,14 @@ export function Queue({ of }: { of: Owner }): VNode {
     request().then((note) => setState({ note: note ?? undefined }), (error: unknown) => setState({ error: messageOf(error) }));
   };
   const look = (search: Search, cursor?: string): void => run(async () => {
-    setPage({ ...await get<QueuePage>("queue", { ...of, ...search, cursor, limit: pageRows, payload_bytes: shownBytes }), search });
+    setPage({ ...await get("queue", { ...of, ...search, cursor, limit: pageRows, payload_bytes: shownBytes }), search });
   });
-  const preview = (path: string, body: object): void => run(async () => {
-    const result = await post<Range & { left: number }>(path, { ...body, dry_run: true });
+  const preview = (path: Removal["path"], body: object): void => run(async () => {
+    const result = await post(path, { ...body, dry_run: true });
     return result.messages === 0 ? "There is nothing to delete." : setRemoval({ ...result, path, body });
   });
   const remove = async (r: Removal): Promise<string> => {
-    const done = await post<Range>(r.path, r.body);
+    const done = await post(r.path, r.body);
     setPage(undefined);
     return `${plural(done.messages, "message")} deleted.`;
   };
@@ -111,7 +86,7 @@ export function Queue({ of }: { of: Owner }): VNode {
   );
 }
 
-const Messages = ({ list }: { list: Message[] }): VNode => (
+const Messages = ({ list }: { list: QueuedMessage[] }): VNode => (
   <Scroll label="Queue">
     <table aria-labelledby="queue">
       <thead><tr><th scope="col">Queued</th><th scope="col">Topic</th><th scope="col" class="number">QoS</th><th scope="col" class="number">Size</th><th scope="col">Payload</th></tr></thead>

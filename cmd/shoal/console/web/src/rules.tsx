@@ -1,12 +1,12 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { AccessCheck } from "./access.tsx";
-import { get, post } from "./api.js";
+import { get, type PathOf, post } from "./api.js";
 import { shown } from "./decode.ts";
 import { change, Check, Choice, FormDialog, Input, messageOf, type Values } from "./form.tsx";
 import { count } from "./format.js";
 import { href, type Route, usePoll } from "./hooks.js";
-import type { Group, Rule, RuleList } from "./model.ts";
+import type { Rule, RuleList, UserGroup } from "./model.ts";
 import { Badge, Confirm, Field, More, Notice, Page, Scroll, Stale } from "./parts.jsx";
 import { type Columns, Th, useTable } from "./table.tsx";
 import { notes } from "./text.tsx";
@@ -17,7 +17,7 @@ interface Owner {
   group?: string;
 }
 
-const groupColumns: Columns<Group> = { name: (g) => g.name, members: (g) => g.members, rules: (g) => g.rule_count };
+const groupColumns: Columns<UserGroup> = { name: (g) => g.name, members: (g) => g.members, rules: (g) => g.rule_count };
 
 export function Rules(): VNode {
   const groups = useTable("groups", {}, groupColumns);
@@ -65,12 +65,12 @@ type Question = { list: RuleList } & ({ kind: "add" | "text" | "default" } | { k
 
 // RuleTable shows and changes one list of rules. said has the warnings that the page shows already.
 export function RuleTable({ title, owner, said }: { title: string; owner: Owner; said?: string }): VNode {
-  const { data: list, error, at, reload } = usePoll((signal) => get<RuleList>("rules", { ...owner }, signal), 5000, [owner.user, owner.group]);
+  const { data: list, error, at, reload } = usePoll((signal) => get("rules", { ...owner }, signal), 5000, [owner.user, owner.group]);
   const [asked, setAsked] = useState<Question>();
   const [move, setMove] = useState<{ result?: RuleList; failure?: string }>({});
   const moveUp = ({ rules, revision }: RuleList, i: number): void => {
     const moved = rules.toSpliced(i - 1, 2, ...rules.slice(i - 1, i + 1).reverse());
-    void post<RuleList>("rules", { ...owner, rules: moved, revision }).then((result) => setMove({ result }), (e) => setMove({ failure: messageOf(e) })).then(reload);
+    void post("rules", { ...owner, rules: moved, revision }).then((result) => setMove({ result }), (e) => setMove({ failure: messageOf(e) })).then(reload);
   };
   return (
     <section class="rules">
@@ -135,7 +135,7 @@ function ruleOf(v: Values): Rule {
 }
 
 function RuleDialog({ question: q, owner, close }: { question: Question; owner: Owner; close: () => void }): VNode {
-  const save = (path: string, fields: object): Promise<VNode | undefined> => change(path, { ...owner, revision: q.list.revision, ...fields });
+  const save = (path: PathOf<"post", RuleList>, fields: object): Promise<VNode | undefined> => change(path, { ...owner, revision: q.list.revision, ...fields });
   switch (q.kind) {
     case "add":
       return (

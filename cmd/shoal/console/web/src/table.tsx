@@ -1,9 +1,9 @@
 // Tables that sort and count. The API lists shard by shard, so both need the whole list.
 import type { ComponentChildren, VNode } from "preact";
 import { useLayoutEffect, useMemo, useState } from "preact/hooks";
-import { get, type Params, type Problem } from "./api.js";
+import { type Answer, get, type Params, type PathOf, type Problem } from "./api.js";
 import { clock, count, plural } from "./format.js";
-import type { Page } from "./model.ts";
+import type { DevicePage } from "./model.ts";
 import type { List } from "./parts.jsx";
 
 // Columns has the value by which each column sorts. The first one is the default.
@@ -45,6 +45,11 @@ const pageRows = 1000; // the API's limit
 const maxRows = 200_000; // so that the browser's memory suffices
 const shownAtOnce = 100;
 
+// Page has the fields that a page of any list may have.
+type Page<T> = Omit<DevicePage, "items"> & { items: T[] };
+type ListPath = PathOf<"get", Page<unknown>>;
+type Row<P extends ListPath> = Answer<"get", P>["items"][number];
+
 interface Reading<T> {
   rows: T[];
   // read is how many rows have arrived. It is ahead of rows during a long read.
@@ -67,7 +72,8 @@ export interface Table<T> extends List, Sorting, Pick<Reading<T>, "read" | "at" 
 
 // useTable reads a list of the API: at first one full page, and all of it when the user sorts or asks for that.
 // keep selects among the rows.
-export function useTable<T>(path: string, params: Params, columns: Columns<T>, keep: (row: T) => boolean = () => true): Table<T> {
+export function useTable<P extends ListPath>(path: P, params: Params, columns: Columns<Row<P>>, keep: (row: Row<P>) => boolean = () => true): Table<Row<P>> {
+  type T = Row<P>;
   const [state, setState] = useState<Reading<T>>({ rows: [], read: 0, loading: true });
   const [wanted, setWanted] = useState(pageRows);
   const [shown, setShown] = useState(shownAtOnce);

@@ -4,14 +4,14 @@ import { get } from "./api.js";
 import { Chart } from "./chart.jsx";
 import { brief, clock, count } from "./format.js";
 import { type Poll, usePoll } from "./hooks.js";
-import type { Page, TrafficSample } from "./model.ts";
+import type { TrafficSample } from "./model.ts";
 import { Tile } from "./parts.jsx";
 
 const perSecond = (n: number): string => `${brief(n)}/s`;
 
 // useTraffic reads the last hour of one node, or of all if node is "".
 export const useTraffic = (node: string): Poll<TrafficSample[]> =>
-  usePoll(async (signal) => (await get<Page<TrafficSample>>("traffic", { node }, signal)).items, 5000, [node]);
+  usePoll(async (signal) => (await get("traffic", { node }, signal)).items, 5000, [node]);
 
 // A sample is the present rate until three more are due.
 const currentFor = 30_000;

@@ -27,7 +27,7 @@ interface Level extends Poll<TopicList> {
 function useLevel(params: Params, every: number): Level {
   const [limit, setLimit] = useState(firstRows);
   const key = JSON.stringify(params);
-  const poll = usePoll((signal) => get<TopicList>("topics", { ...params, limit }, signal), every, [key, limit]);
+  const poll = usePoll((signal) => get("topics", { ...params, limit }, signal), every, [key, limit]);
   const [kept, setKept] = useState<{ key: string; data?: TopicList }>(); // shown until the longer list is there
   const more = (): void => {
     setKept({ key, data: poll.data });

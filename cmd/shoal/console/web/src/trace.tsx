@@ -5,7 +5,7 @@ import { shown } from "./decode.ts";
 import { Choice, Input, messageOf, Values } from "./form.tsx";
 import { clock, count, plural } from "./format.js";
 import { href, type Route } from "./hooks.js";
-import type { TraceEvent } from "./model.ts";
+import type { Event as TraceEvent } from "./model.ts";
 import { Badge, Notice, Page, Scroll, type Tone } from "./parts.jsx";
 
 const maxEvents = 500;

@@ -6,7 +6,7 @@ import { shown } from "./decode.ts";
 import { DeviceLink, DeviceState, useDevices } from "./device.tsx";
 import { change, Check, FormDialog, outcome, type Values } from "./form.tsx";
 import { href, type Route, usePoll } from "./hooks.js";
-import type { User as Account, UserResult } from "./model.ts";
+import type { User as Account } from "./model.ts";
 import { Confirm, Notice, Page, Scroll, Stale } from "./parts.jsx";
 import { RuleTable } from "./rules.tsx";
 import { Ago, date, notes } from "./text.tsx";
@@ -16,7 +16,7 @@ type Question = "edit" | "secret" | "switch" | "remove";
 
 // User shows one user of the cluster.
 export function User({ route: { item: name = "" } }: { route: Route }): VNode {
-  const { data, error, at, reload } = usePoll((signal) => get<Account>("user", { name }, signal), 3000, [name]);
+  const { data, error, at, reload } = usePoll((signal) => get("user", { name }, signal), 3000, [name]);
   // A dialog is about the user as it was when the dialog opened.
   const [asked, setAsked] = useState<{ question: Question; user: Account }>();
   const gone = error?.status === 404;
@@ -61,7 +61,7 @@ function Dialog({ question, user, close }: { question: Question; user: Account; 
     });
   };
   const newSecret = async (v: Values): Promise<VNode> => (
-    <Credentials result={await post<UserResult>("user/secret", { name, password: v.optional("password"), keep: v.text("keep") !== "" })} />
+    <Credentials result={await post("user/secret", { name, password: v.optional("password"), keep: v.text("keep") !== "" })} />
   );
   const removeUser = async (v: Values): Promise<VNode | undefined> => outcome(await remove("users", { name, delete_sessions: v.optional("sessions") }));
   const toggle = user.disabled ? "Enable" : "Disable";

@@ -69,7 +69,7 @@ export function Users({ route }: { route: Route }): VNode {
 }
 
 async function addUser(v: Values): Promise<VNode> {
-  const result = await post<UserResult>("users", {
+  const result = await post("users", {
     name: v.text("name").trim(), password: v.optional("password"), ...userFields(v), expires: expiresOf(v) || undefined,
   });
   return <><Credentials result={result} /><p><a href={href("users", result.user.name)}>Show this user</a>, or <a href={href("topics")}>wait for its first message</a>.</p></>;
