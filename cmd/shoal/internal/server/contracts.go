@@ -2,6 +2,7 @@ package server
 
 import (
 	"github.com/shoalmq/shoal/broker"
+	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/link"
 	"github.com/shoalmq/shoal/cluster/outbound"
@@ -15,3 +16,6 @@ var (
 	_ broker.OrderedLink = (*link.Link)(nil)
 	_ outbound.FullLocal = (*broker.Broker)(nil)
 )
+
+// The broker asks each packet for this method.
+var _ interface{ CheckClient() error } = (*packet.Publish)(nil)
