@@ -4,7 +4,6 @@ import (
 	"sync"
 
 	"github.com/shoalmq/shoal/broker/packet"
-	"github.com/shoalmq/shoal/broker/transport"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -18,6 +17,9 @@ type Fanout struct {
 	scratch   []byte
 	kept      *shoalpb.Message // what Keep returns, nil before
 }
+
+// maxPooledBytes is the largest encoding whose memory goes back to the pool, as for the output of a connection.
+const maxPooledBytes = 256 << 10
 
 var pool = sync.Pool{New: func() any { return new(Fanout) }}
 
@@ -52,7 +54,7 @@ func (f *Fanout) Free() {
 	f.Message, f.kept, f.publish = nil, nil, packet.Publish{}
 	for i := range f.encodings {
 		for j := range f.encodings[i] {
-			if cap(f.encodings[i][j]) > transport.KeptBytes {
+			if cap(f.encodings[i][j]) > maxPooledBytes {
 				f.encodings[i][j] = nil
 			}
 		}

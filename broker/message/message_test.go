@@ -11,7 +11,6 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/shoalmq/shoal/broker/packet"
-	"github.com/shoalmq/shoal/broker/transport"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -86,7 +85,7 @@ func TestFromPublisherToSubscriber(t *testing.T) {
 // TestFanout: subscribers share encodings, and each gets its own RETAIN, version and
 // Subscription Identifiers, also when the Fanout was used for another message before.
 func TestFanout(t *testing.T) {
-	large := strings.Repeat("x", transport.KeptBytes)
+	large := strings.Repeat("x", maxPooledBytes)
 	for _, payload := range []string{"first", large, "", "last"} {
 		m := &shoalpb.Message{Topic: "t", Payload: []byte(payload)}
 		f := NewFanout(m)
