@@ -61,7 +61,7 @@ func (b *Broker) ReportActivity(within time.Duration) {
 	for _, c := range b.connections() {
 		c.io.Lock()
 		c.reportActivity(c.io.Heard.Load() >= since && c.phase.Load() == phaseServing)
-		c.io.Unlock()
+		c.unlock()
 	}
 }
 
@@ -119,7 +119,7 @@ func (c *conn) reportDenial(name, reason string) {
 	if observer := c.broker.config.Clients; observer != nil {
 		c.io.Lock()
 		user := usernameOr(c.identity, "")
-		c.io.Unlock()
+		c.unlock()
 		observer.Denied(c.accepted.clientID, user, name, reason)
 	}
 }

@@ -17,16 +17,6 @@ func (a *connectResult) blocksPublishers() bool {
 	return a.bounds.Queue.GetPolicy() == shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK
 }
 
-// isBlocking reports whether publishers have to wait for the full queue of a transient session.
-// Locked.
-func (c *conn) isBlocking() bool {
-	if !c.accepted.blocksPublishers() || c.outgoing == nil {
-		return false
-	}
-	s, limits := c.outgoing.session, c.accepted.bounds
-	return s.Queued() >= limits.MaxQueuedMessages || s.QueuedBytes() >= limits.MaxQueuedBytes
-}
-
 // mayBeBlocked reports whether isBlocked has to look at a PUBLISH. It needs no lock.
 func (c *conn) mayBeBlocked(h packet.Header) bool {
 	return h.Flags>>1&3 > 0 && c.broker.slowdowns.matcher.Load().BlocksAny()

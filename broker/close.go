@@ -168,7 +168,7 @@ func (c *conn) awaitInputHandled() {
 	for range maxInputWait / pause {
 		c.io.Lock()
 		over := c.phase.Load() != phaseServing || c.io.Paused()&longPauses != 0 || c.io.Quiet()
-		c.io.Unlock()
+		c.unlock()
 		if over {
 			return
 		}
@@ -338,7 +338,7 @@ func (c *conn) Ended() {
 	if p := c.cold; p != nil && p.cancelAuth != nil {
 		p.cancelAuth()
 	}
-	c.io.Unlock()
+	c.unlock()
 	sentHi := c.endDeliveries()
 	c.awaitPending()
 	c.io.Lock()
@@ -349,7 +349,7 @@ func (c *conn) Ended() {
 	if accepted != nil && accepted.durable {
 		request.SentHi = &sentHi
 	}
-	c.io.Unlock()
+	c.unlock()
 	if accepted != nil {
 		accepted.link.Close(request)
 		c.abandonAcks()
@@ -361,13 +361,13 @@ func (c *conn) Ended() {
 func (c *conn) Released() {
 	c.io.Lock()
 	c.reportActivity(false)
-	c.io.Unlock()
+	c.unlock()
 	c.broker.wheel.Cancel(c)
 	c.addMemory(memory.Connections, -connectionBytes)
 	if c.topicNames != nil {
 		c.addMemory(memory.Aliases, -c.topicNames.aliases.Bytes())
 	}
-	c.addMemory(memory.Aliases, -c.outAliases.Bytes())
+	c.addMemory(memory.Aliases, -c.sender.AliasBytes())
 	c.account.Close(&c.broker.ledger)
 	c.topicNames, c.incoming = nil, nil // a cached match may still refer to the client
 	c.broker.removeConn(c)

@@ -7,21 +7,20 @@ import (
 
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/admission"
-	"github.com/shoalmq/shoal/broker/alias"
+	"github.com/shoalmq/shoal/broker/internal/delivery"
 	"github.com/shoalmq/shoal/broker/memory"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/subscriptions"
 	"github.com/shoalmq/shoal/broker/transport"
 	"github.com/shoalmq/shoal/broker/wheel"
-	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // conn is the connection of one client, from Accept until its last goroutine has ended. Its
 // methods lie in one file for each job: see the package's comment.
 //
-// It has one lock, that of io. "Locked" in a comment means that the caller holds it. Methods may
-// be called from any goroutine, unless their comments say otherwise.
+// It has one lock, that of io. "Locked" in a comment means that the caller holds it. Only unlock
+// releases it. Methods may be called from any goroutine, unless their comments say otherwise.
 //
 // A node may have a million idle connections. So state that only some of them need is allocated on
 // first use, and small fields are kept together.
@@ -81,11 +80,10 @@ type conn struct {
 	closingAfterInput bool // the connection ends as soon as all input that has arrived is handled
 	observed          bool // Config.Clients follows this connection
 
-	// Messages to the client. See unlockAndReport.
-	backlogTracked bool         // slowdowns tracks the client's backlog
-	outgoing       *outgoing    // nil until the first delivery of QoS 1 or 2
-	replays        *replayState // nil if no subscription waits for retained messages
-	outAliases     *alias.Given // Topic Aliases that the broker assigns; nil for none
+	// Messages to the client. See turn.go.
+	backlogTracked bool // slowdowns tracks the client's backlog
+	isLagging      bool // it is in Broker.lagging
+	sender         delivery.Sender
 }
 
 var (
@@ -111,6 +109,22 @@ type coldState struct {
 	auth         *enhancedAuth
 	closeRequest *session.CloseRequest // for Link.Close; nil for an empty one
 	rateTimer    *time.Timer           // see pauseForRate
+	readers      *shardReaders         // nil unless the connection has had one
+}
+
+// shardReaders are the goroutines that ask shards on behalf of a connection's Sender.
+type shardReaders struct {
+	stopHold  context.CancelFunc // ends watchHold; nil unless the queue waits
+	histories []*historyReader
+}
+
+// ensureReaders returns c.cold.readers, and creates it if need be. Locked.
+func (c *conn) ensureReaders() *shardReaders {
+	cold := c.ensureCold()
+	if cold.readers == nil {
+		cold.readers = new(shardReaders)
+	}
+	return cold.readers
 }
 
 // ensureCold returns c.cold, and creates it if need be. Locked.
@@ -143,8 +157,8 @@ func (f *wireFormat) tooLarge(size int) bool {
 	return size == 0 || f.maxPacket > 0 && uint32(size) > f.maxPacket
 }
 
-// connectResult is the result of CONNECT. It is immutable after CONNACK, except behindWill,
-// lastPath and lastProgress.
+// connectResult is the result of CONNECT. It is immutable after CONNACK, except behindWill
+// and lastPath.
 type connectResult struct {
 	clientID      string
 	link          session.Link
@@ -166,10 +180,6 @@ type connectResult struct {
 	connectedAt time.Duration // when CONNACK was sent, on metrics.clock
 	sentHi      uint64        // see session.Opened
 	restoredSeq uint64        // session.Opened.RestoredSeq
-	// lastProgress is when the client of a durable session last acknowledged something, or got a
-	// message while nothing was unacknowledged, or made room for a retained message of QoS 0. In
-	// the form of transport.Times; guarded by the connection's lock.
-	lastProgress int64
 }
 
 // The phases of a connection.
@@ -203,51 +213,6 @@ const (
 // Entry is part of wheel.Item.
 func (c *conn) Entry() *wheel.Entry[*conn] { return &c.timer }
 
-// unlock reports the memory of the client's unanswered packets to the ledger, and releases
-// the lock.
-func (c *conn) unlock() {
-	if !c.io.Freed() { // afterwards Released has closed the account
-		c.reportMemory(memory.Incoming, c.unansweredBytes())
-	}
-	c.io.Unlock()
-}
-
-// unlockAndReport is unlock for code that may have queued, sent or finished deliveries, or advanced
-// a replay. It also reports their memory to the ledger. After it has released the lock, it makes
-// the calls to Link and Cluster that this code has prepared.
-func (c *conn) unlockAndReport() {
-	var finished []finishedDelivery
-	var want func()
-	queued, owed, sent, window := 0, 0, uint64(0), uint16(0)
-	if out := c.outgoing; out != nil {
-		sent, window = out.takeSentReport(), out.window.Changed()
-		queued = out.session.Bytes() + out.extraBytes
-		finished, out.finished = out.finished, nil
-	}
-	rs := c.replays
-	if rs != nil {
-		owed = rs.bytes()
-		want, rs.nextRequest = rs.nextRequest, nil
-	}
-	c.reportMemory(memory.Queue, queued)
-	c.reportMemory(memory.Replays, owed)
-	c.unlock()
-	for _, f := range finished {
-		c.reportFinished(f)
-	}
-	if sent > 0 {
-		c.accepted.link.Sent(sent)
-	}
-	if window > 0 && c.accepted.durable {
-		if l, ok := c.accepted.link.(windowLink); ok {
-			l.SetWindow(window)
-		}
-	}
-	if want != nil {
-		want()
-	}
-}
-
 // resume removes reasons for the pause. If none is left, the client is read and its packets
 // are handled again. Locked.
 func (c *conn) resume(off transport.Pause) {
@@ -256,13 +221,6 @@ func (c *conn) resume(off transport.Pause) {
 	}
 	c.io.Resume(off)
 	c.resumePending()
-}
-
-// mayReceive reports whether the client may receive a message. It is called before every
-// delivery: live, queued, shared or retained.
-func (c *conn) mayReceive(m *shoalpb.Message) bool {
-	permissions := c.permissions.Load()
-	return permissions == nil || (*permissions).Receive(m.Topic) && mayReadHistoryOf(*permissions, m)
 }
 
 // appendPacket puts a packet into the output. write appends nothing if the packet is too large for
@@ -313,7 +271,7 @@ func (c *conn) remotePeer() *access.Peer {
 // closed the connection and left nothing unread.
 func (c *conn) awaitsConnack() bool {
 	c.io.Lock()
-	defer c.io.Unlock()
+	defer c.unlock()
 	return c.phase.Load() == phaseOpening && !c.io.HungUp()
 }
 

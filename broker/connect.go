@@ -50,12 +50,12 @@ func (c *conn) handleConnect(p *packet.Connect) error {
 	}
 	c.io.Lock()
 	if c.phase.Load() != phaseAwaitingConnect { // its deadline has passed
-		c.io.Unlock()
+		c.unlock()
 		return nil
 	}
 	c.phase.Store(phase)
 	c.format = wireFormat{version: p.Version, maxPacket: p.MaximumPacketSize, problemInfo: p.RequestProblemInfo && p.Version == packet.V5}
-	c.io.Unlock()
+	c.unlock()
 	if phase == phaseOpening {
 		c.broker.halfOpen.Leave()
 	}
@@ -127,7 +127,7 @@ func (c *conn) startAuthentication(q *connectRequest) {
 	q.cloneBuffers()
 	ctx, cancel := context.WithTimeout(c.broker.ctx, admissionTimeout)
 	c.io.Lock()
-	defer c.io.Unlock()
+	defer c.unlock()
 	c.io.Pause(pauseOpening)
 	c.ensureCold().cancelAuth = cancel
 	c.io.Spawn(func() {

@@ -11,15 +11,15 @@
 //	connecting  handshake.go, connect.go, enhanced_auth.go, open.go
 //	reading     receive.go, order.go, pending.go, ratelimit.go
 //	publishing  publish.go, publish_ack.go
-//	subscribing subscribe.go, replay*.go (retained messages), share*.go (Shared Subscriptions), history.go
-//	delivering  deliver.go, outgoing.go, window.go
-//	overload    backlog.go, slowdown.go, block.go, waits.go, memory.go
+//	subscribing subscribe.go, replay.go (retained messages), share*.go (Shared Subscriptions), history.go
+//	delivering  deliver.go, turn.go, hold*.go
+//	overload    backlog.go, burst.go, slowdown.go, block.go, waits.go, memory.go
 //	closing     close.go, deadlines.go, revoke.go, gate.go, move.go
 //	observing   metrics.go, events.go, explain.go
 //
-// A conn is not split into a publishing and a subscribing half, because they share the output, the
-// phase and the order of packets, and either may end the connection. Its parts, such as incoming,
-// outgoing, pendingPackets and replayState, hold state and do not refer to the conn. Most are
+// A conn has the socket, the phase, the login and the packets from the client. Its delivery.Sender decides which
+// messages it sends: conn.turn gives the Sender what it has to know, and conn.unlock does what it has decided. The parts
+// of a conn, such as incoming, pendingPackets and the Sender, hold state and do not refer to the conn. Most are
 // allocated on first use, so that an idle connection is one small object. A connectRequest or
 // subscribeRequest holds a packet until it is answered, and is passed to the methods that handle it.
 //
@@ -49,7 +49,7 @@
 // # Locks
 //
 // A connection has one lock, that of its transport.Conn. So an acknowledgement, the state that it
-// changes, and its place in the output change in one step.
+// changes, and its place in the output change in one step. Only conn.unlock releases the lock.
 //
 // No two connections are ever locked together, nor a connection and subscriptions.Index. A holder
 // of either lock may take the locks of package wheel, of Broker, and those inside transport and

@@ -47,7 +47,7 @@ func (c *conn) beginEnhancedAuth(q *connectRequest) error {
 	q.cloneBuffers()
 	a := &enhancedAuth{method: q.packet.AuthMethod, exchange: &authExchange{credentials: c.credentials(q), connect: q}}
 	c.io.Lock()
-	defer c.io.Unlock()
+	defer c.unlock()
 	c.ensureCold().auth = a
 	if c.phase.Load() == phaseAuthenticating {
 		a.exchange.deadline = transport.At(c.cold.deadlineNanos())
@@ -60,7 +60,7 @@ func (c *conn) beginEnhancedAuth(q *connectRequest) error {
 // loadAuth returns the client's authentication, nil if CONNECT named no method.
 func (c *conn) loadAuth() *enhancedAuth {
 	c.io.Lock()
-	defer c.io.Unlock()
+	defer c.unlock()
 	if c.cold == nil {
 		return nil
 	}
@@ -82,7 +82,7 @@ func (c *conn) handleAuth(p *packet.Auth) error {
 		return authProtocolError("authentication method differs from the one in CONNECT")
 	}
 	c.io.Lock()
-	defer c.io.Unlock()
+	defer c.unlock()
 	x, phase := a.exchange, c.phase.Load()
 	switch {
 	case phase != phaseAuthenticating && phase != phaseServing:
@@ -191,12 +191,12 @@ func (c *conn) encodeAuth(a *enhancedAuth, code packet.Code, data []byte) ([]byt
 func (c *conn) finishAuth(a *enhancedAuth, x *authExchange, reply []byte, identity *access.Identity) error {
 	c.io.Lock()
 	if c.phase.Load() != phaseAuthenticating {
-		c.io.Unlock()
+		c.unlock()
 		return nil
 	}
 	c.phase.Store(phaseOpening)
 	a.exchange = nil
-	c.io.Unlock()
+	c.unlock()
 	c.broker.halfOpen.Leave()
 	x.connect.packet.AuthData = reply
 	return c.afterAuthentication(x.connect, identity)

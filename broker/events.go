@@ -9,6 +9,7 @@ import (
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/admission"
 	"github.com/shoalmq/shoal/broker/event"
+	"github.com/shoalmq/shoal/broker/internal/delivery"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/transport"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -43,7 +44,7 @@ func (b *Broker) recordClientEvent(e event.Event, identity *access.Identity, fro
 func (c *conn) recordOwnEvent(e event.Event) {
 	c.io.Lock()
 	identity := c.identity
-	c.io.Unlock()
+	c.unlock()
 	e.Client = c.accepted.clientID
 	c.broker.recordClientEvent(e, identity, c.remotePeer())
 }
@@ -147,34 +148,34 @@ func (c *conn) recordSent(m *shoalpb.Message, qos uint8, id uint16, again bool) 
 }
 
 // recordAck records an acknowledgement from the client. Locked.
-func (c *conn) recordAck(p *packet.Ack) {
-	m := c.outgoing.session.Unacknowledged(p.PacketID)
+func (c *conn) recordAck(p *delivery.Note) {
+	m := p.Message
 	if m == nil {
 		m = &shoalpb.Message{}
 	}
 	e := c.newEvent(event.Ack, m.Publisher, m.Topic, 2)
-	if p.Type == packet.TypePuback { // the copy may have a lower QoS than the message
+	if p.Ack == packet.TypePuback { // the copy may have a lower QoS than the message
 		e.QoS = 1
 	}
-	e.PacketID, e.Reason = p.PacketID, p.Type.String()
+	e.PacketID, e.Reason = p.ID, p.Ack.String()
 	if p.Code.Failed() {
 		e.Code = uint8(p.Code)
 		e.Reason += ": " + p.Code.String()
 	}
 	c.broker.config.Events.Note(e)
-	if p.Code.Failed() && p.Type != packet.TypePubcomp {
+	if p.Code.Failed() && p.Ack != packet.TypePubcomp {
 		e.Kind, e.Reason = event.Drop, event.LostRefused
 		c.broker.config.Events.Note(e)
 	}
 }
 
 // recordLoss records a loss for those who trace or explain it.
-func (b *Broker) recordLoss(client string, m *shoalpb.Message, reason dropReason) {
+func (b *Broker) recordLoss(client string, m *shoalpb.Message, reason delivery.Reason) {
 	if m == nil || lossTexts[reason] == "" {
 		return
 	}
 	kind := event.Drop
-	if reason == dropExpired {
+	if reason == delivery.Expired {
 		kind = event.Expire
 	}
 	b.config.Events.Note(event.Event{Kind: kind, Client: client, Publisher: m.Publisher, Topic: m.Topic, QoS: uint8(m.Qos), Reason: lossTexts[reason]})

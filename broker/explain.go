@@ -6,7 +6,6 @@ import (
 
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/session"
-	"github.com/shoalmq/shoal/broker/transport"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -40,13 +39,13 @@ func (b *Broker) Explain(of session.Sink, topic string) *Subscriber {
 		return nil
 	}
 	c.io.Lock()
-	defer c.unlockAndReport()
+	defer c.unlock()
 	if c.phase.Load() != phaseServing {
 		return nil
 	}
 	from := c.remotePeer()
 	s := &Subscriber{
-		Address: from.Remote.String(), Listener: from.Listener, Since: c.broker.metrics.started.Add(c.accepted.connectedAt), Window: int(c.accepted.initialWindow),
+		Address: from.Remote.String(), Listener: from.Listener, Since: c.broker.metrics.started.Add(c.accepted.connectedAt),
 		OutputBytes: c.io.Pending(), MaxOutputBytes: c.broker.config.MaxOutputBytes, MaxPacketBytes: c.format.maxPacket,
 	}
 	s.SubscribedBy = c.broker.metrics.started.Add(max(c.accepted.connectedAt, time.Duration(c.subscribedBy)*time.Second))
@@ -60,19 +59,10 @@ func (b *Broker) Explain(of session.Sink, topic string) *Subscriber {
 		}
 		s.Receive = &d
 	}
-	if c.outgoing != nil {
-		now := c.broker.metrics.clock()
-		if at := c.outgoing.lastAck; at != 0 {
-			s.LastAck = time.Now().Add(-time.Since(transport.At(at)))
-		}
-		s.Window, s.InFlight = int(c.outgoing.window.Size()), c.outgoing.session.InFlight()
-		c.outgoing.session.Unfinished(func(d session.Delivery, sent bool) bool {
-			s.Waiting.Add(topic, d.Message, d.Age+now)
-			if !sent && d.Message != nil && d.Message.Topic == topic {
-				s.Unsent++
-			}
-			return s.Waiting.Examined < explainScan
-		})
+	status := c.turn().Describe(topic)
+	s.Window, s.InFlight, s.Waiting, s.Unsent = status.Window, status.InFlight, status.Waiting, status.Unsent
+	if status.HasAcked {
+		s.LastAck = time.Now().Add(status.LastAck - c.broker.metrics.clock())
 	}
 	return s
 }
@@ -83,12 +73,12 @@ func (c *conn) Describe(filters string) session.Client {
 	a, identity := c.accepted, c.identity
 	d := session.Client{Address: c.remotePeer().Remote.String(), Listener: c.listener.name, Protocol: uint8(c.format.version)}
 	var readers []*shoalpb.Subscription
-	for i := 0; c.outgoing != nil && i < len(c.outgoing.readers); i++ {
-		if sub := c.outgoing.readers[i].sub; strings.HasPrefix(sub.Filter, filters) {
-			readers = append(readers, sub)
+	for _, r := range c.historyReaders() {
+		if strings.HasPrefix(r.sub.Filter, filters) {
+			readers = append(readers, r.sub)
 		}
 	}
-	c.io.Unlock()
+	c.unlock()
 	if a == nil {
 		return session.Client{}
 	}

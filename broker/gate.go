@@ -69,10 +69,14 @@ func (c *conn) waitsAtGate() bool {
 	if c.gate.proof.IsOpen() {
 		return false
 	}
+	c.retryGateLater()
+	return true
+}
+
+func (c *conn) retryGateLater() {
 	if !c.gate.waiting.Swap(true) {
 		c.broker.gateRetries.add(c.retryGate)
 	}
-	return true
 }
 
 // retryGate disconnects the client if its proof was withdrawn, and otherwise goes on with what has waited.
@@ -84,12 +88,12 @@ func (c *conn) retryGate() {
 	}
 	c.io.Lock()
 	if c.io.Freed() {
-		c.io.Unlock()
+		c.unlock()
 		return
 	}
 	c.resumePending()
-	c.sendWaiting()
-	c.unlockAndReport()
+	c.turn().Resume()
+	c.unlock()
 }
 
 // delaysConnack reports whether CONNACK has to wait for the client's gate. If so, it calls retry later.
@@ -107,7 +111,7 @@ func (c *conn) delaysConnack(q *connectRequest, retry func()) bool {
 	}
 	c.io.Lock()
 	c.io.Hold()
-	c.io.Unlock()
+	c.unlock()
 	c.broker.gateRetries.add(func() { c.broker.hub.Later(&c.io, retry) })
 	return true
 }

@@ -74,7 +74,7 @@ func (c *conn) handshake(a access.Handshaker) {
 func (c *conn) handshakeFailed(err error) {
 	c.io.Lock()
 	late := transport.Nanos(time.Now()) >= c.cold.deadlineNanos()
-	c.io.Unlock()
+	c.unlock()
 	kind := access.FailedLost
 	var e *access.HandshakeError
 	switch {
@@ -135,7 +135,7 @@ func (c *conn) accountHalfOpen(b []byte, size int) {
 	}
 	c.io.Lock()
 	kept := c.account.Kept(memory.Connect) // under the lock, because CONNACK may change it
-	c.io.Unlock()
+	c.unlock()
 	bytes := kept + len(b)
 	switch {
 	case len(b) <= transport.ChunkBytes/2:
@@ -150,7 +150,7 @@ func (c *conn) accountHalfOpen(b []byte, size int) {
 	if c.phase.Load() < phaseServing {
 		heaviest, tooMuch = c.broker.halfOpen.Hold(c, bytes)
 	}
-	c.io.Unlock()
+	c.unlock()
 	if tooMuch {
 		c.broker.metrics.halfOpenClosed.Add(1)
 		heaviest.abort("connections that wait for CONNACK hold too much memory, and this one holds most")

@@ -7,13 +7,11 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/admission"
 	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/broker/history"
 	"github.com/shoalmq/shoal/broker/memory"
 	"github.com/shoalmq/shoal/broker/packet"
-	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/topic"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -24,9 +22,6 @@ import (
 const (
 	// findHistoryTimeout outlasts an election, and is below pendingTimeout.
 	findHistoryTimeout = 5 * time.Second
-	// A page has at most historyPageMessages and historyPageBytes. The next one is read when half of that is left.
-	historyPageMessages = 1024
-	historyPageBytes    = 256 << 10
 	// historyPause is the time between two pages at the end of a history, and historyRetry that between two looks
 	// of a reader that waits for memory or its gate.
 	historyPause = 20 * time.Millisecond
@@ -96,12 +91,6 @@ func (c *conn) openHistory(p *packet.Subscribe, s *packet.Subscription, h *shoal
 	return cursor, packet.Code(s.QoS)
 }
 
-// mayReadHistoryOf reports whether the client may read the history from which a message comes. That holds for a message
-// from none.
-func mayReadHistoryOf(permissions access.Permissions, m *shoalpb.Message) bool {
-	return m.History == nil || permissions.Receive(history.Topic(m.History.Name))
-}
-
 // historyReader is a transient session's subscription to a history. The connection's lock guards it.
 type historyReader struct {
 	sub  *shoalpb.Subscription // immutable: a change replaces it
@@ -113,24 +102,24 @@ type historyReader struct {
 func (c *conn) addHistoryReader(sub *shoalpb.Subscription, code *packet.Code) (existed bool) {
 	existed = c.unsubscribeOrdinary(sub.Filter)
 	c.io.Lock()
-	defer c.unlockAndReport()
+	defer c.unlock()
 	if c.phase.Load() != phaseServing {
 		return existed
 	}
-	out := c.ensureOutgoing()
-	if i := out.findReader(sub.Filter); i >= 0 {
-		sub.History = out.readers[i].sub.History
-		out.readers[i].sub = sub
+	readers := c.ensureReaders()
+	if i := c.findHistoryReader(sub.Filter); i >= 0 {
+		sub.History = readers.histories[i].sub.History
+		readers.histories[i].sub = sub
 		return true
 	}
-	if len(out.readers) >= history.MaxSubscriptions || c.broker.memory.IsShort(memory.RefuseConnects) {
+	if len(readers.histories) >= history.MaxSubscriptions || c.broker.memory.IsShort(memory.RefuseConnects) {
 		*code = packet.CodeQuotaExceeded
 		c.broker.admission.Count(admission.LimitSubscriptions)
 		return existed
 	}
 	ctx, stop := context.WithCancel(c.broker.ctx)
 	r := &historyReader{sub: sub, stop: stop, room: make(chan struct{}, 1)}
-	out.readers = append(out.readers, r)
+	readers.histories = append(readers.histories, r)
 	c.broker.tasks.Go(func() { c.followHistory(ctx, r) })
 	return existed
 }
@@ -143,47 +132,32 @@ func (c *conn) unsubscribeOrdinary(filter string) (existed bool) {
 	return existed
 }
 
-func (out *outgoing) findReader(filter string) int {
-	return slices.IndexFunc(out.readers, func(r *historyReader) bool { return r.sub.Filter == filter })
+// historyReaders returns the subscriptions of a transient session to histories. Locked.
+func (c *conn) historyReaders() []*historyReader {
+	if c.cold == nil || c.cold.readers == nil {
+		return nil
+	}
+	return c.cold.readers.histories
+}
+
+func (c *conn) findHistoryReader(filter string) int {
+	return slices.IndexFunc(c.historyReaders(), func(r *historyReader) bool { return r.sub.Filter == filter })
 }
 
 // removeHistoryReader reports whether the session had a subscription to a history with this filter. Locked.
 func (c *conn) removeHistoryReader(filter string) bool {
-	out := c.outgoing
-	if out == nil {
-		return false
-	}
-	i := out.findReader(filter)
+	i := c.findHistoryReader(filter)
 	if i >= 0 {
-		out.readers[i].stop()
-		out.readers = slices.Delete(out.readers, i, i+1)
+		readers := c.cold.readers
+		readers.histories[i].stop()
+		readers.histories = slices.Delete(readers.histories, i, i+1)
 	}
 	return i >= 0
 }
 
-// historyRoom returns how large the next page may be, or 0 messages if it has to wait. Readers leave half of the queue to
-// other messages. Locked.
-func (c *conn) historyRoom() (messages, bytes int) {
-	limits, queue := c.accepted.bounds.Limits, c.outgoing.session
-	messages, bytes = max(min(historyPageMessages, limits.MaxQueuedMessages/3), 1), max(min(historyPageBytes, limits.MaxQueuedBytes/3), 1)
-	if 2*queue.Queued() > messages || 2*queue.QueuedBytes() > bytes || c.io.Pending() > min(historyPageBytes, c.broker.config.MaxOutputBytes)/2 {
-		return 0, 0
-	}
-	if c.subscribing > 0 || c.isGated() || c.broker.memory.IsShort(memory.DropQoS0) {
-		return 0, 0
-	}
-	return messages, min(bytes, max(c.broker.config.MaxOutputBytes/2, 1))
-}
-
-// wakeHistoryReaders is called when the client may have room for another page. Locked.
+// wakeHistoryReaders is called when the client has room for another page. Locked.
 func (c *conn) wakeHistoryReaders() {
-	if c.outgoing == nil || len(c.outgoing.readers) == 0 {
-		return
-	}
-	if messages, _ := c.historyRoom(); messages == 0 {
-		return
-	}
-	for _, r := range c.outgoing.readers {
+	for _, r := range c.historyReaders() {
 		select {
 		case r.room <- struct{}{}:
 		default:
@@ -198,10 +172,10 @@ func (c *conn) followHistory(ctx context.Context, r *historyReader) {
 	for {
 		c.io.Lock()
 		sub, messages, bytes := r.sub, 0, 0
-		if ctx.Err() == nil && c.phase.Load() == phaseServing {
-			messages, bytes = c.historyRoom()
+		if ctx.Err() == nil {
+			messages, bytes = c.turn().HistoryRoom()
 		}
-		c.io.Unlock()
+		c.unlock()
 		room, wait := r.room, historyRetry
 		if messages > 0 {
 			page, err := cluster.FollowHistory(ctx, c.accepted.clientID, sub, messages, bytes)
@@ -224,27 +198,11 @@ func (c *conn) followHistory(ctx context.Context, r *historyReader) {
 // the page has to be read again.
 func (c *conn) deliverHistoryPage(ctx context.Context, r *historyReader, page *shoalpb.HistoryReply) bool {
 	c.io.Lock()
-	if ctx.Err() != nil || c.phase.Load() != phaseServing || c.isGated() {
-		c.io.Unlock()
+	defer c.unlock()
+	if ctx.Err() != nil || !c.turn().OfferHistory(r.sub, page.Messages) {
 		return false
 	}
-	defer c.unlockAndReport()
 	r.sub = proto.CloneOf(r.sub)
 	r.sub.History = page.Next
-	// With Value, newer messages do not push it out of the queue.
-	d, now := session.Delivery{QoS: uint8(r.sub.Qos), Value: true}, c.broker.metrics.clock()
-	if r.sub.Identifier != 0 {
-		d.Identifiers = []uint32{r.sub.Identifier}
-	}
-	for _, m := range page.Messages {
-		if d.Message = m; !c.mayReceive(m) || c.phase.Load() != phaseServing {
-			continue
-		}
-		if c.broker.metrics.matched.Add(1); d.QoS == 0 {
-			c.appendRetainedQoS0(&d)
-		} else {
-			c.enqueueUnlimited(d, now)
-		}
-	}
 	return true
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/access"
+	"github.com/shoalmq/shoal/broker/internal/delivery"
 )
 
 // maxNamedHolds bounds the list of HeldQueues.
@@ -30,7 +31,7 @@ type queueHolds struct {
 	logGate logGate
 
 	mu   sync.Mutex
-	all  map[*queueHold]HeldQueue
+	all  map[*delivery.Hold]HeldQueue
 	left []leftHold // the latest maxNamedHolds, one for each client
 }
 
@@ -42,14 +43,14 @@ type leftHold struct {
 }
 
 // add reports whether h is new.
-func (l *queueHolds) add(h *queueHold, q HeldQueue) bool {
+func (l *queueHolds) add(h *delivery.Hold, q HeldQueue) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if _, known := l.all[h]; known {
 		return false
 	}
 	if l.all == nil {
-		l.all = map[*queueHold]HeldQueue{}
+		l.all = map[*delivery.Hold]HeldQueue{}
 	}
 	l.all[h] = q
 	l.forgetLeft(q.Client)
@@ -57,7 +58,7 @@ func (l *queueHolds) add(h *queueHold, q HeldQueue) bool {
 }
 
 // remove ends h. permissions are those of a client that has left, and nil if the queue flows again.
-func (l *queueHolds) remove(h *queueHold, permissions *access.Permissions) {
+func (l *queueHolds) remove(h *delivery.Hold, permissions *access.Permissions) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if q, listed := l.all[h]; listed && permissions != nil {
@@ -79,7 +80,7 @@ func (l *queueHolds) count() int {
 }
 
 // noteHeld lists a queue that waits, and warns of it once.
-func (b *Broker) noteHeld(h *queueHold, q HeldQueue) {
+func (b *Broker) noteHeld(h *delivery.Hold, q HeldQueue) {
 	q.Topic, q.Since = strings.Clone(access.Logged(q.Topic)), time.Now()
 	if b.holds.add(h, q) && b.holds.logGate.allow(b.metrics.clock(), lossLogInterval) {
 		b.log.Warn("a queue waits, because the access rules let its client read none of its messages", "client", q.Client, "user", q.User, "topic", q.Topic,

@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"math"
 	"time"
 )
 
@@ -109,48 +108,18 @@ const (
 	// max_inflight_messages changes that. In MQTT 3 the bridge cannot announce its limit: it
 	// acknowledges further messages and discards them.
 	bridgeWindow = 20
-	// maxKeptPayloadBytes is the largest payload that a connection keeps after it has sent the
-	// message. The payload is no longer needed, but dropping it takes a few allocations.
-	maxKeptPayloadBytes = 4 << 10
-	// maxExpiryMs is the largest Message Expiry Interval, 32 bits of seconds. It keeps the
-	// value of any message within a time.Duration.
-	maxExpiryMs = math.MaxUint32 * 1000
-	// explainScan bounds the messages of a client that Explain looks at while it holds the lock of
-	// the connection.
-	explainScan = 10_000
 	// lossLogInterval is how often a node warns of messages that a limit has dropped.
 	lossLogInterval = 10 * time.Second
 )
 
 // Replays of retained messages.
 const (
-	// replayOutputBytes is how much output may wait while retained messages are sent. It is
-	// enough for full TCP segments, and so little that PINGRESP and live messages are not
-	// delayed much.
-	replayOutputBytes = 64 << 10
-	// If a client is always behind, one turn of retained messages adds 1/replayTurnDivisor to its
-	// queue. So live messages wait only a little longer.
-	replayTurnDivisor = 8
-	// maxMissedBytes bounds the topics that the replays of a session come back to: some ten thousand.
-	maxMissedBytes = 1 << 20
-	// anyRetainedFilters and anyRetainedBytes bound one request about new subscriptions: whether
-	// they have retained messages, or for their first pages.
-	anyRetainedFilters = 512
-	anyRetainedBytes   = 64 << 10
 	// maxShortSubscribe is how many Topic Filters and retained messages a SUBSCRIBE may have to be
 	// answered through transport.Hub.Later, where other clients wait for it. That takes some
 	// microseconds.
 	maxShortSubscribe = 16
 	// maxPrefetchTime is how long SUBACK waits for the first page of a replay.
 	maxPrefetchTime = 2 * time.Second
-	// maxLiveTopics bounds the topics that are recorded during a replay: there are two sets of this
-	// size.
-	maxLiveTopics  = 1 << 14
-	liveTopicBytes = 48
-	// minReplayBackoff and maxReplayBackoff: a shard without a leader elects one in about a
-	// second; a cluster may be without a quorum for long.
-	minReplayBackoff = 100 * time.Millisecond
-	maxReplayBackoff = 5 * time.Second
 )
 
 // Bursts and flow control.
@@ -163,17 +132,8 @@ const (
 	burstClients       = 2
 	burstMemoryDivisor = 4
 	burstStallTimeout  = time.Second
-	// A backlog may grow by 1/backlogBurstDivisor of such a burst, or by backlogBurstMessages in a
-	// shard, before publishers are slowed. That is more than is in transit while a subscriber keeps
-	// up.
-	backlogBurstDivisor  = 16
-	backlogBurstMessages = 8192
-	// maxHealthyWriteTime is how long a write to a client that reads may be incomplete.
-	maxHealthyWriteTime = 5 * time.Millisecond
-	// backlogTick is how often backlogs are sampled. backlogReportTTL is how long a shard's report
-	// about one is valid.
-	backlogTick      = 20 * time.Millisecond
-	backlogReportTTL = 2 * time.Second
+	// backlogTick is how often backlogs are sampled.
+	backlogTick = 20 * time.Millisecond
 	// slowdownTTL is for how long a node's Slowdown holds if it is not repeated. maxSlowdownPause
 	// is the longest pause of a publisher: its acknowledgements, PINGREQ and DISCONNECT wait too.
 	slowdownTTL         = 500 * time.Millisecond

@@ -50,7 +50,7 @@ func (b *Broker) Heaviest(n int) (list []Heavy) {
 		}
 		c.io.Lock()
 		a := c.accepted
-		c.io.Unlock()
+		c.unlock()
 		if a == nil {
 			continue
 		}
@@ -121,13 +121,13 @@ func (c *conn) Frees(now time.Time) int {
 		return 0
 	}
 	c.io.Lock()
-	defer c.io.Unlock()
+	defer c.unlock()
 	phase := c.phase.Load()
 	if phase >= phaseClosing {
 		return 0
 	}
 	if phase == phaseServing && c.accepted.durable {
-		if last := c.accepted.lastProgress; last == 0 || now.Sub(transport.At(last)) < memory.Patience {
+		if last, ok := c.sender.LastProgress(); !ok || now.Sub(c.broker.metrics.started)-last < memory.Patience {
 			n -= c.account.Reported(memory.Queue)
 		}
 		if now.Sub(transport.At(c.io.Stuck.Load())) < memory.Patience {

@@ -14,81 +14,53 @@ import (
 	"github.com/shoalmq/shoal/broker/admission"
 	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/broker/histogram"
+	"github.com/shoalmq/shoal/broker/internal/delivery"
 	"github.com/shoalmq/shoal/broker/memory"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/sys"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// dropReason is the reason why a copy of a message did not reach its client. Every copy that
-// matched is delivered, queued, expired, or dropped for one of these reasons.
-type dropReason int
-
-// notDropped means that the copy was not dropped.
-const notDropped dropReason = -1
-
-const (
-	// dropOutputFull: QoS 0, and the connection's output was full.
-	dropOutputFull dropReason = iota
-	// dropQueueFull: QoS 1 or 2, and the queue of the transient session was full. Its policy
-	// keeps the older messages.
-	dropQueueFull
-	// dropTooLarge: larger than the client's Maximum Packet Size
-	// ([MQTT-3.1.2-25]).
-	dropTooLarge
-	// dropClosed: the connection of the transient session ended.
-	dropClosed
-	// dropExpired: the Message Expiry Interval had passed.
-	dropExpired
-	// dropMemory: QoS 0, the server is short of memory and the connection's
-	// output was not empty.
-	dropMemory
-	// dropOldest: QoS 1 or 2, removed from a full queue to make room for a newer message.
-	dropOldest
-	// dropNoMember: QoS 0, and the Shared Subscription had no members here any more.
-	dropNoMember
-	// dropPassedOn: another member of the Shared Subscription gets the message, because the
-	// connection ended before it was sent or the client may not receive it.
-	dropPassedOn
-	// dropNotAuthorized: the client may not receive it (Permissions.Receive).
-	dropNotAuthorized
-	// dropUnconfirmed: QoS 0, and the client's gate was closed.
-	dropUnconfirmed
-	numDropReasons
-)
-
-var dropNames = [numDropReasons]string{"output_full", "queue_full", "packet_too_large", "connection_closed", "expired", "memory", "dropped_oldest", "no_member", "passed_on", "not_authorized", "user_unconfirmed"}
-
 // lossTexts tell operators why a copy was lost. The other reasons are not losses, or follow from
 // the access rules.
-var lossTexts = [numDropReasons]string{
-	dropOutputFull:  event.LostSlow,
-	dropQueueFull:   event.LostNew,
-	dropTooLarge:    event.LostTooLarge,
-	dropClosed:      event.LostClosed,
-	dropExpired:     event.LostExpired,
-	dropMemory:      event.LostMemory,
-	dropOldest:      event.LostOldest,
-	dropUnconfirmed: "the client's user had lost its access, or the node had no contact with the majority to confirm it",
+var lossTexts = [delivery.NumReasons]string{
+	delivery.OutputFull:  event.LostSlow,
+	delivery.QueueFull:   event.LostNew,
+	delivery.TooLarge:    event.LostTooLarge,
+	delivery.Closed:      event.LostClosed,
+	delivery.Expired:     event.LostExpired,
+	delivery.NoMemory:    event.LostMemory,
+	delivery.Oldest:      event.LostOldest,
+	delivery.Unconfirmed: "the client's user had lost its access, or the node had no contact with the majority to confirm it",
 }
 
 // remedies say what an operator can do about the losses that a limit causes.
-var remedies = [numDropReasons]string{
-	dropOutputFull: "make the client faster, or use QoS 1 and a persistent session",
-	dropQueueFull:  queueRemedy,
-	dropOldest:     queueRemedy,
-	dropMemory:     "raise memory-limit",
+var remedies = [delivery.NumReasons]string{
+	delivery.OutputFull: "make the client faster, or use QoS 1 and a persistent session",
+	delivery.QueueFull:  queueRemedy,
+	delivery.Oldest:     queueRemedy,
+	delivery.NoMemory:   "raise memory-limit",
 }
 
 const queueRemedy = "make the client faster, give it a persistent session, or raise max-queued-messages and max-queued-bytes in the section limits"
 
-// countDrop counts a copy that did not reach a client, and records the loss.
-func (b *Broker) countDrop(client string, m *shoalpb.Message, reason dropReason) {
-	b.metrics.dropped[reason].Add(1)
+// reportLoss logs and records that a copy did not reach a client.
+func (b *Broker) reportLoss(client string, m *shoalpb.Message, reason delivery.Reason) {
 	if remedy := remedies[reason]; remedy != "" && b.lossLogGate.allow(b.metrics.clock(), lossLogInterval) {
-		b.log.Warn("a subscriber loses messages: "+lossTexts[reason], "client", client, "reason", dropNames[reason], "remedy", remedy)
+		b.log.Warn("a subscriber loses messages: "+lossTexts[reason], "client", client, "reason", delivery.ReasonNames[reason], "remedy", remedy)
 	}
 	b.recordLoss(client, m, reason)
+}
+
+// dropCounts count copies by the reason for which they were dropped.
+type dropCounts [delivery.NumReasons]atomic.Uint64
+
+func (d *dropCounts) add(drops *delivery.Drops) {
+	for reason, n := range drops {
+		if n > 0 {
+			d[reason].Add(uint64(n))
+		}
+	}
 }
 
 // publishRefusal is the reason why a PUBLISH was refused, or its message not retained.
@@ -114,21 +86,21 @@ var refusalNames = [numPublishRefusals]string{"not_authorized", "connection_ende
 // metrics are plain counters. A collector converts them to Prometheus metrics.
 type metrics struct {
 	connections       atomic.Int64
-	served            atomic.Int64      // clients that have CONNACK, and whose connection has not ended
-	accepted          atomic.Uint64     // connections since the start
-	connects          atomic.Uint64     // accepted CONNECTs
-	refused           atomic.Uint64     // refused CONNECTs
-	packets           [16]atomic.Uint64 // received, by type
-	packetsSent       [16]atomic.Uint64
+	served            atomic.Int64       // clients that have CONNACK, and whose connection has not ended
+	accepted          atomic.Uint64      // connections since the start
+	connects          atomic.Uint64      // accepted CONNECTs
+	refused           atomic.Uint64      // refused CONNECTs
+	packets           [16]atomic.Uint64  // received, by type
+	packetsSent       [16]atomic.Uint64  // without PUBLISH: see sentByType
 	received          [3]histogram.Sizes // payloads of messages, by QoS
 	delivered         [3]atomic.Uint64
 	publishRefused    [numPublishRefusals]atomic.Uint64
 	matched           atomic.Uint64
 	redelivered       atomic.Uint64
 	queued            atomic.Int64
-	dropped           [numDropReasons]atomic.Uint64
-	droppedInShards   [numDropReasons]atomic.Uint64 // not in dropped, because shards count them too
-	slowed            atomic.Uint64                 // pauses of publishers for starved subscribers
+	dropped           dropCounts
+	droppedInShards   dropCounts    // not in dropped, because shards count them too
+	slowed            atomic.Uint64 // pauses of publishers for starved subscribers
 	slowedNow         atomic.Int64
 	keepAliveTimeouts atomic.Uint64
 	identitiesExpired atomic.Uint64
@@ -139,6 +111,27 @@ type metrics struct {
 	ackDelays         [2]histogram.Durations // by QoS, 1 and 2
 	deliveries        [2]histogram.Durations // by QoS, 1 and 2
 	endToEnd          [2]histogram.Durations // by QoS, 1 and 2
+}
+
+// sentByType returns a copy of packetsSent with the PUBLISH packets. Only delivered counts those, because a second
+// atomic counter would slow every delivery.
+func (m *metrics) sentByType() []atomic.Uint64 {
+	sent := make([]atomic.Uint64, len(m.packetsSent))
+	for t := range sent {
+		sent[t].Store(m.packetsSent[t].Load())
+	}
+	for qos := range m.delivered {
+		sent[packet.TypePublish].Add(m.delivered[qos].Load())
+	}
+	return sent
+}
+
+// observeDelivery measures how long a message of QoS 1 or 2 that was just sent had waited.
+func (m *metrics) observeDelivery(sent *shoalpb.Message, qos uint8, waited time.Duration) {
+	m.deliveries[qos-1].Observe(waited)
+	if at := sent.PublishedUs; at != 0 {
+		m.endToEnd[qos-1].Observe(max(time.Since(time.UnixMicro(int64(at))), 0))
+	}
 }
 
 // acksAbove returns how many PUBACKs and PUBRECs have taken longer than d.
@@ -252,7 +245,7 @@ var descriptions = []description{
 		})
 	}),
 	vector("packets_received_total", "Control Packets received.", "type", typeNames(), func(b *Broker) []atomic.Uint64 { return b.metrics.packets[:] }),
-	vector("packets_sent_total", "Control Packets put into a connection's output.", "type", typeNames(), func(b *Broker) []atomic.Uint64 { return b.metrics.packetsSent[:] }),
+	vector("packets_sent_total", "Control Packets put into a connection's output.", "type", typeNames(), func(b *Broker) []atomic.Uint64 { return b.metrics.sentByType() }),
 	describe("messages_received_total", "Messages published by clients.", prometheus.CounterValue, []string{"qos"}, func(b *Broker, emit func(float64, ...string)) {
 		for qos, name := range qosNames() {
 			emit(float64(b.metrics.received[qos].Count()), name)
@@ -261,7 +254,7 @@ var descriptions = []description{
 	vector("publishes_refused_total", "PUBLISH packets that were refused, or whose message could not be retained.", "reason", refusalNames[:], func(b *Broker) []atomic.Uint64 { return b.metrics.publishRefused[:] }),
 	vector("messages_delivered_total", "Messages put into a client's output.", "qos", qosNames(), func(b *Broker) []atomic.Uint64 { return b.metrics.delivered[:] }),
 	describe("messages_dropped_total", "Copies of messages that did not reach their client.", prometheus.CounterValue, []string{"reason"}, func(b *Broker, emit func(float64, ...string)) {
-		for reason, name := range dropNames {
+		for reason, name := range delivery.ReasonNames {
 			emit(float64(b.metrics.dropped[reason].Load()+b.metrics.droppedInShards[reason].Load()), name)
 		}
 	}),
@@ -276,7 +269,7 @@ func (b *Broker) sysFigures() sys.Figures {
 		}
 		return n
 	}
-	withheld := b.metrics.dropped[dropPassedOn].Load() + b.metrics.dropped[dropNotAuthorized].Load()
+	withheld := b.metrics.dropped[delivery.PassedOn].Load() + b.metrics.dropped[delivery.NotAuthorized].Load()
 	f := sys.Figures{
 		sys.Connected:        float64(b.metrics.clients()),
 		sys.Subscriptions:    float64(b.subs.Count.Load()),
@@ -287,7 +280,7 @@ func (b *Broker) sysFigures() sys.Figures {
 		sys.BytesReceived:    float64(b.hub.Received.Load()),
 		sys.BytesSent:        float64(b.hub.Sent.Load()),
 		sys.PacketsReceived:  sum(b.metrics.packets[:]),
-		sys.PacketsSent:      sum(b.metrics.packetsSent[:]),
+		sys.PacketsSent:      sum(b.metrics.sentByType()),
 		sys.MessagesReceived: float64(b.metrics.received[0].Count() + b.metrics.received[1].Count() + b.metrics.received[2].Count()),
 		sys.MessagesSent:     sum(b.metrics.delivered[:]),
 		sys.MessagesDropped:  max(sum(b.metrics.dropped[:])-float64(withheld), 0),

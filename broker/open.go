@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/admission"
-	"github.com/shoalmq/shoal/broker/alias"
 	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/broker/memory"
 	"github.com/shoalmq/shoal/broker/message"
@@ -35,13 +34,13 @@ func (c *conn) openSession(q *connectRequest) error {
 	request := c.newOpenRequest(q, a)
 	c.io.Lock()
 	if c.phase.Load() != phaseOpening { // the connection has ended
-		c.io.Unlock()
+		c.unlock()
 		c.undoAdmit(q)
 		return nil
 	}
 	c.io.Pause(pauseOpening)
 	c.io.Hold()
-	c.io.Unlock()
+	c.unlock()
 	c.broker.cluster.Open(request, c, func(l session.Link, o session.Opened, err error) {
 		answer := func() { c.openDone(q, a, l, o, err) } // calls the Link, which a done function must not do
 		if err == nil {
@@ -203,7 +202,9 @@ func (c *conn) startServing(q *connectRequest, a *connectResult, l session.Link,
 	if proof := gateOf(q.identity); proof != nil {
 		c.gate = &gate{proof: proof}
 	}
-	c.outAliases = alias.Give(q.packet.TopicAliasMaximum)
+	if maximum := q.packet.TopicAliasMaximum; maximum > 0 {
+		c.turn().UseAliases(maximum)
+	}
 	c.permissions.Store(q.permissions)
 	if o.Durable || q.packet.Will == nil { // a durable session's Will outlives the connection
 		c.setMemory(memory.Connect, 0)

@@ -106,7 +106,7 @@ func (c *conn) beginBarrier(kind *int16) {
 	c.io.Lock()
 	*kind++
 	c.barriers.Add(1)
-	c.io.Unlock()
+	c.unlock()
 }
 
 // endBarrier undoes beginBarrier when the packet is answered. Locked.
@@ -128,7 +128,7 @@ func (c *conn) beginRequest(bytes int) {
 	if c.requestBytes > maxRequestBytes {
 		c.io.Pause(pauseRequests)
 	}
-	c.io.Unlock()
+	c.unlock()
 }
 
 // endRequest undoes beginRequest when the request is answered.

@@ -227,7 +227,7 @@ func isDisconnect(p pendingPacket) bool { return p.header.Type == packet.TypeDis
 func (c *conn) awaitPending() {
 	c.io.Lock()
 	if c.pending == nil {
-		c.io.Unlock()
+		c.unlock()
 		return
 	}
 	done := make(chan struct{})

@@ -241,7 +241,7 @@ func (c *conn) publishWithAck(s *scratch, name string, code packet.Code, span tr
 		result = in.session.Publish(qos, id)
 	}
 	if atOnce && qos == 2 && result == session.InboundNew && in.pubrecs.Len() == 0 {
-		c.io.Unlock()
+		c.unlock()
 		if c.accepted.link.Pass(&s.message, nil, 0) == session.PassedOn {
 			s.acksOut.pubrecs = append(s.acksOut.pubrecs, id)
 			return nil
@@ -336,7 +336,7 @@ func (c *conn) retainQoS0(m *shoalpb.Message) {
 	if c.retaining++; c.retaining >= maxRetaining {
 		c.io.Pause(pausePublish)
 	}
-	c.io.Unlock()
+	c.unlock()
 	c.accepted.link.Retain(m, func() {
 		c.io.Lock()
 		c.retaining--

@@ -9,6 +9,6 @@ func (c *conn) messageUser() string {
 		return ""
 	}
 	c.io.Lock()
-	defer c.io.Unlock()
+	defer c.unlock()
 	return usernameOr(c.identity, "")
 }

@@ -29,7 +29,7 @@ func (c *conn) pauseForRate(wait time.Duration, hit admission.Limit, t packet.Ty
 	}
 	c.broker.admission.Count(hit)
 	c.io.Lock()
-	defer c.io.Unlock()
+	defer c.unlock()
 	if c.phase.Load() != phaseServing || c.io.Paused()&pauseRate != 0 {
 		return nil
 	}

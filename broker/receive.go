@@ -129,12 +129,11 @@ func (c *conn) finishBatch(s *scratch) {
 	}
 	c.io.Lock()
 	c.sendBatchedAcks(&s.acksOut)
-	released := c.handleAcks(s.acksIn)
-	s.acksIn = s.acksIn[:0]
-	c.unlockAndReport()
-	for _, seq := range released {
-		c.accepted.link.Release(seq, func(err error) { c.releaseDone(seq, err) })
+	if len(s.acksIn) > 0 {
+		c.turn().Acknowledge(s.acksIn)
+		s.acksIn = s.acksIn[:0]
 	}
+	c.unlock()
 }
 
 // handleBeforeConnack handles a packet that arrived before CONNACK.

@@ -23,7 +23,7 @@ func (b *Broker) CheckProofs() {
 func (c *conn) closeIfRevoked() (closed bool) {
 	c.io.Lock()
 	identity, peer, phase := c.identity, c.peer, c.phase.Load()
-	c.io.Unlock()
+	c.unlock()
 	if phase != phaseServing {
 		return false
 	}
@@ -63,7 +63,7 @@ func (b *Broker) SetOperatorBans(list []admission.OperatorBan) {
 func (c *conn) closeIfBanned() {
 	c.io.Lock()
 	a, identity, phase := c.accepted, c.identity, c.phase.Load()
-	c.io.Unlock()
+	c.unlock()
 	if phase != phaseServing {
 		return
 	}

@@ -3,8 +3,8 @@ package broker
 import (
 	"slices"
 
+	"github.com/shoalmq/shoal/broker/internal/delivery"
 	"github.com/shoalmq/shoal/broker/message"
-	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/subscriptions"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -24,18 +24,18 @@ type shareMember = subscriptions.Member[*conn]
 func (b *Broker) deliverShared(m *shoalpb.Message, p *shoalpb.Pick) (refused bool) {
 	balancer, _ := b.cluster.(shareBalancer)
 	reason := b.offerShared(m, p, balancer != nil && anyMemberMayTake(p) && !wasRefused(p))
-	if reason == dropQueueFull && !balancer.HasRoomElsewhere(p.Share) {
+	if reason == delivery.QueueFull && !balancer.HasRoomElsewhere(p.Share) {
 		reason = b.offerShared(m, p, false)
 	}
 	switch {
-	case reason == notDropped:
-	case reason.isRefusal():
+	case reason == delivery.NotDropped:
+	case reason.IsRefusal():
 		return true
 	case m.Qos > 0:
 		b.cluster.Redispatch(p.Share, m)
 	default:
 		b.metrics.matched.Add(1)
-		b.metrics.dropped[dropNoMember].Add(1)
+		b.metrics.dropped[delivery.NoMember].Add(1)
 	}
 	return false
 }
@@ -46,11 +46,11 @@ func anyMemberMayTake(p *shoalpb.Pick) bool { return p.Hint == 0 || p.Loose }
 // wasRefused reports whether members elsewhere may not receive the message of a pick.
 func wasRefused(p *shoalpb.Pick) bool { return len(p.Passed)+len(p.Without) > 0 }
 
-// offerShared asks members until one takes m, and returns notDropped then. Otherwise it returns a
+// offerShared asks members until one takes m, and returns delivery.NotDropped then. Otherwise it returns a
 // refusal if there are members and all have refused m, or else why nobody has it. needsRoom leaves
 // out members whose queue is full.
-func (b *Broker) offerShared(m *shoalpb.Message, p *shoalpb.Pick, needsRoom bool) dropReason {
-	from, result := p.Hint, dropNoMember
+func (b *Broker) offerShared(m *shoalpb.Message, p *shoalpb.Pick, needsRoom bool) delivery.Reason {
+	from, result := p.Hint, delivery.NoMember
 	for asked := 0; asked < maxMemberOffers; {
 		var list []shareMember
 		if p.Keyed {
@@ -71,11 +71,11 @@ func (b *Broker) offerShared(m *shoalpb.Message, p *shoalpb.Pick, needsRoom bool
 				b.cluster.(shareBalancer).MemberCrowded()
 			}
 			switch {
-			case reason == notDropped:
+			case reason == delivery.NotDropped:
 				list[i].Takers.Note(m.Topic, &list[i].To.accepted.clientID)
 				b.metrics.matched.Add(1)
-				return notDropped
-			case reason == dropQueueFull, result == dropNoMember, result.isRefusal():
+				return delivery.NotDropped
+			case reason == delivery.QueueFull, result == delivery.NoMember, result.IsRefusal():
 				result = reason
 			}
 		}
@@ -113,15 +113,11 @@ func sortByLoad(list []shareMember) {
 // read for the moment comes after all others.
 func (c *conn) shareLoad() int {
 	c.io.Lock()
-	defer c.unlockAndReport()
+	defer c.unlock()
 	const busy = 1 << 30
-	load := 0
-	if c.outgoing != nil {
-		out := c.outgoing.session
-		load = out.Queued()
-		if out.InFlight() >= int(c.outgoing.window.Size()) {
-			load += busy
-		}
+	load := c.sender.Queued()
+	if c.sender.IsWindowFull() {
+		load += busy
 	}
 	if c.phase.Load() != phaseServing || c.io.Pending() >= c.broker.config.MaxOutputBytes {
 		load = busy
@@ -129,124 +125,45 @@ func (c *conn) shareLoad() int {
 	return load
 }
 
-// takeShared gives m to a member of a Shared Subscription. It returns notDropped if the member has
-// taken m, even if m is then dropped for lack of room. Otherwise it returns the reason: the
-// connection ends, the client may not receive m, or needsRoom is set and its queue is full. crowded
-// is the result of trackLag.
-func (c *conn) takeShared(m *shoalpb.Message, g *subscriptions.Grant, p *shoalpb.Pick, needsRoom bool) (reason dropReason, crowded bool) {
+// takeShared gives m to a member of a Shared Subscription. reason is that of delivery.Turn.OfferShared, and crowded the
+// result of trackLag.
+func (c *conn) takeShared(m *shoalpb.Message, g *subscriptions.Grant, p *shoalpb.Pick, needsRoom bool) (reason delivery.Reason, crowded bool) {
 	qos, retain := min(uint8(m.Qos), g.QoS), m.Retain && g.Retain
-	c.io.Lock()
-	defer c.unlockAndReport()
 	if qos == 0 {
-		if c.delayShared(session.Delivery{Retain: retain, Identifiers: g.IDs, Message: m}) {
-			return notDropped, false
-		}
-		f := message.NewFanout(m)
-		defer f.Free()
-		reason := c.appendQoS0(f, retain, g.IDs)
-		if reason == notDropped || reason == dropClosed || reason.isRefusal() {
-			return reason, false
-		}
-		c.broker.countDrop(c.accepted.clientID, m, reason)
-		return notDropped, false
+		return c.takeSharedQoS0(m, retain, g.IDs), false
 	}
-	d := session.Delivery{QoS: qos, Retain: retain, Identifiers: g.IDs, Message: m, Share: p.Share, Refused: wasRefused(p)}
-	switch {
-	case c.phase.Load() != phaseServing:
-		return dropClosed, false
-	case c.outgoing != nil && c.outgoing.left.has(p.Share): // since it was chosen
-		return dropNoMember, false
-	case !c.mayReceive(m):
-		return dropNotAuthorized, false
-	case c.format.maxPacket > 0 && !c.fitsMaxPacket(&d):
-		return dropTooLarge, false
-	case needsRoom && c.isFullFor(&d):
-		return dropQueueFull, c.trackLag()
-	}
-	d.Message = shoalpb.Clone(m) // it may share its memory with a whole request
-	c.enqueue(d)
-	return notDropped, c.trackLag()
-}
-
-// delayShared keeps a QoS 0 delivery behind the member's queue, and reports whether it does. It keeps none that
-// the member refuses, because the next one has to be asked now. Locked.
-func (c *conn) delayShared(d session.Delivery) bool {
-	out := c.outgoing
-	if out == nil || out.session.Queued() == 0 && !out.hasDelayed() || c.phase.Load() != phaseServing {
-		return false
-	}
-	d.After = out.session.LastSeq()
-	if !c.mayReceive(d.Message) || c.format.maxPacket > 0 && !c.fitsMaxPacket(&d) || !c.mustDelay(&d) {
-		return false
-	}
-	d.Message = shoalpb.Clone(d.Message)
-	c.delay(d)
-	return true
-}
-
-// isFullFor reports whether the queue would have to drop a message for d. Locked.
-func (c *conn) isFullFor(d *session.Delivery) bool {
-	s, limits := c.ensureOutgoing().session, c.accepted.bounds
-	full := s.Queued() >= limits.MaxQueuedMessages || s.QueuedBytes()+session.ContentBytes(d) > limits.MaxQueuedBytes
-	return full && s.Queued() > 0 && !c.queueTakesBurst(d)
-}
-
-// fitsMaxPacket reports whether d fits into the client's Maximum Packet Size. A packet may fit
-// only because a Topic Alias replaces its topic. If the alias is gone when the packet is
-// sent, another member gets the message. Locked.
-func (c *conn) fitsMaxPacket(d *session.Delivery) bool {
-	p := packet.Publish{QoS: packet.QoS(d.QoS), SubscriptionIDs: d.Identifiers}
-	message.FillPublish(&p, d.Message)
-	if !c.format.tooLarge(p.Size(c.format.version)) {
-		return true
-	}
-	return c.outAliases != nil && !c.outAliases.Apply(&p) && !c.format.tooLarge(p.Size(c.format.version))
-}
-
-// sharedMessage is a message of a Shared Subscription that a transient session has not finished.
-type sharedMessage struct {
-	share   string
-	message *shoalpb.Message
-}
-
-// unfinishedShared returns the unfinished messages of a connection that ends. unsent is how many of
-// them were never sent. Locked.
-func (c *conn) unfinishedShared() (list []sharedMessage, unsent int) {
-	c.outgoing.session.Unfinished(func(d session.Delivery, sent bool) bool {
-		if d.Share == "" || d.Message == nil || sent && d.QoS != 1 {
-			return true
-		}
-		m, ok := c.outgoing.unexpiredMessage(&d)
-		if ok {
-			list = append(list, sharedMessage{d.Share, m})
-			if !sent {
-				unsent++
-			}
-		}
-		return true
-	})
-	return list, unsent
-}
-
-// withdrawShared gives the unsent messages that wanted selects to other members of their Shared
-// Subscriptions.
-func (c *conn) withdrawShared(wanted func(*session.Delivery) bool) {
-	var list []sharedMessage
 	c.io.Lock()
-	if c.outgoing != nil && !c.accepted.durable {
-		withdrawn := c.outgoing.session.Withdraw(wanted)
-		for i := range withdrawn {
-			if m, ok := c.outgoing.unexpiredMessage(&withdrawn[i]); ok {
-				list = append(list, sharedMessage{withdrawn[i].Share, m})
-			}
-			delete(c.outgoing.deadlines, withdrawn[i].Seq)
-		}
-		c.broker.metrics.queued.Add(-int64(len(withdrawn)))
-		c.broker.metrics.dropped[dropPassedOn].Add(uint64(len(list)))
-		c.broker.metrics.dropped[dropExpired].Add(uint64(len(withdrawn) - len(list)))
+	defer c.unlock()
+	t := c.turn()
+	reason = t.OfferShared(&session.Delivery{QoS: qos, Retain: retain, Identifiers: g.IDs, Message: m, Share: p.Share, Refused: wasRefused(p)}, needsRoom)
+	return reason, c.sender.Queued() > 0 && (reason == delivery.NotDropped || reason == delivery.QueueFull) && c.trackLag(t.MemberLoad())
+}
+
+func (c *conn) takeSharedQoS0(m *shoalpb.Message, retain bool, ids []uint32) delivery.Reason {
+	f := message.NewFanout(m)
+	defer f.Free()
+	c.io.Lock()
+	defer c.unlock()
+	if c.trySendQoS0(f, retain, ids) {
+		return delivery.NotDropped
 	}
-	c.unlockAndReport()
-	for _, o := range list {
-		c.broker.cluster.Redispatch(o.share, o.message)
+	return c.turn().OfferSharedQoS0(f, retain, ids)
+}
+
+// joinShare must be called before the client gets a subscription.
+func (c *conn) joinShare(filter string) {
+	if subscriptions.IsShared(filter) {
+		c.io.Lock()
+		defer c.unlock()
+		c.turn().JoinShare(filter)
+	}
+}
+
+// leaveShare must be called when a subscription was removed, before UNSUBACK.
+func (c *conn) leaveShare(filter string) {
+	if subscriptions.IsShared(filter) {
+		c.io.Lock()
+		defer c.unlock()
+		c.turn().LeaveShare(filter)
 	}
 }

@@ -54,30 +54,17 @@ func (x *laggingMembers) all() map[*conn]laggingMember {
 	return maps.Clone(x.members)
 }
 
-// memberLoad returns the unfinished work of a transient session. Locked.
-func (c *conn) memberLoad() session.MemberLoad {
-	if c.outgoing == nil || c.phase.Load() != phaseServing {
-		return session.MemberLoad{}
-	}
-	s, limits := c.outgoing.session, c.accepted.bounds
-	return session.MemberLoad{
-		Unfinished: s.InFlight() + s.Queued(), Waiting: s.Queued(), Window: int(c.outgoing.window.Size()), Sent: s.SentHi(), Last: s.LastSeq(),
-		HalfFull: !limits.QueueGrows && 2*s.Queued() >= limits.MaxQueuedMessages || 2*s.QueuedBytes() >= limits.MaxQueuedBytes,
-	}
-}
-
 // trackLag is called when a message of a Shared Subscription was queued. It reports whether the
 // member has become crowded. Locked.
-func (c *conn) trackLag() (crowded bool) {
-	out := c.outgoing
-	if _, balances := c.broker.cluster.(shareBalancer); !balances || out.session.Queued() == 0 {
+func (c *conn) trackLag(load session.MemberLoad) (crowded bool) {
+	if _, balances := c.broker.cluster.(shareBalancer); !balances {
 		return false
 	}
-	if !out.isLagging {
-		out.isLagging = true
+	if !c.isLagging {
+		c.isLagging = true
 		c.broker.lagging.set(c, laggingMember{})
 	}
-	return c.memberLoad().IsCrowded()
+	return load.IsCrowded()
 }
 
 // SharesBehind returns how many transient members are behind, by Shared Subscription. beat is for
@@ -104,8 +91,8 @@ func (b *Broker) SharesBehind(beat bool) map[string]uint32 {
 // sampleLag updates l. It forgets a member that has caught up, and returns false then.
 func (c *conn) sampleLag(l *laggingMember, beat bool) bool {
 	c.io.Lock()
-	defer c.io.Unlock()
-	load := c.memberLoad()
+	defer c.unlock()
+	load := c.turn().MemberLoad()
 	l.lag.Sample(load, beat)
 	if c.phase.Load() == phaseServing && (l.lag.Behind || load.Waiting > 0) {
 		return true
@@ -117,8 +104,8 @@ func (c *conn) sampleLag(l *laggingMember, beat bool) bool {
 
 // untrackLag removes c from Broker.lagging. Locked.
 func (c *conn) untrackLag() {
-	if c.outgoing != nil && c.outgoing.isLagging {
-		c.outgoing.isLagging = false
+	if c.isLagging {
+		c.isLagging = false
 		c.broker.lagging.remove(c)
 	}
 }
@@ -129,13 +116,9 @@ func (c *conn) untrackLag() {
 func (b *Broker) RelieveShare(share string, limit int) (moved int) {
 	for c, l := range b.lagging.all() {
 		if moved < limit && slices.Contains(l.shares, share) {
-			c.withdrawShared(func(d *session.Delivery) bool {
-				if moved == limit || d.Share != share || d.Refused {
-					return false
-				}
-				moved++
-				return true
-			})
+			c.io.Lock()
+			moved += c.turn().Relieve(share, limit-moved)
+			c.unlock()
 		}
 	}
 	return moved

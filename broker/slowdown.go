@@ -119,7 +119,7 @@ func (x *slowdowns) stopReading(p pausedPublisher, limit time.Duration, key, rea
 	if first {
 		p.conn.io.Pause(pauseSlowdown)
 	}
-	p.conn.io.Unlock()
+	p.conn.unlock()
 	if !first {
 		return false
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/shoalmq/shoal/broker/admission"
 	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/broker/history"
+	"github.com/shoalmq/shoal/broker/internal/delivery"
 	"github.com/shoalmq/shoal/broker/memory"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/session"
@@ -114,9 +115,8 @@ type subscribeRequest struct {
 	// SUBACK is not sent too early. failed is their last error.
 	pendingRoutes atomic.Int32
 	failed        atomic.Pointer[error]
-	// replays are the replays that begin with SUBACK. They were added to replayState.
-	replays     []*replay
-	replayState *replayState
+	// replays are the replays that begin with SUBACK.
+	replays []*delivery.Replay
 }
 
 // sysFilter is a subscription that gets the present values of topics below $SYS, as retained
@@ -159,7 +159,7 @@ func (c *conn) subscribeTransient(s *subscribeRequest) {
 		if namesHistory(p.Filter) { // its history may have gone
 			c.io.Lock()
 			c.removeHistoryReader(p.Filter)
-			c.io.Unlock()
+			c.unlock()
 		}
 		s.noteReplaced(i, c.addSubscription(s, &p, &s.codes[at], &r))
 	}
@@ -192,10 +192,12 @@ func (c *conn) requestRoutes(s *subscribeRequest, r *routeBatch) {
 // replaced another.
 func (c *conn) addSubscription(s *subscribeRequest, p *shoalpb.Subscription, code *packet.Code, r *routeBatch) (existed bool) {
 	replays := p.RetainHandling != 2 && !subscriptions.IsShared(p.Filter) // MQTT 5 §3.3.1.3, §4.8.2
-	var rs *replayState
-	var announced *replay
+	var replay *delivery.Replay
 	if replays {
-		rs, announced = c.announceReplay(p.Filter, p.NoLocal)
+		since := c.broker.subs.Now() + 1
+		c.io.Lock()
+		replay = c.turn().AnnounceReplay(p.Filter, p.NoLocal, since, subscriptions.Bytes(p.Filter))
+		c.unlock()
 	}
 	limit := c.accepted.bounds.TransientSubscriptions()
 	if c.broker.memory.IsShort(memory.RefuseConnects) {
@@ -209,12 +211,15 @@ func (c *conn) addSubscription(s *subscribeRequest, p *shoalpb.Subscription, cod
 	c.addMemory(memory.Subscriptions, grown)
 	if replays { // [MQTT-3.3.1-9] to [MQTT-3.3.1-11]
 		sub, exists := c.broker.subs.Lookup(c, p.Filter)
-		if c.confirmReplay(rs, announced, sub.Born, ok && exists && (p.RetainHandling == 0 || former == subscriptions.NoRoute), former != subscriptions.NoRoute) {
-			if len(s.replays) == 0 {
-				s.replayState = rs
-			}
-			s.replays = append(s.replays, announced)
+		replaces := former != subscriptions.NoRoute
+		c.io.Lock()
+		if ok && exists && (p.RetainHandling == 0 || !replaces) {
+			c.turn().ConfirmReplay(replay, sub.Born, replaces)
+			s.replays = append(s.replays, replay)
+		} else {
+			c.turn().WithdrawReplay(replay, replaces)
 		}
+		c.unlock()
 	}
 	if !ok {
 		*code = packet.CodeQuotaExceeded
@@ -236,7 +241,7 @@ func (c *conn) routesAdded(s *subscribeRequest, err error) {
 	if s.pendingRoutes.Add(-1) > 0 {
 		return
 	}
-	if s.failed.Load() != nil || len(s.replays) == 0 || !c.prefetchReplay(s.replayState, s.replays, func() { c.finishTransientSubscribe(s) }) {
+	if s.failed.Load() != nil || len(s.replays) == 0 || !c.prefetchReplay(s.replays, func() { c.finishTransientSubscribe(s) }) {
 		c.finishTransientSubscribe(s)
 	}
 }
@@ -275,16 +280,15 @@ func (c *conn) completeSubscribe(s *subscribeRequest, err error, values []*shoal
 	c.appendSuback(s, err)
 	for _, f := range s.sysFilters {
 		if !s.codes[s.granted[f.granted]].Failed() {
-			c.sendSysValues(values, f.filter, f.id)
+			c.turn().OfferSysValues(values, f.filter, f.id)
 		}
 	}
 	if len(s.replays) > 0 {
-		c.startReplays(s.replayState, s.replays, err == nil)
+		c.turn().StartReplays(s.replays, err == nil)
 	}
 	c.endBarrier(&c.subscribing)
-	c.releaseHeld()
-	c.wakeHistoryReaders()
-	c.unlockAndReport()
+	c.turn().Subscribed()
+	c.unlock()
 	c.endRequest(s.bytes)
 }
 
@@ -425,9 +429,9 @@ func (c *conn) unsubscribeTransient(filters []string) (existed []bool) {
 	for _, filter := range filters {
 		qos := c.broker.subs.Remove(c, filter)
 		c.io.Lock()
-		c.cancelReplay(filter)
+		c.turn().CancelReplay(filter)
 		had := c.removeHistoryReader(filter) || qos >= 0
-		c.unlockAndReport()
+		c.unlock()
 		if had {
 			c.recordOwnEvent(event.Event{Kind: event.Unsubscribe, Topic: filter})
 		}

@@ -53,7 +53,9 @@ var floors = []floor{
 	{prefix: "broker/subscriptions", ours: []string{"broker/lockorder", "broker/topic", "proto"}, not: []string{"net", "time", "log"}},
 	// time is for parsing: history asks no clock.
 	{prefix: "broker/history", ours: []string{"broker/topic", "proto"}, not: []string{"net", "log", "sync"}},
-	{prefix: "broker/message", ours: []string{"broker/history", "broker/packet", "broker/transport", "proto"}, not: []string{"net", "log"}},
+	{prefix: "broker/message", ours: []string{"broker/history", "broker/packet", "proto"}, not: []string{"net", "log"}},
+	// A Sender knows neither its connection nor the socket. sync is for the pool of Turns.
+	{prefix: "broker/internal/delivery", ours: append([]string{"proto"}, pureBroker...), not: []string{"net", "log", "sync/atomic"}},
 	{prefix: "broker/sys", ours: []string{"proto"}, not: append([]string{"net", "log"}, replicated...)},
 	{prefix: "broker/internal/textfile", not: []string{"log", "google.golang.org"}},
 	{prefix: "broker/watch", ours: []string{"broker/internal/textfile"}},
@@ -336,6 +338,7 @@ func TestImportFloorsCanFail(t *testing.T) {
 		{listed{ImportPath: module + "cluster", Imports: []string{module + "broker/packet"}}, "cluster must not import broker/packet"},
 		{listed{ImportPath: module + "broker/topic", Imports: []string{module + "proto"}}, "broker/topic must not import proto"},
 		{listed{ImportPath: module + "broker/session", Imports: []string{"sync/atomic"}}, "broker/session must not import sync/atomic"},
+		{listed{ImportPath: module + "broker/internal/delivery", Imports: []string{module + "broker/transport"}}, "broker/internal/delivery must not import broker/transport"},
 		{listed{ImportPath: module + "broker", Imports: []string{"go.etcd.io/bbolt"}}, "broker must not import go.etcd.io/bbolt"},
 		{listed{ImportPath: module + "storage", Imports: []string{module + "cmd/shoal/admin"}}, "storage must not import cmd/shoal/admin"},
 		{listed{ImportPath: module + "broker", Imports: []string{module + "broker/brokertest"}}, "broker imports broker/brokertest, which is for tests only"},
@@ -373,7 +376,13 @@ func isPure(name string) bool {
 	if g := groupOf(name); g != nil {
 		return g.name == "state" && !forTests(name)
 	}
-	return name == "broker/history" || name == "broker/session" || name == "broker/topic" || name == "proto"
+	return slices.Contains(pureBroker, name) || name == "proto"
+}
+
+// pureBroker are the state machines of broker, session and delivery, and what they import.
+var pureBroker = []string{
+	"broker/alias", "broker/history", "broker/internal/delivery", "broker/internal/flowcontrol", "broker/message",
+	"broker/packet", "broker/session", "broker/topic",
 }
 
 // pureLibraries are what pure packages may import from other modules, with the packages below them.
@@ -391,8 +400,8 @@ func mayImportPure(name, imported string) bool {
 	case ours:
 		return isPure(short)
 	case imported == "hash/maphash":
-		// Its seeds are random. The matcher uses them for its hash tables, as Go's maps do.
-		return name == "broker/topic"
+		// Its seeds are random. The matcher and the Sender use them for hash tables, as Go's maps do.
+		return name == "broker/topic" || name == "broker/internal/delivery"
 	case imported == "io":
 		return name == "proto" // for io.ErrUnexpectedEOF
 	}
@@ -415,7 +424,7 @@ func isImpureName(library, name string) bool {
 
 // parsesTimes reports whether a package may use a name of package time that reads no clock.
 func parsesTimes(pkg, name string) bool {
-	return pkg == "broker/history" && slices.Contains(strings.Fields("Time Parse ParseDuration UnixMicro RFC3339 RFC3339Nano DateOnly"), name)
+	return (pkg == "broker/history" || pkg == "broker/message") && slices.Contains(strings.Fields("Time Parse ParseDuration UnixMicro RFC3339 RFC3339Nano DateOnly"), name)
 }
 
 // impurities returns what is not pure in a file of the package name. If src is nil, it reads the file.

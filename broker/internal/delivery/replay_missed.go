@@ -1,12 +1,10 @@
-package broker
+package delivery
 
 import (
 	"cmp"
 	"maps"
 	"slices"
 	"strings"
-
-	"github.com/shoalmq/shoal/broker/session"
 )
 
 // This file lets the replay of a transient session come back to topics whose latest message the
@@ -14,7 +12,7 @@ import (
 // while some topic changes all the time.
 
 // revisit records that r has to come back to a topic.
-func (rs *replayState) revisit(r *replay, name string) {
+func (rs *replayState) revisit(r *Replay, name string) {
 	if r.progress.missed[name] == 0 {
 		if r.progress.mustRestart = r.progress.mustRestart || rs.missedBytes >= maxMissedBytes; r.progress.mustRestart {
 			return
@@ -28,7 +26,7 @@ func (rs *replayState) revisit(r *replay, name string) {
 }
 
 // clearMissed records that r need not come back to a topic.
-func (rs *replayState) clearMissed(r *replay, name string) {
+func (rs *replayState) clearMissed(r *Replay, name string) {
 	if r.progress != nil && r.progress.missed[name] != 0 {
 		rs.missedBytes -= len(name) + liveTopicBytes
 		delete(r.progress.missed, name)
@@ -36,7 +34,7 @@ func (rs *replayState) clearMissed(r *replay, name string) {
 }
 
 // forgetUnread forgets the missed topics that the next pages will bring anyway.
-func (rs *replayState) forgetUnread(r *replay) {
+func (rs *replayState) forgetUnread(r *Replay) {
 	for name := range r.progress.missed {
 		if r.progress.isUnread(name) {
 			rs.clearMissed(r, name)
@@ -44,7 +42,7 @@ func (rs *replayState) forgetUnread(r *replay) {
 	}
 }
 
-func (rs *replayState) forgetMissed(r *replay) {
+func (rs *replayState) forgetMissed(r *Replay) {
 	for name := range r.progress.missed {
 		rs.clearMissed(r, name)
 	}
@@ -52,7 +50,7 @@ func (rs *replayState) forgetMissed(r *replay) {
 
 // finishPass ends the current replay, which has sent its last page. If it has to come back to
 // topics, the other replays go first.
-func (rs *replayState) finishPass(r *replay) {
+func (rs *replayState) finishPass(r *Replay) {
 	switch {
 	case r.progress.mustRestart:
 		rs.forgetMissed(r)
@@ -71,31 +69,25 @@ func (rs *replayState) finishPass(r *replay) {
 func (r *replayProgress) missedTopics() []string {
 	names := slices.SortedFunc(maps.Keys(r.missed), func(a, b string) int { return cmp.Compare(r.missed[a], r.missed[b]) })
 	n := 0
-	for bytes := 0; n < min(len(names), anyRetainedFilters) && bytes < anyRetainedBytes; n++ {
+	for bytes := 0; n < min(len(names), maxReadFilters) && bytes < maxReadBytes; n++ {
 		bytes += len(names[n])
 	}
 	return names[:n]
 }
 
-// readMissed requests a page with missed topics. The caller must not hold the lock.
-func (c *conn) readMissed(rs *replayState, r *replay, names []string, liveCount uint64) {
-	c.fetchRetained(names, session.RetainedCursor{}, func(pages []session.RetainedPage, err error) {
-		sub, exists := c.broker.subs.Lookup(c, r.filter)
-		c.io.Lock()
-		defer c.unlockAndReport()
-		if c.replaysEnded(rs) {
-			return
+// takeMissed takes the answer to a Read of missed topics.
+func (t *Turn) takeMissed(rs *replayState, read *Read, answer *Answer) {
+	r, sub := read.replays[0], answer.Subscriptions[0]
+	if !t.acceptPage(rs, r, sub.Exists, answer.Failed) {
+		return
+	}
+	p := &retainedPage{liveCount: read.liveCount, sub: sub, isRevisit: true}
+	for i, got := range answer.Pages {
+		name := read.Filters[i]
+		if p.messages = append(p.messages, got.Messages...); len(got.Messages) == 0 && r.progress.missed[name] <= read.liveCount {
+			rs.clearMissed(r, name) // it has no retained message any more
 		}
-		if rs.requesting = false; c.acceptPage(rs, r, exists, err) {
-			p := &retainedPage{liveCount: liveCount, sub: sub, isRevisit: true}
-			for i, got := range pages {
-				if p.messages = append(p.messages, got.Messages...); len(got.Messages) == 0 && r.progress.missed[names[i]] <= liveCount {
-					rs.clearMissed(r, names[i]) // it has no retained message any more
-				}
-			}
-			r.progress.revisiting = false
-			rs.keepPage(r, p)
-		}
-		c.continueReplays()
-	})
+	}
+	r.progress.revisiting = false
+	rs.keepPage(r, p, t.env.Now)
 }

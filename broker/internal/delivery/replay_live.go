@@ -1,9 +1,8 @@
-package broker
+package delivery
 
 import (
 	"hash/maphash"
 
-	"github.com/shoalmq/shoal/broker/subscriptions"
 	"github.com/shoalmq/shoal/broker/topic"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -21,35 +20,39 @@ type liveTopics struct {
 	previousCount, forgotten uint64
 }
 
-// liveTopic describes the latest message of a topic. stamp is when it was matched, in the time of
-// subscriptions.Index. valueStamp is the same for the latest message that replaced a replay's
+// liveTopic describes the latest message of a topic. stamp is when it was matched, as in
+// Live. valueStamp is the same for the latest message that replaced a replay's
 // retained message. count is the message's number among all that were recorded.
 type liveTopic struct{ stamp, valueStamp, count uint64 }
 
-// liveRetained is a live message with RETAIN 1 that is being delivered. stamp is when it was
-// matched, in the time of subscriptions.Index. If the session gets several copies, this is
-// copies[index].
-type liveRetained struct {
-	message *shoalpb.Message
-	stamp   uint64
-	copies  subscriptions.Copies[*conn]
-	index   int
+// Live is a live message with RETAIN 1 that is being delivered. Stamp is when it was matched, in the time of
+// subscriptions.Index. If the session gets several copies, Copies is set, and this is the copy Index.
+type Live struct {
+	Message *shoalpb.Message
+	Stamp   uint64
+	Copies  Copies
+	Index   int
 }
 
-// ofCopy returns m for one of several copies. m may be nil.
-func (m *liveRetained) ofCopy(copies subscriptions.Copies[*conn], index int) *liveRetained {
+// Copies says for which subscriptions the copies of a message are, as subscriptions.Copies does.
+type Copies interface {
+	IsFor(index int, filter string) bool
+}
+
+// OfCopy returns m for one of several copies. m may be nil.
+func (m *Live) OfCopy(copies Copies, index int) *Live {
 	if m == nil {
 		return nil
 	}
-	return &liveRetained{m.message, m.stamp, copies, index}
+	return &Live{m.Message, m.Stamp, copies, index}
 }
 
-var topicSeed = maphash.MakeSeed()
+var hashSeed = maphash.MakeSeed()
 
 // hashOf hashes strings that contain no zero byte.
 func hashOf(parts ...string) uint64 {
 	var h maphash.Hash
-	h.SetSeed(topicSeed)
+	h.SetSeed(hashSeed)
 	for _, s := range parts {
 		h.WriteString(s)
 		h.WriteByte(0)
@@ -95,13 +98,13 @@ func (l *liveTopics) latestSince(hash, since uint64) *liveTopic {
 
 // eachWaiting calls visit for the replays that wait for the topic of m, among those of the
 // subscriptions that m is for. rs and m may be nil.
-func (rs *replayState) eachWaiting(m *liveRetained, visit func(*replay)) {
+func (rs *replayState) eachWaiting(m *Live, visit func(*Replay)) {
 	if m == nil || rs == nil {
 		return
 	}
-	name := m.message.Topic
-	try := func(r *replay) bool {
-		if m.stamp >= r.subscribedAt && r.waitsFor(name) && (m.copies == nil || m.copies.IsFor(m.index, r.filter)) {
+	name := m.Message.Topic
+	try := func(r *Replay) bool {
+		if m.Stamp >= r.subscribedAt && r.waitsFor(name) && (m.Copies == nil || m.Copies.IsFor(m.Index, r.filter)) {
 			visit(r)
 		}
 		return true
@@ -114,16 +117,15 @@ func (rs *replayState) eachWaiting(m *liveRetained, visit func(*replay)) {
 	}
 }
 
-// replacesRetained reports whether a live message replaces the retained message of a replay: it is
-// the first of its topic, and the replay waits for the topic. m may be nil. Locked.
-func (c *conn) replacesRetained(m *liveRetained) (value bool) {
-	rs := c.replays
-	if m == nil || rs == nil || len(m.message.Payload) == 0 {
+// isReplacedBy reports whether a live message replaces the retained message of a replay of client: it is
+// the first of its topic, and the replay waits for the topic. rs and m may be nil.
+func (rs *replayState) isReplacedBy(m *Live, client string) (value bool) {
+	if m == nil || rs == nil || len(m.Message.Payload) == 0 {
 		return false
 	}
-	rs.eachWaiting(m, func(r *replay) {
-		if !value && (!r.noLocal || m.message.Publisher != c.accepted.clientID) {
-			live := rs.live.latestSince(hashOf(r.filter, m.message.Topic), r.subscribedAt)
+	rs.eachWaiting(m, func(r *Replay) {
+		if !value && (!r.noLocal || m.Message.Publisher != client) {
+			live := rs.live.latestSince(hashOf(r.filter, m.Message.Topic), r.subscribedAt)
 			value = live == nil || live.valueStamp < r.subscribedAt
 		}
 	})
@@ -131,32 +133,32 @@ func (c *conn) replacesRetained(m *liveRetained) (value bool) {
 }
 
 // recordLive records a live message that the client will get. value is the result of
-// replacesRetained. rs and m may be nil. Locked.
-func (rs *replayState) recordLive(m *liveRetained, value bool) {
+// isReplacedBy. rs and m may be nil.
+func (rs *replayState) recordLive(m *Live, value bool) {
 	if m == nil || rs == nil {
 		return
 	}
-	rs.eachWaiting(m, func(r *replay) {
-		l, name := &rs.live, m.message.Topic
+	rs.eachWaiting(m, func(r *Replay) {
+		l, name := &rs.live, m.Message.Topic
 		l.count++
-		l.record(hashOf(r.filter, name), m.stamp, value)
-		l.record(hashOf(r.filter, name, m.message.Publisher), m.stamp, value)
+		l.record(hashOf(r.filter, name), m.Stamp, value)
+		l.record(hashOf(r.filter, name, m.Message.Publisher), m.Stamp, value)
 		rs.clearMissed(r, name)
 	})
 }
 
 // recordMissed records that the client does not get a live message, because its queue or its output
 // is full. Replays that wait for the topic have to bring the message, or a newer one, from a page
-// that is requested later. rs may be nil. Locked.
-func (rs *replayState) recordMissed(m *liveRetained) {
-	rs.eachWaiting(m, func(r *replay) {
-		l, own := &rs.live, hashOf(r.filter, m.message.Topic, m.message.Publisher)
+// that is requested later. rs and m may be nil.
+func (rs *replayState) recordMissed(m *Live) {
+	rs.eachWaiting(m, func(r *Replay) {
+		l, own := &rs.live, hashOf(r.filter, m.Message.Topic, m.Message.Publisher)
 		l.count++
 		delete(l.current, own)
 		delete(l.previous, own)
 		r.hasMissed = true
-		if r.progress != nil && (rs.requesting || !r.progress.isUnread(m.message.Topic)) {
-			rs.revisit(r, m.message.Topic)
+		if r.progress != nil && (rs.requesting || !r.progress.isUnread(m.Message.Topic)) {
+			rs.revisit(r, m.Message.Topic)
 		}
 	})
 }
@@ -165,12 +167,12 @@ func (rs *replayState) recordMissed(m *liveRetained) {
 // subscribe to thousands of filters at once, and mostly there are no messages for any of them. So
 // the filters are indexed only at the first lookup. The zero value is empty.
 type replaySet struct {
-	list    []*replay // see replay.index
-	filters topic.Trie[*replay]
+	list    []*Replay // see Replay.index
+	filters topic.Trie[*Replay]
 	indexed bool // filters has what list has; otherwise it is empty
 }
 
-func (o *replaySet) add(r *replay) {
+func (o *replaySet) add(r *Replay) {
 	r.index = len(o.list)
 	o.list = append(o.list, r)
 	if o.indexed {
@@ -179,7 +181,7 @@ func (o *replaySet) add(r *replay) {
 }
 
 // remove removes a replay, which must be there.
-func (o *replaySet) remove(r *replay) {
+func (o *replaySet) remove(r *Replay) {
 	last := len(o.list) - 1
 	o.list[r.index] = o.list[last]
 	o.list[r.index].index = r.index
@@ -204,7 +206,7 @@ func (o *replaySet) buildIndex() {
 }
 
 // find returns the replay of a filter, nil if there is none.
-func (o *replaySet) find(filter string) *replay {
+func (o *replaySet) find(filter string) *Replay {
 	if len(o.list) == 0 {
 		return nil
 	}
@@ -214,7 +216,7 @@ func (o *replaySet) find(filter string) *replay {
 }
 
 // match calls yield for the replays whose filters match a Topic Name, until yield returns false.
-func (o *replaySet) match(name string, yield func(*replay) bool) {
+func (o *replaySet) match(name string, yield func(*Replay) bool) {
 	if len(o.list) > 0 {
 		o.buildIndex()
 		o.filters.Match(name, yield)

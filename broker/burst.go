@@ -1,0 +1,25 @@
+package broker
+
+import (
+	"time"
+
+	"github.com/shoalmq/shoal/broker/internal/delivery"
+	"github.com/shoalmq/shoal/broker/memory"
+	"github.com/shoalmq/shoal/broker/transport"
+)
+
+// hasBurstMemory reports whether a connection may hold more than its usual limits.
+func (b *Broker) hasBurstMemory() bool {
+	held := b.ledger[memory.Output].Load() + b.ledger[memory.Queue].Load()
+	return held < int64(burstClients*b.burstBytes()) && !b.memory.IsShort(memory.RefuseConnects)
+}
+
+// describeBurst says how much may wait for the client beyond its usual limits. Locked.
+func (c *conn) describeBurst(burst *delivery.Burst) {
+	b := c.broker
+	burst.Bytes, burst.Patience = b.burstBytes(), time.Duration(b.burstStallTimeout.Load())
+	burst.HasMemory, burst.OutputGrows, burst.Tracked = b.hasBurstMemory(), b.outputGrows, c.backlogTracked
+	if stuck := c.io.Stuck.Load(); stuck != 0 {
+		burst.Stuck = time.Since(transport.At(stuck))
+	}
+}

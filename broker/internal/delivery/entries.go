@@ -1,0 +1,166 @@
+package delivery
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"github.com/shoalmq/shoal/broker/message"
+	"github.com/shoalmq/shoal/broker/session"
+)
+
+// This file takes the entries of a durable session's queue from its shard.
+
+// Deliver takes entries as session.Sink.Deliver describes them.
+func (t *Turn) Deliver(entries []session.Delivery) {
+	if !t.env.Serving {
+		for i := range entries {
+			if entries[i].Seq == 0 { // the other entries stay in their shard
+				t.ready.Counts.Matched++
+				t.count(Closed)
+			}
+		}
+		return
+	}
+	var f *message.Fanout // most batches need none
+	q, now := t.ensureQueue(), t.env.Now
+	first := q.session.SentHi() == 0 && q.replayedTo == 0 && q.shardBacklog == nil
+	if q.session.InFlight()+len(q.replayed) == 0 {
+		q.lastProgress = now
+	}
+	for i := range entries {
+		d := &entries[i]
+		if i == len(entries)-1 && d.Seq != 0 {
+			t.recordShardBacklog(d, first)
+		}
+		if d.Report {
+			q.reports = append(q.reports, d.Seq)
+		}
+		switch {
+		case d.Seq == 0:
+			t.ready.Counts.Matched++
+			if t.mustDelay(d) {
+				t.delay(*d)
+				break
+			}
+			if f == nil {
+				f = message.NewFanout(nil)
+			}
+			t.sendQoS0(f, d)
+		case len(q.early) > 0 || d.Retain && t.env.Subscribing:
+			q.keepUntilSuback(d, now)
+		default:
+			q.addEntry(d, now)
+		}
+	}
+	if f != nil {
+		f.Free()
+	}
+	t.returnLeftEntries()
+	t.Resume()
+}
+
+func (q *queue) addEntry(d *session.Delivery, now time.Duration) {
+	switch {
+	case d.QoS == 0: // of a replay; it is in the queue to limit its speed
+		q.addReplayed(*d, now)
+	case q.session.Deliver(withRelativeAge(*d, now)) && !d.Released:
+		q.setDeadline(d.Seq, d, now)
+	}
+}
+
+// keepUntilSuback keeps an entry, and with it all later ones, until SUBACK is in the output: most
+// clients expect retained messages after SUBACK. The number of entries is bounded, because a
+// shard sends only a limited number of unfinished messages.
+func (q *queue) keepUntilSuback(d *session.Delivery, now time.Duration) {
+	if n := len(q.early); n > 0 && d.Seq <= q.early[n-1].Seq { // sent again by a new leader
+		return
+	}
+	q.early = append(q.early, withRelativeAge(*d, now))
+	q.extraBytes += session.ContentBytes(d)
+}
+
+// releaseEarly handles the entries that waited for SUBACK, once no SUBSCRIBE is unanswered.
+func (t *Turn) releaseEarly() {
+	q := t.s.queue
+	if q == nil || t.env.Subscribing || len(q.early) == 0 {
+		return
+	}
+	for i := range q.early {
+		d := &q.early[i]
+		d.Age += t.env.Now
+		q.extraBytes -= session.ContentBytes(d)
+		q.addEntry(d, t.env.Now)
+	}
+	q.early = nil
+	t.returnLeftEntries()
+	t.Resume()
+}
+
+// addReplayed takes a retained message of QoS 0.
+func (q *queue) addReplayed(d session.Delivery, now time.Duration) {
+	if d.Seq <= q.replayedTo {
+		return
+	}
+	q.replayedTo = d.Seq
+	q.setDeadline(d.Seq, &d, now)
+	q.replayed = append(q.replayed, d)
+	q.extraBytes += session.ContentBytes(&d)
+}
+
+// sendReplayed sends the first replayed message.
+func (t *Turn) sendReplayed() {
+	q := t.s.queue
+	d := q.replayed[0]
+	q.replayed[0] = session.Delivery{}
+	q.replayed = q.replayed[1:]
+	q.extraBytes -= session.ContentBytes(&d)
+	q.lastProgress = t.env.Now // there was room in the output
+	if !t.sendPublish(&session.Send{Delivery: d}, t.env.mayReceive(d.Message)) {
+		return
+	}
+	if t.env.Watched {
+		t.note(Note{Kind: NoteReplayed, Message: d.Message})
+	}
+	t.finish(d.Seq)
+}
+
+// isReplayedNext reports whether a replayed message comes before the next one of QoS 1 or 2. That
+// may be a newer one of the same topic.
+func (q *queue) isReplayedNext() bool {
+	return len(q.replayed) > 0 && q.replayed[0].Seq < q.session.FirstQueued()
+}
+
+// sentHi returns the highest Seq up to which everything was sent. No message of QoS 1 or 2 above it
+// was: see isReplayedNext.
+func (q *queue) sentHi() uint64 {
+	if len(q.replayed) > 0 {
+		return min(q.session.SentHi(), q.replayed[0].Seq-1)
+	}
+	return q.session.SentHi()
+}
+
+// takeSentReport returns the last entry for which Link.Sent is due, 0 if there is none.
+func (q *queue) takeSentReport() (seq uint64) {
+	if len(q.reports) == 0 {
+		return 0
+	}
+	waits := uint64(math.MaxUint64) // the first entry that was not sent
+	if first := q.session.FirstQueued(); first > 0 {
+		waits = first
+	}
+	if len(q.replayed) > 0 {
+		waits = min(waits, q.replayed[0].Seq)
+	}
+	if len(q.early) > 0 {
+		waits = min(waits, q.early[0].Seq)
+	}
+	q.reports = slices.DeleteFunc(q.reports, func(report uint64) bool {
+		if report >= waits {
+			return false
+		}
+		seq = max(seq, report)
+		return true
+	})
+	return seq
+}

@@ -1,0 +1,180 @@
+package delivery
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/broker/topic"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// This file decides what becomes of a durable session's messages that the access rules deny. They were
+// acknowledged, and a rule may only be missing. So the queue waits, unless there is evidence that the client may read
+// other messages of it: those must not be stuck behind the denied ones, which are then discarded.
+
+// readable is evidence that the client may read a part of its queue. It counts only while the rules allow it.
+type readable struct {
+	// topic is that of a message which is in the queue, or was sent from it.
+	topic string
+	// subscription is set if its messages might find no room in a queue that waits.
+	subscription *shoalpb.Subscription
+}
+
+// Hold is one wait of a queue. While it lasts, the holder scans the queue in its shard, and calls Inspected and
+// RetryHold regularly.
+type Hold struct {
+	// The shard's last answer: a subscription that the rules allow at least in part, and session.QueueFacts.CanPassOn.
+	// Both may be nil.
+	allowed   *shoalpb.Subscription
+	canPassOn func(share string) bool
+}
+
+// Hold returns nil unless the queue waits for the access rules.
+func (s *Sender) Hold() *Hold {
+	if s.queue == nil {
+		return nil
+	}
+	return s.queue.hold
+}
+
+// judgeQueued decides whether the next message of the queue is sent, waits, or neither.
+func (t *Turn) judgeQueued(d *session.Delivery) (allowed, waits bool) {
+	permissions, q := t.env.Permissions, t.s.queue
+	switch {
+	case permissions == nil:
+	case t.env.mayReceive(d.Message):
+		if q.readable.topic == "" && t.env.Client.Durable {
+			q.readable.topic = strings.Clone(d.Message.Topic)
+		}
+	case !t.env.ShardInspects, d.Message.History != nil && t.env.mayReadHistoryOf(d.Message): // it stays in its history
+		t.endHold()
+		return false, false
+	case q.readable.topic != "" && permissions.Receive(q.readable.topic) || mayReadSome(permissions, q.readable.subscription):
+		t.endHold()
+		return t.env.mayReceive(d.Message), false // the rules may have changed just now
+	default:
+		q.readable = readable{}
+		_, unexpired := t.unexpiredMessage(d)
+		// A retained message stays in its register, and the rest of its replay is not in the queue yet.
+		isReplayed := d.Retain && q.hold != nil && mayReadSome(permissions, q.hold.allowed)
+		return false, (unexpired || d.Seq <= t.env.Client.SentHi) && !isReplayed
+	}
+	t.endHold()
+	return true, false
+}
+
+// mayReadSome reports whether the rules allow some topic of a subscription, which may be nil.
+func mayReadSome(permissions Permissions, s *shoalpb.Subscription) bool {
+	if s == nil {
+		return false
+	}
+	_, filter, _, err := topic.ParseShare(s.Filter)
+	return err == nil && (permissions == nil || permissions.Subscribe(filter, packet.QoS(s.Qos), false))
+}
+
+// holdQueue lets the queue wait, except for the messages that other members of a Shared Subscription may take.
+func (t *Turn) holdQueue() {
+	q := t.s.queue
+	if q.hold == nil {
+		q.hold, t.ready.HoldChanged = new(Hold), true
+	}
+	if q.hold.canPassOn == nil {
+		return
+	}
+	first := q.session.FirstQueued()
+	t.returnEntries(func(d *session.Delivery) bool {
+		begun := d.QoS == 2 && d.Seq <= t.env.Client.SentHi // [MQTT-4.8.2-4]
+		return d.Share != "" && !begun && q.hold.canPassOn(d.Share) && !t.env.mayReceive(d.Message)
+	})
+	if q.session.FirstQueued() != first {
+		t.sendQueued()
+	}
+}
+
+// endHold does nothing unless the queue waits.
+func (t *Turn) endHold() {
+	if q := t.s.queue; q.hold != nil {
+		q.hold, t.ready.HoldChanged = nil, true
+	}
+}
+
+// Scan is how far a waiting queue is known to have no message that the client may read. It belongs to no Sender, so
+// it needs no lock. The zero value has read nothing.
+type Scan struct {
+	after *uint64 // nil while the rules allow none of its subscriptions, so that a search is in vain
+	began time.Duration
+	// unfinished: the last page has not reached the end.
+	unfinished bool
+	// The results of the last page.
+	found  readable
+	answer Hold
+}
+
+// Next returns the argument for the next inspection of the queue: the entry behind which to read topics, or nil.
+func (s *Scan) Next(now time.Duration) (topicsAfter *uint64) {
+	if !s.unfinished && now-s.began >= rescanInterval {
+		s.after = nil
+	}
+	return s.after
+}
+
+// Advance takes the shard's answer. more says that the next page is needed.
+func (s *Scan) Advance(facts session.QueueFacts, permissions Permissions, now time.Duration) (more bool) {
+	s.found, s.answer, s.unfinished = readable{}, Hold{canPassOn: facts.CanPassOn}, false
+	if i := slices.IndexFunc(facts.Subscriptions, func(sub *shoalpb.Subscription) bool { return mayReadSome(permissions, sub) }); i >= 0 {
+		s.answer.allowed = facts.Subscriptions[i]
+	}
+	switch page := facts.Topics; {
+	case s.answer.allowed == nil:
+		s.after = nil
+	case s.after == nil:
+		s.after, s.began, s.unfinished = new(uint64), now, true
+	case page == nil || page.Crowded:
+		s.found.subscription = s.answer.allowed
+	default:
+		if i := slices.IndexFunc(page.Names, func(name string) bool { return permissions == nil || permissions.Receive(name) }); i >= 0 {
+			s.found.topic = strings.Clone(page.Names[i])
+			break
+		}
+		last := page.Last
+		s.after, s.unfinished = &last, page.More
+	}
+	return s.unfinished
+}
+
+// Inspected takes what a scan has found for h, unless h has ended.
+func (t *Turn) Inspected(h *Hold, scan *Scan) {
+	if t.s.Hold() == h {
+		t.s.queue.readable, *h = scan.found, scan.answer
+	}
+}
+
+// RetryHold sends what the rules allow now. If h goes on, it returns the topic of the first message that waits. With
+// search, it first looks for evidence among the messages that this node has.
+func (t *Turn) RetryHold(h *Hold, search bool) (topic string, waits bool) {
+	if t.s.Hold() != h {
+		return "", false
+	}
+	q := t.s.queue
+	for d, sent := range q.session.Unfinished {
+		if !search || q.readable.topic != "" {
+			break
+		}
+		if !sent && t.env.mayReceive(d.Message) {
+			q.readable.topic = strings.Clone(d.Message.Topic)
+		}
+	}
+	if q.session.Queued() == 0 {
+		t.endHold()
+	}
+	t.Resume()
+	for d, sent := range q.session.Unfinished {
+		if !sent {
+			return d.Message.Topic, q.hold == h
+		}
+	}
+	return "", false
+}

@@ -1,0 +1,71 @@
+package delivery
+
+import (
+	"math"
+	"time"
+)
+
+// Queues.
+const (
+	// messageOverheadBytes estimates the overhead of a message that waits, including a Topic Name of usual length.
+	messageOverheadBytes = 256
+	// maxKeptPayloadBytes is the largest payload that a connection keeps after it has sent the
+	// message. The payload is no longer needed, but dropping it takes a few allocations.
+	maxKeptPayloadBytes = 4 << 10
+	// maxTriedBytes is the largest message that TrySend takes. Any such message can be encoded.
+	maxTriedBytes = 1 << 20
+	// maxExpiryMs is the largest Message Expiry Interval, 32 bits of seconds. It keeps the
+	// value of any message within a time.Duration.
+	maxExpiryMs = math.MaxUint32 * 1000
+	// maxQoS0Delay covers the commits that a burst needs to get through a growing window.
+	maxQoS0Delay = time.Second
+	// maxLeftShares bounds leftShares. A client gets the late messages of those that are forgotten.
+	maxLeftShares = 256
+	// rescanInterval is how often a waiting queue is read from its start, because new rules may allow any part.
+	rescanInterval = 30 * time.Second
+	// maxDescribed bounds the messages that Describe looks at, because the connection is locked meanwhile.
+	maxDescribed = 10_000
+	// maxPooledItems is the longest list that a Ready keeps for its next use.
+	maxPooledItems = 4096
+	// A page of a history has at most historyPageMessages and historyPageBytes. The next one is read when half of that
+	// is left.
+	historyPageMessages = 1024
+	historyPageBytes    = 256 << 10
+)
+
+// Replays of retained messages.
+const (
+	// replayOutputBytes is how much output may wait while retained messages are sent. It is
+	// enough for full TCP segments, and so little that PINGRESP and live messages are not
+	// delayed much.
+	replayOutputBytes = 64 << 10
+	// If a client is always behind, one round of retained messages adds 1/replayRoundDivisor to its
+	// queue. So live messages wait only a little longer.
+	replayRoundDivisor = 8
+	// maxMissedBytes bounds the topics that the replays of a session come back to: some ten thousand.
+	maxMissedBytes = 1 << 20
+	// maxReadFilters and maxReadBytes bound the filters of one Read.
+	maxReadFilters = 512
+	maxReadBytes   = 64 << 10
+	// maxLiveTopics bounds the topics that are recorded during a replay: there are two sets of this
+	// size.
+	maxLiveTopics  = 1 << 14
+	liveTopicBytes = 48
+	// minReplayBackoff and maxReplayBackoff: a shard without a leader elects one in about a
+	// second; a cluster may be without a quorum for long.
+	minReplayBackoff = 100 * time.Millisecond
+	maxReplayBackoff = 5 * time.Second
+)
+
+// Backlogs.
+const (
+	// A backlog may grow by 1/backlogBurstDivisor of Burst.Bytes, or by backlogBurstMessages in a
+	// shard, before publishers are slowed. That is more than is in transit while a subscriber keeps
+	// up.
+	backlogBurstDivisor  = 16
+	backlogBurstMessages = 8192
+	// maxHealthyWriteTime is how long a write to a client that reads may be incomplete.
+	maxHealthyWriteTime = 5 * time.Millisecond
+	// backlogReportTTL is how long a shard's report about a backlog is valid.
+	backlogReportTTL = 2 * time.Second
+)

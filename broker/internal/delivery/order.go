@@ -1,0 +1,111 @@
+package delivery
+
+import (
+	"time"
+
+	"github.com/shoalmq/shoal/broker/message"
+	"github.com/shoalmq/shoal/broker/session"
+)
+
+// A QoS 0 message needs no room in the window, so it would overtake earlier messages that do. It waits for them while
+// the client keeps up: for maxQoS0Delay at most, and while the output could take it.
+
+// delayedQoS0 are the QoS 0 deliveries that wait for a client, in order.
+type delayedQoS0 struct {
+	list    []session.Delivery // Age is when the wait began
+	bytes   int
+	checkAt time.Duration // when checkDelayed is due, 0 for never
+	// overtaken is the last entry that a delivery has not waited for. Until that is sent, the client is behind.
+	overtaken uint64
+}
+
+// hasSent reports whether no entry up to seq is still to be sent.
+func (q *queue) hasSent(seq uint64) bool {
+	first := q.session.FirstQueued()
+	return (first == 0 || first > seq) && (len(q.replayed) == 0 || q.replayed[0].Seq > seq) &&
+		max(q.session.LastSeq(), q.replayedTo) >= seq
+}
+
+func (q *queue) hasDelayed() bool { return q.delayed != nil && len(q.delayed.list) > 0 }
+
+// hasWaitingLive reports whether there are messages that a new one could overtake.
+func (q *queue) hasWaitingLive() bool { return q.session.Queued() > 0 || q.hasDelayed() }
+
+// mustDelay reports whether the caller has to give d to delay. Otherwise d is next.
+func (t *Turn) mustDelay(d *session.Delivery) bool {
+	q := t.s.queue
+	if q.hasSent(d.After) {
+		t.sendDelayed(true)
+		return false
+	}
+	if q.delayed == nil {
+		q.delayed = new(delayedQoS0)
+	}
+	bytes := q.delayed.bytes + session.ContentBytes(d) + messageOverheadBytes
+	if q.hasSent(q.delayed.overtaken) && (t.env.Out.Pending()+bytes <= t.env.MaxOutputBytes/2 || t.env.takesBurst(2*bytes)) {
+		return true
+	}
+	t.sendDelayed(true)
+	q.delayed.overtaken = d.After
+	return false
+}
+
+// delay keeps d, which must own its message.
+func (t *Turn) delay(d session.Delivery) {
+	q := t.s.queue
+	d.Age = t.env.Now
+	q.delayed.list = append(q.delayed.list, d)
+	q.countDelayed(&d, 1)
+	if q.delayed.checkAt == 0 {
+		q.delayed.checkAt = t.wakeAfter(maxQoS0Delay)
+	}
+}
+
+func (q *queue) countDelayed(d *session.Delivery, sign int) {
+	size := sign * (session.ContentBytes(d) + messageOverheadBytes)
+	q.delayed.bytes += size
+	q.extraBytes += size
+}
+
+// checkDelayed ends the wait if it has taken too long.
+func (t *Turn) checkDelayed() {
+	delayed := t.s.queue.delayed
+	if delayed.checkAt = 0; len(delayed.list) == 0 {
+		return
+	}
+	if left := delayed.list[0].Age + maxQoS0Delay - t.env.Now; left > 0 {
+		delayed.checkAt = t.wakeAfter(left)
+		return
+	}
+	delayed.overtaken = delayed.list[len(delayed.list)-1].After
+	t.sendDelayed(true)
+}
+
+// sendDelayed sends the deliveries that need not wait any more, or all.
+func (t *Turn) sendDelayed(all bool) {
+	q := t.s.queue
+	if q == nil || !q.hasDelayed() {
+		return
+	}
+	delayed, f := q.delayed, message.NewFanout(nil)
+	defer f.Free()
+	for len(delayed.list) > 0 && (all || q.hasSent(delayed.list[0].After)) {
+		q.countDelayed(&delayed.list[0], -1)
+		t.sendQoS0(f, &delayed.list[0])
+		delayed.list[0], delayed.list = session.Delivery{}, delayed.list[1:]
+	}
+	if len(delayed.list) == 0 {
+		delayed.list = nil
+	}
+}
+
+// sendQoS0 puts a delivery into the output, passes it on or drops it.
+func (t *Turn) sendQoS0(f *message.Fanout, d *session.Delivery) {
+	f.Reset(d.Message)
+	switch reason := t.writeQoS0(f, d.Retain, d.Identifiers); {
+	case reason.IsRefusal() && d.Share != "":
+		t.passOn(*d)
+	case reason != NotDropped:
+		t.lose(d.Message, reason)
+	}
+}

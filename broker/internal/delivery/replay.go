@@ -1,0 +1,404 @@
+package delivery
+
+import (
+	"slices"
+	"time"
+
+	"github.com/shoalmq/shoal/broker/session"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// replayState is the state of the replays of a transient session. A replay sends retained messages
+// to a new subscription; for a durable session its shard does that.
+//
+// The messages are read page by page (replay_read.go). They are sent one filter after the other in
+// the order of the SUBACKs, while little else waits for the client (hasRoomForReplay). So a replay
+// of any length takes the memory of a few pages, and live messages and PINGRESP wait behind little
+// of it.
+//
+// If a live message with RETAIN 1 arrives before the replay has reached its topic, it
+// replaces the retained message: it is delivered with RETAIN 1, and the replay leaves the
+// topic out ([MQTT-4.6.0-6]). If the client loses such a message after the page with its topic
+// was requested, the replay comes back to the topic at its end (replay_missed.go).
+type replayState struct {
+	// unfinished has all replays that have not ended. queue has the replays to read next, in order;
+	// some may have ended.
+	unfinished replaySet
+	queue      []*Replay
+	// unprobed are the replays that may begin, and for which it is unknown whether they have
+	// messages. Most new subscriptions get none, so one request asks about many.
+	unprobed []*Replay
+	// subscribing are the replays between AnnounceReplay and ConfirmReplay. Their subscriptions may
+	// exist already.
+	subscribing []*Replay
+	// filterBytes is the memory of the unfinished replays, pageBytes that of their pages, and
+	// missedBytes that of their missed topics.
+	filterBytes, pageBytes, missedBytes int
+
+	// current is the replay that is being sent, nil for none.
+	current *Replay
+	// requesting: a Read is unanswered, or will be repeated at retryAt.
+	requesting       bool
+	retryAt, backoff time.Duration
+
+	// Live messages go first, but retained messages get rounds: see hasRoomForReplay. roundMessages
+	// is how many may still be sent in this round. The next round begins when the entry roundAfter is
+	// sent. roundOutputBytes is the size up to which they may fill an output that is never empty.
+	roundMessages, roundOutputBytes int
+	roundAfter                      uint64
+
+	live liveTopics
+}
+
+// bytes estimates the memory of all replays.
+func (rs *replayState) bytes() int {
+	return rs.filterBytes + rs.pageBytes + rs.missedBytes + (len(rs.live.current)+len(rs.live.previous))*liveTopicBytes
+}
+
+// Replay is the sending of retained messages for one subscription.
+type Replay struct {
+	filter       string
+	subscribedAt uint64          // when the subscription was made, in the time of Live.Stamp
+	progress     *replayProgress // nil until its first page is wanted
+	waiter       any             // the argument of Prefetch, until the first page arrives
+	index        int             // position in replayState.unfinished
+	bytes        int32           // memory of the filter
+	ended        bool
+	probeQueued  bool // it is or was in replayState.unprobed
+	noLocal      bool // the subscription has No Local
+	hasMissed    bool // the client has lost a live message that the replay has to make up for
+	beforeSuback bool // it has begun although SUBACK is not sent yet: see Prefetch
+}
+
+// activeReplays returns nil if there are no replays, or the connection has ended.
+func (t *Turn) activeReplays() *replayState {
+	if !t.env.Serving {
+		return nil
+	}
+	return t.s.replays
+}
+
+// AnnounceReplay is called before a subscription is made. From now on live retained messages with a Stamp of at least
+// since are recorded, and may replace messages of its replay. bytes is the memory to charge for the filter. Then call
+// ConfirmReplay or WithdrawReplay.
+func (t *Turn) AnnounceReplay(filter string, noLocal bool, since uint64, bytes int) *Replay {
+	r := &Replay{filter: filter, subscribedAt: since, noLocal: noLocal, bytes: int32(bytes)}
+	if !t.env.Serving {
+		return r
+	}
+	if t.s.replays == nil {
+		t.s.replays = new(replayState)
+	}
+	t.s.replays.subscribing = append(t.s.replays.subscribing, r)
+	return r
+}
+
+// endAnnouncement returns nil if the connection has ended.
+func (t *Turn) endAnnouncement(r *Replay) *replayState {
+	rs := t.activeReplays()
+	if rs != nil {
+		rs.subscribing = slices.DeleteFunc(rs.subscribing, func(x *Replay) bool { return x == r })
+	}
+	return rs
+}
+
+// ConfirmReplay says that the subscription gets its replay, which begins with StartReplays. If the subscription
+// replaces another, the replay of that one ends.
+func (t *Turn) ConfirmReplay(r *Replay, subscribedAt uint64, replaces bool) {
+	rs := t.endAnnouncement(r)
+	if rs == nil {
+		return
+	}
+	r.subscribedAt = subscribedAt
+	if replaces {
+		rs.endByFilter(r.filter)
+	}
+	rs.unfinished.add(r)
+	rs.filterBytes += int(r.bytes)
+}
+
+// WithdrawReplay says that the subscription gets no replay. If it replaces another, the replay of that one continues with
+// the new options, so replacing a subscription loses no messages ([MQTT-3.8.4-4]).
+func (t *Turn) WithdrawReplay(r *Replay, replaces bool) {
+	rs := t.endAnnouncement(r)
+	if rs == nil {
+		return
+	}
+	if replaces {
+		if earlier := rs.unfinished.find(r.filter); earlier != nil {
+			earlier.noLocal = r.noLocal
+		}
+	}
+	t.continueReplays()
+}
+
+// StartReplays begins the replays that waited for SUBACK, or ends them if the subscription failed.
+func (t *Turn) StartReplays(list []*Replay, granted bool) {
+	rs := t.activeReplays()
+	if rs == nil {
+		return
+	}
+	for _, r := range list {
+		switch {
+		case r.beforeSuback:
+			r.beforeSuback, r.waiter = false, nil
+		case r.ended:
+		case granted:
+			t.enqueueReplay(rs, r)
+		default:
+			rs.end(r)
+		}
+	}
+	t.continueReplays()
+}
+
+// Prefetch reads the first page of a SUBSCRIBE's replays before SUBACK is sent. So messages that are published after
+// SUBACK arrive after a short replay, with RETAIN 0. When the page has arrived, Ready.Prefetched has waiter, which must
+// not be nil. Prefetch returns false if SUBACK should not wait, because other messages would have to be sent first.
+func (t *Turn) Prefetch(list []*Replay, waiter any) bool {
+	rs, i := t.activeReplays(), slices.IndexFunc(list, func(r *Replay) bool { return !r.ended })
+	if i < 0 || rs == nil || rs.current != nil || len(rs.queue) > 0 || !t.isNearlyIdle() {
+		return false
+	}
+	r := list[i]
+	r.beforeSuback, r.waiter = true, waiter
+	rs.addUnprobed(list)
+	t.enqueueReplay(rs, r)
+	t.continueReplays()
+	return true
+}
+
+// enqueueReplay queues a replay. It removes ended replays, so that the queue does not grow if a
+// client subscribes again and again without reading.
+func (t *Turn) enqueueReplay(rs *replayState, r *Replay) {
+	if len(rs.queue) > 2*len(rs.unfinished.list) {
+		rs.queue = slices.DeleteFunc(rs.queue, func(r *Replay) bool { return r.ended })
+	}
+	rs.queue = append(rs.queue, r)
+	rs.addUnprobed([]*Replay{r})
+	t.endReplayRound(rs) // older messages of its topics may be queued
+}
+
+// addUnprobed adds replays to unprobed. Their subscriptions must be visible on every node.
+func (rs *replayState) addUnprobed(list []*Replay) {
+	if len(rs.unprobed) > 2*len(rs.unfinished.list) {
+		rs.unprobed = slices.DeleteFunc(rs.unprobed, func(r *Replay) bool { return r.ended })
+	}
+	for _, r := range list {
+		if !r.ended && !r.probeQueued {
+			r.probeQueued = true
+			rs.unprobed = append(rs.unprobed, r)
+		}
+	}
+}
+
+// takeUnprobed removes and returns as many unprobed replays as fit into one request.
+func (rs *replayState) takeUnprobed() (list []*Replay) {
+	for bytes := 0; len(rs.unprobed) > 0 && len(list) < maxReadFilters && bytes < maxReadBytes; {
+		r := rs.unprobed[0]
+		rs.unprobed[0], rs.unprobed = nil, rs.unprobed[1:]
+		if !r.ended {
+			list, bytes = append(list, r), bytes+len(r.filter)
+		}
+	}
+	return list
+}
+
+// CancelReplay ends the replay of a filter, if there is one.
+func (t *Turn) CancelReplay(filter string) {
+	if rs := t.s.replays; rs != nil {
+		rs.endByFilter(filter)
+		t.continueReplays()
+	}
+}
+
+// endByFilter ends the replay of a filter, if there is one.
+func (rs *replayState) endByFilter(filter string) {
+	if r := rs.unfinished.find(filter); r != nil {
+		rs.end(r)
+	}
+}
+
+func (rs *replayState) end(r *Replay) {
+	r.ended = true
+	rs.unfinished.remove(r)
+	rs.filterBytes -= int(r.bytes)
+	if r.progress != nil {
+		rs.dropPage(r)
+		rs.forgetMissed(r)
+	}
+	if rs.current == r {
+		rs.current = nil
+	}
+}
+
+// continueReplays sends retained messages while the client has room for them, and asks for
+// the next page when one is finished.
+func (t *Turn) continueReplays() {
+	rs := t.activeReplays()
+	if rs == nil || t.isGated() {
+		return
+	}
+	for t.hasRoomForReplay(rs) {
+		switch r := rs.current; {
+		case r != nil && r.progress.page != nil && r.beforeSuback:
+			return
+		case r != nil && r.progress.page != nil:
+			t.sendDelayed(true) // they may be older values
+			t.sendNextRetained(rs, r)
+		case rs.requesting:
+			return
+		case r != nil && r.progress.from.Done && (!r.progress.revisiting || len(r.progress.missed) == 0):
+			rs.finishPass(r)
+		case r != nil:
+			t.ready.Read, rs.requesting = rs.nextRead(), true
+			return
+		case !rs.advance():
+			if len(rs.unfinished.list) == 0 && len(rs.subscribing) == 0 {
+				t.s.replays = nil
+			}
+			return
+		}
+	}
+}
+
+// advance makes the next replay in the queue the current one. It returns false if there is
+// none.
+func (rs *replayState) advance() bool {
+	for len(rs.queue) > 0 {
+		r := rs.queue[0]
+		rs.queue[0], rs.queue = nil, rs.queue[1:]
+		if !r.ended {
+			r.ensureProgress()
+			rs.current = r
+			return true
+		}
+	}
+	return false
+}
+
+// isNearlyIdle reports whether little waits for the client.
+func (t *Turn) isNearlyIdle() bool {
+	return t.env.Out.Pending() < replayOutputBytes && t.s.Queued() == 0
+}
+
+// hasRoomForReplay reports whether a retained message may be sent. Live messages go first. But a
+// client that is behind all the time must get its retained messages too, so they get a round
+// whenever it has read through its queue once.
+func (t *Turn) hasRoomForReplay(rs *replayState) bool {
+	if t.env.Out.Pending() >= max(replayOutputBytes, rs.roundOutputBytes) {
+		return false
+	}
+	if t.s.Queued() == 0 {
+		return true
+	}
+	s := t.s.queue.session
+	if s.ValueBytes() > t.env.Client.MaxQueuedBytes/replayRoundDivisor {
+		return false
+	}
+	if rs.roundMessages == 0 && s.FirstQueued() > rs.roundAfter {
+		rs.roundMessages = max(s.Queued()/replayRoundDivisor, 1)
+	}
+	return rs.roundMessages > 0
+}
+
+// endReplayRound makes retained messages wait for all that is in the queue now.
+func (t *Turn) endReplayRound(rs *replayState) {
+	if rs.roundMessages = 0; t.s.queue != nil {
+		rs.roundAfter = t.s.queue.session.LastSeq()
+	}
+}
+
+// extendReplayOutput is called when the client has read a part of its output. It makes room for
+// some retained messages, even if the output is never empty.
+func (t *Turn) extendReplayOutput() {
+	rs := t.s.replays
+	if rs == nil {
+		return
+	}
+	limit := t.env.MaxOutputBytes
+	if b := &t.env.Burst; b.OutputGrows && b.HasMemory {
+		limit = max(limit, b.Bytes)
+	}
+	rs.roundOutputBytes = min(t.env.Out.Pending(), limit) + replayOutputBytes/replayRoundDivisor
+}
+
+// sendNextRetained sends the next message of the page of r, or drops the page if it has to be read
+// again.
+func (t *Turn) sendNextRetained(rs *replayState, r *Replay) {
+	p := r.progress.page
+	m := p.messages[0]
+	if p.liveCount < rs.live.forgotten || !t.sendRetained(rs, r, m) {
+		if rs.dropPage(r); !p.isRevisit {
+			r.progress.from = session.RetainedCursor{After: r.progress.lastSent}
+		}
+		return
+	}
+	if !p.isRevisit {
+		r.progress.lastSent = m.Topic
+	}
+	if p.messages[0], p.messages = nil, p.messages[1:]; len(p.messages) == 0 {
+		rs.dropPage(r)
+	}
+}
+
+// sendRetained sends a retained message of the page of r ([MQTT-3.3.1-8],
+// [MQTT-3.8.3-3]), unless the client has this message or a newer one. It reports false if
+// that is unknown: then the page must be read again.
+//
+// When the page was read, every message that had reached the registers and matched the
+// subscription had been delivered live. So there are three cases:
+//
+//   - No live message of the topic has arrived: the client gets this message.
+//   - One from the same publisher has arrived: the client has this message or a newer one,
+//     because the messages of one publisher reach register and subscribers in the same order.
+//   - Only messages from other publishers have arrived: this message was matched before the
+//     subscription was made. It is newer than the live messages that had arrived when the
+//     page was requested, because the read waited for messages that were on their way then.
+//     Against later ones the order is unknown.
+//
+// If the client has lost a message of the topic since the page was requested, the replay comes back
+// to it.
+func (t *Turn) sendRetained(rs *replayState, r *Replay, m *shoalpb.Message) bool {
+	page := r.progress.page
+	if lost, missed := r.progress.missed[m.Topic]; lost > page.liveCount || page.isRevisit && !missed {
+		return true
+	}
+	live := rs.live.latestSince(hashOf(r.filter, m.Topic), page.sub.Born)
+	switch {
+	case page.sub.NoLocal && m.Publisher == t.env.Client.ID:
+	case live == nil:
+		t.deliverRetained(rs, page, m, true)
+	case rs.live.latestSince(hashOf(r.filter, m.Topic, m.Publisher), page.sub.Born) != nil:
+	case live.count > page.liveCount:
+		return false
+	default:
+		t.deliverRetained(rs, page, m, live.valueStamp < page.sub.Born || page.sub.Retain)
+	}
+	rs.clearMissed(r, m.Topic)
+	return true
+}
+
+// deliverRetained queues a message of a page, or puts it into the output, or drops and counts it.
+func (t *Turn) deliverRetained(rs *replayState, page *retainedPage, m *shoalpb.Message, retain bool) {
+	t.ready.Counts.Matched++
+	if !t.env.mayReceive(m) {
+		t.count(NotAuthorized)
+		return
+	}
+	d := session.Delivery{
+		QoS: min(uint8(m.Qos), page.sub.QoS), Retain: retain, Value: true, Age: t.env.Now - page.arrivedAt,
+		Identifiers: identifiers(page.sub.ID), Message: m,
+	}
+	switch {
+	case d.QoS == 0:
+		t.writeRequestedQoS0(&d)
+	case rs.roundMessages > 0 && session.ContentBytes(&d) <= t.env.Client.MaxQueuedBytes: // the queue may be full
+		t.enqueueUnlimited(&d)
+	default:
+		t.enqueue(&d)
+	}
+	if rs.roundMessages--; rs.roundMessages <= 0 {
+		t.endReplayRound(rs)
+	}
+}

@@ -1,0 +1,73 @@
+package delivery
+
+import (
+	"github.com/shoalmq/shoal/broker/internal/flowcontrol"
+	"github.com/shoalmq/shoal/broker/packet"
+)
+
+// This file decides how many messages may be in flight to a client.
+
+// adaptWindow adapts the window after the client has acknowledged messages. inFlight is how many
+// were in flight before.
+func (t *Turn) adaptWindow(inFlight int) {
+	q := t.s.queue
+	q.lastProgress = t.env.Now
+	q.window.Acknowledged(inFlight-q.session.InFlight(), inFlight, t.env.Now)
+	t.applyWindow()
+}
+
+// widenWindow doubles a full window if the client has asked for a larger one: it may wait for a
+// whole batch before it acknowledges any. Other clients get that only after a silence.
+func (t *Turn) widenWindow() bool {
+	q := t.s.queue
+	switch {
+	case q.probeAt != 0 || !t.mayWiden():
+		return false
+	case !t.env.Client.WindowRequested:
+		q.probeAt = t.wakeAfter(flowcontrol.ProbeInterval)
+		return false
+	}
+	q.window.Double()
+	t.applyWindow()
+	return true
+}
+
+// mayWiden reports whether the window is full and may grow without acknowledgements. Beyond the initial
+// window it does so only in MQTT 5, where every client has a Receive Maximum, and not for a member of a
+// Shared Subscription, because others could take its messages.
+func (t *Turn) mayWiden() bool {
+	q, c := t.s.queue, &t.env.Client
+	size := q.window.Size()
+	if q.session.Queued() == 0 || q.session.InFlight() < int(size) || size == c.MaxWindow {
+		return false
+	}
+	return size < c.InitialWindow || t.env.Version == packet.V5 && !q.session.NextShared() && t.hasMemoryForWindow()
+}
+
+// probeWindow tries a larger window if the client seems to wait for more messages.
+func (t *Turn) probeWindow() {
+	q := t.s.queue
+	if q.probeAt = 0; t.mayWiden() && q.session.Owed() == q.session.InFlight() {
+		q.window.Probe(t.env.Now)
+		t.applyWindow()
+	}
+	t.Resume()
+}
+
+// applyWindow gives the session the present window, or the initial one if its messages would take
+// too much memory.
+func (t *Turn) applyWindow() {
+	q := t.s.queue
+	if t.hasMemoryForWindow() {
+		q.session.SetWindow(q.window.Size())
+	} else {
+		q.session.SetWindow(q.window.Least())
+	}
+}
+
+// hasMemoryForWindow reports whether there is memory for more messages in flight than the initial
+// window allows.
+func (t *Turn) hasMemoryForWindow() bool {
+	s := t.s.queue.session
+	return t.env.Burst.HasMemory && s.Bytes()-s.QueuedBytes()-s.Queued()*messageOverheadBytes < t.env.Burst.Bytes
+}
