@@ -46,7 +46,7 @@ func (m *machine) Apply(index uint64, e *shoalpb.Entry, eff *Effects) ([]Result,
 	if eff == nil {
 		eff = &Effects{}
 	}
-	m.bans.advanceClock(e)
+	m.bans.advanceClock(e, m.rulesOf(e.Format).BansEndByClock)
 	results := make([]Result, len(e.Proposals))
 	for i, p := range e.Proposals {
 		results[i] = proposalKinds.Apply(p)(m, p, eff)
@@ -114,7 +114,7 @@ func (m *machine) applyRecover(r *shoalpb.Recover, eff *Effects) string {
 	}
 	m.adoptRecoveredShards(r)
 	shards := m.Shards()
-	if !m.isVersion1() {
+	if m.rulesOf(m.version).RecoveryKeepsAddedShards {
 		shards = max(shards, r.Shards) // this copy may not know of shards that were added later; they may be added again
 	}
 	m.streams.Adopt(shards)

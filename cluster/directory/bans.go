@@ -8,7 +8,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -42,10 +41,10 @@ type bans struct {
 	// kept only while a ban has EndsMs.
 	clock  uint64
 	anchor *shoalpb.Tick
-	// entry has the clock and format of the entry that is being applied.
+	// entry has the clock of the entry that is being applied, and its rules.BansEndByClock.
 	entry struct {
-		clock  uint64
-		format uint32
+		clock       uint64
+		endsByClock bool
 	}
 }
 
@@ -59,8 +58,8 @@ func (m *machine) Time() (clockMs uint64, anchor *shoalpb.Tick, next uint64) {
 }
 
 // advanceClock moves the clock to the time of an entry, and removes the bans that have ended.
-func (b *bans) advanceClock(e *shoalpb.Entry) {
-	b.entry.clock, b.entry.format = max(b.clock, e.ClockMs), e.Format
+func (b *bans) advanceClock(e *shoalpb.Entry, endsByClock bool) {
+	b.entry.clock, b.entry.endsByClock = max(b.clock, e.ClockMs), endsByClock
 	if b.list == nil || b.list.nextEndMs == 0 {
 		return
 	}
@@ -91,7 +90,7 @@ func (b *bans) update(s *shoalpb.SetBan) string {
 	}
 	i, found := slices.BinarySearchFunc(old, s.Ban, compareBans)
 	now, ban := slices.Clone(old), s.Ban
-	if b.entry.format >= stream.FormatFlow && ban.UntilMs > ban.SinceMs {
+	if b.entry.endsByClock && ban.UntilMs > ban.SinceMs {
 		ban = proto.CloneOf(ban)
 		ban.EndsMs = b.entry.clock + ban.UntilMs - ban.SinceMs
 	}

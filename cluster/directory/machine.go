@@ -59,13 +59,15 @@ type machine struct {
 	// sweepPage and checkpointPage are the constants of limits.go, or less in tests.
 	sweepPage      int
 	checkpointPage int
+	// rulesOf is the function of this name, or another in tests.
+	rulesOf func(format uint32) rules
 }
 
 // New returns the directory of a cluster that has not been created yet.
 func New() *Machine {
 	return &Machine{&machine{
 		nodes: nodeTable{}, streams: stream.NewIn(Group, life), routes: newRoutes(), users: newUserTable(),
-		sweepPage: sweepPage, checkpointPage: checkpointPage,
+		sweepPage: sweepPage, checkpointPage: checkpointPage, rulesOf: rulesOf,
 	}}
 }
 

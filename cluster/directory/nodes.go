@@ -8,7 +8,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -82,9 +81,6 @@ func (m *machine) ClusterID() string { return m.clusterID }
 // Version returns the cluster version, which every node can serve. It never falls; a node
 // that cannot serve it is refused.
 func (m *machine) Version() uint32 { return m.version }
-
-// isVersion1 reports whether nodes that know only log format 1 may apply the same entries.
-func (m *machine) isVersion1() bool { return m.version < stream.FormatTaken }
 
 // Nodes returns all nodes in name order, without those that were removed.
 func (m *machine) Nodes() []Node { return m.nodes.members() }
@@ -217,7 +213,7 @@ func (m *machine) reduceToOneNode(clusterID string, server *shoalpb.NodeDisk, ef
 			n.refuseDisk(n.Info.Disk)
 		}
 		boot := m.MinBoot(name) + recoverJump
-		if name == server.Node && n.Info.Disk == server.Disk && m.isVersion1() { // wrong if the node had another disk later
+		if name == server.Node && n.Info.Disk == server.Disk && !m.rulesOf(m.version).RecoveryFencesAll { // wrong if the node had another disk later
 			boot = max(m.MinBoot(name), 1)
 		}
 		n.Fence = m.fenceBelow(name, boot, eff)

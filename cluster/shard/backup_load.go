@@ -90,7 +90,7 @@ func (m *machine) applyLoad(c *shoalpb.Load) {
 			m.loadTail(t)
 		}
 	}
-	if c.Source == 0 || c.Source == row.expiry || !m.hasFormat13() { // a repeated part must not undo a Will that cleared them
+	if c.Source == 0 || c.Source == row.expiry || !m.rules.LoadsRetainedOnce { // a repeated part must not undo a Will that cleared them
 		for _, x := range c.Retained {
 			m.importRetained(x.Message, quota.Key{User: x.Payer, Client: x.Client})
 		}
@@ -162,7 +162,7 @@ func (m *machine) loadQueue(row *session, q *shoalpb.LoadQueue) {
 	// Check has decoded the queue without an error.
 	_ = queue.Decode(q.Queue, q.Shares, func(seq, number uint64, from *queue.Origin, flag queue.Flag) bool {
 		if kept := row.queue.Find(number); kept != nil && seq >= s.queue.NextSeq {
-			if !m.hasFormat13() { // replicas on older nodes do not know this flag
+			if !m.rules.ProtectedValues { // replicas on older nodes do not know this flag
 				flag &^= queue.Value
 			}
 			b := kept.Body
@@ -214,7 +214,7 @@ func (m *machine) loadTail(c *shoalpb.LoadTail) {
 		m.loadHistoryRecords(h, c)
 		return
 	}
-	if !m.hasFormat14() || s == nil || !s.durable || m.isFromBeforeLoad(s) || c.First > have {
+	if !m.rules.LoadsTails || s == nil || !s.durable || m.isFromBeforeLoad(s) || c.First > have {
 		return
 	}
 	m.file.Touch(s)
@@ -270,7 +270,7 @@ func (m *machine) loadDue(row *session, list []*shoalpb.LoadDue) {
 // before it uses it: see session.Opened.RestoredSeq.
 func (m *machine) noteRestored(s *session, c *shoalpb.LoadSession) {
 	for _, sub := range c.Subscriptions {
-		if sub.Qos == 2 && m.hasFormat13() {
+		if sub.Qos == 2 && m.rules.RestoredSeq {
 			s.ensureExtra().restoredSeq = s.queue.NextSeq
 		}
 	}

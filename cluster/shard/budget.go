@@ -42,7 +42,7 @@ func (m *machine) isBudgetNearlyFull() bool {
 // fairShareRoom returns how much of the free budget a queue may still take. The queue belongs to p and
 // has own entries.
 func (m *machine) fairShareRoom(p *quota.Payer, own int) int {
-	if m.hasFormat13() {
+	if m.rules.SharedBudget {
 		return int(m.quotas.BudgetRoom(m.queueBudget(), p, own, maxLimit))
 	}
 	return int(m.quotas.QueueRoom(m.limits.Queued, p, own, maxLimit, true))
@@ -66,7 +66,7 @@ func (s *session) weight() int { return s.queue.Len() + s.queue.Heavy() + s.tail
 // memoryRoom is queueRoom by the limit for all queues alone. A connected client always has room for the messages in
 // flight to it.
 func (m *machine) memoryRoom(s *session) int {
-	if m.isFormat1() {
+	if !m.rules.TotalQueueLimit {
 		return math.MaxInt
 	}
 	own, weight := s.queue.Len(), s.weight()
@@ -74,7 +74,7 @@ func (m *machine) memoryRoom(s *session) int {
 	if s.attached() {
 		guaranteed = max(queue.MinSendable, min(int(s.window), queue.MaxSendable))
 	}
-	if m.hasFormat13() {
+	if m.rules.SharedBudget {
 		own, guaranteed = weight, max(guaranteed, s.reservedRoom(m.guaranteedRoom()))
 	}
 	return max(m.fairShareRoom(m.payerOf(s), own), guaranteed-weight)
@@ -86,7 +86,7 @@ func usableBudget(budget uint64) uint64 { return budget - budget/16 }
 // applyBudget sets the budget that the leader has computed from the use of all shards. If other shards
 // need room, it adds debt.
 func (m *machine) applyBudget(c *shoalpb.Budget) {
-	if !m.hasFormat13() {
+	if !m.rules.SharedBudget {
 		return
 	}
 	m.budget = c.Queued

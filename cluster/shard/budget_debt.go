@@ -18,7 +18,7 @@ import "github.com/shoalmq/shoal/cluster/shard/ordered"
 // heavy is the extra charge of the entry (queue.Ref.Heavy). A heavy entry gets no credit, because it
 // could never be dropped once it is sent.
 func (m *machine) creditFor(s *session, heavy int) (credit, owes bool) {
-	if !m.hasFormat13() || !m.isBudgetNearlyFull() || m.fairShareRoom(m.payerOf(s), s.weight()) > 0 {
+	if !m.rules.SharedBudget || !m.isBudgetNearlyFull() || m.fairShareRoom(m.payerOf(s), s.weight()) > 0 {
 		return false, false
 	}
 	credit = heavy == 0 && s.dropsOldest() && m.memoryRoom(s) <= 0

@@ -14,7 +14,7 @@ func (m *machine) payerOf(s *session) *quota.Payer { return m.quotas.At(s.payer)
 
 // mayHoldBytes reports whether a user may use more bytes for subscriptions and Wills.
 func (m *machine) mayHoldBytes(user uint64, more int) bool {
-	return m.isFormat1() || m.quotas.MayHold(m.limits.HeldBytes, user, more, true)
+	return !m.rules.HeldBytesLimit || m.quotas.MayHold(m.limits.HeldBytes, user, more, true)
 }
 
 // filterSurcharge returns what each subscription to a large filter costs its user in addition to
@@ -27,7 +27,7 @@ func (m *machine) filterSurcharge(filter string) int {
 // mayHaveSession reports whether the user of an Open may have another durable session.
 func (m *machine) mayHaveSession(open *shoalpb.Open) bool {
 	total, user := m.quotas.Total(), m.quotas.Of(quota.Key{User: open.Payer})
-	if m.isFormat1() {
+	if !m.rules.SessionQuotas {
 		return quota.Free(m.limits.Sessions, uint64(total.Sessions)) > 0
 	}
 	if open.PayerSessions != 0 && uint64(user.Sessions) >= open.PayerSessions {
@@ -52,7 +52,7 @@ func (m *machine) setDurable(s *session, durable bool) {
 // Otherwise two users could take over each other's sessions until they have used up the whole limit.
 func (m *machine) payerFor(s *session, c *shoalpb.Open) uint64 {
 	previous := m.payerOf(s).User
-	if m.isFormat1() || previous == 0 || previous == c.Payer || !s.durable || c.OnlyOwn || c.CleanStart && c.ExpiryS == 0 {
+	if !m.rules.PayersNeedQuota || previous == 0 || previous == c.Payer || !s.durable || c.OnlyOwn || c.CleanStart && c.ExpiryS == 0 {
 		return c.Payer
 	}
 	p := m.quotas.Use(quota.Key{User: c.Payer})

@@ -54,10 +54,10 @@ func (s *session) restoreConnector(c *shoalpb.ConnectorState) {
 // isReserved reports whether an Open must be refused because it would create, replace or end a session with a
 // reserved name. s may be nil.
 func (m *machine) isReserved(s *session, open *shoalpb.Open) bool {
-	if m.hasFormat14() && strings.HasPrefix(open.Client, leftoverPrefix) {
+	if m.rules.LeftoversAreReserved && strings.HasPrefix(open.Client, leftoverPrefix) {
 		return !isOperatorDelete(open)
 	}
-	return m.hasFormat13() && mqtt.IsConnector(open.Client) && (s.connector() == nil || open.CleanStart || open.ExpiryS != neverExpires)
+	return m.rules.Connectors && mqtt.IsConnector(open.Client) && (s.connector() == nil || open.CleanStart || open.ExpiryS != neverExpires)
 }
 
 // receiverOf returns the session that gets a Live, nil if there is none.
@@ -302,7 +302,7 @@ func (m *machine) forgetIncarnations() {
 func (m *machine) hasOnlyIdleConnectors() bool {
 	idle := m.emptyHistories()
 	m.eachReserved(func(s *session) {
-		idle += boolToInt(m.hasFormat13() && s.queued() == 0 && m.isFromBeforeLoad(s))
+		idle += boolToInt(m.rules.Connectors && s.queued() == 0 && m.isFromBeforeLoad(s))
 	})
 	return idle == len(m.sessions.byClient)
 }
@@ -315,7 +315,7 @@ func (m *machine) isFromBeforeLoad(s *session) bool {
 // replaceConnector ends a session that hasOnlyIdleConnectors has allowed, because the backup has one of that name.
 func (m *machine) replaceConnector(client string) {
 	s := m.sessions.byClient[client]
-	if !m.hasFormat13() || !mqtt.IsConnector(client) || !m.isFromBeforeLoad(s) {
+	if !m.rules.Connectors || !mqtt.IsConnector(client) || !m.isFromBeforeLoad(s) {
 		return
 	}
 	if rejects := m.sessions.byClient[s.connector().GetSetAside()]; m.isFromBeforeLoad(rejects) {

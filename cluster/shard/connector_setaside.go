@@ -77,7 +77,7 @@ func (m *machine) setAside(s *session, entries []*shoalpb.ConnectorEntry) *shoal
 // records of rejects do not count. Before format 14 the connector's node checks the limits.
 func (m *machine) setAsideLimit(s, rejects *session, removed int) QueueLimit {
 	switch l := m.configuredLimits(s); {
-	case !m.hasFormat14() || rejects.queued() == 0:
+	case !m.rules.SetAsideLimits || rejects.queued() == 0:
 	case rejects.queued()-removed >= l.messages:
 		return LimitMessages
 	case rejects.queuedBytes()-removed*(rejects.queuedBytes()/rejects.queued()) >= l.bytes:

@@ -114,7 +114,7 @@ func (m *machine) deliverCopies(b **body.Body, message *shoalpb.Message, copies 
 	m.unordered = true
 	m.quotas.Suspend()
 	for i := range copies {
-		if message.Qos == 0 && m.hasFormat14() && m.dropAtBlockingConnector(copies[i].session, message) {
+		if message.Qos == 0 && m.rules.ConnectorsBoundQoS0 && m.dropAtBlockingConnector(copies[i].session, message) {
 			continue
 		}
 		if copies[i].extra && held == nil && *b != nil {
@@ -144,7 +144,7 @@ func (m *machine) deliverPick(b **body.Body, message *shoalpb.Message, p *shoalp
 		m.pushOutbox(&shoalpb.Target{Group: from}, outbox.Entry{Body: m.useBody(b, message), Picks: []*shoalpb.Pick{back}})
 		return false
 	}
-	if m.hasFormat13() && len(p.Without) > 0 && len(p.Passed) == 0 { // the entry keeps only Passed
+	if m.rules.MarksTransientPasses && len(p.Without) > 0 && len(p.Passed) == 0 { // the entry keeps only Passed
 		p = &shoalpb.Pick{Share: p.Share, Only: p.Only, Passed: []string{someTransient}}
 	}
 	if m.eff != nil && message != nil {
@@ -154,7 +154,7 @@ func (m *machine) deliverPick(b **body.Body, message *shoalpb.Message, p *shoalp
 		session: sub.session, from: sub.originFor(p), qos: min(qos, sub.options.qos()), retain: retain && sub.options&optRetainAsPublished != 0,
 		// A redispatched message may have been evicted from memory, and the leader reads only queue entries
 		// back from disk.
-		queued: m.hasFormat13() && p.Only,
+		queued: m.rules.QueuesPassedOn && p.Only,
 	}
 	return m.deliverCopy(b, message, &found)
 }
@@ -229,7 +229,7 @@ func (m *machine) entryFlags(f *match, value bool) queue.Flag {
 // another one.
 func (m *machine) deliverQoS0(f *match, b **body.Body, message *shoalpb.Message) {
 	s := f.session
-	if m.isFormat1() || message == nil || f.from.IsShared() || !m.mustQueueQoS0(s, message.Topic) {
+	if !m.rules.QueuesQoS0 || message == nil || f.from.IsShared() || !m.mustQueueQoS0(s, message.Topic) {
 		m.sendVolatile(f, message)
 		return
 	}
@@ -263,7 +263,7 @@ func (m *machine) sendVolatile(f *match, message *shoalpb.Message) {
 		}
 		return
 	}
-	if m.isFormat1() && !f.from.IsShared() && message.Retain && s.hasReplays() {
+	if !m.rules.QueuesQoS0 && !f.from.IsShared() && message.Retain && s.hasReplays() {
 		m.file.Touch(s)
 		m.noteLiveQueued(f, message, false, 0)
 	}

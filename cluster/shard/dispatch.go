@@ -110,7 +110,7 @@ func (m *machine) dispatchPick(d *due.Message, c *shoalpb.Dispatch) {
 	}
 	b, p := d.Body, d.Pick
 	to := c.Targets[0]
-	returnable := m.hasFormat13() && to.Node == "" && to.Group != m.cfg.Group
+	returnable := m.rules.Returnable && to.Node == "" && to.Group != m.cfg.Group
 	if c.Qos != 0 || c.Key != 0 || returnable {
 		p = &shoalpb.Pick{
 			Share: p.Share, Only: true, Passed: p.Passed, Without: p.Without, Qos: c.Qos,
@@ -118,7 +118,7 @@ func (m *machine) dispatchPick(d *due.Message, c *shoalpb.Dispatch) {
 		}
 	}
 	message := b.Message
-	if c.Message != nil && m.hasFormat14() {
+	if c.Message != nil && m.rules.DispatchHasMessage {
 		b, message = nil, c.Message
 	}
 	m.evictable = b

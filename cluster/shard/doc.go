@@ -30,7 +30,7 @@
 //	state file            checkpoint.go, restore.go, session_row.go
 //	moving state          transfer*.go, backup_load.go
 //	for the leader        effects.go, query.go, stats.go, clock.go
-//	log formats           format.go
+//	log formats           internal/format
 //
 // # Sessions
 //

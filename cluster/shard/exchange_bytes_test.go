@@ -18,7 +18,7 @@ func TestExchangesAreSharedOut(t *testing.T) {
 	config := testConfig()
 	config.limits.Queued = 100_000
 	f := newFixture(t, New(config))
-	f.m.format = stream.FormatTaken
+	f.m.setFormat(stream.FormatTaken)
 	receive := func(client string, conn uint64, id int) *shoalpb.Answer {
 		return f.do(&shoalpb.Command{Received: &shoalpb.Received{
 			Client: client, Conn: conn, Id: uint32(id), Hash: uint64(id), Message: &shoalpb.Message{Topic: "t", Qos: 2},

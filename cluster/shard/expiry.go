@@ -74,7 +74,7 @@ func (m *machine) expireSession(s *session) {
 // per log entry. It counts their queue entries, since format 12 also those that go to other members of
 // Shared Subscriptions.
 func (m *machine) endedEntries() uint64 {
-	if m.isFormat1() {
+	if !m.rules.PagesCountPassedOn {
 		return m.counters.SessionEnded
 	}
 	return m.counters.SessionEnded + m.counters.Redispatched

@@ -31,7 +31,7 @@ func (m *machine) fenceProcesses(c *shoalpb.Fence) {
 			m.outboxes.End(s.Target, s.Last)
 		}
 	}
-	if m.isFormat1() {
+	if !m.rules.PagedFences {
 		for _, n := range fenced {
 			m.fenceAtOnce(n)
 		}

@@ -83,7 +83,7 @@ func (m *machine) removeFormer(s *session, gone func(former) bool) {
 // awaitsWill reports whether f must stay a former owner because its Will is due or dispatched. In
 // format 1 only a dispatched Will counts.
 func (m *machine) awaitsWill(s *session, f former) bool {
-	return f.will != nil || !m.isFormat1() && m.due.Will(s.client, f.conn) != nil
+	return f.will != nil || m.rules.WillsHoldFormerOwners && m.due.Will(s.client, f.conn) != nil
 }
 
 // afterFormerRemoved must be called after former owners were removed. If none is left, it notifies the

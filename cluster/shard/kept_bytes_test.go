@@ -24,7 +24,7 @@ func TestManyIdentifiersCount(t *testing.T) {
 	config := testConfig()
 	config.limits.Queued = 10_000
 	f := newFixture(t, New(config))
-	f.m.format = stream.FormatTaken
+	f.m.setFormat(stream.FormatTaken)
 	conn := f.openOf(1, "a", 0).Open.Conn
 	const levels = 10
 	for i := range 1 << (levels - 1) {
@@ -73,7 +73,7 @@ func TestReplaysRememberLittle(t *testing.T) {
 			config := testConfig()
 			config.limits.HeldBytes = 16 << 20
 			f := newFixture(t, New(config))
-			f.m.format = stream.FormatTaken
+			f.m.setFormat(stream.FormatTaken)
 			for i := range tc.sessions {
 				client := fmt.Sprint("c", i)
 				conn := f.openOf(1, client, 0).Open.Conn
@@ -112,7 +112,7 @@ func TestLongNamesCount(t *testing.T) {
 	config := testConfig()
 	config.limits.Sessions = 10_000
 	f := newFixture(t, New(config))
-	f.m.format = stream.FormatTaken
+	f.m.setFormat(stream.FormatTaken)
 	long := strings.Repeat("x", 1000)
 	before := heaptest.Live()
 	opened := untilFull(t, 10_000, func(i int) *shoalpb.Answer { return f.openOf(1, fmt.Sprint(i, long), 0) })

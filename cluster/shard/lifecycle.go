@@ -94,7 +94,7 @@ func (m *machine) detach(s *session) {
 	}
 	m.processes.countOwned(p, -1)
 	s.owner, s.place = nil, 0
-	if m.isFormat1() {
+	if !m.rules.KeepsLastConn {
 		s.conn = 0
 	}
 	s.queue.OpenSentHi = 0

@@ -324,7 +324,7 @@ func (l *sessionLimits) row() *shoalpb.QueueLimits {
 
 // capLimit returns a limit of a queue, or the highest one that the format has.
 func (m *machine) capLimit(limit uint64) int {
-	if m.hasFormat14() {
+	if m.rules.LargeLimits {
 		return int(min(limit, NoLimit))
 	}
 	return int(min(limit, maxLimit))
@@ -352,7 +352,7 @@ func (m *machine) configuredLimits(s *session) sessionLimits {
 	var l sessionLimits
 	if s.extra != nil && s.extra.limits != nil {
 		l = *s.extra.limits
-		if m.hasFormat14() && mqtt.IsConnector(s.client) { // format 13 has stored maxLimit for "none"
+		if mqtt.IsConnector(s.client) { // format 13 has stored maxLimit for "none"; only a tail gets beyond it
 			l.messages, l.bytes = uncapped(l.messages), uncapped(l.bytes)
 		}
 	}

@@ -54,7 +54,7 @@ func (m *machine) LossHistory() []*shoalpb.LossRow { return slices.Clone(m.lossH
 // may stand still while the cluster is down.
 func (m *machine) recordLosses(before lossCounts) {
 	after := m.lossCounts()
-	if after == before || !m.hasFormat14() {
+	if after == before || !m.rules.LossHistory {
 		return
 	}
 	now, rows := m.wallUs/1000, m.lossHistory

@@ -29,7 +29,7 @@ func TestLossHistoryIsBounded(t *testing.T) {
 	}
 	loseAt(0)
 	expect(0, 0)
-	m.format = stream.FormatLosses
+	m.setFormat(stream.FormatLosses)
 	for second := range uint64(7201) {
 		loseAt(second)
 	}

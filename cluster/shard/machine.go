@@ -7,6 +7,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/internal/spool"
 	"github.com/shoalmq/shoal/cluster/shard/body"
 	"github.com/shoalmq/shoal/cluster/shard/due"
+	"github.com/shoalmq/shoal/cluster/shard/internal/format"
 	"github.com/shoalmq/shoal/cluster/shard/ordered"
 	"github.com/shoalmq/shoal/cluster/shard/outbox"
 	"github.com/shoalmq/shoal/cluster/shard/presence"
@@ -44,6 +45,8 @@ type Config struct {
 	// sweepPage, longFilter and maxChargedSubscribers replace the constants of these names.
 	// segmentEntries and inlineEntries replace queue.SegmentRefs and queue.RowRefs.
 	sweepPage, segmentEntries, inlineEntries, longFilter, maxChargedSubscribers int
+	// rulesOf replaces format.RulesOf.
+	rulesOf func(uint32) format.Rules
 }
 
 // Machine is the state of one shard. The package comment says which methods may run at the
@@ -64,9 +67,10 @@ type machine struct {
 
 	// applied is the index of the last entry.
 	applied uint64
-	// format is the highest log format of the entries so far, at most newestFormat. All nodes
-	// can read it.
+	// format is the highest log format of the entries so far, at most format.Newest. All nodes
+	// can read it. rules are derived from it: see setFormat.
 	format uint32
+	rules  format.Rules
 	// clock is the shard's time in milliseconds: the highest time of all entries. The shard
 	// reads no other clock.
 	clock uint64
@@ -192,6 +196,9 @@ func New(c Config) *Machine {
 	if c.SlotOf == nil {
 		c.SlotOf = func(string) int { return 0 }
 	}
+	if c.rulesOf == nil {
+		c.rulesOf = format.RulesOf
+	}
 	setDefault(&c.sweepPage, sweepPage)
 	setDefault(&c.segmentEntries, queue.SegmentRefs)
 	setDefault(&c.longFilter, longFilter)
@@ -202,7 +209,6 @@ func New(c Config) *Machine {
 	file := statefile.New(bodies, quotas.UserOf)
 	m := &Machine{&machine{
 		cfg:      c,
-		format:   stream.FirstFormat,
 		limits:   c.limits,
 		counters: &shoalpb.ShardCounters{},
 		streams:  streams,
@@ -236,6 +242,7 @@ func New(c Config) *Machine {
 		internedLimits: map[sessionLimits]*sessionLimits{},
 		matcher:        newMatcher(),
 	}}
+	m.setFormat(stream.FirstFormat)
 	m.updateTailSizes()
 	return m
 }
@@ -287,11 +294,16 @@ func (m *machine) beginEntry(index uint64, e *shoalpb.Entry, eff *Effects) {
 	m.applied, m.eff, m.wallUs = index, eff, e.WallUs
 	m.clock = max(m.clock, e.ClockMs)
 	m.current.firstConn = index << positionBits
+	if next := min(e.Format, format.Newest); next > m.format {
+		m.setFormat(next)
+	}
+}
 
-	hadFormat13 := m.hasFormat13()
-	m.format = max(m.format, min(e.Format, newestFormat))
-	m.pool.HasRows = !m.isFormat1()
-	if !hadFormat13 && m.hasFormat13() && m.replaying > 0 { // the upgrade changes replayRoom
+// setFormat puts the rules of a format in force.
+func (m *machine) setFormat(number uint32) {
+	m.format, m.rules = number, m.cfg.rulesOf(number)
+	m.pool.HasRows = m.rules.QueueSegments
+	if m.replaying > 0 { // the rules change replayRoom
 		for _, s := range m.sessions.byClient {
 			m.updateReplayReady(s)
 		}

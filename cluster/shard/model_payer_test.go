@@ -6,6 +6,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/shoalmq/shoal/cluster/shard/body"
+	"github.com/shoalmq/shoal/cluster/shard/internal/format"
 	"github.com/shoalmq/shoal/cluster/shard/quota"
 	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -151,7 +152,7 @@ func (m *model) newBytes(s *modelSession, more []*shoalpb.Subscription) (n int) 
 }
 
 func (m *model) publisherOf(msg *shoalpb.Message) quota.Key {
-	return (&machine{format: m.format}).retainedPayer(msg)
+	return (&machine{rules: format.RulesOf(m.format)}).retainedPayer(msg)
 }
 
 // mayRetain tells whether a publisher has room of its own: its user of what is free,

@@ -4,13 +4,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/shoalmq/shoal/cluster/shard/internal/format"
 	"github.com/shoalmq/shoal/cluster/shard/statefile"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // TestStateOfNewerVersion: who starts the old version after the cluster has been upgraded is told so.
 func TestStateOfNewerVersion(t *testing.T) {
-	v, err := (&shoalpb.ShardMeta{Format: newestFormat + 1, Group: 1}).MarshalVT()
+	v, err := (&shoalpb.ShardMeta{Format: format.Newest + 1, Group: 1}).MarshalVT()
 	if err != nil {
 		t.Fatal(err)
 	}

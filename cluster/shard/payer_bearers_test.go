@@ -15,7 +15,7 @@ func TestManySubscribersPay(t *testing.T) {
 	config := testConfig()
 	config.limits.HeldBytes = 4 << 20
 	f := newFixture(t, New(config))
-	f.m.format = stream.FormatTaken
+	f.m.setFormat(stream.FormatTaken)
 	const clients = maxChargedSubscribers + 1
 	var conns [clients]uint64
 	for i := range conns {
@@ -53,7 +53,7 @@ func TestLongRetainedTopics(t *testing.T) {
 	config := testConfig()
 	config.limits.RetainedMessages = 10_000
 	f := newFixture(t, New(config))
-	f.m.format = stream.FormatTaken
+	f.m.setFormat(stream.FormatTaken)
 	retain := func(payer uint64, topic string) *shoalpb.Answer {
 		m := &shoalpb.Message{Topic: topic, Payload: []byte("x"), Retain: true, Publisher: "c", Payer: payer}
 		return f.do(&shoalpb.Command{Retain: &shoalpb.Retain{Message: m}})

@@ -15,7 +15,7 @@ func TestTakenSessionsLeaveRoom(t *testing.T) {
 	config.limits.Sessions = 1000
 	config.limits.HeldBytes = 1 << 20
 	f := newFixture(t, New(config))
-	f.m.format = stream.FormatTaken
+	f.m.setFormat(stream.FormatTaken)
 	var clients []string
 	for round := range 8 {
 		got := untilFull(t, 2000, func(i int) *shoalpb.Answer { return f.openOf(1, fmt.Sprint(round, "-", i), 0) })
@@ -39,7 +39,7 @@ func TestTakenSubscriptionsLeaveRoom(t *testing.T) {
 	config := testConfig()
 	config.limits.HeldBytes = 1 << 20
 	f := newFixture(t, New(config))
-	f.m.format = stream.FormatTaken
+	f.m.setFormat(stream.FormatTaken)
 	for round := range 12 {
 		client := fmt.Sprint("a", round)
 		conn := f.openOf(1, client, 0).Open.Conn

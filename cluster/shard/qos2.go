@@ -79,14 +79,14 @@ func (m *machine) applyReceived(s *session, c *shoalpb.Received) *shoalpb.Answer
 		switch {
 		case r.isRefused() && !c.Dup: // the client knows of the refusal and reuses the identifier
 			m.endExchange(r)
-		case r.isFromBackup() && !c.Dup && m.hasFormat13(): // a new message, even with the same contents
+		case r.isFromBackup() && !c.Dup && m.rules.RestoredExchangesEnd: // a new message, even with the same contents
 			m.endExchange(r)
 			m.counters.ReceivedReplaced++
 		case r.hash == c.Hash: // a repeat, whatever its DUP flag is
 			m.file.Touch(s)
 			r.conn = c.Conn
 			return r.answer()
-		case r.conn == c.Conn || c.Dup && r.conn != 0 && m.isFormat1():
+		case r.conn == c.Conn || c.Dup && r.conn != 0 && !m.rules.ReusedIdentifiers:
 			return refuse(shoalpb.Code_CODE_ID_IN_USE)
 		default:
 			// The client has lost its state and reuses the identifier for a new message, which may itself be a
@@ -96,7 +96,7 @@ func (m *machine) applyReceived(s *session, c *shoalpb.Received) *shoalpb.Answer
 			m.counters.ReceivedReplaced++
 		}
 	}
-	if c.NoSpace && !m.isFormat1() || !m.makeExchangeRoom(s) {
+	if c.NoSpace && m.rules.RefusesWithoutSpace || !m.makeExchangeRoom(s) {
 		return refuse(shoalpb.Code_CODE_QUOTA)
 	}
 	m.file.Touch(s)
@@ -111,7 +111,7 @@ func (m *machine) applyReceived(s *session, c *shoalpb.Received) *shoalpb.Answer
 		return nil
 	}
 	register, ok := m.distributeRetained(&b, c.Message, c.Retain, &r.waiter)
-	if m.isFormat1() {
+	if !m.rules.PubrecAwaitsAll {
 		r.retainedEntry = register
 	} else {
 		r.refused, r.holdsPubrec = !ok, len(r.waiter.Pending) > 0
@@ -128,13 +128,13 @@ func (m *machine) makeExchangeRoom(s *session) bool {
 	switch {
 	case s.extra == nil:
 		return true
-	case m.isFormat1():
+	case !m.rules.ExchangeQuotas:
 		return len(s.extra.exchanges) < maxExchangesFormat1
 	case len(s.extra.exchanges) < maxExchanges && m.hasExchangeQuota(s):
 		return true
 	}
 	i := slices.IndexFunc(s.extra.exchanges, (*exchange).isRefused)
-	if i < 0 && m.hasFormat13() { // a client resends its unfinished messages before new ones
+	if i < 0 && m.rules.RestoredExchangesEnd { // a client resends its unfinished messages before new ones
 		i = slices.IndexFunc(s.extra.exchanges, (*exchange).isFromBackup)
 	}
 	if i < 0 {
@@ -194,7 +194,7 @@ const ExchangesConn = 1
 func (m *machine) abandonExchange(r *exchange) {
 	s := r.session
 	r.session = nil
-	if len(r.waiter.Pending) == 0 || !m.hasFormat13() {
+	if len(r.waiter.Pending) == 0 || !m.rules.ExchangesKeepOrder {
 		return
 	}
 	if !s.isFormer(ExchangesConn) {
@@ -211,7 +211,7 @@ func (m *machine) abandonExchange(r *exchange) {
 // outbox. So for it only retained messages matter, because the next message of that topic may have
 // another QoS.
 func (m *machine) withPendingExchanges(others []*shoalpb.Owner, s *session) []*shoalpb.Owner {
-	if !m.hasFormat13() || s.extra == nil || s.isFormer(ExchangesConn) {
+	if !m.rules.ExchangesKeepOrder || s.extra == nil || s.isFormer(ExchangesConn) {
 		return others
 	}
 	ends := s.extra.bid != nil && !s.extra.bid.present
@@ -231,7 +231,7 @@ func (m *machine) exchangeAnswered(r *exchange, p outbox.Pending, code shoalpb.C
 	if s == nil {
 		return
 	}
-	if code == shoalpb.Code_CODE_RETAIN_FULL && !m.isFormat1() {
+	if code == shoalpb.Code_CODE_RETAIN_FULL && m.rules.RetainFullCode {
 		r.refused = true
 	}
 	if m.eff != nil && len(r.waiter.Pending) == 0 && (s.pendingBid() != nil || r.holdsPubrec && r.conn != s.conn) { // see withPendingExchanges

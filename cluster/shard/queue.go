@@ -56,7 +56,7 @@ func (m *machine) pushEntry(s *session, b **body.Body, message *shoalpb.Message,
 
 // pushTo adds a message to the tail t, or to the head of s if t is nil. A record leaves *b alone.
 func (m *machine) pushTo(s *session, t *tail, b **body.Body, message *shoalpb.Message, from *queue.Origin, flag queue.Flag) {
-	if !m.isFormat1() && from.IsLarge() {
+	if m.rules.OriginsCount && from.IsLarge() {
 		flag |= queue.ManyIDs
 	}
 	if t != nil {

@@ -19,7 +19,7 @@ func (m *machine) advanceWindow(s *session, acked int) bool {
 		return false
 	}
 	m.notifyReaders(s)
-	if !m.hasFormat13() {
+	if !m.rules.LargeWindows {
 		return s.queue.Advance(s.window, m.fastAcks(s, acked))
 	}
 	l := m.limitsOf(s)
@@ -95,7 +95,7 @@ func (m *machine) discardEntries(s *session, seqs []uint64, counter *uint64, rea
 // fastAcks returns how many of the acknowledgements let queue.Advance send further ahead: all or none.
 // A queue with a low limit gets none, because sent entries are never dropped and would fill it.
 func (m *machine) fastAcks(s *session, acked int) int {
-	if l := m.limitsOf(s); m.isFormat1() || l.messages < 4*queue.MaxSendable || l.bytes < 4*queue.MaxSendableBytes {
+	if l := m.limitsOf(s); !m.rules.FastAcks || l.messages < 4*queue.MaxSendable || l.bytes < 4*queue.MaxSendableBytes {
 		return 0
 	}
 	return acked

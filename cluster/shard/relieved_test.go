@@ -13,7 +13,7 @@ import (
 func TestRelieved(t *testing.T) {
 	const one, two = "$share/g/one", "$share/g/two"
 	f := newFixture(t, New(testConfig()))
-	f.m.format = stream.LastFormat
+	f.m.setFormat(stream.LastFormat)
 	conn := f.do(&shoalpb.Command{Open: &shoalpb.Open{Client: "s", ExpiryS: 60}}).Open.Conn
 	f.do(&shoalpb.Command{Subscribe: &shoalpb.Subscribe{
 		Client: "s", Conn: conn, Subscriptions: []*shoalpb.Subscription{{Filter: one, Qos: 1}, {Filter: two, Qos: 1}},

@@ -133,7 +133,7 @@ func (m *machine) applyPage(c *shoalpb.Page) {
 		return
 	}
 	r := s.findReplay(c.Replay)
-	if r != nil && c.Group == OwedTopics && m.hasFormat13() {
+	if r != nil && c.Group == OwedTopics && m.rules.OwedTopics {
 		m.addOwedPage(s, r, c)
 		return
 	}
@@ -184,7 +184,7 @@ func (m *machine) applyPage(c *shoalpb.Page) {
 
 // enqueuePage adds the chosen messages of a page to the queue, and touches s. It returns false if they do not fit.
 func (m *machine) enqueuePage(s *session, r *replay, taken []pageMessage, force bool) bool {
-	if force = force && m.hasFormat13(); !force && !m.pageFits(s, r, taken) {
+	if force = force && m.rules.ForcedPages; !force && !m.pageFits(s, r, taken) {
 		m.updateReplayReady(s)
 		return false
 	}
@@ -198,7 +198,7 @@ func (m *machine) enqueuePage(s *session, r *replay, taken []pageMessage, force 
 		if x.retain {
 			flag |= queue.Retain
 		}
-		if m.hasFormat13() {
+		if m.rules.ProtectedValues {
 			flag |= queue.Value
 		}
 		// pageFits has only estimated the room on disk, and no message of the page may be refused.
@@ -428,7 +428,7 @@ func (m *machine) replayRoom(s *session) (messages, bytes int, force bool) {
 	}
 	most := min(r.fillLimit, l.messages)
 	messages, bytes = most-queued, max(l.bytes-size, boolToInt(queued == 0))
-	if m.hasFormat13() && s.dropsOldest() { // leave half of the queue to new messages, which cannot push these out
+	if m.rules.ProtectedValues && s.dropsOldest() { // leave half of the queue to new messages, which cannot push these out
 		values, valueBytes := s.queue.UnsentValues()
 		messages, bytes = min(messages, max(l.messages/2, queue.MinSendable)-values), min(bytes, max(l.bytes/2, 1)-valueBytes)
 	}

@@ -34,7 +34,7 @@ func (m *machine) replayAwaits(r *replay, name string) bool {
 // leaves the topic out.
 func (m *machine) replacesRetained(f *match, message *shoalpb.Message) bool {
 	s := f.session
-	if s.extra == nil || !message.Retain || len(message.Payload) == 0 || m.isFormat1() {
+	if s.extra == nil || !message.Retain || len(message.Payload) == 0 || !m.rules.LiveReplacesRetained {
 		return false
 	}
 	return slices.ContainsFunc(s.extra.replays, func(r *replay) bool {
@@ -59,7 +59,7 @@ func (m *machine) noteLiveQueued(f *match, message *shoalpb.Message, given bool,
 		}
 		before := r.live.Bytes()
 		switch {
-		case m.isFormat1():
+		case !m.rules.TracksLiveTopics:
 			if topic.MatchOne(r.sub.filter.name, message.Topic) {
 				r.live.Age(message.Topic)
 				r.live.AddOfAnybody(message.Topic)
@@ -67,7 +67,7 @@ func (m *machine) noteLiveQueued(f *match, message *shoalpb.Message, given bool,
 		case !m.replayAwaits(r, message.Topic):
 		case m.trimLiveTopics(s, r, message):
 			name := r.live.Key(message.Topic)
-			if r.live.Add(name, message.Publisher, m.applied, given); m.hasFormat13() {
+			if r.live.Add(name, message.Publisher, m.applied, given); m.rules.OwedTopics {
 				r.live.Queued(name, body)
 				r.relyOnNewest(s)
 			}
@@ -104,7 +104,7 @@ func (m *machine) liveTopicsLimit(s *session) int {
 // that the copy f is for.
 func (m *machine) noteLiveDropped(f *match, message *shoalpb.Message) {
 	s := f.session
-	if s.extra == nil || m.isFormat1() {
+	if s.extra == nil || !m.rules.TracksLiveTopics {
 		return
 	}
 	for _, r := range s.extra.replays {
@@ -114,7 +114,7 @@ func (m *machine) noteLiveDropped(f *match, message *shoalpb.Message) {
 			if m.trimLiveTopics(s, r, message) {
 				r.live.Missed(r.live.Key(message.Topic), message.Publisher, m.applied)
 			}
-			if m.hasFormat13() {
+			if m.rules.OwedTopics {
 				r.live.Refused(r.live.Key(message.Topic))
 			}
 			m.quotas.CountNoted(m.payerOf(s), r.live.Bytes()-before)
@@ -125,10 +125,10 @@ func (m *machine) noteLiveDropped(f *match, message *shoalpb.Message) {
 // noteDroppedRetained tells the replays of s that an entry was dropped from the queue: they have to
 // bring its message if it is still retained. In format 12 they forget all their live topics for that.
 func (m *machine) noteDroppedRetained(s *session, dropped *queue.Ref) {
-	if m.isFormat1() || !dropped.Body.Retain || dropped.From.IsShared() {
+	if !m.rules.TracksLiveTopics || !dropped.Body.Retain || dropped.From.IsShared() {
 		return
 	}
-	if m.hasFormat13() {
+	if m.rules.OwedTopics {
 		m.notePushedOut(s, dropped)
 		return
 	}

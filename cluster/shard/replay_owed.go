@@ -23,7 +23,7 @@ const OwedTopics = AllRegisters - 1
 // replaces a retained one in a replay. It returns 0 if such entries fill half of the queue already, so
 // that room is left for the newest messages.
 func (m *machine) valueFlag(s *session) queue.Flag {
-	if !m.hasFormat13() {
+	if !m.rules.ProtectedValues {
 		return 0
 	}
 	l := m.limitsOf(s)
@@ -37,7 +37,7 @@ func (m *machine) valueFlag(s *session) queue.Flag {
 // finished all entries that were queued at the replay's last page. force means that the queue is at its
 // limit, and that the page may exceed it.
 func (m *machine) busyQueueRoom(s *session, r *replay) (messages, bytes int, force bool) {
-	if !m.hasFormat13() || s.owner == nil || s.queue.First() <= r.nextSeq {
+	if !m.rules.ForcedPages || s.owner == nil || s.queue.First() <= r.nextSeq {
 		return 0, 0, false
 	}
 	l := m.limitsOf(s)
@@ -70,7 +70,7 @@ func (m *machine) notePushedOut(s *session, dropped *queue.Ref) {
 // missingTopics returns the topics that r will owe after the first passed messages of a page. ok is
 // false if r cannot record them: then the page has to be read again.
 func (m *machine) missingTopics(s *session, r *replay, c *shoalpb.Page, passed int) (names []string, ok bool) {
-	if !m.hasFormat13() || r.group != AllRegisters {
+	if !m.rules.OwedTopics || r.group != AllRegisters {
 		return nil, true
 	}
 	last, all := c.NextAfter, c.NextGroup == 0

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/shoalmq/shoal/cluster/shard/body"
+	"github.com/shoalmq/shoal/cluster/shard/internal/format"
 	"github.com/shoalmq/shoal/cluster/shard/queue"
 	"github.com/shoalmq/shoal/cluster/shard/statefile"
 	"github.com/shoalmq/shoal/cluster/stream"
@@ -28,8 +29,8 @@ func (r *restorer) metaRow(_, v []byte) error {
 	if err := statefile.Decode(v, row); err != nil {
 		return err
 	}
-	if row.Format > newestFormat {
-		return fmt.Errorf("the state has format %d and was written by a newer version of shoal; this version reads up to format %d", row.Format, newestFormat)
+	if row.Format > format.Newest {
+		return fmt.Errorf("the state has format %d and was written by a newer version of shoal; this version reads up to format %d", row.Format, format.Newest)
 	}
 	if row.Format < stream.FirstFormat {
 		return fmt.Errorf("unknown format %d", row.Format)
@@ -40,7 +41,7 @@ func (r *restorer) metaRow(_, v []byte) error {
 	if row.Group != m.cfg.Group {
 		return fmt.Errorf("the file contains the state of shard %d", row.Group)
 	}
-	m.format = row.Format
+	m.setFormat(row.Format)
 	m.applied, m.clock = row.Applied, row.ClockMs
 	m.anchorWallMs, m.anchorClockMs, m.anchorReadings = row.WallMs, row.WallClockMs, row.Readings
 	m.nextReplay = row.NextReplay

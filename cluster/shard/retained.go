@@ -48,7 +48,7 @@ func (m *machine) retainedFits(old *register, message *shoalpb.Message) bool {
 		oldSize = uint64(old.body.Size)
 	} else {
 		count := uint64(m.retained.topics.Len())
-		if !m.isFormat1() {
+		if m.rules.RetainedQuotas {
 			count += m.retained.longTopics + longTopicCharge(message.Topic)
 		}
 		if count >= m.limits.RetainedMessages {
@@ -61,7 +61,7 @@ func (m *machine) retainedFits(old *register, message *shoalpb.Message) bool {
 // publisherMayRetain reports whether the quotas of the publisher and its user allow more bytes of
 // retained messages and, if another is set, another message.
 func (m *machine) publisherMayRetain(message *shoalpb.Message, another bool) bool {
-	if m.isFormat1() {
+	if !m.rules.RetainedQuotas {
 		return true
 	}
 	client := m.quotas.Of(m.retainedPayer(message))
@@ -75,7 +75,7 @@ func (m *machine) publisherMayRetain(message *shoalpb.Message, another bool) boo
 // retainedPayer returns the payer of a retained message. Clients whose identifiers have the
 // same hash share a payer, but only with clients of the same user.
 func (m *machine) retainedPayer(message *shoalpb.Message) quota.Key {
-	if m.isFormat1() {
+	if !m.rules.RetainedQuotas {
 		return quota.Key{}
 	}
 	h := fnv.New64a()
@@ -89,7 +89,7 @@ func (m *machine) applyRetain(c *shoalpb.Retain) *shoalpb.Answer {
 	switch {
 	case m.retain(&b, c.Message):
 		return nil
-	case m.isFormat1():
+	case !m.rules.RetainFullCode:
 		return refuse(shoalpb.Code_CODE_QUOTA)
 	}
 	return refuse(shoalpb.Code_CODE_RETAIN_FULL)

@@ -95,7 +95,7 @@ func (m *machine) sendChangedShares() {
 // Shared Subscription without members.
 func (m *machine) sendShareRoute(sh *share) {
 	now := sh.count()
-	if !m.hasFormat13() { // routes have no seats, so new seats are no reason to send one
+	if !m.rules.Seats { // routes have no seats, so new seats are no reason to send one
 		sh.sent.seats = now.seats
 	}
 	if now == sh.sent {
@@ -107,7 +107,7 @@ func (m *machine) sendShareRoute(sh *share) {
 		Filter: sh.name, Present: now.members > 0, Qos: uint32(now.qos),
 		Members: uint32(now.members), Attached: uint32(now.attached),
 	}
-	if m.hasFormat13() {
+	if m.rules.Seats {
 		change.Behind, change.Seats = now.behind, []byte(now.seats)
 	}
 	sh.route = m.pushRoute(change)

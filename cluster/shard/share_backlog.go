@@ -17,7 +17,7 @@ type backlogShares map[string]bool
 // noteShareBacklog records that a session may have entries of a Shared Subscription that other members
 // could get instead. If share is "", they may be of any of its Shared Subscriptions.
 func (m *machine) noteShareBacklog(s *session, share string) {
-	if s.attached() && !m.hasFormat13() || !s.durable {
+	if s.attached() && !m.rules.RelievesConnected || !s.durable {
 		return
 	}
 	load := m.memberLoad(s)
@@ -47,7 +47,7 @@ func (m *machine) memberLoad(s *session) mqtt.MemberLoad {
 // applyRelieve passes unsent messages of a member to other members.
 func (m *machine) applyRelieve(c *shoalpb.Relieve) {
 	s := m.sessions.byClient[c.Client]
-	if s == nil || s.attached() && !m.hasFormat13() {
+	if s == nil || s.attached() && !m.rules.RelievesConnected {
 		return
 	}
 	if m.isLeftover(s) {

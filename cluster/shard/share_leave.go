@@ -20,11 +20,11 @@ func (s *session) hasLeft(from *queue.Origin) bool {
 
 // recede records that the owner of s, whose connection ends, has sent nothing above sentHi.
 func (m *machine) recede(s *session, sentHi uint64) {
-	if b := s.pendingBid(); b != nil && (b.present || !m.hasFormat14()) { // the bidder was told SentHi
+	if b := s.pendingBid(); b != nil && (b.present || !m.rules.RecedesUnderBid) { // the bidder was told SentHi
 		return
 	}
 	was := s.queue.SentHi
-	if s.queue.Recede(sentHi); !m.hasFormat14() {
+	if s.queue.Recede(sentHi); !m.rules.PassesOnAtClose {
 		return
 	}
 	for seq, r := s.queue.Next(s.queue.SentHi+1, false); r != nil && seq <= was; seq, r = s.queue.Next(seq+1, false) {
@@ -37,7 +37,7 @@ func (m *machine) recede(s *session, sentHi uint64) {
 // keepInDoubt must be called if s ends while it is connected. The shared QoS 2 messages that only this connection may
 // have sent wait for its Close.
 func (m *machine) keepInDoubt(s *session) {
-	if !m.hasFormat14() || !s.attached() {
+	if !m.rules.KeepsInDoubt || !s.attached() {
 		return
 	}
 	for seq, r := s.queue.Next(s.queue.OpenSentHi+1, true); r != nil && seq <= s.queue.SentHi; seq, r = s.queue.Next(seq+1, true) {

@@ -22,11 +22,11 @@ func (m *machine) chooseMember(sh *share, p *shoalpb.Pick, qos uint8, size int) 
 		return choice{}
 	}
 	c := m.chooseAmong(sh, sh.attached, p, size, func(sub *subscription) bool { return sub.session.attached() })
-	if qos == 0 || c.sub != nil && (!m.hasFormat13() || isPinned(p) || !m.isMemberFull(c.sub, size)) {
+	if qos == 0 || c.sub != nil && (!m.rules.AvoidsFullMembers || isPinned(p) || !m.isMemberFull(c.sub, size)) {
 		return c
 	}
 	among := sh.storing
-	if m.isFormat1() {
+	if !m.rules.OnlyStoringMembers {
 		among = sh.subs
 	}
 	other := m.chooseAmong(sh, among, p, size, func(sub *subscription) bool { return min(qos, sub.options.qos()) > 0 })
@@ -136,7 +136,7 @@ func (m *machine) queueLoad(s *session, size int) queueLoad {
 	}
 	l := m.limitsOf(s)
 	full := queued >= l.messages || s.queuedBytes()+size > l.bytes || !m.mayQueue(s)
-	if !m.isFormat1() && s.attached() {
+	if m.rules.InFlightIsNoLoad && s.attached() {
 		// Messages in flight do not count. Otherwise a member that acknowledges a little
 		// faster would get the others' turns.
 		queued = max(0, queued+1-int(s.window))

@@ -92,7 +92,7 @@ func (m *machine) redispatchUnsent(s *session, shares []string, limit int, refus
 func (m *machine) finishForbidden(s *session, seq uint64, r *queue.Ref) {
 	begun := r.Flag.QoS() == 2 && (seq <= s.queue.OpenSentHi || r.Flag&queue.Released != 0)
 	if !r.From.IsShared() || begun || r.Body.IsExpired(m.clock) {
-		if m.hasFormat14() && !begun && r.Body.IsExpired(m.clock) {
+		if m.rules.CountsExpiredPassed && !begun && r.Body.IsExpired(m.clock) {
 			m.counters.Expired++
 			m.noteRecentLoss(s.client, "expired", 1)
 		} else {
@@ -103,7 +103,7 @@ func (m *machine) finishForbidden(s *session, seq uint64, r *queue.Ref) {
 	}
 	m.counters.Redispatched++
 	b, p := r.Body, queue.PickOf(r.From.Share)
-	if !m.hasFormat14() || !s.hasLeft(r.From) {
+	if !m.rules.LeaversMayReturn || !s.hasLeft(r.From) {
 		p = queue.PassedBy(s.client, p)
 	}
 	m.redispatch(&b, nil, p, b.QoS)

@@ -24,7 +24,7 @@ const (
 
 // isLeftover reports whether s is a leftover session. s may be nil.
 func (m *machine) isLeftover(s *session) bool {
-	return s != nil && len(s.subs) == 0 && s.owner == nil && m.hasFormat14() && strings.HasPrefix(s.client, leftoverPrefix)
+	return s != nil && len(s.subs) == 0 && s.owner == nil && m.rules.Leftovers && strings.HasPrefix(s.client, leftoverPrefix)
 }
 
 // leaveTail gives the tail of s to a new leftover session if it may have records for other members.

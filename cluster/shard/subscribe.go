@@ -14,7 +14,7 @@ import (
 // applySubscribe adds or replaces subscriptions: all of them, or none if a limit is exceeded.
 func (m *machine) applySubscribe(s *session, c *shoalpb.Subscribe) *shoalpb.Answer {
 	limit := m.limitsOf(s).subscriptions
-	if c.NoSpace && !m.isFormat1() {
+	if c.NoSpace && m.rules.RefusesWithoutSpace {
 		limit = min(limit, len(s.subs))
 	}
 	routed := c.Subscriptions
@@ -65,7 +65,7 @@ func (m *machine) longFiltersFit(s *session, added []*shoalpb.Subscription) bool
 
 // patternsFit reports whether the session stays within topic.MaxPatterns with the added subscriptions.
 func (m *machine) patternsFit(s *session, added []*shoalpb.Subscription) bool {
-	if m.isFormat1() {
+	if !m.rules.PatternLimit {
 		return true
 	}
 	list := make([]string, len(added))
@@ -235,7 +235,7 @@ func (m *machine) applyUnsubscribe(s *session, c *shoalpb.Unsubscribe) *shoalpb.
 			left = append(left, name)
 		}
 	}
-	if m.isFormat1() {
+	if !m.rules.LeavesSharesTogether {
 		for _, name := range left {
 			m.redispatchUnsent(s, []string{name}, maxLimit, s.attached())
 		}

@@ -31,7 +31,7 @@ func (m *machine) DiskUsage() DiskUsage {
 }
 
 func (m *machine) applyDiskBudget(c *shoalpb.DiskBudget) {
-	if !m.hasFormat14() {
+	if !m.rules.DiskBudget {
 		return
 	}
 	m.file.Changed()

@@ -10,7 +10,7 @@ import (
 // the head, so it may have to be repeated. The tail follows by itself: see trimFront and receiveRecord.
 func (m *machine) applyCut(c *shoalpb.Cut) {
 	s := m.sessions.byClient[c.Client]
-	if !m.hasFormat14() || s == nil || !s.durable || m.tailsAreFrozen() {
+	if !m.rules.Cuts || s == nil || !s.durable || m.tailsAreFrozen() {
 		return
 	}
 	m.file.Touch(s)

@@ -57,7 +57,7 @@ func (m *machine) publishWill(s *session) {
 	var b *body.Body
 	w, conn := s.extra.will, s.extra.willConn
 	m.counters.Wills++
-	if !m.isFormat1() && conn != 0 && s.formerOf(conn) == nil {
+	if m.rules.WillsHoldFormerOwners && conn != 0 && s.formerOf(conn) == nil {
 		m.addFormer(s, former{conn: conn})
 	}
 	m.addDue(&due.Message{Body: m.useBody(&b, w.Message), Client: s.client, Conn: conn, Login: w.Login})

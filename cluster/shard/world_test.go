@@ -7,6 +7,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/shoalmq/shoal/broker/topic"
+	"github.com/shoalmq/shoal/cluster/internal/recordtest"
 	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -33,7 +34,7 @@ type world struct {
 }
 
 // formats are the log formats that builds write.
-var formats = []uint32{stream.FirstFormat, stream.FormatTaken, stream.FormatFlow, stream.LastFormat}
+var formats = recordtest.Formats()
 
 // newWorld returns a world for a shard that starts with these limits.
 func newWorld(t *rapid.T, limits Limits) *world {

@@ -11,7 +11,7 @@ import "fmt"
 // the formats that know them.
 //
 // Each release has at most one new format. Add a constant below and name it in newest. If it changes
-// what shards do or store, also name it in format.go of package shard.
+// what shards do or store, also give it rules in cluster/shard/internal/format.
 const FirstFormat = 1
 
 const newest = FormatLosses

@@ -1,0 +1,20 @@
+package directory
+
+import "github.com/shoalmq/shoal/cluster/stream"
+
+// rules are the behaviours that some formats lack. During a rolling upgrade, nodes of an older release apply the same
+// log, so an entry must have exactly the effect that it has there. No other code of the directory compares formats.
+type rules struct {
+	// These follow the cluster's version.
+	RecoveryKeepsAddedShards bool // a recovery adopts the streams of shards that this copy does not know
+	RecoveryFencesAll        bool // a recovery raises the boot of the node that remains, too
+
+	// This follows the format of the entry.
+	BansEndByClock bool // a ban ends by the directory's clock, not by the wall clock of each node
+}
+
+// rulesOf returns the rules of a format, or of the cluster version with that number.
+func rulesOf(format uint32) rules {
+	taken, flow := format >= stream.FormatTaken, format >= stream.FormatFlow
+	return rules{RecoveryKeepsAddedShards: taken, RecoveryFencesAll: taken, BansEndByClock: flow}
+}
