@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/shoalmq/shoal/broker/heaptest"
+	"github.com/shoalmq/shoal/cluster/shard/internal/backlog"
 	"github.com/shoalmq/shoal/cluster/shard/queue"
 	"github.com/shoalmq/shoal/cluster/shard/statefile"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -29,14 +30,14 @@ func (r *countedRows) Delete(bucket string, key []byte) error {
 	return r.memRows.Delete(bucket, key)
 }
 
-// backlog is a shard with sessions that are away, each with messages in its queue.
-type backlog struct {
+// longQueues is a shard with sessions that are away, each with messages in its queue.
+type longQueues struct {
 	*fixture
 	rows memRows
 	next uint64
 }
 
-func newBacklog(t testing.TB, sessions, messages int, format uint32) *backlog {
+func newBacklog(t testing.TB, sessions, messages int, format uint32) *longQueues {
 	f := newFixture(t, New(testConfig()))
 	f.format = format
 	for i := range sessions {
@@ -44,7 +45,7 @@ func newBacklog(t testing.TB, sessions, messages int, format uint32) *backlog {
 		f.subscribe(c, f.open(c), "t", 1)
 	}
 	f.fence()
-	b := &backlog{fixture: f, rows: memRows{}, next: 1}
+	b := &longQueues{fixture: f, rows: memRows{}, next: 1}
 	for left := messages; left > 0; left -= 1000 {
 		b.publish(min(left, 1000))
 	}
@@ -53,7 +54,7 @@ func newBacklog(t testing.TB, sessions, messages int, format uint32) *backlog {
 }
 
 // publish publishes messages of 64 bytes to all.
-func (b *backlog) publish(n int) {
+func (b *longQueues) publish(n int) {
 	b.t.Helper()
 	list := make([]*shoalpb.Command, n)
 	for i := range list {
@@ -64,7 +65,7 @@ func (b *backlog) publish(n int) {
 }
 
 // checkpoint returns how many rows and bytes a checkpoint writes.
-func (b *backlog) checkpoint() (rows, bytes int) {
+func (b *longQueues) checkpoint() (rows, bytes int) {
 	b.t.Helper()
 	c, counted := b.m.Freeze(), &countedRows{memRows: b.rows}
 	if err := c.Write(counted, unlocked); err != nil {
@@ -90,8 +91,8 @@ func TestBacklogCostsNothing(t *testing.T) {
 		sessions = 500 // 3 GB with the race detector
 	}
 	type cost struct{ bytes, most, apply, mostApply int }
-	measure := func(backlog int) (c cost) {
-		b := newBacklog(t, sessions, backlog, 0)
+	measure := func(queued int) (c cost) {
+		b := newBacklog(t, sessions, queued, 0)
 		for range messages {
 			b.publish(1)
 			frozen := b.m.Freeze()
@@ -106,16 +107,16 @@ func TestBacklogCostsNothing(t *testing.T) {
 			c.apply += apply
 			c.mostApply = max(c.mostApply, apply)
 			for _, s := range b.m.sessions.byClient { // as many are consumed
-				if backlog == 0 {
+				if queued == 0 {
 					for s.queue.Len() > 0 {
-						b.m.finishEntry(s, s.queue.First())
+						b.m.queues.Finish(b.m.handle(s), s.queue.First(), backlog.Acked)
 					}
 				}
 			}
 		}
 		c.bytes /= messages
 		c.apply /= messages
-		if load(t, testConfig(), b.rows).Digest() == b.m.Digest() != (backlog > 0) {
+		if load(t, testConfig(), b.rows).Digest() == b.m.Digest() != (queued > 0) {
 			t.Fatal("the file is not the state")
 		}
 		return c

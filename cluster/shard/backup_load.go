@@ -6,6 +6,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/internal/spool"
 	"github.com/shoalmq/shoal/cluster/shard/body"
 	"github.com/shoalmq/shoal/cluster/shard/due"
+	"github.com/shoalmq/shoal/cluster/shard/internal/backlog"
 	"github.com/shoalmq/shoal/cluster/shard/outbox"
 	"github.com/shoalmq/shoal/cluster/shard/queue"
 	"github.com/shoalmq/shoal/cluster/shard/quota"
@@ -22,10 +23,6 @@ import (
 //   - extra.dropped is the number of the last due message that was loaded.
 
 const (
-	// loadingPrefix begins the name of the row with the progress. Client Identifiers have no U+0000
-	// ([MQTT-1.5.4-2]).
-	loadingPrefix = "\x00backup "
-
 	// sleepMs is added to the disconnect time of a loaded session, so that it cannot expire before its
 	// LoadWake comes: 50 years.
 	sleepMs = 50 * 365 * 24 * 3600 * 1000
@@ -64,16 +61,15 @@ func (m *machine) Loading() Loading {
 // Limits do not apply: the backup may come from a cluster with higher ones.
 func (m *machine) applyLoad(c *shoalpb.Load) {
 	if m.sessions.loading == nil && m.hasOnlyIdleConnectors() && isLoadStart(c) && c.Backup != m.loadedBackup {
-		m.file.Touch(m.createSession(loadingPrefix+c.Backup, 0))
+		m.touch(m.createSession(loadingPrefix+c.Backup, 0))
 	}
 	row := m.sessions.loading
 	if row == nil || row.client != loadingPrefix+c.Backup {
 		return
 	}
-	m.file.Touch(row)
+	m.touch(row)
 	if c.Source > row.expiry {
-		m.releaseLoadedMessages(row, row.queue.Len())
-		row.expiry, row.queue.NextSeq = c.Source, 1
+		m.beginSource(row, c.Source)
 	}
 	if c.Source == row.expiry { // a lower source is loaded already
 		m.loadMessages(row, c.Messages)
@@ -104,7 +100,7 @@ func (m *machine) applyLoad(c *shoalpb.Load) {
 	}
 	if c.Done && !c.End && c.Source == row.expiry && row.queue.Len() == 0 {
 		// The source's sessions must not come back if they end before the restore does.
-		row.expiry, row.queue.NextSeq = row.expiry+1, 1
+		m.beginSource(row, row.expiry+1)
 	}
 	if c.End && row.queue.Len() == 0 {
 		m.removeSession(row)
@@ -122,20 +118,19 @@ func isLoadStart(c *shoalpb.Load) bool {
 	return c.Source == 0 && !c.End && len(c.Retained)+len(c.Wakes)+len(c.Due) == 0
 }
 
-// loadEntry adds an entry with the number seq to a queue that has no higher one.
-func (m *machine) loadEntry(s *session, seq uint64, r queue.Ref) {
-	s.queue.NextSeq = seq
-	s.queue.Push(m.pool, s, r)
-	m.quotas.CountQueued(m.payerOf(s), 1, r.Heavy())
-	m.counters.Enqueued++
+// beginSource goes on with the next shard of the backup, whose messages have their own numbers.
+func (m *machine) beginSource(row *session, source uint32) {
+	m.releaseLoadedMessages(row, row.queue.Len())
+	m.queues.End(m.handle(row))
+	row.expiry = source
 }
 
 // loadMessages keeps messages for the queues that follow.
 func (m *machine) loadMessages(row *session, list []*shoalpb.LoadMessage) {
 	for _, loaded := range list {
-		if loaded.Number >= row.queue.NextSeq {
+		if loaded.Number >= row.queue.NextSeq() {
 			var b *body.Body
-			m.loadEntry(row, loaded.Number, queue.Ref{Body: m.useBody(&b, loaded.Message), Flag: 1})
+			m.queues.LoadEntry(m.handle(row), loaded.Number, queue.Ref{Body: m.useBody(&b, loaded.Message), Flag: 1})
 		}
 	}
 }
@@ -143,9 +138,7 @@ func (m *machine) loadMessages(row *session, list []*shoalpb.LoadMessage) {
 // releaseLoadedMessages removes the oldest kept messages, at most limit. They count as acknowledged.
 func (m *machine) releaseLoadedMessages(row *session, limit int) {
 	for ; limit > 0 && row.queue.Len() > 0; limit-- {
-		row.queue.Finish(m.pool, row.queue.First())
-		m.quotas.CountQueued(m.payerOf(row), -1, 0)
-		m.counters.Acked++
+		m.queues.Finish(m.handle(row), row.queue.First(), backlog.Acked)
 	}
 }
 
@@ -158,15 +151,15 @@ func (m *machine) loadQueue(row *session, q *shoalpb.LoadQueue) {
 	} else if s.durable {
 		return // it is complete
 	}
-	m.file.Touch(s)
+	m.touch(s)
 	// Check has decoded the queue without an error.
 	_ = queue.Decode(q.Queue, q.Shares, func(seq, number uint64, from *queue.Origin, flag queue.Flag) bool {
-		if kept := row.queue.Find(number); kept != nil && seq >= s.queue.NextSeq {
+		if kept := row.queue.Find(number); kept != nil && seq >= s.queue.NextSeq() {
 			if !m.rules.ProtectedValues { // replicas on older nodes do not know this flag
 				flag &^= queue.Value
 			}
 			b := kept.Body
-			m.loadEntry(s, seq, queue.Ref{Body: m.useBody(&b, nil), From: from, Flag: flag})
+			m.queues.LoadEntry(m.handle(s), seq, queue.Ref{Body: m.useBody(&b, nil), From: from, Flag: flag})
 		}
 		return true
 	})
@@ -181,14 +174,13 @@ func (m *machine) loadSession(c *shoalpb.LoadSession) {
 	} else if s.durable {
 		return
 	}
-	m.file.Touch(s)
+	m.touch(s)
 	m.setPayer(s, c.Payer)
 	m.setDurable(s, true)
-	s.queue.Resume(c.NextSeq+skippedIdentifiers, c.SentHi)
+	m.queues.Resume(m.handle(s), c.NextSeq+skippedIdentifiers, c.SentHi, c.Limits)
 	m.noteRestored(s, c)
 	s.restoreConnector(c.Connector)
-	s.expiry, s.detachedAt = c.ExpiryS, m.clock+sleepMs
-	s.setLimits(m.internLimits(c.Limits))
+	s.expiry, s.detachedAt = c.ExpiryS, m.now.Clock+sleepMs
 	for _, want := range c.Subscriptions {
 		m.restoreSubscription(s, want)
 	}
@@ -204,7 +196,6 @@ func (m *machine) loadSession(c *shoalpb.LoadSession) {
 		}
 	}
 	m.scheduleDeadline(s)
-	m.noteShareBacklog(s, "")
 }
 
 // loadTail appends the records that continue the tail of a loaded session.
@@ -217,15 +208,14 @@ func (m *machine) loadTail(c *shoalpb.LoadTail) {
 	if !m.rules.LoadsTails || s == nil || !s.durable || m.isFromBeforeLoad(s) || c.First > have {
 		return
 	}
-	m.file.Touch(s)
+	m.touch(s)
 	for _, x := range c.Records[min(have-c.First, uint64(len(c.Records))):] {
-		r := spool.Record{Message: x.Message, At: m.clock, WallUs: x.WallMs * 1000, Flag: queue.Flag(x.Flag)}
+		r := spool.Record{Message: x.Message, At: m.now.Clock, WallUs: x.WallMs * 1000, Flag: queue.Flag(x.Flag)}
 		if len(x.Identifiers) > 0 || x.Share != "" {
 			r.From = &queue.Origin{IDs: x.Identifiers, Share: x.Share}
 		}
-		m.appendRecord(s, r)
+		m.queues.LoadRecord(m.handle(s), r)
 	}
-	m.noteShareBacklog(s, "")
 }
 
 // TailEnd returns how many records the tail of a client has ever had, or how many a history has. Neither loses any while a
@@ -234,8 +224,8 @@ func (m *machine) TailEnd(client string) uint64 {
 	if h := m.sessions.byClient[client].history(); h != nil {
 		return uint64(h.spool.Len())
 	}
-	if s := m.sessions.byClient[client]; s != nil && s.tail() != nil {
-		return s.tail().spool.End()
+	if s := m.sessions.byClient[client]; s != nil {
+		return s.queue.TailEnd()
 	}
 	return 0
 }
@@ -243,11 +233,11 @@ func (m *machine) TailEnd(client string) uint64 {
 // loadWake starts the expiry and Will timers of a loaded session, as if its connection had ended now.
 func (m *machine) loadWake(c *shoalpb.LoadWake) {
 	s := m.sessions.byClient[c.Client]
-	if s == nil || !s.durable || s.owner != nil || s.detachedAt <= m.clock {
+	if s == nil || !s.durable || s.owner != nil || s.detachedAt <= m.now.Clock {
 		return
 	}
-	m.file.Touch(s)
-	s.detachedAt = m.clock
+	m.touch(s)
+	s.detachedAt = m.now.Clock
 	m.setWill(s, c.Will)
 	m.publishUndelayedWill(s)
 	m.scheduleDeadline(s)
@@ -271,7 +261,7 @@ func (m *machine) loadDue(row *session, list []*shoalpb.LoadDue) {
 func (m *machine) noteRestored(s *session, c *shoalpb.LoadSession) {
 	for _, sub := range c.Subscriptions {
 		if sub.Qos == 2 && m.rules.RestoredSeq {
-			s.ensureExtra().restoredSeq = s.queue.NextSeq
+			s.ensureExtra().restoredSeq = s.queue.NextSeq()
 		}
 	}
 }

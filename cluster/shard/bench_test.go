@@ -76,7 +76,7 @@ func BenchmarkAppend(b *testing.B) {
 		for i := range conns {
 			s := f.m.sessions.byClient[fmt.Sprintf("c%d", i)]
 			ack := &shoalpb.Ack{Client: s.client, Conn: s.conn}
-			for seq := s.queue.NextSeq; seq < s.queue.NextSeq+2; seq++ {
+			for seq := s.queue.NextSeq(); seq < s.queue.NextSeq()+2; seq++ {
 				ack.Seqs = append(ack.Seqs, seq)
 			}
 			acks.Commands = append(acks.Commands, &shoalpb.Command{Ack: ack})

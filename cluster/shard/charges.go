@@ -10,7 +10,7 @@ import (
 // Package quota keeps the sums.
 
 // payerOf returns the user that a session's memory is charged to.
-func (m *machine) payerOf(s *session) *quota.Payer { return m.quotas.At(s.payer) }
+func (m *machine) payerOf(s *session) *quota.Payer { return m.quotas.At(s.queue.Payer()) }
 
 // mayHoldBytes reports whether a user may use more bytes for subscriptions and Wills.
 func (m *machine) mayHoldBytes(user uint64, more int) bool {
@@ -57,7 +57,7 @@ func (m *machine) payerFor(s *session, c *shoalpb.Open) uint64 {
 	}
 	p := m.quotas.Use(quota.Key{User: c.Payer})
 	defer m.quotas.Leave(p)
-	if m.mayHaveSession(c) && m.mayHoldBytes(c.Payer, 1) && m.fairShareRoom(p, 0) > 0 {
+	if m.mayHaveSession(c) && m.mayHoldBytes(c.Payer, 1) && m.queues.HasShare(p) {
 		return c.Payer
 	}
 	return previous
@@ -66,14 +66,11 @@ func (m *machine) payerFor(s *session, c *shoalpb.Open) uint64 {
 // setPayer moves all charges of a session to a user.
 func (m *machine) setPayer(s *session, user uint64) {
 	previous := m.payerOf(s)
-	if previous != nil && previous.User == user {
+	if previous.User == user {
 		return
 	}
 	p := m.quotas.Use(quota.Key{User: user})
-	s.payer = p.ID
-	if previous == nil { // a new session
-		return
-	}
+	m.queues.SetPayer(m.handle(s), p)
 	held := len(s.subs)*subscriptionBytes + willBytes(s.will())
 	shared, exchanges, noted := 0, 0, 0
 	if s.extra != nil {
@@ -89,7 +86,7 @@ func (m *machine) setPayer(s *session, user uint64) {
 		}
 	}
 	quota.Move(previous, p, quota.Counts{
-		Sessions: uint32(boolToInt(s.durable)), Names: uint32(boolToInt(s.durable) * longClientCharge(s.client)), Queued: uint32(s.queue.Len() + s.tail().inQuota()), Heavy: uint32(s.queue.Heavy()),
+		Sessions: uint32(boolToInt(s.durable)), Names: uint32(boolToInt(s.durable) * longClientCharge(s.client)),
 		Held: uint64(held), Shared: uint64(shared), Noted: uint64(noted), Exchanges: uint32(exchanges),
 	})
 	m.quotas.Leave(previous)

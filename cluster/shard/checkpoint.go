@@ -48,11 +48,11 @@ func (m *machine) Freeze() *statefile.Checkpoint {
 // metaRow encodes all small parts of the state.
 func (m *machine) metaRow() []byte {
 	firstStatus, statuses := m.Statuses(m.presence.Len())
-	return statefile.Encode(&shoalpb.ShardMeta{
+	row := &shoalpb.ShardMeta{
 		Format:   m.format,
 		Group:    m.cfg.Group,
 		Applied:  m.applied,
-		ClockMs:  m.clock,
+		ClockMs:  m.now.Clock,
 		BodySeq:  m.bodies.LastSeq(),
 		Streams:  m.streams.AppendRow(nil),
 		Counters: m.counters,
@@ -68,18 +68,16 @@ func (m *machine) metaRow() []byte {
 		Statuses:    statuses,
 		Loaded:      m.loadedBackup,
 		Slots:       m.slots,
-		Paused:      m.pausedFor,
+		Paused:      m.now.PausedFor,
 		Arrived:     m.arrivedPages,
 		Moves:       m.transfersDone,
-		Budget:      m.budget,
-		Debt:        m.debt,
 		Losses:      m.lossHistory,
 		LastSpool:   m.spools.LastID(),
-		DiskBudget:  m.tails.budget,
-		DiskDebt:    m.tails.debt,
 
 		HistoryBudget: m.histories.budget,
-	})
+	}
+	m.queues.RecordBudgets(row)
+	return statefile.Encode(row)
 }
 
 // Digest returns a hash of the complete state. It is the same on all replicas that applied

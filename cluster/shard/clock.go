@@ -8,7 +8,7 @@ import (
 )
 
 // Clock returns the shard's time in milliseconds.
-func (m *machine) Clock() uint64 { return m.clock }
+func (m *machine) Clock() uint64 { return m.now.Clock }
 
 // Anchor returns the wall time, in milliseconds since 1970, that belonged to clockMs of the
 // shard's clock at the last anchor. wallMs is 0 if there was none.
@@ -26,7 +26,7 @@ func (m *machine) LastAnchor() *shoalpb.Tick {
 // clock and lets deadlines pass, but every entry does that.
 func (m *machine) applyTick(t *shoalpb.Tick) {
 	if t.WallMs != 0 {
-		m.anchorWallMs, m.anchorClockMs, m.anchorReadings = t.WallMs, cmp.Or(t.ClockMs, m.clock), t.Readings
+		m.anchorWallMs, m.anchorClockMs, m.anchorReadings = t.WallMs, cmp.Or(t.ClockMs, m.now.Clock), t.Readings
 	}
 }
 

@@ -3,12 +3,12 @@ package shard
 import (
 	"slices"
 	"strconv"
-	"strings"
 
 	names "github.com/shoalmq/shoal/broker/history"
 	mqtt "github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/shard/body"
+	"github.com/shoalmq/shoal/cluster/shard/internal/backlog"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -51,15 +51,6 @@ func (s *session) restoreConnector(c *shoalpb.ConnectorState) {
 	}
 }
 
-// isReserved reports whether an Open must be refused because it would create, replace or end a session with a
-// reserved name. s may be nil.
-func (m *machine) isReserved(s *session, open *shoalpb.Open) bool {
-	if m.rules.LeftoversAreReserved && strings.HasPrefix(open.Client, leftoverPrefix) {
-		return !isOperatorDelete(open)
-	}
-	return m.rules.Connectors && mqtt.IsConnector(open.Client) && (s.connector() == nil || open.CleanStart || open.ExpiryS != neverExpires)
-}
-
 // receiverOf returns the session that gets a Live, nil if there is none.
 func (m *machine) receiverOf(c *shoalpb.Live) *session {
 	if s := m.sessions.byClient[c.Client]; s.connector() != nil {
@@ -78,7 +69,7 @@ func (m *machine) forConnectors(b **body.Body, message *shoalpb.Message, copies 
 	some := false
 	for i := range copies {
 		if f := &copies[i]; f.session.connector() != nil {
-			f.qos, some = max(f.qos, 1), true // a new owner would lose entries with QoS 0: see finishSentQoS0
+			f.qos, some = max(f.qos, 1), true // a new owner would lose entries with QoS 0: see backlog.Store.Attach
 		}
 	}
 	if !some || message.ReceivedUs != 0 {
@@ -89,22 +80,14 @@ func (m *machine) forConnectors(b **body.Body, message *shoalpb.Message, copies 
 	}
 	return b, &shoalpb.Message{
 		Topic: message.Topic, Payload: message.Payload, Properties: message.Properties, Qos: message.Qos, Retain: message.Retain,
-		ExpiryMs: message.ExpiryMs, Publisher: message.Publisher, User: message.User, Payer: message.Payer, PublishedUs: message.PublishedUs, ReceivedUs: m.wallUs,
+		ExpiryMs: message.ExpiryMs, Publisher: message.Publisher, User: message.User, Payer: message.Payer, PublishedUs: message.PublishedUs, ReceivedUs: m.now.WallUs,
 	}
 }
 
 // dropAtBlockingConnector drops and counts a QoS 0 message if s is a connector whose queue blocks and is full. Such a queue
 // takes messages beyond its limits because their publishers then wait, and those of QoS 0 do not.
 func (m *machine) dropAtBlockingConnector(s *session, message *shoalpb.Message) (dropped bool) {
-	size := body.ContentBytes(message)
-	if s.connector() == nil || !s.blocks() || message.Qos > 0 || m.queueFits(s, 1, size) {
-		return false
-	}
-	m.file.Touch(s)
-	m.counters.QueueFull++
-	s.extra.dropped++
-	m.notifyLost(s, message, lostNew, m.ownLimitReached(s, size))
-	return true
+	return s.connector() != nil && s.queue.Blocks() && message.Qos == 0 && !m.admitQoS0(s, message)
 }
 
 // applyConnector applies a ConnectorCommand. The answer is "not the owner" if there is no such connector, or if it has
@@ -129,7 +112,7 @@ func (m *machine) applyConnector(c *shoalpb.ConnectorCommand) *shoalpb.Answer {
 	if state == nil || c.Action >= shoalpb.ConnectorCommand_ACTION_DEFINE && m.sessions.owned(c.Client, c.Conn) == nil {
 		return notOwner()
 	}
-	m.file.Touch(s)
+	m.touch(s)
 	switch c.Action {
 	case shoalpb.ConnectorCommand_ACTION_PAUSE:
 		state.Paused = true
@@ -181,11 +164,11 @@ func (m *machine) createReserved(client string, payer uint64, limits *shoalpb.Qu
 	if s == nil {
 		s = m.createSession(client, payer)
 	}
-	m.file.Touch(s)
+	m.touch(s)
 	m.setPayer(s, payer)
 	m.setDurable(s, true)
-	s.expiry, s.detachedAt = neverExpires, m.clock
-	s.setLimits(m.internLimits(limits))
+	s.expiry, s.detachedAt = neverExpires, m.now.Clock
+	m.queues.SetLimits(m.handle(s), limits)
 	return s
 }
 
@@ -195,7 +178,7 @@ func (m *machine) endReserved(s *session) {
 	if s == nil {
 		return
 	}
-	m.file.Touch(s)
+	m.touch(s)
 	m.supersedeBid(s)
 	m.supersedeOwner(s)
 	m.notifyEnded(s, endedByOperator)
@@ -255,7 +238,7 @@ func (m *machine) startOver(s *session, filters []string) {
 	for _, r := range slices.Clone(s.extra.exchanges) {
 		m.endExchange(r)
 	}
-	s.queue.ForgetReleases(m.pool)
+	m.queues.ForgetReleases(m.handle(s))
 	for _, filter := range filters {
 		if i, ok := s.subs.find(filter); ok {
 			m.beginReplay(s, s.subs[i], 0, false, AllRegisters)
@@ -279,7 +262,7 @@ func (m *machine) eachReserved(visit func(*session)) {
 		return
 	}
 	m.sessions.sorted.From(mqtt.ConnectorPrefix, func(s *session) bool {
-		if !mqtt.IsConnector(s.client) {
+		if s.reservedFor != backlog.Connector {
 			return false
 		}
 		visit(s)
@@ -291,7 +274,7 @@ func (m *machine) eachReserved(visit func(*session)) {
 func (m *machine) forgetIncarnations() {
 	m.eachReserved(func(s *session) {
 		if c := s.connector(); c != nil {
-			m.file.Touch(s)
+			m.touch(s)
 			c.Incarnation, c.Written = 0, 0
 		}
 	})
@@ -302,20 +285,20 @@ func (m *machine) forgetIncarnations() {
 func (m *machine) hasOnlyIdleConnectors() bool {
 	idle := m.emptyHistories()
 	m.eachReserved(func(s *session) {
-		idle += boolToInt(m.rules.Connectors && s.queued() == 0 && m.isFromBeforeLoad(s))
+		idle += boolToInt(m.rules.Connectors && s.queue.Len() == 0 && m.isFromBeforeLoad(s))
 	})
 	return idle == len(m.sessions.byClient)
 }
 
 // isFromBeforeLoad reports whether a session is complete and does not come from the backup that is being loaded.
 func (m *machine) isFromBeforeLoad(s *session) bool {
-	return s != nil && s.durable && s.detachedAt <= m.clock
+	return s != nil && s.durable && s.detachedAt <= m.now.Clock
 }
 
 // replaceConnector ends a session that hasOnlyIdleConnectors has allowed, because the backup has one of that name.
 func (m *machine) replaceConnector(client string) {
 	s := m.sessions.byClient[client]
-	if !m.rules.Connectors || !mqtt.IsConnector(client) || !m.isFromBeforeLoad(s) {
+	if !m.rules.Connectors || reservedFor(client) != backlog.Connector || !m.isFromBeforeLoad(s) {
 		return
 	}
 	if rejects := m.sessions.byClient[s.connector().GetSetAside()]; m.isFromBeforeLoad(rejects) {
@@ -323,9 +306,9 @@ func (m *machine) replaceConnector(client string) {
 	}
 	m.endReserved(s)
 	// The backup's session may be that of an older version's client, which a connector that stays must not take for its own.
-	owner := m.sessions.byClient[client[:strings.LastIndexByte(client, '/')]]
+	owner := m.sessions.byClient[connectorOf(client)]
 	if m.isFromBeforeLoad(owner) && owner.connector().GetSetAside() == client {
-		m.file.Touch(owner)
+		m.touch(owner)
 		owner.connector().SetAside = ""
 	}
 }
@@ -339,16 +322,11 @@ func (m *machine) Connectors(now uint64) (list []*shoalpb.ConnectorInfo) {
 		}
 		i := &shoalpb.ConnectorInfo{
 			Session: m.Session(&shoalpb.SessionsRequest{Prefix: s.client, Subscriptions: true}, now), State: withoutNotes(s.connector()),
-			FirstSeq: s.queue.First(),
-		}
-		if first := s.queue.Find(s.queue.First()); first != nil {
-			i.OldestMs = first.Body.Age(now)
-		} else if t := s.tail(); t.len() > 0 {
-			i.OldestMs = now - min(now, t.spool.Front().MinAt)
+			FirstSeq: s.queue.First(), OldestMs: s.queue.OldestMs(now),
 		}
 		if rejects := m.sessions.byClient[i.State.SetAside]; rejects != nil {
-			i.SetAside, i.LastSetAside = uint64(rejects.setAsideCount()), rejects.lastSetAside()
-			i.SetAsideDropped = rejects.info(now).Dropped
+			i.SetAside, i.LastSetAside = uint64(rejects.queue.Len()-rejects.queue.Removed()), rejects.queue.LastSetAside()
+			i.SetAsideDropped = rejects.dropped()
 		}
 		list = append(list, i)
 	})

@@ -166,30 +166,3 @@ func TestRejectedMessagesGiveUpTheirDisk(t *testing.T) {
 		t.Error("with an empty head:", i)
 	}
 }
-
-func TestRemovedRecordsIsASet(t *testing.T) {
-	r := rand.New(rand.NewPCG(1, 0))
-	var set removedRecords
-	var model [4 * removedPage]bool
-	for range 300 {
-		for range 20 {
-			n := r.Uint64N(3 * removedPage)
-			if set.has(n) != model[n] {
-				t.Fatalf("has(%d) is %t", n, set.has(n))
-			}
-			set.add(n)
-			model[n] = true
-		}
-		from, want := r.Uint64N(3*removedPage), 0
-		to := from + r.Uint64N(removedPage)
-		for n := from; n < to; n++ {
-			want, model[n] = want+boolToInt(model[n]), false
-		}
-		if got := set.clear(from, to); got != want {
-			t.Fatalf("%d to %d had %d records, want %d", from, to, got, want)
-		}
-	}
-	if set.clear(0, uint64(len(model))); len(set) > 0 {
-		t.Errorf("an empty set has %d pages", len(set))
-	}
-}

@@ -89,7 +89,7 @@ func TestCopiesInAnyOrderOfSessions(t *testing.T) {
 			f.identify(client, conn, "a", 2, false)
 			f.do(&shoalpb.Command{Close: &shoalpb.Close{Client: client, Conn: conn}})
 		}
-		f.m.sessions.byClient["short"].setLimits(&sessionLimits{messages: 1})
+		f.setLimits("short", &shoalpb.QueueLimits{Messages: 1})
 		if reversed {
 			slices.Reverse(f.m.filters.find("#").subs)
 			slices.Reverse(f.m.filters.find("a").subs)

@@ -4,7 +4,9 @@ import (
 	"slices"
 
 	"github.com/shoalmq/shoal/broker/topic"
+	"github.com/shoalmq/shoal/cluster/internal/loss"
 	"github.com/shoalmq/shoal/cluster/shard/body"
+	"github.com/shoalmq/shoal/cluster/shard/internal/backlog"
 	"github.com/shoalmq/shoal/cluster/shard/outbox"
 	"github.com/shoalmq/shoal/cluster/shard/queue"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -32,7 +34,7 @@ func (m *machine) applyAppend(c *shoalpb.Append) *shoalpb.Answer {
 
 // applyLive applies a message that MatchVolatile has marked with Volatile.Joins.
 func (m *machine) applyLive(c *shoalpb.Live) {
-	if h := m.sessions.byClient[c.Client].history(); h != nil && !m.tailsAreFrozen() {
+	if h := m.sessions.byClient[c.Client].history(); h != nil && !m.queues.IsFrozen() {
 		m.storeInHistory(h, c.Message)
 	} else if s := m.receiverOf(c); s != nil && !m.isPaused() {
 		m.deliverLive(s, c.Message)
@@ -63,8 +65,7 @@ func (m *machine) distribute(b **body.Body, message *shoalpb.Message, targets []
 func (m *machine) distributeRetained(b **body.Body, message *shoalpb.Message, group uint32, waiter *outbox.Waiter) (p outbox.Pending, ok bool) {
 	if group == m.cfg.Group {
 		if ok = m.retain(b, message); !ok {
-			m.counters.OutboxRefused++
-			m.noteRecentLoss("", "refused_by_target", 1)
+			m.loseOne("", loss.Refused)
 		}
 		return outbox.Pending{}, ok
 	}
@@ -87,7 +88,7 @@ func picksOf(t *shoalpb.Target, all []*shoalpb.TargetPick) (own []*shoalpb.Pick)
 func (m *machine) deliver(b **body.Body, message *shoalpb.Message, picks []*shoalpb.Pick) (rejected bool) {
 	m.counters.Appended++
 	if *b != nil { // the message was stored before
-		message = (*b).Remaining(m.clock)
+		message = (*b).Remaining(m.now.Clock)
 	}
 	if len(picks) == 0 || !picks[0].Only {
 		copies := m.matcher.match(&m.filters.plain, message, m.limits.SeparateCopies)
@@ -110,9 +111,12 @@ func (m *machine) deliverCopies(b **body.Body, message *shoalpb.Message, copies 
 	// A copy may push an earlier copy out of a short queue. If that freed the body, the message would
 	// be stored again under another number, depending on the order of the sessions. held prevents that.
 	var held *body.Body
-	m.startTails(copies, message)
-	m.unordered = true
-	m.quotas.Suspend()
+	for i := range copies {
+		if copies[i].qos > 0 {
+			m.queues.Expect(m.handle(copies[i].session))
+		}
+	}
+	m.queues.BeginFanOut(message)
 	for i := range copies {
 		if message.Qos == 0 && m.rules.ConnectorsBoundQoS0 && m.dropAtBlockingConnector(copies[i].session, message) {
 			continue
@@ -122,8 +126,7 @@ func (m *machine) deliverCopies(b **body.Body, message *shoalpb.Message, copies 
 		}
 		rejected = m.deliverCopy(b, message, &copies[i]) || rejected
 	}
-	m.quotas.Resume()
-	m.unordered = false
+	m.queues.EndFanOut()
 	if held != nil {
 		m.bodies.Drop(held)
 	}
@@ -180,18 +183,19 @@ func (m *machine) handleDeadTarget(b **body.Body, message *shoalpb.Message, pick
 		}
 	}
 	if len(picks) == 0 || !picks[0].Only || !MayReplace(picks[0], qos, sent) {
-		m.counters.OutboxFenced++
+		m.loseOne("", loss.NodeDead)
 	}
 }
 
 // deliverCopy gives one copy of a message to its session.
 func (m *machine) deliverCopy(b **body.Body, message *shoalpb.Message, f *match) (rejected bool) {
-	expired := *b != nil && (*b).IsExpired(m.clock) || *b == nil && message.ExpiryMs != nil && *message.ExpiryMs == 0
+	expired := *b != nil && (*b).IsExpired(m.now.Clock) || *b == nil && message.ExpiryMs != nil && *message.ExpiryMs == 0
 	switch {
-	case expired && f.session.connector() == nil: // see hasExpired
-		m.counters.Enqueued += uint64(min(f.qos, 1))
-		m.counters.Expired += uint64(min(f.qos, 1))
-		m.noteRecentLoss(f.session.client, reasonExpired, int(min(f.qos, 1)))
+	case expired && f.session.connector() == nil: // see backlog.Connector
+		if f.qos > 0 {
+			m.counters.Enqueued++
+			m.loseOne(f.session.client, loss.Expired)
+		}
 		return false
 	case f.qos == 0 && !f.queued:
 		m.deliverQoS0(f, b, message)
@@ -199,16 +203,15 @@ func (m *machine) deliverCopy(b **body.Body, message *shoalpb.Message, f *match)
 	}
 	live := !f.from.IsShared() && message.Retain
 	value := live && m.replacesRetained(f, message)
-	before := m.counters.Enqueued // not NextSeq, which may fall: see queue.Queue.CloseHoles
-	rejected = m.enqueue(f.session, b, message, f.from, m.entryFlags(f, value))
+	placement := m.enqueue(f.session, b, backlog.Entry{Message: message, From: f.from, Flag: m.entryFlags(f, value)})
 	switch {
 	case !live:
-	case m.counters.Enqueued > before:
+	case placement.IsQueued():
 		m.noteLiveQueued(f, message, value, f.session.bodyNumber(*b))
 	default:
 		m.noteLiveDropped(f, message)
 	}
-	return rejected
+	return placement == backlog.Rejected
 }
 
 // entryFlags returns the flags of the queue entry for f. value says that the message takes the
@@ -233,19 +236,14 @@ func (m *machine) deliverQoS0(f *match, b **body.Body, message *shoalpb.Message)
 		m.sendVolatile(f, message)
 		return
 	}
-	m.file.Touch(s)
-	if !m.queueFits(s, 1, body.ContentBytes(message)) {
-		m.counters.QueueFull++
-		s.ensureExtra().dropped++
-		m.notifyLost(s, message, lostNew, m.limitReached(s, body.ContentBytes(message)))
-		m.updateReplayReady(s)
+	if !m.admitQoS0(s, message) {
 		if message.Retain {
 			m.noteLiveDropped(f, message)
 		}
 		return
 	}
 	value := m.replacesRetained(f, message)
-	m.enqueue(s, b, message, f.from, m.entryFlags(f, value))
+	m.enqueue(s, b, backlog.Entry{Message: message, From: f.from, Flag: m.entryFlags(f, value)})
 	if message.Retain {
 		m.noteLiveQueued(f, message, value, f.session.bodyNumber(*b))
 	}
@@ -264,7 +262,7 @@ func (m *machine) sendVolatile(f *match, message *shoalpb.Message) {
 		return
 	}
 	if !m.rules.QueuesQoS0 && !f.from.IsShared() && message.Retain && s.hasReplays() {
-		m.file.Touch(s)
+		m.touch(s)
 		m.noteLiveQueued(f, message, false, 0)
 	}
 	if m.eff != nil {

@@ -3,6 +3,7 @@ package shard
 import (
 	"slices"
 
+	"github.com/shoalmq/shoal/cluster/internal/loss"
 	"github.com/shoalmq/shoal/cluster/shard/body"
 	"github.com/shoalmq/shoal/cluster/shard/due"
 	"github.com/shoalmq/shoal/cluster/shard/outbox"
@@ -89,7 +90,7 @@ func (m *machine) applyDispatch(c *shoalpb.Dispatch) {
 		m.settleWill(s, d.Conn)
 		return
 	}
-	m.file.Touch(s)
+	m.touch(s)
 	s.formerOf(d.Conn).will = w
 }
 
@@ -104,8 +105,7 @@ func (m *machine) distributeDue(b *body.Body, c *shoalpb.Dispatch, w *outbox.Wai
 // were evicted from memory.
 func (m *machine) dispatchPick(d *due.Message, c *shoalpb.Dispatch) {
 	if len(c.Targets) == 0 {
-		m.counters.NoMember++
-		m.noteRecentLoss("", "no_member", 1)
+		m.loseOne("", loss.NoMember)
 		return
 	}
 	b, p := d.Body, d.Pick

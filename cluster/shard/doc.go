@@ -17,19 +17,20 @@
 // The state is one type, machine (machine.go), whose fields say what is replicated and what is
 // derived. kinds.go maps each proposal and command to its method.
 //
-//	sessions              session*.go, opening.go, lifecycle.go, former_owners.go, expiry.go, will.go
+//	sessions              session*.go, role.go, opening.go, lifecycle.go, former_owners.go, expiry.go, will.go
 //	dead processes        process.go, fence.go
 //	subscriptions         subscription.go, subscribe.go, filter_table.go, match.go
 //	Shared Subscriptions  share*.go
-//	delivery              deliver.go, queue*.go, qos2.go, dispatch.go, outbox.go
-//	long queues           tail*.go
+//	delivery              deliver.go, qos2.go, dispatch.go, outbox.go
+//	queues                internal/backlog; queue*.go and tail.go call it
+//	lost messages         losses.go, recent_losses.go
 //	histories             history*.go
 //	retained messages     retained*.go, replay*.go
 //	connectors            connector*.go
-//	limits                limits.go, charges.go, budget*.go
+//	limits                limits.go, charges.go
 //	state file            checkpoint.go, restore.go, session_row.go
 //	moving state          transfer*.go, backup_load.go
-//	for the leader        effects.go, query.go, stats.go, clock.go
+//	for the leader        effects.go, hints.go, query.go, stats.go, clock.go
 //	log formats           internal/format
 //
 // # Sessions
@@ -47,7 +48,10 @@
 // References are numbered by seq from 1 in each incarnation of a session. The Packet
 // Identifier is a function of seq, so an entry may be sent only while no unfinished entry
 // has the same identifier. Only apply raises the highest seq that may have been sent, and
-// it never falls. A long queue keeps only its head like this, and the rest in a tail (tail.go).
+// it never falls. A long queue keeps only its head like this, and the rest in a tail.
+//
+// Only package backlog changes a queue. It reports what it has done, and settle carries that out
+// after each command. lose counts every lost message, and updateHints ends every entry.
 //
 // # Time and Wills
 //
@@ -61,8 +65,8 @@
 //
 // The state file lags behind memory. Freeze quickly fixes the state at one index: it takes
 // the list of changed rows and starts a new generation. Write encodes the rows of the list
-// later; an Apply that is about to change one of them before that encodes it first. So call
-// file.Touch before changing an object; "the caller has touched s" refers to this. Bodies
+// later; an Apply that is about to change one of them before that encodes it first. So call touch
+// before changing a session, and file.Touch before changing another object. Bodies
 // are written only for rows that refer to them, so a message that was finished before a
 // checkpoint is never written to the file.
 package shard

@@ -1,6 +1,9 @@
 package shard
 
-import shoalpb "github.com/shoalmq/shoal/proto"
+import (
+	"github.com/shoalmq/shoal/cluster/shard/internal/backlog"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
 
 // Effects are the notifications that applied entries cause; the leader sends them to nodes.
 // They may get lost: a node that misses one asks later. The messages and targets are shared
@@ -145,10 +148,10 @@ type QueueLimit string
 
 // The limits of a session's own queue, and those of all queues.
 const (
-	LimitMessages QueueLimit = "max-queued-messages"
-	LimitBytes    QueueLimit = "max-queued-bytes"
-	LimitTotal    QueueLimit = "max-total-queued-messages"
-	LimitDisk     QueueLimit = "max-backlog-bytes"
+	LimitMessages = QueueLimit(backlog.LimitMessages)
+	LimitBytes    = QueueLimit(backlog.LimitBytes)
+	LimitTotal    = QueueLimit(backlog.LimitTotal)
+	LimitDisk     = QueueLimit(backlog.LimitDisk)
 )
 
 // The reasons in Lost.

@@ -47,7 +47,7 @@ func (m *machine) scheduleDeadline(s *session) {
 func (m *machine) expireSessions() {
 	before := m.endedEntries()
 	for n := 0; n < deadlinePage && m.endedEntries()-before < deadlineEntries; n++ {
-		if m.deadlines.Len() == 0 || m.deadlines.First().at > m.clock {
+		if m.deadlines.Len() == 0 || m.deadlines.First().at > m.now.Clock {
 			break
 		}
 		m.expireSession(m.deadlines.First().session)
@@ -56,14 +56,14 @@ func (m *machine) expireSessions() {
 
 // expireSession publishes the Will of a session, or ends the session, if that is due.
 func (m *machine) expireSession(s *session) {
-	if at, ok := s.nextDeadline(); !ok || at > m.clock {
+	if at, ok := s.nextDeadline(); !ok || at > m.now.Clock {
 		return
 	}
-	m.file.Touch(s)
-	if at, ok := s.willAt(); ok && at <= m.clock {
+	m.touch(s)
+	if at, ok := s.willAt(); ok && at <= m.now.Clock {
 		m.publishWill(s)
 	}
-	if at, ok := s.endsAt(); ok && at <= m.clock {
+	if at, ok := s.endsAt(); ok && at <= m.now.Clock {
 		m.notifyEnded(s, endedByExpiry)
 		m.resetSession(s)
 	}

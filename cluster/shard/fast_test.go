@@ -35,7 +35,7 @@ func TestFastClients(t *testing.T) {
 			ack.Seqs = append(ack.Seqs, seq)
 		}
 		f.do(&shoalpb.Command{Ack: ack})
-		if got := f.m.sessions.byClient["c"].queue.SentHi; got != tc.want {
+		if got := f.m.sessions.byClient["c"].queue.SentHi(); got != tc.want {
 			t.Errorf("%s: up to %d may be sent, want %d", name, got, tc.want)
 		}
 	}

@@ -117,7 +117,7 @@ func (m *machine) sweep() {
 // owner only because of its Will, as no command of it is accepted any more. A bid of a dead
 // process is carried out first: see bid.
 func (m *machine) fenceSession(s *session) {
-	m.file.Touch(s)
+	m.touch(s)
 	if b := s.pendingBid(); b != nil && b.process.fenced {
 		m.acceptBid(s)
 	}

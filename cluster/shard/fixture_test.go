@@ -75,4 +75,9 @@ func (f *fixture) append(topic string, n int) {
 	}})
 }
 
+// setLimits changes the limits of a session without a new connection.
+func (f *fixture) setLimits(client string, l *shoalpb.QueueLimits) {
+	f.m.queues.SetLimits(f.m.handle(f.m.sessions.byClient[client]), l)
+}
+
 func testConfig() Config { return Config{Group: 1, Life: 1} }

@@ -62,7 +62,7 @@ func (m *machine) removeFormer(s *session, gone func(former) bool) {
 	if !s.hasFormer() || !slices.ContainsFunc(s.extra.former, gone) {
 		return
 	}
-	m.file.Touch(s)
+	m.touch(s)
 	for i := range s.extra.former {
 		f := &s.extra.former[i]
 		if f.process == nil || !gone(*f) {

@@ -34,13 +34,13 @@ func TestHeavyDropsNothingInVain(t *testing.T) {
 	}
 	f.do(&shoalpb.Command{Close: &shoalpb.Close{Client: "a", Conn: conn, Drained: true}})
 	s := f.m.sessions.byClient["a"]
-	if sent, _ := s.queue.Sent(); sent != 4 {
+	if sent := s.queue.Sent(); sent != 4 {
 		t.Fatalf("%d messages are in flight", sent)
 	}
 	for i := range 5 {
 		f.append("plain", i)
 	}
-	f.m.limits.Queued = 40 // an operator has lowered it
+	f.propose(Limits{Queued: 40}.Proposal()) // an operator has lowered it
 	before := s.queue.Len()
 	if f.append("a/b/c/d/e/f/g/h", 9); s.queue.Len() != before {
 		t.Errorf("%d of %d messages are left, %s", s.queue.Len(), before, fmt.Sprint(f.m.Stats().DroppedOldest, " were dropped"))

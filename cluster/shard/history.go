@@ -10,6 +10,7 @@ import (
 
 	names "github.com/shoalmq/shoal/broker/history"
 	"github.com/shoalmq/shoal/cluster/internal/spool"
+	"github.com/shoalmq/shoal/cluster/shard/internal/backlog"
 	"github.com/shoalmq/shoal/cluster/shard/statefile"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -88,8 +89,8 @@ func (m *machine) applyHistory(c *shoalpb.HistoryCommand) *shoalpb.Answer {
 // createHistory adds a history without records or subscriptions.
 func (m *machine) createHistory(state *shoalpb.HistoryState) *history {
 	s := m.createSession(names.Session(state.Definition.Name), 0)
-	m.file.Touch(s)
-	records := m.spools.CreateByTopic(m.wallUs)
+	m.touch(s)
+	records := m.spools.CreateByTopic(m.now.WallUs)
 	state.Spool = records.ID()
 	return m.addHistory(s, state, records)
 }
@@ -104,7 +105,7 @@ func (m *machine) addHistory(s *session, state *shoalpb.HistoryState, records *s
 
 // defineHistory puts a definition in force. Lower limits take effect at the end of the log entry.
 func (m *machine) defineHistory(h *history, d *shoalpb.HistoryDefinition) {
-	m.file.Touch(h.session)
+	m.touch(h.session)
 	h.state.Definition = d
 	m.replaceSubscriptions(h.session, d.Filters, &shoalpb.Subscription{Qos: 1, RetainHandling: 2})
 	if m.notifyDiskUse(); m.eff != nil {
@@ -113,7 +114,7 @@ func (m *machine) defineHistory(h *history, d *shoalpb.HistoryDefinition) {
 }
 
 func (m *machine) removeHistory(h *history) {
-	m.file.Touch(h.session)
+	m.touch(h.session)
 	m.unsubscribeAll(h.session)
 	m.deleteRecords(h)
 	m.removeSession(h.session)
@@ -146,9 +147,9 @@ func (m *machine) storeInHistory(h *history, message *shoalpb.Message) {
 	if message.Qos == 0 && h.state.ResumeAt != 0 && m.sessions.loading != nil {
 		return // one of $SYS, since clients are refused: no record of the backup could follow it
 	}
-	m.file.Touch(h.session)
+	m.touch(h.session)
 	if h.state.ResumeAt != 0 { // readers and targets may know the offsets of lost records, and no history gets one each microsecond
-		h.spool.SkipTo(max(h.state.ResumeAt, m.wallUs))
+		h.spool.SkipTo(max(h.state.ResumeAt, m.now.WallUs))
 		h.state.ResumeAt = 0
 	}
 	if message.Payer|message.PublishedUs|message.ReceivedUs != 0 { // they would not compress
@@ -161,19 +162,19 @@ func (m *machine) storeInHistory(h *history, message *shoalpb.Message) {
 			m.eff.Stored = append(m.eff.Stored, Lost{Client: h.session.client, Message: message})
 		}
 	}
-	m.appendToHistory(h, &spool.Record{Message: message, At: m.clock, WallUs: m.wallUs})
+	m.appendToHistory(h, &spool.Record{Message: message, At: m.now.Clock, WallUs: m.now.WallUs})
 	h.state.Stored++
-	h.state.LastWallUs = m.wallUs
+	h.state.LastWallUs = m.now.WallUs
 }
 
 // appendToHistory adds a record. Retention removes whole parts, so each has at most an eighth of the limits.
 func (m *machine) appendToHistory(h *history, r *spool.Record) {
-	d, sizes := h.state.Definition, &m.tails.sizes
+	d := h.state.Definition
 	if at, isOpen := h.spool.OpenSince(); isOpen && d.MaxAgeMs > 0 && r.At-at > d.MaxAgeMs/8 {
 		h.spool.Seal()
 	}
-	partBytes := min(cmp.Or(m.limits.PartBytes, defaultPartBytes), d.MaxBytes/8, cmp.Or(m.histories.budget, NoLimit)/8+minPartBytes)
-	if h.spool.Append(r, min(sizes.blockBytes, partBytes)); h.spool.OpenBytes() >= partBytes {
+	partBytes := min(cmp.Or(m.limits.PartBytes, backlog.DefaultPartBytes), d.MaxBytes/8, cmp.Or(m.histories.budget, NoLimit)/8+backlog.MinPartBytes)
+	if h.spool.Append(r, min(m.queues.SpoolSizes().BlockBytes, partBytes)); h.spool.OpenBytes() >= partBytes {
 		h.spool.Seal()
 		m.notifyDiskUse()
 	}
@@ -182,7 +183,7 @@ func (m *machine) appendToHistory(h *history, r *spool.Record) {
 // interruptHistories must be called if the state may lack records that readers have got.
 func (m *machine) interruptHistories() {
 	for _, h := range m.histories.list {
-		m.file.Touch(h.session)
+		m.touch(h.session)
 		h.state.ResumeAt = max(h.state.ResumeAt, h.spool.End(), 1)
 	}
 }
@@ -219,7 +220,7 @@ func (m *machine) loadHistoryRecords(h *history, c *shoalpb.LoadTail) {
 	have := uint64(h.spool.Len())
 	for i := have - c.First; h.state.ResumeAt != 0 && c.First <= have && i < uint64(len(c.Records)); i++ {
 		h.spool.SkipTo(c.Offset + i)
-		m.appendToHistory(h, &spool.Record{Message: c.Records[i].Message, At: m.clock, WallUs: c.Records[i].WallUs})
+		m.appendToHistory(h, &spool.Record{Message: c.Records[i].Message, At: m.now.Clock, WallUs: c.Records[i].WallUs})
 	}
 }
 

@@ -7,7 +7,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	names "github.com/shoalmq/shoal/broker/history"
+	"github.com/shoalmq/shoal/cluster/internal/loss"
 	"github.com/shoalmq/shoal/cluster/shard/body"
+	"github.com/shoalmq/shoal/cluster/shard/internal/backlog"
 	"github.com/shoalmq/shoal/cluster/shard/queue"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -16,12 +18,6 @@ import (
 // leader reads pages at the cursor and proposes them, so the entries and the cursor are committed together.
 //
 // A reader's Subscription is immutable: a change replaces it.
-
-// readerMessages is how many unsent entries readers keep in a queue, so that one page is read while another is sent.
-const (
-	readerMessages = 2048
-	readerBytes    = 1 << 20
-)
 
 // readers returns the readers of s, ascending by filter.
 func (s *session) readers() []*shoalpb.Subscription {
@@ -50,7 +46,7 @@ func (s *session) readersFit(added []*shoalpb.Subscription) bool {
 
 // setReader adds a reader, or changes the options of one. That keeps its place, or every reconnect would begin again.
 func (m *machine) setReader(s *session, want *shoalpb.Subscription) (existed bool) {
-	m.file.Touch(s)
+	m.touch(s)
 	if _, isOrdinary := s.subs.find(want.Filter); isOrdinary { // from before the history existed
 		m.applyUnsubscribe(s, &shoalpb.Unsubscribe{Filters: []string{want.Filter}})
 		existed = true
@@ -63,7 +59,6 @@ func (m *machine) setReader(s *session, want *shoalpb.Subscription) (existed boo
 	} else {
 		m.addReader(s, want)
 	}
-	m.notifyReaders(s)
 	return existed
 }
 
@@ -80,7 +75,7 @@ func (m *machine) removeReader(s *session, filter string) bool {
 	if !has {
 		return false
 	}
-	m.file.Touch(s)
+	m.touch(s)
 	if s.extra.readers = slices.Delete(s.extra.readers, i, i+1); len(s.extra.readers) == 0 {
 		m.removeReaders(s)
 	}
@@ -103,30 +98,6 @@ func (m *machine) restoreSubscription(s *session, sub *shoalpb.Subscription) {
 	}
 }
 
-// readerRoom returns how much the readers of s may add to its queue. They leave half of each limit to other messages,
-// and wait while it has a tail. low says that this is worth a page.
-func (m *machine) readerRoom(s *session) (messages, bytes int, low bool) {
-	if !s.attached() || s.pendingBid() != nil || s.tail() != nil || m.tailsAreFrozen() {
-		return 0, 0, false
-	}
-	l, most := m.limitsOf(s), min(readerMessages, m.headLimit(s)/2)
-	sent, sentBytes := s.queue.Sent()
-	unsent, unsentBytes := s.queue.Len()-sent, s.queue.Bytes()-sentBytes
-	messages = min(most-unsent, l.messages/2-s.queue.Len(), m.memoryRoom(s)/2)
-	bytes = min(readerBytes-unsentBytes, l.bytes/2-s.queue.Bytes())
-	if s.queue.Len() == 0 {
-		return max(messages, 1), max(bytes, 1), true
-	}
-	return messages, bytes, messages > 0 && bytes > 0 && 2*unsent <= most && 2*unsentBytes <= readerBytes
-}
-
-// notifyReaders tells the leader that the readers of s, if it has any, may have room.
-func (m *machine) notifyReaders(s *session) {
-	if eff := m.eff; eff != nil && len(s.readers()) > 0 && (len(eff.Reading) == 0 || eff.Reading[len(eff.Reading)-1] != s.client) {
-		eff.Reading = append(eff.Reading, s.client)
-	}
-}
-
 // applyHistoryPage queues as much of a page as there is room for. A repeated or late page does nothing.
 func (m *machine) applyHistoryPage(c *shoalpb.HistoryPage) {
 	s := m.sessions.byClient[c.Client]
@@ -137,29 +108,24 @@ func (m *machine) applyHistoryPage(c *shoalpb.HistoryPage) {
 	if !has || !proto.Equal(s.extra.readers[i].History, c.From) {
 		return
 	}
-	m.file.Touch(s)
+	m.touch(s)
 	r, done := proto.CloneOf(s.extra.readers[i]), c.Done
 	r.History = c.Next
 	var from *queue.Origin
 	if r.Identifier != 0 {
 		from = &queue.Origin{IDs: []uint32{r.Identifier}}
 	}
-	messages, bytes, _ := m.readerRoom(s)
+	messages, bytes, _ := m.queues.ReaderRoom(m.handle(s))
 	for n, message := range c.Messages {
 		if n >= messages || bytes <= 0 {
 			r.History = proto.CloneOf(c.Next)
 			r.History.Offset, done = message.History.Offset, false
 			break
 		}
-		var b *body.Body
-		m.pushTo(s, nil, &b, message, from, queue.Flag(r.Qos))
+		m.forceEntry(s, backlog.Entry{Message: message, From: from, Flag: queue.Flag(r.Qos), HeadOnly: true})
 		bytes -= body.ContentBytes(message)
 	}
-	if missed := c.Next.Missed - c.From.Missed; missed > 0 {
-		m.counters.Overtaken += missed
-		s.extra.dropped += missed
-		m.noteRecentLoss(s.client, reasonOvertaken, int(min(missed, maxLimit)))
-	}
+	m.lose(s.client, backlog.Loss{Reason: loss.Overtaken, Count: c.Next.Missed - c.From.Missed})
 	if s.extra.readers[i] = r; done {
 		m.removeReader(s, c.Filter)
 	}
@@ -180,7 +146,7 @@ func (m *machine) Readers(client string) (list []Reader) {
 	if s == nil || !s.attached() {
 		return nil
 	}
-	messages, bytes, low := m.readerRoom(s)
+	messages, bytes, low := m.queues.ReaderRoom(m.handle(s))
 	for _, sub := range s.readers() {
 		list = append(list, Reader{sub, messages * boolToInt(low), bytes, s.connector() != nil})
 	}

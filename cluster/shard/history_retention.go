@@ -33,12 +33,12 @@ func (m *machine) trimHistories() {
 	if len(m.histories.list) == 0 {
 		return
 	}
-	m.spools.LimitOpen(m.tails.sizes.openBytes, m.clock)
-	if m.tailsAreFrozen() {
+	m.spools.LimitOpen(m.queues.SpoolSizes().OpenBytes, m.now.Clock)
+	if m.queues.IsFrozen() {
 		return
 	}
 	for _, h := range m.histories.list {
-		for h.nextExpiry() <= m.clock {
+		for h.nextExpiry() <= m.now.Clock {
 			m.removeOldest(h, &h.state.RemovedForAge)
 		}
 		for h.spool.Bytes() > h.state.Definition.MaxBytes {
@@ -47,7 +47,7 @@ func (m *machine) trimHistories() {
 	}
 	for h := m.historyBeyondBudget(); h != nil; h = m.historyBeyondBudget() {
 		m.removeOldest(h, &h.state.RemovedForDisk)
-		h.state.DiskFullUs = m.wallUs
+		h.state.DiskFullUs = m.now.WallUs
 	}
 }
 
@@ -60,7 +60,7 @@ func (m *machine) historyBeyondBudget() (largest *history) {
 			largest = h
 		}
 	}
-	if budget := m.histories.budget; (budget == 0 || bytes <= budget) && parts <= m.tails.maxParts() {
+	if budget := m.histories.budget; (budget == 0 || bytes <= budget) && parts <= m.queues.SpoolSizes().MaxParts() {
 		return nil
 	}
 	return largest
@@ -68,7 +68,7 @@ func (m *machine) historyBeyondBudget() (largest *history) {
 
 // removeOldest removes the oldest part of h, and adds its records to count.
 func (m *machine) removeOldest(h *history, count *uint64) {
-	m.file.Touch(h.session)
+	m.touch(h.session)
 	gone := h.spool.RemoveFront()
 	*count += gone.To - gone.From
 	h.state.RemovedEnd, h.state.RemovedWallUs = gone.To, max(h.state.RemovedWallUs, gone.MaxWallUs)

@@ -3,6 +3,7 @@ package shard
 import (
 	"strings"
 
+	"github.com/shoalmq/shoal/cluster/shard/quota"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -10,9 +11,8 @@ import (
 
 // createSession makes a session for a Client Identifier that has no row yet.
 func (m *machine) createSession(client string, payer uint64) *session {
-	s := &session{client: strings.Clone(client)}
-	s.queue.NextSeq = 1
-	m.setPayer(s, payer)
+	s := &session{client: strings.Clone(client), reservedFor: reservedFor(client)}
+	m.queues.Add(m.handle(s), m.quotas.Use(quota.Key{User: payer}))
 	m.sessions.add(s)
 	return s
 }
@@ -20,6 +20,7 @@ func (m *machine) createSession(client string, payer uint64) *session {
 // removeSession removes the row of a session.
 func (m *machine) removeSession(s *session) {
 	m.file.Forget(s)
+	m.queues.Remove(m.handle(s))
 	m.quotas.Leave(m.payerOf(s))
 	m.sessions.remove(s)
 }
@@ -40,17 +41,10 @@ func (m *machine) takeOver(s *session, c *shoalpb.Open, owner *process, conn uin
 	}
 	m.setPayer(s, payer)
 	m.attach(s, owner, conn, m.limits.Presence && s.connector() == nil && !isOperatorDelete(c))
-	delete(m.shareBacklogs, s)
 	m.filters.updateAttached(s)
 	s.expiry = c.ExpiryS
-	s.window = uint16(max(c.Window, 1))
-	s.setLimits(m.internLimits(c.Limits))
 	m.setWill(s, c.Will)
-	m.finishSentQoS0(s)
-	m.updateReplayReady(s) // the limits may have changed
-	s.queue.OpenSentHi = s.queue.SentHi
-	m.advanceWindow(s, 0)
-	m.noteShareBacklog(s, "")
+	m.queues.Attach(m.handle(s), c.Window, c.Limits)
 	m.scheduleDeadline(s)
 }
 
@@ -97,12 +91,9 @@ func (m *machine) detach(s *session) {
 	if !m.rules.KeepsLastConn {
 		s.conn = 0
 	}
-	s.queue.OpenSentHi = 0
-	s.window = 0
-	s.detachedAt = m.clock
-	m.updateReplayReady(s)
+	m.queues.Detach(m.handle(s))
+	s.detachedAt = m.now.Clock
 	m.filters.updateAttached(s)
-	m.noteShareBacklog(s, "")
 }
 
 // endIfUnused ends a detached session that does not outlive its connection, and removes its row if no
@@ -113,7 +104,7 @@ func (m *machine) endIfUnused(s *session) {
 		m.scheduleDeadline(s)
 		return
 	}
-	m.file.Touch(s)
+	m.touch(s)
 	m.notifyEnded(s, endedByClient)
 	m.resetSession(s)
 	m.scheduleDeadline(s)
@@ -130,7 +121,6 @@ func (m *machine) resetSession(s *session) {
 	m.setWill(s, nil)
 	m.unsubscribeAll(s)
 	m.discardQueue(s)
-	s.queue.NextSeq, s.queue.SentHi, s.queue.OpenSentHi = 1, 0, 0
 	s.expiry = 0
 	s.detachedAt = 0
 	if x := s.extra; x != nil {
@@ -148,7 +138,7 @@ func (m *machine) resetSession(s *session) {
 // notifyEnded tells the leader that a durable session ends with subscriptions or messages. Call it
 // before resetSession.
 func (m *machine) notifyEnded(s *session, why string) {
-	if m.eff != nil && s.durable && len(s.subs)+len(s.readers())+s.queued() > 0 {
+	if m.eff != nil && s.durable && len(s.subs)+len(s.readers())+s.queue.Len() > 0 {
 		m.eff.Ended = append(m.eff.Ended, Ended{s.client, why})
 	}
 }

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"math"
 
-	mqtt "github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/topic"
+	"github.com/shoalmq/shoal/cluster/shard/internal/backlog"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -35,8 +35,7 @@ type Limits struct {
 	// its own copy of a message. Log entries have it since format 13.
 	SeparateCopies bool
 
-	// Log entries have the fields below since format 14. For most of them 0 means a value that suits the others: see
-	// updateTailSizes.
+	// Log entries have the fields below since format 14. For most of them 0 means a value that suits the others.
 
 	// A queue gets a tail when it has HeadMessages or HeadBytes unsent, or sooner if Queued is near. With HeadMessages 0,
 	// or without a disk budget, none does.
@@ -51,7 +50,7 @@ type Limits struct {
 }
 
 // NoLimit is the highest limit of a queue, which no queue reaches. JSON can hold it.
-const NoLimit = min(1<<53-1, math.MaxInt)
+const NoLimit = backlog.NoLimit
 
 // FirstLimits are in force in a shard until a leader proposes others. They must never
 // change: a build that wants other limits lets its leaders propose them.
@@ -127,66 +126,8 @@ func limitsFromProto(c *shoalpb.ShardLimits) Limits {
 
 // Constants that apply uses and that are the same in every build, each with its reason. A
 // build that changes one must do so only from a new format of entries on. The packages
-// body, queue, outbox, quota and statefile have more of them.
+// backlog, body, queue, outbox, quota and statefile have more of them.
 const (
-	// maxLimit is the highest limit of a queue without a tail; it fits a 32-bit int.
-	maxLimit = 1<<31 - 1
-
-	// windowMessages and windowBytes limit how much of a queue a large window may take, however long
-	// the queue is.
-	windowMessages = 1 << 16
-	windowBytes    = 128 << 20
-
-	// The guaranteed rooms of all queues add up to Limits.Queued / guaranteedDivisor, or to at most
-	// minGuaranteedTotal entries if that is more. Each queue gets between minGuaranteedRoom and
-	// maxGuaranteedRoom entries.
-	guaranteedDivisor  = 6
-	minGuaranteedTotal = 4096
-	minGuaranteedRoom  = 4
-	maxGuaranteedRoom  = 100
-
-	// A head may take this part of what is free of the limit for all queues, but at least minHead entries. That of a
-	// connected client is longer, so that a burst does not go through files.
-	headDivisor         = 32
-	attachedHeadDivisor = 8
-	minHead             = 128
-	maxHeadBytes        = 32 << 20
-	// maxRefill is the most unsent entries that refills keep in a head. With many more, most of them would be written
-	// to the state file on their way through.
-	maxRefill = 8192
-
-	// A block is compressed and read as a whole. A part is a file, and a row in memory.
-	defaultBlockBytes = 256 << 10
-	defaultPartBytes  = 4 << 20
-	minPartBytes      = 16 << 10
-	// minParts is how many sealed parts a shard may have, however little memory there is.
-	minParts = 1 << 15
-	// recordOverhead is about what a record takes besides the contents of its message.
-	recordOverhead = 24
-
-	// Every log entry looks at every tail, and all tails share Limits.OpenBytes. The last quarter of them is for queues
-	// of longQueue messages.
-	minTails  = 128
-	maxTails  = 512
-	longQueue = 1024
-	// A message starts tails only as long as the copies of burstMessages like it fit into Limits.OpenBytes, or are fewer than
-	// minSpilledCopies.
-	burstMessages    = 256
-	minSpilledCopies = 8
-	// inTransitBytes is what publishers may send until they learn that a tail blocks them.
-	inTransitBytes = 16 << 20
-	// maxReservedBytes bounds the reserved messages that may exceed the disk budget, or large ones would fill any disk. It is
-	// what a queue holds without a tail.
-	maxReservedBytes = maxLimit
-
-	// sessionsPerDebtEntry limits the cost of payDebt: it scans at most this many sessions for each
-	// entry of debt.
-	sessionsPerDebtEntry = 8
-
-	// maxInternedLimits is how many different sessionLimits are kept for sessions to share. They come
-	// from the configuration of nodes, which hardly differs.
-	maxInternedLimits = 64
-
 	// pickScan is how many members of a Shared Subscription are compared for one message,
 	// beginning with the next in turn. That takes about a microsecond.
 	pickScan = 64
@@ -279,97 +220,6 @@ const (
 	maxCommands  = 1<<positionBits - 1
 )
 
-// sessionLimits limit one session: the unfinished entries of its queue, and its subscriptions. Sessions
-// with equal limits share one value.
-type sessionLimits struct {
-	messages int
-	bytes    int
-	policy   shoalpb.QueuePolicy
-	// subscriptions is the limit of the session, 0 for the shard's.
-	subscriptions int
-	// reserved is the guaranteed room of the queue, if it is larger than the common one.
-	reserved int
-}
-
-// internLimits returns the limits that a session asks for, shared with other sessions if possible. nil
-// means the shard's limits.
-func (m *machine) internLimits(l *shoalpb.QueueLimits) *sessionLimits {
-	if l == nil {
-		return nil
-	}
-	want := sessionLimits{
-		messages: m.capLimit(l.Messages), bytes: m.capLimit(l.Bytes), policy: l.Policy,
-		subscriptions: int(min(l.Subscriptions, maxLimit)), reserved: int(min(l.Reserved, maxLimit)),
-	}
-	if want == (sessionLimits{}) {
-		return nil
-	}
-	if known := m.internedLimits[want]; known != nil {
-		return known
-	}
-	if len(m.internedLimits) < maxInternedLimits {
-		m.internedLimits[want] = &want
-	}
-	return &want
-}
-
-func (l *sessionLimits) row() *shoalpb.QueueLimits {
-	if l == nil {
-		return nil
-	}
-	return &shoalpb.QueueLimits{
-		Messages: uint64(l.messages), Bytes: uint64(l.bytes), Policy: l.policy, Subscriptions: uint64(l.subscriptions), Reserved: uint64(l.reserved),
-	}
-}
-
-// capLimit returns a limit of a queue, or the highest one that the format has.
-func (m *machine) capLimit(limit uint64) int {
-	if m.rules.LargeLimits {
-		return int(min(limit, NoLimit))
-	}
-	return int(min(limit, maxLimit))
-}
-
-// limitsOf returns the limits in force for a session. Only a queue with a tail may exceed maxLimit.
-func (m *machine) limitsOf(s *session) sessionLimits {
-	l := m.configuredLimits(s)
-	if s.tail() == nil {
-		l.messages, l.bytes = min(l.messages, maxLimit), min(l.bytes, maxLimit)
-	}
-	return l
-}
-
-// shownLimits returns the limits that the queue of s would reach, and whether it would have a tail by then.
-func (m *machine) shownLimits(s *session) (l sessionLimits, spills bool) {
-	if s.tail() != nil || m.mayStartTail(s) {
-		return m.configuredLimits(s), true
-	}
-	return m.limitsOf(s), false
-}
-
-// configuredLimits returns the session's own limits, and the shard's where it has none.
-func (m *machine) configuredLimits(s *session) sessionLimits {
-	var l sessionLimits
-	if s.extra != nil && s.extra.limits != nil {
-		l = *s.extra.limits
-		if mqtt.IsConnector(s.client) { // format 13 has stored maxLimit for "none"; only a tail gets beyond it
-			l.messages, l.bytes = uncapped(l.messages), uncapped(l.bytes)
-		}
-	}
-	setDefault(&l.messages, m.capLimit(m.limits.QueueMessages))
-	setDefault(&l.bytes, m.capLimit(m.limits.QueueBytes))
-	setDefault(&l.subscriptions, maxLimit)
-	l.subscriptions = int(min(uint64(l.subscriptions), m.limits.Subscriptions))
-	return l
-}
-
-func uncapped(limit int) int {
-	if limit == maxLimit {
-		return NoLimit
-	}
-	return limit
-}
-
 func boolToInt(b bool) int {
 	if b {
 		return 1
@@ -384,11 +234,18 @@ func (m *machine) Limits() Limits { return m.limits }
 // stay, even if they exceed the new limits.
 func (m *machine) applyLimits(c *shoalpb.ShardLimits) {
 	before := m.limits
-	m.proposedLimits, m.limits = c, limitsFromProto(c).Or(m.cfg.limits)
-	m.updateTailSizes()
+	m.proposedLimits = c
+	m.setLimits(limitsFromProto(c).Or(m.cfg.limits))
 	if before.QueueMessages != m.limits.QueueMessages || before.QueueBytes != m.limits.QueueBytes {
-		for _, s := range m.sessions.byClient { // rare: nodes of one build have the same limits
-			m.updateReplayReady(s)
-		}
+		m.updateAllHints() // rare: nodes of one build have the same limits
 	}
+}
+
+func (m *machine) setLimits(l Limits) {
+	m.limits = l
+	m.queues.SetShardLimits(backlog.ShardLimits{
+		QueueMessages: l.QueueMessages, QueueBytes: l.QueueBytes, Subscriptions: l.Subscriptions, Queued: l.Queued,
+		HeadMessages: l.HeadMessages, HeadBytes: l.HeadBytes, BlockBytes: l.BlockBytes, PartBytes: l.PartBytes,
+		OpenBytes: l.OpenBytes, Tails: l.Tails, QueuedCountsTails: l.QueuedCountsTails,
+	})
 }

@@ -3,19 +3,19 @@ package shard
 import (
 	"testing"
 
+	"github.com/shoalmq/shoal/cluster/internal/loss"
 	"github.com/shoalmq/shoal/cluster/stream"
-	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // TestLossHistoryIsBounded: it has the last hour, whatever the wall clocks of the leaders do.
 func TestLossHistoryIsBounded(t *testing.T) {
-	m := &machine{format: stream.FormatFlow, counters: &shoalpb.ShardCounters{}}
+	m := New(testConfig())
+	m.setFormat(stream.FormatFlow)
 	loseAt := func(second uint64) {
-		before := m.lossCounts()
-		m.wallUs = second * 1e6
-		m.counters.Denied++
-		m.counters.Expired++
-		m.recordLosses(before)
+		m.now.WallUs = second * 1e6
+		m.loseOne("", loss.NoMember)
+		m.loseOne("", loss.Expired)
+		m.recordLosses()
 	}
 	expect := func(rows int, messages uint64) {
 		t.Helper()

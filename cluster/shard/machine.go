@@ -7,6 +7,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/internal/spool"
 	"github.com/shoalmq/shoal/cluster/shard/body"
 	"github.com/shoalmq/shoal/cluster/shard/due"
+	"github.com/shoalmq/shoal/cluster/shard/internal/backlog"
 	"github.com/shoalmq/shoal/cluster/shard/internal/format"
 	"github.com/shoalmq/shoal/cluster/shard/ordered"
 	"github.com/shoalmq/shoal/cluster/shard/outbox"
@@ -71,10 +72,10 @@ type machine struct {
 	// can read it. rules are derived from it: see setFormat.
 	format uint32
 	rules  format.Rules
-	// clock is the shard's time in milliseconds: the highest time of all entries. The shard
-	// reads no other clock.
-	clock uint64
-	// The last anchor: clock was anchorClockMs at the wall time anchorWallMs, when the nodes'
+	// now has the shard's clock, which is the highest time of all entries: the shard reads no other. It also says
+	// whether the cluster is paused.
+	now backlog.Now
+	// The last anchor: the clock was anchorClockMs at the wall time anchorWallMs, when the nodes'
 	// clocks showed anchorReadings.
 	anchorWallMs, anchorClockMs uint64
 	anchorReadings              []*shoalpb.ClockReading
@@ -82,14 +83,10 @@ type machine struct {
 	// force: proposedLimits, completed with the defaults.
 	proposedLimits *shoalpb.ShardLimits
 	limits         Limits
-	// budget, if not 0, replaces Limits.Queued: see budget.go. debt is how many entries the
-	// longest queues have yet to drop: see budget_debt.go.
-	budget, debt uint64
 	// slots has a bit for each slot of this shard. It is nil until the cluster's first transfer.
 	slots []byte
-	// pausedFor is the number of the slot transfer for which the cluster is paused, or 0.
-	// arrivedPages counts the pages of that transfer that this shard has applied.
-	pausedFor, arrivedPages uint64
+	// arrivedPages counts the pages that this shard has applied of the transfer for which the cluster is paused.
+	arrivedPages uint64
 	// transfersDone counts the finished transfers. It is 0 if retained messages do not move with
 	// their slots.
 	transfersDone uint64
@@ -102,18 +99,18 @@ type machine struct {
 	streams     *stream.In         // streams of commands from nodes and other shards
 	presence    *presence.List     // status changes of clients that are not announced yet
 
-	// Replicated objects, with a row each. Call file.Touch before changing one.
+	// Replicated objects, with a row each. Call touch before changing a session, and file.Touch for the others.
 
 	file     *statefile.File
 	sessions sessionTable
 	filters  filterTable
 	retained retainedStore
+	queues   *backlog.Store
 	pool     *queue.Pool // the segments of all queues
 	bodies   *body.Store
 	outboxes *outbox.Set
 	due      *due.List
 	spools   *spool.Set
-	tails    tailTable
 
 	histories historyTable
 
@@ -135,35 +132,27 @@ type machine struct {
 	// storedWillBytes is the size of the Wills that are stored with sessions.
 	storedWillBytes int
 
-	// Hints for the leader. They may differ between replicas, so no change of the replicated
-	// state may depend on them.
+	// Not replicated.
 
-	// shareBacklogs has the sessions that may have unsent entries of Shared Subscriptions.
-	shareBacklogs map[*session]backlogShares
-	// replayReady has the sessions whose queue has room for a page of a replay.
-	replayReady map[*session]struct{}
-	// blocking has the clients whose queue blocked publishers when it last changed.
-	blocking map[string]struct{}
+	hints hints
 	// recentLosses are by cause.
 	recentLosses map[string]*recentLosses
 
 	// Caches and buffers.
 
-	internedLimits map[sessionLimits]*sessionLimits
-	matcher        *matcher
+	tailed  []backlog.Tailed
+	matcher *matcher
 
 	// Valid only during Apply.
 
 	// eff collects the notifications for the leader. It is nil if the caller wants none.
 	eff *Effects
-	// wallUs is Entry.WallUs.
-	wallUs uint64
+	// lost is what the entry has lost so far.
+	lost lossCounts
 	// current is the command that is being applied.
 	current batchPosition
 	// sweepLeft is how many more sessions and outbox entries this entry may sweep.
 	sweepLeft int
-	// unordered: a message is being given to sessions in an order that differs between replicas.
-	unordered bool
 	// evictable is a body that is being delivered, and whose message some replicas may not have in memory. It cannot
 	// become a record.
 	evictable *body.Body
@@ -209,7 +198,6 @@ func New(c Config) *Machine {
 	file := statefile.New(bodies, quotas.UserOf)
 	m := &Machine{&machine{
 		cfg:      c,
-		limits:   c.limits,
 		counters: &shoalpb.ShardCounters{},
 		streams:  streams,
 		presence: &presence.List{},
@@ -223,7 +211,6 @@ func New(c Config) *Machine {
 		outboxes: outbox.NewSet(file, bodies, c.outboxEntries, c.outboxBytes),
 		due:      due.NewList(file, bodies),
 		spools:   spool.NewSet(file),
-		tails:    tailTable{byUser: map[uint64]tailUsage{}},
 
 		histories: historyTable{readers: map[*session]struct{}{}},
 
@@ -234,16 +221,14 @@ func New(c Config) *Machine {
 		longFilterBytes: map[*session]uint64{},
 		patterns:        topic.Patterns[*session]{},
 
-		shareBacklogs: map[*session]backlogShares{},
-		replayReady:   map[*session]struct{}{},
-		blocking:      map[string]struct{}{},
-		recentLosses:  map[string]*recentLosses{},
+		hints:        newHints(),
+		recentLosses: map[string]*recentLosses{},
 
-		internedLimits: map[sessionLimits]*sessionLimits{},
-		matcher:        newMatcher(),
+		matcher: newMatcher(),
 	}}
+	m.queues = backlog.NewStore(backlog.Config{Now: &m.now, Rules: &m.rules, File: file, Pool: m.pool, Bodies: bodies, Quotas: quotas, Spools: m.spools})
 	m.setFormat(stream.FirstFormat)
-	m.updateTailSizes()
+	m.setLimits(c.limits)
 	return m
 }
 
@@ -268,7 +253,6 @@ func (m *machine) Apply(index uint64, e *shoalpb.Entry, eff *Effects) ([]Result,
 		return nil, fmt.Errorf("apply to shard %d: %w", m.cfg.Group, err)
 	}
 	m.beginEntry(index, e, eff)
-	lost := m.lossCounts()
 	if !m.isPaused() {
 		m.sweepLeft = m.cfg.sweepPage
 		m.sweep()
@@ -278,12 +262,13 @@ func (m *machine) Apply(index uint64, e *shoalpb.Entry, eff *Effects) ([]Result,
 	results := make([]Result, len(e.Proposals))
 	for i, p := range e.Proposals {
 		results[i] = proposalKinds.Apply(p)(m, p)
+		m.settle()
 	}
 	m.payDebt()
 	m.trimHistories()
 	m.settleTails()
-	m.recordLosses(lost)
-	m.notifyBudgetLow()
+	m.recordLosses()
+	m.updateHints()
 	m.sendChangedShares()
 	m.eff, m.current, m.sweepLeft = nil, batchPosition{}, 0
 	return results, nil
@@ -291,8 +276,8 @@ func (m *machine) Apply(index uint64, e *shoalpb.Entry, eff *Effects) ([]Result,
 
 // beginEntry takes the index, the time and the format from an entry.
 func (m *machine) beginEntry(index uint64, e *shoalpb.Entry, eff *Effects) {
-	m.applied, m.eff, m.wallUs = index, eff, e.WallUs
-	m.clock = max(m.clock, e.ClockMs)
+	m.applied, m.eff, m.now.WallUs = index, eff, e.WallUs
+	m.now.Clock = max(m.now.Clock, e.ClockMs)
 	m.current.firstConn = index << positionBits
 	if next := min(e.Format, format.Newest); next > m.format {
 		m.setFormat(next)
@@ -303,11 +288,7 @@ func (m *machine) beginEntry(index uint64, e *shoalpb.Entry, eff *Effects) {
 func (m *machine) setFormat(number uint32) {
 	m.format, m.rules = number, m.cfg.rulesOf(number)
 	m.pool.HasRows = m.rules.QueueSegments
-	if m.replaying > 0 { // the rules change replayRoom
-		for _, s := range m.sessions.byClient {
-			m.updateReplayReady(s)
-		}
-	}
+	m.updateAllHints()
 }
 
 // applyBatch applies the commands of a batch that its stream has not consumed yet.
@@ -315,7 +296,9 @@ func (m *machine) applyBatch(b *shoalpb.Batch) Result {
 	m.current.batch = b
 	a := m.streams.Apply(b, func(n uint64, c *shoalpb.Command) *shoalpb.Answer {
 		m.current.position = n - b.First
-		return commandKinds.Apply(c).do(m, c)
+		a := commandKinds.Apply(c).do(m, c)
+		m.settle()
+		return a
 	})
 	a.Full = m.outboxes.Full()
 	a.Index = m.applied
@@ -344,5 +327,5 @@ func (m *machine) Applied() uint64 { return m.applied }
 
 // useBody adds a reference to the body in *b. If *b is nil, it makes the body from message.
 func (m *machine) useBody(b **body.Body, message *shoalpb.Message) *body.Body {
-	return m.bodies.Use(b, message, m.clock)
+	return m.bodies.Use(b, message, m.now.Clock)
 }

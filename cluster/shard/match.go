@@ -203,8 +203,8 @@ const maxOrderedEntries = 1 << 14
 
 // lastEntry returns Volatile.After.
 func (s *session) lastEntry() uint64 {
-	if s.queued() == 0 || s.endSeq()-s.queue.SentHi > maxOrderedEntries {
+	if s.queue.Len() == 0 || s.queue.EndSeq()-s.queue.SentHi() > maxOrderedEntries {
 		return 0
 	}
-	return s.endSeq() - 1
+	return s.queue.EndSeq() - 1
 }

@@ -172,7 +172,7 @@ func loadingText(backup string, source uint32, last, due uint64) string {
 // loadingLines is the same of a Machine.
 func loadingLines(m *Machine) (lines []string) {
 	if row := m.sessions.loading; row != nil {
-		lines = append(lines, loadingText(strings.TrimPrefix(row.client, loadingPrefix), row.expiry, row.queue.NextSeq-1, dropped(row)))
+		lines = append(lines, loadingText(strings.TrimPrefix(row.client, loadingPrefix), row.expiry, row.queue.NextSeq()-1, dropped(row)))
 	}
 	return append(lines, "loaded "+m.Loading().Loaded)
 }

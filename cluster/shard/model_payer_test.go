@@ -193,7 +193,12 @@ func checkPayers(t *rapid.T, m *Machine) {
 		for seq, r := s.queue.Next(0, false); r != nil; seq, r = s.queue.Next(seq+1, false) {
 			heavy += r.Heavy()
 		}
-		want.CountQueued(p, s.queue.Len()+s.tail().inQuota(), heavy)
+		counted := s.queue.Len() - s.queue.TailLen()
+		if row := new(shoalpb.SessionRow); m.limits.QueuedCountsTails {
+			s.queue.Record(row, func(*body.Body) {}, false)
+			counted += max(s.queue.TailLen()-int(row.Tail.GetOwed()), 0)
+		}
+		want.CountQueued(p, counted, heavy)
 		if s.extra != nil {
 			want.CountExchanges(p, len(s.extra.exchanges))
 			for _, r := range s.extra.replays {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/shard/body"
+	"github.com/shoalmq/shoal/cluster/shard/internal/backlog"
 	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -255,7 +256,7 @@ func (m *model) command(b *shoalpb.Batch, c *shoalpb.Command, conn uint64) *shoa
 			s.endReplay(f)
 			m.route(f)
 			if isShared(f) {
-				m.passUnsent(s, f, maxLimit, true)
+				m.passUnsent(s, f, backlog.MaxLimit, true)
 			}
 		}
 		return &shoalpb.Answer{Unsubscribe: a}

@@ -42,7 +42,7 @@ func newPlace(t *rapid.T, config Config, w *world, slots []byte) *place {
 			return nil
 		}
 		now := p.m.Loading()
-		return &modelLoading{backup: now.Backup, source: now.Source, due: dropped(row), row: &modelSession{seq: row.queue.NextSeq - 1}}
+		return &modelLoading{backup: now.Backup, source: now.Source, due: dropped(row), row: &modelSession{seq: row.queue.NextSeq() - 1}}
 	}
 	return p
 }
@@ -224,7 +224,7 @@ func (p *place) end() {
 		left := []int{
 			st.Sessions, st.Durable, st.Attached, st.Subscriptions, st.Shared, st.Filters, int(st.HeldBytes), st.Queued, st.Bodies, st.BodyBytes, st.MemoryBytes,
 			st.Retained, st.Replays, int(st.RetainedBytes), st.OutboxEntries, st.OutboxBytes, st.Due, st.Statuses,
-			int(m.retained.longTopics), m.sessions.nameBytes, m.storedWillBytes, len(m.longFilterBytes), len(m.patterns), len(m.withFormer), len(m.shareBacklogs), len(m.replayReady), m.deadlines.Len(), m.retained.expiring.Len(), m.pool.Used(),
+			int(m.retained.longTopics), m.sessions.nameBytes, m.storedWillBytes, len(m.longFilterBytes), len(m.patterns), len(m.withFormer), len(m.hints.shareBacklogs), len(m.hints.replayReady), m.deadlines.Len(), m.retained.expiring.Len(), m.pool.Used(),
 			len(m.retained.bySlot), len(m.filters.shares), m.retained.topics.Bytes(), m.filters.plain.Bytes(),
 		}
 		if slices.ContainsFunc(left, func(n int) bool { return n != 0 }) {

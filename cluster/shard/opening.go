@@ -45,14 +45,14 @@ func (m *machine) openSession(c *shoalpb.Open, conn openingConn) *shoalpb.Answer
 	if s == nil {
 		s = m.createSession(c.Client, c.Payer)
 	}
-	m.file.Touch(s)
+	m.touch(s)
 	m.supersedeBid(s)
-	present := s.resumedBy(c, m.clock)
+	present := s.resumedBy(c, m.now.Clock)
 	m.takeOver(s, c, m.processes.findOrAdd(conn.node, conn.boot), conn.number, present)
 	return &shoalpb.Answer{Open: &shoalpb.OpenAnswer{
 		Present: present,
 		Conn:    conn.number,
-		SentHi:  s.queue.OpenSentHi,
+		SentHi:  s.queue.OpenSentHi(),
 		Former:  s.formerOwners(),
 		Durable: s.durable,
 
@@ -108,9 +108,9 @@ func (m *machine) askFirst(s *session, c *shoalpb.Open, conn openingConn) *shoal
 // placeBid records c until it is confirmed, withdrawn or fenced. If it replaces another bid,
 // that one's connection becomes a former owner.
 func (m *machine) placeBid(s *session, c *shoalpb.Open, conn openingConn) *shoalpb.Answer {
-	m.file.Touch(s)
+	m.touch(s)
 	m.supersedeBid(s)
-	b := &bid{process: m.processes.findOrAdd(conn.node, conn.boot), conn: conn.number, open: c, present: s.resumedBy(c, m.clock)}
+	b := &bid{process: m.processes.findOrAdd(conn.node, conn.boot), conn: conn.number, open: c, present: s.resumedBy(c, m.now.Clock)}
 	b.place = b.process.addConn(s)
 	s.ensureExtra().bid = b
 	m.scheduleDeadline(s)
@@ -120,7 +120,7 @@ func (m *machine) placeBid(s *session, c *shoalpb.Open, conn openingConn) *shoal
 		WillDue: s.hasWill() && !(b.present && s.willDelay() > 0), RestoredSeq: s.restoredSeqFor(b.present),
 	}
 	if b.present {
-		a.SentHi = s.queue.SentHi
+		a.SentHi = s.queue.SentHi()
 	}
 	return &shoalpb.Answer{Open: a}
 }
@@ -131,7 +131,7 @@ func (m *machine) applyConfirm(c *shoalpb.Confirm) *shoalpb.Answer {
 	if s == nil || s.pendingBid() == nil || s.pendingBid().conn != c.Conn {
 		return notOwner()
 	}
-	m.file.Touch(s)
+	m.touch(s)
 	m.acceptBid(s)
 	return nil
 }
@@ -153,7 +153,7 @@ func (m *machine) applyClose(c *shoalpb.Close) *shoalpb.Answer {
 		}
 		return notOwner()
 	}
-	m.file.Touch(s)
+	m.touch(s)
 	if c.ExpiryS != nil && s.durable {
 		s.expiry = *c.ExpiryS
 	}
@@ -181,14 +181,14 @@ func (m *machine) undoOpen(c *shoalpb.Close) *shoalpb.Answer {
 		return notOwner()
 	}
 	if b := s.pendingBid(); b != nil && b.conn == c.Conn {
-		m.file.Touch(s)
+		m.touch(s)
 		m.withdrawBid(s)
 		return nil
 	}
 	if m.sessions.owned(c.Client, c.Conn) == nil {
 		return m.applyDrained(&shoalpb.Drained{Client: c.Client, Conn: c.Conn})
 	}
-	m.file.Touch(s)
+	m.touch(s)
 	m.setWill(s, nil)
 	s.expiry = 0
 	m.detach(s)
@@ -204,9 +204,7 @@ func (m *machine) withdrawBid(s *session) {
 	b.process.removeConn(b.place)
 	m.notifyOwnersChanged(s)
 	if s.owner != nil {
-		if m.advanceWindow(s, 0) {
-			m.notifyReady(s)
-		}
+		m.queues.Advance(m.handle(s), 0)
 		return
 	}
 	if m.endIfUnused(s); m.sessions.byClient[s.client] == s {

@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"github.com/shoalmq/shoal/cluster/internal/loss"
 	"github.com/shoalmq/shoal/cluster/shard/outbox"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -36,8 +37,7 @@ func (m *machine) applyOutboxAnswered(c *shoalpb.OutboxAnswered) {
 	var codes map[uint64]shoalpb.Code // nearly always stays nil
 	for _, a := range c.Refused {
 		if a.N >= first && a.N < end {
-			m.counters.OutboxRefused++
-			m.noteRecentLoss("", "refused_by_target", 1)
+			m.loseOne("", loss.Refused)
 			if codes == nil {
 				codes = make(map[uint64]shoalpb.Code)
 			}

@@ -17,7 +17,7 @@ func TestManyMatchesOfOneSession(t *testing.T) {
 	const levels, messages = 12, 100
 	f := newFixture(t, New(testConfig()))
 	conn := f.open("s")
-	f.m.sessions.byClient["s"].setLimits(&sessionLimits{bytes: 1 << 20})
+	f.setLimits("s", &shoalpb.QueueLimits{Bytes: 1 << 20})
 	c := &shoalpb.Subscribe{Client: "s", Conn: conn}
 	for n := range 1 << levels {
 		parts := slices.Repeat([]string{"a"}, levels)

@@ -76,7 +76,7 @@ func TestPassedByLongNames(t *testing.T) {
 	if held == 0 || held > most+most/10 { // the newest one may exceed it
 		t.Errorf("%d entries hold %d bytes, and may hold %d", q.Len(), held, most)
 	}
-	if err := q.Check(f.m.pool); err != nil {
+	if err := f.m.queues.Check(f.m.handle(f.m.sessions.byClient["away"])); err != nil {
 		t.Error(err)
 	}
 	rows := memRows{}

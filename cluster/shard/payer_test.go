@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/shoalmq/shoal/cluster/shard/body"
+	"github.com/shoalmq/shoal/cluster/shard/internal/backlog"
 	"github.com/shoalmq/shoal/cluster/shard/queue"
 	"github.com/shoalmq/shoal/cluster/shard/statefile"
 	"github.com/shoalmq/shoal/cluster/stream"
@@ -241,7 +242,7 @@ func TestQueuesAreSharedOut(t *testing.T) {
 		}
 		if q := &f.m.sessions.byClient[client].queue; q.Len() > 0 {
 			_, first := q.Next(0, false)
-			last := q.Find(q.NextSeq - 1)
+			last := q.Find(q.NextSeq() - 1)
 			if got := string(last.Body.Message.Payload); got != "1999" || string(first.Body.Message.Payload) != fmt.Sprint(2000-q.Len()) {
 				t.Errorf("%s: from %s to %s", client, first.Body.Message.Payload, got)
 			}
@@ -378,10 +379,10 @@ func TestShareGoesWhereRoomIs(t *testing.T) {
 	for i := range 4000 {
 		f.append("full", i)
 	}
-	for i := range maxGuaranteedRoom {
+	for i := range backlog.MaxGuaranteedRoom {
 		f.append("member of full", i)
 	}
-	for i := range maxGuaranteedRoom + 1 {
+	for i := range backlog.MaxGuaranteedRoom + 1 {
 		f.append("member", i)
 	}
 	before := f.m.sessions.byClient["member of full"].queue.Len()
@@ -390,7 +391,7 @@ func TestShareGoesWhereRoomIs(t *testing.T) {
 			Message: &shoalpb.Message{Topic: "jobs", Qos: 1}, Picks: []*shoalpb.Pick{{Share: "$share/g/jobs"}},
 		}})
 	}
-	if of, other := f.m.sessions.byClient["member of full"].queue.Len()-before, f.m.sessions.byClient["member"].queue.Len()-maxGuaranteedRoom-1; of != 0 || other != 20 {
+	if of, other := f.m.sessions.byClient["member of full"].queue.Len()-before, f.m.sessions.byClient["member"].queue.Len()-backlog.MaxGuaranteedRoom-1; of != 0 || other != 20 {
 		t.Errorf("%d messages went to the member whose user has no room, %d to the other", of, other)
 	}
 }

@@ -83,7 +83,7 @@ func (m *machine) applyReceived(s *session, c *shoalpb.Received) *shoalpb.Answer
 			m.endExchange(r)
 			m.counters.ReceivedReplaced++
 		case r.hash == c.Hash: // a repeat, whatever its DUP flag is
-			m.file.Touch(s)
+			m.touch(s)
 			r.conn = c.Conn
 			return r.answer()
 		case r.conn == c.Conn || c.Dup && r.conn != 0 && !m.rules.ReusedIdentifiers:
@@ -99,7 +99,7 @@ func (m *machine) applyReceived(s *session, c *shoalpb.Received) *shoalpb.Answer
 	if c.NoSpace && m.rules.RefusesWithoutSpace || !m.makeExchangeRoom(s) {
 		return refuse(shoalpb.Code_CODE_QUOTA)
 	}
-	m.file.Touch(s)
+	m.touch(s)
 	r := newExchange(s, c.Conn, c.Id, c.Hash)
 	s.ensureExtra().exchanges = append(s.ensureExtra().exchanges, r)
 	m.quotas.CountExchanges(m.payerOf(s), 1)
@@ -165,7 +165,7 @@ func (m *machine) applyReleased(s *session, c *shoalpb.Released) *shoalpb.Answer
 		}
 		return nil
 	}
-	m.file.Touch(s)
+	m.touch(s)
 	r.released = true
 	r.conn = c.Conn
 	if len(r.waiter.Pending) == 0 {
@@ -177,7 +177,7 @@ func (m *machine) applyReleased(s *session, c *shoalpb.Released) *shoalpb.Answer
 
 // endExchange removes an exchange from its session. Its outbox entries are still sent.
 func (m *machine) endExchange(r *exchange) {
-	m.file.Touch(r.session)
+	m.touch(r.session)
 	x := r.session.extra
 	m.quotas.CountExchanges(m.payerOf(r.session), -1)
 	x.exchanges = slices.DeleteFunc(x.exchanges, func(o *exchange) bool { return o == r })
@@ -225,7 +225,7 @@ func (m *machine) withPendingExchanges(others []*shoalpb.Owner, s *session) []*s
 func (m *machine) exchangeAnswered(r *exchange, p outbox.Pending, code shoalpb.Code) {
 	s := r.session
 	if s != nil {
-		m.file.Touch(s)
+		m.touch(s)
 	}
 	r.waiter.Left(p)
 	if s == nil {

@@ -23,7 +23,7 @@ func (m *machine) Entries(client string, conn, after uint64, limit int, now uint
 	}
 	for seq := after; limit > 0; limit-- {
 		var e *queue.Ref
-		if seq, e = s.queue.Next(seq+1, false); e == nil || seq > s.queue.SentHi || !yield(delivery(seq, e, now), e.Body.Stored()) {
+		if seq, e = s.queue.Next(seq+1, false); e == nil || seq > s.queue.SentHi() || !yield(delivery(seq, e, now), e.Body.Stored()) {
 			break
 		}
 	}
@@ -67,8 +67,8 @@ func (m *machine) QueueEnd(client string) (last uint64, crowded bool) {
 	if s == nil {
 		return 0, false
 	}
-	makesRoom := s.dropsOldest() && s.unsent()+s.tail().len() >= longBacklog
-	return s.queue.NextSeq - 1, !makesRoom && !m.queueFits(s, s.queued(), s.queuedBytes())
+	makesRoom := s.queue.DropsOldest() && s.queue.Len()-s.queue.Sent() >= longBacklog
+	return s.queue.NextSeq() - 1, !makesRoom && !m.queues.Fits(m.handle(s), s.queue.Len(), s.queue.Bytes())
 }
 
 // ReceivedPending returns whether the QoS 2 exchange of a Packet Identifier is released and
@@ -137,10 +137,8 @@ func (m *machine) OldestQueued(after string, now uint64) (age uint64, place stri
 		}
 		left--
 		place = s.client
-		if e := s.queue.Find(s.queue.First()); e != nil && e.Flag&queue.Retain == 0 {
-			age = max(age, e.Body.Age(now))
-		} else if e == nil && s.tail().len() > 0 {
-			age = max(age, now-min(now, s.tail().spool.Front().MinAt))
+		if e := s.queue.Find(s.queue.First()); e == nil || e.Flag&queue.Retain == 0 {
+			age = max(age, s.queue.OldestMs(now))
 		}
 		return true
 	})
@@ -153,7 +151,7 @@ func (m *machine) matchesRequest(q *shoalpb.SessionsRequest, s *session) bool {
 	return s.exists() && (attached || !q.Connected) && (!attached || !q.Away) &&
 		(q.Node == "" || attached && s.owner.node == q.Node) &&
 		(q.Payer == 0 || m.payerOf(s).User == q.Payer) &&
-		uint64(s.queued()) >= q.MinQueued
+		uint64(s.queue.Len()) >= q.MinQueued
 }
 
 // subscriptionsWith returns the subscriptions of both sorts whose filters begin with prefix, ascending by filter.
@@ -176,8 +174,8 @@ func (m *machine) Session(q *shoalpb.SessionsRequest, now uint64) *shoalpb.Sessi
 		return nil
 	}
 	i := s.info(now)
-	limits, _ := m.shownLimits(s)
-	i.Limits = limits.row()
+	limits, _ := m.queues.ShownLimits(m.handle(s))
+	i.Limits = limits.Row()
 	if q.Subscriptions {
 		i.List = s.subscriptionsWith(q.Filter)
 	}
@@ -244,13 +242,13 @@ func (m *machine) QueueLevels(after string, yield func(QueueLevel)) (place strin
 		}
 		left--
 		place = s.client
-		if n := s.queued(); s.durable && n > 0 && (s.unsent() > 0 || m.ownLimitReached(s, s.queuedBytes()/n) != LimitTotal || s.tail() != nil) {
-			l, spills := m.shownLimits(s)
-			level := QueueLevel{Client: s.client, Messages: n, MaxMessages: l.messages, Bytes: s.queuedBytes(), MaxBytes: l.bytes, Spills: spills}
-			if t := s.tail(); t != nil {
-				level.TailMessages, level.TailBytes = t.len(), int(t.spool.Bytes())
-			}
-			yield(level)
+		if h := m.handle(s); s.durable && m.queues.IsBackedUp(h) {
+			l, spills := m.queues.ShownLimits(h)
+			_, tailBytes := h.TailUsage()
+			yield(QueueLevel{
+				Client: s.client, Messages: h.Len(), MaxMessages: l.Messages, Bytes: h.Bytes(), MaxBytes: l.Bytes,
+				TailMessages: h.TailLen(), TailBytes: int(tailBytes), Spills: spills,
+			})
 		}
 		return true
 	})

@@ -92,7 +92,7 @@ func TestRandom(t *testing.T) {
 			data, _ := e.MarshalVT()
 			l := logged{w.index, data}
 			r.log = append(r.log, l)
-			before := plain.sendable()
+			before, hinted := plain.sendable(), noteHints(m)
 			results, err := m.Apply(w.index, e, eff)
 			if err != nil {
 				t.Fatal(err)
@@ -101,6 +101,7 @@ func TestRandom(t *testing.T) {
 			compareResults(t, "replica", results, answers(r.apply(l)))
 			w.learn(e, results)
 			sameLines(t, w.index, "machine", stateLines(t, m, nil), plain.lines())
+			checkHints(t, m, hinted, eff)
 			checkEffects(t, before, plain.sendable(), eff)
 			checkCounts(t, m)
 			checkConns(t, m)
@@ -223,8 +224,8 @@ func checkCounts(t *rapid.T, m *Machine) {
 				long[s] += uint64(n)
 			}
 		}
-		s.queue.Record(func(b *body.Body) { bodies[b]++ }, true)
-		if err := s.queue.Check(m.pool); err != nil {
+		s.queue.Record(&shoalpb.SessionRow{}, func(b *body.Body) { bodies[b]++ }, true)
+		if err := m.queues.Check(m.handle(s)); err != nil {
 			t.Fatalf("queue of %s: %v", s.client, err)
 		}
 	}
@@ -306,7 +307,7 @@ func checkConns(t *rapid.T, m *Machine) {
 func checkRoomy(t *rapid.T, m *Machine) {
 	replaying := 0
 	for _, s := range m.sessions.byClient {
-		_, roomy := m.replayReady[s]
+		_, roomy := m.hints.replayReady[s]
 		want := false
 		if s.hasReplays() {
 			replaying++
@@ -317,8 +318,8 @@ func checkRoomy(t *rapid.T, m *Machine) {
 			t.Fatalf("a page has room in the queue of %s: %v, noted %v", s.client, want, roomy)
 		}
 	}
-	if got := m.Stats().Replays; got != replaying || len(m.replayReady) > replaying {
-		t.Fatalf("%d sessions with replays, counted %d, %d with room", replaying, got, len(m.replayReady))
+	if got := m.Stats().Replays; got != replaying || len(m.hints.replayReady) > replaying {
+		t.Fatalf("%d sessions with replays, counted %d, %d with room", replaying, got, len(m.hints.replayReady))
 	}
 }
 

@@ -32,28 +32,25 @@ type recentLosses struct {
 }
 
 // noteRecentLoss remembers that a client has lost messages now.
-func (m *machine) noteRecentLoss(client, cause string, messages int) {
-	if messages == 0 {
-		return
-	}
+func (m *machine) noteRecentLoss(client, cause string, messages uint64) {
 	r := m.recentLosses[cause]
 	if r == nil {
 		r = &recentLosses{byClient: map[string]*RecentLoss{}}
 		m.recentLosses[cause] = r
 	}
-	if m.clock >= r.prunedMs+1000 {
-		r.prunedMs = m.clock
-		maps.DeleteFunc(r.byClient, func(_ string, x *RecentLoss) bool { return !x.isRecent(m.clock) })
+	if m.now.Clock >= r.prunedMs+1000 {
+		r.prunedMs = m.now.Clock
+		maps.DeleteFunc(r.byClient, func(_ string, x *RecentLoss) bool { return !x.isRecent(m.now.Clock) })
 	}
 	x := r.byClient[client]
 	if x == nil && len(r.byClient) >= maxNamedLosses {
 		client, x = "", r.byClient[""]
 	}
 	if x == nil {
-		x = &RecentLoss{Client: client, Cause: cause, FirstMs: m.clock}
+		x = &RecentLoss{Client: client, Cause: cause, FirstMs: m.now.Clock}
 		r.byClient[client] = x
 	}
-	x.Messages, x.LastMs = x.Messages+uint64(messages), m.clock
+	x.Messages, x.LastMs = x.Messages+messages, m.now.Clock
 }
 
 func (x *RecentLoss) isRecent(now uint64) bool { return now < x.LastMs+recentLossMs }

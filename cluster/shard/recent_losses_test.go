@@ -16,9 +16,9 @@ func TestRecentLossesAreBounded(t *testing.T) {
 	if len(list) != maxNamedLosses+1 || list[0].Client != "" || list[0].Messages != 2*(100_000-maxNamedLosses) {
 		t.Errorf("%+v", list)
 	}
-	m.clock = recentLossMs
+	m.now.Clock = recentLossMs
 	m.noteRecentLoss("late", "expired", 1)
-	if list := m.RecentLosses(m.clock); !slices.Equal(list, []RecentLoss{{"late", "expired", 1, m.clock, m.clock}}) {
+	if list := m.RecentLosses(m.now.Clock); !slices.Equal(list, []RecentLoss{{"late", "expired", 1, m.now.Clock, m.now.Clock}}) {
 		t.Errorf("%+v", list)
 	}
 }

@@ -39,7 +39,7 @@ func recount(t *rapid.T, m *Machine) {
 	if m.due.Len() != due || m.bodies.Pinned() != len(pinned) {
 		t.Fatalf("due %d %d, pinned %d %d", m.due.Len(), due, m.bodies.Pinned(), len(pinned))
 	}
-	for s := range m.shareBacklogs {
+	for s := range m.hints.shareBacklogs {
 		if m.sessions.byClient[s.client] != s {
 			t.Fatalf("%s is stranded and gone", s.client)
 		}

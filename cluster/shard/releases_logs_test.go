@@ -12,6 +12,7 @@ import (
 	mqtt "github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/internal/compat"
 	"github.com/shoalmq/shoal/cluster/internal/recordtest"
+	"github.com/shoalmq/shoal/cluster/shard/internal/backlog"
 	"github.com/shoalmq/shoal/cluster/shard/statefile"
 	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -208,7 +209,7 @@ func (x *seededWorld) sendable(c scriptConn) (seqs []uint64) {
 
 func (x *seededWorld) limits() *shoalpb.QueueLimits {
 	return &shoalpb.QueueLimits{
-		Messages: oneOf[uint64](x, 0, 0, 0, 4, 30, maxLimit, NoLimit), Bytes: oneOf[uint64](x, 0, 0, 0, 200, maxLimit),
+		Messages: oneOf[uint64](x, 0, 0, 0, 4, 30, backlog.MaxLimit, NoLimit), Bytes: oneOf[uint64](x, 0, 0, 0, 200, backlog.MaxLimit),
 		Policy: oneOf[shoalpb.QueuePolicy](x, 0, 0, 1, 2, 3), Reserved: oneOf[uint64](x, 0, 0, 0, 20),
 	}
 }

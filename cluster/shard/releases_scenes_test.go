@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/shoalmq/shoal/cluster/internal/recordtest"
+	"github.com/shoalmq/shoal/cluster/shard/internal/backlog"
 	"github.com/shoalmq/shoal/cluster/shard/queue"
 	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -218,7 +219,7 @@ var scenes = []scene{
 	{"members leave with tails", func(x stage) {
 		x.spill(Limits{}, 1<<30)
 		var shares []string
-		for i := range maxShareMarks + 2 {
+		for i := range backlog.MaxShareMarks + 2 {
 			shares = append(shares, fmt.Sprintf("$share/%d/t", i))
 		}
 		x.close("away", x.join(&shoalpb.Open{Client: "away"}, sceneShare), nil)
@@ -276,7 +277,7 @@ var scenes = []scene{
 	}},
 	{"a large message for many queues", func(x stage) {
 		x.spill(Limits{OpenBytes: 1000}, 1<<30)
-		for i := range minSpilledCopies + 4 {
+		for i := range backlog.MinSpilledCopies + 4 {
 			client := fmt.Sprint("c", i)
 			x.close(client, x.join(&shoalpb.Open{Client: client, Payer: uint64(i), Limits: &shoalpb.QueueLimits{Reserved: uint64(i / 11)}}, "t"), nil)
 		}
@@ -387,7 +388,7 @@ var scenes = []scene{
 	}},
 	{"a connector without limits", func(x stage) {
 		x.spill(Limits{}, 1<<30)
-		x.connect(&shoalpb.QueueLimits{Messages: maxLimit, Bytes: maxLimit})
+		x.connect(&shoalpb.QueueLimits{Messages: backlog.MaxLimit, Bytes: backlog.MaxLimit})
 	}},
 	{"a connector sets much aside", func(x stage) {
 		conn := x.connect(&shoalpb.QueueLimits{Messages: 2})

@@ -7,6 +7,7 @@ import (
 	"unique"
 
 	"github.com/shoalmq/shoal/cluster/shard/body"
+	"github.com/shoalmq/shoal/cluster/shard/internal/backlog"
 	"github.com/shoalmq/shoal/cluster/shard/live"
 	"github.com/shoalmq/shoal/cluster/shard/queue"
 	"github.com/shoalmq/shoal/cluster/shard/statefile"
@@ -85,12 +86,11 @@ func (m *machine) beginReplay(s *session, sub *subscription, retainHandling uint
 	m.replaying += boolToInt(len(x.replays) == 0)
 	sub.options |= optReplays
 	x.replays = append(x.replays, m.newReplay(s, sub, group))
-	m.updateReplayReady(s)
 }
 
 func (m *machine) newReplay(s *session, sub *subscription, group uint32) *replay {
 	m.nextReplay++
-	return &replay{id: m.nextReplay, sub: sub, group: group, fillLimit: firstReplayFill, nextSeq: s.endSeq(), dropped: s.extra.dropped}
+	return &replay{id: m.nextReplay, sub: sub, group: group, fillLimit: firstReplayFill, nextSeq: s.queue.EndSeq(), dropped: s.extra.dropped}
 }
 
 // endReplay ends the replay of a subscription, if there is one. The caller has touched s.
@@ -118,9 +118,7 @@ func (m *machine) endReplays(s *session, gone func(*subscription) bool) {
 		s.extra.replays = nil
 		m.replaying--
 		m.notifyReplayed(s)
-		delete(m.replayReady, s)
 	}
-	m.updateReplayReady(s)
 }
 
 // applyPage adds a page of a replay to the session's queue. It ignores a page that does not begin at
@@ -133,24 +131,25 @@ func (m *machine) applyPage(c *shoalpb.Page) {
 		return
 	}
 	r := s.findReplay(c.Replay)
-	if r != nil && c.Group == OwedTopics && m.rules.OwedTopics {
+	if r == nil {
+		return
+	}
+	m.touch(s) // even a page that is refused changes the hints
+	if c.Group == OwedTopics && m.rules.OwedTopics {
 		m.addOwedPage(s, r, c)
 		return
 	}
-	if r != nil && r.group < OwedTopics && c.Group == AllRegisters && len(c.Messages) == 0 {
-		m.file.Touch(s)
+	if r.group < OwedTopics && c.Group == AllRegisters && len(c.Messages) == 0 {
 		r.group, r.after = AllRegisters, ""
-		m.updateReplayReady(s)
 		return
 	}
-	if r == nil || r.group != c.Group || r.after != c.After {
+	if r.group != c.Group || r.after != c.After {
 		return
 	}
 	taken, passed := m.selectFromPage(s, r, c)
 	owed, ok := m.missingTopics(s, r, c, passed)
 	if !ok {
 		r.owedFirst = r.live.OwesAny()
-		m.updateReplayReady(s)
 		return
 	}
 	if !m.enqueuePage(s, r, taken, c.Force) {
@@ -179,18 +178,14 @@ func (m *machine) applyPage(c *shoalpb.Page) {
 	if r.group == 0 {
 		m.finishPass(s, r)
 	}
-	m.updateReplayReady(s)
 }
 
-// enqueuePage adds the chosen messages of a page to the queue, and touches s. It returns false if they do not fit.
+// enqueuePage adds the chosen messages of a page to the queue. It returns false if they do not fit.
 func (m *machine) enqueuePage(s *session, r *replay, taken []pageMessage, force bool) bool {
 	if force = force && m.rules.ForcedPages; !force && !m.pageFits(s, r, taken) {
-		m.updateReplayReady(s)
 		return false
 	}
-	m.file.Touch(s)
 	for _, x := range taken {
-		var b *body.Body
 		flag := queue.Flag(min(uint8(x.message.Qos), r.sub.options.qos()))
 		if s.connector() != nil { // as in forConnectors
 			flag = max(flag, 1)
@@ -202,11 +197,12 @@ func (m *machine) enqueuePage(s *session, r *replay, taken []pageMessage, force 
 			flag |= queue.Value
 		}
 		// pageFits has only estimated the room on disk, and no message of the page may be refused.
-		if (force || m.tailFor(s, nil) != nil) && body.ContentBytes(x.message) <= m.limitsOf(s).bytes {
-			m.pushEntry(s, &b, x.message, r.sub.from, flag)
+		h, e := m.handle(s), backlog.Entry{Message: x.message, From: r.sub.from, Flag: flag}
+		if (force || m.queues.Spill(h)) && body.ContentBytes(x.message) <= m.queues.Limits(h).Bytes {
+			m.forceEntry(s, e)
 			r.relyOnNewest(s)
 		} else {
-			m.enqueue(s, &b, x.message, r.sub.from, flag)
+			m.enqueue(s, new(*body.Body), e)
 		}
 	}
 	if len(taken) > 0 || force {
@@ -273,8 +269,8 @@ func (m *machine) pageFits(s *session, r *replay, taken []pageMessage) bool {
 		size += body.ContentBytes(x.message)
 	}
 	r.neededBytes = 0
-	alone := s.queued() == 0 && len(taken) == 1
-	if m.queueFits(s, len(taken), size) || alone && m.mayQueue(s) {
+	alone := s.queue.Len() == 0 && len(taken) == 1
+	if m.queues.Fits(m.handle(s), len(taken), size) || alone && m.queues.Room(m.handle(s)) > 0 {
 		return true
 	}
 	r.neededBytes = body.ContentBytes(taken[0].message)
@@ -312,7 +308,7 @@ func (m *machine) Replays(yield func(Replay) bool) {
 	if m.isPaused() || m.sessions.loading != nil {
 		return
 	}
-	for s := range m.replayReady {
+	for s := range m.hints.replayReady {
 		if !yield(m.replayState(s, s.extra.replays[0])) {
 			return
 		}
@@ -322,7 +318,7 @@ func (m *machine) Replays(yield func(Replay) bool) {
 // replayState describes a replay of s.
 func (m *machine) replayState(s *session, r *replay) Replay {
 	room, bytes, force := m.replayRoom(s)
-	if free := m.queueRoom(s); force { // as much as any connected client may have
+	if free := m.queues.Room(m.handle(s)); force { // as much as any connected client may have
 		room = min(room, max(free, queue.MinSendable))
 	} else {
 		room = min(room, free)
@@ -345,7 +341,7 @@ func (m *machine) restoreReplays(s *session, rows []*shoalpb.ReplayRow) error {
 		if !ok || row.Group == 0 {
 			return fmt.Errorf("replay %d of filter %q has no subscription or no position: %w", row.Id, row.Subscription.GetFilter(), statefile.ErrCorrupt)
 		}
-		x := &replay{id: row.Id, sub: s.subs[i], group: row.Group, fillLimit: firstReplayFill, nextSeq: s.endSeq(), dropped: s.ensureExtra().dropped}
+		x := &replay{id: row.Id, sub: s.subs[i], group: row.Group, fillLimit: firstReplayFill, nextSeq: s.queue.EndSeq(), dropped: s.ensureExtra().dropped}
 		x.setAfter(row.After)
 		x.tailFrom, x.tailTo = row.TailFrom, row.TailTo
 		x.sub.options |= optReplays
@@ -354,7 +350,6 @@ func (m *machine) restoreReplays(s *session, rows []*shoalpb.ReplayRow) error {
 		s.ensureExtra().replays = append(s.ensureExtra().replays, x)
 	}
 	m.replaying += boolToInt(len(rows) > 0)
-	m.updateReplayReady(s)
 	return nil
 }
 
@@ -384,32 +379,8 @@ func (m *machine) NewReplays(client string, most int) (list []Replay) {
 // Replaying reports whether a client's session is getting retained messages now. The result
 // is false while its queue is too full for them, which may last: it depends on the client.
 func (m *machine) Replaying(client string) bool {
-	_, roomy := m.replayReady[m.sessions.byClient[client]]
+	_, roomy := m.hints.replayReady[m.sessions.byClient[client]]
 	return roomy
-}
-
-// updateReplayReady updates the membership of s in replayReady, and notifies the leader if there is
-// room for a page. Call it after any change of the session's queue or replays.
-func (m *machine) updateReplayReady(s *session) {
-	if !s.hasReplays() {
-		return
-	}
-	r := s.extra.replays[0]
-	if room, bytes, _ := m.replayRoom(s); room <= 0 || bytes <= 0 {
-		r.filled = r.filled || s.queued() > r.fillLimit/2
-		if _, was := m.replayReady[s]; was {
-			m.notifyReplayed(s) // the replay now waits for the client
-		}
-		delete(m.replayReady, s)
-		return
-	}
-	if r.filled { // the client has made room
-		r.filled, r.fillLimit = false, min(2*r.fillLimit, maxReplayFill)
-	}
-	m.replayReady[s] = struct{}{}
-	if m.eff != nil {
-		m.eff.ReplayMoved = true
-	}
 }
 
 // notifyReplayed notifies the session's connection that no replay is under way.
@@ -422,17 +393,17 @@ func (m *machine) notifyReplayed(s *session) {
 // replayRoom returns how many messages and bytes a page for s may have, by the limits of its own queue.
 // force is as for busyQueueRoom.
 func (m *machine) replayRoom(s *session) (messages, bytes int, force bool) {
-	r, l, queued, size := s.extra.replays[0], m.limitsOf(s), s.queued(), s.queuedBytes()
+	r, l, queued, size := s.extra.replays[0], m.queues.Limits(m.handle(s)), s.queue.Len(), s.queue.Bytes()
 	if r.awaitsTail() {
 		return 0, 0, false
 	}
-	most := min(r.fillLimit, l.messages)
-	messages, bytes = most-queued, max(l.bytes-size, boolToInt(queued == 0))
-	if m.rules.ProtectedValues && s.dropsOldest() { // leave half of the queue to new messages, which cannot push these out
+	most := min(r.fillLimit, l.Messages)
+	messages, bytes = most-queued, max(l.Bytes-size, boolToInt(queued == 0))
+	if m.rules.ProtectedValues && s.queue.DropsOldest() { // leave half of the queue to new messages, which cannot push these out
 		values, valueBytes := s.queue.UnsentValues()
-		messages, bytes = min(messages, max(l.messages/2, queue.MinSendable)-values), min(bytes, max(l.bytes/2, 1)-valueBytes)
+		messages, bytes = min(messages, max(l.Messages/2, queue.MinSendable)-values), min(bytes, max(l.Bytes/2, 1)-valueBytes)
 	}
-	if queued > most/2 || queued > 0 && l.bytes-size < r.neededBytes || messages <= 0 || bytes <= 0 {
+	if queued > most/2 || queued > 0 && l.Bytes-size < r.neededBytes || messages <= 0 || bytes <= 0 {
 		return m.busyQueueRoom(s, r)
 	}
 	return messages, bytes, false

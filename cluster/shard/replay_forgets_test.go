@@ -18,7 +18,7 @@ import (
 func TestReplayAfterPushedOut(t *testing.T) {
 	f := newValueFixture(t, 1)
 	f.do(&shoalpb.Command{Close: &shoalpb.Close{Client: "s", Conn: f.conn, Drained: true}})
-	f.m.sessions.byClient["s"].setLimits(&sessionLimits{messages: 1, bytes: 1 << 20}) // drop-oldest, the default
+	f.setLimits("s", &shoalpb.QueueLimits{Messages: 1, Bytes: 1 << 20}) // drop-oldest, the default
 	f.live("a", "a1", "p")
 	f.live("b", "b1", "p") // pushes out a1
 	f.conn = f.open("s")
@@ -35,10 +35,10 @@ func TestReplayKnowsBusyTopics(t *testing.T) {
 		t.Skip("takes very many steps")
 	}
 	f := newValueFixture(t, 1)
-	f.m.sessions.byClient["s"].setLimits(&sessionLimits{messages: 1, bytes: 1 << 20})
+	f.setLimits("s", &shoalpb.QueueLimits{Messages: 1, Bytes: 1 << 20})
 	publish := func(name, payload string) {
 		f.live(name, payload, "p")
-		f.do(&shoalpb.Command{Ack: &shoalpb.Ack{Client: "s", Conn: f.conn, Seqs: []uint64{f.m.sessions.byClient["s"].queue.SentHi}}})
+		f.do(&shoalpb.Command{Ack: &shoalpb.Ack{Client: "s", Conn: f.conn, Seqs: []uint64{f.m.sessions.byClient["s"].queue.SentHi()}}})
 	}
 	publish("a", "a1")
 	for n := range 1<<16 - 1 {
@@ -61,7 +61,7 @@ func TestReplayOfManyPublishers(t *testing.T) {
 	}
 	f := newValueFixture(t, 1)
 	f.do(&shoalpb.Command{Close: &shoalpb.Close{Client: "s", Conn: f.conn, Drained: true}})
-	f.m.sessions.byClient["s"].setLimits(&sessionLimits{messages: 1, bytes: 1 << 20})
+	f.setLimits("s", &shoalpb.QueueLimits{Messages: 1, Bytes: 1 << 20})
 	for n := range 100_000 {
 		f.live("a", "x", fmt.Sprintf("mosq-%018d", n))
 	}

@@ -147,8 +147,8 @@ func TestLastValues(outer *testing.T) {
 		}
 		v.flush()
 		v.conn = v.open("s")
-		v.m.sessions.byClient["s"].setLimits(&sessionLimits{
-			messages: rapid.SampledFrom([]int{3, 70, 1000}).Draw(t, "queue"), bytes: 1 << 30, policy: shoalpb.QueuePolicy(rapid.IntRange(0, 1).Draw(t, "policy")),
+		v.setLimits("s", &shoalpb.QueueLimits{
+			Messages: rapid.SampledFrom([]uint64{3, 70, 1000}).Draw(t, "queue"), Bytes: 1 << 30, Policy: shoalpb.QueuePolicy(rapid.IntRange(0, 1).Draw(t, "policy")),
 		})
 		filters := rapid.SampledFrom([][]string{{"#"}, {"#", "b/+"}, {"+/#", "b/1", "b/#", "a"}}).Draw(t, "filters")
 		for _, filter := range filters {
@@ -210,7 +210,7 @@ func TestReplayWhileQueueStaysFull(t *testing.T) {
 				registers[m.Topic] = m
 			}
 			conn, s := f.open("s"), f.m.sessions.byClient["s"]
-			s.setLimits(&sessionLimits{messages: 100, bytes: 1 << 20, policy: shoalpb.QueuePolicy(policy)})
+			f.setLimits("s", &shoalpb.QueueLimits{Messages: 100, Bytes: 1 << 20, Policy: shoalpb.QueuePolicy(policy)})
 			f.do(&shoalpb.Command{Subscribe: &shoalpb.Subscribe{
 				Client: "s", Conn: conn, Subscriptions: []*shoalpb.Subscription{{Filter: "#", Qos: 1}}, Replay: []uint32{AllRegisters},
 			}})
@@ -220,7 +220,7 @@ func TestReplayWhileQueueStaysFull(t *testing.T) {
 				if r, ok := f.m.ReplayOf("s"); ok && r.Messages > 0 {
 					p = readPage(f.m, r, registers, r.Messages)
 				}
-				for i := 0; i < publishes && (!s.blocks() || s.queue.Len() < 100); i++ {
+				for i := 0; i < publishes && (!s.queue.Blocks() || s.queue.Len() < 100); i++ {
 					text++
 					m := value(fmt.Sprintf(hot, text%5), fmt.Sprint(text), "p")
 					registers[m.Topic] = m

@@ -109,7 +109,7 @@ func (m *machine) noteLiveDropped(f *match, message *shoalpb.Message) {
 	}
 	for _, r := range s.extra.replays {
 		if f.isFor(r.sub) && m.replayAwaits(r, message.Topic) {
-			m.file.Touch(s)
+			m.touch(s)
 			before := r.live.Bytes()
 			if m.trimLiveTopics(s, r, message) {
 				r.live.Missed(r.live.Key(message.Topic), message.Publisher, m.applied)
@@ -122,17 +122,17 @@ func (m *machine) noteLiveDropped(f *match, message *shoalpb.Message) {
 	}
 }
 
-// noteDroppedRetained tells the replays of s that an entry was dropped from the queue: they have to
+// noteDroppedRetained tells the replays of s that a retained message was dropped from the queue: they have to
 // bring its message if it is still retained. In format 12 they forget all their live topics for that.
 func (m *machine) noteDroppedRetained(s *session, dropped *queue.Ref) {
-	if !m.rules.TracksLiveTopics || !dropped.Body.Retain || dropped.From.IsShared() {
+	if !m.rules.TracksLiveTopics {
 		return
 	}
 	if m.rules.OwedTopics {
 		m.notePushedOut(s, dropped)
 		return
 	}
-	for _, r := range s.extra.replays {
+	for _, r := range s.replays() {
 		m.quotas.CountNoted(m.payerOf(s), -r.live.Bytes())
 		r.live.Forget(m.applied)
 	}
@@ -145,7 +145,7 @@ func (m *machine) mustQueueQoS0(s *session, name string) bool {
 	if !s.attached() {
 		return false
 	}
-	if s.queue.HasVolatile() || s.tail().mayHaveQoS0() {
+	if s.queue.MayHaveQoS0() {
 		return true
 	}
 	return s.extra != nil && slices.ContainsFunc(s.extra.replays, func(r *replay) bool { return m.replayAwaits(r, name) })

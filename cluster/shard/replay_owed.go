@@ -26,8 +26,8 @@ func (m *machine) valueFlag(s *session) queue.Flag {
 	if !m.rules.ProtectedValues {
 		return 0
 	}
-	l := m.limitsOf(s)
-	if values, bytes := s.queue.UnsentValues(); values > l.messages/2 || bytes > l.bytes/2 {
+	l := m.queues.Limits(m.handle(s))
+	if values, bytes := s.queue.UnsentValues(); values > l.Messages/2 || bytes > l.Bytes/2 {
 		return 0
 	}
 	return queue.Value
@@ -40,27 +40,27 @@ func (m *machine) busyQueueRoom(s *session, r *replay) (messages, bytes int, for
 	if !m.rules.ForcedPages || s.owner == nil || s.queue.First() <= r.nextSeq {
 		return 0, 0, false
 	}
-	l := m.limitsOf(s)
-	messages, bytes = min(max(l.messages/4, 1), maxReplayFill), max(l.bytes/4, 1)
-	if s.extra.dropped != r.dropped || s.blocks() {
+	l := m.queues.Limits(m.handle(s))
+	messages, bytes = min(max(l.Messages/4, 1), maxReplayFill), max(l.Bytes/4, 1)
+	if s.extra.dropped != r.dropped || s.queue.Blocks() {
 		return messages, bytes, true
 	}
-	if l.bytes-s.queuedBytes() < r.neededBytes {
+	if l.Bytes-s.queue.Bytes() < r.neededBytes {
 		return 0, 0, false
 	}
-	return min(messages, l.messages-s.queued()), min(bytes, l.bytes-s.queuedBytes()), false
+	return min(messages, l.Messages-s.queue.Len()), min(bytes, l.Bytes-s.queue.Bytes()), false
 }
 
 // beginTurn records the end of the queue in all replays of s, for busyQueueRoom.
 func (s *session) beginTurn() {
 	for _, r := range s.extra.replays {
-		r.nextSeq, r.dropped = s.endSeq(), s.extra.dropped
+		r.nextSeq, r.dropped = s.queue.EndSeq(), s.extra.dropped
 	}
 }
 
 // notePushedOut tells the replays of s that a retained message was dropped from the queue.
 func (m *machine) notePushedOut(s *session, dropped *queue.Ref) {
-	for _, r := range s.extra.replays {
+	for _, r := range s.replays() {
 		before := r.live.Bytes()
 		r.live.PushedOut(dropped.Body.Seq, dropped.Flag&queue.Value != 0, m.applied)
 		m.quotas.CountNoted(m.payerOf(s), r.live.Bytes()-before)
@@ -106,7 +106,6 @@ func (m *machine) addOwedPage(s *session, r *replay, c *shoalpb.Page) {
 	if r.owedFirst = false; r.group == OwedTopics {
 		m.finishPass(s, r)
 	}
-	m.updateReplayReady(s)
 }
 
 // finishPass ends a replay that has passed all topics. If it still owes some, or relies on records, it moves

@@ -25,7 +25,7 @@ func slowReplay(t *testing.T, format uint32, policy shoalpb.QueuePolicy, most, b
 		registers[fmt.Sprintf("m/%03d", i)] = "old"
 	}
 	conn := f.open("s")
-	f.m.sessions.byClient["s"].setLimits(&sessionLimits{messages: most, bytes: 1 << 20, policy: policy})
+	f.setLimits("s", &shoalpb.QueueLimits{Messages: uint64(most), Bytes: 1 << 20, Policy: policy})
 	f.do(&shoalpb.Command{Subscribe: &shoalpb.Subscribe{
 		Client: "s", Conn: conn, Subscriptions: []*shoalpb.Subscription{{Filter: "#", Qos: 1}}, Replay: []uint32{AllRegisters},
 	}})

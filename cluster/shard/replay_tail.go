@@ -1,9 +1,6 @@
 package shard
 
-import (
-	"github.com/shoalmq/shoal/cluster/internal/spool"
-	"github.com/shoalmq/shoal/cluster/shard/body"
-)
+import "github.com/shoalmq/shoal/cluster/shard/body"
 
 // The pages of a replay queue behind the tail like all messages, so no older value follows them. But a tail loses whole
 // parts unread, and cannot spare the retained messages in them. So a replay remembers the range of records that it relies
@@ -14,25 +11,21 @@ const recordNumbers = 1 << 63
 
 // bodyNumber returns the number of the message that s has just queued. b is its body, unless it became a record.
 func (s *session) bodyNumber(b *body.Body) uint64 {
-	if t := s.tail(); t != nil {
-		return recordNumbers + t.spool.End() - 1
+	if s.queue.HasTail() {
+		return recordNumbers + s.queue.TailEnd() - 1
 	}
 	return b.Seq
 }
 
-// endSeq returns about which number the next new message will get in the head.
-func (s *session) endSeq() uint64 { return s.queue.NextSeq + uint64(s.tail().len()) }
-
 // relyOnNewest must be called when s has queued a message that r will not bring again.
 func (r *replay) relyOnNewest(s *session) {
-	t := s.tail()
-	if t.len() == 0 {
+	if s.queue.TailLen() == 0 {
 		return
 	}
 	if r.tailTo == 0 {
-		r.tailFrom = t.spool.End() - 1
+		r.tailFrom = s.queue.TailEnd() - 1
 	}
-	r.tailTo = t.spool.End()
+	r.tailTo = s.queue.TailEnd()
 }
 
 // awaitsTail reports whether r has queued everything, and lasts only because of its records.
@@ -42,17 +35,15 @@ func (r *replay) awaitsTail() bool {
 
 // renumberLive tells the replays of s that the record at an offset has entered the head, with the body b.
 func (s *session) renumberLive(offset uint64, b *body.Body) {
-	if b.Retain {
-		for _, r := range s.extra.replays {
-			r.live.Renumber(recordNumbers+offset, b.Seq)
-		}
+	for _, r := range s.replays() {
+		r.live.Renumber(recordNumbers+offset, b.Seq)
 	}
 }
 
 // releaseReplays tells the replays of s that its tail has no records below an offset. The caller has touched s.
 func (m *machine) releaseReplays(s *session, offset uint64) {
 	var done map[*subscription]bool
-	for _, r := range s.extra.replays {
+	for _, r := range s.replays() {
 		if r.tailTo == 0 || r.tailTo > offset {
 			continue
 		}
@@ -70,15 +61,15 @@ func (m *machine) releaseReplays(s *session, offset uint64) {
 	}
 }
 
-// noteRecordsLost restarts the replays of s that rely on records which will not reach the head. Expired ones do not
+// noteRecordsLost restarts the replays of s that rely on the records from <= n < to, which will not reach the head. Expired ones do not
 // count: the retained messages have expired with them. The caller has touched s.
-func (m *machine) noteRecordsLost(s *session, gone spool.Part, expired bool) {
-	for i, r := range s.extra.replays {
-		if !expired && r.tailFrom < gone.To && gone.From < r.tailTo {
+func (m *machine) noteRecordsLost(s *session, from, to uint64, expired bool) {
+	for i, r := range s.replays() {
+		if !expired && r.tailFrom < to && from < r.tailTo {
 			m.quotas.CountNoted(m.payerOf(s), -r.live.Bytes())
 			s.extra.replays[i] = m.newReplay(s, r.sub, AllRegisters)
-		} else if r.nextSeq > s.queue.NextSeq {
-			r.nextSeq -= min(gone.To-gone.From, r.nextSeq-s.queue.NextSeq)
+		} else if r.nextSeq > s.queue.NextSeq() {
+			r.nextSeq -= min(to-from, r.nextSeq-s.queue.NextSeq())
 		}
 	}
 }

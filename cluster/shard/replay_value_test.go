@@ -197,7 +197,7 @@ func TestReplayQoS0(t *testing.T) {
 // TestReplayQoS0Full: what joins the queue pushes nothing out of it.
 func TestReplayQoS0Full(t *testing.T) {
 	f := newValueFixture(t, 0)
-	f.m.sessions.byClient["s"].setLimits(&sessionLimits{messages: 1})
+	f.setLimits("s", &shoalpb.QueueLimits{Messages: 1})
 	f.live("a", "a1", "p")
 	f.live("b", "b1", "p")
 	f.expect("a1*")
@@ -251,7 +251,7 @@ func TestReplayKeepsQoS(t *testing.T) {
 // must bring it, even if the client has got an older message of the same publisher: otherwise it keeps that for ever.
 func TestReplayAfterFullQueue(t *testing.T) {
 	f := newValueFixture(t, 1)
-	f.m.sessions.byClient["s"].setLimits(&sessionLimits{messages: 1, bytes: 1 << 20, policy: shoalpb.QueuePolicy_QUEUE_POLICY_DROP_NEW})
+	f.setLimits("s", &shoalpb.QueueLimits{Messages: 1, Bytes: 1 << 20, Policy: shoalpb.QueuePolicy_QUEUE_POLICY_DROP_NEW})
 	f.live("a", "a1", "p")
 	f.live("a", "a2", "p") // does not fit
 	f.expect("a1*")

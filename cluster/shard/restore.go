@@ -42,19 +42,17 @@ func (r *restorer) metaRow(_, v []byte) error {
 		return fmt.Errorf("the file contains the state of shard %d", row.Group)
 	}
 	m.setFormat(row.Format)
-	m.applied, m.clock = row.Applied, row.ClockMs
+	m.applied, m.now.Clock = row.Applied, row.ClockMs
 	m.anchorWallMs, m.anchorClockMs, m.anchorReadings = row.WallMs, row.WallClockMs, row.Readings
 	m.nextReplay = row.NextReplay
 	m.due.Restore(row.NextDue)
 	m.presence.Restore(row.FirstStatus, row.Statuses)
 	m.loadedBackup = row.Loaded
-	m.slots, m.pausedFor, m.arrivedPages, m.transfersDone = row.Slots, row.Paused, row.Arrived, row.Moves
-	m.budget, m.debt = row.Budget, row.Debt
+	m.slots, m.now.PausedFor, m.arrivedPages, m.transfersDone = row.Slots, row.Paused, row.Arrived, row.Moves
+	m.queues.RestoreBudgets(row)
 	m.lossHistory = row.Losses
 	m.spools.SetLastID(row.LastSpool)
-	m.tails.budget, m.tails.debt = row.DiskBudget, row.DiskDebt
 	m.histories.budget = row.HistoryBudget
-	m.updateTailSizes()
 	r.bodies.SetLastSeq(row.BodySeq)
 	if row.Limits != nil {
 		m.applyLimits(row.Limits)
@@ -122,7 +120,7 @@ func (r *restorer) restore(scan func(bucket string, fn func(k, v []byte) error) 
 	}
 	r.placeConns()
 	m.findUnswept()
-	m.chargeTails()
+	m.queues.ChargeTails()
 	return nil
 }
 
@@ -176,7 +174,7 @@ func (r *restorer) check() error {
 	if seq, ok := r.bodies.Unused(); ok {
 		return fmt.Errorf("message body %d is not referenced: %w", seq, statefile.ErrCorrupt)
 	}
-	if m.spools.Len() != len(m.tails.list)+len(m.histories.list) {
+	if m.spools.Len() != m.queues.DiskUsage().Tails+len(m.histories.list) {
 		return fmt.Errorf("a spool belongs to no session: %w", statefile.ErrCorrupt)
 	}
 	if err := r.queues.Done(); err != nil {

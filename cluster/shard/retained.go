@@ -17,7 +17,7 @@ import (
 // new message, and nobody should get an older one after it.
 func (m *machine) retain(b **body.Body, message *shoalpb.Message) bool {
 	old, _ := m.retained.topics.Lookup(message.Topic)
-	expired := message.ExpiryMs != nil && *message.ExpiryMs == 0 || *b != nil && (*b).IsExpired(m.clock)
+	expired := message.ExpiryMs != nil && *message.ExpiryMs == 0 || *b != nil && (*b).IsExpired(m.now.Clock)
 	clears := len(message.Payload) == 0 || expired
 	if clears || !m.retainedFits(old, message) {
 		if old != nil {
@@ -118,7 +118,7 @@ func (m *machine) scheduleExpiry(r *register) {
 
 // expireRetained removes registers whose messages have expired, at most one page.
 func (m *machine) expireRetained() {
-	for n := 0; n < deadlinePage && m.retained.expiring.Len() > 0 && m.retained.nextExpiry() <= m.clock; n++ {
+	for n := 0; n < deadlinePage && m.retained.expiring.Len() > 0 && m.retained.nextExpiry() <= m.now.Clock; n++ {
 		m.counters.RetainedExpired++
 		m.retained.remove(m.retained.expiring.First())
 	}

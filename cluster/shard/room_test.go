@@ -5,6 +5,9 @@ import (
 	"slices"
 	"testing"
 
+	mqtt "github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cluster/shard/body"
+	"github.com/shoalmq/shoal/cluster/shard/internal/backlog"
 	"github.com/shoalmq/shoal/cluster/shard/queue"
 	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -13,7 +16,7 @@ import (
 // limitedTo returns a shard whose part of the limit for all queues is queued.
 func limitedTo(t *testing.T, queued uint64) *fixture {
 	config := testConfig()
-	config.limits.Queued, config.limits.QueueMessages, config.limits.QueueBytes = queued, maxLimit, maxLimit
+	config.limits.Queued, config.limits.QueueMessages, config.limits.QueueBytes = queued, backlog.MaxLimit, backlog.MaxLimit
 	return newFixture(t, New(config))
 }
 
@@ -60,7 +63,7 @@ func TestTenMinutesAway(t *testing.T) {
 	for i := range devices / shards {
 		f.away(1, fmt.Sprint("device", i), "commands", nil)
 	}
-	room := f.m.guaranteedRoom()
+	room := min(total/shards/6/(devices/shards+1), backlog.MaxGuaranteedRoom) // what each queue is guaranteed
 	f.budget(uint64(total-devices*room*(shards-1)/shards), 0)
 	m := &shoalpb.Message{Topic: "data", Payload: make([]byte, 1000), Qos: 1}
 	for range messages {
@@ -83,7 +86,7 @@ func TestLongestQueuePays(t *testing.T) {
 	f.appendMany("short", 300)
 	f.expectQueue("short", 300, 0)
 	f.expectQueue("long", 642, 1358)
-	if _, r := f.m.sessions.byClient["long"].queue.OldestUnsent(); string(r.Body.Message.Payload) != "1358" {
+	if _, r := f.m.sessions.byClient["long"].queue.Next(0, false); string(r.Body.Message.Payload) != "1358" {
 		t.Errorf("the oldest message is %s", r.Body.Message.Payload)
 	}
 	if len(f.eff.Lost) != 296 || slices.ContainsFunc(f.eff.Lost, func(x Lost) bool { return x.Client != "long" || x.Limit != LimitTotal }) {
@@ -104,14 +107,14 @@ func TestRoomsAreWithinTheLimit(t *testing.T) {
 	for i := range 150 {
 		client := fmt.Sprint("new", i)
 		f.away(uint64(1+i%3), client, client, nil)
-		f.appendMany(client, maxGuaranteedRoom)
+		f.appendMany(client, backlog.MaxGuaranteedRoom)
 	}
 	for client, s := range f.m.sessions.byClient {
-		if s.queue.Len() < minGuaranteedTotal/151 {
+		if s.queue.Len() < backlog.MinGuaranteedTotal/151 {
 			t.Errorf("%s has %d messages, less than its room", client, s.queue.Len())
 		}
 	}
-	if n := f.m.Stats().Queued; n > limit+151/sessionsPerDebtEntry {
+	if n := f.m.Stats().Queued; n > limit+151/backlog.SessionsPerDebtEntry {
 		t.Errorf("%d messages wait, and the limit is %d", n, limit)
 	}
 }
@@ -142,17 +145,17 @@ func TestLowerLimitDeletesNothing(t *testing.T) {
 		f.appendMany("long", 2000)
 		f.propose(Limits{Queued: 200}.Proposal())
 		f.budget(1200, 0)
-		f.appendMany("empty", maxGuaranteedRoom)
+		f.appendMany("empty", backlog.MaxGuaranteedRoom)
 		f.expectQueue("long", 2000, 0)
-		f.expectQueue("empty", maxGuaranteedRoom, 0)
+		f.expectQueue("empty", backlog.MaxGuaranteedRoom, 0)
 		f.appendMany("long", 10)
 		f.expectQueue("long", 2000, 10)
 		if f.append("empty", 0); l.Policy == shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST {
 			f.expectQueue("long", 1999, 11)
-			f.expectQueue("empty", maxGuaranteedRoom+1, 0)
+			f.expectQueue("empty", backlog.MaxGuaranteedRoom+1, 0)
 		} else {
 			f.expectQueue("long", 2000, 10)
-			f.expectQueue("empty", maxGuaranteedRoom, 1)
+			f.expectQueue("empty", backlog.MaxGuaranteedRoom, 1)
 		}
 	}
 }
@@ -207,9 +210,13 @@ func TestLargeWindowIsBounded(t *testing.T) {
 		for range messages {
 			f.do(&shoalpb.Command{Append: &shoalpb.Append{Message: m}})
 		}
-		return f.m.sessions.byClient["wide"].queue.Sent()
+		f.m.Entries("wide", conn, 0, messages, 0, func(d mqtt.Delivery, _ Stored) bool {
+			entries, bytes = entries+1, bytes+body.ContentBytes(d.Message)
+			return true
+		})
+		return entries, bytes
 	}
-	if _, bytes := sent(limitedTo(t, 1<<20), 3000, 64<<10-4); bytes != windowBytes {
+	if _, bytes := sent(limitedTo(t, 1<<20), 3000, 64<<10-4); bytes != 128<<20 {
 		t.Errorf("%d bytes may be sent", bytes)
 	}
 	f := limitedTo(t, 8000)

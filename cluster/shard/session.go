@@ -3,8 +3,8 @@ package shard
 import (
 	"slices"
 
+	"github.com/shoalmq/shoal/cluster/shard/internal/backlog"
 	"github.com/shoalmq/shoal/cluster/shard/outbox"
-	"github.com/shoalmq/shoal/cluster/shard/queue"
 	"github.com/shoalmq/shoal/cluster/shard/statefile"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -20,13 +20,14 @@ type session struct {
 	owner *process
 	conn  uint64
 
-	queue queue.Queue
+	queue backlog.Queue
 	subs  subscriptions
 	extra *extra // nil if it would be empty
 
 	detachedAt uint64 // time on the shard's clock
 	expiry     uint32 // Session Expiry Interval in seconds
-	window     uint16
+	// reservedFor follows from client: see roleOf.
+	reservedFor backlog.Role
 	// durable says that the session outlives its connection. A detached session that is not
 	// durable has no state: its row exists only for its former owners.
 	durable bool
@@ -34,7 +35,6 @@ type session struct {
 	// disconnects, even if Limits.Presence is off by then.
 	announced bool
 
-	payer uint32 // ID in machine.quotas
 	// place has two meanings, to save memory. For an attached session it is the index of its connection
 	// in owner.conns. For a detached session it is its index in machine.deadlines, from 1, or 0 if it
 	// has no deadline.
@@ -50,11 +50,9 @@ type extra struct {
 	bid         *bid        // an Open that waits for its Confirm; nil for none
 	exchanges   []*exchange // in order of arrival
 	replays     []*replay
-	dropped     uint64         // messages of this incarnation that were dropped at a limit or by the access rules
-	restoredSeq uint64         // see noteRestored
-	limits      *sessionLimits // limits of the queue; nil for the shard's
+	dropped     uint64 // messages of this incarnation that were dropped at a limit or by the access rules
+	restoredSeq uint64 // see noteRestored
 
-	tail      *tail                   // nil if all messages are in session.queue
 	connector *shoalpb.ConnectorState // nil for a client's session
 	history   *history                // nil unless it is that of a history
 	readers   []*shoalpb.Subscription // its subscriptions to histories, ascending by filter
@@ -293,11 +291,18 @@ func (s *session) findReplay(id uint64) *replay {
 	return nil
 }
 
-// setLimits gives a session the limits of its new owner.
-func (s *session) setLimits(l *sessionLimits) {
-	if l != nil {
-		s.ensureExtra().limits = l
-	} else if s.extra != nil {
-		s.extra.limits = nil
+// replays returns the replays of s.
+func (s *session) replays() []*replay {
+	if s.extra == nil {
+		return nil
 	}
+	return s.extra.replays
+}
+
+// dropped returns extra.dropped.
+func (s *session) dropped() uint64 {
+	if s.extra == nil {
+		return 0
+	}
+	return s.extra.dropped
 }

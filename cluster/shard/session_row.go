@@ -23,17 +23,12 @@ func (s *session) record(enc statefile.Encoder, whole bool) *shoalpb.SessionRow 
 		Durable:    s.durable,
 		Conn:       s.conn,
 		Former:     s.formerOwners(),
-		Window:     uint32(s.window),
 		ExpiryS:    s.expiry,
 		DetachedMs: s.detachedAt,
-		NextSeq:    s.queue.NextSeq,
-		SentHi:     s.queue.SentHi,
-		OpenSentHi: s.queue.OpenSentHi,
-		UnseenSeq:  s.queue.Unseen(),
-		Payer:      enc.UserOf(s.payer),
+		Payer:      enc.UserOf(s.queue.Payer()),
 		Announced:  s.announced,
 	}
-	row.Queue, row.Shares, row.QueueRows = s.queue.Record(enc.Use, whole)
+	s.queue.Record(row, enc.Use, whole)
 	if s.owner != nil {
 		row.Node, row.Boot = s.owner.node, s.owner.boot
 	} else {
@@ -53,8 +48,7 @@ func (s *session) record(enc statefile.Encoder, whole bool) *shoalpb.SessionRow 
 
 func (x *extra) record(row *shoalpb.SessionRow) {
 	row.Will, row.WillConn, row.RestoredSeq = x.will, x.willConn, x.restoredSeq
-	row.Dropped, row.Limits = x.dropped, x.limits.row()
-	row.Connector, row.Tail, row.History = x.connector, x.tail.row(), x.history.row()
+	row.Dropped, row.Connector, row.History = x.dropped, x.connector, x.history.row()
 	row.Subscriptions = append(row.Subscriptions, x.readers...)
 	if b := x.bid; b != nil {
 		row.Bid = &shoalpb.BidRow{Node: b.process.node, Boot: b.process.boot, Conn: b.conn, Present: b.present, Open: b.open}
@@ -84,8 +78,7 @@ func (r *restorer) sessionRow(k, v []byte) error {
 	}
 	m := r.m
 	s := m.createSession(client, row.Payer)
-	s.queue.NextSeq, s.queue.SentHi, s.queue.OpenSentHi = row.NextSeq, row.SentHi, row.OpenSentHi
-	s.detachedAt, s.expiry, s.window = row.DetachedMs, row.ExpiryS, uint16(row.Window)
+	s.detachedAt, s.expiry = row.DetachedMs, row.ExpiryS
 	s.announced = row.Announced
 	m.setDurable(s, row.Durable)
 	if s.conn = row.Conn; row.Conn != 0 {
@@ -96,30 +89,25 @@ func (r *restorer) sessionRow(k, v []byte) error {
 	}
 	err = m.restoreSubscriptions(s, row.Subscriptions)
 	if err == nil {
-		err = r.queues.Queue(&s.queue, s, string(k), row)
-	}
-	if err == nil {
-		err = m.restoreTail(s, row.Tail)
+		err = m.queues.Restore(m.handle(s), r.queues, string(k), row)
 	}
 	if err == nil {
 		err = m.restoreHistory(s, row.History)
 	}
 	if err == nil {
-		m.quotas.CountQueued(m.payerOf(s), s.queue.Len(), s.queue.Heavy())
 		err = r.extra(s, row)
 	}
 	if err != nil {
 		return fmt.Errorf("session %q: %w", client, err)
 	}
 	m.scheduleDeadline(s)
-	m.noteShareBacklog(s, "")
+	m.updateHints()
 	return nil
 }
 
 // extra restores the parts of the state that few sessions have.
 func (r *restorer) extra(s *session, row *shoalpb.SessionRow) error {
 	m, x := r.m, s.ensureExtra()
-	x.limits = m.internLimits(row.Limits)
 	x.connector = row.Connector
 	m.setWill(s, row.Will)
 	x.willConn, x.dropped, x.restoredSeq = row.WillConn, row.Dropped, row.RestoredSeq
@@ -167,19 +155,16 @@ func (r *restorer) pendingWill(s *session, row *shoalpb.WillRow) error {
 
 // info returns what operators see of the session.
 func (s *session) info(now uint64) *shoalpb.SessionInfo {
-	fetched, _ := s.queue.Sent() // by the client's node, ahead of what the client takes
+	fetched := s.queue.Sent() // by the client's node, ahead of what the client takes
 	i := &shoalpb.SessionInfo{
 		Client: s.client, Conn: s.conn, Durable: s.durable, ExpiryS: s.expiry, Subscriptions: uint64(len(s.subs) + len(s.readers())),
-		Queued: uint64(s.queued()), QueuedBytes: uint64(s.queuedBytes()), TailMessages: uint64(s.tail().len()),
-		InFlight: min(uint64(fetched), uint64(s.window)), Window: uint32(s.window),
+		Queued: uint64(s.queue.Len()), QueuedBytes: uint64(s.queue.Bytes()), TailMessages: uint64(s.queue.TailLen()),
+		InFlight: min(uint64(fetched), uint64(s.queue.Window())), Window: uint32(s.queue.Window()), Dropped: s.dropped(),
 	}
 	if s.attached() {
 		i.Node, i.Boot = s.owner.node, s.owner.boot
 	} else {
 		i.AwayMs = now - min(now, s.detachedAt)
-	}
-	if s.extra != nil {
-		i.Dropped = s.extra.dropped
 	}
 	return i
 }

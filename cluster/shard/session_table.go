@@ -3,7 +3,7 @@ package shard
 import (
 	"strings"
 
-	mqtt "github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cluster/shard/internal/backlog"
 	"github.com/shoalmq/shoal/cluster/shard/ordered"
 )
 
@@ -28,18 +28,18 @@ func newSessionTable() sessionTable {
 func (t *sessionTable) add(s *session) {
 	t.byClient[s.client] = s
 	t.sorted.Insert(s)
-	if strings.HasPrefix(s.client, loadingPrefix) {
+	if s.reservedFor == backlog.Loading {
 		t.loading = s
 	}
 	t.nameBytes += len(s.client)
-	t.connectorRows += boolToInt(mqtt.IsConnector(s.client))
+	t.connectorRows += boolToInt(s.reservedFor == backlog.Connector)
 }
 
 func (t *sessionTable) remove(s *session) {
 	delete(t.byClient, s.client)
 	t.sorted.Remove(s)
 	t.nameBytes -= len(s.client)
-	t.connectorRows -= boolToInt(mqtt.IsConnector(s.client))
+	t.connectorRows -= boolToInt(s.reservedFor == backlog.Connector)
 	if t.loading == s {
 		t.loading = nil
 	}

@@ -28,7 +28,7 @@ func TestWhatIsCheckedCanBeApplied(t *testing.T) {
 				return nil
 			}
 			now := m.Loading()
-			return &modelLoading{backup: now.Backup, source: now.Source, due: dropped(row), row: &modelSession{seq: row.queue.NextSeq - 1}}
+			return &modelLoading{backup: now.Backup, source: now.Source, due: dropped(row), row: &modelSession{seq: row.queue.NextSeq() - 1}}
 		}
 		rows := memRows{}
 		for range rapid.IntRange(1, 20).Draw(t, "steps") {

@@ -1,7 +1,9 @@
 package shard
 
 import (
+	"github.com/shoalmq/shoal/cluster/internal/loss"
 	"github.com/shoalmq/shoal/cluster/shard/due"
+	"github.com/shoalmq/shoal/cluster/shard/internal/backlog"
 	"github.com/shoalmq/shoal/cluster/shard/queue"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -9,27 +11,18 @@ import (
 // A member that leaves a Shared Subscription keeps nothing that it was not sent. SentHi runs ahead of the client, so
 // only the connection knows what that is. It says so in its Close.
 
-// hasLeft reports whether an entry came through a Shared Subscription that s no longer has.
-func (s *session) hasLeft(from *queue.Origin) bool {
-	if !from.IsShared() {
-		return false
-	}
-	_, isMember := s.subs.find(from.ShareName())
-	return !isMember
-}
-
 // recede records that the owner of s, whose connection ends, has sent nothing above sentHi.
 func (m *machine) recede(s *session, sentHi uint64) {
 	if b := s.pendingBid(); b != nil && (b.present || !m.rules.RecedesUnderBid) { // the bidder was told SentHi
 		return
 	}
-	was := s.queue.SentHi
-	if s.queue.Recede(sentHi); !m.rules.PassesOnAtClose {
+	was := s.queue.SentHi()
+	if m.queues.Recede(m.handle(s), sentHi); !m.rules.PassesOnAtClose {
 		return
 	}
-	for seq, r := s.queue.Next(s.queue.SentHi+1, false); r != nil && seq <= was; seq, r = s.queue.Next(seq+1, false) {
-		if s.hasLeft(r.From) && m.redispatchEntry(s, seq, r) {
-			m.finishEntry(s, seq)
+	for seq, r := s.queue.Next(s.queue.SentHi()+1, false); r != nil && seq <= was; seq, r = s.queue.Next(seq+1, false) {
+		if m.handle(s).HasLeft(r.From) {
+			m.redispatchEntry(s, seq, r)
 		}
 	}
 }
@@ -40,12 +33,11 @@ func (m *machine) keepInDoubt(s *session) {
 	if !m.rules.KeepsInDoubt || !s.attached() {
 		return
 	}
-	for seq, r := s.queue.Next(s.queue.OpenSentHi+1, true); r != nil && seq <= s.queue.SentHi; seq, r = s.queue.Next(seq+1, true) {
+	for seq, r := s.queue.Next(s.queue.OpenSentHi()+1, true); r != nil && seq <= s.queue.SentHi(); seq, r = s.queue.Next(seq+1, true) {
 		if r.Flag.QoS() == 2 && r.Flag&queue.Released == 0 {
 			b := r.Body
 			m.due.Add(&due.Message{Body: m.useBody(&b, nil), Pick: queue.PickOf(r.From.Share), Client: s.client, Conn: s.conn, Seq: seq})
-			m.counters.Redispatched++
-			m.finishEntry(s, seq)
+			m.queues.Finish(m.handle(s), seq, backlog.PassedOn)
 		}
 	}
 }
@@ -60,8 +52,7 @@ func (m *machine) resolveDoubt(c *shoalpb.Close) {
 		}
 		m.bodies.Drop(d.Body)
 		if c.SentHi == nil {
-			m.counters.NoMember++
-			m.noteRecentLoss(c.Client, "no_member", 1)
+			m.loseOne(c.Client, loss.NoMember)
 		}
 	}
 }

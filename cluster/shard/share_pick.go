@@ -130,16 +130,15 @@ func (c queueLoad) less(than queueLoad) bool {
 }
 
 func (m *machine) queueLoad(s *session, size int) queueLoad {
-	queued := s.queued()
+	queued := s.queue.Len()
 	if queued == 0 {
-		return queueLoad{full: !m.mayQueue(s)}
+		return queueLoad{full: m.queues.Room(m.handle(s)) <= 0}
 	}
-	l := m.limitsOf(s)
-	full := queued >= l.messages || s.queuedBytes()+size > l.bytes || !m.mayQueue(s)
+	full := !m.queues.Fits(m.handle(s), 1, size)
 	if m.rules.InFlightIsNoLoad && s.attached() {
 		// Messages in flight do not count. Otherwise a member that acknowledges a little
 		// faster would get the others' turns.
-		queued = max(0, queued+1-int(s.window))
+		queued = max(0, queued+1-s.queue.Window())
 	}
 	return queueLoad{full, queued}
 }

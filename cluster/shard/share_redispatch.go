@@ -1,8 +1,10 @@
 package shard
 
 import (
+	"github.com/shoalmq/shoal/cluster/internal/loss"
 	"github.com/shoalmq/shoal/cluster/shard/body"
 	"github.com/shoalmq/shoal/cluster/shard/due"
+	"github.com/shoalmq/shoal/cluster/shard/internal/backlog"
 	"github.com/shoalmq/shoal/cluster/shard/queue"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -34,15 +36,14 @@ func MayReplace(p *shoalpb.Pick, qos uint8, sent bool) bool {
 // redispatchEntry makes the queue entry seq due for another member, if it came through a Shared
 // Subscription. An entry that was never sent can always be passed on. One that may have
 // been sent is passed on with QoS 1, but never with QoS 2 ([MQTT-4.8.2-4], [MQTT-4.8.2-5]).
-// If it returns true, the caller must remove the entry from the queue and drop its
-// reference.
+// It reports whether the entry has left the queue.
 func (m *machine) redispatchEntry(s *session, seq uint64, r *queue.Ref) bool {
-	if !r.From.IsShared() || seq <= s.queue.SentHi && r.Flag.QoS() != 1 || r.Body.IsExpired(m.clock) {
+	if !r.From.IsShared() || seq <= s.queue.SentHi() && r.Flag.QoS() != 1 || r.Body.IsExpired(m.now.Clock) {
 		return false
 	}
 	b := r.Body
 	m.addDue(&due.Message{Body: m.useBody(&b, nil), Pick: queue.PickOf(r.From.Share)})
-	m.counters.Redispatched++
+	m.queues.Finish(m.handle(s), seq, backlog.PassedOn)
 	return true
 }
 
@@ -56,7 +57,7 @@ func (m *machine) redispatchUnsent(s *session, shares []string, limit int, refus
 		selected[share] = true
 	}
 	left, all = backlogShares{}, true
-	for seq := s.queue.SentHi; ; {
+	for seq := s.queue.SentHi(); ; {
 		var r *queue.Ref
 		if seq, r = s.queue.Next(seq+1, true); r == nil {
 			break
@@ -76,13 +77,12 @@ func (m *machine) redispatchUnsent(s *session, shares []string, limit int, refus
 			continue
 		}
 		if m.redispatchEntry(s, seq, r) {
-			m.finishEntry(s, seq)
 			limit--
-		} else if s.tail() != nil || m.isLeftover(s) { // it has expired, and would hold up the others
-			m.dropOldest(s, seq, r, "")
+		} else if s.queue.HasTail() || m.roleOf(s) == backlog.Leftover { // it has expired, and would hold up the others
+			m.queues.DropUnsent(m.handle(s), seq)
 		}
 	}
-	s.queue.CloseHoles(m.pool)
+	m.queues.CloseHoles(m.handle(s))
 	return left, all
 }
 
@@ -90,24 +90,22 @@ func (m *machine) redispatchUnsent(s *session, shares []string, limit int, refus
 // the client has left. An entry of a Shared Subscription goes to another member, unless it has QoS 2 and a former
 // connection may have sent it ([MQTT-4.8.2-4]).
 func (m *machine) finishForbidden(s *session, seq uint64, r *queue.Ref) {
-	begun := r.Flag.QoS() == 2 && (seq <= s.queue.OpenSentHi || r.Flag&queue.Released != 0)
-	if !r.From.IsShared() || begun || r.Body.IsExpired(m.clock) {
-		if m.rules.CountsExpiredPassed && !begun && r.Body.IsExpired(m.clock) {
-			m.counters.Expired++
-			m.noteRecentLoss(s.client, "expired", 1)
+	h := m.handle(s)
+	begun := r.Flag.QoS() == 2 && (seq <= s.queue.OpenSentHi() || r.Flag&queue.Released != 0)
+	if !r.From.IsShared() || begun || r.Body.IsExpired(m.now.Clock) {
+		if m.rules.CountsExpiredPassed && !begun && r.Body.IsExpired(m.now.Clock) {
+			m.queues.Lose(h, seq, loss.Expired)
 		} else {
-			m.counters.Acked++
+			m.queues.Finish(h, seq, backlog.Acked)
 		}
-		m.finishEntry(s, seq)
 		return
 	}
-	m.counters.Redispatched++
 	b, p := r.Body, queue.PickOf(r.From.Share)
-	if !m.rules.LeaversMayReturn || !s.hasLeft(r.From) {
+	if !m.rules.LeaversMayReturn || !h.HasLeft(r.From) {
 		p = queue.PassedBy(s.client, p)
 	}
 	m.redispatch(&b, nil, p, b.QoS)
-	m.finishEntry(s, seq)
+	m.queues.Finish(h, seq, backlog.PassedOn)
 }
 
 // redispatch makes a message due for another member of the Shared Subscription in p. If p
@@ -115,8 +113,7 @@ func (m *machine) finishForbidden(s *session, seq uint64, r *queue.Ref) {
 // dropped and counted. message is nil if it was evicted from memory; then *b is its body.
 func (m *machine) redispatch(b **body.Body, message *shoalpb.Message, p *shoalpb.Pick, qos uint8) {
 	if p == nil || qos == 0 {
-		m.counters.NoMember++
-		m.noteRecentLoss("", "no_member", 1)
+		m.loseOne("", loss.NoMember)
 		return
 	}
 	m.addDue(&due.Message{Body: m.useBody(b, message), Pick: &shoalpb.Pick{Share: p.Share, Only: true, Passed: p.Passed, Without: p.Without}})

@@ -63,7 +63,7 @@ func (m *machine) Stats() Stats {
 	total := m.quotas.Total()
 	memory, _ := m.bodies.Memory()
 	entries, bytes := m.outboxes.Size()
-	records, counted := m.tails.records()
+	records, counted := m.queues.Records()
 	return Stats{
 		Sessions:      len(m.sessions.byClient) - len(m.histories.list),
 		Durable:       int(total.Sessions),
@@ -141,7 +141,7 @@ func (m *machine) Held(add func(kind string, bytes int)) {
 	memory, _ := m.bodies.Memory()
 	entries, _ := m.outboxes.Size()
 	total := m.quotas.Total()
-	_, counted := m.tails.records()
+	_, counted := m.queues.Records()
 	add("sessions", len(m.sessions.byClient)*sessionMemory+m.sessions.nameBytes+int(total.Noted))
 	add("session_subscriptions", m.subscriptionCount*subscriptionMemory+m.filters.plain.Len()*filterMemory+m.filters.plain.Bytes())
 	add("session_wills", m.storedWillBytes)

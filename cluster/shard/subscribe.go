@@ -2,6 +2,7 @@ package shard
 
 import (
 	"maps"
+	"math"
 	"slices"
 	"strings"
 
@@ -13,7 +14,7 @@ import (
 
 // applySubscribe adds or replaces subscriptions: all of them, or none if a limit is exceeded.
 func (m *machine) applySubscribe(s *session, c *shoalpb.Subscribe) *shoalpb.Answer {
-	limit := m.limitsOf(s).subscriptions
+	limit := m.queues.Limits(m.handle(s)).Subscriptions
 	if c.NoSpace && m.rules.RefusesWithoutSpace {
 		limit = min(limit, len(s.subs))
 	}
@@ -32,7 +33,7 @@ func (m *machine) applySubscribe(s *session, c *shoalpb.Subscribe) *shoalpb.Answ
 		for i, want := range c.Subscriptions[:min(len(c.Replay), len(c.Subscriptions))] {
 			restarted[want.Filter] = restarted[want.Filter] || c.Replay[i] != 0 && want.RetainHandling == 0
 		}
-		m.file.Touch(s)
+		m.touch(s)
 		m.endReplays(s, func(sub *subscription) bool { return restarted[sub.filter.name] })
 	}
 	for i, want := range c.Subscriptions {
@@ -106,7 +107,7 @@ func (m *machine) countLongFilter(s *session, filter string, subscribed bool) {
 
 // setSubscription adds or replaces one subscription. existed reports whether there was one.
 func (m *machine) setSubscription(s *session, want *shoalpb.Subscription) (sub *subscription, existed bool) {
-	m.file.Touch(s)
+	m.touch(s)
 	options := optionsOf(want)
 	i, existed := s.subs.find(want.Filter)
 	if existed {
@@ -218,7 +219,7 @@ func (m *machine) applyUnsubscribe(s *session, c *shoalpb.Unsubscribe) *shoalpb.
 		for _, name := range c.Filters {
 			gone[name] = true
 		}
-		m.file.Touch(s)
+		m.touch(s)
 		m.endReplays(s, func(sub *subscription) bool { return gone[sub.filter.name] })
 	}
 	for n, name := range c.Filters {
@@ -227,7 +228,7 @@ func (m *machine) applyUnsubscribe(s *session, c *shoalpb.Unsubscribe) *shoalpb.
 			a.Existed[n] = m.removeReader(s, name)
 			continue
 		}
-		m.file.Touch(s)
+		m.touch(s)
 		sub := s.subs[i]
 		s.subs = slices.Delete(s.subs, i, i+1)
 		m.removeSubscription(sub)
@@ -237,11 +238,13 @@ func (m *machine) applyUnsubscribe(s *session, c *shoalpb.Unsubscribe) *shoalpb.
 	}
 	if !m.rules.LeavesSharesTogether {
 		for _, name := range left {
-			m.redispatchUnsent(s, []string{name}, maxLimit, s.attached())
+			m.redispatchUnsent(s, []string{name}, math.MaxInt, s.attached())
 		}
 	} else if len(left) > 0 {
-		m.redispatchUnsent(s, left, maxLimit, s.attached())
-		m.afterLeavingShares(s)
+		m.redispatchUnsent(s, left, math.MaxInt, s.attached())
+		if m.queues.LeaveShares(m.handle(s)) {
+			m.leaveTail(s)
+		}
 	}
 	return &shoalpb.Answer{Unsubscribe: a}
 }

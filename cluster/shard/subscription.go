@@ -91,6 +91,12 @@ func (subs subscriptions) find(filter string) (int, bool) {
 	})
 }
 
+// Has implements backlog.Shares.
+func (subs *subscriptions) Has(filter string) bool {
+	_, has := subs.find(filter)
+	return has
+}
+
 // countWith returns how many subscriptions there would be with added. It may be too high: a new
 // filter that occurs twice in added counts twice.
 func (subs subscriptions) countWith(added []*shoalpb.Subscription) int {

@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/shoalmq/shoal/cluster/internal/spool"
+	"github.com/shoalmq/shoal/cluster/shard/queue"
 	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -169,7 +170,7 @@ func randomWithTails(t *testing.T, more func(*world, *replica) []*shoalpb.Propos
 			w.index++
 			data, _ := e.MarshalVT()
 			r.log = append(r.log, logged{w.index, data})
-			before := lastSendable(m)
+			before, hinted := lastSendable(m), noteHints(m)
 			results, err := m.Apply(w.index, e, eff)
 			if err != nil {
 				t.Fatal(err)
@@ -181,6 +182,7 @@ func randomWithTails(t *testing.T, more func(*world, *replica) []*shoalpb.Propos
 					t.Fatalf("%+v, and the leader is told: %t", want, eff.RefillWanted)
 				}
 			}
+			checkHints(t, m, hinted, eff)
 			checkEffects(t, before, lastSendable(m), eff)
 			checkCounts(t, m)
 			checkRoomy(t, m)
@@ -244,7 +246,7 @@ func lastSendable(m *Machine) map[uint64]uint64 {
 			continue
 		}
 		last[s.conn] = 0
-		for seq, r := s.queue.Next(0, false); r != nil && seq <= s.queue.SentHi; seq, r = s.queue.Next(seq+1, false) {
+		for seq, r := s.queue.Next(0, false); r != nil && seq <= s.queue.SentHi(); seq, r = s.queue.Next(seq+1, false) {
 			last[s.conn] = seq
 		}
 	}
@@ -253,13 +255,17 @@ func lastSendable(m *Machine) map[uint64]uint64 {
 
 // checkTails reads all records, and compares them with the sums of the machine.
 func checkTails(t *rapid.T, m *Machine, rows memRows) {
-	want, open := DiskUsage{Budget: m.tails.budget, MaxByMemory: m.tails.maxByMemory()}, uint64(0)
+	got := m.DiskUsage()
+	want, open := DiskUsage{Budget: got.Budget, MaxByMemory: got.MaxByMemory}, uint64(0)
 	for client, s := range m.sessions.byClient {
 		v, ok := m.Tail(client)
 		if !ok {
 			continue
 		}
 		size := 0
+		for seq, r := s.queue.Next(0, false); r != nil; seq, r = s.queue.Next(seq+1, false) {
+			size += queue.EntrySize(int(r.Body.Size), r.From, r.Flag)
+		}
 		for offset := v.Seek(0); offset < v.End; offset = v.Seek(offset + 1) {
 			data := rows.records(t, m, v.ID, offset, offset+1)
 			r, _, err := spool.Decode(data)
@@ -268,12 +274,12 @@ func checkTails(t *rapid.T, m *Machine, rows memRows) {
 			}
 			want.Used, want.Records, size = want.Used+uint64(len(data)), want.Records+1, size+r.Size()
 		}
-		if s.tail().session != s || s.tail().size() != size {
-			t.Fatalf("the tail of %s has %d bytes, and counts %d", client, size, s.tail().size())
+		if err := m.queues.Check(m.handle(s)); err != nil || s.queue.Bytes() != size {
+			t.Fatalf("the queue of %s has %d bytes, and counts %d (%v)", client, size, s.queue.Bytes(), err)
 		}
-		want.Tails, open = want.Tails+1, open+s.tail().spool.OpenBytes()
+		want.Tails, open = want.Tails+1, open+m.spools.Find(v.ID).OpenBytes()
 	}
-	if got := m.DiskUsage(); got != want || open > m.tails.sizes.openBytes {
+	if got != want || open > m.queues.SpoolSizes().OpenBytes {
 		t.Fatalf("the tails have %+v, and count %+v; %d bytes are open", want, got, open)
 	}
 }

@@ -22,8 +22,8 @@ func eachSeed(t *testing.T, run func(seededSpill)) {
 			f := seededSpill{newSpillFixture(t, tinyTails, 1<<20), rand.New(rand.NewPCG(seed, 0))}
 			run(f)
 			f.restart()
-			if stats := f.m.Stats(); stats.Account() != nil || stats.Queued+stats.Due+len(f.m.tails.list) > 0 {
-				t.Errorf("%v; %d messages are queued and %d due, %d tails are left", stats.Account(), stats.Queued, stats.Due, len(f.m.tails.list))
+			if stats := f.m.Stats(); stats.Account() != nil || stats.Queued+stats.Due+f.m.DiskUsage().Tails > 0 {
+				t.Errorf("%v; %d messages are queued and %d due, %d tails are left", stats.Account(), stats.Queued, stats.Due, f.m.DiskUsage().Tails)
 			}
 		}) {
 			return

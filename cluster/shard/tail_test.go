@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/shoalmq/shoal/cluster/internal/spool"
+	"github.com/shoalmq/shoal/cluster/shard/internal/backlog"
 	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -88,7 +89,7 @@ func TestBroadcastStartsFewTails(t *testing.T) {
 	}
 	f.away("reserved", "t", 1, &shoalpb.QueueLimits{Reserved: 10})
 	f.publish("t", 5)
-	if _, ok := f.m.Tail("reserved"); !ok || f.m.DiskUsage().Tails != minSpilledCopies+1 || f.m.Stats().Queued != 51*5 {
+	if _, ok := f.m.Tail("reserved"); !ok || f.m.DiskUsage().Tails != backlog.MinSpilledCopies+1 || f.m.Stats().Queued != 51*5 {
 		t.Errorf("%+v, %d queued; the reserved queue has a tail: %t", f.m.DiskUsage(), f.m.Stats().Queued, ok)
 	}
 }
@@ -179,11 +180,11 @@ func TestLargeReservedMessagesDoNotFillTheDisk(t *testing.T) {
 		f.away("app", "t", 1, &shoalpb.QueueLimits{Reserved: 2_000_000, Policy: policy})
 		f.padding = size
 		r := spool.Record{Message: f.next("t").Append.Message, Flag: 1}
-		for range maxReservedBytes/size - 2 { // equal records share their memory
-			f.m.appendRecord(f.m.sessions.byClient["app"], r)
+		for range backlog.MaxReservedBytes/size - 2 { // equal records share their memory
+			f.m.queues.LoadRecord(f.m.handle(f.m.sessions.byClient["app"]), r)
 		}
 		f.publish("t", 12)
-		if over := f.queued("app") - maxReservedBytes/size; over < 0 || over > 5 {
+		if over := f.queued("app") - backlog.MaxReservedBytes/size; over < 0 || over > 5 {
 			t.Errorf("%v: the queue has %d messages beyond its reserve", policy, over)
 		}
 		if blocks := len(f.m.Blocking()) > 0; blocks != (policy == shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK) {
@@ -215,7 +216,7 @@ func TestManyShortQueuesKeepToTheMemory(t *testing.T) {
 	for i := range 300 * 25 {
 		f.publish(fmt.Sprint(i%300), 1)
 	}
-	if used := f.m.QueueUsage().Used; used > smallShard.Queued+8*minHead {
+	if used := f.m.QueueUsage().Used; used > smallShard.Queued+8*backlog.MinHead {
 		t.Errorf("%d entries are in memory", used)
 	}
 }
@@ -289,7 +290,7 @@ func TestCutByAge(t *testing.T) {
 		f.propose(&shoalpb.Proposal{Cut: &shoalpb.Cut{Client: "app", BeforeMs: 1000}})
 		f.restart()
 		f.refill()
-		if tail, _ := f.m.Tail("app"); tail.Cutting || f.m.Losses()[reasonCut] != uint64(old) {
+		if tail, _ := f.m.Tail("app"); tail.Cutting || f.m.Losses()["cut"] != uint64(old) {
 			t.Errorf("%d old messages: %v, still cutting: %t", old, f.m.Losses(), tail.Cutting)
 		}
 		f.expectRun(f.drain("app"), old+1, 20)
@@ -311,7 +312,7 @@ func TestSkipLosesOnePart(t *testing.T) {
 		got := f.drain("app")
 		f.expectRun(got[:2+p.From], 1, 2+int(p.From))
 		f.expectRun(got[2+p.From:], 3+int(p.To), 20)
-		if missing := f.m.Losses()[reasonMissing]; missing != p.To-p.From {
+		if missing := f.m.Losses()["missing"]; missing != p.To-p.From {
 			t.Errorf("%d are counted as missing, of %+v", missing, p)
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/shoalmq/shoal/cluster/shard/queue"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -18,7 +17,7 @@ import (
 // effect (unlessPaused). So nothing changes while it is copied.
 
 // isPaused reports whether the cluster is paused for a transfer.
-func (m *machine) isPaused() bool { return m.pausedFor != 0 }
+func (m *machine) isPaused() bool { return m.now.PausedFor != 0 }
 
 // followSlots applies what a Fence says about slots.
 func (m *machine) followSlots(c *shoalpb.Fence) {
@@ -26,10 +25,10 @@ func (m *machine) followSlots(c *shoalpb.Fence) {
 		return
 	}
 	m.file.Changed()
-	changed, pausedBefore := !bytes.Equal(m.slots, c.Slots), m.pausedFor
+	changed, pausedBefore := !bytes.Equal(m.slots, c.Slots), m.now.PausedFor
 	// A recovered directory may not know of the first transfer, in which retained messages have arrived.
 	retained := max(m.transfersDone, c.Moves) > 0 || pausedBefore == 1 && m.arrivedPages > 0
-	m.slots, m.pausedFor, m.transfersDone = bytes.Clone(c.Slots), c.Paused, c.Moves
+	m.slots, m.now.PausedFor, m.transfersDone = bytes.Clone(c.Slots), c.Paused, c.Moves
 	if pausedBefore == c.Paused && !changed {
 		return
 	}
@@ -67,7 +66,7 @@ func (m *machine) removeOtherSlots(retained bool) {
 // removeTransferred removes a session that another shard owns now. Nothing has changed for its client,
 // so no Will is published and no status is announced.
 func (m *machine) removeTransferred(s *session) {
-	m.file.Touch(s)
+	m.touch(s)
 	switch {
 	case s.owner != nil:
 		s.owner.removeConn(s.place)
@@ -94,11 +93,7 @@ func (m *machine) removeTransferred(s *session) {
 	}
 	m.unsubscribeAll(s)
 	m.deleteRecords(s.history())
-	left := s.queue.Len()
-	m.quotas.CountQueued(m.payerOf(s), -left, -s.queue.Heavy())
-	s.queue.Discard(m.pool, func(uint64, *queue.Ref) {})
-	m.counters.Transferred += uint64(left + m.endTail(s))
-	delete(m.shareBacklogs, s)
+	m.queues.Transfer(m.handle(s))
 	m.setWill(s, nil)
 	m.setDurable(s, false)
 	if s.extra != nil {
@@ -118,7 +113,7 @@ func (m *machine) Moves() uint64 { return m.transfersDone }
 
 // Pause returns the number of the transfer for which the shard pauses, 0 if it does not, and how
 // many pages it has taken.
-func (m *machine) Pause() (number, pages uint64) { return m.pausedFor, m.arrivedPages }
+func (m *machine) Pause() (number, pages uint64) { return m.now.PausedFor, m.arrivedPages }
 
 // IsQuiet reports whether all outboxes are empty, all fences are swept, and no backup is being loaded.
 func (m *machine) IsQuiet() bool {

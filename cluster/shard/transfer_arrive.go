@@ -10,14 +10,14 @@ import (
 
 // applyArrival takes a page of sessions and retained messages from another shard.
 func (m *machine) applyArrival(c *shoalpb.Arrival) {
-	if c.Transfer != m.pausedFor || c.Page != m.arrivedPages+1 || m.sessions.loading != nil {
+	if c.Transfer != m.now.PausedFor || c.Page != m.arrivedPages+1 || m.sessions.loading != nil {
 		return
 	}
 	m.arrivedPages++
 	m.file.Changed()
 	if m.isClockUnused() {
-		ahead := c.ClockMs - min(m.clock, c.ClockMs)
-		m.clock += ahead
+		ahead := c.ClockMs - min(m.now.Clock, c.ClockMs)
+		m.now.Clock += ahead
 		m.anchorClockMs += ahead // no wall time has passed
 	}
 	a := arrival{m, c.ClockMs, map[uint64]*shoalpb.Message{}, map[uint64]*body.Body{}, &restorer{m: m}}
@@ -81,7 +81,7 @@ func (a *arrival) findOrCreate(client string) *session {
 	if s == nil {
 		s = a.m.createSession(client, 0)
 	}
-	a.m.file.Touch(s)
+	a.m.touch(s)
 	return s
 }
 
@@ -89,7 +89,7 @@ func (a *arrival) findOrCreate(client string) *session {
 func (a *arrival) addQueue(q *shoalpb.LoadQueue) {
 	s := a.findOrCreate(q.Client)
 	_ = queue.Decode(q.Queue, q.Shares, func(seq, number uint64, from *queue.Origin, flag queue.Flag) bool {
-		a.m.loadEntry(s, seq, queue.Ref{Body: a.useBody(number), From: from, Flag: flag})
+		a.m.queues.LoadEntry(a.m.handle(s), seq, queue.Ref{Body: a.useBody(number), From: from, Flag: flag})
 		return true
 	})
 }
@@ -99,11 +99,10 @@ func (a *arrival) addSession(row *shoalpb.SessionRow) {
 	m, s := a.m, a.findOrCreate(row.Client)
 	m.setPayer(s, row.Payer)
 	m.setDurable(s, row.Durable)
-	s.queue.Continue(row.NextSeq, row.SentHi, row.UnseenSeq)
-	s.queue.OpenSentHi = row.OpenSentHi
-	s.expiry, s.window, s.announced = row.ExpiryS, uint16(row.Window), row.Announced
+	m.queues.Continue(m.handle(s), row)
+	s.expiry, s.announced = row.ExpiryS, row.Announced
 	away := a.sourceClock - min(row.DetachedMs, a.sourceClock)
-	s.detachedAt = m.clock - min(away, m.clock)
+	s.detachedAt = m.now.Clock - min(away, m.now.Clock)
 	if s.conn = row.Conn; s.conn != 0 {
 		s.owner = a.restorer.noteConn(s, row.Node, row.Boot, row.Conn)
 		m.processes.countOwned(s.owner, 1)
@@ -123,5 +122,4 @@ func (a *arrival) addSession(row *shoalpb.SessionRow) {
 		}
 	}
 	m.scheduleDeadline(s)
-	m.noteShareBacklog(s, "")
 }

@@ -27,7 +27,7 @@ type Departure struct {
 // are the numbers of messages that were evicted from memory; the caller has to add them. Depart returns
 // an error if a session still has messages in transit to other shards: then the pause began too early.
 func (m *machine) Depart(slots []byte, retained bool, from Departure, room int) (page *shoalpb.Arrival, missing []uint64, next Departure, err error) {
-	d := departure{m: m, slots: slots, page: &shoalpb.Arrival{ClockMs: m.clock}, room: room, included: map[uint64]bool{}}
+	d := departure{m: m, slots: slots, page: &shoalpb.Arrival{ClockMs: m.now.Clock}, room: room, included: map[uint64]bool{}}
 	if !from.NoSessions {
 		next, err = d.addSessions(from)
 		next.Done = next.NoSessions && !retained
@@ -134,7 +134,7 @@ func (d *departure) addSession(s *session, after uint64) (last uint64, err error
 	if h := s.history(); h != nil {
 		return 0, fmt.Errorf("history %s stays in its shard", h.state.Definition.Name)
 	}
-	if s.tail().len() > 0 {
+	if s.queue.TailLen() > 0 {
 		return 0, fmt.Errorf("client %q has a backlog on disk, which stays in its shard until it is delivered", s.client)
 	}
 	part, shares, last := s.queue.Part(after, func(b *body.Body) bool {
@@ -169,7 +169,7 @@ func (d *departure) addMessage(b *body.Body) {
 	}
 	d.included[b.Seq] = true
 	d.room -= b.Bytes()
-	d.page.Messages = append(d.page.Messages, &shoalpb.LoadMessage{Number: b.Seq, Message: b.Remaining(d.m.clock)})
+	d.page.Messages = append(d.page.Messages, &shoalpb.LoadMessage{Number: b.Seq, Message: b.Remaining(d.m.now.Clock)})
 	if b.Message == nil {
 		d.missing = append(d.missing, b.Seq)
 	}

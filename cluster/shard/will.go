@@ -72,7 +72,7 @@ func newPendingWill(s *session, conn uint64) *pendingWill {
 
 // willAnswered handles the answer to an outbox entry that a Will waited for.
 func (m *machine) willAnswered(w *pendingWill, p outbox.Pending) {
-	m.file.Touch(w.session)
+	m.touch(w.session)
 	w.waiter.Left(p)
 	if len(w.waiter.Pending) == 0 {
 		m.settleWill(w.session, w.conn)
@@ -87,7 +87,7 @@ func (m *machine) settleWill(s *session, conn uint64) {
 	if f == nil {
 		return
 	}
-	m.file.Touch(s)
+	m.touch(s)
 	f.will = nil
 	if f.process != nil {
 		return

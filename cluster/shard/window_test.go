@@ -31,7 +31,7 @@ func TestWindowChanges(t *testing.T) {
 	} {
 		f, conn := withQueue(t, c.limits, 1)
 		f.do(&shoalpb.Command{Ack: &shoalpb.Ack{Client: "c", Conn: conn, Window: uint32(c.window)}})
-		if got := f.m.sessions.byClient["c"].queue.SentHi; got != c.want {
+		if got := f.m.sessions.byClient["c"].queue.SentHi(); got != c.want {
 			t.Errorf("%s: up to %d may be sent, want %d", name, got, c.want)
 		}
 	}

@@ -312,7 +312,7 @@ func checkLimits(l *shoalpb.QueueLimits) error {
 	switch {
 	case l == nil:
 		return nil
-	case l.Policy < 0 || l.Policy > shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK:
+	case shoalpb.QueuePolicy_name[int32(l.Policy)] == "":
 		return fmt.Errorf("queue policy %d: %w", l.Policy, ErrValue)
 	}
 	return Known(l)

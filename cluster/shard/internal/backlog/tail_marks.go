@@ -1,4 +1,4 @@
-package shard
+package backlog
 
 import (
 	"slices"
@@ -11,8 +11,8 @@ import (
 // Apply cannot search a tail. So its marks say up to which offset it has records of each sort.
 
 const (
-	// maxShareMarks is how many Shared Subscriptions the marks of a tail name. anyShare stands for all others.
-	maxShareMarks = 16
+	// MaxShareMarks is how many Shared Subscriptions the marks of a tail name. anyShare stands for all others.
+	MaxShareMarks = 16
 	anyShare      = ""
 )
 
@@ -28,7 +28,7 @@ func (t *tail) mark(r *spool.Record) {
 	}
 	share := r.From.ShareName()
 	mark := t.markOf(share)
-	if mark == nil && len(t.marks.Shares) >= maxShareMarks {
+	if mark == nil && len(t.marks.Shares) >= MaxShareMarks {
 		share, mark = anyShare, t.markOf(anyShare)
 	}
 	if mark == nil {
@@ -38,11 +38,11 @@ func (t *tail) mark(r *spool.Record) {
 	mark.End = end
 }
 
-// followCursor must be called after records have left the tail of s, if it has one. The caller has touched s.
-func (m *machine) followCursor(s *session) {
-	if t := s.tail(); t != nil {
+// followCursor must be called after records have left the tail of a queue, if it has one. The caller has touched the session.
+func (st *Store) followCursor(h Handle) {
+	if t := h.tail(); t != nil {
 		t.marks.Shares = slices.DeleteFunc(t.marks.Shares, func(mark *shoalpb.ShareMark) bool { return mark.End <= t.spool.Cursor() })
-		m.releaseReplays(s, t.spool.Cursor())
+		st.report(h, Event{Kind: CursorMoved, To: t.spool.Cursor()})
 	}
 }
 

@@ -1,0 +1,24 @@
+// Package loss names the reasons for which the cluster loses messages.
+package loss
+
+// Reason is why a message was lost. Its text is a label of metrics and is stored in shards, so it never changes.
+type Reason string
+
+// The reasons that shards count.
+const (
+	QueueFull     Reason = "queue_full"           // a full queue dropped the new message
+	DroppedOldest Reason = "dropped_oldest"       // a full queue dropped its oldest message
+	Rejected      Reason = "rejected"             // a full queue dropped the new message, and its publisher was told
+	SessionEnded  Reason = "session_ended"        // its session ended
+	NoMember      Reason = "no_member"            // no member of its Shared Subscription could take it
+	Expired       Reason = "expired"              // its Message Expiry Interval passed
+	NodeDead      Reason = "subscriber_node_dead" // the process of its subscribers died
+	Refused       Reason = "refused_by_target"    // a node or shard had no room for it
+	Denied        Reason = "not_authorized"       // the access rules forbid it to the client
+	TooLarge      Reason = "packet_too_large"     // it exceeds the client's Maximum Packet Size
+	Cut           Reason = "cut"                  // an operator cut the queue
+	Missing       Reason = "missing"              // an operator gave up its file
+	Overtaken     Reason = "history_overtaken"    // a history removed it before it was read
+	// Discarded: an operator deleted a message that was set aside. It is counted as SessionEnded.
+	Discarded Reason = "discarded"
+)

@@ -1,0 +1,133 @@
+package shard
+
+import "github.com/shoalmq/shoal/cluster/shard/internal/backlog"
+
+// This file keeps the leader's hints current. Each entry ends with updateHints for the sessions that it has touched, so no
+// other code has to think of them.
+
+// hints say which sessions need work from the leader. They may differ between replicas, so no change of the replicated
+// state may depend on them.
+type hints struct {
+	// replayReady has the sessions whose queue has room for a page of a replay.
+	replayReady map[*session]struct{}
+	// blocking has the clients whose queue blocked publishers when it last changed.
+	blocking map[string]struct{}
+	// shareBacklogs has the sessions that may have unsent entries of Shared Subscriptions.
+	shareBacklogs map[*session]backlogShares
+}
+
+// backlogShares has the Shared Subscriptions of which a queue may have unsent entries; nil if they are
+// not known. The value is false if all those entries were passed on by other members.
+type backlogShares map[string]bool
+
+func newHints() hints {
+	return hints{replayReady: map[*session]struct{}{}, blocking: map[string]struct{}{}, shareBacklogs: map[*session]backlogShares{}}
+}
+
+// updateHints updates the hints of the sessions that have changed, and tells the leader of new work.
+func (m *machine) updateHints() {
+	m.queues.Touched(m.updateHintsOf)
+	if m.eff == nil {
+		return
+	}
+	m.eff.BudgetLow = m.eff.BudgetLow || m.queues.IsBudgetLow()
+	for row := range m.queues.Tails {
+		m.eff.RefillWanted = m.eff.RefillWanted || m.wantsRefill(m.handle(sessionOf(row)))
+	}
+}
+
+// updateAllHints must follow a change of what holds for all sessions.
+func (m *machine) updateAllHints() {
+	for _, s := range m.sessions.byClient {
+		m.updateHintsOf(backlog.Touched{Row: s})
+	}
+}
+
+func (m *machine) updateHintsOf(x backlog.Touched) {
+	s := sessionOf(x.Row)
+	m.updateReplayReady(s)
+	m.updateBlocking(s)
+	if x.Renewed {
+		delete(m.hints.shareBacklogs, s)
+	}
+	if x.Unknown || x.Share != "" {
+		m.noteShareBacklog(s, x)
+	}
+	if m.eff != nil && len(s.readers()) > 0 && s.attached() {
+		m.eff.Reading = append(m.eff.Reading, s.client)
+	}
+}
+
+// updateReplayReady notifies the leader if there is room for a page of a replay, and the connection if there no longer is.
+func (m *machine) updateReplayReady(s *session) {
+	if !s.hasReplays() {
+		delete(m.hints.replayReady, s)
+		return
+	}
+	r := s.extra.replays[0]
+	if room, bytes, _ := m.replayRoom(s); room <= 0 || bytes <= 0 {
+		r.filled = r.filled || s.queue.Len() > r.fillLimit/2
+		if _, was := m.hints.replayReady[s]; was {
+			m.notifyReplayed(s) // the replay now waits for the client
+		}
+		delete(m.hints.replayReady, s)
+		return
+	}
+	if r.filled { // the client has made room
+		r.filled, r.fillLimit = false, min(2*r.fillLimit, maxReplayFill)
+	}
+	m.hints.replayReady[s] = struct{}{}
+	if m.eff != nil {
+		m.eff.ReplayMoved = true
+	}
+}
+
+func (m *machine) updateBlocking(s *session) {
+	_, was := m.hints.blocking[s.client]
+	is := s.queue.Blocks() && m.queues.IsBlocking(m.handle(s))
+	switch {
+	case is == was:
+		return
+	case is:
+		m.hints.blocking[s.client] = struct{}{}
+	default:
+		delete(m.hints.blocking, s.client)
+	}
+	if m.eff != nil {
+		m.eff.BlockingMoved = true
+	}
+}
+
+// noteShareBacklog records that a session may have entries that other members could get instead.
+func (m *machine) noteShareBacklog(s *session, x backlog.Touched) {
+	if s.attached() && !m.rules.RelievesConnected || !s.durable {
+		return
+	}
+	load := m.memberLoad(s)
+	crowded := s.attached() && load.IsCrowded()
+	if (load.Waiting == 0 && !crowded || !s.subs.haveShared() && len(s.queue.TailShares()) == 0) && m.roleOf(s) != backlog.Leftover {
+		return
+	}
+	if shares, known := m.hints.shareBacklogs[s]; !known || x.Unknown {
+		m.hints.shareBacklogs[s] = nil
+	} else if shares != nil {
+		shares[x.Share] = true
+	}
+	if m.eff != nil && (crowded || !s.attached()) { // other members may catch up without help
+		m.eff.Stranded = true
+	}
+}
+
+// noteRelieved records what a Relieve for one Shared Subscription has left in the head of s. Otherwise the leader would
+// propose the same again, as long as a member is connected.
+func (m *machine) noteRelieved(s *session, share string, left backlogShares) {
+	known := m.hints.shareBacklogs[s]
+	for _, mark := range s.queue.TailShares() {
+		if mark.Share != share && (known == nil || known[mark.Share]) {
+			left[mark.Share] = true
+		}
+	}
+	if m.hints.shareBacklogs[s] = left; len(left) == 0 && !s.attached() {
+		delete(m.hints.shareBacklogs, s)
+	}
+}

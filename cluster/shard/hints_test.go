@@ -1,0 +1,142 @@
+package shard
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"testing"
+
+	"github.com/shoalmq/shoal/cluster/internal/recordtest"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// hinted is what a leader has known before an entry.
+type hinted struct {
+	hints
+	conns  map[*session]uint64
+	queued map[*session]int
+}
+
+func noteHints(m *Machine) hinted {
+	h := hinted{
+		hints{maps.Clone(m.hints.replayReady), maps.Clone(m.hints.blocking), maps.Clone(m.hints.shareBacklogs)},
+		map[*session]uint64{}, map[*session]int{},
+	}
+	for _, s := range m.sessions.byClient {
+		h.conns[s], h.queued[s] = m.Conn(s.client), s.queue.Len()
+	}
+	return h
+}
+
+// checkHints checks that the hints are right after an entry, and that eff, which has only its effects, wakes the leader
+// for each one that is new.
+func checkHints(t failer, m *Machine, before hinted, eff *Effects) {
+	t.Helper()
+	if !maps.Equal(before.blocking, m.hints.blocking) && !eff.BlockingMoved {
+		t.Fatal("the leader is not told that", m.hints.blocking, "block now")
+	}
+	for client := range m.hints.blocking {
+		if s := m.sessions.byClient[client]; s == nil || s.queue.Len() == 0 || !s.queue.Blocks() {
+			t.Fatal(client, "cannot block, and is noted")
+		}
+	}
+	for _, s := range m.sessions.byClient {
+		for _, problem := range []string{checkBlocking(m, s, before), checkReplayReady(m, s, before, eff), checkStranded(m, s, before, eff)} {
+			if problem != "" {
+				t.Fatal(fmt.Sprintf("after entry %d, %s %s", m.Applied(), s.client, problem))
+			}
+		}
+		if len(s.readers()) > 0 && s.attached() && (s.queue.Len() != before.queued[s] || s.conn != before.conns[s]) && !slices.Contains(eff.Reading, s.client) {
+			t.Fatal("the readers of", s.client, "are not woken")
+		}
+	}
+}
+
+// checkBlocking: what other queues hold counts only when the queue itself changes, or has a tail.
+func checkBlocking(m *Machine, s *session, before hinted) string {
+	h := m.handle(s)
+	_, noted := m.hints.blocking[s.client]
+	l := m.queues.Limits(h)
+	isKnown := h.Len() != before.queued[s] || h.HasTail() || h.Len() >= l.Messages || h.Bytes() >= l.Bytes
+	if isKnown && noted != m.queues.IsBlocking(h) {
+		return fmt.Sprint("is wrongly noted as blocking: ", noted)
+	}
+	return ""
+}
+
+func checkReplayReady(m *Machine, s *session, before hinted, eff *Effects) string {
+	_, was := before.replayReady[s]
+	is := false
+	if s.hasReplays() {
+		room, bytes, _ := m.replayRoom(s)
+		is = room > 0 && bytes > 0
+	}
+	switch told := slices.ContainsFunc(eff.Replayed, func(x Superseded) bool { return x.Client == s.client }); {
+	case is != m.Replaying(s.client):
+		return fmt.Sprint("has room for a page, or is noted, but not both: ", is)
+	case is && !was && !eff.ReplayMoved:
+		return "has room for a page, and the leader is not told"
+	case was && !is && s.attached() && s.conn == before.conns[s] && !told:
+		return "has no replay under way any more, and its connection is not told"
+	}
+	return ""
+}
+
+// checkStranded: the leader knows of each message in a head that waits for a member which is away.
+func checkStranded(m *Machine, s *session, before hinted, eff *Effects) string {
+	if s.owner != nil || !s.durable {
+		return ""
+	}
+	_, was := before.shareBacklogs[s]
+	_, is := m.hints.shareBacklogs[s]
+	if is && !was && !eff.Stranded && (s.queue.Len() > before.queued[s] || before.conns[s] != 0) {
+		return "is stranded, and the leader is not told"
+	}
+	known := map[string]bool{}
+	for b := range m.MemberBacklogs {
+		known[b.Share] = known[b.Share] || b.Client == s.client
+	}
+	for seq, r := s.queue.Next(s.queue.SentHi()+1, true); r != nil; seq, r = s.queue.Next(seq+1, true) {
+		if share := r.From.ShareName(); s.subs.Has(share) && !r.Body.IsExpired(m.Clock()) && !known[share] {
+			return "has an entry of " + share + " that the leader does not know"
+		}
+	}
+	return ""
+}
+
+// TestBlockingIsKnownAtOnce: publishers wait for a queue that is full after a restart, or because its limit was lowered,
+// before it gets another message.
+func TestBlockingIsKnownAtOnce(t *testing.T) {
+	f := newSpillFixture(t, Limits{}, 0)
+	f.away("app", "t", 1, &shoalpb.QueueLimits{Policy: shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK})
+	f.publish("t", 10)
+	expect := func(when string, want int) {
+		t.Helper()
+		if got := f.m.Blocking(); len(got) != want {
+			t.Errorf("%s: %v block", when, got)
+		}
+	}
+	expect("with room", 0)
+	f.propose(Limits{QueueMessages: 10}.Proposal())
+	expect("with a lower limit", 1)
+	f.restart()
+	expect("after a restart", 1)
+}
+
+// TestHintsAreCurrent checks the hints after each entry of the newest recording, which has more kinds of commands than
+// the random tests.
+func TestHintsAreCurrent(t *testing.T) {
+	if testing.Short() {
+		t.Skip("applies a recording")
+	}
+	for _, l := range recordtest.Newest(t).Logs {
+		t.Run(l.Name, func(t *testing.T) {
+			m := New(testConfig())
+			for _, x := range l.Entries {
+				eff, before := &Effects{}, noteHints(m)
+				applyRecorded(t, m, x, eff)
+				checkHints(t, m, before, eff)
+			}
+		})
+	}
+}

@@ -1,0 +1,29 @@
+// Package backlog owns the queues of a shard's sessions, and the budgets that they share.
+//
+// A Queue has a head, whose entries are in memory and have numbers, and while it is long a tail in files. Others may
+// read a Queue, but only the Store changes it. The Store decides what a queue accepts, what it drops, how much of it may
+// be sent, and who pays when a budget is used up. It is as pure as the shard, and the shard's lock guards it.
+//
+// The Store never calls the shard. What it must know of a session comes with each call, in a Handle. What it has done
+// stays in two lists until the shard takes them:
+//
+//   - Changes are the counts and events that concern the rest of the replicated state.
+//   - Touched are the queues that have changed, for the leader's hints.
+//
+// # Invariants
+//
+//   - A message leaves a queue only with an Outcome or a loss.Reason, which is in Changes.
+//   - The Store touches a session's row before it changes the queue.
+//   - The entries of each queue are charged to its payer in the quota.Book.
+//   - Nothing depends on the order in which several queues get one message: see BeginFanOut.
+//
+// # Files
+//
+//	queue.go, store.go, changes.go   the types
+//	limits.go, policy.go             the limits of one queue, and what it does at them
+//	offer.go, remove.go, window.go   messages come, go, and may be sent
+//	budget*.go                       the limit for all queues
+//	tail*.go                         long queues and the disk budget
+//	share.go, setaside.go            what members of Shared Subscriptions and connectors need of tails
+//	rows.go                          state files, backups and transfers
+package backlog

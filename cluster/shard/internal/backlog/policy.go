@@ -1,0 +1,47 @@
+package backlog
+
+import (
+	"github.com/shoalmq/shoal/cluster/internal/loss"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// This file is the only one that knows the values of shoalpb.QueuePolicy. A full queue drops the new message, unless one
+// of these methods says otherwise.
+
+// DropsOldest reports whether a full queue makes room by dropping its oldest unsent messages. Only such a queue pays debts.
+func (q *Queue) DropsOldest() bool {
+	return q.own().policy == shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST
+}
+
+// Blocks reports whether publishers wait for a full queue. The leader tells all nodes to hold back their next messages, so
+// the queue accepts those that were in transit, beyond its own limits.
+func (q *Queue) Blocks() bool { return q.own().policy == shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK }
+
+// refusal returns what becomes of a new message for which the queue has no room.
+func (q *Queue) refusal() (Placement, loss.Reason) {
+	if q.own().policy == shoalpb.QueuePolicy_QUEUE_POLICY_REJECT {
+		return Rejected, loss.Rejected
+	}
+	return Dropped, loss.QueueFull
+}
+
+// SetAsideLimits returns the limits of a session with the role SetAside. With this policy it never pays for others.
+func SetAsideLimits() *shoalpb.QueueLimits {
+	return &shoalpb.QueueLimits{Messages: MaxLimit, Bytes: MaxLimit, Policy: shoalpb.QueuePolicy_QUEUE_POLICY_DROP_NEW}
+}
+
+// IsBlocking reports whether publishers have to wait for a queue now. They also wait shortly before a limit for all queues
+// is reached, because messages beyond that limit are dropped.
+func (st *Store) IsBlocking(h Handle) bool {
+	if !h.Blocks() || h.Len() == 0 {
+		return false
+	}
+	switch l := st.Limits(h); {
+	case h.Len() >= l.Messages || h.Bytes() >= l.Bytes:
+		return true
+	case h.tail() != nil:
+		return h.reserveLeft() <= 0 && st.diskRoom(h.Queue) <= min(st.tails.budget/16, inTransitBytes) ||
+			st.limits.QueuedCountsTails && st.memoryRoom(h) < h.Len()/4
+	}
+	return st.Room(h) < h.head.Len()/4
+}

@@ -1,0 +1,65 @@
+package shard
+
+import (
+	"github.com/shoalmq/shoal/cluster/internal/loss"
+	"github.com/shoalmq/shoal/cluster/shard/internal/backlog"
+	"github.com/shoalmq/shoal/cluster/shard/queue"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// This file applies a client's answers to the entries of its queue.
+
+// applyAck finishes three sorts of entries: those that the client acknowledged, which must have
+// been sent; those that expired before they were sent; and those that the client may not
+// receive. An entry that a former connection may have sent never expires: the client may
+// still answer it, so its Packet Identifier is not free.
+func (m *machine) applyAck(s *session, c *shoalpb.Ack) *shoalpb.Answer {
+	h, had := m.handle(s), s.queue.Len()
+	for _, seq := range c.Seqs {
+		if h.FindSent(seq) != nil {
+			m.queues.Finish(h, seq, backlog.Acked)
+			s.noteWritten(seq)
+		}
+	}
+	acked := had - h.Len()
+	for _, seq := range c.Expired {
+		if r := h.Find(seq); seq > h.OpenSentHi() && r != nil && r.Flag&queue.Released == 0 {
+			m.queues.Lose(h, seq, loss.Expired)
+		}
+	}
+	for _, seq := range c.Passed {
+		if r := h.FindSent(seq); r != nil {
+			m.finishForbidden(s, seq, r)
+		}
+	}
+	acked += m.discardEntries(h, c.Denied, loss.Denied)
+	acked += m.discardEntries(h, c.TooLarge, loss.TooLarge)
+	if c.Window != 0 {
+		m.queues.SetWindow(h, c.Window)
+	}
+	if h.Len() < had || c.Window != 0 {
+		m.queues.Advance(h, acked)
+	}
+	return nil
+}
+
+// discardEntries loses entries that the client's node has refused to send, and returns their number.
+func (m *machine) discardEntries(h backlog.Handle, seqs []uint64, reason loss.Reason) (count int) {
+	for _, seq := range seqs {
+		if h.FindSent(seq) != nil {
+			m.queues.Lose(h, seq, reason)
+			count++
+		}
+	}
+	return count
+}
+
+// applyRelease records the PUBREC for QoS 2 entries.
+func (m *machine) applyRelease(s *session, c *shoalpb.Release) *shoalpb.Answer {
+	h := m.handle(s)
+	m.queues.Release(h, c.Seq)
+	for _, seq := range c.More {
+		m.queues.Release(h, seq)
+	}
+	return nil
+}
