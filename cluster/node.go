@@ -18,6 +18,8 @@ import (
 	"github.com/shoalmq/shoal/cluster/fencing"
 	"github.com/shoalmq/shoal/cluster/gossip"
 	"github.com/shoalmq/shoal/cluster/internal/compat"
+	"github.com/shoalmq/shoal/cluster/internal/drops"
+	"github.com/shoalmq/shoal/cluster/internal/loss"
 	"github.com/shoalmq/shoal/cluster/internal/relay"
 	"github.com/shoalmq/shoal/cluster/internal/timekeeper"
 	"github.com/shoalmq/shoal/cluster/leader"
@@ -156,7 +158,7 @@ func newNode(c Config) *Node {
 	n.budgets.Store(c.budgets())
 	n.view = routing.New(c.NodeID, &n.replicas, routing.Config{
 		Strategy: c.SharedStrategy, CacheBytes: c.RouteCacheBytes, Visible: n.metrics.Visible, Detection: c.Detection,
-		NoMember: func(m *shoalpb.Message) { leader.Lose(n.metrics.Dropped, c.Events, "no_member", "", m) },
+		NoMember: func(m *shoalpb.Message) { drops.Lose(n.metrics.Dropped, c.Events, loss.NoMember, "", m) },
 	})
 	return n
 }

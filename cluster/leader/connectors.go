@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/shoalmq/shoal/cluster/internal/loss"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
 	"github.com/shoalmq/shoal/cluster/shard"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -14,7 +15,7 @@ import (
 // log entry with others. If the proposal fails, the message is lost and counted.
 func (fs *feeds) storeForConnector(v shard.Volatile) {
 	if isFull := fs.shard.config.IsFull; isFull != nil && isFull(fs.shard.replica.ID()) {
-		fs.shard.config.drop("no_space", v.Client, v.Message)
+		fs.shard.config.drop(loss.NoSpace, v.Client, v.Message)
 		return
 	}
 	done := func(_ raftgroup.Result, err error) {

@@ -10,6 +10,8 @@ import (
 	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/clustertest"
+	"github.com/shoalmq/shoal/cluster/internal/drops"
+	"github.com/shoalmq/shoal/cluster/internal/loss"
 	"github.com/shoalmq/shoal/cluster/shard"
 	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -81,7 +83,7 @@ func TestVolume(t *testing.T) {
 	if n := clustertest.Counted(t, l.shard.config.Dropped, "feed_full"); len(s.volatiles) != 3 || n != 2 {
 		t.Errorf("%d are queued, %d dropped", len(s.volatiles), n)
 	}
-	if e := l.shard.config.Events.Recent(event.Filter{Client: "c"}); len(e) != 1 || e[0].Count != 2 || e[0].Reason != dropReasons["feed_full"] {
+	if e := l.shard.config.Events.Recent(event.Filter{Client: "c"}); len(e) != 1 || e[0].Count != 2 || e[0].Reason != drops.Texts[loss.FeedFull] {
 		t.Errorf("recorded are %+v", e)
 	}
 	if len(l.held) != 1 {

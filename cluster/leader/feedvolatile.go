@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/shoalmq/shoal/cluster/internal/loss"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
 	"github.com/shoalmq/shoal/cluster/routing"
 	"github.com/shoalmq/shoal/cluster/shard"
@@ -42,7 +43,7 @@ func (fs *feeds) queueForNode(v shard.Volatile) bool {
 		feed.mu.Lock()
 		fetched, full := feed.queueVolatile(v)
 		if full {
-			fs.shard.config.drop("feed_full", v.Client, v.Message)
+			fs.shard.config.drop(loss.FeedFull, v.Client, v.Message)
 		}
 		feed.mu.Unlock()
 		if fetched {
@@ -239,7 +240,7 @@ func (fs *feeds) fanOutFrom(next int, messages []*shoalpb.Message, of *routing.P
 // have been tried already, it is passed on to the next, because the directory still counts members in this shard.
 func (fs *feeds) handleNoMember(p *shoalpb.Pick, m *shoalpb.Message) {
 	if len(p.Passed)+len(p.Without) == 0 {
-		fs.shard.config.drop("no_member", "", m)
+		fs.shard.config.drop(loss.NoMember, "", m)
 		return
 	}
 	fs.shard.config.Processes.Refused(shard.Without(&shoalpb.Target{Group: fs.shard.replica.ID()}, p), m)

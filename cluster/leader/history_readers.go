@@ -9,6 +9,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/shoalmq/shoal/broker/event"
+	"github.com/shoalmq/shoal/cluster/internal/drops"
+	"github.com/shoalmq/shoal/cluster/internal/loss"
 	"github.com/shoalmq/shoal/cluster/shard"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -173,7 +175,7 @@ func noteOvertaken(events *event.Recorder, client, filter string, missed uint64)
 func (l *Leads) FollowHistory(ctx context.Context, client string, sub *shoalpb.Subscription, messages, bytes int) (*shoalpb.HistoryReply, error) {
 	reply, err := l.Follow(ctx, client, shard.Reader{Subscription: sub, Messages: messages, Bytes: bytes})
 	if missed := reply.GetNext().GetMissed() - sub.History.Missed; err == nil && missed > 0 {
-		l.config.Dropped.WithLabelValues("history_overtaken").Add(float64(missed))
+		drops.Count(l.config.Dropped, loss.Overtaken, missed)
 		noteOvertaken(l.config.Events, client, sub.Filter, missed)
 	}
 	return reply, err

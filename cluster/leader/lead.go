@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/shoalmq/shoal/cluster/internal/loss"
 	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cluster/shard"
 	"github.com/shoalmq/shoal/cluster/task"
@@ -154,10 +155,10 @@ func (l *Lead) handleEffects(eff *shard.Effects) {
 		}
 	})
 	for _, x := range eff.Detached {
-		l.shard.config.drop("session_detached", x.Client, x.Message)
+		l.shard.config.drop(loss.Detached, x.Client, x.Message)
 	}
 	for _, x := range eff.VolatileLost {
-		l.shard.config.drop("not_in_memory", x.Client, nil)
+		l.shard.config.drop(loss.NotInMemory, x.Client, nil)
 	}
 	for _, client := range eff.OwnersChanged {
 		l.ownership.waiters.notify(client)

@@ -11,6 +11,7 @@ import (
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/directory"
+	"github.com/shoalmq/shoal/cluster/internal/loss"
 	"github.com/shoalmq/shoal/cluster/outbound"
 	"github.com/shoalmq/shoal/cluster/routing"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -85,7 +86,7 @@ func (n *Links) PublishQoS0(m *shoalpb.Message) { n.PassQoS0(m) }
 func (n *Links) PassQoS0(m *shoalpb.Message) (congested bool) {
 	p := n.proc.Load()
 	if p == nil {
-		n.Lose("no_lease", m)
+		lose(n.Node, loss.NoLease, m)
 		return false
 	}
 	return p.publishQoS0(m)
@@ -95,7 +96,7 @@ func (n *Links) PassQoS0(m *shoalpb.Message) (congested bool) {
 func (p *Process) publishQoS0(m *shoalpb.Message) (congested bool) {
 	n := p.N
 	if !n.View.Lease.Held.Load() {
-		n.Lose("no_lease", m)
+		lose(n, loss.NoLease, m)
 		return false
 	}
 	t := n.View.Picked(n.View.Routes.Match(m.Topic), m)
@@ -166,7 +167,7 @@ func (n *Links) HasRoomElsewhere(share string) bool {
 // dropped.
 func (n *Links) Refused(pick *shoalpb.Pick, m *shoalpb.Message) {
 	if pick == nil || !hasFormat12(n.View) {
-		n.Lose("no_member", m)
+		lose(n.Node, loss.NoMember, m)
 		return
 	}
 	n.seekMember(pick, m)
@@ -176,7 +177,7 @@ func (n *Links) Refused(pick *shoalpb.Pick, m *shoalpb.Message) {
 func (n *Links) seekMember(pick *shoalpb.Pick, m *shoalpb.Message) {
 	p := n.proc.Load()
 	if p == nil {
-		n.Lose("redispatch", m)
+		lose(n.Node, loss.Redispatch, m)
 		return
 	}
 	p.SeekMember(pick, m)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/lockorder"
 	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cluster/internal/loss"
 	"github.com/shoalmq/shoal/cluster/outbound"
 	"github.com/shoalmq/shoal/cluster/shard"
 	"github.com/shoalmq/shoal/cluster/shard/queue"
@@ -76,7 +77,7 @@ func (l *Link) PassOn(d *session.Delivery) {
 	case d.Seq == 0:
 		n.ToMember(shard.PassedBy(l.client, shard.PickOf(d.Share)), d.Message)
 	case !hasFormat12(n.View):
-		n.Lose("no_member", d.Message)
+		lose(n, loss.NoMember, d.Message)
 		l.Ack(d.Seq)
 	default:
 		l.addAck(d.Seq, false, func(a *shoalpb.Ack) { a.Passed = append(a.Passed, d.Seq) })

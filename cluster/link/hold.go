@@ -5,6 +5,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/lockorder"
 	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cluster/internal/loss"
 	"github.com/shoalmq/shoal/cluster/shard/body"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -55,7 +56,7 @@ func (l *Link) Hold(m *shoalpb.Message) bool {
 	defer l.mu.Unlock()
 	size := body.ContentBytes(m)
 	if l.closed || len(l.pub.waiting) >= maxHeldMessages || l.pub.heldBytes > 0 && l.pub.heldBytes+size > maxHeldBytes {
-		l.proc.N.Lose("volatile_full", m)
+		lose(l.proc.N, loss.VolatileFull, m)
 		return true
 	}
 	l.countUnsettled()
@@ -63,7 +64,7 @@ func (l *Link) Hold(m *shoalpb.Message) bool {
 	p := &publish{m: shoalpb.Clone(m), heldQoS0: true, since: task.BootTime()}
 	p.done = func(err error) {
 		if err != nil { // the process has ended without sending the message
-			l.proc.N.Lose("no_lease", p.m)
+			lose(l.proc.N, loss.NoLease, p.m)
 		}
 	}
 	l.pub.waiting = append(l.pub.waiting, p)
@@ -111,7 +112,7 @@ func (l *Link) failHeld() {
 			l.proc.publishQoS0(p.m)
 		}
 		if p.registerOnly {
-			l.countDrop("retain_lost")
+			l.countDrop(loss.RetainLost)
 			p.endUnderway()
 		}
 		l.settle(p.done, session.ErrClosed)

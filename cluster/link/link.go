@@ -5,6 +5,8 @@ import (
 
 	"github.com/shoalmq/shoal/broker/lockorder"
 	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cluster/internal/drops"
+	"github.com/shoalmq/shoal/cluster/internal/loss"
 	"github.com/shoalmq/shoal/cluster/outbound"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -93,7 +95,12 @@ func (l *Link) isClosed() bool {
 }
 
 // countDrop counts a lost message. reason is the label of the metric.
-func (l *Link) countDrop(reason string) { l.proc.N.Dropped.WithLabelValues(reason).Inc() }
+func (l *Link) countDrop(reason loss.Reason) { drops.Count(l.proc.N.Dropped, reason, 1) }
+
+// lose is countDrop with an event.
+func lose(n *outbound.Node, reason loss.Reason, m *shoalpb.Message) {
+	drops.Lose(n.Dropped, n.Events, reason, "", m)
+}
 
 // commandError returns why a command has failed, given the arguments of its Done function.
 func commandError(a *shoalpb.Answer, err error) error {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/cluster/directory"
+	"github.com/shoalmq/shoal/cluster/internal/loss"
 	"github.com/shoalmq/shoal/cluster/outbound"
 	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cluster/task"
@@ -66,7 +67,7 @@ func (l *Link) Follow(m *shoalpb.Message, routed func(), done func(error)) (cong
 // overtake sends a QoS 0 message ahead of publishes that may wait for hours. Called with flushMu held.
 func (l *Link) overtake(p *publish) (congested bool) {
 	if l.pub.queues.hasFollowers() { // it must not overtake these
-		l.proc.N.Lose("no_space", p.m)
+		lose(l.proc.N, loss.NoSpace, p.m)
 	} else {
 		congested = l.proc.publishQoS0(p.m)
 		l.Bypassed()
@@ -118,7 +119,7 @@ func (l *Link) routeQoS0(p *publish) bool {
 		f.missing.Add(1)
 		c.Done = func(_ uint64, _ *shoalpb.Answer, err error) {
 			if err != nil {
-				n.Lose("leader_moved", p.m)
+				lose(n, loss.LeaderMoved, p.m)
 			}
 			if last := mark.clear(); last {
 				l.proc.resumer.wake.Set()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/lockorder"
 	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cluster/internal/loss"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -101,14 +102,14 @@ func (l *Link) Retain(m *shoalpb.Message, done func()) {
 	full := l.blocked && len(l.pub.waiting) >= maxQueuedRetains
 	l.mu.Unlock()
 	if full {
-		l.countDrop("retain_full")
+		l.countDrop(loss.RetainFull)
 		done()
 		return
 	}
 	endUnderway := l.beginUnderway(m.Topic)
 	l.submit(&publish{m: m, registerOnly: true, endUnderway: endUnderway, done: func(err error) {
 		if err != nil { // the process has ended without sending the message
-			l.countDrop("retain_lost")
+			l.countDrop(loss.RetainLost)
 		}
 		endUnderway()
 		done()
@@ -251,7 +252,7 @@ func (l *Link) sendAhead(pass, stay []*publish) {
 	}
 	for _, p := range pass {
 		if !l.routeRegisterOnly(p) { // an earlier QoS 2 message is on its way to the register
-			l.countDrop("no_space")
+			l.countDrop(loss.NoSpace)
 			p.endUnderway()
 			l.settle(p.done, nil)
 		}

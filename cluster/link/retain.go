@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cluster/internal/loss"
 	"github.com/shoalmq/shoal/cluster/outbound"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -183,9 +184,9 @@ func (l *Link) routeRegisterOnly(p *publish) bool {
 	switch {
 	case ok:
 	case registers.isUndecided(p.m.Topic):
-		l.countDrop("retain_lost")
+		l.countDrop(loss.RetainLost)
 	case registers.isFull():
-		l.countDrop("retain_full")
+		l.countDrop(loss.RetainFull)
 	default:
 		return false
 	}
@@ -210,7 +211,7 @@ func encodeRetain(m *shoalpb.Message) []byte {
 // deletes the topic's retained message, which must not stay when it is outdated ([MQTT-3.3.1-7] of MQTT
 // 3.1.1).
 func (l *Link) replaceByDeletion(p *publish) {
-	l.countDrop("no_space")
+	l.countDrop(loss.NoSpace)
 	p.m = &shoalpb.Message{Topic: p.m.Topic, Retain: true, Publisher: p.m.Publisher}
 }
 
@@ -222,7 +223,7 @@ func (l *Link) retainAnswered(p *publish, x *queuedRetain, a *shoalpb.Answer, er
 	}
 	p.endUnderway()
 	if err != nil || a != nil {
-		l.countDrop("retain_lost")
+		l.countDrop(loss.RetainLost)
 	}
 	if err != nil {
 		l.timedOut()

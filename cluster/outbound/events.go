@@ -8,7 +8,8 @@ import (
 	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/directory"
-	"github.com/shoalmq/shoal/cluster/leader"
+	"github.com/shoalmq/shoal/cluster/internal/drops"
+	"github.com/shoalmq/shoal/cluster/internal/loss"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -47,6 +48,8 @@ func (n *Node) NoteTargets(m *shoalpb.Message, t *directory.Targets) {
 }
 
 // Lose counts a lost message and records it as an event. reason is the label of the metric.
-func (n *Node) Lose(reason string, m *shoalpb.Message) {
-	leader.Lose(n.Dropped, n.Events, reason, "", m)
+func (n *Node) Lose(reason string, m *shoalpb.Message) { n.lose(loss.Reason(reason), m) }
+
+func (n *Node) lose(reason loss.Reason, m *shoalpb.Message) {
+	drops.Lose(n.Dropped, n.Events, reason, "", m)
 }

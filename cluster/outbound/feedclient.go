@@ -8,6 +8,8 @@ import (
 
 	"github.com/shoalmq/shoal/broker/lockorder"
 	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cluster/internal/drops"
+	"github.com/shoalmq/shoal/cluster/internal/loss"
 	"github.com/shoalmq/shoal/cluster/leader"
 	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cluster/sender"
@@ -154,11 +156,11 @@ func (f *feedClient) Volatile(m *shoalpb.Message, picks []*shoalpb.Pick, done fu
 	f.mu.Lock()
 	f.positions.queued++
 	v.position = f.positions.queued
-	why := ""
+	var why loss.Reason
 	switch {
 	case f.closed:
 	case v.done != nil && f.volatiles.reachability.isUnreachable():
-		why = "leader_moved"
+		why = loss.LeaderMoved
 	case f.volatiles.add(v):
 		f.downgraded.add(v.key)
 		f.congestion.setSize(f.volatiles.bytes)
@@ -166,11 +168,11 @@ func (f *feedClient) Volatile(m *shoalpb.Message, picks []*shoalpb.Pick, done fu
 		f.wake.Set()
 		return
 	default:
-		why = "volatile_full"
+		why = loss.VolatileFull
 	}
 	f.mu.Unlock()
 	if why != "" {
-		f.from.node.Lose(why, m)
+		f.from.node.lose(why, m)
 	}
 	v.finish(f.from.undeliveredError())
 }
@@ -324,7 +326,7 @@ func (f *feedClient) Take(w leader.FeedWord) error {
 	f.confirm(w.Taken)
 	if !w.NotLeader && !f.acceptTerm(w.Term) { // a deposed leader; its successor sends all but QoS 0 again
 		for _, s := range w.Sessions {
-			f.countLost("leader_moved", s.Client, s.Entries)
+			f.countLost(loss.LeaderMoved, s.Client, s.Entries)
 		}
 		if !f.leader.IsRemote() { // this node does not know yet that it was deposed
 			return peers.NotLeading("")
@@ -355,7 +357,7 @@ func (f *feedClient) Tick() {}
 // itself.
 func (f *feedClient) Left(err error) time.Duration {
 	if f.leader.IsRemote() && f.sent > f.taken {
-		f.from.node.Dropped.WithLabelValues("leader_moved").Add(float64(f.sent - f.taken)) // some may have been delivered
+		drops.Count(f.from.node.Dropped, loss.LeaderMoved, uint64(f.sent-f.taken)) // some may have been delivered
 	}
 	f.confirm(f.sent)
 	f.sent, f.taken = 0, 0
@@ -380,7 +382,7 @@ func (f *feedClient) dropQueued(which func(*volatileMessage) bool) {
 	}
 	f.mu.Unlock()
 	for _, v := range late {
-		f.from.node.Lose("leader_moved", v.m)
+		f.from.node.lose(loss.LeaderMoved, v.m)
 		v.finish(nil)
 	}
 }
@@ -400,10 +402,10 @@ func (f *feedClient) confirm(last uint64) {
 }
 
 // countLost counts the QoS 0 messages among entries as lost. The shard still has the others.
-func (f *feedClient) countLost(reason, client string, entries []session.Delivery) {
+func (f *feedClient) countLost(reason loss.Reason, client string, entries []session.Delivery) {
 	for i := range entries {
 		if e := &entries[i]; e.Seq == 0 {
-			leader.Lose(f.from.node.Dropped, f.from.node.Events, reason, client, e.Message)
+			drops.Lose(f.from.node.Dropped, f.from.node.Events, reason, client, e.Message)
 		}
 	}
 }
@@ -439,7 +441,7 @@ func (f *feedClient) findLocked(client string, conn uint64) *fetchedSession {
 func (f *feedClient) deliver(client string, conn uint64, entries []session.Delivery) {
 	x := f.find(client, conn)
 	if x == nil {
-		f.countLost("session_detached", client, entries)
+		f.countLost(loss.Detached, client, entries)
 		return
 	}
 	f.mu.Lock()

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cluster/internal/loss"
 	"github.com/shoalmq/shoal/cluster/leader"
 	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cluster/raftnet"
@@ -165,11 +166,11 @@ func (f *forwarder) Volatile(m *shoalpb.Message, picks []*shoalpb.Pick, done fun
 	}
 	f.mu.Unlock()
 	if !fits {
-		why := "forward_full"
+		why := loss.ForwardFull
 		if unreachable {
-			why = "forward_lost"
+			why = loss.ForwardLost
 		}
-		f.from.node.Lose(why, m)
+		f.from.node.lose(why, m)
 		if done != nil {
 			done(f.from.undeliveredError())
 		}
@@ -456,6 +457,6 @@ func (f *forwarder) dropVolatiles(b *forwardBatch) {
 	lost := &shoalpb.ForwardRequest{}
 	_ = lost.UnmarshalVT(b.volatiles) // never fails: this node has encoded it
 	for _, m := range lost.Volatiles {
-		f.from.node.Lose("forward_lost", m)
+		f.from.node.lose(loss.ForwardLost, m)
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/lockorder"
 	"github.com/shoalmq/shoal/cluster/directory"
+	"github.com/shoalmq/shoal/cluster/internal/loss"
 	"github.com/shoalmq/shoal/cluster/leader"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -114,7 +115,7 @@ func (q *pausedMessages) add(n *Node, t *directory.Targets, m *shoalpb.Message) 
 	}
 	size := leader.MessageBytes(m)
 	if q.bytes+size > leader.VolatileBytes && len(q.list) > 0 {
-		n.Lose("volatile_full", m)
+		n.lose(loss.VolatileFull, m)
 		return true
 	}
 	x := pausedMessage{m: m}

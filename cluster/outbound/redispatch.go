@@ -8,6 +8,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/directory"
+	"github.com/shoalmq/shoal/cluster/internal/loss"
 	"github.com/shoalmq/shoal/cluster/leader"
 	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cluster/task"
@@ -57,7 +58,7 @@ func (r *redispatcher) add(item redispatchItem) {
 			err = session.ErrNotOwner
 		}
 		r.mu.Unlock()
-		r.node.Lose("redispatch", item.m)
+		r.node.lose(loss.Redispatch, item.m)
 		item.done(err)
 		return
 	}
@@ -84,7 +85,7 @@ func (r *redispatcher) finish() {
 	r.list = nil
 	r.mu.Unlock()
 	for _, item := range list {
-		r.node.Lose("redispatch", item.m)
+		r.node.lose(loss.Redispatch, item.m)
 		item.done(session.ErrNotOwner)
 	}
 }
@@ -148,7 +149,7 @@ func (p *Streams) redispatch(item redispatchItem) bool {
 	pick := []*shoalpb.Pick{item.pick}
 	switch {
 	case c == nil:
-		n.Lose("no_member", item.m)
+		n.lose(loss.NoMember, item.m)
 		item.done(nil)
 	case c.Node == n.Peers.Node():
 		n.Deliver(item.m, pick)

@@ -22,3 +22,19 @@ const (
 	// Discarded: an operator deleted a message that was set aside. It is counted as SessionEnded.
 	Discarded Reason = "discarded"
 )
+
+// The reasons that only nodes count, for messages between them. Most have QoS 0.
+const (
+	ForwardFull  Reason = "forward_full"     // too much was waiting for another node
+	ForwardLost  Reason = "forward_lost"     // the connection to another node broke
+	VolatileFull Reason = "volatile_full"    // too much was waiting for the leader of a shard
+	FeedFull     Reason = "feed_full"        // too much was waiting for the subscriber's node
+	LeaderMoved  Reason = "leader_moved"     // the subscriber or the leader of its shard was moving
+	Detached     Reason = "session_detached" // the subscriber had disconnected
+	NoLease      Reason = "no_lease"         // the node had no contact with the cluster
+	NoSpace      Reason = "no_space"         // a shard had no disk space
+	NotInMemory  Reason = "not_in_memory"    // the message had been evicted from memory
+	RetainFull   Reason = "retain_full"      // too many retained messages were waiting for a shard
+	RetainLost   Reason = "retain_lost"      // the shard did not keep a retained message
+	Redispatch   Reason = "redispatch"       // no other member of its Shared Subscription could get it in time
+)
