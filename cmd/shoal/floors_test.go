@@ -185,7 +185,7 @@ var clusterGroups = []clusterGroup{
 	},
 	{
 		name: "messaging", uses: []string{"replication", "network", "state", "scheduling"},
-		packages: []string{"link", "outbound", "leader"},
+		packages: []string{"link", "outbound", "leader", "internal/drops"},
 	},
 	{
 		name: "replication", uses: []string{"network", "state", "scheduling"},
@@ -195,7 +195,7 @@ var clusterGroups = []clusterGroup{
 		name: "network", uses: []string{"state", "scheduling"},
 		packages: []string{"raftnet", "gossip", "trust", "internal/relay", "internal/compat", "internal/callpb", "early", "quiet"},
 	},
-	{name: "state", packages: []string{"shard", "directory", "stream", "lease", "internal/spool"}},
+	{name: "state", packages: []string{"shard", "directory", "stream", "lease", "internal/spool", "internal/loss"}},
 	{name: "scheduling", packages: []string{"task", "sender", "round", "internal/beat"}},
 }
 
