@@ -85,15 +85,14 @@ func (m *machine) updateReplayReady(s *session) {
 func (m *machine) updateBlocking(s *session) {
 	_, was := m.hints.blocking[s.client]
 	is := s.queue.Blocks() && m.queues.IsBlocking(m.handle(s))
-	switch {
-	case is == was:
-		return
-	case is:
+	if is {
 		m.hints.blocking[s.client] = struct{}{}
-	default:
+	} else if was {
 		delete(m.hints.blocking, s.client)
 	}
-	if m.eff != nil {
+	// Since its last change, a queue may have got room from others, and the leader may have freed its publishers. Only one
+	// with a tail is looked at in each entry.
+	if m.eff != nil && (is != was || is && !s.queue.HasTail()) {
 		m.eff.BlockingMoved = true
 	}
 }

@@ -15,15 +15,20 @@ type hinted struct {
 	hints
 	conns  map[*session]uint64
 	queued map[*session]int
+	// blocked has the clients of Blocking.
+	blocked map[string]bool
 }
 
 func noteHints(m *Machine) hinted {
 	h := hinted{
 		hints{maps.Clone(m.hints.replayReady), maps.Clone(m.hints.blocking), maps.Clone(m.hints.shareBacklogs)},
-		map[*session]uint64{}, map[*session]int{},
+		map[*session]uint64{}, map[*session]int{}, map[string]bool{},
 	}
 	for _, s := range m.sessions.byClient {
 		h.conns[s], h.queued[s] = m.Conn(s.client), s.queue.Len()
+	}
+	for _, x := range m.Blocking() {
+		h.blocked[x.Client] = true
 	}
 	return h
 }
@@ -34,6 +39,11 @@ func checkHints(t failer, m *Machine, before hinted, eff *Effects) {
 	t.Helper()
 	if !maps.Equal(before.blocking, m.hints.blocking) && !eff.BlockingMoved {
 		t.Fatal("the leader is not told that", m.hints.blocking, "block now")
+	}
+	for _, x := range m.Blocking() {
+		if s := m.sessions.byClient[x.Client]; !before.blocked[x.Client] && s.queue.Len() > before.queued[s] && !s.queue.HasTail() && !eff.BlockingMoved {
+			t.Fatal("the leader is not told that", x.Client, "blocks again")
+		}
 	}
 	for client := range m.hints.blocking {
 		if s := m.sessions.byClient[client]; s == nil || s.queue.Len() == 0 || !s.queue.Blocks() {
@@ -121,6 +131,27 @@ func TestBlockingIsKnownAtOnce(t *testing.T) {
 	expect("with a lower limit", 1)
 	f.restart()
 	expect("after a restart", 1)
+}
+
+// TestBlockingAgainWakesTheLeader: a larger budget frees the publishers of a queue without changing it. If one entry then
+// fills the queue again, they must be held back again, or it drops their next messages.
+func TestBlockingAgainWakesTheLeader(t *testing.T) {
+	f := newSpillFixture(t, Limits{Queued: 1000}, 0)
+	f.away("app", "t", 1, &shoalpb.QueueLimits{Policy: shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK})
+	for len(f.m.Blocking()) == 0 {
+		f.publish("t", 1)
+	}
+	if f.propose(&shoalpb.Proposal{Budget: &shoalpb.Budget{Queued: 1020}}); len(f.m.Blocking()) > 0 {
+		t.Fatal("the queue blocks with a larger budget")
+	}
+	burst := &shoalpb.Batch{Node: "P", Boot: 1, Target: 1, TargetLife: 1, First: 1}
+	for range 32 {
+		burst.Commands = append(burst.Commands, f.next("t"))
+	}
+	f.eff = &Effects{}
+	if f.propose(&shoalpb.Proposal{Batch: burst}); len(f.m.Blocking()) != 1 || !f.eff.BlockingMoved {
+		t.Errorf("%v block, and the leader is told: %t", f.m.Blocking(), f.eff.BlockingMoved)
+	}
 }
 
 // TestHintsAreCurrent checks the hints after each entry of the newest recording, which has more kinds of commands than

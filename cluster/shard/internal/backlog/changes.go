@@ -73,12 +73,12 @@ type Changes struct {
 	DiskUseRose bool
 }
 
-// keptListLength is the longest list whose memory is used again.
+// keptListLength is the longest list whose memory is always used again.
 const keptListLength = 1024
 
-// reuse empties a list, and drops all references in it.
-func reuse[T any](list []T) []T {
-	if cap(list) > keptListLength {
+// reuse empties a list, and drops all references in it. It keeps the memory of up to most elements.
+func reuse[T any](list []T, most int) []T {
+	if cap(list) > most {
 		return nil
 	}
 	clear(list)
@@ -86,7 +86,7 @@ func reuse[T any](list []T) []T {
 }
 
 // Reset empties c.
-func (c *Changes) Reset() { *c = Changes{Events: reuse(c.Events)} }
+func (c *Changes) Reset() { *c = Changes{Events: reuse(c.Events, keptListLength)} }
 
 // Changes returns what has happened. The caller acts on it, and resets it.
 func (st *Store) Changes() *Changes { return &st.changes }
@@ -171,5 +171,5 @@ func (st *Store) Touched(visit func(Touched)) {
 		x.queue.touched = 0
 		visit(Touched{Row: x.row, Share: x.share, Unknown: was&unknown != 0, Renewed: was&renewed != 0})
 	}
-	st.touched = reuse(st.touched)
+	st.touched = reuse(st.touched, keptListLength+2*st.queues) // or each large fan-out would grow it again
 }

@@ -173,7 +173,7 @@ func (st *Store) BeginFanOut(message *shoalpb.Message) {
 				f.spilled++
 			}
 		}
-		f.needy = reuse(f.needy)
+		f.needy = reuse(f.needy, keptListLength)
 	}
 	f.begun, f.spilled = true, 0
 	st.quotas.Suspend()
