@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/shoalmq/shoal/cluster/link"
@@ -64,7 +65,7 @@ type SessionDetails struct {
 	// QueueOverflow is what happens when the queue is full.
 	//
 	// reject tells the publisher, and block drops no message.
-	QueueOverflow string `json:"queue_overflow" jsonschema:"enum=drop-oldest,enum=drop-new,enum=reject,enum=block"`
+	QueueOverflow string `json:"queue_overflow"`
 	// Connection is missing if the client is not connected.
 	Connection *Connection `json:"connection,omitempty"`
 	// Filters: all subscriptions of the session.
@@ -215,7 +216,7 @@ func (n *Inventory) Session(parent context.Context, client string) (*SessionDeta
 	s := r.Sessions[0]
 	d := &SessionDetails{
 		Session: newSession(s), Shard: raftgroup.Name(group), ReceiveMaximum: s.Window, FullInSeconds: s.FullInS,
-		MaxQueued: s.Limits.GetMessages(), MaxQueuedBytes: s.Limits.GetBytes(), QueueOverflow: overflowNames[s.Limits.GetPolicy()],
+		MaxQueued: s.Limits.GetMessages(), MaxQueuedBytes: s.Limits.GetBytes(), QueueOverflow: overflowName(s.Limits.GetPolicy()),
 		Filters: []Subscription{},
 	}
 	if s.Node != "" {
@@ -238,12 +239,9 @@ func (n *Inventory) Session(parent context.Context, client string) (*SessionDeta
 	return d, nil
 }
 
-// overflowNames has the names that the configuration gives to the policies.
-var overflowNames = map[shoalpb.QueuePolicy]string{
-	shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST: "drop-oldest",
-	shoalpb.QueuePolicy_QUEUE_POLICY_DROP_NEW:    "drop-new",
-	shoalpb.QueuePolicy_QUEUE_POLICY_REJECT:      "reject",
-	shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK:       "block",
+// overflowName returns the name that the configuration gives to a policy, such as "drop-oldest".
+func overflowName(p shoalpb.QueuePolicy) string {
+	return strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(p.String(), "QUEUE_POLICY_"), "_", "-"))
 }
 
 // onlyOne returns "" unless list has exactly one element.

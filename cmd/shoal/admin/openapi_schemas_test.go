@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/invopop/jsonschema"
+
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 const (
@@ -62,6 +64,10 @@ func (s *schemas) components() jsonschema.Definitions {
 		s.at(place).Description = text
 	}
 	s.at("Event.kind").Examples = eventKinds
+	overflow := s.at("SessionDetails.queue_overflow")
+	for policy := range shoalpb.QueuePolicy(len(shoalpb.QueuePolicy_name)) {
+		overflow.Enum = append(overflow.Enum, strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(policy.String(), "QUEUE_POLICY_"), "_", "-")))
+	}
 	return s.named
 }
 

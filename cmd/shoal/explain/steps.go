@@ -1,6 +1,7 @@
 package explain
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -263,7 +264,7 @@ func (f *facts) queueText() string {
 		if s.MaxQueued < shard.NoLimit {
 			size = fmt.Sprintf("%d of at most %d messages", s.Queued, s.MaxQueued)
 		}
-		fmt.Fprintf(&b, " The queue has %s; when it is full, %s.", size, overflowTexts[s.QueueOverflow])
+		fmt.Fprintf(&b, " The queue has %s; when it is full, %s.", size, cmp.Or(overflowTexts[s.QueueOverflow], "the policy "+s.QueueOverflow+" applies"))
 		if s.Dropped > 0 {
 			fmt.Fprintf(&b, " It has lost %s to its limits or to access rules.", messagesText(s.Dropped))
 		}
