@@ -206,7 +206,7 @@ func (c *conn) handleAck(s *scratch, h packet.Header, body []byte) error {
 // twoWayPacket is a packet that both sides send, with contents that only a server may use.
 type twoWayPacket interface{ CheckClient() error }
 
-var _, _ twoWayPacket = (*packet.Disconnect)(nil), (*packet.Auth)(nil)
+var _, _, _ twoWayPacket = (*packet.Disconnect)(nil), (*packet.Auth)(nil), (*packet.Publish)(nil)
 
 // decodePacket decodes a packet that is not a PUBLISH. It checks that a client may send this type,
 // and may send it now.

@@ -23,6 +23,8 @@ type fdListener struct {
 	addr net.Addr
 }
 
+var _ socketAcceptor = (*fdListener)(nil)
+
 // newFDListener returns an fdListener on the socket of l, and closes l.
 func newFDListener(l net.Listener) (net.Listener, error) {
 	defer l.Close()

@@ -28,6 +28,15 @@ type conn struct {
 
 var _ access.Unwrapper = (*conn)(nil)
 
+// Package transport looks for these methods.
+var _ interface {
+	net.Conn
+	NetConn() net.Conn
+	MoveTo(below net.Conn)
+	Parts() bool
+	Arriving() time.Time
+} = (*conn)(nil)
+
 // Proxied is part of access.Handshaker.
 func (c *conn) Proxied() bool { return c.proxied }
 

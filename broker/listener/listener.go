@@ -132,13 +132,18 @@ func (l *Listener) isPlain() bool {
 	return l.keys == nil && l.config.WebSocket == nil && len(l.config.ProxyFrom) == 0
 }
 
+// socketAcceptor is a listener that can return a bare socket. Package broker looks for this method, too.
+type socketAcceptor interface {
+	AcceptSocket() (int, netip.AddrPort, error)
+}
+
+var _ socketAcceptor = (*Listener)(nil)
+
 // AcceptSocket is Accept for a listener whose connections need no net.Conn: it returns the
 // descriptor, which does not block, and the client's address. Its error is errors.ErrUnsupported if
 // the connections do need one.
 func (l *Listener) AcceptSocket() (fd int, from netip.AddrPort, err error) {
-	if s, ok := l.Listener.(interface {
-		AcceptSocket() (int, netip.AddrPort, error)
-	}); ok {
+	if s, ok := l.Listener.(socketAcceptor); ok {
 		if fd, from, err = s.AcceptSocket(); err == nil {
 			l.backlog.accepted(time.Now())
 		}

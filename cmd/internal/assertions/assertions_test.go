@@ -16,9 +16,6 @@ var excused = []string{
 	"cmd/shoal/config SetHistories",
 	// Only the connections of the virtual network are meant.
 	"broker/transport HungUp",
-	// These are older than the check, and find unexported types of broker/listener. Add none.
-	"broker AcceptSocket", "broker/listener AcceptSocket",
-	"broker/transport Arriving", "broker/transport MoveTo NetConn", "broker/transport Parts",
 }
 
 func TestAssertedInterfacesAreChecked(t *testing.T) {

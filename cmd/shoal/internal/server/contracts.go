@@ -2,7 +2,6 @@ package server
 
 import (
 	"github.com/shoalmq/shoal/broker"
-	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/link"
 	"github.com/shoalmq/shoal/cluster/outbound"
@@ -16,6 +15,3 @@ var (
 	_ broker.OrderedLink = (*link.Link)(nil)
 	_ outbound.FullLocal = (*broker.Broker)(nil)
 )
-
-// The broker asks each packet for this method.
-var _ interface{ CheckClient() error } = (*packet.Publish)(nil)
