@@ -2,7 +2,6 @@ package main
 
 import (
 	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -21,18 +20,10 @@ func TestReasonsAreDocumented(t *testing.T) {
 		}
 	}
 	word := regexp.MustCompile(`"([a-z_]+)"`)
-	add("../../broker/metrics.go", regexp.MustCompile(`var dropNames = (.*)`), word)
-	add("../../cluster/shard/losses.go", regexp.MustCompile(`(?s)const \((.*?)\n\}`), word)
-	for _, folder := range []string{"", "*/"} {
-		files, err := filepath.Glob("../../cluster/" + folder + "*.go")
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, f := range files {
-			add(f, regexp.MustCompile(`(?:Dropped\.WithLabelValues|\.[Ll]ose|\.drop|\.countDrop|\.countLost)\((.*?)\)`), word)
-		}
-	}
-	if len(reasons) < 25 {
+	add("../../broker/internal/delivery/reason.go", regexp.MustCompile(`var ReasonNames = (.*)`), word)
+	add("../../cluster/internal/loss/loss.go", regexp.MustCompile(`Reason = (.*)`), word)
+	delete(reasons, "discarded") // it is counted as session_ended
+	if len(reasons) < 30 {
 		t.Fatalf("found only %v", reasons)
 	}
 	for r := range reasons {
