@@ -89,6 +89,12 @@ func (a *Account) Kept(kind Kind) int { return int(a.kept[kind-Packets]) }
 // and goes costs only a comparison, but a connection may hold that much without being
 // counted. The caller holds the connection's lock.
 func (a *Account) Report(l *Ledger, kind Kind, bytes int) {
+	if a.reported != nil || bytes > reportThresholdBytes { // short enough to be inlined: it runs for each copy of a message
+		a.report(l, kind, bytes)
+	}
+}
+
+func (a *Account) report(l *Ledger, kind Kind, bytes int) {
 	known := a.Reported(kind)
 	if d := bytes - known; d <= reportThresholdBytes && d >= -reportThresholdBytes && (bytes != 0 || known == 0) {
 		return
