@@ -14,7 +14,7 @@ import "fmt"
 // what shards do or store, also give it rules in cluster/shard/internal/format.
 const FirstFormat = 1
 
-const newest = FormatLosses
+const newest = FormatRoom
 
 // FormatTaken is the format that follows FirstFormat: no release has written 2 to 11. It adds:
 //
@@ -71,6 +71,11 @@ const FormatFlow = 13
 //   - QoS 0 messages may follow others through the log, and a connection may ask whether its QoS 2 message has arrived.
 //   - Shards keep histories, and the cursors of subscriptions and connectors that read them.
 const FormatLosses = 14
+
+// FormatRoom adds:
+//
+//   - Heads, tails and histories share one account of the disks, and the shard's leader says who pays for it.
+const FormatRoom = 15
 
 // FormatOf returns the format of entries for a cluster version: the newest format that this build
 // writes and that is not above version.
