@@ -98,7 +98,8 @@ func checkStranded(m *Machine, s *session, before hinted, eff *Effects) string {
 		return ""
 	}
 	_, was := before.shareBacklogs[s]
-	_, is := m.hints.shareBacklogs[s]
+	shares, is := m.hints.shareBacklogs[s]
+	is = is && (shares == nil || len(shares) > 0) // a Relieve leaves an empty list for a member that is still connected
 	if is && !was && !eff.Stranded && (s.queue.Len() > before.queued[s] || before.conns[s] != 0) {
 		return "is stranded, and the leader is not told"
 	}
