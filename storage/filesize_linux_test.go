@@ -12,13 +12,15 @@ import (
 )
 
 // A file that reaches "ulimit -f" ends the process, but the next one may use the directory. These
-// are the errors of a write, of fallocate, and of bbolt when it grows a file.
+// are the errors of a write, of fallocate, and of bbolt when it grows a file or, at "ulimit -v", its map.
 func TestFileSizeLimitTaintsNothing(t *testing.T) {
 	of := func(op string) error { return &fs.PathError{Op: op, Path: "a", Err: unix.EFBIG} }
 	for err, taints := range map[error]bool{
 		of("write"):                           false,
 		fmt.Errorf("reserve: %w", unix.EFBIG): false,
-		errors.New("file resize error: " + of("truncate").Error()): false,
+		errors.New("file resize error: " + of("truncate").Error()):       false,
+		errors.New("mmap allocate error: " + unix.ENOMEM.Error()):        false,
+		errors.New("file resize error: truncate a: " + unix.EIO.Error()): true,
 		of("fdatasync"): true,
 		errors.New("file sync error: " + of("sync").Error()): true,
 	} {

@@ -112,7 +112,7 @@ func (s *StateFile) install(spill *os.File, m Marker) error {
 		return err
 	}
 	if err := spill.Close(); err != nil {
-		return s.dir.health.Fail(err)
+		return s.dir.health.CopyFailed(err)
 	}
 	s.dir.opt.step("install before rename")
 	if err := s.swap(spill.Name(), h); err != nil {

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -61,33 +62,40 @@ func (h *Health) notifySync(file string) {
 	}
 }
 
-// isHarmless reports whether a write or the creation of a file failed for lack of space or of file
-// descriptors. Then the files are in a known state: the new data is missing, as after a crash, and the
+// isHarmless reports whether a call failed for lack of space or of file descriptors, and was no fsync.
+// Then the files are in a known state: the new data is missing, as after a crash, and the
 // old data is unchanged. An fsync can also fail for lack of space on some file systems, but it leaves
 // as much doubt as any other failed fsync.
 //
 // A signal that interrupts an fsync drops no data either. bbolt does not repeat the call, and gives
 // up its transaction.
 func isHarmless(err error) bool {
-	if errors.Is(err, syscall.EINTR) || isTooLarge(err) {
+	if errors.Is(err, syscall.EINTR) || cannotGrow(err) {
 		return true
 	}
-	var at *fs.PathError
-	return errors.As(err, &at) && (at.Op == "write" || at.Op == "open") && (isDiskFull(at.Err) || isOutOfDescriptors(at.Err))
-}
-
-func isDiskFull(err error) bool {
-	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
-}
-
-// isTooLarge reports whether a file could not grow because of a limit for its size, such as "ulimit -f".
-// That is a lack of space too.
-func isTooLarge(err error) bool {
-	if at := (*fs.PathError)(nil); errors.As(err, &at) {
-		return (at.Op == "write" || at.Op == "truncate") && errors.Is(err, syscall.EFBIG)
+	if at, ok := errors.AsType[*os.LinkError](err); ok { // a rename
+		return isOutOfSpace(at.Err)
 	}
-	text := err.Error() // bbolt passes on only the text
-	return errors.Is(err, syscall.EFBIG) || strings.Contains(text, "file resize error: ") && strings.HasSuffix(text, syscall.EFBIG.Error())
+	if at, ok := errors.AsType[*fs.PathError](err); ok {
+		return slices.Contains([]string{"open", "mkdir", "write", "truncate"}, at.Op) && (isOutOfSpace(at.Err) || isOutOfDescriptors(at.Err))
+	}
+	return errors.Is(err, syscall.EFBIG) // a bare ENOSPC is from bbolt's fdatasync
+}
+
+// spaceErrors are those of a full disk, a quota, and a limit for the size of a file, such as "ulimit -f".
+var spaceErrors = []error{syscall.ENOSPC, syscall.EDQUOT, syscall.EFBIG}
+
+func isOutOfSpace(err error) bool {
+	return slices.ContainsFunc(spaceErrors, func(e error) bool { return errors.Is(err, e) })
+}
+
+// cannotGrow reports whether bbolt found no space for a longer file, or no addresses to map it. It has then written
+// nothing of the transaction. It passes on only the text of these errors.
+func cannotGrow(err error) bool {
+	text := err.Error()
+	endsWith := func(e error) bool { return strings.HasSuffix(text, e.Error()) }
+	return strings.Contains(text, "file resize error: ") && slices.ContainsFunc(spaceErrors, endsWith) ||
+		strings.Contains(text, "mmap allocate error: ") && endsWith(syscall.ENOMEM)
 }
 
 // isOutOfDescriptors reports whether a file could not be opened because too many are open, for example the
@@ -130,7 +138,7 @@ func ReadTaint(dir string) string {
 // CopyFailed handles a failed write to a copy. If the disk is full, or no file can be opened, only the
 // copy is lost. Any other error ends the use of the disk.
 func (h *Health) CopyFailed(err error) error {
-	if isDiskFull(err) || isTooLarge(err) || isOutOfDescriptors(err) {
+	if isOutOfSpace(err) || cannotGrow(err) || isOutOfDescriptors(err) {
 		return err
 	}
 	return h.Fail(err)
