@@ -179,7 +179,7 @@ func (k *birthKeeper) notices() []target.Notice {
 		return nil
 	}
 	return []target.Notice{{Level: target.Warning, Text: fmt.Sprintf(
-		"its Sparkplug births have reached %d MiB, so it forgets those of the devices that were silent longest; give each group a connector of its own", maxBirthBytes>>20)}}
+		"its Sparkplug births have reached %d MiB, so it forgets some, first those of the largest edge nodes; give each group a connector of its own", maxBirthBytes>>20)}}
 }
 
 // shownBirth is a result of LatestBirth. The console asks for the same one each second.

@@ -40,7 +40,7 @@ type Note struct {
 // noteKey sorts by seq.
 func noteKey(seq uint64, topic string) string { return fmt.Sprintf("%016x %s", seq, topic) }
 
-// NewBirths returns Births that forget the least recently used ones beyond maxBytes.
+// NewBirths returns Births that forget some beyond maxBytes: see evictionOrder.
 func NewBirths(maxBytes int) *Births {
 	return &Births{byTopic: map[string]*publisher{}, maxBytes: maxBytes}
 }
@@ -76,14 +76,31 @@ func (b *Births) Learn(seq uint64, t Topic, payload []byte) (changes []Note, evi
 	if b.Restore(changes[0]); b.bytes <= b.maxBytes {
 		return changes, 0
 	}
-	byUse := func(x, y string) int { return cmp.Compare(b.byTopic[x].usedAt, b.byTopic[y].usedAt) }
-	for _, name := range slices.SortedFunc(maps.Keys(b.byTopic), byUse) {
+	for _, name := range b.evictionOrder() {
 		if b.bytes <= b.maxBytes-b.maxBytes/16 { // so that the next births need no sorting
 			break
 		}
 		changes, evicted = b.forget(changes, name, len(b.byTopic[name].versions)), evicted+1
 	}
 	return changes, evicted
+}
+
+// evictionOrder returns the topics in the order in which they are forgotten. Edge nodes that hold more than a 16th of
+// the room go first, always the largest, so that one cannot push out the others. Otherwise the longest silence decides.
+func (b *Births) evictionOrder() []string {
+	byUse := func(x, y string) int { return cmp.Compare(b.byTopic[x].usedAt, b.byTopic[y].usedAt) }
+	names := slices.SortedFunc(maps.Keys(b.byTopic), byUse)
+	// rank is what the edge node of a topic still holds when that topic's turn has come.
+	byNode, rank := map[string]int{}, make(map[string]int, len(names))
+	for _, name := range slices.Backward(names) {
+		p := b.byTopic[name]
+		for _, v := range p.versions {
+			byNode[p.node] += v.bytes
+		}
+		rank[name] = max(byNode[p.node], b.maxBytes/16)
+	}
+	slices.SortStableFunc(names, func(x, y string) int { return cmp.Compare(rank[y], rank[x]) })
+	return names
 }
 
 // forget removes the first n births on a topic.
