@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/encoding/protowire"
+
 	"github.com/shoalmq/shoal/cluster/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/field"
 	tt "github.com/shoalmq/shoal/cmd/shoal/internal/connector/targettest"
@@ -154,5 +156,32 @@ func TestRebirthIsRequestedAfterALoss(t *testing.T) {
 		if n := strings.Count(strings.Join(r.target.payloads(), ""), "Node Control/Rebirth"); n != 1 {
 			t.Errorf("%d requests", n)
 		}
+	})
+}
+
+// TestRejectionsWithLongNamesAreAllSetAside: with their names they are larger than a batch, and take several steps.
+func TestRejectionsWithLongNamesAreAllSetAside(t *testing.T) {
+	if testing.Short() {
+		t.Skip("sets megabytes aside")
+	}
+	worldtest.Run(t, func(t *testing.T) {
+		const messages, nameBytes = 20, batchBytes / 8
+		r := startSparkplugRig(t, false, nil)
+		metric := protowire.AppendString([]byte("\x10\x01\x0a"), strings.Repeat("x", nameBytes)) // alias 1 and its name
+		r.publish(tt.DeviceBirth, 1, string(protowire.AppendBytes([]byte("\x12"), metric)))
+		r.awaitStatus("the birth is written", func(s Status) bool { return s.Queued == 0 && len(r.target.payloads()) == 1 })
+		_, err := r.m.Pause(t.Context(), "c")
+		r.must(err)
+		data := string(protowire.AppendString([]byte("\x12\x02\x10\x01\x2a"), strings.Repeat("x", 1000))) // alias 1 and a body
+		r.target.set(func() { r.target.rejects = data })
+		for range messages {
+			r.publish(tt.DeviceData, 1, data)
+		}
+		r.publishSparkplug("birth")
+		_, err = r.m.Resume(t.Context(), "c")
+		r.must(err)
+		r.awaitStatus("all are set aside, and the next is written", func(s Status) bool {
+			return s.SetAside == messages && s.Queued == 0 && len(r.target.payloads()) == 2
+		})
 	})
 }

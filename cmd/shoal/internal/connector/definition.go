@@ -24,6 +24,8 @@ type Definition struct {
 	Bridge bool
 	// MaxAttempts bounds the failures that one message may have caused; 0 for no bound.
 	MaxAttempts int
+	// MaxRowsBytes is that of each target.Message.
+	MaxRowsBytes int
 	// Files are those that Kind reads when it connects.
 	Files []string
 	// Hash is the same on nodes whose files say the same about the connector.

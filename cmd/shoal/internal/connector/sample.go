@@ -47,6 +47,7 @@ func (d *Definition) Test(ctx context.Context, m *target.Message) (Tested, error
 	}
 	ctx, cancel := context.WithTimeout(ctx, previewTimeout)
 	defer cancel()
+	m.MaxRowsBytes = d.MaxRowsBytes
 	t := Tested{Topic: m.Topic, Preview: previewer.Preview(ctx, m), Absent: MappingOf(w).Absent(m)}
 	if !matchesAny(d.Topics, m.Topic) {
 		t.Ignored = "none of its topics matches"

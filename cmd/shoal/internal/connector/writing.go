@@ -216,6 +216,7 @@ func (p *pump) write(ctx context.Context, w target.Writer, entries []session.Del
 	p.batch, p.lastBatch, p.others = p.batch[:0], time.Now(), 0
 	for i := range entries {
 		p.batch = append(p.batch, messageOf(&entries[i]))
+		p.batch[i].MaxRowsBytes = s.job.MaxRowsBytes
 	}
 	if err := p.births.prepare(ctx, p.batch); err != nil {
 		return err
@@ -303,23 +304,30 @@ func (p *pump) setAside(ctx context.Context, entries []session.Delivery, rejecti
 	for _, r := range rejections {
 		reasons[r.Seq] = shorten(r.Reason)
 	}
-	var list []rejection
+	var rejected []session.Delivery
 	for _, e := range entries {
-		if reason, ok := reasons[e.Seq]; ok {
-			list = append(list, rejection{p.births.pin(e), reason})
+		if _, ok := reasons[e.Seq]; ok {
+			rejected = append(rejected, e)
 		}
 	}
-	if len(list) == 0 || len(list) < len(reasons) {
+	if len(rejected) == 0 || len(rejected) < len(reasons) {
 		return errors.New("the target rejects a message that is not in the batch")
 	}
-	if err := p.session.setAside(ctx, list); err != nil {
-		return err
+	for rest := rejected; len(rest) > 0; {
+		var list []rejection
+		for size := 0; len(rest) > 0 && size < 2*batchBytes; rest = rest[1:] { // with their names, they can be far larger than a batch
+			e := p.births.pin(rest[0])
+			list, size = append(list, rejection{e, reasons[e.Seq]}), size+sizeOf(e.Message)
+		}
+		if err := p.session.setAside(ctx, list); err != nil {
+			return err
+		}
+		p.pending = slices.DeleteFunc(p.pending, func(e session.Delivery) bool {
+			_, ok := reasons[e.Seq]
+			return ok && e.Seq <= list[len(list)-1].Seq
+		})
 	}
-	p.pending = slices.DeleteFunc(p.pending, func(e session.Delivery) bool {
-		_, rejected := reasons[e.Seq]
-		return rejected
-	})
-	p.others = len(entries) - len(list)
+	p.others = len(entries) - len(rejected)
 	p.lastBatch = time.Time{} // the next batch need not wait
 	p.session.works()
 	return nil

@@ -84,6 +84,35 @@ func TestConnectorFieldsAndTopics(t *testing.T) {
 	})
 }
 
+// TestConnectorRowsFollowMemoryLimit: a message whose rows need more than a 32nd of it is set aside.
+func TestConnectorRowsFollowMemoryLimit(t *testing.T) {
+	skipIfShort(t)
+	worldtest.Run(t, func(t *testing.T) {
+		mapping, err := field.NewMapping(field.Options{Each: "sparkplug"})
+		tt.Must(t, err)
+		write := func(_ context.Context, batch []target.Message) error {
+			if reader := mapping.NewReader(tt.Source, &batch[0]); !reader.Next() {
+				return target.Rejections{{Seq: batch[0].Seq, Reason: reader.Err().Error()}}
+			}
+			return nil
+		}
+		file := tempFile(t, `connectors: [{name: c, topics: ["spBv1.0/#"], http: {url: "http://127.0.0.1/", each: sparkplug}}]`)
+		p := startAll(servertest.NewCluster(t, servertest.Options{
+			Founders: 1, Flags: []string{"--shards=1", "--memory-limit=256MiB", "--config=" + file},
+			Prepare: func(_ *node, _ *config.Config, env *server.Env) {
+				env.NewKind = func(*config.Connector) (string, connector.Kind, error) {
+					return "http", connector.Writing{Target: mappedTarget{write, mapping}}, nil
+				}
+			},
+		}))[0]
+		c := p.Dial(packet.V5)
+		c.Connect(mqtttest.ID("edge"))
+		c.Publish(tt.DeviceData, strings.Repeat("\x12\x08\x0a\x06\x00\x00\x00\x00\x00\x00", 90_000), 1) // 11 MiB as JSON
+		time.Sleep(time.Second)
+		expectOutput(t, p, "more than 8 MiB of memory", "connector", "set-aside", "c")
+	})
+}
+
 // TestConnectorTestCommand: samples, with and without a node, and live messages.
 func TestConnectorTestCommand(t *testing.T) {
 	skipIfShort(t)

@@ -64,6 +64,16 @@ func queueMemory(configured, memory int64) int {
 	return defaultBytes
 }
 
+// rowsMemory returns how much memory the rows of one message may take in a connector, 0 if the memory is unknown. The
+// connector holds several copies: the decoded payload, the rows, and the request. All connectors may do so at once.
+func rowsMemory(memory int64) int {
+	const least = 4 << 20
+	if memory <= 0 {
+		return 0
+	}
+	return int(min(max(memory/32, least), math.MaxInt32))
+}
+
 // topicMemory returns the size of each of the three parts of the topic tree: see package topics.
 func topicMemory(memory int64) int64 {
 	const most = 32 << 20

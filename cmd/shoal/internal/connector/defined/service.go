@@ -34,6 +34,8 @@ type Service struct {
 	Log  *slog.Logger
 	// NewKind is kinds.New.
 	NewKind func(*config.Connector) (key string, kind connector.Kind, err error)
+	// MaxRowsBytes is that of each Definition.
+	MaxRowsBytes int
 }
 
 // Connector is one that the cluster defines. It has no Queue, which depends on the node.
@@ -47,7 +49,7 @@ func (s *Service) Definition(c *config.Connector) (connector.Definition, error) 
 	key, kind, err := s.NewKind(c)
 	return connector.Definition{
 		Name: c.Name, Topics: c.Filters(), Excluded: c.ExcludeTopics, History: c.History, Start: c.Start,
-		Bridge: c.MQTT != nil, MaxAttempts: c.MaxAttempts, KindName: key, Kind: kind,
+		Bridge: c.MQTT != nil, MaxAttempts: c.MaxAttempts, KindName: key, Kind: kind, MaxRowsBytes: s.MaxRowsBytes,
 	}, err
 }
 

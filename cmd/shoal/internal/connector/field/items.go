@@ -1,8 +1,10 @@
 package field
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"math"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/sparkplug"
 )
@@ -27,8 +29,8 @@ func (r *Reader) Next() bool {
 		if r.row == 0 && r.err == nil {
 			r.err = r.readItems()
 		}
-		if rows = len(r.items); r.rowsBytes > maxRowsBytes && r.err == nil {
-			r.err = fmt.Errorf("the items of the message need more than %d MiB in the target", maxRowsBytes>>20)
+		if rows = len(r.items); r.err == nil && (r.rowsBytes > maxRowsBytes || r.rowsBytes+r.overheadBytes > r.maxMemory()) {
+			r.err = r.tooLarge()
 		}
 	}
 	if r.err != nil || r.row == rows {
@@ -36,6 +38,16 @@ func (r *Reader) Next() bool {
 	}
 	r.row++
 	return true
+}
+
+func (r *Reader) maxMemory() int { return cmp.Or(r.message.MaxRowsBytes, math.MaxInt) }
+
+// tooLarge returns the error of a message that has exceeded a limit for its rows.
+func (r *Reader) tooLarge() error {
+	if r.maxMemory() < maxRowsBytes || r.overheadBytes > 0 && r.rowsBytes <= maxRowsBytes {
+		return fmt.Errorf("the items of the message need more than %d MiB of memory; split it, or raise memory-limit", r.maxMemory()>>20)
+	}
+	return fmt.Errorf("the items of the message need more than %d MiB in the target", maxRowsBytes>>20)
 }
 
 // Fail ends the rows because of the present one, unless err is nil.
@@ -54,6 +66,9 @@ func (r *Reader) Err() error { return r.err }
 
 // Count adds the size of a row in the target to that of the message's rows, which is limited.
 func (r *Reader) Count(bytes int) { r.rowsBytes += bytes }
+
+// CountOverhead adds the memory that a row takes besides its size in the target.
+func (r *Reader) CountOverhead(bytes int) { r.overheadBytes += bytes }
 
 func (r *Reader) readItems() error {
 	if r.mapping.isSparkplug {
@@ -92,7 +107,10 @@ func (r *Reader) decodeSparkplug() error {
 		err = payload.CheckNames(topic)
 	}
 	if err == nil {
-		r.document, err = payload.JSON(topic, m.Received, maxRowsBytes)
+		r.document, err = payload.JSON(topic, m.Received, min(maxRowsBytes, r.maxMemory()))
+	}
+	if errors.Is(err, sparkplug.ErrLongJSON) {
+		return r.tooLarge()
 	}
 	return err
 }

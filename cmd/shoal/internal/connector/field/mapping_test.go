@@ -180,3 +180,14 @@ func FuzzConversions(f *testing.F) {
 		}
 	})
 }
+
+// TestRowsFitTheMemory: a node's bound holds for the rows, and for the document that they are made of.
+func TestRowsFitTheMemory(t *testing.T) {
+	const want = "!more than 1 MiB of memory"
+	list := target.Message{Payload: []byte("[" + strings.Repeat("1,", 1000) + "1]"), MaxRowsBytes: 1 << 20}
+	wantRows(t, Options{Each: "json"}, list, "json", want)
+	metrics := target.Message{Topic: tt.DeviceData, Payload: []byte(strings.Repeat("\x12\x03\x0a\x01a", 20_000)), MaxRowsBytes: 1 << 20}
+	wantRows(t, Options{Each: "sparkplug"}, metrics, "item.name", want)
+	metrics.MaxRowsBytes = 4 << 20
+	wantRows(t, Options{Each: "sparkplug"}, metrics, "item.name", strings.Repeat("a; ", 19_999)+"a")
+}

@@ -29,6 +29,8 @@ type Reader struct {
 	items     []item
 	row       int // counts from 1
 	rowsBytes int
+	// overheadBytes is the memory that the rows take besides.
+	overheadBytes int
 	// found has the results of paths in the document, so that a long list is not searched again for each item.
 	found map[string]gjson.Result
 	err   error

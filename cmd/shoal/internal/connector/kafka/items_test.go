@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/field"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	tt "github.com/shoalmq/shoal/cmd/shoal/internal/connector/targettest"
 )
 
@@ -22,4 +23,13 @@ func TestListGivesAllRecordsOrNone(t *testing.T) {
 	wantPosition(t, w, 4)
 	tt.Deliver(t, w, tt.Messages(5, tt.List))
 	wantValues(t, fake, "plant", `{"at":"2026-12-27T19:33:20.000000Z","v":21.5,"x":null}`, `{"at":"2026-12-27T19:33:20.000000Z","v":900,"x":null}`)
+}
+
+// TestHeadersCountAsMemory: an empty User Property takes far more memory in each record than it takes in Kafka.
+func TestHeadersCountAsMemory(t *testing.T) {
+	t.Parallel()
+	w := open(t, startFake(t), Config{Payload: field.Options{Each: "json"}})
+	batch := tt.Messages(1, "["+strings.Join(tt.Numbers(1, 60), ",")+"]")
+	batch[0].UserProperties, batch[0].MaxRowsBytes = make([]target.Property, 1000), 1<<20
+	tt.WantRejected(t, tt.Deliver(t, w, batch), map[uint64]string{1: "1 MiB of memory"})
 }

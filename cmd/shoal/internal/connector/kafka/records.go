@@ -18,7 +18,12 @@ type entry struct {
 	records []kgo.Record
 	// size is that of all records, and largest that of one.
 	size, largest int
+	// overhead is the memory that the records take besides.
+	overhead int
 }
+
+// recordOverhead and headerOverhead are about the sizes of the client's structs, which dwarf a small item.
+const recordOverhead, headerOverhead = 200, 40
 
 // sizeOf returns an upper bound of a record's size in a batch, before compression.
 func sizeOf(r *kgo.Record) int {
@@ -50,7 +55,10 @@ func (k *cluster) newEntry(from target.Source, m *target.Message, spare []kgo.Re
 		record, err := k.newRecord(&reader, m)
 		size := sizeOf(&record)
 		e.records, e.size, e.largest = append(e.records, record), e.size+size, max(e.largest, size)
+		overhead := recordOverhead + len(record.Headers)*headerOverhead
+		e.overhead += overhead
 		reader.Count(size)
+		reader.CountOverhead(overhead)
 		reader.Fail(err)
 	}
 	return e, reader.Err()

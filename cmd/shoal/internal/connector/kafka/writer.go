@@ -132,7 +132,7 @@ func (w *writer) prepare(ctx context.Context, batch []target.Message) (entries [
 			continue
 		}
 		e, err := w.cluster.newEntry(w.from, &batch[i], spare)
-		spare, size = e.records[len(e.records):], size+e.size
+		spare, size = e.records[len(e.records):], size+e.size+e.overhead
 		if err != nil {
 			rejected = append(rejected, target.Rejection{Seq: batch[i].Seq, Reason: err.Error()})
 			continue

@@ -135,15 +135,20 @@ func (l *layout) appendValue(b []byte, c *column, r *field.Reader) ([]byte, erro
 
 // arrayLiteral returns a JSON array as an array of PostgreSQL with one dimension.
 func arrayLiteral(array field.Value) string {
-	var items []string
+	var text strings.Builder // a list of strings would take eight times the size of [0,0,0]
+	text.WriteByte('{')
 	for _, item := range array.Members() {
+		if text.Len() > 1 {
+			text.WriteByte(',')
+		}
 		if item.Kind == field.Missing {
-			items = append(items, "NULL")
+			text.WriteString("NULL")
 		} else {
-			items = append(items, `"`+arrayEscaper.Replace(item.Text)+`"`)
+			text.WriteString(`"` + arrayEscaper.Replace(item.Text) + `"`)
 		}
 	}
-	return "{" + strings.Join(items, ",") + "}"
+	text.WriteByte('}')
+	return text.String()
 }
 
 // dropOptional makes the last optional value of a row null, and reports whether there was one.

@@ -25,7 +25,7 @@ func parseBirth(payload []byte) *birth {
 	if err != nil {
 		return new(birth)
 	}
-	b := &birth{map[uint64]string{}, make(map[string]uint32, len(p.metrics))}
+	b := &birth{map[uint64]string{}, map[string]uint32{}} // not sized: all metrics may have one name
 	for _, m := range p.metrics {
 		if b.types[m.name] = m.dataType; !m.hasAlias {
 			continue
@@ -57,9 +57,12 @@ func (p *Payload) declarations() []byte {
 // pinMark ends a pinned payload. Before it are the payload, its declarations, and their size in four bytes.
 const pinMark = "\xffshoal-birth\x01"
 
+// maxPinFactor keeps an alias of a few bytes from being stored with a name of megabytes.
+const maxPinFactor = 1024
+
 // Pin attaches the names of its metrics to a message that leaves the order of its queue. When it returns, later births
 // may have given its aliases to other metrics, and a birth must not replace those. If names are unknown, nothing is
-// attached, so that a later birth can supply them.
+// attached, so that a later birth can supply them. If they are absurdly long, the message is declared to have none.
 func Pin(t Topic, payload []byte, b target.Birth) []byte {
 	if _, pinned := Unpin(payload); pinned != nil {
 		return payload
@@ -71,6 +74,9 @@ func Pin(t Topic, payload []byte, b target.Birth) []byte {
 		}
 	}
 	names := p.declarations()
+	if len(names) > maxPinFactor*(1+len(payload)) {
+		names = (*Payload)(nil).declarations()
+	}
 	return slices.Concat(payload, names, binary.BigEndian.AppendUint32(nil, uint32(len(names))), []byte(pinMark))
 }
 

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"google.golang.org/protobuf/encoding/protowire"
 )
@@ -29,6 +30,9 @@ const (
 
 // elementBytes has the sizes of the types from Int8 to Double. Their arrays have the same order.
 var elementBytes = [...]int{typeInt8: 1, 2, 4, 8, 1, 2, 4, 8, 4, 8}
+
+// ErrLongJSON is the error of a payload that is valid, but exceeds the limit of [Payload.JSON].
+var ErrLongJSON = errors.New("the payload is too large as JSON")
 
 // JSON returns a message on t as an object with the list "metrics". A metric without a timestamp gets that of the
 // message, or else received. It fails if the result has more than maxBytes.
@@ -56,7 +60,9 @@ func (p *Payload) JSON(t Topic, received time.Time, maxBytes int) (string, error
 			e.next().metric(m, timestamp)
 		}
 	}
-	if e.raw("]}"); e.err != nil {
+	if e.raw("]}"); errors.Is(e.err, ErrLongJSON) {
+		return "", e.err
+	} else if e.err != nil {
 		return "", fmt.Errorf("the payload is not Sparkplug B: %w", e.err)
 	}
 	return string(e.text), nil
@@ -71,7 +77,7 @@ type encoder struct {
 
 func (e *encoder) raw(text string) {
 	if e.text = append(e.text, text...); len(e.text) > e.maxBytes {
-		e.fail(errTooLarge)
+		e.fail(ErrLongJSON)
 	}
 }
 
@@ -90,13 +96,36 @@ func (e *encoder) key(name string) *encoder {
 	return e
 }
 
+// string measures a text before it writes it, because escapes make it up to six times as long.
 func (e *encoder) string(text string) {
-	if strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r > '~' || r == '"' || r == '\\' }) {
+	switch escapes, isPlain := measureEscapes(text); {
+	case len(e.text)+len(text)+escapes > e.maxBytes:
+		e.fail(ErrLongJSON)
+	case isPlain:
+		e.text = append(append(append(e.text, '"'), text...), '"')
+		e.maxBytes -= escapes // a target that encodes the document again escapes <, > and &
+	default:
 		quoted, _ := json.Marshal(text) // cannot fail for a string
 		e.text = append(e.text, quoted...)
-	} else {
-		e.text = append(append(append(e.text, '"'), text...), '"')
 	}
+}
+
+// measureEscapes returns how many bytes json.Marshal adds to a text at most, and whether it is valid JSON without them.
+func measureEscapes(text string) (bytes int, isPlain bool) {
+	isPlain = true
+	for _, r := range text {
+		switch {
+		case r == '<' || r == '>' || r == '&':
+			bytes += 5
+		case r == '"' || r == '\\' || r == '\n' || r == '\r' || r == '\t':
+			bytes, isPlain = bytes+1, false
+		case r < ' ' || r == utf8.RuneError || r == '\u2028' || r == '\u2029':
+			bytes, isPlain = bytes+5, false
+		case r > '~':
+			isPlain = false
+		}
+	}
+	return bytes, isPlain
 }
 
 func (e *encoder) unsigned(n uint64)  { e.text = strconv.AppendUint(e.text, n, 10) }

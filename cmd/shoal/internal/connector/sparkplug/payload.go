@@ -87,6 +87,19 @@ type decoder struct {
 func decode(data []byte, birth target.Birth) (*Payload, error) {
 	p := new(Payload)
 	d := decoder{payload: p, birth: birth}
+	count := 0
+	for f := range d.fields(data) {
+		if f.number != payloadMetrics {
+			continue
+		}
+		if count++; count > maxMetrics { // before they take memory: a metric needs 50 times its two bytes
+			d.fail(errTooLarge)
+		}
+	}
+	if d.err != nil {
+		return nil, d.err
+	}
+	p.metrics = make([]metric, 0, count)
 	isKnown := len(data) == 0
 	for f := range d.fields(data) {
 		switch f.number {

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/shoalmq/shoal/broker/heaptest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	tt "github.com/shoalmq/shoal/cmd/shoal/internal/connector/targettest"
 )
@@ -109,17 +110,13 @@ func TestArrays(t *testing.T) {
 }
 
 func TestPayloadsAreBounded(t *testing.T) {
-	var deflated bytes.Buffer
-	w, _ := zlib.NewWriterLevel(&deflated, zlib.BestSpeed)
-	w.Write(make([]byte, maxInflatedBytes+1))
-	w.Close()
 	var nested []byte
 	for range 2 * maxDepth {
 		nested = appendBytes(nil, templateValue, withMetric(nested))
 	}
 	for want, payloads := range map[string][][]byte{
 		"too large": {
-			appendBytes(appendBytes(nil, payloadUUID, []byte("SPBV1.0_COMPRESSED")), payloadBody, deflated.Bytes()),
+			compressed(make([]byte, maxInflatedBytes+1)),
 			bytes.Repeat(withMetric(nil), maxMetrics+1), array("Int8Array", strings.Repeat("x", 1<<20)),
 		},
 		"levels":           {withMetric(nested)},
@@ -223,6 +220,88 @@ func TestSilentDevicesAreForgottenFirst(t *testing.T) {
 		changes, _ := b.Learn(2*i+1, topicOf(fmt.Sprint(tt.DeviceBirth, i)), declaring("a"))
 		if store.apply(changes); len(store) > 40 || b.At(2*i+2, topicOf(tt.DeviceData+"0")) == nil {
 			t.Fatalf("after %d births, %d are stored, or the busy device is forgotten", i, len(store))
+		}
+	}
+}
+
+func compressed(payload []byte) []byte {
+	var deflated bytes.Buffer
+	w, _ := zlib.NewWriterLevel(&deflated, zlib.BestSpeed)
+	w.Write(payload)
+	w.Close()
+	return appendBytes(appendBytes(nil, payloadUUID, []byte("SPBV1.0_COMPRESSED")), payloadBody, deflated.Bytes())
+}
+
+// TestRefusalTakesLittleMemory: a payload that would be far larger when it is decoded is refused before it is. The bound
+// includes garbage: decompressing takes twice its result, and a slice that grows five times its final size.
+func TestRefusalTakesLittleMemory(t *testing.T) {
+	if testing.Short() {
+		t.Skip("decompresses large payloads")
+	}
+	if heaptest.RanInChild(t) {
+		return
+	}
+	const size = 8_000_000
+	text := func(s string) []byte { return withMetric(appendBytes(nil, stringValue, bytes.Repeat([]byte(s), size))) }
+	column := appendVarint(appendBytes(nil, dataSetColumns, make([]byte, size/2)), dataSetTypes, 1)
+	row := appendBytes(nil, dataSetRows, appendBytes(nil, 1, nil))
+	for name, payload := range map[string][]byte{
+		"zero bytes":   text("\x00"),
+		"no UTF-8":     text("\xff"),
+		"brackets":     array("StringArray", strings.Repeat("<<<<<<<<<\x00", 50_000)),
+		"booleans":     array("BooleanArray", "\x00\x00\x00\x03"+strings.Repeat("\x00", size)),
+		"many metrics": bytes.Repeat(withMetric(nil), size/2),
+		"a data set":   withMetric(appendBytes(nil, dataSetValue, append(column, bytes.Repeat(row, 1000)...))),
+		"a long name":  declaring(strings.Repeat("\x00", size)),
+	} {
+		var err error
+		payload = compressed(payload)
+		if taken := heaptest.Allocated(func() { _, err = document(payload, nil) }); err == nil || !strings.Contains(err.Error(), "too large") || taken > 32<<20 {
+			t.Errorf("%s: %v, after %d MiB", name, err, taken>>20)
+		}
+	}
+}
+
+func TestEscapesAreNotUnderestimated(t *testing.T) {
+	texts := []string{"ü", "\u2028", "\u2029", "\ufffd"}
+	for b := range 256 {
+		texts = append(texts, string([]byte{byte(b)}))
+	}
+	for _, text := range texts {
+		quoted, _ := json.Marshal(text)
+		if escapes, isPlain := measureEscapes(text); len(quoted) > 2+len(text)+escapes || isPlain && !json.Valid([]byte(`"`+text+`"`)) {
+			t.Errorf("%q becomes %s, but has %d bytes of escapes; plain: %t", text, quoted, escapes, isPlain)
+		}
+	}
+}
+
+// TestPinnedNamesAreBounded: the message then has no names, because those of a later birth could be wrong.
+func TestPinnedNamesAreBounded(t *testing.T) {
+	data := withMetric(appendVarint(nil, metricAlias, 1))
+	pinned := Pin(topicOf(tt.DeviceData), data, ParseBirth(declaring(strings.Repeat("x", 1<<20))))
+	if back, b := Unpin(pinned); len(pinned) > 100 || !bytes.Equal(back, data) || b == nil || b.NameOf(1) != "" {
+		t.Errorf("%d bytes have become %d; has a birth: %t", len(data), len(pinned), b != nil)
+	}
+}
+
+// TestEdgeNodeCannotPushOutOthers: whether it has many devices or long names, it loses its own births. That holds
+// also for a neighbour that is large and silent.
+func TestEdgeNodeCannotPushOutOthers(t *testing.T) {
+	for _, name := range []string{"a", strings.Repeat("a", 60_000)} {
+		b, seq := NewBirths(100_000), uint64(0)
+		learn := func(topic, name string) {
+			seq++
+			b.Learn(seq, topicOf(topic), declaring(name))
+		}
+		learn("spBv1.0/g/NBIRTH/small", "a")
+		learn("spBv1.0/g/NBIRTH/large", strings.Repeat("a", 20_000))
+		for i := range 500 {
+			learn(fmt.Sprint(tt.DeviceBirth, i), name)
+		}
+		for _, node := range []string{"small", "large"} {
+			if b.At(seq+1, topicOf("spBv1.0/g/NDATA/"+node)) == nil || b.bytes > b.maxBytes {
+				t.Errorf("with names of %d bytes, edge node %s is forgotten, or births take too much: %d", len(name), node, b.bytes)
+			}
 		}
 	}
 }

@@ -75,6 +75,8 @@ type Message struct {
 	Received time.Time
 	// History identifies the history from which it was read, 0 for none. Offset is its place there.
 	History, Offset uint64
+	// MaxRowsBytes bounds the memory for the rows of its items, 0 for no bound.
+	MaxRowsBytes int
 
 	ContentType     string
 	ResponseTopic   string

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -132,7 +133,7 @@ func depth(document string) (deepest int) {
 func (f jsonFormat) request(parts []part) (http.Header, []byte) {
 	headers := http.Header{"Content-Type": {"application/json"}}
 	if f.isList {
-		return headers, fmt.Appendf(nil, "[%s]", join(parts, ","))
+		return headers, slices.Concat([]byte("["), join(parts, ","), []byte("]"))
 	}
 	return headers, parts[0].text
 }
