@@ -72,6 +72,8 @@ type answerCache struct {
 	mu      sync.Mutex
 	answers map[[sha256.Size]byte]cachedAnswer
 	bytes   int // total size of the identities in answers
+	// denials are apart, so that strangers cannot push out the logins of others.
+	denials map[[sha256.Size]byte]cachedAnswer
 }
 
 type cachedAnswer struct {
@@ -81,7 +83,7 @@ type cachedAnswer struct {
 }
 
 func newAnswerCache(now func() time.Time) *answerCache {
-	c := &answerCache{now: now, answers: make(map[[sha256.Size]byte]cachedAnswer)}
+	c := &answerCache{now: now, answers: make(map[[sha256.Size]byte]cachedAnswer), denials: make(map[[sha256.Size]byte]cachedAnswer)}
 	rand.Read(c.secret[:])
 	return c
 }
@@ -97,11 +99,12 @@ func (c *answerCache) find(asked []byte) (*access.Identity, error, bool) {
 	sum := c.digest(asked)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	a, ok := c.answers[sum]
-	if !ok || !c.now().Before(a.until) {
-		return nil, nil, false
+	for _, a := range [...]cachedAnswer{c.denials[sum], c.answers[sum]} {
+		if c.now().Before(a.until) {
+			return a.who, a.err, true
+		}
 	}
-	return a.who, a.err, true
+	return nil, nil, false
 }
 
 // store caches an answer, at most until its identity expires. A full cache is emptied first.
@@ -116,6 +119,13 @@ func (c *answerCache) store(asked []byte, who *access.Identity, err error, ttl t
 	sum := c.digest(asked)
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if err != nil {
+		if len(c.denials) >= maxCachedDenials {
+			clear(c.denials)
+		}
+		c.denials[sum] = cachedAnswer{nil, err, until}
+		return
+	}
 	size := identityBytes(who)
 	c.bytes -= identityBytes(c.answers[sum].who)
 	if len(c.answers) >= maxCachedAnswers || c.bytes+size > maxCachedBytes {

@@ -38,6 +38,8 @@ const (
 	// the client has many rights.
 	maxCachedAnswers = 100_000
 	maxCachedBytes   = 16 << 20
+	// maxCachedDenials limits the refused logins in it.
+	maxCachedDenials = 20_000
 	// breakerFailures is the number of failures in a row that stops requests, and breakerPause is how long they
 	// stop. The pause is long enough for a back end to start, and short enough for clients that try
 	// again.

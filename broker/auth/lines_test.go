@@ -74,3 +74,15 @@ func TestStrangersWriteShortClientIdentifiers(t *testing.T) {
 		t.Errorf("the log has %d bytes:\n%.300s", said.Len(), said.String())
 	}
 }
+
+// TestDenialsPushOutNoLogin: anybody can cause denials. If they emptied the cache, all devices would ask the back end again.
+func TestDenialsPushOutNoLogin(t *testing.T) {
+	cache := newAnswerCache(time.Now)
+	cache.store([]byte("device"), &access.Identity{}, nil, time.Hour)
+	for i := range maxCachedAnswers + 1 {
+		cache.store([]byte(strconv.Itoa(i)), nil, access.ErrBadCredentials, time.Hour)
+	}
+	if who, _, _ := cache.find([]byte("device")); who == nil || len(cache.denials) > maxCachedDenials {
+		t.Errorf("the device is %v, beside %d denials", who, len(cache.denials))
+	}
+}
