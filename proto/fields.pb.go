@@ -921,6 +921,11 @@ func (m *Command) findUnknown() string {
 			return name
 		}
 	}
+	if m.EndOffline != nil {
+		if name := m.EndOffline.findUnknown(); name != "" {
+			return name
+		}
+	}
 	return ""
 }
 
@@ -970,6 +975,9 @@ func (m *Command) PresentFields() (bits uint64) {
 	}
 	if m.History != nil {
 		bits |= 1 << 14
+	}
+	if m.EndOffline != nil {
+		bits |= 1 << 15
 	}
 	return bits
 }
@@ -1048,6 +1056,16 @@ func (m *Open) findUnknown() string {
 		if name := m.Limits.findUnknown(); name != "" {
 			return name
 		}
+	}
+	return ""
+}
+
+func (m *EndOffline) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "EndOffline"
 	}
 	return ""
 }

@@ -94,6 +94,8 @@ func (m *Retain) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *Open) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
+func (m *EndOffline) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
 func (m *Confirm) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *QueueLimits) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }

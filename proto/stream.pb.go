@@ -333,7 +333,7 @@ func (x ConnectorCommand_Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ConnectorCommand_Action.Descriptor instead.
 func (ConnectorCommand_Action) EnumDescriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{22, 0}
+	return file_stream_proto_rawDescGZIP(), []int{23, 0}
 }
 
 // Entry is the data of one raft log entry of any group. Entries of an unknown
@@ -868,7 +868,9 @@ type Command struct {
 	// To shards, from nodes; of format 13:
 	Connector *ConnectorCommand `protobuf:"bytes,14,opt,name=connector,proto3" json:"connector,omitempty"`
 	// To shards, from nodes; of format 14:
-	History       *HistoryCommand `protobuf:"bytes,15,opt,name=history,proto3" json:"history,omitempty"`
+	History *HistoryCommand `protobuf:"bytes,15,opt,name=history,proto3" json:"history,omitempty"`
+	// To shards, from nodes; of format 15:
+	EndOffline    *EndOffline `protobuf:"bytes,16,opt,name=end_offline,json=endOffline,proto3" json:"end_offline,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1004,6 +1006,13 @@ func (x *Command) GetConnector() *ConnectorCommand {
 func (x *Command) GetHistory() *HistoryCommand {
 	if x != nil {
 		return x.History
+	}
+	return nil
+}
+
+func (x *Command) GetEndOffline() *EndOffline {
+	if x != nil {
+		return x.EndOffline
 	}
 	return nil
 }
@@ -1393,6 +1402,60 @@ func (x *Open) GetOnlyOwn() bool {
 	return false
 }
 
+// EndOffline, of format 15, ends a client's durable session for an operator, if it has had no
+// connection for offline_ms and none bids for it. Otherwise nothing changes (CODE_STALE).
+type EndOffline struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Client        string                 `protobuf:"bytes,1,opt,name=client,proto3" json:"client,omitempty"`
+	OfflineMs     uint64                 `protobuf:"varint,2,opt,name=offline_ms,json=offlineMs,proto3" json:"offline_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EndOffline) Reset() {
+	*x = EndOffline{}
+	mi := &file_stream_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EndOffline) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EndOffline) ProtoMessage() {}
+
+func (x *EndOffline) ProtoReflect() protoreflect.Message {
+	mi := &file_stream_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EndOffline.ProtoReflect.Descriptor instead.
+func (*EndOffline) Descriptor() ([]byte, []int) {
+	return file_stream_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *EndOffline) GetClient() string {
+	if x != nil {
+		return x.Client
+	}
+	return ""
+}
+
+func (x *EndOffline) GetOfflineMs() uint64 {
+	if x != nil {
+		return x.OfflineMs
+	}
+	return 0
+}
+
 // Confirm, of format 12, performs what the Open numbered conn bids for: CONNACK
 // leaves.
 type Confirm struct {
@@ -1405,7 +1468,7 @@ type Confirm struct {
 
 func (x *Confirm) Reset() {
 	*x = Confirm{}
-	mi := &file_stream_proto_msgTypes[8]
+	mi := &file_stream_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1417,7 +1480,7 @@ func (x *Confirm) String() string {
 func (*Confirm) ProtoMessage() {}
 
 func (x *Confirm) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[8]
+	mi := &file_stream_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1430,7 +1493,7 @@ func (x *Confirm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Confirm.ProtoReflect.Descriptor instead.
 func (*Confirm) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{8}
+	return file_stream_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Confirm) GetClient() string {
@@ -1465,7 +1528,7 @@ type QueueLimits struct {
 
 func (x *QueueLimits) Reset() {
 	*x = QueueLimits{}
-	mi := &file_stream_proto_msgTypes[9]
+	mi := &file_stream_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1477,7 +1540,7 @@ func (x *QueueLimits) String() string {
 func (*QueueLimits) ProtoMessage() {}
 
 func (x *QueueLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[9]
+	mi := &file_stream_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1490,7 +1553,7 @@ func (x *QueueLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueLimits.ProtoReflect.Descriptor instead.
 func (*QueueLimits) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{9}
+	return file_stream_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *QueueLimits) GetMessages() uint64 {
@@ -1552,7 +1615,7 @@ type Close struct {
 
 func (x *Close) Reset() {
 	*x = Close{}
-	mi := &file_stream_proto_msgTypes[10]
+	mi := &file_stream_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1564,7 +1627,7 @@ func (x *Close) String() string {
 func (*Close) ProtoMessage() {}
 
 func (x *Close) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[10]
+	mi := &file_stream_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1577,7 +1640,7 @@ func (x *Close) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Close.ProtoReflect.Descriptor instead.
 func (*Close) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{10}
+	return file_stream_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Close) GetClient() string {
@@ -1641,7 +1704,7 @@ type Drained struct {
 
 func (x *Drained) Reset() {
 	*x = Drained{}
-	mi := &file_stream_proto_msgTypes[11]
+	mi := &file_stream_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1653,7 +1716,7 @@ func (x *Drained) String() string {
 func (*Drained) ProtoMessage() {}
 
 func (x *Drained) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[11]
+	mi := &file_stream_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1666,7 +1729,7 @@ func (x *Drained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drained.ProtoReflect.Descriptor instead.
 func (*Drained) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{11}
+	return file_stream_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Drained) GetClient() string {
@@ -1700,7 +1763,7 @@ type Subscribe struct {
 
 func (x *Subscribe) Reset() {
 	*x = Subscribe{}
-	mi := &file_stream_proto_msgTypes[12]
+	mi := &file_stream_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1712,7 +1775,7 @@ func (x *Subscribe) String() string {
 func (*Subscribe) ProtoMessage() {}
 
 func (x *Subscribe) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[12]
+	mi := &file_stream_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1725,7 +1788,7 @@ func (x *Subscribe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Subscribe.ProtoReflect.Descriptor instead.
 func (*Subscribe) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{12}
+	return file_stream_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Subscribe) GetClient() string {
@@ -1774,7 +1837,7 @@ type Unsubscribe struct {
 
 func (x *Unsubscribe) Reset() {
 	*x = Unsubscribe{}
-	mi := &file_stream_proto_msgTypes[13]
+	mi := &file_stream_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1786,7 +1849,7 @@ func (x *Unsubscribe) String() string {
 func (*Unsubscribe) ProtoMessage() {}
 
 func (x *Unsubscribe) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[13]
+	mi := &file_stream_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1799,7 +1862,7 @@ func (x *Unsubscribe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Unsubscribe.ProtoReflect.Descriptor instead.
 func (*Unsubscribe) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{13}
+	return file_stream_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Unsubscribe) GetClient() string {
@@ -1850,7 +1913,7 @@ type Received struct {
 
 func (x *Received) Reset() {
 	*x = Received{}
-	mi := &file_stream_proto_msgTypes[14]
+	mi := &file_stream_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1862,7 +1925,7 @@ func (x *Received) String() string {
 func (*Received) ProtoMessage() {}
 
 func (x *Received) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[14]
+	mi := &file_stream_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1875,7 +1938,7 @@ func (x *Received) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Received.ProtoReflect.Descriptor instead.
 func (*Received) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{14}
+	return file_stream_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Received) GetClient() string {
@@ -1958,7 +2021,7 @@ type TargetPick struct {
 
 func (x *TargetPick) Reset() {
 	*x = TargetPick{}
-	mi := &file_stream_proto_msgTypes[15]
+	mi := &file_stream_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1970,7 +2033,7 @@ func (x *TargetPick) String() string {
 func (*TargetPick) ProtoMessage() {}
 
 func (x *TargetPick) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[15]
+	mi := &file_stream_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1983,7 +2046,7 @@ func (x *TargetPick) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TargetPick.ProtoReflect.Descriptor instead.
 func (*TargetPick) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{15}
+	return file_stream_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *TargetPick) GetTarget() *Target {
@@ -2012,7 +2075,7 @@ type Target struct {
 
 func (x *Target) Reset() {
 	*x = Target{}
-	mi := &file_stream_proto_msgTypes[16]
+	mi := &file_stream_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2024,7 +2087,7 @@ func (x *Target) String() string {
 func (*Target) ProtoMessage() {}
 
 func (x *Target) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[16]
+	mi := &file_stream_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2037,7 +2100,7 @@ func (x *Target) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Target.ProtoReflect.Descriptor instead.
 func (*Target) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{16}
+	return file_stream_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Target) GetGroup() uint32 {
@@ -2075,7 +2138,7 @@ type Released struct {
 
 func (x *Released) Reset() {
 	*x = Released{}
-	mi := &file_stream_proto_msgTypes[17]
+	mi := &file_stream_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2087,7 +2150,7 @@ func (x *Released) String() string {
 func (*Released) ProtoMessage() {}
 
 func (x *Released) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[17]
+	mi := &file_stream_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2100,7 +2163,7 @@ func (x *Released) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Released.ProtoReflect.Descriptor instead.
 func (*Released) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{17}
+	return file_stream_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Released) GetClient() string {
@@ -2145,7 +2208,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_stream_proto_msgTypes[18]
+	mi := &file_stream_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2157,7 +2220,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[18]
+	mi := &file_stream_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2170,7 +2233,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{18}
+	return file_stream_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Release) GetClient() string {
@@ -2225,7 +2288,7 @@ type Ack struct {
 
 func (x *Ack) Reset() {
 	*x = Ack{}
-	mi := &file_stream_proto_msgTypes[19]
+	mi := &file_stream_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2237,7 +2300,7 @@ func (x *Ack) String() string {
 func (*Ack) ProtoMessage() {}
 
 func (x *Ack) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[19]
+	mi := &file_stream_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2250,7 +2313,7 @@ func (x *Ack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ack.ProtoReflect.Descriptor instead.
 func (*Ack) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{19}
+	return file_stream_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Ack) GetClient() string {
@@ -2344,7 +2407,7 @@ type ConnectorState struct {
 
 func (x *ConnectorState) Reset() {
 	*x = ConnectorState{}
-	mi := &file_stream_proto_msgTypes[20]
+	mi := &file_stream_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2356,7 +2419,7 @@ func (x *ConnectorState) String() string {
 func (*ConnectorState) ProtoMessage() {}
 
 func (x *ConnectorState) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[20]
+	mi := &file_stream_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2369,7 +2432,7 @@ func (x *ConnectorState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectorState.ProtoReflect.Descriptor instead.
 func (*ConnectorState) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{20}
+	return file_stream_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ConnectorState) GetIncarnation() uint64 {
@@ -2461,7 +2524,7 @@ type ConnectorNote struct {
 
 func (x *ConnectorNote) Reset() {
 	*x = ConnectorNote{}
-	mi := &file_stream_proto_msgTypes[21]
+	mi := &file_stream_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2473,7 +2536,7 @@ func (x *ConnectorNote) String() string {
 func (*ConnectorNote) ProtoMessage() {}
 
 func (x *ConnectorNote) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[21]
+	mi := &file_stream_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2486,7 +2549,7 @@ func (x *ConnectorNote) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectorNote.ProtoReflect.Descriptor instead.
 func (*ConnectorNote) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{21}
+	return file_stream_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ConnectorNote) GetKey() string {
@@ -2535,7 +2598,7 @@ type ConnectorCommand struct {
 
 func (x *ConnectorCommand) Reset() {
 	*x = ConnectorCommand{}
-	mi := &file_stream_proto_msgTypes[22]
+	mi := &file_stream_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2547,7 +2610,7 @@ func (x *ConnectorCommand) String() string {
 func (*ConnectorCommand) ProtoMessage() {}
 
 func (x *ConnectorCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[22]
+	mi := &file_stream_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2560,7 +2623,7 @@ func (x *ConnectorCommand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectorCommand.ProtoReflect.Descriptor instead.
 func (*ConnectorCommand) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{22}
+	return file_stream_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ConnectorCommand) GetClient() string {
@@ -2693,7 +2756,7 @@ type ConnectorEntry struct {
 
 func (x *ConnectorEntry) Reset() {
 	*x = ConnectorEntry{}
-	mi := &file_stream_proto_msgTypes[23]
+	mi := &file_stream_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2705,7 +2768,7 @@ func (x *ConnectorEntry) String() string {
 func (*ConnectorEntry) ProtoMessage() {}
 
 func (x *ConnectorEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[23]
+	mi := &file_stream_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2718,7 +2781,7 @@ func (x *ConnectorEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectorEntry.ProtoReflect.Descriptor instead.
 func (*ConnectorEntry) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{23}
+	return file_stream_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ConnectorEntry) GetSeq() uint64 {
@@ -2748,7 +2811,7 @@ type RejectedMessage struct {
 
 func (x *RejectedMessage) Reset() {
 	*x = RejectedMessage{}
-	mi := &file_stream_proto_msgTypes[24]
+	mi := &file_stream_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2760,7 +2823,7 @@ func (x *RejectedMessage) String() string {
 func (*RejectedMessage) ProtoMessage() {}
 
 func (x *RejectedMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[24]
+	mi := &file_stream_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2773,7 +2836,7 @@ func (x *RejectedMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectedMessage.ProtoReflect.Descriptor instead.
 func (*RejectedMessage) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{24}
+	return file_stream_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *RejectedMessage) GetMessage() *Message {
@@ -2819,7 +2882,7 @@ type RouteChange struct {
 
 func (x *RouteChange) Reset() {
 	*x = RouteChange{}
-	mi := &file_stream_proto_msgTypes[25]
+	mi := &file_stream_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2831,7 +2894,7 @@ func (x *RouteChange) String() string {
 func (*RouteChange) ProtoMessage() {}
 
 func (x *RouteChange) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[25]
+	mi := &file_stream_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2844,7 +2907,7 @@ func (x *RouteChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteChange.ProtoReflect.Descriptor instead.
 func (*RouteChange) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{25}
+	return file_stream_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RouteChange) GetFilter() string {
@@ -2916,7 +2979,7 @@ type Tick struct {
 
 func (x *Tick) Reset() {
 	*x = Tick{}
-	mi := &file_stream_proto_msgTypes[26]
+	mi := &file_stream_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2928,7 +2991,7 @@ func (x *Tick) String() string {
 func (*Tick) ProtoMessage() {}
 
 func (x *Tick) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[26]
+	mi := &file_stream_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2941,7 +3004,7 @@ func (x *Tick) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tick.ProtoReflect.Descriptor instead.
 func (*Tick) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{26}
+	return file_stream_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Tick) GetWallMs() uint64 {
@@ -2988,7 +3051,7 @@ type ClockReading struct {
 
 func (x *ClockReading) Reset() {
 	*x = ClockReading{}
-	mi := &file_stream_proto_msgTypes[27]
+	mi := &file_stream_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3000,7 +3063,7 @@ func (x *ClockReading) String() string {
 func (*ClockReading) ProtoMessage() {}
 
 func (x *ClockReading) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[27]
+	mi := &file_stream_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3013,7 +3076,7 @@ func (x *ClockReading) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClockReading.ProtoReflect.Descriptor instead.
 func (*ClockReading) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{27}
+	return file_stream_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ClockReading) GetNode() string {
@@ -3098,7 +3161,7 @@ type Page struct {
 
 func (x *Page) Reset() {
 	*x = Page{}
-	mi := &file_stream_proto_msgTypes[28]
+	mi := &file_stream_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3110,7 +3173,7 @@ func (x *Page) String() string {
 func (*Page) ProtoMessage() {}
 
 func (x *Page) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[28]
+	mi := &file_stream_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3123,7 +3186,7 @@ func (x *Page) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Page.ProtoReflect.Descriptor instead.
 func (*Page) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{28}
+	return file_stream_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Page) GetClient() string {
@@ -3210,7 +3273,7 @@ type Live struct {
 
 func (x *Live) Reset() {
 	*x = Live{}
-	mi := &file_stream_proto_msgTypes[29]
+	mi := &file_stream_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3222,7 +3285,7 @@ func (x *Live) String() string {
 func (*Live) ProtoMessage() {}
 
 func (x *Live) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[29]
+	mi := &file_stream_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3235,7 +3298,7 @@ func (x *Live) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Live.ProtoReflect.Descriptor instead.
 func (*Live) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{29}
+	return file_stream_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Live) GetClient() string {
@@ -3302,7 +3365,7 @@ type ShardLimits struct {
 
 func (x *ShardLimits) Reset() {
 	*x = ShardLimits{}
-	mi := &file_stream_proto_msgTypes[30]
+	mi := &file_stream_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3314,7 +3377,7 @@ func (x *ShardLimits) String() string {
 func (*ShardLimits) ProtoMessage() {}
 
 func (x *ShardLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[30]
+	mi := &file_stream_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3327,7 +3390,7 @@ func (x *ShardLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardLimits.ProtoReflect.Descriptor instead.
 func (*ShardLimits) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{30}
+	return file_stream_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ShardLimits) GetQueueMessages() uint64 {
@@ -3478,7 +3541,7 @@ type Budget struct {
 
 func (x *Budget) Reset() {
 	*x = Budget{}
-	mi := &file_stream_proto_msgTypes[31]
+	mi := &file_stream_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3490,7 +3553,7 @@ func (x *Budget) String() string {
 func (*Budget) ProtoMessage() {}
 
 func (x *Budget) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[31]
+	mi := &file_stream_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3503,7 +3566,7 @@ func (x *Budget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Budget.ProtoReflect.Descriptor instead.
 func (*Budget) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{31}
+	return file_stream_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Budget) GetQueued() uint64 {
@@ -3536,7 +3599,7 @@ type ClientStatus struct {
 
 func (x *ClientStatus) Reset() {
 	*x = ClientStatus{}
-	mi := &file_stream_proto_msgTypes[32]
+	mi := &file_stream_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3548,7 +3611,7 @@ func (x *ClientStatus) String() string {
 func (*ClientStatus) ProtoMessage() {}
 
 func (x *ClientStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[32]
+	mi := &file_stream_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3561,7 +3624,7 @@ func (x *ClientStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientStatus.ProtoReflect.Descriptor instead.
 func (*ClientStatus) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{32}
+	return file_stream_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ClientStatus) GetClient() string {
@@ -3611,7 +3674,7 @@ type Announce struct {
 
 func (x *Announce) Reset() {
 	*x = Announce{}
-	mi := &file_stream_proto_msgTypes[33]
+	mi := &file_stream_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3623,7 +3686,7 @@ func (x *Announce) String() string {
 func (*Announce) ProtoMessage() {}
 
 func (x *Announce) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[33]
+	mi := &file_stream_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3636,7 +3699,7 @@ func (x *Announce) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Announce.ProtoReflect.Descriptor instead.
 func (*Announce) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{33}
+	return file_stream_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Announce) GetFirst() uint64 {
@@ -3665,7 +3728,7 @@ type AnnounceRun struct {
 
 func (x *AnnounceRun) Reset() {
 	*x = AnnounceRun{}
-	mi := &file_stream_proto_msgTypes[34]
+	mi := &file_stream_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3677,7 +3740,7 @@ func (x *AnnounceRun) String() string {
 func (*AnnounceRun) ProtoMessage() {}
 
 func (x *AnnounceRun) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[34]
+	mi := &file_stream_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3690,7 +3753,7 @@ func (x *AnnounceRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceRun.ProtoReflect.Descriptor instead.
 func (*AnnounceRun) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{34}
+	return file_stream_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *AnnounceRun) GetCount() uint32 {
@@ -3749,7 +3812,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_stream_proto_msgTypes[35]
+	mi := &file_stream_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3761,7 +3824,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[35]
+	mi := &file_stream_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3774,7 +3837,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{35}
+	return file_stream_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Load) GetBackup() string {
@@ -3872,7 +3935,7 @@ type LoadMessage struct {
 
 func (x *LoadMessage) Reset() {
 	*x = LoadMessage{}
-	mi := &file_stream_proto_msgTypes[36]
+	mi := &file_stream_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3884,7 +3947,7 @@ func (x *LoadMessage) String() string {
 func (*LoadMessage) ProtoMessage() {}
 
 func (x *LoadMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[36]
+	mi := &file_stream_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3897,7 +3960,7 @@ func (x *LoadMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadMessage.ProtoReflect.Descriptor instead.
 func (*LoadMessage) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{36}
+	return file_stream_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *LoadMessage) GetNumber() uint64 {
@@ -3926,7 +3989,7 @@ type LoadQueue struct {
 
 func (x *LoadQueue) Reset() {
 	*x = LoadQueue{}
-	mi := &file_stream_proto_msgTypes[37]
+	mi := &file_stream_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3938,7 +4001,7 @@ func (x *LoadQueue) String() string {
 func (*LoadQueue) ProtoMessage() {}
 
 func (x *LoadQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[37]
+	mi := &file_stream_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3951,7 +4014,7 @@ func (x *LoadQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadQueue.ProtoReflect.Descriptor instead.
 func (*LoadQueue) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{37}
+	return file_stream_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *LoadQueue) GetClient() string {
@@ -3998,7 +4061,7 @@ type LoadSession struct {
 
 func (x *LoadSession) Reset() {
 	*x = LoadSession{}
-	mi := &file_stream_proto_msgTypes[38]
+	mi := &file_stream_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4010,7 +4073,7 @@ func (x *LoadSession) String() string {
 func (*LoadSession) ProtoMessage() {}
 
 func (x *LoadSession) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[38]
+	mi := &file_stream_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4023,7 +4086,7 @@ func (x *LoadSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadSession.ProtoReflect.Descriptor instead.
 func (*LoadSession) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{38}
+	return file_stream_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *LoadSession) GetClient() string {
@@ -4118,7 +4181,7 @@ type LoadReceived struct {
 
 func (x *LoadReceived) Reset() {
 	*x = LoadReceived{}
-	mi := &file_stream_proto_msgTypes[39]
+	mi := &file_stream_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4130,7 +4193,7 @@ func (x *LoadReceived) String() string {
 func (*LoadReceived) ProtoMessage() {}
 
 func (x *LoadReceived) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[39]
+	mi := &file_stream_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4143,7 +4206,7 @@ func (x *LoadReceived) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadReceived.ProtoReflect.Descriptor instead.
 func (*LoadReceived) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{39}
+	return file_stream_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *LoadReceived) GetId() uint32 {
@@ -4185,7 +4248,7 @@ type LoadSent struct {
 
 func (x *LoadSent) Reset() {
 	*x = LoadSent{}
-	mi := &file_stream_proto_msgTypes[40]
+	mi := &file_stream_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4197,7 +4260,7 @@ func (x *LoadSent) String() string {
 func (*LoadSent) ProtoMessage() {}
 
 func (x *LoadSent) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[40]
+	mi := &file_stream_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4210,7 +4273,7 @@ func (x *LoadSent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadSent.ProtoReflect.Descriptor instead.
 func (*LoadSent) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{40}
+	return file_stream_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *LoadSent) GetGroup() uint32 {
@@ -4239,7 +4302,7 @@ type LoadRetained struct {
 
 func (x *LoadRetained) Reset() {
 	*x = LoadRetained{}
-	mi := &file_stream_proto_msgTypes[41]
+	mi := &file_stream_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4251,7 +4314,7 @@ func (x *LoadRetained) String() string {
 func (*LoadRetained) ProtoMessage() {}
 
 func (x *LoadRetained) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[41]
+	mi := &file_stream_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4264,7 +4327,7 @@ func (x *LoadRetained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadRetained.ProtoReflect.Descriptor instead.
 func (*LoadRetained) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{41}
+	return file_stream_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *LoadRetained) GetMessage() *Message {
@@ -4300,7 +4363,7 @@ type LoadWake struct {
 
 func (x *LoadWake) Reset() {
 	*x = LoadWake{}
-	mi := &file_stream_proto_msgTypes[42]
+	mi := &file_stream_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4312,7 +4375,7 @@ func (x *LoadWake) String() string {
 func (*LoadWake) ProtoMessage() {}
 
 func (x *LoadWake) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[42]
+	mi := &file_stream_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4325,7 +4388,7 @@ func (x *LoadWake) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadWake.ProtoReflect.Descriptor instead.
 func (*LoadWake) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{42}
+	return file_stream_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *LoadWake) GetClient() string {
@@ -4358,7 +4421,7 @@ type LoadDue struct {
 
 func (x *LoadDue) Reset() {
 	*x = LoadDue{}
-	mi := &file_stream_proto_msgTypes[43]
+	mi := &file_stream_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4370,7 +4433,7 @@ func (x *LoadDue) String() string {
 func (*LoadDue) ProtoMessage() {}
 
 func (x *LoadDue) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[43]
+	mi := &file_stream_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4383,7 +4446,7 @@ func (x *LoadDue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadDue.ProtoReflect.Descriptor instead.
 func (*LoadDue) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{43}
+	return file_stream_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *LoadDue) GetNumber() uint64 {
@@ -4440,7 +4503,7 @@ type Arrival struct {
 
 func (x *Arrival) Reset() {
 	*x = Arrival{}
-	mi := &file_stream_proto_msgTypes[44]
+	mi := &file_stream_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4452,7 +4515,7 @@ func (x *Arrival) String() string {
 func (*Arrival) ProtoMessage() {}
 
 func (x *Arrival) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[44]
+	mi := &file_stream_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4465,7 +4528,7 @@ func (x *Arrival) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Arrival.ProtoReflect.Descriptor instead.
 func (*Arrival) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{44}
+	return file_stream_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Arrival) GetTransfer() uint64 {
@@ -4544,7 +4607,7 @@ type ArrivalRetained struct {
 
 func (x *ArrivalRetained) Reset() {
 	*x = ArrivalRetained{}
-	mi := &file_stream_proto_msgTypes[45]
+	mi := &file_stream_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4556,7 +4619,7 @@ func (x *ArrivalRetained) String() string {
 func (*ArrivalRetained) ProtoMessage() {}
 
 func (x *ArrivalRetained) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[45]
+	mi := &file_stream_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4569,7 +4632,7 @@ func (x *ArrivalRetained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArrivalRetained.ProtoReflect.Descriptor instead.
 func (*ArrivalRetained) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{45}
+	return file_stream_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ArrivalRetained) GetMessage() uint64 {
@@ -4607,7 +4670,7 @@ type ArrivalWill struct {
 
 func (x *ArrivalWill) Reset() {
 	*x = ArrivalWill{}
-	mi := &file_stream_proto_msgTypes[46]
+	mi := &file_stream_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4619,7 +4682,7 @@ func (x *ArrivalWill) String() string {
 func (*ArrivalWill) ProtoMessage() {}
 
 func (x *ArrivalWill) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[46]
+	mi := &file_stream_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4632,7 +4695,7 @@ func (x *ArrivalWill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArrivalWill.ProtoReflect.Descriptor instead.
 func (*ArrivalWill) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{46}
+	return file_stream_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ArrivalWill) GetClient() string {
@@ -4685,7 +4748,7 @@ type Dispatch struct {
 
 func (x *Dispatch) Reset() {
 	*x = Dispatch{}
-	mi := &file_stream_proto_msgTypes[47]
+	mi := &file_stream_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4697,7 +4760,7 @@ func (x *Dispatch) String() string {
 func (*Dispatch) ProtoMessage() {}
 
 func (x *Dispatch) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[47]
+	mi := &file_stream_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4710,7 +4773,7 @@ func (x *Dispatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dispatch.ProtoReflect.Descriptor instead.
 func (*Dispatch) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{47}
+	return file_stream_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Dispatch) GetDue() uint64 {
@@ -4781,7 +4844,7 @@ type Relieve struct {
 
 func (x *Relieve) Reset() {
 	*x = Relieve{}
-	mi := &file_stream_proto_msgTypes[48]
+	mi := &file_stream_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4793,7 +4856,7 @@ func (x *Relieve) String() string {
 func (*Relieve) ProtoMessage() {}
 
 func (x *Relieve) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[48]
+	mi := &file_stream_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4806,7 +4869,7 @@ func (x *Relieve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Relieve.ProtoReflect.Descriptor instead.
 func (*Relieve) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{48}
+	return file_stream_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Relieve) GetClient() string {
@@ -4856,7 +4919,7 @@ type Behind struct {
 
 func (x *Behind) Reset() {
 	*x = Behind{}
-	mi := &file_stream_proto_msgTypes[49]
+	mi := &file_stream_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4868,7 +4931,7 @@ func (x *Behind) String() string {
 func (*Behind) ProtoMessage() {}
 
 func (x *Behind) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[49]
+	mi := &file_stream_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4881,7 +4944,7 @@ func (x *Behind) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Behind.ProtoReflect.Descriptor instead.
 func (*Behind) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{49}
+	return file_stream_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Behind) GetShare() string {
@@ -4919,7 +4982,7 @@ type Fence struct {
 
 func (x *Fence) Reset() {
 	*x = Fence{}
-	mi := &file_stream_proto_msgTypes[50]
+	mi := &file_stream_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4931,7 +4994,7 @@ func (x *Fence) String() string {
 func (*Fence) ProtoMessage() {}
 
 func (x *Fence) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[50]
+	mi := &file_stream_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4944,7 +5007,7 @@ func (x *Fence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fence.ProtoReflect.Descriptor instead.
 func (*Fence) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{50}
+	return file_stream_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Fence) GetNumber() uint64 {
@@ -5000,7 +5063,7 @@ type OutboxSent struct {
 
 func (x *OutboxSent) Reset() {
 	*x = OutboxSent{}
-	mi := &file_stream_proto_msgTypes[51]
+	mi := &file_stream_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5012,7 +5075,7 @@ func (x *OutboxSent) String() string {
 func (*OutboxSent) ProtoMessage() {}
 
 func (x *OutboxSent) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[51]
+	mi := &file_stream_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5025,7 +5088,7 @@ func (x *OutboxSent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutboxSent.ProtoReflect.Descriptor instead.
 func (*OutboxSent) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{51}
+	return file_stream_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *OutboxSent) GetTarget() *Target {
@@ -5054,7 +5117,7 @@ type NodeBoot struct {
 
 func (x *NodeBoot) Reset() {
 	*x = NodeBoot{}
-	mi := &file_stream_proto_msgTypes[52]
+	mi := &file_stream_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5066,7 +5129,7 @@ func (x *NodeBoot) String() string {
 func (*NodeBoot) ProtoMessage() {}
 
 func (x *NodeBoot) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[52]
+	mi := &file_stream_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5079,7 +5142,7 @@ func (x *NodeBoot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeBoot.ProtoReflect.Descriptor instead.
 func (*NodeBoot) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{52}
+	return file_stream_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *NodeBoot) GetNode() string {
@@ -5109,7 +5172,7 @@ type OutboxAnswered struct {
 
 func (x *OutboxAnswered) Reset() {
 	*x = OutboxAnswered{}
-	mi := &file_stream_proto_msgTypes[53]
+	mi := &file_stream_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5121,7 +5184,7 @@ func (x *OutboxAnswered) String() string {
 func (*OutboxAnswered) ProtoMessage() {}
 
 func (x *OutboxAnswered) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[53]
+	mi := &file_stream_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5134,7 +5197,7 @@ func (x *OutboxAnswered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutboxAnswered.ProtoReflect.Descriptor instead.
 func (*OutboxAnswered) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{53}
+	return file_stream_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *OutboxAnswered) GetTarget() *Target {
@@ -5179,7 +5242,7 @@ type BatchAnswer struct {
 
 func (x *BatchAnswer) Reset() {
 	*x = BatchAnswer{}
-	mi := &file_stream_proto_msgTypes[54]
+	mi := &file_stream_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5191,7 +5254,7 @@ func (x *BatchAnswer) String() string {
 func (*BatchAnswer) ProtoMessage() {}
 
 func (x *BatchAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[54]
+	mi := &file_stream_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5204,7 +5267,7 @@ func (x *BatchAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchAnswer.ProtoReflect.Descriptor instead.
 func (*BatchAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{54}
+	return file_stream_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *BatchAnswer) GetRefusal() Refusal {
@@ -5262,7 +5325,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_stream_proto_msgTypes[55]
+	mi := &file_stream_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5274,7 +5337,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[55]
+	mi := &file_stream_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5287,7 +5350,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{55}
+	return file_stream_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Answer) GetN() uint64 {
@@ -5347,7 +5410,7 @@ type OpenAnswer struct {
 
 func (x *OpenAnswer) Reset() {
 	*x = OpenAnswer{}
-	mi := &file_stream_proto_msgTypes[56]
+	mi := &file_stream_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5359,7 +5422,7 @@ func (x *OpenAnswer) String() string {
 func (*OpenAnswer) ProtoMessage() {}
 
 func (x *OpenAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[56]
+	mi := &file_stream_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5372,7 +5435,7 @@ func (x *OpenAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenAnswer.ProtoReflect.Descriptor instead.
 func (*OpenAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{56}
+	return file_stream_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *OpenAnswer) GetPresent() bool {
@@ -5444,7 +5507,7 @@ type Owner struct {
 
 func (x *Owner) Reset() {
 	*x = Owner{}
-	mi := &file_stream_proto_msgTypes[57]
+	mi := &file_stream_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5456,7 +5519,7 @@ func (x *Owner) String() string {
 func (*Owner) ProtoMessage() {}
 
 func (x *Owner) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[57]
+	mi := &file_stream_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5469,7 +5532,7 @@ func (x *Owner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Owner.ProtoReflect.Descriptor instead.
 func (*Owner) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{57}
+	return file_stream_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Owner) GetNode() string {
@@ -5506,7 +5569,7 @@ type SubscribeAnswer struct {
 
 func (x *SubscribeAnswer) Reset() {
 	*x = SubscribeAnswer{}
-	mi := &file_stream_proto_msgTypes[58]
+	mi := &file_stream_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5518,7 +5581,7 @@ func (x *SubscribeAnswer) String() string {
 func (*SubscribeAnswer) ProtoMessage() {}
 
 func (x *SubscribeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[58]
+	mi := &file_stream_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5531,7 +5594,7 @@ func (x *SubscribeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscribeAnswer.ProtoReflect.Descriptor instead.
 func (*SubscribeAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{58}
+	return file_stream_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *SubscribeAnswer) GetRoute() uint64 {
@@ -5559,7 +5622,7 @@ type UnsubscribeAnswer struct {
 
 func (x *UnsubscribeAnswer) Reset() {
 	*x = UnsubscribeAnswer{}
-	mi := &file_stream_proto_msgTypes[59]
+	mi := &file_stream_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5571,7 +5634,7 @@ func (x *UnsubscribeAnswer) String() string {
 func (*UnsubscribeAnswer) ProtoMessage() {}
 
 func (x *UnsubscribeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[59]
+	mi := &file_stream_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5584,7 +5647,7 @@ func (x *UnsubscribeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsubscribeAnswer.ProtoReflect.Descriptor instead.
 func (*UnsubscribeAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{59}
+	return file_stream_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *UnsubscribeAnswer) GetExisted() []bool {
@@ -5609,7 +5672,7 @@ type LoadTail struct {
 
 func (x *LoadTail) Reset() {
 	*x = LoadTail{}
-	mi := &file_stream_proto_msgTypes[60]
+	mi := &file_stream_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5621,7 +5684,7 @@ func (x *LoadTail) String() string {
 func (*LoadTail) ProtoMessage() {}
 
 func (x *LoadTail) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[60]
+	mi := &file_stream_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5634,7 +5697,7 @@ func (x *LoadTail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadTail.ProtoReflect.Descriptor instead.
 func (*LoadTail) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{60}
+	return file_stream_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *LoadTail) GetClient() string {
@@ -5683,7 +5746,7 @@ type LoadRecord struct {
 
 func (x *LoadRecord) Reset() {
 	*x = LoadRecord{}
-	mi := &file_stream_proto_msgTypes[61]
+	mi := &file_stream_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5695,7 +5758,7 @@ func (x *LoadRecord) String() string {
 func (*LoadRecord) ProtoMessage() {}
 
 func (x *LoadRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[61]
+	mi := &file_stream_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5708,7 +5771,7 @@ func (x *LoadRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadRecord.ProtoReflect.Descriptor instead.
 func (*LoadRecord) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{61}
+	return file_stream_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *LoadRecord) GetMessage() *Message {
@@ -5766,7 +5829,7 @@ type DiskBudget struct {
 
 func (x *DiskBudget) Reset() {
 	*x = DiskBudget{}
-	mi := &file_stream_proto_msgTypes[62]
+	mi := &file_stream_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5778,7 +5841,7 @@ func (x *DiskBudget) String() string {
 func (*DiskBudget) ProtoMessage() {}
 
 func (x *DiskBudget) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[62]
+	mi := &file_stream_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5791,7 +5854,7 @@ func (x *DiskBudget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskBudget.ProtoReflect.Descriptor instead.
 func (*DiskBudget) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{62}
+	return file_stream_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *DiskBudget) GetBytes() uint64 {
@@ -5822,7 +5885,7 @@ type Refill struct {
 
 func (x *Refill) Reset() {
 	*x = Refill{}
-	mi := &file_stream_proto_msgTypes[63]
+	mi := &file_stream_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5834,7 +5897,7 @@ func (x *Refill) String() string {
 func (*Refill) ProtoMessage() {}
 
 func (x *Refill) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[63]
+	mi := &file_stream_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5847,7 +5910,7 @@ func (x *Refill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refill.ProtoReflect.Descriptor instead.
 func (*Refill) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{63}
+	return file_stream_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Refill) GetSpool() uint64 {
@@ -5882,7 +5945,7 @@ type Cut struct {
 
 func (x *Cut) Reset() {
 	*x = Cut{}
-	mi := &file_stream_proto_msgTypes[64]
+	mi := &file_stream_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5894,7 +5957,7 @@ func (x *Cut) String() string {
 func (*Cut) ProtoMessage() {}
 
 func (x *Cut) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[64]
+	mi := &file_stream_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5907,7 +5970,7 @@ func (x *Cut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cut.ProtoReflect.Descriptor instead.
 func (*Cut) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{64}
+	return file_stream_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Cut) GetClient() string {
@@ -5936,7 +5999,7 @@ type Skip struct {
 
 func (x *Skip) Reset() {
 	*x = Skip{}
-	mi := &file_stream_proto_msgTypes[65]
+	mi := &file_stream_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5948,7 +6011,7 @@ func (x *Skip) String() string {
 func (*Skip) ProtoMessage() {}
 
 func (x *Skip) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[65]
+	mi := &file_stream_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5961,7 +6024,7 @@ func (x *Skip) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Skip.ProtoReflect.Descriptor instead.
 func (*Skip) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{65}
+	return file_stream_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Skip) GetSpool() uint64 {
@@ -6038,7 +6101,7 @@ const file_stream_proto_rawDesc = "" +
 	"\x05fence\x18\b \x01(\x04R\x05fence\x12\x1a\n" +
 	"\banswered\x18\t \x01(\x04R\banswered\x12-\n" +
 	"\bcommands\x18\n" +
-	" \x03(\v2\x11.shoal.v1.CommandR\bcommands\"\xb7\x05\n" +
+	" \x03(\v2\x11.shoal.v1.CommandR\bcommands\"\xee\x05\n" +
 	"\aCommand\x12(\n" +
 	"\x06append\x18\x01 \x01(\v2\x10.shoal.v1.AppendR\x06append\x12\"\n" +
 	"\x04open\x18\x02 \x01(\v2\x0e.shoal.v1.OpenR\x04open\x12%\n" +
@@ -6055,7 +6118,9 @@ const file_stream_proto_rawDesc = "" +
 	"\x06retain\x18\f \x01(\v2\x10.shoal.v1.RetainR\x06retain\x12+\n" +
 	"\aconfirm\x18\r \x01(\v2\x11.shoal.v1.ConfirmR\aconfirm\x128\n" +
 	"\tconnector\x18\x0e \x01(\v2\x1a.shoal.v1.ConnectorCommandR\tconnector\x122\n" +
-	"\ahistory\x18\x0f \x01(\v2\x18.shoal.v1.HistoryCommandR\ahistory\"[\n" +
+	"\ahistory\x18\x0f \x01(\v2\x18.shoal.v1.HistoryCommandR\ahistory\x125\n" +
+	"\vend_offline\x18\x10 \x01(\v2\x14.shoal.v1.EndOfflineR\n" +
+	"endOffline\"[\n" +
 	"\x06Append\x12+\n" +
 	"\amessage\x18\x01 \x01(\v2\x11.shoal.v1.MessageR\amessage\x12$\n" +
 	"\x05picks\x18\x02 \x03(\v2\x0e.shoal.v1.PickR\x05picks\"\xfa\x01\n" +
@@ -6089,7 +6154,12 @@ const file_stream_proto_rawDesc = "" +
 	"\x05payer\x18\n" +
 	" \x01(\x06R\x05payer\x12%\n" +
 	"\x0epayer_sessions\x18\v \x01(\x04R\rpayerSessions\x12\x19\n" +
-	"\bonly_own\x18\f \x01(\bR\aonlyOwn\"5\n" +
+	"\bonly_own\x18\f \x01(\bR\aonlyOwn\"C\n" +
+	"\n" +
+	"EndOffline\x12\x16\n" +
+	"\x06client\x18\x01 \x01(\tR\x06client\x12\x1d\n" +
+	"\n" +
+	"offline_ms\x18\x02 \x01(\x04R\tofflineMs\"5\n" +
 	"\aConfirm\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04conn\x18\x02 \x01(\x04R\x04conn\"\xb0\x01\n" +
@@ -6519,7 +6589,7 @@ func file_stream_proto_rawDescGZIP() []byte {
 }
 
 var file_stream_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_stream_proto_msgTypes = make([]protoimpl.MessageInfo, 66)
+var file_stream_proto_msgTypes = make([]protoimpl.MessageInfo, 67)
 var file_stream_proto_goTypes = []any{
 	(QueuePolicy)(0),             // 0: shoal.v1.QueuePolicy
 	(Refusal)(0),                 // 1: shoal.v1.Refusal
@@ -6533,212 +6603,214 @@ var file_stream_proto_goTypes = []any{
 	(*Pick)(nil),                 // 9: shoal.v1.Pick
 	(*Retain)(nil),               // 10: shoal.v1.Retain
 	(*Open)(nil),                 // 11: shoal.v1.Open
-	(*Confirm)(nil),              // 12: shoal.v1.Confirm
-	(*QueueLimits)(nil),          // 13: shoal.v1.QueueLimits
-	(*Close)(nil),                // 14: shoal.v1.Close
-	(*Drained)(nil),              // 15: shoal.v1.Drained
-	(*Subscribe)(nil),            // 16: shoal.v1.Subscribe
-	(*Unsubscribe)(nil),          // 17: shoal.v1.Unsubscribe
-	(*Received)(nil),             // 18: shoal.v1.Received
-	(*TargetPick)(nil),           // 19: shoal.v1.TargetPick
-	(*Target)(nil),               // 20: shoal.v1.Target
-	(*Released)(nil),             // 21: shoal.v1.Released
-	(*Release)(nil),              // 22: shoal.v1.Release
-	(*Ack)(nil),                  // 23: shoal.v1.Ack
-	(*ConnectorState)(nil),       // 24: shoal.v1.ConnectorState
-	(*ConnectorNote)(nil),        // 25: shoal.v1.ConnectorNote
-	(*ConnectorCommand)(nil),     // 26: shoal.v1.ConnectorCommand
-	(*ConnectorEntry)(nil),       // 27: shoal.v1.ConnectorEntry
-	(*RejectedMessage)(nil),      // 28: shoal.v1.RejectedMessage
-	(*RouteChange)(nil),          // 29: shoal.v1.RouteChange
-	(*Tick)(nil),                 // 30: shoal.v1.Tick
-	(*ClockReading)(nil),         // 31: shoal.v1.ClockReading
-	(*Page)(nil),                 // 32: shoal.v1.Page
-	(*Live)(nil),                 // 33: shoal.v1.Live
-	(*ShardLimits)(nil),          // 34: shoal.v1.ShardLimits
-	(*Budget)(nil),               // 35: shoal.v1.Budget
-	(*ClientStatus)(nil),         // 36: shoal.v1.ClientStatus
-	(*Announce)(nil),             // 37: shoal.v1.Announce
-	(*AnnounceRun)(nil),          // 38: shoal.v1.AnnounceRun
-	(*Load)(nil),                 // 39: shoal.v1.Load
-	(*LoadMessage)(nil),          // 40: shoal.v1.LoadMessage
-	(*LoadQueue)(nil),            // 41: shoal.v1.LoadQueue
-	(*LoadSession)(nil),          // 42: shoal.v1.LoadSession
-	(*LoadReceived)(nil),         // 43: shoal.v1.LoadReceived
-	(*LoadSent)(nil),             // 44: shoal.v1.LoadSent
-	(*LoadRetained)(nil),         // 45: shoal.v1.LoadRetained
-	(*LoadWake)(nil),             // 46: shoal.v1.LoadWake
-	(*LoadDue)(nil),              // 47: shoal.v1.LoadDue
-	(*Arrival)(nil),              // 48: shoal.v1.Arrival
-	(*ArrivalRetained)(nil),      // 49: shoal.v1.ArrivalRetained
-	(*ArrivalWill)(nil),          // 50: shoal.v1.ArrivalWill
-	(*Dispatch)(nil),             // 51: shoal.v1.Dispatch
-	(*Relieve)(nil),              // 52: shoal.v1.Relieve
-	(*Behind)(nil),               // 53: shoal.v1.Behind
-	(*Fence)(nil),                // 54: shoal.v1.Fence
-	(*OutboxSent)(nil),           // 55: shoal.v1.OutboxSent
-	(*NodeBoot)(nil),             // 56: shoal.v1.NodeBoot
-	(*OutboxAnswered)(nil),       // 57: shoal.v1.OutboxAnswered
-	(*BatchAnswer)(nil),          // 58: shoal.v1.BatchAnswer
-	(*Answer)(nil),               // 59: shoal.v1.Answer
-	(*OpenAnswer)(nil),           // 60: shoal.v1.OpenAnswer
-	(*Owner)(nil),                // 61: shoal.v1.Owner
-	(*SubscribeAnswer)(nil),      // 62: shoal.v1.SubscribeAnswer
-	(*UnsubscribeAnswer)(nil),    // 63: shoal.v1.UnsubscribeAnswer
-	(*LoadTail)(nil),             // 64: shoal.v1.LoadTail
-	(*LoadRecord)(nil),           // 65: shoal.v1.LoadRecord
-	(*DiskBudget)(nil),           // 66: shoal.v1.DiskBudget
-	(*Refill)(nil),               // 67: shoal.v1.Refill
-	(*Cut)(nil),                  // 68: shoal.v1.Cut
-	(*Skip)(nil),                 // 69: shoal.v1.Skip
-	(*HistoryBudget)(nil),        // 70: shoal.v1.HistoryBudget
-	(*HistoryPage)(nil),          // 71: shoal.v1.HistoryPage
-	(*Birth)(nil),                // 72: shoal.v1.Birth
-	(*NodeUp)(nil),               // 73: shoal.v1.NodeUp
-	(*NodeDown)(nil),             // 74: shoal.v1.NodeDown
-	(*Place)(nil),                // 75: shoal.v1.Place
-	(*SetNode)(nil),              // 76: shoal.v1.SetNode
-	(*RemoveNode)(nil),           // 77: shoal.v1.RemoveNode
-	(*SetBan)(nil),               // 78: shoal.v1.SetBan
-	(*AddShards)(nil),            // 79: shoal.v1.AddShards
-	(*Transfer)(nil),             // 80: shoal.v1.Transfer
-	(*SetReplicas)(nil),          // 81: shoal.v1.SetReplicas
-	(*ChangeUsers)(nil),          // 82: shoal.v1.ChangeUsers
-	(*Recover)(nil),              // 83: shoal.v1.Recover
-	(*HistoryCommand)(nil),       // 84: shoal.v1.HistoryCommand
-	(*Message)(nil),              // 85: shoal.v1.Message
-	(*Will)(nil),                 // 86: shoal.v1.Will
-	(*Subscription)(nil),         // 87: shoal.v1.Subscription
-	(*HistoryCursor)(nil),        // 88: shoal.v1.HistoryCursor
-	(*LoadHistory)(nil),          // 89: shoal.v1.LoadHistory
-	(*Login)(nil),                // 90: shoal.v1.Login
+	(*EndOffline)(nil),           // 12: shoal.v1.EndOffline
+	(*Confirm)(nil),              // 13: shoal.v1.Confirm
+	(*QueueLimits)(nil),          // 14: shoal.v1.QueueLimits
+	(*Close)(nil),                // 15: shoal.v1.Close
+	(*Drained)(nil),              // 16: shoal.v1.Drained
+	(*Subscribe)(nil),            // 17: shoal.v1.Subscribe
+	(*Unsubscribe)(nil),          // 18: shoal.v1.Unsubscribe
+	(*Received)(nil),             // 19: shoal.v1.Received
+	(*TargetPick)(nil),           // 20: shoal.v1.TargetPick
+	(*Target)(nil),               // 21: shoal.v1.Target
+	(*Released)(nil),             // 22: shoal.v1.Released
+	(*Release)(nil),              // 23: shoal.v1.Release
+	(*Ack)(nil),                  // 24: shoal.v1.Ack
+	(*ConnectorState)(nil),       // 25: shoal.v1.ConnectorState
+	(*ConnectorNote)(nil),        // 26: shoal.v1.ConnectorNote
+	(*ConnectorCommand)(nil),     // 27: shoal.v1.ConnectorCommand
+	(*ConnectorEntry)(nil),       // 28: shoal.v1.ConnectorEntry
+	(*RejectedMessage)(nil),      // 29: shoal.v1.RejectedMessage
+	(*RouteChange)(nil),          // 30: shoal.v1.RouteChange
+	(*Tick)(nil),                 // 31: shoal.v1.Tick
+	(*ClockReading)(nil),         // 32: shoal.v1.ClockReading
+	(*Page)(nil),                 // 33: shoal.v1.Page
+	(*Live)(nil),                 // 34: shoal.v1.Live
+	(*ShardLimits)(nil),          // 35: shoal.v1.ShardLimits
+	(*Budget)(nil),               // 36: shoal.v1.Budget
+	(*ClientStatus)(nil),         // 37: shoal.v1.ClientStatus
+	(*Announce)(nil),             // 38: shoal.v1.Announce
+	(*AnnounceRun)(nil),          // 39: shoal.v1.AnnounceRun
+	(*Load)(nil),                 // 40: shoal.v1.Load
+	(*LoadMessage)(nil),          // 41: shoal.v1.LoadMessage
+	(*LoadQueue)(nil),            // 42: shoal.v1.LoadQueue
+	(*LoadSession)(nil),          // 43: shoal.v1.LoadSession
+	(*LoadReceived)(nil),         // 44: shoal.v1.LoadReceived
+	(*LoadSent)(nil),             // 45: shoal.v1.LoadSent
+	(*LoadRetained)(nil),         // 46: shoal.v1.LoadRetained
+	(*LoadWake)(nil),             // 47: shoal.v1.LoadWake
+	(*LoadDue)(nil),              // 48: shoal.v1.LoadDue
+	(*Arrival)(nil),              // 49: shoal.v1.Arrival
+	(*ArrivalRetained)(nil),      // 50: shoal.v1.ArrivalRetained
+	(*ArrivalWill)(nil),          // 51: shoal.v1.ArrivalWill
+	(*Dispatch)(nil),             // 52: shoal.v1.Dispatch
+	(*Relieve)(nil),              // 53: shoal.v1.Relieve
+	(*Behind)(nil),               // 54: shoal.v1.Behind
+	(*Fence)(nil),                // 55: shoal.v1.Fence
+	(*OutboxSent)(nil),           // 56: shoal.v1.OutboxSent
+	(*NodeBoot)(nil),             // 57: shoal.v1.NodeBoot
+	(*OutboxAnswered)(nil),       // 58: shoal.v1.OutboxAnswered
+	(*BatchAnswer)(nil),          // 59: shoal.v1.BatchAnswer
+	(*Answer)(nil),               // 60: shoal.v1.Answer
+	(*OpenAnswer)(nil),           // 61: shoal.v1.OpenAnswer
+	(*Owner)(nil),                // 62: shoal.v1.Owner
+	(*SubscribeAnswer)(nil),      // 63: shoal.v1.SubscribeAnswer
+	(*UnsubscribeAnswer)(nil),    // 64: shoal.v1.UnsubscribeAnswer
+	(*LoadTail)(nil),             // 65: shoal.v1.LoadTail
+	(*LoadRecord)(nil),           // 66: shoal.v1.LoadRecord
+	(*DiskBudget)(nil),           // 67: shoal.v1.DiskBudget
+	(*Refill)(nil),               // 68: shoal.v1.Refill
+	(*Cut)(nil),                  // 69: shoal.v1.Cut
+	(*Skip)(nil),                 // 70: shoal.v1.Skip
+	(*HistoryBudget)(nil),        // 71: shoal.v1.HistoryBudget
+	(*HistoryPage)(nil),          // 72: shoal.v1.HistoryPage
+	(*Birth)(nil),                // 73: shoal.v1.Birth
+	(*NodeUp)(nil),               // 74: shoal.v1.NodeUp
+	(*NodeDown)(nil),             // 75: shoal.v1.NodeDown
+	(*Place)(nil),                // 76: shoal.v1.Place
+	(*SetNode)(nil),              // 77: shoal.v1.SetNode
+	(*RemoveNode)(nil),           // 78: shoal.v1.RemoveNode
+	(*SetBan)(nil),               // 79: shoal.v1.SetBan
+	(*AddShards)(nil),            // 80: shoal.v1.AddShards
+	(*Transfer)(nil),             // 81: shoal.v1.Transfer
+	(*SetReplicas)(nil),          // 82: shoal.v1.SetReplicas
+	(*ChangeUsers)(nil),          // 83: shoal.v1.ChangeUsers
+	(*Recover)(nil),              // 84: shoal.v1.Recover
+	(*HistoryCommand)(nil),       // 85: shoal.v1.HistoryCommand
+	(*Message)(nil),              // 86: shoal.v1.Message
+	(*Will)(nil),                 // 87: shoal.v1.Will
+	(*Subscription)(nil),         // 88: shoal.v1.Subscription
+	(*HistoryCursor)(nil),        // 89: shoal.v1.HistoryCursor
+	(*LoadHistory)(nil),          // 90: shoal.v1.LoadHistory
+	(*Login)(nil),                // 91: shoal.v1.Login
 }
 var file_stream_proto_depIdxs = []int32{
 	5,   // 0: shoal.v1.Entry.proposals:type_name -> shoal.v1.Proposal
 	6,   // 1: shoal.v1.Proposal.batch:type_name -> shoal.v1.Batch
-	54,  // 2: shoal.v1.Proposal.fence:type_name -> shoal.v1.Fence
-	57,  // 3: shoal.v1.Proposal.outbox_answered:type_name -> shoal.v1.OutboxAnswered
-	30,  // 4: shoal.v1.Proposal.tick:type_name -> shoal.v1.Tick
-	32,  // 5: shoal.v1.Proposal.page:type_name -> shoal.v1.Page
-	51,  // 6: shoal.v1.Proposal.dispatch:type_name -> shoal.v1.Dispatch
-	52,  // 7: shoal.v1.Proposal.relieve:type_name -> shoal.v1.Relieve
-	33,  // 8: shoal.v1.Proposal.live:type_name -> shoal.v1.Live
-	34,  // 9: shoal.v1.Proposal.limits:type_name -> shoal.v1.ShardLimits
-	37,  // 10: shoal.v1.Proposal.announce:type_name -> shoal.v1.Announce
-	39,  // 11: shoal.v1.Proposal.load:type_name -> shoal.v1.Load
-	48,  // 12: shoal.v1.Proposal.arrival:type_name -> shoal.v1.Arrival
-	53,  // 13: shoal.v1.Proposal.behind:type_name -> shoal.v1.Behind
-	35,  // 14: shoal.v1.Proposal.budget:type_name -> shoal.v1.Budget
-	66,  // 15: shoal.v1.Proposal.disk_budget:type_name -> shoal.v1.DiskBudget
-	67,  // 16: shoal.v1.Proposal.refill:type_name -> shoal.v1.Refill
-	68,  // 17: shoal.v1.Proposal.cut:type_name -> shoal.v1.Cut
-	69,  // 18: shoal.v1.Proposal.skip:type_name -> shoal.v1.Skip
-	70,  // 19: shoal.v1.Proposal.history_budget:type_name -> shoal.v1.HistoryBudget
-	71,  // 20: shoal.v1.Proposal.history_page:type_name -> shoal.v1.HistoryPage
-	72,  // 21: shoal.v1.Proposal.birth:type_name -> shoal.v1.Birth
-	73,  // 22: shoal.v1.Proposal.node_up:type_name -> shoal.v1.NodeUp
-	74,  // 23: shoal.v1.Proposal.node_down:type_name -> shoal.v1.NodeDown
-	75,  // 24: shoal.v1.Proposal.place:type_name -> shoal.v1.Place
-	76,  // 25: shoal.v1.Proposal.set_node:type_name -> shoal.v1.SetNode
-	77,  // 26: shoal.v1.Proposal.remove_node:type_name -> shoal.v1.RemoveNode
-	78,  // 27: shoal.v1.Proposal.set_ban:type_name -> shoal.v1.SetBan
-	79,  // 28: shoal.v1.Proposal.add_shards:type_name -> shoal.v1.AddShards
-	80,  // 29: shoal.v1.Proposal.transfer:type_name -> shoal.v1.Transfer
-	81,  // 30: shoal.v1.Proposal.set_replicas:type_name -> shoal.v1.SetReplicas
-	82,  // 31: shoal.v1.Proposal.change_users:type_name -> shoal.v1.ChangeUsers
-	83,  // 32: shoal.v1.Proposal.recover:type_name -> shoal.v1.Recover
+	55,  // 2: shoal.v1.Proposal.fence:type_name -> shoal.v1.Fence
+	58,  // 3: shoal.v1.Proposal.outbox_answered:type_name -> shoal.v1.OutboxAnswered
+	31,  // 4: shoal.v1.Proposal.tick:type_name -> shoal.v1.Tick
+	33,  // 5: shoal.v1.Proposal.page:type_name -> shoal.v1.Page
+	52,  // 6: shoal.v1.Proposal.dispatch:type_name -> shoal.v1.Dispatch
+	53,  // 7: shoal.v1.Proposal.relieve:type_name -> shoal.v1.Relieve
+	34,  // 8: shoal.v1.Proposal.live:type_name -> shoal.v1.Live
+	35,  // 9: shoal.v1.Proposal.limits:type_name -> shoal.v1.ShardLimits
+	38,  // 10: shoal.v1.Proposal.announce:type_name -> shoal.v1.Announce
+	40,  // 11: shoal.v1.Proposal.load:type_name -> shoal.v1.Load
+	49,  // 12: shoal.v1.Proposal.arrival:type_name -> shoal.v1.Arrival
+	54,  // 13: shoal.v1.Proposal.behind:type_name -> shoal.v1.Behind
+	36,  // 14: shoal.v1.Proposal.budget:type_name -> shoal.v1.Budget
+	67,  // 15: shoal.v1.Proposal.disk_budget:type_name -> shoal.v1.DiskBudget
+	68,  // 16: shoal.v1.Proposal.refill:type_name -> shoal.v1.Refill
+	69,  // 17: shoal.v1.Proposal.cut:type_name -> shoal.v1.Cut
+	70,  // 18: shoal.v1.Proposal.skip:type_name -> shoal.v1.Skip
+	71,  // 19: shoal.v1.Proposal.history_budget:type_name -> shoal.v1.HistoryBudget
+	72,  // 20: shoal.v1.Proposal.history_page:type_name -> shoal.v1.HistoryPage
+	73,  // 21: shoal.v1.Proposal.birth:type_name -> shoal.v1.Birth
+	74,  // 22: shoal.v1.Proposal.node_up:type_name -> shoal.v1.NodeUp
+	75,  // 23: shoal.v1.Proposal.node_down:type_name -> shoal.v1.NodeDown
+	76,  // 24: shoal.v1.Proposal.place:type_name -> shoal.v1.Place
+	77,  // 25: shoal.v1.Proposal.set_node:type_name -> shoal.v1.SetNode
+	78,  // 26: shoal.v1.Proposal.remove_node:type_name -> shoal.v1.RemoveNode
+	79,  // 27: shoal.v1.Proposal.set_ban:type_name -> shoal.v1.SetBan
+	80,  // 28: shoal.v1.Proposal.add_shards:type_name -> shoal.v1.AddShards
+	81,  // 29: shoal.v1.Proposal.transfer:type_name -> shoal.v1.Transfer
+	82,  // 30: shoal.v1.Proposal.set_replicas:type_name -> shoal.v1.SetReplicas
+	83,  // 31: shoal.v1.Proposal.change_users:type_name -> shoal.v1.ChangeUsers
+	84,  // 32: shoal.v1.Proposal.recover:type_name -> shoal.v1.Recover
 	7,   // 33: shoal.v1.Batch.commands:type_name -> shoal.v1.Command
 	8,   // 34: shoal.v1.Command.append:type_name -> shoal.v1.Append
 	11,  // 35: shoal.v1.Command.open:type_name -> shoal.v1.Open
-	14,  // 36: shoal.v1.Command.close:type_name -> shoal.v1.Close
-	15,  // 37: shoal.v1.Command.drained:type_name -> shoal.v1.Drained
-	16,  // 38: shoal.v1.Command.subscribe:type_name -> shoal.v1.Subscribe
-	17,  // 39: shoal.v1.Command.unsubscribe:type_name -> shoal.v1.Unsubscribe
-	18,  // 40: shoal.v1.Command.received:type_name -> shoal.v1.Received
-	21,  // 41: shoal.v1.Command.released:type_name -> shoal.v1.Released
-	22,  // 42: shoal.v1.Command.release:type_name -> shoal.v1.Release
-	23,  // 43: shoal.v1.Command.ack:type_name -> shoal.v1.Ack
-	29,  // 44: shoal.v1.Command.route:type_name -> shoal.v1.RouteChange
+	15,  // 36: shoal.v1.Command.close:type_name -> shoal.v1.Close
+	16,  // 37: shoal.v1.Command.drained:type_name -> shoal.v1.Drained
+	17,  // 38: shoal.v1.Command.subscribe:type_name -> shoal.v1.Subscribe
+	18,  // 39: shoal.v1.Command.unsubscribe:type_name -> shoal.v1.Unsubscribe
+	19,  // 40: shoal.v1.Command.received:type_name -> shoal.v1.Received
+	22,  // 41: shoal.v1.Command.released:type_name -> shoal.v1.Released
+	23,  // 42: shoal.v1.Command.release:type_name -> shoal.v1.Release
+	24,  // 43: shoal.v1.Command.ack:type_name -> shoal.v1.Ack
+	30,  // 44: shoal.v1.Command.route:type_name -> shoal.v1.RouteChange
 	10,  // 45: shoal.v1.Command.retain:type_name -> shoal.v1.Retain
-	12,  // 46: shoal.v1.Command.confirm:type_name -> shoal.v1.Confirm
-	26,  // 47: shoal.v1.Command.connector:type_name -> shoal.v1.ConnectorCommand
-	84,  // 48: shoal.v1.Command.history:type_name -> shoal.v1.HistoryCommand
-	85,  // 49: shoal.v1.Append.message:type_name -> shoal.v1.Message
-	9,   // 50: shoal.v1.Append.picks:type_name -> shoal.v1.Pick
-	20,  // 51: shoal.v1.Pick.without:type_name -> shoal.v1.Target
-	85,  // 52: shoal.v1.Retain.message:type_name -> shoal.v1.Message
-	86,  // 53: shoal.v1.Open.will:type_name -> shoal.v1.Will
-	13,  // 54: shoal.v1.Open.limits:type_name -> shoal.v1.QueueLimits
-	0,   // 55: shoal.v1.QueueLimits.policy:type_name -> shoal.v1.QueuePolicy
-	87,  // 56: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
-	85,  // 57: shoal.v1.Received.message:type_name -> shoal.v1.Message
-	20,  // 58: shoal.v1.Received.targets:type_name -> shoal.v1.Target
-	19,  // 59: shoal.v1.Received.picks:type_name -> shoal.v1.TargetPick
-	20,  // 60: shoal.v1.TargetPick.target:type_name -> shoal.v1.Target
-	9,   // 61: shoal.v1.TargetPick.pick:type_name -> shoal.v1.Pick
-	25,  // 62: shoal.v1.ConnectorState.notes:type_name -> shoal.v1.ConnectorNote
-	3,   // 63: shoal.v1.ConnectorCommand.action:type_name -> shoal.v1.ConnectorCommand.Action
-	13,  // 64: shoal.v1.ConnectorCommand.limits:type_name -> shoal.v1.QueueLimits
-	27,  // 65: shoal.v1.ConnectorCommand.entries:type_name -> shoal.v1.ConnectorEntry
-	25,  // 66: shoal.v1.ConnectorCommand.notes:type_name -> shoal.v1.ConnectorNote
-	88,  // 67: shoal.v1.ConnectorCommand.history:type_name -> shoal.v1.HistoryCursor
-	85,  // 68: shoal.v1.ConnectorEntry.message:type_name -> shoal.v1.Message
-	85,  // 69: shoal.v1.RejectedMessage.message:type_name -> shoal.v1.Message
-	31,  // 70: shoal.v1.Tick.readings:type_name -> shoal.v1.ClockReading
-	85,  // 71: shoal.v1.Page.messages:type_name -> shoal.v1.Message
-	85,  // 72: shoal.v1.Live.message:type_name -> shoal.v1.Message
-	38,  // 73: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
-	20,  // 74: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
-	19,  // 75: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
-	40,  // 76: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
-	41,  // 77: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
-	42,  // 78: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
-	45,  // 79: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
-	46,  // 80: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
-	47,  // 81: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
-	64,  // 82: shoal.v1.Load.tails:type_name -> shoal.v1.LoadTail
-	89,  // 83: shoal.v1.Load.histories:type_name -> shoal.v1.LoadHistory
-	85,  // 84: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
-	86,  // 85: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
-	87,  // 86: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
-	13,  // 87: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
-	43,  // 88: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
-	24,  // 89: shoal.v1.LoadSession.connector:type_name -> shoal.v1.ConnectorState
-	44,  // 90: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
-	85,  // 91: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
-	86,  // 92: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
-	85,  // 93: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
-	9,   // 94: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
-	44,  // 95: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
-	40,  // 96: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
-	41,  // 97: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
-	50,  // 98: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
-	49,  // 99: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
-	36,  // 100: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
-	90,  // 101: shoal.v1.ArrivalWill.login:type_name -> shoal.v1.Login
-	20,  // 102: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
-	19,  // 103: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
-	85,  // 104: shoal.v1.Dispatch.message:type_name -> shoal.v1.Message
-	56,  // 105: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
-	55,  // 106: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
-	20,  // 107: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
-	20,  // 108: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
-	59,  // 109: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
-	1,   // 110: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
-	59,  // 111: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
-	20,  // 112: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
-	2,   // 113: shoal.v1.Answer.code:type_name -> shoal.v1.Code
-	60,  // 114: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
-	62,  // 115: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
-	63,  // 116: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
-	61,  // 117: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
-	65,  // 118: shoal.v1.LoadTail.records:type_name -> shoal.v1.LoadRecord
-	85,  // 119: shoal.v1.LoadRecord.message:type_name -> shoal.v1.Message
-	120, // [120:120] is the sub-list for method output_type
-	120, // [120:120] is the sub-list for method input_type
-	120, // [120:120] is the sub-list for extension type_name
-	120, // [120:120] is the sub-list for extension extendee
-	0,   // [0:120] is the sub-list for field type_name
+	13,  // 46: shoal.v1.Command.confirm:type_name -> shoal.v1.Confirm
+	27,  // 47: shoal.v1.Command.connector:type_name -> shoal.v1.ConnectorCommand
+	85,  // 48: shoal.v1.Command.history:type_name -> shoal.v1.HistoryCommand
+	12,  // 49: shoal.v1.Command.end_offline:type_name -> shoal.v1.EndOffline
+	86,  // 50: shoal.v1.Append.message:type_name -> shoal.v1.Message
+	9,   // 51: shoal.v1.Append.picks:type_name -> shoal.v1.Pick
+	21,  // 52: shoal.v1.Pick.without:type_name -> shoal.v1.Target
+	86,  // 53: shoal.v1.Retain.message:type_name -> shoal.v1.Message
+	87,  // 54: shoal.v1.Open.will:type_name -> shoal.v1.Will
+	14,  // 55: shoal.v1.Open.limits:type_name -> shoal.v1.QueueLimits
+	0,   // 56: shoal.v1.QueueLimits.policy:type_name -> shoal.v1.QueuePolicy
+	88,  // 57: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
+	86,  // 58: shoal.v1.Received.message:type_name -> shoal.v1.Message
+	21,  // 59: shoal.v1.Received.targets:type_name -> shoal.v1.Target
+	20,  // 60: shoal.v1.Received.picks:type_name -> shoal.v1.TargetPick
+	21,  // 61: shoal.v1.TargetPick.target:type_name -> shoal.v1.Target
+	9,   // 62: shoal.v1.TargetPick.pick:type_name -> shoal.v1.Pick
+	26,  // 63: shoal.v1.ConnectorState.notes:type_name -> shoal.v1.ConnectorNote
+	3,   // 64: shoal.v1.ConnectorCommand.action:type_name -> shoal.v1.ConnectorCommand.Action
+	14,  // 65: shoal.v1.ConnectorCommand.limits:type_name -> shoal.v1.QueueLimits
+	28,  // 66: shoal.v1.ConnectorCommand.entries:type_name -> shoal.v1.ConnectorEntry
+	26,  // 67: shoal.v1.ConnectorCommand.notes:type_name -> shoal.v1.ConnectorNote
+	89,  // 68: shoal.v1.ConnectorCommand.history:type_name -> shoal.v1.HistoryCursor
+	86,  // 69: shoal.v1.ConnectorEntry.message:type_name -> shoal.v1.Message
+	86,  // 70: shoal.v1.RejectedMessage.message:type_name -> shoal.v1.Message
+	32,  // 71: shoal.v1.Tick.readings:type_name -> shoal.v1.ClockReading
+	86,  // 72: shoal.v1.Page.messages:type_name -> shoal.v1.Message
+	86,  // 73: shoal.v1.Live.message:type_name -> shoal.v1.Message
+	39,  // 74: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
+	21,  // 75: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
+	20,  // 76: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
+	41,  // 77: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
+	42,  // 78: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
+	43,  // 79: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
+	46,  // 80: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
+	47,  // 81: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
+	48,  // 82: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
+	65,  // 83: shoal.v1.Load.tails:type_name -> shoal.v1.LoadTail
+	90,  // 84: shoal.v1.Load.histories:type_name -> shoal.v1.LoadHistory
+	86,  // 85: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
+	87,  // 86: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
+	88,  // 87: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
+	14,  // 88: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
+	44,  // 89: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
+	25,  // 90: shoal.v1.LoadSession.connector:type_name -> shoal.v1.ConnectorState
+	45,  // 91: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
+	86,  // 92: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
+	87,  // 93: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
+	86,  // 94: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
+	9,   // 95: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
+	45,  // 96: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
+	41,  // 97: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
+	42,  // 98: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
+	51,  // 99: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
+	50,  // 100: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
+	37,  // 101: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
+	91,  // 102: shoal.v1.ArrivalWill.login:type_name -> shoal.v1.Login
+	21,  // 103: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
+	20,  // 104: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
+	86,  // 105: shoal.v1.Dispatch.message:type_name -> shoal.v1.Message
+	57,  // 106: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
+	56,  // 107: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
+	21,  // 108: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
+	21,  // 109: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
+	60,  // 110: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
+	1,   // 111: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
+	60,  // 112: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
+	21,  // 113: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
+	2,   // 114: shoal.v1.Answer.code:type_name -> shoal.v1.Code
+	61,  // 115: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
+	63,  // 116: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
+	64,  // 117: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
+	62,  // 118: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
+	66,  // 119: shoal.v1.LoadTail.records:type_name -> shoal.v1.LoadRecord
+	86,  // 120: shoal.v1.LoadRecord.message:type_name -> shoal.v1.Message
+	121, // [121:121] is the sub-list for method output_type
+	121, // [121:121] is the sub-list for method input_type
+	121, // [121:121] is the sub-list for extension type_name
+	121, // [121:121] is the sub-list for extension extendee
+	0,   // [0:121] is the sub-list for field type_name
 }
 
 func init() { file_stream_proto_init() }
@@ -6750,14 +6822,14 @@ func file_stream_proto_init() {
 	file_history_proto_init()
 	file_message_proto_init()
 	file_users_proto_init()
-	file_stream_proto_msgTypes[10].OneofWrappers = []any{}
+	file_stream_proto_msgTypes[11].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_stream_proto_rawDesc), len(file_stream_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   66,
+			NumMessages:   67,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -2,13 +2,18 @@ package link
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cluster/outbound"
 	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cluster/routing"
+	"github.com/shoalmq/shoal/cluster/stream"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -51,6 +56,29 @@ func (n *Links) EndSession(ctx context.Context, client string) (conn uint64, err
 			return 0, fmt.Errorf("take over the session: %w", o.err)
 		}
 	}
+}
+
+// EndOfflineSession ends the session of a client if that has been offline for so long, and reports whether it has.
+// After an error it may still end.
+func (n *Links) EndOfflineSession(ctx context.Context, client string, offlineFor time.Duration) (ended bool, err error) {
+	p := n.proc.Load()
+	if p == nil {
+		return false, session.ErrUnavailable
+	}
+	if n.View.Format() < stream.FormatRoom {
+		return false, errors.New("some nodes run an older version of shoal, which cannot delete sessions by their time offline: upgrade all nodes")
+	}
+	done := make(chan error, 1)
+	var isDone atomic.Bool
+	c := &shoalpb.EndOffline{Client: client, OfflineMs: uint64(max(offlineFor.Milliseconds(), 1))}
+	p.Control(outbound.SlotOf(client), &shoalpb.Command{EndOffline: c}, true, func(_ uint64, a *shoalpb.Answer, err error) {
+		if isDone.Store(err == nil && a.GetCode() == shoalpb.Code_CODE_DONE); err != nil {
+			err = unavailable(err)
+		}
+		done <- err
+	})
+	err = waitAnswer(ctx, done)
+	return isDone.Load(), err
 }
 
 // ClearRetained deletes the retained messages of topics. Like a client, it publishes an empty

@@ -3,6 +3,7 @@ package report
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/shoalmq/shoal/cluster/link"
 	"github.com/shoalmq/shoal/cluster/peers"
@@ -72,4 +73,15 @@ func (n *Inventory) DeleteSession(parent context.Context, client string) (found 
 		s, err = n.session(ctx, client)
 	}
 	return true, err
+}
+
+// DeleteOfflineSession is DeleteSession if the client has been offline for so long. The shard decides that when it
+// deletes, so it returns false for a client that has connected meanwhile.
+func (n *Inventory) DeleteOfflineSession(parent context.Context, client string, offlineFor time.Duration) (found bool, err error) {
+	ctx, cancel, err := link.Asked(parent, n.view)
+	if err != nil {
+		return false, err
+	}
+	defer cancel()
+	return n.links.EndOfflineSession(ctx, client, offlineFor)
 }

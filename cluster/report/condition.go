@@ -33,9 +33,11 @@ type ShardCondition struct {
 	Losses  []shard.RecentLoss
 	Outlook leader.Outlook
 	Parts   *PartCondition
+	// Crowded is empty unless this node leads.
+	Crowded []shard.CrowdedLimit
 }
 
-// Condition returns that of this node. Its cost does not depend on the number of sessions.
+// Condition returns that of this node. It visits no sessions, and their users only while a limit is nearly reached.
 func (n *Reporter) Condition() Condition {
 	c := Condition{
 		HasLease: n.view.Lease.IsValid(), CutLinks: n.cutLinks(), DiskLow: n.c.Disk.IsLow(), DiskBusy: n.c.Disk.Busy(), Dropped: countsByLabel(n.links.Dropped),
@@ -49,6 +51,9 @@ func (n *Reporter) Condition() Condition {
 		g.Read(func(m *leader.Machine) {
 			s.NowMs = max(g.Clock().Now(), m.Clock())
 			s.Losses = m.RecentLosses(s.NowMs)
+			if s.Leads {
+				s.Crowded = m.CrowdedLimits()
+			}
 		})
 		c.Shards = append(c.Shards, s)
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/link"
 	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
+	"github.com/shoalmq/shoal/cluster/shard"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -111,8 +112,10 @@ type SessionQuery struct {
 	Payer uint64
 	// MinQueued selects the sessions with at least so many queued messages.
 	MinQueued uint64
-	Cursor    string
-	Limit     int
+	// OfflineFor selects the durable sessions of clients that have been away for so long, and none of connectors.
+	OfflineFor time.Duration
+	Cursor     string
+	Limit      int
 }
 
 // ErrCursor is returned for a cursor that did not come from a former page.
@@ -135,14 +138,16 @@ func (n *Inventory) Sessions(parent context.Context, q SessionQuery) (Page[Sessi
 	return readPage(ctx, q.Cursor, first, last, q.Limit, func(ctx context.Context, group uint32, after string, limit int) ([]Session, string, bool, error) {
 		r, err := n.readSessions(ctx, &shoalpb.SessionsRequest{
 			Group: group, Prefix: cmp.Or(q.Client, q.Prefix), Exact: q.Client != "", After: after, Limit: uint32(limit),
-			Connected: q.Connected, Away: q.Away, Node: q.Node, Payer: q.Payer, MinQueued: q.MinQueued,
+			Connected: q.Connected, Away: q.Away || q.OfflineFor > 0, Node: q.Node, Payer: q.Payer, MinQueued: q.MinQueued,
 		})
 		if err != nil {
 			return nil, "", false, err
 		}
-		list := make([]Session, len(r.Sessions))
-		for i, s := range r.Sessions {
-			list[i] = newSession(s)
+		list := make([]Session, 0, len(r.Sessions))
+		for _, s := range r.Sessions {
+			if q.OfflineFor == 0 || s.Durable && shard.IsClient(s.Client) && s.AwayMs >= uint64(q.OfflineFor.Milliseconds()) {
+				list = append(list, newSession(s))
+			}
 		}
 		return list, r.After, r.More, nil
 	})

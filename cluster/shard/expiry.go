@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/shoalmq/shoal/cluster/shard/ordered"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // deadline is the time at which a detached session's Will becomes due, or the session ends.
@@ -68,6 +69,26 @@ func (m *machine) expireSession(s *session) {
 		m.resetSession(s)
 	}
 	m.endIfUnused(s)
+}
+
+// applyEndOffline ends a session as if it had expired. The condition is checked here, in the order of the log, so a
+// client that connects after an operator has listed it keeps its session.
+func (m *machine) applyEndOffline(c *shoalpb.EndOffline) *shoalpb.Answer {
+	if m.sessions.loading != nil || !IsClient(c.Client) {
+		return refuse(shoalpb.Code_CODE_STALE)
+	}
+	s := m.catchUp(c.Client)
+	if s == nil || !s.durable || s.owner != nil || s.pendingBid() != nil || m.now.Clock-min(m.now.Clock, s.detachedAt) < c.OfflineMs {
+		return refuse(shoalpb.Code_CODE_STALE)
+	}
+	m.touch(s)
+	if s.hasWill() {
+		m.publishWill(s)
+	}
+	m.notifyEnded(s, endedByOperator)
+	m.resetSession(s)
+	m.endIfUnused(s)
+	return nil
 }
 
 // endedEntries is a running count of the work caused by sessions that end, which deadlineEntries limits

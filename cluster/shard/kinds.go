@@ -66,6 +66,7 @@ var commandKinds = stream.NewKinds(
 	nodeCommand("confirm", (*shoalpb.Command).GetConfirm, check.Known, (*machine).applyConfirm),
 	nodeCommand("drained", (*shoalpb.Command).GetDrained, check.Known, (*machine).applyDrained),
 	nodeCommand("connector", (*shoalpb.Command).GetConnector, check.Connector, (*machine).applyConnector),
+	nodeCommand("end_offline", (*shoalpb.Command).GetEndOffline, check.EndOffline, (*machine).applyEndOffline),
 	nodeCommand("history", (*shoalpb.Command).GetHistory, check.History, (*machine).applyHistory),
 )
 

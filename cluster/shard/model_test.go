@@ -220,6 +220,8 @@ func (m *model) command(b *shoalpb.Batch, c *shoalpb.Command, conn uint64) *shoa
 	case c.Drained != nil:
 		m.drained(c.Drained.Client, c.Drained.Conn)
 		return nil
+	case c.EndOffline != nil:
+		return m.endOffline(c.EndOffline)
 	case c.Confirm != nil:
 		return m.confirm(c.Confirm)
 	case c.Close.GetRefused():

@@ -59,6 +59,24 @@ func (m *model) pass() {
 	}
 }
 
+// endOffline ends a session that has been without a connection for long enough.
+func (m *model) endOffline(c *shoalpb.EndOffline) *shoalpb.Answer {
+	if s := m.sessions[c.Client]; m.loading == nil && s != nil && m.anyDead(s) {
+		m.fenceSession(s)
+		m.pass()
+	}
+	s := m.sessions[c.Client]
+	if m.loading != nil || s == nil || !s.durable || s.owner != nil || s.bid != nil || s.detached+c.OfflineMs > m.clock {
+		return refuse(shoalpb.Code_CODE_STALE)
+	}
+	if s.will != nil {
+		m.makeDue(s)
+	}
+	m.end(s)
+	m.settle(s)
+	return nil
+}
+
 // detach leaves a session without its owner. Its Will is due now, later, or
 // body.Never.
 func (m *model) detach(s *modelSession, discard bool) {

@@ -30,6 +30,11 @@ func reservedFor(client string) backlog.Role {
 	return backlog.Client
 }
 
+// IsClient reports whether a name is that of an MQTT client, and not reserved for a session that Shoal keeps for itself.
+func IsClient(name string) bool {
+	return reservedFor(name) == backlog.Client && !strings.HasPrefix(name, "\x00")
+}
+
 // roleOf returns the role of s. That is not always the one for which its name is reserved: a client of an older format may
 // have such a name.
 func (m *machine) roleOf(s *session) backlog.Role {

@@ -24,6 +24,11 @@ var commands = map[string]func(*script, *args) *shoalpb.Command{
 	"release":     (*script).releaseCommand,
 	"ack":         (*script).ackCommand,
 	"connector":   (*script).connectorCommand,
+	"end-offline": (*script).endOfflineCommand,
+}
+
+func (s *script) endOfflineCommand(a *args) *shoalpb.Command {
+	return &shoalpb.Command{EndOffline: &shoalpb.EndOffline{Client: a.plain[0], OfflineMs: parseNumber(a.plain[1])}}
 }
 
 func (s *script) openCommand(a *args) *shoalpb.Command {

@@ -48,7 +48,7 @@ import (
 // node, or n=.
 //
 //	open c node=X as=a [clean] [expiry=60] [window=32] [will[=5]] [topic=t] [retain] [ask] [force] [seen=9]
-//	confirm a
+//	confirm a          end-offline c 5000 node=X
 //	close a [drained] [expiry=0] [discard] [refused]     drained a
 //	subscribe a t/+ qos=1 [id=7] [nolocal] [rap] [replay=2] [handling=1], more filters after a comma
 //	unsubscribe a t/+

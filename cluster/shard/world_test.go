@@ -325,6 +325,8 @@ func (w *world) command(node string) *shoalpb.Command {
 			p.Returnable = node == "" && w.format >= stream.FormatFlow && w.flip("returnable")
 		}
 		return &shoalpb.Command{Append: a}
+	case kind == 6 && w.format >= stream.FormatRoom && w.flip("ends offline"):
+		return &shoalpb.Command{EndOffline: &shoalpb.EndOffline{Client: w.one("client", "c0", "c1", "c2"), OfflineMs: uint64(1 + 500*w.choose(3, "offline"))}}
 	case kind < 7 || len(w.conns) == 0:
 		return &shoalpb.Command{Open: &shoalpb.Open{
 			Client: w.one("client", "c0", "c1", "c2"), CleanStart: w.choose(4, "clean") == 0,

@@ -308,6 +308,17 @@ func Open(o *shoalpb.Open) error {
 	return checkWill(o.Will)
 }
 
+// EndOffline returns an error if a shoalpb.EndOffline is invalid.
+func EndOffline(c *shoalpb.EndOffline) error {
+	if err := Known(c); err != nil {
+		return err
+	}
+	if c.OfflineMs == 0 {
+		return fmt.Errorf("offline for 0 ms: %w", ErrValue)
+	}
+	return checkClient(c.Client)
+}
+
 func checkLimits(l *shoalpb.QueueLimits) error {
 	switch {
 	case l == nil:

@@ -283,6 +283,31 @@ func (p *Payer) Charge(messages, bytes, long int) {
 	}
 }
 
+// Level says how full a limit is for the user that holds most of it.
+type Level struct {
+	Bound, Used uint64
+	// User holds Has of Used, and is refused after Room more.
+	User, Has, Room uint64
+}
+
+// Crowded returns the Level of a limit of which some user can get less than another fifth. That begins at 60 % if one
+// user holds all, and at 75 % with many. Only from 60 % on does it visit the users.
+func (b *Book) Crowded(bound, used uint64, has func(*Payer) uint64) (l Level, isCrowded bool) {
+	free := Free(bound, used)
+	if used <= free || Left(free, used) >= bound { // Left saturates for a bound that is off
+		return l, false
+	}
+	l = Level{Bound: bound, Used: used}
+	for _, p := range b.users {
+		if p != nil && has(p) > l.Has {
+			l.User, l.Has = p.User, has(p)
+		}
+	}
+	left := Left(free, l.Has)
+	l.Room = (left + shareFactor) / (shareFactor + 1) // what a user takes is no longer free
+	return l, left < bound
+}
+
 // Free returns the free part of a limit.
 func Free(bound, used uint64) uint64 { return bound - min(bound, used) }
 

@@ -122,3 +122,29 @@ func TestSuspend(t *testing.T) {
 		t.Errorf("after that, %d entries are counted", one.Queued)
 	}
 }
+
+// TestCrowdedComesWellBeforeRefusal: Room is exact, and the warning begins with a fifth of the limit to go.
+func TestCrowdedComesWellBeforeRefusal(t *testing.T) {
+	const bound = 1000
+	for _, others := range []int{0, 300, 700} {
+		b := NewBook()
+		for i := range others {
+			b.CountSessions(b.Use(Key{User: uint64(100 + i)}), 1, 0)
+		}
+		var rooms []uint64
+		for p := b.Use(Key{User: 7}); ; b.CountSessions(p, 1, 0) {
+			used := uint64(b.Total().Sessions)
+			if l, isCrowded := b.Crowded(bound, used, func(p *Payer) uint64 { return uint64(p.Sessions) }); isCrowded {
+				if rooms = append(rooms, l.Room); l.User != 7 {
+					t.Fatalf("with %d others: %+v", others, l)
+				}
+			}
+			if Left(Free(bound, used), uint64(p.Sessions)) == 0 {
+				break
+			}
+		}
+		if n := len(rooms); n < bound/5 || n > bound/5+1 || rooms[0] != uint64(n-1) || rooms[n-1] != 0 {
+			t.Errorf("with %d others, the rooms are %v", others, rooms)
+		}
+	}
+}

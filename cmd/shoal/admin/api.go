@@ -75,8 +75,8 @@ var endpoints = slices.Concat(userEndpoints, historyEndpoints, []endpoint{
 	deleteEndpoint("/api/v1/clients", func(b *Backend) deleter { return b.Sessions.Kick }, paged("client", "prefix")...).withRole(Operate),
 	get("/api/v1/devices", listDevices, paged("client", "prefix", "user", "node", "connected", "silent_for", "denied")...),
 	deleteEndpoint("/api/v1/devices", forgetDevices, paged("client", "prefix", "user")...).withRole(Operate),
-	get("/api/v1/sessions", sessions, paged("client", "prefix", "user", "node", "backlog_gt", "connected")...),
-	deleteEndpoint("/api/v1/sessions", func(b *Backend) deleter { return b.Sessions.DeleteSessions }, paged("client", "prefix", "user")...),
+	get("/api/v1/sessions", sessions, paged("client", "prefix", "user", "node", "backlog_gt", "connected", "offline_for")...),
+	deleteEndpoint("/api/v1/sessions", func(b *Backend) deleter { return b.Sessions.DeleteSessions }, paged("client", "prefix", "user", "offline_for")...),
 	get("/api/v1/session", session, "client"),
 	get("/api/v1/queue", showQueue, paged("client", "connector", "filter", "newer_than", "payload_bytes")...).withRole(Operate),
 	post("/api/v1/queue/cut", cutQueue),
@@ -196,7 +196,7 @@ func deleteEndpoint(path string, how func(*Backend) deleter, params ...string) e
 	selects := slices.DeleteFunc(slices.Clone(params), func(name string) bool { return name == "cursor" || name == "limit" })
 	return endpoint{method: http.MethodDelete, path: path, role: Admin, params: params, answer: reflect.TypeFor[Deleted](), serve: func(r *request) (any, error) {
 		q := r.query
-		if q.Client == "" && q.Prefix == "" && q.Filter == "" && q.Address == "" && q.User == "" {
+		if q.Client == "" && q.Prefix == "" && q.Filter == "" && q.Address == "" && q.User == "" && q.OfflineFor == 0 {
 			return nil, &Refusal{http.StatusBadRequest, "nothing selected to delete: want " + strings.Join(selects, " or ")}
 		}
 		d, err := how(r.backend)(r.Context(), q)

@@ -28,6 +28,8 @@ type Query struct {
 	User string
 	// MinQueued is the lowest number of queued messages.
 	MinQueued uint64
+	// OfflineFor selects the persistent sessions of clients that have been away for so long.
+	OfflineFor time.Duration
 	// Filter is a Topic Filter for retained messages or for a trace. FilterPrefix is the beginning of the
 	// Topic Filters of subscriptions.
 	Filter, FilterPrefix string
@@ -154,6 +156,12 @@ var parameters = map[string]func(q *Query, v string) error{
 		}
 		return nil
 	},
+	"offline_for": func(q *Query, v string) (err error) {
+		if q.OfflineFor, err = time.ParseDuration(v); err != nil || q.OfflineFor < time.Second {
+			return errors.New("want a time of a second or more, such as 720h")
+		}
+		return nil
+	},
 	"newer_than": func(q *Query, v string) (err error) {
 		if q.MaxAge, err = time.ParseDuration(v); err != nil || q.MaxAge < time.Millisecond {
 			return errors.New("want a time above 0, such as 10m")
@@ -240,6 +248,13 @@ func (e *endpoint) parseQuery(raw string) (Query, error) {
 	// These two narrow each other, so an unset variable of a script would delete more than was meant.
 	if e.method == http.MethodDelete && values.Has("user") && values.Has("prefix") && (q.User == "") != (q.Prefix == "") {
 		return q, errors.New("user or prefix is empty: give a value, or leave the parameter out")
+	}
+	if e.method == http.MethodDelete && values.Has("offline_for") { // the same holds for it and each of these
+		for _, name := range []string{"offline_for", "client", "prefix", "user"} {
+			if values.Has(name) && values.Get(name) == "" {
+				return q, fmt.Errorf("%s is empty: give a value, or leave the parameter out", name)
+			}
+		}
 	}
 	if q.Client != "" && q.Prefix != "" {
 		return q, fmt.Errorf("prefix %q: cannot be combined with client", q.Prefix)

@@ -9,6 +9,7 @@ import (
 	"math"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"text/tabwriter"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cmd/shoal/admin"
 	"github.com/shoalmq/shoal/cmd/shoal/cli"
@@ -40,8 +42,9 @@ func sessionCommand() *cobra.Command {
 	return commandGroup("session", "List, show and delete sessions",
 		listCommand[cluster.Session]{
 			kind: "sessions", short: "List sessions, with the size of their queues", write: writeSessions, orders: sessionOrders,
-			long:  "List sessions, with the size of their queues.\n\nBYTES is what the queued messages take, with their topics and properties.",
-			flags: append(sessionSelectors, selector{"connected", "connected", "true: list only sessions of connected clients; false: only the others"}),
+			long: "List sessions, with the size of their queues.\n\nBYTES is what the queued messages take, with their topics and properties.",
+			flags: append(sessionSelectors, selector{"connected", "connected", "true: list only sessions of connected clients; false: only the others"},
+				selector{"offline-for", "offline_for", "list only clients that have been offline for this long, such as 30d"}),
 		}.command(),
 		sessionShowCommand(),
 		sessionDeleteCommand())
@@ -52,9 +55,31 @@ func sessionDeleteCommand() *cobra.Command {
 		`Delete a session, with its subscriptions and all messages that wait for it.
 
 A client that is connected is disconnected (0x98); its next connection begins a
-new session.`, "deleted")
+new session.
+
+--offline-for selects by itself, or narrows CLIENT, --prefix or --user. It spares
+connectors, and a client that connects while the command runs.`, "deleted")
 	cmd.Flags().String("user", "", "instead of CLIENT: every session of this user")
+	cmd.Flags().Duration("offline-for", 0, "only clients that have been offline for this long, such as 30d")
+	cmd.Flags().Bool("dry-run", false, "list the sessions, and delete none")
 	return cmd
+}
+
+// listToDelete prints the sessions that a deletion with the parameters q would end.
+func (a *api) listToDelete(ctx context.Context, out io.Writer, q url.Values) error {
+	all, err := fetchList[cluster.Session](ctx, a, "sessions", q, "", math.MaxInt)
+	if err != nil {
+		return err
+	}
+	list := slices.DeleteFunc(all.Items, func(s cluster.Session) bool { return session.IsConnector(s.Client) })
+	var queued uint64
+	for _, s := range list {
+		queued += s.Queued
+	}
+	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	writeSessions(w, list)
+	fmt.Fprintf(w, "\n%d would be deleted, with %d queued messages\n", len(list), queued)
+	return cmp.Or(w.Flush(), missingShardsError(all.Missing))
 }
 
 func subscriptionCommand() *cobra.Command {
@@ -117,7 +142,7 @@ var sessionSelectors = []selector{
 }
 
 // selectorReaders has the selectors whose values are not plain text.
-var selectorReaders = map[string]cli.Reader{"connected": cli.Bool, "backlog-gt": cli.Whole, "older-than": cli.Duration}
+var selectorReaders = map[string]cli.Reader{"connected": cli.Bool, "backlog-gt": cli.Whole, "older-than": cli.Duration, "offline-for": cli.Duration}
 
 // listFlags are the flags that all lists have.
 type listFlags struct {
@@ -280,8 +305,18 @@ func deleteCommand(use, kind, short, long, done string) *cobra.Command {
 			setParam(q, "user", user.Value.String())
 			want = "want one of a Client Identifier, --prefix and --user, and it may not be empty"
 		}
-		if len(q) != 1 {
+		offlineFor := cmd.Flag("offline-for")
+		isByTime := offlineFor != nil && offlineFor.Changed
+		// An empty selector may be an unset variable of a script, so it never means all clients.
+		isByTimeAlone := isByTime && len(args) == 0 && !cmd.Flags().Changed("prefix") && !cmd.Flags().Changed("user")
+		if len(q) != 1 && !isByTimeAlone {
 			return cli.Usage(errors.New(want))
+		}
+		if isByTime {
+			q.Set("offline_for", offlineFor.Value.String())
+		}
+		if dryRun := cmd.Flag("dry-run"); dryRun != nil && dryRun.Value.String() == "true" {
+			return a.listToDelete(cmd.Context(), cmd.OutOrStdout(), q)
 		}
 		count, err := a.deleteAll(cmd.Context(), cmd.Name()+" "+kind, kind, q)
 		if err == nil || count > 0 {

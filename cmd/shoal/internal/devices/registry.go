@@ -60,6 +60,7 @@ type Registry struct {
 
 	denials  denials
 	sessions sessionScan
+	payers   payers
 
 	collectMu   sync.Mutex // guards collectedAt; taken before the locks of connections
 	collectedAt time.Time

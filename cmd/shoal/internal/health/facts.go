@@ -74,6 +74,7 @@ type ShardFacts struct {
 	Full    Queues    `json:",omitzero"`
 	Filling Queues    `json:",omitzero"`
 	Files   FileFacts `json:",omitzero"`
+	Crowded []Crowded `json:",omitempty"`
 }
 
 // Loss is a series of lost messages, of which the last is younger than Window.

@@ -71,6 +71,17 @@ var situations = []struct {
 	{"connector_stalled", Warning, "will be full", func(_ *Facts, a *NodeFacts) {
 		a.Connectors, a.Shards[0].Filling = []Connector{{Name: "db", StillFor: stallTime}}, Queues{[]Queue{{Client: "$connector/db"}}, 1}
 	}},
+	{"limit_filling", Warning, `65 % of its part of max-sessions. User "fleet" holds 100 % of that. Its new persistent sessions will be refused at about 80 %`,
+		func(_ *Facts, a *NodeFacts) {
+			a.Shards[0].Crowded = []Crowded{{Limit: "max-sessions", Bound: 100, Used: 65, Has: 65, Room: 15, User: "fleet"}}
+		}},
+	{"limit_reached", Critical, "Many users share it", func(f *Facts, a *NodeFacts) { // only the fullest shard counts
+		f.Shards, a.Shards[0].Crowded = append(f.Shards, "shard-2"), []Crowded{{Limit: "max-sessions", Bound: 100, Used: 90, Has: 1, Room: 8}}
+		a.Shards = append(a.Shards, ShardFacts{Shard: "shard-2", Leads: true, Crowded: []Crowded{{Limit: "max-sessions", Bound: 100, Used: 100, Has: 1}}})
+	}},
+	{"limit_reached", Warning, "The address 10.0.0.7", func(_ *Facts, a *NodeFacts) {
+		a.Shards[0].Crowded = []Crowded{{Limit: "max-retained-bytes", Bound: 100, Used: 80, Has: 80, Address: "10.0.0.7"}}
+	}},
 	{"connector_degraded", Warning, "one replica", func(_ *Facts, a *NodeFacts) { a.Connectors = []Connector{{Problems: []string{"one replica"}}} }},
 	{"history_shortened", Warning, "reaches back 3 hours", func(_ *Facts, a *NodeFacts) {
 		a.Histories = []History{{Name: "h", Oldest: a.Time.Add(-3 * time.Hour), DiskFullAt: a.Time.Add(-time.Minute)}}

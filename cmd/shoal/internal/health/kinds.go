@@ -18,6 +18,8 @@ var kinds = []struct {
 	{"messages_dropped", Warning, droppedMessages},
 	{"publishes_denied", Warning, deniedPublishes},
 	{"publishes_refused", Warning, refusedPublishes},
+	{"limit_reached", Critical, crowdedLimits(true)},
+	{"limit_filling", Warning, crowdedLimits(false)},
 	{"connector_stalled", Warning, stalledConnectors},
 	{"connector_rejects", Warning, eachConnector(rejectingTarget)},
 	{"connector_degraded", Warning, eachConnector(degradedConnector)},

@@ -30,7 +30,7 @@ func (a apiSessions) Sessions(ctx context.Context, q admin.Query) (cluster.Page[
 func (a apiSessions) selected(ctx context.Context, q admin.Query) (cluster.Page[cluster.Session], error) {
 	s := cluster.SessionQuery{
 		Client: q.Client, Prefix: q.Prefix, Connected: q.Connected, Away: q.Away, Node: q.Node, MinQueued: q.MinQueued,
-		Cursor: q.Cursor, Limit: q.Limit,
+		OfflineFor: q.OfflineFor, Cursor: q.Cursor, Limit: q.Limit,
 	}
 	if q.User != "" {
 		s.Payer = admission.UserPayer(q.User)
@@ -61,6 +61,11 @@ func (a apiSessions) Kick(ctx context.Context, q admin.Query) (admin.Deleted, er
 func (a apiSessions) DeleteSessions(ctx context.Context, q admin.Query) (admin.Deleted, error) {
 	if session.IsConnector(q.Client) {
 		return admin.Deleted{}, &admin.Refusal{Status: http.StatusConflict, Reason: fmt.Sprintf("session %q belongs to a connector: see shoal connector remove", q.Client)}
+	}
+	if q.OfflineFor > 0 {
+		return a.endAll(ctx, q, func(ctx context.Context, client string) (bool, error) {
+			return a.node.Inventory.DeleteOfflineSession(ctx, client, q.OfflineFor)
+		}, "has no session that has been offline for so long")
 	}
 	return a.endAll(ctx, q, a.deleteUnlessConnector, "has no session")
 }

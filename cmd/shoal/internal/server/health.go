@@ -48,7 +48,9 @@ func (s *Server) healthFacts() health.NodeFacts {
 		f.CutLinks[l.To] = l.Via
 	}
 	for _, shard := range c.Shards {
-		f.Shards = append(f.Shards, shardFacts(shard))
+		facts := shardFacts(shard)
+		facts.Crowded = s.crowdedFacts(shard)
+		f.Shards = append(f.Shards, facts)
 	}
 	if s.addTrends(&f, c.Dropped); len(f.Dropped) > 0 {
 		f.Losers = s.recentLosers()
@@ -105,6 +107,19 @@ func shardFacts(c report.ShardCondition) health.ShardFacts {
 		f.Losses = append(f.Losses, health.Loss{Client: health.Clip(l.Client), Cause: l.Cause, Messages: l.Messages, FirstAgo: ago(l.FirstMs), LastAgo: ago(l.LastMs)})
 	}
 	return f
+}
+
+// crowdedFacts describes the limits of a shard that are nearly reached, and names who fills them.
+func (s *Server) crowdedFacts(c report.ShardCondition) (list []health.Crowded) {
+	for _, l := range c.Crowded {
+		f := health.Crowded{Limit: l.Key, Bound: l.Bound, Used: l.Used, Has: l.Has, Room: l.Room}
+		if f.HasCulprit() {
+			payer := s.devices.FindPayer(l.User)
+			f.User, f.Address = health.Clip(payer.User), payer.Address
+		}
+		list = append(list, f)
+	}
+	return list
 }
 
 func fileFacts(c *report.PartCondition) (f health.FileFacts) {

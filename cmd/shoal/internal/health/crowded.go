@@ -1,0 +1,87 @@
+package health
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+)
+
+// Crowded describes a shard's part of a limit for sessions or retained messages, which is reached or soon will be.
+type Crowded struct {
+	// Limit is the key.
+	Limit       string
+	Bound, Used uint64
+	// The largest user holds Has of Used, and is refused after Room more.
+	Has, Room uint64
+	// User is its name. Anonymous clients have an Address instead. Both are empty if they are not known.
+	User, Address string `json:",omitempty"`
+}
+
+// HasCulprit reports whether one user holds so much that it is worth naming.
+func (c *Crowded) HasCulprit() bool { return c.Has > 0 && c.Has >= c.Used/4 }
+
+func (c *Crowded) percent(n uint64) int { return int(100 * float64(n) / float64(max(c.Bound, 1))) }
+
+// refusedAt names what each limit refuses.
+var refusedAt = map[string]string{
+	"max-sessions":       "new persistent sessions",
+	"max-sessions-bytes": "new subscriptions of persistent sessions, and Wills,",
+}
+
+// crowdedLimits returns the find function for the limits that are reached, or for the others. Each is one problem, with
+// the figures of its fullest shard.
+func crowdedLimits(isReached bool) func(*Facts) []Problem {
+	return func(f *Facts) (list []Problem) {
+		fullest, shardOf := map[string]Crowded{}, map[string]string{}
+		led, _ := f.leaders()
+		for _, s := range led {
+			for _, c := range s.Crowded {
+				if other, ok := fullest[c.Limit]; !ok || c.Room < other.Room {
+					fullest[c.Limit], shardOf[c.Limit] = c, s.Shard
+				}
+			}
+		}
+		for _, limit := range sortedKeys(fullest) {
+			if c := fullest[limit]; (c.Room == 0) == isReached {
+				list = append(list, c.problem(shardOf[limit]))
+			}
+		}
+		return list
+	}
+}
+
+func (c *Crowded) problem(shard string) Problem {
+	p, who, selector := Problem{subject: c.Limit}, "One user or address", ""
+	switch {
+	case c.HasCulprit() && c.User != "":
+		who, selector = fmt.Sprintf("User %q", c.User), " --user NAME"
+		p.hits(Party{"user", c.User})
+	case c.Address != "":
+		who = "The address " + c.Address + ", with anonymous clients,"
+		fallthrough
+	default:
+		p.hits(Party{Kind: "cluster"})
+	}
+	refused := cmp.Or(refusedAt[c.Limit], "new retained messages")
+	p.Summary = fmt.Sprintf("%s has used %d %% of its part of %s. ", shard, c.percent(c.Used), c.Limit)
+	holds := fmt.Sprintf("%s holds %d %% of that", who, int(100*float64(min(c.Has, c.Used))/float64(max(c.Used, 1))))
+	switch {
+	case c.HasCulprit() && c.Room == 0:
+		p.Summary += fmt.Sprintf("%s. Its %s are refused, so that others still find room.", holds, refused)
+	case c.HasCulprit():
+		p.Summary += fmt.Sprintf("%s. Its %s will be refused at about %d %%.", holds, refused, c.percent(c.Used+c.Room))
+	case c.Room == 0:
+		p.Summary += fmt.Sprintf("Many users share it, and %s are refused.", refused)
+	default:
+		p.Summary += fmt.Sprintf("Many users share it. When it is full, %s will be refused.", refused)
+	}
+	raise := "or raise " + c.Limit + "."
+	if strings.HasPrefix(c.Limit, "max-retained") {
+		p.Severity = Warning // the messages are still delivered
+		p.Action = "Find old or large ones (`shoal retained list --older-than 30d`) and delete them (`shoal retained delete`), " + raise
+		return p
+	}
+	p.Action = "Delete abandoned sessions (`shoal session delete --offline-for 30d" + selector + " --dry-run`), " + raise +
+		" Give each device one Client Identifier, and set max-session-expiry, which holds from a session's next connection on."
+	return p
+}
