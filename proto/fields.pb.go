@@ -277,6 +277,21 @@ func (m *HistoryState) findUnknown() string {
 			return name
 		}
 	}
+	for _, x := range m.Gaps {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *HistoryGap) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "HistoryGap"
+	}
 	return ""
 }
 
@@ -365,6 +380,11 @@ func (m *HistoryRequest) findUnknown() string {
 			return name
 		}
 	}
+	for _, x := range m.UnreadOf {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
 	return ""
 }
 
@@ -387,6 +407,36 @@ func (m *HistoryReply) findUnknown() string {
 	}
 	if m.Next != nil {
 		if name := m.Next.findUnknown(); name != "" {
+			return name
+		}
+	}
+	for _, x := range m.Unread {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *HistoryUnread) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "HistoryUnread"
+	}
+	return ""
+}
+
+func (m *HistoryReaders) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "HistoryReaders"
+	}
+	for _, x := range m.Cursors {
+		if name := x.findUnknown(); name != "" {
 			return name
 		}
 	}

@@ -46,6 +46,8 @@ func (m *HistoryDefinition) UnmarshalVTUnsafe(b []byte) error { return m.Unmarsh
 
 func (m *HistoryState) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
+func (m *HistoryGap) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
 func (m *HistoryCommand) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *HistoryBudget) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
@@ -57,6 +59,10 @@ func (m *LoadHistory) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b
 func (m *HistoryRequest) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *HistoryReply) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *HistoryUnread) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *HistoryReaders) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *HistoryInfo) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 

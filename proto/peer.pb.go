@@ -3394,7 +3394,9 @@ type SessionInfo struct {
 	// tail_messages, of format 14, counts those of queued that are in the queue's tail.
 	TailMessages uint64 `protobuf:"varint,17,opt,name=tail_messages,json=tailMessages,proto3" json:"tail_messages,omitempty"`
 	// full_in_s is the time until the queue reaches a limit: 0 if it has, and absent if it does not grow.
-	FullInS       *uint64 `protobuf:"varint,30,opt,name=full_in_s,json=fullInS,proto3,oneof" json:"full_in_s,omitempty"`
+	FullInS *uint64 `protobuf:"varint,30,opt,name=full_in_s,json=fullInS,proto3,oneof" json:"full_in_s,omitempty"`
+	// unread is what waits for it in histories, beside queued. Only messages, bytes and age_ms are set.
+	Unread        *HistoryUnread `protobuf:"bytes,31,opt,name=unread,proto3" json:"unread,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3553,6 +3555,13 @@ func (x *SessionInfo) GetFullInS() uint64 {
 		return *x.FullInS
 	}
 	return 0
+}
+
+func (x *SessionInfo) GetUnread() *HistoryUnread {
+	if x != nil {
+		return x.Unread
+	}
+	return nil
 }
 
 // ClientsRequest asks a process about clients that are connected to it.
@@ -5169,8 +5178,10 @@ func (x *HoldRequest) GetGroup() uint32 {
 
 // HoldReply says that the leader does so now, in this term.
 type HoldReply struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Term          uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Term  uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
+	// readers are those of the shard. Nodes before format 15 leave it out.
+	Readers       *HistoryReaders `protobuf:"bytes,2,opt,name=readers,proto3" json:"readers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5212,14 +5223,22 @@ func (x *HoldReply) GetTerm() uint64 {
 	return 0
 }
 
+func (x *HoldReply) GetReaders() *HistoryReaders {
+	if x != nil {
+		return x.Readers
+	}
+	return nil
+}
+
 // CopyRequest asks a shard's leader for the shard's part of a backup. The leader refuses if
 // it leads in another term.
 type CopyRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Group uint32                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
 	Term  uint64                 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
-	// histories asks for their messages too.
-	Histories     bool `protobuf:"varint,3,opt,name=histories,proto3" json:"histories,omitempty"`
+	// histories asks for all their messages. Without it, the copy has those that readers have not read.
+	Histories     bool            `protobuf:"varint,3,opt,name=histories,proto3" json:"histories,omitempty"`
+	Readers       *HistoryReaders `protobuf:"bytes,4,opt,name=readers,proto3" json:"readers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5273,6 +5292,13 @@ func (x *CopyRequest) GetHistories() bool {
 		return x.Histories
 	}
 	return false
+}
+
+func (x *CopyRequest) GetReaders() *HistoryReaders {
+	if x != nil {
+		return x.Readers
+	}
+	return nil
 }
 
 // LoadRequest asks a shard's leader to load a part of a backup. Without load it only asks
@@ -6024,7 +6050,7 @@ var File_peer_proto protoreflect.FileDescriptor
 const file_peer_proto_rawDesc = "" +
 	"\n" +
 	"\n" +
-	"peer.proto\x12\bshoal.v1\x1a\x0fdirectory.proto\x1a\rmessage.proto\x1a\fstream.proto\x1a\vusers.proto\"\x97\x01\n" +
+	"peer.proto\x12\bshoal.v1\x1a\x0fdirectory.proto\x1a\rhistory.proto\x1a\rmessage.proto\x1a\fstream.proto\x1a\vusers.proto\"\x97\x01\n" +
 	"\rAppendRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x14\n" +
 	"\x05batch\x18\x02 \x01(\fR\x05batch\x12\x16\n" +
@@ -6326,7 +6352,7 @@ const file_peer_proto_rawDesc = "" +
 	"\aentries\x18\x06 \x03(\v2\x18.shoal.v1.ConnectorEntryR\aentries\x12\x16\n" +
 	"\x06leader\x18\a \x01(\tR\x06leader\x12*\n" +
 	"\x11set_aside_dropped\x18\b \x01(\x04R\x0fsetAsideDropped\x12\x1b\n" +
-	"\tfirst_seq\x18\t \x01(\x04R\bfirstSeq\"\xa4\x04\n" +
+	"\tfirst_seq\x18\t \x01(\x04R\bfirstSeq\"\xd5\x04\n" +
 	"\vSessionInfo\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x12\n" +
@@ -6346,7 +6372,8 @@ const file_peer_proto_rawDesc = "" +
 	"\x04list\x18\x0f \x03(\v2\x16.shoal.v1.SubscriptionR\x04list\x12\x14\n" +
 	"\x05payer\x18\x10 \x01(\x06R\x05payer\x12#\n" +
 	"\rtail_messages\x18\x11 \x01(\x04R\ftailMessages\x12\x1f\n" +
-	"\tfull_in_s\x18\x1e \x01(\x04H\x00R\afullInS\x88\x01\x01B\f\n" +
+	"\tfull_in_s\x18\x1e \x01(\x04H\x00R\afullInS\x88\x01\x01\x12/\n" +
+	"\x06unread\x18\x1f \x01(\v2\x17.shoal.v1.HistoryUnreadR\x06unreadB\f\n" +
 	"\n" +
 	"_full_in_s\"f\n" +
 	"\x0eClientsRequest\x12\x12\n" +
@@ -6475,13 +6502,15 @@ const file_peer_proto_rawDesc = "" +
 	"\x06events\x18\x01 \x01(\fR\x06events\x12\x16\n" +
 	"\x06missed\x18\x02 \x01(\x04R\x06missed\"#\n" +
 	"\vHoldRequest\x12\x14\n" +
-	"\x05group\x18\x01 \x01(\rR\x05group\"\x1f\n" +
+	"\x05group\x18\x01 \x01(\rR\x05group\"S\n" +
 	"\tHoldReply\x12\x12\n" +
-	"\x04term\x18\x01 \x01(\x04R\x04term\"U\n" +
+	"\x04term\x18\x01 \x01(\x04R\x04term\x122\n" +
+	"\areaders\x18\x02 \x01(\v2\x18.shoal.v1.HistoryReadersR\areaders\"\x89\x01\n" +
 	"\vCopyRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1c\n" +
-	"\thistories\x18\x03 \x01(\bR\thistories\"R\n" +
+	"\thistories\x18\x03 \x01(\bR\thistories\x122\n" +
+	"\areaders\x18\x04 \x01(\v2\x18.shoal.v1.HistoryReadersR\areaders\"R\n" +
 	"\vLoadRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x12\n" +
 	"\x04load\x18\x02 \x01(\fR\x04load\x12\x19\n" +
@@ -6649,7 +6678,9 @@ var file_peer_proto_goTypes = []any{
 	(*ConnectorEntry)(nil),         // 79: shoal.v1.ConnectorEntry
 	(*QueueLimits)(nil),            // 80: shoal.v1.QueueLimits
 	(*Subscription)(nil),           // 81: shoal.v1.Subscription
-	(*Owner)(nil),                  // 82: shoal.v1.Owner
+	(*HistoryUnread)(nil),          // 82: shoal.v1.HistoryUnread
+	(*Owner)(nil),                  // 83: shoal.v1.Owner
+	(*HistoryReaders)(nil),         // 84: shoal.v1.HistoryReaders
 }
 var file_peer_proto_depIdxs = []int32{
 	71, // 0: shoal.v1.AppendReply.answer:type_name -> shoal.v1.BatchAnswer
@@ -6684,30 +6715,33 @@ var file_peer_proto_depIdxs = []int32{
 	79, // 29: shoal.v1.ConnectorInfo.entries:type_name -> shoal.v1.ConnectorEntry
 	80, // 30: shoal.v1.SessionInfo.limits:type_name -> shoal.v1.QueueLimits
 	81, // 31: shoal.v1.SessionInfo.list:type_name -> shoal.v1.Subscription
-	48, // 32: shoal.v1.ClientsRequest.list:type_name -> shoal.v1.Connection
-	39, // 33: shoal.v1.ClientsReply.clients:type_name -> shoal.v1.ClientInfo
-	81, // 34: shoal.v1.ClientInfo.subscriptions:type_name -> shoal.v1.Subscription
-	44, // 35: shoal.v1.RegistersReply.registers:type_name -> shoal.v1.RegisterInfo
-	48, // 36: shoal.v1.TakeoverRequest.list:type_name -> shoal.v1.Connection
-	51, // 37: shoal.v1.AwaitRequest.list:type_name -> shoal.v1.AwaitQuestion
-	82, // 38: shoal.v1.AwaitReply.former:type_name -> shoal.v1.Owner
-	53, // 39: shoal.v1.AwaitReply.answers:type_name -> shoal.v1.AwaitAnswer
-	82, // 40: shoal.v1.AwaitAnswer.former:type_name -> shoal.v1.Owner
-	56, // 41: shoal.v1.HelloRequest.promise:type_name -> shoal.v1.Promise
-	56, // 42: shoal.v1.HelloReply.promise:type_name -> shoal.v1.Promise
-	68, // 43: shoal.v1.HelloReply.space:type_name -> shoal.v1.DiskSpace
-	1,  // 44: shoal.v1.QueueRequest.action:type_name -> shoal.v1.QueueRequest.Action
-	66, // 45: shoal.v1.QueueReply.messages:type_name -> shoal.v1.QueuedMessage
-	67, // 46: shoal.v1.QueueReply.removed:type_name -> shoal.v1.QueueRange
-	67, // 47: shoal.v1.QueueReply.missing:type_name -> shoal.v1.QueueRange
-	72, // 48: shoal.v1.QueuedMessage.message:type_name -> shoal.v1.Message
-	69, // 49: shoal.v1.DiskSpace.shards:type_name -> shoal.v1.ShardSpace
-	70, // 50: shoal.v1.ShardSpace.histories:type_name -> shoal.v1.HistorySpace
-	51, // [51:51] is the sub-list for method output_type
-	51, // [51:51] is the sub-list for method input_type
-	51, // [51:51] is the sub-list for extension type_name
-	51, // [51:51] is the sub-list for extension extendee
-	0,  // [0:51] is the sub-list for field type_name
+	82, // 32: shoal.v1.SessionInfo.unread:type_name -> shoal.v1.HistoryUnread
+	48, // 33: shoal.v1.ClientsRequest.list:type_name -> shoal.v1.Connection
+	39, // 34: shoal.v1.ClientsReply.clients:type_name -> shoal.v1.ClientInfo
+	81, // 35: shoal.v1.ClientInfo.subscriptions:type_name -> shoal.v1.Subscription
+	44, // 36: shoal.v1.RegistersReply.registers:type_name -> shoal.v1.RegisterInfo
+	48, // 37: shoal.v1.TakeoverRequest.list:type_name -> shoal.v1.Connection
+	51, // 38: shoal.v1.AwaitRequest.list:type_name -> shoal.v1.AwaitQuestion
+	83, // 39: shoal.v1.AwaitReply.former:type_name -> shoal.v1.Owner
+	53, // 40: shoal.v1.AwaitReply.answers:type_name -> shoal.v1.AwaitAnswer
+	83, // 41: shoal.v1.AwaitAnswer.former:type_name -> shoal.v1.Owner
+	56, // 42: shoal.v1.HelloRequest.promise:type_name -> shoal.v1.Promise
+	56, // 43: shoal.v1.HelloReply.promise:type_name -> shoal.v1.Promise
+	68, // 44: shoal.v1.HelloReply.space:type_name -> shoal.v1.DiskSpace
+	84, // 45: shoal.v1.HoldReply.readers:type_name -> shoal.v1.HistoryReaders
+	84, // 46: shoal.v1.CopyRequest.readers:type_name -> shoal.v1.HistoryReaders
+	1,  // 47: shoal.v1.QueueRequest.action:type_name -> shoal.v1.QueueRequest.Action
+	66, // 48: shoal.v1.QueueReply.messages:type_name -> shoal.v1.QueuedMessage
+	67, // 49: shoal.v1.QueueReply.removed:type_name -> shoal.v1.QueueRange
+	67, // 50: shoal.v1.QueueReply.missing:type_name -> shoal.v1.QueueRange
+	72, // 51: shoal.v1.QueuedMessage.message:type_name -> shoal.v1.Message
+	69, // 52: shoal.v1.DiskSpace.shards:type_name -> shoal.v1.ShardSpace
+	70, // 53: shoal.v1.ShardSpace.histories:type_name -> shoal.v1.HistorySpace
+	54, // [54:54] is the sub-list for method output_type
+	54, // [54:54] is the sub-list for method input_type
+	54, // [54:54] is the sub-list for extension type_name
+	54, // [54:54] is the sub-list for extension extendee
+	0,  // [0:54] is the sub-list for field type_name
 }
 
 func init() { file_peer_proto_init() }
@@ -6716,6 +6750,7 @@ func file_peer_proto_init() {
 		return
 	}
 	file_directory_proto_init()
+	file_history_proto_init()
 	file_message_proto_init()
 	file_stream_proto_init()
 	file_users_proto_init()

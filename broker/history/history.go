@@ -90,6 +90,18 @@ func CheckDefinition(d *shoalpb.HistoryDefinition) error {
 	return errors.Join(CheckName(d.Name), CheckFilters(d.Filters))
 }
 
+// Count returns how many records a history has had with the offsets from <= n < to. That is too many if the range has
+// a gap that the state does not remember.
+func Count(state *shoalpb.HistoryState, from, to uint64) uint64 {
+	n := to - min(from, to)
+	for _, gap := range state.Gaps {
+		if low, high := max(from, gap.From), min(to, gap.To); low < high {
+			n -= high - low
+		}
+	}
+	return n
+}
+
 // Selects reports whether a cursor reads the messages of a topic.
 func Selects(c *shoalpb.HistoryCursor, name string) bool {
 	return (len(c.Filters) == 0 || matchesAny(c.Filters, name)) && !matchesAny(c.Excluded, name)

@@ -24,6 +24,9 @@ import (
 // maxHistories bounds the histories of a shard, because every log entry looks at each.
 const maxHistories = 32
 
+// maxHistoryGaps bounds HistoryState.Gaps. Each restore or recovery adds one.
+const maxHistoryGaps = 32
+
 // history is part of its session's row: touch the session before changing state.
 type history struct {
 	session *session
@@ -37,6 +40,8 @@ type historyTable struct {
 	budget  uint64
 	list    []*history // by name
 	readers map[*session]struct{}
+	// readerCount counts the subscriptions of readers.
+	readerCount int
 }
 
 // history returns the history that has the session s, or nil. s may be nil.
@@ -149,7 +154,11 @@ func (m *machine) storeInHistory(h *history, message *shoalpb.Message) {
 	}
 	m.touch(h.session)
 	if h.state.ResumeAt != 0 { // readers and targets may know the offsets of lost records, and no history gets one each microsecond
-		h.spool.SkipTo(max(h.state.ResumeAt, m.now.WallUs))
+		gap := &shoalpb.HistoryGap{From: h.spool.End(), To: max(h.state.ResumeAt, m.now.WallUs)}
+		if gaps := h.state.Gaps; m.rules.HistoryGaps && gap.From < gap.To {
+			h.state.Gaps = append(gaps[max(len(gaps)+1-maxHistoryGaps, 0):], gap)
+		}
+		h.spool.SkipTo(gap.To)
 		h.state.ResumeAt = 0
 	}
 	if message.Payer|message.PublishedUs|message.ReceivedUs != 0 { // they would not compress
@@ -277,7 +286,7 @@ func (m *machine) SeekHistory(from *shoalpb.HistoryCursor) (step HistoryStep, ok
 	}
 	if removed := min(state.RemovedEnd, end); c.Offset < removed {
 		if c.SinceUs <= state.RemovedWallUs {
-			c.Missed += min(removed-c.Offset, state.Stored-uint64(h.spool.Len()))
+			c.Missed += min(names.Count(state, c.Offset, removed), state.Stored-uint64(h.spool.Len()))
 		}
 		c.Offset = removed
 	}

@@ -54,3 +54,26 @@ func TestHistoryIsLoadedBesideSystemTopics(t *testing.T) {
 		t.Errorf("the history has %d messages from offset %d, want two of the backup and the one after it", i.Messages, i.First)
 	}
 }
+
+// TestGapsAreNotMissed: offsets jump at each restore or recovery. A reader from before any of them misses only records.
+func TestGapsAreNotMissed(t *testing.T) {
+	f := newHistoryFixture(t, definition("h", 0, 400, "#"))
+	var ends []uint64
+	for range 3 {
+		f.publish("t", 100)
+		ends = append(ends, f.info("h").End)
+		f.propose(&shoalpb.Proposal{Recover: &shoalpb.Recover{Server: &shoalpb.NodeDisk{}, Shards: 1}})
+		f.restart()
+		f.wallUs += 1e15
+	}
+	f.publish("t", 100)
+	f.restart()
+	i := f.info("h")
+	for n, offset := range ends {
+		c := &shoalpb.HistoryCursor{Name: "h", Id: i.State.Id, Offset: offset - 7}
+		step, _ := f.m.SeekHistory(c)
+		if want := uint64(100*(3-n)+7) - i.Messages; step.Cursor.Missed != want {
+			t.Errorf("a reader from before jump %d misses %d messages, want %d", n+1, step.Cursor.Missed, want)
+		}
+	}
+}

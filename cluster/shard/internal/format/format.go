@@ -85,6 +85,11 @@ type Rules struct {
 	SetAsideLimits      bool // the shard limits set-aside messages
 	ConnectorsBoundQoS0 bool // a full connector that blocks drops QoS 0 messages from the log, too
 
+	// Histories.
+
+	HistoryGaps    bool // a history remembers where its offsets have jumped
+	ReadersLimited bool // readers count for the number and the memory of subscriptions
+
 	// Backups.
 
 	LoadsRetainedOnce    bool // a repeated part of a backup brings no retained messages
@@ -155,5 +160,8 @@ func RulesOf(format uint32) Rules {
 		SetAsideLimits:       losses,
 		ConnectorsBoundQoS0:  losses,
 		LoadsTails:           losses,
+
+		HistoryGaps:    format >= stream.FormatRoom,
+		ReadersLimited: format >= stream.FormatRoom,
 	}
 }

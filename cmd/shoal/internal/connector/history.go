@@ -74,7 +74,7 @@ func (m *Manager) addHistory(ctx context.Context, s *Status, readers []*shoalpb.
 	if h, _ := m.node.FindHistory(limited, s.History); h != nil {
 		s.HistoryUnread = h.Messages
 		if c := readers[0]; c.Id == h.State.Id {
-			s.HistoryUnread = min(h.End-min(c.Offset, h.End), h.Messages)
+			s.HistoryUnread = min(history.Count(h.State, c.Offset, h.End), h.Messages)
 		}
 	}
 }
