@@ -26,6 +26,8 @@ const (
 	// of a reader that waits for memory or its gate.
 	historyPause = 20 * time.Millisecond
 	historyRetry = time.Second
+	// historyReaderBytes estimates the memory of a historyReader, which is mostly the stack of its goroutine.
+	historyReaderBytes = 8 << 10
 )
 
 // historyCluster is a Cluster with histories.
@@ -101,6 +103,7 @@ type historyReader struct {
 // addHistoryReader adds a subscription of a transient session. One that it replaces gives it its place.
 func (c *conn) addHistoryReader(sub *shoalpb.Subscription, code *packet.Code) (existed bool) {
 	existed = c.unsubscribeOrdinary(sub.Filter)
+	limit := min(history.MaxSubscriptions, c.accepted.bounds.TransientSubscriptions()-c.broker.subs.Len(c))
 	c.io.Lock()
 	defer c.unlock()
 	if c.phase.Load() != phaseServing {
@@ -112,7 +115,7 @@ func (c *conn) addHistoryReader(sub *shoalpb.Subscription, code *packet.Code) (e
 		readers.histories[i].sub = sub
 		return true
 	}
-	if len(readers.histories) >= history.MaxSubscriptions || c.broker.memory.IsShort(memory.RefuseConnects) {
+	if len(readers.histories) >= limit || c.broker.memory.IsShort(memory.RefuseConnects) {
 		*code = packet.CodeQuotaExceeded
 		c.broker.admission.Count(admission.LimitSubscriptions)
 		return existed
@@ -120,8 +123,22 @@ func (c *conn) addHistoryReader(sub *shoalpb.Subscription, code *packet.Code) (e
 	ctx, stop := context.WithCancel(c.broker.ctx)
 	r := &historyReader{sub: sub, stop: stop, room: make(chan struct{}, 1)}
 	readers.histories = append(readers.histories, r)
+	c.countHistoryReader(1)
 	c.broker.tasks.Go(func() { c.followHistory(ctx, r) })
 	return existed
+}
+
+// countHistoryReader counts a reader that the session got (delta is 1) or lost (-1) among the node's subscriptions.
+func (c *conn) countHistoryReader(delta int) {
+	c.broker.subs.Count.Add(int64(delta))
+	c.addMemory(memory.Subscriptions, delta*historyReaderBytes)
+}
+
+// ordinaryLimit returns how many subscriptions a transient session may have beside its readers.
+func (c *conn) ordinaryLimit() int {
+	c.io.Lock()
+	defer c.unlock()
+	return c.accepted.bounds.TransientSubscriptions() - len(c.historyReaders())
 }
 
 // unsubscribeOrdinary removes a subscription from before its history existed.
@@ -151,6 +168,7 @@ func (c *conn) removeHistoryReader(filter string) bool {
 		readers := c.cold.readers
 		readers.histories[i].stop()
 		readers.histories = slices.Delete(readers.histories, i, i+1)
+		c.countHistoryReader(-1)
 	}
 	return i >= 0
 }

@@ -199,7 +199,7 @@ func (c *conn) addSubscription(s *subscribeRequest, p *shoalpb.Subscription, cod
 		replay = c.turn().AnnounceReplay(p.Filter, p.NoLocal, since, subscriptions.Bytes(p.Filter))
 		c.unlock()
 	}
-	limit := c.accepted.bounds.TransientSubscriptions()
+	limit := c.ordinaryLimit()
 	if c.broker.memory.IsShort(memory.RefuseConnects) {
 		limit = 0
 	}

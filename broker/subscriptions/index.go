@@ -291,6 +291,13 @@ func (x *Index[S]) RemoveAll(s S, remove func([]topic.Route)) (bytes int) {
 	return bytes
 }
 
+// Len returns how many subscriptions a session has.
+func (x *Index[S]) Len(s S) int {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	return int(s.Subscriptions().count)
+}
+
 // Now returns the clock.
 func (x *Index[S]) Now() uint64 {
 	x.mu.RLock()

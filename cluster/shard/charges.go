@@ -71,7 +71,7 @@ func (m *machine) setPayer(s *session, user uint64) {
 	}
 	p := m.quotas.Use(quota.Key{User: user})
 	m.queues.SetPayer(m.handle(s), p)
-	held := len(s.subs)*subscriptionBytes + willBytes(s.will())
+	held := len(s.subs)*subscriptionBytes + m.readerBytes(s.readers()...) + willBytes(s.will())
 	shared, exchanges, noted := 0, 0, 0
 	if s.extra != nil {
 		exchanges = len(s.extra.exchanges)

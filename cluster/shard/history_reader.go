@@ -33,15 +33,48 @@ func (s *session) findReader(filter string) (int, bool) {
 
 func isReader(sub *shoalpb.Subscription) bool { return sub.History != nil }
 
-// readersFit reports whether s has room for the readers among added.
-func (s *session) readersFit(added []*shoalpb.Subscription) bool {
-	n := len(s.readers())
+// readersFit reports whether s has room for the readers among added. limit is that for its subscriptions of both sorts. A
+// session may be above it from before readers counted, and may then repeat what it has.
+func (m *machine) readersFit(s *session, added []*shoalpb.Subscription, limit int) bool {
+	readers, more := len(s.readers()), 0
 	for _, sub := range added {
-		if _, has := s.findReader(sub.Filter); isReader(sub) && !has {
-			n++
+		if _, has := s.findReader(sub.Filter); !has {
+			_, isOrdinary := s.subs.find(sub.Filter)
+			readers, more = readers+boolToInt(isReader(sub)), more+boolToInt(!isOrdinary)
 		}
 	}
-	return n <= names.MaxSubscriptions
+	return readers <= names.MaxSubscriptions && (!m.rules.ReadersLimited || more == 0 || len(s.subs)+len(s.readers())+more <= limit)
+}
+
+// readerBytes returns what readers cost their user. Cursors repeat the filter.
+func (m *machine) readerBytes(list ...*shoalpb.Subscription) (size int) {
+	for _, r := range list {
+		size += readerOverhead + 2*len(r.Filter)
+	}
+	return size * boolToInt(m.rules.ReadersLimited)
+}
+
+// newReaderBytes is readerBytes for the readers among added that s does not have yet.
+func (m *machine) newReaderBytes(s *session, added []*shoalpb.Subscription) (size int) {
+	for _, sub := range added {
+		if _, has := s.findReader(sub.Filter); isReader(sub) && !has {
+			size += m.readerBytes(sub)
+		}
+	}
+	return size
+}
+
+// countReaders counts readers that a session got (delta is 1) or lost (-1).
+func (m *machine) countReaders(s *session, delta int, list ...*shoalpb.Subscription) {
+	m.histories.readerCount += delta * len(list)
+	m.quotas.Hold(m.payerOf(s), delta*m.readerBytes(list...))
+}
+
+// countAllReaders is countReaders for the whole shard.
+func (m *machine) countAllReaders(delta int) {
+	for s := range m.histories.readers {
+		m.countReaders(s, delta, s.readers()...)
+	}
 }
 
 // setReader adds a reader, or changes the options of one. That keeps its place, or every reconnect would begin again.
@@ -67,6 +100,7 @@ func (m *machine) addReader(s *session, r *shoalpb.Subscription) {
 	i, _ := s.findReader(r.Filter)
 	s.ensureExtra().readers = slices.Insert(s.readers(), i, r)
 	m.histories.readers[s] = struct{}{}
+	m.countReaders(s, 1, r)
 }
 
 // removeReader reports whether s had a reader with a filter.
@@ -76,6 +110,7 @@ func (m *machine) removeReader(s *session, filter string) bool {
 		return false
 	}
 	m.touch(s)
+	m.countReaders(s, -1, s.extra.readers[i])
 	if s.extra.readers = slices.Delete(s.extra.readers, i, i+1); len(s.extra.readers) == 0 {
 		m.removeReaders(s)
 	}
@@ -84,6 +119,7 @@ func (m *machine) removeReader(s *session, filter string) bool {
 
 func (m *machine) removeReaders(s *session) {
 	if s.extra != nil && s.extra.readers != nil {
+		m.countReaders(s, -1, s.extra.readers...)
 		s.extra.readers = nil
 		delete(m.histories.readers, s)
 	}
@@ -138,6 +174,7 @@ type Reader struct {
 	// Messages and Bytes are the room in its queue. Messages is 0 if it has to wait.
 	Messages, Bytes int
 	IsConnector     bool
+	Client          string
 }
 
 // Readers returns the readers of a client, if it is connected.
@@ -148,7 +185,7 @@ func (m *machine) Readers(client string) (list []Reader) {
 	}
 	messages, bytes, low := m.queues.ReaderRoom(m.handle(s))
 	for _, sub := range s.readers() {
-		list = append(list, Reader{sub, messages * boolToInt(low), bytes, s.connector() != nil})
+		list = append(list, Reader{sub, messages * boolToInt(low), bytes, s.connector() != nil, client})
 	}
 	return list
 }

@@ -150,6 +150,8 @@ const (
 	filterOverhead    = 350
 	levelBytes        = 220
 	willOverhead      = 350
+	// A subscription to a history takes readerOverhead besides its filter: two messages of protobuf, and session.extra.
+	readerOverhead = 500
 
 	// defaultRestoreBytes is enough for everything that a small shard has.
 	defaultRestoreBytes = 64 << 20

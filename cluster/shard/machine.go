@@ -286,7 +286,9 @@ func (m *machine) beginEntry(index uint64, e *shoalpb.Entry, eff *Effects) {
 
 // setFormat puts the rules of a format in force.
 func (m *machine) setFormat(number uint32) {
+	m.countAllReaders(-1) // their charges depend on the rules
 	m.format, m.rules = number, m.cfg.rulesOf(number)
+	m.countAllReaders(1)
 	m.pool.HasRows = m.rules.QueueSegments
 	m.updateAllHints()
 }

@@ -184,7 +184,7 @@ func checkPayers(t *rapid.T, m *Machine) {
 	for _, s := range m.sessions.byClient {
 		p := want.Use(m.payerOf(s).Key)
 		users[p.User] = p
-		want.Hold(p, willBytes(s.will())+len(s.subs)*subscriptionBytes)
+		want.Hold(p, willBytes(s.will())+len(s.subs)*subscriptionBytes+m.readerBytes(s.readers()...))
 		for _, sub := range s.subs {
 			p.Shared += uint64(m.filterSurcharge(sub.filter.name))
 		}

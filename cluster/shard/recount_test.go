@@ -17,14 +17,14 @@ func recount(t *rapid.T, m *Machine) {
 		if s.hasWill() {
 			wills += body.ContentBytes(s.will().Message) + body.Overhead
 		}
-		subscribed += len(s.subs)
+		subscribed += len(s.subs) + len(s.readers())
 		sharing += len(s.subs.shared())
 		if s.hasFormer() {
 			held[s] = struct{}{}
 		}
 	}
-	if m.sessions.nameBytes != names || m.storedWillBytes != wills || m.subscriptionCount != subscribed || m.sharedCount != sharing {
-		t.Fatalf("names %d %d, wills %d %d, subscribed %d %d, sharing %d %d", m.sessions.nameBytes, names, m.storedWillBytes, wills, m.subscriptionCount, subscribed, m.sharedCount, sharing)
+	if m.sessions.nameBytes != names || m.storedWillBytes != wills || m.Stats().Subscriptions != subscribed || m.sharedCount != sharing {
+		t.Fatalf("names %d %d, wills %d %d, subscribed %d %d, sharing %d %d", m.sessions.nameBytes, names, m.storedWillBytes, wills, m.Stats().Subscriptions, subscribed, m.sharedCount, sharing)
 	}
 	if !maps.Equal(held, m.withFormer) {
 		t.Fatalf("held %d, %d", len(m.withFormer), len(held))

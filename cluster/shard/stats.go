@@ -68,7 +68,7 @@ func (m *machine) Stats() Stats {
 		Sessions:      len(m.sessions.byClient) - len(m.histories.list),
 		Durable:       int(total.Sessions),
 		Attached:      m.processes.attached,
-		Subscriptions: m.subscriptionCount,
+		Subscriptions: m.subscriptionCount + m.histories.readerCount,
 		Shared:        m.sharedCount,
 		Filters:       m.filters.len(),
 		HeldBytes:     total.Held,
@@ -143,7 +143,7 @@ func (m *machine) Held(add func(kind string, bytes int)) {
 	total := m.quotas.Total()
 	_, counted := m.queues.Records()
 	add("sessions", len(m.sessions.byClient)*sessionMemory+m.sessions.nameBytes+int(total.Noted))
-	add("session_subscriptions", m.subscriptionCount*subscriptionMemory+m.filters.plain.Len()*filterMemory+m.filters.plain.Bytes())
+	add("session_subscriptions", m.subscriptionCount*subscriptionMemory+m.histories.readerCount*readerOverhead+m.filters.plain.Len()*filterMemory+m.filters.plain.Bytes())
 	add("session_wills", m.storedWillBytes)
 	add("stored_messages", memory+m.bodies.Count()*bodyMemory+m.pool.Used()*queueMemory+m.spools.Memory()+
 		(int(total.Queued)-counted)*entryMemory+int(total.Heavy)*queue.HeavyBytes)

@@ -23,8 +23,8 @@ func (m *machine) applySubscribe(s *session, c *shoalpb.Subscribe) *shoalpb.Answ
 		routed = slices.DeleteFunc(slices.Clone(routed), isReader)
 	}
 	if s.subs.countWith(routed) > limit || !m.longFiltersFit(s, routed) || !m.patternsFit(s, routed) ||
-		!m.mayHoldBytes(m.payerOf(s).User, m.newSubscriptionBytes(s, routed)) || !s.readersFit(c.Subscriptions) ||
-		slices.ContainsFunc(c.Subscriptions, isInvalidSubscription) {
+		!m.mayHoldBytes(m.payerOf(s).User, m.newSubscriptionBytes(s, routed)+m.newReaderBytes(s, c.Subscriptions)) ||
+		!m.readersFit(s, c.Subscriptions, limit) || slices.ContainsFunc(c.Subscriptions, isInvalidSubscription) {
 		return refuse(shoalpb.Code_CODE_QUOTA)
 	}
 	a := &shoalpb.SubscribeAnswer{Existed: make([]bool, len(c.Subscriptions))}
