@@ -38,6 +38,7 @@ func (l *Leads) LedConnectors() (list []*shoalpb.ConnectorInfo) {
 		if lead.shard.replica.Leads() {
 			lead.shard.replica.Read(func(m *Machine) {
 				for _, i := range m.Connectors(max(lead.shard.replica.Clock().Now(), m.Clock())) {
+					lead.readers.addUnread(m, i.Session)
 					lead.addTimeLeft(i.Session)
 					list = append(list, i)
 				}
@@ -54,6 +55,7 @@ func (l *Lead) readConnectors(ctx context.Context, req *shoalpb.SessionsRequest)
 	r.NotLeader = !l.readConfirmed(ctx, func(m *Machine, now uint64) {
 		r.Connectors = slices.DeleteFunc(m.Connectors(now), func(i *shoalpb.ConnectorInfo) bool {
 			i.Leader = l.shard.config.Peers.Node()
+			l.readers.addUnread(m, i.Session)
 			return req.Prefix != "" && i.Session.Client != req.Prefix
 		})
 		if req.Prefix != "" && len(r.Connectors) > 0 {

@@ -24,6 +24,7 @@ func (l *Lead) runForecast(ctx context.Context) {
 	task.Every(ctx, forecastInterval, func() {
 		now, x := time.Now(), l.measureQueues(ctx)
 		f := t.next(x, now)
+		f.addUnread(l.readers.measureUnread(ctx), x.queues)
 		l.forecast.Store(f)
 		switch q, log := f.first, l.shard.replica.Log(); {
 		case q.Left == 0:

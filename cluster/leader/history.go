@@ -50,10 +50,24 @@ func (l *Leads) AcceptHistory(ctx context.Context, r *shoalpb.HistoryRequest) *s
 	if lead := l.serving(r.Group); lead != nil && r.Cursor != nil {
 		reply = lead.readHistory(ctx, r, l.files)
 	} else if lead != nil && lead.confirmHistory(ctx, r.Name) {
-		reply = &shoalpb.HistoryReply{Histories: lead.histories(r.Name)}
+		reply = lead.describeHistories(r)
 	}
 	if reply == nil {
 		return &shoalpb.HistoryReply{NotLeader: true, Leader: l.config.Peers.Hint(r.Group)}
+	}
+	return reply
+}
+
+// describeHistories answers a request without a cursor.
+func (l *Lead) describeHistories(r *shoalpb.HistoryRequest) *shoalpb.HistoryReply {
+	reply := &shoalpb.HistoryReply{}
+	switch {
+	case len(r.UnreadOf) > 0:
+		l.shard.replica.Read(func(m *Machine) { reply.Unread = m.Unread(r.UnreadOf, max(l.shard.replica.Clock().Now(), m.Clock())) })
+	case r.BehindIn != "":
+		reply.Unread = l.readers.furthestBehind(r.BehindIn)
+	default:
+		reply.Histories = l.histories(r.Name)
 	}
 	return reply
 }

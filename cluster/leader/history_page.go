@@ -179,17 +179,21 @@ func (p *historyPage) add(c *shoalpb.HistoryCursor, e spool.Entry) {
 // Follow reads the next page for a subscription to a history. A connector also gets expired messages. If the history
 // does not exist, the page comes after a while, and the cursor stays.
 func (l *Leads) Follow(ctx context.Context, client string, r shard.Reader) (*shoalpb.HistoryReply, error) {
-	c := r.Subscription.History
-	req := &shoalpb.HistoryRequest{
-		Name: c.Name, Cursor: c, Limit: uint32(r.Messages), Bytes: uint32(min(r.Bytes, math.MaxInt32)), Follow: true, WithoutExpired: !r.IsConnector,
-	}
-	if r.Subscription.NoLocal {
-		req.WithoutPublisher = client
-	}
+	req := pageRequest(client, r)
+	req.Follow = true
 	reply, err := l.AskHistory(ctx, req)
 	if err == nil && reply.Next == nil {
 		task.Pause(ctx, followTime)
-		reply.Next = c
+		reply.Next = req.Cursor
 	}
 	return reply, err
+}
+
+func pageRequest(client string, r shard.Reader) *shoalpb.HistoryRequest {
+	c := r.Subscription.History
+	req := &shoalpb.HistoryRequest{Name: c.Name, Cursor: c, Limit: uint32(r.Messages), Bytes: uint32(min(r.Bytes, math.MaxInt32)), WithoutExpired: !r.IsConnector}
+	if r.Subscription.NoLocal {
+		req.WithoutPublisher = client
+	}
+	return req
 }

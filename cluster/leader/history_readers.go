@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -28,6 +29,8 @@ const (
 type historyReaders struct {
 	shard *ledShard
 	leads *Leads
+	// unread is the latest result of measureUnread.
+	unread atomic.Pointer[unreadParts]
 
 	mu sync.Mutex
 	// byClient has a signal for each running goroutine, by its filter.
@@ -35,10 +38,28 @@ type historyReaders struct {
 	// changed are the clients that run has to look at.
 	changed map[string]struct{}
 	wake    task.Signal
+	// atEnd has the readers whose goroutines wait for new messages. Their committed cursors may be behind.
+	atEnd map[readerKey]struct{}
 }
 
+type readerKey struct{ client, filter string }
+
 func newHistoryReaders(s *ledShard, leads *Leads) *historyReaders {
-	return &historyReaders{shard: s, leads: leads, byClient: map[string]map[string]task.Signal{}, changed: map[string]struct{}{}, wake: task.NewSignal()}
+	h := &historyReaders{
+		shard: s, leads: leads, byClient: map[string]map[string]task.Signal{}, changed: map[string]struct{}{}, wake: task.NewSignal(), atEnd: map[readerKey]struct{}{},
+	}
+	h.unread.Store(&unreadParts{})
+	return h
+}
+
+func (h *historyReaders) setAtEnd(key readerKey, atEnd bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if atEnd {
+		h.atEnd[key] = struct{}{}
+	} else {
+		delete(h.atEnd, key)
+	}
 }
 
 // notify says that the readers of clients may be new, or have room.
@@ -103,6 +124,7 @@ func (h *historyReaders) retire(client, filter string, room task.Signal) bool {
 	if len(room) > 0 {
 		return false
 	}
+	delete(h.atEnd, readerKey{client, filter})
 	if delete(h.byClient[client], filter); len(h.byClient[client]) == 0 {
 		delete(h.byClient, client)
 	}
@@ -122,6 +144,7 @@ func (h *historyReaders) follow(ctx context.Context, client, filter string, room
 		case readers[i].Messages > 0:
 			h.readPage(ctx, client, readers[i], &place)
 		default:
+			h.setAtEnd(readerKey{client, filter}, false)
 			select {
 			case <-room:
 			case <-task.NextBeat(task.Grid): // not all that makes room has an effect
@@ -148,6 +171,7 @@ func (h *historyReaders) readPage(ctx context.Context, client string, r shard.Re
 	if err != nil {
 		return // the term is over
 	}
+	h.setAtEnd(readerKey{client, r.Subscription.Filter}, reply.AtEnd)
 	next := reply.Next
 	page := &shoalpb.HistoryPage{Client: client, Filter: r.Subscription.Filter, From: from, Next: next, Messages: reply.Messages, Done: reply.AtEnd && next.End != nil}
 	isDue := next.Id != from.Id || next.Missed != from.Missed || next.Offset >= from.Offset+idleRecords || next.Offset != from.Offset && time.Since(place.since) >= idleTime

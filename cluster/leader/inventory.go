@@ -31,13 +31,16 @@ func (l *Lead) readSessions(ctx context.Context, req *shoalpb.SessionsRequest) *
 			r.Queued = &u.Used
 		}
 		if req.Exact {
-			if i := m.Session(req, now); i != nil {
+			if i := m.Session(req, now); i != nil && l.readers.addUnread(m, i) >= req.MinQueued {
 				r.Sessions = append(r.Sessions, i)
 			}
 			return
 		}
 		size, full := 0, false
 		r.After, r.More = m.Sessions(req, now, func(i *shoalpb.SessionInfo) bool {
+			if l.readers.addUnread(m, i) < req.MinQueued {
+				return true
+			}
 			if full = size >= int(req.Limit); !full {
 				r.Sessions = append(r.Sessions, i)
 				size += max(len(i.List), 1)

@@ -54,7 +54,7 @@ func (q *Queues) add(f QueueForecast) {
 
 // addTimeLeft tells when the queue of a session will be full.
 func (l *Lead) addTimeLeft(i *shoalpb.SessionInfo) {
-	if f := l.forecast.Load(); f != nil && i.Queued > 0 {
+	if f := l.forecast.Load(); f != nil && i.Queued+i.Unread.GetMessages() > 0 {
 		if left, known := f.fullIn[i.Client]; known {
 			i.FullInS = new(uint64(math.Ceil(left.Seconds())))
 		}

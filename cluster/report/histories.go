@@ -10,7 +10,16 @@ import (
 
 // Histories returns the histories of all shards, in one page. A shard that has no leader is left out, and the page
 // says so.
-func (n *Inventory) Histories(parent context.Context) (all Page[*shoalpb.HistoryInfo], err error) {
+func (n *Inventory) Histories(ctx context.Context) (Page[*shoalpb.HistoryInfo], error) {
+	return askAllAboutHistories(ctx, n, "", (*shoalpb.HistoryReply).GetHistories)
+}
+
+// FurthestBehind is like Histories, but has for each shard its persistent reader that is furthest behind in a history.
+func (n *Inventory) FurthestBehind(ctx context.Context, name string) (Page[*shoalpb.HistoryUnread], error) {
+	return askAllAboutHistories(ctx, n, name, (*shoalpb.HistoryReply).GetUnread)
+}
+
+func askAllAboutHistories[T any](parent context.Context, n *Inventory, behindIn string, items func(*shoalpb.HistoryReply) []T) (all Page[T], err error) {
 	ctx, cancel, err := link.Asked(parent, n.view)
 	if err != nil {
 		return all, err
@@ -19,14 +28,14 @@ func (n *Inventory) Histories(parent context.Context) (all Page[*shoalpb.History
 	if n.links.SupportsHistories() != nil {
 		return all, nil
 	}
-	return readAll(ctx, uint32(n.view.Shards()), func(ctx context.Context, group uint32) ([]*shoalpb.HistoryInfo, error) {
-		req := &shoalpb.HistoryRequest{Group: group}
+	return readAll(ctx, uint32(n.view.Shards()), func(ctx context.Context, group uint32) ([]T, error) {
+		req := &shoalpb.HistoryRequest{Group: group, BehindIn: behindIn}
 		r, err := askLeaderWithRetry(ctx, n, group, func(ctx context.Context) *shoalpb.HistoryReply {
 			return n.links.Leads.AcceptHistory(ctx, req)
 		}, callpb.NewPeerClient, func(ctx context.Context, p callpb.PeerClient) (*shoalpb.HistoryReply, error) {
 			return p.History(ctx, req)
 		})
-		return r.GetHistories(), err
+		return items(r), err
 	})
 }
 

@@ -62,7 +62,7 @@ type Session struct {
 	AwaySeconds uint64 `json:"away_seconds,omitempty"`
 	// This and the figures below are known for persistent sessions only.
 	Subscriptions uint64 `json:"subscriptions"`
-	// Queued: messages that the client has not acknowledged.
+	// Queued: messages that the client has not acknowledged, and those of any topic that it has not read of a history.
 	Queued      uint64 `json:"queued"`
 	QueuedBytes uint64 `json:"queued_bytes"`
 	// InFlight is how many of them may have been sent.
@@ -176,7 +176,8 @@ func (n *Inventory) session(ctx context.Context, client string) (*Session, error
 func newSession(s *shoalpb.SessionInfo) Session {
 	return Session{
 		Client: s.Client, Node: s.Node, Durable: s.Durable, ExpirySeconds: s.ExpiryS, AwaySeconds: s.AwayMs / 1000,
-		Subscriptions: s.Subscriptions, Queued: s.Queued, QueuedBytes: s.QueuedBytes, InFlight: s.InFlight, Dropped: s.Dropped,
+		Subscriptions: s.Subscriptions, InFlight: s.InFlight, Dropped: s.Dropped,
+		Queued: s.Queued + s.Unread.GetMessages(), QueuedBytes: s.QueuedBytes + s.Unread.GetBytes(),
 		boot: s.Boot, conn: s.Conn, payer: s.Payer,
 	}
 }

@@ -261,7 +261,7 @@ func (f *facts) queueText() string {
 	}
 	if s := f.Session; s.Durable {
 		size := messagesText(s.Queued)
-		if s.MaxQueued < shard.NoLimit {
+		if s.MaxQueued < shard.NoLimit && s.Queued <= s.MaxQueued { // what waits in a history may exceed it
 			size = fmt.Sprintf("%d of at most %d messages", s.Queued, s.MaxQueued)
 		}
 		fmt.Fprintf(&b, " The queue has %s; when it is full, %s.", size, cmp.Or(overflowTexts[s.QueueOverflow], "the policy "+s.QueueOverflow+" applies"))

@@ -138,7 +138,7 @@ func writeConnector(out io.Writer, s *connector.Status) error {
 	row("excluded topics", strings.Join(s.ExcludedTopics, ", "))
 	row("history", connectorHistoryText(s))
 	if s.Node != "" {
-		row("queue", queueSizeText(s.Queued, s.MaxQueued, s.QueuedBytes, s.MaxQueuedBytes))
+		row("queue", queueSizeText(s.Queued, s.MaxQueued, s.QueuedBytes, s.MaxQueuedBytes, s.History != ""))
 		row("oldest", oldestText(s))
 		row("full in", timeUntilFullText(s))
 		row("dropped", droppedText(s.Dropped, s.History != ""))

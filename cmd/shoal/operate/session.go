@@ -46,9 +46,9 @@ func writeSession(out io.Writer, s *cluster.SessionDetails) error {
 	fmt.Fprintf(w, "connection\t%s\n", connectionText(s))
 	fmt.Fprintf(w, "session\t%s, in %s\n", expiryText(&s.Session), s.Shard)
 	if s.Durable {
-		fmt.Fprintf(w, "queue\t%s\n", queueSizeText(s.Queued, s.MaxQueued, s.QueuedBytes, s.MaxQueuedBytes))
-		fmt.Fprintf(w, "in flight\t%d; the client takes %d at a time\n", s.InFlight, s.ReceiveMaximum)
 		readsHistory := slices.ContainsFunc(s.Filters, func(f cluster.Subscription) bool { return f.History != "" })
+		fmt.Fprintf(w, "queue\t%s\n", queueSizeText(s.Queued, s.MaxQueued, s.QueuedBytes, s.MaxQueuedBytes, readsHistory))
+		fmt.Fprintf(w, "in flight\t%d; the client takes %d at a time\n", s.InFlight, s.ReceiveMaximum)
 		fmt.Fprintf(w, "dropped\t%s (%s)\n", droppedText(s.Dropped, readsHistory), s.QueueOverflow)
 		if s.FullInSeconds != nil {
 			fmt.Fprintf(w, "full in\t%s\n", secondsText(*s.FullInSeconds))
@@ -59,8 +59,11 @@ func writeSession(out io.Writer, s *cluster.SessionDetails) error {
 	return w.Flush()
 }
 
-// queueSizeText gives the size of a queue, and its own limits if it has any.
-func queueSizeText(messages, maxMessages, bytes, maxBytes uint64) string {
+// queueSizeText gives the size of a queue, and its own limits if it has any. They do not bound what waits in a history.
+func queueSizeText(messages, maxMessages, bytes, maxBytes uint64, readsHistory bool) string {
+	if readsHistory {
+		return fmt.Sprintf("%d messages, %d bytes, with what is unread in a history", messages, bytes)
+	}
 	limit := func(words string, most uint64) string {
 		if most >= shard.NoLimit {
 			return ""

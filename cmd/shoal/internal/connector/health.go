@@ -31,7 +31,7 @@ func (m *Manager) Health() (list []health.Connector, definitions map[string]uint
 	for _, name := range slices.Sorted(maps.Keys(led)) {
 		i, failure, now := led[name], m.failureOf(name), time.Now()
 		c := health.Connector{
-			Name: name, Queued: i.Session.Queued, MaxQueued: i.Session.Limits.GetMessages(), SetAside: i.SetAside, IsPaused: i.State.Paused,
+			Name: name, Queued: queued(i), MaxQueued: i.Session.Limits.GetMessages(), SetAside: i.SetAside, IsPaused: i.State.Paused,
 			Alarm: i.State.Alarm, Failure: failure, StillFor: now.Sub(m.lastMoved(m.queues[name], i, now)),
 		}
 		if j := m.jobs[name]; j != nil {

@@ -20,6 +20,17 @@ type ledQueue struct {
 	loggedDropped               uint64
 }
 
+// queued, queuedBytes and oldestMs describe all that waits for a connector: its queue, and the unread part of its history.
+func queued(i *shoalpb.ConnectorInfo) uint64 {
+	return i.Session.Queued + i.Session.Unread.GetMessages()
+}
+
+func queuedBytes(i *shoalpb.ConnectorInfo) uint64 {
+	return i.Session.QueuedBytes + i.Session.Unread.GetBytes()
+}
+
+func oldestMs(i *shoalpb.ConnectorInfo) uint64 { return max(i.OldestMs, i.Session.Unread.GetAgeMs()) }
+
 // followQueues measures the queues, and warns of those that nobody reads or that lose messages.
 func (m *Manager) followQueues(led []*shoalpb.ConnectorInfo, now time.Time) {
 	m.mu.Lock()
@@ -73,7 +84,7 @@ func (q *ledQueue) measure(i *shoalpb.ConnectorInfo, now time.Time) {
 }
 
 func hasBacklog(i *shoalpb.ConnectorInfo) bool {
-	return i.OldestMs >= uint64(backlogAge.Milliseconds())
+	return oldestMs(i) >= uint64(backlogAge.Milliseconds())
 }
 
 // secondsUntilFull returns when the queue reaches one of its limits if it grows as it has lately. It returns

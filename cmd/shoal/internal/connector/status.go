@@ -53,7 +53,7 @@ type Status struct {
 	HistoryUnread uint64 `json:"history_unread,omitempty"`
 	// It writes a range again.
 	Rewinding bool `json:"rewinding,omitempty"`
-	// Queued: messages that are not written yet.
+	// Queued: messages that are not written yet, also those that wait in its history.
 	Queued         uint64 `json:"queued"`
 	QueuedBytes    uint64 `json:"queued_bytes"`
 	MaxQueued      uint64 `json:"max_queued"`
@@ -213,8 +213,8 @@ func statusOf(name string, i *shoalpb.ConnectorInfo, reports map[string]nodeRepo
 	}
 	x := i.Session
 	s.ExcludedTopics = i.State.Excluded
-	s.Node, s.Topics, s.Alarm, s.SetAside, s.OldestSeconds = i.Leader, topicsOf(i), i.State.Alarm, i.SetAside, i.OldestMs/1000
-	s.Queued, s.QueuedBytes, s.MaxQueued, s.MaxQueuedBytes, s.Dropped = x.Queued, x.QueuedBytes, x.Limits.GetMessages(), x.Limits.GetBytes(), x.Dropped
+	s.Node, s.Topics, s.Alarm, s.SetAside, s.OldestSeconds = i.Leader, topicsOf(i), i.State.Alarm, i.SetAside, oldestMs(i)/1000
+	s.Queued, s.QueuedBytes, s.MaxQueued, s.MaxQueuedBytes, s.Dropped = queued(i), queuedBytes(i), x.Limits.GetMessages(), x.Limits.GetBytes(), x.Dropped
 	s.SetAsideDropped = i.SetAsideDropped
 	leader, answered := reports[i.Leader]
 	r, defined := leader.Defined[name]

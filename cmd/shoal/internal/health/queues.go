@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/shoalmq/shoal/broker/session"
 )
@@ -16,7 +17,10 @@ const (
 
 // queueAction says what to do about a queue that reaches a limit.
 func queueAction(who Party, limit string) string {
+	_, history, isOfHistory := strings.Cut(limit, " of history ") // as the shard's leader names it
 	switch {
+	case isOfHistory:
+		return fmt.Sprintf("Let the reader catch up, or give the history more room (`shoal history show %s`).", history)
 	case limit == diskLimit:
 		return "Let the long queues be read (`shoal top`), cut them (`shoal queue cut`), enlarge the smallest disk, or raise " + limit + " if it is set."
 	case limit == totalLimit:
@@ -58,7 +62,7 @@ func fillingQueues(f *Facts) []Problem {
 	// The measurement is some seconds older than the losses.
 	notLosing := func(s *ShardFacts) Queues {
 		named := slices.DeleteFunc(slices.Clone(s.Filling.Named), func(q Queue) bool {
-			return slices.ContainsFunc(s.Losses, func(l Loss) bool { return l.Client == q.Client && isLimit(l.Cause) })
+			return slices.ContainsFunc(s.Losses, func(l Loss) bool { return l.Client == q.Client && (isLimit(l.Cause) || l.Cause == "history_overtaken") })
 		})
 		return Queues{named, s.Filling.Count - len(s.Filling.Named) + len(named)}
 	}

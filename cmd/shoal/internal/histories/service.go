@@ -191,8 +191,8 @@ func (s *Service) Change(ctx context.Context, c Change) (Status, error) {
 	}
 	isShorter := d.MaxAgeSeconds != 0 && (was.MaxAgeSeconds == 0 || d.MaxAgeSeconds < was.MaxAgeSeconds)
 	if !c.Force && was.Messages > 0 && (d.row().MaxBytes < was.Bytes || isShorter && time.Since(was.Oldest).Seconds() > float64(d.MaxAgeSeconds)) {
-		return was, Conflict{fmt.Errorf("these limits delete the oldest messages of history %s, which has %d bytes since %s: confirm that with --force",
-			c.Name, was.Bytes, was.Oldest.Format(time.RFC3339))}
+		return was, Conflict{fmt.Errorf("these limits delete the oldest messages of history %s, which has %d bytes since %s: confirm that with --force%s",
+			c.Name, was.Bytes, was.Oldest.Format(time.RFC3339), s.loserText(ctx, c.Name, d.row()))}
 	}
 	return s.define(ctx, shoalpb.HistoryCommand_ACTION_CHANGE, d)
 }
@@ -223,7 +223,7 @@ func (s *Service) Remove(ctx context.Context, r Removal) (Status, error) {
 	case was.Declared:
 		return was, Conflict{fmt.Errorf("history %s is in the configuration, and would come back: first take it out there on all nodes, and send them SIGHUP", r.Name)}
 	case was.Messages > 0 && !r.Force:
-		return was, Conflict{fmt.Errorf("history %s has %d messages: delete them with --force", r.Name, was.Messages)}
+		return was, Conflict{fmt.Errorf("history %s has %d messages: delete them with --force%s", r.Name, was.Messages, s.loserText(ctx, r.Name, nil))}
 	}
 	return was, s.commit(ctx, shoalpb.HistoryCommand_ACTION_REMOVE, &shoalpb.HistoryDefinition{Name: r.Name})
 }

@@ -1,0 +1,84 @@
+package shard
+
+import (
+	"cmp"
+
+	"github.com/shoalmq/shoal/cluster/internal/spool"
+	"github.com/shoalmq/shoal/cluster/shard/quota"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// This file measures what readers have not read. Their shard has the cursors, and that of the history the records. No
+// command depends on it.
+
+// AllReaders returns the readers of all sessions, connected or not, in no order. It does not say what room they have.
+func (m *machine) AllReaders() (list []Reader) {
+	for s := range m.histories.readers {
+		if !m.Owns(s.client) { // a transfer of slots has made a copy
+			continue
+		}
+		for _, sub := range s.readers() {
+			list = append(list, Reader{Subscription: sub, IsConnector: s.connector() != nil, Client: s.client})
+		}
+	}
+	return list
+}
+
+// Cursors visits the filters and cursors of a client's readers. Cursors are immutable.
+func (m *machine) Cursors(client string, visit func(filter string, c *shoalpb.HistoryCursor)) {
+	if s := m.sessions.byClient[client]; s != nil {
+		for _, sub := range s.readers() {
+			visit(sub.Filter, sub.History)
+		}
+	}
+}
+
+// Unread returns what lies behind each of cursors, or nil unless all are for one history of this shard. now is the shard's
+// clock as its leader knows it.
+func (m *machine) Unread(cursors []*shoalpb.HistoryCursor, now uint64) (list []*shoalpb.HistoryUnread) {
+	var h *history
+	if len(cursors) > 0 {
+		h = m.findHistory(cursors[0].Name)
+	}
+	if h == nil {
+		return nil
+	}
+	outline, d := h.spool.Outline(), h.state.Definition
+	maxBytes, diskBytes := cmp.Or(d.MaxBytes, NoLimit), m.historyDiskRoom(h)
+	for _, from := range cursors {
+		if from.Name != d.Name {
+			return nil
+		}
+		step, _ := m.SeekHistory(from)
+		c := step.Cursor
+		u := &shoalpb.HistoryUnread{Outdated: c.Id != from.Id || c.Missed != from.Missed}
+		if list = append(list, u); step.Part.From == step.Part.To {
+			continue
+		}
+		rest, beyond := outline.Rest(c.Offset), restBeyond(outline, c)
+		u.Messages, u.Bytes, u.AgeMs = quota.Free(rest.Records, beyond.Records), quota.Free(rest.Bytes, beyond.Bytes), quota.Free(now, rest.At)
+		u.LagBytes, u.KeptBytes, u.MaxBytes, u.ByDisk = rest.Bytes, rest.WholeBytes, min(maxBytes, diskBytes), diskBytes < maxBytes
+		u.MaxAgeMs, u.AgeLeftMs = d.MaxAgeMs, quota.Free(d.MaxAgeMs, quota.Free(now, step.Part.MaxAt))
+	}
+	return list
+}
+
+// restBeyond returns the records behind the end of a cursor's range.
+func restBeyond(o spool.Outline, c *shoalpb.HistoryCursor) spool.Rest {
+	switch {
+	case c.End == nil:
+		return spool.Rest{}
+	case c.UntilUs == 0:
+		return o.Rest(*c.End)
+	}
+	return o.Rest(min(*c.End, o.Until(c.UntilUs)))
+}
+
+// historyDiskRoom returns about how many bytes h may have before the disks shorten it. Larger histories pay first.
+func (m *machine) historyDiskRoom(h *history) uint64 {
+	u := m.HistoryUsage()
+	if u.Budget == 0 {
+		return NoLimit
+	}
+	return max(quota.Free(u.Budget, u.Used-h.spool.Bytes()), u.Budget/uint64(len(m.histories.list)))
+}
