@@ -32,6 +32,9 @@
 // They hold no lock meanwhile, and need not lead any more. If a copy breaks off, all shards begin
 // again, because messages of Shared Subscriptions move from shard to shard.
 //
+// With its hold, each leader says how far the readers of histories in its shard are. So the shard of a
+// history, which may be another one, knows which of its messages to send.
+//
 // The files of tails are not copied. The copy of the state keeps them from being removed, and they
 // are read when their turn comes.
 //

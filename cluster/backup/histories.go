@@ -6,25 +6,106 @@ import (
 
 	"github.com/shoalmq/shoal/broker/history"
 	"github.com/shoalmq/shoal/cluster/internal/spool"
+	"github.com/shoalmq/shoal/cluster/leader"
+	"github.com/shoalmq/shoal/cluster/raftgroup"
 	"github.com/shoalmq/shoal/cluster/shard"
 	shoalpb "github.com/shoalmq/shoal/proto"
 	"github.com/shoalmq/shoal/storage"
 )
 
-// This file writes histories into a backup: always their definitions, and on request their messages. These travel as
-// the records of tails do, one part at a time.
+// This file writes histories into a backup: their definitions, the messages that persistent readers have not read, and on
+// request all others. Messages travel as the records of tails do, one part at a time.
 
 // errLostPart is the error of rows.ReadBlocks for a part that no replica has. Readers skip it, and so does a backup.
 var errLostPart = errors.New("no replica has the part")
 
+// joinReaders returns what stands for all of cursors.
+func joinReaders(cursors []*shoalpb.HistoryCursor) *shoalpb.HistoryReaders {
+	type key struct {
+		name string
+		id   uint64
+	}
+	all, byKey := &shoalpb.HistoryReaders{}, map[key]*shoalpb.HistoryCursor{}
+	for _, c := range cursors {
+		low := byKey[key{c.Name, c.Id}]
+		if low == nil {
+			low = &shoalpb.HistoryCursor{Name: c.Name, Id: c.Id, Offset: c.Offset, SinceUs: c.SinceUs}
+			byKey[key{c.Name, c.Id}], all.Cursors = low, append(all.Cursors, low)
+		}
+		low.Offset, low.SinceUs = min(low.Offset, c.Offset), min(low.SinceUs, c.SinceUs)
+	}
+	return all
+}
+
+// readersOf returns the readers of a shard. Cursors only move forward, so those in a later copy need no earlier records.
+func readersOf(g *raftgroup.Replica) *shoalpb.HistoryReaders {
+	var readers []shard.Reader
+	leader.Replica{Replica: g}.Read(func(m *leader.Machine) { readers = m.AllReaders() })
+	cursors := make([]*shoalpb.HistoryCursor, len(readers))
+	for i, r := range readers {
+		cursors[i] = r.Subscription.History
+	}
+	return joinReaders(cursors)
+}
+
+// wantedOf returns the cursors from which on a copy has the records of a history.
+func wantedOf(req *shoalpb.CopyRequest, name string) (cursors []*shoalpb.HistoryCursor) {
+	if req.Histories {
+		return []*shoalpb.HistoryCursor{{Name: name}}
+	}
+	for _, c := range req.Readers.GetCursors() {
+		if c.Name == name {
+			cursors = append(cursors, c)
+		}
+	}
+	return cursors
+}
+
+// firstWanted returns the offset below which none of cursors needs a record.
+func firstWanted(v spool.View, id uint64, cursors []*shoalpb.HistoryCursor) uint64 {
+	first := v.End
+	for _, c := range cursors {
+		offset := c.Offset
+		if c.Id != id {
+			offset = 0
+		}
+		for _, p := range v.Parts {
+			if p.To > offset && p.MaxWallUs >= c.SinceUs {
+				break
+			}
+			offset = max(offset, p.To)
+		}
+		first = min(first, offset)
+	}
+	return first
+}
+
+// omitBefore marks the records before an offset as removed. A reader that has come since the backup began counts them.
+func omitBefore(first uint64, v spool.View, state *shoalpb.HistoryState) {
+	omit := func(end, wallUs uint64) {
+		state.RemovedEnd, state.RemovedWallUs = end, max(state.RemovedWallUs, wallUs)
+	}
+	for _, p := range v.Parts {
+		if p.From < first {
+			omit(min(p.To, first), p.MaxWallUs)
+		}
+	}
+	for _, b := range v.Open {
+		b.Entries(0, func(e spool.Entry) bool {
+			if e.Offset < first {
+				omit(e.Offset+1, e.WallUs)
+			}
+			return e.Offset < first
+		})
+	}
+}
+
 // addHistory adds the record of a history.
 func (x *recorder) addHistory(state *shoalpb.HistoryState) error {
 	v := x.spools[state.Spool]
-	if state.ResumeAt = max(state.ResumeAt, v.End); x.withHistories {
-		x.histories = append(x.histories, state)
-	} else if v.Records > 0 { // readers that are behind will count them
-		state.RemovedEnd, state.RemovedWallUs = v.End, max(state.RemovedWallUs, state.LastWallUs)
-	}
+	state.ResumeAt = max(state.ResumeAt, v.End)
+	omitBefore(firstWanted(v, state.Id, wantedOf(x.request, state.Definition.Name)), v, state)
+	x.histories = append(x.histories, state)
 	x.counts.Histories++
 	x.load.Histories = append(x.load.Histories, &shoalpb.LoadHistory{State: state})
 	return x.addSize(state.SizeVT())
@@ -33,13 +114,17 @@ func (x *recorder) addHistory(state *shoalpb.HistoryState) error {
 // historyWriter emits the records of one history, in runs without gaps.
 type historyWriter struct {
 	to   *recorder
+	from uint64 // earlier offsets are left out
 	run  *shoalpb.LoadTail
 	size int
 }
 
 func (x *recorder) emitHistory(state *shoalpb.HistoryState) error {
-	v, w := x.spools[state.Spool], &historyWriter{to: x, run: &shoalpb.LoadTail{Client: history.Session(state.Definition.Name)}}
+	v, w := x.spools[state.Spool], &historyWriter{to: x, from: state.RemovedEnd, run: &shoalpb.LoadTail{Client: history.Session(state.Definition.Name)}}
 	for _, p := range v.Parts {
+		if p.To <= w.from {
+			continue
+		}
 		entries, _, err := spool.ReadByTopic(p, spool.Topics{}, func(from, to uint64) (list []spool.Block, err error) {
 			var blocks []storage.Block
 			blocks, err = x.rows.ReadBlocks(v.ID, from, to)
@@ -69,6 +154,9 @@ func (x *recorder) emitHistory(state *shoalpb.HistoryState) error {
 }
 
 func (w *historyWriter) add(e spool.Entry) error {
+	if e.Offset < w.from {
+		return nil
+	}
 	if w.size >= loadBytes || e.Offset != w.run.Offset+uint64(len(w.run.Records)) {
 		if err := w.flush(); err != nil {
 			return err

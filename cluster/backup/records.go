@@ -41,9 +41,9 @@ type recorder struct {
 	isRevoked       func(*shoalpb.Login) bool // see Source
 	tails           []sessionTail
 	spools          map[uint64]spool.View
-	// withHistories asks for the messages of histories. Then histories has those whose messages follow.
-	withHistories bool
-	histories     []*shoalpb.HistoryState
+	// request says which messages of histories follow.
+	request   *shoalpb.CopyRequest
+	histories []*shoalpb.HistoryState
 }
 
 // omitsWill reports whether the user of a Will has lost its access. That is decided here, and a backup has no
@@ -73,10 +73,10 @@ func lastReceived(meta *shoalpb.ShardMeta) (list []*shoalpb.LoadSent, err error)
 
 // emitRecords calls emit with all records of a shard, in the order in which they can be loaded. clock
 // is the shard's clock at the time of the copy. It may be later than that of the last entry.
-func emitRecords(r rows, clock uint64, withHistories bool, isRevoked func(*shoalpb.Login) bool, emit func(*shoalpb.Load) error) (*shoalpb.BackupCounts, error) {
+func emitRecords(r rows, clock uint64, req *shoalpb.CopyRequest, isRevoked func(*shoalpb.Login) bool, emit func(*shoalpb.Load) error) (*shoalpb.BackupCounts, error) {
 	x := &recorder{rows: r, emit: emit, isRevoked: isRevoked, clock: clock, counts: &shoalpb.BackupCounts{}, load: &shoalpb.Load{}, queued: numberSet{}, names: map[string]string{}, skippedSessions: map[string]bool{}}
 	var err error
-	x.withHistories = withHistories
+	x.request = req
 	if x.spools, err = spool.Views(r.Scan); err != nil {
 		return nil, err
 	}

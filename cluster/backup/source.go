@@ -91,7 +91,7 @@ func (s *Source) Hold(ctx context.Context, req *shoalpb.HoldRequest, send func(*
 	if err := checkpoint(ctx, g); err != nil {
 		return err
 	}
-	return s.Leads.Hold(ctx, req.Group, func(term uint64) error { return send(&shoalpb.HoldReply{Term: term}) })
+	return s.Leads.Hold(ctx, req.Group, func(term uint64) error { return send(&shoalpb.HoldReply{Term: term, Readers: readersOf(g)}) })
 }
 
 // Copy sends a shard's part of a backup. It sends the first block once the state to copy is fixed.
@@ -136,9 +136,11 @@ func (s *Source) copy(ctx context.Context, g *raftgroup.Replica, req *shoalpb.Co
 	leader.Replica{Replica: g}.Read(func(m *leader.Machine) {
 		first.Backlog = uint64(m.Stats().TailMessages)
 		for _, h := range m.Histories("") {
-			if first.Histories++; req.Histories {
-				first.Backlog += h.Messages
+			var most uint64
+			for _, u := range m.Unread(wantedOf(req, h.State.Definition.Name), m.Clock()) {
+				most = max(most, u.Messages)
 			}
+			first.Histories, first.Backlog = first.Histories+1, first.Backlog+most
 		}
 	})
 	copying, clock := false, uint64(0)
@@ -176,7 +178,7 @@ func (s *Source) copy(ctx context.Context, g *raftgroup.Replica, req *shoalpb.Co
 		return err
 	}
 	begun, blocks := time.Now(), new(packer)
-	end.Counts, err = emitRecords(mendedCopy{c, ctx, g}, max(clock, meta.ClockMs), req.Histories, s.IsRevoked, func(l *shoalpb.Load) error {
+	end.Counts, err = emitRecords(mendedCopy{c, ctx, g}, max(clock, meta.ClockMs), req, s.IsRevoked, func(l *shoalpb.Load) error {
 		b, err := blocks.pack(l)
 		if err != nil {
 			return err

@@ -52,7 +52,7 @@ type Taker struct {
 }
 
 // Take writes a backup of the whole cluster to w, and returns what it contains. It is complete
-// only if err is nil. It has the definitions of histories, but not their messages.
+// only if err is nil. Of histories it has the messages that connectors and persistent sessions have not read.
 func (t *Taker) Take(ctx context.Context, w io.Writer) (*shoalpb.BackupCounts, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // ends the copies
@@ -72,7 +72,7 @@ func (t *Taker) Take(ctx context.Context, w io.Writer) (*shoalpb.BackupCounts, e
 	return total, nil
 }
 
-// TakeWithHistories is Take with the messages of histories.
+// TakeWithHistories is Take with all messages of histories.
 func (t *Taker) TakeWithHistories(ctx context.Context, w io.Writer) (*shoalpb.BackupCounts, error) {
 	own := *t
 	own.withHistories = true
@@ -175,9 +175,15 @@ func (t *Taker) tryBegin(ctx context.Context) (copies []*shardCopy, err error) {
 	if t.Peers.View().Shards() > len(groups) { // new shards may have got sessions before the holds began
 		return nil, errors.New("shards were added")
 	}
+	whole := t.withHistories
+	var cursors []*shoalpb.HistoryCursor
+	for _, h := range holds {
+		whole = whole || h.Readers == nil // an older node does not say what its readers need
+		cursors = append(cursors, h.Readers.GetCursors()...)
+	}
 	copies = make([]*shardCopy, len(groups))
 	for i, group := range groups {
-		copies[i] = t.copy(ctx, &shoalpb.CopyRequest{Group: group, Term: holds[i].term, Histories: t.withHistories})
+		copies[i] = t.copy(ctx, &shoalpb.CopyRequest{Group: group, Term: holds[i].Term, Histories: whole, Readers: joinReaders(cursors)})
 	}
 	err = forEachGroup(groups, func(i int, _ uint32) error { return copies[i].awaitFirstBlock(holding) })
 	for _, h := range holds {
@@ -216,7 +222,7 @@ func forEachGroup(groups []uint32, f func(i int, group uint32) error) error {
 
 // hold is a shard whose outboxes are held.
 type hold struct {
-	term  uint64     // term of the shard's leader
+	*shoalpb.HoldReply
 	ended chan error // receives when the outboxes are released
 }
 
@@ -231,10 +237,10 @@ func (h *hold) isOver() bool {
 
 // hold holds the outboxes of a shard until ctx ends.
 func (t *Taker) hold(ctx context.Context, group uint32) (*hold, error) {
-	h, terms := &hold{ended: make(chan error, 1)}, make(chan uint64, 1)
+	h, replies := &hold{ended: make(chan error, 1)}, make(chan *shoalpb.HoldReply, 1)
 	req := &shoalpb.HoldRequest{Group: group}
 	take := func(r *shoalpb.HoldReply) error {
-		terms <- r.Term
+		replies <- r
 		return nil
 	}
 	go func() {
@@ -243,7 +249,7 @@ func (t *Taker) hold(ctx context.Context, group uint32) (*hold, error) {
 		})
 	}()
 	select {
-	case h.term = <-terms:
+	case h.HoldReply = <-replies:
 		return h, nil
 	case err := <-h.ended:
 		return nil, errors.Join(err, ctx.Err())

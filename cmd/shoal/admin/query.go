@@ -64,7 +64,7 @@ type Query struct {
 	// MaxAge is the maximum age of queued messages, and PayloadBytes how much of each payload is wanted.
 	MaxAge       time.Duration
 	PayloadBytes int
-	// Histories asks for a backup with the messages of histories.
+	// Histories asks for a backup with all messages of histories.
 	Histories bool
 	// Since, Until, Field and Interval belong to a query of a history.
 	Since, Until time.Time

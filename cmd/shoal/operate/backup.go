@@ -30,7 +30,8 @@ exchanges. It has every message that was acknowledged before the command began.
 Messages that are published later may be missing. It has the cluster's users with
 their hashes, its rules, and the definitions of its connectors without their secrets.
 It has no bans, and no configuration, password files or keys: keep copies of those
-yourself. Of histories it has the definitions, and with --histories also the messages.
+yourself. Of histories it has the definitions, and the messages that a connector or a
+persistent session has not read; with --histories, all messages.
 
 FILE appears when the backup is complete. If it is the backup of another cluster, that
 one is kept as FILE.ID, with the id of its cluster. With - the backup goes to the
@@ -43,7 +44,7 @@ files of long queues.`,
 	a := apiFlags(cmd)
 	check := cmd.Flags().Bool("check", false, "check FILE and show what is in it; this needs no cluster")
 	keep := cmd.Flags().Int("keep", 1, "how many backups to keep: former ones become FILE.1, FILE.2 and so on")
-	cmd.Flags().Bool("histories", false, "include the messages of histories")
+	cmd.Flags().Bool("histories", false, "include all messages of histories, not only the unread ones")
 	output := cli.OutputFlag(cmd, "table")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if *keep < 1 {

@@ -202,8 +202,10 @@ func TestHistoryReaderKeepsItsPlace(t *testing.T) {
 			m := newMeter(p, "t/a", 20)
 			m.sent, m.answered = sent, sent
 			m.publish(100)
-			if s := sessionDetails(p, "app"); s.Queued > 0 {
-				t.Fatalf("%d messages are queued", s.Queued)
+			for _, g := range p.Node().Status().Groups {
+				if g.Queued > 0 {
+					t.Fatalf("%d messages are queued in %s", g.Queued, g.Group)
+				}
 			}
 			r := connectReader(p, packet.V311, mqtttest.ID("app"), mqtttest.Resume())
 			r.Write(&packet.Subscribe{PacketID: 1, Subscriptions: []packet.Subscription{{Filter: "$history/h/earliest/#", QoS: 2}}})
@@ -349,6 +351,7 @@ func TestHistoryFiles(t *testing.T) {
 		expectRuns(t, r, fmt.Sprintf("0-%d %d-299", from-1, to))
 		expectFailure(t, p, fmt.Sprintf("No replica can read %d messages of history h", to-from), "health")
 		expectFailure(t, p, "may be incomplete", "history", "read", "h")
+		expectOutput(t, p, "1, with 0 messages", "backup", filepath.Join(t.TempDir(), "plain")) // a clean session is in no backup
 		expectOutput(t, p, fmt.Sprintf("1, with %d messages", 300-to+from), "backup", "--histories", filepath.Join(t.TempDir(), "backup"))
 	})
 }
@@ -365,11 +368,11 @@ func TestHistoryInBackups(t *testing.T) {
 		m.publish(105)
 		with, without := filepath.Join(t.TempDir(), "with"), filepath.Join(t.TempDir(), "without")
 		expectOutput(t, p, "1, with 205 messages", "backup", "--histories", with)
-		expectOutput(t, p, "1, with 0 messages", "backup", without)
+		expectOutput(t, p, "1, with 105 messages", "backup", without)
 		m.publish(10)
 		before := expectStored(t, p, "0-214")
 
-		for file, want := range map[string][2]string{with: {"0-204 300-300", "100-204 300-300"}, without: {"300-300", "300-300"}} {
+		for file, want := range map[string][2]string{with: {"0-204 300-300", "100-204 300-300"}, without: {"100-204 300-300", "100-204 300-300"}} {
 			to := restoreTiny(t, file, "--shards=3")
 			time.Sleep(untilCheckpoint)
 			to = restart(t, to)

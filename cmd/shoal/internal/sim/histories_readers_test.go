@@ -164,7 +164,7 @@ func (w *world) overtaken() (counted int) {
 	return counted
 }
 
-// checkRestored resumes the session in w. It has to get all of the restored history that it lacked when the backup ended.
+// checkRestored resumes the session in w. It has to get all of restored that it lacked when the backup ended.
 func (x *historyReader) checkRestored(w *world, restored []record, file *backupFile) {
 	_, before := x.received()
 	if len(before) == 0 || !before[0].at.Before(file.began) { // the backup may lack its subscription

@@ -63,8 +63,8 @@ func TestHistoryOutlivesItsLeader(t *testing.T) {
 	})
 }
 
-// TestHistoryIsRestoredEmpty: a single node restarts while messages age. Its backup has only the definitions.
-func TestHistoryIsRestoredEmpty(t *testing.T) {
+// TestUnreadHistoryIsRestored: a single node restarts while messages age. Its backup has only what readers have not read.
+func TestUnreadHistoryIsRestored(t *testing.T) {
 	set := usual(1, 1)
 	set.histories = newHistoryRun(2)
 	set.histories.areBackedUp, set.histories.short.MaxAgeMs, set.histories.short.MaxBytes = false, 2000, 1<<30

@@ -29,7 +29,7 @@ type historyRun struct {
 	rand *rand.Rand
 	// whole loses nothing. short has limits that overtake its readers.
 	whole, short *shoalpb.HistoryDefinition
-	areBackedUp  bool // with their messages
+	areBackedUp  bool // with all their messages
 	lateBy       time.Duration
 
 	readers  []*historyReader
@@ -282,16 +282,20 @@ func (w *world) checkRestoredHistory(old *world, file *backupFile) {
 		err = fmt.Errorf("misses %d messages", missed)
 	case h.areBackedUp:
 		err = errors.Join(isBeginning(former, h.stored, true), lacksAcknowledged(old.ledger, got, h.stored, file.began))
-	case len(former) > 0:
-		err = fmt.Errorf("gives %s the offset %d again", former[0], former[0].offset)
+	case len(former) > 0: // what a reader had not read
+		err = isBeginning(former, h.stored[former[0].offset:], true)
 	}
 	if err != nil {
 		w.Violate(backups, "", "after the restore, a query of the history: %v", err)
 		return
 	}
+	owed := slices.DeleteFunc(slices.Clone(h.stored), func(x record) bool {
+		since := old.ledger.OwedSince(x.Message)
+		return x.IsWill || since.IsZero() || !since.Before(file.began)
+	})
 	for _, x := range h.readers {
 		if x.history == h.whole && x.hasOffsets() && !x.client.Clean {
-			x.checkRestored(w, got, file)
+			x.checkRestored(w, slices.Concat(owed, got), file)
 		}
 	}
 }
