@@ -367,6 +367,13 @@ var scenes = []scene{
 		})
 		x.do(&shoalpb.Command{Received: &shoalpb.Received{Client: "a", Conn: x.open(&shoalpb.Open{Client: "a"}), Id: 1, Message: reading(2)}})
 	}},
+	{"the offsets of a restored history jump", func(x stage) {
+		if x.format >= stream.FormatLosses {
+			state := &shoalpb.HistoryState{Definition: definition("h", 0, 1<<20, "t"), Id: 7, ResumeAt: 100}
+			x.restore(&shoalpb.Load{Histories: []*shoalpb.LoadHistory{{State: state}}})
+			x.publish(1, reading(1))
+		}
+	}},
 	{"a late part of a backup", func(x stage) {
 		if x.format >= stream.FormatTaken {
 			retained := []*shoalpb.LoadRetained{{Message: &shoalpb.Message{Topic: "t", Payload: []byte("on"), Retain: true}}}
