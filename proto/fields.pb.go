@@ -360,14 +360,6 @@ func (m *LoadHistory) findUnknown() string {
 	return ""
 }
 
-// PresentFields has bit i set if the field with index i in the descriptor is set.
-func (m *LoadHistory) PresentFields() (bits uint64) {
-	if m.State != nil {
-		bits |= 1 << 0
-	}
-	return bits
-}
-
 func (m *HistoryRequest) findUnknown() string {
 	if m == nil {
 		return ""
@@ -454,6 +446,41 @@ func (m *HistoryInfo) findUnknown() string {
 		if name := m.State.findUnknown(); name != "" {
 			return name
 		}
+	}
+	if m.Outlook != nil {
+		if name := m.Outlook.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *HistoryOutlook) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "HistoryOutlook"
+	}
+	if m.Client != nil {
+		if name := m.Client.findUnknown(); name != "" {
+			return name
+		}
+	}
+	if m.Topic != nil {
+		if name := m.Topic.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *HistorySource) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "HistorySource"
 	}
 	return ""
 }

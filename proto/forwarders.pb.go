@@ -66,6 +66,10 @@ func (m *HistoryReaders) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalV
 
 func (m *HistoryInfo) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
+func (m *HistoryOutlook) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *HistorySource) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
 func (m *User) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *UserSecret) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }

@@ -550,8 +550,11 @@ func (x *HistoryPage) GetDone() bool {
 
 // LoadHistory is a history in a backup. Its records follow as a LoadTail.
 type LoadHistory struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	State         *HistoryState          `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	State *HistoryState          `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
+	// keeps_declared, of format 15: if it replaces a history that nodes have declared otherwise, it
+	// gets the topics of both, and the higher of their limits.
+	KeepsDeclared bool `protobuf:"varint,2,opt,name=keeps_declared,json=keepsDeclared,proto3" json:"keeps_declared,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -591,6 +594,13 @@ func (x *LoadHistory) GetState() *HistoryState {
 		return x.State
 	}
 	return nil
+}
+
+func (x *LoadHistory) GetKeepsDeclared() bool {
+	if x != nil {
+		return x.KeepsDeclared
+	}
+	return false
 }
 
 // HistoryRequest asks a shard's leader for a page of a history. Without a cursor, it asks for the
@@ -1014,9 +1024,11 @@ type HistoryInfo struct {
 	FirstWallUs uint64 `protobuf:"fixed64,7,opt,name=first_wall_us,json=firstWallUs,proto3" json:"first_wall_us,omitempty"`
 	NowUs       uint64 `protobuf:"fixed64,8,opt,name=now_us,json=nowUs,proto3" json:"now_us,omitempty"`
 	// missing counts the messages that no replica can read.
-	Missing       uint64 `protobuf:"varint,9,opt,name=missing,proto3" json:"missing,omitempty"`
-	Group         uint32 `protobuf:"varint,10,opt,name=group,proto3" json:"group,omitempty"`
-	Leader        string `protobuf:"bytes,11,opt,name=leader,proto3" json:"leader,omitempty"`
+	Missing uint64 `protobuf:"varint,9,opt,name=missing,proto3" json:"missing,omitempty"`
+	Group   uint32 `protobuf:"varint,10,opt,name=group,proto3" json:"group,omitempty"`
+	Leader  string `protobuf:"bytes,11,opt,name=leader,proto3" json:"leader,omitempty"`
+	// outlook is missing if the leader runs release 0.4.0.
+	Outlook       *HistoryOutlook `protobuf:"bytes,20,opt,name=outlook,proto3" json:"outlook,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1128,6 +1140,158 @@ func (x *HistoryInfo) GetLeader() string {
 	return ""
 }
 
+func (x *HistoryInfo) GetOutlook() *HistoryOutlook {
+	if x != nil {
+		return x.Outlook
+	}
+	return nil
+}
+
+// HistoryOutlook says what fills a history, and how much it can hold. It is not replicated. Sizes
+// are of records before compression.
+type HistoryOutlook struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// bytes_per_hour is the inflow of the last hour.
+	BytesPerHour uint64 `protobuf:"varint,1,opt,name=bytes_per_hour,json=bytesPerHour,proto3" json:"bytes_per_hour,omitempty"`
+	// disk_room is what the disks allow it, and memory_room what the memory for its list of files
+	// does. Each is 0 while it is not known.
+	DiskRoom   uint64 `protobuf:"varint,2,opt,name=disk_room,json=diskRoom,proto3" json:"disk_room,omitempty"`
+	MemoryRoom uint64 `protobuf:"varint,3,opt,name=memory_room,json=memoryRoom,proto3" json:"memory_room,omitempty"`
+	// client and topic have lately brought a large part of the bytes. Each may be missing.
+	Client *HistorySource `protobuf:"bytes,4,opt,name=client,proto3" json:"client,omitempty"`
+	Topic  *HistorySource `protobuf:"bytes,5,opt,name=topic,proto3" json:"topic,omitempty"`
+	// size_full_us is the wall time at which removed_for_size grew last, or 0.
+	SizeFullUs    uint64 `protobuf:"fixed64,6,opt,name=size_full_us,json=sizeFullUs,proto3" json:"size_full_us,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HistoryOutlook) Reset() {
+	*x = HistoryOutlook{}
+	mi := &file_history_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HistoryOutlook) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HistoryOutlook) ProtoMessage() {}
+
+func (x *HistoryOutlook) ProtoReflect() protoreflect.Message {
+	mi := &file_history_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HistoryOutlook.ProtoReflect.Descriptor instead.
+func (*HistoryOutlook) Descriptor() ([]byte, []int) {
+	return file_history_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *HistoryOutlook) GetBytesPerHour() uint64 {
+	if x != nil {
+		return x.BytesPerHour
+	}
+	return 0
+}
+
+func (x *HistoryOutlook) GetDiskRoom() uint64 {
+	if x != nil {
+		return x.DiskRoom
+	}
+	return 0
+}
+
+func (x *HistoryOutlook) GetMemoryRoom() uint64 {
+	if x != nil {
+		return x.MemoryRoom
+	}
+	return 0
+}
+
+func (x *HistoryOutlook) GetClient() *HistorySource {
+	if x != nil {
+		return x.Client
+	}
+	return nil
+}
+
+func (x *HistoryOutlook) GetTopic() *HistorySource {
+	if x != nil {
+		return x.Topic
+	}
+	return nil
+}
+
+func (x *HistoryOutlook) GetSizeFullUs() uint64 {
+	if x != nil {
+		return x.SizeFullUs
+	}
+	return 0
+}
+
+// HistorySource is a publisher or a topic. It has at least percent of the recent bytes.
+type HistorySource struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// name is cut, maybe within a character.
+	Name          []byte `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Percent       uint32 `protobuf:"varint,2,opt,name=percent,proto3" json:"percent,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HistorySource) Reset() {
+	*x = HistorySource{}
+	mi := &file_history_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HistorySource) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HistorySource) ProtoMessage() {}
+
+func (x *HistorySource) ProtoReflect() protoreflect.Message {
+	mi := &file_history_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HistorySource.ProtoReflect.Descriptor instead.
+func (*HistorySource) Descriptor() ([]byte, []int) {
+	return file_history_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *HistorySource) GetName() []byte {
+	if x != nil {
+		return x.Name
+	}
+	return nil
+}
+
+func (x *HistorySource) GetPercent() uint32 {
+	if x != nil {
+		return x.Percent
+	}
+	return 0
+}
+
 var File_history_proto protoreflect.FileDescriptor
 
 const file_history_proto_rawDesc = "" +
@@ -1184,9 +1348,10 @@ const file_history_proto_rawDesc = "" +
 	"\x04from\x18\x03 \x01(\v2\x17.shoal.v1.HistoryCursorR\x04from\x12+\n" +
 	"\x04next\x18\x04 \x01(\v2\x17.shoal.v1.HistoryCursorR\x04next\x12-\n" +
 	"\bmessages\x18\x05 \x03(\v2\x11.shoal.v1.MessageR\bmessages\x12\x12\n" +
-	"\x04done\x18\x06 \x01(\bR\x04done\";\n" +
+	"\x04done\x18\x06 \x01(\bR\x04done\"b\n" +
 	"\vLoadHistory\x12,\n" +
-	"\x05state\x18\x01 \x01(\v2\x16.shoal.v1.HistoryStateR\x05state\"\xd8\x02\n" +
+	"\x05state\x18\x01 \x01(\v2\x16.shoal.v1.HistoryStateR\x05state\x12%\n" +
+	"\x0ekeeps_declared\x18\x02 \x01(\bR\rkeepsDeclared\"\xd8\x02\n" +
 	"\x0eHistoryRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12/\n" +
@@ -1224,7 +1389,7 @@ const file_history_proto_rawDesc = "" +
 	" \x01(\bR\boutdated\x12\x16\n" +
 	"\x06client\x18\v \x01(\tR\x06client\"C\n" +
 	"\x0eHistoryReaders\x121\n" +
-	"\acursors\x18\x01 \x03(\v2\x17.shoal.v1.HistoryCursorR\acursors\"\xb7\x02\n" +
+	"\acursors\x18\x01 \x03(\v2\x17.shoal.v1.HistoryCursorR\acursors\"\xeb\x02\n" +
 	"\vHistoryInfo\x12,\n" +
 	"\x05state\x18\x01 \x01(\v2\x16.shoal.v1.HistoryStateR\x05state\x12\x14\n" +
 	"\x05first\x18\x02 \x01(\x04R\x05first\x12\x10\n" +
@@ -1238,7 +1403,20 @@ const file_history_proto_rawDesc = "" +
 	"\amissing\x18\t \x01(\x04R\amissing\x12\x14\n" +
 	"\x05group\x18\n" +
 	" \x01(\rR\x05group\x12\x16\n" +
-	"\x06leader\x18\v \x01(\tR\x06leaderB(Z&github.com/shoalmq/shoal/proto;shoalpbb\x06proto3"
+	"\x06leader\x18\v \x01(\tR\x06leader\x122\n" +
+	"\aoutlook\x18\x14 \x01(\v2\x18.shoal.v1.HistoryOutlookR\aoutlook\"\xf6\x01\n" +
+	"\x0eHistoryOutlook\x12$\n" +
+	"\x0ebytes_per_hour\x18\x01 \x01(\x04R\fbytesPerHour\x12\x1b\n" +
+	"\tdisk_room\x18\x02 \x01(\x04R\bdiskRoom\x12\x1f\n" +
+	"\vmemory_room\x18\x03 \x01(\x04R\n" +
+	"memoryRoom\x12/\n" +
+	"\x06client\x18\x04 \x01(\v2\x17.shoal.v1.HistorySourceR\x06client\x12-\n" +
+	"\x05topic\x18\x05 \x01(\v2\x17.shoal.v1.HistorySourceR\x05topic\x12 \n" +
+	"\fsize_full_us\x18\x06 \x01(\x06R\n" +
+	"sizeFullUs\"=\n" +
+	"\rHistorySource\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\fR\x04name\x12\x18\n" +
+	"\apercent\x18\x02 \x01(\rR\apercentB(Z&github.com/shoalmq/shoal/proto;shoalpbb\x06proto3"
 
 var (
 	file_history_proto_rawDescOnce sync.Once
@@ -1253,7 +1431,7 @@ func file_history_proto_rawDescGZIP() []byte {
 }
 
 var file_history_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_history_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_history_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_history_proto_goTypes = []any{
 	(HistoryCommand_Action)(0), // 0: shoal.v1.HistoryCommand.Action
 	(*HistoryDefinition)(nil),  // 1: shoal.v1.HistoryDefinition
@@ -1268,8 +1446,10 @@ var file_history_proto_goTypes = []any{
 	(*HistoryUnread)(nil),      // 10: shoal.v1.HistoryUnread
 	(*HistoryReaders)(nil),     // 11: shoal.v1.HistoryReaders
 	(*HistoryInfo)(nil),        // 12: shoal.v1.HistoryInfo
-	(*HistoryCursor)(nil),      // 13: shoal.v1.HistoryCursor
-	(*Message)(nil),            // 14: shoal.v1.Message
+	(*HistoryOutlook)(nil),     // 13: shoal.v1.HistoryOutlook
+	(*HistorySource)(nil),      // 14: shoal.v1.HistorySource
+	(*HistoryCursor)(nil),      // 15: shoal.v1.HistoryCursor
+	(*Message)(nil),            // 16: shoal.v1.Message
 }
 var file_history_proto_depIdxs = []int32{
 	1,  // 0: shoal.v1.HistoryState.definition:type_name -> shoal.v1.HistoryDefinition
@@ -1277,23 +1457,26 @@ var file_history_proto_depIdxs = []int32{
 	3,  // 2: shoal.v1.HistoryState.gaps:type_name -> shoal.v1.HistoryGap
 	0,  // 3: shoal.v1.HistoryCommand.action:type_name -> shoal.v1.HistoryCommand.Action
 	1,  // 4: shoal.v1.HistoryCommand.definition:type_name -> shoal.v1.HistoryDefinition
-	13, // 5: shoal.v1.HistoryPage.from:type_name -> shoal.v1.HistoryCursor
-	13, // 6: shoal.v1.HistoryPage.next:type_name -> shoal.v1.HistoryCursor
-	14, // 7: shoal.v1.HistoryPage.messages:type_name -> shoal.v1.Message
+	15, // 5: shoal.v1.HistoryPage.from:type_name -> shoal.v1.HistoryCursor
+	15, // 6: shoal.v1.HistoryPage.next:type_name -> shoal.v1.HistoryCursor
+	16, // 7: shoal.v1.HistoryPage.messages:type_name -> shoal.v1.Message
 	2,  // 8: shoal.v1.LoadHistory.state:type_name -> shoal.v1.HistoryState
-	13, // 9: shoal.v1.HistoryRequest.cursor:type_name -> shoal.v1.HistoryCursor
-	13, // 10: shoal.v1.HistoryRequest.unread_of:type_name -> shoal.v1.HistoryCursor
+	15, // 9: shoal.v1.HistoryRequest.cursor:type_name -> shoal.v1.HistoryCursor
+	15, // 10: shoal.v1.HistoryRequest.unread_of:type_name -> shoal.v1.HistoryCursor
 	12, // 11: shoal.v1.HistoryReply.histories:type_name -> shoal.v1.HistoryInfo
-	14, // 12: shoal.v1.HistoryReply.messages:type_name -> shoal.v1.Message
-	13, // 13: shoal.v1.HistoryReply.next:type_name -> shoal.v1.HistoryCursor
+	16, // 12: shoal.v1.HistoryReply.messages:type_name -> shoal.v1.Message
+	15, // 13: shoal.v1.HistoryReply.next:type_name -> shoal.v1.HistoryCursor
 	10, // 14: shoal.v1.HistoryReply.unread:type_name -> shoal.v1.HistoryUnread
-	13, // 15: shoal.v1.HistoryReaders.cursors:type_name -> shoal.v1.HistoryCursor
+	15, // 15: shoal.v1.HistoryReaders.cursors:type_name -> shoal.v1.HistoryCursor
 	2,  // 16: shoal.v1.HistoryInfo.state:type_name -> shoal.v1.HistoryState
-	17, // [17:17] is the sub-list for method output_type
-	17, // [17:17] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	13, // 17: shoal.v1.HistoryInfo.outlook:type_name -> shoal.v1.HistoryOutlook
+	14, // 18: shoal.v1.HistoryOutlook.client:type_name -> shoal.v1.HistorySource
+	14, // 19: shoal.v1.HistoryOutlook.topic:type_name -> shoal.v1.HistorySource
+	20, // [20:20] is the sub-list for method output_type
+	20, // [20:20] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_history_proto_init() }
@@ -1308,7 +1491,7 @@ func file_history_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_history_proto_rawDesc), len(file_history_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   12,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

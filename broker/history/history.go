@@ -5,6 +5,7 @@ package history
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/shoalmq/shoal/broker/topic"
@@ -100,6 +101,32 @@ func Count(state *shoalpb.HistoryState, from, to uint64) uint64 {
 		}
 	}
 	return n
+}
+
+// Union returns the narrowest definition that keeps all that a or b keeps. If that would take too many Topic Filters,
+// it has only those of a. Shards apply it, so its results must not change.
+func Union(a, b *shoalpb.HistoryDefinition) *shoalpb.HistoryDefinition {
+	d := &shoalpb.HistoryDefinition{Name: a.Name, Filters: a.Filters, MaxBytes: max(a.MaxBytes, b.MaxBytes)}
+	if a.MaxAgeMs != 0 && b.MaxAgeMs != 0 {
+		d.MaxAgeMs = max(a.MaxAgeMs, b.MaxAgeMs)
+	}
+	if more := Uncovered(b.Filters, a.Filters); len(more) > 0 {
+		if all := append(Uncovered(a.Filters, more), more...); len(all) <= MaxFilters {
+			slices.Sort(all)
+			d.Filters = all
+		}
+	}
+	return d
+}
+
+// Uncovered returns those of filters that none of kept covers.
+func Uncovered(filters, kept []string) (list []string) {
+	for _, filter := range filters {
+		if !slices.ContainsFunc(kept, func(k string) bool { return topic.Covers(k, filter) }) {
+			list = append(list, filter)
+		}
+	}
+	return list
 }
 
 // Selects reports whether a cursor reads the messages of a topic.

@@ -212,12 +212,15 @@ func (m *machine) restoreHistory(s *session, state *shoalpb.HistoryState) error 
 
 // loadHistory adds a history of a backup, without its records. It replaces the empty one that a node has declared.
 func (m *machine) loadHistory(c *shoalpb.LoadHistory) {
-	if h := m.findHistory(c.State.Definition.Name); h != nil && h.state.Id == c.State.Id {
+	state := proto.CloneOf(c.State)
+	if h := m.findHistory(state.Definition.Name); h != nil && h.state.Id == state.Id {
 		return
 	} else if h != nil {
+		if declared := h.state.Declared; c.KeepsDeclared && declared != nil && !proto.Equal(declared, state.Declared) {
+			state.Definition, state.Declared = names.Union(h.state.Definition, state.Definition), declared
+		}
 		m.removeHistory(h)
 	}
-	state := proto.CloneOf(c.State)
 	state.ResumeAt = max(state.ResumeAt, 1)
 	h := m.createHistory(state)
 	h.spool.SkipTo(state.RemovedEnd) // or a new reader would begin before that, and count the removed records as missed

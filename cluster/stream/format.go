@@ -77,6 +77,7 @@ const FormatLosses = 14
 //   - Heads, tails and histories share one account of the disks, and the shard's leader says who pays for it.
 //   - Operators may end a session on the condition that its client has been offline for some time.
 //   - A history remembers where its offsets have jumped, and its readers count for the limits of subscriptions.
+//   - A history from a backup keeps what the nodes have declared for it: LoadHistory.keeps_declared.
 const FormatRoom = 15
 
 // FormatOf returns the format of entries for a cluster version: the newest format that this build

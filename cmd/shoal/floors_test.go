@@ -108,10 +108,10 @@ var floors = []floor{
 	inShoal("internal/users", "broker cluster proto").without(frontEnds...).neverReaching(apiAndDrivers...),
 	inShoal("internal/devices", "broker cluster storage/durable").without(frontEnds...).neverReaching(apiAndDrivers...),
 	inShoal("internal/topics", "broker proto").without(frontEnds...).neverReaching(apiAndDrivers...),
-	inShoal("internal/histories", "broker cluster proto ./internal/connector/field ./internal/topics").without(frontEnds...).neverReaching(apiAndDrivers...),
+	inShoal("internal/histories", "broker cluster proto storage/durable ./internal/connector/field ./internal/topics").without(frontEnds...).neverReaching(apiAndDrivers...),
 	inShoal("internal/agreement", "broker/access cluster/task").without(frontEnds...),
 	inShoal("internal/losses", "").without(frontEnds...),
-	inShoal("internal/health", "broker/session cluster/task ./internal/agreement").without(frontEnds...),
+	inShoal("internal/health", "broker/history broker/session cluster/task ./internal/agreement").without(frontEnds...),
 	inShoal("explain", "broker cluster ./internal/connector ./internal/devices").without(frontEnds...).neverReaching(apiAndDrivers...),
 
 	inShoal("admin", services+" ./console").without(commandLine...).neverReaching(drivers...),

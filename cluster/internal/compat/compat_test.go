@@ -149,7 +149,7 @@ func TestNewFieldsNeedANewFormat(t *testing.T) {
 func TestBytesAreKnown(t *testing.T) {
 	opaque := strings.Fields(`Message.payload Message.properties ConnectorNote.value Fence.slots ShardMeta.slots
 		LoadQueue.queue QueueRow.queue SessionRow.queue RouteChange.seats RouteTarget.seats RuleList.rules
-		AskRequest.query AskReply.answer HelloReply.status WatchReply.events TunnelFrame.data
+		AskRequest.query AskReply.answer HelloReply.status HistorySource.name WatchReply.events TunnelFrame.data
 		BackupTail.data PartRow.records Refill.records RemovedRecords.bits`)
 	found := map[string]bool{}
 	eachMessage(func(m protoreflect.MessageDescriptor) {

@@ -52,6 +52,8 @@ type NodeFacts struct {
 	Differences  []agreement.Difference `json:",omitempty"`
 	Certificates []Certificate          `json:",omitempty"`
 	Listeners    []Listener             `json:",omitempty"`
+	// Declared has the histories in its configuration, by name.
+	Declared map[string]Retention `json:",omitempty"`
 	// FirstSeen is Monitor.FirstSeen.
 	FirstSeen map[string]time.Time `json:",omitempty"`
 }

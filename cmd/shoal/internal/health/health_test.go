@@ -89,6 +89,14 @@ var situations = []struct {
 	{"", Healthy, "", func(_ *Facts, a *NodeFacts) {
 		a.Histories = []History{{Name: "g"}, {Name: "h", DiskFullAt: a.Time.Add(-shortenedFor)}}
 	}},
+	{"history_differs", Warning, "it also keeps u; it does not keep v; its max-age is 0 (no limit), not 7d; its max-bytes is 20GiB, not 1GiB", func(f *Facts, a *NodeFacts) {
+		a.Histories = []History{{Name: "h", Keeps: Retention{[]string{"t/#", "u"}, 0, 20 << 30}}}
+		f.Nodes[1].Declared = map[string]Retention{"h": {[]string{"t/#", "t/a", "v"}, 7 * 24 * time.Hour, 1 << 30}}
+	}},
+	{"history_differs", Healthy, "After a command", func(_ *Facts, a *NodeFacts) {
+		a.Declared = map[string]Retention{"h": {[]string{"t"}, 0, 1 << 30}, "led by 0.4.0": {[]string{"t"}, 0, 1 << 30}}
+		a.Histories = []History{{Name: "h", Keeps: Retention{[]string{"t"}, 0, 2 << 30}, Declared: a.Declared["h"]}, {Name: "led by 0.4.0"}}
+	}},
 	{"history_damaged", Warning, "7 messages of history h", func(_ *Facts, a *NodeFacts) { a.Histories = []History{{Name: "h", Missing: 7}} }},
 	{"connector_rejects", Warning, "2 messages", func(_ *Facts, a *NodeFacts) { a.Connectors = []Connector{{SetAside: 2}} }},
 	{"connector_alarm", Critical, "fell", func(_ *Facts, a *NodeFacts) { a.Connectors = []Connector{{Alarm: "its position fell"}} }},

@@ -2,7 +2,10 @@ package health
 
 import (
 	"fmt"
+	"strings"
 	"time"
+
+	"github.com/shoalmq/shoal/broker/history"
 )
 
 // shortenedFor is how long it stays a problem that a history has given way. It loses a part at a time, with long pauses.
@@ -15,6 +18,82 @@ type History struct {
 	// DiskFullAt is when it last lost messages because the disks were needed.
 	DiskFullAt time.Time `json:",omitzero"`
 	Missing    uint64    `json:",omitempty"`
+	// Keeps is in force, and Declared came last from a node's configuration. Release 0.4.0 sends neither.
+	Keeps    Retention `json:",omitzero"`
+	Declared Retention `json:",omitzero"`
+}
+
+// Retention says what a history keeps. MaxAge is 0 for no limit.
+type Retention struct {
+	Topics   []string
+	MaxAge   time.Duration
+	MaxBytes uint64
+}
+
+// differences describes where r differs from a declaration.
+func (r Retention) differences(declared Retention) (list []string) {
+	if more := history.Uncovered(r.Topics, declared.Topics); len(more) > 0 {
+		list = append(list, "it also keeps "+Clip(strings.Join(more, ", ")))
+	}
+	if lacks := history.Uncovered(declared.Topics, r.Topics); len(lacks) > 0 {
+		list = append(list, "it does not keep "+Clip(strings.Join(lacks, ", ")))
+	}
+	if r.MaxAge != declared.MaxAge {
+		list = append(list, fmt.Sprintf("its max-age is %s, not %s", maxAgeText(r.MaxAge), maxAgeText(declared.MaxAge)))
+	}
+	if r.MaxBytes != declared.MaxBytes {
+		list = append(list, fmt.Sprintf("its max-bytes is %s, not %s", maxBytesText(r.MaxBytes), maxBytesText(declared.MaxBytes)))
+	}
+	return list
+}
+
+// maxAgeText and maxBytesText are exact, so that an operator can copy them into the configuration.
+func maxAgeText(d time.Duration) string {
+	const day = 24 * time.Hour
+	switch {
+	case d == 0:
+		return "0 (no limit)"
+	case d%day == 0:
+		return fmt.Sprintf("%dd", d/day)
+	}
+	return d.String()
+}
+
+func maxBytesText(n uint64) string {
+	unit := ""
+	for _, next := range []string{"KiB", "MiB", "GiB", "TiB"} {
+		if n%1024 == 0 {
+			n, unit = n/1024, next
+		}
+	}
+	return fmt.Sprint(n, unit)
+}
+
+// differingHistories finds the nodes whose declarations are not in force. It is a notice if the history has got that
+// declaration, and a command or a restore has changed it since.
+func differingHistories(f *Facts) (list []Problem) {
+	for _, leader := range f.Nodes {
+		for _, h := range leader.Histories {
+			for _, n := range f.Nodes {
+				declared, has := n.Declared[h.Name]
+				differences := strings.Join(h.Keeps.differences(declared), "; ")
+				if !has || h.Keeps.Topics == nil || differences == "" {
+					continue
+				}
+				p := Problem{
+					subject: h.Name + "/" + differences, Affected: []Party{{"history", h.Name}, node(n.Node)},
+					Summary: fmt.Sprintf("History %s differs from the configuration of node %s: %s.", h.Name, n.Node, differences),
+					Action:  fmt.Sprintf("Correct the configuration, and send SIGHUP. If the configuration is right, use `shoal history change %s`.", h.Name),
+				}
+				if len(h.Declared.differences(declared)) == 0 {
+					p.Severity = Notice
+					p.Summary = fmt.Sprintf("After a command or a restore, history %s differs from the configuration: %s.", h.Name, differences)
+				}
+				list = merge(list, p)
+			}
+		}
+	}
+	return list
 }
 
 // eachHistory returns the find function for a problem that hits one history. now is on the clock of its node.

@@ -3,10 +3,15 @@ package histories
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
+	"github.com/shoalmq/shoal/broker/history"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -23,6 +28,7 @@ type declarations struct {
 	list    atomic.Pointer[[]Definition]
 	changed task.Signal
 	tried   atomic.Bool // the first attempt is over
+	applied appliedFile // owned by Run
 }
 
 func (d *declarations) has(name string) bool {
@@ -33,6 +39,14 @@ func (d *declarations) has(name string) bool {
 func (s *Service) Declare(list []Definition) {
 	s.declared.list.Store(&list)
 	s.declared.changed.Set()
+}
+
+// Declared returns the histories of the node's configuration, with the defaults of their limits.
+func (s *Service) Declared() (list []Definition) {
+	for _, d := range *s.declared.list.Load() {
+		list = append(list, definitionOf(d.row()))
+	}
+	return list
 }
 
 // Starting returns an error while a ready node should keep its first clients out, because a history may miss their messages.
@@ -75,8 +89,61 @@ func (s *Service) declareUntilDone(ctx context.Context) {
 func (s *Service) declareAll(parent context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(parent, declareTimeout)
 	defer cancel()
+	applied := &s.declared.applied
+	applied.load(s.node.ClusterID())
 	for _, d := range *s.declared.list.Load() {
-		err = errors.Join(err, s.commit(ctx, shoalpb.HistoryCommand_ACTION_DECLARE, d.row()))
+		last, isKnown := applied.Histories[d.Name]
+		holds, failure := s.declare(ctx, d.row(), isKnown && !proto.Equal(last.row(), d.row()))
+		if err = errors.Join(err, failure); !holds {
+			continue
+		}
+		if err := applied.note(definitionOf(d.row())); err != nil {
+			s.log.Warn("cannot note the declaration of a history; after a restart, the configuration will only widen it", "history", d.Name, "err", err)
+		}
 	}
 	return err
+}
+
+// declare puts d in force, and reports whether the cluster has it as its declaration. Only a decision narrows a
+// history: the file of a new node, or one that nobody has touched, may be out of date.
+func (s *Service) declare(ctx context.Context, d *shoalpb.HistoryDefinition, isDecision bool) (holds bool, err error) {
+	h, err := s.node.FindHistory(ctx, d.Name)
+	if err != nil {
+		return false, err
+	}
+	now, want := h.GetState().GetDefinition(), d
+	isNews := h != nil && !proto.Equal(h.State.Declared, d) // otherwise the shard keeps what a command has changed
+	if isNews && !isDecision {
+		want = withoutNarrowing(now, d)
+	}
+	holds = want == d
+	if holds || !proto.Equal(want, now) {
+		if err := s.commit(ctx, shoalpb.HistoryCommand_ACTION_DECLARE, want); err != nil {
+			return false, err
+		}
+	}
+	if isNews && !proto.Equal(want, now) {
+		s.log.Info("this node's configuration has changed a history", "history", d.Name, "from", describe(now), "to", describe(want))
+	}
+	if !holds {
+		s.log.Warn("a history keeps more than this node's configuration says, and is not narrowed", "history", d.Name, "in_force", describe(want),
+			"declared", describe(d), "remedy", "correct the configuration, or narrow the history with: shoal history change "+d.Name)
+	}
+	return holds, nil
+}
+
+// withoutNarrowing returns d itself if it keeps all that now keeps. Otherwise it adds the topics of d to now. It raises a
+// limit only if d lowers neither, because somebody has chosen the two together.
+func withoutNarrowing(now, d *shoalpb.HistoryDefinition) *shoalpb.HistoryDefinition {
+	both := history.Union(now, d)
+	if both.MaxAgeMs != d.MaxAgeMs || both.MaxBytes != d.MaxBytes {
+		both.MaxAgeMs, both.MaxBytes = now.MaxAgeMs, now.MaxBytes
+	} else if len(history.Uncovered(now.Filters, d.Filters)) == 0 {
+		return d
+	}
+	return both
+}
+
+func describe(d *shoalpb.HistoryDefinition) string {
+	return fmt.Sprintf("%s, max-age %v, max-bytes %d", strings.Join(d.Filters, " "), time.Duration(d.MaxAgeMs)*time.Millisecond, d.MaxBytes)
 }

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
@@ -45,8 +46,9 @@ type Service struct {
 }
 
 // New returns the service of a node whose configuration declares some histories. They are added by Run.
-func New(node *cluster.Node, log *slog.Logger, declared []Definition) *Service {
+func New(node *cluster.Node, log *slog.Logger, dataDir string, declared []Definition) *Service {
 	s := &Service{node: node, log: log, declared: declarations{changed: task.NewSignal()}, turns: make(chan struct{}, max(runtime.GOMAXPROCS(0)/2, 2))}
+	s.declared.applied.path = filepath.Join(dataDir, appliedName)
 	s.Declare(declared)
 	return s
 }
@@ -84,6 +86,11 @@ func (d *Definition) row() *shoalpb.HistoryDefinition {
 	}
 }
 
+// definitionOf returns the zero value for nil.
+func definitionOf(d *shoalpb.HistoryDefinition) Definition {
+	return Definition{d.GetName(), d.GetFilters(), d.GetMaxAgeMs() / 1000, d.GetMaxBytes()}
+}
+
 // Status describes a history.
 type Status struct {
 	Definition
@@ -113,7 +120,7 @@ type Status struct {
 func (s *Service) statusOf(i *shoalpb.HistoryInfo) Status {
 	state, d := i.State, i.State.Definition
 	x := Status{
-		Definition: Definition{d.Name, d.Filters, d.MaxAgeMs / 1000, d.MaxBytes}, Declared: s.declared.has(d.Name), Shard: raftgroup.Name(i.Group), Node: i.Leader,
+		Definition: definitionOf(d), Declared: s.declared.has(d.Name), Shard: raftgroup.Name(i.Group), Node: i.Leader,
 		Messages: i.Messages, Bytes: i.Bytes, DiskBytes: i.FileBytes, Missing: i.Missing,
 		RemovedForAge: state.RemovedForAge, RemovedForSize: state.RemovedForSize, RemovedForDisk: state.RemovedForDisk, DiskFullAt: timeOf(state.DiskFullUs),
 	}
@@ -142,10 +149,18 @@ func (s *Service) List(ctx context.Context) (cluster.Page[Status], error) {
 	return page, err
 }
 
+// Condition is a Status with what only the list of problems needs.
+type Condition struct {
+	Status
+	// LastDeclared is the declaration that the history got last from any node. It is zero for none.
+	LastDeclared Definition
+}
+
 // Led returns the histories of the shards that this node leads. It asks no other node.
-func (s *Service) Led() (list []Status) {
+func (s *Service) Led() (list []Condition) {
 	for _, i := range s.node.Leads.LedHistories() {
-		list = append(list, s.statusOf(i))
+		c := Condition{Status: s.statusOf(i), LastDeclared: definitionOf(i.State.Declared)}
+		list = append(list, c)
 	}
 	return list
 }

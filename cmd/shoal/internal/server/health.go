@@ -42,7 +42,7 @@ func (s *Server) healthFacts() health.NodeFacts {
 	f.Held.Count = count
 	f.Denied = s.deniedClients(f.Time)
 	f.Connections, _ = s.broker.Population()
-	f.Histories = s.historyFacts()
+	f.Histories, f.Declared = s.historyFacts(), s.declaredFacts()
 	f.Connectors, f.Definitions = s.connectors.Health()
 	for _, l := range c.CutLinks {
 		f.CutLinks[l.To] = l.Via

@@ -44,7 +44,21 @@ func historySettings(section string) agreement.Area {
 
 func (s *Server) historyFacts() (list []health.History) {
 	for _, h := range s.histories.Led() {
-		list = append(list, health.History{Name: h.Name, Oldest: h.Oldest, DiskFullAt: h.DiskFullAt, Missing: h.Missing})
+		list = append(list, health.History{
+			Name: h.Name, Oldest: h.Oldest, DiskFullAt: h.DiskFullAt, Missing: h.Missing, Keeps: retentionOf(h.Definition), Declared: retentionOf(h.LastDeclared),
+		})
 	}
 	return list
+}
+
+func (s *Server) declaredFacts() map[string]health.Retention {
+	byName := map[string]health.Retention{}
+	for _, d := range s.histories.Declared() {
+		byName[d.Name] = retentionOf(d)
+	}
+	return byName
+}
+
+func retentionOf(d histories.Definition) health.Retention {
+	return health.Retention{Topics: d.Topics, MaxAge: time.Duration(d.MaxAgeSeconds) * time.Second, MaxBytes: d.MaxBytes}
 }
