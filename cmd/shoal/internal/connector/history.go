@@ -6,17 +6,19 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/shoalmq/shoal/broker/history"
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/task"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // This file is about connectors that read a history. Their shard fills their queues from it, so all else is the same.
 
-// historyCheckInterval is how often a running connector looks whether its history still exists.
+// historyCheckInterval is how often a running connector looks whether its history still exists, and keeps its topics.
 const historyCheckInterval = 10 * time.Second
 
 // historyCursor returns nil unless the connector reads a history.
@@ -48,19 +50,43 @@ func (j *job) requireHistory(ctx context.Context, lose func(error)) error {
 	if err != nil || h == nil {
 		return cmp.Or(err, missing)
 	}
-	for _, filter := range j.Topics {
-		if !slices.ContainsFunc(h.State.Definition.Filters, func(kept string) bool { return topic.Covers(kept, filter) }) {
-			j.log.Warn("a connector gets only those of its topics that its history keeps", "topic", filter, "history", j.History)
-		}
-	}
+	j.compareTopics(h.State.Definition.Filters)
 	j.tasks.Run(func(context.Context) {
 		for task.Pause(ctx, historyCheckInterval); ctx.Err() == nil; task.Pause(ctx, historyCheckInterval) {
 			if h, err := j.node.FindHistory(ctx, j.History); err == nil && h == nil {
 				lose(missing)
+			} else if err == nil {
+				j.compareTopics(h.State.Definition.Filters)
 			}
 		}
 	})
 	return nil
+}
+
+// compareTopics sets the notices about those of the connector's topics that its history does not keep.
+func (j *job) compareTopics(kept []string) {
+	var never, partly []string
+	for _, filter := range history.Uncovered(j.Topics, kept) {
+		if slices.ContainsFunc(kept, func(k string) bool { return topic.Intersects(k, filter) }) {
+			partly = append(partly, filter)
+		} else {
+			never = append(never, filter)
+		}
+	}
+	var list []target.Notice
+	if len(never) > 0 {
+		list = append(list, target.Notice{Level: target.Problem, Text: fmt.Sprintf(
+			"it gets no new message of %s, which history %s does not keep; correct its topics, or add them to the history", shorten(strings.Join(never, ", ")), j.History)})
+	}
+	if len(partly) > 0 {
+		list = append(list, target.Notice{Level: target.Warning, Text: fmt.Sprintf(
+			"it gets only those topics of %s that history %s keeps", shorten(strings.Join(partly, ", ")), j.History)})
+	}
+	j.mu.Lock()
+	before := j.historyNotices
+	j.historyNotices = list
+	j.mu.Unlock()
+	j.logNotices(list, before)
 }
 
 // addHistory completes the status of a connector that reads a history.

@@ -50,6 +50,8 @@ type job struct {
 	session   *Session // nil unless this node owns it
 	// followed is the last state that follow has got; nil for none.
 	followed *shoalpb.ConnectorInfo
+	// historyNotices count only while it has a session.
+	historyNotices []target.Notice
 }
 
 // progress is what a job is doing.
@@ -282,5 +284,9 @@ func (j *job) setState(state, reason string) {
 func (j *job) currentProgress() progress {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	return j.progress
+	p := j.progress
+	if j.session != nil {
+		p.Notices = slices.Concat(j.historyNotices, p.Notices)
+	}
+	return p
 }

@@ -17,6 +17,11 @@ func (s *Session) SetNotices(list []target.Notice) {
 	before := j.progress.Notices
 	j.progress.Notices = list
 	j.mu.Unlock()
+	j.logNotices(list, before)
+}
+
+// logNotices logs those of list that are not in before.
+func (j *job) logNotices(list, before []target.Notice) {
 	for _, n := range list {
 		switch {
 		case slices.Contains(before, n):

@@ -11,6 +11,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
 )
 
 // listingTarget lists the payloads that it gets, and fails the test if one has two ids.
@@ -87,5 +88,26 @@ func TestConnectorReadsHistory(t *testing.T) {
 		expectOutput(t, p, "", "history", "add", "h", "--topic=t/#")
 		m.publish(10)
 		to.expect("210-219")
+	})
+}
+
+// TestConnectorNeedsItsTopicsInTheHistory: it is a problem if one of its filters can match nothing, also after a change
+// of the history.
+func TestConnectorNeedsItsTopicsInTheHistory(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		_, p := startHistory(t, 1, "--shards=1")
+		to := connector.Writing{Target: &listingTarget{t: t}}
+		p.Connectors().Define([]connector.Definition{{Name: "archive", Topics: []string{"energy/#", "+/a"}, History: "h", KindName: "test", Kind: to}})
+		time.Sleep(5 * time.Second)
+		expectListed(t, p, "connector_degraded", health.Warning, "no new message of energy/#, which history h does not keep")
+		expectOutput(t, p, "only those topics of +/a", "connector", "show", "archive")
+
+		expectOutput(t, p, "", "history", "change", "h", "--topic=t/#", "--topic=energy/#")
+		time.Sleep(15 * time.Second)
+		expectListed(t, p, "connector_degraded", "", "")
+
+		expectOutput(t, p, "", "history", "change", "h", "--topic=t/b")
+		time.Sleep(15 * time.Second)
+		expectListed(t, p, "connector_degraded", health.Warning, "no new message of energy/#, +/a,")
 	})
 }
