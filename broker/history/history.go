@@ -22,6 +22,8 @@ const (
 
 	// DefaultBytes limits a history whose definition names no size.
 	DefaultBytes = 1 << 30
+	// UnlimitedBytes stands for no limit of the size. It is the highest limit, so older nodes apply it correctly.
+	UnlimitedBytes = 1 << 50
 
 	// sessionPrefix has U+0000, which no Client Identifier may have ([MQTT-1.5.4-2]).
 	sessionPrefix = "\x00" + historyLevel
@@ -77,7 +79,7 @@ func CheckMaxAge(seconds float64) error {
 
 // CheckMaxBytes returns an error unless an operator may choose this limit. 0 stands for DefaultBytes.
 func CheckMaxBytes(bytes uint64) error {
-	if bytes != 0 && (bytes < 1<<20 || bytes > 1<<50) {
+	if bytes != 0 && (bytes < 1<<20 || bytes > UnlimitedBytes) {
 		return errors.New("want a size from 1MiB to 1024TiB, such as 5GiB")
 	}
 	return nil

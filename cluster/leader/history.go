@@ -93,10 +93,17 @@ func (l *Leads) LedHistories() (list []*shoalpb.HistoryInfo) {
 
 // histories describes the history with a name, or all if name is empty.
 func (l *Lead) histories(name string) (list []*shoalpb.HistoryInfo) {
-	g := l.shard.replica
-	g.Read(func(m *Machine) { list = m.Histories(name) })
+	g, now := l.shard.replica, uint64(time.Now().UnixMicro())
+	var spools []uint64
+	g.Read(func(m *Machine) {
+		list, spools = m.Histories(name), m.HistoryUsage().Spools
+		for _, i := range list {
+			i.Outlook = m.HistoryOutlook(i.State.Definition.Name, now)
+		}
+	})
 	for _, i := range list {
-		i.Leader, i.NowUs = l.shard.config.Peers.Node(), uint64(time.Now().UnixMicro())
+		i.Leader, i.NowUs = l.shard.config.Peers.Node(), now
+		i.Outlook.DiskRoom = l.diskRoomOf(i.State.Spool, spools)
 		i.FileBytes = g.State().SpoolUsage(i.State.Spool).DiskBytes
 		for _, p := range g.Parts.Status().Bad {
 			if p.Lost && p.Spool == i.State.Spool && p.From >= i.First {

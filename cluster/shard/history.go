@@ -32,6 +32,7 @@ type history struct {
 	session *session
 	state   *shoalpb.HistoryState // its definitions are immutable
 	spool   *spool.Spool
+	inflow  historyInflow
 }
 
 // historyTable has the histories of a shard, and its sessions that read any.
@@ -101,7 +102,7 @@ func (m *machine) createHistory(state *shoalpb.HistoryState) *history {
 }
 
 func (m *machine) addHistory(s *session, state *shoalpb.HistoryState, records *spool.Spool) *history {
-	h := &history{s, state, records}
+	h := &history{s, state, records, historyInflow{removedForSize: state.RemovedForSize}}
 	s.ensureExtra().history = h
 	m.histories.list = append(m.histories.list, h)
 	slices.SortFunc(m.histories.list, func(a, b *history) int { return strings.Compare(a.session.client, b.session.client) })
@@ -172,6 +173,7 @@ func (m *machine) storeInHistory(h *history, message *shoalpb.Message) {
 		}
 	}
 	m.appendToHistory(h, &spool.Record{Message: message, At: m.now.Clock, WallUs: m.now.WallUs})
+	h.noteInflow(message, m.now.Clock)
 	h.state.Stored++
 	h.state.LastWallUs = m.now.WallUs
 }

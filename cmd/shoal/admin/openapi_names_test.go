@@ -43,6 +43,7 @@ var schemaNames = map[reflect.Type]string{
 	reflect.TypeFor[histories.Message]():              "HistoryMessage",
 	reflect.TypeFor[histories.Messages]():             "HistoryMessages",
 	reflect.TypeFor[histories.Removal]():              "HistoryRemoval",
+	reflect.TypeFor[histories.Source]():               "HistorySource",
 	reflect.TypeFor[histories.Stats]():                "HistoryStats",
 	reflect.TypeFor[histories.Status]():               "History",
 	reflect.TypeFor[previewList]():                    "RetainedPreviews",

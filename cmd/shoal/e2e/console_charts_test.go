@@ -186,6 +186,8 @@ func TestConsoleKeepsHistories(t *testing.T) {
 	p.click("Save")
 	p.shows(".tiles", "of 1 MiB")
 	p.shows(".tiles", "1 d 12 h")
+	p.shows(".tiles", "limited by")
+	p.shows(".facts", "hall/plan, with")
 	p.click("Remove…")
 	p.click("Remove")
 	p.shows("main", "There is no such history")

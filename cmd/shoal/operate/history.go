@@ -17,6 +17,7 @@ import (
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cmd/shoal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/explain"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/histories"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
@@ -33,8 +34,8 @@ func definitionFlags(cmd *cobra.Command) func(name string) (histories.Change, er
 	flags := cmd.Flags()
 	topics := flags.StringArray("topic", nil, "a Topic Filter whose messages it keeps; may be repeated")
 	age := flags.Duration("max-age", 0, "how long it keeps a message, such as 7d; 0 for no limit")
-	bytes := flags.Uint64("max-bytes", 0, "maximum size of its messages before compression; 1GiB for a new history")
-	cli.ReadWith(flags, cli.Bytes, "max-bytes")
+	bytes := flags.Uint64("max-bytes", 0, "maximum size of its messages before compression, or unlimited; 1GiB for a new history")
+	cli.ReadWith(flags, historyBytes, "max-bytes")
 	return func(name string) (histories.Change, error) {
 		c := histories.Change{Name: name, Topics: *topics}
 		if err := history.CheckFilters(c.Topics); err != nil && (len(c.Topics) > 0 || cmd.Name() == "add") {
@@ -51,6 +52,14 @@ func definitionFlags(cmd *cobra.Command) func(name string) (histories.Change, er
 		}
 		return c, nil
 	}
+}
+
+// historyBytes reads the flag max-bytes.
+func historyBytes(text string) (string, error) {
+	if value.Is(text, "unlimited") {
+		return fmt.Sprint(uint64(history.UnlimitedBytes)), nil
+	}
+	return cli.Bytes(text)
 }
 
 func historyAddCommand() *cobra.Command {
@@ -84,13 +93,34 @@ func keepsText(s *histories.Status) string {
 }
 
 func historyLimitsText(s *histories.Status) string {
-	text := sizeText(float64(s.MaxBytes))
-	if day := uint64(24 * time.Hour / time.Second); s.MaxAgeSeconds > 0 && s.MaxAgeSeconds%day == 0 {
-		text += fmt.Sprintf(", %dd", s.MaxAgeSeconds/day)
-	} else if s.MaxAgeSeconds > 0 {
-		text += ", " + secondsText(s.MaxAgeSeconds)
+	var limits []string
+	if s.MaxBytes != history.UnlimitedBytes {
+		limits = append(limits, sizeText(float64(s.MaxBytes)))
 	}
-	return "at most " + text
+	if day := uint64(24 * time.Hour / time.Second); s.MaxAgeSeconds > 0 && s.MaxAgeSeconds%day == 0 {
+		limits = append(limits, fmt.Sprintf("%dd", s.MaxAgeSeconds/day))
+	} else if s.MaxAgeSeconds > 0 {
+		limits = append(limits, secondsText(s.MaxAgeSeconds))
+	}
+	if limits == nil {
+		return "what the disks hold"
+	}
+	return "at most " + strings.Join(limits, ", ")
+}
+
+// reachText returns a dash for 0.
+func reachText(seconds uint64) string {
+	if seconds == 0 {
+		return "-"
+	}
+	return health.Span(time.Duration(seconds) * time.Second)
+}
+
+func expectedReachText(s *histories.Status) string {
+	if s.LimitedBy == "" {
+		return "-"
+	}
+	return fmt.Sprintf("%s (%s)", reachText(s.ExpectedReachSeconds), strings.ReplaceAll(s.LimitedBy, "_", "-"))
 }
 
 func historyChangeCommand() *cobra.Command {
@@ -147,9 +177,10 @@ func (a *api) histories(ctx context.Context) (page cluster.Page[histories.Status
 
 func writeHistories(out io.Writer, page cluster.Page[histories.Status]) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "NAME\tMESSAGES\tSIZE\tOLDEST\tLIMITS\tTOPICS")
+	fmt.Fprintln(w, "NAME\tMESSAGES\tSIZE\tOLDEST\tLIMITS\tTOPICS\tREACH\tEXPECTED")
 	for _, s := range page.Items {
-		fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\t%s\n", s.Name, s.Messages, sizeText(float64(s.Bytes)), localTimeText(s.Oldest), historyLimitsText(&s), oneLine(strings.Join(s.Topics, ", ")))
+		fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\n", s.Name, s.Messages, sizeText(float64(s.Bytes)), localTimeText(s.Oldest), historyLimitsText(&s),
+			oneLine(strings.Join(s.Topics, ", ")), reachText(s.ReachSeconds), expectedReachText(&s))
 	}
 	return errors.Join(w.Flush(), missingShardsError(page.Missing))
 }
@@ -195,6 +226,16 @@ func writeHistory(out io.Writer, s *histories.Status) error {
 	}
 	if s.Missing > 0 {
 		fmt.Fprintf(w, "missing\t%d, which no replica can read\n", s.Missing)
+	}
+	fmt.Fprintf(w, "reaches back\t%s\n", reachText(s.ReachSeconds))
+	if s.LimitedBy != "" {
+		fmt.Fprintf(w, "will reach back\t%s, at the present inflow of %s an hour\n", expectedReachText(s), sizeText(float64(s.BytesPerHour)))
+	}
+	if x := s.TopClient; x != nil {
+		fmt.Fprintf(w, "top client\t%s, with %d %% of the recent bytes\n", oneLine(x.Name), x.Percent)
+	}
+	if x := s.TopTopic; x != nil {
+		fmt.Fprintf(w, "top topic\t%s, with %d %% of the recent bytes\n", oneLine(x.Name), x.Percent)
 	}
 	return w.Flush()
 }

@@ -5,16 +5,43 @@ import (
 	"fmt"
 	"time"
 
+	"go.yaml.in/yaml/v3"
+
 	"github.com/shoalmq/shoal/broker/history"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
 // History declares a history, as "shoal history add" does.
 type History struct {
-	Name     string   `yaml:"name" doc:"its name in commands and subscriptions"`
-	Topics   []string `yaml:"topics,omitempty" doc:"the Topic Filters whose messages it keeps"`
-	MaxAge   Duration `yaml:"max-age,omitempty" doc:"how long it keeps a message; no limit if missing"`
-	MaxBytes Size     `yaml:"max-bytes,omitempty" doc:"maximum size of its messages before compression; 1GiB if missing"`
+	Name     string          `yaml:"name" doc:"its name in commands and subscriptions"`
+	Topics   []string        `yaml:"topics,omitempty" doc:"the Topic Filters whose messages it keeps"`
+	MaxAge   Duration        `yaml:"max-age,omitempty" doc:"how long it keeps a message; no limit if missing"`
+	MaxBytes SizeOrUnlimited `yaml:"max-bytes,omitempty" doc:"maximum size of its messages before compression, or unlimited for only max-age and the disks; 1GiB if missing"`
+}
+
+// SizeOrUnlimited is the Size of a history, which may be "unlimited".
+type SizeOrUnlimited uint64
+
+// UnmarshalYAML implements yaml.Unmarshaler.
+func (s *SizeOrUnlimited) UnmarshalYAML(n *yaml.Node) error {
+	if value.Is(n.Value, "unlimited") {
+		*s = history.UnlimitedBytes
+		return nil
+	}
+	size, err := value.Size(n.Value)
+	if err != nil {
+		return value.Want(err, "a size such as 5GiB, or unlimited")
+	}
+	*s = SizeOrUnlimited(size)
+	return nil
+}
+
+// MarshalYAML implements yaml.Marshaler.
+func (s SizeOrUnlimited) MarshalYAML() (any, error) {
+	if s == history.UnlimitedBytes {
+		return "unlimited", nil
+	}
+	return formatSize(int64(s)), nil
 }
 
 func (c *draft) checkHistories() error {

@@ -150,6 +150,7 @@ var sectionCases = map[string][]sectionCase{
 		{key: "name", value: "plant", bad: "[]", want: "want a plain value", with: "topics: [t]"},
 		{key: "topics", value: "[plant/#]", bad: "[[a]]", want: "part 1: want a plain value", with: "name: plant"},
 		{key: "max-age", value: "1h0m0s", bad: "1s", want: "want a time from a minute to 100 years, such as 7d, or 0 for no limit", with: "{name: plant, topics: [t]}"},
+		{key: "max-bytes", value: "unlimited", bad: "much", want: `"much": want a size such as 5GiB, or unlimited`, with: "{name: plant, topics: [t]}"},
 		{key: "max-bytes", value: "5GiB", bad: "5", want: "want a size from 1MiB to 1024TiB, such as 5GiB", with: "{name: plant, topics: [t]}"},
 	},
 	"connectors: history": {

@@ -89,6 +89,20 @@ var situations = []struct {
 	{"", Healthy, "", func(_ *Facts, a *NodeFacts) {
 		a.Histories = []History{{Name: "g"}, {Name: "h", DiskFullAt: a.Time.Add(-shortenedFor)}}
 	}},
+	{"history_shortened", Warning, `max-bytes is 1GiB. It is empty, and its max-age is 1d. The topic "t" has 90 %`, func(_ *Facts, a *NodeFacts) {
+		a.Histories = []History{{Name: "h", Keeps: Retention{nil, 24 * time.Hour, 1 << 30}, SizeFullAt: a.Time, NewestRemoved: a.Time, Topic: Source{"t", 90}}}
+	}},
+	{"", Healthy, "", func(_ *Facts, a *NodeFacts) {
+		day := Retention{MaxAge: 24 * time.Hour}
+		a.Histories = []History{
+			{Name: "without max-age", SizeFullAt: a.Time, NewestRemoved: a.Time, Oldest: a.Time.Add(-time.Hour), ExpectedReach: time.Hour},
+			{Name: "a little early", Keeps: day, SizeFullAt: a.Time, NewestRemoved: a.Time.Add(-20 * time.Hour)},
+			{Name: "young", Keeps: day, Oldest: a.Time.Add(-time.Minute), ExpectedReach: time.Hour},
+		}
+	}},
+	{"history_filling", Healthy, "3 hours instead of 24 hours, because the nodes have no memory", func(_ *Facts, a *NodeFacts) {
+		a.Histories = []History{{Name: "h", Keeps: Retention{MaxAge: 24 * time.Hour}, Oldest: a.Time.Add(-time.Hour), ExpectedReach: 3 * time.Hour, LimitedBy: "memory"}}
+	}},
 	{"history_differs", Warning, "it also keeps u; it does not keep v; its max-age is 0 (no limit), not 7d; its max-bytes is 20GiB, not 1GiB", func(f *Facts, a *NodeFacts) {
 		a.Histories = []History{{Name: "h", Keeps: Retention{[]string{"t/#", "u"}, 0, 20 << 30}}}
 		f.Nodes[1].Declared = map[string]Retention{"h": {[]string{"t/#", "t/a", "v"}, 7 * 24 * time.Hour, 1 << 30}}

@@ -11,6 +11,9 @@ import (
 // shortenedFor is how long it stays a problem that a history has given way. It loses a part at a time, with long pauses.
 const shortenedFor = time.Hour
 
+// minForecastReach is how far back a history must reach before its inflow is trusted.
+const minForecastReach = 10 * time.Minute
+
 // History describes a history at the leader of its shard.
 type History struct {
 	Name   string
@@ -21,6 +24,20 @@ type History struct {
 	// Keeps is in force, and Declared came last from a node's configuration. Release 0.4.0 sends neither.
 	Keeps    Retention `json:",omitzero"`
 	Declared Retention `json:",omitzero"`
+	// SizeFullAt is when max-bytes last removed messages. NewestRemoved is the time of the newest one that has left.
+	SizeFullAt    time.Time `json:",omitzero"`
+	NewestRemoved time.Time `json:",omitzero"`
+	// ExpectedReach is how far back it will reach, 0 if that is not known. LimitedBy is as in the API.
+	ExpectedReach time.Duration `json:",omitempty"`
+	LimitedBy     string        `json:",omitempty"`
+	Client        Source        `json:",omitzero"`
+	Topic         Source        `json:",omitzero"`
+}
+
+// Source is a client or a topic that has a large part of a history's inflow.
+type Source struct {
+	Name    string
+	Percent uint32
 }
 
 // Retention says what a history keeps. MaxAge is 0 for no limit.
@@ -60,6 +77,9 @@ func maxAgeText(d time.Duration) string {
 }
 
 func maxBytesText(n uint64) string {
+	if n == history.UnlimitedBytes {
+		return "unlimited"
+	}
 	unit := ""
 	for _, next := range []string{"KiB", "MiB", "GiB", "TiB"} {
 		if n%1024 == 0 {
@@ -103,7 +123,7 @@ func eachHistory(check func(h *History, now time.Time) *Problem) func(*Facts) []
 			for _, h := range n.Histories {
 				if p := check(&h, n.Time); p != nil {
 					p.subject = h.Name
-					p.hits(Party{"history", h.Name})
+					p.Affected = append([]Party{{"history", h.Name}}, p.Affected...)
 					list = merge(list, *p)
 				}
 			}
@@ -112,18 +132,70 @@ func eachHistory(check func(h *History, now time.Time) *Problem) func(*Facts) []
 	}
 }
 
+// isFarShorter reports whether a reach is much less than max-age promises.
+func (h *History) isFarShorter(reach time.Duration) bool {
+	return h.Keeps.MaxAge > 0 && reach < h.Keeps.MaxAge/2
+}
+
 func shortenedHistory(h *History, now time.Time) *Problem {
-	if now.Sub(h.DiskFullAt) >= shortenedFor {
+	var limit string
+	switch {
+	case now.Sub(h.DiskFullAt) < shortenedFor && h.LimitedBy == "memory":
+		limit = "memory"
+	case now.Sub(h.DiskFullAt) < shortenedFor:
+		limit = "disk"
+	case now.Sub(h.SizeFullAt) < shortenedFor && h.isFarShorter(h.SizeFullAt.Sub(h.NewestRemoved)):
+		limit = "max_bytes"
+	default:
 		return nil
 	}
 	reach := "is empty"
 	if !h.Oldest.IsZero() {
 		reach = "reaches back " + Span(now.Sub(h.Oldest))
 	}
-	return &Problem{
-		Summary: fmt.Sprintf("History %s has lost its oldest messages early, because the disks have no room for them. It %s.", h.Name, reach),
-		Action:  "Let the long queues be read (`shoal top`), enlarge the smallest disk, or lower the history's limits (`shoal history change`).",
+	if h.Keeps.MaxAge > 0 {
+		reach += ", and its max-age is " + maxAgeText(h.Keeps.MaxAge)
 	}
+	why, action := h.explain(limit)
+	return h.withSource(fmt.Sprintf("History %s has lost its oldest messages early, because %s. It %s.", h.Name, why, reach), action)
+}
+
+func fillingHistory(h *History, now time.Time) *Problem {
+	if h.ExpectedReach == 0 || !h.isFarShorter(h.ExpectedReach) || h.Oldest.IsZero() || now.Sub(h.Oldest) < minForecastReach || shortenedHistory(h, now) != nil {
+		return nil
+	}
+	why, action := h.explain(h.LimitedBy)
+	return h.withSource(fmt.Sprintf("At the present inflow, history %s will keep messages for %s instead of %s, because %s.",
+		h.Name, Span(h.ExpectedReach), Span(h.Keeps.MaxAge), why), action)
+}
+
+// explain says why a limit removes messages, and what to do.
+func (h *History) explain(limit string) (why, action string) {
+	switch limit {
+	case "max_bytes":
+		return "its max-bytes is " + maxBytesText(h.Keeps.MaxBytes),
+			"Raise its max-bytes or make it unlimited, in the configuration or with `shoal history change`."
+	case "memory":
+		return "the nodes have no memory for more files", "Raise memory-limit, or divide its topics among several histories. A larger disk does not help."
+	}
+	return "the disks have no room for them",
+		"Let the long queues be read (`shoal top`), enlarge the smallest disk, or lower the history's limits (`shoal history change`)."
+}
+
+// withSource returns a problem that names who fills the history, if anybody stands out.
+func (h *History) withSource(summary, action string) *Problem {
+	p := &Problem{Summary: summary, Action: action}
+	switch {
+	case h.Client.Name != "":
+		p.Summary += fmt.Sprintf(" Client %q has sent %d %% of its recent bytes.", h.Client.Name, h.Client.Percent)
+		p.hits(Party{"client", h.Client.Name})
+	case h.Topic.Name != "": // a device may connect with ever new identifiers
+		p.Summary += fmt.Sprintf(" The topic %q has %d %% of its recent bytes.", h.Topic.Name, h.Topic.Percent)
+	default:
+		return p
+	}
+	p.Action += " If that sender is broken, stop it (`shoal ban add`) or limit its publish-bytes-rate."
+	return p
 }
 
 func damagedHistory(h *History, _ time.Time) *Problem {

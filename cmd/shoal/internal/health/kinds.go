@@ -28,6 +28,7 @@ var kinds = []struct {
 	{"queue_full", Warning, fullQueues},
 	{"queue_filling", Warning, fillingQueues},
 	{"history_shortened", Warning, eachHistory(shortenedHistory)},
+	{"history_filling", Notice, eachHistory(fillingHistory)},
 	{"history_differs", Warning, differingHistories},
 	{"history_damaged", Warning, eachHistory(damagedHistory)},
 	{"disk_full", Critical, eachNode(fullDisk)},

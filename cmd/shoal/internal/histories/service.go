@@ -60,7 +60,7 @@ type Definition struct {
 	Topics []string `json:"topics"`
 	// MaxAgeSeconds: absent or 0 for no limit.
 	MaxAgeSeconds uint64 `json:"max_age_seconds,omitempty"`
-	// MaxBytes is the limit for its messages before compression. Absent or 0 for 1 GiB.
+	// MaxBytes is the limit for its messages before compression. Absent or 0 for 1 GiB. 2^50 (1125899906842624) stands for no limit.
 	MaxBytes uint64 `json:"max_bytes,omitempty"`
 }
 
@@ -115,6 +115,19 @@ type Status struct {
 	DiskFullAt time.Time `json:"disk_full_at,omitzero"`
 	// Missing: messages that no replica can read.
 	Missing uint64 `json:"missing,omitempty"`
+	// ReachSeconds is the age of its oldest message.
+	ReachSeconds uint64 `json:"reach_seconds,omitempty"`
+	// ExpectedReachSeconds is how far back it will reach if the inflow stays as it is. Absent if that is not known, or if
+	// no limit is in sight.
+	ExpectedReachSeconds uint64 `json:"expected_reach_seconds,omitempty"`
+	// LimitedBy is the limit that decides expected_reach_seconds. memory: that of the nodes bounds the number of files.
+	LimitedBy string `json:"limited_by,omitempty" jsonschema:"enum=max_age,enum=max_bytes,enum=disk,enum=memory"`
+	// BytesPerHour is the inflow of the last hour, before compression.
+	BytesPerHour uint64 `json:"bytes_per_hour,omitempty"`
+	// TopClient has lately published a quarter of the inflow or more.
+	TopClient *Source `json:"top_client,omitempty"`
+	// TopTopic has lately had a quarter of the inflow or more.
+	TopTopic *Source `json:"top_topic,omitempty"`
 }
 
 func (s *Service) statusOf(i *shoalpb.HistoryInfo) Status {
@@ -126,7 +139,9 @@ func (s *Service) statusOf(i *shoalpb.HistoryInfo) Status {
 	}
 	if i.Messages > 0 {
 		x.Oldest, x.Newest = timeOf(i.FirstWallUs), timeOf(state.LastWallUs)
+		x.ReachSeconds = (i.NowUs - min(i.FirstWallUs, i.NowUs)) / 1e6
 	}
+	x.addOutlook(i.Outlook)
 	return x
 }
 
@@ -154,12 +169,16 @@ type Condition struct {
 	Status
 	// LastDeclared is the declaration that the history got last from any node. It is zero for none.
 	LastDeclared Definition
+	// SizeFullAt is when max-bytes last removed messages, if this node has seen that. NewestRemoved is the time of the
+	// newest message that has left it.
+	SizeFullAt, NewestRemoved time.Time
 }
 
 // Led returns the histories of the shards that this node leads. It asks no other node.
 func (s *Service) Led() (list []Condition) {
 	for _, i := range s.node.Leads.LedHistories() {
 		c := Condition{Status: s.statusOf(i), LastDeclared: definitionOf(i.State.Declared)}
+		c.SizeFullAt, c.NewestRemoved = timeOf(i.Outlook.GetSizeFullUs()), timeOf(i.State.RemovedWallUs)
 		list = append(list, c)
 	}
 	return list
@@ -186,7 +205,8 @@ type Change struct {
 	Topics []string `json:"topics,omitempty"`
 	// 0 for no limit.
 	MaxAgeSeconds *uint64 `json:"max_age_seconds,omitempty"`
-	MaxBytes      *uint64 `json:"max_bytes,omitempty"`
+	// 2^50 (1125899906842624) for no limit.
+	MaxBytes *uint64 `json:"max_bytes,omitempty"`
 	// Force: allow limits that delete messages at once.
 	Force bool `json:"force,omitempty"`
 }

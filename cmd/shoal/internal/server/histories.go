@@ -46,6 +46,8 @@ func (s *Server) historyFacts() (list []health.History) {
 	for _, h := range s.histories.Led() {
 		list = append(list, health.History{
 			Name: h.Name, Oldest: h.Oldest, DiskFullAt: h.DiskFullAt, Missing: h.Missing, Keeps: retentionOf(h.Definition), Declared: retentionOf(h.LastDeclared),
+			SizeFullAt: h.SizeFullAt, NewestRemoved: h.NewestRemoved, ExpectedReach: time.Duration(h.ExpectedReachSeconds) * time.Second, LimitedBy: h.LimitedBy,
+			Client: sourceFacts(h.TopClient), Topic: sourceFacts(h.TopTopic),
 		})
 	}
 	return list
@@ -61,4 +63,11 @@ func (s *Server) declaredFacts() map[string]health.Retention {
 
 func retentionOf(d histories.Definition) health.Retention {
 	return health.Retention{Topics: d.Topics, MaxAge: time.Duration(d.MaxAgeSeconds) * time.Second, MaxBytes: d.MaxBytes}
+}
+
+func sourceFacts(s *histories.Source) health.Source {
+	if s == nil {
+		return health.Source{}
+	}
+	return health.Source(*s)
 }

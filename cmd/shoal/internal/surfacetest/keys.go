@@ -69,7 +69,7 @@ func (s Surface) addKey(item string, t reflect.Type) {
 	case t.Kind() == reflect.Pointer:
 		s.addKey(item, t.Elem())
 	case reflect.PointerTo(t).Implements(reflect.TypeFor[yaml.Unmarshaler]()):
-		s.add(item, t.Name()) // Duration, Size and the like
+		s.add(item, strings.Split(t.Name(), "Or")...) // Duration, Size and the like; SizeOrUnlimited takes each Size
 	case t.Kind() == reflect.Slice:
 		s.addKey(item+"[]", t.Elem())
 	case t.Kind() == reflect.Map:

@@ -17,9 +17,15 @@ const sizeUnits: Units = [["TiB", 2 ** 40], ["GiB", 2 ** 30], ["MiB", 2 ** 20], 
 
 const columns: Columns<History> = {
   name: (h) => h.name, messages: (h) => h.messages, size: (h) => h.bytes, oldest: (h) => (h.oldest ? -Date.parse(h.oldest) : undefined), age: (h) => h.max_age_seconds,
+  expected: (h) => h.expected_reach_seconds,
 };
 
 const maxAge = (h: History): string => (h.max_age_seconds ? seconds(h.max_age_seconds) : "no limit");
+/** The max_bytes of a history without a limit for its size. */
+const unlimited = 2 ** 50;
+const ofMaxSize = (h: History): string => (h.max_bytes === unlimited ? "" : `of ${bytes(h.max_bytes ?? 0)}`);
+const limitNames = { max_age: "its maximum age", max_bytes: "its maximum size", disk: "the disks", memory: "the nodes' memory" };
+const reach = (n?: number): string => (n ? seconds(n) : "–");
 const dateOf = (time?: string): string => (time ? date(time) : "–");
 
 const Filters = ({ topics }: { topics: string[] }): VNode => (
@@ -44,7 +50,8 @@ export function Histories(): VNode {
           <thead>
             <tr>
               <Th table={table} by="name">Name</Th><th scope="col">Topics</th><Th table={table} by="messages" class="number">Messages</Th>
-              <Th table={table} by="size" class="number">Size</Th><Th table={table} by="oldest" class="optional">Oldest</Th><Th table={table} by="age" class="optional">Maximum age</Th>
+              <Th table={table} by="size" class="number">Size</Th><Th table={table} by="oldest" class="optional">Reaches back</Th>
+              <Th table={table} by="expected" class="optional">Will reach</Th><Th table={table} by="age" class="optional">Maximum age</Th>
             </tr>
           </thead>
           <tbody>{table.items.map((h) => (
@@ -52,8 +59,9 @@ export function Histories(): VNode {
               <th scope="row" class="id"><a href={href("histories", h.name)}>{h.name}</a></th>
               <td><Filters topics={h.topics.slice(0, listedFilters)} />{h.topics.length > listedFilters && ` and ${h.topics.length - listedFilters} more`}</td>
               <td class="number">{count(h.messages)}</td>
-              <td class="number">{bytes(h.bytes)}<span class="optional muted"> of {bytes(h.max_bytes ?? 0)}</span></td>
-              <td class="optional time">{dateOf(h.oldest)}</td>
+              <td class="number">{bytes(h.bytes)}<span class="optional muted"> {ofMaxSize(h)}</span></td>
+              <td class="optional" title={dateOf(h.oldest)}>{reach(h.reach_seconds)}</td>
+              <td class="optional">{reach(h.expected_reach_seconds)}</td>
               <td class="optional">{maxAge(h)}</td>
             </tr>
           ))}</tbody>
@@ -84,14 +92,19 @@ export function HistoryPage({ route: { item: name = "" }, health }: { route: Rou
         <ProblemsOf health={health} kind="history" name={name} />
         <dl class="tiles">
           <Tile label="Messages" value={count(h.messages)} note={h.missing ? <span class="bad">{count(h.missing)} unreadable</span> : undefined} />
-          <Tile label="Size" value={bytes(h.bytes)} note={`of ${bytes(h.max_bytes ?? 0)}`} />
+          <Tile label="Size" value={bytes(h.bytes)} note={ofMaxSize(h) || "no limit"} />
           <Tile label="Files on one node" value={bytes(h.disk_bytes)} note="without the newest messages" />
           <Tile label="Maximum age" value={maxAge(h)} />
+          <Tile label="Reaches back" value={reach(h.reach_seconds)} />
+          <Tile label="Will reach back" value={reach(h.expected_reach_seconds)} note={h.limited_by && `limited by ${limitNames[h.limited_by]}`} />
         </dl>
         <dl class="facts card">
           <dt>Topics</dt><dd><Filters topics={h.topics} /></dd>
           <dt>Oldest</dt><dd>{dateOf(h.oldest)}</dd>
           <dt>Newest</dt><dd>{dateOf(h.newest)}</dd>
+          <dt>Inflow</dt><dd>{bytes(h.bytes_per_hour ?? 0)} in an hour</dd>
+          {h.top_client && <><dt>Top client</dt><dd><span class="id">{shown(h.top_client.name)}</span>, with {h.top_client.percent} % of the recent bytes</dd></>}
+          {h.top_topic && <><dt>Top topic</dt><dd><span class="id">{shown(h.top_topic.name)}</span>, with {h.top_topic.percent} % of the recent bytes</dd></>}
           <dt>Removed</dt><dd>{count(h.removed_for_age)} for their age, {count(h.removed_for_size)} for the size, {count(h.removed_for_disk)} for lack of disk space</dd>
           <dt>Kept in</dt><dd>{h.shard}, led by node {h.node}</dd>
           <dt>Replay</dt><dd>Subscribe to <code>$history/{h.name}/-1h/{shown(h.topics[0] ?? "#")}</code> for the last hour and all that follows.</dd>
@@ -116,14 +129,14 @@ const Definition = ({ of }: { of: Pick<History, "topics" | "max_age_seconds" | "
   <>
     <Field label="Topic Filters, one on each line" class="wide"><textarea name="topics" rows={3} required spellcheck={false} placeholder="plant/#" defaultValue={of.topics.join("\n")} /></Field>
     <Input label="Maximum age" name="age" placeholder="no limit" defaultValue={of.max_age_seconds ? amountText(1000 * of.max_age_seconds, timeUnits) : ""} />
-    <Input label="Maximum size" name="size" required defaultValue={amountText(of.max_bytes ?? 0, sizeUnits)} />
-    <p class="hint">Write them as in 12h or 7d, and 500MiB or 5GiB. The size counts messages before compression.</p>
+    <Input label="Maximum size" name="size" placeholder="no limit" defaultValue={of.max_bytes === unlimited ? "" : amountText(of.max_bytes ?? 0, sizeUnits)} />
+    <p class="hint">Write them as in 12h or 7d, and 500MiB or 5GiB. The size counts messages before compression. Without it, the disks are the limit.</p>
   </>
 );
 
 function definitionOf(v: Values): object {
   const age = /^0?$/.test(v.text("age").trim()) ? 0 : parseAmount(v.text("age"), timeUnits);
-  const size = parseAmount(v.text("size"), sizeUnits);
+  const size = /^(unlimited)?$/.test(v.text("size").trim()) ? unlimited : parseAmount(v.text("size"), sizeUnits);
   if (age === undefined) throw new Error("The maximum age is not a time such as 12h or 7d");
   if (!size) throw new Error("The maximum size is not a size such as 500MiB or 5GiB");
   // Spaces are part of a Topic Filter.

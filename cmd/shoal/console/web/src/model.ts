@@ -178,6 +178,7 @@ export interface Api {
     HistoryMessages: HistoryMessages;
     HistoryPage: HistoryPage;
     HistoryRemoval: HistoryRemoval;
+    HistorySource: HistorySource;
     HistoryStats: HistoryStats;
     Import: Import;
     ImportResult: ImportResult;
@@ -688,6 +689,16 @@ export interface History {
   removed_for_disk: number;
   disk_full_at?: string;
   missing?: number;
+  reach_seconds?: number;
+  expected_reach_seconds?: number;
+  limited_by?: "max_age" | "max_bytes" | "disk" | "memory";
+  bytes_per_hour?: number;
+  top_client?: HistorySource;
+  top_topic?: HistorySource;
+}
+export interface HistorySource {
+  name: string;
+  percent: number;
 }
 export interface HistoryMessages {
   items: HistoryMessage[];
