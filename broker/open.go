@@ -98,10 +98,8 @@ func (c *conn) newOpenRequest(q *connectRequest, a *connectResult) session.OpenR
 		Payer:         admission.Payer(q.identity, c.remotePeer()),
 		OnlyOwn:       c.broker.config.OwnSessions,
 	}
-	if q.identity != nil {
-		if u := c.broker.admission.Config().Users[q.identity.Username]; u != nil {
-			r.PayerSessions = u.MaxSessions
-		}
+	if u := c.broker.admission.Config().OfUser(q.identity); u != nil {
+		r.PayerSessions = u.MaxSessions
 	}
 	if c.format.version != packet.V5 {
 		r.Held = c.setAwaitsDisk

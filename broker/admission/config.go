@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"runtime"
 	"time"
+
+	"github.com/shoalmq/shoal/broker/access"
 )
 
 // Config says how many connections a node accepts, and limits its clients. A field that is
@@ -12,6 +14,8 @@ type Config struct {
 	// Client limits every client. Users has the limits of certain users, by name.
 	Client Limits
 	Users  map[string]*UserLimits
+	// Groups has limits for each member of a group, by the group's name: see OfUser.
+	Groups map[string]*UserLimits
 	// Addresses bans addresses that connect too often, and FailedLogins bans those from which
 	// too many logins fail: their connections are closed when they are accepted. Flapping
 	// bans clients that reconnect too often (0x8A). A client is identified by its Client
@@ -66,4 +70,21 @@ func (c Config) WithDefaults() Config {
 	// Within a minute TCP has sent the data again several times.
 	c.StallTimeout = cmp.Or(c.StallTimeout, time.Minute)
 	return c
+}
+
+// OfUser returns the limits of a user: its own, or else those of the first of its groups that has some. It returns nil
+// if there are none, and for an anonymous client, whose who may be nil.
+func (c *Config) OfUser(who *access.Identity) *UserLimits {
+	if who == nil || who.Username == "" {
+		return nil
+	}
+	return c.ofUser(who.Username, who.Groups)
+}
+
+func (c *Config) ofUser(name string, groups []string) *UserLimits {
+	limits := c.Users[name]
+	for i := 0; limits == nil && i < len(groups); i++ {
+		limits = c.Groups[groups[i]]
+	}
+	return limits
 }

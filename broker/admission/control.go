@@ -39,7 +39,7 @@ func New(c *Config, log *slog.Logger) *Control {
 	a := &Control{
 		Pace: NewPace(float64(c.ConnectRate), time.Now()), log: log,
 		addresses: NewBans(c.Addresses), logins: NewBans(c.FailedLogins), flapping: NewBans(c.Flapping),
-		users: users{limits: c.Users, byName: make(map[string]*user)},
+		users: users{config: c, byName: make(map[string]*user)},
 	}
 	a.config.Store(c)
 	return a
@@ -60,7 +60,7 @@ func (a *Control) SetLimits(c Config) {
 }
 
 // RenewUsers applies the present limits of users to their next connections.
-func (a *Control) RenewUsers() { a.users.setLimits(a.Config().Users) }
+func (a *Control) RenewUsers() { a.users.setLimits(a.Config()) }
 
 // Hits returns how often each Limit was reached, in the order of LimitNames.
 func (a *Control) Hits() []atomic.Uint64 { return a.hits[:] }
@@ -142,7 +142,7 @@ func (a *Control) AdmitClient(l *Listener, client string, who *access.Identity, 
 	if !l.enter(client) {
 		return nil, a.Refuse(LimitListenerConnections, packet.TypeConnect)
 	}
-	b := a.users.enter(user, client, l)
+	b := a.users.enter(who, client, l)
 	if b == nil {
 		l.leave(client)
 		return nil, a.Refuse(LimitUserConnections, packet.TypeConnect)

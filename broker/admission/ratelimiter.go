@@ -38,6 +38,16 @@ func (m *rateLimiter) hasRates(q *Quota) bool {
 	return m != nil && m.packets.rate == q.PublishRate && m.bytes.rate == q.PublishBytesRate
 }
 
+// isFull reports whether a new limiter would do the same as m, which is shared.
+func (m *rateLimiter) isFull(now time.Time) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	elapsed := now.Sub(m.refilled).Seconds()
+	return m.packets.isFullAfter(elapsed) && m.bytes.isFullAfter(elapsed)
+}
+
+func (b *bucket) isFullAfter(seconds float64) bool { return b.tokens+seconds*b.rate >= b.rate }
+
 // take counts one packet of this size and returns how long to wait before the next.
 func (m *rateLimiter) take(now time.Time, bytes int) (wait time.Duration) {
 	if m.shared {

@@ -3,7 +3,9 @@ package admission
 import (
 	"crypto/sha256"
 	"encoding/binary"
+	"maps"
 	"sync"
+	"time"
 
 	"github.com/shoalmq/shoal/broker/access"
 )
@@ -23,14 +25,19 @@ type UserLimits struct {
 // change.
 type users struct {
 	mu     sync.Mutex
-	limits map[string]*UserLimits
+	config *Config
 	byName map[string]*user
+	// sweepAt is the size of byName at which idle users are forgotten.
+	sweepAt int
 }
 
 // user is a user with limits that has connections here. A user with a publish rate stays
 // after these have ended, so that nobody can avoid the rate by connecting again.
 type user struct {
 	name string
+	// groups are those of its latest connection. limits is nil if it has lost them.
+	groups []string
+	limits *UserLimits
 	// clients counts the connections by Client Identifier: a client that takes over its
 	// own session does not count twice.
 	clients map[string]int
@@ -41,17 +48,21 @@ type user struct {
 
 // enter counts a connection of an authenticated client, and returns its Bounds. It returns
 // nil if the user has too many connections.
-func (u *users) enter(name, client string, l *Listener) *Bounds {
+func (u *users) enter(who *access.Identity, client string, l *Listener) *Bounds {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	bounds, limits := l.Bounds(), u.limits[name]
-	if limits == nil || name == "" {
+	bounds, limits := l.Bounds(), u.config.OfUser(who)
+	if limits == nil {
 		return bounds.forConnection()
 	}
-	entry := u.byName[name]
+	entry := u.byName[who.Username]
 	if entry == nil {
-		entry = &user{name: name, clients: make(map[string]int), limiter: limits.newRateLimiter(), bounds: make(map[*Listener]*Bounds)}
-		u.byName[name] = entry
+		u.sweep()
+		entry = &user{name: who.Username, clients: make(map[string]int), bounds: make(map[*Listener]*Bounds)}
+		u.byName[who.Username] = entry
+	}
+	if entry.groups = who.Groups; entry.limits != limits {
+		entry.setLimits(limits)
 	}
 	if n := limits.MaxConnections; n > 0 && len(entry.clients) >= n && entry.clients[client] == 0 {
 		return nil
@@ -68,22 +79,37 @@ func (u *users) enter(name, client string, l *Listener) *Bounds {
 	return b.forConnection()
 }
 
-// setLimits replaces the limits of users for their next connections. A user whose rates stay the same keeps
-// its rate limiter: otherwise its former connections and the next ones would each have the whole rate.
-func (u *users) setLimits(limits map[string]*UserLimits) {
+// sweep forgets the users without connections whose rates have recovered, each time the table has doubled. A group may
+// have any number of members.
+func (u *users) sweep() {
+	if len(u.byName) < u.sweepAt {
+		return
+	}
+	now := time.Now()
+	maps.DeleteFunc(u.byName, func(_ string, entry *user) bool { return len(entry.clients) == 0 && entry.limiter.isFull(now) })
+	u.sweepAt = 2 * len(u.byName)
+}
+
+// setLimits replaces the limits of users for their next connections.
+func (u *users) setLimits(c *Config) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	u.limits = limits
+	u.config = c
 	for name, entry := range u.byName {
-		clear(entry.bounds)
-		if l := limits[name]; l == nil {
-			entry.limiter = nil
-		} else if !entry.limiter.hasRates(&l.Quota) {
-			entry.limiter = l.newRateLimiter()
-		}
-		if len(entry.clients) == 0 && entry.limiter == nil {
+		if entry.setLimits(c.ofUser(name, entry.groups)); len(entry.clients) == 0 && entry.limiter == nil {
 			delete(u.byName, name)
 		}
+	}
+}
+
+// setLimits takes nil for none. If the rates stay the same, so does the rate limiter: otherwise the user's former
+// connections and the next ones would each have the whole rate.
+func (x *user) setLimits(l *UserLimits) {
+	clear(x.bounds)
+	if x.limits = l; l == nil {
+		x.limiter = nil
+	} else if !x.limiter.hasRates(&l.Quota) {
+		x.limiter = l.newRateLimiter()
 	}
 }
 

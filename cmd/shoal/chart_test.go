@@ -200,7 +200,7 @@ func TestChartFleetIsLikeInit(t *testing.T) {
 	_, err = shoal(testContext(t), nil, "init", "--dir="+dir, "a", "b", "c")
 	must(err)
 	onMachine := loadConfig(t, "--config="+filepath.Join(dir, "a", "shoal.yaml"))
-	for _, key := range []string{"mqtt-addr", "mqtts-addr", "allow-anonymous", "password-file", "authentication", "session-owner", "histories"} {
+	for _, key := range []string{"mqtt-addr", "mqtts-addr", "allow-anonymous", "password-file", "authentication", "session-owner", "histories", "limits"} {
 		if got, want := inPod.Values()[key], onMachine.Values()[key]; got != want {
 			t.Errorf("%s is %q, and after init %q", key, got, want)
 		}

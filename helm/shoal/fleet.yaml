@@ -21,7 +21,11 @@ configFile:
   authentication:
     - cluster: {}
   session-owner: user  # nobody can take over the session of another user
+  # A device that sends more in a second has to wait. An entry under limits.users replaces this for one device.
+  limits:
+    groups:
+      devices: {publish-rate: 1000, publish-bytes-rate: 64KiB}
 
 # The devices' messages are kept for charts, queries and replay.
 histories:
-  - {name: devices, topics: ["devices/#"], max-age: 7d, max-bytes: 1GiB}
+  - {name: devices, topics: ["devices/#"], max-age: 7d, max-bytes: unlimited}

@@ -14,6 +14,9 @@ import (
 // maxFounders is the limit of bootstrap-expect.
 const maxFounders = 9
 
+// newestEdition has limits for devices, and a history without max-bytes.
+const newestEdition = 1
+
 // clusterPlan is what init remembers of a cluster. The names and ports of all nodes follow from it.
 type clusterPlan struct {
 	// Hosts has an entry for each node, in the order in which they were added.
@@ -22,6 +25,9 @@ type clusterPlan struct {
 	Founders int `yaml:"founders"`
 	// Aliases are in the certificates of all nodes.
 	Aliases []string `yaml:"aliases,flow,omitempty"`
+	// Edition chooses the settings that all nodes must share, so that a later release adds nodes like the first ones.
+	// It is 0 for a cluster from release 0.4.0.
+	Edition int `yaml:"edition,omitempty"`
 }
 
 // plannedNode has the values of a node's configuration.
@@ -31,6 +37,7 @@ type plannedNode struct {
 	Join          []string
 	Founders      int  // 0 if the node does not create the cluster with others
 	SharesMachine bool // false on loopback, where the cluster has only one machine
+	Edition       int
 }
 
 type nodeAddrs struct{ MQTTS, HTTP, Gossip, RPC string }
@@ -105,7 +112,7 @@ func (p *clusterPlan) include(hosts []string) (positions []int) {
 		positions = append(positions, at)
 	}
 	if p.Founders == 0 {
-		p.Founders = len(p.Hosts)
+		p.Founders, p.Edition = len(p.Hosts), newestEdition
 	}
 	return positions
 }
@@ -124,7 +131,7 @@ func (p *clusterPlan) nodes() ([]plannedNode, error) {
 		turn := count(p.Hosts[:i], isNeighbour)
 		n := plannedNode{
 			Name: strings.Trim(strings.ReplaceAll(host, ":", "-"), "-"), Host: host, Listen: addrsAt(bindHost(host), turn), Dial: addrsAt(host, turn),
-			SharesMachine: !isLoopback(host) && count(p.Hosts, isNeighbour) > 1,
+			SharesMachine: !isLoopback(host) && count(p.Hosts, isNeighbour) > 1, Edition: p.Edition,
 		}
 		if turn > 0 {
 			n.Name += "-" + strconv.Itoa(turn+1)

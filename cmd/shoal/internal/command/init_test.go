@@ -202,3 +202,24 @@ func TestInitEnv(t *testing.T) {
 		t.Errorf("%v\n%s", err, out)
 	}
 }
+
+// TestInitAddsNodesLikeTheFirst: a new cluster limits its devices, and its history only by age. A node for a cluster from
+// release 0.4.0 gets the settings of that release.
+func TestInitAddsNodesLikeTheFirst(t *testing.T) {
+	dir := t.TempDir()
+	expect := func(host, want string) {
+		t.Helper()
+		runInit(t, dir, host)
+		c, err := config.Load(pflag.NewFlagSet("", 0), []string{"SHOAL_CONFIG=" + filepath.Join(dir, host, "shoal.yaml")})
+		must(err)
+		size, _ := c.Histories[0].MaxBytes.MarshalYAML()
+		if got := fmt.Sprint(size, " ", c.Limits.Groups["devices"].PublishBytesRate, " ", c.Limits.Client.PublishBytesRate); got != want {
+			t.Errorf("node %s has %s, want %s", host, got, want)
+		}
+	}
+	expect("a", "unlimited 65536 0")
+	expect("b", "unlimited 65536 0")
+	must(os.WriteFile(filepath.Join(dir, "nodes.yaml"), []byte("{hosts: [a, b], founders: 1}"), 0o600))
+	expect("c", "1GiB 0 0")
+	expect("d", "1GiB 0 0")
+}

@@ -13,6 +13,8 @@ type Limits struct {
 	Client ClientLimits `yaml:"client,omitempty" doc:"limits of every client"`
 	// Users has limits for certain users, by user name.
 	Users map[string]UserLimits `yaml:"users,omitempty" doc:"limits of certain users, by user name"`
+	// Groups has limits for each user in a group, by the group's name.
+	Groups map[string]UserLimits `yaml:"groups,omitempty" doc:"limits of each user in a group, by group name. A user with an entry in users has only that; otherwise its first group with an entry counts"`
 	// Addresses, FailedLogins and Flapping ban clients for a time if something happens too
 	// often.
 	Addresses    AddressBan `yaml:"addresses,omitempty" doc:"ban of addresses that connect too often"`
@@ -126,14 +128,19 @@ func (l *Limits) check(at position) error {
 	if n := l.MaxConnectBytes; n != 0 && (n < minConnectBytes || n > maxPacketBytes) {
 		errs = append(errs, at.key("max-connect-bytes").errorf("want %s to %s", formatSize(minConnectBytes), formatSize(maxPacketBytes)))
 	}
-	for _, name := range slices.Sorted(maps.Keys(l.Users)) {
-		u, at := l.Users[name], at.key("users").key(name)
-		errs = append(errs, u.Client.check(at.key("client")), u.Quota.check(at), checkNotNegative(at, "max-sessions", u.MaxSessions))
-		l.Users[name] = u
-	}
-	return errors.Join(append(errs,
+	return errors.Join(append(errs, checkUserLimits(l.Users, at.key("users")), checkUserLimits(l.Groups, at.key("groups")),
 		l.Addresses.check(at.key("addresses")), l.FailedLogins.check(at.key("failed-logins")),
 		(&AddressBan{Ban: l.Flapping}).check(at.key("flapping")))...)
+}
+
+func checkUserLimits(byName map[string]UserLimits, at position) error {
+	var errs []error
+	for _, name := range slices.Sorted(maps.Keys(byName)) {
+		u, at := byName[name], at.key(name)
+		errs = append(errs, u.Client.check(at.key("client")), u.Quota.check(at), checkNotNegative(at, "max-sessions", u.MaxSessions))
+		byName[name] = u
+	}
+	return errors.Join(errs...)
 }
 
 func (b *AddressBan) check(at position) error {

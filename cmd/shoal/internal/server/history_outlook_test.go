@@ -61,3 +61,22 @@ func TestHealthNamesWhoFillsAHistory(t *testing.T) {
 		expectOutput(t, p, "t/broken, with 99 %", "history", "show", "h")
 	})
 }
+
+// TestLimitsOfAGroupSlowOnlyItsMembers: a device cannot flood a history, and an application is not held up.
+func TestLimitsOfAGroupSlowOnlyItsMembers(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		file := tempFile(t, "{authentication: [{cluster: {}}], limits: {groups: {line: {publish-bytes-rate: 64KiB}}}}")
+		f := startFactoryOn(t, newCluster(t, 1, "--shards=1", "--config="+file))
+		f.run("rule add --group=line allow publish t")
+		f.run("rule add --group=apps allow publish t")
+		for user, want := range map[string]time.Duration{"sensor": 8 * time.Second, "app": 0} {
+			c, began := f.connect(user), time.Now()
+			for range 10 {
+				c.Publish("t", strings.Repeat("\x00", 64<<10), 1)
+			}
+			if took := time.Since(began); took < want || took > want+2*time.Second {
+				t.Errorf("%s takes %v, want %v", user, took, want)
+			}
+		}
+	})
+}

@@ -17,14 +17,19 @@ func admissionConfig(c *config.Config) (b admission.Config) {
 	if b.Client.Queue == nil {
 		b.Client.Queue = queue
 	}
-	b.Users = make(map[string]*admission.UserLimits, len(l.Users))
-	for name, u := range l.Users {
-		b.Users[name] = &admission.UserLimits{Quota: quota(&u.Quota), MaxSessions: u.MaxSessions, Each: clientLimits(&u.Client, nil)}
-	}
+	b.Users, b.Groups = userLimits(l.Users), userLimits(l.Groups)
 	b.Addresses, b.FailedLogins, b.Flapping = addressBanRule(l.Addresses), addressBanRule(l.FailedLogins), banRule(l.Flapping)
 	b.MaxConnectBytes = int(l.MaxConnectBytes)
 	b.PacketTimeout, b.StallTimeout = time.Duration(l.PacketTimeout), time.Duration(l.StallTimeout)
 	return b
+}
+
+func userLimits(byName map[string]config.UserLimits) map[string]*admission.UserLimits {
+	out := make(map[string]*admission.UserLimits, len(byName))
+	for name, u := range byName {
+		out[name] = &admission.UserLimits{Quota: quota(&u.Quota), MaxSessions: u.MaxSessions, Each: clientLimits(&u.Client, nil)}
+	}
+	return out
 }
 
 // clientLimits converts the limits of a client. Each goes to the field of admission.Limits
