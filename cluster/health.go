@@ -29,6 +29,8 @@ type health struct {
 	gossipedCommit atomic.Int64 // the usual duration of a commit, as gossip tells it to the others
 
 	// Written by watchSpace:
+	usable lastingSpace // what queues and histories could use of the disk
+
 	low  atomic.Bool                     // this node is low on disk space
 	full atomic.Pointer[map[uint32]bool] // the shards that cannot store anything more; nil means none
 
@@ -46,6 +48,7 @@ func (n *Node) watchHealth(ctx context.Context) {
 	t.Run(func(ctx context.Context) { task.Every(ctx, hangCheckInterval, func() { n.checkHang(&hang) }) })
 	t.Run(func(ctx context.Context) { task.Every(ctx, hangCheckInterval, func() { n.compareDisks(&rank) }) })
 	t.Run(n.watchSpace)
+	t.Run(func(ctx context.Context) { task.Every(ctx, spaceCheckInterval, func() { n.diskSpace() }) }) // for health.usable
 	t.Run(func(ctx context.Context) { task.Every(ctx, compactInterval, func() { n.compactStates(compactAfter) }) })
 	t.Run(n.watchFreezes)
 	<-ctx.Done()
@@ -90,4 +93,5 @@ type diskStatus struct {
 func (d diskStatus) Busy() time.Duration        { return d.logs.Busy() }
 func (d diskStatus) IsSlow() bool               { return d.health.wasSlow() || d.logs.Busy() > slowTime }
 func (d diskStatus) IsLow() bool                { return d.health.low.Load() }
+func (d diskStatus) HasShrunk() bool            { return d.health.usable.hasFallen() }
 func (d diskStatus) FreeBytes() (uint64, error) { return d.freeBytes() }

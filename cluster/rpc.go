@@ -95,6 +95,10 @@ func (s *peerServer) History(ctx context.Context, r *shoalpb.HistoryRequest) (*s
 	return s.n.Links.Leads.AcceptHistory(ctx, r), nil
 }
 
+func (s *peerServer) Holdings(_ context.Context, r *shoalpb.HoldingsRequest) (*shoalpb.HoldingsReply, error) {
+	return s.n.Links.Leads.AcceptHoldings(r), nil
+}
+
 func (s *peerServer) Clients(_ context.Context, r *shoalpb.ClientsRequest) (*shoalpb.ClientsReply, error) {
 	return s.n.Links.AcceptClients(r), nil
 }

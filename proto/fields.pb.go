@@ -485,6 +485,71 @@ func (m *HistorySource) findUnknown() string {
 	return ""
 }
 
+func (m *Room) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "Room"
+	}
+	for _, x := range m.Queues {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	for _, x := range m.Evictions {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *QueueBytes) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "QueueBytes"
+	}
+	return ""
+}
+
+func (m *HoldingsRequest) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "HoldingsRequest"
+	}
+	return ""
+}
+
+func (m *HoldingsReply) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "HoldingsReply"
+	}
+	for _, x := range m.Holdings {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *Holding) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "Holding"
+	}
+	return ""
+}
+
 func (m *User) findUnknown() string {
 	if m == nil {
 		return ""
@@ -737,6 +802,11 @@ func (m *Proposal) findUnknown() string {
 			return name
 		}
 	}
+	if m.Room != nil {
+		if name := m.Room.findUnknown(); name != "" {
+			return name
+		}
+	}
 	if m.Birth != nil {
 		if name := m.Birth.findUnknown(); name != "" {
 			return name
@@ -862,41 +932,44 @@ func (m *Proposal) PresentFields() (bits uint64) {
 	if m.HistoryPage != nil {
 		bits |= 1 << 19
 	}
-	if m.Birth != nil {
+	if m.Room != nil {
 		bits |= 1 << 20
 	}
-	if m.NodeUp != nil {
+	if m.Birth != nil {
 		bits |= 1 << 21
 	}
-	if m.NodeDown != nil {
+	if m.NodeUp != nil {
 		bits |= 1 << 22
 	}
-	if m.Place != nil {
+	if m.NodeDown != nil {
 		bits |= 1 << 23
 	}
-	if m.SetNode != nil {
+	if m.Place != nil {
 		bits |= 1 << 24
 	}
-	if m.RemoveNode != nil {
+	if m.SetNode != nil {
 		bits |= 1 << 25
 	}
-	if m.SetBan != nil {
+	if m.RemoveNode != nil {
 		bits |= 1 << 26
 	}
-	if m.AddShards != nil {
+	if m.SetBan != nil {
 		bits |= 1 << 27
 	}
-	if m.Transfer != nil {
+	if m.AddShards != nil {
 		bits |= 1 << 28
 	}
-	if m.SetReplicas != nil {
+	if m.Transfer != nil {
 		bits |= 1 << 29
 	}
-	if m.ChangeUsers != nil {
+	if m.SetReplicas != nil {
 		bits |= 1 << 30
 	}
-	if m.Recover != nil {
+	if m.ChangeUsers != nil {
 		bits |= 1 << 31
+	}
+	if m.Recover != nil {
+		bits |= 1 << 32
 	}
 	return bits
 }
@@ -2756,6 +2829,11 @@ func (m *ShardMeta) findUnknown() string {
 	}
 	for _, x := range m.Losses {
 		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	if m.Room != nil {
+		if name := m.Room.findUnknown(); name != "" {
 			return name
 		}
 	}

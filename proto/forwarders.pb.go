@@ -70,6 +70,16 @@ func (m *HistoryOutlook) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalV
 
 func (m *HistorySource) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
+func (m *Room) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *QueueBytes) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *HoldingsRequest) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *HoldingsReply) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *Holding) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
 func (m *User) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *UserSecret) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }

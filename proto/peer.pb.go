@@ -5851,8 +5851,10 @@ type DiskSpace struct {
 	Shards []*ShardSpace `protobuf:"bytes,2,rep,name=shards,proto3" json:"shards,omitempty"`
 	// history_capacity is capacity for histories, which use even a small disk.
 	HistoryCapacity uint64 `protobuf:"varint,3,opt,name=history_capacity,json=historyCapacity,proto3" json:"history_capacity,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// room, of format 15, takes the place of both. It is for heads, tails and histories together.
+	Room          *uint64 `protobuf:"varint,4,opt,name=room,proto3,oneof" json:"room,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DiskSpace) Reset() {
@@ -5906,6 +5908,13 @@ func (x *DiskSpace) GetHistoryCapacity() uint64 {
 	return 0
 }
 
+func (x *DiskSpace) GetRoom() uint64 {
+	if x != nil && x.Room != nil {
+		return *x.Room
+	}
+	return 0
+}
+
 type ShardSpace struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Group uint32                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
@@ -5915,7 +5924,9 @@ type ShardSpace struct {
 	FileBytes   uint64 `protobuf:"varint,3,opt,name=file_bytes,json=fileBytes,proto3" json:"file_bytes,omitempty"`
 	RecordBytes uint64 `protobuf:"varint,4,opt,name=record_bytes,json=recordBytes,proto3" json:"record_bytes,omitempty"`
 	// histories has the same figures for the shard's histories, if it has any.
-	Histories     *HistorySpace `protobuf:"bytes,5,opt,name=histories,proto3" json:"histories,omitempty"`
+	Histories *HistorySpace `protobuf:"bytes,5,opt,name=histories,proto3" json:"histories,omitempty"`
+	// heads, of format 15, is about what the heads of its queues take.
+	Heads         uint64 `protobuf:"varint,6,opt,name=heads,proto3" json:"heads,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5983,6 +5994,13 @@ func (x *ShardSpace) GetHistories() *HistorySpace {
 		return x.Histories
 	}
 	return nil
+}
+
+func (x *ShardSpace) GetHeads() uint64 {
+	if x != nil {
+		return x.Heads
+	}
+	return 0
 }
 
 type HistorySpace struct {
@@ -6562,11 +6580,13 @@ const file_peer_proto_rawDesc = "" +
 	"QueueRange\x12\x1a\n" +
 	"\bmessages\x18\x01 \x01(\x04R\bmessages\x12\x17\n" +
 	"\afrom_ms\x18\x02 \x01(\x03R\x06fromMs\x12\x13\n" +
-	"\x05to_ms\x18\x03 \x01(\x03R\x04toMs\"\x80\x01\n" +
+	"\x05to_ms\x18\x03 \x01(\x03R\x04toMs\"\xa2\x01\n" +
 	"\tDiskSpace\x12\x1a\n" +
 	"\bcapacity\x18\x01 \x01(\x04R\bcapacity\x12,\n" +
 	"\x06shards\x18\x02 \x03(\v2\x14.shoal.v1.ShardSpaceR\x06shards\x12)\n" +
-	"\x10history_capacity\x18\x03 \x01(\x04R\x0fhistoryCapacity\"\xae\x01\n" +
+	"\x10history_capacity\x18\x03 \x01(\x04R\x0fhistoryCapacity\x12\x17\n" +
+	"\x04room\x18\x04 \x01(\x04H\x00R\x04room\x88\x01\x01B\a\n" +
+	"\x05_room\"\xc4\x01\n" +
 	"\n" +
 	"ShardSpace\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x12\n" +
@@ -6574,7 +6594,8 @@ const file_peer_proto_rawDesc = "" +
 	"\n" +
 	"file_bytes\x18\x03 \x01(\x04R\tfileBytes\x12!\n" +
 	"\frecord_bytes\x18\x04 \x01(\x04R\vrecordBytes\x124\n" +
-	"\thistories\x18\x05 \x01(\v2\x16.shoal.v1.HistorySpaceR\thistories\"d\n" +
+	"\thistories\x18\x05 \x01(\v2\x16.shoal.v1.HistorySpaceR\thistories\x12\x14\n" +
+	"\x05heads\x18\x06 \x01(\x04R\x05heads\"d\n" +
 	"\fHistorySpace\x12\x12\n" +
 	"\x04used\x18\x01 \x01(\x04R\x04used\x12\x1d\n" +
 	"\n" +
@@ -6758,6 +6779,7 @@ func file_peer_proto_init() {
 	file_peer_proto_msgTypes[31].OneofWrappers = []any{}
 	file_peer_proto_msgTypes[34].OneofWrappers = []any{}
 	file_peer_proto_msgTypes[42].OneofWrappers = []any{}
+	file_peer_proto_msgTypes[66].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

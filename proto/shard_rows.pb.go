@@ -80,6 +80,8 @@ type ShardMeta struct {
 	DiskDebt   int64  `protobuf:"zigzag64,26,opt,name=disk_debt,json=diskDebt,proto3" json:"disk_debt,omitempty"`
 	// history_budget, of format 14, is bytes of the last HistoryBudget.
 	HistoryBudget uint64 `protobuf:"varint,27,opt,name=history_budget,json=historyBudget,proto3" json:"history_budget,omitempty"`
+	// room, of format 15, has the limits of the last Room.
+	Room          *Room `protobuf:"bytes,28,opt,name=room,proto3" json:"room,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -308,6 +310,13 @@ func (x *ShardMeta) GetHistoryBudget() uint64 {
 		return x.HistoryBudget
 	}
 	return 0
+}
+
+func (x *ShardMeta) GetRoom() *Room {
+	if x != nil {
+		return x.Room
+	}
+	return nil
 }
 
 // LossRow counts the messages that a shard has lost for one reason within ten seconds.
@@ -2408,7 +2417,8 @@ var File_shard_rows_proto protoreflect.FileDescriptor
 
 const file_shard_rows_proto_rawDesc = "" +
 	"\n" +
-	"\x10shard_rows.proto\x12\bshoal.v1\x1a\rhistory.proto\x1a\rmessage.proto\x1a\fstream.proto\"\x8e\a\n" +
+	"\x10shard_rows.proto\x12\bshoal.v1\x1a\rhistory.proto\x1a\rmessage.proto\x1a\n" +
+	"room.proto\x1a\fstream.proto\"\xb2\a\n" +
 	"\tShardMeta\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\rR\x05group\x12\x18\n" +
@@ -2441,7 +2451,8 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\vdisk_budget\x18\x19 \x01(\x04R\n" +
 	"diskBudget\x12\x1b\n" +
 	"\tdisk_debt\x18\x1a \x01(\x12R\bdiskDebt\x12%\n" +
-	"\x0ehistory_budget\x18\x1b \x01(\x04R\rhistoryBudget\"V\n" +
+	"\x0ehistory_budget\x18\x1b \x01(\x04R\rhistoryBudget\x12\"\n" +
+	"\x04room\x18\x1c \x01(\v2\x0e.shoal.v1.RoomR\x04room\"V\n" +
 	"\aLossRow\x12\x17\n" +
 	"\awall_ms\x18\x01 \x01(\x04R\x06wallMs\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x1a\n" +
@@ -2668,18 +2679,19 @@ var file_shard_rows_proto_goTypes = []any{
 	(*ClockReading)(nil),   // 23: shoal.v1.ClockReading
 	(*ShardLimits)(nil),    // 24: shoal.v1.ShardLimits
 	(*ClientStatus)(nil),   // 25: shoal.v1.ClientStatus
-	(*Target)(nil),         // 26: shoal.v1.Target
-	(*Message)(nil),        // 27: shoal.v1.Message
-	(*RouteChange)(nil),    // 28: shoal.v1.RouteChange
-	(*Pick)(nil),           // 29: shoal.v1.Pick
-	(*Login)(nil),          // 30: shoal.v1.Login
-	(*Owner)(nil),          // 31: shoal.v1.Owner
-	(*Will)(nil),           // 32: shoal.v1.Will
-	(*Subscription)(nil),   // 33: shoal.v1.Subscription
-	(*QueueLimits)(nil),    // 34: shoal.v1.QueueLimits
-	(*ConnectorState)(nil), // 35: shoal.v1.ConnectorState
-	(*HistoryState)(nil),   // 36: shoal.v1.HistoryState
-	(*Open)(nil),           // 37: shoal.v1.Open
+	(*Room)(nil),           // 26: shoal.v1.Room
+	(*Target)(nil),         // 27: shoal.v1.Target
+	(*Message)(nil),        // 28: shoal.v1.Message
+	(*RouteChange)(nil),    // 29: shoal.v1.RouteChange
+	(*Pick)(nil),           // 30: shoal.v1.Pick
+	(*Login)(nil),          // 31: shoal.v1.Login
+	(*Owner)(nil),          // 32: shoal.v1.Owner
+	(*Will)(nil),           // 33: shoal.v1.Will
+	(*Subscription)(nil),   // 34: shoal.v1.Subscription
+	(*QueueLimits)(nil),    // 35: shoal.v1.QueueLimits
+	(*ConnectorState)(nil), // 36: shoal.v1.ConnectorState
+	(*HistoryState)(nil),   // 37: shoal.v1.HistoryState
+	(*Open)(nil),           // 38: shoal.v1.Open
 }
 var file_shard_rows_proto_depIdxs = []int32{
 	2,  // 0: shoal.v1.ShardMeta.outboxes:type_name -> shoal.v1.OutboxMeta
@@ -2688,38 +2700,39 @@ var file_shard_rows_proto_depIdxs = []int32{
 	24, // 3: shoal.v1.ShardMeta.limits:type_name -> shoal.v1.ShardLimits
 	25, // 4: shoal.v1.ShardMeta.statuses:type_name -> shoal.v1.ClientStatus
 	1,  // 5: shoal.v1.ShardMeta.losses:type_name -> shoal.v1.LossRow
-	26, // 6: shoal.v1.OutboxMeta.target:type_name -> shoal.v1.Target
-	27, // 7: shoal.v1.BodyRow.message:type_name -> shoal.v1.Message
-	28, // 8: shoal.v1.OutboxRow.route:type_name -> shoal.v1.RouteChange
-	29, // 9: shoal.v1.OutboxRow.picks:type_name -> shoal.v1.Pick
-	29, // 10: shoal.v1.DueRow.pick:type_name -> shoal.v1.Pick
-	30, // 11: shoal.v1.DueRow.login:type_name -> shoal.v1.Login
-	31, // 12: shoal.v1.SessionRow.former:type_name -> shoal.v1.Owner
-	32, // 13: shoal.v1.SessionRow.will:type_name -> shoal.v1.Will
-	33, // 14: shoal.v1.SessionRow.subscriptions:type_name -> shoal.v1.Subscription
-	15, // 15: shoal.v1.SessionRow.received:type_name -> shoal.v1.ReceivedRow
-	34, // 16: shoal.v1.SessionRow.limits:type_name -> shoal.v1.QueueLimits
-	13, // 17: shoal.v1.SessionRow.replays:type_name -> shoal.v1.ReplayRow
-	10, // 18: shoal.v1.SessionRow.bid:type_name -> shoal.v1.BidRow
-	11, // 19: shoal.v1.SessionRow.wills:type_name -> shoal.v1.WillRow
-	35, // 20: shoal.v1.SessionRow.connector:type_name -> shoal.v1.ConnectorState
-	17, // 21: shoal.v1.SessionRow.tail:type_name -> shoal.v1.TailRow
-	36, // 22: shoal.v1.SessionRow.history:type_name -> shoal.v1.HistoryState
-	37, // 23: shoal.v1.BidRow.open:type_name -> shoal.v1.Open
-	16, // 24: shoal.v1.WillRow.pending:type_name -> shoal.v1.PendingRow
-	33, // 25: shoal.v1.ReplayRow.subscription:type_name -> shoal.v1.Subscription
-	14, // 26: shoal.v1.ReplayRow.seen:type_name -> shoal.v1.LiveRow
-	16, // 27: shoal.v1.ReceivedRow.pending:type_name -> shoal.v1.PendingRow
-	16, // 28: shoal.v1.ReceivedRow.retained:type_name -> shoal.v1.PendingRow
-	26, // 29: shoal.v1.PendingRow.target:type_name -> shoal.v1.Target
-	18, // 30: shoal.v1.TailRow.marks:type_name -> shoal.v1.TailMarks
-	19, // 31: shoal.v1.TailMarks.shares:type_name -> shoal.v1.ShareMark
-	20, // 32: shoal.v1.TailMarks.removed:type_name -> shoal.v1.RemovedRecords
-	33, // [33:33] is the sub-list for method output_type
-	33, // [33:33] is the sub-list for method input_type
-	33, // [33:33] is the sub-list for extension type_name
-	33, // [33:33] is the sub-list for extension extendee
-	0,  // [0:33] is the sub-list for field type_name
+	26, // 6: shoal.v1.ShardMeta.room:type_name -> shoal.v1.Room
+	27, // 7: shoal.v1.OutboxMeta.target:type_name -> shoal.v1.Target
+	28, // 8: shoal.v1.BodyRow.message:type_name -> shoal.v1.Message
+	29, // 9: shoal.v1.OutboxRow.route:type_name -> shoal.v1.RouteChange
+	30, // 10: shoal.v1.OutboxRow.picks:type_name -> shoal.v1.Pick
+	30, // 11: shoal.v1.DueRow.pick:type_name -> shoal.v1.Pick
+	31, // 12: shoal.v1.DueRow.login:type_name -> shoal.v1.Login
+	32, // 13: shoal.v1.SessionRow.former:type_name -> shoal.v1.Owner
+	33, // 14: shoal.v1.SessionRow.will:type_name -> shoal.v1.Will
+	34, // 15: shoal.v1.SessionRow.subscriptions:type_name -> shoal.v1.Subscription
+	15, // 16: shoal.v1.SessionRow.received:type_name -> shoal.v1.ReceivedRow
+	35, // 17: shoal.v1.SessionRow.limits:type_name -> shoal.v1.QueueLimits
+	13, // 18: shoal.v1.SessionRow.replays:type_name -> shoal.v1.ReplayRow
+	10, // 19: shoal.v1.SessionRow.bid:type_name -> shoal.v1.BidRow
+	11, // 20: shoal.v1.SessionRow.wills:type_name -> shoal.v1.WillRow
+	36, // 21: shoal.v1.SessionRow.connector:type_name -> shoal.v1.ConnectorState
+	17, // 22: shoal.v1.SessionRow.tail:type_name -> shoal.v1.TailRow
+	37, // 23: shoal.v1.SessionRow.history:type_name -> shoal.v1.HistoryState
+	38, // 24: shoal.v1.BidRow.open:type_name -> shoal.v1.Open
+	16, // 25: shoal.v1.WillRow.pending:type_name -> shoal.v1.PendingRow
+	34, // 26: shoal.v1.ReplayRow.subscription:type_name -> shoal.v1.Subscription
+	14, // 27: shoal.v1.ReplayRow.seen:type_name -> shoal.v1.LiveRow
+	16, // 28: shoal.v1.ReceivedRow.pending:type_name -> shoal.v1.PendingRow
+	16, // 29: shoal.v1.ReceivedRow.retained:type_name -> shoal.v1.PendingRow
+	27, // 30: shoal.v1.PendingRow.target:type_name -> shoal.v1.Target
+	18, // 31: shoal.v1.TailRow.marks:type_name -> shoal.v1.TailMarks
+	19, // 32: shoal.v1.TailMarks.shares:type_name -> shoal.v1.ShareMark
+	20, // 33: shoal.v1.TailMarks.removed:type_name -> shoal.v1.RemovedRecords
+	34, // [34:34] is the sub-list for method output_type
+	34, // [34:34] is the sub-list for method input_type
+	34, // [34:34] is the sub-list for extension type_name
+	34, // [34:34] is the sub-list for extension extendee
+	0,  // [0:34] is the sub-list for field type_name
 }
 
 func init() { file_shard_rows_proto_init() }
@@ -2729,6 +2742,7 @@ func file_shard_rows_proto_init() {
 	}
 	file_history_proto_init()
 	file_message_proto_init()
+	file_room_proto_init()
 	file_stream_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -441,6 +441,8 @@ type Proposal struct {
 	Skip          *Skip          `protobuf:"bytes,27,opt,name=skip,proto3" json:"skip,omitempty"`
 	HistoryBudget *HistoryBudget `protobuf:"bytes,28,opt,name=history_budget,json=historyBudget,proto3" json:"history_budget,omitempty"`
 	HistoryPage   *HistoryPage   `protobuf:"bytes,29,opt,name=history_page,json=historyPage,proto3" json:"history_page,omitempty"`
+	// From format 15 on.
+	Room *Room `protobuf:"bytes,31,opt,name=room,proto3" json:"room,omitempty"`
 	// Of the directory:
 	Birth      *Birth      `protobuf:"bytes,8,opt,name=birth,proto3" json:"birth,omitempty"`
 	NodeUp     *NodeUp     `protobuf:"bytes,9,opt,name=node_up,json=nodeUp,proto3" json:"node_up,omitempty"`
@@ -628,6 +630,13 @@ func (x *Proposal) GetHistoryBudget() *HistoryBudget {
 func (x *Proposal) GetHistoryPage() *HistoryPage {
 	if x != nil {
 		return x.HistoryPage
+	}
+	return nil
+}
+
+func (x *Proposal) GetRoom() *Room {
+	if x != nil {
+		return x.Room
 	}
 	return nil
 }
@@ -6045,12 +6054,13 @@ var File_stream_proto protoreflect.FileDescriptor
 
 const file_stream_proto_rawDesc = "" +
 	"\n" +
-	"\fstream.proto\x12\bshoal.v1\x1a\x0fdirectory.proto\x1a\rhistory.proto\x1a\rmessage.proto\x1a\vusers.proto\"\x85\x01\n" +
+	"\fstream.proto\x12\bshoal.v1\x1a\x0fdirectory.proto\x1a\rhistory.proto\x1a\rmessage.proto\x1a\n" +
+	"room.proto\x1a\vusers.proto\"\x85\x01\n" +
 	"\x05Entry\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x19\n" +
 	"\bclock_ms\x18\x02 \x01(\x04R\aclockMs\x120\n" +
 	"\tproposals\x18\x03 \x03(\v2\x12.shoal.v1.ProposalR\tproposals\x12\x17\n" +
-	"\awall_us\x18\x04 \x01(\x06R\x06wallUs\"\xc7\v\n" +
+	"\awall_us\x18\x04 \x01(\x06R\x06wallUs\"\xeb\v\n" +
 	"\bProposal\x12%\n" +
 	"\x05batch\x18\x01 \x01(\v2\x0f.shoal.v1.BatchR\x05batch\x12%\n" +
 	"\x05fence\x18\x02 \x01(\v2\x0f.shoal.v1.FenceR\x05fence\x12A\n" +
@@ -6072,7 +6082,8 @@ const file_stream_proto_rawDesc = "" +
 	"\x03cut\x18\x1a \x01(\v2\r.shoal.v1.CutR\x03cut\x12\"\n" +
 	"\x04skip\x18\x1b \x01(\v2\x0e.shoal.v1.SkipR\x04skip\x12>\n" +
 	"\x0ehistory_budget\x18\x1c \x01(\v2\x17.shoal.v1.HistoryBudgetR\rhistoryBudget\x128\n" +
-	"\fhistory_page\x18\x1d \x01(\v2\x15.shoal.v1.HistoryPageR\vhistoryPage\x12%\n" +
+	"\fhistory_page\x18\x1d \x01(\v2\x15.shoal.v1.HistoryPageR\vhistoryPage\x12\"\n" +
+	"\x04room\x18\x1f \x01(\v2\x0e.shoal.v1.RoomR\x04room\x12%\n" +
 	"\x05birth\x18\b \x01(\v2\x0f.shoal.v1.BirthR\x05birth\x12)\n" +
 	"\anode_up\x18\t \x01(\v2\x10.shoal.v1.NodeUpR\x06nodeUp\x12/\n" +
 	"\tnode_down\x18\n" +
@@ -6664,25 +6675,26 @@ var file_stream_proto_goTypes = []any{
 	(*Skip)(nil),                 // 70: shoal.v1.Skip
 	(*HistoryBudget)(nil),        // 71: shoal.v1.HistoryBudget
 	(*HistoryPage)(nil),          // 72: shoal.v1.HistoryPage
-	(*Birth)(nil),                // 73: shoal.v1.Birth
-	(*NodeUp)(nil),               // 74: shoal.v1.NodeUp
-	(*NodeDown)(nil),             // 75: shoal.v1.NodeDown
-	(*Place)(nil),                // 76: shoal.v1.Place
-	(*SetNode)(nil),              // 77: shoal.v1.SetNode
-	(*RemoveNode)(nil),           // 78: shoal.v1.RemoveNode
-	(*SetBan)(nil),               // 79: shoal.v1.SetBan
-	(*AddShards)(nil),            // 80: shoal.v1.AddShards
-	(*Transfer)(nil),             // 81: shoal.v1.Transfer
-	(*SetReplicas)(nil),          // 82: shoal.v1.SetReplicas
-	(*ChangeUsers)(nil),          // 83: shoal.v1.ChangeUsers
-	(*Recover)(nil),              // 84: shoal.v1.Recover
-	(*HistoryCommand)(nil),       // 85: shoal.v1.HistoryCommand
-	(*Message)(nil),              // 86: shoal.v1.Message
-	(*Will)(nil),                 // 87: shoal.v1.Will
-	(*Subscription)(nil),         // 88: shoal.v1.Subscription
-	(*HistoryCursor)(nil),        // 89: shoal.v1.HistoryCursor
-	(*LoadHistory)(nil),          // 90: shoal.v1.LoadHistory
-	(*Login)(nil),                // 91: shoal.v1.Login
+	(*Room)(nil),                 // 73: shoal.v1.Room
+	(*Birth)(nil),                // 74: shoal.v1.Birth
+	(*NodeUp)(nil),               // 75: shoal.v1.NodeUp
+	(*NodeDown)(nil),             // 76: shoal.v1.NodeDown
+	(*Place)(nil),                // 77: shoal.v1.Place
+	(*SetNode)(nil),              // 78: shoal.v1.SetNode
+	(*RemoveNode)(nil),           // 79: shoal.v1.RemoveNode
+	(*SetBan)(nil),               // 80: shoal.v1.SetBan
+	(*AddShards)(nil),            // 81: shoal.v1.AddShards
+	(*Transfer)(nil),             // 82: shoal.v1.Transfer
+	(*SetReplicas)(nil),          // 83: shoal.v1.SetReplicas
+	(*ChangeUsers)(nil),          // 84: shoal.v1.ChangeUsers
+	(*Recover)(nil),              // 85: shoal.v1.Recover
+	(*HistoryCommand)(nil),       // 86: shoal.v1.HistoryCommand
+	(*Message)(nil),              // 87: shoal.v1.Message
+	(*Will)(nil),                 // 88: shoal.v1.Will
+	(*Subscription)(nil),         // 89: shoal.v1.Subscription
+	(*HistoryCursor)(nil),        // 90: shoal.v1.HistoryCursor
+	(*LoadHistory)(nil),          // 91: shoal.v1.LoadHistory
+	(*Login)(nil),                // 92: shoal.v1.Login
 }
 var file_stream_proto_depIdxs = []int32{
 	5,   // 0: shoal.v1.Entry.proposals:type_name -> shoal.v1.Proposal
@@ -6706,111 +6718,112 @@ var file_stream_proto_depIdxs = []int32{
 	70,  // 18: shoal.v1.Proposal.skip:type_name -> shoal.v1.Skip
 	71,  // 19: shoal.v1.Proposal.history_budget:type_name -> shoal.v1.HistoryBudget
 	72,  // 20: shoal.v1.Proposal.history_page:type_name -> shoal.v1.HistoryPage
-	73,  // 21: shoal.v1.Proposal.birth:type_name -> shoal.v1.Birth
-	74,  // 22: shoal.v1.Proposal.node_up:type_name -> shoal.v1.NodeUp
-	75,  // 23: shoal.v1.Proposal.node_down:type_name -> shoal.v1.NodeDown
-	76,  // 24: shoal.v1.Proposal.place:type_name -> shoal.v1.Place
-	77,  // 25: shoal.v1.Proposal.set_node:type_name -> shoal.v1.SetNode
-	78,  // 26: shoal.v1.Proposal.remove_node:type_name -> shoal.v1.RemoveNode
-	79,  // 27: shoal.v1.Proposal.set_ban:type_name -> shoal.v1.SetBan
-	80,  // 28: shoal.v1.Proposal.add_shards:type_name -> shoal.v1.AddShards
-	81,  // 29: shoal.v1.Proposal.transfer:type_name -> shoal.v1.Transfer
-	82,  // 30: shoal.v1.Proposal.set_replicas:type_name -> shoal.v1.SetReplicas
-	83,  // 31: shoal.v1.Proposal.change_users:type_name -> shoal.v1.ChangeUsers
-	84,  // 32: shoal.v1.Proposal.recover:type_name -> shoal.v1.Recover
-	7,   // 33: shoal.v1.Batch.commands:type_name -> shoal.v1.Command
-	8,   // 34: shoal.v1.Command.append:type_name -> shoal.v1.Append
-	11,  // 35: shoal.v1.Command.open:type_name -> shoal.v1.Open
-	15,  // 36: shoal.v1.Command.close:type_name -> shoal.v1.Close
-	16,  // 37: shoal.v1.Command.drained:type_name -> shoal.v1.Drained
-	17,  // 38: shoal.v1.Command.subscribe:type_name -> shoal.v1.Subscribe
-	18,  // 39: shoal.v1.Command.unsubscribe:type_name -> shoal.v1.Unsubscribe
-	19,  // 40: shoal.v1.Command.received:type_name -> shoal.v1.Received
-	22,  // 41: shoal.v1.Command.released:type_name -> shoal.v1.Released
-	23,  // 42: shoal.v1.Command.release:type_name -> shoal.v1.Release
-	24,  // 43: shoal.v1.Command.ack:type_name -> shoal.v1.Ack
-	30,  // 44: shoal.v1.Command.route:type_name -> shoal.v1.RouteChange
-	10,  // 45: shoal.v1.Command.retain:type_name -> shoal.v1.Retain
-	13,  // 46: shoal.v1.Command.confirm:type_name -> shoal.v1.Confirm
-	27,  // 47: shoal.v1.Command.connector:type_name -> shoal.v1.ConnectorCommand
-	85,  // 48: shoal.v1.Command.history:type_name -> shoal.v1.HistoryCommand
-	12,  // 49: shoal.v1.Command.end_offline:type_name -> shoal.v1.EndOffline
-	86,  // 50: shoal.v1.Append.message:type_name -> shoal.v1.Message
-	9,   // 51: shoal.v1.Append.picks:type_name -> shoal.v1.Pick
-	21,  // 52: shoal.v1.Pick.without:type_name -> shoal.v1.Target
-	86,  // 53: shoal.v1.Retain.message:type_name -> shoal.v1.Message
-	87,  // 54: shoal.v1.Open.will:type_name -> shoal.v1.Will
-	14,  // 55: shoal.v1.Open.limits:type_name -> shoal.v1.QueueLimits
-	0,   // 56: shoal.v1.QueueLimits.policy:type_name -> shoal.v1.QueuePolicy
-	88,  // 57: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
-	86,  // 58: shoal.v1.Received.message:type_name -> shoal.v1.Message
-	21,  // 59: shoal.v1.Received.targets:type_name -> shoal.v1.Target
-	20,  // 60: shoal.v1.Received.picks:type_name -> shoal.v1.TargetPick
-	21,  // 61: shoal.v1.TargetPick.target:type_name -> shoal.v1.Target
-	9,   // 62: shoal.v1.TargetPick.pick:type_name -> shoal.v1.Pick
-	26,  // 63: shoal.v1.ConnectorState.notes:type_name -> shoal.v1.ConnectorNote
-	3,   // 64: shoal.v1.ConnectorCommand.action:type_name -> shoal.v1.ConnectorCommand.Action
-	14,  // 65: shoal.v1.ConnectorCommand.limits:type_name -> shoal.v1.QueueLimits
-	28,  // 66: shoal.v1.ConnectorCommand.entries:type_name -> shoal.v1.ConnectorEntry
-	26,  // 67: shoal.v1.ConnectorCommand.notes:type_name -> shoal.v1.ConnectorNote
-	89,  // 68: shoal.v1.ConnectorCommand.history:type_name -> shoal.v1.HistoryCursor
-	86,  // 69: shoal.v1.ConnectorEntry.message:type_name -> shoal.v1.Message
-	86,  // 70: shoal.v1.RejectedMessage.message:type_name -> shoal.v1.Message
-	32,  // 71: shoal.v1.Tick.readings:type_name -> shoal.v1.ClockReading
-	86,  // 72: shoal.v1.Page.messages:type_name -> shoal.v1.Message
-	86,  // 73: shoal.v1.Live.message:type_name -> shoal.v1.Message
-	39,  // 74: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
-	21,  // 75: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
-	20,  // 76: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
-	41,  // 77: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
-	42,  // 78: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
-	43,  // 79: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
-	46,  // 80: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
-	47,  // 81: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
-	48,  // 82: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
-	65,  // 83: shoal.v1.Load.tails:type_name -> shoal.v1.LoadTail
-	90,  // 84: shoal.v1.Load.histories:type_name -> shoal.v1.LoadHistory
-	86,  // 85: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
-	87,  // 86: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
-	88,  // 87: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
-	14,  // 88: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
-	44,  // 89: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
-	25,  // 90: shoal.v1.LoadSession.connector:type_name -> shoal.v1.ConnectorState
-	45,  // 91: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
-	86,  // 92: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
-	87,  // 93: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
-	86,  // 94: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
-	9,   // 95: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
-	45,  // 96: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
-	41,  // 97: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
-	42,  // 98: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
-	51,  // 99: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
-	50,  // 100: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
-	37,  // 101: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
-	91,  // 102: shoal.v1.ArrivalWill.login:type_name -> shoal.v1.Login
-	21,  // 103: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
-	20,  // 104: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
-	86,  // 105: shoal.v1.Dispatch.message:type_name -> shoal.v1.Message
-	57,  // 106: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
-	56,  // 107: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
-	21,  // 108: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
-	21,  // 109: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
-	60,  // 110: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
-	1,   // 111: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
-	60,  // 112: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
-	21,  // 113: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
-	2,   // 114: shoal.v1.Answer.code:type_name -> shoal.v1.Code
-	61,  // 115: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
-	63,  // 116: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
-	64,  // 117: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
-	62,  // 118: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
-	66,  // 119: shoal.v1.LoadTail.records:type_name -> shoal.v1.LoadRecord
-	86,  // 120: shoal.v1.LoadRecord.message:type_name -> shoal.v1.Message
-	121, // [121:121] is the sub-list for method output_type
-	121, // [121:121] is the sub-list for method input_type
-	121, // [121:121] is the sub-list for extension type_name
-	121, // [121:121] is the sub-list for extension extendee
-	0,   // [0:121] is the sub-list for field type_name
+	73,  // 21: shoal.v1.Proposal.room:type_name -> shoal.v1.Room
+	74,  // 22: shoal.v1.Proposal.birth:type_name -> shoal.v1.Birth
+	75,  // 23: shoal.v1.Proposal.node_up:type_name -> shoal.v1.NodeUp
+	76,  // 24: shoal.v1.Proposal.node_down:type_name -> shoal.v1.NodeDown
+	77,  // 25: shoal.v1.Proposal.place:type_name -> shoal.v1.Place
+	78,  // 26: shoal.v1.Proposal.set_node:type_name -> shoal.v1.SetNode
+	79,  // 27: shoal.v1.Proposal.remove_node:type_name -> shoal.v1.RemoveNode
+	80,  // 28: shoal.v1.Proposal.set_ban:type_name -> shoal.v1.SetBan
+	81,  // 29: shoal.v1.Proposal.add_shards:type_name -> shoal.v1.AddShards
+	82,  // 30: shoal.v1.Proposal.transfer:type_name -> shoal.v1.Transfer
+	83,  // 31: shoal.v1.Proposal.set_replicas:type_name -> shoal.v1.SetReplicas
+	84,  // 32: shoal.v1.Proposal.change_users:type_name -> shoal.v1.ChangeUsers
+	85,  // 33: shoal.v1.Proposal.recover:type_name -> shoal.v1.Recover
+	7,   // 34: shoal.v1.Batch.commands:type_name -> shoal.v1.Command
+	8,   // 35: shoal.v1.Command.append:type_name -> shoal.v1.Append
+	11,  // 36: shoal.v1.Command.open:type_name -> shoal.v1.Open
+	15,  // 37: shoal.v1.Command.close:type_name -> shoal.v1.Close
+	16,  // 38: shoal.v1.Command.drained:type_name -> shoal.v1.Drained
+	17,  // 39: shoal.v1.Command.subscribe:type_name -> shoal.v1.Subscribe
+	18,  // 40: shoal.v1.Command.unsubscribe:type_name -> shoal.v1.Unsubscribe
+	19,  // 41: shoal.v1.Command.received:type_name -> shoal.v1.Received
+	22,  // 42: shoal.v1.Command.released:type_name -> shoal.v1.Released
+	23,  // 43: shoal.v1.Command.release:type_name -> shoal.v1.Release
+	24,  // 44: shoal.v1.Command.ack:type_name -> shoal.v1.Ack
+	30,  // 45: shoal.v1.Command.route:type_name -> shoal.v1.RouteChange
+	10,  // 46: shoal.v1.Command.retain:type_name -> shoal.v1.Retain
+	13,  // 47: shoal.v1.Command.confirm:type_name -> shoal.v1.Confirm
+	27,  // 48: shoal.v1.Command.connector:type_name -> shoal.v1.ConnectorCommand
+	86,  // 49: shoal.v1.Command.history:type_name -> shoal.v1.HistoryCommand
+	12,  // 50: shoal.v1.Command.end_offline:type_name -> shoal.v1.EndOffline
+	87,  // 51: shoal.v1.Append.message:type_name -> shoal.v1.Message
+	9,   // 52: shoal.v1.Append.picks:type_name -> shoal.v1.Pick
+	21,  // 53: shoal.v1.Pick.without:type_name -> shoal.v1.Target
+	87,  // 54: shoal.v1.Retain.message:type_name -> shoal.v1.Message
+	88,  // 55: shoal.v1.Open.will:type_name -> shoal.v1.Will
+	14,  // 56: shoal.v1.Open.limits:type_name -> shoal.v1.QueueLimits
+	0,   // 57: shoal.v1.QueueLimits.policy:type_name -> shoal.v1.QueuePolicy
+	89,  // 58: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
+	87,  // 59: shoal.v1.Received.message:type_name -> shoal.v1.Message
+	21,  // 60: shoal.v1.Received.targets:type_name -> shoal.v1.Target
+	20,  // 61: shoal.v1.Received.picks:type_name -> shoal.v1.TargetPick
+	21,  // 62: shoal.v1.TargetPick.target:type_name -> shoal.v1.Target
+	9,   // 63: shoal.v1.TargetPick.pick:type_name -> shoal.v1.Pick
+	26,  // 64: shoal.v1.ConnectorState.notes:type_name -> shoal.v1.ConnectorNote
+	3,   // 65: shoal.v1.ConnectorCommand.action:type_name -> shoal.v1.ConnectorCommand.Action
+	14,  // 66: shoal.v1.ConnectorCommand.limits:type_name -> shoal.v1.QueueLimits
+	28,  // 67: shoal.v1.ConnectorCommand.entries:type_name -> shoal.v1.ConnectorEntry
+	26,  // 68: shoal.v1.ConnectorCommand.notes:type_name -> shoal.v1.ConnectorNote
+	90,  // 69: shoal.v1.ConnectorCommand.history:type_name -> shoal.v1.HistoryCursor
+	87,  // 70: shoal.v1.ConnectorEntry.message:type_name -> shoal.v1.Message
+	87,  // 71: shoal.v1.RejectedMessage.message:type_name -> shoal.v1.Message
+	32,  // 72: shoal.v1.Tick.readings:type_name -> shoal.v1.ClockReading
+	87,  // 73: shoal.v1.Page.messages:type_name -> shoal.v1.Message
+	87,  // 74: shoal.v1.Live.message:type_name -> shoal.v1.Message
+	39,  // 75: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
+	21,  // 76: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
+	20,  // 77: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
+	41,  // 78: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
+	42,  // 79: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
+	43,  // 80: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
+	46,  // 81: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
+	47,  // 82: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
+	48,  // 83: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
+	65,  // 84: shoal.v1.Load.tails:type_name -> shoal.v1.LoadTail
+	91,  // 85: shoal.v1.Load.histories:type_name -> shoal.v1.LoadHistory
+	87,  // 86: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
+	88,  // 87: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
+	89,  // 88: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
+	14,  // 89: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
+	44,  // 90: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
+	25,  // 91: shoal.v1.LoadSession.connector:type_name -> shoal.v1.ConnectorState
+	45,  // 92: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
+	87,  // 93: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
+	88,  // 94: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
+	87,  // 95: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
+	9,   // 96: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
+	45,  // 97: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
+	41,  // 98: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
+	42,  // 99: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
+	51,  // 100: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
+	50,  // 101: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
+	37,  // 102: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
+	92,  // 103: shoal.v1.ArrivalWill.login:type_name -> shoal.v1.Login
+	21,  // 104: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
+	20,  // 105: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
+	87,  // 106: shoal.v1.Dispatch.message:type_name -> shoal.v1.Message
+	57,  // 107: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
+	56,  // 108: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
+	21,  // 109: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
+	21,  // 110: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
+	60,  // 111: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
+	1,   // 112: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
+	60,  // 113: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
+	21,  // 114: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
+	2,   // 115: shoal.v1.Answer.code:type_name -> shoal.v1.Code
+	61,  // 116: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
+	63,  // 117: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
+	64,  // 118: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
+	62,  // 119: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
+	66,  // 120: shoal.v1.LoadTail.records:type_name -> shoal.v1.LoadRecord
+	87,  // 121: shoal.v1.LoadRecord.message:type_name -> shoal.v1.Message
+	122, // [122:122] is the sub-list for method output_type
+	122, // [122:122] is the sub-list for method input_type
+	122, // [122:122] is the sub-list for extension type_name
+	122, // [122:122] is the sub-list for extension extendee
+	0,   // [0:122] is the sub-list for field type_name
 }
 
 func init() { file_stream_proto_init() }
@@ -6821,6 +6834,7 @@ func file_stream_proto_init() {
 	file_directory_proto_init()
 	file_history_proto_init()
 	file_message_proto_init()
+	file_room_proto_init()
 	file_users_proto_init()
 	file_stream_proto_msgTypes[11].OneofWrappers = []any{}
 	type x struct{}

@@ -7,31 +7,12 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/shard"
 	"github.com/shoalmq/shoal/cluster/shard/quota"
-	"github.com/shoalmq/shoal/cluster/stream"
-	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// runDiskBudget tells the shard how many bytes of records its tails may have. Apply knows neither the disks of the
-// replicas nor how well records compress.
-func (l *Lead) runDiskBudget(ctx context.Context) {
-	var plan diskPlan
-	for l.shard.config.DiskSpace != nil && ctx.Err() == nil {
-		var changed <-chan struct{}
-		if next := l.shard.view.Changed.Next(); l.shard.view.Format() < stream.FormatLosses || !l.updateDiskBudget(ctx, &plan) {
-			changed = next // the first budget must not wait
-		}
-		l.updateHistoryBudget(ctx)
-		select {
-		case <-changed:
-		case <-l.diskBudgetLow:
-		case <-task.NextBeat(budgetIdleInterval):
-		case <-ctx.Done():
-		}
-	}
-}
+// This file and history_budget.go serve a cluster of format 14, whose shards do not know a shoalpb.Room.
 
-// updateDiskBudget proposes a budget if one is due. It returns false if no replica's disk is known.
+// updateDiskBudget tells the shard how many bytes of records its tails may have, if that is due. It returns false if no replica's disk is known.
 func (l *Lead) updateDiskBudget(ctx context.Context, plan *diskPlan) bool {
 	maxAge := diskMaxAge
 	if Space(l.shard.replica).Used == 0 {
@@ -48,7 +29,7 @@ func (l *Lead) updateDiskBudget(ctx context.Context, plan *diskPlan) bool {
 			plan.before = diskShare{} // a restore may exceed the budget
 		}
 	})
-	l.diskShare.Store(&share)
+	l.diskRoom.Store(share.room())
 	if want := plan.next(share, Space(l.shard.replica), usage.Budget); want != nil {
 		_ = l.shard.commit(ctx, &shoalpb.Proposal{DiskBudget: want}) // the next round decides again
 	}
@@ -120,6 +101,10 @@ func (d diskShare) taken() (sum uint64) {
 // into which a new tail grows while a large one gives way.
 func (d diskShare) allowed() uint64 {
 	return min(fairShare(d.capacity-d.capacity/16, slices.Collect(maps.Values(d.others))), quota.Free(d.capacity, d.taken()))
+}
+
+func (d diskShare) room() *diskRoom {
+	return &diskRoom{node: d.node, allowed: d.allowed(), taken: d.taken()}
 }
 
 // diskPlan decides the disk budgets of one shard, one after the other.

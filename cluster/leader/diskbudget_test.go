@@ -85,7 +85,7 @@ func TestDiskTrend(t *testing.T) {
 		var left time.Duration
 		capacity := (3_600_000 + tc.own(1800) + tc.other(1800)) / 15 * 16
 		for s := uint64(60); s <= 1800; s += 5 {
-			left = trend.next(&diskLevel{diskShare{"a", capacity, map[uint32]uint64{2: tc.other(s)}}, inFiles(1, tc.own(s)), shard.NoLimit}, 5)
+			left = trend.next(&diskLevel{diskShare{"a", capacity, map[uint32]uint64{2: tc.other(s)}}.room(), inFiles(1, tc.own(s)), shard.NoLimit}, 5)
 		}
 		if left.Hours() < 0.9*tc.hours || left.Hours() > 1.1*tc.hours {
 			t.Errorf("%s: %v, want %v hours", name, left, tc.hours)

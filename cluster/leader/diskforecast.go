@@ -4,24 +4,46 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/shoalmq/shoal/cluster/shard"
 	"github.com/shoalmq/shoal/cluster/shard/quota"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
+// diskRoom is the disk that has the least room for a shard, in bytes on disk. It is immutable.
+type diskRoom struct {
+	node string
+	// allowed is what the shard's tails may take, and taken what all else takes.
+	allowed, taken uint64
+	// left has by how much the largest queues may grow. It is nil in format 14, where all tails of a shard are full together.
+	left map[string]uint64
+}
+
 // diskLevel is one measurement of a shard's tails, and of the disk that has the least room for them.
 type diskLevel struct {
-	share       diskShare
+	share       *diskRoom
 	own         *shoalpb.ShardSpace
 	maxByMemory uint64 // see shard.DiskUsage
 }
 
 // room returns how many more bytes of files the shard may have.
-func (d *diskLevel) room() uint64 { return quota.Free(d.share.allowed(), compressed(d.own)) }
+func (d *diskLevel) room() uint64 { return quota.Free(d.share.allowed, compressed(d.own)) }
 
-// isFull reports whether there is no room for another file.
-func (d *diskLevel) isFull() bool {
+// isFull reports whether the tail of a client has no room for another file.
+func (d *diskLevel) isFull(client string) bool {
 	const fileBytes = 4 << 20
-	return d.room() <= min(d.share.allowed()/32, fileBytes) || d.recordRoom() == 0
+	left, known := d.share.left[client]
+	if d.share.left == nil {
+		left, known = d.room(), true
+	}
+	return known && left <= min(d.share.allowed/32, fileBytes)
+}
+
+// limit returns the one that the tails reach first.
+func (d *diskLevel) limit() shard.QueueLimit {
+	if d.recordRoom() == 0 || scale(d.recordRoom(), compressed(d.own), d.own.Used) < d.room() && d.own.RecordBytes > 0 {
+		return shard.LimitFiles
+	}
+	return shard.LimitDisk
 }
 
 func (d *diskLevel) recordRoom() uint64 {
@@ -57,7 +79,7 @@ func (t *diskTrend) next(d *diskLevel, seconds float64) time.Duration {
 		return mean + ((float64(to)-float64(from))/seconds-mean)/float64(min(t.samples, diskTrendSamples))
 	}
 	t.records = average(t.records, last.own.Used, d.own.Used)
-	t.others = max(average(t.others, last.share.taken(), d.share.taken()), 0)
+	t.others = max(average(t.others, last.share.taken, d.share.taken), 0)
 	if t.records <= 0 || t.still > diskTrendSamples/2 {
 		*t = diskTrend{last: d, ratio: t.ratio}
 	}

@@ -14,11 +14,13 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// Space returns what the tails and the histories of a replica take.
+// Space returns what the queues and the histories of a replica take.
 func Space(g Replica) *shoalpb.ShardSpace {
 	s := &shoalpb.ShardSpace{Group: g.ID()}
 	var histories shard.HistoryUsage
-	g.Read(func(m *Machine) { s.Used, histories = m.DiskUsage().Used, m.HistoryUsage() })
+	g.Read(func(m *Machine) {
+		s.Used, s.Heads, histories = m.DiskUsage().Used, m.RoomUsage().Heads, m.HistoryUsage()
+	})
 	if len(histories.Spools) > 0 {
 		s.Histories = &shoalpb.HistorySpace{Used: histories.Used}
 	}

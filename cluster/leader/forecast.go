@@ -33,13 +33,13 @@ func (l *Lead) runForecast(ctx context.Context) {
 				warned = now
 				log.Warn("a queue will be full soon", "client", q.Client, "limit", string(q.Limit), "left", q.Left.Round(time.Second), "remedy", remedy(q.Limit))
 			}
-		case q.Limit == shard.LimitDisk && x.disk.own.FileBytes > 0 && now.Sub(told) >= backlogLogInterval: // files show the compression
+		case q.isOnDisk() && x.disk.own.FileBytes > 0 && now.Sub(told) >= backlogLogInterval: // files show the compression
 			level := slog.LevelInfo
 			if told = now; q.isUrgent() {
 				level = slog.LevelWarn
 			}
 			log.Log(ctx, level, "a backlog grows on disk", "client", q.Client, "left", q.Left.Round(time.Minute), "bytes", x.disk.own.FileBytes,
-				"max_bytes", x.disk.share.allowed(), "smallest_disk", x.disk.share.node, "remedy", remedy(q.Limit))
+				"max_bytes", x.disk.share.allowed, "smallest_disk", x.disk.share.node, "remedy", remedy(q.Limit))
 		}
 	})
 }
@@ -75,7 +75,7 @@ func (l *Lead) measureQueues(ctx context.Context) (x queueLevels) {
 			switch shard.QueueLimit(loss.Cause) {
 			case shard.LimitMessages, shard.LimitBytes, shard.LimitTotal:
 				x.dropping[loss.Client] = true
-			case shard.LimitDisk:
+			case shard.LimitDisk, shard.LimitFiles:
 				x.dropping[loss.Client], x.noDisk[loss.Client] = true, true
 			}
 		}
@@ -83,8 +83,8 @@ func (l *Lead) measureQueues(ctx context.Context) (x queueLevels) {
 			setAside[c.State.SetAside] = true
 		}
 	})
-	if share, space := l.diskShare.Load(), Space(l.shard.replica); share != nil && space.Used > 0 {
-		x.disk = &diskLevel{*share, space, maxByMemory}
+	if share, space := l.diskRoom.Load(), Space(l.shard.replica); share != nil && space.Used > 0 {
+		x.disk = &diskLevel{share, space, maxByMemory}
 	}
 	for after, more := "", (own.Used > 0 || x.disk != nil) && !own.Moving; more; {
 		l.shard.replica.Read(func(m *Machine) {
@@ -199,8 +199,8 @@ func (t *trends) next(x queueLevels, now time.Time) *forecast {
 			f.noteFull(q.Client, shard.LimitMessages)
 		case q.Bytes+q.Bytes/q.Messages > q.MaxBytes:
 			f.noteFull(q.Client, shard.LimitBytes)
-		case q.TailMessages > 0 && x.disk != nil && (x.noDisk[q.Client] || x.disk.isFull()):
-			f.noteFull(q.Client, shard.LimitDisk)
+		case q.TailMessages > 0 && x.disk != nil && (x.noDisk[q.Client] || x.disk.isFull(q.Client) || x.disk.recordRoom() == 0):
+			f.noteFull(q.Client, x.disk.limit())
 		case !x.dropping[q.Client]:
 			g := t.nextOfQueue(f, q, seconds)
 			if queues[q.Client] = g; q.TailMessages > 0 {
@@ -226,7 +226,9 @@ func (t *trends) next(x queueLevels, now time.Time) *forecast {
 		f.noteMemoryFull(x)
 	}
 	f.expectShared(inMemory, shard.LimitTotal, t.all.forecast("", shard.LimitTotal, float64(x.left), QueueForecast{}).Left)
-	f.expectShared(onDisk, shard.LimitDisk, t.disk.next(x.disk, seconds))
+	if left := t.disk.next(x.disk, seconds); left > 0 {
+		f.expectShared(onDisk, x.disk.limit(), left)
+	}
 	f.LongestLeft = f.fullIn[f.Longest.Client]
 	return f
 }

@@ -16,9 +16,10 @@ import (
 // Lead is the work of this node during one term in which it leads a shard, besides committing. Its
 // fields do not change after newLead, and each is safe for concurrent use.
 type Lead struct {
-	shard *ledShard
-	usage *usageCache // shared by all leads of the node
-	disks *diskCache  // likewise
+	shard  *ledShard
+	usage  *usageCache    // shared by all leads of the node
+	disks  *diskCache     // likewise
+	others *holdingsCache // likewise
 
 	// The parts, each with its own state and goroutines.
 	feeds      *feeds
@@ -30,21 +31,22 @@ type Lead struct {
 	refiller   *refiller
 	readers    *historyReaders
 	ownership  *ownership
+	holdings   *ownHoldings
 
 	// Each of these wakes one of the Lead's own goroutines.
 	fenceGrew     task.Signal     // runFences
 	deadlineMoved task.Signal     // runClock
 	blockingMoved task.Signal     // runBlocking
 	budgetLow     task.Signal     // runBudget
-	diskBudgetLow task.Signal     // runDiskBudget
+	diskBudgetLow task.Signal     // runRoom
 	firstLoss     chan shard.Lost // runLossLog; the first loss since its last warning
 
 	historyGrew *task.Broadcast // wakes the requests that wait at the end of a history
 	historyRoom atomic.Uint64   // written by runHistoryRoom; 0 while it is unknown
 
-	forecast  atomic.Pointer[forecast]  // written by runForecast; nil before its first measurement
-	diskShare atomic.Pointer[diskShare] // written by runDiskBudget; nil while it is unknown
-	confirms  *task.Together            // lets concurrent reads share one confirmation of the leadership
+	forecast atomic.Pointer[forecast] // written by runForecast; nil before its first measurement
+	diskRoom atomic.Pointer[diskRoom] // written by runRoom; nil while it is unknown
+	confirms *task.Together           // lets concurrent reads share one confirmation of the leadership
 }
 
 func newLead(ctx context.Context, leads *Leads, g Replica, term uint64) *Lead {
@@ -52,9 +54,10 @@ func newLead(ctx context.Context, leads *Leads, g Replica, term uint64) *Lead {
 	s := &ledShard{config: c, view: c.Peers.View(), replica: g, term: term, tasks: task.NewSet(ctx)}
 	dispatchMu := new(sync.RWMutex)
 	l := &Lead{
-		shard: s,
-		usage: leads.usage,
-		disks: leads.disks,
+		shard:  s,
+		usage:  leads.usage,
+		disks:  leads.disks,
+		others: leads.holdings,
 
 		feeds:      newFeeds(s),
 		outboxes:   newOutboxes(s, dispatchMu),
@@ -63,6 +66,7 @@ func newLead(ctx context.Context, leads *Leads, g Replica, term uint64) *Lead {
 		reliever:   &reliever{shard: s, stranded: task.NewSignal()},
 		replayer:   newReplayer(s),
 		refiller:   newRefiller(s),
+		holdings:   &ownHoldings{shard: s},
 		readers:    newHistoryReaders(s, leads),
 		ownership:  &ownership{shard: s, waiters: newOwnerWaiters()},
 
@@ -90,7 +94,7 @@ func (l *Lead) start() {
 	for _, run := range []func(context.Context){
 		l.runFences, l.outboxes.runOutbox, l.runClock, l.dispatcher.runDispatch, l.reliever.runRelieve,
 		l.ownership.runEndFormerOwners, l.replayer.runReplays, l.announcer.runAnnounce, l.runBlocking, l.runLimits,
-		l.runBudget, l.runDiskBudget, l.refiller.runRefills, l.runForecast, l.runLossLog, l.runMissingLog, l.readers.run,
+		l.runBudget, l.runRoom, l.refiller.runRefills, l.runForecast, l.runLossLog, l.runMissingLog, l.readers.run,
 		l.runHistoryRoom,
 	} {
 		l.shard.tasks.Run(run)

@@ -55,6 +55,13 @@ const (
 	diskMaxAge     = 4 * task.Grid
 	diskIdleMaxAge = time.Minute
 
+	// A measurement of holdings serves other shards for a millisecond for each holdingsPerMs entries that it has visited.
+	holdingsPerMs = 1000
+	// maxQueueRooms is how many queues of a shard get limits of their own on a tight disk.
+	maxQueueRooms = 8
+	// maxRoomSilence is how long the others wait for a shard that has to pay, and does not answer.
+	maxRoomSilence = time.Minute
+
 	// A page of a tail is small, because other clients' messages wait behind it. It has minRefillRecords for each
 	// refillCommitTime that the disks and the network take, so that slow ones do not slow the reader. It has at most
 	// maxRefillRecords, and refillRecordBytes for each record that it may have.

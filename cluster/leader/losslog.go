@@ -50,6 +50,8 @@ func remedy(limit shard.QueueLimit) string {
 	switch limit {
 	case shard.LimitDisk:
 		return "let the client read, cut its queue (shoal queue cut), enlarge the disks, or raise " + string(limit) + " if it is set"
+	case shard.LimitFiles:
+		return "let the client read, cut its queue (shoal queue cut), or raise " + string(limit) + ": it bounds the number of files, so a larger disk does not help"
 	case shard.LimitTotal:
 		return "let the client read, delete sessions with long queues (shoal session list), or raise memory-limit or " + string(limit)
 	}

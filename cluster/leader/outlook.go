@@ -40,7 +40,11 @@ type QueueForecast struct {
 }
 
 func (q QueueForecast) isUrgent() bool {
-	return q.Left > 0 && (q.Left < outlookHorizon || q.Limit == shard.LimitDisk && q.Left < diskOutlookHorizon)
+	return q.Left > 0 && (q.Left < outlookHorizon || q.isOnDisk() && q.Left < diskOutlookHorizon)
+}
+
+func (q QueueForecast) isOnDisk() bool {
+	return q.Limit == shard.LimitDisk || q.Limit == shard.LimitFiles
 }
 
 func (q *Queues) add(f QueueForecast) {
@@ -64,8 +68,8 @@ func (l *Lead) addTimeLeft(i *shoalpb.SessionInfo) {
 // DiskShare returns how many bytes the files of a shard's tails may take. ok is false unless this node leads the shard.
 func (l *Leads) DiskShare(group uint32) (bytes uint64, ok bool) {
 	if lead := l.serving(group); lead != nil {
-		if share := lead.diskShare.Load(); share != nil {
-			return share.allowed(), true
+		if share := lead.diskRoom.Load(); share != nil {
+			return share.allowed, true
 		}
 	}
 	return 0, false

@@ -18,6 +18,8 @@ type Condition struct {
 	DiskLow  bool
 	DiskBusy time.Duration
 	DiskFree uint64
+	// DiskShrunk: something else has lately taken much of the room for queues and histories.
+	DiskShrunk bool
 	// ClockOffsets says how far the wall clocks of other nodes are ahead. It is read only.
 	ClockOffsets map[string]time.Duration
 	// Dropped counts the messages that were lost between nodes, by the reason in the metric.
@@ -42,6 +44,7 @@ func (n *Reporter) Condition() Condition {
 	c := Condition{
 		HasLease: n.view.Lease.IsValid(), CutLinks: n.cutLinks(), DiskLow: n.c.Disk.IsLow(), DiskBusy: n.c.Disk.Busy(), Dropped: countsByLabel(n.links.Dropped),
 	}
+	c.DiskShrunk = n.c.Disk.HasShrunk()
 	c.DiskFree, _ = n.c.Disk.FreeBytes() // 0 if it is unknown
 	if offsets := n.c.Clocks.Offsets.Load(); offsets != nil {
 		c.ClockOffsets = *offsets

@@ -49,6 +49,8 @@ type disk interface {
 	// new messages.
 	IsSlow() bool
 	IsLow() bool
+	// HasShrunk reports whether something else has lately taken much of the room for queues and histories.
+	HasShrunk() bool
 	FreeBytes() (uint64, error)
 }
 

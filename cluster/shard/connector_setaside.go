@@ -59,7 +59,7 @@ func (m *machine) takeBack(s *session, c *shoalpb.ConnectorCommand) *shoalpb.Ans
 	if rejects == nil {
 		return nil
 	}
-	if retry && !m.queues.MayTakeBack(&s.queue, c.SizeVT()) {
+	if retry && !m.queues.MayTakeBack(m.handle(s), c.SizeVT()) {
 		return refuse(shoalpb.Code_CODE_QUOTA)
 	}
 	removed := m.queues.RemoveRecords(m.handle(rejects), c.Entries)

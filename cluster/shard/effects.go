@@ -55,7 +55,7 @@ type Effects struct {
 	BlockingMoved bool
 	// BudgetLow: the queues use more than three quarters of the shard's budget.
 	BudgetLow bool
-	// DiskBudgetLow: a tail has started or sealed a part, so the disk budget may have to grow.
+	// DiskBudgetLow: queues or histories take more of the disks, so the leader should look at their room.
 	DiskBudgetLow bool
 	// RefillWanted: Machine.Refills has tails to visit.
 	RefillWanted bool
@@ -152,6 +152,7 @@ const (
 	LimitBytes    = QueueLimit(backlog.LimitBytes)
 	LimitTotal    = QueueLimit(backlog.LimitTotal)
 	LimitDisk     = QueueLimit(backlog.LimitDisk)
+	LimitFiles    = QueueLimit(backlog.LimitFiles)
 )
 
 // The reasons in Lost.

@@ -37,7 +37,7 @@ type history struct {
 
 // historyTable has the histories of a shard, and its sessions that read any.
 type historyTable struct {
-	// budget is replicated: see shoalpb.HistoryBudget. It is 0 until a leader has proposed one.
+	// budget is replicated: see shoalpb.HistoryBudget. It is 0 until a leader has proposed one, and from the first Room on.
 	budget  uint64
 	list    []*history // by name
 	readers map[*session]struct{}
@@ -184,7 +184,7 @@ func (m *machine) appendToHistory(h *history, r *spool.Record) {
 	if at, isOpen := h.spool.OpenSince(); isOpen && d.MaxAgeMs > 0 && r.At-at > d.MaxAgeMs/8 {
 		h.spool.Seal()
 	}
-	partBytes := min(cmp.Or(m.limits.PartBytes, backlog.DefaultPartBytes), d.MaxBytes/8, cmp.Or(m.histories.budget, NoLimit)/8+backlog.MinPartBytes)
+	partBytes := min(cmp.Or(m.limits.PartBytes, backlog.DefaultPartBytes), d.MaxBytes/8, m.historyPartBytes())
 	if h.spool.Append(r, min(m.queues.SpoolSizes().BlockBytes, partBytes)); h.spool.OpenBytes() >= partBytes {
 		h.spool.Seal()
 		m.notifyDiskUse()

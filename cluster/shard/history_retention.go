@@ -1,11 +1,14 @@
 package shard
 
 import (
+	"cmp"
+
 	"github.com/shoalmq/shoal/cluster/shard/body"
+	"github.com/shoalmq/shoal/cluster/shard/internal/backlog"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// This file removes the oldest parts of histories: for their own limits, and for the room that tails leave on the disks.
+// This file removes the oldest parts of histories: for their own limits, and for room on the disks.
 
 // HistoryUsage says what the histories of a shard hold, in bytes of records before compression.
 type HistoryUsage struct {
@@ -24,8 +27,30 @@ func (m *machine) HistoryUsage() HistoryUsage {
 }
 
 func (m *machine) applyHistoryBudget(c *shoalpb.HistoryBudget) {
-	m.file.Changed()
-	m.histories.budget = c.Bytes
+	if !m.queues.HasRoom() {
+		m.file.Changed()
+		m.histories.budget = c.Bytes
+	}
+}
+
+// evictHistory removes the oldest parts that have so many bytes.
+func (m *machine) evictHistory(h *history, bytes uint64) {
+	for before := h.spool.Bytes(); !m.queues.IsFrozen() && h.spool.Len() > 0 && before-h.spool.Bytes() < bytes; {
+		m.removeForDisk(h)
+	}
+}
+
+func (m *machine) removeForDisk(h *history) {
+	m.removeOldest(h, &h.state.RemovedForDisk)
+	h.state.DiskFullUs = m.now.WallUs
+}
+
+// historyPartBytes bounds the parts of histories, so that one that goes for room is small.
+func (m *machine) historyPartBytes() uint64 {
+	if r := m.queues.Rooms(); r != nil {
+		return max(r.Capacity/32, backlog.MinPartBytes)
+	}
+	return cmp.Or(m.histories.budget, NoLimit)/8 + backlog.MinPartBytes
 }
 
 // trimHistories ends each log entry.
@@ -46,8 +71,7 @@ func (m *machine) trimHistories() {
 		}
 	}
 	for h := m.historyBeyondBudget(); h != nil; h = m.historyBeyondBudget() {
-		m.removeOldest(h, &h.state.RemovedForDisk)
-		h.state.DiskFullUs = m.now.WallUs
+		m.removeForDisk(h)
 	}
 }
 

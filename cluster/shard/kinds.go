@@ -40,6 +40,7 @@ var proposalKinds = stream.NewKinds(
 	newProposalKind("fence", (*shoalpb.Proposal).GetFence, check.Fence, (*machine).applyFence),
 	newProposalKind("budget", (*shoalpb.Proposal).GetBudget, check.Budget, (*machine).applyBudget),
 	newProposalKind("disk_budget", (*shoalpb.Proposal).GetDiskBudget, check.DiskBudget, (*machine).applyDiskBudget),
+	newProposalKind("room", (*shoalpb.Proposal).GetRoom, check.Room, (*machine).applyRoom),
 	newProposalKind("refill", (*shoalpb.Proposal).GetRefill, check.Refill, (*machine).applyRefill),
 	newProposalKind("cut", (*shoalpb.Proposal).GetCut, check.Known, (*machine).applyCut),
 	newProposalKind("skip", (*shoalpb.Proposal).GetSkip, check.Known, (*machine).applySkip),

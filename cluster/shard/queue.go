@@ -16,7 +16,7 @@ import (
 // handle returns the queue of s for one call of the store.
 func (m *machine) handle(s *session) backlog.Handle {
 	return backlog.Handle{
-		Queue: &s.queue, Row: s, Shares: &s.subs, Dropped: s.dropped(), Role: m.roleOf(s),
+		Queue: &s.queue, Row: s, Shares: &s.subs, Dropped: s.dropped(), DetachedAt: s.detachedAt, Role: m.roleOf(s),
 		Durable: s.durable, Attached: s.attached(), HasBid: s.pendingBid() != nil,
 	}
 }

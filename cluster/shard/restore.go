@@ -121,6 +121,7 @@ func (r *restorer) restore(scan func(bucket string, fn func(k, v []byte) error) 
 	r.placeConns()
 	m.findUnswept()
 	m.queues.ChargeTails()
+	m.queues.NoteRoomUsed()
 	return nil
 }
 

@@ -25,18 +25,23 @@ func (m *machine) applySkip(c *shoalpb.Skip) {
 // settleTails ends each log entry.
 func (m *machine) settleTails() {
 	for row := range m.queues.Tails {
-		s := sessionOf(row)
-		x := backlog.Tailed{Handle: m.handle(s)}
-		if x.Role == backlog.SetAside {
-			if owner := m.sessions.byClient[connectorOf(s.client)]; owner != nil {
-				x.Connector = &owner.queue
-			}
-		}
-		m.tailed = append(m.tailed, x)
+		m.tailed = append(m.tailed, m.tailedOf(sessionOf(row)))
 	}
 	m.queues.SettleTails(m.tailed)
 	m.tailed = truncate(m.tailed)
-	m.settle()
+	if m.settle(); m.queues.NoteRoomUsed() {
+		m.notifyDiskUse()
+	}
+}
+
+func (m *machine) tailedOf(s *session) backlog.Tailed {
+	x := backlog.Tailed{Handle: m.handle(s)}
+	if x.Role == backlog.SetAside {
+		if owner := m.sessions.byClient[connectorOf(s.client)]; owner != nil {
+			x.Connector = &owner.queue
+		}
+	}
+	return x
 }
 
 func (m *machine) notifyDiskUse() {

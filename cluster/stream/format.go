@@ -74,10 +74,11 @@ const FormatLosses = 14
 
 // FormatRoom adds:
 //
-//   - Heads, tails and histories share one account of the disks, and the shard's leader says who pays for it.
 //   - Operators may end a session on the condition that its client has been offline for some time.
 //   - A history remembers where its offsets have jumped, and its readers count for the limits of subscriptions.
 //   - A history from a backup keeps what the nodes have declared for it: LoadHistory.keeps_declared.
+//   - Heads, tails and histories share one account of the disks, and the shard's leader says who pays for it. The limit
+//     for all queues is paid in the same order. Large messages that several queues share start no tails.
 const FormatRoom = 15
 
 // FormatOf returns the format of entries for a cluster version: the newest format that this build

@@ -22,7 +22,8 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Peer_History_FullMethodName = "/shoal.v1.Peer/History"
+	Peer_History_FullMethodName  = "/shoal.v1.Peer/History"
+	Peer_Holdings_FullMethodName = "/shoal.v1.Peer/Holdings"
 )
 
 // PeerClient is the client API for Peer service.
@@ -33,6 +34,8 @@ const (
 type PeerClient interface {
 	// History describes the histories of a shard, or reads a page of one, at its leader.
 	History(ctx context.Context, in *proto.HistoryRequest, opts ...grpc.CallOption) (*proto.HistoryReply, error)
+	// Holdings tells who takes a shard's part of the disks, at its leader.
+	Holdings(ctx context.Context, in *proto.HoldingsRequest, opts ...grpc.CallOption) (*proto.HoldingsReply, error)
 }
 
 type peerClient struct {
@@ -53,6 +56,16 @@ func (c *peerClient) History(ctx context.Context, in *proto.HistoryRequest, opts
 	return out, nil
 }
 
+func (c *peerClient) Holdings(ctx context.Context, in *proto.HoldingsRequest, opts ...grpc.CallOption) (*proto.HoldingsReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(proto.HoldingsReply)
+	err := c.cc.Invoke(ctx, Peer_Holdings_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // PeerServer is the server API for Peer service.
 // All implementations should embed UnimplementedPeerServer
 // for forward compatibility.
@@ -61,6 +74,8 @@ func (c *peerClient) History(ctx context.Context, in *proto.HistoryRequest, opts
 type PeerServer interface {
 	// History describes the histories of a shard, or reads a page of one, at its leader.
 	History(context.Context, *proto.HistoryRequest) (*proto.HistoryReply, error)
+	// Holdings tells who takes a shard's part of the disks, at its leader.
+	Holdings(context.Context, *proto.HoldingsRequest) (*proto.HoldingsReply, error)
 }
 
 // UnimplementedPeerServer should be embedded to have
@@ -72,6 +87,9 @@ type UnimplementedPeerServer struct{}
 
 func (UnimplementedPeerServer) History(context.Context, *proto.HistoryRequest) (*proto.HistoryReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method History not implemented")
+}
+func (UnimplementedPeerServer) Holdings(context.Context, *proto.HoldingsRequest) (*proto.HoldingsReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method Holdings not implemented")
 }
 func (UnimplementedPeerServer) testEmbeddedByValue() {}
 
@@ -111,6 +129,24 @@ func _Peer_History_Handler(srv interface{}, ctx context.Context, dec func(interf
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Peer_Holdings_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(proto.HoldingsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PeerServer).Holdings(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Peer_Holdings_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PeerServer).Holdings(ctx, req.(*proto.HoldingsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Peer_ServiceDesc is the grpc.ServiceDesc for Peer service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -121,6 +157,10 @@ var Peer_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "History",
 			Handler:    _Peer_History_Handler,
+		},
+		{
+			MethodName: "Holdings",
+			Handler:    _Peer_Holdings_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

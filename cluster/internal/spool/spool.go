@@ -88,6 +88,15 @@ func (s *Spool) front() *Part {
 	return nil
 }
 
+// Sealed visits the sealed parts, which are read only. The first may begin before the cursor.
+func (s *Spool) Sealed(yield func(*Part) bool) {
+	for _, p := range s.sealed {
+		if !yield(&p.Part) {
+			return
+		}
+	}
+}
+
 // SealedEnd returns where the sealed records from the cursor on end, or have a gap. It looks no further than
 // the part in which it has found enough records.
 func (s *Spool) SealedEnd(enough int) uint64 {

@@ -63,6 +63,9 @@ func ContentBytes(m *shoalpb.Message) int {
 // Bytes returns approximately how much memory the message takes.
 func (b *Body) Bytes() int { return int(b.Size) + Overhead }
 
+// Refs returns how many references b has.
+func (b *Body) Refs() int { return int(b.refs) }
+
 // Age returns how many milliseconds b has been stored at the time now.
 func (b *Body) Age(now uint64) uint64 { return now - min(b.At, now) }
 

@@ -6,12 +6,21 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/internal/spool"
 	"github.com/shoalmq/shoal/cluster/shard/queue"
+	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // DiskBudget returns an error if a shoalpb.DiskBudget is invalid.
 func DiskBudget(b *shoalpb.DiskBudget) error {
 	return errors.Join(checkNumber(b.Bytes), checkNumber(b.Reclaim), Known(b))
+}
+
+// Room returns an error if a shoalpb.Room is invalid.
+func Room(r *shoalpb.Room) error {
+	if err := stream.CheckKnown(r); err != nil {
+		return fmt.Errorf("%w: %w", ErrUnknownField, err)
+	}
+	return checkNumber(r.Capacity)
 }
 
 // Refill returns an error if a shoalpb.Refill is invalid.

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"math/rand/v2"
+	"os"
 	"path/filepath"
 	"testing"
 	"time"
@@ -17,7 +19,7 @@ import (
 // fullDiskBytes is the size of each node's disk.
 const fullDiskBytes = 400 << 20
 
-// TestDiskFilledByQueues: messages for a session that is away fill all disks. Then
+// TestDiskFilledByQueues: the reserved messages of a session that is away fill all disks. Then
 // publishers are refused, and nobody else: the nodes are ready, also when they are
 // started again, and the subscriber comes and takes what is there. With that there is
 // space again, without an operator.
@@ -26,11 +28,12 @@ const fullDiskBytes = 400 << 20
 func TestDiskFilledByQueues(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	c := newCluster(t, 3, 1)
+	c, config := newCluster(t, 3, 1), filepath.Join(t.TempDir(), "shoal.yaml")
+	must(t, os.WriteFile(config, []byte("limits: {client: {reserved-messages: 5000}}\n"), 0o600))
 	for _, n := range c.nodes {
 		n.onDisk(fullDiskBytes)
 		// Half as much again must be free before messages are accepted again. The log may keep 145 MB.
-		n.flags = append(n.flags, "--min-free-bytes=130MiB")
+		n.flags = append(n.flags, "--min-free-bytes=130MiB", "--config="+config)
 	}
 	c.serve()
 
@@ -94,9 +97,11 @@ func TestDiskFilledByQueues(t *testing.T) {
 	}
 }
 
-// numbered is a message of 256 KiB.
+// numbered is a message of 256 KiB, which does not compress.
 func numbered(n int) *packet.Publish {
-	return &packet.Publish{Topic: []byte("q"), QoS: 1, PacketID: uint16(n) + 1, Payload: append(fmt.Appendf(nil, "%d ", n), make([]byte, 256<<10)...)}
+	noise := make([]byte, 256<<10)
+	_, _ = rand.NewChaCha8([32]byte{byte(n), byte(n >> 8)}).Read(noise)
+	return &packet.Publish{Topic: []byte("q"), QoS: 1, PacketID: uint16(n) + 1, Payload: append(fmt.Appendf(nil, "%d ", n), noise...)}
 }
 
 // publishUntilRefused publishes as fast as it can, with 32 messages in flight, and

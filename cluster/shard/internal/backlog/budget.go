@@ -63,6 +63,9 @@ func (st *Store) Room(h Handle) int {
 	if h.tail() != nil {
 		return st.tailRoom(h)
 	}
+	if st.headLacksDisk(h, 0) {
+		return 0
+	}
 	return st.memoryRoom(h)
 }
 
@@ -103,5 +106,6 @@ func (st *Store) SetBudget(c *shoalpb.Budget) (pays bool) {
 // spillsFreely reports whether the queues that reach the limit for all queues can expect a tail.
 func (st *Store) spillsFreely() bool {
 	x := &st.tails
-	return x.sizes.headMessages > 0 && !st.limits.QueuedCountsTails && 2*uint64(len(x.list)) < x.sizes.tails && x.total.bytes < x.budget
+	return x.sizes.headMessages > 0 && !st.limits.QueuedCountsTails && 2*uint64(len(x.list)) < x.sizes.tails &&
+		(st.HasRoom() || x.total.bytes < x.budget)
 }

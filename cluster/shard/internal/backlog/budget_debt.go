@@ -80,7 +80,7 @@ func (st *Store) debtors(all iter.Seq[Handle], room int) *ordered.Heap[*debtor] 
 	return ranked
 }
 
-// PayDebt drops the oldest entries of the longest queues. That takes a scan of all, which has every queue in any order, so
+// PayDebt drops the oldest entries of the queues whose turn it is. That takes a scan of all, which has every queue in any order, so
 // it waits until the debt is large enough. The debt is cancelled if no queue can pay it, or if there is room again. Do not
 // call it during a fan-out.
 func (st *Store) PayDebt(all iter.Seq[Handle]) {
@@ -93,7 +93,16 @@ func (st *Store) PayDebt(all iter.Seq[Handle]) {
 	case st.debt <= uint64(st.queues/SessionsPerDebtEntry):
 		return
 	}
-	room := st.guaranteedRoom()
+	if st.HasRoom() {
+		st.payDebtByShares(all, st.guaranteedRoom())
+	} else {
+		st.payDebtByLength(all, st.guaranteedRoom())
+	}
+	st.debt = 0
+}
+
+// payDebtByLength is PayDebt before the first Room.
+func (st *Store) payDebtByLength(all iter.Seq[Handle], room int) {
 	for debtors := st.debtors(all, room); st.debt > 0 && debtors.Len() > 0 && debtors.First().over > 0; {
 		d := debtors.First()
 		h := d.queues.First()
@@ -103,7 +112,6 @@ func (st *Store) PayDebt(all iter.Seq[Handle]) {
 		d.queues.Set(1, h)
 		debtors.Set(1, d)
 	}
-	st.debt = 0
 }
 
 // payOne lets a queue pay with its oldest unsent message.

@@ -23,7 +23,8 @@
 //	limits.go, policy.go             the limits of one queue, and what it does at them
 //	offer.go, remove.go, window.go   messages come, go, and may be sent
 //	budget*.go                       the limit for all queues
-//	tail*.go                         long queues and the disk budget
+//	tail*.go                         long queues, and the disk budget of format 14
+//	room*.go                         the room on the disks, and who pays
 //	share.go, setaside.go            what members of Shared Subscriptions and connectors need of tails
 //	rows.go                          state files, backups and transfers
 package backlog

@@ -37,6 +37,8 @@ const (
 	LimitBytes    Limit = "max-queued-bytes"
 	LimitTotal    Limit = "max-total-queued-messages"
 	LimitDisk     Limit = "max-backlog-bytes"
+	// LimitFiles is the memory for the list of a shard's files: see SpoolSizes.MaxParts.
+	LimitFiles Limit = "memory-limit"
 )
 
 // Constants that are the same in every build. A build that changes one must do so only from a new format of entries on.
@@ -80,6 +82,10 @@ const (
 	minParts = 1 << 15
 	// recordOverhead is about what a record takes besides the contents of its message.
 	recordOverhead = 24
+
+	// BodyRowBytes is about what a message takes of the state file besides its contents, and EntryRowBytes each entry.
+	BodyRowBytes  = 48
+	EntryRowBytes = 8
 
 	// Every log entry looks at every tail, and all tails share ShardLimits.OpenBytes. The last quarter of them is for queues
 	// of longQueue messages.
@@ -219,10 +225,18 @@ func (st *Store) ownLimitReached(h Handle, size int) Limit {
 
 // sharedLimit returns the limit that a queue shares with others.
 func (st *Store) sharedLimit(h Handle) Limit {
-	if h.tail() != nil && (!st.limits.QueuedCountsTails || st.diskRoom(h.Queue) == 0) {
-		return LimitDisk
+	if h.tail() != nil && (!st.limits.QueuedCountsTails || st.diskRoom(h) == 0) || st.headLacksDisk(h, 0) {
+		return st.diskLimit(h)
 	}
 	return LimitTotal
+}
+
+// diskLimit returns the limit that leaves a queue no room on disk.
+func (st *Store) diskLimit(h Handle) Limit {
+	if st.HasRoom() && h.tail() != nil && st.tails.parts >= st.tails.sizes.MaxParts() {
+		return LimitFiles
+	}
+	return LimitDisk
 }
 
 // IsBackedUp reports whether a queue has messages that cannot be sent yet, or no room for one more like them.

@@ -50,6 +50,9 @@ func (st *Store) Offer(h Handle, b **body.Body, e Entry) Placement {
 	if st.tailFor(h, e); h.tail() != nil {
 		return st.offerRecord(h, b, e)
 	}
+	if st.headLacksDisk(h, 0) && !st.mayExceedDiskShare(h.Queue) {
+		return st.Refuse(h, e.Message, LimitDisk)
+	}
 	size, heavy, had := e.size(*b), (&queue.Ref{From: e.From}).Heavy(), h.head.Len()
 	credit, owes := st.creditFor(h, heavy)
 	if !st.makeRoom(h, size, heavy, credit) {
@@ -130,12 +133,12 @@ func (st *Store) pushHead(h Handle, r queue.Ref) {
 // For transient sessions, package broker makes this decision.
 func (st *Store) makeRoom(h Handle, size, heavy int, credit bool) bool {
 	if h.Blocks() { // publishers wait before their next message
-		return st.Room(h) > 0
+		return st.memoryRoom(h) > 0
 	}
 	l, queued := st.Limits(h), h.head.Len()
 	// toFree is how many entries must be dropped for a heavy one.
 	toFree := 0
-	if !credit && st.Room(h) <= 0 { // an old entry must go for each new one
+	if !credit && st.memoryRoom(h) <= 0 { // an old entry must go for each new one
 		if queued == 0 {
 			return false
 		}

@@ -40,8 +40,16 @@ func (st *Store) IsBlocking(h Handle) bool {
 	case h.Len() >= l.Messages || h.Bytes() >= l.Bytes:
 		return true
 	case h.tail() != nil:
-		return h.reserveLeft() <= 0 && st.diskRoom(h.Queue) <= min(st.tails.budget/16, inTransitBytes) ||
+		return h.reserveLeft() <= 0 && st.diskRoom(h) <= st.blockingMargin() ||
 			st.limits.QueuedCountsTails && st.memoryRoom(h) < h.Len()/4
 	}
-	return st.Room(h) < h.head.Len()/4
+	return st.memoryRoom(h) < h.head.Len()/4 || st.headLacksDisk(h, st.blockingMargin())
+}
+
+// blockingMargin returns how many bytes before its limit on disk a queue blocks.
+func (st *Store) blockingMargin() uint64 {
+	if st.HasRoom() { // it must be less than what a queue that has stopped leaves to the others
+		return min(st.tails.budget/128, inTransitBytes)
+	}
+	return min(st.tails.budget/16, inTransitBytes)
 }

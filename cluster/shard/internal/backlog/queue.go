@@ -53,7 +53,9 @@ type Handle struct {
 	Shares Shares
 	// Dropped counts the messages that the session has lost.
 	Dropped uint64
-	Role    Role
+	// DetachedAt is the time at which its last connection ended.
+	DetachedAt uint64
+	Role       Role
 	// Attached: the session has a living connection. HasBid: another connection was told SentHi, so that must not change.
 	Durable, Attached, HasBid bool
 }

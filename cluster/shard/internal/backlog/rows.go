@@ -18,11 +18,13 @@ import (
 // RecordBudgets sets the budgets and debts in the meta row.
 func (st *Store) RecordBudgets(row *shoalpb.ShardMeta) {
 	row.Budget, row.Debt, row.DiskBudget, row.DiskDebt = st.budget, st.debt, st.tails.budget, st.tails.debt
+	row.Room = st.room.limits
 }
 
 // RestoreBudgets undoes RecordBudgets.
 func (st *Store) RestoreBudgets(row *shoalpb.ShardMeta) {
 	st.budget, st.debt, st.tails.budget, st.tails.debt = row.Budget, row.Debt, row.DiskBudget, row.DiskDebt
+	st.room.limits = row.Room
 	st.updateTailSizes()
 }
 

@@ -49,7 +49,7 @@ func (st *Store) SetAsideLimit(connector, rejects Handle, removed int) Limit {
 }
 
 // MayTakeBack reports whether a connector can queue messages of size bytes again without pushing others off the disk.
-func (st *Store) MayTakeBack(connector *Queue, size int) bool {
+func (st *Store) MayTakeBack(connector Handle, size int) bool {
 	return connector.tail() == nil || st.diskRoom(connector) > 2*(st.tails.sizes.partBytes+uint64(size))
 }
 
@@ -63,7 +63,7 @@ func (st *Store) yieldSetAside(all []Tailed) {
 		}
 		needsRoom := func(other Tailed) bool {
 			return other.TailLen() > 0 && other.Role != SetAside && (other.Role == Connector || other.tail().charged < t.charged) &&
-				st.diskRoom(other.Queue) <= st.tails.sizes.partBytes
+				st.diskRoom(other.Handle) <= st.tails.sizes.partBytes
 		}
 		for t.len() > 0 && slices.ContainsFunc(all, needsRoom) {
 			st.loseRecords(x.Handle, t.spool.RemoveFront(), loss.DroppedOldest, LimitDisk)

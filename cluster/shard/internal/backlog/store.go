@@ -45,6 +45,7 @@ type Store struct {
 	// to drop: see budget_debt.go.
 	budget, debt uint64
 	tails        tailTable
+	room         roomState
 
 	// Derived.
 

@@ -198,6 +198,7 @@ func (st *Store) SettleTails(all []Tailed) {
 	if st.tails.total.tails == 0 {
 		return
 	}
+	parts := st.tails.parts
 	if !st.IsFrozen() {
 		for _, x := range slices.Backward(all) {
 			st.settleTail(x.Handle)
@@ -206,9 +207,13 @@ func (st *Store) SettleTails(all []Tailed) {
 	if st.spools.LimitOpen(st.tails.sizes.OpenBytes, st.now.Clock) {
 		st.changes.DiskUseRose = true
 	}
-	st.ChargeTails()
-	st.yieldSetAside(all)
-	st.payDiskDebt(all)
+	if st.ChargeTails(); st.HasRoom() {
+		st.limitParts(all, parts)
+		st.tails.debt = 0
+	} else {
+		st.yieldSetAside(all)
+		st.payDiskDebt(all)
+	}
 	for _, t := range st.tails.list {
 		if t.queue.Blocks() { // it may have to because of other tails
 			st.list(t.queue, t.row)

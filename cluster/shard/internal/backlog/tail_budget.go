@@ -9,7 +9,7 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// This file limits tails: by their sessions' own limits, and by the shard's disk budget.
+// This file limits tails: by their sessions' own limits, and until the first Room (room.go) by the shard's disk budget.
 //
 // The budget is shared like the limit for all queues (budget.go). Beyond its share, a tail that drops its oldest messages
 // still accepts a record, and adds its length to the debt. Every record that leaves a tail lowers the debt, and the longest
@@ -31,7 +31,7 @@ func (st *Store) DiskUsage() DiskUsage {
 
 // SetDiskBudget sets the budget that the leader has computed. If other shards need room, it adds debt.
 func (st *Store) SetDiskBudget(c *shoalpb.DiskBudget) {
-	if !st.rules.DiskBudget {
+	if !st.rules.DiskBudget || st.HasRoom() {
 		return
 	}
 	st.file.Changed()
@@ -84,10 +84,13 @@ func (x *tailTable) maxByMemory() uint64 {
 	return x.total.bytes / x.parts * x.sizes.MaxParts()
 }
 
-// diskRoom returns how many more bytes of records q may have without making a tail drop any.
-func (st *Store) diskRoom(q *Queue) uint64 {
-	all, user, own := st.tails.total.bytes, st.tails.byUser[st.payerOf(q).User].bytes, uint64(0)
-	if t := q.tail(); t != nil {
+// diskRoom returns how many more bytes of records a queue may have without making a tail drop any.
+func (st *Store) diskRoom(h Handle) uint64 {
+	if st.HasRoom() {
+		return st.roomLeft(h)
+	}
+	all, user, own := st.tails.total.bytes, st.tails.byUser[st.payerOf(h.Queue).User].bytes, uint64(0)
+	if t := h.tail(); t != nil {
 		own = t.spool.Bytes()
 		all, user = quota.Free(all, t.charged)+own, quota.Free(user, t.charged)+own
 	}
@@ -97,7 +100,7 @@ func (st *Store) diskRoom(q *Queue) uint64 {
 // tailRoom is Room for a queue with a tail. It assumes that new messages are like the queued ones.
 func (st *Store) tailRoom(h Handle) int {
 	each := uint64(h.Bytes()/max(h.Len(), 1) + recordOverhead)
-	room := max(int(min((st.diskRoom(h.Queue)+each-1)/each, MaxLimit)), h.reserveLeft())
+	room := max(int(min((st.diskRoom(h)+each-1)/each, MaxLimit)), h.reserveLeft())
 	if st.limits.QueuedCountsTails {
 		return min(room, st.memoryRoom(h))
 	}
@@ -126,9 +129,9 @@ func (st *Store) offerRecord(h Handle, b **body.Body, e Entry) Placement {
 	if !credit && st.memoryRoom(h) <= 0 {
 		return st.Refuse(h, e.Message, LimitTotal)
 	}
-	full := st.diskRoom(h.Queue) == 0
+	full := st.diskRoom(h) == 0
 	if full && !st.mayExceedDiskShare(h.Queue) {
-		return st.Refuse(h, e.Message, LimitDisk)
+		return st.Refuse(h, e.Message, st.diskLimit(h))
 	}
 	before := t.spool.Bytes()
 	placement := st.Force(h, b, e)
@@ -146,8 +149,13 @@ func (st *Store) offerRecord(h Handle, b **body.Body, e Entry) Placement {
 // mayExceedDiskShare reports whether q accepts a message for which it has no room on disk. A queue that blocks takes
 // those that were in transit.
 func (st *Store) mayExceedDiskShare(q *Queue) bool {
-	budget := st.diskBudget()
-	return q.DropsOldest() || q.reserveLeft() > 0 || q.Blocks() && st.tails.total.bytes < budget+budget/8+inTransitBytes
+	used, budget := st.tails.total.bytes, st.diskBudget()
+	if st.HasRoom() {
+		used, budget = quota.Free(st.room.used, st.room.limits.Limit), st.tails.budget/8
+	} else {
+		budget += budget / 8
+	}
+	return q.DropsOldest() || q.reserveLeft() > 0 || q.Blocks() && used < budget+inTransitBytes
 }
 
 // makeOwnRoom is makeRoom for the own limits of a queue with a tail. replaces says that older messages have to go for the
@@ -215,7 +223,7 @@ func (st *Store) dropExcess(h Handle) bool {
 func (st *Store) payDiskDebt(all []Tailed) {
 	x := &st.tails
 	for x.debt != 0 && !st.IsFrozen() {
-		if !slices.ContainsFunc(x.list, func(t *tail) bool { return st.diskRoom(t.queue) == 0 }) {
+		if !slices.ContainsFunc(all, func(t Tailed) bool { return t.HasTail() && st.diskRoom(t.Handle) == 0 }) {
 			x.debt = 0
 		} else if x.debt < 0 { // keep what one payment and its refill have paid ahead
 			x.debt = max(x.debt, -int64(min(x.sizes.partBytes, x.sizes.OpenBytes))-int64(x.sizes.headBytes))

@@ -81,7 +81,23 @@ func (st *Store) needsTail(h Handle) bool {
 		return false
 	}
 	sent, sentBytes := h.head.Sent()
-	return h.head.Bytes()-sentBytes >= sizes.headBytes || n-sent >= st.headLimit(h)
+	return n-sent >= st.headLimit(h) || h.head.Bytes()-sentBytes >= sizes.headBytes && (!st.HasRoom() || st.hasOwnBytes(h))
+}
+
+// hasOwnBytes reports whether the size of a head is a reason for a tail. Heads share their messages, and each tail would have a
+// copy. So a message that n queues have counts with an n-th of its n-th.
+func (st *Store) hasOwnBytes(h Handle) bool {
+	if h.head.Bytes() >= MaxLimit/2 {
+		return true
+	}
+	if h.head.NextSeq%uint64(h.head.Len()/16+1) != 0 { // the look must cost little for each message
+		return false
+	}
+	own := 0
+	for seq, r := h.head.OldestUnsent(); r != nil; seq, r = h.head.Next(seq+1, false) {
+		own += int(r.Body.Size) / r.Body.Refs() / r.Body.Refs()
+	}
+	return own >= st.tails.sizes.headBytes
 }
 
 // isOutOfMemory reports whether a head is so near the limit for all queues that it would soon drop or block.
@@ -101,17 +117,34 @@ func (st *Store) mayStartTail(h Handle) bool {
 	if st.tails.sizes.headMessages == 0 || !h.Durable || st.isPaused() {
 		return false
 	}
+	if st.diskRoom(h) == 0 && (!st.HasRoom() || !h.DropsOldest()) {
+		return false
+	}
 	most := st.tails.sizes.tails
 	switch {
 	case h.Role.servesConnector():
 		most = NoLimit
 	case h.reservedRoom(0) > 0:
 		most *= 2
-	case !st.isLong(h):
+	case st.HasRoom() && st.deservesTail(h):
+		return true
+	case st.HasRoom() || !st.isLong(h):
 		most -= most / 4
 	}
 	free := quota.Free(most, uint64(len(st.tails.list)))
-	return free > 0 && quota.Left(free, st.tails.byUser[st.payerOf(h.Queue).User].tails) > 0 && st.diskRoom(h.Queue) > 0
+	return free > 0 && quota.Left(free, st.tails.byUser[st.payerOf(h.Queue).User].tails) > 0
+}
+
+// deservesTail reports whether a queue may have one of the last tails. The fewer are free, the longer it must be. So a crowd of
+// equal queues leaves some for one that grows beyond them.
+func (st *Store) deservesTail(h Handle) bool {
+	sizes := &st.tails.sizes
+	free := int(quota.Free(sizes.tails, uint64(len(st.tails.list))))
+	if free == 0 {
+		return false
+	}
+	long := max(min(longQueue, sizes.headMessages), sizes.headMessages/free)
+	return uint64(h.head.Len()) >= min(uint64(long), st.queueBudget()/8) || h.head.Bytes() >= MaxLimit/2/free
 }
 
 // isLong reports whether a queue is long, or would be if it had dropped nothing.

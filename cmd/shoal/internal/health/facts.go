@@ -62,6 +62,7 @@ type NodeFacts struct {
 type DiskFacts struct {
 	FreeBytes, TotalBytes uint64
 	IsFull                bool
+	HasShrunk             bool          `json:",omitempty"` // something else has lately taken much of the room for messages
 	FullIn                time.Duration // 0 unless it fills up
 	BusyFor               time.Duration // how long the present write has taken
 }

@@ -34,6 +34,7 @@ var kinds = []struct {
 	{"disk_full", Critical, eachNode(fullDisk)},
 	{"disk_hangs", Critical, eachNode(hangingDisk)},
 	{"disk_filling", Warning, eachNode(fillingDisk)},
+	{"disk_shrunk", Warning, eachNode(shrunkDisk)},
 	{"files_damaged", Warning, eachReplica(damagedFiles)},
 	{"replica_copying", Notice, eachReplica(copyingReplica)},
 	{"nodes_disagree", Warning, disagreements},

@@ -24,7 +24,7 @@ var lossCauses = map[string]struct {
 	"session_ended":     {Notice, "the session expired, was deleted, or was replaced by Clean Start", "If they are needed, connect without Clean Start and with a longer Session Expiry Interval."},
 }
 
-func isLimit(cause string) bool { return strings.HasPrefix(cause, "max-") }
+func isLimit(cause string) bool { return strings.HasPrefix(cause, "max-") || cause == filesLimit }
 
 // replicaLosses are the losses of one cause that one replica knows.
 type replicaLosses struct {

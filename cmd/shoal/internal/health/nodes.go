@@ -110,6 +110,17 @@ func fullDisk(n *NodeFacts) *Problem {
 	return &Problem{Summary: fmt.Sprintf("The disk of node %s has no space for new messages: %d MiB are free.", n.Node, n.Disk.FreeBytes>>20), Action: diskAction}
 }
 
+func shrunkDisk(n *NodeFacts) *Problem {
+	if !n.Disk.HasShrunk || n.Disk.IsFull {
+		return nil
+	}
+	return &Problem{
+		Summary: fmt.Sprintf("Something other than messages has taken much of the disk of node %s: %d MiB are free now. "+
+			"If that lasts five minutes, queues and histories get less room on all nodes.", n.Node, n.Disk.FreeBytes>>20),
+		Action: "Find out what else writes to that file system, and free the space or enlarge the volume.",
+	}
+}
+
 func hangingDisk(n *NodeFacts) *Problem {
 	if n.Disk.BusyFor < maxWriteTime {
 		return nil

@@ -13,6 +13,7 @@ import (
 const (
 	totalLimit = "max-total-queued-messages"
 	diskLimit  = "max-backlog-bytes"
+	filesLimit = "memory-limit"
 )
 
 // queueAction says what to do about a queue that reaches a limit.
@@ -23,6 +24,8 @@ func queueAction(who Party, limit string) string {
 		return fmt.Sprintf("Let the reader catch up, or give the history more room (`shoal history show %s`).", history)
 	case limit == diskLimit:
 		return "Let the long queues be read (`shoal top`), cut them (`shoal queue cut`), enlarge the smallest disk, or raise " + limit + " if it is set."
+	case limit == filesLimit:
+		return "Let the long queues be read (`shoal top`), cut them (`shoal queue cut`), or raise " + limit + ". It bounds the number of files, so a larger disk does not help."
 	case limit == totalLimit:
 		return "Let the clients with long queues read (`shoal top`), delete their sessions, or raise memory-limit or " + limit + "."
 	case who.Kind == "connector":

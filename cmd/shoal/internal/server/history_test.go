@@ -311,7 +311,7 @@ func TestHistoryLimits(t *testing.T) {
 	})
 }
 
-// TestHistoryGivesWayToBacklog: a history has filled the budget, and yet a queue loses nothing.
+// TestHistoryGivesWayToBacklog: a history has filled the budget, and yet a queue loses nothing within its share.
 func TestHistoryGivesWayToBacklog(t *testing.T) {
 	skipIfShort(t)
 	worldtest.Run(t, func(t *testing.T) {
@@ -323,13 +323,13 @@ func TestHistoryGivesWayToBacklog(t *testing.T) {
 			t.Fatalf("%d bytes of files: %+v", size, full)
 		}
 		leaveSubscribed(p, "app", "queued")
-		noisyMeter(p, "queued").publishSlowly(700, 100)
+		noisyMeter(p, "queued").publishSlowly(600, 100)
 		if s := historyStatus(p); backlogFileBytes(p) > smallBudget || s.Messages > full.Messages/2 || s.Messages == 0 {
 			t.Errorf("%d bytes of files: %+v", backlogFileBytes(p), s)
 		}
 		expectFailure(t, p, "History h has lost its oldest messages early", "health")
 		expectOutput(t, p, "because the disks had no room", "history", "show", "h")
-		expectReadings(t, p, "app", 0, 700)
+		expectReadings(t, p, "app", 0, 600)
 	})
 }
 

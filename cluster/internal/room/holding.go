@@ -1,0 +1,38 @@
+package room
+
+// Holding is a queue or a history as its shard knows it. Only the leader knows how well the records compress.
+type Holding struct {
+	Client        string
+	User          uint64
+	IsHistory     bool
+	AwayMs, AgeMs uint64
+	// Head is about what the head takes of the state file. A message that several queues have is divided among them.
+	// Records is the size of the spool with the ID Spool before compression.
+	Head, Records, Spool uint64
+	// WorthlessHead and WorthlessRecords are the parts of them that no client will get.
+	WorthlessHead, WorthlessRecords uint64
+	// Stored is its size for the limits and evictions of a shoalpb.Room: Records, and the whole messages of the head.
+	Stored uint64
+	// Spare is the fraction of its messages that it can give.
+	Spare float64
+}
+
+// Holder returns h in bytes on disk, and what is worthless besides. ratio is what a byte of its records takes.
+func (h *Holding) Holder(ratio float64) (holder Holder, worthless uint64) {
+	size := h.Head - h.WorthlessHead + uint64(ratio*float64(less(h.Records, h.WorthlessRecords)))
+	return Holder{
+		User: h.User, IsHistory: h.IsHistory, Size: size, Spare: uint64(h.Spare * float64(size)), AwayMs: h.AwayMs, AgeMs: h.AgeMs,
+	}, h.WorthlessHead + uint64(ratio*float64(h.WorthlessRecords))
+}
+
+// Eviction returns how much of Stored has to go to free some bytes on disk. The head goes first.
+//
+// The result is at most an eighth of it. A message that several queues have is freed only when all have lost it, so each should
+// lose a little before any loses much.
+func (h *Holding) Eviction(bytes uint64, ratio float64) uint64 {
+	evicted := float64(less(bytes, h.Head)) / ratio
+	if h.Head > 0 {
+		evicted += float64(h.Stored-h.Records) * float64(min(bytes, h.Head)) / float64(h.Head)
+	}
+	return max(min(uint64(evicted), h.Stored/8), 1)
+}

@@ -1,0 +1,53 @@
+package backlog
+
+import (
+	"iter"
+
+	"github.com/shoalmq/shoal/cluster/internal/loss"
+	"github.com/shoalmq/shoal/cluster/internal/spool"
+	"github.com/shoalmq/shoal/cluster/shard/queue"
+)
+
+// This file removes the messages that no client will get. While there is room they go when their turn comes, which costs less.
+
+// isWorthless reports whether an unsent entry may be purged.
+func (st *Store) isWorthless(h Handle, r *queue.Ref) bool {
+	return h.Role != SetAside && st.hasExpired(h, r)
+}
+
+// worthlessParts visits the sealed parts of a tail that may be purged.
+func (st *Store) worthlessParts(h Handle) iter.Seq[*spool.Part] {
+	return func(yield func(*spool.Part) bool) {
+		for p := range h.tail().spool.Sealed {
+			if st.recordsExpired(h, p.Until) && !yield(p) {
+				return
+			}
+		}
+	}
+}
+
+// Purge removes the worthless messages of a queue.
+func (st *Store) Purge(h Handle) {
+	if st.IsFrozen() {
+		return
+	}
+	had := h.Len()
+	for seq, r := h.head.OldestUnsent(); r != nil; seq, r = h.head.Next(seq+1, false) {
+		if st.isWorthless(h, r) {
+			st.Lose(h, seq, loss.Expired)
+		}
+	}
+	if t := h.tail(); t != nil {
+		var offsets []uint64
+		for p := range st.worthlessParts(h) {
+			offsets = append(offsets, max(p.From, t.spool.Cursor()))
+		}
+		for _, offset := range offsets {
+			gone, _ := t.spool.Remove(offset)
+			st.loseRecords(h, gone, loss.Expired, "")
+		}
+	}
+	if h.Len() < had {
+		st.closeHoles(h)
+	}
+}

@@ -1,0 +1,222 @@
+package server_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/shoalmq/shoal/broker/mqtttest"
+	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/server"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
+)
+
+// leaveAt is leaveSubscribed for an anonymous client at an address of its own, which counts as a user.
+func leaveAt(t *testing.T, c *servertest.Cluster, host int, client, filter string) {
+	nc, err := c.Net.Stack(worldtest.Host(host)).Dial(t.Context(), c.Process(0).MQTTAddr())
+	must(err)
+	conn := mqtttest.Over(t, nc, packet.V311)
+	conn.Connect(mqtttest.ID(client), mqtttest.Resume())
+	conn.Subscribe(filter, 1)
+	conn.Disconnect()
+}
+
+func expectNoneDropped(t *testing.T, p *node, client string) {
+	t.Helper()
+	if s := sessionDetails(p, client); s.Dropped > 0 {
+		t.Fatalf("%s has lost %d messages, and has %d", client, s.Dropped, s.Queued)
+	}
+}
+
+// TestBriefShortageDeletesNothing: another program takes most of one disk. If that lasts, the history only stops growing.
+func TestBriefShortageDeletesNothing(t *testing.T) {
+	skipIfShort(t)
+	worldtest.Run(t, func(t *testing.T) {
+		var free atomic.Uint64
+		free.Store(10 << 30)
+		c := servertest.NewCluster(t, servertest.Options{Founders: 3, Flags: []string{"--shards=2"}, Prepare: func(p *node, _ *config.Config, env *server.Env) {
+			if p.Machine.Host == 1 {
+				env.Disk.Free = func() (uint64, error) { return free.Load(), nil }
+			}
+		}})
+		p := startAll(c)[1]
+		expectOutput(t, p, "", "history", "add", "h", "--topic=t/#")
+		m := noisyMeter(p, "t/a")
+		m.publish(1000)
+		free.Store(worldtest.MinFreeBytes + 1<<20)
+		time.Sleep(2 * time.Second)
+		m.publish(500)
+		free.Store(10 << 30)
+		time.Sleep(problemDelay)
+		expectProblems(t, p, "warning disk_shrunk "+c.Machine(0).Name)
+		if s := historyStatus(p); s.Messages != 1500 {
+			t.Fatalf("%+v", s)
+		}
+	})
+}
+
+// TestSmallerBudgetOnlyStopsGrowth: each new message then pushes out about one old one.
+func TestSmallerBudgetOnlyStopsGrowth(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		p := startNode(t, "--max-backlog-bytes=8MiB", "--shards=2")
+		expectOutput(t, p, "", "history", "add", "h", "--topic=t/#")
+		leaveSubscribed(p, "app", "t/a")
+		noisyMeter(p, "t/a").publishSlowly(1000, 1000)
+		p = restart(t, p, "--max-backlog-bytes=200KiB")
+		kept := func() int { return int(historyStatus(p).Messages + sessionDetails(p, "app").Queued) }
+		if time.Sleep(untilCheckpoint); kept() != 2000 {
+			t.Fatalf("%d messages are left", kept())
+		}
+		if noisyMeter(p, "t/a").publishSlowly(1000, 200); kept() < 1800 || kept() > 2050 {
+			t.Fatalf("%d messages are left", kept())
+		}
+	})
+}
+
+// TestForgottenSessionPays: it has filled the budget, and yet the others get every new reading.
+func TestForgottenSessionPays(t *testing.T) {
+	for _, policy := range []string{"drop-oldest", "drop-new"} {
+		t.Run(policy, func(t *testing.T) {
+			worldtest.Run(t, func(t *testing.T) {
+				p := startNode(t, smallBudgetFlag, "--shards=3", "--queue-overflow="+policy)
+				leaveSubscribed(p, "forgotten", "#")
+				expectOutput(t, p, "", "history", "add", "h", "--topic=t/#")
+				noisyMeter(p, "other").publishSlowly(1500, 500)
+				leaveSubscribed(p, "app", "t/#")
+				reader := connectReader(p, packet.V5)
+				reader.Subscribe("$history/h/earliest/#", 1)
+				m := noisyMeter(p, "t/a")
+				m.size = 100
+				m.publishSlowly(100, 50)
+				expectRuns(t, reader, "0-99")
+				expectFailure(t, p, `client "forgotten"`, "health")
+				if s := historyStatus(p); s.Messages != 100 {
+					t.Errorf("%+v", s)
+				}
+				expectReadings(t, p, "app", 0, 100)
+			})
+		})
+	}
+}
+
+// TestSessionsBringNoRoom: the user's sessions are in all shards, and the application in one.
+func TestSessionsBringNoRoom(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		c := newCluster(t, 1, smallBudgetFlag, "--shards=3").Start()
+		p := c.Process(0)
+		leaveSubscribed(p, "app", "t")
+		for i := range 9 {
+			leaveAt(t, c, 9, fmt.Sprint("greedy", i), fmt.Sprint("g", i))
+		}
+		noisyMeter(p, "t").publishSlowly(400, 400)
+		for i := range 9 {
+			noisyMeter(p, fmt.Sprint("g", i)).publish(200)
+		}
+		time.Sleep(untilCheckpoint)
+		queued := uint64(0)
+		for i := range 9 {
+			queued += sessionDetails(p, fmt.Sprint("greedy", i)).Queued
+		}
+		if queued < 400 || queued > 600 {
+			t.Errorf("the user has %d messages", queued)
+		}
+		expectReadings(t, p, "app", 0, 400)
+	})
+}
+
+// TestShortQueuesTakeRoom: they stay within the budget without having files, and do not push out a queue that comes later.
+func TestShortQueuesTakeRoom(t *testing.T) {
+	const devices, chunks, size = 100, 11, 6500
+	for _, users := range []int{1, devices} {
+		worldtest.Run(t, func(t *testing.T) {
+			c := newCluster(t, 1, smallBudgetFlag, "--shards=3").Start()
+			p := c.Process(0)
+			m := noisyMeter(p, "")
+			for i := range devices {
+				leaveAt(t, c, 10+i%users, fmt.Sprint("device", i), fmt.Sprint("d/", i))
+			}
+			for i := range devices {
+				m.topic, m.size = fmt.Sprint("d/", i), size
+				m.publish(chunks)
+			}
+			time.Sleep(2 * time.Second)
+			leaveSubscribed(p, "app", "t")
+			noisyMeter(p, "t").publishSlowly(300, 100)
+			queued := uint64(0)
+			for i := range devices {
+				queued += sessionDetails(p, fmt.Sprint("device", i)).Queued
+			}
+			if bytes := queued*size + 300*2000; bytes < smallBudget*3/4 || bytes > smallBudget {
+				t.Errorf("%d users: %d bytes are queued", users, bytes)
+			}
+			expectReadings(t, p, "app", 0, 300)
+		})
+	}
+}
+
+// TestFirmwareIsStoredOnce: the budget has room for a copy in each shard, and not for one in each queue.
+func TestFirmwareIsStoredOnce(t *testing.T) {
+	const devices, chunks = 100, 200
+	worldtest.Run(t, func(t *testing.T) {
+		p := startNode(t, smallBudgetFlag, "--shards=3")
+		for i := range devices {
+			leaveSubscribed(p, fmt.Sprint("device", i), "firmware")
+		}
+		noisyMeter(p, "firmware").publishSlowly(chunks, chunks/2)
+		for i := range devices {
+			expectNoneDropped(t, p, fmt.Sprint("device", i))
+		}
+		expectReadings(t, p, "device7", 0, chunks)
+		expectProblems(t, p)
+	})
+}
+
+// TestExpiredMessagesPayFirst: although their queue is the shorter one.
+func TestExpiredMessagesPayFirst(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		c := newCluster(t, 1, smallBudgetFlag, "--shards=3").Start()
+		p := c.Process(0)
+		leaveAt(t, c, 9, "device", "d")
+		leaveSubscribed(p, "app", "t")
+		m, noise := noisyMeter(p, "t"), rand.NewChaCha8([32]byte{1})
+		for i := range 300 {
+			x := &packet.Publish{Topic: []byte("d"), QoS: 1, PacketID: m.conn.NextID(), Payload: make([]byte, 2000), HasExpiry: i%299 != 0 && i != 70, MessageExpiry: 5}
+			_, _ = noise.Read(x.Payload)
+			copy(x.Payload, fmt.Sprintf("%08d", i))
+			m.conn.Write(x)
+			mqtttest.Expect[*packet.Ack](m.conn)
+		}
+		time.Sleep(untilCheckpoint)
+		m.publishSlowly(800, 200)
+		expectReadings(t, p, "app", 0, 800)
+		if got := readMeter(p, "device"); got != "0-0 70-70 299-299" {
+			t.Error("the device gets", got)
+		}
+	})
+}
+
+// TestFleetLeavesApplicationATail: offline devices, each its own user, have filled the memory with broadcasts.
+func TestFleetLeavesApplicationATail(t *testing.T) {
+	skipIfShort(t)
+	worldtest.Run(t, func(t *testing.T) {
+		c := newCluster(t, 1, "--shards=1")
+		c.Machine(0).MemoryBytes.Store(128 << 20)
+		p := c.Start().Process(0)
+		for i := range 600 {
+			leaveAt(t, c, 10+i%240, fmt.Sprint("device", i), "all")
+		}
+		newMeter(p, "all", 20).publish(1200)
+		time.Sleep(time.Second)
+		leaveSubscribed(p, "app", "t")
+		newMeter(p, "t", 20).publish(20_000)
+		if out, _ := shoal(p, "health"); strings.Contains(out, `"app"`) {
+			t.Error(out)
+		}
+		expectReadings(t, p, "app", 0, 20_000)
+	})
+}
