@@ -67,6 +67,7 @@ func (c *conn) handleSubscribe(p *packet.Subscribe) error {
 		for i := range granted {
 			granted[i] = &shoalpb.Subscription{}
 			s.fillSubscription(granted[i], i)
+			c.addReceiveRules(granted[i])
 		}
 		c.accepted.link.Subscribe(granted, func(existed []bool, err error) {
 			for i := range existed {
@@ -134,6 +135,17 @@ func (s *subscribeRequest) fillSubscription(p *shoalpb.Subscription, granted int
 	p.Filter, p.Qos, p.Identifier = sub.Filter, uint32(sub.QoS), s.identifier
 	p.NoLocal, p.RetainAsPublished, p.RetainHandling = sub.NoLocal, sub.RetainAsPublished, uint32(sub.RetainHandling)
 	p.History = s.cursors[s.granted[granted]]
+}
+
+// addReceiveRules tells the shard which messages of a subscription the client may not receive.
+func (c *conn) addReceiveRules(sub *shoalpb.Subscription) {
+	lister, ok := c.deliveryPermissions().(access.ReceiveLister)
+	if !ok || sub.History != nil || subscriptions.IsShared(sub.Filter) {
+		return
+	}
+	for _, r := range lister.ReceiveRules(sub.Filter) {
+		sub.ReceiveRules = append(sub.ReceiveRules, &shoalpb.ReceiveRule{Filter: r.Filter, Allow: r.Allow})
+	}
 }
 
 // noteReplaced records whether a granted subscription has replaced another.

@@ -217,6 +217,21 @@ func (m *Subscription) findUnknown() string {
 			return name
 		}
 	}
+	for _, x := range m.ReceiveRules {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *ReceiveRule) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "ReceiveRule"
+	}
 	return ""
 }
 
@@ -3009,6 +3024,11 @@ func (m *SessionRow) findUnknown() string {
 	}
 	if m.History != nil {
 		if name := m.History.findUnknown(); name != "" {
+			return name
+		}
+	}
+	for _, x := range m.ReceiveRules {
+		if name := x.findUnknown(); name != "" {
 			return name
 		}
 	}

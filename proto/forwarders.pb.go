@@ -38,6 +38,8 @@ func (m *HistoryCursor) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT
 
 func (m *Subscription) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
+func (m *ReceiveRule) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
 func (m *Will) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *Login) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }

@@ -383,7 +383,9 @@ type Subscription struct {
 	// identifier is the Subscription Identifier, 0 for none.
 	Identifier uint32 `protobuf:"varint,6,opt,name=identifier,proto3" json:"identifier,omitempty"`
 	// history, of format 14, is set if the subscription reads a history. Then it has no route.
-	History       *HistoryCursor `protobuf:"bytes,7,opt,name=history,proto3" json:"history,omitempty"`
+	History *HistoryCursor `protobuf:"bytes,7,opt,name=history,proto3" json:"history,omitempty"`
+	// receive_rules, of format 15, are only in a Subscribe, and only if the client may not receive all topics of filter.
+	ReceiveRules  []*ReceiveRule `protobuf:"bytes,8,rep,name=receive_rules,json=receiveRules,proto3" json:"receive_rules,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -467,6 +469,67 @@ func (x *Subscription) GetHistory() *HistoryCursor {
 	return nil
 }
 
+func (x *Subscription) GetReceiveRules() []*ReceiveRule {
+	if x != nil {
+		return x.ReceiveRules
+	}
+	return nil
+}
+
+// ReceiveRule decides whether a client may receive the topics that match filter, or all if that is empty. In a list, the
+// first that matches decides.
+type ReceiveRule struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Filter        string                 `protobuf:"bytes,1,opt,name=filter,proto3" json:"filter,omitempty"`
+	Allow         bool                   `protobuf:"varint,2,opt,name=allow,proto3" json:"allow,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReceiveRule) Reset() {
+	*x = ReceiveRule{}
+	mi := &file_message_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReceiveRule) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReceiveRule) ProtoMessage() {}
+
+func (x *ReceiveRule) ProtoReflect() protoreflect.Message {
+	mi := &file_message_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReceiveRule.ProtoReflect.Descriptor instead.
+func (*ReceiveRule) Descriptor() ([]byte, []int) {
+	return file_message_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *ReceiveRule) GetFilter() string {
+	if x != nil {
+		return x.Filter
+	}
+	return ""
+}
+
+func (x *ReceiveRule) GetAllow() bool {
+	if x != nil {
+		return x.Allow
+	}
+	return false
+}
+
 // Will is the Will of a connection.
 type Will struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -480,7 +543,7 @@ type Will struct {
 
 func (x *Will) Reset() {
 	*x = Will{}
-	mi := &file_message_proto_msgTypes[4]
+	mi := &file_message_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -492,7 +555,7 @@ func (x *Will) String() string {
 func (*Will) ProtoMessage() {}
 
 func (x *Will) ProtoReflect() protoreflect.Message {
-	mi := &file_message_proto_msgTypes[4]
+	mi := &file_message_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -505,7 +568,7 @@ func (x *Will) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Will.ProtoReflect.Descriptor instead.
 func (*Will) Descriptor() ([]byte, []int) {
-	return file_message_proto_rawDescGZIP(), []int{4}
+	return file_message_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Will) GetMessage() *Message {
@@ -542,7 +605,7 @@ type Login struct {
 
 func (x *Login) Reset() {
 	*x = Login{}
-	mi := &file_message_proto_msgTypes[5]
+	mi := &file_message_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -554,7 +617,7 @@ func (x *Login) String() string {
 func (*Login) ProtoMessage() {}
 
 func (x *Login) ProtoReflect() protoreflect.Message {
-	mi := &file_message_proto_msgTypes[5]
+	mi := &file_message_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -567,7 +630,7 @@ func (x *Login) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Login.ProtoReflect.Descriptor instead.
 func (*Login) Descriptor() ([]byte, []int) {
-	return file_message_proto_rawDescGZIP(), []int{5}
+	return file_message_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Login) GetUser() string {
@@ -625,7 +688,7 @@ const file_message_proto_rawDesc = "" +
 	"\x03end\x18\t \x01(\x04H\x00R\x03end\x88\x01\x01\x12\x16\n" +
 	"\x06missed\x18\n" +
 	" \x01(\x04R\x06missedB\x06\n" +
-	"\x04_end\"\xff\x01\n" +
+	"\x04_end\"\xbb\x02\n" +
 	"\fSubscription\x12\x16\n" +
 	"\x06filter\x18\x01 \x01(\tR\x06filter\x12\x10\n" +
 	"\x03qos\x18\x02 \x01(\rR\x03qos\x12\x19\n" +
@@ -635,7 +698,11 @@ const file_message_proto_rawDesc = "" +
 	"\n" +
 	"identifier\x18\x06 \x01(\rR\n" +
 	"identifier\x121\n" +
-	"\ahistory\x18\a \x01(\v2\x17.shoal.v1.HistoryCursorR\ahistory\"s\n" +
+	"\ahistory\x18\a \x01(\v2\x17.shoal.v1.HistoryCursorR\ahistory\x12:\n" +
+	"\rreceive_rules\x18\b \x03(\v2\x15.shoal.v1.ReceiveRuleR\freceiveRules\";\n" +
+	"\vReceiveRule\x12\x16\n" +
+	"\x06filter\x18\x01 \x01(\tR\x06filter\x12\x14\n" +
+	"\x05allow\x18\x02 \x01(\bR\x05allow\"s\n" +
 	"\x04Will\x12+\n" +
 	"\amessage\x18\x01 \x01(\v2\x11.shoal.v1.MessageR\amessage\x12\x17\n" +
 	"\adelay_s\x18\x02 \x01(\rR\x06delayS\x12%\n" +
@@ -656,25 +723,27 @@ func file_message_proto_rawDescGZIP() []byte {
 	return file_message_proto_rawDescData
 }
 
-var file_message_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_message_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_message_proto_goTypes = []any{
 	(*Message)(nil),       // 0: shoal.v1.Message
 	(*HistoryOrigin)(nil), // 1: shoal.v1.HistoryOrigin
 	(*HistoryCursor)(nil), // 2: shoal.v1.HistoryCursor
 	(*Subscription)(nil),  // 3: shoal.v1.Subscription
-	(*Will)(nil),          // 4: shoal.v1.Will
-	(*Login)(nil),         // 5: shoal.v1.Login
+	(*ReceiveRule)(nil),   // 4: shoal.v1.ReceiveRule
+	(*Will)(nil),          // 5: shoal.v1.Will
+	(*Login)(nil),         // 6: shoal.v1.Login
 }
 var file_message_proto_depIdxs = []int32{
 	1, // 0: shoal.v1.Message.history:type_name -> shoal.v1.HistoryOrigin
 	2, // 1: shoal.v1.Subscription.history:type_name -> shoal.v1.HistoryCursor
-	0, // 2: shoal.v1.Will.message:type_name -> shoal.v1.Message
-	5, // 3: shoal.v1.Will.login:type_name -> shoal.v1.Login
-	4, // [4:4] is the sub-list for method output_type
-	4, // [4:4] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	4, // 2: shoal.v1.Subscription.receive_rules:type_name -> shoal.v1.ReceiveRule
+	0, // 3: shoal.v1.Will.message:type_name -> shoal.v1.Message
+	6, // 4: shoal.v1.Will.login:type_name -> shoal.v1.Login
+	5, // [5:5] is the sub-list for method output_type
+	5, // [5:5] is the sub-list for method input_type
+	5, // [5:5] is the sub-list for extension type_name
+	5, // [5:5] is the sub-list for extension extendee
+	0, // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_message_proto_init() }
@@ -690,7 +759,7 @@ func file_message_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_message_proto_rawDesc), len(file_message_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   6,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -34,7 +34,9 @@ type Room struct {
 	Limit       uint64        `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`
 	Queues      []*QueueBytes `protobuf:"bytes,3,rep,name=queues,proto3" json:"queues,omitempty"`
 	OtherQueues *uint64       `protobuf:"varint,4,opt,name=other_queues,json=otherQueues,proto3,oneof" json:"other_queues,omitempty"`
-	// purge removes the worthless messages of all queues. Then evictions take the oldest messages of queues and
+	// full takes the place of limit for set-aside messages. Up to it, nobody has to pay.
+	Full uint64 `protobuf:"varint,7,opt,name=full,proto3" json:"full,omitempty"`
+	// purge removes the expired and denied messages of all queues. Then evictions take the oldest messages of queues and
 	// histories. Neither is stored.
 	Purge         bool          `protobuf:"varint,5,opt,name=purge,proto3" json:"purge,omitempty"`
 	Evictions     []*QueueBytes `protobuf:"bytes,6,rep,name=evictions,proto3" json:"evictions,omitempty"`
@@ -96,6 +98,13 @@ func (x *Room) GetQueues() []*QueueBytes {
 func (x *Room) GetOtherQueues() uint64 {
 	if x != nil && x.OtherQueues != nil {
 		return *x.OtherQueues
+	}
+	return 0
+}
+
+func (x *Room) GetFull() uint64 {
+	if x != nil {
+		return x.Full
 	}
 	return 0
 }
@@ -395,12 +404,13 @@ var File_room_proto protoreflect.FileDescriptor
 const file_room_proto_rawDesc = "" +
 	"\n" +
 	"\n" +
-	"room.proto\x12\bshoal.v1\"\xe9\x01\n" +
+	"room.proto\x12\bshoal.v1\"\xfd\x01\n" +
 	"\x04Room\x12\x1a\n" +
 	"\bcapacity\x18\x01 \x01(\x04R\bcapacity\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\x04R\x05limit\x12,\n" +
 	"\x06queues\x18\x03 \x03(\v2\x14.shoal.v1.QueueBytesR\x06queues\x12&\n" +
-	"\fother_queues\x18\x04 \x01(\x04H\x00R\votherQueues\x88\x01\x01\x12\x14\n" +
+	"\fother_queues\x18\x04 \x01(\x04H\x00R\votherQueues\x88\x01\x01\x12\x12\n" +
+	"\x04full\x18\a \x01(\x04R\x04full\x12\x14\n" +
 	"\x05purge\x18\x05 \x01(\bR\x05purge\x122\n" +
 	"\tevictions\x18\x06 \x03(\v2\x14.shoal.v1.QueueBytesR\tevictionsB\x0f\n" +
 	"\r_other_queues\":\n" +

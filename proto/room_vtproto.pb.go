@@ -49,6 +49,11 @@ func (m *Room) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Full != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Full))
+		i--
+		dAtA[i] = 0x38
+	}
 	if len(m.Evictions) > 0 {
 		for iNdEx := len(m.Evictions) - 1; iNdEx >= 0; iNdEx-- {
 			size, err := m.Evictions[iNdEx].MarshalToSizedBufferVT(dAtA[:i])
@@ -366,6 +371,9 @@ func (m *Room) SizeVT() (n int) {
 			n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 		}
 	}
+	if m.Full != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.Full))
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -638,6 +646,25 @@ func (m *Room) UnmarshalVT(dAtA []byte) error {
 				return err
 			}
 			iNdEx = postIndex
+		case 7:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Full", wireType)
+			}
+			m.Full = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.Full |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

@@ -1103,7 +1103,9 @@ type SessionRow struct {
 	// tail, of format 14, has the messages behind the entries of the queue.
 	Tail *TailRow `protobuf:"bytes,42,opt,name=tail,proto3" json:"tail,omitempty"`
 	// history, of format 14, is set if the session is that of a history.
-	History       *HistoryState `protobuf:"bytes,43,opt,name=history,proto3" json:"history,omitempty"`
+	History *HistoryState `protobuf:"bytes,43,opt,name=history,proto3" json:"history,omitempty"`
+	// receive_rules, of format 15, say which new messages are marked as denied.
+	ReceiveRules  []*ReceiveRule `protobuf:"bytes,44,rep,name=receive_rules,json=receiveRules,proto3" json:"receive_rules,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1358,6 +1360,13 @@ func (x *SessionRow) GetTail() *TailRow {
 func (x *SessionRow) GetHistory() *HistoryState {
 	if x != nil {
 		return x.History
+	}
+	return nil
+}
+
+func (x *SessionRow) GetReceiveRules() []*ReceiveRule {
+	if x != nil {
+		return x.ReceiveRules
 	}
 	return nil
 }
@@ -2027,11 +2036,13 @@ func (x *TailRow) GetMarks() *TailMarks {
 // TailMarks is what apply must know about the records of a tail without reading them. Each end is
 // the offset behind the last record of its kind.
 type TailMarks struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Qos0End       uint64                 `protobuf:"varint,1,opt,name=qos0_end,json=qos0End,proto3" json:"qos0_end,omitempty"`
-	UnsharedEnd   uint64                 `protobuf:"varint,2,opt,name=unshared_end,json=unsharedEnd,proto3" json:"unshared_end,omitempty"`
-	Shares        []*ShareMark           `protobuf:"bytes,3,rep,name=shares,proto3" json:"shares,omitempty"`
-	Removed       []*RemovedRecords      `protobuf:"bytes,4,rep,name=removed,proto3" json:"removed,omitempty"`
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Qos0End     uint64                 `protobuf:"varint,1,opt,name=qos0_end,json=qos0End,proto3" json:"qos0_end,omitempty"`
+	UnsharedEnd uint64                 `protobuf:"varint,2,opt,name=unshared_end,json=unsharedEnd,proto3" json:"unshared_end,omitempty"`
+	Shares      []*ShareMark           `protobuf:"bytes,3,rep,name=shares,proto3" json:"shares,omitempty"`
+	Removed     []*RemovedRecords      `protobuf:"bytes,4,rep,name=removed,proto3" json:"removed,omitempty"`
+	// denied_bytes, of format 15, is about the size of the records that the client may not receive.
+	DeniedBytes   uint64 `protobuf:"varint,5,opt,name=denied_bytes,json=deniedBytes,proto3" json:"denied_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2092,6 +2103,13 @@ func (x *TailMarks) GetRemoved() []*RemovedRecords {
 		return x.Removed
 	}
 	return nil
+}
+
+func (x *TailMarks) GetDeniedBytes() uint64 {
+	if x != nil {
+		return x.DeniedBytes
+	}
+	return 0
 }
 
 type ShareMark struct {
@@ -2511,7 +2529,7 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\x04conn\x18\x03 \x01(\x04R\x04conn\x12\"\n" +
 	"\x04pick\x18\x04 \x01(\v2\x0e.shoal.v1.PickR\x04pick\x12%\n" +
 	"\x05login\x18\x05 \x01(\v2\x0f.shoal.v1.LoginR\x05login\x12\x10\n" +
-	"\x03seq\x18\x06 \x01(\x04R\x03seq\"\xb5\b\n" +
+	"\x03seq\x18\x06 \x01(\x04R\x03seq\"\xf1\b\n" +
 	"\n" +
 	"SessionRow\x12\x18\n" +
 	"\adurable\x18\x01 \x01(\bR\adurable\x12\x12\n" +
@@ -2550,7 +2568,8 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\n" +
 	"queue_rows\x18\x1e \x01(\rR\tqueueRows\x12%\n" +
 	"\x04tail\x18* \x01(\v2\x11.shoal.v1.TailRowR\x04tail\x120\n" +
-	"\ahistory\x18+ \x01(\v2\x16.shoal.v1.HistoryStateR\ahistory\"\x82\x01\n" +
+	"\ahistory\x18+ \x01(\v2\x16.shoal.v1.HistoryStateR\ahistory\x12:\n" +
+	"\rreceive_rules\x18, \x03(\v2\x15.shoal.v1.ReceiveRuleR\freceiveRules\"\x82\x01\n" +
 	"\x06BidRow\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
 	"\x04boot\x18\x02 \x01(\x04R\x04boot\x12\x12\n" +
@@ -2604,12 +2623,13 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\x04owed\x18\x03 \x01(\x04R\x04owed\x12\x1d\n" +
 	"\n" +
 	"over_limit\x18\x04 \x01(\bR\toverLimit\x12)\n" +
-	"\x05marks\x18\x05 \x01(\v2\x13.shoal.v1.TailMarksR\x05marks\"\xaa\x01\n" +
+	"\x05marks\x18\x05 \x01(\v2\x13.shoal.v1.TailMarksR\x05marks\"\xcd\x01\n" +
 	"\tTailMarks\x12\x19\n" +
 	"\bqos0_end\x18\x01 \x01(\x04R\aqos0End\x12!\n" +
 	"\funshared_end\x18\x02 \x01(\x04R\vunsharedEnd\x12+\n" +
 	"\x06shares\x18\x03 \x03(\v2\x13.shoal.v1.ShareMarkR\x06shares\x122\n" +
-	"\aremoved\x18\x04 \x03(\v2\x18.shoal.v1.RemovedRecordsR\aremoved\"3\n" +
+	"\aremoved\x18\x04 \x03(\v2\x18.shoal.v1.RemovedRecordsR\aremoved\x12!\n" +
+	"\fdenied_bytes\x18\x05 \x01(\x04R\vdeniedBytes\"3\n" +
 	"\tShareMark\x12\x14\n" +
 	"\x05share\x18\x01 \x01(\tR\x05share\x12\x10\n" +
 	"\x03end\x18\x02 \x01(\x04R\x03end\":\n" +
@@ -2691,7 +2711,8 @@ var file_shard_rows_proto_goTypes = []any{
 	(*QueueLimits)(nil),    // 35: shoal.v1.QueueLimits
 	(*ConnectorState)(nil), // 36: shoal.v1.ConnectorState
 	(*HistoryState)(nil),   // 37: shoal.v1.HistoryState
-	(*Open)(nil),           // 38: shoal.v1.Open
+	(*ReceiveRule)(nil),    // 38: shoal.v1.ReceiveRule
+	(*Open)(nil),           // 39: shoal.v1.Open
 }
 var file_shard_rows_proto_depIdxs = []int32{
 	2,  // 0: shoal.v1.ShardMeta.outboxes:type_name -> shoal.v1.OutboxMeta
@@ -2718,21 +2739,22 @@ var file_shard_rows_proto_depIdxs = []int32{
 	36, // 21: shoal.v1.SessionRow.connector:type_name -> shoal.v1.ConnectorState
 	17, // 22: shoal.v1.SessionRow.tail:type_name -> shoal.v1.TailRow
 	37, // 23: shoal.v1.SessionRow.history:type_name -> shoal.v1.HistoryState
-	38, // 24: shoal.v1.BidRow.open:type_name -> shoal.v1.Open
-	16, // 25: shoal.v1.WillRow.pending:type_name -> shoal.v1.PendingRow
-	34, // 26: shoal.v1.ReplayRow.subscription:type_name -> shoal.v1.Subscription
-	14, // 27: shoal.v1.ReplayRow.seen:type_name -> shoal.v1.LiveRow
-	16, // 28: shoal.v1.ReceivedRow.pending:type_name -> shoal.v1.PendingRow
-	16, // 29: shoal.v1.ReceivedRow.retained:type_name -> shoal.v1.PendingRow
-	27, // 30: shoal.v1.PendingRow.target:type_name -> shoal.v1.Target
-	18, // 31: shoal.v1.TailRow.marks:type_name -> shoal.v1.TailMarks
-	19, // 32: shoal.v1.TailMarks.shares:type_name -> shoal.v1.ShareMark
-	20, // 33: shoal.v1.TailMarks.removed:type_name -> shoal.v1.RemovedRecords
-	34, // [34:34] is the sub-list for method output_type
-	34, // [34:34] is the sub-list for method input_type
-	34, // [34:34] is the sub-list for extension type_name
-	34, // [34:34] is the sub-list for extension extendee
-	0,  // [0:34] is the sub-list for field type_name
+	38, // 24: shoal.v1.SessionRow.receive_rules:type_name -> shoal.v1.ReceiveRule
+	39, // 25: shoal.v1.BidRow.open:type_name -> shoal.v1.Open
+	16, // 26: shoal.v1.WillRow.pending:type_name -> shoal.v1.PendingRow
+	34, // 27: shoal.v1.ReplayRow.subscription:type_name -> shoal.v1.Subscription
+	14, // 28: shoal.v1.ReplayRow.seen:type_name -> shoal.v1.LiveRow
+	16, // 29: shoal.v1.ReceivedRow.pending:type_name -> shoal.v1.PendingRow
+	16, // 30: shoal.v1.ReceivedRow.retained:type_name -> shoal.v1.PendingRow
+	27, // 31: shoal.v1.PendingRow.target:type_name -> shoal.v1.Target
+	18, // 32: shoal.v1.TailRow.marks:type_name -> shoal.v1.TailMarks
+	19, // 33: shoal.v1.TailMarks.shares:type_name -> shoal.v1.ShareMark
+	20, // 34: shoal.v1.TailMarks.removed:type_name -> shoal.v1.RemovedRecords
+	35, // [35:35] is the sub-list for method output_type
+	35, // [35:35] is the sub-list for method input_type
+	35, // [35:35] is the sub-list for extension type_name
+	35, // [35:35] is the sub-list for extension extendee
+	0,  // [0:35] is the sub-list for field type_name
 }
 
 func init() { file_shard_rows_proto_init() }

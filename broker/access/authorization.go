@@ -55,3 +55,17 @@ type Explainer interface {
 	// ExplainSubscribe explains what Subscribe returns.
 	ExplainSubscribe(filter string, shared bool) Decision
 }
+
+// ReceiveLister is implemented by Permissions that can say in advance which messages Receive will refuse. If there is no room,
+// a persistent session loses those first.
+type ReceiveLister interface {
+	// ReceiveRules returns nil if the client may receive all topics of a filter. Otherwise it returns rules for all topics, of
+	// which the first that matches decides. They may allow more than Receive does, but not less.
+	ReceiveRules(filter string) []ReceiveRule
+}
+
+// ReceiveRule decides about the topics that match Filter, or about all if that is empty.
+type ReceiveRule struct {
+	Filter string
+	Allow  bool
+}

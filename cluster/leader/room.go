@@ -227,7 +227,8 @@ func (p *roomPlan) next(x *roomFacts) (*shoalpb.Room, *diskRoom) {
 	}
 	want, largest := &shoalpb.Room{Capacity: math.MaxUint64}, x.largestQueues()
 	outlook := &diskRoom{allowed: math.MaxUint64, left: map[string]uint64{}}
-	limits, pays, growth := map[string]diskLimit{}, make([]uint64, len(sources)), uint64(math.MaxUint64)
+	limits, pays := map[string]diskLimit{}, make([]uint64, len(sources))
+	free, growth := uint64(math.MaxUint64), uint64(math.MaxUint64)
 	for _, node := range slices.Sorted(maps.Keys(x.disks)) {
 		a, capacity := x.account(x.disks[node]), x.disks[node].GetRoom()
 		limits[node] = p.limits[node].next(a, capacity, x.holdings != nil)
@@ -245,6 +246,7 @@ func (p *roomPlan) next(x *roomFacts) (*shoalpb.Room, *diskRoom) {
 		// most is what the shard can get by free space, and by what others would pay.
 		used := a.Used()
 		most, ofLargest := quota.Free(a.Limit, used), quota.Free(a.Limit, used)
+		free = min(free, most)
 		for rank, i := range largest {
 			left := a.Left(a.own + i)
 			if other, known := outlook.left[sources[i].Client]; !known || left < other {
@@ -261,7 +263,7 @@ func (p *roomPlan) next(x *roomFacts) (*shoalpb.Room, *diskRoom) {
 	}
 	// Records count as compressed only once they are in files, because the next ones may not compress at all.
 	unsure := quota.Free(x.own.FileBytes+quota.Free(x.own.Used, x.own.RecordBytes), compressed(x.own))
-	want.Limit = x.usage.Used + quota.Free(growth, unsure)
+	want.Full, want.Limit = x.usage.Used+quota.Free(free, unsure), x.usage.Used+quota.Free(growth, unsure)
 	for _, i := range largest {
 		s := &sources[i]
 		want.Queues = append(want.Queues, &shoalpb.QueueBytes{Client: s.Client, Bytes: s.Stored + quota.Free(outlook.left[s.Client], min(unsure, s.Records))})
@@ -305,6 +307,6 @@ func (x *roomFacts) differs(want *shoalpb.Room) bool {
 		i := slices.IndexFunc(x.holdings.sources, func(s holdingSource) bool { return s.Client == b.Client })
 		return a.Client == b.Client && isNear(a.Bytes, b.Bytes, x.holdings.sources[i].Stored)
 	}
-	return !isNear(has.Capacity, want.Capacity, 0) || !isNear(has.Limit, want.Limit, x.usage.Used) ||
+	return !isNear(has.Capacity, want.Capacity, 0) || !isNear(has.Limit, want.Limit, x.usage.Used) || !isNear(has.Full, want.Full, x.usage.Used) ||
 		!isNear(has.GetOtherQueues(), want.GetOtherQueues(), 0) || !slices.EqualFunc(has.Queues, want.Queues, isSame)
 }

@@ -22,7 +22,7 @@
 //	subscriptions         subscription.go, subscribe.go, filter_table.go, match.go
 //	Shared Subscriptions  share*.go
 //	delivery              deliver.go, qos2.go, dispatch.go, outbox.go
-//	queues                internal/backlog; queue*.go and tail.go call it
+//	queues                internal/backlog; queue*.go, tail.go and room.go call it
 //	lost messages         losses.go, recent_losses.go
 //	histories             history*.go
 //	retained messages     retained*.go, replay*.go

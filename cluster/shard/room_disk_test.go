@@ -45,7 +45,7 @@ func TestRandomWithRoom(t *testing.T) {
 		number := func(label string) uint64 { return []uint64{1 << 30, 30, 300, 3000, 0}[w.choose(5, label)] }
 		client := func() string { return w.one("payer", "c0", "c1", "c2", names.Session("h")) }
 		p := &shoalpb.Room{
-			Capacity: number("capacity"), Limit: number("limit"), Queues: bytesOf(client(), number("queue")),
+			Capacity: number("capacity"), Limit: number("limit"), Full: number("full"), Queues: bytesOf(client(), number("queue")),
 			Purge: w.choose(3, "purge") == 2, Evictions: bytesOf(client(), number("eviction")%1000),
 		}
 		if w.choose(4, "others") == 3 {
@@ -56,9 +56,17 @@ func TestRandomWithRoom(t *testing.T) {
 				r.t.Fatalf("%+v", h)
 			}
 		}
+		c := w.conns[len(w.conns)-1-w.choose(len(w.conns), "limited")]
+		limited := &shoalpb.Subscription{Filter: w.one("wide", "#", "a/#"), Qos: 1}
+		if w.choose(3, "rules") < 2 {
+			limited.ReceiveRules = []*shoalpb.ReceiveRule{{Filter: w.filter(), Allow: true}, {}}
+		}
 		return []*shoalpb.Proposal{{Room: p}, {Batch: &shoalpb.Batch{
 			Target: 1, TargetLife: 1, Node: "H", Boot: 1, First: r.m.streams.Last("H", 1, 0) + 1,
-			Commands: []*shoalpb.Command{historyCommand(shoalpb.HistoryCommand_ACTION_ADD, definition("h", 0, 800, "#"))},
+			Commands: []*shoalpb.Command{
+				historyCommand(shoalpb.HistoryCommand_ACTION_ADD, definition("h", 0, 800, "#")),
+				{Subscribe: &shoalpb.Subscribe{Client: c.client, Conn: c.conn, Subscriptions: []*shoalpb.Subscription{limited}}},
+			},
 		}}}
 	})
 }
@@ -127,6 +135,42 @@ func TestPurgeFindsWhatHasExpired(t *testing.T) {
 	}
 	if got := f.drain("app"); !slices.Equal(got, valid) {
 		t.Errorf("the client gets %v", got)
+	}
+}
+
+// TestPurgeFindsWhatIsDenied: in the head and the tail, and only as long as the rules seem to hold.
+func TestPurgeFindsWhatIsDenied(t *testing.T) {
+	for _, change := range []string{"none", "subscribes to all", "receives one"} {
+		f := newRoomFixture(t, Limits{HeadMessages: 40, PartBytes: 200})
+		conn := f.do(&shoalpb.Command{Open: &shoalpb.Open{Client: "device", ExpiryS: neverExpires}}).Open.Conn
+		f.do(&shoalpb.Command{Subscribe: &shoalpb.Subscribe{Client: "device", Conn: conn, Subscriptions: []*shoalpb.Subscription{
+			{Filter: "#", Qos: 1, ReceiveRules: []*shoalpb.ReceiveRule{{Filter: "command", Allow: true}, {}}}, {Filter: "command", Qos: 1},
+		}}})
+		switch change {
+		case "subscribes to all":
+			f.subscribe("device", conn, "#", 1)
+		case "receives one":
+			f.publish("other", 1)
+			f.do(&shoalpb.Command{Ack: &shoalpb.Ack{Client: "device", Conn: conn, Seqs: []uint64{1}}})
+		}
+		f.do(&shoalpb.Command{Close: &shoalpb.Close{Client: "device", Conn: conn, Drained: true}})
+		var valid []int
+		for i := range 500 {
+			if f.publish([]string{"other", "command"}[boolToInt(i%50 == 0)], 1); i%50 == 0 || change != "none" {
+				valid = append(valid, f.last)
+			}
+		}
+		f.restart()
+		if h := holdingsOf(f.m)[0]; (h.WorthlessRecords > h.Records*9/10) != (change == "none") {
+			t.Errorf("%s: %+v", change, h)
+		}
+		for range 30 {
+			f.room(&shoalpb.Room{Purge: true})
+			f.refill()
+		}
+		if got := f.drain("device"); !slices.Equal(got, valid) || int(f.m.Stats().Denied) != 500-len(valid) {
+			t.Errorf("%s: %d are denied, and the client gets %v", change, f.m.Stats().Denied, got)
+		}
 	}
 }
 

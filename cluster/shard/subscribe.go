@@ -44,8 +44,10 @@ func (m *machine) applySubscribe(s *session, c *shoalpb.Subscribe) *shoalpb.Answ
 		sub, existed := m.setSubscription(s, want)
 		a.Existed[i] = m.removeReader(s, want.Filter) || existed // its history has gone
 		a.Route = max(a.Route, sub.filter.route)
-		// A Shared Subscription gets no retained messages (MQTT 5 §4.8.2).
-		if i < len(c.Replay) && !isShared(want.Filter) {
+		if isShared(want.Filter) { // all of its topics are allowed, and it gets no retained messages (MQTT 5 §4.8.2)
+			continue
+		}
+		if m.queues.Subscribed(m.handle(s), want); i < len(c.Replay) {
 			m.beginReplay(s, sub, want.RetainHandling, existed, c.Replay[i])
 		}
 	}

@@ -348,6 +348,11 @@ func Subscribe(s *shoalpb.Subscribe) error {
 		if err := errors.Join(Known(sub), checkCursor(sub.History)); err != nil {
 			return err
 		}
+		for _, r := range sub.ReceiveRules {
+			if err := Known(r); err != nil {
+				return err
+			}
+		}
 	}
 	return Known(s)
 }

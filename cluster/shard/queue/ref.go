@@ -48,7 +48,7 @@ func (r *Ref) Heavy() int {
 	return (4*len(r.From.IDs) + r.From.passedBytes()) / HeavyBytes
 }
 
-// Flag holds the QoS of delivery and four flags.
+// Flag holds the QoS of delivery and five flags.
 type Flag uint8
 
 const (
@@ -61,24 +61,35 @@ const (
 	// Value: the entry is the retained message for a new subscription, so newer messages do not push it out.
 	Value Flag = 1 << 7
 
-	// rowValue stands for Value in rows. Builds that do not know it ignore it, so they can read backups.
-	rowValue = 1 << 8
+	// Denied: the access rules did not allow the message when it was queued. In rows its bit is hasIDs.
+	Denied Flag = 1 << 4
+	// rowValue and rowDenied stand for Value and Denied in rows. Builds that do not know them ignore them, so they can read backups.
+	rowValue  = 1 << 8
+	rowDenied = 1 << 9
 )
 
-// appendTo encodes f.
-func (f Flag) appendTo(b []byte) []byte {
-	if f&Value == 0 {
-		return append(b, byte(f))
+// appendTo encodes f with the flags that only rows have.
+func (f Flag) appendTo(b []byte, ofRow Flag) []byte {
+	number := uint64(f&^(Value|Denied) | ofRow)
+	if f&Value != 0 {
+		number |= rowValue
 	}
-	return binary.AppendUvarint(b, uint64(f&^Value)|rowValue)
+	if f&Denied != 0 {
+		number |= rowDenied
+	}
+	return binary.AppendUvarint(b, number)
 }
 
 // flagOf undoes appendTo.
-func flagOf(number uint64) Flag {
+func flagOf(number uint64) (f, ofRow Flag) {
+	f, ofRow = Flag(number)&^(Value|hasIDs|isShared), Flag(number)&(hasIDs|isShared)
 	if number&rowValue != 0 {
-		return Flag(number) | Value
+		f |= Value
 	}
-	return Flag(number) &^ Value
+	if number&rowDenied != 0 {
+		f |= Denied
+	}
+	return f, ofRow
 }
 
 // QoS returns the QoS of delivery.

@@ -89,16 +89,17 @@ func (c *encoder) add(first uint64, refs []Ref) {
 // origin encodes the flags and the Origin of an entry.
 func (c *encoder) origin(o *Origin, flag Flag) {
 	if o == nil {
-		c.b = flag.appendTo(c.b)
+		c.b = flag.appendTo(c.b, 0)
 		return
 	}
+	var ofRow Flag
 	if o.IDs != nil {
-		flag |= hasIDs
+		ofRow |= hasIDs
 	}
 	if o.Share != "" {
-		flag |= isShared
+		ofRow |= isShared
 	}
-	c.b = flag.appendTo(c.b)
+	c.b = flag.appendTo(c.b, ofRow)
 	if o.IDs != nil {
 		c.b = binary.AppendUvarint(c.b, uint64(len(o.IDs)))
 		for _, id := range o.IDs {
@@ -234,15 +235,15 @@ func Decode(b []byte, shares []string, add func(seq, number uint64, from *Origin
 		step := d.unsigned()
 		seq += step
 		bodySeq += uint64(d.signed())
-		flag := flagOf(d.unsigned())
-		from := d.origin(flag, shares, last)
+		flag, ofRow := flagOf(d.unsigned())
+		from := d.origin(ofRow, shares, last)
 		if from != nil {
 			last = from
 		}
 		if d.bad {
 			break
 		}
-		if step == 0 || !add(seq, bodySeq, from, flag&^(hasIDs|isShared)) {
+		if step == 0 || !add(seq, bodySeq, from, flag) {
 			return fmt.Errorf("invalid queue entry %d: %w", seq, statefile.ErrCorrupt)
 		}
 	}

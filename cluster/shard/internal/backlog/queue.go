@@ -3,6 +3,7 @@ package backlog
 import (
 	"github.com/shoalmq/shoal/cluster/shard/queue"
 	"github.com/shoalmq/shoal/cluster/shard/statefile"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // Queue is the queue of one session, and a part of its row. Its methods only read.
@@ -17,8 +18,9 @@ type Queue struct {
 
 // more has what few queues need.
 type more struct {
-	limits *Limits // never nil
-	tail   *tail   // nil if all messages are in the head
+	limits *Limits                // never nil
+	tail   *tail                  // nil if all messages are in the head
+	rules  []*shoalpb.ReceiveRule // see room_denied.go
 }
 
 // Role is what a session is for.
@@ -162,7 +164,8 @@ func (q *Queue) own() *Limits {
 
 // set replaces the limits and the tail.
 func (q *Queue) set(limits *Limits, t *tail) {
-	if q.more = nil; limits != &noLimits || t != nil {
-		q.more = &more{limits, t}
+	rules := q.receiveRules()
+	if q.more = nil; limits != &noLimits || t != nil || len(rules) > 0 {
+		q.more = &more{limits, t, rules}
 	}
 }

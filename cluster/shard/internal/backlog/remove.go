@@ -9,6 +9,9 @@ import (
 
 // Finish removes the entry seq, which is not lost.
 func (st *Store) Finish(h Handle, seq uint64, o Outcome) {
+	if o == Acked {
+		st.noteDelivered(h, seq)
+	}
 	st.removeEntry(h, seq)
 	st.changes.Left[o]++
 }

@@ -38,7 +38,7 @@ func (st *Store) Rooms() *shoalpb.Room { return st.room.limits }
 // SetRoom puts the limits of c in force.
 func (st *Store) SetRoom(c *shoalpb.Room) {
 	st.file.Changed()
-	st.room.limits = &shoalpb.Room{Capacity: c.Capacity, Limit: c.Limit, Queues: c.Queues, OtherQueues: c.OtherQueues}
+	st.room.limits = &shoalpb.Room{Capacity: c.Capacity, Limit: c.Limit, Full: c.Full, Queues: c.Queues, OtherQueues: c.OtherQueues}
 	st.tails.budget = max(c.Capacity, 1)
 	st.updateTailSizes()
 }
@@ -76,7 +76,11 @@ func (st *Store) roomLeft(h Handle) uint64 {
 			most = q.Bytes
 		}
 	}
-	return min(quota.Free(most, h.Stored()), quota.Free(r.Limit, st.room.used))
+	limit := r.Limit
+	if h.Role == SetAside {
+		limit = r.Full
+	}
+	return min(quota.Free(most, h.Stored()), quota.Free(limit, st.room.used))
 }
 
 // headLacksDisk reports whether a queue without a tail has to stop. One whose client keeps up never has to.
@@ -86,10 +90,15 @@ func (st *Store) headLacksDisk(h Handle, margin uint64) bool {
 
 // Holding looks at all entries and parts of a queue, and returns their number as cost.
 func (st *Store) Holding(x Tailed) (y room.Holding, cost int) {
+	staying, stayingBytes := 0, 0
 	for seq, r := x.head.Next(0, false); r != nil; seq, r = x.head.Next(seq+1, false) {
 		size := (uint64(r.Body.Size)+BodyRowBytes)/uint64(r.Body.Refs()) + EntryRowBytes
-		if y.Head += size; seq > x.head.SentHi && st.isWorthless(x.Handle, r) {
+		switch y.Head += size; {
+		case seq <= x.head.SentHi:
+		case st.worthless(x.Handle, r) != "":
 			y.WorthlessHead += size
+		default:
+			staying, stayingBytes = staying+1, stayingBytes+int(r.Body.Size)
 		}
 	}
 	y.Stored, cost = x.Stored(), x.head.Len()
@@ -98,6 +107,7 @@ func (st *Store) Holding(x Tailed) (y room.Holding, cost int) {
 		for p := range st.worthlessParts(x.Handle) {
 			y.WorthlessRecords += p.Bytes
 		}
+		y.WorthlessRecords = min(max(y.WorthlessRecords, st.deniedRecords(x.Handle, staying, stayingBytes)), y.Records)
 		cost += t.spool.Parts()
 	}
 	if n := x.Len(); n > 0 {

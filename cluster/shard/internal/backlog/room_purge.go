@@ -10,9 +10,15 @@ import (
 
 // This file removes the messages that no client will get. While there is room they go when their turn comes, which costs less.
 
-// isWorthless reports whether an unsent entry may be purged.
-func (st *Store) isWorthless(h Handle, r *queue.Ref) bool {
-	return h.Role != SetAside && st.hasExpired(h, r)
+// worthless returns why an unsent entry may be purged, or "".
+func (st *Store) worthless(h Handle, r *queue.Ref) loss.Reason {
+	switch {
+	case h.Role != SetAside && st.hasExpired(h, r):
+		return loss.Expired
+	case r.Flag&queue.Denied != 0 && len(h.receiveRules()) > 0:
+		return loss.Denied
+	}
+	return ""
 }
 
 // worthlessParts visits the sealed parts of a tail that may be purged.
@@ -33,8 +39,8 @@ func (st *Store) Purge(h Handle) {
 	}
 	had := h.Len()
 	for seq, r := h.head.OldestUnsent(); r != nil; seq, r = h.head.Next(seq+1, false) {
-		if st.isWorthless(h, r) {
-			st.Lose(h, seq, loss.Expired)
+		if reason := st.worthless(h, r); reason != "" {
+			st.Lose(h, seq, reason)
 		}
 	}
 	if t := h.tail(); t != nil {

@@ -34,6 +34,7 @@ func (q *Queue) Record(row *shoalpb.SessionRow, use func(*body.Body), whole bool
 	row.NextSeq, row.SentHi, row.OpenSentHi, row.UnseenSeq = q.head.NextSeq, q.head.SentHi, q.head.OpenSentHi, q.head.Unseen()
 	row.Queue, row.Shares, row.QueueRows = q.head.Record(use, whole)
 	row.Window, row.Limits = uint32(q.window), q.OwnLimits()
+	row.ReceiveRules = q.receiveRules()
 	if t := q.tail(); t != nil {
 		row.Tail = &shoalpb.TailRow{Spool: t.spool.ID(), CutBeforeMs: t.cutBefore, Owed: uint64(t.owed), OverLimit: t.overLimit, Marks: t.marks}
 	}
@@ -51,6 +52,7 @@ func (st *Store) Restore(h Handle, segments *queue.Restorer, key string, row *sh
 		return err
 	}
 	t, err := st.restoreTail(h, row.Tail)
+	h.setReceiveRules(row.ReceiveRules)
 	h.set(st.intern(row.Limits), t)
 	st.quotas.CountQueued(st.payerOf(h.Queue), h.head.Len(), h.head.Heavy())
 	st.listUnknown(h)
@@ -98,6 +100,7 @@ func (st *Store) Resume(h Handle, next, sentHi uint64, limits *shoalpb.QueueLimi
 // Continue completes a queue whose entries come from another shard, which had this row.
 func (st *Store) Continue(h Handle, row *shoalpb.SessionRow) {
 	st.SetLimits(h, row.Limits)
+	h.setReceiveRules(row.ReceiveRules)
 	h.head.Continue(row.NextSeq, row.SentHi, row.UnseenSeq)
 	h.head.OpenSentHi, h.window = row.OpenSentHi, uint16(row.Window)
 	st.listUnknown(h)

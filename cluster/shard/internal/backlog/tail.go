@@ -157,8 +157,11 @@ func (st *Store) appendRecord(h Handle, r spool.Record) {
 	if t == nil {
 		t = st.startTail(h)
 	}
+	before := t.spool.Bytes()
 	t.spool.Append(&r, st.tails.sizes.BlockBytes)
-	st.touch(h)
+	if st.touch(h); h.isDenied(r.Message, r.From, r.Flag) {
+		t.marks.DeniedBytes += t.spool.Bytes() - before
+	}
 	t.mark(&r)
 	if t.spool.OpenBytes() >= st.tails.sizes.partBytes {
 		t.spool.Seal()

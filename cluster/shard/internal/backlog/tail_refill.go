@@ -1,6 +1,8 @@
 package backlog
 
 import (
+	"math/bits"
+
 	"github.com/shoalmq/shoal/cluster/internal/loss"
 	"github.com/shoalmq/shoal/cluster/internal/spool"
 	"github.com/shoalmq/shoal/cluster/shard/body"
@@ -106,6 +108,7 @@ func (st *Store) receiveRecord(h Handle, offset uint64, r *spool.Record, length 
 		if st.forgetRemoved(t, offset, offset+1) > 0 || st.divertRecord(h, r) {
 			h.skipNumbers(offset)
 		} else {
+			st.markRefilled(h, r, length)
 			entry := st.entryOf(r)
 			if st.pushHead(h, entry); entry.Body.Retain {
 				st.report(h, Event{Kind: RetainedArrived, Ref: entry, From: offset})
@@ -140,6 +143,10 @@ func (st *Store) headRefilled(h Handle) {
 func (st *Store) loseRecords(h Handle, gone spool.Part, reason loss.Reason, limit Limit) {
 	t := h.tail()
 	st.touch(h)
+	if denied := t.marks.DeniedBytes; denied > 0 { // which of them were denied is not known
+		high, low := bits.Mul64(denied, t.spool.Bytes())
+		t.marks.DeniedBytes, _ = bits.Div64(high, low, max(t.spool.Bytes()+gone.Bytes, 1))
+	}
 	n := gone.To - gone.From - uint64(st.forgetRemoved(t, gone.From, gone.To))
 	h.skipNumbers(gone.From)
 	st.report(h, Event{Kind: RecordsGone, Loss: Loss{Reason: reason}, From: gone.From, To: gone.To})

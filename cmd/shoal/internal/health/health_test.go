@@ -126,6 +126,7 @@ var situations = []struct {
 	{"replica_copying", Healthy, "1 of 9", func(_ *Facts, a *NodeFacts) { a.Shards[0].Files.Copy = "1 of 9 files" }},
 	{"replica_copying", Warning, "no space", func(_ *Facts, a *NodeFacts) { a.Shards[0].Files = FileFacts{Copy: "no space", CopyFails: true} }},
 	{"disk_full", Critical, "node a", func(_ *Facts, a *NodeFacts) { a.Disk = DiskFacts{IsFull: true, FullIn: time.Second} }},
+	{"disk_shrunk", Warning, "node a", func(_ *Facts, a *NodeFacts) { a.Disk.HasShrunk = true }},
 	{"disk_hangs", Critical, "node a", func(_ *Facts, a *NodeFacts) { a.Disk.BusyFor = time.Minute }},
 	{"disk_filling", Warning, "3 hours", func(_ *Facts, a *NodeFacts) { a.Disk.FullIn = 3 * time.Hour }},
 	{"nodes_disagree", Warning, "connector db", func(_ *Facts, a *NodeFacts) { a.Definitions = map[string]uint64{"db": 0} }},

@@ -220,3 +220,34 @@ func TestFleetLeavesApplicationATail(t *testing.T) {
 		expectReadings(t, p, "app", 0, 20_000)
 	})
 }
+
+// TestDeniedMessagesPayFirst: a device that may read only its commands has subscribed to everything, in four sessions. The
+// application needs more than half of the room.
+func TestDeniedMessagesPayFirst(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		rules := tempFile(t, "user device\ntopic read commands\n\nuser app\ntopic #\n")
+		p := startNode(t, smallBudgetFlag, passwordFlag(t, "app", "device"), "--acl-file="+rules)
+		connect := func(client, user string) *mqtttest.Client {
+			c := p.Dial(packet.V5)
+			c.Connect(mqtttest.ID(client), mqtttest.Resume(), mqtttest.Expiry(3600), mqtttest.KeepAlive(0), servertest.LoginAs(user))
+			return c
+		}
+		for client, filter := range map[string]string{"app": "t", "device1": "#", "device2": "#", "device3": "#", "device4": "#"} {
+			c := connect(client, strings.TrimRight(client, "1234"))
+			c.Subscribe(filter, 1)
+			c.Disconnect()
+		}
+		readings := &meter{conn: connect("sensor", "app"), topic: "t", size: 2000, noise: rand.NewChaCha8([32]byte{})}
+		commands := &meter{conn: readings.conn, topic: "commands", size: 8}
+		for range 8 {
+			readings.publish(100)
+			commands.publish(1)
+		}
+		time.Sleep(untilCheckpoint)
+		for client, want := range map[string]string{"app": "0-799", "device1": "0-7", "device4": "0-7"} {
+			c := connect(client, strings.TrimRight(client, "1234"))
+			c.AutoAck = true
+			expectRuns(t, c, want)
+		}
+	})
+}

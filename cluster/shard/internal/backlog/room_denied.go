@@ -1,0 +1,88 @@
+package backlog
+
+import (
+	"slices"
+
+	"github.com/shoalmq/shoal/broker/topic"
+	"github.com/shoalmq/shoal/cluster/internal/spool"
+	"github.com/shoalmq/shoal/cluster/shard/queue"
+	"github.com/shoalmq/shoal/cluster/shard/quota"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// A subscription is granted if the client may receive some of its topics. Its node then says which, and this file marks the
+// other messages as they are queued. They stay, because the rules may change, but they are the first to go for room.
+
+// maxReceiveRules bounds the rules of a queue. Beyond it, nothing is marked.
+const maxReceiveRules = 64
+
+// receiveRules returns nil if nothing is known to be denied. They are immutable.
+func (q *Queue) receiveRules() []*shoalpb.ReceiveRule {
+	if q.more == nil {
+		return nil
+	}
+	return q.more.rules
+}
+
+func (q *Queue) setReceiveRules(rules []*shoalpb.ReceiveRule) {
+	if q.more == nil && len(rules) == 0 {
+		return
+	} else if q.more == nil {
+		q.more = &more{limits: &noLimits}
+	}
+	if q.more.rules = rules; len(rules) == 0 && q.tail() != nil {
+		q.tail().marks.DeniedBytes = 0
+	}
+	q.set(q.own(), q.tail())
+}
+
+// Subscribed tells a queue what its client may receive of a subscription that is not shared.
+func (st *Store) Subscribed(h Handle, sub *shoalpb.Subscription) {
+	rules := sub.ReceiveRules
+	if known := h.receiveRules(); len(rules) == 0 && len(known) > 0 { // all of it is allowed, whatever was before
+		rules = slices.DeleteFunc(slices.Clone(known), func(r *shoalpb.ReceiveRule) bool { return r.Filter == sub.Filter })
+		rules = slices.Insert(rules, 0, &shoalpb.ReceiveRule{Filter: sub.Filter, Allow: true})
+	} else if len(rules) == 0 {
+		return
+	}
+	if len(rules) > maxReceiveRules {
+		rules = nil
+	}
+	st.touch(h)
+	h.setReceiveRules(rules)
+}
+
+// isDenied reports whether a message is to be marked. One of QoS 0 is in a queue only to keep its order.
+func (q *Queue) isDenied(message *shoalpb.Message, from *queue.Origin, flag queue.Flag) bool {
+	for _, r := range q.receiveRules() {
+		if r.Filter == "" || topic.MatchOne(r.Filter, message.Topic) {
+			return !r.Allow && flag.QoS() > 0 && !from.IsShared()
+		}
+	}
+	return false
+}
+
+// noteDelivered must come before the client's acknowledgement of the entry seq. If that was marked, the rules have changed.
+func (st *Store) noteDelivered(h Handle, seq uint64) {
+	if len(h.receiveRules()) > 0 && h.head.Find(seq).Flag&queue.Denied != 0 {
+		st.touch(h)
+		h.setReceiveRules(nil)
+	}
+}
+
+// markRefilled marks a record of length bytes that enters the head. It can be purged now, which the leader must know.
+func (st *Store) markRefilled(h Handle, r *spool.Record, length uint64) {
+	if h.isDenied(r.Message, r.From, r.Flag) {
+		marks := h.tail().marks
+		r.Flag, marks.DeniedBytes, st.changes.DiskUseRose = r.Flag|queue.Denied, quota.Free(marks.DeniedBytes, length), true
+	}
+}
+
+// deniedRecords returns about how many bytes of its tail a queue can lose by refills and purges. The entries and bytes that would
+// stay in its head may keep the refills from coming.
+func (st *Store) deniedRecords(h Handle, entries, bytes int) uint64 {
+	if len(h.receiveRules()) == 0 || 2*entries > min(st.headLimit(h), int(st.refillShare())) || 2*bytes > st.tails.sizes.headBytes {
+		return 0
+	}
+	return h.tail().marks.DeniedBytes
+}
