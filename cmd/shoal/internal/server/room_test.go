@@ -251,3 +251,45 @@ func TestDeniedMessagesPayFirst(t *testing.T) {
 		}
 	})
 }
+
+// TestNeighboursOnUnequalDisks: a forgotten session, a fleet and a history want several times the room, while nodes and with them
+// leaders come and go. The application is within its share.
+func TestNeighboursOnUnequalDisks(t *testing.T) {
+	skipIfShort(t)
+	worldtest.Run(t, func(t *testing.T) {
+		const smallest = 4 << 20
+		c := newCluster(t, 3, "--shards=3")
+		for i, m := range c.Machines() {
+			m.Flags = []string{fmt.Sprint("--max-backlog-bytes=", smallest<<i)}
+		}
+		p := startAll(c)[0]
+		expectOutput(t, p, "", "history", "add", "h", "--topic=noise")
+		leaveSubscribed(p, "app", "t")
+		leaveAt(t, c, 9, "forgotten", "#")
+		for i := range 30 {
+			leaveAt(t, c, 10+i, fmt.Sprint("device", i), "firmware")
+		}
+		readings, noise, firmware := noisyMeter(p, "t"), noisyMeter(p, "noise"), noisyMeter(p, "firmware")
+		readings.size = 1000
+		for round := range 6 {
+			victim := c.Machine(1 + round%2)
+			victim.Kill()
+			for range 5 {
+				if !noise.publish(100) || !firmware.publish(20) || !readings.publish(10) {
+					t.Fatal("a publisher waits")
+				}
+				time.Sleep(time.Second)
+			}
+			_, err := victim.Start()
+			must(err)
+			if time.Sleep(untilCheckpoint); backlogFileBytes(p) > smallest {
+				t.Fatalf("round %d: the files take %d bytes", round, backlogFileBytes(p))
+			}
+		}
+		if s := historyStatus(p); s.Bytes < smallest/5 || s.RemovedForDisk == 0 {
+			t.Errorf("%+v", s)
+		}
+		expectFailure(t, p, `client "forgotten"`, "health")
+		expectReadings(t, p, "app", 0, readings.sent)
+	})
+}
