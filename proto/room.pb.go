@@ -30,7 +30,8 @@ type Room struct {
 	// capacity is that of the smallest disk. The sizes of heads and parts follow from it.
 	Capacity uint64 `protobuf:"varint,1,opt,name=capacity,proto3" json:"capacity,omitempty"`
 	// A queue that does not drop its oldest messages takes no more if all queues have limit together, or if it has the
-	// bytes that queues gives it. other_queues, if set, holds for each queue that is not listed.
+	// bytes that queues gives it. other_queues, if set, holds for each queue that is not listed. For a history that is
+	// listed, the bytes are only a forecast.
 	Limit       uint64        `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`
 	Queues      []*QueueBytes `protobuf:"bytes,3,rep,name=queues,proto3" json:"queues,omitempty"`
 	OtherQueues *uint64       `protobuf:"varint,4,opt,name=other_queues,json=otherQueues,proto3,oneof" json:"other_queues,omitempty"`

@@ -14,8 +14,10 @@ type diskRoom struct {
 	node string
 	// allowed is what the shard's tails may take, and taken what all else takes.
 	allowed, taken uint64
-	// left has by how much the largest queues may grow. It is nil in format 14, where all tails of a shard are full together.
+	// left has by how much the largest queues and histories may grow, and free by how much any may. left is nil in format 14, where
+	// all tails of a shard are full together.
 	left map[string]uint64
+	free uint64
 }
 
 // diskLevel is one measurement of a shard's tails, and of the disk that has the least room for them.

@@ -94,16 +94,15 @@ func (l *Leads) LedHistories() (list []*shoalpb.HistoryInfo) {
 // histories describes the history with a name, or all if name is empty.
 func (l *Lead) histories(name string) (list []*shoalpb.HistoryInfo) {
 	g, now := l.shard.replica, uint64(time.Now().UnixMicro())
-	var spools []uint64
 	g.Read(func(m *Machine) {
-		list, spools = m.Histories(name), m.HistoryUsage().Spools
+		list = m.Histories(name)
 		for _, i := range list {
 			i.Outlook = m.HistoryOutlook(i.State.Definition.Name, now)
 		}
 	})
 	for _, i := range list {
 		i.Leader, i.NowUs = l.shard.config.Peers.Node(), now
-		i.Outlook.DiskRoom = l.diskRoomOf(i.State.Spool, spools)
+		i.Outlook.DiskRoom = l.diskRoomOf(i)
 		i.FileBytes = g.State().SpoolUsage(i.State.Spool).DiskBytes
 		for _, p := range g.Parts.Status().Bad {
 			if p.Lost && p.Spool == i.State.Spool && p.From >= i.First {
@@ -119,4 +118,21 @@ func IsLost(g *raftgroup.Replica, spool, offset uint64) bool {
 	return slices.ContainsFunc(g.Parts.Status().Bad, func(p raftgroup.BadPart) bool {
 		return p.Lost && p.Spool == spool && p.From <= offset && offset < p.To
 	})
+}
+
+// diskRoomOf returns how many bytes of records a history can have, if they compress as its files do. It returns 0 if that is not
+// known.
+func (l *Lead) diskRoomOf(i *shoalpb.HistoryInfo) uint64 {
+	room := l.diskRoom.Load()
+	if room == nil || room.left == nil {
+		return 0
+	}
+	left, listed := room.left[history.Session(i.State.Definition.Name)]
+	if !listed {
+		left = room.free
+	}
+	if files := l.shard.replica.State().SpoolUsage(i.State.Spool); files.DiskBytes > 0 {
+		left = scale(min(left, 1<<46), files.DataBytes, files.DiskBytes)
+	}
+	return max(i.Bytes+left, 1)
 }

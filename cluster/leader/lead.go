@@ -42,7 +42,6 @@ type Lead struct {
 	firstLoss     chan shard.Lost // runLossLog; the first loss since its last warning
 
 	historyGrew *task.Broadcast // wakes the requests that wait at the end of a history
-	historyRoom atomic.Uint64   // written by runHistoryRoom; 0 while it is unknown
 
 	forecast atomic.Pointer[forecast] // written by runForecast; nil before its first measurement
 	diskRoom atomic.Pointer[diskRoom] // written by runRoom; nil while it is unknown
@@ -95,7 +94,6 @@ func (l *Lead) start() {
 		l.runFences, l.outboxes.runOutbox, l.runClock, l.dispatcher.runDispatch, l.reliever.runRelieve,
 		l.ownership.runEndFormerOwners, l.replayer.runReplays, l.announcer.runAnnounce, l.runBlocking, l.runLimits,
 		l.runBudget, l.runRoom, l.refiller.runRefills, l.runForecast, l.runLossLog, l.runMissingLog, l.readers.run,
-		l.runHistoryRoom,
 	} {
 		l.shard.tasks.Run(run)
 	}

@@ -57,7 +57,7 @@ const (
 
 	// A measurement of holdings serves other shards for a millisecond for each holdingsPerMs entries that it has visited.
 	holdingsPerMs = 1000
-	// maxQueueRooms is how many queues of a shard get limits of their own on a tight disk.
+	// maxQueueRooms is how many queues and histories of a shard get limits of their own on a tight disk.
 	maxQueueRooms = 8
 	// maxRoomSilence is how long the others wait for a shard that has to pay, and does not answer.
 	maxRoomSilence = time.Minute

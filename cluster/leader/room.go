@@ -225,7 +225,7 @@ func (p *roomPlan) next(x *roomFacts) (*shoalpb.Room, *diskRoom) {
 	if x.holdings != nil {
 		sources = x.holdings.sources
 	}
-	want, largest := &shoalpb.Room{Capacity: math.MaxUint64}, x.largestQueues()
+	want, largest := &shoalpb.Room{Capacity: math.MaxUint64}, x.largestHoldings()
 	outlook := &diskRoom{allowed: math.MaxUint64, left: map[string]uint64{}}
 	limits, pays := map[string]diskLimit{}, make([]uint64, len(sources))
 	free, growth := uint64(math.MaxUint64), uint64(math.MaxUint64)
@@ -247,13 +247,13 @@ func (p *roomPlan) next(x *roomFacts) (*shoalpb.Room, *diskRoom) {
 		used := a.Used()
 		most, ofLargest := quota.Free(a.Limit, used), quota.Free(a.Limit, used)
 		free = min(free, most)
-		for rank, i := range largest {
+		for _, i := range slices.Backward(largest) {
 			left := a.Left(a.own + i)
 			if other, known := outlook.left[sources[i].Client]; !known || left < other {
 				outlook.left[sources[i].Client] = left
 			}
-			if most = max(most, left); rank == 0 {
-				ofLargest = left
+			if !sources[i].IsHistory {
+				most, ofLargest = max(most, left), left
 			}
 		}
 		growth = min(growth, most+quota.Free(a.Capacity, max(used, a.Limit))*3/4)
@@ -263,7 +263,7 @@ func (p *roomPlan) next(x *roomFacts) (*shoalpb.Room, *diskRoom) {
 	}
 	// Records count as compressed only once they are in files, because the next ones may not compress at all.
 	unsure := quota.Free(x.own.FileBytes+quota.Free(x.own.Used, x.own.RecordBytes), compressed(x.own))
-	want.Full, want.Limit = x.usage.Used+quota.Free(free, unsure), x.usage.Used+quota.Free(growth, unsure)
+	outlook.free, want.Full, want.Limit = free, x.usage.Used+quota.Free(free, unsure), x.usage.Used+quota.Free(growth, unsure)
 	for _, i := range largest {
 		s := &sources[i]
 		want.Queues = append(want.Queues, &shoalpb.QueueBytes{Client: s.Client, Bytes: s.Stored + quota.Free(outlook.left[s.Client], min(unsure, s.Records))})
@@ -278,15 +278,15 @@ func (p *roomPlan) next(x *roomFacts) (*shoalpb.Room, *diskRoom) {
 	return want, outlook
 }
 
-// largestQueues returns the indexes of the holdings that get limits of their own, the largest first. Small queues come and go,
+// largestHoldings returns the indexes of the holdings that get limits of their own, the largest first. Small ones come and go,
 // and would need a log entry each time.
-func (x *roomFacts) largestQueues() (indexes []int) {
+func (x *roomFacts) largestHoldings() (indexes []int) {
 	h, least := x.holdings, uint64(math.MaxUint64)
 	for _, d := range x.disks {
 		least = min(least, d.GetRoom()/256)
 	}
 	for i := 0; h != nil && i < len(h.sources); i++ {
-		if s := &h.sources[i]; s.Client != "" && !s.IsHistory && h.holders[i].Size >= least {
+		if s := &h.sources[i]; s.Client != "" && h.holders[i].Size >= least {
 			indexes = append(indexes, i)
 		}
 	}

@@ -76,6 +76,14 @@ func restBeyond(o spool.Outline, c *shoalpb.HistoryCursor) spool.Rest {
 
 // historyDiskRoom returns about how many bytes h may have before the disks shorten it. Larger histories pay first.
 func (m *machine) historyDiskRoom(h *history) uint64 {
+	if r := m.queues.Rooms(); r != nil {
+		for _, q := range r.Queues {
+			if q.Client == h.session.client {
+				return q.Bytes
+			}
+		}
+		return h.spool.Bytes() + quota.Free(r.Full, m.queues.RoomUsed())
+	}
 	u := m.HistoryUsage()
 	if u.Budget == 0 {
 		return NoLimit
