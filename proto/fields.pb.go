@@ -512,10 +512,40 @@ func (m *Room) findUnknown() string {
 			return name
 		}
 	}
+	for _, x := range m.Disks {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
 	for _, x := range m.Evictions {
 		if name := x.findUnknown(); name != "" {
 			return name
 		}
+	}
+	return ""
+}
+
+func (m *DiskLimit) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "DiskLimit"
+	}
+	for _, x := range m.Epochs {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *ShardEpoch) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "ShardEpoch"
 	}
 	return ""
 }

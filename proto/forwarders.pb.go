@@ -74,6 +74,10 @@ func (m *HistorySource) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT
 
 func (m *Room) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
+func (m *DiskLimit) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *ShardEpoch) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
 func (m *QueueBytes) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *HoldingsRequest) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }

@@ -37,6 +37,8 @@ type Room struct {
 	OtherQueues *uint64       `protobuf:"varint,4,opt,name=other_queues,json=otherQueues,proto3,oneof" json:"other_queues,omitempty"`
 	// full takes the place of limit for set-aside messages. Up to it, nobody has to pay.
 	Full uint64 `protobuf:"varint,7,opt,name=full,proto3" json:"full,omitempty"`
+	// disks are ascending by node. Apply only keeps them for the next leader.
+	Disks []*DiskLimit `protobuf:"bytes,8,rep,name=disks,proto3" json:"disks,omitempty"`
 	// purge removes the expired and denied messages of all queues. Then evictions take the oldest messages of queues and
 	// histories. Neither is stored.
 	Purge         bool          `protobuf:"varint,5,opt,name=purge,proto3" json:"purge,omitempty"`
@@ -110,6 +112,13 @@ func (x *Room) GetFull() uint64 {
 	return 0
 }
 
+func (x *Room) GetDisks() []*DiskLimit {
+	if x != nil {
+		return x.Disks
+	}
+	return nil
+}
+
 func (x *Room) GetPurge() bool {
 	if x != nil {
 		return x.Purge
@@ -124,6 +133,121 @@ func (x *Room) GetEvictions() []*QueueBytes {
 	return nil
 }
 
+// DiskLimit is the limit of the account of a node's disk, in bytes on disk.
+type DiskLimit struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Node  string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	Bytes uint64                 `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	// epochs, ascending by group, are those for which it holds.
+	Epochs        []*ShardEpoch `protobuf:"bytes,3,rep,name=epochs,proto3" json:"epochs,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DiskLimit) Reset() {
+	*x = DiskLimit{}
+	mi := &file_room_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DiskLimit) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DiskLimit) ProtoMessage() {}
+
+func (x *DiskLimit) ProtoReflect() protoreflect.Message {
+	mi := &file_room_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DiskLimit.ProtoReflect.Descriptor instead.
+func (*DiskLimit) Descriptor() ([]byte, []int) {
+	return file_room_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *DiskLimit) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *DiskLimit) GetBytes() uint64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *DiskLimit) GetEpochs() []*ShardEpoch {
+	if x != nil {
+		return x.Epochs
+	}
+	return nil
+}
+
+// ShardEpoch has the epoch of a shard's HoldingsReply.
+type ShardEpoch struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Group         uint32                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
+	Epoch         uint64                 `protobuf:"fixed64,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ShardEpoch) Reset() {
+	*x = ShardEpoch{}
+	mi := &file_room_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ShardEpoch) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ShardEpoch) ProtoMessage() {}
+
+func (x *ShardEpoch) ProtoReflect() protoreflect.Message {
+	mi := &file_room_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ShardEpoch.ProtoReflect.Descriptor instead.
+func (*ShardEpoch) Descriptor() ([]byte, []int) {
+	return file_room_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *ShardEpoch) GetGroup() uint32 {
+	if x != nil {
+		return x.Group
+	}
+	return 0
+}
+
+func (x *ShardEpoch) GetEpoch() uint64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
 // QueueBytes is an amount for the queue or the history of one session.
 type QueueBytes struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -135,7 +259,7 @@ type QueueBytes struct {
 
 func (x *QueueBytes) Reset() {
 	*x = QueueBytes{}
-	mi := &file_room_proto_msgTypes[1]
+	mi := &file_room_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -147,7 +271,7 @@ func (x *QueueBytes) String() string {
 func (*QueueBytes) ProtoMessage() {}
 
 func (x *QueueBytes) ProtoReflect() protoreflect.Message {
-	mi := &file_room_proto_msgTypes[1]
+	mi := &file_room_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -160,7 +284,7 @@ func (x *QueueBytes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueBytes.ProtoReflect.Descriptor instead.
 func (*QueueBytes) Descriptor() ([]byte, []int) {
-	return file_room_proto_rawDescGZIP(), []int{1}
+	return file_room_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *QueueBytes) GetClient() string {
@@ -187,7 +311,7 @@ type HoldingsRequest struct {
 
 func (x *HoldingsRequest) Reset() {
 	*x = HoldingsRequest{}
-	mi := &file_room_proto_msgTypes[2]
+	mi := &file_room_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -199,7 +323,7 @@ func (x *HoldingsRequest) String() string {
 func (*HoldingsRequest) ProtoMessage() {}
 
 func (x *HoldingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_room_proto_msgTypes[2]
+	mi := &file_room_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -212,7 +336,7 @@ func (x *HoldingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldingsRequest.ProtoReflect.Descriptor instead.
 func (*HoldingsRequest) Descriptor() ([]byte, []int) {
-	return file_room_proto_rawDescGZIP(), []int{2}
+	return file_room_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *HoldingsRequest) GetGroup() uint32 {
@@ -236,7 +360,7 @@ type HoldingsReply struct {
 
 func (x *HoldingsReply) Reset() {
 	*x = HoldingsReply{}
-	mi := &file_room_proto_msgTypes[3]
+	mi := &file_room_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -248,7 +372,7 @@ func (x *HoldingsReply) String() string {
 func (*HoldingsReply) ProtoMessage() {}
 
 func (x *HoldingsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_room_proto_msgTypes[3]
+	mi := &file_room_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -261,7 +385,7 @@ func (x *HoldingsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldingsReply.ProtoReflect.Descriptor instead.
 func (*HoldingsReply) Descriptor() ([]byte, []int) {
-	return file_room_proto_rawDescGZIP(), []int{3}
+	return file_room_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *HoldingsReply) GetNotLeader() bool {
@@ -316,7 +440,7 @@ type Holding struct {
 
 func (x *Holding) Reset() {
 	*x = Holding{}
-	mi := &file_room_proto_msgTypes[4]
+	mi := &file_room_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -328,7 +452,7 @@ func (x *Holding) String() string {
 func (*Holding) ProtoMessage() {}
 
 func (x *Holding) ProtoReflect() protoreflect.Message {
-	mi := &file_room_proto_msgTypes[4]
+	mi := &file_room_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -341,7 +465,7 @@ func (x *Holding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Holding.ProtoReflect.Descriptor instead.
 func (*Holding) Descriptor() ([]byte, []int) {
-	return file_room_proto_rawDescGZIP(), []int{4}
+	return file_room_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Holding) GetUser() uint64 {
@@ -405,16 +529,25 @@ var File_room_proto protoreflect.FileDescriptor
 const file_room_proto_rawDesc = "" +
 	"\n" +
 	"\n" +
-	"room.proto\x12\bshoal.v1\"\xfd\x01\n" +
+	"room.proto\x12\bshoal.v1\"\xa8\x02\n" +
 	"\x04Room\x12\x1a\n" +
 	"\bcapacity\x18\x01 \x01(\x04R\bcapacity\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\x04R\x05limit\x12,\n" +
 	"\x06queues\x18\x03 \x03(\v2\x14.shoal.v1.QueueBytesR\x06queues\x12&\n" +
 	"\fother_queues\x18\x04 \x01(\x04H\x00R\votherQueues\x88\x01\x01\x12\x12\n" +
-	"\x04full\x18\a \x01(\x04R\x04full\x12\x14\n" +
+	"\x04full\x18\a \x01(\x04R\x04full\x12)\n" +
+	"\x05disks\x18\b \x03(\v2\x13.shoal.v1.DiskLimitR\x05disks\x12\x14\n" +
 	"\x05purge\x18\x05 \x01(\bR\x05purge\x122\n" +
 	"\tevictions\x18\x06 \x03(\v2\x14.shoal.v1.QueueBytesR\tevictionsB\x0f\n" +
-	"\r_other_queues\":\n" +
+	"\r_other_queues\"c\n" +
+	"\tDiskLimit\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
+	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12,\n" +
+	"\x06epochs\x18\x03 \x03(\v2\x14.shoal.v1.ShardEpochR\x06epochs\"8\n" +
+	"\n" +
+	"ShardEpoch\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\rR\x05group\x12\x14\n" +
+	"\x05epoch\x18\x02 \x01(\x06R\x05epoch\":\n" +
 	"\n" +
 	"QueueBytes\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x14\n" +
@@ -451,23 +584,27 @@ func file_room_proto_rawDescGZIP() []byte {
 	return file_room_proto_rawDescData
 }
 
-var file_room_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_room_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_room_proto_goTypes = []any{
 	(*Room)(nil),            // 0: shoal.v1.Room
-	(*QueueBytes)(nil),      // 1: shoal.v1.QueueBytes
-	(*HoldingsRequest)(nil), // 2: shoal.v1.HoldingsRequest
-	(*HoldingsReply)(nil),   // 3: shoal.v1.HoldingsReply
-	(*Holding)(nil),         // 4: shoal.v1.Holding
+	(*DiskLimit)(nil),       // 1: shoal.v1.DiskLimit
+	(*ShardEpoch)(nil),      // 2: shoal.v1.ShardEpoch
+	(*QueueBytes)(nil),      // 3: shoal.v1.QueueBytes
+	(*HoldingsRequest)(nil), // 4: shoal.v1.HoldingsRequest
+	(*HoldingsReply)(nil),   // 5: shoal.v1.HoldingsReply
+	(*Holding)(nil),         // 6: shoal.v1.Holding
 }
 var file_room_proto_depIdxs = []int32{
-	1, // 0: shoal.v1.Room.queues:type_name -> shoal.v1.QueueBytes
-	1, // 1: shoal.v1.Room.evictions:type_name -> shoal.v1.QueueBytes
-	4, // 2: shoal.v1.HoldingsReply.holdings:type_name -> shoal.v1.Holding
-	3, // [3:3] is the sub-list for method output_type
-	3, // [3:3] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	3, // 0: shoal.v1.Room.queues:type_name -> shoal.v1.QueueBytes
+	1, // 1: shoal.v1.Room.disks:type_name -> shoal.v1.DiskLimit
+	3, // 2: shoal.v1.Room.evictions:type_name -> shoal.v1.QueueBytes
+	2, // 3: shoal.v1.DiskLimit.epochs:type_name -> shoal.v1.ShardEpoch
+	6, // 4: shoal.v1.HoldingsReply.holdings:type_name -> shoal.v1.Holding
+	5, // [5:5] is the sub-list for method output_type
+	5, // [5:5] is the sub-list for method input_type
+	5, // [5:5] is the sub-list for extension type_name
+	5, // [5:5] is the sub-list for extension extendee
+	0, // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_room_proto_init() }
@@ -482,7 +619,7 @@ func file_room_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_room_proto_rawDesc), len(file_room_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   5,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -22,16 +22,16 @@ import (
 
 // runRoom tells the shard how much room it has, and who pays.
 func (l *Lead) runRoom(ctx context.Context) {
-	var plan roomPlan
+	var isTight bool
 	var old diskPlan
 	for l.shard.config.DiskSpace != nil && ctx.Err() == nil {
 		changed, every, known := l.shard.view.Changed.Next(), budgetIdleInterval, false
 		switch format := l.shard.view.Format(); {
 		case format >= stream.FormatRoom:
 			var again bool
-			if known, again = l.updateRoom(ctx, &plan); again {
+			if known, again = l.updateRoom(ctx, &isTight); again {
 				continue
-			} else if plan.isTight {
+			} else if isTight {
 				every = budgetBusyInterval
 			}
 		case format >= stream.FormatLosses:
@@ -51,31 +51,30 @@ func (l *Lead) runRoom(ctx context.Context) {
 }
 
 // updateRoom proposes a Room if one is due. known is false if no replica's disk is known. again says that the shard has paid,
-// and may have to pay more.
-func (l *Lead) updateRoom(ctx context.Context, plan *roomPlan) (known, again bool) {
+// and may have to pay more. isTight is that of the last round's facts.
+func (l *Lead) updateRoom(ctx context.Context, isTight *bool) (known, again bool) {
 	g := l.shard.replica
 	x := roomFacts{group: g.ID(), own: Space(g)}
+	g.Read(func(m *Machine) { x.usage = m.RoomUsage() })
 	maxAge := diskMaxAge
-	if plan.limits != nil && !plan.isTight && onDisk(x.own) < plan.capacity/1024 {
+	if !*isTight && onDisk(x.own) < x.usage.Limits.GetCapacity()/1024 {
 		maxAge = diskIdleMaxAge
 	}
 	x.disks = l.disks.ofReplicas(ctx, x.group, maxAge)
 	if maps.DeleteFunc(x.disks, func(_ string, d diskReport) bool { return d.Room == nil }); len(x.disks) == 0 {
 		return false, false
 	}
-	// The first round must know all, to tell what was there before from what comes later.
-	if plan.isTight = x.isTight(); plan.isTight || plan.limits == nil {
+	if *isTight = x.isTight(); *isTight || !x.knowsAll() {
 		x.others = l.others.of(ctx, x.otherGroups(), usageMaxAge)
 	}
 	g.Read(func(m *Machine) { x.usage = m.RoomUsage() })
 	if x.own = Space(g); x.others != nil {
 		x.holdings = l.holdings.get(true)
 	}
-	before := *plan
-	want, outlook := plan.next(&x)
+	want, outlook := x.decide()
 	if len(want.Evictions) > 0 { // what others have freed a moment ago must count
-		*plan, x.others = before, l.others.of(ctx, x.otherGroups(), 0)
-		want, outlook = plan.next(&x)
+		x.others = l.others.of(ctx, x.otherGroups(), 0)
+		want, outlook = x.decide()
 	}
 	l.diskRoom.Store(outlook)
 	pays := want.Purge || len(want.Evictions) > 0
@@ -189,51 +188,60 @@ func (x *roomFacts) account(d diskReport) *diskAccount {
 	return a
 }
 
-// roomPlan decides the Rooms of one shard, one after the other.
-type roomPlan struct {
-	limits map[string]diskLimit // by node; immutable
-	// capacity is that of the last Room. isTight is that of the last round's facts.
-	capacity uint64
-	isTight  bool
-}
-
-// diskLimit is the limit of a disk's account, and the epochs for which it holds.
-type diskLimit struct {
-	bytes  uint64
-	epochs map[uint32]uint64
-}
-
-// next returns the limit that follows l. Data that has come without new messages raises it: nothing is deleted for a restore,
-// a replica that has moved in, or an upgrade.
-func (l diskLimit) next(a *diskAccount, capacity uint64, isExact bool) diskLimit {
-	// The last sixteenth is for what arrives between two rounds, and for the others if a queue stops instead of paying.
-	limit := capacity - capacity/16
-	if !isExact {
-		return diskLimit{limit, l.epochs}
-	}
-	for group, epoch := range a.epochs {
-		if before, known := l.epochs[group]; !known || before != epoch {
-			l.bytes = 0
+// limitOf returns the limit in force for a node's disk, nil for none. Limits are replicated, or each new leader would accept what
+// has come too much since the last payment.
+func (x *roomFacts) limitOf(node string) *shoalpb.DiskLimit {
+	for _, d := range x.usage.Limits.GetDisks() {
+		if d.Node == node {
+			return d
 		}
 	}
-	return diskLimit{max(room.Tolerate(l.bytes, limit, a.Used()), 1), a.epochs}
+	return nil
 }
 
-// next returns the Room that fits all disks.
-func (p *roomPlan) next(x *roomFacts) (*shoalpb.Room, *diskRoom) {
+// knowsAll reports whether the limits in force know all shards. Until then, nobody could tell their new messages from old ones.
+func (x *roomFacts) knowsAll() bool {
+	for node, d := range x.disks {
+		if len(x.limitOf(node).GetEpochs()) != len(x.groupsOn(d)) {
+			return false
+		}
+	}
+	return true
+}
+
+// nextLimit returns the limit for the account of a node's disk. Data that has come without new messages raises it: nothing is
+// deleted for a restore, a replica that has moved in, or an upgrade.
+func (x *roomFacts) nextLimit(node string, a *diskAccount) *shoalpb.DiskLimit {
+	// The last sixteenth is for what arrives between two rounds, and for the others if a queue stops instead of paying.
+	capacity, was := x.disks[node].GetRoom(), x.limitOf(node)
+	next, before := &shoalpb.DiskLimit{Node: node}, was.GetBytes()
+	for _, group := range x.groupsOn(x.disks[node]) {
+		i := slices.IndexFunc(was.GetEpochs(), func(e *shoalpb.ShardEpoch) bool { return e.Group == group })
+		switch epoch, answered := a.epochs[group]; {
+		case answered && (i < 0 || was.Epochs[i].Epoch != epoch):
+			next.Epochs, before = append(next.Epochs, &shoalpb.ShardEpoch{Group: group, Epoch: epoch}), 0
+		case i >= 0:
+			next.Epochs = append(next.Epochs, was.Epochs[i])
+		}
+	}
+	next.Bytes = max(room.Tolerate(before, capacity-capacity/16, a.Used()), 1)
+	return next
+}
+
+// decide returns the Room that fits all disks.
+func (x *roomFacts) decide() (*shoalpb.Room, *diskRoom) {
 	var sources []holdingSource
 	if x.holdings != nil {
 		sources = x.holdings.sources
 	}
 	want, largest := &shoalpb.Room{Capacity: math.MaxUint64}, x.largestHoldings()
 	outlook := &diskRoom{allowed: math.MaxUint64, left: map[string]uint64{}}
-	limits, pays := map[string]diskLimit{}, make([]uint64, len(sources))
+	pays := make([]uint64, len(sources))
 	free, growth := uint64(math.MaxUint64), uint64(math.MaxUint64)
 	for _, node := range slices.Sorted(maps.Keys(x.disks)) {
-		a, capacity := x.account(x.disks[node]), x.disks[node].GetRoom()
-		limits[node] = p.limits[node].next(a, capacity, x.holdings != nil)
-		a.Limit = limits[node].bytes
-		a.Capacity = max(capacity, a.Limit+a.Limit/64)
+		a := x.account(x.disks[node])
+		limit := x.nextLimit(node, a)
+		a.Limit, a.Capacity, want.Disks = limit.Bytes, max(x.disks[node].GetRoom(), limit.Bytes+limit.Bytes/64), append(want.Disks, limit)
 		bill := a.Settle()
 		want.Capacity, want.Purge = min(want.Capacity, a.Capacity), want.Purge || bill.Purge && x.holdings.worthless > 0
 		for i, s := range sources {
@@ -274,7 +282,6 @@ func (p *roomPlan) next(x *roomFacts) (*shoalpb.Room, *diskRoom) {
 			want.Evictions = append(want.Evictions, &shoalpb.QueueBytes{Client: s.Client, Bytes: s.Eviction(bytes, s.ratio)})
 		}
 	}
-	p.limits, p.capacity = limits, want.Capacity
 	return want, outlook
 }
 
@@ -307,6 +314,10 @@ func (x *roomFacts) differs(want *shoalpb.Room) bool {
 		i := slices.IndexFunc(x.holdings.sources, func(s holdingSource) bool { return s.Client == b.Client })
 		return a.Client == b.Client && isNear(a.Bytes, b.Bytes, x.holdings.sources[i].Stored)
 	}
-	return !isNear(has.Capacity, want.Capacity, 0) || !isNear(has.Limit, want.Limit, x.usage.Used) || !isNear(has.Full, want.Full, x.usage.Used) ||
+	isSameDisk := func(a, b *shoalpb.DiskLimit) bool {
+		return a.Node == b.Node && max(a.Bytes, b.Bytes)-min(a.Bytes, b.Bytes) <= b.Bytes/256 &&
+			slices.EqualFunc(a.Epochs, b.Epochs, func(a, b *shoalpb.ShardEpoch) bool { return a.Group == b.Group && a.Epoch == b.Epoch })
+	}
+	return !slices.EqualFunc(has.Disks, want.Disks, isSameDisk) || !isNear(has.Capacity, want.Capacity, 0) || !isNear(has.Limit, want.Limit, x.usage.Used) || !isNear(has.Full, want.Full, x.usage.Used) ||
 		!isNear(has.GetOtherQueues(), want.GetOtherQueues(), 0) || !slices.EqualFunc(has.Queues, want.Queues, isSame)
 }

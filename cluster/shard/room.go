@@ -70,8 +70,7 @@ func (m *machine) Holdings(after string, now uint64, yield func(room.Holding)) (
 		place, cost = s.client, cost+holdingsScan/sessionScan
 		if h := s.history(); h != nil && h.spool.Len() > 0 {
 			yield(room.Holding{Client: s.client, IsHistory: true, Spool: h.spool.ID(), Records: h.spool.Bytes(), Stored: h.spool.Bytes(), Spare: 1})
-		} else if s.queue.Len() > 0 {
-			x := m.tailedOf(s)
+		} else if x := m.tailedOf(s); x.Len() > 0 && (len(s.readers()) == 0 || !x.IsReadAhead()) { // a copy must push nothing out
 			y, visited := m.queues.Holding(x)
 			y.Client, y.User, y.AwayMs, y.AgeMs = s.client, m.userOf(s, x.Role), x.AwayMs(now), x.OldestMs(now)
 			yield(y)

@@ -195,7 +195,7 @@ var clusterGroups = []clusterGroup{
 		name: "network", uses: []string{"state", "scheduling"},
 		packages: []string{"raftnet", "gossip", "trust", "internal/relay", "internal/compat", "internal/callpb", "early", "quiet"},
 	},
-	{name: "state", packages: []string{"shard", "directory", "stream", "lease", "internal/spool", "internal/loss", "internal/room"}},
+	{name: "state", packages: []string{"shard", "directory", "stream", "lease", "internal/spool", "internal/room", "internal/loss"}},
 	{name: "scheduling", packages: []string{"task", "sender", "round", "internal/beat"}},
 }
 

@@ -13,13 +13,19 @@ type Holding struct {
 	WorthlessHead, WorthlessRecords uint64
 	// Stored is its size for the limits and evictions of a shoalpb.Room: Records, and the whole messages of the head.
 	Stored uint64
+	// IsRead: its client is connected. Then the head has what was read ahead of the tail, and may be much larger than that was.
+	IsRead bool
 	// Spare is the fraction of its messages that it can give.
 	Spare float64
 }
 
 // Holder returns h in bytes on disk, and what is worthless besides. ratio is what a byte of its records takes.
 func (h *Holding) Holder(ratio float64) (holder Holder, worthless uint64) {
-	size := h.Head - h.WorthlessHead + uint64(ratio*float64(less(h.Records, h.WorthlessRecords)))
+	head := h.Head - h.WorthlessHead
+	if h.IsRead { // or reading a full queue would push messages out
+		head = uint64(ratio * float64(head))
+	}
+	size := head + uint64(ratio*float64(less(h.Records, h.WorthlessRecords)))
 	return Holder{
 		User: h.User, IsHistory: h.IsHistory, Size: size, Spare: uint64(h.Spare * float64(size)), AwayMs: h.AwayMs, AgeMs: h.AgeMs,
 	}, h.WorthlessHead + uint64(ratio*float64(h.WorthlessRecords))

@@ -6,8 +6,9 @@ import (
 )
 
 const (
-	// largeUsers is how many users count as large.
-	largeUsers = 8
+	// largeUsers is how many users count as large. Devices that keep growing take these places too, and then each has as much
+	// as an application, so there must be few.
+	largeUsers = 4
 	// Each session of a user keeps this part of an equal share, as long as others have more.
 	sessionDivisor = 4
 )
@@ -20,9 +21,10 @@ type class struct {
 	size     uint64
 	// floor is what each member keeps, as long as others have more.
 	floor uint64
-	// byAge: the members pay in their order, and those before first are at the floor.
+	// byAge: the members pay in their order, each down to level, and then the level sinks. Those before first are there.
 	byAge bool
 	first int
+	level uint64
 }
 
 // member is a user or a history, or the sum of count users.
@@ -68,6 +70,13 @@ func newOrder(a *Account) *order {
 		}
 		c.floor = a.Limit / 4 * c.quarters / max(count, 1)
 	}
+	// The level begins at the size of the user to which an average byte belongs. So a member that is smaller than the crowd is safe.
+	var squares float64
+	for _, m := range small.members {
+		squares += float64(float64(m.size) * float64(m.size/m.count)) // the conversion keeps processors from rounding differently
+	}
+	small.level = uint64(squares / float64(max(small.size, 1)))
+	small.sink()
 	slices.SortStableFunc(small.members, func(a, b *member) int { return cmp.Compare(b.ageMs, a.ageMs) })
 	return o
 }
@@ -121,7 +130,7 @@ func (o *order) next() (t turn, ok bool) {
 		}
 		if t.class != nil {
 			t.share, t.most = t.member.payer(o.holders)
-			t.most = min(t.most, t.member.size-t.class.floor*t.member.count)
+			t.most = min(t.most, t.member.size-max(t.class.level, t.class.floor)*t.member.count)
 			return t, true
 		}
 		if !o.lowerFloors() {
@@ -135,19 +144,27 @@ func (o *order) lowerFloors() (lowered bool) {
 	for i := range o.classes {
 		c := &o.classes[i]
 		lowered = lowered || c.floor > 0
-		c.floor, c.first = c.floor/2, 0
+		c.floor /= 2
 	}
 	return lowered
 }
 
+// sink lowers the level by a step.
+func (c *class) sink() { c.level, c.first = max(c.level/8*7, c.floor), 0 }
+
 // payer returns nil if no member is above the floor.
 func (c *class) payer() (payer *member) {
-	for ; c.byAge && c.first < len(c.members); c.first++ {
-		if m := c.members[c.first]; m.size > c.floor*m.count {
-			return m
+	for ; c.byAge; c.sink() {
+		for ; c.first < len(c.members); c.first++ {
+			if m := c.members[c.first]; m.size > c.level*m.count {
+				return m
+			}
+		}
+		if c.level == c.floor {
+			return nil
 		}
 	}
-	for _, m := range c.members[c.first:] {
+	for _, m := range c.members {
 		if m.size > c.floor && (payer == nil || m.size > payer.size) {
 			payer = m
 		}

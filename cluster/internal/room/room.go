@@ -4,10 +4,10 @@
 // Nobody pays while there is room, and then only as much as is needed. The order is:
 //
 //  1. What is worthless, such as expired messages.
-//  2. The class that is furthest over its share. The eight largest users are sure of half the room, all other users of a
+//  2. The class that is furthest over its share. The four largest users are sure of half the room, all other users of a
 //     quarter, and the histories of a quarter. What a class does not use is lent to the others.
-//  3. In that class, the largest user or history. Among the other users it is the one with the oldest message, as far as it
-//     is over its equal share. By size, a queue that has only begun to grow could never outgrow a crowd.
+//  3. In that class, the largest user or history. The other users that are about as large pay in the order of their oldest
+//     messages. By size alone, a queue that has only begun to grow could never outgrow a crowd.
 //  4. Of that user, the session that has been offline longest, as far as it has more than a small part of the user's total.
 //
 // A holder whose turn it is, but that cannot give anything, is stopped: it must not grow. The others then share half of what is

@@ -33,8 +33,9 @@ func TestWhoPays(t *testing.T) {
 		"a forgotten session, not the history": {[]Holder{historyOf(2300), queueOf(1, 7400, 9)}, 1},
 		"the history, not the application":     {[]Holder{historyOf(4000), queueOf(1, 5700, 9)}, 0},
 		"a short queue is safe from its user":  {[]Holder{queueOf(1, 100, 9), queueOf(1, 9600, 1)}, 1},
-		"a crowd does not outvote one user":    {append([]Holder{queueOf(1, 4620, 1), queueOf(2, 199, 6)}, crowd(24, 200, 5)...), 1},
-		"a newcomer may outgrow a crowd":       {append([]Holder{queueOf(1, 199, 1), queueOf(2, 199, 6)}, crowd(46, 201, 5)...), 1},
+		"a crowd does not outvote one user":    {append([]Holder{queueOf(1, 4610, 1), queueOf(2, 199, 6)}, crowd(24, 200, 5)...), 1},
+		"a newcomer may outgrow a crowd":       {append([]Holder{queueOf(1, 176, 1), queueOf(2, 199, 6)}, crowd(46, 201, 5)...), 1},
+		"an old queue that is shorter":         {append([]Holder{queueOf(1, 150, 9), queueOf(2, 199, 6)}, crowd(45, 206, 5)...), 1},
 		"after one that stops, the others":     {[]Holder{fixed, historyOf(100), queueOf(2, 800, 1)}, 2},
 	} {
 		a := Account{Limit: 9600, Capacity: 10_000, Holders: tc.holders}
@@ -80,7 +81,7 @@ func shares(a *Account) (sure, has []uint64) {
 		}
 	}
 	sizes := slices.Sorted(maps.Values(totals))
-	large := min(len(sizes), 8)
+	large := min(len(sizes), 4)
 	small := len(sizes) - large
 	for _, h := range a.Holders {
 		switch total := totals[h.User]; {
@@ -89,9 +90,9 @@ func shares(a *Account) (sure, has []uint64) {
 		case small == 0:
 			sure, has = append(sure, a.Limit/4*2/uint64(max(large, 1))), append(has, total)
 		case total > sizes[small-1]:
-			sure, has = append(sure, a.Limit/4*2/8), append(has, total)
+			sure, has = append(sure, a.Limit/4*2/4), append(has, total)
 		default: // or the last of the large ones
-			sure, has = append(sure, min(a.Limit/4/uint64(small), a.Limit/4*2/8)), append(has, total)
+			sure, has = append(sure, min(a.Limit/4/uint64(small), a.Limit/4*2/4)), append(has, total)
 		}
 	}
 	return sure, has

@@ -38,7 +38,7 @@ func (st *Store) Rooms() *shoalpb.Room { return st.room.limits }
 // SetRoom puts the limits of c in force.
 func (st *Store) SetRoom(c *shoalpb.Room) {
 	st.file.Changed()
-	st.room.limits = &shoalpb.Room{Capacity: c.Capacity, Limit: c.Limit, Full: c.Full, Queues: c.Queues, OtherQueues: c.OtherQueues}
+	st.room.limits = &shoalpb.Room{Capacity: c.Capacity, Limit: c.Limit, Full: c.Full, Queues: c.Queues, OtherQueues: c.OtherQueues, Disks: c.Disks}
 	st.tails.budget = max(c.Capacity, 1)
 	st.updateTailSizes()
 }
@@ -101,7 +101,7 @@ func (st *Store) Holding(x Tailed) (y room.Holding, cost int) {
 			staying, stayingBytes = staying+1, stayingBytes+int(r.Body.Size)
 		}
 	}
-	y.Stored, cost = x.Stored(), x.head.Len()
+	y.Stored, y.IsRead, cost = x.Stored(), x.Attached, x.head.Len()
 	if t := x.tail(); t != nil {
 		y.Spool, y.Records = x.TailUsage()
 		for p := range st.worthlessParts(x.Handle) {

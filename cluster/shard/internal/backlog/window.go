@@ -85,6 +85,12 @@ func (st *Store) Release(h Handle, seq uint64) {
 // ForgetReleases undoes Release for all entries, so that their messages are sent again.
 func (st *Store) ForgetReleases(h Handle) { h.head.ForgetReleases(st.pool) }
 
+// IsReadAhead reports whether a queue whose connected client reads histories is no longer than those would make it.
+func (h Handle) IsReadAhead() bool {
+	sent, sentBytes := h.head.Sent()
+	return h.Attached && h.tail() == nil && (h.head.Len()-sent <= 1 || h.head.Bytes()-sentBytes <= 2*readerBytes)
+}
+
 // ReaderRoom returns how much the readers of histories may add to a queue. They leave half of each limit to other messages,
 // and wait while it has a tail. low says that this is worth a page.
 func (st *Store) ReaderRoom(h Handle) (messages, bytes int, low bool) {

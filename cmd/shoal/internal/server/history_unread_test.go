@@ -138,9 +138,9 @@ func TestUnreadHistoryIsAQueue(t *testing.T) {
 				}
 				expectOutput(t, p, "20 messages", "session", "show", "app")
 
-				var expected time.Time
+				var expected time.Time // once the pause above has left the average of the growth
 				for s := historyStatus(p); s.Messages == uint64(m.sent); s = historyStatus(p) {
-					if x := problemWith(p, "queue_filling", "("+limit+" of history h)"); x != nil && expected.IsZero() {
+					if x := problemWith(p, "queue_filling", "("+limit+" of history h)"); x != nil && expected.IsZero() && m.sent >= 250 {
 						expected = time.Now().Add(time.Duration(*sessionDetails(p, "app").FullInSeconds) * time.Second)
 						if x.Affected[0].Name != "app" || !strings.Contains(x.Action, "shoal history show h") {
 							t.Errorf("%+v", x)
@@ -149,7 +149,7 @@ func TestUnreadHistoryIsAQueue(t *testing.T) {
 					m.publish(10)
 					time.Sleep(2 * time.Second)
 				}
-				if time.Since(expected).Abs() > time.Minute {
+				if time.Since(expected).Abs() > 20*time.Second {
 					t.Errorf("the reader is overtaken at %v, and the forecast was %v", time.Now(), expected)
 				}
 

@@ -293,3 +293,28 @@ func TestNeighboursOnUnequalDisks(t *testing.T) {
 		expectReadings(t, p, "app", 0, readings.sent)
 	})
 }
+
+// TestReadingPushesNothingOut: the messages of a full queue take many times their room when they are read.
+func TestReadingPushesNothingOut(t *testing.T) {
+	skipIfShort(t)
+	worldtest.Run(t, func(t *testing.T) {
+		p := startNode(t, "--max-backlog-bytes=512KiB")
+		leaveSubscribed(p, "app", "t")
+		m := newMeter(p, "t", 2000)
+		m.publishSlowly(1000, 100)
+		m.noise = rand.NewChaCha8([32]byte{})
+		for sessionDetails(p, "app").Dropped == 0 {
+			m.publishSlowly(10, 10)
+		}
+		time.Sleep(time.Minute)
+		lost := int(sessionDetails(p, "app").Dropped)
+		c := p.Dial(packet.V5)
+		c.Connect(mqtttest.ID("app"), mqtttest.Resume(), mqtttest.Expiry(3600), mqtttest.ReceiveMaximum(40), mqtttest.KeepAlive(0))
+		if len(untilQuiet(c)) != 40 {
+			t.Fatal("the window is not full")
+		}
+		if time.Sleep(untilCheckpoint); int(sessionDetails(p, "app").Dropped) > lost {
+			t.Errorf("%+v; %d were lost before", sessionDetails(p, "app"), lost)
+		}
+	})
+}
