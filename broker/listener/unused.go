@@ -61,6 +61,11 @@ func reservePort(port int) bool {
 }
 
 func isUnused(port int) bool {
+	// A child that is forked meanwhile would hold the port until it runs its program. Elsewhere, package net takes this lock itself.
+	if runtime.GOOS == "linux" {
+		syscall.ForkLock.RLock()
+		defer syscall.ForkLock.RUnlock()
+	}
 	addr := fmt.Sprintf("127.0.0.1:%d", port)
 	l, err := net.Listen("tcp", addr)
 	if err != nil {

@@ -35,7 +35,11 @@ func runDev(ctx context.Context, t *testing.T, said *buffer, flags ...string) er
 	root := rootCommand()
 	root.SetOut(said)
 	root.SetArgs(append([]string{"dev", "--base-port=0", "--shards=1", "--data-dir=" + t.TempDir()}, flags...))
-	return root.ExecuteContext(ctx)
+	err := root.ExecuteContext(ctx)
+	if err != nil { // for a test that waits in vain
+		fmt.Fprintln(said, err)
+	}
+	return err
 }
 
 func TestDev(t *testing.T) {
