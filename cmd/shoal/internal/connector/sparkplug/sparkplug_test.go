@@ -5,6 +5,7 @@ import (
 	"compress/zlib"
 	"encoding/json"
 	"fmt"
+	"io"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -233,7 +234,7 @@ func compressed(payload []byte) []byte {
 }
 
 // TestRefusalTakesLittleMemory: a payload that would be far larger when it is decoded is refused before it is. The bound
-// includes garbage: decompressing takes twice its result, and a slice that grows five times its final size.
+// includes garbage. Decompressing takes twice its result, and twice that under the race detector, so the test measures it.
 func TestRefusalTakesLittleMemory(t *testing.T) {
 	if testing.Short() {
 		t.Skip("decompresses large payloads")
@@ -242,6 +243,8 @@ func TestRefusalTakesLittleMemory(t *testing.T) {
 		return
 	}
 	const size = 8_000_000
+	zeros := bytes.NewReader(make([]byte, size))
+	most := heaptest.Allocated(func() { _, _ = io.ReadAll(zeros) }) + 14<<20
 	text := func(s string) []byte { return withMetric(appendBytes(nil, stringValue, bytes.Repeat([]byte(s), size))) }
 	column := appendVarint(appendBytes(nil, dataSetColumns, make([]byte, size/2)), dataSetTypes, 1)
 	row := appendBytes(nil, dataSetRows, appendBytes(nil, 1, nil))
@@ -256,7 +259,7 @@ func TestRefusalTakesLittleMemory(t *testing.T) {
 	} {
 		var err error
 		payload = compressed(payload)
-		if taken := heaptest.Allocated(func() { _, err = document(payload, nil) }); err == nil || !strings.Contains(err.Error(), "too large") || taken > 32<<20 {
+		if taken := heaptest.Allocated(func() { _, err = document(payload, nil) }); err == nil || !strings.Contains(err.Error(), "too large") || taken > most {
 			t.Errorf("%s: %v, after %d MiB", name, err, taken>>20)
 		}
 	}
