@@ -93,5 +93,4 @@ type diskStatus struct {
 func (d diskStatus) Busy() time.Duration        { return d.logs.Busy() }
 func (d diskStatus) IsSlow() bool               { return d.health.wasSlow() || d.logs.Busy() > slowTime }
 func (d diskStatus) IsLow() bool                { return d.health.low.Load() }
-func (d diskStatus) HasShrunk() bool            { return d.health.usable.hasFallen() }
 func (d diskStatus) FreeBytes() (uint64, error) { return d.freeBytes() }

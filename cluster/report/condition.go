@@ -44,7 +44,7 @@ func (n *Reporter) Condition() Condition {
 	c := Condition{
 		HasLease: n.view.Lease.IsValid(), CutLinks: n.cutLinks(), DiskLow: n.c.Disk.IsLow(), DiskBusy: n.c.Disk.Busy(), Dropped: countsByLabel(n.links.Dropped),
 	}
-	c.DiskShrunk = n.c.Disk.HasShrunk()
+	c.DiskShrunk = n.c.DiskShrunk != nil && n.c.DiskShrunk()
 	c.DiskFree, _ = n.c.Disk.FreeBytes() // 0 if it is unknown
 	if offsets := n.c.Clocks.Offsets.Load(); offsets != nil {
 		c.ClockOffsets = *offsets

@@ -58,7 +58,6 @@ type disks struct {
 func (d *disks) Busy() time.Duration { return d.busy }
 func (d *disks) IsSlow() bool        { return d.slow }
 func (d *disks) IsLow() bool         { return d.low }
-func (d *disks) HasShrunk() bool     { return false }
 func (d *disks) IsFull(uint32) bool  { return d.low }
 func (d *disks) AnyFull() bool       { return d.low }
 func (d *disks) FreeBytes() (uint64, error) {

@@ -39,6 +39,8 @@ type Config struct {
 	Members   func() []gossip.Member // returns the members that gossip knows
 	Listeners []Listener             // the listeners for clients
 	CutLinks  func() []CutLink       // the links from this node that do not work; nil for none
+	// DiskShrunk, if not nil, returns Condition.DiskShrunk.
+	DiskShrunk func() bool
 }
 
 // disk reports the state of this node's disk.
@@ -49,8 +51,6 @@ type disk interface {
 	// new messages.
 	IsSlow() bool
 	IsLow() bool
-	// HasShrunk reports whether something else has lately taken much of the room for queues and histories.
-	HasShrunk() bool
 	FreeBytes() (uint64, error)
 }
 
