@@ -269,8 +269,7 @@ func (x *roomFacts) decide() (*shoalpb.Room, *diskRoom) {
 			outlook.node, outlook.allowed, outlook.taken = node, tails+ofLargest, quota.Free(used, tails)
 		}
 	}
-	// Records count as compressed only once they are in files, because the next ones may not compress at all.
-	unsure := quota.Free(x.own.FileBytes+quota.Free(x.own.Used, x.own.RecordBytes), compressed(x.own))
+	unsure := unsureBytes(x.own)
 	outlook.free, want.Full, want.Limit = free, x.usage.Used+quota.Free(free, unsure), x.usage.Used+quota.Free(growth, unsure)
 	for _, i := range largest {
 		s := &sources[i]
@@ -283,6 +282,15 @@ func (x *roomFacts) decide() (*shoalpb.Room, *diskRoom) {
 		}
 	}
 	return want, outlook
+}
+
+// unsureBytes returns what the records that are in no file yet may take beyond their estimate, because they may not compress at
+// all. The files of records that have left do not count: they stay only until the next checkpoint.
+func unsureBytes(s *shoalpb.ShardSpace) uint64 {
+	if s.Used <= s.RecordBytes {
+		return 0
+	}
+	return quota.Free(s.FileBytes+s.Used-s.RecordBytes, compressed(s))
 }
 
 // largestHoldings returns the indexes of the holdings that get limits of their own, the largest first. Small ones come and go,
