@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/shoalmq/shoal/cluster/internal/room"
 	"github.com/shoalmq/shoal/cluster/leader"
 	"github.com/shoalmq/shoal/cluster/shard/quota"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -25,15 +26,16 @@ func (n *Node) diskSpace() *shoalpb.DiskSpace {
 	}
 	// The log is trimmed when free space gets short, and free pages are used again or returned.
 	elsewhere, _ := n.logs.Usage()
-	space, hasTails, stored := new(shoalpb.DiskSpace), false, uint64(0)
+	space, hasTails, stored, inForce := new(shoalpb.DiskSpace), false, uint64(0), uint64(0)
 	for _, g := range leader.Replicas(&n.replicas) {
 		s, files := leader.Space(g), g.State().PartUsage()
 		size, pages := g.State().Usage()
 		heads := min(quota.Free(size, pages), s.Heads)
 		free, elsewhere, stored = free+files.DiskBytes+files.OtherBytes, elsewhere+pages+heads, stored+files.DiskBytes+heads
 		space.Shards, hasTails = append(space.Shards, s), hasTails || s.Used > 0
+		inForce = max(inForce, diskCapacity(g, n.config.NodeID))
 	}
-	usable := n.health.usable.observe(time.Now(), free+elsewhere, func(now, lasting uint64) bool {
+	usable := n.health.usable.observe(time.Now(), free+elsewhere, n.config.usableFor(inForce), func(now, lasting uint64) bool {
 		return n.config.room(now) < n.config.room(lasting)/2 || n.config.room(now) < n.config.room(lasting)/8*7 && n.config.room(now) < stored
 	})
 	space.Room, space.HistoryCapacity = new(n.config.room(usable)), n.config.tailCapacity(quota.Free(usable, elsewhere))
@@ -41,6 +43,18 @@ func (n *Node) diskSpace() *shoalpb.DiskSpace {
 		space.Capacity = c
 	}
 	return space
+}
+
+// diskCapacity returns the room on a node's disk by which a shard goes, 0 if it knows none.
+func diskCapacity(g leader.Replica, node string) (bytes uint64) {
+	g.Read(func(m *leader.Machine) {
+		for _, d := range m.RoomUsage().Limits.GetDisks() {
+			if d.Node == node {
+				bytes = room.CapacityFor(d.Bytes)
+			}
+		}
+	})
+	return bytes
 }
 
 // room returns what queues and histories may take of a disk on which usable bytes would be free without them. The rest is for
@@ -53,13 +67,29 @@ func (c *Config) room(usable uint64) uint64 {
 	return max(c.tailCapacity(usable), small)
 }
 
+// usableFor returns the least usable bytes for which room returns so much, or as much as it can.
+func (c *Config) usableFor(bytes uint64) uint64 {
+	if c.MaxBacklogBytes > 0 {
+		bytes = min(bytes, c.MaxBacklogBytes)
+	}
+	low, high := uint64(0), 2*(bytes+c.MinFreeBytes)
+	for low < high {
+		if middle := low + (high-low)/2; c.room(middle) < bytes {
+			low = middle + 1
+		} else {
+			high = middle
+		}
+	}
+	return low
+}
+
 // tailCapacity is room without its exception for small disks.
 func (c *Config) tailCapacity(usable uint64) uint64 {
-	room := quota.Free(usable, 2*c.MinFreeBytes)
+	free := quota.Free(usable, 2*c.MinFreeBytes)
 	if c.MaxBacklogBytes > 0 {
-		return min(c.MaxBacklogBytes, room-room/20)
+		return min(c.MaxBacklogBytes, free-free/20)
 	}
-	return room - room/5
+	return free - free/5
 }
 
 // lastingSpace follows a measurement of space: up at once, and down only after roomPatience. Another program may take
@@ -68,8 +98,9 @@ type lastingSpace struct {
 	mu sync.Mutex
 	// peaks are the measurements that no later one has reached, the oldest and highest first. There is one for each second at most.
 	peaks []spacePeak
-	// fellAt is when a measurement was last alarming.
-	fellAt time.Time
+	// began is the time of the first measurement, and fellAt when one was last alarming.
+	began, fellAt time.Time
+	former        uint64 // the highest one of observe
 }
 
 type spacePeak struct {
@@ -77,8 +108,8 @@ type spacePeak struct {
 	bytes uint64
 }
 
-// observe adds a measurement, and returns the highest of the last roomPatience.
-func (s *lastingSpace) observe(now time.Time, bytes uint64, isAlarming func(bytes, lasting uint64) bool) uint64 {
+// observe adds a measurement, and returns the highest of the last roomPatience. former stands for those of the last process.
+func (s *lastingSpace) observe(now time.Time, bytes, former uint64, isAlarming func(bytes, lasting uint64) bool) uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for len(s.peaks) > 0 && s.peaks[len(s.peaks)-1].bytes <= bytes {
@@ -90,10 +121,18 @@ func (s *lastingSpace) observe(now time.Time, bytes uint64, isAlarming func(byte
 	for now.Sub(s.peaks[0].at) >= roomPatience {
 		s.peaks = s.peaks[1:]
 	}
-	if isAlarming(bytes, s.peaks[0].bytes) {
+	if s.began.IsZero() {
+		s.began = now
+	}
+	lasting := s.peaks[0].bytes
+	if now.Sub(s.began) < roomPatience {
+		s.former = max(s.former, former)
+		lasting = max(lasting, s.former)
+	}
+	if isAlarming(bytes, lasting) {
 		s.fellAt = now
 	}
-	return s.peaks[0].bytes
+	return lasting
 }
 
 // hasFallen reports whether a measurement of the last roomPatience was alarming.

@@ -212,7 +212,6 @@ func (x *roomFacts) knowsAll() bool {
 // nextLimit returns the limit for the account of a node's disk. Data that has come without new messages raises it: nothing is
 // deleted for a restore, a replica that has moved in, or an upgrade.
 func (x *roomFacts) nextLimit(node string, a *diskAccount) *shoalpb.DiskLimit {
-	// The last sixteenth is for what arrives between two rounds, and for the others if a queue stops instead of paying.
 	capacity, was := x.disks[node].GetRoom(), x.limitOf(node)
 	next, before := &shoalpb.DiskLimit{Node: node}, was.GetBytes()
 	for _, group := range x.groupsOn(x.disks[node]) {
@@ -224,7 +223,7 @@ func (x *roomFacts) nextLimit(node string, a *diskAccount) *shoalpb.DiskLimit {
 			next.Epochs = append(next.Epochs, was.Epochs[i])
 		}
 	}
-	next.Bytes = max(room.Tolerate(before, capacity-capacity/16, a.Used()), 1)
+	next.Bytes = max(room.Tolerate(before, room.LimitFor(capacity), a.Used()), 1)
 	return next
 }
 

@@ -114,6 +114,13 @@ func (a *Account) Left(i int) uint64 {
 	return low
 }
 
+// LimitFor returns the limit for a disk. The last sixteenth is for what arrives between two bills, and for the others if a holder
+// is stopped.
+func LimitFor(capacity uint64) uint64 { return capacity - capacity/16 }
+
+// CapacityFor is the inverse of LimitFor.
+func CapacityFor(limit uint64) uint64 { return limit + less(limit, 1)/15 }
+
 // Tolerate returns the limit that follows before, if there is room for only limit and used is taken. A lower limit stops growth
 // and deletes nothing: it takes effect as the holders shrink by themselves. before is 0 if used may have grown without
 // new messages.

@@ -60,6 +60,33 @@ func TestBriefShortageDeletesNothing(t *testing.T) {
 	})
 }
 
+// TestRestartInShortage: the new process has never seen the disk with more space, and still waits five minutes.
+func TestRestartInShortage(t *testing.T) {
+	skipIfShort(t)
+	worldtest.Run(t, func(t *testing.T) {
+		var free atomic.Uint64
+		free.Store(10 << 30)
+		c := servertest.NewCluster(t, servertest.Options{Founders: 1, Flags: []string{"--shards=2"}, Prepare: func(_ *node, _ *config.Config, env *server.Env) {
+			env.Disk.Free = func() (uint64, error) { return free.Load(), nil }
+		}})
+		p := c.Start().Process(0)
+		expectRoom := func(least, most uint64) {
+			t.Helper()
+			if bytes, _ := p.Node().Leads.DiskShare(1); bytes < least || bytes > most {
+				t.Fatalf("a shard has room for %d bytes", bytes)
+			}
+		}
+		time.Sleep(untilCheckpoint)
+		free.Store(worldtest.MinFreeBytes + 1<<20)
+		p = restart(t, p)
+		time.Sleep(4 * time.Minute)
+		expectRoom(7<<30, 8<<30)
+		expectProblems(t, p, "warning disk_shrunk "+c.Machine(0).Name)
+		time.Sleep(3 * time.Minute)
+		expectRoom(1, 100<<20)
+	})
+}
+
 // TestSmallerBudgetOnlyStopsGrowth: each new message then pushes out about one old one.
 func TestSmallerBudgetOnlyStopsGrowth(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
