@@ -18,6 +18,8 @@ type diskRoom struct {
 	// all tails of a shard are full together.
 	left map[string]uint64
 	free uint64
+	// heads is what the heads of all shards take, and forHeads how much more they can surely get.
+	heads, forHeads uint64
 }
 
 // diskLevel is one measurement of a shard's tails, and of the disk that has the least room for them.
@@ -50,6 +52,20 @@ func (d *diskLevel) limit() shard.QueueLimit {
 
 func (d *diskLevel) recordRoom() uint64 {
 	return quota.Free(d.maxByMemory-d.maxByMemory/16, d.own.Used)
+}
+
+// expectShortQueues adds to f when a crowd of growing queues without tails will have used up its room on disk.
+func (t *trends) expectShortQueues(f *forecast, growing []shard.QueueLevel, d *diskRoom, seconds float64) {
+	// Of fewer, each gets a tail before it takes much, and then its messages are compressed.
+	const crowd = 8
+	switch {
+	case d == nil:
+	case len(growing) < crowd:
+		t.heads = trend{value: float64(d.heads)}
+	default:
+		t.heads = t.heads.next(float64(d.heads), seconds)
+		f.expectShared(growing, shard.LimitDisk, t.heads.forecast("", shard.LimitDisk, float64(d.forHeads), QueueForecast{}).Left)
+	}
 }
 
 // diskTrend follows how fast a shard's tails use up its share of the disk. It looks days ahead, so it averages over

@@ -33,7 +33,7 @@ func (l *Lead) runForecast(ctx context.Context) {
 				warned = now
 				log.Warn("a queue will be full soon", "client", q.Client, "limit", string(q.Limit), "left", q.Left.Round(time.Second), "remedy", remedy(q.Limit))
 			}
-		case q.isOnDisk() && x.disk.own.FileBytes > 0 && now.Sub(told) >= backlogLogInterval: // files show the compression
+		case q.isOnDisk() && x.disk != nil && x.disk.own.FileBytes > 0 && now.Sub(told) >= backlogLogInterval: // files show the compression
 			level := slog.LevelInfo
 			if told = now; q.isUrgent() {
 				level = slog.LevelWarn
@@ -53,6 +53,7 @@ type queueLevels struct {
 	// countsTails: used includes the records of tails.
 	countsTails bool
 	disk        *diskLevel // nil without tails
+	room        *diskRoom  // nil if it is not known
 	// noDisk has the clients whose tails have dropped messages lately for lack of disk, or make publishers wait.
 	noDisk map[string]bool
 }
@@ -83,8 +84,9 @@ func (l *Lead) measureQueues(ctx context.Context) (x queueLevels) {
 			setAside[c.State.SetAside] = true
 		}
 	})
-	if share, space := l.diskRoom.Load(), Space(l.shard.replica); share != nil && space.Used > 0 {
-		x.disk = &diskLevel{share, space, maxByMemory}
+	x.room = l.diskRoom.Load()
+	if space := Space(l.shard.replica); x.room != nil && space.Used > 0 {
+		x.disk = &diskLevel{x.room, space, maxByMemory}
 	}
 	for after, more := "", (own.Used > 0 || x.disk != nil) && !own.Moving; more; {
 		l.shard.replica.Read(func(m *Machine) {
@@ -107,6 +109,7 @@ func (l *Lead) measureQueues(ctx context.Context) (x queueLevels) {
 type trends struct {
 	at     time.Time
 	all    trend
+	heads  trend // on disk
 	disk   diskTrend
 	queues map[string]queueTrend
 }
@@ -189,7 +192,7 @@ func (f *forecast) noteFull(client string, limit shard.QueueLimit) {
 func (t *trends) next(x queueLevels, now time.Time) *forecast {
 	f, seconds := &forecast{fullIn: map[string]time.Duration{}}, now.Sub(t.at).Seconds()
 	queues := make(map[string]queueTrend, len(x.queues))
-	var onDisk, inMemory, spilling []shard.QueueLevel
+	var onDisk, short, inMemory, spilling []shard.QueueLevel
 	for _, q := range x.queues {
 		if q.Messages > f.Longest.Messages {
 			f.Longest = q
@@ -205,6 +208,8 @@ func (t *trends) next(x queueLevels, now time.Time) *forecast {
 			g := t.nextOfQueue(f, q, seconds)
 			if queues[q.Client] = g; q.TailMessages > 0 {
 				onDisk = append(onDisk, q)
+			} else if g.messages.grown > 0 {
+				short = append(short, q)
 			}
 			if x.countsTails || !q.Spills {
 				inMemory = append(inMemory, q)
@@ -229,6 +234,7 @@ func (t *trends) next(x queueLevels, now time.Time) *forecast {
 	if left := t.disk.next(x.disk, seconds); left > 0 {
 		f.expectShared(onDisk, x.disk.limit(), left)
 	}
+	t.expectShortQueues(f, short, x.room, seconds)
 	f.LongestLeft = f.fullIn[f.Longest.Client]
 	return f
 }

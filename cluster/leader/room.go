@@ -125,6 +125,17 @@ func (x *roomFacts) size(group uint32) uint64 {
 	return stale
 }
 
+// heads returns what the heads of all shards take of a disk.
+func (x *roomFacts) heads(d diskReport) uint64 {
+	sum := x.own.Heads
+	for _, s := range d.Shards {
+		if s.Group != x.group {
+			sum += s.Heads
+		}
+	}
+	return sum
+}
+
 // groupsOn returns the shards on a disk in ascending order.
 func (x *roomFacts) groupsOn(d diskReport) []uint32 {
 	groups := []uint32{x.group}
@@ -234,7 +245,7 @@ func (x *roomFacts) decide() (*shoalpb.Room, *diskRoom) {
 		sources = x.holdings.sources
 	}
 	want, largest := &shoalpb.Room{Capacity: math.MaxUint64}, x.largestHoldings()
-	outlook := &diskRoom{allowed: math.MaxUint64, left: map[string]uint64{}}
+	outlook := &diskRoom{allowed: math.MaxUint64, forHeads: math.MaxUint64, left: map[string]uint64{}}
 	pays := make([]uint64, len(sources))
 	free, growth := uint64(math.MaxUint64), uint64(math.MaxUint64)
 	for _, node := range slices.Sorted(maps.Keys(x.disks)) {
@@ -262,6 +273,10 @@ func (x *roomFacts) decide() (*shoalpb.Room, *diskRoom) {
 			if !sources[i].IsHistory {
 				most, ofLargest = max(most, left), left
 			}
+		}
+		heads := x.heads(x.disks[node])
+		if sure := max(quota.Free(a.Limit, used), quota.Free(a.Limit/4, heads)); sure < outlook.forHeads {
+			outlook.heads, outlook.forHeads = heads, sure
 		}
 		growth = min(growth, most+quota.Free(a.Capacity, max(used, a.Limit))*3/4)
 		if tails := compressed(x.own); tails+ofLargest < outlook.allowed {

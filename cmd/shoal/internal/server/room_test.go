@@ -186,6 +186,33 @@ func TestShortQueuesTakeRoom(t *testing.T) {
 	}
 }
 
+// TestShortQueuesAreForecast: none of them has files, and yet the operator hears of the loss before it comes.
+func TestShortQueuesAreForecast(t *testing.T) {
+	skipIfShort(t)
+	worldtest.Run(t, func(t *testing.T) {
+		const devices = 40
+		p := startNode(t, smallBudgetFlag, "--shards=2")
+		for i := range devices {
+			leaveSubscribed(p, fmt.Sprint("device", i), fmt.Sprint("d/", i))
+		}
+		m := noisyMeter(p, "")
+		for range 12 {
+			for i := range devices {
+				m.topic = fmt.Sprint("d/", i)
+				m.publish(1)
+			}
+			time.Sleep(4 * time.Second)
+		}
+		// 1,000,000 bytes have come in 48 s.
+		left := sessionDetails(p, "device7").FullInSeconds
+		if left == nil || *left < 30 || *left > 75 {
+			t.Errorf("%+v", sessionDetails(p, "device7"))
+		}
+		expectFailure(t, p, "A queue will be full in about", "health")
+		expectNoneDropped(t, p, "device7")
+	})
+}
+
 // TestFirmwareIsStoredOnce: the budget has room for a copy in each shard, and not for one in each queue.
 func TestFirmwareIsStoredOnce(t *testing.T) {
 	const devices, chunks = 100, 200
