@@ -79,6 +79,7 @@ var floors = []floor{
 	inShoal("internal/system", ""),
 	inShoal("internal/logqueue", ""),
 	inShoal("internal/dialer", ""),
+	inShoal("internal/applied", "storage/durable"),
 	inShoal("internal/value", "broker/watch"),
 	inShoal("internal/plant", "broker/packet broker/transport ./mqtt"),
 	inShoal("console", ""),
@@ -104,11 +105,11 @@ var floors = []floor{
 	inShoal("cli", "broker/watch ./internal/config ./internal/value").neverReaching(nodeAndDrivers...),
 
 	// The services of a node do not know how they are asked.
-	inShoal("internal/connector", "broker/history broker/packet broker/session broker/topic broker/watch cluster proto ./internal/health").without(frontEnds...).neverReaching(apiAndDrivers...),
+	inShoal("internal/connector", "broker/history broker/packet broker/session broker/topic broker/watch cluster proto ./internal/applied ./internal/health").without(frontEnds...).neverReaching(apiAndDrivers...),
 	inShoal("internal/users", "broker cluster proto").without(frontEnds...).neverReaching(apiAndDrivers...),
 	inShoal("internal/devices", "broker cluster storage/durable").without(frontEnds...).neverReaching(apiAndDrivers...),
 	inShoal("internal/topics", "broker proto").without(frontEnds...).neverReaching(apiAndDrivers...),
-	inShoal("internal/histories", "broker cluster proto storage/durable ./internal/connector/field ./internal/topics").without(frontEnds...).neverReaching(apiAndDrivers...),
+	inShoal("internal/histories", "broker cluster proto ./internal/applied ./internal/connector/field ./internal/topics").without(frontEnds...).neverReaching(apiAndDrivers...),
 	inShoal("internal/agreement", "broker/access cluster/task").without(frontEnds...),
 	inShoal("internal/losses", "").without(frontEnds...),
 	inShoal("internal/health", "broker/history broker/session cluster/task ./internal/agreement").without(frontEnds...),

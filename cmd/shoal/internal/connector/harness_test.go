@@ -142,7 +142,7 @@ func startRig(t *testing.T, prepare func(*rig, *Definition)) *rig {
 	if prepare != nil {
 		prepare(r, &d)
 	}
-	r.m = New(r.node, slog.New(slog.NewTextHandler(&r.log, nil)), []Definition{d})
+	r.m = New(r.node, slog.New(slog.NewTextHandler(&r.log, nil)), t.TempDir(), []Definition{d})
 	manager.Store(r.m)
 	tasks := task.NewSet(context.Background())
 	tasks.Run(r.m.Run)

@@ -10,7 +10,7 @@ import (
 
 // TestStandstillOutlastsChangesOfLeader: the node leads every other second, and the shard's clock does not move.
 func TestStandstillOutlastsChangesOfLeader(t *testing.T) {
-	m, began := New(nil, slog.New(slog.DiscardHandler), nil), time.Now()
+	m, began := New(nil, slog.New(slog.DiscardHandler), t.TempDir(), nil), time.Now()
 	info := func(written uint64) *shoalpb.ConnectorInfo {
 		return &shoalpb.ConnectorInfo{Session: &shoalpb.SessionInfo{Client: clientOf("db"), Queued: 1}, State: &shoalpb.ConnectorState{Written: written}}
 	}

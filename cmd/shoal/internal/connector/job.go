@@ -18,6 +18,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/link"
 	"github.com/shoalmq/shoal/cluster/stream"
 	"github.com/shoalmq/shoal/cluster/task"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/applied"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -25,9 +26,10 @@ import (
 // job runs one Definition whenever this node leads the shard of its session.
 type job struct {
 	Definition
-	node  *cluster.Node
-	log   *slog.Logger
-	tasks *task.Set
+	node    *cluster.Node
+	log     *slog.Logger
+	tasks   *task.Set
+	applied *applied.File[declaredLimits]
 	// started is set when the first attempt to create the session is over.
 	started atomic.Bool
 	// written, rejected and failures count what has happened on this node.
@@ -69,11 +71,14 @@ type progress struct {
 
 const notStarted = "it is starting, or moving to another node"
 
-func startJob(ctx context.Context, node *cluster.Node, log *slog.Logger, d Definition) *job {
-	j := &job{Definition: d, node: node, log: log, tasks: task.NewSet(ctx), progress: progress{State: Waiting, Reason: notStarted}}
+func (m *Manager) startJob(ctx context.Context, d Definition) *job {
+	j := &job{
+		Definition: d, node: m.node, log: m.log.With("connector", d.Name), applied: m.applied, tasks: task.NewSet(ctx),
+		progress: progress{State: Waiting, Reason: notStarted},
+	}
 	j.watchFiles()
 	j.tasks.Run(j.createSession)
-	j.tasks.Run(func(ctx context.Context) { node.RunJob(ctx, clientOf(d.Name), j.run) })
+	j.tasks.Run(func(ctx context.Context) { m.node.RunJob(ctx, clientOf(d.Name), j.run) })
 	return j
 }
 
@@ -84,6 +89,9 @@ func (j *job) createSession(ctx context.Context) {
 	for ; ctx.Err() == nil; task.Pause(ctx, pollInterval) {
 		if j.node.Ready() != nil {
 			continue
+		}
+		if !j.isDecision() { // a decision is noted where it takes effect
+			j.noteLimits()
 		}
 		attempt, cancel := context.WithTimeout(ctx, createTimeout)
 		j.awaitTopics(attempt)
@@ -195,9 +203,13 @@ func (j *job) open(ctx context.Context, lose func(error)) (*Session, error) {
 	if err := j.checkSupported(); err != nil {
 		return nil, err
 	}
+	limits, err := j.queueLimits(ctx)
+	if err != nil {
+		return nil, err
+	}
 	s := &Session{job: j, inbox: newInbox(lose), stateChanged: task.NewSignal()}
 	request := session.OpenRequest{
-		Client: clientOf(j.Name), Connector: true, ExpirySeconds: math.MaxUint32, Window: window, Queue: j.Queue, Payer: payer,
+		Client: clientOf(j.Name), Connector: true, ExpirySeconds: math.MaxUint32, Window: window, Queue: limits, Payer: payer,
 	}
 	open := func() error {
 		done := make(chan error, 1)
@@ -217,7 +229,7 @@ func (j *job) open(ctx context.Context, lose func(error)) (*Session, error) {
 			return context.Cause(ctx)
 		}
 	}
-	err := open()
+	err = open()
 	if errors.Is(err, session.ErrOtherPayer) { // there is no such connector yet
 		if err = j.node.ChangeConnector(ctx, j.defineCommand(shoalpb.ConnectorCommand_ACTION_CREATE)); err == nil {
 			err = open()
@@ -226,6 +238,7 @@ func (j *job) open(ctx context.Context, lose func(error)) (*Session, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open its session: %w", err)
 	}
+	j.noteLimits()
 	s.conn = s.Link.(*link.Link).Conn()
 	return s, nil
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/task"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/applied"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -23,6 +25,7 @@ type Manager struct {
 	log     *slog.Logger
 	changed task.Signal // wanted has changed
 	created time.Time
+	applied *applied.File[declaredLimits]
 
 	shownBirth atomic.Pointer[shownBirth]
 
@@ -35,8 +38,11 @@ type Manager struct {
 }
 
 // New returns the connectors of a node. They start with Run.
-func New(node *cluster.Node, log *slog.Logger, list []Definition) *Manager {
-	return &Manager{node: node, log: log, changed: task.NewSignal(), created: time.Now(), wanted: list, jobs: map[string]*job{}, formerQueues: map[string]*ledQueue{}}
+func New(node *cluster.Node, log *slog.Logger, dataDir string, list []Definition) *Manager {
+	return &Manager{
+		node: node, log: log, changed: task.NewSignal(), created: time.Now(), applied: applied.At[declaredLimits](filepath.Join(dataDir, appliedName)),
+		wanted: list, jobs: map[string]*job{}, formerQueues: map[string]*ledQueue{},
+	}
 }
 
 // Define replaces the definitions of this node. Connectors whose definitions are the same are not interrupted.
@@ -83,7 +89,7 @@ func (m *Manager) reconcile(ctx context.Context, wanted []Definition) {
 	}
 	for _, d := range wanted {
 		if next[d.Name] == nil {
-			next[d.Name] = startJob(ctx, m.node, m.log.With("connector", d.Name), d)
+			next[d.Name] = m.startJob(ctx, d)
 		}
 	}
 	m.mu.Lock()

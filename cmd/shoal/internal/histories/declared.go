@@ -13,6 +13,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/history"
 	"github.com/shoalmq/shoal/cluster/task"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/applied"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -21,6 +22,9 @@ const (
 	declareTimeout = 10 * time.Second
 	readyInterval  = 50 * time.Millisecond
 	retryInterval  = time.Second
+
+	// appliedName is the file in the data directory that has the declarations which this node has applied.
+	appliedName = "declared-histories"
 )
 
 // declarations are the histories in the node's configuration.
@@ -28,7 +32,7 @@ type declarations struct {
 	list    atomic.Pointer[[]Definition]
 	changed task.Signal
 	tried   atomic.Bool // the first attempt is over
-	applied appliedFile // owned by Run
+	applied *applied.File[Definition]
 }
 
 func (d *declarations) has(name string) bool {
@@ -89,15 +93,14 @@ func (s *Service) declareUntilDone(ctx context.Context) {
 func (s *Service) declareAll(parent context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(parent, declareTimeout)
 	defer cancel()
-	applied := &s.declared.applied
-	applied.load(s.node.ClusterID())
+	cluster := s.node.ClusterID()
 	for _, d := range *s.declared.list.Load() {
-		last, isKnown := applied.Histories[d.Name]
+		last, isKnown := s.declared.applied.Last(cluster, d.Name)
 		holds, failure := s.declare(ctx, d.row(), isKnown && !proto.Equal(last.row(), d.row()))
 		if err = errors.Join(err, failure); !holds {
 			continue
 		}
-		if err := applied.note(definitionOf(d.row())); err != nil {
+		if err := s.declared.applied.Note(cluster, d.Name, definitionOf(d.row())); err != nil {
 			s.log.Warn("cannot note the declaration of a history; after a restart, the configuration will only widen it", "history", d.Name, "err", err)
 		}
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/link"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
 	"github.com/shoalmq/shoal/cluster/task"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/applied"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -48,7 +49,7 @@ type Service struct {
 // New returns the service of a node whose configuration declares some histories. They are added by Run.
 func New(node *cluster.Node, log *slog.Logger, dataDir string, declared []Definition) *Service {
 	s := &Service{node: node, log: log, declared: declarations{changed: task.NewSignal()}, turns: make(chan struct{}, max(runtime.GOMAXPROCS(0)/2, 2))}
-	s.declared.applied.path = filepath.Join(dataDir, appliedName)
+	s.declared.applied = applied.At[Definition](filepath.Join(dataDir, appliedName))
 	s.Declare(declared)
 	return s
 }

@@ -98,6 +98,38 @@ func TestOnlyADecisionNarrowsAHistory(t *testing.T) {
 	})
 }
 
+// TestOnlyADecisionShortensAConnectorsQueue: the connector comes to run at a node whose file is out of date.
+func TestOnlyADecisionShortensAConnectorsQueue(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		file := func(messages int) string { // nothing listens at the target
+			return fmt.Sprintf("connectors: [{name: db, topics: [t], max-queued-messages: %d, http: {url: 'http://127.0.0.1:1'}}]", messages)
+		}
+		c := newCluster(t, 1, "--shards=1")
+		c.Machine(0).Flags = []string{"--config=" + tempFile(t, file(1000))}
+		p := c.Start().Process(0)
+		time.Sleep(time.Second)
+		expectOutput(t, p, "", "connector", "pause", "db")
+		expectQueued := func(want uint64) {
+			t.Helper()
+			time.Sleep(2 * time.Second)
+			newMeter(p, "t", 8).publish(300)
+			if s := sessionDetails(p, "$connector/db"); s.Queued != want {
+				t.Fatalf("%d messages are queued, want %d", s.Queued, want)
+			}
+		}
+		expectQueued(300)
+		must(os.Remove(filepath.Join(p.Config.DataDir, "declared-connectors"))) // as on a new node
+		stale := tempFile(t, file(100))
+		for _, want := range []uint64{600, 900} {
+			p = restart(t, p, "--config="+stale)
+			expectQueued(want)
+		}
+		must(os.WriteFile(stale, []byte(file(950)), 0o600))
+		p.Reload()
+		expectQueued(950)
+	})
+}
+
 // TestFirstStartWithoutNotesOfDeclarations: release 0.4.0 has kept no notes, and those of another cluster do not count.
 func TestFirstStartWithoutNotesOfDeclarations(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {

@@ -65,7 +65,7 @@ func startRig(t *testing.T) *rig {
 	r.listener, err = r.far.Listen(":0")
 	targettest.Must(t, err)
 	r.node = nodetest.Open(t, r.near, func() ([]byte, error) { return manager.Load().Answer() })
-	r.manager = connector.New(r.node, slog.New(slog.NewTextHandler(t.Output(), nil)), nil)
+	r.manager = connector.New(r.node, slog.New(slog.NewTextHandler(t.Output(), nil)), t.TempDir(), nil)
 	manager.Store(r.manager)
 	tasks := task.NewSet(context.Background())
 	tasks.Run(r.manager.Run)
