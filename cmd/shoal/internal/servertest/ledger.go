@@ -39,6 +39,7 @@ type Message struct {
 	padding int // immutable
 
 	owed        time.Time // when it was acknowledged, or the Will became certain; zero if not
+	completed   time.Time // when its exchange ended, with PUBACK or PUBCOMP; zero if not
 	via         *Conn     // over which a Client has first sent it
 	isRepeated  bool      // its publisher has sent it again
 	isDiscarded bool      // see DiscardWill
@@ -119,6 +120,19 @@ func (l *Ledger) OwedSince(m *Message) time.Time {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return m.owed
+}
+
+func (l *Ledger) complete(m *Message) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	m.completed = time.Now()
+}
+
+// CompletedSince returns when a Client got PUBACK or PUBCOMP for a message. After PUBREC it may still wait in an outbox.
+func (l *Ledger) CompletedSince(m *Message) time.Time {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return m.completed
 }
 
 // Find returns the message in a packet that a client got. It is nil, and a violation, if nobody has published that.

@@ -94,6 +94,7 @@ func (s *session) handleAck(c *Conn, a *packet.Ack) {
 		if a.Code.Failed() && !f.isResent {
 			c.violate("gets %s for its first PUBREL", Show(a))
 		}
+		s.ledger.complete(f.Message)
 	case !c.Succeeded(f.sent, f.Message, a.Code):
 		if !c.lacksSpace(f.sent, a.Code) {
 			c.violate("gets %s for %s", Show(a), f.Message)
@@ -104,6 +105,7 @@ func (s *session) handleAck(c *Conn, a *packet.Ack) {
 			c.queue(&packet.Ack{Type: packet.TypePubrel, PacketID: f.id})
 			return
 		}
+		s.ledger.complete(f.Message)
 	}
 	delete(s.taken, f.id)
 }

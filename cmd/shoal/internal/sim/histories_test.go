@@ -220,7 +220,7 @@ func (w *world) checkWholeHistory() error {
 	}
 	for _, q := range h.queries {
 		want := matching(h.stored, q.filter)
-		if err := errors.Join(isBeginning(q.got, want, true), lacksAcknowledged(w.ledger, q.got, want, q.began)); err != nil {
+		if err := errors.Join(isBeginning(q.got, want, true), lacksAcknowledged(w.ledger.CompletedSince, q.got, want, q.began)); err != nil {
 			return fmt.Errorf("the query of %s at %s %w", q.filter, w.Clock(q.began), err)
 		}
 	}
@@ -241,13 +241,13 @@ func isBeginning(got, all []record, withOffsets bool) error {
 }
 
 // lacksAcknowledged returns an error if got lacks a message of all that was acknowledged before a time.
-func lacksAcknowledged(l *servertest.Ledger, got, all []record, before time.Time) error {
+func lacksAcknowledged(since func(*servertest.Message) time.Time, got, all []record, before time.Time) error {
 	has := map[*servertest.Message]bool{}
 	for _, x := range got {
 		has[x.Message] = true
 	}
 	for _, x := range all {
-		if owed := l.OwedSince(x.Message); !has[x.Message] && !x.IsWill && !owed.IsZero() && owed.Before(before) {
+		if owed := since(x.Message); !has[x.Message] && !x.IsWill && !owed.IsZero() && owed.Before(before) {
 			return fmt.Errorf("lacks %s", x)
 		}
 	}
@@ -281,7 +281,7 @@ func (w *world) checkRestoredHistory(old *world, file *backupFile) {
 	case missed > 0:
 		err = fmt.Errorf("misses %d messages", missed)
 	case h.areBackedUp:
-		err = errors.Join(isBeginning(former, h.stored, true), lacksAcknowledged(old.ledger, got, h.stored, file.began))
+		err = errors.Join(isBeginning(former, h.stored, true), lacksAcknowledged(old.ledger.OwedSince, got, h.stored, file.began))
 	case len(former) > 0: // what a reader had not read
 		err = isBeginning(former, h.stored[former[0].offset:], true)
 	}
