@@ -61,6 +61,9 @@ func (l *load) stop() {
 func (l *load) addClients(r *rand.Rand) {
 	// The names decide in which shards the sessions are.
 	suffix, padding, pace := fmt.Sprint("-", r.IntN(1000)), pick(r, 0, 0, 200, 4000), pick(r, time.Second, 3*time.Second)
+	if l.w.neighbours != nil { // all these clients are one user, which has to stay within its share
+		padding = 0
+	}
 	add := func(name string, c servertest.Role) {
 		c.Name, c.Version, c.Padding, c.Pace = name+suffix, pick(r, packet.V311, packet.V5, packet.V5), padding, pace
 		c.Topic = strings.Replace(c.Topic, "*", c.Name, 1)
@@ -91,7 +94,7 @@ func (l *load) addClients(r *rand.Rand) {
 	add("kept2", servertest.Role{Topic: "t/kept/*", QoS: 2, Retain: true, Will: oneIn(r, 2)})
 	if oneIn(r, 5) {
 		burst := 1000
-		if l.w.tails.PartBytes > 0 { // each message may become a file, and the simulated disks keep all files open
+		if l.w.tails.PartBytes > 0 || l.w.neighbours != nil { // each message may become a file, and the simulated disks keep all files open
 			burst = 100
 		}
 		add("burst", servertest.Role{Topic: "burst", QoS: 1, Burst: burst})

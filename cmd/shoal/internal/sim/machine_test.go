@@ -59,6 +59,9 @@ func (w *world) start(m *machine) {
 	if !m.IsOn() {
 		w.noteBoot(m)
 	}
+	if w.neighbours != nil {
+		m.Flags = w.neighbours.diskFlags()
+	}
 	p := &process{machine: m, began: time.Now()}
 	var err error
 	if p.Process, err = m.Start(); err != nil {

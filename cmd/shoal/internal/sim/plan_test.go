@@ -26,9 +26,10 @@ type plan struct {
 	gap     time.Duration // the longest time between two acts of a series
 	lasts   time.Duration // for so long acts begin
 
-	hasConnector bool
-	hasBridge    bool // unless it has a connector
-	hasHistories bool
+	hasConnector  bool
+	hasBridge     bool // unless it has a connector
+	hasHistories  bool
+	hasNeighbours bool
 }
 
 // newPlan makes the choices of a seed. A seed uses only some kinds of acts, so that each of them comes often.
@@ -45,6 +46,7 @@ func newPlan(seed uint64) plan {
 	p.hasConnector = oneIn(connectorStream(seed, 0), 3)
 	p.hasBridge = seed%3 == 0
 	p.hasHistories = seed%7 == 0 || seed%7 >= 5
+	p.hasNeighbours = seed%5 == 3
 	return p
 }
 
@@ -82,12 +84,16 @@ func (p plan) run(t *testing.T, h *servertest.History) {
 	if p.hasHistories {
 		p.histories = newHistoryRun(p.seed)
 	}
+	if p.hasNeighbours { // with another policy they would keep what they have borrowed
+		p.neighbours, p.overflow = newNeighbourRun(p.seed), "drop-oldest"
+	}
 	w := newWorld(t, h, r, p.settings)
 	l := w.newLoad()
 	if w.awaitHealed() {
 		w.beginConnector()
 		l.beginHistories()
 		l.beginBridge()
+		l.beginNeighbours()
 		w.watchHealth()
 		l.addClients(r)
 		l.addProbes(r)
@@ -111,7 +117,7 @@ func (p plan) run(t *testing.T, h *servertest.History) {
 
 // finish checks all that can be known only when the faults are over.
 func (w *world) finish(l *load) {
-	for _, check := range []func(){func() { w.awaitHealed() }, w.awaitServing, w.noteSpill, l.settleConnector, l.settleBridge, l.drain, w.settleHistories, w.checkSettled} {
+	for _, check := range []func(){func() { w.awaitHealed() }, w.awaitServing, w.noteSpill, l.settleConnector, l.settleBridge, l.settleNeighbours, l.drain, w.settleHistories, w.checkSettled} {
 		if !w.HasFailed() {
 			check()
 		}

@@ -21,9 +21,10 @@ var (
 	tailsFlag   = flag.Bool("tails", false, "let short queues continue in files, also with odd seeds, and add the faults of these files")
 	logLevel    slog.Level
 
-	connectorFlag = flag.Bool("connector", false, "run a connector, also with a seed that chooses none")
-	bridgeFlag    = flag.Bool("bridge", false, "run a bridge instead of a connector, whatever a seed chooses")
-	historiesFlag = flag.Bool("histories", false, "keep and replay histories of messages, also with a seed that chooses none")
+	connectorFlag  = flag.Bool("connector", false, "run a connector, also with a seed that chooses none")
+	bridgeFlag     = flag.Bool("bridge", false, "run a bridge instead of a connector, whatever a seed chooses")
+	historiesFlag  = flag.Bool("histories", false, "keep and replay histories of messages, also with a seed that chooses none")
+	neighboursFlag = flag.Bool("neighbours", false, "use small disks, and clients that want more room, also with a seed that chooses none")
 )
 
 func init() { flag.TextVar(&logLevel, "log-level", slog.LevelInfo, "of the nodes") }
@@ -54,6 +55,9 @@ func (p plan) flags() []string {
 	if p.hasHistories && !chosen.hasHistories {
 		args = append(args, "-histories")
 	}
+	if p.hasNeighbours && !chosen.hasNeighbours {
+		args = append(args, "-neighbours")
+	}
 	return args
 }
 
@@ -68,6 +72,7 @@ func planOf(t *testing.T, seed uint64) plan {
 	}
 	p.hasConnector = p.hasConnector || *connectorFlag
 	p.hasHistories = p.hasHistories || *historiesFlag
+	p.hasNeighbours = p.hasNeighbours || *neighboursFlag
 	if *bridgeFlag {
 		p.hasConnector, p.hasBridge = false, true
 	}
@@ -91,6 +96,7 @@ func TestSeeds(t *testing.T) {
 	}{
 		{1, 1, "blackout,full-disk,kill,slow-disk"},
 		{2, 3, "add-shards,bad-files,blackout,file-power,join,partition,pause-disk,power,stop"},
+		{3, 3, "add-shards,kill,partition,stop"},
 		{4, 5, "drain,isolate,kill,remove,wipe"},
 	} {
 		t.Run(fmt.Sprint(c.seed), func(t *testing.T) {

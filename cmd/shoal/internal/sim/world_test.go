@@ -31,8 +31,9 @@ type settings struct {
 	clockBehind   time.Duration // by so much all clocks are wrong at first
 	connector     *connectorRun // nil for none
 	tails         cluster.TailSizes
-	bridge        *bridgeRun  // nil for none; never beside connector
-	histories     *historyRun // nil for none
+	bridge        *bridgeRun    // nil for none; never beside connector
+	histories     *historyRun   // nil for none
+	neighbours    *neighbourRun // nil for none
 }
 
 func (s settings) serveFlags() []string {

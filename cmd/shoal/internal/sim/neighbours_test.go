@@ -1,0 +1,233 @@
+package sim
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/topic"
+	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// This file gives the machines small and unequal disks, and adds offline sessions and a history that want several times their
+// room. The usual clients and an offline application are within their shares, and must lose nothing.
+
+const (
+	whoPays = "who causes a shortage pays for it"
+
+	// smallestDisk is the least max-backlog-bytes. A machine gets up to four times as much, anew at each start.
+	smallestDisk = 4 << 20
+	// The application gets at most a tenth of that. A large user is sure of an eighth.
+	readingBytes, readings = 1000, smallestDisk / 10 / 1100
+	fleetSize              = 12
+	floodedHistory         = "flooded"
+)
+
+// neighbourRun has its own random source, so the other choices of a seed stay.
+type neighbourRun struct {
+	mu   sync.Mutex
+	rand *rand.Rand
+
+	sessions  []neighbour
+	publisher sync.WaitGroup
+	sent      []neighbourMessage // by number; the publisher owns them while it runs
+	// dropped is what the sessions have lost to limits in the end.
+	dropped uint64
+}
+
+// neighbour is a session that is offline for the whole run. Its address counts as its user.
+type neighbour struct {
+	name    string
+	host    worldtest.Host
+	filters []string
+	// isInnocent: it stays within its share. expires: its messages do.
+	isInnocent, expires bool
+}
+
+type neighbourMessage struct {
+	topic          string
+	isAcknowledged bool
+}
+
+func newNeighbourRun(seed uint64) *neighbourRun {
+	r := rand.New(rand.NewPCG(seed, 3<<32))
+	suffix := fmt.Sprint("-", r.IntN(1000)) // the names decide the shards
+	// watchLosses expects the prefix "limited" in the names of clients that lose messages.
+	n := &neighbourRun{rand: r, sessions: []neighbour{
+		{name: "application" + suffix, host: 40, filters: []string{"n/readings"}, isInnocent: true},
+		{name: "limited-forgotten" + suffix, host: 41, filters: []string{"n/#"}},
+		{name: "limited-sleeper" + suffix, host: 42, filters: []string{"brief"}, expires: true},
+	}}
+	for i := range fleetSize {
+		n.sessions = append(n.sessions, neighbour{name: fmt.Sprint("limited-device", i, suffix), host: 43, filters: []string{"n/all", fmt.Sprint("n/device/", i)}})
+	}
+	return n
+}
+
+// diskFlags returns the flags for the next start of a machine.
+func (n *neighbourRun) diskFlags() []string {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return []string{fmt.Sprint("--max-backlog-bytes=", pick(n.rand, 1, 1, 2, 4)*smallestDisk)}
+}
+
+func (n *neighbourRun) fork() *rand.Rand {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return fork(n.rand)
+}
+
+// connect resumes the session while there are no faults.
+func (x neighbour) connect(w *world, r *rand.Rand) *servertest.Conn {
+	at := pick(r, w.ready()...)
+	if socket, err := w.cluster.Net.Stack(x.host).Dial(w.running, at.Host.Addr(mqttPort)); err == nil {
+		c := servertest.NewConn(w.History, socket, at.Name, servertest.Untimed{})
+		if c.Connect(w.running, &packet.Connect{Version: packet.V5, ClientID: x.name, HasSessionExpiry: true, SessionExpiry: math.MaxUint32}) {
+			return c
+		}
+		c.Close()
+	}
+	w.Violate(available, x.name, "without faults, %s cannot connect", x.name)
+	return nil
+}
+
+// beginNeighbours must come before the first fault.
+func (l *load) beginNeighbours() {
+	w, n := l.w, l.w.neighbours
+	if n == nil {
+		return
+	}
+	r := n.fork()
+	err := w.command(r, "add the history "+floodedHistory, func(ctx context.Context, p *process) error {
+		d := &shoalpb.HistoryDefinition{Name: floodedHistory, Filters: []string{"n/noise"}, MaxBytes: 1 << 30}
+		return p.Node().ChangeHistory(ctx, &shoalpb.HistoryCommand{Action: shoalpb.HistoryCommand_ACTION_ADD, Definition: d})
+	})
+	if err != nil {
+		w.Violate(available, "", "without faults, a history cannot be added: %v", err)
+	}
+	for _, x := range n.sessions {
+		c := x.connect(w, r)
+		if c == nil {
+			return
+		}
+		for _, filter := range x.filters {
+			if !c.Subscribe(w.running, filter, packet.QoS1, nil) {
+				w.Violate(available, x.name, "without faults, %s cannot subscribe", x.name)
+			}
+		}
+		c.Disconnect()
+	}
+	n.publisher.Add(1)
+	l.running.Go(func() {
+		defer n.publisher.Done()
+		n.publish(l, &probe{w, l.ctx, r, "neighbours"})
+	})
+}
+
+// publish sends bursts of random payloads, each of which begins with its number.
+func (n *neighbourRun) publish(l *load, p *probe) {
+	noise, size, readingsSent := rand.NewChaCha8([32]byte{}), pick(p.rand, 6000, 20_000), 0
+	send := func(c *conn, name string, size int) bool {
+		m := &packet.Publish{Topic: []byte(name), QoS: packet.QoS1, Payload: make([]byte, size), HasExpiry: name == "brief", MessageExpiry: 5}
+		_, _ = noise.Read(m.Payload)
+		binary.BigEndian.PutUint32(m.Payload, uint32(len(n.sent)))
+		n.sent = append(n.sent, neighbourMessage{name, c.Publish(p.ctx, m)})
+		return n.sent[len(n.sent)-1].isAcknowledged
+	}
+	for burst := 0; worldtest.Pause(p.ctx, between(p.rand, 0, 2*time.Second)) && !l.IsEnding(); burst++ {
+		c := p.visit(p.anyReady(), fmt.Sprint(p.name, burst))
+		if c == nil {
+			continue
+		}
+		works := true
+		for i := 0; works && i < 5 && readingsSent < readings; i++ {
+			works, readingsSent = send(c, "n/readings", readingBytes), readingsSent+1
+		}
+		name := pick(p.rand, "n/noise", "n/noise", "n/all", "brief", "n/device/")
+		for i := 0; works && i < 240_000/size; i++ {
+			if name == "n/device/" {
+				works = send(c, fmt.Sprint(name, i%fleetSize), size)
+			} else {
+				works = send(c, name, size)
+			}
+		}
+		c.Disconnect()
+	}
+}
+
+// settleNeighbours ends the load, and lets each session read what it has kept.
+func (l *load) settleNeighbours() {
+	w, n := l.w, l.w.neighbours
+	if n == nil {
+		return
+	}
+	l.End()
+	n.publisher.Wait()
+	time.Sleep(time.Second) // the last payments
+	var visits sync.WaitGroup
+	kept, dropped := make([]int, len(n.sessions)), make([]uint64, len(n.sessions))
+	for i, x := range n.sessions {
+		r := n.fork()
+		visits.Go(func() { kept[i], dropped[i] = n.check(w, r, x) })
+	}
+	visits.Wait()
+	most := 0
+	for i := range n.sessions {
+		n.dropped, most = n.dropped+dropped[i], max(most, kept[i])
+	}
+	// The forgotten session wants most, so it is the first to pay, and keeps at least the share of a large user.
+	if n.dropped > 0 && most < smallestDisk/10 {
+		w.Violate(whoPays, "", "%d messages were deleted, although the longest queue has only %d bytes", n.dropped, most)
+	}
+	if n.dropped > 0 {
+		w.Count("shortages")
+	}
+	if err := w.removeHistory(n.fork(), floodedHistory); err != nil {
+		w.Violate(available, "", "without faults, a history cannot be removed: %v", err)
+	}
+}
+
+// check empties a queue. Each acknowledged message has to come, or to be counted as lost.
+func (n *neighbourRun) check(w *world, r *rand.Rand, x neighbour) (bytes int, dropped uint64) {
+	c := x.connect(w, r)
+	if c == nil {
+		return 0, 0
+	}
+	got := map[uint32]bool{}
+	for p := c.Next(time.Now().Add(patience)); p != nil; p = c.Next(time.Now().Add(patience)) {
+		c.Answer(p)
+		if m, is := p.(*packet.Publish); is {
+			got[binary.BigEndian.Uint32(m.Payload)], bytes = true, bytes+len(m.Payload)
+		}
+	}
+	c.Disconnect()
+	var lost, uncertain uint64
+	for number, m := range n.sent {
+		if matches := topic.MatchOne(x.filters[0], m.topic) || topic.MatchOne(x.filters[len(x.filters)-1], m.topic); !matches || got[uint32(number)] {
+			continue
+		}
+		if m.isAcknowledged {
+			lost++
+		} else {
+			uncertain++
+		}
+	}
+	err := w.command(r, "show the session "+x.name, func(ctx context.Context, p *process) error {
+		s, err := p.Node().Inventory.Session(ctx, x.name)
+		if s != nil {
+			dropped = s.Dropped
+		}
+		return err
+	})
+	if err != nil || x.isInnocent && lost > 0 || dropped > lost+uncertain || dropped < lost && !x.expires {
+		w.Violate(whoPays, x.name, "%s has %d bytes, lacks %d acknowledged messages and %d others, and %d count as dropped (%v)", x.name, bytes, lost, uncertain, dropped, err)
+	}
+	return bytes, dropped
+}
