@@ -1,0 +1,245 @@
+package e2e
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/shoalmq/shoal/broker/mqtttest"
+	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/cluster/report"
+	formats "github.com/shoalmq/shoal/cluster/stream"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/histories"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/releasetest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
+)
+
+// connectAs resumes a session from an address of its own, which counts as the user of an anonymous client.
+func (n *node) connectAs(user int, client string, options ...mqtttest.Option) *mqtttest.Client {
+	n.t.Helper()
+	d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 1, byte(user/200), byte(1+user%200))}}
+	nc, err := d.Dial("tcp", n.mqtt)
+	must(n.t, err)
+	c := mqtttest.Over(n.t, nc, packet.V311)
+	c.Connect(append(options, mqtttest.ID(client), mqtttest.Resume(), mqtttest.KeepAlive(0))...)
+	return c
+}
+
+func leaveWith(c *mqtttest.Client, filters ...string) {
+	for _, filter := range filters {
+		c.Subscribe(filter, 1)
+	}
+	c.Disconnect()
+}
+
+// noiseMaker publishes payloads that do not compress.
+type noiseMaker struct {
+	t testing.TB
+	*person
+	noise *rand.ChaCha8
+}
+
+func (c *cluster) newNoiseMaker(client string) noiseMaker {
+	return noiseMaker{c.t, newPerson(c.addrs(), 0, packet.Connect{ClientID: client, CleanStart: true}), rand.NewChaCha8([32]byte{})}
+}
+
+func (m noiseMaker) send(topic string, count, size int) {
+	m.t.Helper()
+	must(m.t, m.online())
+	must(m.t, m.publishMany(count, 16, func(int) packet.Publish {
+		payload := make([]byte, size)
+		_, _ = m.noise.Read(payload)
+		return packet.Publish{Topic: []byte(topic), Payload: payload}
+	}))
+}
+
+func (n *node) session(client string) (s report.SessionDetails) {
+	n.t.Helper()
+	eventually(n.t, "the session "+client, func() error { return n.read("/api/v1/session?client="+client, &s) })
+	return s
+}
+
+func (n *node) history(name string) (s histories.Status) {
+	n.t.Helper()
+	eventually(n.t, "the history "+name, func() error { return n.read("/api/v1/history?name="+name, &s) })
+	return s
+}
+
+// TestNeighboursOnSmallDisks: with default limits, a forgotten session, a device that subscribes to what it may not read, an
+// offline fleet and a device that floods a history want several times the room. The application and PostgreSQL get every
+// reading, and the list of problems names each culprit.
+//
+//test:long
+func TestNeighboursOnSmallDisks(t *testing.T) {
+	skipIfShort(t)
+	const rounds, devices, chunk = 10, 600, 65_000
+	db, c, files := startDatabase(t).sink(), newCluster(t, 3, 6), t.TempDir()
+	servertest.WriteFiles(t, files, map[string]string{"passwords": servertest.UsersFile("snoop"), "rules": "topic #\n\nuser snoop\ntopic read commands\n"})
+	for _, n := range c.nodes {
+		n.onDisk(2 << 30)
+		n.configure(fmt.Sprintf("allow-anonymous: true\npassword-file: %s\nacl-file: %s\n", filepath.Join(files, "passwords"), filepath.Join(files, "rules")) +
+			"histories: [{name: plant, topics: [plant/#], max-age: 7d, max-bytes: unlimited}]\nconnectors:\n" + db.entry(sensorFilter))
+	}
+	a, got := c.serve().nodes[0], new(readingTally)
+	c.read(t, "application", sensorFilter, got).Close()
+	leaveWith(a.connectAs(devices, "forgotten"), "#")
+	for i := range 4 {
+		leaveWith(a.connectAs(devices, fmt.Sprint("snoop", i), servertest.LoginAs("snoop")), "#")
+	}
+	for i := range devices {
+		leaveWith(a.connectAs(i, fmt.Sprint("device", i)), "fleet/all", fmt.Sprint("fleet/", i))
+	}
+
+	named := map[string]string{} // the last summary for each affected name
+	check := func() error {
+		var r health.Report
+		err := a.read("/api/v1/health", &r)
+		for _, p := range r.Problems {
+			for _, who := range p.Affected {
+				named[who.Name] = p.Summary
+			}
+		}
+		return err
+	}
+	s, office, broken := newSensors(t, c, 1), c.newNoiseMaker("office"), c.newNoiseMaker("broken")
+	for round := range rounds {
+		office.send("fleet/all", 1200/rounds, 20)
+		office.send("fleet/all", 200/rounds, chunk)
+		for i := range devices / 2 / rounds {
+			office.send(fmt.Sprint("fleet/", i*rounds+round), 11, chunk)
+		}
+		broken.send("plant/noise", 900_000_000/chunk/rounds, chunk)
+		s.sendUpTo(s.sent + sensorCount)
+		s.settle()
+		must(t, check())
+	}
+	eventually(t, "each culprit is named", func() error {
+		err := check()
+		if i := slices.IndexFunc([]string{"forgotten", "snoop0", "broken"}, func(who string) bool { return named[who] == "" }); i >= 0 {
+			err = fmt.Errorf("not culprit %d: %q", i, named)
+		}
+		return err
+	})
+	t.Logf("%q\n%+v\n%+v", []string{named["forgotten"], named["snoop0"], named["broken"]}, a.session("forgotten"), a.history("plant"))
+	for i := 0; i < devices; i += 7 {
+		if x := a.session(fmt.Sprint("device", i)); x.Dropped > 0 {
+			t.Fatalf("the fleet is within its share: %+v", x)
+		}
+	}
+	c.read(t, "application", sensorFilter, got)
+	got.await(t, "the application", s.sent)
+	a.awaitDrained(db.name)
+	if rows := db.read(); len(rows) != s.sent {
+		t.Errorf("PostgreSQL has %d of %d readings", len(rows), s.sent)
+	}
+	c.awaitEqual()
+}
+
+// TestQueueGetsWhatTheManualSays checks the formula of docs/limits.md on a real disk of 1 GiB.
+//
+//test:long
+func TestQueueGetsWhatTheManualSays(t *testing.T) {
+	skipIfShort(t)
+	const size = 10_000
+	c := newCluster(t, 1, 6)
+	var empty unix.Statfs_t
+	must(t, unix.Statfs(c.nodes[0].onDisk(1<<30).dir, &empty))
+	promised := 0.7 * (float64(empty.Bavail)*float64(empty.Bsize) - 512<<20)
+	a := c.serve().nodes[0]
+	leaveWith(a.connectAs(0, "application"), "t")
+	for m := c.newNoiseMaker("sensor"); a.session("application").Dropped == 0; {
+		m.send("t", 500, size)
+	}
+	bytes := float64(a.session("application").Queued) * (size + 25)
+	if t.Logf("the queue has %.0f MiB, and the manual promises %.0f", bytes/(1<<20), promised/(1<<20)); bytes < promised {
+		t.Fail()
+	}
+}
+
+// lastWithoutRoom is the last release in which short queues take nothing of the disk budget, and histories have no share.
+var lastWithoutRoom = releasetest.All[3]
+
+// TestReleaseFullBudget: a long queue has used up the budget of a release, beside a history and short queues. By the new rules
+// they have too much, and yet neither the upgrade nor a restart deletes anything. New messages then push out about as many old ones.
+//
+//test:long
+func TestReleaseFullBudget(t *testing.T) {
+	skipIfShort(t)
+	const devices, size = 40, 10_000
+	c := newCluster(t, 3, 6)
+	for _, n := range c.nodes {
+		n.program = lastWithoutRoom.Program(t)
+		n.configure("max-backlog-bytes: 32MiB\nhistories: [{name: h, topics: [h]}]")
+	}
+	a, m := c.serve().nodes[0], c.newNoiseMaker("office")
+	clients := []string{"application"}
+	leaveWith(a.connectAs(devices, "application"), "t")
+	for i := range devices {
+		clients = append(clients, fmt.Sprint("device", i))
+		leaveWith(a.connectAs(i, fmt.Sprint("device", i)), fmt.Sprint("d/", i))
+		m.send(fmt.Sprint("d/", i), 30, size)
+	}
+	for a.session("application").Dropped == 0 {
+		m.send("t", 200, size)
+	}
+	m.send("h", 500, size)
+	m.leave()
+	count := func() (list []uint64, sum uint64) {
+		list = []uint64{a.history("h").Messages}
+		for _, client := range clients {
+			list = append(list, a.session(client).Queued)
+		}
+		for _, n := range list {
+			sum += n
+		}
+		return list, sum
+	}
+	var before []uint64
+	var total uint64
+	eventually(t, "the release has deleted what it must", func() error {
+		last := total
+		time.Sleep(3 * time.Second)
+		if before, total = count(); total != last {
+			return fmt.Errorf("%d messages, after %d", total, last)
+		}
+		return nil
+	})
+	t.Logf("the history and the queues have %v messages", before)
+	expectAll := func(when string) {
+		t.Helper()
+		c.awaitReady()
+		c.awaitPreferredLeaders()
+		if now, _ := count(); !slices.Equal(now, before) {
+			t.Fatalf("%s, they have %v", when, now)
+		}
+	}
+	for _, n := range slices.Backward(c.nodes) {
+		n.restart("")
+		expectAll("after the upgrade of " + n.name)
+	}
+	c.awaitVersion(formats.LastFormat)
+	time.Sleep(5 * time.Second) // several rounds of each leader
+	expectAll("in the new format")
+	c.kill(c.nodes...)
+	c.serve()
+	expectAll("after a restart of all nodes")
+
+	m.send("t", 1000, size)
+	eventually(t, "new messages push out old ones", func() error {
+		if now, sum := count(); sum > total+total/20 || sum < total-total/10 {
+			return fmt.Errorf("they have %v", now)
+		}
+		return nil
+	})
+	if out, _ := runLine("", "", "health --http-addr="+a.http); !strings.Contains(out, `"application"`) {
+		t.Error(out)
+	}
+}
