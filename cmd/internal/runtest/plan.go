@@ -18,7 +18,7 @@ type job struct {
 	filter   string // -run or -skip; empty for all tests
 	race     bool
 	parallel int  // how many tests of a package run at a time
-	slow     bool // may take more than an hour
+	slow     bool // may take half an hour or more
 	env      []string
 }
 
@@ -76,7 +76,7 @@ func plan(size string, packages []*pkg) ([]stage, error) {
 		}
 		return []stage{
 			{4, slices.Concat(jobs(packages, of(plain), job{parallel: 8}), jobs(packages, of(raced), job{parallel: 4, race: true}))},
-			{1, jobs(packages, of(process), job{parallel: 6})},
+			{1, jobs(packages, of(process), job{parallel: 6, slow: size == "long"})},
 		}, nil
 	case "race":
 		isPlain := func(p *pkg, t test) bool { return classOf(p, t) == plain }
