@@ -127,7 +127,7 @@ func CapacityFor(limit uint64) uint64 { return limit + less(limit, 1)/15 }
 func Tolerate(before, limit, used uint64) uint64 {
 	// A payment frees a little more than it must, which must not lower the limit for the next one.
 	if before == 0 || used < before-before/8 {
-		return max(limit, used)
+		return max(limit, used+used/64) // used is an estimate, which changes when records reach their files
 	}
 	return max(limit, before)
 }

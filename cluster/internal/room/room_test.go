@@ -164,6 +164,16 @@ func TestPlant(t *testing.T) {
 	})
 }
 
+// TestEstimatesCostNothing: what is beyond a new limit is measured again, and seems a little larger.
+func TestEstimatesCostNothing(t *testing.T) {
+	for _, before := range []uint64{0, 1 << 40} {
+		a := Account{Limit: Tolerate(before, 1000, 50_000), Holders: []Holder{{Size: 50_500, Spare: 50_500}}}
+		if a.Limit = Tolerate(a.Limit, 1000, a.Used()); a.Settle().Asks(0) || a.Limit > 51_000 {
+			t.Errorf("after a limit of %d: %+v", before, a)
+		}
+	}
+}
+
 func drawHolders(t *rapid.T, most int) []Holder {
 	return rapid.SliceOfN(rapid.Custom(func(t *rapid.T) Holder {
 		h := queueOf(rapid.Uint64Range(0, 70).Draw(t, "user"), rapid.Uint64Range(1, 5000).Draw(t, "size"), rapid.Uint64Range(0, 3).Draw(t, "away"))
