@@ -77,7 +77,8 @@ func (n *Node) watchSpace(ctx context.Context) {
 	}
 }
 
-// checkSpace decides whether this node is low on space, and trims the raft log if it is, or may be soon.
+// checkSpace decides whether this node is low on space, and trims the raft log if it is, may be soon, or if the log is
+// large for the disk.
 func (n *Node) checkSpace(s *spaceState) {
 	want := n.config.MinFreeBytes
 	if want == 0 {
@@ -92,7 +93,8 @@ func (n *Node) checkSpace(s *spaceState) {
 	low := has.isLow(want, was)
 	s.near = !low && has.isLow(spaceNear*want, false)
 	n.health.low.Store(low)
-	if (low || s.near) && time.Since(s.trimmed) >= spaceCheckInterval*7/8 {
+	size, pages := n.logs.Usage()
+	if (low || s.near || size-pages > has.disk/logSharePart) && time.Since(s.trimmed) >= spaceCheckInterval*7/8 {
 		s.trimmed = time.Now()
 		n.trimLogs()
 	}

@@ -54,6 +54,9 @@ const (
 	spaceCheckInterval     = time.Second
 	spaceCheckIntervalNear = 100 * time.Millisecond
 	spaceNear              = 4
+	// The log is trimmed beyond 1/logSharePart of the free space. Its file never shrinks, so what it takes in a burst would be
+	// missing when queues have filled their room.
+	logSharePart = 8
 
 	// A copy of a shard's state for another node, or from one, leaves 1/copySparePart of min-free-bytes
 	// free. Checkpoints need up to 32 MiB, and the log some more. With a larger reserve, a lost replica could

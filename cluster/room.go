@@ -24,7 +24,7 @@ func (n *Node) diskSpace() *shoalpb.DiskSpace {
 	if err != nil || free < n.config.MinFreeBytes {
 		return nil
 	}
-	// The log is trimmed when free space gets short, and free pages are used again or returned.
+	// The log is kept small beside the free space, and free pages are used again or returned.
 	elsewhere, _ := n.logs.Usage()
 	space, hasTails, stored, inForce := new(shoalpb.DiskSpace), false, uint64(0), uint64(0)
 	for _, g := range leader.Replicas(&n.replicas) {
