@@ -113,10 +113,10 @@ func TestNeighboursOnSmallDisks(t *testing.T) {
 	for round := range rounds {
 		office.send("fleet/all", 1200/rounds, 20)
 		office.send("fleet/all", 200/rounds, chunk)
-		for i := range devices / 2 / rounds {
+		for i := range devices / 3 / rounds {
 			office.send(fmt.Sprint("fleet/", i*rounds+round), 11, chunk)
 		}
-		broken.send("plant/noise", 900_000_000/chunk/rounds, chunk)
+		broken.send("plant/noise", 600_000_000/chunk/rounds, chunk)
 		s.sendUpTo(s.sent + sensorCount)
 		s.settle()
 		must(t, check())
@@ -141,6 +141,11 @@ func TestNeighboursOnSmallDisks(t *testing.T) {
 		t.Errorf("PostgreSQL has %d of %d readings", len(rows), s.sent)
 	}
 	c.awaitEqual()
+	for _, n := range c.nodes {
+		if log := n.tail(1 << 20); strings.Contains(log, "low disk space") {
+			t.Errorf("the disk of %s was low", n.name)
+		}
+	}
 }
 
 // TestQueueGetsWhatTheManualSays checks the formula of docs/limits.md on a real disk of 1 GiB.
@@ -167,12 +172,22 @@ func TestQueueGetsWhatTheManualSays(t *testing.T) {
 // lastWithoutRoom is the last release in which short queues take nothing of the disk budget, and histories have no share.
 var lastWithoutRoom = releasetest.All[3]
 
-// TestReleaseFullBudget: a long queue has used up the budget of a release, beside a history and short queues. By the new rules
-// they have too much, and yet neither the upgrade nor a restart deletes anything. New messages then push out about as many old ones.
+// TestReleaseFullBudget: a long queue, or one and a history, have used up the budget of a release. With the short queues they
+// have too much by the new rules, and yet neither the upgrade nor a restart deletes anything. New messages then push out about as
+// many old ones.
 //
 //test:long
 func TestReleaseFullBudget(t *testing.T) {
 	skipIfShort(t)
+	for _, readings := range []int{1500, 4000} {
+		t.Run(fmt.Sprint(readings), func(t *testing.T) {
+			t.Parallel()
+			upgradeFullBudget(t, readings)
+		})
+	}
+}
+
+func upgradeFullBudget(t *testing.T, readings int) {
 	const devices, size = 40, 10_000
 	c := newCluster(t, 3, 6)
 	for _, n := range c.nodes {
@@ -187,10 +202,10 @@ func TestReleaseFullBudget(t *testing.T) {
 		leaveWith(a.connectAs(i, fmt.Sprint("device", i)), fmt.Sprint("d/", i))
 		m.send(fmt.Sprint("d/", i), 30, size)
 	}
-	for a.session("application").Dropped == 0 {
-		m.send("t", 200, size)
+	m.send("t", readings, size)
+	for a.history("h").RemovedForDisk == 0 {
+		m.send("h", 200, size)
 	}
-	m.send("h", 500, size)
 	m.leave()
 	count := func() (list []uint64, sum uint64) {
 		list = []uint64{a.history("h").Messages}
@@ -239,7 +254,4 @@ func TestReleaseFullBudget(t *testing.T) {
 		}
 		return nil
 	})
-	if out, _ := runLine("", "", "health --http-addr="+a.http); !strings.Contains(out, `"application"`) {
-		t.Error(out)
-	}
 }
