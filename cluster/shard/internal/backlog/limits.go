@@ -98,6 +98,8 @@ const (
 	MinSpilledCopies = 8
 	// inTransitBytes is what publishers may send until they learn that a tail blocks them.
 	inTransitBytes = 16 << 20
+	// The set-aside messages of a connector are sure of this part of the disk: about half the share of a large user.
+	setAsideDivisor = 16
 	// MaxReservedBytes bounds the reserved messages that may exceed the disk budget, or large ones would fill any disk. It is
 	// what a queue holds without a tail.
 	MaxReservedBytes = MaxLimit

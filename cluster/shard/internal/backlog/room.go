@@ -77,7 +77,7 @@ func (st *Store) roomLeft(h Handle) uint64 {
 		}
 	}
 	limit := r.Limit
-	if h.Role == SetAside {
+	if h.Role == SetAside && h.Stored() > r.Capacity/setAsideDivisor { // nobody else pays for more
 		limit = r.Full
 	}
 	return min(quota.Free(most, h.Stored()), quota.Free(limit, st.room.used))

@@ -74,8 +74,8 @@ func (x *pickyTable) awaitRows(t *testing.T, want []int) {
 	})
 }
 
-func (x *pickyTable) startNode(t *testing.T) *node {
-	c := servertest.NewCluster(t, servertest.Options{Founders: 1, Flags: []string{"--shards=1"}, Prepare: func(_ *node, _ *config.Config, env *server.Env) {
+func (x *pickyTable) startNode(t *testing.T, flags ...string) *node {
+	c := servertest.NewCluster(t, servertest.Options{Founders: 1, Flags: append(flags, "--shards=1"), Prepare: func(_ *node, _ *config.Config, env *server.Env) {
 		env.Connectors = []connector.Definition{{
 			Name: "db", Topics: []string{"good", "bad/#"}, Hash: 1, KindName: "model", Kind: connector.Writing{Target: x},
 			Queue: &shoalpb.QueueLimits{Messages: connector.DefaultQueuedMessages, Bytes: connector.DefaultQueuedBytes},
@@ -100,6 +100,19 @@ func setAsideNumbers(p *node) map[int]uint64 {
 			return ids
 		}
 	}
+}
+
+// TestSetAsideMessagesHaveAShare: a forgotten session has taken all the room.
+func TestSetAsideMessagesHaveAShare(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		p := new(pickyTable).startNode(t, "--max-backlog-bytes=512KiB")
+		leaveSubscribed(p, "forgotten", "t")
+		noisyMeter(p, "t").publishSlowly(300, 300)
+		newMeter(p, "bad/a", 8).publishSlowly(200, 100)
+		if aside, lost := len(setAsideNumbers(p)), sessionDetails(p, "forgotten").Dropped; aside != 200 || lost == 0 {
+			t.Errorf("%d messages are set aside, and the session has lost %d", aside, lost)
+		}
+	})
 }
 
 func TestSetAsideMessagesOnDisk(t *testing.T) {
