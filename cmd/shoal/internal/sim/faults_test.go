@@ -243,8 +243,17 @@ func skewClock(w *world, r *rand.Rand, span time.Duration) bool {
 
 // stepClocks sets all wall clocks, as a time server does.
 func stepClocks(w *world, r *rand.Rand, _ time.Duration) bool {
-	w.setClocks(between(r, -24*time.Hour, 24*time.Hour).Round(time.Second), w.machines()...)
+	w.setAllClocks(between(r, -24*time.Hour, 24*time.Hour).Round(time.Second))
 	return true
+}
+
+// setAllClocks also sets those of machines that come later.
+func (w *world) setAllClocks(by time.Duration) {
+	w.mu.Lock()
+	w.clockSteps += by
+	machines := slices.Clone(w.all)
+	w.mu.Unlock()
+	w.setClocks(by, machines...)
 }
 
 // setClocks is no change for the checks of progress: a node serves whatever its clock says.

@@ -100,7 +100,7 @@ func (p plan) run(t *testing.T, h *servertest.History) {
 		l.addUsers(rand.New(rand.NewPCG(p.seed, 3)))
 		time.Sleep(3 * time.Second)
 		if after := between(r, 0, 20*time.Second); p.clockBehind > 0 {
-			time.AfterFunc(after, func() { w.setClocks(p.clockBehind, w.machines()...) })
+			time.AfterFunc(after, func() { w.setAllClocks(p.clockBehind) })
 		}
 		ctx, cancel := context.WithTimeout(w.running, p.lasts)
 		w.disturb(ctx, r, p)

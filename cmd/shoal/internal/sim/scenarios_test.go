@@ -133,7 +133,7 @@ func TestClockIsCorrected(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			scenario(t, set, func(s scene) {
 				time.Sleep(20 * time.Second)
-				s.setClocks(set.clockBehind, s.machines()...)
+				s.setAllClocks(set.clockBehind)
 				isPresent := func() bool {
 					hello := &packet.Connect{Version: packet.V5, ClientID: "device", HasSessionExpiry: true, SessionExpiry: 3600}
 					c := s.connect(s.running, pick(s.r, s.ready()...), mqttPort, hello, time.Minute)

@@ -69,8 +69,9 @@ type world struct {
 	rand *rand.Rand
 	all  []*machine
 	progress
-	clockSet    time.Time // when the clocks of a majority were last set
-	clockDoubts int       // see noteBoot
+	clockSet    time.Time     // when the clocks of a majority were last set
+	clockSteps  time.Duration // the sum of setAllClocks
+	clockDoubts int           // see noteBoot
 }
 
 // newWorld starts a cluster. It ends with close.
@@ -111,9 +112,7 @@ func (w *world) addMachine() *machine {
 		w.cluster.AddMachine()
 	}
 	m := &machine{Machine: w.cluster.Machine(len(w.all)), rand: fork(w.rand)}
-	if m.Skew.Store(-int64(w.clockBehind)); len(w.all) > 0 {
-		m.Skew.Store(w.all[0].Skew.Load())
-	}
+	m.Skew.Store(int64(w.clockSteps - w.clockBehind))
 	m.power.Lock()
 	w.all = append(w.all, m)
 	return m
