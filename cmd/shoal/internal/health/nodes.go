@@ -115,8 +115,8 @@ func shrunkDisk(n *NodeFacts) *Problem {
 		return nil
 	}
 	return &Problem{
-		Summary: fmt.Sprintf("Something other than messages has taken much of the disk of node %s: %d MiB are free now. "+
-			"If that lasts five minutes, queues and histories get less room on all nodes.", n.Node, n.Disk.FreeBytes>>20),
+		Summary: fmt.Sprintf("Something other than messages has taken much of the disk of node %s at some time in the last five minutes. "+
+			"%d MiB are free now. If a shortage lasts that long, queues and histories get less room on all nodes.", n.Node, n.Disk.FreeBytes>>20),
 		Action: "Find out what else writes to that file system, and free the space or enlarge the volume.",
 	}
 }
