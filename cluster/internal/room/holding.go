@@ -13,6 +13,8 @@ type Holding struct {
 	WorthlessHead, WorthlessRecords uint64
 	// Stored is its size for the limits and evictions of a shoalpb.Room: Records, and the whole messages of the head.
 	Stored uint64
+	// IsShared: others have most of what it takes, too.
+	IsShared bool
 	// IsRead: its client is connected. Then the head has what was read ahead of the tail, and may be much larger than that was.
 	IsRead bool
 	// Spare is the fraction of its messages that it can give.
@@ -26,8 +28,12 @@ func (h *Holding) Holder(ratio float64) (holder Holder, worthless uint64) {
 		head = uint64(ratio * float64(head))
 	}
 	size := head + uint64(ratio*float64(less(h.Records, h.WorthlessRecords)))
+	away := h.AwayMs
+	if h.IsShared { // a message is freed only when all have lost it, so none of them pays before the others
+		away = min(away, h.AgeMs)
+	}
 	return Holder{
-		User: h.User, IsHistory: h.IsHistory, Size: size, Spare: uint64(h.Spare * float64(size)), AwayMs: h.AwayMs, AgeMs: h.AgeMs,
+		User: h.User, IsHistory: h.IsHistory, Size: size, Spare: uint64(h.Spare * float64(size)), AwayMs: away, AgeMs: h.AgeMs,
 	}, h.WorthlessHead + uint64(ratio*float64(h.WorthlessRecords))
 }
 

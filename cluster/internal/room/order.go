@@ -31,9 +31,11 @@ type class struct {
 type member struct {
 	count, size, ageMs uint64
 	shares             []share
-	// ranked are the shares that may be above floor, in the order in which they pay.
-	ranked []share
-	floor  uint64
+	// The shares in band have been offline about equally long. They pay in their order, each down to level, and then the level
+	// sinks as far as floor. Those before first are there. Those in rest pay later.
+	band, rest   []share
+	first        int
+	level, floor uint64
 }
 
 // share is what a holder has left.
@@ -172,16 +174,35 @@ func (c *class) payer() (payer *member) {
 	return payer
 }
 
-// payer returns the share that pays next, and how far it is above the floor. m must not be empty.
+// payer returns the share that pays next, and how far it is above the level. m must not be empty.
 func (m *member) payer(holders []Holder) (s *share, most uint64) {
 	for {
-		for ; len(m.ranked) > 0; m.ranked = m.ranked[1:] {
-			if s := &m.ranked[0]; s.size > m.floor*s.count {
-				return s, s.size - m.floor*s.count
+		for ; m.first < len(m.band); m.first++ {
+			if s := &m.band[m.first]; s.size > m.level*s.count {
+				return s, s.size - m.level*s.count
 			}
 		}
+		if m.level == m.floor {
+			m.nextBand(holders)
+		}
+		m.level, m.first = max(m.level/8*7, m.floor), 0
+	}
+}
+
+// nextBand takes the sessions that have been offline at least three quarters as long as the next one.
+func (m *member) nextBand(holders []Holder) {
+	if len(m.rest) == 0 {
 		m.rank(holders)
 	}
+	first, n := &holders[m.rest[0].holder], 0
+	for m.level = 0; n < len(m.rest); n++ {
+		s := &m.rest[n]
+		if h := &holders[s.holder]; h.AwayMs < first.AwayMs-first.AwayMs/4 || (h.Queues > 0) != (first.Queues > 0) {
+			break
+		}
+		m.level = max(m.level, s.size/s.count)
+	}
+	m.band, m.rest = m.rest[:n], m.rest[n:]
 }
 
 // rank orders the shares, and sets a floor that some share is above.
@@ -194,5 +215,5 @@ func (m *member) rank(holders []Holder) {
 	for _, s := range m.shares {
 		count += s.count
 	}
-	m.floor, m.ranked = m.size/sessionDivisor/count, m.shares
+	m.floor, m.rest = m.size/sessionDivisor/count, m.shares
 }

@@ -9,6 +9,7 @@
 //  3. In that class, the largest user or history. The other users that are about as large pay in the order of their oldest
 //     messages. By size alone, a queue that has only begun to grow could never outgrow a crowd.
 //  4. Of that user, the session that has been offline longest, as far as it has more than a small part of the user's total.
+//     Of those that have been offline about as long, the largest.
 //
 // A holder whose turn it is, but that cannot give anything, is stopped: it must not grow. The others then share half of what is
 // still free beyond the limit.

@@ -90,9 +90,12 @@ func (st *Store) headLacksDisk(h Handle, margin uint64) bool {
 
 // Holding looks at all entries and parts of a queue, and returns their number as cost.
 func (st *Store) Holding(x Tailed) (y room.Holding, cost int) {
-	staying, stayingBytes := 0, 0
+	staying, stayingBytes, shared := 0, 0, uint64(0)
 	for seq, r := x.head.Next(0, false); r != nil; seq, r = x.head.Next(seq+1, false) {
 		size := (uint64(r.Body.Size)+BodyRowBytes)/uint64(r.Body.Refs()) + EntryRowBytes
+		if r.Body.Refs() > 1 {
+			shared += size
+		}
 		switch y.Head += size; {
 		case seq <= x.head.SentHi:
 		case st.worthless(x.Handle, r) != "":
@@ -110,6 +113,7 @@ func (st *Store) Holding(x Tailed) (y room.Holding, cost int) {
 		y.WorthlessRecords = min(max(y.WorthlessRecords, st.deniedRecords(x.Handle, staying, stayingBytes)), y.Records)
 		cost += t.spool.Parts()
 	}
+	y.IsShared = 2*shared > y.Head+y.Records
 	if n := x.Len(); n > 0 {
 		y.Spare = float64(x.evictable()) / float64(n)
 	}

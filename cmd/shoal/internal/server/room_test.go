@@ -3,6 +3,7 @@ package server_test
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -227,6 +228,42 @@ func TestFirmwareIsStoredOnce(t *testing.T) {
 		}
 		expectReadings(t, p, "device7", 0, chunks)
 		expectProblems(t, p)
+	})
+}
+
+// TestTooMuchFirmwareCostsLittle: the devices of one user, which have left at different times, get a tenth more than there is
+// room for. Only a chunk that all have lost is freed.
+func TestTooMuchFirmwareCostsLittle(t *testing.T) {
+	skipIfShort(t)
+	const devices, chunks = 60, 470
+	worldtest.Run(t, func(t *testing.T) {
+		p := startNode(t, smallBudgetFlag, "--shards=2")
+		for i := range devices {
+			leaveSubscribed(p, fmt.Sprint("device", i), "firmware")
+			time.Sleep(5 * time.Second)
+		}
+		noisyMeter(p, "firmware").publishSlowly(chunks, chunks)
+		var lost []uint64
+		for i := range devices {
+			lost = append(lost, sessionDetails(p, fmt.Sprint("device", i)).Dropped)
+		}
+		if most := slices.Max(lost); most == 0 || most > chunks/3 {
+			t.Errorf("the devices have lost %v", lost)
+		}
+	})
+}
+
+// TestVisitorPaysForItself: it is the same user as the application, and has left a moment later.
+func TestVisitorPaysForItself(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		p := startNode(t, smallBudgetFlag, "--shards=3")
+		leaveSubscribed(p, "app", "t")
+		time.Sleep(2 * time.Second)
+		leaveSubscribed(p, "visitor", "#")
+		noisyMeter(p, "t").publishSlowly(300, 300)
+		noisyMeter(p, "other").publishSlowly(1500, 1500)
+		expectFailure(t, p, `client "visitor"`, "health")
+		expectReadings(t, p, "app", 0, 300)
 	})
 }
 
