@@ -93,7 +93,7 @@ func (l *Lead) start() {
 	for _, run := range []func(context.Context){
 		l.runFences, l.outboxes.runOutbox, l.runClock, l.dispatcher.runDispatch, l.reliever.runRelieve,
 		l.ownership.runEndFormerOwners, l.replayer.runReplays, l.announcer.runAnnounce, l.runBlocking, l.runLimits,
-		l.runBudget, l.runRoom, l.refiller.runRefills, l.runForecast, l.runLossLog, l.runMissingLog, l.readers.run,
+		l.runBudget, l.runRoom, l.refiller.runRefills, l.runForecast, l.runLossLog, l.runHistoryLossLog, l.runMissingLog, l.readers.run,
 	} {
 		l.shard.tasks.Run(run)
 	}

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cluster/internal/loss"
 	"github.com/shoalmq/shoal/cluster/shard"
 	"github.com/shoalmq/shoal/cluster/task"
 )
@@ -43,6 +44,38 @@ func (l *Lead) logLoss(x shard.Lost) {
 		return
 	}
 	log.Warn("a persistent session loses messages: "+x.Why, "client", x.Client, "limit", string(x.Limit), "remedy", remedy(x.Limit))
+}
+
+// runHistoryLossLog warns that histories give way for room, or overtake their readers, at most once in warnInterval.
+func (l *Lead) runHistoryLossLog(ctx context.Context) {
+	g, known := l.shard.replica, map[string]uint64{}
+	task.Every(ctx, forecastInterval, func() {
+		warned, removed := false, map[string]uint64{}
+		for _, h := range l.histories("") {
+			name, now := h.State.Definition.Name, h.State.RemovedForDisk
+			if before, isKnown := known[name]; isKnown && now > before {
+				warned = true
+				g.Log().Warn("a history loses its oldest messages early, because there is no room for them", "history", name, "messages", now-before,
+					"filled_by", string(h.Outlook.GetClient().GetName()), "remedy", "see: shoal history show "+name)
+			}
+			removed[name] = now
+		}
+		var overtaken string
+		g.Read(func(m *Machine) {
+			for _, x := range m.RecentLosses(max(g.Clock().Now(), m.Clock())) {
+				if x.Cause == string(loss.Overtaken) && x.Client != "" {
+					overtaken = x.Client
+				}
+			}
+		})
+		if overtaken != "" {
+			g.Log().Warn("a reader loses messages: its history has removed them before they were read", "client", overtaken,
+				"remedy", "let it connect sooner or read faster, or give the history more room")
+		}
+		if known = removed; warned || overtaken != "" {
+			task.Pause(ctx, warnInterval)
+		}
+	})
 }
 
 // remedy says what an operator can do about a queue that reaches a limit.

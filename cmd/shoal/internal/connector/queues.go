@@ -54,7 +54,11 @@ func (m *Manager) followQueues(led []*shoalpb.ConnectorInfo, now time.Time) {
 				"connector", name, "queued", i.Session.Queued, "remedy", "add it to this node's configuration, or end it with: shoal connector remove "+name)
 		}
 		if dropped := i.Session.Dropped; dropped > q.loggedDropped && now.Sub(q.lossLogged) >= logInterval {
-			m.log.Error("a connector loses messages, because its queue is full", "connector", name, "lost", dropped-q.loggedDropped, "queued", i.Session.Queued,
+			why := "its queue is full"
+			if len(readersOf(i)) > 0 {
+				why = "its history has removed them"
+			}
+			m.log.Error("a connector loses messages, because "+why, "connector", name, "lost", dropped-q.loggedDropped, "queued", i.Session.Queued,
 				"remedy", "find out why it does not write (shoal connector show "+name+"), or raise the limit that shoal health names")
 			q.loggedDropped, q.lossLogged = dropped, now
 		}

@@ -3,6 +3,7 @@ package server_test
 import (
 	"fmt"
 	"math/rand/v2"
+	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -130,6 +131,23 @@ func TestForgottenSessionPays(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestEarlyDeletionsAreLogged: with who fills the history, and the reader that it overtakes.
+func TestEarlyDeletionsAreLogged(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		p := startNode(t, smallBudgetFlag, "--shards=2")
+		expectOutput(t, p, "", "history", "add", "h", "--topic=t")
+		leaveSubscribed(p, "reader", "$history/h/earliest/#")
+		time.Sleep(untilCheckpoint)
+		noisyMeter(p, "t").publishSlowly(1500, 500)
+		time.Sleep(time.Minute)
+		for _, line := range []string{`early, because there is no room for them".* history=h messages=\d+ filled_by=\w`, `before they were read".* client=reader `} {
+			if !regexp.MustCompile(line).MatchString(p.Log.String()) {
+				t.Errorf("the log lacks %s", line)
+			}
+		}
+	})
 }
 
 // TestSessionsBringNoRoom: the user's sessions are in all shards, and the application in one.
