@@ -155,6 +155,7 @@ func (m *machine) loadQueue(row *session, q *shoalpb.LoadQueue) {
 	// Check has decoded the queue without an error.
 	_ = queue.Decode(q.Queue, q.Shares, func(seq, number uint64, from *queue.Origin, flag queue.Flag) bool {
 		if kept := row.queue.Find(number); kept != nil && seq >= s.queue.NextSeq() {
+			flag &^= queue.Denied         // this cluster may have other access rules, or nodes that do not know the flag
 			if !m.rules.ProtectedValues { // replicas on older nodes do not know this flag
 				flag &^= queue.Value
 			}

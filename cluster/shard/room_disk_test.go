@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"encoding/binary"
 	"fmt"
 	"slices"
 	"testing"
@@ -243,5 +244,19 @@ func TestMemoryBoundsFiles(t *testing.T) {
 	f.publish("s", 100)
 	if long := f.queued("long"); long > most-50 || long < most-150 || f.queued("short") != 100 || f.eff.Lost[0].Limit != QueueLimit(backlog.LimitFiles) {
 		t.Errorf("%d and %d are queued; %+v", long, f.queued("short"), f.eff.Lost[0])
+	}
+}
+
+// TestLoadForgetsWhatWasDenied: a replica of release 0.4.0 drops that mark of a backup, and must have the same state.
+func TestLoadForgetsWhatWasDenied(t *testing.T) {
+	const rowDenied = 1 << 9
+	f := newRoomFixture(t, Limits{})
+	f.propose(&shoalpb.Proposal{Load: &shoalpb.Load{Backup: "b"}})
+	f.propose(&shoalpb.Proposal{Load: &shoalpb.Load{
+		Backup: "b", Source: 1, Messages: []*shoalpb.LoadMessage{{Number: 1, Message: &shoalpb.Message{Topic: "t", Qos: 1}}},
+		Queues: []*shoalpb.LoadQueue{{Client: "c", Queue: binary.AppendUvarint([]byte{1, 2}, 1|rowDenied)}}, // entry 1 has message 1
+	}})
+	if r := f.m.sessions.byClient["c"].queue.Find(1); r == nil || r.Flag != 1 {
+		t.Errorf("%+v", r)
 	}
 }
