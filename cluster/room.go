@@ -62,9 +62,10 @@ func diskCapacity(g leader.Replica, node string) (bytes uint64) {
 func (c *Config) room(usable uint64) uint64 {
 	small := quota.Free(usable, c.MinFreeBytes) / 2
 	if c.MaxBacklogBytes > 0 {
-		small = min(small, c.MaxBacklogBytes)
+		return max(c.tailCapacity(usable), min(small, c.MaxBacklogBytes))
 	}
-	return max(c.tailCapacity(usable), small)
+	// In a flood, the log and the free pages of state files take several hundred MB, however small the disk is.
+	return max(c.tailCapacity(quota.Free(usable, c.MinFreeBytes)), small)
 }
 
 // usableFor returns the least usable bytes for which room returns so much, or as much as it can.
@@ -83,7 +84,7 @@ func (c *Config) usableFor(bytes uint64) uint64 {
 	return low
 }
 
-// tailCapacity is room without its exception for small disks.
+// tailCapacity is what format 14 has in place of room.
 func (c *Config) tailCapacity(usable uint64) uint64 {
 	free := quota.Free(usable, 2*c.MinFreeBytes)
 	if c.MaxBacklogBytes > 0 {

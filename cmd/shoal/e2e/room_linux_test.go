@@ -113,7 +113,7 @@ func TestNeighboursOnSmallDisks(t *testing.T) {
 	for round := range rounds {
 		office.send("fleet/all", 1200/rounds, 20)
 		office.send("fleet/all", 200/rounds, chunk)
-		for i := range devices / 3 / rounds {
+		for i := range devices / 4 / rounds {
 			office.send(fmt.Sprint("fleet/", i*rounds+round), 11, chunk)
 		}
 		broken.send("plant/noise", 600_000_000/chunk/rounds, chunk)
@@ -157,7 +157,7 @@ func TestQueueGetsWhatTheManualSays(t *testing.T) {
 	c := newCluster(t, 1, 6)
 	var empty unix.Statfs_t
 	must(t, unix.Statfs(c.nodes[0].onDisk(1<<30).dir, &empty))
-	promised := 0.7 * (float64(empty.Bavail)*float64(empty.Bsize) - 512<<20)
+	promised := 0.7 * (float64(empty.Bavail)*float64(empty.Bsize) - 768<<20)
 	a := c.serve().nodes[0]
 	leaveWith(a.connectAs(0, "application"), "t")
 	for m := c.newNoiseMaker("sensor"); a.session("application").Dropped == 0; {

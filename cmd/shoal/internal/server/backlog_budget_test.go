@@ -122,7 +122,7 @@ func TestBudgetFollowsSmallestDisk(t *testing.T) {
 			measure := env.Disk.Free
 			env.Disk.Free = func() (uint64, error) {
 				free, err := measure()
-				return min(free, 2*worldtest.MinFreeBytes+uint64(p.Machine.Host)*1e9), err
+				return min(free, 3*worldtest.MinFreeBytes+uint64(p.Machine.Host)*1e9), err
 			}
 		}})
 		nodes := startAll(c)

@@ -82,7 +82,7 @@ func TestRestartInShortage(t *testing.T) {
 		free.Store(worldtest.MinFreeBytes + 1<<20)
 		p = restart(t, p)
 		time.Sleep(4 * time.Minute)
-		expectRoom(7<<30, 8<<30)
+		expectRoom(6<<30, 8<<30)
 		expectProblems(t, p, "warning disk_shrunk "+c.Machine(0).Name)
 		time.Sleep(3 * time.Minute)
 		expectRoom(1, 100<<20)
