@@ -455,7 +455,7 @@ func (x *OutboxMeta) GetUnsent() uint64 {
 
 // ShardCounters count for ever what a shard took and what became of it:
 // enqueued = acked + expired + session_ended + dropped_oldest + redispatched
-// + transferred + denied + too_large + cut + missing + queued now.
+// + transferred + denied + too_large + refused + cut + missing + queued now.
 type ShardCounters struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// appended counts messages that were matched.
@@ -499,7 +499,9 @@ type ShardCounters struct {
 	Cut     uint64 `protobuf:"varint,19,opt,name=cut,proto3" json:"cut,omitempty"`
 	Missing uint64 `protobuf:"varint,20,opt,name=missing,proto3" json:"missing,omitempty"`
 	// overtaken, of format 14, is the sum of HistoryCursor.missed.
-	Overtaken     uint64 `protobuf:"varint,21,opt,name=overtaken,proto3" json:"overtaken,omitempty"`
+	Overtaken uint64 `protobuf:"varint,21,opt,name=overtaken,proto3" json:"overtaken,omitempty"`
+	// refused, of format 15, counts the entries of that list in Ack.
+	Refused       uint64 `protobuf:"varint,22,opt,name=refused,proto3" json:"refused,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -677,6 +679,13 @@ func (x *ShardCounters) GetMissing() uint64 {
 func (x *ShardCounters) GetOvertaken() uint64 {
 	if x != nil {
 		return x.Overtaken
+	}
+	return 0
+}
+
+func (x *ShardCounters) GetRefused() uint64 {
+	if x != nil {
+		return x.Refused
 	}
 	return 0
 }
@@ -2480,7 +2489,7 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\x06target\x18\x01 \x01(\v2\x10.shoal.v1.TargetR\x06target\x12\x12\n" +
 	"\x04base\x18\x02 \x01(\x04R\x04base\x12\x12\n" +
 	"\x04next\x18\x03 \x01(\x04R\x04next\x12\x16\n" +
-	"\x06unsent\x18\x04 \x01(\x04R\x06unsent\"\x9a\x05\n" +
+	"\x06unsent\x18\x04 \x01(\x04R\x06unsent\"\xb4\x05\n" +
 	"\rShardCounters\x12\x1a\n" +
 	"\bappended\x18\x01 \x01(\x04R\bappended\x12\x1a\n" +
 	"\benqueued\x18\x02 \x01(\x04R\benqueued\x12\x14\n" +
@@ -2504,7 +2513,8 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\ttoo_large\x18\x12 \x01(\x04R\btooLarge\x12\x10\n" +
 	"\x03cut\x18\x13 \x01(\x04R\x03cut\x12\x18\n" +
 	"\amissing\x18\x14 \x01(\x04R\amissing\x12\x1c\n" +
-	"\tovertaken\x18\x15 \x01(\x04R\tovertaken\"K\n" +
+	"\tovertaken\x18\x15 \x01(\x04R\tovertaken\x12\x18\n" +
+	"\arefused\x18\x16 \x01(\x04R\arefused\"K\n" +
 	"\aBodyRow\x12+\n" +
 	"\amessage\x18\x01 \x01(\v2\x11.shoal.v1.MessageR\amessage\x12\x13\n" +
 	"\x05at_ms\x18\x02 \x01(\x04R\x04atMs\"e\n" +

@@ -412,6 +412,13 @@ func (m *ShardCounters) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Refused != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Refused))
+		i--
+		dAtA[i] = 0x1
+		i--
+		dAtA[i] = 0xb0
+	}
 	if m.Overtaken != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Overtaken))
 		i--
@@ -2300,6 +2307,9 @@ func (m *ShardCounters) SizeVT() (n int) {
 	}
 	if m.Overtaken != 0 {
 		n += 2 + protohelpers.SizeOfVarint(uint64(m.Overtaken))
+	}
+	if m.Refused != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.Refused))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -4384,6 +4394,25 @@ func (m *ShardCounters) UnmarshalVT(dAtA []byte) error {
 				b := dAtA[iNdEx]
 				iNdEx++
 				m.Overtaken |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 22:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Refused", wireType)
+			}
+			m.Refused = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.Refused |= uint64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}

@@ -2289,10 +2289,15 @@ type Ack struct {
 	Window uint32 `protobuf:"varint,6,opt,name=window,proto3" json:"window,omitempty"`
 	// denied and too_large, of format 14, finish entries that are lost: the access rules
 	// forbid them, or they exceed the client's Maximum Packet Size.
-	Denied        []uint64 `protobuf:"varint,7,rep,packed,name=denied,proto3" json:"denied,omitempty"`
-	TooLarge      []uint64 `protobuf:"varint,8,rep,packed,name=too_large,json=tooLarge,proto3" json:"too_large,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Denied   []uint64 `protobuf:"varint,7,rep,packed,name=denied,proto3" json:"denied,omitempty"`
+	TooLarge []uint64 `protobuf:"varint,8,rep,packed,name=too_large,json=tooLarge,proto3" json:"too_large,omitempty"`
+	// refused, of format 15, are those of seqs that the client has answered with an error.
+	// They are lost.
+	Refused []uint64 `protobuf:"varint,9,rep,packed,name=refused,proto3" json:"refused,omitempty"`
+	// window_is_guessed, of format 15: the client has not asked for window. No state depends on it.
+	WindowIsGuessed bool `protobuf:"varint,10,opt,name=window_is_guessed,json=windowIsGuessed,proto3" json:"window_is_guessed,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Ack) Reset() {
@@ -2379,6 +2384,20 @@ func (x *Ack) GetTooLarge() []uint64 {
 		return x.TooLarge
 	}
 	return nil
+}
+
+func (x *Ack) GetRefused() []uint64 {
+	if x != nil {
+		return x.Refused
+	}
+	return nil
+}
+
+func (x *Ack) GetWindowIsGuessed() bool {
+	if x != nil {
+		return x.WindowIsGuessed
+	}
+	return false
 }
 
 // ConnectorState, of format 13, is what the session of a connector has besides its queue
@@ -6233,7 +6252,7 @@ const file_stream_proto_rawDesc = "" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04conn\x18\x02 \x01(\x04R\x04conn\x12\x10\n" +
 	"\x03seq\x18\x03 \x01(\x04R\x03seq\x12\x12\n" +
-	"\x04more\x18\x04 \x03(\x04R\x04more\"\xc4\x01\n" +
+	"\x04more\x18\x04 \x03(\x04R\x04more\"\x8a\x02\n" +
 	"\x03Ack\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04conn\x18\x02 \x01(\x04R\x04conn\x12\x12\n" +
@@ -6242,7 +6261,10 @@ const file_stream_proto_rawDesc = "" +
 	"\x06passed\x18\x05 \x03(\x04R\x06passed\x12\x16\n" +
 	"\x06window\x18\x06 \x01(\rR\x06window\x12\x16\n" +
 	"\x06denied\x18\a \x03(\x04R\x06denied\x12\x1b\n" +
-	"\ttoo_large\x18\b \x03(\x04R\btooLarge\"\xf2\x02\n" +
+	"\ttoo_large\x18\b \x03(\x04R\btooLarge\x12\x18\n" +
+	"\arefused\x18\t \x03(\x04R\arefused\x12*\n" +
+	"\x11window_is_guessed\x18\n" +
+	" \x01(\bR\x0fwindowIsGuessed\"\xf2\x02\n" +
 	"\x0eConnectorState\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\x06R\vincarnation\x12\x1e\n" +
 	"\n" +

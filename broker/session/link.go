@@ -66,7 +66,9 @@ type OpenRequest struct {
 	ExpirySeconds uint32
 	// Window is min(Receive Maximum, max in flight) of the connection, ≥ 1.
 	Window uint16
-	Will   *shoalpb.Will
+	// GuessesWindow: the client has named no Receive Maximum, so a larger window is not its wish.
+	GuessesWindow bool
+	Will          *shoalpb.Will
 	// Queue limits the queued messages of the session; nil for the defaults.
 	Queue *shoalpb.QueueLimits
 	// Payer identifies the user to whom the session and the client's retained messages are

@@ -24,7 +24,9 @@ func (l *Lead) runForecast(ctx context.Context) {
 	task.Every(ctx, forecastInterval, func() {
 		now, x := time.Now(), l.measureQueues(ctx)
 		f := t.next(x, now)
-		f.addUnread(l.readers.measureUnread(ctx), x.queues)
+		unread := l.readers.measureUnread(ctx)
+		f.addUnread(unread, x.queues)
+		f.Stalled, f.Unread = l.findStandstills(unread)
 		l.forecast.Store(f)
 		switch q, log := f.first, l.shard.replica.Log(); {
 		case q.Left == 0:

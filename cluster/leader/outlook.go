@@ -24,6 +24,8 @@ type Outlook struct {
 	LongestLeft time.Duration
 	// Full have no room for another message. Filling will have none within an hour, or on disk within a day.
 	Full, Filling Queues
+	// Stalled stand still although their clients are there. Unread are long, and their clients are away.
+	Stalled, Unread Standstills
 }
 
 // Queues names the most urgent of Count queues.

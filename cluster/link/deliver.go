@@ -87,7 +87,7 @@ func (l *Link) PassOn(d *session.Delivery) {
 // SetWindow tells the shard that the connection has another window now. Before format 13 the shard keeps the
 // first one.
 func (l *Link) SetWindow(window uint16) {
-	l.addAck(l.durable.subscriber.delivered.Load(), false, func(a *shoalpb.Ack) { a.Window = uint32(window) })
+	l.addAck(l.durable.subscriber.delivered.Load(), false, func(a *shoalpb.Ack) { a.Window, a.WindowIsGuessed = uint32(window), l.guessesWindow })
 }
 
 // addAck calls add with the Ack command that waits for a batch, and queues a new one if none does. lazy says

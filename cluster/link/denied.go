@@ -31,6 +31,14 @@ func (l *Link) TooLarge(seq uint64) {
 	l.addAck(seq, true, func(a *shoalpb.Ack) { a.TooLarge = append(a.TooLarge, seq) })
 }
 
+// CountsRefusals reports whether the shard counts what Refused finishes as lost.
+func (l *Link) CountsRefusals() bool { return hasFormat15(l.proc.N.View) }
+
+// Refused is Ack for an entry that the client has answered with an error.
+func (l *Link) Refused(seq uint64) {
+	l.addAck(seq, true, func(a *shoalpb.Ack) { a.Seqs, a.Refused = append(a.Seqs, seq), append(a.Refused, seq) })
+}
+
 // InspectQueue asks the shard, and blocks. Unless topicsAfter is nil, it also reads topics from behind that entry.
 func (l *Link) InspectQueue(parent context.Context, topicsAfter *uint64) (session.QueueFacts, error) {
 	ctx, cancel := context.WithTimeout(parent, inspectTimeout)

@@ -13,3 +13,6 @@ func hasFormat13(v *routing.View) bool { return v.Format() >= stream.FormatFlow 
 
 // hasFormat14 reports whether all nodes read log format 14 or later.
 func hasFormat14(v *routing.View) bool { return v.Format() >= stream.FormatLosses }
+
+// hasFormat15 reports whether all nodes read log format 15 or later.
+func hasFormat15(v *routing.View) bool { return v.Format() >= stream.FormatRoom }

@@ -27,6 +27,8 @@ type Link struct {
 	// ackWindow is how many unfinished entries the session's shard sends at least. It is 0 if acks must
 	// not wait.
 	ackWindow uint16
+	// guessesWindow is that of the OpenRequest.
+	guessesWindow bool
 
 	// behindWill: QoS 0 messages wait for the Will of a former owner, or those that have waited are still
 	// being sent.

@@ -181,8 +181,7 @@ func (m *machine) endReserved(s *session) {
 	m.touch(s)
 	m.supersedeBid(s)
 	m.supersedeOwner(s)
-	m.notifyEnded(s, endedByOperator)
-	m.resetSession(s)
+	m.endSession(s, endedByOperator)
 	m.scheduleDeadline(s)
 	if s.hasFormer() {
 		m.removeFormer(s, func(former) bool { return true })

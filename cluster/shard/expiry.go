@@ -65,8 +65,7 @@ func (m *machine) expireSession(s *session) {
 		m.publishWill(s)
 	}
 	if at, ok := s.endsAt(); ok && at <= m.now.Clock {
-		m.notifyEnded(s, endedByExpiry)
-		m.resetSession(s)
+		m.endSession(s, endedByExpiry)
 	}
 	m.endIfUnused(s)
 }
@@ -85,8 +84,7 @@ func (m *machine) applyEndOffline(c *shoalpb.EndOffline) *shoalpb.Answer {
 	if s.hasWill() {
 		m.publishWill(s)
 	}
-	m.notifyEnded(s, endedByOperator)
-	m.resetSession(s)
+	m.endSession(s, endedByOperator)
 	m.endIfUnused(s)
 	return nil
 }

@@ -45,6 +45,7 @@ func (m *machine) updateAllHints() {
 
 func (m *machine) updateHintsOf(x backlog.Touched) {
 	s := sessionOf(x.Row)
+	s.noteProgress(x.Moved, m.now.Clock)
 	m.updateReplayReady(s)
 	m.updateBlocking(s)
 	if x.Renewed {

@@ -35,8 +35,7 @@ func (m *machine) takeOver(s *session, c *shoalpb.Open, owner *process, conn uin
 	m.supersedeOwner(s)
 	m.resolveWillOnOpen(s, present)
 	if !present {
-		m.notifyEnded(s, replacementReason(c))
-		m.resetSession(s)
+		m.endSession(s, replacementReason(c))
 		m.setDurable(s, c.ExpiryS > 0)
 	}
 	m.setPayer(s, payer)
@@ -61,6 +60,7 @@ func (m *machine) attach(s *session, p *process, conn uint64, announce bool) {
 		m.deadlines.Remove(int(s.place))
 	}
 	s.owner, s.conn = p, conn
+	s.noteAttached(m.now.Clock)
 	if b := s.pendingBid(); b != nil { // the bid of this connection
 		s.place, s.extra.bid = b.place, nil
 	} else {
@@ -83,6 +83,9 @@ func (m *machine) detach(s *session) {
 		s.announced = false
 	}
 	p := s.owner
+	if p.fenced { // nobody knows since when the process is dead
+		s.stillSince = 0
+	}
 	if !s.isFormer(s.conn) {
 		p.removeConn(s.place)
 	}
@@ -105,8 +108,7 @@ func (m *machine) endIfUnused(s *session) {
 		return
 	}
 	m.touch(s)
-	m.notifyEnded(s, endedByClient)
-	m.resetSession(s)
+	m.endSession(s, endedByClient)
 	m.scheduleDeadline(s)
 	if !s.hasFormer() {
 		m.removeSession(s)
@@ -122,7 +124,7 @@ func (m *machine) resetSession(s *session) {
 	m.unsubscribeAll(s)
 	m.discardQueue(s)
 	s.expiry = 0
-	s.detachedAt = 0
+	s.detachedAt, s.stillSince, s.habits = 0, 0, 0
 	if x := s.extra; x != nil {
 		m.quotas.CountExchanges(m.payerOf(s), -len(x.exchanges))
 		for _, r := range x.exchanges {
@@ -135,12 +137,14 @@ func (m *machine) resetSession(s *session) {
 	}
 }
 
-// notifyEnded tells the leader that a durable session ends with subscriptions or messages. Call it
-// before resetSession.
-func (m *machine) notifyEnded(s *session, why string) {
+// endSession is resetSession, and tells the leader why a durable session ends with subscriptions or messages.
+func (m *machine) endSession(s *session, why string) {
 	if m.eff != nil && s.durable && len(s.subs)+len(s.readers())+s.queue.Len() > 0 {
 		m.eff.Ended = append(m.eff.Ended, Ended{s.client, why})
 	}
+	m.isDeleting = why == endedByOperator
+	m.resetSession(s)
+	m.isDeleting = false
 }
 
 // isOperatorDelete reports whether an Open only ends the session, for an operator. Operators have no payer.

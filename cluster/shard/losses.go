@@ -39,6 +39,7 @@ var lossKinds = [...]lossKind{
 	{loss.Cut, func(c *shoalpb.ShardCounters) *uint64 { return &c.Cut }, true},
 	{loss.Missing, func(c *shoalpb.ShardCounters) *uint64 { return &c.Missing }, true},
 	{loss.Overtaken, func(c *shoalpb.ShardCounters) *uint64 { return &c.Overtaken }, true},
+	{loss.ClientRefused, func(c *shoalpb.ShardCounters) *uint64 { return &c.Refused }, true},
 }
 
 // lossCounts are numbers of messages, in the order of lossKinds.

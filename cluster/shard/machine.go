@@ -137,6 +137,8 @@ type machine struct {
 	hints hints
 	// recentLosses are by cause.
 	recentLosses map[string]*recentLosses
+	// resumedAt is the time of the first entry after the last outage: see outageMs.
+	resumedAt uint64
 
 	// Caches and buffers.
 
@@ -149,6 +151,8 @@ type machine struct {
 	eff *Effects
 	// lost is what the entry has lost so far.
 	lost lossCounts
+	// isDeleting: an operator ends a session.
+	isDeleting bool
 	// current is the command that is being applied.
 	current batchPosition
 	// sweepLeft is how many more sessions and outbox entries this entry may sweep.
@@ -277,6 +281,9 @@ func (m *machine) Apply(index uint64, e *shoalpb.Entry, eff *Effects) ([]Result,
 // beginEntry takes the index, the time and the format from an entry.
 func (m *machine) beginEntry(index uint64, e *shoalpb.Entry, eff *Effects) {
 	m.applied, m.eff, m.now.WallUs = index, eff, e.WallUs
+	if e.ClockMs > m.now.Clock+outageMs {
+		m.resumedAt = e.ClockMs
+	}
 	m.now.Clock = max(m.now.Clock, e.ClockMs)
 	m.current.firstConn = index << positionBits
 	if next := min(e.Format, format.Newest); next > m.format {

@@ -51,7 +51,9 @@ func (m *model) ack(s *modelSession, c *shoalpb.Ack) {
 	acked, had := 0, len(s.queue)
 	s.queue = slices.DeleteFunc(s.queue, func(e *modelEntry) bool {
 		if slices.Contains(c.Seqs, e.seq) && e.seq <= s.sentHi {
-			acked++
+			if acked++; slices.Contains(c.Refused, e.seq) {
+				s.dropped++
+			}
 			return true
 		}
 		return slices.Contains(c.Expired, e.seq) && e.seq > s.openHi && !e.released

@@ -15,6 +15,8 @@ import (
 // still answer it, so its Packet Identifier is not free.
 func (m *machine) applyAck(s *session, c *shoalpb.Ack) *shoalpb.Answer {
 	h, had := m.handle(s), s.queue.Len()
+	answered := lastAnswered(h, c.Seqs)
+	m.discardEntries(h, c.Refused, loss.ClientRefused)
 	for _, seq := range c.Seqs {
 		if h.FindSent(seq) != nil {
 			m.queues.Finish(h, seq, backlog.Acked)
@@ -34,6 +36,7 @@ func (m *machine) applyAck(s *session, c *shoalpb.Ack) *shoalpb.Answer {
 	}
 	acked += m.discardEntries(h, c.Denied, loss.Denied)
 	acked += m.discardEntries(h, c.TooLarge, loss.TooLarge)
+	s.noteAnswered(answered, c.WindowIsGuessed)
 	if c.Window != 0 {
 		m.queues.SetWindow(h, c.Window)
 	}

@@ -120,6 +120,9 @@ func (r *restorer) restore(scan func(bucket string, fn func(k, v []byte) error) 
 	}
 	r.placeConns()
 	m.findUnswept()
+	for _, c := range r.conns {
+		c.session.noteProgress(false, m.now.Clock)
+	}
 	m.queues.ChargeTails()
 	m.queues.NoteRoomUsed()
 	return nil

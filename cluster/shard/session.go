@@ -34,6 +34,9 @@ type session struct {
 	// announced: subscribers are told that the owner has connected. So they must be told when it
 	// disconnects, even if Limits.Presence is off by then.
 	announced bool
+	// habits and stillSince are not replicated: see standstill.go.
+	habits     habits
+	stillSince uint32
 
 	// place has two meanings, to save memory. For an attached session it is the index of its connection
 	// in owner.conns. For a detached session it is its index in machine.deadlines, from 1, or 0 if it

@@ -54,6 +54,8 @@ type Stats struct {
 	// Denied counts queue entries that the access rules forbade, TooLarge those above the client's
 	// Maximum Packet Size.
 	Denied, TooLarge uint64
+	// Refused counts queue entries that the client has answered with an error.
+	Refused uint64
 	// Cut counts queued messages that an operator has removed, Missing those in files that an operator has given up.
 	Cut, Missing uint64
 }
@@ -103,6 +105,7 @@ func (m *machine) Stats() Stats {
 		Transferred:      m.counters.Transferred,
 		Denied:           m.counters.Denied,
 		TooLarge:         m.counters.TooLarge,
+		Refused:          m.counters.Refused,
 		Cut:              m.counters.Cut,
 		Missing:          m.counters.Missing,
 	}
@@ -113,7 +116,7 @@ func (m *machine) Stats() Stats {
 // it went to another member of a Shared Subscription or with its session to another shard, or it is
 // still in the queue.
 func (s *Stats) Account() error {
-	if known := s.Acked + s.Expired + s.SessionEnded + s.DroppedOldest + s.Redispatched + s.Transferred + s.Denied + s.TooLarge + s.Cut + s.Missing + uint64(s.Queued); s.Enqueued != known {
+	if known := s.Acked + s.Expired + s.SessionEnded + s.DroppedOldest + s.Redispatched + s.Transferred + s.Denied + s.TooLarge + s.Refused + s.Cut + s.Missing + uint64(s.Queued); s.Enqueued != known {
 		return fmt.Errorf("%d entries were enqueued, %d are accounted for: %+v", s.Enqueued, known, *s)
 	}
 	return nil

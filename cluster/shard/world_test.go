@@ -371,11 +371,15 @@ func (w *world) command(node string) *shoalpb.Command {
 	if w.format >= stream.FormatLosses && w.flip("discards") {
 		denied, tooLarge = []uint64{w.seq(), w.seq()}, []uint64{w.seq()}
 	}
-	return &shoalpb.Command{Ack: &shoalpb.Ack{
+	ack := &shoalpb.Ack{
 		Denied: denied, TooLarge: tooLarge,
 		Client: c.client, Conn: c.conn, Seqs: []uint64{w.seq(), w.seq(), w.seq()}, Expired: []uint64{w.seq()}, Passed: []uint64{w.seq(), w.seq()},
 		Window: []uint32{0, 0, 1, 40, 1000}[w.choose(5, "new window")],
-	}}
+	}
+	if w.format >= stream.FormatRoom && w.flip("refuses") {
+		ack.Refused = ack.Seqs[1:]
+	}
+	return &shoalpb.Command{Ack: ack}
 }
 
 // payer is who pays, as soon as nodes may say it.

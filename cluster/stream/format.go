@@ -80,6 +80,7 @@ const FormatLosses = 14
 //   - Heads, tails and histories share one account of the disks, and the shard's leader says who pays for it. The limit
 //     for all queues is paid in the same order. Large messages that several queues share start no tails.
 //   - A subscription may say which of its topics the client may not receive. Such messages are the first to go for room.
+//   - Shards count the messages that clients answer with an error.
 const FormatRoom = 15
 
 // FormatOf returns the format of entries for a cluster version: the newest format that this build

@@ -19,6 +19,7 @@ const (
 	Cut           Reason = "cut"                  // an operator cut the queue
 	Missing       Reason = "missing"              // an operator gave up its file
 	Overtaken     Reason = "history_overtaken"    // a history removed it before it was read
+	ClientRefused Reason = "refused_by_client"    // the client answered it with an error
 	// Discarded: an operator deleted a message that was set aside. It is counted as SessionEnded.
 	Discarded Reason = "discarded"
 )

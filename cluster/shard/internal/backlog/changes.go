@@ -117,6 +117,8 @@ type Touched struct {
 	Share string
 	// Unknown: any of its entries may now be for other members. Renewed: it has a new connection, or has ended.
 	Unknown, Renewed bool
+	// Moved: its oldest entry has left.
+	Moved bool
 }
 
 // touched says that a queue is in Store.touched, and what Touched will say.
@@ -126,6 +128,7 @@ const (
 	listed touched = 1 << iota
 	unknown
 	renewed
+	moved
 )
 
 type touchedQueue struct {
@@ -169,7 +172,7 @@ func (st *Store) Touched(visit func(Touched)) {
 	for _, x := range st.touched {
 		was := x.queue.touched
 		x.queue.touched = 0
-		visit(Touched{Row: x.row, Share: x.share, Unknown: was&unknown != 0, Renewed: was&renewed != 0})
+		visit(Touched{Row: x.row, Share: x.share, Unknown: was&unknown != 0, Renewed: was&renewed != 0, Moved: was&moved != 0})
 	}
 	st.touched = reuse(st.touched, keptListLength+2*st.queues) // or each large fan-out would grow it again
 }

@@ -37,7 +37,9 @@ func (st *Store) closeHoles(h Handle) {
 
 // removeEntry is the only place where a single entry leaves a head. The caller counts it.
 func (st *Store) removeEntry(h Handle, seq uint64) {
-	st.touch(h)
+	if st.touch(h); seq == h.head.First() {
+		h.touched |= moved
+	}
 	heavy := h.head.Heavy()
 	h.head.Finish(st.pool, seq)
 	st.quotas.CountQueued(st.payerOf(h.Queue), -1, h.head.Heavy()-heavy)
