@@ -52,6 +52,8 @@ type Broker struct {
 	lossLogGate logGate
 	gateRetries gateRetries
 	holds       queueHolds
+	stalled     stalledReaders
+	refusals    recentRefusals
 
 	attached          atomic.Bool    // Attach has set cluster
 	namesUsers        atomic.Bool    // see SetNamesUsers

@@ -83,6 +83,7 @@ type conn struct {
 	// Messages to the client. See turn.go.
 	backlogTracked bool // slowdowns tracks the client's backlog
 	isLagging      bool // it is in Broker.lagging
+	isStalled      bool // it is in Broker.stalled
 	sender         delivery.Sender
 }
 

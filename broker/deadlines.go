@@ -34,6 +34,7 @@ func (c *conn) checkServing(now time.Time) (again time.Time) {
 	if c.phase.Load() != phaseServing {
 		return again
 	}
+	again = sooner(again, c.checkStandstill(now))
 	if until := c.cold.deadlineNanos(); until != 0 {
 		at := transport.At(until)
 		if !now.Before(at) { // [MQTT-4.12.1-2]

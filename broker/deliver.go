@@ -137,6 +137,7 @@ func (c *conn) endDeliveries() (sentHi uint64) {
 	c.io.Lock()
 	defer c.unlock()
 	c.untrackLag()
+	c.unlistStalled()
 	for len(c.historyReaders()) > 0 {
 		c.removeHistoryReader(c.historyReaders()[0].sub.Filter)
 	}

@@ -163,10 +163,6 @@ func (c *conn) recordAck(p *delivery.Note) {
 		e.Reason += ": " + p.Code.String()
 	}
 	c.broker.config.Events.Note(e)
-	if p.Code.Failed() && p.Ack != packet.TypePubcomp {
-		e.Kind, e.Reason = event.Drop, event.LostRefused
-		c.broker.config.Events.Note(e)
-	}
 }
 
 // recordLoss records a loss for those who trace or explain it.

@@ -98,6 +98,8 @@ type historyReader struct {
 	sub  *shoalpb.Subscription // immutable: a change replaces it
 	stop context.CancelFunc
 	room chan struct{} // wakes followHistory
+	// unread is how many records lie behind the cursor. It is known only while the client stands still.
+	unread uint64
 }
 
 // addHistoryReader adds a subscription of a transient session. One that it replaces gives it its place.
@@ -187,9 +189,10 @@ func (c *conn) wakeHistoryReaders() {
 func (c *conn) followHistory(ctx context.Context, r *historyReader) {
 	cluster, timer := c.broker.cluster.(historyCluster), time.NewTimer(historyRetry)
 	defer timer.Stop()
+	var measured time.Time
 	for {
 		c.io.Lock()
-		sub, messages, bytes := r.sub, 0, 0
+		sub, messages, bytes, isStalled := r.sub, 0, 0, c.isStalled
 		if ctx.Err() == nil {
 			messages, bytes = c.turn().HistoryRoom()
 		}
@@ -201,6 +204,9 @@ func (c *conn) followHistory(ctx context.Context, r *historyReader) {
 				continue
 			}
 			room, wait = nil, historyPause
+		} else if isStalled && time.Since(measured) >= unreadInterval {
+			measured = time.Now()
+			c.measureUnread(ctx, r, sub.History.Name)
 		}
 		timer.Reset(wait)
 		select {

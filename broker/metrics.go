@@ -31,6 +31,7 @@ var lossTexts = [delivery.NumReasons]string{
 	delivery.Expired:     event.LostExpired,
 	delivery.NoMemory:    event.LostMemory,
 	delivery.Oldest:      event.LostOldest,
+	delivery.Refused:     event.LostRefused,
 	delivery.Unconfirmed: "the client's user had lost its access, or the node had no contact with the majority to confirm it",
 }
 

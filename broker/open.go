@@ -93,6 +93,7 @@ func (c *conn) newOpenRequest(q *connectRequest, a *connectResult) session.OpenR
 		CleanStart:    q.packet.CleanStart,
 		ExpirySeconds: a.expirySeconds,
 		Window:        a.initialWindow,
+		GuessesWindow: !a.windowRequested,
 		Queue:         q.bounds.Queue,
 		Waits:         c.awaitsConnack, // may be kept, so it must not refer to q
 		Payer:         admission.Payer(q.identity, c.remotePeer()),

@@ -27,6 +27,12 @@ type QueueLink interface {
 	queueLink
 }
 
+// RefusalLink is a session.Link whose shard counts the messages that the client answers with an error.
+type RefusalLink interface {
+	QueueLink
+	refusalLink
+}
+
 // OrderedLink is a session.Link that keeps the order of a client's messages across QoS.
 type OrderedLink interface {
 	session.Link

@@ -27,6 +27,7 @@ func (c *conn) turn() *delivery.Turn {
 		env.Subscribing, env.ReadsHistory, env.Traced = c.subscribing > 0, len(c.historyReaders()) > 0, c.broker.config.Tracer != nil
 		if l := c.queueLink(); l != nil {
 			env.ShardInspects, env.ShardCounts = true, l.CountsDiscards()
+			env.ShardCountsRefusals = c.shardCountsRefusals()
 		}
 	}
 	return c.sender.Begin(&env)
@@ -134,6 +135,9 @@ func (c *conn) observe(notes []delivery.Note) {
 			c.recordAck(n)
 		case delivery.NoteLost:
 			b.reportLoss(c.accepted.clientID, n.Message, n.Reason)
+			if n.Reason == delivery.Refused && !c.shardCountsRefusals() {
+				b.refusals.add(c.accepted.clientID, time.Now())
+			}
 		case delivery.NoteForbidden:
 			if b.lossLogGate.allow(b.metrics.clock(), lossLogInterval) {
 				b.log.Warn("a persistent session loses messages: the access rules forbid them", "client", c.accepted.clientID, "topic", access.Logged(n.Message.Topic),
@@ -213,6 +217,8 @@ func (c *conn) reportFinished(f delivery.Finished) {
 		c.queueLink().Denied(f.Seq)
 	case f.Lost == delivery.TooLarge:
 		c.queueLink().TooLarge(f.Seq)
+	case f.Lost == delivery.Refused:
+		link.(refusalLink).Refused(f.Seq)
 	default:
 		link.Ack(f.Seq)
 	}

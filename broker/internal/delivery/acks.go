@@ -3,6 +3,7 @@ package delivery
 import (
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/session"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // Acknowledge takes the client's PUBACK, PUBREC and PUBCOMP packets, and sends what they make room for.
@@ -18,30 +19,33 @@ func (t *Turn) Acknowledge(acks []packet.Ack) {
 	inFlight := q.session.InFlight()
 	for i := range acks {
 		p := &acks[i]
+		var m *shoalpb.Message
 		if t.env.Watched || p.Code.Failed() {
-			t.note(Note{Kind: NoteAck, Ack: p.Type, ID: p.PacketID, Code: p.Code, Message: q.session.Unacknowledged(p.PacketID)})
+			m = q.session.Unacknowledged(p.PacketID)
+			t.note(Note{Kind: NoteAck, Ack: p.Type, ID: p.PacketID, Code: p.Code, Message: m})
 		}
 		switch p.Type {
 		case packet.TypePuback:
 			if seq, ok := q.session.Puback(p.PacketID); ok {
-				t.finish(seq)
+				t.finishAnswered(seq, p.Code.Failed(), m)
 			}
 		case packet.TypePubcomp:
 			if seq, ok := q.session.Pubcomp(p.PacketID); ok {
-				t.finish(seq)
+				t.finishAnswered(seq, false, m) // with PUBREC the client has taken the message
 			}
 		case packet.TypePubrec:
-			t.handlePubrec(p)
+			t.handlePubrec(p, m)
 		}
 	}
 	if q.session.InFlight() < inFlight {
 		t.adaptWindow(inFlight)
+		t.noteOldest()
 	}
 	t.Resume()
 }
 
 // handlePubrec handles PUBREC. For a durable session PUBREL may be sent only after the shard has recorded it.
-func (t *Turn) handlePubrec(p *packet.Ack) {
+func (t *Turn) handlePubrec(p *packet.Ack, m *shoalpb.Message) {
 	out := t.s.queue.session
 	seq, result := out.Pubrec(p.PacketID, p.Code.Failed())
 	switch result {
@@ -52,7 +56,7 @@ func (t *Turn) handlePubrec(p *packet.Ack) {
 	case session.PubrecAgain:
 		t.writePubrel(p.PacketID, packet.CodeSuccess)
 	case session.PubrecFinished:
-		t.finish(seq)
+		t.finishAnswered(seq, true, m)
 	case session.PubrecRelease:
 		if t.env.Client.Durable {
 			t.ready.Release = append(t.ready.Release, seq)
@@ -68,6 +72,30 @@ func (t *Turn) Released(seq uint64) {
 		t.s.queue.session.Released(seq)
 		t.Resume()
 	}
+}
+
+// finishAnswered is finish after the client's answer. m is nil if the message is not known any more.
+func (t *Turn) finishAnswered(seq uint64, isRefused bool, m *shoalpb.Message) {
+	if p := &t.s.queue.progress; isAfter(uint32(seq), p.answered) {
+		p.answered = uint32(seq)
+	}
+	if !isRefused {
+		t.finish(seq)
+		return
+	}
+	t.ready.Counts.Matched++ // it counts as delivered, too
+	if m == nil {
+		m = &shoalpb.Message{}
+	}
+	if !t.env.ShardCountsRefusals {
+		t.lose(m, Refused)
+		t.finish(seq)
+		return
+	}
+	t.ready.Counts.DroppedInShard[Refused]++
+	t.ready.Counts.HasDrops = true
+	t.note(Note{Kind: NoteLost, Reason: Refused, Message: m})
+	t.ready.Finished = append(t.ready.Finished, Finished{Seq: seq, Lost: Refused})
 }
 
 // finish ends a delivery whose exchange is complete.

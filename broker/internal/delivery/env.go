@@ -85,8 +85,8 @@ type Env struct {
 	// Traced: the holder wants a Note also for each message of QoS 0, as it does with Watched.
 	Traced bool
 	// ShardInspects: the shard of a durable session tells what its queue has, so the queue may wait for access rules.
-	// ShardCounts: it also counts the entries that are refused here.
-	ShardInspects, ShardCounts bool
+	// ShardCounts: it also counts the entries that are refused here, and ShardCountsRefusals those that the client refuses.
+	ShardInspects, ShardCounts, ShardCountsRefusals bool
 }
 
 // mayReceive reports whether the client may receive a message. It is called before every

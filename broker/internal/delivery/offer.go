@@ -135,6 +135,7 @@ func (t *Turn) start(d *session.Delivery) bool {
 	s, ok := t.ensureQueue().session.Start(d)
 	if ok && t.sendPublish(&s, true) {
 		t.noteSent(&s, 0, true)
+		t.noteOldest()
 	}
 	return ok
 }
@@ -159,7 +160,7 @@ func (t *Turn) enqueueUnlimited(d *session.Delivery) {
 	t.ready.Counts.Queued++
 	q.setDeadline(seq, d, t.env.Now)
 	t.sendQueued()
-	if t.hasUntrackedBacklog() {
+	if t.noteOldest(); t.hasUntrackedBacklog() {
 		t.ready.Backlog = true
 	}
 }

@@ -26,6 +26,7 @@ type queue struct {
 	hasAcked     bool
 	isDurable    bool // Client.Durable, for End, which has no Env
 	left         leftShares
+	progress     progress // only for a transient session
 	// deadlines says when messages with a Message Expiry Interval expire.
 	deadlines map[uint64]time.Duration
 	// delayed is nil until a QoS 0 message has had to wait.

@@ -78,6 +78,7 @@ func (p *player) connect(a args) {
 		},
 		Now: time.Hour, ShardInspects: isDurable, ShardCounts: isDurable && !a.flag("old-shard"),
 	}
+	p.env.ShardCountsRefusals = p.env.ShardCounts
 	if a.flag("v3") {
 		p.env.Version = packet.V311
 	}
