@@ -42,6 +42,10 @@ type NodeFacts struct {
 	Dropped []Loss   `json:",omitempty"`
 	Refused []Loss   `json:",omitempty"`
 	Losers  []string `json:",omitempty"`
+	// Rejections are the messages that its clients have answered with an error, unless shards count them.
+	Rejections []Loss `json:",omitempty"`
+	// Stalled has its clean sessions that stand still.
+	Stalled Readers `json:",omitzero"`
 	// Denied has the clients whose publishes are denied, Held those that may read nothing of their queues.
 	Denied Clients `json:",omitzero"`
 	Held   Clients `json:",omitzero"`
@@ -76,6 +80,8 @@ type ShardFacts struct {
 	Longest Backlog   `json:",omitzero"`
 	Full    Queues    `json:",omitzero"`
 	Filling Queues    `json:",omitzero"`
+	Stalled Readers   `json:",omitzero"`
+	Unread  Readers   `json:",omitzero"`
 	Files   FileFacts `json:",omitzero"`
 	Crowded []Crowded `json:",omitempty"`
 }
@@ -86,6 +92,9 @@ type Loss struct {
 	Client, Cause     string
 	Messages          uint64
 	FirstAgo, LastAgo time.Duration
+	// PerMinute is the most that Client has lately lost in a minute, without what an operator has deleted. Release 0.4.0
+	// does not send it.
+	PerMinute uint64 `json:",omitempty"`
 }
 
 // Queues names some of Count queues.

@@ -115,6 +115,46 @@ var situations = []struct {
 	{"connector_rejects", Warning, "2 messages", func(_ *Facts, a *NodeFacts) { a.Connectors = []Connector{{SetAside: 2}} }},
 	{"connector_alarm", Critical, "fell", func(_ *Facts, a *NodeFacts) { a.Connectors = []Connector{{Alarm: "its position fell"}} }},
 	{"queue_held", Warning, `"app"`, func(_ *Facts, a *NodeFacts) { a.Held.Add("app", 0, noon) }},
+	{"queue_held", Warning, `"app"`, func(_ *Facts, a *NodeFacts) { // the cause is known
+		a.Held.Add("app", 0, noon)
+		a.Shards[0].Stalled = Readers{[]Reader{{Client: "app", Unsent: 5000}}, 1}
+	}},
+	{"queue_held", Warning, "and 99 more", func(_ *Facts, a *NodeFacts) { // each list names others of the same clients
+		a.Held, a.Shards[0].Stalled = Clients{Named: []string{"one"}, Count: 100}, Readers{[]Reader{{Client: "two"}, {Client: "one"}}, 100}
+	}},
+	{"messages_missing", Critical, `"app"`, func(_ *Facts, a *NodeFacts) {
+		a.Shards[0].Files.Missing, a.Shards[0].Stalled = []Missing{{Client: "app"}}, Readers{[]Reader{{Client: "app", Unsent: 5000}}, 1}
+	}},
+	{"queue_stalled", Warning, `for client "app". It has not acknowledged its oldest message, on the topic "t", for 5 minutes. Its queue has 1020 messages, up to 3 hours old.`,
+		func(_ *Facts, a *NodeFacts) {
+			a.Shards[0].Stalled = Readers{[]Reader{{Client: "app", Messages: 1020, Unsent: 1000, For: 5 * time.Minute, Topic: "t", Age: 3 * time.Hour}}, 1}
+		}},
+	{"queue_stalled", Healthy, "5999 messages", func(_ *Facts, a *NodeFacts) {
+		a.Shards[0].Stalled = Readers{[]Reader{{Client: "batch", Messages: 5999, Unsent: 999}}, 1}
+	}},
+	{"queue_stalled", Warning, `"app" and 1000 more. The first has not acknowledged its oldest message for 2 minutes, although`, func(f *Facts, a *NodeFacts) {
+		a.Shards[0].Stalled = Readers{[]Reader{{Client: "device", Messages: 500}}, 1000}
+		f.Nodes[1].Stalled = Readers{[]Reader{{Client: "app", IsClean: true, Skips: true, Messages: 1, For: 2 * time.Minute}}, 1}
+	}},
+	{"queue_unread", Healthy, "offline for 3 hours, and its queue has 6560 messages", func(_ *Facts, a *NodeFacts) {
+		a.Shards[0].Unread = Readers{[]Reader{{Client: "app", Messages: 6560, Unsent: 6560, For: 3 * time.Hour}}, 1}
+	}},
+	{"queue_filling", Warning, `"app"`, func(_ *Facts, a *NodeFacts) {
+		a.Shards[0].Filling, a.Shards[0].Unread = Queues{[]Queue{{Client: "app"}}, 1}, Readers{[]Reader{{Client: "app", Messages: 6560}}, 1}
+	}},
+	{"messages_lost", Warning, `1000 messages lost for client "app": the session`, func(_ *Facts, a *NodeFacts) {
+		a.Shards[0].Losses = []Loss{{Client: "app", Cause: "session_ended", Messages: 1000, PerMinute: 1000}}
+	}},
+	{"messages_lost", Healthy, "the session", func(_ *Facts, a *NodeFacts) {
+		a.Shards[0].Losses = []Loss{{Cause: "session_ended", Messages: 1e6}, {Client: "device", Cause: "session_ended", Messages: 1e6, PerMinute: 999}}
+	}},
+	{"messages_lost", Healthy, "Expiry", func(_ *Facts, a *NodeFacts) {
+		a.Shards[0].Losses = []Loss{{Client: "app", Cause: "expired", Messages: 1e6, PerMinute: 1e6}}
+	}},
+	{"messages_lost", Warning, `6000 messages lost for client "clean" and 1 more: the client answered`, func(f *Facts, a *NodeFacts) {
+		a.Shards[0].Losses = []Loss{{Client: "app", Cause: RefusedByClient, Messages: 5000, PerMinute: 10}}
+		f.Nodes[1].Rejections = []Loss{{Client: "clean", Cause: RefusedByClient, Messages: 1000, PerMinute: 1000}}
+	}},
 	{"queue_full", Warning, "connector db and 99 more", func(_ *Facts, a *NodeFacts) { a.Shards[0].Full = Queues{[]Queue{{Client: "$connector/db"}}, 100} }},
 	{"queue_filling", Warning, "5 minutes", func(_ *Facts, a *NodeFacts) {
 		a.Shards[0].Filling = Queues{[]Queue{{Client: "app", Left: 5 * time.Minute}}, 1}

@@ -3,12 +3,20 @@ package health
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
 )
 
-// lossCauses explains why shards lose messages, apart from limits. What clients have asked for is only a notice.
+// manyMessages is how many messages of one session make a warning of what a client may have meant: so many lost in a
+// minute, or waiting behind one that does not move.
+const manyMessages = 1000
+
+// bySize is a Severity in lossCauses: a notice, or a warning if a session loses manyMessages a minute.
+const bySize Severity = "by size"
+
+// lossCauses explains why messages are lost, apart from limits. What somebody has asked for is only a notice.
 var lossCauses = map[string]struct {
 	severity    Severity
 	why, action string
@@ -21,46 +29,51 @@ var lossCauses = map[string]struct {
 	"history_overtaken": {Warning, "a history had removed them before they were read", "Let the reader connect sooner or read faster, or raise the history's limits (`shoal history change`)."},
 	"cut":               {Notice, "an operator has cut the queue", "The log of the node that was asked says who it was."},
 	"expired":           {Notice, "the Message Expiry Interval passed", "If they are needed, let the client connect sooner, or the publisher set a longer interval."},
-	"session_ended":     {Notice, "the session expired, was deleted, or was replaced by Clean Start", "If they are needed, connect without Clean Start and with a longer Session Expiry Interval."},
+	"session_ended":     {bySize, "the session expired, was deleted, or was replaced by Clean Start", "If they are needed, connect without Clean Start and with a longer Session Expiry Interval."},
+	RefusedByClient:     {bySize, "the client answered them with an error", "Look for the cause in the client. What it refuses is not sent again, so let it disconnect while it cannot work."},
 }
+
+// RefusedByClient is the cause of messages that a client has answered with an error.
+const RefusedByClient = "refused_by_client"
 
 func isLimit(cause string) bool { return strings.HasPrefix(cause, "max-") || cause == filesLimit }
 
-// replicaLosses are the losses of one cause that one replica knows.
+// replicaLosses are the losses of one cause that one replica or node knows.
 type replicaLosses struct {
 	list     []Loss
 	messages uint64
 	time     time.Time // to which the ages refer
 }
 
-// recentLosses returns the selected losses by cause and shard. A replica that has restarted or lags knows only a part, so
-// the one that knows most counts.
-func (f *Facts) recentLosses(selects func(Loss) bool) map[string]map[string]replicaLosses {
+// recentLosses returns the selected losses by cause and by who has counted them. A replica that has restarted or lags
+// knows only a part, so the one that knows most counts.
+func (f *Facts) recentLosses(selects func(Loss) bool) map[string]map[Party]replicaLosses {
 	clocks := map[string]time.Duration{}
 	for _, n := range f.Nodes {
 		for _, s := range n.Shards {
 			clocks[s.Shard] = max(clocks[s.Shard], s.Clock)
 		}
 	}
-	best := map[string]map[string]replicaLosses{}
+	best := map[string]map[Party]replicaLosses{}
 	for _, n := range f.Nodes {
-		for _, s := range n.Shards {
-			lag, own := clocks[s.Shard]-s.Clock, map[string]replicaLosses{}
-			for _, l := range s.Losses {
-				if l.LastAgo+lag >= Window { // the replica is applying an old part of the log
-					continue
-				}
-				if !selects(l) {
+		add := func(place Party, losses []Loss, lag time.Duration) {
+			own := map[string]replicaLosses{}
+			for _, l := range losses {
+				if l.LastAgo+lag >= Window || !selects(l) { // a replica may be applying an old part of the log
 					continue
 				}
 				x := replicaLosses{append(own[l.Cause].list, l), own[l.Cause].messages + l.Messages, n.Time.Add(-lag)}
 				if own[l.Cause] = x; best[l.Cause] == nil {
-					best[l.Cause] = map[string]replicaLosses{}
+					best[l.Cause] = map[Party]replicaLosses{}
 				}
-				if x.messages > best[l.Cause][s.Shard].messages {
-					best[l.Cause][s.Shard] = x
+				if x.messages > best[l.Cause][place].messages {
+					best[l.Cause][place] = x
 				}
 			}
+		}
+		add(node(n.Node), n.Rejections, 0)
+		for _, s := range n.Shards {
+			add(Party{"shard", s.Shard}, s.Losses, clocks[s.Shard]-s.Clock)
 		}
 	}
 	return best
@@ -74,24 +87,31 @@ func lostMessages(f *Facts) (list []Problem) {
 	return list
 }
 
-func lossProblem(cause string, byShard map[string]replicaLosses) Problem {
+func lossProblem(cause string, byPlace map[Party]replicaLosses) Problem {
 	known := lossCauses[cause]
 	p := Problem{subject: cause, Severity: known.severity, Action: cmp.Or(known.action, "`shoal cluster drops` counts the losses.")}
 	var named []Loss
 	var unnamed []Party
 	var messages uint64
-	for _, shard := range sortedKeys(byShard) {
-		x := byShard[shard]
+	for _, place := range slices.SortedFunc(maps.Keys(byPlace), func(a, b Party) int { return cmp.Compare(a.String(), b.String()) }) {
+		x := byPlace[place]
 		messages += x.messages
 		for _, l := range x.list {
 			if p.began(x.time.Add(-l.FirstAgo)); l.Client != "" {
 				named = append(named, l)
 			} else {
-				unnamed = append(unnamed, Party{"shard", shard})
+				unnamed = append(unnamed, place)
 			}
 		}
 	}
-	slices.SortStableFunc(named, func(a, b Loss) int { return cmp.Compare(b.Messages, a.Messages) })
+	slices.SortStableFunc(named, func(a, b Loss) int {
+		return cmp.Or(cmp.Compare(b.PerMinute, a.PerMinute), cmp.Compare(b.Messages, a.Messages))
+	})
+	if p.Severity == bySize {
+		if p.Severity = Notice; len(named) > 0 && named[0].PerMinute >= manyMessages {
+			p.Severity = Warning
+		}
+	}
 	for _, l := range named {
 		p.hits(owner(l.Client))
 	}
@@ -109,9 +129,9 @@ func lossProblem(cause string, byShard map[string]replicaLosses) Problem {
 	return p
 }
 
-// isRoutine reports whether dropping for a reason is a part of normal operation.
+// isRoutine reports whether dropping for a reason is a part of normal operation. NodeFacts.Rejections has the refusals.
 func isRoutine(reason string) bool {
-	return slices.Contains([]string{"connection_closed", "connection_ended", "session_detached", "expired", "passed_on", "not_authorized"}, reason)
+	return slices.Contains([]string{"connection_closed", "connection_ended", "session_detached", "expired", "passed_on", "not_authorized", RefusedByClient}, reason)
 }
 
 // nodeFailures makes one problem of the failures that nodes have counted, and describes their reasons.

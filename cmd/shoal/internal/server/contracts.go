@@ -12,6 +12,7 @@ var (
 	_ broker.FullCluster = (*cluster.Node)(nil)
 	_ broker.FullLink    = (*link.Link)(nil)
 	_ broker.QueueLink   = (*link.Link)(nil)
+	_ broker.RefusalLink = (*link.Link)(nil)
 	_ broker.OrderedLink = (*link.Link)(nil)
 	_ outbound.FullLocal = (*broker.Broker)(nil)
 )

@@ -40,6 +40,7 @@ func (s *Server) healthFacts() health.NodeFacts {
 		f.Held.Add(q.Client, 0, q.Since)
 	}
 	f.Held.Count = count
+	f.Stalled, f.Rejections = s.stalledCleanSessions(f.Time), s.rejections(f.Time)
 	f.Denied = s.deniedClients(f.Time)
 	f.Connections, _ = s.broker.Population()
 	f.Histories, f.Declared = s.historyFacts(), s.declaredFacts()
@@ -98,13 +99,16 @@ func shardFacts(c report.ShardCondition) health.ShardFacts {
 	longest := c.Outlook.Longest
 	f := health.ShardFacts{
 		Shard: c.Shard, Leads: c.Leads, Clock: ago(0), Files: fileFacts(c.Parts), Full: queueFacts(c.Outlook.Full), Filling: queueFacts(c.Outlook.Filling),
+		Stalled: readerFacts(c.Outlook.Stalled), Unread: readerFacts(c.Outlook.Unread),
 		Longest: health.Backlog{
 			Client: health.Clip(longest.Client), Queued: uint64(longest.Messages), Limit: uint64(longest.MaxMessages),
 			FullInSeconds: uint64(c.Outlook.LongestLeft.Seconds()),
 		},
 	}
 	for _, l := range c.Losses {
-		f.Losses = append(f.Losses, health.Loss{Client: health.Clip(l.Client), Cause: l.Cause, Messages: l.Messages, FirstAgo: ago(l.FirstMs), LastAgo: ago(l.LastMs)})
+		f.Losses = append(f.Losses, health.Loss{
+			Client: health.Clip(l.Client), Cause: l.Cause, Messages: l.Messages, FirstAgo: ago(l.FirstMs), LastAgo: ago(l.LastMs), PerMinute: l.PerMinute,
+		})
 	}
 	return f
 }

@@ -323,8 +323,10 @@ func TestFleetLeavesApplicationATail(t *testing.T) {
 		time.Sleep(time.Second)
 		leaveSubscribed(p, "app", "t")
 		newMeter(p, "t", 20).publish(20_000)
-		if out, _ := shoal(p, "health"); strings.Contains(out, `"app"`) {
-			t.Error(out)
+		for _, x := range p.Health().Check(p.Context()).Problems {
+			if x.Kind != "queue_unread" && strings.Contains(fmt.Sprint(x.Affected), `"app"`) {
+				t.Errorf("%+v", x)
+			}
 		}
 		expectReadings(t, p, "app", 0, 20_000)
 	})
