@@ -16,6 +16,8 @@ import (
 type load struct {
 	*servertest.Load
 	w *world
+	// skipper is nil for most seeds.
+	skipper *skipper
 	// ctx and running are those of the probes.
 	ctx     context.Context
 	cancel  context.CancelFunc

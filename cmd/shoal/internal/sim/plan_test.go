@@ -98,6 +98,9 @@ func (p plan) run(t *testing.T, h *servertest.History) {
 		l.addClients(r)
 		l.addProbes(r)
 		l.addUsers(rand.New(rand.NewPCG(p.seed, 3)))
+		if p.seed%5 == 3 && !slices.Contains(p.acts, "backup") { // a restored cluster has only the clients of the ledger
+			l.skipper = l.addSkipper(rand.New(rand.NewPCG(p.seed, 13)))
+		}
 		time.Sleep(3 * time.Second)
 		if after := between(r, 0, 20*time.Second); p.clockBehind > 0 {
 			time.AfterFunc(after, func() { w.setAllClocks(p.clockBehind) })
@@ -117,7 +120,7 @@ func (p plan) run(t *testing.T, h *servertest.History) {
 
 // finish checks all that can be known only when the faults are over.
 func (w *world) finish(l *load) {
-	for _, check := range []func(){func() { w.awaitHealed() }, w.awaitServing, w.noteSpill, l.settleConnector, l.settleBridge, l.settleNeighbours, l.drain, w.settleHistories, w.checkSettled} {
+	for _, check := range []func(){func() { w.awaitHealed() }, w.awaitServing, w.noteSpill, l.settleConnector, l.settleBridge, l.settleNeighbours, l.drain, w.settleHistories, l.skipper.check, w.checkSettled} {
 		if !w.HasFailed() {
 			check()
 		}

@@ -112,7 +112,7 @@ func (w *world) accountsBalance() error {
 			}
 			of := func(name string, labels ...string) float64 { return sum("shard_"+name+"/"+g.Group, labels...) }
 			out := of("messages_acked_total") + of("messages_redispatched_total") + of("messages_transferred_total") + of("queued_messages") +
-				of("messages_dropped_total", "expired", "session_ended", "dropped_oldest", "not_authorized", "packet_too_large")
+				of("messages_dropped_total", "expired", "session_ended", "dropped_oldest", "not_authorized", "packet_too_large", "refused_by_client")
 			if in := of("messages_enqueued_total"); in != out {
 				return fmt.Errorf("%s has enqueued %v messages, but accounts for %v", g.Group, in, out)
 			}
