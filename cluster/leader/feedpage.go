@@ -140,7 +140,7 @@ func (feed *nodeFeed) readSession(m *shard.Machine, f *fetchedSession, now uint6
 	owner := m.Entries(f.Client, f.Conn, f.After, feedSessionEntries, now, func(d session.Delivery, at shard.Stored) bool {
 		d.Report = feed.sendsReports && f.parts.add(d.Seq, at.Size)
 		out.add(d, at)
-		size += at.Size
+		size += at.Size + len(d.Share)
 		return size < feedReplyBytes && !f.parts.isFull()
 	})
 	if !owner && m.Conn(f.Client) > f.Conn { // the notice may have come before the fetch
@@ -174,16 +174,6 @@ func (x *SessionEntries) add(d session.Delivery, at shard.Stored) {
 	x.bodies = append(x.bodies, at.Body)
 }
 
-// sharedOnFeed says on a feed whether a delivery belongs to a Shared Subscription. For a queue
-// entry the shard knows which one, so a single byte is enough; it takes no memory when it is
-// decoded.
-func sharedOnFeed(d *session.Delivery) string {
-	if d.Seq == 0 || d.Share == "" {
-		return d.Share
-	}
-	return d.Share[:1]
-}
-
 func (p feedPage) encode(term uint64) *shoalpb.FeedReply {
 	r := &shoalpb.FeedReply{Term: term, Notices: p.Notices, Taken: p.Taken}
 	for _, s := range p.Sessions {
@@ -192,7 +182,7 @@ func (p feedPage) encode(term uint64) *shoalpb.FeedReply {
 		for i := range s.Entries {
 			d, e := &s.Entries[i], &entries[i]
 			e.Seq, e.Qos, e.Released, e.Retain = d.Seq, uint32(d.QoS), d.Released, d.Retain
-			e.Identifiers, e.Message, e.AgeMs, e.Share = d.Identifiers, d.Message, raftgroup.Milliseconds(d.Age), sharedOnFeed(d)
+			e.Identifiers, e.Message, e.AgeMs, e.Share = d.Identifiers, d.Message, raftgroup.Milliseconds(d.Age), d.Share
 			e.Report, e.Backlog, e.After = d.Report, d.Backlog, d.After
 			out.Entries[i] = e
 		}
