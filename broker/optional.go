@@ -15,6 +15,12 @@ type FullCluster interface {
 	shareBalancer
 }
 
+// KeepingCluster is a Cluster that keeps the backlogs of Shared Subscriptions safe.
+type KeepingCluster interface {
+	Cluster
+	shareKeeper
+}
+
 // FullLink is a session.Link whose shard follows the window of the connection.
 type FullLink interface {
 	session.Link

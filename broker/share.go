@@ -17,11 +17,45 @@ import (
 
 type shareMember = subscriptions.Member[*conn]
 
+// shareKeeper is a Cluster that moves a queued message only to a member with QoS 1 or 2 that has room: see shoalpb.Pick.Stored.
+type shareKeeper interface {
+	// KeepsBacklogs is false until all nodes can do that.
+	KeepsBacklogs() bool
+	// RedispatchStored is Redispatch for the message of a stored pick. noRoom says that it has to wait in a shard.
+	RedispatchStored(p *shoalpb.Pick, m *shoalpb.Message, noRoom bool)
+	// HasOtherTaker reports whether another member than client is connected, and has QoS 1 or 2.
+	HasOtherTaker(share, client string) bool
+}
+
+// keeper returns nil unless the Cluster keeps backlogs.
+func (b *Broker) keeper() shareKeeper {
+	if k, ok := b.cluster.(shareKeeper); ok && k.KeepsBacklogs() {
+		return k
+	}
+	return nil
+}
+
+// passOn gives a delivery of a transient member to another one.
+func (b *Broker) passOn(d *session.Delivery) {
+	if k := b.keeper(); k != nil && d.QoS > 0 {
+		k.RedispatchStored(&shoalpb.Pick{Share: d.Share, Stored: true}, d.Message, false)
+		return
+	}
+	b.cluster.Redispatch(d.Share, d.Message)
+}
+
 // deliverShared gives m to one member. If p has a hint that is not loose, the hint chooses the
 // member. Otherwise it is the one with the shortest queue, and members with equal queues take
 // turns. deliverShared returns refused if no member may receive m. If there is no member, a message
 // of QoS ≥ 1 goes back to the Cluster.
 func (b *Broker) deliverShared(m *shoalpb.Message, p *shoalpb.Pick) (refused bool) {
+	if k, ok := b.cluster.(shareKeeper); ok && p.Stored {
+		reason := b.offerShared(m, p, true)
+		if reason != delivery.NotDropped && !reason.IsRefusal() {
+			k.RedispatchStored(p, m, true)
+		}
+		return reason.IsRefusal()
+	}
 	balancer, _ := b.cluster.(shareBalancer)
 	reason := b.offerShared(m, p, balancer != nil && anyMemberMayTake(p) && !wasRefused(p))
 	if reason == delivery.QueueFull && !balancer.HasRoomElsewhere(p.Share) {
@@ -48,7 +82,7 @@ func wasRefused(p *shoalpb.Pick) bool { return len(p.Passed)+len(p.Without) > 0 
 
 // offerShared asks members until one takes m, and returns delivery.NotDropped then. Otherwise it returns a
 // refusal if there are members and all have refused m, or else why nobody has it. needsRoom leaves
-// out members whose queue is full.
+// out members whose queue is full. Members with QoS 0 get no stored message.
 func (b *Broker) offerShared(m *shoalpb.Message, p *shoalpb.Pick, needsRoom bool) delivery.Reason {
 	from, result := p.Hint, delivery.NoMember
 	for asked := 0; asked < maxMemberOffers; {
@@ -66,6 +100,9 @@ func (b *Broker) offerShared(m *shoalpb.Message, p *shoalpb.Pick, needsRoom bool
 			sortByLoad(list)
 		}
 		for i := range list {
+			if p.Stored && list[i].QoS == 0 {
+				continue
+			}
 			reason, crowded := list[i].To.takeShared(m, &list[i].Grant, p, needsRoom)
 			if crowded {
 				b.cluster.(shareBalancer).MemberCrowded()
@@ -135,7 +172,12 @@ func (c *conn) takeShared(m *shoalpb.Message, g *subscriptions.Grant, p *shoalpb
 	c.io.Lock()
 	defer c.unlock()
 	t := c.turn()
-	reason = t.OfferShared(&session.Delivery{QoS: qos, Retain: retain, Identifiers: g.IDs, Message: m, Share: p.Share, Refused: wasRefused(p)}, needsRoom)
+	d := &session.Delivery{QoS: qos, Retain: retain, Identifiers: g.IDs, Message: m, Share: p.Share, Refused: wasRefused(p)}
+	if p.Stored && p.Returnable {
+		reason = t.OfferFromShard(d)
+	} else {
+		reason = t.OfferShared(d, needsRoom)
+	}
 	return reason, c.sender.Queued() > 0 && (reason == delivery.NotDropped || reason == delivery.QueueFull) && c.trackLag(t.MemberLoad())
 }
 
@@ -159,11 +201,21 @@ func (c *conn) joinShare(filter string) {
 	}
 }
 
-// leaveShare must be called when a subscription was removed, before UNSUBACK.
+// leaveShare must be called when a subscription was removed, before UNSUBACK. If no other member can take the unsent
+// messages now, they stay (MQTT 5 §3.10.4).
 func (c *conn) leaveShare(filter string) {
-	if subscriptions.IsShared(filter) {
-		c.io.Lock()
-		defer c.unlock()
+	if !subscriptions.IsShared(filter) {
+		return
+	}
+	k := c.broker.keeper()
+	if k != nil && !k.HasOtherTaker(filter, c.accepted.clientID) {
+		return
+	}
+	c.io.Lock()
+	defer c.unlock()
+	if k != nil && c.accepted.durable {
+		c.turn().ReturnShare(filter)
+	} else {
 		c.turn().LeaveShare(filter)
 	}
 }

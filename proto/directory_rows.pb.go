@@ -748,9 +748,10 @@ type RouteTarget struct {
 	// members and attached, of a Shared Subscription.
 	Members  uint32 `protobuf:"varint,5,opt,name=members,proto3" json:"members,omitempty"`
 	Attached uint32 `protobuf:"varint,6,opt,name=attached,proto3" json:"attached,omitempty"`
-	// behind and seats are as in RouteChange.
+	// behind, seats and at_most_once are as in RouteChange.
 	Behind        uint32 `protobuf:"varint,7,opt,name=behind,proto3" json:"behind,omitempty"`
 	Seats         []byte `protobuf:"bytes,8,opt,name=seats,proto3" json:"seats,omitempty"`
+	AtMostOnce    uint32 `protobuf:"varint,9,opt,name=at_most_once,json=atMostOnce,proto3" json:"at_most_once,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -841,6 +842,13 @@ func (x *RouteTarget) GetSeats() []byte {
 	return nil
 }
 
+func (x *RouteTarget) GetAtMostOnce() uint32 {
+	if x != nil {
+		return x.AtMostOnce
+	}
+	return 0
+}
+
 var File_directory_rows_proto protoreflect.FileDescriptor
 
 const file_directory_rows_proto_rawDesc = "" +
@@ -905,7 +913,7 @@ const file_directory_rows_proto_rawDesc = "" +
 	"\bRouteRow\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12/\n" +
 	"\atargets\x18\x02 \x03(\v2\x15.shoal.v1.RouteTargetR\atargets\x12\x16\n" +
-	"\x06filter\x18\x03 \x01(\tR\x06filter\"\xc1\x01\n" +
+	"\x06filter\x18\x03 \x01(\tR\x06filter\"\xe3\x01\n" +
 	"\vRouteTarget\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x12\n" +
@@ -914,7 +922,9 @@ const file_directory_rows_proto_rawDesc = "" +
 	"\amembers\x18\x05 \x01(\rR\amembers\x12\x1a\n" +
 	"\battached\x18\x06 \x01(\rR\battached\x12\x16\n" +
 	"\x06behind\x18\a \x01(\rR\x06behind\x12\x14\n" +
-	"\x05seats\x18\b \x01(\fR\x05seatsB(Z&github.com/shoalmq/shoal/proto;shoalpbb\x06proto3"
+	"\x05seats\x18\b \x01(\fR\x05seats\x12 \n" +
+	"\fat_most_once\x18\t \x01(\rR\n" +
+	"atMostOnceB(Z&github.com/shoalmq/shoal/proto;shoalpbb\x06proto3"
 
 var (
 	file_directory_rows_proto_rawDescOnce sync.Once

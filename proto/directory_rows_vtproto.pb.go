@@ -681,6 +681,11 @@ func (m *RouteTarget) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.AtMostOnce != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.AtMostOnce))
+		i--
+		dAtA[i] = 0x48
+	}
 	if len(m.Seats) > 0 {
 		i -= len(m.Seats)
 		copy(dAtA[i:], m.Seats)
@@ -1025,6 +1030,9 @@ func (m *RouteTarget) SizeVT() (n int) {
 	l = len(m.Seats)
 	if l > 0 {
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.AtMostOnce != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.AtMostOnce))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -2886,6 +2894,25 @@ func (m *RouteTarget) UnmarshalVT(dAtA []byte) error {
 				m.Seats = []byte{}
 			}
 			iNdEx = postIndex
+		case 9:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field AtMostOnce", wireType)
+			}
+			m.AtMostOnce = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.AtMostOnce |= uint32(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

@@ -1209,6 +1209,21 @@ func (m *Pick) findUnknown() string {
 			return name
 		}
 	}
+	if m.Home != nil {
+		if name := m.Home.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *Home) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "Home"
+	}
 	return ""
 }
 

@@ -333,7 +333,7 @@ func (x ConnectorCommand_Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ConnectorCommand_Action.Descriptor instead.
 func (ConnectorCommand_Action) EnumDescriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{23, 0}
+	return file_stream_proto_rawDescGZIP(), []int{24, 0}
 }
 
 // Entry is the data of one raft log entry of any group. Entries of an unknown
@@ -1109,7 +1109,15 @@ type Pick struct {
 	Near uint32 `protobuf:"fixed32,9,opt,name=near,proto3" json:"near,omitempty"`
 	// returnable, of format 13: the shard that sends the message takes it back if
 	// the member's queue is full.
-	Returnable    bool `protobuf:"varint,10,opt,name=returnable,proto3" json:"returnable,omitempty"`
+	Returnable bool `protobuf:"varint,10,opt,name=returnable,proto3" json:"returnable,omitempty"`
+	// stored, of format 15: the message has been in a member's queue. Only a member with
+	// QoS 1 or 2 that has room may get it. With returnable, a shard has sent it.
+	Stored bool `protobuf:"varint,11,opt,name=stored,proto3" json:"stored,omitempty"`
+	// waits, of format 15: no member had room for the stored message. The target is the shard
+	// of its home, or without one that of its group's leftover session.
+	Waits bool `protobuf:"varint,12,opt,name=waits,proto3" json:"waits,omitempty"`
+	// home, of format 15, is the durable session that has given the stored message away.
+	Home          *Home `protobuf:"bytes,13,opt,name=home,proto3" json:"home,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1214,6 +1222,115 @@ func (x *Pick) GetReturnable() bool {
 	return false
 }
 
+func (x *Pick) GetStored() bool {
+	if x != nil {
+		return x.Stored
+	}
+	return false
+}
+
+func (x *Pick) GetWaits() bool {
+	if x != nil {
+		return x.Waits
+	}
+	return false
+}
+
+func (x *Pick) GetHome() *Home {
+	if x != nil {
+		return x.Home
+	}
+	return nil
+}
+
+// Home is a durable session that takes a message back if no other member can take it.
+type Home struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Client string                 `protobuf:"bytes,1,opt,name=client,proto3" json:"client,omitempty"`
+	// conn is the session's last connection. A session with another one may be a new session.
+	Conn uint64 `protobuf:"varint,2,opt,name=conn,proto3" json:"conn,omitempty"`
+	// qos, retain and identifiers are those of the queue entry.
+	Qos         uint32   `protobuf:"varint,3,opt,name=qos,proto3" json:"qos,omitempty"`
+	Retain      bool     `protobuf:"varint,4,opt,name=retain,proto3" json:"retain,omitempty"`
+	Identifiers []uint32 `protobuf:"varint,5,rep,packed,name=identifiers,proto3" json:"identifiers,omitempty"`
+	// passed: the connection has passed the message on, and may do so again.
+	Passed        bool `protobuf:"varint,6,opt,name=passed,proto3" json:"passed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Home) Reset() {
+	*x = Home{}
+	mi := &file_stream_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Home) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Home) ProtoMessage() {}
+
+func (x *Home) ProtoReflect() protoreflect.Message {
+	mi := &file_stream_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Home.ProtoReflect.Descriptor instead.
+func (*Home) Descriptor() ([]byte, []int) {
+	return file_stream_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *Home) GetClient() string {
+	if x != nil {
+		return x.Client
+	}
+	return ""
+}
+
+func (x *Home) GetConn() uint64 {
+	if x != nil {
+		return x.Conn
+	}
+	return 0
+}
+
+func (x *Home) GetQos() uint32 {
+	if x != nil {
+		return x.Qos
+	}
+	return 0
+}
+
+func (x *Home) GetRetain() bool {
+	if x != nil {
+		return x.Retain
+	}
+	return false
+}
+
+func (x *Home) GetIdentifiers() []uint32 {
+	if x != nil {
+		return x.Identifiers
+	}
+	return nil
+}
+
+func (x *Home) GetPassed() bool {
+	if x != nil {
+		return x.Passed
+	}
+	return false
+}
+
 // Retain sets the retained message of a topic, or clears it if the payload is
 // empty ([MQTT-3.3.1-6]).
 type Retain struct {
@@ -1225,7 +1342,7 @@ type Retain struct {
 
 func (x *Retain) Reset() {
 	*x = Retain{}
-	mi := &file_stream_proto_msgTypes[6]
+	mi := &file_stream_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1237,7 +1354,7 @@ func (x *Retain) String() string {
 func (*Retain) ProtoMessage() {}
 
 func (x *Retain) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[6]
+	mi := &file_stream_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1250,7 +1367,7 @@ func (x *Retain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Retain.ProtoReflect.Descriptor instead.
 func (*Retain) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{6}
+	return file_stream_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Retain) GetMessage() *Message {
@@ -1299,7 +1416,7 @@ type Open struct {
 
 func (x *Open) Reset() {
 	*x = Open{}
-	mi := &file_stream_proto_msgTypes[7]
+	mi := &file_stream_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1311,7 +1428,7 @@ func (x *Open) String() string {
 func (*Open) ProtoMessage() {}
 
 func (x *Open) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[7]
+	mi := &file_stream_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1324,7 +1441,7 @@ func (x *Open) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Open.ProtoReflect.Descriptor instead.
 func (*Open) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{7}
+	return file_stream_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Open) GetClient() string {
@@ -1423,7 +1540,7 @@ type EndOffline struct {
 
 func (x *EndOffline) Reset() {
 	*x = EndOffline{}
-	mi := &file_stream_proto_msgTypes[8]
+	mi := &file_stream_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1435,7 +1552,7 @@ func (x *EndOffline) String() string {
 func (*EndOffline) ProtoMessage() {}
 
 func (x *EndOffline) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[8]
+	mi := &file_stream_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1448,7 +1565,7 @@ func (x *EndOffline) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndOffline.ProtoReflect.Descriptor instead.
 func (*EndOffline) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{8}
+	return file_stream_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *EndOffline) GetClient() string {
@@ -1477,7 +1594,7 @@ type Confirm struct {
 
 func (x *Confirm) Reset() {
 	*x = Confirm{}
-	mi := &file_stream_proto_msgTypes[9]
+	mi := &file_stream_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1489,7 +1606,7 @@ func (x *Confirm) String() string {
 func (*Confirm) ProtoMessage() {}
 
 func (x *Confirm) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[9]
+	mi := &file_stream_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1502,7 +1619,7 @@ func (x *Confirm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Confirm.ProtoReflect.Descriptor instead.
 func (*Confirm) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{9}
+	return file_stream_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Confirm) GetClient() string {
@@ -1537,7 +1654,7 @@ type QueueLimits struct {
 
 func (x *QueueLimits) Reset() {
 	*x = QueueLimits{}
-	mi := &file_stream_proto_msgTypes[10]
+	mi := &file_stream_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1549,7 +1666,7 @@ func (x *QueueLimits) String() string {
 func (*QueueLimits) ProtoMessage() {}
 
 func (x *QueueLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[10]
+	mi := &file_stream_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1562,7 +1679,7 @@ func (x *QueueLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueLimits.ProtoReflect.Descriptor instead.
 func (*QueueLimits) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{10}
+	return file_stream_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *QueueLimits) GetMessages() uint64 {
@@ -1624,7 +1741,7 @@ type Close struct {
 
 func (x *Close) Reset() {
 	*x = Close{}
-	mi := &file_stream_proto_msgTypes[11]
+	mi := &file_stream_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1636,7 +1753,7 @@ func (x *Close) String() string {
 func (*Close) ProtoMessage() {}
 
 func (x *Close) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[11]
+	mi := &file_stream_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1649,7 +1766,7 @@ func (x *Close) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Close.ProtoReflect.Descriptor instead.
 func (*Close) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{11}
+	return file_stream_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Close) GetClient() string {
@@ -1713,7 +1830,7 @@ type Drained struct {
 
 func (x *Drained) Reset() {
 	*x = Drained{}
-	mi := &file_stream_proto_msgTypes[12]
+	mi := &file_stream_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1725,7 +1842,7 @@ func (x *Drained) String() string {
 func (*Drained) ProtoMessage() {}
 
 func (x *Drained) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[12]
+	mi := &file_stream_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1738,7 +1855,7 @@ func (x *Drained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drained.ProtoReflect.Descriptor instead.
 func (*Drained) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{12}
+	return file_stream_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Drained) GetClient() string {
@@ -1772,7 +1889,7 @@ type Subscribe struct {
 
 func (x *Subscribe) Reset() {
 	*x = Subscribe{}
-	mi := &file_stream_proto_msgTypes[13]
+	mi := &file_stream_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1784,7 +1901,7 @@ func (x *Subscribe) String() string {
 func (*Subscribe) ProtoMessage() {}
 
 func (x *Subscribe) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[13]
+	mi := &file_stream_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1797,7 +1914,7 @@ func (x *Subscribe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Subscribe.ProtoReflect.Descriptor instead.
 func (*Subscribe) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{13}
+	return file_stream_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Subscribe) GetClient() string {
@@ -1846,7 +1963,7 @@ type Unsubscribe struct {
 
 func (x *Unsubscribe) Reset() {
 	*x = Unsubscribe{}
-	mi := &file_stream_proto_msgTypes[14]
+	mi := &file_stream_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1858,7 +1975,7 @@ func (x *Unsubscribe) String() string {
 func (*Unsubscribe) ProtoMessage() {}
 
 func (x *Unsubscribe) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[14]
+	mi := &file_stream_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1871,7 +1988,7 @@ func (x *Unsubscribe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Unsubscribe.ProtoReflect.Descriptor instead.
 func (*Unsubscribe) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{14}
+	return file_stream_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Unsubscribe) GetClient() string {
@@ -1922,7 +2039,7 @@ type Received struct {
 
 func (x *Received) Reset() {
 	*x = Received{}
-	mi := &file_stream_proto_msgTypes[15]
+	mi := &file_stream_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1934,7 +2051,7 @@ func (x *Received) String() string {
 func (*Received) ProtoMessage() {}
 
 func (x *Received) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[15]
+	mi := &file_stream_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1947,7 +2064,7 @@ func (x *Received) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Received.ProtoReflect.Descriptor instead.
 func (*Received) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{15}
+	return file_stream_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Received) GetClient() string {
@@ -2030,7 +2147,7 @@ type TargetPick struct {
 
 func (x *TargetPick) Reset() {
 	*x = TargetPick{}
-	mi := &file_stream_proto_msgTypes[16]
+	mi := &file_stream_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2042,7 +2159,7 @@ func (x *TargetPick) String() string {
 func (*TargetPick) ProtoMessage() {}
 
 func (x *TargetPick) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[16]
+	mi := &file_stream_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2055,7 +2172,7 @@ func (x *TargetPick) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TargetPick.ProtoReflect.Descriptor instead.
 func (*TargetPick) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{16}
+	return file_stream_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *TargetPick) GetTarget() *Target {
@@ -2084,7 +2201,7 @@ type Target struct {
 
 func (x *Target) Reset() {
 	*x = Target{}
-	mi := &file_stream_proto_msgTypes[17]
+	mi := &file_stream_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2096,7 +2213,7 @@ func (x *Target) String() string {
 func (*Target) ProtoMessage() {}
 
 func (x *Target) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[17]
+	mi := &file_stream_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2109,7 +2226,7 @@ func (x *Target) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Target.ProtoReflect.Descriptor instead.
 func (*Target) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{17}
+	return file_stream_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Target) GetGroup() uint32 {
@@ -2147,7 +2264,7 @@ type Released struct {
 
 func (x *Released) Reset() {
 	*x = Released{}
-	mi := &file_stream_proto_msgTypes[18]
+	mi := &file_stream_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2159,7 +2276,7 @@ func (x *Released) String() string {
 func (*Released) ProtoMessage() {}
 
 func (x *Released) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[18]
+	mi := &file_stream_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2172,7 +2289,7 @@ func (x *Released) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Released.ProtoReflect.Descriptor instead.
 func (*Released) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{18}
+	return file_stream_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Released) GetClient() string {
@@ -2217,7 +2334,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_stream_proto_msgTypes[19]
+	mi := &file_stream_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2229,7 +2346,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[19]
+	mi := &file_stream_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2242,7 +2359,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{19}
+	return file_stream_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Release) GetClient() string {
@@ -2302,7 +2419,7 @@ type Ack struct {
 
 func (x *Ack) Reset() {
 	*x = Ack{}
-	mi := &file_stream_proto_msgTypes[20]
+	mi := &file_stream_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2314,7 +2431,7 @@ func (x *Ack) String() string {
 func (*Ack) ProtoMessage() {}
 
 func (x *Ack) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[20]
+	mi := &file_stream_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2327,7 +2444,7 @@ func (x *Ack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ack.ProtoReflect.Descriptor instead.
 func (*Ack) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{20}
+	return file_stream_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Ack) GetClient() string {
@@ -2435,7 +2552,7 @@ type ConnectorState struct {
 
 func (x *ConnectorState) Reset() {
 	*x = ConnectorState{}
-	mi := &file_stream_proto_msgTypes[21]
+	mi := &file_stream_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2447,7 +2564,7 @@ func (x *ConnectorState) String() string {
 func (*ConnectorState) ProtoMessage() {}
 
 func (x *ConnectorState) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[21]
+	mi := &file_stream_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2460,7 +2577,7 @@ func (x *ConnectorState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectorState.ProtoReflect.Descriptor instead.
 func (*ConnectorState) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{21}
+	return file_stream_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ConnectorState) GetIncarnation() uint64 {
@@ -2552,7 +2669,7 @@ type ConnectorNote struct {
 
 func (x *ConnectorNote) Reset() {
 	*x = ConnectorNote{}
-	mi := &file_stream_proto_msgTypes[22]
+	mi := &file_stream_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2564,7 +2681,7 @@ func (x *ConnectorNote) String() string {
 func (*ConnectorNote) ProtoMessage() {}
 
 func (x *ConnectorNote) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[22]
+	mi := &file_stream_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2577,7 +2694,7 @@ func (x *ConnectorNote) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectorNote.ProtoReflect.Descriptor instead.
 func (*ConnectorNote) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{22}
+	return file_stream_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ConnectorNote) GetKey() string {
@@ -2626,7 +2743,7 @@ type ConnectorCommand struct {
 
 func (x *ConnectorCommand) Reset() {
 	*x = ConnectorCommand{}
-	mi := &file_stream_proto_msgTypes[23]
+	mi := &file_stream_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2638,7 +2755,7 @@ func (x *ConnectorCommand) String() string {
 func (*ConnectorCommand) ProtoMessage() {}
 
 func (x *ConnectorCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[23]
+	mi := &file_stream_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2651,7 +2768,7 @@ func (x *ConnectorCommand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectorCommand.ProtoReflect.Descriptor instead.
 func (*ConnectorCommand) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{23}
+	return file_stream_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ConnectorCommand) GetClient() string {
@@ -2784,7 +2901,7 @@ type ConnectorEntry struct {
 
 func (x *ConnectorEntry) Reset() {
 	*x = ConnectorEntry{}
-	mi := &file_stream_proto_msgTypes[24]
+	mi := &file_stream_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2796,7 +2913,7 @@ func (x *ConnectorEntry) String() string {
 func (*ConnectorEntry) ProtoMessage() {}
 
 func (x *ConnectorEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[24]
+	mi := &file_stream_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2809,7 +2926,7 @@ func (x *ConnectorEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectorEntry.ProtoReflect.Descriptor instead.
 func (*ConnectorEntry) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{24}
+	return file_stream_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ConnectorEntry) GetSeq() uint64 {
@@ -2839,7 +2956,7 @@ type RejectedMessage struct {
 
 func (x *RejectedMessage) Reset() {
 	*x = RejectedMessage{}
-	mi := &file_stream_proto_msgTypes[25]
+	mi := &file_stream_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2851,7 +2968,7 @@ func (x *RejectedMessage) String() string {
 func (*RejectedMessage) ProtoMessage() {}
 
 func (x *RejectedMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[25]
+	mi := &file_stream_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2864,7 +2981,7 @@ func (x *RejectedMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectedMessage.ProtoReflect.Descriptor instead.
 func (*RejectedMessage) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{25}
+	return file_stream_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RejectedMessage) GetMessage() *Message {
@@ -2903,14 +3020,16 @@ type RouteChange struct {
 	// behind, of format 13, is how many connected members have no room for more.
 	Behind uint32 `protobuf:"varint,6,opt,name=behind,proto3" json:"behind,omitempty"`
 	// seats, of format 13, names the members: see topic.Seats.
-	Seats         []byte `protobuf:"bytes,7,opt,name=seats,proto3" json:"seats,omitempty"`
+	Seats []byte `protobuf:"bytes,7,opt,name=seats,proto3" json:"seats,omitempty"`
+	// at_most_once, of format 15, is how many connected members have QoS 0.
+	AtMostOnce    uint32 `protobuf:"varint,8,opt,name=at_most_once,json=atMostOnce,proto3" json:"at_most_once,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RouteChange) Reset() {
 	*x = RouteChange{}
-	mi := &file_stream_proto_msgTypes[26]
+	mi := &file_stream_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2922,7 +3041,7 @@ func (x *RouteChange) String() string {
 func (*RouteChange) ProtoMessage() {}
 
 func (x *RouteChange) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[26]
+	mi := &file_stream_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2935,7 +3054,7 @@ func (x *RouteChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteChange.ProtoReflect.Descriptor instead.
 func (*RouteChange) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{26}
+	return file_stream_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RouteChange) GetFilter() string {
@@ -2987,6 +3106,13 @@ func (x *RouteChange) GetSeats() []byte {
 	return nil
 }
 
+func (x *RouteChange) GetAtMostOnce() uint32 {
+	if x != nil {
+		return x.AtMostOnce
+	}
+	return 0
+}
+
 // Tick moves a group's clock by the entry's clock_ms and does what is due. The
 // directory takes it from format 13 on. With wall_ms it is an anchor, which
 // replaces the former one: see package timekeeper.
@@ -3007,7 +3133,7 @@ type Tick struct {
 
 func (x *Tick) Reset() {
 	*x = Tick{}
-	mi := &file_stream_proto_msgTypes[27]
+	mi := &file_stream_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3019,7 +3145,7 @@ func (x *Tick) String() string {
 func (*Tick) ProtoMessage() {}
 
 func (x *Tick) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[27]
+	mi := &file_stream_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3032,7 +3158,7 @@ func (x *Tick) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tick.ProtoReflect.Descriptor instead.
 func (*Tick) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{27}
+	return file_stream_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Tick) GetWallMs() uint64 {
@@ -3079,7 +3205,7 @@ type ClockReading struct {
 
 func (x *ClockReading) Reset() {
 	*x = ClockReading{}
-	mi := &file_stream_proto_msgTypes[28]
+	mi := &file_stream_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3091,7 +3217,7 @@ func (x *ClockReading) String() string {
 func (*ClockReading) ProtoMessage() {}
 
 func (x *ClockReading) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[28]
+	mi := &file_stream_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3104,7 +3230,7 @@ func (x *ClockReading) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClockReading.ProtoReflect.Descriptor instead.
 func (*ClockReading) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{28}
+	return file_stream_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ClockReading) GetNode() string {
@@ -3189,7 +3315,7 @@ type Page struct {
 
 func (x *Page) Reset() {
 	*x = Page{}
-	mi := &file_stream_proto_msgTypes[29]
+	mi := &file_stream_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3201,7 +3327,7 @@ func (x *Page) String() string {
 func (*Page) ProtoMessage() {}
 
 func (x *Page) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[29]
+	mi := &file_stream_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3214,7 +3340,7 @@ func (x *Page) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Page.ProtoReflect.Descriptor instead.
 func (*Page) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{29}
+	return file_stream_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Page) GetClient() string {
@@ -3301,7 +3427,7 @@ type Live struct {
 
 func (x *Live) Reset() {
 	*x = Live{}
-	mi := &file_stream_proto_msgTypes[30]
+	mi := &file_stream_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3313,7 +3439,7 @@ func (x *Live) String() string {
 func (*Live) ProtoMessage() {}
 
 func (x *Live) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[30]
+	mi := &file_stream_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3326,7 +3452,7 @@ func (x *Live) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Live.ProtoReflect.Descriptor instead.
 func (*Live) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{30}
+	return file_stream_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Live) GetClient() string {
@@ -3393,7 +3519,7 @@ type ShardLimits struct {
 
 func (x *ShardLimits) Reset() {
 	*x = ShardLimits{}
-	mi := &file_stream_proto_msgTypes[31]
+	mi := &file_stream_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3405,7 +3531,7 @@ func (x *ShardLimits) String() string {
 func (*ShardLimits) ProtoMessage() {}
 
 func (x *ShardLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[31]
+	mi := &file_stream_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3418,7 +3544,7 @@ func (x *ShardLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardLimits.ProtoReflect.Descriptor instead.
 func (*ShardLimits) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{31}
+	return file_stream_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ShardLimits) GetQueueMessages() uint64 {
@@ -3569,7 +3695,7 @@ type Budget struct {
 
 func (x *Budget) Reset() {
 	*x = Budget{}
-	mi := &file_stream_proto_msgTypes[32]
+	mi := &file_stream_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3581,7 +3707,7 @@ func (x *Budget) String() string {
 func (*Budget) ProtoMessage() {}
 
 func (x *Budget) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[32]
+	mi := &file_stream_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3594,7 +3720,7 @@ func (x *Budget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Budget.ProtoReflect.Descriptor instead.
 func (*Budget) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{32}
+	return file_stream_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Budget) GetQueued() uint64 {
@@ -3627,7 +3753,7 @@ type ClientStatus struct {
 
 func (x *ClientStatus) Reset() {
 	*x = ClientStatus{}
-	mi := &file_stream_proto_msgTypes[33]
+	mi := &file_stream_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3639,7 +3765,7 @@ func (x *ClientStatus) String() string {
 func (*ClientStatus) ProtoMessage() {}
 
 func (x *ClientStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[33]
+	mi := &file_stream_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3652,7 +3778,7 @@ func (x *ClientStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientStatus.ProtoReflect.Descriptor instead.
 func (*ClientStatus) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{33}
+	return file_stream_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ClientStatus) GetClient() string {
@@ -3702,7 +3828,7 @@ type Announce struct {
 
 func (x *Announce) Reset() {
 	*x = Announce{}
-	mi := &file_stream_proto_msgTypes[34]
+	mi := &file_stream_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3714,7 +3840,7 @@ func (x *Announce) String() string {
 func (*Announce) ProtoMessage() {}
 
 func (x *Announce) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[34]
+	mi := &file_stream_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3727,7 +3853,7 @@ func (x *Announce) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Announce.ProtoReflect.Descriptor instead.
 func (*Announce) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{34}
+	return file_stream_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Announce) GetFirst() uint64 {
@@ -3756,7 +3882,7 @@ type AnnounceRun struct {
 
 func (x *AnnounceRun) Reset() {
 	*x = AnnounceRun{}
-	mi := &file_stream_proto_msgTypes[35]
+	mi := &file_stream_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3768,7 +3894,7 @@ func (x *AnnounceRun) String() string {
 func (*AnnounceRun) ProtoMessage() {}
 
 func (x *AnnounceRun) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[35]
+	mi := &file_stream_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3781,7 +3907,7 @@ func (x *AnnounceRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceRun.ProtoReflect.Descriptor instead.
 func (*AnnounceRun) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{35}
+	return file_stream_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *AnnounceRun) GetCount() uint32 {
@@ -3840,7 +3966,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_stream_proto_msgTypes[36]
+	mi := &file_stream_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3852,7 +3978,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[36]
+	mi := &file_stream_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3865,7 +3991,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{36}
+	return file_stream_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Load) GetBackup() string {
@@ -3963,7 +4089,7 @@ type LoadMessage struct {
 
 func (x *LoadMessage) Reset() {
 	*x = LoadMessage{}
-	mi := &file_stream_proto_msgTypes[37]
+	mi := &file_stream_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3975,7 +4101,7 @@ func (x *LoadMessage) String() string {
 func (*LoadMessage) ProtoMessage() {}
 
 func (x *LoadMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[37]
+	mi := &file_stream_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3988,7 +4114,7 @@ func (x *LoadMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadMessage.ProtoReflect.Descriptor instead.
 func (*LoadMessage) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{37}
+	return file_stream_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *LoadMessage) GetNumber() uint64 {
@@ -4017,7 +4143,7 @@ type LoadQueue struct {
 
 func (x *LoadQueue) Reset() {
 	*x = LoadQueue{}
-	mi := &file_stream_proto_msgTypes[38]
+	mi := &file_stream_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4029,7 +4155,7 @@ func (x *LoadQueue) String() string {
 func (*LoadQueue) ProtoMessage() {}
 
 func (x *LoadQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[38]
+	mi := &file_stream_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4042,7 +4168,7 @@ func (x *LoadQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadQueue.ProtoReflect.Descriptor instead.
 func (*LoadQueue) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{38}
+	return file_stream_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *LoadQueue) GetClient() string {
@@ -4089,7 +4215,7 @@ type LoadSession struct {
 
 func (x *LoadSession) Reset() {
 	*x = LoadSession{}
-	mi := &file_stream_proto_msgTypes[39]
+	mi := &file_stream_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4101,7 +4227,7 @@ func (x *LoadSession) String() string {
 func (*LoadSession) ProtoMessage() {}
 
 func (x *LoadSession) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[39]
+	mi := &file_stream_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4114,7 +4240,7 @@ func (x *LoadSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadSession.ProtoReflect.Descriptor instead.
 func (*LoadSession) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{39}
+	return file_stream_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *LoadSession) GetClient() string {
@@ -4209,7 +4335,7 @@ type LoadReceived struct {
 
 func (x *LoadReceived) Reset() {
 	*x = LoadReceived{}
-	mi := &file_stream_proto_msgTypes[40]
+	mi := &file_stream_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4221,7 +4347,7 @@ func (x *LoadReceived) String() string {
 func (*LoadReceived) ProtoMessage() {}
 
 func (x *LoadReceived) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[40]
+	mi := &file_stream_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4234,7 +4360,7 @@ func (x *LoadReceived) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadReceived.ProtoReflect.Descriptor instead.
 func (*LoadReceived) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{40}
+	return file_stream_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *LoadReceived) GetId() uint32 {
@@ -4276,7 +4402,7 @@ type LoadSent struct {
 
 func (x *LoadSent) Reset() {
 	*x = LoadSent{}
-	mi := &file_stream_proto_msgTypes[41]
+	mi := &file_stream_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4288,7 +4414,7 @@ func (x *LoadSent) String() string {
 func (*LoadSent) ProtoMessage() {}
 
 func (x *LoadSent) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[41]
+	mi := &file_stream_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4301,7 +4427,7 @@ func (x *LoadSent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadSent.ProtoReflect.Descriptor instead.
 func (*LoadSent) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{41}
+	return file_stream_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *LoadSent) GetGroup() uint32 {
@@ -4330,7 +4456,7 @@ type LoadRetained struct {
 
 func (x *LoadRetained) Reset() {
 	*x = LoadRetained{}
-	mi := &file_stream_proto_msgTypes[42]
+	mi := &file_stream_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4342,7 +4468,7 @@ func (x *LoadRetained) String() string {
 func (*LoadRetained) ProtoMessage() {}
 
 func (x *LoadRetained) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[42]
+	mi := &file_stream_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4355,7 +4481,7 @@ func (x *LoadRetained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadRetained.ProtoReflect.Descriptor instead.
 func (*LoadRetained) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{42}
+	return file_stream_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *LoadRetained) GetMessage() *Message {
@@ -4391,7 +4517,7 @@ type LoadWake struct {
 
 func (x *LoadWake) Reset() {
 	*x = LoadWake{}
-	mi := &file_stream_proto_msgTypes[43]
+	mi := &file_stream_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4403,7 +4529,7 @@ func (x *LoadWake) String() string {
 func (*LoadWake) ProtoMessage() {}
 
 func (x *LoadWake) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[43]
+	mi := &file_stream_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4416,7 +4542,7 @@ func (x *LoadWake) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadWake.ProtoReflect.Descriptor instead.
 func (*LoadWake) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{43}
+	return file_stream_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *LoadWake) GetClient() string {
@@ -4449,7 +4575,7 @@ type LoadDue struct {
 
 func (x *LoadDue) Reset() {
 	*x = LoadDue{}
-	mi := &file_stream_proto_msgTypes[44]
+	mi := &file_stream_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4461,7 +4587,7 @@ func (x *LoadDue) String() string {
 func (*LoadDue) ProtoMessage() {}
 
 func (x *LoadDue) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[44]
+	mi := &file_stream_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4474,7 +4600,7 @@ func (x *LoadDue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadDue.ProtoReflect.Descriptor instead.
 func (*LoadDue) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{44}
+	return file_stream_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *LoadDue) GetNumber() uint64 {
@@ -4531,7 +4657,7 @@ type Arrival struct {
 
 func (x *Arrival) Reset() {
 	*x = Arrival{}
-	mi := &file_stream_proto_msgTypes[45]
+	mi := &file_stream_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4543,7 +4669,7 @@ func (x *Arrival) String() string {
 func (*Arrival) ProtoMessage() {}
 
 func (x *Arrival) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[45]
+	mi := &file_stream_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4556,7 +4682,7 @@ func (x *Arrival) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Arrival.ProtoReflect.Descriptor instead.
 func (*Arrival) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{45}
+	return file_stream_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Arrival) GetTransfer() uint64 {
@@ -4635,7 +4761,7 @@ type ArrivalRetained struct {
 
 func (x *ArrivalRetained) Reset() {
 	*x = ArrivalRetained{}
-	mi := &file_stream_proto_msgTypes[46]
+	mi := &file_stream_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4647,7 +4773,7 @@ func (x *ArrivalRetained) String() string {
 func (*ArrivalRetained) ProtoMessage() {}
 
 func (x *ArrivalRetained) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[46]
+	mi := &file_stream_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4660,7 +4786,7 @@ func (x *ArrivalRetained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArrivalRetained.ProtoReflect.Descriptor instead.
 func (*ArrivalRetained) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{46}
+	return file_stream_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ArrivalRetained) GetMessage() uint64 {
@@ -4698,7 +4824,7 @@ type ArrivalWill struct {
 
 func (x *ArrivalWill) Reset() {
 	*x = ArrivalWill{}
-	mi := &file_stream_proto_msgTypes[47]
+	mi := &file_stream_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4710,7 +4836,7 @@ func (x *ArrivalWill) String() string {
 func (*ArrivalWill) ProtoMessage() {}
 
 func (x *ArrivalWill) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[47]
+	mi := &file_stream_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4723,7 +4849,7 @@ func (x *ArrivalWill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArrivalWill.ProtoReflect.Descriptor instead.
 func (*ArrivalWill) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{47}
+	return file_stream_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ArrivalWill) GetClient() string {
@@ -4769,14 +4895,16 @@ type Dispatch struct {
 	Key uint64 `protobuf:"varint,6,opt,name=key,proto3" json:"key,omitempty"`
 	// message, of format 14, is the due message of a Shared Subscription, with the rest of its
 	// Message Expiry Interval. Without it the message cannot go to a tail in this shard.
-	Message       *Message `protobuf:"bytes,7,opt,name=message,proto3" json:"message,omitempty"`
+	Message *Message `protobuf:"bytes,7,opt,name=message,proto3" json:"message,omitempty"`
+	// waits, of format 15, is that of the Pick.
+	Waits         bool `protobuf:"varint,8,opt,name=waits,proto3" json:"waits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Dispatch) Reset() {
 	*x = Dispatch{}
-	mi := &file_stream_proto_msgTypes[48]
+	mi := &file_stream_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4788,7 +4916,7 @@ func (x *Dispatch) String() string {
 func (*Dispatch) ProtoMessage() {}
 
 func (x *Dispatch) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[48]
+	mi := &file_stream_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4801,7 +4929,7 @@ func (x *Dispatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dispatch.ProtoReflect.Descriptor instead.
 func (*Dispatch) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{48}
+	return file_stream_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Dispatch) GetDue() uint64 {
@@ -4853,6 +4981,13 @@ func (x *Dispatch) GetMessage() *Message {
 	return nil
 }
 
+func (x *Dispatch) GetWaits() bool {
+	if x != nil {
+		return x.Waits
+	}
+	return false
+}
+
 // Relieve takes messages of a Shared Subscription that were never sent out of the
 // queue of a member that is not connected, or from format 13 on of any member. They
 // become due.
@@ -4865,14 +5000,17 @@ type Relieve struct {
 	// refused, of format 13, includes the messages that other members have passed on.
 	Refused bool `protobuf:"varint,4,opt,name=refused,proto3" json:"refused,omitempty"`
 	// abandon, of format 14: the Shared Subscription has no member left that could get them.
-	Abandon       bool `protobuf:"varint,5,opt,name=abandon,proto3" json:"abandon,omitempty"`
+	Abandon bool `protobuf:"varint,5,opt,name=abandon,proto3" json:"abandon,omitempty"`
+	// sent, of format 15, takes the messages of QoS 1 that were sent instead, if the member
+	// has been offline for long enough.
+	Sent          bool `protobuf:"varint,6,opt,name=sent,proto3" json:"sent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Relieve) Reset() {
 	*x = Relieve{}
-	mi := &file_stream_proto_msgTypes[49]
+	mi := &file_stream_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4884,7 +5022,7 @@ func (x *Relieve) String() string {
 func (*Relieve) ProtoMessage() {}
 
 func (x *Relieve) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[49]
+	mi := &file_stream_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4897,7 +5035,7 @@ func (x *Relieve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Relieve.ProtoReflect.Descriptor instead.
 func (*Relieve) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{49}
+	return file_stream_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Relieve) GetClient() string {
@@ -4935,6 +5073,13 @@ func (x *Relieve) GetAbandon() bool {
 	return false
 }
 
+func (x *Relieve) GetSent() bool {
+	if x != nil {
+		return x.Sent
+	}
+	return false
+}
+
 // Behind, of format 13, sets how many connected members of a Shared Subscription in
 // this shard have no room for more messages.
 type Behind struct {
@@ -4947,7 +5092,7 @@ type Behind struct {
 
 func (x *Behind) Reset() {
 	*x = Behind{}
-	mi := &file_stream_proto_msgTypes[50]
+	mi := &file_stream_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4959,7 +5104,7 @@ func (x *Behind) String() string {
 func (*Behind) ProtoMessage() {}
 
 func (x *Behind) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[50]
+	mi := &file_stream_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4972,7 +5117,7 @@ func (x *Behind) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Behind.ProtoReflect.Descriptor instead.
 func (*Behind) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{50}
+	return file_stream_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Behind) GetShare() string {
@@ -5010,7 +5155,7 @@ type Fence struct {
 
 func (x *Fence) Reset() {
 	*x = Fence{}
-	mi := &file_stream_proto_msgTypes[51]
+	mi := &file_stream_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5022,7 +5167,7 @@ func (x *Fence) String() string {
 func (*Fence) ProtoMessage() {}
 
 func (x *Fence) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[51]
+	mi := &file_stream_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5035,7 +5180,7 @@ func (x *Fence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fence.ProtoReflect.Descriptor instead.
 func (*Fence) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{51}
+	return file_stream_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Fence) GetNumber() uint64 {
@@ -5091,7 +5236,7 @@ type OutboxSent struct {
 
 func (x *OutboxSent) Reset() {
 	*x = OutboxSent{}
-	mi := &file_stream_proto_msgTypes[52]
+	mi := &file_stream_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5103,7 +5248,7 @@ func (x *OutboxSent) String() string {
 func (*OutboxSent) ProtoMessage() {}
 
 func (x *OutboxSent) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[52]
+	mi := &file_stream_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5116,7 +5261,7 @@ func (x *OutboxSent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutboxSent.ProtoReflect.Descriptor instead.
 func (*OutboxSent) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{52}
+	return file_stream_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *OutboxSent) GetTarget() *Target {
@@ -5145,7 +5290,7 @@ type NodeBoot struct {
 
 func (x *NodeBoot) Reset() {
 	*x = NodeBoot{}
-	mi := &file_stream_proto_msgTypes[53]
+	mi := &file_stream_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5157,7 +5302,7 @@ func (x *NodeBoot) String() string {
 func (*NodeBoot) ProtoMessage() {}
 
 func (x *NodeBoot) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[53]
+	mi := &file_stream_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5170,7 +5315,7 @@ func (x *NodeBoot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeBoot.ProtoReflect.Descriptor instead.
 func (*NodeBoot) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{53}
+	return file_stream_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *NodeBoot) GetNode() string {
@@ -5200,7 +5345,7 @@ type OutboxAnswered struct {
 
 func (x *OutboxAnswered) Reset() {
 	*x = OutboxAnswered{}
-	mi := &file_stream_proto_msgTypes[54]
+	mi := &file_stream_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5212,7 +5357,7 @@ func (x *OutboxAnswered) String() string {
 func (*OutboxAnswered) ProtoMessage() {}
 
 func (x *OutboxAnswered) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[54]
+	mi := &file_stream_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5225,7 +5370,7 @@ func (x *OutboxAnswered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutboxAnswered.ProtoReflect.Descriptor instead.
 func (*OutboxAnswered) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{54}
+	return file_stream_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *OutboxAnswered) GetTarget() *Target {
@@ -5270,7 +5415,7 @@ type BatchAnswer struct {
 
 func (x *BatchAnswer) Reset() {
 	*x = BatchAnswer{}
-	mi := &file_stream_proto_msgTypes[55]
+	mi := &file_stream_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5282,7 +5427,7 @@ func (x *BatchAnswer) String() string {
 func (*BatchAnswer) ProtoMessage() {}
 
 func (x *BatchAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[55]
+	mi := &file_stream_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5295,7 +5440,7 @@ func (x *BatchAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchAnswer.ProtoReflect.Descriptor instead.
 func (*BatchAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{55}
+	return file_stream_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *BatchAnswer) GetRefusal() Refusal {
@@ -5353,7 +5498,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_stream_proto_msgTypes[56]
+	mi := &file_stream_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5365,7 +5510,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[56]
+	mi := &file_stream_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5378,7 +5523,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{56}
+	return file_stream_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Answer) GetN() uint64 {
@@ -5438,7 +5583,7 @@ type OpenAnswer struct {
 
 func (x *OpenAnswer) Reset() {
 	*x = OpenAnswer{}
-	mi := &file_stream_proto_msgTypes[57]
+	mi := &file_stream_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5450,7 +5595,7 @@ func (x *OpenAnswer) String() string {
 func (*OpenAnswer) ProtoMessage() {}
 
 func (x *OpenAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[57]
+	mi := &file_stream_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5463,7 +5608,7 @@ func (x *OpenAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenAnswer.ProtoReflect.Descriptor instead.
 func (*OpenAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{57}
+	return file_stream_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *OpenAnswer) GetPresent() bool {
@@ -5535,7 +5680,7 @@ type Owner struct {
 
 func (x *Owner) Reset() {
 	*x = Owner{}
-	mi := &file_stream_proto_msgTypes[58]
+	mi := &file_stream_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5547,7 +5692,7 @@ func (x *Owner) String() string {
 func (*Owner) ProtoMessage() {}
 
 func (x *Owner) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[58]
+	mi := &file_stream_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5560,7 +5705,7 @@ func (x *Owner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Owner.ProtoReflect.Descriptor instead.
 func (*Owner) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{58}
+	return file_stream_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Owner) GetNode() string {
@@ -5597,7 +5742,7 @@ type SubscribeAnswer struct {
 
 func (x *SubscribeAnswer) Reset() {
 	*x = SubscribeAnswer{}
-	mi := &file_stream_proto_msgTypes[59]
+	mi := &file_stream_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5609,7 +5754,7 @@ func (x *SubscribeAnswer) String() string {
 func (*SubscribeAnswer) ProtoMessage() {}
 
 func (x *SubscribeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[59]
+	mi := &file_stream_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5622,7 +5767,7 @@ func (x *SubscribeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscribeAnswer.ProtoReflect.Descriptor instead.
 func (*SubscribeAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{59}
+	return file_stream_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *SubscribeAnswer) GetRoute() uint64 {
@@ -5650,7 +5795,7 @@ type UnsubscribeAnswer struct {
 
 func (x *UnsubscribeAnswer) Reset() {
 	*x = UnsubscribeAnswer{}
-	mi := &file_stream_proto_msgTypes[60]
+	mi := &file_stream_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5662,7 +5807,7 @@ func (x *UnsubscribeAnswer) String() string {
 func (*UnsubscribeAnswer) ProtoMessage() {}
 
 func (x *UnsubscribeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[60]
+	mi := &file_stream_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5675,7 +5820,7 @@ func (x *UnsubscribeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsubscribeAnswer.ProtoReflect.Descriptor instead.
 func (*UnsubscribeAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{60}
+	return file_stream_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *UnsubscribeAnswer) GetExisted() []bool {
@@ -5700,7 +5845,7 @@ type LoadTail struct {
 
 func (x *LoadTail) Reset() {
 	*x = LoadTail{}
-	mi := &file_stream_proto_msgTypes[61]
+	mi := &file_stream_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5712,7 +5857,7 @@ func (x *LoadTail) String() string {
 func (*LoadTail) ProtoMessage() {}
 
 func (x *LoadTail) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[61]
+	mi := &file_stream_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5725,7 +5870,7 @@ func (x *LoadTail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadTail.ProtoReflect.Descriptor instead.
 func (*LoadTail) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{61}
+	return file_stream_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *LoadTail) GetClient() string {
@@ -5774,7 +5919,7 @@ type LoadRecord struct {
 
 func (x *LoadRecord) Reset() {
 	*x = LoadRecord{}
-	mi := &file_stream_proto_msgTypes[62]
+	mi := &file_stream_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5786,7 +5931,7 @@ func (x *LoadRecord) String() string {
 func (*LoadRecord) ProtoMessage() {}
 
 func (x *LoadRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[62]
+	mi := &file_stream_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5799,7 +5944,7 @@ func (x *LoadRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadRecord.ProtoReflect.Descriptor instead.
 func (*LoadRecord) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{62}
+	return file_stream_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *LoadRecord) GetMessage() *Message {
@@ -5857,7 +6002,7 @@ type DiskBudget struct {
 
 func (x *DiskBudget) Reset() {
 	*x = DiskBudget{}
-	mi := &file_stream_proto_msgTypes[63]
+	mi := &file_stream_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5869,7 +6014,7 @@ func (x *DiskBudget) String() string {
 func (*DiskBudget) ProtoMessage() {}
 
 func (x *DiskBudget) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[63]
+	mi := &file_stream_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5882,7 +6027,7 @@ func (x *DiskBudget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskBudget.ProtoReflect.Descriptor instead.
 func (*DiskBudget) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{63}
+	return file_stream_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *DiskBudget) GetBytes() uint64 {
@@ -5913,7 +6058,7 @@ type Refill struct {
 
 func (x *Refill) Reset() {
 	*x = Refill{}
-	mi := &file_stream_proto_msgTypes[64]
+	mi := &file_stream_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5925,7 +6070,7 @@ func (x *Refill) String() string {
 func (*Refill) ProtoMessage() {}
 
 func (x *Refill) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[64]
+	mi := &file_stream_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5938,7 +6083,7 @@ func (x *Refill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refill.ProtoReflect.Descriptor instead.
 func (*Refill) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{64}
+	return file_stream_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Refill) GetSpool() uint64 {
@@ -5973,7 +6118,7 @@ type Cut struct {
 
 func (x *Cut) Reset() {
 	*x = Cut{}
-	mi := &file_stream_proto_msgTypes[65]
+	mi := &file_stream_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5985,7 +6130,7 @@ func (x *Cut) String() string {
 func (*Cut) ProtoMessage() {}
 
 func (x *Cut) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[65]
+	mi := &file_stream_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5998,7 +6143,7 @@ func (x *Cut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cut.ProtoReflect.Descriptor instead.
 func (*Cut) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{65}
+	return file_stream_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Cut) GetClient() string {
@@ -6027,7 +6172,7 @@ type Skip struct {
 
 func (x *Skip) Reset() {
 	*x = Skip{}
-	mi := &file_stream_proto_msgTypes[66]
+	mi := &file_stream_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6039,7 +6184,7 @@ func (x *Skip) String() string {
 func (*Skip) ProtoMessage() {}
 
 func (x *Skip) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[66]
+	mi := &file_stream_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6052,7 +6197,7 @@ func (x *Skip) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Skip.ProtoReflect.Descriptor instead.
 func (*Skip) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{66}
+	return file_stream_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *Skip) GetSpool() uint64 {
@@ -6153,7 +6298,7 @@ const file_stream_proto_rawDesc = "" +
 	"endOffline\"[\n" +
 	"\x06Append\x12+\n" +
 	"\amessage\x18\x01 \x01(\v2\x11.shoal.v1.MessageR\amessage\x12$\n" +
-	"\x05picks\x18\x02 \x03(\v2\x0e.shoal.v1.PickR\x05picks\"\xfa\x01\n" +
+	"\x05picks\x18\x02 \x03(\v2\x0e.shoal.v1.PickR\x05picks\"\xcc\x02\n" +
 	"\x04Pick\x12\x14\n" +
 	"\x05share\x18\x01 \x01(\tR\x05share\x12\x12\n" +
 	"\x04hint\x18\x02 \x01(\x04R\x04hint\x12\x12\n" +
@@ -6167,7 +6312,17 @@ const file_stream_proto_rawDesc = "" +
 	"\n" +
 	"returnable\x18\n" +
 	" \x01(\bR\n" +
-	"returnable\"5\n" +
+	"returnable\x12\x16\n" +
+	"\x06stored\x18\v \x01(\bR\x06stored\x12\x14\n" +
+	"\x05waits\x18\f \x01(\bR\x05waits\x12\"\n" +
+	"\x04home\x18\r \x01(\v2\x0e.shoal.v1.HomeR\x04home\"\x96\x01\n" +
+	"\x04Home\x12\x16\n" +
+	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
+	"\x04conn\x18\x02 \x01(\x04R\x04conn\x12\x10\n" +
+	"\x03qos\x18\x03 \x01(\rR\x03qos\x12\x16\n" +
+	"\x06retain\x18\x04 \x01(\bR\x06retain\x12 \n" +
+	"\videntifiers\x18\x05 \x03(\rR\videntifiers\x12\x16\n" +
+	"\x06passed\x18\x06 \x01(\bR\x06passed\"5\n" +
 	"\x06Retain\x12+\n" +
 	"\amessage\x18\x01 \x01(\v2\x11.shoal.v1.MessageR\amessage\"\xd9\x02\n" +
 	"\x04Open\x12\x16\n" +
@@ -6329,7 +6484,7 @@ const file_stream_proto_rawDesc = "" +
 	"\x0fRejectedMessage\x12+\n" +
 	"\amessage\x18\x01 \x01(\v2\x11.shoal.v1.MessageR\amessage\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x13\n" +
-	"\x05at_us\x18\x03 \x01(\x06R\x04atUs\"\xb5\x01\n" +
+	"\x05at_us\x18\x03 \x01(\x06R\x04atUs\"\xd7\x01\n" +
 	"\vRouteChange\x12\x16\n" +
 	"\x06filter\x18\x01 \x01(\tR\x06filter\x12\x18\n" +
 	"\apresent\x18\x02 \x01(\bR\apresent\x12\x10\n" +
@@ -6337,7 +6492,9 @@ const file_stream_proto_rawDesc = "" +
 	"\amembers\x18\x04 \x01(\rR\amembers\x12\x1a\n" +
 	"\battached\x18\x05 \x01(\rR\battached\x12\x16\n" +
 	"\x06behind\x18\x06 \x01(\rR\x06behind\x12\x14\n" +
-	"\x05seats\x18\a \x01(\fR\x05seats\"n\n" +
+	"\x05seats\x18\a \x01(\fR\x05seats\x12 \n" +
+	"\fat_most_once\x18\b \x01(\rR\n" +
+	"atMostOnce\"n\n" +
 	"\x04Tick\x12\x17\n" +
 	"\awall_ms\x18\x01 \x01(\x04R\x06wallMs\x12\x19\n" +
 	"\bclock_ms\x18\x02 \x01(\x04R\aclockMs\x122\n" +
@@ -6485,7 +6642,7 @@ const file_stream_proto_rawDesc = "" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04conn\x18\x02 \x01(\x04R\x04conn\x12\x18\n" +
 	"\amessage\x18\x03 \x01(\x04R\amessage\x12%\n" +
-	"\x05login\x18\x04 \x01(\v2\x0f.shoal.v1.LoginR\x05login\"\xdd\x01\n" +
+	"\x05login\x18\x04 \x01(\v2\x0f.shoal.v1.LoginR\x05login\"\xf3\x01\n" +
 	"\bDispatch\x12\x10\n" +
 	"\x03due\x18\x01 \x01(\x04R\x03due\x12*\n" +
 	"\atargets\x18\x02 \x03(\v2\x10.shoal.v1.TargetR\atargets\x12*\n" +
@@ -6493,13 +6650,15 @@ const file_stream_proto_rawDesc = "" +
 	"\x06retain\x18\x04 \x01(\rR\x06retain\x12\x10\n" +
 	"\x03qos\x18\x05 \x01(\rR\x03qos\x12\x10\n" +
 	"\x03key\x18\x06 \x01(\x04R\x03key\x12+\n" +
-	"\amessage\x18\a \x01(\v2\x11.shoal.v1.MessageR\amessage\"\x81\x01\n" +
+	"\amessage\x18\a \x01(\v2\x11.shoal.v1.MessageR\amessage\x12\x14\n" +
+	"\x05waits\x18\b \x01(\bR\x05waits\"\x95\x01\n" +
 	"\aRelieve\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x14\n" +
 	"\x05share\x18\x02 \x01(\tR\x05share\x12\x14\n" +
 	"\x05limit\x18\x03 \x01(\rR\x05limit\x12\x18\n" +
 	"\arefused\x18\x04 \x01(\bR\arefused\x12\x18\n" +
-	"\aabandon\x18\x05 \x01(\bR\aabandon\"8\n" +
+	"\aabandon\x18\x05 \x01(\bR\aabandon\x12\x12\n" +
+	"\x04sent\x18\x06 \x01(\bR\x04sent\"8\n" +
 	"\x06Behind\x12\x14\n" +
 	"\x05share\x18\x01 \x01(\tR\x05share\x12\x18\n" +
 	"\amembers\x18\x02 \x01(\rR\amembers\"\xb7\x01\n" +
@@ -6622,7 +6781,7 @@ func file_stream_proto_rawDescGZIP() []byte {
 }
 
 var file_stream_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_stream_proto_msgTypes = make([]protoimpl.MessageInfo, 67)
+var file_stream_proto_msgTypes = make([]protoimpl.MessageInfo, 68)
 var file_stream_proto_goTypes = []any{
 	(QueuePolicy)(0),             // 0: shoal.v1.QueuePolicy
 	(Refusal)(0),                 // 1: shoal.v1.Refusal
@@ -6634,218 +6793,220 @@ var file_stream_proto_goTypes = []any{
 	(*Command)(nil),              // 7: shoal.v1.Command
 	(*Append)(nil),               // 8: shoal.v1.Append
 	(*Pick)(nil),                 // 9: shoal.v1.Pick
-	(*Retain)(nil),               // 10: shoal.v1.Retain
-	(*Open)(nil),                 // 11: shoal.v1.Open
-	(*EndOffline)(nil),           // 12: shoal.v1.EndOffline
-	(*Confirm)(nil),              // 13: shoal.v1.Confirm
-	(*QueueLimits)(nil),          // 14: shoal.v1.QueueLimits
-	(*Close)(nil),                // 15: shoal.v1.Close
-	(*Drained)(nil),              // 16: shoal.v1.Drained
-	(*Subscribe)(nil),            // 17: shoal.v1.Subscribe
-	(*Unsubscribe)(nil),          // 18: shoal.v1.Unsubscribe
-	(*Received)(nil),             // 19: shoal.v1.Received
-	(*TargetPick)(nil),           // 20: shoal.v1.TargetPick
-	(*Target)(nil),               // 21: shoal.v1.Target
-	(*Released)(nil),             // 22: shoal.v1.Released
-	(*Release)(nil),              // 23: shoal.v1.Release
-	(*Ack)(nil),                  // 24: shoal.v1.Ack
-	(*ConnectorState)(nil),       // 25: shoal.v1.ConnectorState
-	(*ConnectorNote)(nil),        // 26: shoal.v1.ConnectorNote
-	(*ConnectorCommand)(nil),     // 27: shoal.v1.ConnectorCommand
-	(*ConnectorEntry)(nil),       // 28: shoal.v1.ConnectorEntry
-	(*RejectedMessage)(nil),      // 29: shoal.v1.RejectedMessage
-	(*RouteChange)(nil),          // 30: shoal.v1.RouteChange
-	(*Tick)(nil),                 // 31: shoal.v1.Tick
-	(*ClockReading)(nil),         // 32: shoal.v1.ClockReading
-	(*Page)(nil),                 // 33: shoal.v1.Page
-	(*Live)(nil),                 // 34: shoal.v1.Live
-	(*ShardLimits)(nil),          // 35: shoal.v1.ShardLimits
-	(*Budget)(nil),               // 36: shoal.v1.Budget
-	(*ClientStatus)(nil),         // 37: shoal.v1.ClientStatus
-	(*Announce)(nil),             // 38: shoal.v1.Announce
-	(*AnnounceRun)(nil),          // 39: shoal.v1.AnnounceRun
-	(*Load)(nil),                 // 40: shoal.v1.Load
-	(*LoadMessage)(nil),          // 41: shoal.v1.LoadMessage
-	(*LoadQueue)(nil),            // 42: shoal.v1.LoadQueue
-	(*LoadSession)(nil),          // 43: shoal.v1.LoadSession
-	(*LoadReceived)(nil),         // 44: shoal.v1.LoadReceived
-	(*LoadSent)(nil),             // 45: shoal.v1.LoadSent
-	(*LoadRetained)(nil),         // 46: shoal.v1.LoadRetained
-	(*LoadWake)(nil),             // 47: shoal.v1.LoadWake
-	(*LoadDue)(nil),              // 48: shoal.v1.LoadDue
-	(*Arrival)(nil),              // 49: shoal.v1.Arrival
-	(*ArrivalRetained)(nil),      // 50: shoal.v1.ArrivalRetained
-	(*ArrivalWill)(nil),          // 51: shoal.v1.ArrivalWill
-	(*Dispatch)(nil),             // 52: shoal.v1.Dispatch
-	(*Relieve)(nil),              // 53: shoal.v1.Relieve
-	(*Behind)(nil),               // 54: shoal.v1.Behind
-	(*Fence)(nil),                // 55: shoal.v1.Fence
-	(*OutboxSent)(nil),           // 56: shoal.v1.OutboxSent
-	(*NodeBoot)(nil),             // 57: shoal.v1.NodeBoot
-	(*OutboxAnswered)(nil),       // 58: shoal.v1.OutboxAnswered
-	(*BatchAnswer)(nil),          // 59: shoal.v1.BatchAnswer
-	(*Answer)(nil),               // 60: shoal.v1.Answer
-	(*OpenAnswer)(nil),           // 61: shoal.v1.OpenAnswer
-	(*Owner)(nil),                // 62: shoal.v1.Owner
-	(*SubscribeAnswer)(nil),      // 63: shoal.v1.SubscribeAnswer
-	(*UnsubscribeAnswer)(nil),    // 64: shoal.v1.UnsubscribeAnswer
-	(*LoadTail)(nil),             // 65: shoal.v1.LoadTail
-	(*LoadRecord)(nil),           // 66: shoal.v1.LoadRecord
-	(*DiskBudget)(nil),           // 67: shoal.v1.DiskBudget
-	(*Refill)(nil),               // 68: shoal.v1.Refill
-	(*Cut)(nil),                  // 69: shoal.v1.Cut
-	(*Skip)(nil),                 // 70: shoal.v1.Skip
-	(*HistoryBudget)(nil),        // 71: shoal.v1.HistoryBudget
-	(*HistoryPage)(nil),          // 72: shoal.v1.HistoryPage
-	(*Room)(nil),                 // 73: shoal.v1.Room
-	(*Birth)(nil),                // 74: shoal.v1.Birth
-	(*NodeUp)(nil),               // 75: shoal.v1.NodeUp
-	(*NodeDown)(nil),             // 76: shoal.v1.NodeDown
-	(*Place)(nil),                // 77: shoal.v1.Place
-	(*SetNode)(nil),              // 78: shoal.v1.SetNode
-	(*RemoveNode)(nil),           // 79: shoal.v1.RemoveNode
-	(*SetBan)(nil),               // 80: shoal.v1.SetBan
-	(*AddShards)(nil),            // 81: shoal.v1.AddShards
-	(*Transfer)(nil),             // 82: shoal.v1.Transfer
-	(*SetReplicas)(nil),          // 83: shoal.v1.SetReplicas
-	(*ChangeUsers)(nil),          // 84: shoal.v1.ChangeUsers
-	(*Recover)(nil),              // 85: shoal.v1.Recover
-	(*HistoryCommand)(nil),       // 86: shoal.v1.HistoryCommand
-	(*Message)(nil),              // 87: shoal.v1.Message
-	(*Will)(nil),                 // 88: shoal.v1.Will
-	(*Subscription)(nil),         // 89: shoal.v1.Subscription
-	(*HistoryCursor)(nil),        // 90: shoal.v1.HistoryCursor
-	(*LoadHistory)(nil),          // 91: shoal.v1.LoadHistory
-	(*Login)(nil),                // 92: shoal.v1.Login
+	(*Home)(nil),                 // 10: shoal.v1.Home
+	(*Retain)(nil),               // 11: shoal.v1.Retain
+	(*Open)(nil),                 // 12: shoal.v1.Open
+	(*EndOffline)(nil),           // 13: shoal.v1.EndOffline
+	(*Confirm)(nil),              // 14: shoal.v1.Confirm
+	(*QueueLimits)(nil),          // 15: shoal.v1.QueueLimits
+	(*Close)(nil),                // 16: shoal.v1.Close
+	(*Drained)(nil),              // 17: shoal.v1.Drained
+	(*Subscribe)(nil),            // 18: shoal.v1.Subscribe
+	(*Unsubscribe)(nil),          // 19: shoal.v1.Unsubscribe
+	(*Received)(nil),             // 20: shoal.v1.Received
+	(*TargetPick)(nil),           // 21: shoal.v1.TargetPick
+	(*Target)(nil),               // 22: shoal.v1.Target
+	(*Released)(nil),             // 23: shoal.v1.Released
+	(*Release)(nil),              // 24: shoal.v1.Release
+	(*Ack)(nil),                  // 25: shoal.v1.Ack
+	(*ConnectorState)(nil),       // 26: shoal.v1.ConnectorState
+	(*ConnectorNote)(nil),        // 27: shoal.v1.ConnectorNote
+	(*ConnectorCommand)(nil),     // 28: shoal.v1.ConnectorCommand
+	(*ConnectorEntry)(nil),       // 29: shoal.v1.ConnectorEntry
+	(*RejectedMessage)(nil),      // 30: shoal.v1.RejectedMessage
+	(*RouteChange)(nil),          // 31: shoal.v1.RouteChange
+	(*Tick)(nil),                 // 32: shoal.v1.Tick
+	(*ClockReading)(nil),         // 33: shoal.v1.ClockReading
+	(*Page)(nil),                 // 34: shoal.v1.Page
+	(*Live)(nil),                 // 35: shoal.v1.Live
+	(*ShardLimits)(nil),          // 36: shoal.v1.ShardLimits
+	(*Budget)(nil),               // 37: shoal.v1.Budget
+	(*ClientStatus)(nil),         // 38: shoal.v1.ClientStatus
+	(*Announce)(nil),             // 39: shoal.v1.Announce
+	(*AnnounceRun)(nil),          // 40: shoal.v1.AnnounceRun
+	(*Load)(nil),                 // 41: shoal.v1.Load
+	(*LoadMessage)(nil),          // 42: shoal.v1.LoadMessage
+	(*LoadQueue)(nil),            // 43: shoal.v1.LoadQueue
+	(*LoadSession)(nil),          // 44: shoal.v1.LoadSession
+	(*LoadReceived)(nil),         // 45: shoal.v1.LoadReceived
+	(*LoadSent)(nil),             // 46: shoal.v1.LoadSent
+	(*LoadRetained)(nil),         // 47: shoal.v1.LoadRetained
+	(*LoadWake)(nil),             // 48: shoal.v1.LoadWake
+	(*LoadDue)(nil),              // 49: shoal.v1.LoadDue
+	(*Arrival)(nil),              // 50: shoal.v1.Arrival
+	(*ArrivalRetained)(nil),      // 51: shoal.v1.ArrivalRetained
+	(*ArrivalWill)(nil),          // 52: shoal.v1.ArrivalWill
+	(*Dispatch)(nil),             // 53: shoal.v1.Dispatch
+	(*Relieve)(nil),              // 54: shoal.v1.Relieve
+	(*Behind)(nil),               // 55: shoal.v1.Behind
+	(*Fence)(nil),                // 56: shoal.v1.Fence
+	(*OutboxSent)(nil),           // 57: shoal.v1.OutboxSent
+	(*NodeBoot)(nil),             // 58: shoal.v1.NodeBoot
+	(*OutboxAnswered)(nil),       // 59: shoal.v1.OutboxAnswered
+	(*BatchAnswer)(nil),          // 60: shoal.v1.BatchAnswer
+	(*Answer)(nil),               // 61: shoal.v1.Answer
+	(*OpenAnswer)(nil),           // 62: shoal.v1.OpenAnswer
+	(*Owner)(nil),                // 63: shoal.v1.Owner
+	(*SubscribeAnswer)(nil),      // 64: shoal.v1.SubscribeAnswer
+	(*UnsubscribeAnswer)(nil),    // 65: shoal.v1.UnsubscribeAnswer
+	(*LoadTail)(nil),             // 66: shoal.v1.LoadTail
+	(*LoadRecord)(nil),           // 67: shoal.v1.LoadRecord
+	(*DiskBudget)(nil),           // 68: shoal.v1.DiskBudget
+	(*Refill)(nil),               // 69: shoal.v1.Refill
+	(*Cut)(nil),                  // 70: shoal.v1.Cut
+	(*Skip)(nil),                 // 71: shoal.v1.Skip
+	(*HistoryBudget)(nil),        // 72: shoal.v1.HistoryBudget
+	(*HistoryPage)(nil),          // 73: shoal.v1.HistoryPage
+	(*Room)(nil),                 // 74: shoal.v1.Room
+	(*Birth)(nil),                // 75: shoal.v1.Birth
+	(*NodeUp)(nil),               // 76: shoal.v1.NodeUp
+	(*NodeDown)(nil),             // 77: shoal.v1.NodeDown
+	(*Place)(nil),                // 78: shoal.v1.Place
+	(*SetNode)(nil),              // 79: shoal.v1.SetNode
+	(*RemoveNode)(nil),           // 80: shoal.v1.RemoveNode
+	(*SetBan)(nil),               // 81: shoal.v1.SetBan
+	(*AddShards)(nil),            // 82: shoal.v1.AddShards
+	(*Transfer)(nil),             // 83: shoal.v1.Transfer
+	(*SetReplicas)(nil),          // 84: shoal.v1.SetReplicas
+	(*ChangeUsers)(nil),          // 85: shoal.v1.ChangeUsers
+	(*Recover)(nil),              // 86: shoal.v1.Recover
+	(*HistoryCommand)(nil),       // 87: shoal.v1.HistoryCommand
+	(*Message)(nil),              // 88: shoal.v1.Message
+	(*Will)(nil),                 // 89: shoal.v1.Will
+	(*Subscription)(nil),         // 90: shoal.v1.Subscription
+	(*HistoryCursor)(nil),        // 91: shoal.v1.HistoryCursor
+	(*LoadHistory)(nil),          // 92: shoal.v1.LoadHistory
+	(*Login)(nil),                // 93: shoal.v1.Login
 }
 var file_stream_proto_depIdxs = []int32{
 	5,   // 0: shoal.v1.Entry.proposals:type_name -> shoal.v1.Proposal
 	6,   // 1: shoal.v1.Proposal.batch:type_name -> shoal.v1.Batch
-	55,  // 2: shoal.v1.Proposal.fence:type_name -> shoal.v1.Fence
-	58,  // 3: shoal.v1.Proposal.outbox_answered:type_name -> shoal.v1.OutboxAnswered
-	31,  // 4: shoal.v1.Proposal.tick:type_name -> shoal.v1.Tick
-	33,  // 5: shoal.v1.Proposal.page:type_name -> shoal.v1.Page
-	52,  // 6: shoal.v1.Proposal.dispatch:type_name -> shoal.v1.Dispatch
-	53,  // 7: shoal.v1.Proposal.relieve:type_name -> shoal.v1.Relieve
-	34,  // 8: shoal.v1.Proposal.live:type_name -> shoal.v1.Live
-	35,  // 9: shoal.v1.Proposal.limits:type_name -> shoal.v1.ShardLimits
-	38,  // 10: shoal.v1.Proposal.announce:type_name -> shoal.v1.Announce
-	40,  // 11: shoal.v1.Proposal.load:type_name -> shoal.v1.Load
-	49,  // 12: shoal.v1.Proposal.arrival:type_name -> shoal.v1.Arrival
-	54,  // 13: shoal.v1.Proposal.behind:type_name -> shoal.v1.Behind
-	36,  // 14: shoal.v1.Proposal.budget:type_name -> shoal.v1.Budget
-	67,  // 15: shoal.v1.Proposal.disk_budget:type_name -> shoal.v1.DiskBudget
-	68,  // 16: shoal.v1.Proposal.refill:type_name -> shoal.v1.Refill
-	69,  // 17: shoal.v1.Proposal.cut:type_name -> shoal.v1.Cut
-	70,  // 18: shoal.v1.Proposal.skip:type_name -> shoal.v1.Skip
-	71,  // 19: shoal.v1.Proposal.history_budget:type_name -> shoal.v1.HistoryBudget
-	72,  // 20: shoal.v1.Proposal.history_page:type_name -> shoal.v1.HistoryPage
-	73,  // 21: shoal.v1.Proposal.room:type_name -> shoal.v1.Room
-	74,  // 22: shoal.v1.Proposal.birth:type_name -> shoal.v1.Birth
-	75,  // 23: shoal.v1.Proposal.node_up:type_name -> shoal.v1.NodeUp
-	76,  // 24: shoal.v1.Proposal.node_down:type_name -> shoal.v1.NodeDown
-	77,  // 25: shoal.v1.Proposal.place:type_name -> shoal.v1.Place
-	78,  // 26: shoal.v1.Proposal.set_node:type_name -> shoal.v1.SetNode
-	79,  // 27: shoal.v1.Proposal.remove_node:type_name -> shoal.v1.RemoveNode
-	80,  // 28: shoal.v1.Proposal.set_ban:type_name -> shoal.v1.SetBan
-	81,  // 29: shoal.v1.Proposal.add_shards:type_name -> shoal.v1.AddShards
-	82,  // 30: shoal.v1.Proposal.transfer:type_name -> shoal.v1.Transfer
-	83,  // 31: shoal.v1.Proposal.set_replicas:type_name -> shoal.v1.SetReplicas
-	84,  // 32: shoal.v1.Proposal.change_users:type_name -> shoal.v1.ChangeUsers
-	85,  // 33: shoal.v1.Proposal.recover:type_name -> shoal.v1.Recover
+	56,  // 2: shoal.v1.Proposal.fence:type_name -> shoal.v1.Fence
+	59,  // 3: shoal.v1.Proposal.outbox_answered:type_name -> shoal.v1.OutboxAnswered
+	32,  // 4: shoal.v1.Proposal.tick:type_name -> shoal.v1.Tick
+	34,  // 5: shoal.v1.Proposal.page:type_name -> shoal.v1.Page
+	53,  // 6: shoal.v1.Proposal.dispatch:type_name -> shoal.v1.Dispatch
+	54,  // 7: shoal.v1.Proposal.relieve:type_name -> shoal.v1.Relieve
+	35,  // 8: shoal.v1.Proposal.live:type_name -> shoal.v1.Live
+	36,  // 9: shoal.v1.Proposal.limits:type_name -> shoal.v1.ShardLimits
+	39,  // 10: shoal.v1.Proposal.announce:type_name -> shoal.v1.Announce
+	41,  // 11: shoal.v1.Proposal.load:type_name -> shoal.v1.Load
+	50,  // 12: shoal.v1.Proposal.arrival:type_name -> shoal.v1.Arrival
+	55,  // 13: shoal.v1.Proposal.behind:type_name -> shoal.v1.Behind
+	37,  // 14: shoal.v1.Proposal.budget:type_name -> shoal.v1.Budget
+	68,  // 15: shoal.v1.Proposal.disk_budget:type_name -> shoal.v1.DiskBudget
+	69,  // 16: shoal.v1.Proposal.refill:type_name -> shoal.v1.Refill
+	70,  // 17: shoal.v1.Proposal.cut:type_name -> shoal.v1.Cut
+	71,  // 18: shoal.v1.Proposal.skip:type_name -> shoal.v1.Skip
+	72,  // 19: shoal.v1.Proposal.history_budget:type_name -> shoal.v1.HistoryBudget
+	73,  // 20: shoal.v1.Proposal.history_page:type_name -> shoal.v1.HistoryPage
+	74,  // 21: shoal.v1.Proposal.room:type_name -> shoal.v1.Room
+	75,  // 22: shoal.v1.Proposal.birth:type_name -> shoal.v1.Birth
+	76,  // 23: shoal.v1.Proposal.node_up:type_name -> shoal.v1.NodeUp
+	77,  // 24: shoal.v1.Proposal.node_down:type_name -> shoal.v1.NodeDown
+	78,  // 25: shoal.v1.Proposal.place:type_name -> shoal.v1.Place
+	79,  // 26: shoal.v1.Proposal.set_node:type_name -> shoal.v1.SetNode
+	80,  // 27: shoal.v1.Proposal.remove_node:type_name -> shoal.v1.RemoveNode
+	81,  // 28: shoal.v1.Proposal.set_ban:type_name -> shoal.v1.SetBan
+	82,  // 29: shoal.v1.Proposal.add_shards:type_name -> shoal.v1.AddShards
+	83,  // 30: shoal.v1.Proposal.transfer:type_name -> shoal.v1.Transfer
+	84,  // 31: shoal.v1.Proposal.set_replicas:type_name -> shoal.v1.SetReplicas
+	85,  // 32: shoal.v1.Proposal.change_users:type_name -> shoal.v1.ChangeUsers
+	86,  // 33: shoal.v1.Proposal.recover:type_name -> shoal.v1.Recover
 	7,   // 34: shoal.v1.Batch.commands:type_name -> shoal.v1.Command
 	8,   // 35: shoal.v1.Command.append:type_name -> shoal.v1.Append
-	11,  // 36: shoal.v1.Command.open:type_name -> shoal.v1.Open
-	15,  // 37: shoal.v1.Command.close:type_name -> shoal.v1.Close
-	16,  // 38: shoal.v1.Command.drained:type_name -> shoal.v1.Drained
-	17,  // 39: shoal.v1.Command.subscribe:type_name -> shoal.v1.Subscribe
-	18,  // 40: shoal.v1.Command.unsubscribe:type_name -> shoal.v1.Unsubscribe
-	19,  // 41: shoal.v1.Command.received:type_name -> shoal.v1.Received
-	22,  // 42: shoal.v1.Command.released:type_name -> shoal.v1.Released
-	23,  // 43: shoal.v1.Command.release:type_name -> shoal.v1.Release
-	24,  // 44: shoal.v1.Command.ack:type_name -> shoal.v1.Ack
-	30,  // 45: shoal.v1.Command.route:type_name -> shoal.v1.RouteChange
-	10,  // 46: shoal.v1.Command.retain:type_name -> shoal.v1.Retain
-	13,  // 47: shoal.v1.Command.confirm:type_name -> shoal.v1.Confirm
-	27,  // 48: shoal.v1.Command.connector:type_name -> shoal.v1.ConnectorCommand
-	86,  // 49: shoal.v1.Command.history:type_name -> shoal.v1.HistoryCommand
-	12,  // 50: shoal.v1.Command.end_offline:type_name -> shoal.v1.EndOffline
-	87,  // 51: shoal.v1.Append.message:type_name -> shoal.v1.Message
+	12,  // 36: shoal.v1.Command.open:type_name -> shoal.v1.Open
+	16,  // 37: shoal.v1.Command.close:type_name -> shoal.v1.Close
+	17,  // 38: shoal.v1.Command.drained:type_name -> shoal.v1.Drained
+	18,  // 39: shoal.v1.Command.subscribe:type_name -> shoal.v1.Subscribe
+	19,  // 40: shoal.v1.Command.unsubscribe:type_name -> shoal.v1.Unsubscribe
+	20,  // 41: shoal.v1.Command.received:type_name -> shoal.v1.Received
+	23,  // 42: shoal.v1.Command.released:type_name -> shoal.v1.Released
+	24,  // 43: shoal.v1.Command.release:type_name -> shoal.v1.Release
+	25,  // 44: shoal.v1.Command.ack:type_name -> shoal.v1.Ack
+	31,  // 45: shoal.v1.Command.route:type_name -> shoal.v1.RouteChange
+	11,  // 46: shoal.v1.Command.retain:type_name -> shoal.v1.Retain
+	14,  // 47: shoal.v1.Command.confirm:type_name -> shoal.v1.Confirm
+	28,  // 48: shoal.v1.Command.connector:type_name -> shoal.v1.ConnectorCommand
+	87,  // 49: shoal.v1.Command.history:type_name -> shoal.v1.HistoryCommand
+	13,  // 50: shoal.v1.Command.end_offline:type_name -> shoal.v1.EndOffline
+	88,  // 51: shoal.v1.Append.message:type_name -> shoal.v1.Message
 	9,   // 52: shoal.v1.Append.picks:type_name -> shoal.v1.Pick
-	21,  // 53: shoal.v1.Pick.without:type_name -> shoal.v1.Target
-	87,  // 54: shoal.v1.Retain.message:type_name -> shoal.v1.Message
-	88,  // 55: shoal.v1.Open.will:type_name -> shoal.v1.Will
-	14,  // 56: shoal.v1.Open.limits:type_name -> shoal.v1.QueueLimits
-	0,   // 57: shoal.v1.QueueLimits.policy:type_name -> shoal.v1.QueuePolicy
-	89,  // 58: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
-	87,  // 59: shoal.v1.Received.message:type_name -> shoal.v1.Message
-	21,  // 60: shoal.v1.Received.targets:type_name -> shoal.v1.Target
-	20,  // 61: shoal.v1.Received.picks:type_name -> shoal.v1.TargetPick
-	21,  // 62: shoal.v1.TargetPick.target:type_name -> shoal.v1.Target
-	9,   // 63: shoal.v1.TargetPick.pick:type_name -> shoal.v1.Pick
-	26,  // 64: shoal.v1.ConnectorState.notes:type_name -> shoal.v1.ConnectorNote
-	3,   // 65: shoal.v1.ConnectorCommand.action:type_name -> shoal.v1.ConnectorCommand.Action
-	14,  // 66: shoal.v1.ConnectorCommand.limits:type_name -> shoal.v1.QueueLimits
-	28,  // 67: shoal.v1.ConnectorCommand.entries:type_name -> shoal.v1.ConnectorEntry
-	26,  // 68: shoal.v1.ConnectorCommand.notes:type_name -> shoal.v1.ConnectorNote
-	90,  // 69: shoal.v1.ConnectorCommand.history:type_name -> shoal.v1.HistoryCursor
-	87,  // 70: shoal.v1.ConnectorEntry.message:type_name -> shoal.v1.Message
-	87,  // 71: shoal.v1.RejectedMessage.message:type_name -> shoal.v1.Message
-	32,  // 72: shoal.v1.Tick.readings:type_name -> shoal.v1.ClockReading
-	87,  // 73: shoal.v1.Page.messages:type_name -> shoal.v1.Message
-	87,  // 74: shoal.v1.Live.message:type_name -> shoal.v1.Message
-	39,  // 75: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
-	21,  // 76: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
-	20,  // 77: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
-	41,  // 78: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
-	42,  // 79: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
-	43,  // 80: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
-	46,  // 81: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
-	47,  // 82: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
-	48,  // 83: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
-	65,  // 84: shoal.v1.Load.tails:type_name -> shoal.v1.LoadTail
-	91,  // 85: shoal.v1.Load.histories:type_name -> shoal.v1.LoadHistory
-	87,  // 86: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
-	88,  // 87: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
-	89,  // 88: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
-	14,  // 89: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
-	44,  // 90: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
-	25,  // 91: shoal.v1.LoadSession.connector:type_name -> shoal.v1.ConnectorState
-	45,  // 92: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
-	87,  // 93: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
-	88,  // 94: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
-	87,  // 95: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
-	9,   // 96: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
-	45,  // 97: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
-	41,  // 98: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
-	42,  // 99: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
-	51,  // 100: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
-	50,  // 101: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
-	37,  // 102: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
-	92,  // 103: shoal.v1.ArrivalWill.login:type_name -> shoal.v1.Login
-	21,  // 104: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
-	20,  // 105: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
-	87,  // 106: shoal.v1.Dispatch.message:type_name -> shoal.v1.Message
-	57,  // 107: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
-	56,  // 108: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
-	21,  // 109: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
-	21,  // 110: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
-	60,  // 111: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
-	1,   // 112: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
-	60,  // 113: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
-	21,  // 114: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
-	2,   // 115: shoal.v1.Answer.code:type_name -> shoal.v1.Code
-	61,  // 116: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
-	63,  // 117: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
-	64,  // 118: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
-	62,  // 119: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
-	66,  // 120: shoal.v1.LoadTail.records:type_name -> shoal.v1.LoadRecord
-	87,  // 121: shoal.v1.LoadRecord.message:type_name -> shoal.v1.Message
-	122, // [122:122] is the sub-list for method output_type
-	122, // [122:122] is the sub-list for method input_type
-	122, // [122:122] is the sub-list for extension type_name
-	122, // [122:122] is the sub-list for extension extendee
-	0,   // [0:122] is the sub-list for field type_name
+	22,  // 53: shoal.v1.Pick.without:type_name -> shoal.v1.Target
+	10,  // 54: shoal.v1.Pick.home:type_name -> shoal.v1.Home
+	88,  // 55: shoal.v1.Retain.message:type_name -> shoal.v1.Message
+	89,  // 56: shoal.v1.Open.will:type_name -> shoal.v1.Will
+	15,  // 57: shoal.v1.Open.limits:type_name -> shoal.v1.QueueLimits
+	0,   // 58: shoal.v1.QueueLimits.policy:type_name -> shoal.v1.QueuePolicy
+	90,  // 59: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
+	88,  // 60: shoal.v1.Received.message:type_name -> shoal.v1.Message
+	22,  // 61: shoal.v1.Received.targets:type_name -> shoal.v1.Target
+	21,  // 62: shoal.v1.Received.picks:type_name -> shoal.v1.TargetPick
+	22,  // 63: shoal.v1.TargetPick.target:type_name -> shoal.v1.Target
+	9,   // 64: shoal.v1.TargetPick.pick:type_name -> shoal.v1.Pick
+	27,  // 65: shoal.v1.ConnectorState.notes:type_name -> shoal.v1.ConnectorNote
+	3,   // 66: shoal.v1.ConnectorCommand.action:type_name -> shoal.v1.ConnectorCommand.Action
+	15,  // 67: shoal.v1.ConnectorCommand.limits:type_name -> shoal.v1.QueueLimits
+	29,  // 68: shoal.v1.ConnectorCommand.entries:type_name -> shoal.v1.ConnectorEntry
+	27,  // 69: shoal.v1.ConnectorCommand.notes:type_name -> shoal.v1.ConnectorNote
+	91,  // 70: shoal.v1.ConnectorCommand.history:type_name -> shoal.v1.HistoryCursor
+	88,  // 71: shoal.v1.ConnectorEntry.message:type_name -> shoal.v1.Message
+	88,  // 72: shoal.v1.RejectedMessage.message:type_name -> shoal.v1.Message
+	33,  // 73: shoal.v1.Tick.readings:type_name -> shoal.v1.ClockReading
+	88,  // 74: shoal.v1.Page.messages:type_name -> shoal.v1.Message
+	88,  // 75: shoal.v1.Live.message:type_name -> shoal.v1.Message
+	40,  // 76: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
+	22,  // 77: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
+	21,  // 78: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
+	42,  // 79: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
+	43,  // 80: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
+	44,  // 81: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
+	47,  // 82: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
+	48,  // 83: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
+	49,  // 84: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
+	66,  // 85: shoal.v1.Load.tails:type_name -> shoal.v1.LoadTail
+	92,  // 86: shoal.v1.Load.histories:type_name -> shoal.v1.LoadHistory
+	88,  // 87: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
+	89,  // 88: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
+	90,  // 89: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
+	15,  // 90: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
+	45,  // 91: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
+	26,  // 92: shoal.v1.LoadSession.connector:type_name -> shoal.v1.ConnectorState
+	46,  // 93: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
+	88,  // 94: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
+	89,  // 95: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
+	88,  // 96: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
+	9,   // 97: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
+	46,  // 98: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
+	42,  // 99: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
+	43,  // 100: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
+	52,  // 101: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
+	51,  // 102: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
+	38,  // 103: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
+	93,  // 104: shoal.v1.ArrivalWill.login:type_name -> shoal.v1.Login
+	22,  // 105: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
+	21,  // 106: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
+	88,  // 107: shoal.v1.Dispatch.message:type_name -> shoal.v1.Message
+	58,  // 108: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
+	57,  // 109: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
+	22,  // 110: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
+	22,  // 111: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
+	61,  // 112: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
+	1,   // 113: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
+	61,  // 114: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
+	22,  // 115: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
+	2,   // 116: shoal.v1.Answer.code:type_name -> shoal.v1.Code
+	62,  // 117: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
+	64,  // 118: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
+	65,  // 119: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
+	63,  // 120: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
+	67,  // 121: shoal.v1.LoadTail.records:type_name -> shoal.v1.LoadRecord
+	88,  // 122: shoal.v1.LoadRecord.message:type_name -> shoal.v1.Message
+	123, // [123:123] is the sub-list for method output_type
+	123, // [123:123] is the sub-list for method input_type
+	123, // [123:123] is the sub-list for extension type_name
+	123, // [123:123] is the sub-list for extension extendee
+	0,   // [0:123] is the sub-list for field type_name
 }
 
 func init() { file_stream_proto_init() }
@@ -6858,14 +7019,14 @@ func file_stream_proto_init() {
 	file_message_proto_init()
 	file_room_proto_init()
 	file_users_proto_init()
-	file_stream_proto_msgTypes[11].OneofWrappers = []any{}
+	file_stream_proto_msgTypes[12].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_stream_proto_rawDesc), len(file_stream_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   67,
+			NumMessages:   68,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

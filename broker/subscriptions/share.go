@@ -123,12 +123,12 @@ func (x *Index[S]) Clients(share string, most int) (clients []string) {
 	return clients
 }
 
-// SharesOf returns the Shared Subscriptions of a session, in no order.
+// SharesOf returns the Shared Subscriptions of a session that have QoS 1 or 2, in no order.
 func (x *Index[S]) SharesOf(s S) (shares []string) {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	for _, sub := range s.Subscriptions().slots {
-		if sub != nil && IsShared(sub.group.filter) {
+		if sub != nil && sub.QoS > 0 && IsShared(sub.group.filter) {
 			shares = append(shares, sub.group.filter)
 		}
 	}

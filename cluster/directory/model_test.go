@@ -94,7 +94,7 @@ func (m *model) batch(s Source, b *shoalpb.Batch) {
 			m.routes[c.Route.Filter] = map[Source]memberCount{}
 		}
 		if at := m.routes[c.Route.Filter]; c.Route.Present {
-			at[s] = memberCount{uint8(c.Route.Qos), c.Route.Members, c.Route.Attached, c.Route.Behind, topic.Seats(c.Route.Seats)}
+			at[s] = memberCount{uint8(c.Route.Qos), c.Route.Members, c.Route.Attached, c.Route.Behind, topic.Seats(c.Route.Seats), c.Route.AtMostOnce}
 		} else {
 			delete(at, s)
 		}
@@ -267,6 +267,7 @@ func (c *cluster) proposal() (p *shoalpb.Proposal, taken bool) {
 			change.Members = rapid.Uint32Range(1, 3).Draw(t, "members")
 			change.Attached = rapid.Uint32Range(0, change.Members).Draw(t, "attached")
 			change.Behind = rapid.Uint32Range(0, change.Attached).Draw(t, "behind")
+			change.AtMostOnce = rapid.Uint32Range(0, change.Attached).Draw(t, "at most once")
 			change.Seats = rapid.SampledFrom([][]byte{nil, topic.AppendSeat(nil, "a", "n"), topic.AppendSeat(nil, "b", "n")}).Draw(t, "seats")
 		}
 		b.Commands = append(b.Commands, &shoalpb.Command{Route: change})

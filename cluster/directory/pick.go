@@ -31,6 +31,8 @@ type ShareCandidate struct {
 	// Seats names the connected members; of a shard without any, those that store messages. It is empty if they are too
 	// many, or if they have not changed since the cluster had a format without seats.
 	Seats topic.Seats
+	// AtMostOnce is how many connected members have QoS 0. They are never behind.
+	AtMostOnce uint32
 }
 
 // Connected returns the number of connected members.
@@ -130,6 +132,18 @@ func (s *ShareTargets) highestAffinity(hash uint64, members func(*ShareCandidate
 		}
 	}
 	return best
+}
+
+// Takers returns a copy of s with only the members that may get a stored message: those with QoS 1 or 2.
+func (s ShareTargets) Takers() ShareTargets {
+	takers := ShareTargets{Share: s.Share, Turns: s.Turns}
+	for _, c := range s.Candidates {
+		c.Members, c.Attached, c.AtMostOnce = c.Members-min(c.Members, c.AtMostOnce), c.Attached-min(c.Attached, c.AtMostOnce), 0
+		if c.QoS > 0 && c.Members > 0 {
+			takers.Candidates = append(takers.Candidates, c)
+		}
+	}
+	return takers
 }
 
 // IsAlone reports whether the Shared Subscription has at most one member, so that there is nothing to choose.

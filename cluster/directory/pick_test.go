@@ -81,7 +81,7 @@ func TestPickLocal(t *testing.T) {
 		s := ShareTargets{Candidates: c.candidates, Turns: new(Turns)}
 		for range 200 {
 			p, _ := s.PickLocal(c.qos, near)
-			if got := targetText(p.Source, memberCount{p.QoS, p.Members, p.Attached, p.Behind, p.Seats}); got != c.want {
+			if got := targetText(p.Source, memberCount{p.QoS, p.Members, p.Attached, p.Behind, p.Seats, p.AtMostOnce}); got != c.want {
 				t.Fatalf("%v: %s, want %s", c.candidates, got, c.want)
 			}
 		}

@@ -42,7 +42,7 @@ func (r *routes) apply(source Source, c *shoalpb.RouteChange) *shoalpb.Answer {
 	}
 	switch {
 	case shared && c.Present:
-		r.setShare(source, c.Filter, memberCount{uint8(c.Qos), c.Members, c.Attached, c.Behind, topic.Seats(c.Seats)})
+		r.setShare(source, c.Filter, memberCount{uint8(c.Qos), c.Members, c.Attached, c.Behind, topic.Seats(c.Seats), c.AtMostOnce})
 	case shared:
 		r.removeShare(source, c.Filter)
 	case c.Present:

@@ -214,7 +214,7 @@ func (r *routes) restore(source Source, filter string, t *shoalpb.RouteTarget) {
 	if sh == nil {
 		sh = r.addShare(filter)
 	}
-	r.putShare(r.sources.target(source), sh, memberCount{uint8(t.Qos), t.Members, t.Attached, t.Behind, topic.Seats(t.Seats)})
+	r.putShare(r.sources.target(source), sh, memberCount{uint8(t.Qos), t.Members, t.Attached, t.Behind, topic.Seats(t.Seats), t.AtMostOnce})
 }
 
 // routeRow returns the row of a filter. It has no value if there are no targets.

@@ -230,7 +230,7 @@ func matched(m *Machine, topic string) string {
 	for _, s := range t.Shares {
 		var targets []string
 		for _, c := range s.Candidates {
-			targets = append(targets, targetText(c.Source, memberCount{c.QoS, c.Members, c.Attached, c.Behind, c.Seats}))
+			targets = append(targets, targetText(c.Source, memberCount{c.QoS, c.Members, c.Attached, c.Behind, c.Seats, c.AtMostOnce}))
 		}
 		all = append(all, fmt.Sprint(s.Share, targets))
 	}
@@ -246,6 +246,9 @@ func targetText(s Source, w memberCount) string {
 	text := fmt.Sprintf("%s:%d*%d,%d", name, w.qos, w.members, w.attached)
 	if w.behind > 0 || w.seats != "" {
 		text += fmt.Sprintf(",%d,%x", w.behind, w.seats)
+	}
+	if w.atMostOnce > 0 {
+		text += fmt.Sprintf(",q0=%d", w.atMostOnce)
 	}
 	return text
 }

@@ -36,9 +36,10 @@ type memberCount struct {
 	// shard are connected.
 	qos               uint8
 	members, attached uint32
-	// behind and seats are as in ShareCandidate.
-	behind uint32
-	seats  topic.Seats
+	// behind, seats and atMostOnce are as in ShareCandidate.
+	behind     uint32
+	seats      topic.Seats
+	atMostOnce uint32
 }
 
 // innerFilter returns the Topic Filter of a Shared Subscription, without "$share" and the Share
@@ -142,7 +143,7 @@ func (sh *share) remove(source Source) {
 func (sh *share) candidates(alive []uint64) (candidates []ShareCandidate) {
 	for _, t := range sh.targets {
 		if isAlive(alive, t.target) {
-			candidates = append(candidates, ShareCandidate{t.Source, t.qos, t.members, t.attached, t.behind, t.seats})
+			candidates = append(candidates, ShareCandidate{t.Source, t.qos, t.members, t.attached, t.behind, t.seats, t.atMostOnce})
 		}
 	}
 	return candidates
@@ -154,7 +155,7 @@ func (sh *share) rows(alive []uint64) (targets []*shoalpb.RouteTarget) {
 		if isAlive(alive, t.target) {
 			targets = append(targets, &shoalpb.RouteTarget{
 				Group: t.Group, Node: t.Node, Boot: t.Boot,
-				Qos: uint32(t.qos), Members: t.members, Attached: t.attached, Behind: t.behind, Seats: []byte(t.seats),
+				Qos: uint32(t.qos), Members: t.members, Attached: t.attached, Behind: t.behind, Seats: []byte(t.seats), AtMostOnce: t.atMostOnce,
 			})
 		}
 	}

@@ -73,12 +73,13 @@ func (dp *dispatcher) dispatch(ctx context.Context, list []shard.Due) bool {
 	results := make(chan error, len(list))
 	hasTails := false
 	dp.shard.replica.Read(func(m *Machine) { hasTails = m.DiskUsage().Tails > 0 })
-	if hasTails || dp.shard.view.IsKeyed() {
+	if hasTails || dp.shard.view.IsKeyed() || slices.ContainsFunc(list, func(d shard.Due) bool { return d.Pick.GetStored() }) {
 		dp.loadEvicted(list)
 	}
+	groups := map[string]*takers{}
 	for _, d := range list {
-		p, isRevoked := dp.matchDue(d)
-		if hasTails {
+		p, isRevoked := dp.matchDue(d, groups)
+		if hasTails || p.GetWaits() {
 			dp.addMessage(p, d)
 		}
 		if p == nil || !dp.shard.replica.ProposePaced(ctx, &shoalpb.Proposal{Dispatch: p}, func(_ raftgroup.Result, err error) { results <- err }) {
@@ -135,19 +136,22 @@ func (dp *dispatcher) loadEvicted(list []shard.Due) {
 
 // matchDue finds the targets of a due message. It returns nil if this node's lease did not
 // hold during the match: another node may have acknowledged a subscription that the match has not seen.
-// The Will of a user who has lost its access gets no targets.
-func (dp *dispatcher) matchDue(d shard.Due) (p *shoalpb.Dispatch, isRevoked bool) {
+// The Will of a user who has lost its access gets no targets. groups has the takers that this round has read.
+func (dp *dispatcher) matchDue(d shard.Due, groups map[string]*takers) (p *shoalpb.Dispatch, isRevoked bool) {
 	v := dp.shard.view
 	if !v.Certain(func() {
 		switch isRevoked = d.Login != nil && v.Users().IsRevoked(d.Login, int64(dp.shard.config.Clocks.Wall())); {
 		case isRevoked:
 			p = &shoalpb.Dispatch{Due: d.ID}
+		case d.Pick.GetStored():
+			p = dp.placeOfStored(d, groups)
 		case d.Pick != nil:
 			p = dp.memberOfDue(d)
 		default:
 			p = dp.targetsOfDue(d, v.Picked(v.Routes.Match(d.Message.Topic), d.Message))
 		}
 	}) {
+		clear(groups)
 		return nil, false
 	}
 	return p, isRevoked
@@ -194,4 +198,27 @@ func (dp *dispatcher) memberOfDue(d shard.Due) *shoalpb.Dispatch {
 		p.Qos = dp.shard.view.QoSOfPick(c, d.QoS)
 	}
 	return p
+}
+
+// placeOfStored is memberOfDue for a stored message. If no member has room, the target is the shard where it waits.
+func (dp *dispatcher) placeOfStored(d shard.Due, groups map[string]*takers) *shoalpb.Dispatch {
+	v, group := dp.shard.view, groups[d.Pick.Share]
+	if group == nil {
+		group = dp.shard.takersOf(d.Pick.Share)
+		groups[d.Pick.Share] = group
+	}
+	here := false
+	dp.shard.replica.Read(func(m *Machine) { here = m.CanTake(d.Pick, d.QoS) })
+	able := group.ShareTargets
+	able.Candidates = slices.DeleteFunc(slices.Clone(able.Candidates), func(c directory.ShareCandidate) bool {
+		return !here && c.Group == dp.shard.replica.ID()
+	})
+	c, key, waits := v.PickStored(able, group.members > 0, d.Pick, d.QoS, v.KeyOf(d.Message))
+	if c == nil {
+		return &shoalpb.Dispatch{Due: d.ID}
+	}
+	group.hand(c.Source, 1)
+	return &shoalpb.Dispatch{
+		Due: d.ID, Targets: []*shoalpb.Target{{Group: c.Group, Node: c.Node, Boot: c.Boot}}, Qos: v.QoSOfPick(c, d.QoS), Key: key, Waits: waits,
+	}
 }

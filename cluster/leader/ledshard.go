@@ -31,6 +31,9 @@ func (s *ledShard) isFirstFormat() bool { return s.view.Format() < stream.Format
 // hasFlow reports whether all nodes can read entries of stream.FormatFlow.
 func (s *ledShard) hasFlow() bool { return s.view.Format() >= stream.FormatFlow }
 
+// hasSafeMoves reports whether stored messages of Shared Subscriptions move only to members that will acknowledge them.
+func (s *ledShard) hasSafeMoves() bool { return s.view.Format() >= stream.FormatRoom }
+
 func (s *ledShard) fenceNumber() (number uint64) {
 	s.replica.Read(func(m *Machine) { number = m.FenceNumber() })
 	return number

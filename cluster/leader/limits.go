@@ -133,6 +133,11 @@ const (
 	relieveProposals = 64
 	relieveDelay     = 10 * time.Millisecond
 
+	// transientPage is how many stored messages may be on their way from a shard to each transient member. They die with its node.
+	transientPage = 64
+	// refusedLeftoverDelay is the pause after a page of leftover messages that members have refused, and may refuse again.
+	refusedLeftoverDelay = time.Second
+
 	// relieveDelayBeforeFlow replaces relieveDelay before stream.FormatFlow, where no route says that members are behind.
 	relieveDelayBeforeFlow = 400 * time.Millisecond
 

@@ -28,6 +28,8 @@ type reliever struct {
 	behind map[string]uint32
 	// offers has the backlogs of which other members have refused messages.
 	offers map[backlog]offer
+	// refusedAt is when leftover messages that members have refused were last moved.
+	refusedAt time.Time
 	// began is the shard's clock when this lead began, and beganAt this node's.
 	began   uint64
 	beganAt time.Time
@@ -102,7 +104,7 @@ func (rl *reliever) reportBehind(ctx context.Context, beat bool) {
 	}
 	left := relieveProposals
 	for share, members := range now {
-		if members == rl.behind[share] || members > rl.behind[share] && rl.shard.view.Members(share).IsAlone() {
+		if members == rl.behind[share] || members > rl.behind[share] && rl.isAlone(share) {
 			continue
 		}
 		if left--; left < 0 || rl.shard.commit(ctx, &shoalpb.Proposal{Behind: &shoalpb.Behind{Share: share, Members: members}}) != nil {
@@ -112,29 +114,47 @@ func (rl *reliever) reportBehind(ctx context.Context, beat bool) {
 	}
 }
 
+// isAlone reports whether nobody needs to know that the member of a Shared Subscription is behind. With safe moves, that also
+// paces the backlogs of former members.
+func (rl *reliever) isAlone(share string) bool {
+	return !rl.shard.hasSafeMoves() && rl.shard.view.Members(share).IsAlone()
+}
+
 // relieve does one round. It reports whether more messages may be left.
 func (rl *reliever) relieve(ctx context.Context) (some bool) {
 	rl.mu.Lock()
 	defer rl.mu.Unlock()
 	var backlogs []shard.MemberBacklog
-	busy, seen := false, 0
+	var held []shard.HeldMessages
+	busy, seen, safe, now := false, 0, rl.shard.hasSafeMoves(), rl.shard.replica.Clock().Now()
 	rl.shard.replica.Read(func(m *Machine) {
 		for b := range m.MemberBacklogs {
-			if !b.Attached || rl.lags[b.Client].Behind {
+			if !b.Attached || rl.lags[b.Client].Behind || b.Left && safe {
 				backlogs = append(backlogs, b)
 			}
 			if seen++; seen == relieveScan {
 				break
 			}
 		}
+		m.HeldOffline(now, func(h shard.HeldMessages) bool {
+			if h.QoS1 > 0 {
+				held = append(held, h)
+			}
+			return len(held) < relieveScan
+		})
 		busy = m.HasDue() || m.HasFullOutbox()
 	})
 	backlogs = slices.DeleteFunc(backlogs, func(b shard.MemberBacklog) bool { return b.Leftover && (rl.abandon(ctx, b) || b.Waiting == 0) })
-	list := rl.choose(backlogs, seen < relieveScan && !busy) // messages that are on their way may come back
-	if busy {
-		return len(list) > 0 && ctx.Err() == nil
+	r := relieveRound{reliever: rl, groups: map[string]*takers{}, chosen: map[string]bool{}}
+	r.chooseHeld(held)
+	r.choose(backlogs, seen < relieveScan && !busy) // messages that are on their way may come back
+	if some = len(r.list) > 0 || r.isHanding; busy {
+		return some && ctx.Err() == nil
 	}
-	for _, r := range list {
+	if r.hasRefusedLeftover {
+		rl.refusedAt = time.Now()
+	}
+	for _, r := range r.list {
 		if rl.shard.commit(ctx, &shoalpb.Proposal{Relieve: r}) != nil {
 			return false
 		}
@@ -142,62 +162,111 @@ func (rl *reliever) relieve(ctx context.Context) (some bool) {
 			rl.offers[b] = offer{rl.offers[b].to, rl.offers[b].left - int(r.Limit)}
 		}
 	}
-	return len(list) > 0 && ctx.Err() == nil
+	return some && ctx.Err() == nil
 }
 
-// choose returns what to move now: for each Shared Subscription a page of one backlog. all is true if backlogs is complete.
-func (rl *reliever) choose(backlogs []shard.MemberBacklog, all bool) (list []*shoalpb.Relieve) {
-	offers, groups, chosen := map[backlog]offer{}, map[string]directory.ShareTargets{}, map[string]bool{}
-	if !all && rl.offers != nil {
-		offers = rl.offers
+// relieveRound chooses what to move now: for each Shared Subscription a page of one backlog.
+type relieveRound struct {
+	*reliever
+	groups map[string]*takers
+	chosen map[string]bool
+	list   []*shoalpb.Relieve
+	// isHanding: a backlog waits only for the answer to its last page.
+	isHanding, hasRefusedLeftover bool
+}
+
+// group returns the members that may get the messages of a Shared Subscription, nil if this round moves no more of them.
+func (r *relieveRound) group(share string) *takers {
+	if r.chosen[share] || len(r.list) == relieveProposals {
+		return nil
+	}
+	g := r.groups[share]
+	if g != nil {
+		return g
+	}
+	if r.shard.hasSafeMoves() {
+		g = r.shard.takersOf(share)
+	} else {
+		g = &takers{ShareTargets: r.shard.view.Members(share)}
+		for i := range g.Candidates { // the directory may not know yet what the shard knows
+			c := &g.Candidates[i]
+			if g.members += c.Members; c.Node == "" && c.Group == r.shard.replica.ID() {
+				c.Behind = max(c.Behind, r.behind[share])
+			}
+		}
+	}
+	r.groups[share] = g
+	return g
+}
+
+func (r *relieveRound) add(c *shoalpb.Relieve, g *takers) {
+	if page := g.page(r.shard.view.IsKeyed()); r.shard.hasSafeMoves() && page > 0 {
+		c.Limit = min(c.Limit, uint32(page))
+	}
+	r.list, r.chosen[c.Share] = append(r.list, c), true
+}
+
+// chooseHeld chooses among the messages that were sent to members who have been offline for long.
+func (r *relieveRound) chooseHeld(held []shard.HeldMessages) {
+	for _, h := range held {
+		if g := r.group(h.Share); g != nil && r.isReady(g, false) {
+			r.add(&shoalpb.Relieve{Client: h.Client, Share: h.Share, Limit: relieveLimit, Sent: true}, g)
+		}
+	}
+}
+
+// choose chooses among unsent messages. all is true if backlogs is complete.
+func (r *relieveRound) choose(backlogs []shard.MemberBacklog, all bool) {
+	offers := map[backlog]offer{}
+	if !all && r.offers != nil {
+		offers = r.offers
 	}
 	for _, b := range backlogs {
 		name := backlog{b.Client, b.Share}
-		o, offered := rl.offers[name]
+		o, offered := r.offers[name]
 		if offered {
 			offers[name] = o
 		}
-		if chosen[b.Share] || len(list) == relieveProposals {
+		if b.Leftover && b.Refused { // others may wait behind them, so they are offered again and again
+			if time.Since(r.refusedAt) < refusedLeftoverDelay {
+				continue
+			}
+			b.Refused, r.hasRefusedLeftover = false, true
+		}
+		g := r.group(b.Share)
+		if g == nil || !r.mayMove(b, g) {
 			continue
 		}
-		members, known := groups[b.Share]
-		if !known {
-			members = rl.shard.view.Members(b.Share)
-			groups[b.Share] = members
-		}
-		if !rl.mayMove(b, members) {
-			continue
-		}
-		if b.Refused && !slices.EqualFunc(o.to, members.Candidates, haveSameMembers) {
-			o = offer{members.Candidates, b.Waiting}
+		if b.Refused && !slices.EqualFunc(o.to, g.Candidates, haveSameMembers) {
+			o = offer{g.Candidates, b.Waiting}
 			offers[name] = o
 		}
-		r := &shoalpb.Relieve{Client: b.Client, Share: b.Share, Limit: relieveLimit}
+		c := &shoalpb.Relieve{Client: b.Client, Share: b.Share, Limit: relieveLimit}
 		if o.left > 0 { // those that are refused again come back behind the others
-			r.Limit, r.Refused = uint32(min(o.left, relieveLimit)), true
+			c.Limit, c.Refused = uint32(min(o.left, relieveLimit)), true
 		}
-		if r.Refused || !b.Refused {
-			list, chosen[b.Share] = append(list, r), true
+		if c.Refused || !b.Refused {
+			r.add(c, g)
 		}
 	}
-	rl.offers = offers
-	return list
+	r.offers = offers
 }
 
 // mayMove reports whether other members can take a backlog now.
-func (rl *reliever) mayMove(b shard.MemberBacklog, members directory.ShareTargets) bool {
-	if !rl.shard.hasFlow() {
-		return !b.Refused && hasConnectedMembers(rl.shard.view, b.Share)
+func (r *relieveRound) mayMove(b shard.MemberBacklog, g *takers) bool {
+	if !r.shard.hasFlow() {
+		return !b.Refused && hasConnectedMembers(r.shard.view, b.Share)
 	}
-	for i := range members.Candidates { // the directory may not know yet what the shard knows
-		if c := &members.Candidates[i]; c.Node == "" && c.Group == rl.shard.replica.ID() {
-			c.Behind = max(c.Behind, rl.behind[b.Share])
-		}
-	}
-	if b.Mixed && len(members.Candidates) > 0 && !slices.ContainsFunc(members.Candidates, isConnected) { // they must not hold up the others
+	if b.Mixed && g.members > 0 && !slices.ContainsFunc(g.Candidates, isConnected) { // they must not hold up the others
 		return true
 	}
-	return (b.Left || !members.IsAlone()) && rl.shard.view.MayRelieve(members, b.Attached)
+	return (b.Left || g.members > 1) && r.isReady(g, b.Attached && !(b.Left && r.shard.hasSafeMoves()))
+}
+
+// isReady is routing.View.MayRelieve.
+func (r *relieveRound) isReady(g *takers, connected bool) bool {
+	r.isHanding = r.isHanding || g.isHanding
+	return r.shard.view.MayRelieve(g.ShareTargets, connected)
 }
 
 func isConnected(c directory.ShareCandidate) bool { return c.Node != "" || c.Attached > 0 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -12,6 +13,7 @@ import (
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/internal/loss"
+	"github.com/shoalmq/shoal/cluster/internal/moves"
 	"github.com/shoalmq/shoal/cluster/outbound"
 	"github.com/shoalmq/shoal/cluster/routing"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -147,6 +149,30 @@ func (n *Links) Slow(s *shoalpb.Slowdown) {
 // Redispatch implements broker.Cluster.
 func (n *Links) Redispatch(share string, m *shoalpb.Message) {
 	n.seekMember(&shoalpb.Pick{Share: share, Only: true}, m)
+}
+
+// KeepsBacklogs reports whether stored messages of Shared Subscriptions move only to members with QoS 1 or 2 that have room.
+func (n *Links) KeepsBacklogs() bool { return hasFormat15(n.View) }
+
+// RedispatchStored is Redispatch for the message of a stored pick. If noRoom is set, it is offered to no member now.
+func (n *Links) RedispatchStored(pick *shoalpb.Pick, m *shoalpb.Message, noRoom bool) {
+	pick = moves.Again(pick)
+	pick.Waits = noRoom
+	n.seekMember(pick, m)
+}
+
+// HasOtherTaker reports whether a Shared Subscription has a connected member with QoS 1 or 2 other than client, which the
+// directory may still count.
+func (n *Links) HasOtherTaker(share, client string) bool {
+	return slices.ContainsFunc(n.View.Members(share).Takers().Candidates, func(c directory.ShareCandidate) bool {
+		others := int(c.Connected())
+		for i := range c.Seats.Len() {
+			if member, _ := c.Seats.At(i); member == topic.Key(client) {
+				others--
+			}
+		}
+		return others > 0
+	})
 }
 
 // MemberCrowded reports that a transient member of a Shared Subscription has too many waiting messages.

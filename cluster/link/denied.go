@@ -65,9 +65,14 @@ func (l *Link) InspectQueue(parent context.Context, topicsAfter *uint64) (sessio
 // canPassOn returns session.QueueFacts.CanPassOn for the present members.
 func (l *Link) canPassOn(subs []*shoalpb.Subscription) func(string) bool {
 	targets := map[string][]directory.ShareCandidate{}
+	safe := hasFormat15(l.proc.N.View)
 	l.proc.N.View.Read(func(d *routing.Machine) {
 		for _, s := range subs {
-			if t := d.Share(s.Filter); len(t.Candidates) > 0 {
+			t := d.Share(s.Filter)
+			if safe {
+				t = t.Takers()
+			}
+			if len(t.Candidates) > 0 {
 				targets[s.Filter] = t.Candidates
 			}
 		}
@@ -85,6 +90,6 @@ func (l *Link) canPassOn(subs []*shoalpb.Subscription) func(string) bool {
 				left += int(max(c.Storing(), c.Connected()))
 			}
 		}
-		return left > 0 || !isMember
+		return left > 0 || !isMember && !safe // with safe moves, the leader moves what a former member has
 	}
 }

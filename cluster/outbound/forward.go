@@ -10,6 +10,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/internal/loss"
+	"github.com/shoalmq/shoal/cluster/internal/moves"
 	"github.com/shoalmq/shoal/cluster/leader"
 	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cluster/raftnet"
@@ -288,8 +289,7 @@ func (f *forwarder) abandon(m forwardedMessage, unsent bool) {
 	var left atomic.Int32
 	left.Store(int32(len(picks)))
 	for _, p := range picks {
-		pick := &shoalpb.Pick{Share: p.Share, Only: true, Passed: p.Passed, Without: p.Without}
-		f.redispatcher.add(redispatchItem{pick, m.m, func(e error) {
+		f.redispatcher.add(redispatchItem{moves.Again(p), m.m, func(e error) {
 			if left.Add(-1) == 0 {
 				m.done(e)
 			}

@@ -131,15 +131,26 @@ func (p *Streams) redispatch(item redispatchItem) bool {
 	n := p.N
 	var c *directory.ShareCandidate
 	var key uint64
+	var waits bool
+	isHere := func(c directory.ShareCandidate) bool { return c.Node == n.Peers.Node() }
 	if !n.View.Certain(func() {
 		s := n.View.Members(item.pick.Share)
 		if !p.Routes.has(item.pick.Share) { // none here, whatever the directory says
-			s.Candidates = slices.DeleteFunc(s.Candidates, func(c directory.ShareCandidate) bool { return c.Node == n.Peers.Node() })
+			s.Candidates = slices.DeleteFunc(s.Candidates, isHere)
 		}
-		c, key = n.View.PickAgainKeyed(s, item.pick, uint8(item.m.Qos), n.View.KeyOf(item.m))
+		if !item.pick.Stored {
+			c, key = n.View.PickAgainKeyed(s, item.pick, uint8(item.m.Qos), n.View.KeyOf(item.m))
+			return
+		}
+		takers := s.Takers()
+		if !p.Routes.hasTakers(item.pick.Share) {
+			takers.Candidates = slices.DeleteFunc(takers.Candidates, isHere)
+		}
+		c, key, waits = n.View.PickStored(takers, len(s.Candidates) > 0, item.pick, uint8(item.m.Qos), n.View.KeyOf(item.m))
 	}) {
 		return false
 	}
+	item.pick.Waits = waits
 	if c != nil {
 		item.pick.Qos = n.View.QoSOfPick(c, uint8(item.m.Qos))
 	}

@@ -96,10 +96,14 @@ func (p *Streams) relieve(beat bool) (more bool) {
 				c.Behind = count
 			}
 		}
+		isAlone := members.IsAlone()
+		if n.hasFormat15() {
+			members = members.Takers()
+		}
 		switch {
-		case members.IsAlone():
+		case isAlone && !n.hasFormat15(): // afterwards it paces the backlogs of former members
 			delete(behind, share)
-		case n.View.MayRelieve(members, true):
+		case !isAlone && n.View.MayRelieve(members, true):
 			more = busy || local.RelieveShare(share, relieveLimit) > 0 || more
 		}
 	}

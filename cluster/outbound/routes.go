@@ -25,6 +25,7 @@ type ownRoutes struct {
 	byFilter    map[string]ownRoute
 	filterBytes int               // size of the keys of byFilter
 	behind      map[string]uint32 // how many members are behind, by Shared Subscription
+	takers      map[string]uint32 // how many members have QoS 1 or 2, by Shared Subscription
 }
 
 type ownRoute struct {
@@ -76,7 +77,7 @@ func (w *routeWaiter) settle(err error) {
 }
 
 func newOwnRoutes(boot uint64, source *source, visible *routing.Visibility, seats func(share string) []byte) *ownRoutes {
-	return &ownRoutes{boot: boot, source: source, visible: visible, seats: seats, byFilter: make(map[string]ownRoute)}
+	return &ownRoutes{boot: boot, source: source, visible: visible, seats: seats, byFilter: make(map[string]ownRoute), takers: map[string]uint32{}}
 }
 
 func isShared(filter string) bool { return strings.HasPrefix(filter, "$share/") }
@@ -86,6 +87,25 @@ func (o *ownRoutes) has(filter string) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.byFilter[filter].count > 0
+}
+
+// hasTakers reports whether a Shared Subscription has members with QoS 1 or 2.
+func (o *ownRoutes) hasTakers(share string) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.takers[share] > 0
+}
+
+// countTaker counts a subscription that comes (delta is 1) or goes (-1). Called with mu held.
+func (o *ownRoutes) countTaker(route topic.Route, delta int) {
+	if route.QoS == 0 || !isShared(route.Filter) {
+		return
+	}
+	if n := int(o.takers[route.Filter]) + delta; n > 0 {
+		o.takers[route.Filter] = uint32(n)
+	} else {
+		delete(o.takers, route.Filter)
+	}
 }
 
 // Add counts one more subscriber for each route. It calls done when all of these routes are
@@ -101,6 +121,7 @@ func (o *ownRoutes) Add(routes []topic.Route, done func(error)) {
 			o.filterBytes += len(route.Filter)
 		}
 		r.count++
+		o.countTaker(route, 1)
 		if !known || route.QoS > r.qos || r.result.failed || isShared(route.Filter) { // the route counts members
 			r.qos, r.result = max(route.QoS, r.qos), c.result
 			c.add(route.Filter, r)
@@ -125,6 +146,7 @@ func (o *ownRoutes) Remove(routes []topic.Route) {
 			continue
 		}
 		r.count--
+		o.countTaker(route, -1)
 		if r.count == 0 || isShared(route.Filter) {
 			r.result = c.result
 			c.add(route.Filter, r)
@@ -182,9 +204,10 @@ func (c *routeChanges) add(filter string, r ownRoute) {
 		n++
 	}
 	c.change.Filter, c.change.Present, c.change.Qos, c.change.Members = filter, r.count > 0, uint32(r.qos), 0
-	c.change.Behind, c.change.Seats = 0, nil
+	c.change.Behind, c.change.Seats, c.change.AtMostOnce = 0, nil, 0
 	if isShared(filter) {
 		c.change.Members, c.change.Behind, c.change.Seats = r.count, min(c.owner.behind[filter], r.count), c.owner.seats(filter)
+		c.change.AtMostOnce = r.count - min(r.count, c.owner.takers[filter])
 	}
 	to := &c.commands[n-1]
 	to.Data = shoalpb.AppendRoute(to.Data, &c.change)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/directory"
+	"github.com/shoalmq/shoal/cluster/internal/moves"
 	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -214,6 +215,22 @@ func (v *View) PickAgainKeyed(s directory.ShareTargets, p *shoalpb.Pick, qos uin
 	// Choose among all members: some that passed the message on may have left, and others may have joined.
 	c, _ = s.PickNext(qos)
 	return c, 0
+}
+
+// PickStored is PickAgainKeyed for a stored message. takers are those of directory.ShareTargets.Takers, and hasMembers says
+// whether the group has any member. If waits is set, c is the shard of the message's moves.Keeper. If c is nil, the message is lost:
+// the group has ended, or all takers have refused it.
+func (v *View) PickStored(takers directory.ShareTargets, hasMembers bool, p *shoalpb.Pick, qos uint8, key uint64) (c *directory.ShareCandidate, hint uint64, waits bool) {
+	if !p.Waits {
+		c, hint = v.PickAgainKeyed(takers, p, qos, key)
+	}
+	switch {
+	case c != nil && (c.Ready() > 0 || c.Node == "" && p.Home == nil):
+		return c, hint, false
+	case p.Home == nil && (!hasMembers || c == nil && !p.Waits && moves.WasRefused(p)):
+		return nil, 0, false
+	}
+	return &directory.ShareCandidate{Source: directory.Source{Group: v.ShardOf(moves.Keeper(p))}}, 0, true
 }
 
 // QoSOfPick returns the value of Pick.Qos for a message that was published with qos. It is 0 where the

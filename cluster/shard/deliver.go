@@ -5,6 +5,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/internal/loss"
+	"github.com/shoalmq/shoal/cluster/internal/moves"
 	"github.com/shoalmq/shoal/cluster/shard/body"
 	"github.com/shoalmq/shoal/cluster/shard/internal/backlog"
 	"github.com/shoalmq/shoal/cluster/shard/outbox"
@@ -136,15 +137,22 @@ func (m *machine) deliverCopies(b **body.Body, message *shoalpb.Message, copies 
 // deliverPick gives a message to one member of a Shared Subscription. If no member in this shard can
 // take it, it becomes due.
 func (m *machine) deliverPick(b **body.Body, message *shoalpb.Message, p *shoalpb.Pick) (rejected bool) {
+	if p.Waits {
+		m.keep(b, message, p)
+		return false
+	}
 	qos, retain, size := messageInfo(*b, message)
 	sub := m.takeTurn(p, qos, size)
 	if sub == nil {
 		m.handleNoMember(b, message, p, qos)
 		return false
 	}
+	if p.Stored && m.isMemberFull(sub, size) {
+		m.seekKeeper(b, message, p)
+		return false
+	}
 	if from := m.current.batch.GetGroup(); p.Returnable && from != 0 && m.isMemberFull(sub, size) {
-		back := &shoalpb.Pick{Share: p.Share, Only: true, Passed: p.Passed, Without: p.Without}
-		m.pushOutbox(&shoalpb.Target{Group: from}, outbox.Entry{Body: m.useBody(b, message), Picks: []*shoalpb.Pick{back}})
+		m.pushOutbox(&shoalpb.Target{Group: from}, outbox.Entry{Body: m.useBody(b, message), Picks: []*shoalpb.Pick{moves.Again(p)}})
 		return false
 	}
 	if m.rules.MarksTransientPasses && len(p.Without) > 0 && len(p.Passed) == 0 { // the entry keeps only Passed
@@ -166,7 +174,7 @@ func (m *machine) deliverPick(b **body.Body, message *shoalpb.Message, p *shoalp
 // look for one elsewhere. If members have passed the message on, the pick must exclude this
 // shard, because the directory still counts them as members here.
 func (m *machine) handleNoMember(b **body.Body, message *shoalpb.Message, p *shoalpb.Pick, qos uint8) {
-	if len(p.Passed)+len(p.Without) > 0 {
+	if moves.WasRefused(p) {
 		p = Without(&shoalpb.Target{Group: m.cfg.Group}, p)
 	}
 	m.redispatch(b, message, p, qos)

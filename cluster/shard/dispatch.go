@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/shoalmq/shoal/cluster/internal/loss"
+	"github.com/shoalmq/shoal/cluster/internal/moves"
 	"github.com/shoalmq/shoal/cluster/shard/body"
 	"github.com/shoalmq/shoal/cluster/shard/due"
 	"github.com/shoalmq/shoal/cluster/shard/outbox"
@@ -110,12 +111,10 @@ func (m *machine) dispatchPick(d *due.Message, c *shoalpb.Dispatch) {
 	}
 	b, p := d.Body, d.Pick
 	to := c.Targets[0]
-	returnable := m.rules.Returnable && to.Node == "" && to.Group != m.cfg.Group
-	if c.Qos != 0 || c.Key != 0 || returnable {
-		p = &shoalpb.Pick{
-			Share: p.Share, Only: true, Passed: p.Passed, Without: p.Without, Qos: c.Qos,
-			Hint: c.Key, Keyed: c.Key != 0, Returnable: returnable,
-		}
+	returnable := m.rules.Returnable && (to.Node == "" && to.Group != m.cfg.Group || to.Node != "" && p.Stored)
+	if c.Qos != 0 || c.Key != 0 || returnable || p.Stored {
+		p = moves.Again(p)
+		p.Qos, p.Hint, p.Keyed, p.Returnable, p.Waits = c.Qos, c.Key, c.Key != 0, returnable, c.Waits && p.Stored
 	}
 	message := b.Message
 	if c.Message != nil && m.rules.DispatchHasMessage {

@@ -1,6 +1,11 @@
 package shard
 
-import "github.com/shoalmq/shoal/cluster/shard/internal/backlog"
+import (
+	"slices"
+
+	"github.com/shoalmq/shoal/cluster/shard/internal/backlog"
+	"github.com/shoalmq/shoal/cluster/shard/queue"
+)
 
 // This file keeps the leader's hints current. Each entry ends with updateHints for the sessions that it has touched, so no
 // other code has to think of them.
@@ -14,6 +19,16 @@ type hints struct {
 	blocking map[string]struct{}
 	// shareBacklogs has the sessions that may have unsent entries of Shared Subscriptions.
 	shareBacklogs map[*session]backlogShares
+	// shareEntries has the sessions for which that value is not empty.
+	shareEntries map[*session]shareEntries
+}
+
+// shareEntries is what only a look at each entry of a queue tells.
+type shareEntries struct {
+	// left are the Shared Subscriptions of which it may have messages, although its session is no member.
+	left []string
+	// held is what the session may have been sent, if it is detached.
+	held []HeldMessages
 }
 
 // backlogShares has the Shared Subscriptions of which a queue may have unsent entries; nil if they are
@@ -21,7 +36,10 @@ type hints struct {
 type backlogShares map[string]bool
 
 func newHints() hints {
-	return hints{replayReady: map[*session]struct{}{}, blocking: map[string]struct{}{}, shareBacklogs: map[*session]backlogShares{}}
+	return hints{
+		replayReady: map[*session]struct{}{}, blocking: map[string]struct{}{},
+		shareBacklogs: map[*session]backlogShares{}, shareEntries: map[*session]shareEntries{},
+	}
 }
 
 // updateHints updates the hints of the sessions that have changed, and tells the leader of new work.
@@ -50,6 +68,9 @@ func (m *machine) updateHintsOf(x backlog.Touched) {
 	m.updateBlocking(s)
 	if x.Renewed {
 		delete(m.hints.shareBacklogs, s)
+	}
+	if x.Renewed || x.Regrouped || len(m.hints.shareEntries) > 0 && s.queue.Len() == 0 {
+		m.noteShareEntries(s)
 	}
 	if x.Unknown || x.Share != "" {
 		m.noteShareBacklog(s, x)
@@ -105,7 +126,7 @@ func (m *machine) noteShareBacklog(s *session, x backlog.Touched) {
 	}
 	load := m.memberLoad(s)
 	crowded := s.attached() && load.IsCrowded()
-	if (load.Waiting == 0 && !crowded || !s.subs.haveShared() && len(s.queue.TailShares()) == 0) && m.roleOf(s) != backlog.Leftover {
+	if (load.Waiting == 0 && !crowded || !m.mayHaveShared(s)) && m.roleOf(s) != backlog.Leftover {
 		return
 	}
 	if shares, known := m.hints.shareBacklogs[s]; !known || x.Unknown {
@@ -115,6 +136,51 @@ func (m *machine) noteShareBacklog(s *session, x backlog.Touched) {
 	}
 	if m.eff != nil && (crowded || !s.attached()) { // other members may catch up without help
 		m.eff.Stranded = true
+	}
+}
+
+func (m *machine) mayHaveShared(s *session) bool {
+	return s.subs.haveShared() || len(s.queue.TailShares()) > 0 || m.rules.SafeMoves && len(m.hints.shareEntries[s].left) > 0
+}
+
+// noteShareEntries looks at the entries of Shared Subscriptions in the head of s.
+func (m *machine) noteShareEntries(s *session) {
+	if delete(m.hints.shareEntries, s); s.queue.Len() == 0 || m.roleOf(s) == backlog.Leftover {
+		return
+	}
+	x := shareEntries{left: m.handle(s).LeftShares()}
+	left, held := map[string]bool{}, map[string]int{} // the latter has indexes of x.held, from 1
+	for _, share := range x.left {
+		left[share] = true
+	}
+	for seq, r := s.queue.Next(0, true); r != nil; seq, r = s.queue.Next(seq+1, true) {
+		share := r.From.ShareName()
+		if !left[share] && !s.subs.Has(share) {
+			x.left, left[share] = append(x.left, share), true
+		}
+		if s.owner != nil || seq > s.queue.SentHi() || r.Flag.QoS() == 0 || r.Flag&queue.Released != 0 {
+			continue
+		}
+		if held[share] == 0 {
+			x.held = append(x.held, HeldMessages{Client: s.client, Share: share})
+			held[share] = len(x.held)
+		}
+		if h := &x.held[held[share]-1]; r.Flag.QoS() == 1 {
+			h.QoS1++
+		} else {
+			h.QoS2++
+		}
+	}
+	if len(x.left)+len(x.held) > 0 {
+		m.hints.shareEntries[s] = x
+	}
+}
+
+// noteLeft must come before s gets an entry of a Shared Subscription that it may have left.
+func (m *machine) noteLeft(s *session, share string) {
+	if x := m.hints.shareEntries[s]; !s.subs.Has(share) && !slices.Contains(x.left, share) {
+		x.left = append(x.left, share)
+		m.hints.shareEntries[s] = x
 	}
 }
 

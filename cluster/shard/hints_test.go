@@ -21,7 +21,7 @@ type hinted struct {
 
 func noteHints(m *Machine) hinted {
 	h := hinted{
-		hints{maps.Clone(m.hints.replayReady), maps.Clone(m.hints.blocking), maps.Clone(m.hints.shareBacklogs)},
+		hints{maps.Clone(m.hints.replayReady), maps.Clone(m.hints.blocking), maps.Clone(m.hints.shareBacklogs), nil},
 		map[*session]uint64{}, map[*session]int{}, map[string]bool{},
 	}
 	for _, s := range m.sessions.byClient {
@@ -108,7 +108,7 @@ func checkStranded(m *Machine, s *session, before hinted, eff *Effects) string {
 		known[b.Share] = known[b.Share] || b.Client == s.client
 	}
 	for seq, r := s.queue.Next(s.queue.SentHi()+1, true); r != nil; seq, r = s.queue.Next(seq+1, true) {
-		if share := r.From.ShareName(); s.subs.Has(share) && !r.Body.IsExpired(m.Clock()) && !known[share] {
+		if share := r.From.ShareName(); (m.rules.SafeMoves || s.subs.Has(share)) && !r.Body.IsExpired(m.Clock()) && !known[share] {
 			return "has an entry of " + share + " that the leader does not know"
 		}
 	}

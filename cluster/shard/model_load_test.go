@@ -51,7 +51,7 @@ func (m *model) load(c *shoalpb.Load) {
 			l.due = d.Number
 			m.nextDue++
 			m.due[m.nextDue] = &modelDue{
-				message: d.Message, until: m.until(d.Message), share: d.Pick.GetShare(), passed: d.Pick.GetPassed(), without: d.Pick.GetWithout(),
+				message: d.Message, until: m.until(d.Message), pick: d.Pick,
 			}
 		}
 	}

@@ -42,6 +42,7 @@ func (m *model) seatsOf(share string) (w memberCount) {
 		w.qos = max(w.qos, uint8(s.subs[share].Qos))
 		w.members++
 		w.attached += boolToInt(s.owner != nil)
+		w.atMostOnce += uint32(boolToInt(s.owner != nil && s.subs[share].Qos == 0))
 	}
 	w.behind = min(m.behindOf(share), uint32(w.attached))
 	var seats []byte
@@ -65,6 +66,11 @@ func (m *model) routeShare(share string) {
 		change.Behind, change.Seats = now.behind, []byte(now.seats)
 	} else if told != nil {
 		told.seats.seats = now.seats
+	}
+	if m.format >= stream.FormatRoom {
+		change.AtMostOnce = now.atMostOnce
+	} else if told != nil {
+		told.seats.atMostOnce = now.atMostOnce
 	}
 	if told == nil && now.members == 0 || told != nil && told.seats == now {
 		return
@@ -125,7 +131,9 @@ func (m *model) best(p *shoalpb.Pick, msg *shoalpb.Message, list []*modelSession
 // pick gives a message to a member.
 func (m *model) pick(p *shoalpb.Pick, msg *shoalpb.Message, until uint64) (rejected bool) {
 	flow := m.format >= stream.FormatFlow
-	chosen, place := m.best(p, msg, m.members(p.Share, true), func(s *modelSession) bool { return m.attached(s) && !slices.Contains(p.Passed, s.client) })
+	chosen, place := m.best(p, msg, m.members(p.Share, true), func(s *modelSession) bool {
+		return m.attached(s) && !slices.Contains(p.Passed, s.client) && (!p.Stored || s.subs[p.Share].Qos > 0)
+	})
 	if msg.Qos > 0 {
 		list := m.members(p.Share, false)
 		if m.format >= stream.FormatTaken {
@@ -139,20 +147,24 @@ func (m *model) pick(p *shoalpb.Pick, msg *shoalpb.Message, until uint64) (rejec
 	}
 	if chosen == nil {
 		if msg.Qos > 0 {
-			without := p.Without
-			if p.Passed != nil || without != nil {
-				without = slices.Concat(without, []*shoalpb.Target{{Group: m.config.Group}})
+			if p = again(p); p.Passed != nil || p.Without != nil {
+				p.Without = slices.Concat(p.Without, []*shoalpb.Target{{Group: m.config.Group}})
 			}
-			m.seek(msg, until, p.Share, p.Passed, without)
+			m.seek(msg, until, p)
 		}
 		return false
 	}
 	if p.Hint == 0 {
 		m.shares[p.Share] = &modelShare{uint64(place) + 1, m.behindOf(p.Share)}
 	}
+	if p.Stored && m.crowded(chosen, msg) {
+		p = again(p)
+		p.Waits = true
+		m.seek(msg, until, p)
+		return false
+	}
 	if p.Returnable && m.sender != 0 && m.crowded(chosen, msg) {
-		back := &shoalpb.Pick{Share: p.Share, Only: true, Passed: p.Passed, Without: p.Without}
-		m.hand(msg, until, &shoalpb.Target{Group: m.sender}, []*shoalpb.Pick{back})
+		m.hand(msg, until, &shoalpb.Target{Group: m.sender}, []*shoalpb.Pick{again(p)})
 		return false
 	}
 	sub := chosen.subs[p.Share]
@@ -189,17 +201,33 @@ func (m *model) passes(s *modelSession, e *modelEntry) bool {
 	return e.share != "" && (e.seq > s.sentHi || e.qos == 1) && e.until > m.clock
 }
 
+func again(p *shoalpb.Pick) *shoalpb.Pick {
+	return &shoalpb.Pick{Share: p.Share, Only: true, Passed: p.Passed, Without: p.Without, Stored: p.Stored, Home: p.Home}
+}
+
+// pickOf returns the pick for an entry that leaves a queue. home is nil if it cannot come back.
+func (m *model) pickOf(home *modelSession, e *modelEntry) *shoalpb.Pick {
+	p := &shoalpb.Pick{Share: e.share, Only: true, Passed: e.passed, Stored: m.format >= stream.FormatRoom && e.qos > 0}
+	if p.Stored && home != nil {
+		p.Home = &shoalpb.Home{Client: home.client, Conn: home.lastConn, Qos: e.qos, Retain: e.retain, Identifiers: e.ids}
+		if home.owner != nil {
+			p.Home.Conn = home.owner.Conn
+		}
+	}
+	return p
+}
+
 // passOn makes entries due for other members.
-func (m *model) passOn(list []*modelEntry) {
+func (m *model) passOn(home *modelSession, list []*modelEntry) {
 	for _, e := range list {
-		m.seek(e.message, e.until, e.share, e.passed, nil)
+		m.seek(e.message, e.until, m.pickOf(home, e))
 	}
 }
 
 // seek makes a message due for another member.
-func (m *model) seek(msg *shoalpb.Message, until uint64, share string, passed []string, without []*shoalpb.Target) {
+func (m *model) seek(msg *shoalpb.Message, until uint64, p *shoalpb.Pick) {
 	m.nextDue++
-	m.due[m.nextDue] = &modelDue{message: msg, until: until, share: share, passed: passed, without: without}
+	m.due[m.nextDue] = &modelDue{message: msg, until: until, pick: p}
 }
 
 // refused passes an entry on that its client may not receive, unless a former
@@ -207,11 +235,14 @@ func (m *model) seek(msg *shoalpb.Message, until uint64, share string, passed []
 // one with an entry of QoS 1.
 func (m *model) refused(s *modelSession, e *modelEntry) {
 	if e.share != "" && e.message.Qos > 0 && e.until > m.clock && (e.qos == 1 || e.seq > s.openHi && !e.released) {
-		passed := e.passed
+		p := m.pickOf(nil, e)
 		if m.format < stream.FormatLosses || s.subs[e.share] != nil {
-			passed = slices.Concat(e.passed, []string{s.client})
+			p.Passed = slices.Concat(e.passed, []string{s.client})
+		} else if p.Stored && e.passed == nil {
+			p = m.pickOf(s, e)
+			p.Home.Passed = true
 		}
-		m.seek(e.message, e.until, e.share, passed, nil)
+		m.seek(e.message, e.until, p)
 	}
 }
 
@@ -219,7 +250,7 @@ func (m *model) refused(s *modelSession, e *modelEntry) {
 func (m *model) missProcess(msg *shoalpb.Message, until uint64, picks []*shoalpb.Pick) {
 	for _, p := range picks {
 		if msg.Qos > 0 {
-			m.seek(msg, until, p.Share, p.Passed, p.Without)
+			m.seek(msg, until, again(p))
 		}
 	}
 }
@@ -237,14 +268,26 @@ func (m *model) passUnsent(s *modelSession, share string, limit int, refused boo
 		passed = append(passed, e)
 		return true
 	})
-	m.passOn(passed)
+	m.passOn(s, passed)
 	s.renumber()
 }
 
-// relieve passes unsent messages of a member on.
+// relieve passes messages of a member on.
 func (m *model) relieve(c *shoalpb.Relieve) {
-	if s := m.sessions[c.Client]; s != nil && (!m.attached(s) || m.format >= stream.FormatFlow) {
+	switch s, limit := m.sessions[c.Client], c.Limit; {
+	case s == nil:
+	case !c.Sent && (!m.attached(s) || m.format >= stream.FormatFlow):
 		m.passUnsent(s, c.Share, int(c.Limit), c.Refused)
+	case c.Sent && s.owner == nil && s.bid == nil && m.clock >= s.detached+offlineHoldMs:
+		s.queue = slices.DeleteFunc(s.queue, func(e *modelEntry) bool {
+			if limit == 0 || e.seq > s.sentHi || e.qos != 1 || e.share != c.Share {
+				return false
+			}
+			if limit--; m.passes(s, e) {
+				m.passOn(s, []*modelEntry{e})
+			}
+			return true
+		})
 	}
 }
 
@@ -253,9 +296,9 @@ func (m *model) recede(s *modelSession, sent uint64) {
 	was := s.sentHi
 	s.sentHi = min(was, sent)
 	s.queue = slices.DeleteFunc(s.queue, func(e *modelEntry) bool {
-		goes := m.format >= stream.FormatLosses && e.seq > s.sentHi && e.seq <= was && s.subs[e.share] == nil && m.passes(s, e)
+		goes := m.format == stream.FormatLosses && e.seq > s.sentHi && e.seq <= was && s.subs[e.share] == nil && m.passes(s, e)
 		if goes {
-			m.passOn([]*modelEntry{e})
+			m.passOn(nil, []*modelEntry{e})
 		}
 		return goes
 	})
@@ -265,7 +308,7 @@ func (m *model) recede(s *modelSession, sent uint64) {
 func (m *model) keepInDoubt(s *modelSession) {
 	for _, e := range s.queue {
 		if m.format >= stream.FormatLosses && m.attached(s) && e.share != "" && e.qos == 2 && !e.released && e.seq > s.openHi && e.seq <= s.sentHi {
-			m.passOn([]*modelEntry{e})
+			m.passOn(nil, []*modelEntry{e})
 			d := m.due[m.nextDue]
 			d.client, d.conn, d.seq = s.client, s.owner.Conn, e.seq
 		}
@@ -276,7 +319,7 @@ func (m *model) resolveDoubt(c *shoalpb.Close) {
 	for _, id := range slices.Sorted(maps.Keys(m.due)) {
 		if d := m.due[id]; d.seq != 0 && d.client == c.Client && d.conn == c.Conn {
 			if delete(m.due, id); c.SentHi != nil && d.seq > *c.SentHi {
-				m.seek(d.message, d.until, d.share, d.passed, nil)
+				m.seek(d.message, d.until, d.pick)
 			}
 		}
 	}

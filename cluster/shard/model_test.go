@@ -257,7 +257,7 @@ func (m *model) command(b *shoalpb.Batch, c *shoalpb.Command, conn uint64) *shoa
 			delete(s.subs, f)
 			s.endReplay(f)
 			m.route(f)
-			if isShared(f) {
+			if isShared(f) && m.format < stream.FormatRoom {
 				m.passUnsent(s, f, backlog.MaxLimit, true)
 			}
 		}
@@ -411,7 +411,7 @@ func (m *model) end(s *modelSession) {
 		delete(s.subs, f)
 		m.route(f)
 	}
-	m.passOn(slices.DeleteFunc(s.queue, func(e *modelEntry) bool { return !m.passes(s, e) }))
+	m.passOn(nil, slices.DeleteFunc(s.queue, func(e *modelEntry) bool { return !m.passes(s, e) }))
 	for _, x := range s.exchanges {
 		m.abandon(s, x)
 	}

@@ -44,7 +44,7 @@ func (m *model) lines() (lines []string) {
 		}
 	}
 	for id, d := range m.due {
-		lines = append(lines, fmt.Sprintf("due %d %s of %s %d%s until %d", id, d.message.Payload, d.client, d.conn, sharedText(d.share, d.passed, d.without), d.until))
+		lines = append(lines, fmt.Sprintf("due %d %s of %s %d%s until %d", id, d.message.Payload, d.client, d.conn, pickLine(d.pick), d.until))
 	}
 	for f, r := range m.routes {
 		lines = append(lines, fmt.Sprintf("filter %s q%d n%d %v", f, r.qos, r.n, modelShare{m.turnOf(f), m.behindOf(f)}))
@@ -96,7 +96,7 @@ func stateLines(t failer, m *Machine, rows memRows) (lines []string) {
 		if message == nil {
 			message, _ = rows.message(t, d.Body.Seq)
 		}
-		lines = append(lines, fmt.Sprintf("due %d %s of %s %d%s until %d", d.ID, message.Payload, d.Client, d.Conn, sharedText(d.Pick.GetShare(), d.Pick.GetPassed(), d.Pick.GetWithout()), d.Body.Until))
+		lines = append(lines, fmt.Sprintf("due %d %s of %s %d%s until %d", d.ID, message.Payload, d.Client, d.Conn, pickLine(d.Pick), d.Body.Until))
 	}
 	m.filters.each(func(f *filter) bool {
 		var turn modelShare
@@ -213,16 +213,20 @@ func subText(s *shoalpb.Subscription) string {
 	return fmt.Sprintf("%s q%d %v %v %d %d", s.Filter, s.Qos, s.NoLocal, s.RetainAsPublished, s.RetainHandling, s.Identifier)
 }
 
+func pickLine(p *shoalpb.Pick) string {
+	return sharedText(p.GetShare(), p.GetPassed(), p.GetWithout()) + fmt.Sprint(" ", p.GetStored(), p.GetWaits(), p.GetHome())
+}
+
 func commandText(c *shoalpb.Command) string {
 	if r := c.Route; r != nil {
-		return fmt.Sprintf("route %s %v q%d %d,%d,%d %x", r.Filter, r.Present, r.Qos, r.Members, r.Attached, r.Behind, r.Seats)
+		return fmt.Sprintf("route %s %v q%d %d,%d,%d,%d %x", r.Filter, r.Present, r.Qos, r.Members, r.Attached, r.Behind, r.AtMostOnce, r.Seats)
 	}
 	if c.Retain != nil {
 		return "retain " + string(c.Retain.Message.Payload)
 	}
 	text := string(c.Append.Message.Payload)
 	for _, p := range c.Append.Picks {
-		text += fmt.Sprint(p.Only, p.Hint, p.Qos, p.Keyed, p.Loose, p.Near, p.Returnable) + sharedText(p.Share, p.Passed, p.Without)
+		text += fmt.Sprint(p.Only, p.Hint, p.Qos, p.Keyed, p.Loose, p.Near, p.Returnable) + pickLine(p)
 	}
 	return text
 }

@@ -17,10 +17,8 @@ type modelDue struct {
 	until   uint64
 	client  string
 	conn    uint64
-	share   string // of a message that goes to another member
-	seq     uint64 // of a message that conn may have sent
-	passed  []string
-	without []*shoalpb.Target
+	pick    *shoalpb.Pick // of a message that goes to another member
+	seq     uint64        // of a message that conn may have sent
 }
 
 // deadlines are when the Will of a detached session is due, and when it ends.
@@ -130,18 +128,20 @@ func (m *model) dispatch(c *shoalpb.Dispatch) {
 	waits := map[string]bool{}
 	for _, t := range c.Targets {
 		picks := picksOf(t, c.Picks)
-		if d.share != "" {
-			picks = []*shoalpb.Pick{{Share: d.share, Only: true, Passed: d.passed, Without: d.without, Qos: c.Qos, Hint: c.Key, Keyed: c.Key != 0}}
-			picks[0].Returnable = m.format >= stream.FormatFlow && t.Node == "" && t.Group != m.config.Group
+		if d.pick != nil {
+			p := again(d.pick)
+			p.Qos, p.Hint, p.Keyed = c.Qos, c.Key, c.Key != 0
+			p.Returnable = m.format >= stream.FormatFlow && (t.Node == "" || p.Stored) && t.Group != m.config.Group
+			picks = []*shoalpb.Pick{p}
 		}
 		if n := m.hand(d.message, d.until, t, picks); n > 0 {
 			waits[waitText(t, n)] = true
 		}
-		if d.share != "" {
+		if d.pick != nil {
 			break
 		}
 	}
-	if c.Retain != 0 && d.share == "" {
+	if c.Retain != 0 && d.pick == nil {
 		if n, _ := m.retainIn(c.Retain, d.message, d.until); n > 0 {
 			waits[waitText(&shoalpb.Target{Group: c.Retain}, n)] = true
 		}

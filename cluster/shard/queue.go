@@ -98,7 +98,8 @@ func (m *machine) admitQoS0(s *session, message *shoalpb.Message) bool {
 
 // discardQueue removes all messages when their session ends. Those of a Shared Subscription may go to another member.
 func (m *machine) discardQueue(s *session) {
-	for seq, r := s.queue.Next(0, true); r != nil; seq, r = s.queue.Next(seq+1, true) {
+	isDeleted := m.rules.SafeMoves && m.roleOf(s) == backlog.Leftover // by an operator; they would only make a new one
+	for seq, r := s.queue.Next(0, true); r != nil && !isDeleted; seq, r = s.queue.Next(seq+1, true) {
 		m.redispatchEntry(s, seq, r)
 	}
 	m.leaveTail(s)

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	mqtt "github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cluster/internal/moves"
 	"github.com/shoalmq/shoal/cluster/shard/internal/backlog"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -11,7 +12,6 @@ import (
 // This file is the only one that tells from a Client Identifier what its session is for.
 
 const (
-	leftoverPrefix = "$leftover/"
 	// loadingPrefix begins the name of the row with the progress of a backup. Client Identifiers have no U+0000
 	// ([MQTT-1.5.4-2]).
 	loadingPrefix = "\x00backup "
@@ -22,7 +22,7 @@ func reservedFor(client string) backlog.Role {
 	switch {
 	case mqtt.IsConnector(client):
 		return backlog.Connector
-	case strings.HasPrefix(client, leftoverPrefix):
+	case strings.HasPrefix(client, moves.LeftoverPrefix):
 		return backlog.Leftover
 	case strings.HasPrefix(client, loadingPrefix):
 		return backlog.Loading

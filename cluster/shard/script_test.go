@@ -31,7 +31,8 @@ import (
 //	tick 5000 [wall=9]          the shard's clock is moved to 5000 ms
 //	deadline                    when time alone changes something
 //	due                         what may be dispatched
-//	dispatch 1 to=shard:1,Z/7 [retain=2] [pick=shard:1/share]
+//	dispatch 1 to=shard:1,Z/7 [retain=2] [pick=shard:1/share] [waits]
+//	relieve c share [limit=1] [sent]
 //	retained a/# [after=a/b] [max=2]
 //	page c 1 2/a t u next=2/u   a page of client c's replay 1 at topics above a of shard 2
 //	replays                     replays that can go on

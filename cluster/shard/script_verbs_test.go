@@ -330,7 +330,7 @@ func (s *script) due(*args) []string {
 }
 
 func (s *script) dispatch(a *args) []string {
-	d := &shoalpb.Dispatch{Due: parseNumber(a.plain[0]), Retain: uint32(a.number("retain", 0))}
+	d := &shoalpb.Dispatch{Due: parseNumber(a.plain[0]), Retain: uint32(a.number("retain", 0)), Waits: a.has("waits")}
 	d.Targets, d.Picks = a.targets()
 	s.apply(&shoalpb.Proposal{Dispatch: d})
 	return nil
@@ -366,7 +366,7 @@ func (s *script) announce(a *args) []string {
 }
 
 func (s *script) relieve(a *args) []string {
-	s.apply(&shoalpb.Proposal{Relieve: &shoalpb.Relieve{Client: a.plain[0], Share: a.plain[1], Limit: uint32(a.number("limit", 100))}})
+	s.apply(&shoalpb.Proposal{Relieve: &shoalpb.Relieve{Client: a.plain[0], Share: a.plain[1], Limit: uint32(a.number("limit", 100)), Sent: a.has("sent")}})
 	return nil
 }
 

@@ -39,12 +39,29 @@ type memberCount struct {
 	qos               uint8
 	members, attached int
 	behind            uint32
+	atMostOnce        uint32
 	seats             topic.Seats
 }
 
 func (sh *share) count() memberCount {
 	attached := len(sh.attached) - sh.detached
-	return memberCount{sh.qos(), len(sh.subs), attached, min(sh.behind, uint32(attached)), sh.seats(attached)}
+	return memberCount{sh.qos(), len(sh.subs), attached, min(sh.behind, uint32(attached)), sh.atMostOnce(attached), sh.seats(attached)}
+}
+
+// atMostOnce counts the connected members with QoS 0.
+func (sh *share) atMostOnce(attached int) (count uint32) {
+	switch len(sh.storing) {
+	case len(sh.subs):
+		return 0
+	case 0:
+		return uint32(attached)
+	}
+	for _, sub := range sh.attached {
+		if sub.options.qos() == 0 && sub.session.owner != nil {
+			count++
+		}
+	}
+	return count
 }
 
 // seats names the connected members, or those that store messages if none is connected.
@@ -98,23 +115,41 @@ func (m *machine) sendShareRoute(sh *share) {
 	if !m.rules.Seats { // routes have no seats, so new seats are no reason to send one
 		sh.sent.seats = now.seats
 	}
+	if !m.rules.SafeMoves {
+		sh.sent.atMostOnce = now.atMostOnce
+	}
 	if now == sh.sent {
 		return
 	}
 	m.file.Touch(sh)
 	sh.sent = now
-	change := &shoalpb.RouteChange{
-		Filter: sh.name, Present: now.members > 0, Qos: uint32(now.qos),
-		Members: uint32(now.members), Attached: uint32(now.attached),
-	}
-	if m.rules.Seats {
-		change.Behind, change.Seats = now.behind, []byte(now.seats)
-	}
-	sh.route = m.pushRoute(change)
+	sh.route = m.pushRoute(m.routeOf(sh))
 	if now.members == 0 {
 		m.file.Forget(sh)
 		delete(m.filters.shares, sh.name)
 	}
+}
+
+// routeOf returns the route for sh.sent.
+func (m *machine) routeOf(sh *share) *shoalpb.RouteChange {
+	n := sh.sent
+	change := &shoalpb.RouteChange{Filter: sh.name, Present: n.members > 0, Qos: uint32(n.qos), Members: uint32(n.members), Attached: uint32(n.attached)}
+	if m.rules.Seats {
+		change.Behind, change.Seats = n.behind, []byte(n.seats)
+	}
+	if m.rules.SafeMoves {
+		change.AtMostOnce = n.atMostOnce
+	}
+	return change
+}
+
+// ShareRoute returns the route of a Shared Subscription, which the directory has a little later. It is nil if this shard has no
+// members.
+func (m *machine) ShareRoute(share string) *shoalpb.RouteChange {
+	if sh := m.filters.shares[share]; sh != nil {
+		return m.routeOf(sh)
+	}
+	return nil
 }
 
 // applyBehind records how many members are behind, and tells the directory.

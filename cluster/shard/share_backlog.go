@@ -20,7 +20,7 @@ func (m *machine) memberLoad(s *session) mqtt.MemberLoad {
 	}
 }
 
-// applyRelieve passes unsent messages of a member to other members.
+// applyRelieve passes messages of a member to other members.
 func (m *machine) applyRelieve(c *shoalpb.Relieve) {
 	s := m.sessions.byClient[c.Client]
 	if s == nil || s.attached() && !m.rules.RelievesConnected {
@@ -30,8 +30,14 @@ func (m *machine) applyRelieve(c *shoalpb.Relieve) {
 		m.relieveLeftover(s, c)
 		return
 	}
+	if c.Sent {
+		m.redispatchSent(s, c.Share, int(c.Limit))
+		m.noteShareEntries(s)
+		return
+	}
 	if left, all := m.redispatchUnsent(s, []string{c.Share}, int(c.Limit), c.Refused); all {
 		m.noteRelieved(s, c.Share, left)
+		m.noteShareEntries(s)
 		m.queues.ReachIntoTail(m.handle(s), c.Share, int(c.Limit))
 	}
 }
@@ -50,7 +56,7 @@ func (m *machine) Stranded(yield func(client, share string) bool) {
 type MemberBacklog struct {
 	Client, Share string
 	Attached      bool
-	// Refused: other members have passed all of these messages on.
+	// Refused: other members have passed all of these messages on; of a leftover session, the first.
 	Refused bool
 	// Waiting counts all unsent messages in the head of the queue.
 	Waiting int
@@ -97,11 +103,36 @@ func (m *machine) backlogsOf(s *session, shares backlogShares, yield func(Member
 			return false
 		}
 	}
-	return !slices.ContainsFunc(m.handle(s).LeftShares(), func(share string) bool { return stops(share, false) })
+	left := m.hints.shareEntries[s].left
+	if !m.rules.SafeMoves {
+		left = m.handle(s).LeftShares()
+	}
+	return !slices.ContainsFunc(left, func(share string) bool { return !s.subs.Has(share) && stops(share, false) })
+}
+
+// HeldMessages are messages of a Shared Subscription that a session may have been sent before it went offline.
+type HeldMessages struct {
+	Client, Share string
+	// QoS1 may go to other members, with Relieve.Sent. QoS2 never may ([MQTT-4.8.2-4]).
+	QoS1, QoS2 int
+}
+
+// HeldOffline visits, in no order, what sessions hold that have been offline for offlineHoldMs at the time now.
+func (m *machine) HeldOffline(now uint64, yield func(HeldMessages) bool) {
+	for s, entries := range m.hints.shareEntries {
+		if !m.rules.SafeMoves || s.owner != nil || s.pendingBid() != nil || now < s.detachedAt+offlineHoldMs {
+			continue
+		}
+		for _, h := range entries.held {
+			if !yield(h) {
+				return
+			}
+		}
+	}
 }
 
 // MemberLoads visits the connected members that have had a backlog, in no order. shares visits the Shared Subscriptions
-// of the member.
+// of the member that have QoS 1 or 2.
 func (m *machine) MemberLoads(yield func(client string, load mqtt.MemberLoad, shares func(func(string) bool))) {
 	for s := range m.hints.shareBacklogs {
 		if !s.attached() {
@@ -109,7 +140,7 @@ func (m *machine) MemberLoads(yield func(client string, load mqtt.MemberLoad, sh
 		}
 		yield(s.client, m.memberLoad(s), func(yield func(string) bool) {
 			for _, sub := range s.subs.shared() {
-				if !yield(sub.filter.name) {
+				if sub.options.qos() > 0 && !yield(sub.filter.name) {
 					return
 				}
 			}

@@ -8,7 +8,7 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// A member that leaves a Shared Subscription keeps nothing that it was not sent. SentHi runs ahead of the client, so
+// Other members may get all that a member of a Shared Subscription was not sent. SentHi runs ahead of the client, so
 // only the connection knows what that is. It says so in its Close.
 
 // recede records that the owner of s, whose connection ends, has sent nothing above sentHi.
@@ -17,7 +17,7 @@ func (m *machine) recede(s *session, sentHi uint64) {
 		return
 	}
 	was := s.queue.SentHi()
-	if m.queues.Recede(m.handle(s), sentHi); !m.rules.PassesOnAtClose {
+	if m.queues.Recede(m.handle(s), sentHi); !m.rules.PassesOnAtClose || m.rules.SafeMoves {
 		return
 	}
 	for seq, r := s.queue.Next(s.queue.SentHi()+1, false); r != nil && seq <= was; seq, r = s.queue.Next(seq+1, false) {
@@ -36,7 +36,7 @@ func (m *machine) keepInDoubt(s *session) {
 	for seq, r := s.queue.Next(s.queue.OpenSentHi()+1, true); r != nil && seq <= s.queue.SentHi(); seq, r = s.queue.Next(seq+1, true) {
 		if r.Flag.QoS() == 2 && r.Flag&queue.Released == 0 {
 			b := r.Body
-			m.due.Add(&due.Message{Body: m.useBody(&b, nil), Pick: queue.PickOf(r.From.Share), Client: s.client, Conn: s.conn, Seq: seq})
+			m.due.Add(&due.Message{Body: m.useBody(&b, nil), Pick: m.pickOfEntry(r), Client: s.client, Conn: s.conn, Seq: seq})
 			m.queues.Finish(m.handle(s), seq, backlog.PassedOn)
 		}
 	}
@@ -51,7 +51,7 @@ func (m *machine) resolveDoubt(c *shoalpb.Close) {
 			continue
 		}
 		m.bodies.Drop(d.Body)
-		if c.SentHi == nil {
+		if c.SentHi == nil || m.rules.CountsSentInDoubt {
 			m.loseOne(c.Client, loss.NoMember)
 		}
 	}

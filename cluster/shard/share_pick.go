@@ -16,12 +16,15 @@ type choice struct {
 }
 
 // chooseMember returns the member that gets a message of the given size, published with qos. Connected members come
-// first, unless their queues are full. Members that have passed the message on are left out.
+// first, unless their queues are full. Members that have passed the message on are left out, and for a stored message
+// those with QoS 0.
 func (m *machine) chooseMember(sh *share, p *shoalpb.Pick, qos uint8, size int) choice {
 	if sh == nil {
 		return choice{}
 	}
-	c := m.chooseAmong(sh, sh.attached, p, size, func(sub *subscription) bool { return sub.session.attached() })
+	c := m.chooseAmong(sh, sh.attached, p, size, func(sub *subscription) bool {
+		return sub.session.attached() && (!p.Stored || sub.options.qos() > 0)
+	})
 	if qos == 0 || c.sub != nil && (!m.rules.AvoidsFullMembers || isPinned(p) || !m.isMemberFull(c.sub, size)) {
 		return c
 	}

@@ -24,9 +24,10 @@ func (f *fixture) leaveBacklog() {
 	f.pick(&shoalpb.Pick{Share: group})
 }
 
-// TestPassedFromDisk: a member with QoS 0 gets a message that has left memory.
+// TestPassedFromDisk: until stream.FormatRoom, a member with QoS 0 gets a message that has left memory.
 func TestPassedFromDisk(t *testing.T) {
 	f := newFixture(t, New(testConfig()))
+	f.format = stream.FormatLosses
 	f.leaveBacklog()
 	rows := memRows{}
 	save(t, f.m, rows)

@@ -2,6 +2,7 @@ package shard
 
 import (
 	"github.com/shoalmq/shoal/cluster/internal/loss"
+	"github.com/shoalmq/shoal/cluster/internal/moves"
 	"github.com/shoalmq/shoal/cluster/shard/body"
 	"github.com/shoalmq/shoal/cluster/shard/due"
 	"github.com/shoalmq/shoal/cluster/shard/internal/backlog"
@@ -14,6 +15,9 @@ import (
 
 // someTransient stands for transient members in Pick.Passed, which names only durable ones.
 const someTransient = ""
+
+// offlineHoldMs is how long a member may be offline until others get what it was sent with QoS 1. That is time for a restart.
+const offlineHoldMs = 30_000
 
 // PickOf returns the pick for the text in a Delivery's Share. It selects a single member.
 func PickOf(text string) *shoalpb.Pick { return queue.PickOf(text) }
@@ -33,6 +37,13 @@ func MayReplace(p *shoalpb.Pick, qos uint8, sent bool) bool {
 	return !sent || qos == 1 || p.Qos == 1
 }
 
+// pickOfEntry returns the pick with which an entry looks for another member.
+func (m *machine) pickOfEntry(r *queue.Ref) *shoalpb.Pick {
+	p := queue.PickOf(r.From.Share)
+	p.Stored = m.rules.SafeMoves && r.Flag.QoS() > 0
+	return p
+}
+
 // redispatchEntry makes the queue entry seq due for another member, if it came through a Shared
 // Subscription. An entry that was never sent can always be passed on. One that may have
 // been sent is passed on with QoS 1, but never with QoS 2 ([MQTT-4.8.2-4], [MQTT-4.8.2-5]).
@@ -41,8 +52,11 @@ func (m *machine) redispatchEntry(s *session, seq uint64, r *queue.Ref) bool {
 	if !r.From.IsShared() || seq <= s.queue.SentHi() && r.Flag.QoS() != 1 || r.Body.IsExpired(m.now.Clock) {
 		return false
 	}
-	b := r.Body
-	m.addDue(&due.Message{Body: m.useBody(&b, nil), Pick: queue.PickOf(r.From.Share)})
+	b, p := r.Body, m.pickOfEntry(r)
+	if p.Stored && s.durable && m.roleOf(s) != backlog.Leftover { // a session that ends is not durable any more
+		p.Home = homeOf(s, r)
+	}
+	m.addDue(&due.Message{Body: m.useBody(&b, nil), Pick: p})
 	m.queues.Finish(m.handle(s), seq, backlog.PassedOn)
 	return true
 }
@@ -86,6 +100,22 @@ func (m *machine) redispatchUnsent(s *session, shares []string, limit int, refus
 	return left, all
 }
 
+// redispatchSent redispatches up to limit entries of a Shared Subscription that s may have been sent with QoS 1, if it
+// has been offline for offlineHoldMs.
+func (m *machine) redispatchSent(s *session, share string, limit int) {
+	if s.owner != nil || s.pendingBid() != nil || m.now.Clock < s.detachedAt+offlineHoldMs {
+		return
+	}
+	for seq, r := s.queue.Next(0, true); r != nil && seq <= s.queue.SentHi() && limit > 0; seq, r = s.queue.Next(seq+1, true) {
+		if r.Flag.QoS() != 1 || r.From.ShareName() != share {
+			continue
+		}
+		if limit--; !m.redispatchEntry(s, seq, r) {
+			m.queues.Lose(m.handle(s), seq, loss.Expired)
+		}
+	}
+}
+
 // finishForbidden finishes an entry that the access rules forbid its client to receive, or whose Shared Subscription
 // the client has left. An entry of a Shared Subscription goes to another member, unless it has QoS 2 and a former
 // connection may have sent it ([MQTT-4.8.2-4]).
@@ -100,9 +130,12 @@ func (m *machine) finishForbidden(s *session, seq uint64, r *queue.Ref) {
 		}
 		return
 	}
-	b, p := r.Body, queue.PickOf(r.From.Share)
+	b, p := r.Body, m.pickOfEntry(r)
 	if !m.rules.LeaversMayReturn || !h.HasLeft(r.From) {
 		p = queue.PassedBy(s.client, p)
+	} else if p.Stored && !r.From.WasPassed() { // it may be forbidden, so it comes back only once
+		p.Home = homeOf(s, r)
+		p.Home.Passed = true
 	}
 	m.redispatch(&b, nil, p, b.QoS)
 	m.queues.Finish(h, seq, backlog.PassedOn)
@@ -116,5 +149,5 @@ func (m *machine) redispatch(b **body.Body, message *shoalpb.Message, p *shoalpb
 		m.loseOne("", loss.NoMember)
 		return
 	}
-	m.addDue(&due.Message{Body: m.useBody(b, message), Pick: &shoalpb.Pick{Share: p.Share, Only: true, Passed: p.Passed, Without: p.Without}})
+	m.addDue(&due.Message{Body: m.useBody(b, message), Pick: moves.Again(p)})
 }

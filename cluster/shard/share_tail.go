@@ -3,6 +3,7 @@ package shard
 import (
 	"strings"
 
+	"github.com/shoalmq/shoal/cluster/internal/moves"
 	"github.com/shoalmq/shoal/cluster/shard/internal/backlog"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -10,18 +11,15 @@ import (
 // This file passes the records of Shared Subscriptions in a tail on to other members. They go through the head, so a
 // Relieve moves them like any entry.
 //
-// When a member leaves with a tail, that goes to a leftover session: one without subscriptions, which no client can open
+// When the session of a member ends with a tail, that goes to a leftover session: one without subscriptions, which no client can open
 // and which ends when it is empty. Being a session, it is in lists, backups and the budgets.
-
-// leftoverNameBytes is how much of the member's Client Identifier is in the name of its leftover session.
-const leftoverNameBytes = 128
 
 // leaveTail gives the tail of s to a new leftover session if it may have records for other members.
 func (m *machine) leaveTail(s *session) {
 	if len(s.queue.TailShares()) == 0 || m.roleOf(s) == backlog.Leftover { // an operator deletes it
 		return
 	}
-	prefix := leftoverPrefix + strings.ToValidUTF8(s.client[:min(len(s.client), leftoverNameBytes)], "") + "/"
+	prefix := moves.LeftoverPrefix + strings.ToValidUTF8(s.client[:min(len(s.client), moves.NameBytes)], "") + "/"
 	name := m.nameInSlot(s, prefix, func(name string) bool { return m.sessions.byClient[name] == nil })
 	leftover := m.createReserved(name, m.payerOf(s).User, s.queue.OwnLimits())
 	m.queues.MoveTail(m.handle(s), m.handle(leftover))
@@ -32,7 +30,7 @@ func (m *machine) leaveTail(s *session) {
 func (m *machine) leftoverBacklog(s *session) (b MemberBacklog, ok bool) {
 	b = MemberBacklog{Client: s.client, Waiting: s.queue.Unsent(), Left: true, Leftover: true, Since: s.detachedAt}
 	if _, r := s.queue.Next(s.queue.SentHi()+1, true); r != nil {
-		b.Share = r.From.ShareName()
+		b.Share, b.Refused = r.From.ShareName(), r.From.WasPassed()
 	} else if marks := s.queue.TailShares(); len(marks) > 0 {
 		b.Share, b.Waiting = marks[0].Share, 0
 	}

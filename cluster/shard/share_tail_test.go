@@ -80,16 +80,16 @@ func (g *workGroup) publishShared(share string, count int, expiryMs *uint64) {
 	}
 }
 
-// lead relieves one member that is away, and dispatches what is due.
+// lead relieves one member that is away or has left, and dispatches what is due. Some of that finds no member with room.
 func (g *workGroup) lead() {
-	list := slices.DeleteFunc(slices.Collect(g.m.MemberBacklogs), func(b MemberBacklog) bool { return b.Attached })
+	list := slices.DeleteFunc(slices.Collect(g.m.MemberBacklogs), func(b MemberBacklog) bool { return b.Attached && !b.Left })
 	slices.SortFunc(list, func(a, b MemberBacklog) int { return strings.Compare(a.Client+a.Share, b.Client+b.Share) })
 	if len(list) > 0 {
 		b := list[g.IntN(len(list))]
 		g.propose(&shoalpb.Proposal{Relieve: &shoalpb.Relieve{Client: b.Client, Share: b.Share, Limit: 3, Abandon: b.Share == ""}})
 	}
 	for _, d := range slices.Collect(g.m.Due) {
-		g.propose(&shoalpb.Proposal{Dispatch: &shoalpb.Dispatch{Due: d.ID, Targets: []*shoalpb.Target{{Group: 1}}, Message: d.Message}})
+		g.propose(&shoalpb.Proposal{Dispatch: &shoalpb.Dispatch{Due: d.ID, Targets: []*shoalpb.Target{{Group: 1}}, Message: d.Message, Waits: g.IntN(4) == 0}})
 	}
 }
 

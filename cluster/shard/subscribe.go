@@ -238,11 +238,15 @@ func (m *machine) applyUnsubscribe(s *session, c *shoalpb.Unsubscribe) *shoalpb.
 			left = append(left, name)
 		}
 	}
-	if !m.rules.LeavesSharesTogether {
+	switch {
+	case len(left) == 0:
+	case m.rules.SafeMoves: // the entries stay (MQTT 5 §3.10.4), until the leader finds a member with room
+		m.queues.LeaveShares(m.handle(s))
+	case !m.rules.LeavesSharesTogether:
 		for _, name := range left {
 			m.redispatchUnsent(s, []string{name}, math.MaxInt, s.attached())
 		}
-	} else if len(left) > 0 {
+	default:
 		m.redispatchUnsent(s, left, math.MaxInt, s.attached())
 		if m.queues.LeaveShares(m.handle(s)) {
 			m.leaveTail(s)

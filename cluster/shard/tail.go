@@ -72,7 +72,8 @@ func (m *machine) Refills(yield func(Refill) bool) {
 
 // wantsRefill lets a refill wait that may make more messages due, until the earlier ones are on their way.
 func (m *machine) wantsRefill(h backlog.Handle) bool {
-	return m.queues.WantsRefill(h) && (h.Role == backlog.Leftover || len(h.LeftShares()) == 0 || !m.HasDue() && !m.HasFullOutbox())
+	diverts := !m.rules.SafeMoves && h.Role != backlog.Leftover && len(h.LeftShares()) > 0
+	return m.queues.WantsRefill(h) && (!diverts || !m.HasDue() && !m.HasFullOutbox())
 }
 
 // DiskUsage says how much of its disk budget a shard uses, in bytes of records before compression.

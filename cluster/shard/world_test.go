@@ -207,7 +207,7 @@ func (w *world) proposal() *shoalpb.Proposal {
 		}
 		return &shoalpb.Proposal{Relieve: &shoalpb.Relieve{
 			Client: w.one("client", "c0", "c1", "c2"), Share: w.share(), Limit: uint32(w.choose(4, "limit")),
-			Refused: flow && w.choose(2, "refused") == 0,
+			Refused: flow && w.choose(2, "refused") == 0, Sent: w.format >= stream.FormatRoom && w.choose(3, "sent") == 0,
 		}}
 	case 3:
 		return &shoalpb.Proposal{Tick: &shoalpb.Tick{WallMs: uint64(w.choose(3, "wall"))}}

@@ -81,6 +81,9 @@ const FormatLosses = 14
 //     for all queues is paid in the same order. Large messages that several queues share start no tails.
 //   - A subscription may say which of its topics the client may not receive. Such messages are the first to go for room.
 //   - Shards count the messages that clients answer with an error.
+//   - A stored message of a Shared Subscription moves only to a member with QoS 1 or 2 that has room. It stays after an
+//     UNSUBSCRIBE, and leaves a member that has been offline for long even if it was sent with QoS 1. Routes count the members
+//     with QoS 0.
 const FormatRoom = 15
 
 // FormatOf returns the format of entries for a cluster version: the newest format that this build

@@ -21,6 +21,9 @@ const (
 	maxQoS0Delay = time.Second
 	// maxLeftShares bounds leftShares. A client gets the late messages of those that are forgotten.
 	maxLeftShares = 256
+	// Messages from a shard are safer there. So a transient member is behind when a window of them waits, or minShardWindow. It
+	// takes shardSlack more, which are on their way until the shards know that.
+	minShardWindow, shardSlack = 64, 128
 	// rescanInterval is how often a waiting queue is read from its start, because new rules may allow any part.
 	rescanInterval = 30 * time.Second
 	// maxDescribed bounds the messages that Describe looks at, because the connection is locked meanwhile.

@@ -33,6 +33,20 @@ func (t *Turn) OfferShared(d *session.Delivery, needsRoom bool) Reason {
 	return NotDropped
 }
 
+// OfferFromShard is OfferShared for a message that a shard has stored, and can keep.
+func (t *Turn) OfferFromShard(d *session.Delivery) Reason {
+	if q := t.s.queue; q != nil && q.session.Queued() >= q.shardWindow()+shardSlack {
+		return QueueFull
+	}
+	reason := t.OfferShared(d, true)
+	if q := t.s.queue; reason == NotDropped && q != nil {
+		q.fromShard = q.session.LastSeq()
+	}
+	return reason
+}
+
+func (q *queue) shardWindow() int { return max(int(q.window.Size()), minShardWindow) }
+
 // OfferSharedQoS0 is OfferShared for the message of f with QoS 0. It delays none that the member refuses, because the
 // next member has to be asked now.
 func (t *Turn) OfferSharedQoS0(f *message.Fanout, retain bool, ids []uint32) Reason {
@@ -71,9 +85,10 @@ func (t *Turn) MemberLoad() session.MemberLoad {
 		return session.MemberLoad{}
 	}
 	s, c := t.s.queue.session, &t.env.Client
+	hasShardWindow := t.s.queue.fromShard > s.SentHi() && s.Queued() >= t.s.queue.shardWindow()
 	return session.MemberLoad{
 		Unfinished: s.InFlight() + s.Queued(), Waiting: s.Queued(), Window: int(t.s.queue.window.Size()), Sent: s.SentHi(), Last: s.LastSeq(),
-		HalfFull: !c.QueueGrows && 2*s.Queued() >= c.MaxQueuedMessages || 2*s.QueuedBytes() >= c.MaxQueuedBytes,
+		HalfFull: hasShardWindow || !c.QueueGrows && 2*s.Queued() >= c.MaxQueuedMessages || 2*s.QueuedBytes() >= c.MaxQueuedBytes,
 	}
 }
 
@@ -84,14 +99,17 @@ func (t *Turn) passOn(d session.Delivery) {
 }
 
 // passOnUnfinished gives other members the unfinished messages of a transient session that ends. It returns how many of
-// them were never sent, and counts none.
+// them were never sent, and counts only those that no other member may get.
 func (t *Turn) passOnUnfinished() (unsent int) {
 	for d, sent := range t.s.queue.session.Unfinished {
-		if d.Share == "" || d.Message == nil || sent && d.QoS != 1 {
+		if d.Share == "" || d.Message == nil {
 			continue
 		}
-		if m, ok := t.unexpiredMessage(&d); ok {
-			t.ready.Finished = append(t.ready.Finished, Finished{PassOn: &session.Delivery{Share: d.Share, Message: m}})
+		if sent && d.QoS != 1 { // the group has lost it, unless the client has got it
+			t.ready.Counts.Matched++
+			t.lose(d.Message, NoMember)
+		} else if m, ok := t.unexpiredMessage(&d); ok {
+			t.ready.Finished = append(t.ready.Finished, Finished{PassOn: &session.Delivery{QoS: d.QoS, Share: d.Share, Message: m}})
 			if !sent {
 				unsent++
 			}
@@ -155,6 +173,13 @@ func (t *Turn) LeaveShare(share string) {
 		t.returnLeftEntries()
 	}
 	t.withdraw(func(d *session.Delivery) bool { return d.Share == share })
+}
+
+// ReturnShare is LeaveShare for a durable session whose shard moves the later entries itself, or else sends them.
+func (t *Turn) ReturnShare(share string) {
+	if t.env.Serving && t.s.queue != nil {
+		t.returnEntries(func(d *session.Delivery) bool { return d.Seq > t.env.Client.SentHi && d.Share == share })
+	}
 }
 
 // returnLeftEntries gives a durable session's entries of the Shared Subscriptions that it has left back to its shard,

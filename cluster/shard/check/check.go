@@ -266,6 +266,14 @@ func checkPick(p *shoalpb.Pick) error {
 			return err
 		}
 	}
+	if p.Home != nil {
+		if err := Known(p.Home); err != nil {
+			return err
+		}
+		if p.Home.Qos > 2 {
+			return ErrValue
+		}
+	}
 	return Known(p)
 }
 

@@ -180,6 +180,16 @@ func (o *Outbox) Range() (first, next uint64) { return o.base, o.next() }
 // First returns the oldest entry. The outbox must not be empty.
 func (o *Outbox) First() Entry { return o.entries[0] }
 
+// Stored returns how many entries have a stored message of a Shared Subscription.
+func (o *Outbox) Stored(share string) (count int) {
+	for i := range o.entries {
+		if picks := o.entries[i].Picks; len(picks) > 0 && picks[0].Stored && picks[0].Share == share {
+			count++
+		}
+	}
+	return count
+}
+
 // End records that t is a dead process, and that no entry after the number sent was sent to it.
 func (s *Set) End(t *shoalpb.Target, sent uint64) {
 	if o := s.Find(t); o != nil {
@@ -234,7 +244,7 @@ func (e Entry) bytes() int {
 // have many: one for each Shared Subscription that matches.
 func PickBytes(picks []*shoalpb.Pick) (size int) {
 	for _, p := range picks {
-		size += pickOverhead + len(p.Share)
+		size += pickOverhead + len(p.Share) + len(p.Home.GetClient())
 		for _, client := range p.Passed {
 			size += len(client)
 		}

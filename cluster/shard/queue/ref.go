@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/shoalmq/shoal/cluster/internal/moves"
 	"github.com/shoalmq/shoal/cluster/shard/body"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -186,7 +187,9 @@ func PassedBy(client string, p *shoalpb.Pick) *shoalpb.Pick {
 	if len(p.Passed) >= MaxPassed {
 		return nil
 	}
-	return &shoalpb.Pick{Share: p.Share, Only: true, Passed: append(slices.Clip(p.Passed), client), Without: p.Without}
+	p = moves.Again(p)
+	p.Passed = append(slices.Clip(p.Passed), client)
+	return p
 }
 
 // Without returns the pick for another target than t, which has no member that may receive
@@ -195,5 +198,7 @@ func Without(t *shoalpb.Target, p *shoalpb.Pick) *shoalpb.Pick {
 	if len(p.Without) >= maxWithout {
 		return nil
 	}
-	return &shoalpb.Pick{Share: p.Share, Only: true, Passed: p.Passed, Without: append(slices.Clip(p.Without), t)}
+	p = moves.Again(p)
+	p.Without = append(slices.Clip(p.Without), t)
+	return p
 }

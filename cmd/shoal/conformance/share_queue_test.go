@@ -89,11 +89,13 @@ func TestSharedQueue(t *testing.T) {
 		s.collect(10, transient)
 	})
 	for _, kind := range []string{"durable", "transient"} {
-		for qos := range packet.QoS(3) {
-			add(fmt.Sprintf("a %s member with QoS %d gets the backlog of one who is away", kind, qos), func(s *scene, class map[string]*scene) {
+		for _, qos := range []packet.QoS{1, 2} {
+			add(fmt.Sprintf("a %s member with QoS %d gets the backlog of one who is away, and one with QoS 0 nothing", kind, qos), func(s *scene, class map[string]*scene) {
 				class["durable"].reader(s.here, "away", 2).Disconnect()
 				s.publishMany(s.connect(s.other, "p"), 300, 2)
+				visitor := class[kind].reader(s.there, "visitor", 0)
 				s.collect(300, class[kind].reader(s.there, "r", qos))
+				visitor.ExpectNothing()
 			})
 		}
 		add("a "+kind+" member gets what others may not receive", func(s *scene, class map[string]*scene) {

@@ -119,6 +119,8 @@ type Touched struct {
 	Unknown, Renewed bool
 	// Moved: its oldest entry has left.
 	Moved bool
+	// Regrouped is Unknown for another reason than a refill, so it is rare.
+	Regrouped bool
 }
 
 // touched says that a queue is in Store.touched, and what Touched will say.
@@ -129,6 +131,7 @@ const (
 	unknown
 	renewed
 	moved
+	regrouped
 )
 
 type touchedQueue struct {
@@ -152,10 +155,10 @@ func (st *Store) list(q *Queue, row statefile.Object) {
 	}
 }
 
-// listUnknown lists a queue with Touched.Unknown.
+// listUnknown lists a queue with Touched.Unknown and Touched.Regrouped.
 func (st *Store) listUnknown(h Handle) {
 	st.list(h.Queue, h.Row)
-	h.touched |= unknown
+	h.touched |= unknown | regrouped
 }
 
 // listShare lists a queue with Touched.Share.
@@ -172,7 +175,7 @@ func (st *Store) Touched(visit func(Touched)) {
 	for _, x := range st.touched {
 		was := x.queue.touched
 		x.queue.touched = 0
-		visit(Touched{Row: x.row, Share: x.share, Unknown: was&unknown != 0, Renewed: was&renewed != 0, Moved: was&moved != 0})
+		visit(Touched{Row: x.row, Share: x.share, Unknown: was&unknown != 0, Renewed: was&renewed != 0, Moved: was&moved != 0, Regrouped: was&regrouped != 0})
 	}
 	st.touched = reuse(st.touched, keptListLength+2*st.queues) // or each large fan-out would grow it again
 }

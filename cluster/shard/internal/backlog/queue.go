@@ -34,7 +34,7 @@ const (
 	Connector
 	// SetAside has the messages that the target of a connector has rejected. Operators know them by their numbers.
 	SetAside
-	// Leftover keeps the tail of a member that has left a Shared Subscription, until other members have taken it.
+	// Leftover keeps messages of Shared Subscriptions that have no other queue, until members have taken them.
 	Leftover
 	// Loading keeps the messages of a backup while it is loaded.
 	Loading

@@ -215,10 +215,10 @@ func (st *Store) payDebtByShares(all iter.Seq[Handle], guaranteed int) {
 	}
 }
 
-// AwayMs returns for how long nobody has read a queue at the time now. Nobody waits for set-aside messages.
+// AwayMs returns for how long nobody has read a queue at the time now. Nobody waits for set-aside or leftover messages.
 func (h Handle) AwayMs(now uint64) uint64 {
 	switch {
-	case h.Role == SetAside:
+	case h.Role == SetAside, h.Role == Leftover:
 		return NoLimit
 	case h.Attached:
 		return 0

@@ -25,14 +25,11 @@ func (h Handle) LeftShares() (list []string) {
 }
 
 // LeaveShares must follow when a session has left Shared Subscriptions. It reports whether these have all records of its
-// tail. A tail that has others too stays, and divertRecord sorts them.
+// tail.
 func (st *Store) LeaveShares(h Handle) (wholeTail bool) {
-	t := h.tail()
-	if t == nil {
-		return false
-	}
 	st.listUnknown(h)
-	return !t.mayHaveUnshared() && t.markOf(anyShare) == nil && len(h.LeftShares()) == len(t.shares())
+	t := h.tail()
+	return t != nil && !t.mayHaveUnshared() && t.markOf(anyShare) == nil && len(h.LeftShares()) == len(t.shares())
 }
 
 // MoveTail gives the tail of from to a session of the same payer that has none.
@@ -51,7 +48,7 @@ func (st *Store) divertRecord(h Handle, r *spool.Record) (diverted bool) {
 	switch {
 	case h.Role == Leftover && !r.From.IsShared():
 		st.lose(h, Loss{Reason: loss.SessionEnded, Count: 1})
-	case h.Role != Leftover && h.HasLeft(r.From):
+	case h.Role != Leftover && !st.rules.SafeMoves && h.HasLeft(r.From):
 		st.report(h, Event{Kind: Diverted, Ref: st.entryOf(r)})
 		st.changes.Left[PassedOn]++
 	default:

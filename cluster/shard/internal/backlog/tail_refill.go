@@ -136,7 +136,7 @@ func (st *Store) headRefilled(h Handle) {
 	st.touch(h)
 	st.followCursor(h)
 	st.Advance(h, 0)
-	st.listUnknown(h)
+	h.touched |= unknown
 }
 
 // loseRecords counts records that have left the spool and will not reach the head. limit is that of Loss.

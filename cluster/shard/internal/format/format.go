@@ -78,6 +78,8 @@ type Rules struct {
 	CountsExpiredPassed  bool // an expired entry that a member passes on counts as expired
 	Leftovers            bool // a member that leaves with a tail gives it to a leftover session
 	LeftoversAreReserved bool // no client may open a session with the name of a leftover
+	SafeMoves            bool // entries move only to members with QoS 1 or 2 that have room, so an UNSUBSCRIBE moves none
+	CountsSentInDoubt    bool // a QoS 2 entry in doubt that was sent counts as lost
 
 	// Connectors.
 
@@ -163,5 +165,8 @@ func RulesOf(format uint32) Rules {
 
 		HistoryGaps:    format >= stream.FormatRoom,
 		ReadersLimited: format >= stream.FormatRoom,
+
+		SafeMoves:         format >= stream.FormatRoom,
+		CountsSentInDoubt: format >= stream.FormatRoom,
 	}
 }

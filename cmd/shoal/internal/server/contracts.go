@@ -9,10 +9,11 @@ import (
 
 // Broker and cluster do not import each other, and find each other's optional methods by type assertion.
 var (
-	_ broker.FullCluster = (*cluster.Node)(nil)
-	_ broker.FullLink    = (*link.Link)(nil)
-	_ broker.QueueLink   = (*link.Link)(nil)
-	_ broker.RefusalLink = (*link.Link)(nil)
-	_ broker.OrderedLink = (*link.Link)(nil)
-	_ outbound.FullLocal = (*broker.Broker)(nil)
+	_ broker.FullCluster    = (*cluster.Node)(nil)
+	_ broker.KeepingCluster = (*cluster.Node)(nil)
+	_ broker.FullLink       = (*link.Link)(nil)
+	_ broker.QueueLink      = (*link.Link)(nil)
+	_ broker.RefusalLink    = (*link.Link)(nil)
+	_ broker.OrderedLink    = (*link.Link)(nil)
+	_ outbound.FullLocal    = (*broker.Broker)(nil)
 )

@@ -1,0 +1,63 @@
+package shard
+
+import (
+	"github.com/shoalmq/shoal/cluster/internal/moves"
+	"github.com/shoalmq/shoal/cluster/shard/body"
+	"github.com/shoalmq/shoal/cluster/shard/due"
+	"github.com/shoalmq/shoal/cluster/shard/internal/backlog"
+	"github.com/shoalmq/shoal/cluster/shard/queue"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// This file keeps a stored message of a Shared Subscription for which no member has room. It goes back to the queue that it
+// came from, or else to the leftover session of its group. From there a Relieve moves it again.
+
+// homeOf returns what is needed to give an entry back to s.
+func homeOf(s *session, r *queue.Ref) *shoalpb.Home {
+	return &shoalpb.Home{Client: s.client, Conn: s.conn, Qos: uint32(r.Flag.QoS()), Retain: r.Flag&queue.Retain != 0, Identifiers: r.From.IDs}
+}
+
+// seekKeeper makes a message due for the shard of its moves.Keeper.
+func (m *machine) seekKeeper(b **body.Body, message *shoalpb.Message, p *shoalpb.Pick) {
+	p = moves.Again(p)
+	p.Waits = true
+	m.addDue(&due.Message{Body: m.useBody(b, message), Pick: p})
+}
+
+// keep gives the message of a pick that waits to its moves.Keeper.
+func (m *machine) keep(b **body.Body, message *shoalpb.Message, p *shoalpb.Pick) {
+	qos, _, size := messageInfo(*b, message)
+	name, home := moves.Keeper(p), p.Home
+	s := m.sessions.byClient[name]
+	switch {
+	case !m.Owns(name): // its slot has just moved
+		m.seekKeeper(b, message, p)
+		return
+	case home == nil && (s == nil || !s.durable || m.roleOf(s) != backlog.Leftover):
+		s = m.createReserved(name, 0, nil)
+	case home != nil && (s == nil || !s.durable || s.conn != home.Conn || m.queueLoad(s, size).full):
+		p = moves.Again(p)
+		p.Home = nil
+		m.seekKeeper(b, message, p)
+		return
+	}
+	if len(p.Passed) == 0 && (len(p.Without) > 0 || home.GetPassed()) {
+		p = &shoalpb.Pick{Share: p.Share, Passed: []string{someTransient}}
+	}
+	found := match{session: s, from: &queue.Origin{IDs: home.GetIdentifiers(), Share: queue.PickText(p)}, qos: qos, retain: home.GetRetain()}
+	if home != nil {
+		found.qos = uint8(home.Qos)
+		m.noteLeft(s, p.Share)
+	}
+	if m.deliverCopy(b, message, &found); home == nil && s.queue.Len() == 0 { // it has expired, or found no room
+		m.endReserved(s)
+	}
+}
+
+// Handed returns how many stored messages of a Shared Subscription are on their way to a process.
+func (m *machine) Handed(node string, boot uint64, share string) int {
+	if box := m.outboxes.Find(&shoalpb.Target{Node: node, Boot: boot}); box != nil {
+		return box.Stored(share)
+	}
+	return 0
+}
