@@ -22,6 +22,8 @@ type load struct {
 	ctx     context.Context
 	cancel  context.CancelFunc
 	running sync.WaitGroup
+
+	applications []*application
 }
 
 func (w *world) newLoad() *load {

@@ -96,6 +96,9 @@ func (p plan) run(t *testing.T, h *servertest.History) {
 		l.beginNeighbours()
 		w.watchHealth()
 		l.addClients(r)
+		if p.seed%4 == 1 || p.seed%4 == 2 {
+			l.addApplications(rand.New(rand.NewPCG(p.seed, 71)))
+		}
 		l.addProbes(r)
 		l.addUsers(rand.New(rand.NewPCG(p.seed, 3)))
 		if p.seed%5 == 3 && !slices.Contains(p.acts, "backup") { // a restored cluster has only the clients of the ledger
@@ -120,7 +123,7 @@ func (p plan) run(t *testing.T, h *servertest.History) {
 
 // finish checks all that can be known only when the faults are over.
 func (w *world) finish(l *load) {
-	for _, check := range []func(){func() { w.awaitHealed() }, w.awaitServing, w.noteSpill, l.settleConnector, l.settleBridge, l.settleNeighbours, l.drain, w.settleHistories, l.skipper.check, w.checkSettled} {
+	for _, check := range []func(){func() { w.awaitHealed() }, w.awaitServing, w.noteSpill, l.settleConnector, l.settleBridge, l.settleNeighbours, l.drain, w.settleHistories, l.skipper.check, l.settleApplications, w.checkSettled} {
 		if !w.HasFailed() {
 			check()
 		}
