@@ -48,6 +48,7 @@ type Broker struct {
 	sys         *sys.Tree
 	slowdowns   *slowdowns
 	lagging     laggingMembers
+	unanswered  unansweredMessages
 	throttles   logThrottles
 	lossLogGate logGate
 	gateRetries gateRetries

@@ -138,6 +138,9 @@ func (c *conn) endDeliveries() (sentHi uint64) {
 	defer c.unlock()
 	c.untrackLag()
 	c.unlistStalled()
+	if d, ok := c.sender.OldestInFlight(); ok {
+		c.broker.unanswered.note(c.accepted.clientID, &d)
+	}
 	for len(c.historyReaders()) > 0 {
 		c.removeHistoryReader(c.historyReaders()[0].sub.Filter)
 	}

@@ -58,8 +58,8 @@ type MemberBacklog struct {
 	Attached      bool
 	// Refused: other members have passed all of these messages on; of a leftover session, the first.
 	Refused bool
-	// Waiting counts all unsent messages in the head of the queue.
-	Waiting int
+	// Waiting counts all unsent messages in the head of the queue. Queued counts all messages of a leftover session.
+	Waiting, Queued int
 	// Left: the session is no member any more.
 	Left bool
 	// Leftover: it only keeps the messages of a member that left at the time Since. Mixed says that

@@ -28,7 +28,7 @@ func (m *machine) leaveTail(s *session) {
 // leftoverBacklog describes the oldest messages of a leftover session. Share is "" if nothing is left for any member. ok is
 // false while the session waits for a refill or for the end of a restore.
 func (m *machine) leftoverBacklog(s *session) (b MemberBacklog, ok bool) {
-	b = MemberBacklog{Client: s.client, Waiting: s.queue.Unsent(), Left: true, Leftover: true, Since: s.detachedAt}
+	b = MemberBacklog{Client: s.client, Waiting: s.queue.Unsent(), Queued: s.queue.Len(), Left: true, Leftover: true, Since: s.detachedAt}
 	if _, r := s.queue.Next(s.queue.SentHi()+1, true); r != nil {
 		b.Share, b.Refused = r.From.ShareName(), r.From.WasPassed()
 	} else if marks := s.queue.TailShares(); len(marks) > 0 {

@@ -209,3 +209,13 @@ func (l *leftShares) remove(share string) {
 	hash := maphash.String(hashSeed, share)
 	*l = slices.DeleteFunc(*l, func(h uint64) bool { return h == hash })
 }
+
+// OldestInFlight returns the oldest unfinished delivery if it was sent with QoS 1 for a Shared Subscription.
+func (s *Sender) OldestInFlight() (d session.Delivery, ok bool) {
+	if s.queue != nil {
+		for d, sent := range s.queue.session.Unfinished {
+			return d, sent && d.Share != "" && d.QoS == 1 && d.Message != nil
+		}
+	}
+	return d, false
+}

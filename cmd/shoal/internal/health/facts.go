@@ -47,8 +47,9 @@ type NodeFacts struct {
 	// Stalled has its clean sessions that stand still.
 	Stalled Readers `json:",omitzero"`
 	// Denied has the clients whose publishes are denied, Held those that may read nothing of their queues.
-	Denied Clients `json:",omitzero"`
-	Held   Clients `json:",omitzero"`
+	Denied Clients    `json:",omitzero"`
+	Held   Clients    `json:",omitzero"`
+	Groups GroupFacts `json:",omitzero"`
 	// Connectors are those that it has to run. Definitions has the hashes of those in its configuration.
 	Connectors   []Connector            `json:",omitempty"`
 	Definitions  map[string]uint64      `json:",omitempty"`

@@ -83,6 +83,13 @@ var situations = []struct {
 		a.Shards[0].Crowded = []Crowded{{Limit: "max-retained-bytes", Bound: 100, Used: 80, Has: 80, Address: "10.0.0.7"}}
 	}},
 	{"connector_degraded", Warning, "one replica", func(_ *Facts, a *NodeFacts) { a.Connectors = []Connector{{Problems: []string{"one replica"}}} }},
+	{"group_waiting", Healthy, "take 7 messages", func(_ *Facts, n *NodeFacts) { n.Groups.Untaken.Add("$leftover/app/1", 7, time.Time{}) }},
+	{"group_waiting", Healthy, "hold 7 messages", func(_ *Facts, n *NodeFacts) { n.Groups.Sent.Add("app", 7, time.Time{}) }},
+	{"group_circling", Healthy, `client "a" and 2 more`, func(f *Facts, _ *NodeFacts) {
+		for _, n := range f.Nodes {
+			n.Groups.AddUnanswered(Unanswered{Share: "$share/g/t", Topic: "t", Clients: []string{n.Node}})
+		}
+	}},
 	{"history_shortened", Warning, "reaches back 3 hours", func(_ *Facts, a *NodeFacts) {
 		a.Histories = []History{{Name: "h", Oldest: a.Time.Add(-3 * time.Hour), DiskFullAt: a.Time.Add(-time.Minute)}}
 	}},

@@ -29,6 +29,8 @@ var kinds = []struct {
 	{"queue_full", Warning, fullQueues},
 	{"queue_filling", Warning, fillingQueues},
 	{"queue_unread", Notice, unreadQueues},
+	{"group_waiting", Notice, waitingGroups},
+	{"group_circling", Notice, circlingMessages},
 	{"history_shortened", Warning, eachHistory(shortenedHistory)},
 	{"history_filling", Notice, eachHistory(fillingHistory)},
 	{"history_differs", Warning, differingHistories},

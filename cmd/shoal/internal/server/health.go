@@ -42,6 +42,7 @@ func (s *Server) healthFacts() health.NodeFacts {
 	f.Held.Count = count
 	f.Stalled, f.Rejections = s.stalledCleanSessions(f.Time), s.rejections(f.Time)
 	f.Denied = s.deniedClients(f.Time)
+	f.Groups = s.groupFacts(f.Time)
 	f.Connections, _ = s.broker.Population()
 	f.Histories, f.Declared = s.historyFacts(), s.declaredFacts()
 	f.Connectors, f.Definitions = s.connectors.Health()

@@ -10,6 +10,7 @@ import (
 	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
 )
 
@@ -303,5 +304,47 @@ func TestSentQoS2IsCountedAsLost(t *testing.T) {
 			}
 			expectOutput(t, c.Process(0), " 7 ", "cluster", "drops")
 		}
+	})
+}
+
+// TestGroupProblemsAreNamed: what must wait, or keeps moving, is a notice until that ends.
+func TestGroupProblemsAreNamed(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		nodes := servertest.Start(t, 3, "--shards=2").Processes()
+		expect := func(want bool, kind, text string) {
+			t.Helper()
+			if p := problemWith(nodes[0], kind, text); (p != nil) != want || want && p.NeedsAction() {
+				t.Errorf("%s with %q: %+v", kind, text, nodes[0].Health().Check(t.Context()).Problems)
+			}
+		}
+		ended, exact, poisoned := &storeGroup{t: t, nodes: nodes, name: "ended"}, &storeGroup{t: t, nodes: nodes, name: "exact"}, &storeGroup{t: t, nodes: nodes, name: "poisoned"}
+		ended.leaveBacklog(9, "app")
+		ended.join("visitor", 0)
+		ended.connect("app").Disconnect()
+
+		first := exact.join("first", 2, mqtttest.Resume())
+		exact.publish(7, 2)
+		time.Sleep(time.Second)
+		first.Close()
+		exact.join("other", 2)
+
+		poisoned.leaveBacklog(1, "app")
+		for i := range 3 {
+			expect(false, "group_circling", "")
+			c := poisoned.join(fmt.Sprint("crash", i), 1)
+			c.ExpectPublish("poisoned/1/data", "0")
+			c.Close()
+			time.Sleep(11 * time.Second)
+		}
+		expect(true, "group_waiting", `take 9 messages that ended sessions have left, for example in "$share/store/ended/+/data"`)
+		expect(true, "group_waiting", `hold 7 messages of QoS 2, which no other member may get: client "exact-first"`)
+		expect(true, "group_circling", `"poisoned/1/data" keeps moving`)
+
+		ended.expectAll(ended.join("app", 1))
+		exact.expectAll(exact.connect("first", mqtttest.Resume()))
+		poisoned.expectAll(poisoned.connect("app", mqtttest.Resume()))
+		time.Sleep(health.Window)
+		expect(false, "group_waiting", "")
+		expect(false, "group_circling", "")
 	})
 }

@@ -1,0 +1,28 @@
+package server
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/shoalmq/shoal/cluster/leader"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
+)
+
+// groupFacts describes the messages of Shared Subscriptions that must wait, or that members have left unanswered.
+func (s *Server) groupFacts(now time.Time) (f health.GroupFacts) {
+	waits := s.node.Leads.GroupWaits()
+	slices.SortFunc(waits, func(a, b leader.GroupWait) int { return cmp.Or(b.Messages-a.Messages, cmp.Compare(a.Client, b.Client)) })
+	for _, w := range waits {
+		list := &f.Untaken
+		if w.IsSent {
+			list = &f.Sent
+		}
+		list.Add(w.Client, uint64(w.Messages), time.Time{})
+		list.Example = cmp.Or(list.Example, health.Clip(w.Share))
+	}
+	for _, u := range s.broker.Unanswered() {
+		f.AddUnanswered(health.Unanswered{Share: u.Share, Topic: u.Topic, Sum: u.Sum, Clients: u.Clients, LastAgo: now.Sub(u.Last)})
+	}
+	return f
+}
