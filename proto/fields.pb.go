@@ -852,6 +852,11 @@ func (m *Proposal) findUnknown() string {
 			return name
 		}
 	}
+	if m.GiveUp != nil {
+		if name := m.GiveUp.findUnknown(); name != "" {
+			return name
+		}
+	}
 	if m.Birth != nil {
 		if name := m.Birth.findUnknown(); name != "" {
 			return name
@@ -980,41 +985,44 @@ func (m *Proposal) PresentFields() (bits uint64) {
 	if m.Room != nil {
 		bits |= 1 << 20
 	}
-	if m.Birth != nil {
+	if m.GiveUp != nil {
 		bits |= 1 << 21
 	}
-	if m.NodeUp != nil {
+	if m.Birth != nil {
 		bits |= 1 << 22
 	}
-	if m.NodeDown != nil {
+	if m.NodeUp != nil {
 		bits |= 1 << 23
 	}
-	if m.Place != nil {
+	if m.NodeDown != nil {
 		bits |= 1 << 24
 	}
-	if m.SetNode != nil {
+	if m.Place != nil {
 		bits |= 1 << 25
 	}
-	if m.RemoveNode != nil {
+	if m.SetNode != nil {
 		bits |= 1 << 26
 	}
-	if m.SetBan != nil {
+	if m.RemoveNode != nil {
 		bits |= 1 << 27
 	}
-	if m.AddShards != nil {
+	if m.SetBan != nil {
 		bits |= 1 << 28
 	}
-	if m.Transfer != nil {
+	if m.AddShards != nil {
 		bits |= 1 << 29
 	}
-	if m.SetReplicas != nil {
+	if m.Transfer != nil {
 		bits |= 1 << 30
 	}
-	if m.ChangeUsers != nil {
+	if m.SetReplicas != nil {
 		bits |= 1 << 31
 	}
-	if m.Recover != nil {
+	if m.ChangeUsers != nil {
 		bits |= 1 << 32
+	}
+	if m.Recover != nil {
+		bits |= 1 << 33
 	}
 	return bits
 }
@@ -2162,6 +2170,16 @@ func (m *Cut) findUnknown() string {
 	}
 	if len(m.unknownFields) > 0 {
 		return "Cut"
+	}
+	return ""
+}
+
+func (m *GiveUp) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "GiveUp"
 	}
 	return ""
 }

@@ -236,6 +236,8 @@ func (m *Refill) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *Cut) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
+func (m *GiveUp) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
 func (m *Skip) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *BackupBlock) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }

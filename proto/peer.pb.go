@@ -96,6 +96,8 @@ const (
 	QueueRequest_ACTION_CUT QueueRequest_Action = 1
 	// give up the messages that no replica has.
 	QueueRequest_ACTION_SKIP QueueRequest_Action = 2
+	// of format 15: give up the oldest message.
+	QueueRequest_ACTION_SKIP_OLDEST QueueRequest_Action = 3
 )
 
 // Enum value maps for QueueRequest_Action.
@@ -104,11 +106,13 @@ var (
 		0: "ACTION_LOOK",
 		1: "ACTION_CUT",
 		2: "ACTION_SKIP",
+		3: "ACTION_SKIP_OLDEST",
 	}
 	QueueRequest_Action_value = map[string]int32{
-		"ACTION_LOOK": 0,
-		"ACTION_CUT":  1,
-		"ACTION_SKIP": 2,
+		"ACTION_LOOK":        0,
+		"ACTION_CUT":         1,
+		"ACTION_SKIP":        2,
+		"ACTION_SKIP_OLDEST": 3,
 	}
 )
 
@@ -5485,7 +5489,9 @@ type QueueRequest struct {
 	// dry_run: nothing is removed.
 	DryRun bool `protobuf:"varint,7,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	// before_ms, if not 0, replaces age_ms. It is from the reply to a dry run.
-	BeforeMs      uint64 `protobuf:"varint,8,opt,name=before_ms,json=beforeMs,proto3" json:"before_ms,omitempty"`
+	BeforeMs uint64 `protobuf:"varint,8,opt,name=before_ms,json=beforeMs,proto3" json:"before_ms,omitempty"`
+	// oldest is for ACTION_SKIP_OLDEST, from the reply to a dry run.
+	Oldest        *GiveUp `protobuf:"bytes,9,opt,name=oldest,proto3" json:"oldest,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5576,6 +5582,13 @@ func (x *QueueRequest) GetBeforeMs() uint64 {
 	return 0
 }
 
+func (x *QueueRequest) GetOldest() *GiveUp {
+	if x != nil {
+		return x.Oldest
+	}
+	return nil
+}
+
 type QueueReply struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// queued counts all messages of the queue, on_disk those in its tail.
@@ -5590,7 +5603,9 @@ type QueueReply struct {
 	// before_ms is the time on the shard's clock that age_ms has meant.
 	BeforeMs uint64 `protobuf:"varint,7,opt,name=before_ms,json=beforeMs,proto3" json:"before_ms,omitempty"`
 	// error says why the leader could not do it.
-	Error         string `protobuf:"bytes,8,opt,name=error,proto3" json:"error,omitempty"`
+	Error string `protobuf:"bytes,8,opt,name=error,proto3" json:"error,omitempty"`
+	// oldest names the message that a dry run of ACTION_SKIP_OLDEST has found. messages has it, too.
+	Oldest        *GiveUp `protobuf:"bytes,9,opt,name=oldest,proto3" json:"oldest,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5679,6 +5694,13 @@ func (x *QueueReply) GetError() string {
 		return x.Error
 	}
 	return ""
+}
+
+func (x *QueueReply) GetOldest() *GiveUp {
+	if x != nil {
+		return x.Oldest
+	}
+	return nil
 }
 
 type QueuedMessage struct {
@@ -6542,7 +6564,7 @@ const file_peer_proto_rawDesc = "" +
 	"\x04left\x18\x05 \x01(\bR\x04left\x12\x16\n" +
 	"\x06loaded\x18\x06 \x01(\bR\x06loaded\x12\x1c\n" +
 	"\trestoring\x18\a \x01(\bR\trestoring\x12!\n" +
-	"\ftail_records\x18\b \x01(\x04R\vtailRecords\"\xb9\x02\n" +
+	"\ftail_records\x18\b \x01(\x04R\vtailRecords\"\xfb\x02\n" +
 	"\fQueueRequest\x125\n" +
 	"\x06action\x18\x01 \x01(\x0e2\x1d.shoal.v1.QueueRequest.ActionR\x06action\x12\x16\n" +
 	"\x06cursor\x18\x02 \x01(\tR\x06cursor\x12\x14\n" +
@@ -6551,12 +6573,14 @@ const file_peer_proto_rawDesc = "" +
 	"\x06filter\x18\x05 \x01(\tR\x06filter\x12#\n" +
 	"\rpayload_bytes\x18\x06 \x01(\rR\fpayloadBytes\x12\x17\n" +
 	"\adry_run\x18\a \x01(\bR\x06dryRun\x12\x1b\n" +
-	"\tbefore_ms\x18\b \x01(\x04R\bbeforeMs\":\n" +
+	"\tbefore_ms\x18\b \x01(\x04R\bbeforeMs\x12(\n" +
+	"\x06oldest\x18\t \x01(\v2\x10.shoal.v1.GiveUpR\x06oldest\"R\n" +
 	"\x06Action\x12\x0f\n" +
 	"\vACTION_LOOK\x10\x00\x12\x0e\n" +
 	"\n" +
 	"ACTION_CUT\x10\x01\x12\x0f\n" +
-	"\vACTION_SKIP\x10\x02\"\x99\x02\n" +
+	"\vACTION_SKIP\x10\x02\x12\x16\n" +
+	"\x12ACTION_SKIP_OLDEST\x10\x03\"\xc3\x02\n" +
 	"\n" +
 	"QueueReply\x12\x16\n" +
 	"\x06queued\x18\x01 \x01(\x04R\x06queued\x12\x17\n" +
@@ -6566,7 +6590,8 @@ const file_peer_proto_rawDesc = "" +
 	"\aremoved\x18\x05 \x01(\v2\x14.shoal.v1.QueueRangeR\aremoved\x12.\n" +
 	"\amissing\x18\x06 \x03(\v2\x14.shoal.v1.QueueRangeR\amissing\x12\x1b\n" +
 	"\tbefore_ms\x18\a \x01(\x04R\bbeforeMs\x12\x14\n" +
-	"\x05error\x18\b \x01(\tR\x05error\"\xee\x01\n" +
+	"\x05error\x18\b \x01(\tR\x05error\x12(\n" +
+	"\x06oldest\x18\t \x01(\v2\x10.shoal.v1.GiveUpR\x06oldest\"\xee\x01\n" +
 	"\rQueuedMessage\x12+\n" +
 	"\amessage\x18\x01 \x01(\v2\x11.shoal.v1.MessageR\amessage\x12#\n" +
 	"\rpayload_bytes\x18\x02 \x01(\x04R\fpayloadBytes\x12\x15\n" +
@@ -6702,6 +6727,7 @@ var file_peer_proto_goTypes = []any{
 	(*HistoryUnread)(nil),          // 82: shoal.v1.HistoryUnread
 	(*Owner)(nil),                  // 83: shoal.v1.Owner
 	(*HistoryReaders)(nil),         // 84: shoal.v1.HistoryReaders
+	(*GiveUp)(nil),                 // 85: shoal.v1.GiveUp
 }
 var file_peer_proto_depIdxs = []int32{
 	71, // 0: shoal.v1.AppendReply.answer:type_name -> shoal.v1.BatchAnswer
@@ -6752,17 +6778,19 @@ var file_peer_proto_depIdxs = []int32{
 	84, // 45: shoal.v1.HoldReply.readers:type_name -> shoal.v1.HistoryReaders
 	84, // 46: shoal.v1.CopyRequest.readers:type_name -> shoal.v1.HistoryReaders
 	1,  // 47: shoal.v1.QueueRequest.action:type_name -> shoal.v1.QueueRequest.Action
-	66, // 48: shoal.v1.QueueReply.messages:type_name -> shoal.v1.QueuedMessage
-	67, // 49: shoal.v1.QueueReply.removed:type_name -> shoal.v1.QueueRange
-	67, // 50: shoal.v1.QueueReply.missing:type_name -> shoal.v1.QueueRange
-	72, // 51: shoal.v1.QueuedMessage.message:type_name -> shoal.v1.Message
-	69, // 52: shoal.v1.DiskSpace.shards:type_name -> shoal.v1.ShardSpace
-	70, // 53: shoal.v1.ShardSpace.histories:type_name -> shoal.v1.HistorySpace
-	54, // [54:54] is the sub-list for method output_type
-	54, // [54:54] is the sub-list for method input_type
-	54, // [54:54] is the sub-list for extension type_name
-	54, // [54:54] is the sub-list for extension extendee
-	0,  // [0:54] is the sub-list for field type_name
+	85, // 48: shoal.v1.QueueRequest.oldest:type_name -> shoal.v1.GiveUp
+	66, // 49: shoal.v1.QueueReply.messages:type_name -> shoal.v1.QueuedMessage
+	67, // 50: shoal.v1.QueueReply.removed:type_name -> shoal.v1.QueueRange
+	67, // 51: shoal.v1.QueueReply.missing:type_name -> shoal.v1.QueueRange
+	85, // 52: shoal.v1.QueueReply.oldest:type_name -> shoal.v1.GiveUp
+	72, // 53: shoal.v1.QueuedMessage.message:type_name -> shoal.v1.Message
+	69, // 54: shoal.v1.DiskSpace.shards:type_name -> shoal.v1.ShardSpace
+	70, // 55: shoal.v1.ShardSpace.histories:type_name -> shoal.v1.HistorySpace
+	56, // [56:56] is the sub-list for method output_type
+	56, // [56:56] is the sub-list for method input_type
+	56, // [56:56] is the sub-list for extension type_name
+	56, // [56:56] is the sub-list for extension extendee
+	0,  // [0:56] is the sub-list for field type_name
 }
 
 func init() { file_peer_proto_init() }

@@ -1593,8 +1593,10 @@ type ReplayRow struct {
 	Seen []*LiveRow `protobuf:"bytes,7,rep,name=seen,proto3" json:"seen,omitempty"`
 	// tail_from and tail_to, of format 14, enclose the records of the session's tail that the
 	// replay depends on.
-	TailFrom      uint64 `protobuf:"varint,8,opt,name=tail_from,json=tailFrom,proto3" json:"tail_from,omitempty"`
-	TailTo        uint64 `protobuf:"varint,9,opt,name=tail_to,json=tailTo,proto3" json:"tail_to,omitempty"`
+	TailFrom uint64 `protobuf:"varint,8,opt,name=tail_from,json=tailFrom,proto3" json:"tail_from,omitempty"`
+	TailTo   uint64 `protobuf:"varint,9,opt,name=tail_to,json=tailTo,proto3" json:"tail_to,omitempty"`
+	// established, of format 15: the subscription is older than the replay, or than the connection.
+	Established   bool `protobuf:"varint,10,opt,name=established,proto3" json:"established,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1690,6 +1692,13 @@ func (x *ReplayRow) GetTailTo() uint64 {
 		return x.TailTo
 	}
 	return 0
+}
+
+func (x *ReplayRow) GetEstablished() bool {
+	if x != nil {
+		return x.Established
+	}
+	return false
 }
 
 // LiveRow is a topic that was published retained and delivered while a replay had
@@ -2592,7 +2601,7 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\bQueueRow\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\fR\x05queue\x12\x16\n" +
-	"\x06shares\x18\x03 \x03(\tR\x06shares\"\x8a\x02\n" +
+	"\x06shares\x18\x03 \x03(\tR\x06shares\"\xac\x02\n" +
 	"\tReplayRow\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12:\n" +
 	"\fsubscription\x18\x02 \x01(\v2\x16.shoal.v1.SubscriptionR\fsubscription\x12\x14\n" +
@@ -2602,7 +2611,9 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\x05older\x18\x06 \x03(\tR\x05older\x12%\n" +
 	"\x04seen\x18\a \x03(\v2\x11.shoal.v1.LiveRowR\x04seen\x12\x1b\n" +
 	"\ttail_from\x18\b \x01(\x04R\btailFrom\x12\x17\n" +
-	"\atail_to\x18\t \x01(\x04R\x06tailTo\"\xbf\x01\n" +
+	"\atail_to\x18\t \x01(\x04R\x06tailTo\x12 \n" +
+	"\vestablished\x18\n" +
+	" \x01(\bR\vestablished\"\xbf\x01\n" +
 	"\aLiveRow\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1e\n" +
 	"\n" +

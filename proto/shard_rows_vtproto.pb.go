@@ -1375,6 +1375,16 @@ func (m *ReplayRow) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Established {
+		i--
+		if m.Established {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x50
+	}
 	if m.TailTo != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.TailTo))
 		i--
@@ -2686,6 +2696,9 @@ func (m *ReplayRow) SizeVT() (n int) {
 	}
 	if m.TailTo != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.TailTo))
+	}
+	if m.Established {
+		n += 2
 	}
 	n += len(m.unknownFields)
 	return n
@@ -6784,6 +6797,26 @@ func (m *ReplayRow) UnmarshalVT(dAtA []byte) error {
 					break
 				}
 			}
+		case 10:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Established", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Established = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

@@ -442,7 +442,8 @@ type Proposal struct {
 	HistoryBudget *HistoryBudget `protobuf:"bytes,28,opt,name=history_budget,json=historyBudget,proto3" json:"history_budget,omitempty"`
 	HistoryPage   *HistoryPage   `protobuf:"bytes,29,opt,name=history_page,json=historyPage,proto3" json:"history_page,omitempty"`
 	// From format 15 on.
-	Room *Room `protobuf:"bytes,31,opt,name=room,proto3" json:"room,omitempty"`
+	Room   *Room   `protobuf:"bytes,31,opt,name=room,proto3" json:"room,omitempty"`
+	GiveUp *GiveUp `protobuf:"bytes,33,opt,name=give_up,json=giveUp,proto3" json:"give_up,omitempty"`
 	// Of the directory:
 	Birth      *Birth      `protobuf:"bytes,8,opt,name=birth,proto3" json:"birth,omitempty"`
 	NodeUp     *NodeUp     `protobuf:"bytes,9,opt,name=node_up,json=nodeUp,proto3" json:"node_up,omitempty"`
@@ -637,6 +638,13 @@ func (x *Proposal) GetHistoryPage() *HistoryPage {
 func (x *Proposal) GetRoom() *Room {
 	if x != nil {
 		return x.Room
+	}
+	return nil
+}
+
+func (x *Proposal) GetGiveUp() *GiveUp {
+	if x != nil {
+		return x.GiveUp
 	}
 	return nil
 }
@@ -6160,6 +6168,78 @@ func (x *Cut) GetBeforeMs() uint64 {
 	return 0
 }
 
+// GiveUp removes the oldest message of a queue, even if it is in flight. Its fields come from an earlier look at the
+// queue, so that a repeat removes no other message.
+type GiveUp struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Client string                 `protobuf:"bytes,1,opt,name=client,proto3" json:"client,omitempty"`
+	Seq    uint64                 `protobuf:"varint,2,opt,name=seq,proto3" json:"seq,omitempty"`
+	// at_ms is when the message was queued, on the shard's clock.
+	AtMs uint64 `protobuf:"varint,3,opt,name=at_ms,json=atMs,proto3" json:"at_ms,omitempty"`
+	// again: it was given up before, and only its PUBCOMP is missing.
+	Again         bool `protobuf:"varint,4,opt,name=again,proto3" json:"again,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GiveUp) Reset() {
+	*x = GiveUp{}
+	mi := &file_stream_proto_msgTypes[67]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GiveUp) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GiveUp) ProtoMessage() {}
+
+func (x *GiveUp) ProtoReflect() protoreflect.Message {
+	mi := &file_stream_proto_msgTypes[67]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GiveUp.ProtoReflect.Descriptor instead.
+func (*GiveUp) Descriptor() ([]byte, []int) {
+	return file_stream_proto_rawDescGZIP(), []int{67}
+}
+
+func (x *GiveUp) GetClient() string {
+	if x != nil {
+		return x.Client
+	}
+	return ""
+}
+
+func (x *GiveUp) GetSeq() uint64 {
+	if x != nil {
+		return x.Seq
+	}
+	return 0
+}
+
+func (x *GiveUp) GetAtMs() uint64 {
+	if x != nil {
+		return x.AtMs
+	}
+	return 0
+}
+
+func (x *GiveUp) GetAgain() bool {
+	if x != nil {
+		return x.Again
+	}
+	return false
+}
+
 // Skip gives up a part of a spool that no replica can read.
 type Skip struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -6172,7 +6252,7 @@ type Skip struct {
 
 func (x *Skip) Reset() {
 	*x = Skip{}
-	mi := &file_stream_proto_msgTypes[67]
+	mi := &file_stream_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6184,7 +6264,7 @@ func (x *Skip) String() string {
 func (*Skip) ProtoMessage() {}
 
 func (x *Skip) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[67]
+	mi := &file_stream_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6197,7 +6277,7 @@ func (x *Skip) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Skip.ProtoReflect.Descriptor instead.
 func (*Skip) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{67}
+	return file_stream_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Skip) GetSpool() uint64 {
@@ -6224,7 +6304,7 @@ const file_stream_proto_rawDesc = "" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x19\n" +
 	"\bclock_ms\x18\x02 \x01(\x04R\aclockMs\x120\n" +
 	"\tproposals\x18\x03 \x03(\v2\x12.shoal.v1.ProposalR\tproposals\x12\x17\n" +
-	"\awall_us\x18\x04 \x01(\x06R\x06wallUs\"\xeb\v\n" +
+	"\awall_us\x18\x04 \x01(\x06R\x06wallUs\"\x96\f\n" +
 	"\bProposal\x12%\n" +
 	"\x05batch\x18\x01 \x01(\v2\x0f.shoal.v1.BatchR\x05batch\x12%\n" +
 	"\x05fence\x18\x02 \x01(\v2\x0f.shoal.v1.FenceR\x05fence\x12A\n" +
@@ -6247,7 +6327,8 @@ const file_stream_proto_rawDesc = "" +
 	"\x04skip\x18\x1b \x01(\v2\x0e.shoal.v1.SkipR\x04skip\x12>\n" +
 	"\x0ehistory_budget\x18\x1c \x01(\v2\x17.shoal.v1.HistoryBudgetR\rhistoryBudget\x128\n" +
 	"\fhistory_page\x18\x1d \x01(\v2\x15.shoal.v1.HistoryPageR\vhistoryPage\x12\"\n" +
-	"\x04room\x18\x1f \x01(\v2\x0e.shoal.v1.RoomR\x04room\x12%\n" +
+	"\x04room\x18\x1f \x01(\v2\x0e.shoal.v1.RoomR\x04room\x12)\n" +
+	"\agive_up\x18! \x01(\v2\x10.shoal.v1.GiveUpR\x06giveUp\x12%\n" +
 	"\x05birth\x18\b \x01(\v2\x0f.shoal.v1.BirthR\x05birth\x12)\n" +
 	"\anode_up\x18\t \x01(\v2\x10.shoal.v1.NodeUpR\x06nodeUp\x12/\n" +
 	"\tnode_down\x18\n" +
@@ -6735,7 +6816,12 @@ const file_stream_proto_rawDesc = "" +
 	"\arecords\x18\x03 \x01(\fR\arecords\":\n" +
 	"\x03Cut\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x1b\n" +
-	"\tbefore_ms\x18\x02 \x01(\x04R\bbeforeMs\"0\n" +
+	"\tbefore_ms\x18\x02 \x01(\x04R\bbeforeMs\"]\n" +
+	"\x06GiveUp\x12\x16\n" +
+	"\x06client\x18\x01 \x01(\tR\x06client\x12\x10\n" +
+	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x13\n" +
+	"\x05at_ms\x18\x03 \x01(\x04R\x04atMs\x12\x14\n" +
+	"\x05again\x18\x04 \x01(\bR\x05again\"0\n" +
 	"\x04Skip\x12\x14\n" +
 	"\x05spool\x18\x01 \x01(\x04R\x05spool\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\x04R\x04from*w\n" +
@@ -6781,7 +6867,7 @@ func file_stream_proto_rawDescGZIP() []byte {
 }
 
 var file_stream_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_stream_proto_msgTypes = make([]protoimpl.MessageInfo, 68)
+var file_stream_proto_msgTypes = make([]protoimpl.MessageInfo, 69)
 var file_stream_proto_goTypes = []any{
 	(QueuePolicy)(0),             // 0: shoal.v1.QueuePolicy
 	(Refusal)(0),                 // 1: shoal.v1.Refusal
@@ -6854,29 +6940,30 @@ var file_stream_proto_goTypes = []any{
 	(*DiskBudget)(nil),           // 68: shoal.v1.DiskBudget
 	(*Refill)(nil),               // 69: shoal.v1.Refill
 	(*Cut)(nil),                  // 70: shoal.v1.Cut
-	(*Skip)(nil),                 // 71: shoal.v1.Skip
-	(*HistoryBudget)(nil),        // 72: shoal.v1.HistoryBudget
-	(*HistoryPage)(nil),          // 73: shoal.v1.HistoryPage
-	(*Room)(nil),                 // 74: shoal.v1.Room
-	(*Birth)(nil),                // 75: shoal.v1.Birth
-	(*NodeUp)(nil),               // 76: shoal.v1.NodeUp
-	(*NodeDown)(nil),             // 77: shoal.v1.NodeDown
-	(*Place)(nil),                // 78: shoal.v1.Place
-	(*SetNode)(nil),              // 79: shoal.v1.SetNode
-	(*RemoveNode)(nil),           // 80: shoal.v1.RemoveNode
-	(*SetBan)(nil),               // 81: shoal.v1.SetBan
-	(*AddShards)(nil),            // 82: shoal.v1.AddShards
-	(*Transfer)(nil),             // 83: shoal.v1.Transfer
-	(*SetReplicas)(nil),          // 84: shoal.v1.SetReplicas
-	(*ChangeUsers)(nil),          // 85: shoal.v1.ChangeUsers
-	(*Recover)(nil),              // 86: shoal.v1.Recover
-	(*HistoryCommand)(nil),       // 87: shoal.v1.HistoryCommand
-	(*Message)(nil),              // 88: shoal.v1.Message
-	(*Will)(nil),                 // 89: shoal.v1.Will
-	(*Subscription)(nil),         // 90: shoal.v1.Subscription
-	(*HistoryCursor)(nil),        // 91: shoal.v1.HistoryCursor
-	(*LoadHistory)(nil),          // 92: shoal.v1.LoadHistory
-	(*Login)(nil),                // 93: shoal.v1.Login
+	(*GiveUp)(nil),               // 71: shoal.v1.GiveUp
+	(*Skip)(nil),                 // 72: shoal.v1.Skip
+	(*HistoryBudget)(nil),        // 73: shoal.v1.HistoryBudget
+	(*HistoryPage)(nil),          // 74: shoal.v1.HistoryPage
+	(*Room)(nil),                 // 75: shoal.v1.Room
+	(*Birth)(nil),                // 76: shoal.v1.Birth
+	(*NodeUp)(nil),               // 77: shoal.v1.NodeUp
+	(*NodeDown)(nil),             // 78: shoal.v1.NodeDown
+	(*Place)(nil),                // 79: shoal.v1.Place
+	(*SetNode)(nil),              // 80: shoal.v1.SetNode
+	(*RemoveNode)(nil),           // 81: shoal.v1.RemoveNode
+	(*SetBan)(nil),               // 82: shoal.v1.SetBan
+	(*AddShards)(nil),            // 83: shoal.v1.AddShards
+	(*Transfer)(nil),             // 84: shoal.v1.Transfer
+	(*SetReplicas)(nil),          // 85: shoal.v1.SetReplicas
+	(*ChangeUsers)(nil),          // 86: shoal.v1.ChangeUsers
+	(*Recover)(nil),              // 87: shoal.v1.Recover
+	(*HistoryCommand)(nil),       // 88: shoal.v1.HistoryCommand
+	(*Message)(nil),              // 89: shoal.v1.Message
+	(*Will)(nil),                 // 90: shoal.v1.Will
+	(*Subscription)(nil),         // 91: shoal.v1.Subscription
+	(*HistoryCursor)(nil),        // 92: shoal.v1.HistoryCursor
+	(*LoadHistory)(nil),          // 93: shoal.v1.LoadHistory
+	(*Login)(nil),                // 94: shoal.v1.Login
 }
 var file_stream_proto_depIdxs = []int32{
 	5,   // 0: shoal.v1.Entry.proposals:type_name -> shoal.v1.Proposal
@@ -6897,116 +6984,117 @@ var file_stream_proto_depIdxs = []int32{
 	68,  // 15: shoal.v1.Proposal.disk_budget:type_name -> shoal.v1.DiskBudget
 	69,  // 16: shoal.v1.Proposal.refill:type_name -> shoal.v1.Refill
 	70,  // 17: shoal.v1.Proposal.cut:type_name -> shoal.v1.Cut
-	71,  // 18: shoal.v1.Proposal.skip:type_name -> shoal.v1.Skip
-	72,  // 19: shoal.v1.Proposal.history_budget:type_name -> shoal.v1.HistoryBudget
-	73,  // 20: shoal.v1.Proposal.history_page:type_name -> shoal.v1.HistoryPage
-	74,  // 21: shoal.v1.Proposal.room:type_name -> shoal.v1.Room
-	75,  // 22: shoal.v1.Proposal.birth:type_name -> shoal.v1.Birth
-	76,  // 23: shoal.v1.Proposal.node_up:type_name -> shoal.v1.NodeUp
-	77,  // 24: shoal.v1.Proposal.node_down:type_name -> shoal.v1.NodeDown
-	78,  // 25: shoal.v1.Proposal.place:type_name -> shoal.v1.Place
-	79,  // 26: shoal.v1.Proposal.set_node:type_name -> shoal.v1.SetNode
-	80,  // 27: shoal.v1.Proposal.remove_node:type_name -> shoal.v1.RemoveNode
-	81,  // 28: shoal.v1.Proposal.set_ban:type_name -> shoal.v1.SetBan
-	82,  // 29: shoal.v1.Proposal.add_shards:type_name -> shoal.v1.AddShards
-	83,  // 30: shoal.v1.Proposal.transfer:type_name -> shoal.v1.Transfer
-	84,  // 31: shoal.v1.Proposal.set_replicas:type_name -> shoal.v1.SetReplicas
-	85,  // 32: shoal.v1.Proposal.change_users:type_name -> shoal.v1.ChangeUsers
-	86,  // 33: shoal.v1.Proposal.recover:type_name -> shoal.v1.Recover
-	7,   // 34: shoal.v1.Batch.commands:type_name -> shoal.v1.Command
-	8,   // 35: shoal.v1.Command.append:type_name -> shoal.v1.Append
-	12,  // 36: shoal.v1.Command.open:type_name -> shoal.v1.Open
-	16,  // 37: shoal.v1.Command.close:type_name -> shoal.v1.Close
-	17,  // 38: shoal.v1.Command.drained:type_name -> shoal.v1.Drained
-	18,  // 39: shoal.v1.Command.subscribe:type_name -> shoal.v1.Subscribe
-	19,  // 40: shoal.v1.Command.unsubscribe:type_name -> shoal.v1.Unsubscribe
-	20,  // 41: shoal.v1.Command.received:type_name -> shoal.v1.Received
-	23,  // 42: shoal.v1.Command.released:type_name -> shoal.v1.Released
-	24,  // 43: shoal.v1.Command.release:type_name -> shoal.v1.Release
-	25,  // 44: shoal.v1.Command.ack:type_name -> shoal.v1.Ack
-	31,  // 45: shoal.v1.Command.route:type_name -> shoal.v1.RouteChange
-	11,  // 46: shoal.v1.Command.retain:type_name -> shoal.v1.Retain
-	14,  // 47: shoal.v1.Command.confirm:type_name -> shoal.v1.Confirm
-	28,  // 48: shoal.v1.Command.connector:type_name -> shoal.v1.ConnectorCommand
-	87,  // 49: shoal.v1.Command.history:type_name -> shoal.v1.HistoryCommand
-	13,  // 50: shoal.v1.Command.end_offline:type_name -> shoal.v1.EndOffline
-	88,  // 51: shoal.v1.Append.message:type_name -> shoal.v1.Message
-	9,   // 52: shoal.v1.Append.picks:type_name -> shoal.v1.Pick
-	22,  // 53: shoal.v1.Pick.without:type_name -> shoal.v1.Target
-	10,  // 54: shoal.v1.Pick.home:type_name -> shoal.v1.Home
-	88,  // 55: shoal.v1.Retain.message:type_name -> shoal.v1.Message
-	89,  // 56: shoal.v1.Open.will:type_name -> shoal.v1.Will
-	15,  // 57: shoal.v1.Open.limits:type_name -> shoal.v1.QueueLimits
-	0,   // 58: shoal.v1.QueueLimits.policy:type_name -> shoal.v1.QueuePolicy
-	90,  // 59: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
-	88,  // 60: shoal.v1.Received.message:type_name -> shoal.v1.Message
-	22,  // 61: shoal.v1.Received.targets:type_name -> shoal.v1.Target
-	21,  // 62: shoal.v1.Received.picks:type_name -> shoal.v1.TargetPick
-	22,  // 63: shoal.v1.TargetPick.target:type_name -> shoal.v1.Target
-	9,   // 64: shoal.v1.TargetPick.pick:type_name -> shoal.v1.Pick
-	27,  // 65: shoal.v1.ConnectorState.notes:type_name -> shoal.v1.ConnectorNote
-	3,   // 66: shoal.v1.ConnectorCommand.action:type_name -> shoal.v1.ConnectorCommand.Action
-	15,  // 67: shoal.v1.ConnectorCommand.limits:type_name -> shoal.v1.QueueLimits
-	29,  // 68: shoal.v1.ConnectorCommand.entries:type_name -> shoal.v1.ConnectorEntry
-	27,  // 69: shoal.v1.ConnectorCommand.notes:type_name -> shoal.v1.ConnectorNote
-	91,  // 70: shoal.v1.ConnectorCommand.history:type_name -> shoal.v1.HistoryCursor
-	88,  // 71: shoal.v1.ConnectorEntry.message:type_name -> shoal.v1.Message
-	88,  // 72: shoal.v1.RejectedMessage.message:type_name -> shoal.v1.Message
-	33,  // 73: shoal.v1.Tick.readings:type_name -> shoal.v1.ClockReading
-	88,  // 74: shoal.v1.Page.messages:type_name -> shoal.v1.Message
-	88,  // 75: shoal.v1.Live.message:type_name -> shoal.v1.Message
-	40,  // 76: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
-	22,  // 77: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
-	21,  // 78: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
-	42,  // 79: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
-	43,  // 80: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
-	44,  // 81: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
-	47,  // 82: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
-	48,  // 83: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
-	49,  // 84: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
-	66,  // 85: shoal.v1.Load.tails:type_name -> shoal.v1.LoadTail
-	92,  // 86: shoal.v1.Load.histories:type_name -> shoal.v1.LoadHistory
-	88,  // 87: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
-	89,  // 88: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
-	90,  // 89: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
-	15,  // 90: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
-	45,  // 91: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
-	26,  // 92: shoal.v1.LoadSession.connector:type_name -> shoal.v1.ConnectorState
-	46,  // 93: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
-	88,  // 94: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
-	89,  // 95: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
-	88,  // 96: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
-	9,   // 97: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
-	46,  // 98: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
-	42,  // 99: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
-	43,  // 100: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
-	52,  // 101: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
-	51,  // 102: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
-	38,  // 103: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
-	93,  // 104: shoal.v1.ArrivalWill.login:type_name -> shoal.v1.Login
-	22,  // 105: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
-	21,  // 106: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
-	88,  // 107: shoal.v1.Dispatch.message:type_name -> shoal.v1.Message
-	58,  // 108: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
-	57,  // 109: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
-	22,  // 110: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
-	22,  // 111: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
-	61,  // 112: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
-	1,   // 113: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
-	61,  // 114: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
-	22,  // 115: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
-	2,   // 116: shoal.v1.Answer.code:type_name -> shoal.v1.Code
-	62,  // 117: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
-	64,  // 118: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
-	65,  // 119: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
-	63,  // 120: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
-	67,  // 121: shoal.v1.LoadTail.records:type_name -> shoal.v1.LoadRecord
-	88,  // 122: shoal.v1.LoadRecord.message:type_name -> shoal.v1.Message
-	123, // [123:123] is the sub-list for method output_type
-	123, // [123:123] is the sub-list for method input_type
-	123, // [123:123] is the sub-list for extension type_name
-	123, // [123:123] is the sub-list for extension extendee
-	0,   // [0:123] is the sub-list for field type_name
+	72,  // 18: shoal.v1.Proposal.skip:type_name -> shoal.v1.Skip
+	73,  // 19: shoal.v1.Proposal.history_budget:type_name -> shoal.v1.HistoryBudget
+	74,  // 20: shoal.v1.Proposal.history_page:type_name -> shoal.v1.HistoryPage
+	75,  // 21: shoal.v1.Proposal.room:type_name -> shoal.v1.Room
+	71,  // 22: shoal.v1.Proposal.give_up:type_name -> shoal.v1.GiveUp
+	76,  // 23: shoal.v1.Proposal.birth:type_name -> shoal.v1.Birth
+	77,  // 24: shoal.v1.Proposal.node_up:type_name -> shoal.v1.NodeUp
+	78,  // 25: shoal.v1.Proposal.node_down:type_name -> shoal.v1.NodeDown
+	79,  // 26: shoal.v1.Proposal.place:type_name -> shoal.v1.Place
+	80,  // 27: shoal.v1.Proposal.set_node:type_name -> shoal.v1.SetNode
+	81,  // 28: shoal.v1.Proposal.remove_node:type_name -> shoal.v1.RemoveNode
+	82,  // 29: shoal.v1.Proposal.set_ban:type_name -> shoal.v1.SetBan
+	83,  // 30: shoal.v1.Proposal.add_shards:type_name -> shoal.v1.AddShards
+	84,  // 31: shoal.v1.Proposal.transfer:type_name -> shoal.v1.Transfer
+	85,  // 32: shoal.v1.Proposal.set_replicas:type_name -> shoal.v1.SetReplicas
+	86,  // 33: shoal.v1.Proposal.change_users:type_name -> shoal.v1.ChangeUsers
+	87,  // 34: shoal.v1.Proposal.recover:type_name -> shoal.v1.Recover
+	7,   // 35: shoal.v1.Batch.commands:type_name -> shoal.v1.Command
+	8,   // 36: shoal.v1.Command.append:type_name -> shoal.v1.Append
+	12,  // 37: shoal.v1.Command.open:type_name -> shoal.v1.Open
+	16,  // 38: shoal.v1.Command.close:type_name -> shoal.v1.Close
+	17,  // 39: shoal.v1.Command.drained:type_name -> shoal.v1.Drained
+	18,  // 40: shoal.v1.Command.subscribe:type_name -> shoal.v1.Subscribe
+	19,  // 41: shoal.v1.Command.unsubscribe:type_name -> shoal.v1.Unsubscribe
+	20,  // 42: shoal.v1.Command.received:type_name -> shoal.v1.Received
+	23,  // 43: shoal.v1.Command.released:type_name -> shoal.v1.Released
+	24,  // 44: shoal.v1.Command.release:type_name -> shoal.v1.Release
+	25,  // 45: shoal.v1.Command.ack:type_name -> shoal.v1.Ack
+	31,  // 46: shoal.v1.Command.route:type_name -> shoal.v1.RouteChange
+	11,  // 47: shoal.v1.Command.retain:type_name -> shoal.v1.Retain
+	14,  // 48: shoal.v1.Command.confirm:type_name -> shoal.v1.Confirm
+	28,  // 49: shoal.v1.Command.connector:type_name -> shoal.v1.ConnectorCommand
+	88,  // 50: shoal.v1.Command.history:type_name -> shoal.v1.HistoryCommand
+	13,  // 51: shoal.v1.Command.end_offline:type_name -> shoal.v1.EndOffline
+	89,  // 52: shoal.v1.Append.message:type_name -> shoal.v1.Message
+	9,   // 53: shoal.v1.Append.picks:type_name -> shoal.v1.Pick
+	22,  // 54: shoal.v1.Pick.without:type_name -> shoal.v1.Target
+	10,  // 55: shoal.v1.Pick.home:type_name -> shoal.v1.Home
+	89,  // 56: shoal.v1.Retain.message:type_name -> shoal.v1.Message
+	90,  // 57: shoal.v1.Open.will:type_name -> shoal.v1.Will
+	15,  // 58: shoal.v1.Open.limits:type_name -> shoal.v1.QueueLimits
+	0,   // 59: shoal.v1.QueueLimits.policy:type_name -> shoal.v1.QueuePolicy
+	91,  // 60: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
+	89,  // 61: shoal.v1.Received.message:type_name -> shoal.v1.Message
+	22,  // 62: shoal.v1.Received.targets:type_name -> shoal.v1.Target
+	21,  // 63: shoal.v1.Received.picks:type_name -> shoal.v1.TargetPick
+	22,  // 64: shoal.v1.TargetPick.target:type_name -> shoal.v1.Target
+	9,   // 65: shoal.v1.TargetPick.pick:type_name -> shoal.v1.Pick
+	27,  // 66: shoal.v1.ConnectorState.notes:type_name -> shoal.v1.ConnectorNote
+	3,   // 67: shoal.v1.ConnectorCommand.action:type_name -> shoal.v1.ConnectorCommand.Action
+	15,  // 68: shoal.v1.ConnectorCommand.limits:type_name -> shoal.v1.QueueLimits
+	29,  // 69: shoal.v1.ConnectorCommand.entries:type_name -> shoal.v1.ConnectorEntry
+	27,  // 70: shoal.v1.ConnectorCommand.notes:type_name -> shoal.v1.ConnectorNote
+	92,  // 71: shoal.v1.ConnectorCommand.history:type_name -> shoal.v1.HistoryCursor
+	89,  // 72: shoal.v1.ConnectorEntry.message:type_name -> shoal.v1.Message
+	89,  // 73: shoal.v1.RejectedMessage.message:type_name -> shoal.v1.Message
+	33,  // 74: shoal.v1.Tick.readings:type_name -> shoal.v1.ClockReading
+	89,  // 75: shoal.v1.Page.messages:type_name -> shoal.v1.Message
+	89,  // 76: shoal.v1.Live.message:type_name -> shoal.v1.Message
+	40,  // 77: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
+	22,  // 78: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
+	21,  // 79: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
+	42,  // 80: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
+	43,  // 81: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
+	44,  // 82: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
+	47,  // 83: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
+	48,  // 84: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
+	49,  // 85: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
+	66,  // 86: shoal.v1.Load.tails:type_name -> shoal.v1.LoadTail
+	93,  // 87: shoal.v1.Load.histories:type_name -> shoal.v1.LoadHistory
+	89,  // 88: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
+	90,  // 89: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
+	91,  // 90: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
+	15,  // 91: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
+	45,  // 92: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
+	26,  // 93: shoal.v1.LoadSession.connector:type_name -> shoal.v1.ConnectorState
+	46,  // 94: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
+	89,  // 95: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
+	90,  // 96: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
+	89,  // 97: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
+	9,   // 98: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
+	46,  // 99: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
+	42,  // 100: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
+	43,  // 101: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
+	52,  // 102: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
+	51,  // 103: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
+	38,  // 104: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
+	94,  // 105: shoal.v1.ArrivalWill.login:type_name -> shoal.v1.Login
+	22,  // 106: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
+	21,  // 107: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
+	89,  // 108: shoal.v1.Dispatch.message:type_name -> shoal.v1.Message
+	58,  // 109: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
+	57,  // 110: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
+	22,  // 111: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
+	22,  // 112: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
+	61,  // 113: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
+	1,   // 114: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
+	61,  // 115: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
+	22,  // 116: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
+	2,   // 117: shoal.v1.Answer.code:type_name -> shoal.v1.Code
+	62,  // 118: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
+	64,  // 119: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
+	65,  // 120: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
+	63,  // 121: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
+	67,  // 122: shoal.v1.LoadTail.records:type_name -> shoal.v1.LoadRecord
+	89,  // 123: shoal.v1.LoadRecord.message:type_name -> shoal.v1.Message
+	124, // [124:124] is the sub-list for method output_type
+	124, // [124:124] is the sub-list for method input_type
+	124, // [124:124] is the sub-list for extension type_name
+	124, // [124:124] is the sub-list for extension extendee
+	0,   // [0:124] is the sub-list for field type_name
 }
 
 func init() { file_stream_proto_init() }
@@ -7026,7 +7114,7 @@ func file_stream_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_stream_proto_rawDesc), len(file_stream_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   68,
+			NumMessages:   69,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

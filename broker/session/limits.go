@@ -5,6 +5,10 @@ const (
 	// differs by a multiple of it have the same identifier.
 	packetIDs = 65535
 
+	// maxLeftOut is how many Packet Identifiers may be left out because they are in use. With more in flight, a
+	// message waits for its own: finding the few free ones would cost too much.
+	maxLeftOut = packetIDs / 2
+
 	// maxRecovered bounds the exchanges of earlier connections that a client may end although
 	// its shard does not know them any more. A session cannot have had more open exchanges.
 	maxRecovered = 1024

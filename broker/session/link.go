@@ -102,8 +102,8 @@ type Opened struct {
 	// SentHi is the highest seq that earlier connections may have sent. When this connection
 	// sends an entry for the first time, DUP is 1 exactly if seq <= SentHi.
 	SentHi uint64
-	// RestoredSeq, if not 0, is the first seq since the session was restored from a backup. The client may
-	// wait for a PUBREL of any Packet Identifier, and would take a new message for a repeat. So from this seq on,
+	// RestoredSeq is 0, unless the session was restored from a backup or an operator has given up a QoS 2 message. The
+	// client may wait for a PUBREL of any Packet Identifier, and would take a new message for a repeat. So from this seq on,
 	// the first PUBLISH of each QoS 2 message follows a PUBREL with its identifier.
 	RestoredSeq uint64
 	// Payer is the value to set in retained messages of this connection: that of the request,

@@ -15,6 +15,8 @@ package session
 // their PUBRECs ([MQTT-4.6.0-4]), before any waiting PUBLISH. Nothing is sent twice on one
 // connection ([MQTT-4.4.0-1]), except a PUBREL after a second PUBREC.
 //
+// Packet Identifiers: see outbound_ids.go.
+//
 // Every operation takes O(1), or O(log n) if there are finished entries between unfinished
 // ones. The memory is the ring of unfinished entries.
 type Outbound struct {
@@ -43,12 +45,15 @@ type Outbound struct {
 	sentHi   uint64
 	// lastSeq is the highest Seq that Deliver or Enqueue has accepted.
 	lastSeq uint64
+
+	ids identifiers
 }
 
 // entry is a delivery and its progress.
 type entry struct {
 	Delivery
 	stage stage
+	id    uint16 // its Packet Identifier; 0 until a message of a transient session is sent
 }
 
 type stage uint8
@@ -66,7 +71,7 @@ const (
 // are valid.
 type Send struct {
 	Delivery
-	// ID is the Packet Identifier, PacketID(Seq).
+	// ID is the Packet Identifier. For a durable session it is PacketID(Seq).
 	ID     uint16
 	Pubrel bool
 	// Dup is the DUP flag ([MQTT-3.3.1-1]).
@@ -133,11 +138,12 @@ func (o *Outbound) Deliver(d Delivery) bool {
 		return false
 	}
 	o.lastSeq = d.Seq
+	id := o.nextID(d.Seq)
 	if !d.Released {
-		o.enqueue(d)
+		o.enqueue(d, id)
 		return true
 	}
-	o.entries.push(entry{Delivery: Delivery{Seq: d.Seq, QoS: d.QoS}, stage: released})
+	o.entries.push(entry{Delivery{Seq: d.Seq, QoS: d.QoS}, released, id})
 	o.pubrels.push(d.Seq)
 	o.inFlight++
 	return true
@@ -152,7 +158,7 @@ func (o *Outbound) Enqueue(d Delivery) (seq uint64) {
 	}
 	o.lastSeq++
 	d.Seq, d.Released = o.lastSeq, false
-	o.enqueue(d)
+	o.enqueue(d, 0)
 	return d.Seq
 }
 
@@ -160,20 +166,24 @@ func (o *Outbound) Enqueue(d Delivery) (seq uint64) {
 // nothing is copied. ok is false if the message has to wait: then call Enqueue.
 func (o *Outbound) Start(d *Delivery) (s Send, ok bool) {
 	seq := o.lastSeq + 1
-	if o.queued > 0 || o.pubrels.len() > 0 || o.inFlight >= o.window || o.entries.len() > 0 && seq-o.entries.at(0).Seq >= packetIDs {
+	if o.queued > 0 || o.pubrels.len() > 0 || o.inFlight >= o.window {
+		return s, false
+	}
+	id := o.freeID(seq)
+	if id == 0 {
 		return s, false
 	}
 	o.lastSeq = seq
-	o.entries.push(entry{Delivery{Seq: seq, QoS: d.QoS}, published})
+	o.entries.push(entry{Delivery{Seq: seq, QoS: d.QoS}, published, id})
 	o.unsent = o.entries.len()
 	o.inFlight++
-	s = Send{Delivery: *d, ID: PacketID(seq)}
+	s = Send{Delivery: *d, ID: id}
 	s.Seq = seq
 	return s, true
 }
 
-func (o *Outbound) enqueue(d Delivery) {
-	o.entries.push(entry{d, queued})
+func (o *Outbound) enqueue(d Delivery, id uint16) {
+	o.entries.push(entry{d, queued, id})
 	o.countQueued(&d, 1)
 	o.contentBytes += ContentBytes(&d)
 }
@@ -203,8 +213,7 @@ func ContentBytes(d *Delivery) int {
 }
 
 // Next returns the next packet to write and counts it as sent: a PUBREL that may be sent, or
-// else a PUBLISH if the window has room. Packet Identifiers must be unused ([MQTT-2.2.1-4]),
-// so an entry waits while the first unfinished one is 65,535 or more before it.
+// else a PUBLISH if the window has room.
 func (o *Outbound) Next() (Send, bool) {
 	if s, ok := o.nextPubrel(); ok {
 		return s, true
@@ -213,14 +222,14 @@ func (o *Outbound) Next() (Send, bool) {
 		return Send{}, false
 	}
 	e := o.nextQueued()
-	if e.Seq-o.entries.at(0).Seq >= packetIDs {
+	if !o.claimID(e) {
 		return Send{}, false
 	}
 	e.stage = published
 	o.unsent++
 	o.countQueued(&e.Delivery, -1)
 	o.inFlight++
-	return Send{Delivery: e.Delivery, ID: PacketID(e.Seq), Dup: e.Seq <= o.sentHi}, true
+	return Send{Delivery: e.Delivery, ID: e.id, Dup: e.Seq <= o.sentHi}, true
 }
 
 // PutBack undoes the last call of Next, which has returned a PUBLISH.
@@ -251,7 +260,7 @@ func (o *Outbound) nextPubrel() (Send, bool) {
 	}
 	o.pubrels.pop()
 	e.stage = completing
-	return Send{Delivery: e.Delivery, ID: PacketID(e.Seq), Pubrel: true}, true
+	return Send{Delivery: e.Delivery, ID: e.id, Pubrel: true}, true
 }
 
 // Unfinished calls yield for each unfinished delivery, in the order of Seq, until yield

@@ -196,6 +196,7 @@ func (o *Outbound) finish(e *entry) {
 // retire marks an entry as finished and frees its memory.
 func (o *Outbound) retire(e *entry) {
 	o.contentBytes -= ContentBytes(&e.Delivery)
+	o.ids.release(e)
 	*e = entry{Delivery: Delivery{Seq: e.Seq}, stage: finished}
 	o.finished++
 	for o.entries.len() > 0 && o.entries.at(0).stage == finished {
@@ -226,16 +227,6 @@ func (o *Outbound) compact() {
 	}
 	o.entries.truncate(kept)
 	o.unsent, o.finished = unsent, 0
-}
-
-// findID returns the entry with this Packet Identifier, nil if there is none. It looks only
-// at the 65,535 numbers from the first entry on, so the identifier is unique.
-func (o *Outbound) findID(id uint16) *entry {
-	if o.entries.len() == 0 || id == 0 {
-		return nil
-	}
-	first := o.entries.at(0).Seq
-	return o.find(first + distance(PacketID(first), id))
 }
 
 // find returns the entry seq, nil if it is not here. Without gaps its index follows from seq;

@@ -63,7 +63,7 @@ func (p *plainOutbound) next() (e *plainEntry, pubrel bool) {
 	}
 	for _, e := range p.entries {
 		if e.stage == queued {
-			if e.seq >= p.entries[0].seq+packetIDs {
+			if p.find(PacketID(e.seq)) != e {
 				return nil, false
 			}
 			e.stage = published
@@ -131,12 +131,12 @@ func (m *outboundPair) deliver(t *rapid.T, d Delivery) {
 // start sends a message that need not wait, as transient sessions do.
 func (m *outboundPair) start(t *rapid.T) {
 	seq, qos := m.p.taken+1, rapid.Uint8Range(1, 2).Draw(t, "qos")
+	if m.p.find(PacketID(seq)) != nil {
+		t.Skip("no entry of a shard may follow an identifier that was left out")
+	}
 	s, ok := m.o.Start(&Delivery{QoS: qos, Message: message(seq)})
 	inFlight := m.p.inFlight()
 	waits := len(m.p.entries) > inFlight || len(m.p.rels) > 0 || inFlight >= int(m.p.window)
-	if len(m.p.entries) > 0 && seq >= m.p.entries[0].seq+packetIDs {
-		waits = true
-	}
 	if ok == waits || ok && (s.Seq != seq || s.ID != PacketID(seq) || s.QoS != qos || s.Message == nil) {
 		t.Fatalf("Start(%d) = %+v, %v; waits: %v", seq, s, ok, waits)
 	}

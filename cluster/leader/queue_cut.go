@@ -5,6 +5,8 @@ import (
 	"errors"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/shoalmq/shoal/cluster/internal/spool"
 	"github.com/shoalmq/shoal/cluster/shard"
 	"github.com/shoalmq/shoal/cluster/shard/queue"
@@ -43,7 +45,46 @@ func (s *ledShard) cut(ctx context.Context, client string, before, now uint64, d
 	return found, err
 }
 
-// changeQueue commits a Cut or Skip. A move of slots may still keep it from taking effect.
+// findOldest puts the oldest message of a queue into reply, without its payload.
+func (s *ledShard) findOldest(ctx context.Context, client string, reply *shoalpb.QueueReply, now uint64) error {
+	oldest, isClient := s.oldest(client)
+	if !isClient {
+		return errors.New(`this is not the queue of a client: "shoal connector skip" sets aside the message that blocks a connector`)
+	}
+	page := queuePage{shard: s, client: client, req: &shoalpb.QueueRequest{Limit: 1}, reply: reply, now: now}
+	if err := page.read(ctx); err != nil {
+		return err
+	}
+	switch after, _ := s.oldest(client); {
+	case oldest == nil && len(reply.Missing) > 0:
+		return errMissing
+	case oldest == nil && len(reply.Messages) == 0:
+		return nil
+	case oldest == nil, len(reply.Messages) == 0, !proto.Equal(oldest, after): // the queue is moving
+		return errUndecided
+	}
+	at := time.Now().UnixMilli() - int64(reply.Messages[0].AgeMs)
+	reply.Oldest, reply.Removed = oldest, &shoalpb.QueueRange{Messages: 1, FromMs: at, ToMs: at}
+	return nil
+}
+
+func (s *ledShard) oldest(client string) (c *shoalpb.GiveUp, isClient bool) {
+	s.replica.Read(func(m *Machine) { c, isClient = m.Oldest(client) })
+	return c, isClient
+}
+
+// giveUp removes the message that findOldest has found, unless it has gone meanwhile.
+func (s *ledShard) giveUp(ctx context.Context, c *shoalpb.GiveUp) error {
+	if err := s.changeQueue(ctx, c.Client, &shoalpb.Proposal{GiveUp: c}); err != nil {
+		return err
+	}
+	if oldest, _ := s.oldest(c.Client); proto.Equal(oldest, c) { // its client was connecting
+		return errUndecided
+	}
+	return nil
+}
+
+// changeQueue commits a Cut, Skip or GiveUp. A move of slots may still keep it from taking effect.
 func (s *ledShard) changeQueue(ctx context.Context, client string, p *shoalpb.Proposal) error {
 	restoring := false
 	s.replica.Read(func(m *Machine) { restoring = m.Loading().Backup != "" })

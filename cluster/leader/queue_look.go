@@ -54,6 +54,12 @@ func (l *Lead) answerQueue(ctx context.Context, req *shoalpb.SessionsRequest) *s
 		reply.Removed, err = l.shard.cut(ctx, client, reply.BeforeMs, now, q.DryRun)
 	case shoalpb.QueueRequest_ACTION_SKIP:
 		reply.Removed, err = l.shard.skip(ctx, client, q.DryRun)
+	case shoalpb.QueueRequest_ACTION_SKIP_OLDEST:
+		if q.Oldest != nil {
+			err = l.shard.giveUp(ctx, q.Oldest)
+		} else {
+			err = l.shard.findOldest(ctx, client, reply, now)
+		}
 	default:
 		err = errors.New("the shard's leader does not know this request: upgrade it")
 	}

@@ -22,11 +22,13 @@ func (n *Inventory) Queue(parent context.Context, client string, req *shoalpb.Qu
 	switch {
 	case !leader.IsQueueCursor(req.Cursor):
 		return nil, ErrCursor
-	case n.view.Format() < stream.FormatLosses:
+	case n.view.Format() < stream.FormatLosses, req.Action == shoalpb.QueueRequest_ACTION_SKIP_OLDEST && n.view.Format() < stream.FormatRoom:
 		return nil, fmt.Errorf("a node %w", ErrTooOld)
 	case req.Action == shoalpb.QueueRequest_ACTION_LOOK || req.DryRun:
 		r, err := n.askQueue(ctx, client, req)
 		return r.GetQueue(), err
+	case req.Action == shoalpb.QueueRequest_ACTION_SKIP_OLDEST:
+		return n.skipOldest(ctx, client)
 	}
 	return n.removeQueued(ctx, client, req)
 }
@@ -48,6 +50,34 @@ func (n *Inventory) removeQueued(ctx context.Context, client string, req *shoalp
 	}
 	if r != nil && len(plan.Sessions) > 0 && len(done.Sessions) > 0 {
 		r.Removed.Messages = min(r.Removed.Messages, done.Sessions[0].Dropped-plan.Sessions[0].Dropped)
+	}
+	return r, nil
+}
+
+// skipOldest begins with a dry run, too, which fixes the message. It closes the connection of a client that may have
+// the message: only then are its Packet Identifier and its place in the window free.
+func (n *Inventory) skipOldest(ctx context.Context, client string) (*shoalpb.QueueReply, error) {
+	const action = shoalpb.QueueRequest_ACTION_SKIP_OLDEST
+	plan, err := n.askQueue(ctx, client, &shoalpb.QueueRequest{Action: action, DryRun: true})
+	if err != nil || plan.Queue.GetOldest() == nil {
+		return plan.GetQueue(), err
+	}
+	r := plan.Queue
+	done, err := n.askQueue(ctx, client, &shoalpb.QueueRequest{Action: action, Oldest: r.Oldest})
+	if err != nil {
+		return nil, fmt.Errorf(`%w. The message may be deleted: look with "shoal queue show" before you repeat the request`, err)
+	}
+	if done.Queue == nil || len(done.Sessions) == 0 || len(plan.Sessions) == 0 {
+		return nil, nil // the session has ended
+	}
+	if !r.Oldest.Again && done.Sessions[0].Dropped == plan.Sessions[0].Dropped {
+		return nil, errors.New("nothing was deleted: the oldest message has just left the queue")
+	}
+	r.Queued, r.OnDisk = done.Queue.Queued, done.Queue.OnDisk
+	if done.Sessions[0].Node != "" { // a connected client has its oldest message in flight
+		if _, err := n.Kick(ctx, client); err != nil {
+			return nil, fmt.Errorf(`the message is deleted, but its client may still be connected: use "shoal client kick": %w`, err)
+		}
 	}
 	return r, nil
 }

@@ -159,6 +159,9 @@ func (m *machine) loadQueue(row *session, q *shoalpb.LoadQueue) {
 			if !m.rules.ProtectedValues { // replicas on older nodes do not know this flag
 				flag &^= queue.Value
 			}
+			if !m.rules.PassesOpen { // nor this one, which came with that rule
+				flag &^= queue.GivenUp
+			}
 			b := kept.Body
 			m.queues.LoadEntry(m.handle(s), seq, queue.Ref{Body: m.useBody(&b, nil), From: from, Flag: flag})
 		}

@@ -43,6 +43,7 @@ var proposalKinds = stream.NewKinds(
 	newProposalKind("room", (*shoalpb.Proposal).GetRoom, check.Room, (*machine).applyRoom),
 	newProposalKind("refill", (*shoalpb.Proposal).GetRefill, check.Refill, (*machine).applyRefill),
 	newProposalKind("cut", (*shoalpb.Proposal).GetCut, check.Known, (*machine).applyCut),
+	newProposalKind("give_up", (*shoalpb.Proposal).GetGiveUp, check.Known, (*machine).applyGiveUp),
 	newProposalKind("skip", (*shoalpb.Proposal).GetSkip, check.Known, (*machine).applySkip),
 	newProposalKind("history_budget", (*shoalpb.Proposal).GetHistoryBudget, check.Known, (*machine).applyHistoryBudget),
 	unlessPaused(newProposalKind("history_page", (*shoalpb.Proposal).GetHistoryPage, check.HistoryPage, (*machine).applyHistoryPage)),

@@ -42,7 +42,7 @@ func TestWorldMakesEveryKind(t *testing.T) {
 	covered := map[protoreflect.FullName]bool{
 		// Other tests cover these.
 		"shoal.v1.Proposal.arrival": true, "shoal.v1.Proposal.recover": true, "shoal.v1.Proposal.live": true,
-		"shoal.v1.Command.connector":    true,
+		"shoal.v1.Command.connector": true, "shoal.v1.Proposal.give_up": true,
 		"shoal.v1.Proposal.disk_budget": true, "shoal.v1.Proposal.refill": true, "shoal.v1.Proposal.cut": true, "shoal.v1.Proposal.skip": true,
 		"shoal.v1.Proposal.room": true, "shoal.v1.Command.history": true, "shoal.v1.Proposal.history_budget": true, "shoal.v1.Proposal.history_page": true,
 	}

@@ -1,6 +1,8 @@
 package shard
 
 import (
+	"math"
+
 	"github.com/shoalmq/shoal/cluster/internal/loss"
 	"github.com/shoalmq/shoal/cluster/shard/body"
 	"github.com/shoalmq/shoal/cluster/shard/due"
@@ -123,6 +125,19 @@ func (m *machine) applyBudget(c *shoalpb.Budget) {
 func (m *machine) applyCut(c *shoalpb.Cut) {
 	if s := m.sessions.byClient[c.Client]; s != nil {
 		m.queues.Cut(m.handle(s), c.BeforeMs)
+	}
+}
+
+// applyGiveUp removes the oldest message of a queue, for an operator.
+func (m *machine) applyGiveUp(c *shoalpb.GiveUp) {
+	s := m.sessions.byClient[c.Client]
+	if s == nil || !m.queues.GiveUp(m.handle(s), c) {
+		return
+	}
+	// Nothing proves that the client has got the PUBREL. So it gets another, as after a restore, before the identifier is reused.
+	const packetIDs = math.MaxUint16
+	if x := s.ensureExtra(); x.restoredSeq == 0 || x.restoredSeq > c.Seq+packetIDs {
+		x.restoredSeq = c.Seq + packetIDs
 	}
 }
 

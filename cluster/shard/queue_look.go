@@ -17,7 +17,7 @@ type QueueView struct {
 	// Entries up to SentHi may have been sent. The first record of Tail will get NextSeq.
 	SentHi, NextSeq uint64
 	Tail            Tail
-	// Frozen: a Cut or Skip would do nothing now.
+	// Frozen: a Cut, Skip or GiveUp would do nothing now.
 	Frozen bool
 }
 
@@ -28,6 +28,16 @@ func (m *machine) QueueView(client string) (v QueueView) {
 		v.Tail, _ = m.Tail(client)
 	}
 	return v
+}
+
+// Oldest returns the GiveUp for the first message in the head of a client's queue, nil if there is none. ok is false
+// if the session is not that of an MQTT client.
+func (m *machine) Oldest(client string) (c *shoalpb.GiveUp, ok bool) {
+	s := m.sessions.byClient[client]
+	if s == nil {
+		return nil, true
+	}
+	return m.handle(s).Oldest(), m.roleOf(s) == backlog.Client
 }
 
 // Cuttable visits the entries of a head that a Cut may remove, behind the entry after, with their times on the shard's

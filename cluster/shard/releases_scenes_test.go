@@ -374,6 +374,15 @@ var scenes = []scene{
 			x.publish(1, reading(1))
 		}
 	}},
+	{"two entries with one Packet Identifier", func(x stage) {
+		entries := []byte{1, 2, 1, 0xff, 0xff, 3, 0, 1} // 1 and 65,536: see queue.Decode
+		x.restore(&shoalpb.Load{
+			Messages: []*shoalpb.LoadMessage{{Number: 1, Message: reading(1)}},
+			Queues:   []*shoalpb.LoadQueue{{Client: "a", Queue: entries}},
+			Sessions: []*shoalpb.LoadSession{{Client: "a", ExpiryS: neverExpires, NextSeq: 65537}},
+		})
+		x.open(&shoalpb.Open{Client: "a"})
+	}},
 	{"a late part of a backup", func(x stage) {
 		if x.format >= stream.FormatTaken {
 			retained := []*shoalpb.LoadRetained{{Message: &shoalpb.Message{Topic: "t", Payload: []byte("on"), Retain: true}}}

@@ -34,10 +34,10 @@ func (m *machine) valueFlag(s *session) queue.Flag {
 }
 
 // busyQueueRoom is replayRoom for a queue that never gets short. There is room once the client has
-// finished all entries that were queued at the replay's last page. force means that the queue is at its
+// got past the entries that were queued at the replay's last page. force means that the queue is at its
 // limit, and that the page may exceed it.
 func (m *machine) busyQueueRoom(s *session, r *replay) (messages, bytes int, force bool) {
-	if !m.rules.ForcedPages || s.owner == nil || s.queue.First() <= r.nextSeq {
+	if !m.rules.ForcedPages || s.owner == nil || !s.queue.HasPassed(r.nextSeq) {
 		return 0, 0, false
 	}
 	l := m.queues.Limits(m.handle(s))

@@ -54,7 +54,7 @@ type extra struct {
 	exchanges   []*exchange // in order of arrival
 	replays     []*replay
 	dropped     uint64 // messages of this incarnation that were dropped at a limit or by the access rules
-	restoredSeq uint64 // see noteRestored
+	restoredSeq uint64 // see noteRestored and applyGiveUp
 
 	connector *shoalpb.ConnectorState // nil for a client's session
 	history   *history                // nil unless it is that of a history

@@ -88,10 +88,13 @@ func (t *Turn) isBlocking() bool {
 }
 
 // waitsForBroker reports whether the client could take more: it has room in its socket and in its
-// window. A very fast client counts too, because it has no room at most moments of a flood.
+// window. A very fast client counts too, because it has no room at most moments of a flood. One that has stopped
+// acknowledging does not, whatever keeps its messages queued.
 func (t *Turn) waitsForBroker() bool {
 	switch q := t.s.queue; {
 	case q != nil && q.hold != nil:
+		return false
+	case q != nil && q.session.Queued() > 0 && q.session.Owed() > 0 && t.env.Now-q.lastProgress >= maxStandstill:
 		return false
 	case q != nil && q.window.IsFast(t.env.Now):
 		return true

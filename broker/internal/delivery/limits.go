@@ -69,6 +69,8 @@ const (
 	backlogBurstMessages = 8192
 	// maxHealthyWriteTime is how long a write to a client that reads may be incomplete.
 	maxHealthyWriteTime = 5 * time.Millisecond
+	// maxStandstill is how long a client that keeps up may owe acknowledgements while more messages are queued.
+	maxStandstill = time.Second
 	// backlogReportTTL is how long a shard's report about a backlog is valid.
 	backlogReportTTL = 2 * time.Second
 )

@@ -78,7 +78,7 @@ func (q *Queue) Check(p *Pool) error {
 	if e == nil {
 		return nil
 	}
-	want, next := entries{session: e.session, segments: e.segments, unsent: e.unsent, droppable: e.droppable, unseen: e.unseen}, uint64(1)
+	want, next := entries{session: e.session, segments: e.segments, unsent: e.unsent, droppable: e.droppable, unseen: e.unseen, taken: e.taken}, uint64(1)
 	young := 0 // entries in the session's row, without the gaps that a restart has filled
 	for i, g := range e.segments {
 		left, shared := 0, 0

@@ -1,9 +1,9 @@
 // Package queue has the queue of a session: its unfinished deliveries.
 //
-// Entries have consecutive numbers (seq) from 1 in each incarnation of a session. The
+// Entries have ascending numbers (seq) from 1 in each incarnation of a session. The
 // Packet Identifier is a function of seq, so an entry may be sent only while no unfinished
-// one has the same identifier: SentHi, the highest seq that may have been sent, is raised
-// only by Advance. Recede lowers it when a connection has ended and says what it has sent.
+// one has the same identifier: see identifiers.go. SentHi, the highest seq that may have been sent,
+// is raised only by Advance. Recede lowers it when a connection has ended and says what it has sent.
 //
 // A long queue consists of segments, each with its own row in the state file, so that a
 // checkpoint writes only the changed ones. The newest entries are in the session's row,
@@ -32,11 +32,6 @@ const (
 	MaxSendable      = 1024
 	MaxSendableBytes = 256 << 10
 	fastFactor       = 4
-
-	// identifierSpan is how far the highest sendable seq may be above the lowest unfinished
-	// one. There are 65,535 identifiers, so the next seq would have the same one as the
-	// unfinished entry.
-	identifierSpan = 65_534
 
 	// minHoles is how many unused numbers may remain before unsent entries are renumbered.
 	minHoles = 64
@@ -82,6 +77,8 @@ type entries struct {
 	// inlineRefs is the number of refs in the session's row, rows the number of segments with their own
 	// rows.
 	inlineRefs, rows int
+	// taken saves a search, and is not part of the state. It is nil in most queues.
+	taken *takenIDs
 }
 
 // Len returns the number of entries.
@@ -184,7 +181,7 @@ func (q *Queue) Continue(next, sentHi, unseen uint64) {
 	if e == nil {
 		return
 	}
-	e.unseen = unseen
+	e.unseen, e.taken = unseen, nil
 	for seq, r := e.next(0, false); r != nil && seq <= max(was, sentHi); seq, r = e.next(seq+1, false) {
 		if seq <= was {
 			e.countSent(r, -1)
@@ -220,13 +217,22 @@ func (q *Queue) Advance(window uint16, acked int) bool {
 // Subscriptions stay within the window itself, so that a member that acknowledges nothing holds no
 // more than it was sent.
 func (q *Queue) AdvanceWithin(window uint16, acked, most, mostBytes int, ahead bool) bool {
+	return q.AdvancePast(nil, window, acked, most, mostBytes, ahead)
+}
+
+// AdvancePast is AdvanceWithin, but an unfinished entry does not stop the one that would have its Packet Identifier: the
+// unsent entries get higher numbers. With a nil Pool they wait instead.
+func (q *Queue) AdvancePast(p *Pool, window uint16, acked, most, mostBytes int, ahead bool) bool {
 	e := q.entries
 	if e == nil {
 		return false
 	}
 	before := e.sent
 	q.SentHi = max(q.SentHi, e.base-1)
-	top := min(q.NextSeq-1, e.base+identifierSpan)
+	top := q.NextSeq - 1
+	if p == nil {
+		top = min(top, e.base+packetIDs-1)
+	}
 	limit, fast := max(2*int(window), MinSendable), min(fastFactor*acked, MaxSendable)
 	inWindow := func() bool {
 		return e.sent < limit && (e.sent < defaultSendable || e.sent < most && e.sentBytes < mostBytes)
@@ -239,6 +245,14 @@ func (q *Queue) AdvanceWithin(window uint16, acked, most, mostBytes int, ahead b
 		}
 		if r.From.IsShared() && (!inWindow() || !ahead && e.sent >= int(window)) {
 			break
+		}
+		if q.isTaken(seq) {
+			if e.sent > maxTaken {
+				break
+			}
+			q.avoidTaken(p, seq)
+			top = q.NextSeq - 1
+			continue
 		}
 		q.SentHi = seq
 		e.countSent(r, 1)
@@ -262,7 +276,7 @@ func (q *Queue) Recede(sent uint64) {
 	for seq, r := e.next(sent+1, false); r != nil && seq <= q.SentHi; seq, r = e.next(seq+1, false) {
 		e.countSent(r, -1)
 	}
-	q.SentHi, e.unsent, e.droppable = sent, 0, 0
+	q.SentHi, e.unsent, e.droppable, e.taken = sent, 0, 0, nil
 }
 
 // Finish removes the entry seq and drops its reference to the message.
@@ -297,6 +311,9 @@ func (q *Queue) Finish(p *Pool, seq uint64) {
 
 // Release records that PUBREC came for the entry seq.
 func (q *Queue) Release(p *Pool, seq uint64) { q.touch(p, seq).Flag |= Released }
+
+// GiveUp is Release for an entry whose PUBREC is not awaited any more.
+func (q *Queue) GiveUp(p *Pool, seq uint64) { q.touch(p, seq).Flag |= Released | GivenUp }
 
 // ForgetReleases undoes Release for all entries, so that their messages are sent again.
 func (q *Queue) ForgetReleases(p *Pool) {

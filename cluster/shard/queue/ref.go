@@ -49,7 +49,7 @@ func (r *Ref) Heavy() int {
 	return (4*len(r.From.IDs) + r.From.passedBytes()) / HeavyBytes
 }
 
-// Flag holds the QoS of delivery and five flags.
+// Flag holds the QoS of delivery and six flags.
 type Flag uint8
 
 const (
@@ -64,19 +64,25 @@ const (
 
 	// Denied: the access rules did not allow the message when it was queued. In rows its bit is hasIDs.
 	Denied Flag = 1 << 4
-	// rowValue and rowDenied stand for Value and Denied in rows. Builds that do not know them ignore them, so they can read backups.
-	rowValue  = 1 << 8
-	rowDenied = 1 << 9
+	// GivenUp: the message is counted as lost, and the entry stays only for its PUBREL. In rows its bit is isShared.
+	GivenUp Flag = 1 << 5
+	// These stand for Value, Denied and GivenUp in rows. Builds that do not know them ignore them, so they can read backups.
+	rowValue   = 1 << 8
+	rowDenied  = 1 << 9
+	rowGivenUp = 1 << 10
 )
 
 // appendTo encodes f with the flags that only rows have.
 func (f Flag) appendTo(b []byte, ofRow Flag) []byte {
-	number := uint64(f&^(Value|Denied) | ofRow)
+	number := uint64(f&^(Value|Denied|GivenUp) | ofRow)
 	if f&Value != 0 {
 		number |= rowValue
 	}
 	if f&Denied != 0 {
 		number |= rowDenied
+	}
+	if f&GivenUp != 0 {
+		number |= rowGivenUp
 	}
 	return binary.AppendUvarint(b, number)
 }
@@ -89,6 +95,9 @@ func flagOf(number uint64) (f, ofRow Flag) {
 	}
 	if number&rowDenied != 0 {
 		f |= Denied
+	}
+	if number&rowGivenUp != 0 {
+		f |= GivenUp
 	}
 	return f, ofRow
 }

@@ -204,6 +204,35 @@ func (e *entries) trim(p *Pool) {
 	e.base, _ = e.next(e.base, false)
 }
 
+// truncate takes the entries from seq on out of the segments, but not out of the counts of e: the caller pushes them
+// again. A lower entry must stay.
+func (e *entries) truncate(p *Pool, seq uint64) {
+	for e.segments[len(e.segments)-1].first >= seq {
+		e.remove(p, len(e.segments)-1)
+	}
+	g := e.segments[len(e.segments)-1]
+	if g.end() <= seq {
+		return
+	}
+	keep := int(seq - g.first)
+	for _, r := range g.refs[keep:] {
+		if r.Body != nil {
+			g.unfinished--
+		}
+		if r.From.IsShared() {
+			g.shared--
+		}
+	}
+	e.inlineRefs -= len(g.refs) - max(g.ownRowRefs, keep)
+	if g.ownRowRefs > keep {
+		p.file.Touch(g)
+		g.ownRowRefs = keep
+	}
+	if g.refs = slices.Delete(g.refs, keep, len(g.refs)); g.unfinished == 0 {
+		e.remove(p, len(e.segments)-1)
+	}
+}
+
 // compact renumbers the entries from seq on without gaps, and returns the number after the
 // last one. None of them may have been sent. It is fast for segments without finished
 // entries. The caller has touched the session.

@@ -81,6 +81,7 @@ var endpoints = slices.Concat(userEndpoints, historyEndpoints, []endpoint{
 	get("/api/v1/queue", showQueue, paged("client", "connector", "filter", "newer_than", "payload_bytes")...).withRole(Operate),
 	post("/api/v1/queue/cut", cutQueue),
 	post("/api/v1/queue/skip", skipMissing),
+	post("/api/v1/queue/skip-oldest", skipOldest),
 	get("/api/v1/explain", explanation, "client", "topic", "at"),
 	get("/api/v1/ended", ended, "client"),
 	get("/api/v1/subscriptions", subscriptions, paged("client", "prefix", "filter_prefix")...),

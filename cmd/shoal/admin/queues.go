@@ -72,7 +72,7 @@ type QueueRange struct {
 	To time.Time `json:"to,omitzero"`
 }
 
-// QueueSelection is the body of a request to skip the missing messages of a queue.
+// QueueSelection is the body of a request to skip messages of a queue.
 type QueueSelection struct {
 	Client string `json:"client,omitempty"`
 	// Connector: instead of client.
@@ -94,6 +94,8 @@ type QueueRemoval struct {
 	// Left is how many messages stay in the queue.
 	Left   uint64 `json:"left"`
 	DryRun bool   `json:"dry_run"`
+	// Topic is that of the oldest message, if that is what is skipped.
+	Topic string `json:"topic,omitempty"`
 }
 
 // session returns the name of the session that has the queue.
@@ -197,10 +199,21 @@ func skipMissing(r *request, s QueueSelection) (QueueRemoval, error) {
 	return removeQueued(r, s, &shoalpb.QueueRequest{Action: shoalpb.QueueRequest_ACTION_SKIP})
 }
 
+func skipOldest(r *request, s QueueSelection) (QueueRemoval, error) {
+	if mqtt.IsConnector(s.session()) {
+		return QueueRemoval{}, &Refusal{http.StatusBadRequest, `want a client: "shoal connector skip" sets aside the message that blocks a connector`}
+	}
+	return removeQueued(r, s, &shoalpb.QueueRequest{Action: shoalpb.QueueRequest_ACTION_SKIP_OLDEST})
+}
+
 func removeQueued(r *request, s QueueSelection, req *shoalpb.QueueRequest, logged ...any) (QueueRemoval, error) {
 	req.DryRun = s.DryRun
 	reply, err := askQueue(r, s, req)
 	done := QueueRemoval{QueueRange: queueRange(reply.GetRemoved()), Left: reply.GetQueued(), DryRun: s.DryRun}
+	for _, m := range reply.GetMessages() {
+		done.Topic = m.Message.Topic
+		logged = append(logged, "topic", done.Topic)
+	}
 	if s.DryRun {
 		done.Left -= min(done.Left, done.Messages)
 	} else {

@@ -192,7 +192,7 @@ func TestRoles(t *testing.T) {
 		case e.path == "/api/v1/backup":
 		case e.path == "/api/v1/queue/cut":
 			body = `{"client": "a", "older_than": "1h"}`
-		case e.path == "/api/v1/bans" && e.body != nil, e.path == "/api/v1/queue/skip":
+		case e.path == "/api/v1/bans" && e.body != nil, strings.HasPrefix(e.path, "/api/v1/queue/skip"):
 			body = `{"client": "a"}`
 		case len(e.params) > 0 && e.params[0] == "address":
 			path += "?address=10.0.0.1"

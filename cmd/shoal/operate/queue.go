@@ -117,38 +117,65 @@ Without --force the command only says what it would delete.`,
 	}
 	older := cmd.Flags().String("older-than", "", "delete what has waited this long, such as 12h; 0s for all")
 	cli.ReadWith(cmd.Flags(), cli.Duration, "older-than")
-	return withQueueRemoval(cmd, "no waiting message is that old", func(s admin.QueueSelection) any { return admin.QueueCut{QueueSelection: s, OlderThan: *older} })
+	return withQueueRemoval(cmd, func(s admin.QueueSelection) queueRequest {
+		return queueRequest{"cut", admin.QueueCut{QueueSelection: s, OlderThan: *older}, "no waiting message is that old"}
+	})
 }
 
 func queueSkipCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "skip [CLIENT]", Short: "Give up the queued messages that no replica can read",
-		Long: `Give up the queued messages that no replica can read. They count as lost.
+		Use: "skip [CLIENT]", Short: "Give up the oldest message of a queue, or those that no replica can read",
+		Long: `Give up the oldest message of a queue, or those that no replica can read. They count
+as lost.
 
-A damaged file is fetched from another replica. If none has it, "shoal health" says
-so, and delivery stops at these messages until you skip them. While a replica does not
-answer, the command skips nothing: start its node, or remove it.
+--oldest frees an application that crashes on a message, or never acknowledges it.
+"shoal queue show" lists that message first. If it is in flight, the client's
+connection is closed.
+
+Without --oldest the command is for damaged files. One is fetched from another replica.
+If none has it, "shoal health" says so, and delivery stops at these messages until you
+skip them. While a replica does not answer, the command skips nothing: start its node,
+or remove it.
 
 Without --force the command only says what it would delete.`,
+		Example: "  shoal queue skip historian --oldest --force",
 	}
-	return withQueueRemoval(cmd, "no message is known to be missing", func(s admin.QueueSelection) any { return s })
+	oldest := cmd.Flags().Bool("oldest", false, "give up the oldest message, even if it is in flight")
+	return withQueueRemoval(cmd, func(s admin.QueueSelection) queueRequest {
+		if *oldest {
+			return queueRequest{"skip-oldest", s, "the queue is empty"}
+		}
+		return queueRequest{"skip", s, "no message is known to be missing"}
+	})
 }
 
-// withQueueRemoval completes the command cut or skip. none says why nothing is removed.
-func withQueueRemoval(cmd *cobra.Command, none string, body func(admin.QueueSelection) any) *cobra.Command {
+// queueRequest removes messages. none says why it finds none.
+type queueRequest struct {
+	path string
+	body any
+	none string
+}
+
+// withQueueRemoval completes the command cut or skip.
+func withQueueRemoval(cmd *cobra.Command, request func(admin.QueueSelection) queueRequest) *cobra.Command {
 	a, whose, output := apiFlags(cmd), queueFlags(cmd), cli.OutputFlag(cmd, "text")
 	force := cmd.Flags().Bool("force", false, "confirm that the messages are deleted for good")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		whose.DryRun = !*force
+		q := request(*whose)
 		var r admin.QueueRemoval
-		if err := a.call(cmd.Context(), cmd.Name()+" queued messages", http.MethodPost, "/api/v1/queue/"+cmd.Name(), body(*whose), &r); err != nil {
+		if err := a.call(cmd.Context(), cmd.Name()+" queued messages", http.MethodPost, "/api/v1/queue/"+q.path, q.body, &r); err != nil {
 			return err
 		}
-		text := "deleted " + rangeText(r.QueueRange)
+		what := rangeText(r.QueueRange)
+		if r.Topic != "" {
+			what = fmt.Sprintf("1 message of %s, queued at %s", quoteName(r.Topic), r.From.Format(time.RFC3339))
+		}
+		text := "deleted " + what
 		if r.Messages == 0 {
-			text = "nothing to delete: " + none
+			text = "nothing to delete: " + q.none
 		} else if r.DryRun {
-			text = "would delete " + rangeText(r.QueueRange)
+			text = "would delete " + what
 		}
 		err := output.Write(cmd.OutOrStdout(), r, func(w io.Writer) error {
 			_, err := fmt.Fprintf(w, "%s; %d left\n", text, r.Left)

@@ -103,6 +103,11 @@ func (q *Queue) Window() int { return int(q.window) }
 // First returns the lowest number of an entry, 0 if the head is empty.
 func (q *Queue) First() uint64 { return q.head.First() }
 
+// HasPassed reports whether the client has got beyond the entry seq, although it may have left some entries open.
+func (q *Queue) HasPassed(seq uint64) bool {
+	return q.head.First() > seq || q.head.Len() > 0 && q.head.SentHi >= seq+uint64(q.Sent())
+}
+
 // NextSeq returns the number that the next entry of the head will get.
 func (q *Queue) NextSeq() uint64 { return q.head.NextSeq }
 

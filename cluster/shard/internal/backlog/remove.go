@@ -3,6 +3,7 @@ package backlog
 import (
 	"github.com/shoalmq/shoal/cluster/internal/loss"
 	"github.com/shoalmq/shoal/cluster/shard/queue"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // This file removes entries from heads. Advance must follow if they had been sent.
@@ -85,6 +86,40 @@ func (st *Store) Cut(h Handle, beforeMs uint64) {
 		st.trimFront(h)
 	}
 	st.closeHoles(h)
+}
+
+// Oldest returns the GiveUp for the first entry of the head, nil if there is none.
+func (h Handle) Oldest() *shoalpb.GiveUp {
+	r := h.Find(h.First())
+	if r == nil {
+		return nil
+	}
+	return &shoalpb.GiveUp{Client: h.client(), Seq: h.First(), AtMs: r.Body.At, Again: r.Flag&queue.GivenUp != 0}
+}
+
+// GiveUp loses the oldest message, if that is still the one of c. The client may know a QoS 2 message already, so its entry
+// stays for a PUBREL. An entry that only waits for PUBCOMP goes, because some clients never send that: then released is true.
+func (st *Store) GiveUp(h Handle, c *shoalpb.GiveUp) (released bool) {
+	if h.Role != Client || h.HasBid || st.IsFrozen() {
+		return false
+	}
+	if x := h.Oldest(); x == nil || x.Seq != c.Seq || x.AtMs != c.AtMs || x.Again != c.Again {
+		return false
+	}
+	st.touch(h)
+	flag := h.Find(c.Seq).Flag
+	switch released = flag&queue.Released != 0; {
+	case c.Again:
+		st.Finish(h, c.Seq, Acked)
+	case released || flag.QoS() < 2 || c.Seq > h.SentHi():
+		st.Lose(h, c.Seq, loss.Cut)
+	default:
+		h.head.GiveUp(st.pool, c.Seq)
+		st.lose(h, Loss{Reason: loss.Cut, Count: 1})
+		st.changes.Enqueued++ // the entry leaves once more
+	}
+	st.Advance(h, 0)
+	return released
 }
 
 // End loses all messages of a session that ends. The queue is then like a new one.

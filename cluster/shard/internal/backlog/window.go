@@ -66,7 +66,11 @@ func (st *Store) advance(h Handle, acked int) bool {
 	} else if h.tail() != nil { // refills would fill any window
 		most = max(2*int(st.refillShare()), queue.MaxSendable)
 	}
-	return h.head.AdvanceWithin(h.window, fast, min(l.Messages/2, most), min(l.Bytes/2, windowBytes), acked > 0)
+	var pool *queue.Pool
+	if st.rules.PassesOpen && h.Role == Client { // connectors finish their entries in order, or set them aside
+		pool = st.pool
+	}
+	return h.head.AdvancePast(pool, h.window, fast, min(l.Messages/2, most), min(l.Bytes/2, windowBytes), acked > 0)
 }
 
 // Recede records that the connection, which ends, has sent nothing above sentHi.

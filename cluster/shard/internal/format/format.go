@@ -41,6 +41,7 @@ type Rules struct {
 	LargeLimits     bool // the limits of a queue may exceed 32 bits
 	DiskBudget      bool // the shard accepts a disk budget, without which no tail starts
 	Cuts            bool // operators may remove the old messages of a queue
+	PassesOpen      bool // later entries leave out the Packet Identifier of one that stays unfinished
 	LossHistory     bool // the shard remembers when it has lost messages
 
 	// QoS 2 and retained messages.
@@ -162,6 +163,8 @@ func RulesOf(format uint32) Rules {
 		SetAsideLimits:       losses,
 		ConnectorsBoundQoS0:  losses,
 		LoadsTails:           losses,
+
+		PassesOpen: format >= stream.FormatRoom,
 
 		HistoryGaps:    format >= stream.FormatRoom,
 		ReadersLimited: format >= stream.FormatRoom,

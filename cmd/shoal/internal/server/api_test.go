@@ -167,6 +167,7 @@ func TestAnswersAreAsDescribed(t *testing.T) {
 		for range 3 { // the queue has room for one
 			api.ask(200, "POST", "/api/v1/publish", `{"topic": "site/1", "payload": "on", "retain": true}`, nil)
 		}
+		api.ask(200, "POST", "/api/v1/queue/skip-oldest", `{"client": "away", "dry_run": true}`, nil)
 		var kept admin.RetainedMessage
 		if api.ask(200, "GET", "/api/v1/retained/message?topic=site/1", "", &kept); kept.Topic != "site/1" || kept.Payload != "on" {
 			t.Errorf("retained: %+v", kept)

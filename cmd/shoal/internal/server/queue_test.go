@@ -148,6 +148,7 @@ func TestQueueNeedsRoles(t *testing.T) {
 		expectQueue(t, p, 0, 1100, as("operate")) // in two requests
 		expectFailure(t, p, "this needs admin", "queue", "cut", "app", "--older-than=0s", "--force", as("operate"))
 		expectFailure(t, p, "this needs admin", "queue", "skip", "app", "--force", as("operate"))
+		expectFailure(t, p, "this needs admin", "queue", "skip", "app", "--oldest", "--force", as("operate"))
 		expectOutput(t, p, "; 0 left", "queue", "cut", "app", "--older-than=0s", "--force", as("admin"))
 		text := string(mustRead(audit))
 		if strings.Count(text, `"role":"operate","client":"app"`) != 1 || !strings.Contains(text, `"older_than":"0s","client":"app","messages":1100`) {

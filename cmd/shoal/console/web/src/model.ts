@@ -108,6 +108,7 @@ export interface Api {
     "history/remove": History;
     "queue/cut": QueueRemoval;
     "queue/skip": QueueRemoval;
+    "queue/skip-oldest": QueueRemoval;
     "retained/previews": RetainedPreviews;
     "log-level": Changed;
     bans: Ban;
@@ -1021,6 +1022,7 @@ export interface QueueRemoval {
   to?: string;
   left: number;
   dry_run: boolean;
+  topic?: string;
 }
 export interface RetainedPreviews {
   items: RetainedPreview[];
