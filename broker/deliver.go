@@ -59,6 +59,7 @@ func deliverCopy(t *subscriptions.Target[*conn], f *message.Fanout, live *delive
 	if g == nil {
 		return 0
 	}
+	live = live.For(int(g.Subscriptions))
 	if qos := min(uint8(m.Qos), g.QoS); qos == 0 {
 		t.To.deliverQoS0(f, m.Retain && g.Retain, g.IDs, live)
 	} else {

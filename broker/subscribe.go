@@ -2,6 +2,7 @@ package broker
 
 import (
 	"errors"
+	"math"
 	"slices"
 	"sync/atomic"
 
@@ -207,8 +208,12 @@ func (c *conn) addSubscription(s *subscribeRequest, p *shoalpb.Subscription, cod
 	var replay *delivery.Replay
 	if replays {
 		since := c.broker.subs.Now() + 1
+		_, established := c.broker.subs.Lookup(c, p.Filter)
+		if established && p.RetainHandling != 0 { // it will be withdrawn, so no message is for it
+			since = math.MaxUint64
+		}
 		c.io.Lock()
-		replay = c.turn().AnnounceReplay(p.Filter, p.NoLocal, since, subscriptions.Bytes(p.Filter))
+		replay = c.turn().AnnounceReplay(p.Filter, p.NoLocal, established, since, subscriptions.Bytes(p.Filter))
 		c.unlock()
 	}
 	limit := c.ordinaryLimit()

@@ -24,7 +24,9 @@ type Grant struct {
 	QoS     uint8
 	Retain  bool // Retain As Published
 	noLocal bool // one of the subscriptions has No Local
-	IDs     []uint32
+	// Subscriptions is their number.
+	Subscriptions uint32
+	IDs           []uint32
 }
 
 // Match returns the targets of a message, and the clock at the time of the match. The slice
@@ -224,6 +226,7 @@ func GrantOf[S Subscriber[S]](t *Target[S], publisher string) *Grant {
 }
 
 func (g *Grant) add(sub *Subscription) {
+	g.Subscriptions++
 	g.QoS = max(g.QoS, sub.QoS)
 	g.Retain = g.Retain || sub.Retain
 	if sub.ID != 0 {

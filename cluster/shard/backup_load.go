@@ -196,7 +196,7 @@ func (m *machine) loadSession(c *shoalpb.LoadSession) {
 	}
 	for _, filter := range c.Replays {
 		if i, ok := s.subs.find(filter); ok {
-			m.beginReplay(s, s.subs[i], 0, false, AllRegisters)
+			m.beginReplay(s, s.subs[i], 0, true, AllRegisters)
 		}
 	}
 	m.scheduleDeadline(s)

@@ -210,6 +210,9 @@ func (m *machine) deliverCopy(b **body.Body, message *shoalpb.Message, f *match)
 		return false
 	}
 	live := !f.from.IsShared() && message.Retain
+	if live && m.mustStayLive(f, message) {
+		return m.enqueueLive(f, b, message) == backlog.Rejected
+	}
 	value := live && m.replacesRetained(f, message)
 	placement := m.enqueue(f.session, b, backlog.Entry{Message: message, From: f.from, Flag: m.entryFlags(f, value)})
 	switch {
@@ -248,6 +251,10 @@ func (m *machine) deliverQoS0(f *match, b **body.Body, message *shoalpb.Message)
 		if message.Retain {
 			m.noteLiveDropped(f, message)
 		}
+		return
+	}
+	if m.mustStayLive(f, message) {
+		m.enqueueLive(f, b, message)
 		return
 	}
 	value := m.replacesRetained(f, message)

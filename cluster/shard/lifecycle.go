@@ -95,6 +95,9 @@ func (m *machine) detach(s *session) {
 		s.conn = 0
 	}
 	m.queues.Detach(m.handle(s))
+	for _, r := range s.replays() {
+		r.established = r.established || m.rules.LiveStaysLive
+	}
 	s.detachedAt = m.now.Clock
 	m.filters.updateAttached(s)
 }

@@ -24,6 +24,8 @@ type match struct {
 	// separate: the session gets several copies, and this one is only for the subscriptions with this from.
 	// extra: it is not the first of them.
 	separate, extra bool
+	// overlaps is for how many subscriptions the copy is, besides the first.
+	overlaps int32
 }
 
 // isFor reports whether the copy is for a subscription of its session, provided that its filter matches.
@@ -41,6 +43,7 @@ func (f *match) identifier() uint32 {
 func (f *match) merge(other *match) {
 	f.qos = max(f.qos, other.qos)
 	f.retain = f.retain || other.retain
+	f.overlaps += 1 + other.overlaps
 	f.addIdentifiers(other.from)
 }
 

@@ -66,12 +66,42 @@ func (m *model) giveCopy(s *modelSession, c modelCopy, msg *shoalpb.Message, unt
 		}
 	}
 	value := m.isValue(s, c.replays, msg)
+	if value && !e.retain && m.format >= stream.FormatRoom && slices.ContainsFunc(c.subs, func(sub *shoalpb.Subscription) bool {
+		return !slices.ContainsFunc(c.replays, func(r *modelReplay) bool {
+			return r.filter == sub.Filter && !r.established && m.isValue(s, []*modelReplay{r}, msg)
+		})
+	}) {
+		return m.giveLive(s, c, e)
+	}
 	e.retain, e.value = e.retain || value, value && m.mayHaveValue(s)
 	rejected = m.enqueue(s, e)
 	if e.seq > 0 {
 		m.live(c.replays, msg, value, e)
 	} else {
 		m.missed(c.replays, msg)
+	}
+	return rejected
+}
+
+// giveLive gives s a message with RETAIN 0, although replays lack its topic. It may follow once more as their value.
+func (m *model) giveLive(s *modelSession, c modelCopy, e *modelEntry) (rejected bool) {
+	msg, again := e.message, *e
+	if rejected = m.enqueue(s, e); e.seq == 0 {
+		m.missed(c.replays, msg)
+		return rejected
+	}
+	isDue := m.attached(s) && len(s.queue) <= firstReplayFill/2
+	for i, r := range c.replays {
+		if one := c.replays[i : i+1]; m.isValue(s, one, msg) {
+			isDue = isDue || r.live[msg.Topic] != nil && r.live[msg.Topic].owed
+			m.missed(one, msg)
+		} else {
+			m.live(one, msg, false, e)
+		}
+	}
+	if again.retain, again.value = true, m.mayHaveValue(s); isDue && m.hasRoom(s, &again) {
+		m.enqueue(s, &again)
+		m.live(c.replays, msg, true, &again)
 	}
 	return rejected
 }

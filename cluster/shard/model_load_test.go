@@ -125,7 +125,7 @@ func (m *model) loadSession(c *shoalpb.LoadSession, s *modelSession) {
 	}
 	for _, f := range c.Replays {
 		if s.subs[f] != nil {
-			m.replay(s, &shoalpb.Subscription{Filter: f}, false, AllRegisters)
+			m.replay(s, &shoalpb.Subscription{Filter: f}, true, AllRegisters)
 		}
 	}
 }

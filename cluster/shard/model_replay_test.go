@@ -19,6 +19,8 @@ type modelReplay struct {
 	group  uint32
 	after  string
 	live   map[string]*modelLive
+	// established, of format 15: the subscription is older than the replay or the connection.
+	established bool
 }
 
 // modelLive is what came live of a topic: who published it, nil for anybody.
@@ -42,7 +44,7 @@ func (m *model) replay(s *modelSession, sub *shoalpb.Subscription, existed bool,
 	}
 	s.endReplay(sub.Filter)
 	m.replays++
-	s.replays = append(s.replays, &modelReplay{m.replays, sub.Filter, group, "", map[string]*modelLive{}})
+	s.replays = append(s.replays, &modelReplay{m.replays, sub.Filter, group, "", map[string]*modelLive{}, existed && m.format >= stream.FormatRoom})
 }
 
 func (s *modelSession) endReplay(filter string) {
@@ -276,8 +278,8 @@ func (m *model) hasRoom(s *modelSession, list ...*modelEntry) bool {
 
 func (s *modelSession) replayLines() (lines []string) {
 	for i, r := range s.replays {
-		lines = append(lines, fmt.Sprintf("session %s replay %d: %d %s at %d/%s live %v",
-			s.client, i, r.id, r.filter, r.group, r.after, r.live))
+		lines = append(lines, fmt.Sprintf("session %s replay %d: %d %s at %d/%s live %v, established %t",
+			s.client, i, r.id, r.filter, r.group, r.after, r.live, r.established))
 	}
 	return lines
 }
@@ -299,8 +301,8 @@ func replayLines(s *session) (lines []string) {
 				live[l.Topic].publishers[p] = true
 			}
 		}
-		lines = append(lines, fmt.Sprintf("session %s replay %d: %d %s at %d/%s live %v",
-			s.client, i, r.id, r.sub.filter.name, r.group, r.after, live))
+		lines = append(lines, fmt.Sprintf("session %s replay %d: %d %s at %d/%s live %v, established %t",
+			s.client, i, r.id, r.sub.filter.name, r.group, r.after, live, row.Established))
 	}
 	return lines
 }

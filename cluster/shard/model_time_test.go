@@ -79,6 +79,9 @@ func (m *model) endOffline(c *shoalpb.EndOffline) *shoalpb.Answer {
 // body.Never.
 func (m *model) detach(s *modelSession, discard bool) {
 	m.changeStatus(s, false)
+	for _, r := range s.replays {
+		r.established = r.established || m.format >= stream.FormatRoom
+	}
 	s.willConn, s.lastConn, s.owner, s.detached = s.owner.Conn, s.owner.Conn, nil, m.clock
 	if m.format < stream.FormatTaken {
 		s.lastConn = 0

@@ -29,6 +29,8 @@ type replay struct {
 	// live has the topics that the replay has not reached yet, and of which the session got
 	// a newly published retained message since the replay began.
 	live live.Topics
+	// established: the subscription is older than the replay, or than the connection. See mustStayLive.
+	established bool
 	// The replay relies on some of the records tailFrom <= n < tailTo: see replay_tail.go.
 	tailFrom, tailTo uint64
 	// The fields below are hints for Replays, and are not replicated.
@@ -69,6 +71,7 @@ func (r *replay) setAfter(after string) {
 
 func (r *replay) row() *shoalpb.ReplayRow {
 	row := &shoalpb.ReplayRow{Id: r.id, Subscription: r.sub.row(), Group: r.group, After: r.after, TailFrom: r.tailFrom, TailTo: r.tailTo}
+	row.Established = r.established
 	r.live.Record(row)
 	return row
 }
@@ -85,12 +88,15 @@ func (m *machine) beginReplay(s *session, sub *subscription, retainHandling uint
 	x := s.ensureExtra()
 	m.replaying += boolToInt(len(x.replays) == 0)
 	sub.options |= optReplays
-	x.replays = append(x.replays, m.newReplay(s, sub, group))
+	x.replays = append(x.replays, m.newReplay(s, sub, group, existed && m.rules.LiveStaysLive))
 }
 
-func (m *machine) newReplay(s *session, sub *subscription, group uint32) *replay {
+func (m *machine) newReplay(s *session, sub *subscription, group uint32, established bool) *replay {
 	m.nextReplay++
-	return &replay{id: m.nextReplay, sub: sub, group: group, fillLimit: firstReplayFill, nextSeq: s.queue.EndSeq(), dropped: s.extra.dropped}
+	return &replay{
+		id: m.nextReplay, sub: sub, group: group, established: established,
+		fillLimit: firstReplayFill, nextSeq: s.queue.EndSeq(), dropped: s.extra.dropped,
+	}
 }
 
 // endReplay ends the replay of a subscription, if there is one. The caller has touched s.
@@ -343,7 +349,7 @@ func (m *machine) restoreReplays(s *session, rows []*shoalpb.ReplayRow) error {
 		}
 		x := &replay{id: row.Id, sub: s.subs[i], group: row.Group, fillLimit: firstReplayFill, nextSeq: s.queue.EndSeq(), dropped: s.ensureExtra().dropped}
 		x.setAfter(row.After)
-		x.tailFrom, x.tailTo = row.TailFrom, row.TailTo
+		x.tailFrom, x.tailTo, x.established = row.TailFrom, row.TailTo, row.Established
 		x.sub.options |= optReplays
 		x.live = live.Restore(row)
 		m.quotas.CountNoted(m.payerOf(s), x.live.Bytes())

@@ -67,7 +67,7 @@ func (m *machine) noteRecordsLost(s *session, from, to uint64, expired bool) {
 	for i, r := range s.replays() {
 		if !expired && r.tailFrom < to && from < r.tailTo {
 			m.quotas.CountNoted(m.payerOf(s), -r.live.Bytes())
-			s.extra.replays[i] = m.newReplay(s, r.sub, AllRegisters)
+			s.extra.replays[i] = m.newReplay(s, r.sub, AllRegisters, r.established)
 		} else if r.nextSeq > s.queue.NextSeq() {
 			r.nextSeq -= min(to-from, r.nextSeq-s.queue.NextSeq())
 		}

@@ -76,6 +76,7 @@ const FormatLosses = 14
 //
 //   - Operators may end a session on the condition that its client has been offline for some time.
 //   - A message that stays unacknowledged holds up no later one. Operators may give up the oldest message of a queue.
+//   - A subscription that exists already gets live messages with RETAIN 0, also during a replay.
 //   - A history remembers where its offsets have jumped, and its readers count for the limits of subscriptions.
 //   - A history from a backup keeps what the nodes have declared for it: LoadHistory.keeps_declared.
 //   - Heads, tails and histories share one account of the disks, and the shard's leader says who pays for it. The limit

@@ -63,8 +63,12 @@ func (t *Turn) OfferQoS0(f *message.Fanout, retain bool, ids []uint32, live *Liv
 			return
 		}
 	}
-	value := rs.isReplacedBy(live, t.env.Client.ID)
-	reason := t.writeQoS0(f, retain || value, ids)
+	value, staysLive := rs.isReplacedBy(live, t.env.Client.ID)
+	reason := t.writeQoS0(f, retain || value && !staysLive, ids)
+	if reason == NotDropped && staysLive && !retain {
+		t.ready.Counts.Matched++
+		reason = t.writeQoS0(f, true, ids)
+	}
 	if reason == NotDropped {
 		rs.recordLive(live, value)
 		return
@@ -82,8 +86,10 @@ func (t *Turn) Offer(f *message.Fanout, d *session.Delivery, live *Live) {
 		t.count(Closed)
 		return
 	}
-	value := t.s.replays.isReplacedBy(live, t.env.Client.ID)
-	d.Retain, d.Value = d.Retain || value, value
+	value, staysLive := t.s.replays.isReplacedBy(live, t.env.Client.ID)
+	if staysLive = staysLive && !d.Retain; value && !staysLive {
+		d.Retain, d.Value = true, true
+	}
 	if !t.env.mayReceive(d.Message) {
 		t.count(NotAuthorized)
 		return
@@ -93,12 +99,27 @@ func (t *Turn) Offer(f *message.Fanout, d *session.Delivery, live *Live) {
 		d.Message = f.Keep()
 		taken = t.enqueue(d)
 	}
+	if taken && staysLive {
+		taken = t.repeatAsValue(f, *d)
+	}
 	switch {
 	case taken:
 		t.s.replays.recordLive(live, value)
 	case session.ContentBytes(d) <= t.env.Client.MaxQueuedBytes: // a larger one never fits
 		t.s.replays.recordMissed(live)
 	}
+}
+
+// repeatAsValue queues a live message once more, as the retained message of a replay. Like those of pages, it pushes
+// out no other. It returns false if the queue is above its limits.
+func (t *Turn) repeatAsValue(f *message.Fanout, d session.Delivery) bool {
+	if s, c := t.s.queue.session, &t.env.Client; s.Queued() > c.MaxQueuedMessages || s.QueuedBytes() > c.MaxQueuedBytes {
+		return false
+	}
+	d.Retain, d.Value, d.Message = true, true, f.Keep()
+	t.ready.Counts.Matched++
+	t.enqueueUnlimited(&d)
+	return true
 }
 
 // OfferSysValues sends the values of $SYS topics that match a new subscription, as its retained messages. It skips

@@ -18,8 +18,9 @@ import (
 //
 // If a live message with RETAIN 1 arrives before the replay has reached its topic, it
 // replaces the retained message: it is delivered with RETAIN 1, and the replay leaves the
-// topic out ([MQTT-4.6.0-6]). If the client loses such a message after the page with its topic
-// was requested, the replay comes back to the topic at its end (replay_missed.go).
+// topic out ([MQTT-4.6.0-6]). A subscription that is not new gets it with RETAIN 0 first. If the client loses
+// such a message after the page with its topic was requested, the replay comes back to the topic at its end
+// (replay_missed.go).
 type replayState struct {
 	// unfinished has all replays that have not ended. queue has the replays to read next, in order;
 	// some may have ended.
@@ -66,6 +67,7 @@ type Replay struct {
 	ended        bool
 	probeQueued  bool // it is or was in replayState.unprobed
 	noLocal      bool // the subscription has No Local
+	established  bool // the subscription has replaced another
 	hasMissed    bool // the client has lost a live message that the replay has to make up for
 	beforeSuback bool // it has begun although SUBACK is not sent yet: see Prefetch
 }
@@ -79,10 +81,10 @@ func (t *Turn) activeReplays() *replayState {
 }
 
 // AnnounceReplay is called before a subscription is made. From now on live retained messages with a Stamp of at least
-// since are recorded, and may replace messages of its replay. bytes is the memory to charge for the filter. Then call
-// ConfirmReplay or WithdrawReplay.
-func (t *Turn) AnnounceReplay(filter string, noLocal bool, since uint64, bytes int) *Replay {
-	r := &Replay{filter: filter, subscribedAt: since, noLocal: noLocal, bytes: int32(bytes)}
+// since are recorded, and may replace messages of its replay. established says that the session has the filter already.
+// bytes is the memory to charge for it. Then call ConfirmReplay or WithdrawReplay.
+func (t *Turn) AnnounceReplay(filter string, noLocal, established bool, since uint64, bytes int) *Replay {
+	r := &Replay{filter: filter, subscribedAt: since, noLocal: noLocal, established: established, bytes: int32(bytes)}
 	if !t.env.Serving {
 		return r
 	}

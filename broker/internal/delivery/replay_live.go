@@ -32,6 +32,16 @@ type Live struct {
 	Stamp   uint64
 	Copies  Copies
 	Index   int
+	// overlaps is for how many subscriptions the copy is, besides the first.
+	overlaps int
+}
+
+// For returns m for a copy that is for this many subscriptions. m may be nil.
+func (m *Live) For(subscriptions int) *Live {
+	if m == nil || subscriptions <= 1 {
+		return m
+	}
+	return &Live{m.Message, m.Stamp, m.Copies, m.Index, subscriptions - 1}
 }
 
 // Copies says for which subscriptions the copies of a message are, as subscriptions.Copies does.
@@ -44,7 +54,7 @@ func (m *Live) OfCopy(copies Copies, index int) *Live {
 	if m == nil {
 		return nil
 	}
-	return &Live{m.Message, m.Stamp, copies, index}
+	return &Live{Message: m.Message, Stamp: m.Stamp, Copies: copies, Index: index}
 }
 
 var hashSeed = maphash.MakeSeed()
@@ -118,18 +128,24 @@ func (rs *replayState) eachWaiting(m *Live, visit func(*Replay)) {
 }
 
 // isReplacedBy reports whether a live message replaces the retained message of a replay of client: it is
-// the first of its topic, and the replay waits for the topic. rs and m may be nil.
-func (rs *replayState) isReplacedBy(m *Live, client string) (value bool) {
+// the first of its topic, and the replay waits for the topic. staysLive says that it is also for a subscription
+// that is not new, which has to get it as a live message ([MQTT-3.3.1-12]). rs and m may be nil.
+func (rs *replayState) isReplacedBy(m *Live, client string) (value, staysLive bool) {
 	if m == nil || rs == nil || len(m.Message.Payload) == 0 {
-		return false
+		return false, false
 	}
+	others := 1 + m.overlaps
 	rs.eachWaiting(m, func(r *Replay) {
-		if !value && (!r.noLocal || m.Message.Publisher != client) {
-			live := rs.live.latestSince(hashOf(r.filter, m.Message.Topic), r.subscribedAt)
-			value = live == nil || live.valueStamp < r.subscribedAt
+		if r.noLocal && m.Message.Publisher == client {
+			return
+		}
+		if live := rs.live.latestSince(hashOf(r.filter, m.Message.Topic), r.subscribedAt); live == nil || live.valueStamp < r.subscribedAt {
+			if value = true; !r.established {
+				others--
+			}
 		}
 	})
-	return value
+	return value, value && others > 0
 }
 
 // recordLive records a live message that the client will get. value is the result of

@@ -267,7 +267,7 @@ func (p *player) subscribe(a args) {
 	p.stamp++
 	sub, replaces := p.subscriptions[a[0]]
 	sub.QoS, sub.NoLocal, sub.Exists = uint8(a.number("qos", 0)), a.flag("no-local"), true
-	r := p.turn().AnnounceReplay(a[0], sub.NoLocal, p.stamp, 100)
+	r := p.turn().AnnounceReplay(a[0], sub.NoLocal, replaces, p.stamp, 100)
 	if a.flag("no-replay") {
 		p.turn().WithdrawReplay(r, replaces)
 	} else {

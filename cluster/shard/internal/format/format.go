@@ -54,6 +54,7 @@ type Rules struct {
 	// Replays.
 
 	LiveReplacesRetained bool // a live message takes the place of the retained one
+	LiveStaysLive        bool // but not for a subscription that is older than its replay or its connection
 	TracksLiveTopics     bool // a replay knows who published each live message, and whether it was dropped
 	QueuesQoS0           bool // QoS 0 messages go through the queue to keep their order with a replay
 	ProtectedValues      bool // newer messages do not push the entries of a replay out
@@ -164,7 +165,8 @@ func RulesOf(format uint32) Rules {
 		ConnectorsBoundQoS0:  losses,
 		LoadsTails:           losses,
 
-		PassesOpen: format >= stream.FormatRoom,
+		PassesOpen:    format >= stream.FormatRoom,
+		LiveStaysLive: format >= stream.FormatRoom,
 
 		HistoryGaps:    format >= stream.FormatRoom,
 		ReadersLimited: format >= stream.FormatRoom,
