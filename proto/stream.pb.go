@@ -4657,8 +4657,10 @@ type Arrival struct {
 	Wills    []*ArrivalWill `protobuf:"bytes,7,rep,name=wills,proto3" json:"wills,omitempty"`
 	// retained and statuses, of format 12, are the retained messages of topics with these slots, and
 	// the changes of these clients' statuses that nobody has been told yet.
-	Retained      []*ArrivalRetained `protobuf:"bytes,8,rep,name=retained,proto3" json:"retained,omitempty"`
-	Statuses      []*ClientStatus    `protobuf:"bytes,9,rep,name=statuses,proto3" json:"statuses,omitempty"`
+	Retained []*ArrivalRetained `protobuf:"bytes,8,rep,name=retained,proto3" json:"retained,omitempty"`
+	Statuses []*ClientStatus    `protobuf:"bytes,9,rep,name=statuses,proto3" json:"statuses,omitempty"`
+	// ages_ms, of format 15, says for each of messages how long it has been stored.
+	AgesMs        []uint64 `protobuf:"varint,10,rep,packed,name=ages_ms,json=agesMs,proto3" json:"ages_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4752,6 +4754,13 @@ func (x *Arrival) GetRetained() []*ArrivalRetained {
 func (x *Arrival) GetStatuses() []*ClientStatus {
 	if x != nil {
 		return x.Statuses
+	}
+	return nil
+}
+
+func (x *Arrival) GetAgesMs() []uint64 {
+	if x != nil {
+		return x.AgesMs
 	}
 	return nil
 }
@@ -6704,7 +6713,7 @@ const file_stream_proto_rawDesc = "" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12+\n" +
 	"\amessage\x18\x02 \x01(\v2\x11.shoal.v1.MessageR\amessage\x12\"\n" +
 	"\x04pick\x18\x03 \x01(\v2\x0e.shoal.v1.PickR\x04pick\x12&\n" +
-	"\x04sent\x18\x04 \x01(\v2\x12.shoal.v1.LoadSentR\x04sent\"\xe8\x02\n" +
+	"\x04sent\x18\x04 \x01(\v2\x12.shoal.v1.LoadSentR\x04sent\"\x81\x03\n" +
 	"\aArrival\x12\x1a\n" +
 	"\btransfer\x18\x01 \x01(\x04R\btransfer\x12\x12\n" +
 	"\x04page\x18\x02 \x01(\x04R\x04page\x12\x19\n" +
@@ -6714,7 +6723,9 @@ const file_stream_proto_rawDesc = "" +
 	"\bsessions\x18\x06 \x03(\fR\bsessions\x12+\n" +
 	"\x05wills\x18\a \x03(\v2\x15.shoal.v1.ArrivalWillR\x05wills\x125\n" +
 	"\bretained\x18\b \x03(\v2\x19.shoal.v1.ArrivalRetainedR\bretained\x122\n" +
-	"\bstatuses\x18\t \x03(\v2\x16.shoal.v1.ClientStatusR\bstatuses\"Y\n" +
+	"\bstatuses\x18\t \x03(\v2\x16.shoal.v1.ClientStatusR\bstatuses\x12\x17\n" +
+	"\aages_ms\x18\n" +
+	" \x03(\x04R\x06agesMs\"Y\n" +
 	"\x0fArrivalRetained\x12\x18\n" +
 	"\amessage\x18\x01 \x01(\x04R\amessage\x12\x14\n" +
 	"\x05payer\x18\x02 \x01(\x06R\x05payer\x12\x16\n" +

@@ -20,9 +20,11 @@ func (m *machine) applyArrival(c *shoalpb.Arrival) {
 		m.now.Clock += ahead
 		m.anchorClockMs += ahead // no wall time has passed
 	}
-	a := arrival{m, c.ClockMs, map[uint64]*shoalpb.Message{}, map[uint64]*body.Body{}, &restorer{m: m}}
-	for _, arrived := range c.Messages {
-		a.messages[arrived.Number] = arrived.Message
+	a := arrival{m, c.ClockMs, map[uint64]*shoalpb.Message{}, map[uint64]uint64{}, map[uint64]*body.Body{}, &restorer{m: m}}
+	for i, arrived := range c.Messages {
+		if a.messages[arrived.Number] = arrived.Message; i < len(c.AgesMs) {
+			a.ages[arrived.Number] = min(c.AgesMs[i], m.now.Clock)
+		}
 	}
 	for _, q := range c.Queues {
 		a.addQueue(q)
@@ -63,14 +65,19 @@ type arrival struct {
 	m           *machine
 	sourceClock uint64 // the clock of the other shard
 	messages    map[uint64]*shoalpb.Message
+	ages        map[uint64]uint64
 	bodies      map[uint64]*body.Body
 	restorer    *restorer
 }
 
-// useBody returns the body of a message of the page, with another reference.
+// useBody returns the body of a message of the page, with another reference. It is as old as it was in the other shard.
 func (a *arrival) useBody(number uint64) *body.Body {
-	b := a.bodies[number]
-	a.m.useBody(&b, a.messages[number])
+	b, message, age := a.bodies[number], a.messages[number], a.ages[number]
+	if b == nil && age > 0 && message.ExpiryMs != nil { // the page has the rest of the interval
+		message = shoalpb.Clone(message)
+		message.ExpiryMs = new(*message.ExpiryMs + min(age, body.Never-*message.ExpiryMs))
+	}
+	a.m.bodies.Use(&b, message, a.m.now.Clock-age)
 	a.bodies[number] = b
 	return b
 }

@@ -170,6 +170,7 @@ func (d *departure) addMessage(b *body.Body) {
 	d.included[b.Seq] = true
 	d.room -= b.Bytes()
 	d.page.Messages = append(d.page.Messages, &shoalpb.LoadMessage{Number: b.Seq, Message: b.Remaining(d.m.now.Clock)})
+	d.page.AgesMs = append(d.page.AgesMs, b.Age(d.m.now.Clock))
 	if b.Message == nil {
 		d.missing = append(d.missing, b.Seq)
 	}

@@ -307,3 +307,25 @@ func TestClockOfArrival(t *testing.T) {
 		t.Errorf("at %d the clock was %d, and is %d", wall, clock, f.m.Clock())
 	}
 }
+
+// TestArrivedMessagesKeepTheirAge: a connector's new leader goes by it to say since when the queue stands still. The message
+// expires when it would have.
+func TestArrivedMessagesKeepTheirAge(t *testing.T) {
+	from, to := slotted(t, 3), slotted(t, 0)
+	from.subscribe("a", from.open("a"), "t", 1)
+	from.do(&shoalpb.Command{Append: &shoalpb.Append{Message: &shoalpb.Message{Topic: "t", Qos: 1, ExpiryMs: new(uint64(20_000))}}})
+	from.m.now.Clock += 8000
+	from.propose(&shoalpb.Proposal{Fence: &shoalpb.Fence{Number: 2, Slots: []byte{3}, Moves: 1, Paused: 2}})
+	to.propose(&shoalpb.Proposal{Fence: &shoalpb.Fence{Number: 2, Slots: []byte{0}, Moves: 1, Paused: 2}})
+	to.m.now.Clock += 100_000
+	page, _, _, err := from.m.Depart([]byte{1}, false, Departure{}, 1<<20)
+	if err != nil {
+		t.Fatal(err)
+	}
+	page.Transfer, page.Page = 2, 1
+	to.propose(&shoalpb.Proposal{Arrival: page})
+	now, q := to.m.Clock(), &to.m.sessions.byClient["a"].queue
+	if age, left := q.OldestMs(now), q.Find(q.First()).Body.Until-now; age != 8000 || left != 12_000 {
+		t.Errorf("the message is %d ms old, and expires in %d", age, left)
+	}
+}

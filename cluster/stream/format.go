@@ -86,6 +86,7 @@ const FormatLosses = 14
 //   - A stored message of a Shared Subscription moves only to a member with QoS 1 or 2 that has room. It stays after an
 //     UNSUBSCRIBE, and leaves a member that has been offline for long even if it was sent with QoS 1. Routes count the members
 //     with QoS 0.
+//   - Queued messages keep their ages when their session moves to another shard.
 const FormatRoom = 15
 
 // FormatOf returns the format of entries for a cluster version: the newest format that this build
