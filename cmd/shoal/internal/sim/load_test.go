@@ -16,8 +16,9 @@ import (
 type load struct {
 	*servertest.Load
 	w *world
-	// skipper is nil for most seeds.
+	// skipper and habits are nil for most seeds.
 	skipper *skipper
+	habits  *habits
 	// ctx and running are those of the probes.
 	ctx     context.Context
 	cancel  context.CancelFunc

@@ -30,6 +30,7 @@ type plan struct {
 	hasBridge     bool // unless it has a connector
 	hasHistories  bool
 	hasNeighbours bool
+	hasHabits     bool
 }
 
 // newPlan makes the choices of a seed. A seed uses only some kinds of acts, so that each of them comes often.
@@ -45,6 +46,7 @@ func newPlan(seed uint64) plan {
 	}
 	p.hasConnector = oneIn(connectorStream(seed, 0), 3)
 	p.hasBridge = seed%3 == 0
+	p.hasHabits = seed%5 < 2
 	p.hasHistories = seed%7 == 0 || seed%7 >= 5
 	p.hasNeighbours = seed%5 == 3
 	return p
@@ -95,6 +97,9 @@ func (p plan) run(t *testing.T, h *servertest.History) {
 		l.beginBridge()
 		l.beginNeighbours()
 		w.watchHealth()
+		if p.hasHabits {
+			l.habits = l.addHabits(rand.New(rand.NewPCG(p.seed, 71)))
+		}
 		l.addClients(r)
 		if p.seed%4 == 1 || p.seed%4 == 2 {
 			l.addApplications(rand.New(rand.NewPCG(p.seed, 71)))
@@ -123,7 +128,7 @@ func (p plan) run(t *testing.T, h *servertest.History) {
 
 // finish checks all that can be known only when the faults are over.
 func (w *world) finish(l *load) {
-	for _, check := range []func(){func() { w.awaitHealed() }, w.awaitServing, w.noteSpill, l.settleConnector, l.settleBridge, l.settleNeighbours, l.drain, w.settleHistories, l.skipper.check, l.settleApplications, w.checkSettled} {
+	for _, check := range []func(){func() { w.awaitHealed() }, w.awaitServing, w.noteSpill, l.settleConnector, l.settleBridge, l.settleNeighbours, l.drain, l.habits.check, w.settleHistories, l.skipper.check, l.settleApplications, w.checkSettled} {
 		if !w.HasFailed() {
 			check()
 		}
