@@ -35,7 +35,7 @@ type Room struct {
 	Limit       uint64        `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"`
 	Queues      []*QueueBytes `protobuf:"bytes,3,rep,name=queues,proto3" json:"queues,omitempty"`
 	OtherQueues *uint64       `protobuf:"varint,4,opt,name=other_queues,json=otherQueues,proto3,oneof" json:"other_queues,omitempty"`
-	// full takes the place of limit for set-aside messages. Up to it, nobody has to pay.
+	// Up to full, nobody has to pay. It is the limit for set-aside messages beyond a sixteenth of capacity.
 	Full uint64 `protobuf:"varint,7,opt,name=full,proto3" json:"full,omitempty"`
 	// disks are ascending by node. Apply only keeps them for the next leader.
 	Disks []*DiskLimit `protobuf:"bytes,8,rep,name=disks,proto3" json:"disks,omitempty"`
