@@ -9,7 +9,6 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"testing"
 	"time"
 
 	"github.com/shoalmq/shoal/broker/packet"
@@ -49,6 +48,12 @@ func (t *tally) with(f func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	f()
+}
+
+// beginHabits starts all applications that make ordinary mistakes.
+func (l *load) beginHabits(r *rand.Rand) {
+	l.habits, l.skipper = l.addHabits(fork(r)), l.addSkipper(fork(r))
+	l.addApplications(fork(r))
 }
 
 // addHabits starts them. Their check must follow when the cluster has healed.
@@ -224,12 +229,4 @@ func (t *tally) isAccounted(w *world) (err error) {
 		err = fmt.Errorf("%d to %d messages were refused, but %d count as lost", least, most, lost)
 	}
 	return err
-}
-
-// TestHabitsLoseNothingSilently runs a seed that has such applications, with faults of nodes and links.
-func TestHabitsLoseNothingSilently(t *testing.T) {
-	p := newPlan(6)
-	p.nodes, p.acts, p.lasts = 3, []string{"kill", "partition", "power"}, 30*time.Second
-	p.hasConnector, p.hasBridge, p.hasHistories, p.hasHabits = false, false, false, true
-	runSeed(t, p)
 }

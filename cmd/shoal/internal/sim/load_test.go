@@ -16,14 +16,14 @@ import (
 type load struct {
 	*servertest.Load
 	w *world
-	// skipper and habits are nil for most seeds.
-	skipper *skipper
-	habits  *habits
 	// ctx and running are those of the probes.
 	ctx     context.Context
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 
+	// These are nil without beginHabits.
+	skipper      *skipper
+	habits       *habits
 	applications []*application
 }
 

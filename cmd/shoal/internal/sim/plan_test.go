@@ -46,7 +46,7 @@ func newPlan(seed uint64) plan {
 	}
 	p.hasConnector = oneIn(connectorStream(seed, 0), 3)
 	p.hasBridge = seed%3 == 0
-	p.hasHabits = seed%5 < 2
+	p.hasHabits = seed%4 == 1 || seed%4 == 2
 	p.hasHistories = seed%7 == 0 || seed%7 >= 5
 	p.hasNeighbours = seed%5 == 3
 	return p
@@ -98,17 +98,11 @@ func (p plan) run(t *testing.T, h *servertest.History) {
 		l.beginNeighbours()
 		w.watchHealth()
 		if p.hasHabits {
-			l.habits = l.addHabits(rand.New(rand.NewPCG(p.seed, 71)))
+			l.beginHabits(rand.New(rand.NewPCG(p.seed, 13)))
 		}
 		l.addClients(r)
-		if p.seed%4 == 1 || p.seed%4 == 2 {
-			l.addApplications(rand.New(rand.NewPCG(p.seed, 71)))
-		}
 		l.addProbes(r)
 		l.addUsers(rand.New(rand.NewPCG(p.seed, 3)))
-		if p.seed%5 == 3 && !slices.Contains(p.acts, "backup") { // a restored cluster has only the clients of the ledger
-			l.skipper = l.addSkipper(rand.New(rand.NewPCG(p.seed, 13)))
-		}
 		time.Sleep(3 * time.Second)
 		if after := between(r, 0, 20*time.Second); p.clockBehind > 0 {
 			time.AfterFunc(after, func() { w.setAllClocks(p.clockBehind) })
@@ -128,7 +122,10 @@ func (p plan) run(t *testing.T, h *servertest.History) {
 
 // finish checks all that can be known only when the faults are over.
 func (w *world) finish(l *load) {
-	for _, check := range []func(){func() { w.awaitHealed() }, w.awaitServing, w.noteSpill, l.settleConnector, l.settleBridge, l.settleNeighbours, l.drain, l.habits.check, w.settleHistories, l.skipper.check, l.settleApplications, w.checkSettled} {
+	for _, check := range []func(){
+		func() { w.awaitHealed() }, w.awaitServing, w.noteSpill, l.settleConnector, l.settleBridge, l.settleNeighbours, l.drain,
+		w.settleHistories, l.habits.check, l.settleApplications, l.skipper.check, w.checkSettled,
+	} {
 		if !w.HasFailed() {
 			check()
 		}

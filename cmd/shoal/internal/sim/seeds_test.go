@@ -25,6 +25,7 @@ var (
 	bridgeFlag     = flag.Bool("bridge", false, "run a bridge instead of a connector, whatever a seed chooses")
 	historiesFlag  = flag.Bool("histories", false, "keep and replay histories of messages, also with a seed that chooses none")
 	neighboursFlag = flag.Bool("neighbours", false, "use small disks, and clients that want more room, also with a seed that chooses none")
+	habitsFlag     = flag.Bool("habits", false, "run applications that make mistakes, also with a seed that chooses none")
 )
 
 func init() { flag.TextVar(&logLevel, "log-level", slog.LevelInfo, "of the nodes") }
@@ -58,6 +59,9 @@ func (p plan) flags() []string {
 	if p.hasNeighbours && !chosen.hasNeighbours {
 		args = append(args, "-neighbours")
 	}
+	if p.hasHabits && !chosen.hasHabits {
+		args = append(args, "-habits")
+	}
 	return args
 }
 
@@ -73,6 +77,7 @@ func planOf(t *testing.T, seed uint64) plan {
 	p.hasConnector = p.hasConnector || *connectorFlag
 	p.hasHistories = p.hasHistories || *historiesFlag
 	p.hasNeighbours = p.hasNeighbours || *neighboursFlag
+	p.hasHabits = p.hasHabits || *habitsFlag
 	if *bridgeFlag {
 		p.hasConnector, p.hasBridge = false, true
 	}

@@ -5,7 +5,6 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
-	"testing"
 	"time"
 
 	"github.com/shoalmq/shoal/broker/packet"
@@ -113,12 +112,4 @@ func (s *skipper) isNamedBy(p *process) (isNamed bool) {
 		}
 	}
 	return isNamed
-}
-
-// TestStandstillIsListed: whatever has happened to its node and its shard, a reader that skips a message is named.
-func TestStandstillIsListed(t *testing.T) {
-	p := newPlan(13)
-	p.nodes, p.acts, p.lasts = 3, []string{"add-shards", "partition", "power"}, 20*time.Second
-	p.hasConnector, p.hasBridge, p.hasHistories = false, false, false
-	runSeed(t, p)
 }
