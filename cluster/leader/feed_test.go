@@ -117,8 +117,7 @@ func TestEntriesAndBodies(t *testing.T) {
 	})
 }
 
-// TestEncodedEntries: another node gets all that a connection here would get. The name of a Shared
-// Subscription is left out where the shard knows it.
+// TestEncodedEntries: another node gets all that a connection here would get.
 func TestEncodedEntries(t *testing.T) {
 	m := &shoalpb.Message{Topic: "t"}
 	p := feedPage{Taken: 3, Notices: []*shoalpb.Notice{{Client: "c"}}, Sessions: []SessionEntries{{Client: "c", Conn: 4, Entries: []session.Delivery{
@@ -134,7 +133,7 @@ func TestEncodedEntries(t *testing.T) {
 	for _, e := range r.Sessions[0].Entries {
 		got = append(got, fmt.Sprint(e.Seq, e.Qos, e.Released, e.Retain, e.Identifiers, e.Message.Topic, e.AgeMs, e.Share))
 	}
-	want := fmt.Sprint([]string{"5 2 true true [6]t1500$", "0 0 false false []t0" + share, "7 0 false false []t0"})
+	want := fmt.Sprint([]string{"5 2 true true [6]t1500" + share, "0 0 false false []t0" + share, "7 0 false false []t0"})
 	if fmt.Sprint(got) != want {
 		t.Errorf("the entries are %v, want %s", got, want)
 	}

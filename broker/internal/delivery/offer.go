@@ -179,6 +179,7 @@ func (t *Turn) enqueueUnlimited(d *session.Delivery) {
 	q := t.ensureQueue()
 	seq := q.session.Enqueue(withRelativeAge(*d, t.env.Now))
 	t.ready.Counts.Queued++
+	q.hasFromShard = q.hasFromShard && q.session.Queued() > 1
 	q.setDeadline(seq, d, t.env.Now)
 	t.sendQueued()
 	if t.noteOldest(); t.hasUntrackedBacklog() {

@@ -25,10 +25,9 @@ type queue struct {
 	lastAck      time.Duration // when the client last acknowledged something, if hasAcked
 	hasAcked     bool
 	isDurable    bool // Client.Durable, for End, which has no Env
+	hasFromShard bool // OfferFromShard has added to what is queued now
 	left         leftShares
 	progress     progress // only for a transient session
-	// fromShard is the Seq of the last delivery of OfferFromShard.
-	fromShard uint64
 	// deadlines says when messages with a Message Expiry Interval expire.
 	deadlines map[uint64]time.Duration
 	// delayed is nil until a QoS 0 message has had to wait.

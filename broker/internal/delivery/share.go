@@ -40,7 +40,7 @@ func (t *Turn) OfferFromShard(d *session.Delivery) Reason {
 	}
 	reason := t.OfferShared(d, true)
 	if q := t.s.queue; reason == NotDropped && q != nil {
-		q.fromShard = q.session.LastSeq()
+		q.hasFromShard = true
 	}
 	return reason
 }
@@ -85,7 +85,7 @@ func (t *Turn) MemberLoad() session.MemberLoad {
 		return session.MemberLoad{}
 	}
 	s, c := t.s.queue.session, &t.env.Client
-	hasShardWindow := t.s.queue.fromShard > s.SentHi() && s.Queued() >= t.s.queue.shardWindow()
+	hasShardWindow := t.s.queue.hasFromShard && s.Queued() >= t.s.queue.shardWindow()
 	return session.MemberLoad{
 		Unfinished: s.InFlight() + s.Queued(), Waiting: s.Queued(), Window: int(t.s.queue.window.Size()), Sent: s.SentHi(), Last: s.LastSeq(),
 		HalfFull: hasShardWindow || !c.QueueGrows && 2*s.Queued() >= c.MaxQueuedMessages || 2*s.QueuedBytes() >= c.MaxQueuedBytes,
