@@ -124,7 +124,7 @@ func (p plan) run(t *testing.T, h *servertest.History) {
 func (w *world) finish(l *load) {
 	for _, check := range []func(){
 		func() { w.awaitHealed() }, w.awaitServing, w.noteSpill, l.settleConnector, l.settleBridge, l.settleNeighbours, l.drain,
-		w.settleHistories, l.habits.check, l.settleApplications, l.skipper.check, w.checkSettled,
+		l.habits.check, l.settleApplications, l.skipper.check, w.settleHistories, w.checkSettled,
 	} {
 		if !w.HasFailed() {
 			check()
