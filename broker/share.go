@@ -21,7 +21,8 @@ type shareMember = subscriptions.Member[*conn]
 type shareKeeper interface {
 	// KeepsBacklogs is false until all nodes can do that.
 	KeepsBacklogs() bool
-	// RedispatchStored is Redispatch for the message of a stored pick. noRoom says that it has to wait in a shard.
+	// RedispatchStored is Redispatch for the message of a stored pick. noRoom says that it has to wait in a shard. With
+	// Pick.Returnable it also does if the group has no member.
 	RedispatchStored(p *shoalpb.Pick, m *shoalpb.Message, noRoom bool)
 	// HasOtherTaker reports whether another member than client is connected, and has QoS 1 or 2.
 	HasOtherTaker(share, client string) bool
@@ -38,7 +39,7 @@ func (b *Broker) keeper() shareKeeper {
 // passOn gives a delivery of a transient member to another one.
 func (b *Broker) passOn(d *session.Delivery) {
 	if k := b.keeper(); k != nil && d.QoS > 0 {
-		k.RedispatchStored(&shoalpb.Pick{Share: d.Share, Stored: true}, d.Message, false)
+		k.RedispatchStored(&shoalpb.Pick{Share: d.Share, Stored: true, Returnable: d.FromShard}, d.Message, false)
 		return
 	}
 	b.cluster.Redispatch(d.Share, d.Message)

@@ -288,6 +288,8 @@ type Delivery struct {
 	Report bool
 	// Refused: other members of the Shared Subscription may not receive the message. Only for transient sessions.
 	Refused bool
+	// FromShard: a shard has stored the message for another member of the Shared Subscription. Only for transient sessions.
+	FromShard bool
 	// Value: the message is the retained message for a new subscription, or takes its place. Outbound.DropOldest
 	// leaves it in the queue. Only for transient sessions.
 	Value bool

@@ -213,7 +213,11 @@ func (dp *dispatcher) placeOfStored(d shard.Due, groups map[string]*takers) *sho
 	able.Candidates = slices.DeleteFunc(slices.Clone(able.Candidates), func(c directory.ShareCandidate) bool {
 		return !here && c.Group == dp.shard.replica.ID()
 	})
-	c, key, waits := v.PickStored(able, group.members > 0, d.Pick, d.QoS, v.KeyOf(d.Message))
+	if d.Pick.Home == nil && slices.ContainsFunc(group.Candidates, isConnected) {
+		dp.shard.heirs.note(d.Pick.Share)
+	}
+	lives := group.members > 0 || dp.shard.heirs.mayReturn(d.Pick.Share)
+	c, key, waits := v.PickStored(able, lives, d.Pick, d.QoS, v.KeyOf(d.Message))
 	if c == nil {
 		return &shoalpb.Dispatch{Due: d.ID}
 	}

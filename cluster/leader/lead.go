@@ -183,6 +183,9 @@ func (l *Lead) handleEffects(eff *shard.Effects) {
 	if eff.StatusChanged {
 		l.announcer.statusChanged.Set()
 	}
+	for _, share := range eff.LeftShares {
+		l.shard.heirs.note(share)
+	}
 	if eff.Stranded {
 		l.reliever.stranded.Set()
 	}

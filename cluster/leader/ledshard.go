@@ -16,13 +16,14 @@ import (
 )
 
 // ledShard is a shard during one term in which this node leads it. A Lead and its parts read the shard's
-// state and propose commands through it. It is immutable.
+// state and propose commands through it. Only heirs changes.
 type ledShard struct {
 	config  *Config
 	view    *routing.View
 	replica Replica
 	term    uint64
 	tasks   *task.Set // the goroutines of the lead; its context ends with the term
+	heirs   heirs
 }
 
 // isFirstFormat reports whether the cluster still writes entries in the format of the first release.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/directory"
+	"github.com/shoalmq/shoal/cluster/internal/moves"
 	"github.com/shoalmq/shoal/cluster/routing"
 	"github.com/shoalmq/shoal/cluster/shard"
 	"github.com/shoalmq/shoal/cluster/task"
@@ -271,24 +272,41 @@ func (r *relieveRound) isReady(g *takers, connected bool) bool {
 
 func isConnected(c directory.ShareCandidate) bool { return c.Node != "" || c.Attached > 0 }
 
-// abandon deletes the messages of a leftover session if their Shared Subscription has no members, and reports
-// whether it has none.
+// abandon reports whether the Shared Subscription of a leftover session has no members. It deletes the messages then, unless
+// they are within groupGrace.
 func (rl *reliever) abandon(ctx context.Context, b shard.MemberBacklog) (ended bool) {
-	// After a recovery, the directory may not have all routes yet.
-	const routesDelay = time.Minute
-	if b.Share != "" && b.Since <= rl.began && time.Since(rl.beganAt) < routesDelay {
-		return false
-	}
 	var here []string // the directory learns of changes in this shard a little later
 	rl.shard.replica.Read(func(m *Machine) { here, _ = m.ShareMembers(b.Share, "", 1) })
 	isElsewhere := func(c directory.ShareCandidate) bool { return c.Node != "" || c.Group != rl.shard.replica.ID() }
 	certain := rl.shard.view.Certain(func() {
 		ended = len(here) == 0 && !slices.ContainsFunc(rl.shard.view.Members(b.Share).Candidates, isElsewhere)
 	})
-	if certain && ended { // if this fails, the next round repeats it
-		_ = rl.shard.commit(ctx, &shoalpb.Proposal{Relieve: &shoalpb.Relieve{Client: b.Client, Share: b.Share, Abandon: true}})
+	if slices.ContainsFunc(rl.shard.view.Members(b.Share).Takers().Candidates, isConnected) {
+		rl.shard.heirs.note(b.Share)
 	}
-	return ended
+	if !certain || !ended || rl.isInGrace(b) {
+		return ended
+	}
+	err := rl.shard.commit(ctx, &shoalpb.Proposal{Relieve: &shoalpb.Relieve{Client: b.Client, Share: b.Share, Abandon: true}})
+	if err == nil && b.Share != "" { // otherwise the next round repeats it
+		rl.shard.replica.Log().Warn("a Shared Subscription has no members, so the messages that were left for it are deleted", "session", b.Client, "subscription", b.Share)
+	}
+	return true
+}
+
+// isInGrace reports whether a member may have drained the messages of a leftover session within groupGrace. Only an earlier
+// lead could know that of older sessions. The session of a group also gets what such a member gives back.
+func (rl *reliever) isInGrace(b shard.MemberBacklog) bool {
+	switch {
+	case b.Share == "":
+		return false
+	case rl.shard.heirs.mayReturn(b.Share):
+		return true
+	case b.Since <= rl.began:
+		return time.Since(rl.beganAt) < groupGrace
+	}
+	isOfGroup := b.Client == moves.Keeper(&shoalpb.Pick{Share: b.Share})
+	return isOfGroup && rl.shard.replica.Clock().Now() < b.Since+uint64(groupGrace.Milliseconds())
 }
 
 func haveSameMembers(a, b directory.ShareCandidate) bool {

@@ -155,10 +155,11 @@ func (n *Links) Redispatch(share string, m *shoalpb.Message) {
 func (n *Links) KeepsBacklogs() bool { return hasFormat15(n.View) }
 
 // RedispatchStored is Redispatch for the message of a stored pick. If noRoom is set, it is offered to no member now.
+// One that a shard has sent goes back to a shard even if its group has no member.
 func (n *Links) RedispatchStored(pick *shoalpb.Pick, m *shoalpb.Message, noRoom bool) {
-	pick = moves.Again(pick)
-	pick.Waits = noRoom
-	n.seekMember(pick, m)
+	again := moves.Again(pick)
+	again.Waits, again.Returnable = noRoom, pick.Returnable
+	n.seekMember(again, m)
 }
 
 // HasOtherTaker reports whether a Shared Subscription has a connected member with QoS 1 or 2 other than client, which the

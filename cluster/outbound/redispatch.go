@@ -146,11 +146,11 @@ func (p *Streams) redispatch(item redispatchItem) bool {
 		if !p.Routes.hasTakers(item.pick.Share) {
 			takers.Candidates = slices.DeleteFunc(takers.Candidates, isHere)
 		}
-		c, key, waits = n.View.PickStored(takers, len(s.Candidates) > 0, item.pick, uint8(item.m.Qos), n.View.KeyOf(item.m))
+		c, key, waits = n.View.PickStored(takers, len(s.Candidates) > 0 || item.pick.Returnable, item.pick, uint8(item.m.Qos), n.View.KeyOf(item.m))
 	}) {
 		return false
 	}
-	item.pick.Waits = waits
+	item.pick.Waits, item.pick.Returnable = waits, false
 	if c != nil {
 		item.pick.Qos = n.View.QoSOfPick(c, uint8(item.m.Qos))
 	}

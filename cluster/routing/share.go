@@ -217,17 +217,17 @@ func (v *View) PickAgainKeyed(s directory.ShareTargets, p *shoalpb.Pick, qos uin
 	return c, 0
 }
 
-// PickStored is PickAgainKeyed for a stored message. takers are those of directory.ShareTargets.Takers, and hasMembers says
-// whether the group has any member. If waits is set, c is the shard of the message's moves.Keeper. If c is nil, the message is lost:
+// PickStored is PickAgainKeyed for a stored message. takers are those of directory.ShareTargets.Takers, and lives says
+// whether the group still exists. If waits is set, c is the shard of the message's moves.Keeper. If c is nil, the message is lost:
 // the group has ended, or all takers have refused it.
-func (v *View) PickStored(takers directory.ShareTargets, hasMembers bool, p *shoalpb.Pick, qos uint8, key uint64) (c *directory.ShareCandidate, hint uint64, waits bool) {
+func (v *View) PickStored(takers directory.ShareTargets, lives bool, p *shoalpb.Pick, qos uint8, key uint64) (c *directory.ShareCandidate, hint uint64, waits bool) {
 	if !p.Waits {
 		c, hint = v.PickAgainKeyed(takers, p, qos, key)
 	}
 	switch {
 	case c != nil && (c.Ready() > 0 || c.Node == "" && p.Home == nil):
 		return c, hint, false
-	case p.Home == nil && (!hasMembers || c == nil && !p.Waits && moves.WasRefused(p)):
+	case p.Home == nil && !p.Waits && (!lives || c == nil && moves.WasRefused(p)):
 		return nil, 0, false
 	}
 	return &directory.ShareCandidate{Source: directory.Source{Group: v.ShardOf(moves.Keeper(p))}}, 0, true

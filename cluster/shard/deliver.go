@@ -147,7 +147,7 @@ func (m *machine) deliverPick(b **body.Body, message *shoalpb.Message, p *shoalp
 		m.handleNoMember(b, message, p, qos)
 		return false
 	}
-	if p.Stored && m.isMemberFull(sub, size) {
+	if p.Stored && (m.isMemberFull(sub, size) || !sub.session.attached() && m.memberLoad(sub.session).HalfFull) {
 		m.seekKeeper(b, message, p)
 		return false
 	}

@@ -33,6 +33,8 @@ type Effects struct {
 	OwnersChanged []string
 	// Ended are durable sessions that ended with subscriptions or messages.
 	Ended []Ended
+	// LeftShares are the Shared Subscriptions from which members have unsubscribed, from format 15 on.
+	LeftShares []string
 	// Lost are messages that were lost because a queue was full.
 	Lost []Lost
 	// Stored are the messages that were added to queues, if the owner has set TellStored. Why is empty.
@@ -172,7 +174,7 @@ func (e *Effects) Reset() {
 	e.Superseded = truncate(e.Superseded)
 	e.Replayed = truncate(e.Replayed)
 	e.OwnersChanged = truncate(e.OwnersChanged)
-	e.Ended = truncate(e.Ended)
+	e.Ended, e.LeftShares = truncate(e.Ended), truncate(e.LeftShares)
 	e.Lost, e.Stored, e.TellStored = truncate(e.Lost), truncate(e.Stored), false
 	e.OutboxGrew = truncate(e.OutboxGrew)
 	e.DueGrew, e.StatusChanged, e.DeadlineMoved, e.ReplayMoved, e.Stranded = false, false, false, false, false

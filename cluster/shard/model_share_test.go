@@ -157,7 +157,7 @@ func (m *model) pick(p *shoalpb.Pick, msg *shoalpb.Message, until uint64) (rejec
 	if p.Hint == 0 {
 		m.shares[p.Share] = &modelShare{uint64(place) + 1, m.behindOf(p.Share)}
 	}
-	if p.Stored && m.crowded(chosen, msg) {
+	if p.Stored && (m.crowded(chosen, msg) || !m.attached(chosen) && m.isHalfFull(chosen)) {
 		p = again(p)
 		p.Waits = true
 		m.seek(msg, until, p)
@@ -194,6 +194,15 @@ func (m *model) crowded(s *modelSession, msg *shoalpb.Message) bool {
 		size += body.ContentBytes(e.message)
 	}
 	return !m.mayQueue(s, 0) || len(s.queue) > 0 && (len(s.queue) >= messages || size > bytes)
+}
+
+func (m *model) isHalfFull(s *modelSession) bool {
+	messages, bytes := m.limitsOf(s)
+	size := 0
+	for _, e := range s.queue {
+		size += body.ContentBytes(e.message)
+	}
+	return 2*len(s.queue) >= messages || 2*size >= bytes
 }
 
 // passes tells that an entry goes to another member.

@@ -241,7 +241,9 @@ func (m *machine) applyUnsubscribe(s *session, c *shoalpb.Unsubscribe) *shoalpb.
 	switch {
 	case len(left) == 0:
 	case m.rules.SafeMoves: // the entries stay (MQTT 5 §3.10.4), until the leader finds a member with room
-		m.queues.LeaveShares(m.handle(s))
+		if m.queues.LeaveShares(m.handle(s)); m.eff != nil {
+			m.eff.LeftShares = append(m.eff.LeftShares, left...)
+		}
 	case !m.rules.LeavesSharesTogether:
 		for _, name := range left {
 			m.redispatchUnsent(s, []string{name}, math.MaxInt, s.attached())

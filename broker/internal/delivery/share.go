@@ -38,6 +38,7 @@ func (t *Turn) OfferFromShard(d *session.Delivery) Reason {
 	if q := t.s.queue; q != nil && q.session.Queued() >= q.shardWindow()+shardSlack {
 		return QueueFull
 	}
+	d.FromShard = true
 	reason := t.OfferShared(d, true)
 	if q := t.s.queue; reason == NotDropped && q != nil {
 		q.hasFromShard = true
@@ -109,7 +110,7 @@ func (t *Turn) passOnUnfinished() (unsent int) {
 			t.ready.Counts.Matched++
 			t.lose(d.Message, NoMember)
 		} else if m, ok := t.unexpiredMessage(&d); ok {
-			t.ready.Finished = append(t.ready.Finished, Finished{PassOn: &session.Delivery{QoS: d.QoS, Share: d.Share, Message: m}})
+			t.ready.Finished = append(t.ready.Finished, Finished{PassOn: &session.Delivery{QoS: d.QoS, FromShard: d.FromShard, Share: d.Share, Message: m}})
 			if !sent {
 				unsent++
 			}

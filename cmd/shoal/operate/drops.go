@@ -94,7 +94,7 @@ var dropReasonTexts = map[string]map[string]string{
 }
 
 // dropPlaceTexts are the places in words.
-var dropPlaceTexts = map[string]string{"client": "on the way to clients", "shard": "in queues of sessions", "cluster": "between nodes (QoS 0)"}
+var dropPlaceTexts = map[string]string{"client": "on the way to clients", "shard": "in queues of sessions", "cluster": "between nodes"}
 
 // writeDrops prints one line for each reason, with the sums over all nodes and shards. silent are
 // the nodes that did not answer.

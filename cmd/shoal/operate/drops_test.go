@@ -29,7 +29,7 @@ func TestDrops(t *testing.T) {
 	want := `LAST HOUR  IN ALL  WHERE                  WHY
 3          11      in queues of sessions  The queue was full, and the oldest message made room
 0          900     on the way to clients  The client read too slowly (QoS 0)
-0          1       between nodes (QoS 0)  of_a_later_version
+0          1       between nodes          of_a_later_version
 `
 	if out.String() != want {
 		t.Errorf("got\n%s\nwant\n%s", &out, want)

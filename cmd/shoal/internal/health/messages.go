@@ -122,6 +122,9 @@ func lossProblem(cause string, byPlace map[Party]replicaLosses) Problem {
 	} else if len(unnamed) > 0 {
 		whom = fmt.Sprintf("for %v and others", p.Affected[0])
 	}
+	if cause == "session_ended" && len(named) > 0 && strings.HasPrefix(named[0].Client, "$leftover/") {
+		why, p.Action = "their Shared Subscription had no members any more, or the session was deleted", lossCauses["no_member"].action
+	}
 	if isLimit(cause) {
 		why, p.Action = "the queue was full ("+cause+")", queueAction(p.Affected[0], cause)
 	}

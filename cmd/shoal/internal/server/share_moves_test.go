@@ -211,6 +211,35 @@ var backlogScenes = []struct {
 		visitor.ExpectNothing()
 		g.expectAll(g.join("new", 1, mqtttest.Resume()))
 	}},
+	{"heir-restarts", func(g *storeGroup, count int) { // while the messages are on their way to it
+		g.leaveBacklog(count, "app")
+		heir := g.join("heir", 1, mqtttest.Resume())
+		g.connect("app").Disconnect()
+		g.unsubscribe(heir)
+		heir.Write(&packet.Disconnect{})
+		time.Sleep(time.Minute)
+		g.expectAll(g.join("heir", 1, mqtttest.Resume()))
+	}},
+	{"clean-heir", func(g *storeGroup, count int) {
+		g.leaveBacklog(count, "app")
+		heir := g.join("heir", 1)
+		g.connect("app").Disconnect()
+		time.Sleep(2 * time.Second)
+		heir.Close()
+		time.Sleep(time.Minute)
+		g.expectAll(g.join("heir", 1))
+	}},
+	{"visit-to-former", func(g *storeGroup, count int) { // the visitor is the only member
+		g.leaveBacklog(count, "app")
+		app := g.connect("app", mqtttest.Resume())
+		g.unsubscribe(app)
+		app.Write(&packet.Disconnect{})
+		visitor := g.join("visitor", 1)
+		time.Sleep(2 * time.Second)
+		visitor.Close()
+		time.Sleep(time.Minute)
+		g.expectAll(g.join("app", 1, mqtttest.Resume()))
+	}},
 	{"clean-crash", func(g *storeGroup, _ int) {
 		worker := g.join("worker", 1)
 		g.publish(200, 1)
@@ -265,6 +294,41 @@ func TestBacklogWaitsForRoom(t *testing.T) {
 			g.expectAll(last)
 		}
 		expectOutput(t, c.Process(0), "No message was lost", "cluster", "drops")
+	})
+}
+
+// TestOfflineMemberKeepsItsRoom: what another session has left would push its new messages out.
+func TestOfflineMemberKeepsItsRoom(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		c := servertest.Start(t, 1, "--shards=2", "--max-queued-messages=200")
+		g := &storeGroup{t: t, nodes: c.Processes(), name: "plant"}
+		g.leaveBacklog(300, "a", "b")
+		g.connect("a").Disconnect()
+		time.Sleep(2 * time.Second)
+		g.publish(20, 1)
+		g.expectAll(g.connect("b", mqtttest.Resume()))
+	})
+}
+
+// TestLeftoverEndsAfterItsGroup: it outlasts a restart of the node, which ends all clean members. Then its loss is told.
+func TestLeftoverEndsAfterItsGroup(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		c := servertest.Start(t, 1, "--shards=1")
+		g := &storeGroup{t: t, nodes: c.Processes(), name: "plant"}
+		g.leaveBacklog(1500, "app")
+		g.join("heir", 1)
+		g.connect("app").Disconnect()
+		time.Sleep(2 * time.Second)
+		if err := c.Machine(0).Stop(); err != nil {
+			t.Fatal(err)
+		}
+		p := c.Start().Process(0)
+		time.Sleep(4 * time.Minute)
+		expectOutput(t, p, "No message was lost", "cluster", "drops")
+		time.Sleep(90 * time.Second)
+		if x := problemWith(p, "messages_lost", "their Shared Subscription had no members"); x == nil || !x.NeedsAction() || leftoverSessions(p) > 0 {
+			t.Errorf("%d sessions are left over, and the problems are %+v", leftoverSessions(p), p.Health().Check(t.Context()).Problems)
+		}
 	})
 }
 

@@ -49,7 +49,7 @@ const reasons = {
   },
 };
 
-const places = { client: "on the way to connected clients", shard: "in queues of sessions", cluster: "between nodes (QoS 0)" };
+const places = { client: "on the way to connected clients", shard: "in queues of sessions", cluster: "between nodes" };
 
 // losses sums up the items of an answer by place and reason: {key, where, why, total, recent}.
 // recent is what was lost in the last hour.
