@@ -74,6 +74,9 @@ func (n *Inventory) skipOldest(ctx context.Context, client string) (*shoalpb.Que
 		return nil, errors.New("nothing was deleted: the oldest message has just left the queue")
 	}
 	r.Queued, r.OnDisk = done.Queue.Queued, done.Queue.OnDisk
+	if after, err := n.askQueue(ctx, client, &shoalpb.QueueRequest{Action: action, DryRun: true}); err == nil && after.Queue.GetOldest().GetAgain() {
+		r.Queued -= min(r.Queued, 1) // the entry that stays for its PUBREL
+	}
 	if done.Sessions[0].Node != "" { // a connected client has its oldest message in flight
 		if _, err := n.Kick(ctx, client); err != nil {
 			return nil, fmt.Errorf(`the message is deleted, but its client may still be connected: use "shoal client kick": %w`, err)

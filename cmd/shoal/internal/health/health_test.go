@@ -140,8 +140,9 @@ var situations = []struct {
 		a.Shards[0].Stalled = Readers{[]Reader{{Client: "batch", Messages: 5999, Unsent: 999}}, 1}
 	}},
 	{"queue_stalled", Warning, `"app" and 1000 more. The first has not acknowledged its oldest message for 2 minutes, although`, func(f *Facts, a *NodeFacts) {
-		a.Shards[0].Stalled = Readers{[]Reader{{Client: "device", Messages: 500}}, 1000}
-		f.Nodes[1].Stalled = Readers{[]Reader{{Client: "app", IsClean: true, Skips: true, Messages: 1, For: 2 * time.Minute}}, 1}
+		f.Nodes[2].Stalled = Readers{[]Reader{{Client: "batch", IsClean: true, Messages: 700}}, 40}
+		a.Shards[0].Stalled = Readers{[]Reader{{Client: "device", Skips: true, Messages: 1}}, 1000}
+		f.Nodes[1].Stalled = Readers{[]Reader{{Client: "app", IsClean: true, Skips: true, Messages: 2, For: 2 * time.Minute}}, 1}
 	}},
 	{"queue_unread", Healthy, "offline for 3 hours, and its queue has 6560 messages", func(_ *Facts, a *NodeFacts) {
 		a.Shards[0].Unread = Readers{[]Reader{{Client: "app", Messages: 6560, Unsent: 6560, For: 3 * time.Hour}}, 1}

@@ -60,20 +60,25 @@ func readerProblem(f *Facts, lists []Readers, explained map[string]bool, unnamed
 		return p, nil
 	}
 	p.MoreAffected = max(p.MoreAffected-unnamed, 0)
-	slices.SortStableFunc(all, func(a, b Reader) int {
-		switch {
-		case a.needsAction() == b.needsAction():
-			return cmp.Compare(b.Messages, a.Messages)
-		case a.needsAction():
-			return -1
-		}
-		return 1
-	})
+	slices.SortStableFunc(all, func(a, b Reader) int { return cmp.Compare(b.Messages, a.Messages) })
 	for _, r := range all {
 		p.hits(owner(r.Client))
 		p.began(f.Time.Add(-r.For))
 	}
 	return p, &all[0]
+}
+
+// needingAction leaves out the readers that may only wait for a batch. Each list has the worst first, so its unnamed ones
+// count only if all named ones need action.
+func needingAction(lists []Readers) (worst []Readers) {
+	for _, l := range lists {
+		named := slices.DeleteFunc(slices.Clone(l.Named), func(r Reader) bool { return !r.needsAction() })
+		if len(named) < len(l.Named) {
+			l = Readers{named, len(named)}
+		}
+		worst = append(worst, l)
+	}
+	return worst
 }
 
 func stalledQueues(f *Facts) []Problem {
@@ -86,11 +91,11 @@ func stalledQueues(f *Facts) []Problem {
 		lists = append(lists, n.Stalled)
 	}
 	explained, unnamed := f.explained()
-	p, r := readerProblem(f, lists, explained, unnamed)
+	p, r := readerProblem(f, needingAction(lists), explained, unnamed)
 	if r == nil {
-		return nil
-	}
-	if !r.needsAction() {
+		if p, r = readerProblem(f, lists, explained, unnamed); r == nil {
+			return nil
+		}
 		p.Severity = Notice
 	}
 	oldest, others := "its oldest message", ""
@@ -106,7 +111,7 @@ func stalledQueues(f *Facts) []Problem {
 		p.Summary += ", up to " + Span(r.Age) + " old"
 	}
 	p.Summary += "."
-	p.Action = "Check the application. If it cannot handle that message (`shoal queue show CLIENT`), give it up with `shoal queue skip CLIENT --oldest`."
+	p.Action = "Check the application. If it cannot handle that message (`shoal queue show CLIENT`), give it up with `shoal queue skip CLIENT --oldest`. Both need a persistent session."
 	if r.IsClean {
 		p.Action = "Check the application: it has to acknowledge every message. Its session is clean, so the queue is lost when it disconnects."
 	}

@@ -87,7 +87,7 @@ func (s *Server) deniedClients(now time.Time) (denied health.Clients) {
 func (s *Server) recentLosers() []string {
 	var losers health.Clients
 	for _, e := range slices.Backward(s.node.Events.Recent(event.Filter{})) {
-		isRoutine := e.Reason == event.LostClosed || e.Reason == event.LostDetached
+		isRoutine := e.Reason == event.LostClosed || e.Reason == event.LostDetached || e.Reason == event.LostRefused
 		if e.Kind == event.Drop && e.Shard == "" && e.Client != "" && !isRoutine && time.Since(e.Time) < health.Window && !slices.Contains(losers.Named, e.Client) {
 			losers.Add(e.Client, e.Count, e.Time)
 		}

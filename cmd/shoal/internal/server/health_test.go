@@ -186,6 +186,13 @@ func TestHealthOfCleanSession(t *testing.T) {
 		c.Subscribe("#", 0)
 		publishEachSecond(p, strings.Repeat("t", 100), 2*time.Second)
 		expectProblems(t, p, "warning messages_dropped small")
+		refuser := p.Dial(packet.V5) // its loss is the latest, but is another problem
+		refuser.Connect(mqtttest.ID("refuser"), mqtttest.KeepAlive(0))
+		refuser.Subscribe("t", 1)
+		publishEachSecond(p, "t", time.Second)
+		answerWith(refuser, packet.TypePuback, refuser.ExpectPublish("t", "21.5").PacketID, packet.CodeUnspecifiedError)
+		time.Sleep(time.Second)
+		expectProblems(t, p, "warning messages_dropped small", "notice messages_lost refuser")
 		time.Sleep(health.Window)
 		expectProblems(t, p)
 	})

@@ -215,7 +215,7 @@ func TestSkipOldest(t *testing.T) {
 
 		c, id := start("qos2", 2)
 		c.Close() // it has crashed
-		skip("qos2", 2)
+		skip("qos2", 1)
 		c = connect("qos2")
 		c.ExpectAck(packet.TypePubrel, id, packet.CodeSuccess)
 		c.Write(&packet.Ack{Type: packet.TypePubcomp, PacketID: id})
