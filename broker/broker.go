@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/admission"
+	"github.com/shoalmq/shoal/broker/internal/payloads"
 	"github.com/shoalmq/shoal/broker/lockorder"
 	"github.com/shoalmq/shoal/broker/memory"
 	"github.com/shoalmq/shoal/broker/packet"
@@ -39,6 +40,7 @@ type Broker struct {
 	// Each of these parts is safe for concurrent use.
 	metrics     metrics
 	ledger      memory.Ledger
+	payloads    *payloads.Table
 	memory      *memory.Watch
 	hub         *transport.Hub
 	wheel       *wheel.Wheel[*conn]
@@ -88,6 +90,7 @@ func New(config Config) *Broker {
 	b.slowdowns, b.outputGrows = newSlowdowns(b.log, &b.metrics), config.MaxOutputBytes == 0
 	b.burstLimit.Store(int64(b.config.burstBytes()))
 	b.burstStallTimeout.Store(int64(burstStallTimeout))
+	b.payloads = payloads.NewTable(&b.ledger[memory.Output])
 	b.hub = transport.NewHub(b.config.MaxOutputBytes)
 	b.subs = subscriptions.New[*conn](b.config.subscriptionBytes(), b.config.CacheBytes)
 	b.subs.SingleCopy = b.config.SingleCopy

@@ -44,14 +44,10 @@ type Heavy struct {
 // Heaviest returns the n clients whose connections hold most memory, the largest first.
 func (b *Broker) Heaviest(n int) (list []Heavy) {
 	for _, c := range b.connections() {
-		bytes := c.account.Sum()
-		if len(list) == n && bytes <= list[n-1].Bytes {
-			continue
-		}
 		c.io.Lock()
-		a := c.accepted
+		a, bytes := c.accepted, c.heldMemory().all
 		c.unlock()
-		if a == nil {
+		if a == nil || len(list) == n && bytes <= list[n-1].Bytes {
 			continue
 		}
 		i, _ := slices.BinarySearchFunc(list, bytes, func(h Heavy, bytes int) int { return cmp.Compare(bytes, h.Bytes) })
@@ -97,6 +93,23 @@ func (c *conn) reportMemory(kind memory.Kind, bytes int) {
 	}
 }
 
+// heldMemory is the memory of a connection: all of it, and two of its parts.
+type heldMemory struct{ all, queue, output int }
+
+// heldMemory adds the connection's portions of large payloads to its account. Locked.
+func (c *conn) heldMemory() heldMemory {
+	if c.io.Freed() { // Released is closing the account
+		return heldMemory{}
+	}
+	queue, replays := c.sender.Portions()
+	output := c.io.PayloadPortion()
+	return heldMemory{
+		all:    c.account.Sum() + queue + replays + output,
+		queue:  c.account.Reported(memory.Queue) + queue,
+		output: c.account.Reported(memory.Output) + output,
+	}
+}
+
 // HoldsInput is part of transport.User.
 func (c *conn) HoldsInput(bytes int) { c.setMemory(memory.Packets, bytes) }
 
@@ -116,22 +129,19 @@ func (c *conn) ReadOn() {
 // count after memory.Patience without progress, or a stuck client could keep all others from
 // connecting.
 func (c *conn) Frees(now time.Time) int {
-	n := c.account.Sum()
-	if n < memory.Worth {
-		return 0
-	}
 	c.io.Lock()
 	defer c.unlock()
-	phase := c.phase.Load()
-	if phase >= phaseClosing {
+	held, phase := c.heldMemory(), c.phase.Load()
+	if held.all < memory.Worth || phase >= phaseClosing {
 		return 0
 	}
+	n := held.all
 	if phase == phaseServing && c.accepted.durable {
 		if last, ok := c.sender.LastProgress(); !ok || now.Sub(c.broker.metrics.started)-last < memory.Patience {
-			n -= c.account.Reported(memory.Queue)
+			n -= held.queue
 		}
 		if now.Sub(transport.At(c.io.Stuck.Load())) < memory.Patience {
-			n -= c.account.Reported(memory.Output)
+			n -= held.output
 		}
 	}
 	return n

@@ -36,7 +36,7 @@ func (c *conn) turn() *delivery.Turn {
 // describeWire fills in all of a zero Wire but its Burst. Locked.
 func (c *conn) describeWire(w *delivery.Wire) {
 	b := c.broker
-	w.Out, w.MaxOutputBytes = &c.io, b.config.MaxOutputBytes
+	w.Out, w.Payloads, w.MaxOutputBytes = &c.io, b.payloads, b.config.MaxOutputBytes
 	if c.accepted == nil {
 		return
 	}

@@ -13,8 +13,8 @@ const reportThresholdBytes = 4 << 10
 // counted later. So an Account always says how much memory closing the connection would free,
 // and without connections every kind is exactly 0.
 //
-// Memory that two connections share, such as the body of a message that waits for both,
-// counts for each. Some memory is not in the Ledger, but metrics show it too: caches and recent
+// Large payloads are an exception: each counts once, as Output, and in no Account. Other memory that two
+// connections share, such as a small message that waits for both, counts for each. Some memory is not in the Ledger, but metrics show it too: caches and recent
 // events, which have their own limits; the data of shards and the directory, which does not depend on
 // connections; and stacks, which the runtime manages.
 type Ledger [Kinds]atomic.Int64

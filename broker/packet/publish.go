@@ -134,6 +134,11 @@ func (p *Publish) Append(dst []byte, v Version) []byte {
 	if p.Size(v) == 0 {
 		return dst
 	}
+	return append(p.AppendHeaders(dst, v), p.Payload...)
+}
+
+// AppendHeaders writes all that Append writes before the payload. Size must not be 0.
+func (p *Publish) AppendHeaders(dst []byte, v Version) []byte {
 	dst = append(dst, byte(TypePublish)<<4|p.flags())
 	dst = appendVarint(dst, uint32(p.remaining(v)))
 	dst = binary.BigEndian.AppendUint16(dst, uint16(len(p.Topic)))
@@ -144,7 +149,7 @@ func (p *Publish) Append(dst []byte, v Version) []byte {
 	if v == V5 {
 		dst = p.appendProperties(dst)
 	}
-	return append(dst, p.Payload...)
+	return dst
 }
 
 func (p *Publish) flags() byte {

@@ -1,5 +1,7 @@
 package session
 
+import shoalpb "github.com/shoalmq/shoal/proto"
+
 // Outbound is the queue and the window of the QoS 1 and 2 deliveries of one connection, from
 // the server to the client.
 //
@@ -47,6 +49,8 @@ type Outbound struct {
 	lastSeq uint64
 
 	ids identifiers
+
+	onForget func(*shoalpb.Message) // nil for none
 }
 
 // entry is a delivery and its progress.
@@ -88,6 +92,17 @@ func NewOutbound(window uint16, sentHi uint64, maxQueue int) *Outbound {
 
 // SetWindow changes the window. Messages that are in flight stay so.
 func (o *Outbound) SetWindow(window uint16) { o.window = int(window) }
+
+// OnForget makes the Outbound call f with each message that it keeps no longer. f must not use the Outbound.
+func (o *Outbound) OnForget(f func(*shoalpb.Message)) { o.onForget = f }
+
+// forget must be called before an entry loses its message.
+func (o *Outbound) forget(e *entry) {
+	o.contentBytes -= ContentBytes(&e.Delivery)
+	if o.onForget != nil && e.Message != nil {
+		o.onForget(e.Message)
+	}
+}
 
 // Owed returns the number of messages in flight that wait for the client's answer.
 func (o *Outbound) Owed() int { return o.inFlight - o.pubrels.len() }

@@ -70,7 +70,7 @@ func (o *Outbound) Pubrec(id uint16, failed bool) (seq uint64, r PubrecResult) {
 		return seq, PubrecFinished
 	}
 	e.stage = releasing
-	o.contentBytes -= ContentBytes(&e.Delivery)
+	o.forget(e)
 	e.Message, e.Identifiers = nil, nil
 	o.pubrels.push(seq)
 	return seq, PubrecRelease
@@ -125,7 +125,7 @@ func (o *Outbound) DropPayload(seq uint64) {
 		return
 	}
 	m := e.Message
-	o.contentBytes -= ContentBytes(&e.Delivery)
+	o.forget(e)
 	e.Message = &shoalpb.Message{ // the strings may share their memory with the payload
 		Topic: strings.Clone(m.Topic), Publisher: strings.Clone(m.Publisher), Qos: m.Qos, Retain: m.Retain, ExpiryMs: m.ExpiryMs,
 	}
@@ -195,7 +195,7 @@ func (o *Outbound) finish(e *entry) {
 
 // retire marks an entry as finished and frees its memory.
 func (o *Outbound) retire(e *entry) {
-	o.contentBytes -= ContentBytes(&e.Delivery)
+	o.forget(e)
 	o.ids.release(e)
 	*e = entry{Delivery: Delivery{Seq: e.Seq}, stage: finished}
 	o.finished++

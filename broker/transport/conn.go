@@ -76,7 +76,7 @@ type User interface {
 	// input. The goroutine that reads calls it.
 	HoldsInput(bytes int)
 	// HoldsOutput reports how many bytes of output wait because the client does not read them
-	// at once. It is called locked.
+	// at once, without those of AppendPayload. It is called locked.
 	HoldsOutput(bytes int)
 	// Ended is called once, in a goroutine of the connection, after Finish or Close.
 	Ended()

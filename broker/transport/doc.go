@@ -25,6 +25,9 @@
 // returned, it writes the output of all connections on the list, with one write for each. So
 // all messages of one read share the costs of wake-ups and system calls.
 //
+// A large payload is not copied into the output, which only refers to it (AppendPayload). So it
+// is in memory once, however many clients are slow to read it.
+//
 // # Short tasks
 //
 // Answers to CONNECT and SUBSCRIBE come for many connections at once. They wait in one queue

@@ -1,10 +1,12 @@
 package transport
 
 import (
+	"bytes"
 	"errors"
 	"slices"
 	"sync"
 
+	"github.com/shoalmq/shoal/broker/internal/payloads"
 	"github.com/shoalmq/shoal/broker/lockorder"
 )
 
@@ -19,21 +21,43 @@ type output struct {
 	failed  bool    // the wire accepts no more output
 }
 
-// buffer is pooled output.
+// buffer is output. It is pooled, unless it is a payload.
 type buffer struct {
 	b    []byte
 	sent int // bytes of b that are written
 	// before are the buffers that are to be written before this one, which is output.next.
 	before []*buffer
+	// shared describes the payloads that precede this buffer, which is output.next; nil for none. It is not a field of
+	// output, because that would make every idle connection larger.
+	shared *sharedOutput
+	// isPayload: b belongs to a payloads.Table.
+	isPayload bool
+}
+
+// sharedOutput is the part of the output that other connections may send too.
+type sharedOutput struct {
+	payloads *payloads.Holder
+	pending  int // their part of output.pending
 }
 
 var buffers = sync.Pool{New: func() any { return &buffer{b: make([]byte, 0, outputBytes)} }}
 
 func (b *buffer) free() {
-	if cap(b.b) <= KeptBytes {
+	if !b.isPayload && outputBytes <= cap(b.b) && cap(b.b) <= KeptBytes {
 		b.b, b.sent, b.before = b.b[:0], 0, nil
 		buffers.Put(b)
 	}
+}
+
+// trimmed returns a buffer with the unsent bytes of b and little else, for output that may wait for long. It takes over b.
+func (b *buffer) trimmed() *buffer {
+	rest := b.b[b.sent:]
+	if cap(b.b)-len(rest) <= outputBytes/2 {
+		return b
+	}
+	small := &buffer{b: bytes.Clone(rest)}
+	b.free()
+	return small
 }
 
 // size returns the bytes in b, sent or not. b may be nil.
@@ -44,7 +68,20 @@ func (b *buffer) size() int {
 	return len(b.b)
 }
 
-func (o *output) discard() { o.next, o.unsent, o.pending = nil, nil, 0 }
+func (o *output) discard() {
+	if s := o.shared(); s != nil {
+		s.payloads.ReleaseAll()
+	}
+	o.next, o.unsent, o.pending = nil, nil, 0
+}
+
+// shared returns nil if the output has no payloads.
+func (o *output) shared() *sharedOutput {
+	if o.next == nil {
+		return nil
+	}
+	return o.next.shared
+}
 
 // Output returns the buffer to which packets are appended. Give it back with SetOutput.
 // Locked.
@@ -56,6 +93,7 @@ func (c *Conn) Output() []byte {
 		next := buffers.Get().(*buffer)
 		next.b = slices.Grow(next.b, bufferFullBytes+outputBytes)
 		next.before, last.before = append(last.before, last), nil
+		next.shared, last.shared = last.shared, nil
 		c.output.next = next
 	}
 	return c.output.next.b
@@ -71,6 +109,51 @@ func (c *Conn) SetOutput(b []byte) (appended int) {
 		c.scheduleFlush()
 	}
 	return appended
+}
+
+// AppendPayload appends a large payload as a reference to its copy in the table. It does not keep payload. Locked.
+func (c *Conn) AppendPayload(table *payloads.Table, payload []byte) {
+	if c.state.Load() == closed { // nothing would release it
+		return
+	}
+	next := new(buffer)
+	if last := c.output.next; last != nil {
+		next.before, next.shared, last.before, last.shared = last.before, last.shared, nil, nil
+		if len(last.b) > 0 {
+			next.before = append(next.before, last.trimmed())
+		}
+	}
+	if next.shared == nil {
+		next.shared = &sharedOutput{payloads: table.NewHolder()}
+	}
+	next.before = append(next.before, &buffer{b: next.shared.payloads.Hold(payload), isPayload: true})
+	next.shared.pending += len(payload)
+	c.output.next = next
+	c.output.pending += int32(len(payload))
+	c.scheduleFlush()
+}
+
+// wrotePayload records that n bytes of a payload were written.
+func (o *output) wrotePayload(payload []byte, n int, isComplete bool) {
+	next := o.next
+	if next.shared.pending -= n; !isComplete {
+		return
+	}
+	if next.shared.payloads.Release(payload); next.shared.payloads.Bytes() > 0 {
+		return
+	}
+	if next.shared = nil; len(next.b)+len(next.before) == 0 {
+		o.next = nil
+	}
+}
+
+// PayloadPortion returns the connection's portion of the memory of payloads that wait because the client does not read
+// them at once. User.HoldsOutput leaves them out. Locked.
+func (c *Conn) PayloadPortion() int {
+	if s := c.output.shared(); s != nil && c.Stuck.Load() != 0 {
+		return s.payloads.Portion()
+	}
+	return 0
 }
 
 // Pending returns how many bytes wait to be written. Locked.
@@ -118,11 +201,8 @@ func (c *Conn) write() {
 		}
 		n, err := c.Times.write(c.wire(), buf.b[buf.sent:])
 		c.hub.Sent.Add(uint64(n))
-		if buf.sent += n; buf.sent == len(buf.b) && !errors.Is(err, errNotReady) {
-			buf.free()
-			buf = nil
-		}
-		c.written(n, buf)
+		buf.sent += n
+		c.written(buf, n, buf.sent == len(buf.b) && !errors.Is(err, errNotReady))
 		if err != nil && !errors.Is(err, errNotReady) {
 			c.failOutput()
 			c.user.WriteFailed(err)
@@ -205,23 +285,28 @@ func (c *Conn) nextOutput(round int) (buf *buffer) {
 	return buf
 }
 
-// written records that n bytes were written. unsent is the rest of the buffer, nil for none.
-func (c *Conn) written(n int, unsent *buffer) {
+// written records that n bytes of buf were written, and takes over buf.
+func (c *Conn) written(buf *buffer, n int, isComplete bool) {
 	c.mu.Lock()
 	if c.state.Load() == closed {
 		c.Unlock()
 		return
 	}
 	c.output.pending -= int32(n)
+	if buf.isPayload {
+		c.output.wrotePayload(buf.b, n, isComplete)
+	}
 	if c.Paused()&PauseOutput != 0 && int(c.output.pending) <= c.hub.maxOutput {
 		c.Heard.Store(now()) // the client was not read
 		c.Resume(PauseOutput)
 	}
-	if unsent != nil {
-		c.output.unsent, c.output.blocked = unsent, true
+	if isComplete {
+		buf.free()
+	} else {
+		c.output.unsent, c.output.blocked = buf, true
 	}
 	c.user.HoldsOutput(c.heldOutput())
-	if unsent != nil {
+	if !isComplete {
 		c.Unlock()
 		return
 	}
@@ -229,13 +314,16 @@ func (c *Conn) written(n int, unsent *buffer) {
 }
 
 // heldOutput returns the memory of output that waits because the client does not read it at once,
-// including the free room in the buffers. Locked.
+// including the free room in the buffers. The table counts the payloads. Locked.
 func (c *Conn) heldOutput() int {
 	if c.Stuck.Load() == 0 {
 		return 0
 	}
 	o := &c.output
 	n := int(o.pending) + c.wire().unsentBytes()
+	if s := o.shared(); s != nil {
+		n -= s.pending
+	}
 	for _, b := range []*buffer{o.unsent, o.next} {
 		if b != nil {
 			n += cap(b.b) - len(b.b)

@@ -29,7 +29,7 @@ func TestOneWriter(t *testing.T) {
 		t.Fatalf("wrote %d bytes: %v", n, err)
 	}
 	buf.sent += n
-	p.written(n, buf)
+	p.written(buf, n, false)
 	got := make([]byte, len(first)+1)
 	if _, err := io.ReadFull(far, got[:n]); err != nil {
 		t.Fatal(err)
@@ -42,7 +42,7 @@ func TestOneWriter(t *testing.T) {
 		time.Sleep(10 * time.Millisecond) // the scheduler may do that at any time
 		n, _ := p.Times.write(p.wire(), buf.b[buf.sent:])
 		buf.sent += n
-		p.written(n, buf)
+		p.written(buf, n, false)
 		p.write()
 	}
 	if _, err := io.ReadFull(far, got[n:]); err != nil {

@@ -44,7 +44,8 @@ var floors = []floor{
 	{prefix: "broker/session", ours: []string{"broker/packet", "broker/topic", "proto"}, not: []string{"net", "log", "sync"}},
 	{prefix: "storage", ours: []string{"proto"}, not: []string{"net", "google.golang.org/grpc", "github.com/hashicorp/memberlist"}},
 	{prefix: "broker/lockorder", not: []string{"net", "time", "log", "google.golang.org"}},
-	{prefix: "broker/transport", ours: []string{"broker/lockorder"}, not: []string{"log", "google.golang.org"}},
+	{prefix: "broker/transport", ours: []string{"broker/internal/payloads", "broker/lockorder"}, not: []string{"log", "google.golang.org"}},
+	{prefix: "broker/internal/payloads", not: []string{"net", "time", "log", "google.golang.org"}},
 	{prefix: "broker/wheel", ours: []string{"broker/lockorder"}, not: []string{"net", "log", "google.golang.org"}},
 	{prefix: "broker/memory", ours: []string{"broker/lockorder"}, not: []string{"net", "google.golang.org"}},
 	{prefix: "broker/histogram", not: []string{"net", "log", "google.golang.org"}},
@@ -382,8 +383,8 @@ func isPure(name string) bool {
 
 // pureBroker are the state machines of broker, session and delivery, and what they import.
 var pureBroker = []string{
-	"broker/alias", "broker/history", "broker/internal/delivery", "broker/internal/flowcontrol", "broker/message",
-	"broker/packet", "broker/session", "broker/topic",
+	"broker/alias", "broker/history", "broker/internal/delivery", "broker/internal/flowcontrol", "broker/internal/payloads",
+	"broker/message", "broker/packet", "broker/session", "broker/topic",
 }
 
 // pureLibraries are what pure packages may import from other modules, with the packages below them.
@@ -401,8 +402,8 @@ func mayImportPure(name, imported string) bool {
 	case ours:
 		return isPure(short)
 	case imported == "hash/maphash":
-		// Its seeds are random. The matcher and the Sender use them for hash tables, as Go's maps do.
-		return name == "broker/topic" || name == "broker/internal/delivery"
+		// Its seeds are random. The matcher, the Sender and its payloads use them for hash tables, as Go's maps do.
+		return name == "broker/topic" || name == "broker/internal/delivery" || name == "broker/internal/payloads"
 	case imported == "io":
 		return name == "proto" // for io.ErrUnexpectedEOF
 	}

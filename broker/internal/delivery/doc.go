@@ -20,6 +20,7 @@
 //     Wire.Gated is not set.
 //   - Messages of QoS 1 and 2 leave in the order of their Seq. One of QoS 0 overtakes them only if the client is behind.
 //   - A retained message never follows a newer message of its topic.
+//   - A large payload that waits, in a queue, a page or the output, is the one in Wire.Payloads.
 //   - Replays have at most one Read under way.
 //   - Whatever waits for a time has asked for Tick in Ready.Wake.
 //

@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"github.com/shoalmq/shoal/broker/internal/payloads"
 	"github.com/shoalmq/shoal/broker/message"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/session"
@@ -21,6 +22,11 @@ func (s *Sender) appendPublish(w *Wire, p *packet.Publish) bool {
 	}
 	if fresh {
 		s.ensureTurn().ready.Counts.AliasBytes += s.aliases.Keep(p)
+	}
+	if payloads.IsLarge(p.Payload) {
+		w.Out.SetOutput(p.AppendHeaders(w.Out.Output(), w.Version))
+		w.Out.AppendPayload(w.Payloads, p.Payload)
+		return true
 	}
 	w.Out.SetOutput(p.Append(w.Out.Output(), w.Version))
 	return true
@@ -51,10 +57,14 @@ func (s *Sender) appendQoS0(w *Wire, f *message.Fanout, retain bool, ids []uint3
 		return NotAuthorized
 	case m.ExpiryMs != nil && *m.ExpiryMs == 0: // [MQTT-3.3.2-5]
 		return Expired
-	case s.aliases != nil: // aliases differ, so the encoded packet cannot be shared
+	case s.aliases != nil || payloads.IsLarge(m.Payload): // aliases differ, and an encoded packet would be copied
 		p := packet.Publish{Retain: retain, SubscriptionIDs: ids}
 		message.FillPublish(&p, m)
-		reason := w.checkRoom(p.Size(w.Version))
+		size := p.Size(w.Version)
+		if s.aliases == nil && w.isTooLarge(size) {
+			return TooLarge
+		}
+		reason := w.checkRoom(size)
 		if reason == NotDropped && !s.appendPublish(w, &p) {
 			return TooLarge
 		}

@@ -3,7 +3,6 @@ package delivery
 import (
 	"math"
 	"slices"
-	"time"
 
 	"github.com/shoalmq/shoal/broker/message"
 	"github.com/shoalmq/shoal/broker/session"
@@ -48,9 +47,9 @@ func (t *Turn) Deliver(entries []session.Delivery) {
 			}
 			t.sendQoS0(f, d)
 		case len(q.early) > 0 || d.Retain && t.env.Subscribing:
-			q.keepUntilSuback(d, now)
+			t.keepUntilSuback(d)
 		default:
-			q.addEntry(d, now)
+			t.addEntry(d)
 		}
 	}
 	if f != nil {
@@ -60,23 +59,27 @@ func (t *Turn) Deliver(entries []session.Delivery) {
 	t.Resume()
 }
 
-func (q *queue) addEntry(d *session.Delivery, now time.Duration) {
-	switch {
+func (t *Turn) addEntry(d *session.Delivery) {
+	switch q := t.s.queue; {
 	case d.QoS == 0: // of a replay; it is in the queue to limit its speed
-		q.addReplayed(*d, now)
-	case q.session.Deliver(withRelativeAge(*d, now)) && !d.Released:
-		q.setDeadline(d.Seq, d, now)
+		t.addReplayed(*d)
+	case d.Released: // the session keeps no message
+		q.session.Deliver(*d)
+	case d.Seq > q.session.LastSeq(): // otherwise a new leader has sent it again
+		q.session.Deliver(t.toQueued(d))
+		q.setDeadline(d.Seq, d, t.env.Now)
 	}
 }
 
 // keepUntilSuback keeps an entry, and with it all later ones, until SUBACK is in the output: most
 // clients expect retained messages after SUBACK. The number of entries is bounded, because a
 // shard sends only a limited number of unfinished messages.
-func (q *queue) keepUntilSuback(d *session.Delivery, now time.Duration) {
+func (t *Turn) keepUntilSuback(d *session.Delivery) {
+	q := t.s.queue
 	if n := len(q.early); n > 0 && d.Seq <= q.early[n-1].Seq { // sent again by a new leader
 		return
 	}
-	q.early = append(q.early, withRelativeAge(*d, now))
+	q.early = append(q.early, t.toQueued(d))
 	q.extraBytes += session.ContentBytes(d)
 }
 
@@ -90,7 +93,8 @@ func (t *Turn) releaseEarly() {
 		d := &q.early[i]
 		d.Age += t.env.Now
 		q.extraBytes -= session.ContentBytes(d)
-		q.addEntry(d, t.env.Now)
+		t.addEntry(d)
+		q.release(d.Message)
 	}
 	q.early = nil
 	t.returnLeftEntries()
@@ -98,12 +102,13 @@ func (t *Turn) releaseEarly() {
 }
 
 // addReplayed takes a retained message of QoS 0.
-func (q *queue) addReplayed(d session.Delivery, now time.Duration) {
+func (t *Turn) addReplayed(d session.Delivery) {
+	q := t.s.queue
 	if d.Seq <= q.replayedTo {
 		return
 	}
-	q.replayedTo = d.Seq
-	q.setDeadline(d.Seq, &d, now)
+	q.replayedTo, d.Message = d.Seq, t.keep(d.Message)
+	q.setDeadline(d.Seq, &d, t.env.Now)
 	q.replayed = append(q.replayed, d)
 	q.extraBytes += session.ContentBytes(&d)
 }
@@ -112,6 +117,7 @@ func (q *queue) addReplayed(d session.Delivery, now time.Duration) {
 func (t *Turn) sendReplayed() {
 	q := t.s.queue
 	d := q.replayed[0]
+	defer q.release(d.Message)
 	q.replayed[0] = session.Delivery{}
 	q.replayed = q.replayed[1:]
 	q.extraBytes -= session.ContentBytes(&d)

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/history"
+	"github.com/shoalmq/shoal/broker/internal/payloads"
 	"github.com/shoalmq/shoal/broker/packet"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -13,6 +14,8 @@ type Output interface {
 	// Output returns the buffer to append to, and SetOutput takes it back.
 	Output() []byte
 	SetOutput(b []byte) (appended int)
+	// AppendPayload appends a large payload as a reference to its copy in the table.
+	AppendPayload(table *payloads.Table, payload []byte)
 	// Pending returns how many bytes wait.
 	Pending() int
 }
@@ -26,6 +29,7 @@ type Permissions interface {
 // Wire has what decides whether a packet may be put into the output now.
 type Wire struct {
 	Out            Output
+	Payloads       *payloads.Table
 	Permissions    Permissions // nil allows everything
 	MaxOutputBytes int
 	MaxPacketBytes uint32 // the client's Maximum Packet Size, 0 for none

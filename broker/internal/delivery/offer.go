@@ -177,7 +177,7 @@ func (t *Turn) enqueue(d *session.Delivery) bool {
 // enqueueUnlimited queues a delivery, whatever the queue's limits are.
 func (t *Turn) enqueueUnlimited(d *session.Delivery) {
 	q := t.ensureQueue()
-	seq := q.session.Enqueue(withRelativeAge(*d, t.env.Now))
+	seq := q.session.Enqueue(t.toQueued(d))
 	t.ready.Counts.Queued++
 	q.hasFromShard = q.hasFromShard && q.session.Queued() > 1
 	q.setDeadline(seq, d, t.env.Now)

@@ -53,7 +53,7 @@ func (t *Turn) mustDelay(d *session.Delivery) bool {
 // delay keeps d, which must own its message.
 func (t *Turn) delay(d session.Delivery) {
 	q := t.s.queue
-	d.Age = t.env.Now
+	d.Age, d.Message = t.env.Now, t.keep(d.Message)
 	q.delayed.list = append(q.delayed.list, d)
 	q.countDelayed(&d, 1)
 	if q.delayed.checkAt == 0 {
@@ -92,6 +92,7 @@ func (t *Turn) sendDelayed(all bool) {
 	for len(delayed.list) > 0 && (all || q.hasSent(delayed.list[0].After)) {
 		q.countDelayed(&delayed.list[0], -1)
 		t.sendQoS0(f, &delayed.list[0])
+		q.release(delayed.list[0].Message)
 		delayed.list[0], delayed.list = session.Delivery{}, delayed.list[1:]
 	}
 	if len(delayed.list) == 0 {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/internal/flowcontrol"
+	"github.com/shoalmq/shoal/broker/internal/payloads"
 	"github.com/shoalmq/shoal/broker/message"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/session"
@@ -24,16 +25,18 @@ type queue struct {
 	lastProgress time.Duration
 	lastAck      time.Duration // when the client last acknowledged something, if hasAcked
 	hasAcked     bool
-	isDurable    bool // Client.Durable, for End, which has no Env
-	hasFromShard bool // OfferFromShard has added to what is queued now
-	left         leftShares
-	progress     progress // only for a transient session
+	isDurable    bool        // Client.Durable, for End, which has no Env
+	hasFromShard bool        // OfferFromShard has added to what is queued now
+	left         *leftShares // nil until the client leaves a Shared Subscription
+	progress     progress    // only for a transient session
 	// deadlines says when messages with a Message Expiry Interval expire.
 	deadlines map[uint64]time.Duration
 	// delayed is nil until a QoS 0 message has had to wait.
 	delayed *delayedQoS0
 	// extraBytes is the size of the contents of replayed, early and delayed.
 	extraBytes int
+	// payloads has the large payloads of all these messages; nil before the first. See large.go.
+	payloads *payloads.Holder
 
 	// The other fields are only for durable sessions.
 
@@ -42,7 +45,7 @@ type queue struct {
 	// highest number received.
 	replayed   []session.Delivery
 	replayedTo uint64
-	// early are entries that wait for SUBACK, with the Age of withRelativeAge.
+	// early are entries that wait for SUBACK, as toQueued returns them.
 	early []session.Delivery
 	// reports are the entries with Delivery.Report that were not in Ready.Sent yet.
 	reports []uint64
@@ -70,10 +73,12 @@ func (q *queue) hasUnsent() bool {
 	return q.hasWaitingLive() || len(q.replayed) > 0 || q.session.Owed() < q.session.InFlight()
 }
 
-// withRelativeAge returns a delivery whose Age stays true while it waits: Age plus the time is the age of the message.
-func withRelativeAge(d session.Delivery, now time.Duration) session.Delivery {
-	d.Age -= now
-	return d
+// toQueued returns a delivery as it waits in the queue. Its message is that of keep, and its Age stays true: Age plus the
+// time is the age of the message.
+func (t *Turn) toQueued(d *session.Delivery) session.Delivery {
+	queued := *d
+	queued.Age, queued.Message = d.Age-t.env.Now, t.keep(d.Message)
+	return queued
 }
 
 // setDeadline records when a message expires: the time that it waits here is deducted from its

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/shoalmq/shoal/broker/internal/payloads"
 	"github.com/shoalmq/shoal/broker/session"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -35,6 +36,8 @@ type replayState struct {
 	// filterBytes is the memory of the unfinished replays, pageBytes that of their pages, and
 	// missedBytes that of their missed topics.
 	filterBytes, pageBytes, missedBytes int
+	// payloads has the large payloads of the pages, which pageBytes leaves out; nil before the first.
+	payloads *payloads.Holder
 
 	// current is the replay that is being sent, nil for none.
 	current *Replay
@@ -339,6 +342,7 @@ func (t *Turn) sendNextRetained(rs *replayState, r *Replay) {
 	if !p.isRevisit {
 		r.progress.lastSent = m.Topic
 	}
+	rs.payloads.Release(m.Payload)
 	if p.messages[0], p.messages = nil, p.messages[1:]; len(p.messages) == 0 {
 		rs.dropPage(r)
 	}

@@ -89,5 +89,5 @@ func (t *Turn) takeMissed(rs *replayState, read *Read, answer *Answer) {
 		}
 	}
 	r.progress.revisiting = false
-	rs.keepPage(r, p, t.env.Now)
+	t.keepPage(rs, r, p)
 }

@@ -72,7 +72,7 @@ type replayProgress struct {
 // retainedPage is a page of retained messages for one subscription.
 type retainedPage struct {
 	messages  []*shoalpb.Message // never empty
-	bytes     int                // size of the whole page
+	bytes     int                // size of the whole page, without large payloads
 	arrivedAt time.Duration      // when it arrived
 	liveCount uint64             // liveTopics.count when it was requested
 	sub       Subscription
@@ -201,7 +201,7 @@ func (t *Turn) takePages(rs *replayState, read *Read, answer *Answer) {
 		r, sub := read.replays[i], answer.Subscriptions[i]
 		if t.endPrefetch(r, len(got.Messages)); t.acceptPage(rs, r, sub.Exists, answer.Failed) {
 			r.progress.from = got.Next
-			rs.keepPage(r, &retainedPage{messages: slices.Clone(got.Messages), liveCount: read.liveCount, sub: sub}, t.env.Now)
+			t.keepPage(rs, r, &retainedPage{messages: slices.Clone(got.Messages), liveCount: read.liveCount, sub: sub})
 		}
 	}
 }
@@ -225,19 +225,25 @@ func (t *Turn) acceptPage(rs *replayState, r *Replay, exists, failed bool) bool 
 }
 
 // keepPage stores a page that has arrived, unless it is empty.
-func (rs *replayState) keepPage(r *Replay, p *retainedPage, now time.Duration) {
+func (t *Turn) keepPage(rs *replayState, r *Replay, p *retainedPage) {
 	if len(p.messages) == 0 {
 		return
 	}
-	for _, m := range p.messages {
+	sharedBytes := rs.payloads.Bytes()
+	for i, m := range p.messages {
+		p.messages[i] = rs.keep(t.env.Payloads, m)
 		p.bytes += len(m.Topic) + len(m.Payload) + len(m.Properties) + messageOverheadBytes
 	}
-	r.progress.page, p.arrivedAt = p, now
+	p.bytes -= rs.payloads.Bytes() - sharedBytes
+	r.progress.page, p.arrivedAt = p, t.env.Now
 	rs.pageBytes += p.bytes
 }
 
 func (rs *replayState) dropPage(r *Replay) {
 	if r.progress.page != nil {
+		for _, m := range r.progress.page.messages {
+			rs.payloads.Release(m.Payload)
+		}
 		rs.pageBytes -= r.progress.page.bytes
 		r.progress.page = nil
 	}

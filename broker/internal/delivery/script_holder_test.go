@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/internal/flowcontrol"
+	"github.com/shoalmq/shoal/broker/internal/payloads"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/topic"
 )
@@ -49,6 +50,10 @@ func (o *output) SetOutput(b []byte) int {
 	n := len(b) - len(o.b)
 	o.b, o.pending = b, o.pending+n
 	return n
+}
+
+func (o *output) AppendPayload(_ *payloads.Table, payload []byte) {
+	o.SetOutput(append(o.b, payload...))
 }
 
 // denied are Permissions that forbid the topics of some filters.

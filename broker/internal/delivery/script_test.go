@@ -34,7 +34,7 @@ import (
 //
 //	subscribe FILTER [qos=N] [no-local] [no-replay] [prefetch], suback [failed], unsubscribe FILTER
 //	probed [FILTER...] [failed]                          these filters have retained messages
-//	page [TOPIC=VALUE...] [from=CLIENT] [expiry=DURATION] [more] [failed]    the answer to the last read
+//	page [TOPIC=VALUE...] [from=CLIENT] [expiry=DURATION] [size=BYTES] [more] [failed]    the answer to the last read
 //
 // A MESSAGE is TOPIC [qos=N] [retain] [value=TEXT] [size=BYTES] [expiry=DURATION] [from=CLIENT]. The client is "me". It
 // reads its output at once, unless it is stalled.

@@ -201,8 +201,8 @@ func (p *player) sys(a args) {
 // retained returns a retained message for each TOPIC=VALUE.
 func retained(a args) (messages []*shoalpb.Message) {
 	for _, word := range a {
-		if name, value, ok := strings.Cut(word, "="); ok && name != "from" && name != "expiry" {
-			d := newDelivery(args{name, "qos=2", "retain", "value=" + value, "from=" + a.text("from"), "expiry=" + a.text("expiry")})
+		if name, value, ok := strings.Cut(word, "="); ok && name != "from" && name != "expiry" && name != "size" {
+			d := newDelivery(args{name, "qos=2", "retain", "value=" + value, "from=" + a.text("from"), "expiry=" + a.text("expiry"), "size=" + a.text("size")})
 			messages = append(messages, d.Message)
 		}
 	}

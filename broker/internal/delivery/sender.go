@@ -64,10 +64,10 @@ func (t *Turn) UseAliases(maximum uint16) { t.s.aliases = alias.Give(maximum) }
 // AliasBytes returns the memory of the Topic Aliases.
 func (s *Sender) AliasBytes() int { return s.aliases.Bytes() }
 
-// Bytes estimates the memory of the unfinished messages, and that of the replays.
+// Bytes estimates the memory of the unfinished messages, and that of the replays, without their large payloads.
 func (s *Sender) Bytes() (queue, replays int) {
 	if q := s.queue; q != nil {
-		queue = q.session.Bytes() + q.extraBytes
+		queue = q.session.Bytes() + q.extraBytes - q.payloads.Bytes()
 	}
 	if s.replays != nil {
 		replays = s.replays.bytes()
@@ -151,6 +151,10 @@ func (t *Turn) Close() (sentHi uint64) {
 		}
 		t.sendDelayed(true) // counts them as lost
 		t.endHold()
+		q.payloads.ReleaseAll()
+	}
+	if rs := t.s.replays; rs != nil {
+		rs.payloads.ReleaseAll()
 	}
 	t.s.queue, t.s.replays = nil, nil
 	return sentHi

@@ -161,7 +161,7 @@ func (t *Turn) returnEntries(wanted func(*session.Delivery) bool) {
 
 // JoinShare must be called before the client gets a Shared Subscription.
 func (t *Turn) JoinShare(share string) {
-	if q := t.s.queue; q != nil {
+	if q := t.s.queue; q != nil && q.left != nil {
 		q.left.remove(share)
 	}
 }
@@ -170,7 +170,11 @@ func (t *Turn) JoinShare(share string) {
 // messages, also those that are still on their way to the connection.
 func (t *Turn) LeaveShare(share string) {
 	if t.env.Serving {
-		t.ensureQueue().left.add(share)
+		q := t.ensureQueue()
+		if q.left == nil {
+			q.left = new(leftShares)
+		}
+		q.left.add(share)
 		t.returnLeftEntries()
 	}
 	t.withdraw(func(d *session.Delivery) bool { return d.Share == share })
@@ -187,7 +191,7 @@ func (t *Turn) ReturnShare(share string) {
 // unless this connection or an earlier one may have sent them. The shard cannot know which these are.
 func (t *Turn) returnLeftEntries() {
 	left := t.s.queue.left
-	if len(left) > 0 && t.env.ShardCounts { // an older shard takes them for refused, and may drop them
+	if left != nil && len(*left) > 0 && t.env.ShardCounts { // an older shard takes them for refused, and may drop them
 		t.returnEntries(func(d *session.Delivery) bool { return d.Seq > t.env.Client.SentHi && left.has(d.Share) })
 	}
 }
@@ -195,8 +199,8 @@ func (t *Turn) returnLeftEntries() {
 // leftShares has hashes of the Shared Subscriptions that a client has left last.
 type leftShares []uint64
 
-func (l leftShares) has(share string) bool {
-	return len(l) > 0 && share != "" && slices.Contains(l, maphash.String(hashSeed, share))
+func (l *leftShares) has(share string) bool {
+	return l != nil && share != "" && slices.Contains(*l, maphash.String(hashSeed, share))
 }
 
 func (l *leftShares) add(share string) {
