@@ -33,6 +33,7 @@ var _ interface {
 	net.Conn
 	NetConn() net.Conn
 	MoveTo(below net.Conn)
+	Shrink() bool
 	Parts() bool
 	Arriving() time.Time
 } = (*conn)(nil)
@@ -61,6 +62,7 @@ func (c *conn) Handshake(admit func(client net.Addr) error) (*access.Peer, error
 	if k := c.listener.keys; k != nil {
 		c.records = &recordTracker{Conn: c.Conn, turn: turn{of: c.listener.turns}}
 		over := tls.Server(c.records, k.config())
+		c.records.input = inputBufferOf(over)
 		err := over.Handshake()
 		c.records.turn.end()
 		if err != nil {

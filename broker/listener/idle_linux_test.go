@@ -3,6 +3,7 @@
 package listener_test
 
 import (
+	"crypto/tls"
 	"fmt"
 	"runtime"
 	"strings"
@@ -55,5 +56,37 @@ func TestIdleClientsAreParked(t *testing.T) {
 	clients[0].Publish("command", "reboot", 0)
 	for _, c := range clients {
 		c.ExpectPublish("command", "reboot")
+	}
+}
+
+// TestLargeRecordsAreForgotten: a client of TLS that has sent full records, and is idle, takes no more memory than before.
+func TestLargeRecordsAreForgotten(t *testing.T) {
+	if heaptest.RanInChild(t) {
+		return
+	}
+	d := startTLS(t)
+	addr, config := d.listen(listener.Config{Name: "tls", TLS: d.config}), d.client()
+	config.DynamicRecordSizingDisabled = true // as OpenSSL does it
+	clients := make([]*mqtttest.Client, 50)
+	for i := range clients {
+		clients[i] = mqtttest.Over(t, tls.Client(dial(t, "tcp", addr), config), packet.V5)
+		clients[i].Connect(mqtttest.ID(fmt.Sprint(i)))
+		clients[i].Ping()
+	}
+	burst := (&packet.Publish{Topic: []byte("$SYS/x"), Payload: make([]byte, 60_000)}).Append(nil, packet.V5) // refused, so nobody keeps it
+	before := heaptest.Live()
+	for _, c := range clients {
+		c.WriteRaw(burst...)
+		c.Ping()
+	}
+	await(t, func() error {
+		if each := (heaptest.Live() - before) / len(clients); each > 4<<10 {
+			return fmt.Errorf("each client takes %d bytes more", each)
+		}
+		return nil
+	})
+	for _, c := range clients {
+		c.WriteRaw(burst...)
+		c.Ping()
 	}
 }

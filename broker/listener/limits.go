@@ -14,10 +14,13 @@ const (
 	closeTimeout = 5 * time.Second
 
 	// tlsBytes and webSocketBytes estimate the memory of TLS and WebSocket for an idle
-	// connection. crypto/tls never shrinks its buffers: it holds about 3 KiB less if the client offers
-	// no post-quantum key, and 16 KiB or more on top if the client has sent records of that size.
+	// connection. crypto/tls holds about 3 KiB less if the client offers no post-quantum key. A connection
+	// that cannot be parked holds 16 KiB or more on top if the client has sent records of that size.
 	tlsBytes       = 7 << 10
 	webSocketBytes = 512
+	// maxIdleRecordBytes is the largest buffer for TLS records that a parked connection keeps. A usual handshake
+	// leaves no more, and small packets need no more.
+	maxIdleRecordBytes = 4 << 10
 
 	// keepAliveIdle is the time after which the kernel sends the first probe to a silent
 	// client. It sends up to keepAliveCount probes, one every keepAliveInterval. MQTT's Keep

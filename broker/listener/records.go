@@ -1,6 +1,7 @@
 package listener
 
 import (
+	"bytes"
 	"encoding/binary"
 	"net"
 	"sync/atomic"
@@ -17,6 +18,8 @@ type recordTracker struct {
 	left     int     // bytes of the record's body that have not arrived
 	hasInput bool    // anything has arrived
 	turn     turn    // held during the handshake, from each Read to the next Read or Write
+	// input is the buffer into which crypto/tls reads: see tlsbuffer.go. It may be nil.
+	input *bytes.Buffer
 	// lastArrival is when bytes of an incomplete record last arrived, as time since started; 0 if there is none.
 	lastArrival atomic.Int64
 }

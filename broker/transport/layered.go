@@ -21,6 +21,8 @@ type layers interface {
 	// A Read of the layers may return 0 and no error, to have earlier input handled before the
 	// next Read.
 	MoveTo(below net.Conn)
+	// Shrink frees memory that only large input needs, and reports whether there was any.
+	Shrink() bool
 }
 
 // Park moves a connection with TLS or WebSocket into the epoll set, so that it needs no goroutine
@@ -77,6 +79,7 @@ type layered struct {
 	// client that sends nothing but pings could keep the poller's goroutine.
 	allowance int
 	drained   bool    // the present Read has emptied the socket
+	hasShrunk bool    // top has freed memory within the last shrinkInterval
 	unsent    *buffer // what the layers have written and the socket has not taken; nil for nothing
 	// encoded is how many bytes of an incomplete Write are in unsent. They count as written when
 	// the socket has taken all of unsent.
@@ -119,6 +122,7 @@ func (l *layered) Read(p []byte) (n int, err error) {
 		l.input.Store(inputEnded)
 	case starved && l.drained:
 		l.input.Store(inputAwaited)
+		l.shrink()
 	default:
 		l.input.Store(inputBuffered)
 	}
@@ -129,6 +133,20 @@ func (l *layered) Read(p []byte) (n int, err error) {
 		return 0, l.readErr
 	}
 	return 0, errNotReady
+}
+
+// shrink lets the layers free their memory, now or within shrinkInterval. The caller holds mu.
+func (l *layered) shrink() {
+	if l.hasShrunk || !l.top.Shrink() {
+		return
+	}
+	l.hasShrunk = true
+	time.AfterFunc(shrinkInterval, func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.hasShrunk = false
+		l.shrink()
+	})
 }
 
 // Write encodes and sends p. After errNotReady, the next call must begin with the rest of p.
@@ -159,6 +177,8 @@ func (l *layered) send() error {
 	if b.sent += n; err == nil {
 		b.free()
 		l.unsent = nil
+	} else {
+		l.unsent = b.trimmed()
 	}
 	l.unsentSize.Store(int32(l.unsent.size()))
 	return err

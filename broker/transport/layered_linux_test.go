@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -174,7 +175,7 @@ func TestRecordsWaitForRoom(t *testing.T) {
 	p.Finish()
 	p.Unlock()
 	await(t, "the encoded output counts as held", p.locked(func() bool {
-		return p.output.blocked && p.held >= cap(p.output.unsent.b)+maxStreamWrite
+		return p.output.blocked && p.held >= cap(p.output.unsent.b)+maxStreamWrite/2
 	}))
 	if got, err := io.ReadAll(client); err != nil || !bytes.Equal(got, want) {
 		t.Errorf("%d bytes of %d, %v", len(got), len(want), err)
@@ -193,6 +194,7 @@ const ping = 0xFF
 
 func (a *answering) NetConn() net.Conn     { return a.Conn }
 func (a *answering) MoveTo(below net.Conn) { a.Conn = below }
+func (*answering) Shrink() bool            { return false }
 
 func (a *answering) Read(b []byte) (int, error) {
 	for {
@@ -276,4 +278,45 @@ func TestReadOfPingsIsBounded(t *testing.T) {
 	}
 	p.close()
 	<-p.released
+}
+
+// TestWaitingRecordsAreTrimmed: a client of TLS that is slow to read holds only the part of a write that is not sent.
+func TestWaitingRecordsAreTrimmed(t *testing.T) {
+	p := &peer{}
+	openNarrow(t, p, overTLS)
+	p.Lock()
+	p.SetOutput(append(p.Output(), make([]byte, maxStreamWrite)...))
+	p.Unlock()
+	await(t, "the socket is full", p.locked(func() bool { return p.output.blocked }))
+	l := p.stream.parked
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if n := cap(l.unsent.b); l.unsent.sent > 0 || n > maxStreamWrite {
+		t.Errorf("a buffer of %d bytes waits, of which %d are sent", n, l.unsent.sent)
+	}
+}
+
+// shrinking is a layer that has memory to free after each Read.
+type shrinking struct {
+	answering
+	isLarge atomic.Bool
+}
+
+func (s *shrinking) Read(b []byte) (int, error) {
+	s.isLarge.Store(true)
+	return s.Conn.Read(b)
+}
+
+func (s *shrinking) Shrink() bool { return s.isLarge.Swap(false) }
+
+// TestLayersShrinkAfterLastInput: memory is freed also if the last input comes right after the layers have shrunk.
+func TestLayersShrinkAfterLastInput(t *testing.T) {
+	near, far := narrowPair(t)
+	p, top := &peer{}, &shrinking{answering: answering{movable: movable{near}}}
+	openOn(t, startHub(t), p, p, top, far)
+	for packets := 1; packets <= 3; packets++ {
+		far.Write([]byte{0})
+		await(t, "the packet arrives", func() bool { return p.received() == packets })
+	}
+	await(t, "the layers shrink", func() bool { return !top.isLarge.Load() })
 }

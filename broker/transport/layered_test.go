@@ -21,6 +21,7 @@ type tlsLayers struct {
 
 func (l tlsLayers) NetConn() net.Conn     { return l.base.Conn }
 func (l tlsLayers) MoveTo(below net.Conn) { l.base.Conn = below }
+func (tlsLayers) Shrink() bool            { return false }
 
 // shakeHands puts TLS on both ends of a connection.
 func shakeHands(t *testing.T, near, far net.Conn) (tlsLayers, *tls.Conn) {

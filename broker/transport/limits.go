@@ -30,6 +30,9 @@ const (
 	// maxUnsentBytes bounds the encoded output of a parked connection that waits for the socket: one
 	// write, and the answers to some hundred pings or key updates. Above it the connection ends.
 	maxUnsentBytes = 2 * maxStreamWrite
+	// shrinkInterval is how often a parked connection may free the memory that large input has taken. A client
+	// that sends all the time needs it again at once.
+	shrinkInterval = 100 * time.Millisecond
 	// maxWriteRounds is how often a flush writes to one connection before a separate goroutine
 	// continues: the flusher must serve other connections too.
 	maxWriteRounds = 4
