@@ -30,6 +30,7 @@ type Registers struct {
 
 	// settles shares the waits for retained publishes that are in transit.
 	settles sharedSettles
+	reads   sharedReads
 	// localSearches batches the searches that this node runs, remoteSearches those that it asks
 	// another node to run: see Each.
 	localSearches, remoteSearches *searchBatcher
@@ -96,8 +97,8 @@ func (r *Registers) read(ctx context.Context, filter string, at session.Retained
 	replies := make([]*shoalpb.RetainedReply, len(groups))
 	part := func(of int) uint32 { return uint32(2*of/(len(replies)+1) + 1) } // about twice the average, because the parts end at different topics
 	ask := func(i int, after string) (*shoalpb.RetainedReply, error) {
-		return r.ReadRetained(ctx, &shoalpb.RetainedRequest{
-			Group: groups[i], Filter: filter, After: after, Moves: moves + 1, Messages: part(most), Bytes: part(retainedPageBytes),
+		return r.readPart(ctx, retainedPart{
+			group: groups[i], filter: filter, after: after, moves: moves + 1, messages: part(most), bytes: part(retainedPageBytes),
 		})
 	}
 	err = task.Parallel(len(replies), func(i int) (err error) {
@@ -143,8 +144,7 @@ func fillPage(parts []*shoalpb.RetainedReply, most int, ask func(i int, after st
 		if err != nil {
 			return nil, next, err
 		}
-		reply.Messages = slices.Concat(had, reply.Messages)
-		parts[i] = reply
+		parts[i] = &shoalpb.RetainedReply{Messages: slices.Concat(had, reply.Messages), More: reply.More, After: reply.After}
 		page, next = mergeParts(parts)
 	}
 	return page, next, nil
