@@ -2,6 +2,7 @@ package session
 
 import (
 	"errors"
+	"math"
 	"time"
 
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -293,6 +294,8 @@ type Delivery struct {
 	// Value: the message is the retained message for a new subscription, or takes its place. Outbound.DropOldest
 	// leaves it in the queue. Only for transient sessions.
 	Value bool
+	// CommitTime is that of a durable session's shard. It is set in the last entry of a batch.
+	CommitTime CommitTime
 	// Identifiers are the Subscription Identifiers of the subscriptions that this copy is for; may be
 	// empty.
 	Identifiers []uint32
@@ -311,6 +314,20 @@ type Delivery struct {
 	// Message is shared and read only.
 	Message *shoalpb.Message
 }
+
+// CommitTime is how long a shard has lately taken to answer a node's commands. It is coarse, so that it adds nothing to the
+// size of a Delivery, and is 0 for usual commits.
+type CommitTime uint8
+
+const commitTimeUnit = 50 * time.Millisecond
+
+// CommitTimeOf rounds d down, to at most about 13 s.
+func CommitTimeOf(d time.Duration) CommitTime {
+	return CommitTime(min(max(d/commitTimeUnit, 0), math.MaxUint8))
+}
+
+// Duration reverses CommitTimeOf.
+func (c CommitTime) Duration() time.Duration { return time.Duration(c) * commitTimeUnit }
 
 // RetainedCursor is the position of a replay of retained messages.
 type RetainedCursor struct {

@@ -29,6 +29,8 @@ type feedClient struct {
 	slots  *slotTable
 	feedOf func(group uint32) *feedClient // returns the feed that takes over a session whose slot has moved
 	wake   task.Signal
+	// commitTime is that of this process's commands to the shard, which carry the clients' acknowledgements.
+	commitTime func() session.CommitTime
 
 	congestion congestion // safe for concurrent use
 
@@ -82,9 +84,9 @@ type fetcher interface {
 	Completed(id uint16)
 }
 
-func newFeedClient(from origin, group uint32, slots *slotTable, feedOf func(group uint32) *feedClient) *feedClient {
+func newFeedClient(from origin, group uint32, slots *slotTable, feedOf func(group uint32) *feedClient, commitTime func() session.CommitTime) *feedClient {
 	return &feedClient{
-		from: from, group: group, slots: slots, feedOf: feedOf, wake: task.NewSignal(),
+		from: from, group: group, slots: slots, feedOf: feedOf, commitTime: commitTime, wake: task.NewSignal(),
 		sessions: make(map[string]*fetchedSession), leader: peers.NewSearch(from.node.Peers, group),
 	}
 }
@@ -449,6 +451,9 @@ func (f *feedClient) deliver(client string, conn uint64, entries []session.Deliv
 		x.after = max(x.after, e.Seq)
 	}
 	f.mu.Unlock()
+	if len(entries) > 0 {
+		entries[len(entries)-1].CommitTime = f.commitTime()
+	}
 	x.link.Deliver(entries)
 }
 

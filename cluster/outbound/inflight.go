@@ -14,7 +14,7 @@ import (
 
 // inflight has the batches to one group that are not answered yet. It numbers the commands without gaps,
 // because the group recognises repeats by their numbers. A batch stays until it is answered, because the
-// group may have applied it. Owned by the source's goroutine; only oldestAge is safe for concurrent use.
+// group may have applied it. Owned by the source's goroutine; only oldestAge and commitTime are safe for concurrent use.
 type inflight struct {
 	node   string
 	boot   uint64
@@ -27,6 +27,8 @@ type inflight struct {
 	sent     int      // how many of list were sent on this stream
 	// oldest is when the first batch of list was built, 0 for none.
 	oldest atomic.Int64
+	// took is how long the last answered batch has waited.
+	took atomic.Int64
 }
 
 // batch has numbered commands, encoded so that they can be sent again. Times are on the boot-time clock.
@@ -105,7 +107,13 @@ func (f *inflight) removeOldest() *batch {
 		f.oldest.Store(int64(f.list[0].built))
 	}
 	f.answered = b.last
+	f.took.Store(int64(task.BootTime() - b.built))
 	return b
+}
+
+// commitTime returns how long the group has taken for the last batch. Safe for concurrent use.
+func (f *inflight) commitTime() session.CommitTime {
+	return session.CommitTimeOf(time.Duration(f.took.Load()))
 }
 
 // expire ends the wait for the answers to commands that were queued before limit. The commands

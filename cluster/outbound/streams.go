@@ -68,10 +68,8 @@ func NewStreams(n *Node, boot uint64, shards int, heard func(group uint32, index
 	table, _ := n.View.Slots()
 	p.slots.shards.Store(table)
 	p.groups = NewPerGroup(shards, func(group uint32) *groupStreams {
-		return &groupStreams{
-			source: newSource(p.origin(), group, &p.slots, heard, fenced),
-			feed:   newFeedClient(p.origin(), group, &p.slots, p.Feed),
-		}
+		s := newSource(p.origin(), group, &p.slots, heard, fenced)
+		return &groupStreams{source: s, feed: newFeedClient(p.origin(), group, &p.slots, p.Feed, s.inflight.commitTime)}
 	})
 	p.Routes = newOwnRoutes(boot, p.Source(0), n.View.Visible, n.seats)
 	return p

@@ -41,6 +41,7 @@ func (t *Turn) Acknowledge(acks []packet.Ack) {
 		t.adaptWindow(inFlight)
 		t.noteOldest()
 	}
+	t.applyWindow()
 	t.Resume()
 }
 
@@ -60,6 +61,7 @@ func (t *Turn) handlePubrec(p *packet.Ack, m *shoalpb.Message) {
 	case session.PubrecRelease:
 		if t.env.Client.Durable {
 			t.ready.Release = append(t.ready.Release, seq)
+			t.s.queue.window.Received()
 		} else {
 			out.Released(seq)
 		}

@@ -31,6 +31,7 @@ func (t *Turn) Deliver(entries []session.Delivery) {
 		d := &entries[i]
 		if i == len(entries)-1 && d.Seq != 0 {
 			t.recordShardBacklog(d, first)
+			q.window.SetCommitTime(d.CommitTime.Duration())
 		}
 		if d.Report {
 			q.reports = append(q.reports, d.Seq)

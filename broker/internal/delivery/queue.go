@@ -137,6 +137,7 @@ func (t *Turn) sendQueued() {
 		}
 		if s.Pubrel {
 			t.writePubrel(s.ID, packet.CodeSuccess)
+			t.applyWindow() // the client owes an answer again
 			continue
 		}
 		allowed, waits := t.judgeQueued(&s.Delivery)

@@ -13,7 +13,6 @@ func (t *Turn) adaptWindow(inFlight int) {
 	q := t.s.queue
 	q.lastProgress = t.env.Now
 	q.window.Acknowledged(inFlight-q.session.InFlight(), inFlight, t.env.Now)
-	t.applyWindow()
 }
 
 // widenWindow doubles a full window if the client has asked for a larger one: it may wait for a
@@ -59,7 +58,7 @@ func (t *Turn) probeWindow() {
 func (t *Turn) applyWindow() {
 	q := t.s.queue
 	if t.hasMemoryForWindow() {
-		q.session.SetWindow(q.window.Size())
+		q.session.SetWindow(q.window.SizeWith(q.session.InFlight() - q.session.Owed()))
 	} else {
 		q.session.SetWindow(q.window.Least())
 	}

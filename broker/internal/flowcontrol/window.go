@@ -1,10 +1,20 @@
 package flowcontrol
 
-import "time"
+import (
+	"math"
+	"time"
+)
 
-// windowPeriod is how long a full window should keep a client busy. It covers several commits of a
+// windowPeriod is how long a full window should keep a client busy. It covers several usual commits of a
 // shard, yet is a short delay if a member of a Shared Subscription gets stuck.
 const windowPeriod = 250 * time.Millisecond
+
+// aheadCommits is for how many slow commits a shard's window should keep a client busy. An answer of the client waits for one
+// commit before its own. The third leaves room to catch up.
+const aheadCommits = 3
+
+// minAhead is the largest window that makes no difference to a shard, which always sends twice as many.
+const minAhead = 32
 
 // fastAcks is how many messages a fast client acknowledges in a windowPeriod: 40,000 a second.
 const fastAcks = 10_000
@@ -24,16 +34,18 @@ const (
 // acknowledges in a windowPeriod. Not safe for concurrent use.
 type Window struct {
 	size, minSize, maxSize int
-	// baseSize is the size that the shard always allows.
-	baseSize int
+	// baseSize is the size that the shard always allows, and reportedSize the one that Changed has returned last.
+	baseSize, reportedSize uint16
+	// ahead is about how many answers the client has sent during the last aheadCommits.
+	ahead float32
+	// commitTime is 0 unless the session's shard is slow.
+	commitTime time.Duration
 	// probedSize is the size before the last Probe, until it is known whether that has helped.
 	probedSize int
 	// owed is how many messages were in flight at periodStart.
 	owed int
 	// lastChange is the time of the last acknowledgement or Probe.
 	lastChange time.Duration
-	// reportedSize is the size that Changed has returned last.
-	reportedSize int
 	// acks counts the acknowledgements since periodStart, previousAcks those in the period before.
 	acks, previousAcks int
 	periodStart        time.Duration
@@ -41,7 +53,7 @@ type Window struct {
 
 // NewWindow returns a window that begins with least, and stays between least and most.
 func NewWindow(least, most uint16) Window {
-	return Window{size: int(least), minSize: int(least), maxSize: int(max(least, most)), baseSize: int(least), reportedSize: int(least)}
+	return Window{size: int(least), minSize: int(least), maxSize: int(max(least, most)), baseSize: least, reportedSize: least}
 }
 
 // BeginSmall makes a new window smaller, for a client that has not said how much it takes.
@@ -53,8 +65,20 @@ func (w *Window) BeginSmall() {
 // Size returns the present size.
 func (w *Window) Size() uint16 { return uint16(w.size) }
 
+// SetCommitTime says how long a commit of the session's shard takes, 0 if that is too short to matter.
+func (w *Window) SetCommitTime(d time.Duration) { w.commitTime = d }
+
+// SizeWith returns the size while some messages in flight wait for the commit of their PUBREC. If commits are slow, these
+// count only towards the largest size, because they keep the client no busier.
+func (w *Window) SizeWith(releasing int) uint16 {
+	if w.commitTime == 0 {
+		return w.Size()
+	}
+	return uint16(min(w.size+releasing, w.maxSize))
+}
+
 // Least returns the size for times when memory is short.
-func (w *Window) Least() uint16 { return uint16(min(w.size, w.baseSize)) }
+func (w *Window) Least() uint16 { return min(w.Size(), w.baseSize) }
 
 // Acknowledged counts messages that the client has finished. inFlight is how many it had before.
 func (w *Window) Acknowledged(count, inFlight int, now time.Duration) {
@@ -67,6 +91,7 @@ func (w *Window) Acknowledged(count, inFlight int, now time.Duration) {
 		w.size = max(min(w.size, w.minSize+w.previousAcks), w.size/2, w.minSize) // slowly, because a client may pause between batches
 		w.acks, w.owed, w.periodStart = 0, inFlight, now
 	}
+	w.countAhead(count, now-w.lastChange)
 	w.acks, w.lastChange = w.acks+count, now
 	if w.probedSize > 0 && w.acks > w.probedSize { // a batch that the former window could not hold
 		w.minSize, w.probedSize = min(max(w.minSize, 2*w.probedSize), w.maxSize), 0
@@ -74,6 +99,18 @@ func (w *Window) Acknowledged(count, inFlight int, now time.Duration) {
 	}
 	if 2*inFlight >= w.size { // a client that uses little of its window needs no more
 		w.size = min(max(w.size, w.minSize+w.acks), w.maxSize)
+	}
+}
+
+// Received counts a PUBREC, which needs a commit of its own.
+func (w *Window) Received() { w.countAhead(1, 0) }
+
+// countAhead adds to a sum that fades, because acknowledgements come in bursts, one for each commit.
+func (w *Window) countAhead(count int, sinceLast time.Duration) {
+	if span := aheadCommits * w.commitTime; span > 0 {
+		w.ahead = w.ahead*float32(span)/float32(span+sinceLast) + float32(count)
+	} else {
+		w.ahead = 0
 	}
 }
 
@@ -102,18 +139,23 @@ func (w *Window) Probe(now time.Duration) {
 		return
 	}
 	w.probedSize, w.lastChange = w.size, now
-	if w.Double(); w.probedSize < w.baseSize {
-		w.size = min(w.size, w.baseSize)
+	if w.Double(); w.probedSize < int(w.baseSize) {
+		w.size = int(w.Least())
 	}
 }
 
-// Changed returns the size if the session's shard should learn it, else 0. A shard sends twice the size that
-// it knows, so small changes do not matter.
+// Changed returns the window of the session's shard if the shard should learn it, else 0. While commits are slow it may
+// exceed the largest size: the surplus waits on the node. A shard sends twice the window that it knows, so small changes do
+// not matter.
 func (w *Window) Changed() uint16 {
-	size := max(w.size, w.baseSize)
-	if 2*size < 3*w.reportedSize && 4*size > w.reportedSize {
+	size, reported := max(w.size, int(w.baseSize)), int(w.reportedSize)
+	if w.ahead > minAhead {
+		size = max(size, int(min(w.ahead, math.MaxUint16)))
+	}
+	hasRecovered := w.ahead == 0 && reported > w.maxSize
+	if 2*size < 3*reported && 4*size > reported && !hasRecovered {
 		return 0
 	}
-	w.reportedSize = size
-	return uint16(size)
+	w.reportedSize = uint16(size)
+	return w.reportedSize
 }

@@ -66,3 +66,40 @@ func TestShardIsToldOfLargeChanges(t *testing.T) {
 		t.Errorf("told of %d and %d, want 276 once", told, again)
 	}
 }
+
+// TestShardWindowCoversSlowCommits: the shard's window holds what the client takes in several commits, also above its
+// Receive Maximum. The client's own window stays as it is, and the shard's returns to it when commits are fast again.
+func TestShardWindowCoversSlowCommits(t *testing.T) {
+	for _, most := range []uint16{20, 1000, 65535} {
+		w, usual := NewWindow(20, most), NewWindow(20, most)
+		now, usualNow := time.Hour, time.Hour
+		w.SetCommitTime(600 * time.Millisecond)
+		reader(&w, &now, 1000, 20*time.Second)
+		reader(&usual, &usualNow, 1000, 20*time.Second)
+		if told := w.Changed(); told < 1700 || told > 1900 || w.Size() != usual.Size() {
+			t.Errorf("at most %d: the shard is told of %d, want 1,800; the window is %d, want %d", most, told, w.Size(), usual.Size())
+		}
+		if size := w.SizeWith(5000); size != min(w.Size()+5000, most) {
+			t.Errorf("at most %d: %d in flight while PUBRECs are committed", most, size)
+		}
+		w.SetCommitTime(0)
+		reader(&w, &now, 1000, time.Second)
+		if told := w.Changed(); told != w.Size() || w.SizeWith(5000) != w.Size() {
+			t.Errorf("at most %d: afterwards the shard is told of %d, and the window is %d", most, told, w.SizeWith(5000))
+		}
+	}
+}
+
+// TestShardLearnsOfRecovery: no window above the Receive Maximum stays, however small the surplus is.
+func TestShardLearnsOfRecovery(t *testing.T) {
+	w := NewWindow(100, 100)
+	w.SetCommitTime(time.Second)
+	w.Acknowledged(100, 100, 0)
+	w.Acknowledged(100, 100, 0)
+	slow := w.Changed()
+	w.SetCommitTime(0)
+	w.Acknowledged(1, 1, 0)
+	if fast := w.Changed(); slow != 200 || fast != 100 {
+		t.Errorf("told of %d and %d, want 200 and 100", slow, fast)
+	}
+}
