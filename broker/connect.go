@@ -162,12 +162,23 @@ func (q *connectRequest) cloneBuffers() {
 
 // authenticate asks the Authenticator who the client is, and continues with afterAuthentication.
 func (c *conn) authenticate(ctx context.Context, q *connectRequest) error {
-	identity, err := c.listener.policy.Authenticate(ctx, c.credentials(q))
+	who := c.credentials(q)
+	who.GaveUp = c.closeIfGivenUp
+	identity, err := c.listener.policy.Authenticate(ctx, who)
 	if err != nil {
 		c.broker.admission.LoginFailed(c.credentials(q), err)
 		return c.authError(err)
 	}
 	return c.afterAuthentication(q, identity)
+}
+
+// closeIfGivenUp is access.Credentials.GaveUp.
+func (c *conn) closeIfGivenUp() bool {
+	if c.awaitsConnack() {
+		return false
+	}
+	c.closeWithoutConnack("the client has closed the connection while its login waited")
+	return true
 }
 
 func (c *conn) credentials(q *connectRequest) *access.Credentials {

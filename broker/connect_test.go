@@ -467,3 +467,25 @@ func TestTopicOfWillIsLimited(t *testing.T) {
 		n.dial(v).Connect(with("a/b/c"))
 	}
 }
+
+// waitingAuthenticator passes the credentials on, and never decides.
+type waitingAuthenticator chan *access.Credentials
+
+func (a waitingAuthenticator) Authenticate(ctx context.Context, c *access.Credentials) (*access.Identity, error) {
+	a <- c
+	<-ctx.Done()
+	return nil, ctx.Err()
+}
+
+// TestAuthenticatorLearnsThatClientGaveUp: although nothing is read from the client meanwhile.
+func TestAuthenticatorLearnsThatClientGaveUp(t *testing.T) {
+	asked := make(waitingAuthenticator, 1)
+	c := start(t, func(config *broker.Config) { config.Authenticator = asked }).dial(packet.V5)
+	c.Write(&packet.Connect{ClientID: "impatient", HasUsername: true, Username: "me"})
+	who := <-asked
+	if who.GaveUp() {
+		t.Fatal("a client that waits has given up")
+	}
+	c.Close()
+	await(t, "the client to give up", who.GaveUp)
+}

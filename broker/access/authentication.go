@@ -55,6 +55,9 @@ type Credentials struct {
 	// Proved is the client's present identity if it re-authenticates; nil at CONNECT.
 	Proved *Identity
 	Peer   *Peer
+	// GaveUp reports whether the client no longer waits for an answer. The connection is closed then, so the client
+	// learns nothing of the result. It is for the moment before slow work begins, and may be nil.
+	GaveUp func() bool
 }
 
 var (

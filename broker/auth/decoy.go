@@ -46,6 +46,9 @@ func spendOn(ctx context.Context, q *fairQueue, c *access.Credentials, decoys ..
 		return fmt.Errorf("check password: %w", err)
 	}
 	defer q.release()
+	if hasGivenUp(c) {
+		return nil
+	}
 	for _, e := range decoys {
 		e.hash.verify(c.Password)
 	}

@@ -205,6 +205,12 @@ func (p *Passwords) verify(ctx context.Context, c *access.Credentials) (line str
 	if p.isRemembered(sum) {
 		return e.text, nil
 	}
+	if hasGivenUp(c) {
+		if p.isKnownWrong(c) {
+			return "", access.ErrBadCredentials
+		}
+		return "", errGaveUp
+	}
 	if !e.hash.verify(c.Password) || !c.HasPassword {
 		return "", access.ErrBadCredentials
 	}
@@ -229,6 +235,19 @@ func loginDigest(key *[32]byte, c *access.Credentials, line string) (sum [32]byt
 	}
 	h.Sum(sum[:0])
 	return sum
+}
+
+// isKnownWrong reports whether a client has logged in as the user with another password, which still holds.
+func (p *Passwords) isKnownWrong(c *access.Credentials) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	r := p.proofs[c.Username]
+	if r == nil {
+		return false
+	}
+	right, err := p.aead.Open(nil, nil, r.sealed, nil)
+	defer clear(right)
+	return err == nil && !hmac.Equal(right, c.Password)
 }
 
 func (p *Passwords) isRemembered(sum [32]byte) bool {

@@ -113,3 +113,69 @@ func FuzzStoredHash(f *testing.F) {
 		}
 	})
 }
+
+// mapMemory keeps passwords by their hashes.
+type mapMemory map[string]string
+
+func (m mapMemory) Recall(c *access.Credentials, hash string) (isRight, isKnown bool) {
+	password, isKnown := m[hash]
+	return isKnown && password == string(c.Password), isKnown
+}
+
+func (m mapMemory) Remember(c *access.Credentials, hash string) { m[hash] = string(c.Password) }
+
+func abandoned(user, password string) *access.Credentials {
+	c := login(user, password)
+	c.GaveUp = func() bool { return true }
+	return c
+}
+
+// TestNoHashForClientThatGaveUp: but a guess at a remembered password is still a failed login, and the right one never is.
+func TestNoHashForClientThatGaveUp(t *testing.T) {
+	memory, first, second := mapMemory{}, storedHashes()[5].text, PBKDF2Hash("sha256", 1, []byte("salt"), make([]byte, 32))
+	v := NewVerifierWith(memory)
+	expect := func(c *access.Credentials, want error, hashes ...string) {
+		t.Helper()
+		if _, err := v.Match(t.Context(), c, hashes); !errors.Is(err, want) {
+			t.Errorf("%s with %v remembered: %v, want %v", c.Password, memory, err, want)
+		}
+	}
+	expect(abandoned("u", "public"), errGaveUp, first)
+	expect(abandoned("u", "guess"), errGaveUp, first)
+	memory[second] = "other"
+	expect(abandoned("u", "guess"), access.ErrBadCredentials, first, second)
+	expect(abandoned("u", "public"), nil, first, second)
+	expect(abandoned("u", "guess"), access.ErrBadCredentials, first)
+}
+
+// TestFileHashesNothingForClientThatGaveUp: the same for a password file, and for its decoys.
+func TestFileHashesNothingForClientThatGaveUp(t *testing.T) {
+	var computed atomic.Int32
+	p, h := newTestPasswords(t, ""), countedHash{&computed}
+	p.users.Store(&passwordFile{users: map[string]entry{"u": {"line", h}}, hashes: []hash{h}})
+	expect := func(user, password string, want error) {
+		t.Helper()
+		if _, err := p.Authenticate(t.Context(), abandoned(user, password)); !errors.Is(err, want) || computed.Load() > 0 {
+			t.Errorf("%s with %s: %v after %d hashes, want %v", user, password, err, computed.Load(), want)
+		}
+	}
+	expect("unknown", "guess", ErrNotMine)
+	expect("u", "guess", errGaveUp)
+	p.proofFor("u", "line", []byte("right"))
+	expect("u", "guess", access.ErrBadCredentials)
+	expect("u", "right", errGaveUp)
+}
+
+// BenchmarkHashTime compares the time of each kind of hash with its estimate.
+func BenchmarkHashTime(b *testing.B) {
+	for _, kind := range HashNames() {
+		b.Run(kind, func(b *testing.B) {
+			text, _ := NewHash(kind, []byte("secret"))
+			h, _ := parseStored(text)
+			for b.Loop() {
+				h.verify([]byte("secret"))
+			}
+			b.ReportMetric(float64(HashTime(text)), "estimated-ns/op")
+		})
+	}
+}

@@ -3,6 +3,7 @@ package auth
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"runtime"
 	"slices"
@@ -15,17 +16,27 @@ import (
 // Slow ones take turns, and right passwords are remembered, as in Passwords.
 type Verifier struct {
 	queue  *fairQueue
-	secret [32]byte
+	memory Memory
+}
 
-	mu    sync.Mutex
-	known map[[32]byte]struct{}
+// Memory remembers which password matches a slow hash of a user. It is safe for concurrent use.
+type Memory interface {
+	// Recall reports whether the client's password is the remembered one, and whether any is remembered.
+	Recall(c *access.Credentials, hash string) (isRight, isKnown bool)
+	// Remember is called for a password that was hashed, and matches.
+	Remember(c *access.Credentials, hash string)
 }
 
 // NewVerifier returns a Verifier that remembers nothing yet.
 func NewVerifier() *Verifier {
-	v := &Verifier{queue: newFairQueue(max(1, runtime.GOMAXPROCS(0)-1)), known: make(map[[32]byte]struct{})}
-	rand.Read(v.secret[:])
-	return v
+	m := &ownMemory{known: make(map[[32]byte]struct{})}
+	rand.Read(m.secret[:])
+	return NewVerifierWith(m)
+}
+
+// NewVerifierWith returns a Verifier that keeps right passwords in m.
+func NewVerifierWith(m Memory) *Verifier {
+	return &Verifier{queue: newFairQueue(max(1, runtime.GOMAXPROCS(0)-1)), memory: m}
 }
 
 // Match returns the hash that the client's password matches, or access.ErrBadCredentials. An invalid
@@ -43,21 +54,43 @@ func (v *Verifier) Match(ctx context.Context, c *access.Credentials, hashes []st
 	if len(slow) == 0 {
 		return "", access.ErrBadCredentials
 	}
-	isRemembered := func(e entry) bool { return v.isRemembered(loginDigest(&v.secret, c, e.text)) }
-	if i := slices.IndexFunc(slow, isRemembered); i >= 0 {
-		return slow[i].text, nil
+	if hash, _ := v.recall(c, slow); hash != "" {
+		return hash, nil
 	}
 	if err := v.queue.acquire(ctx, c.Peer.Host()); err != nil {
 		return "", fmt.Errorf("check password: %w", err)
 	}
 	defer v.queue.release()
-	for _, e := range slow { // another client may have had the same password meanwhile
-		if isRemembered(e) || e.hash.verify(c.Password) && c.HasPassword {
-			v.remember(loginDigest(&v.secret, c, e.text))
+	hash, knowsAny := v.recall(c, slow) // the password may have been hashed meanwhile
+	if hash != "" {
+		return hash, nil
+	}
+	if hasGivenUp(c) {
+		if !knowsAny {
+			return "", errGaveUp
+		}
+		// This may be a guess, or the user's other password.
+		slow = slices.DeleteFunc(slow, func(e entry) bool { _, isKnown := v.memory.Recall(c, e.text); return isKnown })
+	}
+	for _, e := range slow { // also if another password is remembered, so that a refusal always takes as long
+		if e.hash.verify(c.Password) && c.HasPassword {
+			v.memory.Remember(c, e.text)
 			return e.text, nil
 		}
 	}
 	return "", access.ErrBadCredentials
+}
+
+// recall returns the hash for which the client's password is remembered, or else whether any of them has another one.
+func (v *Verifier) recall(c *access.Credentials, slow []entry) (hash string, knowsAny bool) {
+	for _, e := range slow {
+		isRight, isKnown := v.memory.Recall(c, e.text)
+		if isRight {
+			return e.text, true
+		}
+		knowsAny = knowsAny || isKnown
+	}
+	return "", knowsAny
 }
 
 // Decoy takes as long as Match takes for a wrong password.
@@ -86,18 +119,34 @@ func splitBySpeed(hashes []string) (fast, slow []entry) {
 	return fast, slow
 }
 
-func (v *Verifier) isRemembered(sum [32]byte) bool {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	_, ok := v.known[sum]
-	return ok
+func hasGivenUp(c *access.Credentials) bool { return c.GaveUp != nil && c.GaveUp() }
+
+// errGaveUp is no failed login, so it is only for users of whom no password is remembered. A remembered one is accepted
+// at once: somebody could guess it without being counted, by leaving whenever no answer comes.
+var errGaveUp = errors.New("check password: the client has given up while its login waited")
+
+// ownMemory is the Memory of a Verifier that shares nothing.
+type ownMemory struct {
+	secret [32]byte
+
+	mu    sync.Mutex
+	known map[[32]byte]struct{}
 }
 
-func (v *Verifier) remember(sum [32]byte) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if len(v.known) >= maxKnownPasswords {
-		clear(v.known)
+func (m *ownMemory) Recall(c *access.Credentials, hash string) (isRight, isKnown bool) {
+	sum := loginDigest(&m.secret, c, hash)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	_, ok := m.known[sum]
+	return ok, ok
+}
+
+func (m *ownMemory) Remember(c *access.Credentials, hash string) {
+	sum := loginDigest(&m.secret, c, hash)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if len(m.known) >= maxKnownPasswords {
+		clear(m.known)
 	}
-	v.known[sum] = struct{}{}
+	m.known[sum] = struct{}{}
 }
