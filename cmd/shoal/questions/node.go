@@ -28,6 +28,7 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/losses"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
 	"github.com/shoalmq/shoal/cmd/shoal/rebalance"
 )
 
@@ -64,6 +65,8 @@ type Node struct {
 	Tap *topics.Tap
 	// Devices knows when clients were last seen.
 	Devices *devices.Registry
+	// LoginProofs answers another node with the proofs of slow passwords.
+	LoginProofs func(users.ProofsQuery) users.Proofs
 }
 
 // Refusal converts an error that the request has caused into an admin.Refusal.

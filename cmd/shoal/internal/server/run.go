@@ -62,6 +62,7 @@ func (s *Server) startLoops() {
 	}
 	if s.access.usesClusterUsers() {
 		s.loops.Run(func(ctx context.Context) { s.access.logins.Watch(ctx, s.broker.CheckProofs) })
+		s.loops.Run(s.sharing.Run)
 	}
 }
 
@@ -110,7 +111,7 @@ func (s *Server) watchReady(ctx context.Context) {
 		err := s.node.Ready()
 		bans.sync()
 		if err == nil && !s.readiness.listening.Load() {
-			err = cmp.Or(s.node.Stray(), s.histories.Starting(), s.connectorsStarting())
+			err = cmp.Or(s.node.Stray(), s.histories.Starting(), s.connectorsStarting(), s.sharing.Starting())
 		}
 		if s.node.IsGone() {
 			stopAccepting()

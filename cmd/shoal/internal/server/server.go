@@ -55,6 +55,7 @@ type Server struct {
 	readiness  *readiness     // set once node and broker are open
 	reloader   *config.Reloader
 	users      *users.Service
+	sharing    *users.Sharing
 	questions  *questions.Node
 	agreement  *agreement.Monitor
 	health     *health.Monitor
@@ -145,6 +146,7 @@ func (s *Server) open() (err error) {
 	}
 	s.users = &users.Service{Logins: s.access.logins, Listeners: s.describeListeners(), MaxBytes: memory / usersMemoryDivisor}
 	s.users.HasOldNodes = func() bool { return s.node.View.Format() < stream.FormatLosses }
+	s.openSharing()
 	rulesReloaded := s.watchRuleFiles()
 	s.watcher.OnSettled(func() {
 		s.broker.CheckProofs()
@@ -174,6 +176,7 @@ func (s *Server) newQuestions() *questions.Node {
 		ID: s.config.NodeID, Cluster: s.node, Broker: s.broker, Metrics: latencies, Started: time.Now(), CommonSettings: s.commonSettings,
 		Settings: s.reloader.Values, SetLogLevel: s.reloader.OverrideLogLevel, Ready: s.readiness.Ready, Devices: s.devices, HealthFacts: s.healthFacts,
 		Rules: s.access.rules, ListenersHaveRules: s.config.ListenersHaveRules() || s.access.usesClusterUsers(), Connectors: s.connectors,
+		LoginProofs: s.sharing.Answer,
 	}
 	q.Losses = &losses.Ledger{Read: q.ReadLosses}
 	q.Mover = rebalance.New(rebalance.Config{

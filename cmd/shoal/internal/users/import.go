@@ -41,6 +41,7 @@ func (s *Service) Import(ctx context.Context, in Import) (Imported, error) {
 	results := make([]ImportResult, len(in.Users))
 	seen := make(map[string]bool, len(in.Users))
 	var part []imported
+	var cost hashCost
 	size, done := 0, 0
 	for i := range in.Users {
 		r := &in.Users[i]
@@ -54,6 +55,7 @@ func (s *Service) Import(ctx context.Context, in Import) (Imported, error) {
 			results[i] = ImportResult{Status: ImportRefused, Reason: "name: an earlier entry has the same one"}
 		default:
 			seen[r.Name] = true
+			cost.add(u)
 			part, size = append(part, imported{r.Name, u, &results[i]}), size+len(r.Name)+u.SizeVT()
 		}
 		if len(part) == entryUsers || size >= entryBytes || i == len(in.Users)-1 {
@@ -63,7 +65,7 @@ func (s *Service) Import(ctx context.Context, in Import) (Imported, error) {
 			part, size, done = nil, 0, i+1
 		}
 	}
-	return Imported{Results: results, Note: s.note(before, slices.Collect(maps.Keys(seen))...)}, nil
+	return Imported{Results: results, Note: JoinNotes(s.note(before, slices.Collect(maps.Keys(seen))...), s.coldStartNote(cost))}, nil
 }
 
 func checkImportSize(records []UserRecord) error {

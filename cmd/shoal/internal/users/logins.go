@@ -33,9 +33,10 @@ type Logins struct {
 	// Cluster must be set before the first client connects.
 	Cluster Cluster
 
-	now      func() time.Time
-	verifier *auth.Verifier
-	groups   atomic.Pointer[groupRules]
+	now        func() time.Time
+	verifier   *auth.Verifier
+	remembered *remembered
+	groups     atomic.Pointer[groupRules]
 	// nextEndMs is the earliest end date of a connected user.
 	nextEndMs atomic.Int64
 	// hasNameGates is set if a connection may have a nameGate.
@@ -44,11 +45,15 @@ type Logins struct {
 
 // NewLogins returns Logins that compare end dates with the wall clock now.
 func NewLogins(now func() time.Time) *Logins {
-	l := &Logins{now: now, verifier: auth.NewVerifier()}
+	r := newRemembered()
+	l := &Logins{now: now, verifier: auth.NewVerifierWith(r), remembered: r}
 	l.groups.Store(&groupRules{})
 	l.nextEndMs.Store(math.MaxInt64)
 	return l
 }
+
+// Hashed returns how many right passwords have needed a slow hash at this node.
+func (l *Logins) Hashed() uint64 { return l.remembered.hashed.Load() }
 
 // The reasons why a user who has given the right secret has no access.
 var (

@@ -4,8 +4,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/shoalmq/shoal/broker/auth"
 	"github.com/shoalmq/shoal/cluster/directory"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // This file writes what an operator should know beside an answer. A note has one line for each matter.
@@ -63,6 +66,31 @@ func (s *Service) upgradeNote(names []string) string {
 		}
 	}
 	return ""
+}
+
+// hashCost is the processor time of the first logins of some users.
+type hashCost struct{ total, slowest time.Duration }
+
+func (c *hashCost) add(u *shoalpb.User) {
+	for _, hash := range hashesOf(u) {
+		each := auth.HashTime(hash)
+		c.total, c.slowest = c.total+each, max(c.slowest, each)
+	}
+}
+
+// coldStartNote warns of imported users whose logins take long. It names the time for 1,000, so that all requests of one
+// file get the same text.
+func (s *Service) coldStartNote(c hashCost) string {
+	if c.total < time.Second || c.slowest < time.Millisecond {
+		return ""
+	}
+	when := "at their first login and after all nodes were down at once, divided among the nodes"
+	if !s.SharesProofs {
+		when = "at each node and after each of its restarts, because nodes without mutual TLS share no logins"
+	}
+	thousand := (1000 * c.slowest).Round(time.Second)
+	return fmt.Sprintf("these passwords have slow hashes. 1,000 devices take about %v of one processor to log in (%v with a limit of 250m), %s. "+
+		"Generated secrets take no such time: shoal user passwd NAME", thousand, 4*thousand, when)
 }
 
 // rulesNote is note for an answer about rules. It has all gaps, not only new ones.

@@ -27,6 +27,8 @@ type Service struct {
 	MaxBytes int64
 	// HasOldNodes reports whether nodes may run that check a user only at a login by its secrets. nil means never.
 	HasOldNodes func() bool
+	// SharesProofs: nodes tell each other of right passwords. See Sharing.
+	SharesProofs bool
 
 	hashing sync.Mutex // one Argon2id at a time, which takes 19 MiB
 }
