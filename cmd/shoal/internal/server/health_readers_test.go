@@ -345,7 +345,7 @@ func TestHealthOfReadersOutlastsLeaders(t *testing.T) {
 						t.Errorf("%s does not name %s: %+v", p.Machine, k.name, x)
 					}
 				}
-				if len(x.Affected)+x.MoreAffected != len(readerKinds)+devices || x.SinceSeconds < 180 {
+				if len(x.Affected)+x.MoreAffected != len(readerKinds) || x.SinceSeconds < 180 {
 					t.Errorf("%s lists %+v", p.Machine, x)
 				}
 			}
