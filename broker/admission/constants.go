@@ -10,6 +10,10 @@ const (
 	// minAcceptRate is the lowest rate after late probes: all clients must be able to
 	// connect in the end, and one connection costs less than a millisecond.
 	minAcceptRate = 50.0
+	// overloadAcceptRate takes its place while probes are late and publishers wait longer than stuckAckThreshold. Under a
+	// limit of a quarter of a processor, minAcceptRate would leave them nothing.
+	overloadAcceptRate = 15.0
+	stuckAckThreshold  = 250 * time.Millisecond
 	// minAcceptPause is the shortest pause of a listener that has used up its rate.
 	// Connections that arrive during the pause are accepted together.
 	minAcceptPause = 2 * time.Millisecond

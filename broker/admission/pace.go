@@ -107,7 +107,9 @@ func (p *Pace) Accepted() (probe bool) {
 // arrived for a while and the rate is back at its maximum, or when done is closed. acksAbove
 // returns how many acknowledgements of messages have ever taken longer than some time.
 func (p *Pace) Probe(done <-chan struct{}, acksAbove func(time.Duration) uint64) {
-	slow, slowAt := acksAbove(slowAckThreshold), time.Time{}
+	slow := ackWatch{threshold: slowAckThreshold, count: acksAbove(slowAckThreshold)}
+	stuck := ackWatch{threshold: stuckAckThreshold, count: acksAbove(stuckAckThreshold)}
+	var starvedAt time.Time
 	t := time.NewTimer(probeInterval)
 	defer t.Stop()
 	for {
@@ -118,14 +120,38 @@ func (p *Pace) Probe(done <-chan struct{}, acksAbove func(time.Duration) uint64)
 		case <-done:
 			return
 		}
-		n, now := acksAbove(slowAckThreshold), time.Now()
-		if n != slow {
-			slow, slowAt = n, now
+		acksSlow, acksStuck, now := slow.hasRisen(acksAbove), stuck.hasRisen(acksAbove), time.Now()
+		if now.Sub(due) > probeDelayLimit {
+			starvedAt = now
 		}
-		if !p.adapt(now.Sub(due), now.Sub(slowAt) < slowAckWindow, now) {
+		if acksStuck && now.Sub(starvedAt) < slowAckWindow {
+			p.giveWay()
+		} else if !p.adapt(now.Sub(due), acksSlow, now) {
 			return
 		}
 	}
+}
+
+// ackWatch follows how many acknowledgements have taken longer than a threshold.
+type ackWatch struct {
+	threshold time.Duration
+	count     uint64
+	roseAt    time.Time
+}
+
+// hasRisen reports whether there was another one within slowAckWindow.
+func (w *ackWatch) hasRisen(acksAbove func(time.Duration) uint64) bool {
+	if n := acksAbove(w.threshold); n != w.count {
+		w.count, w.roseAt = n, time.Now()
+	}
+	return time.Since(w.roseAt) < slowAckWindow
+}
+
+// giveWay lowers the rate further than adapt does, because the node has too little processor time for the clients that it has.
+func (p *Pace) giveWay() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.slowDown(overloadAcceptRate)
 }
 
 // adapt changes the rate, depending on how late a probe was, and whether publishers have waited long
@@ -158,7 +184,7 @@ func (p *Pace) minYieldRate(now time.Time) float64 {
 
 // slowDown lowers the rate, but not below least. mu is held.
 func (p *Pace) slowDown(least float64) {
-	p.rate = max(p.rate*probeBackoff, min(p.maxRate, least))
+	p.rate = max(p.rate*probeBackoff, min(p.rate, least))
 	p.tokens = min(p.tokens, 1)
 }
 

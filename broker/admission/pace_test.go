@@ -120,7 +120,10 @@ func TestProbeHearsOfPublishers(t *testing.T) {
 		slow.Store(1000) // long ago
 		done := make(chan struct{})
 		defer close(done)
-		go p.Probe(done, func(time.Duration) uint64 {
+		go p.Probe(done, func(longer time.Duration) uint64 {
+			if longer > slowAckThreshold {
+				return 0
+			}
 			time.Sleep(5 * time.Millisecond) // the processors are busy
 			return slow.Load()
 		})
@@ -135,4 +138,30 @@ func TestProbeHearsOfPublishers(t *testing.T) {
 			}
 		}
 	})
+}
+
+// TestPaceGivesWayInOverload: it takes both, a node without processor time and publishers that wait for long.
+func TestPaceGivesWayInOverload(t *testing.T) {
+	for _, tc := range []struct {
+		late, acks time.Duration
+		want       float64
+	}{{75 * time.Millisecond, time.Second, overloadAcceptRate}, {75 * time.Millisecond, 100 * time.Millisecond, minAcceptRate}, {0, time.Second, 2000}} {
+		synctest.Test(t, func(t *testing.T) {
+			p, done, acks := NewPace(2000, time.Now()), make(chan struct{}), uint64(0)
+			go p.Probe(done, func(longer time.Duration) uint64 {
+				if longer == slowAckThreshold {
+					time.Sleep(tc.late)
+				}
+				if acks++; tc.acks < longer {
+					return 0
+				}
+				return acks
+			})
+			if time.Sleep(10 * time.Second); p.Rate() != tc.want {
+				t.Errorf("%+v: %v per second", tc, p.Rate())
+			}
+			close(done)
+			time.Sleep(time.Second)
+		})
+	}
 }
