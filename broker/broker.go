@@ -29,6 +29,7 @@ type Broker struct {
 	config      Config
 	log         *slog.Logger
 	cluster     Cluster
+	pausing     pausingCluster     // cluster, or nil if that always serves
 	flowControl flowControlCluster // cluster, or nil if that takes no part in flow control
 	outputGrows bool               // a client's output may grow to burstBytes
 	// ctx ends when Close begins; calls of the Authenticator get it. done is closed when the last
@@ -117,6 +118,7 @@ func New(config Config) *Broker {
 func (b *Broker) Attach(c Cluster) {
 	b.cluster = c
 	b.flowControl, _ = c.(flowControlCluster)
+	b.pausing, _ = c.(pausingCluster)
 	b.attached.Store(true)
 }
 

@@ -287,7 +287,11 @@ func (c *conn) Lost(err error) {
 		c.disconnect(packet.CodeAdministrativeAction, err.Error())
 		return
 	}
-	c.disconnect(packet.CodeServerUnavailable, err.Error())
+	code := packet.CodeServerUnavailable
+	if errors.Is(err, session.ErrNotOwner) {
+		code = packet.CodeSessionTakenOver
+	}
+	c.disconnect(code, err.Error())
 	c.abandonPending()
 }
 

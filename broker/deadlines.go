@@ -106,6 +106,9 @@ func (c *conn) checkKeepAlive(now time.Time) (again time.Time) {
 	if at := transport.At(heard).Add(timeout); now.Before(at) {
 		return at
 	}
+	if paused == 0 && !c.io.Quiet() { // this process was frozen, or is too busy to read
+		return now.Add(wheel.Interval)
+	}
 	c.broker.metrics.keepAliveTimeouts.Add(1)
 	c.closeLocked(closeReason{code: packet.CodeKeepAliveTimeout, notify: true, text: "no packet arrived within one and a half times the keep alive"})
 	return transport.At(c.cold.deadlineNanos())

@@ -13,6 +13,9 @@ import (
 // the removal of a user and the end of its connections, and while this node has no lease. Refusing
 // the packets and deliveries instead would lose messages of users who were not removed.
 
+// All clients wait in the same way while the Cluster does not serve. So their packets are checked against the rules, and
+// their messages matched, when it knows again what has changed.
+
 // gateRetryInterval is how often closed gates are tried again.
 const gateRetryInterval = 100 * time.Millisecond
 
@@ -77,6 +80,40 @@ func (c *conn) retryGateLater() {
 	if !c.gate.waiting.Swap(true) {
 		c.broker.gateRetries.add(c.retryGate)
 	}
+}
+
+// pausingCluster is a Cluster that cannot always serve the clients that it has.
+type pausingCluster interface {
+	// Serves reports whether packets may be handled now. It reads a clock.
+	Serves() bool
+}
+
+// isPaused reports whether the Cluster does not serve now.
+func (b *Broker) isPaused() bool { return b.pausing != nil && !b.pausing.Serves() }
+
+// isPaused is Broker.isPaused, but asks only once for the packets of one read if the Cluster serves.
+func (s *scratch) isPaused(b *Broker) bool {
+	s.isServed = s.isServed || !b.isPaused()
+	return !s.isServed
+}
+
+// mustWait reports whether the client's requests wait for its gate or for the Cluster. If packets are pending, they are tried
+// again later. Locked.
+func (c *conn) mustWait() bool {
+	if !c.broker.isPaused() {
+		return c.isGated()
+	}
+	if l := c.pending; l != nil && !l.isRetryDue {
+		l.isRetryDue = true
+		c.broker.gateRetries.add(func() {
+			c.io.Lock()
+			defer c.unlock()
+			if l.isRetryDue = false; !c.io.Freed() {
+				c.resumePending()
+			}
+		})
+	}
+	return true
 }
 
 // retryGate disconnects the client if its proof was withdrawn, and otherwise goes on with what has waited.

@@ -21,6 +21,12 @@ type KeepingCluster interface {
 	shareKeeper
 }
 
+// PausingCluster is a Cluster whose clients wait while it does not serve.
+type PausingCluster interface {
+	Cluster
+	pausingCluster
+}
+
 // FullLink is a session.Link whose shard follows the window of the connection.
 type FullLink interface {
 	session.Link

@@ -16,8 +16,8 @@ import "github.com/shoalmq/shoal/broker/packet"
 //     Several packets of one kind are handled at the same time.
 //   - DISCONNECT waits for SUBSCRIBE and UNSUBSCRIBE. It need not wait for earlier messages:
 //     the Link finishes them after the connection has ended.
-//   - PUBLISH, SUBSCRIBE and UNSUBSCRIBE wait while the client's gate is closed (gate.go), and
-//     while a QoS 0 message waits for earlier ones (publish_order.go).
+//   - PUBLISH, SUBSCRIBE and UNSUBSCRIBE wait while the client's gate is closed or the cluster pauses (gate.go),
+//     and while a QoS 0 message waits for earlier ones (publish_order.go).
 //
 // A SUBSCRIBE that may name a history is always pending, because its handler asks the cluster (history.go).
 //
@@ -46,11 +46,11 @@ func (c *conn) unansweredBytes() int {
 func (c *conn) mayHandle(p *pendingPacket) bool {
 	switch p.header.Type {
 	case packet.TypePublish:
-		return c.subscribing+c.unsubscribing+c.following == 0 && !c.awaitsPubrel(p) && !c.isBlocked(p) && !c.isGated()
+		return c.subscribing+c.unsubscribing+c.following == 0 && !c.awaitsPubrel(p) && !c.isBlocked(p) && !c.mustWait()
 	case packet.TypeSubscribe:
-		return c.unsubscribing+c.following == 0 && c.unsettledMessages() == 0 && !c.isGated()
+		return c.unsubscribing+c.following == 0 && c.unsettledMessages() == 0 && !c.mustWait()
 	case packet.TypeUnsubscribe:
-		return c.subscribing+c.following == 0 && c.unsettledMessages() == 0 && !c.isGated()
+		return c.subscribing+c.following == 0 && c.unsettledMessages() == 0 && !c.mustWait()
 	case packet.TypeDisconnect:
 		return c.subscribing+c.unsubscribing == 0 || c.pending != nil && c.pending.overdue
 	}

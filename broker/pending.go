@@ -28,6 +28,8 @@ type pendingPackets struct {
 	running bool
 	// overdue: DISCONNECT does not wait any more.
 	overdue bool
+	// isRetryDue: the packets wait for the Cluster, and a timer will try them again.
+	isRetryDue bool
 	// done, if not nil, is closed by removePending.
 	done chan struct{}
 }
@@ -43,8 +45,8 @@ func isOrdered(t packet.Type) bool {
 
 // queueIfMustWait makes a packet pending if it must wait, and reports whether it did. Only the
 // reader calls it.
-func (c *conn) queueIfMustWait(h packet.Header, body []byte) bool {
-	if c.barriers.Load() == 0 && (h.Type == packet.TypePubrel || h.Type == packet.TypePublish && !c.countsExchanges(h) && !c.mayBeBlocked(h) && !c.isGated()) {
+func (c *conn) queueIfMustWait(s *scratch, h packet.Header, body []byte) bool {
+	if c.barriers.Load() == 0 && (h.Type == packet.TypePubrel || h.Type == packet.TypePublish && !c.countsExchanges(h) && !c.mayBeBlocked(h) && !c.isGated() && !s.isPaused(c.broker)) {
 		return false
 	}
 	c.io.Lock()
@@ -235,14 +237,17 @@ func (c *conn) awaitPending() {
 	c.unlock()
 	timeout := time.NewTimer(pendingTimeout)
 	defer timeout.Stop()
-	select {
-	case <-done:
-	case <-timeout.C:
-		c.abandonPending()
-		timeout.Reset(pendingTimeout)
+	for isAbandoned := false; ; timeout.Reset(pendingTimeout) {
 		select {
 		case <-done: // DISCONNECT, if there is one, has taken effect
+			return
 		case <-timeout.C:
+		}
+		if isAbandoned {
+			return
+		}
+		if isAbandoned = !c.broker.isPaused(); isAbandoned { // a pause that lasts ends with Lost
+			c.abandonPending()
 		}
 	}
 }

@@ -27,6 +27,8 @@ type scratch struct {
 	remembered string
 	// published counts the accepted messages since the last finishBatch.
 	published uint32
+	// isServed: the Cluster was found to serve since the last finishBatch.
+	isServed bool
 	// isPending: the packets were read earlier, and have waited for others.
 	isPending bool
 }
@@ -103,7 +105,7 @@ func (c *conn) handlePacket(s *scratch, h packet.Header, body []byte) {
 	switch {
 	case c.phase.Load() != phaseServing:
 		err = c.handleBeforeConnack(h, body)
-	case isOrdered(h.Type) && c.queueIfMustWait(h, body):
+	case isOrdered(h.Type) && c.queueIfMustWait(s, h, body):
 	default:
 		err = c.handleServing(s, h, body)
 	}
@@ -124,7 +126,7 @@ func (c *conn) Handled(r *transport.Reader) {
 // for its messages. It takes the lock once for all of them.
 func (c *conn) finishBatch(s *scratch) {
 	c.countPublished(s)
-	if s.hasTimestamp, s.remembered = false, ""; len(s.acksIn) == 0 && s.acksOut.isEmpty() {
+	if s.hasTimestamp, s.isServed, s.remembered = false, false, ""; len(s.acksIn) == 0 && s.acksOut.isEmpty() {
 		return
 	}
 	c.io.Lock()

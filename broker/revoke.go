@@ -69,5 +69,6 @@ func (c *conn) closeIfBanned() {
 	}
 	if c.broker.admission.AdmitUnbanned(a.clientID, identity, c.remotePeer) != nil {
 		c.disconnect(packet.CodeAdministrativeAction, "banned by an operator") // 0x8A is for CONNACK only
+		c.abandonPending()
 	}
 }

@@ -31,8 +31,9 @@ const (
 
 // announce registers a process of this node in the directory. It returns when this node's
 // copy of the directory has the process, with its boot: the one given, or a higher one if
-// the directory requires it. An error means that the directory refuses this disk.
-func (n *Node) announce(ctx context.Context, boot uint64) (uint64, error) {
+// the directory requires it. An error means that the directory refuses this disk. resumes is the first boot of a
+// process that wants its sessions back, or 0.
+func (n *Node) announce(ctx context.Context, boot, resumes uint64) (uint64, error) {
 	if err := n.checkBootUnused(ctx, boot); err != nil {
 		return 0, err
 	}
@@ -47,7 +48,7 @@ func (n *Node) announce(ctx context.Context, boot uint64) (uint64, error) {
 		if n.isAnnounced(info) {
 			return boot, nil
 		}
-		reply, err := n.askAnnounce(ctx, info, false)
+		reply, err := n.askAnnounce(ctx, info, &shoalpb.AnnounceRequest{Resumes: resumes})
 		switch {
 		case err != nil:
 			n.log.Debug("could not announce this process", "err", err)
@@ -112,7 +113,7 @@ func (n *Node) completeRecord(ctx context.Context, boot uint64) {
 		if n.view.Format() < n.config.supportedVersion() {
 			continue
 		}
-		if _, err := n.askAnnounce(ctx, info, false); err != nil {
+		if _, err := n.askAnnounce(ctx, info, &shoalpb.AnnounceRequest{}); err != nil {
 			n.log.Debug("could not update this process's record", "err", err)
 		}
 	}
@@ -130,7 +131,7 @@ func (e *removedError) Error() string { return e.reason }
 // apart.
 func (n *Node) checkBootUnused(ctx context.Context, boot uint64) error {
 	for pause := peers.RetryDelay; ctx.Err() == nil && n.announcedBoot.Load() < boot; pause = min(2*pause, announceMaxDelay) {
-		reply, err := n.askAnnounce(ctx, &shoalpb.NodeInfo{Node: n.config.NodeID, Disk: n.disk, Boot: boot}, true)
+		reply, err := n.askAnnounce(ctx, &shoalpb.NodeInfo{Node: n.config.NodeID, Disk: n.disk, Boot: boot}, &shoalpb.AnnounceRequest{Look: true})
 		switch {
 		case err != nil || reply.NotLeader:
 			task.Pause(ctx, pause)
@@ -155,12 +156,12 @@ func (n *Node) isAnnounced(info *shoalpb.NodeInfo) (known bool) {
 
 // askAnnounce asks the directory's leader, on whichever node it is. The local replica cannot
 // be asked who leads: it is not told if this server has left the directory's configuration.
-func (n *Node) askAnnounce(ctx context.Context, info *shoalpb.NodeInfo, look bool) (*shoalpb.AnnounceReply, error) {
+func (n *Node) askAnnounce(ctx context.Context, info *shoalpb.NodeInfo, req *shoalpb.AnnounceRequest) (*shoalpb.AnnounceReply, error) {
 	data, err := info.MarshalVT()
 	if err != nil {
 		return nil, err
 	}
-	req := &shoalpb.AnnounceRequest{Info: data, ClusterId: n.lifecycle.clusterID(), Look: look}
+	req.Info, req.ClusterId = data, n.lifecycle.clusterID()
 	inner, cancel := context.WithTimeout(ctx, announceTimeout)
 	reply := n.control.AcceptAnnounce(inner, req)
 	cancel()

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/shoalmq/shoal/cluster/task"
@@ -49,11 +50,46 @@ func (d *freezeDetector) tick(now time.Duration) bool {
 	return now < d.until
 }
 
+// lateness remembers by how much the last ticks were late. Safe for concurrent use.
+type lateness struct {
+	mu   sync.Mutex
+	due  time.Duration // when the next tick should come; 0 before the first
+	last [32]freeze
+	next int // the place in last for the next tick
+}
+
+// tick returns by how much it is late. The next one should come after interval.
+func (l *lateness) tick(now, interval time.Duration) (late time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.due != 0 {
+		late = max(now-l.due, 0)
+	}
+	l.due, l.last[l.next], l.next = now+interval, freeze{now, late}, (l.next+1)%len(l.last)
+	return late
+}
+
+// within returns for how much of the last span ticks have been overdue.
+func (l *lateness) within(now, span time.Duration) (late time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	overlap := func(f freeze) time.Duration { return max(min(f.length, f.end-(now-span)), 0) }
+	for _, f := range l.last {
+		late += overlap(f)
+	}
+	if l.due != 0 {
+		late += overlap(freeze{now, now - l.due})
+	}
+	return late
+}
+
 // watchFreezes measures the ticks of this process until ctx ends.
 func (n *Node) watchFreezes(ctx context.Context) {
 	var d freezeDetector
 	task.Every(ctx, freezeCheckInterval, func() {
-		unsteady := d.tick(task.BootTime())
+		now := task.BootTime()
+		n.observeLease(now, n.health.lateness.tick(now, task.Beat(freezeCheckInterval)))
+		unsteady := d.tick(now)
 		if n.health.unsteady.Swap(unsteady) != unsteady {
 			if unsteady {
 				n.log.Warn("this process freezes repeatedly, so it hands its leaderships to other nodes. "+

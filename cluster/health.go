@@ -37,6 +37,11 @@ type health struct {
 	// Written by watchFreezes:
 	unsteady atomic.Bool // the process freezes repeatedly
 	froze    task.Signal // wakes runLeaderships while unsteady is true
+	lateness lateness
+	hiccups  hiccups
+
+	// Written by checkLeaderships:
+	lacksLease atomic.Bool // the process has had no lease at the last check
 }
 
 // watchHealth keeps n.health up to date until ctx ends. A check may block on the disk, so each has its own goroutine.
@@ -58,6 +63,9 @@ func (n *Node) watchHealth(ctx context.Context) {
 // recordCommit records how long a commit of the raft log took.
 func (n *Node) recordCommit(took time.Duration) {
 	n.metrics.Disk.Observe(took.Seconds())
+	if took >= slowerMinCommit && n.health.lateness.within(task.BootTime(), took) >= took/4 {
+		return // the goroutine has waited for a processor, which says nothing about the disk
+	}
 	n.health.commits.add(task.BootTime(), took)
 	if took < slowTime {
 		return

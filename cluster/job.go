@@ -59,7 +59,7 @@ func (n *Node) jobGrant(key string) (grant jobGrant, ok bool) {
 	if _, draining := n.lifecycle.status(); draining || p == nil || !n.view.Lease.IsValid() {
 		return grant, false
 	}
-	grant.boot = p.Boot()
+	grant.boot = n.Links.Boot.Load()
 	moving := false
 	n.view.Read(func(d *routing.Machine) {
 		_, transfer := d.Transfers()

@@ -46,17 +46,25 @@ func (n *Node) runLeaderships(ctx context.Context) {
 
 // checkLeaderships checks this node's leaderships once a second. A leader without a lease
 // blocks everyone who needs its groups. So does a leader whose copy of the directory
-// lacks fences that others have. Such a node gives its leaderships away.
+// lacks fences that others have. Such a node gives its leaderships away. All leases hang on
+// one leader and often lapse together, so it tells the others a second earlier, and chooses
+// among those that have not said the same.
 func (n *Node) checkLeaderships(ctx context.Context, s *leadershipState) {
 	if n.Links.Process() != nil && (!n.view.Lease.IsValid() || n.view.KnownFence() > n.view.Fence()) {
 		s.behind++
 	} else {
 		s.behind = 0
 	}
+	isValid := n.view.Lease.IsValid()
+	if lacks := s.behind > 0 && !isValid; n.health.lacksLease.Swap(lacks) != lacks {
+		n.updateMeta()
+	}
 	switch {
 	case n.health.hangs.Load(): // raft is blocked: see silence.go
-	case n.lifecycle.hasSteppedDown() || s.behind >= 2:
+	case n.lifecycle.hasSteppedDown() || s.behind >= 2 && (isValid || !n.isPausing()):
 		n.transferAll(ctx)
+	case s.behind >= 2:
+		n.transferAllTo(n.steadyNodes())
 	case n.health.unsteady.Load():
 		n.transferAllTo(n.steadyNodes())
 	case n.health.isUnfitToLead():

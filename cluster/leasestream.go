@@ -22,7 +22,7 @@ import (
 func (n *Node) runLease(ctx context.Context) {
 	o := peers.ToGroup
 	o.Tick = n.view.Detection.Renew
-	sender.Run(ctx, &leaseStream{n: n, lease: n.view.Lease, leader: peers.NewSearch(n.Links.Peers, 0)}, o)
+	sender.Run(ctx, &leaseStream{n: n, lease: n.view.Lease, leader: peers.NewLeaseSearch(n.Links.Peers)}, o)
 }
 
 // leaseStream is the state of runLease: it requests and renews the lease of this node.
@@ -70,8 +70,8 @@ func (s *leaseStream) Next() (*shoalpb.LeaseRequest, bool) {
 	if s.lease.IsDue() {
 		s.requestDue, s.renew = true, s.renew || !s.lease.IsValid()
 	}
-	p := s.n.Links.Process()
-	if !s.requestDue || p == nil {
+	p, boot := s.n.Links.Process(), s.n.Links.Boot.Load()
+	if !s.requestDue || p == nil || boot == 0 {
 		return nil, false
 	}
 	if why := s.n.health.silenceReason(); why != nil {
@@ -80,7 +80,7 @@ func (s *leaseStream) Next() (*shoalpb.LeaseRequest, bool) {
 	}
 	over := p.IsRetired()
 	r := &shoalpb.LeaseRequest{
-		Node: s.n.config.NodeID, Boot: p.Boot(), Renew: s.renew && !over, Over: over,
+		Node: s.n.config.NodeID, Boot: boot, Renew: s.renew && !over, Over: over,
 		Sent: uint64(task.BootTime()), Clients: s.n.hasClients.Load(), Paused: p.PausedFor(),
 	}
 	r.Copy = s.lease.OfCopy()    // after Sent: replacing this copy later voids the grant
@@ -101,7 +101,7 @@ func (s *leaseStream) Take(r *shoalpb.LeaseReply) error {
 	case r.NotLeader:
 		return peers.NotLeading(r.Leader)
 	case r.Fenced:
-		if p := s.n.Links.Process(); p != nil && r.Boot == p.Boot() {
+		if p := s.n.Links.Process(); p != nil && r.Boot == s.n.Links.Boot.Load() {
 			p.SetFenced()
 		}
 	case r.Granted:

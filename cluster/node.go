@@ -56,7 +56,8 @@ type Node struct {
 	config  Config
 	log     *slog.Logger
 	metrics *report.Metrics
-	tasks   *task.Set // all goroutines of the node
+	tasks   *task.Set              // all goroutines of the node
+	recheck atomic.Pointer[func()] // see BeforeResuming
 
 	// The data directory (disk.go).
 	dir            *storage.Dir
@@ -203,7 +204,7 @@ func (n *Node) openServices() (err error) {
 	n.clocks = peers.NewClocks(others, n.config.Clocks)
 	n.clocks.Steps = n.clockSteps.Read
 	n.Links = link.New(outbound.Config{
-		Tasks: n.tasks, Log: n.log, Ready: n.Ready, Space: n.health, AwaitsDisk: n.health.IsAwaited, MaxWillBytes: n.config.MaxWillBytes,
+		Tasks: n.tasks, Log: n.log, Ready: n.Ready, Space: n.health, AwaitsDisk: n.isPausing, MaxWillBytes: n.config.MaxWillBytes,
 		OpensRefused: n.metrics.OpensRefused, TakeoverAsked: n.metrics.TakeoverAsked,
 	}, &n.replicas, leader.Config{
 		Peers: others, Clocks: n.clocks, Limits: n.shardLimits, LimitsChanged: n.budgetsChanged, DiskSpace: n.diskSpace,
@@ -220,7 +221,7 @@ func (n *Node) openServices() (err error) {
 	}, others, &n.replicas)
 	n.Reporter = report.New(report.Config{
 		DiskID: n.disk, Boot: n.firstBoot, Build: n.config.Build, Log: n.log, Ready: n.Ready, Disk: diskStatus{n.health, n.logs, n.config.freeBytes}, Clocks: n.clocks,
-		Members: others.Members, Listeners: n.config.Listeners, CutLinks: n.cutLinks, DiskShrunk: n.health.usable.hasFallen,
+		Members: others.Members, Listeners: n.config.Listeners, CutLinks: n.cutLinks, DiskShrunk: n.health.usable.hasFallen, Hiccups: n.health.hiccups.recent,
 	}, n.Links, n.control, &n.replicas)
 	n.Inventory = report.NewInventory(n.Links, n.log)
 	n.Questions = report.NewQuestions(n.config.Answer, n.Links.Peers)

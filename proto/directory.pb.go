@@ -255,8 +255,10 @@ func (x *NodeDisk) GetDisk() string {
 
 // NodeUp announces a process of a node. It fences all lower boots of the node.
 type NodeUp struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Node          *NodeInfo              `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Node  *NodeInfo              `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	// resumes, of format 15, is the first boot of a process that was fenced and wants its sessions back.
+	Resumes       uint64 `protobuf:"varint,2,opt,name=resumes,proto3" json:"resumes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -296,6 +298,13 @@ func (x *NodeUp) GetNode() *NodeInfo {
 		return x.Node
 	}
 	return nil
+}
+
+func (x *NodeUp) GetResumes() uint64 {
+	if x != nil {
+		return x.Resumes
+	}
+	return 0
 }
 
 // NodeInfo is what the directory knows of a node.
@@ -936,9 +945,12 @@ func (x *Transfer) GetRetained() bool {
 
 // NodeDown fences boot of node. Ignored if the node has another boot by now.
 type NodeDown struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	Boot          uint64                 `protobuf:"varint,2,opt,name=boot,proto3" json:"boot,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Node  string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	Boot  uint64                 `protobuf:"varint,2,opt,name=boot,proto3" json:"boot,omitempty"`
+	// keep, of format 15: the process may be alive, so its sessions are kept for it. A later NodeDown
+	// without keep ends that.
+	Keep          bool `protobuf:"varint,3,opt,name=keep,proto3" json:"keep,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -985,6 +997,13 @@ func (x *NodeDown) GetBoot() uint64 {
 		return x.Boot
 	}
 	return 0
+}
+
+func (x *NodeDown) GetKeep() bool {
+	if x != nil {
+		return x.Keep
+	}
+	return false
 }
 
 // Recover, proposed by no one but written offline into the log of every group
@@ -1106,9 +1125,10 @@ const file_directory_proto_rawDesc = "" +
 	"\breplicas\x18\x01 \x01(\rR\breplicas\"2\n" +
 	"\bNodeDisk\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
-	"\x04disk\x18\x02 \x01(\tR\x04disk\"0\n" +
+	"\x04disk\x18\x02 \x01(\tR\x04disk\"J\n" +
 	"\x06NodeUp\x12&\n" +
-	"\x04node\x18\x01 \x01(\v2\x12.shoal.v1.NodeInfoR\x04node\"\xb2\x02\n" +
+	"\x04node\x18\x01 \x01(\v2\x12.shoal.v1.NodeInfoR\x04node\x12\x18\n" +
+	"\aresumes\x18\x02 \x01(\x04R\aresumes\"\xb2\x02\n" +
 	"\bNodeInfo\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
 	"\x04disk\x18\x02 \x01(\tR\x04disk\x12\x12\n" +
@@ -1162,10 +1182,11 @@ const file_directory_proto_rawDesc = "" +
 	"\n" +
 	"STEP_BEGIN\x10\x00\x12\r\n" +
 	"\tSTEP_DONE\x10\x01\x12\x11\n" +
-	"\rSTEP_GIVEN_UP\x10\x02\"2\n" +
+	"\rSTEP_GIVEN_UP\x10\x02\"F\n" +
 	"\bNodeDown\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
-	"\x04boot\x18\x02 \x01(\x04R\x04boot\"\xca\x01\n" +
+	"\x04boot\x18\x02 \x01(\x04R\x04boot\x12\x12\n" +
+	"\x04keep\x18\x03 \x01(\bR\x04keep\"\xca\x01\n" +
 	"\aRecover\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12*\n" +

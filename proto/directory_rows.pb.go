@@ -118,7 +118,10 @@ type StreamsOfNode struct {
 	// min_boot: lower boots are fenced.
 	MinBoot uint64 `protobuf:"varint,2,opt,name=min_boot,json=minBoot,proto3" json:"min_boot,omitempty"`
 	// streams in order of boot.
-	Streams       []*StreamRow `protobuf:"bytes,3,rep,name=streams,proto3" json:"streams,omitempty"`
+	Streams []*StreamRow `protobuf:"bytes,3,rep,name=streams,proto3" json:"streams,omitempty"`
+	// origin and kept are those of the last NodeBoot.
+	Origin        uint64 `protobuf:"varint,4,opt,name=origin,proto3" json:"origin,omitempty"`
+	Kept          bool   `protobuf:"varint,5,opt,name=kept,proto3" json:"kept,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -172,6 +175,20 @@ func (x *StreamsOfNode) GetStreams() []*StreamRow {
 		return x.Streams
 	}
 	return nil
+}
+
+func (x *StreamsOfNode) GetOrigin() uint64 {
+	if x != nil {
+		return x.Origin
+	}
+	return 0
+}
+
+func (x *StreamsOfNode) GetKept() bool {
+	if x != nil {
+		return x.Kept
+	}
+	return false
 }
 
 // StreamRow is one stream: of boot, or of group's outbox in its life.
@@ -861,11 +878,13 @@ const file_directory_rows_proto_rawDesc = "" +
 	"\x04life\x18\x03 \x01(\rR\x04life\x12\x14\n" +
 	"\x05fence\x18\x04 \x01(\x04R\x05fence\x12-\n" +
 	"\x05nodes\x18\x05 \x03(\v2\x17.shoal.v1.StreamsOfNodeR\x05nodes\x12+\n" +
-	"\x06shards\x18\x06 \x03(\v2\x13.shoal.v1.StreamRowR\x06shards\"m\n" +
+	"\x06shards\x18\x06 \x03(\v2\x13.shoal.v1.StreamRowR\x06shards\"\x99\x01\n" +
 	"\rStreamsOfNode\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x19\n" +
 	"\bmin_boot\x18\x02 \x01(\x04R\aminBoot\x12-\n" +
-	"\astreams\x18\x03 \x03(\v2\x13.shoal.v1.StreamRowR\astreams\"\x9f\x01\n" +
+	"\astreams\x18\x03 \x03(\v2\x13.shoal.v1.StreamRowR\astreams\x12\x16\n" +
+	"\x06origin\x18\x04 \x01(\x04R\x06origin\x12\x12\n" +
+	"\x04kept\x18\x05 \x01(\bR\x04kept\"\x9f\x01\n" +
 	"\tStreamRow\x12\x12\n" +
 	"\x04boot\x18\x01 \x01(\x04R\x04boot\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\rR\x05group\x12\x12\n" +

@@ -52,14 +52,6 @@ func (m *NodeUp) findUnknown() string {
 	return ""
 }
 
-// PresentFields has bit i set if the field with index i in the descriptor is set.
-func (m *NodeUp) PresentFields() (bits uint64) {
-	if m.Node != nil {
-		bits |= 1 << 0
-	}
-	return bits
-}
-
 func (m *NodeInfo) findUnknown() string {
 	if m == nil {
 		return ""

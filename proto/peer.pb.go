@@ -1057,7 +1057,10 @@ type ForwardRequest struct {
 	// Each of slowdowns replaces the last one of the source with its group.
 	Slowdowns []*Slowdown `protobuf:"bytes,13,rep,name=slowdowns,proto3" json:"slowdowns,omitempty"`
 	// order has pairs (m, v): the first v volatiles come before messages[m]. The others come last.
-	Order         []uint32 `protobuf:"varint,14,rep,packed,name=order,proto3" json:"order,omitempty"`
+	Order []uint32 `protobuf:"varint,14,rep,packed,name=order,proto3" json:"order,omitempty"`
+	// origin, if not 0, is the boot with which the source began to number its messages: see NodeBoot.
+	// It has replaced those that it takes back by empty ones.
+	Origin        uint64 `protobuf:"varint,15,opt,name=origin,proto3" json:"origin,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1188,6 +1191,13 @@ func (x *ForwardRequest) GetOrder() []uint32 {
 		return x.Order
 	}
 	return nil
+}
+
+func (x *ForwardRequest) GetOrigin() uint64 {
+	if x != nil {
+		return x.Origin
+	}
+	return 0
 }
 
 // Slowdown names the subscribers for which publishers have to wait.
@@ -1652,7 +1662,9 @@ type AnnounceRequest struct {
 	Info      []byte `protobuf:"bytes,1,opt,name=info,proto3" json:"info,omitempty"`
 	ClusterId string `protobuf:"bytes,2,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	// look: nothing is announced, known_boot is asked for. An older build announces.
-	Look          bool `protobuf:"varint,3,opt,name=look,proto3" json:"look,omitempty"`
+	Look bool `protobuf:"varint,3,opt,name=look,proto3" json:"look,omitempty"`
+	// resumes is that of NodeUp.
+	Resumes       uint64 `protobuf:"varint,4,opt,name=resumes,proto3" json:"resumes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1706,6 +1718,13 @@ func (x *AnnounceRequest) GetLook() bool {
 		return x.Look
 	}
 	return false
+}
+
+func (x *AnnounceRequest) GetResumes() uint64 {
+	if x != nil {
+		return x.Resumes
+	}
+	return 0
 }
 
 type AnnounceReply struct {
@@ -6164,7 +6183,7 @@ const file_peer_proto_rawDesc = "" +
 	"superseded\x12\x1a\n" +
 	"\breplayed\x18\x06 \x01(\bR\breplayed\x12\x1a\n" +
 	"\brecorded\x18\x05 \x03(\rR\brecorded\x12\x18\n" +
-	"\arefused\x18\a \x03(\rR\arefused\"\xe7\x03\n" +
+	"\arefused\x18\a \x03(\rR\arefused\"\xff\x03\n" +
 	"\x0eForwardRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
 	"\x04boot\x18\x02 \x01(\x04R\x04boot\x12\x14\n" +
@@ -6182,7 +6201,8 @@ const file_peer_proto_rawDesc = "" +
 	"\x05picks\x18\v \x03(\v2\x15.shoal.v1.MessagePickR\x05picks\x12<\n" +
 	"\x0evolatile_picks\x18\f \x03(\v2\x15.shoal.v1.MessagePickR\rvolatilePicks\x120\n" +
 	"\tslowdowns\x18\r \x03(\v2\x12.shoal.v1.SlowdownR\tslowdowns\x12\x14\n" +
-	"\x05order\x18\x0e \x03(\rR\x05order\"U\n" +
+	"\x05order\x18\x0e \x03(\rR\x05order\x12\x16\n" +
+	"\x06origin\x18\x0f \x01(\x04R\x06origin\"U\n" +
 	"\bSlowdown\x123\n" +
 	"\vsubscribers\x18\x01 \x03(\v2\x11.shoal.v1.StarvedR\vsubscribers\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\rR\x05group\"i\n" +
@@ -6222,12 +6242,13 @@ const file_peer_proto_rawDesc = "" +
 	"\x04twin\x18\n" +
 	" \x01(\tR\x04twin\x12\x18\n" +
 	"\asettled\x18\v \x01(\x04R\asettled\x12\x14\n" +
-	"\x05fence\x18\f \x01(\x04R\x05fence\"X\n" +
+	"\x05fence\x18\f \x01(\x04R\x05fence\"r\n" +
 	"\x0fAnnounceRequest\x12\x12\n" +
 	"\x04info\x18\x01 \x01(\fR\x04info\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x02 \x01(\tR\tclusterId\x12\x12\n" +
-	"\x04look\x18\x03 \x01(\bR\x04look\"\x8f\x02\n" +
+	"\x04look\x18\x03 \x01(\bR\x04look\x12\x18\n" +
+	"\aresumes\x18\x04 \x01(\x04R\aresumes\"\x8f\x02\n" +
 	"\rAnnounceReply\x12\x1d\n" +
 	"\n" +
 	"not_leader\x18\x01 \x01(\bR\tnotLeader\x12\x16\n" +

@@ -5300,7 +5300,12 @@ type NodeBoot struct {
 	Node  string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	// boot: every lower boot of node is fenced. NodeUp(b) gives b, NodeDown(b)
 	// gives b+1.
-	Boot          uint64 `protobuf:"varint,2,opt,name=boot,proto3" json:"boot,omitempty"`
+	Boot uint64 `protobuf:"varint,2,opt,name=boot,proto3" json:"boot,omitempty"`
+	// origin, of format 15, is the first boot of a process that has outlived a fence, and by which
+	// sessions and streams know it. With kept it is fenced, and may come back; otherwise it has come
+	// back as boot.
+	Origin        uint64 `protobuf:"varint,3,opt,name=origin,proto3" json:"origin,omitempty"`
+	Kept          bool   `protobuf:"varint,4,opt,name=kept,proto3" json:"kept,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5347,6 +5352,20 @@ func (x *NodeBoot) GetBoot() uint64 {
 		return x.Boot
 	}
 	return 0
+}
+
+func (x *NodeBoot) GetOrigin() uint64 {
+	if x != nil {
+		return x.Origin
+	}
+	return 0
+}
+
+func (x *NodeBoot) GetKept() bool {
+	if x != nil {
+		return x.Kept
+	}
+	return false
 }
 
 // OutboxAnswered removes outbox entries that their target has answered.
@@ -6764,10 +6783,12 @@ const file_stream_proto_rawDesc = "" +
 	"\n" +
 	"OutboxSent\x12(\n" +
 	"\x06target\x18\x01 \x01(\v2\x10.shoal.v1.TargetR\x06target\x12\x12\n" +
-	"\x04last\x18\x02 \x01(\x04R\x04last\"2\n" +
+	"\x04last\x18\x02 \x01(\x04R\x04last\"^\n" +
 	"\bNodeBoot\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
-	"\x04boot\x18\x02 \x01(\x04R\x04boot\"{\n" +
+	"\x04boot\x18\x02 \x01(\x04R\x04boot\x12\x16\n" +
+	"\x06origin\x18\x03 \x01(\x04R\x06origin\x12\x12\n" +
+	"\x04kept\x18\x04 \x01(\bR\x04kept\"{\n" +
 	"\x0eOutboxAnswered\x12(\n" +
 	"\x06target\x18\x01 \x01(\v2\x10.shoal.v1.TargetR\x06target\x12\x13\n" +
 	"\x05up_to\x18\x02 \x01(\x04R\x04upTo\x12*\n" +

@@ -38,7 +38,7 @@ func (n *Controller) AcceptAnnounce(ctx context.Context, req *shoalpb.AnnounceRe
 	case !g.Membership.Has(server): // without a replica it would never see its own NodeUp
 		return &shoalpb.AnnounceReply{Error: "this server is being added to the directory", Wait: true}
 	}
-	refused, err := g.Commit(ctx, &shoalpb.Proposal{NodeUp: &shoalpb.NodeUp{Node: info}})
+	refused, err := g.Commit(ctx, &shoalpb.Proposal{NodeUp: &shoalpb.NodeUp{Node: info, Resumes: req.Resumes}})
 	if err != nil {
 		return &shoalpb.AnnounceReply{NotLeader: true}
 	}

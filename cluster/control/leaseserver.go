@@ -76,6 +76,8 @@ func newLeaseServer(n *Controller, g routing.Replica, term uint64) *leaseServer 
 	}
 	g.Read(func(d *routing.Machine) {
 		s.table = lease.NewTable(g.Elected(), n.view.Detection.Renew, d.Machine.Applied(), upProcesses(d.Machine))
+		s.table.SetGrace(n.view.Detection, max(n.view.Lease.Expiry()-n.view.Detection.Lease, 0))
+		s.table.SetKept(task.BootTime(), keptProcesses(d.Machine))
 	})
 	return s
 }
@@ -91,6 +93,16 @@ func upProcesses(d *directory.Machine) (up []lease.Process) {
 	return up
 }
 
+// keptProcesses returns the fenced processes that may come back.
+func keptProcesses(d *directory.Machine) (kept []lease.Member) {
+	for _, node := range d.Nodes() {
+		if _, isKept := d.Origin(node.Info.Node); isKept {
+			kept = append(kept, lease.Member{Node: node.Info.Node, Boot: node.Info.Boot})
+		}
+	}
+	return kept
+}
+
 // nodesChanged updates the table with the nodes of this directory copy.
 func (s *leaseServer) nodesChanged() {
 	s.mu.Lock() // also during the read, so that the table never goes back to older nodes
@@ -104,6 +116,7 @@ func (s *leaseServer) nodesChanged() {
 		s.table.Led(now, m.Applied())
 		s.table.Keep(now, all)
 		s.table.SetNodes(now, up)
+		s.table.SetKept(now, keptProcesses(m.Machine))
 		maps.DeleteFunc(s.paused, func(m lease.Member, _ uint64) bool {
 			return !slices.ContainsFunc(up, func(p lease.Process) bool { return p.Member == m })
 		})
@@ -287,6 +300,7 @@ func (s *leaseServer) watchExpiries(ctx context.Context) {
 		now := task.BootTime()
 		expired := s.table.Expired(now)
 		over := slices.DeleteFunc(slices.Clone(expired), func(m lease.Member) bool { return !s.table.IsOver(m) })
+		ended := s.table.EndedGraces(now)
 		wait := s.table.Next(now) - now
 		s.mu.Unlock()
 		for _, m := range expired {
@@ -295,7 +309,11 @@ func (s *leaseServer) watchExpiries(ctx context.Context) {
 			} else {
 				s.n.c.Log.Warn("a node has lost contact with the cluster: it counts as down", "peer", m.Node, "boot", m.Boot)
 			}
-			s.nodeDown(ctx, m)
+			s.nodeDown(ctx, m, !slices.Contains(over, m) && s.n.view.HasGraces())
+		}
+		for _, m := range ended {
+			s.n.c.Log.Warn("a node has not come back: its clients count as disconnected, and their Wills are published", "peer", m.Node, "boot", m.Boot)
+			s.nodeDown(ctx, m, false)
 		}
 		s.broadcast()
 		wait = min(max(wait, 10*time.Millisecond), task.Beat(s.n.view.Detection.Renew))
@@ -311,9 +329,10 @@ func (s *leaseServer) watchExpiries(ctx context.Context) {
 	}
 }
 
-// nodeDown proposes to fence m and waits for the result. If that fails, watchExpiries tries again.
-func (s *leaseServer) nodeDown(ctx context.Context, m lease.Member) {
-	_, err := s.g.Commit(ctx, &shoalpb.Proposal{NodeDown: &shoalpb.NodeDown{Node: m.Node, Boot: m.Boot}})
+// nodeDown proposes to fence m, with a grace if keep is set, and waits for the result. If that fails, watchExpiries
+// tries again.
+func (s *leaseServer) nodeDown(ctx context.Context, m lease.Member, keep bool) {
+	_, err := s.g.Commit(ctx, &shoalpb.Proposal{NodeDown: &shoalpb.NodeDown{Node: m.Node, Boot: m.Boot, Keep: keep}})
 	if err != nil && ctx.Err() == nil {
 		s.n.c.Log.Warn("could not record that a node is down", "peer", m.Node, "err", err)
 		task.Pause(ctx, peers.RetryDelay)

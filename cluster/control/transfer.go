@@ -69,7 +69,9 @@ func (x *slotMover) nextDelay(took time.Duration, done bool, err error) time.Dur
 // transferNext makes one transfer. It returns false if there was none to make.
 func (x *slotMover) transferNext(ctx context.Context) (done bool, err error) {
 	var t *shoalpb.Transfer
+	hasGraces := false
 	x.g.Read(func(d *routing.Machine) {
+		hasGraces = d.HasGraces()
 		if _, t = d.Transfers(); t == nil {
 			t = d.PlanTransfer(x.maxSlots, x.oversizedSlots...)
 		} else { // another leader has begun a transfer: give that transfer up
@@ -81,6 +83,8 @@ func (x *slotMover) transferNext(ctx context.Context) (done bool, err error) {
 		return true, x.end(ctx, t)
 	case t == nil || isFirstFormat(x.peers.View()):
 		x.oversizedSlots = nil // at most these slots are left to move: try them again
+		return false, nil
+	case hasGraces: // a transfer would end them
 		return false, nil
 	}
 	if t, err = x.planAroundTails(ctx); t == nil {

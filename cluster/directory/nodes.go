@@ -108,7 +108,8 @@ func (m *machine) FencesSince(number uint64) []*shoalpb.NodeBoot {
 	var fences []*shoalpb.NodeBoot
 	for _, fence := range slices.Sorted(maps.Keys(changed)) {
 		name := changed[fence]
-		fences = append(fences, &shoalpb.NodeBoot{Node: name, Boot: m.MinBoot(name)})
+		origin, kept := m.Origin(name)
+		fences = append(fences, &shoalpb.NodeBoot{Node: name, Boot: m.MinBoot(name), Origin: origin, Kept: kept})
 	}
 	return fences
 }
@@ -147,20 +148,26 @@ func (m *machine) applyNodeUp(up *shoalpb.NodeUp, eff *Effects) string {
 			now.Drained, now.Leaving = known.Drained, known.Leaving
 		}
 	}
-	now.Fence = m.fenceBelow(info.Node, info.Boot, eff)
+	now.Fence = m.fence(&shoalpb.NodeBoot{Node: info.Node, Boot: info.Boot, Origin: m.grantClaim(up)}, eff)
 	m.nodes[info.Node] = now
 	m.raiseVersion()
 	return ""
 }
 
-// applyNodeDown fences a process, unless the node has another one by now.
+// applyNodeDown fences a process or ends its grace, unless the node has another one by now.
 func (m *machine) applyNodeDown(down *shoalpb.NodeDown, eff *Effects) string {
 	n := m.nodes[down.Node]
-	if n == nil || !n.Up || n.Info.Boot != down.Boot {
-		return ""
+	switch {
+	case n == nil || n.Info.Boot != down.Boot:
+	case n.Up:
+		fence := &shoalpb.NodeBoot{Node: down.Node, Boot: down.Boot + 1}
+		if down.Keep && m.activeTransfer == nil {
+			fence.Origin, fence.Kept = m.streams.OriginOf(down.Node, down.Boot), true
+		}
+		n.Up, n.Fence = false, m.fence(fence, eff)
+	case !down.Keep:
+		m.endGrace(down.Node, eff)
 	}
-	n.Up = false
-	n.Fence = m.fenceBelow(down.Node, down.Boot+1, eff)
 	return ""
 }
 

@@ -19,8 +19,8 @@ import (
 // script runs the lines of a file of testdata against one machine, which is
 // written, restored and compared after every line:
 //
-//	birth ID shards=P NODE/DISK...       up NODE/DISK BOOT [rpc=ADDR] [version=V]
-//	down NODE BOOT                       route SOURCE FIRST: +FILTER:QOS[*MEMBERS,ATTACHED] -FILTER...
+//	birth ID shards=P NODE/DISK...       up NODE/DISK BOOT [rpc=ADDR] [version=V] [resumes=BOOT]
+//	down NODE BOOT [keep]                route SOURCE FIRST: +FILTER:QOS[*MEMBERS,ATTACHED] -FILTER...
 //	set NODE [drained] [leaving]         remove NODE/DISK
 //	place G VERSION NODE/DISK... [+JOINING] [-LEAVING]
 //	ban KIND=NAME AT [UNTIL]             lift KIND=NAME AT
@@ -82,7 +82,7 @@ func (s *script) line(line string) string {
 	case "up":
 		return s.up(w[1], w[2], w[3:])
 	case "down":
-		return s.propose(&shoalpb.Proposal{NodeDown: &shoalpb.NodeDown{Node: w[1], Boot: s.number(w[2])}})
+		return s.propose(&shoalpb.Proposal{NodeDown: &shoalpb.NodeDown{Node: w[1], Boot: s.number(w[2]), Keep: slices.Contains(w[3:], "keep")}})
 	case "route":
 		return s.route(w[1], w[2], strings.Fields(rest))
 	case "set":
@@ -141,6 +141,12 @@ func (s *script) line(line string) string {
 		var all string
 		for _, f := range s.m.FencesSince(s.number(w[1])) {
 			all += fmt.Sprintf("%s/%d ", f.Node, f.Boot)
+			if f.Kept {
+				all += "kept "
+			}
+			if f.Origin != 0 {
+				all += fmt.Sprintf("from %d ", f.Origin)
+			}
 		}
 		return all
 	case "placement":
@@ -315,16 +321,19 @@ func (s *script) birth(id string, words []string) string {
 func (s *script) up(name, boot string, words []string) string {
 	info := &shoalpb.NodeInfo{Boot: s.number(boot), Version: 1}
 	info.Node, info.Disk, _ = strings.Cut(name, "/")
+	up := &shoalpb.NodeUp{Node: info}
 	for _, w := range words {
 		key, value, _ := strings.Cut(w, "=")
 		switch key {
 		case "rpc":
 			info.RpcAddr = value
+		case "resumes":
+			up.Resumes = s.number(value)
 		case "version":
 			info.Version = uint32(s.number(value))
 		}
 	}
-	return s.propose(&shoalpb.Proposal{NodeUp: &shoalpb.NodeUp{Node: info}})
+	return s.propose(&shoalpb.Proposal{NodeUp: up})
 }
 
 func (s *script) route(source, first string, changes []string) string {

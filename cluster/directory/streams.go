@@ -35,11 +35,16 @@ func (m *machine) applyBatch(b *shoalpb.Batch, eff *Effects) Result {
 	return Result{Batch: answer}
 }
 
-// fenceBelow fences all boots of node below boot and returns the new fence number.
+// fenceBelow fences all boots of node below boot for good, and returns the new fence number.
 func (m *machine) fenceBelow(node string, boot uint64, eff *Effects) uint64 {
+	return m.fence(&shoalpb.NodeBoot{Node: node, Boot: boot}, eff)
+}
+
+// fence applies f and returns the new fence number.
+func (m *machine) fence(f *shoalpb.NodeBoot, eff *Effects) uint64 {
 	number := m.streams.FenceNumber() + 1
-	m.streams.Fence(number, []*shoalpb.NodeBoot{{Node: node, Boot: boot}})
-	m.routes.fence(node, boot)
+	m.streams.Fence(number, []*shoalpb.NodeBoot{f})
+	m.routes.fence(f.Node, f.Boot)
 	eff.Fences, eff.Nodes = true, true
 	return number
 }

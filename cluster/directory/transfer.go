@@ -189,6 +189,9 @@ func (m *machine) applyTransfer(t *shoalpb.Transfer, eff *Effects) string {
 	if m.lastTransfer == 0 {
 		m.retainedMoves = t.Retained
 	}
+	for _, n := range m.Nodes() { // what it has matched would go to the former shards of sessions
+		m.endGrace(n.Info.Node, eff)
+	}
 	m.lastTransfer, m.activeTransfer = t.Number, t
 	m.raiseFenceNumber(eff)
 	return ""

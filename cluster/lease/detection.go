@@ -11,8 +11,7 @@ type Patience struct {
 	// Lease is how long a lease runs, counted from the moment when its holder asked for it.
 	Lease time.Duration
 	// DeadAfter is how long after the end of its counted lease the leader declares a process
-	// dead. By then a node that only lost its lease has disconnected its clients, even by a
-	// slow clock, so a client is never connected to two nodes.
+	// dead.
 	DeadAfter time.Duration
 }
 
@@ -54,7 +53,8 @@ func (p Patience) Election() time.Duration {
 //   - When the machine of the directory's leader fails, no lease is renewed before another
 //     leader is elected. The clients of all other nodes stay connected if
 //     Renew + Gather() + Election + the election itself < Lease + CloseAfter.
-//   - DeadAfter is longer than CloseAfter by what it takes to notice that and to close.
+//   - DeadAfter is longer than CloseAfter by what it takes to notice that and to close. So
+//     without a Grace, a node that runs has closed its clients when it is declared dead.
 type Detection struct {
 	Patience
 	// Renew is how often a node asks for a renewal.
@@ -65,6 +65,18 @@ type Detection struct {
 	// Election is how long the followers of a raft leader wait for it before they elect
 	// another, and how long a leader continues without its followers.
 	Election time.Duration
+	// Grace is how long a pause of the cluster may last without costing a connection. It is the
+	// key failure-grace, and 0 in Fast, Normal and Slow.
+	Grace time.Duration
+}
+
+// Keep is how long a node keeps its clients after its lease has ended. After a pause as long as
+// Grace, the nodes have to connect and to elect a leader before they get leases.
+func (d Detection) Keep() time.Duration {
+	if d.Grace == 0 {
+		return d.CloseAfter
+	}
+	return d.Grace + max(d.Election+d.CloseAfter, minComeback)
 }
 
 // Gather is how long the directory's leader lets renewals wait for others, if their leases last

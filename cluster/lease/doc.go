@@ -55,7 +55,15 @@
 //
 // The leader declares a process dead (NodeDown) when it has not counted its lease for
 // DeadAfter, and grants it nothing from then on. By (A) and (B) the lease is not valid
-// then. The process has disconnected its clients before that.
+// then. The process may still have clients: it keeps them for the Grace, and a frozen one
+// cannot close them at all. Nothing depends on that. Without a lease it acknowledges nothing,
+// and the fence makes every group refuse what it has sent.
+//
+// The process then has a grace, in which it may come back with another boot. The leader ends that with
+// a second NodeDown (grace.go).
+//
+// Declaring it later is always safe. So the leader waits while no majority confirms renewals,
+// and for some seconds afterwards (outage.go).
 //
 // Two other events end a lease at once, because they prove that the process uses it no more:
 // the process or its fencing agent says that it has ended (Over), or the next process of the
@@ -80,6 +88,6 @@
 // for a shorter time than the leader counts, but never for longer. A process announces its
 // Patience only if all nodes can read it (stream.FormatTaken).
 //
-// Renew, CloseAfter and Election concern nobody but the node itself. They only decide whether
+// Renew, CloseAfter, Election and Grace concern nobody but the node itself. They only decide whether
 // there are false alarms.
 package lease

@@ -29,6 +29,13 @@ func (h *Holder) Begin(now time.Duration) {
 	h.setBacks, h.ignoreBefore = copies, now+1
 }
 
+// Resume is Begin for a process that keeps its clients, so the time without a lease goes on.
+func (h *Holder) Resume(now time.Duration) {
+	was := *h
+	h.Begin(now)
+	h.expiry, h.uptime, h.withoutLease = min(was.expiry, now), was.uptime, was.withoutLease
+}
+
 // SetBack must be called when the node's copy of the directory has lost entries (a snapshot
 // install), and nobody can read the former copy any more. It ends the lease, ignores
 // renewals that were sent before, and forgets the visible index. The node's copy gets a new
@@ -36,6 +43,7 @@ func (h *Holder) Begin(now time.Duration) {
 func (h *Holder) SetBack(now time.Duration) {
 	*h = Holder{
 		times: h.times, setBacks: h.setBacks + 1, ignoreBefore: now + 1, expiry: min(h.expiry, now), uptime: h.uptime,
+		withoutLease: h.withoutLease,
 	}
 }
 
@@ -71,8 +79,11 @@ func (h *Holder) CloseClients(now time.Duration) bool {
 		return false
 	}
 	h.withoutLease += min(ran, now-h.expiry)
-	return h.withoutLease >= h.times.CloseAfter
+	return h.withoutLease >= h.times.Keep()
 }
+
+// WithoutLease returns how long the node had run without a lease at the last call of CloseClients.
+func (h *Holder) WithoutLease() time.Duration { return h.withoutLease }
 
 // Applied records that the node has applied the directory's entry at index, of the given
 // raft term. Call it in order. From then on h ignores what leaders of earlier terms say

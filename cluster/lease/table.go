@@ -29,6 +29,8 @@ type Table struct {
 	visible       uint64
 	leaderApplied uint64 // the index that the leader's own copy has applied
 	uptime        uptime
+	outages       outages
+	graces        map[Member]*grace
 }
 
 // process is what the leader knows of one process.
@@ -67,7 +69,7 @@ type process struct {
 // They count as leased for as long as a lease of an earlier leader may run. The leader must
 // call a method of the table at least every renew.
 func NewTable(elected, renew time.Duration, firstIndex uint64, nodes []Process) *Table {
-	t := &Table{firstIndex: firstIndex, nodes: map[string]*process{}, removed: map[Member]*process{}, uptime: uptime{elected, maxGapRenewals * renew}}
+	t := &Table{firstIndex: firstIndex, nodes: map[string]*process{}, removed: map[Member]*process{}, graces: map[Member]*grace{}, uptime: uptime{elected, maxGapRenewals * renew}}
 	for _, m := range nodes {
 		t.nodes[m.Node] = &process{boot: m.Boot, Patience: m.Patience, counted: true, leaseEnd: elected + m.Count()}
 	}
@@ -134,6 +136,7 @@ func (t *Table) Applied(now time.Duration, r Report) {
 func (t *Table) Over(now time.Duration, m Member) {
 	t.tick(now)
 	delete(t.removed, m)
+	t.endGrace(m)
 	if p := t.nodes[m.Node]; p != nil && p.boot == m.Boot {
 		p.ended, p.leaseEnd = true, min(p.leaseEnd, now)
 	}
@@ -210,7 +213,9 @@ func (p *process) updateLag(led uint64) {
 // says that a quorum confirmed this leadership after the request came in. If the lease is
 // not granted, reason says why, in words.
 func (t *Table) Renew(now time.Duration, r Report, confirmed bool) (granted bool, reason string) {
-	t.tick(now)
+	if t.tick(now); confirmed {
+		t.outages.confirm(now)
+	}
 	p := t.nodes[r.Node]
 	if p == nil || p.boot != r.Boot {
 		return false, "the directory does not list this process as up"
@@ -316,7 +321,7 @@ func (t *Table) Expired(now time.Duration) []Member {
 	t.tick(now)
 	var expired []Member
 	for node, p := range t.nodes {
-		if now >= p.deadAt(now) {
+		if now >= t.deadAt(p, now) {
 			p.dead, p.proposedAt = true, now
 			expired = append(expired, Member{node, p.boot})
 		}
@@ -326,19 +331,19 @@ func (t *Table) Expired(now time.Duration) []Member {
 }
 
 // deadAt returns when p is to be declared dead if the leader keeps running until then.
-func (p *process) deadAt(now time.Duration) time.Duration {
+func (t *Table) deadAt(p *process, now time.Duration) time.Duration {
 	switch {
 	case p.dead:
 		return p.proposedAt + nodeDownRetry
 	case p.ended:
 		return now
 	case p.hasLease(now):
-		return p.leaseEnd + p.DeadAfter
+		return t.outages.postpone(now, p.leaseEnd+p.DeadAfter)
 	case p.counted:
-		return now + p.DeadAfter - p.silentFor
+		return t.outages.postpone(now, now+p.DeadAfter-p.silentFor)
 	}
 	// It never had a lease, and does not count for the visible index.
-	return now + p.Silence() - p.silentFor
+	return t.outages.postpone(now, now+p.Silence()-p.silentFor)
 }
 
 // Next returns the next time at which the result of Visible or Expired may change by
@@ -353,7 +358,7 @@ func (t *Table) Next(now time.Duration) time.Duration {
 		if p.hasLease(now) {
 			next = min(next, p.leaseEnd)
 		} else {
-			next = min(next, max(now, p.deadAt(now)))
+			next = min(next, max(now, t.deadAt(p, now)))
 		}
 	}
 	return next
@@ -363,6 +368,7 @@ func (t *Table) Next(now time.Duration) time.Duration {
 // declared dead for a missing renewal while the leader itself was suspended.
 func (t *Table) tick(now time.Duration) {
 	ran := t.uptime.tick(now)
+	t.countGraces(now, ran)
 	for _, p := range t.nodes {
 		switch {
 		case !p.counted:

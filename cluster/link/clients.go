@@ -138,6 +138,16 @@ func (c *clients) all() []*Link {
 	return slices.Collect(c.each())
 }
 
+// allOpenings returns the CONNECTs whose Opens may be on their way, unless later ones have superseded them.
+func (c *clients) allOpenings() (all []*opening) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, x := range c.openings {
+		all = append(all, x.latest...)
+	}
+	return all
+}
+
 // awaitingNotices returns the links that wait for notices, which may have been lost.
 func (c *clients) awaitingNotices() (pending []*Link) {
 	c.mu.Lock()

@@ -5,13 +5,14 @@
 //
 // The MQTT side calls Links. Its present Process has a Link for each connection, an opening for each
 // CONNECT that is not answered yet, and the streams of package outbound. When the process is fenced,
-// all of these end, and the streams of the next process begin at number 1.
+// they rest until it claims its sessions back. If that is refused they end, and the streams of the next process begin
+// at number 1.
 //
 // # Files
 //
 //	Links     broker.go (calls of the MQTT side), operator.go, connector.go, and serve.go and inbox.go
 //	          (calls of other nodes)
-//	Process   process.go, pause.go; its parts are in clients.go, admission.go, takeover_requests.go,
+//	Process   process.go, pause.go, claim.go; its parts are in clients.go, admission.go, takeover_requests.go,
 //	          await.go and resumer.go
 //	opening   opening.go, takeover.go, bid.go
 //	Link      link.go has its state, grouped by owner, and drain.go its end

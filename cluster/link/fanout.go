@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -13,15 +14,15 @@ import (
 type fanout struct {
 	// Immutable.
 	link      *Link
-	done      func(error)
 	retained  *publish // nil unless the message is retained
 	pickBytes int64    // see Link.reservePicks
 
 	// missing counts the parts that are not finished. Routing is one of them.
 	missing atomic.Int32
 
-	mu  sync.Mutex
-	err error // guarded by mu
+	mu   sync.Mutex
+	err  error       // guarded by mu
+	done func(error) // guarded by mu; nil when all parts are finished
 }
 
 func newFanout(l *Link, p *publish, pickBytes int64) *fanout {
@@ -58,7 +59,9 @@ func (f *fanout) finishPart(err error) {
 		return
 	}
 	f.mu.Lock()
+	done := f.done
 	err = f.err
+	f.done = nil
 	f.mu.Unlock()
 	if f.pickBytes > 0 {
 		f.link.pub.pickBytes.Add(-f.pickBytes)
@@ -66,7 +69,20 @@ func (f *fanout) finishPart(err error) {
 	if f.retained != nil {
 		f.link.releaseRegister(f.retained, err)
 	}
-	f.link.settle(f.done, err)
+	f.link.settle(done, err)
+}
+
+// handOver returns a copy of the retained publish, whose result the client gets instead; nil if it has finished. ok is false
+// for QoS 2, which allows no copy.
+func (f *fanout) handOver() (p *publish, ok bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.done == nil || f.retained.m.Qos == 2 {
+		return nil, f.done == nil
+	}
+	p = &publish{m: shoalpb.Clone(f.retained.m), done: f.done, since: task.BootTime()}
+	f.done = func(error) {}
+	return p, true
 }
 
 // answered is the Done function of a command that is one of the parts.

@@ -1,6 +1,8 @@
 package link
 
 import (
+	"cmp"
+
 	"google.golang.org/grpc"
 
 	"github.com/shoalmq/shoal/broker/lockorder"
@@ -39,7 +41,7 @@ func (n *Links) acceptForward(r *shoalpb.ForwardRequest) *shoalpb.ForwardReply {
 // lost.
 func (n *Links) acceptForwardOn(stream peers.StreamNumber, r *shoalpb.ForwardRequest) *shoalpb.ForwardReply {
 	p := n.proc.Load()
-	if p == nil || r.Target != n.Peers.Node() || r.TargetBoot != p.Boot() {
+	if p == nil || r.Target != n.Peers.Node() || r.TargetBoot != n.Boot.Load() {
 		return &shoalpb.ForwardReply{Refusal: shoalpb.Refusal_REFUSAL_LIFE}
 	}
 	for _, s := range r.Slowdowns {
@@ -55,7 +57,7 @@ func (n *Links) acceptForwardOn(stream peers.StreamNumber, r *shoalpb.ForwardReq
 	if r.Fence > n.View.Fence() {
 		return &shoalpb.ForwardReply{Refusal: shoalpb.Refusal_REFUSAL_FENCE_AHEAD}
 	}
-	in := p.inboxes.from(inboxKey{r.Node, r.Boot, r.Group})
+	in := p.inboxes.from(inboxKey{r.Node, cmp.Or(r.Origin, r.Boot), r.Group, r.TargetBoot})
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if p.refusesForwards.Load() {
@@ -77,8 +79,9 @@ func (n *Links) acceptForwardOn(stream peers.StreamNumber, r *shoalpb.ForwardReq
 			order = order[2:]
 		}
 		if k := r.First + uint64(i); k > in.last {
-			in.last = k
-			n.Deliver(m, picks.At(i))
+			if in.last = k; m.Topic != "" { // otherwise the source has taken it back
+				n.Deliver(m, picks.At(i))
+			}
 		}
 	}
 	deliverVolatiles(uint32(len(r.Volatiles)))
@@ -103,9 +106,10 @@ type inboxes struct {
 
 // inboxKey identifies a stream of forwards to this process.
 type inboxKey struct {
-	node  string
-	boot  uint64
-	group uint32
+	node   string
+	boot   uint64 // the first one of the source
+	group  uint32
+	target uint64 // the boot of this process
 }
 
 // inbox is the target's side of one stream of forwards.
@@ -126,13 +130,13 @@ func (x *inboxes) from(k inboxKey) *inbox {
 	return in
 }
 
-// prune removes the inboxes of streams from fenced processes.
-func (x *inboxes) prune(view *routing.View) {
+// prune removes the inboxes of streams from dead processes, and to boots of this one below own.
+func (x *inboxes) prune(view *routing.View, own uint64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	view.Read(func(d *routing.Machine) {
 		for k := range x.byKey {
-			if k.node != "" && d.MinBoot(k.node) > k.boot {
+			if origin, _ := d.Origin(k.node); k.node != "" && d.MinBoot(k.node) > k.boot && origin != k.boot || k.target < own {
 				delete(x.byKey, k)
 			}
 		}

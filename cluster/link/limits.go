@@ -45,6 +45,10 @@ const (
 	// frozen node delays a publish for 4.5 s.
 	settleTimeout = 5 * time.Second
 
+	// claimTimeout bounds the wait of a process that comes back from a fence for the shards to say which sessions it still has.
+	// The clients of all shards wait meanwhile.
+	claimTimeout = 5 * time.Second
+
 	// closeTimeout bounds the wait until the connections of a fenced process have closed. They have nothing
 	// to wait for.
 	closeTimeout = 10 * time.Second

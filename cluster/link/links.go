@@ -50,6 +50,9 @@ func (n *Links) IsAway(client string) bool {
 	return p != nil && p.IsAway(client)
 }
 
+// Serves reports whether this node has a lease. Without one, the packets of clients have to wait.
+func (n *Links) Serves() bool { return n.View.Lease.IsValid() }
+
 // Process is the present process of this node, nil if it has none.
 func (n *Links) Process() *Process { return n.proc.Load() }
 

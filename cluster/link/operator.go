@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -178,6 +179,12 @@ func (o *operatorLinks) release(l *Link) {
 	defer o.mu.Unlock()
 	o.links[l] = true
 	maps.DeleteFunc(o.links, func(l *Link, ended bool) bool { return ended && l.isSettled() })
+}
+
+func (o *operatorLinks) all() []*Link {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return slices.Collect(maps.Keys(o.links))
 }
 
 func (o *operatorLinks) arePaused() bool {

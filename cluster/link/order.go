@@ -58,6 +58,15 @@ func (x *groupQueues) to(group uint32) *groupQueue {
 	return x.get(group)
 }
 
+// void takes back what is on its way: see outbound.Streams.Continue.
+func (x *groupQueues) void() {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for _, q := range x.sorted {
+		q.commands.Void()
+	}
+}
+
 // wasPaced reports whether the last publish to a group came after a pause.
 func (x *groupQueues) wasPaced(group uint32) bool { return x.to(group).commands.WasPaced() }
 

@@ -56,7 +56,7 @@ func (l *Link) Follow(m *shoalpb.Message, routed func(), done func(error)) (cong
 		defer l.pub.flushMu.Unlock()
 		return l.overtake(p)
 	case blocked:
-	case l.routeQoS0(p):
+	case l.route(p):
 		return p.congested
 	default:
 		l.postpone(p)

@@ -11,8 +11,8 @@ import (
 	"github.com/shoalmq/shoal/cluster/task"
 )
 
-// Process is one boot of this node: it has everything that other nodes know by (node, boot). When the boot is
-// fenced, the whole process ends and a new one takes its place. Safe for concurrent use.
+// Process has everything that other nodes know by (node, boot). When the boot is fenced, the process comes back with another
+// one (claim.go), or ends as a whole and a new one takes its place. Safe for concurrent use.
 type Process struct {
 	// Streams is embedded because its fields and methods are part of this type's API.
 	*outbound.Streams
@@ -116,11 +116,12 @@ func (p *Process) Retire(ctx context.Context) {
 	if ctx.Err() != nil || !p.N.View.Lease.IsValid() {
 		return // commands may still be unanswered, and only a valid lease can be given back
 	}
+	boot := p.N.Boot.Load()
 	p.N.View.Lease.SetBack() // ends claims that were made under this lease
 	p.N.View.Lease.Begin(0)
 	p.retired.Store(true) // last: now the directory's leader ignores the lease
 	p.N.View.Lease.Report()
-	for p.N.Boot.Load() == p.Boot() && ctx.Err() == nil {
+	for p.N.Boot.Load() == boot && ctx.Err() == nil {
 		task.Pause(ctx, peers.RetryDelay)
 	}
 }
@@ -167,7 +168,7 @@ func (p *Process) sweep(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		p.inboxes.prune(p.N.View)
+		p.inboxes.prune(p.N.View, p.N.Boot.Load())
 		p.takeovers.prune()
 		if p.awaitsNotices.Swap(false) {
 			p.askAgain(time.Now().Add(-time.Second))

@@ -35,6 +35,7 @@ type publishState struct {
 	// refusedAfterClose: a publish found no disk space after the connection had closed. The client has not
 	// heard that and will repeat it, so its later publishes must not get ahead.
 	refusedAfterClose atomic.Bool
+	isVoid            atomic.Bool // see Link.void
 }
 
 // publish is a message of a link, from its arrival until it is routed. It belongs to the goroutine that
@@ -71,7 +72,7 @@ func (l *Link) Publish(m *shoalpb.Message, done func(error)) {
 func (l *Link) Pass(m *shoalpb.Message, later session.Publisher, token session.Token) session.Passed {
 	lockorder.NoneHeld("a publish")
 	l.mu.Lock()
-	if m.Retain || l.closed || l.blocked {
+	if m.Retain || l.closed || l.blocked || l.isVoid() {
 		l.mu.Unlock()
 		return session.PassedNot
 	}

@@ -1,7 +1,10 @@
 package link
 
 import (
+	"cmp"
 	"errors"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -22,6 +25,8 @@ type registerWrites struct {
 	mu sync.Mutex
 	// busy has the topics with messages on their way.
 	busy map[string]*registerPath
+	// routed counts the calls of noteRouted.
+	routed uint64
 	// queued has the QoS 0 messages that wait for a batch, by topic. A newer message replaces an older one.
 	queued map[string]*queuedRetain
 	// unanswered counts the commands for QoS 0 messages that have no answer yet.
@@ -41,6 +46,9 @@ type registerWrites struct {
 type registerPath struct {
 	outbox bool
 	count  int
+	// latest is the last of them, with its number, unless that has QoS 0 or is not routed yet.
+	latest *fanout
+	number uint64
 }
 
 // queuedRetain is a retained QoS 0 message that waits for a batch. since is on the boot-time clock.
@@ -60,12 +68,12 @@ func (r *registerWrites) claim(topic string, outbox bool) bool {
 		if r.busy == nil {
 			r.busy = make(map[string]*registerPath)
 		}
-		r.busy[topic] = &registerPath{outbox, 1}
+		r.busy[topic] = &registerPath{outbox: outbox, count: 1}
 	case p.outbox != outbox:
 		r.contended = true
 		return false
 	default:
-		p.count++
+		p.count, p.latest = p.count+1, nil
 	}
 	delete(r.queued, topic) // a later QoS 0 message must not replace one that is ahead of this
 	return true
@@ -92,6 +100,26 @@ func (r *registerWrites) release(topic string, err error) (retry bool) {
 		}
 	}
 	return retry
+}
+
+// noteRouted records the fanout of a message that has claimed its topic.
+func (r *registerWrites) noteRouted(topic string, f *fanout) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.routed++
+	r.busy[topic].latest, r.busy[topic].number = f, r.routed
+}
+
+// takeLatest returns the messages of QoS 1 and 2 that no later one of their topic replaces, in order and once.
+func (r *registerWrites) takeLatest() (latest []*fanout) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, p := range slices.SortedFunc(maps.Values(r.busy), func(a, b *registerPath) int { return cmp.Compare(a.number, b.number) }) {
+		if p.latest != nil {
+			latest, p.latest = append(latest, p.latest), nil
+		}
+	}
+	return latest
 }
 
 // hasLost reports whether no further message may go to any register.

@@ -21,6 +21,10 @@ import (
 //   - An outbox that p needs is full, or the link's unanswered messages have too many picks.
 //   - There is no disk space, and the client cannot be told.
 func (l *Link) route(p *publish) bool {
+	if l.isVoid() {
+		l.refuseVoid(p)
+		return true
+	}
 	if p.registerOnly {
 		return l.routeRegisterOnly(p)
 	}
@@ -89,6 +93,9 @@ func (l *Link) routeToTargets(p *publish) bool {
 		return false
 	}
 	f := newFanout(l, p, pickBytes)
+	if p.m.Retain {
+		l.pub.registers.noteRouted(p.m.Topic, f)
+	}
 	if p.received {
 		l.routeReceived(p, t, targets, f, noSpace)
 	} else {
@@ -192,7 +199,7 @@ func (l *Link) routePublish(p *publish, t *directory.Targets, f *fanout) {
 			l.proc.Forward(t.Node, t.Boot).Volatile(p.m, t.Picks, f.awaitVolatile())
 		default:
 			f.missing.Add(1)
-			l.proc.Forward(t.Node, t.Boot).Enqueue(p.m, t.Picks, f.finishPart)
+			l.proc.Forward(t.Node, t.Boot).EnqueueFor(l, p.m, t.Picks, f.finishPart)
 		}
 	}
 	if p.m.Retain {

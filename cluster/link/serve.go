@@ -124,7 +124,7 @@ func (n *Links) AcceptSettle(parent context.Context, r *shoalpb.SettleRequest) *
 		return n.Leads.AcceptSettle(ctx, r)
 	}
 	p := n.proc.Load()
-	if p == nil || p.Boot() != r.Boot || n.Peers.Node() != r.Node {
+	if p == nil || n.Boot.Load() != r.Boot || n.Peers.Node() != r.Node {
 		return &shoalpb.SettleReply{Other: true}
 	}
 	return &shoalpb.SettleReply{Pending: p.Underway.Wait(ctx, r.Register) != nil}

@@ -256,16 +256,16 @@ func TestSettle(t *testing.T) {
 func TestInboxesOfDeadProcesses(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		x := newWired(t)
-		all := []inboxKey{{"b", 1, 0}, {"c", 1, 0}, {"", 0, 2}}
+		all := []inboxKey{{"b", 1, 0, 1}, {"c", 1, 0, 1}, {"", 0, 2, 1}}
 		for _, k := range all {
 			x.inboxes.from(k).last = 9
 		}
-		x.inboxes.prune(x.N.View)
+		x.inboxes.prune(x.N.View, 1)
 		if len(x.inboxes.byKey) != len(all) {
 			t.Errorf("while all are alive, %d of %d are left", len(x.inboxes.byKey), len(all))
 		}
 		x.node.Down("b", 1)
-		x.inboxes.prune(x.N.View)
+		x.inboxes.prune(x.N.View, 1)
 		for i, k := range all {
 			if last := x.inboxes.from(k).last; (last == 9) != (i > 0) {
 				t.Errorf("%v continues after %d", k, last)

@@ -45,6 +45,7 @@ type CommandQueue struct {
 	// lastQueued is when the last publish was queued, since clockStart; 0 before the first.
 	lastQueued time.Duration
 	wasPaced   atomic.Bool // that publish
+	isVoid     atomic.Bool // see Void
 	// failed: a publish has timed out, so no later one may be sent. The client sends all of them
 	// again, in order, on its next connection.
 	failed bool
@@ -157,7 +158,7 @@ func (b *backlog) enqueueControls(list []Command) {
 // before: such a client does not wait for the answer to send more, and a fleet of them would cause one
 // commit for each message.
 func (b *backlog) enqueue(q *CommandQueue, c *Command) {
-	c.Queued = time.Now()
+	c.Queued, c.queue = time.Now(), q
 	now := c.Queued.Sub(clockStart)
 	b.mu.Lock()
 	if b.closed || q.failed {

@@ -34,6 +34,8 @@ type Command struct {
 	Keep bool
 	// paced: it has the Haste Joined, and waits for the group's next beat if that is busy: see package beat.
 	paced bool
+	// queue is the one that a publish was added to, nil for other commands.
+	queue *CommandQueue
 	// n is its number, or that of the last of several, 0 until it is in a batch.
 	n uint64
 	// Queued is when the command was queued; AwayTimeout counts from then.

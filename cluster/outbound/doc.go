@@ -17,7 +17,8 @@
 //
 // # What always holds
 //
-// Numbers have no gaps and begin at 1 with each process, so a target notices repeats and gaps.
+// Numbers have no gaps and begin at 1 with each process, so a target notices repeats and gaps. They go on when
+// the process comes back from a fence (suspend.go).
 // A command that has a number may have been applied, so it is sent again until it is answered.
 //
 // A volatile message has QoS 0, or goes only to QoS 0 subscriptions. It has no number and is sent at most

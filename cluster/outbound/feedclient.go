@@ -43,7 +43,7 @@ type feedClient struct {
 	downgraded downgraded
 	term       uint64 // the highest of a leader that has answered
 	moved      bool   // slots have moved, so other shards may have some of the sessions
-	closed     bool   // run has ended
+	closed     bool   // finish was called
 
 	// Owned by the goroutine of run.
 	leader peers.Search
@@ -224,8 +224,10 @@ func (f *feedClient) adopt(client string, x *fetchedSession) {
 }
 
 // run keeps a stream to the shard's leader.
-func (f *feedClient) run(ctx context.Context) {
-	sender.Run(ctx, f, peers.ToFeed)
+func (f *feedClient) run(ctx context.Context) { sender.Run(ctx, f, peers.ToFeed) }
+
+// finish ends the messages that are left, and refuses further ones.
+func (f *feedClient) finish() {
 	f.mu.Lock()
 	f.closed = true
 	left := f.volatiles.list
@@ -293,13 +295,13 @@ func (f *feedClient) Next() (*shoalpb.FeedRequest, bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if !f.first && (f.downgraded.takeAsk() || f.positions.takeAsk(f.sent)) {
-		return &shoalpb.FeedRequest{Group: f.group, Node: f.from.node.Peers.Node(), Boot: f.from.boot}, true
+		return &shoalpb.FeedRequest{Group: f.group, Node: f.from.node.Peers.Node(), Boot: f.from.present.Load()}, true
 	}
 	if !f.first && len(f.fetches)+len(f.volatiles.list) == 0 {
 		return nil, false
 	}
 	req := &shoalpb.FeedRequest{
-		Group: f.group, Node: f.from.node.Peers.Node(), Boot: f.from.boot, Fetches: f.fetches, Reports: f.first,
+		Group: f.group, Node: f.from.node.Peers.Node(), Boot: f.from.present.Load(), Fetches: f.fetches, Reports: f.first,
 	}
 	f.first = false
 	list := f.volatiles.take()
@@ -375,7 +377,7 @@ func (f *feedClient) Left(err error) time.Duration {
 }
 
 // dropQueued drops and counts the queued messages that which selects. It is called when publishers wait for
-// them and the leader is unreachable.
+// them and the leader is unreachable, and after a fence.
 func (f *feedClient) dropQueued(which func(*volatileMessage) bool) {
 	f.mu.Lock()
 	late := f.volatiles.drop(which)

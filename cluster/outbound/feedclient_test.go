@@ -277,7 +277,7 @@ func TestPublisherWaitsForFeed(t *testing.T) {
 		send("last")
 		expect("a leader has answered", "")
 		p.Tasks.Stop()
-		f.run(p.Tasks.Context())
+		f.finish()
 		send("late")
 		expect("this process has ended", strings.ReplaceAll("last E, late E, ", "E", session.ErrNotOwner.Error()))
 	})

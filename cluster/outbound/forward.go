@@ -65,7 +65,7 @@ type Answerer interface {
 
 // forwardedMessage says what to do when the target has a numbered message.
 type forwardedMessage struct {
-	// answerer gets token. If it is nil, done is called instead.
+	// answerer is the link that has published it, nil for none. It gets token, unless done is set.
 	answerer Answerer
 	token    session.Token
 	done     func(error)
@@ -73,6 +73,14 @@ type forwardedMessage struct {
 	// them if the target is gone.
 	m     *shoalpb.Message
 	picks []*shoalpb.Pick
+}
+
+func (m *forwardedMessage) finish(err error) {
+	if m.done != nil {
+		m.done(err)
+		return
+	}
+	m.answerer.Answered([]session.Token{m.token}, err)
 }
 
 // forwardBatch is the content of one request.
@@ -105,7 +113,12 @@ func (f *forwarder) IsCongested() bool { return f.congestion.isCongested() }
 // Enqueue forwards m. It calls done when the target has accepted m or is fenced. With picks, m is
 // kept until then; without, it is only needed during the call.
 func (f *forwarder) Enqueue(m *shoalpb.Message, picks []*shoalpb.Pick, done func(error)) {
-	x := forwardedMessage{done: done}
+	f.EnqueueFor(nil, m, picks, done)
+}
+
+// EnqueueFor is Enqueue for a message that Streams.Continue may take back.
+func (f *forwarder) EnqueueFor(link Answerer, m *shoalpb.Message, picks []*shoalpb.Pick, done func(error)) {
+	x := forwardedMessage{answerer: link, done: done}
 	if len(picks) > 0 {
 		x.m, x.picks = m, picks
 	}
@@ -272,10 +285,6 @@ func (f *forwarder) finish() {
 // it goes to other members, unless the first ones may have received it with QoS 2.
 func (f *forwarder) abandon(m forwardedMessage, unsent bool) {
 	err := f.from.undeliveredError()
-	if m.answerer != nil {
-		m.answerer.Answered([]session.Token{m.token}, err)
-		return
-	}
 	var picks []*shoalpb.Pick
 	for _, p := range m.picks {
 		if shard.MayReplace(p, uint8(m.m.Qos), !unsent) {
@@ -283,7 +292,7 @@ func (f *forwarder) abandon(m forwardedMessage, unsent bool) {
 		}
 	}
 	if err != nil || len(picks) == 0 {
-		m.done(err)
+		m.finish(err)
 		return
 	}
 	var left atomic.Int32
@@ -350,13 +359,13 @@ func (f *forwarder) Take(r *shoalpb.ForwardReply) error {
 func (f *forwarder) answer(messages []forwardedMessage) {
 	for len(messages) > 0 {
 		answerer := messages[0].answerer
-		if answerer == nil {
+		if messages[0].done != nil {
 			messages[0].done(nil)
 			messages = messages[1:]
 			continue
 		}
 		f.tokens = f.tokens[:0]
-		for len(messages) > 0 && messages[0].answerer == answerer {
+		for len(messages) > 0 && messages[0].answerer == answerer && messages[0].done == nil {
 			f.tokens = append(f.tokens, messages[0].token)
 			messages = messages[1:]
 		}
@@ -375,8 +384,11 @@ func (f *forwarder) Next() (*raftnet.Raw, bool) {
 	b := f.inflight[f.sent]
 	f.sent++
 	header := &shoalpb.ForwardRequest{
-		Node: f.from.node.Peers.Node(), Boot: f.from.boot, Target: f.to.Node, TargetBoot: f.to.Boot,
+		Node: f.from.node.Peers.Node(), Boot: f.from.present.Load(), Target: f.to.Node, TargetBoot: f.to.Boot,
 		First: b.first, Order: b.order, Fence: f.from.node.View.KnownFence(),
+	}
+	if header.Boot != f.from.boot {
+		header.Origin = f.from.boot
 	}
 	f.mu.Lock()
 	header.Slowdowns, f.slowdowns = f.slowdowns, nil

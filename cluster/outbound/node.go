@@ -31,7 +31,7 @@ type Node struct {
 
 	Local  atomic.Pointer[Local]
 	Scarce atomic.Bool   // memory is scarce, see Links.Scarce
-	Boot   atomic.Uint64 // boot of the present process, 0 if there is none
+	Boot   atomic.Uint64 // present boot of the process, 0 if there is none or it is fenced
 
 	// ToMember gives a message to another member of a Shared Subscription, because the first one may not
 	// receive it.
@@ -96,7 +96,7 @@ type Config struct {
 	// Ready returns nil if clients can be served, and the reason if not.
 	Ready func() error
 	Space space
-	// AwaitsDisk, if not nil, reports whether the cluster waits for a disk. Commands do not time out meanwhile.
+	// AwaitsDisk, if not nil, reports whether the cluster waits for a disk, or this node for its lease. Commands do not time out meanwhile.
 	AwaitsDisk func() bool
 	// MaxWillBytes bounds the payload of a Will; 0 for no bound.
 	MaxWillBytes uint64

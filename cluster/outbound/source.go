@@ -54,7 +54,7 @@ func newSource(from origin, group uint32, slots *slotTable, onIndex func(group u
 		view: n.View, name: raftgroup.Name(group), log: n.Config.Log,
 		onIndex: onIndex, onFenced: onFenced, awaitsDisk: n.Config.AwaitsDisk,
 		backlog:  backlog{group: group, slots: slots, cycle: &n.Peers.Cycle, wake: task.NewSignal()},
-		inflight: inflight{node: n.Peers.Node(), boot: from.boot, target: group, view: n.View, next: 1},
+		inflight: inflight{node: n.Peers.Node(), boot: from.present.Load(), target: group, view: n.View, next: 1},
 		leader:   peers.NewSearch(n.Peers, group),
 	}
 }
@@ -71,16 +71,14 @@ func (s *source) Hurry() { s.backlog.hurry() }
 // Cancel fails a command of EnqueueControl that has no number yet. It returns false if it has one.
 func (s *source) Cancel(c *Command) bool { return s.backlog.cancel(c) }
 
-// run sends until ctx ends. Then all commands that are left fail.
+// run sends until ctx ends.
 func (s *source) run(ctx context.Context) {
-	defer s.fail(session.ErrNotOwner)
 	o := peers.ToGroup
 	o.Tick = time.Second
 	sender.Run(ctx, s, o)
 }
 
-// Wait implements sender.Stream. If the process is fenced, it blocks until ctx ends, and then
-// run answers the waiting commands.
+// Wait implements sender.Stream. If the process is fenced, it blocks until ctx ends.
 func (s *source) Wait(ctx context.Context) bool {
 	if s.isFenced {
 		<-ctx.Done()
@@ -243,8 +241,8 @@ func (s *source) complete(a *shoalpb.BatchAnswer) {
 	s.backlog.countAnswered(len(b.commands)) // last, so that a pause also waits for the done functions
 }
 
-// expire times out the commands that were queued more than leader.AwayTimeout ago, unless the cluster waits
-// for a disk.
+// expire times out the commands that were queued more than leader.AwayTimeout ago, unless the cluster
+// pauses.
 func (s *source) expire() {
 	if s.awaitsDisk != nil && s.awaitsDisk() {
 		return

@@ -2,6 +2,7 @@ package outbound
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/shoalmq/shoal/broker/lockorder"
@@ -15,12 +16,15 @@ import (
 )
 
 // Streams are the streams from one process to groups and other processes. Their numbers belong to the
-// process's boot. Safe for concurrent use.
+// process's first boot. Safe for concurrent use.
 type Streams struct {
 	// Immutable.
 	N     *Node
 	Tasks *task.Set // the goroutines of the process
 	boot  uint64
+
+	present atomic.Uint64 // the latest boot
+	gate    gate
 
 	// Each of these parts guards its own state.
 	Routes *ownRoutes
@@ -44,9 +48,10 @@ type groupStreams struct {
 
 // origin is what a stream knows of the process that it comes from. Immutable.
 type origin struct {
-	node *Node
-	boot uint64
-	ctx  context.Context // ends with the process
+	node    *Node
+	boot    uint64          // the first one
+	ctx     context.Context // ends with the process
+	present *atomic.Uint64
 }
 
 // undeliveredError returns the result for a message that has not reached its target. It is nil, because
@@ -65,6 +70,9 @@ func NewStreams(n *Node, boot uint64, shards int, heard func(group uint32, index
 		N: n, boot: boot, Tasks: task.NewSet(n.Config.Tasks.Context()),
 		redispatcher: newRedispatcher(n), relieveNow: task.NewSignal(), forwarders: make(map[routing.Process]*forwarder),
 	}
+	p.present.Store(boot)
+	p.gate.opened = task.NewBroadcast()
+	p.gate.unlock(p.Tasks.Context())
 	table, _ := n.View.Slots()
 	p.slots.shards.Store(table)
 	p.groups = NewPerGroup(shards, func(group uint32) *groupStreams {
@@ -75,21 +83,29 @@ func NewStreams(n *Node, boot uint64, shards int, heard func(group uint32, index
 	return p
 }
 
-func (p *Streams) origin() origin { return origin{node: p.N, boot: p.boot, ctx: p.Tasks.Context()} }
+func (p *Streams) origin() origin {
+	return origin{node: p.N, boot: p.boot, ctx: p.Tasks.Context(), present: &p.present}
+}
 
 // Start starts the streams.
 func (p *Streams) Start() {
 	p.groups.Start(func(group uint32, g *groupStreams) {
-		p.Tasks.Run(g.source.run)
+		p.Tasks.Run(func(ctx context.Context) {
+			p.gate.serve(ctx, g.source.run)
+			g.source.fail(session.ErrNotOwner)
+		})
 		if group > 0 {
-			p.Tasks.Run(g.feed.run)
+			p.Tasks.Run(func(ctx context.Context) {
+				p.gate.serve(ctx, g.feed.run)
+				g.feed.finish()
+			})
 		}
 	})
 	p.Tasks.Run(p.runRedispatch)
 	p.Tasks.Run(p.runRelieve)
 }
 
-// Boot is the boot number of the process.
+// Boot is the first boot number of the process, by which sessions know it. Node.Boot has the present one.
 func (p *Streams) Boot() uint64 { return p.boot }
 
 // Source returns the stream to a group.
@@ -114,7 +130,7 @@ func (p *Streams) Forward(node string, boot uint64) *forwarder {
 
 // runForwarder sends until the target is fenced or ctx ends, and then ends the messages that are left.
 func (p *Streams) runForwarder(ctx context.Context, f *forwarder) {
-	sender.Run(ctx, f, peers.ToProcess)
+	p.gate.serve(ctx, func(ctx context.Context) { sender.Run(ctx, f, peers.ToProcess) })
 	p.mu.Lock()
 	delete(p.forwarders, f.to)
 	p.mu.Unlock()

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/shoalmq/shoal/cluster/raftgroup"
+	"github.com/shoalmq/shoal/cluster/raftnet"
 	"github.com/shoalmq/shoal/cluster/sender"
 	"github.com/shoalmq/shoal/cluster/task"
 )
@@ -151,9 +152,14 @@ type Search struct {
 	group uint32
 	node  string // the last node dialled, "" for this one
 	hint  hint   // from before that
+	class raftnet.Class
 }
 
-func NewSearch(p *Peers, group uint32) Search { return Search{p: p, group: group} }
+func NewSearch(p *Peers, group uint32) Search { return Search{p: p, group: group, class: raftnet.Data} }
+
+// NewLeaseSearch finds the directory's leader for the lease stream. It takes the connection of raft's heartbeats, where
+// nothing large is ahead of a renewal.
+func NewLeaseSearch(p *Peers) Search { return Search{p: p, class: raftnet.Control} }
 
 // IsRemote reports whether the last node dialled is another node.
 func (o *Search) IsRemote() bool { return o.node != "" }
@@ -171,7 +177,7 @@ func (o *Search) Left(err error) {
 // DialLeader opens a stream at the node that leads o's group.
 func DialLeader[Req, Rep any](parent context.Context, o *Search, linger time.Duration, open func(context.Context, peerpb.PeerClient) (grpc.BidiStreamingClient[Req, Rep], error)) (*RemotePipe[Req, Rep], error) {
 	o.hint = o.p.hint(o.group)
-	node, peer, ctx, cancel, err := o.p.leaderClient(parent, o.group, linger)
+	node, peer, ctx, cancel, err := o.p.leaderClient(parent, o.group, o.class, linger)
 	o.node = node
 	if err != nil {
 		return nil, err

@@ -164,19 +164,20 @@ func (p *Peers) rejectGuess(group uint32, node string, before hint, why error) {
 
 // leaderClient returns the client of the node that leads group. It also returns a context for
 // calls, which ends linger after this node learns of another leader.
-func (p *Peers) leaderClient(parent context.Context, group uint32, linger time.Duration) (node string, peer peerpb.PeerClient, ctx context.Context, cancel context.CancelFunc, err error) {
+func (p *Peers) leaderClient(parent context.Context, group uint32, class raftnet.Class, linger time.Duration) (node string, peer peerpb.PeerClient, ctx context.Context, cancel context.CancelFunc, err error) {
 	node = p.Leader(group)
 	if node == "" || node == p.node {
 		return "", nil, nil, nil, ErrNoLeader
 	}
-	if peer, err = p.Client(node); err != nil {
+	conn, err := p.pool.Conn(node, class)
+	if err != nil {
 		return node, nil, nil, nil, err
 	}
 	if p.Hint(group) == node { // keep this guess if the replica hears from no leader
 		p.guess(group, node)
 	}
 	ctx, cancel = p.leaderContext(parent, group, node, linger)
-	return node, peer, ctx, cancel, nil
+	return node, peerpb.NewPeerClient(conn), ctx, cancel, nil
 }
 
 // leaderContext derives a context that ends when this node learns of a leader other than node,

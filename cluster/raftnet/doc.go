@@ -33,7 +33,7 @@
 // them. A stream has at most pipelineDepth unanswered requests, so only a single huge entry
 // can exhaust its window.
 //
-// Heartbeats, votes, pre-votes and TimeoutNow use the Control connection,
+// Heartbeats, votes, pre-votes, TimeoutNow and leases use the Control connection,
 // entries, snapshots and parts the Append connection, and the callers' own services
 // the Data connection: a full window of one never delays another. Any of the three may pass through
 // other nodes (PoolConfig.Route). The Probe connection never does.

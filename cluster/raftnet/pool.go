@@ -20,7 +20,7 @@ import (
 type Class int
 
 const (
-	// Control carries heartbeats, votes, pre-votes and TimeoutNow.
+	// Control carries heartbeats, votes, pre-votes, TimeoutNow and leases.
 	Control Class = iota
 	// Append carries AppendEntries and snapshots.
 	Append

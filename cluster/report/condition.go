@@ -25,6 +25,19 @@ type Condition struct {
 	// Dropped counts the messages that were lost between nodes, by the reason in the metric.
 	Dropped map[string]uint64
 	Shards  []ShardCondition
+	// Hiccups are those of the last hour, the oldest first.
+	Hiccups []Hiccup
+}
+
+// Hiccup is a time in which a node could not serve, because it had no lease.
+type Hiccup struct {
+	// Ago is how long ago it ended.
+	Ago, Length time.Duration
+	// IsLate: the process did not run for much of that time. HasClosed: it closed its clients.
+	IsLate, HasClosed bool
+	// WasFenced: the others went on without it. If it came back to its clients, Closed counts those that it had to close.
+	WasFenced bool
+	Closed    int
 }
 
 // ShardCondition describes this node's replica of a shard.
@@ -45,6 +58,9 @@ func (n *Reporter) Condition() Condition {
 		HasLease: n.view.Lease.IsValid(), CutLinks: n.cutLinks(), DiskLow: n.c.Disk.IsLow(), DiskBusy: n.c.Disk.Busy(), Dropped: countsByLabel(n.links.Dropped),
 	}
 	c.DiskShrunk = n.c.DiskShrunk != nil && n.c.DiskShrunk()
+	if n.c.Hiccups != nil {
+		c.Hiccups = n.c.Hiccups()
+	}
 	c.DiskFree, _ = n.c.Disk.FreeBytes() // 0 if it is unknown
 	if offsets := n.c.Clocks.Offsets.Load(); offsets != nil {
 		c.ClockOffsets = *offsets

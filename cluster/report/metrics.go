@@ -10,6 +10,8 @@ type Metrics struct {
 	// Fenced counts how often the cluster declared this node dead, DiskHangs how often its
 	// disk did not answer.
 	Fenced, DiskHangs prometheus.Counter
+	// Hiccups counts how often this node has served again after a time without a lease.
+	Hiccups prometheus.Counter
 	// OpensRefused counts CONNECTs that admission refused. TakeoverAsked counts calls to other
 	// nodes about connections whose session is taken over.
 	OpensRefused, TakeoverAsked prometheus.Counter
@@ -44,6 +46,7 @@ func NewMetrics() *Metrics {
 		Dropped:       counters("shoal_cluster_messages_dropped_total", "QoS 0 messages dropped between nodes, by reason.", "reason"),
 		Fenced:        counter("shoal_cluster_fenced_total", "How often the cluster declared this node dead."),
 		DiskHangs:     counter("shoal_disk_hangs_total", "How often this node stopped its raft traffic because its disk hung."),
+		Hiccups:       counter("shoal_cluster_hiccups_total", "How often this node has served again after it had no lease for longer than a failover takes."),
 		OpensRefused:  counter("shoal_opens_refused_total", "CONNECTs refused because too many were in progress at their shard."),
 		TakeoverAsked: counter("shoal_takeover_calls_total", "Calls to other nodes about connections that are taken over."),
 		Commits:       prometheus.NewHistogramVec(delay("shoal_commit_seconds", "Time from the proposal of a raft entry until it was applied, on leaders."), []string{"kind"}),
@@ -58,7 +61,7 @@ func NewMetrics() *Metrics {
 // Register registers all metrics of a node, including those that are read from n on each
 // request.
 func (m *Metrics) Register(registry prometheus.Registerer, n *Reporter) {
-	registry.MustRegister(m.Dropped, m.Fenced, m.DiskHangs, m.OpensRefused, m.TakeoverAsked, m.Commits, m.Disk, m.Visible, m.Late, m.Sent, m.SentBytes, newCollector(n))
+	registry.MustRegister(m.Dropped, m.Fenced, m.DiskHangs, m.Hiccups, m.OpensRefused, m.TakeoverAsked, m.Commits, m.Disk, m.Visible, m.Late, m.Sent, m.SentBytes, newCollector(n))
 }
 
 // GroupKind is the value of the "kind" label for a group.

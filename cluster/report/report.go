@@ -41,6 +41,8 @@ type Config struct {
 	CutLinks  func() []CutLink       // the links from this node that do not work; nil for none
 	// DiskShrunk, if not nil, returns Condition.DiskShrunk.
 	DiskShrunk func() bool
+	// Hiccups, if not nil, returns Condition.Hiccups.
+	Hiccups func() []Hiccup
 }
 
 // disk reports the state of this node's disk.

@@ -156,7 +156,7 @@ func (n *Reporter) Status() Status {
 		s.DiskFree = free
 	}
 	if p := n.links.Process(); p != nil {
-		s.Boot = p.Boot()
+		s.Boot = max(p.Boot(), p.N.Boot.Load())
 	}
 	s.Waiting = n.control.WaitsFor()
 	n.readDirectory(&s)

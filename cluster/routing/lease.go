@@ -121,6 +121,17 @@ func (c *Lease) Begin(boot uint64) {
 	c.Held.Store(false)
 }
 
+// Resume is Begin for a process that keeps its clients beyond a fence. CloseClients goes on counting.
+func (c *Lease) Resume(boot uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.boot = boot
+	c.holder.Resume(task.BootTime())
+	c.holder.Applied(c.last.index, c.last.term)
+	c.until.Store(int64(c.holder.Expiry()))
+	c.Held.Store(false)
+}
+
 // SetBack is called when this node's directory copy has been replaced by an older state. It
 // ends the lease and all claims under it, so the node has to ask for a new one. Called with
 // the group's lock held, so nobody can have read the new copy.
@@ -197,6 +208,14 @@ func (c *Lease) CloseClients() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.holder.CloseClients(task.BootTime())
+}
+
+// HasLacked is CloseClients with another limit.
+func (c *Lease) HasLacked(limit time.Duration) bool {
+	c.CloseClients()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.holder.WithoutLease() >= limit
 }
 
 func (c *Lease) Grant(boot uint64, sentAt time.Duration) {

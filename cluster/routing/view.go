@@ -196,6 +196,9 @@ func (v *View) Format() uint32 {
 	return stream.FormatOf(version)
 }
 
+// HasGraces reports whether a fenced process may come back to its clients.
+func (v *View) HasGraces() bool { return v.Detection.Grace > 0 && v.Format() >= stream.FormatRoom }
+
 // RaiseVersion records that the cluster has reached a version. The version never falls, so a caller
 // may raise it before this node's copy has it.
 func (v *View) RaiseVersion(version uint32) {

@@ -85,15 +85,16 @@ func (v *Visibility) noteEffects(eff *directory.Effects) {
 		}
 	}
 	for _, s := range eff.Routed {
-		source := Source{Group: s.Group}
-		if s.Node != "" {
-			if s.Node != v.v.node {
-				continue
-			}
-			source = Source{Boot: s.Boot}
-		}
-		if len(v.unapplied[source]) > 0 {
+		if source := (Source{Group: s.Group}); s.Node == "" && len(v.unapplied[source]) > 0 {
 			v.toCheck[source] = true
+		}
+		if s.Node != v.v.node {
+			continue
+		}
+		for source := range v.unapplied { // the process names its stream by its first boot
+			if source.Group == 0 {
+				v.toCheck[source] = true
+			}
 		}
 	}
 	some := len(v.toCheck) > 0

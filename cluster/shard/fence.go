@@ -38,8 +38,10 @@ func (m *machine) fenceProcesses(c *shoalpb.Fence) {
 		return
 	}
 	for _, n := range fenced {
+		m.followOrigin(n)
 		for _, p := range m.processesBelow(n) {
-			m.processes.markFenced(p)
+			m.setKept(p, false)
+			m.processes.setFenced(p, true)
 			m.processes.unswept = append(m.processes.unswept, p)
 		}
 	}
@@ -55,7 +57,7 @@ func (m *machine) fenceAtOnce(n *shoalpb.NodeBoot) {
 	dead := m.processesBelow(n)
 	var list []*session
 	for _, p := range dead {
-		m.processes.markFenced(p)
+		m.processes.setFenced(p, true)
 		list = append(list, p.conns...)
 	}
 	list = slices.DeleteFunc(list, func(s *session) bool { return s == nil })
@@ -72,7 +74,7 @@ func (m *machine) fenceAtOnce(n *shoalpb.NodeBoot) {
 }
 
 // processesBelow returns the processes of a node with lower boots than n.Boot that have
-// anything in this shard and are not in unswept yet, by boot.
+// anything in this shard and are not in unswept yet, by boot. It leaves out the origin.
 func (m *machine) processesBelow(n *shoalpb.NodeBoot) (below []*process) {
 	m.outboxes.Targets(func(t *shoalpb.Target, _ int) bool {
 		if t.Node == n.Node && t.Boot < n.Boot {
@@ -81,7 +83,7 @@ func (m *machine) processesBelow(n *shoalpb.NodeBoot) (below []*process) {
 		return true
 	})
 	for _, p := range m.processes.byKey {
-		if p.node == n.Node && p.boot < n.Boot && !slices.Contains(m.processes.unswept, p) {
+		if p.node == n.Node && p.boot < n.Boot && (n.Origin == 0 || p.boot != n.Origin) && !slices.Contains(m.processes.unswept, p) {
 			below = append(below, p)
 		}
 	}
@@ -121,15 +123,20 @@ func (m *machine) fenceSession(s *session) {
 	if b := s.pendingBid(); b != nil && b.process.fenced {
 		m.acceptBid(s)
 	}
-	if s.owner != nil && s.owner.fenced {
-		m.detach(s)
-		m.publishUndelayedWill(s)
-		m.notifyOwnersChanged(s)
+	if s.owner != nil && s.owner.fenced && !s.owner.kept {
+		m.endFencedOwner(s)
 	}
 	m.removeFormer(s, former.isFenced)
 	if m.sessions.byClient[s.client] == s {
 		m.endIfUnused(s)
 	}
+}
+
+// endFencedOwner detaches s from its fenced owner. The caller has touched s.
+func (m *machine) endFencedOwner(s *session) {
+	m.detach(s)
+	m.publishUndelayedWill(s)
+	m.notifyOwnersChanged(s)
 }
 
 // catchUp applies fences and deadlines to one session now, in case the paged sweep or expiry has not
@@ -157,7 +164,7 @@ func (m *machine) findUnswept() {
 		return true
 	})
 	for _, p := range m.processes.byKey {
-		if p.fenced {
+		if p.fenced && !p.kept {
 			m.processes.unswept = append(m.processes.unswept, p)
 		}
 	}

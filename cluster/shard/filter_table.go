@@ -70,7 +70,7 @@ func (t *filterTable) addMember(sub *subscription) {
 	if sh == nil {
 		return
 	}
-	if sub.session.owner != nil {
+	if sub.session.isSeated() {
 		sh.attached = insertMember(sh.attached, sub)
 	}
 	if sub.options.qos() > 0 {
@@ -112,7 +112,7 @@ func (t *filterTable) updateAttached(s *session) {
 	for _, sub := range s.subs.shared() {
 		sh := t.shares[sub.filter.name]
 		switch {
-		case s.owner != nil:
+		case s.isSeated():
 			sh.attached = insertMember(sh.attached, sub)
 		case t.sweeping:
 			sh.detached++

@@ -18,7 +18,7 @@ type openingConn struct {
 // applyOpen opens a connection and gives it a unique number.
 func (m *machine) applyOpen(c *shoalpb.Open) *shoalpb.Answer {
 	b := m.current.batch
-	return m.openSession(c, openingConn{b.Node, b.Boot, m.current.firstConn + m.current.position})
+	return m.openSession(c, openingConn{b.Node, m.streams.OriginOf(b.Node, b.Boot), m.current.firstConn + m.current.position})
 }
 
 // OpenIndex returns the index of the entry that opened a connection.
@@ -37,7 +37,10 @@ func (m *machine) openSession(c *shoalpb.Open, conn openingConn) *shoalpb.Answer
 	if !m.mayOpen(s, c) {
 		return refuse(shoalpb.Code_CODE_QUOTA)
 	}
-	if c.Ask && s != nil {
+	if c.Ask && s != nil && s.isKept() && OpenIndex(s.conn) > c.Seen { // see askFirst
+		return refuse(shoalpb.Code_CODE_STALE)
+	}
+	if s = m.takeFromKept(s); c.Ask && s != nil {
 		if a := m.askFirst(s, c, conn); a != nil {
 			return a
 		}

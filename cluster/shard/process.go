@@ -12,10 +12,12 @@ import (
 // process is a node's process that has or had connections here.
 type process struct {
 	node string
-	boot uint64
+	boot uint64 // its first one
 	// fenced: the process is dead. Its connections do not own their sessions any more, even
 	// if the sweep has not reached them yet.
 	fenced bool
+	// kept: it is fenced, but may come back, so it is not swept. All its connections own their sessions, which have no bids.
+	kept bool
 	// conns has the session of each connection that owns it, owned it or bids for it, in
 	// the order of the connections; nil if the connection has gone. A session occurs twice
 	// if two of these connections had it.
@@ -59,6 +61,9 @@ func (t *processTable) findOrAdd(node string, boot uint64) *process {
 		return p
 	}
 	p := &process{node: strings.Clone(node), boot: boot, fenced: boot < t.streams.MinBoot(node)}
+	if origin, kept := t.streams.Origin(node); origin != 0 && origin == boot {
+		p.fenced, p.kept = kept, kept
+	}
 	t.byKey[processKey{p.node, boot}] = p
 	return p
 }
@@ -71,11 +76,10 @@ func (t *processTable) isDead(to *shoalpb.Target) bool {
 // remove removes the record of a dead process to which nothing refers any more.
 func (t *processTable) remove(p *process) { delete(t.byKey, processKey{p.node, p.boot}) }
 
-func (t *processTable) markFenced(p *process) {
-	if !p.fenced {
-		p.fenced = true
-		t.attached -= p.owned
-	}
+// setFenced sets process.fenced.
+func (t *processTable) setFenced(p *process, fenced bool) {
+	t.attached += p.owned * (boolToInt(p.fenced) - boolToInt(fenced))
+	p.fenced = fenced
 }
 
 // countOwned adds delta, which may be negative, to the number of sessions that p owns.

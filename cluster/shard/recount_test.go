@@ -47,7 +47,7 @@ func recount(t *rapid.T, m *Machine) {
 	for _, sh := range m.filters.shares {
 		attached := 0
 		for _, sub := range sh.subs {
-			if sub.session.owner != nil {
+			if sub.session.isSeated() {
 				attached++
 			}
 		}

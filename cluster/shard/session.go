@@ -254,7 +254,7 @@ func (s *session) formerOwners() []*shoalpb.Owner {
 // it.
 func (s *session) otherOwners(conn uint64) []*shoalpb.Owner {
 	list := s.formerOwners()
-	if s.owner != nil && s.conn != conn {
+	if s.isSeated() && s.conn != conn {
 		list = append(list, &shoalpb.Owner{Node: s.owner.node, Boot: s.owner.boot, Conn: s.conn})
 	}
 	if b := s.pendingBid(); b != nil && b.conn != conn {

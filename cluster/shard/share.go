@@ -57,7 +57,7 @@ func (sh *share) atMostOnce(attached int) (count uint32) {
 		return uint32(attached)
 	}
 	for _, sub := range sh.attached {
-		if sub.options.qos() == 0 && sub.session.owner != nil {
+		if sub.options.qos() == 0 && sub.session.isSeated() {
 			count++
 		}
 	}
@@ -74,7 +74,7 @@ func (sh *share) seats(attached int) topic.Seats {
 		}
 	case attached > 0 && len(sh.attached) <= topic.MaxSeats:
 		for _, sub := range sh.attached {
-			if s := sub.session; s.owner != nil {
+			if s := sub.session; s.isSeated() {
 				seats = topic.AppendSeat(seats, s.client, s.owner.node)
 			}
 		}
@@ -86,7 +86,7 @@ func (sh *share) seats(attached int) topic.Seats {
 func (sh *share) removeDetached() {
 	if sh.detached > 0 {
 		sh.detached = 0
-		sh.attached = slices.DeleteFunc(sh.attached, func(sub *subscription) bool { return sub.session.owner == nil })
+		sh.attached = slices.DeleteFunc(sh.attached, func(sub *subscription) bool { return !sub.session.isSeated() })
 	}
 }
 

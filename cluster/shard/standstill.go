@@ -126,6 +126,8 @@ func (s *session) standstill(now uint64) (x Standstill, found bool) {
 		seen = now
 	}
 	switch still := quota.Free(seen, uint64(s.stillSince)*1000); {
+	case s.isKept():
+		return x, false
 	case s.stillSince != 0 && still >= standstillMs && now < seen+presentMs:
 		x.ForMs, x.Skips = still, s.habits&skips != 0
 	case s.owner == nil && (q.Len() >= manyMessages || len(s.readers()) > 0):

@@ -15,8 +15,9 @@
 //   - An answer other than "done" is kept until the source confirms it (Batch.Answered), so
 //     a repeated command gets the same answer. A repeated number without a kept answer gets
 //     "done", as it did the first time.
-//   - Nothing from a fenced process is ever accepted: each node's lowest boot that is not
-//     fenced, and the fence number, only rise.
+//   - Nothing from a fenced boot is ever accepted: each node's lowest boot that is not
+//     fenced, and the fence number, only rise. A process that comes back with another boot
+//     continues the stream of its first one, its origin.
 //   - If the source of a batch knew more fences than the target, the batch is refused until
 //     the target has caught up. Otherwise, when a client moves away from a dead process,
 //     late commands of the dead process could arrive after the client's new ones.

@@ -22,6 +22,10 @@ type In struct {
 // there on.
 type inNode struct {
 	minBoot uint64
+	// origin, if not 0, is a lower boot whose stream has not ended. If kept is set, its process may come back.
+	// Otherwise it has come back as minBoot, and continues that stream.
+	origin  uint64
+	kept    bool
 	streams []*inStream // ascending by boot
 }
 
@@ -98,7 +102,7 @@ func (in *In) check(b *shoalpb.Batch) (*inStream, shoalpb.Refusal) {
 		if b.Boot < in.MinBoot(b.Node) {
 			return nil, shoalpb.Refusal_REFUSAL_FENCED
 		}
-		s = in.nodes[b.Node].stream(b.Boot)
+		s = in.nodes[b.Node].stream(in.OriginOf(b.Node, b.Boot))
 	}
 	if b.Fence > in.fence {
 		return s, shoalpb.Refusal_REFUSAL_FENCE_AHEAD
@@ -115,14 +119,14 @@ func (in *In) check(b *shoalpb.Batch) (*inStream, shoalpb.Refusal) {
 
 // open returns a new stream for the source of b.
 func (in *In) open(b *shoalpb.Batch) *inStream {
-	s := &inStream{boot: b.Boot, life: b.SourceLife}
+	s := &inStream{boot: in.OriginOf(b.Node, b.Boot), life: b.SourceLife}
 	if b.Node == "" {
 		s.boot = 0
 		in.shards[b.Group] = s
 		return s
 	}
 	n := in.node(b.Node)
-	i, _ := slices.BinarySearchFunc(n.streams, b.Boot, byBoot)
+	i, _ := slices.BinarySearchFunc(n.streams, s.boot, byBoot)
 	n.streams = slices.Insert(n.streams, i, s)
 	return s
 }
@@ -186,7 +190,7 @@ func (s *inStream) storedAnswers(b *shoalpb.Batch) []*shoalpb.Answer {
 func (in *In) Last(node string, boot uint64, group uint32) uint64 {
 	s := in.shards[group]
 	if node != "" {
-		s = in.nodes[node].stream(boot)
+		s = in.nodes[node].stream(in.OriginOf(node, boot))
 	}
 	if s == nil || s.adopt {
 		return 0

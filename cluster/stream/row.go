@@ -23,7 +23,7 @@ func (in *In) AppendRow(dst []byte) []byte {
 	row := &shoalpb.StreamsRow{Format: rowFormat, Group: in.group, Life: in.life, Fence: in.fence}
 	for _, name := range slices.Sorted(maps.Keys(in.nodes)) {
 		n := in.nodes[name]
-		of := &shoalpb.StreamsOfNode{Node: name, MinBoot: n.minBoot}
+		of := &shoalpb.StreamsOfNode{Node: name, MinBoot: n.minBoot, Origin: n.origin, Kept: n.kept}
 		for _, s := range n.streams {
 			of.Streams = append(of.Streams, s.row(0))
 		}
@@ -65,7 +65,7 @@ func (in *In) LoadRow(b []byte) error {
 	*in = *NewIn(row.Group, row.Life)
 	in.fence = row.Fence
 	for _, of := range row.Nodes {
-		n := &inNode{minBoot: of.MinBoot}
+		n := &inNode{minBoot: of.MinBoot, origin: of.Origin, kept: of.Kept}
 		for _, s := range of.Streams {
 			n.streams = append(n.streams, streamFromRow(s))
 		}

@@ -75,6 +75,8 @@ type Config struct {
 	AdvertiseMQTT string
 	// FailureDetection is the name of a lease.Detection.
 	FailureDetection string
+	// FailureGrace is lease.Detection.Grace.
+	FailureGrace time.Duration
 	// Join lists gossip addresses or DNS names of other nodes.
 	Join []string
 	// BootstrapExpect is the number of nodes that create the cluster.

@@ -89,6 +89,7 @@ var keys = []key{
 		format: func(c *Config) string { return strings.Join(c.Join, ",") },
 	},
 	choice("failure-detection", "normal", "how soon a silent node counts as dead: fast (0.8 s), normal (2 s) or slow (4 s)\nfast raises false alarms on busy machines; normal tolerates pauses of a second. Nodes may have different values", func(c *Config) *string { return &c.FailureDetection }, "fast", "normal", "slow"),
+	duration("failure-grace", "10s", "how long nodes or their network may pause without closing clients or publishing Wills\nMeanwhile acknowledgements wait. The Wills of a dead node come about 4 s after this time; with 0s, after 2 s", 0, time.Minute, func(c *Config) *time.Duration { return &c.FailureGrace }),
 	fixed(number("bootstrap-expect", "1", "number of nodes that create the cluster; ignored once the cluster exists", 1, maxNodes, func(c *Config) *int { return &c.BootstrapExpect })),
 	fixed(number("shards", "6", "number of shards (raft groups) of a new cluster\nThe shards divide the sessions. shoal cluster shards --count adds more later", 1, maxShards, func(c *Config) *int { return &c.Shards })),
 	{

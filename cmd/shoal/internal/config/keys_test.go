@@ -65,6 +65,7 @@ var keyCases = []keyCase{
 	{name: "advertise-mqtt", fallback: "", value: "mqtt.example.com:8883", bad: ":8883", want: "want a host and a port that clients can dial, such as mqtt.example.com:8883"},
 	{name: "join", fallback: "", value: "b,c:7000", bad: "b,:1", want: `":1": want a host name or host:port, such as node-1:7946`},
 	{name: "failure-detection", fallback: "normal", value: "slow", bad: "3s", want: "want fast, normal or slow"},
+	{name: "failure-grace", fallback: "10s", value: "0s", bad: "2m", want: "want a time from 0s to 1m0s, such as 5s"},
 	{name: "bootstrap-expect", fallback: "1", value: "3", bad: "10", want: "want a whole number from 1 to 9"},
 	{name: "shards", fallback: "6", value: "128", bad: "129", want: "want a whole number from 1 to 128"},
 	{name: "replicas", fallback: "3", value: "5", bad: "4", want: "want 3 or 5"},

@@ -44,6 +44,7 @@ fencing-socket: "" # default
 advertise-mqtt: "" # default
 join: b,c:7000 # c.yaml:3: join
 failure-detection: normal # default
+failure-grace: 10s # default
 bootstrap-expect: 3 # SHOAL_BOOTSTRAP_EXPECT
 shards: 6 # default
 replicas: 3 # default

@@ -34,6 +34,9 @@ type NodeFacts struct {
 	NotReady    string `json:",omitempty"`
 	Connections int
 	Disk        DiskFacts
+	Hiccups     Hiccups `json:",omitzero"`
+	// Throttled is the part of the last minute in which a processor limit has held it back, from 0 to 1.
+	Throttled float64 `json:",omitempty"`
 	// CutLinks has the nodes to which it cannot connect, each with the node that relays, or "".
 	CutLinks     map[string]string        `json:",omitempty"`
 	ClockOffsets map[string]time.Duration `json:",omitempty"`

@@ -44,6 +44,17 @@ var situations = []struct {
 	{"node_lost", Warning, "d does not answer", func(f *Facts, a *NodeFacts) { f.Absent, a.CutLinks = []Absent{{Node: "d"}}, map[string]string{"d": ""} }},
 	{"node_unchecked", Warning, "older", func(f *Facts, _ *NodeFacts) { f.Nodes, f.Absent = f.Nodes[1:], []Absent{{Node: "a", IsOld: true}} }},
 	{"node_not_ready", Critical, "memory", func(_ *Facts, a *NodeFacts) { a.NotReady = "short of memory" }},
+	{"", Healthy, "", func(_ *Facts, a *NodeFacts) { a.Throttled = 0.2 }},
+	{"node_throttled", Healthy, "for 30 % of the last minute", func(_ *Facts, a *NodeFacts) { a.Throttled = 0.3 }},
+	{"node_throttled", Warning, "for 90 % of the last minute", func(_ *Facts, a *NodeFacts) { a.Throttled = 0.9 }},
+	{"hiccup", Healthy, "node a for 5 seconds, until 9 seconds ago. There was no contact with the majority. Clients stayed", func(_ *Facts, a *NodeFacts) {
+		a.Hiccups.Add(9*time.Second, 5*time.Second, false, false)
+	}},
+	{"hiccup", Healthy, "node c and 1 more 2 times in the last hour, for up to 8 seconds, last 3 seconds ago. The process of node c was paused, or short of processor time. Clients had to", func(f *Facts, a *NodeFacts) {
+		a.Hiccups.Add(time.Minute, 5*time.Second, false, false)
+		a.Hiccups.Add(3*time.Second, 2*time.Second, false, false)
+		f.Nodes[2].Hiccups.Add(4*time.Second, 8*time.Second, true, true)
+	}},
 	{"link_cut", Warning, "c relays", func(f *Facts, a *NodeFacts) {
 		a.CutLinks, f.Nodes[1].CutLinks = map[string]string{"b": "c"}, map[string]string{"a": "c"}
 	}},

@@ -13,6 +13,8 @@ var kinds = []struct {
 	{"node_unchecked", Warning, uncheckedNodes},
 	{"node_not_ready", Critical, nodesNotReady},
 	{"link_cut", Warning, cutLinks},
+	{"node_throttled", Notice, eachNode(throttledNode)},
+	{"hiccup", Notice, hiccups},
 	{"messages_lost", Critical, lostMessages},
 	{"messages_missing", Critical, missingMessages},
 	{"messages_dropped", Warning, droppedMessages},

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"sync"
 	"time"
 
 	"github.com/shoalmq/shoal/broker"
@@ -9,15 +10,18 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/admin"
 )
 
-// banSync copies the operators' bans from the directory to the broker when they change. The
-// goroutine of Server.watchReady owns it.
+// banSync copies the operators' bans from the directory to the broker when they change. Safe for concurrent use.
 type banSync struct {
-	node    *cluster.Node
-	broker  *broker.Broker
-	applied *cluster.BanList
+	node   *cluster.Node
+	broker *broker.Broker
+
+	mu      sync.Mutex
+	applied *cluster.BanList // guarded by mu
 }
 
 func (b *banSync) sync() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
 	now := b.node.OperatorBans()
 	if now == nil || now == b.applied {
 		return

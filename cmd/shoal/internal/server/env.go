@@ -24,6 +24,8 @@ type Env struct {
 	Disk   *cluster.DiskHooks
 	Clocks *peers.ClockHooks
 	Memory Memory
+	// Throttling is system.Throttling. nil means that there is no processor limit.
+	Throttling func() (periods, throttled uint64)
 	// FileLimit returns how many files may be open now, 0 if that is unknown. InheritedFiles are open already.
 	FileLimit      func() int
 	InheritedFiles int
@@ -62,7 +64,10 @@ func ProcessEnv(log io.Writer) Env {
 	if os.Getenv("GOMEMLIMIT") != "" {
 		memory.Preset = cmp.Or(debug.SetMemoryLimit(-1), math.MaxInt64) // -1 only reads the limit
 	}
-	return Env{Log: log, Memory: memory, FileLimit: system.FileLimit, InheritedFiles: system.OpenFiles(), NotifySocket: os.Getenv("NOTIFY_SOCKET")}
+	return Env{
+		Log: log, Memory: memory, Throttling: func() (periods, throttled uint64) { return system.Throttling("/") },
+		FileLimit: system.FileLimit, InheritedFiles: system.OpenFiles(), NotifySocket: os.Getenv("NOTIFY_SOCKET"),
+	}
 }
 
 func (e *Env) listen(hostport string) (net.Listener, error) {

@@ -21,6 +21,7 @@ type healthTrends struct {
 	mu                               sync.Mutex
 	toClients, betweenNodes, refused health.Counters
 	disk                             health.DiskTrend
+	throttling                       health.ThrottleTrend
 }
 
 // healthFacts describes this node for the list of problems. Every node asks for it every ten seconds, so it must not
@@ -43,6 +44,10 @@ func (s *Server) healthFacts() health.NodeFacts {
 	f.Stalled, f.Rejections = s.stalledCleanSessions(f.Time), s.rejections(f.Time)
 	f.Denied = s.deniedClients(f.Time)
 	f.Groups = s.groupFacts(f.Time)
+	for _, h := range c.Hiccups {
+		f.Hiccups.Add(h.Ago, h.Length, h.IsLate, h.HasClosed)
+		f.Hiccups.WasFenced, f.Hiccups.Closed = f.Hiccups.WasFenced || h.WasFenced, f.Hiccups.Closed+h.Closed
+	}
 	f.Connections, _ = s.broker.Population()
 	f.Histories, f.Declared = s.historyFacts(), s.declaredFacts()
 	f.Connectors, f.Definitions = s.connectors.Health()
@@ -67,6 +72,10 @@ func (s *Server) addTrends(f *health.NodeFacts, betweenNodes map[string]uint64) 
 	defer t.mu.Unlock()
 	f.Dropped = append(t.toClients.Observe(toClients, f.Time), t.betweenNodes.Observe(betweenNodes, f.Time)...)
 	f.Refused = t.refused.Observe(refused, f.Time)
+	if read := s.env.Throttling; read != nil {
+		periods, throttled := read()
+		f.Throttled = t.throttling.Observe(periods, throttled, f.Time)
+	}
 	f.Disk.FullIn = t.disk.Observe(f.Disk.FreeBytes-min(f.Disk.FreeBytes, uint64(s.config.MinFreeBytes)), f.Time)
 }
 

@@ -106,6 +106,7 @@ func (s *Server) watchReady(ctx context.Context) {
 	last := errors.New("starting")
 	reasons := reasonLog{at: time.Now()}
 	bans := &banSync{node: s.node, broker: s.broker}
+	s.node.BeforeResuming(bans.sync)
 	for {
 		s.readiness.refusals.record(s.broker.Refusing(), time.Now())
 		err := s.node.Ready()

@@ -29,6 +29,8 @@ func (s *Server) brokerConfig(memory int64) broker.Config {
 
 func (s *Server) clusterConfig(memory int64) cluster.Config {
 	c, b := s.config, clusterBudgets(s.config, memory)
+	detection := lease.Detections[c.FailureDetection]
+	detection.Grace = c.FailureGrace
 	return cluster.Config{
 		NodeID: c.NodeID, DataDir: c.DataDir,
 		GossipAddr: c.GossipAddr, RPCAddr: c.RPCAddr, AdvertiseHost: c.AdvertiseHost,
@@ -37,7 +39,7 @@ func (s *Server) clusterConfig(memory int64) cluster.Config {
 		Host: c.Host, Zone: c.Zone, FencingSocket: c.FencingSocket,
 		Join: c.Join, BootstrapExpect: c.BootstrapExpect, Shards: c.Shards, Replicas: c.Replicas, RepairAfter: c.RepairAfter,
 		Trust:          trustConfig(c, s.watcher),
-		Detection:      lease.Detections[c.FailureDetection],
+		Detection:      detection,
 		SharedStrategy: c.SharedStrategy,
 		LogEngine:      c.LogEngine,
 		MinFreeBytes:   uint64(c.MinFreeBytes), QueueMemory: b.QueueMemory,

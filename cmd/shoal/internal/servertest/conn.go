@@ -55,11 +55,14 @@ type Conn struct {
 	Connack *packet.Connack
 	Opened  time.Time
 	Ended   bool
+	// MayEndAtFence: its session is clean and has asked for messages with QoS 1 or 2, or it has sent a retained one with QoS 2.
+	MayEndAtFence bool
 
 	history *History
 	node    string
 	judge   Judge
 	version packet.Version
+	isClean bool
 	in, out []byte
 }
 
@@ -142,6 +145,14 @@ func (c *Conn) Send(p packet.Packet) {
 
 // queue keeps a packet until Next has to wait, so that many share a write.
 func (c *Conn) queue(p packet.Packet) {
+	switch p := p.(type) {
+	case *packet.Connect:
+		c.isClean = p.Version == packet.V5 && p.SessionExpiry == 0 || p.Version != packet.V5 && p.CleanStart
+	case *packet.Subscribe:
+		c.MayEndAtFence = c.MayEndAtFence || c.isClean && p.Subscriptions[0].QoS > 0
+	case *packet.Publish:
+		c.MayEndAtFence = c.MayEndAtFence || p.Retain && p.QoS == packet.QoS2
+	}
 	c.trace("to", p)
 	c.out = p.Append(c.out, c.version)
 }
