@@ -11,6 +11,8 @@
 //	connector_test.go a connector, its operator and its checks; target_test.go has the model of its target
 //	histories_test.go histories of messages and queries; histories_readers_test.go has their replays
 //	neighbours_test.go small disks, and sessions that want more than their share
+//	hiccup_test.go    pauses of one node or of the whole network, which must close no connection
+//	habits_test.go    applications that make mistakes, with applications_test.go and skipper_test.go
 //	users_test.go     users of the cluster that are added, log in at all nodes, and are revoked
 //	progress_test.go  when a node has to serve, and when it must not; judge_test.go applies that to a connection
 //	settled_test.go   what has to hold in the end: replicas and accounts

@@ -20,6 +20,7 @@ var acts = map[string]act{
 	"isolate":    isolate,
 	"partition":  partition,
 	"cut":        cutLink,
+	"hiccup":     hiccup,
 	"one-way":    oneWay,
 	"slow-link":  slowLink,
 	"slow-disk":  slowDisk,

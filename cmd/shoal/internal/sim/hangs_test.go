@@ -40,7 +40,7 @@ func (s scene) expectUnready(p *process, reason string) {
 }
 
 // TestOneDiskHangs: a disk hangs and fails nothing, so the node's heartbeats would go on. The others take over
-// what it leads, and its clients are closed. It comes back by itself.
+// what it leads, and its clients are closed after the grace. It comes back by itself.
 func TestOneDiskHangs(t *testing.T) { oneDiskHangs(t, 3, true) }
 
 //test:long
@@ -57,9 +57,10 @@ func oneDiskHangs(t *testing.T, nodes int, leads bool) {
 		}
 		stranded := s.resident(m.process.Load())
 		defer stranded.Close()
-		defer s.hang(2*grace, m)()
+		defer s.hang(2*grace+failureGrace, m)()
 		s.expectService()
 		s.expectUnready(stranded.to, "disk")
+		time.Sleep(failureGrace)
 		for stranded.Next(time.Now().Add(time.Second)) != nil { // DISCONNECT
 		}
 		if !stranded.Ended {

@@ -167,8 +167,8 @@ func (w *world) awaitNoProblem() {
 	for _, p := range w.processes() {
 		for !w.HasFailed() {
 			problems := p.Health().Check(w.running).Problems
-			// The cluster's rules hold only at usersPort, on purpose.
-			if !slices.ContainsFunc(problems, func(x health.Problem) bool { return x.Kind != "rules_bypassed" }) {
+			// The cluster's rules hold only at usersPort, on purpose. A hiccup is told for an hour.
+			if !slices.ContainsFunc(problems, func(x health.Problem) bool { return x.Kind != "rules_bypassed" && x.Kind != "hiccup" }) {
 				break
 			}
 			if time.Now().After(end) {

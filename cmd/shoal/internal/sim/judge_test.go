@@ -77,12 +77,15 @@ func (c *conn) Lost() {
 	case c.Connack != nil && c.w.isAlone(c.to):
 		c.w.Violate(available, c.Client, "%s is the only node, but closes the connection of %s", c.to, c.Client)
 	default:
+		if c.Connack != nil {
+			c.w.noteClosed(c)
+		}
 		c.w.refused(c.to, c.Client, time.Now(), "closes the connection of "+c.Client)
 	}
 }
 
 func (c *conn) Kept() {
-	if c.Connack != nil && c.w.inMinority(c.to, time.Now(), grace) {
+	if c.Connack != nil && c.w.inMinority(c.to, time.Now(), longestKeep) {
 		c.w.Violate(minority, c.Client, "%s keeps the connection of %s without a majority", c.to, c.Client)
 		c.Close()
 	}

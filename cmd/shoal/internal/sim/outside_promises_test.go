@@ -17,7 +17,7 @@ import (
 // said DISCONNECT or is back in time.
 func TestWillsOfKilledNode(t *testing.T) {
 	onSite(t, 3, "--shards=3", func(s site) {
-		const each, delay = 12, 20
+		const each, delay = 12, 30
 		observer := s.connect(0, "observer", persistent)
 		observer.Subscribe("+/will/#", 2)
 		for i := range each {
@@ -46,6 +46,7 @@ func TestWillsOfKilledNode(t *testing.T) {
 		}
 		time.Sleep(time.Second) // DISCONNECT has no answer
 		s.Machine(1).Kill()
+		expect(observer, failureGrace)
 		expect(observer, 5*time.Second, "now", "kept")
 		for i := range each {
 			s.connect(2, fmt.Sprint("back", i), persistent)

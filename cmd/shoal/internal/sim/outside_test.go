@@ -95,7 +95,7 @@ func (s site) arrivals(c *mqtttest.Client, silence time.Duration) (list []*packe
 func (s site) expectEnd(c *mqtttest.Client) {
 	s.t.Helper()
 	for {
-		p, err := c.Receive(10 * time.Second)
+		p, err := c.Receive(failureGrace + 10*time.Second)
 		if ack, is := p.(*packet.Ack); is && !ack.Code.Failed() || errors.Is(err, mqtttest.ErrTimeout) {
 			s.t.Fatalf("got %s, want the end of the connection", mqtttest.Describe(p))
 		}

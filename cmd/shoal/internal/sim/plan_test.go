@@ -180,9 +180,11 @@ func (w *world) disturb(ctx context.Context, r *rand.Rand, p plan) {
 				}
 				name := pick(r, p.acts...)
 				still.Add(holds)
+				w.countActs(1)
 				if acts[name](w, fork(r), span) {
 					w.Count(name)
 				}
+				w.countActs(-1)
 				still.Add(-holds)
 			}
 		})

@@ -18,8 +18,9 @@ const (
 	grace = 10 * time.Second
 	// patience is how long a node that has to serve may take for an answer, if nothing is slow.
 	patience = 5 * time.Second
-	// A node without a majority acknowledges nothing after longestLease, and has closed its clients after grace.
+	// A node without a majority acknowledges nothing after longestLease, and has closed its clients after longestKeep.
 	longestLease = 3500 * time.Millisecond
+	longestKeep  = longestLease + failureGrace + 4*time.Second
 	// repairTime is how long it may take, after repair-after, until all replicas of a node are made again.
 	repairTime = 15 * time.Second
 	// A slow disk or link adds its delay to an answer so many times at most.

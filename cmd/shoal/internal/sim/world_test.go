@@ -69,6 +69,7 @@ type world struct {
 	rand *rand.Rand
 	all  []*machine
 	progress
+	calm
 	clockSet    time.Time     // when the clocks of a majority were last set
 	clockSteps  time.Duration // the sum of setAllClocks
 	clockDoubts int           // see noteBoot
