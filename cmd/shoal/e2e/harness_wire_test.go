@@ -17,6 +17,8 @@ import (
 const (
 	dialTimeout  = 2 * time.Second
 	writeTimeout = 5 * time.Second
+	// devicePatience is how long a device of a crowd waits for each answer on its way in.
+	devicePatience = 10 * time.Second
 	// wireBytes is the size of a wire's first read buffer.
 	wireBytes = 16 << 10
 )

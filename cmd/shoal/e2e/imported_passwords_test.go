@@ -93,7 +93,6 @@ func BenchmarkMeasureImportedPasswords(b *testing.B) {
 
 // sendOneReading logs a device in, and publishes its reading number n for a readingTally.
 func sendOneReading(addr string, device, n int, password string) error {
-	const devicePatience = 10 * time.Second
 	w, err := dialWire(addr, packet.V5)
 	if err != nil {
 		return err
