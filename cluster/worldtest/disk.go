@@ -29,6 +29,7 @@ type Disk struct {
 	state    DiskState
 	fills    int // how many faults keep it full
 	tracking bool
+	failing  string            // see FailFlush
 	onFlush  func(path string) // see BeforeFlush
 	mount    *Mount            // nil while no process uses it
 	flushed  *flushed          // nil if everything is
@@ -106,6 +107,9 @@ func (d *Disk) Track(on bool) {
 
 // BeforeFlush calls f, unless it is nil, at the start of each flush. f must not use the disk.
 func (d *Disk) BeforeFlush(f func(path string)) { d.locked(func() { d.onFlush = f }) }
+
+// FailFlush lets the next flush of a file with this name fail. "" takes that back.
+func (d *Disk) FailFlush(name string) { d.locked(func() { d.failing = name }) }
 
 // Kill moves Dir to a copy, because the goroutines of a killed process go on writing. The caller removes the
 // old directory when they have ended. What was not flushed is there, but a later power cut can still lose it.
@@ -219,7 +223,13 @@ func (m *Mount) beginFlush(path string, f *os.File) (done func()) {
 	if !waited {
 		m.wait(FlushTime)
 	}
-	return func() { m.ifMounted(func() { m.disk.flushed.note(path, f, m.disk.tracking) }) }
+	done = func() { m.ifMounted(func() { m.disk.flushed.note(path, f, m.disk.tracking) }) }
+	m.ifMounted(func() {
+		if m.disk.failing == name {
+			m.disk.failing, done = "", nil
+		}
+	})
+	return done
 }
 
 func (m *Mount) wait(least time.Duration) {

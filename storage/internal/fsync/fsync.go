@@ -5,6 +5,7 @@ package fsync
 import (
 	"os"
 	"sync/atomic"
+	"syscall"
 )
 
 // Watcher is nil outside of tests: see storagetest.WatchFlushes.
@@ -20,9 +21,12 @@ func With(path string, f *os.File, flush func() error) error {
 		return flush()
 	}
 	done := (*watch)(path, f)
-	err := flush()
-	if err == nil {
-		done()
+	if err := flush(); err != nil {
+		return err
 	}
-	return err
+	if done == nil {
+		return &os.PathError{Op: "sync", Path: path, Err: syscall.EIO}
+	}
+	done()
+	return nil
 }
