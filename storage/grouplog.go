@@ -2,6 +2,7 @@ package storage
 
 import (
 	"fmt"
+	"math"
 	"sync"
 
 	"github.com/hashicorp/raft"
@@ -29,6 +30,7 @@ type GroupLog struct {
 	stagedCommit uint64 // commit index that the next StoreLogs stores
 	keepFrom     func() (index uint64, ok bool)
 	base         raft.Log // index and term of the entry before the first: see GetLog
+	begun        *op      // of BeginStore, until it is durable
 }
 
 var (
@@ -100,6 +102,10 @@ func (g *GroupLog) cached(index uint64, out *raft.Log) (found, there bool) {
 		*out = *l
 		return true, true
 	}
+	if l := g.begun.find(index); l != nil {
+		*out = *l
+		return true, true
+	}
 	if index > 0 && index == g.base.Index && (g.head.last == 0 || g.head.first == index+1) {
 		*out = g.base
 		return true, true
@@ -141,6 +147,9 @@ func (g *GroupLog) publish(c *change, ops []*op) {
 			// An earlier operation of the same commit may have deleted these entries.
 			g.tail.keep(g.head.first, o.logs[0].Index-1)
 			g.tail.append(o.logs)
+			if g.begun == o {
+				g.begun = nil
+			}
 		}
 	}
 	g.head = c.head
@@ -156,9 +165,18 @@ func (g *GroupLog) StoreLogs(logs []*raft.Log) error {
 	if len(logs) == 0 {
 		return nil
 	}
+	o, err := g.storing(logs)
+	if err != nil {
+		return err
+	}
+	return g.log.submit(o)
+}
+
+// storing returns the operation that appends one or more entries.
+func (g *GroupLog) storing(logs []*raft.Log) (*op, error) {
 	for i, l := range logs {
 		if l.Index == 0 || l.Index != logs[0].Index+uint64(i) {
-			return fmt.Errorf("store entry %d of group %d at %d: %w", l.Index, g.id, logs[0].Index+uint64(i), ErrNotNext)
+			return nil, fmt.Errorf("store entry %d of group %d at %d: %w", l.Index, g.id, logs[0].Index+uint64(i), ErrNotNext)
 		}
 	}
 	g.mu.RLock()
@@ -167,7 +185,7 @@ func (g *GroupLog) StoreLogs(logs []*raft.Log) error {
 
 	b := g.log.eng.encode(g.id, logs)
 	first, last := logs[0].Index, logs[len(logs)-1].Index
-	return g.log.submit(&op{group: g, logs: logs, batch: b, edit: func(h *head, c *change) error {
+	return &op{group: g, logs: logs, batch: b, edit: func(h *head, c *change) error {
 		if h.last != 0 && first != h.last+1 {
 			return fmt.Errorf("store entry %d of group %d after %d: %w", first, g.id, h.last, ErrNotNext)
 		}
@@ -178,13 +196,16 @@ func (g *GroupLog) StoreLogs(logs []*raft.Log) error {
 		h.last = last
 		h.commit = min(max(h.commit, commit), last)
 		return nil
-	}})
+	}}, nil
 }
 
 // DeleteRange deletes the entries from min to max, inclusive; some of them may not exist.
 // They must be at one end of the log (ErrHole). The deletion is durable on return, but the
 // space is freed later. At the front of the log, entries that KeepFor protects stay.
 func (g *GroupLog) DeleteRange(min, max uint64) error {
+	if err := g.AwaitStored(nil, math.MaxUint64); err != nil { // the caller counts begun entries for the log's end
+		return err
+	}
 	max, behind := g.deletablePrefix(min, max)
 	err := g.log.submit(&op{group: g, edit: func(h *head, c *change) error {
 		switch {

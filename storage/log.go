@@ -130,6 +130,14 @@ func (l *Log) wakeCommitter() {
 // submit queues an operation and waits until it is durable or refused.
 func (l *Log) submit(o *op) error {
 	o.done = make(chan struct{})
+	if err := l.enqueue(o); err != nil {
+		return err
+	}
+	<-o.done
+	return o.err
+}
+
+func (l *Log) enqueue(o *op) error {
 	l.mu.Lock()
 	if l.closed {
 		l.mu.Unlock()
@@ -138,8 +146,7 @@ func (l *Log) submit(o *op) error {
 	l.queue = append(l.queue, o)
 	l.mu.Unlock()
 	l.wakeCommitter()
-	<-o.done
-	return o.err
+	return nil
 }
 
 // take returns the queued operations; ok is false when the log is closed and the queue is

@@ -56,7 +56,8 @@ type batcher struct {
 	// readClock, if not nil, returns the clock that entries carry.
 	readClock func() uint64
 	// format, if not nil, returns the format for new entries.
-	format func() uint32
+	format     func() uint32
+	lastFormat atomic.Uint32
 	// awaitRoom, if not nil, blocks until the group can take another entry.
 	awaitRoom func(context.Context)
 	// onCommit, if not nil, is called with the time that each committed entry took.
@@ -133,6 +134,7 @@ func (b *batcher) run(ctx context.Context, apply func(entry []byte) (future, err
 		b.regulars.Close(at)
 		beats := b.schedule.Close(at, b.tempo.Interval(b.group))
 		format := b.entryFormat()
+		b.lastFormat.Store(format)
 		entry := appendEntry(format, b.clock(), props)
 		if format >= stream.FormatFlow {
 			entry = protowire.AppendFixed64(protowire.AppendTag(entry, fieldEntryWall, protowire.Fixed64Type), uint64(at.UnixMicro()))

@@ -11,8 +11,8 @@
 //
 // Propose, ProposeBatch and Commit are the only ways to change a group's state. A batcher puts
 // waiting proposals into one log entry, raft writes the entry to the disks of a quorum, and
-// each replica applies it. Only then are the proposals answered, in their order. An error
-// means that the outcome is unknown.
+// each replica applies it. The leader's disk is always among them: see logStore. Only then are
+// the proposals answered, in their order. An error means that the outcome is unknown.
 //
 // # Locks
 //

@@ -12,7 +12,9 @@ import (
 	"net"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -123,6 +125,17 @@ type group struct {
 	unwilling sync.Map
 	// down has the nodes that are stopped.
 	down sync.Map
+	// flushTimes has the time.Duration that the log of a node takes for a commit.
+	flushTimes sync.Map
+	// isOld: the group has the first format.
+	isOld atomic.Bool
+}
+
+func (g *group) format() uint32 {
+	if g.isOld.Load() {
+		return stream.FirstFormat
+	}
+	return stream.LastFormat
 }
 
 // server is one of them; its replica is open.
@@ -194,7 +207,11 @@ func (g *group) start(name string) *server {
 		}
 	}
 	var err error
-	s.dir, err = storage.Open(filepath.Join(g.dir, name), storage.Options{NodeID: name, Logger: log})
+	s.dir, err = storage.Open(filepath.Join(g.dir, name), storage.Options{NodeID: name, Logger: log, BeforeSync: func(file string) {
+		if took, ok := g.flushTimes.Load(name); ok && strings.HasPrefix(file, "log") {
+			time.Sleep(took.(time.Duration))
+		}
+	}})
 	fail(err)
 	s.logs, err = s.dir.OpenLog(storage.LogOptions{})
 	fail(err)
@@ -215,7 +232,7 @@ func (g *group) start(name string) *server {
 	}
 	s.Replica, err = Open(context.Background(), Config{
 		ID: 1, Self: raft.ServerID(name + "/d"), Founders: Voters(members), Logs: s.logs.Group(1), State: state, Mux: s.mux,
-		Election: lease.Normal.Election, Format: func() uint32 { return stream.FirstFormat },
+		Election: lease.Normal.Election, Format: g.format,
 		Unwilling:  func(node string) bool { _, is := g.unwilling.Load(node); return is },
 		Down:       func(node string) bool { _, is := g.down.Load(node); return is },
 		Fresh:      (&numbers{}).Fresh,

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"math/rand/v2"
 	"reflect"
 	"sync"
@@ -82,9 +83,12 @@ func newInstance(g *Replica, founders []raft.Server) (i *instance, notify chan b
 	}
 	i.transport = c.Mux.GroupWithoutVote(c.ID, i.isBehind)
 	i.transport.SetElection(c.Election)
-	if i.Raft, err = raft.NewRaft(config, &fsm{replica: g, installs: c.State.Installs()}, c.Logs, c.Logs, c.State.SnapshotStore(), i.transport); err != nil {
+	i.transport.SetFlush(c.Logs.AwaitStored)
+	logs := &logStore{GroupLog: c.Logs, format: &g.batcher.lastFormat}
+	if i.Raft, err = raft.NewRaft(config, &fsm{replica: g, installs: c.State.Installs()}, logs, c.Logs, c.State.SnapshotStore(), i.transport); err != nil {
 		return nil, nil, err
 	}
+	logs.instance.Store(i)
 	i.transport.SetSponsor(i.sponsor)
 	i.transport.SetLog(i.LastIndex, maxAppendEntries)
 	i.transport.SetParts(raftnet.PartsHooks{
@@ -210,6 +214,7 @@ func (i *instance) stop() error {
 	// waiting for a peer. So close the transport here.
 	i.transport.Close()
 	err := f.Error()
+	_ = i.cfg.Logs.AwaitStored(nil, math.MaxUint64) // the next instance must see the log's end; storage reports a failure
 	close(i.stopped)
 	i.unwatch()
 	return err

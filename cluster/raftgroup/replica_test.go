@@ -111,7 +111,9 @@ func TestOutcomesAreInOrder(t *testing.T) {
 // A proposal that older nodes could not apply stays out of the log, and the others keep their outcomes.
 func TestTooNewProposalIsRefused(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
-		l := newGroup(t, "a").leader() // its entries have the first format
+		g := newGroup(t, "a")
+		g.isOld.Store(true)
+		l := g.leader()
 		outcomes := make(chan string, 3)
 		for _, p := range []*shoalpb.Proposal{{Tick: &shoalpb.Tick{}}, {SetBan: &shoalpb.SetBan{}}, {Tick: &shoalpb.Tick{}}} {
 			l.Propose(t.Context(), p, func(r Result, err error) { outcomes <- fmt.Sprint(r.Refused, " ", err) })

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"math"
 	"strconv"
 	"sync"
 	"time"
@@ -19,7 +18,7 @@ import (
 // acknowledged. Each server remembers, in memory, up to which committed entry every other
 // server of a group is known to have had the log on its disk. A leader knows this from the
 // answers to its AppendEntries. A follower knows it of its leader from the leader's commit
-// index, because a leader stores what it sends. A healthy disk's log, or its checkpoint if
+// index, because a leader commits nothing before its own flush. A healthy disk's log, or its checkpoint if
 // that is later, never ends before that entry. Entries that were not committed may be
 // missing.
 //
@@ -108,8 +107,7 @@ func (e *ends) unmatch(group uint32, server string) {
 	}
 }
 
-// recordStored records that a server's log has the entries of an AppendEntries and all before them.
-// The server has either accepted the request from this server, or sent it as a leader.
+// recordStored records that a server has accepted an AppendEntries, so its log has these entries and all before them.
 func (e *ends) recordStored(group uint32, server string, r *raft.AppendEntriesRequest, sent time.Duration) {
 	if e == nil || isHeartbeat(r) {
 		return
@@ -130,12 +128,18 @@ func (e *ends) recordStored(group uint32, server string, r *raft.AppendEntriesRe
 	}
 }
 
-// recordLeaderStored records what an accepted AppendEntries shows about the leader's own disk.
+// recordLeaderStored records what an accepted AppendEntries shows about the leader's own disk. That may not have the
+// entries that are not committed yet.
 func (e *ends) recordLeaderStored(group uint32, leader string, cmd, response any) {
 	req, ok := cmd.(*raft.AppendEntriesRequest)
 	resp, ok2 := response.(*raft.AppendEntriesResponse)
-	if ok && ok2 && resp.Success && resp.Term == req.Term {
-		e.recordStored(group, leader, req, math.MaxInt64)
+	if e == nil || !ok || !ok2 || !resp.Success || resp.Term != req.Term {
+		return
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if k := e.members[group][leader]; k != nil && req.Term >= k.last.lead {
+		k.committed = max(k.committed, min(req.PrevLogEntry+uint64(len(req.Entries)), req.LeaderCommitIndex))
 	}
 }
 

@@ -169,6 +169,8 @@ func TestKnownEnds(t *testing.T) {
 	// As a follower: the leader's disk has what it says is committed.
 	m.ends.recordLeaderStored(1, "b/1", request(5, 20, 3, 22), &raft.AppendEntriesResponse{Term: 5, Success: true})
 	known(22)
+	m.Settle(1, func(uint64) uint64 { return 5 }) // it may have lost its power before it flushed entry 23
+	known(22)
 	m.ends.recordLeaderStored(1, "b/1", request(4, 50, 3, 53), &raft.AppendEntriesResponse{Term: 5})
 	known(22)
 	m.ends.unmatch(1, "b/1")

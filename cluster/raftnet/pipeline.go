@@ -184,7 +184,7 @@ func (p *pipeline) run() {
 		if err == nil {
 			p.t.confirmations.recordAnswer(p.s.to, f.args.Term, f.resp.Term, f.sent)
 			if f.resp.Success {
-				p.t.recordAppended(p.s.to, f.args, f.sent)
+				err = p.t.acceptAppended(p.s.ctx, p.s.to, f.args, f.sent)
 			}
 		}
 		<-p.slots

@@ -34,6 +34,7 @@ type Transport struct {
 	lastBeat       atomic.Int64 // number of the beat for which sendHeartbeats was called last
 	sendHeartbeats atomic.Pointer[func()]
 	ownLog         atomic.Pointer[ownLog]
+	awaitStored    atomic.Pointer[func(stop <-chan struct{}, index uint64) error]
 	parts          atomic.Pointer[PartsHooks]
 }
 
@@ -116,8 +117,25 @@ func (t *Transport) AppendEntries(_ raft.ServerID, to raft.ServerAddress, args *
 		t.role.recordLeader()
 	}
 	if kind == KindAppend && resp.Success {
-		t.recordAppended(to, args, sent)
+		return t.acceptAppended(t.ctx, to, args, sent)
 	}
+	return nil
+}
+
+// SetFlush lets a leader send entries before its own disk has them. Raft counts that disk at once, so a peer's
+// success is withheld from raft until awaitStored has returned for the request's last entry.
+func (t *Transport) SetFlush(awaitStored func(stop <-chan struct{}, index uint64) error) {
+	t.awaitStored.Store(&awaitStored)
+}
+
+// acceptAppended is recordAppended when this server has flushed the entries too. After an error, raft must not see the success.
+func (t *Transport) acceptAppended(ctx context.Context, peer raft.ServerAddress, args *raft.AppendEntriesRequest, sent time.Duration) error {
+	if await := t.awaitStored.Load(); await != nil {
+		if err := (*await)(ctx.Done(), args.PrevLogEntry+uint64(len(args.Entries))); err != nil {
+			return err
+		}
+	}
+	t.recordAppended(peer, args, sent)
 	return nil
 }
 

@@ -88,6 +88,7 @@ const FormatLosses = 14
 //     with QoS 0.
 //   - Queued messages keep their ages when their session moves to another shard.
 //   - A fenced process keeps its sessions and streams for a grace, and may come back to them with another boot.
+//   - A leader sends entries while it flushes them.
 const FormatRoom = 15
 
 // FormatOf returns the format of entries for a cluster version: the newest format that this build

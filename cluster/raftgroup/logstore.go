@@ -1,0 +1,50 @@
+package raftgroup
+
+import (
+	"slices"
+	"sync/atomic"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/shoalmq/shoal/cluster/stream"
+	"github.com/shoalmq/shoal/storage"
+)
+
+// logStore is the log as raft sees it. Raft sends entries only after StoreLogs has returned. On a leader that
+// is before the flush, so a commit takes one flush and not two in a row.
+//
+// No commit precedes the leader's flush: each needs the success of another voter, which the transport withholds
+// until then. A former leader answers nobody before it has stored a new term, which is after its entries.
+type logStore struct {
+	*storage.GroupLog
+	// format is that of the newest entry of this server's batcher.
+	format *atomic.Uint32
+	// instance is nil while it starts.
+	instance atomic.Pointer[instance]
+}
+
+// StoreLogs implements raft.LogStore.
+func (s *logStore) StoreLogs(logs []*raft.Log) error {
+	if s.maySendFirst(logs) {
+		return s.BeginStore(logs)
+	}
+	return s.GroupLog.StoreLogs(logs)
+}
+
+// maySendFirst runs in raft's main loop, so neither the role nor the voters change meanwhile.
+func (s *logStore) maySendFirst(logs []*raft.Log) bool {
+	i := s.instance.Load()
+	if i == nil || i.State() != raft.Leader {
+		return false
+	}
+	// An older follower would take a leader that has lost such entries for one with a restored disk: see raftnet.Ends.
+	if s.format.Load() < stream.FormatRoom {
+		return false
+	}
+	// A new configuration may leave this server as the only voter.
+	if slices.ContainsFunc(logs, func(l *raft.Log) bool { return l.Type == raft.LogConfiguration }) {
+		return false
+	}
+	voters, err := i.voters()
+	return err == nil && len(voters) > 1
+}
