@@ -37,6 +37,8 @@ var acts = map[string]act{
 	"backup":     takeBackup,
 	"file-power": powerInFile,
 	"bad-files":  damageFiles,
+	"unflushed":  powerAfterSend,
+	"bad-flush":  failFlush,
 }
 
 // outage returns an act that ends one node, and starts it again.

@@ -52,6 +52,8 @@ type process struct {
 	readySince    time.Time // zero while it is not ready
 	minoritySince time.Time // zero unless it is cut off from the majority
 	stopping      bool
+	// mayEnd: its disk is about to fail.
+	mayEnd atomic.Bool
 }
 
 // start starts the node of a machine. The caller holds m.power.
@@ -86,7 +88,9 @@ func (w *world) prepare(p *servertest.Process, c *config.Config, env *server.Env
 func (w *world) watchReady(p *process) {
 	for wasReady := false; worldtest.Pause(p.Alive, task.Beat(task.Grid)); {
 		if err := cmp.Or(p.Err(), p.Node().Live()); err != nil {
-			w.Violate(nodeRuns, "", "%s stops: %v", p, err)
+			if w.setReady(p, false); !p.mayEnd.Load() {
+				w.Violate(nodeRuns, "", "%s stops: %v", p, err)
+			}
 			return
 		}
 		err := p.Ready()
