@@ -157,6 +157,7 @@ func newNode(c Config) *Node {
 		fatalC:         make(chan error, 1),
 	}
 	n.budgets.Store(c.budgets())
+	n.replicas.Tempo.Shortest = c.CommitInterval
 	n.view = routing.New(c.NodeID, &n.replicas, routing.Config{
 		Strategy: c.SharedStrategy, CacheBytes: c.RouteCacheBytes, Visible: n.metrics.Visible, Detection: c.Detection,
 		NoMember: func(m *shoalpb.Message) { drops.Lose(n.metrics.Dropped, c.Events, loss.NoMember, "", m) },

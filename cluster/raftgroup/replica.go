@@ -136,6 +136,7 @@ func Open(parent context.Context, c Config) (*Replica, error) {
 	g.Membership.setCommitted(marker.ConfigurationIndex, marker.Configuration.Servers)
 	g.Checkpoints.last.Store(marker.Index)
 	g.batcher.tempo, g.batcher.group = cmp.Or(c.Tempo, g.batcher.tempo), c.ID
+	g.batcher.schedule.Shortest = g.batcher.tempo.Shortest
 	g.batcher.regulars.Patience = shardRoundWait
 	if c.ID == 0 {
 		g.batcher.regulars.Patience = directoryRoundWait

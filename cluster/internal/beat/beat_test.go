@@ -38,6 +38,18 @@ func TestTempo(t *testing.T) {
 	}
 }
 
+func TestChosenInterval(t *testing.T) {
+	const ms = time.Millisecond
+	for chosen, quiet := range map[time.Duration]time.Duration{4 * ms: 16 * ms, 15 * ms: 60 * ms, 28 * ms: 56 * ms, 60 * ms: 60 * ms} {
+		tempo := Tempo{Shortest: chosen}
+		tempo.Count(1, 100, start)
+		tempo.Count(1, 100, start.Add(tempoPeriod))
+		if tempo.Interval(1) != chosen || tempo.Interval(2) != quiet {
+			t.Errorf("with %v the intervals are %v and %v", chosen, tempo.Interval(1), tempo.Interval(2))
+		}
+	}
+}
+
 // TestOnlyBusyGroupsWait: a few entries in a row are made at once, and again after a pause.
 func TestOnlyBusyGroupsWait(t *testing.T) {
 	var s Schedule

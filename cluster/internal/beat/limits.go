@@ -3,12 +3,18 @@ package beat
 import "time"
 
 const (
-	// shortest and longest bound the interval. A command waits for half of it on average.
+	// shortest and longest bound the interval by default. A command waits for half of it on average.
 	shortest = 7 * time.Millisecond
-	longest  = 4 * shortest
+	longest  = stretch * shortest
+	stretch  = 4
+
+	// MinInterval leaves room for the window. After MaxInterval, a client that waits for each answer still sends again
+	// before it counts as one that is in no hurry.
+	MinInterval = 4 * time.Millisecond
+	MaxInterval = 60 * time.Millisecond
 
 	// largeShare of a node's log gives a group the shortest interval, and half of that the next one. So the groups
-	// with short intervals make at most 360 entries a second together.
+	// with short intervals make at most 360 entries a second together, by default.
 	largeShare = 0.4
 
 	// window is how long after its beat an entry may wait for senders, whose timers fire up to a millisecond late.

@@ -1,6 +1,9 @@
 package beat
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // Beats are the times At plus or minus a multiple of Interval. The zero value has none.
 type Beats struct {
@@ -16,6 +19,9 @@ func (b Beats) firstAfter(t time.Time) time.Time {
 
 // Schedule says when a group's entry of paced commands is due. The zero value is ready. Not safe for concurrent use.
 type Schedule struct {
+	// Shortest is Tempo.Shortest.
+	Shortest time.Duration
+
 	paidUntil time.Time      // each entry moves it on by one interval
 	lastBeat  time.Time      // of the last entry on a beat
 	absences  map[string]int // by sender: entries since its last batch, 0 if the open entry has one
@@ -41,7 +47,7 @@ func (s *Schedule) Due(now, answered time.Time, interval time.Duration) time.Tim
 		s.plan(now, answered, interval)
 	}
 	// Groups with longer intervals keep to one time, so that they share a flush.
-	if s.beats.Interval > shortest || s.inSeries && s.lacksSender() {
+	if s.beats.Interval > cmp.Or(s.Shortest, shortest) || s.inSeries && s.lacksSender() {
 		return s.earliest.Add(window)
 	}
 	return s.earliest

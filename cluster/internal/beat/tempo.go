@@ -1,6 +1,7 @@
 package beat
 
 import (
+	"cmp"
 	"sync"
 	"time"
 )
@@ -8,6 +9,9 @@ import (
 // Tempo chooses the intervals of a node's groups: the smaller a group's share of the node's log, the longer. The zero
 // value is ready for use, by any number of goroutines.
 type Tempo struct {
+	// Shortest is the interval of the groups that carry most; 0 means the default. Set it before the first use.
+	Shortest time.Duration
+
 	mu    sync.Mutex
 	since time.Time
 	// counted has the bytes of each group in this period, and last those in the one before. total is the sum of last.
@@ -33,8 +37,9 @@ func (t *Tempo) Count(group uint32, bytes int, now time.Time) {
 func (t *Tempo) Interval(group uint32) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	interval := shortest
-	for least := largeShare * float64(t.total); float64(t.last[group]) < least && interval < longest; least /= 2 {
+	interval := cmp.Or(t.Shortest, shortest)
+	most := min(stretch*interval, MaxInterval)
+	for least := largeShare * float64(t.total); float64(t.last[group]) < least && 2*interval <= most; least /= 2 {
 		interval *= 2
 	}
 	return interval

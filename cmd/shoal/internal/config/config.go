@@ -148,6 +148,8 @@ type Config struct {
 	MinFreeBytes int64
 	// LogEngine is the format of the raft log.
 	LogEngine string
+	// CommitInterval is cluster.Config.CommitInterval.
+	CommitInterval time.Duration
 	// MemoryLimit is how many bytes the process may use; 0 means a part of the machine's
 	// memory.
 	MemoryLimit int64

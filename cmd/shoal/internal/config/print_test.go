@@ -75,6 +75,7 @@ shared-strategy: round-robin # default
 queue-memory: auto # default
 min-free-bytes: 256MiB # default
 log-engine: segments # default
+commit-interval: 7ms # default
 memory-limit: 2GiB # --memory-limit
 connect-rate: 0 # default
 rebalance-clients: off # default

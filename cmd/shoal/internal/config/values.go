@@ -89,6 +89,9 @@ func duration(name, fallback, usage string, least, most time.Duration, field fun
 		name: name, defaultValue: fallback, usage: usage,
 		parse: func(c *Config, v string) error {
 			d, err := value.Duration(v)
+			if most < time.Second && (err != nil || d < least || d > most) { // a pace, which cannot be off
+				return value.Want(err, "a time from %v to %v, such as %s", least, most, fallback)
+			}
 			if err != nil || d != 0 && d < least || d > most {
 				if least > 0 {
 					return value.Want(err, "0s, or a time from %v to %v, such as 5s", least, most)

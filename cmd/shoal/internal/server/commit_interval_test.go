@@ -1,0 +1,49 @@
+package server_test
+
+import (
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/shoalmq/shoal/broker/mqtttest"
+	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
+)
+
+// TestCommitInterval: the flushes for quiet devices follow the key. A client that waits for each answer is not slowed.
+func TestCommitInterval(t *testing.T) {
+	for _, interval := range []time.Duration{7 * time.Millisecond, 28 * time.Millisecond, 60 * time.Millisecond} {
+		worldtest.Run(t, func(t *testing.T) {
+			const readings, gap = 500, 4 * time.Millisecond
+			c := servertest.Start(t, 1, "--shards=1", fmt.Sprint("--commit-interval=", interval))
+			leaveSubscribed(c.Process(0), "application", "t")
+			var devices []*mqtttest.Client
+			for i := range 50 {
+				devices = append(devices, connectReader(c.Process(0), packet.V5, mqtttest.ID(fmt.Sprint("device", i))))
+			}
+			eager := connectReader(c.Process(0), packet.V5, mqtttest.ID("eager"))
+			var flushes atomic.Int32
+			send := func(count int) {
+				for i := range count {
+					post(devices[i%len(devices)], "t", "x", packet.QoS1, false)
+					time.Sleep(gap)
+				}
+			}
+			send(readings / 5) // until the shard is busy
+			c.Machine(0).Disk.BeforeFlush(func(string) { flushes.Add(1) })
+			send(readings)
+			if got, want := int(flushes.Load()), int(readings*gap/interval); got < want*9/10 || got > want*11/10+5 {
+				t.Errorf("with %v there are %d flushes, want about %d", interval, got, want)
+			}
+			began := time.Now()
+			for range 100 {
+				eager.Publish("t", "x", 1)
+			}
+			if took := time.Since(began); took > interval+300*time.Millisecond {
+				t.Errorf("with %v, 100 messages in a row take %v", interval, took)
+			}
+		})
+	}
+}
