@@ -121,7 +121,7 @@ const (
 	// defaultRouteCacheBytes has room for about 60,000 topics.
 	defaultRouteCacheBytes = 16 << 20
 
-	// logCacheBytes bounds the cache of each group's latest log entries. The cache also takes
+	// logCacheBytes bounds the cache of the log entries that a group has not applied, or a follower lacks. It also takes
 	// at most 1/logCachePart of the memory for messages: there are seven groups by default.
 	logCacheBytes = 8 << 20
 	logCachePart  = 32

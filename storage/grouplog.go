@@ -156,6 +156,13 @@ func (g *GroupLog) publish(c *change, ops []*op) {
 	g.tail.keep(g.head.first, g.head.last)
 }
 
+// Uncache frees the memory of the entries before index. GetLog then reads them from the file.
+func (g *GroupLog) Uncache(index uint64) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.tail.keep(index, g.head.last)
+}
+
 // StoreLog stores one entry.
 func (g *GroupLog) StoreLog(l *raft.Log) error { return g.StoreLogs([]*raft.Log{l}) }
 

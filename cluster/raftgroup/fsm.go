@@ -53,10 +53,26 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	f.decoder.Reset()
 	f.replica.machine.Publish() // only this goroutine replaces the machine
 	f.replica.progress.Set()
+	f.replica.cfg.Logs.Uncache(f.oldestNeeded(logs[len(logs)-1].Index))
 	if f.replica.Checkpoints.hasUnsaved(1) {
 		f.replica.cfg.Unsaved.Set()
 	}
 	return out
+}
+
+// oldestNeeded returns the first entry that raft is likely to read again: the last one that a follower has, which the next
+// request names.
+func (f *fsm) oldestNeeded(applied uint64) uint64 {
+	g := f.replica
+	if term := g.term.Load(); term != 0 {
+		for _, s := range g.Membership.committed.Load().servers {
+			if s.ID != g.cfg.Self {
+				matched, _ := g.instance.Load().transport.Progress(term, s.Address)
+				applied = min(applied, matched)
+			}
+		}
+	}
+	return applied
 }
 
 func (f *fsm) apply(logs []*raft.Log, entries []*shoalpb.Entry, out []any) {

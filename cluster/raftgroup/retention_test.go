@@ -60,3 +60,32 @@ func writeBallast(rows storage.Rows, number uint64) error {
 	}
 	return rows.Put("ballast", []byte{0}, make([]byte, 1<<20))
 }
+
+// TestLogCachesWhatAFollowerLacks: other entries that are applied leave the memory.
+func TestLogCachesWhatAFollowerLacks(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		g := newGroup(t, "a", "b", "c")
+		var want []uint64
+		expectCached := func(entries map[string]bool) {
+			t.Helper()
+			for n := range uint64(100) {
+				g.commit(n)
+				want = append(want, n)
+				if n == 90 {
+					g.expect(want...)
+				}
+			}
+			g.expect(want...)
+			for name, s := range g.servers {
+				if held := s.logs.Held(); held > 4000 != entries[name] {
+					t.Errorf("the log of %s holds %d bytes", name, held)
+				}
+			}
+		}
+		expectCached(nil)
+		g.stop("c")
+		expectCached(map[string]bool{"a": true})
+		g.start("c")
+		expectCached(nil)
+	})
+}
