@@ -181,7 +181,7 @@ func checkFlags(cmd *cobra.Command, args []string) string {
 func TestMeasurementsOfPages(t *testing.T) {
 	t.Parallel()
 	var source []byte
-	for _, dir := range []string{"cluster", "cmd/shoal/e2e"} {
+	for _, dir := range []string{"cluster", "cmd/shoal/e2e", "cmd/shoal/internal/server"} {
 		files, _ := filepath.Glob(filepath.Join(pagesDir, dir, "*_test.go"))
 		for _, file := range files {
 			source = append(source, read(t, file)...)

@@ -26,6 +26,9 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/operate"
 )
 
+// failureGrace is the default of that key.
+const failureGrace = 10 * time.Second
+
 // site is a cluster as its users see it: through MQTT, the HTTP API and the commands. The scenarios of the files
 // outside_* have only the clients that they connect themselves, so they can expect exact packets.
 type site struct {
