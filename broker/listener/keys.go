@@ -2,6 +2,7 @@ package listener
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
@@ -40,12 +41,15 @@ type TLS struct {
 	CRLFile string
 	// MinVersion is tls.VersionTLS12 or tls.VersionTLS13; 0 is 1.2.
 	MinVersion uint16
+	// Tickets seals session tickets. With nil, a ticket works only in this process, and until a file changes.
+	Tickets Tickets
 }
 
-// keys holds the present tls.Config. Each reload creates a new one with its own keys for
-// session tickets. So a client cannot use an old ticket to connect if the present files would
-// refuse it.
+// keys holds the present tls.Config. Each reload creates a new one, which takes no session ticket
+// from before the clients' CAs or revocation lists changed. So a client cannot use an old ticket to
+// connect if the present files would refuse it.
 type keys struct {
+	name    string // of the listener
 	files   *TLS
 	current atomic.Pointer[tlsSnapshot]
 }
@@ -53,13 +57,14 @@ type keys struct {
 // tlsSnapshot is one version of the files. It does not change.
 type tlsSnapshot struct {
 	config      *tls.Config
-	authorities map[string]bool // the clients' CAs, in DER
-	revocations *revocations    // nil for none
+	authorities map[string]bool   // the clients' CAs, in DER
+	revocations *revocations      // nil for none
+	crlSum      [sha256.Size]byte // of their file
 }
 
 // readKeys reads the files. If there is a watcher, it reads them again when they change.
 func readKeys(from *TLS, name string, w *watch.Watcher) (*keys, error) {
-	k := &keys{files: from}
+	k := &keys{name: name, files: from}
 	if w == nil {
 		return k, k.reload()
 	}
@@ -82,6 +87,9 @@ func (k *keys) reload() error {
 	// be refused.
 	if old := k.current.Load(); old != nil && old.revocations != nil && old.revocations.hasConfiguredSigner && !next.revocations.hasConfiguredSigner {
 		return fmt.Errorf("revocation lists %s: none of the client authorities has signed one; add their CA to client-ca", k.files.CRLFile)
+	}
+	if k.files.Tickets != nil {
+		next.useTickets(k.files.Tickets, k.name)
 	}
 	k.current.Store(next)
 	return nil
@@ -132,6 +140,7 @@ func (t *TLS) read() (*tlsSnapshot, error) {
 	if next.revocations, err = readRevocations(file, authorities); err != nil {
 		return nil, fmt.Errorf("revocation lists %s: %w", t.CRLFile, err)
 	}
+	next.crlSum = sha256.Sum256(file)
 	// Unlike VerifyPeerCertificate, this is also called for resumed sessions.
 	c.VerifyConnection = func(s tls.ConnectionState) error { return next.revocations.admit(s.VerifiedChains, time.Now()) }
 	return next, nil

@@ -27,6 +27,7 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/devices"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/losses"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/tickets"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
 	"github.com/shoalmq/shoal/cmd/shoal/rebalance"
@@ -67,6 +68,8 @@ type Node struct {
 	Devices *devices.Registry
 	// LoginProofs answers another node with the proofs of slow passwords.
 	LoginProofs func(users.ProofsQuery) users.Proofs
+	// TicketKeys answers another node with the keys of TLS session tickets.
+	TicketKeys func() []tickets.Key
 }
 
 // Refusal converts an error that the request has caused into an admin.Refusal.

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"net"
 	"net/netip"
+	"slices"
 
 	"github.com/shoalmq/shoal/broker"
 	"github.com/shoalmq/shoal/broker/admission"
@@ -32,6 +33,9 @@ func (s *Server) reserveListeners() error {
 	for i := range s.config.AllListeners {
 		c := &s.config.AllListeners[i]
 		lc := listenerConfig(c, s.watcher)
+		if lc.TLS != nil {
+			lc.TLS.Tickets = &s.tickets
+		}
 		if s.env.Net != nil {
 			lc.Listen = s.env.Net.Listen
 		}
@@ -138,6 +142,10 @@ func (ls *listeners) urls(address func(net.Addr) string) (all []string) {
 		}
 	}
 	return all
+}
+
+func (ls *listeners) hasTLS() bool {
+	return slices.ContainsFunc(ls.all, func(l clientListener) bool { return l.config.TLS != nil })
 }
 
 func (ls *listeners) close() {

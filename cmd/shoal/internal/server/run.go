@@ -64,6 +64,9 @@ func (s *Server) startLoops() {
 		s.loops.Run(func(ctx context.Context) { s.access.logins.Watch(ctx, s.broker.CheckProofs) })
 		s.loops.Run(s.sharing.Run)
 	}
+	if s.listeners.hasTLS() {
+		s.loops.Run(s.tickets.Run)
+	}
 }
 
 // waitDrainDelay serves clients for the drain delay, so that load balancers notice that the node is

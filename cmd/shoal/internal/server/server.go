@@ -27,6 +27,7 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/histories"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/losses"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/tickets"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
 	"github.com/shoalmq/shoal/cmd/shoal/otlp"
@@ -56,6 +57,7 @@ type Server struct {
 	reloader   *config.Reloader
 	users      *users.Service
 	sharing    *users.Sharing
+	tickets    tickets.Ring
 	questions  *questions.Node
 	agreement  *agreement.Monitor
 	health     *health.Monitor
@@ -176,7 +178,7 @@ func (s *Server) newQuestions() *questions.Node {
 		ID: s.config.NodeID, Cluster: s.node, Broker: s.broker, Metrics: latencies, Started: time.Now(), CommonSettings: s.commonSettings,
 		Settings: s.reloader.Values, SetLogLevel: s.reloader.OverrideLogLevel, Ready: s.readiness.Ready, Devices: s.devices, HealthFacts: s.healthFacts,
 		Rules: s.access.rules, ListenersHaveRules: s.config.ListenersHaveRules() || s.access.usesClusterUsers(), Connectors: s.connectors,
-		LoginProofs: s.sharing.Answer,
+		LoginProofs: s.sharing.Answer, TicketKeys: s.tickets.Keys,
 	}
 	q.Losses = &losses.Ledger{Read: q.ReadLosses}
 	q.Mover = rebalance.New(rebalance.Config{

@@ -8,11 +8,14 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/questions"
 )
 
-// openSharing lets the node share the proofs of logins if it neither makes nor accepts a connection to a node without
-// mutual TLS.
+// openSharing lets the node share the proofs of logins and the keys of TLS tickets, if it neither makes nor accepts a
+// connection to a node without mutual TLS.
 func (s *Server) openSharing() {
 	c, logins := s.config, s.access.logins
 	s.users.SharesProofs = c.ClusterCA != "" && trust.Stage(c.ClusterSecurity) == trust.Require
+	if s.users.SharesProofs {
+		s.tickets.Share(questions.TicketPeers(c.NodeID, s.node))
+	}
 	var peers users.Peers
 	if s.users.SharesProofs && s.access.usesClusterUsers() {
 		peers = questions.LoginPeers(c.NodeID, s.node)

@@ -1,0 +1,35 @@
+package listener
+
+import (
+	"crypto/sha256"
+	"crypto/tls"
+	"fmt"
+	"maps"
+	"slices"
+)
+
+// Tickets has the keys for TLS session tickets. It must be safe for concurrent use.
+type Tickets interface {
+	// Seal encrypts and authenticates the state of a session.
+	Seal(state, binding []byte) (ticket []byte)
+	// Open returns that state, or nil unless the ticket is valid and was sealed with the same binding.
+	Open(ticket, binding []byte) (state []byte)
+}
+
+// useTickets binds tickets to the listener and to all that decides on a client's certificate. After a change, the client
+// is not refused but does a full handshake, in which it may show a newer certificate. The server's own certificate
+// is left out, because nodes have different ones.
+func (s *tlsSnapshot) useTickets(tickets Tickets, listener string) {
+	binding := sha256.Sum256(fmt.Appendf(nil, "%q %d %x %x", listener, s.config.ClientAuth, slices.Sorted(maps.Keys(s.authorities)), s.crlSum))
+	s.config.WrapSession = func(_ tls.ConnectionState, session *tls.SessionState) ([]byte, error) {
+		state, err := session.Bytes()
+		if err != nil {
+			return nil, err
+		}
+		return tickets.Seal(state, binding[:]), nil
+	}
+	s.config.UnwrapSession = func(ticket []byte, _ tls.ConnectionState) (*tls.SessionState, error) {
+		session, _ := tls.ParseSessionState(tickets.Open(ticket, binding[:])) // without one, a full handshake follows
+		return session, nil
+	}
+}
