@@ -3,6 +3,7 @@ package report
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -48,11 +49,28 @@ func newLoss(ctx context.Context, node string, own Status, statuses map[string]S
 
 // evaluate fills in Can, Reasons and Effects.
 func (l *Loss) evaluate(o *Overview, statuses map[string]Status, all []groupState) {
+	silenceReplacedDisks(all, statuses)
 	l.checkOtherNodes(o, statuses, all)
 	alone := l.checkGroups(all, o)
 	l.checkMoves(o)
 	l.Can = len(l.Reasons) == 0
 	l.addEffects(o, alone)
+}
+
+// silenceReplacedDisks corrects what leaders know of a node that is back with another disk. Its old replicas have answered
+// a moment ago, and never will again.
+func silenceReplacedDisks(all []groupState, statuses map[string]Status) {
+	for _, g := range all {
+		if g.err != nil {
+			continue
+		}
+		for i, x := range g.status.Members {
+			node := raftgroup.NodeOf(x.Server)
+			if disk := statuses[node].Disk; disk != "" && x.Server != node+"/"+disk {
+				g.status.Members[i].Silent = math.MaxInt64
+			}
+		}
+	}
 }
 
 // groupState is the state of a group, or the reason why it is unknown.

@@ -63,6 +63,9 @@ func TestReasonsAgainstStopping(t *testing.T) {
 		"none": {func(*Status, map[string]Status, []groupState) {}, ""},
 		"another node is down": {func(own *Status, _ map[string]Status, _ []groupState) { own.Nodes[2].Up = false },
 			"node c is down: start it first, or remove it for good"},
+		"another node has just got a new disk": {func(_ *Status, said map[string]Status, _ []groupState) {
+			change(said, "c", func(s *Status) { s.Disk = "2" })
+		}, "without it there is no majority of healthy replicas of directory, shard-1, shard-2, node c has not caught up yet with directory, shard-1, shard-2"},
 		"a node is down, and its replicas were made again": {func(own *Status, _ map[string]Status, _ []groupState) {
 			own.Nodes = append(own.Nodes, NodeStatus{Node: "d", Disk: "1"})
 		}, ""},
