@@ -84,8 +84,8 @@ func newInstance(g *Replica, founders []raft.Server) (i *instance, notify chan b
 	i.transport = c.Mux.GroupWithoutVote(c.ID, i.isBehind)
 	i.transport.SetElection(c.Election)
 	i.transport.SetFlush(c.Logs.AwaitStored)
-	logs := &logStore{GroupLog: c.Logs, format: &g.batcher.lastFormat}
-	if i.Raft, err = raft.NewRaft(config, &fsm{replica: g, installs: c.State.Installs()}, logs, c.Logs, c.State.SnapshotStore(), i.transport); err != nil {
+	logs := &logStore{GroupLog: c.Logs, format: &g.batcher.lastFormat, fatal: c.Fatal}
+	if i.Raft, err = raft.NewRaft(config, &fsm{replica: g, installs: c.State.Installs()}, logs, logs, c.State.SnapshotStore(), i.transport); err != nil {
 		return nil, nil, err
 	}
 	logs.instance.Store(i)

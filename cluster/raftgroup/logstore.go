@@ -1,6 +1,9 @@
 package raftgroup
 
 import (
+	"bytes"
+	"fmt"
+	"runtime"
 	"slices"
 	"sync/atomic"
 
@@ -19,6 +22,8 @@ type logStore struct {
 	*storage.GroupLog
 	// format is that of the newest entry of this server's batcher.
 	format *atomic.Uint32
+	// fatal stops the node.
+	fatal func(error)
 	// instance is nil while it starts.
 	instance atomic.Pointer[instance]
 }
@@ -29,6 +34,17 @@ func (s *logStore) StoreLogs(logs []*raft.Log) error {
 		return s.BeginStore(logs)
 	}
 	return s.GroupLog.StoreLogs(logs)
+}
+
+// SetUint64 implements raft.StableStore. Raft panics if it cannot store its term, which would hide the cause and cut the
+// node's stop short. So its goroutine ends here, as in fsm.stop.
+func (s *logStore) SetUint64(key []byte, value uint64) error {
+	err := s.GroupLog.SetUint64(key, value)
+	if err != nil && bytes.Equal(key, KeyCurrentTerm) && s.instance.Load() != nil {
+		s.fatal(fmt.Errorf("store the term: %w", err))
+		runtime.Goexit()
+	}
+	return err
 }
 
 // maySendFirst runs in raft's main loop, so neither the role nor the voters change meanwhile.

@@ -1,11 +1,16 @@
 package raftgroup
 
 import (
+	"errors"
+	"os"
+	"path/filepath"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
+	"github.com/shoalmq/shoal/storage/storagetest"
 )
 
 // TestCommitTakesOneFlush: the flushes of leader and followers overlap, and the leader's is always awaited.
@@ -75,5 +80,24 @@ func TestFollowerCatchesUpDuringAFlush(t *testing.T) {
 		}
 		g.flushTimes.Delete("a")
 		g.expect(0, 1, 2)
+	})
+}
+
+// TestTermThatCannotBeStoredStopsTheNode: it does not panic.
+func TestTermThatCannotBeStoredStopsTheNode(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		g := newGroup(t, "a", "b", "c")
+		g.fatal = make(chan error, 1)
+		g.commit(0)
+		g.expect(0)
+		defer storagetest.WatchFlushes(filepath.Join(g.dir, "c"), func(string, *os.File) func() { return nil })()
+		must(t, g.servers["a"].Transfer("b/d"))
+		if err := <-g.fatal; !errors.Is(err, syscall.EIO) {
+			t.Errorf("the node stops with %v", err)
+		}
+		g.commit(1)
+		c := g.servers["c"]
+		must(t, c.Close())
+		_ = c.logs.Close() // it reports the failure again
 	})
 }
