@@ -41,7 +41,7 @@ type Message struct {
 	owed        time.Time // when it was acknowledged, or the Will became certain; zero if not
 	completed   time.Time // when its exchange ended, with PUBACK or PUBCOMP; zero if not
 	via         *Conn     // over which a Client has first sent it
-	isRepeated  bool      // its publisher has sent it again
+	isRepeated  bool      // its publisher or its node has sent it again
 	isDiscarded bool      // see DiscardWill
 	// Messages up to this number may overtake it: they were sent before its repeat, and the publisher may have
 	// missed that it was refused (docs/guarantees.md#order).
@@ -90,6 +90,17 @@ func (l *Ledger) Repeat(m *Message, mayBeRefused bool) {
 	defer l.mu.Unlock()
 	if m.isRepeated = true; mayBeRefused {
 		m.mayFollow = len(l.messages)
+	}
+}
+
+// NoteClaim records that a node is back from a fence. It may repeat the retained messages of QoS 1 that it has not acknowledged.
+func (l *Ledger) NoteClaim(node string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, m := range l.messages {
+		if m.Retain && m.QoS == packet.QoS1 && m.owed.IsZero() && m.via != nil && m.via.node == node {
+			m.isRepeated = true
+		}
 	}
 }
 

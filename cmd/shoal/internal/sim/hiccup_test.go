@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"bytes"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -33,6 +34,31 @@ func (w *world) noteClosed(c *conn) {
 	w.closed = append(w.closed, c)
 }
 
+const claimLogged = "this node has its clients back"
+
+// claimWatcher tells the ledger when the log of a machine shows that it is back from a fence.
+type claimWatcher struct {
+	w *world
+	m *machine
+}
+
+func (c claimWatcher) Write(line []byte) (int, error) {
+	if bytes.Contains(line, []byte(claimLogged)) {
+		c.w.ledger.NoteClaim(c.m.Name)
+	}
+	return len(line), nil
+}
+
+// slotsOfShards changes while sessions move to added shards, which goes on after that act.
+func (w *world) slotsOfShards() (slots []int) {
+	if ready := w.ready(); len(ready) > 0 {
+		for _, shard := range ready[0].Node().Status().Placement {
+			slots = append(slots, shard.Slots)
+		}
+	}
+	return slots
+}
+
 // hiccup stops all packets between the nodes, or those of one node, for a time around the lease or the grace.
 func hiccup(w *world, r *rand.Rand, _ time.Duration) bool {
 	some, others := w.sides(r, pick(r, 1, 1, mostNodes))
@@ -46,7 +72,7 @@ func hiccup(w *world, r *rand.Rand, _ time.Duration) bool {
 // hiccup returns when the nodes have to serve again. If it was shorter than the grace and the only trouble, no node may
 // have closed a connection, except those that a fence may end.
 func (w *world) hiccup(span time.Duration, away ...*machine) {
-	all := w.machines()
+	all, slots := w.machines(), w.slotsOfShards()
 	isCalm := len(w.ready()) == len(all) && !slices.ContainsFunc(w.processes(), func(p *process) bool { return !w.isUndisturbed(p, time.Now()) })
 	w.mu.Lock()
 	begun := w.begun
@@ -69,6 +95,9 @@ func (w *world) hiccup(span time.Duration, away ...*machine) {
 	w.changed("packets pass again between %v and the other nodes", away)
 	time.Sleep(grace + 2*time.Second)
 
+	if now := w.slotsOfShards(); now != nil && !slices.Equal(now, slots) { // a fence during such a move has no grace
+		return
+	}
 	w.mu.Lock()
 	closed := slices.DeleteFunc(slices.Clone(w.closed), func(c *conn) bool { return len(away) < len(all) && c.MayEndAtFence })
 	isCalm = isCalm && w.begun == begun && span < failureGrace
@@ -89,7 +118,7 @@ func TestHiccupsCloseNobody(t *testing.T) {
 			s.hiccup(span, s.machines()...)
 			s.hiccup(span, s.machines()[1])
 		}
-		if !s.HasLogged("this node has its clients back") {
+		if !s.HasLogged(claimLogged) {
 			t.Error("no node was fenced")
 		}
 	})

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -79,7 +80,7 @@ func (w *world) start(m *machine) {
 func (w *world) prepare(p *servertest.Process, c *config.Config, env *server.Env) {
 	m := w.machines()[p.Machine.Host-1]
 	c.QueueMemory = int64(w.queueMemory)
-	env.Log = logWriter{w.History, p.Alive}
+	env.Log = io.MultiWriter(logWriter{w.History, p.Alive}, claimWatcher{w, m})
 	env.Net.Step = func(ctx context.Context, what string) { w.step(ctx, m, what) }
 	env.Connectors = w.definitions(p, 1)
 }
