@@ -174,7 +174,7 @@ func (n *Node) balanceLeaders(ctx context.Context, s *leadershipState) {
 			continue
 		}
 		to := replicas[0]
-		if g.IsFar(ctx, raft.ServerID(to)) {
+		if n.flushesLonger(raftgroup.NodeOf(to)) || g.IsFar(ctx, raft.ServerID(to)) {
 			continue
 		}
 		g.Log().Debug("transferring the leadership to the preferred replica", "to", to)

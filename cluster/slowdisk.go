@@ -9,7 +9,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/task"
 )
 
-// A raft leader flushes each entry before it sends it to its followers, so a slow disk delays every
+// No entry is committed before its leader has flushed it, so a slow disk delays every
 // group that its node leads. As a follower it delays nobody. Nodes therefore tell each other by gossip how long
 // their commits take, and one whose disk is much slower than most others lets them lead its shards. If all
 // disks are slow, nothing moves.
@@ -88,6 +88,13 @@ func (n *Node) compareDisks(rank *diskRank) {
 	if changed {
 		n.updateMeta()
 	}
+}
+
+// flushesLonger reports whether another node's disk is noticeably slower than this one, if only too little to give its
+// leaderships away. A shard answers nobody for a dozen of its flushes when it moves there, and CONNECTs would time out.
+func (n *Node) flushesLonger(node string) bool {
+	own := n.health.commits.usual(task.BootTime())
+	return slices.ContainsFunc(n.gossip.Members(), func(m gossip.Member) bool { return m.Node == node && m.Commit > 2*own })
 }
 
 func commitsOfOthers(members []gossip.Member, self string) (commits []time.Duration) {

@@ -98,6 +98,29 @@ func TestLeaderMovesBesideSlowDisk(t *testing.T) {
 	})
 }
 
+// TestNoBalancingOntoASlowDisk: the disk is just too fast for its node to refuse leaderships. A shard that moved there would
+// leave CONNECTs unanswered for too long.
+func TestNoBalancingOntoASlowDisk(t *testing.T) {
+	set := usual(3, 3)
+	set.detection = "slow"
+	scenario(t, set, func(s scene) {
+		_, others := s.leaderOf("directory")
+		slow := others[0]
+		leadsShard := func() bool { return slices.Contains(slices.Collect(maps.Values(s.leaders())), slow.Name) }
+		s.world.stop(slow)
+		s.start(slow)
+		mend := s.slowDown(slow, 95*time.Millisecond)
+		time.Sleep(45 * time.Second)
+		if leadsShard() {
+			t.Errorf("the leaders are %v", s.leaders())
+		}
+		mend()
+		if time.Sleep(grace); !leadsShard() {
+			t.Errorf("%s gets no leadership back", slow)
+		}
+	})
+}
+
 // TestAllDisksAreSlow: no other leader would be faster, so leaderships stay. Clients connect all the same.
 //
 //test:long
