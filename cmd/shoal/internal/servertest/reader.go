@@ -25,6 +25,8 @@ type Reader struct {
 	receipts []receipt // by the number of the message
 	count    int       // of different messages
 	last     map[stream]int
+
+	lacksRoomAside bool
 }
 
 type receipt struct {
@@ -72,6 +74,9 @@ func (r *Reader) WasSubscribed(at time.Time) (was bool) {
 
 // SetAside records that a connector's target has rejected a message, which so loses its place in the order.
 func (r *Reader) SetAside(m *Message) { r.locked(func() { r.receipt(m).isSetAside = true }) }
+
+// LacksRoomAside records that the connector has said that it drops rejected messages. From then on they may be missing.
+func (r *Reader) LacksRoomAside() { r.locked(func() { r.lacksRoomAside = true }) }
 
 // Received records a delivery, and checks all that can be known at once. c is nil if the order of QoS 0 has to hold
 // across connections too.
@@ -156,6 +161,9 @@ func (r *Reader) mayLose() bool { return r.Lossy || r.QoS == packet.QoS0 }
 // has ended, these are the ones that later messages have overtaken.
 func (r *Reader) missing() (list []*Message) {
 	for _, m := range r.ledger.messages {
+		if r.lacksRoomAside && r.receipt(m).isSetAside {
+			continue
+		}
 		if !r.mayLose() && !r.has(m) && r.isOwed(m) && (!r.hasEnded || r.isOvertaken(m, stream{Source: m.Source})) {
 			list = append(list, m)
 		}

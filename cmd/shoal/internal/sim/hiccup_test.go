@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"bytes"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -35,19 +34,6 @@ func (w *world) noteClosed(c *conn) {
 }
 
 const claimLogged = "this node has its clients back"
-
-// claimWatcher tells the ledger when the log of a machine shows that it is back from a fence.
-type claimWatcher struct {
-	w *world
-	m *machine
-}
-
-func (c claimWatcher) Write(line []byte) (int, error) {
-	if bytes.Contains(line, []byte(claimLogged)) {
-		c.w.ledger.NoteClaim(c.m.Name)
-	}
-	return len(line), nil
-}
 
 // slotsOfShards changes while sessions move to added shards, which goes on after that act.
 func (w *world) slotsOfShards() (slots []int) {

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -80,9 +81,25 @@ func (w *world) start(m *machine) {
 func (w *world) prepare(p *servertest.Process, c *config.Config, env *server.Env) {
 	m := w.machines()[p.Machine.Host-1]
 	c.QueueMemory = int64(w.queueMemory)
-	env.Log = io.MultiWriter(logWriter{w.History, p.Alive}, claimWatcher{w, m})
+	env.Log = io.MultiWriter(logWriter{w.History, p.Alive}, logWatcher{w, m})
 	env.Net.Step = func(ctx context.Context, what string) { w.step(ctx, m, what) }
 	env.Connectors = w.definitions(p, 1)
+}
+
+// logWatcher tells the ledger when the log of a machine announces an exception of the manual.
+type logWatcher struct {
+	w *world
+	m *machine
+}
+
+func (l logWatcher) Write(line []byte) (int, error) {
+	switch w := l.w; {
+	case bytes.Contains(line, []byte(claimLogged)):
+		w.ledger.NoteClaim(l.m.Name)
+	case w.neighbours != nil && w.connector != nil && bytes.Contains(line, []byte("a connector drops rejected messages")): // they fill the disks
+		w.connector.written.Load().LacksRoomAside()
+	}
+	return len(line), nil
 }
 
 // watchReady notes since when a process is ready.
