@@ -10,7 +10,7 @@ import (
 type Handshaker interface {
 	net.Conn
 	// Proxied reports whether the client's address is unknown until Handshake has read a
-	// PROXY header.
+	// PROXY header, or the request of an HTTP proxy.
 	Proxied() bool
 	// Handshake does everything that precedes MQTT and returns what is known about the
 	// client. It is called once, before Read and Write, from a goroutine of the connection;

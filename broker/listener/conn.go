@@ -39,7 +39,7 @@ var _ interface {
 } = (*conn)(nil)
 
 // Proxied is part of access.Handshaker.
-func (c *conn) Proxied() bool { return c.proxied }
+func (c *conn) Proxied() bool { return c.proxied || c.isForwarded() }
 
 // Handshake is part of access.Handshaker.
 func (c *conn) Handshake(admit func(client net.Addr) error) (*access.Peer, error) {
@@ -52,8 +52,10 @@ func (c *conn) Handshake(admit func(client net.Addr) error) (*access.Peer, error
 		}
 		if h.source != nil {
 			c.remote, peer.Remote = h.source, h.source
-			if err := admit(h.source); err != nil {
-				return nil, err
+			if !c.isForwarded() {
+				if err := admit(h.source); err != nil {
+					return nil, err
+				}
 			}
 		} // otherwise it is a health check of the proxy, which must not be banned
 		peer.CommonName = h.commonName
@@ -72,7 +74,7 @@ func (c *conn) Handshake(admit func(client net.Addr) error) (*access.Peer, error
 		c.Conn, peer.TLS, peer.Proof = over, &state, k.proof(&state)
 	}
 	if ws := c.listener.config.WebSocket; ws != nil {
-		f, err := ws.accept(c.Conn, peer.CommonName != "" || peer.TLS != nil && len(peer.TLS.VerifiedChains) > 0)
+		f, err := ws.accept(c.Conn, peer.CommonName != "" || peer.TLS != nil && len(peer.TLS.VerifiedChains) > 0, c.admitForwarded(peer, admit))
 		if err != nil {
 			return nil, &access.HandshakeError{Reason: failureReason(err, access.FailedWebSocket), Err: err}
 		}

@@ -43,7 +43,7 @@ func acceptScript(t *testing.T, early []byte) (*webSocketConn, *script) {
 	t.Helper()
 	s := &script{}
 	s.input.WriteString(upgradeRequest + string(early))
-	f, err := (&WebSocket{Path: "/mqtt"}).accept(s, false)
+	f, err := (&WebSocket{Path: "/mqtt"}).accept(s, false, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,6 +12,8 @@ import (
 	"strings"
 
 	"github.com/coder/websocket"
+
+	"github.com/shoalmq/shoal/broker/access"
 )
 
 // WebSocket configures MQTT over WebSocket.
@@ -24,6 +26,8 @@ type WebSocket struct {
 	// user's credentials to it by itself. But it does send certificates. So for a client with
 	// a certificate, an empty list allows only the server's own host.
 	Origins []string
+	// Proxies may name the client's address in X-Forwarded-For.
+	Proxies access.Proxies
 }
 
 // subprotocols are the ones that clients may request: that of [MQTT-6.0.0-3], and that of
@@ -31,8 +35,8 @@ type WebSocket struct {
 var subprotocols = []string{"mqtt", "mqttv3.1"}
 
 // accept answers the HTTP request for a WebSocket. certified says that the client has shown a
-// certificate.
-func (w *WebSocket) accept(nc net.Conn, certified bool) (*webSocketConn, error) {
+// certificate. admit, if not nil, may refuse the client.
+func (w *WebSocket) accept(nc net.Conn, certified bool, admit func(*http.Request) error) (*webSocketConn, error) {
 	limited := &io.LimitedReader{R: nc, N: maxRequestBytes}
 	in := bufio.NewReaderSize(limited, requestBufferBytes)
 	if first, err := in.Peek(1); err == nil && (first[0] < 'A' || first[0] > 'Z') {
@@ -50,6 +54,13 @@ func (w *WebSocket) accept(nc net.Conn, certified bool) (*webSocketConn, error) 
 		return nil, fmt.Errorf("read WebSocket request: %w", err)
 	}
 	a := &responseWriter{nc: nc, header: make(http.Header)}
+	if admit != nil {
+		if refused := admit(r); refused != nil { // without an answer, a proxy would take this node for dead
+			http.Error(a, "Your address is banned.", http.StatusForbidden)
+			_ = a.flush()
+			return nil, refused
+		}
+	}
 	if refused := w.check(a, r); refused != nil {
 		return nil, errors.Join(refused, a.flush())
 	}
