@@ -1,9 +1,12 @@
 package trust
 
 import (
+	"cmp"
+	"crypto"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
+	"crypto/rsa"
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
@@ -25,6 +28,8 @@ const (
 	authorityValidity = 10 * 365 * 24 * time.Hour
 	// maxValidity is the longest possible validity of a node's certificate.
 	maxValidity = authorityValidity
+	// rsaBits is what every device can verify.
+	rsaBits = 2048
 )
 
 // Wanted describes a certificate for some hosts, which are names or addresses. Its files
@@ -32,12 +37,14 @@ const (
 type Wanted struct {
 	Name  string
 	Hosts []string
+	// Key is x509.ECDSA or x509.RSA. By default the key has the type of the CA's.
+	Key x509.PublicKeyAlgorithm
 }
 
 // EachOne returns a Wanted for each host.
 func EachOne(hosts []string) (all []Wanted) {
 	for _, host := range hosts {
-		all = append(all, Wanted{host, []string{host}})
+		all = append(all, Wanted{Name: host, Hosts: []string{host}})
 	}
 	return all
 }
@@ -71,24 +78,17 @@ func Certify(dir string, wanted []Wanted, valid time.Duration) (written []string
 			}
 		}
 	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, err
-	}
 	write := func(name string, data []byte) error {
-		mode := fs.FileMode(0o600)
-		if strings.HasSuffix(name, ".crt") {
-			mode = 0o644
-		}
 		path := filepath.Join(dir, name)
 		written = append(written, path)
-		return writeFile(path, data, mode)
+		return writePEM(path, data)
 	}
-	a, err := openAuthority(dir, write)
+	a, err := openAuthority(dir, x509.ECDSA, write)
 	if err != nil {
 		return written, err
 	}
 	for _, w := range wanted {
-		cert, key, err := a.issue(w.Hosts, valid)
+		cert, key, err := a.issue(w, valid)
 		if err == nil {
 			err = write(w.Name+".key", key)
 		}
@@ -102,13 +102,35 @@ func Certify(dir string, wanted []Wanted, valid time.Duration) (written []string
 	return written, nil
 }
 
-// Serves reports whether a directory has a certificate that names all hosts and is valid
+// CreateAuthority writes a CA with this type of key to a directory, unless it has one. Create and Certify
+// would make one with ECDSA.
+func CreateAuthority(dir string, key x509.PublicKeyAlgorithm) error {
+	_, err := openAuthority(dir, key, func(name string, data []byte) error { return writePEM(filepath.Join(dir, name), data) })
+	return err
+}
+
+// Serves reports whether a directory has a certificate that names all hosts, has the wanted type of key, and is valid
 // for at least the given time.
 func (w Wanted) Serves(dir string, left time.Duration) bool {
 	cert, err := tls.LoadX509KeyPair(filepath.Join(dir, w.Name+".crt"), filepath.Join(dir, w.Name+".key"))
-	return err == nil && time.Until(cert.Leaf.NotAfter) >= left && !slices.ContainsFunc(w.Hosts, func(host string) bool {
+	if err != nil || time.Until(cert.Leaf.NotAfter) < left || w.Key != 0 && w.Key != cert.Leaf.PublicKeyAlgorithm {
+		return false
+	}
+	return !slices.ContainsFunc(w.Hosts, func(host string) bool {
+		// No device connects to loopback, so that is no reason to replace a certificate.
+		if ip := net.ParseIP(host); ip != nil && !ip.IsLoopback() && !slices.Contains(cert.Leaf.DNSNames, ip.String()) {
+			return true
+		}
 		return !(&Trust{}).certNamesHost(cert.Leaf, host)
 	})
+}
+
+// writePEM writes a certificate, which all may read, or a key.
+func writePEM(path string, data []byte) error {
+	if strings.HasSuffix(path, ".crt") {
+		return writeFile(path, data, 0o644)
+	}
+	return writeFile(path, data, 0o600)
 }
 
 // writeFile replaces a file at once, so that a process that watches it never reads a part
@@ -130,11 +152,14 @@ func writeFile(path string, data []byte, mode fs.FileMode) error {
 // authority is the CA that signs the nodes' certificates.
 type authority struct {
 	cert *x509.Certificate
-	key  *ecdsa.PrivateKey
+	key  crypto.Signer
 }
 
-// openAuthority reads the CA in a directory, or makes one if there is none.
-func openAuthority(dir string, write func(name string, data []byte) error) (*authority, error) {
+// openAuthority reads the CA in a directory, or makes one with this type of key if there is none.
+func openAuthority(dir string, keyType x509.PublicKeyAlgorithm, write func(name string, data []byte) error) (*authority, error) {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return nil, err
+	}
 	cert, certErr := os.ReadFile(filepath.Join(dir, "ca.crt"))
 	key, keyErr := os.ReadFile(filepath.Join(dir, "ca.key"))
 	switch {
@@ -149,7 +174,7 @@ func openAuthority(dir string, write func(name string, data []byte) error) (*aut
 		}
 		return a, nil
 	case errors.Is(certErr, fs.ErrNotExist) && errors.Is(keyErr, fs.ErrNotExist):
-		return newAuthority(write)
+		return newAuthority(keyType, write)
 	}
 	return nil, fmt.Errorf("%s has one of ca.crt and ca.key: provide both, or remove it to create a new authority: %w", dir, errors.Join(certErr, keyErr))
 }
@@ -168,15 +193,26 @@ func parseAuthority(cert, key []byte) (*authority, error) {
 	if err != nil {
 		return nil, err
 	}
-	signer, ok := private.(*ecdsa.PrivateKey)
-	if !ok || !signer.PublicKey.Equal(parsed.PublicKey) {
+	signer, isSigner := private.(crypto.Signer)
+	public, ok := parsed.PublicKey.(interface{ Equal(crypto.PublicKey) bool })
+	if !isSigner || !ok || !public.Equal(signer.Public()) {
 		return nil, errors.New("ca.key is not the key of ca.crt")
 	}
 	return &authority{parsed, signer}, nil
 }
 
-func newAuthority(write func(name string, data []byte) error) (*authority, error) {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+func newKey(keyType x509.PublicKeyAlgorithm) (crypto.Signer, error) {
+	switch keyType {
+	case x509.ECDSA:
+		return ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	case x509.RSA:
+		return rsa.GenerateKey(rand.Reader, rsaBits)
+	}
+	return nil, fmt.Errorf("a key of type %v: want ECDSA or RSA", keyType)
+}
+
+func newAuthority(keyType x509.PublicKeyAlgorithm, write func(name string, data []byte) error) (*authority, error) {
+	key, err := newKey(keyType)
 	if err != nil {
 		return nil, err
 	}
@@ -197,23 +233,28 @@ func newAuthority(write func(name string, data []byte) error) (*authority, error
 }
 
 // issue makes a certificate and key for a node, in PEM.
-func (a *authority) issue(hosts []string, valid time.Duration) (cert, private []byte, err error) {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+func (a *authority) issue(w Wanted, valid time.Duration) (cert, private []byte, err error) {
+	key, err := newKey(cmp.Or(w.Key, a.cert.PublicKeyAlgorithm))
 	if err != nil {
 		return nil, nil, err
 	}
-	template := newTemplate(hosts[0], valid)
+	template := newTemplate(w.Hosts[0], valid)
 	if end := a.cert.NotAfter; template.NotAfter.After(end) { // it ends with its CA, and should show that
 		template.NotAfter = end
 	}
 	template.KeyUsage = x509.KeyUsageDigitalSignature
 	template.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}
-	for _, host := range hosts {
+	for _, host := range w.Hosts {
 		if ip := net.ParseIP(host); ip != nil {
 			template.IPAddresses = append(template.IPAddresses, ip)
 		} else {
 			template.DNSNames = append(template.DNSNames, host)
 		}
+	}
+	// BearSSL and mbedTLS 2 look for an address only among the names. These come last, because a strict client
+	// may stop at one.
+	for _, ip := range template.IPAddresses {
+		template.DNSNames = append(template.DNSNames, ip.String())
 	}
 	return a.sign(template, key)
 }
@@ -231,7 +272,7 @@ func newTemplate(name string, valid time.Duration) *x509.Certificate {
 	}
 }
 
-func (a *authority) sign(template *x509.Certificate, key *ecdsa.PrivateKey) (cert, private []byte, err error) {
+func (a *authority) sign(template *x509.Certificate, key crypto.Signer) (cert, private []byte, err error) {
 	der, err := x509.CreateCertificate(rand.Reader, template, a.cert, key.Public(), a.key)
 	if err != nil {
 		return nil, nil, err

@@ -38,7 +38,9 @@ func (t *Trust) certNamesHost(c *x509.Certificate, host string) bool {
 func namesOf(c *x509.Certificate) string {
 	all := slices.Clone(c.DNSNames)
 	for _, ip := range c.IPAddresses {
-		all = append(all, ip.String())
+		if !slices.Contains(all, ip.String()) {
+			all = append(all, ip.String())
+		}
 	}
 	return strings.Join(all, ", ")
 }

@@ -120,7 +120,7 @@ func connect(t *testing.T, client, server party, host string) error {
 // device makes a certificate of the cluster's authority that is not a node's.
 func device(t *testing.T, dir, name string, change func(*x509.Certificate)) {
 	t.Helper()
-	a, err := openAuthority(dir, nil)
+	a, err := openAuthority(dir, x509.ECDSA, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

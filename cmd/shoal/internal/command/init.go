@@ -2,7 +2,9 @@ package command
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/rand"
+	"crypto/x509"
 	_ "embed"
 	"errors"
 	"fmt"
@@ -73,14 +75,15 @@ node's folder, run it with that host, and copy the two files. The node needs no 
 	}
 	dir := cmd.Flags().String("dir", "shoal-cluster", "directory for the files; keep it private, and keep it for later nodes")
 	aliases := cmd.Flags().StringSlice("alias", nil, "further name or address for new certificates, such as that of a load balancer")
+	keyType := cmd.Flags().String("key-type", "", "key of new certificates: ecdsa (P-256), or rsa (2,048 bits) for devices without ECDSA; by default as before, or ecdsa")
 	cmd.RunE = func(cmd *cobra.Command, hosts []string) error {
 		if *dir == "" {
 			return cli.Usage(errors.New("--dir is empty: name a directory, or leave it out"))
 		}
-		if err := errors.Join(normalizeHosts("HOST", hosts), normalizeHosts("--alias", *aliases)); err != nil {
+		if err := errors.Join(normalizeHosts("HOST", hosts), normalizeHosts("--alias", *aliases), checkKeyType("--key-type", strings.ToLower(*keyType))); err != nil {
 			return cli.Usage(err)
 		}
-		return clusterDir(*dir).init(hosts, *aliases, cmd.OutOrStdout(), cmd.ErrOrStderr())
+		return clusterDir(*dir).init(hosts, *aliases, strings.ToLower(*keyType), cmd.OutOrStdout(), cmd.ErrOrStderr())
 	}
 	return cmd
 }
@@ -107,13 +110,14 @@ func (d clusterDir) has(names ...string) bool {
 	return err == nil
 }
 
-func (d clusterDir) init(hosts, aliases []string, out, notes io.Writer) error {
+func (d clusterDir) init(hosts, aliases []string, keyType string, out, notes io.Writer) error {
 	plan, err := d.readPlan()
 	if err != nil {
 		return err
 	}
 	known := len(plan.Hosts)
 	positions := plan.include(hosts)
+	plan.KeyType = cmp.Or(keyType, plan.KeyType)
 	for _, alias := range aliases {
 		if !slices.Contains(plan.Aliases, alias) {
 			plan.Aliases = append(plan.Aliases, alias)
@@ -127,7 +131,7 @@ func (d clusterDir) init(hosts, aliases []string, out, notes io.Writer) error {
 		return cli.Usage(err)
 	}
 	if known == 0 {
-		err = d.writeSecrets()
+		err = d.writeSecrets(keyTypes[plan.KeyType])
 	} else {
 		err = d.checkSecrets(all, positions)
 	}
@@ -143,7 +147,7 @@ func (d clusterDir) init(hosts, aliases []string, out, notes io.Writer) error {
 	fmt.Fprintln(table, "FOLDER\tCLIENTS\tCONSOLE\tFILES")
 	for _, at := range positions {
 		n := &all[at]
-		written, err := d.writeNode(n, plan.certificateHosts(n))
+		written, err := d.writeNode(n, plan)
 		if err != nil {
 			return fmt.Errorf("node %s: %w", n.Name, err)
 		}
@@ -151,8 +155,14 @@ func (d clusterDir) init(hosts, aliases []string, out, notes io.Writer) error {
 		if len(aliases) > 0 && !(trust.Wanted{Name: "node", Hosts: aliases}).Serves(d.path(n.Name), 0) {
 			fmt.Fprintf(notes, "note: %s lacks the alias: delete it and node.key, and run this again\n", d.path(n.Name, "node.crt"))
 		}
+		if key := keyTypes[keyType]; key != 0 && !(trust.Wanted{Name: "node", Key: key}).Serves(d.path(n.Name), 0) {
+			fmt.Fprintf(notes, "note: %s has no %v key: delete it and node.key, and run this again\n", d.path(n.Name, "node.crt"), key)
+		}
 	}
 	table.Flush()
+	if keyTypes[keyType] == x509.RSA && (trust.Wanted{Name: "ca", Key: x509.ECDSA}).Serves(d.path(), 0) {
+		fmt.Fprintf(notes, "note: %s has an ECDSA key, whose signatures devices must still verify; if they cannot, choose another --dir for a new cluster\n", d.path("ca.crt"))
+	}
 	if len(all) > known {
 		d.writeNextSteps(&report, &all[known], known == 0)
 		writeNotes(notes, plan, all)
@@ -176,7 +186,7 @@ func (d clusterDir) readPlan() (*clusterPlan, error) {
 	if err = yaml.Unmarshal(text, plan); err == nil && (plan.Founders < 1 || plan.Founders > len(plan.Hosts)) {
 		err = errors.New("want a list of hosts, and the number of founders among them")
 	}
-	if err = errors.Join(err, normalizeHosts("host", plan.Hosts), normalizeHosts("alias", plan.Aliases)); err != nil {
+	if err = errors.Join(err, normalizeHosts("host", plan.Hosts), normalizeHosts("alias", plan.Aliases), checkKeyType("key-type", plan.KeyType)); err != nil {
 		return nil, fmt.Errorf("%s: %w; restore that file, or choose another --dir for a new cluster", d.path(planFile), err)
 	}
 	return plan, nil
@@ -200,7 +210,10 @@ func (d clusterDir) checkUnused(added []plannedNode, isNew bool) error {
 	return nil
 }
 
-func (d clusterDir) writeSecrets() error {
+func (d clusterDir) writeSecrets(key x509.PublicKeyAlgorithm) error {
+	if err := trust.CreateAuthority(d.path(), cmp.Or(key, x509.ECDSA)); err != nil {
+		return err
+	}
 	if _, err := trust.Create(d.path(), nil, certificateValidity); err != nil {
 		return err
 	}
@@ -253,7 +266,7 @@ func (d clusterDir) writeOperatorFiles(plan *clusterPlan, all []plannedNode) err
 }
 
 // writeNode fills the folder of a node, and says what it has written.
-func (d clusterDir) writeNode(n *plannedNode, hosts []string) (string, error) {
+func (d clusterDir) writeNode(n *plannedNode, plan *clusterPlan) (string, error) {
 	folder, isNew := clusterDir(d.path(n.Name)), !d.has(n.Name)
 	if err := os.MkdirAll(folder.path(), 0o700); err != nil {
 		return "", err
@@ -263,7 +276,8 @@ func (d clusterDir) writeNode(n *plannedNode, hosts []string) (string, error) {
 	case hasCert != hasKey:
 		return "", fmt.Errorf("%s has only one of node.crt and node.key: delete it to get a new pair", folder)
 	case !hasCert:
-		if _, err := trust.Certify(d.path(), []trust.Wanted{{Name: filepath.Join(n.Name, "node"), Hosts: hosts}}, certificateValidity); err != nil {
+		wanted := trust.Wanted{Name: filepath.Join(n.Name, "node"), Hosts: plan.certificateHosts(n), Key: keyTypes[plan.KeyType]}
+		if _, err := trust.Certify(d.path(), []trust.Wanted{wanted}, certificateValidity); err != nil {
 			return "", err
 		}
 		written = append(written, "node.crt", "node.key")

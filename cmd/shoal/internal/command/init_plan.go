@@ -1,6 +1,7 @@
 package command
 
 import (
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
@@ -17,6 +18,16 @@ const maxFounders = 9
 // newestEdition has limits for devices, and a history without max-bytes.
 const newestEdition = 1
 
+// keyTypes has the values of --key-type. Without one, a certificate has the type of its CA.
+var keyTypes = map[string]x509.PublicKeyAlgorithm{"": 0, "ecdsa": x509.ECDSA, "rsa": x509.RSA}
+
+func checkKeyType(what, name string) error {
+	if _, ok := keyTypes[name]; !ok {
+		return fmt.Errorf("%s %q: want ecdsa or rsa", what, name)
+	}
+	return nil
+}
+
 // clusterPlan is what init remembers of a cluster. The names and ports of all nodes follow from it.
 type clusterPlan struct {
 	// Hosts has an entry for each node, in the order in which they were added.
@@ -25,6 +36,8 @@ type clusterPlan struct {
 	Founders int `yaml:"founders"`
 	// Aliases are in the certificates of all nodes.
 	Aliases []string `yaml:"aliases,flow,omitempty"`
+	// KeyType is the type of key for new certificates: a name in keyTypes.
+	KeyType string `yaml:"key-type,omitempty"`
 	// Edition chooses the settings that all nodes must share, so that a later release adds nodes like the first ones.
 	// It is 0 for a cluster from release 0.4.0.
 	Edition int `yaml:"edition,omitempty"`
