@@ -18,7 +18,7 @@ import (
 func (c *conn) recordHandshakeError(kind string, err error) {
 	switch text := err.Error(); {
 	case errors.Is(err, access.ErrTLSUnfinished):
-		c.recordUnnamed(access.FailedLost, access.ErrTLSUnfinished.Error())
+		c.recordUnnamed(access.FailedLost, text)
 	case kind == access.FailedLost || kind == access.FailedLate:
 	case strings.HasPrefix(text, "MQTT "): // at the wrong port, where scanners must not displace it
 		c.recordUnnamed("MQTT", text)

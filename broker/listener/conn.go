@@ -1,8 +1,6 @@
 package listener
 
 import (
-	"crypto/tls"
-	"io"
 	"net"
 	"time"
 
@@ -62,16 +60,11 @@ func (c *conn) Handshake(admit func(client net.Addr) error) (*access.Peer, error
 		c.base.prefix = rest
 	}
 	if k := c.listener.keys; k != nil {
-		c.records = &recordTracker{Conn: c.Conn, turn: turn{of: c.listener.turns}}
-		over := tls.Server(c.records, k.config())
-		c.records.input = inputBufferOf(over)
-		err := over.Handshake()
-		c.records.turn.end()
+		state, err := c.shakeHandsTLS(k.config())
 		if err != nil {
-			return nil, describeTLS(err, c.records.hasInput)
+			return nil, err
 		}
-		state := over.ConnectionState()
-		c.Conn, peer.TLS, peer.Proof = over, &state, k.proof(&state)
+		peer.TLS, peer.Proof = state, k.proof(state)
 	}
 	if ws := c.listener.config.WebSocket; ws != nil {
 		f, err := ws.accept(c.Conn, peer.CommonName != "" || peer.TLS != nil && len(peer.TLS.VerifiedChains) > 0, c.admitForwarded(peer, admit))
@@ -81,16 +74,6 @@ func (c *conn) Handshake(admit func(client net.Addr) error) (*access.Peer, error
 		c.Conn, c.frames = f, f
 	}
 	return peer, nil
-}
-
-// refuseAbandoned ends the handshake of a client that has given up while it waited.
-func refuseAbandoned(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-	if r, ok := hello.Conn.(*recordTracker); ok {
-		if base, ok := r.Conn.(*prefixedConn); ok && hasGivenUp(base.Conn) {
-			return nil, io.ErrUnexpectedEOF
-		}
-	}
-	return nil, nil // the Config stays
 }
 
 // Unwrap is part of access.Unwrapper.

@@ -5,15 +5,17 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/shoalmq/shoal/broker/access"
 )
 
 // describeTLS describes a failed handshake in words that help the operator of the clients.
-func describeTLS(err error, hasInput bool) *access.HandshakeError {
+func describeTLS(err error, a *attempt, hasInput bool) *access.HandshakeError {
 	var notTLS tls.RecordHeaderError
 	var unverified *tls.CertificateVerificationError
 	var refused *certificateError
@@ -28,11 +30,13 @@ func describeTLS(err error, hasInput bool) *access.HandshakeError {
 	case strings.Contains(err.Error(), "didn't provide a certificate"):
 		return &access.HandshakeError{Reason: access.FailedCertificate, Err: errors.New("client certificate: the client sent none")}
 	case errors.As(err, &alert) && alert.Op == "remote error":
-		return &access.HandshakeError{Reason: access.FailedTLS, Err: fmt.Errorf("the client ended the handshake (does it trust this server's certificate?): %w", alert.Err)}
+		return &access.HandshakeError{Reason: access.FailedTLS, Err: fmt.Errorf("the client ended the handshake (%s): %w", a.whyRejected(alert.Err), alert.Err)}
+	case a.hasAnswered && (errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET)): // BearSSL sends no alert
+		return &access.HandshakeError{Reason: access.FailedLost, Err: fmt.Errorf("%w (%s)", access.ErrTLSUnfinished, a.whyRejected(nil))}
 	case hasInput && failureReason(err, access.FailedTLS) == access.FailedLost:
-		return &access.HandshakeError{Reason: access.FailedLost, Err: fmt.Errorf("%w: %w", access.ErrTLSUnfinished, err)}
+		return &access.HandshakeError{Reason: access.FailedLost, Err: access.ErrTLSUnfinished}
 	}
-	return &access.HandshakeError{Reason: failureReason(err, access.FailedTLS), Err: err}
+	return &access.HandshakeError{Reason: failureReason(err, access.FailedTLS), Err: a.describeMismatch(err)}
 }
 
 // describeCertificate names a certificate that could not be verified. The text is the same for each

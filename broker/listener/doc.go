@@ -15,6 +15,9 @@
 // goroutine while it is idle. For this, the package decodes WebSocket frames itself (frames.go):
 // the library cannot continue a frame after a read has timed out.
 //
+// A small device that asks for short TLS records gets them (hello.go). If its handshake fails, the log
+// names the likely cause (hints.go).
+//
 // Certificates, authorities and revocation lists are read again when their files change
 // (keys.go). A handshake uses the files that are valid when it begins; established
 // connections do not change. If new files are invalid, that is logged, and the old ones stay

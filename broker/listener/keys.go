@@ -104,7 +104,7 @@ func (t *TLS) read() (*tlsSnapshot, error) {
 		Certificates: []tls.Certificate{cert},
 		MinVersion:   max(t.MinVersion, tls.VersionTLS12),
 		// It is called after ClientHello, and before any cryptography.
-		GetConfigForClient: refuseAbandoned,
+		GetConfigForClient: onHello,
 	}
 	next := &tlsSnapshot{config: c, authorities: make(map[string]bool)}
 	switch t.ClientCert {

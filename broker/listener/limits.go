@@ -13,6 +13,15 @@ const (
 	// closeTimeout is how long the answer to a Close frame waits for a client that does not read.
 	closeTimeout = 5 * time.Second
 
+	// maxHelloBytes is how much of a ClientHello is searched for a limit on records. A small device sends some
+	// hundred bytes, plus a session ticket.
+	maxHelloBytes = 8 << 10
+	// A client may limit records to minRecordBytes (RFC 8449). Without a limit they have up to fullRecordBytes.
+	minRecordBytes  = 64
+	fullRecordBytes = 16 << 10
+	// maxUnsetClockSeconds is how long after its start a device is recognised whose clock began at 1970.
+	maxUnsetClockSeconds = 30 * 24 * 60 * 60
+
 	// tlsBytes and webSocketBytes estimate the memory of TLS and WebSocket for an idle
 	// connection. crypto/tls holds about 3 KiB less if the client offers no post-quantum key. A connection
 	// that cannot be parked holds 16 KiB or more on top if the client has sent records of that size.
@@ -23,9 +32,9 @@ const (
 	maxIdleRecordBytes = 4 << 10
 
 	// keepAliveIdle is the time after which the kernel sends the first probe to a silent
-	// client. It sends up to keepAliveCount probes, one every keepAliveInterval. MQTT's Keep
-	// Alive finds dead clients earlier. These probes are for clients without one, and must be
-	// rare because they wake devices that run on batteries.
+	// client. It sends up to keepAliveCount probes, one every keepAliveInterval. The broker turns
+	// them off for a client with a Keep Alive. They must be rare, because they wake devices
+	// that run on batteries.
 	keepAliveIdle     = 2 * time.Minute
 	keepAliveInterval = 30 * time.Second
 	keepAliveCount    = 4

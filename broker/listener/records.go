@@ -18,6 +18,8 @@ type recordTracker struct {
 	left     int     // bytes of the record's body that have not arrived
 	hasInput bool    // anything has arrived
 	turn     turn    // held during the handshake, from each Read to the next Read or Write
+	// attempt is the handshake in progress; nil after it.
+	attempt *attempt
 	// input is the buffer into which crypto/tls reads: see tlsbuffer.go. It may be nil.
 	input *bytes.Buffer
 	// lastArrival is when bytes of an incomplete record last arrived, as time since started; 0 if there is none.
@@ -41,6 +43,9 @@ func (r *recordTracker) Read(b []byte) (int, error) {
 // Write is part of net.Conn.
 func (r *recordTracker) Write(b []byte) (int, error) {
 	r.turn.release()
+	if r.attempt != nil {
+		r.attempt.hasAnswered = true
+	}
 	return r.Conn.Write(b)
 }
 
@@ -55,6 +60,9 @@ func (r *recordTracker) track(b []byte) {
 			r.left = int(binary.BigEndian.Uint16(r.head[3:]))
 		}
 		n := min(r.left, len(b))
+		if r.attempt != nil {
+			r.attempt.received(b[:n])
+		}
 		if r.left, b = r.left-n, b[n:]; r.left == 0 {
 			r.got = 0
 		}
