@@ -94,7 +94,8 @@ var (
 )
 
 func newConn(b *Broker, l *listener) *conn {
-	return &conn{broker: b, listener: l, cold: &coldState{deadline: transport.Nanos(time.Now().Add(b.config.ConnectTimeout))}}
+	now := transport.Nanos(time.Now())
+	return &conn{broker: b, listener: l, cold: &coldState{openedAt: now, deadline: now + int64(b.admission.Config().ConnectTimeout)}}
 }
 
 // coldState is the state that most connections need only before CONNACK and at their end. The
@@ -104,6 +105,8 @@ type coldState struct {
 	// of AUTH, or read why the connection ends. It has the form of transport.Times; 0 means no
 	// deadline.
 	deadline int64
+	// openedAt is when the connection was accepted, in the same form. It is valid before CONNACK.
+	openedAt int64
 	// cancelAuth cancels the authentication or authorization that is in progress.
 	cancelAuth context.CancelFunc
 	// auth is the exchange of AUTH packets; nil for a client without a method.

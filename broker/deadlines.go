@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/shoalmq/shoal/broker/admission"
@@ -54,26 +55,36 @@ func (c *conn) checkServing(now time.Time) (again time.Time) {
 	return sooner(again, now.Add(min(c.identity.Expires.Sub(now), identityCheckInterval)))
 }
 
-// checkProgress ends a connection if its client takes too long to send a packet, or does
-// not read what is sent to it: both hold memory. A client is not to blame while the
-// broker itself has paused it. Locked.
+// maxSilence returns for how long the client may send nothing, 0 for ever.
+func (a *connectResult) maxSilence() time.Duration {
+	return time.Duration(a.keepAliveMs) * time.Millisecond
+}
+
+// checkProgress ends a connection if its client does not finish a packet, or does not read what is
+// sent to it: both hold memory. By default a client may be as slow as it likes, if bytes move. It is not
+// to blame while the broker itself has paused it. Locked.
 func (c *conn) checkProgress(now time.Time) (again time.Time) {
-	config := c.broker.admission.Config()
-	again = now.Add(min(config.PacketTimeout, config.StallTimeout))
+	config, patience := c.broker.admission.Config(), max(maxNoProgress, c.accepted.maxSilence())
+	packetTimeout, stallTimeout := cmp.Or(config.PacketTimeout, patience), cmp.Or(config.StallTimeout, patience)
+	again = now.Add(min(packetTimeout, stallTimeout, progressCheckInterval))
 	if c.phase.Load() != phaseServing {
 		return again
 	}
-	if begun := c.io.Begun.Load(); begun != 0 && c.io.Paused() == 0 {
-		at := transport.At(begun).Add(config.PacketTimeout)
+	if since := c.io.Begun.Load(); since != 0 && c.io.Paused() == 0 {
+		if config.PacketTimeout == 0 {
+			since = max(since, c.io.LastArrival())
+		}
+		at := transport.At(since).Add(packetTimeout)
 		if !now.Before(at) {
 			c.broker.admission.Count(admission.LimitPacketTime)
 			c.closeLocked(closeReason{code: packet.CodeUnspecifiedError, notify: true, text: "the rest of a packet did not arrive in time"})
 			return transport.At(c.cold.deadlineNanos())
 		}
-		again = at
+		again = sooner(again, at)
 	}
 	if stuck := c.io.Stuck.Load(); stuck != 0 {
-		at := transport.At(stuck).Add(config.StallTimeout)
+		_, delivery := c.io.LastMoved()
+		at := transport.At(max(stuck, delivery)).Add(stallTimeout)
 		if !now.Before(at) {
 			c.broker.admission.Count(admission.LimitStalled)
 			const reason = "the client does not read what is sent to it"
@@ -81,27 +92,26 @@ func (c *conn) checkProgress(now time.Time) (again time.Time) {
 			c.abortLocked(reason)
 			return again
 		}
-		if at.Before(again) {
-			again = at
-		}
+		again = sooner(again, at)
 	}
 	return again
 }
 
 // checkKeepAlive enforces [MQTT-3.1.2-22]. A client is not to blame while the broker does not
 // read from it because its publishes or requests are unanswered, or because much output waits and
-// the client is reading it.
+// the client is reading it or sends something.
 func (c *conn) checkKeepAlive(now time.Time) (again time.Time) {
-	if c.accepted.keepAliveMs == 0 {
+	timeout := c.accepted.maxSilence()
+	if timeout == 0 {
 		return time.Time{}
 	}
-	timeout := time.Duration(c.accepted.keepAliveMs) * time.Millisecond
 	paused, heard := c.io.Paused(), c.io.LastArrival()
 	switch stuck := c.io.Stuck.Load(); {
 	case paused&(handlingPauses|pausePending) != 0, paused&transport.PauseOutput != 0 && stuck == 0:
 		return now.Add(timeout)
 	case paused&transport.PauseOutput != 0:
-		heard = max(heard, stuck)
+		arrival, delivery := c.io.LastMoved()
+		heard = max(heard, stuck, arrival, delivery)
 	}
 	if at := transport.At(heard).Add(timeout); now.Before(at) {
 		return at

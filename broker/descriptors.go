@@ -78,7 +78,7 @@ func (b *Broker) awaitDescriptor(ctx context.Context) bool {
 func (c *conn) abortIfSilent() bool {
 	c.io.Lock()
 	defer c.unlock()
-	if c.phase.Load() > phaseAuthenticating || time.Until(transport.At(c.cold.deadlineNanos())) > c.broker.config.ConnectTimeout-descriptorGrace {
+	if c.phase.Load() > phaseAuthenticating || time.Since(transport.At(c.cold.openedAt)) < descriptorGrace {
 		return false
 	}
 	c.abortLocked("it has not finished CONNECT or AUTH, and other connections need its file descriptor")

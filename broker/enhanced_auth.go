@@ -110,7 +110,7 @@ func (c *conn) beginReauth(a *enhancedAuth) *authExchange {
 			ClientID: c.accepted.clientID, Version: c.format.version, Method: a.method, Peer: c.remotePeer(),
 			HasUsername: true, Username: c.identity.Username, Proved: c.identity,
 		},
-		deadline: now.Add(c.broker.config.ConnectTimeout),
+		deadline: now.Add(c.broker.admission.Config().ConnectTimeout),
 	}
 	c.ensureCold().deadline = transport.Nanos(a.exchange.deadline)
 	c.broker.wheel.Schedule(c, now.Add(wheel.Interval))
@@ -119,7 +119,7 @@ func (c *conn) beginReauth(a *enhancedAuth) *authExchange {
 
 // startAuthStep runs one step in its own goroutine. Locked.
 func (c *conn) startAuthStep(a *enhancedAuth, x *authExchange, data []byte) {
-	ctx, cancel := context.WithDeadline(c.broker.ctx, x.deadline)
+	ctx, cancel := context.WithDeadline(c.broker.ctx, sooner(x.deadline, time.Now().Add(admissionTimeout)))
 	x.busy, c.ensureCold().cancelAuth = true, cancel
 	c.io.Spawn(func() {
 		defer cancel()

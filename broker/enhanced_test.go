@@ -289,28 +289,29 @@ func TestAuthHalfOpen(t *testing.T) {
 	n.connect(packet.V5, "d").ExpectNothing()
 }
 
-// TestAuthTime: an exchange has until the connect timeout, whoever is slow;
+// TestAuthTime: an exchange has until the connect timeout, but the authenticator has only 10 s for a step;
 // re-authentication has as long.
 func TestAuthTime(t *testing.T) {
 	s := new(script)
 	inFakeTime(t, func(t *testing.T, n *node) {
-		took := func(c *mqtttest.Client) {
+		limits := map[string]time.Duration{"1": 2 * time.Minute, "hold": 10 * time.Second}
+		took := func(c *mqtttest.Client, want time.Duration) {
 			t.Helper()
-			if took := closedAfter(c); took < 9*time.Second || took > 12*time.Second {
+			if took := closedAfter(c); took < want-time.Second || took > want+2*time.Second {
 				t.Errorf("closed after %v", took)
 			}
 			c.Close()
 		}
 		c := n.begin("c", "1")
 		expectAuth(t, c, packet.CodeContinueAuthentication, "more 1")
-		took(c)
-		took(n.begin("c", "hold"))
+		took(c, limits["1"])
+		took(n.begin("c", "hold"), limits["hold"])
 		for _, data := range []string{"1", "hold"} {
 			c = n.begin("c", "user u")
 			expectConnack(t, c, 0)
 			time.Sleep(time.Hour)
 			c.Write(again(data))
-			took(c)
+			took(c, limits[data])
 		}
 		synctest.Wait() // the step hears of the end at the same time as the client
 		if s.waiting.Load() != 0 {

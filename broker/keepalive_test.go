@@ -126,7 +126,7 @@ func TestConnectTimeout(t *testing.T) {
 			if sent > 0 {
 				c.WriteRaw(connect5[:sent]...)
 			}
-			if took := closedAfter(c); took < 10*time.Second || took > 11*time.Second {
+			if took := closedAfter(c); took < 120*time.Second || took > 121*time.Second {
 				t.Errorf("closed after %v", took)
 			}
 		}

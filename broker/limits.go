@@ -39,6 +39,11 @@ const (
 	// keepAliveFactor: a client must send something within one and a half times its Keep
 	// Alive ([MQTT-3.1.2-22]).
 	keepAliveFactor = 1.5
+	// maxNoProgress is how long a packet or the output may not move at all, unless the client's Keep Alive allows more,
+	// or a timeout is configured. A client that reads 1 kB/s makes room in its kernel only every one or two minutes.
+	maxNoProgress = 5 * time.Minute
+	// progressCheckInterval is how often a served connection is checked at least.
+	progressCheckInterval = time.Minute
 	// identityCheckInterval is how often a connection is checked if the client's identity will
 	// expire: the wheel cannot schedule days ahead.
 	identityCheckInterval = time.Hour

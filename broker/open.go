@@ -221,6 +221,9 @@ func (c *conn) startServing(q *connectRequest, a *connectResult, l session.Link,
 	c.broker.halfOpen.Release(c)
 	c.io.Heard.Store(transport.Nanos(now))
 	c.reportLogin(q)
+	if silence := a.maxSilence(); silence > 0 {
+		c.io.AllowSilence(silence)
+	}
 	c.broker.wheel.Schedule(c, c.checkServing(now))
 	return true
 }

@@ -35,13 +35,12 @@ type Config struct {
 	// MaxConnectBytes limits the size of CONNECT, and of AUTH before CONNACK: 128 KiB, or
 	// Client.MaxPacketBytes if that is less.
 	MaxConnectBytes int
-	// ConnectTimeout is how long a connection may take to send CONNECT and to finish the
-	// exchange of AUTH before CONNACK. It is also how long a re-authentication may take: 10
-	// s.
+	// ConnectTimeout is how long a connection may take for its handshakes, CONNECT and the exchange of
+	// AUTH before CONNACK. It is also how long a re-authentication may take: 2 minutes.
 	ConnectTimeout time.Duration
-	// PacketTimeout is how long a packet may take from its first byte to its last: 60 s.
-	// StallTimeout is how long a client may read nothing although output waits: 60 s. After
-	// that the connection ends.
+	// PacketTimeout is how long a packet may take from its first byte to its last. StallTimeout is how long a
+	// client may read nothing although output waits. After that the connection ends. By default it ends only when no byte has
+	// moved for 5 minutes, and for one and a half times the client's Keep Alive.
 	PacketTimeout, StallTimeout time.Duration
 }
 
@@ -62,13 +61,9 @@ func (c Config) WithDefaults() Config {
 	// This is enough for the largest Will payload, or the longest User Name and Password, and
 	// some KiB. It must be small, because anybody may send a CONNECT.
 	c.MaxConnectBytes = cmp.Or(c.MaxConnectBytes, 128<<10)
-	// A client on a bad line sends CONNECT within two retransmissions; a port scanner never
-	// sends one.
-	c.ConnectTimeout = cmp.Or(c.ConnectTimeout, 10*time.Second)
-	// This allows the largest packet at 17 KB/s.
-	c.PacketTimeout = cmp.Or(c.PacketTimeout, time.Minute)
-	// Within a minute TCP has sent the data again several times.
-	c.StallTimeout = cmp.Or(c.StallTimeout, time.Minute)
+	// A small processor on a modem may need half a minute for TLS, and its radio may pause meanwhile. MaxHalfOpen protects
+	// the node, not this time.
+	c.ConnectTimeout = cmp.Or(c.ConnectTimeout, 2*time.Minute)
 	return c
 }
 

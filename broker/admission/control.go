@@ -49,9 +49,9 @@ func New(c *Config, log *slog.Logger) *Control {
 func (a *Control) Config() *Config { return a.config.Load() }
 
 // SetLimits replaces the limits of clients and users, and the rules for bans. c must have its
-// defaults; its other fields have no effect. Connections keep the limits with which they began,
-// except PacketTimeout and StallTimeout. The caller then calls Listener.SetClient for each
-// listener, and RenewUsers.
+// defaults; of its other fields only the timeouts have an effect. Connections keep the limits with
+// which they began, except PacketTimeout and StallTimeout. The caller then calls
+// Listener.SetClient for each listener, and RenewUsers.
 func (a *Control) SetLimits(c Config) {
 	a.config.Store(&c)
 	a.addresses.SetRule(c.Addresses)

@@ -1,6 +1,9 @@
 package admission
 
-import "sync"
+import (
+	"slices"
+	"sync"
+)
 
 // HalfOpen limits the connections that have no CONNACK yet. Anybody can open such
 // connections, so there may be many, and they may hold much memory. HalfOpen limits how many
@@ -18,7 +21,7 @@ type HalfOpen[C comparable] struct {
 
 	mu sync.Mutex
 	// accepted has the connections in the order in which they were accepted. One that no
-	// longer waits is removed when all earlier ones are removed.
+	// longer waits is removed when all earlier ones are removed, or when such ones are too many.
 	accepted []C
 	waiting  int // how many connections wait
 	// held is how many bytes of packets each connection holds. It has no entries for
@@ -40,6 +43,9 @@ func (h *HalfOpen[C]) Enter(c C) (oldest C, tooMany bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.skipFinished()
+	if len(h.accepted) > 2*max(h.max, h.waiting) { // one slow client must not keep all later connections in memory
+		h.accepted = slices.DeleteFunc(h.accepted, func(c C) bool { return !h.isWaiting(c) })
+	}
 	h.accepted = append(h.accepted, c)
 	h.waiting++
 	if h.waiting > h.max && h.accepted[0] != c {

@@ -50,3 +50,16 @@ func TestHalfOpenBytes(t *testing.T) {
 		t.Errorf("%d bytes of %d connections are left", h.heldBytes, len(h.held))
 	}
 }
+
+// TestHalfOpenForgets: a slow client does not keep the connections that came after it in memory, and stays the oldest.
+func TestHalfOpenForgets(t *testing.T) {
+	h := NewHalfOpen(10, 0, func(c int) bool { return c == 0 })
+	h.Enter(0)
+	for c := 1; c < 1000; c++ {
+		h.Enter(c)
+		h.Leave()
+	}
+	if oldest, ok := h.Oldest(); !ok || oldest != 0 || len(h.accepted) > 21 {
+		t.Errorf("the oldest is %d, %v; %d are kept", oldest, ok, len(h.accepted))
+	}
+}

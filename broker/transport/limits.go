@@ -24,9 +24,13 @@ const (
 	KeptBytes = 256 << 10
 	// bufferFullBytes is the size at which further output goes into a new buffer.
 	bufferFullBytes = KeptBytes / 2
-	// maxStreamWrite bounds one write to TLS, to WebSocket, or to a connection whose Write blocks,
-	// so that progress can be measured.
+	// maxStreamWrite bounds one write to a parked connection's TLS or WebSocket, whose result waits in memory.
 	maxStreamWrite = 32 << 10
+	// maxBlockingWrite bounds one write to a connection whose Write blocks. Progress shows only between two
+	// writes: at 1 kB/s, every 4 s.
+	maxBlockingWrite = 4 << 10
+	// kernelRetransmitTime is how long Linux repeats unacknowledged data by default (tcp_retries2).
+	kernelRetransmitTime = 15 * time.Minute
 	// maxUnsentBytes bounds the encoded output of a parked connection that waits for the socket: one
 	// write, and the answers to some hundred pings or key updates. Above it the connection ends.
 	maxUnsentBytes = 2 * maxStreamWrite

@@ -283,6 +283,8 @@ func hasUnread(fd int) bool {
 	return err == nil && n > 0
 }
 
+func (s *socket) withSocket(f func(fd int)) { f(int(s.fd)) }
+
 func (s *socket) closeWrite() bool { return unix.Shutdown(int(s.fd), unix.SHUT_WR) == nil }
 
 func (s *socket) interrupt() { unix.Shutdown(int(s.fd), unix.SHUT_RDWR) }

@@ -55,6 +55,11 @@ func (s *stream) hasUnread() bool { return s.checkSocket(hasUnread) }
 
 // checkSocket calls question for the socket below the connection. Without one it returns false.
 func (s *stream) checkSocket(question func(fd int) bool) (yes bool) {
+	s.withSocket(func(fd int) { yes = question(fd) })
+	return yes
+}
+
+func (s *stream) withSocket(f func(fd int)) {
 	under := s.Conn
 	for {
 		over, ok := under.(interface{ NetConn() net.Conn })
@@ -65,13 +70,11 @@ func (s *stream) checkSocket(question func(fd int) bool) (yes bool) {
 	}
 	socket, ok := under.(syscall.Conn)
 	if !ok {
-		return false
+		return
 	}
-	raw, err := socket.SyscallConn()
-	if err != nil {
-		return false
+	if raw, err := socket.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) { f(int(fd)) }) // it fails if the connection is closed
 	}
-	return raw.Control(func(fd uintptr) { yes = question(int(fd)) }) == nil && yes
 }
 
 func (s *stream) closeWrite() bool {

@@ -39,6 +39,8 @@ type wire interface {
 	// hasUnread reports whether bytes have arrived that Read has not returned. It returns false
 	// if that is unknown.
 	hasUnread() bool
+	// withSocket calls f with the descriptor of the connection, if it has one.
+	withSocket(f func(fd int))
 	// interrupt ends present and future calls of Read and Write.
 	interrupt()
 	// Close frees the wire. It is called once, as the last method.

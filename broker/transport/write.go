@@ -241,7 +241,7 @@ func (t *Times) write(w wire, b []byte) (n int, err error) {
 	for n < len(b) && err == nil {
 		var m int
 		t.Stuck.Store(now())
-		m, err = w.Write(b[n:min(n+maxStreamWrite, len(b))])
+		m, err = w.Write(b[n:min(n+maxBlockingWrite, len(b))])
 		n += m
 	}
 	t.Stuck.Store(0)

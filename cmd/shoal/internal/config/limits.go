@@ -23,9 +23,10 @@ type Limits struct {
 	// MaxConnectBytes limits the size of CONNECT, which clients send before they
 	// authenticate.
 	MaxConnectBytes Size `yaml:"max-connect-bytes,omitempty" doc:"maximum size of CONNECT; 128KiB if missing"`
-	// PacketTimeout and StallTimeout close connections that make no progress.
-	PacketTimeout Duration `yaml:"packet-timeout,omitempty" doc:"how long a packet may take to arrive; 1m if missing"`
-	StallTimeout  Duration `yaml:"stall-timeout,omitempty" doc:"how long a client may leave its data unread; 1m if missing"`
+	// ConnectTimeout, PacketTimeout and StallTimeout close connections that make no progress.
+	ConnectTimeout Duration `yaml:"connect-timeout,omitempty" doc:"how long a new connection may take for TLS, WebSocket, CONNECT and AUTH; 2m if missing"`
+	PacketTimeout  Duration `yaml:"packet-timeout,omitempty" doc:"how long a packet may take to arrive; if missing, any time, with pauses of up to 5m or 1.5 times the Keep Alive"`
+	StallTimeout   Duration `yaml:"stall-timeout,omitempty" doc:"how long a client may read none of its data; if missing, 5m or 1.5 times the Keep Alive, whichever is longer"`
 }
 
 // minConnectBytes is enough for a Client Identifier, a User Name and a Password of usual

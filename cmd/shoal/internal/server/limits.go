@@ -20,6 +20,7 @@ func admissionConfig(c *config.Config) (b admission.Config) {
 	b.Users, b.Groups = userLimits(l.Users), userLimits(l.Groups)
 	b.Addresses, b.FailedLogins, b.Flapping = addressBanRule(l.Addresses), addressBanRule(l.FailedLogins), banRule(l.Flapping)
 	b.MaxConnectBytes = int(l.MaxConnectBytes)
+	b.ConnectTimeout = time.Duration(l.ConnectTimeout)
 	b.PacketTimeout, b.StallTimeout = time.Duration(l.PacketTimeout), time.Duration(l.StallTimeout)
 	return b
 }

@@ -1,0 +1,4 @@
+package transport
+
+// stopProbes does nothing on Windows, where no node runs.
+func stopProbes(int) {}
