@@ -72,10 +72,17 @@ var allSoftware = []software{
 	{"sparkplug", installScript("sparkplug"), sparkplugScenario, []protocol{over311}, nil},
 }
 
+// tlsLibraries are not compared with Mosquitto.
+var tlsLibraries = []tlsLibrary{bearSSL, mbedTLS, wolfSSL}
+
 // TestInterop runs each program against Mosquitto, and against three nodes of which the
 // program's own is killed, and compares what happens. See "make interop" in docs/contributing.md#testing.
 func TestInterop(t *testing.T) {
-	for _, sw := range chosenSoftware(t) {
+	chosen, libraries := chosenSoftware(t)
+	for _, l := range libraries {
+		t.Run(l.name, l.check)
+	}
+	for _, sw := range chosen {
 		t.Run(sw.name, func(t *testing.T) {
 			l := sw.install(t)
 			for _, p := range sw.protocols {
@@ -86,26 +93,32 @@ func TestInterop(t *testing.T) {
 }
 
 // chosenSoftware returns the programs that SHOAL_INTEROP names.
-func chosenSoftware(t *testing.T) (chosen []software) {
+func chosenSoftware(t *testing.T) (chosen []software, libraries []tlsLibrary) {
 	names := strings.Fields(os.Getenv("SHOAL_INTEROP"))
 	if len(names) == 0 {
 		t.Skip("it downloads programs: make interop, or SHOAL_INTEROP=all")
 	}
 	if slices.Equal(names, []string{"all"}) {
-		return allSoftware
+		return allSoftware, tlsLibraries
 	}
 	var known []string
 	for _, sw := range allSoftware {
 		known = append(known, sw.name)
 	}
-	for _, name := range names {
-		i := slices.Index(known, name)
-		if i < 0 {
-			t.Fatalf("no program %q: choose from %s", name, strings.Join(known, ", "))
-		}
-		chosen = append(chosen, allSoftware[i])
+	for _, l := range tlsLibraries {
+		known = append(known, l.name)
 	}
-	return chosen
+	for _, name := range names {
+		switch i := slices.Index(known, name); {
+		case i < 0:
+			t.Fatalf("no program %q: choose from %s", name, strings.Join(known, ", "))
+		case i < len(allSoftware):
+			chosen = append(chosen, allSoftware[i])
+		default:
+			libraries = append(libraries, tlsLibraries[i-len(allSoftware)])
+		}
+	}
+	return chosen, libraries
 }
 
 func (sw software) compareBrokers(t *testing.T, p protocol, l launcher) {
