@@ -95,9 +95,6 @@ func (c *conn) unsettledMessages() int {
 	if c.awaitsDisk {
 		return 0
 	}
-	if c.incoming == nil {
-		return int(c.retaining)
-	}
 	return int(c.retaining) + c.incoming.unanswered()
 }
 

@@ -219,6 +219,7 @@ func (c *conn) copyMessage(s *scratch, name string) *shoalpb.Message {
 func (c *conn) publishWithAck(s *scratch, name string, code packet.Code, span tracing.Span) error {
 	p := &s.publish
 	qos, id := uint8(p.QoS), p.PacketID
+	s.withAck++
 	c.accepted.beginLinkPath()
 	pass := !code.Failed() && span == nil && !c.broker.hasEventWatchers() && (qos == 1 || !c.accepted.durable)
 	published := s.takeTimestamp()

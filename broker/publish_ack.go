@@ -44,8 +44,13 @@ func (in *incoming) order(qos uint8) *session.AckOrder[pendingAck] {
 	return &in.pubacks
 }
 
-// unanswered counts the messages without PUBACK or PUBREC.
-func (in *incoming) unanswered() int { return in.pubacks.Len() + in.pubrecs.Len() }
+// unanswered counts the messages without PUBACK or PUBREC. in may be nil.
+func (in *incoming) unanswered() int {
+	if in == nil {
+		return 0
+	}
+	return in.pubacks.Len() + in.pubrecs.Len()
+}
 
 // memoryBytes estimates the memory of the unacknowledged messages.
 func (in *incoming) memoryBytes() int { return in.bytes + in.unanswered()*messageOverheadBytes }

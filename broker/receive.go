@@ -27,6 +27,8 @@ type scratch struct {
 	remembered string
 	// published counts the accepted messages since the last finishBatch.
 	published uint32
+	// withAck counts the messages of QoS 1 and 2 since the last finishBatch.
+	withAck int
 	// isServed: the Cluster was found to serve since the last finishBatch.
 	isServed bool
 	// isPending: the packets were read earlier, and have waited for others.
@@ -126,11 +128,15 @@ func (c *conn) Handled(r *transport.Reader) {
 // for its messages. It takes the lock once for all of them.
 func (c *conn) finishBatch(s *scratch) {
 	c.countPublished(s)
-	if s.hasTimestamp, s.isServed, s.remembered = false, false, ""; len(s.acksIn) == 0 && s.acksOut.isEmpty() {
+	if s.hasTimestamp, s.isServed, s.remembered = false, false, ""; len(s.acksIn)+s.withAck == 0 && s.acksOut.isEmpty() {
 		return
 	}
 	c.io.Lock()
 	c.sendBatchedAcks(&s.acksOut)
+	if s.withAck > 0 && !c.accepted.windowRequested { // a Receive Maximum is the client's wish
+		c.sender.Published(s.withAck, max(s.withAck, c.incoming.unanswered()))
+	}
+	s.withAck = 0
 	if len(s.acksIn) > 0 {
 		c.turn().Acknowledge(s.acksIn)
 		s.acksIn = s.acksIn[:0]

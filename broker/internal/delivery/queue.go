@@ -202,6 +202,9 @@ func (t *Turn) sendPublish(s *session.Send, allowed bool) bool {
 	case s.Dup:
 		t.ready.Counts.Redelivered++
 	}
+	if s.QoS > 0 && q.session.InFlight() == 1 {
+		q.window.SentFirst(t.env.Now)
+	}
 	if durable { // while it was queued, the session's shard counted it
 		t.ready.Counts.Matched++
 	}

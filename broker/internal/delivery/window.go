@@ -15,6 +15,13 @@ func (t *Turn) adaptWindow(inFlight int) {
 	q.window.Acknowledged(inFlight-q.session.InFlight(), inFlight, t.env.Now)
 }
 
+// Published says that the client has sent messages of QoS 1 or 2. unanswered is how many wait for their acknowledgement.
+func (s *Sender) Published(count, unanswered int) {
+	if q := s.queue; q != nil && q.session.InFlight() > 0 {
+		q.window.Published(count, unanswered)
+	}
+}
+
 // widenWindow doubles a full window if the client has asked for a larger one: it may wait for a
 // whole batch before it acknowledges any. Other clients get that only after a silence.
 func (t *Turn) widenWindow() bool {

@@ -24,36 +24,39 @@ const fastAcks = 10_000
 const smallWindow = 20
 
 // ProbeInterval is how long a client may be silent with a full window before it gets a larger one. A client that has
-// acknowledged one message at a time is more likely busy than waiting, and has busyProbeInterval.
+// acknowledged one message at a time is more likely busy than waiting, and has busyProbeInterval. One that replies to
+// its messages has replyingProbeInterval: its library may write nothing until it has handled the whole window.
 const (
-	ProbeInterval     = 500 * time.Millisecond
-	busyProbeInterval = 5 * time.Second
+	ProbeInterval         = 500 * time.Millisecond
+	busyProbeInterval     = 5 * time.Second
+	replyingProbeInterval = 30 * time.Second
 )
 
 // Window is the number of messages that may be in flight to a client. It follows what the client
 // acknowledges in a windowPeriod. Not safe for concurrent use.
 type Window struct {
-	size, minSize, maxSize int
+	size, minSize, maxSize int32
 	// baseSize is the size that the shard always allows, and reportedSize the one that Changed has returned last.
 	baseSize, reportedSize uint16
 	// ahead is about how many answers the client has sent during the last aheadCommits.
 	ahead float32
-	// commitTime is 0 unless the session's shard is slow.
-	commitTime time.Duration
 	// probedSize is the size before the last Probe, until it is known whether that has helped.
-	probedSize int
+	probedSize int32
 	// owed is how many messages were in flight at periodStart.
-	owed int
+	owed int32
+	// acks counts the acknowledgements since periodStart, previousAcks those in the period before.
+	acks, previousAcks int32
+	periodStart        time.Duration
 	// lastChange is the time of the last acknowledgement or Probe.
 	lastChange time.Duration
-	// acks counts the acknowledgements since periodStart, previousAcks those in the period before.
-	acks, previousAcks int
-	periodStart        time.Duration
+	// commitTime is 0 unless the session's shard is slow.
+	commitTime time.Duration
+	replies    replies
 }
 
 // NewWindow returns a window that begins with least, and stays between least and most.
 func NewWindow(least, most uint16) Window {
-	return Window{size: int(least), minSize: int(least), maxSize: int(max(least, most)), baseSize: least, reportedSize: least}
+	return Window{size: int32(least), minSize: int32(least), maxSize: int32(max(least, most)), baseSize: least, reportedSize: least}
 }
 
 // BeginSmall makes a new window smaller, for a client that has not said how much it takes.
@@ -74,7 +77,7 @@ func (w *Window) SizeWith(releasing int) uint16 {
 	if w.commitTime == 0 {
 		return w.Size()
 	}
-	return uint16(min(w.size+releasing, w.maxSize))
+	return uint16(min(w.size+int32(releasing), w.maxSize))
 }
 
 // Least returns the size for times when memory is short.
@@ -82,24 +85,26 @@ func (w *Window) Least() uint16 { return min(w.Size(), w.baseSize) }
 
 // Acknowledged counts messages that the client has finished. inFlight is how many it had before.
 func (w *Window) Acknowledged(count, inFlight int, now time.Duration) {
+	w.replies.acknowledged(int32(count), w.size, now)
 	if passed := now - w.periodStart; passed >= windowPeriod || w.acks == 0 {
 		passed = max(passed, windowPeriod)
 		if w.lastChange < w.periodStart+windowPeriod { // there was no Probe since
 			w.probedSize = 0
 		}
-		w.previousAcks = int(time.Duration(w.acks) * windowPeriod / passed)
+		w.previousAcks = int32(time.Duration(w.acks) * windowPeriod / passed)
 		w.size = max(min(w.size, w.minSize+w.previousAcks), w.size/2, w.minSize) // slowly, because a client may pause between batches
-		w.acks, w.owed, w.periodStart = 0, inFlight, now
+		w.acks, w.owed, w.periodStart = 0, int32(inFlight), now
 	}
 	w.countAhead(count, now-w.lastChange)
-	w.acks, w.lastChange = w.acks+count, now
+	w.acks, w.lastChange = w.acks+int32(count), now
 	if w.probedSize > 0 && w.acks > w.probedSize { // a batch that the former window could not hold
 		w.minSize, w.probedSize = min(max(w.minSize, 2*w.probedSize), w.maxSize), 0
 		w.size = max(w.size, w.minSize)
 	}
-	if 2*inFlight >= w.size { // a client that uses little of its window needs no more
+	if 2*int32(inFlight) >= w.size { // a client that uses little of its window needs no more
 		w.size = min(max(w.size, w.minSize+w.acks), w.maxSize)
 	}
+	w.size = max(w.replies.limit(w.size, w.previousAcks), w.minSize)
 }
 
 // Received counts a PUBREC, which needs a commit of its own.
@@ -132,15 +137,18 @@ func (w *Window) Double() bool {
 // once than it had before, the window keeps that size.
 func (w *Window) Probe(now time.Duration) {
 	silence := ProbeInterval
-	if w.acks < w.owed {
+	switch {
+	case w.replies.isReplying(w.size):
+		silence = replyingProbeInterval
+	case w.acks < w.owed:
 		silence = busyProbeInterval
 	}
 	if now-w.lastChange < silence {
 		return
 	}
 	w.probedSize, w.lastChange = w.size, now
-	if w.Double(); w.probedSize < int(w.baseSize) {
-		w.size = int(w.Least())
+	if w.Double(); w.probedSize < int32(w.baseSize) {
+		w.size = int32(w.Least())
 	}
 }
 
@@ -148,9 +156,9 @@ func (w *Window) Probe(now time.Duration) {
 // exceed the largest size: the surplus waits on the node. A shard sends twice the window that it knows, so small changes do
 // not matter.
 func (w *Window) Changed() uint16 {
-	size, reported := max(w.size, int(w.baseSize)), int(w.reportedSize)
+	size, reported := max(w.size, int32(w.baseSize)), int32(w.reportedSize)
 	if w.ahead > minAhead {
-		size = max(size, int(min(w.ahead, math.MaxUint16)))
+		size = max(size, int32(min(w.ahead, math.MaxUint16)))
 	}
 	hasRecovered := w.ahead == 0 && reported > w.maxSize
 	if 2*size < 3*reported && 4*size > reported && !hasRecovered {
