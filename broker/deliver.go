@@ -120,7 +120,12 @@ func (c *conn) trySend(d *session.Delivery) bool {
 func (c *conn) Deliver(entries []session.Delivery) {
 	c.io.Lock()
 	defer c.unlock()
-	c.turn().Deliver(entries)
+	if len(entries) > 0 {
+		c.turn().Deliver(entries)
+	}
+	if len(entries) == 0 || entries[len(entries)-1].Seq != 0 { // QoS 0 is not from the queue
+		c.beginReading()
+	}
 }
 
 // Written is part of transport.User.

@@ -180,9 +180,7 @@ func (c *conn) openDone(q *connectRequest, a *connectResult, l session.Link, o s
 		if o.Durable {
 			l.Fetch()
 		}
-		c.io.Lock()
-		c.resume(pauseOpening)
-		c.unlock()
+		c.readAfterQueue()
 	}
 }
 

@@ -214,7 +214,11 @@ func (l *link) Fetch() {
 		return
 	}
 	d.fetching = true
+	isEmpty := len(d.queue) == 0
 	l.cluster.mu.Unlock()
+	if isEmpty {
+		l.sink.Deliver(nil)
+	}
 	l.cluster.pump([]*durable{d})
 }
 

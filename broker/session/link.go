@@ -216,6 +216,7 @@ type Sink interface {
 	// a change of the shard's leader entries may come again: the Sink ignores a Seq that it
 	// has. Entries with Seq 0 are QoS 0. The shard bounds the unfinished entries that the Sink
 	// holds by about twice the window. Of large messages it gets fewer: see Delivery.Report.
+	// A call without entries answers a Fetch that has found none.
 	Deliver(entries []Delivery)
 	// Superseded says that another connection owns the session now: send DISCONNECT 0x8E and
 	// close. The connection then calls Link.Close.

@@ -146,6 +146,12 @@ func (feed *nodeFeed) readSession(m *shard.Machine, f *fetchedSession, now uint6
 	if !owner && m.Conn(f.Client) > f.Conn { // the notice may have come before the fetch
 		p.Notices = append(p.Notices, &shoalpb.Notice{Client: f.Client, Conn: f.Conn, Superseded: true})
 	}
+	if owner && f.isNew {
+		if f.isNew = false; len(out.Entries) == 0 { // the connection waits for the start of its queue
+			p.Sessions = append(p.Sessions, out)
+			return len(f.Client)
+		}
+	}
 	if n := len(out.Entries); n > 0 {
 		f.After = out.Entries[n-1].Seq
 		out.Entries[n-1].Backlog = f.backlog(m, now)
@@ -197,6 +203,8 @@ type fetchedSession struct {
 	parts          partWindow
 	// filtersDue is the time on the shard's clock after which a Backlog includes the session's filters again.
 	filtersDue uint64
+	// isNew: the connection has got nothing yet, not even the answer that there are no entries.
+	isNew bool
 }
 
 // backlog returns what the shard has after the entries that were read, nil if there are only few.

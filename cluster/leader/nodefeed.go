@@ -73,9 +73,9 @@ func (feed *nodeFeed) handleFetch(f *shoalpb.Fetch) {
 			delete(feed.fetches, f.Client)
 		}
 	case old == nil || old.Conn <= f.Conn:
-		now := &fetchedSession{Fetch: f}
+		now := &fetchedSession{Fetch: f, isNew: f.After == 0}
 		if old != nil && old.Conn == f.Conn { // asked again while entries are on their way
-			f.After, now.parts, now.filtersDue = old.After, old.parts, old.filtersDue
+			f.After, now.parts, now.filtersDue, now.isNew = old.After, old.parts, old.filtersDue, old.isNew
 			now.parts.reported(f.Sent)
 		}
 		feed.fetches[f.Client] = now
