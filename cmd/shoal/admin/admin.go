@@ -23,7 +23,8 @@
 // which says what its owner may do. If there is no token, the API answers only requests that
 // arrive over loopback and have a loopback address in the Host header, whatever address the
 // listener has. The Host header matters because a web page can point a name of its own to
-// 127.0.0.1; the browser then sends that name.
+// 127.0.0.1; the browser then sends that name. A request with the header of a proxy does not count
+// as one over loopback.
 //
 // Every trace and every request that changes something is logged, with its sender, the name of its token and
 // its result, also in the audit log if there is one. Requests without a right token are logged
@@ -49,6 +50,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/cmd/shoal/console"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/losses"
@@ -61,6 +63,10 @@ type Config struct {
 	Tokens func() []Token
 	// ProtectMetrics requires a token for /metrics too.
 	ProtectMetrics bool
+	// AllowProxied makes a server without tokens answer what a proxy on this host has forwarded.
+	AllowProxied bool
+	// Proxies may name the sender of a request for the logs.
+	Proxies access.Proxies
 	// Log receives changes, refused requests and errors of the HTTP server. Audit receives the
 	// changes, too; nil for none.
 	Log, Audit *slog.Logger
@@ -84,7 +90,7 @@ type Server struct {
 // New returns a server with its own metrics registry, which has the metrics of the Go runtime
 // and the process.
 func New(c Config) *Server {
-	g := &guard{log: c.Log, audit: c.Audit, tokens: c.Tokens}
+	g := &guard{log: c.Log, audit: c.Audit, tokens: c.Tokens, allowProxied: c.AllowProxied, proxies: c.Proxies}
 	closing, end := context.WithCancel(context.Background())
 	s := &Server{closing: closing, registry: prometheus.NewRegistry(), guard: g, phase: "opening the data directory"}
 	s.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
@@ -100,14 +106,10 @@ func New(c Config) *Server {
 	mux.HandleFunc("GET /metrics", metrics)
 	s.handleAPI(mux)
 	mux.Handle("GET "+console.Path, console.Handler())
-	mux.Handle("GET /{$}", http.RedirectHandler(console.Path, http.StatusFound))
-	// Web pages in an operator's browser can reach loopback too, so block their requests.
-	crossOrigin := http.NewCrossOriginProtection()
-	crossOrigin.SetDenyHandler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		g.refuse(w, r, "cross-origin requests may not change anything", http.StatusForbidden)
-	}))
+	mux.Handle("GET /{$}", redirectTo("."+console.Path))
+	mux.Handle("GET "+strings.TrimSuffix(console.Path, "/"), redirectTo("."+console.Path))
 	s.http = http.Server{
-		Handler:           crossOrigin.Handler(mux),
+		Handler:           g.refuseCrossOrigin(mux),
 		ReadHeaderTimeout: readTimeout,
 		ReadTimeout:       readTimeout,
 		WriteTimeout:      writeTimeout,

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/admission"
 )
 
@@ -19,13 +20,15 @@ import (
 type guard struct {
 	log *slog.Logger
 	// audit gets all changes, whatever the level of log; nil for none.
-	audit       *slog.Logger
-	tokens      func() []Token // nil for none
-	refusals    refusalThrottle
-	wrongTokens admission.FailureThrottle // limits the log lines about wrong tokens
-	denials     denialThrottle
-	conns       connLimiter
-	readers     topicReaders
+	audit        *slog.Logger
+	tokens       func() []Token // nil for none
+	allowProxied bool
+	proxies      access.Proxies
+	refusals     refusalThrottle
+	wrongTokens  admission.FailureThrottle // limits the log lines about wrong tokens
+	denials      denialThrottle
+	conns        connLimiter
+	readers      topicReaders
 }
 
 // requireRole returns a handler that calls next if the request's token has at least the role needs.
@@ -68,6 +71,10 @@ func (g *guard) identify(r *http.Request) (by Token, why string, status int) {
 		if !isOverLoopback(r) {
 			return by, "the API answers only over loopback: set http-token-file to allow other hosts", http.StatusForbidden
 		}
+		if header := forwardingHeader(r); header != "" && !g.allowProxied {
+			return by, "the API answers only over loopback, and a proxy has forwarded this request (" + header +
+				"): set http-token-file, or http-allow-proxied if the proxy checks who may use the API", http.StatusForbidden
+		}
 		return Token{Name: "loopback", Role: Admin}, "", http.StatusOK
 	}
 	given, bearer := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
@@ -79,6 +86,22 @@ func (g *guard) identify(r *http.Request) (by Token, why string, status int) {
 		return by, err.Error(), http.StatusUnauthorized
 	}
 	return by, "", http.StatusOK
+}
+
+// refuseCrossOrigin keeps web pages of other origins from changing anything: in an operator's browser they can reach
+// loopback too.
+func (g *guard) refuseCrossOrigin(next http.Handler) http.Handler {
+	var protection http.CrossOriginProtection
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		// Without TLS the check compares Origin with Host, which a proxy may have replaced. But a page of another
+		// origin cannot send a token, because this server allows no preflight request.
+		hasToken := g.tokens != nil && strings.HasPrefix(r.Header.Get("Authorization"), "Bearer ") && !isCrossOrigin(r)
+		if !hasToken && protection.Check(r) != nil {
+			g.refuse(w, r, "cross-origin requests may not change anything", http.StatusForbidden)
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
 }
 
 // isCrossOrigin reports whether a web page of another origin has sent a request. Such a page cannot read
@@ -115,7 +138,7 @@ func isLoopback(addr string) bool {
 func (g *guard) refuse(w http.ResponseWriter, r *http.Request, why string, status int) {
 	if others, ok := g.mayLogRefusal(r, why); ok { // deploy/fail2ban reads this line
 		what := r.Method + " " + r.URL.Path
-		g.log.Info("request refused", "request", what[:min(len(what), maxLoggedRequestBytes)], "remote", r.RemoteAddr, "reason", why, "others", others)
+		g.log.Info("request refused", "request", what[:min(len(what), maxLoggedRequestBytes)], "remote", g.sender(r), "reason", why, "others", others)
 	}
 	writeProblem(w, why, status)
 }
@@ -124,7 +147,7 @@ func (g *guard) mayLogRefusal(r *http.Request, why string) (others int, ok bool)
 	if why != errWrongToken.Error() {
 		return g.refusals.mayLog(time.Now())
 	}
-	skipped, ok := g.wrongTokens.Allow(r.RemoteAddr, time.Now())
+	skipped, ok := g.wrongTokens.Allow(g.sender(r), time.Now())
 	return int(skipped), ok
 }
 
@@ -132,7 +155,7 @@ func (g *guard) mayLogRefusal(r *http.Request, why string) (others int, ok bool)
 // result.
 func (g *guard) logChange(r *http.Request, by Token, err error, args ...any) {
 	asked := r.Method + " " + r.URL.Path
-	args = append([]any{"request", asked[:min(len(asked), maxLoggedRequestBytes)], "remote", r.RemoteAddr, "by", by.Name, "role", by.Role.String()}, args...)
+	args = append([]any{"request", asked[:min(len(asked), maxLoggedRequestBytes)], "remote", g.sender(r), "by", by.Name, "role", by.Role.String()}, args...)
 	what := "operator's request carried out"
 	if err != nil {
 		what = "operator's request failed"

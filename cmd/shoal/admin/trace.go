@@ -4,8 +4,10 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/http"
 	"reflect"
+	"sync"
 	"time"
 
 	"github.com/shoalmq/shoal/broker/event"
@@ -16,6 +18,9 @@ const TraceTime = 30 * time.Second
 
 // jsonLinesType is the content type of an answer that has a JSON value on each line.
 const jsonLinesType = "application/jsonl"
+
+// maxStreamSilence is below the time after which proxies end a silent answer: 60 s in nginx.
+const maxStreamSilence = 40 * time.Second
 
 // eventStream is an answer that is streamed while it is produced. It passes each part to send, until ctx
 // ends or send fails, because the client has gone.
@@ -56,8 +61,9 @@ func sendStream(closing context.Context, g *guard, needs Role, w http.ResponseWr
 	defer context.AfterFunc(closing, cancel)()
 	w.Header().Set("Content-Type", jsonLinesType)
 	w.Header().Set("Cache-Control", "no-store")
-	out, enc := http.NewResponseController(w), json.NewEncoder(w)
-	out.Flush() // so that the client knows that the request is accepted; later calls report errors
+	w.Header().Set("X-Accel-Buffering", "no") // or nginx holds the events back
+	out := startEventWriter(w)
+	defer out.close()
 	err := answer(ctx, func(events []event.Event) error {
 		by, why, status := g.identify(r)
 		if err := by.checkRole(needs); status == http.StatusOK && err != nil {
@@ -66,17 +72,73 @@ func sendStream(closing context.Context, g *guard, needs Role, w http.ResponseWr
 		if why != "" {
 			return fmt.Errorf("the token no longer permits this trace: %s", why)
 		}
-		if err := out.SetWriteDeadline(time.Now().Add(writeTimeout)); err != nil {
+		return out.write(events)
+	})
+	if err != nil && ctx.Err() == nil {
+		g.log.Debug("a trace has ended early", "error", err)
+	}
+}
+
+// eventWriter writes events as lines of JSON. After maxStreamSilence it writes a space, which JSON ignores. Safe for
+// concurrent use.
+type eventWriter struct {
+	mu      sync.Mutex
+	w       http.ResponseWriter // nil after close
+	silence *time.Timer
+}
+
+func startEventWriter(w http.ResponseWriter) *eventWriter {
+	http.NewResponseController(w).Flush() // so that the client knows that the request is accepted; later calls report errors
+	e := &eventWriter{w: w}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.silence = time.AfterFunc(maxStreamSilence, func() {
+		_ = e.flush(func(w io.Writer) error { // an error also ends the request's context
+			_, err := io.WriteString(w, " ")
 			return err
-		}
+		})
+	})
+	return e
+}
+
+func (e *eventWriter) write(events []event.Event) error {
+	if len(events) == 0 {
+		return nil
+	}
+	return e.flush(func(w io.Writer) error {
+		enc := json.NewEncoder(w)
 		for i := range events {
 			if err := enc.Encode(&events[i]); err != nil {
 				return err
 			}
 		}
-		return out.Flush()
+		return nil
 	})
-	if err != nil && ctx.Err() == nil {
-		g.log.Debug("a trace has ended early", "error", err)
+}
+
+// flush sends what write writes.
+func (e *eventWriter) flush(write func(io.Writer) error) error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.w == nil {
+		return nil
 	}
+	e.silence.Reset(maxStreamSilence)
+	out := http.NewResponseController(e.w)
+	if err := out.SetWriteDeadline(time.Now().Add(writeTimeout)); err != nil {
+		return err
+	}
+	if err := write(e.w); err != nil {
+		return err
+	}
+	return out.Flush()
+}
+
+// close leaves the server time to end the answer.
+func (e *eventWriter) close() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.silence.Stop()
+	_ = http.NewResponseController(e.w).SetWriteDeadline(time.Now().Add(writeTimeout))
+	e.w = nil
 }

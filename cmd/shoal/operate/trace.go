@@ -2,6 +2,7 @@ package operate
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -130,7 +131,7 @@ func (t *tracer) show(line []byte) (more bool, err error) {
 		t.events++
 	}
 	if t.json {
-		_, err = cli.JSONWriter(t.out).Write(line)
+		_, err = cli.JSONWriter(t.out).Write(bytes.TrimLeft(line, " ")) // spaces keep a silent trace open
 	} else {
 		_, err = fmt.Fprintln(t.out, t.row(&e))
 	}

@@ -36,6 +36,8 @@ type Config struct {
 	TLS ListenerTLS
 	// ProxyFrom lists the proxies that send PROXY headers to the listeners above.
 	ProxyFrom []Network
+	// ForwardedFrom lists the HTTP proxies in front of WebSocket listeners and the HTTP API.
+	ForwardedFrom []Network
 	// Listeners are additional listeners.
 	Listeners []Listener
 	// AllListeners contains the listeners above and those in Listeners, with all defaults
@@ -105,6 +107,8 @@ type Config struct {
 	// answers only over loopback. HTTPProtectMetrics requires a token for /metrics too.
 	HTTPTokenFile      string
 	HTTPProtectMetrics bool
+	// HTTPAllowProxied counts requests through a proxy on this host as requests over loopback.
+	HTTPAllowProxied bool
 	// HTTPAuditFile gets a line for each request that was to change something; "" for none.
 	HTTPAuditFile string
 	// HTTPTLSCert and HTTPTLSKey are PEM files; empty means HTTP without TLS.

@@ -52,20 +52,8 @@ var keys = []key{
 	choice("tls-client-cert", "", "client certificates: none, request or require (default: require with tls-client-ca, else none)\nWith request, a certificate is optional", func(c *Config) *string { return &c.TLS.ClientCert }, "none", "request", "require"),
 	file("tls-crl", "PEM file with the revocation lists (CRLs) of the CAs in tls-client-ca", func(c *Config) *string { return &c.TLS.CRL }),
 	choice("tls-min-version", "1.2", "lowest TLS version for clients: 1.2 or 1.3", func(c *Config) *string { return &c.TLS.MinVersion }, "1.2", "1.3"),
-	{
-		name: "proxy-protocol-from", usage: "addresses and ranges of proxies that send a PROXY header, comma-separated, such as 10.0.0.0/8",
-		parse: func(c *Config, v string) (err error) {
-			c.ProxyFrom, err = parseNetworks(v)
-			return err
-		},
-		format: func(c *Config) string {
-			all := make([]string, len(c.ProxyFrom))
-			for i, n := range c.ProxyFrom {
-				all[i] = n.String()
-			}
-			return strings.Join(all, ",")
-		},
-	},
+	networks("proxy-protocol-from", "addresses and ranges of proxies that send a PROXY header, comma-separated, such as 10.0.0.0/8", func(c *Config) *[]Network { return &c.ProxyFrom }),
+	networks("forwarded-for-from", "addresses and ranges of HTTP proxies that name the client in X-Forwarded-For, comma-separated\nIt applies to all WebSocket listeners, and to the logs of the HTTP API", func(c *Config) *[]Network { return &c.ForwardedFrom }),
 	boolean("allow-anonymous", "accept clients without user name, password and certificate (default: true for a local node)\nThe default is true if no authentication is configured and only this host can reach the listeners", func(c *Config) *bool { return &c.AllowAnonymous }),
 	file("password-file", "file with users and hashed passwords in Mosquitto's format; \"shoal user\" edits it", func(c *Config) *string { return &c.PasswordFile }),
 	file("acl-file", "file with access rules in Mosquitto's ACL format", func(c *Config) *string { return &c.ACLFile }),
@@ -73,6 +61,7 @@ var keys = []key{
 	listenAddr("http-addr", "127.0.0.1:18083", "HTTP listener for health, metrics and status", func(c *Config) *string { return &c.HTTPAddr }),
 	file("http-token-file", "file with the tokens of the HTTP API (default: none, so only this host can use the API)\nWith this file, every request needs a token", func(c *Config) *string { return &c.HTTPTokenFile }),
 	boolean("http-protect-metrics", "require a token of http-token-file for /metrics too", func(c *Config) *bool { return &c.HTTPProtectMetrics }),
+	boolean("http-allow-proxied", "without http-token-file, answer requests that a proxy on this host has forwarded\nWhoever passes that proxy may then do everything", func(c *Config) *bool { return &c.HTTPAllowProxied }),
 	text("http-audit-file", "", "file that records each change requested over the HTTP API, as JSON (default: none)\nThe log has these requests in any case", checkAppendable, func(c *Config) *string { return &c.HTTPAuditFile }),
 	file("http-tls-cert", "PEM file with the certificate of http-addr; http-addr then accepts HTTPS only", func(c *Config) *string { return &c.HTTPTLSCert }),
 	file("http-tls-key", "PEM file with the private key of http-tls-cert", func(c *Config) *string { return &c.HTTPTLSKey }),

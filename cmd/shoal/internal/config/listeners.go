@@ -45,7 +45,8 @@ type Listener struct {
 	// Limits are the limits of the listener as a whole and of each client there.
 	Limits ListenerLimits `yaml:"limits,omitempty" doc:"limits of the listener"`
 
-	where position // where the listener was found
+	where         position  // where the listener was found
+	forwardedFrom []Network // Config.ForwardedFrom, if it is for WebSocket
 }
 
 // ListenerTLS has the TLS settings of a listener. Files are PEM.
@@ -77,13 +78,16 @@ func (l *Listener) Endpoint() (network, addr string) {
 	return "tcp", l.Addr
 }
 
+// ForwardedFrom returns the HTTP proxies that may name the listener's clients.
+func (l *Listener) ForwardedFrom() []Network { return l.forwardedFrom }
+
 // IsOpen reports whether anybody can connect from another host, without credentials.
 func (l *Listener) IsOpen() bool { return *l.AllowAnonymous && !l.isRestricted() }
 
 // isRestricted reports whether the listener restricts who can connect, apart from authentication.
 // Behind a proxy anybody may be able to connect.
 func (l *Listener) isRestricted() bool {
-	return strings.HasPrefix(l.Addr, "unix:") || Loopback(l.Addr) && len(l.ProxyFrom) == 0 || l.TLS != nil && l.TLS.ClientCert == "require"
+	return strings.HasPrefix(l.Addr, "unix:") || Loopback(l.Addr) && len(l.ProxyFrom)+len(l.forwardedFrom) == 0 || l.TLS != nil && l.TLS.ClientCert == "require"
 }
 
 // Network is an address or a range of addresses, such as 10.0.0.0/8.
@@ -118,6 +122,24 @@ func parseNetworks(v string) (all []Network, err error) {
 		all = append(all, Network{p})
 	}
 	return all, nil
+}
+
+// networks makes a key whose value is a list of addresses and ranges.
+func networks(name, usage string, field func(*Config) *[]Network) key {
+	return key{
+		name: name, usage: usage,
+		parse: func(c *Config, v string) (err error) {
+			*field(c), err = parseNetworks(v)
+			return err
+		},
+		format: func(c *Config) string {
+			var all []string
+			for _, n := range *field(c) {
+				all = append(all, n.String())
+			}
+			return strings.Join(all, ",")
+		},
+	}
 }
 
 // FileMode is a file mode that is written in octal digits.
@@ -182,6 +204,9 @@ func (c *draft) deriveListeners() error {
 		l := &c.AllListeners[i]
 		if err := l.complete(); err != nil {
 			errs = append(errs, err)
+		}
+		if l.Protocol == "ws" {
+			l.forwardedFrom = c.ForwardedFrom
 		}
 		errs = append(errs, l.checkAccess(c.Config))
 		if seen[l.Name] {

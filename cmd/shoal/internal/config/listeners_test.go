@@ -97,6 +97,7 @@ func TestWhoIsLetInWithoutAName(t *testing.T) {
 		{name: "this host only, by name", args: []string{"--mqtt-addr=localhost:1"}, want: "mqtt"},
 		{name: "everybody", args: []string{"--mqtt-addr=:1"}, err: open},
 		{name: "a network", args: []string{"--mqtt-addr=10.0.0.1:1"}, err: open},
+		{name: "WebSocket behind an HTTP proxy", args: []string{"--ws-addr=127.0.0.1:1", "--forwarded-for-from=127.0.0.1"}, err: open},
 		{name: "this host, where a proxy may be", args: []string{"--mqtt-addr=127.0.0.1:1", "--proxy-protocol-from=127.0.0.1"}, err: open},
 		{name: "everybody, as is meant", args: []string{"--mqtt-addr=:1", "--allow-anonymous"}, want: "mqtt"},
 		{name: "everybody, with passwords", args: []string{"--mqtt-addr=:1", "--password-file=plain"}, want: ""},

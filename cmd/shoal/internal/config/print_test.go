@@ -25,6 +25,7 @@ tls-client-cert: "" # default
 tls-crl: "" # default
 tls-min-version: 1.2 # default
 proxy-protocol-from: 10.0.0.0/8,192.0.2.1/32 # c.yaml:2: proxy-protocol-from
+forwarded-for-from: "" # default
 allow-anonymous: true # --allow-anonymous
 password-file: "" # default
 acl-file: "" # default
@@ -32,6 +33,7 @@ acl-rules: "" # default
 http-addr: 127.0.0.1:18083 # default
 http-token-file: "" # default
 http-protect-metrics: false # default
+http-allow-proxied: false # default
 http-audit-file: "" # default
 http-tls-cert: "" # default
 http-tls-key: "" # default

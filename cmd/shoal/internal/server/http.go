@@ -26,7 +26,7 @@ type httpListener struct {
 // apiConfig returns the access settings of the HTTP API. Its Tokens function works only after open
 // has returned.
 func (s *httpListener) apiConfig(c *config.Config, log *slog.Logger) admin.Config {
-	a := admin.Config{ProtectMetrics: c.HTTPProtectMetrics, Log: log}
+	a := admin.Config{ProtectMetrics: c.HTTPProtectMetrics, AllowProxied: c.HTTPAllowProxied, Proxies: prefixes(c.ForwardedFrom), Log: log}
 	if c.HTTPTokenFile != "" {
 		a.Tokens = func() []admin.Token { return *s.tokens.Load() }
 	}

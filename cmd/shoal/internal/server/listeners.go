@@ -155,16 +155,13 @@ func (ls *listeners) close() {
 }
 
 func listenerConfig(c *config.Listener, w *watch.Watcher) listener.Config {
-	l := listener.Config{Name: c.Name, Mode: fs.FileMode(c.Mode), Watch: w}
+	l := listener.Config{Name: c.Name, Mode: fs.FileMode(c.Mode), ProxyFrom: prefixes(c.ProxyFrom), Watch: w}
 	l.Network, l.Addr = c.Endpoint()
 	if c.IPVersion != 0 {
 		l.Network = fmt.Sprintf("tcp%d", c.IPVersion)
 	}
-	for _, n := range c.ProxyFrom {
-		l.ProxyFrom = append(l.ProxyFrom, netip.Prefix(n.Prefix))
-	}
 	if c.Protocol == "ws" {
-		l.WebSocket = &listener.WebSocket{Path: c.Path, Origins: c.Origins}
+		l.WebSocket = &listener.WebSocket{Path: c.Path, Origins: c.Origins, Proxies: prefixes(c.ForwardedFrom())}
 	}
 	if t := c.TLS; t != nil {
 		l.TLS = &listener.TLS{CertFile: t.Cert, KeyFile: t.Key, ClientCAFile: t.ClientCA, CRLFile: t.CRL, MinVersion: tls.VersionTLS12}
@@ -179,4 +176,11 @@ func listenerConfig(c *config.Listener, w *watch.Watcher) listener.Config {
 		}
 	}
 	return l
+}
+
+func prefixes(networks []config.Network) (all []netip.Prefix) {
+	for _, n := range networks {
+		all = append(all, n.Prefix)
+	}
+	return all
 }

@@ -1,4 +1,4 @@
-// Requests to the node that has served this page.
+// Requests to the node that has served this page. Their paths are relative, because a proxy may have put it below a path.
 import { leaderless } from "./format.js";
 
 const key = "shoal-token";
@@ -60,15 +60,15 @@ export function detail(text) {
   }
 }
 
-export const get = (path, params, signal) => send("GET", `/api/v1/${path}`, params, { signal });
-export const post = (path, body) => send("POST", `/api/v1/${path}`, {}, { body });
+export const get = (path, params, signal) => send("GET", `../api/v1/${path}`, params, { signal });
+export const post = (path, body) => send("POST", `../api/v1/${path}`, {}, { body });
 
 // remove deletes all that the parameters select. A request deletes one page. It returns the last note.
 export async function remove(path, params) {
   const missing = [];
   let note;
   for (let cursor; ; ) {
-    const page = await send("DELETE", `/api/v1/${path}`, { ...params, cursor });
+    const page = await send("DELETE", `../api/v1/${path}`, { ...params, cursor });
     missing.push(...(page.missing ?? []));
     note = page.note ?? note;
     cursor = page.next;

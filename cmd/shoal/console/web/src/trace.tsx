@@ -38,7 +38,7 @@ function add(log: Log, e: TraceEvent): void {
 
 // follow reads a trace until it ends. The answer has an event on each line.
 async function follow(query: URLSearchParams, signal: AbortSignal, log: Log): Promise<void> {
-  const answer = await fetch(`/api/v1/trace?${query}`, { headers: authorization(), signal, credentials: "omit", cache: "no-store" });
+  const answer = await fetch(`../api/v1/trace?${query}`, { headers: authorization(), signal, credentials: "omit", cache: "no-store" });
   if (!answer.ok || !answer.body) throw new Error(detail(await answer.text()) ?? `${answer.status} ${answer.statusText}`);
   const reader = answer.body.pipeThrough(new TextDecoderStream()).getReader();
   for (let rest = "", part; !(part = await reader.read()).done; ) {
