@@ -135,7 +135,8 @@ microbench:
 interop:
 	SHOAL_INTEROP='$(filter all kafka,$(or $(INTEROP),all))' $(GO) test -count=1 -timeout 1h -v -run '^TestInterop$$' ./cmd/shoal/internal/connector/kafka
 	$(if $(filter all kafka,$(or $(INTEROP),all)),SHOAL_INTEROP=kafka $(GO) test -count=1 -timeout 1h -v -run '^TestConnectorExactlyOnce$$' ./cmd/shoal/e2e)
-	SHOAL_INTEROP='$(filter-out kafka,$(or $(INTEROP),all))' $(GO) test -count=1 -timeout 3h -v -run '^TestInterop$$' ./cmd/shoal/e2e
+	SHOAL_INTEROP='$(filter-out kafka haproxy nginx,$(or $(INTEROP),all))' $(GO) test -count=1 -timeout 3h -v -run '^TestInterop$$' ./cmd/shoal/e2e
+	SHOAL_INTEROP='$(or $(INTEROP),all)' $(GO) test -count=1 -timeout 1h -v -run '^TestProx(iesOfTheManual|yWithDefaults)$$' ./cmd/shoal/e2e
 
 # e2e-k8s tries the chart on the Kubernetes of KUBECONFIG, see docs/contributing.md#testing. The
 # programs are static: their images have nothing else.
