@@ -4636,7 +4636,7 @@ func (x *AwaitReply) GetAnswers() []*AwaitAnswer {
 type AwaitAnswer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Place uint32                 `protobuf:"varint,1,opt,name=place,proto3" json:"place,omitempty"`
-	// done: there are no others.
+	// done: there are no others. For conn 0, their Wills may still be on their way.
 	Done bool `protobuf:"varint,2,opt,name=done,proto3" json:"done,omitempty"`
 	// owner: conn has the session or bids for it, or is 0.
 	Owner bool `protobuf:"varint,3,opt,name=owner,proto3" json:"owner,omitempty"`

@@ -1742,7 +1742,10 @@ type Close struct {
 	Refused bool `protobuf:"varint,6,opt,name=refused,proto3" json:"refused,omitempty"`
 	// sent_hi, of format 12, is the highest number of a queue entry that the connection
 	// has sent to the client; absent if unknown.
-	SentHi        *uint64 `protobuf:"varint,7,opt,name=sent_hi,json=sentHi,proto3,oneof" json:"sent_hi,omitempty"`
+	SentHi *uint64 `protobuf:"varint,7,opt,name=sent_hi,json=sentHi,proto3,oneof" json:"sent_hi,omitempty"`
+	// unused, of format 15: the connection has resumed the session without a bid, and its client
+	// has got no CONNACK. The session expires as if it had stayed offline.
+	Unused        bool `protobuf:"varint,8,opt,name=unused,proto3" json:"unused,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1824,6 +1827,13 @@ func (x *Close) GetSentHi() uint64 {
 		return *x.SentHi
 	}
 	return 0
+}
+
+func (x *Close) GetUnused() bool {
+	if x != nil {
+		return x.Unused
+	}
+	return false
 }
 
 // Drained removes conn from the former owners: it is closed, everything it
@@ -5612,7 +5622,11 @@ type OpenAnswer struct {
 	// will_due: Confirm makes the Will of a former connection due.
 	WillDue bool `protobuf:"varint,7,opt,name=will_due,json=willDue,proto3" json:"will_due,omitempty"`
 	// restored_seq, of format 13, is as in SessionRow.
-	RestoredSeq   uint64 `protobuf:"varint,20,opt,name=restored_seq,json=restoredSeq,proto3" json:"restored_seq,omitempty"`
+	RestoredSeq uint64 `protobuf:"varint,20,opt,name=restored_seq,json=restoredSeq,proto3" json:"restored_seq,omitempty"`
+	// subscriptions, of format 15, are fingerprints of the subscriptions of a session that is resumed
+	// without a bid. A SUBSCRIBE that repeats these changes nothing. route is as in SubscribeAnswer.
+	Subscriptions []uint64 `protobuf:"fixed64,21,rep,packed,name=subscriptions,proto3" json:"subscriptions,omitempty"`
+	Route         uint64   `protobuf:"varint,22,opt,name=route,proto3" json:"route,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5699,6 +5713,20 @@ func (x *OpenAnswer) GetWillDue() bool {
 func (x *OpenAnswer) GetRestoredSeq() uint64 {
 	if x != nil {
 		return x.RestoredSeq
+	}
+	return 0
+}
+
+func (x *OpenAnswer) GetSubscriptions() []uint64 {
+	if x != nil {
+		return x.Subscriptions
+	}
+	return nil
+}
+
+func (x *OpenAnswer) GetRoute() uint64 {
+	if x != nil {
+		return x.Route
 	}
 	return 0
 }
@@ -6462,7 +6490,7 @@ const file_stream_proto_rawDesc = "" +
 	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12-\n" +
 	"\x06policy\x18\x03 \x01(\x0e2\x15.shoal.v1.QueuePolicyR\x06policy\x12$\n" +
 	"\rsubscriptions\x18\x04 \x01(\x04R\rsubscriptions\x12\x1a\n" +
-	"\breserved\x18\x05 \x01(\x04R\breserved\"\xe1\x01\n" +
+	"\breserved\x18\x05 \x01(\x04R\breserved\"\xf9\x01\n" +
 	"\x05Close\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04conn\x18\x02 \x01(\x04R\x04conn\x12\x18\n" +
@@ -6470,7 +6498,8 @@ const file_stream_proto_rawDesc = "" +
 	"\bexpiry_s\x18\x04 \x01(\rH\x00R\aexpiryS\x88\x01\x01\x12!\n" +
 	"\fdiscard_will\x18\x05 \x01(\bR\vdiscardWill\x12\x18\n" +
 	"\arefused\x18\x06 \x01(\bR\arefused\x12\x1c\n" +
-	"\asent_hi\x18\a \x01(\x04H\x01R\x06sentHi\x88\x01\x01B\v\n" +
+	"\asent_hi\x18\a \x01(\x04H\x01R\x06sentHi\x88\x01\x01\x12\x16\n" +
+	"\x06unused\x18\b \x01(\bR\x06unusedB\v\n" +
 	"\t_expiry_sB\n" +
 	"\n" +
 	"\b_sent_hi\"5\n" +
@@ -6805,7 +6834,7 @@ const file_stream_proto_rawDesc = "" +
 	"\x04code\x18\x02 \x01(\x0e2\x0e.shoal.v1.CodeR\x04code\x12(\n" +
 	"\x04open\x18\x03 \x01(\v2\x14.shoal.v1.OpenAnswerR\x04open\x127\n" +
 	"\tsubscribe\x18\x04 \x01(\v2\x19.shoal.v1.SubscribeAnswerR\tsubscribe\x12=\n" +
-	"\vunsubscribe\x18\x05 \x01(\v2\x1b.shoal.v1.UnsubscribeAnswerR\vunsubscribe\"\xe6\x01\n" +
+	"\vunsubscribe\x18\x05 \x01(\v2\x1b.shoal.v1.UnsubscribeAnswerR\vunsubscribe\"\xa2\x02\n" +
 	"\n" +
 	"OpenAnswer\x12\x18\n" +
 	"\apresent\x18\x01 \x01(\bR\apresent\x12\x12\n" +
@@ -6815,7 +6844,9 @@ const file_stream_proto_rawDesc = "" +
 	"\adurable\x18\x05 \x01(\bR\adurable\x12\x10\n" +
 	"\x03bid\x18\x06 \x01(\bR\x03bid\x12\x19\n" +
 	"\bwill_due\x18\a \x01(\bR\awillDue\x12!\n" +
-	"\frestored_seq\x18\x14 \x01(\x04R\vrestoredSeq\"C\n" +
+	"\frestored_seq\x18\x14 \x01(\x04R\vrestoredSeq\x12$\n" +
+	"\rsubscriptions\x18\x15 \x03(\x06R\rsubscriptions\x12\x14\n" +
+	"\x05route\x18\x16 \x01(\x04R\x05route\"C\n" +
 	"\x05Owner\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
 	"\x04boot\x18\x02 \x01(\x04R\x04boot\x12\x12\n" +

@@ -1417,6 +1417,16 @@ func (m *Close) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Unused {
+		i--
+		if m.Unused {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x40
+	}
 	if m.SentHi != nil {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(*m.SentHi))
 		i--
@@ -4931,6 +4941,24 @@ func (m *OpenAnswer) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Route != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Route))
+		i--
+		dAtA[i] = 0x1
+		i--
+		dAtA[i] = 0xb0
+	}
+	if len(m.Subscriptions) > 0 {
+		for iNdEx := len(m.Subscriptions) - 1; iNdEx >= 0; iNdEx-- {
+			i -= 8
+			binary.LittleEndian.PutUint64(dAtA[i:], uint64(m.Subscriptions[iNdEx]))
+		}
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.Subscriptions)*8))
+		i--
+		dAtA[i] = 0x1
+		i--
+		dAtA[i] = 0xaa
+	}
 	if m.RestoredSeq != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.RestoredSeq))
 		i--
@@ -6087,6 +6115,9 @@ func (m *Close) SizeVT() (n int) {
 	}
 	if m.SentHi != nil {
 		n += 1 + protohelpers.SizeOfVarint(uint64(*m.SentHi))
+	}
+	if m.Unused {
+		n += 2
 	}
 	n += len(m.unknownFields)
 	return n
@@ -7524,6 +7555,12 @@ func (m *OpenAnswer) SizeVT() (n int) {
 	}
 	if m.RestoredSeq != 0 {
 		n += 2 + protohelpers.SizeOfVarint(uint64(m.RestoredSeq))
+	}
+	if len(m.Subscriptions) > 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(len(m.Subscriptions)*8)) + len(m.Subscriptions)*8
+	}
+	if m.Route != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.Route))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -11683,6 +11720,26 @@ func (m *Close) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.SentHi = &v
+		case 8:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Unused", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Unused = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -20710,6 +20767,77 @@ func (m *OpenAnswer) UnmarshalVT(dAtA []byte) error {
 				b := dAtA[iNdEx]
 				iNdEx++
 				m.RestoredSeq |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 21:
+			if wireType == 1 {
+				var v uint64
+				if (iNdEx + 8) > l {
+					return io.ErrUnexpectedEOF
+				}
+				v = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
+				iNdEx += 8
+				m.Subscriptions = append(m.Subscriptions, v)
+			} else if wireType == 2 {
+				var packedLen int
+				for shift := uint(0); ; shift += 7 {
+					if shift >= 64 {
+						return protohelpers.ErrIntOverflow
+					}
+					if iNdEx >= l {
+						return io.ErrUnexpectedEOF
+					}
+					b := dAtA[iNdEx]
+					iNdEx++
+					packedLen |= int(b&0x7F) << shift
+					if b < 0x80 {
+						break
+					}
+				}
+				if packedLen < 0 {
+					return protohelpers.ErrInvalidLength
+				}
+				postIndex := iNdEx + packedLen
+				if postIndex < 0 {
+					return protohelpers.ErrInvalidLength
+				}
+				if postIndex > l {
+					return io.ErrUnexpectedEOF
+				}
+				var elementCount int
+				elementCount = packedLen / 8
+				if elementCount != 0 && len(m.Subscriptions) == 0 {
+					m.Subscriptions = make([]uint64, 0, elementCount)
+				}
+				for iNdEx < postIndex {
+					var v uint64
+					if (iNdEx + 8) > l {
+						return io.ErrUnexpectedEOF
+					}
+					v = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
+					iNdEx += 8
+					m.Subscriptions = append(m.Subscriptions, v)
+				}
+			} else {
+				return fmt.Errorf("proto: wrong wireType = %d for field Subscriptions", wireType)
+			}
+		case 22:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Route", wireType)
+			}
+			m.Route = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.Route |= uint64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}

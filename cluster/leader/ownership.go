@@ -2,6 +2,7 @@ package leader
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -99,7 +100,9 @@ func (o *ownership) answer(list []*shoalpb.AwaitQuestion, places []int, undecide
 				return
 			}
 			others, owner, known := m.Others(q.Client, q.Conn)
-			if done := len(others) == 0; done || !owner || undecided {
+			// An Open need not wait for Wills: its answer names them again.
+			done := len(others) == 0 || q.Conn == 0 && !slices.ContainsFunc(others, func(o *shoalpb.Owner) bool { return o.Node != "" })
+			if done || !owner || undecided {
 				r.Answers = append(r.Answers, &shoalpb.AwaitAnswer{
 					Place: uint32(place), Done: done, Owner: owner, Gone: !known, Former: others,
 				})

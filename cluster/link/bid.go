@@ -22,11 +22,26 @@ type bid struct {
 // ownsSession reports whether the connection owns the session.
 func (b *bid) ownsSession() bool { return !b.answer.Bid || b.committed }
 
+// undo returns the Close for a client that has got no CONNACK. Unless Confirm was sent, the shard then acts as if
+// the session had never been opened.
+func (b *bid) undo(open *shoalpb.Open) *shoalpb.Close {
+	switch {
+	case b.confirmSent:
+		// Confirm discards the delayed Will of the previous connection. If the client never comes back, only
+		// this connection's Will can report that it is gone.
+		return &shoalpb.Close{DiscardWill: !b.answer.Present || open.Will.GetDelayS() == 0}
+	case open.Ask && b.answer.Present && !b.answer.Bid:
+		return &shoalpb.Close{DiscardWill: true, Unused: true, SentHi: new(uint64)}
+	}
+	return &shoalpb.Close{DiscardWill: true, Refused: open.Ask}
+}
+
 // openAccepted handles the answer to an Open that the shard accepted.
 func (o *opening) openAccepted(a *shoalpb.OpenAnswer) {
 	l := o.link
 	if l.conn = a.Conn; a.Durable {
 		l.durable = new(durableState)
+		l.durable.resumed.Store(newResumedSubscriptions(l, a))
 	}
 	l.lazyClose = !a.Durable && o.open.Will == nil && !o.open.OnlyOwn // with OnlyOwn, other users are refused until it ends
 	known := o.proc.clients.add(l)

@@ -26,7 +26,7 @@
 //	received.go   sends QoS 2 of a durable session through the outbox of the session's shard; receipts.go
 //	              waits for PUBREC, and releases.go for PUBCOMP
 //
-// subscribe.go and deliver.go have the subscriptions and deliveries of a durable session.
+// subscribe.go, resubscribe.go and deliver.go have the subscriptions and deliveries of a durable session.
 //
 // # What always holds
 //

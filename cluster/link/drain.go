@@ -164,15 +164,13 @@ func (l *Link) disconnect(err error) {
 	}
 }
 
-// abandonSession gives back the session of a client that has received no CONNACK. With withdraw, the shard
-// acts as if the session had never been opened.
-func (l *Link) abandonSession(withdraw, discardWill bool) {
+// abandonSession gives back the session of a client that has received no CONNACK. c says what the shard has to undo.
+func (l *Link) abandonSession(c *shoalpb.Close) {
 	l.mu.Lock()
 	l.closed, l.drained = true, true
 	l.mu.Unlock()
-	l.proc.Control(l.slot, &shoalpb.Command{Close: &shoalpb.Close{
-		Client: l.client, Conn: l.conn, Drained: true, DiscardWill: discardWill, Refused: withdraw,
-	}}, false, nil)
+	c.Client, c.Conn, c.Drained = l.client, l.conn, true
+	l.proc.Control(l.slot, &shoalpb.Command{Close: c}, false, nil)
 	l.proc.clients.remove(l)
 }
 

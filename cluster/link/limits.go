@@ -31,6 +31,13 @@ const (
 	// openTimeout: its bid must still be committed.
 	confirmTimeout = 150 * time.Millisecond
 
+	// repeatPatience is how long a repeated SUBSCRIBE waits for its search. A search needs all shards, and SUBACK does not.
+	repeatPatience = time.Second
+
+	// repeatSearchInterval is the least time between two searches for repeated SUBSCRIBEs. A search costs as much as two log
+	// entries, so devices that return at about the same time share one.
+	repeatSearchInterval = 100 * time.Millisecond
+
 	// maxTakeoverWait is how long a new connection waits for the old one if that one's process has answered,
 	// and is therefore about to end it.
 	maxTakeoverWait = time.Second

@@ -70,6 +70,8 @@ type durableState struct {
 	receipts   receipts   // the client's QoS 2 messages, from PUBLISH on
 	releases   releases   // the same from PUBREL to PUBCOMP
 	subscriber subscriber // its subscriptions and deliveries
+	// resumed is nil once the client has repeated or changed the subscriptions that its session had.
+	resumed atomic.Pointer[resumedSubscriptions]
 }
 
 // shard returns the shard that has the session. It may change while the cluster pauses.

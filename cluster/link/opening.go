@@ -232,17 +232,14 @@ func (o *opening) fail(err error) bool {
 	}
 	first := !o.finished
 	o.finished = true
-	hasSession, inTakeover, confirmed := o.stage.step == stepDrain, o.stage.step == stepTakeover, o.bid.confirmSent
-	// Confirm discards the delayed Will of the previous connection. If the client never comes back, only
-	// this connection's Will can report that it is gone.
-	keepWill := confirmed && o.bid.answer.Present && o.open.Will.GetDelayS() > 0
+	hasSession, inTakeover, given := o.stage.step == stepDrain, o.stage.step == stepTakeover, o.bid
 	if o.stage.step != stepOpen { // otherwise the answer is still to come
 		o.stage.next(stepDone)
 	}
 	o.mu.Unlock()
 	o.timer.Stop()
 	if hasSession {
-		o.link.abandonSession(o.open.Ask && !confirmed, !keepWill)
+		o.link.abandonSession(given.undo(o.open))
 	}
 	if inTakeover {
 		o.unregister(0)

@@ -23,6 +23,7 @@ type Process struct {
 	groups        *outbound.PerGroup[groupState]
 	takeovers     *takeoverRequests
 	resumer       *resumer
+	searches      *retainedSearches
 	inboxes       inboxes
 	pause         pauseState
 
@@ -46,10 +47,11 @@ type groupState struct {
 
 func newProcess(n *Links, boot uint64, shards int) *Process {
 	p := &Process{
-		clients: clients{links: make(map[string]*Link), openings: make(map[string]*clientOpenings)},
-		resumer: newResumer(n.View.Lease),
-		inboxes: inboxes{byKey: make(map[inboxKey]*inbox)},
-		fenced:  task.NewSignal(),
+		clients:  clients{links: make(map[string]*Link), openings: make(map[string]*clientOpenings)},
+		resumer:  newResumer(n.View.Lease),
+		searches: &n.searches,
+		inboxes:  inboxes{byKey: make(map[inboxKey]*inbox)},
+		fenced:   task.NewSignal(),
 	}
 	p.Streams = outbound.NewStreams(n.Node, boot, shards, p.noteIndex, p.fenced.Set)
 	self := routing.Process{Node: n.Peers.Node(), Boot: boot}

@@ -3,10 +3,12 @@ package link
 import (
 	"context"
 	"sync"
+	"time"
 
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/outbound"
 	"github.com/shoalmq/shoal/cluster/round"
+	"github.com/shoalmq/shoal/cluster/task"
 )
 
 // retainedSearches finds out whether there are retained messages for the new subscriptions of this node.
@@ -14,7 +16,10 @@ import (
 type retainedSearches struct {
 	node    *outbound.Node
 	mu      sync.Mutex
-	waiting []*retainedSearch // guarded by mu
+	waiting []*retainedSearch // guarded by mu, like the rest
+	// paced wait for a multiple of repeatSearchInterval on the wall clock, which other nodes do too.
+	paced       []*retainedSearch
+	lastPacedAt time.Time
 }
 
 // retainedSearch is one client's part of such a request.
@@ -33,12 +38,36 @@ func (s *retainedSearches) add(filters []string, done func([]bool, error)) {
 	s.node.Peers.Cycle.Join(&x.ticket, round.Search, s.start)
 }
 
+// addPaced is add for a client that has just returned. It waits for others, unless it is the first for a while.
+func (s *retainedSearches) addPaced(filters []string, done func([]bool, error)) {
+	s.mu.Lock()
+	s.paced = append(s.paced, &retainedSearch{filters: filters, done: done})
+	first, wait := len(s.paced) == 1, time.Duration(0)
+	if time.Since(s.lastPacedAt) < repeatSearchInterval {
+		wait = task.Beat(repeatSearchInterval)
+	}
+	s.mu.Unlock()
+	if first {
+		time.AfterFunc(wait, func() {
+			s.mu.Lock()
+			list := s.paced
+			s.paced, s.lastPacedAt = nil, time.Now()
+			s.mu.Unlock()
+			s.send(list)
+		})
+	}
+}
+
 // start sends one request for all waiting searches.
 func (s *retainedSearches) start(bool) {
 	s.mu.Lock()
 	list := s.waiting
 	s.waiting = nil
 	s.mu.Unlock()
+	s.send(list)
+}
+
+func (s *retainedSearches) send(list []*retainedSearch) {
 	if len(list) > 0 && !s.node.Config.Tasks.Run(func(ctx context.Context) { s.ask(ctx, list) }) {
 		go s.answer(list, nil, session.ErrClosed) // the caller may hold a lock
 	}

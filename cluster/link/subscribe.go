@@ -17,12 +17,14 @@ import (
 // of the shard, the visibility of the routes, and the replay of retained messages. Each step owns it until it
 // starts the next.
 type subscribeRequest struct {
-	link    *Link
-	replays bool // some subscription gets retained messages
-	noSpace bool // there is no disk space or memory for new subscriptions
-	done    func(existed []bool, err error)
-	existed []bool    // taken from the shard's answer
-	once    sync.Once // makes acknowledge act only once
+	link     *Link
+	subs     []*shoalpb.Subscription // nil once they are sent
+	searched time.Duration           // how long it has waited in resumedSubscriptions
+	replays  bool                    // some subscription gets retained messages
+	noSpace  bool                    // there is no disk space or memory for new subscriptions
+	done     func(existed []bool, err error)
+	existed  []bool    // taken from the shard's answer
+	once     sync.Once // makes acknowledge act only once
 }
 
 // replayState has the SUBACKs that wait for the end of a replay. The lock of the subscriber guards it.
@@ -33,10 +35,19 @@ type replayState struct {
 
 // Subscribe implements session.Link.
 func (l *Link) Subscribe(subs []*shoalpb.Subscription, done func(existed []bool, err error)) {
+	r := &subscribeRequest{link: l, subs: subs, done: done}
+	if !l.durable.resumed.Load().repeat(r) {
+		r.send()
+	}
+}
+
+// send queues the command for the shard.
+func (r *subscribeRequest) send() {
+	l := r.link
 	n, s := l.proc.N, &l.durable.subscriber
-	c := &shoalpb.Subscribe{Client: l.client, Conn: l.conn, Subscriptions: subs, Replay: n.Replays(subs)}
-	replays := slices.ContainsFunc(c.Replay, func(group uint32) bool { return group != 0 })
-	if replays {
+	c := &shoalpb.Subscribe{Client: l.client, Conn: l.conn, Subscriptions: r.subs, Replay: n.Replays(r.subs)}
+	r.subs, r.replays = nil, slices.ContainsFunc(c.Replay, func(group uint32) bool { return group != 0 })
+	if r.replays {
 		s.mu.Lock()
 		if s.replay == nil {
 			s.replay = new(replayState)
@@ -45,7 +56,7 @@ func (l *Link) Subscribe(subs []*shoalpb.Subscription, done func(existed []bool,
 		s.mu.Unlock()
 	}
 	c.NoSpace = (n.Config.Space.IsFull(l.shard()) || n.Scarce.Load()) && hasFormat12(n.View)
-	r := &subscribeRequest{link: l, replays: replays, noSpace: c.NoSpace, done: done}
+	r.noSpace = c.NoSpace
 	l.proc.InRound(l.slot, round.Subscribe, &outbound.Command{
 		Data: outbound.EncodeCommand(&shoalpb.Command{Subscribe: c}), Owned: true, Done: r.answered,
 	})
@@ -75,12 +86,12 @@ func (r *subscribeRequest) answered(_ uint64, a *shoalpb.Answer, err error) {
 
 // visible waits until all retained messages of the session's subscriptions are delivered, but at most for
 // outbound.ReplayPatience. So SUBACK usually follows a short replay, and messages that are published after it
-// come as live messages.
+// come as live messages. In a crowd it does not wait, so that the replays of many clients can begin together.
 func (r *subscribeRequest) visible(err error) {
 	l, s := r.link, &r.link.durable.subscriber
-	closed := l.isClosed()
+	closed, crowded := l.isClosed(), l.proc.N.Peers.Cycle.IsCrowded()
 	s.mu.Lock()
-	if err != nil || s.replay == nil || closed {
+	if err != nil || s.replay == nil || closed || crowded {
 		s.mu.Unlock()
 		r.done(r.existed, err)
 		return
@@ -88,7 +99,7 @@ func (r *subscribeRequest) visible(err error) {
 	s.replay.waiting = append(s.replay.waiting, r)
 	s.mu.Unlock()
 	l.proc.Feed(l.shard()).AskReplayed(l.client, l.conn)
-	time.AfterFunc(outbound.ReplayPatience, r.acknowledge)
+	time.AfterFunc(outbound.ReplayPatience-r.searched, r.acknowledge)
 }
 
 // acknowledge ends the wait for the replay. Both the notice and the timer call it.
@@ -122,6 +133,7 @@ func (l *Link) Replayed() {
 
 // Unsubscribe implements session.Link.
 func (l *Link) Unsubscribe(filters []string, done func(existed []bool, err error)) {
+	l.durable.resumed.Load().end()
 	c := &shoalpb.Command{Unsubscribe: &shoalpb.Unsubscribe{Client: l.client, Conn: l.conn, Filters: filters}}
 	l.proc.Control(l.slot, c, true, func(_ uint64, a *shoalpb.Answer, err error) {
 		done(a.GetUnsubscribe().GetExisted(), commandError(a, err))

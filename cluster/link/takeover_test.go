@@ -321,6 +321,26 @@ func TestLoseClients(t *testing.T) {
 	})
 }
 
+// TestUnusedResume: a session that was resumed at once for nobody stays, with its deadline and without the Will.
+func TestUnusedResume(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := newRig(t)
+		c, _ := x.connect("c")
+		x.expect("CONNECT", "open")
+		time.Sleep(openTimeout)
+		synctest.Wait()
+		x.got(c, "no answer", session.ErrUndecided.Error())
+		x.answer(&shoalpb.Answer{Open: &shoalpb.OpenAnswer{Conn: 3, Present: true, Durable: true}})
+		list := x.commands()
+		if len(list) != 1 || list[0].Close == nil {
+			t.Fatalf("the shard gets %v", list)
+		}
+		if r := list[0].Close; r.Refused || !r.Unused || !r.DiscardWill || !r.Drained || r.SentHi == nil || *r.SentHi != 0 {
+			t.Errorf("the shard gets %v", r)
+		}
+	})
+}
+
 // TestRefusedSession: a session that was opened for nobody is given back. The shard forgets it as
 // if it had never been opened, and publishes no Will. Shards of older versions do not know that.
 func TestRefusedSession(t *testing.T) {

@@ -17,7 +17,7 @@
 // The state is one type, machine (machine.go), whose fields say what is replicated and what is
 // derived. kinds.go maps each proposal and command to its method.
 //
-//	sessions              session*.go, role.go, opening.go, lifecycle.go, former_owners.go, expiry.go, will.go
+//	sessions              session*.go, role.go, opening.go, resume.go, lifecycle.go, former_owners.go, expiry.go, will.go
 //	dead processes        process.go, fence.go
 //	subscriptions         subscription.go, subscribe.go, filter_table.go, match.go
 //	Shared Subscriptions  share*.go

@@ -90,6 +90,7 @@ func (m *machine) awaitsWill(s *session, f former) bool {
 // connections that wait for them, and removes the row if it is not needed. The caller has touched s.
 func (m *machine) afterFormerRemoved(s *session) {
 	if s.hasFormer() {
+		m.notifyOwnersChanged(s)
 		return
 	}
 	s.extra.former = nil
@@ -98,9 +99,13 @@ func (m *machine) afterFormerRemoved(s *session) {
 	m.endIfUnused(s)
 }
 
-// notifyOwnersChanged notifies the connections that wait for the former owners of s, if none is left.
+// notifyOwnersChanged notifies the connections that wait for the former owners of s, if none is left, or only
+// their Wills.
 func (m *machine) notifyOwnersChanged(s *session) {
-	if m.eff != nil && !s.hasFormer() {
+	if m.eff != nil && (!s.hasFormer() || m.rules.ResumesAtOnce && !slices.ContainsFunc(s.extra.former, former.mayPublish)) {
 		m.eff.OwnersChanged = append(m.eff.OwnersChanged, s.client)
 	}
 }
+
+// mayPublish reports whether commands of the connection itself may be in transit.
+func (f former) mayPublish() bool { return f.process != nil }

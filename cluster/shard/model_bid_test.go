@@ -1,8 +1,11 @@
 package shard
 
 import (
+	"cmp"
 	"maps"
 	"slices"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -27,6 +30,7 @@ func (m *model) askFirst(s *modelSession, o *shoalpb.Open, owner *shoalpb.Owner)
 		others = append(others, s.bid.owner)
 		last = max(last, s.bid.owner.Conn)
 	}
+	noLimits := &shoalpb.QueueLimits{}
 	taken := s.owner != nil || s.bid != nil
 	switch {
 	case taken && !o.Force:
@@ -34,6 +38,9 @@ func (m *model) askFirst(s *modelSession, o *shoalpb.Open, owner *shoalpb.Owner)
 	case last>>20 > o.Seen:
 		return refuse(shoalpb.Code_CODE_STALE)
 	case !taken && !s.durable && s.will == nil:
+		return nil
+	case !taken && s.will == nil && m.format >= stream.FormatRoom && m.present(s, o) && len(s.exchanges) == 0 &&
+		s.expiry == o.ExpiryS && s.payer == o.Payer && proto.Equal(cmp.Or(s.limits, noLimits), cmp.Or(o.Limits, noLimits)):
 		return nil
 	}
 	m.dropBid(s)

@@ -335,9 +335,15 @@ func (m *model) open(o *shoalpb.Open, owner *shoalpb.Owner) *shoalpb.Answer {
 	m.dropBid(s)
 	present := m.present(s, o)
 	m.attach(s, o, owner, present)
-	return &shoalpb.Answer{Open: &shoalpb.OpenAnswer{
+	a := &shoalpb.OpenAnswer{
 		Present: present, Conn: owner.Conn, SentHi: s.openHi, RestoredSeq: s.restored, Former: slices.Clone(s.former), Durable: s.durable,
-	}}
+	}
+	if o.Ask && present && len(s.replays) == 0 {
+		for _, filter := range slices.Sorted(maps.Keys(s.subs)) {
+			a.Subscriptions, a.Route = append(a.Subscriptions, Fingerprint(s.subs[filter])), max(a.Route, m.routes[filter].n)
+		}
+	}
+	return &shoalpb.Answer{Open: a}
 }
 
 // attach makes owner the owner of s.
@@ -389,7 +395,10 @@ func (m *model) close(s *modelSession, c *shoalpb.Close) {
 	if !c.Drained {
 		s.former = append(s.former, s.owner)
 	}
-	m.detach(s, c.DiscardWill)
+	offlineSince := s.detached
+	if m.detach(s, c.DiscardWill); c.Unused {
+		s.detached = offlineSince
+	}
 	m.settle(s)
 }
 

@@ -52,7 +52,7 @@ func (m *machine) openSession(c *shoalpb.Open, conn openingConn) *shoalpb.Answer
 	m.supersedeBid(s)
 	present := s.resumedBy(c, m.now.Clock)
 	m.takeOver(s, c, m.processes.findOrAdd(conn.node, conn.boot), conn.number, present)
-	return &shoalpb.Answer{Open: &shoalpb.OpenAnswer{
+	a := &shoalpb.OpenAnswer{
 		Present: present,
 		Conn:    conn.number,
 		SentHi:  s.queue.OpenSentHi(),
@@ -60,7 +60,11 @@ func (m *machine) openSession(c *shoalpb.Open, conn openingConn) *shoalpb.Answer
 		Durable: s.durable,
 
 		RestoredSeq: s.restoredSeqFor(present),
-	}}
+	}
+	if c.Ask && present {
+		a.Subscriptions, a.Route = s.fingerprints()
+	}
+	return &shoalpb.Answer{Open: a}
 }
 
 // belongsToOtherUser reports whether the session exists and belongs to another user. Sessions from
@@ -88,8 +92,8 @@ func (m *machine) mayOpen(s *session, c *shoalpb.Open) bool {
 }
 
 // askFirst answers an Open with Ask, which must not take a session over without a Confirm. It returns
-// nil if there is no connection, stored session or Will to lose: then the session may be opened at
-// once.
+// nil if there is no connection, stored session or Will to lose, or if a Close can undo the Open: then the
+// session may be opened at once.
 //
 // If several connections try to open the session, the newest one must win, and no clocks are compared
 // for that. c.Seen is the highest index of this shard that the node of c had heard of when c got its
@@ -102,7 +106,7 @@ func (m *machine) askFirst(s *session, c *shoalpb.Open, conn openingConn) *shoal
 		return &shoalpb.Answer{Code: shoalpb.Code_CODE_ATTACHED, Open: &shoalpb.OpenAnswer{Former: s.otherOwners(conn.number)}}
 	case OpenIndex(s.conn) > c.Seen || b != nil && OpenIndex(b.conn) > c.Seen:
 		return refuse(shoalpb.Code_CODE_STALE)
-	case s.owner == nil && b == nil && !s.durable && !s.hasWill():
+	case s.owner == nil && b == nil && !s.hasWill() && (!s.durable || m.resumesUnchanged(s, c)):
 		return nil
 	}
 	return m.placeBid(s, c, conn)
@@ -166,10 +170,13 @@ func (m *machine) applyClose(c *shoalpb.Close) *shoalpb.Answer {
 	if c.SentHi != nil {
 		m.recede(s, *c.SentHi)
 	}
+	offlineSince := s.detachedAt
 	if !c.Drained {
 		m.addFormer(s, former{process: s.owner, conn: s.conn, place: s.place})
 	}
-	m.detach(s)
+	if m.detach(s); c.Unused {
+		s.detachedAt = offlineSince
+	}
 	m.publishUndelayedWill(s)
 	m.notifyOwnersChanged(s)
 	m.endIfUnused(s)

@@ -58,10 +58,14 @@ func (s *script) openCommand(a *args) *shoalpb.Command {
 
 func (s *script) closeCommand(a *args) *shoalpb.Command {
 	c := s.conns[a.plain[0]]
-	cl := &shoalpb.Close{Client: c.client, Conn: c.conn, Drained: a.has("drained"), DiscardWill: a.has("discard"), Refused: a.has("refused")}
+	cl := &shoalpb.Close{Client: c.client, Conn: c.conn, Drained: a.has("drained"), DiscardWill: a.has("discard"), Refused: a.has("refused"),
+		Unused: a.has("unused")}
 	if _, ok := a.named["expiry"]; ok {
 		e := uint32(a.number("expiry", 0))
 		cl.ExpiryS = &e
+	}
+	if _, ok := a.named["sent"]; ok {
+		cl.SentHi = new(a.number("sent", 0))
 	}
 	return &shoalpb.Command{Close: cl}
 }

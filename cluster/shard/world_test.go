@@ -363,6 +363,9 @@ func (w *world) command(node string) *shoalpb.Command {
 	case 20, 21:
 		return &shoalpb.Command{Confirm: &shoalpb.Confirm{Client: c.client, Conn: c.conn}}
 	case 22:
+		if w.format >= stream.FormatRoom && w.flip("unused") {
+			return &shoalpb.Command{Close: &shoalpb.Close{Client: c.client, Conn: c.conn, Drained: true, DiscardWill: true, Unused: true, SentHi: new(uint64)}}
+		}
 		return &shoalpb.Command{Close: &shoalpb.Close{Client: c.client, Conn: c.conn, Refused: true}}
 	case 16, 17:
 		return &shoalpb.Command{Release: &shoalpb.Release{Client: c.client, Conn: c.conn, Seq: w.seq(), More: []uint64{w.seq()}}}

@@ -132,10 +132,7 @@ func (st *Store) SetLimits(h Handle, l *shoalpb.QueueLimits) {
 
 // intern returns the limits that a session asks for, shared with other sessions if possible.
 func (st *Store) intern(l *shoalpb.QueueLimits) *Limits {
-	want := Limits{
-		Messages: st.capLimit(l.GetMessages()), Bytes: st.capLimit(l.GetBytes()), policy: l.GetPolicy(),
-		Subscriptions: int(min(l.GetSubscriptions(), MaxLimit)), reserved: int(min(l.GetReserved(), MaxLimit)),
-	}
+	want := st.limitsOf(l)
 	if want == noLimits {
 		return &noLimits
 	}
@@ -146,6 +143,21 @@ func (st *Store) intern(l *shoalpb.QueueLimits) *Limits {
 		}
 	}
 	return known
+}
+
+func (st *Store) limitsOf(l *shoalpb.QueueLimits) Limits {
+	return Limits{
+		Messages: st.capLimit(l.GetMessages()), Bytes: st.capLimit(l.GetBytes()), policy: l.GetPolicy(),
+		Subscriptions: int(min(l.GetSubscriptions(), MaxLimit)), reserved: int(min(l.GetReserved(), MaxLimit)),
+	}
+}
+
+// HasLimits reports whether SetLimits would change nothing.
+func (st *Store) HasLimits(h Handle, l *shoalpb.QueueLimits) bool {
+	if h.more == nil {
+		return st.limitsOf(l) == noLimits
+	}
+	return st.limitsOf(l) == *h.more.limits
 }
 
 // Row returns l as it is stored and shown, nil if it is zero.

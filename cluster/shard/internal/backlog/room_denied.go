@@ -24,6 +24,9 @@ func (q *Queue) receiveRules() []*shoalpb.ReceiveRule {
 	return q.more.rules
 }
 
+// HasReceiveRules reports whether the client may not receive some topics of its subscriptions.
+func (q *Queue) HasReceiveRules() bool { return len(q.receiveRules()) > 0 }
+
 func (q *Queue) setReceiveRules(rules []*shoalpb.ReceiveRule) {
 	if q.more == nil && len(rules) == 0 {
 		return

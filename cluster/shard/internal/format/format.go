@@ -19,6 +19,7 @@ type Rules struct {
 	KeepsLastConn         bool // a detached session remembers its last connection
 	WillsHoldFormerOwners bool // a connection stays a former owner until its due Will is settled
 	ArrivalSparesBodies   bool // arriving sessions do not move the clock of a shard that has messages
+	ResumesAtOnce         bool // an Open that changes nothing but the owner needs no bid, and need not wait for Wills
 
 	// Limits.
 
@@ -165,6 +166,7 @@ func RulesOf(format uint32) Rules {
 		ConnectorsBoundQoS0:  losses,
 		LoadsTails:           losses,
 
+		ResumesAtOnce: format >= stream.FormatRoom,
 		PassesOpen:    format >= stream.FormatRoom,
 		LiveStaysLive: format >= stream.FormatRoom,
 
