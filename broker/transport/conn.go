@@ -262,7 +262,7 @@ func (c *Conn) ready(read, write, last bool) {
 		c.wire().resetArm()
 	}
 	if c.input.unhandled != nil || c.input.heavy {
-		c.Spawn(func() { c.read(false) })
+		c.Spawn(c.readOn)
 		c.rearm()
 		c.Unlock()
 		return

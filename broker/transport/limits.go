@@ -6,6 +6,9 @@ const (
 	// ChunkBytes is the largest number of bytes that one read usually takes. More is not
 	// measurably faster. Buffers are pooled, so only busy connections have one.
 	ChunkBytes = 64 << 10
+
+	// readStackBytes is a little less than the stack that the way from a read to the subscribers' output needs.
+	readStackBytes = 10 << 10
 	// maxInlineBytes is how much the poller reads and handles inline: up to 100 small packets. If that takes
 	// longer than maxInlineTime, for example because a message goes to thousands of clients, another
 	// goroutine handles the next packets.

@@ -52,6 +52,8 @@ type Reader struct {
 	buf     []byte
 	n       int // bytes in buf
 	read    int // bytes that the last read returned
+	// spare is the buffer that buf has replaced, so that a stream of large packets allocates none. Only a pooled Reader has one.
+	spare []byte
 
 	// The Reader of a blocking wire belongs to one connection. largest is the size of its largest packet so far,
 	// and small counts the small reads in a row.
@@ -84,7 +86,7 @@ func (c *Conn) Resume(off Pause) {
 	case !c.mayRead():
 	case c.wire().isBlocking() || c.input.unhandled != nil || c.wire().hasBuffered():
 		c.input.reading = true
-		c.Spawn(func() { c.read(false) })
+		c.Spawn(c.readOn)
 	default:
 		c.rearm()
 	}
@@ -94,6 +96,24 @@ func (c *Conn) Resume(off Pause) {
 func (c *Conn) mayRead() bool {
 	return !c.input.reading && c.Paused() == 0 && !c.input.eof && c.state.Load() != closed
 }
+
+// readOn is the goroutine that reads.
+func (c *Conn) readOn() {
+	growStack()
+	c.read(false)
+}
+
+// growStack gives a new goroutine the stack that a message needs. Growing it step by step, with all frames on it, took a
+// tenth of the processor time of QoS 2.
+//
+//go:noinline
+func growStack() {
+	var frame [readStackBytes]byte
+	useFrame(frame[:])
+}
+
+//go:noinline
+func useFrame([]byte) {}
 
 // read reads and passes input to the User, until there is nothing to read, or reading pauses or
 // ends. inline says that it runs in the poller's goroutine: then it reads once, at most maxInlineBytes.
@@ -197,7 +217,7 @@ func (c *Conn) handle(r *Reader, inline bool) readResult {
 			r.largest = max(r.largest, largest)
 			r.shrink(arrived)
 		}
-		if r.grow(size); len(r.buf) > ChunkBytes || c.wire().isBlocking() {
+		if r.grow(size, !c.wire().isBlocking()); len(r.buf) > ChunkBytes || c.wire().isBlocking() {
 			c.user.HoldsInput(len(r.buf))
 		}
 	}
@@ -220,14 +240,20 @@ func (c *Conn) pauseForOutput(v readResult) readResult {
 // grow makes room for a packet of needed bytes that is larger than the buffer. It only
 // doubles the buffer, so that the memory depends on the bytes that have arrived, not on the
 // size that the client announced, unless it has sent such a packet before.
-func (r *Reader) grow(needed int) {
+func (r *Reader) grow(needed int, pooled bool) {
 	if r.n < len(r.buf) {
 		return
 	}
 	size := max(min(needed, max(2*len(r.buf), r.largest)), min(2*len(r.buf), ChunkBytes))
-	buf := make([]byte, size)
-	copy(buf, r.buf)
-	r.buf = buf
+	buf := r.spare
+	if cap(buf) < size {
+		buf = make([]byte, size)
+	}
+	copy(buf[:size], r.buf)
+	if r.spare = nil; len(r.buf) == ChunkBytes && pooled {
+		r.spare = r.buf
+	}
+	r.buf = buf[:size]
 }
 
 // shrink frees the memory that a large packet needed, because the Reader of a blocking wire may be idle for hours. A
@@ -259,6 +285,9 @@ func (c *Conn) takeReader() *Reader {
 	}
 	switch {
 	case cap(rest) >= ChunkBytes:
+		if r.spare == nil {
+			r.spare = r.buf
+		}
 		r.buf, r.n = rest[:cap(rest)], len(rest)
 		return r
 	case r.buf == nil:
@@ -278,13 +307,24 @@ func (c *Conn) releaseReader(r *Reader) {
 		rest = append([]byte(nil), r.buf[:r.n]...)
 	}
 	c.input.keep(rest)
-	if len(r.buf) > ChunkBytes {
-		r.buf = nil
+	if len(r.buf) != ChunkBytes {
+		r.putAside()
 	}
 	r.n = 0
 	c.user.HoldsInput(cap(rest))
 	if !c.wire().isBlocking() {
 		c.hub.readers.Put(r)
+	}
+}
+
+// putAside makes a buffer that has grown the spare one, unless it is too large for the pool.
+func (r *Reader) putAside() {
+	grown := r.buf
+	if r.buf = nil; cap(r.spare) == ChunkBytes {
+		r.buf, r.spare = r.spare[:ChunkBytes], nil
+	}
+	if ChunkBytes < cap(grown) && cap(grown) <= 2*ChunkBytes {
+		r.spare = grown
 	}
 }
 

@@ -108,7 +108,7 @@ func (t *Turn) addReplayed(d session.Delivery) {
 	if d.Seq <= q.replayedTo {
 		return
 	}
-	q.replayedTo, d.Message = d.Seq, t.keep(d.Message)
+	q.replayedTo, d.Message = d.Seq, t.keep(&d)
 	q.setDeadline(d.Seq, &d, t.env.Now)
 	q.replayed = append(q.replayed, d)
 	q.extraBytes += session.ContentBytes(&d)

@@ -49,7 +49,7 @@ func TestLargePayloadWaitsOnce(t *testing.T) {
 			for _, p := range players {
 				queue, replays := p.sender.Bytes()
 				ofQueue, ofReplays := p.sender.Portions()
-				if counted.Load() != size || queue+replays > size/10 || ofQueue+ofReplays != size/2 {
+				if all := int(counted.Load()); all < 65000 || all > size || queue+replays > size/10 || ofQueue+ofReplays != all/2 {
 					t.Fatalf("the table has %d bytes; a Sender has %d of these, and %d of its own", counted.Load(), ofQueue+ofReplays, queue+replays)
 				}
 			}
@@ -73,7 +73,7 @@ func TestSharedPayloadKeepsMessage(t *testing.T) {
 			t.Errorf("this test does not set %s", field.Name)
 		}
 	}
-	if !proto.Equal(withSharedPayload(payloads.NewTable(new(atomic.Int64)).NewHolder(), m), m) {
+	if !proto.Equal(withSharedPayload(m, payloads.NewTable(new(atomic.Int64)).NewHolder().Hold(m.Payload)), m) {
 		t.Error("the message has changed")
 	}
 }

@@ -53,7 +53,7 @@ func (t *Turn) mustDelay(d *session.Delivery) bool {
 // delay keeps d, which must own its message.
 func (t *Turn) delay(d session.Delivery) {
 	q := t.s.queue
-	d.Age, d.Message = t.env.Now, t.keep(d.Message)
+	d.Age, d.Message = t.env.Now, t.keep(&d)
 	q.delayed.list = append(q.delayed.list, d)
 	q.countDelayed(&d, 1)
 	if q.delayed.checkAt == 0 {

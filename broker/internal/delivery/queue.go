@@ -77,7 +77,7 @@ func (q *queue) hasUnsent() bool {
 // time is the age of the message.
 func (t *Turn) toQueued(d *session.Delivery) session.Delivery {
 	queued := *d
-	queued.Age, queued.Message = d.Age-t.env.Now, t.keep(d.Message)
+	queued.Age, queued.Message = d.Age-t.env.Now, t.keep(d)
 	return queued
 }
 

@@ -47,8 +47,8 @@ func NewTable(bytes *atomic.Int64) *Table {
 }
 
 // acquire returns the entry with the content of payload, and adds a holder to it. It hashes, compares and copies
-// without the lock.
-func (t *Table) acquire(payload []byte) *entry {
+// without the lock. A payload that is lent must not be kept.
+func (t *Table) acquire(payload []byte, isLent bool) *entry {
 	t.mu.Lock()
 	e := t.byAddress[&payload[0]]
 	t.mu.Unlock()
@@ -61,7 +61,9 @@ func (t *Table) acquire(payload []byte) *entry {
 	t.mu.Unlock()
 	if e == nil || !bytes.Equal(e.payload, payload) {
 		// Goroutines that get here at the same time each make a copy. Later ones find the last of these.
-		e = &entry{payload: bytes.Clone(payload), hash: hash}
+		if e = (&entry{payload: payload, hash: hash}); isLent {
+			e.payload = bytes.Clone(payload)
+		}
 	}
 	return t.add(e)
 }
@@ -107,8 +109,14 @@ type hold struct {
 func (t *Table) NewHolder() *Holder { return &Holder{table: t} }
 
 // Hold returns the shared copy of a large payload, which is read only. It does not keep its argument.
-func (h *Holder) Hold(payload []byte) (shared []byte) {
-	e := h.table.acquire(payload)
+func (h *Holder) Hold(payload []byte) (shared []byte) { return h.hold(h.table.acquire(payload, true)) }
+
+// Adopt is Hold for a payload that never changes, which saves the copy.
+func (h *Holder) Adopt(payload []byte) (shared []byte) {
+	return h.hold(h.table.acquire(payload, false))
+}
+
+func (h *Holder) hold(e *entry) (shared []byte) {
 	times := h.held[&e.payload[0]].times
 	if times > 0 { // a Holder counts once
 		h.table.release(e)
@@ -117,7 +125,7 @@ func (h *Holder) Hold(payload []byte) (shared []byte) {
 		h.held = map[*byte]hold{}
 	}
 	h.held[&e.payload[0]] = hold{e, times + 1}
-	h.bytes += len(payload)
+	h.bytes += len(e.payload)
 	return slices.Clip(e.payload)
 }
 

@@ -41,6 +41,15 @@ func TestEqualPayloadsAreKeptOnce(t *testing.T) {
 	expect(0, 0, 0)
 }
 
+func TestAdoptedPayloadIsNotCopied(t *testing.T) {
+	var counted atomic.Int64
+	h, stored := NewTable(&counted).NewHolder(), large(1)
+	first, second := h.Adopt(stored), h.Adopt(large(1))
+	if &first[0] != &stored[0] || &second[0] != &stored[0] || counted.Load() != LargeBytes {
+		t.Errorf("there is a copy: %d bytes are counted", counted.Load())
+	}
+}
+
 // TestSimilarPayloadsStayApart: neither an equal hash nor an equal address gives a client another message's payload.
 func TestSimilarPayloadsStayApart(t *testing.T) {
 	table := NewTable(new(atomic.Int64))
