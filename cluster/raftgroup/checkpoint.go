@@ -88,7 +88,11 @@ func isReconfiguring(err error) bool {
 // TrailingBytes. While a replica is away or behind, only bytes count: the log keeps as many as an install
 // would send. It does not always do so, because a start reads the whole log.
 func (c *Checkpoints) limitTrailingLogs(i *instance) error {
-	entries, err := c.replica.cfg.Logs.Trailing(TrailingBytes, trailingEntries)
+	bytes := TrailingBytes
+	if len(c.replica.Membership.committed.Load().servers) == 1 { // nobody follows
+		bytes = lowDiskTrailingBytes
+	}
+	entries, err := c.replica.cfg.Logs.Trailing(bytes, trailingEntries)
 	if err == nil && entries == trailingEntries && c.isAnyBehind(i) {
 		size, _ := c.replica.State().Usage()
 		entries, err = c.replica.cfg.Logs.Trailing(int(min(size, TrailingBytes)), maxTrailingEntries)

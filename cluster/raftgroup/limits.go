@@ -112,6 +112,7 @@ const (
 	TrailingBytes = 64 << 20
 	// lowDiskTrailingBytes takes the place of TrailingBytes while the disk has little space. With six shards, the log
 	// could otherwise fill a disk of a gigabyte by itself, and nothing would ever free it.
+	// A group with one replica never keeps more.
 	lowDiskTrailingBytes = 4 << 20
 )
 

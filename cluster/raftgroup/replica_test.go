@@ -129,8 +129,13 @@ func TestTooNewProposalIsRefused(t *testing.T) {
 // What stays of the log behind a checkpoint is bounded in bytes, and what the log has makes
 // a checkpoint due.
 func TestLogIsBoundedInBytes(t *testing.T) {
+	testLogIsBounded(t, TrailingBytes, "a", "b")
+	testLogIsBounded(t, lowDiskTrailingBytes, "a") // nobody follows
+}
+
+func testLogIsBounded(t *testing.T, kept int, servers ...string) {
 	worldtest.Run(t, func(t *testing.T) {
-		g := newGroup(t, "a")
+		g := newGroup(t, servers...)
 		l := g.leader()
 		const size = 500 << 10
 		batch, err := (&shoalpb.Batch{Node: strings.Repeat("x", size)}).MarshalVT()
@@ -163,7 +168,7 @@ func TestLogIsBoundedInBytes(t *testing.T) {
 				}
 				bytes += len(e.Data)
 			}
-			return bytes <= TrailingBytes && last-first >= 10
+			return bytes <= kept && int(last-first) >= kept/size/2
 		})
 	})
 }

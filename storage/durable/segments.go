@@ -175,7 +175,7 @@ func (s *Segments) Start(h *Health, open OpenFunc, size int64) error {
 		return err
 	}
 	for s.size() < size {
-		place, err := s.grow()
+		place, err := s.grow(0)
 		if err != nil {
 			return err
 		}
@@ -352,7 +352,7 @@ func (s *Segments) writeAt(b []byte, at int64) error {
 		place, ok := s.slots[number]
 		if !ok {
 			var err error
-			if place, err = s.assignSlot(number); err != nil {
+			if place, err = s.assignSlot(number, off+int64(len(b))); err != nil {
 				return err
 			}
 		}
@@ -374,12 +374,12 @@ func (s *Segments) forEachSegment(b []byte, at int64, do func(b []byte, number, 
 	return nil
 }
 
-// assignSlot gives a segment a slot in the file.
-func (s *Segments) assignSlot(number int64) (place int64, err error) {
+// assignSlot gives a segment a slot in the file. The caller writes its first bytes, up to written.
+func (s *Segments) assignSlot(number, written int64) (place int64, err error) {
 	rest := s.free
 	if n := len(rest); n > 0 {
 		place, rest = rest[n-1], rest[:n-1]
-	} else if place, err = s.grow(); err != nil {
+	} else if place, err = s.grow(PageBytes + written); err != nil {
 		return 0, err
 	}
 	b := make([]byte, PageBytes) // a whole page: see write
@@ -396,11 +396,11 @@ func (s *Segments) assignSlot(number int64) (place int64, err error) {
 }
 
 // grow adds a slot at the end of the file. It writes zeros, because blocks that are only allocated
-// cost a change of metadata at the first write.
-func (s *Segments) grow() (place int64, err error) {
+// cost a change of metadata at the first write. It leaves out the first bytes, which the caller writes.
+func (s *Segments) grow(written int64) (place int64, err error) {
 	place = int64(len(s.slots) + len(s.free))
-	at := s.offset(place) - PageBytes
-	for end := at + PageBytes + s.segmentBytes; at < end; {
+	at := s.offset(place) - PageBytes + written
+	for end := s.offset(place) + s.segmentBytes; at < end; {
 		n, err := s.f.WriteAt(zeros[:min(int64(len(zeros)), end-at)], at)
 		if err != nil {
 			return 0, err
