@@ -12,10 +12,14 @@
 // Nothing depends on that order. Without it, or without a free descriptor, raft's timeout is the bound.
 package early
 
-import "net"
+import (
+	"net"
 
-// Conn returns a connection to use instead of c. Only its Close closes c.
-func Conn(c net.Conn) net.Conn { return &conn{c, duplicate(c)} }
+	"github.com/shoalmq/shoal/cluster/internal/rawconn"
+)
+
+// Conn returns a connection to use instead of c. Only its Close closes c. It reads and writes as package rawconn does.
+func Conn(c net.Conn) net.Conn { return &conn{rawconn.New(c), duplicate(c)} }
 
 type conn struct {
 	net.Conn
