@@ -107,6 +107,7 @@ var floors = []floor{
 
 	// The services of a node do not know how they are asked.
 	inShoal("internal/connector", "broker/history broker/packet broker/session broker/topic broker/watch cluster proto ./internal/applied ./internal/health").without(frontEnds...).neverReaching(apiAndDrivers...),
+	inShoal("internal/headroom", ""),
 	inShoal("internal/tickets", "cluster/task").without(frontEnds...),
 	inShoal("internal/users", "broker cluster proto").without(frontEnds...).neverReaching(apiAndDrivers...),
 	inShoal("internal/devices", "broker cluster storage/durable").without(frontEnds...).neverReaching(apiAndDrivers...),
@@ -152,7 +153,7 @@ func (f floor) neverReaching(packages ...string) floor { f.never = packages; ret
 const (
 	shoalDir     = "cmd/shoal"
 	targetParts  = " ./internal/value ./internal/connector/target ./internal/connector/field ./internal/connector/credential ./internal/connector/section"
-	services     = " broker cluster storage proto ./internal/connector ./internal/users ./internal/tickets ./internal/topics ./internal/devices ./internal/agreement ./internal/health ./internal/histories ./internal/losses ./explain"
+	services     = " broker cluster storage proto ./internal/connector ./internal/users ./internal/tickets ./internal/headroom ./internal/topics ./internal/devices ./internal/agreement ./internal/health ./internal/histories ./internal/losses ./explain"
 	processParts = " ./internal/dialer ./cli ./internal/config ./internal/buildinfo ./internal/logqueue ./internal/system ./internal/value"
 	commands     = " ./internal/server ./operate ./pubsub ./mosquitto"
 )
@@ -196,7 +197,7 @@ var clusterGroups = []clusterGroup{
 	},
 	{
 		name: "network", uses: []string{"state", "scheduling"},
-		packages: []string{"raftnet", "gossip", "trust", "internal/relay", "internal/compat", "internal/callpb", "early", "quiet"},
+		packages: []string{"raftnet", "gossip", "trust", "internal/relay", "internal/compat", "internal/callpb", "internal/rawconn", "early", "quiet"},
 	},
 	{name: "state", packages: []string{"shard", "directory", "stream", "lease", "internal/spool", "internal/room", "internal/loss", "internal/moves"}},
 	{name: "scheduling", packages: []string{"task", "sender", "round", "internal/beat"}},

@@ -2,6 +2,7 @@ package server
 
 import (
 	"cmp"
+	"context"
 	"io"
 	"math"
 	"net"
@@ -13,6 +14,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/headroom"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/system"
 )
 
@@ -51,6 +53,8 @@ type Memory struct {
 	Preset int64
 	// SetLimit gives a limit to the garbage collector.
 	SetLimit func(bytes int64)
+	// Tune, if not nil, adjusts the garbage collector until its context ends.
+	Tune func(context.Context)
 	// Used is broker.Config.MemoryUsed. nil asks the Go runtime.
 	Used func() (bytes, held, cycles uint64)
 }
@@ -63,6 +67,9 @@ func ProcessEnv(log io.Writer) Env {
 	}
 	if os.Getenv("GOMEMLIMIT") != "" {
 		memory.Preset = cmp.Or(debug.SetMemoryLimit(-1), math.MaxInt64) // -1 only reads the limit
+	}
+	if os.Getenv("GOGC") == "" {
+		memory.Tune = headroom.Run
 	}
 	return Env{
 		Log: log, Memory: memory, Throttling: func() (periods, throttled uint64) { return system.Throttling("/") },

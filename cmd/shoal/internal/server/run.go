@@ -67,6 +67,9 @@ func (s *Server) startLoops() {
 	if s.listeners.hasTLS() {
 		s.loops.Run(s.tickets.Run)
 	}
+	if tune := s.env.Memory.Tune; tune != nil {
+		s.loops.Run(tune)
+	}
 }
 
 // waitDrainDelay serves clients for the drain delay, so that load balancers notice that the node is
