@@ -136,6 +136,7 @@ func TestFleet(t *testing.T) {
 		latency time.Duration
 	}{
 		"lone messages":   {fleet{20, shortest, ms, 0}, 30, ms + ms/5},
+		"a small plant":   {fleet{100, shortest, ms, 0}, 80, shortest/2 + ms + window},
 		"one busy group":  {fleet{2000, shortest, ms, 0}, 1.05 / shortest.Seconds(), shortest/2 + ms + window/2},
 		"six busy groups": {fleet{330, longest, ms, 0}, 1.1 / longest.Seconds(), longest/2 + ms + window + ms},
 		"a distant node":  {fleet{2000, longest, ms, 4 * ms}, 1.1 / longest.Seconds(), longest/2 + ms + window + 2*ms},

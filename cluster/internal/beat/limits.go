@@ -20,8 +20,12 @@ const (
 	// window is how long after its beat an entry may wait for senders, whose timers fire up to a millisecond late.
 	window = 1500 * time.Microsecond
 
+	// calmBeats: a group that makes an entry in fewer beats than this gets busy. From there on beats save a fifth
+	// of its entries or more, and it shares flushes with other groups.
+	calmBeats = 2
+
 	// burst is how many entries a group may make at once before it is busy: more than one client needs to connect.
-	// It stays busy until maxDebt-burst beats have passed without an entry.
+	// It stays busy until it has left out maxDebt-burst such entries.
 	burst   = 12
 	maxDebt = burst + 4
 

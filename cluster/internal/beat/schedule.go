@@ -22,8 +22,10 @@ type Schedule struct {
 	// Shortest is Tempo.Shortest.
 	Shortest time.Duration
 
-	paidUntil time.Time      // each entry moves it on by one interval
-	lastBeat  time.Time      // of the last entry on a beat
+	paidUntil time.Time // each entry moves it on by calmBeats intervals
+	lastBeat  time.Time // of the last entry on a beat
+	lastEntry time.Time
+	isSlow    bool           // the commit of the last entry has taken longer than an interval
 	absences  map[string]int // by sender: entries since its last batch, 0 if the open entry has one
 
 	// The open entry; zero before Plan.
@@ -55,7 +57,8 @@ func (s *Schedule) Due(now, answered time.Time, interval time.Duration) time.Tim
 
 func (s *Schedule) plan(now, answered time.Time, interval time.Duration) {
 	s.earliest, s.inSeries = now, now.Sub(answered) < window
-	if s.paidUntil.Sub(now) <= burst*interval {
+	s.isSlow = !s.lastEntry.IsZero() && answered.Sub(s.lastEntry) > interval
+	if s.paidUntil.Sub(now) <= burst*calmBeats*interval {
 		return
 	}
 	next := Beats{time.Unix(0, 0), interval}.firstAfter(now.Add(-window))
@@ -76,7 +79,11 @@ func (s *Schedule) lacksSender() bool {
 
 // Close counts an entry, paced or not. It returns the beats that the senders should keep to.
 func (s *Schedule) Close(now time.Time, interval time.Duration) Beats {
-	s.paidUntil = now.Add(min(max(s.paidUntil.Sub(now), 0)+interval, maxDebt*interval))
+	price, most := calmBeats*interval, maxDebt*calmBeats*interval
+	if s.isSlow { // waiting for beats as well would halve the pace
+		price = interval
+	}
+	s.paidUntil, s.lastEntry = now.Add(min(max(s.paidUntil.Sub(now), 0)+price, most)), now
 	for sender, absent := range s.absences {
 		if s.absences[sender]++; absent == regularEntries {
 			delete(s.absences, sender)
@@ -84,7 +91,7 @@ func (s *Schedule) Close(now time.Time, interval time.Duration) Beats {
 	}
 	beats := s.beats
 	if beats.Interval > 0 && !now.Before(beats.At) {
-		s.lastBeat, s.paidUntil = beats.At, now.Add(maxDebt*interval) // or the debt would hover at the threshold
+		s.lastBeat, s.paidUntil = beats.At, now.Add(most) // or the debt would hover at the threshold
 	}
 	s.beats, s.earliest = Beats{}, time.Time{}
 	return beats
