@@ -127,18 +127,18 @@ func TestRepeatedSubscription(t *testing.T) {
 	})
 }
 
-// TestCrowdGetsRetainedMessages: in a crowd SUBACK does not wait for the replay, which still follows.
-func TestCrowdGetsRetainedMessages(t *testing.T) {
+// TestStormGetsRetainedMessages: in a storm SUBACK does not wait for the replay, which still follows.
+func TestStormGetsRetainedMessages(t *testing.T) {
 	skipIfShort(t)
 	worldtest.Run(t, func(t *testing.T) {
-		const devices = 300
+		const devices = 1800
 		c := newCluster(t, 3, 2)
 		pub := c.at("n1").open(t, "pub", true, 0)
 		publishRetained(t, pub, "config", "kept")
 		defer slowDisks(c, 5*time.Millisecond)() // or each device could be done before the next one comes
 		early := make(chan bool, devices)
 		for i := range devices {
-			time.Sleep(time.Millisecond)
+			time.Sleep(300 * time.Microsecond)
 			go func() {
 				x := c.at(fmt.Sprint("n", 1+i%3)).open(t, fmt.Sprint("device", i), false, 3600)
 				x.subscribe("config", 1)
@@ -153,7 +153,7 @@ func TestCrowdGetsRetainedMessages(t *testing.T) {
 				count++
 			}
 		}
-		if count < devices/4 {
+		if count < devices/4 || count == devices { // the first ones are no storm yet
 			t.Errorf("only %d of %d SUBACKs came before the replay", count, devices)
 		}
 	})

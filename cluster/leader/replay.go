@@ -113,8 +113,8 @@ func (rp *replayer) finishEmpty(ctx context.Context, client string) (matching []
 	if rp.shard.view.Visible.Wait(ctx, routing.Source{Group: rp.shard.replica.ID()}, route) != nil {
 		return nil
 	}
-	if rp.shard.config.Peers.Cycle.IsCrowded() { // then no SUBACK waits
-		task.Pause(ctx, task.Beat(crowdSearchInterval))
+	if rp.shard.config.Peers.Cycle.IsStorm() { // then no SUBACK waits
+		task.Pause(ctx, task.Beat(stormSearchInterval))
 	}
 	some, err := rp.shard.config.Registers.Any(ctx, filters)
 	if err != nil {

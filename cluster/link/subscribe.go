@@ -86,12 +86,12 @@ func (r *subscribeRequest) answered(_ uint64, a *shoalpb.Answer, err error) {
 
 // visible waits until all retained messages of the session's subscriptions are delivered, but at most for
 // outbound.ReplayPatience. So SUBACK usually follows a short replay, and messages that are published after it
-// come as live messages. In a crowd it does not wait, so that the replays of many clients can begin together.
+// come as live messages. In a storm of CONNECTs it does not wait, so that the replays of many clients can begin together.
 func (r *subscribeRequest) visible(err error) {
 	l, s := r.link, &r.link.durable.subscriber
-	closed, crowded := l.isClosed(), l.proc.N.Peers.Cycle.IsCrowded()
+	closed, isStorm := l.isClosed(), l.proc.N.Peers.Cycle.IsStorm()
 	s.mu.Lock()
-	if err != nil || s.replay == nil || closed || crowded {
+	if err != nil || s.replay == nil || closed || isStorm {
 		s.mu.Unlock()
 		r.done(r.existed, err)
 		return
