@@ -147,7 +147,7 @@ func (c *Conn) Send(p packet.Packet) {
 func (c *Conn) queue(p packet.Packet) {
 	switch p := p.(type) {
 	case *packet.Connect:
-		c.isClean = p.Version == packet.V5 && p.SessionExpiry == 0 || p.Version != packet.V5 && p.CleanStart
+		c.isClean = p.Version == packet.V5 && (!p.HasSessionExpiry || p.SessionExpiry == 0) || p.Version != packet.V5 && p.CleanStart
 	case *packet.Subscribe:
 		c.MayEndAtFence = c.MayEndAtFence || c.isClean && p.Subscriptions[0].QoS > 0
 	case *packet.Publish:
