@@ -25,6 +25,16 @@ const (
 // limit. Call it regularly: clients that were still connecting are disconnected by a later call.
 func (b *Broker) SetFileBudget(budget admission.FileBudget) {
 	excess := b.admission.SetFileBudget(budget)
+	// If they would be refused anyway, or their descriptors are missing, slow connections do not get their time.
+	if budget.Clients > 0 {
+		surplus := b.metrics.connections.Load() - int64(budget.Clients)
+		if !b.admission.IsFull() {
+			surplus -= int64(budget.Extra)
+		}
+		for surplus > 0 && b.abortOldestIfSilent() {
+			surplus--
+		}
+	}
 	if excess == 0 {
 		return
 	}
@@ -60,9 +70,7 @@ func (b *Broker) awaitDescriptor(ctx context.Context) bool {
 			return true
 		}
 		b.admission.WarnOfFiles("new connections have to wait")
-		if oldest, ok := b.halfOpen.Oldest(); ok && oldest.abortIfSilent() {
-			b.metrics.halfOpenClosed.Add(1)
-		}
+		b.abortOldestIfSilent()
 		select {
 		case <-time.After(descriptorPollInterval):
 		case <-ctx.Done():
@@ -71,6 +79,15 @@ func (b *Broker) awaitDescriptor(ctx context.Context) bool {
 			return false
 		}
 	}
+}
+
+// abortOldestIfSilent calls abortIfSilent for the connection that has waited longest.
+func (b *Broker) abortOldestIfSilent() bool {
+	oldest, ok := b.halfOpen.Oldest()
+	if ok = ok && oldest.abortIfSilent(); ok {
+		b.metrics.halfOpenClosed.Add(1)
+	}
+	return ok
 }
 
 // abortIfSilent ends a connection that has waited for its client for descriptorGrace, and reports
