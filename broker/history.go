@@ -12,6 +12,7 @@ import (
 	"github.com/shoalmq/shoal/broker/history"
 	"github.com/shoalmq/shoal/broker/memory"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/subscriptions"
 	"github.com/shoalmq/shoal/broker/topic"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -46,7 +47,7 @@ func (c *conn) mayNameHistory(h packet.Header, body []byte) bool {
 // findHistories returns the histories that the filters of p name, by name. It blocks if they name any.
 func (c *conn) findHistories(p *packet.Subscribe) (found map[string]*shoalpb.HistoryInfo, err error) {
 	cluster, ok := c.broker.cluster.(historyCluster)
-	if !ok || !slices.ContainsFunc(p.Subscriptions, func(s packet.Subscription) bool { return namesHistory(s.Filter) }) {
+	if !ok || !slices.ContainsFunc(p.Subscriptions, func(s packet.Subscription) bool { return historyIn(s.Filter) != "" }) {
 		return nil, nil
 	}
 	c.broker.hub.Leave() // the output of others must not wait
@@ -55,8 +56,8 @@ func (c *conn) findHistories(p *packet.Subscribe) (found map[string]*shoalpb.His
 	defer cancel()
 	found = map[string]*shoalpb.HistoryInfo{}
 	for _, s := range p.Subscriptions {
-		name, ok := history.NameIn(s.Filter)
-		if _, isKnown := found[name]; !ok || isKnown {
+		name := historyIn(s.Filter)
+		if _, isKnown := found[name]; name == "" || isKnown {
 			continue
 		}
 		if found[name], err = cluster.FindHistory(ctx, name); err != nil {
@@ -64,6 +65,17 @@ func (c *conn) findHistories(p *packet.Subscribe) (found map[string]*shoalpb.His
 		}
 	}
 	return found, nil
+}
+
+// historyIn returns the history that a filter names, also within a Shared Subscription, or "".
+func historyIn(filter string) string {
+	if subscriptions.IsShared(filter) {
+		_, filter, _, _ = topic.ParseShare(filter)
+	}
+	if name, ok := history.NameIn(filter); ok {
+		return name
+	}
+	return ""
 }
 
 func namesHistory(filter string) bool {

@@ -11,7 +11,6 @@ import (
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/admission"
 	"github.com/shoalmq/shoal/broker/event"
-	"github.com/shoalmq/shoal/broker/history"
 	"github.com/shoalmq/shoal/broker/internal/delivery"
 	"github.com/shoalmq/shoal/broker/memory"
 	"github.com/shoalmq/shoal/broker/packet"
@@ -85,14 +84,20 @@ func (c *conn) handleSubscribe(p *packet.Subscribe) error {
 // checkRequested returns the code for subscription i of p, and notes its cursor if it reads one of histories.
 func (c *conn) checkRequested(s *subscribeRequest, p *packet.Subscribe, i int, histories map[string]*shoalpb.HistoryInfo) (code packet.Code, err error) {
 	sub := &s.requested[i]
-	name, ok := history.NameIn(sub.Filter)
-	if !ok || histories[name] == nil {
+	if len(histories) == 0 {
 		return c.checkSubscription(*sub)
+	}
+	h := histories[historyIn(sub.Filter)]
+	if h == nil || subscriptions.IsShared(sub.Filter) {
+		if code, err = c.checkSubscription(*sub); h != nil && err == nil && !code.Failed() {
+			code = c.denySubscription(sub, packet.CodeSharedSubscriptionsNotSupported, event.DeniedHistoryShare)
+		}
+		return code, err
 	}
 	if s.cursors == nil {
 		s.cursors = map[int]*shoalpb.HistoryCursor{}
 	}
-	s.cursors[i], code = c.openHistory(p, sub, histories[name])
+	s.cursors[i], code = c.openHistory(p, sub, h)
 	sub.RetainHandling = 2
 	return code, c.checkFilterSyntax(packet.TypeSubscribe, sub.Filter)
 }

@@ -18,11 +18,13 @@ const (
 	streamLevel  = "$stream/"
 )
 
-// User Properties: StreamOffset says in a SUBSCRIBE where a $stream begins, and a delivery has the other two.
+// User Properties: StreamOffset says in a SUBSCRIBE where a $stream begins. A delivery has the next two, and that of a
+// $stream also EMQX's StreamTime.
 const (
 	StreamOffset   = "stream-offset"
 	TimeProperty   = "history-time"
 	OffsetProperty = "history-offset"
+	StreamTime     = "ts"
 )
 
 var (
@@ -55,9 +57,6 @@ func Open(h *shoalpb.HistoryInfo, filter, streamOffset string) (*shoalpb.History
 	from, hasFilter := cmp.Or(streamOffset, "latest"), rest != ""
 	if isStream {
 		rest = strings.TrimPrefix(rest, "/")
-		if us, err := strconv.ParseInt(from, 10, 64); err == nil && us >= 0 {
-			from = time.UnixMicro(us).UTC().Format(time.RFC3339Nano)
-		}
 	} else {
 		from, rest, hasFilter = strings.Cut(strings.TrimPrefix(filter, historyLevel+c.Name+"/"), "/")
 		c.Prefix = filter[:len(filter)-len(rest)]
@@ -68,9 +67,16 @@ func Open(h *shoalpb.HistoryInfo, filter, streamOffset string) (*shoalpb.History
 	if !isStream && (!hasFilter || filter == Topic(c.Name)) || hasFilter && topic.ValidateFilter(rest) != nil || len(filter) > MaxFilterBytes {
 		return nil, ErrFilter
 	}
-	if from == "latest" {
+	switch n, err := strconv.ParseUint(from, 10, 63); {
+	case from == "latest":
 		c.Offset = h.End
 		return c, nil
+	case err != nil:
+	case n <= h.End: // as a time, it would be in 1970
+		c.Offset = cmp.Or(n, h.First) // 0 means the oldest, so it has missed nothing
+		return c, nil
+	case isStream:
+		from = time.UnixMicro(int64(n)).UTC().Format(time.RFC3339Nano)
 	}
 	since, err := Since(from, time.UnixMicro(int64(h.NowUs)))
 	c.SinceUs = since

@@ -52,6 +52,12 @@ func TestOpen(t *testing.T) {
 		{filter: "$stream/h/a/+", streamOffset: "earliest", reads: "a/+", offset: 10},
 		{filter: "$stream/h", streamOffset: "1700000000000001", offset: 10, since: 1700000000000001},
 		{filter: "$stream/h", streamOffset: "-1h", offset: 10, since: micros(time.Hour)},
+		{filter: "$history/h/15/a/#", prefix: "$history/h/15/", reads: "a/#", offset: 15},
+		{filter: "$history/h/20/#", prefix: "$history/h/20/", reads: "#", offset: 20},
+		{filter: "$history/h/21/#", err: ErrFrom},
+		{filter: "$stream/h", streamOffset: "15", offset: 15},
+		{filter: "$stream/h", streamOffset: "3", offset: 3}, // the shard counts what it has missed
+		{filter: "$stream/h", streamOffset: "0", offset: 10},
 		{filter: "$stream/h", streamOffset: "-1", err: ErrFrom},
 		{filter: "$stream/h", streamOffset: "9223372036854775807", err: ErrFrom},
 		{filter: "$stream/h/", err: ErrFilter},

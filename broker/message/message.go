@@ -2,6 +2,8 @@
 package message
 
 import (
+	"bytes"
+	"slices"
 	"strconv"
 	"time"
 	"unsafe"
@@ -52,7 +54,25 @@ func addOrigin(p *packet.Publish, m *shoalpb.Message) {
 		{Key: history.TimeProperty, Value: time.UnixMicro(int64(m.ReceivedUs)).UTC().Format("2006-01-02T15:04:05.000000Z")},
 		{Key: history.OffsetProperty, Value: strconv.FormatUint(m.History.Offset, 10)},
 	}}
-	p.Forward = origin.AppendForward(append(make([]byte, 0, len(m.Properties)+96), m.Properties...))
+	if m.History.Prefix == "" {
+		origin.UserProperties = append(origin.UserProperties, packet.UserProperty{Key: history.StreamTime, Value: strconv.FormatUint(m.ReceivedUs, 10)})
+	}
+	p.Forward = origin.AppendForward(appendRenamed(make([]byte, 0, len(m.Properties)+128), m.Properties, origin.UserProperties))
+}
+
+// appendRenamed appends a publisher's properties. Those with a reserved name get "user-" before it, or a reader could take
+// them for the cluster's.
+func appendRenamed(dst, block []byte, reserved []packet.UserProperty) []byte {
+	if !slices.ContainsFunc(reserved, func(r packet.UserProperty) bool { return bytes.Contains(block, []byte(r.Key)) }) {
+		return append(dst, block...)
+	}
+	properties, _ := packet.ParseForward(block) // those of a decoded packet are valid
+	for i, u := range properties.UserProperties {
+		if slices.ContainsFunc(reserved, func(r packet.UserProperty) bool { return r.Key == u.Key }) {
+			properties.UserProperties[i].Key = "user-" + u.Key
+		}
+	}
+	return properties.AppendForward(dst)
 }
 
 // ExpirySeconds converts the rest of a Message Expiry Interval to seconds. It rounds up, and

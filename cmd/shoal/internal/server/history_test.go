@@ -150,6 +150,9 @@ func TestHistoryStarts(t *testing.T) {
 			{"$history/h/" + between.UTC().Format(time.RFC3339) + "/t/a", "", "50-99"},
 			{"$history/h/latest/#", "", ""},
 			{"$history/h/earliest/t/b", "", ""},
+			{"$history/h/70/t/#", "", "70-99"},
+			{"$history/h/100/#", "", ""},
+			{"$stream/h", "70", "70-99"},
 			{"$stream/h", "", ""},
 			{"$stream/h", "earliest", "0-99"},
 			{"$stream/h/t/+", fmt.Sprint(between.UnixMicro()), "50-99"},
@@ -171,12 +174,20 @@ func TestHistoryStarts(t *testing.T) {
 			r.Disconnect()
 		}
 		r := connectReader(p, packet.V5, mqtttest.ID("app"))
-		for _, filter := range []string{"$history/h/yesterday/#", "$history/h/-2/#", "$history/h/earliest", "$history/h", "$history/h/#"} {
+		for _, filter := range []string{"$history/h/yesterday/#", "$history/h/-2/#", "$history/h/101/#", "$history/h/earliest", "$history/h", "$history/h/#"} {
 			if code := r.SubscribeAll(packet.Subscription{Filter: filter})[0]; code != packet.CodeTopicFilterInvalid {
 				t.Errorf("%s: code %v", filter, code)
 			}
 		}
 		expectOutput(t, p, "FROM is earliest, latest", "explain", "--client=app", "--topic=t/a")
+		for filter, want := range map[string]packet.Code{
+			"$share/g/$history/h/earliest/#": packet.CodeSharedSubscriptionsNotSupported, "$share/g/$stream/h": packet.CodeSharedSubscriptionsNotSupported,
+			"$share/g/$stream/other": packet.CodeSuccess,
+		} {
+			if code := r.SubscribeAll(packet.Subscription{Filter: filter})[0]; code != want {
+				t.Errorf("%s: code %v", filter, code)
+			}
+		}
 
 		r = connectReader(p, packet.V5, mqtttest.ID("typo"))
 		r.Subscribe("$history/g/earliest/#", 1)
@@ -188,6 +199,40 @@ func TestHistoryStarts(t *testing.T) {
 		r.Unsubscribe("$history/h/latest/t/#")
 		m.publish(1)
 		expectRuns(t, r, "")
+	})
+}
+
+// TestHistoryPropertiesAreTheClusters: a publisher cannot forge them, and a reader can begin at each.
+func TestHistoryPropertiesAreTheClusters(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		_, p := startHistory(t, 1)
+		device := connectReader(p, packet.V5)
+		forged := packet.MessageProperties{UserProperties: []packet.UserProperty{{Key: "history-time", Value: "x"}, {Key: "ts"}, {Key: "history-offset", Value: "x"}}}
+		for i := range 3 {
+			device.Write(&packet.Publish{Topic: []byte("t/a"), Payload: fmt.Appendf(nil, "%08d", i), Forward: forged.AppendForward(nil)})
+			time.Sleep(time.Second)
+		}
+		read := func(filter, from, want string) (names string, values map[string]string) {
+			r := connectReader(p, packet.V5, mqtttest.Expiry(100))
+			defer r.Disconnect()
+			r.SubscribeWith(packet.Subscribe{
+				Subscriptions: []packet.Subscription{{Filter: filter, QoS: 1}}, UserProperties: []packet.UserProperty{{Key: "stream-offset", Value: from}},
+			})
+			properties, _ := packet.ParseForward(expectRuns(t, r, want)[1].Forward)
+			values = map[string]string{}
+			for _, u := range properties.UserProperties {
+				names, values[u.Key] = names+" "+u.Key, u.Value
+			}
+			return names, values
+		}
+		names, second := read("$stream/h", "earliest", "0-2")
+		if names != " user-history-time user-ts user-history-offset history-time history-offset ts" {
+			t.Errorf("a stream has%s", names)
+		}
+		read("$stream/h", second["ts"], "1-2")
+		if names, _ = read("$history/h/"+second["history-offset"]+"/#", "", "1-2"); names != " user-history-time ts user-history-offset history-time history-offset" {
+			t.Errorf("a replay has%s", names)
+		}
 	})
 }
 
