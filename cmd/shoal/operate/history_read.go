@@ -17,6 +17,7 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/admin"
 	"github.com/shoalmq/shoal/cmd/shoal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/histories"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/userlist"
 )
 
 const (
@@ -137,6 +138,8 @@ var messageFormat = rowFormat[histories.Message]{
 		text, binary := payloadCell(m.Payload), m.PayloadBase64
 		if !isPlainText(m.Payload) {
 			text, binary = "", []byte(m.Payload)
+		} else if userlist.HasInnerFormula(m.Payload) {
+			binary = []byte(m.Payload)
 		}
 		return []string{
 			m.Time.Format(exportTime), textCell(m.Topic), text, textCell(base64.StdEncoding.EncodeToString(binary)),

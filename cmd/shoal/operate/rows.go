@@ -85,7 +85,7 @@ func isPlainText(text string) bool {
 	return !strings.ContainsFunc(strings.ReplaceAll(text, "\r\n", "\n"), func(r rune) bool { return !unicode.IsGraphic(r) && r != '\n' && r != '\t' })
 }
 
-// textCell returns a cell of CSV that a spreadsheet takes for text. It is always quoted, because some split at semicolons.
+// textCell returns a cell of CSV that a spreadsheet takes for text, also if it splits at semicolons.
 func textCell(text string) string {
 	if text == "" {
 		return ""

@@ -17,8 +17,8 @@ var generatedSecret = regexp.MustCompile(`^[A-Za-z0-9]{26}$`)
 // SecretLine returns a line of a file of generated secrets. Scripts read these files, so a name is
 // guarded only if a spreadsheet would run it.
 func SecretLine(user, secret string) string {
-	if formulaLike.MatchString(user) || unguard(user) != user {
-		user = "'" + user
+	if formulaLike.MatchString(user) || HasInnerFormula(user) || unguard(user) != user {
+		user = guard(user)
 	}
 	if strings.ContainsAny(user, `",;`) {
 		user = quote(user)

@@ -153,7 +153,7 @@ func TestPasswordFile(t *testing.T) {
 	}
 }
 
-var awkwardTexts = []string{"ann", "=1+1", "+49 30", "-a", "@x", "'=x", "'t Hooft", "007", "'7", "1E+5", "1.000", "TRUE", "MARCH1", "#N/A", "# a", `="a"`, `a"b`, "a,b;c|d", "[a]", "Total", "user", "none", "日本", "a:$b$c"}
+var awkwardTexts = []string{"ann", "=1+1", "+49 30", "-a", "@x", "'=x", "'t Hooft", "007", "'7", "1E+5", "1.000", "TRUE", "MARCH1", "#N/A", "# a", `="a"`, `a"b`, "a,b;c|d", "[a]", "Total", "user", "none", "日本", "a:$b$c", "x;=1+1;", "x;'=1", `x;"=1`, "1;-3", "x;'-3"}
 
 // FuzzExportAsCSV: an export comes back unchanged, and no cell of it begins like a formula.
 func FuzzExportAsCSV(f *testing.F) {
@@ -170,7 +170,7 @@ func FuzzExportAsCSV(f *testing.F) {
 		}
 		users := []admin.UserRecord{{Name: name + "2"}, {
 			Name: name, Description: description, Groups: []string{name, "b"}, ClientID: name, Disabled: true, Hashes: []string{hash, hash},
-			Expires: time.Unix(2e9, 0).UTC(), Created: time.Unix(1e9, 0).UTC(), Rules: []admin.Rule{{Deny: []string{"publish"}, Topics: []string{"a/#"}}},
+			Expires: time.Unix(2e9, 0).UTC(), Created: time.Unix(1e9, 0).UTC(), Rules: []admin.Rule{{Deny: []string{"publish"}, Topics: []string{"a/#", name}}},
 		}}
 		out := bytes.NewBufferString(CSVHeader)
 		for i := range users {
@@ -178,6 +178,7 @@ func FuzzExportAsCSV(f *testing.F) {
 				t.Skip()
 			}
 		}
+		wantNoInnerFormula(t, out.String())
 		for r := range rows(strings.ReplaceAll(out.String(), "\r", ""), ',') {
 			for _, c := range r.cells {
 				if text := strings.TrimSpace(c.text); text != "" && strings.Contains("=+-@", text[:1]) {
@@ -190,6 +191,28 @@ func FuzzExportAsCSV(f *testing.F) {
 			t.Errorf("%s\ncame back as %+v", out, back)
 		}
 	})
+}
+
+// wantNoInnerFormula splits CSV as a spreadsheet does that expects another separator than the comma.
+func wantNoInnerFormula(t *testing.T, csv string) {
+	t.Helper()
+	for _, text := range strings.FieldsFunc(csv, func(r rune) bool { return strings.ContainsRune(";\t\r\n", r) }) {
+		if text = strings.TrimLeft(text, `" `); text != "" && strings.Contains("=+-@", text[:1]) && !signedNumber.MatchString(strings.Split(text, `"`)[0]) {
+			t.Errorf("a spreadsheet runs %q in %q", text, csv)
+		}
+	}
+}
+
+func TestFormulaWithinACell(t *testing.T) {
+	for text, want := range map[string]string{
+		"x;=1+1;": `"x;'=1+1;"`, "x\t@a": "\"x\t'@a\"", "x;\r\n +a": "\"x;'\r\n' +a\"", `x;"=1`: `"x;'""=1"`, "x;-1+a": `"x;'-1+a"`,
+		"x;-3,5;+2": `"x;-3,5;+2"`, "a=1;b=2": `"a=1;b=2"`,
+	} {
+		got := TextCell(text)
+		if wantNoInnerFormula(t, "time,"+got); got != want || unguard(guard(text)) != text {
+			t.Errorf("%q becomes %s, want %s", text, got, want)
+		}
+	}
 }
 
 // TestSecretsCutAtEveryByte: after a crash, the complete lines count and the rest is dropped.

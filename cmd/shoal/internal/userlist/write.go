@@ -49,10 +49,10 @@ func TextCell(text string) string { return quote(guard(text)) }
 
 func quote(text string) string { return `"` + strings.ReplaceAll(text, `"`, `""`) + `"` }
 
-// asJSON encodes lists of texts and of rules, which cannot fail.
+// asJSON encodes lists of texts and of rules, which cannot fail. A spreadsheet could begin a formula behind a semicolon.
 func asJSON(v any) string {
 	text, _ := json.Marshal(v)
-	return string(text)
+	return strings.ReplaceAll(string(text), ";", `\u003b`)
 }
 
 func timeText(t time.Time) string {

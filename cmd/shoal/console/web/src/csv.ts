@@ -4,9 +4,11 @@ import { visible } from "./format.js";
 const formulaLike = /^['\s]*[-=+@＝＋－＠]/u;
 const valueLike = /^['\s]*([\d#%]|[.,(\p{Sc}] ?\d|(true|false|wahr|falsch)$|(jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)[a-z]*[-/. ]*\d+$)/iu;
 
-// textCell returns a cell that a spreadsheet takes for text. It is always quoted, because some split at semicolons.
+const innerFormula = /;(?=['"\s]*[-=+@＝＋－＠])(?!['"\s]*[-+]\d+([.,]\d+)?($|;))/gu;
+
+// textCell returns a cell that a spreadsheet takes for text, also if it splits at semicolons.
 function textCell(text: string): string {
-  text = visible(text);
+  text = visible(text).replaceAll(innerFormula, ";'");
   return `"${formulaLike.test(text) || valueLike.test(text) ? "'" : ""}${text.replaceAll('"', '""')}"`;
 }
 
