@@ -147,7 +147,7 @@ func (k *birthKeeper) watchEdgeNode(t sparkplug.Topic, m *target.Message) {
 	case t.Type == "NBIRTH" || t.Type == "NDEATH":
 		node.isDead = !t.IsBirth()
 	case t.IsData() && time.Since(node.askedAt) >= rebirthInterval && m.Received.After(node.askedAt) &&
-		(node.isDead || node.askedAt.Before(k.lostAt) || lacksNames(t, m)):
+		(node.isDead || node.askedAt.Before(k.lostAt) || lacksBirth(t, m)):
 		node.askedAt = time.Now()
 		k.session.job.node.PublishQoS0(&shoalpb.Message{Topic: t.OfNode("NCMD"), Payload: sparkplug.RebirthRequest(node.askedAt), Publisher: k.session.Client()})
 	default:
@@ -160,9 +160,9 @@ func (k *birthKeeper) watchEdgeNode(t sparkplug.Topic, m *target.Message) {
 	k.edgeNodes[key] = node
 }
 
-func lacksNames(t sparkplug.Topic, m *target.Message) bool {
+func lacksBirth(t sparkplug.Topic, m *target.Message) bool {
 	p, err := sparkplug.Decode(m.Payload, m.Birth)
-	return err == nil && (m.Birth == nil || p.CheckNames(t) != nil)
+	return err == nil && (m.Birth == nil || p.CheckDeclared(t) != nil)
 }
 
 // pin returns an entry as it is to be set aside: see sparkplug.Pin.

@@ -185,3 +185,25 @@ func TestRejectionsWithLongNamesAreAllSetAside(t *testing.T) {
 		})
 	})
 }
+
+// TestDataWithoutTypeWaitForABirth: the value is -5 or 4294967291.
+func TestDataWithoutTypeWaitForABirth(t *testing.T) {
+	data := string(protowire.AppendBytes([]byte("\x12"), protowire.AppendVarint([]byte("\x0a\x03rpm\x50"), 1<<32-5)))
+	worldtest.Run(t, func(t *testing.T) {
+		r := startSparkplugRig(t, true, nil)
+		r.publishSparkplug("birth")
+		r.publish(tt.DeviceData, 1, data, strings.Replace(data, "rpm", "new", 1))
+		r.awaitStatus("it asks for the births", func(Status) bool { return len(r.target.payloads()) == 4 })
+		r.target.set(func() {
+			for i, want := range []string{"-5", `"new" has no type`} {
+				reader, got := MappingOf(r.m.definitions()[0].Kind).NewReader(tt.Source, &r.target.rows[1+i]), field.Value{}
+				for reader.Next() {
+					got, _ = reader.Read(field.MustParse("item.value"))
+				}
+				if !strings.Contains(fmt.Sprint(got.Text, reader.Err()), want) {
+					t.Errorf("got %s and %v, want %s", got.Text, reader.Err(), want)
+				}
+			}
+		})
+	})
+}

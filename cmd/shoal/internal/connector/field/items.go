@@ -102,9 +102,10 @@ func (r *Reader) decodeSparkplug() error {
 		}
 		return errors.New("the topic is not of Sparkplug B; want spBv1.0/GROUP/TYPE/NODE, and /DEVICE for a device")
 	}
+	r.notePrefix(topic.Prefix)
 	payload, err := sparkplug.Decode(m.Payload, m.Birth)
 	if err == nil {
-		err = payload.CheckNames(topic)
+		err = payload.CheckDeclared(topic)
 	}
 	if err == nil {
 		r.document, err = payload.JSON(topic, m.Received, min(maxRowsBytes, r.maxMemory()))

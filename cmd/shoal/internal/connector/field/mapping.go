@@ -33,6 +33,7 @@ type Mapping struct {
 	isSparkplug bool
 	times       timeReader
 	fields      []Field
+	deviations  deviations
 }
 
 // NewMapping checks the options.

@@ -30,8 +30,9 @@ func (p *presence) note(seq uint64, exists bool) {
 	}
 }
 
-// Notices names the fields that no message has had, such as a mistyped path.
-func (m *Mapping) Notices() (all []target.Notice) {
+// Notices names the fields that no message has had, such as a mistyped path, and all that was passed to Note.
+func (m *Mapping) Notices() []target.Notice {
+	all := m.deviations.list()
 	for _, f := range m.fields {
 		if p := f.presence; p == nil || p.wasSeen.Load() || p.lacking.Load() < absentAfter {
 			continue

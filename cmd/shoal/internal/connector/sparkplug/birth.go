@@ -61,15 +61,15 @@ const pinMark = "\xffshoal-birth\x01"
 const maxPinFactor = 1024
 
 // Pin attaches the names of its metrics to a message that leaves the order of its queue. When it returns, later births
-// may have given its aliases to other metrics, and a birth must not replace those. If names are unknown, nothing is
-// attached, so that a later birth can supply them. If they are absurdly long, the message is declared to have none.
+// may have given its aliases to other metrics, and a birth must not replace those. If names or types are unknown, nothing
+// is attached, so that a later birth can supply them. If they are absurdly long, the message is declared to have none.
 func Pin(t Topic, payload []byte, b target.Birth) []byte {
 	if _, pinned := Unpin(payload); pinned != nil {
 		return payload
 	}
 	var p *Payload
 	if !t.IsBirth() {
-		if p, _ = Decode(payload, b); b == nil || p == nil || p.unnamed != nil {
+		if p, _ = Decode(payload, b); b == nil || p == nil || p.CheckDeclared(t) != nil {
 			return payload
 		}
 	}

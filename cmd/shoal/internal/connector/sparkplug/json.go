@@ -40,6 +40,7 @@ func (p *Payload) JSON(t Topic, received time.Time, maxBytes int) (string, error
 	e := encoder{text: make([]byte, 0, 512), maxBytes: maxBytes}
 	timestamp := cmp.Or(p.timestamp, uint64(received.UnixMilli()))
 	e.raw("{")
+	e.key("prefix").string(t.Prefix)
 	e.key("group").string(t.Group)
 	e.key("node").string(t.Node)
 	e.key("device").string(t.Device)

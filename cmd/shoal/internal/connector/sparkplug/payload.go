@@ -7,6 +7,7 @@ import (
 	"compress/zlib"
 	"fmt"
 	"io"
+	"math/bits"
 	"time"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
@@ -33,8 +34,8 @@ type Payload struct {
 	body      []byte
 	// metrics has the members of a template after it, with names such as Motor/Speed.
 	metrics []metric
-	// unnamed is the first metric whose name is unknown.
-	unnamed *metric
+	// unnamed is the first metric whose name is unknown, and untyped the first whose value depends on an unknown type.
+	unnamed, untyped *metric
 }
 
 type metric struct {
@@ -173,6 +174,9 @@ func (d *decoder) addMetric(data []byte, parent *metric, depth int) {
 	if m.name == "" && p.unnamed == nil {
 		p.unnamed = new(m)
 	}
+	if p.untyped == nil && m.needsType() {
+		p.untyped = new(m)
+	}
 	if p.metrics = append(p.metrics, m); m.value.number != templateValue {
 		return
 	}
@@ -188,16 +192,34 @@ func (d *decoder) addMetric(data []byte, parent *metric, depth int) {
 	}
 }
 
-// CheckNames returns an error unless all metrics of a message on t have names.
-func (p *Payload) CheckNames(t Topic) error {
-	switch m := p.unnamed; {
-	case m == nil:
-		return nil
-	case !m.hasAlias || t.IsBirth():
-		return fmt.Errorf("a metric of this %s has no name", t.Type)
-	default:
-		return fmt.Errorf("alias %d has no name: the connector has no birth on %.300q that declares it; let the edge node repeat its births, as request-rebirth does, and retry", m.alias, t.Birth())
+// needsType reports whether the metric lacks a type, and its value could be negative or an array: see encoder.integer.
+func (m *metric) needsType() bool {
+	if m.dataType != 0 || m.isNull {
+		return false
 	}
+	switch length := bits.Len64(m.value.bits); m.value.number {
+	case intValue:
+		return length == 8 || length == 16 || length >= 32
+	case longValue:
+		return length == 64
+	}
+	return m.value.number == bytesValue
+}
+
+// CheckDeclared returns an error unless all metrics of a message on t have names, and types where these matter.
+func (p *Payload) CheckDeclared(t Topic) error {
+	const remedy = "the connector has no birth on %.300q that declares it; let the edge node repeat its births, as request-rebirth does, and retry"
+	switch m := p.unnamed; {
+	case m != nil && (!m.hasAlias || t.IsBirth()):
+		return fmt.Errorf("a metric of this %s has no name", t.Type)
+	case m != nil:
+		return fmt.Errorf("alias %d has no name: "+remedy, m.alias, t.Birth())
+	case p.untyped != nil && t.IsBirth():
+		return fmt.Errorf("metric %.100q of this %s has no type, on which its value depends", p.untyped.name, t.Type)
+	case p.untyped != nil:
+		return fmt.Errorf("metric %.100q has no type, on which its value depends: "+remedy, p.untyped.name, t.Birth())
+	}
+	return nil
 }
 
 // RebirthRequest returns the payload of an NCMD that makes an edge node publish all its births again.

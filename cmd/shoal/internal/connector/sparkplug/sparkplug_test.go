@@ -90,6 +90,32 @@ func TestBirthGivesTheSign(t *testing.T) {
 	}
 }
 
+// TestMissingTypeIsNotGuessed: libraries write a negative number with 8, 16, 32 or 64 bits.
+func TestMissingTypeIsNotGuessed(t *testing.T) {
+	named := func() []byte { return appendBytes(nil, metricName, []byte("other")) }
+	for matters, metrics := range map[bool][][]byte{
+		true: {
+			appendVarint(named(), intValue, 1<<32-5), appendVarint(named(), intValue, 1<<16-5), appendVarint(named(), intValue, 1<<8-5),
+			appendVarint(named(), intValue, 1<<64-5), appendVarint(named(), longValue, 1<<64-5), appendBytes(named(), bytesValue, []byte{1}),
+		},
+		false: {
+			appendVarint(named(), intValue, 127), appendVarint(named(), intValue, 900), appendVarint(named(), intValue, 1<<31-1),
+			appendVarint(named(), longValue, 1<<32-5), appendBytes(named(), stringValue, []byte("a")),
+			appendVarint(appendVarint(named(), intValue, 1<<32-5), metricNull, 1), appendVarint(appendVarint(named(), intValue, 1<<32-5), metricType, typeUInt32),
+		},
+	} {
+		for _, metric := range metrics {
+			payload, b := withMetric(metric), ParseBirth(recorded("birth"))
+			p, err := Decode(payload, b)
+			tt.Must(t, err)
+			_, pinned := Unpin(Pin(topicOf(tt.DeviceData), payload, b)) // a later birth must be able to give the type
+			if err := p.CheckDeclared(topicOf(tt.DeviceData)); (err != nil) != matters || (pinned == nil) != matters {
+				t.Errorf("%q: %v; pinned: %t", metric, err, pinned != nil)
+			}
+		}
+	}
+}
+
 func TestAliasOfTwoMetricsHasNoName(t *testing.T) {
 	if name := ParseBirth(slices.Concat(declaring("a"), declaring("b"), declaring("b"))).NameOf(1); name != "" {
 		t.Error(name)
