@@ -1,11 +1,23 @@
 package target
 
-import "context"
+import (
+	"context"
+	"errors"
+)
 
 // FileChecker is a Target that can check its secrets and certificates without connecting.
 type FileChecker interface {
 	CheckFiles() error
 }
+
+// Reopener is a Target whose Open creates something that an operator may be about to restore, such as a table.
+type Reopener interface {
+	// Reopen is Open for a connector that has written before. It creates nothing, and fails with ErrVanished instead.
+	Reopen(ctx context.Context, from Source) (Writer, error)
+}
+
+// ErrVanished follows the name of what is gone.
+var ErrVanished = errors.New("has vanished")
 
 // Pinger is a Writer that can test its own connection. An idle connector calls Ping every few seconds, or
 // Target.Check if the Writer is no Pinger. After an error it opens another Writer.
