@@ -25,7 +25,7 @@ import (
 )
 
 const (
-	// answerTimeout bounds the wait for the body of an answer whose status has come.
+	// answerTimeout bounds the wait for the body of an answer whose status says all.
 	answerTimeout = 2 * time.Second
 	// maxRetryAfter keeps one wrong answer from stopping a connector for days.
 	maxRetryAfter = 5 * time.Minute
@@ -41,8 +41,11 @@ type client struct {
 	headers   http.Header
 	keys      [][]byte
 	transport *http.Transport
-	secrets   secrets
+	secrets   target.Secrets
 	timeout   time.Duration
+	// emptyAnswer is how the server has refused a request without lines. hasDelivered: it has taken some.
+	emptyAnswer  atomic.Pointer[[]byte]
+	hasDelivered atomic.Bool
 }
 
 // CheckFiles implements target.FileChecker.
@@ -111,8 +114,8 @@ func readHeaders(from *credential.Stored, path string) (http.Header, error) {
 
 // refusal is an answer that blames the request's messages.
 type refusal struct {
-	answer string
-	body   []byte // with any secrets that the server quotes
+	answer, status string
+	body           []byte // with any secrets that the server quotes
 }
 
 func (r *refusal) Error() string { return r.answer }
@@ -125,30 +128,33 @@ var wrongURL = regexp.MustCompile(`^(Client sent an HTTP request to an HTTPS ser
 // flowing is the body of a request. Each read postpones the request's deadline.
 type flowing struct {
 	io.Reader
-	postpone func()
+	deadline *target.Deadline
 }
 
 func (f flowing) Read(p []byte) (int, error) {
-	f.postpone()
-	return f.Reader.Read(p)
+	n, err := f.Reader.Read(p)
+	f.deadline.Moved(n)
+	return n, err
 }
 
 // post sends one request. Errors name only the host, because the rest of the URL may be a secret. codes may be nil.
 func (cl *client) post(ctx context.Context, id string, headers http.Header, body []byte, codes *target.Codes) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	deadline := time.AfterFunc(cl.timeout, func() { cancel(fmt.Errorf("no answer within %v", cl.timeout)) })
+	ctx, deadline := target.WithDeadline(ctx, cl.timeout)
 	defer deadline.Stop()
 	var isConnected atomic.Bool
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
-		GetConn: func(string) { isConnected.Store(false) }, GotConn: func(httptrace.GotConnInfo) { isConnected.Store(true) },
+		GetConn: func(string) { isConnected.Store(false) },
+		GotConn: func(httptrace.GotConnInfo) {
+			isConnected.Store(true)
+			deadline.Moved(min(len(body), smallBodyBytes))
+		},
 	})
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, cl.url.String(), bytes.NewReader(body))
 	if err != nil {
 		return fmt.Errorf("post to %s: the URL is invalid", cl.url.Host)
 	}
 	if len(body) > smallBodyBytes {
-		request.Body = io.NopCloser(flowing{request.Body, func() { deadline.Reset(cl.timeout) }})
+		request.Body = io.NopCloser(flowing{request.Body, deadline})
 	}
 	request.Header = headers
 	headers.Set("User-Agent", "shoal")
@@ -162,7 +168,7 @@ func (cl *client) post(ctx context.Context, id string, headers http.Header, body
 	response, err := cl.transport.RoundTrip(request) // follows no redirect
 	if err != nil {
 		if ctx.Err() == nil && !isFaultOfConnection(err) { // such errors quote what the server has sent
-			return target.WithQuote(fmt.Errorf("post to %s: no valid answer", cl.url.Host), cl.secrets.excerpt(err.Error()))
+			return target.WithQuote(fmt.Errorf("post to %s: no valid answer", cl.url.Host), excerpt(err.Error(), cl.secrets))
 		}
 		// With TLS 1.3, the alert about a client certificate comes after the handshake.
 		op, ok := errors.AsType[*net.OpError](err)
@@ -170,13 +176,18 @@ func (cl *client) post(ctx context.Context, id string, headers http.Header, body
 		return &target.Failure{IsSuspect: isConnected.Load() && !isAlert, Err: fmt.Errorf("post to %s: %w", cl.url.Host, cmp.Or(context.Cause(ctx), err))}
 	}
 	defer response.Body.Close()
-	deadline.Reset(answerTimeout)
-	text, _ := io.ReadAll(io.LimitReader(response.Body, maxAnswerBytes)) // the status alone decides
+	wait := answerTimeout
+	if slices.Contains(faultsOfMessage, response.StatusCode) { // the body may name a wrong URL or type
+		wait = cl.timeout
+	}
+	deadline.Moved(0)
+	defer time.AfterFunc(wait, deadline.Stop).Stop()
+	text, _ := io.ReadAll(io.LimitReader(response.Body, maxAnswerBytes))
 	verdict := codes.Lookup(strconv.Itoa(response.StatusCode))
 	if response.StatusCode/100 == 2 || verdict == target.Delivered {
 		return nil
 	}
-	return target.WithQuote(cl.errorOf(response, text, verdict), cl.secrets.excerpt(string(text)))
+	return target.WithQuote(cl.errorOf(response, text, verdict), excerpt(string(text), cl.secrets))
 }
 
 func isFaultOfConnection(err error) bool {
@@ -195,7 +206,7 @@ func (cl *client) errorOf(response *http.Response, body []byte, verdict target.V
 	case status == http.StatusBadRequest && wrongURL.Match(body):
 		return errors.New(answer + "; correct the URL")
 	case verdict == target.SetAside, verdict == target.Unlisted && slices.Contains(faultsOfMessage, status):
-		return &refusal{answer, body}
+		return &refusal{answer, strconv.Itoa(status), body}
 	case wait > 0:
 		return &target.RetryAfter{Wait: wait, Err: errors.New(answer)}
 	}

@@ -15,6 +15,9 @@ import (
 // maxRenames bounds the repeats of one request. An answer names only one conflict.
 const maxRenames = 64
 
+// renamedNotice does not name the field, whose name may come from a message.
+const renamedNotice = "InfluxDB has a field with another type than some values, so these go to a field whose name ends in _float, _integer, _string or _boolean"
+
 // renamesFields reports whether a field whose type InfluxDB refuses gets another name.
 func (c *Line) renamesFields(hasItems bool) (bool, error) {
 	if c.OnTypeConflict == "" {

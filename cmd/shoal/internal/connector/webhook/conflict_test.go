@@ -28,7 +28,10 @@ func TestMixedTypesInInfluxDB(t *testing.T) {
 			batch := tt.Messages(1, x.payloads...)
 			batch[0].Topic = "state"
 			for _, n := range []int{first, len(batch), len(batch)} {
-				tt.WantRejected(t, tt.Deliver(t, open(t, c), slices.Clone(batch[:n])), nil)
+				w := open(t, c)
+				if tt.WantRejected(t, tt.Deliver(t, w, slices.Clone(batch[:n])), nil); strings.Contains(noticesOf(w), renamedNotice) != (n > 1) {
+					t.Errorf("after %d messages the notices are %s", n, noticesOf(w))
+				}
 			}
 			tt.WantEqual(t, query(t, server, fmt.Sprintf("SELECT %s FROM %q", x.fields, name)), []string{x.want})
 		}

@@ -1,6 +1,8 @@
 package webhook
 
 import (
+	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 
@@ -41,6 +43,43 @@ func TestBodiesOfItems(t *testing.T) {
 		}
 		if string(text) != tc.want {
 			t.Errorf("%q:\ngot  %s\nwant %s", tc.payload, text, tc.want)
+		}
+	}
+}
+
+// TestPrefixesAreSeries: a device cannot write into the series of another one. Tags that allow it cause a warning.
+func TestPrefixesAreSeries(t *testing.T) {
+	t.Parallel()
+	server := startInfluxDB(t)
+	query(t, server, "CREATE DATABASE plant")
+	birth := tt.Sparkplug("birth")
+	batch := tt.Messages(1, birth, birth, birth, birth)
+	for i, prefix := range []string{"", "/", "devices/a/", "devices/b/"} {
+		batch[i].Topic = prefix + "spBv1.0/plant/NBIRTH/b"
+	}
+	for count, line := range map[int]Line{4: {Measurement: "m4"}, 1: {Measurement: "m1", Tags: map[string]string{"node": "json.node", "metric": "item.name"}}} {
+		w := open(t, Config{URL: server + "/write?db=plant", Payload: field.Options{Each: "sparkplug"}, Line: &line})
+		tt.WantRejected(t, tt.Deliver(t, w, batch), nil)
+		tt.WantEqual(t, query(t, server, "SELECT count(value) FROM "+line.Measurement+" WHERE metric = 'rpm'"), []string{fmt.Sprintf("[%d]", count)})
+		if got := noticesOf(w); strings.Contains(got, "json.prefix") != (count == 1) {
+			t.Errorf("%d series, and the notices are %s", count, got)
+		}
+	}
+}
+
+func noticesOf(w target.Writer) string { return fmt.Sprint(w.(*writer).endpoint.Mapping().Notices()) }
+
+func TestNoticesNameWhatIsStoredOtherwise(t *testing.T) {
+	for payload, want := range map[string]string{
+		`[{"v": 1}]`: "[]", `[{"time": 1}]`: "payload_time", `[{"v": 9007199254740993}]`: "2^53", `[{"v": 1}, null]`: "left out",
+	} {
+		c := Config{Payload: field.Options{Each: "json"}, Line: &Line{Tags: map[string]string{"n": "item-key"}}}
+		w := openInMemory(t, c, func(*http.Request) int { return 204 })
+		if w.endpoint.Preview(t.Context(), &tt.Messages(0, payload)[0]); noticesOf(w) != "[]" {
+			t.Errorf("a sample has caused %s", noticesOf(w))
+		}
+		if tt.Deliver(t, w, tt.Messages(1, payload)); !strings.Contains(noticesOf(w), want) {
+			t.Errorf("%s: got %s, want %s", payload, noticesOf(w), want)
 		}
 	}
 }

@@ -46,6 +46,7 @@ func (c Line) withDefaults(isSparkplug bool) *Line {
 	tags := map[string]string{"topic": "topic"}
 	if isSparkplug {
 		tags = map[string]string{"group": "json.group", "node": "json.node", "device": "json.device", "metric": "item.name"}
+		tags["topic_prefix"] = "json.prefix" // or a device could write into the series of another one
 		if c.Time = cmp.Or(c.Time, "item.timestamp"); len(c.Fields)+len(c.IntegerFields) == 0 {
 			c.Fields = map[string]string{"value": "number.item.value", "text": "string.item.value"}
 		}
@@ -103,7 +104,9 @@ func (f *lineFormat) encode(from target.Source, m *target.Message) ([]byte, erro
 	for r.Next() {
 		more, err := f.appendPoint(lines, &r, m)
 		if errors.Is(err, errNoValue) { // the protocol has no nulls
-			lacksValues = true
+			if lacksValues = true; f.mapping.HasItems() {
+				r.Note(target.Note, "some items have no value for any field, such as a null or a list, and are left out")
+			}
 		} else if r.Fail(err); err == nil {
 			r.Count(len(more) - len(lines))
 			lines = more
@@ -135,7 +138,7 @@ func (f *lineFormat) appendPoint(line []byte, r *field.Reader, m *target.Message
 			return nil, fmt.Errorf("tag %s: %w", tag.Name, err)
 		}
 	}
-	set := fieldSet{line: line, mapping: f.mapping}
+	set := fieldSet{line: line, mapping: f.mapping, reader: r}
 	if err := f.addFields(&set, r); err != nil {
 		return nil, err
 	}
@@ -203,6 +206,7 @@ type fieldSet struct {
 	line    []byte
 	count   int
 	mapping *field.Mapping
+	reader  *field.Reader
 }
 
 // addAll adds all values in v, with their paths as names.
@@ -212,6 +216,7 @@ func (s *fieldSet) addAll(name string, v field.Value) error {
 		return fmt.Errorf("the payload has a path of more than %d bytes; choose values with fields", maxNameBytes)
 	case name == "time": // InfluxDB refuses that name
 		name = "payload_time"
+		s.reader.Note(target.Note, "the member time of payloads goes to the field payload_time; to make it the time of the point, set time: json.time")
 	}
 	if v.Kind != field.Object && v.Kind != field.Array {
 		return s.add(name, v, false, false)
@@ -241,6 +246,9 @@ func (s *fieldSet) add(name string, v field.Value, isInteger, keepsType bool) er
 		} else if number.Kind == field.Number {
 			v = number
 		}
+	}
+	if v.Kind == field.Number && !isInteger && isLargeInteger(v.Text) {
+		s.reader.Note(target.Note, "whole numbers above 2^53 are stored as integers, or as strings beyond 64 bits, and not as floats")
 	}
 	separator := byte(',')
 	if s.count++; s.count == 1 {

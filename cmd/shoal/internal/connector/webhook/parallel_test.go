@@ -152,7 +152,7 @@ func TestBrokenConnections(t *testing.T) {
 }
 
 func TestFlowingBytesAreProgress(t *testing.T) {
-	for pause, want := range map[time.Duration]bool{4 * time.Second: true, 6 * time.Second: false} {
+	for pause, want := range map[time.Duration]bool{4 * time.Second: true, 8 * time.Second: true, 16 * time.Second: false} {
 		synctest.Test(t, func(t *testing.T) {
 			w := openInMemory(t, Config{Format: "raw", TimeoutSeconds: 5}, func(r *http.Request) int {
 				for err := error(nil); err == nil; time.Sleep(pause) {
@@ -165,4 +165,16 @@ func TestFlowingBytesAreProgress(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestBytesInBuffersAreProgress: a proxy takes the body at once, and passes it on at 1 kB/s.
+func TestBytesInBuffersAreProgress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := openInMemory(t, Config{Format: "raw"}, func(r *http.Request) int {
+			n, _ := io.Copy(io.Discard, r.Body)
+			time.Sleep(time.Duration(n) * time.Millisecond)
+			return 200
+		})
+		tt.Must(t, w.Write(t.Context(), tt.Messages(1, strings.Repeat("x", 200_000))))
+	})
 }

@@ -51,13 +51,7 @@ func (e *endpoint) check(ctx context.Context, cl *client) error {
 	if e.config.Format != "line" {
 		return cl.dial(ctx) // any request could be taken for a message
 	}
-	// No lines change nothing, and show a wrong token or database. Some servers object to the empty body.
-	headers, body := e.format.request(nil)
-	err := cl.post(ctx, "check", headers, body, nil)
-	if _, isRefusal := errors.AsType[*refusal](err); isRefusal {
-		return nil
-	}
-	return err
+	return e.probe(ctx, cl)
 }
 
 // Open implements target.Target. It checks the server, so that a connector without messages shows a fault too.
@@ -133,8 +127,11 @@ func (w *writer) Write(ctx context.Context, batch []target.Message) error {
 // send posts parts in one request, and records the answer. If the server refuses it, send posts each half.
 func (w *writer) send(ctx context.Context, parts []part) error {
 	err := w.post(ctx, parts)
-	switch _, isRefusal := errors.AsType[*refusal](err); {
+	switch r, isRefusal := errors.AsType[*refusal](err); {
+	case isRefusal && len(parts) == 1 && w.client.refusesAll(r):
+		return &target.Failure{Seq: parts[0].message.Seq, IsSuspect: true, Err: fmt.Errorf("%w, as it does to a request without messages; correct the URL", err)}
 	case err == nil:
+		w.client.hasDelivered.Store(true)
 		w.endpoint.progress.record(w.from, parts, "")
 		return nil
 	case !isRefusal && len(parts) == 1:
@@ -161,6 +158,7 @@ func (w *writer) post(ctx context.Context, parts []part) error {
 		if r, ok := errors.AsType[*refusal](err); !ok || !e.renamesFields || renamed == maxRenames || !resolveConflict(parts, r.body) {
 			return err
 		}
+		e.mapping.Note(target.Warning, renamedNotice)
 	}
 }
 

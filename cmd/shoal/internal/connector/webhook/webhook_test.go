@@ -269,7 +269,7 @@ func TestSecretsAreMasked(t *testing.T) {
 		"user-token, bare-token":         "***, ***",
 		"key=a%2Bb+c (a+b c)":            "key=*** (***)",
 	} {
-		if got := all.excerpt(answer); got != want {
+		if got := excerpt(answer, all); got != want {
 			t.Errorf("%q: got %q, want %q", answer, got, want)
 		}
 	}
