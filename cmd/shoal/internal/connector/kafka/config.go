@@ -22,7 +22,7 @@ func New(c Config) (target.Target, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &cluster{*parsed}, nil
+	return &cluster{ParsedKafka: *parsed}, nil
 }
 
 var codecs = map[string]kgo.CompressionCodec{
@@ -42,6 +42,7 @@ func clientOptions(c *Config) ([]kgo.Opt, error) {
 		kgo.SeedBrokers(c.Brokers...),
 		kgo.ClientID("shoal"),
 		kgo.DisableClientMetrics(),
+		kgo.DialTimeout(target.ConnectTimeout),
 		// The connector repeats what fails, and shows the error meanwhile. So the client gives up early.
 		kgo.RetryTimeout(10 * time.Second),
 		kgo.RetryBackoffFn(func(failures int) time.Duration { return min(time.Duration(failures)*50*time.Millisecond, time.Second) }),

@@ -11,8 +11,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
-	"time"
+	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -21,18 +22,17 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 )
 
-const (
-	// recordRetries ends the attempts to produce a record after about 15 s, so that the reason shows. The
-	// client's delivery timeout would count from the record's timestamp, which is old in a backlog.
-	recordRetries = 25
-	// transactionTimeout is how long a dead writer without a successor holds up consumers.
-	transactionTimeout = 30 * time.Second
-	// callTimeout is longer, because Open may have to wait for another connector's transaction.
-	callTimeout = 60 * time.Second
-)
+// recordRetries ends the attempts to produce a record after about 15 s, so that the reason shows. The
+// client's delivery timeout would count from the record's timestamp, which is old in a backlog.
+const recordRetries = 25
 
-// cluster is the target. It is immutable.
-type cluster struct{ section.ParsedKafka }
+// cluster is the target. It is safe for concurrent use.
+type cluster struct {
+	section.ParsedKafka
+	patience atomic.Int32
+	// network replaces the system's in tests.
+	network []kgo.Opt
+}
 
 var _ section.Driver = (*cluster)(nil)
 
@@ -42,12 +42,13 @@ func (k *cluster) connect(ctx context.Context, more ...kgo.Opt) (*kgo.Client, er
 	if err != nil {
 		return nil, err
 	}
-	client, err := kgo.NewClient(append(options, more...)...)
+	client, err := kgo.NewClient(slices.Concat(options, k.network, []kgo.Opt{kgo.RequestTimeoutOverhead(k.currentPatience().stretch(requestTimeout))}, more)...)
 	if err != nil {
 		return nil, err
 	}
 	if err := client.Ping(ctx); err != nil {
 		client.Close()
+		err = k.secrets().MaskError(err)
 		if errors.Is(err, io.EOF) && !errors.Is(err, kerr.SaslAuthenticationFailed) {
 			err = fmt.Errorf("the broker closed the connection; check tls, sasl, username and password-file: %w", err)
 		}
@@ -56,8 +57,27 @@ func (k *cluster) connect(ctx context.Context, more ...kgo.Opt) (*kgo.Client, er
 	return client, nil
 }
 
+// secrets reads the password again.
+func (k *cluster) secrets() target.Secrets {
+	if k.Config.PasswordFile == "" {
+		return nil
+	}
+	password, _ := k.Config.Stored.ReadSecret(k.Config.PasswordFile) // connect reports a bad file
+	return target.Password(password)
+}
+
+// withoutPassword masks an error of Kafka. The client logs in at each broker, so any call can have the answer to a login.
+func (k *cluster) withoutPassword(err error) error {
+	if codeOf(err) == "" {
+		return err
+	}
+	return k.secrets().MaskError(err)
+}
+
 // Check implements target.Target. It does not try a transaction, which would fence the running writer.
-func (k *cluster) Check(ctx context.Context) error {
+func (k *cluster) Check(ctx context.Context) error { return k.withoutPassword(k.check(ctx)) }
+
+func (k *cluster) check(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	client, err := k.connect(ctx)
@@ -84,7 +104,7 @@ func (k *cluster) Check(ctx context.Context) error {
 func (k *cluster) Open(ctx context.Context, from target.Source) (target.Writer, error) {
 	w := &writer{cluster: k, from: from, chunkBytes: maxChunkBytes, isWritable: map[string]bool{}, wasMissing: map[string]bool{}}
 	if err := w.reconnect(ctx); err != nil {
-		return nil, err
+		return nil, k.withoutPassword(err)
 	}
 	w.askedPosition = w.position
 	_ = w.Ping(ctx) // for the notices; some brokers may not know a new topic yet

@@ -22,6 +22,7 @@ type producer struct {
 	client          *kgo.Client
 	close           func()
 	isTransactional bool
+	patience        patience
 	// epoch is the one in which the position is known.
 	epoch epoch
 	// batchBytes bounds the records that are sent together, because the client would put them into one batch.
@@ -39,6 +40,7 @@ func transactionalID(from target.Source) string {
 }
 
 func (k *cluster) newProducer(ctx context.Context, from target.Source) (*producer, error) {
+	patience := k.currentPatience()
 	options := []kgo.Opt{
 		kgo.RecordPartitioner(partitioner{k.Config.PositionTopic}),
 		kgo.ProducerBatchCompression(codecs[k.Config.Compression], kgo.NoCompression()),
@@ -49,13 +51,13 @@ func (k *cluster) newProducer(ctx context.Context, from target.Source) (*produce
 		// Some services have no idempotence either. One request at a time keeps the order without it.
 		options = append(options, kgo.DisableIdempotentWrite(), kgo.MaxProduceRequestsInflightPerBroker(1))
 	} else {
-		options = append(options, kgo.TransactionalID(transactionalID(from)), kgo.TransactionTimeout(transactionTimeout))
+		options = append(options, kgo.TransactionalID(transactionalID(from)), kgo.TransactionTimeout(patience.stretch(transactionTimeout)))
 	}
 	client, err := k.connect(ctx, options...)
 	if err != nil {
 		return nil, err
 	}
-	return &producer{client: client, close: sync.OnceFunc(client.Close), isTransactional: !k.Config.AtLeastOnce, batchBytes: maxChunkBytes}, nil
+	return &producer{client: client, close: sync.OnceFunc(client.Close), isTransactional: !k.Config.AtLeastOnce, patience: patience, batchBytes: maxChunkBytes}, nil
 }
 
 // fence makes Kafka end the transaction of any former producer, and refuse all that it still sends.
@@ -78,7 +80,8 @@ func (p *producer) fence(ctx context.Context, from target.Source) (err error) {
 // guard runs f with a time limit. The client does not give up records that are under way when a
 // context ends, so guard then closes it.
 func (p *producer) guard(ctx context.Context, f func(context.Context) error) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, callTimeout, fmt.Errorf("no answer from Kafka within %v", callTimeout))
+	limit := p.patience.stretch(callTimeout)
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("no answer from Kafka within %v", limit))
 	defer cancel()
 	defer context.AfterFunc(ctx, p.close)()
 	err := f(ctx)

@@ -80,7 +80,10 @@ func (k *cluster) Preview(_ context.Context, m *target.Message) target.Preview {
 func (k *cluster) newRecord(reader *field.Reader, m *target.Message) (kgo.Record, error) {
 	topic, err := k.Topic.Expand(reader)
 	if err == nil && !k.Topic.IsConstant() {
-		topic = strings.ReplaceAll(topic, "/", ".")
+		if strings.Contains(topic, "/") {
+			topic = strings.ReplaceAll(topic, "/", ".")
+			reader.Note(target.Note, "the names of Kafka's topics have a dot in place of each slash")
+		}
 		err = k.CheckDataTopic(topic)
 	}
 	if err != nil {
@@ -115,6 +118,7 @@ func (k *cluster) newRecord(reader *field.Reader, m *target.Message) (kgo.Record
 		// Consumers take the last header of a name, so a publisher could otherwise pose as another.
 		if name := strings.ToLower(p.Name); strings.HasPrefix(name, "mqtt-") || strings.HasPrefix(name, "shoal-") {
 			p.Name = "user-" + p.Name
+			reader.Note(target.Note, "some User Properties begin with mqtt- or shoal-, so their headers have the prefix user-")
 		}
 		headers = append(headers, kgo.RecordHeader{Key: p.Name, Value: bytesOf(p.Value)})
 	}

@@ -54,7 +54,7 @@ func (w *writer) Ping(ctx context.Context) error {
 	w.inspected = time.Now()
 	m, err := metadata(ctx, w.producer.client, topics...)
 	if err != nil {
-		return err
+		return k.withoutPassword(err)
 	}
 	w.notices = nil
 	for _, t := range m.Topics {

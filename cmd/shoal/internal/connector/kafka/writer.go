@@ -74,9 +74,10 @@ func (w *writer) Close() {
 // reconnect replaces the producer, which aborts its transaction, and reads the position.
 func (w *writer) reconnect(ctx context.Context) error {
 	w.Close()
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
 	k := w.cluster
+	patience, began := k.currentPatience(), time.Now()
+	ctx, cancel := context.WithTimeout(ctx, patience.stretch(callTimeout))
+	defer cancel()
 	p, err := k.newProducer(ctx, w.from)
 	if err != nil {
 		return err
@@ -95,6 +96,7 @@ func (w *writer) reconnect(ctx context.Context) error {
 	}
 	if err != nil {
 		w.Close()
+		k.noteFailure(patience, began)
 	}
 	return err
 }
@@ -112,7 +114,7 @@ func (w *writer) Write(ctx context.Context, batch []target.Message) error {
 		}
 		if err != nil {
 			w.Close()
-			return err
+			return w.cluster.withoutPassword(err)
 		}
 		if len(rejected) > 0 {
 			return rejected
@@ -215,11 +217,14 @@ func (w *writer) commit(ctx context.Context, chunk []entry) error {
 	if w.producer.isTransactional {
 		records = append(records, w.cluster.positionRecord(w.from, last))
 	}
-	err := w.producer.commit(ctx, records...)
-	if err == nil {
-		w.position = last
+	began := time.Now()
+	if err := w.producer.commit(ctx, records...); err != nil {
+		w.cluster.noteFailure(w.producer.patience, began)
+		return err
 	}
-	return err
+	w.position = last
+	w.cluster.noteCommit(began)
+	return nil
 }
 
 // findRefused returns the rejection of the first entry, and of the later ones that Kafka refuses too. It
