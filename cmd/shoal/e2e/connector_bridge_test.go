@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -387,4 +388,27 @@ func TestBridgeConfirmsOwnerAfterConnack(t *testing.T) {
 			return nil
 		})
 	}
+}
+
+// TestConvertedBridgeToABrokerOfQoS0: messages of QoS 0 cross, as from Mosquitto, although the rule has QoS 1.
+func TestConvertedBridgeToABrokerOfQoS0(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	mosquitto, _ := startStoringMosquitto(t, "max_qos 0")
+	converted := command(t, "", program, "config", "from-mosquitto", targettest.File(t, "connection up\naddress "+mosquitto+"\ntopic x out 1\nnotifications false\n"))
+	c := newCluster(t, 1, 1)
+	c.nodes[0].configure(converted[strings.Index(converted, "connectors:"):])
+	c.serve().nodes[0].awaitConnector("up", "it runs", isRunning)
+	var got atomic.Int32
+	openPersistent(t, []string{mosquitto}, "reader", 0, "x", func(*packet.Publish) { got.Add(1) })
+	writer := openPersistent(t, c.addrs(), "writer", 10, "", nil)
+	for range 10 {
+		must(t, writer.Publish(t.Context(), &packet.Publish{Topic: []byte("x")}))
+	}
+	eventually(t, "the messages", func() error {
+		if n := got.Load(); n != 10 {
+			return fmt.Errorf("%d of 10 have crossed", n)
+		}
+		return nil
+	})
 }

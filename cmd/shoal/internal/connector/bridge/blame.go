@@ -52,7 +52,7 @@ var blamingCodes = append([]packet.Code{
 func (c *connection) handleRefusal(e *entry, refusal *packet.Ack, wasAlone bool) error {
 	delete(c.inFlight, e.id())
 	// The Refusal is not wrapped, because the other messages are not to blame.
-	err := target.WithQuote(fmt.Errorf("the other broker refuses a message with %v", &mqtt.Refusal{Code: refusal.Code}), refusal.ReasonString)
+	err := target.WithQuote(fmt.Errorf("the other broker refuses a message with %v", &mqtt.Refusal{Code: refusal.Code}), c.withoutPassword(refusal.ReasonString))
 	switch e.reason = target.FullText(err); {
 	case slices.Contains(finalCodes, refusal.Code):
 		c.reject(e, e.reason)
@@ -94,7 +94,15 @@ func (c *connection) blameUnanswered(end error) {
 	if len(c.inFlight) == 0 && !c.isOutStalled {
 		return
 	}
-	mayBeCaused, isOverdue := errors.Is(end, errClosed) || slices.Contains(blamingCodes, codeOf(end)), errors.Is(end, errOverdue)
+	// Silence takes long to notice, so one such end is enough for each step: alone, a witness, and the verdict.
+	isSilent, weight := errors.Is(end, errSilent), 1
+	if isSilent {
+		weight = max(lossesUntilAlone, lossesUntilWitness, maxStrikes)
+		if e := c.oldestUnanswered(); e != nil {
+			e.losses += weight
+		}
+	}
+	mayBeCaused, isOverdue := isSilent || errors.Is(end, errClosed) || slices.Contains(blamingCodes, codeOf(end)), errors.Is(end, errOverdue)
 	for _, e := range c.inFlight {
 		switch {
 		case !e.isUnanswered():
@@ -106,11 +114,11 @@ func (c *connection) blameUnanswered(end error) {
 	}
 	t, e := &c.trial, c.failedAlone
 	if e != nil {
-		if e.lossesAlone++; e == t.witness {
+		if e.lossesAlone += weight; e == t.witness {
 			return
 		}
 		if e.strikes > 0 || slices.Contains(finalCodes, codeOf(end)) {
-			e.strikes++
+			e.strikes += weight
 		} else if e.lossesAlone >= lossesUntilWitness {
 			t.nextWitness = c.chooseWitness(e)
 		}

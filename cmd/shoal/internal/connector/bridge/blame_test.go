@@ -1,6 +1,7 @@
 package bridge
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -76,6 +77,41 @@ func TestWitnessKeepsTheOrder(t *testing.T) {
 		}
 		p.settle()
 		p.want(p.gotThere(), good...)
+	})
+}
+
+// TestMessageThatSilencesTheBroker: it is named and set aside. A link that falls silent once changes no order.
+func TestMessageThatSilencesTheBroker(t *testing.T) {
+	isLarge := func(p packet.Packet) bool { return len(p.Append(nil, packet.V5)) > largeBytes }
+	start := func(p *pair, keepAlive int) {
+		p.start(Config{Out: outRules, KeepAliveSeconds: keepAlive})
+		for _, payload := range append([]string{strings.Repeat("x", 20_000)}, numbers(10)...) {
+			p.publish(localMessage("up/a", payload, 1))
+		}
+	}
+	for keepAlive, within := range map[int]time.Duration{2: 80 * time.Second, 30: 7 * time.Minute} {
+		runPair(t, fmt.Sprint("keep-alive ", keepAlive), faults{FallsSilentAt: isLarge}, func(p *pair) {
+			start(p, keepAlive)
+			time.Sleep(within / 2)
+			if b := p.status().BlockedBy; b == nil || b.PayloadBytes != 20_000 {
+				p.t.Errorf("it is blocked by %+v", b)
+			}
+			time.Sleep(within / 2)
+			p.want(p.gotThere(), numbers(10)...)
+			p.expectSetAside("up/a: does not answer")
+		})
+	}
+	runPair(t, "once", faults{FallsSilentAt: isLarge}, func(p *pair) {
+		start(p, 30)
+		time.Sleep(time.Second)
+		p.other.Set(faults{})
+		p.settle()
+		p.want(p.gotThere(), append([]string{strings.Repeat("x", 20_000)}, numbers(10)...)...)
+	})
+	runPair(t, "at every message", faults{FallsSilentAt: bridgetest.IsPublish}, func(p *pair) {
+		start(p, 2)
+		time.Sleep(10 * time.Minute)
+		p.expectSetAside()
 	})
 }
 

@@ -102,6 +102,8 @@ type relay struct {
 	slowness int
 	// hasConnected: the other broker has accepted a connection of this relay. wasReady: the last one became ready.
 	hasConnected, wasReady bool
+	// hasDroppedStale: a rule has dropped a message. hasDroppedSuspect: a connection had ended at that message.
+	hasDroppedStale, hasDroppedSuspect bool
 	// hasNewSession: its session there has begun since, so it knows nothing of what earlier owners have sent.
 	hasNewSession bool
 	// subscribedAt is the server whose session should have the noted subscriptions, if any.

@@ -42,7 +42,10 @@ type connection struct {
 	// pings and pongs count PINGREQ and PINGRESP.
 	pings, pongs int
 	silentPings  int
-	deadlines    [3]deadline
+	// qos0Bytes counts the bytes of QoS 0 since the last PINGREQ. qos0BeforePing has that count for each unanswered one.
+	qos0Bytes      int
+	qos0BeforePing []int
+	deadlines      [3]deadline
 	// stall is why a direction has stopped, if one has. stallEnds then ends the connection.
 	stall     error
 	stallEnds <-chan time.Time
@@ -88,7 +91,7 @@ func (r *relay) newConnection(ctx context.Context, to *section.Server, nc net.Co
 	r.hasConnected, r.wasReady = true, false
 	c.otherBroker, c.isShoal = nameOfBroker(ack, r.session.Source)
 	c.keepAlive = time.Duration(cmp.Or(int(ack.ServerKeepAlive), r.config.KeepAliveSeconds, defaultKeepAliveSeconds)) * time.Second
-	c.socket = startSocket(nc, c.version, (c.keepAlive*maxSilentPings/2)<<r.slowness, r.session.CheckLease)
+	c.socket = startSocket(nc, c.version, (c.keepAlive*maxSilentPings/2)<<r.slowness+target.MaxHiddenTime, r.session.CheckLease)
 	return c, nil
 }
 
@@ -246,6 +249,7 @@ func (c *connection) handle(ctx context.Context, p packet.Packet) error {
 	case *packet.Unsuback:
 		return c.handleUnsuback(ctx, p)
 	case *packet.Pingresp:
+		c.qos0BeforePing = c.qos0BeforePing[min(1, len(c.qos0BeforePing)):]
 		if c.pongs++; c.pongs == c.witnessPing {
 			c.alone, c.witnessPing = nil, 0
 			c.noteAccepted(c.trial.witness)
@@ -254,7 +258,7 @@ func (c *connection) handle(ctx context.Context, p packet.Packet) error {
 			return c.finishSetup(ctx)
 		}
 	case *packet.Disconnect:
-		return target.WithQuote(fmt.Errorf("%s has ended the connection with %w", c.server.Addr, &mqtt.Refusal{Code: p.Code}), p.ReasonString)
+		return target.WithQuote(fmt.Errorf("%s has ended the connection with %w", c.server.Addr, &mqtt.Refusal{Code: p.Code}), c.withoutPassword(p.ReasonString))
 	default:
 		return fmt.Errorf("%s has sent a packet that a broker must not send: %T", c.server.Addr, p)
 	}

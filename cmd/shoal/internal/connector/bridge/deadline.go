@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 )
 
 // errOverdue ends a connection whose other side works, but owes an answer. MQTT repeats packets only on a new connection.
@@ -68,21 +69,49 @@ func (c *connection) ping() error {
 	if c.silentPings++; c.socket.isAlive.Swap(false) {
 		c.silentPings = 0
 	}
-	if c.silentPings >= maxSilentPings<<c.slowness || c.silentPings >= maxSilentPings && !c.hasMuchUnanswered() {
+	if c.silentPings >= maxSilentPings && time.Duration(c.silentPings)*c.keepAlive/2 >= c.silenceLimit() {
 		return errSilent
 	}
 	c.sendPing()
 	return nil
 }
 
+// silenceLimit returns how long the other broker may be silent. Before it can answer, bytes may have to flow unseen, out of
+// the buffers of the kernel or a proxy.
+func (c *connection) silenceLimit() time.Duration {
+	limit, bytes := c.keepAlive*maxSilentPings/2, 0
+	if len(c.qos0BeforePing) > 0 {
+		bytes = c.qos0BeforePing[0]
+	}
+	if e := c.oldestUnanswered(); e != nil {
+		bytes += len(e.Message.Payload)
+	}
+	stretched := limit
+	if c.hasMuchUnanswered() {
+		stretched <<= c.slowness
+	}
+	return max(stretched, limit+min(target.TransferTime(bytes), target.MaxHiddenTime).Truncate(time.Second))
+}
+
+// oldestUnanswered returns the first message that waits for PUBACK or PUBREC, or nil.
+func (c *connection) oldestUnanswered() (oldest *entry) {
+	for _, e := range c.inFlight {
+		if e.isUnanswered() && (oldest == nil || e.Seq < oldest.Seq) {
+			oldest = e
+		}
+	}
+	return oldest
+}
+
 // sendPing returns the number of its PINGREQ.
 func (c *connection) sendPing() int {
 	c.send(&packet.Pingreq{})
 	c.pings++
+	c.qos0BeforePing, c.qos0Bytes = append(c.qos0BeforePing, c.qos0Bytes), 0
 	return c.pings
 }
 
-// hasMuchUnanswered reports whether bytes may be flowing unseen, out of the buffers of the kernel or a proxy.
+// hasMuchUnanswered reports whether a very slow link could explain a silence.
 func (c *connection) hasMuchUnanswered() bool {
 	size := 0
 	for _, e := range c.inFlight {
@@ -93,10 +122,10 @@ func (c *connection) hasMuchUnanswered() bool {
 	return size > writeBytes
 }
 
-// adaptTimeouts gives the next connection more time if this one has achieved nothing in its own. Otherwise a very slow
+// adaptTimeouts gives the next connection more time if this one may have had too little. Otherwise a very slow
 // broker or link would get the same message for ever.
 func (c *connection) adaptTimeouts(end error) {
-	if c.lastAccepted == 0 && (errors.Is(end, errOverdue) && len(c.inFlight) > 0 || errors.Is(end, errSilent) && c.hasMuchUnanswered()) {
+	if c.lastAccepted == 0 && errors.Is(end, errOverdue) && len(c.inFlight) > 0 || errors.Is(end, errSilent) && c.hasMuchUnanswered() {
 		c.slowness = min(c.slowness+1, maxSlowness)
 	} else {
 		c.slowness = 0

@@ -59,11 +59,14 @@ func TestOmittedAnswerOnABusyLink(t *testing.T) {
 
 // TestSlowLink: no answer is overdue while its request is on the way, even if buffers hide that for longer than the Keep Alive.
 func TestSlowLink(t *testing.T) {
-	for keepAlive, mostConnects := range map[int]int{60: 1, 10: 3} {
-		runPair(t, fmt.Sprint("keep-alive ", keepAlive), faults{BytesPerSecond: 1000}, func(p *pair) {
-			p.start(Config{Out: outRules, KeepAliveSeconds: keepAlive})
-			p.publish(localMessage("up/a", strings.Repeat("x", 40_000), 2))
-			if p.settle(); len(p.gotThere()) != 1 || p.other.Connects() > mostConnects {
+	for _, c := range []struct{ keepAlive, qos, count, bytes int }{{60, 2, 1, 40_000}, {10, 2, 1, 40_000}, {30, 1, 1, 200_000}, {30, 0, 200, 1000}} {
+		runPair(t, fmt.Sprintf("%+v", c), faults{BytesPerSecond: 1000}, func(p *pair) {
+			p.start(Config{Out: []section.Rule{{Topic: "up/#", QoS: &c.qos}}, KeepAliveSeconds: c.keepAlive})
+			for range c.count {
+				p.publish(localMessage("up/a", strings.Repeat("x", c.bytes), 2))
+			}
+			time.Sleep(time.Duration(c.count*c.bytes) * 1100 * time.Microsecond)
+			if p.settle(); len(p.gotThere()) != c.count || p.other.Connects() > 1 {
 				p.t.Errorf("after %d connections the status is %+v", p.other.Connects(), p.status())
 			}
 		})

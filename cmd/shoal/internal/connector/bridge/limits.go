@@ -21,7 +21,8 @@ const (
 	defaultKeepAliveSeconds = 30
 	// PINGREQ is sent twice in a Keep Alive. The connection ends after maxSilentPings without a sign of life.
 	maxSilentPings = 3
-	connectTimeout = 15 * time.Second
+	// pingBytes is how many bytes of QoS 0 are followed by a PINGREQ, whose answer shows that they move.
+	pingBytes = 32 << 10
 	// disconnectTimeout is how long the last packets of a connection may take.
 	disconnectTimeout = time.Second
 

@@ -14,6 +14,7 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/cluster/task"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/section"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/neterr"
 	"github.com/shoalmq/shoal/cmd/shoal/mqtt"
 )
@@ -136,6 +137,15 @@ func (b *bridge) readPassword() (string, error) {
 	return password, nil
 }
 
+// withoutPassword masks the words of the other broker.
+func (b *bridge) withoutPassword(reason string) string {
+	if reason == "" || b.config.PasswordFile == "" {
+		return reason
+	}
+	password, _ := b.readPassword() // the next login reports a bad file
+	return target.Password(password).Mask(reason)
+}
+
 func (b *bridge) tryLogin(parent context.Context, s *section.Server, connect packet.Connect, mayConnect func() error) (net.Conn, *packet.Connack, error) {
 	c, dialer := &b.config, mqtt.Dialer{Network: "tcp", WebSocket: s.WebSocket, Path: s.Path, Via: b.network}
 	connect.KeepAlive = uint16(cmp.Or(c.KeepAliveSeconds, defaultKeepAliveSeconds))
@@ -156,7 +166,7 @@ func (b *bridge) tryLogin(parent context.Context, s *section.Server, connect pac
 			dialer.TLS.NextProtos = []string{c.ALPN}
 		}
 	}
-	ctx, cancel := context.WithTimeoutCause(parent, connectTimeout, fmt.Errorf("no answer within %v", connectTimeout))
+	ctx, cancel := context.WithTimeoutCause(parent, target.ConnectTimeout, fmt.Errorf("no answer within %v", target.ConnectTimeout))
 	defer cancel()
 	nc, err := dialer.Dial(ctx, s.Addr)
 	if err != nil {
@@ -172,7 +182,7 @@ func (b *bridge) tryLogin(parent context.Context, s *section.Server, connect pac
 	}
 	if err != nil {
 		nc.Close()
-		return nil, nil, fmt.Errorf("connect to %s: %w%s", s.Addr, err, hintFor(&connect, err))
+		return nil, nil, fmt.Errorf("connect to %s: %w%s", s.Addr, target.Password(string(connect.Password)).MaskError(err), hintFor(&connect, err))
 	}
 	return nc, ack, nil
 }

@@ -143,8 +143,11 @@ func (c *connection) spendRate() {
 }
 
 // qosOf returns the QoS with which an entry is sent. A message of QoS 0 has been stored like the others, and so is
-// acknowledged like them.
+// acknowledged like them, unless its rule would drop it instead of repeating it.
 func (c *connection) qosOf(e *entry, route *section.Route) packet.QoS {
+	if e.Message.Qos == 0 && dropsWhileOffline(e, route) {
+		return packet.QoS0
+	}
 	return min(route.QoS, max(packet.QoS(e.QoS), packet.QoS1), c.maxQoS)
 }
 
@@ -169,14 +172,17 @@ func (c *connection) noteReleased(e *entry) {
 	}
 }
 
+func dropsWhileOffline(e *entry, route *section.Route) bool {
+	return route.WhileOffline == section.OfflineDrop || route.WhileOffline == section.OfflineDropQoS0 && e.Message.Qos == 0
+}
+
 // isStale reports whether an entry's rule drops it. An outage spares the last retained message of a topic, or the other
 // broker would keep an older one.
 func (c *connection) isStale(e *entry, route *section.Route) bool {
 	if route.MaxAge > 0 && time.Since(e.queuedAt) > route.MaxAge {
 		return true
 	}
-	drops := route.WhileOffline == section.OfflineDrop || route.WhileOffline == section.OfflineDropQoS0 && e.Message.Qos == 0
-	if !drops || !e.queuedAt.Before(c.began) {
+	if !dropsWhileOffline(e, route) || !e.queuedAt.Before(c.began) {
 		return false
 	}
 	c.takeEntries()
@@ -186,6 +192,10 @@ func (c *connection) isStale(e *entry, route *section.Route) bool {
 // dropStale finishes an entry that is too old. If the other broker may know its Packet Identifier, that is released first.
 func (c *connection) dropStale(e *entry, qos packet.QoS) {
 	c.log(slog.LevelInfo, "a bridge drops stale messages, as while-offline or max-age demands", "topic", fmt.Sprintf("%.200s", e.Message.Topic))
+	if !c.hasDroppedStale || e.losses > 0 && !c.hasDroppedSuspect {
+		c.hasDroppedStale, c.hasDroppedSuspect = true, c.hasDroppedSuspect || e.losses > 0
+		c.showNotices()
+	}
 	if qos < packet.QoS2 || !e.mayBeSent {
 		c.skip(e, c.session.DropStale)
 		return
@@ -246,7 +256,12 @@ func (c *connection) sendMessage(e *entry) {
 		c.echoes.expect(&p)
 	}
 	c.spendRate()
-	c.send(&p)
+	before := len(c.output)
+	if c.send(&p); qos == packet.QoS0 {
+		if c.qos0Bytes += len(c.output) - before; c.qos0Bytes >= pingBytes {
+			c.sendPing()
+		}
+	}
 	c.awaitAnswer(e, qos)
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/cluster/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/bridge/bridgetest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/section"
@@ -47,6 +48,39 @@ func TestLimitedBroker(t *testing.T) {
 			p.wantNotice(c.level, c.notice)
 		})
 	}
+}
+
+// TestQoS0KeepsItsQoSIfItMayBeDropped: MQTT 3.1.1 cannot announce a maximum QoS. The status tells of other messages.
+func TestQoS0KeepsItsQoSIfItMayBeDropped(t *testing.T) {
+	for _, rule := range []string{section.OfflineDropQoS0, section.OfflineDrop} {
+		runPair(t, rule, faults{OnlyQoS0: true}, func(p *pair) {
+			p.start(Config{Version: "3.1.1", Out: []section.Rule{{Topic: "x", WhileOffline: rule}}})
+			for _, n := range numbers(3) {
+				p.node.PublishQoS0(localMessage("x", n, 0))
+			}
+			p.settle()
+			if p.want(p.gotThere(), numbers(3)...); rule == section.OfflineDrop {
+				p.publish(localMessage("x", "too high", 1))
+				p.settle()
+				p.wantNotice(target.Warning, "set qos in the rules")
+			}
+		})
+	}
+}
+
+func TestReasonsShowNoPassword(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		const reason = "not with " + targettest.Password
+		r := startRig(t)
+		r.define(1, Config{Out: []section.Rule{{Topic: "a"}}, Username: "edge", PasswordFile: targettest.File(t, targettest.Password)})
+		r.listen().send(&packet.Connack{Code: packet.CodeNotAuthorized, ReasonString: reason})
+		r.awaitStatus("it is refused", func(s connector.Status) bool { return strings.Contains(s.Reason, "not with ***") })
+		r.publish(localMessage("a", "m", 1))
+		p := r.accept(present)
+		p.expect("a m q1 #1")
+		p.send(&packet.Ack{Type: packet.TypePuback, PacketID: 1, Code: packet.CodeNotAuthorized, ReasonString: reason})
+		r.expectSetAside("a: not with ***")
+	})
 }
 
 func TestNothingIsWeakerThanItMustBe(t *testing.T) {

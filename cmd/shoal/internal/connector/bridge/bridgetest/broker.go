@@ -26,6 +26,8 @@ type Faults struct {
 	// ClosesAt ends the connection at a packet, and Ignores drops it. RefusesWith answers a message with a code.
 	ClosesAt, Ignores func(packet.Packet) bool
 	RefusesWith       packet.Code
+	// FallsSilentAt makes it ignore a packet and all that follow on that connection.
+	FallsSilentAt func(packet.Packet) bool
 	// RefusedFilter gets a SUBACK with an error.
 	RefusedFilter string
 	// These refuse a CONNECT, and end the connection at a message that breaks them.
@@ -67,6 +69,8 @@ type conn struct {
 	net.Conn
 	hello  *packet.Connect
 	output chan []byte
+
+	isSilent bool
 }
 
 type session struct {
@@ -197,7 +201,7 @@ func (b *Broker) handle(c *conn, h packet.Header, body []byte) bool {
 	if err != nil || f.IsDown || h.Type != packet.TypeConnect && b.conn != c || f.ClosesAt != nil && f.ClosesAt(p) {
 		return false
 	}
-	if f.Ignores != nil && f.Ignores(p) {
+	if c.isSilent = c.isSilent || f.FallsSilentAt != nil && f.FallsSilentAt(p); c.isSilent || f.Ignores != nil && f.Ignores(p) {
 		return true
 	}
 	switch p := p.(type) {
