@@ -198,3 +198,27 @@ func TestConnectorWithDifferentFiles(t *testing.T) {
 		t.Errorf("a session is left:\n%s", out)
 	}
 }
+
+// TestConnectorWaitsForARestore: it does not create its tables in a database that was dropped, so pg_restore succeeds.
+func TestConnectorWaitsForARestore(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	db, c := startDatabase(t), newCluster(t, 1, 1)
+	n := c.nodes[0]
+	n.configure(db.config("plant/#", "readings"))
+	publishAll(t, c.serve(), 1, "1", "2")
+	db.awaitPayloads("readings", "1", "2")
+	dump := filepath.Join(t.TempDir(), "dump")
+	command(t, "", "pg_dump", "--format=custom", "--file="+dump, db.url)
+	for _, sql := range []string{"DROP DATABASE test1 WITH (FORCE)", "CREATE DATABASE test1 OWNER shoal"} {
+		pgtest.Query(t, db.URL("postgres", "postgres"), sql)
+	}
+	publishAll(t, c, 1, "3")
+	n.awaitConnector("readings", "it waits", func(s connector.Status) bool { return s.Alarm != "" })
+	if shown := n.shoal("connector", "show", "readings"); !strings.Contains(shown, "has vanished") || !strings.Contains(shown, "shoal connector resume readings") {
+		t.Error(shown)
+	}
+	command(t, "", "pg_restore", "--exit-on-error", "--jobs=2", "--dbname="+db.url, dump)
+	db.awaitPayloads("readings", "1", "2", "3")
+	n.awaitConnector("readings", "the alarm ends", func(s connector.Status) bool { return isRunning(s) && s.Alarm == "" })
+}

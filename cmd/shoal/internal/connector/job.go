@@ -42,8 +42,9 @@ type job struct {
 	filesMu sync.Mutex
 	files   atomic.Uint64
 	// checkedFiles is files at the last check of the target's position, and leftAt the position in the target
-	// that other files have named. The goroutine of run owns both.
+	// that other files have named. The goroutine of run owns both, and targetNotices.
 	checkedFiles, leftAt uint64
+	targetNotices        []target.Notice
 
 	mu        sync.Mutex
 	skip      skipRequest

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/cluster/shard"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 )
 
 const (
@@ -32,9 +33,10 @@ const (
 
 	// pingInterval is how long a connector may be idle before it tests its target, which has pingTimeout to answer.
 	pingInterval = 10 * time.Second
-	pingTimeout  = 15 * time.Second
-	// openTimeout and writeTimeout end calls that the shorter deadlines of a target have not ended.
-	openTimeout  = 2 * time.Minute
+	pingTimeout  = target.ConnectTimeout + 5*time.Second
+	// openTimeout and writeTimeout end calls that the shorter deadlines of a target have not ended. A batch
+	// also gets the time to cross a slow link.
+	openTimeout  = 10 * time.Minute
 	writeTimeout = 10 * time.Minute
 	// skipTimeout is how long Skip waits for the connector. The API waits longer.
 	skipTimeout = 10 * time.Second

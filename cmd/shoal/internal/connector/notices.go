@@ -33,11 +33,18 @@ func (j *job) logNotices(list, before []target.Notice) {
 	}
 }
 
+// note adds a notice about where messages go. It stays while this node has the definition.
+func (p *pump) note(text string) {
+	if j, n := p.session.job, (target.Notice{Level: target.Note, Text: text}); !slices.Contains(j.targetNotices, n) {
+		j.targetNotices = append(j.targetNotices, n)
+	}
+}
+
 // readNotices collects the notices about fields, about births, and of a Writer.
 func (p *pump) readNotices(w target.Writer) {
 	var own []target.Notice
 	if n, ok := w.(target.Noticer); ok {
 		own = n.Notices()
 	}
-	p.session.SetNotices(slices.Concat(own, p.births.notices(), MappingOf(p.session.job.Kind).Notices()))
+	p.session.SetNotices(slices.Concat(own, p.session.job.targetNotices, p.births.notices(), MappingOf(p.session.job.Kind).Notices()))
 }

@@ -25,14 +25,24 @@ func (p *pump) checkPosition(ctx context.Context, w target.Writer) error {
 	if err := p.checkAhead(ctx, w); err != nil {
 		return err
 	}
+	if err := p.endVanishedAlarm(ctx, state); err != nil {
+		return err
+	}
+	if s.written == 0 && position > 0 { // an edit has made the shard forget that the connector has written
+		if err := s.setAlarm(ctx, state.Alarm, position); err != nil {
+			return err
+		}
+	}
 	// A copy that lags has some other position, and so raises the alarm even under a new URL.
 	files := j.readFiles()
 	if files != j.checkedFiles && position < s.written && (position == 0 || position == j.leftAt) {
-		if err := s.change(ctx, &shoalpb.ConnectorCommand{Action: shoalpb.ConnectorCommand_ACTION_ALARM, Alarm: state.Alarm, Written: position}); err != nil {
+		confirmed := s.written
+		if err := s.setAlarm(ctx, state.Alarm, position); err != nil {
 			return err
 		}
-		j.log.Info("the changed files of a connector name another target, which lacks the earlier messages", "position", position, "confirmed", s.written)
-		j.leftAt, s.written = s.written, position
+		j.log.Info("the changed files of a connector name another target, which lacks the earlier messages", "position", position, "confirmed", confirmed)
+		p.note("its changed files name another target, which lacks the earlier messages")
+		j.leftAt = confirmed
 	}
 	j.checkedFiles = s.files
 	return p.checkBehind(ctx, w)
@@ -89,6 +99,11 @@ func (p *pump) checkBehind(ctx context.Context, w target.Writer) error {
 	}
 	s.job.log.Error("the target of a connector has lost committed messages", "position", position, "confirmed", s.written,
 		"remedy", remedy+"; then end the alarm with: shoal connector resume "+s.job.Name)
-	s.written = position
-	return s.change(ctx, &shoalpb.ConnectorCommand{Action: shoalpb.ConnectorCommand_ACTION_ALARM, Alarm: alarm, Written: position})
+	return s.setAlarm(ctx, alarm, position)
+}
+
+// setAlarm commits the alarm, which may be empty, and the highest entry that the target has confirmed.
+func (s *Session) setAlarm(ctx context.Context, alarm string, written uint64) error {
+	s.written = written
+	return s.change(ctx, &shoalpb.ConnectorCommand{Action: shoalpb.ConnectorCommand_ACTION_ALARM, Alarm: alarm, Written: written})
 }

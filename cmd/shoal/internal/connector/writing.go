@@ -69,6 +69,8 @@ type pump struct {
 	cut, others int
 	lastBatch   time.Time     // when it began
 	backoff     time.Duration // 0 after a batch that has succeeded
+	// awaitsRestore: it has seen or raised the alarm for a vanished table.
+	awaitsRestore bool
 }
 
 // within calls a target with a deadline.
@@ -86,11 +88,7 @@ func within(parent context.Context, limit time.Duration, call func(context.Conte
 func (p *pump) connectAndWrite(ctx context.Context) error {
 	s := p.session
 	s.files = s.job.readFiles()
-	var w target.Writer
-	err := within(ctx, openTimeout, func(ctx context.Context) (err error) {
-		w, err = p.target.Open(ctx, s.Source)
-		return err
-	})
+	w, err := p.open(ctx)
 	if err != nil {
 		if !s.blame.isSuspect { // a suspect may be what brings the target down
 			s.endBlame(s.blame.seq, skipUnknown)
@@ -214,7 +212,9 @@ func (p *pump) cutBatch() (n int, full bool) {
 func (p *pump) write(ctx context.Context, w target.Writer, entries []session.Delivery) error {
 	s := p.session
 	p.batch, p.lastBatch, p.others = p.batch[:0], time.Now(), 0
+	bytes := 0
 	for i := range entries {
+		bytes += sizeOf(entries[i].Message)
 		p.batch = append(p.batch, messageOf(&entries[i]))
 		p.batch[i].MaxRowsBytes = s.job.MaxRowsBytes
 	}
@@ -223,7 +223,7 @@ func (p *pump) write(ctx context.Context, w target.Writer, entries []session.Del
 	}
 	attempt, cancel := s.untilSkip(ctx)
 	defer cancel(nil)
-	err := within(attempt, writeTimeout, func(ctx context.Context) error { return w.Write(ctx, p.batch) })
+	err := within(attempt, writeTimeout+target.TransferTime(target.Expansion*bytes), func(ctx context.Context) error { return w.Write(ctx, p.batch) })
 	clear(p.batch)
 	var rejections target.Rejections
 	if errors.As(err, &rejections) {

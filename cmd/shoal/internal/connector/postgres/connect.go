@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/section"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 )
 
 // attemptPrefix is where pgconn repeats the address in an error.
@@ -67,11 +68,11 @@ func settings(c *Config) (*pgconn.Config, error) {
 			return nil, err
 		}
 	}
-	config.ConnectTimeout = cmp.Or(config.ConnectTimeout, connectTimeout)
 	config.RuntimeParams["client_encoding"] = "UTF8"
 	if err := applyClientParameters(config); err != nil {
 		return nil, fmt.Errorf("%s: %w", origin, err)
 	}
+	config.ConnectTimeout = cmp.Or(config.ConnectTimeout, target.ConnectTimeout)
 	if config.ValidateConnect == nil && slices.ContainsFunc(config.Fallbacks, func(f *pgconn.FallbackConfig) bool {
 		return f.Host != config.Host || f.Port != config.Port
 	}) {
@@ -103,8 +104,10 @@ func connect(ctx context.Context, c *Config) (*pgconn.PgConn, error) {
 	if err != nil {
 		return nil, err
 	}
+	l := newLink(config)
 	conn, err := pgconn.ConnectConfig(ctx, config)
 	if err == nil {
+		conn.CustomData()[linkKey] = l
 		return conn, nil
 	}
 	// The error has a line for each attempt, with and without TLS. The server's answer says the most.
@@ -115,7 +118,7 @@ func connect(ctx context.Context, c *Config) (*pgconn.PgConn, error) {
 		err = errors.New(strings.Join(slices.Compact(lines), "; "))
 	}
 	_, addr := pgconn.NetworkAddress(config.Host, config.Port)
-	return nil, fmt.Errorf("connect to PostgreSQL at %s: %w", addr, err)
+	return nil, fmt.Errorf("connect to PostgreSQL at %s: %w", addr, l.secrets.MaskError(err))
 }
 
 // disconnect says goodbye if that is possible without waiting.

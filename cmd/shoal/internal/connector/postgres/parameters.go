@@ -42,7 +42,7 @@ func applyClientParameters(config *pgconn.Config) error {
 		return errors.New("gssencmode: Shoal has no GSSAPI; want disable or prefer, and sslmode for encryption")
 	}
 	keepAlive, err := p.takeKeepAlive()
-	dialer := &net.Dialer{Timeout: config.ConnectTimeout, KeepAlive: -1, KeepAliveConfig: keepAlive}
+	dialer := &net.Dialer{Timeout: cmp.Or(config.ConnectTimeout, dialTimeout), KeepAlive: -1, KeepAliveConfig: keepAlive}
 	config.DialFunc = dialer.DialContext
 	return cmp.Or(err, p.applyTLS(config), p.applyHostAddresses(config))
 }

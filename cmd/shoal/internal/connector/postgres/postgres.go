@@ -12,6 +12,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -21,20 +22,28 @@ import (
 )
 
 const (
-	// connectTimeout applies to each host, unless the URL has connect_timeout.
-	connectTimeout = 10 * time.Second
-	// callTimeout ends a call to a server that has stopped answering. The server's own limits in
-	// writer.go are shorter, because their errors say more.
-	callTimeout = 90 * time.Second
+	// dialTimeout applies to the TCP handshake with each host, unless the URL has connect_timeout.
+	dialTimeout = 10 * time.Second
+	// callTimeout ends a call in which no bytes move. The server's own limit, statementTimeout, is
+	// shorter, because its error says more.
+	callTimeout      = 90 * time.Second
+	statementTimeout = 60 * time.Second
 )
 
 // Config is the section postgres of a connector.
 type Config = section.Postgres
 
 // database is the target. It is safe for concurrent use.
-type database struct{ section.ParsedPostgres }
+type database struct {
+	section.ParsedPostgres
+	// tableOID is a string that identifies the table of the last Writer.
+	tableOID atomic.Value
+}
 
-var _ section.Driver = (*database)(nil)
+var (
+	_ section.Driver  = (*database)(nil)
+	_ target.Reopener = (*database)(nil)
+)
 
 // New returns the target that c describes. It reads no file and does not connect.
 func New(c Config) (target.Target, error) {
@@ -42,7 +51,7 @@ func New(c Config) (target.Target, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &database{*parsed}, nil
+	return &database{ParsedPostgres: *parsed}, nil
 }
 
 // The index is not on the topic, because an entry of an index holds only 2,704 bytes.
@@ -130,8 +139,6 @@ func mayCreate(ctx context.Context, conn *pgconn.PgConn, table section.TableName
 
 // Check implements target.Target.
 func (d *database) Check(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
 	conn, _, err := d.connectAndCheck(ctx)
 	if err == nil {
 		disconnect(conn)
@@ -144,10 +151,14 @@ func (d *database) connectAndCheck(ctx context.Context) (*pgconn.PgConn, tables,
 	if err != nil {
 		return nil, tables{}, err
 	}
-	found, err := d.inspect(ctx, conn)
-	for i := 0; err == nil && i < len(found.missing); i++ {
-		err = mayCreate(ctx, conn, found.missing[i].name)
-	}
+	var found tables
+	err = call(ctx, conn, func(ctx context.Context) (err error) {
+		found, err = d.inspect(ctx, conn)
+		for i := 0; err == nil && i < len(found.missing); i++ {
+			err = mayCreate(ctx, conn, found.missing[i].name)
+		}
+		return err
+	})
 	if err != nil {
 		disconnect(conn)
 		return nil, tables{}, err
@@ -157,23 +168,57 @@ func (d *database) connectAndCheck(ctx context.Context) (*pgconn.PgConn, tables,
 
 // Open implements target.Target.
 func (d *database) Open(ctx context.Context, from target.Source) (target.Writer, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
+	return d.open(ctx, from, false)
+}
+
+// Reopen implements target.Reopener.
+func (d *database) Reopen(ctx context.Context, from target.Source) (target.Writer, error) {
+	return d.open(ctx, from, true)
+}
+
+func (d *database) open(ctx context.Context, from target.Source, hasWritten bool) (target.Writer, error) {
 	conn, found, err := d.connectAndCheck(ctx)
 	if err != nil {
 		return nil, err
 	}
-	for _, m := range found.missing {
-		// These codes mean that another connector has created the table meanwhile.
-		if err := conn.Exec(ctx, fmt.Sprintf(m.create, m.name)).Close(); err != nil && !hasCode(err, duplicateTable, duplicateObject, uniqueViolation) {
-			disconnect(conn)
-			return nil, fmt.Errorf("create table %s: %w", m.name, err)
-		}
-	}
 	w := newWriter(d, conn, from, found.conflictClause)
-	if err := w.Write(ctx, nil); err != nil { // reads the position
+	err = call(ctx, conn, func(ctx context.Context) error {
+		if n := len(found.missing); n > 0 && hasWritten {
+			return fmt.Errorf("table %s %w", found.missing[n-1].name, target.ErrVanished)
+		}
+		for _, m := range found.missing {
+			// These codes mean that another connector has created the table meanwhile.
+			if err := conn.Exec(ctx, fmt.Sprintf(m.create, m.name)).Close(); err != nil && !hasCode(err, duplicateTable, duplicateObject, uniqueViolation) {
+				return fmt.Errorf("create table %s: %w", m.name, err)
+			}
+		}
+		if err := d.checkRestored(ctx, conn, hasWritten); err != nil {
+			return err
+		}
+		if err := w.readNotices(ctx); err != nil {
+			return err
+		}
+		return w.write(ctx, nil) // reads the position
+	})
+	if err != nil {
 		w.Close()
 		return nil, err
 	}
 	return w, nil
+}
+
+// checkRestored returns an error while pg_restore may be filling a table that replaces the connector's. With several jobs,
+// it can finish the positions before the rows and their sequence.
+func (d *database) checkRestored(ctx context.Context, conn *pgconn.PgConn, hasWritten bool) error {
+	results, err := run(ctx, conn, statement{`SELECT to_regclass($1)::oid, EXISTS (
+	SELECT FROM pg_catalog.pg_stat_activity WHERE datname = current_database() AND application_name = 'pg_restore')`, []string{d.Table.String()}})
+	if err != nil {
+		return fmt.Errorf("look up table %s: %w", d.Table, err)
+	}
+	oid := string(results[0][0][0])
+	if hasWritten && d.tableOID.Load() != oid && isTrue(results[0][0][1]) {
+		return fmt.Errorf("pg_restore may be filling table %s; the connector waits for its end", d.Table)
+	}
+	d.tableOID.Store(oid)
+	return nil
 }

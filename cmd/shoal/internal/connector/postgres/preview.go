@@ -36,7 +36,7 @@ func (d *database) Preview(ctx context.Context, m *target.Message) target.Previe
 			if err == nil && found.layout != nil && len(p.Rows) < target.MaxPreviewRows {
 				err = l.convert(ctx, conn, row)
 				if answer, _ := errors.AsType[*pgconn.PgError](err); isFaultOfRow(err) {
-					return target.Preview{Rejection: reason(answer)}
+					return target.Preview{Rejection: linkOf(conn).secrets.Mask(reason(answer))}
 				}
 			}
 			for i, c := range l.columns {
@@ -48,7 +48,9 @@ func (d *database) Preview(ctx context.Context, m *target.Message) target.Previe
 		}
 	}
 	if err != nil {
-		p.Failure = target.FullText(err)
+		if p.Failure = target.FullText(err); conn != nil {
+			p.Failure = linkOf(conn).secrets.Mask(p.Failure)
+		}
 	}
 	return p
 }

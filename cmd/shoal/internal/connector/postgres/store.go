@@ -45,7 +45,7 @@ func (w *writer) store(ctx context.Context, l *layout, batch []target.Message) (
 		batch, in.rejected = rest, append(in.rejected, rejected...)
 		if err := in.add(ctx, entries); err != nil {
 			shown := fmt.Errorf("write to table %s: %w", l.table, withoutValues(err))
-			if isSuspect(err) || hasCode(err, queryCanceled) {
+			if isSuspect(err) || hasCode(err, queryCanceled) || errors.Is(context.Cause(ctx), target.ErrNoAnswer) {
 				return nil, &target.Failure{Seq: in.failed, IsSuspect: true, Err: shown}
 			}
 			return nil, shown
@@ -85,7 +85,14 @@ func (in *insertion) add(ctx context.Context, entries []entry) error {
 func (in *insertion) addAll(ctx context.Context, entries []entry) error {
 	l := in.layout
 	if l.canCopy && in.conflictClause == "" {
-		_, err := in.conn.CopyFrom(ctx, l.copyData(entries), l.copySQL())
+		tag, err := in.conn.CopyFrom(ctx, l.copyData(entries), l.copySQL())
+		values := 0
+		for _, e := range entries {
+			values += len(e.values)
+		}
+		if err == nil && int(tag.RowsAffected()) < values/len(l.columns) {
+			l.mapping.Note(target.Note, "a trigger keeps some rows out of the table; it may have stored them elsewhere")
+		}
 		return err
 	}
 	rows := min(rowsPerInsert, maxParameters/len(l.columns))
@@ -126,6 +133,7 @@ func (in *insertion) addEach(ctx context.Context, entries []entry) error {
 		for _, r := range refusals {
 			if hasCode(r.answer, dataException, limitExceeded, notSupported) && l.dropOptional(r.entry.values) {
 				unfit = append(unfit, r.entry)
+				l.mapping.Note(target.Note, "the server refuses some payloads as text or as jsonb, so payload_text or payload_json is null; payload has their bytes")
 			}
 		}
 	}
@@ -200,6 +208,7 @@ func (in *insertion) reject(ctx context.Context, refusals []refusal) error {
 	isChecked := map[section.TableName]bool{}
 	for _, r := range refusals {
 		if in.database.verdict(r.answer) == target.Delivered {
+			in.layout.mapping.Note(target.Note, "codes: some messages count as delivered although the server has refused their rows")
 			continue
 		}
 		if parent := (section.TableName{Schema: r.answer.SchemaName, Name: r.answer.TableName}); r.answer.Routine == "ExecFindPartition" && !isChecked[parent] {
@@ -211,7 +220,7 @@ func (in *insertion) reject(ctx context.Context, refusals []refusal) error {
 				return target.WithQuote(fmt.Errorf("%s; create the partition", r.answer.Message), fmt.Sprintf("%.300s", r.answer.Detail))
 			}
 		}
-		in.rejected = append(in.rejected, target.Rejection{Seq: r.entry.seq, Reason: reason(r.answer)})
+		in.rejected = append(in.rejected, target.Rejection{Seq: r.entry.seq, Reason: linkOf(in.conn).secrets.Mask(reason(r.answer))})
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -28,9 +29,13 @@ type writer struct {
 	position uint64
 	// conflictClause ends each INSERT.
 	conflictClause string
+	notices        []target.Notice
 }
 
-var _ target.Pinger = (*writer)(nil)
+var (
+	_ target.Pinger  = (*writer)(nil)
+	_ target.Noticer = (*writer)(nil)
+)
 
 func newWriter(d *database, conn *pgconn.PgConn, from target.Source, conflictClause string) *writer {
 	hash := fnv.New64a()
@@ -48,13 +53,13 @@ func (w *writer) Position() (uint64, bool) { return w.position, true }
 
 // Ping implements target.Pinger. It also notices a table that is gone, and a server that has become a standby.
 func (w *writer) Ping(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	found, err := w.database.inspect(ctx, w.conn)
-	if err == nil && len(found.missing) > 0 {
-		err = fmt.Errorf("table %s is gone", found.missing[0].name)
-	}
-	return err
+	return call(ctx, w.conn, func(ctx context.Context) error {
+		found, err := w.database.inspect(ctx, w.conn)
+		if err == nil && len(found.missing) > 0 {
+			err = fmt.Errorf("table %s is gone", found.missing[0].name)
+		}
+		return err
+	})
 }
 
 // Close implements target.Writer.
@@ -62,12 +67,20 @@ func (w *writer) Close() { disconnect(w.conn) }
 
 // Write implements target.Writer. With rejections it stores nothing.
 func (w *writer) Write(ctx context.Context, batch []target.Message) error {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	l, err := w.begin(ctx)
+	return call(ctx, w.conn, func(ctx context.Context) error { return w.write(ctx, batch) })
+}
+
+func (w *writer) write(ctx context.Context, batch []target.Message) error {
+	// The server counts the time in which it receives the rows.
+	timeout := statementTimeout
+	for i := range batch {
+		timeout += target.TransferTime(target.Expansion * (len(batch[i].Topic) + len(batch[i].Payload)))
+	}
+	timeout = min(timeout, 24*time.Hour)
+	l, err := w.begin(ctx, timeout)
 	if hasCode(err, lockNotAvailable) {
 		if err = w.endPredecessor(ctx); err == nil {
-			l, err = w.begin(ctx)
+			l, err = w.begin(ctx, timeout)
 		}
 	}
 	if err != nil {
@@ -112,14 +125,14 @@ func (w *writer) Write(ctx context.Context, batch []target.Message) error {
 
 // begin starts a transaction, locks and reads the position, and sets the savepoint "batch". It
 // describes the table each time, because a column whose type has changed may misread old encodings.
-func (w *writer) begin(ctx context.Context) (*layout, error) {
+func (w *writer) begin(ctx context.Context, timeout time.Duration) (*layout, error) {
 	d := w.database
 	results, err := run(ctx, w.conn,
 		statement{sql: "BEGIN ISOLATION LEVEL READ COMMITTED"},
 		// The connector acknowledges what is committed, so a commit must wait for the disk.
-		statement{sql: `SELECT set_config('lock_timeout', '1s', true), set_config('statement_timeout', '60s', true),
+		statement{`SELECT set_config('lock_timeout', '1s', true), set_config('statement_timeout', $1, true),
 	set_config('idle_in_transaction_session_timeout', '30s', true),
-	set_config('synchronous_commit', replace(current_setting('synchronous_commit'), 'off', 'on'), true)`},
+	set_config('synchronous_commit', replace(current_setting('synchronous_commit'), 'off', 'on'), true)`, []string{fmt.Sprint(timeout.Milliseconds())}},
 		statement{"SELECT pg_advisory_xact_lock($1::int, $2::int)", w.lockKey},
 		statement{sql: "SET LOCAL lock_timeout = '10s'"},
 		// A deferred constraint would fail at the commit, where no row can be blamed.
