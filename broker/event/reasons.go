@@ -40,7 +40,7 @@ const (
 	DeniedFilterLength  = "the filter of the subscription exceeds the limit for length or levels"
 	DeniedNoRoom        = "there is no room for another subscription"
 	DeniedHistory       = "the client may not subscribe to this history: no rule lets it read $history/NAME"
-	DeniedHistoryFilter = "a subscription to a history is $history/NAME/FROM/FILTER, and FROM is earliest, latest, an age such as -2h, a UTC time, or an offset that it has reached"
+	DeniedHistoryFilter = "a subscription to a history is $history/NAME/FROM/FILTER, and FROM is earliest, latest, an age such as -2h, or a UTC time"
 	DeniedHistoryShare  = "a subscription to a history cannot be shared"
 
 	// Resubscribed is the reason of a Subscribe that has changed no filter.

@@ -173,7 +173,7 @@ var subscriptionDenials = map[string]string{
 	event.DeniedFilter:        "Correct the filter: + and # must each be a whole level, and # the last one.",
 	event.DeniedFilterLength:  "Use a shorter filter, or raise the limits for topics.",
 	event.DeniedHistory:       "Let the client subscribe to $history/NAME in the access rules, if it may read the past.",
-	event.DeniedHistoryFilter: "Correct the subscription, for example to $history/NAME/-2h/plant/#.",
+	event.DeniedHistoryFilter: "Correct the subscription, for example to $history/NAME/-2h/plant/#. FROM may also be an offset that the history has reached.",
 	event.DeniedHistoryShare:  "Subscribe without $share. To divide the work, give each reader another filter.",
 	event.DeniedNoRoom:        "Let the client make fewer subscriptions, or raise its limit. A node without memory or disk space also refuses them.",
 }
