@@ -75,7 +75,7 @@ node's folder, run it with that host, and copy the two files. The node needs no 
 	}
 	dir := cmd.Flags().String("dir", "shoal-cluster", "directory for the files; keep it private, and keep it for later nodes")
 	aliases := cmd.Flags().StringSlice("alias", nil, "further name or address for new certificates, such as that of a load balancer")
-	keyType := cmd.Flags().String("key-type", "", "key of new certificates: ecdsa (P-256), or rsa (2,048 bits) for devices without ECDSA; by default as before, or ecdsa")
+	keyType := cmd.Flags().String("key-type", "", "key of new certificates: ecdsa, or rsa for devices without ECDSA (default: as before, or ecdsa)")
 	cmd.RunE = func(cmd *cobra.Command, hosts []string) error {
 		if *dir == "" {
 			return cli.Usage(errors.New("--dir is empty: name a directory, or leave it out"))
