@@ -33,6 +33,7 @@ var nodeMetrics = []metricDef[*Reporter]{
 	redundancyGauge("shoal_cluster_nodes_down", "Members of the cluster that are down.", func(r redundancy) int { return r.down }),
 	redundancyGauge("shoal_cluster_replicas_missing", "Replicas of shards that are on nodes that are down, or on lost disks, and have not been replaced yet.", func(r redundancy) int { return r.missing }),
 	redundancyGauge("shoal_cluster_shards_moving", "Shards with a replica that is being moved or replaced.", func(r redundancy) int { return r.moving }),
+	{"shoal_cluster_host_at_risk", "1 for a machine whose loss would stop the directory or a shard, because it has several nodes, but not all. move is the node to take away from it.", []string{"host", "move"}, emitSharedHosts},
 	gauge("shoal_disk_busy_seconds", "How long the current commit of the raft log has been running.", func(n *Reporter) float64 { return n.c.Disk.Busy().Seconds() }),
 	gauge("shoal_disk_slow", "1 if a commit of the raft log has recently taken more than half a second.", func(n *Reporter) float64 { return boolToFloat(n.c.Disk.IsSlow()) }),
 	gauge("shoal_disk_low", "1 while this node has no disk space for new messages.", func(n *Reporter) float64 { return boolToFloat(n.c.Disk.IsLow()) }),

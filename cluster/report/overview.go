@@ -29,6 +29,8 @@ type Overview struct {
 	ReplicaCount int `json:"replica_count"`
 	// CanLose is how many more nodes may fail at once, whichever they are; -1 if the directory or a shard has no majority.
 	CanLose int `json:"can_lose"`
+	// Risks are the nodes, machines and zones whose failure would stop the directory or a shard.
+	Risks []Risk `json:"risks,omitempty"`
 	// Repairs has the nodes that are down and still have replicas.
 	Repairs []Repair `json:"repairs,omitempty"`
 	// Waiting says what keeps replicas from moving to where they should be.
@@ -150,6 +152,7 @@ func overviewOf(own Status, statuses map[string]Status) Overview {
 		}
 	}
 	o.ReplicaCount, o.CanLose, o.Repairs = own.ReplicaCount, redundancyOf(&own, silent...).canLose, leadersRepairs(own, statuses)
+	o.Risks = own.Risks(silent...)
 	for _, p := range own.Placement {
 		o.Shards = append(o.Shards, shardOverview(p, statuses))
 	}

@@ -85,54 +85,6 @@ func (n *Reporter) directoryVoters() (voters []string) {
 	return voters
 }
 
-// redundancy is how well a cluster is prepared for more failures.
-type redundancy struct {
-	// canLose is how many more nodes may fail at once, whichever they are, while every group keeps its
-	// majority. It is -1 if a group has none.
-	canLose int
-	// down counts nodes. missing counts the replicas of shards on nodes that are down, or on disks that are gone.
-	down, missing int
-	// moving counts the shards whose replicas are being moved.
-	moving int
-}
-
-// redundancyOf computes the redundancy from the nodes, voters and placement of s. Nodes in silent
-// count as down.
-func redundancyOf(s *Status, silent ...string) (r redundancy) {
-	up := make(map[string]bool)
-	for _, x := range s.Nodes {
-		if x.Up && !slices.Contains(silent, x.Node) {
-			up[x.Node+"/"+x.Disk] = true
-		}
-	}
-	r.down = len(s.Nodes) - len(up)
-	count := func(servers []string) (missing, spare int) {
-		missing = len(slices.DeleteFunc(slices.Clone(servers), func(server string) bool { return up[server] }))
-		return missing, max(len(servers)-missing-(len(servers)/2+1), -1)
-	}
-	_, r.canLose = count(s.Voters)
-	for _, p := range s.Placement {
-		missing, spare := count(p.Replicas)
-		r.missing, r.canLose = r.missing+missing, min(r.canLose, spare)
-		if p.Joining != "" || p.Leaving != "" {
-			r.moving++
-		}
-	}
-	return r
-}
-
-// redundancyGauge returns a metric that a node reports only while it has a lease: without one its copy
-// of the directory may be outdated.
-func redundancyGauge(name, help string, read func(redundancy) int) metricDef[*Reporter] {
-	return metricDef[*Reporter]{name, help, nil, func(n *Reporter, emit emitFunc) {
-		if n.view.Lease.IsValid() {
-			var s Status
-			n.readDirectory(&s)
-			emit(float64(read(redundancyOf(&s))))
-		}
-	}}
-}
-
 // leadersRepairs returns the repairs as the directory's leader sees them, because the leader decides.
 // If no leader reported them, it returns this node's view.
 func leadersRepairs(own Status, statuses map[string]Status) []Repair {

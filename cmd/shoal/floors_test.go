@@ -108,6 +108,7 @@ var floors = []floor{
 	// The services of a node do not know how they are asked.
 	inShoal("internal/connector", "broker/history broker/packet broker/session broker/topic broker/watch cluster proto ./internal/applied ./internal/health").without(frontEnds...).neverReaching(apiAndDrivers...),
 	inShoal("internal/headroom", ""),
+	inShoal("internal/lastbackup", "storage/durable"),
 	inShoal("internal/tickets", "cluster/task").without(frontEnds...),
 	inShoal("internal/users", "broker cluster proto").without(frontEnds...).neverReaching(apiAndDrivers...),
 	inShoal("internal/devices", "broker cluster storage/durable").without(frontEnds...).neverReaching(apiAndDrivers...),
@@ -153,7 +154,7 @@ func (f floor) neverReaching(packages ...string) floor { f.never = packages; ret
 const (
 	shoalDir     = "cmd/shoal"
 	targetParts  = " ./internal/value ./internal/connector/target ./internal/connector/field ./internal/connector/credential ./internal/connector/section"
-	services     = " broker cluster storage proto ./internal/connector ./internal/users ./internal/tickets ./internal/headroom ./internal/topics ./internal/devices ./internal/agreement ./internal/health ./internal/histories ./internal/losses ./explain"
+	services     = " broker cluster storage proto ./internal/connector ./internal/users ./internal/tickets ./internal/headroom ./internal/lastbackup ./internal/topics ./internal/devices ./internal/agreement ./internal/health ./internal/histories ./internal/losses ./explain"
 	processParts = " ./internal/dialer ./cli ./internal/config ./internal/buildinfo ./internal/logqueue ./internal/system ./internal/value"
 	commands     = " ./internal/server ./operate ./pubsub ./mosquitto"
 )

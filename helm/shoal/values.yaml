@@ -199,6 +199,8 @@ fencingAgent:
 
 nodeSelector: {}
 tolerations: []
+# true: no two nodes share a machine. A pod then stays Pending until a machine without a node is ready.
+separateMachines: false
 # Empty: prefer to keep the nodes on different hosts and in different zones.
 affinity: {}
 topologySpreadConstraints: []

@@ -114,6 +114,7 @@ var endpoints = slices.Concat(userEndpoints, historyEndpoints, []endpoint{
 	download("/api/v1/profile/heap", "heap.pprof", runtimeProfile("heap")),
 	download("/api/v1/profile/goroutines", "goroutines.pprof", runtimeProfile("goroutine")),
 	download("/api/v1/backup", "shoal.backup", takeBackup, "histories"),
+	post("/api/v1/backup/confirm", confirmBackup),
 	get("/api/v1/restore", slots).withRole(Admin),
 	postLarge("/api/v1/restore", restore),
 	get("/api/v1/retained", retained, paged("filter", "all", "older_than")...),

@@ -149,7 +149,23 @@ func takeBackup(r *request, w io.Writer) error {
 	}
 	_, err := take(r.Context(), counted)
 	r.logChange(err, "bytes", counted.bytes)
+	if err == nil && r.Header.Get("Shoal-Will-Confirm") == "" {
+		r.backend.noteBackup()
+	}
 	return err
+}
+
+// confirmBackup notes that a caller has stored a backup. Its disk may have been full, which the node cannot see.
+func confirmBackup(r *request, _ struct{}) (struct{}, error) {
+	r.backend.noteBackup()
+	r.logChange(nil)
+	return struct{}{}, nil
+}
+
+func (b *Backend) noteBackup() {
+	if b.BackupTaken != nil {
+		b.BackupTaken(time.Now())
+	}
 }
 
 type countingWriter struct {

@@ -190,6 +190,8 @@ func TestRoles(t *testing.T) {
 		case e.path == "/api/v1/connector/rewind":
 			body = `{"name": "a", "since": "2026-12-24T06:00:00Z"}`
 		case e.path == "/api/v1/backup":
+		case e.path == "/api/v1/backup/confirm":
+			body = `{}`
 		case e.path == "/api/v1/queue/cut":
 			body = `{"client": "a", "older_than": "1h"}`
 		case e.path == "/api/v1/bans" && e.body != nil, strings.HasPrefix(e.path, "/api/v1/queue/skip"):

@@ -53,8 +53,10 @@ var moves = []move{
 			k.kubectl("drain", m.name, "--ignore-daemonsets", "--delete-emptydir-data", "--timeout="+kubeTime.String())
 			k.kubectl("uncordon", m.name)
 			k.ready()
+			k.followHealth()
 		}
 	}},
+	{name: "a machine lost, and then the one with most pods", turnsOff: true, stays: true, do: (*kube).loseTwoMachinesInTurn},
 	{name: "from 3 nodes to 5", planned: true, do: func(k *kube) { k.grow(5) }},
 	{name: "a machine off, 5 nodes on 3 machines", turnsOff: true, stays: true, do: (*kube).powerCut},
 	{name: "two of 5 machines stay off", machines: 5, turnsOff: true, stays: true, do: (*kube).machinesStayOff},

@@ -65,15 +65,24 @@ files of long queues.`,
 			if err != nil {
 				return err
 			}
+			a.confirmBackup(cmd.Context())
 			return write(c, cmd.ErrOrStderr())
 		}
 		c, err := a.downloadTo(cmd.Context(), args[0], *keep)
 		if err != nil {
 			return err
 		}
+		a.confirmBackup(cmd.Context())
 		return write(c, cmd.OutOrStdout())
 	}
 	return cmd
+}
+
+// confirmBackup tells the cluster that a backup is stored. The backup is good also if that fails, as it does at an older node.
+func (a *api) confirmBackup(parent context.Context) {
+	ctx, cancel := context.WithTimeout(parent, 10*time.Second)
+	defer cancel()
+	_ = a.call(ctx, "confirm the backup", http.MethodPost, "/api/v1/backup/confirm", struct{}{}, new(struct{}))
 }
 
 func restoreCommand() *cobra.Command {

@@ -89,6 +89,9 @@ func writeHealth(out io.Writer, r *health.Report) error {
 		fmt.Fprintf(&b, "\nThe longest queue is that of %s, with %d messages. It has room for about %s.\n",
 			quoteName(q.Client), q.Queued, health.Span(time.Duration(q.FullInSeconds)*time.Second))
 	}
+	if at := r.LastBackup; !at.IsZero() {
+		fmt.Fprintf(&b, "\nThe last backup was taken at %s, %s ago.\n", at.Local().Format(time.DateTime+" MST"), health.Span(max(r.Time.Sub(at), 0)))
+	}
 	_, err := io.WriteString(out, b.String())
 	return err
 }

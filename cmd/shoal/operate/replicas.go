@@ -67,6 +67,11 @@ func writeRedundancy(out io.Writer, o *cluster.Overview) error {
 	if o.ReplicaCount > 0 && len(o.Members) > 0 { // older nodes do not say it
 		fmt.Fprintf(&text, "\ncan lose: %s\n", canLoseText(o.CanLose))
 	}
+	for _, r := range o.Risks {
+		if what := map[string]string{"host": "machine", "zone": "zone"}[r.Kind]; what != "" {
+			fmt.Fprintf(&text, "cannot lose: %s %s, with %s\n", what, oneLine(r.Name), strings.Join(r.Nodes, ", "))
+		}
+	}
 	for _, r := range o.Repairs {
 		fmt.Fprintf(&text, "repair of %s, which is down and has %s: ", r.Node, countText(len(r.Shards), "replica"))
 		switch r.State {

@@ -45,5 +45,25 @@ func (n *Node) GatherHealth(ctx context.Context) *health.Facts {
 	for _, p := range status.Placement {
 		f.Shards = append(f.Shards, p.Group)
 	}
+	if status.Lease {
+		f.Layout = layoutOf(&status)
+	}
 	return f
+}
+
+func layoutOf(s *report.Status) health.Layout {
+	l := health.Layout{Replicas: s.ReplicaCount}
+	for _, x := range s.Nodes {
+		switch {
+		case x.Leaving:
+		case x.Drained:
+			l.Drained = append(l.Drained, x.Node)
+		default:
+			l.Takers++
+		}
+	}
+	for _, r := range s.Risks() {
+		l.Risks = append(l.Risks, health.Risk(r))
+	}
+	return l
 }

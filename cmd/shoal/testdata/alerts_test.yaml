@@ -20,6 +20,15 @@ tests:
       - *healthy
       - {expr: *firing, eval_time: 7h, exp_samples: [{labels: '{alertname="ShoalNodeNotReady"}', value: 1}]}
 
+  # Two pods share a machine during a rollout, and later for good.
+  - interval: 1m
+    input_series:
+      - {series: 'shoal_cluster_ready{instance="a"}', values: '1x420'}
+      - {series: 'shoal_cluster_host_at_risk{instance="a", host="m", move="b"}', values: '_x100 1x3 _x200 1x116'}
+    promql_expr_test:
+      - *healthy
+      - {expr: *firing, eval_time: 7h, exp_samples: [{labels: '{alertname="ShoalCannotLoseMachine"}', value: 1}]}
+
   # Node c dies.
   - interval: 1m
     input_series:

@@ -44,6 +44,14 @@ groups:
           summary: Nodes are down, and the next failure may stop the cluster or a shard
           description: Stop no other node. `shoal cluster members` shows which nodes are down, and whether their replicas are being rebuilt. Start these nodes, or add others.
 
+      - alert: ShoalCannotLoseMachine
+        expr: max by (namespace, job, host, move) (shoal_cluster_host_at_risk) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The loss of machine {{ $labels.host }} would stop the cluster or a shard"
+          description: "It has several nodes. Move {{ $labels.move }} to another machine: see that one is ready, ask `shoal cluster can-lose {{ $labels.move }}`, and delete that pod."
+
       - alert: ShoalReplicasNotRepaired
         expr: max by (namespace, job) (shoal_cluster_replicas_missing) > 0
         for: 1h # longer than repair-after and the copies

@@ -79,6 +79,15 @@ annotations:
 {{- end }}
 {{- end -}}
 
+{{/* The affinity, with one more rule: a pod waits for a machine that has no node. */}}
+{{- define "shoal.separateMachines" -}}
+{{- $affinity := deepCopy (.Values.affinity | default (include "shoal.affinity" . | fromYaml)) -}}
+{{- $anti := $affinity.podAntiAffinity | default dict -}}
+{{- $rule := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (include "shoal.selector" . | fromYaml)) -}}
+{{- $_ := set $anti "requiredDuringSchedulingIgnoredDuringExecution" (append ($anti.requiredDuringSchedulingIgnoredDuringExecution | default list) $rule) -}}
+{{- toYaml (set $affinity "podAntiAffinity" $anti) -}}
+{{- end -}}
+
 {{/* Soft: a cluster on one host is better than none. */}}
 {{- define "shoal.affinity" -}}
 podAntiAffinity:

@@ -45,6 +45,7 @@ fencingAgent: {enabled: true, resources: {requests: {cpu: 10m, memory: 32Mi}}}
 drainDelay: 5
 updateStrategy: {type: RollingUpdate}
 upgradeCheck: {enabled: true, timeoutSeconds: 180, admissionPolicy: false}
+separateMachines: false
 backup: {schedule: "", existingClaim: "", keep: 7}
 metrics:
   prometheusRule: {enabled: false, labels: {}}

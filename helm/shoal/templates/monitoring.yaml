@@ -5,7 +5,11 @@ kind: PrometheusRule
 metadata:
   {{- include "shoal.metadata" (dict "top" . "name" (include "shoal.fullname" .) "labels" .Values.metrics.prometheusRule.labels) | nindent 2 }}
 spec:
-  {{- .Files.Get "files/alerts.yaml" | nindent 2 }}
+  {{- $rules := .Files.Get "files/alerts.yaml" | fromYaml }}
+  {{- if .Values.backup.schedule }}
+  {{- $_ := set $rules "groups" (append $rules.groups (include "shoal.backupAlerts" . | fromYaml)) }}
+  {{- end }}
+  {{- toYaml $rules | nindent 2 }}
 {{- end }}
 {{- if .Values.metrics.dashboard.enabled }}
 ---

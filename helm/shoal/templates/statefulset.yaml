@@ -273,7 +273,9 @@ spec:
         {{- toYaml . | nindent 8 }}
       {{- end }}
       affinity:
-        {{- if .Values.affinity }}
+        {{- if .Values.separateMachines }}
+        {{- include "shoal.separateMachines" . | nindent 8 }}
+        {{- else if .Values.affinity }}
         {{- toYaml .Values.affinity | nindent 8 }}
         {{- else }}
         {{- include "shoal.affinity" . | nindent 8 }}

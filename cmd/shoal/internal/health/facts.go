@@ -14,6 +14,8 @@ type Facts struct {
 	Nodes  []*NodeFacts
 	Absent []Absent
 	Shards []string
+	// Layout is empty if the node that asks may have an outdated copy of the directory.
+	Layout Layout
 }
 
 // Absent is a member that has sent no facts.
@@ -62,6 +64,8 @@ type NodeFacts struct {
 	Listeners    []Listener             `json:",omitempty"`
 	// Declared has the histories in its configuration, by name.
 	Declared map[string]Retention `json:",omitempty"`
+	// LastBackup is the time of the cluster's last whole backup, as far as it knows.
+	LastBackup time.Time `json:",omitzero"`
 	// FirstSeen is Monitor.FirstSeen.
 	FirstSeen map[string]time.Time `json:",omitempty"`
 }

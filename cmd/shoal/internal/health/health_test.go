@@ -55,6 +55,25 @@ var situations = []struct {
 		a.Hiccups.Add(3*time.Second, 2*time.Second, false, false)
 		f.Nodes[2].Hiccups.Add(4*time.Second, 8*time.Second, true, true)
 	}},
+	{"node_at_risk", Warning, "if node a or b fails", func(f *Facts, _ *NodeFacts) {
+		f.Layout = Layout{Takers: 2, Replicas: 3, Risks: []Risk{{Kind: "node", Name: "a"}, {Kind: "node", Name: "b"}}}
+	}},
+	{"node_at_risk", Healthy, "", func(f *Facts, _ *NodeFacts) {
+		f.Layout = Layout{Takers: 3, Replicas: 1, Risks: []Risk{{Kind: "node", Name: "a"}}}
+	}},
+	{"node_at_risk", Healthy, "", func(f *Facts, _ *NodeFacts) {
+		f.Layout = Layout{Takers: 3, Replicas: 3, Risks: []Risk{{Kind: "node", Name: "a"}}}
+	}},
+	{"", Healthy, "", func(f *Facts, _ *NodeFacts) {
+		f.Nodes, f.Layout = f.Nodes[:1], Layout{Takers: 1, Replicas: 3, Risks: []Risk{{Kind: "node", Name: "a"}}}
+	}},
+	{"host_at_risk", Warning, "Nodes a, b run on machine m. Its loss would stop the cluster", func(f *Facts, _ *NodeFacts) {
+		f.Layout.Risks = []Risk{{"host", "m", []string{"a", "b"}, []string{"directory"}, "b"}}
+	}},
+	{"host_at_risk", Healthy, "", func(f *Facts, _ *NodeFacts) { f.Layout.Risks = []Risk{{Kind: "host", Nodes: []string{"a", "b", "c"}}} }},
+	{"zone_at_risk", Healthy, "zone z", func(f *Facts, _ *NodeFacts) { f.Layout.Risks = []Risk{{"zone", "z", []string{"a", "b"}, nil, "b"}} }},
+	{"", Healthy, "", func(f *Facts, _ *NodeFacts) { f.Layout.Risks = []Risk{{Kind: "zone", Nodes: []string{"a", "b", "c"}}} }},
+	{"node_drained", Healthy, "c is drained", func(f *Facts, _ *NodeFacts) { f.Layout.Drained = []string{"c"} }},
 	{"link_cut", Warning, "c relays", func(f *Facts, a *NodeFacts) {
 		a.CutLinks, f.Nodes[1].CutLinks = map[string]string{"b": "c"}, map[string]string{"a": "c"}
 	}},

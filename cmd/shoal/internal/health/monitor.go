@@ -27,6 +27,9 @@ type Monitor struct {
 	// Gather asks all nodes.
 	Gather func(context.Context) *Facts
 
+	// Checked, if not nil, gets the result of each regular check.
+	Checked func(Report)
+
 	latest atomic.Pointer[Report]
 }
 
@@ -37,7 +40,9 @@ func (m *Monitor) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-task.NextBeat(interval):
-			m.Check(ctx)
+			if r := m.Check(ctx); m.Checked != nil {
+				m.Checked(r)
+			}
 		}
 	}
 }

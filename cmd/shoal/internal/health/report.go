@@ -49,6 +49,8 @@ type Report struct {
 	// LongestBacklog is the longest queue of a persistent session or a connector, up to 5 s old. Absent if no message waits to be
 	// sent.
 	LongestBacklog *Backlog `json:"longest_backlog,omitempty"`
+	// LastBackup is when the last whole backup was taken. Absent if none is known.
+	LastBackup time.Time `json:"last_backup,omitzero"`
 	// Disks are the file systems of the data directories.
 	Disks []Disk `json:"disks"`
 }
@@ -130,6 +132,9 @@ func Evaluate(f *Facts) Report {
 	}
 	for _, n := range f.Nodes {
 		r.Connections += n.Connections
+		if n.LastBackup.After(r.LastBackup) {
+			r.LastBackup = n.LastBackup.UTC()
+		}
 		if n.Disk.TotalBytes > 0 {
 			r.Disks = append(r.Disks, Disk{n.Node, n.Disk.FreeBytes, n.Disk.TotalBytes})
 		}

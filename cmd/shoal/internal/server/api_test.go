@@ -201,6 +201,7 @@ func TestAnswersAreAsDescribed(t *testing.T) {
 		api.ask(400, "GET", "/api/v1/trace?for=1m", "", nil)
 		api.ask(400, "GET", "/api/v1/trace?address=here", "", nil)
 		api.ask(200, "GET", "/api/v1/backup", "", nil)
+		api.ask(200, "POST", "/api/v1/backup/confirm", "{}", nil)
 		api.answered["GET /api/v1/profile/cpu"] = true // the profiler needs real time: see TestServeFromStartToStop
 		for _, profile := range []string{"heap", "goroutines"} {
 			api.ask(200, "GET", "/api/v1/profile/"+profile, "", nil)

@@ -26,6 +26,7 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/devices"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/histories"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/lastbackup"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/losses"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/tickets"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
@@ -61,6 +62,7 @@ type Server struct {
 	questions  *questions.Node
 	agreement  *agreement.Monitor
 	health     *health.Monitor
+	lastBackup *lastbackup.Record
 	topics     *topics.Tree
 	resources  resources
 	histories  *histories.Service
@@ -157,8 +159,9 @@ func (s *Server) open() (err error) {
 	s.questions = s.newQuestions()
 	s.questions.Users = apiUsers{s.users}
 	s.agreement = &agreement.Monitor{Compare: s.questions.Compare, Log: s.log.With("component", "config", "node", s.config.NodeID)}
-	s.health = &health.Monitor{Gather: s.questions.GatherHealth}
-	s.api.Registry().MustRegister(s.agreement, s.health, s.histories)
+	s.lastBackup = lastbackup.Open(s.config.DataDir, s.log.With("component", "backup", "node", s.config.NodeID))
+	s.health = &health.Monitor{Gather: s.questions.GatherHealth, Checked: func(r health.Report) { s.lastBackup.Note(r.LastBackup) }}
+	s.api.Registry().MustRegister(s.agreement, s.health, s.histories, s.lastBackup.Metric())
 	s.questions.Tap = topics.NewTap(s.config.NodeID, b.Events, topicMemory(memory))
 	s.topics = topics.NewTree(questions.Taps{Node: s.questions}, topicMemory(memory))
 	s.isOpen.Store(true)
@@ -166,7 +169,7 @@ func (s *Server) open() (err error) {
 		Health: s.readiness, Agreement: s.questions, Reports: s.node, Placement: s.node, Backups: s.node.Backups, Queues: s.node.Inventory,
 		Sessions: apiSessions{s.node}, Messages: apiMessages{s.node, b.Events}, Topics: s.topics, Traffic: s.questions,
 		Nodes: s.questions, Bans: s.questions, Diagnostics: s.questions, Connectors: s.defined, ConnectorTools: s.defined, Histories: s.histories,
-		Users: warningUsers{usersWithSessions{apiUsers{s.users}, apiSessions{s.node}}, s}, Devices: s.devices, Problems: s.health, Losses: s.questions.Losses, MemoryLimit: memory,
+		Users: warningUsers{usersWithSessions{apiUsers{s.users}, apiSessions{s.node}}, s}, Devices: s.devices, Problems: s.health, BackupTaken: s.lastBackup.Note, Losses: s.questions.Losses, MemoryLimit: memory,
 	})
 	return nil
 }

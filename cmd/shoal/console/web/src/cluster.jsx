@@ -19,6 +19,7 @@ export function Cluster({ status }) {
       {data && <>
         {status.slow?.map((delay) => <Notice key={delay}>Slow, as node {status.node} sees it: {delay}</Notice>)}
         {data.repairs?.map((r) => <Notice key={r.node}>{repairText(r)}</Notice>)}
+        {data.risks?.filter((r) => r.kind !== "node").map((r) => <Notice key={r.kind + r.name}>{riskText(r)}</Notice>)}
         {data.waiting && <Notice>Replicas are not yet where they should be: {data.waiting}</Notice>}
         <Differences />
         <Totals {...data} />
@@ -43,6 +44,10 @@ function repairText(r) {
     off: "There is no repair, because repair-after is off.",
   };
   return `Node ${r.node} is down, and has ${plural(r.shards.length, "replica")}. ${outlook[r.state]}`;
+}
+
+function riskText(r) {
+  return `The loss of ${r.kind === "host" ? "machine" : "zone"} ${r.name} would stop the cluster or a shard. It has the nodes ${r.nodes.join(", ")}.`;
 }
 
 function Totals({ members, shards, can_lose: canLose }) {

@@ -102,6 +102,7 @@ export interface Api {
   };
   post: {
     "cluster/{operation}": Operated;
+    "backup/confirm": {};
     restore: Restored;
     histories: History;
     "history/change": History;
@@ -223,6 +224,7 @@ export interface Api {
     RetainedMessage: RetainedMessage;
     RetainedPreview: RetainedPreview;
     RetainedPreviews: RetainedPreviews;
+    Risk: Risk;
     Rule: Rule;
     RuleList: RuleList;
     RuleRemoval: RuleRemoval;
@@ -370,6 +372,7 @@ export interface Overview {
   shards: Shard[];
   replica_count: number;
   can_lose: number;
+  risks?: Risk[];
   repairs?: Repair[];
   waiting?: string;
 }
@@ -418,6 +421,13 @@ export interface Replica {
   change?: "joining" | "leaving";
   behind: number;
   copy?: CopyProgress;
+}
+export interface Risk {
+  kind: "node" | "host" | "zone";
+  name: string;
+  nodes: string[];
+  stops: string[];
+  move?: string;
 }
 export interface NodeListener {
   node: string;
@@ -792,6 +802,7 @@ export interface Health {
   problems: HealthProblem[];
   connections: number;
   longest_backlog?: HealthBacklog;
+  last_backup?: string;
   disks: HealthDisk[];
 }
 export interface HealthProblem {

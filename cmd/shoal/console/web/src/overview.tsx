@@ -1,6 +1,6 @@
 import type { VNode } from "preact";
 import { shown } from "./decode.ts";
-import { bytes, count } from "./format.js";
+import { bytes, count, seconds } from "./format.js";
 import { type Health, HealthUnknown, Problems } from "./health.tsx";
 import { href } from "./hooks.js";
 import type { HealthDisk, Health as HealthReport } from "./model.ts";
@@ -28,6 +28,7 @@ export function Overview({ health }: { health: Health }): VNode {
         <section class="card disks">
           <h2>Disks</h2>
           {report?.disks?.length ? <ul>{report.disks.map((d) => <DiskUse key={d.node} disk={d} />)}</ul> : <p class="muted">Unknown.</p>}
+          {report?.last_backup && <p class="muted">Last backup: {seconds(Math.max(0, Date.parse(report.time) - Date.parse(report.last_backup)) / 1000)} ago</p>}
           <a href={href("cluster")}>Nodes and shards</a>
         </section>
       </div>
