@@ -13,7 +13,7 @@ import (
 
 const (
 	// The headroom is what the node allocates in period, as a percentage of its live heap within these bounds.
-	period                    = 2 * time.Second
+	period                    = 3 * time.Second
 	leastPercent, mostPercent = 25, 100
 	// step is how fast the percentage falls, in each interval. It rises at once.
 	step     = 5

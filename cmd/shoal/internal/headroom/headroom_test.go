@@ -20,8 +20,8 @@ func TestNextPercent(t *testing.T) {
 		{"a calm node gives back slowly", 100, mib, 100 * mib, 95},
 		{"but keeps some", 25, 0, 100 * mib, 25},
 		{"a storm gets all at once", 25, 500 * mib, 100 * mib, 100},
-		{"more load", 25, 45 * mib, 100 * mib, 60},
-		{"a little more changes nothing", 50, 42 * mib, 100 * mib, 50},
+		{"more load", 25, 30 * mib, 100 * mib, 60},
+		{"a little more changes nothing", 50, 28 * mib, 100 * mib, 50},
 		{"before the first collection", 100, mib, 0, 100},
 	} {
 		if got := nextPercent(tc.before, tc.allocated, tc.live); got != tc.want {
