@@ -43,7 +43,7 @@ func TestCommitsOfAReturningDevice(t *testing.T) {
 		c := newCluster(t, 3, 6)
 		defer slowDisks(c, flush)()
 		time.Sleep(time.Minute) // leaderships move until all disks are known to be alike
-		for i := range 4 { // the session and its status are in one shard or in two
+		for i := range 4 {      // the session and its status are in one shard or in two
 			id := fmt.Sprint("device", i)
 			commits := func(node string) (*client, int) {
 				time.Sleep(2 * time.Second)
