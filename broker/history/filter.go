@@ -27,6 +27,10 @@ const (
 	StreamTime     = "ts"
 )
 
+// firstStreamTime is a time in 1973, in microseconds. From there on a StreamOffset is a time, as EMQX has it, although the
+// offsets of a restored history are as high.
+const firstStreamTime = 1e14
+
 var (
 	// ErrFrom is the error for a start that cannot be read.
 	ErrFrom = errors.New("want earliest, latest, an age such as -2h, or a UTC time such as 2026-12-24T06:00:00Z")
@@ -72,7 +76,7 @@ func Open(h *shoalpb.HistoryInfo, filter, streamOffset string) (*shoalpb.History
 		c.Offset = h.End
 		return c, nil
 	case err != nil:
-	case n <= h.End: // as a time, it would be in 1970
+	case n <= h.End && (!isStream || n < firstStreamTime):
 		c.Offset = cmp.Or(n, h.First) // 0 means the oldest, so it has missed nothing
 		return c, nil
 	case isStream:

@@ -3,6 +3,7 @@ package history
 import (
 	"errors"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -111,4 +112,17 @@ func FuzzOpen(f *testing.F) {
 			t.Fatalf("the cursor %v selects a topic that does not match", c)
 		}
 	})
+}
+
+// TestTimeInRestoredHistory: its offsets continue at the time of the restore, so they are above all earlier times.
+func TestTimeInRestoredHistory(t *testing.T) {
+	h := infoOf("h")
+	h.End = micros(time.Minute)
+	number := strconv.FormatUint(micros(time.Hour), 10)
+	if got, err := Open(h, "$stream/h", number); err != nil || got.Offset != h.First || got.SinceUs != micros(time.Hour) {
+		t.Errorf("a time: %v, %v", got, err)
+	}
+	if got, err := Open(h, "$history/h/"+number+"/#", ""); err != nil || got.Offset != micros(time.Hour) || got.SinceUs != 0 {
+		t.Errorf("an offset: %v, %v", got, err)
+	}
 }
