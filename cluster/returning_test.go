@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cluster/outbound"
 	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -127,7 +128,7 @@ func TestRepeatedSubscription(t *testing.T) {
 	})
 }
 
-// TestStormGetsRetainedMessages: in a storm SUBACK does not wait for the replay, which still follows.
+// TestStormGetsRetainedMessages: in a storm SUBACK does not wait for the replay, which still follows. With QoS 0 it does.
 func TestStormGetsRetainedMessages(t *testing.T) {
 	skipIfShort(t)
 	worldtest.Run(t, func(t *testing.T) {
@@ -135,15 +136,23 @@ func TestStormGetsRetainedMessages(t *testing.T) {
 		c := newCluster(t, 3, 2)
 		pub := c.at("n1").open(t, "pub", true, 0)
 		publishRetained(t, pub, "config", "kept")
-		defer slowDisks(c, 5*time.Millisecond)() // or each device could be done before the next one comes
+		const flush = 5 * time.Millisecond
+		defer slowDisks(c, flush)() // or each device could be done before the next one comes
 		early := make(chan bool, devices)
 		for i := range devices {
 			time.Sleep(300 * time.Microsecond)
 			go func() {
-				x := c.at(fmt.Sprint("n", 1+i%3)).open(t, fmt.Sprint("device", i), false, 3600)
-				x.subscribe("config", 1)
-				isEarly := len(x.in.payloads()) == 0
-				x.expect("kept")
+				arrived, qos := make(chan time.Time, 1), uint32(min(i%10, 1))
+				r := session.OpenRequest{Client: fmt.Sprint("device", i), ExpirySeconds: 3600}
+				x := c.at(fmt.Sprint("n", 1+i%3)).openWith(t, r, func(session.Delivery) { arrived <- time.Now() })
+				asked := time.Now()
+				x.subscribe("config", qos)
+				suback := time.Now()
+				late := wait(t, "the retained message", arrived).Sub(suback)
+				isEarly := late > flush && suback.Sub(asked) < outbound.ReplayPatience // the notice of the replay's end may be a packet ahead of the message
+				if isEarly && qos == 0 {
+					t.Errorf("device %d has got SUBACK for QoS 0 %v before the retained message", i, late)
+				}
 				early <- isEarly
 			}()
 		}
@@ -153,7 +162,7 @@ func TestStormGetsRetainedMessages(t *testing.T) {
 				count++
 			}
 		}
-		if count < devices/4 || count == devices { // the first ones are no storm yet
+		if count < devices/4 || count >= devices*9/10 { // the first ones are no storm yet
 			t.Errorf("only %d of %d SUBACKs came before the replay", count, devices)
 		}
 	})

@@ -21,6 +21,7 @@ type subscribeRequest struct {
 	subs     []*shoalpb.Subscription // nil once they are sent
 	searched time.Duration           // how long it has waited in resumedSubscriptions
 	replays  bool                    // some subscription gets retained messages
+	hasQoS0  bool                    // so a retained message would be lost if the client left after SUBACK
 	noSpace  bool                    // there is no disk space or memory for new subscriptions
 	done     func(existed []bool, err error)
 	existed  []bool    // taken from the shard's answer
@@ -46,6 +47,7 @@ func (r *subscribeRequest) send() {
 	l := r.link
 	n, s := l.proc.N, &l.durable.subscriber
 	c := &shoalpb.Subscribe{Client: l.client, Conn: l.conn, Subscriptions: r.subs, Replay: n.Replays(r.subs)}
+	r.hasQoS0 = slices.ContainsFunc(r.subs, func(s *shoalpb.Subscription) bool { return s.Qos == 0 })
 	r.subs, r.replays = nil, slices.ContainsFunc(c.Replay, func(group uint32) bool { return group != 0 })
 	if r.replays {
 		s.mu.Lock()
@@ -91,7 +93,7 @@ func (r *subscribeRequest) visible(err error) {
 	l, s := r.link, &r.link.durable.subscriber
 	closed, isStorm := l.isClosed(), l.proc.N.Peers.Cycle.IsStorm()
 	s.mu.Lock()
-	if err != nil || s.replay == nil || closed || isStorm {
+	if err != nil || s.replay == nil || closed || isStorm && !r.hasQoS0 {
 		s.mu.Unlock()
 		r.done(r.existed, err)
 		return
