@@ -125,6 +125,8 @@ func TestTriggerOfTheDefaultTable(t *testing.T) {
 	wantRows(t, url, "SELECT count(*) FROM readings", "202")
 
 	tt.Must(t, w.(target.Pinger).Ping(t.Context()))
+	pgtest.Query(t, url, "UPDATE shoal_positions SET seq = seq - 1")
+	tt.WantError(t, w.(target.Pinger).Ping(t.Context()), "has fallen")
 	pgtest.Query(t, url, "DROP TABLE readings")
 	tt.WantError(t, w.(target.Pinger).Ping(t.Context()), "is gone")
 }

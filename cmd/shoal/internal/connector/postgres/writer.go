@@ -51,15 +51,30 @@ func newWriter(d *database, conn *pgconn.PgConn, from target.Source, conflictCla
 // Position implements target.Writer.
 func (w *writer) Position() (uint64, bool) { return w.position, true }
 
-// Ping implements target.Pinger. It also notices a table that is gone, and a server that has become a standby.
+// Ping implements target.Pinger. It also notices a table that is gone or was restored, and a server that has become a standby.
 func (w *writer) Ping(ctx context.Context) error {
 	return call(ctx, w.conn, func(ctx context.Context) error {
 		found, err := w.database.inspect(ctx, w.conn)
 		if err == nil && len(found.missing) > 0 {
 			err = fmt.Errorf("table %s is gone", found.missing[0].name)
 		}
-		return err
+		if err != nil || w.position == 0 {
+			return err
+		}
+		return w.checkPositionStays(ctx)
 	})
+}
+
+// checkPositionStays fails if the position has fallen. The next Writer then reads it, and the connector raises its alarm.
+func (w *writer) checkPositionStays(ctx context.Context) error {
+	results, err := run(ctx, w.conn, statement{
+		"SELECT 1 FROM " + w.database.Positions.String() + " WHERE cluster = $1 AND connector = $2 AND incarnation = $3 AND seq >= $4",
+		slices.Concat(w.positionKey, []string{strconv.FormatUint(w.position, 10)}),
+	})
+	if err == nil && len(results[0]) == 0 {
+		err = fmt.Errorf("the position in table %s has fallen, as after a restore", w.database.Positions)
+	}
+	return err
 }
 
 // Close implements target.Writer.
