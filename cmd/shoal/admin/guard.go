@@ -69,7 +69,7 @@ func (g *guard) requireRole(needs Role, next func(w http.ResponseWriter, r *http
 func (g *guard) identify(r *http.Request) (by Token, why string, status int) {
 	if g.tokens == nil {
 		if !isOverLoopback(r) {
-			return by, "the API answers only over loopback: set http-token-file to allow other hosts", http.StatusForbidden
+			return by, "the API answers only over loopback, and only if Host names a loopback address: set http-token-file to allow other hosts", http.StatusForbidden
 		}
 		if header := forwardingHeader(r); header != "" && !g.allowProxied {
 			return by, "the API answers only over loopback, and a proxy has forwarded this request (" + header +

@@ -41,7 +41,7 @@ func (p *pump) open(ctx context.Context) (w target.Writer, err error) {
 			return nil, err
 		}
 		p.awaitsRestore = false
-		p.note("its table had vanished and was created anew, so it lacks the earlier messages")
+		p.note("a table had vanished and was created anew, without its earlier rows")
 		return p.open(ctx)
 	default:
 		if err := s.setAlarm(ctx, strings.TrimPrefix(state.Alarm+"; "+vanishedAlarm+err.Error(), "; "), s.written); err != nil {

@@ -209,6 +209,9 @@ func hintFor(connect *packet.Connect, err error) string {
 		if connect.Will != nil && connect.Will.Retain {
 			keys = append(keys, "no-retain: true")
 		}
+		if connect.Will != nil {
+			keys = append(keys, "no remote-state-topic, whose Will has QoS 1")
+		}
 	}
 	if len(keys) == 0 {
 		return ""
