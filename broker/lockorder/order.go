@@ -27,6 +27,7 @@ var order = []string{
 	"link.clients",
 	"link.opening",
 	"link.takeoverRequests",
+	"link.resumedSubscriptions",
 	"link.Link",
 	"link.releases",
 	"link.receipts",
