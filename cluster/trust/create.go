@@ -1,6 +1,7 @@
 package trust
 
 import (
+	"bytes"
 	"cmp"
 	"crypto"
 	"crypto/ecdsa"
@@ -194,8 +195,7 @@ func parseAuthority(cert, key []byte) (*authority, error) {
 		return nil, err
 	}
 	signer, isSigner := private.(crypto.Signer)
-	public, ok := parsed.PublicKey.(interface{ Equal(crypto.PublicKey) bool })
-	if !isSigner || !ok || !public.Equal(signer.Public()) {
+	if !isSigner || !isSameKey(parsed.PublicKey, signer.Public()) {
 		return nil, errors.New("ca.key is not the key of ca.crt")
 	}
 	return &authority{parsed, signer}, nil
@@ -282,4 +282,10 @@ func (a *authority) sign(template *x509.Certificate, key crypto.Signer) (cert, p
 		return nil, nil, err
 	}
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: secret}), nil
+}
+
+func isSameKey(a, b crypto.PublicKey) bool {
+	first, err := x509.MarshalPKIXPublicKey(a)
+	second, _ := x509.MarshalPKIXPublicKey(b)
+	return err == nil && bytes.Equal(first, second)
 }
