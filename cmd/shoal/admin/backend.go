@@ -9,6 +9,7 @@ import (
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cmd/shoal/explain"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/lastbackup"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/losses"
 )
 
@@ -32,10 +33,10 @@ type Backend struct {
 	Devices     Devices        // nil for none
 	Losses      *losses.Ledger // nil for one that follows Diagnostics.Drops
 	Problems    Problems       // nil for none
-	// BackupTaken, if not nil, is told of each whole backup.
-	BackupTaken func(time.Time)
-	Queues      Queues    // nil for none
-	Histories   Histories // nil for none
+	// LastBackup, if not nil, is told of each whole backup.
+	LastBackup *lastbackup.Record
+	Queues     Queues    // nil for none
+	Histories  Histories // nil for none
 	// MemoryLimit is that of the node in bytes, 0 if it is unknown. It bounds the bodies of requests.
 	MemoryLimit int64
 	// ConnectorTools works on the same connectors as Connectors. It is nil for none.

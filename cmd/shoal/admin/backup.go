@@ -163,8 +163,8 @@ func confirmBackup(r *request, _ struct{}) (struct{}, error) {
 }
 
 func (b *Backend) noteBackup() {
-	if b.BackupTaken != nil {
-		b.BackupTaken(time.Now())
+	if b.LastBackup != nil {
+		b.LastBackup.Note(time.Now())
 	}
 }
 
