@@ -27,6 +27,8 @@ type writer struct {
 	// backend of its predecessor.
 	lockKey  []string
 	position uint64
+	// committed is the position after the last commit.
+	committed uint64
 	// conflictClause ends each INSERT.
 	conflictClause string
 	notices        []target.Notice
@@ -58,7 +60,7 @@ func (w *writer) Ping(ctx context.Context) error {
 		if err == nil && len(found.missing) > 0 {
 			err = fmt.Errorf("table %s is gone", found.missing[0].name)
 		}
-		if err != nil || w.position == 0 {
+		if err != nil || w.committed == 0 {
 			return err
 		}
 		return w.checkPositionStays(ctx)
@@ -69,7 +71,7 @@ func (w *writer) Ping(ctx context.Context) error {
 func (w *writer) checkPositionStays(ctx context.Context) error {
 	results, err := run(ctx, w.conn, statement{
 		"SELECT 1 FROM " + w.database.Positions.String() + " WHERE cluster = $1 AND connector = $2 AND incarnation = $3 AND seq >= $4",
-		slices.Concat(w.positionKey, []string{strconv.FormatUint(w.position, 10)}),
+		slices.Concat(w.positionKey, []string{strconv.FormatUint(w.committed, 10)}),
 	})
 	if err == nil && len(results[0]) == 0 {
 		err = fmt.Errorf("the position in table %s has fallen, as after a restore", w.database.Positions)
@@ -135,6 +137,7 @@ func (w *writer) write(ctx context.Context, batch []target.Message) error {
 	if err != nil {
 		return fmt.Errorf("commit to table %s: %w", l.table, withoutValues(err))
 	}
+	w.committed = position
 	return nil
 }
 
