@@ -7,6 +7,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/outbound"
+	"github.com/shoalmq/shoal/cluster/shard"
 	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -97,7 +98,7 @@ func TestRepeatedSubscription(t *testing.T) {
 			}
 		}
 
-		got := again()
+		got, acks := again(), make(chan uint64, 16)
 		expect(subscribing(x, &shoalpb.Subscription{Filter: "cmd", Qos: 1}), "[true] <nil>")
 		expect(subscribing(x, &shoalpb.Subscription{Filter: "config", Qos: 1}), "[true] <nil>")
 		if d := wait(t, "the retained message", got); string(d.Message.Payload) != "kept" || !d.Retain {
@@ -111,6 +112,18 @@ func TestRepeatedSubscription(t *testing.T) {
 		expect(subscribing(x, &shoalpb.Subscription{Filter: "cmd", Qos: 1}), "[false] <nil>")
 		pub.publish("cmd", 1, "go")
 		wait(t, "the command", got)
+
+		// SUBACK shows that earlier acknowledgements are stored.
+		c.hangUp(x)
+		pub.publish("cmd", 1, "queued")
+		x = c.at("n2").openWith(t, session.OpenRequest{Client: "device", ExpirySeconds: 3600}, func(d session.Delivery) { acks <- d.Seq })
+		x.link.Ack(wait(t, "the queued command", acks))
+		expect(subscribing(x, &shoalpb.Subscription{Filter: "cmd", Qos: 1}), "[true] <nil>")
+		c.shard(c.up()[0].view.ShardOf("device"), func(m *shard.Machine) {
+			if queued := m.Stats().Queued; queued > 0 {
+				t.Errorf("%d messages are queued after SUBACK", queued)
+			}
+		})
 
 		got = again()
 		first := subscribing(x, &shoalpb.Subscription{Filter: "config", Qos: 1})

@@ -69,11 +69,12 @@ func (k *resumedSubscriptions) repeat(r *subscribeRequest) bool {
 	return true
 }
 
-// add makes r wait. It returns nil if one of its subscriptions is not known.
+// add makes r wait. It returns nil if one of its subscriptions is not known, or if the client has got messages: then SUBACK
+// follows the commit of their acknowledgements.
 func (k *resumedSubscriptions) add(r *subscribeRequest) *repeatedSubscribe {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.source.Group != k.link.shard() {
+	if k.source.Group != k.link.shard() || k.link.durable.subscriber.delivered.Load() > 0 {
 		return nil
 	}
 	for _, sub := range r.subs {
