@@ -38,7 +38,7 @@ func (g *guard) requireRole(needs Role, next func(w http.ResponseWriter, r *http
 		if status == http.StatusUnauthorized {
 			w.Header().Set("WWW-Authenticate", "Bearer")
 		}
-		if status == http.StatusOK && needs > View && g.tokens == nil && isCrossOrigin(r) {
+		if status == http.StatusOK && needs != View && g.tokens == nil && isCrossOrigin(r) {
 			why, status = "cross-origin requests are not allowed for this endpoint", http.StatusForbidden
 		}
 		if status != http.StatusOK {
@@ -47,7 +47,7 @@ func (g *guard) requireRole(needs Role, next func(w http.ResponseWriter, r *http
 		}
 		g.conns.markAuthenticated(r)
 		if err := by.checkRole(needs); err != nil {
-			if needs > View {
+			if needs != View {
 				if others, ok := g.denials.mayLog(time.Now()); ok {
 					var more []any
 					if others > 0 {
@@ -113,7 +113,7 @@ func isCrossOrigin(r *http.Request) bool {
 
 // checkRole returns an error if the token's role is lower than needs.
 func (t *Token) checkRole(needs Role) error {
-	if t.Role < needs {
+	if !t.Role.includes(needs) {
 		return &Refusal{http.StatusForbidden, fmt.Sprintf("%s has the role %s, and this needs %s", t.Name, t.Role, needs)}
 	}
 	return nil

@@ -30,8 +30,8 @@ var historyEndpoints = []endpoint{
 	get("/api/v1/history", showHistory, "name"),
 	post("/api/v1/history/change", changeHistory),
 	post("/api/v1/history/remove", removeHistory),
-	get("/api/v1/history/messages", readHistory, paged("name", "filter", "since", "until")...).withRole(Operate).withManyFilters(),
-	get("/api/v1/history/stats", historyStats, "name", "filter", "since", "until", "field", "interval", "cursor").withRole(Operate).withManyFilters(),
+	get("/api/v1/history/messages", readHistory, paged("name", "filter", "since", "until")...).withRole(Read).withManyFilters(),
+	get("/api/v1/history/stats", historyStats, "name", "filter", "since", "until", "field", "interval", "cursor").withRole(Read).withManyFilters(),
 }
 
 // withHistory calls f for the history with a name, and converts its errors.

@@ -5,29 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
-	"slices"
 	"strings"
 
 	"github.com/shoalmq/shoal/broker/watch"
 )
-
-// Role says what somebody may do with the API. Each Role may also do what those before it may.
-type Role int
-
-const (
-	// View may only look.
-	View Role = iota + 1
-	// Operate may also publish, end connections, delete retained messages, lift bans, and drain
-	// nodes. A client that is allowed to publish can do as much harm.
-	Operate
-	// Admin may do everything. It is needed for what destroys data of others: to delete
-	// sessions, to remove nodes, and to skip checks.
-	Admin
-)
-
-var roles = []string{View: "view", Operate: "operate", Admin: "admin"}
-
-func (r Role) String() string { return roles[r] }
 
 // Token lets those who know it use the API.
 type Token struct {
@@ -56,7 +37,7 @@ func ReadTokens(path string) ([]Token, error) {
 		}
 		t, err := parseToken(line)
 		if err != nil {
-			return nil, fmt.Errorf("read token (http-token-file): line %d of %s %w; want role:name:token, where role is view, operate or admin", i+1, path, err)
+			return nil, fmt.Errorf("read token (http-token-file): line %d of %s %w; want role:name:token, where role is view, read, operate or admin", i+1, path, err)
 		}
 		if len(t.secret) < minTokenLength {
 			return nil, fmt.Errorf("read token (http-token-file): in line %d of %s the token has %d characters; want at least %d", i+1, path, len(t.secret), minTokenLength)
@@ -82,11 +63,11 @@ func parseToken(line string) (Token, error) {
 	for i := range fields {
 		fields[i] = strings.TrimSpace(fields[i])
 	}
-	role := Role(slices.Index(roles, fields[0]))
+	role, isRole := parseRole(fields[0])
 	switch {
-	case role >= View && len(fields) == 3:
+	case isRole && len(fields) == 3:
 		return Token{Name: fields[1], Role: role, secret: fields[2]}, nil
-	case role >= View && len(fields) == 2:
+	case isRole && len(fields) == 2:
 		return Token{}, errors.New("has a role and no name")
 	case len(fields) == 3 || wordAndColon.MatchString(line):
 		return Token{}, errors.New("begins with an unknown role")

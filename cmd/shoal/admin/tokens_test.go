@@ -23,6 +23,7 @@ import (
 
 const (
 	looks    = "a token that only looks"
+	reads    = "a token that reads payloads"
 	operates = "a-token-that-operates"
 	rules    = "the token of old"
 )
@@ -33,6 +34,7 @@ func TestReadTokens(t *testing.T) {
 		rules + "\n":                           "token admin " + rules,
 		"\ufeffview:grafana:" + looks + "\r\n": "grafana view " + looks, // as some editors begin a file
 		"# who may what\n\nview:grafana:" + looks + "\r\n operate:ann:" + operates + "\n" + rules: "grafana view " + looks + ", ann operate " + operates + ", token admin " + rules,
+		"read:wall:" + reads:                "wall read " + reads,
 		"view:with:colons:0123456789":       "with view colons:0123456789",
 		"owner:ann:0123456789abcdef":        "unknown role",
 		"view:0123456789abcdef":             "line 1 of ",
@@ -86,7 +88,7 @@ func TestMistypedRoleIsNoAdmin(t *testing.T) {
 		all, err := ReadTokens(path)
 		if err == nil {
 			t.Errorf("%q: has the role %s", begins, all[1].Role)
-		} else if text := err.Error(); !strings.Contains(text, "line 2 of") || !strings.Contains(text, "view, operate or admin") || strings.Contains(text, secret) {
+		} else if text := err.Error(); !strings.Contains(text, "line 2 of") || !strings.Contains(text, "view, read, operate or admin") || strings.Contains(text, secret) {
 			t.Errorf("%q: %v", begins, err)
 		}
 	}
@@ -150,7 +152,7 @@ func (emptyQueues) Queue(context.Context, string, *shoalpb.QueueRequest) (*shoal
 // TestRoles: each operation is open to those who have its role or a higher one, and to nobody
 // else. The log and the audit log name them, whatever the result.
 func TestRoles(t *testing.T) {
-	tokens := []Token{{"grafana", View, looks}, {"ann", Operate, operates}, {"token", Admin, rules}}
+	tokens := []Token{{"grafana", View, looks}, {"ann", Operate, operates}, {"token", Admin, rules}, {"wall", Read, reads}}
 	var log, audit bytes.Buffer
 	s := New(Config{
 		Tokens: func() []Token { return tokens },
@@ -223,7 +225,7 @@ func TestRoles(t *testing.T) {
 		}
 		for _, by := range tokens {
 			want := http.StatusOK
-			if by.Role < e.role {
+			if !by.Role.includes(e.role) {
 				want = http.StatusForbidden
 			}
 			if got := ask(by, e.method, path, body); got != want {
@@ -256,8 +258,24 @@ func TestRoles(t *testing.T) {
 
 // TestRolesAreOrdered: see Role.
 func TestRolesAreOrdered(t *testing.T) {
-	if View >= Operate || Operate >= Admin || !slices.Equal(roles, []string{"", "view", "operate", "admin"}) {
-		t.Errorf("%v", roles)
+	names := []string{"view", "read", "operate", "admin"}
+	for i, name := range names {
+		r, _ := parseRole(name)
+		for j, otherName := range names {
+			if other, _ := parseRole(otherName); r.includes(other) != (i >= j) || Role(0).includes(other) {
+				t.Errorf("%s includes %s: %t", name, otherName, r.includes(other))
+			}
+		}
+	}
+}
+
+// TestReadChangesNothing: the role read has only GET, and two questions that need a body.
+func TestReadChangesNothing(t *testing.T) {
+	questions := []string{"/api/v1/retained/previews", "/api/v1/rules/check"}
+	for _, e := range endpoints {
+		if Read.includes(e.role) && e.method != http.MethodGet && !slices.Contains(questions, e.path) {
+			t.Errorf("the role read may %s %s", e.method, e.path)
+		}
 	}
 }
 

@@ -26,7 +26,7 @@ func listTopics(r *request) (topics.List, error) {
 		return topics.List{}, errNoTopics
 	}
 	return r.backend.Topics.List(r.Context(), topics.Query{
-		Branch: q.Branch, Filter: q.Filter, Search: q.Search, Sort: q.Sort, Limit: q.Limit, Previews: r.token.Role >= Operate,
+		Branch: q.Branch, Filter: q.Filter, Search: q.Search, Sort: q.Sort, Limit: q.Limit, Previews: r.token.Role.includes(Read),
 	})
 }
 

@@ -144,7 +144,7 @@ func TestQueueNeedsRoles(t *testing.T) {
 		as := func(role string) string { return "--http-token-file=" + tempFile(t, token(role)) }
 		audit := filepath.Join(t.TempDir(), "audit")
 		p := newBacklog(t, 1, 1100, "--http-audit-file="+audit, "--http-token-file="+tempFile(t, token("view")+token("operate")+token("admin"))).node()
-		expectFailure(t, p, "this needs operate", "queue", "show", "app", as("view"))
+		expectFailure(t, p, "this needs read", "queue", "show", "app", as("view"))
 		expectQueue(t, p, 0, 1100, as("operate")) // in two requests
 		expectFailure(t, p, "this needs admin", "queue", "cut", "app", "--older-than=0s", "--force", as("operate"))
 		expectFailure(t, p, "this needs admin", "queue", "skip", "app", "--force", as("operate"))
