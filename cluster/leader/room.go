@@ -290,6 +290,7 @@ func (x *roomFacts) decide() (*shoalpb.Room, *diskRoom) {
 		want.Queues = append(want.Queues, &shoalpb.QueueBytes{Client: s.Client, Bytes: s.Stored + quota.Free(outlook.left[s.Client], min(unsure, s.Records))})
 	}
 	slices.SortFunc(want.Queues, func(a, b *shoalpb.QueueBytes) int { return cmp.Compare(a.Client, b.Client) })
+	room.Offset(pays, func(i int) *room.Holding { return &sources[i].Holding })
 	for i, bytes := range pays {
 		if s := &sources[i]; bytes > 0 {
 			want.Evictions = append(want.Evictions, &shoalpb.QueueBytes{Client: s.Client, Bytes: s.Eviction(bytes, s.ratio)})

@@ -1,8 +1,10 @@
 package leader
 
 import (
+	"fmt"
 	"testing"
 
+	"github.com/shoalmq/shoal/cluster/internal/room"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -29,5 +31,23 @@ func TestRoomFollowsRecords(t *testing.T) {
 		if want, _ := x.decide(); want.Full-tc.used != tc.wantFree || want.Limit < want.Full {
 			t.Errorf("%s: %v, want %d bytes more than %d", tc.name, want, tc.wantFree, tc.used)
 		}
+	}
+}
+
+// TestSmallDebtsCostFewMessages: the disk lacks room for one message, and the bill asks a little of many queues.
+func TestSmallDebtsCostFewMessages(t *testing.T) {
+	const queues, message, limit = 30, 1000, 30*2*1000 - 900
+	x := roomFacts{
+		group: 1, own: &shoalpb.ShardSpace{Group: 1}, holdings: &holdings{},
+		disks: map[string]diskReport{"a": {DiskSpace: &shoalpb.DiskSpace{Room: new(room.CapacityFor(limit))}}},
+	}
+	x.usage.Limits = &shoalpb.Room{Disks: []*shoalpb.DiskLimit{{Node: "a", Bytes: limit, Epochs: []*shoalpb.ShardEpoch{{Group: 1}}}}}
+	for i := range uint64(queues) {
+		h := room.Holding{Client: fmt.Sprint("device", i), User: i, Head: 2 * message, Stored: 2 * message, Oldest: message, Spare: 1}
+		holder, _ := h.Holder(1)
+		x.holdings.holders, x.holdings.sources = append(x.holdings.holders, holder), append(x.holdings.sources, holdingSource{h, 1})
+	}
+	if want, _ := x.decide(); len(want.Evictions) != 1 {
+		t.Errorf("these lose a message: %v", want.Evictions)
 	}
 }

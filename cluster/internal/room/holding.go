@@ -1,5 +1,10 @@
 package room
 
+import (
+	"cmp"
+	"slices"
+)
+
 // Holding is a queue or a history as its shard knows it. Only the leader knows how well the records compress.
 type Holding struct {
 	Client        string
@@ -9,6 +14,8 @@ type Holding struct {
 	// Head is about what the head takes of the state file. A message that several queues have is divided among them.
 	// Records is the size of the spool with the ID Spool before compression.
 	Head, Records, Spool uint64
+	// Oldest is the part of Head that its oldest unsent message takes.
+	Oldest uint64
 	// WorthlessHead and WorthlessRecords are the parts of them that no client will get.
 	WorthlessHead, WorthlessRecords uint64
 	// Stored is its size for the limits and evictions of a shoalpb.Room: Records, and the whole messages of the head.
@@ -35,6 +42,24 @@ func (h *Holding) Holder(ratio float64) (holder Holder, worthless uint64) {
 	return Holder{
 		User: h.User, IsHistory: h.IsHistory, Size: size, Spare: uint64(h.Spare * float64(size)), AwayMs: away, AgeMs: h.AgeMs,
 	}, h.WorthlessHead + uint64(ratio*float64(h.WorthlessRecords))
+}
+
+// Offset lowers pays, the bytes that a bill asks of each holding, by what others give too much: a queue can only lose whole
+// messages. Otherwise a hundred queues that owe a few bytes each would lose a hundred messages.
+func Offset(pays []uint64, holding func(i int) *Holding) {
+	var debtors []int
+	for i, bytes := range pays {
+		if bytes > 0 && !holding(i).IsShared { // a message that others have is freed only when all have lost it
+			debtors = append(debtors, i)
+		}
+	}
+	slices.SortStableFunc(debtors, func(a, b int) int { return cmp.Compare(pays[b], pays[a]) })
+	var excess uint64
+	for _, i := range debtors {
+		if pays[i], excess = less(pays[i], excess), less(excess, pays[i]); pays[i] > 0 {
+			excess = less(holding(i).Oldest, pays[i])
+		}
+	}
 }
 
 // Eviction returns how much of Stored has to go to free some bytes on disk. The head goes first.

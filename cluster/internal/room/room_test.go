@@ -174,6 +174,24 @@ func TestEstimatesCostNothing(t *testing.T) {
 	}
 }
 
+// TestOffset: queues lose whole messages, and together no more of them than the bill needs.
+func TestOffset(t *testing.T) {
+	for _, test := range []struct {
+		name       string
+		holding    Holding
+		pays, want []uint64
+	}{
+		{"small debts", Holding{Oldest: 100}, []uint64{30, 30, 30, 30, 30, 30}, []uint64{30, 0, 0, 20, 0, 0}},
+		{"the largest debt first", Holding{Oldest: 100}, []uint64{1, 0, 90}, []uint64{0, 0, 90}},
+		{"small messages", Holding{Oldest: 10}, []uint64{30, 30}, []uint64{30, 30}},
+		{"shared messages", Holding{Oldest: 100, IsShared: true}, []uint64{30, 30}, []uint64{30, 30}},
+	} {
+		if Offset(test.pays, func(int) *Holding { return &test.holding }); !slices.Equal(test.pays, test.want) {
+			t.Errorf("%s: %v, want %v", test.name, test.pays, test.want)
+		}
+	}
+}
+
 func drawHolders(t *rapid.T, most int) []Holder {
 	return rapid.SliceOfN(rapid.Custom(func(t *rapid.T) Holder {
 		h := queueOf(rapid.Uint64Range(0, 70).Draw(t, "user"), rapid.Uint64Range(1, 5000).Draw(t, "size"), rapid.Uint64Range(0, 3).Draw(t, "away"))

@@ -101,6 +101,9 @@ func (st *Store) Holding(x Tailed) (y room.Holding, cost int) {
 		case st.worthless(x.Handle, r) != "":
 			y.WorthlessHead += size
 		default:
+			if staying == 0 {
+				y.Oldest = size
+			}
 			staying, stayingBytes = staying+1, stayingBytes+int(r.Body.Size)
 		}
 	}
