@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"regexp"
@@ -83,6 +84,43 @@ func TestAlertsFire(t *testing.T) {
 			t.Errorf("%s has no fault for which %s fires", faults, m[1])
 		}
 	}
+	runPromtool(t, chartDir+"/files/alerts.yaml", faults)
+}
+
+// TestBackupAlertFires: not while a backup is taken each night, but when they stop or never begin.
+func TestBackupAlertFires(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	files, err := renderChart("metrics: {prometheusRule: {enabled: true}}\nhttpAPI: {existingSecret: api}\nbackup: {existingClaim: b, schedule: '@daily'}")
+	must(err)
+	var resource struct{ Spec yaml.Node }
+	for _, text := range files {
+		if strings.Contains(text, "kind: PrometheusRule") {
+			must(yaml.Unmarshal([]byte(text), &resource))
+		}
+	}
+	rules, err := yaml.Marshal(&resource.Spec)
+	must(err)
+	series := regexp.MustCompile(`shoal_backup_last_timestamp_seconds\{.*?\}`).Find(rules)
+	faults := "rule_files: [rules.yaml]\nevaluation_interval: 5m\ntests:\n"
+	for _, fault := range []struct{ values, healthy, overdue string }{
+		{"0x287 86400x287 172800x700", "74h", "75h"},
+		{"0x400", "25h", "27h"},
+	} {
+		faults += fmt.Sprintf(`  - interval: 5m
+    input_series: [{series: '%s', values: '%s'}]
+    promql_expr_test:
+      - {expr: 'count_over_time(ALERTS{alertname="ShoalBackupOverdue", alertstate="firing"}[100h])', eval_time: %s, exp_samples: []}
+      - {expr: 'count(ALERTS{alertname="ShoalBackupOverdue", alertstate="firing"})', eval_time: %s, exp_samples: [{labels: '{}', value: 1}]}
+`, series, fault.values, fault.healthy, fault.overdue)
+	}
+	dir := t.TempDir()
+	must(os.WriteFile(dir+"/rules.yaml", rules, 0o600))
+	must(os.WriteFile(dir+"/faults.yaml", []byte(faults), 0o600))
+	runPromtool(t, dir+"/rules.yaml", dir+"/faults.yaml")
+}
+
+func runPromtool(t *testing.T, rules, faults string) {
 	promtool, err := exec.LookPath("promtool")
 	if err != nil {
 		if os.Getenv("CI") != "" && os.Getuid() == 0 || envtest.Switch("SHOAL_E2E") == "all" {
@@ -90,7 +128,7 @@ func TestAlertsFire(t *testing.T) {
 		}
 		t.Skip("no promtool: .ci/setup installs it")
 	}
-	for _, args := range [][]string{{"check", "rules", chartDir + "/files/alerts.yaml"}, {"test", "rules", faults}} {
+	for _, args := range [][]string{{"check", "rules", rules}, {"test", "rules", faults}} {
 		if out, err := exec.CommandContext(testContext(t), promtool, args...).CombinedOutput(); err != nil {
 			t.Errorf("promtool %q: %v\n%s", args, err, out)
 		}
