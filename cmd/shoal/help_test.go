@@ -35,3 +35,26 @@ func TestHelpFitsALine(t *testing.T) {
 	}
 	check(rootCommand())
 }
+
+// TestHelpGroupsCommands: shoal --help has each command below a heading, and no heading names a command that is missing.
+func TestHelpGroupsCommands(t *testing.T) {
+	root := rootCommand()
+	var out strings.Builder
+	root.SetOut(&out)
+	if code := execute(t.Context(), root, []string{"--help"}); code != 0 {
+		t.Fatalf("exit code %d", code)
+	}
+	help := out.String()
+	if strings.Contains(help, "Commands:") {
+		t.Errorf("add the commands without a heading to commandGroups:\n%s", help)
+	}
+	for _, g := range commandGroups {
+		_, below, _ := strings.Cut(help, "\n"+g.title+":")
+		below, _, _ = strings.Cut(below, "\n\n")
+		for _, name := range g.commands {
+			if !strings.Contains(below, "\n  "+name+" ") {
+				t.Errorf("%s is not below %q:\n%s", name, g.title, help)
+			}
+		}
+	}
+}

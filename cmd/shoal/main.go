@@ -109,10 +109,12 @@ func awaitSecondSignal(signals <-chan os.Signal, atFirst func()) {
 }
 
 func rootCommand() *cobra.Command {
-	return cli.Root("A clustered MQTT broker that acknowledges only what a majority has stored", pubsub.Commands(), operate.Commands(), []*cobra.Command{
+	root := cli.Root("A clustered MQTT broker that acknowledges only what a majority has stored", pubsub.Commands(), operate.Commands(), []*cobra.Command{
 		command.Init(), command.Serve(), command.Dev(), command.Config(), command.User(), command.KubernetesSecrets(),
 		command.WithUpgradeCheck(versionCommand()), command.Completion(), command.ManPages(),
 	})
+	groupCommands(root)
+	return root
 }
 
 // isService reports whether a command runs under a service manager, which starts it again if it fails.
