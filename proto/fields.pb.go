@@ -604,6 +604,21 @@ func (m *User) findUnknown() string {
 			return name
 		}
 	}
+	for _, x := range m.ApiLogins {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *APILogin) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "APILogin"
+	}
 	return ""
 }
 

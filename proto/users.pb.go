@@ -45,7 +45,11 @@ type User struct {
 	Disabled bool `protobuf:"varint,10,opt,name=disabled,proto3" json:"disabled,omitempty"`
 	// epoch changes when the user is created, disabled or ended. A connection belongs to one epoch,
 	// so it ends even if the change is undone at once.
-	Epoch         uint64 `protobuf:"varint,11,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Epoch uint64 `protobuf:"varint,11,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	// role is what the user may do with the HTTP API, empty for nothing. It and api_logins are of format 15.
+	Role string `protobuf:"bytes,12,opt,name=role,proto3" json:"role,omitempty"`
+	// api_logins are in the order in which they were made.
+	ApiLogins     []*APILogin `protobuf:"bytes,13,rep,name=api_logins,json=apiLogins,proto3" json:"api_logins,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -157,6 +161,84 @@ func (x *User) GetEpoch() uint64 {
 	return 0
 }
 
+func (x *User) GetRole() string {
+	if x != nil {
+		return x.Role
+	}
+	return ""
+}
+
+func (x *User) GetApiLogins() []*APILogin {
+	if x != nil {
+		return x.ApiLogins
+	}
+	return nil
+}
+
+// APILogin is a login of a user to the HTTP API.
+type APILogin struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// token_sum is the SHA-256 of the login's token.
+	TokenSum []byte `protobuf:"bytes,1,opt,name=token_sum,json=tokenSum,proto3" json:"token_sum,omitempty"`
+	// secret is the directory.SecretSum of the secret with which the user has logged in.
+	Secret uint64 `protobuf:"fixed64,2,opt,name=secret,proto3" json:"secret,omitempty"`
+	// expires_ms is 0 for a login without an end.
+	ExpiresMs     int64 `protobuf:"varint,3,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *APILogin) Reset() {
+	*x = APILogin{}
+	mi := &file_users_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *APILogin) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*APILogin) ProtoMessage() {}
+
+func (x *APILogin) ProtoReflect() protoreflect.Message {
+	mi := &file_users_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use APILogin.ProtoReflect.Descriptor instead.
+func (*APILogin) Descriptor() ([]byte, []int) {
+	return file_users_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *APILogin) GetTokenSum() []byte {
+	if x != nil {
+		return x.TokenSum
+	}
+	return nil
+}
+
+func (x *APILogin) GetSecret() uint64 {
+	if x != nil {
+		return x.Secret
+	}
+	return 0
+}
+
+func (x *APILogin) GetExpiresMs() int64 {
+	if x != nil {
+		return x.ExpiresMs
+	}
+	return 0
+}
+
 // UserSecret is the hash of a password or of a generated secret.
 type UserSecret struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -170,7 +252,7 @@ type UserSecret struct {
 
 func (x *UserSecret) Reset() {
 	*x = UserSecret{}
-	mi := &file_users_proto_msgTypes[1]
+	mi := &file_users_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -182,7 +264,7 @@ func (x *UserSecret) String() string {
 func (*UserSecret) ProtoMessage() {}
 
 func (x *UserSecret) ProtoReflect() protoreflect.Message {
-	mi := &file_users_proto_msgTypes[1]
+	mi := &file_users_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -195,7 +277,7 @@ func (x *UserSecret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserSecret.ProtoReflect.Descriptor instead.
 func (*UserSecret) Descriptor() ([]byte, []int) {
-	return file_users_proto_rawDescGZIP(), []int{1}
+	return file_users_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *UserSecret) GetId() uint32 {
@@ -235,7 +317,7 @@ type RuleList struct {
 
 func (x *RuleList) Reset() {
 	*x = RuleList{}
-	mi := &file_users_proto_msgTypes[2]
+	mi := &file_users_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -247,7 +329,7 @@ func (x *RuleList) String() string {
 func (*RuleList) ProtoMessage() {}
 
 func (x *RuleList) ProtoReflect() protoreflect.Message {
-	mi := &file_users_proto_msgTypes[2]
+	mi := &file_users_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -260,7 +342,7 @@ func (x *RuleList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleList.ProtoReflect.Descriptor instead.
 func (*RuleList) Descriptor() ([]byte, []int) {
-	return file_users_proto_rawDescGZIP(), []int{2}
+	return file_users_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *RuleList) GetRules() []byte {
@@ -308,7 +390,7 @@ type UserChange struct {
 
 func (x *UserChange) Reset() {
 	*x = UserChange{}
-	mi := &file_users_proto_msgTypes[3]
+	mi := &file_users_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -320,7 +402,7 @@ func (x *UserChange) String() string {
 func (*UserChange) ProtoMessage() {}
 
 func (x *UserChange) ProtoReflect() protoreflect.Message {
-	mi := &file_users_proto_msgTypes[3]
+	mi := &file_users_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -333,7 +415,7 @@ func (x *UserChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserChange.ProtoReflect.Descriptor instead.
 func (*UserChange) Descriptor() ([]byte, []int) {
-	return file_users_proto_rawDescGZIP(), []int{3}
+	return file_users_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *UserChange) GetName() string {
@@ -385,7 +467,7 @@ type ChangeUsers struct {
 
 func (x *ChangeUsers) Reset() {
 	*x = ChangeUsers{}
-	mi := &file_users_proto_msgTypes[4]
+	mi := &file_users_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -397,7 +479,7 @@ func (x *ChangeUsers) String() string {
 func (*ChangeUsers) ProtoMessage() {}
 
 func (x *ChangeUsers) ProtoReflect() protoreflect.Message {
-	mi := &file_users_proto_msgTypes[4]
+	mi := &file_users_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -410,7 +492,7 @@ func (x *ChangeUsers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeUsers.ProtoReflect.Descriptor instead.
 func (*ChangeUsers) Descriptor() ([]byte, []int) {
-	return file_users_proto_rawDescGZIP(), []int{4}
+	return file_users_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ChangeUsers) GetId() uint64 {
@@ -450,7 +532,7 @@ type UsersRow struct {
 
 func (x *UsersRow) Reset() {
 	*x = UsersRow{}
-	mi := &file_users_proto_msgTypes[5]
+	mi := &file_users_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -462,7 +544,7 @@ func (x *UsersRow) String() string {
 func (*UsersRow) ProtoMessage() {}
 
 func (x *UsersRow) ProtoReflect() protoreflect.Message {
-	mi := &file_users_proto_msgTypes[5]
+	mi := &file_users_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -475,7 +557,7 @@ func (x *UsersRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsersRow.ProtoReflect.Descriptor instead.
 func (*UsersRow) Descriptor() ([]byte, []int) {
-	return file_users_proto_rawDescGZIP(), []int{5}
+	return file_users_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *UsersRow) GetFormat() uint32 {
@@ -519,7 +601,7 @@ type UserRow struct {
 
 func (x *UserRow) Reset() {
 	*x = UserRow{}
-	mi := &file_users_proto_msgTypes[6]
+	mi := &file_users_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -531,7 +613,7 @@ func (x *UserRow) String() string {
 func (*UserRow) ProtoMessage() {}
 
 func (x *UserRow) ProtoReflect() protoreflect.Message {
-	mi := &file_users_proto_msgTypes[6]
+	mi := &file_users_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -544,7 +626,7 @@ func (x *UserRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserRow.ProtoReflect.Descriptor instead.
 func (*UserRow) Descriptor() ([]byte, []int) {
-	return file_users_proto_rawDescGZIP(), []int{6}
+	return file_users_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *UserRow) GetFormat() uint32 {
@@ -579,7 +661,7 @@ type RulesRow struct {
 
 func (x *RulesRow) Reset() {
 	*x = RulesRow{}
-	mi := &file_users_proto_msgTypes[7]
+	mi := &file_users_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -591,7 +673,7 @@ func (x *RulesRow) String() string {
 func (*RulesRow) ProtoMessage() {}
 
 func (x *RulesRow) ProtoReflect() protoreflect.Message {
-	mi := &file_users_proto_msgTypes[7]
+	mi := &file_users_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -604,7 +686,7 @@ func (x *RulesRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RulesRow.ProtoReflect.Descriptor instead.
 func (*RulesRow) Descriptor() ([]byte, []int) {
-	return file_users_proto_rawDescGZIP(), []int{7}
+	return file_users_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *RulesRow) GetFormat() uint32 {
@@ -631,7 +713,7 @@ type BackupUsers struct {
 
 func (x *BackupUsers) Reset() {
 	*x = BackupUsers{}
-	mi := &file_users_proto_msgTypes[8]
+	mi := &file_users_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -643,7 +725,7 @@ func (x *BackupUsers) String() string {
 func (*BackupUsers) ProtoMessage() {}
 
 func (x *BackupUsers) ProtoReflect() protoreflect.Message {
-	mi := &file_users_proto_msgTypes[8]
+	mi := &file_users_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -656,7 +738,7 @@ func (x *BackupUsers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupUsers.ProtoReflect.Descriptor instead.
 func (*BackupUsers) Descriptor() ([]byte, []int) {
-	return file_users_proto_rawDescGZIP(), []int{8}
+	return file_users_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *BackupUsers) GetChanges() []*UserChange {
@@ -670,7 +752,7 @@ var File_users_proto protoreflect.FileDescriptor
 
 const file_users_proto_rawDesc = "" +
 	"\n" +
-	"\vusers.proto\x12\bshoal.v1\"\xde\x02\n" +
+	"\vusers.proto\x12\bshoal.v1\"\xa5\x03\n" +
 	"\x04User\x12.\n" +
 	"\asecrets\x18\x01 \x03(\v2\x14.shoal.v1.UserSecretR\asecrets\x12\x1f\n" +
 	"\vlast_secret\x18\x02 \x01(\rR\n" +
@@ -686,7 +768,15 @@ const file_users_proto_rawDesc = "" +
 	"\x05ended\x18\t \x01(\bR\x05ended\x12\x1a\n" +
 	"\bdisabled\x18\n" +
 	" \x01(\bR\bdisabled\x12\x14\n" +
-	"\x05epoch\x18\v \x01(\x04R\x05epoch\"O\n" +
+	"\x05epoch\x18\v \x01(\x04R\x05epoch\x12\x12\n" +
+	"\x04role\x18\f \x01(\tR\x04role\x121\n" +
+	"\n" +
+	"api_logins\x18\r \x03(\v2\x12.shoal.v1.APILoginR\tapiLogins\"^\n" +
+	"\bAPILogin\x12\x1b\n" +
+	"\ttoken_sum\x18\x01 \x01(\fR\btokenSum\x12\x16\n" +
+	"\x06secret\x18\x02 \x01(\x06R\x06secret\x12\x1d\n" +
+	"\n" +
+	"expires_ms\x18\x03 \x01(\x03R\texpiresMs\"O\n" +
 	"\n" +
 	"UserSecret\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x12\n" +
@@ -737,32 +827,34 @@ func file_users_proto_rawDescGZIP() []byte {
 	return file_users_proto_rawDescData
 }
 
-var file_users_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_users_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_users_proto_goTypes = []any{
 	(*User)(nil),        // 0: shoal.v1.User
-	(*UserSecret)(nil),  // 1: shoal.v1.UserSecret
-	(*RuleList)(nil),    // 2: shoal.v1.RuleList
-	(*UserChange)(nil),  // 3: shoal.v1.UserChange
-	(*ChangeUsers)(nil), // 4: shoal.v1.ChangeUsers
-	(*UsersRow)(nil),    // 5: shoal.v1.UsersRow
-	(*UserRow)(nil),     // 6: shoal.v1.UserRow
-	(*RulesRow)(nil),    // 7: shoal.v1.RulesRow
-	(*BackupUsers)(nil), // 8: shoal.v1.BackupUsers
+	(*APILogin)(nil),    // 1: shoal.v1.APILogin
+	(*UserSecret)(nil),  // 2: shoal.v1.UserSecret
+	(*RuleList)(nil),    // 3: shoal.v1.RuleList
+	(*UserChange)(nil),  // 4: shoal.v1.UserChange
+	(*ChangeUsers)(nil), // 5: shoal.v1.ChangeUsers
+	(*UsersRow)(nil),    // 6: shoal.v1.UsersRow
+	(*UserRow)(nil),     // 7: shoal.v1.UserRow
+	(*RulesRow)(nil),    // 8: shoal.v1.RulesRow
+	(*BackupUsers)(nil), // 9: shoal.v1.BackupUsers
 }
 var file_users_proto_depIdxs = []int32{
-	1, // 0: shoal.v1.User.secrets:type_name -> shoal.v1.UserSecret
-	2, // 1: shoal.v1.User.rules:type_name -> shoal.v1.RuleList
-	0, // 2: shoal.v1.UserChange.user:type_name -> shoal.v1.User
-	2, // 3: shoal.v1.UserChange.rules:type_name -> shoal.v1.RuleList
-	3, // 4: shoal.v1.ChangeUsers.changes:type_name -> shoal.v1.UserChange
-	0, // 5: shoal.v1.UserRow.user:type_name -> shoal.v1.User
-	2, // 6: shoal.v1.RulesRow.rules:type_name -> shoal.v1.RuleList
-	3, // 7: shoal.v1.BackupUsers.changes:type_name -> shoal.v1.UserChange
-	8, // [8:8] is the sub-list for method output_type
-	8, // [8:8] is the sub-list for method input_type
-	8, // [8:8] is the sub-list for extension type_name
-	8, // [8:8] is the sub-list for extension extendee
-	0, // [0:8] is the sub-list for field type_name
+	2, // 0: shoal.v1.User.secrets:type_name -> shoal.v1.UserSecret
+	3, // 1: shoal.v1.User.rules:type_name -> shoal.v1.RuleList
+	1, // 2: shoal.v1.User.api_logins:type_name -> shoal.v1.APILogin
+	0, // 3: shoal.v1.UserChange.user:type_name -> shoal.v1.User
+	3, // 4: shoal.v1.UserChange.rules:type_name -> shoal.v1.RuleList
+	4, // 5: shoal.v1.ChangeUsers.changes:type_name -> shoal.v1.UserChange
+	0, // 6: shoal.v1.UserRow.user:type_name -> shoal.v1.User
+	3, // 7: shoal.v1.RulesRow.rules:type_name -> shoal.v1.RuleList
+	4, // 8: shoal.v1.BackupUsers.changes:type_name -> shoal.v1.UserChange
+	9, // [9:9] is the sub-list for method output_type
+	9, // [9:9] is the sub-list for method input_type
+	9, // [9:9] is the sub-list for extension type_name
+	9, // [9:9] is the sub-list for extension extendee
+	0, // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_users_proto_init() }
@@ -776,7 +868,7 @@ func file_users_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_users_proto_rawDesc), len(file_users_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -21,6 +21,7 @@ type Contents struct {
 
 	users       position // where the users and rules begin; zero if there are none
 	definitions bool     // it has definitions of connectors
+	roles       bool     // some user has a role
 }
 
 // Shard is the part of one shard.
@@ -47,6 +48,8 @@ func (c *Contents) CheckVersion(version uint32) error {
 		has = "queues on disk"
 	case version < stream.FormatLosses && c.definitions:
 		has = "definitions of connectors"
+	case version < stream.FormatRoom && c.roles:
+		has = "users with roles"
 	case version >= stream.FormatFlow:
 		return nil
 	case c.users != position{}:
@@ -86,6 +89,7 @@ func ReadWithProgress(file io.Reader, progress func(done, total uint64)) (*Conte
 		switch {
 		case b.Users != nil:
 			c.users, c.definitions = cmp.Or(c.users, at), c.definitions || slices.ContainsFunc(b.Users.Changes, isDefinition)
+			c.roles = c.roles || slices.ContainsFunc(b.Users.Changes, func(u *shoalpb.UserChange) bool { return u.User.GetRole() != "" })
 		case b.Shard != nil && c.users != position{}:
 			return nil, inconsistent("a shard comes after the users")
 		case b.Shard != nil:

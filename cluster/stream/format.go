@@ -87,6 +87,7 @@ const FormatLosses = 14
 //     UNSUBSCRIBE, and leaves a member that has been offline for long even if it was sent with QoS 1. Routes count the members
 //     with QoS 0.
 //   - Queued messages keep their ages when their session moves to another shard.
+//   - Users have roles for the HTTP API, and their logins to it.
 //   - A fenced process keeps its sessions and streams for a grace, and may come back to them with another boot.
 //   - A leader sends entries while it flushes them.
 const FormatRoom = 15

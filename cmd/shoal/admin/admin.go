@@ -24,7 +24,8 @@
 // arrive over loopback and have a loopback address in the Host header, whatever address the
 // listener has. The Host header matters because a web page can point a name of its own to
 // 127.0.0.1; the browser then sends that name. A request with the header of a proxy does not count
-// as one over loopback.
+// as one over loopback. In both cases, a user of the cluster who has a role can log in, and gets a token
+// that works at every node: see login.go.
 //
 // Every trace and every request that changes something is logged, with its sender, the name of its token and
 // its result, also in the audit log if there is one. Requests without a right token are logged
@@ -93,6 +94,7 @@ func New(c Config) *Server {
 	g := &guard{log: c.Log, audit: c.Audit, tokens: c.Tokens, allowProxied: c.AllowProxied, proxies: c.Proxies}
 	closing, end := context.WithCancel(context.Background())
 	s := &Server{closing: closing, registry: prometheus.NewRegistry(), guard: g, phase: "opening the data directory"}
+	g.backend = s.current
 	s.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /livez", probe(s.live))

@@ -57,7 +57,7 @@ func (r *request) logChange(err error, args ...any) {
 }
 
 // endpoints is the whole API.
-var endpoints = slices.Concat(userEndpoints, historyEndpoints, []endpoint{
+var endpoints = slices.Concat(loginEndpoints, userEndpoints, historyEndpoints, []endpoint{
 	get("/api/v1/openapi.json", openAPIDocument),
 	get("/api/v1/status", func(r *request) (cluster.Status, error) { return r.backend.Reports.Status(), nil }),
 	get("/api/v1/digest", func(r *request) ([]cluster.GroupDigest, error) { return r.backend.Reports.Digests(), nil }).withRole(Operate),
@@ -264,6 +264,9 @@ func (s *Server) handler(e *endpoint) func(http.ResponseWriter, *http.Request, T
 		case err == nil:
 			writeJSON(w, answer)
 		case errors.As(err, &refusal):
+			if refusal.Status == http.StatusUnauthorized {
+				w.Header().Set("WWW-Authenticate", "Bearer")
+			}
 			writeProblem(w, refusal.Reason, refusal.Status)
 		default:
 			writeProblem(w, err.Error(), http.StatusServiceUnavailable)

@@ -29,6 +29,7 @@ type Backend struct {
 	Traffic     Traffic   // nil for none
 	Backups     Backups
 	Connectors  Connectors     // nil for none
+	Logins      Logins         // nil for none
 	Users       Users          // nil for none
 	Devices     Devices        // nil for none
 	Losses      *losses.Ledger // nil for one that follows Diagnostics.Drops

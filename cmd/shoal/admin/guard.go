@@ -13,6 +13,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/admission"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
 )
 
 // guard decides which requests are allowed. It logs refused requests and changes. It is safe
@@ -22,10 +23,12 @@ type guard struct {
 	// audit gets all changes, whatever the level of log; nil for none.
 	audit        *slog.Logger
 	tokens       func() []Token // nil for none
+	backend      func() (_ *Backend, phase string)
 	allowProxied bool
 	proxies      access.Proxies
 	refusals     refusalThrottle
-	wrongTokens  admission.FailureThrottle // limits the log lines about wrong tokens
+	wrongTokens  admission.FailureThrottle // limits the log lines about wrong tokens and passwords
+	attempts     loginLimiter
 	denials      denialThrottle
 	conns        connLimiter
 	readers      topicReaders
@@ -34,6 +37,10 @@ type guard struct {
 // requireRole returns a handler that calls next if the request's token has at least the role needs.
 func (g *guard) requireRole(needs Role, next func(w http.ResponseWriter, r *http.Request, by Token)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
+		if needs == anybody {
+			next(w, r, Token{})
+			return
+		}
 		by, why, status := g.identify(r)
 		if status == http.StatusUnauthorized {
 			w.Header().Set("WWW-Authenticate", "Bearer")
@@ -63,10 +70,14 @@ func (g *guard) requireRole(needs Role, next func(w http.ResponseWriter, r *http
 	}
 }
 
-// identify returns the token of a request. If there are no tokens, a request that arrives over
+// identify returns the token of a request. If there is no token file, a request without a login that arrives over
 // loopback may do everything. If the request must be refused, status is not 200, and why is the
 // reason.
 func (g *guard) identify(r *http.Request) (by Token, why string, status int) {
+	given, bearer := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
+	if bearer && users.IsLoginToken(given) {
+		return g.identifyUser(r.Context(), given)
+	}
 	if g.tokens == nil {
 		if !isOverLoopback(r) {
 			return by, "the API answers only over loopback, and only if Host names a loopback address: set http-token-file to allow other hosts", http.StatusForbidden
@@ -77,7 +88,6 @@ func (g *guard) identify(r *http.Request) (by Token, why string, status int) {
 		}
 		return Token{Name: "loopback", Role: Admin}, "", http.StatusOK
 	}
-	given, bearer := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
 	if !bearer {
 		return by, "no token: want one of http-token-file (Authorization: Bearer), also over loopback", http.StatusUnauthorized
 	}
@@ -93,15 +103,20 @@ func (g *guard) identify(r *http.Request) (by Token, why string, status int) {
 func (g *guard) refuseCrossOrigin(next http.Handler) http.Handler {
 	var protection http.CrossOriginProtection
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		// Without TLS the check compares Origin with Host, which a proxy may have replaced. But a page of another
-		// origin cannot send a token, because this server allows no preflight request.
-		hasToken := g.tokens != nil && strings.HasPrefix(r.Header.Get("Authorization"), "Bearer ") && !isCrossOrigin(r)
-		if !hasToken && protection.Check(r) != nil {
+		// Without TLS the check compares Origin with Host, which a proxy may have replaced.
+		if (!g.needsPreflight(r) || isCrossOrigin(r)) && protection.Check(r) != nil {
 			g.refuse(w, r, "cross-origin requests may not change anything", http.StatusForbidden)
 			return
 		}
 		next.ServeHTTP(w, r)
 	})
+}
+
+// needsPreflight reports whether a request has credentials in a form that no page of another origin can send, because this
+// server allows no preflight request.
+func (g *guard) needsPreflight(r *http.Request) bool {
+	given, bearer := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
+	return bearer && (g.tokens != nil || users.IsLoginToken(given)) || r.URL.Path == loginPath && r.Header.Get("Content-Type") == "application/json"
 }
 
 // isCrossOrigin reports whether a web page of another origin has sent a request. Such a page cannot read
@@ -144,7 +159,7 @@ func (g *guard) refuse(w http.ResponseWriter, r *http.Request, why string, statu
 }
 
 func (g *guard) mayLogRefusal(r *http.Request, why string) (others int, ok bool) {
-	if why != errWrongToken.Error() {
+	if why != errWrongToken.Error() && why != wrongPassword {
 		return g.refusals.mayLog(time.Now())
 	}
 	skipped, ok := g.wrongTokens.Allow(g.sender(r), time.Now())
@@ -156,6 +171,9 @@ func (g *guard) mayLogRefusal(r *http.Request, why string) (others int, ok bool)
 func (g *guard) logChange(r *http.Request, by Token, err error, args ...any) {
 	asked := r.Method + " " + r.URL.Path
 	args = append([]any{"request", asked[:min(len(asked), maxLoggedRequestBytes)], "remote", g.sender(r), "by", by.Name, "role", by.Role.String()}, args...)
+	if by.isUser() { // a token may have the same name
+		args = append(args, "by_user", true)
+	}
 	what := "operator's request carried out"
 	if err != nil {
 		what = "operator's request failed"

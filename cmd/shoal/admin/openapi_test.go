@@ -61,7 +61,11 @@ func TestSurfaceIsDocumented(t *testing.T) {
 		if security == nil {
 			security = d.Security
 		}
-		if len(security) != 2 || !slices.Equal(security[0]["token"], []string{e.role.String()}) || len(security[1]) != 0 {
+		if e.role == anybody {
+			if len(security) != 0 {
+				t.Errorf("%s needs no token, and in openapi.json %v", name, security)
+			}
+		} else if len(security) != 2 || !slices.Equal(security[0]["token"], []string{e.role.String()}) || len(security[1]) != 0 {
 			t.Errorf("%s needs the role %s, and in openapi.json %v", name, e.role, security)
 		}
 		if e.download != nil {

@@ -19,6 +19,9 @@ const (
 	// Read may do what View may, and also read payloads. It changes nothing. Its number is negative, so that a
 	// comparison with the older roles gives it nothing.
 	Read Role = -1
+
+	// anybody is for an endpoint that needs no token.
+	anybody Role = -2
 )
 
 // roles are in ascending order: each may also do what those before it may.

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/shoalmq/shoal/broker/watch"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
 )
 
 // Token lets those who know it use the API.
@@ -17,6 +18,9 @@ type Token struct {
 	Role   Role
 	secret string
 }
+
+// isUser reports whether the token is that of a login.
+func (t *Token) isUser() bool { return users.IsLoginToken(t.secret) }
 
 // minTokenLength is the minimum length of a token. 16 random letters and digits have 95 bits.
 const minTokenLength = 16

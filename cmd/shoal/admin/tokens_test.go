@@ -152,10 +152,10 @@ func (emptyQueues) Queue(context.Context, string, *shoalpb.QueueRequest) (*shoal
 // TestRoles: each operation is open to those who have its role or a higher one, and to nobody
 // else. The log and the audit log name them, whatever the result.
 func TestRoles(t *testing.T) {
-	tokens := []Token{{"grafana", View, looks}, {"ann", Operate, operates}, {"token", Admin, rules}, {"wall", Read, reads}}
+	tokens := []Token{{"grafana", View, looks}, {"ann", Operate, operates}, {"token", Admin, rules}, {"wall", Read, reads}, {"eve", Read, loginToken}}
 	var log, audit bytes.Buffer
 	s := New(Config{
-		Tokens: func() []Token { return tokens },
+		Tokens: func() []Token { return tokens[:4] },
 		Log:    slog.New(slog.NewTextHandler(&log, nil)), Audit: slog.New(slog.NewJSONHandler(&audit, nil)),
 	})
 	n := (&recorder{}).node()
@@ -176,7 +176,7 @@ func TestRoles(t *testing.T) {
 		return &health.Facts{Nodes: []*health.NodeFacts{{HasLease: true}}}
 	}}
 	s.backend.Connectors, s.backend.ConnectorTools = willingConnectors{}, willingConnectors{}
-	s.backend.Users = willingUsers{}
+	s.backend.Users, s.backend.Logins = willingUsers{}, oneLogin{}
 	url := start(t, s)
 	ask := func(by Token, method, path, body string) int {
 		code, _ := do(t, method, url+path, body, "Authorization", "Bearer "+by.secret)
@@ -192,7 +192,7 @@ func TestRoles(t *testing.T) {
 		case e.path == "/api/v1/connector/rewind":
 			body = `{"name": "a", "since": "2026-12-24T06:00:00Z"}`
 		case e.path == "/api/v1/backup":
-		case e.path == "/api/v1/backup/confirm":
+		case e.path == "/api/v1/backup/confirm", e.path == loginPath, e.path == "/api/v1/logout":
 			body = `{}`
 		case e.path == "/api/v1/queue/cut":
 			body = `{"client": "a", "older_than": "1h"}`
@@ -227,6 +227,8 @@ func TestRoles(t *testing.T) {
 			want := http.StatusOK
 			if !by.Role.includes(e.role) {
 				want = http.StatusForbidden
+			} else if e.path == "/api/v1/logout" && !by.isUser() {
+				want = http.StatusBadRequest
 			}
 			if got := ask(by, e.method, path, body); got != want {
 				t.Errorf("%s may %s %s: %d, want %d", by.Name, e.method, path, got, want)
@@ -269,9 +271,9 @@ func TestRolesAreOrdered(t *testing.T) {
 	}
 }
 
-// TestReadChangesNothing: the role read has only GET, and two questions that need a body.
+// TestReadChangesNothing: the role read has only GET, two questions that need a body, and its own login.
 func TestReadChangesNothing(t *testing.T) {
-	questions := []string{"/api/v1/retained/previews", "/api/v1/rules/check"}
+	questions := []string{"/api/v1/retained/previews", "/api/v1/rules/check", loginPath, "/api/v1/logout"}
 	for _, e := range endpoints {
 		if Read.includes(e.role) && e.method != http.MethodGet && !slices.Contains(questions, e.path) {
 			t.Errorf("the role read may %s %s", e.method, e.path)

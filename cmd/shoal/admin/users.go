@@ -174,6 +174,9 @@ func auditedUser(u *User, name string) []any {
 		secrets = append(secrets, s.ID)
 	}
 	args = append(args, "groups", u.Groups, "client", u.ClientID, "disabled", u.Disabled, "secret_ids", secrets)
+	if u.Role != "" {
+		args = append(args, "user_role", u.Role)
+	}
 	if !u.Expires.IsZero() {
 		args = append(args, "expires", u.Expires)
 	}
@@ -193,15 +196,18 @@ func auditedSecretRemoval(s SecretRemoval, r UserResult) []any { return auditedU
 // maxAuditedUsers is how many replaced users one line of the audit log names.
 const maxAuditedUsers = 100
 
-// auditedImport names the first and the last user, and some that were replaced. The names of a million would
+// auditedImport names the first and the last user, some that were replaced, and all with roles. The names of a million would
 // flood the log.
 func auditedImport(i Import, done Imported) []any {
 	counts := map[string]int{}
-	var replaced []string
+	var replaced, withRoles []string
 	for at, r := range done.Results {
 		counts[r.Status]++
 		if r.Status == ImportReplaced && len(replaced) < maxAuditedUsers {
 			replaced = append(replaced, i.Users[at].Name)
+		}
+		if u := &i.Users[at]; u.Role != "" && (r.Status == ImportCreated || r.Status == ImportReplaced) {
+			withRoles = append(withRoles, u.Role+":"+u.Name)
 		}
 	}
 	args := []any{"dry_run", i.DryRun}
@@ -213,6 +219,9 @@ func auditedImport(i Import, done Imported) []any {
 	}
 	if len(replaced) > 0 {
 		args = append(args, "replaced_users", replaced)
+	}
+	if len(withRoles) > 0 {
+		args = append(args, "user_roles", withRoles)
 	}
 	return args
 }

@@ -1,7 +1,7 @@
 // Package console serves web pages with which operators watch and operate the cluster.
 //
 // The pages are one program in the browser. It uses only the HTTP API of the node
-// that served it, like any other client of the API. There are no sessions and no cookies.
+// that served it, like any other client of the API. There are no cookies.
 //
 // # Assets
 //
@@ -18,9 +18,12 @@
 //
 // The assets contain nothing secret, so everybody who can reach the HTTP listener may load
 // them. What they show comes from the API, which has its own rules: see package admin. If the
-// API wants a token, the pages ask for it, keep it in the browser's sessionStorage, which ends
-// with the tab, and send it in the header Authorization. Other web pages cannot make the
-// browser send that header, so they cannot use the login.
+// API wants a token, the pages ask for one, or for a user and password with which they get one. They keep
+// the first kind in the browser's sessionStorage, the second in its localStorage, and never the password.
+// They send the token in the header Authorization. Other web pages cannot make the browser send that
+// header, so they cannot use the login.
+//
+// Show a control only if the role may use it: see may in web/src/role.ts.
 //
 // The Content-Security-Policy allows only scripts and styles from the node itself, none inline,
 // and connections only to the node from which the pages came. So no request goes elsewhere,

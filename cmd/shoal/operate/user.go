@@ -70,8 +70,8 @@ func (a *api) changeUser(output *cli.Output, path string, change any, done strin
 
 // userFlags are the properties of a user that add and set share.
 type userFlags struct {
-	description, clientID, expires string
-	groups                         []string
+	description, clientID, expires, role string
+	groups                               []string
 }
 
 func addUserFlags(cmd *cobra.Command) *userFlags {
@@ -80,6 +80,7 @@ func addUserFlags(cmd *cobra.Command) *userFlags {
 	cmd.Flags().StringSliceVar(&f.groups, "group", nil, "the user's groups, in the order in which their rules apply; repeat the flag, or use commas")
 	cmd.Flags().StringVar(&f.clientID, "client-id", "", "the only Client Identifier that the user may have; users without it cannot use it")
 	cmd.Flags().StringVar(&f.expires, "expires", "", "the last day, such as 2030-01-31 (UTC); or a time in RFC 3339, a duration such as 90d, or never")
+	cmd.Flags().StringVar(&f.role, "role", "", "let the user log in to the console as view, read, operate or admin")
 	return f
 }
 
@@ -112,7 +113,7 @@ user to a password file, creates the file if necessary, and always takes a passw
 	a, output, flags, password := apiFlags(cmd), cli.OutputFlag(cmd, "text"), addUserFlags(cmd), addPasswordFlags(cmd)
 	disabled := cmd.Flags().Bool("disabled", false, "refuse the user until shoal user enable")
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
-		u := admin.NewUser{Name: args[0], Description: flags.description, Groups: flags.groups, ClientID: flags.clientID, Disabled: *disabled}
+		u := admin.NewUser{Name: args[0], Description: flags.description, Groups: flags.groups, ClientID: flags.clientID, Disabled: *disabled, Role: flags.role}
 		if u.Expires, err = flags.end(); err != nil {
 			return err
 		}
@@ -126,9 +127,9 @@ user to a password file, creates the file if necessary, and always takes a passw
 
 func userSetCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "set USER", Short: "Change a user's groups, end date, Client Identifier or description", Args: cobra.ExactArgs(1),
-		Long: `Change a user's groups, end date, Client Identifier or description. What no flag names
-stays as it is. An empty value clears a property, as in --client-id "".`,
+		Use: "set USER", Short: "Change a user's groups, role, end date, Client Identifier or description", Args: cobra.ExactArgs(1),
+		Long: `Change a user's groups, role, end date, Client Identifier or description. What no flag
+names stays as it is. An empty value clears a property, as in --role "".`,
 	}
 	a, output, flags := apiFlags(cmd), cli.OutputFlag(cmd, "text"), addUserFlags(cmd)
 	join := cmd.Flags().StringSlice("add-group", nil, "add the user to these groups; their rules come before those of its other groups")
@@ -138,6 +139,9 @@ stays as it is. An empty value clears a property, as in --client-id "".`,
 		isGiven := cmd.Flags().Changed
 		if isGiven("description") {
 			change.Description = &flags.description
+		}
+		if isGiven("role") {
+			change.Role = &flags.role
 		}
 		if isGiven("client-id") {
 			change.ClientID = &flags.clientID
@@ -166,7 +170,7 @@ stays as it is. An empty value clears a property, as in --client-id "".`,
 			change.Groups = &groups
 		}
 		if change == (admin.UserChange{Name: args[0]}) {
-			return cli.Usage(errors.New("nothing to change: want --group, --add-group, --remove-group, --expires, --client-id or --description"))
+			return cli.Usage(errors.New("nothing to change: want --group, --add-group, --remove-group, --role, --expires, --client-id or --description"))
 		}
 		return a.changeUser(output, "/api/v1/user/change", change, "is changed")
 	}
@@ -250,10 +254,10 @@ func userListCommand() *cobra.Command {
 }
 
 func writeUsers(w io.Writer, list []admin.User) {
-	fmt.Fprintln(w, "USER\tSTATE\tGROUPS\tCLIENT ID\tEXPIRES\tSECRETS\tRULES\tDESCRIPTION")
+	fmt.Fprintln(w, "USER\tSTATE\tGROUPS\tCLIENT ID\tEXPIRES\tSECRETS\tRULES\tDESCRIPTION\tROLE")
 	for _, u := range list {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%d\t%d\t%s\n", quoteName(u.Name), userState(&u), namesText(u.Groups), orDash(quoteName(u.ClientID)),
-			orDash(endText(u.Expires)), len(u.Secrets), u.RuleCount, orDash(quoteName(u.Description)))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%d\t%d\t%s\t%s\n", quoteName(u.Name), userState(&u), namesText(u.Groups), orDash(quoteName(u.ClientID)),
+			orDash(endText(u.Expires)), len(u.Secrets), u.RuleCount, orDash(quoteName(u.Description)), orDash(quoteName(u.Role)))
 	}
 }
 
@@ -290,6 +294,9 @@ func userShowCommand() *cobra.Command {
 			text := fmt.Sprintf("user         %s\nstate        %s\ndescription  %s\ngroups       %s\nclient id    %s\nexpires      %s\ncreated      %s\nown rules    %d\n",
 				quoteName(u.Name), userState(&u), orDash(quoteName(u.Description)), namesText(u.Groups), orDash(quoteName(u.ClientID)),
 				orDash(endText(u.Expires)), orDash(endText(u.Created)), u.RuleCount)
+			if u.Role != "" {
+				text += fmt.Sprintf("role         %s\n", quoteName(u.Role))
+			}
 			for _, s := range u.Secrets {
 				text += fmt.Sprintf("secret %-5d %s, since %s\n", s.ID, s.Kind, endText(s.Created))
 			}

@@ -201,6 +201,9 @@ func (r *Registry) addUsers(s *selection, from string) {
 		if u.Disabled || u.Ended || u.ExpiresMs > 0 && u.ExpiresMs/1000 <= s.now || !q.matchesName(client) {
 			return true
 		}
+		if u.Role != "" && r.recordOf(userKind+name).seen == 0 { // a person who uses the console is no missing device
+			return true
+		}
 		if c := r.recordOf(clientKind + client); c.seen > 0 && c.connection.atMs == 0 { // from a session, which names no user
 			return true
 		}

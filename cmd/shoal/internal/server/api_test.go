@@ -179,6 +179,7 @@ func TestAnswersAreAsDescribed(t *testing.T) {
 		api.askBans(a)
 		api.askUsers(a)
 		api.askDevices(a)
+		api.askLogins()
 		api.ask(200, "POST", "/api/v1/retained/previews", `{"topics": ["site/1", "site/2"]}`, nil)
 		api.askHistories()
 		api.askDefinitions()

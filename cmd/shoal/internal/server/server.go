@@ -150,6 +150,7 @@ func (s *Server) open() (err error) {
 	}
 	s.users = &users.Service{Logins: s.access.logins, Listeners: s.describeListeners(), MaxBytes: memory / usersMemoryDivisor}
 	s.users.HasOldNodes = func() bool { return s.node.View.Format() < stream.FormatLosses }
+	s.users.LacksRoles = func() bool { return s.node.View.Format() < stream.FormatRoom }
 	s.openSharing()
 	rulesReloaded := s.watchRuleFiles()
 	s.watcher.OnSettled(func() {
@@ -166,7 +167,7 @@ func (s *Server) open() (err error) {
 	s.topics = topics.NewTree(questions.Taps{Node: s.questions}, topicMemory(memory))
 	s.isOpen.Store(true)
 	s.api.Attach(admin.Backend{
-		Health: s.readiness, Agreement: s.questions, Reports: s.node, Placement: s.node, Backups: s.node.Backups, Queues: s.node.Inventory,
+		Health: s.readiness, Logins: s.users, Agreement: s.questions, Reports: s.node, Placement: s.node, Backups: s.node.Backups, Queues: s.node.Inventory,
 		Sessions: apiSessions{s.node}, Messages: apiMessages{s.node, b.Events}, Topics: s.topics, Traffic: s.questions,
 		Nodes: s.questions, Bans: s.questions, Diagnostics: s.questions, Connectors: s.defined, ConnectorTools: s.defined, Histories: s.histories,
 		Users: warningUsers{usersWithSessions{apiUsers{s.users}, apiSessions{s.node}}, s}, Devices: s.devices, Problems: s.health, LastBackup: s.lastBackup, Losses: s.questions.Losses, MemoryLimit: memory,

@@ -26,6 +26,7 @@ const (
 	descriptionField
 	createdField
 	rulesField
+	roleField
 	superuserField
 	fieldCount
 )
@@ -47,6 +48,7 @@ var titles = [fieldCount]struct{ name, clear, vague string }{
 	descriptionField: {"description", "description beschreibung descripción", "comment comments note notes remark kommentar bemerkung"},
 	createdField:     {"created", "created", ""},
 	rulesField:       {"rules", "rules", ""},
+	roleField:        {"api_role", "apirole", ""},
 	superuserField:   {"is_superuser", "issuperuser superuser", ""},
 }
 

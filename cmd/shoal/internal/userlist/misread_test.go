@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 
@@ -104,5 +105,24 @@ func TestLimitsApplyWhileReading(t *testing.T) {
 		if used := after.TotalAlloc - before.TotalAlloc; err == nil || !strings.Contains(err.Error(), want) || used > 10<<20 {
 			t.Errorf("%v after %d bytes, want %q", err, used, want)
 		}
+	}
+}
+
+// TestOnlyAPIRoleGivesRole: "role" in the file of another program makes no admin, and a note names each user with a role.
+func TestOnlyAPIRoleGivesRole(t *testing.T) {
+	for text, want := range map[string]string{
+		"user,role\nann,admin\n":              "",
+		"user,groups,role\nann,staff,admin\n": "",
+		"user,API role\nann,Admin\n":          "admin",
+		`{"name": "ann", "api_role": "read"}`: "read",
+	} {
+		f := mustRead(t, text, Options{})
+		isNoted := slices.ContainsFunc(f.Notes, func(r Remark) bool { return r.User == "ann" && strings.Contains(r.Text, "console") })
+		if len(f.Users) != 1 || f.Users[0].Role != want || isNoted != (want != "") {
+			t.Errorf("%q: %+v", text, f)
+		}
+	}
+	if f := mustRead(t, `{"name": "ann", "role": "admin"}`, Options{}); len(f.Users) > 0 {
+		t.Errorf("%+v", f)
 	}
 }

@@ -219,6 +219,8 @@ func (t *table) readField(u *User, r row, f field) (err error) {
 		var isEnabled bool
 		isEnabled, err = parseEnabled(text)
 		u.Disabled = u.Disabled || !isEnabled
+	case roleField:
+		u.Role = strings.ToLower(text)
 	case rulesField:
 		if text != "" {
 			err = decodeStrictly([]byte(text), &u.Rules)

@@ -169,7 +169,7 @@ func FuzzExportAsCSV(f *testing.F) {
 			t.Skip()
 		}
 		users := []admin.UserRecord{{Name: name + "2"}, {
-			Name: name, Description: description, Groups: []string{name, "b"}, ClientID: name, Disabled: true, Hashes: []string{hash, hash},
+			Name: name, Role: "read", Description: description, Groups: []string{name, "b"}, ClientID: name, Disabled: true, Hashes: []string{hash, hash},
 			Expires: time.Unix(2e9, 0).UTC(), Created: time.Unix(1e9, 0).UTC(), Rules: []admin.Rule{{Deny: []string{"publish"}, Topics: []string{"a/#", name}}},
 		}}
 		out := bytes.NewBufferString(CSVHeader)

@@ -169,6 +169,9 @@ func (c *collector) add(u User, problem error) {
 	default:
 		c.lines[u.Name] = u.Line
 		c.Users = append(c.Users, u)
+		if u.Role != "" {
+			c.note(u.Line, u.Name, "the entry gives the role %.10q, with which the user can log in to the console", u.Role)
+		}
 		if !c.hasNotedDigest && isDigest(u.Password) {
 			c.hasNotedDigest = true
 			c.note(u.Line, u.Name, "the password has the form of a hash (%s), but is taken as a plain password, like all others in the file. If they are hashes, import with --replace --emqx-hash %[1]s:disable", digestNames[len(u.Password)])

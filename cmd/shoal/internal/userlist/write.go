@@ -14,7 +14,7 @@ import (
 )
 
 // CSVHeader begins an export in CSV. Without the byte order mark, Excel does not read UTF-8.
-const CSVHeader = "\ufeffuser,description,groups,client_id,expires,disabled,created,hash,second_hash,rules\r\n"
+const CSVHeader = "\ufeffuser,description,groups,client_id,expires,disabled,created,hash,second_hash,rules,api_role\r\n"
 
 // WriteCSV writes a user as a row below CSVHeader. Read returns the same user, and a spreadsheet
 // takes each name and description for text.
@@ -30,7 +30,7 @@ func WriteCSV(w io.Writer, u *admin.UserRecord) error {
 		rules = asJSON(u.Rules)
 	}
 	cells := []string{
-		guard(u.Name), guard(u.Description), guard(groups), guard(u.ClientID), timeText(u.Expires), strconv.FormatBool(u.Disabled), timeText(u.Created), hashes[0], hashes[1], rules,
+		guard(u.Name), guard(u.Description), guard(groups), guard(u.ClientID), timeText(u.Expires), strconv.FormatBool(u.Disabled), timeText(u.Created), hashes[0], hashes[1], rules, u.Role,
 	}
 	for i, text := range cells {
 		if strings.ContainsFunc(text, func(r rune) bool { return unicode.IsControl(r) || r == '\ufeff' }) {

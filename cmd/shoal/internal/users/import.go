@@ -130,14 +130,14 @@ func (s *Service) importPart(ctx context.Context, in *Import, part []imported) e
 // isSameUser compares what an operator can set.
 func isSameUser(a, b *shoalpb.User) bool {
 	return a.Description == b.Description && slices.Equal(a.Groups, b.Groups) && a.ClientId == b.ClientId && a.ExpiresMs == b.ExpiresMs &&
-		a.Disabled == b.Disabled && slices.Equal(hashesOf(a), hashesOf(b)) && bytes.Equal(a.Rules.GetRules(), b.Rules.GetRules())
+		a.Disabled == b.Disabled && a.Role == b.Role && slices.Equal(hashesOf(a), hashesOf(b)) && bytes.Equal(a.Rules.GetRules(), b.Rules.GetRules())
 }
 
 // replacement returns u with the history of old: when it was created, and the ids of the secrets that stay.
 func replacement(old, u *shoalpb.User) *shoalpb.User {
 	out := &shoalpb.User{
 		Description: u.Description, Groups: u.Groups, ClientId: u.ClientId, ExpiresMs: u.ExpiresMs, Disabled: u.Disabled, Rules: u.Rules,
-		CreatedMs: old.CreatedMs, LastSecret: old.LastSecret,
+		Role: u.Role, CreatedMs: old.CreatedMs, LastSecret: old.LastSecret,
 	}
 	for _, secret := range u.Secrets {
 		if i := slices.Index(hashesOf(old), secret.Hash); i >= 0 {

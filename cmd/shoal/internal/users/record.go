@@ -61,6 +61,8 @@ func checkUser(name string, u *shoalpb.User) error {
 		errs = append(errs, checkName("client_id", u.ClientId))
 	}
 	switch {
+	case u.Role != "" && !slices.Contains(Roles, u.Role):
+		return fmt.Errorf("role: %.40q is unknown; want %s, or an empty text for none", u.Role, strings.Join(Roles, ", "))
 	case len(u.Groups) > maxGroups:
 		return fmt.Errorf("groups: has %d names; want at most %d", len(u.Groups), maxGroups)
 	case len(u.Secrets) > maxSecrets:
@@ -138,7 +140,7 @@ func encodeRules(specs []acl.Spec, byDefault string) (*shoalpb.RuleList, error) 
 // fromRecord checks a record, and returns its user. It ignores the password.
 func fromRecord(r *UserRecord, nowMs int64) (u *shoalpb.User, err error) {
 	u = &shoalpb.User{
-		Description: r.Description, Groups: distinct(r.Groups), ClientId: r.ClientID, ExpiresMs: toMs(r.Expires), Disabled: r.Disabled, CreatedMs: nowMs,
+		Description: r.Description, Groups: distinct(r.Groups), ClientId: r.ClientID, ExpiresMs: toMs(r.Expires), Disabled: r.Disabled, CreatedMs: nowMs, Role: r.Role,
 	}
 	if !r.Created.IsZero() {
 		u.CreatedMs = toMs(r.Created)
@@ -161,7 +163,7 @@ func addSecret(u *shoalpb.User, hash string, nowMs int64) {
 func toRecord(name string, u *shoalpb.User) (r UserRecord, err error) {
 	r = UserRecord{
 		Name: name, Description: u.Description, Groups: u.Groups, ClientID: u.ClientId, Expires: fromMs(u.ExpiresMs), Disabled: u.Disabled,
-		Created: fromMs(u.CreatedMs), Hashes: hashesOf(u),
+		Created: fromMs(u.CreatedMs), Hashes: hashesOf(u), Role: u.Role,
 	}
 	r.Rules, err = decodeRules(u.Rules)
 	return r, err
@@ -171,7 +173,7 @@ func toRecord(name string, u *shoalpb.User) (r UserRecord, err error) {
 func (s *Service) describe(name string, u *shoalpb.User) User {
 	out := User{
 		Name: name, Description: u.Description, Groups: u.Groups, ClientID: u.ClientId, Expires: fromMs(u.ExpiresMs), Expired: u.Ended || s.Logins.hasPassed(u.ExpiresMs),
-		Disabled: u.Disabled, Created: fromMs(u.CreatedMs), Secrets: []Secret{}, RuleCount: int(u.Rules.GetCount()),
+		Disabled: u.Disabled, Created: fromMs(u.CreatedMs), Secrets: []Secret{}, RuleCount: int(u.Rules.GetCount()), Role: u.Role,
 	}
 	for _, secret := range u.Secrets {
 		out.Secrets = append(out.Secrets, Secret{ID: secret.Id, Kind: auth.StoredKind(secret.Hash), Created: fromMs(secret.CreatedMs)})

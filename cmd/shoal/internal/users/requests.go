@@ -37,6 +37,8 @@ type User struct {
 	Created   time.Time `json:"created"`
 	Secrets   []Secret  `json:"secrets"`
 	RuleCount int       `json:"rule_count"`
+	// Role lets the user log in to the console and the API.
+	Role string `json:"role,omitempty" jsonschema:"enum=view,enum=read,enum=operate,enum=admin"`
 	// Note is something that the operator should know.
 	//
 	// Only Show sets it.
@@ -95,6 +97,8 @@ type NewUser struct {
 	Expires  time.Time `json:"expires,omitzero"`
 	Disabled bool      `json:"disabled,omitempty"`
 	Rules    []Rule    `json:"rules,omitempty"`
+	// Role lets the user log in to the console and the API.
+	Role string `json:"role,omitempty" jsonschema:"enum=view,enum=read,enum=operate,enum=admin"`
 }
 
 // UserChange: a missing field stays as it is. An empty text or list clears it.
@@ -109,6 +113,8 @@ type UserChange struct {
 	// Expires is the end date by RFC 3339, or empty for none.
 	Expires  *string `json:"expires,omitempty"`
 	Disabled *bool   `json:"disabled,omitempty"`
+	// Role is view, read, operate or admin, or empty for none.
+	Role *string `json:"role,omitempty"`
 }
 
 // NewSecret: without password and hash, a secret is generated.
@@ -147,6 +153,10 @@ type UserRecord struct {
 	// Password: only in an import, in place of hashes.
 	Password string `json:"password,omitempty"`
 	Rules    []Rule `json:"rules,omitempty"`
+	// Role lets the user log in to the console and the API.
+	//
+	// Files of other programs mean something else by "role", and must not make admins.
+	Role string `json:"api_role,omitempty" jsonschema:"enum=view,enum=read,enum=operate,enum=admin"`
 }
 
 // Import is a request to add many users. It may be repeated.

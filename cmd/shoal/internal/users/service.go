@@ -27,6 +27,8 @@ type Service struct {
 	MaxBytes int64
 	// HasOldNodes reports whether nodes may run that check a user only at a login by its secrets. nil means never.
 	HasOldNodes func() bool
+	// LacksRoles reports whether nodes may run that cannot store the role of a user. nil means never.
+	LacksRoles func() bool
 	// SharesProofs: nodes tell each other of right passwords. See Sharing.
 	SharesProofs bool
 
@@ -47,6 +49,9 @@ func (s *Service) read(ctx context.Context) (*directory.Users, error) {
 func (s *Service) change(ctx context.Context, edit func(*directory.Users) ([]*shoalpb.UserChange, error)) error {
 	err := s.Logins.Cluster.ChangeUsers(ctx, func(all *directory.Users) ([]*shoalpb.UserChange, error) {
 		changes, err := edit(all)
+		if err := s.checkRolesAreKnown(changes); err != nil {
+			return nil, err
+		}
 		if s.MaxBytes > 0 && int64(all.Bytes()) >= s.MaxBytes && slices.ContainsFunc(changes, (*shoalpb.UserChange).GetCreate) {
 			return nil, refusal(Conflict, "the %d users take %d MiB, which is all that this node can spare: raise memory-limit on all nodes and restart them, or remove users",
 				all.Count(), all.Bytes()>>20)
@@ -60,12 +65,13 @@ func (s *Service) change(ctx context.Context, edit func(*directory.Users) ([]*sh
 }
 
 // store returns the change that stores u in place of old, which is nil for a new user. It sets the fields of u
-// that end connections.
+// that end connections and logins.
 func (s *Service) store(all *directory.Users, name string, old, u *shoalpb.User) *shoalpb.UserChange {
 	u.Ended = old.GetEnded() && old.ExpiresMs == u.ExpiresMs || s.Logins.hasPassed(u.ExpiresMs)
 	if u.Epoch = old.GetEpoch(); old == nil || u.Disabled && !old.Disabled || u.Ended && !old.Ended {
 		u.Epoch = all.Revision() + 1
 	}
+	s.passOnLogins(old, u)
 	return &shoalpb.UserChange{Name: name, User: u, Create: old == nil}
 }
 
@@ -137,6 +143,7 @@ func (s *Service) Add(ctx context.Context, n NewUser) (UserResult, error) {
 	}
 	u, err := fromRecord(&UserRecord{
 		Name: n.Name, Description: n.Description, Groups: n.Groups, ClientID: n.ClientID, Expires: n.Expires, Disabled: n.Disabled, Hashes: []string{hash}, Rules: n.Rules,
+		Role: n.Role,
 	}, s.nowMs())
 	if err != nil {
 		return UserResult{}, invalid(err)
@@ -169,6 +176,9 @@ func (s *Service) Change(ctx context.Context, c UserChange) (UserResult, error) 
 		}
 		if c.Groups != nil {
 			u.Groups = distinct(*c.Groups)
+		}
+		if c.Role != nil {
+			u.Role = *c.Role
 		}
 		if c.ClientID != nil {
 			u.ClientId = *c.ClientID

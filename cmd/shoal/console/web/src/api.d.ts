@@ -13,6 +13,10 @@ export class Problem extends Error {
   status: number;
 }
 
+export function hasToken(): boolean;
+export function setToken(value: string): void;
+export function setLogin(value: string): void;
+export function forgetToken(): void;
 export function authorization(): Record<string, string>;
 export function detail(text: string): string | undefined;
 export function get<P extends keyof Api["get"]>(path: P, params: Params, signal?: AbortSignal): Promise<Answer<"get", P>>;

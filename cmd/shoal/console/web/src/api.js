@@ -1,17 +1,22 @@
 // Requests to the node that has served this page. Their paths are relative, because a proxy may have put it below a path.
 import { leaderless } from "./format.js";
 
+// A token of the node's file cannot be revoked from here, so it ends with the tab. That of a user's login is for all tabs, and
+// outlasts the browser: a wall screen has only a bookmark.
 const key = "shoal-token";
-let token = sessionStorage.getItem(key) ?? "";
+const token = () => sessionStorage.getItem(key) ?? localStorage.getItem(key) ?? "";
 
-export const hasToken = () => token !== "";
+export const hasToken = () => token() !== "";
 
-// setToken keeps the token as long as the tab is open; "" forgets it.
-export function setToken(value) {
-  token = value;
-  if (value) sessionStorage.setItem(key, value);
-  else sessionStorage.removeItem(key);
+export const setToken = (value) => sessionStorage.setItem(key, value);
+
+export function setLogin(value) {
+  sessionStorage.removeItem(key);
+  localStorage.setItem(key, value);
 }
+
+// forgetToken forgets the token that is in use.
+export const forgetToken = () => (sessionStorage.getItem(key) === null ? localStorage : sessionStorage).removeItem(key);
 
 // Problem is an answer of the API that says what is wrong. Its status is 0 if the node did not
 // answer.
@@ -29,7 +34,7 @@ const patience = 20_000;
 // latin has a character for each byte of the text in UTF-8: headers can have no others.
 const latin = (text) => String.fromCharCode(...new TextEncoder().encode(text));
 
-export const authorization = () => (token ? { Authorization: `Bearer ${latin(token)}` } : {});
+export const authorization = () => (hasToken() ? { Authorization: `Bearer ${latin(token())}` } : {});
 
 // send returns the answer. It throws a Problem, or what signal was aborted with.
 async function send(method, path, params, { body, signal } = {}) {

@@ -3,6 +3,7 @@ import { remove } from "./api.js";
 import { Ban } from "./ban.tsx";
 import { seconds, visible } from "./format.js";
 import { Confirm, More, Page, Scroll } from "./parts.jsx";
+import { may } from "./role.ts";
 import { Count, Th, useTable } from "./table.tsx";
 
 const columns = { banned: (b) => b.client ?? b.address ?? b.user, node: (b) => b.node, ends: (b) => b.ends_seconds };
@@ -17,7 +18,7 @@ export function Bans() {
   const what = (b) => visible(b.client ?? b.address ?? b.user);
   const reason = (b) => (b.limit === "operator" ? `${b.by} has banned ${b.user ? "this user" : "it"}${b.reason ? `: ${visible(b.reason)}` : ""}` : reasons[b.limit] ?? b.limit);
   return (
-    <Page title="Bans" intro="A node bans clients and addresses for a while if they exceed a limit. Operators ban them on all nodes." actions={<><button onClick={list.reload}>Refresh</button><button onClick={() => setBanning(true)}>Ban…</button></>}>
+    <Page title="Bans" intro="A node bans clients and addresses for a while if they exceed a limit. Operators ban them on all nodes." actions={<><button onClick={list.reload}>Refresh</button>{may("operate") && <button onClick={() => setBanning(true)}>Ban…</button>}</>}>
       <Count table={list} one="ban" />
       {list.items.length > 0 && <Scroll label="Bans">
         <table>
@@ -28,7 +29,7 @@ export function Bans() {
               <td>{reason(b)}</td>
               <td class="optional">{b.node ?? "all"}</td>
               <td class="number">{b.ends_seconds ? seconds(b.ends_seconds) : "never"}</td>
-              <td class="number"><button class="quiet" onClick={() => setAsked(b)} aria-label={`End the ban of ${what(b)}`}>End…</button></td>
+              <td class="number">{may("operate") && <button class="quiet" onClick={() => setAsked(b)} aria-label={`End the ban of ${what(b)}`}>End…</button>}</td>
             </tr>
           ))}</tbody>
         </table>

@@ -15,6 +15,7 @@ import { keeping, newestOf, oldestOf, type Point, usePast } from "./past.ts";
 import { fieldName, save } from "./payload.tsx";
 import { moment, Plot } from "./plot.tsx";
 import { covering, hour, paramsOf, presets, type Range, rangeOf, shifted, zoomed } from "./range.ts";
+import { may } from "./role.ts";
 
 const maxChoices = 200;
 const maxCharts = 8;
@@ -147,7 +148,7 @@ function Unkept({ sources, histories }: { sources: Source[]; histories: Poll<His
       {topics.length > 0 && (unknown ? <Notice>It is not known which histories there are: {unknown}.</Notice> : (
         <p class="hint">
           No history keeps {sources.length === 1 ? "this topic" : list(topics.map((t) => shown(t)))}, so a reload empties the chart.{" "}
-          <button class="quiet" onClick={() => setAdding(topics)}>Add a history…</button>
+          {may("admin") && <button class="quiet" onClick={() => setAdding(topics)}>Add a history…</button>}
         </p>
       ))}
       {adding && <AddHistory topics={adding} close={() => { setAdding(undefined); histories.reload(); }} />}

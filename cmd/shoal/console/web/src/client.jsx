@@ -10,6 +10,7 @@ import { href, usePoll } from "./hooks.js";
 import { Badge, Confirm, Notice, Page, Scroll, Stale, Tile } from "./parts.jsx";
 import { Queue } from "./queued.tsx";
 import { ofLimit, timeLeft } from "./queue.ts";
+import { may } from "./role.ts";
 import { notes } from "./text.tsx";
 
 const overflows = {
@@ -30,11 +31,11 @@ export function Client({ route, health }) {
   const session = gone ? undefined : s;
   const actions = <>
     <a class="button" href={href("explain", undefined, { client })}>Explain…</a>
-    <a class="button" href={href("trace", undefined, { client })}>Trace…</a>
-    <button onClick={() => setAsked("ban")}>Ban…</button>
-    {session?.node && <button onClick={() => setAsked("disconnect")}>Disconnect…</button>}
-    {device?.first_seen && device.state !== "connected" && <button onClick={() => setAsked("forget")}>Forget…</button>}
-    {session && <button class="danger" onClick={() => setAsked("delete")}>Delete session…</button>}
+    {may("operate") && <a class="button" href={href("trace", undefined, { client })}>Trace…</a>}
+    {may("operate") && <button onClick={() => setAsked("ban")}>Ban…</button>}
+    {session?.node && may("operate") && <button onClick={() => setAsked("disconnect")}>Disconnect…</button>}
+    {device?.first_seen && device.state !== "connected" && may("operate") && <button onClick={() => setAsked("forget")}>Forget…</button>}
+    {session && may("admin") && <button class="danger" onClick={() => setAsked("delete")}>Delete session…</button>}
   </>;
   return (
     <Page title={visible(client)} actions={actions} intro={<><a href={href("devices")}>All devices</a> · <a href={href("clients")}>All sessions</a></>}>
@@ -49,7 +50,7 @@ export function Client({ route, health }) {
       </div>
       {gone && <><h2>Session</h2><p class="muted" role="status">This client has no session{s && " any more"}.</p></>}
       {session && <Session session={session} at={at} />}
-      {session?.durable && <Queue key={client} of={{ client }} />}
+      {session?.durable && may("read") && <Queue key={client} of={{ client }} />}
       {asked === "forget" && (
         <Confirm title="Forget this device?" action="Forget" danger close={close} run={() => remove("devices", { client })}>
           <p>This deletes its times and counts, for a device that is out of service. Its user and its session stay.</p>

@@ -7,6 +7,7 @@ import { href, usePoll } from "./hooks.js";
 import { useCluster } from "./members.tsx";
 import { Badge, Confirm, Notice, Page, Scroll, Stale, Tile } from "./parts.jsx";
 import { present } from "./rates.js";
+import { may } from "./role.ts";
 
 export function Cluster({ status }) {
   const cluster = useCluster();
@@ -100,7 +101,7 @@ function Node({ node: m, total, ask }) {
       </dl>
       <footer>
         <a href={href("clients", undefined, { node: m.node })} aria-label={`Clients of ${m.node}`}>Clients</a>
-        <button onClick={ask} aria-label={`${m.wish ? "Undrain" : "Drain"} ${m.node}`}>{m.wish ? "Undrain…" : "Drain…"}</button>
+        {may("operate") && <button onClick={ask} aria-label={`${m.wish ? "Undrain" : "Drain"} ${m.node}`}>{m.wish ? "Undrain…" : "Drain…"}</button>}
       </footer>
     </li>
   );

@@ -6,6 +6,7 @@ import { href, useList, usePoll } from "./hooks.js";
 import { Badge, Confirm, More, Notice, Page, Scroll, Stale, Tile } from "./parts.jsx";
 import { Queue } from "./queued.tsx";
 import { ofLimit } from "./queue.ts";
+import { may } from "./role.ts";
 import { Th, useSort } from "./table.tsx";
 
 const columns = { name: (c) => c.name, kind: (c) => c.kind, state: (c) => c.state, node: (c) => c.node, queued: (c) => c.queued, setAside: (c) => c.set_aside };
@@ -38,7 +39,7 @@ export function Connectors() {
   const [adding, setAdding] = useState(false);
   return (
     <Page title="Connectors" intro="A connector writes the messages of some topics to another system, and queues them while that is away."
-      actions={<button class="primary" onClick={() => setAdding(true)}>Add connector…</button>}>
+      actions={may("admin") && <button class="primary" onClick={() => setAdding(true)}>Add connector…</button>}>
       <Stale {...poll} />
       {missing && <Notice>The list is not complete: {leaderless(missing)}.</Notice>}
       {items?.map((c) => <Problems key={c.name} of={c} />)}
@@ -78,10 +79,10 @@ export function Connector({ route: { item: name } }) {
   const close = () => (setAsked(), poll.reload());
   const actions = c && (
     <>
-      {c.state !== "paused" && <button onClick={() => setAsked("pause")}>Pause…</button>}
-      {(c.state === "paused" || c.alarm) && <button onClick={() => setAsked("resume")}>Resume…</button>}
-      {c.in_cluster && !c.clashes_on && <button onClick={() => setAsked("edit")}>Edit…</button>}
-      {c.in_cluster && <button onClick={() => setAsked("remove")}>Remove…</button>}
+      {c.state !== "paused" && may("operate") && <button onClick={() => setAsked("pause")}>Pause…</button>}
+      {(c.state === "paused" || c.alarm) && may("operate") && <button onClick={() => setAsked("resume")}>Resume…</button>}
+      {c.in_cluster && !c.clashes_on && may("admin") && <button onClick={() => setAsked("edit")}>Edit…</button>}
+      {c.in_cluster && may("admin") && <button onClick={() => setAsked("remove")}>Remove…</button>}
     </>
   );
   const steer = async () => void (await post(`connector/${asked}`, { name }));
@@ -101,8 +102,8 @@ export function Connector({ route: { item: name } }) {
           </dl>
           {c.history && <Notice tone="plain">It reads its messages from history <a href={href("histories", c.history)}>{c.history}</a>.{c.rewinding && " It is rewinding: it writes a range again."}</Notice>}
           {c.last_error && !c.reason && <p class="muted">The last error was at {clock(c.last_error_at)}: {visible(c.last_error)}.</p>}
-          {c.set_aside > 0 && <SetAside name={name} changed={poll.reload} />}
-          <Queue key={name} of={{ connector: name }} />
+          {c.set_aside > 0 && may("read") && <SetAside name={name} changed={poll.reload} />}
+          {may("read") && <Queue key={name} of={{ connector: name }} />}
         </>
       )}
       {asked === "edit" && <EditConnector name={name} topics={c?.topics} close={close} />}
@@ -137,7 +138,7 @@ function SetAside({ name, changed }) {
   return (
     <section>
       <h2>Messages that are set aside</h2>
-      <p class="toolbar"><button onClick={() => setAsked(true)}>Send all again…</button></p>
+      {may("operate") && <p class="toolbar"><button onClick={() => setAsked(true)}>Send all again…</button></p>}
       {messages.items.length > 0 && <Scroll label="Messages that are set aside">
         <table>
           <thead><tr><th scope="col" class="number">ID</th><th scope="col">Topic</th><th scope="col" class="optional">Payload</th><th scope="col">Reason</th></tr></thead>

@@ -10,6 +10,7 @@ import type { History } from "./model.ts";
 import { Confirm, Field, Notice, Page, Scroll, Stale, Tile } from "./parts.jsx";
 import { useHistories } from "./past.ts";
 import { amountText, parseAmount, timeUnits, type Units } from "./range.ts";
+import { may } from "./role.ts";
 import { type Columns, Th, useSort } from "./table.tsx";
 import { date } from "./text.tsx";
 
@@ -41,7 +42,7 @@ export function Histories(): VNode {
   const [adding, setAdding] = useState(false);
   return (
     <Page title="Histories" intro="A history keeps the messages of some topics, for charts, queries and replay."
-      actions={<button class="primary" onClick={() => setAdding(true)}>Add history…</button>}>
+      actions={may("admin") && <button class="primary" onClick={() => setAdding(true)}>Add history…</button>}>
       <Stale error={poll.error} at={poll.at} />
       {missing.length > 0 && <Notice>The list may be old or incomplete: {leaderless(missing)}.</Notice>}
       {items?.length === 0 && missing.length === 0 && <p class="more muted" role="status">There are no histories, so charts begin empty.</p>}
@@ -82,7 +83,7 @@ export function HistoryPage({ route: { item: name = "" }, health }: { route: Rou
     poll.reload();
   };
   return (
-    <Page title={shown(name)} intro={<a href={href("histories")}>All histories</a>} actions={h && <>
+    <Page title={shown(name)} intro={<a href={href("histories")}>All histories</a>} actions={h && may("admin") && <>
       <button onClick={() => setAsked({ action: "change", of: h })}>Change…</button>
       <button class="danger" disabled={h.declared} onClick={() => setAsked({ action: "remove", of: h })}>Remove…</button>
     </>}>

@@ -1,6 +1,6 @@
 import { render } from "preact";
-import { useLayoutEffect, useState } from "preact/hooks";
-import { get, hasToken, setToken } from "./api.js";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import { get, hasToken } from "./api.js";
 import { Bans } from "./bans.jsx";
 import { Ended } from "./ended.jsx";
 import { Client } from "./client.jsx";
@@ -9,14 +9,17 @@ import { Cluster } from "./cluster.jsx";
 import { Connector, Connectors } from "./connectors.jsx";
 import { Devices } from "./devices.tsx";
 import { Explain } from "./explain.jsx";
+import { visible } from "./format.js";
 import { HealthBadge, useHealth } from "./health.tsx";
 import { Histories, HistoryPage } from "./histories.tsx";
 import { href, usePoll, useRoute } from "./hooks.js";
+import { getCaller, Login, LogOut, Outside } from "./login.tsx";
 import { Menu } from "./menu.tsx";
 import { Message } from "./message.jsx";
 import { Overview } from "./overview.tsx";
-import { Notice, Page } from "./parts.jsx";
+import { Page } from "./parts.jsx";
 import { Retained } from "./retained.jsx";
+import { may, setRole } from "./role.ts";
 import { GroupRules, Rules } from "./rules.tsx";
 import { Subscriptions } from "./subscriptions.jsx";
 import { Topics } from "./topics.tsx";
@@ -61,6 +64,10 @@ const views = {
 };
 const viewsByName = new Map(Object.values(views).flatMap(Object.entries)).set("live", views.Messages.topics);
 
+// rolesOfViews has the views that are of no use without a role.
+const rolesOfViews = new Map([["readings", "read"], ["trace", "operate"]]);
+const isOffered = (view) => may(rolesOfViews.get(view) ?? "view");
+
 // App begins anew with each login: an answer to the former token says nothing about this one.
 function App() {
   const [logins, setLogins] = useState(0);
@@ -68,62 +75,41 @@ function App() {
 }
 
 function Session({ again }) {
-  const status = usePoll((signal) => get("status", {}, signal), 10_000, []);
-  const problem = status.error?.status;
-  if (problem === 401) return <Login again={again} failed={hasToken()} />;
-  if (problem === 403) return <Outside><h1>No access</h1><p>{status.error.message}.</p></Outside>;
-  const logout = hasToken() && (() => (setToken(""), again()));
-  if (!status.data) {
+  const { data, error } = usePoll(async (signal) => [await getCaller(signal), await get("status", {}, signal)], 10_000, []);
+  const refusal = useRef(); // it holds while the node does not answer
+  if (!error || error.status === 401 || error.status === 403) refusal.current = error;
+  if (refusal.current) return <Login refusal={refusal.current} again={again} />;
+  if (!data) {
     return (
       <Outside>
         <h1>Shoal</h1>
-        <p role="status">{status.error ? `Waiting for the node: ${status.error.message}.` : "Loading…"}</p>
-        {status.error && logout && <button onClick={logout}>Log out</button>}
+        <p role="status">{error ? `Waiting for the node: ${error.message}.` : "Loading…"}</p>
+        {error && <LogOut again={again} />}
       </Outside>
     );
   }
-  return <Console status={status.data} logout={logout} />;
+  const [caller, status] = data;
+  setRole(caller.role);
+  return <Console key={caller.role} caller={caller} status={status} again={again} />;
 }
 
-const Outside = ({ children }) => <main class="outside"><img src="icon.svg" alt="" width="40" height="40" />{children}</main>;
-
-function Login({ again, failed }) {
-  const submit = (e) => {
-    e.preventDefault();
-    setToken(new FormData(e.target).get("token").trim());
-    again();
-  };
-  return (
-    <Outside>
-      <h1>Log in</h1>
-      <form onSubmit={submit}>
-        <label class="field"><span>Token of the HTTP API</span>
-          <input name="token" type="password" required autoComplete="current-password" autoFocus />
-        </label>
-        {failed && <Notice tone="bad">This token is wrong.</Notice>}
-        <button class="primary">Log in</button>
-      </form>
-      <p class="muted">The token is in the file that <code>http-token-file</code> names in the node's configuration. The browser forgets it when you close this tab.</p>
-    </Outside>
-  );
-}
-
-function Console({ status, logout }) {
+function Console({ caller, status, again }) {
   const route = useRoute();
   const health = useHealth();
   const [, List, Item] = viewsByName.get(route.view) ?? [];
-  const View = (route.item === undefined ? List : Item) ?? Missing;
+  const View = isOffered(route.view) ? (route.item === undefined ? List : Item) ?? Missing : Forbidden;
   return (
     <>
       <a class="skip" href="#main" onClick={(e) => (e.preventDefault(), document.querySelector("h1").focus())}>Skip to the content</a>
       <header class="top">
         <a class="brand" href={href("overview")}><img src="icon.svg" alt="" width="28" height="28" />Shoal</a>
         <HealthBadge health={health} />
-        <Menu groups={views} route={route}>
+        <Menu groups={views} isOffered={isOffered} route={route}>
           <div class="foot">
             <p>Node <b>{status.node}</b>, {status.build}</p>
+            {hasToken() && caller.name && <p><b>{visible(caller.name)}</b>, role {caller.role}</p>}
             <Theme />
-            {logout && <button onClick={logout}>Log out</button>}
+            <LogOut again={again} />
           </div>
         </Menu>
       </header>
@@ -151,6 +137,8 @@ function Theme() {
     </select>
   );
 }
+
+const Forbidden = ({ route }) => <Page title="No access"><p>This page needs the role {rolesOfViews.get(route.view)}. <a href={href("overview")}>Go to the overview</a></p></Page>;
 
 const Missing = () => <Page title="No such page"><p><a href={href("overview")}>Go to the overview</a></p></Page>;
 

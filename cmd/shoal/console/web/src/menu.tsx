@@ -6,7 +6,7 @@ import { href, type Route } from "./hooks.js";
 type Groups = Record<string, Record<string, [string, ...unknown[]]>>;
 
 // Menu is always open on a wide screen. On a narrow one, a button opens it.
-export function Menu({ groups, route, children }: { groups: Groups; route: Route; children: ComponentChildren }): VNode {
+export function Menu({ groups, isOffered, route, children }: { groups: Groups; isOffered: (view: string) => boolean; route: Route; children: ComponentChildren }): VNode {
   const [open, setOpen] = useState(false);
   useLayoutEffect(() => setOpen(false), [route]);
   return (
@@ -17,7 +17,7 @@ export function Menu({ groups, route, children }: { groups: Groups; route: Route
           {Object.entries(groups).map(([group, views]) => (
             <div key={group} role="group" aria-labelledby={`menu-${group}`}>
               <span id={`menu-${group}`}>{group}</span>
-              {Object.entries(views).map(([name, [title]]) => (
+              {Object.entries(views).filter(([name]) => isOffered(name)).map(([name, [title]]) => (
                 <a key={name} href={href(name)} aria-current={route.view === name ? "page" : undefined} onClick={() => setOpen(false)}>{title}</a>
               ))}
             </div>

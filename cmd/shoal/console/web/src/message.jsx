@@ -4,6 +4,7 @@ import { bytes, seconds, visible } from "./format.js";
 import { href, usePoll } from "./hooks.js";
 import { Confirm, Notice, Page, Stale } from "./parts.jsx";
 import { PropertyFacts, RetainedPayload } from "./payload.tsx";
+import { may } from "./role.ts";
 
 // Message shows the retained message of one topic.
 export function Message({ route }) {
@@ -13,7 +14,7 @@ export function Message({ route }) {
   const gone = error?.status === 404;
   const actions = <>
     <a class="button" href={href("topics", undefined, { topic })}>Watch live</a>
-    {m && !gone && <button class="danger" onClick={() => setAsked(true)}>Delete…</button>}
+    {m && !gone && may("operate") && <button class="danger" onClick={() => setAsked(true)}>Delete…</button>}
   </>;
   return (
     <Page title={visible(topic)} actions={actions} intro={<a href={href("retained")}>All retained messages</a>}>

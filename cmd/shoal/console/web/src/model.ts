@@ -3,6 +3,7 @@
 export interface Api {
   get: {
     "openapi.json": {};
+    login: Caller;
     status: Status;
     digest: GroupDigest[];
     cluster: Overview;
@@ -101,6 +102,8 @@ export interface Api {
     };
   };
   post: {
+    login: Login;
+    logout: Caller;
     "cluster/{operation}": Operated;
     "backup/confirm": {};
     restore: Restored;
@@ -140,6 +143,7 @@ export interface Api {
     Ban: Ban;
     Blocker: Blocker;
     Bucket: Bucket;
+    Caller: Caller;
     Changed: Changed;
     Comparison: Comparison;
     Configuration: Configuration;
@@ -190,6 +194,9 @@ export interface Api {
     ListenerAnswer: ListenerAnswer;
     Load: Load;
     LogLevel: LogLevel;
+    Login: Login;
+    LoginRequest: LoginRequest;
+    LogoutRequest: LogoutRequest;
     Loss: Loss;
     Member: Member;
     MessageProperties: MessageProperties;
@@ -262,6 +269,11 @@ export interface Api {
     UserResult: UserResult;
     Wait: Wait;
   };
+}
+export interface Caller {
+  name: string;
+  role: "view" | "read" | "operate" | "admin";
+  is_user?: boolean;
 }
 export interface Status {
   node: string;
@@ -915,6 +927,7 @@ export interface User {
   created: string;
   secrets: Secret[];
   rule_count: number;
+  role?: "view" | "read" | "operate" | "admin";
   note?: string;
 }
 export interface Secret {
@@ -1016,6 +1029,11 @@ export interface SetAsideMessage {
   client?: string;
   payload?: string;
   payload_base64?: string;
+}
+export interface Login {
+  token: string;
+  role: "view" | "read" | "operate" | "admin";
+  expires?: string;
 }
 export interface Operated {
   text: string;
@@ -1211,11 +1229,18 @@ export interface UserRecord {
   hashes?: string[];
   password?: string;
   rules?: Rule[];
+  api_role?: "view" | "read" | "operate" | "admin";
 }
 export interface LogLevel {
   level: "debug" | "info" | "warn" | "error";
   node?: string;
 }
+export interface LoginRequest {
+  user: string;
+  password: string;
+  stay?: boolean;
+}
+export interface LogoutRequest {}
 export interface NewBan {
   client?: string;
   user?: string;
@@ -1246,6 +1271,7 @@ export interface NewUser {
   expires?: string;
   disabled?: boolean;
   rules?: Rule[];
+  role?: "view" | "read" | "operate" | "admin";
 }
 export interface Operation {
   node?: string;
@@ -1324,4 +1350,5 @@ export interface UserChange {
   client_id?: string;
   expires?: string;
   disabled?: boolean;
+  role?: string;
 }

@@ -7,6 +7,7 @@ import { Choice, Input, messageOf, Values } from "./form.tsx";
 import { bytes, count, plural } from "./format.js";
 import type { QueuedMessage, QueuePage, QueueRange, QueueRemoval } from "./model.ts";
 import { Badge, Confirm, Notice, Scroll } from "./parts.jsx";
+import { may } from "./role.ts";
 
 type Owner = { client: string } | { connector: string };
 
@@ -63,7 +64,7 @@ export function Queue({ of }: { of: Owner }): VNode {
         <button disabled={state.busy}>Show messages</button>
       </form>
       {page?.missing_messages?.map((r, i) => <Notice key={i} tone="bad">No replica can read {rangeText(r)}. Delivery stops there.</Notice>)}
-      {page?.missing_messages && <p><button class="danger" disabled={state.busy} onClick={() => preview("queue/skip", of)}>Skip missing messages…</button></p>}
+      {page?.missing_messages && may("admin") && <p><button class="danger" disabled={state.busy} onClick={() => preview("queue/skip", of)}>Skip missing messages…</button></p>}
       {page && <>
         {page.items.length > 0 ? <Messages list={page.items} /> : <p class="muted">{page.next ? "No message matches in this part of the queue." : "No message matches."}</p>}
         <p class="hint">
@@ -71,10 +72,10 @@ export function Queue({ of }: { of: Owner }): VNode {
           {page.next && <button class="quiet" disabled={state.busy} onClick={() => look(page.search, page.next)}>Next messages</button>}
         </p>
       </>}
-      <form class="filters" onSubmit={submit((v) => preview("queue/cut", { ...of, older_than: v.text("older") }))}>
+      {may("admin") && <form class="filters" onSubmit={submit((v) => preview("queue/cut", { ...of, older_than: v.text("older") }))}>
         <Choice label="Older than" name="older" options={[...ages, ["0s", "now"]]} />
         <button class="danger" disabled={state.busy}>Cut queue…</button>
-      </form>
+      </form>}
       {state.note && <Notice>{state.note}</Notice>}
       {state.error && <Notice tone="bad">{state.error}.</Notice>}
       {removal && (

@@ -8,6 +8,7 @@ import { count } from "./format.js";
 import { href, type Route, usePoll } from "./hooks.js";
 import type { Rule, RuleList, UserGroup } from "./model.ts";
 import { Badge, Confirm, Field, More, Notice, Page, Scroll, Stale } from "./parts.jsx";
+import { may } from "./role.ts";
 import { type Columns, Th, useTable } from "./table.tsx";
 import { notes } from "./text.tsx";
 
@@ -29,7 +30,7 @@ export function Rules(): VNode {
   return (
     <Page title="Rules" intro="What clients may do. The first rule that applies decides: the user's rules come first, then those of its groups, those for everybody, and the node's rule file.">
       <RuleTable title="Rules for everybody" owner={{}} />
-      <header class="section"><h2>Groups</h2><button onClick={() => setAdding(true)}>New group…</button></header>
+      <header class="section"><h2>Groups</h2>{may("admin") && <button onClick={() => setAdding(true)}>New group…</button>}</header>
       {groups.items.length > 0 && <Scroll label="Groups">
         <table>
           <thead><tr><Th table={groups} by="name">Group</Th><Th table={groups} by="members" class="number">Members</Th><Th table={groups} by="rules" class="number">Own rules</Th></tr></thead>
@@ -76,7 +77,7 @@ export function RuleTable({ title, owner, said }: { title: string; owner: Owner;
     <section class="rules">
       <header class="section">
         <h2>{title}</h2>
-        {list && <div class="actions">
+        {list && may("admin") && <div class="actions">
           <button onClick={() => setAsked({ kind: "text", list })}>Edit as YAML…</button>
           <button onClick={() => setAsked({ kind: "add", list })}>Add rule…</button>
         </div>}
@@ -93,15 +94,15 @@ export function RuleTable({ title, owner, said }: { title: string; owner: Owner;
               <th scope="row">{i + 1}</th>
               <RuleCells rule={rule} />
               <td class="controls">
-                {i > 0 && <button class="quiet" aria-label={`Move rule ${i + 1} up`} onClick={() => moveUp(list, i)}>Up</button>}
-                <button class="quiet" aria-label={`Remove rule ${i + 1}`} onClick={() => setAsked({ kind: "remove", position: i + 1, list })}>Remove…</button>
+                {i > 0 && may("admin") && <button class="quiet" aria-label={`Move rule ${i + 1} up`} onClick={() => moveUp(list, i)}>Up</button>}
+                {may("admin") && <button class="quiet" aria-label={`Remove rule ${i + 1}`} onClick={() => setAsked({ kind: "remove", position: i + 1, list })}>Remove…</button>}
               </td>
             </tr>
           ))}</tbody>
         </table>
       </Scroll>}
       {list && !owner.user && !owner.group && (
-        <p class="hint">If no rule applies: {list.default ?? automatic}. <button class="quiet" onClick={() => setAsked({ kind: "default", list })}>Change…</button></p>
+        <p class="hint">If no rule applies: {list.default ?? automatic}. {may("admin") && <button class="quiet" onClick={() => setAsked({ kind: "default", list })}>Change…</button>}</p>
       )}
       {asked && <RuleDialog question={asked} owner={owner} close={() => { setAsked(undefined); reload(); }} />}
     </section>

@@ -9,6 +9,7 @@ import type { SilentNode } from "./model.ts";
 import { Badge, Notice, Stale } from "./parts.jsx";
 import { keeping, useHistories, useLastMessage } from "./past.ts";
 import { Changes, Payload, PropertyFacts } from "./payload.tsx";
+import { may } from "./role.ts";
 
 export const Silent = ({ nodes = [] }: { nodes?: SilentNode[] }): VNode => (
   <>{nodes.map((n) => <Notice key={n.node}>Messages that are published at node {n.node} are missing: {n.reason}.</Notice>)}</>
@@ -41,12 +42,12 @@ export function Topic({ topic, now, params, set, publish }: Props): VNode {
       <header>
         <h2 id="topic-name" ref={heading}><bdi>{shown(topic, 1000)}</bdi></h2>
         <div class="actions">
-          <button onClick={publish}>Publish here…</button>
-          <a class="button" href={href("trace", undefined, { topic })}>Trace this topic</a>
+          {may("operate") && <button onClick={publish}>Publish here…</button>}
+          {may("operate") && <a class="button" href={href("trace", undefined, { topic })}>Trace this topic</a>}
           <a class="button" href={href("explain", undefined, { topic })}>Explain…</a>
         </div>
       </header>
-      {error?.status === 403 ? <Notice>Your token may not read payloads: {error.message}.</Notice> : <Stale error={error} at={at} />}
+      {error?.status === 403 ? <Notice>You may not read payloads: {error.message}.</Notice> : <Stale error={error} at={at} />}
       {data?.skipped && <Notice>Messages came faster than the console fetches them, so it shows a sample. Subscribers are not affected.</Notice>}
       {data?.interrupted && <p class="hint">Messages from while this page was hidden or had no answer may be missing.</p>}
       <Silent nodes={data?.silent} />

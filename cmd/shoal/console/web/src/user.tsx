@@ -8,6 +8,7 @@ import { change, Check, FormDialog, outcome, type Values } from "./form.tsx";
 import { href, type Route, usePoll } from "./hooks.js";
 import type { User as Account } from "./model.ts";
 import { Confirm, Notice, Page, Scroll, Stale } from "./parts.jsx";
+import { may } from "./role.ts";
 import { RuleTable } from "./rules.tsx";
 import { Ago, date, notes } from "./text.tsx";
 import { Credentials, expiresOf, Groups, localTime, Password, State, UserFields, userFields } from "./users.tsx";
@@ -21,7 +22,7 @@ export function User({ route: { item: name = "" } }: { route: Route }): VNode {
   const [asked, setAsked] = useState<{ question: Question; user: Account }>();
   const gone = error?.status === 404;
   const user = gone ? undefined : data;
-  const actions = user && <>
+  const actions = user && may("admin") && <>
     <button onClick={() => setAsked({ question: "edit", user })}>Edit…</button>
     <button onClick={() => setAsked({ question: "secret", user })}>New secret…</button>
     <button onClick={() => setAsked({ question: "switch", user })}>{user.disabled ? "Enable…" : "Disable…"}</button>
@@ -36,6 +37,7 @@ export function User({ route: { item: name = "" } }: { route: Route }): VNode {
           <dt>State</dt><dd><State user={user} /></dd>
           {user.description && <><dt>Description</dt><dd>{shown(user.description, 256)}</dd></>}
           <dt>Groups</dt><dd>{user.groups?.length ? <Groups user={user} /> : "none"}</dd>
+          {user.role && <><dt>Role in the console</dt><dd>{user.role}</dd></>}
           <dt>Client Identifier</dt><dd>{user.client_id ? <span class="id">{shown(user.client_id, 256)}</span> : "any"}</dd>
           <dt>Valid until</dt><dd>{user.expires ? date(user.expires) : "no end"}</dd>
           <dt>Created</dt><dd>{date(user.created)}</dd>
@@ -56,6 +58,7 @@ function Dialog({ question, user, close }: { question: Question; user: Account; 
     const { groups, ...texts } = userFields(v);
     return change("user/change", {
       name, ...texts,
+      role: v.text("role") === (user.role ?? "") ? undefined : v.text("role"),
       groups: v.text("groups") === (user.groups ?? []).join(", ") ? undefined : groups,
       expires: v.text("expires") === localTime(user.expires) ? undefined : expiresOf(v),
     });
@@ -127,7 +130,7 @@ function Secrets({ user, changed }: { user: Account; changed: () => void }): VNo
           <tbody>{user.secrets.map((s) => (
             <tr key={s.id}>
               <th scope="row">{s.kind}</th><td>{date(s.created)}</td>
-              <td class="number"><button class="quiet" aria-label={`Remove secret ${s.id}`} onClick={() => setID(s.id)}>Remove…</button></td>
+              <td class="number">{may("admin") && <button class="quiet" aria-label={`Remove secret ${s.id}`} onClick={() => setID(s.id)}>Remove…</button>}</td>
             </tr>
           ))}</tbody>
         </table>

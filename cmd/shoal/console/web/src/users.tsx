@@ -2,11 +2,12 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { post } from "./api.js";
 import { shown } from "./decode.ts";
-import { FormDialog, Input, type Values } from "./form.tsx";
+import { Choice, FormDialog, Input, type Values } from "./form.tsx";
 import { count } from "./format.js";
 import { href, type Route, useFilters } from "./hooks.js";
 import type { User, UserResult } from "./model.ts";
 import { Badge, Field, More, Notice, Page, Scroll, Search, Text } from "./parts.jsx";
+import { may, roles } from "./role.ts";
 import { type Columns, Count, Th, useTable } from "./table.tsx";
 import { date, notes } from "./text.tsx";
 
@@ -28,7 +29,7 @@ export function Users({ route }: { route: Route }): VNode {
   const [adding, setAdding] = useState(false);
   return (
     <Page title="Users" intro="Who may log in. Give each device a user of its own, so that you can revoke it alone."
-      actions={<><button onClick={table.reload}>Refresh</button><button class="primary" onClick={() => setAdding(true)}>Add user…</button></>}>
+      actions={<><button onClick={table.reload}>Refresh</button>{may("admin") && <button class="primary" onClick={() => setAdding(true)}>Add user…</button>}</>}>
       {notes(table.note)}
       <form class="filters" role="search" onSubmit={(e) => e.preventDefault()}>
         <Field label="Name, description or Client Identifier" class="wide"><Search value={filters.search} onInput={(e) => type({ search: e.currentTarget.value })} /></Field>
@@ -47,7 +48,7 @@ export function Users({ route }: { route: Route }): VNode {
           <tbody>{table.items.map((u) => (
             <tr key={u.name}>
               <th scope="row"><a class="id" href={href("users", u.name)}>{shown(u.name, 256)}</a>{u.description && <div class="muted description">{shown(u.description, 80)}</div>}</th>
-              <td><State user={u} /></td>
+              <td><State user={u} />{u.role && <> <Badge>role {u.role}</Badge></>}</td>
               <td><Groups user={u} /></td>
               <td class="optional">{u.client_id ? <span class="id">{shown(u.client_id)}</span> : <span class="muted">any</span>}</td>
               <td class="number optional">{count(u.rule_count)}</td>
@@ -70,9 +71,9 @@ export function Users({ route }: { route: Route }): VNode {
 
 async function addUser(v: Values): Promise<VNode> {
   const result = await post("users", {
-    name: v.text("name").trim(), password: v.optional("password"), ...userFields(v), expires: expiresOf(v) || undefined,
+    name: v.text("name").trim(), password: v.optional("password"), ...userFields(v), role: v.optional("role"), expires: expiresOf(v) || undefined,
   });
-  return <><Credentials result={result} /><p><a href={href("users", result.user.name)}>Show this user</a>, or <a href={href("topics")}>wait for its first message</a>.</p></>;
+  return <><Credentials result={result} /><p><a href={href("users", result.user.name)}>Show this user</a>{!result.user.role && <>, or <a href={href("topics")}>wait for its first message</a></>}.</p></>;
 }
 
 export const Password = (): VNode => <Input label="Password" name="password" type="password" autocomplete="new-password" placeholder="Empty for a generated secret" wide />;
@@ -91,6 +92,7 @@ export const UserFields = ({ user }: { user?: User }): VNode => (
     <Input label="Groups, with commas between them" name="groups" defaultValue={user?.groups?.join(", ")} wide />
     <Input label="Fixed Client Identifier" name="client" defaultValue={user?.client_id} placeholder="any" />
     <Input label="Valid until" name="expires" type="datetime-local" defaultValue={localTime(user?.expires)} />
+    <Choice label="Role in the console" name="role" initial={user?.role} options={[["", "none: cannot log in"], ...roles.map(([name, text]): [string, string] => [name, `${name}: ${text}`])]} />
   </>
 );
 

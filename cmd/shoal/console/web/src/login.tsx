@@ -1,0 +1,86 @@
+// Logging in and out.
+import type { ComponentChildren, VNode } from "preact";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import { authorization, forgetToken, get, hasToken, post, Problem, setLogin, setToken } from "./api.js";
+import { shown } from "./decode.ts";
+import { Check, Input, messageOf, Values } from "./form.tsx";
+import type { Caller } from "./model.ts";
+import { Notice } from "./parts.jsx";
+
+export const Outside = ({ children }: { children: ComponentChildren }): VNode => <main class="outside"><img src="icon.svg" alt="" width="40" height="40" />{children}</main>;
+
+// getCaller asks who the user is. A node of an older release does not say, and refuses what the role may not do.
+export const getCaller = (signal: AbortSignal): Promise<Caller> => get("login", {}, signal).catch((error: unknown) => {
+  if (error instanceof Problem && error.status === 404) return { name: "", role: "admin" };
+  throw error;
+});
+
+// isLogin reports whether the token in use is that of a user.
+const isLogin = (): boolean => authorization().Authorization?.startsWith("Bearer shoal-login.") ?? false;
+
+// Login is shown after the node has refused a request. It calls again when there is a new token.
+export function Login({ refusal, again }: { refusal: Problem; again: () => void }): VNode {
+  const wantsToken = refusal.status === 401;
+  const [state, setState] = useState<{ running?: boolean; error?: string }>(() => (
+    { error: isLogin() ? "Your login has ended" : wantsToken && hasToken() ? "This token is wrong" : undefined }
+  ));
+  // Nodes count a wrong token against its address, so it is not sent again.
+  useLayoutEffect(() => void (wantsToken && forgetToken()), []);
+  const tokenForm = useRef<HTMLFormElement>(null);
+  const submit = async (form: HTMLFormElement): Promise<void> => {
+    const token = tokenForm.current && new Values(tokenForm.current).text("token").trim();
+    const v = new Values(form);
+    if (token) {
+      setToken(token);
+    } else if (!v.text("user") || !v.text("password")) {
+      return setState({ error: `Enter a user and its password${wantsToken ? ", or a token" : ""}` });
+    } else {
+      setState({ running: true });
+      try {
+        setLogin((await post("login", { user: v.text("user").trim(), password: v.text("password"), stay: v.text("stay") !== "" })).token);
+      } catch (error) {
+        const isOld = error instanceof Problem && error.status === 404;
+        return setState({ error: isOld ? "This node runs an older version, which takes only tokens" : `Not logged in: ${messageOf(error)}` });
+      }
+    }
+    again();
+  };
+  const onSubmit = (e: SubmitEvent): void => {
+    e.preventDefault();
+    void submit(e.currentTarget as HTMLFormElement);
+  };
+  // A password manager would take two passwords in one form for a change of the password.
+  return (
+    <Outside>
+      <h1>Log in</h1>
+      <form id="login" onSubmit={onSubmit}>
+        <Input label="User" name="user" autocomplete="username" autofocus />
+        <Input label="Password" name="password" type="password" autocomplete="current-password" />
+        <Check label="Stay logged in, as on a wall screen" name="stay" />
+      </form>
+      {wantsToken && (
+        <form ref={tokenForm} onSubmit={onSubmit}>
+          <p class="or muted">or, until you close this tab</p>
+          <Input label="Token of the HTTP API" name="token" type="password" autocomplete="new-password" />
+        </form>
+      )}
+      {state.error && <Notice tone="bad">{state.error}.</Notice>}
+      <button class="primary" form="login" disabled={state.running}>Log in</button>
+      <p class="muted">
+        A user needs a role: <code>shoal user set NAME --role read</code>.{" "}
+        {wantsToken ? <>Tokens are in the node's <code>http-token-file</code>.</> : <>Without a login, {shown(refusal.message, 500)}.</>}
+      </p>
+    </Outside>
+  );
+}
+
+// LogOut ends a user's login at the nodes too. The browser forgets it in any case.
+export function LogOut({ again }: { again: () => void }): VNode | null {
+  const logOut = async (): Promise<void> => {
+    const ended = isLogin() && post("logout", {}).catch(() => undefined);
+    forgetToken();
+    await ended;
+    again();
+  };
+  return hasToken() ? <button onClick={() => void logOut()}>Log out</button> : null;
+}

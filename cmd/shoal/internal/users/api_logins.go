@@ -1,0 +1,187 @@
+package users
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/shoalmq/shoal/broker/access"
+	"github.com/shoalmq/shoal/cluster/directory"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// This file lets users with a role log in to the HTTP API. DESIGN.md says why the cluster stores such logins.
+
+// Roles are those of the HTTP API, in ascending order. Package admin says what they may do.
+var Roles = []string{"view", "read", "operate", "admin"}
+
+const (
+	// maxAPILogins bounds the logins of one user, whose record is decoded for each request.
+	maxAPILogins = 50
+	// apiLoginTime is longer than a shift.
+	apiLoginTime = 14 * time.Hour
+	// A token is tokenPrefix, the user's name in base64, a dot, and 130 random bits.
+	tokenPrefix = "shoal-login."
+)
+
+// ErrNoLogin is the error for a password or token that gives no access. It wraps the reason, which is only for the log.
+var ErrNoLogin = errors.New("no login")
+
+var errNoRole = errors.New("the user has no role")
+
+// APILogin is a valid login to the HTTP API.
+type APILogin struct {
+	User, Role, Token string
+	// Expires is zero for a login without an end.
+	Expires time.Time
+}
+
+// IsLoginToken reports whether a text has the form of the token of an APILogin.
+func IsLoginToken(text string) bool { return strings.HasPrefix(text, tokenPrefix) }
+
+func parseToken(token string) (name string, sum []byte) {
+	encoded, _, _ := strings.Cut(strings.TrimPrefix(token, tokenPrefix), ".")
+	decoded, _ := base64.RawURLEncoding.DecodeString(encoded) // a damaged token has the sum of no login
+	hash := sha256.Sum256([]byte(token))
+	return string(decoded), hash[:]
+}
+
+// whyNoAPI returns why a user, which may be nil, cannot use the API.
+func (s *Service) whyNoAPI(u *shoalpb.User) error {
+	switch {
+	case u == nil:
+		return errors.New("the cluster has no such user")
+	case u.Role == "":
+		return errNoRole
+	case s.Logins.hasPassed(u.ExpiresMs):
+		return errExpired
+	}
+	return whyNameLocked(u)
+}
+
+// LogIn checks a password, and returns a login that works at all nodes. With stay it has no end date.
+func (s *Service) LogIn(ctx context.Context, c *access.Credentials, stay bool) (APILogin, error) {
+	hash, err := s.checkPassword(ctx, c)
+	if err != nil {
+		return APILogin{}, err
+	}
+	token := tokenPrefix + base64.RawURLEncoding.EncodeToString([]byte(c.Username)) + "." + rand.Text()
+	_, sum := parseToken(token)
+	login := &shoalpb.APILogin{TokenSum: sum, Secret: directory.SecretSum(hash)}
+	if !stay {
+		login.ExpiresMs = s.nowMs() + apiLoginTime.Milliseconds()
+	}
+	err = s.editLogins(ctx, c.Username, func(list []*shoalpb.APILogin) []*shoalpb.APILogin {
+		if len(list) >= maxAPILogins { // a wall screen has nobody to log in again
+			i := max(0, slices.IndexFunc(list, func(l *shoalpb.APILogin) bool { return l.ExpiresMs != 0 }))
+			list = slices.Delete(list, i, i+1)
+		}
+		return append(list, login)
+	})
+	if err != nil {
+		return APILogin{}, err
+	}
+	return s.Identify(ctx, token) // the user may have been revoked during a slow hash
+}
+
+// checkPassword returns the hash that matches. For a user without access it checks no password, but takes as long, so that
+// the API cannot serve to guess those of devices.
+func (s *Service) checkPassword(ctx context.Context, c *access.Credentials) (hash string, _ error) {
+	all, err := s.read(ctx)
+	if err != nil {
+		return "", err
+	}
+	u := all.Find(c.Username).Decode()
+	why := s.whyNoAPI(u)
+	if why != nil {
+		err = s.Logins.verifier.Decoy(ctx, c, decoyHashes(all, c.Username))
+	} else if hash, err = s.Logins.verifier.Match(ctx, c, hashesOf(u)); errors.Is(err, access.ErrBadCredentials) {
+		why = errors.New("wrong password")
+	}
+	if why != nil {
+		return "", fmt.Errorf("%w: %w", ErrNoLogin, why)
+	}
+	return hash, err
+}
+
+// Identify returns the login of a token, with the role that its user has now.
+func (s *Service) Identify(ctx context.Context, token string) (APILogin, error) {
+	all, err := s.read(ctx)
+	if err != nil {
+		return APILogin{}, err
+	}
+	name, sum := parseToken(token)
+	u := all.Find(name).Decode()
+	for _, l := range s.validLogins(u) {
+		if bytes.Equal(l.TokenSum, sum) {
+			return APILogin{User: name, Role: u.Role, Token: token, Expires: fromMs(l.ExpiresMs)}, nil
+		}
+	}
+	return APILogin{}, ErrNoLogin
+}
+
+// LogOut ends the login of a token at all nodes.
+func (s *Service) LogOut(ctx context.Context, token string) error {
+	name, sum := parseToken(token)
+	return s.editLogins(ctx, name, func(list []*shoalpb.APILogin) []*shoalpb.APILogin {
+		return slices.DeleteFunc(list, func(l *shoalpb.APILogin) bool { return bytes.Equal(l.TokenSum, sum) })
+	})
+}
+
+// editLogins changes the logins of a user, and leaves out those that are not valid.
+func (s *Service) editLogins(ctx context.Context, name string, edit func([]*shoalpb.APILogin) []*shoalpb.APILogin) error {
+	return s.change(ctx, func(all *directory.Users) ([]*shoalpb.UserChange, error) {
+		old := all.Find(name).Decode()
+		if old == nil {
+			return nil, nil
+		}
+		u := proto.CloneOf(old)
+		u.ApiLogins = edit(s.validLogins(u))
+		if u.ApiLogins = s.validLogins(u); proto.Equal(old, u) {
+			return nil, nil
+		}
+		return []*shoalpb.UserChange{{Name: name, User: u}}, nil
+	})
+}
+
+// validLogins returns the logins of a user, which may be nil, that give access now.
+func (s *Service) validLogins(u *shoalpb.User) (valid []*shoalpb.APILogin) {
+	if s.whyNoAPI(u) != nil {
+		return nil
+	}
+	var secrets []uint64
+	for _, hash := range hashesOf(u) {
+		secrets = append(secrets, directory.SecretSum(hash))
+	}
+	for _, l := range u.ApiLogins {
+		if slices.Contains(secrets, l.Secret) && !s.Logins.hasPassed(l.ExpiresMs) {
+			valid = append(valid, l)
+		}
+	}
+	return valid
+}
+
+// passOnLogins gives u the logins of old that are valid before and after the change. So a login that has ended never
+// returns, and none comes from a backup.
+func (s *Service) passOnLogins(old, u *shoalpb.User) {
+	u.ApiLogins = s.validLogins(old)
+	u.ApiLogins = s.validLogins(u)
+}
+
+// checkRolesAreKnown refuses a role that nodes of an older release could not store.
+func (s *Service) checkRolesAreKnown(changes []*shoalpb.UserChange) error {
+	hasRole := func(c *shoalpb.UserChange) bool { return c.User.GetRole() != "" }
+	if slices.ContainsFunc(changes, hasRole) && s.LacksRoles != nil && s.LacksRoles() {
+		return refusal(Conflict, "some nodes run an older version, whose users have no roles: upgrade all nodes first, or use a token of http-token-file")
+	}
+	return nil
+}
