@@ -147,7 +147,7 @@ func TestNewFieldsNeedANewFormat(t *testing.T) {
 
 // TestBytesAreKnown: Downgrade has to look into each field of bytes that holds a message.
 func TestBytesAreKnown(t *testing.T) {
-	opaque := strings.Fields(`Message.payload Message.properties ConnectorNote.value Fence.slots ShardMeta.slots
+	opaque := strings.Fields(`APILogin.token_sum Message.payload Message.properties ConnectorNote.value Fence.slots ShardMeta.slots
 		LoadQueue.queue QueueRow.queue SessionRow.queue RouteChange.seats RouteTarget.seats RuleList.rules
 		AskRequest.query AskReply.answer HelloReply.status HistorySource.name WatchReply.events TunnelFrame.data
 		BackupTail.data PartRow.records Refill.records RemovedRecords.bits`)
