@@ -166,6 +166,21 @@ func (p *Pool) Redial(node string, class Class) {
 // Forget closes the connections to node; calls on them fail.
 func (p *Pool) Forget(node string) { p.drop(node, Control, Append, Data, Probe) }
 
+// Prune forgets the nodes for which Resolve has no address any more. gRPC would try to reach them for ever.
+func (p *Pool) Prune() {
+	nodes := map[string]bool{}
+	p.mu.Lock()
+	for key := range p.conns {
+		nodes[key.node] = true
+	}
+	p.mu.Unlock()
+	for node := range nodes {
+		if _, err := p.cfg.Resolve(node); err != nil {
+			p.Forget(node)
+		}
+	}
+}
+
 // Reconnect closes the connections to node that PoolConfig.Route has made. Calls on them fail, and
 // the next ones dial at once.
 func (p *Pool) Reconnect(node string) { p.drop(node, Control, Append, Data) }

@@ -50,11 +50,14 @@ type peer struct {
 // New returns a Router that dials directly until Run has found a better way.
 func New(c Config) *Router { return &Router{c: c, peers: make(map[string]*peer)} }
 
-// Run watches the links to all other nodes until ctx ends.
+// Run watches the links to all other nodes until ctx ends, and closes those to nodes that are gone.
 func (r *Router) Run(ctx context.Context) {
 	watchers := task.NewSet(ctx)
 	defer watchers.Wait()
-	task.Every(ctx, slowProbeInterval, func() { r.setNodes(watchers, r.c.Nodes()) })
+	task.Every(ctx, slowProbeInterval, func() {
+		r.setNodes(watchers, r.c.Nodes())
+		r.c.Pool.Prune()
+	})
 }
 
 // setNodes starts to watch new nodes, and forgets those that are gone.
