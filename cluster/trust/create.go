@@ -110,6 +110,24 @@ func CreateAuthority(dir string, key x509.PublicKeyAlgorithm) error {
 	return err
 }
 
+// AuthorityEnd returns when the CA in a directory expires, and with it all that it signs.
+func AuthorityEnd(dir string) (time.Time, error) {
+	path := filepath.Join(dir, "ca.crt")
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return time.Time{}, err
+	}
+	block, _ := pem.Decode(text)
+	if block == nil {
+		return time.Time{}, fmt.Errorf("%s is not PEM", path)
+	}
+	cert, err := x509.ParseCertificate(block.Bytes)
+	if err != nil {
+		return time.Time{}, fmt.Errorf("%s: %w", path, err)
+	}
+	return cert.NotAfter, nil
+}
+
 // Serves reports whether a directory has a certificate that names all hosts, has the wanted type of key, and is valid
 // for at least the given time.
 func (w Wanted) Serves(dir string, left time.Duration) bool {
@@ -216,7 +234,8 @@ func newAuthority(keyType x509.PublicKeyAlgorithm, write func(name string, data 
 	if err != nil {
 		return nil, err
 	}
-	template := newTemplate("Shoal cluster", authorityValidity)
+	// While a CA is replaced, clients trust two. Some tell them apart only by name.
+	template := newTemplate("Shoal cluster "+rand.Text()[:8], authorityValidity)
 	template.IsCA, template.BasicConstraintsValid, template.KeyUsage = true, true, x509.KeyUsageCertSign|x509.KeyUsageCRLSign
 	a := &authority{template, key}
 	cert, private, err := a.sign(template, key)

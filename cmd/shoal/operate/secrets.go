@@ -35,6 +35,9 @@ ca.key can sign certificates for new nodes: do not store it on a node.`,
 		for _, path := range written {
 			fmt.Fprintln(cmd.OutOrStdout(), path)
 		}
+		if end, endErr := trust.AuthorityEnd(args[0]); err == nil && endErr == nil && len(args) > 1 && time.Until(end).Hours()/24 < float64(days-1) {
+			cmd.PrintErrf("note: the CA expires on %s, so the new certificates last less than %d days; replace the CA before then\n", end.Format(time.DateOnly), days)
+		}
 		return err
 	}
 	return cmd

@@ -68,14 +68,24 @@ a user of the cluster. Members of the group "devices" may publish below devices/
 and members of "applications" may read that. The other files are for you: ca.key signs
 certificates, token opens the console, and env points a shell's commands to the cluster.
 
-The command writes only files that are missing. Run it again with a new host to add a
-node. To renew a certificate, which lasts 825 days, delete node.crt and node.key in the
-node's folder, run it with that host, and copy the two files. The node needs no restart.`,
-		Args: cobra.MinimumNArgs(1),
+Run it again with a new host to add a node, also to env. Your edits stay. To renew a
+certificate, which lasts 825 days, delete node.crt and node.key in the node's folder,
+run it with that host, and copy the two files. The node needs no restart.
+
+--rotate replaces the CA and the gossip key in three steps, and takes no HOST. Each
+step says what to do before the next.`,
 	}
 	dir := cmd.Flags().String("dir", "shoal-cluster", "directory for the files; keep it private, and keep it for later nodes")
 	aliases := cmd.Flags().StringSlice("alias", nil, "further name or address for new certificates, such as that of a load balancer")
 	keyType := cmd.Flags().String("key-type", "", "key of new certificates: ecdsa, or rsa for devices without ECDSA (default: as before, or ecdsa)")
+	step := cmd.Flags().String("rotate", "", "step of replacing the CA and the gossip key: add, then switch, then finish")
+	anew := cmd.Flags().Bool("new-cluster", false, "all machines are lost: the hosts create a new cluster, with the same CA and token")
+	cmd.Args = func(cmd *cobra.Command, hosts []string) error {
+		if cmd.Flags().Changed("rotate") {
+			return nil
+		}
+		return cobra.MinimumNArgs(1)(cmd, hosts)
+	}
 	cmd.RunE = func(cmd *cobra.Command, hosts []string) error {
 		if *dir == "" {
 			return cli.Usage(errors.New("--dir is empty: name a directory, or leave it out"))
@@ -83,7 +93,13 @@ node's folder, run it with that host, and copy the two files. The node needs no 
 		if err := errors.Join(normalizeHosts("HOST", hosts), normalizeHosts("--alias", *aliases), checkKeyType("--key-type", strings.ToLower(*keyType))); err != nil {
 			return cli.Usage(err)
 		}
-		return clusterDir(*dir).init(hosts, *aliases, strings.ToLower(*keyType), cmd.OutOrStdout(), cmd.ErrOrStderr())
+		if !cmd.Flags().Changed("rotate") {
+			return clusterDir(*dir).init(hosts, *aliases, strings.ToLower(*keyType), *anew, cmd.OutOrStdout(), cmd.ErrOrStderr())
+		}
+		if len(hosts)+len(*aliases) > 0 || *anew {
+			return cli.Usage(errors.New("--rotate changes the files of all nodes: give it no HOST, --alias or --new-cluster"))
+		}
+		return clusterDir(*dir).rotate(strings.ToLower(*step), strings.ToLower(*keyType), cmd.OutOrStdout(), cmd.ErrOrStderr())
 	}
 	return cmd
 }
@@ -110,10 +126,19 @@ func (d clusterDir) has(names ...string) bool {
 	return err == nil
 }
 
-func (d clusterDir) init(hosts, aliases []string, keyType string, out, notes io.Writer) error {
+func (d clusterDir) init(hosts, aliases []string, keyType string, anew bool, out, notes io.Writer) error {
 	plan, err := d.readPlan()
 	if err != nil {
 		return err
+	}
+	isNew := len(plan.Hosts) == 0
+	var lost []plannedNode
+	if anew && isNew {
+		return cli.Usage(fmt.Errorf("--new-cluster: %s is missing; name the kept folder with --dir, or leave the flag out for a new CA", d.path(planFile)))
+	} else if anew {
+		if lost, err = plan.startAnew(hosts); err != nil {
+			return err
+		}
 	}
 	known := len(plan.Hosts)
 	positions := plan.include(hosts)
@@ -127,18 +152,31 @@ func (d clusterDir) init(hosts, aliases []string, keyType string, out, notes io.
 	if err != nil {
 		return cli.Usage(err)
 	}
-	if err := d.checkUnused(all[known:], known == 0); err != nil {
+	if err := d.checkUnused(all[known:], lost, isNew); err != nil {
 		return cli.Usage(err)
 	}
-	if known == 0 {
+	signs := len(all) > known || slices.ContainsFunc(positions, func(at int) bool { return !d.has(all[at].Name, "node.crt") })
+	if isNew {
 		err = d.writeSecrets(keyTypes[plan.KeyType])
 	} else {
-		err = d.checkSecrets(all, positions)
+		err = d.checkSecrets(signs)
+	}
+	if err == nil && signs {
+		err = d.checkAuthority(notes)
+	}
+	if err == nil && lost != nil {
+		err = d.putAway(lost, notes)
+	}
+	if err == nil { // before the plan, or a repeated run would not know that the nodes are new
+		err = d.writeEnv(all, all[known:], lost, notes)
+	}
+	if err == nil {
+		err = d.writePlan(plan)
+	}
+	if err == nil {
+		err = d.writeIfMissing("rules.yaml", initialRules, 0o644)
 	}
 	if err != nil {
-		return err
-	}
-	if err := d.writeOperatorFiles(plan, all); err != nil {
 		return err
 	}
 
@@ -152,6 +190,9 @@ func (d clusterDir) init(hosts, aliases []string, keyType string, out, notes io.
 			return fmt.Errorf("node %s: %w", n.Name, err)
 		}
 		fmt.Fprintf(table, "%s\tmqtts://%s\thttps://%s\t%s\n", d.path(n.Name), n.Dial.MQTTS, n.Dial.HTTP, written)
+		if ca := d.path(n.Name, "ca.crt"); !isSignedBy(d.path(n.Name, "node.crt"), ca) {
+			fmt.Fprintf(notes, "note: no CA in %s has signed node.crt beside it, so the node would not start with these files\n", ca)
+		}
 		if len(aliases) > 0 && !(trust.Wanted{Name: "node", Hosts: aliases}).Serves(d.path(n.Name), 0) {
 			fmt.Fprintf(notes, "note: %s lacks the alias: delete it and node.key, and run this again\n", d.path(n.Name, "node.crt"))
 		}
@@ -164,7 +205,10 @@ func (d clusterDir) init(hosts, aliases []string, keyType string, out, notes io.
 		fmt.Fprintf(notes, "note: %s has an ECDSA key, whose signatures devices must still verify; if they cannot, choose another --dir for a new cluster\n", d.path("ca.crt"))
 	}
 	if len(all) > known {
-		d.writeNextSteps(&report, &all[known], known == 0)
+		d.writeNextSteps(&report, &all[known], isNew)
+		if known > 0 {
+			fmt.Fprintln(&report, "\nNew nodes join the running cluster. If all of its machines are lost, run this again with --new-cluster.")
+		}
 		writeNotes(notes, plan, all)
 	}
 	_, err = report.WriteTo(out)
@@ -179,14 +223,14 @@ func (d clusterDir) readPlan() (*clusterPlan, error) {
 	}
 	text, err := watch.ReadText(d.path(planFile))
 	if errors.Is(err, fs.ErrNotExist) {
-		return plan, nil
+		return &clusterPlan{Edition: newestEdition}, nil
 	} else if err != nil {
 		return nil, err
 	}
 	if err = yaml.Unmarshal(text, plan); err == nil && (plan.Founders < 1 || plan.Founders > len(plan.Hosts)) {
 		err = errors.New("want a list of hosts, and the number of founders among them")
 	}
-	if err = errors.Join(err, normalizeHosts("host", plan.Hosts), normalizeHosts("alias", plan.Aliases), checkKeyType("key-type", plan.KeyType)); err != nil {
+	if err = errors.Join(err, normalizeHosts("host", plan.Hosts), normalizeHosts("alias", plan.Aliases), checkKeyType("key-type", plan.KeyType), checkRotation(plan.Rotation)); err != nil {
 		return nil, fmt.Errorf("%s: %w; restore that file, or choose another --dir for a new cluster", d.path(planFile), err)
 	}
 	return plan, nil
@@ -194,13 +238,15 @@ func (d clusterDir) readPlan() (*clusterPlan, error) {
 
 // checkUnused keeps init from taking somebody else's files for its own. It does take the CA and the
 // gossip key of "shoal cluster secrets".
-func (d clusterDir) checkUnused(added []plannedNode, isNew bool) error {
+func (d clusterDir) checkUnused(added, lost []plannedNode, isNew bool) error {
 	var names []string
 	if isNew {
 		names = []string{"env", "rules.yaml"}
 	}
 	for _, n := range added {
-		names = append(names, n.Name)
+		if !slices.ContainsFunc(lost, func(m plannedNode) bool { return m.Name == n.Name }) {
+			names = append(names, n.Name)
+		}
 	}
 	for _, name := range names {
 		if d.has(name) {
@@ -221,9 +267,9 @@ func (d clusterDir) writeSecrets(key x509.PublicKeyAlgorithm) error {
 }
 
 // checkSecrets reports a missing secret of an existing cluster. Its nodes would not accept a new one.
-func (d clusterDir) checkSecrets(all []plannedNode, positions []int) error {
+func (d clusterDir) checkSecrets(signs bool) error {
 	needed := []string{"ca.crt", "gossip.key", "token"}
-	if slices.ContainsFunc(positions, func(at int) bool { return !d.has(all[at].Name, "node.crt") }) {
+	if signs {
 		needed = append(needed, "ca.key")
 	}
 	for _, name := range needed {
@@ -234,35 +280,58 @@ func (d clusterDir) checkSecrets(all []plannedNode, positions []int) error {
 	return nil
 }
 
-func (d clusterDir) writeOperatorFiles(plan *clusterPlan, all []plannedNode) error {
+// checkAuthority says so if the CA ends before a new certificate should.
+func (d clusterDir) checkAuthority(notes io.Writer) error {
+	end, err := trust.AuthorityEnd(d.path())
+	if err != nil {
+		return err
+	}
+	const day, remedy = 24 * time.Hour, `replace the CA, beginning with "shoal init --rotate add"`
+	switch left := time.Until(end); {
+	case left <= 0:
+		return fmt.Errorf("%s expired on %s, so nobody would accept what it signs: %s", d.path("ca.crt"), end.Format(time.DateOnly), remedy)
+	case left < certificateValidity:
+		fmt.Fprintf(notes, "note: %s expires on %s, so new certificates last only %d days instead of %d: %s\n",
+			d.path("ca.crt"), end.Format(time.DateOnly), left.Round(day)/day, certificateValidity/day, remedy)
+	}
+	return nil
+}
+
+// putAway moves the folders of a lost cluster aside, with a copy of its plan. They may have edits, and new nodes may
+// have their names.
+func (d clusterDir) putAway(lost []plannedNode, notes io.Writer) error {
+	name := "_lost" // no host begins like this
+	for i := 2; d.has(name); i++ {
+		name = "_lost-" + strconv.Itoa(i)
+	}
+	if err := os.Mkdir(d.path(name), 0o700); err != nil {
+		return err
+	}
+	if err := d.copy(planFile, filepath.Join(name, planFile), 0o644); err != nil {
+		return err
+	}
+	for _, n := range lost {
+		if err := os.Rename(d.path(n.Name), d.path(name, n.Name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	fmt.Fprintf(notes, "note: the folders of the lost nodes are now in %s; the new nodes have none of your edits to them\n", d.path(name))
+	return nil
+}
+
+func (d clusterDir) writePlan(plan *clusterPlan) error {
 	text, err := yaml.Marshal(plan)
 	if err != nil {
 		return err
 	}
-	if err := d.write(planFile, "# The nodes that shoal init has written. It needs this file to add one.\n"+string(text), 0o644); err != nil {
-		return err
-	}
-	absolute, err := filepath.Abs(d.path())
-	if err != nil {
-		return err
-	}
-	var consoles, brokers []string
-	for _, n := range all {
-		consoles, brokers = append(consoles, "https://"+n.Dial.HTTP), append(brokers, "mqtts://"+n.Dial.MQTTS)
-	}
-	env := `# ". ./env" points the commands of a shell to this cluster. If you move the directory, delete this
-# file and run shoal init again.
-`
-	for _, v := range [][2]string{
-		{"SHOAL_API_ADDR", strings.Join(consoles, ",")},
-		{"SHOAL_API_CA", filepath.Join(absolute, "ca.crt")},
-		{"SHOAL_API_TOKEN_FILE", filepath.Join(absolute, "token")},
-		{"SHOAL_BROKER", strings.Join(brokers, ",")},
-		{"SHOAL_BROKER_CA", filepath.Join(absolute, "ca.crt")},
-	} {
-		env += "export " + v[0] + "=" + shellWord(v[1]) + "\n"
-	}
-	return errors.Join(d.writeIfMissing("env", env, 0o644), d.writeIfMissing("rules.yaml", initialRules, 0o644))
+	return d.write(planFile, "# The nodes that shoal init has written. It needs this file to add one.\n"+string(text), 0o644)
+}
+
+// certify gives a node a new certificate and key.
+func (d clusterDir) certify(n *plannedNode, plan *clusterPlan) error {
+	wanted := trust.Wanted{Name: filepath.Join(n.Name, "node"), Hosts: plan.certificateHosts(n), Key: keyTypes[plan.KeyType]}
+	_, err := trust.Certify(d.path(), []trust.Wanted{wanted}, certificateValidity)
+	return err
 }
 
 // writeNode fills the folder of a node, and says what it has written.
@@ -276,8 +345,7 @@ func (d clusterDir) writeNode(n *plannedNode, plan *clusterPlan) (string, error)
 	case hasCert != hasKey:
 		return "", fmt.Errorf("%s has only one of node.crt and node.key: delete it to get a new pair", folder)
 	case !hasCert:
-		wanted := trust.Wanted{Name: filepath.Join(n.Name, "node"), Hosts: plan.certificateHosts(n), Key: keyTypes[plan.KeyType]}
-		if _, err := trust.Certify(d.path(), []trust.Wanted{wanted}, certificateValidity); err != nil {
+		if err := d.certify(n, plan); err != nil {
 			return "", err
 		}
 		written = append(written, "node.crt", "node.key")
@@ -286,11 +354,7 @@ func (d clusterDir) writeNode(n *plannedNode, plan *clusterPlan) (string, error)
 		if folder.has(f.to) {
 			continue
 		}
-		text, err := os.ReadFile(d.path(f.from))
-		if err == nil {
-			err = folder.write(f.to, string(text), f.mode)
-		}
-		if err != nil {
+		if err := d.copy(f.from, filepath.Join(n.Name, f.to), f.mode); err != nil {
 			return "", err
 		}
 		written = append(written, f.to)
@@ -322,9 +386,17 @@ func (d clusterDir) writeIfMissing(name, text string, mode fs.FileMode) error {
 	return d.write(name, text, mode)
 }
 
+func (d clusterDir) copy(from, to string, mode fs.FileMode) error {
+	text, err := os.ReadFile(d.path(from))
+	if err != nil {
+		return err
+	}
+	return d.write(to, string(text), mode)
+}
+
 // write makes a file appear whole or not at all, because the next run would keep a part of it.
 func (d clusterDir) write(name, text string, mode fs.FileMode) error {
-	f, err := os.CreateTemp(d.path(), ".new-")
+	f, err := os.CreateTemp(filepath.Dir(d.path(name)), ".new-")
 	if err != nil {
 		return err
 	}

@@ -45,7 +45,7 @@ func TestInitKeyType(t *testing.T) {
 	dir = t.TempDir()
 	runInit(t, dir, "a")
 	var notes strings.Builder
-	must(clusterDir(dir).init([]string{"a"}, nil, "rsa", new(strings.Builder), &notes))
+	must(clusterDir(dir).init([]string{"a"}, nil, "rsa", false, new(strings.Builder), &notes))
 	if !strings.Contains(notes.String(), "node.crt has no RSA key") || !strings.Contains(notes.String(), "ca.crt has an ECDSA key") {
 		t.Errorf("notes: %s", &notes)
 	}

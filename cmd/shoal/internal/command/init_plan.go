@@ -41,6 +41,8 @@ type clusterPlan struct {
 	// Edition chooses the settings that all nodes must share, so that a later release adds nodes like the first ones.
 	// It is 0 for a cluster from release 0.4.0.
 	Edition int `yaml:"edition,omitempty"`
+	// Rotation is the last step of --rotate, until that is finished.
+	Rotation string `yaml:"rotation,omitempty"`
 }
 
 // plannedNode has the values of a node's configuration.
@@ -125,9 +127,20 @@ func (p *clusterPlan) include(hosts []string) (positions []int) {
 		positions = append(positions, at)
 	}
 	if p.Founders == 0 {
-		p.Founders, p.Edition = len(p.Hosts), newestEdition
+		p.Founders = len(p.Hosts)
 	}
 	return positions
+}
+
+// startAnew takes all nodes out of the plan and returns them, unless these hosts create the cluster already. The
+// edition stays, because the devices and the backup come from it.
+func (p *clusterPlan) startAnew(hosts []string) (lost []plannedNode, err error) {
+	if p.Founders == len(p.Hosts) && slices.Equal(slices.Sorted(slices.Values(hosts)), slices.Sorted(slices.Values(p.Hosts))) {
+		return nil, nil
+	}
+	lost, err = p.nodes()
+	p.Hosts, p.Founders = nil, 0
+	return lost, err
 }
 
 // nodes returns all nodes of the plan, or why they cannot be a cluster.

@@ -167,6 +167,14 @@ func TestInitRefuses(t *testing.T) {
 		{first: "a b c", remove: "nodes.yaml", args: "d", want: "env exists, but"},
 		{first: "a b c", remove: "ca.key", args: "d", want: "ca.key is missing: put it back"},
 		{first: "a b c", remove: "gossip.key", args: "d", want: "gossip.key is missing: put it back"},
+		{args: "a --new-cluster", want: "name the kept folder with --dir"},
+		{args: "--rotate add", want: "name the cluster's folder with --dir"},
+		{args: "--rotate=", want: "want add, switch or finish"},
+		{first: "a b c", args: "--rotate add a", want: "give it no HOST"},
+		{first: "a b c", args: "--rotate switch", want: "it begins with --rotate add"},
+		{first: "a b c", args: "--rotate finish", want: "it begins with --rotate add"},
+		{first: "a b c", remove: "ca.key", args: "d --new-cluster", want: "ca.key is missing: put it back"},
+		{first: "a b c", create: "d", args: "d --new-cluster", want: "d exists, but"},
 		{first: "a b c", remove: "a/node.crt", args: "a", want: "only one of node.crt and node.key"},
 	} {
 		dir := t.TempDir()

@@ -1,0 +1,100 @@
+package command
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// addressLists are the variables of the file env that have an address of each node.
+var addressLists = []addressList{
+	{"SHOAL_API_ADDR", func(n *plannedNode) string { return "https://" + n.Dial.HTTP }},
+	{"SHOAL_BROKER", func(n *plannedNode) string { return "mqtts://" + n.Dial.MQTTS }},
+}
+
+type addressList struct {
+	variable string
+	address  func(*plannedNode) string
+}
+
+func (l addressList) of(nodes []plannedNode) (addresses []string) {
+	for i := range nodes {
+		addresses = append(addresses, l.address(&nodes[i]))
+	}
+	return addresses
+}
+
+// writeEnv writes the file env for all nodes. If it exists, only the addresses of added and lost nodes change.
+func (d clusterDir) writeEnv(all, added, lost []plannedNode, notes io.Writer) error {
+	if !d.has("env") {
+		return d.createEnv(all)
+	} else if len(added) == 0 {
+		return nil
+	}
+	path, err := filepath.EvalSymlinks(d.path("env"))
+	if err != nil {
+		return err
+	}
+	info, err := os.Stat(path)
+	if err != nil {
+		return err
+	}
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	text := string(data)
+	for _, l := range addressLists {
+		var isEdited bool
+		if text, isEdited = l.edit(text, added, lost); !isEdited {
+			fmt.Fprintf(notes, "note: %s has no plain list in %s: add %s yourself\n", d.path("env"), l.variable, strings.Join(l.of(added), ","))
+		}
+	}
+	return clusterDir(filepath.Dir(path)).write(filepath.Base(path), text, info.Mode().Perm())
+}
+
+// edit changes the last line that sets the variable, unless the shell would compute its value. New addresses come
+// first: commands try them in order, and the oldest machines are the first to be gone.
+func (l addressList) edit(text string, added, lost []plannedNode) (_ string, isEdited bool) {
+	lines := regexp.MustCompile(`(?m)^[ \t]*(?:export[ \t]+)?`+l.variable+`=(.*)$`).FindAllStringSubmatchIndex(text, -1)
+	if lines == nil {
+		return text, false
+	}
+	start, end := lines[len(lines)-1][2], lines[len(lines)-1][3]
+	value := literalValue.FindStringSubmatch(text[start:end])
+	if value == nil {
+		return text, false
+	}
+	list, gone := l.of(added), l.of(lost)
+	for address := range strings.SplitSeq(strings.Trim(value[1], `'"`), ",") {
+		if address = strings.TrimSpace(address); address != "" && !slices.Contains(list, address) && !slices.Contains(gone, address) {
+			list = append(list, address)
+		}
+	}
+	return text[:start] + shellWord(strings.Join(list, ",")) + text[start+len(value[1]):], true
+}
+
+// literalValue matches a word of the shell that expands to nothing else.
+var literalValue = regexp.MustCompile(`^('[^']*'|"[^"$\\` + "`" + `]*"|[\w./:,@%\[\]-]*)(?:$|[\s;])`)
+
+func (d clusterDir) createEnv(all []plannedNode) error {
+	absolute, err := filepath.Abs(d.path())
+	if err != nil {
+		return err
+	}
+	env := `# ". ./env" points the commands of a shell to this cluster. If you move the directory, delete this
+# file and run shoal init again.
+`
+	export := func(variable, value string) { env += "export " + variable + "=" + shellWord(value) + "\n" }
+	for _, l := range addressLists {
+		export(l.variable, strings.Join(l.of(all), ","))
+	}
+	export("SHOAL_API_CA", filepath.Join(absolute, "ca.crt"))
+	export("SHOAL_API_TOKEN_FILE", filepath.Join(absolute, "token"))
+	export("SHOAL_BROKER_CA", filepath.Join(absolute, "ca.crt"))
+	return d.write("env", env, 0o644)
+}
