@@ -35,6 +35,8 @@ const (
 type Watcher struct {
 	log       *slog.Logger
 	quietTime time.Duration // the constant, or more in tests
+	// isKnownGood is set by NewChecker.
+	isKnownGood func(paths []string) bool
 
 	checkMu  sync.Mutex // held by Look while it checks and loads files
 	settling settling
@@ -62,11 +64,23 @@ type entry struct {
 // not be loaded.
 func New(log *slog.Logger) *Watcher { return &Watcher{log: log, quietTime: quietTime} }
 
+// NewChecker returns a Watcher for code that is run only to find errors in its files. It watches
+// nothing, and its Add does not even call load if isKnownGood says that the files need no check.
+func NewChecker(isKnownGood func(paths []string) bool) *Watcher {
+	return &Watcher{isKnownGood: isKnownGood}
+}
+
 // Add calls load, and calls it again whenever one of the files has changed. If the first call
 // fails, Add returns the error and does not watch the files. Later errors are logged: load
 // must then keep its old data, and is called again until it succeeds. what names the files in
 // the log.
 func (w *Watcher) Add(what string, paths []string, load func() error) error {
+	if w.isKnownGood != nil {
+		if w.isKnownGood(paths) {
+			return nil
+		}
+		return load()
+	}
 	e := &entry{what: what, paths: paths, load: load}
 	e.seen = e.stat() // before load, so that a change during load is detected later
 	if err := load(); err != nil {

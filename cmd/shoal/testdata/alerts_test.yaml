@@ -51,6 +51,15 @@ tests:
       - *healthy
       - {expr: *firing, eval_time: 7h, exp_samples: [{labels: '{alertname="ShoalUnhealthy"}', value: 1}]}
 
+  # A node's key is deleted a minute before the end.
+  - interval: 1m
+    input_series:
+      - *ready
+      - {series: 'shoal_health_problems{instance="a", kind="start_would_fail", severity="warning"}', values: '0x418 1x1'}
+    promql_expr_test:
+      - *healthy
+      - {expr: *firing, eval_time: 7h, exp_samples: [{labels: '{alertname="ShoalWouldNotStart"}', value: 1}]}
+
   # One of five nodes dies, and is repaired within twelve minutes. Later a second one dies, and the directory needs all others.
   - interval: 1m
     input_series:

@@ -226,6 +226,13 @@ groups:
           summary: "The 99th percentile of commits led by {{ $labels.instance }} is {{ $value | humanizeDuration }}"
           description: Acknowledgements are delayed as much. `shoal cluster status` names the slow node. Compare shoal_disk_commit_seconds of all nodes; the cause is mostly a slow disk or too few processors.
 
+      - alert: ShoalWouldNotStart
+        expr: max by (namespace, job) (shoal_health_problems{kind="start_would_fail"}) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: A node runs, but would not start again
+          description: Its configuration, or a file that it names, has gone bad. `shoal health` shows the node and the error. Correct the file before the node restarts.
+
       - alert: ShoalCertificateEnds
         expr: shoal_certificate_expiry_timestamp_seconds - time() < 14 * 24 * 3600
         labels: {severity: warning}

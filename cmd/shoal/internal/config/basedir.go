@@ -64,29 +64,50 @@ func (c *Config) resolveSections() {
 		}
 	}
 	for _, s := range sections {
-		resolvePaths(c.baseDir, reflect.ValueOf(s.field(c)), "")
+		visitPaths(reflect.ValueOf(s.field(c)), "", func(path reflect.Value) { path.SetString(below(c.baseDir, path.String())) })
 	}
 }
 
-// resolvePaths changes the paths in v, which is the value of the named key.
-func resolvePaths(dir string, v reflect.Value, name string) {
+// visitPaths calls visit with each path in v, which is the value of the named key.
+func visitPaths(v reflect.Value, name string, visit func(path reflect.Value)) {
 	switch v.Kind() {
 	case reflect.Pointer:
-		resolvePaths(dir, v.Elem(), name)
+		visitPaths(v.Elem(), name, visit)
 	case reflect.Slice:
 		for i := range v.Len() {
-			resolvePaths(dir, v.Index(i), name)
+			visitPaths(v.Index(i), name, visit)
 		}
 	case reflect.Struct:
 		for i := range v.NumField() {
 			if tag := v.Type().Field(i).Tag.Get("yaml"); tag != "" {
 				inner, _, _ := strings.Cut(tag, ",")
-				resolvePaths(dir, v.Field(i), inner)
+				visitPaths(v.Field(i), inner, visit)
 			}
 		}
 	case reflect.String:
 		if strings.HasSuffix(name, "-file") || slices.Contains(sectionPathKeys, name) {
-			v.SetString(below(dir, v.String()))
+			visit(v)
 		}
 	}
+}
+
+// Paths returns all paths that a configuration names: the files that a node reads, with that of the
+// configuration itself, and the places to which it writes. A path may repeat.
+func Paths(c *Config) (read, written []string) {
+	read = []string{c.file}
+	for _, k := range keys {
+		if k.isFile {
+			read = append(read, k.format(c))
+		} else if slices.Contains(otherPathKeys, k.name) {
+			written = append(written, k.format(c))
+		}
+	}
+	for _, s := range sections {
+		visitPaths(reflect.ValueOf(s.field(c)), "", func(path reflect.Value) { read = append(read, path.String()) })
+	}
+	for _, l := range c.Listeners {
+		written = append(written, l.unixPath())
+	}
+	isUnset := func(path string) bool { return path == "" }
+	return slices.DeleteFunc(read, isUnset), slices.DeleteFunc(written, isUnset)
 }

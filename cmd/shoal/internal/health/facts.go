@@ -62,6 +62,9 @@ type NodeFacts struct {
 	Differences  []agreement.Difference `json:",omitempty"`
 	Certificates []Certificate          `json:",omitempty"`
 	Listeners    []Listener             `json:",omitempty"`
+	// Authorities are the CAs that end within a year.
+	Authorities []Certificate `json:",omitempty"`
+	NextStart   StartFailure  `json:",omitzero"`
 	// Declared has the histories in its configuration, by name.
 	Declared map[string]Retention `json:",omitempty"`
 	// LastBackup is the time of the cluster's last whole backup, as far as it knows.
@@ -158,6 +161,12 @@ type Certificate struct {
 	File string
 	// Due is when it should have been renewed.
 	Due, Expires time.Time
+}
+
+// StartFailure says why a node would not start with its files as they are now.
+type StartFailure struct {
+	Error string
+	Since time.Time
 }
 
 // Listener says how a listener is protected.

@@ -215,6 +215,8 @@ var situations = []struct {
 		a.ClockOffsets = map[string]time.Duration{"c": time.Hour}
 		f.Nodes[1].ClockOffsets, f.Nodes[2].ClockOffsets = a.ClockOffsets, map[string]time.Duration{"a": -time.Hour, "b": -time.Hour}
 	}},
+	{"start_would_fail", Warning, "node a would not start again: no key", func(_ *Facts, a *NodeFacts) { a.NextStart = StartFailure{"no key", noon} }},
+	{"ca_expiring", Healthy, "90 days", func(_ *Facts, a *NodeFacts) { a.Authorities = []Certificate{{"ca.crt", noon, noon.AddDate(0, 0, 90)}} }},
 	{"certificate_expiring", Warning, "3 days", func(_ *Facts, a *NodeFacts) { a.Certificates = []Certificate{{"a.crt", noon, noon.AddDate(0, 0, 3)}} }},
 	{"rules_bypassed", Warning, "why", func(_ *Facts, a *NodeFacts) { a.Listeners = []Listener{{Gaps: []Gap{{"why", "how"}}}} }},
 	{"listener_open", Healthy, "plant", func(_ *Facts, a *NodeFacts) { a.Listeners = []Listener{{Name: "plant", IsOpen: true}} }},

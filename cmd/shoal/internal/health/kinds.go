@@ -49,7 +49,9 @@ var kinds = []struct {
 	{"replica_copying", Notice, eachReplica(copyingReplica)},
 	{"nodes_disagree", Warning, disagreements},
 	{"clock_wrong", Warning, wrongClocks},
+	{"start_would_fail", Warning, failingStarts},
 	{"certificate_expiring", Warning, expiringCertificates},
+	{"ca_expiring", Notice, expiringAuthorities},
 	{"rules_bypassed", Warning, bypassedRules},
 	{"listener_open", Notice, openListeners},
 }

@@ -62,6 +62,41 @@ func expiringCertificates(f *Facts) (list []Problem) {
 	return list
 }
 
+// expiringAuthorities leaves a CA to expiringCertificates once that warns of it.
+func expiringAuthorities(f *Facts) (list []Problem) {
+	for _, n := range f.Nodes {
+		for _, c := range n.Authorities {
+			isWarned := func(other Certificate) bool { return other.File == c.File && !n.Time.Before(other.Due) }
+			if n.Time.Before(c.Due) || slices.ContainsFunc(n.Certificates, isWarned) {
+				continue
+			}
+			end := c.Expires.UTC().Format(time.RFC3339)
+			list = merge(list, Problem{
+				subject: end, Since: c.Due, Affected: []Party{node(n.Node)},
+				Summary: fmt.Sprintf("A CA in %s expires in %s, at %s, and with it all certificates that it has signed.", c.File, Span(c.Expires.Sub(n.Time)), end),
+				Action:  "Replace it early, because every device must learn the next one. For a cluster from `shoal init`, begin with `shoal init --rotate add`.",
+			})
+		}
+	}
+	return list
+}
+
+func failingStarts(f *Facts) (list []Problem) {
+	for _, n := range f.Nodes {
+		if s := n.NextStart; s.Error != "" {
+			list = merge(list, Problem{
+				subject: s.Error, Since: s.Since, Affected: []Party{node(n.Node)},
+				Action: "Correct the file before a restart or a power cut. `shoal config check` on the node's machine lists all errors.",
+			})
+		}
+	}
+	for i := range list {
+		p := &list[i]
+		p.Summary = fmt.Sprintf("With the files as they are now, %s would not start again: %s", p.whom(), p.subject)
+	}
+	return list
+}
+
 func bypassedRules(f *Facts) (list []Problem) {
 	for _, n := range f.Nodes {
 		for _, l := range n.Listeners {

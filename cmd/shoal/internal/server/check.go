@@ -24,8 +24,8 @@ import (
 // warnings as serve does. The configuration may be incomplete: see config.LoadPartly.
 type Check func(c *config.Config, log *slog.Logger, w *watch.Watcher) error
 
-// FileChecks read the files that the configuration names. A new part of the node that reads files
-// adds its check here, and its warnings to warningChecks.
+// FileChecks read the files that the configuration names, for config check and nextStart. A new part of the
+// node that reads files adds its check here, and its warnings to warningChecks.
 var FileChecks = []Check{checkListeners, checkHTTP, checkAccessControl, checkTrust, checkTracing}
 
 // DiskChecks look at what the node writes to. Their result depends on the user who runs them.

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"maps"
@@ -32,7 +33,7 @@ func (s *Server) healthFacts() health.NodeFacts {
 		Node: s.config.NodeID, Time: time.Now(), HasLease: c.HasLease, ClockOffsets: c.ClockOffsets, CutLinks: map[string]string{},
 		Disk:        health.DiskFacts{FreeBytes: c.DiskFree, TotalBytes: max(c.DiskFree, durable.TotalBytes(s.config.DataDir)), IsFull: c.DiskLow, HasShrunk: c.DiskShrunk, BusyFor: c.DiskBusy},
 		Differences: s.agreement.Latest(), Certificates: s.expiringCertificates(), Listeners: s.listenerFacts(), FirstSeen: s.health.FirstSeen(),
-		LastBackup: s.lastBackup.Time(),
+		LastBackup: s.lastBackup.Time(), NextStart: s.nextStart.failure(), Authorities: s.agingAuthorities(),
 	}
 	if err := s.Ready(); err != nil && !errors.Is(err, errDrained) {
 		f.NotReady = err.Error()
@@ -178,6 +179,30 @@ func (s *Server) expiringCertificates() (list []health.Certificate) {
 			}
 		}
 		list = append(list, c)
+	}
+	return list
+}
+
+// authorityNoticeTime is how long before its expiry a CA causes a notice. All devices must learn the next one meanwhile.
+const authorityNoticeTime = 365 * 24 * time.Hour
+
+// agingAuthorities returns the CAs of nodes and clients that end within authorityNoticeTime, the first of each file.
+func (s *Server) agingAuthorities() (list []health.Certificate) {
+	paths := []string{s.config.ClusterCA}
+	for _, l := range s.config.AllListeners {
+		if l.TLS != nil && !slices.Contains(paths, l.TLS.ClientCA) {
+			paths = append(paths, l.TLS.ClientCA)
+		}
+	}
+	ends := s.watcher.Certificates()
+	for _, path := range paths {
+		if end, has := ends[path]; !has || time.Until(end) > authorityNoticeTime {
+			continue
+		}
+		all := certificatesIn(path)
+		if i := slices.IndexFunc(all, func(c *x509.Certificate) bool { return c.NotAfter.Equal(ends[path]) }); i >= 0 {
+			list = append(list, health.Certificate{File: path, Expires: ends[path], Due: lastStretch(all[i], authorityNoticeTime)})
+		}
 	}
 	return list
 }

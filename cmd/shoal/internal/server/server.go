@@ -54,7 +54,8 @@ type Server struct {
 	devices    *devices.Registry
 	broker     *broker.Broker
 	watcher    *watch.Watcher // reads all files again when they change
-	readiness  *readiness     // set once node and broker are open
+	nextStart  *nextStart
+	readiness  *readiness // set once node and broker are open
 	reloader   *config.Reloader
 	users      *users.Service
 	sharing    *users.Sharing
@@ -102,6 +103,7 @@ func (s *Server) open() (err error) {
 	s.resources.needs = newFileNeeds(s.config, s.env.InheritedFiles)
 	s.updateFileBudget()
 	s.watcher = watch.New(s.log.With("component", "files", "node", s.config.NodeID))
+	s.nextStart = newNextStart(s.config, s.log.With("component", "config", "node", s.config.NodeID), s.watcher.Certificates)
 	s.api.Registry().MustRegister(certificateCollector{s.watcher}, buildInfo(), droppedLines(s.env.Log))
 	Warn(s.config, s.log.With("component", "config", "node", s.config.NodeID))
 	if err := s.reserveListeners(); err != nil {

@@ -177,8 +177,11 @@ func userAndRuleWarnings(c *config.Config) (all []string) {
 const expiryWarningTime = 14 * 24 * time.Hour
 
 // renewalTime returns from when a certificate causes warnings.
-func renewalTime(c *x509.Certificate) time.Time {
-	return c.NotAfter.Add(-min(expiryWarningTime, c.NotAfter.Sub(c.NotBefore)/6))
+func renewalTime(c *x509.Certificate) time.Time { return lastStretch(c, expiryWarningTime) }
+
+// lastStretch returns when a certificate has the given time left, or a sixth of its lifetime if that is less.
+func lastStretch(c *x509.Certificate, most time.Duration) time.Time {
+	return c.NotAfter.Add(-min(most, c.NotAfter.Sub(c.NotBefore)/6))
 }
 
 // certificatesIn returns those of a file that can be read.

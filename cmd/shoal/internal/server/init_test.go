@@ -1,0 +1,155 @@
+package server_test
+
+import (
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
+	"fmt"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/shoalmq/shoal/cluster/trust"
+	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
+)
+
+const addDevice = "shoal user add s1 --group devices --stdin; cp shoal-cluster/ca.crt device.crt"
+
+// renewAll is what install.md says in words. Somebody pauses between the two files.
+const renewAll = `for host in 10.0.0.1 10.0.0.2 10.0.0.3; do
+  rm shoal-cluster/$host/node.crt shoal-cluster/$host/node.key
+  shoal init $host
+  scp shoal-cluster/$host/node.crt root@$host:/etc/shoal/
+  for i in 1 2 3 4; do sleep 5; shoal health; done
+  scp shoal-cluster/$host/node.key root@$host:/etc/shoal/
+done`
+
+// TestInitClusterChangesItsCA: the steps of security.md keep the devices, and the folder works afterwards.
+func TestInitClusterChangesItsCA(t *testing.T) {
+	skipIfShort(t)
+	worldtest.Run(t, func(t *testing.T) {
+		s := newInitSite(t)
+		s.run(addDevice + "; cp device.crt old.crt")
+		first, rest := s.manual("security.md", "--rotate add"), s.manual("security.md", "--rotate switch")
+		steps := first + "cp shoal-cluster/ca.crt device.crt\n" + rest
+		served := 0
+		s.run(strings.ReplaceAll(steps, "&& copy", "&& check && copy && check"), func() {
+			s.expectServed("device.crt")
+			s.run("shoal health")
+			served++
+		})
+		if served != 6 {
+			t.Fatalf("%d checks in three steps", served)
+		}
+		if _, err := s.shoal("cluster", "members", "--ca=old.crt"); err == nil {
+			t.Error("the nodes still use the old CA")
+		}
+		s.run(renewAll)
+		s.expectHealthy()
+		s.powerCut()
+		s.run("shoal init 10.0.0.4")
+		s.install("10.0.0.4")
+		s.expectServed("device.crt")
+	})
+}
+
+// TestInitClusterReplacesItsMachines: env keeps working, and the new nodes start without the first ones.
+func TestInitClusterReplacesItsMachines(t *testing.T) {
+	skipIfShort(t)
+	worldtest.Run(t, func(t *testing.T) {
+		s := newInitSite(t)
+		s.run(addDevice)
+		for i := range 3 {
+			s.run(fmt.Sprint("shoal init 10.0.0.", i+4))
+			s.install(fmt.Sprint("10.0.0.", i+4))
+			s.run(strings.ReplaceAll(s.manual("operations.md", "shoal cluster remove d"), " d ", fmt.Sprintf(" 10.0.0.%d ", i+1)))
+			s.Machine(i).PowerOff()
+		}
+		s.expectServed("device.crt")
+		s.powerCut()
+		s.expectServed("device.crt")
+	})
+}
+
+// TestInitClusterIsLost: unchanged devices log in to a new cluster from the kept folder.
+func TestInitClusterIsLost(t *testing.T) {
+	skipIfShort(t)
+	worldtest.Run(t, func(t *testing.T) {
+		s := newInitSite(t)
+		s.run(addDevice)
+		s.expectServed("device.crt")
+		for _, m := range s.Machines() {
+			m.PowerOff()
+		}
+		s.run("shoal init --new-cluster 10.0.0.4 10.0.0.5 10.0.0.6")
+		s.install("10.0.0.4 10.0.0.5 10.0.0.6")
+		s.run(s.manual("operations.md", "shoal restore shoal.backup"))
+		s.expectServed("device.crt")
+	})
+}
+
+// TestHealthOfAuthority: a notice comes in the last year, or the last sixth, and gives way to the warning.
+func TestHealthOfAuthority(t *testing.T) {
+	const day = 24 * time.Hour
+	for _, tc := range []struct {
+		life, left time.Duration
+		want       []string
+	}{
+		{3650 * day, 370 * day, nil},
+		{3650 * day, 360 * day, []string{"notice ca_expiring a"}},
+		{3650 * day, 20 * day, []string{"notice ca_expiring a"}},
+		{3650 * day, 10 * day, []string{"warning certificate_expiring a"}},
+		{360 * day, 70 * day, nil},
+		{360 * day, 50 * day, []string{"notice ca_expiring a"}},
+	} {
+		worldtest.Run(t, func(t *testing.T) {
+			c, dir := newCluster(t, 1), t.TempDir()
+			in := func(name string) string { return filepath.Join(dir, name) }
+			_, err := trust.Create(dir, []trust.Wanted{{Name: "node", Hosts: []string{hostOf(c.Machine(0))}}}, 825*day)
+			must(err)
+			pair, err := tls.LoadX509KeyPair(in("ca.crt"), in("ca.key"))
+			must(err)
+			ca := pair.Leaf
+			ca.NotBefore, ca.NotAfter = time.Now().Add(tc.left-tc.life), time.Now().Add(tc.left)
+			der, err := x509.CreateCertificate(rand.Reader, ca, ca, ca.PublicKey, pair.PrivateKey)
+			must(err)
+			must(os.WriteFile(in("ca.crt"), pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), 0o600))
+			c.Machine(0).Flags = []string{"--cluster-ca=" + in("ca.crt"), "--cluster-cert=" + in("node.crt"), "--cluster-key=" + in("node.key"), "--gossip-key-file=" + in("gossip.key")}
+			expectProblems(t, c.Start().Process(0), tc.want...)
+		})
+	}
+}
+
+// TestRemovedNodesLeaveNothing: no goroutine stays for a node that was removed.
+func TestRemovedNodesLeaveNothing(t *testing.T) {
+	skipIfShort(t)
+	worldtest.Run(t, func(t *testing.T) {
+		c := newCluster(t, 3).Start()
+		// The first round also lets the founders make all their connections to each other.
+		addAndRemove := func(nodes int) (goroutines int) {
+			for range nodes {
+				m := c.AddMachine()
+				p, err := m.Start()
+				must(err)
+				servertest.Eventually(t, "the new node is ready", p.Ready)
+				time.Sleep(15 * time.Second)
+				expectOutput(t, c.Process(0), "", "cluster", "drain", m.Name, "--wait")
+				expectOutput(t, c.Process(0), "", "cluster", "remove", m.Name, "--wait")
+				must(m.Stop())
+			}
+			time.Sleep(2 * time.Minute)
+			return runtime.NumGoroutine()
+		}
+		before := addAndRemove(1)
+		const nodes = 6
+		after := addAndRemove(nodes)
+		if after-before >= nodes*len(c.Processes()) { // streams between the founders come and go
+			t.Errorf("%d goroutines before, and %d after %d nodes have come and gone", before, after, nodes)
+		}
+	})
+}

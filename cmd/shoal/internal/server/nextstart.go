@@ -1,0 +1,180 @@
+package server
+
+import (
+	"context"
+	"io/fs"
+	"log/slog"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/shoalmq/shoal/broker/watch"
+	"github.com/shoalmq/shoal/cluster/task"
+	"github.com/shoalmq/shoal/cmd/shoal/cli"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/system"
+)
+
+const (
+	// retryTime is how often a check that has failed is repeated although no file has changed.
+	retryTime = 10 * time.Second
+	// replaceTime is how long files may be wrong without a report: a certificate and its key are copied one after the
+	// other. With the intervals of this check and of health, a report still comes within a minute.
+	replaceTime = 30 * time.Second
+	// maxStartErrorBytes bounds the error, because all nodes ask for it every few seconds.
+	maxStartErrorBytes = 1000
+)
+
+// nextStart finds out whether the node would start with its files as they are now. It runs the checks of
+// "config check --offline" when a path of the configuration has changed, and until they pass again. The goroutine
+// of run owns all but reported.
+type nextStart struct {
+	started *config.Config
+	log     *slog.Logger
+	// expiries returns when the certificates in use end, by file.
+	expiries func() map[string]time.Time
+
+	// good and goodFiles are the last configuration and files that have passed. latest is the last configuration
+	// that could be read.
+	good, latest *config.Config
+	goodFiles    fileStates
+	// failing is the result of the last check, failingFiles what it has seen, and checked its time.
+	checked      time.Time
+	failing      health.StartFailure
+	failingFiles fileStates
+
+	reported atomic.Pointer[health.StartFailure]
+}
+
+// newNextStart must be called before the node reads the files that c names.
+func newNextStart(c *config.Config, log *slog.Logger, expiries func() map[string]time.Time) *nextStart {
+	n := &nextStart{started: c, log: log, expiries: expiries, good: c, latest: c}
+	n.goodFiles = n.look()
+	delete(n.goodFiles, c.File()) // it may have changed since it was read
+	return n
+}
+
+// failure returns why the node would not start, or the zero value.
+func (n *nextStart) failure() (f health.StartFailure) {
+	if reported := n.reported.Load(); reported != nil {
+		return *reported
+	}
+	return f
+}
+
+func (n *nextStart) run(ctx context.Context) { task.Every(ctx, watch.Every, n.update) }
+
+func (n *nextStart) update() {
+	files := n.look()
+	isDue := !files.equal(n.goodFiles)
+	if n.failing.Error != "" {
+		isDue = !files.equal(n.failingFiles) || time.Since(n.checked) >= retryTime
+	}
+	if isDue && !files[n.started.File()].isPipe() {
+		n.record(n.check(files), files)
+	}
+	switch failure := n.failing; {
+	case failure.Error == "":
+		if n.reported.Swap(nil) != nil {
+			n.log.Info("this node would start again")
+		}
+	case time.Since(failure.Since) >= replaceTime:
+		if n.reported.Swap(&failure) == nil {
+			n.log.Warn("this node would not start again: correct the file before it restarts", "error", failure.Error)
+		}
+	}
+}
+
+// record keeps the result of a check. While somebody writes a file and its error changes, replaceTime begins anew.
+func (n *nextStart) record(err error, files fileStates) {
+	if n.checked = time.Now(); err == nil {
+		n.failing = health.StartFailure{}
+		return
+	}
+	text := strings.ReplaceAll(cli.Plain(err), "\n", "; ")
+	if len(text) > maxStartErrorBytes {
+		text = strings.ToValidUTF8(text[:maxStartErrorBytes], "") + "…"
+	}
+	isBeingWritten := text != n.failing.Error && !files.equal(n.failingFiles)
+	if n.failing.Error == "" || isBeingWritten && n.reported.Load() == nil {
+		n.failing.Since = n.checked
+	}
+	n.failing.Error, n.failingFiles = text, files
+}
+
+// check returns the first error that a start would find. files are the states from before the call, so that a change
+// meanwhile causes another check.
+func (n *nextStart) check(files fileStates) error {
+	c, err := n.started.Again()
+	if err != nil {
+		return err
+	}
+	if n.latest = c; slices.ContainsFunc(slices.Collect(maps.Values(n.look())), fileState.isPipe) {
+		return nil
+	}
+	isSame := len(c.Differs(n.good)) == 0 // otherwise a file may have another purpose now
+	w := watch.NewChecker(func(paths []string) bool {
+		return isSame && !slices.ContainsFunc(paths, func(path string) bool {
+			state, isKnown := files[path]
+			return !isKnown || !state.equal(n.goodFiles[path])
+		})
+	})
+	for _, check := range slices.Concat(FileChecks, DiskChecks) {
+		if err := check(c, slog.New(slog.DiscardHandler), w); err != nil {
+			return err
+		}
+	}
+	n.good, n.goodFiles = c, files
+	return nil
+}
+
+// fileState is what can be known about a path without reading it.
+type fileState struct {
+	info       fs.FileInfo // nil if it is missing, or if the node writes there
+	mode       fs.FileMode
+	isAllowed  bool // the node may read it, or write there
+	hasExpired bool
+}
+
+type fileStates map[string]fileState
+
+// look returns the states of the latest configuration's paths.
+func (n *nextStart) look() fileStates {
+	read, written := config.Paths(n.latest)
+	all, expiries := fileStates{}, n.expiries()
+	for _, place := range written {
+		for _, path := range []string{place, filepath.Dir(place)} {
+			if info, err := os.Stat(path); err == nil {
+				all[path] = fileState{mode: info.Mode(), isAllowed: system.MayWrite(path) == nil}
+			}
+		}
+	}
+	for _, path := range read {
+		var state fileState
+		if info, err := os.Stat(path); err == nil {
+			end, hasCertificate := expiries[path]
+			state = fileState{info, info.Mode(), system.MayRead(path) == nil, hasCertificate && time.Now().After(end)}
+		}
+		all[path] = state
+	}
+	return all
+}
+
+func (a fileState) equal(b fileState) bool {
+	if a.info != nil && b.info != nil && os.SameFile(a.info, b.info) && a.info.Size() == b.info.Size() && a.info.ModTime().Equal(b.info.ModTime()) {
+		a.info, b.info = nil, nil
+	}
+	return a == b
+}
+
+func (all fileStates) equal(other fileStates) bool {
+	return maps.EqualFunc(all, other, fileState.equal)
+}
+
+// isPipe reports whether the file can be read only once, so that nothing is known about the next start.
+func (a fileState) isPipe() bool { return a.info != nil && a.mode&fs.ModeNamedPipe != 0 }
