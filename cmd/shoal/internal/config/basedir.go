@@ -64,8 +64,13 @@ func (c *Config) resolveSections() {
 		}
 	}
 	for _, s := range sections {
-		visitPaths(reflect.ValueOf(s.field(c)), "", func(path reflect.Value) { path.SetString(below(c.baseDir, path.String())) })
+		resolvePaths(c.baseDir, reflect.ValueOf(s.field(c)), "")
 	}
+}
+
+// resolvePaths changes the paths in v, which is the value of the named key.
+func resolvePaths(dir string, v reflect.Value, name string) {
+	visitPaths(v, name, func(path reflect.Value) { path.SetString(below(dir, path.String())) })
 }
 
 // visitPaths calls visit with each path in v, which is the value of the named key.
