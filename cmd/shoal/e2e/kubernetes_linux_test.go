@@ -57,6 +57,7 @@ var moves = []move{
 		}
 	}},
 	{name: "a machine lost, and then the one with most pods", turnsOff: true, stays: true, do: (*kube).loseTwoMachinesInTurn},
+	{name: "a machine lost, with `separateMachines`", turnsOff: true, do: (*kube).loseSeparateMachine},
 	{name: "from 3 nodes to 5", planned: true, do: func(k *kube) { k.grow(5) }},
 	{name: "a machine off, 5 nodes on 3 machines", turnsOff: true, stays: true, do: (*kube).powerCut},
 	{name: "two of 5 machines stay off", machines: 5, turnsOff: true, stays: true, do: (*kube).machinesStayOff},

@@ -1,13 +1,18 @@
 package e2e
 
 import (
+	"context"
 	"encoding/json"
+	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
 )
+
+const outOfService = "node.kubernetes.io/out-of-service"
 
 var deletePod = regexp.MustCompile("`kubectl delete pod (.+?)`")
 
@@ -47,21 +52,55 @@ func (k *kube) machineWithMostPods() (most string) {
 
 // loseTwoMachinesInTurn follows "A lost host" of the manual. The cluster must then outlast the next loss.
 func (k *kube) loseTwoMachinesInTurn() {
-	const taint = "node.kubernetes.io/out-of-service"
 	lost := k.machineWithMostPods()
 	k.kubectl("cordon", k.machines[0].name) // so that the pod goes to a machine that can be turned off
 	k.turnOff(lost, func() {})
-	k.kubectl("taint", "node", lost, taint+"=nodeshutdown:NoExecute")
+	k.kubectl("taint", "node", lost, outOfService+"=nodeshutdown:NoExecute")
 	k.whole()
 	k.kubectl("uncordon", k.machines[0].name)
 	k.turnOn(lost)
 	k.kubectl("wait", "node/"+lost, "--for=condition=Ready", "--timeout="+kubeTime.String())
-	k.kubectl("taint", "node", lost, taint+"-")
+	k.kubectl("taint", "node", lost, outOfService+"-")
 	if k.followHealth() == 0 && len(k.machines) == k.replicas {
 		k.t.Error("two pods share a machine, and shoal health does not say so")
 	}
 	next := k.machineWithMostPods()
 	k.turnOff(next, func() {})
-	time.Sleep(30 * time.Second) // the load has to be served meanwhile
+	k.expectService()
 	k.turnOn(next)
+}
+
+// loseSeparateMachine: with separateMachines, the pod of a lost machine waits for it, and nothing is left to move.
+func (k *kube) loseSeparateMachine() {
+	k.upgrade("separateMachines=true")
+	lost := k.machineWithMostPods()
+	k.turnOff(lost, func() {})
+	k.kubectl("taint", "node", lost, outOfService+"=nodeshutdown:NoExecute")
+	if len(k.machines) == k.replicas {
+		within(k.t, kubeTime, "the pod waits for a machine", func() error {
+			why := k.kubectl("get", "pods", "-l", "app.kubernetes.io/name=shoal", "-o", `jsonpath={..conditions[?(@.reason=="Unschedulable")].message}`)
+			if !strings.Contains(why, "anti-affinity") {
+				time.Sleep(time.Second)
+				return fmt.Errorf("the scheduler says %q", why)
+			}
+			return nil
+		})
+	}
+	k.expectService()
+	k.run(k.power, "on", lost)
+	k.kubectl("wait", "node/"+lost, "--for=condition=Ready", "--timeout="+kubeTime.String())
+	k.kubectl("taint", "node", lost, outOfService+"-")
+	if moved := k.followHealth(); moved > 0 {
+		k.t.Errorf("%d pods had to be moved", moved)
+	}
+	k.upgrade("separateMachines=false")
+}
+
+// expectService fails unless new clients get their PUBACK.
+func (k *kube) expectService() {
+	over, end := context.WithCancel(context.Background())
+	end()
+	if seen := watchClients(over, "meanwhile", k.balancer, k.access, patience); len(seen.stuck()) > 0 {
+		k.t.Errorf("while a machine is off, these clients get no PUBACK: %v", seen.stuck())
+	}
 }
