@@ -1,7 +1,8 @@
 // Package headroom chooses how much garbage a node lets gather between two collections.
 //
 // By default Go allows as much as is alive. A calm node takes many seconds to fill that, so it can collect more often at
-// little cost, and needs less memory. A busy node keeps the default.
+// little cost, and needs less memory. A busy node keeps the default, or more if its heap is so small that it
+// would collect many times a second.
 package headroom
 
 import (
@@ -15,6 +16,9 @@ const (
 	// The headroom is what the node allocates in period, as a percentage of its live heap within these bounds.
 	period                    = 3 * time.Second
 	leastPercent, mostPercent = 25, 100
+	// Beyond mostPercent, it is what the node allocates in shortPeriod, up to smallHeapBytes.
+	shortPeriod    = time.Second / 4
+	smallHeapBytes = 48 << 20
 	// step is how fast the percentage falls, in each interval. It rises at once.
 	step     = 5
 	interval = 1500 * time.Millisecond
@@ -45,11 +49,13 @@ func Run(ctx context.Context) {
 
 // nextPercent returns the value for GOGC after an interval in which so many bytes were allocated.
 func nextPercent(percent int, allocated, live uint64) int {
-	needed := 100 * float64(allocated) / float64(max(live, 1)) * period.Seconds() / interval.Seconds()
-	want := int(min(max(needed, leastPercent), mostPercent))
+	rate, onePercent := float64(allocated)/interval.Seconds(), float64(max(live, 4<<20))/100
+	want := int(max(leastPercent, min(rate*period.Seconds()/onePercent, mostPercent), min(rate*shortPeriod.Seconds(), smallHeapBytes)/onePercent))
 	switch {
-	case want > percent+2*step:
+	case want > percent+2*step, percent > mostPercent && want > mostPercent:
 		return want
+	case percent > mostPercent: // at once, because the heap may have grown
+		return mostPercent
 	case want <= percent-step:
 		return max(percent-step, leastPercent)
 	}

@@ -22,7 +22,10 @@ func TestNextPercent(t *testing.T) {
 		{"a storm gets all at once", 25, 500 * mib, 100 * mib, 100},
 		{"more load", 25, 30 * mib, 100 * mib, 60},
 		{"a little more changes nothing", 50, 28 * mib, 100 * mib, 50},
-		{"before the first collection", 100, mib, 0, 100},
+		{"before the first collection", 100, 2 * mib, 0, 100},
+		{"a small heap under full load", 100, 500 * mib, 12 * mib, 400},
+		{"that heap has grown", 400, 500 * mib, 24 * mib, 200},
+		{"that load is over", 400, mib, 12 * mib, 100},
 	} {
 		if got := nextPercent(tc.before, tc.allocated, tc.live); got != tc.want {
 			t.Errorf("%s: %d, want %d", tc.name, got, tc.want)
@@ -39,14 +42,14 @@ func TestRunFollowsTheLoad(t *testing.T) {
 		}
 	}
 	synctest.Test(t, func(t *testing.T) {
-		state := make([]byte, 8<<20)
+		state := make([]byte, 64<<20)
 		runtime.GC()
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		go Run(ctx)
 		time.Sleep(time.Minute)
 		expect(t, "calm", leastPercent)
-		for range 64 {
+		for range 8 {
 			state = make([]byte, len(state))
 		}
 		time.Sleep(interval)
