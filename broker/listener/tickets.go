@@ -17,10 +17,14 @@ type Tickets interface {
 }
 
 // useTickets binds tickets to the listener and to all that decides on a client's certificate. After a change, the client
-// is not refused but does a full handshake, in which it may show a newer certificate. The server's own certificate
-// is left out, because nodes have different ones.
+// is not refused but does a full handshake, in which it may show a newer certificate. Nodes have different
+// certificates, so of the server's own only the CA counts: a client that does not trust the next one must notice the change.
 func (s *tlsSnapshot) useTickets(tickets Tickets, listener string) {
-	binding := sha256.Sum256(fmt.Appendf(nil, "%q %d %x %x", listener, s.config.ClientAuth, slices.Sorted(maps.Keys(s.authorities)), s.crlSum))
+	var issuer []byte
+	if own := s.config.Certificates[0].Leaf; !slices.Equal(own.RawIssuer, own.RawSubject) {
+		issuer = own.RawIssuer
+	}
+	binding := sha256.Sum256(fmt.Appendf(nil, "%q %d %x %x %x", listener, s.config.ClientAuth, slices.Sorted(maps.Keys(s.authorities)), s.crlSum, issuer))
 	s.config.WrapSession = func(_ tls.ConnectionState, session *tls.SessionState) ([]byte, error) {
 		state, err := session.Bytes()
 		if err != nil {

@@ -23,7 +23,7 @@ func (plainTickets) Open(ticket, binding []byte) []byte {
 	return nil
 }
 
-// TestTicketsAreBound: a ticket outlasts the server's certificate, but not a change in who may connect.
+// TestTicketsAreBound: a ticket outlasts the server's certificate, but not a change of its CA or of who may connect.
 func TestTicketsAreBound(t *testing.T) {
 	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
 		later := time.Now().Add(time.Hour)
@@ -43,8 +43,12 @@ func TestTicketsAreBound(t *testing.T) {
 		expectResumes(false, "at first")
 		d.files.keyPair(d.ca.issue("server"))
 		expectResumes(true, "after a renewal")
-		d.files.write("ca.pem", append(d.ca.pem(), newAuthority(t, "next").pem()...))
+		next := newAuthority(t, "next")
+		d.files.write("ca.pem", append(d.ca.pem(), next.pem()...))
 		expectResumes(false, "with another CA")
+		device.RootCAs.AppendCertsFromPEM(next.pem())
+		d.files.keyPair(next.issue("server"))
+		expectResumes(false, "with a server's certificate from that CA")
 		same := *d.config
 		d.addr = d.listen(listener.Config{TLS: &same, Watch: d.watcher})
 		expectResumes(true, "at a listener of the same name")
