@@ -3,6 +3,7 @@ package report
 import (
 	"cmp"
 	"maps"
+	"net"
 	"slices"
 
 	"github.com/shoalmq/shoal/cluster/raftgroup"
@@ -84,7 +85,7 @@ func (s *Status) Risks(silent ...string) (list []Risk) {
 		of   func(NodeStatus) string
 	}{
 		{"node", func(x NodeStatus) string { return x.Node }},
-		{"host", func(x NodeStatus) string { return x.Host }},
+		{"host", s.machineOf},
 		{"zone", func(x NodeStatus) string { return x.Zone }},
 	} {
 		nodes := map[string][]string{}
@@ -105,6 +106,16 @@ func (s *Status) Risks(silent ...string) (list []Risk) {
 		}
 	}
 	return list
+}
+
+// machineOf returns the host that a node names, or else the one at which others dial it. Loopback tells nothing.
+func (s *Status) machineOf(x NodeStatus) string {
+	dialled, _, _ := net.SplitHostPort(x.RPC)
+	isNamed := slices.ContainsFunc(s.Nodes, func(other NodeStatus) bool { return other.Host == dialled })
+	if x.Host != "" || !isNamed && (dialled == "localhost" || net.ParseIP(dialled).IsLoopback()) {
+		return x.Host
+	}
+	return dialled
 }
 
 // findStops sets Stops, and Move to the last of the nodes that are in most of these groups.

@@ -80,3 +80,28 @@ func TestRisksAgreeWithMajorities(t *testing.T) {
 		t.Errorf("only these kinds were drawn: %v", seen)
 	}
 }
+
+// TestAddressesTellMachines: a node that names no host is on the machine at which others dial it.
+func TestAddressesTellMachines(t *testing.T) {
+	for _, tc := range []struct{ first, second, secondHost, want string }{
+		{"m:1", "m:2", "", "m"},
+		{"m:1", "m:2", "m", "m"},
+		{"m:1", "n:2", "", ""},
+		{"m:1", "m:2", "other", ""},
+		{"127.0.0.1:1", "127.0.0.1:2", "", ""},
+		{"127.0.0.1:1", "127.0.0.1:2", "127.0.0.1", "127.0.0.1"},
+	} {
+		s := Status{Voters: []string{"a/1", "b/1", "c/1"}, Nodes: []NodeStatus{
+			{Node: "a", Disk: "1", Up: true, RPC: tc.first},
+			{Node: "b", Disk: "1", Up: true, RPC: tc.second, Host: tc.secondHost},
+			{Node: "c", Disk: "1", Up: true, RPC: "third:1"},
+		}}
+		got := ""
+		for _, r := range s.Risks() {
+			got += r.Name
+		}
+		if got != tc.want {
+			t.Errorf("%+v: at risk is %q", tc, got)
+		}
+	}
+}
