@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"runtime"
+	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -88,6 +89,10 @@ func (n *Node) CanLose(ctx context.Context, node string) (cluster.Loss, error) {
 		case o.MemoryLimit > 0 && part > maxMemoryShare:
 			l.Reasons = append(l.Reasons, fmt.Sprintf("node %s uses %.0f %% of its memory already", o.Node, 100*part))
 		}
+	}
+	// This is no reason to refuse: stopping the node may be the way to mend it.
+	if facts, err := askHealth.one(ctx, n, node, none{}); err == nil && facts.NextStart.Error != "" {
+		l.Effects = slices.Insert(l.Effects, 0, "but it would not start again: "+facts.NextStart.Error)
 	}
 	l.Can = len(l.Reasons) == 0
 	return l, nil

@@ -198,7 +198,7 @@ type Config struct {
 func (c *Config) Again() (*Config, error) {
 	next, err := c.reload()
 	if err == nil && next.emptyFile != "" && c.emptyFile == "" {
-		return nil, fmt.Errorf("%s: is empty now; write {} to it to reset all keys to their defaults", next.emptyFile)
+		return nil, fmt.Errorf("%s: is empty now: restore it, or write {} to it if all keys are to have their defaults", next.emptyFile)
 	}
 	return next, err
 }

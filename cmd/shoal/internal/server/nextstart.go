@@ -2,6 +2,8 @@ package server
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"io/fs"
 	"log/slog"
 	"maps"
@@ -18,6 +20,7 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/system"
+	"github.com/shoalmq/shoal/storage"
 )
 
 const (
@@ -39,6 +42,8 @@ type nextStart struct {
 	// expiries returns when the certificates in use end, by file.
 	expiries func() map[string]time.Time
 
+	// disk is the ID of the data directory that the node uses.
+	disk string
 	// good and goodFiles are the last configuration and files that have passed. latest is the last configuration
 	// that could be read.
 	good, latest *config.Config
@@ -67,11 +72,16 @@ func (n *nextStart) failure() (f health.StartFailure) {
 	return f
 }
 
-func (n *nextStart) run(ctx context.Context) { task.Every(ctx, watch.Every, n.update) }
+// run must be called after the node has opened its data directory.
+func (n *nextStart) run(ctx context.Context) {
+	id, _ := storage.ReadIdentity(n.started.DataDir) // checkData reports the error
+	n.disk = id.DiskID
+	task.Every(ctx, watch.Every, n.update)
+}
 
 func (n *nextStart) update() {
 	files := n.look()
-	isDue := !files.equal(n.goodFiles)
+	isDue := !files.equal(n.goodFiles) || n.checkData() != nil
 	if n.failing.Error != "" {
 		isDue = !files.equal(n.failingFiles) || time.Since(n.checked) >= retryTime
 	}
@@ -129,7 +139,27 @@ func (n *nextStart) check(files fileStates) error {
 			return err
 		}
 	}
+	if err := n.checkData(); err != nil {
+		return err
+	}
 	n.good, n.goodFiles = c, files
+	return nil
+}
+
+// checkData returns an error if a start would not find the node's data. The node writes to its open files even after
+// somebody has deleted them, and a start takes an empty directory for that of a new node.
+func (n *nextStart) checkData() error {
+	dir := n.latest.DataDir
+	id, err := storage.ReadIdentity(dir)
+	if errors.Is(err, fs.ErrNotExist) || err == nil && id.DiskID != n.disk {
+		return fmt.Errorf("data-dir: %s does not have this node's data, so a node without them would start: correct the key, or take a backup now", dir)
+	}
+	if err == nil {
+		err = storage.Check(dir, storage.Options{NodeID: id.NodeID})
+	}
+	if err != nil {
+		return fmt.Errorf("data-dir: %w", err)
+	}
 	return nil
 }
 
