@@ -80,7 +80,8 @@ func TestInitSaysWhenTheAuthorityEnds(t *testing.T) {
 		if !strings.Contains(notes, want) || strings.Contains(notes, "--rotate add") == (want == "") || (err != nil) != (left < 0) {
 			t.Errorf("with %v left: %v\n%s", left, err, notes)
 		}
-		for _, args := range []string{"--rotate add", "--rotate switch", "--rotate finish", "a"} {
+		_ = os.Remove(filepath.Join(dir, "a", "node.crt")) // as after a refused renewal
+		for _, args := range []string{"--rotate add", "--rotate switch", "--rotate finish"} {
 			runInit(t, dir, args)
 		}
 		if describeNode(t, filepath.Join(dir, "a")); time.Until(leafOf(dir, "a", "node").NotAfter) < 824*day {

@@ -92,8 +92,12 @@ func (d clusterDir) rotate(name, keyType string, out, notes io.Writer) error {
 			continue
 		}
 		err := d.writeAccepted(n.Name, step.accepted)
-		if err == nil && isSignedBy(d.path(n.Name, "node.crt"), unused) {
-			err = d.certify(n, plan)
+		lacksPair := !d.has(n.Name, "node.crt") || !d.has(n.Name, "node.key") // a renewal was begun
+		if err == nil && (lacksPair || isSignedBy(d.path(n.Name, "node.crt"), unused)) {
+			if err = d.certify(n, plan); err != nil && lacksPair && name == "add" { // the old CA has expired, or its key is lost
+				fmt.Fprintf(notes, "note: %s gets node.crt and node.key with --rotate switch; for now, copy the other two files\n", d.path(n.Name))
+				continue
+			}
 		}
 		if err != nil {
 			return fmt.Errorf("node %s: %w", n.Name, err)
@@ -110,7 +114,7 @@ func (d clusterDir) rotate(name, keyType string, out, notes io.Writer) error {
 			return err
 		}
 	}
-	text := "Copy ca.crt, gossip.key, node.crt and node.key from each node's folder to its machine, and wait 10 seconds.\n"
+	text := "Copy ca.crt, gossip.key, node.crt and node.key from each node's folder to its machine.\nGo on only if, 30 seconds later, shoal health does not say that nodes disagree.\n"
 	text += fmt.Sprintf(step.advice+"\n", d.path("ca.crt"))
 	if step.next != "" {
 		text += fmt.Sprintf("\nThe next step is:\n\n    shoal init --dir %s --rotate %s\n", shellWord(d.path()), step.next)

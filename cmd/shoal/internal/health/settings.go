@@ -74,7 +74,7 @@ func expiringAuthorities(f *Facts) (list []Problem) {
 			list = merge(list, Problem{
 				subject: end, Since: c.Due, Affected: []Party{node(n.Node)},
 				Summary: fmt.Sprintf("A CA in %s expires in %s, at %s, and with it all certificates that it has signed.", c.File, Span(c.Expires.Sub(n.Time)), end),
-				Action:  "Replace it early, because every device must learn the next one. For a cluster from `shoal init`, begin with `shoal init --rotate add`.",
+				Action:  "Replace it early, because every device must learn the next one. For a cluster from `shoal init`, take the three steps of `shoal init --rotate`.",
 			})
 		}
 	}

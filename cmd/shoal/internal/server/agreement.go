@@ -2,6 +2,7 @@ package server
 
 import (
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"strconv"
@@ -12,6 +13,7 @@ import (
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/acl"
 	"github.com/shoalmq/shoal/broker/auth"
+	"github.com/shoalmq/shoal/cluster/trust"
 	"github.com/shoalmq/shoal/cmd/shoal/admin"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/agreement"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
@@ -41,6 +43,9 @@ func (s *Server) commonSettings() agreement.Report {
 	for i := range c.AllListeners {
 		r["listener "+c.AllListeners[i].Name] = s.listenerSettings(&c.AllListeners[i])
 	}
+	if area := nodeSecrets(c); area != nil {
+		r["nodes"] = area
+	}
 	if c.HTTPAddr != "" {
 		r["http"] = agreement.Area{}
 		if tokens := s.http.tokens.Load(); tokens != nil {
@@ -48,6 +53,28 @@ func (s *Server) commonSettings() agreement.Report {
 		}
 	}
 	return r
+}
+
+// nodeSecrets describes the files by which nodes know each other, or returns nil if they cannot be read. A node that has
+// missed a step of their rotation goes on with its open connections, and only the next restart would show it.
+func nodeSecrets(c *config.Config) agreement.Area {
+	files := trustConfig(c, nil)
+	files.Log = slog.New(slog.DiscardHandler)
+	secrets, err := trust.Open(files)
+	if err != nil || !secrets.Guarded() {
+		return nil
+	}
+	var cas, keys []string
+	for _, ca := range certificatesIn(c.ClusterCA) {
+		cas = append(cas, string(ca.Raw))
+	}
+	for i, key := range secrets.GossipKeys() {
+		keys = append(keys, fmt.Sprint(i == 0, key)) // the first one encrypts
+	}
+	area := agreement.Area{}
+	area.SetFile("cluster-ca", "CA", access.NewFingerprint(cas))
+	area.SetFile("gossip-key-file", "key", access.NewFingerprint(keys))
+	return area
 }
 
 // listenerSettings returns what a listener has in place of the node's settings. Its total limits are left out,

@@ -58,6 +58,22 @@ func TestInitClusterChangesItsCA(t *testing.T) {
 	})
 }
 
+// TestHealthOfMissedRotation: a node that has not got the files of a step is named before the next step can cut it off.
+func TestHealthOfMissedRotation(t *testing.T) {
+	skipIfShort(t)
+	worldtest.Run(t, func(t *testing.T) {
+		s := newInitSite(t)
+		for step, setting := range []string{"cluster-ca: 2 CAs", "gossip-key-file: 2 keys", "cluster-ca: 1 CA"} {
+			const copyTo = "for h in %s; do scp shoal-cluster/$h/{ca.crt,gossip.key,node.*} root@$h:/etc/shoal/; done; sleep 30"
+			s.run("shoal init --rotate " + []string{"add; ", "switch; ", "finish; "}[step] + fmt.Sprintf(copyTo, "10.0.0.1 10.0.0.2"))
+			if out, err := s.shoal("health"); err == nil || !strings.Contains(out, "Nodes disagree on "+setting) || !strings.Contains(out, "on "+hostOf(s.Machine(2))) {
+				t.Errorf("step %d: %v\n%s", step+1, err, out)
+			}
+			s.run(fmt.Sprintf(copyTo, "10.0.0.3") + "; shoal health")
+		}
+	})
+}
+
 // TestInitClusterReplacesItsMachines: env keeps working, and the new nodes start without the first ones.
 func TestInitClusterReplacesItsMachines(t *testing.T) {
 	skipIfShort(t)
