@@ -112,9 +112,24 @@ func TestTopicsTakeBoundedMemory(t *testing.T) {
 	}
 }
 
-// held is what the ledger says that connections hold.
+// held is what the ledger says that connections hold. It gathers once, because the stacks change all the time.
 func (n *node) held() (sum int) {
-	return int(n.metric("shoal_memory_held_bytes") - n.metric("shoal_memory_held_bytes", "match_cache") - n.metric("shoal_memory_held_bytes", "stacks"))
+	n.t.Helper()
+	families, err := n.metrics.Gather()
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	for _, f := range families {
+		if f.GetName() != "shoal_memory_held_bytes" {
+			continue
+		}
+		for _, m := range f.GetMetric() {
+			if kind := m.GetLabel()[0].GetValue(); kind != "match_cache" && kind != "stacks" {
+				sum += int(m.GetGauge().GetValue())
+			}
+		}
+	}
+	return sum
 }
 
 // holders are clients that make the node hold something for them, each another kind.
