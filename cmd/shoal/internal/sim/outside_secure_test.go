@@ -126,8 +126,9 @@ func TestStrangersAreNotAnswered(t *testing.T) {
 			s.must(err)
 			return cert
 		}
-		show := func(certs ...tls.Certificate) credentials.TransportCredentials {
-			return credentials.NewTLS(&tls.Config{InsecureSkipVerify: true, Certificates: certs})
+		// Go's client would hold back a certificate whose CA the server has not named.
+		show := func(cert tls.Certificate) credentials.TransportCredentials {
+			return credentials.NewTLS(&tls.Config{InsecureSkipVerify: true, GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &cert, nil }})
 		}
 		ca := pair(dir, "ca")
 		sensor, err := x509.CreateCertificate(rand.Reader, &x509.Certificate{ // a device's, though it names a node
@@ -137,7 +138,7 @@ func TestStrangersAreNotAnswered(t *testing.T) {
 		s.must(err)
 		for why, creds := range map[string]credentials.TransportCredentials{
 			"it speaks without TLS, which this node requires":                    insecure.NewCredentials(),
-			"client didn't provide a certificate":                                show(),
+			"client didn't provide a certificate":                                show(tls.Certificate{}),
 			"its certificate is not signed by an authority in cluster-ca":        show(pair(other, "nodes")),
 			"it is not made for a node: its extended key usage must have":        show(tls.Certificate{Certificate: [][]byte{sensor}, PrivateKey: ca.PrivateKey}),
 			"its certificate names device-17, and no node is known by that name": show(pair(dir, "device-17")),
