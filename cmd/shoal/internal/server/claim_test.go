@@ -218,7 +218,6 @@ func TestWillsOfADeadNode(t *testing.T) {
 	}{
 		"after the grace":    {end: func(m *servertest.Machine) { m.PowerOff() }, after: 14 * time.Second},
 		"with a short delay": {end: func(m *servertest.Machine) { m.PowerOff() }, delay: 8, after: 14 * time.Second},
-		"with a long delay":  {end: func(m *servertest.Machine) { m.PowerOff() }, delay: 30, after: 31 * time.Second},
 		"without a grace":    {end: func(m *servertest.Machine) { m.PowerOff() }, after: 1500 * time.Millisecond, flags: []string{"--failure-grace=0s"}},
 		"at a new start": {after: 5 * time.Second, end: func(m *servertest.Machine) {
 			m.PowerOff()
@@ -239,6 +238,25 @@ func TestWillsOfADeadNode(t *testing.T) {
 			}, test.flags...)
 		})
 	}
+}
+
+// TestLongWillDelayOfADeadNode: the delay counts from the fence, which comes 1.6 s later if the node led the directory.
+func TestLongWillDelayOfADeadNode(t *testing.T) {
+	const delay, poll = 30 * time.Second, 50 * time.Millisecond
+	runAbsence(t, func(t *testing.T, a *absence) {
+		wills := listenTo(a.other, "will", 1)
+		connectReader(a.away, packet.V5, withWill("device"), mqtttest.Expiry(60), func(p *packet.Connect) { p.Will.DelaySeconds = uint32(delay.Seconds()) })
+		a.Machine(0).PowerOff()
+		for end := time.Now().Add(5 * time.Second); a.isUp(); time.Sleep(poll) {
+			if time.Now().After(end) {
+				t.Fatal("the node is not fenced")
+			}
+		}
+		fenced := time.Now()
+		if p, err := wills.Receive(time.Minute); err != nil || time.Since(fenced) < delay-poll || time.Since(fenced) > delay+2*time.Second {
+			t.Errorf("%v after the fence the watcher gets %v, %v", time.Since(fenced), p, err)
+		}
+	})
 }
 
 // TestWillThatHasLeftEndsTheConnection: the node has a longer grace than the cluster.
