@@ -16,9 +16,9 @@ const (
 	// The headroom is what the node allocates in period, as a percentage of its live heap within these bounds.
 	period                    = 3 * time.Second
 	leastPercent, mostPercent = 25, 100
-	// Beyond mostPercent, it is what the node allocates in shortPeriod, up to smallHeapBytes.
-	shortPeriod    = time.Second / 4
-	smallHeapBytes = 48 << 20
+	// Beyond mostPercent, it is what the node allocates in shortPeriod, within these bounds.
+	shortPeriod                      = time.Second / 4
+	smallHeapBytes, smallHeapPercent = 48 << 20, 400
 	// step is how fast the percentage falls, in each interval. It rises at once.
 	step     = 5
 	interval = 1500 * time.Millisecond
@@ -50,7 +50,8 @@ func Run(ctx context.Context) {
 // nextPercent returns the value for GOGC after an interval in which so many bytes were allocated.
 func nextPercent(percent int, allocated, live uint64) int {
 	rate, onePercent := float64(allocated)/interval.Seconds(), float64(max(live, 4<<20))/100
-	want := int(max(leastPercent, min(rate*period.Seconds()/onePercent, mostPercent), min(rate*shortPeriod.Seconds(), smallHeapBytes)/onePercent))
+	forSmallHeap := min(min(rate*shortPeriod.Seconds(), smallHeapBytes)/onePercent, smallHeapPercent)
+	want := int(max(leastPercent, min(rate*period.Seconds()/onePercent, mostPercent), forSmallHeap))
 	switch {
 	case want > percent+2*step, percent > mostPercent && want > mostPercent:
 		return want

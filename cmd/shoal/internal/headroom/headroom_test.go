@@ -24,6 +24,7 @@ func TestNextPercent(t *testing.T) {
 		{"a little more changes nothing", 50, 28 * mib, 100 * mib, 50},
 		{"before the first collection", 100, 2 * mib, 0, 100},
 		{"a small heap under full load", 100, 500 * mib, 12 * mib, 400},
+		{"a tiny one", 100, 500 * mib, mib, 400},
 		{"that heap has grown", 400, 500 * mib, 24 * mib, 200},
 		{"that load is over", 400, mib, 12 * mib, 100},
 	} {
@@ -49,8 +50,8 @@ func TestRunFollowsTheLoad(t *testing.T) {
 		go Run(ctx)
 		time.Sleep(time.Minute)
 		expect(t, "calm", leastPercent)
-		for range 8 {
-			state = make([]byte, len(state))
+		for range 64 {
+			runtime.KeepAlive(make([]byte, len(state)/8))
 		}
 		time.Sleep(interval)
 		expect(t, "busy", mostPercent)
