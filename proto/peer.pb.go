@@ -747,7 +747,9 @@ type FeedEntry struct {
 	// backlog is set in the last entry of a session in a reply, if many more wait.
 	Backlog *Backlog `protobuf:"bytes,10,opt,name=backlog,proto3" json:"backlog,omitempty"`
 	// after is, for a volatile entry, the seq of the entry that it follows, or 0.
-	After         uint64 `protobuf:"varint,11,opt,name=after,proto3" json:"after,omitempty"`
+	After uint64 `protobuf:"varint,11,opt,name=after,proto3" json:"after,omitempty"`
+	// denied, of format 15: the client could not receive the message when it was queued.
+	Denied        bool `protobuf:"varint,12,opt,name=denied,proto3" json:"denied,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -857,6 +859,13 @@ func (x *FeedEntry) GetAfter() uint64 {
 		return x.After
 	}
 	return 0
+}
+
+func (x *FeedEntry) GetDenied() bool {
+	if x != nil {
+		return x.Denied
+	}
+	return false
 }
 
 // Backlog says how much a shard has for a session after an entry.
@@ -6155,7 +6164,7 @@ const file_peer_proto_rawDesc = "" +
 	"\vFeedEntries\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04conn\x18\x02 \x01(\x04R\x04conn\x12-\n" +
-	"\aentries\x18\x03 \x03(\v2\x13.shoal.v1.FeedEntryR\aentries\"\xba\x02\n" +
+	"\aentries\x18\x03 \x03(\v2\x13.shoal.v1.FeedEntryR\aentries\"\xd2\x02\n" +
 	"\tFeedEntry\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x10\n" +
 	"\x03qos\x18\x02 \x01(\rR\x03qos\x12\x1a\n" +
@@ -6168,7 +6177,8 @@ const file_peer_proto_rawDesc = "" +
 	"\x06report\x18\t \x01(\bR\x06report\x12+\n" +
 	"\abacklog\x18\n" +
 	" \x01(\v2\x11.shoal.v1.BacklogR\abacklog\x12\x14\n" +
-	"\x05after\x18\v \x01(\x04R\x05after\"m\n" +
+	"\x05after\x18\v \x01(\x04R\x05after\x12\x16\n" +
+	"\x06denied\x18\f \x01(\bR\x06denied\"m\n" +
 	"\aBacklog\x12\x18\n" +
 	"\awaiting\x18\x01 \x01(\x04R\awaiting\x12\x1a\n" +
 	"\bsendable\x18\x02 \x01(\x04R\bsendable\x12\x12\n" +

@@ -295,6 +295,9 @@ type Delivery struct {
 	// Value: the message is the retained message for a new subscription, or takes its place. Outbound.DropOldest
 	// leaves it in the queue. Only for transient sessions.
 	Value bool
+	// Denied: the access rules forbade the topic when the client subscribed. If they still do, the message is no loss.
+	// Only for durable sessions.
+	Denied bool
 	// CommitTime is that of a durable session's shard. It is set in the last entry of a batch.
 	CommitTime CommitTime
 	// Identifiers are the Subscription Identifiers of the subscriptions that this copy is for; may be

@@ -8,6 +8,7 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/internal/spool"
 	"github.com/shoalmq/shoal/cluster/shard"
+	"github.com/shoalmq/shoal/cluster/shard/queue"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -53,7 +54,7 @@ func (x *recorder) emitTail(t sessionTail, v spool.View) (err error) {
 		if !shard.IsRemoved(t.row.Marks, offset) {
 			r.Message.PublishedUs = 0 // no part of the file's format
 			run.Records = append(run.Records, &shoalpb.LoadRecord{
-				Message: shard.Remaining(r.Message, r.At, x.clock), Flag: uint32(r.Flag), Identifiers: r.From.List(), Share: r.From.Text(), WallMs: r.WallUs / 1000,
+				Message: shard.Remaining(r.Message, r.At, x.clock), Flag: uint32(r.Flag &^ queue.Denied), Identifiers: r.From.List(), Share: r.From.Text(), WallMs: r.WallUs / 1000,
 			})
 		}
 		if offset++; len(data) == 0 {

@@ -187,7 +187,7 @@ func (p feedPage) encode(term uint64) *shoalpb.FeedReply {
 		entries := make([]shoalpb.FeedEntry, len(s.Entries))
 		for i := range s.Entries {
 			d, e := &s.Entries[i], &entries[i]
-			e.Seq, e.Qos, e.Released, e.Retain = d.Seq, uint32(d.QoS), d.Released, d.Retain
+			e.Seq, e.Qos, e.Released, e.Retain, e.Denied = d.Seq, uint32(d.QoS), d.Released, d.Retain, d.Denied
 			e.Identifiers, e.Message, e.AgeMs, e.Share = d.Identifiers, d.Message, raftgroup.Milliseconds(d.Age), d.Share
 			e.Report, e.Backlog, e.After = d.Report, d.Backlog, d.After
 			out.Entries[i] = e

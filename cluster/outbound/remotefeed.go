@@ -39,7 +39,7 @@ func deliveries(entries []*shoalpb.FeedEntry) []session.Delivery {
 	out := make([]session.Delivery, len(entries))
 	for i, e := range entries {
 		out[i] = session.Delivery{
-			Seq: e.Seq, QoS: uint8(e.Qos), Released: e.Released, Retain: e.Retain,
+			Seq: e.Seq, QoS: uint8(e.Qos), Released: e.Released, Retain: e.Retain, Denied: e.Denied,
 			Identifiers: e.Identifiers, Message: e.Message, Age: time.Duration(e.AgeMs) * time.Millisecond,
 			Share: e.Share, Report: e.Report, Backlog: e.Backlog, After: e.After,
 		}

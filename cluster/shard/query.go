@@ -36,6 +36,7 @@ func delivery(seq uint64, e *queue.Ref, now uint64) mqtt.Delivery {
 		QoS:         e.Flag.QoS(),
 		Released:    e.Flag&queue.Released != 0,
 		Retain:      e.Flag&queue.Retain != 0,
+		Denied:      e.Flag&queue.Denied != 0,
 		Identifiers: e.From.List(),
 		Share:       e.From.Text(),
 		Age:         time.Duration(e.Body.Age(now)) * time.Millisecond,

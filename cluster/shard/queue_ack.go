@@ -34,7 +34,12 @@ func (m *machine) applyAck(s *session, c *shoalpb.Ack) *shoalpb.Answer {
 			m.finishForbidden(s, seq, r)
 		}
 	}
-	acked += m.discardEntries(h, c.Denied, loss.Denied)
+	for _, seq := range c.Denied {
+		if h.FindSent(seq) != nil {
+			m.queues.Withhold(h, seq)
+			acked++
+		}
+	}
 	acked += m.discardEntries(h, c.TooLarge, loss.TooLarge)
 	s.noteAnswered(answered, c.WindowIsGuessed)
 	if c.Window != 0 {

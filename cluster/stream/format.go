@@ -81,7 +81,8 @@ const FormatLosses = 14
 //   - A history from a backup keeps what the nodes have declared for it: LoadHistory.keeps_declared.
 //   - Heads, tails and histories share one account of the disks, and the shard's leader says who pays for it. The limit
 //     for all queues is paid in the same order. Large messages that several queues share start no tails.
-//   - A subscription may say which of its topics the client may not receive. Such messages are the first to go for room.
+//   - A subscription may say which of its topics the client may not receive. Such messages are the first to go for room,
+//     and count as acknowledged if they are still denied at their turn.
 //   - Shards count the messages that clients answer with an error.
 //   - A stored message of a Shared Subscription moves only to a member with QoS 1 or 2 that has room. It stays after an
 //     UNSUBSCRIBE, and leaves a member that has been offline for long even if it was sent with QoS 1. Routes count the members

@@ -13,7 +13,8 @@ import (
 
 // This file decides what becomes of a durable session's messages that the access rules deny. They were
 // acknowledged, and a rule may only be missing. So the queue waits, unless there is evidence that the client may read
-// other messages of it: those must not be stuck behind the denied ones, which are then discarded.
+// other messages of it: those must not be stuck behind the denied ones, which are then discarded. A queue never
+// waits for a message that its subscription could not get from the start.
 
 // readable is evidence that the client may read a part of its queue. It counts only while the rules allow it.
 type readable struct {
@@ -49,7 +50,7 @@ func (t *Turn) judgeQueued(d *session.Delivery) (allowed, waits bool) {
 		if q.readable.topic == "" && t.env.Client.Durable {
 			q.readable.topic = strings.Clone(d.Message.Topic)
 		}
-	case !t.env.ShardInspects, d.Message.History != nil && t.env.mayReadHistoryOf(d.Message): // it stays in its history
+	case !t.env.ShardInspects, d.Denied, d.Message.History != nil && t.env.mayReadHistoryOf(d.Message): // it stays in its history
 		t.endHold()
 		return false, false
 	case q.readable.topic != "" && permissions.Receive(q.readable.topic) || mayReadSome(permissions, q.readable.subscription):

@@ -215,14 +215,15 @@ func (t *Turn) sendPublish(s *session.Send, allowed bool) bool {
 func (t *Turn) discard(d *session.Delivery, reason Reason) {
 	t.s.queue.session.Discard(d.Seq)
 	delete(t.s.queue.deadlines, d.Seq)
-	if lost := t.countDiscard(d.Message, reason); t.env.Client.Durable { // [MQTT-3.1.2-25]: as if it had been delivered
+	if lost := t.countDiscard(d, reason); t.env.Client.Durable { // [MQTT-3.1.2-25]: as if it had been delivered
 		t.ready.Finished = append(t.ready.Finished, Finished{Seq: d.Seq, Lost: lost})
 	}
 }
 
 // countDiscard counts a queued message that is not sent, and returns NotDropped. If the session's shard has to count
 // it, the result is reason.
-func (t *Turn) countDiscard(m *shoalpb.Message, reason Reason) Reason {
+func (t *Turn) countDiscard(d *session.Delivery, reason Reason) Reason {
+	m := d.Message
 	if !t.env.Client.Durable {
 		t.lose(m, reason)
 		return NotDropped
@@ -230,6 +231,9 @@ func (t *Turn) countDiscard(m *shoalpb.Message, reason Reason) Reason {
 	if reason == NotAuthorized {
 		if m.History != nil { // the history keeps it
 			return NotDropped
+		}
+		if d.Denied { // the shard knows that this is no loss
+			return reason
 		}
 		t.note(Note{Kind: NoteForbidden, Message: m})
 	}
@@ -259,7 +263,7 @@ func (t *Turn) refuse(s *session.Send, reason Reason) {
 		if q.refused == nil {
 			q.refused = map[uint64]Reason{}
 		}
-		q.refused[s.Seq] = t.countDiscard(s.Message, reason)
+		q.refused[s.Seq] = t.countDiscard(&s.Delivery, reason)
 		t.ready.Release = append(t.ready.Release, s.Seq)
 		return
 	}

@@ -25,7 +25,7 @@ func Room(r *shoalpb.Room) error {
 
 // Refill returns an error if a shoalpb.Refill is invalid.
 func Refill(r *shoalpb.Refill) error {
-	return errors.Join(Known(r), spool.Scan(r.Records, func(r *spool.Record) error { return checkRecord(uint32(r.Flag), r.Message) }))
+	return errors.Join(Known(r), spool.Scan(r.Records, func(r *spool.Record) error { return checkRecord(uint32(r.Flag&^queue.Denied), r.Message) }))
 }
 
 func checkRecord(flag uint32, m *shoalpb.Message) error {

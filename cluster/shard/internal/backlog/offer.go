@@ -106,12 +106,12 @@ func (st *Store) push(h Handle, t *tail, b **body.Body, e Entry) Placement {
 	if e.From.IsShared() {
 		st.listShare(h, e.From.ShareName())
 	}
+	if !e.HeadOnly && h.isDenied(e.Message, e.From) {
+		e.Flag |= queue.Denied
+	}
 	if t != nil {
 		st.appendRecord(h, spool.Record{Message: e.Message, At: st.now.Clock, WallUs: st.now.WallUs, Flag: e.Flag, From: e.From})
 		return InTail
-	}
-	if !e.HeadOnly && h.isDenied(e.Message, e.From, e.Flag) {
-		e.Flag |= queue.Denied
 	}
 	st.pushHead(h, queue.Ref{Body: st.bodies.Use(b, e.Message, st.now.Clock), From: e.From, Flag: e.Flag})
 	st.changes.Enqueued++

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/shoalmq/shoal/broker/topic"
+	"github.com/shoalmq/shoal/cluster/internal/loss"
 	"github.com/shoalmq/shoal/cluster/internal/spool"
 	"github.com/shoalmq/shoal/cluster/shard/queue"
 	"github.com/shoalmq/shoal/cluster/shard/quota"
@@ -11,7 +12,8 @@ import (
 )
 
 // A subscription is granted if the client may receive some of its topics. Its node then says which, and this file marks the
-// other messages as they are queued. They stay, because the rules may change, but they are the first to go for room.
+// other messages as they are queued. They stay, because the rules may change, but they are the first to go for room. One that
+// is still denied when its turn comes is no loss: the subscription could never get it.
 
 // maxReceiveRules bounds the rules of a queue. Beyond it, nothing is marked.
 const maxReceiveRules = 64
@@ -55,29 +57,44 @@ func (st *Store) Subscribed(h Handle, sub *shoalpb.Subscription) {
 	h.setReceiveRules(rules)
 }
 
-// isDenied reports whether a message is to be marked. One of QoS 0 is in a queue only to keep its order.
-func (q *Queue) isDenied(message *shoalpb.Message, from *queue.Origin, flag queue.Flag) bool {
+// isDenied reports whether a message is to be marked.
+func (q *Queue) isDenied(message *shoalpb.Message, from *queue.Origin) bool {
 	for _, r := range q.receiveRules() {
 		if r.Filter == "" || topic.MatchOne(r.Filter, message.Topic) {
-			return !r.Allow && flag.QoS() > 0 && !from.IsShared()
+			return !r.Allow && !from.IsShared()
 		}
 	}
 	return false
 }
 
+// mayPurge reports whether a message is marked, and the rules seem to hold. One of QoS 0 is in a queue only to keep its order.
+func (q *Queue) mayPurge(flag queue.Flag) bool {
+	return flag&queue.Denied != 0 && flag.QoS() > 0 && q.HasReceiveRules()
+}
+
+// Withhold removes the entry seq, which the client may not receive.
+func (st *Store) Withhold(h Handle, seq uint64) {
+	if h.head.Find(seq).Flag&queue.Denied == 0 {
+		st.Lose(h, seq, loss.Denied)
+		return
+	}
+	st.removeEntry(h, seq)
+	st.changes.Left[Acked]++
+}
+
 // noteDelivered must come before the client's acknowledgement of the entry seq. If that was marked, the rules have changed.
 func (st *Store) noteDelivered(h Handle, seq uint64) {
-	if len(h.receiveRules()) > 0 && h.head.Find(seq).Flag&queue.Denied != 0 {
+	if h.HasReceiveRules() && h.mayPurge(h.head.Find(seq).Flag) {
 		st.touch(h)
 		h.setReceiveRules(nil)
 	}
 }
 
-// markRefilled marks a record of length bytes that enters the head. It can be purged now, which the leader must know.
-func (st *Store) markRefilled(h Handle, r *spool.Record, length uint64) {
-	if h.isDenied(r.Message, r.From, r.Flag) {
+// noteRefilled takes a record of length bytes that enters the head. If it can be purged now, the leader must know.
+func (st *Store) noteRefilled(h Handle, r *spool.Record, length uint64) {
+	if h.mayPurge(r.Flag) {
 		marks := h.tail().marks
-		r.Flag, marks.DeniedBytes, st.changes.DiskUseRose = r.Flag|queue.Denied, quota.Free(marks.DeniedBytes, length), true
+		marks.DeniedBytes, st.changes.DiskUseRose = quota.Free(marks.DeniedBytes, length), true
 	}
 }
 

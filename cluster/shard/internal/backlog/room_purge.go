@@ -15,7 +15,7 @@ func (st *Store) worthless(h Handle, r *queue.Ref) loss.Reason {
 	switch {
 	case h.Role != SetAside && st.hasExpired(h, r):
 		return loss.Expired
-	case r.Flag&queue.Denied != 0 && len(h.receiveRules()) > 0:
+	case h.mayPurge(r.Flag):
 		return loss.Denied
 	}
 	return ""

@@ -159,7 +159,7 @@ func (st *Store) appendRecord(h Handle, r spool.Record) {
 	}
 	before := t.spool.Bytes()
 	t.spool.Append(&r, st.tails.sizes.BlockBytes)
-	if st.touch(h); h.isDenied(r.Message, r.From, r.Flag) {
+	if st.touch(h); h.mayPurge(r.Flag) {
 		t.marks.DeniedBytes += t.spool.Bytes() - before
 	}
 	t.mark(&r)

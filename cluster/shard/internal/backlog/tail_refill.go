@@ -108,7 +108,7 @@ func (st *Store) receiveRecord(h Handle, offset uint64, r *spool.Record, length 
 		if st.forgetRemoved(t, offset, offset+1) > 0 || st.divertRecord(h, r) {
 			h.skipNumbers(offset)
 		} else {
-			st.markRefilled(h, r, length)
+			st.noteRefilled(h, r, length)
 			entry := st.entryOf(r)
 			if st.pushHead(h, entry); entry.Body.Retain {
 				st.report(h, Event{Kind: RetainedArrived, Ref: entry, From: offset})

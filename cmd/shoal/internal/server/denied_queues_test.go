@@ -224,9 +224,9 @@ func TestDeniedBacklogOnDiskWaitsForAReadableMessage(t *testing.T) {
 		c := newFactoryCluster(t, 1)
 		c.Tails = servertest.TinyTails
 		f := startFactoryOn(t, c)
-		f.run("rule add --user app deny subscribe line/secret")
 		app, sensor := f.connect("app"), f.connect("sensor")
 		app.Subscribe("line/#", 1)
+		f.run("rule add --user app deny subscribe line/secret")
 		f.expectQueue(0, 0)
 		publishNumbered(sensor, "line/secret", 400, 1)
 		f.expectQueue(400, 0)
@@ -239,14 +239,57 @@ func TestDeniedBacklogOnDiskWaitsForAReadableMessage(t *testing.T) {
 func TestDeniedMessagesLeaveRoomForOthers(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		f := startFactory(t, 1, "--max-queued-messages=10")
-		f.run("rule add --user app deny subscribe line/secret")
 		app, sensor := f.connect("app"), f.connect("sensor")
 		app.Subscribe("line/#", 1)
+		f.run("rule add --user app deny subscribe line/secret")
 		publishNumbered(sensor, "line/secret", 10, 1)
 		f.expectQueue(0, 10)
 		publishNumbered(sensor, "line/open", 5, 1)
 		f.expectNumbered(app, 5)
 	})
+}
+
+// TestWhatWasNeverReadableIsNoLoss: an application subscribes to # and sends commands, which it may not read. They neither hold
+// its queue nor count as lost, whether they are live, retained or on disk. What it could read when it was queued does count.
+func TestWhatWasNeverReadableIsNoLoss(t *testing.T) {
+	for _, nodes := range []int{1, 3} {
+		worldtest.Run(t, func(t *testing.T) {
+			c := newFactoryCluster(t, nodes, fmt.Sprint("--shards=", nodes))
+			c.Tails = servertest.TinyTails
+			f := startFactoryOn(t, c)
+			f.run("rule add allow publish #")
+			f.run("rule add --group apps allow subscribe line/#")
+			sensor := f.connect("sensor")
+			sensor.Write(&packet.Publish{Topic: []byte("commands/retained"), Payload: []byte("on"), Retain: true})
+			time.Sleep(time.Second)
+			for _, user := range []string{"app", "app2"} { // one of them has its shard at another node
+				app := f.connect(user)
+				app.Subscribe("#", 2)
+				app.Publish("commands/sensor", "on", 1)
+				app.Publish("commands/sensor", "off", 2)
+				f.expectNumbered(app, 0)
+				app.Disconnect()
+			}
+			f.expectQueue(2, 0) // those of app2
+			publishNumbered(sensor, "commands/sensor", 400, 1)
+			publishNumbered(sensor, "line/open", 5, 1)
+			app := f.connect("app")
+			f.expectNumbered(app, 5)
+			f.expectQueue(0, 0)
+			expectProblems(t, f.nodes[0])
+			expectLost(t, f.nodes[0], 0)
+
+			app.Disconnect()
+			publishNumbered(sensor, "line/secret", 400, 1)
+			f.run("rule add --user app deny subscribe line/secret")
+			app = f.connect("app")
+			app.Subscribe("#", 2)
+			f.expectQueue(400, 0)
+			publishNumbered(sensor, "line/open", 5, 1)
+			f.expectNumbered(app, 5)
+			f.expectQueue(0, 400)
+		})
+	}
 }
 
 func TestDeniedRetainedMessagesDoNotStopAReplay(t *testing.T) {
