@@ -24,6 +24,7 @@ type verdict struct {
 // cause that applies is the verdict.
 var causes = []func(*facts) *verdict{
 	checkShardReadable,
+	checkAsksAboutPublisher,
 	checkNoSession,
 	checkConnectedLater,
 	checkNoMatch,

@@ -178,6 +178,30 @@ func (f *facts) silenceText() (text string) {
 	return text
 }
 
+// checkAsksAboutPublisher applies if the client in question publishes to the topic, and has not tried to receive it. The name
+// may also be that of the publisher's user.
+func checkAsksAboutPublisher(f *facts) *verdict {
+	isOwn := func(e *event.Event) bool { return e.Client == f.Client || e.User == f.Client }
+	if len(f.matching) > 0 || checkRefused(f) != nil || slices.ContainsFunc(f.topicEvents, func(e event.Event) bool { return isOwn(&e) && isSubscription(&e) }) {
+		return nil
+	}
+	latest := f.published.latest
+	isOver := func(denied time.Time) bool { return latest != nil && isOwn(latest) && latest.Time.After(denied) }
+	for _, e := range slices.Backward(f.topicEvents) {
+		if IsDeniedMessage(&e) && isOwn(&e) && e.Topic == f.Topic && !isOver(e.Time) {
+			return publishDeniedVerdict(f, &e)
+		}
+	}
+	if d := f.Device; d != nil && d.BeingDenied && d.DeniedTopic == f.Topic && f.At.IsZero() && !isOver(d.LastDenied.Time) { // it outlasts a restart
+		return publishDeniedVerdict(f, &event.Event{Client: f.Client, Topic: f.Topic, Time: d.LastDenied.Time, Reason: d.DeniedReason})
+	}
+	if latest != nil && isOwn(latest) && checkReceiveDenied(f) != nil {
+		return &verdict{Published, fmt.Sprintf("%q publishes to this topic, and may not receive it. %s", f.Client, f.publishedText()),
+			"Ask with the subscriber as the client, or with the topic alone."}
+	}
+	return nil
+}
+
 // checkPublisherRefused applies if the client that has published to the topic cannot connect any more.
 func checkPublisherRefused(f *facts) *verdict {
 	e := f.publisherEnd()
