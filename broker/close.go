@@ -85,6 +85,7 @@ func (c *conn) closeLocked(e closeReason) {
 	}
 	if phase == phaseServing && e.notify {
 		c.logClosed(e)
+		c.reportClosed(e)
 	}
 	lingers := e.notify || e.text == reasonClientDisconnected && c.io.HasCloseHandshake()
 	if !lingers && c.io.Pending() == 0 || c.io.IsMute() || c.io.Paused()&pauseHandshake != 0 {

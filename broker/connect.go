@@ -3,6 +3,7 @@ package broker
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -144,6 +145,7 @@ func (c *conn) recordRefusal(q *connectRequest, err error) {
 	if observer := c.broker.config.Clients; observer != nil {
 		observer.Refused(q.packet.ClientID, usernameOr(q.identity, q.packet.Username), err.Error())
 	}
+	c.reportRefusedUser(q, err)
 	e := event.Event{Kind: event.Refuse, Client: q.packet.ClientID, Code: uint8(refusalCode(err)), Reason: err.Error()}
 	c.broker.recordClientEvent(e, q.identity, c.remotePeer())
 }
@@ -166,6 +168,9 @@ func (c *conn) authenticate(ctx context.Context, q *connectRequest) error {
 	who.GaveUp = c.closeIfGivenUp
 	identity, err := c.listener.policy.Authenticate(ctx, who)
 	if err != nil {
+		if errors.Is(err, access.ErrNotAuthorized) && usernameOr(identity, "") != "" {
+			q.identity = identity
+		}
 		c.broker.admission.LoginFailed(c.credentials(q), err)
 		return c.authError(err)
 	}

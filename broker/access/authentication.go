@@ -16,7 +16,8 @@ type Authenticator interface {
 	// of CONNECT and nothing else. It returns ErrBadCredentials or ErrNotAuthorized,
 	// possibly wrapped, if the client may not connect. Any other error refuses the
 	// client too (0x88) and is logged. c is valid during the call; ctx ends with the
-	// connection.
+	// connection. An Identity beside ErrNotAuthorized says that the client has proved
+	// who it is, and is refused all the same.
 	Authenticate(ctx context.Context, c *Credentials) (*Identity, error)
 }
 

@@ -26,6 +26,8 @@ type Users struct {
 	// clients has a Client Identifier, a zero byte and the name for each user that has one. It leaves out the usual
 	// case that both are the same.
 	clients *btree.BTreeG[string]
+	// ends has the enabled users that have an end date, the earliest first.
+	ends *btree.BTreeG[UserEnd]
 
 	allowing int // how many lists of rules allow a topic
 	bytes    int
@@ -38,6 +40,15 @@ type UserGroup struct {
 	// Rules is read-only, and nil if there are none.
 	Rules *shoalpb.RuleList
 }
+
+// UserEnd is the end date of a user.
+type UserEnd struct {
+	Name                 string
+	CreatedMs, ExpiresMs int64
+}
+
+// userEndBytes is the memory of a UserEnd, whose name is a part of the user's item.
+const userEndBytes = 32
 
 // StoredUser is an encoded user, "" for none. It is another value after each change of the user.
 type StoredUser string
@@ -98,6 +109,14 @@ func (u *Users) Each(from string, f func(name string, s StoredUser) bool) {
 	})
 }
 
+// EachEnd calls f with the enabled users that expire in a span of time, the earliest first.
+func (u *Users) EachEnd(fromMs, beforeMs int64, f func(UserEnd)) {
+	u.ends.AscendRange(UserEnd{ExpiresMs: fromMs}, UserEnd{ExpiresMs: beforeMs}, func(e UserEnd) bool {
+		f(e)
+		return true
+	})
+}
+
 // OwnerOf returns one of the users that have a Client Identifier, "" if none has it.
 func (u *Users) OwnerOf(client string) (name string) {
 	if u.Find(client).Decode().GetClientId() == client {
@@ -118,8 +137,14 @@ func (u *Users) IsRevoked(l *shoalpb.Login, nowMs int64) bool {
 	if end := user.GetExpiresMs(); user.GetDisabled() || user.GetEnded() || end != 0 && nowMs >= end {
 		return true
 	}
+	if l.Secret == NoSecret {
+		return user == nil
+	}
 	return l.Secret != 0 && !slices.ContainsFunc(user.GetSecrets(), func(s *shoalpb.UserSecret) bool { return SecretSum(s.Hash) == l.Secret })
 }
+
+// NoSecret is the secret of a Login that holds as long as its user does, as one by certificate. No SecretSum is even.
+const NoSecret = 2
 
 // SecretSum stands for the hash of a secret in a Login. It is never 0. Wills store it, so it must not change.
 func SecretSum(hash string) uint64 {
@@ -147,14 +172,17 @@ func newUsers() Users {
 	return Users{
 		users:   btree.NewOrderedG[string](userTreeDegree),
 		clients: btree.NewOrderedG[string](userTreeDegree),
-		groups:  btree.NewG(userTreeDegree, func(a, b UserGroup) bool { return a.Name < b.Name }),
+		ends: btree.NewG(userTreeDegree, func(a, b UserEnd) bool {
+			return a.ExpiresMs < b.ExpiresMs || a.ExpiresMs == b.ExpiresMs && a.Name < b.Name
+		}),
+		groups: btree.NewG(userTreeDegree, func(a, b UserGroup) bool { return a.Name < b.Name }),
 	}
 }
 
 // snapshot returns a copy that later changes of u do not affect. It takes constant time.
 func (u *Users) snapshot() *Users {
 	c := *u
-	c.users, c.groups, c.clients = u.users.Clone(), u.groups.Clone(), u.clients.Clone()
+	c.users, c.groups, c.clients, c.ends = u.users.Clone(), u.groups.Clone(), u.clients.Clone(), u.ends.Clone()
 	return &c
 }
 
@@ -167,6 +195,10 @@ func (u *Users) add(name string, row []byte, user *shoalpb.User) {
 		u.clients.ReplaceOrInsert(client)
 		u.bytes += len(client)
 	}
+	if user.GetExpiresMs() != 0 && !user.Disabled {
+		u.ends.ReplaceOrInsert(UserEnd{item[:len(name)], user.CreatedMs, user.ExpiresMs})
+		u.bytes += userEndBytes
+	}
 }
 
 func (u *Users) remove(name string, s StoredUser) {
@@ -177,6 +209,9 @@ func (u *Users) remove(name string, s StoredUser) {
 	if client := clientItem(name, user); client != "" {
 		u.clients.Delete(client)
 		u.bytes -= len(client)
+	}
+	if _, had := u.ends.Delete(UserEnd{Name: name, ExpiresMs: user.GetExpiresMs()}); had {
+		u.bytes -= userEndBytes
 	}
 }
 

@@ -11,10 +11,11 @@ import (
 	"github.com/shoalmq/shoal/broker/access"
 )
 
-// Denial describes a client whose publishes this node has denied lately.
+// Denial describes a client whose publishes this node has denied lately, or one that it keeps out.
 type Denial struct {
 	// User, Topic and Reason are those of the last one.
 	Client, User, Topic, Reason string
+	Cause                       Cause
 	// Since is the first one after a pause of ten minutes, and Count their number from then on.
 	Since, Last time.Time
 	Count       uint64
@@ -38,8 +39,9 @@ type deniedClient struct {
 
 // Denials returns the clients of this node that had a publish denied in the last ten minutes, also
 // those that have gone. The oldest Since comes first.
-func (r *Registry) Denials() (all []Denial) {
-	d := &r.denials
+func (r *Registry) Denials() []Denial { return r.denials.list() }
+
+func (d *denials) list() (all []Denial) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.expire(time.Now())
@@ -73,6 +75,17 @@ func (d *denials) add(x Denial, log *slog.Logger) {
 		log.Warn("publish denied: the message is discarded, and the client may not notice; see shoal client list --denied",
 			"client", access.Logged(x.Client), "user", access.LoggedName(x.User), "topic", x.Topic, "reason", x.Reason, "count", x.Count, "others", others)
 	}
+}
+
+// count is add without the log. Another cause, or a pause of this length, begins a new series.
+func (d *denials) count(x Denial, pause time.Duration) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	was := &d.touch(x.Client, x.Last).denial
+	if x.Since, x.Count = x.Last, 1; was.Cause == x.Cause && x.Last.Sub(was.Last) < pause {
+		x.Since, x.Count = was.Since, was.Count+1
+	}
+	*was = x
 }
 
 // touch finds or adds a client, and makes it the latest.

@@ -35,6 +35,11 @@ const (
 	// one with an allowed and a denied topic stays in the list.
 	deniedSeconds = 60
 
+	// Two devices with one Client Identifier replace each other as fast as they reconnect, commonly after 1 to 10 s. A device
+	// that only leaves without a word returns later than briefConnection. A series of closings ends after closingPause.
+	briefConnection = 15 * time.Second
+	closingPause    = time.Minute
+
 	// A list looks for sessions without a record once in sessionScanInterval, for sessionScanTimeout.
 	sessionScanInterval = time.Minute
 	sessionScanTimeout  = 2 * time.Second

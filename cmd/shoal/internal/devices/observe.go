@@ -22,7 +22,7 @@ func (r *Registry) collect() {
 
 // Connected implements broker.ClientObserver.
 func (r *Registry) Connected(l broker.Login) bool {
-	now := r.config.Now()
+	now, madeUp := r.config.Now(), isMadeUp(&l)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	e := r.table.admit(clientKind+l.Client, now.Unix())
@@ -35,7 +35,7 @@ func (r *Registry) Connected(l broker.Login) bool {
 		x.countsOf(r.nodeHash)[countConnects]++
 		x.connection = connection{
 			atMs: max(now.UnixMilli(), x.connection.atMs+1), protocol: int64(l.Version), keepAlive: int64(l.KeepAlive / time.Second),
-			durable: l.Durable, assigned: l.Assigned, user: l.User, node: r.config.Node, listener: l.Listener,
+			durable: l.Durable, assigned: madeUp, user: l.User, node: r.config.Node, listener: l.Listener,
 			address: string(l.Address.AsSlice()), willTopic: clip(l.WillTopic),
 		}
 	})
@@ -84,10 +84,10 @@ func (r *Registry) Disconnected(client, reason string, a broker.Activity) {
 		r.addActivity(x, a, now)
 		if c := &x.connection; e.open == 0 && c.node == r.config.Node {
 			c.endReason = clip(reason)
-			isOver = c.assigned && !c.durable && reason == event.ClientDisconnected && x.denial.at == 0
+			isOver = c.assigned && reason == event.ClientDisconnected && x.denial.at == 0
 		}
 	})
-	if isOver { // nothing went wrong, and nobody will miss a name that the server made up
+	if isOver { // nothing went wrong, and nobody will miss a name that was made up for one run
 		r.table.update(e, local, now.Unix(), func(x *record) { *x = x.tombstone(now.Unix()) })
 	}
 }

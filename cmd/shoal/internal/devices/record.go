@@ -35,7 +35,7 @@ type facts struct {
 type connection struct {
 	atMs                 int64
 	protocol, keepAlive  int64
-	durable, assigned    bool
+	durable, assigned    bool // assigned: see isMadeUp
 	user, node, listener string
 	address              string // the bytes of an IP address
 	willTopic            string

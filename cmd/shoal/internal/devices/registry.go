@@ -58,9 +58,11 @@ type Registry struct {
 	run      string // differs with each start
 	tasks    *task.Set
 
-	denials  denials
-	sessions sessionScan
-	payers   payers
+	denials denials
+	// refused and closed follow the clients that are kept out, in the same way.
+	refused, closed denials
+	sessions        sessionScan
+	payers          payers
 
 	collectMu   sync.Mutex // guards collectedAt; taken before the locks of connections
 	collectedAt time.Time

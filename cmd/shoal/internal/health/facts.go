@@ -55,6 +55,11 @@ type NodeFacts struct {
 	Denied Clients    `json:",omitzero"`
 	Held   Clients    `json:",omitzero"`
 	Groups GroupFacts `json:",omitzero"`
+	// KeptOut has the known clients that it refuses, by cause. Their Messages are logins.
+	KeptOut map[string]Clients `json:",omitempty"`
+	// TakenOver and Closed have the clients whose connections it keeps ending.
+	TakenOver, Closed Closings      `json:",omitzero"`
+	Expiring          ExpiringUsers `json:",omitzero"`
 	// Connectors are those that it has to run. Definitions has the hashes of those in its configuration.
 	Connectors   []Connector            `json:",omitempty"`
 	Definitions  map[string]uint64      `json:",omitempty"`

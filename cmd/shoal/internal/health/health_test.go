@@ -88,6 +88,29 @@ var situations = []struct {
 	{"messages_lost", Critical, "in shard-1: new_cause", func(_ *Facts, a *NodeFacts) { a.Shards[0].Losses = []Loss{{Cause: "new_cause", Messages: 1}} }},
 	{"messages_dropped", Warning, "3 messages", func(_ *Facts, a *NodeFacts) { a.Dropped = []Loss{{Cause: "output_full", Messages: 3}} }},
 	{"publishes_denied", Warning, `7 messages from client "s"`, func(_ *Facts, a *NodeFacts) { a.Denied.Add("s", 7, noon) }},
+	{"logins_refused", Warning, `4 logins of client "s" refused: the user's end date`, func(f *Facts, a *NodeFacts) {
+		a.KeptOut = map[string]Clients{"expired": {Named: []string{"s"}, Count: 1, Messages: 2}}
+		f.Nodes[1].KeptOut = a.KeptOut
+	}},
+	{"", Healthy, "", func(_ *Facts, a *NodeFacts) {
+		a.KeptOut = map[string]Clients{"identifier": {Named: []string{"s"}, Count: 1, Messages: 2}}
+	}},
+	{"logins_refused", Healthy, "disabled", func(_ *Facts, a *NodeFacts) {
+		a.KeptOut = map[string]Clients{"chosen": {Named: []string{"s"}, Count: 1, Messages: 9}}
+	}},
+	{"client_id_conflict", Warning, `client "s" keep taking the session from each other, 6 times`, func(f *Facts, a *NodeFacts) {
+		a.TakenOver = NewClosings([]Closing{{Client: "once", Count: 1}, {Client: "s", Count: 3}})
+		f.Nodes[1].TakenOver = a.TakenOver
+	}},
+	{"client_id_conflict", Healthy, "", func(_ *Facts, a *NodeFacts) {
+		a.TakenOver.Named = []Closing{{Client: "s", Count: 9, IsAnonymous: true}}
+	}},
+	{"connections_closed", Warning, "malformed", func(_ *Facts, a *NodeFacts) { a.Closed.Named = []Closing{{Client: "s", Count: 5, Reason: "malformed"}} }},
+	{"users_expiring", Warning, "user old is near: logins will be refused in 9 days", func(_ *Facts, a *NodeFacts) {
+		a.Expiring.Add("guest", 48*time.Hour, 72*time.Hour)
+		a.Expiring.Add("old", 9*24*time.Hour, 365*24*time.Hour)
+	}},
+	{"users_expiring", Healthy, "guest", func(_ *Facts, a *NodeFacts) { a.Expiring.Add("guest", 48*time.Hour, 72*time.Hour) }},
 	{"publishes_refused", Warning, "retain_full", func(_ *Facts, a *NodeFacts) { a.Refused = []Loss{{Cause: "retain_full", Messages: 3}} }},
 	{"", Healthy, "", func(_ *Facts, a *NodeFacts) {
 		a.Connectors = []Connector{{Queued: 1e6, Failure: "it moves", StillFor: 3 * time.Second}}

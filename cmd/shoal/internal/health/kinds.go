@@ -24,6 +24,9 @@ var kinds = []struct {
 	{"messages_dropped", Warning, droppedMessages},
 	{"publishes_denied", Warning, deniedPublishes},
 	{"publishes_refused", Warning, refusedPublishes},
+	{"logins_refused", Warning, refusedClients},
+	{"client_id_conflict", Warning, conflictingClients},
+	{"connections_closed", Warning, closedClients},
 	{"limit_reached", Critical, crowdedLimits(true)},
 	{"limit_filling", Warning, crowdedLimits(false)},
 	{"connector_stalled", Warning, stalledConnectors},
@@ -52,6 +55,7 @@ var kinds = []struct {
 	{"start_would_fail", Warning, failingStarts},
 	{"certificate_expiring", Warning, expiringCertificates},
 	{"ca_expiring", Notice, expiringAuthorities},
+	{"users_expiring", Warning, expiringUsers},
 	{"rules_bypassed", Warning, bypassedRules},
 	{"listener_open", Notice, openListeners},
 }

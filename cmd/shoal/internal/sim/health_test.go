@@ -167,8 +167,11 @@ func (w *world) awaitNoProblem() {
 	for _, p := range w.processes() {
 		for !w.HasFailed() {
 			problems := p.Health().Check(w.running).Problems
-			// The cluster's rules hold only at usersPort, on purpose. A hiccup is told for an hour.
-			if !slices.ContainsFunc(problems, func(x health.Problem) bool { return x.Kind != "rules_bypassed" && x.Kind != "hiccup" }) {
+			// The cluster's rules hold only at usersPort, on purpose. A hiccup is told for an hour, and rare logins of
+			// revoked users for minutes.
+			if !slices.ContainsFunc(problems, func(x health.Problem) bool {
+				return x.Kind != "rules_bypassed" && x.Kind != "hiccup" && x.Kind != "logins_refused"
+			}) {
 				break
 			}
 			if time.Now().After(end) {

@@ -1,0 +1,177 @@
+package health
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// This file answers whether anybody is kept out, or soon will be. Nodes report only clients that have proved who they are, or
+// that a listener admits without a proof.
+
+const (
+	// minRefusals is how many refusals of one cause are more than a mistyped command.
+	minRefusals = 3
+	// minClosings is how many brief connections of one client in a row are more than a bad link.
+	minClosings = 5
+)
+
+// Closing is a series of brief connections of one client that a node has ended.
+type Closing struct {
+	Client, Reason string
+	Count          uint64
+	Since          time.Time
+	IsAnonymous    bool
+}
+
+// Closings names the longest series of a node. More counts its other clients that are closed again and again.
+type Closings struct {
+	Named []Closing
+	More  int
+}
+
+// NewClosings bounds the series of one kind. It reorders them.
+func NewClosings(all []Closing) Closings {
+	slices.SortStableFunc(all, func(a, b Closing) int { return cmp.Compare(b.Count, a.Count) })
+	c := Closings{Named: all[:min(len(all), maxAffected)]}
+	for _, x := range all[len(c.Named):] {
+		if x.Count >= minClosings {
+			c.More++
+		}
+	}
+	return c
+}
+
+// refusalCauses has the keys of NodeFacts.KeptOut, which are the causes of package devices.
+var refusalCauses = map[string]struct {
+	severity    Severity
+	why, action string
+}{
+	"expired": {Warning, "the user's end date has passed", "Extend it with `shoal user set USER --expires 365d`. If the user is meant to stay out, run `shoal user disable USER`."},
+	"chosen":  {Notice, "the user is disabled or banned", "Nothing, if that is intended. Otherwise run `shoal user enable`, or `shoal ban remove`."},
+	"identifier": {Warning, "the Client Identifier belongs to another user",
+		"Give the client an identifier of its own. If another user has occupied it, `shoal client show` names that user, and `shoal session delete` frees it."},
+	"limit": {Warning, "", "Close connections or delete sessions that are not needed, or raise the limit."},
+}
+
+func refusedClients(f *Facts) (list []Problem) {
+	causes := map[string]bool{}
+	for _, n := range f.Nodes {
+		for cause := range n.KeptOut {
+			causes[cause] = cause != "limit" || len(crowdedLimits(true)(f)) == 0 // which says more
+		}
+	}
+	for _, cause := range sortedKeys(causes) {
+		p, all := clientProblem(f, func(n *NodeFacts) Clients { return n.KeptOut[cause] })
+		if all.Messages < minRefusals || !causes[cause] {
+			continue
+		}
+		most := 0 // a client that tries several nodes is in all their counts
+		for _, n := range f.Nodes {
+			most = max(most, n.KeptOut[cause].Count)
+		}
+		known := refusalCauses[cause]
+		p.subject, p.Severity, p.MoreAffected = cause, known.severity, max(most-len(distinct(p.Affected)), 0)
+		p.Summary = fmt.Sprintf("%s of %s refused: %s.", count(all.Messages, "login"), p.whom(), cmp.Or(known.why, all.Example))
+		p.Action = cmp.Or(known.action, "Correct the client, its user or the access rules. `shoal explain --client` says more.")
+		list = append(list, p)
+	}
+	return list
+}
+
+// closingProblem makes one problem of the clients whose series, summed over all nodes, are long. first is the longest.
+func closingProblem(f *Facts, of func(*NodeFacts) Closings) (p Problem, first Closing) {
+	var all []Closing
+	for _, n := range f.Nodes {
+		c := of(n)
+		p.MoreAffected = max(p.MoreAffected, c.More)
+		for _, x := range c.Named {
+			i := slices.IndexFunc(all, func(known Closing) bool { return known.Client == x.Client })
+			if i < 0 {
+				all = append(all, x)
+				continue
+			}
+			if all[i].Count += x.Count; x.Since.Before(all[i].Since) {
+				all[i].Since = x.Since
+			}
+		}
+	}
+	slices.SortStableFunc(all, func(a, b Closing) int { return cmp.Compare(b.Count, a.Count) })
+	p.Severity = Notice // anybody can be an anonymous client
+	for _, x := range all {
+		if x.Count < minClosings {
+			break
+		}
+		if first = all[0]; !x.IsAnonymous {
+			p.Severity = Warning
+		}
+		p.hits(owner(x.Client))
+		p.began(x.Since)
+	}
+	return p, first
+}
+
+func conflictingClients(f *Facts) []Problem {
+	p, first := closingProblem(f, func(n *NodeFacts) Closings { return n.TakenOver })
+	if first.Count == 0 {
+		return nil
+	}
+	p.Summary = fmt.Sprintf("Connections of %s keep taking the session from each other, %s so far. Probably several devices have one Client Identifier.",
+		p.whom(), count(first.Count, "time"))
+	p.Action = "Give each device an identifier of its own. `shoal client ended` shows their addresses."
+	return []Problem{p}
+}
+
+func closedClients(f *Facts) []Problem {
+	p, first := closingProblem(f, func(n *NodeFacts) Closings { return n.Closed })
+	if first.Count == 0 {
+		return nil
+	}
+	p.Summary = fmt.Sprintf("Connections of %s keep being closed, %s so far: %s.", p.whom(), count(first.Count, "time"), first.Reason)
+	p.Action = "Correct what the client sends, or raise the limit. `shoal client ended` has the reasons."
+	return []Problem{p}
+}
+
+// Users expire soon if they have less than UserWarningTime left. That is a warning in the last sixth of their time, as for
+// certificates, or in their last hour. Before, it is a notice: a user may be meant for a few days.
+const (
+	UserWarningTime = 14 * 24 * time.Hour
+	lastUserWarning = time.Hour
+)
+
+// ExpiringUsers has the users that expire soon. Left is the time until the first of each list does.
+type ExpiringUsers struct {
+	Due, Later         Clients       `json:",omitzero"`
+	DueLeft, LaterLeft time.Duration `json:",omitempty"`
+}
+
+// Add adds a user. They must come in the order of their end dates.
+func (e *ExpiringUsers) Add(name string, left, lifetime time.Duration) {
+	list, first := &e.Later, &e.LaterLeft
+	if left < max(lifetime/6, lastUserWarning) {
+		list, first = &e.Due, &e.DueLeft
+	}
+	if list.Add(name, 0, time.Time{}); list.Count == 1 {
+		*first = left
+	}
+}
+
+func expiringUsers(f *Facts) []Problem {
+	i := slices.IndexFunc(f.Nodes, func(n *NodeFacts) bool { return n.HasLease && n.Expiring.Due.Count+n.Expiring.Later.Count > 0 })
+	if i < 0 {
+		return nil
+	}
+	e := &f.Nodes[i].Expiring // all nodes have the same users
+	p := Problem{Action: "Extend them with `shoal user set USER --expires 365d`. If a user is no longer needed, run `shoal user disable USER`."}
+	users, left := e.Due, e.DueLeft
+	if users.Count == 0 {
+		users, left, p.Severity = e.Later, e.LaterLeft, Notice
+	}
+	for _, name := range users.Named {
+		p.hits(Party{"user", name})
+	}
+	p.MoreAffected = users.Count - len(users.Named)
+	p.Summary = fmt.Sprintf("The end date of %s is near: logins will be refused in %s.", p.whom(), Span(left))
+	return []Problem{p}
+}

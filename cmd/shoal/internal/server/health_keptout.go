@@ -1,0 +1,42 @@
+package server
+
+import (
+	"slices"
+	"time"
+
+	"github.com/shoalmq/shoal/cluster/directory"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/devices"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
+)
+
+// addKeptOut adds the clients that this node keeps out, and the users that it soon will.
+func (s *Server) addKeptOut(f *health.NodeFacts) {
+	f.KeptOut = map[string]health.Clients{}
+	for _, x := range s.devices.Refusals() {
+		if !health.IsOngoing(x.Since, x.Last, x.Count, f.Time) {
+			continue
+		}
+		c := f.KeptOut[string(x.Cause)]
+		if c.Add(x.Client, x.Count, x.Since); c.Example == "" {
+			c.Example = x.Reason
+		}
+		f.KeptOut[string(x.Cause)] = c
+	}
+
+	var takenOver, closed []health.Closing
+	for _, x := range s.devices.Closings() {
+		c := health.Closing{Client: health.Clip(x.Client), Reason: x.Reason, Count: x.Count, Since: x.Since, IsAnonymous: x.User == ""}
+		if x.Cause == devices.TakenOver {
+			takenOver = append(takenOver, c)
+		} else if !slices.Contains(f.Denied.Named, c.Client) { // which names the topic too
+			closed = append(closed, c)
+		}
+	}
+	f.TakenOver, f.Closed = health.NewClosings(takenOver), health.NewClosings(closed)
+
+	now := s.env.now()
+	s.node.Users().EachEnd(now.UnixMilli()+1, now.Add(health.UserWarningTime).UnixMilli(), func(u directory.UserEnd) {
+		end := time.UnixMilli(u.ExpiresMs)
+		f.Expiring.Add(u.Name, end.Sub(now), end.Sub(time.UnixMilli(u.CreatedMs)))
+	})
+}
