@@ -65,12 +65,8 @@ func (s *Set) clausesFor(c *access.Client, file *Rules, from *sourced) (*clauses
 		c = &client
 	}
 	first, _ := file.clausesFor(c)
-	switch {
-	case c.Identity.Superuser:
-	case l.Default != "":
-		first.allow = l.Default == "allow"
-	case s.path == "":
-		first.allow = !l.Restricted
+	if !c.Identity.Superuser {
+		first.allow = s.allowsByDefault(file, l)
 	}
 	for _, list := range slices.Backward(l.Lists) {
 		before, _ := list.clausesFor(c)
@@ -80,6 +76,17 @@ func (s *Set) clausesFor(c *access.Client, file *Rules, from *sourced) (*clauses
 		first = before
 	}
 	return first, first.mayConnect()
+}
+
+// allowsByDefault returns the decision if no rule applies.
+func (s *Set) allowsByDefault(file *Rules, l *Layers) bool {
+	switch {
+	case l.Default != "":
+		return l.Default == "allow"
+	case s.path == "":
+		return !l.Restricted
+	}
+	return file.allow
 }
 
 // Question asks what a client could do. With neither Publish nor Subscribe it is about connecting.

@@ -11,6 +11,7 @@ import (
 type (
 	Rule           = users.Rule
 	RuleList       = users.RuleList
+	RuleFile       = users.RuleFile
 	RulesChange    = users.RulesChange
 	NewRule        = users.NewRule
 	RuleRemoval    = users.RuleRemoval

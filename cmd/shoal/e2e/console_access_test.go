@@ -70,3 +70,22 @@ func TestConsoleWarnsOfAccess(t *testing.T) {
 	p.shows(".count", "1 session")
 	p.shows("tbody", "<b>app-1")
 }
+
+// TestConsoleShowsRuleFiles: the page of rules has all of a file, and that of a group its part.
+//
+//test:long
+func TestConsoleShowsRuleFiles(t *testing.T) {
+	skipIfShort(t)
+	c := newCluster(t, 1, 2)
+	n := c.nodes[0]
+	n.configure(fmt.Sprintf("authentication: [{cluster: {}}]\nacl-rules: %q\n", scratchFile(t, "rules.yaml",
+		"rules:\n- {groups: [devices], allow: [publish], topics: [devices/%u/#]}\n- {allow: [subscribe], topics: [<b>open]}\n")))
+	c.serve()
+	p := openConsole(t, n.http)
+	p.visit("#/rules")
+	p.shows(".rules .file", "<b>open")
+	p.look("rule file")
+	p.visit("#/rules/devices")
+	p.shows("h1", "devices")
+	p.shows(".rules .file", "devices/%u/#")
+}

@@ -105,13 +105,28 @@ func printRules(cmd *cobra.Command, output *cli.Output, list *admin.RuleList) er
 		for i, r := range list.Rules {
 			fmt.Fprintf(&b, "\n- %s  # %d", cli.Visible(r.String()), i+1)
 		}
+		for _, f := range list.Files {
+			writeRuleFile(&b, &f)
+		}
 		_, err := fmt.Fprintln(w, b.String())
 		return err
 	})
 }
 
+// writeRuleFile writes comments, so that "rule set" does not copy the file's rules into the cluster.
+func writeRuleFile(b *strings.Builder, f *admin.RuleFile) {
+	fmt.Fprintf(b, "\n\n# from the node's file %s, for listener %s:", quoteName(f.Path), strings.Join(f.Listeners, ", "))
+	for _, r := range f.Rules {
+		fmt.Fprintf(b, "\n# - %s", cli.Visible(strings.ReplaceAll(r.String(), "\n", " ")))
+	}
+	if f.More > 0 {
+		fmt.Fprintf(b, "\n# and %d more", f.More)
+	}
+	fmt.Fprintf(b, "\n# default: %s", f.Default)
+}
+
 func ruleListCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "list", Short: "Print a list of rules, as a file for shoal rule set", Args: cobra.NoArgs}
+	cmd := &cobra.Command{Use: "list", Short: "Print a list of rules for shoal rule set, and those of the node's files", Args: cobra.NoArgs}
 	a, output, owner := apiFlags(cmd), cli.OutputFlag(cmd, "text"), addOwnerFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		list, err := a.rules(cmd.Context(), *owner)

@@ -38,6 +38,7 @@ then 1.`,
 	}
 	a, output := apiFlags(cmd), cli.OutputFlag(cmd, "text")
 	flags := addReadFlags(cmd)
+	groups := cmd.Flags().StringSlice("group", nil, "put each user into these groups, before its own; repeat the flag, or use commas")
 	replace := cmd.Flags().Bool("replace", false, "overwrite users and lists of rules that exist; rows without a password keep their secrets")
 	dryRun := cmd.Flags().Bool("dry-run", false, "report what would happen, and change nothing")
 	secretsPath := cmd.Flags().String("secrets", "", "the file for generated secrets, which only you can read (default: NAME.secrets.csv beside NAME.csv)")
@@ -45,9 +46,15 @@ then 1.`,
 		if *secretsPath == "-" {
 			return cli.Usage(errors.New("--secrets -: want a file, because each secret must be on disk before its user is added"))
 		}
+		if cmd.Flags().Changed("group") && (len(*groups) == 0 || slices.Contains(*groups, "")) {
+			return cli.Usage(errors.New("--group is empty: name a group, or leave it out"))
+		}
 		file, err := flags.read(cmd, args[0])
 		if err != nil {
 			return err
+		}
+		for i := range file.Users {
+			file.Users[i].Groups = slices.Concat(*groups, file.Users[i].Groups)
 		}
 		im := &importer{api: a, replace: *replace, progress: newProgress(cmd, len(file.Users))}
 		im.report = importReport{File: inputName(args[0]), Format: file.Format, Columns: file.Columns, DryRun: *dryRun, Refused: file.Refused, Notes: file.Notes}

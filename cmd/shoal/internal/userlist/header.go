@@ -66,15 +66,18 @@ type meaning struct {
 	rank  int
 }
 
-// chosenRank is the rank of a title in Options.Columns.
-const chosenRank = 3
+// The lowest rank, and that of a title in Options.Columns.
+const (
+	vagueRank  = 1
+	chosenRank = 3
+)
 
 func meanings(chosen map[string]string) map[string]meaning {
 	all := map[string]meaning{}
 	for f, t := range titles {
 		for rank, words := range []string{t.vague, t.clear} {
 			for _, word := range strings.Fields(words) {
-				all[word] = meaning{field(f), rank + 1}
+				all[word] = meaning{field(f), vagueRank + rank}
 			}
 		}
 	}

@@ -44,6 +44,9 @@ func readTable(c *collector, text string, o Options) error {
 	if t.arePasswordsHashed(text) {
 		t.header.columns[hashField], t.header.columns[passwordField] = h.columns[passwordField], 0
 	}
+	if t.isClientACustomer(text) {
+		t.header.columns[clientField] = 0
+	}
 	t.reportColumns(c)
 	if t.dateOrder == "" && h.columns[expiresField] > 0 {
 		t.shownOrders = t.findDateOrders(text)
@@ -102,6 +105,26 @@ func (t *table) arePasswordsHashed(text string) bool {
 	return false
 }
 
+// isClientACustomer reports whether a column with the vague title "Client" gives one value to several users. Then it has no
+// Client Identifiers.
+func (t *table) isClientACustomer(text string) bool {
+	if meaningOf(t.cell(t.header.row, clientField), t.meanings).rank != vagueRank {
+		return false
+	}
+	users := map[string]string{}
+	for r := range rows(text, t.header.separator) {
+		client, name := t.text(r, clientField), t.text(r, nameField)
+		if r.line <= t.header.line || client == "" {
+			continue
+		}
+		if other, ok := users[client]; ok && other != name {
+			return true
+		}
+		users[client] = name
+	}
+	return false
+}
+
 // reportColumns says what each column is taken for.
 func (t *table) reportColumns(c *collector) {
 	h := &t.header
@@ -111,6 +134,8 @@ func (t *table) reportColumns(c *collector) {
 		case f >= 0:
 			c.Columns = append(c.Columns, Column{i + 1, title, titles[f].name})
 		case title == "":
+		case i+1 == t.titled[clientField]:
+			c.note(h.line, "", "the column %q is ignored: users share its values, so they are no Client Identifiers", title)
 		case h.known == 1 && !t.isChosen(nameField): // the row may be a user with its password
 			c.note(h.line, "", "column %d is ignored; --column can give it a meaning", i+1)
 		default:

@@ -42,6 +42,7 @@ func (s *Service) Import(ctx context.Context, in Import) (Imported, error) {
 	seen := make(map[string]bool, len(in.Users))
 	var part []imported
 	var cost hashCost
+	doubts := s.newMistakes(before)
 	size, done := 0, 0
 	for i := range in.Users {
 		r := &in.Users[i]
@@ -56,6 +57,7 @@ func (s *Service) Import(ctx context.Context, in Import) (Imported, error) {
 		default:
 			seen[r.Name] = true
 			cost.add(u)
+			doubts.check(r.Name, u)
 			part, size = append(part, imported{r.Name, u, &results[i]}), size+len(r.Name)+u.SizeVT()
 		}
 		if len(part) == entryUsers || size >= entryBytes || i == len(in.Users)-1 {
@@ -65,7 +67,7 @@ func (s *Service) Import(ctx context.Context, in Import) (Imported, error) {
 			part, size, done = nil, 0, i+1
 		}
 	}
-	return Imported{Results: results, Note: JoinNotes(s.note(before, slices.Collect(maps.Keys(seen))...), s.coldStartNote(cost))}, nil
+	return Imported{Results: results, Note: JoinNotes(s.note(before, slices.Collect(maps.Keys(seen))...), s.coldStartNote(cost), doubts.note())}, nil
 }
 
 func checkImportSize(records []UserRecord) error {

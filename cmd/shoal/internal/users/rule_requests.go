@@ -20,8 +20,20 @@ type RuleList struct {
 	Default string `json:"default,omitempty" jsonschema:"enum=allow,enum=deny"`
 	// It changes with the list.
 	Revision string `json:"revision"`
+	// Files are the rule files of the node that answers, which apply after the cluster's rules. Only a GET has them.
+	Files []RuleFile `json:"files,omitempty"`
 	// Note is something that the operator should know.
 	Note string `json:"note,omitempty"`
+}
+
+// RuleFile has rules of a file: those that may apply to the user, those that name the group, or else all.
+type RuleFile struct {
+	Path      string   `json:"path"`
+	Listeners []string `json:"listeners"`
+	Rules     []Rule   `json:"rules"`
+	// More counts the rules that are left out, because a list has at most 1,000.
+	More    int    `json:"more,omitempty"`
+	Default string `json:"default" jsonschema:"enum=allow,enum=deny"`
 }
 
 // rules or yaml replaces the list.

@@ -11,6 +11,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/acl"
 	"github.com/shoalmq/shoal/cluster/directory"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -50,13 +51,42 @@ func (s *Service) Rules(ctx context.Context, q Query) (RuleList, error) {
 		return RuleList{}, err
 	}
 	o := owner{q.User, q.Group}
-	list, _, err := o.stored(all)
+	list, user, err := o.stored(all)
 	if err != nil {
 		return RuleList{}, err
 	}
 	l, err := o.describe(list)
+	l.Files = s.ruleFiles(o, user)
 	l.Note = JoinNotes(s.rulesNote(nil), s.filesNote([]string{o.user}, alsoInFile))
 	return l, err
+}
+
+// ruleFiles returns RuleList.Files. user is that of o, or nil.
+func (s *Service) ruleFiles(o owner, user *shoalpb.User) (files []RuleFile) {
+	for _, l := range s.Listeners {
+		if l.RuleFile == "" || !l.UsesCluster && o != (owner{}) {
+			continue
+		}
+		if i := slices.IndexFunc(files, func(f RuleFile) bool { return f.Path == l.RuleFile }); i >= 0 {
+			files[i].Listeners = append(files[i].Listeners, l.Name)
+			continue
+		}
+		var rules []Rule
+		switch {
+		case o.user != "":
+			rules = l.Rules.FileRules(&access.Identity{Username: o.user, Groups: user.Groups})
+		case o.group != "":
+			rules = slices.DeleteFunc(l.Rules.FileRules(&access.Identity{Username: "any member", Groups: []string{o.group}}), func(r Rule) bool { return r.Groups == nil })
+		default:
+			rules = l.Rules.FileRules(nil)
+		}
+		f := RuleFile{Path: l.RuleFile, Listeners: []string{l.Name}, Rules: append([]Rule{}, rules[:min(len(rules), maxRules)]...), More: max(len(rules)-maxRules, 0), Default: "allow"}
+		if l.Rules.FileDeniesByDefault() {
+			f.Default = "deny"
+		}
+		files = append(files, f)
+	}
+	return files
 }
 
 // editRules lets f change the rules and the default of a list, and returns the result. revision may be empty.

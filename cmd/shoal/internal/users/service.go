@@ -158,7 +158,7 @@ func (s *Service) Add(ctx context.Context, n NewUser) (UserResult, error) {
 	if err != nil {
 		return UserResult{}, err
 	}
-	return UserResult{User: s.describe(n.Name, u), Secret: secret, Note: s.note(before, n.Name)}, nil
+	return UserResult{User: s.describe(n.Name, u), Secret: secret, Note: JoinNotes(s.note(before, n.Name), s.mistakesNote(before, n.Name, u))}, nil
 }
 
 // Change changes a user.
@@ -170,7 +170,10 @@ func (s *Service) Change(ctx context.Context, c UserChange) (UserResult, error) 
 			return UserResult{}, refusal(Invalid, "expires: want a time in the form 2026-12-21T13:05:00Z, or an empty text for none")
 		}
 	}
-	return s.edit(ctx, c.Name, func(u *shoalpb.User) error {
+	var changed *shoalpb.User
+	before := s.Logins.Cluster.Users()
+	r, err := s.edit(ctx, c.Name, func(u *shoalpb.User) error {
+		changed = u
 		if c.Description != nil {
 			u.Description = *c.Description
 		}
@@ -191,6 +194,10 @@ func (s *Service) Change(ctx context.Context, c UserChange) (UserResult, error) 
 		}
 		return nil
 	})
+	if err == nil && (c.Groups != nil || c.ClientID != nil) {
+		r.Note = JoinNotes(r.Note, s.mistakesNote(before, c.Name, changed))
+	}
+	return r, err
 }
 
 // AddSecret gives a user a new secret.

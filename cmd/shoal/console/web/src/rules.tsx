@@ -6,7 +6,7 @@ import { shown } from "./decode.ts";
 import { change, Check, Choice, FormDialog, Input, messageOf, type Values } from "./form.tsx";
 import { count } from "./format.js";
 import { href, type Route, usePoll } from "./hooks.js";
-import type { Rule, RuleList, UserGroup } from "./model.ts";
+import type { Rule, RuleFile, RuleList, UserGroup } from "./model.ts";
 import { Badge, Confirm, Field, More, Notice, Page, Scroll, Stale } from "./parts.jsx";
 import { may } from "./role.ts";
 import { type Columns, Th, useTable } from "./table.tsx";
@@ -104,10 +104,26 @@ export function RuleTable({ title, owner, said }: { title: string; owner: Owner;
       {list && !owner.user && !owner.group && (
         <p class="hint">If no rule applies: {list.default ?? automatic}. {may("admin") && <button class="quiet" onClick={() => setAsked({ kind: "default", list })}>Change…</button>}</p>
       )}
+      {list?.files?.map((file) => <FileRules key={file.path} file={file} />)}
       {asked && <RuleDialog question={asked} owner={owner} close={() => { setAsked(undefined); reload(); }} />}
     </section>
   );
 }
+
+const FileRules = ({ file }: { file: RuleFile }): VNode => (
+  <div class="file">
+    <p class="hint">
+      The node's file <code>{shown(file.path, 256)}</code> applies after the cluster's rules, at listener {file.listeners.join(", ")}. Its default is {file.default}.
+      {file.rules.length === 0 && " It has no rule for this list."}{file.more && ` ${count(file.more)} more rules are not shown.`}
+    </p>
+    {file.rules.length > 0 && <Scroll label={`Rules of ${file.path}, in order`}>
+      <table>
+        <thead><tr><th scope="col">Rule in the file</th><th scope="col">Applies to</th></tr></thead>
+        <tbody>{file.rules.map((rule, i) => <tr key={i}><RuleCells rule={rule} /></tr>)}</tbody>
+      </table>
+    </Scroll>}
+  </div>
+);
 
 const automatic = "the rule file's default; without a file, deny as soon as any rule allows a topic";
 
