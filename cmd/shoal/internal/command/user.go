@@ -40,7 +40,7 @@ the first line of standard input.`,
 	var file string
 	cmd.PersistentFlags().StringVarP(&file, "file", "f", "", "work on this password file instead of the cluster")
 	cmd.AddCommand(operate.UserCommands()...)
-	cmd.AddCommand(checkUserCommand())
+	cmd.AddCommand(userCertificateCommand(), checkUserCommand())
 	for _, sub := range cmd.Commands() {
 		chooseByFile(sub, &file)
 	}

@@ -16,8 +16,10 @@ type Authentication struct {
 	Cluster      *ClusterUsers `yaml:"cluster,omitempty" doc:"the users, groups and rules that the cluster stores; write cluster: {}"`
 }
 
-// ClusterUsers switches on the users, groups and rules that the cluster stores. It has no keys.
-type ClusterUsers struct{}
+// ClusterUsers switches on the users, groups and rules that the cluster stores.
+type ClusterUsers struct {
+	Certificate string `yaml:"certificate,omitempty" doc:"field of a client certificate that names a user, who then needs no password: cn, dn, san-dns, san-email or san-uri"`
+}
 
 // UsesClusterUsers reports whether a chain of authentication has the part cluster.
 func UsesClusterUsers(chain []Authentication) bool {

@@ -42,6 +42,11 @@ func checkAuthChain(at position, passwordFile string, parts []Authentication) er
 		if from := a.Certificate; from != nil {
 			from.Username, from.ClientID = normalizeKey(from.Username), normalizeKey(from.ClientID)
 		}
+		if from := a.Cluster; from != nil && from.Certificate != "" {
+			if err := normalizeChoice(&from.Certificate, "cn", "dn", "san-dns", "san-email", "san-uri"); err != nil {
+				errs = append(errs, part.key("cluster").key("certificate").errorf("%q: %w", from.Certificate, err))
+			}
+		}
 		if a.Certificate != nil && a.Certificate.ClientID != "" && passwordFile != "" {
 			errs = append(errs, part.key("certificate").key("client-id").errorf("does not apply to users of password-file, which is checked first: list that file under authentication, after this entry"))
 		}

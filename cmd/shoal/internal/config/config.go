@@ -138,7 +138,7 @@ type Config struct {
 	// DeniedPublish says what happens when a client publishes without permission: drop the
 	// message, or disconnect the client.
 	DeniedPublish string
-	// SessionOwner says who may take over a session: anybody, or only the user that owns it.
+	// SessionOwner says who may take over a session: anybody, or only the user that owns it (user and name).
 	SessionOwner string
 	// OverlappingSubscriptions says whether subscriptions with a Subscription Identifier get
 	// separate copies of a message, or a single one.

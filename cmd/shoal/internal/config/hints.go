@@ -166,7 +166,7 @@ func flatKeys(name string, node *yaml.Node) (flat []string) {
 		inner := normalizeKey(node.Content[i].Value)
 		if meant := intendedKey(name + "-" + inner); isTopKey(meant) {
 			flat = append(flat, meant)
-		} else if isTopKey(inner) && !hasKeysBelow(name) {
+		} else if isTopKey(inner) && (name == "cluster" || !hasKeysBelow(name)) { // other brokers have such a section
 			flat = append(flat, inner)
 		}
 	}

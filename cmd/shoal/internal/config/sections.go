@@ -192,8 +192,8 @@ func (p position) readMapping(t reflect.Type) (*yaml.Node, error) {
 			errs = append(errs, fmt.Errorf("%s%s: YAML reads this name as null; write it in quotes", p.lineOf(key), at.name))
 		case seen[key.Value]:
 			errs = append(errs, fmt.Errorf("%s%s: given twice", p.lineOf(key), at.name))
-		case of == reflect.TypeFor[*ClusterUsers]() && (at.node.Kind != yaml.MappingNode || len(at.node.Content) > 0):
-			errs = append(errs, at.errorf("has no settings: write cluster: {}"))
+		case of == reflect.TypeFor[*ClusterUsers]() && at.node.Kind != yaml.MappingNode:
+			errs = append(errs, at.errorf("write cluster: {}"))
 		case slices.Contains(accessControlTypes, t) && isEmpty(at.node, of):
 			errs = append(errs, at.errorf("is empty; leave the line out if it is not wanted"))
 		default:

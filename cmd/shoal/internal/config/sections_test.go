@@ -119,6 +119,9 @@ var sectionCases = map[string][]sectionCase{
 		{key: "username", value: "cn", bad: "[]", want: "want a plain value"},
 		{key: "client-id", value: "cn", bad: "[]", want: "want a plain value", with: "username: cn"},
 	},
+	"authentication: part 1: cluster": {
+		{key: "certificate", value: "cn", bad: "name", want: "want cn, dn"},
+	},
 	"authentication: part 1: scram": {
 		{key: "file", value: "users", bad: `""`, want: "is empty; leave the line out if it is not wanted"},
 	},

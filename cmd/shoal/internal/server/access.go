@@ -37,6 +37,7 @@ type accessControl struct {
 // errors, not only the first.
 func openAccessControl(c *config.Config, log *slog.Logger, w *watch.Watcher, now func() time.Time, b *broker.Config) (*accessControl, error) {
 	ac := &accessControl{log: log, watcher: w, logins: users.NewLogins(now)}
+	ac.logins.ReservesNames = c.SessionOwner == "name"
 	if err := errors.Join(ac.open(c, b), ac.openListenerAccess(c)); err != nil {
 		ac.close()
 		return nil, err
@@ -119,6 +120,8 @@ func (ac *accessControl) openMethod(a *config.Authentication) (access.Authentica
 	case a.SCRAM != nil:
 		s := auth.NewSCRAM(a.SCRAM.File)
 		return s, ac.watcher.Add("passwords", []string{a.SCRAM.File}, s.Load)
+	case a.Cluster != nil && a.Cluster.Certificate != "":
+		return ac.logins.WithCertificates(a.Cluster.Certificate)
 	case a.Cluster != nil:
 		return ac.logins, nil
 	case a.JWT != nil:

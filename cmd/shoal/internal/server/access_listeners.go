@@ -65,8 +65,16 @@ func (ac *accessControl) describeChain(l *config.Listener) []users.Part {
 		return nil
 	}
 	parts := []users.Part{}
+	addCertificate := func(kind users.PartKind, field, clientField string) {
+		if verifies := l.TLS != nil && l.TLS.ClientCert != "none"; verifies && field != "" || len(l.ProxyFrom) > 0 && field == "cn" {
+			parts = append(parts, users.Part{Kind: kind, IsRequired: verifies && l.TLS.ClientCert == "require", IsCommonName: field == "cn", IsClientID: field == clientField})
+		}
+	}
 	for i, m := range ac.methods {
 		switch opened := ac.chain[i].(type) {
+		case *users.CertificateLogins:
+			addCertificate(users.ClusterCertificate, m.Cluster.Certificate, "")
+			parts = append(parts, users.Part{Kind: users.ClusterUsers})
 		case *users.Logins:
 			parts = append(parts, users.Part{Kind: users.ClusterUsers})
 		case *auth.Passwords:
@@ -78,12 +86,7 @@ func (ac *accessControl) describeChain(l *config.Listener) []users.Part {
 		case *auth.Callback:
 			parts = append(parts, users.Part{Kind: users.BackEnd})
 		case *auth.Certificates:
-			field := m.Certificate.Username
-			if verifies := l.TLS != nil && l.TLS.ClientCert != "none"; verifies && field != "" || len(l.ProxyFrom) > 0 && field == "cn" {
-				parts = append(parts, users.Part{
-					Kind: users.Certificate, IsRequired: verifies && l.TLS.ClientCert == "require", IsCommonName: field == "cn", IsClientID: field == m.Certificate.ClientID,
-				})
-			}
+			addCertificate(users.Certificate, m.Certificate.Username, m.Certificate.ClientID)
 		}
 	}
 	return parts

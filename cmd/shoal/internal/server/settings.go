@@ -19,7 +19,7 @@ func (s *Server) brokerConfig(memory int64) broker.Config {
 		Config: admissionConfig(s.config),
 		Log:    s.log.With("component", "broker", "node", s.config.NodeID), Metrics: s.api.Registry(),
 		NodeID: s.config.NodeID, AllowAnonymous: s.config.AllowAnonymous,
-		DisconnectDenied: s.config.DeniedPublish == "disconnect", OwnSessions: s.config.SessionOwner == "user",
+		DisconnectDenied: s.config.DeniedPublish == "disconnect", OwnSessions: s.config.SessionOwner != "anybody",
 		SingleCopy:  s.config.OverlappingSubscriptions == "single",
 		MemoryLimit: memory, MemoryUsed: s.env.Memory.Used, CacheBytes: cacheMemory(memory),
 		SysInterval: s.config.SysInterval, Events: event.New(s.config.NodeID),

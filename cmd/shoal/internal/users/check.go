@@ -183,6 +183,9 @@ func explainLogin(all *directory.Users, l *login) (text string) {
 	}
 	if text != "" && all.Find(l.client.Identity.Username) != "" {
 		text += " The groups and rules of the cluster's user do not apply to such a login."
+		if l.part.Kind == Certificate {
+			text += ` For them, write "- cluster: {certificate: cn}" in place of the part certificate.`
+		}
 	}
 	return text
 }

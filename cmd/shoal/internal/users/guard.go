@@ -21,7 +21,13 @@ func (l *Logins) Admit(clientID string, who *access.Identity) (access.Gate, erro
 		who = &access.Identity{}
 	}
 	all := l.Cluster.Users()
-	if owner := all.OwnerOf(clientID); owner != "" && owner != who.Username && all.Find(who.Username).Decode().GetClientId() != clientID {
+	owner := all.OwnerOf(clientID)
+	if l.ReservesNames && owner == "" {
+		if named := all.Find(clientID).Decode(); named != nil && named.ClientId == "" {
+			owner = clientID
+		}
+	}
+	if owner != "" && owner != who.Username && all.Find(who.Username).Decode().GetClientId() != clientID {
 		return nil, access.ErrClientIDReserved
 	}
 	if _, isGated := who.Proof.(*proof); isGated || who.Username == "" {

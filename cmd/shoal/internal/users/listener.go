@@ -31,7 +31,7 @@ type Part struct {
 	// File is a password file, and Has reports whether it has a user. They are set for PasswordFile and SCRAM.
 	File string
 	Has  func(user string) bool
-	// The rest is for Certificate. IsRequired: every client has one. IsCommonName and IsClientID say what else the
+	// The rest is for Certificate and ClusterCertificate. IsRequired: every client has one. IsCommonName and IsClientID say what else the
 	// user name is.
 	IsRequired, IsCommonName, IsClientID bool
 }
@@ -48,6 +48,8 @@ const (
 	Token        PartKind = "token"
 	BackEnd      PartKind = "HTTP back end"
 	anonymous    PartKind = "anonymous"
+	// ClusterCertificate is a certificate that stands for the secret of a cluster's user.
+	ClusterCertificate PartKind = "cluster, by certificate"
 )
 
 func (p *Part) String() string {
@@ -71,6 +73,10 @@ func (l *Listener) partsFor(all *directory.Users, name string) (parts []Part) {
 		case ClusterUsers:
 			judges = !hasPassword && all.Find(name) != ""
 			hasPassword = hasPassword || judges
+		case ClusterCertificate:
+			if all.Find(name) == "" && name != "" { // the password decides
+				continue
+			}
 		case PasswordFile:
 			judges = !hasPassword && p.Has(name)
 			hasPassword = hasPassword || judges
@@ -97,17 +103,18 @@ func (p *Part) client(name string, user *shoalpb.User, clientID string, from acc
 	switch {
 	case p.Kind == anonymous:
 		who.Username = ""
-	case p.Kind == ClusterUsers:
+	case p.Kind == ClusterUsers, p.Kind == ClusterCertificate:
 		if err := whyLocked(user, clientID); err != nil {
 			return nil, err
 		}
-		if len(user.Secrets) == 0 {
+		if len(user.Secrets) == 0 && p.Kind == ClusterUsers {
 			return nil, errors.New("the user has no secret")
 		}
 		who.Proof = assumedProof{rightsOf(name, user)}
 	case p.IsClientID && clientID != name:
 		return nil, errors.New("the certificate is for another Client Identifier")
-	case p.IsCommonName:
+	}
+	if p.IsCommonName {
 		from.CommonName = name
 	}
 	return &access.Client{ID: clientID, Identity: who, Peer: &from}, nil

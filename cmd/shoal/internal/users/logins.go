@@ -32,6 +32,8 @@ type Cluster interface {
 type Logins struct {
 	// Cluster must be set before the first client connects.
 	Cluster Cluster
+	// ReservesNames keeps a Client Identifier that is the name of a user for that user. It is set like Cluster.
+	ReservesNames bool
 
 	now        func() time.Time
 	verifier   *auth.Verifier
@@ -85,16 +87,21 @@ func (l *Logins) Authenticate(ctx context.Context, c *access.Credentials) (*acce
 	if err != nil {
 		return nil, err
 	}
-	p := &proof{logins: l, name: c.Username, hash: hash, client: c.ClientID, epoch: user.Epoch}
+	return l.logIn(all, stored, user, c, &proof{name: c.Username, hash: hash})
+}
+
+// logIn completes the proof of a client that has shown its user's secret or certificate.
+func (l *Logins) logIn(all *directory.Users, stored directory.StoredUser, user *shoalpb.User, c *access.Credentials, p *proof) (*access.Identity, error) {
+	p.logins, p.client, p.epoch = l, c.ClientID, user.Epoch
 	if c.Assigned && user.ClientId != "" {
 		p.client = user.ClientId
 	}
 	first := p.judge(all, stored, user)
 	p.last.Store(first)
 	if err := p.Check(); err != nil { // also finds changes during a slow hash
-		return nil, fmt.Errorf("%w: %w", access.ErrNotAuthorized, err)
+		return &access.Identity{Username: p.name}, fmt.Errorf("%w: %w", access.ErrNotAuthorized, err)
 	}
-	return &access.Identity{Username: c.Username, ClientID: user.ClientId, Groups: user.Groups, By: "cluster", Proof: p}, nil
+	return &access.Identity{Username: p.name, ClientID: user.ClientId, Groups: user.Groups, By: "cluster", Proof: p}, nil
 }
 
 // decoyHashes returns the hashes to compute for an unknown user, so that the time does not reveal which users
@@ -150,6 +157,7 @@ func (l *Logins) hasPassed(endMs int64) bool { return endMs != 0 && l.now().Unix
 type proof struct {
 	logins             *Logins
 	name, hash, client string
+	byCertificate      bool // then it has no hash
 	epoch              uint64
 	last               atomic.Pointer[verdict]
 }
@@ -171,7 +179,7 @@ func (p *proof) judge(all *directory.Users, stored directory.StoredUser, user *s
 	case v.err != nil:
 	case user.Epoch != p.epoch:
 		v.err = errRevoked
-	case !slices.Contains(hashesOf(user), p.hash):
+	case !p.byCertificate && !slices.Contains(hashesOf(user), p.hash):
 		v.err = errSecret
 	default:
 		v.rights = rightsOf(p.name, user)
@@ -212,6 +220,9 @@ func (p *proof) Check() error {
 
 // Login is part of broker.LoginGate.
 func (p *proof) Login() *shoalpb.Login {
+	if p.byCertificate {
+		return &shoalpb.Login{User: p.name, Secret: directory.NoSecret}
+	}
 	return &shoalpb.Login{User: p.name, Secret: directory.SecretSum(p.hash)}
 }
 
