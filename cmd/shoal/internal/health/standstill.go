@@ -7,6 +7,9 @@ import (
 	"time"
 )
 
+// The time that a queue has stood still outlasts a change of leader, but begins again if the client's node dies or its session
+// moves to a new shard. Beside a warning, readers that may only wait for a batch are not listed.
+
 // This file finds the queues that do not move, whatever the cause. Where a cause is known, its kind reports the queue.
 
 // Readers names the worst of Count clients that do not take their messages.
