@@ -20,7 +20,7 @@ func TestSecurityPage(t *testing.T) {
 	}
 	for _, b := range blocks {
 		dir := t.TempDir()
-		text := strings.ReplaceAll(b[1], "/etc/shoal/", dir+"/")
+		text := strings.NewReplacer("/etc/shoal/", dir+"/", " users-ca.crt", " "+dir+"/users-ca.crt").Replace(b[1])
 		if strings.Contains(text, "rules:\n") {
 			if _, err := acl.ParseYAML("rules.yaml", []byte(text)); err != nil {
 				t.Errorf("%s\n%v", b[1], err)

@@ -120,7 +120,7 @@ var sectionCases = map[string][]sectionCase{
 		{key: "client-id", value: "cn", bad: "[]", want: "want a plain value", with: "username: cn"},
 	},
 	"authentication: part 1: cluster": {
-		{key: "certificate", value: "cn", bad: "name", want: "want cn, dn"},
+		{key: "certificate", value: "cn", bad: "name", want: `"name": want cn, dn, san-dns, san-email or san-uri`},
 	},
 	"authentication: part 1: scram": {
 		{key: "file", value: "users", bad: `""`, want: "is empty; leave the line out if it is not wanted"},

@@ -233,6 +233,7 @@ export interface Api {
     RetainedPreviews: RetainedPreviews;
     Risk: Risk;
     Rule: Rule;
+    RuleFile: RuleFile;
     RuleList: RuleList;
     RuleRemoval: RuleRemoval;
     RulesChange: RulesChange;
@@ -952,6 +953,7 @@ export interface RuleList {
   rules: Rule[];
   default?: "allow" | "deny";
   revision: string;
+  files?: RuleFile[];
   note?: string;
 }
 export interface Rule {
@@ -970,6 +972,13 @@ export interface Rule {
   anonymous?: boolean;
   qos?: number[];
   retain?: boolean;
+}
+export interface RuleFile {
+  path: string;
+  listeners: string[];
+  rules: Rule[];
+  more?: number;
+  default: "allow" | "deny";
 }
 export interface Connector {
   name: string;
