@@ -20,7 +20,7 @@ auth:
 configFile:
   authentication:
     - cluster: {}
-  session-owner: user  # nobody can take over the session of another user
+  session-owner: name  # nobody can take over the session of another user
   # A device that sends more in a second has to wait. An entry under limits.users replaces this for one device.
   limits:
     groups:

@@ -359,6 +359,12 @@ func (d clusterDir) writeNode(n *plannedNode, plan *clusterPlan) (string, error)
 		}
 		written = append(written, f.to)
 	}
+	if n.HasUsersCA = d.has(trust.UsersCAFile); n.HasUsersCA && !folder.has(trust.UsersCAFile) {
+		if err := d.copy(trust.UsersCAFile, filepath.Join(n.Name, trust.UsersCAFile), 0o644); err != nil {
+			return "", err
+		}
+		written = append(written, trust.UsersCAFile)
+	}
 	if !folder.has("shoal.yaml") {
 		var text strings.Builder
 		nodeConfig := template.Must(template.New("").Funcs(template.FuncMap{"yaml": yamlWord}).Parse(nodeConfigText))

@@ -15,7 +15,7 @@ import (
 // maxFounders is the limit of bootstrap-expect.
 const maxFounders = 9
 
-// newestEdition has limits for devices, and a history without max-bytes.
+// newestEdition has limits for devices, a history without max-bytes, and session-owner: name.
 const newestEdition = 1
 
 // keyTypes has the values of --key-type. Without one, a certificate has the type of its CA.
@@ -53,6 +53,7 @@ type plannedNode struct {
 	Founders      int  // 0 if the node does not create the cluster with others
 	SharesMachine bool // false on loopback, where the cluster has only one machine
 	Edition       int
+	HasUsersCA    bool // "shoal user certificate" has been run
 }
 
 type nodeAddrs struct{ MQTTS, HTTP, Gossip, RPC string }

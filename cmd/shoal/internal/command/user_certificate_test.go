@@ -42,6 +42,14 @@ func TestUserCertificate(t *testing.T) {
 			}
 		}
 	}
+	for _, line := range []string{"init mq2", "config check --offline --config shoal-cluster/mq2/shoal.yaml"} {
+		if err := run(line); err != nil {
+			t.Fatalf("%s: %v", line, err)
+		}
+	}
+	if text, _ := os.ReadFile("shoal-cluster/mq2/shoal.yaml"); !strings.Contains(string(text), strings.ReplaceAll(certificateKeys, "    ", "")) {
+		t.Errorf("a later node does not accept the certificates:\n%s", text)
+	}
 	if err := os.Remove("shoal-cluster/users-ca.key"); err != nil {
 		t.Fatal(err)
 	}
