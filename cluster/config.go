@@ -52,6 +52,8 @@ type Config struct {
 	Join []string
 	// BootstrapExpect is the number of nodes that create the cluster; ignored afterwards.
 	BootstrapExpect int
+	// AwaitRestore keeps the node unready, and its jobs stopped, until the cluster has been restored from a backup.
+	AwaitRestore bool
 	// Shards is the number of shards of a new cluster; ignored once the cluster exists.
 	Shards int
 	// Replicas is the number of replicas of each shard in a new cluster, 3 or 5; 0 means 3. It is

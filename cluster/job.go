@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/cluster/directory"
+	"github.com/shoalmq/shoal/cluster/leader"
 	"github.com/shoalmq/shoal/cluster/routing"
 	"github.com/shoalmq/shoal/cluster/task"
 )
@@ -25,7 +26,7 @@ const (
 // context of run when the leadership moves, when the key's slot begins to move to another shard, when
 // the lease ends, and when the node drains or stops. It waits until run has returned, and calls it
 // again when this node qualifies again. If run returns by itself, it is called again after a second.
-// While the shard has no leader, the job runs nowhere.
+// While the shard has no leader or loads a backup, the job runs nowhere. Nor does it on a node that awaits a restore.
 //
 // RunJob is not a lock: the next node does not wait until run has returned here. Two calls overlap
 // while the cancelled one winds down. And a node that was frozen continues run where it stopped, with
@@ -56,7 +57,7 @@ type jobGrant struct {
 // jobGrant reports whether this node should run the job of a key now.
 func (n *Node) jobGrant(key string) (grant jobGrant, ok bool) {
 	p := n.Links.Process()
-	if _, draining := n.lifecycle.status(); draining || p == nil || !n.view.Lease.IsValid() {
+	if _, draining := n.lifecycle.status(); draining || p == nil || !n.view.Lease.IsValid() || n.awaitsRestore.Load() {
 		return grant, false
 	}
 	grant.boot = n.Links.Boot.Load()
@@ -69,8 +70,10 @@ func (n *Node) jobGrant(key string) (grant jobGrant, ok bool) {
 	if moving || grant.shard == 0 || g == nil {
 		return grant, false
 	}
-	grant.term, _ = g.LedTo()
-	return grant, grant.term != 0
+	if grant.term, _ = g.LedTo(); grant.term != 0 {
+		leader.Replica{Replica: g}.Read(func(m *leader.Machine) { ok = m.Loading().Backup == "" })
+	}
+	return grant, ok
 }
 
 // runJobWhileGranted calls run once, and cancels it when the grant ends.

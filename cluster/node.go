@@ -99,6 +99,7 @@ type Node struct {
 	suspicions     suspicions
 	shardProbe     shardProbe
 	awaitsRoutes   atomic.Bool             // the disk was recovered, and checkRecoveredRoutes has not succeeded yet
+	awaitsRestore  atomic.Bool             // config.AwaitRestore, until the cluster has been restored
 	hasClients     atomic.Bool             // set by ServesClients
 	budgets        atomic.Pointer[Budgets] // replace the same fields of config
 	budgetsChanged *task.Broadcast
@@ -157,6 +158,7 @@ func newNode(c Config) *Node {
 		fatalC:         make(chan error, 1),
 	}
 	n.budgets.Store(c.budgets())
+	n.awaitsRestore.Store(c.AwaitRestore)
 	n.replicas.Tempo.Shortest = c.CommitInterval
 	n.view = routing.New(c.NodeID, &n.replicas, routing.Config{
 		Strategy: c.SharedStrategy, CacheBytes: c.RouteCacheBytes, Visible: n.metrics.Visible, Detection: c.Detection,
@@ -229,6 +231,7 @@ func (n *Node) openServices() (err error) {
 	n.Traces = report.NewTraces(n.config.Events, n.Links.Peers)
 	n.Backups = &backup.Taker{Source: &backup.Source{
 		Node: n.config.NodeID, Replicas: &n.replicas, Leads: n.Links.Leads, IsRevoked: n.isRevoked, Visible: n.view.Visible, Free: n.config.freeBytes, Reserved: 2 * n.config.MinFreeBytes, Full: n.health.IsFull,
+		AwaitsRestore: n.awaitsRestore.Load,
 	}, Peers: n.Links.Peers, Clocks: n.clocks, Build: n.config.Build, Log: n.log}
 	return nil
 }

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -8,9 +9,11 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/shoalmq/shoal/cluster/backup"
 	"github.com/shoalmq/shoal/cluster/leader"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
 	"github.com/shoalmq/shoal/cluster/routing"
+	"github.com/shoalmq/shoal/cluster/task"
 )
 
 // Ready returns nil if clients can be served, and the reason if not.
@@ -29,7 +32,17 @@ func (n *Node) Ready() error {
 	if err := n.checkRecoveredRoutes(); err != nil {
 		return err
 	}
-	return n.shardProbe.err()
+	if err := n.shardProbe.err(); err != nil || !n.awaitsRestore.Load() {
+		return err
+	}
+	return backup.ErrAwaitsRestore
+}
+
+// awaitRestore clears awaitsRestore when the cluster has been restored, also if that was before this start.
+func (n *Node) awaitRestore(ctx context.Context) {
+	for ; n.awaitsRestore.Load() && ctx.Err() == nil; task.Pause(ctx, task.Beat(task.Grid)) {
+		n.awaitsRestore.Store(!n.Backups.WasRestored(ctx))
+	}
 }
 
 // explainNoMajority returns why, or a more helpful reason if the directory can have no leader: too many of its

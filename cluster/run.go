@@ -29,6 +29,7 @@ func (n *Node) run(ctx context.Context) {
 		n.tasks.Run(n.runCheckpoints)
 		n.tasks.Run(n.clearBirthPromise)
 		n.tasks.Run(n.raiseDiskFormat)
+		n.tasks.Run(n.awaitRestore)
 		n.tasks.Run(n.control.CountAbsences)
 		n.tasks.Run(n.view.Visible.Run)
 		n.tasks.Run(func(ctx context.Context) {

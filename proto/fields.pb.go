@@ -642,6 +642,31 @@ func (m *RuleList) findUnknown() string {
 	return ""
 }
 
+func (m *StoredConnector) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "StoredConnector"
+	}
+	return ""
+}
+
+func (m *ConnectorRow) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "ConnectorRow"
+	}
+	if m.Connector != nil {
+		if name := m.Connector.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
 func (m *UserChange) findUnknown() string {
 	if m == nil {
 		return ""
@@ -656,6 +681,11 @@ func (m *UserChange) findUnknown() string {
 	}
 	if m.Rules != nil {
 		if name := m.Rules.findUnknown(); name != "" {
+			return name
+		}
+	}
+	if m.Connector != nil {
+		if name := m.Connector.findUnknown(); name != "" {
 			return name
 		}
 	}

@@ -94,6 +94,10 @@ func (m *UserSecret) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b)
 
 func (m *RuleList) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
+func (m *StoredConnector) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *ConnectorRow) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
 func (m *UserChange) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *ChangeUsers) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }

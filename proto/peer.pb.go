@@ -5407,7 +5407,7 @@ type LoadReply struct {
 	Outbox uint64 `protobuf:"varint,4,opt,name=outbox,proto3" json:"outbox,omitempty"`
 	// left: messages are left to be removed (Load.done).
 	Left bool `protobuf:"varint,5,opt,name=left,proto3" json:"left,omitempty"`
-	// loaded: the shard has all of the backup.
+	// loaded: the shard has all of the backup; for only_ask, of any backup.
 	Loaded bool `protobuf:"varint,6,opt,name=loaded,proto3" json:"loaded,omitempty"`
 	// restoring answers only_ask: a restore has begun, and has not ended.
 	Restoring bool `protobuf:"varint,7,opt,name=restoring,proto3" json:"restoring,omitempty"`

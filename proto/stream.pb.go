@@ -2563,7 +2563,10 @@ type ConnectorState struct {
 	// notes, of format 14, are in the order of their keys.
 	Notes []*ConnectorNote `protobuf:"bytes,10,rep,name=notes,proto3" json:"notes,omitempty"`
 	// excluded, of format 14, are Topic Filters whose messages are not queued.
-	Excluded      []string `protobuf:"bytes,11,rep,name=excluded,proto3" json:"excluded,omitempty"`
+	Excluded []string `protobuf:"bytes,11,rep,name=excluded,proto3" json:"excluded,omitempty"`
+	// first_cluster, of format 15, is the lost cluster whose session at the other broker a restored
+	// bridge continues; empty for none.
+	FirstCluster  string `protobuf:"bytes,12,opt,name=first_cluster,json=firstCluster,proto3" json:"first_cluster,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2673,6 +2676,13 @@ func (x *ConnectorState) GetExcluded() []string {
 		return x.Excluded
 	}
 	return nil
+}
+
+func (x *ConnectorState) GetFirstCluster() string {
+	if x != nil {
+		return x.FirstCluster
+	}
+	return ""
 }
 
 // ConnectorNote is something that the owner of a connector has learned from a message, and that
@@ -6557,7 +6567,7 @@ const file_stream_proto_rawDesc = "" +
 	"\ttoo_large\x18\b \x03(\x04R\btooLarge\x12\x18\n" +
 	"\arefused\x18\t \x03(\x04R\arefused\x12*\n" +
 	"\x11window_is_guessed\x18\n" +
-	" \x01(\bR\x0fwindowIsGuessed\"\xf2\x02\n" +
+	" \x01(\bR\x0fwindowIsGuessed\"\x97\x03\n" +
 	"\x0eConnectorState\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\x06R\vincarnation\x12\x1e\n" +
 	"\n" +
@@ -6572,7 +6582,8 @@ const file_stream_proto_rawDesc = "" +
 	"\x12remote_incarnation\x18\t \x01(\x06R\x11remoteIncarnation\x12-\n" +
 	"\x05notes\x18\n" +
 	" \x03(\v2\x17.shoal.v1.ConnectorNoteR\x05notes\x12\x1a\n" +
-	"\bexcluded\x18\v \x03(\tR\bexcluded\"7\n" +
+	"\bexcluded\x18\v \x03(\tR\bexcluded\x12#\n" +
+	"\rfirst_cluster\x18\f \x01(\tR\ffirstCluster\"7\n" +
 	"\rConnectorNote\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\"\x8c\a\n" +

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/leader"
 	"github.com/shoalmq/shoal/cluster/peers"
@@ -22,6 +24,9 @@ import (
 
 // routesWait is how long a shard's leader waits for its routes before it says that they are not visible yet.
 const routesWait = 250 * time.Millisecond
+
+// connectorsWait is how long it waits for its connectors to stop, before it has the request repeated.
+const connectorsWait = time.Second
 
 var errTooOld = errors.New("a node runs a version of shoal that does not support backups: upgrade it first")
 
@@ -67,10 +72,26 @@ func (s *Source) AcceptLoad(ctx context.Context, req *shoalpb.LoadRequest) *shoa
 			r = &shoalpb.LoadReply{NotLeader: true}
 		}
 	})
+	if load != nil && r.Refused == "" && !r.Loaded && proto.Equal(load, &shoalpb.Load{Backup: load.Backup}) && !awaitConnectors(ctx, replica) {
+		return &shoalpb.LoadReply{NotLeader: true}
+	}
 	if load == nil && r.Outbox == 0 && !s.awaitRoutes(ctx, replica) {
 		r.Outbox = 1
 	}
 	return r
+}
+
+// awaitConnectors waits briefly, and reports whether the connectors of a shard that has begun a restore have stopped, and
+// all that they have published has arrived. A bridge's message in a restored history would keep the older ones out.
+func awaitConnectors(parent context.Context, g leader.Replica) (stopped bool) {
+	ctx, cancel := context.WithTimeout(parent, connectorsWait)
+	defer cancel()
+	for ; ctx.Err() == nil; task.Pause(ctx, peers.RetryDelay) {
+		if g.Read(func(m *leader.Machine) { stopped = !m.HasRunningConnectors() && m.Stats().OutboxEntries == 0 }); stopped {
+			break
+		}
+	}
+	return stopped
 }
 
 // awaitRoutes waits briefly, and reports whether the routes of a shard that is being restored have

@@ -19,9 +19,14 @@ type Contents struct {
 	Shards []Shard // in the order of their numbers
 	Bytes  int64   // size of the file
 
-	users       position // where the users and rules begin; zero if there are none
-	definitions bool     // it has definitions of connectors
-	roles       bool     // some user has a role
+	// LeftOutMessages counts the messages that the histories had, and the backup lacks.
+	LeftOutMessages uint64
+	// WithoutSecrets names the stored connectors whose secrets the backup lacks. In one of release 0.4.0, these are all.
+	WithoutSecrets []string
+
+	users           position // where the users and rules begin; zero if there are none
+	definitionsNeed uint32   // the cluster version that its definitions of connectors need; 0 if it has none
+	roles           bool     // some user has a role
 }
 
 // Shard is the part of one shard.
@@ -31,10 +36,11 @@ type Shard struct {
 	// Again is how often the shard's part was restarted, because a node was lost while it was sending.
 	Again int
 
-	rows       position // where the records begin
-	tails      position // where those of tails begin; zero if there are none
-	backlog    uint64   // how many these are
-	connectors bool     // some session is that of a connector
+	rows        position // where the records begin
+	tails       position // where those of tails begin; zero if there are none
+	backlog     uint64   // how many these are
+	connectors  bool     // some session is that of a connector
+	inHistories uint64   // how many messages its histories had
 }
 
 // CheckVersion returns an error if a cluster of this version cannot hold the backup. A restore would notice that
@@ -46,7 +52,7 @@ func (c *Contents) CheckVersion(version uint32) error {
 		has = "histories"
 	case version < stream.FormatLosses && c.Counts.GetBacklog() > 0:
 		has = "queues on disk"
-	case version < stream.FormatLosses && c.definitions:
+	case version < c.definitionsNeed:
 		has = "definitions of connectors"
 	case version < stream.FormatRoom && c.roles:
 		has = "users with roles"
@@ -88,8 +94,9 @@ func ReadWithProgress(file io.Reader, progress func(done, total uint64)) (*Conte
 		}
 		switch {
 		case b.Users != nil:
-			c.users, c.definitions = cmp.Or(c.users, at), c.definitions || slices.ContainsFunc(b.Users.Changes, isDefinition)
 			c.roles = c.roles || slices.ContainsFunc(b.Users.Changes, func(u *shoalpb.UserChange) bool { return u.User.GetRole() != "" })
+			c.users = cmp.Or(c.users, at)
+			c.noteConnectors(b.Users)
 		case b.Shard != nil && c.users != position{}:
 			return nil, inconsistent("a shard comes after the users")
 		case b.Shard != nil:
@@ -135,6 +142,9 @@ func (r *Reader) skipRecords(s *Shard, progress func()) error {
 			return inconsistent(fmt.Sprintf("the records of shard %d are out of order", s.Begin.Shard))
 		case b.Rows != nil:
 			s.connectors = s.connectors || slices.ContainsFunc(b.Rows.Sessions, isConnector)
+			for _, h := range b.Rows.Histories {
+				s.inHistories += h.State.GetStored() - min(h.State.GetStored(), removedFrom(h.State))
+			}
 		case b.ShardEnd != nil && b.ShardEnd.Shard == s.Begin.Shard:
 			s.End = b.ShardEnd
 			return nil
@@ -159,6 +169,7 @@ func (c *Contents) collect(parts map[uint32]*Shard) error {
 		}
 		addCounts(sum, s.End.Counts)
 		c.Shards = append(c.Shards, *s)
+		c.LeftOutMessages += s.inHistories - min(s.inHistories, s.End.Counts.GetHistoryMessages())
 	}
 	if c.Counts == nil {
 		c.Counts = &shoalpb.BackupCounts{}

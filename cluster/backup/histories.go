@@ -100,10 +100,16 @@ func omitBefore(first uint64, v spool.View, state *shoalpb.HistoryState) {
 	}
 }
 
+// removedFrom returns how many records retention has removed from a history.
+func removedFrom(h *shoalpb.HistoryState) uint64 {
+	return h.GetRemovedForAge() + h.GetRemovedForSize() + h.GetRemovedForDisk()
+}
+
 // addHistory adds the record of a history.
 func (x *recorder) addHistory(state *shoalpb.HistoryState) error {
 	v := x.spools[state.Spool]
 	state.ResumeAt = max(state.ResumeAt, v.End)
+	state.Stored = removedFrom(state) + v.Records // without what an earlier restore has lost: see Contents.LeftOutMessages
 	omitBefore(firstWanted(v, state.Id, wantedOf(x.request, state.Definition.Name)), v, state)
 	x.histories = append(x.histories, state)
 	x.counts.Histories++

@@ -47,6 +47,9 @@ type Restore struct {
 	// Now, if not zero, is the new cluster's wall time just before Run. Messages age by that time or by
 	// this machine's, whichever is earlier.
 	Now time.Time
+	// Replaces says that the cluster takes the place of the backup's, so that bridges continue their sessions at other brokers.
+	// A copy for a test must not do that. It needs cluster version 15.
+	Replaces bool
 	// Before is set by Run if an earlier Run has loaded all of this backup. Then Run only lets clients in.
 	Before bool
 
@@ -118,7 +121,7 @@ func (r *Restore) listShards() {
 	slices.Sort(r.shards)
 }
 
-// begin makes all shards refuse clients. From then on, no slots can move. Slots may have moved just
+// begin makes all shards refuse clients, and stop their connectors. From then on, no slots can move. Slots may have moved just
 // before, also to shards that had none, so begin repeats until they stay the same.
 func (r *Restore) begin(ctx context.Context) error {
 	for {
@@ -252,6 +255,11 @@ func (r *Restore) distribute(ctx context.Context, source uint32, l *shoalpb.Load
 	}
 	for _, s := range l.Sessions {
 		s.Will, s.Received = nil, r.arrivedExchanges(source, s.Received)
+		if c := s.Connector; c != nil && r.Replaces {
+			c.FirstCluster = cmp.Or(c.FirstCluster, r.Contents.Head.ClusterId)
+		} else if c != nil {
+			c.FirstCluster = ""
+		}
 		if err := r.add(ctx, r.shardOf(s.Client), source, s.SizeVT(), func(to *shoalpb.Load) { to.Sessions = append(to.Sessions, s) }); err != nil {
 			return err
 		}

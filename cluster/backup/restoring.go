@@ -18,11 +18,29 @@ import (
 // ErrRestoring is returned for what has to wait for the end of a restore.
 var ErrRestoring = errors.New(`the cluster is being restored: wait for the end of "shoal restore", or run it again if it was interrupted`)
 
-// CheckNoRestore returns ErrRestoring during a restore, and another error if no shard has answered before ctx ends.
+// ErrAwaitsRestore is returned for what a node holds back until its cluster has been restored.
+var ErrAwaitsRestore = errors.New(`waiting for "shoal restore", because await-restore is set`)
+
+// AwaitsRestore is Source.AwaitsRestore.
+func (t *Taker) AwaitsRestore() bool {
+	return t.Source.AwaitsRestore != nil && t.Source.AwaitsRestore()
+}
+
+// WasRestored reports whether a shard says that it has loaded all of a backup. No shard does before all have their parts.
+// Shards that were added later never do.
+func (t *Taker) WasRestored(ctx context.Context) bool {
+	return slices.ContainsFunc(t.nearestShards(), func(group uint32) bool { return t.askRestoring(ctx, group).Loaded })
+}
+
+// CheckNoRestore returns ErrAwaitsRestore before a restore that this node awaits, ErrRestoring during one, and another
+// error if no shard has answered before ctx ends.
 //
 // Any shard with slots can tell: a restore loads nothing before all of them have begun, and ends none before all nodes know
 // all subscriptions. So a shard without a leader delays nothing.
 func (t *Taker) CheckNoRestore(ctx context.Context) error {
+	if t.AwaitsRestore() {
+		return ErrAwaitsRestore
+	}
 	for {
 		for _, group := range t.nearestShards() {
 			switch r := t.askRestoring(ctx, group); {
@@ -79,7 +97,12 @@ func answerRestoring(parent context.Context, g *raftgroup.Replica) *shoalpb.Load
 	if !g.LeadsAlone() && g.Confirm(ctx) != nil {
 		return &shoalpb.LoadReply{NotLeader: true}
 	}
-	return &shoalpb.LoadReply{Restoring: isLoading(g)}
+	r := &shoalpb.LoadReply{}
+	leader.Replica{Replica: g}.Read(func(m *leader.Machine) {
+		r.Restoring = m.Loading().Backup != ""
+		r.Loaded = !r.Restoring && m.Loading().Loaded != ""
+	})
+	return r
 }
 
 // isLoading reports whether a shard has only a part of its sessions, because they are being restored.

@@ -42,6 +42,8 @@ type Source struct {
 	Full func(group uint32) bool
 	// IsRevoked reports whether the user of a Will has lost its access; nil if none can.
 	IsRevoked func(*shoalpb.Login) bool
+	// AwaitsRestore reports whether this node keeps clients and connectors out until a restore; nil if it never does.
+	AwaitsRestore func() bool
 
 	// copyMu is held while a state file is copied, so that copies do not compete for the disk,
 	// and none of them takes the space that another one needs.

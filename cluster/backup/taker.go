@@ -64,6 +64,8 @@ func (t *Taker) Take(ctx context.Context, w io.Writer) (*shoalpb.BackupCounts, e
 		return nil, errors.New("take a backup: this node does not know its cluster yet")
 	case t.isFirstFormat():
 		return nil, errTooOld
+	case t.AwaitsRestore(): // a nightly backup would take the place of the one that is needed
+		return nil, fmt.Errorf("take a backup: %w", ErrAwaitsRestore)
 	}
 	total, err := t.take(ctx, head, w)
 	if err != nil {
@@ -96,7 +98,7 @@ func (t *Taker) take(ctx context.Context, head *shoalpb.BackupHead, w io.Writer)
 		}
 		if out == nil {
 			head.Shards = uint32(len(copies))
-			if hasDefinitions(t.Peers.View().Users()) { // older builds would take them for rules
+			if len(t.Peers.View().Users().Connectors()) > 0 { // older builds would take them for rules
 				head.Format = formatTails
 			}
 			for _, c := range copies {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/cluster/directory"
+	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -21,25 +22,35 @@ const (
 	usersPerBlock = 1000
 )
 
-// The directory keeps the definition and the secrets of a connector like the rules of two groups, whose names are these
-// prefixes and the connector's name. No real group has a control character in its name. Both need format 14.
+// Log format 14 and its backups have the definition of a connector as the rules of a group, whose name is DefinitionPrefix
+// and the connector's name. No backup has the group with its secrets.
 const (
-	DefinitionPrefix = "\x01connector/"
-	// SecretsPrefix marks what backups leave out: they are downloaded through the API.
-	SecretsPrefix = "\x01secrets/"
+	DefinitionPrefix = directory.OldDefinitionPrefix
+	SecretsPrefix    = directory.OldSecretsPrefix
 )
 
-func isDefinition(c *shoalpb.UserChange) bool { return strings.HasPrefix(c.Group, DefinitionPrefix) }
-
-func hasDefinitions(users *directory.Users) (has bool) {
-	users.EachGroup(DefinitionPrefix, func(first directory.UserGroup) bool {
-		has = strings.HasPrefix(first.Name, DefinitionPrefix)
-		return false
-	})
-	return has
+// connectorChange returns the record of a connector in a backup, which the releases of this format can read. A backup is
+// downloaded through the API, so it has secrets only if they are encrypted.
+func connectorChange(format uint32, c *shoalpb.StoredConnector) *shoalpb.UserChange {
+	return directory.ConnectorChanges(format, &shoalpb.StoredConnector{
+		Name: c.Name, Definition: c.Definition, EncryptedSecrets: c.EncryptedSecrets, SecretsLeftOut: len(c.Secrets) > 0,
+	})[0]
 }
 
-// writeUsers writes all rules and users, and adds them to total. The rules come first, so that no
+// noteConnectors notes the connectors in a part of the backup.
+func (c *Contents) noteConnectors(part *shoalpb.BackupUsers) {
+	for _, change := range part.Changes {
+		if name, is := strings.CutPrefix(change.Group, DefinitionPrefix); is {
+			c.definitionsNeed, c.WithoutSecrets = max(c.definitionsNeed, stream.FormatLosses), append(c.WithoutSecrets, name)
+		} else if x := change.Connector; x != nil {
+			if c.definitionsNeed = stream.FormatRoom; x.SecretsLeftOut {
+				c.WithoutSecrets = append(c.WithoutSecrets, x.Name)
+			}
+		}
+	}
+}
+
+// writeUsers writes all rules, connectors and users, and adds them to total. The rules come first, so that no
 // restored user is without them.
 func (t *Taker) writeUsers(ctx context.Context, out *Writer, total *shoalpb.BackupCounts) error {
 	ctx, cancel := context.WithTimeout(ctx, usersTimeout)
@@ -52,12 +63,16 @@ func (t *Taker) writeUsers(ctx context.Context, out *Writer, total *shoalpb.Back
 	}
 	w := &usersWriter{out: out}
 	users.EachGroup("", func(g directory.UserGroup) bool {
-		if g.Rules != nil && !strings.HasPrefix(g.Name, SecretsPrefix) {
+		if g.Rules != nil && !g.IsOfConnector() {
 			total.Rules += uint64(g.Rules.Count)
 			w.add(&shoalpb.UserChange{Group: g.Name, Rules: g.Rules})
 		}
 		return w.err == nil
 	})
+	format := t.Peers.View().Format()
+	for _, c := range users.Connectors() {
+		w.add(connectorChange(format, c))
+	}
 	users.Each("", func(name string, s directory.StoredUser) bool {
 		user := s.Decode()
 		total.Users++

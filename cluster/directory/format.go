@@ -18,3 +18,7 @@ func rulesOf(format uint32) rules {
 	taken, flow := format >= stream.FormatTaken, format >= stream.FormatFlow
 	return rules{RecoveryKeepsAddedShards: taken, RecoveryFencesAll: taken, BansEndByClock: flow}
 }
+
+// hasConnectorRecords reports whether a cluster of this version keeps connectors in records of their own. It is none of the
+// rules, because the recorded logs of releases have no connectors: TestConnectorsMigrate checks it.
+func hasConnectorRecords(version uint32) bool { return version >= stream.FormatRoom }

@@ -205,6 +205,7 @@ func (m *machine) raiseVersion() {
 	}
 	if lowest != ^uint32(0) {
 		m.version = max(m.version, lowest)
+		m.users.migrateConnectors(m.version)
 	}
 }
 

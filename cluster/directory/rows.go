@@ -31,6 +31,8 @@ const (
 	bucketUsers     = "users"      // name: UserRow
 	bucketRules     = "rules"      // rulesKeyPrefix and the group: RulesRow
 	bucketUserState = "user-state" // one row: UsersRow
+	// This is empty before format 15.
+	bucketConnectors = "connectors" // rulesKeyPrefix and the name: ConnectorRow
 )
 
 // rowFormat is the version of all rows.

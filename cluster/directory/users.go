@@ -12,7 +12,7 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// Users has the users, groups and access rules at one revision. It does not change, so it can be
+// Users has the users, groups, access rules and connectors at one revision. It does not change, so it can be
 // read without a lock for any length of time. It shares its memory with the other revisions: a
 // change copies only one path of a tree.
 type Users struct {
@@ -28,6 +28,8 @@ type Users struct {
 	clients *btree.BTreeG[string]
 	// ends has the enabled users that have an end date, the earliest first.
 	ends *btree.BTreeG[UserEnd]
+	// connectors is ordered by name. A change replaces it.
+	connectors []*shoalpb.StoredConnector
 
 	allowing int // how many lists of rules allow a topic
 	bytes    int
@@ -76,7 +78,7 @@ func (u *Users) Revision() uint64 { return u.revision }
 // LastEdit rises with each change that may concern a connected client. Most new users do not.
 func (u *Users) LastEdit() uint64 { return u.lastEdit }
 
-// RulesRevision rises when the rules of a group or those for everybody change.
+// RulesRevision rises when a connector, the rules of a group or those for everybody change.
 func (u *Users) RulesRevision() uint64 { return u.rulesRevision }
 
 // Count returns the number of users.

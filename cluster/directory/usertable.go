@@ -19,8 +19,8 @@ type userTable struct {
 	working Users
 	current *Users   // a snapshot of working after the last change
 	recent  []uint64 // see shoalpb.UsersRow
-	// dirtyUsers and dirtyRules name the rows that have changed since the last checkpoint.
-	dirtyUsers, dirtyRules nameList
+	// These name the rows that have changed since the last checkpoint.
+	dirtyUsers, dirtyRules, dirtyConnectors nameList
 }
 
 func newUserTable() *userTable {
@@ -51,7 +51,9 @@ func (m *machine) applyChangeUsers(c *shoalpb.ChangeUsers, _ *Effects) string {
 	t.recent = append(t.recent[max(0, len(t.recent)+1-maxRecentUserChanges):], c.Id)
 	allowed := u.AllowsTopics()
 	for _, change := range c.Changes {
-		t.change(change)
+		if !t.changeConnector(change, m.version) {
+			t.change(change)
+		}
 	}
 	if allowed != u.AllowsTopics() {
 		u.lastEdit = u.revision
@@ -69,7 +71,7 @@ func (t *userTable) refuse(c *shoalpb.ChangeUsers) string {
 	}
 	created, names := 0, make(map[string]bool, len(c.Changes))
 	for _, change := range c.Changes {
-		if len(change.Name)+len(change.Group) > maxKeyBytes || strings.Contains(change.Name, "\x00") || names[change.Name] || change.Create && change.User == nil {
+		if len(change.Name)+len(change.Group)+len(change.Connector.GetName()) > maxKeyBytes || strings.Contains(change.Name, "\x00") || names[change.Name] || change.Create && change.User == nil {
 			return fmt.Sprintf("invalid change of user %.100q", change.Name)
 		}
 		if change.Name == "" {
@@ -126,7 +128,7 @@ func userRow(name string, s StoredUser) row {
 	return r
 }
 
-// rulesKeyPrefix begins the keys of bucketRules, because a key must not be empty.
+// rulesKeyPrefix begins the keys of bucketRules and bucketConnectors, because a key must not be empty.
 const rulesKeyPrefix = "/"
 
 func rulesRow(g UserGroup) row {
@@ -137,7 +139,7 @@ func rulesRow(g UserGroup) row {
 	return r
 }
 
-// eachRow calls add with the rows of all users and rules.
+// eachRow calls add with the rows of all users, rules and connectors.
 func (t *userTable) eachRow(add func(row)) {
 	t.current.Each("", func(name string, s StoredUser) bool {
 		add(userRow(name, s))
@@ -147,6 +149,9 @@ func (t *userTable) eachRow(add func(row)) {
 		add(rulesRow(g))
 		return true
 	})
+	for _, c := range t.current.connectors {
+		add(t.current.connectorRow(c.Name))
+	}
 }
 
 func (t *userTable) loadUser(k, v []byte) error {
@@ -170,7 +175,7 @@ func (t *userTable) loadRules(k, v []byte) error {
 	return nil
 }
 
-// loadState is called after loadUser and loadRules.
+// loadState is called after loadUser, loadRules and loadConnector.
 func (t *userTable) loadState(_, v []byte) error {
 	var r shoalpb.UsersRow
 	if err := decode(v, &r); err != nil {
@@ -182,16 +187,16 @@ func (t *userTable) loadState(_, v []byte) error {
 	return nil
 }
 
-// usersCheckpoint is the part of a Checkpoint that has the changed users and rules.
+// usersCheckpoint is the part of a Checkpoint that has the changed users, rules and connectors.
 type usersCheckpoint struct {
-	table        *userTable
-	frozen       *Users
-	users, rules nameList
+	table                    *userTable
+	frozen                   *Users
+	users, rules, connectors nameList
 }
 
 func (t *userTable) freeze() usersCheckpoint {
-	c := usersCheckpoint{t, t.current, t.dirtyUsers, t.dirtyRules}
-	t.dirtyUsers, t.dirtyRules = nil, nil
+	c := usersCheckpoint{t, t.current, t.dirtyUsers, t.dirtyRules, t.dirtyConnectors}
+	t.dirtyUsers, t.dirtyRules, t.dirtyConnectors = nil, nil, nil
 	return c
 }
 
@@ -207,6 +212,11 @@ func (c *usersCheckpoint) write(rows Rows) error {
 			return err
 		}
 	}
+	for _, name := range c.connectors.sorted() {
+		if err := put(rows, c.frozen.connectorRow(name)); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 
@@ -214,4 +224,5 @@ func (c *usersCheckpoint) write(rows Rows) error {
 func (c *usersCheckpoint) retry() {
 	c.table.dirtyUsers = slices.Concat(c.users, c.table.dirtyUsers)
 	c.table.dirtyRules = slices.Concat(c.rules, c.table.dirtyRules)
+	c.table.dirtyConnectors = slices.Concat(c.connectors, c.table.dirtyConnectors)
 }

@@ -50,6 +50,8 @@ type ShardCondition struct {
 	Parts   *PartCondition
 	// Crowded is empty unless this node leads.
 	Crowded []shard.CrowdedLimit
+	// Restoring: a restore has begun, and has not ended.
+	Restoring bool
 }
 
 // Condition returns that of this node. It visits no sessions, and their users only while a limit is nearly reached.
@@ -69,7 +71,7 @@ func (n *Reporter) Condition() Condition {
 		s := ShardCondition{Shard: g.Name(), Leads: g.Leads(), Parts: partCondition(g), Outlook: n.links.Leads.Outlook(g.ID())}
 		g.Read(func(m *leader.Machine) {
 			s.NowMs = max(g.Clock().Now(), m.Clock())
-			s.Losses = m.RecentLosses(s.NowMs)
+			s.Losses, s.Restoring = m.RecentLosses(s.NowMs), m.Loading().Backup != ""
 			if s.Leads {
 				s.Crowded = m.CrowdedLimits()
 			}

@@ -57,6 +57,12 @@ func (m *machine) Loading() Loading {
 	return x
 }
 
+// HasRunningConnectors reports whether a connector has an owner, or a former one whose messages are under way.
+func (m *machine) HasRunningConnectors() (yes bool) {
+	m.eachReserved(func(s *session) { yes = yes || s.owner != nil || s.extra != nil && len(s.extra.former) > 0 })
+	return yes
+}
+
 // applyLoad applies a part of a backup. It adds only what is missing, so a part may come again.
 // Limits do not apply: the backup may come from a cluster with higher ones.
 func (m *machine) applyLoad(c *shoalpb.Load) {

@@ -47,6 +47,7 @@ func (s *session) restoreConnector(c *shoalpb.ConnectorState) {
 	if c != nil {
 		s.ensureExtra().connector = &shoalpb.ConnectorState{
 			Definition: c.Definition, Paused: c.Paused, SetAside: c.SetAside, RemoteFilters: c.RemoteFilters, Notes: c.Notes, Excluded: c.Excluded,
+			FirstCluster: c.FirstCluster,
 		}
 	}
 }

@@ -91,6 +91,8 @@ const FormatLosses = 14
 //   - Users have roles for the HTTP API, and their logins to it.
 //   - A fenced process keeps its sessions and streams for a grace, and may come back to them with another boot.
 //   - A leader sends entries while it flushes them.
+//   - The directory keeps connectors in records of their own, whose secrets may be encrypted. A restored bridge may name the
+//     cluster whose session it continues.
 const FormatRoom = 15
 
 // FormatOf returns the format of entries for a cluster version: the newest format that this build

@@ -59,6 +59,8 @@ type Slots struct {
 	Retained []uint32 `json:"retained"`
 	// WallMs is the time by the clocks of most nodes, in milliseconds since 1970.
 	WallMs int64 `json:"wall_ms,omitempty"`
+	// Awaited says whether the node awaits a restore.
+	Awaited bool `json:"awaited,omitempty"`
 }
 
 const (
@@ -109,18 +111,19 @@ func restoreStep(l *shoalpb.Load) string {
 	return ""
 }
 
-// clusterClock is an optional interface of Backend.Backups.
-type clusterClock interface {
+// restoreTarget is an optional interface of Backend.Backups.
+type restoreTarget interface {
 	Now(context.Context) time.Time
+	AwaitsRestore() bool
 }
 
-var _ clusterClock = (*backup.Taker)(nil)
+var _ restoreTarget = (*backup.Taker)(nil)
 
 // slots answers with what the command has to know before it loads a backup.
 func slots(r *request) (Slots, error) {
 	s, err := readSlots(r)
-	if clock, ok := r.backend.Backups.(clusterClock); ok && err == nil {
-		s.WallMs = clock.Now(r.Context()).UnixMilli()
+	if t, ok := r.backend.Backups.(restoreTarget); ok && err == nil {
+		s.WallMs, s.Awaited = t.Now(r.Context()).UnixMilli(), t.AwaitsRestore()
 	}
 	return s, err
 }
@@ -149,23 +152,17 @@ func takeBackup(r *request, w io.Writer) error {
 	}
 	_, err := take(r.Context(), counted)
 	r.logChange(err, "bytes", counted.bytes)
-	if err == nil && r.Header.Get("Shoal-Will-Confirm") == "" {
-		r.backend.noteBackup()
-	}
 	return err
 }
 
-// confirmBackup notes that a caller has stored a backup. Its disk may have been full, which the node cannot see.
+// confirmBackup notes that a caller has stored a backup. The node cannot see that: the caller's disk may be full, and a small
+// backup fits into the buffers of a connection whose reader has given up.
 func confirmBackup(r *request, _ struct{}) (struct{}, error) {
-	r.backend.noteBackup()
+	if r.backend.LastBackup != nil {
+		r.backend.LastBackup.Note(time.Now())
+	}
 	r.logChange(nil)
 	return struct{}{}, nil
-}
-
-func (b *Backend) noteBackup() {
-	if b.LastBackup != nil {
-		b.LastBackup.Note(time.Now())
-	}
 }
 
 type countingWriter struct {

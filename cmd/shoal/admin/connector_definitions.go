@@ -34,12 +34,16 @@ func showDefinition(r *request) (connector.Source, error) {
 func restoreDefinitions(r *request, part *shoalpb.BackupUsers) error {
 	var others []*shoalpb.UserChange
 	for _, c := range part.Changes {
-		name, is := strings.CutPrefix(c.Group, backup.DefinitionPrefix)
-		if !is {
+		stored := c.Connector
+		if name, isOld := strings.CutPrefix(c.Group, backup.DefinitionPrefix); isOld {
+			stored = &shoalpb.StoredConnector{Name: name, Definition: c.Rules.GetRules()}
+		}
+		if stored == nil {
 			others = append(others, c)
 			continue
 		}
-		_, err := withTools(r, name, func(d connector.Tools) (any, error) { return nil, d.Restore(r.Context(), name, c.Rules.GetRules()) })
+		name := stored.Name
+		_, err := withTools(r, name, func(d connector.Tools) (any, error) { return nil, d.Restore(r.Context(), stored) })
 		if r.logChange(err, "restore", "connector", "connector", access.Logged(name)); err != nil {
 			return err
 		}

@@ -161,7 +161,6 @@ func (a *api) send(ctx context.Context, what, method, path string, body any) (*h
 	if token != "" {
 		r.Header.Set("Authorization", "Bearer "+token)
 	}
-	r.Header.Set("Shoal-Will-Confirm", "backup") // see confirmBackup
 	resp, err := dialer.HTTP(ctx, client).Do(r)
 	if errors.Is(ctx.Err(), context.Canceled) && method != http.MethodGet {
 		return nil, fmt.Errorf("%s: interrupted before the answer; the request may still have been carried out", what)

@@ -7,12 +7,14 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"strings"
 	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/shoalmq/shoal/cluster/backup"
+	"github.com/shoalmq/shoal/cluster/stream"
 	"github.com/shoalmq/shoal/cmd/shoal/admin"
 	"github.com/shoalmq/shoal/cmd/shoal/cli"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -28,10 +30,10 @@ The cluster serves its clients meanwhile. The backup has the persistent sessions
 their subscriptions and queues, retained messages, Wills, and the state of QoS 2
 exchanges. It has every message that was acknowledged before the command began.
 Messages that are published later may be missing. It has the cluster's users with
-their hashes, its rules, and the definitions of its connectors without their secrets.
-It has no bans, and no configuration, password files or keys: keep copies of those
-yourself. Of histories it has the definitions, and the messages that a connector or a
-persistent session has not read; with --histories, all messages.
+their hashes, its rules, and its connectors, with their secrets if secrets-key-file
+encrypts them. Of histories it has the definitions, and the messages that a connector
+or a persistent session has not read; with --histories, all messages. The lines
+"left out" say what it lacks.
 
 FILE appears when the backup is complete. If it is the backup of another cluster, that
 one is kept as FILE.ID, with the id of its cluster. With - the backup goes to the
@@ -92,12 +94,11 @@ func restoreCommand() *cobra.Command {
 		Long: `Load a backup into a new cluster.
 
 The cluster may have another number of nodes and shards than the one of the backup.
-It must have no sessions: start the nodes with empty data directories, and keep
-clients away. While the backup is being loaded, the cluster refuses clients by
-itself. The command first reads the whole file and changes nothing if it is damaged.
-If it is interrupted, run it again with the same file. The backup's users, rules and
-connectors replace those of the same names. Give the connectors their secrets again
-with "shoal connector edit".
+It must have no sessions or messages: start the nodes with empty data directories and
+--await-restore, which holds clients and connectors until the restore has ended. The
+command first reads the whole file and changes nothing if it is damaged. If it is
+interrupted, run it again with the same file. The backup's users, rules and connectors
+replace those of the same names. "shoal connector list" shows which lack their secrets.
 
 What clients notice:
 - What happened after the backup is forgotten: messages, subscriptions, sessions.
@@ -139,6 +140,7 @@ What clients notice:
 			return err
 		}
 		r := &backup.Restore{File: file, Contents: c, Slots: slots.Slots, Retained: slots.Retained, Look: look, Load: a.loadPart, LoadUsers: a.loadUsers, Progress: func(text string) { fmt.Fprintln(out, "restoring:", text) }}
+		r.Replaces = slots.Awaited && status.Version >= stream.FormatRoom
 		r.BacklogProgress = newMeter(out).backlog("restoring")
 		if slots.WallMs != 0 {
 			r.Now = time.UnixMilli(slots.WallMs)
@@ -159,7 +161,7 @@ What clients notice:
 // addRestoreAdvice adds to the error of a restore what the operator can do.
 func addRestoreAdvice(err error) error {
 	if errors.Is(err, backup.ErrNotEmpty) {
-		return fmt.Errorf("%w. Nothing was restored. Keep clients away, start the nodes with empty data directories, and try again", err)
+		return fmt.Errorf("%w. Nothing was restored. Start the nodes with empty data directories and --await-restore, which keeps clients and bridges out, and try again", err)
 	}
 	return fmt.Errorf("%w. The cluster refuses clients until the backup is restored: run the command again, or begin anew with empty data directories", err)
 }
@@ -247,6 +249,9 @@ type backupSummary struct {
 	Rules           uint64    `json:"rules,omitempty"`
 	Histories       uint64    `json:"histories,omitempty"`
 	HistoryMessages uint64    `json:"history_messages,omitempty"`
+	// LeftOutMessages are those of histories. WithoutSecrets names connectors.
+	LeftOutMessages uint64   `json:"left_out_history_messages,omitempty"`
+	WithoutSecrets  []string `json:"connectors_without_secrets,omitempty"`
 	// Again lists the shards that are in the file more than once, because a node was lost while it sent.
 	Again []uint32 `json:"again,omitempty"`
 }
@@ -256,7 +261,7 @@ func summarizeBackup(c *backup.Contents) backupSummary {
 		ID: c.Head.Id, ClusterID: c.Head.ClusterId, Build: c.Head.Build, Taken: time.UnixMilli(c.Head.AtMs).UTC(), Bytes: c.Bytes, Shards: len(c.Shards),
 		Sessions: c.Counts.Sessions, Subscriptions: c.Counts.Subscriptions, Queued: c.Counts.Queued, Retained: c.Counts.Retained,
 		Wills: c.Counts.Wills, Exchanges: c.Counts.Exchanges, Users: c.Counts.Users, Rules: c.Counts.Rules,
-		Histories: c.Counts.Histories, HistoryMessages: c.Counts.HistoryMessages,
+		Histories: c.Counts.Histories, HistoryMessages: c.Counts.HistoryMessages, LeftOutMessages: c.LeftOutMessages, WithoutSecrets: c.WithoutSecrets,
 	}
 	for _, s := range c.Shards {
 		if s.Again > 0 {
@@ -282,5 +287,12 @@ func writeBackupSummary(out io.Writer, c *backup.Contents) error {
 	if len(x.Again) > 0 {
 		fmt.Fprintf(w, "begun again\tshards %v: a node failed during the transfer\n", x.Again)
 	}
+	if x.LeftOutMessages > 0 {
+		fmt.Fprintf(w, "left out\t%s of histories: shoal backup --histories includes them\n", messagesText(x.LeftOutMessages))
+	}
+	if len(x.WithoutSecrets) > 0 {
+		fmt.Fprintf(w, "left out\tthe secrets of these connectors, which no secrets-key-file encrypts: %s\n", strings.Join(x.WithoutSecrets, ", "))
+	}
+	fmt.Fprintln(w, "left out\tbans, and the nodes' files: keep a copy of their configuration, certificates and keys")
 	return w.Flush()
 }

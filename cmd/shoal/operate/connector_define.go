@@ -120,7 +120,7 @@ func connectorDefinitionCommand() *cobra.Command {
 			return err
 		}
 		if len(s.Missing) > 0 {
-			s.YAML += "# Backups have no secrets. Give these again: " + strings.Join(s.Missing, ", ") + "\n"
+			s.YAML += "# The cluster lacks secrets, or their key. Give these again: " + strings.Join(s.Missing, ", ") + "\n"
 		}
 		_, err = io.WriteString(cmd.OutOrStdout(), s.YAML)
 		return err

@@ -12,7 +12,7 @@ import (
 const baseDirKey = "base-dir"
 
 // otherPathKeys are the keys whose values are paths, beside those that name an existing file.
-var otherPathKeys = []string{"data-dir", "unix-socket", "fencing-socket", "http-audit-file"}
+var otherPathKeys = []string{"data-dir", "unix-socket", "fencing-socket", "http-audit-file", "secrets-key-file"}
 
 // sectionPathKeys are the keys of sections whose values are paths, beside those that end in -file.
 var sectionPathKeys = []string{"file", "key-files", "acl-rules", "ca", "cert", "key", "client-ca", "crl"}

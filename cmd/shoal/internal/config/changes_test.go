@@ -63,7 +63,7 @@ func TestNoSecretIsPrinted(t *testing.T) {
 	t.Chdir(t.TempDir())
 	const secret = "correct horse battery staple"
 	var args []string
-	for _, key := range []string{"http-token-file", "password-file", "cluster-ca", "cluster-cert", "cluster-key", "gossip-key-file", "http-tls-cert", "http-tls-key"} {
+	for _, key := range []string{"http-token-file", "password-file", "cluster-ca", "cluster-cert", "cluster-key", "gossip-key-file", "secrets-key-file", "http-tls-cert", "http-tls-key"} {
 		write(t, key+".txt", secret)
 		args = append(args, "--"+key+"="+key+".txt")
 	}

@@ -83,6 +83,8 @@ type Config struct {
 	Join []string
 	// BootstrapExpect is the number of nodes that create the cluster.
 	BootstrapExpect int
+	// AwaitRestore is cluster.Config.AwaitRestore.
+	AwaitRestore bool
 	// Shards is the number of shards of a new cluster.
 	Shards int
 	// Replicas is the number of replicas of each shard in a new cluster.
@@ -93,6 +95,8 @@ type Config struct {
 	// ClusterCA, ClusterCert and ClusterKey are PEM files for mutual TLS between nodes.
 	// GossipKeyFile has the keys that encrypt gossip. Either all four are set or none.
 	ClusterCA, ClusterCert, ClusterKey, GossipKeyFile string
+	// SecretsKeyFile has the keys for the secrets of stored connectors. It need not exist: a lost key stops no node.
+	SecretsKeyFile string
 	// ClusterSecurity is a trust.Stage. ClusterWildcards accepts wildcard names in the nodes'
 	// certificates.
 	ClusterSecurity  string

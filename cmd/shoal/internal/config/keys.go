@@ -80,6 +80,7 @@ var keys = []key{
 	choice("failure-detection", "normal", "how soon a silent node counts as dead: fast (0.8 s), normal (2 s) or slow (4 s)\nfast raises false alarms on busy machines; normal tolerates pauses of a second. Nodes may have different values", func(c *Config) *string { return &c.FailureDetection }, "fast", "normal", "slow"),
 	duration("failure-grace", "10s", "how long nodes or their network may pause without closing clients or publishing Wills\nMeanwhile acknowledgements wait. The Wills of a dead node come about 4 s after this time; with 0s, after 2 s", 0, time.Minute, func(c *Config) *time.Duration { return &c.FailureGrace }),
 	fixed(number("bootstrap-expect", "1", "number of nodes that create the cluster; ignored once the cluster exists", 1, maxNodes, func(c *Config) *int { return &c.BootstrapExpect })),
+	boolean("await-restore", "keep clients and connectors out until \"shoal restore\" has filled this new cluster\nSet it on all nodes. Bridges then continue the sessions of the lost cluster. After the restore it has no effect", func(c *Config) *bool { return &c.AwaitRestore }),
 	fixed(number("shards", "6", "number of shards (raft groups) of a new cluster\nThe shards divide the sessions. shoal cluster shards --count adds more later", 1, maxShards, func(c *Config) *int { return &c.Shards })),
 	{
 		name: "replicas", defaultValue: "3", isFixed: true,
@@ -109,6 +110,7 @@ var keys = []key{
 		usage: "host names that new nodes may have, comma-separated; * matches any characters\nauto: in a StatefulSet the pods of this node's Service, otherwise any name",
 	},
 	file("gossip-key-file", "file with gossip keys, one per line; the first encrypts, all of them decrypt", func(c *Config) *string { return &c.GossipKeyFile }),
+	text("secrets-key-file", "", "file with the key that encrypts the secrets of stored connectors (default: none)\nGive all nodes the same file, and keep a copy. Further lines have former keys, which only decrypt", checkFileOrMissing, func(c *Config) *string { return &c.SecretsKeyFile }),
 	reloaded(applyLimits, countOrAuto("max-queued-messages", "maximum queued messages of a persistent session\nauto: as many as the disks have room for. Clean sessions: 1,000", func(c *Config) *int { return &c.MaxQueuedMessages })),
 	reloaded(applyLimits, size("max-queued-bytes", "default", "default", "maximum bytes in the queue of a persistent session; \"default\" is as many as the disks have room for", func(c *Config) *int64 { return &c.MaxQueuedBytes })),
 	reloaded(applyLimits, choice("queue-overflow", dropOldest, "what happens when a queue is full: drop-oldest, drop-new, reject or block\nreject drops the new message and tells its QoS 1 publisher. block makes publishers wait", func(c *Config) *string { return &c.QueueOverflow }, dropOldest, "drop-new", "reject", "block")),

@@ -48,6 +48,7 @@ join: b,c:7000 # c.yaml:3: join
 failure-detection: normal # default
 failure-grace: 10s # default
 bootstrap-expect: 3 # SHOAL_BOOTSTRAP_EXPECT
+await-restore: false # default
 shards: 6 # default
 replicas: 3 # default
 repair-after: 10m0s # default
@@ -59,6 +60,7 @@ cluster-security: require # default
 cluster-wildcards: false # default
 cluster-names: auto # default
 gossip-key-file: "" # default
+secrets-key-file: "" # default
 max-queued-messages: auto # default
 max-queued-bytes: default # default
 queue-overflow: drop-oldest # default

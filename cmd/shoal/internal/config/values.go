@@ -59,6 +59,14 @@ func file(name, usage string, field func(*Config) *string) key {
 	return k
 }
 
+// checkFileOrMissing is for a file without which a node still starts.
+func checkFileOrMissing(path string) error {
+	if info, err := os.Stat(path); err == nil && info.IsDir() {
+		return errors.New("is a directory; want a file")
+	}
+	return nil
+}
+
 // listenAddr makes a key for an address or "off".
 func listenAddr(name, fallback, usage string, field func(*Config) *string) key {
 	return key{

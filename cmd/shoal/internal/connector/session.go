@@ -1,6 +1,7 @@
 package connector
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -20,6 +21,8 @@ type Session struct {
 	Link   session.Link
 	Opened session.Opened
 	Source target.Source
+	// FirstCluster is Source.Cluster, or the lost cluster whose place that has taken.
+	FirstCluster string
 
 	job   *job
 	conn  uint64
@@ -54,6 +57,7 @@ func (s *Session) isOwner(i *shoalpb.ConnectorInfo) bool {
 
 func (s *Session) begin(cluster string, i *shoalpb.ConnectorInfo) {
 	s.Source = target.Source{Cluster: cluster, Connector: s.job.Name, Incarnation: i.State.Incarnation}
+	s.FirstCluster = cmp.Or(i.State.FirstCluster, cluster)
 	s.written, s.claimed = i.State.Written, i.State.Claimed
 	s.follow(i)
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/sparkplug"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // Tools is what the API needs beyond the released admin.Connectors. It is declared below internal so that it may gain
@@ -13,7 +14,7 @@ type Tools interface {
 	Add(context.Context, Draft) (Status, error)
 	Edit(context.Context, Draft) (Status, error)
 	Source(ctx context.Context, name string) (Source, error)
-	Restore(ctx context.Context, name string, data []byte) error
+	Restore(context.Context, *shoalpb.StoredConnector) error
 	Preview(context.Context, Draft, *target.Message) (Tested, error)
 	Test(ctx context.Context, name string, m *target.Message) (Tested, error)
 	Skip(context.Context, Skip) (Skipped, error)

@@ -33,10 +33,12 @@ type NodeFacts struct {
 	Time     time.Time
 	HasLease bool
 	// NotReady says why it takes no clients, unless that is because an operator has drained it.
-	NotReady    string `json:",omitempty"`
-	Connections int
-	Disk        DiskFacts
-	Hiccups     Hiccups `json:",omitzero"`
+	NotReady string `json:",omitempty"`
+	// AwaitsRestore: that is the reason, and NotReady is empty.
+	AwaitsRestore bool `json:",omitempty"`
+	Connections   int
+	Disk          DiskFacts
+	Hiccups       Hiccups `json:",omitzero"`
 	// Throttled is the part of the last minute in which a processor limit has held it back, from 0 to 1.
 	Throttled float64 `json:",omitempty"`
 	// CutLinks has the nodes to which it cannot connect, each with the node that relays, or "".
@@ -100,6 +102,8 @@ type ShardFacts struct {
 	Unread  Readers   `json:",omitzero"`
 	Files   FileFacts `json:",omitzero"`
 	Crowded []Crowded `json:",omitempty"`
+	// Restoring: a restore has begun, and has not ended.
+	Restoring bool `json:",omitempty"`
 }
 
 // Loss is a series of lost messages, of which the last is younger than Window.

@@ -12,6 +12,7 @@ var kinds = []struct {
 	{"node_lost", Warning, lostNodes},
 	{"node_unchecked", Warning, uncheckedNodes},
 	{"node_not_ready", Critical, nodesNotReady},
+	{"restore_pending", Critical, pendingRestore},
 	{"node_at_risk", Warning, riskyNodes},
 	{"host_at_risk", Warning, riskyHosts},
 	{"zone_at_risk", Notice, riskyZones},

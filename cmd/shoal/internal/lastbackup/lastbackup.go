@@ -1,6 +1,6 @@
 // Package lastbackup remembers when the cluster's last whole backup was taken.
 //
-// The node that has served a backup notes its time, and the others learn it from their checks of the cluster's health. Each
+// The node to which a backup is confirmed notes its time, and the others learn it from their checks of the cluster's health. Each
 // keeps it in its data directory. So it outlasts restarts and the loss of nodes, and needs no entry in a log.
 package lastbackup
 

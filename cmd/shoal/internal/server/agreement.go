@@ -37,6 +37,10 @@ func (s *Server) commonSettings() agreement.Report {
 	if r["limits"].SetSection("limits", values["limits"]) != nil {
 		delete(r, "limits")
 	}
+	r["secrets-key-file"] = agreement.Area{}
+	if id := s.defined.Keys.Load().ID(); id != "" {
+		r["secrets-key-file"]["secrets-key-file"] = agreement.Value{Text: "key " + id}
+	}
 	r["histories"] = historySettings(values["histories"])
 	reportAuthentication(r["access"], "", c.PasswordFile, c.Authentication, s.access.chain)
 	reportRules(r["access"], "", c.ACLFile, c.ACLRules, s.access.rules)

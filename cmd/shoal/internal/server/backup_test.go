@@ -89,5 +89,6 @@ func TestInterruptedRestoreIsNamed(t *testing.T) {
 		if _, err := shoal(d, "pub", "-L", "mqtt://"+d.MQTTAddr()+"/a", "-m", "b", "-q", "1"); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("pub: %v, want %q", err, want)
 		}
+		expectFailure(t, d, "If it was interrupted, run it again", "health")
 	})
 }

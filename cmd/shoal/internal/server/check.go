@@ -26,7 +26,7 @@ type Check func(c *config.Config, log *slog.Logger, w *watch.Watcher) error
 
 // FileChecks read the files that the configuration names, for config check and nextStart. A new part of the
 // node that reads files adds its check here, and its warnings to warningChecks.
-var FileChecks = []Check{checkListeners, checkHTTP, checkAccessControl, checkTrust, checkTracing}
+var FileChecks = []Check{checkListeners, checkHTTP, checkAccessControl, checkTrust, checkKeyring, checkTracing}
 
 // DiskChecks look at what the node writes to. Their result depends on the user who runs them.
 var DiskChecks = []Check{checkDataDir, checkOutputs}

@@ -241,7 +241,7 @@ func TestDefinitionsInBackups(t *testing.T) {
 		h.expect("first 1")
 		expectOutput(t, p, "is retrying", "connector", "edit", "hook", "--http="+awayHook, "--no-check")
 		publishOnce(p, "t", "2")
-		expectOutput(t, p, "", "backup", file)
+		expectOutput(t, p, "the secrets of these connectors, which no secrets-key-file encrypts: hook\n", "backup", file)
 
 		version := new(uint32(stream.FormatFlow))
 		p = startAll(h.cluster(1, version))[0]
@@ -253,7 +253,7 @@ func TestDefinitionsInBackups(t *testing.T) {
 		expectOutput(t, p, "restored", "restore", file)
 		time.Sleep(15 * time.Second)
 		publishOnce(p, "t", "3")
-		expectOutput(t, p, "backups have no secrets: give them again with shoal connector edit", "connector", "list")
+		expectOutput(t, p, "the backup had no secrets: give them again with shoal connector edit", "connector", "list")
 		expectOutput(t, p, "Give these again: url-file", "connector", "definition", "hook")
 		expectOutput(t, p, "is running", "connector", "edit", "hook", "--http="+secondHook)
 		h.expect("second 2", "second 3")

@@ -52,7 +52,41 @@ func (s *Server) openConnectors(memory int64) error {
 	if err := s.SetConnectors(s.config); err != nil {
 		return err
 	}
+	watchKeyring(s.config, log, s.watcher, s.setKeyring)
 	return s.api.Registry().Register(s.connectors)
+}
+
+// watchKeyring calls set with the keys of secrets-key-file, now and whenever they change. A node runs without them.
+func watchKeyring(c *config.Config, log *slog.Logger, w *watch.Watcher, set func(*defined.Keyring)) {
+	if c.SecretsKeyFile == "" {
+		return
+	}
+	isFirst := true
+	_ = w.Add("secrets-key-file", []string{c.SecretsKeyFile}, func() error { // the first call does not fail
+		k := defined.ReadKeyring(c.SecretsKeyFile)
+		if k.Err != nil && !isFirst {
+			return k.Err
+		} else if k.Err != nil {
+			log.Warn("stored connectors with encrypted secrets cannot run on this node", "err", k.Err, "remedy", "copy the file from another node, or from where you keep it")
+		}
+		isFirst = false
+		set(k)
+		return nil
+	})
+}
+
+func checkKeyring(c *config.Config, log *slog.Logger, w *watch.Watcher) error {
+	watchKeyring(c, log, w, func(*defined.Keyring) {})
+	return nil
+}
+
+// setKeyring decrypts the definitions again.
+func (s *Server) setKeyring(k *defined.Keyring) {
+	s.sources.mu.Lock()
+	defer s.sources.mu.Unlock()
+	if s.defined.Keys.Store(k); s.sources.revision > 0 {
+		s.loadDefinitions(s.node.Users())
+	}
 }
 
 // SetConnectors implements config.Running.
@@ -135,9 +169,13 @@ func (s *Server) followDefinitions(ctx context.Context) {
 func (s *Server) readDefinitions(all *directory.Users) {
 	s.sources.mu.Lock()
 	defer s.sources.mu.Unlock()
-	if all.RulesRevision() <= s.sources.revision {
-		return
+	if all.RulesRevision() > s.sources.revision {
+		s.loadDefinitions(all)
 	}
+}
+
+// loadDefinitions puts the connectors of the cluster in force. The caller holds sources.mu.
+func (s *Server) loadDefinitions(all *directory.Users) {
 	list := s.defined.Load(all, s.sources.inCluster)
 	isSame := slices.EqualFunc(list, s.sources.inCluster, func(a, b defined.Connector) bool { return a.Keys == b.Keys })
 	if s.sources.revision, s.sources.inCluster = all.RulesRevision(), list; !isSame {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/event"
+	"github.com/shoalmq/shoal/cluster/backup"
 	"github.com/shoalmq/shoal/cluster/leader"
 	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
@@ -35,7 +36,9 @@ func (s *Server) healthFacts() health.NodeFacts {
 		Differences: s.agreement.Latest(), Certificates: s.expiringCertificates(), Listeners: s.listenerFacts(), FirstSeen: s.health.FirstSeen(),
 		LastBackup: s.lastBackup.Time(), NextStart: s.nextStart.failure(), Authorities: s.agingAuthorities(),
 	}
-	if err := s.Ready(); err != nil && !errors.Is(err, errDrained) {
+	if err := s.Ready(); errors.Is(err, backup.ErrAwaitsRestore) {
+		f.AwaitsRestore = true
+	} else if err != nil && !errors.Is(err, errDrained) {
 		f.NotReady = err.Error()
 	}
 	held, count := s.broker.HeldQueues()
@@ -112,7 +115,7 @@ func shardFacts(c report.ShardCondition) health.ShardFacts {
 	longest := c.Outlook.Longest
 	f := health.ShardFacts{
 		Shard: c.Shard, Leads: c.Leads, Clock: ago(0), Files: fileFacts(c.Parts), Full: queueFacts(c.Outlook.Full), Filling: queueFacts(c.Outlook.Filling),
-		Stalled: readerFacts(c.Outlook.Stalled), Unread: readerFacts(c.Outlook.Unread),
+		Stalled: readerFacts(c.Outlook.Stalled), Unread: readerFacts(c.Outlook.Unread), Restoring: c.Restoring,
 		Longest: health.Backlog{
 			Client: health.Clip(longest.Client), Queued: uint64(longest.Messages), Limit: uint64(longest.MaxMessages),
 			FullInSeconds: uint64(c.Outlook.LongestLeft.Seconds()),

@@ -128,9 +128,13 @@ func TestLastBackup(t *testing.T) {
 		expectOutput(t, p, "The last backup was taken at", "health")
 		expectInMetrics(t, p, fmt.Sprint("shoal_backup_last_timestamp_seconds ", float64(taken.Unix())), true)
 
-		p.Get("/api/v1/backup") // as curl does
+		p.Get("/api/v1/backup") // the node cannot tell this from a curl that was aborted
+		if r := expectProblems(t, p); !r.LastBackup.Equal(taken) {
+			t.Errorf("a download without a confirmation has set the time to %v", r.LastBackup)
+		}
+		describe(t, p).ask(200, "POST", "/api/v1/backup/confirm", "{}", nil)
 		if r := expectProblems(t, p); !r.LastBackup.After(taken) {
-			t.Errorf("a download has left the time at %v", r.LastBackup)
+			t.Errorf("a confirmation has left the time at %v", r.LastBackup)
 		}
 	})
 }

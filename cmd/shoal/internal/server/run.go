@@ -64,6 +64,9 @@ func (s *Server) startLoops() {
 		s.loops.Run(func(ctx context.Context) { s.access.logins.Watch(ctx, s.broker.CheckProofs) })
 		s.loops.Run(s.sharing.Run)
 	}
+	if s.config.SecretsKeyFile != "" {
+		s.loops.Run(s.defined.KeepEncrypted)
+	}
 	if s.listeners.hasTLS() {
 		s.loops.Run(s.tickets.Run)
 	}

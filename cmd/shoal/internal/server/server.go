@@ -204,6 +204,8 @@ func (s *Server) answer(question string, query []byte) ([]byte, error) {
 		return s.connectors.Answer()
 	case connector.SkipQuestion:
 		return s.connectors.AnswerSkip(query)
+	case defined.KeyQuestion:
+		return []byte(s.defined.Keys.Load().ID()), nil
 	}
 	return s.questions.Answer(question, query)
 }

@@ -38,6 +38,7 @@ func (s *Server) clusterConfig(memory int64) cluster.Config {
 		Listeners: s.listeners.describe(s.publicAddr), Answer: s.answer,
 		Host: c.Host, Zone: c.Zone, FencingSocket: c.FencingSocket,
 		Join: c.Join, BootstrapExpect: c.BootstrapExpect, Shards: c.Shards, Replicas: c.Replicas, RepairAfter: c.RepairAfter,
+		AwaitRestore:   c.AwaitRestore,
 		Trust:          trustConfig(c, s.watcher),
 		Detection:      detection,
 		SharedStrategy: c.SharedStrategy,

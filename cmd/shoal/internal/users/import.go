@@ -175,7 +175,7 @@ func checkRestored(c *shoalpb.UserChange) error {
 	case c.Name == "" && c.User != nil, c.Name != "" && c.User == nil:
 		return errors.New("the record is incomplete")
 	case strings.HasPrefix(c.Group, backup.SecretsPrefix):
-		return errors.New("no backup has the secrets of connectors")
+		return errors.New("no backup has unencrypted secrets of connectors")
 	case c.Name != "":
 		if err := checkUser(c.Name, c.User); err != nil {
 			return err

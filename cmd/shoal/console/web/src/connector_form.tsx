@@ -62,7 +62,7 @@ async function send<P extends PostPath>(path: P, v: Values, more: object): Promi
 const Keys = ({ of }: { of?: ConnectorDefinition }): VNode => (
   <>
     <Lines label="Keys, as in the configuration file" name="yaml" rows={8} placeholder={bridgeExample} defaultValue={of?.yaml} required />
-    {of?.missing && <Notice>Backups have no secrets. Give these again: {of.missing.join(", ")}.</Notice>}
+    {of?.missing && <Notice>The cluster lacks secrets, or their key. Give these again: {of.missing.join(", ")}.</Notice>}
     <details open={Boolean(of?.missing)}>
       <summary>Secrets and certificates</summary>
       <div class="fields">

@@ -63,7 +63,7 @@ func (b *bridge) CopiesRetained() bool { return !b.config.NoRetain && !b.config.
 func (b *bridge) Run(ctx context.Context, s *connector.Session) error {
 	r := &relay{
 		bridge: b, session: s, mailbox: newMailbox(), takenAt: time.Now(), warned: map[string]time.Time{},
-		clientID:     cmp.Or(b.config.ClientID, b.defaultClientID(s.Source)),
+		clientID:     cmp.Or(b.config.ClientID, b.defaultClientID(target.Source{Cluster: s.FirstCluster, Connector: s.Source.Connector})),
 		lastRetained: map[string]*entry{}, granted: map[string]packet.QoS{}, refused: map[string]*refusedFilter{}, missed: map[request]int{},
 	}
 	if !b.config.NoRetainedRefresh { // the refresh makes up for what a former owner has left undone

@@ -22,10 +22,20 @@ const maxFileBytes = 64 << 10
 
 // Stored has the files of a connector that is defined in the cluster. It never reads the disk, whatever a key names. A nil
 // *Stored reads only the disk. It is immutable.
-type Stored struct{ files map[string]string }
+type Stored struct {
+	files      map[string]string
+	whyMissing error
+}
 
 // Store returns files with these contents, by their names.
-func Store(files map[string]string) *Stored { return &Stored{files} }
+func Store(files map[string]string) *Stored { return StoreSome(files, nil) }
+
+// StoreSome is Store with the reason why other files are missing. nil stands for a restore.
+func StoreSome(files map[string]string, whyMissing error) *Stored {
+	return &Stored{files, cmp.Or(whyMissing, errNotInBackup)}
+}
+
+var errNotInBackup = errors.New("its contents are missing, because the backup had no secrets: give them again with shoal connector edit")
 
 // String keeps the contents out of anything that prints a configuration.
 func (*Stored) String() string { return "(stored files)" }
@@ -33,7 +43,7 @@ func (*Stored) String() string { return "(stored files)" }
 func (s *Stored) read(name string) ([]byte, error) {
 	text, has := s.files[name]
 	if !has {
-		return nil, errors.New("its contents are missing, because backups have no secrets: give them again with shoal connector edit")
+		return nil, s.whyMissing
 	}
 	return []byte(text), nil
 }

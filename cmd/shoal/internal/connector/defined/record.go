@@ -14,8 +14,6 @@ import (
 	"strings"
 
 	"github.com/shoalmq/shoal/broker/watch"
-	"github.com/shoalmq/shoal/cluster/backup"
-	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/credential"
@@ -29,7 +27,7 @@ const (
 	maxConnectors = 256
 )
 
-// record is a stored definition. Its JSON is part of log format 14, and of backups.
+// record is a stored definition. Its JSON is part of the log since format 14, and of backups.
 type record struct {
 	name string
 	// YAML has config.StoredFile in place of each path.
@@ -39,38 +37,23 @@ type record struct {
 	// Certificates and secrets are the files, by their keys. The secrets are stored apart.
 	Certificates map[string]string `json:"certificates,omitempty"`
 	secrets      map[string]string
+	// locked says why this node cannot read the secrets.
+	locked error
 }
 
-// find returns nil if there is no such definition. What cannot be decoded is left empty, so that it can still be replaced.
-func find(all *directory.Users, name string) *record {
-	list := all.Group(backup.DefinitionPrefix + name).Rules
-	if list == nil {
+// decode returns nil for nil. What cannot be decoded or decrypted is left empty, so that it can still be replaced.
+func decode(c *shoalpb.StoredConnector, k *Keyring) *record {
+	if c == nil {
 		return nil
 	}
-	r := &record{name: name}
-	_ = json.Unmarshal(list.Rules, r)
-	_ = json.Unmarshal(all.Group(backup.SecretsPrefix+name).Rules.GetRules(), &r.secrets)
-	return r
-}
-
-func names(all *directory.Users) (list []string) {
-	all.EachGroup(backup.DefinitionPrefix, func(g directory.UserGroup) bool {
-		name, is := strings.CutPrefix(g.Name, backup.DefinitionPrefix)
-		if is {
-			list = append(list, name)
-		}
-		return is
-	})
-	return list
-}
-
-// changes returns those that store r under a name, or delete the definition if r is nil.
-func changes(name string, r *record) []*shoalpb.UserChange {
-	definition, secrets := &shoalpb.UserChange{Group: backup.DefinitionPrefix + name}, &shoalpb.UserChange{Group: backup.SecretsPrefix + name}
-	if r != nil {
-		definition.Rules, secrets.Rules = &shoalpb.RuleList{Rules: encode(r)}, &shoalpb.RuleList{Rules: encode(r.secrets)}
+	r := &record{name: c.Name}
+	_ = json.Unmarshal(c.Definition, r)
+	secrets, err := k.secretsOf(c)
+	if err != nil {
+		r.locked = fmt.Errorf("cannot decrypt the connector's secrets: %w. Give the nodes that key, or give the secrets again with shoal connector edit", err)
 	}
-	return []*shoalpb.UserChange{definition, secrets}
+	_ = json.Unmarshal(secrets, &r.secrets)
+	return r
 }
 
 func encode(v any) []byte {
@@ -81,10 +64,13 @@ func encode(v any) []byte {
 	return data
 }
 
-// hash is connector.Definition.Hash. A restore can take secrets away and keep the revision.
+// hash is connector.Definition.Hash. A restore or a lost key can take secrets away and keep the revision.
 func (r *record) hash() uint64 {
 	h := fnv.New64a()
 	fmt.Fprintf(h, "%s %d", encode(r), len(r.secrets))
+	if r.locked != nil { // the connector shows the reason
+		fmt.Fprint(h, r.locked)
+	}
 	return h.Sum64()
 }
 
@@ -122,7 +108,7 @@ func (r *record) keys() (c *config.Connector, missing []string, err error) {
 			missing = append(missing, k.Name)
 		}
 	}
-	config.UseStored(c, credential.Store(files))
+	config.UseStored(c, credential.StoreSome(files, r.locked))
 	return c, missing, nil
 }
 
@@ -182,7 +168,9 @@ func newRecord(d connector.Draft, old *record) (*record, error) {
 			if old != nil {
 				contents, has = old.files(k)[k.Name]
 			}
-			if !has {
+			if !has && old != nil && old.locked != nil && k.IsSecret() {
+				err = old.locked
+			} else if !has {
 				err = errors.New("the cluster does not have this file; give it, or take the key out")
 			} else if k.IsSecret() {
 				keptSecrets = append(keptSecrets, k.Name)

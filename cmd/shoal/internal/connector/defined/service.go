@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/shoalmq/shoal/cluster"
@@ -36,6 +37,8 @@ type Service struct {
 	NewKind func(*config.Connector) (key string, kind connector.Kind, err error)
 	// MaxRowsBytes is that of each Definition.
 	MaxRowsBytes int
+	// Keys are those in force. After a change, call Load again.
+	Keys atomic.Pointer[Keyring]
 }
 
 // Connector is one that the cluster defines. It has no Queue, which depends on the node.
@@ -63,8 +66,8 @@ func (s *Service) load(r *record) (c Connector, err error) {
 
 // Load returns the cluster's connectors by name. It reuses those of known that have not changed.
 func (s *Service) Load(all *directory.Users, known []Connector) (list []Connector) {
-	for _, name := range names(all) {
-		r := find(all, name)
+	for _, stored := range all.Connectors() {
+		name, r := stored.Name, decode(stored, s.Keys.Load())
 		if i := slices.IndexFunc(known, func(c Connector) bool { return c.Name == name && c.Hash == r.hash() }); i >= 0 {
 			list = append(list, known[i])
 		} else if c, err := s.load(r); err == nil {
@@ -85,7 +88,7 @@ func (s *Service) current(ctx context.Context, name string) (*record, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the definitions of connectors: %w", err)
 	}
-	return find(all, name), nil
+	return decode(all.Connector(name), s.Keys.Load()), nil
 }
 
 // existing is current with an error for nil.
@@ -100,15 +103,18 @@ func (s *Service) existing(ctx context.Context, name string) (*record, error) {
 	return nil, connector.NotFoundf("the cluster has no definition of connector %q: see shoal connector list", name)
 }
 
-// change commits what edit returns for the present definition, which may be nil. A nil result deletes it.
-func (s *Service) change(ctx context.Context, name string, edit func(now *record) (*record, error)) error {
+// change commits what edit returns for the present definition, which may be nil. A result with only the name deletes it.
+func (s *Service) change(ctx context.Context, name string, edit func(now *record) (*shoalpb.StoredConnector, error)) error {
 	err := s.Node.ChangeUsers(ctx, func(all *directory.Users) ([]*shoalpb.UserChange, error) {
-		now := find(all, name)
-		r, err := edit(now)
-		if err == nil && r != nil && now == nil && len(names(all)) >= maxConnectors {
-			err = connector.Conflictf("the cluster defines %d connectors, which is the limit: remove some first", maxConnectors)
+		now := decode(all.Connector(name), s.Keys.Load())
+		c, err := edit(now)
+		if err != nil {
+			return nil, err
 		}
-		return changes(name, r), err
+		if len(c.Definition) > 0 && now == nil && len(all.Connectors()) >= maxConnectors {
+			return nil, connector.Conflictf("the cluster defines %d connectors, which is the limit: remove some first", maxConnectors)
+		}
+		return directory.ConnectorChanges(s.Node.View.Format(), c), nil
 	})
 	if refused, ok := errors.AsType[*cluster.Refused](err); ok {
 		return connector.Conflictf("%s", refused.Reason)
@@ -196,11 +202,11 @@ func (s *Service) store(ctx context.Context, d connector.Draft, old *record) (no
 			return none, connector.Conflictf("connector %s: %s: %v. Nothing was changed: correct that, or skip this check with --no-check", d.Name, c.KindName, err)
 		}
 	}
-	err = s.change(ctx, d.Name, func(now *record) (*record, error) {
+	err = s.change(ctx, d.Name, func(now *record) (*shoalpb.StoredConnector, error) {
 		if (now == nil) != (old == nil) || now != nil && now.Revision != old.Revision {
 			return nil, errChanged(d.Name)
 		}
-		return r, nil
+		return s.protect(ctx, r)
 	})
 	if err != nil {
 		return none, err
@@ -257,7 +263,8 @@ func (s *Service) Remove(ctx context.Context, name string, force bool) (connecto
 	case endsQueue && status.Queued+status.SetAside > 0 && !force:
 		return status, connector.Conflictf("connector %s has %d queued messages and %d that are set aside: wait until they are written, or delete them with --force", name, status.Queued, status.SetAside)
 	}
-	if err := s.change(ctx, name, func(*record) (*record, error) { return nil, nil }); err != nil || !endsQueue {
+	remove := func(*record) (*shoalpb.StoredConnector, error) { return &shoalpb.StoredConnector{Name: name}, nil }
+	if err := s.change(ctx, name, remove); err != nil || !endsQueue {
 		return status, err
 	}
 	if err := s.End(ctx, name); err != nil && !errors.As(err, new(connector.NotFound)) {
@@ -266,20 +273,26 @@ func (s *Service) Remove(ctx context.Context, name string, force bool) (connecto
 	return status, nil
 }
 
-// Restore stores a definition of a backup, which has no secrets. It keeps those that the cluster has for the same target.
-func (s *Service) Restore(ctx context.Context, name string, data []byte) error {
-	r := &record{name: name}
-	err := json.Unmarshal(data, r)
+// Restore stores a connector of a backup. It needs no key: secrets that this node cannot decrypt are kept for when the key
+// is back. In their place, or if the backup has none, it keeps those that the cluster has for the same target.
+func (s *Service) Restore(ctx context.Context, from *shoalpb.StoredConnector) error {
+	c := &shoalpb.StoredConnector{Name: from.Name, Definition: from.Definition, EncryptedSecrets: from.EncryptedSecrets}
+	r := decode(c, s.Keys.Load())
+	err := json.Unmarshal(c.Definition, new(record))
 	if err == nil {
 		_, err = s.load(r)
 	}
 	if err != nil {
-		return connector.Invalidf("the backup's definition of connector %.63q: %w", name, err)
+		return connector.Invalidf("the backup's definition of connector %.63q: %w", c.Name, err)
 	}
-	return s.change(ctx, name, func(now *record) (*record, error) {
-		if r.secrets = nil; r.destination() == now.destination() {
-			r.secrets = now.secrets
+	return s.change(ctx, c.Name, func(now *record) (*shoalpb.StoredConnector, error) {
+		if len(r.secrets) == 0 && now != nil && len(now.secrets) > 0 && r.destination() == now.destination() {
+			kept := *r
+			kept.secrets = now.secrets
+			if both, err := s.protect(ctx, &kept); err == nil { // trouble with the key stops no restore
+				return both, s.checkFormat()
+			}
 		}
-		return r, s.checkFormat()
+		return c, s.checkFormat()
 	})
 }
