@@ -43,3 +43,26 @@ func TestChartAlertsOfOverdueBackups(t *testing.T) {
 		}
 	}
 }
+
+// TestChartPreparesForALostSite: backups can have the readings, and nodes get the key for the secrets of connectors if the
+// chart makes it and their image knows it.
+func TestChartPreparesForALostSite(t *testing.T) {
+	const backups, key = "httpAPI: {existingSecret: api}\nbackup: {existingClaim: b, schedule: '@daily'", "--secrets-key-file=/etc/shoal/nodes/secrets.key"
+	for _, c := range []struct {
+		values, text string
+		want         bool
+	}{
+		{backups + "}", "--histories", false},
+		{backups + ", histories: true}", "--histories", true},
+		{"{}", key, true},
+		{"image: {tag: 0.4.0}", key, false},
+		{"nodes: {insecure: true}", key, false},
+		{"nodes: {existingSecret: mine}", key, false},
+		{"config: {secrets-key-file: /mine}", key, false},
+		{"config: {await-restore: true}", "--await-restore=true", true},
+	} {
+		if strings.Contains(renderedText(t, c.values), c.text) != c.want {
+			t.Errorf("%s: want %s: %t", c.values, c.text, c.want)
+		}
+	}
+}

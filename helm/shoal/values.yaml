@@ -248,6 +248,7 @@ backup:
   schedule: ""  # such as "30 2 * * *"; without it there are none
   existingClaim: ""  # the volume for them
   keep: 7  # how many to keep
+  histories: false  # true: all messages of histories, not only the unread ones
 
 # For the Prometheus Operator, and for Grafana's sidecar, which looks for the label.
 metrics:

@@ -145,6 +145,11 @@ ports:
 {{ .Values.nodes.gossipSecret | default (include "shoal.madeNodes" .) | default .Values.nodes.existingSecret }}
 {{- end }}
 
+{{/* The job makes the key for the secrets of connectors. Images before 0.5.0 refuse its flag. */}}
+{{- define "shoal.usesMadeKey" -}}
+{{- if and (include "shoal.madeNodes" .) (not (hasKey .Values.config "secrets-key-file")) (not (regexMatch "^v?0\\.[1-4]\\." (toString .Values.image.tag))) }}true{{ end }}
+{{- end }}
+
 {{- define "shoal.tlsSecret" -}}
 {{ .Values.tls.existingSecret | default (include "shoal.madeTLS" .) }}
 {{- end }}

@@ -46,7 +46,7 @@ drainDelay: 5
 updateStrategy: {type: RollingUpdate}
 upgradeCheck: {enabled: true, timeoutSeconds: 180, admissionPolicy: false}
 separateMachines: false
-backup: {schedule: "", existingClaim: "", keep: 7}
+backup: {schedule: "", existingClaim: "", keep: 7, histories: false}
 metrics:
   prometheusRule: {enabled: false, labels: {}}
   dashboard: {enabled: false, labels: {grafana_dashboard: "1"}}

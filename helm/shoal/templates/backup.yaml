@@ -30,6 +30,9 @@ spec:
                 - --http-addr={{ include "shoal.headless" $ }}:18083
                 - --http-token-file=/etc/shoal/http/token
                 - --keep={{ .keep }}
+                {{- if .histories }}
+                - --histories
+                {{- end }}
                 - /backups/shoal.backup
               securityContext:
                 {{- toYaml $.Values.securityContext | nindent 16 }}

@@ -132,6 +132,9 @@ spec:
             - --cluster-cert=/etc/shoal/nodes/tls.crt
             - --cluster-key=/etc/shoal/nodes/tls.key
             - --gossip-key-file=/etc/shoal/nodes/gossip.key
+            {{- if include "shoal.usesMadeKey" . }}
+            - --secrets-key-file=/etc/shoal/nodes/secrets.key
+            {{- end }}
             - --cluster-security={{ .Values.nodes.security }}
             {{- if .Values.nodes.wildcards }}
             - --cluster-wildcards=true
@@ -309,6 +312,10 @@ spec:
               - secret:
                   name: {{ include "shoal.gossipSecret" . | quote }}
                   items: [{key: gossip.key, path: gossip.key}]
+              - secret:
+                  name: {{ include "shoal.madeNodes" . | default (include "shoal.nodesSecret" .) | quote }}
+                  items: [{key: secrets.key, path: secrets.key}]
+                  optional: true
         {{- end }}
         {{- with include "shoal.tlsSecret" . }}
         - name: clients

@@ -48,7 +48,7 @@ func KubernetesSecrets() *cobra.Command {
 			name string
 			fill func(dir string) error
 		}{
-			{nodesSecret, func(dir string) error { return certify(dir, nodes, trust.Create) }},
+			{nodesSecret, func(dir string) error { return nodeSecrets(dir, nodes) }},
 			{clientsSecret, func(dir string) error { return certify(dir, clients, trust.Certify) }},
 			{usersSecret, func(dir string) error { return firstUser(dir, user) }},
 		} {
@@ -64,6 +64,11 @@ func KubernetesSecrets() *cobra.Command {
 		return nil
 	}
 	return cmd
+}
+
+// nodeSecrets also adds the key for the secrets of connectors to a secret of release 0.4.0.
+func nodeSecrets(dir string, w trust.Wanted) error {
+	return errors.Join(certify(dir, w, trust.Create), clusterDir(dir).writeSecretsKey())
 }
 
 // certify calls create to make a certificate, unless there is one that covers the hosts and is valid for

@@ -69,10 +69,10 @@ func TestKubernetesSecrets(t *testing.T) {
 		return api.secrets[name].Data
 	}
 	hosts := func(all ...string) func(string) error {
-		return func(dir string) error { return certify(dir, trust.Wanted{Name: "tls", Hosts: all}, trust.Create) }
+		return func(dir string) error { return nodeSecrets(dir, trust.Wanted{Name: "tls", Hosts: all}) }
 	}
 	nodes := ensure("nodes", "made", hosts("a-0", "a-1"))
-	for _, name := range []string{"ca.crt", "ca.key", "gossip.key", "tls.crt", "tls.key"} {
+	for _, name := range []string{"ca.crt", "ca.key", "gossip.key", "secrets.key", "tls.crt", "tls.key"} {
 		if len(nodes[name]) == 0 {
 			t.Errorf("secret nodes lacks %s", name)
 		}
@@ -81,7 +81,7 @@ func TestKubernetesSecrets(t *testing.T) {
 		t.Error("what was kept is different")
 	}
 	more := ensure("nodes", "renewed", hosts("a-0", "a-1", "a-2"))
-	if string(more["ca.crt"]) != string(nodes["ca.crt"]) || string(more["gossip.key"]) != string(nodes["gossip.key"]) {
+	if string(more["ca.crt"]) != string(nodes["ca.crt"]) || string(more["gossip.key"]) != string(nodes["gossip.key"]) || string(more["secrets.key"]) != string(nodes["secrets.key"]) {
 		t.Error("a new node changed what all know each other by")
 	}
 
