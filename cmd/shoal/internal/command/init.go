@@ -42,7 +42,7 @@ const (
 )
 
 // operatorFiles lie beside the nodes' folders.
-var operatorFiles = []string{planFile, "ca.crt", "ca.key", "gossip.key", "token", "rules.yaml", "env"}
+var operatorFiles = []string{planFile, "ca.crt", "ca.key", "gossip.key", secretsKeyFile, "token", "rules.yaml", "env"}
 
 // sharedFiles are the operator's files of which each node has a copy.
 var sharedFiles = []struct {
@@ -263,7 +263,7 @@ func (d clusterDir) writeSecrets(key x509.PublicKeyAlgorithm) error {
 	if _, err := trust.Create(d.path(), nil, certificateValidity); err != nil {
 		return err
 	}
-	return d.writeIfMissing("token", rand.Text()+"\n", 0o600)
+	return errors.Join(d.writeSecretsKey(), d.writeIfMissing("token", rand.Text()+"\n", 0o600))
 }
 
 // checkSecrets reports a missing secret of an existing cluster. Its nodes would not accept a new one.
@@ -366,6 +366,10 @@ func (d clusterDir) writeNode(n *plannedNode, plan *clusterPlan) (string, error)
 		written = append(written, trust.UsersCAFile)
 	}
 	if !folder.has("shoal.yaml") {
+		var err error
+		if n.HasSecretsKey, err = d.shareSecretsKey(folder); err != nil {
+			return "", err
+		}
 		var text strings.Builder
 		nodeConfig := template.Must(template.New("").Funcs(template.FuncMap{"yaml": yamlWord}).Parse(nodeConfigText))
 		if err := nodeConfig.Execute(&text, n); err != nil {

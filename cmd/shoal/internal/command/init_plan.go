@@ -49,6 +49,7 @@ type clusterPlan struct {
 type plannedNode struct {
 	Name, Host    string
 	Listen, Dial  nodeAddrs
+	HasSecretsKey bool
 	Join          []string
 	Founders      int  // 0 if the node does not create the cluster with others
 	SharesMachine bool // false on loopback, where the cluster has only one machine

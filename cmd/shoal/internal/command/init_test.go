@@ -93,7 +93,8 @@ func TestInitKeepsSecretsApart(t *testing.T) {
 		holders[text] = append(holders[text], path)
 		info, err := os.Stat(filepath.Join(dir, path))
 		must(err)
-		isSecret := strings.Contains(text, "PRIVATE KEY") || strings.Contains(text, files["token"]) || strings.Contains(text, files["gossip.key"])
+		isSecret := strings.Contains(text, "PRIVATE KEY") || strings.Contains(text, files["token"]) || strings.Contains(text, files["gossip.key"]) ||
+			strings.Contains(text, files["secrets.key"])
 		if isSecret && info.Mode().Perm() != 0o600 {
 			t.Errorf("%s has the mode %v", path, info.Mode())
 		}
@@ -141,7 +142,7 @@ func TestInitWritesOnlyWhatIsMissing(t *testing.T) {
 	if changed := changedBy("a"); !slices.Equal(changed, []string{"a/node.crt", "a/node.key"}) {
 		t.Errorf("a renewal has changed %v", changed)
 	}
-	want := []string{"d/ca.crt", "d/gossip.key", "d/node.crt", "d/node.key", "d/rules.yaml", "d/shoal.yaml", "d/tokens", "nodes.yaml"}
+	want := []string{"d/ca.crt", "d/gossip.key", "d/node.crt", "d/node.key", "d/rules.yaml", "d/secrets.key", "d/shoal.yaml", "d/tokens", "nodes.yaml"}
 	if changed := changedBy("d"); !slices.Equal(changed, want) || before["d/rules.yaml"] != "# mine\n" || before["d/gossip.key"] != before["a/gossip.key"] {
 		t.Errorf("a new node has changed %v, or lacks the cluster's files", changed)
 	}
