@@ -23,7 +23,7 @@ const noOldSecrets = "{}"
 
 // Connectors returns the stored connectors by name, whatever the format. They are read only.
 func (u *Users) Connectors() []*shoalpb.StoredConnector {
-	list := u.connectors
+	list := *u.connectors
 	for _, g := range u.oldConnectorGroups() {
 		list = withConnector(list, fromOldGroup(list, g.Name, g.Rules))
 	}
@@ -104,9 +104,9 @@ func withConnector(list []*shoalpb.StoredConnector, c *shoalpb.StoredConnector) 
 }
 
 func (u *Users) setConnector(c *shoalpb.StoredConnector) {
-	u.bytes -= findConnector(u.connectors, c.Name).SizeVT()
-	u.connectors = withConnector(u.connectors, c)
-	u.bytes += findConnector(u.connectors, c.Name).SizeVT()
+	u.bytes -= findConnector(*u.connectors, c.Name).SizeVT()
+	u.connectors = new(withConnector(*u.connectors, c))
+	u.bytes += findConnector(*u.connectors, c.Name).SizeVT()
 }
 
 // changeConnector applies c and returns true if it is for the record of a connector. A change in the form of format 14
@@ -114,7 +114,7 @@ func (u *Users) setConnector(c *shoalpb.StoredConnector) {
 func (t *userTable) changeConnector(c *shoalpb.UserChange, version uint32) bool {
 	stored := c.Connector
 	if stored == nil && c.Name == "" && hasConnectorRecords(version) && (UserGroup{Name: c.Group}).IsOfConnector() {
-		stored = fromOldGroup(t.working.connectors, c.Group, c.Rules)
+		stored = fromOldGroup(*t.working.connectors, c.Group, c.Rules)
 	}
 	if stored == nil {
 		return false
@@ -133,7 +133,7 @@ func (t *userTable) migrateConnectors(version uint32) {
 		return
 	}
 	for _, g := range groups {
-		c := fromOldGroup(u.connectors, g.Name, g.Rules)
+		c := fromOldGroup(*u.connectors, g.Name, g.Rules)
 		u.setConnector(c)
 		u.setRules(g.Name, nil)
 		t.dirtyConnectors.add(c.Name)
@@ -144,7 +144,7 @@ func (t *userTable) migrateConnectors(version uint32) {
 
 func (u *Users) connectorRow(name string) row {
 	r := row{bucket: bucketConnectors, key: []byte(rulesKeyPrefix + name)}
-	if c := findConnector(u.connectors, name); c != nil {
+	if c := findConnector(*u.connectors, name); c != nil {
 		r.value = encode(&shoalpb.ConnectorRow{Format: rowFormat, Connector: c})
 	}
 	return r

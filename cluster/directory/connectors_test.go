@@ -41,8 +41,8 @@ func TestConnectorsMigrate(t *testing.T) {
 			for _, c := range u.Connectors() {
 				got = append(got, fmt.Sprintf("%s %s %s%s", c.Name, c.Definition, c.Secrets, c.EncryptedSecrets))
 			}
-			if !slices.Equal(got, want) || u.groups.Len() != groups || groups > 0 && len(u.connectors) > 0 {
-				t.Fatalf("%q in %d groups and %d records, want %q in %d groups", got, u.groups.Len(), len(u.connectors), want, groups)
+			if !slices.Equal(got, want) || u.groups.Len() != groups || groups > 0 && len(*u.connectors) > 0 {
+				t.Fatalf("%q in %d groups and %d records, want %q in %d groups", got, u.groups.Len(), len(*u.connectors), want, groups)
 			}
 		}
 	}

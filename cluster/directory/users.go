@@ -28,8 +28,8 @@ type Users struct {
 	clients *btree.BTreeG[string]
 	// ends has the enabled users that have an end date, the earliest first.
 	ends *btree.BTreeG[UserEnd]
-	// connectors is ordered by name. A change replaces it.
-	connectors []*shoalpb.StoredConnector
+	// connectors is ordered by name. A change replaces it. The pointer keeps Users comparable.
+	connectors *[]*shoalpb.StoredConnector
 
 	allowing int // how many lists of rules allow a topic
 	bytes    int
@@ -177,7 +177,8 @@ func newUsers() Users {
 		ends: btree.NewG(userTreeDegree, func(a, b UserEnd) bool {
 			return a.ExpiresMs < b.ExpiresMs || a.ExpiresMs == b.ExpiresMs && a.Name < b.Name
 		}),
-		groups: btree.NewG(userTreeDegree, func(a, b UserGroup) bool { return a.Name < b.Name }),
+		groups:     btree.NewG(userTreeDegree, func(a, b UserGroup) bool { return a.Name < b.Name }),
+		connectors: new([]*shoalpb.StoredConnector),
 	}
 }
 

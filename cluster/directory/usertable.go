@@ -149,7 +149,7 @@ func (t *userTable) eachRow(add func(row)) {
 		add(rulesRow(g))
 		return true
 	})
-	for _, c := range t.current.connectors {
+	for _, c := range *t.current.connectors {
 		add(t.current.connectorRow(c.Name))
 	}
 }

@@ -93,8 +93,7 @@ func TestLostSiteComesBack(t *testing.T) {
 	o := &siteOperator{t: t, dir: t.TempDir()}
 	defer o.killNodes()
 	must(t, os.Symlink(program, filepath.Join(o.dir, "shoal")))
-	newHosts := []string{unusedLoopback(), unusedLoopback(), unusedLoopback()}
-	oldHosts := newHosts
+	oldHosts, newHosts := []string{unusedLoopback()}, []string{unusedLoopback(), unusedLoopback(), unusedLoopback()}
 	ours := strings.NewReplacer("/backups/", o.dir+"/", "10.0.1.1", newHosts[0], "10.0.1.2", newHosts[1], "10.0.1.3", newHosts[2])
 	other := newCluster(t, 1, 1).serve().nodes[0]
 	sendThere := func(prefix string, count int) {
@@ -106,7 +105,7 @@ func TestLostSiteComesBack(t *testing.T) {
 		}))
 	}
 
-	o.run("shoal init --alias " + name + " " + strings.Join(oldHosts, " "))
+	o.run("shoal init --alias " + name + " " + oldHosts[0])
 	o.serve("shoal serve --config "+oldHosts[0]+"/shoal.yaml", oldHosts)
 	o.run(". shoal-cluster/env")
 	o.await("shoal history list", "devices/#", 1)
@@ -143,10 +142,7 @@ func TestLostSiteComesBack(t *testing.T) {
 		}
 		return err
 	}))
-	for _, host := range oldHosts {
-		data := filepath.Join(o.dir, "shoal-cluster", host, "data")
-		must(t, os.Rename(data, filepath.Join(t.TempDir(), "lost")))
-	}
+	must(t, os.RemoveAll(filepath.Join(o.dir, "shoal-cluster", oldHosts[0])))
 	sendThere("meanwhile-", 100)
 
 	o.env = ""

@@ -165,7 +165,7 @@ func (d clusterDir) init(hosts, aliases []string, keyType string, anew bool, out
 		err = d.checkAuthority(notes)
 	}
 	if err == nil && lost != nil {
-		err = d.putAway(lost, notes)
+		err = errors.Join(d.putAway(lost, notes), d.writeSecretsKey()) // the folder may be from release 0.4.0, or have lost the key
 	}
 	if err == nil { // before the plan, or a repeated run would not know that the nodes are new
 		err = d.writeEnv(all, all[known:], lost, notes)
@@ -208,6 +208,8 @@ func (d clusterDir) init(hosts, aliases []string, keyType string, anew bool, out
 		d.writeNextSteps(&report, &all[known], isNew)
 		if known > 0 {
 			fmt.Fprintln(&report, "\nNew nodes join the running cluster. If all of its machines are lost, run this again with --new-cluster.")
+		} else if lost != nil {
+			fmt.Fprintln(&report, "\nIf you have a backup, add --await-restore on each node, and then run: shoal restore FILE")
 		}
 		writeNotes(notes, plan, all)
 	}

@@ -22,4 +22,7 @@ func TestInitSharesTheSecretsKey(t *testing.T) {
 			t.Errorf("node %s has the key %q, want %q; its configuration names it: %t", node, got, want, isNamed)
 		}
 	}
+	if out := runInit(t, dir, "--new-cluster d"); !strings.Contains(out, "--await-restore") || len(filesBelow(dir)["d/"+secretsKeyFile]) < 32 {
+		t.Errorf("a new cluster gets no key, or no advice for its restore:\n%s", out)
+	}
 }

@@ -12,7 +12,7 @@ import (
 const baseDirKey = "base-dir"
 
 // otherPathKeys are the keys whose values are paths, beside those that name an existing file.
-var otherPathKeys = []string{"data-dir", "unix-socket", "fencing-socket", "http-audit-file", "secrets-key-file"}
+var otherPathKeys = []string{"data-dir", "unix-socket", "fencing-socket", "http-audit-file"}
 
 // sectionPathKeys are the keys of sections whose values are paths, beside those that end in -file.
 var sectionPathKeys = []string{"file", "key-files", "acl-rules", "ca", "cert", "key", "client-ca", "crl"}
@@ -44,7 +44,7 @@ func below(dir, path string) string {
 // resolve applies base-dir to the value of a key. The paths in flags and variables belong to the
 // shell that has set them, so they stay.
 func (c *Config) resolve(k *key, s source) string {
-	if s.kind > fromFile || !k.isFile && !slices.Contains(otherPathKeys, k.name) {
+	if s.kind > fromFile || !k.isFile && !k.mayBeMissing && !slices.Contains(otherPathKeys, k.name) {
 		return s.value
 	}
 	return below(c.baseDir, s.value)

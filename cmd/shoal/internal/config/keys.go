@@ -16,6 +16,7 @@ type key struct {
 	usage        string   // one line for --help; after a \n, details for the manual
 	isBool       bool     // the flag needs no value
 	isFile       bool     // the value is the path of an existing file
+	mayBeMissing bool     // the value is the path of a file without which a node still starts
 	isFixed      bool     // the first start decides the value for ever
 	applier      *applier // applies a new value on SIGHUP; nil if that needs a restart
 	parse        func(*Config, string) error
@@ -110,7 +111,7 @@ var keys = []key{
 		usage: "host names that new nodes may have, comma-separated; * matches any characters\nauto: in a StatefulSet the pods of this node's Service, otherwise any name",
 	},
 	file("gossip-key-file", "file with gossip keys, one per line; the first encrypts, all of them decrypt", func(c *Config) *string { return &c.GossipKeyFile }),
-	text("secrets-key-file", "", "file with the key that encrypts the secrets of stored connectors (default: none)\nGive all nodes the same file, and keep a copy. Further lines have former keys, which only decrypt", checkFileOrMissing, func(c *Config) *string { return &c.SecretsKeyFile }),
+	optionalFile("secrets-key-file", "file with the key that encrypts the secrets of stored connectors\nGive all nodes the same file, and keep a copy. Further lines have former keys, which only decrypt", func(c *Config) *string { return &c.SecretsKeyFile }),
 	reloaded(applyLimits, countOrAuto("max-queued-messages", "maximum queued messages of a persistent session\nauto: as many as the disks have room for. Clean sessions: 1,000", func(c *Config) *int { return &c.MaxQueuedMessages })),
 	reloaded(applyLimits, size("max-queued-bytes", "default", "default", "maximum bytes in the queue of a persistent session; \"default\" is as many as the disks have room for", func(c *Config) *int64 { return &c.MaxQueuedBytes })),
 	reloaded(applyLimits, choice("queue-overflow", dropOldest, "what happens when a queue is full: drop-oldest, drop-new, reject or block\nreject drops the new message and tells its QoS 1 publisher. block makes publishers wait", func(c *Config) *string { return &c.QueueOverflow }, dropOldest, "drop-new", "reject", "block")),

@@ -81,7 +81,7 @@ var keyCases = []keyCase{
 	{name: "cluster-wildcards", fallback: "false", value: "true", bad: "auto", want: wantBool},
 	{name: "cluster-names", fallback: "auto", value: "mq-*.example.org,10.0.1.*", bad: "10.0.1.0/24", want: `"10.0.1.0/24": want a host name or address in which * stands for any characters, such as mq-*.example.org or 10.0.1.*`},
 	{name: "gossip-key-file", fallback: "", value: "plain", with: secrets, bad: "absent", want: wantFile},
-	{name: "secrets-key-file", fallback: "", value: "absent", bad: ".", want: "is a directory; want a file"},
+	{name: "secrets-key-file", fallback: "", value: "absent", bad: ".", want: "want a regular file"},
 	{name: "max-queued-messages", fallback: "auto", value: "1", bad: "0", want: wantCount},
 	{name: "max-queued-bytes", fallback: "default", value: "1GiB", bad: "1XB", want: wantSize + `, or "default"`},
 	{name: "queue-overflow", fallback: "drop-oldest", value: "reject", bad: "drop", want: "want drop-oldest, drop-new, reject or block"},

@@ -59,12 +59,16 @@ func file(name, usage string, field func(*Config) *string) key {
 	return k
 }
 
-// checkFileOrMissing is for a file without which a node still starts.
-func checkFileOrMissing(path string) error {
-	if info, err := os.Stat(path); err == nil && info.IsDir() {
-		return errors.New("is a directory; want a file")
-	}
-	return nil
+// optionalFile makes a key for a file without which a node still starts.
+func optionalFile(name, usage string, field func(*Config) *string) key {
+	k := text(name, "", usage, func(path string) error {
+		if info, err := os.Stat(path); err == nil && info.IsDir() {
+			return errors.New("want a regular file")
+		}
+		return nil
+	}, field)
+	k.mayBeMissing = true
+	return k
 }
 
 // listenAddr makes a key for an address or "off".

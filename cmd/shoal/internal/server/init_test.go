@@ -104,7 +104,7 @@ func TestInitClusterIsLost(t *testing.T) {
 		}
 		s.run("shoal init --new-cluster 10.0.0.4 10.0.0.5 10.0.0.6")
 		s.install("10.0.0.4 10.0.0.5 10.0.0.6")
-		s.run(s.manual("operations.md", "shoal restore shoal.backup"))
+		s.run("shoal restore shoal.backup")
 		s.expectServed("device.crt")
 	})
 }
