@@ -367,11 +367,14 @@ func (d clusterDir) writeNode(n *plannedNode, plan *clusterPlan) (string, error)
 		}
 		written = append(written, trust.UsersCAFile)
 	}
-	if !folder.has("shoal.yaml") {
-		var err error
-		if n.HasSecretsKey, err = d.shareSecretsKey(folder); err != nil {
+	// A cluster from release 0.4.0 has no such key, and then its new nodes must have none either.
+	if n.HasSecretsKey = d.has(secretsKeyFile); n.HasSecretsKey && !folder.has(secretsKeyFile) {
+		if err := d.copy(secretsKeyFile, filepath.Join(n.Name, secretsKeyFile), 0o600); err != nil {
 			return "", err
 		}
+		written = append(written, secretsKeyFile)
+	}
+	if !folder.has("shoal.yaml") {
 		var text strings.Builder
 		nodeConfig := template.Must(template.New("").Funcs(template.FuncMap{"yaml": yamlWord}).Parse(nodeConfigText))
 		if err := nodeConfig.Execute(&text, n); err != nil {
