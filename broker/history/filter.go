@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/shoalmq/shoal/broker/times"
 	"github.com/shoalmq/shoal/broker/topic"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -81,48 +82,20 @@ func Open(h *shoalpb.HistoryInfo, filter, streamOffset string) (*shoalpb.History
 		return c, nil
 	case isStream:
 		from = time.UnixMicro(int64(n)).UTC().Format(time.RFC3339Nano)
+	default:
+		return nil, ErrFrom
 	}
 	since, err := Since(from, time.UnixMicro(int64(h.NowUs)))
 	c.SinceUs = since
 	return c, err
 }
 
-// Since returns the time at which a reader starts, in microseconds since 1970. It is 0 for "earliest".
+// Since returns the time at which a reader starts, in microseconds since 1970. It is 0 for "earliest". A time without
+// a zone is in UTC, because the zones of nodes may differ.
 func Since(from string, now time.Time) (us uint64, err error) {
-	at := now
-	if age, isAge := strings.CutPrefix(from, "-"); isAge {
-		d, ok := parseAge(age)
-		if !ok {
-			return 0, ErrFrom
-		}
-		at = now.Add(-d)
-	} else if from == "earliest" {
-		return 0, nil
-	} else if from != "latest" {
-		if at, err = parseTime(from); err != nil {
-			return 0, ErrFrom
-		}
+	at, _, err := times.Parse(from, now.UTC())
+	if err != nil {
+		return 0, ErrFrom
 	}
 	return uint64(max(at.UnixMicro(), 0)), nil
-}
-
-// parseAge is time.ParseDuration without a sign, and with days in front.
-func parseAge(text string) (age time.Duration, ok bool) {
-	if digits, rest, hasDays := strings.Cut(text, "d"); hasDays {
-		days, err := strconv.ParseUint(digits, 10, 16)
-		if age, text = time.Duration(days)*24*time.Hour, cmp.Or(rest, "0"); err != nil {
-			return 0, false
-		}
-	}
-	rest, err := time.ParseDuration(text)
-	return age + rest, err == nil && text[0] != '-' && text[0] != '+' && age+rest >= 0
-}
-
-func parseTime(text string) (at time.Time, err error) {
-	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04Z07:00", "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateOnly} {
-		if at, err = time.Parse(layout, text); err == nil {
-			break
-		}
-	}
-	return at, err
 }

@@ -27,12 +27,13 @@ func TestSince(t *testing.T) {
 		"2026-12-24T06:00:00Z": micros(6 * time.Hour), "2026-12-24T06:00:00.5Z": micros(6*time.Hour - time.Second/2),
 		"2026-12-24T06:00": micros(6 * time.Hour), "2026-12-24T06:00-02:00": micros(4 * time.Hour), "2026-12-24": micros(12 * time.Hour),
 		"2026-12-25": micros(-12 * time.Hour), "1960-01-01": 0,
+		"-1y": micros(365 * 24 * time.Hour), "yesterday": micros(36 * time.Hour), "06:00": micros(6 * time.Hour), "2h": micros(2 * time.Hour),
 	} {
 		if got, err := Since(from, now); got != want || err != nil {
 			t.Errorf("%q: %d and %v, want %d", from, got, err, want)
 		}
 	}
-	for _, from := range []string{"", "-", "-d", "2h", "-2", "--2h", "-+2h", "-1d-2h", "-1.5d", "-1d1d", "-65536d", "-65535d2562047h", "Earliest", "06:00", "2026-13-01"} {
+	for _, from := range []string{"", "-", "-d", "-2", "--2h", "-+2h", "-1d-2h", "-65535d2562047h", "2026-13-01"} {
 		if got, err := Since(from, now); !errors.Is(err, ErrFrom) {
 			t.Errorf("%q: %d and %v", from, got, err)
 		}
@@ -56,6 +57,7 @@ func TestOpen(t *testing.T) {
 		{filter: "$history/h/15/a/#", prefix: "$history/h/15/", reads: "a/#", offset: 15},
 		{filter: "$history/h/20/#", prefix: "$history/h/20/", reads: "#", offset: 20},
 		{filter: "$history/h/21/#", err: ErrFrom},
+		{filter: "$history/h/1797825600000000/#", err: ErrFrom},
 		{filter: "$stream/h", streamOffset: "15", offset: 15},
 		{filter: "$stream/h", streamOffset: "3", offset: 3}, // the shard counts what it has missed
 		{filter: "$stream/h", streamOffset: "0", offset: 10},

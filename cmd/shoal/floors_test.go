@@ -52,8 +52,9 @@ var floors = []floor{
 	{prefix: "broker/tracing", not: []string{"net", "log", "sync", "google.golang.org"}},
 	{prefix: "broker/alias", ours: []string{"broker/packet"}, not: []string{"net", "time", "log", "sync"}},
 	{prefix: "broker/subscriptions", ours: []string{"broker/lockorder", "broker/topic", "proto"}, not: []string{"net", "time", "log"}},
-	// time is for parsing: history asks no clock.
-	{prefix: "broker/history", ours: []string{"broker/topic", "proto"}, not: []string{"net", "log", "sync"}},
+	// time is for parsing: times and history ask no clock.
+	{prefix: "broker/times", not: []string{"net", "log", "sync", "os"}},
+	{prefix: "broker/history", ours: []string{"broker/times", "broker/topic", "proto"}, not: []string{"net", "log", "sync"}},
 	{prefix: "broker/message", ours: []string{"broker/history", "broker/packet", "proto"}, not: []string{"net", "log"}},
 	// A Sender knows neither its connection nor the socket. sync is for the pool of Turns.
 	{prefix: "broker/internal/delivery", ours: append([]string{"proto"}, pureBroker...), not: []string{"net", "log", "sync/atomic"}},
@@ -81,7 +82,7 @@ var floors = []floor{
 	inShoal("internal/logqueue", ""),
 	inShoal("internal/dialer", ""),
 	inShoal("internal/applied", "storage/durable"),
-	inShoal("internal/value", "broker/watch"),
+	inShoal("internal/value", "broker/times broker/watch"),
 	inShoal("internal/plant", "broker/packet broker/transport ./mqtt"),
 	inShoal("console", ""),
 	inShoal("otlp", "broker/packet broker/tracing broker/watch"),
@@ -114,6 +115,7 @@ var floors = []floor{
 	inShoal("internal/devices", "broker cluster storage/durable").without(frontEnds...).neverReaching(apiAndDrivers...),
 	inShoal("internal/topics", "broker proto").without(frontEnds...).neverReaching(apiAndDrivers...),
 	inShoal("internal/histories", "broker cluster proto ./internal/applied ./internal/connector/field ./internal/topics").without(frontEnds...).neverReaching(apiAndDrivers...),
+	inShoal("internal/readings", "broker cluster proto ./internal/histories").without(frontEnds...).neverReaching(apiAndDrivers...),
 	inShoal("internal/agreement", "broker/access cluster/task").without(frontEnds...),
 	inShoal("internal/losses", "").without(frontEnds...),
 	inShoal("internal/health", "broker/history broker/session cluster/task ./internal/agreement").without(frontEnds...),
@@ -154,7 +156,7 @@ func (f floor) neverReaching(packages ...string) floor { f.never = packages; ret
 const (
 	shoalDir     = "cmd/shoal"
 	targetParts  = " ./internal/value ./internal/connector/target ./internal/connector/field ./internal/connector/credential ./internal/connector/section"
-	services     = " broker cluster storage proto ./internal/connector ./internal/users ./internal/tickets ./internal/headroom ./internal/lastbackup ./internal/topics ./internal/devices ./internal/agreement ./internal/health ./internal/histories ./internal/losses ./explain"
+	services     = " broker cluster storage proto ./internal/connector ./internal/users ./internal/tickets ./internal/headroom ./internal/lastbackup ./internal/topics ./internal/devices ./internal/agreement ./internal/health ./internal/histories ./internal/readings ./internal/losses ./explain"
 	processParts = " ./internal/dialer ./cli ./internal/config ./internal/buildinfo ./internal/logqueue ./internal/system ./internal/value"
 	commands     = " ./internal/server ./operate ./pubsub ./mosquitto"
 )

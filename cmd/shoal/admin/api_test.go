@@ -156,7 +156,7 @@ func TestProblems(t *testing.T) {
 		{"GET", "sessions?backlog_gt=-1", nil, 400, `backlog_gt "-1": want a number of messages, such as 0`},
 		{"GET", "session", nil, 400, "a parameter is missing: want client"},
 		{"GET", "session?client=nobody", nil, 404, `client "nobody" has no session`},
-		{"GET", "retained?older_than=1d", nil, 400, `older_than "1d": want a time, such as 24h`},
+		{"GET", "retained?older_than=1M", nil, 400, `older_than "1M": want a time, such as 24h`},
 		{"GET", "retained/message", nil, 400, "a parameter is missing: want topic"},
 		{"GET", "retained/message?topic=none", nil, 404, `topic "none" has no retained message`},
 		{"GET", "trace?for=1m", nil, 400, "nothing to trace: want client, topic or address"},

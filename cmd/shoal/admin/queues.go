@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	mqtt "github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/broker/times"
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -188,7 +189,7 @@ func queueRange(r *shoalpb.QueueRange) QueueRange {
 }
 
 func cutQueue(r *request, b QueueCut) (QueueRemoval, error) {
-	age, err := time.ParseDuration(b.OlderThan)
+	age, err := times.Duration(b.OlderThan)
 	if err != nil || age < 0 {
 		return QueueRemoval{}, &Refusal{http.StatusBadRequest, fmt.Sprintf("older_than %q: want a time, such as 24h, or 0s for all messages", b.OlderThan)}
 	}

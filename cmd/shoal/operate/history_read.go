@@ -18,6 +18,7 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/histories"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/userlist"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
 const (
@@ -36,6 +37,7 @@ type historyQuery struct {
 	times  *timeRange
 	output *cli.Output
 
+	since  time.Time
 	values url.Values // of the next request
 	missed uint64
 }
@@ -50,7 +52,7 @@ func (q *historyQuery) begin(name string) error {
 		return cli.Usage(fmt.Errorf("--topic: %w", err))
 	}
 	since, until, err := q.times.resolve(time.Now())
-	q.values = url.Values{"name": {name}, "filter": *q.topics, "since": {apiTime(since)}, "until": {apiTime(until)}}
+	q.since, q.values = since, url.Values{"name": {name}, "filter": *q.topics, "since": {apiTime(since)}, "until": {apiTime(until)}}
 	return err
 }
 
@@ -153,18 +155,25 @@ func historyStatsCommand() *cobra.Command {
 		Use: "stats NAME", Short: "Print minimum, mean and maximum of a number, by topic and interval", Args: cobra.ExactArgs(1),
 		Long: "Print minimum, mean and maximum of a number, by topic and interval.\n\n" + timesHelp + `
 
-Intervals are aligned to UTC. A number may be in quotes, and true counts as 1.`,
-		Example: "  shoal history stats plant --topic 'plant/+/+/data' --field temperature --interval 15m --since 1d",
+Intervals follow the local clock, which TZ sets: days begin at midnight, and weeks on
+Monday. A number may be in quotes, and true counts as 1.`,
+		Example: "  shoal history stats plant --topic 'plant/+/+/data' --field temperature --interval 15m --since 1d\n" +
+			"  shoal history stats plant --field parts --interval 8h --align 06:00 --since yesterday",
 	}
 	q := historyQueryFlags(cmd)
 	field := cmd.Flags().String("field", "", "the number in a JSON payload, such as motor.rpm or values.0; without it, the whole payload")
 	interval := cmd.Flags().Duration("interval", time.Hour, "the length of an interval")
+	align := cmd.Flags().String("align", "", "a time at which an interval begins, such as 06:00 for shifts or 00:00Z for days of UTC")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := q.begin(args[0]); err != nil {
 			return err
 		}
+		local, part, err := q.intervals(*interval, *align, time.Now())
+		if err != nil {
+			return err
+		}
 		q.values.Set("field", *field)
-		q.values.Set("interval", interval.String())
+		q.values.Set("interval", part.String())
 		all, skipped, meter := histories.Intervals{}, uint64(0), newMeter(cmd.ErrOrStderr())
 		for more := true; more; {
 			var page histories.Stats
@@ -172,6 +181,7 @@ Intervals are aligned to UTC. A number may be in quotes, and true counts as 1.`,
 				return err
 			}
 			for _, x := range page.Items {
+				x.Start = local.startOf(x.Start)
 				all.Add(x)
 			}
 			if len(all) > maxStatsRows {
@@ -192,6 +202,29 @@ Intervals are aligned to UTC. A number may be in quotes, and true counts as 1.`,
 		return q.end(cmd, len(all)+int(skipped))
 	}
 	return cmd
+}
+
+// intervals returns those of the result, and the length of their parts for which the node is asked.
+func (q *historyQuery) intervals(length time.Duration, align string, now time.Time) (l localIntervals, part time.Duration, err error) {
+	if length < time.Millisecond {
+		return l, 0, cli.Usage(errors.New("--interval: want a time of 1ms or more, such as 5m"))
+	}
+	start, _, err := parseTime(align, now)
+	if err != nil {
+		return l, 0, cli.Usage(fmt.Errorf("--align %s: %w", value.Quoted(align), err))
+	}
+	if start.IsZero() {
+		start = defaultStart(length, now.Location())
+	}
+	since := q.since
+	if oldest := time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC); since.Before(oldest) { // zones had odd offsets long ago
+		since = oldest
+	}
+	l = newLocalIntervals(length, start.Truncate(time.Second))
+	if part = l.part(since, now); part < time.Millisecond {
+		return l, 0, cli.Usage(errors.New("--interval: want whole milliseconds"))
+	}
+	return l, part, nil
 }
 
 var intervalFormat = rowFormat[histories.Interval]{

@@ -96,6 +96,9 @@ func (f *userFlags) end() (time.Time, error) {
 			return time.Now().Add(d).UTC().Round(time.Second), nil
 		}
 	}
+	if at, _, err := parseTime(f.expires, time.Now()); err == nil && at.After(time.Now()) {
+		return at.UTC(), nil
+	}
 	return end, cli.Usage(fmt.Errorf("--expires %q: want a day such as 2030-01-31, a time such as 2030-01-31T18:00:00Z, a duration such as 90d, or never", f.expires))
 }
 

@@ -161,7 +161,7 @@ var sectionCases = map[string][]sectionCase{
 	},
 	"connectors: history": {
 		{key: "history", value: "plant", bad: "a/b", want: `"a/b": want 1 to 64 letters, digits, dots, hyphens or underscores`},
-		{key: "start", value: "-2h", bad: "2h", want: `"2h": want earliest, latest, an age such as -2h, or a UTC time such as 2026-12-24T06:00:00Z`, with: "history: plant"},
+		{key: "start", value: "-2h", bad: "soon", want: `"soon": want earliest, latest, an age such as -2h, or a UTC time such as 2026-12-24T06:00:00Z`, with: "history: plant"},
 		{key: "max-attempts", value: "5", bad: "-1", want: "want 1 or more, or leave it out for no limit"},
 		{key: "exclude-topics", value: "[plant/b]", bad: "[[a]]", want: "part 1: want a plain value"},
 		{key: "name", value: "history", bad: "[]", want: "want a plain value"},

@@ -14,11 +14,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/shoalmq/shoal/broker/times"
 	"github.com/shoalmq/shoal/broker/watch"
 )
 
 // errForm is the error of a text for which it is enough to say what is wanted.
-var errForm = errors.New("has the wrong form")
+var errForm = times.ErrForm
 
 var errTooLarge = errors.New("is too large")
 
@@ -169,54 +170,5 @@ func Size(text string) (int64, error) {
 	return size, err
 }
 
-const day = 24 * time.Hour
-
-var timeUnits = map[time.Duration]string{
-	time.Nanosecond: "ns", time.Microsecond: "us µs μs", time.Millisecond: "ms msec", time.Second: "s sec secs second seconds",
-	time.Minute: "m min mins minute minutes", time.Hour: "h hr hrs hour hours", day: "d day days", 7 * day: "w week weeks",
-}
-
-func timeUnit(name string) (time.Duration, error) {
-	for unit, names := range timeUnits {
-		if name != "M" && strings.Contains(" "+names+" ", " "+strings.ToLower(name)+" ") {
-			return unit, nil
-		}
-	}
-	if name == "M" {
-		return 0, errors.New("is ambiguous: write m for minutes, and months as days")
-	}
-	return 0, errForm
-}
-
-var timePart = regexp.MustCompile(`^([\d.,]+)[\s\pZ]*(\pL+)[\s\pZ]*`)
-
-// Duration reads a time: 90s, 1.5h, 1d12h, 2 weeks. A day has 24 hours. Only 0 needs no unit.
-func Duration(text string) (time.Duration, error) {
-	text = Trim(text)
-	if d, err := time.ParseDuration(text); err == nil {
-		return d, nil
-	}
-	rest, isNegative := strings.CutPrefix(text, "-")
-	sum := new(big.Rat)
-	for more := true; more; more = rest != "" {
-		m := timePart.FindStringSubmatch(rest)
-		if m == nil {
-			return 0, errForm
-		}
-		n, err := number(m[1])
-		if err != nil {
-			return 0, err
-		}
-		unit, err := timeUnit(m[2])
-		if err != nil {
-			return 0, err
-		}
-		sum.Add(sum, n.Mul(n, big.NewRat(int64(unit), 1)))
-		rest = rest[len(m[0]):]
-	}
-	if isNegative {
-		sum.Neg(sum)
-	}
-	d, err := truncate(sum)
-	return time.Duration(d), err
-}
+// Duration reads a length of time: 90s, 1.5h, 1d12h, 2 weeks, 1y.
+func Duration(text string) (time.Duration, error) { return times.Duration(Trim(text)) }

@@ -47,7 +47,7 @@ func TestSize(t *testing.T) {
 func TestDuration(t *testing.T) {
 	expect(t, Duration, map[string]string{
 		"0": "0s", "90s": "1m30s", "7d": "168h0m0s", "1d12h": "36h0m0s", "1.5d": "36h0m0s", "1w": "168h0m0s", "1h 30min": "1h30m0s", "30 Seconds": "30s", "010S": "10s", "-1d": "-24h0m0s",
-		"": "!", "-": "!", "5": "!", "1d12": "!", "d": "!", "1y": "!", "1:30": "!", "1d-1h": "!", "1M": "!ambiguous", "1,5h": "!ambiguous", "200000d": "!too large",
+		"": "!", "-": "!", "5": "!", "1d12": "!", "d": "!", "1y": "8760h0m0s", "1:30": "!", "1d-1h": "!", "1M": "!ambiguous", "1,5h": "!ambiguous", "200000d": "!too large",
 	})
 }
 

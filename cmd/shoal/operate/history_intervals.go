@@ -1,0 +1,67 @@
+package operate
+
+import (
+	"time"
+
+	"github.com/shoalmq/shoal/broker/times"
+)
+
+// localIntervals are intervals on the clocks of a zone. So a day or a shift in which these change is an hour shorter or longer.
+// Nodes know only intervals of UTC, so the command asks for shorter ones and joins them.
+type localIntervals struct {
+	length time.Duration
+	zone   *time.Location
+	// phase is how long after a multiple of length since 1970 an interval begins, on the clocks.
+	phase time.Duration
+}
+
+// newLocalIntervals returns intervals of which one begins at start, in its zone.
+func newLocalIntervals(length time.Duration, start time.Time) localIntervals {
+	return localIntervals{length, start.Location(), modulo(onClocks(start), length)}
+}
+
+// defaultStart is a midnight: for weeks that of a Monday.
+func defaultStart(length time.Duration, zone *time.Location) time.Time {
+	if length%(7*24*time.Hour) == 0 {
+		return time.Date(1970, 1, 5, 0, 0, 0, 0, zone)
+	}
+	return time.Date(1970, 1, 1, 0, 0, 0, 0, zone)
+}
+
+func offsetOf(t time.Time) time.Duration {
+	_, seconds := t.Zone()
+	return time.Duration(seconds) * time.Second
+}
+
+// onClocks returns what the clocks of t's zone show, as a time since 1970.
+func onClocks(t time.Time) time.Duration { return time.Duration(t.UnixNano()) + offsetOf(t) }
+
+func modulo(a, b time.Duration) time.Duration { return (a%b + b) % b }
+
+// startOf returns the beginning of the interval that has t.
+func (l localIntervals) startOf(t time.Time) time.Time {
+	t = t.In(l.zone)
+	passed := modulo(onClocks(t)-l.phase, l.length)
+	if start := t.Add(-passed); l.length <= time.Hour && offsetOf(start) == offsetOf(t) { // an hour that repeats counts twice
+		return start.UTC()
+	}
+	clocks := time.Unix(0, int64(onClocks(t)-passed)).UTC()
+	return times.On(clocks, clocks, l.zone).UTC()
+}
+
+// part returns the longest interval of UTC that never crosses a border of these, from since to until.
+func (l localIntervals) part(since, until time.Time) time.Duration {
+	part := l.length
+	divide := func(d time.Duration) {
+		for d = modulo(d, part); d != 0; {
+			part, d = d, part%d
+		}
+	}
+	for t := since.In(l.zone); ; {
+		divide(l.phase - offsetOf(t))
+		if _, t = t.ZoneBounds(); t.IsZero() || t.After(until) {
+			return part
+		}
+		divide(time.Duration(t.UnixNano()))
+	}
+}
