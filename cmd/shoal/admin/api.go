@@ -73,7 +73,7 @@ var endpoints = slices.Concat(loginEndpoints, userEndpoints, historyEndpoints, [
 	get("/api/v1/config", configuration, "node"),
 	get("/api/v1/clients", clients, paged("client", "prefix", "user", "node", "backlog_gt")...),
 	deleteEndpoint("/api/v1/clients", func(b *Backend) deleter { return b.Sessions.Kick }, paged("client", "prefix")...).withRole(Operate),
-	get("/api/v1/devices", listDevices, paged("client", "prefix", "user", "node", "connected", "silent_for", "denied")...),
+	get("/api/v1/devices", listDevices, paged("client", "prefix", "user", "node", "connected", "silent_for", "denied", "count")...),
 	deleteEndpoint("/api/v1/devices", forgetDevices, paged("client", "prefix", "user")...).withRole(Operate),
 	get("/api/v1/sessions", sessions, paged("client", "prefix", "user", "node", "backlog_gt", "connected", "offline_for")...),
 	deleteEndpoint("/api/v1/sessions", func(b *Backend) deleter { return b.Sessions.DeleteSessions }, paged("client", "prefix", "user", "offline_for")...),

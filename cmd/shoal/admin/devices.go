@@ -39,7 +39,7 @@ func askDevices(ctx context.Context, b *Backend, method func(Devices, context.Co
 	}
 	page, err := method(b.Devices, ctx, devices.Query{
 		Client: q.Client, Prefix: q.Prefix, User: q.User, Node: q.Node, Connected: q.Connected, Offline: q.Away,
-		Denied: q.Denied, SilentFor: q.SilentFor, Cursor: q.Cursor, Limit: q.Limit,
+		Denied: q.Denied, SilentFor: q.SilentFor, Cursor: q.Cursor, Limit: q.Limit, Count: q.count,
 	})
 	who := fmt.Sprintf("client %q ", q.Client)
 	if q.Client == "" {

@@ -32,6 +32,7 @@ var historyEndpoints = []endpoint{
 	post("/api/v1/history/remove", removeHistory),
 	get("/api/v1/history/messages", readHistory, paged("name", "filter", "since", "until")...).withRole(Read).withManyFilters(),
 	get("/api/v1/history/stats", historyStats, "name", "filter", "since", "until", "field", "interval", "cursor").withRole(Read).withManyFilters(),
+	get("/api/v1/readings", listReadings, "search", "filter", "client", "silent_for", "limits", "only", "order", "limit").withRole(Read),
 }
 
 // withHistory calls f for the history with a name, and converts its errors.

@@ -12,6 +12,7 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/devices"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/histories"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/readings"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
 )
@@ -30,6 +31,7 @@ var schemaNames = map[reflect.Type]string{
 	reflect.TypeFor[connector.Selection]():            "SetAsideSelection",
 	reflect.TypeFor[connector.Source]():               "ConnectorDefinition",
 	reflect.TypeFor[connector.Status]():               "Connector",
+	reflect.TypeFor[devices.Count]():                  "DeviceCount",
 	reflect.TypeFor[devices.Page]():                   "DevicePage",
 	reflect.TypeFor[explain.Message]():                "Fate",
 	reflect.TypeFor[health.Backlog]():                 "HealthBacklog",
@@ -52,6 +54,10 @@ var schemaNames = map[reflect.Type]string{
 	reflect.TypeFor[newLogin]():                       "Login",
 	reflect.TypeFor[previewList]():                    "RetainedPreviews",
 	reflect.TypeFor[previewRequest]():                 "PreviewRequest",
+	reflect.TypeFor[readings.List]():                  "ReadingList",
+	reflect.TypeFor[readings.Row]():                   "ReadingRow",
+	reflect.TypeFor[readings.Trend]():                 "ReadingTrend",
+	reflect.TypeFor[readings.Value]():                 "ReadingValue",
 	reflect.TypeFor[retainedPreview]():                "RetainedPreview",
 	reflect.TypeFor[target.Notice]():                  "ConnectorNotice",
 	reflect.TypeFor[topics.Counts]():                  "TopicCounts",
@@ -77,7 +83,7 @@ var descriptions = map[string]string{
 	"PreviewRequest":          "The topics whose retained payloads are wanted.",
 	"PreviewRequest.topics":   "Up to 100 Topic Names.",
 	"RetainedPreviews":        "The beginnings of retained payloads, in the order of the request.",
-	"RetainedPreview.preview": "Up to 80 bytes. It is missing if the topic has no retained message, or one that is not text or larger than 64 KiB.",
+	"RetainedPreview.preview": "Up to 512 bytes. It is missing if the topic has no retained message, or one that is not text or larger than 64 KiB.",
 
 	// The comments of these types describe their use in the broker, of which the API shows only a part.
 	"Rule":            "An access rule, with the keys of a file of acl-rules. It has either allow or deny.",

@@ -16,7 +16,7 @@ import (
 // TestRetainedPreviews: a preview is the beginning of a text. A large message is not read, and a topic whose shard fails
 // is left out.
 func TestRetainedPreviews(t *testing.T) {
-	payloads := map[string]string{"short": "on", "long": strings.Repeat("€", 100), "large": strings.Repeat("x", maxPreviewedBytes+1)}
+	payloads := map[string]string{"short": "on", "long": strings.Repeat("€", 200), "large": strings.Repeat("x", maxPreviewedBytes+1)}
 	s := New(Config{Log: slog.New(slog.DiscardHandler)})
 	s.Opened(Node{
 		Retained: func(_ context.Context, q Query) (page cluster.Page[cluster.Register], err error) {
@@ -35,7 +35,7 @@ func TestRetainedPreviews(t *testing.T) {
 
 	code, body := do(t, http.MethodPost, url, `{"topics": ["short", "away", "long", "large", "none"]}`)
 	var got previewList
-	want := []retainedPreview{{"short", "on"}, {"long", strings.Repeat("€", 26) + "…"}, {"large", ""}, {"none", ""}}
+	want := []retainedPreview{{"short", "on"}, {"long", strings.Repeat("€", 170) + "…"}, {"large", ""}, {"none", ""}}
 	if err := json.Unmarshal([]byte(body), &got); err != nil || code != http.StatusOK || !slices.Equal(got.Items, want) {
 		t.Errorf("%d %s; want %v", code, body, want)
 	}

@@ -14,7 +14,9 @@ import (
 
 	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/broker/history"
+	"github.com/shoalmq/shoal/broker/times"
 	"github.com/shoalmq/shoal/broker/topic"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/readings"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
 )
 
@@ -70,6 +72,12 @@ type Query struct {
 	Since, Until time.Time
 	Field        string
 	Interval     time.Duration
+
+	// These are those of readings.Query.
+	order        readings.Order
+	only, limits string
+	// count is that of devices.Query.
+	count bool
 }
 
 const (
@@ -135,41 +143,50 @@ var parameters = map[string]func(q *Query, v string) error{
 		}
 		return nil
 	},
+	"order": func(q *Query, v string) (err error) {
+		q.order, err = readings.ParseOrder(v)
+		return err
+	},
+	"only": func(q *Query, v string) error {
+		q.only = v
+		return readings.CheckOnly(v)
+	},
+	"limits": func(q *Query, v string) error {
+		q.limits = v
+		_, err := readings.ParseLimits(v)
+		return err
+	},
+	"count":           boolParam(func(q *Query) *bool { return &q.count }),
 	"all":             boolParam(func(q *Query) *bool { return &q.All }),
 	"denied":          boolParam(func(q *Query) *bool { return &q.Denied }),
 	"delete_sessions": boolParam(func(q *Query) *bool { return &q.DeleteSessions }),
-	"at": func(q *Query, v string) (err error) {
-		if q.At, err = time.Parse(time.RFC3339, v); err != nil {
-			return errors.New("want a time in the form 2026-12-21T13:05:00Z")
-		}
-		return nil
-	},
+	"at":              timeParam(func(q *Query) *time.Time { return &q.At }),
 	"for": func(q *Query, v string) (err error) {
-		if q.For, err = time.ParseDuration(v); err != nil || q.For < time.Second || q.For > event.MaxWatch {
+		if q.For, err = times.Duration(v); err != nil || q.For < time.Second || q.For > event.MaxWatch {
 			return fmt.Errorf("want a time from 1s to %s", event.MaxWatch)
 		}
 		return nil
 	},
 	"older_than": func(q *Query, v string) (err error) {
-		if q.MinAge, err = time.ParseDuration(v); err != nil || q.MinAge < 0 {
+		if q.MinAge, err = times.Duration(v); err != nil || q.MinAge < 0 {
 			return errors.New("want a time, such as 24h")
 		}
 		return nil
 	},
 	"offline_for": func(q *Query, v string) (err error) {
-		if q.OfflineFor, err = time.ParseDuration(v); err != nil || q.OfflineFor < time.Second {
+		if q.OfflineFor, err = times.Duration(v); err != nil || q.OfflineFor < time.Second {
 			return errors.New("want a time of a second or more, such as 720h")
 		}
 		return nil
 	},
 	"newer_than": func(q *Query, v string) (err error) {
-		if q.MaxAge, err = time.ParseDuration(v); err != nil || q.MaxAge < time.Millisecond {
+		if q.MaxAge, err = times.Duration(v); err != nil || q.MaxAge < time.Millisecond {
 			return errors.New("want a time above 0, such as 10m")
 		}
 		return nil
 	},
 	"interval": func(q *Query, v string) (err error) {
-		if q.Interval, err = time.ParseDuration(v); err != nil {
+		if q.Interval, err = times.Duration(v); err != nil {
 			return errors.New("want a time, such as 5m")
 		}
 		return nil
@@ -181,7 +198,7 @@ var parameters = map[string]func(q *Query, v string) error{
 		return nil
 	},
 	"silent_for": func(q *Query, v string) (err error) {
-		if q.SilentFor, err = time.ParseDuration(v); err != nil || q.SilentFor < 0 {
+		if q.SilentFor, err = times.Duration(v); err != nil || q.SilentFor < 0 {
 			return errors.New("want a time, such as 10m")
 		}
 		return nil

@@ -79,13 +79,13 @@ func TestBrowser(t *testing.T) {
 
 // page is a page of a browser, spoken to by Chromium's DevTools protocol.
 type page struct {
-	t    *testing.T
+	t    testing.TB
 	ws   *websocket.Conn
 	last int
 }
 
 // openPage opens a page in a browser of its own, which ends with the test.
-func openPage(t *testing.T, chromium, url string) *page {
+func openPage(t testing.TB, chromium, url string) *page {
 	t.Helper()
 	profile, err := os.MkdirTemp("", "shoal-browser-")
 	must(t, err)
@@ -138,8 +138,21 @@ func openPage(t *testing.T, chromium, url string) *page {
 	t.Cleanup(func() { ws.CloseNow() })
 	ws.SetReadLimit(64 << 20) // screenshots
 	p := &page{t: t, ws: ws}
-	// The browser knows the address of the page before it has the page.
-	eventually(t, "the page is loaded", func() error {
+	p.awaitLoad(url)
+	return p
+}
+
+// open goes to another document.
+func (p *page) open(url string) {
+	p.t.Helper()
+	p.do("Page.navigate", map[string]any{"url": url}, nil)
+	p.awaitLoad(url)
+}
+
+// awaitLoad waits, because the browser knows the address of a page before it has the page.
+func (p *page) awaitLoad(url string) {
+	p.t.Helper()
+	eventually(p.t, "the page is loaded", func() error {
 		var r struct{ Result struct{ Value string } }
 		err := p.try("Runtime.evaluate", map[string]any{"expression": "document.readyState + ' ' + location.href"}, &r)
 		if err == nil && r.Result.Value != "complete "+url {
@@ -147,7 +160,6 @@ func openPage(t *testing.T, chromium, url string) *page {
 		}
 		return err
 	})
-	return p
 }
 
 // do sends a command and returns its result. No events are asked for.

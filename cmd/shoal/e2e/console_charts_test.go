@@ -40,7 +40,7 @@ func TestConsoleComparesPresses(t *testing.T) {
 	opened := time.Now()
 	p := openConsole(t, http[0])
 	p.click("Topics")
-	p.shows(".tree", `{"state":`) // retained before the nodes began to count
+	p.shows(".tree", "state running") // retained before the nodes began to count
 	p.find("the first press", fmt.Sprintf(`document.querySelector('.tree a[href$="%s"]')`, url.QueryEscape(first)), "it.click()")
 	p.shows(".chart h2", "temp")
 	if n := p.exported().before(opened).of(first).count(); n < readings {
@@ -89,6 +89,26 @@ func TestConsoleComparesPresses(t *testing.T) {
 	}
 	p.checkLines(2)
 	p.look("two presses zoomed")
+
+	p.click("Overview")
+	p.shows(".some-readings", "pressure")
+	p.look("overview with readings")
+	p.click("Readings")
+	p.click("plant/+/+/data")
+	p.shows(".counts", "6 topics")
+	p.run(`location.hash += "&limits=" + encodeURIComponent('{"temp":{"max":65}}')`)
+	p.shows(".counts", "outside limits")
+	p.look("readings") // docs/console.png
+	p.find("a temperature", `document.querySelector("a.value")`, "it.click()")
+	p.shows(".chart", "from history plant")
+	p.checkLines(1)
+	p.look("readings with a chart")
+	p.click("Close the chart")
+	p.click("Wall view")
+	p.look("readings on a wall")
+	p.visit("#/devices/demo-press-1")
+	p.shows(".some-readings", "pressure")
+	p.look("device with readings")
 }
 
 // TestConsoleKeepsHistories: an operator adds, changes and removes a history. Its chart counts each message once while

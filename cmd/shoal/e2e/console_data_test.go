@@ -18,7 +18,7 @@ import (
 
 // openConsole opens the console of a node, with axe-core loaded. The test fails if the page throws an error, or
 // breaks the Content-Security-Policy.
-func openConsole(t *testing.T, httpAddr string) *consolePage {
+func openConsole(t testing.TB, httpAddr string) *consolePage {
 	t.Helper()
 	chromium, err := exec.LookPath("chromium")
 	if err != nil {

@@ -27,6 +27,7 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/devices"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/losses"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/readings"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/tickets"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
@@ -64,6 +65,8 @@ type Node struct {
 	Mover *rebalance.Mover
 	// Tap watches the messages that are published at this node.
 	Tap *topics.Tap
+	// Readings has the latest values in the histories that this node leads.
+	Readings *readings.Indexes
 	// Devices knows when clients were last seen.
 	Devices *devices.Registry
 	// LoginProofs answers another node with the proofs of slow passwords.

@@ -19,7 +19,9 @@ type Device struct {
 	// Client is empty for such a user.
 	Client string `json:"client"`
 	User   string `json:"user,omitempty"`
-	State  string `json:"state" jsonschema:"enum=connected,enum=offline,enum=never_connected"`
+	// Description is that of the user, if it is one of the cluster.
+	Description string `json:"description,omitempty"`
+	State       string `json:"state" jsonschema:"enum=connected,enum=offline,enum=never_connected"`
 	// BeingDenied: a publish was denied, and none was accepted a minute or more after it.
 	BeingDenied bool `json:"being_denied"`
 	// SilentSeconds is the time since last_publish, else since first_seen, else since the user was created.

@@ -25,6 +25,8 @@ type Query struct {
 	SilentFor                  time.Duration
 	Cursor                     string
 	Limit                      int
+	// Count asks for Page.Count in place of items.
+	Count bool
 }
 
 // Page is a page of devices.
@@ -38,6 +40,15 @@ type Page struct {
 	Next string `json:"next,omitempty"`
 	// Note says why the list may be incomplete.
 	Note string `json:"note,omitempty"`
+	// Count is present if it was asked for. The page has no items then.
+	Count *Count `json:"count,omitempty"`
+}
+
+// Count says how many devices match.
+type Count struct {
+	Devices int `json:"devices"`
+	// Connected is how many of them are connected.
+	Connected int `json:"connected"`
 }
 
 func (q *Query) matchesName(client string) bool {
@@ -64,6 +75,7 @@ type selection struct {
 	now   int64
 	rows  []row
 	next  string
+	count Count
 	// failed has the errors of nodes, and notes the other reasons why the page may be wrong.
 	failed map[string]error
 	notes  []string
@@ -73,6 +85,10 @@ type selection struct {
 func (s *selection) add(w row) bool {
 	switch {
 	case !s.query.matches(&w, s.now):
+	case s.query.Count:
+		if s.count.Devices++; w.connectedTo != "" {
+			s.count.Connected++
+		}
 	case len(s.rows) == s.query.Limit:
 		s.next = w.key[:1] + ":" + w.key[1:]
 	default:
@@ -100,7 +116,16 @@ func (r *Registry) List(ctx context.Context, q Query) (Page, error) {
 	if err != nil {
 		return Page{}, err
 	}
-	return s.page(), nil
+	p, users := s.page(), r.config.Cluster.Users()
+	if q.Count {
+		p.Count = &s.count
+	}
+	for i, d := range p.Items {
+		if u := users.Find(d.User); u != "" {
+			p.Items[i].Description = u.Decode().Description
+		}
+	}
+	return p, nil
 }
 
 func (r *Registry) find(ctx context.Context, q Query) (*selection, error) {
@@ -119,7 +144,7 @@ func (r *Registry) find(ctx context.Context, q Query) (*selection, error) {
 		r.eachClient(max(from, q.Prefix, q.Client), func(w row) bool { return q.matchesName(w.key[1:]) && s.add(w) })
 		from = ""
 	}
-	if s.next == "" && !q.Connected && (q.Client == "" || len(s.rows) == 0) {
+	if s.next == "" && !q.Connected && (q.Client == "" || len(s.rows)+s.count.Devices == 0) {
 		r.addUsers(s, from)
 	}
 	r.mu.Lock()

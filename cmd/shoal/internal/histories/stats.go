@@ -111,6 +111,11 @@ func numberIn(payload []byte, path string) (float64, bool) {
 	} else if path != "" && json.Valid(payload) {
 		text = gjson.GetBytes(payload, path).Raw
 	}
+	return Number(text)
+}
+
+// Number returns the figure in a value of JSON.
+func Number(text string) (float64, bool) {
 	if text = strings.TrimSpace(text); len(text) >= 2 && text[0] == '"' && text[len(text)-1] == '"' {
 		text = text[1 : len(text)-1]
 	}
@@ -119,7 +124,7 @@ func numberIn(payload []byte, path string) (float64, bool) {
 		return 1, true
 	case text == "false":
 		return 0, true
-	case len(text) > maxNumberBytes || strings.ContainsAny(text, "xX_"):
+	case text == "" || text[0] > '9' || len(text) > maxNumberBytes || strings.ContainsAny(text, "xX_"):
 		return 0, false
 	}
 	n, err := strconv.ParseFloat(text, 64)

@@ -174,7 +174,7 @@ func TestHistoryStarts(t *testing.T) {
 			r.Disconnect()
 		}
 		r := connectReader(p, packet.V5, mqtttest.ID("app"))
-		for _, filter := range []string{"$history/h/yesterday/#", "$history/h/-2/#", "$history/h/101/#", "$history/h/earliest", "$history/h", "$history/h/#"} {
+		for _, filter := range []string{"$history/h/soon/#", "$history/h/-2/#", "$history/h/101/#", "$history/h/earliest", "$history/h", "$history/h/#"} {
 			if code := r.SubscribeAll(packet.Subscription{Filter: filter})[0]; code != packet.CodeTopicFilterInvalid {
 				t.Errorf("%s: code %v", filter, code)
 			}
@@ -497,6 +497,8 @@ func TestHistoryQueries(t *testing.T) {
 		utc := func(s int) string { return start.Add(time.Duration(s) * time.Second).UTC().Format(time.RFC3339) }
 		expectOutput(t, p, fmt.Sprintf("topic,start,count,min,mean,max\r\n\"t/json\",%s,60,0,29.5,59\r\n\"t/json\",%s,60,60,89.5,119\r\n", utc(0), utc(60)),
 			"history", "stats", "h", "--field=motor.rpm.1", "--interval=1m", "-ocsv")
+		expectOutput(t, p, fmt.Sprintf("\"t/json\",%s,30,0,14.5,29\r\n\"t/json\",%s,90,30,74.5,119\r\n", utc(30-8*3600), utc(30)),
+			"history", "stats", "h", "--field=motor.rpm.1", "--interval=8h", "--align="+utc(30), "--since=1y", "-ocsv")
 
 		for _, payload := range []string{"=1+1", "-3.5", "007", "\x1b[2J", "a\"b;\nc"} {
 			device.Publish("t/odd", payload, 1)
@@ -527,6 +529,12 @@ func (d *described) askHistories() {
 		"/messages?name=h&cursor=x": 400, "/messages?name=h&filter=%23/a": 400, "/messages?name=h&since=-1h&until=-2h": 400, "/stats?name=h&interval=1m&field=a[0]": 400,
 	} {
 		d.ask(status, "GET", "/api/v1/history"+path, "", nil)
+	}
+	for query, status := range map[string]int{
+		"": 200, "filter=kept/%2B&silent_for=1d&order=-field:&only=marked&limits=%7B%22%22:%7B%22max%22:9%7D%7D": 200,
+		"order=size": 400, "only=all": 400, "limits=80": 400, "limits=%7B%22t%22:%7B%22min%22:2,%22max%22:1%7D%7D": 400, "filter=%23/a": 400,
+	} {
+		d.ask(status, "GET", "/api/v1/readings?"+query, "", nil)
 	}
 	d.ask(409, "POST", "/api/v1/history/remove", `{"name": "h"}`, nil)
 	d.ask(200, "POST", "/api/v1/history/remove", `{"name": "h", "force": true}`, nil)

@@ -28,6 +28,7 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/histories"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/lastbackup"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/losses"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/readings"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/tickets"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
@@ -167,12 +168,14 @@ func (s *Server) open() (err error) {
 	s.api.Registry().MustRegister(s.agreement, s.health, s.histories, s.lastBackup.Metric())
 	s.questions.Tap = topics.NewTap(s.config.NodeID, b.Events, topicMemory(memory))
 	s.topics = topics.NewTree(questions.Taps{Node: s.questions}, topicMemory(memory))
+	s.questions.Readings = readings.NewIndexes(s.node, 2*topicMemory(memory))
 	s.isOpen.Store(true)
 	s.api.Attach(admin.Backend{
 		Health: s.readiness, Logins: s.users, Agreement: s.questions, Reports: s.node, Placement: s.node, Backups: s.node.Backups, Queues: s.node.Inventory,
 		Sessions: apiSessions{s.node}, Messages: apiMessages{s.node, b.Events}, Topics: s.topics, Traffic: s.questions,
 		Nodes: s.questions, Bans: s.questions, Diagnostics: s.questions, Connectors: s.defined, ConnectorTools: s.defined, Histories: s.histories,
-		Users: warningUsers{usersWithSessions{apiUsers{s.users}, apiSessions{s.node}}, s}, Devices: s.devices, Problems: s.health, LastBackup: s.lastBackup, Losses: s.questions.Losses, MemoryLimit: memory,
+		Readings: readings.New(questions.HistoryLeaders{Node: s.questions}),
+		Users:    warningUsers{usersWithSessions{apiUsers{s.users}, apiSessions{s.node}}, s}, Devices: s.devices, Problems: s.health, LastBackup: s.lastBackup, Losses: s.questions.Losses, MemoryLimit: memory,
 	})
 	return nil
 }

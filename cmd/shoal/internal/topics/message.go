@@ -109,8 +109,8 @@ func (r *record) toMessage(node string, start time.Time) Message {
 	return m
 }
 
-// previewBytes is how much of a payload a row of the tree shows.
-const previewBytes = 80
+// previewBytes is how much of a payload a row of the tree gets. Values often follow a time and identifiers.
+const previewBytes = 512
 
 func (r *record) preview() string { return Preview(r.data[r.propertiesEnd:], int(r.payloadBytes)) }
 

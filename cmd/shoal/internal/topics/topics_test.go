@@ -308,7 +308,7 @@ func TestMessages(t *testing.T) {
 			}
 		}
 		c.tap("a").events.Observe(large)
-		c.expect(Query{Previews: true}, "x 1/0/1 "+strings.Repeat("€", 26)+"…")
+		c.expect(Query{Previews: true}, "x 1/0/1 "+strings.Repeat("€", 170)+"…")
 		got := c.messages("x", "")
 		check(got, false)
 		c.tap("a").events.Observe(large)

@@ -1,5 +1,5 @@
 // The charts of a topic. The link has all that the user chooses.
-import type { VNode } from "preact";
+import type { ComponentChildren, VNode } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { Compare, maxCompared } from "./compare.tsx";
 import { csv } from "./csv.ts";
@@ -11,17 +11,18 @@ import { href, type Poll, type RouteParams } from "./hooks.js";
 import { type Message, useMessages } from "./messages.ts";
 import type { History, HistoryPage } from "./model.ts";
 import { Notice, Stale } from "./parts.jsx";
-import { keeping, newestOf, oldestOf, type Point, usePast } from "./past.ts";
+import { keeping, newestOf, oldestOf, type Point, useHistories, usePast } from "./past.ts";
 import { fieldName, save } from "./payload.tsx";
 import { moment, Plot } from "./plot.tsx";
 import { covering, hour, paramsOf, presets, type Range, rangeOf, shifted, zoomed } from "./range.ts";
+import { isBookkeeping } from "./values.ts";
 import { may } from "./role.ts";
 
 const maxChoices = 200;
 const maxCharts = 8;
 
 // listOf reads a list in JSON from the link.
-function listOf(text = ""): string[] | undefined {
+export function listOf(text = ""): string[] | undefined {
   try {
     const items: unknown = JSON.parse(text);
     return Array.isArray(items) ? [...new Set(items.filter((f) => typeof f === "string"))] : undefined;
@@ -29,9 +30,6 @@ function listOf(text = ""): string[] | undefined {
     return undefined;
   }
 }
-
-// bookkeeping matches the fields that number or date a message. Nobody opens a topic to see those.
-const bookkeeping = /(^|[._-])(id|seq|sequence|ts|time|timestamp|version)$/i;
 
 const isSparkplug = (topic: string): boolean => /^spBv1\.0\/[^/]+\/[ND](BIRTH|DATA|DEATH|CMD)\//.test(topic);
 
@@ -65,7 +63,7 @@ export function Charts({ topic, messages, current, histories, now: clock, params
 
   // The first message with a number decides what is shown until the user chooses.
   const first = useRef<{ field: string; age: number }>();
-  const field = figures.find((f) => !bookkeeping.test(f)) ?? figures[0];
+  const field = figures.find((f) => !isBookkeeping(f)) ?? figures[0];
   if (current && field !== undefined) first.current ??= { field, age: clock - current.time };
   const fields = (listOf(params.fields) ?? (first.current ? [first.current.field] : [])).slice(0, maxCharts);
   const change = (other: RouteParams): void => set({ fields: JSON.stringify(fields), ...other });
@@ -118,6 +116,41 @@ export function Charts({ topic, messages, current, histories, now: clock, params
       </>}
       {dialog === "range" && <RangeDialog from={to - range.span} to={to} setRange={setRange} close={() => setDialog(undefined)} />}
       {dialog === "compare" && <Compare topic={topic} others={others} setOthers={(t) => change({ with: t.length ? JSON.stringify(t) : "" })} close={() => setDialog(undefined)} />}
+    </div>
+  );
+}
+
+interface StoredProps extends Pick<Props, "topic" | "now" | "params" | "set"> {
+  // field has the API's syntax, and name is what people read.
+  field: string;
+  name: string;
+  // lastAt is the time of the topic's last message, if that is known.
+  lastAt?: number;
+  title: ComponentChildren;
+}
+
+// StoredChart is the chart of one field that a history has.
+export function StoredChart({ topic, field, name, lastAt, now: clock, params, set, title }: StoredProps): VNode {
+  const histories = useHistories();
+  const [isAsking, setAsking] = useState(false);
+  const last = useRef<number>(); // the row may leave the screen
+  last.current = lastAt ?? last.current;
+  const history = keeping(histories.data?.items ?? [], topic)[0];
+  const now = Math.max(clock, history ? newestOf(history) : 0);
+  const chosen = rangeOf(params);
+  const range = chosen ?? { span: covering(Math.min(history ? now - oldestOf(history) : hour, Math.max(hour, 2 * (now - (last.current ?? now))))) };
+  const to = range.end ?? now;
+  const setRange = (r?: Range): void => set(paramsOf(r));
+  return (
+    <div class="topic-charts">
+      <div class="toolbar range">
+        {title}
+        <RangeControls chosen={chosen} range={range} now={now} setRange={setRange} />
+        <button onClick={() => setAsking(true)}>From and to…</button>
+      </div>
+      {history ? <FieldChart path="" field={field} name={name} sources={[{ topic, history, live: [] }]} range={range} to={to} setRange={setRange} />
+        : histories.data ? <Notice>No history that answers keeps this topic.</Notice> : <Stale error={histories.error} />}
+      {isAsking && <RangeDialog from={to - range.span} to={to} setRange={setRange} close={() => setAsking(false)} />}
     </div>
   );
 }
@@ -218,10 +251,21 @@ function labelsOf(topics: string[]): string[] {
   return levels.map((l) => shown(l.join("/"), 80) || "(empty)");
 }
 
-function FieldChart({ path, sources, range, to, setRange }: { path: string; sources: Source[]; range: Range; to: number; setRange: (r: Range) => void }): VNode {
+interface FieldProps {
+  // path finds the field in live messages, and field in a history.
+  path: string;
+  field?: string;
+  name?: string;
+  sources: Source[];
+  range: Range;
+  to: number;
+  setRange: (r: Range) => void;
+}
+
+function FieldChart({ path, field = apiField(path) ?? "", name = fieldName(path), sources, range, to, setRange }: FieldProps): VNode {
   const from = to - range.span;
   const stored = sources.filter((s) => isStored(s, path));
-  const past = usePast(stored, apiField(path) ?? "", range, from);
+  const past = usePast(stored, field, range, from);
   const labels = labelsOf(sources.map((s) => s.topic));
   const lines = sources.map((s, n) => ({
     topic: s.topic, label: labels[n] ?? "", colour: `--series-${n + 1}`,
@@ -229,17 +273,17 @@ function FieldChart({ path, sources, range, to, setRange }: { path: string; sour
   }));
   const isEmpty = lines.every((l) => l.points.length === 0);
   const exportCSV = (): void => save("chart.csv", csv(["topic", "field", "start", "count", "min", "mean", "max"],
-    lines.flatMap((l) => l.points.map((p) => [l.topic, path || "value", new Date(p.time), p.count, p.min, p.mean, p.max]))));
+    lines.flatMap((l) => l.points.map((p) => [l.topic, path || field || "value", new Date(p.time), p.count, p.min, p.mean, p.max]))));
   const names = [...new Set(stored.map((s) => s.history.name))];
   const unread = sources.find((s) => s.history && !stored.some((t) => t === s));
   return (
     <figure class="card chart" aria-busy={!past.isComplete && !past.error}>
       <figcaption>
-        <h2>{fieldName(path)}</h2>
+        <h2>{name}</h2>
         <span class="muted" role="status">{past.error ? "" : !past.isComplete ? "Reading…" : isEmpty && "No numbers in this range"}</span>
         <button class="quiet" disabled={isEmpty || !past.isComplete} onClick={exportCSV}>Export CSV</button>
       </figcaption>
-      <Plot title={fieldName(path)} lines={lines} from={from} to={to} zoom={(a, b) => setRange({ span: b - a, end: b })} />
+      <Plot title={name} lines={lines} from={from} to={to} zoom={(a, b) => setRange({ span: b - a, end: b })} />
       {past.error && <Notice tone="bad">The chart is not complete: {shown(past.error.message, 500)}.</Notice>}
       {past.hasMissed && <Notice>The history has lost messages of this range.</Notice>}
       <p class="hint">

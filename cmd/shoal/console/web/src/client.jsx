@@ -9,6 +9,7 @@ import { ProblemsOf } from "./health.tsx";
 import { href, usePoll } from "./hooks.js";
 import { Badge, Confirm, Notice, Page, Scroll, Stale, Tile } from "./parts.jsx";
 import { Queue } from "./queued.tsx";
+import { SomeReadings } from "./reading_table.tsx";
 import { ofLimit, timeLeft } from "./queue.ts";
 import { may } from "./role.ts";
 import { notes } from "./text.tsx";
@@ -38,12 +39,13 @@ export function Client({ route, health }) {
     {session && may("admin") && <button class="danger" onClick={() => setAsked("delete")}>Delete session…</button>}
   </>;
   return (
-    <Page title={visible(client)} actions={actions} intro={<><a href={href("devices")}>All devices</a> · <a href={href("clients")}>All sessions</a></>}>
+    <Page title={visible(client)} actions={actions} intro={<>{device?.description && <><bdi class="described">{visible(device.description)}</bdi> · </>}<a href={href("devices")}>All devices</a> · <a href={href("clients")}>All sessions</a></>}>
       {error && !gone ? <Stale error={error} at={at} /> : <Stale {...devices} />}
       {notes(devices.data?.note)}
       <ProblemsOf health={health} kind="client" name={client} />
       {(session || device) && <Figures session={session} device={device} />}
       {session?.durable && <Advice session={session} />}
+      <SomeReadings query={{ client }} limit={12} />
       <div class="columns">
         {device && <Activity device={device} />}
         <LatestConnection device={device} present={session?.connection} />

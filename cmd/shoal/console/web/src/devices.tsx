@@ -67,6 +67,7 @@ const Row = ({ device: d, silent }: { device: Device; silent: boolean }): VNode 
     <th scope="row">
       <DeviceLink device={d} />
       {d.user && d.user !== d.client && <div class="muted description">{d.client ? `user ${shown(d.user, 80)}` : "a user"}</div>}
+      {d.description && <div class="muted description">{shown(d.description, 80)}</div>}
     </th>
     <td>
       <DeviceState device={d} silent={silent} />

@@ -2,6 +2,7 @@ import { get } from "./api.js";
 import { plural, visible } from "./format.js";
 import { href, usePoll } from "./hooks.js";
 import { Badge, Field, Notice, Page, Scroll, Stale, Text } from "./parts.jsx";
+import { moment } from "./plot.tsx";
 import { Prose } from "./text.tsx";
 
 const intro = "Why do messages not arrive? Name a client, a topic or both. All nodes are asked for what they know.";
@@ -60,7 +61,7 @@ function Answer({ question }) {
               <thead><tr><th scope="col">Time</th><th scope="col">Fate</th><th scope="col">Why</th><th scope="col" class="optional">Node</th><th scope="col" class="optional">Publisher</th></tr></thead>
               <tbody>{x.messages.map((m, i) => (
                 <tr key={i}>
-                  <td>{m.time ? new Date(m.time).toLocaleString("en-GB") : "now"}</td>
+                  <td>{m.time ? moment(Date.parse(m.time)) : "now"}</td>
                   <td><Badge tone={m.time && m.fate !== "acknowledged" ? "bad" : ""}>{m.fate}</Badge>{m.count > 1 && ` ${plural(m.count, "message")}`}</td>
                   <td>{m.why}</td>
                   <td class="optional">{m.node}</td>

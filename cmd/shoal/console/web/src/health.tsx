@@ -101,3 +101,11 @@ function AffectedLink({ kind, name = "" }: HealthParty): VNode {
   const page = { client: href("clients", name), connector: href("connectors", name), history: href("histories", name), user: href("users", name), node: href("cluster"), shard: href("cluster") }[kind];
   return <>{kind !== "shard" && `${kind} `}{page ? <a class="id" href={page}>{shown(name)}</a> : <span class="id">{shown(name)}</span>}</>;
 }
+
+// The browser's clock may be wrong. A smaller difference from the node's may be the age of its answer.
+const maxClockError = 10_000;
+
+export function clusterTime({ report, at }: Health): number {
+  const error = report && at ? at - Date.parse(report.time) : 0;
+  return Date.now() - (Math.abs(error) > maxClockError ? error : 0);
+}

@@ -9,7 +9,7 @@ import { href, type Route, usePoll } from "./hooks.js";
 import type { History } from "./model.ts";
 import { Confirm, Field, Notice, Page, Scroll, Stale, Tile } from "./parts.jsx";
 import { useHistories } from "./past.ts";
-import { amountText, parseAmount, timeUnits, type Units } from "./range.ts";
+import { amountText, parseAmount, timeUnits, typedTimeUnits, type Units } from "./range.ts";
 import { may } from "./role.ts";
 import { type Columns, Th, useSort } from "./table.tsx";
 import { date } from "./text.tsx";
@@ -136,7 +136,7 @@ const Definition = ({ of }: { of: Pick<History, "topics" | "max_age_seconds" | "
 );
 
 function definitionOf(v: Values): object {
-  const age = /^0?$/.test(v.text("age").trim()) ? 0 : parseAmount(v.text("age"), timeUnits);
+  const age = /^0?$/.test(v.text("age").trim()) ? 0 : parseAmount(v.text("age"), typedTimeUnits);
   const size = /^(unlimited)?$/.test(v.text("size").trim()) ? unlimited : parseAmount(v.text("size"), sizeUnits);
   if (age === undefined) throw new Error("The maximum age is not a time such as 12h or 7d");
   if (!size) throw new Error("The maximum size is not a size such as 500MiB or 5GiB");

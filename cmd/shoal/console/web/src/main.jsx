@@ -17,6 +17,7 @@ import { getCaller, Login, LogOut, Outside } from "./login.tsx";
 import { Menu } from "./menu.tsx";
 import { Message } from "./message.jsx";
 import { Overview } from "./overview.tsx";
+import { Readings } from "./readings.tsx";
 import { Page } from "./parts.jsx";
 import { Retained } from "./retained.jsx";
 import { may, setRole } from "./role.ts";
@@ -31,12 +32,14 @@ import "uplot/dist/uPlot.min.css";
 import "./style.css";
 import "./data.css";
 import "./overview.css";
+import "./readings.css";
 
 // views are the links of the menu, in groups. A view may have another one for a single item.
 // Its name is in bookmarks, so it never changes.
 const views = {
   Status: {
     overview: ["Overview", Overview],
+    readings: ["Readings", Readings],
     traffic: ["Traffic", Traffic],
     cluster: ["Cluster", Cluster],
   },

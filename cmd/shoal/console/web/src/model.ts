@@ -59,6 +59,7 @@ export interface Api {
     history: History;
     "history/messages": HistoryMessages;
     "history/stats": HistoryStats;
+    readings: ReadingList;
     queue: QueuePage;
     "retained/message": RetainedMessage;
     "can-lose": Loss;
@@ -160,6 +161,7 @@ export interface Api {
     CutLink: CutLink;
     Deleted: Deleted;
     Device: Device;
+    DeviceCount: DeviceCount;
     DevicePage: DevicePage;
     Difference: Difference;
     DifferenceGroup: DifferenceGroup;
@@ -223,6 +225,10 @@ export interface Api {
     QueueRemoval: QueueRemoval;
     QueueSelection: QueueSelection;
     QueuedMessage: QueuedMessage;
+    ReadingList: ReadingList;
+    ReadingRow: ReadingRow;
+    ReadingTrend: ReadingTrend;
+    ReadingValue: ReadingValue;
     Register: Register;
     Repair: Repair;
     Replica: Replica;
@@ -547,11 +553,13 @@ export interface DevicePage {
   missing?: string[];
   next?: string;
   note?: string;
+  count?: DeviceCount;
   minItems?: 0;
 }
 export interface Device {
   client: string;
   user?: string;
+  description?: string;
   state: "connected" | "offline" | "never_connected";
   being_denied: boolean;
   silent_seconds: number;
@@ -582,6 +590,10 @@ export interface Moment {
   time: string;
   ago_seconds: number;
 }
+export interface DeviceCount {
+  devices: number;
+  connected: number;
+}
 export interface Ended {
   time: string;
   node: string;
@@ -595,6 +607,7 @@ export interface Slots {
   slots: number[];
   retained: number[];
   wall_ms?: number;
+  awaited?: boolean;
 }
 export interface Register {
   topic: string;
@@ -757,6 +770,41 @@ export interface HistoryInterval {
   min: number;
   mean: number;
   max: number;
+}
+export interface ReadingList {
+  items: ReadingRow[];
+  more: number;
+  topics: number;
+  stale: number;
+  outside: number;
+  histories: string[];
+  searching_before?: string;
+  full?: boolean;
+  problems?: string[];
+  minItems?: 0;
+}
+export interface ReadingRow {
+  topic: string;
+  history: string;
+  time: string;
+  age_seconds: number;
+  publisher?: string;
+  stale?: boolean;
+  values: ReadingValue[];
+}
+export interface ReadingValue {
+  field: string;
+  number?: number;
+  text?: string;
+  age_seconds?: number;
+  outside?: boolean;
+  trend?: ReadingTrend;
+}
+export interface ReadingTrend {
+  seconds: number;
+  min: number;
+  max: number;
+  heights_base64: string;
 }
 export interface QueuePage {
   queued: number;

@@ -1,11 +1,13 @@
 import type { VNode } from "preact";
+import { get } from "./api.js";
 import { shown } from "./decode.ts";
 import { bytes, count, seconds } from "./format.js";
 import { type Health, HealthUnknown, Problems } from "./health.tsx";
-import { href } from "./hooks.js";
+import { href, usePoll } from "./hooks.js";
 import type { HealthDisk, Health as HealthReport } from "./model.ts";
 import { Page, Stale, Tile } from "./parts.jsx";
 import { ofLimit, timeLeft } from "./queue.ts";
+import { SomeReadings } from "./reading_table.tsx";
 import { MessagesChart, RateTiles, useTraffic } from "./throughput.tsx";
 
 // Overview is the first page: what is wrong, and the figures that show a cluster at work.
@@ -18,11 +20,11 @@ export function Overview({ health }: { health: Health }): VNode {
       {health.unknown === undefined && <Stale {...traffic} />}
       <dl class="tiles summary-tiles">
         <RateTiles samples={traffic.data} now={report?.time} />
-        <Tile label="Devices online" value={report ? <a href={href("devices", undefined, { connected: "true" })}>{count(report.connections)}</a> : "–"}
-          note={<>{report?.complete === false && "or more; "}<a href={href("devices", undefined, { silent_for: "10m" })}>Find silent devices</a></>} />
+        <Online />
         <Backlog report={report} />
       </dl>
       <Problems health={health} />
+      <SomeReadings query={{}} limit={3} />
       <div class="overview">
         <MessagesChart samples={traffic.data} />
         <section class="card disks">
@@ -33,6 +35,16 @@ export function Overview({ health }: { health: Health }): VNode {
         </section>
       </div>
     </Page>
+  );
+}
+
+// Online counts what the page of devices lists.
+function Online(): VNode {
+  const { data, error } = usePoll((signal) => get("devices", { count: true }, signal), 5000, []);
+  const n = error ? undefined : data?.count;
+  return (
+    <Tile label="Devices" value={n ? <><a href={href("devices", undefined, { connected: "true" })}>{count(n.connected)}</a> <span class="of">of {count(n.devices)} online</span></> : "–"}
+      note={<>{data?.missing && "or more; "}<a href={href("devices", undefined, { silent_for: "10m" })}>Find silent devices</a></>} />
   );
 }
 

@@ -29,7 +29,7 @@ const gapFactor = 10;
 const exact = new Intl.NumberFormat("en", { maximumSignificantDigits: 15 });
 const rounded = new Intl.NumberFormat("en", { maximumSignificantDigits: 5, maximumFractionDigits: 0, roundingPriority: "morePrecision" });
 
-const figure = (n: number, format = exact): string =>
+export const figure = (n: number, format = exact): string =>
   (n !== 0 && (Math.abs(n) >= 1e15 || Math.abs(n) < 1e-6) ? Number(n.toPrecision(10)).toExponential() : format.format(n));
 
 const valueOf = (p?: Point): string => (p ? figure(p.mean, p.min < p.max ? rounded : exact) : "–");

@@ -17,6 +17,11 @@ export type Units = [name: string, size: number][];
 
 export const timeUnits: Units = [["d", day], ["h", hour], ["m", minute], ["s", second]];
 
+// typedTimeUnits has the names that the nodes read too.
+export const typedTimeUnits: Units = Object.entries({
+  "y yr yrs year years": 365 * day, "w week weeks": 7 * day, "d day days": day, "h hr hrs hour hours": hour, "m min mins minute minutes": minute, "s sec secs second seconds": second,
+}).flatMap(([names, size]) => names.split(" ").map((name): Units[number] => [name, size]));
+
 // parseAmount reads a text such as 7d, 1h30m or 1.5GiB. It returns undefined for any other.
 export function parseAmount(text: string, units: Units): number | undefined {
   let sum = 0;
@@ -54,7 +59,7 @@ function bounded({ span, end }: Range): Range {
 export function rangeOf(params: RouteParams): Range | undefined {
   const [from, to] = [Date.parse(params.from ?? ""), Date.parse(params.to ?? "")];
   if (from < to) return bounded({ span: to - from, end: to });
-  const span = parseAmount(params.range ?? "", timeUnits);
+  const span = parseAmount(params.range ?? "", typedTimeUnits);
   return span ? bounded({ span }) : undefined;
 }
 

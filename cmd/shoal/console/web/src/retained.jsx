@@ -2,6 +2,7 @@ import { bytes, seconds, visible } from "./format.js";
 import { href, useFilters } from "./hooks.js";
 import { expires } from "./message.jsx";
 import { Field, More, Page, Scroll, Search } from "./parts.jsx";
+import { shown } from "./decode.ts";
 import { usePreviews } from "./previews.ts";
 import { Count, Th, useTable } from "./table.tsx";
 
@@ -32,7 +33,7 @@ export function Retained({ route }) {
           <tbody>{list.items.map((m) => (
             <tr key={m.topic}>
               <th scope="row" class="id"><a href={href("retained", m.topic)}>{visible(m.topic)}</a></th>
-              {hasValues && <td class="id">{visible(valueOf(m.topic) ?? "")}</td>}
+              {hasValues && <td class="id">{shown(valueOf(m.topic) ?? "", 80)}</td>}
               <td class="number">{seconds(m.age_seconds)}</td>
               <td class="number">{bytes(m.bytes)}</td>
               <td class="number optional">{m.qos}</td>

@@ -9,6 +9,7 @@ import type { SilentNode } from "./model.ts";
 import { Badge, Notice, Stale } from "./parts.jsx";
 import { keeping, useHistories, useLastMessage } from "./past.ts";
 import { Changes, Payload, PropertyFacts } from "./payload.tsx";
+import { moment } from "./plot.tsx";
 import { may } from "./role.ts";
 
 export const Silent = ({ nodes = [] }: { nodes?: SilentNode[] }): VNode => (
@@ -76,7 +77,7 @@ export function Topic({ topic, now, params, set, publish }: Props): VNode {
 
 const Facts = ({ message: m }: { message: Message }): VNode => (
   <dl class="facts">
-    <dt>Published</dt><dd>{new Date(m.time).toLocaleString("en-GB")}{m.node && ` at node ${m.node}`}</dd>
+    <dt>Published</dt><dd>{moment(m.time)}{m.node && ` at node ${m.node}`}</dd>
     <dt>Publisher</dt><dd>{m.publisher ? <a class="id" href={href("clients", m.publisher)}>{shown(m.publisher)}</a> : m.truncated ? "unknown" : "the HTTP API"}</dd>
     <dt>QoS</dt><dd>{m.qos} {m.retain && <Badge>retained</Badge>}</dd>
     <dt>Size</dt><dd>{bytes(m.size)}</dd>

@@ -3,15 +3,17 @@ import { useState } from "preact/hooks";
 import { get, type Params } from "./api.js";
 import { searchParams } from "./compare.tsx";
 import { shown } from "./decode.ts";
-import { brief, clock, count, plural } from "./format.js";
-import type { Health } from "./health.tsx";
+import { brief, clock, count, plural, seconds } from "./format.js";
+import { clusterTime, type Health } from "./health.tsx";
 import { href, type Poll, type Route, type RouteParams, useFilters, usePoll } from "./hooks.js";
 import type { TopicList, TopicRow } from "./model.ts";
 import { Badge, Field, Notice, Page, Search, Stale } from "./parts.jsx";
 import { usePreviews } from "./previews.ts";
 import { Publish } from "./publish.tsx";
+import { Gaps, useReadings } from "./reading_table.tsx";
 import { may } from "./role.ts";
 import { Silent, Topic } from "./topic.tsx";
+import { valuesOf } from "./values.ts";
 
 const firstRows = 100;
 const maxRows = 1000; // the API's limit
@@ -35,14 +37,6 @@ function useLevel(params: Params, every: number): Level {
     setLimit(Math.min(maxRows, limit + 3 * firstRows));
   };
   return { ...poll, data: poll.data ?? (kept?.key === key ? kept.data : undefined), more: limit < maxRows ? more : undefined };
-}
-
-// The browser's clock may be wrong. A smaller difference from the node's may be the age of its answer.
-const maxClockError = 10_000;
-
-function clusterTime({ report, at }: Health): number {
-  const error = report && at ? at - Date.parse(report.time) : 0;
-  return Date.now() - (Math.abs(error) > maxClockError ? error : 0);
 }
 
 // otherTopic is the change of the link that opens a topic. The range stays.
@@ -76,7 +70,8 @@ export function Topics({ route, health }: { route: Route; health: Health }): VNo
             {list.items.length > 0 ? <div class="tree card">
               <div class="row head" aria-hidden="true"><span>Topic</span><span>Messages</span><span>Rate</span></div>
               <Rows level={top} branch="" params={filters} isSmall={list.total.topics <= smallTree} />
-            </div> : <p class="muted" role="status">{filter ? "No topic matches so far." : "Nothing was published since then, and nothing is retained."}</p>}
+            </div> : <p class="muted" role="status">{filter ? "Nothing that matches was published since then, or is retained." : "Nothing was published since then, and nothing is retained."}</p>}
+            {(filter !== "" || list.items.length === 0) && list.more === 0 && <Quiet filter={filter} listed={list.items} params={filters} />}
             {filter && !isFilter && (list.items.length === 0 || list.full) && <p class="more"><a href={href(route.view, undefined, { ...filters, ...otherTopic(filter) })}>Open exactly this topic</a></p>}
           </>}
         </section>
@@ -87,6 +82,30 @@ export function Topics({ route, health }: { route: Route; health: Health }): VNo
       </div>
       {publishTo !== undefined && <Publish topic={publishTo} close={() => setPublishTo(undefined)} />}
     </Page>
+  );
+}
+
+// Quiet lists the topics of the histories that the tree lacks, the one that stopped first on top.
+function Quiet({ filter, listed, params }: { filter: string; listed: TopicRow[]; params: RouteParams }): VNode | null {
+  const search = searchParams(filter);
+  const { data } = useReadings({ ...search, order: "-age", limit: firstRows }, 2000);
+  if (!data) return null;
+  const rows = data.items.filter((r) => !listed.some((t) => t.name === r.topic));
+  return (
+    <section class="quiet-topics">
+      {rows.length > 0 && <>
+        <div class="section"><h2>In the histories</h2><a href={href("readings", undefined, { ...search, order: "-age" })}>All readings</a></div>
+        <ul class="tree card">
+          {rows.map((r) => (
+            <li key={r.topic} class={`row ${r.topic === params.topic ? "current" : ""}`}>
+              <span class="name"><a href={href("topics", undefined, { ...params, ...otherTopic(r.topic) })}><bdi>{shown(r.topic)}</bdi></a></span>
+              <span class="number muted">{seconds(r.age_seconds)} ago</span>
+            </li>
+          ))}
+        </ul>
+      </>}
+      <Gaps list={data} />
+    </section>
   );
 }
 
@@ -152,9 +171,15 @@ const Leaf = ({ row, branch, params }: { row: TopicRow } & Place): VNode => (
       <span class="name leaf">
         <a href={href("topics", undefined, { ...params, ...otherTopic(row.name) })} aria-current={row.name === params.topic ? "true" : undefined}>{label(row.name, branch)}</a>
         {row.retained > 0 && <Badge>retained</Badge>}
-        {row.preview && <small class="preview">{shown(row.preview)}</small>}
+        {row.preview && valuesOf(row.preview).length === 0 && <small class="preview">{shown(row.preview)}</small>}
       </span>
       <Figures row={row} />
+      {row.preview && <PreviewValues preview={row.preview} />}
     </div>
   </li>
 );
+
+function PreviewValues({ preview }: { preview: string }): VNode | null {
+  const values = valuesOf(preview);
+  return values.length === 0 ? null : <p class="values">{values.map(([path, value]) => <span key={path}><bdi>{shown(path, 30)}</bdi> <b><bdi>{shown(value, 40)}</bdi></b>{" "}</span>)}</p>;
+}

@@ -1,0 +1,30 @@
+package admin
+
+import (
+	"context"
+	"time"
+
+	"github.com/shoalmq/shoal/broker/access"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/readings"
+)
+
+// Readings has the latest values of the topics in all histories.
+type Readings interface {
+	List(context.Context, readings.Query) (readings.List, error)
+}
+
+// listReadings logs the first of a series of requests for the same topics. A page asks again and again.
+func listReadings(r *request) (readings.List, error) {
+	q := &r.query
+	if r.backend.Readings == nil {
+		return readings.List{Items: []readings.Row{}, Histories: []string{}}, nil
+	}
+	limits, _ := readings.ParseLimits(q.limits) // nil for none: parseQuery has checked it
+	l, err := r.backend.Readings.List(r.Context(), readings.Query{
+		Filter: q.Filter, Search: q.Search, Client: q.Client, StaleAfter: q.SilentFor, Limits: limits, Only: q.only, Order: q.order, Limit: q.Limit,
+	})
+	if len(l.Items) > 0 && !r.guard.readers.note(r.token.Name, "\x00\x00\x00"+q.Filter+"\x00"+q.Client, time.Now()) { // no history has this key
+		r.logChange(err, "topic", access.Logged(q.Filter), "client", access.Logged(q.Client))
+	}
+	return l, err
+}

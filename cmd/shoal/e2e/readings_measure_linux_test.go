@@ -1,0 +1,113 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"net/url"
+	"os/exec"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/readings"
+)
+
+// BenchmarkMeasureReadings measures the first screen of the page of readings, and what ten such pages cost publishers.
+// Three nodes keep SHOAL_MESSAGES readings on SHOAL_BENCH_TOPICS topics, behind the only one of a sensor that has stopped.
+func BenchmarkMeasureReadings(b *testing.B) {
+	chromium, err := exec.LookPath("chromium")
+	if err != nil {
+		unavailable(b, "no chromium: apt-get install chromium")
+	}
+	c, total := newCluster(b, 3, 6).serve(), numberFromEnv(b, "SHOAL_MESSAGES", 20_000_000)
+	c.awaitPreferredLeaders()
+	c.nodes[0].shoal("history", "add", "plant", "--topic=plant/#", "--max-bytes=20GiB")
+	s := newSensors(b, c, 1)
+	s.topics = numberFromEnv(b, "SHOAL_BENCH_TOPICS", sensorCount)
+	must(b, s.gateways[0].Publish(b.Context(), &packet.Publish{Topic: []byte("plant/data/stopped"), QoS: 1, Payload: reading(s.rand, 0)}))
+	s.settle()
+	s.sendUpTo(total)
+	s.settle()
+
+	p := &consolePage{openPage(b, chromium, "about:blank")}
+	p.resize(1920, 1080)
+	for i, when := range []string{"before any node has an index", "at a second node", "at a third node"} {
+		b.Logf("%d readings on %d topics: the first screen takes %v %s", total, s.topics, p.timeFirstScreen(c.nodes[i].http), when)
+	}
+	p.open("about:blank") // the browser must not take the processors
+
+	search := func() (l readings.List) {
+		must(b, c.nodes[0].read("/api/v1/readings?search=stopped", &l))
+		return l
+	}
+	cost := costOfPages(c, s, total/100)
+	b.Logf("ten pages, while the past is searched (still so at the end: %v): %s", !search().SearchingBefore.IsZero(), cost)
+	began := time.Now()
+	for tick := time.Tick(2 * time.Second); !search().SearchingBefore.IsZero(); {
+		<-tick
+	}
+	if l := search(); len(l.Items) != 1 {
+		b.Fatalf("the sensor that has stopped is not found: %+v", l)
+	}
+	b.Logf("without publishers, one page finds the sensor that has stopped after another %v", time.Since(began).Round(time.Second))
+	b.Logf("ten pages, afterwards: %s", costOfPages(c, s, total/100))
+}
+
+// timeFirstScreen returns the time from following a bookmark until rows with values are drawn, by the browser's clock.
+func (p *consolePage) timeFirstScreen(httpAddr string) time.Duration {
+	p.open("http://" + httpAddr + "/console/#/readings?filter=plant/data/%2B")
+	took, err := time.ParseDuration(p.run(`new Promise((done) => {
+		const look = () => requestAnimationFrame(() => document.querySelector(".readings .value b") ? setTimeout(() => done(Math.round(performance.now()) + "ms")) : look());
+		look();
+	})`))
+	must(p.t, err)
+	return took
+}
+
+// costOfPages publishes as fast as the nodes allow: in turn without pages and with ten, so many readings each time.
+func costOfPages(c *cluster, s *sensors, messages int) string {
+	const rounds = 5
+	var took, processor [2]time.Duration
+	for i := range 2 * rounds {
+		with := (i + i/2) % 2 // without, with, with, without: a drift hits both alike
+		ctx, cancel := context.WithCancel(context.Background())
+		var pages sync.WaitGroup
+		for page := range 10 * with {
+			pages.Go(func() { askLikePage(ctx, c, page) })
+		}
+		s.sendUpTo(s.sent + messages/2) // meanwhile the pages catch up with the time in which they were closed
+		began, before := time.Now(), c.processorTime()
+		s.sendUpTo(s.sent + messages)
+		took[with], processor[with] = took[with]+time.Since(began), processor[with]+c.processorTime()-before
+		s.settle()
+		cancel()
+		pages.Wait()
+	}
+	rate := func(with int) float64 { return float64(rounds*messages) / took[with].Seconds() }
+	each := func(with int) time.Duration { return processor[with] / time.Duration(rounds*messages) }
+	return fmt.Sprintf("%.0f readings a second without them and %.0f with them, a cost of %.1f %%; processor time for each %v and %v",
+		rate(0), rate(1), 100*(1-rate(1)/rate(0)), each(0), each(1))
+}
+
+// askLikePage makes the requests of an open page. Ten browsers would take the processors of the nodes.
+func askLikePage(ctx context.Context, c *cluster, page int) {
+	orders := []string{"topic", "-field:temperature", "-age", "field:humidity", "-field:vibration"}
+	query := url.Values{"filter": {"plant/data/+"}, "silent_for": {"5m"}, "limits": {`{"temperature":{"max":23}}`}, "order": {orders[page%len(orders)]}, "limit": {"50"}}
+	every := map[string]int{"readings?" + query.Encode(): 2, "health": 3, "status": 10} // seconds
+	for second, pause := page, time.Duration(page)*time.Second/10; ; second, pause = second+1, time.Second {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(pause):
+		}
+		for path, seconds := range every {
+			if second%seconds != 0 {
+				continue
+			}
+			if code, body, err := c.nodes[page%len(c.nodes)].ask("/api/v1/" + path); err != nil || code != 200 {
+				c.t.Errorf("%s: %d %s %v", path, code, body, err)
+			}
+		}
+	}
+}

@@ -1,0 +1,138 @@
+package readings
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"strings"
+	"time"
+)
+
+// Query selects topics that match all of its fields that are set.
+type Query struct {
+	// Filter is a Topic Filter. Search is a part of the topic, in any letter case. Client published the last message.
+	Filter, Search, Client string
+	// StaleAfter and Limits mark rows. Only selects by the marks: see CheckOnly.
+	StaleAfter time.Duration
+	Limits     Limits
+	Only       string
+	Order      Order
+	Limit      int
+}
+
+// Limits has the numbers that are normal, by field.
+type Limits map[string]Bounds
+
+// Bounds includes its ends.
+type Bounds struct {
+	Min *float64 `json:"min,omitempty"`
+	Max *float64 `json:"max,omitempty"`
+}
+
+func (b Bounds) excludes(n float64) bool {
+	return b.Min != nil && n < *b.Min || b.Max != nil && n > *b.Max
+}
+
+// ParseLimits reads the JSON of Limits.
+func ParseLimits(text string) (l Limits, err error) {
+	d := json.NewDecoder(strings.NewReader(text))
+	d.DisallowUnknownFields()
+	if d.Decode(&l) != nil || d.More() || len(l) > maxFields {
+		return nil, errors.New(`want JSON such as {"temp":{"min":10,"max":80}}, for up to 32 fields`)
+	}
+	for _, b := range l {
+		if b.Min != nil && b.excludes(*b.Min) {
+			return nil, errors.New("want a min that is not above its max")
+		}
+	}
+	return l, nil
+}
+
+// CheckOnly checks a value of Query.Only.
+func CheckOnly(text string) error {
+	if text != "stale" && text != "outside" && text != "marked" {
+		return errors.New("want stale, outside, or marked for both")
+	}
+	return nil
+}
+
+// Order sorts rows. The zero value sorts by topic, and so do rows that are equal otherwise.
+type Order struct {
+	ByAge, ByField, IsDescending bool
+	Field                        string
+}
+
+// ParseOrder reads topic, age or field:NAME, with a minus in front for a descending order.
+func ParseOrder(text string) (o Order, err error) {
+	text, o.IsDescending = strings.CutPrefix(text, "-")
+	if name, ok := strings.CutPrefix(text, "field:"); ok {
+		o.ByField, o.Field = true, name
+	} else if o.ByAge = text == "age"; !o.ByAge && text != "topic" {
+		err = errors.New("want topic, age or field:NAME, with - in front for a descending order")
+	}
+	return o, err
+}
+
+// sortKey is the place of a row in an Order.
+type sortKey struct {
+	// kind puts numbers before texts, and rows that lack the field last.
+	kind   int
+	number float64
+	text   string
+	topic  string
+}
+
+const (
+	kindNumber = iota
+	kindText
+	kindMissing
+)
+
+// compare ignores the topics of keys, unless the order is by topic.
+func (o Order) compare(a, b *sortKey) (c int) {
+	switch {
+	case a.kind != b.kind:
+		return a.kind - b.kind
+	case !o.ByAge && !o.ByField:
+		c = compareTopics(a.topic, b.topic)
+	case a.kind == kindNumber:
+		c = cmp.Compare(a.number, b.number)
+	default:
+		c = strings.Compare(a.text, b.text)
+	}
+	if o.IsDescending {
+		return -c
+	}
+	return c
+}
+
+// compareTopics sorts level by level, and numbers by their size: press-9 comes before press-10.
+func compareTopics(a, b string) int {
+	for x, y := a, b; ; {
+		switch m, n := countDigits(x), countDigits(y); {
+		case x == "" || y == "":
+			return cmp.Or(len(x)-len(y), strings.Compare(a, b))
+		case m > 0 && n > 0:
+			p, q := strings.TrimLeft(x[:m], "0"), strings.TrimLeft(y[:n], "0")
+			if c := cmp.Or(len(p)-len(q), strings.Compare(p, q)); c != 0 {
+				return c
+			}
+			x, y = x[m:], y[n:]
+		case x[0] == y[0]:
+			x, y = x[1:], y[1:]
+		case x[0] == '/':
+			return -1
+		case y[0] == '/':
+			return 1
+		default:
+			return int(x[0]) - int(y[0])
+		}
+	}
+}
+
+func countDigits(s string) (n int) {
+	for n < len(s) && '0' <= s[n] && s[n] <= '9' {
+		n++
+	}
+	return n
+}

@@ -1,0 +1,24 @@
+package questions
+
+import (
+	"context"
+
+	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/readings"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+var askReadings = newQuestion("readings", func(n *Node, p readings.Part) readings.List { return n.Readings.List(p) })
+
+// HistoryLeaders implements readings.Cluster.
+type HistoryLeaders struct{ Node *Node }
+
+// Histories implements readings.Cluster.
+func (h HistoryLeaders) Histories(ctx context.Context) (cluster.Page[*shoalpb.HistoryInfo], error) {
+	return h.Node.Cluster.Inventory.Histories(ctx)
+}
+
+// Readings implements readings.Cluster.
+func (h HistoryLeaders) Readings(ctx context.Context, node string, p readings.Part) (readings.List, error) {
+	return askIfUp(ctx, askReadings, h.Node, node, p)
+}
