@@ -373,7 +373,140 @@ func (x *RuleList) GetByDefault() string {
 	return ""
 }
 
-// UserChange stores or removes a user. If name is empty, it replaces the rules of a group.
+// StoredConnector, of format 15, is a connector that is defined in the cluster. The directory reads only the name.
+type StoredConnector struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// definition is JSON. Without any field but the name, the connector does not exist.
+	Definition []byte `protobuf:"bytes,2,opt,name=definition,proto3" json:"definition,omitempty"`
+	// secrets is JSON too. A cluster with a key has encrypted_secrets in its place.
+	Secrets          []byte `protobuf:"bytes,3,opt,name=secrets,proto3" json:"secrets,omitempty"`
+	EncryptedSecrets []byte `protobuf:"bytes,4,opt,name=encrypted_secrets,json=encryptedSecrets,proto3" json:"encrypted_secrets,omitempty"`
+	// secrets_left_out, in a backup: the connector has secrets, and they are not encrypted.
+	SecretsLeftOut bool `protobuf:"varint,5,opt,name=secrets_left_out,json=secretsLeftOut,proto3" json:"secrets_left_out,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *StoredConnector) Reset() {
+	*x = StoredConnector{}
+	mi := &file_users_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StoredConnector) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StoredConnector) ProtoMessage() {}
+
+func (x *StoredConnector) ProtoReflect() protoreflect.Message {
+	mi := &file_users_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StoredConnector.ProtoReflect.Descriptor instead.
+func (*StoredConnector) Descriptor() ([]byte, []int) {
+	return file_users_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *StoredConnector) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *StoredConnector) GetDefinition() []byte {
+	if x != nil {
+		return x.Definition
+	}
+	return nil
+}
+
+func (x *StoredConnector) GetSecrets() []byte {
+	if x != nil {
+		return x.Secrets
+	}
+	return nil
+}
+
+func (x *StoredConnector) GetEncryptedSecrets() []byte {
+	if x != nil {
+		return x.EncryptedSecrets
+	}
+	return nil
+}
+
+func (x *StoredConnector) GetSecretsLeftOut() bool {
+	if x != nil {
+		return x.SecretsLeftOut
+	}
+	return false
+}
+
+// ConnectorRow is one stored connector.
+type ConnectorRow struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Format        uint32                 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"`
+	Connector     *StoredConnector       `protobuf:"bytes,2,opt,name=connector,proto3" json:"connector,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConnectorRow) Reset() {
+	*x = ConnectorRow{}
+	mi := &file_users_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConnectorRow) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConnectorRow) ProtoMessage() {}
+
+func (x *ConnectorRow) ProtoReflect() protoreflect.Message {
+	mi := &file_users_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConnectorRow.ProtoReflect.Descriptor instead.
+func (*ConnectorRow) Descriptor() ([]byte, []int) {
+	return file_users_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *ConnectorRow) GetFormat() uint32 {
+	if x != nil {
+		return x.Format
+	}
+	return 0
+}
+
+func (x *ConnectorRow) GetConnector() *StoredConnector {
+	if x != nil {
+		return x.Connector
+	}
+	return nil
+}
+
+// UserChange stores or removes a user. If name is empty, it replaces a connector or the rules of a group.
 type UserChange struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -382,15 +515,17 @@ type UserChange struct {
 	// create: the user does not exist yet. Otherwise it must exist.
 	Create bool `protobuf:"varint,3,opt,name=create,proto3" json:"create,omitempty"`
 	// group is empty for everybody.
-	Group         string    `protobuf:"bytes,4,opt,name=group,proto3" json:"group,omitempty"`
-	Rules         *RuleList `protobuf:"bytes,5,opt,name=rules,proto3" json:"rules,omitempty"`
+	Group string    `protobuf:"bytes,4,opt,name=group,proto3" json:"group,omitempty"`
+	Rules *RuleList `protobuf:"bytes,5,opt,name=rules,proto3" json:"rules,omitempty"`
+	// connector, of format 15, takes the place of group and rules.
+	Connector     *StoredConnector `protobuf:"bytes,6,opt,name=connector,proto3" json:"connector,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UserChange) Reset() {
 	*x = UserChange{}
-	mi := &file_users_proto_msgTypes[4]
+	mi := &file_users_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -402,7 +537,7 @@ func (x *UserChange) String() string {
 func (*UserChange) ProtoMessage() {}
 
 func (x *UserChange) ProtoReflect() protoreflect.Message {
-	mi := &file_users_proto_msgTypes[4]
+	mi := &file_users_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -415,7 +550,7 @@ func (x *UserChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserChange.ProtoReflect.Descriptor instead.
 func (*UserChange) Descriptor() ([]byte, []int) {
-	return file_users_proto_rawDescGZIP(), []int{4}
+	return file_users_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *UserChange) GetName() string {
@@ -453,6 +588,13 @@ func (x *UserChange) GetRules() *RuleList {
 	return nil
 }
 
+func (x *UserChange) GetConnector() *StoredConnector {
+	if x != nil {
+		return x.Connector
+	}
+	return nil
+}
+
 // ChangeUsers makes all its changes or none. It is refused if something that it replaces has
 // changed since the revision base.
 type ChangeUsers struct {
@@ -467,7 +609,7 @@ type ChangeUsers struct {
 
 func (x *ChangeUsers) Reset() {
 	*x = ChangeUsers{}
-	mi := &file_users_proto_msgTypes[5]
+	mi := &file_users_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -479,7 +621,7 @@ func (x *ChangeUsers) String() string {
 func (*ChangeUsers) ProtoMessage() {}
 
 func (x *ChangeUsers) ProtoReflect() protoreflect.Message {
-	mi := &file_users_proto_msgTypes[5]
+	mi := &file_users_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -492,7 +634,7 @@ func (x *ChangeUsers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeUsers.ProtoReflect.Descriptor instead.
 func (*ChangeUsers) Descriptor() ([]byte, []int) {
-	return file_users_proto_rawDescGZIP(), []int{5}
+	return file_users_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ChangeUsers) GetId() uint64 {
@@ -522,7 +664,7 @@ type UsersRow struct {
 	Format uint32                 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"`
 	// revision counts the ChangeUsers that took effect.
 	Revision uint64 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
-	// rules_revision is that of the last change of rules for a group or everybody.
+	// rules_revision is that of the last change of a connector, or of rules for a group or everybody.
 	RulesRevision uint64 `protobuf:"varint,3,opt,name=rules_revision,json=rulesRevision,proto3" json:"rules_revision,omitempty"`
 	// recent has the ids of the last ChangeUsers, the newest last.
 	Recent        []uint64 `protobuf:"fixed64,4,rep,packed,name=recent,proto3" json:"recent,omitempty"`
@@ -532,7 +674,7 @@ type UsersRow struct {
 
 func (x *UsersRow) Reset() {
 	*x = UsersRow{}
-	mi := &file_users_proto_msgTypes[6]
+	mi := &file_users_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -544,7 +686,7 @@ func (x *UsersRow) String() string {
 func (*UsersRow) ProtoMessage() {}
 
 func (x *UsersRow) ProtoReflect() protoreflect.Message {
-	mi := &file_users_proto_msgTypes[6]
+	mi := &file_users_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -557,7 +699,7 @@ func (x *UsersRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsersRow.ProtoReflect.Descriptor instead.
 func (*UsersRow) Descriptor() ([]byte, []int) {
-	return file_users_proto_rawDescGZIP(), []int{6}
+	return file_users_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *UsersRow) GetFormat() uint32 {
@@ -601,7 +743,7 @@ type UserRow struct {
 
 func (x *UserRow) Reset() {
 	*x = UserRow{}
-	mi := &file_users_proto_msgTypes[7]
+	mi := &file_users_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -613,7 +755,7 @@ func (x *UserRow) String() string {
 func (*UserRow) ProtoMessage() {}
 
 func (x *UserRow) ProtoReflect() protoreflect.Message {
-	mi := &file_users_proto_msgTypes[7]
+	mi := &file_users_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -626,7 +768,7 @@ func (x *UserRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserRow.ProtoReflect.Descriptor instead.
 func (*UserRow) Descriptor() ([]byte, []int) {
-	return file_users_proto_rawDescGZIP(), []int{7}
+	return file_users_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *UserRow) GetFormat() uint32 {
@@ -661,7 +803,7 @@ type RulesRow struct {
 
 func (x *RulesRow) Reset() {
 	*x = RulesRow{}
-	mi := &file_users_proto_msgTypes[8]
+	mi := &file_users_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -673,7 +815,7 @@ func (x *RulesRow) String() string {
 func (*RulesRow) ProtoMessage() {}
 
 func (x *RulesRow) ProtoReflect() protoreflect.Message {
-	mi := &file_users_proto_msgTypes[8]
+	mi := &file_users_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -686,7 +828,7 @@ func (x *RulesRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RulesRow.ProtoReflect.Descriptor instead.
 func (*RulesRow) Descriptor() ([]byte, []int) {
-	return file_users_proto_rawDescGZIP(), []int{8}
+	return file_users_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RulesRow) GetFormat() uint32 {
@@ -713,7 +855,7 @@ type BackupUsers struct {
 
 func (x *BackupUsers) Reset() {
 	*x = BackupUsers{}
-	mi := &file_users_proto_msgTypes[9]
+	mi := &file_users_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -725,7 +867,7 @@ func (x *BackupUsers) String() string {
 func (*BackupUsers) ProtoMessage() {}
 
 func (x *BackupUsers) ProtoReflect() protoreflect.Message {
-	mi := &file_users_proto_msgTypes[9]
+	mi := &file_users_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -738,7 +880,7 @@ func (x *BackupUsers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupUsers.ProtoReflect.Descriptor instead.
 func (*BackupUsers) Descriptor() ([]byte, []int) {
-	return file_users_proto_rawDescGZIP(), []int{9}
+	return file_users_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *BackupUsers) GetChanges() []*UserChange {
@@ -788,14 +930,26 @@ const file_users_proto_rawDesc = "" +
 	"\x05count\x18\x02 \x01(\rR\x05count\x12\x16\n" +
 	"\x06allows\x18\x03 \x01(\bR\x06allows\x12\x1d\n" +
 	"\n" +
-	"by_default\x18\x04 \x01(\tR\tbyDefault\"\x9c\x01\n" +
+	"by_default\x18\x04 \x01(\tR\tbyDefault\"\xb6\x01\n" +
+	"\x0fStoredConnector\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
+	"\n" +
+	"definition\x18\x02 \x01(\fR\n" +
+	"definition\x12\x18\n" +
+	"\asecrets\x18\x03 \x01(\fR\asecrets\x12+\n" +
+	"\x11encrypted_secrets\x18\x04 \x01(\fR\x10encryptedSecrets\x12(\n" +
+	"\x10secrets_left_out\x18\x05 \x01(\bR\x0esecretsLeftOut\"_\n" +
+	"\fConnectorRow\x12\x16\n" +
+	"\x06format\x18\x01 \x01(\rR\x06format\x127\n" +
+	"\tconnector\x18\x02 \x01(\v2\x19.shoal.v1.StoredConnectorR\tconnector\"\xd5\x01\n" +
 	"\n" +
 	"UserChange\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\"\n" +
 	"\x04user\x18\x02 \x01(\v2\x0e.shoal.v1.UserR\x04user\x12\x16\n" +
 	"\x06create\x18\x03 \x01(\bR\x06create\x12\x14\n" +
 	"\x05group\x18\x04 \x01(\tR\x05group\x12(\n" +
-	"\x05rules\x18\x05 \x01(\v2\x12.shoal.v1.RuleListR\x05rules\"a\n" +
+	"\x05rules\x18\x05 \x01(\v2\x12.shoal.v1.RuleListR\x05rules\x127\n" +
+	"\tconnector\x18\x06 \x01(\v2\x19.shoal.v1.StoredConnectorR\tconnector\"a\n" +
 	"\vChangeUsers\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x12\n" +
 	"\x04base\x18\x02 \x01(\x04R\x04base\x12.\n" +
@@ -827,34 +981,38 @@ func file_users_proto_rawDescGZIP() []byte {
 	return file_users_proto_rawDescData
 }
 
-var file_users_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_users_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_users_proto_goTypes = []any{
-	(*User)(nil),        // 0: shoal.v1.User
-	(*APILogin)(nil),    // 1: shoal.v1.APILogin
-	(*UserSecret)(nil),  // 2: shoal.v1.UserSecret
-	(*RuleList)(nil),    // 3: shoal.v1.RuleList
-	(*UserChange)(nil),  // 4: shoal.v1.UserChange
-	(*ChangeUsers)(nil), // 5: shoal.v1.ChangeUsers
-	(*UsersRow)(nil),    // 6: shoal.v1.UsersRow
-	(*UserRow)(nil),     // 7: shoal.v1.UserRow
-	(*RulesRow)(nil),    // 8: shoal.v1.RulesRow
-	(*BackupUsers)(nil), // 9: shoal.v1.BackupUsers
+	(*User)(nil),            // 0: shoal.v1.User
+	(*APILogin)(nil),        // 1: shoal.v1.APILogin
+	(*UserSecret)(nil),      // 2: shoal.v1.UserSecret
+	(*RuleList)(nil),        // 3: shoal.v1.RuleList
+	(*StoredConnector)(nil), // 4: shoal.v1.StoredConnector
+	(*ConnectorRow)(nil),    // 5: shoal.v1.ConnectorRow
+	(*UserChange)(nil),      // 6: shoal.v1.UserChange
+	(*ChangeUsers)(nil),     // 7: shoal.v1.ChangeUsers
+	(*UsersRow)(nil),        // 8: shoal.v1.UsersRow
+	(*UserRow)(nil),         // 9: shoal.v1.UserRow
+	(*RulesRow)(nil),        // 10: shoal.v1.RulesRow
+	(*BackupUsers)(nil),     // 11: shoal.v1.BackupUsers
 }
 var file_users_proto_depIdxs = []int32{
-	2, // 0: shoal.v1.User.secrets:type_name -> shoal.v1.UserSecret
-	3, // 1: shoal.v1.User.rules:type_name -> shoal.v1.RuleList
-	1, // 2: shoal.v1.User.api_logins:type_name -> shoal.v1.APILogin
-	0, // 3: shoal.v1.UserChange.user:type_name -> shoal.v1.User
-	3, // 4: shoal.v1.UserChange.rules:type_name -> shoal.v1.RuleList
-	4, // 5: shoal.v1.ChangeUsers.changes:type_name -> shoal.v1.UserChange
-	0, // 6: shoal.v1.UserRow.user:type_name -> shoal.v1.User
-	3, // 7: shoal.v1.RulesRow.rules:type_name -> shoal.v1.RuleList
-	4, // 8: shoal.v1.BackupUsers.changes:type_name -> shoal.v1.UserChange
-	9, // [9:9] is the sub-list for method output_type
-	9, // [9:9] is the sub-list for method input_type
-	9, // [9:9] is the sub-list for extension type_name
-	9, // [9:9] is the sub-list for extension extendee
-	0, // [0:9] is the sub-list for field type_name
+	2,  // 0: shoal.v1.User.secrets:type_name -> shoal.v1.UserSecret
+	3,  // 1: shoal.v1.User.rules:type_name -> shoal.v1.RuleList
+	1,  // 2: shoal.v1.User.api_logins:type_name -> shoal.v1.APILogin
+	4,  // 3: shoal.v1.ConnectorRow.connector:type_name -> shoal.v1.StoredConnector
+	0,  // 4: shoal.v1.UserChange.user:type_name -> shoal.v1.User
+	3,  // 5: shoal.v1.UserChange.rules:type_name -> shoal.v1.RuleList
+	4,  // 6: shoal.v1.UserChange.connector:type_name -> shoal.v1.StoredConnector
+	6,  // 7: shoal.v1.ChangeUsers.changes:type_name -> shoal.v1.UserChange
+	0,  // 8: shoal.v1.UserRow.user:type_name -> shoal.v1.User
+	3,  // 9: shoal.v1.RulesRow.rules:type_name -> shoal.v1.RuleList
+	6,  // 10: shoal.v1.BackupUsers.changes:type_name -> shoal.v1.UserChange
+	11, // [11:11] is the sub-list for method output_type
+	11, // [11:11] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_users_proto_init() }
@@ -868,7 +1026,7 @@ func file_users_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_users_proto_rawDesc), len(file_users_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   10,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
