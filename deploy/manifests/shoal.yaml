@@ -346,7 +346,7 @@ metadata:
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/name: shoal
     app.kubernetes.io/version: 0.5.0-dev
-    checksum/pods: f027c62162f28728
+    checksum/pods: 8d0f4e94ca21ec9a
     helm.sh/chart: shoal-0.5.0-dev
 spec:
   serviceName: shoal-headless
@@ -418,6 +418,7 @@ spec:
             - --cluster-cert=/etc/shoal/nodes/tls.crt
             - --cluster-key=/etc/shoal/nodes/tls.key
             - --gossip-key-file=/etc/shoal/nodes/gossip.key
+            - --secrets-key-file=/etc/shoal/nodes/secrets.key
             - --cluster-security=require
             - --fencing-socket=/run/shoal/fencing
           env:
@@ -518,6 +519,10 @@ spec:
               - secret:
                   name: "shoal-nodes"
                   items: [{key: gossip.key, path: gossip.key}]
+              - secret:
+                  name: "shoal-nodes"
+                  items: [{key: secrets.key, path: secrets.key}]
+                  optional: true
         - name: clients
           secret:
             secretName: "shoal-tls"

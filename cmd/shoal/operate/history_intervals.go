@@ -20,12 +20,17 @@ func newLocalIntervals(length time.Duration, start time.Time) localIntervals {
 	return localIntervals{length, start.Location(), modulo(onClocks(start), length)}
 }
 
-// defaultStart is a midnight: for weeks that of a Monday.
-func defaultStart(length time.Duration, zone *time.Location) time.Time {
-	if length%(7*24*time.Hour) == 0 {
-		return time.Date(1970, 1, 5, 0, 0, 0, 0, zone)
+// parseAlignment returns a time at which an interval begins. A time of day is that of a fixed Monday, so that intervals of
+// several days do not depend on today.
+func parseAlignment(text string, now time.Time) (time.Time, error) {
+	start, isClock, err := parseTime(text, now)
+	switch {
+	case start.IsZero():
+		return time.Unix(0, 0).UTC(), err
+	case isClock:
+		return times.On(time.Date(2024, 1, 1, 0, 0, 0, 0, time.UTC), start, start.Location()), err
 	}
-	return time.Date(1970, 1, 1, 0, 0, 0, 0, zone)
+	return start, err
 }
 
 func offsetOf(t time.Time) time.Duration {

@@ -18,15 +18,18 @@ func TestLocalIntervals(t *testing.T) {
 		length, span       time.Duration
 		want               string
 	}{
-		{"America/Chicago", "", "2026-12-20", day, 2 * day, "20 00:00=24h0m0s 21 00:00=24h0m0s"},
-		{"America/Chicago", "", "2026-10-31", day, 49 * time.Hour, "31 00:00=24h0m0s 1 00:00=25h0m0s"},
+		{"America/Chicago", "00:00", "2026-12-20", day, 2 * day, "20 00:00=24h0m0s 21 00:00=24h0m0s"},
+		{"America/Chicago", "00:00", "2026-10-31", day, 49 * time.Hour, "31 00:00=24h0m0s 1 00:00=25h0m0s"},
 		{"America/Chicago", "06:00", "2026-03-07 14:00", 8 * time.Hour, 23 * time.Hour, "7 14:00=8h0m0s 7 22:00=7h0m0s 8 06:00=8h0m0s"},
 		{"America/Chicago", "01:00", "2026-10-31 17:00", 8 * time.Hour, 17 * time.Hour, "31 17:00=8h0m0s 1 01:00=9h0m0s"},
-		{"America/Chicago", "", "2026-11-01", time.Hour, 4 * time.Hour, "1 00:00=1h0m0s 1 01:00=1h0m0s 1 01:00=1h0m0s 1 02:00=1h0m0s"},
+		{"America/Chicago", "00:00", "2026-11-01", time.Hour, 4 * time.Hour, "1 00:00=1h0m0s 1 01:00=1h0m0s 1 01:00=1h0m0s 1 02:00=1h0m0s"},
+		{"America/Chicago", "", "2026-12-20 18:00", day, day, "20 18:00=24h0m0s"},
+		{"America/Chicago", "", "2026-12-23 18:00", 7 * day, day, "23 18:00=24h0m0s"},
+		{"America/Chicago", "2026-12-23 06:00", "2026-12-23", 7 * day, day, "16 06:00=6h0m0s 23 06:00=18h0m0s"},
 		{"America/Chicago", "00:00Z", "2026-12-20 18:00", day, day, "20 18:00=24h0m0s"},
-		{"America/Santiago", "", "2026-09-05", day, 47 * time.Hour, "5 00:00=24h0m0s 6 01:00=23h0m0s"},
-		{"Asia/Kathmandu", "", "2026-12-20", time.Hour, 2 * time.Hour, "20 00:00=1h0m0s 20 01:00=1h0m0s"},
-		{"Europe/Berlin", "", "2026-12-20", 7 * day, 2 * day, "14 00:00=24h0m0s 21 00:00=24h0m0s"},
+		{"America/Santiago", "00:00", "2026-09-05", day, 47 * time.Hour, "5 00:00=24h0m0s 6 01:00=23h0m0s"},
+		{"Asia/Kathmandu", "00:00", "2026-12-20", time.Hour, 2 * time.Hour, "20 00:00=1h0m0s 20 01:00=1h0m0s"},
+		{"Europe/Berlin", "00:00", "2026-12-20", 7 * day, 2 * day, "14 00:00=24h0m0s 21 00:00=24h0m0s"},
 	} {
 		zone, err := time.LoadLocation(c.zone)
 		if err != nil {
@@ -34,9 +37,9 @@ func TestLocalIntervals(t *testing.T) {
 		}
 		now := time.Date(2026, 12, 24, 12, 0, 0, 0, zone)
 		since, _, _ := times.Parse(c.since, now)
-		start := defaultStart(c.length, zone)
-		if c.start != "" {
-			start, _, _ = times.Parse(c.start, now)
+		start, err := parseAlignment(c.start, now)
+		if err != nil {
+			t.Fatal(err)
 		}
 		l := newLocalIntervals(c.length, start)
 		part := l.part(since, since.Add(c.span))

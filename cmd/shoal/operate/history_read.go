@@ -155,15 +155,15 @@ func historyStatsCommand() *cobra.Command {
 		Use: "stats NAME", Short: "Print minimum, mean and maximum of a number, by topic and interval", Args: cobra.ExactArgs(1),
 		Long: "Print minimum, mean and maximum of a number, by topic and interval.\n\n" + timesHelp + `
 
-Intervals follow the local clock, which TZ sets: days begin at midnight, and weeks on
-Monday. A number may be in quotes, and true counts as 1.`,
+Intervals are aligned to UTC. With --align they follow the local clock, which TZ sets,
+and weeks begin on Monday. A number may be in quotes, and true counts as 1.`,
 		Example: "  shoal history stats plant --topic 'plant/+/+/data' --field temperature --interval 15m --since 1d\n" +
 			"  shoal history stats plant --field parts --interval 8h --align 06:00 --since yesterday",
 	}
 	q := historyQueryFlags(cmd)
 	field := cmd.Flags().String("field", "", "the number in a JSON payload, such as motor.rpm or values.0; without it, the whole payload")
 	interval := cmd.Flags().Duration("interval", time.Hour, "the length of an interval")
-	align := cmd.Flags().String("align", "", "a time at which an interval begins, such as 06:00 for shifts or 00:00Z for days of UTC")
+	align := cmd.Flags().String("align", "", "a local time at which an interval begins, such as 00:00 for days or 06:00 for shifts")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := q.begin(args[0]); err != nil {
 			return err
@@ -194,6 +194,9 @@ Monday. A number may be in quotes, and true counts as 1.`,
 		if err := errors.Join(rows.write(all.Sorted()), rows.close()); err != nil {
 			return err
 		}
+		if *align == "" && len(all) > 0 && *interval > time.Hour && offsetOf(time.Now())%*interval != 0 {
+			fmt.Fprintln(cmd.ErrOrStderr(), "note: these intervals follow UTC; --align 00:00 begins them at local midnight")
+		}
 		if skipped > 0 && *field == "" {
 			fmt.Fprintf(cmd.ErrOrStderr(), "left out: %s whose payload is not a number; --field names one in JSON\n", messagesText(skipped))
 		} else if skipped > 0 {
@@ -209,12 +212,9 @@ func (q *historyQuery) intervals(length time.Duration, align string, now time.Ti
 	if length < time.Millisecond {
 		return l, 0, cli.Usage(errors.New("--interval: want a time of 1ms or more, such as 5m"))
 	}
-	start, _, err := parseTime(align, now)
+	start, err := parseAlignment(align, now)
 	if err != nil {
 		return l, 0, cli.Usage(fmt.Errorf("--align %s: %w", value.Quoted(align), err))
-	}
-	if start.IsZero() {
-		start = defaultStart(length, now.Location())
 	}
 	since := q.since
 	if oldest := time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC); since.Before(oldest) { // zones had odd offsets long ago
