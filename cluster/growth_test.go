@@ -26,7 +26,7 @@ type work struct {
 	messages float64 // between nodes, besides these copies and their answers
 }
 
-// expected is the most work that an operation takes in a cluster, if nothing else goes on: docs/performance.md#scaling
+// expected is the most work that an operation takes in a cluster, if nothing else goes on: DESIGN.md
 // has this table.
 func expected(operation string, nodes, shards int) work {
 	others := float64(nodes - 1)
@@ -81,9 +81,13 @@ func fleet(devices float64, nodes int) (gib, processors, megabytes, dollars floa
 	return gib, rate * messageSeconds, rate * messageBytes / 1e6, gib * gibPrice * float64(nodes)
 }
 
-// TestScalingPage compares the tables of docs/performance.md#scaling with the model.
+// TestScalingPage compares the tables of DESIGN.md and docs/performance.md#scaling with the model.
 func TestScalingPage(t *testing.T) {
 	page, err := os.ReadFile("../docs/performance.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	design, err := os.ReadFile("DESIGN.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -115,8 +119,8 @@ func TestScalingPage(t *testing.T) {
 		fmt.Fprintf(&b, "| %.0f million | %d | %.0f GiB | %.0f | %.0f MB/s | $%.0f a month |\n", f.devices/1e6, f.nodes, gib, processors, megabytes, dollars)
 	}
 	for table := range strings.SplitSeq(b.String(), "\n\n") {
-		if !strings.Contains(string(page), table) {
-			t.Errorf("docs/performance.md#scaling lacks this table:\n%s", table)
+		if !strings.Contains(string(page)+string(design), table) {
+			t.Errorf("neither DESIGN.md nor docs/performance.md#scaling has this table:\n%s", table)
 		}
 	}
 }
