@@ -92,7 +92,8 @@ func (w *world) replicasAgree() error {
 	return nil
 }
 
-// accountsBalance checks the equations of docs/monitoring.md, and compares the counted losses with the real ones.
+// accountsBalance checks the equations of docs/monitoring.md and of ShardCounters,
+// and compares the counted losses with the real ones.
 func (w *world) accountsBalance() error {
 	var overflowed float64
 	for _, p := range w.processes() {
