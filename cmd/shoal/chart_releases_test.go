@@ -147,6 +147,16 @@ func lostMeaning(was, now map[string]map[string]any) (lost []string) {
 	return lost
 }
 
+var podsChecksum = regexp.MustCompile(`(upgrade-check)-[0-9a-f]{8}\b|(SHOAL_UPGRADE_CHECKSUM, value: ")[0-9a-f]{16}`)
+
+// withoutChecksums removes what the job that checks an upgrade derives from the pods. Any new flag of theirs changes it.
+func withoutChecksums(files map[string]string) map[string]string {
+	for name, text := range files {
+		files[name] = podsChecksum.ReplaceAllString(text, "$1$2")
+	}
+	return files
+}
+
 var panelDescription = regexp.MustCompile(`"description": "(?:[^"\\]|\\.)*"`)
 
 // withoutProse removes the descriptions of panels from a ConfigMap's dashboard. No program depends on them.
@@ -231,7 +241,7 @@ func checkValuesOfReleases(t *testing.T, split func(map[string]any) []string) {
 					}
 					continue
 				}
-				if lost := lostMeaning(documents(was), documents(now)); len(lost) > 0 {
+				if lost := lostMeaning(documents(withoutChecksums(was)), documents(withoutChecksums(now))); len(lost) > 0 {
 					t.Errorf("%s %s: %.80s: changed:\n%s", r.Version, file, values, strings.Join(lost, "\n"))
 				}
 			}

@@ -388,7 +388,7 @@ func isPure(name string) bool {
 
 // pureBroker are the state machines of broker, session and delivery, and what they import.
 var pureBroker = []string{
-	"broker/alias", "broker/history", "broker/internal/delivery", "broker/internal/flowcontrol", "broker/internal/payloads",
+	"broker/times", "broker/alias", "broker/history", "broker/internal/delivery", "broker/internal/flowcontrol", "broker/internal/payloads",
 	"broker/message", "broker/packet", "broker/session", "broker/topic",
 }
 
@@ -396,7 +396,7 @@ var pureBroker = []string{
 // sync is for pools and caches, which do not change a result.
 var pureLibraries = []string{
 	"bytes", "cmp", "container", "crypto/sha256", "encoding", "errors", "fmt", "hash", "iter", "maps", "math", "reflect",
-	"slices", "sort", "strconv", "strings", "sync", "time", "unicode", "unique", "unsafe",
+	"regexp", "slices", "sort", "strconv", "strings", "sync", "time", "unicode", "unique", "unsafe",
 	"google.golang.org/protobuf", "github.com/planetscale/vtprotobuf", "github.com/google/btree",
 }
 
@@ -433,7 +433,8 @@ func isImpureName(library, name string) bool {
 
 // parsesTimes reports whether a package may use a name of package time that reads no clock.
 func parsesTimes(pkg, name string) bool {
-	return (pkg == "broker/history" || pkg == "broker/message") && slices.Contains(strings.Fields("Time Parse ParseDuration UnixMicro RFC3339 RFC3339Nano DateOnly"), name)
+	return slices.Contains([]string{"broker/history", "broker/message", "broker/times"}, pkg) &&
+		slices.Contains(strings.Fields("Time Parse ParseDuration Unix UnixMicro Date RFC3339 RFC3339Nano DateOnly Location UTC FixedZone"), name)
 }
 
 // impurities returns what is not pure in a file of the package name. If src is nil, it reads the file.

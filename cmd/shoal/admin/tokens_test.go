@@ -126,7 +126,7 @@ func (willingConnectors) Edit(context.Context, connector.Draft) (s connector.Sta
 	return
 }
 func (willingConnectors) Source(context.Context, string) (s connector.Source, err error) { return }
-func (willingConnectors) Restore(context.Context, string, []byte) error                  { return nil }
+func (willingConnectors) Restore(context.Context, *shoalpb.StoredConnector) error        { return nil }
 func (willingConnectors) Preview(context.Context, connector.Draft, *target.Message) (t connector.Tested, err error) {
 	return
 }
