@@ -76,7 +76,7 @@ var sectionCases = map[string][]sectionCase{
 		{key: "max-connect-bytes", value: "8KiB", bad: "1000", want: "want 1KiB to 268435460"},
 		{key: "connect-timeout", value: "30s", bad: "soon", want: `"soon": ` + wantDuration},
 		{key: "packet-timeout", value: "10s", bad: "never", want: `"never": ` + wantDuration},
-		{key: "stall-timeout", value: "1m0s", bad: "1 year", want: `"1 year": ` + wantDuration},
+		{key: "stall-timeout", value: "1m0s", bad: "1 month", want: `"1 month": ` + wantDuration},
 	},
 	"limits: client":              clientCases,
 	"limits: users: ann":          append([]sectionCase{{key: "max-sessions", value: "7", bad: "-1", want: belowZero}}, quotaCases...),
