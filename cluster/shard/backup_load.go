@@ -161,12 +161,11 @@ func (m *machine) loadQueue(row *session, q *shoalpb.LoadQueue) {
 	// Check has decoded the queue without an error.
 	_ = queue.Decode(q.Queue, q.Shares, func(seq, number uint64, from *queue.Origin, flag queue.Flag) bool {
 		if kept := row.queue.Find(number); kept != nil && seq >= s.queue.NextSeq() {
-			flag &^= queue.Denied         // this cluster may have other access rules, or nodes that do not know the flag
 			if !m.rules.ProtectedValues { // replicas on older nodes do not know this flag
 				flag &^= queue.Value
 			}
-			if !m.rules.PassesOpen { // nor this one, which came with that rule
-				flag &^= queue.GivenUp
+			if !m.rules.PassesOpen { // nor these, which came with that rule
+				flag &^= queue.GivenUp | queue.Denied
 			}
 			b := kept.Body
 			m.queues.LoadEntry(m.handle(s), seq, queue.Ref{Body: m.useBody(&b, nil), From: from, Flag: flag})

@@ -9,6 +9,8 @@ import (
 	names "github.com/shoalmq/shoal/broker/history"
 	"github.com/shoalmq/shoal/cluster/internal/room"
 	"github.com/shoalmq/shoal/cluster/shard/internal/backlog"
+	"github.com/shoalmq/shoal/cluster/shard/queue"
+	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -247,16 +249,19 @@ func TestMemoryBoundsFiles(t *testing.T) {
 	}
 }
 
-// TestLoadForgetsWhatWasDenied: a replica of release 0.4.0 drops that mark of a backup, and must have the same state.
-func TestLoadForgetsWhatWasDenied(t *testing.T) {
+// TestLoadKeepsWhatWasDenied: but a replica of release 0.4.0 drops that mark of a backup, and must have the same state.
+func TestLoadKeepsWhatWasDenied(t *testing.T) {
 	const rowDenied = 1 << 9
-	f := newRoomFixture(t, Limits{})
-	f.propose(&shoalpb.Proposal{Load: &shoalpb.Load{Backup: "b"}})
-	f.propose(&shoalpb.Proposal{Load: &shoalpb.Load{
-		Backup: "b", Source: 1, Messages: []*shoalpb.LoadMessage{{Number: 1, Message: &shoalpb.Message{Topic: "t", Qos: 1}}},
-		Queues: []*shoalpb.LoadQueue{{Client: "c", Queue: binary.AppendUvarint([]byte{1, 2}, 1|rowDenied)}}, // entry 1 has message 1
-	}})
-	if r := f.m.sessions.byClient["c"].queue.Find(1); r == nil || r.Flag != 1 {
-		t.Errorf("%+v", r)
+	for format, want := range map[uint32]queue.Flag{stream.FormatLosses: 1, stream.FormatRoom: 1 | queue.Denied} {
+		f := newFixture(t, New(testConfig()))
+		f.format = format
+		f.propose(&shoalpb.Proposal{Load: &shoalpb.Load{Backup: "b"}})
+		f.propose(&shoalpb.Proposal{Load: &shoalpb.Load{
+			Backup: "b", Source: 1, Messages: []*shoalpb.LoadMessage{{Number: 1, Message: &shoalpb.Message{Topic: "t", Qos: 1}}},
+			Queues: []*shoalpb.LoadQueue{{Client: "c", Queue: binary.AppendUvarint([]byte{1, 2}, 1|rowDenied)}}, // entry 1 has message 1
+		}})
+		if r := f.m.sessions.byClient["c"].queue.Find(1); r == nil || r.Flag != want {
+			t.Errorf("format %d: %+v", format, r)
+		}
 	}
 }
