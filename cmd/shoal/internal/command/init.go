@@ -165,7 +165,9 @@ func (d clusterDir) init(hosts, aliases []string, keyType string, anew bool, out
 		err = d.checkAuthority(notes)
 	}
 	if err == nil && lost != nil {
-		err = errors.Join(d.putAway(lost, notes), d.writeSecretsKey()) // the folder may be from release 0.4.0, or have lost the key
+		if err = d.recoverSecretsKey(lost, notes); err == nil {
+			err = d.putAway(lost, notes)
+		}
 	}
 	if err == nil { // before the plan, or a repeated run would not know that the nodes are new
 		err = d.writeEnv(all, all[known:], lost, notes)
@@ -208,10 +210,11 @@ func (d clusterDir) init(hosts, aliases []string, keyType string, anew bool, out
 		d.writeNextSteps(&report, &all[known], isNew)
 		if known > 0 {
 			fmt.Fprintln(&report, "\nNew nodes join the running cluster. If all of its machines are lost, run this again with --new-cluster.")
-		} else if lost != nil {
-			fmt.Fprintln(&report, "\nIf you have a backup, add --await-restore on each node, and then run: shoal restore FILE")
 		}
 		writeNotes(notes, plan, all)
+	}
+	if anew {
+		fmt.Fprintln(&report, "\nIf you have a backup, add --await-restore on each node, and then run: shoal restore FILE")
 	}
 	_, err = report.WriteTo(out)
 	return err

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -22,7 +23,14 @@ func TestInitSharesTheSecretsKey(t *testing.T) {
 			t.Errorf("node %s has the key %q, want %q; its configuration names it: %t", node, got, want, isNamed)
 		}
 	}
-	if out := runInit(t, dir, "--new-cluster d"); !strings.Contains(out, "--await-restore") || len(filesBelow(dir)["d/"+secretsKeyFile]) < 32 {
-		t.Errorf("a new cluster gets no key, or no advice for its restore:\n%s", out)
+	if out := runInit(t, dir, "--new-cluster d"); !strings.Contains(out, "--await-restore") || filesBelow(dir)["d/"+secretsKeyFile] != key {
+		t.Errorf("a new cluster lacks the key of the lost nodes, or advice for its restore:\n%s", out)
+	}
+	must(os.Remove(filepath.Join(dir, secretsKeyFile)))
+	must(os.Remove(filepath.Join(dir, "d", secretsKeyFile)))
+	var notes strings.Builder
+	must(clusterDir(dir).init([]string{"e"}, nil, "", true, io.Discard, &notes))
+	if !strings.Contains(notes.String(), "secrets.key is new") || len(filesBelow(dir)["e/"+secretsKeyFile]) < 32 {
+		t.Errorf("a new cluster gets no key, or no warning that it is another one:\n%s", &notes)
 	}
 }
