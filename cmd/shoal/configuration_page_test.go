@@ -85,7 +85,7 @@ These forms apply to the flags of all commands, to variables, to the file, and t
 |---|---|---|
 | size | '4096'; '64KiB', '1Gi', '1.5GiB' (powers of 1024); '10MB', '1G' (powers of 1000) | '512m', '10Mb', '1,5GB' |
 | time | '500ms', '90s', '1.5h', '7d', '1d12h', '2 weeks', '1y' (365 days); flags that count seconds also take these | '30', '1M' |
-| point in time | an age such as '2h'; '22:00', 'yesterday', '2026-12-24 06:00', and each form that Shoal prints. Local for commands, UTC for nodes, unless it ends in a zone | '12/24/26'; 'CST' in another zone |
+| point in time | an age such as '2h'; '22:00', 'yesterday', '2026-12-24 06:00', and each form that Shoal prints. Local for commands, UTC for nodes and '--expires', unless it ends in a zone | '12/24/26'; 'CST' in another zone |
 | number | '20', '"20"', '020' (all are twenty), '1_000_000', '1e6'. Only file modes are octal | '1,000'; '1.000' for a whole number |
 | true or false | 'true', 'yes', 'on', '1'; 'false', 'no', 'off', '0'; in any case | |
 | word | in any case: 'DEBUG'. 'false' and 'no' also mean 'off' | |

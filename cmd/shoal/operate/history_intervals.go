@@ -1,9 +1,13 @@
 package operate
 
 import (
+	"fmt"
+	"os"
+	"regexp"
 	"time"
 
 	"github.com/shoalmq/shoal/broker/times"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
 // localIntervals are intervals on the clocks of a zone. So a day or a shift in which these change is an hour shorter or longer.
@@ -23,15 +27,26 @@ func newLocalIntervals(length time.Duration, start time.Time) localIntervals {
 // parseAlignment returns a time at which an interval begins. A time of day is that of a fixed Monday, so that intervals of
 // several days do not depend on today.
 func parseAlignment(text string, now time.Time) (time.Time, error) {
-	start, isClock, err := parseTime(text, now)
-	switch {
-	case start.IsZero():
-		return time.Unix(0, 0).UTC(), err
-	case isClock:
-		return times.On(time.Date(2024, 1, 1, 0, 0, 0, 0, time.UTC), start, start.Location()), err
+	if text = value.Trim(text); text == "" {
+		return time.Unix(0, 0).UTC(), nil
 	}
-	return start, err
+	if zone := os.Getenv("TZ"); now.Location().String() == "UTC" && !namesUTC.MatchString(zone) { // Go falls back silently
+		return now, fmt.Errorf("TZ is %s, which names no time zone: want one such as America/Chicago", value.Quoted(zone))
+	}
+	start, isClock, err := times.Parse(text, now)
+	if _, notAge := times.Duration(text); notAge == nil {
+		err = times.ErrForm
+	}
+	if err != nil {
+		return now, value.Want(err, "a time of day such as 06:00, or a day with a time such as 2026-12-21 06:00")
+	}
+	if isClock {
+		start = times.On(time.Date(2024, 1, 1, 0, 0, 0, 0, time.UTC), start, start.Location())
+	}
+	return start, nil
 }
+
+var namesUTC = regexp.MustCompile(`^:?((UTC|GMT)[+-]?0*)?$`)
 
 func offsetOf(t time.Time) time.Duration {
 	_, seconds := t.Zone()

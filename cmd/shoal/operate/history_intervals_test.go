@@ -60,3 +60,15 @@ func TestLocalIntervals(t *testing.T) {
 		}
 	}
 }
+
+// TestWrongAlignment: each of these would give other shifts than were meant.
+func TestWrongAlignment(t *testing.T) {
+	for _, c := range []struct{ zone, text, want string }{
+		{"UTC0", "6h", "a time of day"}, {"", "6", "a time of day"}, {"America/Chicgo", "06:00", "names no time zone"},
+	} {
+		t.Setenv("TZ", c.zone)
+		if _, err := parseAlignment(c.text, time.Now().UTC()); err == nil || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}

@@ -79,7 +79,7 @@ func addUserFlags(cmd *cobra.Command) *userFlags {
 	cmd.Flags().StringVar(&f.description, "description", "", "a text for people")
 	cmd.Flags().StringSliceVar(&f.groups, "group", nil, "the user's groups, in the order in which their rules apply; repeat the flag, or use commas")
 	cmd.Flags().StringVar(&f.clientID, "client-id", "", "the only Client Identifier that the user may have; users without it cannot use it")
-	cmd.Flags().StringVar(&f.expires, "expires", "", "the last day, such as 2030-01-31 (UTC); or a time in RFC 3339, a duration such as 90d, or never")
+	cmd.Flags().StringVar(&f.expires, "expires", "", "the last day such as 2030-01-31, or a time, both in UTC; a duration such as 90d; or never")
 	cmd.Flags().StringVar(&f.role, "role", "", "let the user log in to the console as view, read, operate or admin")
 	return f
 }
@@ -96,7 +96,7 @@ func (f *userFlags) end() (time.Time, error) {
 			return time.Now().Add(d).UTC().Round(time.Second), nil
 		}
 	}
-	if at, _, err := parseTime(f.expires, time.Now()); err == nil && at.After(time.Now()) {
+	if at, _, err := parseTime(f.expires, time.Now().UTC()); err == nil && at.After(time.Now()) {
 		return at.UTC(), nil
 	}
 	return end, cli.Usage(fmt.Errorf("--expires %q: want a day such as 2030-01-31, a time such as 2030-01-31T18:00:00Z, a duration such as 90d, or never", f.expires))
