@@ -103,3 +103,36 @@ func TestConsoleReadings(t *testing.T) {
 	p.shows(".some-readings", "231.5")
 	p.lacks(".some-readings", "press")
 }
+
+// TestConsoleReadingsHideNothing: a long number is whole, a text stays as it is, no row is blank, and a frozen node is noticed.
+func TestConsoleReadingsHideNothing(t *testing.T) {
+	skipIfShort(t)
+	n := newCluster(t, 1, 1).serve().nodes[0]
+	n.shoal("history", "add", "plant", "--topic=plant/#")
+	meter := mqtttest.DialTest(t, n.mqtt, packet.V5)
+	meter.Connect(mqtttest.ID("meter"), mqtttest.KeepAlive(0))
+	meter.Publish("plant/meter/data", `{"wh":1234567890,"v":230.1,"a":3,"hz":50.01,"pf":0.98,"kw":12,"imei":"356938035643810","fw":"1.20","var":4}`, 1)
+	meter.Publish("plant/meter/state", "fault", 1)
+
+	p := openConsole(t, n.http)
+	p.visit("#/readings")
+	for _, text := range []string{"1,234,567,890", "356938035643810", "1.20", "fault", "Further columns: var"} {
+		p.shows("main", text)
+	}
+	p.look("long numbers")
+	for _, width := range []int{1280, 390} {
+		p.resize(width, 800)
+		const covered = `String([...document.querySelectorAll(".value b")].filter((b) => {
+			const text = document.createRange();
+			text.selectNodeContents(b);
+			return text.getBoundingClientRect().right > Math.min(b.parentNode.querySelector(".spark").getBoundingClientRect().left, b.closest("td").getBoundingClientRect().right);
+		}).length)`
+		if count := p.run(covered); count != "0" {
+			t.Errorf("at a width of %d, %s numbers are cut or covered", width, count)
+		}
+	}
+	n.freeze()
+	p.shows(".live", "No answer since")
+	n.thaw()
+	p.lacks(".live", "No answer")
+}

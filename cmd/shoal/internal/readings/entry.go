@@ -26,6 +26,7 @@ type entry struct {
 	// These describe the last message.
 	publisher      string
 	offset, wallUs uint64
+	isCut          bool // it has fields for which there was no room
 
 	values []value
 	// oldest is the lowest offset of the values. It is below offset if the topic's messages differ in their fields.
@@ -70,14 +71,15 @@ func (e *entry) wantsSample(wallUs uint64) bool {
 
 // add takes a message. Without hasRoom it adds no field.
 func (e *entry) add(offset, wallUs uint64, publisher string, fields []field, hasRoom bool) {
-	if offset >= e.offset {
-		if e.offset, e.wallUs = offset, wallUs; e.publisher != publisher {
+	isLast := offset >= e.offset
+	if isLast {
+		if e.offset, e.wallUs, e.isCut = offset, wallUs, false; e.publisher != publisher {
 			e.publisher = strings.Clone(publisher)
 		}
 	}
 	sample := e.addSample(wallUs)
 	if e.values == nil {
-		e.values = make([]value, 0, len(fields))
+		e.values = make([]value, 0, min(len(fields), maxFields))
 	}
 	for i, f := range fields {
 		if i >= len(e.values) || e.values[i].name != f.name {
@@ -88,6 +90,8 @@ func (e *entry) add(offset, wallUs uint64, publisher string, fields []field, has
 		}
 		if i >= 0 {
 			e.values[i].set(f, offset, wallUs)
+		} else if isLast {
+			e.isCut = true
 		}
 		if i >= 0 && sample >= 0 && !math.IsNaN(f.number) && (hasRoom || e.values[i].trend != nil) {
 			e.values[i].setSample(sample, len(e.samples), f.number)

@@ -15,27 +15,26 @@ import (
 
 // Clients choose payloads, so what is taken from one is bounded.
 const (
-	maxPayloadBytes = 64 << 10
-	maxFields       = 32
-	maxDepth        = 4
-	maxItems        = 8 // of a list, so that a waveform does not displace the other fields
-	maxNameBytes    = 100
-	maxTextBytes    = 64
+	maxFields    = 32
+	maxDepth     = 4
+	maxItems     = 8 // of a list, so that a waveform does not displace the other fields
+	maxNameBytes = 100
+	maxTextBytes = 64
 )
 
 // field is a value in a payload. name and text may refer to the whole payload.
 type field struct {
 	// name has the syntax of history stats. It is "" if the payload is one value.
 	name string
-	// number is NaN for a text. text is "" for a number, except for true and false.
+	// number is NaN for a text. text is "" for a number, except for true, false and one in quotes: "1.10" may be a version.
 	number float64
 	text   string
 }
 
-// appendFields appends the fields of JSON, or a payload that is plain text.
+// appendFields appends the fields of JSON, or a payload that is plain text. It stops at one more than maxFields.
 func appendFields(list []field, payload []byte) []field {
 	payload = bytes.TrimSpace(bytes.TrimPrefix(payload, []byte("\ufeff")))
-	if len(payload) == 0 || len(payload) > maxPayloadBytes || !utf8.Valid(payload) {
+	if len(payload) == 0 || !utf8.Valid(payload) {
 		return list
 	}
 	text := string(payload)
@@ -52,10 +51,13 @@ var keyEscapes = strings.NewReplacer(`.`, `\.`, `[`, `\[`, `]`, `\]`, `\`, `\\`)
 
 func appendJSON(list []field, name string, v gjson.Result, depth int) []field {
 	switch {
-	case v.Type == gjson.Null:
 	case v.Type == gjson.String:
-		return append(list, fieldOf(name, v.Str))
-	case v.Type != gjson.JSON:
+		f := fieldOf(name, v.Str)
+		if f.text == "" && !math.IsNaN(f.number) {
+			f.text = v.Str[:min(len(v.Str), maxTextBytes)]
+		}
+		return append(list, f)
+	case v.Type != gjson.JSON: // null too, which must not leave the last number standing
 		return append(list, fieldOf(name, v.Raw))
 	case depth < maxDepth:
 		isList, items := v.IsArray(), 0
@@ -71,7 +73,7 @@ func appendJSON(list []field, name string, v gjson.Result, depth int) []field {
 				}
 				list = appendJSON(list, key, member, depth+1)
 			}
-			return len(list) < maxFields && items < maxItems
+			return len(list) <= maxFields && items < maxItems
 		})
 	}
 	return list

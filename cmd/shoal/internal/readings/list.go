@@ -47,8 +47,10 @@ type Row struct {
 	Publisher string `json:"publisher,omitempty"`
 	// Stale: the last message is older than silent_for.
 	Stale bool `json:"stale,omitempty"`
-	// Values: up to 32 fields. It is empty if the payload is not text, or larger than 64 KiB.
+	// Values: up to 32 fields. A payload that is not text has none.
 	Values []Value `json:"values"`
+	// Cut: the last message has further fields.
+	Cut bool `json:"cut,omitempty"`
 }
 
 // Value is the latest value of a field.
@@ -57,7 +59,7 @@ type Value struct {
 	Field string `json:"field"`
 	// Number is missing for a text. true counts as 1.
 	Number *float64 `json:"number,omitempty"`
-	// Text has true, false, or the first 64 bytes of what is no number.
+	// Text has true, false, null, or the first 64 bytes of what is in quotes or is no number.
 	Text string `json:"text,omitempty"`
 	// AgeSeconds is present if the last message lacks the field.
 	AgeSeconds *uint64 `json:"age_seconds,omitempty"`
@@ -201,7 +203,7 @@ func (p *Part) rowOf(e *entry, nowUs uint64) Row {
 	age := func(wallUs uint64) uint64 { return (nowUs - min(wallUs, nowUs)) / 1e6 }
 	r := Row{
 		Topic: e.topic, History: p.History, Time: time.UnixMicro(int64(e.wallUs)).UTC(), AgeSeconds: age(e.wallUs), Publisher: e.publisher,
-		Stale: p.isStale(e, nowUs), Values: make([]Value, len(e.values)),
+		Stale: p.isStale(e, nowUs), Cut: e.isCut, Values: make([]Value, len(e.values)),
 	}
 	for i := range e.values {
 		v := &e.values[i]

@@ -120,12 +120,12 @@ func expect(t *testing.T, l List, want string) {
 func TestFields(t *testing.T) {
 	for payload, want := range map[string]string{
 		"\ufeff 21.5\n": "=21.5", "on": "=on", `"7"`: "=7", "true": "=true", "NaN": "=NaN", "1e999": "=1e999",
-		"": "", "null": "", "\xff": "", "\x08\x01": "", `{"a":`: `={"a":`,
-		`{"t":"-4","m":{"rpm":9,"on":false},"x.y":[1,"b"],"":3,"n":null}`: `t=-4 m.rpm=9 m.on=false x\.y.0=1 x\.y.1=b`,
+		"": "", "null": "=null", `"1.10"`: "=1.10", "\xff": "", "\x08\x01": "", `{"a":`: `={"a":`,
+		`{"t":"-4","m":{"rpm":9,"on":false},"x.y":[1,"b"],"":3,"n":null}`: `t=-4 m.rpm=9 m.on=false x\.y.0=1 x\.y.1=b n=null`,
 		`{"w":[1,2,3,4,5,6,7,8,9],"t":1}`:                                 "w.0=1 w.1=2 w.2=3 w.3=4 w.4=5 w.5=6 w.6=7 w.7=8 t=1",
 		strings.Repeat("€", 30):                                           "=" + strings.Repeat("€", 21) + "…",
 		strings.Repeat("[", 9000) + strings.Repeat("]", 9000):             "",
-		strings.Repeat("x", maxPayloadBytes+1):                            "",
+		`{"t":95,"image":"` + strings.Repeat("x", 1<<20) + `"}`:           "t=95 image=" + strings.Repeat("x", 64) + "…",
 	} {
 		var got []string
 		for _, f := range appendFields(nil, []byte(payload)) {
@@ -254,4 +254,57 @@ func TestMemoryIsBounded(t *testing.T) {
 			t.Errorf("%d topics with %d charts take %d bytes; full: %v", l.Topics, charts, used, l.Full)
 		}
 	})
+}
+
+// TestNoValueMisleads: null takes the place of a number, and a row says that it lacks fields.
+func TestNoValueMisleads(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHistory("h", "#")
+		h.add("dead", `{"t":20}`, time.Minute)
+		h.add("dead", `{"t":null}`, time.Second)
+		fields := ""
+		for i := range maxFields {
+			fields += fmt.Sprintf(`"f%d":1,`, i)
+		}
+		h.add("full", "{"+strings.TrimSuffix(fields, ",")+"}", time.Second)
+		h.add("wide", "{"+fields+`"t":96}`, time.Second)
+		rows := list(t, Query{}, h).Items
+		if v := rows[0].Values[0]; v.Number != nil || v.Text != "null" || rows[1].Cut || !rows[2].Cut || len(rows[2].Values) != maxFields {
+			t.Errorf("%+v", rows)
+		}
+	})
+}
+
+// TestLeaderMoves: a list of histories that is a second old causes no failure.
+func TestLeaderMoves(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHistory("h", "#")
+		h.add("a", "1", time.Second)
+		c := &movingCluster{testCluster{h}, "n1"}
+		s := New(c)
+		for _, c.leader = range []string{"n1", "n2"} {
+			if l, err := s.List(t.Context(), Query{Limit: 1}); err != nil || len(l.Items) != 1 || l.Problems != nil {
+				t.Errorf("at %s: %+v, %v", c.leader, l, err)
+			}
+			time.Sleep(time.Second)
+		}
+	})
+}
+
+type movingCluster struct {
+	testCluster
+	leader string
+}
+
+func (c *movingCluster) Histories(ctx context.Context) (cluster.Page[*shoalpb.HistoryInfo], error) {
+	page, err := c.testCluster.Histories(ctx)
+	page.Items[0].Leader = c.leader
+	return page, err
+}
+
+func (c *movingCluster) Readings(ctx context.Context, node string, p Part) (List, error) {
+	if node != c.leader {
+		return List{}, errors.New("this node no longer leads its shard")
+	}
+	return c.testCluster.Readings(ctx, p.History, p)
 }

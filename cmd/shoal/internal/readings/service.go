@@ -57,6 +57,26 @@ func (s *Service) histories(ctx context.Context) (list []*shoalpb.HistoryInfo, m
 
 // List returns the first rows of a query. A topic that several histories keep comes from the one that reaches back furthest.
 func (s *Service) List(ctx context.Context, q Query) (List, error) {
+	began := time.Now()
+	l, err := s.list(ctx, q)
+	if len(l.Problems) > 0 && s.forgetBefore(began) { // a history may have another leader by now
+		return s.list(ctx, q)
+	}
+	return l, err
+}
+
+// forgetBefore forgets the histories, if they were read before a time, and reports whether it did.
+func (s *Service) forgetBefore(t time.Time) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.known == nil || !s.knownAt.Before(t) {
+		return false
+	}
+	s.known = nil
+	return true
+}
+
+func (s *Service) list(ctx context.Context, q Query) (List, error) {
 	all, missing, err := s.histories(ctx)
 	l := List{Items: []Row{}, Histories: []string{}}
 	if err != nil {

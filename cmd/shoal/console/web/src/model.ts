@@ -791,6 +791,7 @@ export interface ReadingRow {
   publisher?: string;
   stale?: boolean;
   values: ReadingValue[];
+  cut?: boolean;
 }
 export interface ReadingValue {
   field: string;

@@ -21,12 +21,17 @@ export const fieldsOf = (rows: ReadingRow[]): string[] => [...new Set(rows.flatM
 
 const maxUsualColumns = 8;
 
-// usualFields are the columns until the viewer chooses: what is measured comes before texts.
+// usualFields are the columns until the viewer chooses: what is measured comes before texts. If topics differ, a few more
+// columns keep their rows from being blank.
 export function usualFields(rows: ReadingRow[]): string[] {
   const all = fieldsOf(rows);
   const measured = all.filter((f) => !isBookkeeping(f));
   const numbers = new Set(rows.flatMap((r) => r.values.filter((v) => v.number !== undefined).map((v) => v.field)));
-  return (measured.length ? measured : all).sort((a, b) => Number(numbers.has(b)) - Number(numbers.has(a))).slice(0, maxUsualColumns);
+  const usual = (measured.length ? measured : all).sort((a, b) => Number(numbers.has(b)) - Number(numbers.has(a))).slice(0, maxUsualColumns);
+  for (const r of rows) {
+    if (r.values.length > 0 && usual.length < 1.5 * maxUsualColumns && !r.values.some((v) => usual.includes(v.field))) usual.push(usualFields([r])[0]);
+  }
+  return usual;
 }
 
 interface Props {
@@ -42,7 +47,7 @@ interface Props {
 }
 
 export function ReadingTable({ rows, fields, captions, sorting, chosen, link }: Props): VNode {
-  const isText = (field: string): boolean => rows.every((r) => r.values.every((v) => v.field !== field || v.text !== undefined));
+  const isText = (field: string): boolean => rows.every((r) => r.values.every((v) => v.field !== field || v.number === undefined));
   return (
     <Scroll label="Readings">
       <table class={`readings ${fields ? "" : "cards"}`}>
@@ -108,6 +113,7 @@ export const Gaps = ({ list }: { list: ReadingList }): VNode => (
   <>
     {list.problems?.map((p) => <Notice key={p} tone="bad">Readings are missing or out of date: {shown(p, 500)}.</Notice>)}
     {list.full && <Notice>The histories have more topics than the node has memory for, so some are missing.</Notice>}
+    {list.items.some((r) => r.cut) && <Notice>Some topics have more fields than a row holds, which is at most 32. Limits do not apply to the others.</Notice>}
     {list.searching_before && <p class="hint searching" role="status">Still searching for topics that stopped before {moment(Date.parse(list.searching_before))}…</p>}
   </>
 );

@@ -1,6 +1,6 @@
 // The page of readings. The link has all that the viewer chooses, and the node sorts and counts.
 import type { VNode } from "preact";
-import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { listOf, StoredChart } from "./charts.tsx";
 import { shown } from "./decode.ts";
 import { Check, FormDialog, type Values } from "./form.tsx";
@@ -35,12 +35,25 @@ function sortingOf(order: string, set: (change: RouteParams) => void): Sorting {
   return { by, descending, sortBy: (column) => set({ order: (column === by ? !descending : column !== "topic") ? `-${column}` : column }) };
 }
 
+const overdueAfter = 7000;
+
+// useOverdue reports whether the last answer is old. The request to a frozen node fails only much later.
+function useOverdue(at?: number): boolean {
+  const [overdueAt, setOverdueAt] = useState<number>();
+  useEffect(() => {
+    const timer = setTimeout(() => setOverdueAt(at), overdueAfter);
+    return () => clearTimeout(timer);
+  }, [at]);
+  return at !== undefined && overdueAt === at;
+}
+
 export function Readings({ route, health }: { route: Route; health: Health }): VNode {
   const { filters: params, set, type } = useFilters(route);
   const filter = params.filter?.replace(/(?<=^|\/) (?=\/|$)/g, "+"); // in a link that was typed, + arrives as a space
   const { search, client, stale = usualStale, only, order = "topic", topic, field = "", wall } = params;
   const limit = Math.min(Math.max(Math.floor(Number(params.rows)) || firstRows, 1), maxRows);
   const poll = useReadings({ filter, search, client, silent_for: stale, limits: params.limits, only, order, limit }, 2000);
+  const isOverdue = useOverdue(poll.at);
   const isRefused = poll.error?.status === 400;
   const last = useRef<ReadingList | null>(); // it stays until the answer to a new choice is there
   const list = (last.current = isRefused ? undefined : poll.data ?? last.current);
@@ -49,6 +62,7 @@ export function Readings({ route, health }: { route: Route; health: Health }): V
   const limits = limitsOf(params.limits);
   const chosenFields = listOf(params.fields);
   const fields = chosenFields ?? [...new Set([...usualFields(rows), ...limits.keys()])];
+  const hidden = chosenFields || wall ? [] : fieldsOf(rows).filter((f) => !fields.includes(f));
   const captions = new Map([...limits].map(([f, { min, max }]) => [f, min === undefined ? `≤ ${max}` : max === undefined ? `≥ ${min}` : `${min} to ${max}`]));
   const here = (change: RouteParams): string => href("readings", undefined, { ...params, ...change });
   const actions = wall ? <a class="button leave" href={here({ wall: "" })}>Leave the wall view</a> : (
@@ -57,7 +71,7 @@ export function Readings({ route, health }: { route: Route; health: Health }): V
   return (
     <Page title={wall && filter ? shown(filter) : "Readings"} actions={actions}
       intro={client && <>Topics of <a href={href("devices", client)}>{shown(client)}</a> · <a href={here({ client: "" })}>All topics</a></>}>
-      <div class={`reading-page ${wall ? "wall" : ""} ${poll.error ? "old" : ""}`}>
+      <div class={`reading-page ${wall ? "wall" : ""} ${poll.error || isOverdue ? "old" : ""}`}>
         {!wall && (
           <form class="filters" role="search" onSubmit={(e) => e.preventDefault()}>
             <Field label="Topic Filter" class="wide"><Text value={filter} list="shapes" placeholder="e.g. plant/+/+/data" onInput={(e) => type({ filter: e.currentTarget.value })} /></Field>
@@ -72,12 +86,13 @@ export function Readings({ route, health }: { route: Route; health: Health }): V
           <div class="toolbar marks">
             <Marks list={list} only={only} hasLimits={limits.size > 0} choose={(mark) => set({ only: mark })} />
             {!filter && !wall && shapesOf(rows).length > 1 && <p class="shapes">{shapesOf(rows).map((s) => <a key={s} class="id" href={here({ filter: s })}>{shown(s, 60)}</a>)}</p>}
-            {poll.at && !poll.error && <span class="hint time live">{clock(poll.at)}</span>}
+            {poll.at && !poll.error && <span class="hint time live">{isOverdue && "No answer since "}{clock(poll.at)}</span>}
           </div>
           <Gaps list={list} />
           {rows.length > 0 && <ReadingTable rows={rows} fields={fields} captions={captions} sorting={sortingOf(order, set)} chosen={{ topic, field }} link={(t, f) => here({ topic: t, field: f })} />}
+          {hidden.length > 0 && <p class="hint">Further columns: <bdi>{shown(hidden.map(columnName).join(", "), 200)}</bdi>. <button class="quiet" onClick={() => setDialog("columns")}>Choose…</button></p>}
           {list.more > 0 && <p class="hint">{count(list.more)} more. {limit < maxRows ? <button class="quiet" onClick={() => set({ rows: String(Math.min(3 * limit, maxRows)) })}>Show more</button> : "Search or sort to find them."}</p>}
-          {rows.length === 0 && !list.problems && (list.histories.length > 0 ? <p class="more muted" role="status">{only && list.topics ? "No topic has this mark." : "No history has a matching topic."}</p> : (
+          {rows.length === 0 && !list.problems && (list.histories.length > 0 ? <p class="more muted" role="status">{only && list.topics ? "No topic has this mark." : search ? "No topic of the filter has this text in its name." : "No history has a matching topic."}</p> : (
             <p class="more muted" role="status">
               This page shows what histories keep, and {filter ? "none keeps these topics" : "there is none"}. {may("admin") && <button onClick={() => setDialog("history")}>Add a history…</button>}
             </p>
