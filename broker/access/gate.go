@@ -11,7 +11,7 @@ type Gate interface {
 }
 
 // Guard has the last word about the names of a client, whichever listener and Authenticator have accepted it. It is
-// safe for concurrent use and does not block.
+// safe for concurrent use, and does not block for a client without a user name.
 type Guard interface {
 	// Admit returns ErrNotAuthorized or ErrClientIDReserved, possibly wrapped, if the client may not connect. who is
 	// nil for an anonymous client. A Gate that is not nil becomes the Gate of who.

@@ -48,8 +48,8 @@ func (n *Node) addRulesOfDevice(ctx context.Context, f *explain.Facts) {
 		return
 	}
 	for _, l := range *a.Listeners {
-		// The claims of a token and the names in a certificate are not on record.
-		if l.Login != "" && l.Login != "cluster" && !strings.HasPrefix(l.Login, "password file") {
+		// The claims of a token are not on record, nor the names in a certificate that stands for no user.
+		if l.Login != "" && !strings.HasPrefix(l.Login, "cluster") && !strings.HasPrefix(l.Login, "password file") {
 			return
 		}
 	}

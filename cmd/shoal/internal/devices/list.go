@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math"
 	"math/bits"
 	"slices"
 	"strings"
@@ -202,15 +203,18 @@ func (r *Registry) recordOf(key string) record {
 	return record{}
 }
 
-// addUsers adds the users that may log in, and for which no client stands.
+// addUsers adds the users that may log in, and for which no client stands. None stands for later runs with made-up identifiers.
 func (r *Registry) addUsers(s *selection, from string) {
 	q, users := &s.query, r.config.Cluster.Users()
 	if users.Count() == 0 {
 		return
 	}
-	hasClient := map[string]bool{}
+	clientSeen := map[string]int64{} // by user
 	r.eachClient("", func(w row) bool {
-		hasClient[w.record.connection.user] = true
+		user := w.record.connection.user
+		if clientSeen[user] = max(clientSeen[user], w.record.seen); w.connectedTo != "" {
+			clientSeen[user] = math.MaxInt64
+		}
 		return true
 	})
 	began, someAreOlder := r.recordOf(beganKey).first, false
@@ -218,8 +222,10 @@ func (r *Registry) addUsers(s *selection, from string) {
 		if q.User != "" && name != q.User {
 			return false
 		}
-		if hasClient[name] {
-			return true
+		if seen, hasClient := clientSeen[name]; hasClient {
+			if own := r.recordOf(userKind + name); !own.connection.assigned || own.seen <= seen {
+				return true
+			}
 		}
 		u := stored.Decode()
 		client, created := cmp.Or(u.ClientId, name), u.CreatedMs/1000

@@ -84,12 +84,28 @@ func (r *Registry) Disconnected(client, reason string, a broker.Activity) {
 		r.addActivity(x, a, now)
 		if c := &x.connection; e.open == 0 && c.node == r.config.Node {
 			c.endReason = clip(reason)
-			isOver = c.assigned && reason == event.ClientDisconnected && x.denial.at == 0
+			isOver = c.assigned && reason == event.ClientDisconnected && (x.denial.at == 0 || r.table.isUser(c.user))
 		}
 	})
-	if isOver { // nothing went wrong, and nobody will miss a name that was made up for one run
+	if isOver { // nobody will miss a name that was made up for one run, and its user keeps what went wrong
+		r.addCountsToUser(e.record(), now.Unix())
 		r.table.update(e, local, now.Unix(), func(x *record) { *x = x.tombstone(now.Unix()) })
 	}
+}
+
+// addCountsToUser sums up the runs of a user. Inheriting a record keeps only the highest counts.
+func (r *Registry) addCountsToUser(run record, now int64) {
+	if !r.table.isUser(run.connection.user) {
+		return
+	}
+	r.table.update(r.table.ensure(userKind+run.connection.user), local, now, func(u *record) {
+		sums := *u.countsOf(r.nodeHash)
+		for i, n := range run.countsOf(r.nodeHash) {
+			sums[i] += n
+		}
+		u.merge(run, now)
+		*u.countsOf(r.nodeHash) = sums
+	})
 }
 
 // Denied implements broker.ClientObserver.

@@ -37,7 +37,6 @@ type accessControl struct {
 // errors, not only the first.
 func openAccessControl(c *config.Config, log *slog.Logger, w *watch.Watcher, now func() time.Time, b *broker.Config) (*accessControl, error) {
 	ac := &accessControl{log: log, watcher: w, logins: users.NewLogins(now)}
-	ac.logins.ReservesNames = c.SessionOwner == "name"
 	if err := errors.Join(ac.open(c, b), ac.openListenerAccess(c)); err != nil {
 		ac.close()
 		return nil, err

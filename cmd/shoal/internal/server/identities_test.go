@@ -119,6 +119,28 @@ func TestNameOfAnotherUserAsIdentifier(t *testing.T) {
 	})
 }
 
+// TestNewUserTakesNoSession: a session that has the name of a later user stays its owner's, until it ends.
+func TestNewUserTakesNoSession(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		f := startFleet(t, 3, "name")
+		f.add(f.nodes[0], "app", `"groups": ["applications"]`)
+		app := f.login(0, 0, "app", "historian", keepsSession)
+		app.Subscribe("devices/#", 1)
+		app.Disconnect()
+		f.login(0, 1, "ann", "ann").Publish("devices/ann/t", "21.5", 1)
+		f.add(f.nodes[0], "historian", `"groups": ["applications"]`)
+
+		f.login(packet.CodeClientIdentifierNotValid, 1, "ann", "historian", keepsSession)
+		f.login(packet.CodeClientIdentifierNotValid, 1, "historian", "historian", keepsSession)
+		if got := payloadsUntilQuiet(f.login(0, 2, "app", "historian", keepsSession)); !slices.Equal(got, []string{"21.5"}) {
+			t.Errorf("the owner gets %q", got)
+		}
+		f.nodes[0].says("session delete historian")
+		f.login(packet.CodeClientIdentifierNotValid, 0, "app", "historian", keepsSession)
+		f.login(0, 0, "historian", "historian", keepsSession)
+	})
+}
+
 // TestExpiredUsersAreAProblem: health warns before and after the end date. Who lacks the secret raises nothing.
 func TestExpiredUsersAreAProblem(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
@@ -207,6 +229,7 @@ func TestImportWarnsOfUselessUsers(t *testing.T) {
 		n.says("user show s4", "!Acme")
 		imports("user,Client\ns6,c6\ns7,c7\n", "--group devices", `"Client" as client_id`, "!note")
 		imports("user,client_id\ns8,Acme\ns9,Acme\n", "--group devices", `several users have the Client Identifier "Acme"`)
+		imports("user,Client\ns10,ann\n", "--group devices", `"ann" is the name of another user`)
 		n.says("user add one --client-id c6", useless, "several users")
 		n.says("user set one --group devices --client-id one", "!note")
 		n.says("rule add allow subscribe firmware/#")
@@ -241,6 +264,7 @@ func TestLoopOfPubIsOneDevice(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		f := startFleet(t, 1, "name")
 		n := f.nodes[0]
+		expectFailure(t, n.d, "", "pub", "-u", "ann", "-P", f.secret, "-q", "1", "-t", "devices/typo", "-m", "21.5")
 		for _, qos := range []string{"0", "1", "2"} {
 			time.Sleep(10 * time.Second)
 			expectOutput(t, n.d, "", "pub", "-u", "ann", "-P", f.secret, "-q", qos, "-t", "devices/ann/t", "-m", "21.5")
@@ -249,8 +273,18 @@ func TestLoopOfPubIsOneDevice(t *testing.T) {
 		time.Sleep(time.Second)
 		out, err := shoal(n.d, "client", "list", "--all", "--user", "ann", "-o", "json")
 		var page devices.Page
-		if json.Unmarshal([]byte(out), &page) != nil || len(page.Items) != 1 || page.Items[0].State != devices.Offline || page.Items[0].SilentSeconds > 2 {
+		if json.Unmarshal([]byte(out), &page) != nil || len(page.Items) != 1 || page.Items[0].State != devices.Offline || page.Items[0].SilentSeconds > 2 ||
+			page.Items[0].Published != 3 {
 			t.Errorf("%v\n%s", err, out)
+		}
+
+		f.login(0, 0, "bob", "serial-7").Disconnect()
+		time.Sleep(10 * time.Second)
+		expectOutput(t, n.d, "", "pub", "-u", "bob", "-P", f.secret, "-q", "1", "-t", "devices/bob/t", "-m", "21.5")
+		time.Sleep(time.Second)
+		out, err = shoal(n.d, "client", "list", "--all", "--user", "bob", "-o", "json")
+		if json.Unmarshal([]byte(out), &page) != nil || len(page.Items) != 2 || page.Items[0].Published+page.Items[1].Published != 1 {
+			t.Errorf("an older client hides the runs of its user: %v\n%s", err, out)
 		}
 	})
 }
@@ -278,5 +312,20 @@ func TestExplainAboutPublisher(t *testing.T) {
 		n.says(question, `"ann" publishes to this topic`)
 		ann.SubscribeAll(packet.Subscription{Filter: "devices/ann/t"})
 		n.says(question, "The subscription of")
+	})
+}
+
+// TestExplainWhatWasNeverReadable: it has left the queue without a loss, and still the client has not got it.
+func TestExplainWhatWasNeverReadable(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		f := startFleet(t, 1, "name")
+		f.add(f.nodes[0], "app", `"groups": ["applications"]`)
+		app := f.expect(0, f.nodes[0], certificateEntrance, "cluster", "app", "app", keepsSession)
+		app.Subscribe("#", 1)
+		app.Publish("commands/ann/stop", "1", 1)
+		time.Sleep(5 * time.Second)
+		app.Disconnect()
+		time.Sleep(time.Second)
+		f.nodes[0].says("explain --client app --topic commands/ann/stop", "may not receive")
 	})
 }

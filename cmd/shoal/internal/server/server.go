@@ -132,6 +132,9 @@ func (s *Server) open() (err error) {
 		return err
 	}
 	s.access.logins.Cluster = s.node
+	if s.config.SessionOwner == "name" {
+		s.access.logins.HasSession = apiSessions{s.node}.isOfUser
+	}
 	if s.config.AdvertiseMQTT != "" {
 		b.Elsewhere = s.node.Elsewhere
 	}

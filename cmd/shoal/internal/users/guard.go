@@ -21,14 +21,8 @@ func (l *Logins) Admit(clientID string, who *access.Identity) (access.Gate, erro
 		who = &access.Identity{}
 	}
 	all := l.Cluster.Users()
-	owner := all.OwnerOf(clientID)
-	if l.ReservesNames && owner == "" {
-		if named := all.Find(clientID).Decode(); named != nil && named.ClientId == "" {
-			owner = clientID
-		}
-	}
-	if owner != "" && owner != who.Username && all.Find(who.Username).Decode().GetClientId() != clientID {
-		return nil, access.ErrClientIDReserved
+	if err := l.checkClientID(all, clientID, who.Username); err != nil {
+		return nil, err
 	}
 	if _, isGated := who.Proof.(*proof); isGated || who.Username == "" {
 		return nil, nil
@@ -41,6 +35,28 @@ func (l *Logins) Admit(clientID string, who *access.Identity) (access.Gate, erro
 		return nil, fmt.Errorf("%w: %w", access.ErrNotAuthorized, err)
 	}
 	return g, nil
+}
+
+// checkClientID returns access.ErrClientIDReserved if the identifier belongs to another user.
+func (l *Logins) checkClientID(all *directory.Users, clientID, user string) error {
+	if owner := all.OwnerOf(clientID); owner != "" {
+		if owner != user && all.Find(user).Decode().GetClientId() != clientID {
+			return access.ErrClientIDReserved
+		}
+		return nil
+	}
+	if l.HasSession == nil || clientID == user {
+		return nil
+	}
+	if named := all.Find(clientID).Decode(); named == nil || named.ClientId != "" {
+		return nil
+	}
+	if user != "" { // a session that is older than the user stays its owner's, or nobody could read its queue
+		if has, err := l.HasSession(clientID, user); has || err != nil {
+			return err
+		}
+	}
+	return access.ErrClientIDReserved
 }
 
 // nameGate is the access.Gate of a client that has not logged in with a secret of the cluster.

@@ -32,8 +32,9 @@ type Cluster interface {
 type Logins struct {
 	// Cluster must be set before the first client connects.
 	Cluster Cluster
-	// ReservesNames keeps a Client Identifier that is the name of a user for that user. It is set like Cluster.
-	ReservesNames bool
+	// HasSession reports whether a user has a persistent session with this Client Identifier. If it is set, like Cluster,
+	// an identifier that is the name of a user is kept for that user.
+	HasSession func(clientID, user string) (bool, error)
 
 	now        func() time.Time
 	verifier   *auth.Verifier

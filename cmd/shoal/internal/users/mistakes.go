@@ -80,6 +80,9 @@ func (m *mistakes) check(name string, u *shoalpb.User) {
 		if owner := m.all.OwnerOf(id); m.clientIDs[id] || owner != "" && owner != name {
 			m.warn("several users have the Client Identifier %q, so only one of them can be connected: give each its own, or none", id)
 		}
+		if other := m.all.Find(id).Decode(); id != name && other != nil && other.ClientId == "" {
+			m.warn("the Client Identifier %q is the name of another user, who can then no longer connect with it", id)
+		}
 		m.clientIDs[id] = true
 	}
 	if u.Role == "" && !m.mayUseTopics(name, u) { // a person may need only the console
