@@ -118,6 +118,9 @@ var scenarios = []scenario{
 	{name: "three-durable-300", nodes: 3, title: "QoS 1, persistent sessions, 300 messages/s", load: flow(load.Flow{QoS: 1, Durable: true, Rate: 300}), rows: costAndLatency},
 	{name: "three-durable-qos2", nodes: 3, title: "QoS 2, persistent sessions", load: flow(load.Flow{QoS: 2, Durable: true}), rows: costAndRate},
 	{name: "three-fan-in", nodes: 3, title: "QoS 1, 200 devices to one persistent session", load: fanIn(200, 1, 1, 0), rows: costAndRate},
+	// These follow at once, because the machine's speed drifts more in ten minutes than a slow disk costs.
+	{name: "three-fan-in-slow", nodes: 3, slow: true, title: "QoS 1, 200 devices to one persistent session, 3 ms for each fsync", load: fanIn(200, 1, 1, 0), rows: rateAlone},
+	{name: "three-fan-in-slow-qos2", nodes: 3, slow: true, title: "QoS 2, 200 devices to one persistent session, 3 ms for each fsync", load: fanIn(200, 1, 2, 0), rows: rateAlone},
 	{name: "three-fan-in-shared", nodes: 3, shared: true, title: "QoS 1, 200 devices to a Shared Subscription of 4 persistent sessions", load: fanIn(200, 4, 1, 0), rows: costAndRate},
 	{name: "three-fan-in-quiet", nodes: 3, title: "QoS 1, 4,000 devices to one persistent session, 2,000 messages/s", load: fanIn(4000, 1, 1, 2000), rows: costAndLatency},
 	{name: "three-large", nodes: 3, title: "QoS 1, persistent sessions, 64 KiB, 8 on the way", load: flow(load.Flow{QoS: 1, Durable: true, Payload: 64 << 10, Lag: 8}), rows: costAndRate},
@@ -142,8 +145,6 @@ var scenarios = []scenario{
 		load: func(time.Duration) runner { return load.Interest{Clients: 20, Filters: 50000} },
 		rows: []row{{load.CPU, "CPU-µs per filter"}, {load.Memory, "bytes per filter on that node"}, {load.Elsewhere, "bytes per filter on each other node"}},
 	},
-	{name: "three-fan-in-slow", nodes: 3, slow: true, title: "QoS 1, 200 devices to one persistent session, 3 ms for each fsync", load: fanIn(200, 1, 1, 0), rows: rateAlone},
-	{name: "three-fan-in-slow-qos2", nodes: 3, slow: true, title: "QoS 2, 200 devices to one persistent session, 3 ms for each fsync", load: fanIn(200, 1, 2, 0), rows: rateAlone},
 
 	{name: "five-qos0", nodes: 5, title: "QoS 0", load: flow(load.Flow{}), rows: costAndRate},
 	{name: "five-durable", nodes: 5, title: "QoS 1, persistent sessions", load: flow(load.Flow{QoS: 1, Durable: true}), rows: costAndRate},
