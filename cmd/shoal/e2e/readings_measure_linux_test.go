@@ -35,6 +35,7 @@ func BenchmarkMeasureReadings(b *testing.B) {
 	for i, when := range []string{"before any node has an index", "at a second node", "at a third node"} {
 		b.Logf("%d readings on %d topics: the first screen takes %v %s", total, s.topics, p.timeFirstScreen(c.nodes[i].http), when)
 	}
+	p.watch()
 	p.look("many readings")
 	p.open("about:blank") // the browser must not take the processors
 

@@ -117,6 +117,9 @@ func reportAuthentication(area agreement.Area, prefix, passwordFile string, meth
 	for i, opened := range chain {
 		kind := methodKind(methods[i])
 		kinds, seen[kind] = append(kinds, kind), seen[kind]+1
+		if users := methods[i].Cluster; users != nil && users.Certificate != "" {
+			area[prefix+"cluster.certificate"] = agreement.Value{Text: users.Certificate}
+		}
 		files, ok := opened.(fingerprinted)
 		if !ok {
 			continue

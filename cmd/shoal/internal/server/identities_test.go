@@ -329,3 +329,15 @@ func TestExplainWhatWasNeverReadable(t *testing.T) {
 		f.nodes[0].says("explain --client app --topic commands/ann/stop", "may not receive")
 	})
 }
+
+// TestCertificatesOnSomeNodes: a device would work at one node, and be refused at the next.
+func TestCertificatesOnSomeNodes(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		k, c := newCredentials(t), newCluster(t, 2)
+		listener := "\nlisteners:\n- name: fleet\n  addr: :2000\n  " + strings.ReplaceAll(fmt.Sprintf(tlsSection, "request"), "DIR", k.dir)
+		for i, part := range []string{"{}", "{certificate: cn}"} {
+			c.Machine(i).Flags = []string{"--config=" + tempFile(t, "authentication: [{cluster: "+part+"}]"+listener)}
+		}
+		expectOutput(t, c.Start().Process(0), "cluster.certificate", "cluster", "members")
+	})
+}
