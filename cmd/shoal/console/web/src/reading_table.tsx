@@ -29,7 +29,7 @@ export function usualFields(rows: ReadingRow[]): string[] {
   const numbers = new Set(rows.flatMap((r) => r.values.filter((v) => v.number !== undefined).map((v) => v.field)));
   const usual = (measured.length ? measured : all).sort((a, b) => Number(numbers.has(b)) - Number(numbers.has(a))).slice(0, maxUsualColumns);
   for (const r of rows) {
-    if (r.values.length > 0 && usual.length < 1.5 * maxUsualColumns && !r.values.some((v) => usual.includes(v.field))) usual.unshift(usualFields([r])[0]);
+    if (r.values.length > 0 && usual.length < 1.5 * maxUsualColumns && !r.values.some((v) => usual.includes(v.field))) usual.unshift(...usualFields([r]).slice(0, 1));
   }
   return usual;
 }
