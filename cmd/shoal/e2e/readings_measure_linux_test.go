@@ -43,7 +43,7 @@ func BenchmarkMeasureReadings(b *testing.B) {
 		must(b, c.nodes[0].read("/api/v1/readings?search=stopped", &l))
 		return l
 	}
-	cost := costOfPages(c, s, total/100)
+	cost := costOfPages(c, s)
 	b.Logf("ten pages, while the past is searched (still so at the end: %v): %s", !search().SearchingBefore.IsZero(), cost)
 	began := time.Now()
 	for tick := time.Tick(2 * time.Second); !search().SearchingBefore.IsZero(); {
@@ -53,7 +53,7 @@ func BenchmarkMeasureReadings(b *testing.B) {
 		b.Fatalf("the sensor that has stopped is not found: %+v", l)
 	}
 	b.Logf("without publishers, one page finds the sensor that has stopped after another %v", time.Since(began).Round(time.Second))
-	b.Logf("ten pages, afterwards: %s", costOfPages(c, s, total/100))
+	b.Logf("ten pages, afterwards: %s", costOfPages(c, s))
 }
 
 // timeFirstScreen returns the time from following a bookmark until rows with values are drawn, by the browser's clock.
@@ -67,9 +67,9 @@ func (p *consolePage) timeFirstScreen(httpAddr string) time.Duration {
 	return took
 }
 
-// costOfPages publishes as fast as the nodes allow: in turn without pages and with ten, so many readings each time.
-func costOfPages(c *cluster, s *sensors, messages int) string {
-	const rounds = 5
+// costOfPages publishes as fast as the nodes allow: in turn without pages and with ten.
+func costOfPages(c *cluster, s *sensors) string {
+	const rounds, messages = 5, 200_000
 	var took, processor [2]time.Duration
 	for i := range 2 * rounds {
 		with := (i + i/2) % 2 // without, with, with, without: a drift hits both alike

@@ -6,7 +6,7 @@
 // # Cost
 //
 // Nothing runs unless somebody asks. A request first reads what the index lacks, the newest records first, and at most
-// once a second however many pages are open. So the first answer has the topics that are active, and later ones add
+// once a second however many pages are open (see pauseFactor). So the first answer has the topics that are active, and later ones add
 // those that stopped long ago. Most records cost only a look at their topic. Publishers do no work for the index, and
 // reading the past gives way to them: see pastShare.
 //

@@ -12,9 +12,12 @@ import (
 )
 
 const (
-	// Rounds are at least roundPause apart. A round begins no further file after roundTime.
-	roundPause = time.Second
-	roundTime  = 500 * time.Millisecond
+	// A round decodes the last message of each active topic, however many came. So rounds that take long are further apart:
+	// pauseFactor times as long as reading what was new took, within these bounds.
+	roundPause, maxRoundPause = time.Second, 4 * time.Second
+	pauseFactor               = 25
+	// A round begins no further file after roundTime.
+	roundTime = 500 * time.Millisecond
 	// What has come since a round less than liveTime ago is read at once. The rest is the past.
 	liveTime = 30 * time.Second
 	// maxUnread bounds the ranges that wait, if the node cannot keep up.
@@ -48,6 +51,7 @@ type index struct {
 
 	isSorted, isFull bool
 	roundAt          time.Time
+	liveTook         time.Duration // in the last round
 	credit           time.Duration // for reading the past
 	fields           []field       // a buffer
 	lastWallUs       uint64        // of the record that was offered last
@@ -70,7 +74,9 @@ func (x *index) clear() {
 	x.byTopic, x.sorted, x.unread, x.first, x.end, x.isFull, x.roundAt = map[string]*entry{}, nil, nil, 0, 0, false, time.Time{}
 }
 
-func (x *index) isDue() bool { return time.Since(x.roundAt) >= roundPause }
+func (x *index) isDue() bool {
+	return time.Since(x.roundAt) >= min(max(pauseFactor*x.liveTook, roundPause), maxRoundPause)
+}
 
 // round reads what the index lacks of a history, as far as its time allows. scan offers it the newest records in from <= n < to,
 // and returns the to of the rest.
@@ -86,7 +92,7 @@ func (x *index) round(h *shoalpb.HistoryInfo, scan func(from, to uint64) (uint64
 	}
 	rate := float64(history.Count(h.State, live, h.End)) / pause.Seconds()
 	x.credit = min(x.credit+time.Duration(pastShare(rate)*float64(pause)), roundTime)
-	if x.id, x.end, x.roundAt = h.State.Id, h.End, began; from < h.End {
+	if x.id, x.end, x.roundAt, x.liveTook = h.State.Id, h.End, began, 0; from < h.End {
 		x.unread = append(x.unread, offsets{from, h.End, h.NowUs})
 	}
 	if len(x.unread) > maxUnread { // reading a record again does no harm
@@ -105,6 +111,8 @@ func (x *index) round(h *shoalpb.HistoryInfo, scan func(from, to uint64) (uint64
 		}
 		if isPast {
 			x.credit -= time.Since(stepBegan)
+		} else {
+			x.liveTook += time.Since(stepBegan)
 		}
 		if next.to, next.wallUs = rest, x.lastWallUs; rest <= next.from {
 			x.unread = x.unread[:len(x.unread)-1]

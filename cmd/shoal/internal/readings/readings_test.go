@@ -308,3 +308,25 @@ func (c *movingCluster) Readings(ctx context.Context, node string, p Part) (List
 	}
 	return c.testCluster.Readings(ctx, p.History, p)
 }
+
+// TestCostlyRoundsAreFurtherApart: but values never get older than maxRoundPause.
+func TestCostlyRoundsAreFurtherApart(t *testing.T) {
+	for fileTime, want := range map[time.Duration]int{time.Millisecond: 12, 80 * time.Millisecond: 6, 400 * time.Millisecond: 3} {
+		synctest.Test(t, func(t *testing.T) {
+			h := newHistory("h", "#")
+			h.add("a", "1", 0)
+			list(t, Query{}, h)
+			h.fileTime = fileTime
+			rounds := map[time.Time]bool{}
+			for tick, i := time.Tick(time.Second), 0; i < 12; i++ {
+				<-tick
+				h.add("a", "1", 0)
+				list(t, Query{}, h)
+				rounds[h.index.roundAt] = true
+			}
+			if len(rounds) != want {
+				t.Errorf("%d rounds of %v in 12 s, want %d", len(rounds), fileTime, want)
+			}
+		})
+	}
+}
