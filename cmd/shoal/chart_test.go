@@ -407,7 +407,11 @@ func TestKubernetesPage(t *testing.T) {
 	if len(found) < 15 || len(examples) < 2 {
 		t.Errorf("found only %d values and %d examples: do the patterns still fit?", len(found), len(examples))
 	}
+	examples = append(examples, regexp.MustCompile("`([a-zA-Z]+: \\{.*?\\})`").FindAllStringSubmatch(page, -1)...) // those in a sentence
 	for _, e := range examples {
+		if strings.Contains(e[1], "\napiVersion: ") {
+			continue // a manifest, and no values
+		}
 		files, err := renderChart(e[1])
 		if err == nil {
 			_, err = loadConfiguration(t, objects(t, files))

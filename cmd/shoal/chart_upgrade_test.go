@@ -52,6 +52,7 @@ func TestChartUpgradesFirstRelease(t *testing.T) {
 	for _, c := range []struct {
 		was, now string
 		reuse    bool
+		stopped  bool // by kubectl scale
 		steps    []string
 	}{
 		{was: "{}", now: "{}", steps: []string{"auth.allowAnonymous=true", "listeners.mqtt.enabled=true", "nodes.security=accept, or nodes.insecure=true"}},
@@ -76,11 +77,14 @@ func TestChartUpgradesFirstRelease(t *testing.T) {
 		{was: secured, now: secured[:len(secured)-1] + ", nodes: {security: accept}}", steps: []string{"nodes.security=require"}},
 		{was: "clusterTLS: {existingSecret: certs}", now: "clusterTLS: {existingSecret: certs}", reuse: true, steps: []string{"statefulset/shoal --replicas=0"}},
 		{was: "gossip: {existingSecret: key}", now: "gossip: {existingSecret: key}", reuse: true, steps: []string{"statefulset/shoal --replicas=0"}},
-		{was: "{gossip: {existingSecret: key}, replicaCount: 0}", now: "gossip: {existingSecret: key}", reuse: true},
+		{was: "gossip: {existingSecret: key}", now: "gossip: {existingSecret: key}", reuse: true, stopped: true},
 	} {
 		u := charttest.Upgrade{Running: installed(dir, c.was)}
 		if c.reuse {
 			u.Reuse = dir
+		}
+		if c.stopped {
+			u.Running["StatefulSet/shoal"]["spec"].(map[string]any)["replicas"] = 0.0
 		}
 		expectSteps(t, u, c.now, c.steps...)
 	}

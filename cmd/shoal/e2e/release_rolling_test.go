@@ -21,7 +21,7 @@ var upgradeValues = map[string]string{
 func TestReleaseRollingUpgrade(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	const values = "config: {shards: 3}" // one for each node
+	const values = "shards: 3" // one for each node
 	rollingUpgrade(t, releasetest.Latest(), values, values)
 }
 

@@ -45,6 +45,9 @@ type Upgrade struct {
 func (u Upgrade) Render(dir, values string) (files map[string]string, err error) {
 	all := Values(mustRead(filepath.Join(cmp.Or(u.Reuse, dir), "values.yaml")))
 	merge(all, Values([]byte(values)))
+	if err := validate(dir, all); err != nil {
+		return nil, err
+	}
 	about := Values(mustRead(filepath.Join(dir, "Chart.yaml")))
 	data := map[string]any{
 		"Values":  all,
