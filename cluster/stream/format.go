@@ -14,7 +14,7 @@ import "fmt"
 // what shards do or store, also give it rules in cluster/shard/internal/format.
 const FirstFormat = 1
 
-const newest = FormatRoom
+const newest = FormatLastWord
 
 // FormatTaken is the format that follows FirstFormat: no release has written 2 to 11. It adds:
 //
@@ -94,6 +94,9 @@ const FormatLosses = 14
 //   - The directory keeps connectors in records of their own, whose secrets may be encrypted. A restored bridge may name the
 //     cluster whose session it continues.
 const FormatRoom = 15
+
+// FormatLastWord is the format that no release has yet.
+const FormatLastWord = 16
 
 // FormatOf returns the format of entries for a cluster version: the newest format that this build
 // writes and that is not above version.

@@ -8,7 +8,7 @@ package format
 import "github.com/shoalmq/shoal/cluster/stream"
 
 // Newest is the newest format of entries that changes the effect of an entry or the contents of rows.
-const Newest = stream.FormatRoom
+const Newest = stream.FormatLastWord
 
 // Rules are the behaviours that some formats lack. Format 1 has none of them.
 type Rules struct {
@@ -105,7 +105,8 @@ type Rules struct {
 
 // RulesOf returns the rules of a format.
 func RulesOf(format uint32) Rules {
-	taken, flow, losses := format >= stream.FormatTaken, format >= stream.FormatFlow, format >= stream.FormatLosses
+	taken, flow := format >= stream.FormatTaken, format >= stream.FormatFlow
+	losses, room := format >= stream.FormatLosses, format >= stream.FormatRoom
 	return Rules{
 		PagedFences:           taken,
 		PagesCountPassedOn:    taken,
@@ -166,14 +167,12 @@ func RulesOf(format uint32) Rules {
 		ConnectorsBoundQoS0:  losses,
 		LoadsTails:           losses,
 
-		ResumesAtOnce: format >= stream.FormatRoom,
-		PassesOpen:    format >= stream.FormatRoom,
-		LiveStaysLive: format >= stream.FormatRoom,
-
-		HistoryGaps:    format >= stream.FormatRoom,
-		ReadersLimited: format >= stream.FormatRoom,
-
-		SafeMoves:         format >= stream.FormatRoom,
-		CountsSentInDoubt: format >= stream.FormatRoom,
+		ResumesAtOnce:     room,
+		PassesOpen:        room,
+		LiveStaysLive:     room,
+		HistoryGaps:       room,
+		ReadersLimited:    room,
+		SafeMoves:         room,
+		CountsSentInDoubt: room,
 	}
 }
