@@ -20,5 +20,5 @@ func rulesOf(format uint32) rules {
 }
 
 // hasConnectorRecords reports whether a cluster of this version keeps connectors in records of their own. It is none of the
-// rules, because the recorded logs of releases have no connectors: TestConnectorsMigrate checks it.
+// rules, because ConnectorChanges needs it without a machine.
 func hasConnectorRecords(version uint32) bool { return version >= stream.FormatRoom }

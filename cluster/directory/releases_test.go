@@ -1,6 +1,8 @@
 package directory
 
 import (
+	"bytes"
+	"crypto/sha256"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -23,7 +25,7 @@ var recordRelease = flag.String("record", "", "VERSION,COMMIT,FORMAT of a releas
 func TestReleasesComputeTheSame(t *testing.T) {
 	if *recordRelease != "" {
 		release, job := recordtest.ParseRelease(t, *recordRelease), recordtest.Job{Machine: "directory", Ignored: []string{"Err"}}
-		for seed := range uint64(24) {
+		for seed := range uint64(40) {
 			job.Logs = append(job.Logs, seededLog(t, seed, release.Format))
 		}
 		recordtest.Record(t, release, job)
@@ -84,11 +86,16 @@ func seededLog(t *testing.T, seed uint64, newest uint32) recordtest.Log {
 func (x *logWriter) proposal() *shoalpb.Proposal {
 	node, disk := oneOf(x, "x", "y", "z"), oneOf(x, "d1", "d1", "d1", "d2")
 	boot, group := x.m.MinBoot(node)+x.Uint64N(2), 1+x.Uint32N(x.m.Shards())
-	switch x.IntN(20) {
+	switch x.IntN(23) {
 	case 0, 1, 2:
-		return &shoalpb.Proposal{NodeUp: &shoalpb.NodeUp{Node: &shoalpb.NodeInfo{Node: node, Disk: disk, Boot: boot, Version: oneOf(x, x.m.Version(), x.newest)}}}
-	case 3:
-		return &shoalpb.Proposal{NodeDown: &shoalpb.NodeDown{Node: node, Boot: boot}}
+		origin, _ := x.m.Origin(node)
+		info := &shoalpb.NodeInfo{Node: node, Disk: disk, Boot: boot, Version: oneOf(x, x.m.Version(), x.newest)}
+		return &shoalpb.Proposal{NodeUp: &shoalpb.NodeUp{Node: info, Resumes: oneOf(x, origin, origin, origin, 0, 1)}}
+	case 3, 14, 15:
+		if n := x.m.nodes[node]; n != nil && x.IntN(4) > 0 {
+			boot = n.Info.Boot
+		}
+		return &shoalpb.Proposal{NodeDown: &shoalpb.NodeDown{Node: node, Boot: boot, Keep: x.IntN(3) > 0}}
 	case 4:
 		return &shoalpb.Proposal{SetNode: &shoalpb.SetNode{Node: node, Drained: oneOf(x, false, true), Leaving: oneOf(x, false, true)}}
 	case 5:
@@ -110,12 +117,22 @@ func (x *logWriter) proposal() *shoalpb.Proposal {
 		slot := x.Uint32N(Slots)
 		return &shoalpb.Proposal{Transfer: &shoalpb.Transfer{Number: x.m.lastTransfer + 1, From: x.m.slots[slot], To: group, Slots: []uint32{slot}, Retained: true}}
 	case 11:
-		change := oneOf(x,
+		logins := []*shoalpb.APILogin{{TokenSum: bytes.Repeat([]byte{1}, sha256.Size), Secret: 1, ExpiresMs: 500}}
+		return x.changeUsers(oneOf(x,
 			&shoalpb.UserChange{Name: node, User: &shoalpb.User{Groups: []string{"g"}, ClientId: disk}, Create: oneOf(x, false, true)},
+			&shoalpb.UserChange{Name: node, User: &shoalpb.User{Role: "read", ApiLogins: logins[x.IntN(2):]}, Create: oneOf(x, false, true)},
 			&shoalpb.UserChange{Name: node},
 			&shoalpb.UserChange{Group: "g", Rules: &shoalpb.RuleList{Rules: []byte("[{}]"), Count: 1, Allows: true}},
-		)
-		return &shoalpb.Proposal{ChangeUsers: &shoalpb.ChangeUsers{Id: 1 + x.Uint64N(20), Base: x.m.users.working.revision, Changes: []*shoalpb.UserChange{change}}}
+		))
+	case 16:
+		if format := stream.FormatOf(x.m.Version()); format >= stream.FormatLosses { // a change in the old form may come late
+			return x.changeUsers(ConnectorChanges(oneOf(x, format, format, stream.FormatLosses), oneOf(x,
+				&shoalpb.StoredConnector{Name: node, Definition: []byte(disk), Secrets: []byte("plain")},
+				&shoalpb.StoredConnector{Name: node, Definition: []byte(disk), EncryptedSecrets: []byte("cipher")},
+				&shoalpb.StoredConnector{Name: node, Definition: []byte(disk), SecretsLeftOut: true},
+				&shoalpb.StoredConnector{Name: node},
+			))...)
+		}
 	case 12:
 		if x.m.Version() >= stream.FormatFlow { // shards have had Ticks before
 			return &shoalpb.Proposal{Tick: &shoalpb.Tick{WallMs: x.Uint64N(1000)}}
@@ -130,6 +147,10 @@ func (x *logWriter) proposal() *shoalpb.Proposal {
 	return &shoalpb.Proposal{Batch: x.routes(oneOf(x, Source{Node: node, Boot: boot}, Source{Group: group}))}
 }
 
+func (x *logWriter) changeUsers(changes ...*shoalpb.UserChange) *shoalpb.Proposal {
+	return &shoalpb.Proposal{ChangeUsers: &shoalpb.ChangeUsers{Id: 1 + x.Uint64N(20), Base: x.m.users.working.revision, Changes: changes}}
+}
+
 // routes returns a batch of route changes that is mostly the next one of its source.
 func (x *logWriter) routes(s Source) *shoalpb.Batch {
 	b := batchOf(s, x.m.streams.Last(s.Node, s.Boot, s.Group)+oneOf[uint64](x, 1, 1, 1, 0, 2))
@@ -138,6 +159,7 @@ func (x *logWriter) routes(s Source) *shoalpb.Batch {
 		if change.Filter[0] == '$' && change.Present {
 			change.Members = 1 + x.Uint32N(3)
 			change.Attached = x.Uint32N(change.Members + 1)
+			change.AtMostOnce = x.Uint32N(change.Attached + 1)
 			change.Behind, change.Seats = x.Uint32N(change.Attached+1), oneOf(x, nil, topic.AppendSeat(nil, "a", "n"))
 		}
 		b.Commands = append(b.Commands, &shoalpb.Command{Route: change})

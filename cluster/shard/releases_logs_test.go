@@ -87,12 +87,16 @@ var shareSteps = []func(*seededWorld){
 	(*seededWorld).publish, (*seededWorld).acknowledge, (*seededWorld).dispatch, (*seededWorld).relieve, (*seededWorld).refill,
 }
 
-// seededLog returns a log for a release with the format newest. It may begin in an older format.
-func seededLog(seed int, newest uint32) recordtest.Log {
+// seededLog returns a log for a release with the format newest. It may begin in an older format. With focus, it has only
+// the newest, and about half of its steps are these.
+func seededLog(seed int, newest uint32, focus ...func(*seededWorld)) recordtest.Log {
 	return rapid.Custom(func(t *rapid.T) recordtest.Log {
 		x := &seededWorld{w: newWorld(t, Limits{}), rand: rand.New(rand.NewPCG(uint64(seed), uint64(newest)))}
 		known := formats[:slices.Index(formats, newest)+1]
 		first := oneOf(x, oneOf(x, known...), newest)
+		if focus != nil {
+			first = newest
+		}
 		x.logWriter = newLogWriter(t, fmt.Sprint("seed ", seed), first, oneOf(x, first, knowsAtMost(first, newest)))
 		x.followMachine()
 		x.steps, x.filters = []func(*seededWorld){(*seededWorld).publish, (*seededWorld).open}, []string{"#", "a/#", "$share/g/a", "$share/g/#"}
@@ -104,6 +108,9 @@ func seededLog(seed int, newest uint32) recordtest.Log {
 		}
 		for _, step := range seededSteps {
 			x.steps = append(x.steps, slices.Repeat([]func(*seededWorld){step}, oneOf(x, 0, 1, 1, 3))...)
+		}
+		if focus != nil {
+			x.steps = append(x.steps, slices.Repeat(focus, len(x.steps)/len(focus))...)
 		}
 		x.begin()
 		for range 60 {

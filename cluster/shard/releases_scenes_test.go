@@ -340,6 +340,12 @@ var scenes = []scene{
 		x.open(&shoalpb.Open{Client: "a", Payer: 2, PayerSessions: 1})
 		x.open(&shoalpb.Open{Client: "c", Payer: 2, PayerSessions: 1})
 	}},
+	{"a session changes its payer in a full shard", func(x stage) {
+		x.propose(Limits{Sessions: 1}.Proposal())
+		x.open(&shoalpb.Open{Client: "a", Payer: 1})
+		x.open(&shoalpb.Open{Client: "a", Payer: 2})
+	}},
+	{"a client has the name of a connector", func(x stage) { x.open(&shoalpb.Open{Client: testConnector}) }},
 	{"no space", func(x stage) {
 		conn := x.open(&shoalpb.Open{Client: "a"})
 		x.do(&shoalpb.Command{Subscribe: &shoalpb.Subscribe{Client: "a", Conn: conn, NoSpace: true, Subscriptions: []*shoalpb.Subscription{{Filter: "t"}}}})
@@ -372,6 +378,28 @@ var scenes = []scene{
 			state := &shoalpb.HistoryState{Definition: definition("h", 0, 1<<20, "t"), Id: 7, ResumeAt: 100}
 			x.restore(&shoalpb.Load{Histories: []*shoalpb.LoadHistory{{State: state}}})
 			x.publish(1, reading(1))
+		}
+	}},
+	{"a restored history keeps what is declared", func(x stage) {
+		if x.format >= stream.FormatLosses {
+			x.do(historyCommand(shoalpb.HistoryCommand_ACTION_DECLARE, definition("h", 5000, 1<<10, "u")))
+			state := &shoalpb.HistoryState{Definition: definition("h", 1000, 1<<20, "t"), Id: 7, Gaps: []*shoalpb.HistoryGap{{From: 1, To: 5}}}
+			x.restore(&shoalpb.Load{Histories: []*shoalpb.LoadHistory{{State: state, KeepsDeclared: true}}})
+			x.publish(1, reading(1))
+		}
+	}},
+	{"a client repeats its CONNECT and leaves", func(x stage) {
+		x.close("a", x.join(&shoalpb.Open{Client: "a", Window: 1}, "t"), nil)
+		x.wait(6000)
+		conn := x.open(&shoalpb.Open{Client: "a", Window: 1, Ask: true, Seen: x.index})
+		x.ack("a", func(a *shoalpb.Ack) { a.Window, a.WindowIsGuessed = 20, true })
+		x.do(&shoalpb.Command{Close: &shoalpb.Close{Client: "a", Conn: conn, Drained: true, Unused: true, SentHi: new(uint64)}})
+		x.wait(6000)
+	}},
+	{"a bridge continues its session", func(x stage) {
+		if x.format >= stream.FormatFlow {
+			state := &shoalpb.ConnectorState{Incarnation: 1, FirstCluster: "lost"}
+			x.restore(&shoalpb.Load{Sessions: []*shoalpb.LoadSession{{Client: testConnector, ExpiryS: neverExpires, Connector: state}}})
 		}
 	}},
 	{"two entries with one Packet Identifier", func(x stage) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/internal/recordtest"
 	"github.com/shoalmq/shoal/cluster/shard/internal/format"
+	"github.com/shoalmq/shoal/cluster/stream"
 )
 
 var (
@@ -77,6 +78,11 @@ func logsFor(t *testing.T, newest uint32) (logs []recordtest.Log) {
 	add(scenes)
 	for seed := range *recordSeeds {
 		logs = append(logs, seededLog(seed, newest))
+	}
+	if newest >= stream.FormatRoom {
+		for seed := range *recordSeeds / 3 {
+			logs = append(logs, seededLog(*recordSeeds+seed, newest, roomSteps[seed%len(roomSteps)]...))
+		}
 	}
 	add(largeScenes) // last, so that TestEveryRuleMatters seldom needs them
 	return logs
