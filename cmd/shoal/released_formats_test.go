@@ -16,10 +16,15 @@ import (
 const releasedFormats = "../../cluster/internal/compat/released.txt"
 
 // storedProtos are the files with the messages of logs and state files.
-var storedProtos = []string{"stream.proto", "directory.proto", "message.proto", "directory_rows.proto", "shard_rows.proto", "users.proto", "history.proto"}
+var storedProtos = []string{
+	"stream.proto", "directory.proto", "message.proto", "directory_rows.proto", "shard_rows.proto", "users.proto", "history.proto", "room.proto",
+}
 
 // onlyInCalls are their messages that nothing stores. If they were listed, nodes would strip their fields during an upgrade.
-var onlyInCalls = []string{"HistoryRequest", "HistoryReply", "HistoryInfo"}
+var onlyInCalls = []string{
+	"HistoryRequest", "HistoryReply", "HistoryInfo", "HistoryUnread", "HistoryReaders", "HistoryOutlook", "HistorySource",
+	"HoldingsRequest", "HoldingsReply", "Holding",
+}
 
 // TestReleasedFormats: what nodes take for the formats of the releases is what the releases have.
 // With -update it writes the list, from their sources.
