@@ -352,6 +352,46 @@ func (m *HistoryPage) findUnknown() string {
 	return ""
 }
 
+func (m *AbandonedReader) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "AbandonedReader"
+	}
+	if m.Subscription != nil {
+		if name := m.Subscription.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *HistoryMark) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "HistoryMark"
+	}
+	return ""
+}
+
+func (m *ConnectorOverlap) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "ConnectorOverlap"
+	}
+	if m.Begin != nil {
+		if name := m.Begin.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
 func (m *LoadHistory) findUnknown() string {
 	if m == nil {
 		return ""
@@ -1498,6 +1538,11 @@ func (m *ConnectorState) findUnknown() string {
 			return name
 		}
 	}
+	if m.Overlap != nil {
+		if name := m.Overlap.findUnknown(); name != "" {
+			return name
+		}
+	}
 	return ""
 }
 
@@ -1535,6 +1580,11 @@ func (m *ConnectorCommand) findUnknown() string {
 	}
 	if m.History != nil {
 		if name := m.History.findUnknown(); name != "" {
+			return name
+		}
+	}
+	if m.Former != nil {
+		if name := m.Former.findUnknown(); name != "" {
 			return name
 		}
 	}
@@ -2949,6 +2999,16 @@ func (m *ShardMeta) findUnknown() string {
 	}
 	if m.Room != nil {
 		if name := m.Room.findUnknown(); name != "" {
+			return name
+		}
+	}
+	for _, x := range m.RemovedHistories {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	for _, x := range m.Abandoned {
+		if name := x.findUnknown(); name != "" {
 			return name
 		}
 	}

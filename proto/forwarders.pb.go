@@ -56,6 +56,12 @@ func (m *HistoryBudget) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT
 
 func (m *HistoryPage) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
+func (m *AbandonedReader) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *HistoryMark) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *ConnectorOverlap) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
 func (m *LoadHistory) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *HistoryRequest) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }

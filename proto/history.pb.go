@@ -471,7 +471,9 @@ type HistoryPage struct {
 	Next     *HistoryCursor         `protobuf:"bytes,4,opt,name=next,proto3" json:"next,omitempty"`
 	Messages []*Message             `protobuf:"bytes,5,rep,name=messages,proto3" json:"messages,omitempty"`
 	// done: the cursor has reached its end, so the subscription ends.
-	Done          bool `protobuf:"varint,6,opt,name=done,proto3" json:"done,omitempty"`
+	Done bool `protobuf:"varint,6,opt,name=done,proto3" json:"done,omitempty"`
+	// abandoned, of format 16: the page is for an AbandonedReader. It counts what next has missed as lost with its session.
+	Abandoned     bool `protobuf:"varint,7,opt,name=abandoned,proto3" json:"abandoned,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -548,6 +550,215 @@ func (x *HistoryPage) GetDone() bool {
 	return false
 }
 
+func (x *HistoryPage) GetAbandoned() bool {
+	if x != nil {
+		return x.Abandoned
+	}
+	return false
+}
+
+// AbandonedReader, of format 16, is a reader whose session has ended. It is kept until its unread messages are counted.
+type AbandonedReader struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Client        string                 `protobuf:"bytes,1,opt,name=client,proto3" json:"client,omitempty"`
+	Subscription  *Subscription          `protobuf:"bytes,2,opt,name=subscription,proto3" json:"subscription,omitempty"`
+	ByOperator    bool                   `protobuf:"varint,3,opt,name=by_operator,json=byOperator,proto3" json:"by_operator,omitempty"`
+	IsConnector   bool                   `protobuf:"varint,4,opt,name=is_connector,json=isConnector,proto3" json:"is_connector,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AbandonedReader) Reset() {
+	*x = AbandonedReader{}
+	mi := &file_history_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AbandonedReader) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AbandonedReader) ProtoMessage() {}
+
+func (x *AbandonedReader) ProtoReflect() protoreflect.Message {
+	mi := &file_history_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AbandonedReader.ProtoReflect.Descriptor instead.
+func (*AbandonedReader) Descriptor() ([]byte, []int) {
+	return file_history_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *AbandonedReader) GetClient() string {
+	if x != nil {
+		return x.Client
+	}
+	return ""
+}
+
+func (x *AbandonedReader) GetSubscription() *Subscription {
+	if x != nil {
+		return x.Subscription
+	}
+	return nil
+}
+
+func (x *AbandonedReader) GetByOperator() bool {
+	if x != nil {
+		return x.ByOperator
+	}
+	return false
+}
+
+func (x *AbandonedReader) GetIsConnector() bool {
+	if x != nil {
+		return x.IsConnector
+	}
+	return false
+}
+
+// HistoryMark, of format 16, is a history at one moment. It has offsets first <= n < end.
+type HistoryMark struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            uint64                 `protobuf:"fixed64,1,opt,name=id,proto3" json:"id,omitempty"`
+	First         uint64                 `protobuf:"varint,2,opt,name=first,proto3" json:"first,omitempty"`
+	End           uint64                 `protobuf:"varint,3,opt,name=end,proto3" json:"end,omitempty"`
+	NowUs         uint64                 `protobuf:"fixed64,4,opt,name=now_us,json=nowUs,proto3" json:"now_us,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HistoryMark) Reset() {
+	*x = HistoryMark{}
+	mi := &file_history_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HistoryMark) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HistoryMark) ProtoMessage() {}
+
+func (x *HistoryMark) ProtoReflect() protoreflect.Message {
+	mi := &file_history_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HistoryMark.ProtoReflect.Descriptor instead.
+func (*HistoryMark) Descriptor() ([]byte, []int) {
+	return file_history_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *HistoryMark) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *HistoryMark) GetFirst() uint64 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *HistoryMark) GetEnd() uint64 {
+	if x != nil {
+		return x.End
+	}
+	return 0
+}
+
+func (x *HistoryMark) GetNowUs() uint64 {
+	if x != nil {
+		return x.NowUs
+	}
+	return 0
+}
+
+// ConnectorOverlap, of format 16, recognizes the messages that a connector gets both from the history that it leaves and
+// from its new subscriptions.
+type ConnectorOverlap struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// begin is the history just before the subscriptions were made, and begin_at the shard's clock when they were.
+	Begin   *HistoryMark `protobuf:"bytes,1,opt,name=begin,proto3" json:"begin,omitempty"`
+	BeginAt uint64       `protobuf:"varint,2,opt,name=begin_at,json=beginAt,proto3" json:"begin_at,omitempty"`
+	// copies have one number for each message of the subscriptions: see cluster/shard/connector_overlap.go.
+	Copies        []uint64 `protobuf:"fixed64,3,rep,packed,name=copies,proto3" json:"copies,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConnectorOverlap) Reset() {
+	*x = ConnectorOverlap{}
+	mi := &file_history_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConnectorOverlap) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConnectorOverlap) ProtoMessage() {}
+
+func (x *ConnectorOverlap) ProtoReflect() protoreflect.Message {
+	mi := &file_history_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConnectorOverlap.ProtoReflect.Descriptor instead.
+func (*ConnectorOverlap) Descriptor() ([]byte, []int) {
+	return file_history_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *ConnectorOverlap) GetBegin() *HistoryMark {
+	if x != nil {
+		return x.Begin
+	}
+	return nil
+}
+
+func (x *ConnectorOverlap) GetBeginAt() uint64 {
+	if x != nil {
+		return x.BeginAt
+	}
+	return 0
+}
+
+func (x *ConnectorOverlap) GetCopies() []uint64 {
+	if x != nil {
+		return x.Copies
+	}
+	return nil
+}
+
 // LoadHistory is a history in a backup. Its records follow as a LoadTail.
 type LoadHistory struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -561,7 +772,7 @@ type LoadHistory struct {
 
 func (x *LoadHistory) Reset() {
 	*x = LoadHistory{}
-	mi := &file_history_proto_msgTypes[6]
+	mi := &file_history_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -573,7 +784,7 @@ func (x *LoadHistory) String() string {
 func (*LoadHistory) ProtoMessage() {}
 
 func (x *LoadHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_history_proto_msgTypes[6]
+	mi := &file_history_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -586,7 +797,7 @@ func (x *LoadHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadHistory.ProtoReflect.Descriptor instead.
 func (*LoadHistory) Descriptor() ([]byte, []int) {
-	return file_history_proto_rawDescGZIP(), []int{6}
+	return file_history_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *LoadHistory) GetState() *HistoryState {
@@ -621,14 +832,16 @@ type HistoryRequest struct {
 	// unread_of asks for HistoryReply.unread of these cursors in the history name, in their order.
 	UnreadOf []*HistoryCursor `protobuf:"bytes,30,rep,name=unread_of,json=unreadOf,proto3" json:"unread_of,omitempty"`
 	// behind_in asks for HistoryReply.unread of the reader in group that is furthest behind in this history.
-	BehindIn      string `protobuf:"bytes,31,opt,name=behind_in,json=behindIn,proto3" json:"behind_in,omitempty"`
+	BehindIn string `protobuf:"bytes,31,opt,name=behind_in,json=behindIn,proto3" json:"behind_in,omitempty"`
+	// subscribed: cursor is that of a reader, which misses the rest of a history that was removed.
+	Subscribed    bool `protobuf:"varint,32,opt,name=subscribed,proto3" json:"subscribed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *HistoryRequest) Reset() {
 	*x = HistoryRequest{}
-	mi := &file_history_proto_msgTypes[7]
+	mi := &file_history_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -640,7 +853,7 @@ func (x *HistoryRequest) String() string {
 func (*HistoryRequest) ProtoMessage() {}
 
 func (x *HistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_history_proto_msgTypes[7]
+	mi := &file_history_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -653,7 +866,7 @@ func (x *HistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRequest.ProtoReflect.Descriptor instead.
 func (*HistoryRequest) Descriptor() ([]byte, []int) {
-	return file_history_proto_rawDescGZIP(), []int{7}
+	return file_history_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *HistoryRequest) GetGroup() uint32 {
@@ -726,6 +939,13 @@ func (x *HistoryRequest) GetBehindIn() string {
 	return ""
 }
 
+func (x *HistoryRequest) GetSubscribed() bool {
+	if x != nil {
+		return x.Subscribed
+	}
+	return false
+}
+
 type HistoryReply struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	NotLeader bool                   `protobuf:"varint,1,opt,name=not_leader,json=notLeader,proto3" json:"not_leader,omitempty"`
@@ -748,7 +968,7 @@ type HistoryReply struct {
 
 func (x *HistoryReply) Reset() {
 	*x = HistoryReply{}
-	mi := &file_history_proto_msgTypes[8]
+	mi := &file_history_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -760,7 +980,7 @@ func (x *HistoryReply) String() string {
 func (*HistoryReply) ProtoMessage() {}
 
 func (x *HistoryReply) ProtoReflect() protoreflect.Message {
-	mi := &file_history_proto_msgTypes[8]
+	mi := &file_history_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -773,7 +993,7 @@ func (x *HistoryReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryReply.ProtoReflect.Descriptor instead.
 func (*HistoryReply) Descriptor() ([]byte, []int) {
-	return file_history_proto_rawDescGZIP(), []int{8}
+	return file_history_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *HistoryReply) GetNotLeader() bool {
@@ -858,7 +1078,7 @@ type HistoryUnread struct {
 
 func (x *HistoryUnread) Reset() {
 	*x = HistoryUnread{}
-	mi := &file_history_proto_msgTypes[9]
+	mi := &file_history_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -870,7 +1090,7 @@ func (x *HistoryUnread) String() string {
 func (*HistoryUnread) ProtoMessage() {}
 
 func (x *HistoryUnread) ProtoReflect() protoreflect.Message {
-	mi := &file_history_proto_msgTypes[9]
+	mi := &file_history_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -883,7 +1103,7 @@ func (x *HistoryUnread) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryUnread.ProtoReflect.Descriptor instead.
 func (*HistoryUnread) Descriptor() ([]byte, []int) {
-	return file_history_proto_rawDescGZIP(), []int{9}
+	return file_history_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *HistoryUnread) GetMessages() uint64 {
@@ -974,7 +1194,7 @@ type HistoryReaders struct {
 
 func (x *HistoryReaders) Reset() {
 	*x = HistoryReaders{}
-	mi := &file_history_proto_msgTypes[10]
+	mi := &file_history_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -986,7 +1206,7 @@ func (x *HistoryReaders) String() string {
 func (*HistoryReaders) ProtoMessage() {}
 
 func (x *HistoryReaders) ProtoReflect() protoreflect.Message {
-	mi := &file_history_proto_msgTypes[10]
+	mi := &file_history_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -999,7 +1219,7 @@ func (x *HistoryReaders) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryReaders.ProtoReflect.Descriptor instead.
 func (*HistoryReaders) Descriptor() ([]byte, []int) {
-	return file_history_proto_rawDescGZIP(), []int{10}
+	return file_history_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *HistoryReaders) GetCursors() []*HistoryCursor {
@@ -1035,7 +1255,7 @@ type HistoryInfo struct {
 
 func (x *HistoryInfo) Reset() {
 	*x = HistoryInfo{}
-	mi := &file_history_proto_msgTypes[11]
+	mi := &file_history_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1047,7 +1267,7 @@ func (x *HistoryInfo) String() string {
 func (*HistoryInfo) ProtoMessage() {}
 
 func (x *HistoryInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_history_proto_msgTypes[11]
+	mi := &file_history_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1060,7 +1280,7 @@ func (x *HistoryInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryInfo.ProtoReflect.Descriptor instead.
 func (*HistoryInfo) Descriptor() ([]byte, []int) {
-	return file_history_proto_rawDescGZIP(), []int{11}
+	return file_history_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *HistoryInfo) GetState() *HistoryState {
@@ -1168,7 +1388,7 @@ type HistoryOutlook struct {
 
 func (x *HistoryOutlook) Reset() {
 	*x = HistoryOutlook{}
-	mi := &file_history_proto_msgTypes[12]
+	mi := &file_history_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1180,7 +1400,7 @@ func (x *HistoryOutlook) String() string {
 func (*HistoryOutlook) ProtoMessage() {}
 
 func (x *HistoryOutlook) ProtoReflect() protoreflect.Message {
-	mi := &file_history_proto_msgTypes[12]
+	mi := &file_history_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1193,7 +1413,7 @@ func (x *HistoryOutlook) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryOutlook.ProtoReflect.Descriptor instead.
 func (*HistoryOutlook) Descriptor() ([]byte, []int) {
-	return file_history_proto_rawDescGZIP(), []int{12}
+	return file_history_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *HistoryOutlook) GetBytesPerHour() uint64 {
@@ -1250,7 +1470,7 @@ type HistorySource struct {
 
 func (x *HistorySource) Reset() {
 	*x = HistorySource{}
-	mi := &file_history_proto_msgTypes[13]
+	mi := &file_history_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1262,7 +1482,7 @@ func (x *HistorySource) String() string {
 func (*HistorySource) ProtoMessage() {}
 
 func (x *HistorySource) ProtoReflect() protoreflect.Message {
-	mi := &file_history_proto_msgTypes[13]
+	mi := &file_history_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1275,7 +1495,7 @@ func (x *HistorySource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistorySource.ProtoReflect.Descriptor instead.
 func (*HistorySource) Descriptor() ([]byte, []int) {
-	return file_history_proto_rawDescGZIP(), []int{13}
+	return file_history_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *HistorySource) GetName() []byte {
@@ -1341,17 +1561,33 @@ const file_history_proto_rawDesc = "" +
 	"\rACTION_REMOVE\x10\x03\x12\x12\n" +
 	"\x0eACTION_DECLARE\x10\x04\"%\n" +
 	"\rHistoryBudget\x12\x14\n" +
-	"\x05bytes\x18\x01 \x01(\x04R\x05bytes\"\xda\x01\n" +
+	"\x05bytes\x18\x01 \x01(\x04R\x05bytes\"\xf8\x01\n" +
 	"\vHistoryPage\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x16\n" +
 	"\x06filter\x18\x02 \x01(\tR\x06filter\x12+\n" +
 	"\x04from\x18\x03 \x01(\v2\x17.shoal.v1.HistoryCursorR\x04from\x12+\n" +
 	"\x04next\x18\x04 \x01(\v2\x17.shoal.v1.HistoryCursorR\x04next\x12-\n" +
 	"\bmessages\x18\x05 \x03(\v2\x11.shoal.v1.MessageR\bmessages\x12\x12\n" +
-	"\x04done\x18\x06 \x01(\bR\x04done\"b\n" +
+	"\x04done\x18\x06 \x01(\bR\x04done\x12\x1c\n" +
+	"\tabandoned\x18\a \x01(\bR\tabandoned\"\xa9\x01\n" +
+	"\x0fAbandonedReader\x12\x16\n" +
+	"\x06client\x18\x01 \x01(\tR\x06client\x12:\n" +
+	"\fsubscription\x18\x02 \x01(\v2\x16.shoal.v1.SubscriptionR\fsubscription\x12\x1f\n" +
+	"\vby_operator\x18\x03 \x01(\bR\n" +
+	"byOperator\x12!\n" +
+	"\fis_connector\x18\x04 \x01(\bR\visConnector\"\\\n" +
+	"\vHistoryMark\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x14\n" +
+	"\x05first\x18\x02 \x01(\x04R\x05first\x12\x10\n" +
+	"\x03end\x18\x03 \x01(\x04R\x03end\x12\x15\n" +
+	"\x06now_us\x18\x04 \x01(\x06R\x05nowUs\"r\n" +
+	"\x10ConnectorOverlap\x12+\n" +
+	"\x05begin\x18\x01 \x01(\v2\x15.shoal.v1.HistoryMarkR\x05begin\x12\x19\n" +
+	"\bbegin_at\x18\x02 \x01(\x04R\abeginAt\x12\x16\n" +
+	"\x06copies\x18\x03 \x03(\x06R\x06copies\"b\n" +
 	"\vLoadHistory\x12,\n" +
 	"\x05state\x18\x01 \x01(\v2\x16.shoal.v1.HistoryStateR\x05state\x12%\n" +
-	"\x0ekeeps_declared\x18\x02 \x01(\bR\rkeepsDeclared\"\xd8\x02\n" +
+	"\x0ekeeps_declared\x18\x02 \x01(\bR\rkeepsDeclared\"\xf8\x02\n" +
 	"\x0eHistoryRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12/\n" +
@@ -1362,7 +1598,10 @@ const file_history_proto_rawDesc = "" +
 	"\x0fwithout_expired\x18\a \x01(\bR\x0ewithoutExpired\x12+\n" +
 	"\x11without_publisher\x18\b \x01(\tR\x10withoutPublisher\x124\n" +
 	"\tunread_of\x18\x1e \x03(\v2\x17.shoal.v1.HistoryCursorR\bunreadOf\x12\x1b\n" +
-	"\tbehind_in\x18\x1f \x01(\tR\bbehindIn\"\xb4\x02\n" +
+	"\tbehind_in\x18\x1f \x01(\tR\bbehindIn\x12\x1e\n" +
+	"\n" +
+	"subscribed\x18  \x01(\bR\n" +
+	"subscribed\"\xb4\x02\n" +
 	"\fHistoryReply\x12\x1d\n" +
 	"\n" +
 	"not_leader\x18\x01 \x01(\bR\tnotLeader\x12\x16\n" +
@@ -1431,7 +1670,7 @@ func file_history_proto_rawDescGZIP() []byte {
 }
 
 var file_history_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_history_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_history_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_history_proto_goTypes = []any{
 	(HistoryCommand_Action)(0), // 0: shoal.v1.HistoryCommand.Action
 	(*HistoryDefinition)(nil),  // 1: shoal.v1.HistoryDefinition
@@ -1440,16 +1679,20 @@ var file_history_proto_goTypes = []any{
 	(*HistoryCommand)(nil),     // 4: shoal.v1.HistoryCommand
 	(*HistoryBudget)(nil),      // 5: shoal.v1.HistoryBudget
 	(*HistoryPage)(nil),        // 6: shoal.v1.HistoryPage
-	(*LoadHistory)(nil),        // 7: shoal.v1.LoadHistory
-	(*HistoryRequest)(nil),     // 8: shoal.v1.HistoryRequest
-	(*HistoryReply)(nil),       // 9: shoal.v1.HistoryReply
-	(*HistoryUnread)(nil),      // 10: shoal.v1.HistoryUnread
-	(*HistoryReaders)(nil),     // 11: shoal.v1.HistoryReaders
-	(*HistoryInfo)(nil),        // 12: shoal.v1.HistoryInfo
-	(*HistoryOutlook)(nil),     // 13: shoal.v1.HistoryOutlook
-	(*HistorySource)(nil),      // 14: shoal.v1.HistorySource
-	(*HistoryCursor)(nil),      // 15: shoal.v1.HistoryCursor
-	(*Message)(nil),            // 16: shoal.v1.Message
+	(*AbandonedReader)(nil),    // 7: shoal.v1.AbandonedReader
+	(*HistoryMark)(nil),        // 8: shoal.v1.HistoryMark
+	(*ConnectorOverlap)(nil),   // 9: shoal.v1.ConnectorOverlap
+	(*LoadHistory)(nil),        // 10: shoal.v1.LoadHistory
+	(*HistoryRequest)(nil),     // 11: shoal.v1.HistoryRequest
+	(*HistoryReply)(nil),       // 12: shoal.v1.HistoryReply
+	(*HistoryUnread)(nil),      // 13: shoal.v1.HistoryUnread
+	(*HistoryReaders)(nil),     // 14: shoal.v1.HistoryReaders
+	(*HistoryInfo)(nil),        // 15: shoal.v1.HistoryInfo
+	(*HistoryOutlook)(nil),     // 16: shoal.v1.HistoryOutlook
+	(*HistorySource)(nil),      // 17: shoal.v1.HistorySource
+	(*HistoryCursor)(nil),      // 18: shoal.v1.HistoryCursor
+	(*Message)(nil),            // 19: shoal.v1.Message
+	(*Subscription)(nil),       // 20: shoal.v1.Subscription
 }
 var file_history_proto_depIdxs = []int32{
 	1,  // 0: shoal.v1.HistoryState.definition:type_name -> shoal.v1.HistoryDefinition
@@ -1457,26 +1700,28 @@ var file_history_proto_depIdxs = []int32{
 	3,  // 2: shoal.v1.HistoryState.gaps:type_name -> shoal.v1.HistoryGap
 	0,  // 3: shoal.v1.HistoryCommand.action:type_name -> shoal.v1.HistoryCommand.Action
 	1,  // 4: shoal.v1.HistoryCommand.definition:type_name -> shoal.v1.HistoryDefinition
-	15, // 5: shoal.v1.HistoryPage.from:type_name -> shoal.v1.HistoryCursor
-	15, // 6: shoal.v1.HistoryPage.next:type_name -> shoal.v1.HistoryCursor
-	16, // 7: shoal.v1.HistoryPage.messages:type_name -> shoal.v1.Message
-	2,  // 8: shoal.v1.LoadHistory.state:type_name -> shoal.v1.HistoryState
-	15, // 9: shoal.v1.HistoryRequest.cursor:type_name -> shoal.v1.HistoryCursor
-	15, // 10: shoal.v1.HistoryRequest.unread_of:type_name -> shoal.v1.HistoryCursor
-	12, // 11: shoal.v1.HistoryReply.histories:type_name -> shoal.v1.HistoryInfo
-	16, // 12: shoal.v1.HistoryReply.messages:type_name -> shoal.v1.Message
-	15, // 13: shoal.v1.HistoryReply.next:type_name -> shoal.v1.HistoryCursor
-	10, // 14: shoal.v1.HistoryReply.unread:type_name -> shoal.v1.HistoryUnread
-	15, // 15: shoal.v1.HistoryReaders.cursors:type_name -> shoal.v1.HistoryCursor
-	2,  // 16: shoal.v1.HistoryInfo.state:type_name -> shoal.v1.HistoryState
-	13, // 17: shoal.v1.HistoryInfo.outlook:type_name -> shoal.v1.HistoryOutlook
-	14, // 18: shoal.v1.HistoryOutlook.client:type_name -> shoal.v1.HistorySource
-	14, // 19: shoal.v1.HistoryOutlook.topic:type_name -> shoal.v1.HistorySource
-	20, // [20:20] is the sub-list for method output_type
-	20, // [20:20] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	18, // 5: shoal.v1.HistoryPage.from:type_name -> shoal.v1.HistoryCursor
+	18, // 6: shoal.v1.HistoryPage.next:type_name -> shoal.v1.HistoryCursor
+	19, // 7: shoal.v1.HistoryPage.messages:type_name -> shoal.v1.Message
+	20, // 8: shoal.v1.AbandonedReader.subscription:type_name -> shoal.v1.Subscription
+	8,  // 9: shoal.v1.ConnectorOverlap.begin:type_name -> shoal.v1.HistoryMark
+	2,  // 10: shoal.v1.LoadHistory.state:type_name -> shoal.v1.HistoryState
+	18, // 11: shoal.v1.HistoryRequest.cursor:type_name -> shoal.v1.HistoryCursor
+	18, // 12: shoal.v1.HistoryRequest.unread_of:type_name -> shoal.v1.HistoryCursor
+	15, // 13: shoal.v1.HistoryReply.histories:type_name -> shoal.v1.HistoryInfo
+	19, // 14: shoal.v1.HistoryReply.messages:type_name -> shoal.v1.Message
+	18, // 15: shoal.v1.HistoryReply.next:type_name -> shoal.v1.HistoryCursor
+	13, // 16: shoal.v1.HistoryReply.unread:type_name -> shoal.v1.HistoryUnread
+	18, // 17: shoal.v1.HistoryReaders.cursors:type_name -> shoal.v1.HistoryCursor
+	2,  // 18: shoal.v1.HistoryInfo.state:type_name -> shoal.v1.HistoryState
+	16, // 19: shoal.v1.HistoryInfo.outlook:type_name -> shoal.v1.HistoryOutlook
+	17, // 20: shoal.v1.HistoryOutlook.client:type_name -> shoal.v1.HistorySource
+	17, // 21: shoal.v1.HistoryOutlook.topic:type_name -> shoal.v1.HistorySource
+	22, // [22:22] is the sub-list for method output_type
+	22, // [22:22] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_history_proto_init() }
@@ -1491,7 +1736,7 @@ func file_history_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_history_proto_rawDesc), len(file_history_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   14,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -81,7 +81,11 @@ type ShardMeta struct {
 	// history_budget, of format 14, is bytes of the last HistoryBudget.
 	HistoryBudget uint64 `protobuf:"varint,27,opt,name=history_budget,json=historyBudget,proto3" json:"history_budget,omitempty"`
 	// room, of format 15, has the limits of the last Room.
-	Room          *Room `protobuf:"bytes,28,opt,name=room,proto3" json:"room,omitempty"`
+	Room *Room `protobuf:"bytes,28,opt,name=room,proto3" json:"room,omitempty"`
+	// removed_histories, of format 16, are the latest ones, the oldest first. All their records count as removed.
+	RemovedHistories []*HistoryState `protobuf:"bytes,70,rep,name=removed_histories,json=removedHistories,proto3" json:"removed_histories,omitempty"`
+	// abandoned is of format 16.
+	Abandoned     []*AbandonedReader `protobuf:"bytes,71,rep,name=abandoned,proto3" json:"abandoned,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -315,6 +319,20 @@ func (x *ShardMeta) GetHistoryBudget() uint64 {
 func (x *ShardMeta) GetRoom() *Room {
 	if x != nil {
 		return x.Room
+	}
+	return nil
+}
+
+func (x *ShardMeta) GetRemovedHistories() []*HistoryState {
+	if x != nil {
+		return x.RemovedHistories
+	}
+	return nil
+}
+
+func (x *ShardMeta) GetAbandoned() []*AbandonedReader {
+	if x != nil {
+		return x.Abandoned
 	}
 	return nil
 }
@@ -2454,7 +2472,7 @@ var File_shard_rows_proto protoreflect.FileDescriptor
 const file_shard_rows_proto_rawDesc = "" +
 	"\n" +
 	"\x10shard_rows.proto\x12\bshoal.v1\x1a\rhistory.proto\x1a\rmessage.proto\x1a\n" +
-	"room.proto\x1a\fstream.proto\"\xb2\a\n" +
+	"room.proto\x1a\fstream.proto\"\xb0\b\n" +
 	"\tShardMeta\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\rR\x05group\x12\x18\n" +
@@ -2488,7 +2506,9 @@ const file_shard_rows_proto_rawDesc = "" +
 	"diskBudget\x12\x1b\n" +
 	"\tdisk_debt\x18\x1a \x01(\x12R\bdiskDebt\x12%\n" +
 	"\x0ehistory_budget\x18\x1b \x01(\x04R\rhistoryBudget\x12\"\n" +
-	"\x04room\x18\x1c \x01(\v2\x0e.shoal.v1.RoomR\x04room\"V\n" +
+	"\x04room\x18\x1c \x01(\v2\x0e.shoal.v1.RoomR\x04room\x12C\n" +
+	"\x11removed_histories\x18F \x03(\v2\x16.shoal.v1.HistoryStateR\x10removedHistories\x127\n" +
+	"\tabandoned\x18G \x03(\v2\x19.shoal.v1.AbandonedReaderR\tabandoned\"V\n" +
 	"\aLossRow\x12\x17\n" +
 	"\awall_ms\x18\x01 \x01(\x04R\x06wallMs\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x1a\n" +
@@ -2694,46 +2714,47 @@ func file_shard_rows_proto_rawDescGZIP() []byte {
 
 var file_shard_rows_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 var file_shard_rows_proto_goTypes = []any{
-	(*ShardMeta)(nil),      // 0: shoal.v1.ShardMeta
-	(*LossRow)(nil),        // 1: shoal.v1.LossRow
-	(*OutboxMeta)(nil),     // 2: shoal.v1.OutboxMeta
-	(*ShardCounters)(nil),  // 3: shoal.v1.ShardCounters
-	(*BodyRow)(nil),        // 4: shoal.v1.BodyRow
-	(*FilterRow)(nil),      // 5: shoal.v1.FilterRow
-	(*OutboxRow)(nil),      // 6: shoal.v1.OutboxRow
-	(*RetainedRow)(nil),    // 7: shoal.v1.RetainedRow
-	(*DueRow)(nil),         // 8: shoal.v1.DueRow
-	(*SessionRow)(nil),     // 9: shoal.v1.SessionRow
-	(*BidRow)(nil),         // 10: shoal.v1.BidRow
-	(*WillRow)(nil),        // 11: shoal.v1.WillRow
-	(*QueueRow)(nil),       // 12: shoal.v1.QueueRow
-	(*ReplayRow)(nil),      // 13: shoal.v1.ReplayRow
-	(*LiveRow)(nil),        // 14: shoal.v1.LiveRow
-	(*ReceivedRow)(nil),    // 15: shoal.v1.ReceivedRow
-	(*PendingRow)(nil),     // 16: shoal.v1.PendingRow
-	(*TailRow)(nil),        // 17: shoal.v1.TailRow
-	(*TailMarks)(nil),      // 18: shoal.v1.TailMarks
-	(*ShareMark)(nil),      // 19: shoal.v1.ShareMark
-	(*RemovedRecords)(nil), // 20: shoal.v1.RemovedRecords
-	(*SpoolRow)(nil),       // 21: shoal.v1.SpoolRow
-	(*PartRow)(nil),        // 22: shoal.v1.PartRow
-	(*ClockReading)(nil),   // 23: shoal.v1.ClockReading
-	(*ShardLimits)(nil),    // 24: shoal.v1.ShardLimits
-	(*ClientStatus)(nil),   // 25: shoal.v1.ClientStatus
-	(*Room)(nil),           // 26: shoal.v1.Room
-	(*Target)(nil),         // 27: shoal.v1.Target
-	(*Message)(nil),        // 28: shoal.v1.Message
-	(*RouteChange)(nil),    // 29: shoal.v1.RouteChange
-	(*Pick)(nil),           // 30: shoal.v1.Pick
-	(*Login)(nil),          // 31: shoal.v1.Login
-	(*Owner)(nil),          // 32: shoal.v1.Owner
-	(*Will)(nil),           // 33: shoal.v1.Will
-	(*Subscription)(nil),   // 34: shoal.v1.Subscription
-	(*QueueLimits)(nil),    // 35: shoal.v1.QueueLimits
-	(*ConnectorState)(nil), // 36: shoal.v1.ConnectorState
-	(*HistoryState)(nil),   // 37: shoal.v1.HistoryState
-	(*ReceiveRule)(nil),    // 38: shoal.v1.ReceiveRule
-	(*Open)(nil),           // 39: shoal.v1.Open
+	(*ShardMeta)(nil),       // 0: shoal.v1.ShardMeta
+	(*LossRow)(nil),         // 1: shoal.v1.LossRow
+	(*OutboxMeta)(nil),      // 2: shoal.v1.OutboxMeta
+	(*ShardCounters)(nil),   // 3: shoal.v1.ShardCounters
+	(*BodyRow)(nil),         // 4: shoal.v1.BodyRow
+	(*FilterRow)(nil),       // 5: shoal.v1.FilterRow
+	(*OutboxRow)(nil),       // 6: shoal.v1.OutboxRow
+	(*RetainedRow)(nil),     // 7: shoal.v1.RetainedRow
+	(*DueRow)(nil),          // 8: shoal.v1.DueRow
+	(*SessionRow)(nil),      // 9: shoal.v1.SessionRow
+	(*BidRow)(nil),          // 10: shoal.v1.BidRow
+	(*WillRow)(nil),         // 11: shoal.v1.WillRow
+	(*QueueRow)(nil),        // 12: shoal.v1.QueueRow
+	(*ReplayRow)(nil),       // 13: shoal.v1.ReplayRow
+	(*LiveRow)(nil),         // 14: shoal.v1.LiveRow
+	(*ReceivedRow)(nil),     // 15: shoal.v1.ReceivedRow
+	(*PendingRow)(nil),      // 16: shoal.v1.PendingRow
+	(*TailRow)(nil),         // 17: shoal.v1.TailRow
+	(*TailMarks)(nil),       // 18: shoal.v1.TailMarks
+	(*ShareMark)(nil),       // 19: shoal.v1.ShareMark
+	(*RemovedRecords)(nil),  // 20: shoal.v1.RemovedRecords
+	(*SpoolRow)(nil),        // 21: shoal.v1.SpoolRow
+	(*PartRow)(nil),         // 22: shoal.v1.PartRow
+	(*ClockReading)(nil),    // 23: shoal.v1.ClockReading
+	(*ShardLimits)(nil),     // 24: shoal.v1.ShardLimits
+	(*ClientStatus)(nil),    // 25: shoal.v1.ClientStatus
+	(*Room)(nil),            // 26: shoal.v1.Room
+	(*HistoryState)(nil),    // 27: shoal.v1.HistoryState
+	(*AbandonedReader)(nil), // 28: shoal.v1.AbandonedReader
+	(*Target)(nil),          // 29: shoal.v1.Target
+	(*Message)(nil),         // 30: shoal.v1.Message
+	(*RouteChange)(nil),     // 31: shoal.v1.RouteChange
+	(*Pick)(nil),            // 32: shoal.v1.Pick
+	(*Login)(nil),           // 33: shoal.v1.Login
+	(*Owner)(nil),           // 34: shoal.v1.Owner
+	(*Will)(nil),            // 35: shoal.v1.Will
+	(*Subscription)(nil),    // 36: shoal.v1.Subscription
+	(*QueueLimits)(nil),     // 37: shoal.v1.QueueLimits
+	(*ConnectorState)(nil),  // 38: shoal.v1.ConnectorState
+	(*ReceiveRule)(nil),     // 39: shoal.v1.ReceiveRule
+	(*Open)(nil),            // 40: shoal.v1.Open
 }
 var file_shard_rows_proto_depIdxs = []int32{
 	2,  // 0: shoal.v1.ShardMeta.outboxes:type_name -> shoal.v1.OutboxMeta
@@ -2743,39 +2764,41 @@ var file_shard_rows_proto_depIdxs = []int32{
 	25, // 4: shoal.v1.ShardMeta.statuses:type_name -> shoal.v1.ClientStatus
 	1,  // 5: shoal.v1.ShardMeta.losses:type_name -> shoal.v1.LossRow
 	26, // 6: shoal.v1.ShardMeta.room:type_name -> shoal.v1.Room
-	27, // 7: shoal.v1.OutboxMeta.target:type_name -> shoal.v1.Target
-	28, // 8: shoal.v1.BodyRow.message:type_name -> shoal.v1.Message
-	29, // 9: shoal.v1.OutboxRow.route:type_name -> shoal.v1.RouteChange
-	30, // 10: shoal.v1.OutboxRow.picks:type_name -> shoal.v1.Pick
-	30, // 11: shoal.v1.DueRow.pick:type_name -> shoal.v1.Pick
-	31, // 12: shoal.v1.DueRow.login:type_name -> shoal.v1.Login
-	32, // 13: shoal.v1.SessionRow.former:type_name -> shoal.v1.Owner
-	33, // 14: shoal.v1.SessionRow.will:type_name -> shoal.v1.Will
-	34, // 15: shoal.v1.SessionRow.subscriptions:type_name -> shoal.v1.Subscription
-	15, // 16: shoal.v1.SessionRow.received:type_name -> shoal.v1.ReceivedRow
-	35, // 17: shoal.v1.SessionRow.limits:type_name -> shoal.v1.QueueLimits
-	13, // 18: shoal.v1.SessionRow.replays:type_name -> shoal.v1.ReplayRow
-	10, // 19: shoal.v1.SessionRow.bid:type_name -> shoal.v1.BidRow
-	11, // 20: shoal.v1.SessionRow.wills:type_name -> shoal.v1.WillRow
-	36, // 21: shoal.v1.SessionRow.connector:type_name -> shoal.v1.ConnectorState
-	17, // 22: shoal.v1.SessionRow.tail:type_name -> shoal.v1.TailRow
-	37, // 23: shoal.v1.SessionRow.history:type_name -> shoal.v1.HistoryState
-	38, // 24: shoal.v1.SessionRow.receive_rules:type_name -> shoal.v1.ReceiveRule
-	39, // 25: shoal.v1.BidRow.open:type_name -> shoal.v1.Open
-	16, // 26: shoal.v1.WillRow.pending:type_name -> shoal.v1.PendingRow
-	34, // 27: shoal.v1.ReplayRow.subscription:type_name -> shoal.v1.Subscription
-	14, // 28: shoal.v1.ReplayRow.seen:type_name -> shoal.v1.LiveRow
-	16, // 29: shoal.v1.ReceivedRow.pending:type_name -> shoal.v1.PendingRow
-	16, // 30: shoal.v1.ReceivedRow.retained:type_name -> shoal.v1.PendingRow
-	27, // 31: shoal.v1.PendingRow.target:type_name -> shoal.v1.Target
-	18, // 32: shoal.v1.TailRow.marks:type_name -> shoal.v1.TailMarks
-	19, // 33: shoal.v1.TailMarks.shares:type_name -> shoal.v1.ShareMark
-	20, // 34: shoal.v1.TailMarks.removed:type_name -> shoal.v1.RemovedRecords
-	35, // [35:35] is the sub-list for method output_type
-	35, // [35:35] is the sub-list for method input_type
-	35, // [35:35] is the sub-list for extension type_name
-	35, // [35:35] is the sub-list for extension extendee
-	0,  // [0:35] is the sub-list for field type_name
+	27, // 7: shoal.v1.ShardMeta.removed_histories:type_name -> shoal.v1.HistoryState
+	28, // 8: shoal.v1.ShardMeta.abandoned:type_name -> shoal.v1.AbandonedReader
+	29, // 9: shoal.v1.OutboxMeta.target:type_name -> shoal.v1.Target
+	30, // 10: shoal.v1.BodyRow.message:type_name -> shoal.v1.Message
+	31, // 11: shoal.v1.OutboxRow.route:type_name -> shoal.v1.RouteChange
+	32, // 12: shoal.v1.OutboxRow.picks:type_name -> shoal.v1.Pick
+	32, // 13: shoal.v1.DueRow.pick:type_name -> shoal.v1.Pick
+	33, // 14: shoal.v1.DueRow.login:type_name -> shoal.v1.Login
+	34, // 15: shoal.v1.SessionRow.former:type_name -> shoal.v1.Owner
+	35, // 16: shoal.v1.SessionRow.will:type_name -> shoal.v1.Will
+	36, // 17: shoal.v1.SessionRow.subscriptions:type_name -> shoal.v1.Subscription
+	15, // 18: shoal.v1.SessionRow.received:type_name -> shoal.v1.ReceivedRow
+	37, // 19: shoal.v1.SessionRow.limits:type_name -> shoal.v1.QueueLimits
+	13, // 20: shoal.v1.SessionRow.replays:type_name -> shoal.v1.ReplayRow
+	10, // 21: shoal.v1.SessionRow.bid:type_name -> shoal.v1.BidRow
+	11, // 22: shoal.v1.SessionRow.wills:type_name -> shoal.v1.WillRow
+	38, // 23: shoal.v1.SessionRow.connector:type_name -> shoal.v1.ConnectorState
+	17, // 24: shoal.v1.SessionRow.tail:type_name -> shoal.v1.TailRow
+	27, // 25: shoal.v1.SessionRow.history:type_name -> shoal.v1.HistoryState
+	39, // 26: shoal.v1.SessionRow.receive_rules:type_name -> shoal.v1.ReceiveRule
+	40, // 27: shoal.v1.BidRow.open:type_name -> shoal.v1.Open
+	16, // 28: shoal.v1.WillRow.pending:type_name -> shoal.v1.PendingRow
+	36, // 29: shoal.v1.ReplayRow.subscription:type_name -> shoal.v1.Subscription
+	14, // 30: shoal.v1.ReplayRow.seen:type_name -> shoal.v1.LiveRow
+	16, // 31: shoal.v1.ReceivedRow.pending:type_name -> shoal.v1.PendingRow
+	16, // 32: shoal.v1.ReceivedRow.retained:type_name -> shoal.v1.PendingRow
+	29, // 33: shoal.v1.PendingRow.target:type_name -> shoal.v1.Target
+	18, // 34: shoal.v1.TailRow.marks:type_name -> shoal.v1.TailMarks
+	19, // 35: shoal.v1.TailMarks.shares:type_name -> shoal.v1.ShareMark
+	20, // 36: shoal.v1.TailMarks.removed:type_name -> shoal.v1.RemovedRecords
+	37, // [37:37] is the sub-list for method output_type
+	37, // [37:37] is the sub-list for method input_type
+	37, // [37:37] is the sub-list for extension type_name
+	37, // [37:37] is the sub-list for extension extendee
+	0,  // [0:37] is the sub-list for field type_name
 }
 
 func init() { file_shard_rows_proto_init() }

@@ -267,6 +267,8 @@ const (
 	// From any node, of format 14. A connector that reads a history queues again what it has passed, from
 	// history.since_us to history.until_us. That replaces an earlier such command.
 	ConnectorCommand_ACTION_REWIND ConnectorCommand_Action = 15
+	// From the owner, of format 16. The history that subscriptions have replaced is read up to former.
+	ConnectorCommand_ACTION_END_OVERLAP ConnectorCommand_Action = 16
 )
 
 // Enum value maps for ConnectorCommand_Action.
@@ -288,6 +290,7 @@ var (
 		12: "ACTION_CLAIM",
 		14: "ACTION_NOTE",
 		15: "ACTION_REWIND",
+		16: "ACTION_END_OVERLAP",
 	}
 	ConnectorCommand_Action_value = map[string]int32{
 		"ACTION_NONE":        0,
@@ -306,6 +309,7 @@ var (
 		"ACTION_CLAIM":       12,
 		"ACTION_NOTE":        14,
 		"ACTION_REWIND":      15,
+		"ACTION_END_OVERLAP": 16,
 	}
 )
 
@@ -2566,7 +2570,9 @@ type ConnectorState struct {
 	Excluded []string `protobuf:"bytes,11,rep,name=excluded,proto3" json:"excluded,omitempty"`
 	// first_cluster, of format 15, is the lost cluster whose session at the other broker a restored
 	// bridge continues; empty for none.
-	FirstCluster  string `protobuf:"bytes,12,opt,name=first_cluster,json=firstCluster,proto3" json:"first_cluster,omitempty"`
+	FirstCluster string `protobuf:"bytes,12,opt,name=first_cluster,json=firstCluster,proto3" json:"first_cluster,omitempty"`
+	// overlap, of format 16, is set while the connector finishes a history that its subscriptions have replaced.
+	Overlap       *ConnectorOverlap `protobuf:"bytes,13,opt,name=overlap,proto3" json:"overlap,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2685,6 +2691,13 @@ func (x *ConnectorState) GetFirstCluster() string {
 	return ""
 }
 
+func (x *ConnectorState) GetOverlap() *ConnectorOverlap {
+	if x != nil {
+		return x.Overlap
+	}
+	return nil
+}
+
 // ConnectorNote is something that the owner of a connector has learned from a message, and that
 // later owners need. The shard does not read it.
 type ConnectorNote struct {
@@ -2764,7 +2777,10 @@ type ConnectorCommand struct {
 	KeepNotes bool     `protobuf:"varint,16,opt,name=keep_notes,json=keepNotes,proto3" json:"keep_notes,omitempty"`
 	// history, of format 14, belongs to the definition: the connector reads filters there, and has no routes. It
 	// keeps its place as long as the name stays.
-	History       *HistoryCursor `protobuf:"bytes,17,opt,name=history,proto3" json:"history,omitempty"`
+	History *HistoryCursor `protobuf:"bytes,17,opt,name=history,proto3" json:"history,omitempty"`
+	// former, of format 16, is the history that the connector has read so far; absent if that does not exist. What it has
+	// up to there is read with the former filters, before anything else.
+	Former        *HistoryMark `protobuf:"bytes,18,opt,name=former,proto3" json:"former,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2914,6 +2930,13 @@ func (x *ConnectorCommand) GetKeepNotes() bool {
 func (x *ConnectorCommand) GetHistory() *HistoryCursor {
 	if x != nil {
 		return x.History
+	}
+	return nil
+}
+
+func (x *ConnectorCommand) GetFormer() *HistoryMark {
+	if x != nil {
+		return x.Former
 	}
 	return nil
 }
@@ -6567,7 +6590,7 @@ const file_stream_proto_rawDesc = "" +
 	"\ttoo_large\x18\b \x03(\x04R\btooLarge\x12\x18\n" +
 	"\arefused\x18\t \x03(\x04R\arefused\x12*\n" +
 	"\x11window_is_guessed\x18\n" +
-	" \x01(\bR\x0fwindowIsGuessed\"\x97\x03\n" +
+	" \x01(\bR\x0fwindowIsGuessed\"\xcd\x03\n" +
 	"\x0eConnectorState\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\x06R\vincarnation\x12\x1e\n" +
 	"\n" +
@@ -6583,10 +6606,11 @@ const file_stream_proto_rawDesc = "" +
 	"\x05notes\x18\n" +
 	" \x03(\v2\x17.shoal.v1.ConnectorNoteR\x05notes\x12\x1a\n" +
 	"\bexcluded\x18\v \x03(\tR\bexcluded\x12#\n" +
-	"\rfirst_cluster\x18\f \x01(\tR\ffirstCluster\"7\n" +
+	"\rfirst_cluster\x18\f \x01(\tR\ffirstCluster\x124\n" +
+	"\aoverlap\x18\r \x01(\v2\x1a.shoal.v1.ConnectorOverlapR\aoverlap\"7\n" +
 	"\rConnectorNote\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value\"\x8c\a\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value\"\xd3\a\n" +
 	"\x10ConnectorCommand\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x129\n" +
 	"\x06action\x18\x02 \x01(\x0e2!.shoal.v1.ConnectorCommand.ActionR\x06action\x12\x12\n" +
@@ -6608,7 +6632,8 @@ const file_stream_proto_rawDesc = "" +
 	"\bexcluded\x18\x0f \x03(\tR\bexcluded\x12\x1d\n" +
 	"\n" +
 	"keep_notes\x18\x10 \x01(\bR\tkeepNotes\x121\n" +
-	"\ahistory\x18\x11 \x01(\v2\x17.shoal.v1.HistoryCursorR\ahistory\"\xbc\x02\n" +
+	"\ahistory\x18\x11 \x01(\v2\x17.shoal.v1.HistoryCursorR\ahistory\x12-\n" +
+	"\x06former\x18\x12 \x01(\v2\x15.shoal.v1.HistoryMarkR\x06former\"\xd4\x02\n" +
 	"\x06Action\x12\x0f\n" +
 	"\vACTION_NONE\x10\x00\x12\x11\n" +
 	"\rACTION_CREATE\x10\x01\x12\x10\n" +
@@ -6626,7 +6651,8 @@ const file_stream_proto_rawDesc = "" +
 	"\x12ACTION_NOTE_REMOTE\x10\r\x12\x10\n" +
 	"\fACTION_CLAIM\x10\f\x12\x0f\n" +
 	"\vACTION_NOTE\x10\x0e\x12\x11\n" +
-	"\rACTION_REWIND\x10\x0f\"O\n" +
+	"\rACTION_REWIND\x10\x0f\x12\x16\n" +
+	"\x12ACTION_END_OVERLAP\x10\x10\"O\n" +
 	"\x0eConnectorEntry\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12+\n" +
 	"\amessage\x18\x02 \x01(\v2\x11.shoal.v1.MessageR\amessage\"k\n" +
@@ -7035,9 +7061,11 @@ var file_stream_proto_goTypes = []any{
 	(*Message)(nil),              // 89: shoal.v1.Message
 	(*Will)(nil),                 // 90: shoal.v1.Will
 	(*Subscription)(nil),         // 91: shoal.v1.Subscription
-	(*HistoryCursor)(nil),        // 92: shoal.v1.HistoryCursor
-	(*LoadHistory)(nil),          // 93: shoal.v1.LoadHistory
-	(*Login)(nil),                // 94: shoal.v1.Login
+	(*ConnectorOverlap)(nil),     // 92: shoal.v1.ConnectorOverlap
+	(*HistoryCursor)(nil),        // 93: shoal.v1.HistoryCursor
+	(*HistoryMark)(nil),          // 94: shoal.v1.HistoryMark
+	(*LoadHistory)(nil),          // 95: shoal.v1.LoadHistory
+	(*Login)(nil),                // 96: shoal.v1.Login
 }
 var file_stream_proto_depIdxs = []int32{
 	5,   // 0: shoal.v1.Entry.proposals:type_name -> shoal.v1.Proposal
@@ -7107,68 +7135,70 @@ var file_stream_proto_depIdxs = []int32{
 	22,  // 64: shoal.v1.TargetPick.target:type_name -> shoal.v1.Target
 	9,   // 65: shoal.v1.TargetPick.pick:type_name -> shoal.v1.Pick
 	27,  // 66: shoal.v1.ConnectorState.notes:type_name -> shoal.v1.ConnectorNote
-	3,   // 67: shoal.v1.ConnectorCommand.action:type_name -> shoal.v1.ConnectorCommand.Action
-	15,  // 68: shoal.v1.ConnectorCommand.limits:type_name -> shoal.v1.QueueLimits
-	29,  // 69: shoal.v1.ConnectorCommand.entries:type_name -> shoal.v1.ConnectorEntry
-	27,  // 70: shoal.v1.ConnectorCommand.notes:type_name -> shoal.v1.ConnectorNote
-	92,  // 71: shoal.v1.ConnectorCommand.history:type_name -> shoal.v1.HistoryCursor
-	89,  // 72: shoal.v1.ConnectorEntry.message:type_name -> shoal.v1.Message
-	89,  // 73: shoal.v1.RejectedMessage.message:type_name -> shoal.v1.Message
-	33,  // 74: shoal.v1.Tick.readings:type_name -> shoal.v1.ClockReading
-	89,  // 75: shoal.v1.Page.messages:type_name -> shoal.v1.Message
-	89,  // 76: shoal.v1.Live.message:type_name -> shoal.v1.Message
-	40,  // 77: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
-	22,  // 78: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
-	21,  // 79: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
-	42,  // 80: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
-	43,  // 81: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
-	44,  // 82: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
-	47,  // 83: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
-	48,  // 84: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
-	49,  // 85: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
-	66,  // 86: shoal.v1.Load.tails:type_name -> shoal.v1.LoadTail
-	93,  // 87: shoal.v1.Load.histories:type_name -> shoal.v1.LoadHistory
-	89,  // 88: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
-	90,  // 89: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
-	91,  // 90: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
-	15,  // 91: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
-	45,  // 92: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
-	26,  // 93: shoal.v1.LoadSession.connector:type_name -> shoal.v1.ConnectorState
-	46,  // 94: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
-	89,  // 95: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
-	90,  // 96: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
-	89,  // 97: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
-	9,   // 98: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
-	46,  // 99: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
-	42,  // 100: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
-	43,  // 101: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
-	52,  // 102: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
-	51,  // 103: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
-	38,  // 104: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
-	94,  // 105: shoal.v1.ArrivalWill.login:type_name -> shoal.v1.Login
-	22,  // 106: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
-	21,  // 107: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
-	89,  // 108: shoal.v1.Dispatch.message:type_name -> shoal.v1.Message
-	58,  // 109: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
-	57,  // 110: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
-	22,  // 111: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
-	22,  // 112: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
-	61,  // 113: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
-	1,   // 114: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
-	61,  // 115: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
-	22,  // 116: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
-	2,   // 117: shoal.v1.Answer.code:type_name -> shoal.v1.Code
-	62,  // 118: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
-	64,  // 119: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
-	65,  // 120: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
-	63,  // 121: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
-	67,  // 122: shoal.v1.LoadTail.records:type_name -> shoal.v1.LoadRecord
-	89,  // 123: shoal.v1.LoadRecord.message:type_name -> shoal.v1.Message
-	124, // [124:124] is the sub-list for method output_type
-	124, // [124:124] is the sub-list for method input_type
-	124, // [124:124] is the sub-list for extension type_name
-	124, // [124:124] is the sub-list for extension extendee
-	0,   // [0:124] is the sub-list for field type_name
+	92,  // 67: shoal.v1.ConnectorState.overlap:type_name -> shoal.v1.ConnectorOverlap
+	3,   // 68: shoal.v1.ConnectorCommand.action:type_name -> shoal.v1.ConnectorCommand.Action
+	15,  // 69: shoal.v1.ConnectorCommand.limits:type_name -> shoal.v1.QueueLimits
+	29,  // 70: shoal.v1.ConnectorCommand.entries:type_name -> shoal.v1.ConnectorEntry
+	27,  // 71: shoal.v1.ConnectorCommand.notes:type_name -> shoal.v1.ConnectorNote
+	93,  // 72: shoal.v1.ConnectorCommand.history:type_name -> shoal.v1.HistoryCursor
+	94,  // 73: shoal.v1.ConnectorCommand.former:type_name -> shoal.v1.HistoryMark
+	89,  // 74: shoal.v1.ConnectorEntry.message:type_name -> shoal.v1.Message
+	89,  // 75: shoal.v1.RejectedMessage.message:type_name -> shoal.v1.Message
+	33,  // 76: shoal.v1.Tick.readings:type_name -> shoal.v1.ClockReading
+	89,  // 77: shoal.v1.Page.messages:type_name -> shoal.v1.Message
+	89,  // 78: shoal.v1.Live.message:type_name -> shoal.v1.Message
+	40,  // 79: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
+	22,  // 80: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
+	21,  // 81: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
+	42,  // 82: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
+	43,  // 83: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
+	44,  // 84: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
+	47,  // 85: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
+	48,  // 86: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
+	49,  // 87: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
+	66,  // 88: shoal.v1.Load.tails:type_name -> shoal.v1.LoadTail
+	95,  // 89: shoal.v1.Load.histories:type_name -> shoal.v1.LoadHistory
+	89,  // 90: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
+	90,  // 91: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
+	91,  // 92: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
+	15,  // 93: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
+	45,  // 94: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
+	26,  // 95: shoal.v1.LoadSession.connector:type_name -> shoal.v1.ConnectorState
+	46,  // 96: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
+	89,  // 97: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
+	90,  // 98: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
+	89,  // 99: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
+	9,   // 100: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
+	46,  // 101: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
+	42,  // 102: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
+	43,  // 103: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
+	52,  // 104: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
+	51,  // 105: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
+	38,  // 106: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
+	96,  // 107: shoal.v1.ArrivalWill.login:type_name -> shoal.v1.Login
+	22,  // 108: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
+	21,  // 109: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
+	89,  // 110: shoal.v1.Dispatch.message:type_name -> shoal.v1.Message
+	58,  // 111: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
+	57,  // 112: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
+	22,  // 113: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
+	22,  // 114: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
+	61,  // 115: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
+	1,   // 116: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
+	61,  // 117: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
+	22,  // 118: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
+	2,   // 119: shoal.v1.Answer.code:type_name -> shoal.v1.Code
+	62,  // 120: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
+	64,  // 121: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
+	65,  // 122: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
+	63,  // 123: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
+	67,  // 124: shoal.v1.LoadTail.records:type_name -> shoal.v1.LoadRecord
+	89,  // 125: shoal.v1.LoadRecord.message:type_name -> shoal.v1.Message
+	126, // [126:126] is the sub-list for method output_type
+	126, // [126:126] is the sub-list for method input_type
+	126, // [126:126] is the sub-list for extension type_name
+	126, // [126:126] is the sub-list for extension extendee
+	0,   // [0:126] is the sub-list for field type_name
 }
 
 func init() { file_stream_proto_init() }
