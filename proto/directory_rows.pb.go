@@ -432,7 +432,11 @@ type NodeRow struct {
 	Refused []string `protobuf:"bytes,7,rep,name=refused,proto3" json:"refused,omitempty"`
 	// removed: the node is no member any more. What is kept is what it must be
 	// refused by.
-	Removed       bool `protobuf:"varint,8,opt,name=removed,proto3" json:"removed,omitempty"`
+	Removed bool `protobuf:"varint,8,opt,name=removed,proto3" json:"removed,omitempty"`
+	// routes_boot, of format 16, names the routes of a process that has kept them through a grace.
+	// routes_fence is the fence number at which its latest grace began.
+	RoutesBoot    uint64 `protobuf:"varint,9,opt,name=routes_boot,json=routesBoot,proto3" json:"routes_boot,omitempty"`
+	RoutesFence   uint64 `protobuf:"varint,10,opt,name=routes_fence,json=routesFence,proto3" json:"routes_fence,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -521,6 +525,20 @@ func (x *NodeRow) GetRemoved() bool {
 		return x.Removed
 	}
 	return false
+}
+
+func (x *NodeRow) GetRoutesBoot() uint64 {
+	if x != nil {
+		return x.RoutesBoot
+	}
+	return 0
+}
+
+func (x *NodeRow) GetRoutesFence() uint64 {
+	if x != nil {
+		return x.RoutesFence
+	}
+	return 0
 }
 
 // PlacementRow is where a shard's replicas are, the preferred leader first.
@@ -906,7 +924,7 @@ const file_directory_rows_proto_rawDesc = "" +
 	"\btransfer\x18\n" +
 	" \x01(\v2\x12.shoal.v1.TransferR\btransfer\x12\x1a\n" +
 	"\bretained\x18\v \x01(\bR\bretained\x12\x1a\n" +
-	"\breplicas\x18\f \x01(\rR\breplicas\"\xd7\x01\n" +
+	"\breplicas\x18\f \x01(\rR\breplicas\"\x9b\x02\n" +
 	"\aNodeRow\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12&\n" +
 	"\x04info\x18\x02 \x01(\v2\x12.shoal.v1.NodeInfoR\x04info\x12\x0e\n" +
@@ -915,7 +933,11 @@ const file_directory_rows_proto_rawDesc = "" +
 	"\adrained\x18\x05 \x01(\bR\adrained\x12\x18\n" +
 	"\aleaving\x18\x06 \x01(\bR\aleaving\x12\x18\n" +
 	"\arefused\x18\a \x03(\tR\arefused\x12\x18\n" +
-	"\aremoved\x18\b \x01(\bR\aremoved\"\xc4\x01\n" +
+	"\aremoved\x18\b \x01(\bR\aremoved\x12\x1f\n" +
+	"\vroutes_boot\x18\t \x01(\x04R\n" +
+	"routesBoot\x12!\n" +
+	"\froutes_fence\x18\n" +
+	" \x01(\x04R\vroutesFence\"\xc4\x01\n" +
 	"\fPlacementRow\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x1a\n" +
 	"\breplicas\x18\x02 \x03(\tR\breplicas\x12\x18\n" +

@@ -392,6 +392,16 @@ func (m *NodeRow) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.RoutesFence != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.RoutesFence))
+		i--
+		dAtA[i] = 0x50
+	}
+	if m.RoutesBoot != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.RoutesBoot))
+		i--
+		dAtA[i] = 0x48
+	}
 	if m.Removed {
 		i--
 		if m.Removed {
@@ -927,6 +937,12 @@ func (m *NodeRow) SizeVT() (n int) {
 	}
 	if m.Removed {
 		n += 2
+	}
+	if m.RoutesBoot != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.RoutesBoot))
+	}
+	if m.RoutesFence != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.RoutesFence))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -2192,6 +2208,44 @@ func (m *NodeRow) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.Removed = bool(v != 0)
+		case 9:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field RoutesBoot", wireType)
+			}
+			m.RoutesBoot = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.RoutesBoot |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 10:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field RoutesFence", wireType)
+			}
+			m.RoutesFence = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.RoutesFence |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

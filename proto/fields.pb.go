@@ -2,6 +2,46 @@
 
 package shoalpb
 
+func (m *AbsenceRequest) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "AbsenceRequest"
+	}
+	return ""
+}
+
+func (m *AbsenceReply) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "AbsenceReply"
+	}
+	if m.Skipped != nil {
+		if name := m.Skipped.findUnknown(); name != "" {
+			return name
+		}
+	}
+	if m.Read != nil {
+		if name := m.Read.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *AbsenceNames) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "AbsenceNames"
+	}
+	return ""
+}
+
 func (m *Birth) findUnknown() string {
 	if m == nil {
 		return ""

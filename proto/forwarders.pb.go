@@ -6,6 +6,12 @@ import (
 	proto "google.golang.org/protobuf/proto"
 )
 
+func (m *AbsenceRequest) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *AbsenceReply) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *AbsenceNames) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
 func (m *Birth) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *SetReplicas) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }

@@ -1614,7 +1614,9 @@ type ReplayRow struct {
 	TailFrom uint64 `protobuf:"varint,8,opt,name=tail_from,json=tailFrom,proto3" json:"tail_from,omitempty"`
 	TailTo   uint64 `protobuf:"varint,9,opt,name=tail_to,json=tailTo,proto3" json:"tail_to,omitempty"`
 	// established, of format 15: the subscription is older than the replay, or than the connection.
-	Established   bool `protobuf:"varint,10,opt,name=established,proto3" json:"established,omitempty"`
+	Established bool `protobuf:"varint,10,opt,name=established,proto3" json:"established,omitempty"`
+	// plain, of format 16, has hashes of the topics whose latest live message had no RETAIN, ascending.
+	Plain         []uint64 `protobuf:"fixed64,11,rep,packed,name=plain,proto3" json:"plain,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1717,6 +1719,13 @@ func (x *ReplayRow) GetEstablished() bool {
 		return x.Established
 	}
 	return false
+}
+
+func (x *ReplayRow) GetPlain() []uint64 {
+	if x != nil {
+		return x.Plain
+	}
+	return nil
 }
 
 // LiveRow is a topic that was published retained and delivered while a replay had
@@ -2621,7 +2630,7 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\bQueueRow\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\fR\x05queue\x12\x16\n" +
-	"\x06shares\x18\x03 \x03(\tR\x06shares\"\xac\x02\n" +
+	"\x06shares\x18\x03 \x03(\tR\x06shares\"\xc2\x02\n" +
 	"\tReplayRow\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12:\n" +
 	"\fsubscription\x18\x02 \x01(\v2\x16.shoal.v1.SubscriptionR\fsubscription\x12\x14\n" +
@@ -2633,7 +2642,8 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\ttail_from\x18\b \x01(\x04R\btailFrom\x12\x17\n" +
 	"\atail_to\x18\t \x01(\x04R\x06tailTo\x12 \n" +
 	"\vestablished\x18\n" +
-	" \x01(\bR\vestablished\"\xbf\x01\n" +
+	" \x01(\bR\vestablished\x12\x14\n" +
+	"\x05plain\x18\v \x03(\x06R\x05plain\"\xbf\x01\n" +
 	"\aLiveRow\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1e\n" +
 	"\n" +

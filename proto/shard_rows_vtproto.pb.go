@@ -1403,6 +1403,15 @@ func (m *ReplayRow) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if len(m.Plain) > 0 {
+		for iNdEx := len(m.Plain) - 1; iNdEx >= 0; iNdEx-- {
+			i -= 8
+			binary.LittleEndian.PutUint64(dAtA[i:], uint64(m.Plain[iNdEx]))
+		}
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.Plain)*8))
+		i--
+		dAtA[i] = 0x5a
+	}
 	if m.Established {
 		i--
 		if m.Established {
@@ -2739,6 +2748,9 @@ func (m *ReplayRow) SizeVT() (n int) {
 	}
 	if m.Established {
 		n += 2
+	}
+	if len(m.Plain) > 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(len(m.Plain)*8)) + len(m.Plain)*8
 	}
 	n += len(m.unknownFields)
 	return n
@@ -6925,6 +6937,58 @@ func (m *ReplayRow) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.Established = bool(v != 0)
+		case 11:
+			if wireType == 1 {
+				var v uint64
+				if (iNdEx + 8) > l {
+					return io.ErrUnexpectedEOF
+				}
+				v = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
+				iNdEx += 8
+				m.Plain = append(m.Plain, v)
+			} else if wireType == 2 {
+				var packedLen int
+				for shift := uint(0); ; shift += 7 {
+					if shift >= 64 {
+						return protohelpers.ErrIntOverflow
+					}
+					if iNdEx >= l {
+						return io.ErrUnexpectedEOF
+					}
+					b := dAtA[iNdEx]
+					iNdEx++
+					packedLen |= int(b&0x7F) << shift
+					if b < 0x80 {
+						break
+					}
+				}
+				if packedLen < 0 {
+					return protohelpers.ErrInvalidLength
+				}
+				postIndex := iNdEx + packedLen
+				if postIndex < 0 {
+					return protohelpers.ErrInvalidLength
+				}
+				if postIndex > l {
+					return io.ErrUnexpectedEOF
+				}
+				var elementCount int
+				elementCount = packedLen / 8
+				if elementCount != 0 && len(m.Plain) == 0 {
+					m.Plain = make([]uint64, 0, elementCount)
+				}
+				for iNdEx < postIndex {
+					var v uint64
+					if (iNdEx + 8) > l {
+						return io.ErrUnexpectedEOF
+					}
+					v = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
+					iNdEx += 8
+					m.Plain = append(m.Plain, v)
+				}
+			} else {
+				return fmt.Errorf("proto: wrong wireType = %d for field Plain", wireType)
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
