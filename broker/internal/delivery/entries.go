@@ -62,7 +62,7 @@ func (t *Turn) Deliver(entries []session.Delivery) {
 
 func (t *Turn) addEntry(d *session.Delivery) {
 	switch q := t.s.queue; {
-	case d.QoS == 0: // of a replay; it is in the queue to limit its speed
+	case d.QoS == 0: // it is retained, or must not overtake a retained one
 		t.addReplayed(*d)
 	case d.Released: // the session keeps no message
 		q.session.Deliver(*d)

@@ -54,6 +54,9 @@ const (
 	// size.
 	maxLiveTopics  = 1 << 14
 	liveTopicBytes = 48
+	// maxPlainTopics bounds the topics without RETAIN that the replays of a session remember: those of a large plant fit.
+	maxPlainTopics  = 1 << 18
+	plainTopicBytes = 16
 	// minReplayBackoff and maxReplayBackoff: a shard without a leader elects one in about a
 	// second; a cluster may be without a quorum for long.
 	minReplayBackoff = 100 * time.Millisecond

@@ -1,8 +1,6 @@
 package delivery
 
 import (
-	"math"
-
 	"github.com/shoalmq/shoal/broker/message"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/session"
@@ -13,15 +11,15 @@ import (
 // This file takes the live messages of a transient session. The holder lends them until it has handled Ready, so a
 // message that has to wait is copied.
 
-// isPrompt reports whether m neither waits for other messages nor concerns a replay.
-func (s *Sender) isPrompt(m *shoalpb.Message) bool {
-	return (s.queue == nil || !s.queue.hasWaitingLive()) && (s.replays == nil || !m.Retain)
+// isPrompt reports whether a new message neither waits for others nor concerns a replay.
+func (s *Sender) isPrompt() bool {
+	return (s.queue == nil || !s.queue.hasWaitingLive()) && s.replays == nil
 }
 
 // TrySendQoS0 is OfferQoS0 or OfferSharedQoS0 if all that they would do is to send the message. Then it returns true, and
 // the holder counts the message itself. w.Burst is needed only if the output is full.
 func (s *Sender) TrySendQoS0(w *Wire, f *message.Fanout, retain bool, ids []uint32) (sent bool) {
-	if !s.isPrompt(f.Message) || w.Burst.Bytes > 0 && !w.Burst.Tracked && isLarge(outputBacklog(w)) {
+	if !s.isPrompt() || w.Burst.Bytes > 0 && !w.Burst.Tracked && isLarge(outputBacklog(w)) {
 		return false
 	}
 	return s.appendQoS0(w, f, retain, ids) == NotDropped
@@ -29,7 +27,7 @@ func (s *Sender) TrySendQoS0(w *Wire, f *message.Fanout, retain bool, ids []uint
 
 // TrySend is to Offer what TrySendQoS0 is to OfferQoS0. It needs no w.Burst.
 func (s *Sender) TrySend(w *Wire, d *session.Delivery) (sent bool) {
-	if s.queue == nil || !s.isPrompt(d.Message) || !w.Serving || w.Gated || !mayStart(w, d) ||
+	if s.queue == nil || !s.isPrompt() || !w.Serving || w.Gated || !mayStart(w, d) ||
 		session.ContentBytes(d) > maxTriedBytes || !w.mayReceive(d.Message) || !s.fits(w, d) {
 		return false
 	}
@@ -52,18 +50,22 @@ func mayStart(w *Wire, d *session.Delivery) bool {
 // the message has RETAIN 1.
 func (t *Turn) OfferQoS0(f *message.Fanout, retain bool, ids []uint32, live *Live) {
 	rs := t.s.replays
+	rs.recordRetained(f.Message)
+	value, staysLive := rs.isReplacedBy(live, t.env.Client.ID)
 	if q := t.s.queue; q != nil && !t.env.Client.Durable && q.hasWaitingLive() {
-		d := session.Delivery{Retain: retain, Identifiers: ids, Message: f.Message}
-		if live == nil || rs == nil { // a replay has to know at once whether it was sent
-			d.After = q.session.LastSeq()
-		}
+		d := session.Delivery{Retain: retain || value && !staysLive, Identifiers: ids, Message: f.Message, After: q.session.LastSeq()}
 		if t.mustDelay(&d) {
 			d.Message = f.Keep()
-			t.delay(d)
+			if t.delay(d); staysLive && !retain {
+				t.ready.Counts.Matched++
+				d.Retain = true
+				t.delay(d)
+			}
+			rs.recordLive(live, value)
+			rs.recordPlain(d.Message)
 			return
 		}
 	}
-	value, staysLive := rs.isReplacedBy(live, t.env.Client.ID)
 	reason := t.writeQoS0(f, retain || value && !staysLive, ids)
 	if reason == NotDropped && staysLive && !retain {
 		t.ready.Counts.Matched++
@@ -71,6 +73,7 @@ func (t *Turn) OfferQoS0(f *message.Fanout, retain bool, ids []uint32, live *Liv
 	}
 	if reason == NotDropped {
 		rs.recordLive(live, value)
+		rs.recordPlain(f.Message)
 		return
 	}
 	if reason == OutputFull || reason == NoMemory { // a replay cannot make up for the other reasons
@@ -86,6 +89,7 @@ func (t *Turn) Offer(f *message.Fanout, d *session.Delivery, live *Live) {
 		t.count(Closed)
 		return
 	}
+	t.s.replays.recordRetained(f.Message)
 	value, staysLive := t.s.replays.isReplacedBy(live, t.env.Client.ID)
 	if staysLive = staysLive && !d.Retain; value && !staysLive {
 		d.Retain, d.Value = true, true
@@ -105,6 +109,7 @@ func (t *Turn) Offer(f *message.Fanout, d *session.Delivery, live *Live) {
 	switch {
 	case taken:
 		t.s.replays.recordLive(live, value)
+		t.s.replays.recordPlain(f.Message)
 	case session.ContentBytes(d) <= t.env.Client.MaxQueuedBytes: // a larger one never fits
 		t.s.replays.recordMissed(live)
 	}
@@ -207,9 +212,7 @@ func (t *Turn) makeRoom(d *session.Delivery) bool {
 		}
 		delete(q.deadlines, oldest.Seq)
 		t.ready.Counts.Queued--
-		if oldest.Message.Retain && oldest.Share == "" {
-			t.s.replays.recordMissed(&Live{Message: oldest.Message, Stamp: math.MaxUint64})
-		}
+		t.recordLost(&oldest)
 		t.lose(oldest.Message, Oldest)
 	}
 	return true

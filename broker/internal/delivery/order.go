@@ -107,6 +107,9 @@ func (t *Turn) sendQoS0(f *message.Fanout, d *session.Delivery) {
 	case reason.IsRefusal() && d.Share != "":
 		t.passOn(*d)
 	case reason != NotDropped:
+		if reason == OutputFull || reason == NoMemory {
+			t.recordLost(d)
+		}
 		t.lose(d.Message, reason)
 	}
 }

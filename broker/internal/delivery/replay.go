@@ -21,7 +21,7 @@ import (
 // replaces the retained message: it is delivered with RETAIN 1, and the replay leaves the
 // topic out ([MQTT-4.6.0-6]). A subscription that is not new gets it with RETAIN 0 first. If the client loses
 // such a message after the page with its topic was requested, the replay comes back to the topic at its end
-// (replay_missed.go).
+// (replay_missed.go). A live message without RETAIN makes the replay leave its topic out too (replay_plain.go).
 type replayState struct {
 	// unfinished has all replays that have not ended. queue has the replays to read next, in order;
 	// some may have ended.
@@ -52,21 +52,25 @@ type replayState struct {
 	roundAfter                      uint64
 
 	live liveTopics
+	// plainTopics is the sum of len(Replay.plain).
+	plainTopics int
 }
 
 // bytes estimates the memory of all replays.
 func (rs *replayState) bytes() int {
-	return rs.filterBytes + rs.pageBytes + rs.missedBytes + (len(rs.live.current)+len(rs.live.previous))*liveTopicBytes
+	return rs.filterBytes + rs.pageBytes + rs.missedBytes + (len(rs.live.current)+len(rs.live.previous))*liveTopicBytes +
+		rs.plainTopics*plainTopicBytes
 }
 
 // Replay is the sending of retained messages for one subscription.
 type Replay struct {
 	filter       string
-	subscribedAt uint64          // when the subscription was made, in the time of Live.Stamp
-	progress     *replayProgress // nil until its first page is wanted
-	waiter       any             // the argument of Prefetch, until the first page arrives
-	index        int             // position in replayState.unfinished
-	bytes        int32           // memory of the filter
+	subscribedAt uint64              // when the subscription was made, in the time of Live.Stamp
+	progress     *replayProgress     // nil until its first page is wanted
+	plain        map[uint64]struct{} // hashes of the topics whose latest message had no RETAIN
+	waiter       any                 // the argument of Prefetch, until the first page arrives
+	index        int                 // position in replayState.unfinished
+	bytes        int32               // memory of the filter
 	ended        bool
 	probeQueued  bool // it is or was in replayState.unprobed
 	noLocal      bool // the subscription has No Local
@@ -129,6 +133,7 @@ func (t *Turn) WithdrawReplay(r *Replay, replaces bool) {
 	if rs == nil {
 		return
 	}
+	rs.forgetPlain(r)
 	if replaces {
 		if earlier := rs.unfinished.find(r.filter); earlier != nil {
 			earlier.noLocal = r.noLocal
@@ -228,6 +233,7 @@ func (rs *replayState) end(r *Replay) {
 	r.ended = true
 	rs.unfinished.remove(r)
 	rs.filterBytes -= int(r.bytes)
+	rs.forgetPlain(r)
 	if r.progress != nil {
 		rs.dropPage(r)
 		rs.forgetMissed(r)
@@ -249,7 +255,7 @@ func (t *Turn) continueReplays() {
 		case r != nil && r.progress.page != nil && r.beforeSuback:
 			return
 		case r != nil && r.progress.page != nil:
-			t.sendDelayed(true) // they may be older values
+			t.sendDelayed(false) // they may be older values
 			t.sendNextRetained(rs, r)
 		case rs.requesting:
 			return
@@ -372,7 +378,7 @@ func (t *Turn) sendRetained(rs *replayState, r *Replay, m *shoalpb.Message) bool
 	}
 	live := rs.live.latestSince(hashOf(r.filter, m.Topic), page.sub.Born)
 	switch {
-	case page.sub.NoLocal && m.Publisher == t.env.Client.ID:
+	case page.sub.NoLocal && m.Publisher == t.env.Client.ID, r.endsPlain(m.Topic):
 	case live == nil:
 		t.deliverRetained(rs, page, m, true)
 	case rs.live.latestSince(hashOf(r.filter, m.Topic, m.Publisher), page.sub.Born) != nil:

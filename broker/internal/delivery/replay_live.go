@@ -2,7 +2,9 @@ package delivery
 
 import (
 	"hash/maphash"
+	"math"
 
+	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/topic"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -113,16 +115,22 @@ func (rs *replayState) eachWaiting(m *Live, visit func(*Replay)) {
 		return
 	}
 	name := m.Message.Topic
-	try := func(r *Replay) bool {
+	rs.eachMatching(name, func(r *Replay) {
 		if m.Stamp >= r.subscribedAt && r.waitsFor(name) && (m.Copies == nil || m.Copies.IsFor(m.Index, r.filter)) {
 			visit(r)
 		}
+	})
+}
+
+// eachMatching calls visit for the replays whose filters match a Topic Name, also for those that are only announced.
+func (rs *replayState) eachMatching(name string, visit func(*Replay)) {
+	rs.unfinished.match(name, func(r *Replay) bool {
+		visit(r)
 		return true
-	}
-	rs.unfinished.match(name, try)
+	})
 	for _, r := range rs.subscribing {
 		if topic.MatchOne(r.filter, name) {
-			try(r)
+			visit(r)
 		}
 	}
 }
@@ -177,6 +185,13 @@ func (rs *replayState) recordMissed(m *Live) {
 			rs.revisit(r, m.Message.Topic)
 		}
 	})
+}
+
+// recordLost is recordMissed for a live message that has waited, with or without RETAIN.
+func (t *Turn) recordLost(d *session.Delivery) {
+	if d.Message.Retain && d.Share == "" {
+		t.s.replays.recordMissed(&Live{Message: d.Message, Stamp: math.MaxUint64})
+	}
 }
 
 // replaySet has the unfinished replays of a session, at most one for each filter. A client may
