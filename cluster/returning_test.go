@@ -141,42 +141,32 @@ func TestRepeatedSubscription(t *testing.T) {
 	})
 }
 
-// TestStormGetsRetainedMessages: in a storm SUBACK does not wait for the replay, which still follows. With QoS 0 it does.
+// TestStormGetsRetainedMessages: SUBACK waits for the replay in a storm too.
 func TestStormGetsRetainedMessages(t *testing.T) {
 	skipIfShort(t)
 	worldtest.Run(t, func(t *testing.T) {
-		const devices = 1800
+		const devices = 1200
 		c := newCluster(t, 3, 2)
 		pub := c.at("n1").open(t, "pub", true, 0)
 		publishRetained(t, pub, "config", "kept")
 		const flush = 5 * time.Millisecond
 		defer slowDisks(c, flush)() // or each device could be done before the next one comes
-		early := make(chan bool, devices)
+		late := make(chan time.Duration, devices)
 		for i := range devices {
 			time.Sleep(300 * time.Microsecond)
 			go func() {
-				arrived, qos := make(chan time.Time, 1), uint32(min(i%10, 1))
+				arrived := make(chan time.Time, 1)
 				r := session.OpenRequest{Client: fmt.Sprint("device", i), ExpirySeconds: 3600}
 				x := c.at(fmt.Sprint("n", 1+i%3)).openWith(t, r, func(session.Delivery) { arrived <- time.Now() })
-				asked := time.Now()
-				x.subscribe("config", qos)
+				x.subscribe("config", uint32(min(i%10, 1)))
 				suback := time.Now()
-				late := wait(t, "the retained message", arrived).Sub(suback)
-				isEarly := late > flush && suback.Sub(asked) < outbound.ReplayPatience // the notice of the replay's end may be a packet ahead of the message
-				if isEarly && qos == 0 {
-					t.Errorf("device %d has got SUBACK for QoS 0 %v before the retained message", i, late)
-				}
-				early <- isEarly
+				late <- wait(t, "the retained message", arrived).Sub(suback)
 			}()
 		}
-		count := 0
 		for range devices {
-			if wait(t, "a device", early) {
-				count++
+			if by := wait(t, "a device", late); by > flush { // the notice of the replay's end may be a packet ahead of the message
+				t.Fatalf("a device has got SUBACK %v before the retained message", by)
 			}
-		}
-		if count < devices/4 || count >= devices*9/10 { // the first ones are no storm yet
-			t.Errorf("only %d of %d SUBACKs came before the replay", count, devices)
 		}
 	})
 }

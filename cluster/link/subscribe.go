@@ -21,7 +21,6 @@ type subscribeRequest struct {
 	subs     []*shoalpb.Subscription // nil once they are sent
 	searched time.Duration           // how long it has waited in resumedSubscriptions
 	replays  bool                    // some subscription gets retained messages
-	hasQoS0  bool                    // so a retained message would be lost if the client left after SUBACK
 	noSpace  bool                    // there is no disk space or memory for new subscriptions
 	done     func(existed []bool, err error)
 	existed  []bool    // taken from the shard's answer
@@ -47,7 +46,6 @@ func (r *subscribeRequest) send() {
 	l := r.link
 	n, s := l.proc.N, &l.durable.subscriber
 	c := &shoalpb.Subscribe{Client: l.client, Conn: l.conn, Subscriptions: r.subs, Replay: n.Replays(r.subs)}
-	r.hasQoS0 = slices.ContainsFunc(r.subs, func(s *shoalpb.Subscription) bool { return s.Qos == 0 })
 	r.subs, r.replays = nil, slices.ContainsFunc(c.Replay, func(group uint32) bool { return group != 0 })
 	if r.replays {
 		s.mu.Lock()
@@ -88,12 +86,12 @@ func (r *subscribeRequest) answered(_ uint64, a *shoalpb.Answer, err error) {
 
 // visible waits until all retained messages of the session's subscriptions are delivered, but at most for
 // outbound.ReplayPatience. So SUBACK usually follows a short replay, and messages that are published after it
-// come as live messages. In a storm of CONNECTs it does not wait, so that the replays of many clients can begin together.
+// come as live messages.
 func (r *subscribeRequest) visible(err error) {
 	l, s := r.link, &r.link.durable.subscriber
-	closed, isStorm := l.isClosed(), l.proc.N.Peers.Cycle.IsStorm()
+	closed := l.isClosed()
 	s.mu.Lock()
-	if err != nil || s.replay == nil || closed || isStorm && !r.hasQoS0 {
+	if err != nil || s.replay == nil || closed {
 		s.mu.Unlock()
 		r.done(r.existed, err)
 		return
