@@ -79,7 +79,7 @@ func (c *conn) publishQoS0(s *scratch, name string, code packet.Code) error {
 	p, m := &s.publish, &s.message
 	message.Fill(m, p, name, c.accepted.clientID)
 	m.User = c.messageUser()
-	link := c.accepted.linkToFollow()
+	link := c.accepted.linkToFollow(p.Retain)
 	if p.Retain { // [MQTT-3.3.1-5]; before the match, see session.Link
 		c.retainQoS0(c.copyMessage(s, name))
 	}

@@ -7,11 +7,12 @@ import (
 )
 
 // QoS 0 messages normally go straight to the Cluster. While earlier messages of the connection are under way, they go
-// through the Link, which keeps them in order.
+// through the Link, which keeps them in order. So do retained ones, which it loses less easily.
 
 // orderedLink is a session.Link that keeps the order across QoS.
 type orderedLink interface {
 	IsPublishing() bool
+	TakesRetained() bool
 	Bypassed()
 	Follow(m *shoalpb.Message, routed func(), done func(error)) (congested bool)
 }
@@ -36,7 +37,13 @@ func (a *connectResult) beginLinkPath() {
 }
 
 // linkToFollow returns the Link if a QoS 0 message has to go through it. Only the packet handler calls it.
-func (a *connectResult) linkToFollow() orderedLink {
+func (a *connectResult) linkToFollow(retain bool) orderedLink {
+	if retain {
+		if l, ok := a.link.(orderedLink); ok && l.TakesRetained() {
+			a.beginLinkPath()
+			return l
+		}
+	}
 	if a.lastPath == pathLink {
 		if l, ok := a.link.(orderedLink); ok && l.IsPublishing() {
 			return l

@@ -99,6 +99,10 @@ func (s *peerServer) Holdings(_ context.Context, r *shoalpb.HoldingsRequest) (*s
 	return s.n.Links.Leads.AcceptHoldings(r), nil
 }
 
+func (s *peerServer) Absence(_ context.Context, r *shoalpb.AbsenceRequest) (*shoalpb.AbsenceReply, error) {
+	return s.n.Links.AcceptAbsence(r), nil
+}
+
 func (s *peerServer) Clients(_ context.Context, r *shoalpb.ClientsRequest) (*shoalpb.ClientsReply, error) {
 	return s.n.Links.AcceptClients(r), nil
 }

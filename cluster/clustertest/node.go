@@ -52,6 +52,8 @@ type Node struct {
 	View     *routing.View
 	Peers    *peers.Peers
 	Log      *slog.Logger
+	// Version, if not 0, is what the nodes serve. Set it before Create.
+	Version uint32
 
 	t    testing.TB
 	name string
@@ -159,7 +161,7 @@ func (n *Node) Commit(p *shoalpb.Proposal) {
 // of each is up.
 func (n *Node) Create(shards uint32, nodes ...string) {
 	n.t.Helper()
-	b := &shoalpb.Birth{ClusterId: ClusterID, Version: stream.LastFormat, Shards: shards}
+	b := &shoalpb.Birth{ClusterId: ClusterID, Version: cmp.Or(n.Version, stream.LastFormat), Shards: shards}
 	for _, node := range nodes {
 		b.Members = append(b.Members, &shoalpb.NodeDisk{Node: node, Disk: Disk})
 	}
@@ -179,7 +181,9 @@ func Info(node, disk string, boot uint64) *shoalpb.NodeInfo {
 // Up records that a process is up.
 func (n *Node) Up(node, disk string, boot uint64) {
 	n.t.Helper()
-	n.Commit(&shoalpb.Proposal{NodeUp: &shoalpb.NodeUp{Node: Info(node, disk, boot)}})
+	info := Info(node, disk, boot)
+	info.Version = cmp.Or(n.Version, info.Version)
+	n.Commit(&shoalpb.Proposal{NodeUp: &shoalpb.NodeUp{Node: info}})
 }
 
 // Down records that a process has ended.

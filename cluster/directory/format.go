@@ -8,6 +8,7 @@ type rules struct {
 	// These follow the cluster's version.
 	RecoveryKeepsAddedShards bool // a recovery adopts the streams of shards that this copy does not know
 	RecoveryFencesAll        bool // a recovery raises the boot of the node that remains, too
+	KeepsRoutes              bool // a process keeps its routes through its grace
 
 	// This follows the format of the entry.
 	BansEndByClock bool // a ban ends by the directory's clock, not by the wall clock of each node
@@ -16,7 +17,7 @@ type rules struct {
 // rulesOf returns the rules of a format, or of the cluster version with that number.
 func rulesOf(format uint32) rules {
 	taken, flow := format >= stream.FormatTaken, format >= stream.FormatFlow
-	return rules{RecoveryKeepsAddedShards: taken, RecoveryFencesAll: taken, BansEndByClock: flow}
+	return rules{RecoveryKeepsAddedShards: taken, RecoveryFencesAll: taken, KeepsRoutes: format >= stream.FormatLastWord, BansEndByClock: flow}
 }
 
 // hasConnectorRecords reports whether a cluster of this version keeps connectors in records of their own. It is none of the

@@ -11,7 +11,7 @@ import (
 // for Shares.
 type Targets struct {
 	// Shards have durable subscribers, Nodes are processes with transient ones. Each occurs
-	// once, in no particular order.
+	// once, in no particular order. A process may be in its grace.
 	Shards []ShardTarget
 	Nodes  []NodeTarget
 	// Shares are the matching Shared Subscriptions; each gets one copy. Their members are
@@ -42,16 +42,16 @@ func (m *machine) Match(topic string, t *Targets) { m.routes.match(topic, t) }
 
 func (r *routes) match(topic string, t *Targets) {
 	t.Shards, t.Nodes = t.Shards[:0], t.Nodes[:0]
-	r.shared.match(topic, r.sources.alive, t)
 	t.sum = slices.Grow(t.sum[:0], len(r.sources.alive))[:len(r.sources.alive)]
 	clear(t.sum)
+	r.matchShares(topic, t)
 	r.trie.Match(topic, func(p filterPos) bool {
 		r.filters.at(p).merge(t.sum)
 		return true
 	})
 	for i := range t.sum {
 		t.sum[i].each(r.sources.alive[i], func(bit int, qos uint8) {
-			if o := r.sources.byID[64*i+bit]; o.Node == "" {
+			if o, _ := r.presentSource(r.sources.byID[64*i+bit].Source); o.Node == "" {
 				t.Shards = append(t.Shards, ShardTarget{Group: o.Group, QoS: qos})
 			} else {
 				t.Nodes = append(t.Nodes, NodeTarget{Node: o.Node, Boot: o.Boot, QoS: qos})
@@ -72,7 +72,7 @@ func (m *machine) Share(name string) ShareTargets { return m.routes.shareTargets
 
 func (r *routes) shareTargets(name string) ShareTargets {
 	if sh := r.shared.share(name); sh != nil {
-		return ShareTargets{Share: name, Candidates: sh.candidates(r.sources.alive), Turns: sh.turns}
+		return ShareTargets{Share: name, Candidates: r.candidates(sh), Turns: sh.turns}
 	}
 	return ShareTargets{Share: name}
 }

@@ -17,6 +17,7 @@ type routes struct {
 	trie    topic.Trie[filterPos] // index of the plain filters
 	shared  shares
 	sources sources
+	kept    map[string]keptRoutes // by node
 	recent  recentChanges
 	// dirty are the filters whose routes changed since the last checkpoint was frozen. A filter that was
 	// removed and added again may be listed several times. nextCheckpoint is the number of the checkpoint
@@ -31,7 +32,7 @@ type routes struct {
 }
 
 func newRoutes() *routes {
-	return &routes{trie: topic.Trie[filterPos]{Unordered: true}, sources: sources{ids: map[Source]int{}}, nextCheckpoint: 1}
+	return &routes{trie: topic.Trie[filterPos]{Unordered: true}, sources: sources{ids: map[Source]int{}}, kept: map[string]keptRoutes{}, nextCheckpoint: 1}
 }
 
 // apply adds or removes one route. An invalid filter is answered with "quota".

@@ -82,6 +82,7 @@ func (m *machine) nodeRows() (rows []row) {
 		rows = append(rows, row{bucketNodes, []byte(name), encode(&shoalpb.NodeRow{
 			Format: rowFormat, Info: n.Info, Up: n.Up, Fence: n.Fence,
 			Drained: n.Drained, Leaving: n.Leaving, Refused: n.refused, Removed: n.removed,
+			RoutesBoot: m.routes.kept[name].boot, RoutesFence: m.routes.kept[name].fence,
 		})})
 	}
 	return rows
@@ -98,6 +99,9 @@ func (m *machine) loadNode(k, v []byte) error {
 	m.nodes[string(k)] = &Node{
 		Info: r.Info, Up: r.Up, Fence: r.Fence,
 		Drained: r.Drained, Leaving: r.Leaving, refused: r.Refused, removed: r.Removed,
+	}
+	if r.RoutesFence != 0 {
+		m.routes.kept[string(k)] = keptRoutes{boot: r.RoutesBoot, present: r.Info.Boot, fence: r.RoutesFence, isAway: !r.Up}
 	}
 	return nil
 }

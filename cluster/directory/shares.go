@@ -90,17 +90,21 @@ func (s *shares) delete(sh *share) {
 	}
 }
 
-// match fills t.Shares with the Shared Subscriptions that match the Topic Name and have a
-// living target.
-func (s *shares) match(topic string, alive []uint64, t *Targets) {
+// matchShares fills t.Shares with the Shared Subscriptions that match the Topic Name and have a
+// candidate. If the only members are at processes in their grace, it adds these to t.sum: they miss the message.
+func (r *routes) matchShares(topic string, t *Targets) {
 	t.Shares = t.Shares[:0]
-	if s.byFilter.Len() == 0 {
+	if r.shared.byFilter.Len() == 0 {
 		return
 	}
-	s.byFilter.Match(topic, func(set *shareSet) bool {
+	r.shared.byFilter.Match(topic, func(set *shareSet) bool {
 		for _, sh := range set.shares {
-			if candidates := sh.candidates(alive); candidates != nil {
+			if candidates := r.candidates(sh); candidates != nil {
 				t.Shares = append(t.Shares, ShareTargets{Share: sh.name, Candidates: candidates, Turns: sh.turns})
+				continue
+			}
+			for _, x := range sh.targets {
+				t.sum[x.id/64].set(x.id%64, x.qos)
 			}
 		}
 		return true
@@ -139,11 +143,11 @@ func (sh *share) remove(source Source) {
 	sh.targets = slices.Delete(sh.targets, i, i+1)
 }
 
-// candidates returns the living targets, nil if there are none.
-func (sh *share) candidates(alive []uint64) (candidates []ShareCandidate) {
+// candidates returns the living targets that are in no grace, nil if there are none.
+func (r *routes) candidates(sh *share) (candidates []ShareCandidate) {
 	for _, t := range sh.targets {
-		if isAlive(alive, t.target) {
-			candidates = append(candidates, ShareCandidate{t.Source, t.qos, t.members, t.attached, t.behind, t.seats, t.atMostOnce})
+		if source, isAway := r.presentSource(t.Source); isAlive(r.sources.alive, t.target) && !isAway {
+			candidates = append(candidates, ShareCandidate{source, t.qos, t.members, t.attached, t.behind, t.seats, t.atMostOnce})
 		}
 	}
 	return candidates

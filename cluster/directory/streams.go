@@ -3,8 +3,8 @@ package directory
 import shoalpb "github.com/shoalmq/shoal/proto"
 
 // This file handles the streams of route changes. The last RouteChange that was accepted from a source
-// decides its route. A fence ends the stream of a process and its routes together. So nothing from a
-// fenced process is accepted or matched again.
+// decides its route. A fence ends the stream of a process and its routes together, unless the process may
+// come back (routes_kept.go).
 
 // FenceNumber returns how many NodeUps and NodeDowns have changed something.
 func (m *machine) FenceNumber() uint64 { return m.streams.FenceNumber() }
@@ -25,9 +25,9 @@ func (m *machine) applyBatch(b *shoalpb.Batch, eff *Effects) Result {
 	if b.Node == "" {
 		source.Boot = 0
 	}
-	before := m.streams.Last(b.Node, b.Boot, b.Group)
+	stored, before := m.routes.storedSource(source), m.streams.Last(b.Node, b.Boot, b.Group)
 	answer := m.streams.Apply(b, func(_ uint64, c *shoalpb.Command) *shoalpb.Answer {
-		return commandKinds.Apply(c)(m.routes, source, c)
+		return commandKinds.Apply(c)(m.routes, stored, c)
 	})
 	if answer.Refusal == shoalpb.Refusal_REFUSAL_NONE && answer.Last != before {
 		eff.Routed = append(eff.Routed, source)
@@ -44,7 +44,7 @@ func (m *machine) fenceBelow(node string, boot uint64, eff *Effects) uint64 {
 func (m *machine) fence(f *shoalpb.NodeBoot, eff *Effects) uint64 {
 	number := m.streams.FenceNumber() + 1
 	m.streams.Fence(number, []*shoalpb.NodeBoot{f})
-	m.routes.fence(f.Node, f.Boot)
+	m.routes.followFence(f, number, m.rulesOf(m.version).KeepsRoutes)
 	eff.Fences, eff.Nodes = true, true
 	return number
 }
@@ -55,7 +55,8 @@ func (m *machine) raiseFenceNumber(eff *Effects) {
 	eff.Fences, eff.Nodes = true, true
 }
 
-// isFenced reports whether a source is a fenced process.
+// isFenced reports whether a source is a fenced process that has lost its routes.
 func (m *machine) isFenced(source Source) bool {
-	return source.Node != "" && source.Boot < m.streams.MinBoot(source.Node)
+	k, kept := m.routes.kept[source.Node]
+	return source.Node != "" && source.Boot < m.streams.MinBoot(source.Node) && !(kept && source.Boot == k.boot)
 }

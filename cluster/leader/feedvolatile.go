@@ -30,7 +30,9 @@ func (fs *feeds) deliver(all []shard.Volatile) {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
 	for _, v := range all {
-		if !fs.queueForNode(v) {
+		if v.Kept {
+			fs.shard.config.drop(loss.ForwardLost, v.Client, v.Message)
+		} else if !fs.queueForNode(v) {
 			fs.hold(v)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 // FirstPages is Page with a zero cursor for each filter, but all pages share the two waits for retained
 // publishes. If the pages are large or slow to read, it returns only those of the first filters, but at least one.
 func (r *Registers) FirstPages(ctx context.Context, filters []string) (pages []session.RetainedPage, err error) {
-	if err := r.settleAll(ctx); err != nil {
+	if err := r.noteWhile(filters, func() error { return r.settleAll(ctx) }); err != nil {
 		return nil, err
 	}
 	// The size of the messages is unknown, so the steps begin small.

@@ -37,6 +37,7 @@ type Registers struct {
 	// extraPages bounds what all calls of FirstPages read at the same time, beyond one page each.
 	extraPages pageQuota
 	slowReads  slowReadWarner
+	graceReads graceReads
 
 	// Owned by search, whose calls follow each other:
 	lastCounts []retainedCount // the shards' answers to the last search
@@ -64,7 +65,7 @@ func (r *Registers) Page(parent context.Context, filter string, at session.Retai
 		register = r.view.FirstRegisterOf(filter)
 	}
 	if (at.After == "" || at.Settle) && !at.Done {
-		if err := r.settle(ctx, register); err != nil {
+		if err := r.noteWhile([]string{filter}, func() error { return r.settle(ctx, register) }); err != nil {
 			return nil, 0, at, err
 		}
 	}

@@ -92,7 +92,15 @@ func (r *Registers) AcceptSearch(ctx context.Context, req *shoalpb.RetainedReque
 // search asks the shards that may have matching topics. Before they answer, retained publishes that were
 // matched without a visible subscription must be in their registers. Nearly always no retained publish was in transit
 // since the last search. The shards' counts then show that, and the shards are asked only once.
-func (r *Registers) search(parent context.Context, filters []string) ([]bool, error) {
+func (r *Registers) search(ctx context.Context, filters []string) (some []bool, err error) {
+	err = r.noteWhile(filters, func() error {
+		some, err = r.searchOnce(ctx, filters)
+		return err
+	})
+	return some, err
+}
+
+func (r *Registers) searchOnce(parent context.Context, filters []string) ([]bool, error) {
 	sent := r.view.Lease.IsSettled()
 	if sent && r.unchanged {
 		if some, err := r.askShards(parent, filters); err != nil || r.unchanged {

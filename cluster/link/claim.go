@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/internal/loss"
 	"github.com/shoalmq/shoal/cluster/outbound"
+	"github.com/shoalmq/shoal/cluster/routing"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -37,20 +39,26 @@ func (n *Links) Suspend() {
 func (n *Links) Claim(ctx context.Context, boot, fence uint64) (closed int) {
 	p := n.proc.Load()
 	n.View.MetFence(fence)
+	p.isClaiming.Store(true)
+	defer p.isClaiming.Store(false)
 	n.Boot.Store(boot)
 	links := p.clients.all()
-	lost := p.findLost(ctx, links, fence)
+	lost, meanwhile := n.inquire(ctx, links, boot, fence)
 	void := map[outbound.Answerer]bool{}
-	p.Routes.Resend() // from now on SUBACK waits for the new routes
+	hasRoutes := false
+	n.View.Read(func(d *routing.Machine) { hasRoutes = d.KeptRoutes(n.Peers.Node()) != 0 })
+	if !hasRoutes {
+		p.Routes.Resend() // from now on SUBACK waits for the new routes
+	}
 	for _, l := range append(links, p.operatorLinks.all()...) {
 		err := lost[l]
-		if err == nil && !l.repeatRetained() {
+		if err == nil && !l.repeatRetained(meanwhile) {
 			err = errUndecided
 		}
 		if err != nil {
 			l.void()
 			void[l] = true
-		} else if l.mayHaveMissed() {
+		} else if l.durable == nil && slices.ContainsFunc(l.sink.Describe("").Subscriptions, meanwhile.mayHaveMissed) {
 			err = errMissed
 		}
 		if err != nil && l.conn != 0 && l.IsOpen() {
@@ -62,10 +70,19 @@ func (n *Links) Claim(ctx context.Context, boot, fence uint64) (closed int) {
 	return closed
 }
 
-// findLost asks the shards which links still own their sessions. It returns why each of the others has to end.
-func (p *Process) findLost(parent context.Context, links []*Link, fence uint64) map[*Link]error {
+// inquire asks at the same time what has become of the links, and what has happened to their messages.
+func (n *Links) inquire(parent context.Context, links []*Link, boot, fence uint64) (lost map[*Link]error, meanwhile *absence) {
 	ctx, cancel := context.WithTimeout(parent, claimTimeout)
 	defer cancel()
+	var asked sync.WaitGroup
+	asked.Go(func() { lost = n.proc.Load().findLost(ctx, links, fence) })
+	meanwhile = n.askAbsence(ctx, boot, fence)
+	asked.Wait()
+	return lost, meanwhile
+}
+
+// findLost asks the shards which links still own their sessions. It returns why each of the others has to end.
+func (p *Process) findLost(ctx context.Context, links []*Link, fence uint64) map[*Link]error {
 	answers, done := make([]atomic.Pointer[shoalpb.AwaitAnswer], len(links)), task.NewSignal()
 	var answered atomic.Int64
 	byShard := map[uint32][]*awaitQuestion{}
@@ -103,17 +120,10 @@ func (p *Process) findLost(parent context.Context, links []*Link, fence uint64) 
 	return lost
 }
 
-// mayHaveMissed reports whether the link's session is transient, and has a subscription that may lose nothing. The reader of a
-// history goes on at its own position.
-func (l *Link) mayHaveMissed() bool {
-	return l.durable == nil && slices.ContainsFunc(l.sink.Describe("").Subscriptions, func(s *shoalpb.Subscription) bool {
-		return s.Qos > 0 && s.History == nil
-	})
-}
-
-// repeatRetained publishes the retained messages that are on their way once more. A subscription that was made during the fence
-// has not waited for them, and is not among their targets. It returns false if one has QoS 2.
-func (l *Link) repeatRetained() (ok bool) {
+// repeatRetained publishes a retained message that is on its way once more, if a subscription that was made during the fence has
+// looked for it: that has not waited for it, and is not among its targets. The last message of the topic follows, so that it stays
+// the last. repeatRetained returns false if one of them has QoS 2.
+func (l *Link) repeatRetained(meanwhile *absence) (ok bool) {
 	l.mu.Lock()
 	pub := l.pub
 	l.mu.Unlock()
@@ -122,11 +132,9 @@ func (l *Link) repeatRetained() (ok bool) {
 	}
 	ok = true
 	var again []*publish
-	for _, f := range pub.registers.takeLatest() {
-		p, mayRepeat := f.handOver()
-		if ok = ok && mayRepeat; p != nil {
-			again = append(again, p)
-		}
+	for _, last := range pub.registers.takeLatest(meanwhile.mayHaveRead) {
+		copies, mayRepeat := last.repeat()
+		again, ok = append(again, copies...), ok && mayRepeat
 	}
 	if len(again) > 0 {
 		l.mu.Lock()
@@ -136,6 +144,41 @@ func (l *Link) repeatRetained() (ok bool) {
 		l.proc.resumer.park(l)
 	}
 	return ok
+}
+
+// repeat returns copies of the messages, whose end the client waits for instead of the retained one's. It returns none if
+// that has finished. ok is false for QoS 2, which allows no copy.
+func (x *lastMessages) repeat() (copies []*publish, ok bool) {
+	if x.retained.Qos == 2 || x.plain.GetQos() == 2 {
+		return nil, false
+	}
+	done := func(error) {}
+	if x.fanout != nil {
+		if done = x.fanout.handOver(); done == nil {
+			return nil, true
+		}
+	}
+	var left atomic.Int32
+	var result error
+	for _, m := range []*shoalpb.Message{x.retained, x.plain} {
+		if m == nil {
+			continue
+		}
+		p := &publish{m: shoalpb.Clone(m), since: task.BootTime(), done: func(err error) {
+			if m == x.retained {
+				result = err
+			}
+			if left.Add(-1) == 0 {
+				done(result)
+			}
+		}}
+		if m.Qos == 0 {
+			p.routed = func() {}
+		}
+		left.Add(1)
+		copies = append(copies, p)
+	}
+	return copies, true
 }
 
 // void makes sure that no publish of the link arrives any more, because newer ones of its client may have. The client has no

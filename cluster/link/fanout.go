@@ -5,7 +5,6 @@ import (
 	"sync/atomic"
 
 	"github.com/shoalmq/shoal/broker/session"
-	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -72,17 +71,14 @@ func (f *fanout) finishPart(err error) {
 	f.link.settle(done, err)
 }
 
-// handOver returns a copy of the retained publish, whose result the client gets instead; nil if it has finished. ok is false
-// for QoS 2, which allows no copy.
-func (f *fanout) handOver() (p *publish, ok bool) {
+// handOver returns the function that tells the client the result, which f calls no more; nil if it has been called.
+func (f *fanout) handOver() (done func(error)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.done == nil || f.retained.m.Qos == 2 {
-		return nil, f.done == nil
+	if done = f.done; done != nil {
+		f.done = func(error) {}
 	}
-	p = &publish{m: shoalpb.Clone(f.retained.m), done: f.done, since: task.BootTime()}
-	f.done = func(error) {}
-	return p, true
+	return done
 }
 
 // answered is the Done function of a command that is one of the parts.

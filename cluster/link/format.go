@@ -16,3 +16,6 @@ func hasFormat14(v *routing.View) bool { return v.Format() >= stream.FormatLosse
 
 // hasFormat15 reports whether all nodes read log format 15 or later.
 func hasFormat15(v *routing.View) bool { return v.Format() >= stream.FormatRoom }
+
+// hasFormat16 reports whether all nodes read log format 16 or later.
+func hasFormat16(v *routing.View) bool { return v.Format() >= stream.FormatLastWord }

@@ -41,7 +41,7 @@ func (n *Links) acceptForward(r *shoalpb.ForwardRequest) *shoalpb.ForwardReply {
 // lost.
 func (n *Links) acceptForwardOn(stream peers.StreamNumber, r *shoalpb.ForwardRequest) *shoalpb.ForwardReply {
 	p := n.proc.Load()
-	if p == nil || r.Target != n.Peers.Node() || r.TargetBoot != n.Boot.Load() {
+	if p == nil || r.Target != n.Peers.Node() || r.TargetBoot != n.Boot.Load() || p.isClaiming.Load() {
 		return &shoalpb.ForwardReply{Refusal: shoalpb.Refusal_REFUSAL_LIFE}
 	}
 	for _, s := range r.Slowdowns {

@@ -119,7 +119,15 @@ func (n *Links) Publish(parent context.Context, m *shoalpb.Message) error {
 		return session.ErrUnavailable
 	case m.Retain: // first the register, see session.Link.Retain
 		l.Retain(shoalpb.Clone(m), func() { done <- nil })
-		n.PublishQoS0(m)
+		if !l.TakesRetained() {
+			n.PublishQoS0(m)
+			break
+		}
+		delivered := make(chan error, 1)
+		l.Follow(shoalpb.Clone(m), func() {}, func(err error) { delivered <- err })
+		if err := waitAnswer(ctx, delivered); err != nil {
+			return err
+		}
 	default:
 		n.PublishQoS0(m)
 		return nil

@@ -35,6 +35,9 @@ func (l *Link) IsPublishing() bool {
 	return pub != nil && (unsettled > 0 || pub.outbox.used.Load() && pub.queues.hasAnyRelayed()) && hasFormat14(l.proc.N.View)
 }
 
+// TakesRetained reports whether every retained message of QoS 0 has to be given to Follow.
+func (l *Link) TakesRetained() bool { return hasFormat16(l.proc.N.View) }
+
 // Bypassed says that the connection has published QoS 0 messages without Follow since its last other message.
 func (l *Link) Bypassed() { l.bypasses.Add(1) }
 
@@ -101,21 +104,25 @@ func (l *Link) routeQoS0(p *publish) bool {
 	n, queues := l.proc.N, &l.pub.queues
 	l.bypasses.CompareAndSwap(0, 1)
 	t, ok := n.View.Resolve(p.m.Topic)
-	if !ok || l.awaitsOutbox(p.m.Topic) || anyShard(t, l.qos0MustWait) {
+	if !ok || l.awaitsOutbox(p.m.Topic) || anyShard(t, func(group uint32) bool { return l.qos0MustWait(p.m, group) }) {
 		return false
 	}
 	t = n.View.Picked(t, p.m)
 	n.NoteTargets(p.m, t)
 	f := &fanout{link: l, done: p.done}
 	f.missing.Store(1)
+	l.pub.registers.noteRouted(p.m, nil)
 	for _, s := range t.Shards {
-		if !queues.follow(s.Group) {
+		path := pathFollowers
+		if l.isReliable(p.m, s.Group) {
+			path = pathLogged
+		} else if !queues.follow(s.Group) {
 			feed := l.proc.Feed(s.Group)
 			feed.Volatile(p.m, s.Picks, nil)
 			p.congested = p.congested || feed.IsCongested()
 			continue
 		}
-		c, mark := appendCommand(p.m, s.Picks), queues.mark(s.Group, p.m.Topic, pathFollowers)
+		c, mark := appendCommand(p.m, s.Picks), queues.mark(s.Group, p.m.Topic, path)
 		f.missing.Add(1)
 		c.Done = func(_ uint64, _ *shoalpb.Answer, err error) {
 			if err != nil {
@@ -128,7 +135,13 @@ func (l *Link) routeQoS0(p *publish) bool {
 		}
 		l.enqueue(s.Group, c)
 	}
-	p.congested = l.proc.volatileToNodes(t, p.m) || p.congested
+	if l.isReliable(p.m, 0) {
+		for _, to := range t.Nodes {
+			l.sendNumbered(p.m, to, f)
+		}
+	} else {
+		p.congested = l.proc.volatileToNodes(t, p.m) || p.congested
+	}
 	p.routed()
 	f.finishPart(nil)
 	return true
@@ -136,9 +149,9 @@ func (l *Link) routeQoS0(p *publish) bool {
 
 // qos0MustWait reports whether a QoS 0 message can take neither path to a shard now. It does not follow mere
 // followers through the log, or a steady flow would never leave the log again.
-func (l *Link) qos0MustWait(group uint32) bool {
+func (l *Link) qos0MustWait(m *shoalpb.Message, group uint32) bool {
 	logged, followers := l.pub.queues.count(group)
-	if logged == 0 {
+	if logged == 0 && !l.isReliable(m, group) {
 		return followers > 0
 	}
 	return l.awaitsFeed(group, true)

@@ -33,6 +33,8 @@ type Process struct {
 	awaitsNotices atomic.Bool
 	// refusesForwards: the process accepts no more messages for its subscribers, who are gone.
 	refusesForwards atomic.Bool
+	// isClaiming: it accepts none yet, because it does not know which subscribers have missed earlier ones.
+	isClaiming atomic.Bool
 	// retired: the process has ended, and waits to be fenced.
 	retired atomic.Bool
 }

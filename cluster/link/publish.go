@@ -83,7 +83,7 @@ func (l *Link) Pass(m *shoalpb.Message, later session.Publisher, token session.T
 	hasPublished := l.pub != nil
 	l.mu.Unlock()
 	passed := session.PassedNot
-	if !hasPublished || !l.isRelayed(m.Topic) {
+	if !hasPublished || !l.isRelayed(m.Topic) && !l.pub.registers.isBusy(m.Topic) {
 		passed = l.pass(m, later != nil, token)
 	}
 	if passed != session.PassedLater {

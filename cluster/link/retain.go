@@ -3,7 +3,6 @@ package link
 import (
 	"cmp"
 	"errors"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -46,9 +45,15 @@ type registerWrites struct {
 type registerPath struct {
 	outbox bool
 	count  int
-	// latest is the last of them, with its number, unless that has QoS 0 or is not routed yet.
-	latest *fanout
-	number uint64
+	// latest has the last of them, unless that is not routed yet.
+	latest *lastMessages
+}
+
+// lastMessages are a retained message, and the last one without RETAIN that was routed to its topic afterwards.
+type lastMessages struct {
+	retained, plain *shoalpb.Message // plain may be nil
+	fanout          *fanout          // of retained; nil for QoS 0
+	number          uint64
 }
 
 // queuedRetain is a retained QoS 0 message that waits for a batch. since is on the boot-time clock.
@@ -102,23 +107,37 @@ func (r *registerWrites) release(topic string, err error) (retry bool) {
 	return retry
 }
 
-// noteRouted records the fanout of a message that has claimed its topic.
-func (r *registerWrites) noteRouted(topic string, f *fanout) {
+// noteRouted records a message if a retained one of its topic is on its way. f is the fanout of one with QoS 1 or 2.
+func (r *registerWrites) noteRouted(m *shoalpb.Message, f *fanout) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.routed++
-	r.busy[topic].latest, r.busy[topic].number = f, r.routed
+	switch p := r.busy[m.Topic]; {
+	case p == nil:
+	case m.Retain:
+		r.routed++
+		p.latest = &lastMessages{retained: m, fanout: f, number: r.routed}
+	case p.latest != nil:
+		p.latest.plain = m
+	}
 }
 
-// takeLatest returns the messages of QoS 1 and 2 that no later one of their topic replaces, in order and once.
-func (r *registerWrites) takeLatest() (latest []*fanout) {
+// isBusy reports whether a message is on its way to a topic's register.
+func (r *registerWrites) isBusy(topic string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, p := range slices.SortedFunc(maps.Values(r.busy), func(a, b *registerPath) int { return cmp.Compare(a.number, b.number) }) {
-		if p.latest != nil {
+	return r.busy[topic] != nil
+}
+
+// takeLatest returns the messages that no later retained one replaces, of the topics that selects chooses, in order and once.
+func (r *registerWrites) takeLatest(selects func(topic string) bool) (latest []*lastMessages) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for topic, p := range r.busy {
+		if p.latest != nil && selects(topic) {
 			latest, p.latest = append(latest, p.latest), nil
 		}
 	}
+	slices.SortFunc(latest, func(a, b *lastMessages) int { return cmp.Compare(a.number, b.number) })
 	return latest
 }
 

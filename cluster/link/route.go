@@ -72,6 +72,7 @@ func (l *Link) routeToTargets(p *publish) bool {
 	if noSpace && !l.mayBeRepeat(p) {
 		return l.handleNoSpace(p)
 	}
+	t = l.raiseForRetained(t, p.m)
 	if l.overtakes(t, p) || l.overtakesOtherQoS(t, p) { // before members are picked, which uses up their turns
 		return false
 	}
@@ -93,9 +94,7 @@ func (l *Link) routeToTargets(p *publish) bool {
 		return false
 	}
 	f := newFanout(l, p, pickBytes)
-	if p.m.Retain {
-		l.pub.registers.noteRouted(p.m.Topic, f)
-	}
+	l.pub.registers.noteRouted(p.m, f)
 	if p.received {
 		l.routeReceived(p, t, targets, f, noSpace)
 	} else {
@@ -103,6 +102,30 @@ func (l *Link) routeToTargets(p *publish) bool {
 	}
 	f.finishPart(nil)
 	return true
+}
+
+// isReliable reports whether m takes the way of QoS 1 to a shard, or to other processes if group is 0, whatever its QoS and that
+// of the subscriptions. A retained message does: if it were lost, connected clients would keep the value that it replaces.
+func (l *Link) isReliable(m *shoalpb.Message, group uint32) bool {
+	n := l.proc.N
+	return m.Retain && hasFormat16(n.View) && (group == 0 || !n.Config.Space.IsFull(group))
+}
+
+// raiseForRetained returns t, but with QoS 1 for the targets for which isReliable holds.
+func (l *Link) raiseForRetained(t *directory.Targets, m *shoalpb.Message) *directory.Targets {
+	if !l.isReliable(m, 0) {
+		return t
+	}
+	t = &directory.Targets{Shards: slices.Clone(t.Shards), Nodes: slices.Clone(t.Nodes), Shares: t.Shares}
+	for i, s := range t.Shards {
+		if l.isReliable(m, s.Group) {
+			t.Shards[i].QoS = max(s.QoS, 1)
+		}
+	}
+	for i, x := range t.Nodes {
+		t.Nodes[i].QoS = max(x.QoS, 1)
+	}
+	return t
 }
 
 // reservePicks counts the size of a message's picks, which its fanout gives back. There is one pick for each
@@ -192,14 +215,10 @@ func (l *Link) routePublish(p *publish, t *directory.Targets, f *fanout) {
 		l.enqueue(s.Group, c)
 	}
 	for _, t := range t.Nodes {
-		switch {
-		case t.Node == l.proc.N.Peers.Node():
-			l.proc.N.Deliver(p.m, t.Picks)
-		case t.QoS == 0:
+		if t.QoS == 0 && t.Node != l.proc.N.Peers.Node() {
 			l.proc.Forward(t.Node, t.Boot).Volatile(p.m, t.Picks, f.awaitVolatile())
-		default:
-			f.missing.Add(1)
-			l.proc.Forward(t.Node, t.Boot).EnqueueFor(l, p.m, t.Picks, f.finishPart)
+		} else {
+			l.sendNumbered(p.m, t, f)
 		}
 	}
 	if p.m.Retain {
@@ -210,6 +229,16 @@ func (l *Link) routePublish(p *publish, t *directory.Targets, f *fanout) {
 		}
 		l.enqueue(group, c)
 	}
+}
+
+// sendNumbered gives a message to the subscribers of a process, as a part of f.
+func (l *Link) sendNumbered(m *shoalpb.Message, to directory.NodeTarget, f *fanout) {
+	if to.Node == l.proc.N.Peers.Node() {
+		l.proc.N.Deliver(m, to.Picks)
+		return
+	}
+	f.missing.Add(1)
+	l.proc.Forward(to.Node, to.Boot).EnqueueFor(l, m, to.Picks, f.finishPart)
 }
 
 // appendCommand returns the command that gives a message to the subscribers of a shard.

@@ -11,6 +11,7 @@ import (
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/clustertest"
 	"github.com/shoalmq/shoal/cluster/leader"
+	"github.com/shoalmq/shoal/cluster/stream"
 	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -104,12 +105,43 @@ func TestPublishReachesAll(t *testing.T) {
 	})
 }
 
-// TestRetainedReachesAll: the publisher of a retained message waits for QoS 0 subscribers, too. Otherwise a client that
+// TestRetainedIsNeverVolatile: a retained message takes the way of QoS 1 to subscribers of QoS 0, whatever its own QoS is.
+func TestRetainedIsNeverVolatile(t *testing.T) {
+	for _, qos := range []uint32{0, 1} {
+		worldtest.Run(t, func(t *testing.T) {
+			x := newWired(t)
+			b := x.member()
+			name := "t"
+			for x.node.View.RegisterOf(name) != x.group {
+				name += "t"
+			}
+			x.route(&shoalpb.Target{Group: x.group}, name, 0)
+			x.route(&shoalpb.Target{Node: "b", Boot: 1}, name, 0)
+			c, l := x.linked("c")
+			m, done := &shoalpb.Message{Topic: name, Qos: qos, Retain: true}, func(err error) { c.note("published ", err) }
+			if qos == 0 {
+				l.Follow(m, func() {}, done)
+				x.expect("QoS 0", "append "+name)
+			} else {
+				l.Publish(m, done)
+				x.expect("QoS 1", "append "+name+", retain "+name)
+			}
+			x.answer()
+			x.got(c, "node b has not answered", "")
+			if got := b.forwarded(); got != name {
+				t.Errorf("node b gets %s", got)
+			}
+			clustertest.Eventually(t, "the publisher gets an answer", func() bool { return c.take() == "published <nil>" })
+		})
+	}
+}
+
+// TestRetainedReachesAll: beside older nodes too, the publisher of a retained message waits for QoS 0 subscribers. Otherwise a client that
 // subscribes later could get this message after it was replaced, and take it for the retained one.
 func TestRetainedReachesAll(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		for _, received := range []bool{false, true} {
-			x := newWired(t)
+			x := newWiredAt(t, stream.FormatRoom)
 			b := x.member()
 			name := "t"
 			for x.node.View.RegisterOf(name) != x.group {

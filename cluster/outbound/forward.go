@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/internal/loss"
 	"github.com/shoalmq/shoal/cluster/internal/moves"
 	"github.com/shoalmq/shoal/cluster/leader"
@@ -22,8 +23,8 @@ import (
 )
 
 // forwarder is the stream from this process to the transient subscribers of another one. It keeps numbered
-// messages and sends them again until the target has accepted them or is fenced. A fenced target has no
-// subscribers any more, so its messages count as done. Volatile messages have no number; their queue is
+// messages and sends them again until the target has accepted them or is fenced. Then they count as done:
+// a target that comes back closes the subscribers that have missed them (skips). Volatile messages have no number; their queue is
 // bounded, and they may be dropped.
 //
 // Messages are encoded when they are queued, so they are copied once, and most are not kept in any other
@@ -135,7 +136,7 @@ func (f *forwarder) enqueue(m *shoalpb.Message, x forwardedMessage) {
 	f.mu.Lock()
 	if f.closed {
 		f.mu.Unlock()
-		f.abandon(x, true)
+		f.abandon(m, x, true)
 		return
 	}
 	b := f.openBatch(m.Topic)
@@ -156,8 +157,8 @@ func (f *forwarder) enqueue(m *shoalpb.Message, x forwardedMessage) {
 // it.
 func (f *forwarder) Volatile(m *shoalpb.Message, picks []*shoalpb.Pick, done func(error)) {
 	f.mu.Lock()
-	unreachable := done != nil && f.reachability.isUnreachable()
-	fits := !f.closed && !unreachable && f.volatileBytes < leader.VolatileBytes
+	unreachable := f.closed || done != nil && f.reachability.isUnreachable()
+	fits := !unreachable && f.volatileBytes < leader.VolatileBytes
 	if fits {
 		b := f.openBatch("")
 		if m.Qos > 0 {
@@ -184,7 +185,7 @@ func (f *forwarder) Volatile(m *shoalpb.Message, picks []*shoalpb.Pick, done fun
 		if unreachable {
 			why = loss.ForwardLost
 		}
-		f.from.node.lose(why, m)
+		f.loseVolatile(why, m)
 		if done != nil {
 			done(f.from.undeliveredError())
 		}
@@ -208,11 +209,11 @@ var topicSeed = maphash.MakeSeed()
 
 // overtakes reports whether the target would deliver a numbered message of a topic before an earlier
 // volatile one in b.
-func (b *forwardBatch) overtakes(topic string) bool {
-	if len(b.downgraded) == 0 || topic == "" {
+func (b *forwardBatch) overtakes(name string) bool {
+	if len(b.downgraded) == 0 || name == "" {
 		return false
 	}
-	_, earlier := b.downgraded[maphash.String(topicSeed, topic)]
+	_, earlier := b.downgraded[maphash.String(topicSeed, name)]
 	return earlier
 }
 
@@ -267,28 +268,33 @@ func (f *forwarder) finish() {
 	waiting := f.waiting
 	f.waiting = nil
 	f.mu.Unlock()
-	for _, b := range f.inflight {
+	for i, b := range slices.Concat(f.inflight, waiting) {
 		f.dropVolatiles(b)
-		for i, m := range b.messages {
-			f.abandon(m, f.targetEnded && b.first+uint64(i) > f.targetLast)
-		}
-	}
-	for _, b := range waiting {
-		f.dropVolatiles(b)
-		for _, m := range b.messages {
-			f.abandon(m, true)
+		r := &shoalpb.ForwardRequest{}
+		_ = r.UnmarshalVT(b.encoded) // never fails: this node has encoded it
+		for k, m := range b.messages {
+			f.abandon(r.Messages[k], m, i >= len(f.inflight) || f.targetEnded && b.first+uint64(k) > f.targetLast)
 		}
 	}
 }
 
 // abandon ends a message that the target will never answer. If it was for members of Shared Subscriptions,
-// it goes to other members, unless the first ones may have received it with QoS 2.
-func (f *forwarder) abandon(m forwardedMessage, unsent bool) {
+// it goes to other members, unless the first ones may have received it with QoS 2. message is only needed during the call.
+func (f *forwarder) abandon(message *shoalpb.Message, m forwardedMessage, unsent bool) {
 	err := f.from.undeliveredError()
 	var picks []*shoalpb.Pick
 	for _, p := range m.picks {
 		if shard.MayReplace(p, uint8(m.m.Qos), !unsent) {
 			picks = append(picks, p)
+		}
+	}
+	if err == nil && message.Topic != "" { // otherwise it was taken back
+		switch isKept, present := f.from.skips.note(f.to, message); {
+		case present != 0 && unsent:
+			f.from.forward(f.to.Node, present).enqueue(message, m)
+			return
+		case isKept && len(picks) == 0:
+			f.from.node.loseSkipped(message)
 		}
 	}
 	if err != nil || len(picks) == 0 {
@@ -469,6 +475,13 @@ func (f *forwarder) dropVolatiles(b *forwardBatch) {
 	lost := &shoalpb.ForwardRequest{}
 	_ = lost.UnmarshalVT(b.volatiles) // never fails: this node has encoded it
 	for _, m := range lost.Volatiles {
-		f.from.node.lose(loss.ForwardLost, m)
+		f.loseVolatile(loss.ForwardLost, m)
+	}
+}
+
+// loseVolatile counts a volatile message. The figures below $SYS need no record, because they are published again.
+func (f *forwarder) loseVolatile(why loss.Reason, m *shoalpb.Message) {
+	if f.from.node.lose(why, m); m.Retain && !topic.IsSystem(m.Topic) {
+		f.from.skips.note(f.to, m)
 	}
 }

@@ -191,7 +191,7 @@ func TestForwardsThatAreLeft(t *testing.T) {
 			}
 			x.enqueue(qos1("late"))
 			x.Volatile(qos("late", 0), nil, nil)
-			if got := x.finished(); !strings.HasPrefix(got, "late") || x.p.dropped(t, "forward_full") != 1 {
+			if got := x.finished(); !strings.HasPrefix(got, "late") || x.p.dropped(t, "forward_lost") != 2 {
 				t.Errorf("after the end: %q", got)
 			}
 		})

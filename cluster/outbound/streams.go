@@ -34,6 +34,7 @@ type Streams struct {
 	slots        slotTable
 	redispatcher *redispatcher
 	paused       pausedMessages
+	skips        skips
 	relieveNow   task.Signal // wakes runRelieve
 
 	mu         lockorder.Mutex[Streams]
@@ -52,6 +53,8 @@ type origin struct {
 	boot    uint64          // the first one
 	ctx     context.Context // ends with the process
 	present *atomic.Uint64
+	skips   *skips
+	forward func(node string, boot uint64) *forwarder
 }
 
 // undeliveredError returns the result for a message that has not reached its target. It is nil, because
@@ -71,6 +74,8 @@ func NewStreams(n *Node, boot uint64, shards int, heard func(group uint32, index
 		redispatcher: newRedispatcher(n), relieveNow: task.NewSignal(), forwarders: make(map[routing.Process]*forwarder),
 	}
 	p.present.Store(boot)
+	p.skips.view, p.skips.byNode = n.View, map[string]*absence{}
+	n.View.Read(func(d *routing.Machine) { p.skips.born = d.FenceNumber() })
 	p.gate.opened = task.NewBroadcast()
 	p.gate.unlock(p.Tasks.Context())
 	table, _ := n.View.Slots()
@@ -84,7 +89,7 @@ func NewStreams(n *Node, boot uint64, shards int, heard func(group uint32, index
 }
 
 func (p *Streams) origin() origin {
-	return origin{node: p.N, boot: p.boot, ctx: p.Tasks.Context(), present: &p.present}
+	return origin{node: p.N, boot: p.boot, ctx: p.Tasks.Context(), present: &p.present, skips: &p.skips, forward: p.Forward}
 }
 
 // Start starts the streams.
@@ -114,27 +119,35 @@ func (p *Streams) Source(group uint32) *source { return p.groups.Of(group).sourc
 // Feed returns the feed of a shard.
 func (p *Streams) Feed(group uint32) *feedClient { return p.groups.Of(group).feed }
 
-// Forward returns the stream to another process, and starts it if necessary.
+// Forward returns the stream to another process, and starts it if necessary. That to a fenced process has ended.
 func (p *Streams) Forward(node string, boot uint64) *forwarder {
 	id := routing.Process{Node: node, Boot: boot}
 	p.mu.Lock()
-	defer p.mu.Unlock()
-	f := p.forwarders[id]
-	if f == nil {
+	f, exists := p.forwarders[id]
+	if !exists {
 		f = newForwarder(p.origin(), id, p.redispatcher)
 		p.forwarders[id] = f
-		p.Tasks.Run(func(ctx context.Context) { p.runForwarder(ctx, f) })
+	}
+	p.mu.Unlock()
+	switch {
+	case exists:
+	case p.N.View.IsFenced(id):
+		p.endForwarder(f)
+	default:
+		p.Tasks.Run(func(ctx context.Context) {
+			p.gate.serve(ctx, func(ctx context.Context) { sender.Run(ctx, f, peers.ToProcess) })
+			p.endForwarder(f)
+		})
 	}
 	return f
 }
 
-// runForwarder sends until the target is fenced or ctx ends, and then ends the messages that are left.
-func (p *Streams) runForwarder(ctx context.Context, f *forwarder) {
-	p.gate.serve(ctx, func(ctx context.Context) { sender.Run(ctx, f, peers.ToProcess) })
-	p.mu.Lock()
-	delete(p.forwarders, f.to)
-	p.mu.Unlock()
+// endForwarder ends the messages that are left when the target is fenced, or this process has ended. Skipped waits for that.
+func (p *Streams) endForwarder(f *forwarder) {
 	f.finish()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	delete(p.forwarders, f.to)
 }
 
 // Control encodes c and queues it for the session of a client with this slot. For owned, see Command.Owned.

@@ -54,7 +54,7 @@ func (s *session) restoreConnector(c *shoalpb.ConnectorState) {
 
 // receiverOf returns the session that gets a Live, nil if there is none.
 func (m *machine) receiverOf(c *shoalpb.Live) *session {
-	if s := m.sessions.byClient[c.Client]; s.connector() != nil {
+	if s := m.sessions.byClient[c.Client]; s.connector() != nil || m.rules.QueuesRetained && s != nil && s.isKept() && s.conn == c.Conn {
 		return s
 	}
 	return m.sessions.owned(c.Client, c.Conn)

@@ -48,11 +48,12 @@ func (m *machine) applyLive(c *shoalpb.Live) {
 // their outboxes. waiter, if not nil, waits for the answers.
 func (m *machine) distribute(b **body.Body, message *shoalpb.Message, targets []*shoalpb.Target, picks []*shoalpb.TargetPick, waiter *outbox.Waiter) {
 	for _, t := range targets {
-		switch own := picksOf(t, picks); {
+		own := picksOf(t, picks)
+		switch t := m.presentTarget(t); {
 		case t.Node == "" && t.Group == m.cfg.Group:
 			m.deliver(b, message, own)
 		case m.processes.isDead(t):
-			m.handleDeadTarget(b, message, own, false)
+			m.handleDeadTarget(t.Node, b, message, own, false)
 		default:
 			m.pushOutbox(t, outbox.Entry{Body: m.useBody(b, message), Picks: own, Waiter: waiter})
 		}
@@ -183,7 +184,7 @@ func (m *machine) handleNoMember(b **body.Body, message *shoalpb.Message, p *sho
 // handleDeadTarget handles a message for a dead process. The process's own subscribers are gone, but
 // for each pick another member gets the message if MayReplace allows it. sent says that the message may
 // have reached the process.
-func (m *machine) handleDeadTarget(b **body.Body, message *shoalpb.Message, picks []*shoalpb.Pick, sent bool) {
+func (m *machine) handleDeadTarget(node string, b **body.Body, message *shoalpb.Message, picks []*shoalpb.Pick, sent bool) {
 	qos, _, _ := messageInfo(*b, message)
 	for _, p := range picks {
 		if MayReplace(p, qos, sent) {
@@ -193,6 +194,7 @@ func (m *machine) handleDeadTarget(b **body.Body, message *shoalpb.Message, pick
 	if len(picks) == 0 || !picks[0].Only || !MayReplace(picks[0], qos, sent) {
 		m.loseOne("", loss.NodeDead)
 	}
+	m.noteSkipped(node, *b, message)
 }
 
 // deliverCopy gives one copy of a message to its session.
@@ -210,6 +212,9 @@ func (m *machine) deliverCopy(b **body.Body, message *shoalpb.Message, f *match)
 		return false
 	}
 	live := !f.from.IsShared() && message.Retain
+	if live {
+		m.noteLatest(f.session, message)
+	}
 	if live && m.mustStayLive(f, message) {
 		return m.enqueueLive(f, b, message) == backlog.Rejected
 	}
@@ -217,6 +222,9 @@ func (m *machine) deliverCopy(b **body.Body, message *shoalpb.Message, f *match)
 	placement := m.enqueue(f.session, b, backlog.Entry{Message: message, From: f.from, Flag: m.entryFlags(f, value)})
 	switch {
 	case !live:
+		if !f.from.IsShared() && placement.IsQueued() {
+			m.noteLatest(f.session, message)
+		}
 	case placement.IsQueued():
 		m.noteLiveQueued(f, message, value, f.session.bodyNumber(*b))
 	default:
@@ -238,12 +246,18 @@ func (m *machine) entryFlags(f *match, value bool) queue.Flag {
 	return flag
 }
 
-// deliverQoS0 gives a message whose effective QoS is 0 to one session. If the message must
-// take its place in a replay, it goes into the session's queue, but it never pushes out
-// another one.
+// deliverQoS0 gives a message whose effective QoS is 0 to one session. If the message goes into the session's queue, it
+// never pushes out another one.
 func (m *machine) deliverQoS0(f *match, b **body.Body, message *shoalpb.Message) {
 	s := f.session
-	if !m.rules.QueuesQoS0 || message == nil || f.from.IsShared() || !m.mustQueueQoS0(s, message.Topic) {
+	if !m.rules.QueuesQoS0 || message == nil || f.from.IsShared() {
+		m.sendVolatile(f, message)
+		return
+	}
+	if message.Retain {
+		m.noteLatest(s, message)
+	}
+	if !m.queuesRetained(s, message) && !m.mustQueueQoS0(s, message.Topic) {
 		m.sendVolatile(f, message)
 		return
 	}
@@ -261,13 +275,22 @@ func (m *machine) deliverQoS0(f *match, b **body.Body, message *shoalpb.Message)
 	m.enqueue(s, b, backlog.Entry{Message: message, From: f.from, Flag: m.entryFlags(f, value)})
 	if message.Retain {
 		m.noteLiveQueued(f, message, value, f.session.bodyNumber(*b))
+	} else {
+		m.noteLatest(s, message)
 	}
+}
+
+// queuesRetained reports whether a message for a QoS 0 subscription is queued because it has RETAIN. A client that stays
+// connected through an election or a fence would otherwise keep the value that this one replaces.
+func (m *machine) queuesRetained(s *session, message *shoalpb.Message) bool {
+	return m.rules.QueuesRetained && message.Retain && (s.attached() || s.isKept()) && !topic.IsSystem(message.Topic) &&
+		m.queues.Fits(m.handle(s), 1, body.ContentBytes(message))
 }
 
 // sendVolatile passes a QoS 0 delivery to the leader, which may lose it.
 func (m *machine) sendVolatile(f *match, message *shoalpb.Message) {
 	s := f.session
-	if !s.attached() {
+	if !s.attached() && !s.isKept() {
 		return
 	}
 	if message == nil { // a redispatched message: see deliverPick
@@ -299,7 +322,7 @@ func (m *machine) deliverLive(s *session, message *shoalpb.Message) {
 	}
 }
 
-// MatchVolatile visits the deliveries of a QoS 0 message to attached durable sessions: the
+// MatchVolatile visits the deliveries of a QoS 0 message to connected durable sessions: the
 // copies for each matching session, and one to a member of each Shared Subscription in picks. It
 // returns the picks for which there is no member.
 func (m *machine) MatchVolatile(message *shoalpb.Message, picks []*shoalpb.Pick, yield func(Volatile) bool) (missed []*shoalpb.Pick) {
@@ -317,13 +340,13 @@ func (m *machine) MatchVolatile(message *shoalpb.Message, picks []*shoalpb.Pick,
 			}
 			continue
 		}
-		if !found[i].session.attached() {
+		if s := found[i].session; !s.attached() && !s.isKept() {
 			continue
 		}
 		v := found[i].volatile(message)
 		// QoS 0 messages of system topics are never retained in a shard, so they need no order with a
 		// replay.
-		v.Joins = !topic.IsSystem(message.Topic) && m.mustQueueQoS0(found[i].session, message.Topic)
+		v.Joins = !topic.IsSystem(message.Topic) && m.mustQueueQoS0(found[i].session, message.Topic) || m.queuesRetained(found[i].session, message)
 		if !yield(v) {
 			return missed
 		}

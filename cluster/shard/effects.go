@@ -94,6 +94,8 @@ type Volatile struct {
 	// Extra: an earlier delivery has another copy of the message for the same session. One Live brings
 	// all of them.
 	Extra bool
+	// Kept: the connection's process is fenced and may come back, so the message is lost.
+	Kept bool
 	// Connector: the session is that of a connector or a history, which stores such messages. Propose it as a Live. Only
 	// MatchVolatile sets it, and then only Client and Message.
 	Connector bool

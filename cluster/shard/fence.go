@@ -25,6 +25,7 @@ func (m *machine) FenceNumber() uint64 { return m.streams.FenceNumber() }
 // the leader has forgotten it.
 func (m *machine) fenceProcesses(c *shoalpb.Fence) {
 	alive := slices.DeleteFunc(slices.Clone(c.Sent), func(s *shoalpb.OutboxSent) bool { return m.processes.isDead(s.Target) })
+	m.forgetSkipped(c.Nodes)
 	fenced := m.streams.Fence(c.Number, c.Nodes)
 	for _, s := range alive {
 		if m.processes.isDead(s.Target) {

@@ -66,7 +66,7 @@ func TestGracesInAnyOrder(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		config := Config{Group: 1, Life: 1, limits: randomLimits(t), sweepPage: 2}
 		m, w, rows := New(config), newWorld(t, config.limits), memRows{}
-		w.format = stream.FormatRoom
+		w.format = rapid.SampledFrom([]uint32{stream.FormatRoom, stream.FormatLastWord}).Draw(t, "format")
 		w.replays = func() []*shoalpb.Page { return nil }
 		w.told = func() uint64 { return m.presence.First() }
 		w.loading = func() *modelLoading { return nil }

@@ -175,6 +175,8 @@ const (
 	minLiveTopicsBytes     = 64 << 10
 	userLiveTopicsBytes    = 16 << 10
 	sessionLiveTopicsBytes = 1 << 10
+	// Topics without RETAIN may take plainTopicsFactor times as much: those of a large plant fit.
+	plainTopicsFactor = 4
 
 	// A session counts as one more session for every longClient bytes of its Client Identifier.
 	longClient = 256

@@ -64,6 +64,8 @@ type Machine struct{ *machine }
 type machine struct {
 	cfg Config // immutable
 
+	skipped skippedTopics // not replicated
+
 	// Replicated values, stored in the meta row (see metaRow).
 
 	// applied is the index of the last entry.

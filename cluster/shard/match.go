@@ -196,6 +196,7 @@ func (f *match) volatile(message *shoalpb.Message) Volatile {
 		After:       s.lastEntry(),
 		Retain:      f.retain,
 		Extra:       f.extra,
+		Kept:        s.isKept(),
 		Share:       f.from.Text(),
 		Message:     message,
 	}

@@ -52,11 +52,17 @@ func (m *model) giveCopy(s *modelSession, c modelCopy, msg *shoalpb.Message, unt
 			e.ids = append(e.ids, sub.Identifier)
 		}
 	}
+	defer func() {
+		if msg.Retain || e.seq > 0 {
+			m.latest(s, msg)
+		}
+	}()
 	if e.qos == 0 {
 		if m.attached(s) && m.format < stream.FormatTaken {
 			m.live(c.replays, msg, false, nil)
 		}
-		if !m.joins(s, msg.Topic) {
+		isQueued := m.format >= stream.FormatLastWord && msg.Retain && m.attached(s) && !topic.IsSystem(msg.Topic) && m.hasRoom(s, e)
+		if !isQueued && !m.joins(s, msg.Topic) {
 			return false
 		}
 		if !m.hasRoom(s, e) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/shard/body"
+	"github.com/shoalmq/shoal/cluster/shard/live"
 	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -21,6 +22,8 @@ type modelReplay struct {
 	live   map[string]*modelLive
 	// established, of format 15: the subscription is older than the replay or the connection.
 	established bool
+	// plain, of format 16, has the topics whose latest message had no RETAIN.
+	plain map[string]bool
 }
 
 // modelLive is what came live of a topic: who published it, nil for anybody.
@@ -44,7 +47,7 @@ func (m *model) replay(s *modelSession, sub *shoalpb.Subscription, existed bool,
 	}
 	s.endReplay(sub.Filter)
 	m.replays++
-	s.replays = append(s.replays, &modelReplay{m.replays, sub.Filter, group, "", map[string]*modelLive{}, existed && m.format >= stream.FormatRoom})
+	s.replays = append(s.replays, &modelReplay{m.replays, sub.Filter, group, "", map[string]*modelLive{}, existed && m.format >= stream.FormatRoom, map[string]bool{}})
 }
 
 func (s *modelSession) endReplay(filter string) {
@@ -169,6 +172,17 @@ func (m *model) isValue(s *modelSession, replays []*modelReplay, msg *shoalpb.Me
 	return false
 }
 
+// latest notes a retained message, or another one that was queued.
+func (m *model) latest(s *modelSession, msg *shoalpb.Message) {
+	for _, r := range s.replays {
+		if msg.Retain {
+			delete(r.plain, msg.Topic)
+		} else if m.format >= stream.FormatLastWord && topic.MatchOne(r.filter, msg.Topic) {
+			r.plain[msg.Topic] = true
+		}
+	}
+}
+
 // joins tells whether a message of QoS 0 in effect goes into the queue.
 func (m *model) joins(s *modelSession, name string) bool {
 	if !m.attached(s) || m.format < stream.FormatTaken {
@@ -208,7 +222,7 @@ func (m *model) page(p *shoalpb.Page) {
 		if p.Group == OwedTopics && !settled(msg.Topic) || r.group == AllRegisters && l.isLate(p) {
 			continue
 		}
-		if m.until(msg) <= m.clock || sub.NoLocal && msg.Publisher == s.client || l != nil && (l.publishers == nil || l.publishers[msg.Publisher]) {
+		if r.plain[msg.Topic] || m.until(msg) <= m.clock || sub.NoLocal && msg.Publisher == s.client || l != nil && (l.publishers == nil || l.publishers[msg.Publisher]) {
 			continue
 		}
 		if l != nil && (p.ReadIndex == 0 || l.last > p.ReadIndex) {
@@ -278,8 +292,13 @@ func (m *model) hasRoom(s *modelSession, list ...*modelEntry) bool {
 
 func (s *modelSession) replayLines() (lines []string) {
 	for i, r := range s.replays {
-		lines = append(lines, fmt.Sprintf("session %s replay %d: %d %s at %d/%s live %v, established %t",
-			s.client, i, r.id, r.filter, r.group, r.after, r.live, r.established))
+		var plain []uint64
+		for name := range r.plain {
+			plain = append(plain, uint64(live.HashOf(name)))
+		}
+		slices.Sort(plain)
+		lines = append(lines, fmt.Sprintf("session %s replay %d: %d %s at %d/%s live %v, established %t, plain %v",
+			s.client, i, r.id, r.filter, r.group, r.after, r.live, r.established, plain))
 	}
 	return lines
 }
@@ -301,8 +320,8 @@ func replayLines(s *session) (lines []string) {
 				live[l.Topic].publishers[p] = true
 			}
 		}
-		lines = append(lines, fmt.Sprintf("session %s replay %d: %d %s at %d/%s live %v, established %t",
-			s.client, i, r.id, r.sub.filter.name, r.group, r.after, live, row.Established))
+		lines = append(lines, fmt.Sprintf("session %s replay %d: %d %s at %d/%s live %v, established %t, plain %v",
+			s.client, i, r.id, r.sub.filter.name, r.group, r.after, live, row.Established, row.Plain))
 	}
 	return lines
 }

@@ -77,7 +77,7 @@ func (m *machine) dropDeadOutboxEntry(p *process) bool {
 		return true
 	}
 	e := box.First()
-	m.handleDeadTarget(&e.Body, nil, e.Picks, box.WasSent())
+	m.handleDeadTarget(p.node, &e.Body, nil, e.Picks, box.WasSent())
 	m.popOutbox(box, shoalpb.Code_CODE_DONE)
 	return true
 }

@@ -52,10 +52,11 @@ type replay struct {
 const AllRegisters = math.MaxUint32
 
 // accepts reports whether the session gets a retained message. It does not if the message has
-// expired, or if it is the client's own and the subscription has No Local ([MQTT-3.8.3-3]).
+// expired, if it is the client's own and the subscription has No Local ([MQTT-3.8.3-3]), or if it
+// would follow a newer message without RETAIN.
 func (r *replay) accepts(s *session, message *shoalpb.Message) bool {
 	expired := message.ExpiryMs != nil && *message.ExpiryMs == 0
-	return !expired && !r.isOwn(s, message)
+	return !expired && !r.isOwn(s, message) && !r.live.EndsPlain(message.Topic)
 }
 
 // isOwn reports whether a message is the client's own and the subscription has No Local.

@@ -11,7 +11,7 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// This file tracks the retained messages that are published while a replay is running ("live"
+// This file tracks the messages that are published while a replay is running ("live"
 // messages), so that no page brings an older message of the same topic afterwards.
 
 // replayAwaits reports whether r has not reached a topic yet, or has to come back to it. The topic may have no
@@ -185,9 +185,30 @@ func (m *machine) noteDroppedRetained(s *session, dropped *queue.Ref) {
 	}
 }
 
+// noteLatest tells the replays of s whether the latest message of a topic has RETAIN. Call it for each such message, and
+// for each other one that was queued.
+func (m *machine) noteLatest(s *session, message *shoalpb.Message) {
+	if !m.rules.PlainReplacesRetained || !s.hasReplays() {
+		return
+	}
+	m.touch(s)
+	hash, limit := live.HashOf(message.Topic), plainTopicsFactor*m.liveTopicsLimit(s)
+	for _, r := range s.extra.replays {
+		if !topic.MatchOne(r.sub.filter.name, message.Topic) {
+			continue
+		}
+		before := r.live.Bytes()
+		if message.Retain {
+			r.live.RemovePlain(hash)
+		} else {
+			r.live.AddPlain(hash, limit)
+		}
+		m.quotas.CountNoted(m.payerOf(s), r.live.Bytes()-before)
+	}
+}
+
 // mustQueueQoS0 reports whether a message whose effective QoS is 0 must go through the session's
-// queue. It must if QoS 0 messages of a replay wait there, or if a replay has not reached
-// its topic. All others bypass the queue.
+// queue. It must if other QoS 0 messages wait there, or if a replay has not reached its topic.
 func (m *machine) mustQueueQoS0(s *session, name string) bool {
 	if !s.attached() {
 		return false

@@ -66,8 +66,9 @@ func (m *machine) releaseReplays(s *session, offset uint64) {
 func (m *machine) noteRecordsLost(s *session, from, to uint64, expired bool) {
 	for i, r := range s.replays() {
 		if !expired && r.tailFrom < to && from < r.tailTo {
-			m.quotas.CountNoted(m.payerOf(s), -r.live.Bytes())
-			s.extra.replays[i] = m.newReplay(s, r.sub, AllRegisters, r.established)
+			again := m.newReplay(s, r.sub, AllRegisters, r.established)
+			s.extra.replays[i], again.live = again, r.live.Anew()
+			m.quotas.CountNoted(m.payerOf(s), again.live.Bytes()-r.live.Bytes())
 		} else if r.nextSeq > s.queue.NextSeq() {
 			r.nextSeq -= min(to-from, r.nextSeq-s.queue.NextSeq())
 		}

@@ -120,6 +120,7 @@ func (r *restorer) restore(scan func(bucket string, fn func(k, v []byte) error) 
 	}
 	r.placeConns()
 	m.findUnswept()
+	m.skipped.restoredFence = m.FenceNumber()
 	for _, c := range r.conns {
 		c.session.noteProgress(false, m.now.Clock)
 	}

@@ -95,7 +95,11 @@ const FormatLosses = 14
 //     cluster whose session it continues.
 const FormatRoom = 15
 
-// FormatLastWord is the format that no release has yet.
+// FormatLastWord adds:
+//
+//   - A replay leaves out a topic whose latest live message had no RETAIN.
+//   - Retained messages are queued for connected sessions even with QoS 0.
+//   - A process keeps its routes through its grace, and learns with its claim what it has missed.
 const FormatLastWord = 16
 
 // FormatOf returns the format of entries for a cluster version: the newest format that this build

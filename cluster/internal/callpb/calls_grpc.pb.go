@@ -24,6 +24,7 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	Peer_History_FullMethodName  = "/shoal.v1.Peer/History"
 	Peer_Holdings_FullMethodName = "/shoal.v1.Peer/Holdings"
+	Peer_Absence_FullMethodName  = "/shoal.v1.Peer/Absence"
 )
 
 // PeerClient is the client API for Peer service.
@@ -36,6 +37,8 @@ type PeerClient interface {
 	History(ctx context.Context, in *proto.HistoryRequest, opts ...grpc.CallOption) (*proto.HistoryReply, error)
 	// Holdings tells who takes a shard's part of the disks, at its leader.
 	Holdings(ctx context.Context, in *proto.HoldingsRequest, opts ...grpc.CallOption) (*proto.HoldingsReply, error)
+	// Absence tells a process that has come back from a fence what it has missed.
+	Absence(ctx context.Context, in *proto.AbsenceRequest, opts ...grpc.CallOption) (*proto.AbsenceReply, error)
 }
 
 type peerClient struct {
@@ -66,6 +69,16 @@ func (c *peerClient) Holdings(ctx context.Context, in *proto.HoldingsRequest, op
 	return out, nil
 }
 
+func (c *peerClient) Absence(ctx context.Context, in *proto.AbsenceRequest, opts ...grpc.CallOption) (*proto.AbsenceReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(proto.AbsenceReply)
+	err := c.cc.Invoke(ctx, Peer_Absence_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // PeerServer is the server API for Peer service.
 // All implementations should embed UnimplementedPeerServer
 // for forward compatibility.
@@ -76,6 +89,8 @@ type PeerServer interface {
 	History(context.Context, *proto.HistoryRequest) (*proto.HistoryReply, error)
 	// Holdings tells who takes a shard's part of the disks, at its leader.
 	Holdings(context.Context, *proto.HoldingsRequest) (*proto.HoldingsReply, error)
+	// Absence tells a process that has come back from a fence what it has missed.
+	Absence(context.Context, *proto.AbsenceRequest) (*proto.AbsenceReply, error)
 }
 
 // UnimplementedPeerServer should be embedded to have
@@ -90,6 +105,9 @@ func (UnimplementedPeerServer) History(context.Context, *proto.HistoryRequest) (
 }
 func (UnimplementedPeerServer) Holdings(context.Context, *proto.HoldingsRequest) (*proto.HoldingsReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method Holdings not implemented")
+}
+func (UnimplementedPeerServer) Absence(context.Context, *proto.AbsenceRequest) (*proto.AbsenceReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method Absence not implemented")
 }
 func (UnimplementedPeerServer) testEmbeddedByValue() {}
 
@@ -147,6 +165,24 @@ func _Peer_Holdings_Handler(srv interface{}, ctx context.Context, dec func(inter
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Peer_Absence_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(proto.AbsenceRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PeerServer).Absence(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Peer_Absence_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PeerServer).Absence(ctx, req.(*proto.AbsenceRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Peer_ServiceDesc is the grpc.ServiceDesc for Peer service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -161,6 +197,10 @@ var Peer_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Holdings",
 			Handler:    _Peer_Holdings_Handler,
+		},
+		{
+			MethodName: "Absence",
+			Handler:    _Peer_Absence_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

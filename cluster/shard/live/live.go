@@ -1,4 +1,4 @@
-// Package live tracks the topics on which a session got new retained messages while a replay is
+// Package live tracks the topics on which a session got new messages while a replay is
 // running. A page of the replay may contain an older message of such a topic, which is then left out.
 package live
 
@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -38,6 +39,7 @@ type Topics struct {
 	// forgotten stands for all other topics if some were forgotten; else it is nil. Their publishers are
 	// unknown. It only records that the session got their messages up to the index forgotten.Last.
 	forgotten *Topic
+	plain     map[Hash]struct{} // see plain.go
 
 	// account maintains these fields. byBody has the topics by the number of their latest message in the
 	// queue; unnumbered counts those whose number is not known.
@@ -73,7 +75,7 @@ func (l *Topics) Len() int {
 }
 
 // Bytes returns approximately how much memory the topics take.
-func (l *Topics) Bytes() int { return l.bytes }
+func (l *Topics) Bytes() int { return l.bytes + len(l.plain)*plainBytes }
 
 // Size is how much a new topic and its publisher take.
 func Size(name, client string) int { return topicBytes + len(name) + clientBytes + len(client) }
@@ -176,7 +178,7 @@ func (l *Topics) Age(name string) {
 // tell what is newer than the messages that the session got.
 func (l *Topics) Forget(index uint64) {
 	was := *l
-	*l = Topics{}
+	*l = l.Anew()
 	if index > 0 { // pages of format 1 do not say when they were read
 		l.forgotten = &Topic{publishers: []string{}, Last: index, missed: was.missed > 0 || was.forgotten != nil && was.forgotten.missed}
 	}
@@ -264,10 +266,17 @@ func (l *Topics) Record(row *shoalpb.ReplayRow) {
 		}
 	}
 	row.Seen = append(row.Seen, older...)
+	for topic := range l.plain {
+		row.Plain = append(row.Plain, uint64(topic))
+	}
+	slices.Sort(row.Plain)
 }
 
 // Restore returns the topics of a row.
 func Restore(row *shoalpb.ReplayRow) (l Topics) {
+	for _, topic := range row.Plain {
+		l.AddPlain(Hash(topic), math.MaxInt)
+	}
 	for _, name := range row.Live {
 		l.put(name, &Topic{})
 	}

@@ -13,7 +13,7 @@ import (
 func (st *Store) Attach(h Handle, window uint32, limits *shoalpb.QueueLimits) {
 	st.SetLimits(h, limits)
 	h.window = uint16(max(window, 1))
-	// Entries of QoS 0, which come only from replays, are sent at most once.
+	// Entries of QoS 0 are sent at most once.
 	for seq, r := h.head.Next(1, false); r != nil && seq <= h.head.SentHi; seq, r = h.head.Next(seq+1, false) {
 		if r.Flag.QoS() == 0 {
 			st.Finish(h, seq, Acked)

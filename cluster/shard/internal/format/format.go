@@ -20,6 +20,7 @@ type Rules struct {
 	WillsHoldFormerOwners bool // a connection stays a former owner until its due Will is settled
 	ArrivalSparesBodies   bool // arriving sessions do not move the clock of a shard that has messages
 	ResumesAtOnce         bool // an Open that changes nothing but the owner needs no bid, and need not wait for Wills
+	FollowsClaims         bool // a message for a former boot of a process that has come back goes to the present one
 
 	// Limits.
 
@@ -54,13 +55,15 @@ type Rules struct {
 
 	// Replays.
 
-	LiveReplacesRetained bool // a live message takes the place of the retained one
-	LiveStaysLive        bool // but not for a subscription that is older than its replay or its connection
-	TracksLiveTopics     bool // a replay knows who published each live message, and whether it was dropped
-	QueuesQoS0           bool // QoS 0 messages go through the queue to keep their order with a replay
-	ProtectedValues      bool // newer messages do not push the entries of a replay out
-	OwedTopics           bool // a replay reads a topic again whose latest message was dropped
-	ForcedPages          bool // a queue that never gets short still gets pages
+	LiveReplacesRetained  bool // a live message takes the place of the retained one
+	LiveStaysLive         bool // but not for a subscription that is older than its replay or its connection
+	TracksLiveTopics      bool // a replay knows who published each live message, and whether it was dropped
+	QueuesQoS0            bool // QoS 0 messages go through the queue to keep their order with a replay
+	ProtectedValues       bool // newer messages do not push the entries of a replay out
+	OwedTopics            bool // a replay reads a topic again whose latest message was dropped
+	ForcedPages           bool // a queue that never gets short still gets pages
+	PlainReplacesRetained bool // a replay leaves out a topic whose latest live message had no RETAIN
+	QueuesRetained        bool // a connected session's retained messages are queued even with QoS 0
 
 	// Shared Subscriptions.
 
@@ -107,6 +110,7 @@ type Rules struct {
 func RulesOf(format uint32) Rules {
 	taken, flow := format >= stream.FormatTaken, format >= stream.FormatFlow
 	losses, room := format >= stream.FormatLosses, format >= stream.FormatRoom
+	lastWord := format >= stream.FormatLastWord
 	return Rules{
 		PagedFences:           taken,
 		PagesCountPassedOn:    taken,
@@ -174,5 +178,9 @@ func RulesOf(format uint32) Rules {
 		ReadersLimited:    room,
 		SafeMoves:         room,
 		CountsSentInDoubt: room,
+
+		FollowsClaims:         lastWord,
+		PlainReplacesRetained: lastWord,
+		QueuesRetained:        lastWord,
 	}
 }

@@ -93,7 +93,7 @@ func (s *Session) SetAside(ctx context.Context, entries []session.Delivery, reas
 // calls hold, and later its result.
 func (s *Session) PublishQoS0(m *shoalpb.Message, hold func() (done func(error))) {
 	l := s.Link.(*link.Link)
-	if l.IsPublishing() {
+	if l.IsPublishing() || m.Retain && l.TakesRetained() {
 		l.Follow(shoalpb.Clone(m), func() {}, hold())
 		return
 	}

@@ -67,7 +67,7 @@ func TestHiccupCostsOnlyTime(t *testing.T) {
 						sender, reader := p.Dial(packet.V5), p.Dial(packet.V5)
 						sender.Connect(withWill(fmt.Sprint("sender", i, expiry)), mqtttest.Expiry(expiry), mqtttest.KeepAlive(60))
 						own := expiry
-						if test.isOne && i == 0 { // see TestFenceClosesThoseWhoMissMessages
+						if test.isOne && i == 0 { // it would miss messages: see TestFenceClosesThoseWhoMissMessages
 							own = 60
 						}
 						reader.Connect(withWill(fmt.Sprint("reader", i, expiry)), mqtttest.Expiry(own), mqtttest.KeepAlive(60))
