@@ -14,7 +14,12 @@ type contents struct {
 	size int64
 }
 
-func (c *contents) read(f *os.File) error {
+func (c *contents) read(path string) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
 	info, err := f.Stat()
 	if err != nil {
 		return err

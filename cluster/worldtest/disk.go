@@ -161,7 +161,7 @@ func (d *Disk) adoptFiles() {
 
 func (d *Disk) flushAll() {
 	if d.flushed != nil {
-		d.flushed.closeExcept(nil)
+		d.flushed.releaseExcept(nil)
 		d.flushed = nil
 	}
 }

@@ -15,13 +15,17 @@ type flushed struct {
 	dir    string
 	root   *inode
 	inodes []*inode
+	links  int   // how many it has made
 	err    error // of the real file system; moveTo and cutTo return it
 }
 
 // inode is a file or directory, whatever its name.
 type inode struct {
-	file *os.File // keeps it readable, and its number taken, when it is deleted
 	info fs.FileInfo
+	// One of these keeps its number taken when it is deleted, and a file readable. A file needs no descriptor,
+	// because the disks of a cluster may have more files than a process may open.
+	link string   // a hard link beside the data directory
+	dir  *os.File // a directory cannot have one
 
 	// These are as of its last flush.
 	entries map[string]*inode
@@ -58,21 +62,35 @@ func (f *flushed) find(info fs.FileInfo) *inode {
 	return nil
 }
 
-// open points n to the file at path.
-func (f *flushed) open(n *inode, path string) bool {
-	file, err := os.Open(path)
-	if !f.ok(err) {
-		return false
+// hold points n to the file or directory at path.
+func (f *flushed) hold(n *inode, path string, isDir bool) bool {
+	n.release()
+	var err error
+	if isDir {
+		if n.dir, err = os.Open(path); err == nil {
+			n.info, err = n.dir.Stat()
+		}
+		return f.ok(err)
 	}
-	_ = n.file.Close() // there may be none
-	n.file = file
-	n.info, err = file.Stat()
+	f.links++
+	n.link = fmt.Sprint(f.dir, ".", f.links)
+	if err = os.Link(path, n.link); err == nil {
+		n.info, err = os.Lstat(n.link)
+	}
 	return f.ok(err)
+}
+
+func (n *inode) release() {
+	if n.dir != nil {
+		_ = n.dir.Close() // it was only read
+	} else if n.link != "" {
+		_ = os.Remove(n.link) // what is left goes with the disk's root
+	}
 }
 
 // scan finds the present entries, and drops the inodes that no power cut can bring back.
 func (f *flushed) scan() {
-	f.root = f.scanPath(f.dir)
+	f.root = f.scanPath(f.dir, f.root)
 	named := map[*inode]bool{f.root: true}
 	for _, n := range f.inodes {
 		for _, entries := range []map[string]*inode{n.entries, n.present} {
@@ -81,17 +99,21 @@ func (f *flushed) scan() {
 			}
 		}
 	}
-	f.closeExcept(named)
+	f.releaseExcept(named)
 }
 
-func (f *flushed) scanPath(path string) *inode {
+// scanPath returns the inode at path. last had this name at the last scan, and may be nil.
+func (f *flushed) scanPath(path string, last *inode) *inode {
 	info, err := os.Lstat(path)
 	if !f.ok(err) || !info.IsDir() && !info.Mode().IsRegular() {
 		return nil
 	}
-	n := f.find(info)
+	n := last
+	if n == nil || !os.SameFile(n.info, info) {
+		n = f.find(info)
+	}
 	if n == nil {
-		if n = new(inode); !f.open(n, path) {
+		if n = new(inode); !f.hold(n, path, info.IsDir()) {
 			return nil
 		}
 		f.inodes = append(f.inodes, n)
@@ -99,9 +121,10 @@ func (f *flushed) scanPath(path string) *inode {
 	if info.IsDir() {
 		entries, err := os.ReadDir(path)
 		f.ok(err)
+		known := n.present
 		n.present = make(map[string]*inode, len(entries))
 		for _, e := range entries {
-			if child := f.scanPath(filepath.Join(path, e.Name())); child != nil {
+			if child := f.scanPath(filepath.Join(path, e.Name()), known[e.Name()]); child != nil {
 				n.present[e.Name()] = child
 			}
 		}
@@ -109,10 +132,10 @@ func (f *flushed) scanPath(path string) *inode {
 	return n
 }
 
-func (f *flushed) closeExcept(keep map[*inode]bool) {
+func (f *flushed) releaseExcept(keep map[*inode]bool) {
 	f.inodes = slices.DeleteFunc(f.inodes, func(n *inode) bool {
 		if !keep[n] {
-			_ = n.file.Close() // it was only read
+			n.release()
 		}
 		return !keep[n]
 	})
@@ -129,7 +152,7 @@ func (f *flushed) note(path string, file *os.File, track bool) {
 		return
 	}
 	if !info.IsDir() && f.find(info) == nil {
-		f.scanPath(path)
+		f.scanPath(path, nil)
 	}
 	if info.IsDir() || f.find(info) == nil { // a file may have been renamed
 		f.scan()
@@ -159,7 +182,7 @@ func (f *flushed) read(n *inode, c *contents) *contents {
 	if c == nil {
 		c = new(contents)
 	}
-	f.ok(c.read(n.file))
+	f.ok(c.read(n.link))
 	return c
 }
 
@@ -178,7 +201,7 @@ func (f *flushed) move(n *inode, to string) {
 	} else {
 		f.ok(f.read(n, nil).write(to))
 	}
-	f.open(n, to)
+	f.hold(n, to, n.info.IsDir())
 	for name, child := range n.present {
 		f.move(child, filepath.Join(to, name))
 	}
