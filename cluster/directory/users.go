@@ -26,7 +26,7 @@ type Users struct {
 	// clients has a Client Identifier, a zero byte and the name for each user that has one. It leaves out the usual
 	// case that both are the same.
 	clients *btree.BTreeG[string]
-	// ends has the enabled users that have an end date, the earliest first.
+	// ends has the enabled users that have an end date, the earliest first. It lacks those that have ended whatever a clock says.
 	ends *btree.BTreeG[UserEnd]
 	// connectors is ordered by name. A change replaces it. The pointer keeps Users comparable.
 	connectors *[]*shoalpb.StoredConnector
@@ -198,7 +198,7 @@ func (u *Users) add(name string, row []byte, user *shoalpb.User) {
 		u.clients.ReplaceOrInsert(client)
 		u.bytes += len(client)
 	}
-	if user.GetExpiresMs() != 0 && !user.Disabled {
+	if user.GetExpiresMs() != 0 && !user.Disabled && !user.Ended {
 		u.ends.ReplaceOrInsert(UserEnd{item[:len(name)], user.CreatedMs, user.ExpiresMs})
 		u.bytes += userEndBytes
 	}

@@ -141,6 +141,17 @@ func TestNewUserTakesNoSession(t *testing.T) {
 	})
 }
 
+// TestEndedUserDoesNotExpireAgain: a user who was ended stays so when the clock is set back, and health announces no end.
+func TestEndedUserDoesNotExpireAgain(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		f := startFleet(t, 1, "name")
+		f.nodes[0].says("user set ann --expires " + time.Now().Add(-time.Minute).Format(time.RFC3339))
+		f.nodes[0].d.Machine.Skew.Store(int64(-30 * time.Minute))
+		f.problems()
+		f.login(packet.CodeNotAuthorized, 0, "ann", "ann")
+	})
+}
+
 // TestExpiredUsersAreAProblem: health warns before and after the end date. Who lacks the secret raises nothing.
 func TestExpiredUsersAreAProblem(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
