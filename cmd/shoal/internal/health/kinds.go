@@ -61,6 +61,14 @@ var kinds = []struct {
 	{"listener_open", Notice, openListeners},
 }
 
+// Kinds returns the names of all kinds of problems.
+func Kinds() (names []string) {
+	for _, kind := range kinds {
+		names = append(names, kind.name)
+	}
+	return names
+}
+
 // eachNode returns the find function for a problem that hits one node.
 func eachNode(check func(*NodeFacts) *Problem) func(*Facts) []Problem {
 	return func(f *Facts) (list []Problem) {

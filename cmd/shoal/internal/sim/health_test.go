@@ -3,6 +3,7 @@ package sim
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -158,7 +159,59 @@ func (w *world) watchStandstill() {
 	}
 }
 
-// awaitNoProblem checks that the list becomes empty at all nodes. The cluster has settled, and its load has stopped.
+// lastingProblems are the kinds that can be true of a cluster that has settled. Each says whether it is true of this one.
+var lastingProblems = map[string]func(*world) bool{
+	"node_at_risk":   func(w *world) bool { return len(w.machines()) == 2 }, // a majority needs both
+	"hiccup":         func(*world) bool { return true },                     // is told for an hour
+	"logins_refused": func(*world) bool { return true },                     // rare logins of revoked users are told for minutes
+	"rules_bypassed": func(*world) bool { return true },                     // the cluster's rules hold only at usersPort, on purpose
+}
+
+// passingProblems are all other kinds. They end with the faults and the load, or no run has their cause.
+var passingProblems = strings.Fields(`
+	no_majority shard_without_leader node_lost node_unchecked node_not_ready restore_pending host_at_risk zone_at_risk
+	node_drained link_cut node_throttled nodes_disagree clock_wrong start_would_fail
+	messages_lost messages_missing messages_dropped publishes_denied publishes_refused client_id_conflict connections_closed
+	limit_reached limit_filling connector_stalled connector_rejects connector_degraded connector_alarm
+	queue_held queue_stalled queue_full queue_filling queue_unread group_waiting group_circling
+	history_shortened history_filling history_differs history_damaged
+	disk_full disk_hangs disk_filling disk_shrunk files_damaged replica_copying
+	certificate_expiring ca_expiring users_expiring listener_open`)
+
+func (w *world) mayStay(kind string) bool {
+	isTrue := lastingProblems[kind]
+	return isTrue != nil && isTrue(w)
+}
+
+// TestEveryProblemIsJudged: whoever adds a kind of problem says whether it outlasts the faults of a run.
+func TestEveryProblemIsJudged(t *testing.T) {
+	judged, kinds := slices.AppendSeq(slices.Clone(passingProblems), maps.Keys(lastingProblems)), health.Kinds()
+	for _, kind := range kinds {
+		if !slices.Contains(judged, kind) {
+			t.Errorf("add %s to lastingProblems if a settled cluster of the simulator can have it, and otherwise to passingProblems", kind)
+		}
+	}
+	if len(judged) > len(kinds) {
+		t.Errorf("%d kinds are judged, but there are %d: one is gone, or in both lists", len(judged), len(kinds))
+	}
+}
+
+// TestSettledClustersAreHealthy: at the sizes that differ in their risks, the checker accepts what nodes list without a fault.
+func TestSettledClustersAreHealthy(t *testing.T) {
+	for nodes := 1; nodes <= 4; nodes++ {
+		simulate(t, t.Name(), func(t *testing.T, h *servertest.History) {
+			w := newWorld(t, h, connectorStream(1, 1), usual(nodes, 1))
+			defer w.close()
+			w.awaitHealed()
+			w.awaitNoProblem()
+			if err := w.lists(w.processes()[0], true, "node_at_risk", "n"); (err == nil) != w.mayStay("node_at_risk") {
+				t.Errorf("%d nodes: the checker and the list differ in node_at_risk: %v", nodes, err)
+			}
+		})
+	}
+}
+
+// awaitNoProblem checks that only lastingProblems stay, at all nodes. The cluster has settled, and its load has stopped.
 func (w *world) awaitNoProblem() {
 	for _, p := range w.processes() { // a node that restarts goes back to the first version
 		p.Connectors().Define(w.definitions(p.Process, 1))
@@ -167,11 +220,7 @@ func (w *world) awaitNoProblem() {
 	for _, p := range w.processes() {
 		for !w.HasFailed() {
 			problems := p.Health().Check(w.running).Problems
-			// The cluster's rules hold only at usersPort, on purpose. A hiccup is told for an hour, and rare logins of
-			// revoked users for minutes.
-			if !slices.ContainsFunc(problems, func(x health.Problem) bool {
-				return x.Kind != "rules_bypassed" && x.Kind != "hiccup" && x.Kind != "logins_refused"
-			}) {
+			if !slices.ContainsFunc(problems, func(x health.Problem) bool { return !w.mayStay(x.Kind) }) {
 				break
 			}
 			if time.Now().After(end) {
