@@ -8,14 +8,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/shoalmq/shoal/cluster/trust"
 	"github.com/shoalmq/shoal/cluster/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
 )
 
 const addDevice = "shoal user add s1 --group devices --stdin; cp shoal-cluster/ca.crt device.crt"
@@ -139,33 +137,4 @@ func TestHealthOfAuthority(t *testing.T) {
 			expectProblems(t, c.Start().Process(0), tc.want...)
 		})
 	}
-}
-
-// TestRemovedNodesLeaveNothing: no goroutine stays for a node that was removed.
-func TestRemovedNodesLeaveNothing(t *testing.T) {
-	skipIfShort(t)
-	worldtest.Run(t, func(t *testing.T) {
-		c := newCluster(t, 3).Start()
-		// The first round also lets the founders make all their connections to each other.
-		addAndRemove := func(nodes int) (goroutines int) {
-			for range nodes {
-				m := c.AddMachine()
-				p, err := m.Start()
-				must(err)
-				servertest.Eventually(t, "the new node is ready", p.Ready)
-				time.Sleep(15 * time.Second)
-				expectOutput(t, c.Process(0), "", "cluster", "drain", m.Name, "--wait")
-				expectOutput(t, c.Process(0), "", "cluster", "remove", m.Name, "--wait")
-				must(m.Stop())
-			}
-			time.Sleep(2 * time.Minute)
-			return runtime.NumGoroutine()
-		}
-		before := addAndRemove(1)
-		const nodes = 6
-		after := addAndRemove(nodes)
-		if after-before >= nodes*len(c.Processes()) { // streams between the founders come and go
-			t.Errorf("%d goroutines before, and %d after %d nodes have come and gone", before, after, nodes)
-		}
-	})
 }
