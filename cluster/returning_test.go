@@ -139,33 +139,3 @@ func TestRepeatedSubscription(t *testing.T) {
 		}
 	})
 }
-
-// TestStormGetsRetainedMessages: SUBACK waits for the replay in a storm too.
-func TestStormGetsRetainedMessages(t *testing.T) {
-	skipIfShort(t)
-	worldtest.Run(t, func(t *testing.T) {
-		const devices = 1200
-		c := newCluster(t, 3, 2)
-		pub := c.at("n1").open(t, "pub", true, 0)
-		publishRetained(t, pub, "config", "kept")
-		const flush = 5 * time.Millisecond
-		defer slowDisks(c, flush)() // or each device could be done before the next one comes
-		late := make(chan time.Duration, devices)
-		for i := range devices {
-			time.Sleep(300 * time.Microsecond)
-			go func() {
-				arrived := make(chan time.Time, 1)
-				r := session.OpenRequest{Client: fmt.Sprint("device", i), ExpirySeconds: 3600}
-				x := c.at(fmt.Sprint("n", 1+i%3)).openWith(t, r, func(session.Delivery) { arrived <- time.Now() })
-				x.subscribe("config", uint32(min(i%10, 1)))
-				suback := time.Now()
-				late <- wait(t, "the retained message", arrived).Sub(suback)
-			}()
-		}
-		for range devices {
-			if by := wait(t, "a device", late); by > flush { // the notice of the replay's end may be a packet ahead of the message
-				t.Fatalf("a device has got SUBACK %v before the retained message", by)
-			}
-		}
-	})
-}

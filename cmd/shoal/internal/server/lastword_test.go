@@ -49,7 +49,7 @@ func TestCrowdEndsWithTheLastCommand(t *testing.T) {
 			for i := range devices {
 				time.Sleep(300 * time.Microsecond)
 				all.Go(func() {
-					device := listenTo(c.Process(1), fmt.Sprint("cmd/", i), 1, persistent(fmt.Sprint("device", i))...)
+					device := listenTo(c.Process(1), fmt.Sprint("cmd/", i), packet.QoS(min(i%10, 1)), persistent(fmt.Sprint("device", i))...)
 					subscribed <- fmt.Sprint("cmd/", i)
 					got[i] = strings.Join(payloadsUntilQuiet(device), " ")
 					device.Disconnect()
