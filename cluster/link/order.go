@@ -31,6 +31,9 @@ type groupQueue struct {
 	// through the group's log, and relayed the QoS 2 messages that get there through an outbox. bypassing has
 	// those that will bypass the log when the publisher's shard has answered. followers is logged for QoS 0.
 	logged, relayed, bypassing, followers []uint64
+	// hasRetained, under the same lock: a retained message has taken the log in place of the feed, and logged and relayed
+	// have not been empty since.
+	hasRetained bool
 
 	// Owned by the goroutine that routes. feedPosition, if not 0, is where the feed was when Link.bypasses had the
 	// value bypasses. Since then, QoS 0 messages from Follow (bypassed) or others (downgraded) have taken the feed.
@@ -123,14 +126,25 @@ func hasTopic(list []uint64, topic string) bool {
 }
 
 // bypass reports whether a message of QoS 1 or 2 may bypass the group's log: no earlier message of its topic, and
-// none of QoS 0, may still be on its way through it.
+// none that would have taken the feed itself, may still be on its way through it.
 func (x *groupQueues) bypass(group uint32, topic string) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	q := x.get(group)
-	may := len(q.followers) == 0 && !hasTopic(q.logged, topic) && !hasTopic(q.relayed, topic)
+	q.hasRetained = q.hasRetained && len(q.logged)+len(q.relayed) > 0
+	may := !q.hasRetained && len(q.followers) == 0 && !hasTopic(q.logged, topic) && !hasTopic(q.relayed, topic)
 	q.downgraded = q.downgraded || may
 	return may
+}
+
+// noteRetained is called before a retained message takes the group's log in place of the feed. It reports whether
+// earlier QoS 2 messages have yet to enter the feed.
+func (x *groupQueues) noteRetained(group uint32) (hasBypassing bool) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	q := x.get(group)
+	q.hasRetained = true
+	return len(q.bypassing) > 0
 }
 
 // hasDirect reports whether a message of a topic may still be on its way from this process to the group's log.

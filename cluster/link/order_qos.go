@@ -150,8 +150,11 @@ func (l *Link) routeQoS0(p *publish) bool {
 // qos0MustWait reports whether a QoS 0 message can take neither path to a shard now. It does not follow mere
 // followers through the log, or a steady flow would never leave the log again.
 func (l *Link) qos0MustWait(m *shoalpb.Message, group uint32) bool {
+	if l.isReliable(m, group) {
+		return l.retainedMustWait(group)
+	}
 	logged, followers := l.pub.queues.count(group)
-	if logged == 0 && !l.isReliable(m, group) {
+	if logged == 0 {
 		return followers > 0
 	}
 	return l.awaitsFeed(group, true)

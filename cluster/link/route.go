@@ -72,8 +72,7 @@ func (l *Link) routeToTargets(p *publish) bool {
 	if noSpace && !l.mayBeRepeat(p) {
 		return l.handleNoSpace(p)
 	}
-	t = l.raiseForRetained(t, p.m)
-	if l.overtakes(t, p) || l.overtakesOtherQoS(t, p) { // before members are picked, which uses up their turns
+	if t, ok = l.raiseForRetained(t, p.m); !ok || l.overtakes(t, p) || l.overtakesOtherQoS(t, p) { // before members are picked, which uses up their turns
 		return false
 	}
 	t = l.keepOrder(n.View.Picked(t, p.m), p.m.Topic)
@@ -111,21 +110,32 @@ func (l *Link) isReliable(m *shoalpb.Message, group uint32) bool {
 	return m.Retain && hasFormat16(n.View) && (group == 0 || !n.Config.Space.IsFull(group))
 }
 
-// raiseForRetained returns t, but with QoS 1 for the targets for which isReliable holds.
-func (l *Link) raiseForRetained(t *directory.Targets, m *shoalpb.Message) *directory.Targets {
+// raiseForRetained returns t, but with QoS 1 for the targets for which isReliable holds. ok is false if m would overtake
+// earlier messages in a feed.
+func (l *Link) raiseForRetained(t *directory.Targets, m *shoalpb.Message) (raised *directory.Targets, ok bool) {
 	if !l.isReliable(m, 0) {
-		return t
+		return t, true
 	}
 	t = &directory.Targets{Shards: slices.Clone(t.Shards), Nodes: slices.Clone(t.Nodes), Shares: t.Shares}
 	for i, s := range t.Shards {
-		if l.isReliable(m, s.Group) {
-			t.Shards[i].QoS = max(s.QoS, 1)
+		if s.QoS > 0 || !l.isReliable(m, s.Group) {
+			continue
+		}
+		if t.Shards[i].QoS = 1; l.retainedMustWait(s.Group) {
+			return nil, false
 		}
 	}
 	for i, x := range t.Nodes {
 		t.Nodes[i].QoS = max(x.QoS, 1)
 	}
-	return t
+	return t, true
+}
+
+// retainedMustWait prepares a retained message to take a shard's log in place of its feed, and reports whether earlier
+// messages may still be in the feed.
+func (l *Link) retainedMustWait(group uint32) bool {
+	l.bypasses.CompareAndSwap(0, 1)
+	return l.pub.queues.noteRetained(group) || l.awaitsFeed(group, true)
 }
 
 // reservePicks counts the size of a message's picks, which its fanout gives back. There is one pick for each
