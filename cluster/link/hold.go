@@ -71,8 +71,8 @@ func (l *Link) Hold(m *shoalpb.Message) bool {
 	return true
 }
 
-// flushHeld sends the messages that Hold has kept. They have waited for a Will, and wait for nothing else,
-// not even for disk space or a full outbox. Hold keeps no further messages meanwhile, so flushHeld always
+// flushHeld sends the messages that Hold has kept. They have waited for a Will, and wait for nothing else
+// but earlier messages of their topics. Hold keeps no further messages meanwhile, so flushHeld always
 // ends. Both the connection's reader and the resumer may call it.
 func (l *Link) flushHeld() {
 	if !l.behindWill.Load() {
@@ -82,12 +82,18 @@ func (l *Link) flushHeld() {
 	defer l.pub.flushMu.Unlock()
 	var pass []*publish
 	l.mu.Lock()
-	l.pub.waiting = slices.DeleteFunc(l.pub.waiting, func(p *publish) bool {
-		if p.heldQoS0 {
+	var stay []*publish
+	for _, p := range l.pub.waiting {
+		if p.heldQoS0 && !slices.ContainsFunc(stay, p.follows) {
 			pass = append(pass, p)
+			continue
 		}
-		return p.heldQoS0
-	})
+		if p.heldQoS0 { // as if it came from Follow
+			p.heldQoS0, p.routed = false, func() {}
+		}
+		stay = append(stay, p)
+	}
+	l.pub.waiting = stay
 	l.mu.Unlock()
 	for _, p := range pass {
 		deductWait(p.m, p.since)
@@ -99,7 +105,7 @@ func (l *Link) flushHeld() {
 
 // failHeld ends the publishes of a closed link that still wait for former owners, who may not drain for
 // hours if a shard has no quorum. The client has no acknowledgement, so it sends them again. It never
-// repeats QoS 0 messages, so those from Hold are sent now.
+// repeats QoS 0 messages, so those are sent now.
 func (l *Link) failHeld() {
 	l.mu.Lock()
 	var waiting []*publish
@@ -108,7 +114,7 @@ func (l *Link) failHeld() {
 	}
 	l.mu.Unlock()
 	for _, p := range waiting {
-		if p.heldQoS0 {
+		if p.heldQoS0 || p.routed != nil {
 			l.proc.publishQoS0(p.m)
 		}
 		if p.registerOnly {

@@ -47,7 +47,7 @@ func (l *Link) Follow(m *shoalpb.Message, routed func(), done func(error)) (cong
 	p := &publish{m: m, done: done, routed: routed}
 	l.mu.Lock()
 	l.countUnsettled()
-	blocked, forLong := l.blocked, l.behindOwners || l.pub.awaitsSpace
+	blocked, forLong := l.blocked, l.pub.awaitsSpace || l.behindOwners && !slices.ContainsFunc(l.pub.waiting, p.follows)
 	if blocked && !forLong {
 		p.since = task.BootTime()
 		l.pub.waiting = append(l.pub.waiting, p)
@@ -65,6 +65,11 @@ func (l *Link) Follow(m *shoalpb.Message, routed func(), done func(error)) (cong
 		l.postpone(p)
 	}
 	return false
+}
+
+// follows reports whether subscribers have to get p after earlier, even if that waits for a former owner.
+func (p *publish) follows(earlier *publish) bool {
+	return !earlier.registerOnly && earlier.m.Topic == p.m.Topic
 }
 
 // overtake sends a QoS 0 message ahead of publishes that may wait for hours. Called with flushMu held.

@@ -295,3 +295,38 @@ func TestCleanSessionEndsIfNobodyKnows(t *testing.T) {
 		})
 	}
 }
+
+// TestCommandsBehindAFormerConnection: a client has left a silent node, so its messages of QoS 1 wait, and with a Will all do.
+func TestCommandsBehindAFormerConnection(t *testing.T) {
+	runAbsence(t, func(t *testing.T, a *absence) {
+		clients := map[string]mqtttest.Option{"plain": mqtttest.ID("plain"), "with a Will": withWill("with a Will")}
+		readers := map[string][]*mqtttest.Client{}
+		for name, option := range clients {
+			connectReader(a.away, packet.V5, option)
+			readers[name] = []*mqtttest.Client{listenTo(a.other, name, 1), listenTo(a.Process(2), name, 1, persistent("reader "+name)...)}
+		}
+		defer pauseLinks(a.Cluster, a.Net.Cut, a.Machine(0))()
+		var all sync.WaitGroup
+		for name, option := range clients {
+			all.Go(func() {
+				connect := packet.Connect{CleanStart: true}
+				option(&connect)
+				c := a.other.Dial(packet.V5)
+				for ack, err := c.Conn.Connect(connect, time.Minute); err != nil || ack.Code.Failed(); ack, err = c.Conn.Connect(connect, time.Minute) {
+					time.Sleep(10 * time.Millisecond) // its shard has no leader yet
+					c = a.other.Dial(packet.V5)
+				}
+				if !a.isUp() {
+					t.Error("the former connection is fenced already")
+				}
+				post(c, name, "run", 1, true)
+				post(c, name, "stop", 0, true)
+			})
+		}
+		all.Wait()
+		time.Sleep(5 * time.Second)
+		for _, r := range slices.Concat(readers["plain"], readers["with a Will"]) {
+			a.expect(r, "run", "stop")
+		}
+	}, "--failure-detection=slow")
+}
