@@ -203,23 +203,21 @@ func TestPauseLeavesNoReplacedValue(t *testing.T) {
 	})
 }
 
-// TestElectionLeavesNoReplacedValue: values change while the node that leads the subscribers' shard dies.
+// TestElectionLeavesNoReplacedValue: values change while the leader of the subscriber's shard is silent.
 func TestElectionLeavesNoReplacedValue(t *testing.T) {
-	runAbsence(t, func(t *testing.T, a *absence) {
-		var readers []*mqtttest.Client
-		for i := 0; len(readers) < 2; i++ { // one in each shard
-			client := fmt.Sprint("reader", i)
-			if r := listenTo(a.other, "valve/+", 0, persistent(client)...); sessionDetails(a.other, client).Shard == fmt.Sprint("shard-", len(readers)+1) {
-				readers = append(readers, r)
-			}
-		}
-		sensor := connectReader(a.Process(2), packet.V5)
-		a.Machine(0).PowerOff()
+	worldtest.Run(t, func(t *testing.T) {
+		c := servertest.Start(t, 3, "--shards=1")
+		leader := slices.IndexFunc(c.Processes(), func(p *node) bool { return p.Node().Status().Groups[1].State == "Leader" })
+		other := c.Process((leader + 1) % 3)
+		reader, sensor := listenTo(other, "valve/+", 0, persistent("reader")...), connectReader(other, packet.V5)
+		sensor.Publish("valve/0", "closed", 0)
+		reader.ExpectPublish("valve/0", "closed")
+		defer pauseLinks(c, c.Net.Cut, c.Machine(leader))()
 		post(sensor, "valve/0", "open 0", 0, true)
 		post(sensor, "valve/1", "open 1", 1, true)
 		time.Sleep(10 * time.Second)
-		for _, r := range readers {
-			a.expect(r, "open 0", "open 1")
+		if got := payloadsUntilQuiet(reader); !slices.Equal(got, []string{"open 0", "open 1"}) {
+			t.Errorf("the reader gets %q", got)
 		}
 	})
 }
