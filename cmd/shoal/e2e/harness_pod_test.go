@@ -55,6 +55,7 @@ func newStatefulSet(t *testing.T) *statefulSet {
 	_, err := trust.Create(secrets, []trust.Wanted{{Name: "tls", Hosts: []string{"127.0.0.1"}}}, 90*24*time.Hour)
 	must(t, err)
 	command(t, podPassword+"\n", program, "user", "add", podUser, "--stdin", "--hash=pbkdf2", "-f", filepath.Join(secrets, "passwords"))
+	must(t, os.WriteFile(filepath.Join(secrets, "secrets.key"), []byte(storedSecretsKey), 0o600))
 	for _, volume := range []string{"nodes", "tls", "gossip", "clients", "users"} {
 		must(t, os.Symlink(secrets, filepath.Join(s.files, volume)))
 	}

@@ -71,7 +71,7 @@ var sourcePort = func() *atomic.Uint64 {
 
 // sign adds the user name and password to a CONNECT.
 func (a *access) sign(p *packet.Connect) *packet.Connect {
-	if a != nil {
+	if a != nil && a.user != "" {
 		p.HasUsername, p.Username, p.HasPassword, p.Password = true, a.user, true, []byte(a.password)
 	}
 	return p

@@ -110,11 +110,33 @@ var scriptLines = map[string][]scriptLine{"0.3.0": {
 	{"connector remove points {api}", 0, ""},
 	{"health {api}", 3, ""},
 	{"health --http-addr={closed}", 1, ""},
+}, "0.5.0": {
+	{"init --dir={dir}/cluster --rotate=finish", 2, ""},
+	{"init --dir={dir}/cluster --rotate=add", 0, ""},
+	{"init --dir={dir}/cluster --key-type=unknown localhost", 2, ""},
+	{"user add colleague --role=read {api}", 0, ""},
+	{"user set colleague --role=unknown {api}", 2, ""},
+	{"user certificate --dir={dir}/cluster", 2, ""},
+	{"history stats kept --interval=8h --align=06:00 --since=yesterday {api}", 0, "TOPIC,START,COUNT,MIN,MEAN,MAX"},
+	{"history change kept --max-bytes=unlimited {api}", 0, ""},
+	{"session delete --offline-for=30d --dry-run {api}", 0, ""},
+	{"queue skip absent --oldest --force {api}", 0, ""},
+	{"queue skip nobody --oldest --force {api}", 1, ""},
+}}
+
+// addedColumns has what a release has appended to the last table of an earlier line.
+var addedColumns = map[string]map[string]string{"0.5.0": {
+	"user list {api}":                ",ROLE",
+	"user export --format=csv {api}": ",api_role",
+	"history list {api}":             ",REACH,EXPECTED",
 }}
 
 // linesOf returns the scriptLines that hold for a release.
 func linesOf(r releasetest.Release) (lines []scriptLine) {
 	for _, x := range releasetest.All[:slices.Index(releasetest.All, r)+1] {
+		for i, earlier := range lines {
+			lines[i].tables += addedColumns[x.Version][earlier.line]
+		}
 		lines = append(lines, scriptLines[x.Version]...)
 	}
 	return lines

@@ -1,6 +1,8 @@
 package e2e
 
 import (
+	"bytes"
+	"encoding/base64"
 	"fmt"
 	"io"
 	"net/http"
@@ -31,6 +33,13 @@ const (
 )
 
 var definedConnectors = []string{"metrics", "archive"}
+
+// storedSecretsKey is the key that encrypts the secrets in fixtures.
+var storedSecretsKey = base64.StdEncoding.EncodeToString(bytes.Repeat([]byte("key."), 8)) + "\n"
+
+func secretsKeyConfig(t *testing.T) string {
+	return fmt.Sprintf("secrets-key-file: %q\n", tt.File(t, storedSecretsKey))
+}
 
 // startTarget starts the target for a cluster that has not started.
 func (s *storedDefinitions) startTarget(t *testing.T, c *cluster) {
@@ -137,13 +146,13 @@ func (s *storedDefinitions) checkWaiting(n *node) {
 	}
 }
 
-// check lets the connectors go on. Only a restored cluster needs their secrets again.
-func (s *storedDefinitions) check(c *cluster, isRestored bool) {
+// check lets the connectors go on. They lack their secrets only after the restore of a backup that could not encrypt them.
+func (s *storedDefinitions) check(c *cluster, lacksSecrets bool) {
 	s.t.Helper()
 	n := c.nodes[0]
 	s.checkWaiting(n)
 	for _, name := range definedConnectors {
-		if isRestored {
+		if lacksSecrets {
 			n.shoal(append([]string{"connector", "edit", name}, s.secrets(name)...)...)
 		}
 		n.shoal("connector", "resume", name)

@@ -51,6 +51,9 @@ func TestReleaseQuestions(t *testing.T) {
 			askAboutHealthAndDevices(t, now, old)
 			askAboutHealthAndDevices(t, old, now)
 		}
+		if hasRoles(r) {
+			askForReadings(t, c)
+		}
 		askAllQuestions(t, now, old, "1")
 		askAllQuestions(t, old, now, "2")
 		old.restart(program)
@@ -123,6 +126,24 @@ func askAboutHealthAndDevices(t *testing.T, asker, other *node) {
 	awaitDevices(asker, 1)
 	asker.shoal("client", "forget", id)
 	awaitDevices(other, 0)
+}
+
+// askForReadings makes each node find the latest value in a history, of which only one of them leads the shard.
+func askForReadings(t *testing.T, c *cluster) {
+	t.Helper()
+	c.nodes[0].shoal("history", "add", "plant", "--topic=plant/#")
+	p := newPerson(c.addrs(), 0, packet.Connect{ClientID: "thermometer", CleanStart: true})
+	defer p.leave()
+	must(t, p.publish(packet.Publish{Topic: []byte("plant/temp"), QoS: 1, Payload: []byte("21.5")}, nil))
+	for _, n := range c.nodes {
+		eventually(t, "the readings at node "+n.name, func() error {
+			_, body, err := n.ask("/api/v1/readings")
+			if err == nil && (!strings.Contains(body, "plant/temp") || !strings.Contains(body, "21.5")) {
+				err = fmt.Errorf("no value in\n%s", body)
+			}
+			return err
+		})
+	}
 }
 
 // askAllQuestions makes asker put every question to other. round makes the names of clients unique.

@@ -48,18 +48,29 @@ func rollingUpgrade(t *testing.T, r releasetest.Release, oldValues, newValues st
 	now := podTemplate{source: thisTree, values: newValues}
 	s := newStatefulSet(t)
 	var connectors storedConnectors
-	listeners := map[*node]string{}
+	var roles storedRoles
+	if hasRoles(r) {
+		roles.issue(t, old.program)
+		roles.writeFiles(t)
+	}
+	listeners, certified := map[*node]string{}, map[*node]string{}
 	if hasConnectors(r) {
 		connectors.startTargets(t)
 		for _, n := range s.nodes {
 			listeners[n] = unusedAddr(t)
-			s.config[n] = usersListener(listeners[n]) + connectors.config
+			var more []string
+			if hasRoles(r) {
+				certified[n] = unusedAddr(t)
+				more = append(more, roles.listener(certified[n]))
+			}
+			s.config[n] = usersListener(listeners[n], more...) + connectors.config
 		}
 	}
 	var (
 		spools      storedSpools
 		definitions storedDefinitions
 		devices     storedDevices
+		shares      storedShares
 	)
 	if hasTails(r) {
 		definitions.startTarget(t, s.cluster)
@@ -70,6 +81,10 @@ func rollingUpgrade(t *testing.T, r releasetest.Release, oldValues, newValues st
 	s.install(old)
 	if hasConnectors(r) {
 		connectors.store(s.cluster, func() {})
+	}
+	if hasRoles(r) {
+		roles.store(s.nodes[1], func() {})
+		shares.store(s.cluster, func() {})
 	}
 	if hasTails(r) {
 		spools.store(s.cluster, func() { definitions.store(s.cluster, func() {}) })
@@ -102,6 +117,10 @@ func rollingUpgrade(t *testing.T, r releasetest.Release, oldValues, newValues st
 					spools.checkWaiting(n)
 					definitions.checkWaiting(n)
 					devices.check(n)
+				}
+				if hasRoles(r) {
+					roles.check(n, certified[n], false)
+					shares.checkWaiting(n)
 				}
 			}
 		}
@@ -149,6 +168,9 @@ func rollingUpgrade(t *testing.T, r releasetest.Release, oldValues, newValues st
 	if hasTails(r) {
 		spools.check(s.cluster)
 		definitions.check(s.cluster, false)
+	}
+	if hasRoles(r) {
+		shares.check(s.cluster)
 	}
 	l.finish()
 	s.awaitEqual()

@@ -37,21 +37,25 @@ func hasConnectors(r releasetest.Release) bool { return r.LogEntries >= 13 }
 // defines, Sparkplug, the table of devices and shoal init.
 func hasTails(r releasetest.Release) bool { return r.LogEntries >= 14 }
 
+// hasRoles reports whether a release has roles, and what came with them: certificates for users, encrypted secrets, shared
+// payloads, leftover sessions that wait for room, and the grace.
+func hasRoles(r releasetest.Release) bool { return r.LogEntries >= 15 }
+
 // ownShoal runs a command of the program that the node runs.
 func (n *node) ownShoal(args ...string) string {
 	n.t.Helper()
 	return command(n.t, "", cmp.Or(n.program, program), append(args, "--http-addr="+n.http)...)
 }
 
-// fixture is the files that a single node of a release has left.
+// fixture is the files that a release has left.
 type fixture struct {
-	release                       releasetest.Release
-	data, backup, outside, folder string
+	release                              releasetest.Release
+	data, backup, outside, folder, grace string
 }
 
 func fixtureIn(dir string, r releasetest.Release) fixture {
 	name := filepath.Join(dir, r.Version)
-	return fixture{r, name + ".tar.gz", name + ".backup.tar.gz", name + ".json", name + ".init.tar.gz"}
+	return fixture{r, name + ".tar.gz", name + ".backup.tar.gz", name + ".json", name + ".init.tar.gz", name + ".grace.tar.gz"}
 }
 
 // outside is what devices and targets remember of a cluster.
@@ -60,6 +64,8 @@ type outside struct {
 	Connectors storedConnectors
 	Spools     storedSpools  `json:",omitzero"`
 	Devices    storedDevices `json:",omitzero"`
+	Roles      storedRoles   `json:",omitzero"`
+	Shares     storedShares  `json:",omitzero"`
 }
 
 // write stores everything that the release can store: some of it in checkpoints, the rest only in
@@ -79,13 +85,24 @@ func (f fixture) write(t *testing.T, end func(*node)) {
 	if hasTails(f.release) {
 		f.writeInit(t, end)
 		definitions.startTarget(t, c)
-		n.configure(spoolsConfig + o.Connectors.config)
+		config := spoolsConfig + o.Connectors.config
+		if hasRoles(f.release) {
+			config += secretsKeyConfig(t)
+		}
+		n.configure(config)
 		c.serve()
 		o.Devices.store(c, n, func() { // a stop saves the table at once
 			n.restart(n.program)
 			c.awaitReady()
 		})
 		halfWay = func() { o.Spools.store(c, func() { definitions.store(c, checkpoint) }) }
+	}
+	if hasRoles(f.release) {
+		f.writeGrace(t)
+		o.Roles.issue(t, n.program)
+		halfWay = func() {
+			o.Shares.store(c, func() { o.Roles.store(n, func() { o.Spools.store(c, func() { definitions.store(c, checkpoint) }) }) })
+		}
 	}
 	c.serve()
 	mortal := (&storedState{t: t, c: c, name: "single"}).store(func() {
@@ -152,10 +169,21 @@ func (f fixture) prepare(t *testing.T, c *cluster) (check func(isRestored bool))
 	text, err := os.ReadFile(f.outside)
 	must(t, errors.Join(err, json.Unmarshal(text, &o)))
 	o.Connectors.startTargets(t)
-	listeners := map[*node]string{}
+	config := "allow-anonymous: true\n" + o.Connectors.config
+	if hasRoles(f.release) {
+		o.Roles.prolong(t)
+		o.Roles.writeFiles(t)
+		config = secretsKeyConfig(t) + config
+	}
+	listeners, certified := map[*node]string{}, map[*node]string{}
 	for _, n := range c.nodes {
 		listeners[n] = unusedAddr(t)
-		n.configure("allow-anonymous: true\n" + usersListener(listeners[n]) + o.Connectors.config)
+		var more []string
+		if hasRoles(f.release) {
+			certified[n] = unusedAddr(t)
+			more = append(more, o.Roles.listener(certified[n]))
+		}
+		n.configure(usersListener(listeners[n], more...) + config)
 	}
 	var definitions storedDefinitions
 	if hasTails(f.release) {
@@ -171,10 +199,18 @@ func (f fixture) prepare(t *testing.T, c *cluster) (check func(isRestored bool))
 			return
 		}
 		o.Spools.check(c)
-		definitions.check(c, isRestored)
+		definitions.check(c, isRestored && !hasRoles(f.release))
 		if !isRestored { // backups lack the table
 			o.Devices.check(c.nodes[0])
 		}
+		if !hasRoles(f.release) {
+			return
+		}
+		o.Shares.check(c)
+		for n, addr := range certified {
+			o.Roles.check(n, addr, isRestored)
+		}
+		o.Roles.checkNewCertificate(certified[c.nodes[0]])
 	}
 }
 
@@ -203,11 +239,14 @@ func (f fixture) checkData(t *testing.T) {
 	}
 }
 
-// check opens the data directory and the folder from shoal init, and restores the backup to a cluster of some nodes.
+// check opens the data directories and the folder from shoal init, and restores the backup to a cluster of some nodes.
 func (f fixture) check(t *testing.T, nodes int) {
 	t.Run("data", f.checkData)
 	if hasTails(f.release) {
 		t.Run("init", f.checkInit)
+	}
+	if hasRoles(f.release) {
+		t.Run("grace", f.checkGrace)
 	}
 	if f.release.Backup == 0 {
 		return
@@ -222,19 +261,26 @@ func (f fixture) check(t *testing.T, nodes int) {
 	})
 }
 
-// TestReleaseFixtures: what a killed node of each release has left opens whole, and so does its backup.
-// The test needs no history of the repository, and no compiler that still builds the releases. It
+// TestReleaseFixtures: what killed nodes of the latest release have left opens whole, and so does its backup.
+// The test needs no history of the repository, and no compiler that still builds the release. It
 // makes the files of a new release.
 func TestReleaseFixtures(t *testing.T) {
 	skipIfShort(t)
-	eachRelease(t, releasetest.All, func(t *testing.T, r releasetest.Release) {
-		f := fixtureIn("testdata", r)
-		if _, err := os.Stat(f.data); errors.Is(err, fs.ErrNotExist) {
-			f.write(t, (*node).kill)
-			t.Fatalf("release %s had no fixtures: commit the new files in testdata", r.Version)
-		}
-		f.check(t, 1)
-	})
+	t.Parallel()
+	f := fixtureIn("testdata", releasetest.Latest())
+	if _, err := os.Stat(f.data); errors.Is(err, fs.ErrNotExist) {
+		f.write(t, (*node).kill)
+		t.Fatalf("release %s had no fixtures: commit the new files in testdata", f.release.Version)
+	}
+	f.check(t, 1)
+}
+
+// TestReleaseFixturesOfOlder: the same for those who skip releases.
+//
+//test:long
+func TestReleaseFixturesOfOlder(t *testing.T) {
+	skipIfShort(t)
+	eachRelease(t, releasetest.Older(), func(t *testing.T, r releasetest.Release) { fixtureIn("testdata", r).check(t, 1) })
 }
 
 // TestReleaseDataOpens: the same with new files of a node that has stopped in order, and with a

@@ -8,9 +8,10 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 )
 
-// usersListener returns the configuration of a listener for the cluster's users.
-func usersListener(addr string) string {
-	return fmt.Sprintf("listeners: [{name: users, addr: %q, authentication: [{cluster: {}}]}]\n", addr)
+// usersListener returns the configuration of a listener for the cluster's users, and of more listeners.
+func usersListener(addr string, more ...string) string {
+	users := fmt.Sprintf("{name: users, addr: %q, authentication: [{cluster: {}}]}", addr)
+	return "listeners: [" + strings.Join(append([]string{users}, more...), ", ") + "]\n"
 }
 
 // storedUsers are users of every kind, with rules in all three kinds of lists. Fixtures have them as JSON.
