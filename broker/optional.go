@@ -50,3 +50,9 @@ type OrderedLink interface {
 	session.Link
 	orderedLink
 }
+
+// RetainingLink is an OrderedLink that brings retained messages of QoS 0 to every connected subscriber.
+type RetainingLink interface {
+	session.Link
+	retainingLink
+}

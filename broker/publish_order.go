@@ -12,9 +12,14 @@ import (
 // orderedLink is a session.Link that keeps the order across QoS.
 type orderedLink interface {
 	IsPublishing() bool
-	TakesRetained() bool
 	Bypassed()
 	Follow(m *shoalpb.Message, routed func(), done func(error)) (congested bool)
+}
+
+// retainingLink is an orderedLink that may want every retained message of QoS 0.
+type retainingLink interface {
+	orderedLink
+	TakesRetained() bool
 }
 
 // lastPath says where a connection's last message went.
@@ -39,7 +44,7 @@ func (a *connectResult) beginLinkPath() {
 // linkToFollow returns the Link if a QoS 0 message has to go through it. Only the packet handler calls it.
 func (a *connectResult) linkToFollow(retain bool) orderedLink {
 	if retain {
-		if l, ok := a.link.(orderedLink); ok && l.TakesRetained() {
+		if l, ok := a.link.(retainingLink); ok && l.TakesRetained() {
 			a.beginLinkPath()
 			return l
 		}

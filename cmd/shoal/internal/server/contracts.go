@@ -16,5 +16,6 @@ var (
 	_ broker.QueueLink      = (*link.Link)(nil)
 	_ broker.RefusalLink    = (*link.Link)(nil)
 	_ broker.OrderedLink    = (*link.Link)(nil)
+	_ broker.RetainingLink  = (*link.Link)(nil)
 	_ outbound.FullLocal    = (*broker.Broker)(nil)
 )
