@@ -11,6 +11,7 @@ import (
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/admission"
 	"github.com/shoalmq/shoal/broker/event"
+	"github.com/shoalmq/shoal/broker/history"
 	"github.com/shoalmq/shoal/broker/internal/delivery"
 	"github.com/shoalmq/shoal/broker/memory"
 	"github.com/shoalmq/shoal/broker/packet"
@@ -145,12 +146,18 @@ func (s *subscribeRequest) fillSubscription(p *shoalpb.Subscription, granted int
 
 // addReceiveRules tells the shard which messages of a subscription the client may not receive.
 func (c *conn) addReceiveRules(sub *shoalpb.Subscription) {
-	lister, ok := c.deliveryPermissions().(access.ReceiveLister)
-	if !ok || sub.History != nil || subscriptions.IsShared(sub.Filter) {
-		return
+	permissions, filter := c.deliveryPermissions(), sub.Filter
+	if sub.History != nil {
+		filter = history.FilterOf(sub.History)
 	}
-	for _, r := range lister.ReceiveRules(sub.Filter) {
-		sub.ReceiveRules = append(sub.ReceiveRules, &shoalpb.ReceiveRule{Filter: r.Filter, Allow: r.Allow})
+	lister, ok := permissions.(access.ReceiveLister)
+	if ok && !subscriptions.IsShared(filter) {
+		for _, r := range lister.ReceiveRules(filter) {
+			sub.ReceiveRules = append(sub.ReceiveRules, &shoalpb.ReceiveRule{Filter: r.Filter, Allow: r.Allow})
+		}
+	}
+	if sub.History != nil && sub.ReceiveRules == nil && (ok || permissions == nil) { // a reader without rules is one of an older release
+		sub.ReceiveRules = []*shoalpb.ReceiveRule{{Filter: filter, Allow: true}}
 	}
 }
 

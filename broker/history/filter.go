@@ -99,3 +99,11 @@ func Since(from string, now time.Time) (us uint64, err error) {
 	}
 	return uint64(max(at.UnixMicro(), 0)), nil
 }
+
+// FilterOf returns the Topic Filter for the original topics of a client's reader.
+func FilterOf(c *shoalpb.HistoryCursor) string {
+	if len(c.Filters) == 0 {
+		return "#"
+	}
+	return c.Filters[0]
+}

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/shoalmq/shoal/broker/history"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/topic"
@@ -19,9 +20,21 @@ import (
 // readable is evidence that the client may read a part of its queue. It counts only while the rules allow it.
 type readable struct {
 	// topic is that of a message which is in the queue, or was sent from it.
+	// If that has come from a history, U+0000 and its name follow: another field would enlarge every queue.
 	topic string
 	// subscription is set if its messages might find no room in a queue that waits.
 	subscription *shoalpb.Subscription
+}
+
+func (r *readable) setMessage(m *shoalpb.Message) {
+	if r.topic = strings.Clone(m.Topic); m.History != nil {
+		r.topic += "\x00" + m.History.Name
+	}
+}
+
+func (r *readable) holds(p Permissions) bool {
+	name, from, _ := strings.Cut(r.topic, "\x00")
+	return name != "" && p.Receive(name) && (from == "" || p.Receive(history.Topic(from))) || mayReadSome(p, r.subscription)
 }
 
 // Hold is one wait of a queue. While it lasts, the holder scans the queue in its shard, and calls Inspected and
@@ -48,12 +61,12 @@ func (t *Turn) judgeQueued(d *session.Delivery) (allowed, waits bool) {
 	case permissions == nil:
 	case t.env.mayReceive(d.Message):
 		if q.readable.topic == "" && t.env.Client.Durable {
-			q.readable.topic = strings.Clone(d.Message.Topic)
+			q.readable.setMessage(d.Message)
 		}
-	case !t.env.ShardInspects, d.Denied, d.Message.History != nil && t.env.mayReadHistoryOf(d.Message): // it stays in its history
+	case !t.env.ShardInspects, d.Denied, d.Message.History != nil && !d.Message.History.Allowed && t.env.mayReadHistoryOf(d.Message):
 		t.endHold()
 		return false, false
-	case q.readable.topic != "" && permissions.Receive(q.readable.topic) || mayReadSome(permissions, q.readable.subscription):
+	case q.readable.holds(permissions):
 		t.endHold()
 		return t.env.mayReceive(d.Message), false // the rules may have changed just now
 	default:
@@ -71,6 +84,9 @@ func (t *Turn) judgeQueued(d *session.Delivery) (allowed, waits bool) {
 func mayReadSome(permissions Permissions, s *shoalpb.Subscription) bool {
 	if s == nil {
 		return false
+	}
+	if c := s.History; c != nil {
+		return permissions == nil || permissions.Receive(history.Topic(c.Name)) && permissions.Subscribe(history.FilterOf(c), packet.QoS(s.Qos), false)
 	}
 	_, filter, _, err := topic.ParseShare(s.Filter)
 	return err == nil && (permissions == nil || permissions.Subscribe(filter, packet.QoS(s.Qos), false))
@@ -133,7 +149,7 @@ func (s *Scan) Advance(facts session.QueueFacts, permissions Permissions, now ti
 		s.after = nil
 	case s.after == nil:
 		s.after, s.began, s.unfinished = new(uint64), now, true
-	case page == nil || page.Crowded:
+	case page == nil || page.Crowded || s.answer.allowed.History != nil: // the queue has only the next of its messages
 		s.found.subscription = s.answer.allowed
 	default:
 		if i := slices.IndexFunc(page.Names, func(name string) bool { return permissions == nil || permissions.Receive(name) }); i >= 0 {
@@ -165,7 +181,7 @@ func (t *Turn) RetryHold(h *Hold, search bool) (topic string, waits bool) {
 			break
 		}
 		if !sent && t.env.mayReceive(d.Message) {
-			q.readable.topic = strings.Clone(d.Message.Topic)
+			q.readable.setMessage(d.Message)
 		}
 	}
 	if q.session.Queued() == 0 {

@@ -229,7 +229,7 @@ func (t *Turn) countDiscard(d *session.Delivery, reason Reason) Reason {
 		return NotDropped
 	}
 	if reason == NotAuthorized {
-		if m.History != nil { // the history keeps it
+		if m.History != nil && !m.History.Allowed { // the subscription could never get it
 			return NotDropped
 		}
 		if d.Denied { // the shard knows that this is no loss

@@ -3,14 +3,17 @@ package users
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/acl"
+	"github.com/shoalmq/shoal/broker/history"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/directory"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // This file finds the persistent sessions that a change of rules cuts off.
@@ -77,10 +80,12 @@ func (c *CutOffs) Check(s Subscriber) {
 	readsSome := false
 	for _, whole := range s.Filters {
 		_, filter, _, _ := topic.ParseShare(whole) // SUBSCRIBE has checked it
+		filter, gate := throughHistory(filter)
 		loses := len(after) < len(before)
 		for i, p := range after {
-			loses = loses || acl.Withdraws(before[min(i, len(before)-1)], p, filter)
-			readsSome = readsSome || p == nil || p.Subscribe(filter, packet.QoS1, false)
+			was := before[min(i, len(before)-1)]
+			loses = loses || acl.Withdraws(was, p, filter) || gate != "" && acl.Withdraws(was, p, gate)
+			readsSome = readsSome || p == nil || p.Subscribe(filter, packet.QoS1, false) && (gate == "" || p.Receive(gate))
 		}
 		if loses {
 			lost = append(lost, whole)
@@ -93,6 +98,20 @@ func (c *CutOffs) Check(s Subscriber) {
 	default:
 		c.wholly.add(s)
 	}
+}
+
+// throughHistory returns the filter for the original topics of a subscription. If that reads a history, gate is the topic
+// that stands for the history in rules.
+func throughHistory(whole string) (filter, gate string) {
+	name, ok := history.NameIn(whole)
+	if !ok {
+		return whole, ""
+	}
+	c, err := history.Open(&shoalpb.HistoryInfo{End: math.MaxInt64, State: &shoalpb.HistoryState{Definition: &shoalpb.HistoryDefinition{Name: name}}}, whole, "")
+	if err != nil {
+		return whole, ""
+	}
+	return history.FilterOf(c), history.Topic(name)
 }
 
 // Note names the sessions. It is empty if there are none.
