@@ -2778,7 +2778,7 @@ type ConnectorCommand struct {
 	// history, of format 14, belongs to the definition: the connector reads filters there, and has no routes. It
 	// keeps its place as long as the name stays.
 	History *HistoryCursor `protobuf:"bytes,17,opt,name=history,proto3" json:"history,omitempty"`
-	// former, of format 16, is the history that the connector has read so far; absent if that does not exist. What it has
+	// former, of format 16, is the history that the connector has read so far; empty if that does not exist. What it has
 	// up to there is read with the former filters, before anything else.
 	Former        *HistoryMark `protobuf:"bytes,18,opt,name=former,proto3" json:"former,omitempty"`
 	unknownFields protoimpl.UnknownFields

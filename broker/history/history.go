@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/shoalmq/shoal/broker/topic"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -25,6 +26,13 @@ const (
 	// UnlimitedBytes stands for no limit of the size. It is the highest limit, so older nodes apply it correctly.
 	UnlimitedBytes = 1 << 50
 
+	// FormerPrefix begins the filters of the readers with which a connector finishes what its former definitions have
+	// selected. They sort before its other readers.
+	FormerPrefix = "$former/"
+	// OverlapLag is how much later than a history a connector may queue a message, and still recognize it there. Shards
+	// apply it, so it must never change.
+	OverlapLag = 1200 * time.Millisecond
+
 	// sessionPrefix has U+0000, which no Client Identifier may have ([MQTT-1.5.4-2]).
 	sessionPrefix = "\x00" + historyLevel
 )
@@ -38,6 +46,9 @@ func OfSession(client string) (name string, ok bool) { return strings.CutPrefix(
 // Topic returns the Topic Name that stands for a history in access rules and traces. Only a client that may receive
 // it may read the history.
 func Topic(name string) string { return historyLevel + name }
+
+// IsFormer reports whether a reader's filter begins with FormerPrefix.
+func IsFormer(filter string) bool { return strings.HasPrefix(filter, FormerPrefix) }
 
 // CheckName returns an error unless name can be that of a history.
 func CheckName(name string) error {

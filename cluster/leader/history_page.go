@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/history"
+	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/internal/spool"
 	"github.com/shoalmq/shoal/cluster/shard"
 	"github.com/shoalmq/shoal/cluster/task"
@@ -80,7 +81,11 @@ type historyPage struct {
 func (p *historyPage) seek() (step shard.HistoryStep, ok bool) {
 	p.shard.replica.Read(func(m *Machine) {
 		p.now = max(p.shard.replica.Clock().Now(), m.Clock())
-		step, ok = m.SeekHistory(p.reply.Next)
+		if p.req.Subscribed {
+			step, ok = m.SeekReader(p.reply.Next)
+		} else {
+			step, ok = m.SeekHistory(p.reply.Next)
+		}
 	})
 	return step, ok
 }
@@ -186,12 +191,27 @@ func (l *Leads) Follow(ctx context.Context, client string, r shard.Reader) (*sho
 		task.Pause(ctx, followTime)
 		reply.Next = req.Cursor
 	}
+	for _, m := range reply.GetMessages() {
+		m.History.Allowed = allows(r.Subscription.ReceiveRules, m.Topic)
+	}
 	return reply, err
+}
+
+// allows reports whether rules are known to allow a topic.
+func allows(rules []*shoalpb.ReceiveRule, name string) bool {
+	for _, r := range rules {
+		if r.Filter == "" || topic.MatchOne(r.Filter, name) {
+			return r.Allow
+		}
+	}
+	return false
 }
 
 func pageRequest(client string, r shard.Reader) *shoalpb.HistoryRequest {
 	c := r.Subscription.History
-	req := &shoalpb.HistoryRequest{Name: c.Name, Cursor: c, Limit: uint32(r.Messages), Bytes: uint32(min(r.Bytes, math.MaxInt32)), WithoutExpired: !r.IsConnector}
+	req := &shoalpb.HistoryRequest{
+		Name: c.Name, Cursor: c, Limit: uint32(r.Messages), Bytes: uint32(min(r.Bytes, math.MaxInt32)), WithoutExpired: !r.IsConnector, Subscribed: true,
+	}
 	if r.Subscription.NoLocal {
 		req.WithoutPublisher = client
 	}

@@ -50,6 +50,7 @@ func keyOfReader(r shard.Reader) readerKey { return readerKey{r.Client, r.Subscr
 
 // measureUnread measures all readers of the shard, and commits their losses. Only runForecast calls it.
 func (h *historyReaders) measureUnread(ctx context.Context) unreadParts {
+	h.countAbandoned(ctx)
 	before := *h.unread.Load()
 	parts := h.survey(ctx, before)
 	if found := h.advance(ctx, parts); len(found) > 0 {

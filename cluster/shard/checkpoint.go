@@ -74,7 +74,9 @@ func (m *machine) metaRow() []byte {
 		Losses:      m.lossHistory,
 		LastSpool:   m.spools.LastID(),
 
-		HistoryBudget: m.histories.budget,
+		HistoryBudget:    m.histories.budget,
+		RemovedHistories: m.histories.removed,
+		Abandoned:        m.histories.abandoned,
 	}
 	m.queues.RecordBudgets(row)
 	return statefile.Encode(row)

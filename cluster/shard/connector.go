@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strconv"
 
-	names "github.com/shoalmq/shoal/broker/history"
 	mqtt "github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/shard/body"
@@ -130,6 +129,8 @@ func (m *machine) applyConnector(c *shoalpb.ConnectorCommand) *shoalpb.Answer {
 	case shoalpb.ConnectorCommand_ACTION_DEFINE:
 		m.defineConnector(s, c)
 		return routeAnswer(s)
+	case shoalpb.ConnectorCommand_ACTION_END_OVERLAP:
+		m.endOverlap(s, c.Former)
 	case shoalpb.ConnectorCommand_ACTION_RENEW:
 		state.Incarnation, state.Written = c.Incarnation, 0
 	case shoalpb.ConnectorCommand_ACTION_ALARM:
@@ -203,31 +204,7 @@ func (m *machine) defineConnector(s *session, c *shoalpb.ConnectorCommand) {
 	if state.Excluded = c.Excluded; !c.KeepNotes {
 		state.Notes = nil
 	}
-	if readers := s.readers(); len(readers) > 0 && readers[0].History.Name != c.History.GetName() {
-		m.removeReaders(s)
-	}
-	if c.History == nil {
-		m.replaceSubscriptions(s, c.Filters, &shoalpb.Subscription{Qos: 1 + uint32(boolToInt(c.Bridge)), NoLocal: c.Bridge, RetainHandling: 2})
-		return
-	}
-	m.replaceSubscriptions(s, nil, nil)
-	m.setReader(s, &shoalpb.Subscription{Filter: names.Topic(c.History.Name), Qos: 1, History: &shoalpb.HistoryCursor{
-		Name: c.History.Name, Filters: c.Filters, Excluded: c.Excluded, SinceUs: c.History.SinceUs,
-	}})
-}
-
-// rewindConnector gives a connector a second reader, for a range of what its first one has passed.
-func (m *machine) rewindConnector(s *session, times *shoalpb.HistoryCursor) *shoalpb.Answer {
-	if len(s.readers()) == 0 || times == nil {
-		return refuse(shoalpb.Code_CODE_UNKNOWN_ID)
-	}
-	first := s.readers()[0].History
-	again := &shoalpb.Subscription{Filter: names.Topic(first.Name) + "/again", Qos: 1, History: &shoalpb.HistoryCursor{
-		Name: first.Name, Filters: first.Filters, Excluded: first.Excluded, SinceUs: times.SinceUs, UntilUs: times.UntilUs, End: new(first.Offset),
-	}}
-	m.removeReader(s, again.Filter)
-	m.setReader(s, again)
-	return nil
+	m.setSource(s, c)
 }
 
 // startOver adapts the session of a bridge to a new session at the other broker, and queues the retained messages of
@@ -304,6 +281,8 @@ func (m *machine) replaceConnector(client string) {
 	if rejects := m.sessions.byClient[s.connector().GetSetAside()]; m.isFromBeforeLoad(rejects) {
 		m.endReserved(rejects)
 	}
+	m.touch(s)
+	m.removeReaders(s) // they have lost nothing
 	m.endReserved(s)
 	// The backup's session may be that of an older version's client, which a connector that stays must not take for its own.
 	owner := m.sessions.byClient[connectorOf(client)]

@@ -21,11 +21,11 @@ func mergeNotes(notes, changes []*shoalpb.ConnectorNote) []*shoalpb.ConnectorNot
 	return slices.DeleteFunc(all, func(n *shoalpb.ConnectorNote) bool { return len(n.Value) == 0 })
 }
 
-// withoutNotes returns a copy of all other fields.
+// withoutNotes returns a copy of all other fields, except for the overlap, which is as large.
 func withoutNotes(state *shoalpb.ConnectorState) *shoalpb.ConnectorState {
 	others := &shoalpb.ConnectorState{}
 	state.ProtoReflect().Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
-		if f.Name() != "notes" {
+		if f.Name() != "notes" && f.Name() != "overlap" {
 			others.ProtoReflect().Set(f, v)
 		}
 		return true

@@ -211,6 +211,7 @@ func (m *machine) deliverCopy(b **body.Body, message *shoalpb.Message, f *match)
 		m.deliverQoS0(f, b, message)
 		return false
 	}
+	m.noteOverlap(f.session, message)
 	live := !f.from.IsShared() && message.Retain
 	if live {
 		m.noteLatest(f.session, message)

@@ -43,6 +43,9 @@ type historyTable struct {
 	readers map[*session]struct{}
 	// readerCount counts the subscriptions of readers.
 	readerCount int
+	// removed and abandoned are replicated, and their elements immutable: see history_lost.go.
+	removed   []*shoalpb.HistoryState
+	abandoned []*shoalpb.AbandonedReader
 }
 
 // history returns the history that has the session s, or nil. s may be nil.
@@ -81,6 +84,7 @@ func (m *machine) applyHistory(c *shoalpb.HistoryCommand) *shoalpb.Answer {
 		h = m.createHistory(&shoalpb.HistoryState{Definition: c.Definition})
 		h.state.Id = h.spool.ID()
 	case c.Action == shoalpb.HistoryCommand_ACTION_REMOVE:
+		m.noteRemoved(h)
 		m.removeHistory(h)
 		return nil
 	case declares && proto.Equal(h.state.Declared, c.Definition):

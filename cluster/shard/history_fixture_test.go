@@ -57,7 +57,7 @@ func (r memRows) stepEntries(t failer, step HistoryStep) (list []spool.Entry) {
 // historyPage returns what a leader would propose for a reader, or nil if its history does not exist. It selects no times.
 func (r memRows) historyPage(t failer, m *Machine, client string, sub *shoalpb.Subscription, limit int) *shoalpb.Proposal {
 	t.Helper()
-	step, ok := m.SeekHistory(sub.History)
+	step, ok := m.SeekReader(sub.History)
 	if !ok {
 		return nil
 	}
@@ -77,6 +77,7 @@ func (r memRows) historyPage(t failer, m *Machine, client string, sub *shoalpb.S
 		}
 		if c.Offset = e.Offset + 1; names.Selects(c, e.Topic) {
 			record.Message.History = &shoalpb.HistoryOrigin{Name: c.Name, Id: c.Id, Offset: e.Offset}
+			record.Message.ReceivedUs = record.WallUs
 			page.Messages = append(page.Messages, record.Message)
 		}
 	}

@@ -137,7 +137,10 @@ func (m *machine) restoreSubscription(s *session, sub *shoalpb.Subscription) {
 // applyHistoryPage queues as much of a page as there is room for. A repeated or late page does nothing.
 func (m *machine) applyHistoryPage(c *shoalpb.HistoryPage) {
 	s := m.sessions.byClient[c.Client]
-	if s == nil {
+	if c.Abandoned {
+		m.countAbandoned(c)
+	}
+	if s == nil || c.Abandoned {
 		return
 	}
 	i, has := s.findReader(c.Filter)
@@ -158,12 +161,18 @@ func (m *machine) applyHistoryPage(c *shoalpb.HistoryPage) {
 			r.History.Offset, done = message.History.Offset, false
 			break
 		}
+		if s.takeOverlap(message) {
+			continue
+		}
 		m.forceEntry(s, backlog.Entry{Message: message, From: from, Flag: queue.Flag(r.Qos), HeadOnly: true})
 		bytes -= body.ContentBytes(message)
 	}
 	m.lose(s.client, backlog.Loss{Reason: loss.Overtaken, Count: c.Next.Missed - c.From.Missed})
 	if s.extra.readers[i] = r; done {
 		m.removeReader(s, c.Filter)
+	}
+	if state := s.connector(); state != nil && !s.holdsTail() {
+		state.Overlap = nil
 	}
 }
 
@@ -184,8 +193,8 @@ func (m *machine) Readers(client string) (list []Reader) {
 		return nil
 	}
 	messages, bytes, low := m.queues.ReaderRoom(m.handle(s))
-	for _, sub := range s.readers() {
-		list = append(list, Reader{sub, messages * boolToInt(low), bytes, s.connector() != nil, client})
+	for i, sub := range s.readers() {
+		list = append(list, Reader{sub, messages * boolToInt(low && s.hasTurn(i)), bytes, s.connector() != nil, client})
 	}
 	return list
 }

@@ -33,24 +33,25 @@ func (m *machine) Cursors(client string, visit func(filter string, c *shoalpb.Hi
 	}
 }
 
-// Unread returns what lies behind each of cursors, or nil unless all are for one history of this shard. now is the shard's
-// clock as its leader knows it.
+// Unread returns what lies behind each of cursors, or nil unless all have one name. now is the shard's clock as its leader
+// knows it.
 func (m *machine) Unread(cursors []*shoalpb.HistoryCursor, now uint64) (list []*shoalpb.HistoryUnread) {
-	var h *history
-	if len(cursors) > 0 {
-		h = m.findHistory(cursors[0].Name)
-	}
-	if h == nil {
+	if len(cursors) == 0 {
 		return nil
 	}
-	outline, d := h.spool.Outline(), h.state.Definition
-	maxBytes, diskBytes := cmp.Or(d.MaxBytes, NoLimit), m.historyDiskRoom(h)
+	var outline spool.Outline
+	var d *shoalpb.HistoryDefinition
+	var maxBytes, diskBytes uint64
+	if h := m.findHistory(cursors[0].Name); h != nil { // otherwise no step has a part
+		outline, d = h.spool.Outline(), h.state.Definition
+		maxBytes, diskBytes = cmp.Or(d.MaxBytes, NoLimit), m.historyDiskRoom(h)
+	}
 	for _, from := range cursors {
-		if from.Name != d.Name {
+		if from.Name != cursors[0].Name {
 			return nil
 		}
-		step, _ := m.SeekHistory(from)
-		c := step.Cursor
+		step, _ := m.SeekReader(from)
+		c := cmp.Or(step.Cursor, from)
 		u := &shoalpb.HistoryUnread{Outdated: c.Id != from.Id || c.Missed != from.Missed}
 		if list = append(list, u); step.Part.From == step.Part.To {
 			continue

@@ -145,7 +145,9 @@ func (m *machine) endSession(s *session, why string) {
 	if m.eff != nil && s.durable && len(s.subs)+len(s.readers())+s.queue.Len() > 0 {
 		m.eff.Ended = append(m.eff.Ended, Ended{s.client, why})
 	}
-	m.isDeleting = why == endedByOperator
+	if m.isDeleting = why == endedByOperator; m.isDeleting || why == endedByExpiry {
+		m.abandonReaders(s)
+	}
 	m.resetSession(s)
 	m.isDeleting = false
 }

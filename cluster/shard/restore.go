@@ -52,7 +52,7 @@ func (r *restorer) metaRow(_, v []byte) error {
 	m.queues.RestoreBudgets(row)
 	m.lossHistory = row.Losses
 	m.spools.SetLastID(row.LastSpool)
-	m.histories.budget = row.HistoryBudget
+	m.histories.budget, m.histories.removed, m.histories.abandoned = row.HistoryBudget, row.RemovedHistories, row.Abandoned
 	r.bodies.SetLastSeq(row.BodySeq)
 	if row.Limits != nil {
 		m.applyLimits(row.Limits)

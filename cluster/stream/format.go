@@ -100,6 +100,8 @@ const FormatRoom = 15
 //   - A replay leaves out a topic whose latest live message had no RETAIN.
 //   - Retained messages are queued for connected sessions even with QoS 0.
 //   - A process keeps its routes through its grace, and learns with its claim what it has missed.
+//   - A connector whose history or filters change first reads what the former ones have selected.
+//   - Unread messages count as lost when their history is removed, their session ends, or the rules begin to deny them.
 const FormatLastWord = 16
 
 // FormatOf returns the format of entries for a cluster version: the newest format that this build

@@ -33,5 +33,5 @@ func Connector(c *shoalpb.ConnectorCommand) error {
 			return err
 		}
 	}
-	return errors.Join(checkLimits(c.Limits), checkNumber(c.Written), checkNumber(c.Claimed), checkCursor(c.History))
+	return errors.Join(checkLimits(c.Limits), checkNumber(c.Written), checkNumber(c.Claimed), checkCursor(c.History), checkMark(c.Former))
 }

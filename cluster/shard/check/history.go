@@ -62,6 +62,14 @@ func checkCursor(c *shoalpb.HistoryCursor) error {
 	return Known(c)
 }
 
+// checkMark accepts a nil mark.
+func checkMark(m *shoalpb.HistoryMark) error {
+	if m == nil {
+		return nil
+	}
+	return Known(m)
+}
+
 func isHistory(client string) bool {
 	name, ok := history.OfSession(client)
 	return ok && history.CheckName(name) == nil

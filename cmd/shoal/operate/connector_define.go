@@ -77,7 +77,8 @@ or --http. To keep a URL out of the shell's history, use --set postgres.url-file
 func connectorEditCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "edit NAME", Short: "Change a connector that is defined in the cluster", Args: cobra.ExactArgs(1),
-		Long: `Change a connector that is defined in the cluster. Its queue stays.
+		Long: `Change a connector that is defined in the cluster. What waits for it, in its queue
+or in a history, is written first.
 
 The flags are those of "shoal connector add". --topic replaces all its topics, and
 --file all its keys. A key with the value (stored) keeps its file. If the address, the
@@ -142,7 +143,11 @@ func (a *api) define(what, path string, d connector.Draft, done string) error {
 	if s.Reason != "" {
 		text += ": " + s.Reason
 	}
-	_, err := fmt.Fprintln(a.cmd.OutOrStdout(), oneLine(text))
+	text = oneLine(text)
+	for _, n := range s.Notices {
+		text += "\n" + oneLine(n.Text)
+	}
+	_, err := fmt.Fprintln(a.cmd.OutOrStdout(), text)
 	return err
 }
 

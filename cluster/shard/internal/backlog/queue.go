@@ -60,6 +60,8 @@ type Handle struct {
 	Role       Role
 	// Attached: the session has a living connection. HasBid: another connection was told SentHi, so that must not change.
 	Durable, Attached, HasBid bool
+	// HoldsTail: older messages have yet to come from a history. So new ones go into the tail, and stay there.
+	HoldsTail bool
 }
 
 // client returns the Client Identifier, which orders queues alike on all replicas.

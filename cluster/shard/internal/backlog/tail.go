@@ -228,7 +228,7 @@ func (st *Store) SettleTails(all []Tailed) {
 func (st *Store) settleTail(h Handle) {
 	t := h.tail()
 	cursor := t.spool.Cursor()
-	for st.trimFront(h); t.len() > 0 && t.spool.Parts() == 0; st.trimFront(h) {
+	for st.trimFront(h); t.len() > 0 && t.spool.Parts() == 0 && !h.HoldsTail; st.trimFront(h) {
 		if messages, bytes, _ := st.headRoom(h); messages <= 0 || bytes <= 0 {
 			break
 		}

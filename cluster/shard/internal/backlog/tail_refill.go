@@ -24,7 +24,7 @@ type Refill struct {
 // WantsRefill reports whether a head needs records of sealed parts, which only the leader can read.
 func (st *Store) WantsRefill(h Handle) bool {
 	t := h.tail()
-	if t.spool.Parts() == 0 || st.IsFrozen() {
+	if t.spool.Parts() == 0 || st.IsFrozen() || h.HoldsTail {
 		return false
 	}
 	_, _, low := st.headRoom(h)
@@ -57,7 +57,7 @@ func (st *Store) headRoom(h Handle) (messages, bytes int, low bool) {
 // cursor are taken, so a repeated or late Refill does nothing.
 func (st *Store) Refill(h Handle, c *shoalpb.Refill) {
 	t := h.tail()
-	if st.IsFrozen() || c.From != t.spool.Cursor() {
+	if st.IsFrozen() || h.HoldsTail || c.From != t.spool.Cursor() {
 		return
 	}
 	t.wantsMore = false

@@ -160,11 +160,14 @@ func (st *Store) tailFor(h Handle, e Entry) *tail {
 	if e.HeadOnly {
 		return nil
 	}
-	if st.tails.sizes.headMessages > 0 && !st.fanOut.begun && st.needsTail(h) && st.mayStartTail(h) {
+	if !st.fanOut.begun && (h.lacksHeldTail() || st.tails.sizes.headMessages > 0 && st.needsTail(h) && st.mayStartTail(h)) {
 		return st.startTail(h)
 	}
 	return h.tail()
 }
+
+// lacksHeldTail reports whether a queue needs a tail for a new message, whatever the limits say.
+func (h Handle) lacksHeldTail() bool { return h.HoldsTail && h.tail() == nil }
 
 // fanOut is one message on its way to several queues, in an order that differs between replicas.
 type fanOut struct {
@@ -177,6 +180,8 @@ type fanOut struct {
 // Expect must come before BeginFanOut, for each copy that will be offered. The handle must stay valid until then.
 func (st *Store) Expect(h Handle) {
 	switch {
+	case h.lacksHeldTail():
+		st.fanOut.needy = append(st.fanOut.needy, h)
 	case st.tails.sizes.headMessages == 0:
 	case h.tail() != nil:
 		st.fanOut.spilled++
@@ -201,7 +206,7 @@ func (st *Store) BeginFanOut(message *shoalpb.Message) {
 			return cmp.Or(cmp.Compare(b.head.Len(), a.head.Len()), strings.Compare(a.client(), b.client()))
 		})
 		for _, h := range f.needy {
-			if h.tail() == nil && (f.spilled < most || h.comesFirst()) && st.mayStartTail(h) {
+			if h.lacksHeldTail() || h.tail() == nil && (f.spilled < most || h.comesFirst()) && st.mayStartTail(h) {
 				st.startTail(h)
 				f.spilled++
 			}

@@ -96,9 +96,9 @@ func (h Handle) IsReadAhead() bool {
 }
 
 // ReaderRoom returns how much the readers of histories may add to a queue. They leave half of each limit to other messages,
-// and wait while it has a tail. low says that this is worth a page.
+// and wait for its tail, unless that waits for them. low says that this is worth a page.
 func (st *Store) ReaderRoom(h Handle) (messages, bytes int, low bool) {
-	if !h.Attached || h.HasBid || h.tail() != nil || st.IsFrozen() {
+	if !h.Attached || h.HasBid || h.tail() != nil && !h.HoldsTail || st.IsFrozen() {
 		return 0, 0, false
 	}
 	l, most := st.Limits(h), min(readerMessages, st.headLimit(h)/2)

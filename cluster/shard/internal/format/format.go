@@ -97,6 +97,7 @@ type Rules struct {
 
 	HistoryGaps    bool // a history remembers where its offsets have jumped
 	ReadersLimited bool // readers count for the number and the memory of subscriptions
+	CountsUnread   bool // a removed history and an ended session leave what is needed to count unread messages
 
 	// Backups.
 
@@ -182,5 +183,6 @@ func RulesOf(format uint32) Rules {
 		FollowsClaims:         lastWord,
 		PlainReplacesRetained: lastWord,
 		QueuesRetained:        lastWord,
+		CountsUnread:          lastWord,
 	}
 }

@@ -60,11 +60,12 @@ func (m *Manager) AwaitDefinition(ctx context.Context, name string, hash uint64)
 	})
 }
 
-// End deletes the session of a connector whose definition was removed. It first waits some seconds for the connector's
-// jobs, which would create the session again.
-func (m *Manager) End(ctx context.Context, name string) error {
+// End deletes the session of a connector whose definition was removed, and updates s with what it had. It first waits some
+// seconds for the connector's jobs, which would create the session again.
+func (m *Manager) End(ctx context.Context, s *Status) error {
 	m.awaitReports(ctx, func(all []nodeReport) bool {
-		return !slices.ContainsFunc(all, func(r nodeReport) bool { return slices.Contains(r.Jobs, name) })
+		return !slices.ContainsFunc(all, func(r nodeReport) bool { return slices.Contains(r.Jobs, s.Name) })
 	})
-	return m.change(ctx, name, &shoalpb.ConnectorCommand{Action: shoalpb.ConnectorCommand_ACTION_REMOVE})
+	_ = m.Recount(ctx, s) // the shard counts the messages anyway
+	return m.change(ctx, s.Name, &shoalpb.ConnectorCommand{Action: shoalpb.ConnectorCommand_ACTION_REMOVE})
 }

@@ -11,6 +11,8 @@ import (
 
 	"github.com/shoalmq/shoal/broker/history"
 	"github.com/shoalmq/shoal/broker/topic"
+	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/shard"
 	"github.com/shoalmq/shoal/cluster/task"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -30,14 +32,57 @@ func (d *Definition) historyCursor() *shoalpb.HistoryCursor {
 	return &shoalpb.HistoryCursor{Name: d.History, SinceUs: since}
 }
 
-// readersOf returns the cursors of a connector: none, one, or a second one while it writes a range again.
-func readersOf(i *shoalpb.ConnectorInfo) (list []*shoalpb.HistoryCursor) {
+// readers are the cursors of a connector.
+type readers struct {
+	// former ones finish what earlier definitions have selected, in this order.
+	former []*shoalpb.HistoryCursor
+	// present is nil unless the definition in force has a history, and rewind unless it writes a range again.
+	present, rewind *shoalpb.HistoryCursor
+}
+
+func readersOf(i *shoalpb.ConnectorInfo) (r readers) {
 	for _, sub := range i.Session.List {
-		if sub.History != nil {
-			list = append(list, sub.History)
+		switch {
+		case sub.History == nil:
+		case history.IsFormer(sub.Filter):
+			r.former = append(r.former, sub.History)
+		case r.present == nil:
+			r.present = sub.History
+		default:
+			r.rewind = sub.History
 		}
 	}
-	return list
+	return r
+}
+
+// countUnread asks the histories how many messages a connector has yet to queue for the first time.
+func countUnread(ctx context.Context, node *cluster.Node, i *shoalpb.ConnectorInfo) (total uint64, err error) {
+	for _, sub := range i.Session.List {
+		if sub.History == nil || sub.History == readersOf(i).rewind {
+			continue
+		}
+		n, err := node.Leads.CountUnread(ctx, shard.Reader{Subscription: sub, IsConnector: true, Client: i.Session.Client})
+		if err != nil {
+			return 0, fmt.Errorf("count the unread messages of connector %s: %w", nameOf(i), err)
+		}
+		total += n
+	}
+	return total, nil
+}
+
+// Recount replaces s.Queued, whose part in histories is some seconds old, with the present number.
+func (m *Manager) Recount(parent context.Context, s *Status) error {
+	ctx, cancel := context.WithTimeout(parent, pauseTimeout)
+	defer cancel()
+	i, err := m.node.Inventory.Connector(ctx, clientOf(s.Name), 0, 0)
+	if err != nil || i == nil {
+		return err
+	}
+	unread, err := countUnread(ctx, m.node, i)
+	if err == nil {
+		s.Queued, s.SetAside = i.Session.Queued+unread, i.SetAside
+	}
+	return err
 }
 
 // requireHistory returns an error if the connector's history does not exist. If it goes later, lose gets that error.
@@ -90,16 +135,24 @@ func (j *job) compareTopics(kept []string) {
 }
 
 // addHistory completes the status of a connector that reads a history.
-func (m *Manager) addHistory(ctx context.Context, s *Status, readers []*shoalpb.HistoryCursor) {
-	if len(readers) == 0 {
+func (m *Manager) addHistory(ctx context.Context, s *Status, i *shoalpb.ConnectorInfo) {
+	r := readersOf(i)
+	if len(r.former) > 0 {
+		s.Notices = append(s.Notices, target.Notice{Level: target.Note, Text: fmt.Sprintf(
+			"it first writes what history %s had for it before it was changed", r.former[0].Name)})
+	}
+	if slices.ContainsFunc(m.definitions(), func(d Definition) bool { return d.Name == s.Name && d.Hash == i.State.Definition && !d.hasSource(i) }) {
+		s.Notices = append(s.Notices, target.Notice{Level: target.Warning, Text: "its changed history or topics take effect when it has written the older messages"})
+	}
+	if r.present == nil {
 		return
 	}
-	s.History, s.Rewinding = readers[0].Name, len(readers) > 1
+	s.History, s.Rewinding = r.present.Name, r.rewind != nil
 	limited, cancel := context.WithTimeout(ctx, time.Second) // the rest of the status does not depend on it
 	defer cancel()
 	if h, _ := m.node.FindHistory(limited, s.History); h != nil {
 		s.HistoryUnread = h.Messages
-		if c := readers[0]; c.Id == h.State.Id {
+		if c := r.present; c.Id == h.State.Id {
 			s.HistoryUnread = min(history.Count(h.State, c.Offset, h.End), h.Messages)
 		}
 	}

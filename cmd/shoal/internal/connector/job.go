@@ -124,11 +124,13 @@ func (j *job) awaitTopics(ctx context.Context) {
 }
 
 func topicsOf(i *shoalpb.ConnectorInfo) (filters []string) {
-	if readers := readersOf(i); len(readers) > 0 {
-		return readers[0].Filters
+	if c := readersOf(i).present; c != nil {
+		return c.Filters
 	}
 	for _, sub := range i.Session.List {
-		filters = append(filters, sub.Filter)
+		if sub.History == nil {
+			filters = append(filters, sub.Filter)
+		}
 	}
 	return filters
 }
@@ -168,8 +170,12 @@ func (j *job) own(parent context.Context) error {
 	}
 	// Without SentHi, so that the queue never renumbers an entry that the other system may have.
 	defer s.Link.Close(session.CloseRequest{})
-	if err := j.define(ctx, s); err != nil {
+	i, err := j.define(ctx, s)
+	if err != nil {
 		return err
+	}
+	if s.begin(j.node.Status().ClusterID, i); !j.hasSource(i) {
+		j.tasks.Run(func(context.Context) { j.awaitSource(ctx, s, lose) })
 	}
 	if err := j.requireHistory(ctx, lose); err != nil {
 		return err
@@ -244,26 +250,30 @@ func (j *job) open(ctx context.Context, lose func(error)) (*Session, error) {
 	return s, nil
 }
 
-// define puts this node's definition in force, and reads the state that belongs to s.
-func (j *job) define(ctx context.Context, s *Session) error {
-	for {
+// define puts this node's definition in force, and returns the state that belongs to s. Its source may have to wait.
+func (j *job) define(ctx context.Context, s *Session) (*shoalpb.ConnectorInfo, error) {
+	for tried := false; ; tried = true {
 		i, err := j.node.Inventory.Connector(ctx, clientOf(j.Name), 0, 0)
 		switch {
 		case err != nil:
-			return fmt.Errorf("read its state: %w", err)
+			return nil, fmt.Errorf("read its state: %w", err)
 		case i == nil || !s.isOwner(i): // the state may be that of another incarnation than the entries of s
-			return session.ErrNotOwner
-		case i.State.Definition == j.Hash && i.State.Incarnation != 0 && slices.Equal(i.State.Excluded, j.Excluded):
-			s.begin(j.node.Status().ClusterID, i)
-			return nil
+			return nil, session.ErrNotOwner
+		}
+		if err := j.endOverlap(ctx, s, i); err != nil {
+			return nil, fmt.Errorf("leave its former history: %w", err)
+		}
+		switch {
+		case i.State.Definition == j.Hash && i.State.Incarnation != 0 && (tried || j.hasSource(i)):
+			return i, nil
 		case i.State.Definition != j.Hash:
 			j.log.Info("this node's definition of a connector replaces another one", "former_topics", topicsOf(i), "topics", j.Topics)
 			if err := s.queueRetainedOfNewTopics(ctx, topicsOf(i)); err != nil {
-				return fmt.Errorf("subscribe: %w", err)
+				return nil, fmt.Errorf("subscribe: %w", err)
 			}
 		}
-		if err := s.change(ctx, j.defineCommand(shoalpb.ConnectorCommand_ACTION_DEFINE)); err != nil {
-			return fmt.Errorf("subscribe: %w", err)
+		if err := j.putInForce(ctx, s, i); err != nil {
+			return nil, fmt.Errorf("subscribe: %w", err)
 		}
 	}
 }

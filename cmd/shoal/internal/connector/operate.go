@@ -93,8 +93,11 @@ func (m *Manager) awaitReports(parent context.Context, isDone func([]nodeReport)
 // Remove deletes an orphaned connector with its messages, and returns what it had. If it has any, force must be set.
 func (m *Manager) Remove(ctx context.Context, name string, force bool) (Status, error) {
 	s, err := m.Status(ctx, name)
-	switch {
-	case err != nil:
+	if err != nil {
+		return s, err
+	}
+	switch err := m.Recount(ctx, &s); {
+	case err != nil && !force:
 		return s, err
 	case s.State != Orphaned:
 		return s, Conflict{fmt.Errorf("connector %s is %s, not orphaned: first take it out of the configuration of all nodes and send them SIGHUP, and start or remove nodes that are down", name, s.State)}

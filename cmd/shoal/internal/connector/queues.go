@@ -55,7 +55,7 @@ func (m *Manager) followQueues(led []*shoalpb.ConnectorInfo, now time.Time) {
 		}
 		if dropped := i.Session.Dropped; dropped > q.loggedDropped && now.Sub(q.lossLogged) >= logInterval {
 			why := "its queue is full"
-			if len(readersOf(i)) > 0 {
+			if r := readersOf(i); r.present != nil || r.former != nil {
 				why = "its history has removed them"
 			}
 			m.log.Error("a connector loses messages, because "+why, "connector", name, "lost", dropped-q.loggedDropped, "queued", i.Session.Queued,

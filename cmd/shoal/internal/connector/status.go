@@ -171,7 +171,7 @@ func (m *Manager) List(ctx context.Context) (cluster.Page[Status], error) {
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		s := statusOf(name, byName[name], reports, silent, noSession)
 		if i := byName[name]; i != nil {
-			m.addHistory(ctx, &s, readersOf(i))
+			m.addHistory(ctx, &s, i)
 		}
 		page.Items = append(page.Items, s)
 	}

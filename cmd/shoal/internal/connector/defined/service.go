@@ -258,7 +258,7 @@ func (s *Service) Remove(ctx context.Context, name string, force bool) (connecto
 	switch {
 	case err != nil:
 		return status, err
-	case endsQueue && status.Node == "" && !force:
+	case endsQueue && !force && (status.Node == "" || s.Recount(ctx, &status) != nil):
 		return status, connector.Conflictf("it is not known whether connector %s has messages: try again later, or delete them with --force", name)
 	case endsQueue && status.Queued+status.SetAside > 0 && !force:
 		return status, connector.Conflictf("connector %s has %d queued messages and %d that are set aside: wait until they are written, or delete them with --force", name, status.Queued, status.SetAside)
@@ -267,7 +267,7 @@ func (s *Service) Remove(ctx context.Context, name string, force bool) (connecto
 	if err := s.change(ctx, name, remove); err != nil || !endsQueue {
 		return status, err
 	}
-	if err := s.End(ctx, name); err != nil && !errors.As(err, new(connector.NotFound)) {
+	if err := s.End(ctx, &status); err != nil && !errors.As(err, new(connector.NotFound)) {
 		return status, fmt.Errorf("the definition is removed, but maybe not the queue; repeat this: %w", err)
 	}
 	return status, nil
