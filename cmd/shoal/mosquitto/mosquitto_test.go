@@ -1,3 +1,5 @@
+//test:package serial
+
 package mosquitto
 
 import (
