@@ -1,5 +1,5 @@
 // Runtest runs the tests of one size for the Makefile. It reads the marks that tests and
-// packages carry, calls go test, and ends with the tests that failed or were skipped.
+// packages carry, calls go test, and ends with the dearest jobs and the tests that failed or were skipped.
 // docs/contributing.md#testing describes the sizes and the marks. It also runs measurements by name.
 //
 //	go run ./cmd/internal/runtest [-list] test|long|race|chaos [packages]
@@ -21,6 +21,9 @@ import (
 // The flags that package worldtest needs. Without them, each package that uses it would be built twice.
 // -s leaves the symbols out, as go test does for a program that it does not keep.
 const virtualTimeTag, virtualTimeLinking = "-tags=virtualtime", "-ldflags=-checklinkname=0 -s"
+
+// compilerGC lets the compiler collect garbage less often, which saves a tenth of its time.
+const compilerGC = "GOGC=400"
 
 func main() {
 	list := flag.Bool("list", false, "print the go test commands, and do not run them")
@@ -70,7 +73,7 @@ func run(out io.Writer, size string, patterns []string, list bool) error {
 
 // runStage starts the jobs in their order, and returns when all have ended.
 func runStage(s stage, canRace bool, r *report) {
-	compile(s.jobs, canRace)
+	compile(s.jobs, canRace, r)
 	var running sync.WaitGroup
 	slots := make(chan struct{}, s.width)
 	for _, j := range s.jobs {
@@ -88,7 +91,7 @@ func runStage(s stage, canRace bool, r *report) {
 
 // compile fills the build cache. Otherwise jobs that start together would each compile the same
 // dependencies. It ignores errors, because go test reports them.
-func compile(jobs []job, canRace bool) {
+func compile(jobs []job, canRace bool, r *report) {
 	if len(jobs) < 2 {
 		return
 	}
@@ -97,7 +100,10 @@ func compile(jobs []job, canRace bool) {
 		paths[j.race && canRace] = append(paths[j.race && canRace], j.path)
 	}
 	for raced, list := range paths {
-		_ = exec.Command("go", append([]string{"list", "-export", virtualTimeTag, fmt.Sprint("-race=", raced)}, list...)...).Run()
+		cmd := exec.Command("go", append([]string{"list", "-export", "-test", virtualTimeTag, fmt.Sprint("-race=", raced)}, list...)...)
+		cmd.Env = append(os.Environ(), compilerGC)
+		_ = cmd.Run()
+		r.spend(fmt.Sprintf("compiling with -race=%t", raced), cmd.ProcessState)
 	}
 }
 
@@ -119,7 +125,13 @@ func runJob(j job, r *report) error {
 	if err := cmd.Start(); err != nil {
 		return err
 	}
-	return errors.Join(r.read(events), cmd.Wait())
+	err = errors.Join(r.read(events), cmd.Wait())
+	if j.race {
+		r.spend(j.path+" -race", cmd.ProcessState)
+	} else {
+		r.spend(j.path, cmd.ProcessState)
+	}
+	return err
 }
 
 // hasCompiler reports whether go can build with the race detector.

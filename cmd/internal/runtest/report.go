@@ -2,14 +2,17 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"maps"
+	"os"
 	"slices"
 	"strings"
 	"sync"
+	"time"
 )
 
 // report prints what go test prints without -v, and remembers failed and skipped tests.
@@ -19,6 +22,13 @@ type report struct {
 	out     io.Writer
 	failed  []string
 	skipped []string
+	costs   []cost
+}
+
+// cost is the processor time of a command and all that it has started.
+type cost struct {
+	what string
+	time time.Duration
 }
 
 // event is a line of go test -json.
@@ -128,13 +138,37 @@ func (r *report) skip(test string, lines []string) {
 	r.skipped = append(r.skipped, test+": "+strings.TrimSpace(why))
 }
 
-// finish prints the skipped and the failed tests. It returns an error if anything failed.
+// spend remembers the cost of a command that has ended. state is nil if it has not started.
+func (r *report) spend(what string, state *os.ProcessState) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if state != nil {
+		r.costs = append(r.costs, cost{what, state.UserTime() + state.SystemTime()})
+	}
+}
+
+// printCosts prints the sum of the costs and the highest ones. Jobs share the machine, so their durations say little.
+func (r *report) printCosts() {
+	const shown = 15
+	var sum time.Duration
+	for _, c := range r.costs {
+		sum += c.time
+	}
+	fmt.Fprintf(r.out, "\nProcessor time: %.0f s\n", sum.Seconds())
+	slices.SortFunc(r.costs, func(a, b cost) int { return cmp.Compare(b.time, a.time) })
+	for _, c := range r.costs[:min(shown, len(r.costs))] {
+		fmt.Fprintf(r.out, "%6.0f s  %s\n", c.time.Seconds(), c.what)
+	}
+}
+
+// finish prints the costs, and the skipped and the failed tests. It returns an error if anything failed.
 func (r *report) finish() error {
 	list := func(title string, lines []string) {
 		if len(lines) > 0 {
 			fmt.Fprintf(r.out, "\n%s:\n  %s\n", title, strings.Join(slices.Sorted(slices.Values(lines)), "\n  "))
 		}
 	}
+	r.printCosts()
 	list("Skipped", r.skipped)
 	list("Failed", r.failed)
 	if len(r.failed) > 0 {

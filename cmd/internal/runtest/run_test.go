@@ -113,7 +113,7 @@ func TestOutput(t *testing.T) {
 		"broken/a_test.go": file(`func TestBroken(t *testing.T) { missing() }`),
 	})
 	for dir, want := range map[string][]string{
-		"good":   {"ok  \tm/good\t", "Skipped:\n", "  m/good TestTool: a_test.go:7: no hammer: buy one\n"},
+		"good":   {"ok  \tm/good\t", "Processor time: ", " s  ./good\n", "Skipped:\n", "  m/good TestTool: a_test.go:7: no hammer: buy one\n"},
 		"fails":  {"2 is not 3", "FAIL\tm/fails\t", "Failed:\n", "  m/fails TestWrong/part\n    a_test.go:6: 2 is not 3\n"},
 		"panics": {"panic: boom", "FAIL\tm/panics\t", "Failed:\n"},
 		"broken": {"undefined: missing", "FAIL\tm/broken", "Failed:\n"},
