@@ -12,6 +12,7 @@ WEB          = cmd/shoal/console/web
 FUZZTIME    ?= 20s
 SIM         ?= -time=5m
 INTEROP     ?= all
+NO_DWARF     = -gcflags=github.com/shoalmq/shoal/...=-dwarf=false
 
 # Tests say themselves to which size they belong, and how they are run: see docs/contributing.md#testing.
 RUNTEST = $(GO) run ./cmd/internal/runtest
@@ -19,13 +20,18 @@ RUNTEST = $(GO) run ./cmd/internal/runtest
 # Virtual time needs these flags: see cluster/worldtest.
 GOTEST = $(GO) test -tags=virtualtime -ldflags=-checklinkname=0
 
+# Nobody debugs the programs that these targets build, and without DWARF they compile a sixth faster.
+# All of them set it, so that they share the build cache.
+quick test test-run test-compile test-analyses test-long race chaos sim check surface vet lint: \
+	export GOFLAGS := $(filter-out $(NO_DWARF),$(shell $(GO) env GOFLAGS)) $(NO_DWARF)
+
 # Property tests judge each commit by the same cases. make race and make chaos draw new ones.
 SEEDED = RAPID_SEED=$${RAPID_SEED:-1}
 
 # The race detector needs a C compiler; .ci/setup installs one where it can.
 RACE = $(if $(shell command -v $$($(GO) env CC)),-race)
 
-.PHONY: run build quick test test-run test-analyses test-long setup check surface format vet lint generated licences notice tidy proto console console-check bench microbench chaos sim interop e2e-k8s race fuzz vuln openapi release install-check portable helm-check clean
+.PHONY: run build quick test test-compile test-run test-analyses test-long setup check surface format vet lint generated licences notice tidy proto console console-check bench microbench chaos sim interop e2e-k8s race fuzz vuln openapi release install-check portable helm-check clean
 
 run: build
 	bin/shoal serve --data-dir ./data
@@ -37,9 +43,13 @@ quick:
 	$(SEEDED) $(GOTEST) -short -count=1 -vet=off -shuffle=on -p 4 -parallel 8 ./...
 
 # Vet and the linters run beside the tests in virtual time, which they cannot disturb.
-test: setup format tidy generated licences
+test: setup format tidy generated licences test-compile
 	@$(MAKE) --no-print-directory -j2 test-run test-analyses
 	@command -v protoc >/dev/null || echo "Skipped: the check that generated code is current: no protoc"
+
+# Tests, vet and the linters need the same compiled packages. Beside each other, each would compile them itself.
+test-compile:
+	GOGC=400 $(GO) list -export -test -tags=virtualtime ./... >/dev/null
 
 test-run:
 	$(SEEDED) $(RUNTEST) test
