@@ -11,6 +11,8 @@ import (
 
 // TestCrowdSearchesTogether: the clients of a round share one search for retained messages, and each gets the
 // answers for its own Topic Filters.
+//
+//test:race
 func TestCrowdSearchesTogether(t *testing.T) {
 	skipIfShort(t)
 	worldtest.Run(t, func(t *testing.T) {

@@ -37,6 +37,8 @@ func slowDisks(c *testCluster, by time.Duration) (mend func()) {
 }
 
 // TestCommitsOfAReturningDevice counts the flushes in a row by virtual time, with disks that are slower than all else.
+//
+//test:race
 func TestCommitsOfAReturningDevice(t *testing.T) {
 	skipIfShort(t)
 	worldtest.Run(t, func(t *testing.T) {
@@ -65,6 +67,8 @@ func TestCommitsOfAReturningDevice(t *testing.T) {
 }
 
 // TestRepeatedSubscription: a SUBSCRIBE that needs no log entry still brings retained messages, and never undoes a later one.
+//
+//test:race
 func TestRepeatedSubscription(t *testing.T) {
 	skipIfShort(t)
 	subscribing := func(x *client, s *shoalpb.Subscription) <-chan string {

@@ -68,6 +68,7 @@ func post(c *mqtttest.Client, topic, payload string, qos packet.QoS, retain bool
 	c.Write(p)
 }
 
+//test:race
 func TestClaimSettlesWhatHappenedMeanwhile(t *testing.T) {
 	runAbsence(t, func(t *testing.T, a *absence) {
 		wills := listenTo(a.other, "will", 1)
@@ -90,6 +91,8 @@ func TestClaimSettlesWhatHappenedMeanwhile(t *testing.T) {
 }
 
 // TestMovedClientIsNotOvertaken: what a client has left on the absent node must not follow its newer messages.
+//
+//test:race
 func TestMovedClientIsNotOvertaken(t *testing.T) {
 	for _, qos := range []packet.QoS{0, 1, 2} {
 		runAbsence(t, func(t *testing.T, a *absence) {
@@ -113,6 +116,7 @@ func TestMovedClientIsNotOvertaken(t *testing.T) {
 	}
 }
 
+//test:race
 func TestFenceClosesThoseWhoMissMessages(t *testing.T) {
 	runAbsence(t, func(t *testing.T, a *absence) {
 		expectOutput(t, a.other, "history h keeps t: at most 1.0G\n", "history", "add", "h", "--topic=t")
@@ -138,6 +142,7 @@ func TestFenceClosesThoseWhoMissMessages(t *testing.T) {
 	})
 }
 
+//test:race
 func TestAbsentMemberGetsNoShare(t *testing.T) {
 	runAbsence(t, func(t *testing.T, a *absence) {
 		absent := listenTo(a.away, "$share/g/t", 1, mqtttest.ID("absent"), mqtttest.Expiry(60))
@@ -162,6 +167,8 @@ func TestAbsentMemberGetsNoShare(t *testing.T) {
 }
 
 // TestRetainedMessageUnderWay: a subscription that is made during the fence finds the old value, so it must get the new one.
+//
+//test:race
 func TestRetainedMessageUnderWay(t *testing.T) {
 	for _, qos := range []packet.QoS{1, 2} {
 		runAbsence(t, func(t *testing.T, a *absence) {
@@ -185,6 +192,7 @@ func TestRetainedMessageUnderWay(t *testing.T) {
 	}
 }
 
+//test:race
 func TestAccessIsCheckedAfterAFence(t *testing.T) {
 	runAbsence(t, func(t *testing.T, a *absence) {
 		connect := addSensors(t, a.other, "disabled", "banned", "kept", "app")
@@ -209,6 +217,7 @@ func TestAccessIsCheckedAfterAFence(t *testing.T) {
 	}, "--config="+tempFile(t, "authentication: [{cluster: {}}]\n"))
 }
 
+//test:race
 func TestWillsOfADeadNode(t *testing.T) {
 	for name, test := range map[string]struct {
 		end   func(m *servertest.Machine)
@@ -241,6 +250,8 @@ func TestWillsOfADeadNode(t *testing.T) {
 }
 
 // TestLongWillDelayOfADeadNode: the delay counts from the fence, which comes 1.6 s later if the node led the directory.
+//
+//test:race
 func TestLongWillDelayOfADeadNode(t *testing.T) {
 	const delay, poll = 30 * time.Second, 50 * time.Millisecond
 	runAbsence(t, func(t *testing.T, a *absence) {
@@ -260,6 +271,8 @@ func TestLongWillDelayOfADeadNode(t *testing.T) {
 }
 
 // TestWillThatHasLeftEndsTheConnection: the node has a longer grace than the cluster.
+//
+//test:race
 func TestWillThatHasLeftEndsTheConnection(t *testing.T) {
 	runAbsence(t, func(t *testing.T, a *absence) {
 		a.away = restart(t, a.away, "--failure-grace=1m")

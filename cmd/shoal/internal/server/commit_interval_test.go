@@ -13,6 +13,8 @@ import (
 )
 
 // TestCommitInterval: the flushes for quiet devices follow the key. A client that waits for each answer is not slowed.
+//
+//test:race
 func TestCommitInterval(t *testing.T) {
 	for _, interval := range []time.Duration{7 * time.Millisecond, 28 * time.Millisecond, 60 * time.Millisecond} {
 		worldtest.Run(t, func(t *testing.T) {

@@ -42,6 +42,8 @@ func withWill(client string) mqtttest.Option {
 
 // TestHiccupCostsOnlyTime: clients of all kinds stay connected while nodes do not reach each other. What they send meanwhile takes
 // effect afterwards, once.
+//
+//test:race
 func TestHiccupCostsOnlyTime(t *testing.T) {
 	for name, test := range map[string]struct {
 		span     time.Duration
@@ -130,6 +132,8 @@ func TestHiccupCostsOnlyTime(t *testing.T) {
 }
 
 // TestGraceEnds: the clients of a node that stays cut off have to try another one.
+//
+//test:race
 func TestGraceEnds(t *testing.T) {
 	for _, test := range []struct {
 		grace   string

@@ -28,6 +28,8 @@ func retainNow(c *mqtttest.Client, topic, payload string) {
 }
 
 // TestCrowdEndsWithTheLastCommand: devices connect at once, and each is told "stop" after its SUBACK. So again when they return.
+//
+//test:race
 func TestCrowdEndsWithTheLastCommand(t *testing.T) {
 	skipIfShort(t)
 	worldtest.Run(t, func(t *testing.T) {
@@ -73,6 +75,8 @@ func TestCrowdEndsWithTheLastCommand(t *testing.T) {
 }
 
 // TestLongReplayEndsWithTheLastCommand: the commands come while the replay waits for its client.
+//
+//test:race
 func TestLongReplayEndsWithTheLastCommand(t *testing.T) {
 	skipIfShort(t)
 	worldtest.Run(t, func(t *testing.T) {
@@ -107,6 +111,8 @@ func TestLongReplayEndsWithTheLastCommand(t *testing.T) {
 }
 
 // TestCommandsUnderWayAtAFence: a client sends "run" with RETAIN and "stop" without, just as its node is cut off.
+//
+//test:race
 func TestCommandsUnderWayAtAFence(t *testing.T) {
 	for _, hasNewcomer := range []bool{false, true} {
 		t.Run(fmt.Sprint("newcomer=", hasNewcomer), func(t *testing.T) {
@@ -159,6 +165,8 @@ func TestCommandsUnderWayAtAFence(t *testing.T) {
 }
 
 // TestPauseLeavesNoReplacedValue: subscribers of QoS 0 know a retained value that is replaced while their node pauses.
+//
+//test:race
 func TestPauseLeavesNoReplacedValue(t *testing.T) {
 	runAbsence(t, func(t *testing.T, a *absence) {
 		sensor := connectReader(a.other, packet.V5)
@@ -204,6 +212,8 @@ func TestPauseLeavesNoReplacedValue(t *testing.T) {
 }
 
 // TestElectionLeavesNoReplacedValue: values change while the leader of the subscriber's shard is silent.
+//
+//test:race
 func TestElectionLeavesNoReplacedValue(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		c := servertest.Start(t, 3, "--shards=1")
@@ -223,6 +233,8 @@ func TestElectionLeavesNoReplacedValue(t *testing.T) {
 }
 
 // TestCleanSessionStaysIfItHasMissedNothing: only the devices for which there was a command are closed, whichever way it took.
+//
+//test:race
 func TestCleanSessionStaysIfItHasMissedNothing(t *testing.T) {
 	runAbsence(t, func(t *testing.T, a *absence) {
 		wills, devices := listenTo(a.other, "will", 1), map[string]*mqtttest.Client{}
@@ -264,6 +276,8 @@ func TestCleanSessionStaysIfItHasMissedNothing(t *testing.T) {
 }
 
 // TestCleanSessionEndsIfNobodyKnows: a process that may have skipped a message for it is gone, or does not count that.
+//
+//test:race
 func TestCleanSessionEndsIfNobodyKnows(t *testing.T) {
 	for name, test := range map[string]struct {
 		nodes     int
@@ -295,6 +309,8 @@ func TestCleanSessionEndsIfNobodyKnows(t *testing.T) {
 }
 
 // TestCommandsBehindAFormerConnection: a client has left a silent node, so its messages of QoS 1 wait, and with a Will all do.
+//
+//test:race
 func TestCommandsBehindAFormerConnection(t *testing.T) {
 	runAbsence(t, func(t *testing.T, a *absence) {
 		clients := map[string]mqtttest.Option{"plain": mqtttest.ID("plain"), "with a Will": withWill("with a Will")}
