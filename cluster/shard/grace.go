@@ -17,6 +17,10 @@ func (s *session) isKept() bool { return s.owner != nil && s.owner.kept }
 // isSeated reports whether s is listed among the connected members of its Shared Subscriptions.
 func (s *session) isSeated() bool { return s.owner != nil && !s.owner.kept }
 
+// seemsConnected is what operators are told. A client whose node may come back has its connection until the grace ends, so a
+// command must not take it for gone. A connector's session goes to another node at once.
+func (s *session) seemsConnected() bool { return s.attached() || s.isKept() && s.connector() == nil }
+
 // followOrigin applies a fence to the process that outlives it, if there is one. The shard may have missed earlier fences of
 // the same node.
 func (m *machine) followOrigin(n *shoalpb.NodeBoot) {

@@ -149,9 +149,9 @@ func (m *machine) OldestQueued(after string, now uint64) (age uint64, place stri
 // matchesRequest reports whether a session is among those that q asks for, apart from its name. The shard does not
 // know how much a session has yet to read of histories, so its leader has to apply MinQueued to those.
 func (m *machine) matchesRequest(q *shoalpb.SessionsRequest, s *session) bool {
-	attached := s.attached()
-	return s.exists() && (attached || !q.Connected) && (!attached || !q.Away) &&
-		(q.Node == "" || attached && s.owner.node == q.Node) &&
+	connected := s.seemsConnected()
+	return s.exists() && (connected || !q.Connected) && (!connected || !q.Away) &&
+		(q.Node == "" || connected && s.owner.node == q.Node) &&
 		(q.Payer == 0 || m.payerOf(s).User == q.Payer) &&
 		(uint64(s.queue.Len()) >= q.MinQueued || len(s.readers()) > 0)
 }

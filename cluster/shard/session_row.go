@@ -161,7 +161,7 @@ func (s *session) info(now uint64) *shoalpb.SessionInfo {
 		Queued: uint64(s.queue.Len()), QueuedBytes: uint64(s.queue.Bytes()), TailMessages: uint64(s.queue.TailLen()),
 		InFlight: min(uint64(fetched), uint64(s.queue.Window())), Window: uint32(s.queue.Window()), Dropped: s.dropped(),
 	}
-	if s.attached() {
+	if s.seemsConnected() {
 		i.Node, i.Boot = s.owner.node, s.owner.boot
 	} else {
 		i.AwayMs = now - min(now, s.detachedAt)

@@ -1,0 +1,23 @@
+package server_test
+
+import (
+	"testing"
+
+	"github.com/shoalmq/shoal/broker/mqtttest"
+	"github.com/shoalmq/shoal/broker/packet"
+)
+
+// TestCommandsKnowClientsOfAnAbsentNode: such a client keeps its connection, so no command says that it has none. A kick fails
+// until it can have its effect.
+func TestCommandsKnowClientsOfAnAbsentNode(t *testing.T) {
+	runAbsence(t, func(t *testing.T, a *absence) {
+		c := connectReader(a.away, packet.V5, mqtttest.ID("press"), mqtttest.Expiry(60))
+		a.leave(nil)
+		expectOutput(t, a.other, `"node": "n1"`, "session", "show", "press", "--output=json")
+		expectOutput(t, a.other, "press", "client", "list")
+		expectFailure(t, a.other, "ask node n1 to end a connection", "client", "kick", "press")
+		a.comeBack()
+		expectOutput(t, a.other, "", "client", "kick", "press")
+		c.ExpectDisconnect(packet.CodeAdministrativeAction)
+	})
+}
