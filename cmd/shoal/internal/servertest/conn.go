@@ -48,6 +48,13 @@ func (Untimed) Left(*Message)                       {}
 func (Untimed) IsOverdue(string, time.Time) bool    { return false }
 func (Untimed) MayLackSpace(time.Time) bool         { return false }
 
+// A Watcher sees all packets of one connection, and its end. It must not keep a packet.
+type Watcher interface {
+	Sent(packet.Packet)
+	Received(packet.Packet)
+	Ended()
+}
+
 // Conn is an MQTT connection of a client, over any network. One goroutine uses it.
 type Conn struct {
 	Socket  net.Conn
@@ -55,14 +62,12 @@ type Conn struct {
 	Connack *packet.Connack
 	Opened  time.Time
 	Ended   bool
-	// MayEndAtFence: its session is clean and has asked for messages with QoS 1 or 2, or it has sent a retained one with QoS 2.
-	MayEndAtFence bool
+	Watcher Watcher // may be nil
 
 	history *History
 	node    string
 	judge   Judge
 	version packet.Version
-	isClean bool
 	in, out []byte
 }
 
@@ -145,15 +150,9 @@ func (c *Conn) Send(p packet.Packet) {
 
 // queue keeps a packet until Next has to wait, so that many share a write.
 func (c *Conn) queue(p packet.Packet) {
-	switch p := p.(type) {
-	case *packet.Connect:
-		c.isClean = p.Version == packet.V5 && (!p.HasSessionExpiry || p.SessionExpiry == 0) || p.Version != packet.V5 && p.CleanStart
-	case *packet.Subscribe:
-		c.MayEndAtFence = c.MayEndAtFence || c.isClean && p.Subscriptions[0].QoS > 0
-	case *packet.Publish:
-		c.MayEndAtFence = c.MayEndAtFence || p.Retain && p.QoS == packet.QoS2
+	if c.trace("to", p); c.Watcher != nil {
+		c.Watcher.Sent(p)
 	}
-	c.trace("to", p)
 	c.out = p.Append(c.out, c.version)
 }
 
@@ -172,10 +171,16 @@ func (c *Conn) flush() {
 // Close ends the connection without DISCONNECT.
 func (c *Conn) Close() {
 	if !c.Ended {
-		c.Ended = true
+		c.end()
 		c.history.Record(c.Client, "closes its connection to %s", c.node)
 	}
 	c.Socket.Close()
+}
+
+func (c *Conn) end() {
+	if c.Ended = true; c.Watcher != nil {
+		c.Watcher.Ended()
+	}
 }
 
 // Disconnect ends the connection in order.
@@ -200,7 +205,9 @@ func (c *Conn) Next(deadline time.Time) packet.Packet {
 			c.violate("gets an invalid packet: %v", err)
 			c.Close()
 		case p != nil:
-			c.trace("from", p)
+			if c.trace("from", p); c.Watcher != nil {
+				c.Watcher.Received(p)
+			}
 			return p
 		case !c.read(deadline):
 			return nil
@@ -221,7 +228,7 @@ func (c *Conn) read(deadline time.Time) bool {
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		c.judge.Kept()
 	default:
-		c.Ended = true
+		c.end()
 		c.history.Record(c.Client, "loses its connection to %s: %v", c.node, err)
 		c.judge.Lost()
 	}

@@ -88,7 +88,7 @@ func (l *Ledger) newMessage(s Source, padding int, via *Conn) *Message {
 func (l *Ledger) Repeat(m *Message, mayBeRefused bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if m.isRepeated = true; mayBeRefused {
+	if m.isRepeated = true; refusedComesLate.If(mayBeRefused) {
 		m.mayFollow = len(l.messages)
 	}
 }
@@ -98,7 +98,7 @@ func (l *Ledger) NoteClaim(node string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, m := range l.messages {
-		if m.Retain && m.QoS == packet.QoS1 && m.owed.IsZero() && m.via != nil && m.via.node == node {
+		if claimRepeats.If(m.Retain && m.QoS == packet.QoS1 && m.owed.IsZero() && m.via != nil && m.via.node == node) {
 			m.isRepeated = true
 		}
 	}

@@ -103,25 +103,25 @@ func (r *Reader) take(m *Message, p *packet.Publish, to *Conn) (promise, how str
 		r.count++
 	}
 	// A node cannot tell the repeat of a QoS 1 message from a new one.
-	hasCopies := m.QoS == packet.QoS1 && m.isRepeated
+	hasCopies := qos1IsRepeated.If(m.QoS == packet.QoS1 && m.isRepeated)
 	switch {
 	case !r.matches(m) || p.QoS != min(m.QoS, r.QoS):
 		return Protocol, fmt.Sprintf("with QoS %d, for %s with QoS %d", p.QoS, r.Filter, r.QoS)
 	case p.Retain && !m.Retain:
 		return Protocol, "with RETAIN"
-	case p.Retain:
+	case replayRepeats.If(p.Retain):
 		return "", ""
 	case before.wasLive && p.QoS != packet.QoS1 && !hasCopies:
 		return ExactlyOnce, "again, first at " + r.ledger.history.Clock(r.arrival(m))
-	case before.wasLive, r.Shared, m.IsWill, got.isSetAside:
+	case qos1IsRepeated.If(before.wasLive), SharedHasNoOrder.If(r.Shared), willComesLate.If(m.IsWill), rejectedIsSetAside.If(got.isSetAside):
 		return "", ""
 	case hasCopies && (before.hasArrived || !r.covers(m)): // the first copy came with RETAIN, or before the subscription
 		return "", ""
-	case p.QoS == packet.QoS0 && m.isRepeated: // it belongs to no single connection
+	case qos0HasOneConnection.If(p.QoS == packet.QoS0 && m.isRepeated): // it belongs to no single connection
 		return "", ""
 	}
 	s := stream{Source: m.Source}
-	if p.QoS == packet.QoS0 {
+	if qos0HasOneConnection.If(p.QoS == packet.QoS0) {
 		s.from, s.to = m.via, to
 	}
 	if r.isOvertaken(m, s) {
@@ -155,16 +155,18 @@ func (r *Reader) covers(m *Message) bool { return r.from > 0 && m.Number >= r.fr
 
 func (r *Reader) isOwed(m *Message) bool { return !m.owed.IsZero() && r.covers(m) }
 
-func (r *Reader) mayLose() bool { return r.Lossy || r.QoS == packet.QoS0 }
+func (r *Reader) mayLose() bool {
+	return QueueOverflows.If(r.Lossy && !r.Shared) || cleanMemberLoses.If(r.Lossy && r.Shared) || QoS0IsDropped.If(r.QoS == packet.QoS0)
+}
 
 // missing returns the acknowledged messages that a reader should have and has not. Of a transient session that
 // has ended, these are the ones that later messages have overtaken.
 func (r *Reader) missing() (list []*Message) {
 	for _, m := range r.ledger.messages {
-		if r.lacksRoomAside && r.receipt(m).isSetAside {
+		if rejectedIsSetAside.If(r.lacksRoomAside && r.receipt(m).isSetAside) {
 			continue
 		}
-		if !r.mayLose() && !r.has(m) && r.isOwed(m) && (!r.hasEnded || r.isOvertaken(m, stream{Source: m.Source})) {
+		if !r.mayLose() && !r.has(m) && r.isOwed(m) && !cleanSessionEnds.If(r.hasEnded && !r.isOvertaken(m, stream{Source: m.Source})) {
 			list = append(list, m)
 		}
 	}

@@ -257,7 +257,7 @@ func (a *application) drain() {
 	}
 	excused := 0
 	for _, v := range a.visits {
-		if !v.at.runs() || v.at.Node().Boot.Load() != v.boot {
+		if visitorDies.If(!v.at.runs() || v.at.Node().Boot.Load() != v.boot) {
 			excused += visitorHolds
 		}
 	}

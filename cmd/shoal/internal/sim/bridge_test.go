@@ -230,6 +230,6 @@ func (w *world) awaitBridge() {
 //test:long
 func TestBridgeSeed(t *testing.T) {
 	p := newPlan(3)
-	p.nodes, p.acts, p.hasConnector, p.hasBridge = 3, []string{"add-shards", "kill", "partition"}, false, true
+	p.nodes, p.acts, p.parts = 3, []string{"add-shards", "kill", "partition"}, []string{"bridge", "clients", "health", "probes"}
 	runSeed(t, p)
 }

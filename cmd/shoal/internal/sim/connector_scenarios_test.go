@@ -13,7 +13,8 @@ import (
 // TestConnectorSeed runs a connector while nodes die and shards are added, and in the cluster that gets its backup.
 func TestConnectorSeed(t *testing.T) {
 	p := newPlan(11)
-	p.nodes, p.shards, p.lasts, p.hasConnector, p.acts = 3, 1, 40*time.Second, true, []string{"add-shards", "backup", "kill"}
+	p.nodes, p.shards, p.lasts, p.acts = 3, 1, 40*time.Second, []string{"add-shards", "backup", "kill"}
+	p.parts = []string{"clients", "connector", "health", "probes", "users"}
 	runSeed(t, p)
 }
 

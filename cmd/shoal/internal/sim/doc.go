@@ -4,7 +4,13 @@
 //
 // The servers, the clients and the checker of messages are those of package servertest.
 //
-//	plan_test.go      what a seed chooses, and the course of a run
+//	swarm_test.go     what a seed draws; keys_test.go says which keys it does not, and why
+//	plan_test.go      the course of a run
+//	plain_test.go     the rules of a single broker, by which all clients are judged; wire_test.go records their packets
+//	exceptions_test.go what the checks allow beyond that, in the words of the manual
+//	plant_test.go     devices and their habits; controller_test.go has their publisher
+//	commands_test.go  an operator's commands about devices, and whether they work and tell the truth
+//	archive_test.go   a connector that the operator edits
 //	world_test.go     the cluster; machine_test.go starts and ends its nodes
 //	faults_test.go    what goes wrong; operator_test.go and restore_test.go have what operators do
 //	load_test.go      publishers and subscribers; probes_test.go has clients that test one promise each
@@ -16,7 +22,7 @@
 //	users_test.go     users of the cluster that are added, log in at all nodes, and are revoked
 //	progress_test.go  when a node has to serve, and when it must not; judge_test.go applies that to a connection
 //	settled_test.go   what has to hold in the end: replicas and accounts
-//	seeds_test.go     runs a seed; search_test.go runs many, and history_test.go keeps what has failed
+//	seeds_test.go     runs fixed seeds; search_test.go runs many with flags_test.go, and history_test.go keeps what has failed
 //	scenarios_test.go shows how to write out one course of events
 //
 // A seed repeats the plan and the random choices, but not the order in which the runtime

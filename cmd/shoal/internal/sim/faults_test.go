@@ -277,7 +277,7 @@ func (w *world) setClocks(by time.Duration, machines ...*machine) {
 func (w *world) noteBoot(m *machine) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !m.stopped.IsZero() && w.clockSet.After(m.stopped.Add(-grace)) {
+	if clocksJump.If(!m.stopped.IsZero() && w.clockSet.After(m.stopped.Add(-grace))) {
 		w.clockDoubts++
 	}
 }

@@ -51,14 +51,14 @@ func hiccup(w *world, r *rand.Rand, _ time.Duration) bool {
 	if len(some)+len(others) == 1 {
 		return false
 	}
-	w.hiccup(pick(r, between(r, 500*time.Millisecond, 4*time.Second), between(r, 0, failureGrace), between(r, 8*time.Second, 16*time.Second)), some...)
+	w.hiccup(pick(r, between(r, 500*time.Millisecond, 4*time.Second), between(r, 0, w.failureGrace), between(r, 8*time.Second, 16*time.Second)), some...)
 	return true
 }
 
 // hiccup returns when the nodes have to serve again. If it was shorter than the grace and the only trouble, no node may
 // have closed a connection, except those that a fence may end.
 func (w *world) hiccup(span time.Duration, away ...*machine) {
-	all, slots := w.machines(), w.slotsOfShards()
+	all, slots, began := w.machines(), w.slotsOfShards(), time.Now()
 	isCalm := len(w.ready()) == len(all) && !slices.ContainsFunc(w.processes(), func(p *process) bool { return !w.isUndisturbed(p, time.Now()) })
 	w.mu.Lock()
 	begun := w.begun
@@ -81,16 +81,17 @@ func (w *world) hiccup(span time.Duration, away ...*machine) {
 	w.changed("packets pass again between %v and the other nodes", away)
 	time.Sleep(grace + 2*time.Second)
 
-	if now := w.slotsOfShards(); now != nil && !slices.Equal(now, slots) { // a fence during such a move has no grace
+	if now := w.slotsOfShards(); moveHasNoGrace.If(now != nil && !slices.Equal(now, slots)) {
 		return
 	}
 	w.mu.Lock()
-	closed := slices.DeleteFunc(slices.Clone(w.closed), func(c *conn) bool { return len(away) < len(all) && c.MayEndAtFence })
-	isCalm = isCalm && w.begun == begun && span < failureGrace
+	closed := slices.Clone(w.closed)
+	isCalm = isCalm && w.begun == begun && span < w.failureGrace
 	w.mu.Unlock()
 	if !isCalm {
 		return
 	}
+	closed = slices.DeleteFunc(closed, func(c *conn) bool { return len(away) < len(all) && w.plain.mayEndAtFence(c.wire, began) })
 	if w.Count("hiccups without other trouble"); len(closed) > 0 {
 		w.Violate(onlyTime, closed[0].Client, "after a pause of %v, %s has closed the connection of %s, and %d others are closed", span, closed[0].to, closed[0].Client, len(closed)-1)
 	}

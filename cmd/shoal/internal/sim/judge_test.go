@@ -15,8 +15,12 @@ type conn struct {
 	*servertest.Conn
 	w  *world
 	to *process
+	// wire is nil for users of the cluster, whose access may end at any time.
+	wire *wire
 	// doomed: the node may close it, for example because another connection takes its session over.
 	doomed bool
+	// mayBeBlocked: it publishes for a queue that may be full, with queue-overflow: block.
+	mayBeBlocked bool
 }
 
 // dial returns a connection on which nothing is sent yet, or nil.
@@ -36,6 +40,10 @@ func (w *world) dial(ctx context.Context, to *process, port uint16) *conn {
 	}
 	c := &conn{w: w, to: to}
 	c.Conn = servertest.NewConn(w.History, socket, to.Name, c)
+	if port != usersPort {
+		c.wire = w.plain.newWire(to, port == limitedPort)
+		c.Watcher = c.wire
+	}
 	return c
 }
 
@@ -49,7 +57,7 @@ func (w *world) connect(ctx context.Context, to *process, port uint16, hello *pa
 	}
 	// A CONNECT that the client has given up may still be on its way to the shard, and supersede this one.
 	last, _ := w.gaveUp.Load(hello.ClientID)
-	c.doomed = last != nil && time.Since(last.(time.Time)) < patience
+	c.doomed = abandonedConnect.If(last != nil && time.Since(last.(time.Time)) < patience)
 	if c.Connect(ctx, hello) {
 		c.doomed = false
 		return c
@@ -73,7 +81,7 @@ func (c *conn) Refused(asked time.Time, what any, code packet.Code) {
 
 func (c *conn) Lost() {
 	switch {
-	case c.doomed:
+	case c.doomed, c.w.mayBeEndedByOperator(c):
 	case c.Connack != nil && c.w.isAlone(c.to):
 		c.w.Violate(available, c.Client, "%s is the only node, but closes the connection of %s", c.to, c.Client)
 	default:
@@ -85,7 +93,7 @@ func (c *conn) Lost() {
 }
 
 func (c *conn) Kept() {
-	if c.Connack != nil && c.w.inMinority(c.to, time.Now(), longestKeep) {
+	if c.Connack != nil && c.w.inMinority(c.to, time.Now(), c.w.longestKeep()) {
 		c.w.Violate(minority, c.Client, "%s keeps the connection of %s without a majority", c.to, c.Client)
 		c.Close()
 	}
@@ -95,13 +103,16 @@ func (c *conn) Kept() {
 func (c *conn) Left(will *servertest.Message) {
 	w, left := c.w, time.Now()
 	w.tasks.Go(func() {
-		if worldtest.Pause(w.running, time.Second) && w.isUndisturbed(c.to, left) && !w.isSlow() {
+		if worldtest.Pause(w.running, time.Second) && !disconnectIsLost.If(!w.isUndisturbed(c.to, left) || w.isSlow()) {
 			w.ledger.DiscardWill(will)
 		}
 	})
 }
 
 func (c *conn) IsOverdue(promise string, asked time.Time) bool {
+	if blockSlows.If(c.mayBeBlocked) {
+		return false
+	}
 	if promise == servertest.Register {
 		return c.w.isOverdue(c.to, asked, replayAnswers)
 	}

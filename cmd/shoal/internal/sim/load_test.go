@@ -25,6 +25,10 @@ type load struct {
 	skipper      *skipper
 	habits       *habits
 	applications []*application
+
+	plant *plant // nil for none
+	// isWhole: the run has no other clients. Those of a scenario may stay connected without reading.
+	isWhole bool
 }
 
 func (w *world) newLoad() *load {
@@ -56,6 +60,12 @@ func (l *load) drain() {
 	}
 }
 
+func (l *load) judgeAtRest() {
+	if l.isWhole {
+		l.w.plain.check()
+	}
+}
+
 func (l *load) stop() {
 	l.cancel()
 	l.Stop()
@@ -82,7 +92,9 @@ func (l *load) addClients(r *rand.Rand) {
 	add("sub", servertest.Role{Filter: "t/#", QoS: anyQoS()})
 	add("absent", servertest.Role{Filter: "t/#", QoS: pick(r, packet.QoS1, packet.QoS2), Absent: true})
 	add("transient", servertest.Role{Filter: "t/#", QoS: anyQoS(), Clean: true})
-	add("limited", servertest.Role{Filter: limitedTopic, QoS: 2, Limited: true, Absent: oneIn(r, 2)})
+	if l.w.overflow != "block" { // these clients expect their answers in time; the plant has publishers that wait
+		add("limited", servertest.Role{Filter: limitedTopic, QoS: 2, Limited: true, Absent: oneIn(r, 2)})
+	}
 	if oneIn(r, 2) {
 		const filter = "$share/g/t/plain/#"
 		mixed := oneIn(r, 3)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -22,15 +23,19 @@ const (
 	mqttPort    = servertest.MQTTPort
 	limitedPort = 1884 // its clients have queues of limitedQueue messages
 	usersPort   = 1885 // its clients are users of the cluster
+	plantPort   = 1886 // its clients have limits that the seed draws
 
 	limitedQueue = 10
 )
 
-// listeners is the configuration file of all nodes.
-var listeners = fmt.Sprintf(`listeners:
+// configFile returns the configuration file of all nodes.
+func (s settings) configFile() string {
+	return fmt.Sprintf(`listeners:
 - {name: limited, addr: "127.0.0.1:%d", limits: {client: {max-queued-messages: %d}}}
 - {name: users, addr: "127.0.0.1:%d", allow-anonymous: false, authentication: [cluster: {}]}
-`, limitedPort, limitedQueue, usersPort)
+- {name: plant, addr: "127.0.0.1:%d", limits: {client: {%s}}}
+`, limitedPort, limitedQueue, usersPort, plantPort, strings.ReplaceAll(strings.Join(s.plantLimits, ", "), "=", ": "))
+}
 
 // machine is a machine with what the simulator knows of it.
 type machine struct {
@@ -84,6 +89,9 @@ func (w *world) prepare(p *servertest.Process, c *config.Config, env *server.Env
 	env.Log = io.MultiWriter(logWriter{w.History, p.Alive}, logWatcher{w, m})
 	env.Net.Step = func(ctx context.Context, what string) { w.step(ctx, m, what) }
 	env.Connectors = w.definitions(p, 1)
+	if w.archive != nil {
+		env.NewKind = w.archive.kindAt(p)
+	}
 }
 
 // logWatcher tells the ledger when the log of a machine announces an exception of the manual.

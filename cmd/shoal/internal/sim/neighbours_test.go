@@ -38,8 +38,6 @@ type neighbourRun struct {
 	sessions  []neighbour
 	publisher sync.WaitGroup
 	sent      []neighbourMessage // by number; the publisher owns them while it runs
-	// dropped is what the sessions have lost to limits in the end.
-	dropped uint64
 }
 
 // neighbour is a session that is offline for the whole run. Its address counts as its user.
@@ -178,15 +176,16 @@ func (l *load) settleNeighbours() {
 		visits.Go(func() { kept[i], dropped[i] = n.check(w, r, x) })
 	}
 	visits.Wait()
-	most := 0
+	most, lost := 0, uint64(0)
 	for i := range n.sessions {
-		n.dropped, most = n.dropped+dropped[i], max(most, kept[i])
+		lost, most = lost+dropped[i], max(most, kept[i])
 	}
+	w.droppedElsewhere.Add(lost)
 	// The forgotten session wants most, so it is the first to pay, and keeps at least the share of a large user.
-	if n.dropped > 0 && most < smallestDisk/10 {
-		w.Violate(whoPays, "", "%d messages were deleted, although the longest queue has only %d bytes", n.dropped, most)
+	if lost > 0 && most < smallestDisk/10 {
+		w.Violate(whoPays, "", "%d messages were deleted, although the longest queue has only %d bytes", lost, most)
 	}
-	if n.dropped > 0 {
+	if lost > 0 {
 		w.Count("shortages")
 	}
 	if err := w.removeHistory(n.fork(), floodedHistory); err != nil {
@@ -226,7 +225,7 @@ func (n *neighbourRun) check(w *world, r *rand.Rand, x neighbour) (bytes int, dr
 		}
 		return err
 	})
-	if err != nil || x.isInnocent && lost > 0 || dropped > lost+uncertain || dropped < lost && !x.expires {
+	if err != nil || lost > 0 && !servertest.QueueOverflows.If(!x.isInnocent) || dropped > lost+uncertain || dropped < lost && !x.expires {
 		w.Violate(whoPays, x.name, "%s has %d bytes, lacks %d acknowledged messages and %d others, and %d count as dropped (%v)", x.name, bytes, lost, uncertain, dropped, err)
 	}
 	return bytes, dropped

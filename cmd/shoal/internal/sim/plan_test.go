@@ -3,7 +3,6 @@ package sim
 import (
 	"context"
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -12,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster/routing"
 	"github.com/shoalmq/shoal/cluster/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
 )
@@ -25,84 +23,70 @@ type plan struct {
 	overlap int           // how many acts may go on at a time
 	gap     time.Duration // the longest time between two acts of a series
 	lasts   time.Duration // for so long acts begin
-
-	hasConnector  bool
-	hasBridge     bool // unless it has a connector
-	hasHistories  bool
-	hasNeighbours bool
-	hasHabits     bool
+	parts   []string
 }
 
-// newPlan makes the choices of a seed. A seed uses only some kinds of acts, so that each of them comes often.
-func newPlan(seed uint64) plan {
-	r := rand.New(rand.NewPCG(seed, 0))
-	p := plan{settings: newSettings(r), seed: seed, overlap: pick(r, 1, 2, 2, 3), gap: pick(r, 2*time.Second, 6*time.Second), lasts: 80 * time.Second}
-	names := slices.Sorted(maps.Keys(acts))
-	r.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
-	p.acts = names[:pick(r, 3, 5, 8, len(names))]
-	slices.Sort(p.acts)
-	if seed%2 == 0 {
-		p.tails = tinyTails(seed)
-	}
-	p.hasConnector = oneIn(connectorStream(seed, 0), 3)
-	p.hasBridge = seed%3 == 0
-	p.hasHabits = seed%4 == 1 || seed%4 == 2
-	p.hasHistories = seed%7 == 0 || seed%7 >= 5
-	p.hasNeighbours = seed%5 == 3
-	return p
-}
-
-func newSettings(r *rand.Rand) settings {
-	return settings{
-		nodes: pick(r, 1, 2, 3, 3, 3, 3, 4, 5, 5, 6, 7), shards: pick(r, 1, 2, 2, 3, 4),
-		detection:   pick(r, "fast", "normal", "normal", "normal", "slow"),
-		queueMemory: pick(r, 4<<10, 0), logEngine: pick(r, "segments", "segments", "segments", "bbolt"),
-		strategy:    pick(r, routing.ShareStrategies...),
-		overflow:    pick(r, "drop-oldest", "drop-new"),
-		clockBehind: pick(r, 0, 0, 0, 24*time.Hour),
-		replicas:    pick(r, 3, 3, 5), repairAfter: pick(r, 3*time.Second, 10*time.Second, 10*time.Minute),
-		drainDelay: pick(r, 0, 0, 2*time.Second),
-	}
-}
+func (p plan) has(part string) bool { return slices.Contains(p.parts, part) }
 
 func (s settings) String() string {
-	return fmt.Sprintf("%d nodes, %d shards, %d replicas, repair after %v, %s detection, %s log",
-		s.nodes, s.shards, s.replicas, s.repairAfter, s.detection, s.logEngine)
+	return fmt.Sprintf("%d nodes, %d shards, %d replicas, repair after %v, %s detection, %s log, grace %v, %s",
+		s.nodes, s.shards, s.replicas, s.repairAfter, s.detection, s.logEngine, s.failureGrace, strings.Join(slices.Concat([]string{s.overflow}, s.flags, s.plantLimits), " "))
 }
 
 func (p plan) String() string {
-	return fmt.Sprintf("seed %d: %v; %d at a time of %s", p.seed, p.settings, p.overlap, strings.Join(p.acts, ","))
+	return fmt.Sprintf("seed %d: %v; %s; %d at a time of %s", p.seed, p.settings, strings.Join(p.parts, ","), p.overlap, strings.Join(p.acts, ","))
 }
 
 // run runs a cluster under load and faults, lets it heal, and checks it. If a backup was taken, it goes on with a new cluster.
 func (p plan) run(t *testing.T, h *servertest.History) {
 	r := rand.New(rand.NewPCG(p.seed, 1))
 	h.Note("%v", p)
-	if p.hasConnector {
-		p.connector = newConnectorRun(connectorStream(p.seed, 1))
-	} else if p.hasBridge {
-		p.bridge = newBridgeRun(connectorStream(p.seed, 1))
+	if p.has("tails") {
+		p.tails = tinyTails(p.seed)
 	}
-	if p.hasHistories {
+	if p.has("connector") {
+		p.connector = newConnectorRun(connectorStream(p.seed, 1))
+	} else if p.has("bridge") {
+		p.bridge = newBridgeRun(connectorStream(p.seed, 1))
+	} else if p.has("edits") {
+		p.archive = newArchive(connectorStream(p.seed, 1), p.clockBehind > 0 || slices.Contains(p.acts, "skew") || slices.Contains(p.acts, "step"))
+	}
+	if p.has("histories") {
 		p.histories = newHistoryRun(p.seed)
 	}
-	if p.hasNeighbours { // with another policy they would keep what they have borrowed
+	if p.has("neighbours") { // with another policy they would keep what they have borrowed
 		p.neighbours, p.overflow = newNeighbourRun(p.seed), "drop-oldest"
 	}
 	w := newWorld(t, h, r, p.settings)
 	l := w.newLoad()
+	l.isWhole = true
 	if w.awaitHealed() {
 		w.beginConnector()
 		l.beginHistories()
 		l.beginBridge()
 		l.beginNeighbours()
-		w.watchHealth()
-		if p.hasHabits {
+		l.beginArchive()
+		if p.has("health") {
+			w.watchHealth()
+		}
+		if p.has("habits") {
 			l.beginHabits(rand.New(rand.NewPCG(p.seed, 13)))
 		}
-		l.addClients(r)
-		l.addProbes(r)
-		l.addUsers(rand.New(rand.NewPCG(p.seed, 3)))
+		if p.has("clients") {
+			l.addClients(r)
+		}
+		if p.has("probes") {
+			l.addProbes(r)
+		}
+		if p.has("users") {
+			l.addUsers(rand.New(rand.NewPCG(p.seed, 3)))
+		}
+		if p.has("plant") {
+			l.addPlant(rand.New(rand.NewPCG(p.seed, 14)), p.has("crowd"))
+		}
+		if p.has("commands") {
+			l.addCommands(rand.New(rand.NewPCG(p.seed, 15)))
+		}
 		time.Sleep(3 * time.Second)
 		if after := between(r, 0, 20*time.Second); p.clockBehind > 0 {
 			time.AfterFunc(after, func() { w.setAllClocks(p.clockBehind) })
@@ -112,10 +96,11 @@ func (p plan) run(t *testing.T, h *servertest.History) {
 		cancel()
 		w.finish(l)
 	}
-	l.stop()
-	w.awaitNoProblem()
+	if l.stop(); p.has("health") {
+		w.awaitNoProblem()
+	}
 	w.close()
-	if file := w.backup.Load(); file != nil && !h.HasFailed() {
+	if file := w.backup.Load(); file != nil && !h.HasFailed() && p.archive == nil {
 		p.runRestore(t, r, w, l.Clients, file)
 	}
 }
@@ -124,7 +109,7 @@ func (p plan) run(t *testing.T, h *servertest.History) {
 func (w *world) finish(l *load) {
 	for _, check := range []func(){
 		func() { w.awaitHealed() }, w.awaitServing, w.noteSpill, l.settleConnector, l.settleBridge, l.settleNeighbours, l.drain,
-		l.habits.check, l.settleApplications, l.skipper.check, w.settleHistories, w.checkSettled,
+		l.plant.settle, w.settleArchive, l.habits.check, l.settleApplications, l.skipper.check, l.judgeAtRest, w.settleHistories, w.checkSettled,
 	} {
 		if !w.HasFailed() {
 			check()

@@ -3,6 +3,7 @@ package sim
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"math/bits"
 	"slices"
 	"strings"
@@ -18,9 +19,8 @@ const (
 	grace = 10 * time.Second
 	// patience is how long a node that has to serve may take for an answer, if nothing is slow.
 	patience = 5 * time.Second
-	// A node without a majority acknowledges nothing after longestLease, and has closed its clients after longestKeep.
+	// A node without a majority acknowledges nothing after longestLease.
 	longestLease = 3500 * time.Millisecond
-	longestKeep  = longestLease + failureGrace + 4*time.Second
 	// repairTime is how long it may take, after repair-after, until all replicas of a node are made again.
 	repairTime = 15 * time.Second
 	// A slow disk or link adds its delay to an answer so many times at most.
@@ -28,6 +28,9 @@ const (
 	// A replay takes as long as so many answers: it waits for all nodes and shards before and after each page.
 	replayAnswers = 5
 )
+
+// longestKeep returns after how long a node without a majority has closed its clients.
+func (s settings) longestKeep() time.Duration { return longestLease + s.failureGrace + 4*time.Second }
 
 // progress is what the cluster has to do, given its faults. The world's mu guards it.
 type progress struct {
@@ -37,6 +40,8 @@ type progress struct {
 	ableSince time.Time
 	slowest   time.Duration // the delay of the slowest disk or link
 	shortOf   time.Time     // the value of ableSince for which a violation was reported
+	// leaderChanges are the seconds in which a group has got another leader, other voters or other sessions.
+	leaderChanges []time.Time
 }
 
 // changed notes that a fault begins or ends.
@@ -106,6 +111,12 @@ func (w *world) isUndisturbed(p *process, t time.Time) bool {
 	return ok && since.Before(t)
 }
 
+func (w *world) leadersChangedAround(at time.Time) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.ContainsFunc(w.leaderChanges, func(t time.Time) bool { return t.Sub(at).Abs() < 2*time.Second })
+}
+
 func (w *world) isSlow() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -138,6 +149,8 @@ type group struct {
 	voters int
 	on     hosts // those that run with the disk that has the replica
 	named  hosts // the machines of all voters
+	term   uint64
+	slots  int
 }
 
 func (g group) hasMajority(among hosts) bool { return 2*(g.on&among).count() > g.voters }
@@ -145,9 +158,11 @@ func (g group) hasMajority(among hosts) bool { return 2*(g.on&among).count() > g
 // groupsOf returns all groups by name, each as its most advanced replica knows it.
 func groupsOf(list []*process) map[string]group {
 	newest, holders := map[string]report.GroupStatus{"directory": {}}, map[string]hosts{}
+	slots := map[string]int{}
 	for _, p := range list {
 		s := p.Node().Status()
 		for _, placed := range s.Placement {
+			slots[placed.Group] = placed.Slots
 			if _, known := newest[placed.Group]; !known { // no replica of it may run
 				newest[placed.Group] = report.GroupStatus{}
 			}
@@ -163,7 +178,7 @@ func groupsOf(list []*process) map[string]group {
 	}
 	groups := map[string]group{}
 	for name, s := range newest {
-		var g group
+		g := group{term: s.Term, slots: slots[name]}
 		for _, replica := range s.Replicas {
 			var h worldtest.Host
 			if _, err := fmt.Sscanf(replica, "n%d", &h); err == nil && strings.HasSuffix(replica, "(voter)") {
@@ -179,6 +194,7 @@ func groupsOf(list []*process) map[string]group {
 
 // watchProgress finds out every second what the cluster has to do, and checks that enough nodes are ready.
 func (w *world) watchProgress() {
+	var former map[string]group
 	for worldtest.Pause(w.running, time.Second) {
 		began, list := time.Now(), w.processes()
 		groups := groupsOf(list)
@@ -186,6 +202,9 @@ func (w *world) watchProgress() {
 		team := largestTeam(talks, healthy, groups)
 
 		w.mu.Lock()
+		if !maps.Equal(groups, former) {
+			former, w.leaderChanges = groups, append(w.leaderChanges, began)
+		}
 		if !w.lastChange.Before(began) {
 			w.mu.Unlock()
 			continue

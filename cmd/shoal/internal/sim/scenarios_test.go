@@ -43,7 +43,7 @@ func scenario(t *testing.T, s settings, f func(scene)) {
 
 // usual returns the default settings.
 func usual(nodes, shards int) settings {
-	return settings{nodes: nodes, shards: shards, replicas: 3, repairAfter: 10 * time.Minute, detection: "normal", logEngine: "segments"}
+	return settings{nodes: nodes, shards: shards, replicas: 3, repairAfter: 10 * time.Minute, detection: "normal", logEngine: "segments", failureGrace: failureGrace}
 }
 
 // leaderOf returns the machine that leads a group, and the others.

@@ -69,7 +69,7 @@ func search(t *testing.T, seeds iter.Seq[uint64]) {
 				return
 			}
 			failed.Add(1)
-			fmt.Printf("FAIL %v (%v)\n%s\n", p, err, out)
+			fmt.Printf("FAIL %v (%v)\n     in %.1f s of processor time\n%s\n", p, err, took.Seconds(), out)
 			if file := labelled(out, historyLabel); file != "" { // only the output has a panic or a data race
 				if err := os.WriteFile(strings.TrimSuffix(file, ".txt")+"-output.txt", []byte(out), 0o644); err != nil {
 					t.Error(err)

@@ -120,9 +120,7 @@ func (w *world) accountsBalance() error {
 			overflowed += of("messages_dropped_total", "dropped_oldest", "queue_full", "rejected")
 		}
 	}
-	if w.neighbours != nil {
-		overflowed -= float64(w.neighbours.dropped)
-	}
+	overflowed -= float64(w.droppedElsewhere.Load())
 	if least, most := w.ledger.Overflowed(); overflowed < float64(least) || overflowed > float64(most) {
 		return fmt.Errorf("full queues have lost %d to %d messages, but the shards count %v", least, most, overflowed)
 	}

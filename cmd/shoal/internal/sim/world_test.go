@@ -24,25 +24,29 @@ type settings struct {
 	repairAfter   time.Duration
 	drainDelay    time.Duration
 	detection     string
-	queueMemory   int
-	logEngine     string
-	strategy      string
-	overflow      string        // of the clients of limitedPort
-	clockBehind   time.Duration // by so much all clocks are wrong at first
-	connector     *connectorRun // nil for none
-	tails         cluster.TailSizes
-	bridge        *bridgeRun    // nil for none; never beside connector
-	histories     *historyRun   // nil for none
-	neighbours    *neighbourRun // nil for none
+	failureGrace  time.Duration
+	// flags are more flags of all nodes, and plantLimits the limits of the clients of plantPort, as key=value.
+	flags, plantLimits []string
+	queueMemory        int
+	logEngine          string
+	strategy           string
+	overflow           string        // of the clients of limitedPort
+	clockBehind        time.Duration // by so much all clocks are wrong at first
+	connector          *connectorRun // nil for none
+	tails              cluster.TailSizes
+	bridge             *bridgeRun    // nil for none; never beside connector
+	histories          *historyRun   // nil for none
+	neighbours         *neighbourRun // nil for none
+	archive            *archive      // nil for none; never beside connector or bridge
 }
 
 func (s settings) serveFlags() []string {
-	return []string{
+	return append([]string{
 		fmt.Sprint("--shards=", s.shards), fmt.Sprint("--replicas=", s.replicas), fmt.Sprint("--repair-after=", s.repairAfter),
 		fmt.Sprint("--drain-delay=", s.drainDelay), "--failure-detection=" + s.detection, "--log-engine=" + s.logEngine,
 		"--shared-strategy=" + cmp.Or(s.strategy, "round-robin"), "--queue-overflow=" + cmp.Or(s.overflow, "drop-oldest"),
-		"--log-level=" + strings.ToLower(logLevel.String()),
-	}
+		"--log-level=" + strings.ToLower(logLevel.String()), fmt.Sprint("--failure-grace=", s.failureGrace),
+	}, s.flags...)
 }
 
 // world is one cluster with its network, and what is known of it.
@@ -52,6 +56,7 @@ type world struct {
 	t       *testing.T
 	cluster *servertest.Cluster
 	ledger  *servertest.Ledger
+	plain   *plainBroker
 	tasks   sync.WaitGroup // all goroutines of the simulator
 	running context.Context
 	cancel  context.CancelFunc
@@ -59,7 +64,11 @@ type world struct {
 	atStep  atomic.Pointer[func(ctx context.Context, what string)] // of a scenario
 
 	gaveUp  sync.Map // by Client Identifier, the time.Time at which the client last gave up waiting for CONNACK
+	targets sync.Map // by Client Identifier, the aim of the operator's commands
 	damaged sync.Map // the names of backlog files of which a copy was damaged
+
+	// droppedElsewhere is what full queues have lost of which the ledger does not know. Their own checks have counted it.
+	droppedElsewhere atomic.Uint64
 
 	// members is held by an operator who takes a disk away: two at once might take a majority.
 	members sync.Mutex
@@ -78,7 +87,8 @@ type world struct {
 // newWorld starts a cluster. It ends with close.
 func newWorld(t *testing.T, h *servertest.History, r *rand.Rand, s settings) *world {
 	w := &world{settings: s, History: h, t: t, rand: fork(r), ledger: servertest.NewLedger(h), steps: make(chan struct{})}
-	w.cluster = servertest.NewCluster(t, servertest.Options{Founders: s.nodes, Seed: fork(r).Uint64(), Flags: s.serveFlags(), Config: listeners, Prepare: w.prepare})
+	w.plain = newPlainBroker(w)
+	w.cluster = servertest.NewCluster(t, servertest.Options{Founders: s.nodes, Seed: fork(r).Uint64(), Flags: s.serveFlags(), Config: s.configFile(), Prepare: w.prepare})
 	w.cluster.Tails = s.tails
 	w.running, w.cancel = context.WithCancel(context.Background())
 	for range s.nodes {
@@ -161,6 +171,12 @@ func (w *world) step(ctx context.Context, m *machine, what string) {
 	if chance < 2 {
 		worldtest.Pause(ctx, slow)
 	}
+}
+
+func (w *world) newRand() *rand.Rand {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return fork(w.rand)
 }
 
 // until waits until check returns nil. It returns the last error if that takes longer than limit.

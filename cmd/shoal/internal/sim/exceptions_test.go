@@ -1,0 +1,45 @@
+package sim
+
+import (
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
+)
+
+// These are the exceptions of the simulator's checks. Package servertest has those of the ledger.
+var (
+	blockSlows          = servertest.NewException("A subscriber that is slow, stuck or offline slows nobody, so its queue may overflow, unless you choose `queue-overflow: block`.")
+	qos0Overtakes       = servertest.NewException("QoS 0 overtakes if the subscriber is more than a second behind (unless it is a connector), or if earlier messages wait for disk space.")
+	orderOfOneQoS       = servertest.NewException("A subscriber gets the messages of one publisher, topic and QoS in the order of publication.")
+	twoWriters          = servertest.NewException("If two publishers write one topic at once, the last message that a subscriber sees may not be the retained one.")
+	onlyFirstValue      = servertest.NewException("Only the first value of each topic is protected: a full queue drops later ones like any message.")
+	abandonedConnect    = servertest.NewException("A client that abandons a CONNECT and at once tries another node may need one more attempt.")
+	disconnectIsLost    = servertest.NewException("A Will is also published if the node died before it stored the client's DISCONNECT")
+	clocksJump          = servertest.NewException("If they jump ahead together, things expire early")
+	cleanMayHaveMissed  = servertest.NewException("A clean session that has missed a message of QoS 1 or 2, or a retained one.")
+	retainedQoS2Closes  = servertest.NewException("If one has QoS 2, the node closes the publisher instead.")
+	fullDiskLosesValue  = servertest.NewException("A connected client may miss a new value if it reads too slowly or the disks are full")
+	retainedQoS0IsLost  = servertest.NewException("A retained message of QoS 0 may be lost")
+	unansweredValue     = servertest.NewException("If a publisher loses its connection before the acknowledgement, and does not repeat the message, some subscribers may have another value than the retained one.")
+	moveHasNoGrace      = servertest.NewException("for a node that counts as down while sessions move to an added shard.")
+	visitorDies         = servertest.NewException("Messages handed to a clean session die with its node.")
+	minorityKeepsAWhile = servertest.NewException("A client on a frozen or cut-off node may seem connected for some seconds.")
+)
+
+// TestExceptionsAreInTheManual: the checker allows nothing that users are not told.
+func TestExceptionsAreInTheManual(t *testing.T) {
+	page, err := os.ReadFile("../../../../docs/guarantees.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	text := regexp.MustCompile(`\[([^\]]*)\]\([^)]*\)`).ReplaceAllString(string(page), "$1")
+	text = strings.Join(strings.Fields(strings.ReplaceAll(text, "**", "")), " ")
+	for _, e := range servertest.Exceptions() {
+		if !strings.Contains(text, string(e)) {
+			t.Errorf("docs/guarantees.md does not say %q: quote its new words, or take the exception out of the checker", e)
+		}
+	}
+}

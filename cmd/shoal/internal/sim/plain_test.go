@@ -1,0 +1,243 @@
+package sim
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
+)
+
+// This file has the rules of plainBroker: whatever the cluster does, one broker could have done.
+
+const (
+	lastWord     = "the last word stays the last"
+	presentValue = "a subscriber has the present value"
+	stillServed  = "a connected client is served"
+)
+
+// finding is a broken rule. The events of two clients around a time explain it.
+type finding struct {
+	promise, text  string
+	at             time.Time
+	client, writer string
+}
+
+// kind is the same for findings that differ only in their clients and messages.
+func (f finding) kind() string { return f.promise + f.text[strings.LastIndexByte(f.text, ']')+1:] }
+
+// check judges the connected clients when the run has come to rest, and then sends each of them a probe.
+func (b *plainBroker) check() {
+	if b.await(b.judgeAll) {
+		probes := b.sendProbes()
+		b.await(func() []finding { return b.judgeProbes(probes) })
+	}
+}
+
+// await gives the last deliveries some time. It reports the first finding of each kind that stays.
+func (b *plainBroker) await(judge func() []finding) (ok bool) {
+	var found []finding
+	for end := time.Now().Add(2 * grace); ; time.Sleep(2 * time.Second) {
+		if found = judge(); len(found) == 0 || time.Now().After(end) {
+			break
+		}
+	}
+	slices.SortFunc(found, func(a, b finding) int { return a.at.Compare(b.at) })
+	counts := map[string]int{}
+	for _, f := range found {
+		counts[f.kind()]++
+	}
+	for _, f := range found {
+		if n := counts[f.kind()]; n > 0 {
+			b.w.ViolateAt(f.promise, f.at, []string{f.client, f.writer}, "%s %s (1 of %d)", f.client, f.text, n)
+			delete(counts, f.kind())
+		}
+	}
+	return len(found) == 0
+}
+
+// connected returns the sessions whose clients are connected. The caller holds mu.
+func (b *plainBroker) connected() []*plainSession {
+	return slices.DeleteFunc(slices.Collect(maps.Values(b.sessions)), func(s *plainSession) bool { return s.wire.isEnded })
+}
+
+func (b *plainBroker) judgeAll() (found []finding) {
+	gaps := map[*wire][]finding{}
+	b.with(func() {
+		for _, s := range b.connected() {
+			if servertest.SharedHasNoOrder.If(s.isOpaque) || len(s.subscriptions) == 0 {
+				continue
+			}
+			found = append(found, b.judgeEndings(s)...)
+			for name, words := range b.topics {
+				if subs := slices.DeleteFunc(s.matching(name), func(x *subscription) bool { return x.held.IsZero() }); len(subs) > 0 {
+					found = append(found, b.judgeValue(s, subs, words)...)
+					gaps[s.wire] = append(gaps[s.wire], s.gaps(subs, words)...)
+				}
+			}
+		}
+	})
+	for x, list := range gaps {
+		if len(list) > 0 && !servertest.QueueOverflows.If(b.mayOverflow(x) && uint64(len(list)) <= b.w.droppedFor(x.client)) {
+			found = append(found, list...)
+		}
+	}
+	return found
+}
+
+func (b *plainBroker) mayOverflow(x *wire) bool { return x.isLimited && b.w.overflow != "block" }
+
+// droppedFor returns how many messages the session of a client counts as lost.
+func (w *world) droppedFor(client string) uint64 {
+	if s, _ := w.ready()[0].Node().Session(w.running, client); s != nil {
+		return s.Dropped
+	}
+	return 0
+}
+
+// judgeEndings finds the messages that have ended behind a later one of their connection and topic. No counter excuses that.
+func (b *plainBroker) judgeEndings(s *plainSession) (found []finding) {
+	for _, e := range s.endings {
+		m, later := e.last, e.newest
+		switch {
+		case m == later:
+		case m.isRepeated: // then it is the later one
+		case e.isRetained && slices.ContainsFunc(s.matching(m.topic), func(x *subscription) bool { return later.number <= x.replaysAfter }):
+			// A later SUBSCRIBE has asked for it.
+		case e.isRedeliver && (e.newestQoS == packet.QoS0 || s.skipsAnswers):
+			// Any broker repeats just what has no answer.
+		case qos0Overtakes.If(e.newestQoS == packet.QoS0 && m.qos > packet.QoS0 && !e.isRetained && (e.at.Sub(m.sent) > time.Second || b.w.wasFullSince(m.sent))):
+		default:
+			text := fmt.Sprintf("ends with %s, behind %s", m, later)
+			if e.isRetained {
+				text += ", as the retained value"
+			}
+			if slices.ContainsFunc(s.matching(m.topic), func(x *subscription) bool { return later.sent.Before(x.renewed) }) {
+				text += "; the later one was sent before SUBACK"
+			}
+			found = append(found, finding{lastWord, text, e.at, s.wire.client, m.writer()})
+		}
+	}
+	return found
+}
+
+// judgeValue applies to a topic with one writer, whose last message was retained. A session that has asked for it has that value.
+func (b *plainBroker) judgeValue(s *plainSession, subs []*subscription, words []*word) []finding {
+	m, has, x := words[len(words)-1], s.last[words[0].topic], s.wire
+	if !m.retain || has == m || has == nil && m.isEmpty || slices.ContainsFunc(words, func(other *word) bool {
+		return other.number > m.number || twoWriters.If(m.from != nil && other.writer() != m.writer())
+	}) {
+		return nil
+	}
+	// No broker keeps messages of QoS 0 for a client that is away, and a SUBSCRIBE does not tell of a deletion.
+	i := slices.IndexFunc(subs, func(sub *subscription) bool {
+		return sub.qos > packet.QoS0 || sub.askedOn == x && !m.isEmpty || m.number > sub.since && m.sent.After(x.accepted)
+	})
+	if i < 0 {
+		return nil
+	}
+	switch {
+	case retainedQoS0IsLost.If(m.qos == packet.QoS0), unansweredValue.If(m.acked.IsZero()):
+	case fullDiskLosesValue.If(subs[i].qos == packet.QoS0 && b.w.wasFullSince(m.sent.Add(-grace))):
+	case onlyFirstValue.If(b.mayOverflow(x)):
+	case orderOfOneQoS.If(has != nil && (has.from != m.from || has.isRepeated) && (has.qos != m.qos || m.from == nil) && has.acked.IsZero()):
+	default:
+		return []finding{{presentValue, fmt.Sprintf("has %v, but the value is %s", has, m), latest(m.acked, subs[i].renewed), x.client, m.writer()}}
+	}
+	return nil
+}
+
+// gaps returns the acknowledged messages of a topic that the session lacks, although they were sent after its SUBACK.
+func (s *plainSession) gaps(subs []*subscription, words []*word) (found []finding) {
+	seen := map[*word]bool{}
+	for _, m := range words {
+		isOwed := func(sub *subscription) bool { return sub.qos > packet.QoS0 && m.number > sub.since }
+		if !s.got[m] && !m.acked.IsZero() && m.from != nil && !seen[m] && slices.ContainsFunc(subs, isOwed) {
+			seen[m], found = true, append(found, finding{servertest.NoLoss, "never gets " + m.String(), m.acked, s.wire.client, m.writer()})
+		}
+	}
+	return found
+}
+
+// lastProbe is a message that one of some sessions has to get. There are several only for a Shared Subscription.
+type lastProbe struct {
+	*packet.Publish
+	sessions []*plainSession
+	qos      packet.QoS // the lowest of their subscriptions
+}
+
+// sendProbes publishes a message for each Topic Filter of the connected clients. The readers of a history get these too,
+// which settleHistories checks.
+func (b *plainBroker) sendProbes() []*lastProbe {
+	const name = "last-probe"
+	w, byTopic, byReader := b.w, map[string]*packet.Publish{}, map[[2]string]*lastProbe{}
+	c := w.newController(name, packet.V5, true)
+	b.with(func() {
+		for _, s := range b.connected() {
+			for filter, sub := range s.subscriptions {
+				reader := [2]string{s.wire.client, filter}
+				if levels := strings.SplitN(filter, "/", 3); levels[0] == "$share" {
+					reader[0], filter = "", levels[2]
+				}
+				topic := strings.NewReplacer("+", "probe", "#", "probe").Replace(filter)
+				if sub.held.IsZero() || strings.HasPrefix(topic, "$") {
+					continue
+				}
+				if byTopic[topic] == nil { // the clients of the ledger accept only its messages
+					byTopic[topic] = w.ledger.NewMessage(servertest.Source{Topic: topic, QoS: packet.QoS1, Publisher: name}).Packet()
+					c.order(byTopic[topic])
+				}
+				if byReader[reader] == nil {
+					byReader[reader] = &lastProbe{Publish: byTopic[topic], qos: sub.qos}
+				}
+				p := byReader[reader]
+				p.sessions, p.qos = append(p.sessions, s), min(p.qos, sub.qos)
+			}
+		}
+	})
+	if err := c.deliver(); err != nil {
+		w.Violate(stillServed, name, "without faults, %v", err)
+	}
+	return slices.Collect(maps.Values(byReader))
+}
+
+func (b *plainBroker) judgeProbes(probes []*lastProbe) (found []finding) {
+	b.with(func() {
+		for _, p := range probes {
+			m := b.words[b.keyOf(p.Publish)]
+			switch {
+			case m == nil || slices.ContainsFunc(p.sessions, func(s *plainSession) bool { return s.got[m] || s.wire.isEnded }):
+			case servertest.QoS0IsDropped.If(p.qos == packet.QoS0 && b.w.leadersChangedAround(m.sent)):
+			default:
+				found = append(found, finding{stillServed, "never gets the probe " + m.String(), m.sent, p.sessions[0].wire.client, m.writer()})
+			}
+		}
+	})
+	return found
+}
+
+// mayEndAtFence reports whether a node that was away since a time may close a connection when it is back.
+func (b *plainBroker) mayEndAtFence(x *wire, since time.Time) (may bool) {
+	if x == nil { // nothing is known of it
+		return true
+	}
+	b.with(func() {
+		var hasRetained, hasQoS2 bool
+		for _, m := range b.words {
+			if latest(m.sent, m.acked).Before(since.Add(-time.Second)) {
+				continue
+			}
+			if m.from == x {
+				hasRetained, hasQoS2 = hasRetained || m.retain, hasQoS2 || m.qos == packet.QoS2
+			}
+			may = may || cleanMayHaveMissed.If(x.isClean && (x.session.isOpaque || slices.ContainsFunc(x.session.matching(m.topic), func(s *subscription) bool {
+				return m.retain || min(m.qos, s.qos) > packet.QoS0
+			})))
+		}
+		may = may || retainedQoS2Closes.If(hasRetained && hasQoS2)
+	})
+	return may
+}

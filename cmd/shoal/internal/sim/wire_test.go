@@ -1,0 +1,285 @@
+package sim
+
+import (
+	"fmt"
+	"hash/maphash"
+	"math"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/topic"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
+)
+
+// plainBroker knows what a single broker would: the packets of all connections. It knows nothing of the clients' plans, so it
+// judges any habit. This file keeps its records, and plain_test.go has its rules. mu guards all records.
+type plainBroker struct {
+	w    *world
+	seed maphash.Seed
+
+	mu       sync.Mutex
+	words    map[wordKey]*word
+	topics   map[string][]*word // in the order of sending; a repeat is listed again
+	sessions map[string]*plainSession
+}
+
+type wordKey struct {
+	topic   string
+	payload uint64
+}
+
+// word is a message. All packets with its topic and payload count as repeats of it.
+type word struct {
+	topic, text     string
+	number          int   // from 1, in the order of sending
+	from            *wire // nil for an operator
+	qos             packet.QoS
+	retain, isEmpty bool
+	isRepeated      bool
+	sent, acked     time.Time
+}
+
+// wire is the servertest.Watcher of one connection.
+type wire struct {
+	b         *plainBroker
+	to        *process
+	isLimited bool // its session has a small queue
+
+	client    string
+	isClean   bool
+	session   *plainSession // nil before CONNACK
+	accepted  time.Time
+	isEnded   bool
+	published map[uint16]*word    // that are not answered
+	asked     map[uint16][]string // the filters of each SUBSCRIBE that is not answered
+	unacked   []uint16            // the messages that the client has not answered
+}
+
+// plainSession is what a client has asked for and got since its session began.
+type plainSession struct {
+	wire          *wire // the latest
+	subscriptions map[string]*subscription
+	got           map[*word]bool
+	last          map[string]*word // by topic
+	endings       map[speech]*ending
+	// isOpaque: it has a Shared Subscription, or reads a history.
+	isOpaque bool
+	// hasAsked: it has sent a SUBSCRIBE, or may have in a part of the session that is forgotten.
+	hasAsked bool
+	// skipsAnswers: it has answered a message before an earlier one.
+	skipsAnswers bool
+}
+
+type subscription struct {
+	qos packet.QoS
+	// held is the time of its first SUBACK, zero before. It is owed the words above the number since.
+	held  time.Time
+	since int
+	// renewed is the time of its last SUBACK, which came over askedOn.
+	renewed time.Time
+	askedOn *wire
+	// replaysAfter: the words up to this number may have been queued before its last SUBSCRIBE asked for retained ones.
+	replaysAfter int
+}
+
+// speech is the messages of one connection to one topic.
+type speech struct {
+	topic string
+	from  *wire
+}
+
+// ending is how a speech ends for one session so far.
+type ending struct {
+	newest, last *word
+	newestQoS    packet.QoS // of its delivery
+	// These describe the delivery of last.
+	at                      time.Time
+	isRetained, isRedeliver bool
+}
+
+func newPlainBroker(w *world) *plainBroker {
+	return &plainBroker{w: w, seed: maphash.MakeSeed(), words: map[wordKey]*word{}, topics: map[string][]*word{}, sessions: map[string]*plainSession{}}
+}
+
+func (b *plainBroker) with(f func()) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	f()
+}
+
+func (b *plainBroker) newWire(to *process, isLimited bool) *wire {
+	return &wire{b: b, to: to, isLimited: isLimited, published: map[uint16]*word{}, asked: map[uint16][]string{}}
+}
+
+func (b *plainBroker) keyOf(p *packet.Publish) wordKey {
+	return wordKey{string(p.Topic), maphash.Bytes(b.seed, p.Payload)}
+}
+
+// say records a message. The caller holds mu.
+func (b *plainBroker) say(from *wire, p *packet.Publish) *word {
+	key := b.keyOf(p)
+	m := b.words[key]
+	if m != nil {
+		m.isRepeated = true
+	} else {
+		m = &word{
+			topic: key.topic, text: servertest.Show(p), number: len(b.words) + 1, from: from, qos: p.QoS, retain: p.Retain,
+			isEmpty: len(p.Payload) == 0, sent: time.Now(),
+		}
+		b.words[key] = m
+	}
+	b.topics[m.topic] = append(b.topics[m.topic], m)
+	return m
+}
+
+// accept records an acknowledgement. The caller holds mu.
+func (m *word) accept() {
+	if m.acked.IsZero() {
+		m.acked = time.Now()
+	}
+}
+
+func (m *word) String() string { return fmt.Sprintf("[%s]", strings.TrimPrefix(m.text, "PUBLISH ")) }
+
+func (m *word) writer() string {
+	if m.from == nil {
+		return ""
+	}
+	return m.from.client
+}
+
+func (x *wire) Sent(p packet.Packet) {
+	x.b.mu.Lock()
+	defer x.b.mu.Unlock()
+	switch p := p.(type) {
+	case *packet.Connect:
+		x.client, x.isClean = p.ClientID, p.CleanStart
+		if p.Version == packet.V5 {
+			x.isClean = !p.HasSessionExpiry || p.SessionExpiry == 0
+		}
+	case *packet.Publish:
+		x.published[p.PacketID] = x.b.say(x, p)
+	case *packet.Subscribe:
+		for _, asked := range p.Subscriptions {
+			x.asked[p.PacketID] = append(x.asked[p.PacketID], asked.Filter)
+			x.session.ask(asked)
+		}
+	case *packet.Unsubscribe:
+		for _, filter := range p.Filters {
+			delete(x.session.subscriptions, filter)
+		}
+	case *packet.Ack:
+		if i := slices.Index(x.unacked, p.PacketID); i >= 0 && (p.Type == packet.TypePuback || p.Type == packet.TypePubrec) {
+			x.session.skipsAnswers = x.session.skipsAnswers || i > 0
+			x.unacked = slices.Delete(x.unacked, i, i+1)
+		}
+	}
+}
+
+func (x *wire) Received(p packet.Packet) {
+	b := x.b
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	switch p := p.(type) {
+	case *packet.Connack:
+		if !p.Code.Failed() {
+			x.open(p.SessionPresent)
+		}
+	case *packet.Publish:
+		if p.QoS > 0 {
+			x.unacked = append(x.unacked, p.PacketID)
+		}
+		if m := b.words[b.keyOf(p)]; m != nil && x.session != nil { // Wills, replays of histories and the like are unknown
+			x.session.take(m, p)
+		}
+	case *packet.Ack:
+		if m := x.published[p.PacketID]; m != nil && (p.Type == packet.TypePuback || p.Type == packet.TypePubrec) {
+			if delete(x.published, p.PacketID); !p.Code.Failed() {
+				m.accept()
+			}
+		}
+	case *packet.Suback:
+		for i, filter := range x.asked[p.PacketID] {
+			if s := x.session.subscriptions[filter]; s != nil && i < len(p.Codes) && !p.Codes[i].Failed() {
+				s.grant(x, len(b.words))
+			}
+		}
+		delete(x.asked, p.PacketID)
+	}
+}
+
+func (x *wire) Ended() { x.b.with(func() { x.isEnded = true }) }
+
+// open gives an accepted connection its session. After a command of the operator, a session that is present may be one that
+// an unanswered CONNECT has created, so what was known of it is forgotten.
+func (x *wire) open(isPresent bool) {
+	s := x.b.sessions[x.client]
+	if s == nil || !isPresent || x.b.w.mayBeDeleted(x.client) {
+		s = &plainSession{
+			subscriptions: map[string]*subscription{}, got: map[*word]bool{}, last: map[string]*word{}, endings: map[speech]*ending{}, hasAsked: isPresent,
+		}
+		x.b.sessions[x.client] = s
+	}
+	s.wire, x.session, x.accepted = x, s, time.Now()
+}
+
+func (s *plainSession) ask(asked packet.Subscription) {
+	sub := s.subscriptions[asked.Filter]
+	if sub == nil {
+		sub = &subscription{qos: asked.QoS}
+		s.subscriptions[asked.Filter] = sub
+	}
+	if s.hasAsked {
+		sub.replaysAfter = math.MaxInt
+	}
+	s.hasAsked, s.isOpaque = true, s.isOpaque || strings.HasPrefix(asked.Filter, "$")
+}
+
+func (s *subscription) grant(x *wire, words int) {
+	if s.held.IsZero() {
+		s.held, s.since = time.Now(), words
+	}
+	s.renewed, s.askedOn, s.replaysAfter = time.Now(), x, min(s.replaysAfter, words)
+}
+
+func (s *plainSession) take(m *word, p *packet.Publish) {
+	key := speech{m.topic, m.from}
+	e := s.endings[key]
+	if e == nil {
+		e = &ending{}
+		s.endings[key] = e
+	}
+	if e.newest == nil || m.number > e.newest.number {
+		e.newest, e.newestQoS = m, p.QoS
+	}
+	e.last, e.at, e.isRetained, e.isRedeliver = m, time.Now(), p.Retain, p.Dup
+	s.got[m], s.last[m.topic] = true, m
+}
+
+// matching returns the subscriptions of a topic.
+func (s *plainSession) matching(name string) (list []*subscription) {
+	for filter, sub := range s.subscriptions {
+		if topic.MatchOne(filter, name) {
+			list = append(list, sub)
+		}
+	}
+	return list
+}
+
+// connection returns the open connection of a client, or nil.
+func (b *plainBroker) connection(client string) (x *wire) {
+	b.with(func() {
+		if s := b.sessions[client]; s != nil && !s.wire.isEnded {
+			x = s.wire
+		}
+	})
+	return x
+}
+
+func (x *wire) isOpen() (is bool) {
+	x.b.with(func() { is = !x.isEnded })
+	return is
+}
