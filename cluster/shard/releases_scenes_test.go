@@ -439,6 +439,14 @@ var scenes = []scene{
 		entries := slices.Repeat([]*shoalpb.ConnectorEntry{{Message: reading(1)}}, 4)
 		x.do(&shoalpb.Command{Connector: &shoalpb.ConnectorCommand{Client: testConnector, Conn: conn, Action: shoalpb.ConnectorCommand_ACTION_SET_ASIDE, Entries: entries}})
 	}},
+	{"a message for a process that has come back since", func(x stage) {
+		if x.format < stream.FormatRoom {
+			return
+		}
+		conn := x.open(&shoalpb.Open{Client: "c"})
+		x.propose(&shoalpb.Proposal{Fence: &shoalpb.Fence{Number: 2, Nodes: []*shoalpb.NodeBoot{{Node: "X", Boot: 2, Origin: 1}}}})
+		x.do(&shoalpb.Command{Received: &shoalpb.Received{Client: "c", Conn: conn, Id: 1, Message: reading(2), Targets: []*shoalpb.Target{{Node: "X", Boot: 1}}}})
+	}},
 }
 
 // largeScenes take a noticeable time to apply.
