@@ -227,6 +227,10 @@ const (
 	// so in a storm of SUBSCRIBEs many have to share one.
 	settleMinInterval = 10 * time.Millisecond
 
+	// stormSearchInterval is how often new replays begin in a storm of CONNECTs. All shards then share one search,
+	// and each needs one entry for the replays that find nothing. SUBACK waits for that.
+	stormSearchInterval = 100 * time.Millisecond
+
 	// searchGatherTimeout is how long a search waits for the nodes at which many clients are connecting. They ask when
 	// the same entry of the directory has become visible, so nearly at the same time.
 	searchGatherTimeout = 30 * time.Millisecond

@@ -113,6 +113,9 @@ func (rp *replayer) finishEmpty(ctx context.Context, client string) (matching []
 	if rp.shard.view.Visible.Wait(ctx, routing.Source{Group: rp.shard.replica.ID()}, route) != nil {
 		return nil
 	}
+	if rp.shard.config.Peers.Cycle.IsStorm() {
+		task.Pause(ctx, task.Beat(stormSearchInterval))
+	}
 	some, err := rp.shard.config.Registers.Any(ctx, filters)
 	if err != nil {
 		rp.shard.replica.Log().Debug("could not look for retained messages", "err", err)

@@ -39,6 +39,8 @@ type Cycle struct {
 	joins      int                     // calls of Join since the last round began
 	lastJoinAt time.Time               // time of the latest Join
 	crowdAt    time.Time               // when a crowd has last begun to open its sessions
+	largeAt    time.Time               // when a round of largeRoundSize has last begun to open its sessions
+	inLarge    int                     // clients of such rounds, since there was a pause between them
 	timer      *time.Timer             // calls advance
 	due        time.Time               // when the timer fires; zero if it is not running
 }
@@ -126,10 +128,12 @@ func (c *Cycle) IsCrowded() bool {
 	return time.Since(c.crowdAt) < crowdExpiry
 }
 
-// IsStorm is IsCrowded.
-//
-// Deprecated: use IsCrowded.
-func (c *Cycle) IsStorm() bool { return c.IsCrowded() }
+// IsStorm is IsCrowded for a crowd that is large and lasts: a fleet, and not some programs that start together.
+func (c *Cycle) IsStorm() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.inLarge >= minStormSize && time.Since(c.largeAt) < stormExpiry
+}
 
 // advance begins the rounds that are due, and sets the timer for the next one. It is called with mu
 // held, and releases it.
@@ -146,6 +150,12 @@ func (c *Cycle) advance(now time.Time) {
 		c.waiting[r.step], c.last, c.joins = nil, r, 0
 		if crowded && r.step == Open {
 			c.crowdAt = now
+		}
+		if r.size >= largeRoundSize && r.step == Open {
+			if now.Sub(c.largeAt) >= stormExpiry {
+				c.inLarge = 0
+			}
+			c.largeAt, c.inLarge = now, c.inLarge+r.size
 		}
 		c.mu.Unlock()
 		for _, start := range starts {

@@ -7,6 +7,12 @@ const (
 	// each other. Fewer would save little.
 	minCrowdSize = 4
 
+	// A storm begins when minStormSize clients have connected in rounds of largeRoundSize or more, and ends when there has
+	// been no such round for stormExpiry. Clients can notice what a node saves then.
+	minStormSize   = 256
+	largeRoundSize = 16
+	stormExpiry    = time.Second
+
 	// fullRoundSize is how many clients start a round at once, because they fill a batch.
 	fullRoundSize = 256
 
