@@ -34,7 +34,7 @@ func (n *Inventory) Subscribers(parent context.Context, payer uint64, cursor str
 			if !s.Durable {
 				continue
 			}
-			one := Subscriber{Client: s.Client, Payer: s.Payer, Queued: s.Queued}
+			one := Subscriber{Client: s.Client, Payer: s.Payer, Queued: s.Queued + s.Unread.GetMessages()}
 			for _, sub := range s.List {
 				one.Filters = append(one.Filters, sub.Filter)
 			}

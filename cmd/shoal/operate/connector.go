@@ -141,7 +141,7 @@ func writeConnector(out io.Writer, s *connector.Status) error {
 		row("queue", queueSizeText(s.Queued, s.MaxQueued, s.QueuedBytes, s.MaxQueuedBytes, s.History != ""))
 		row("oldest", oldestText(s))
 		row("full in", timeUntilFullText(s))
-		row("dropped", droppedText(s.Dropped, s.History != ""))
+		row("dropped", droppedText(s.Dropped, true)) // it may have read one earlier
 		row("set aside", setAsideText(s.SetAside, s.SetAsideDropped))
 	}
 	if s.LastError != "" {

@@ -56,7 +56,7 @@ func (m *Manager) followQueues(led []*shoalpb.ConnectorInfo, now time.Time) {
 		if dropped := i.Session.Dropped; dropped > q.loggedDropped && now.Sub(q.lossLogged) >= logInterval {
 			why := "its queue is full"
 			if r := readersOf(i); r.present != nil || r.former != nil {
-				why = "its history has removed them"
+				why = "its history has removed them or its queue is full"
 			}
 			m.log.Error("a connector loses messages, because "+why, "connector", name, "lost", dropped-q.loggedDropped, "queued", i.Session.Queued,
 				"remedy", "find out why it does not write (shoal connector show "+name+"), or raise the limit that shoal health names")

@@ -1,6 +1,8 @@
 package server_test
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"strings"
@@ -10,6 +12,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/stream"
 	"github.com/shoalmq/shoal/cluster/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -171,18 +174,58 @@ func TestDeclaredConnectorKeepsItsBacklog(t *testing.T) {
 	})
 }
 
-// TestConnectorKeepsItsHistoryAmongOlderNodes: their shards would forget the unread messages, so the change waits for these.
+// TestConnectorKeepsItsHistoryAmongOlderNodes: they would forget the unread messages. So an edit is refused, and a reload waits.
 func TestConnectorKeepsItsHistoryAmongOlderNodes(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		h := &hooks{t: t}
 		p := startAll(h.cluster(1, new(uint32(stream.FormatRoom))))[0]
 		addAwayArchive(t, p, shortQueue)
 		newMeter(p, "t/a", 8).publish(300)
-		expectOutput(t, p, "take effect when it has written", "connector", "edit", "archive", "--unset=history")
-		expectOutput(t, p, "is running", "connector", "edit", "archive", "--http="+firstHook)
-		if h.expectRuns("0-299"); connectorOf(p, "archive").History != "" {
-			t.Errorf("%+v", connectorOf(p, "archive"))
+		for _, change := range []string{"--unset=history", "--topic=t/b"} {
+			expectFailure(t, p, "upgrade all nodes first", "connector", "edit", "archive", change, "--no-check")
 		}
+		expectOutput(t, p, "is running", "connector", "edit", "archive", "--http="+firstHook)
+		h.expectRuns("0-299")
+		expectOutput(t, p, "is running", "connector", "edit", "archive", "--unset=history")
+
+		written := new(numberLog)
+		d := connector.Definition{
+			Name: "declared", Hash: 1, Topics: []string{"t/#"}, History: "h", Queue: &shoalpb.QueueLimits{Messages: 200},
+			KindName: "test", Kind: connector.Writing{Target: awayUntil{written, time.Now().Add(20 * time.Second)}},
+		}
+		p.Connectors().Define([]connector.Definition{d})
+		time.Sleep(5 * time.Second)
+		d.History, d.Hash = "", 2
+		p.Connectors().Define([]connector.Definition{d})
+		time.Sleep(2 * time.Minute)
+		if got := written.take(0); len(got) != 300 || connectorOf(p, "declared").History != "" {
+			t.Errorf("%d messages are written: %+v", len(got), connectorOf(p, "declared"))
+		}
+	})
+}
+
+// awayUntil is a target that cannot be opened before a time.
+type awayUntil struct {
+	*numberLog
+	back time.Time
+}
+
+func (a awayUntil) Open(ctx context.Context, s target.Source) (target.Writer, error) {
+	if time.Now().Before(a.back) {
+		return nil, errors.New("the target is away")
+	}
+	return a.numberLog.Open(ctx, s)
+}
+
+// TestEditToAMissingHistoryIsRefused: the connector would give up its subscriptions, and get nothing in their place.
+func TestEditToAMissingHistoryIsRefused(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		h := &hooks{t: t}
+		p := startAll(h.cluster(1, new(uint32)))[0]
+		expectOutput(t, p, "is added", "connector", "add", "archive", "--topic=t/#", "--http="+firstHook)
+		expectFailure(t, p, "there is no history typo", "connector", "edit", "archive", "--set=history=typo")
+		newMeter(p, "t/a", 8).publish(10)
+		h.expectRuns("0-9")
 	})
 }
 
@@ -234,12 +277,14 @@ func TestRulesAndUnreadHistory(t *testing.T) {
 		app.Subscribe(wholeHistory, 1)
 		publishNumbered(sensor, "t/a", 1, 1)
 		f.expectNumbered(app, 1)
-		change := func(line, note string) {
+		change := func(line, note string) string {
 			t.Helper()
-			if out := f.run(line); !strings.Contains(out, note+` 1 persistent session: "app-1"`) {
+			out := f.run(line)
+			if !strings.Contains(out, note+` 1 persistent session: "app-1"`) {
 				t.Errorf("%s prints %s", line, out)
 			}
 			time.Sleep(2 * time.Second)
+			return out
 		}
 
 		change("rule remove --group=apps 1", "change cuts off")
@@ -253,7 +298,10 @@ func TestRulesAndUnreadHistory(t *testing.T) {
 		publishNumbered(sensor, "t/a", 20, 1)
 		publishNumbered(sensor, "t/never", 5, 1)
 		publishNumbered(sensor, "t/b", 3, 1)
-		change("rule remove --group=apps 1", "partly cuts off")
+		time.Sleep(untilMeasured)
+		if out := change("rule remove --group=apps 1", "partly cuts off"); !strings.Contains(out, "28 queued") {
+			t.Errorf("the unread messages are not counted: %s", out)
+		}
 		app = f.connect("app")
 		time.Sleep(10 * time.Second)
 		f.expectNumbered(app, 3)

@@ -195,6 +195,9 @@ func (s *Service) store(ctx context.Context, d connector.Draft, old *record) (no
 		return none, connector.Conflictf("the configuration files of %s have a connector %s: take it out there and send SIGHUP first, which keeps its queue, or choose another name",
 			strings.Join(nodes, ", "), d.Name)
 	}
+	if err := s.checkSource(ctx, c.Keys, old, d.NoCheck); err != nil {
+		return none, err
+	}
 	if !d.NoCheck && (len(d.Files) > 0 || !hasSameTarget(c.Keys, old)) {
 		limited, cancel := context.WithTimeout(ctx, checkTimeout)
 		defer cancel()
@@ -217,6 +220,33 @@ func (s *Service) store(ctx context.Context, d connector.Draft, old *record) (no
 		return none, fmt.Errorf("the definition is stored, but the state of the connector is unknown: %v", err)
 	}
 	return status, nil
+}
+
+// checkSource refuses an edit of the history or the topics that would lose messages. old may be nil.
+func (s *Service) checkSource(ctx context.Context, c *config.Connector, old *record, noCheck bool) error {
+	if old == nil {
+		return nil
+	}
+	was, _, err := old.keys()
+	if err != nil { // so it does not run
+		return nil
+	}
+	isChanged := was.History != c.History || !slices.Equal(was.Filters(), c.Filters()) || !slices.Equal(was.ExcludeTopics, c.ExcludeTopics)
+	if isChanged && was.History != "" && s.Node.View.Format() < stream.FormatLastWord {
+		if status, err := s.Status(ctx, c.Name); err != nil || status.Node == "" || status.HistoryUnread > 0 {
+			return connector.Conflictf("connector %s may not have read all of history %s, and nodes of an older version would drop the rest: "+
+				"wait until it has, or upgrade all nodes first", c.Name, was.History)
+		}
+	}
+	if c.History == "" || c.History == was.History || noCheck {
+		return nil
+	}
+	h, err := s.Node.FindHistory(ctx, c.History)
+	if err == nil && h == nil {
+		return connector.Conflictf("there is no history %s, so connector %s would get no messages. Nothing was changed: "+
+			"correct the name, or add it with shoal history add", c.History, c.Name)
+	}
+	return err
 }
 
 // hasSameTarget reports whether only keys such as topics change. They can then be edited while the target is away.
