@@ -107,7 +107,7 @@ func (t *Turn) Written() {
 // retained messages. Replayed ones are finished as soon as they are sent.
 func (t *Turn) Resume() {
 	t.sendQueued()
-	for q := t.s.queue; q != nil && len(q.replayed) > 0 && t.env.Serving && !t.env.isFull() && !t.isGated(); {
+	for q := t.s.queue; q != nil && len(q.replayed) > 0 && q.session.Queued() == 0 && t.env.Serving && !t.env.isFull() && !t.isGated(); {
 		t.sendReplayed()
 		t.sendDelayed(false)
 	}
