@@ -52,7 +52,7 @@ var situations = []struct {
 	{"hiccup", Healthy, "node a for 5 seconds, until 9 seconds ago. There was no contact with the majority. Clients stayed", func(_ *Facts, a *NodeFacts) {
 		a.Hiccups.Add(9*time.Second, 5*time.Second, false, false)
 	}},
-	{"hiccup", Healthy, "node c and 1 more 2 times in the last hour, for up to 8 seconds, last 3 seconds ago. The process of node c was paused, or short of processor time. Clients had to", func(f *Facts, a *NodeFacts) {
+	{"hiccup", Healthy, "node c and 1 more at least 2 times in the last hour, for up to 8 seconds, last 3 seconds ago. The process of node c was paused, or short of processor time. Clients had to", func(f *Facts, a *NodeFacts) {
 		a.Hiccups.Add(time.Minute, 5*time.Second, false, false)
 		a.Hiccups.Add(3*time.Second, 2*time.Second, false, false)
 		f.Nodes[2].Hiccups.Add(4*time.Second, 8*time.Second, true, true)

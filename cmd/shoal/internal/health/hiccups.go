@@ -63,6 +63,9 @@ func hiccups(f *Facts) []Problem {
 	when, clients := fmt.Sprintf("for %s, until %s ago", Span(all.Longest), Span(all.LastAgo)), "Clients stayed connected."
 	if all.Count > 1 {
 		when = fmt.Sprintf("%d times in the last hour, for up to %s, last %s ago", all.Count, Span(all.Longest), Span(all.LastAgo))
+		if len(p.Affected) > 1 { // their pauses may be the same ones, or others
+			when = "at least " + when
+		}
 	}
 	switch {
 	case all.HasClosed:
