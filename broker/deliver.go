@@ -52,7 +52,7 @@ func (b *Broker) deliverAll(m *shoalpb.Message) {
 }
 
 // deliverCopy hands the message of f to a target. It returns 1, or 0 if No Local excludes the
-// message.
+// message or the subscription is not in force yet.
 func deliverCopy(t *subscriptions.Target[*conn], f *message.Fanout, live *delivery.Live) (matched uint64) {
 	m := f.Message
 	g := subscriptions.GrantOf(t, m.Publisher)
@@ -60,21 +60,25 @@ func deliverCopy(t *subscriptions.Target[*conn], f *message.Fanout, live *delive
 		return 0
 	}
 	live = live.For(int(g.Subscriptions))
-	if qos := min(uint8(m.Qos), g.QoS); qos == 0 {
-		t.To.deliverQoS0(f, m.Retain && g.Retain, g.IDs, live)
-	} else {
-		t.To.deliverWithAck(f, &session.Delivery{QoS: qos, Retain: m.Retain && g.Retain, Identifiers: g.IDs, Message: m}, live)
+	qos := min(uint8(m.Qos), g.QoS)
+	if qos == 0 {
+		return t.To.deliverQoS0(f, m.Retain && g.Retain, g.IDs, live)
 	}
-	return 1
+	return t.To.deliverWithAck(f, &session.Delivery{QoS: qos, Retain: m.Retain && g.Retain, Identifiers: g.IDs, Message: m}, live)
 }
 
 // deliverQoS0 gives a transient session the message of f with QoS 0.
-func (c *conn) deliverQoS0(f *message.Fanout, retain bool, ids []uint32, live *delivery.Live) {
+func (c *conn) deliverQoS0(f *message.Fanout, retain bool, ids []uint32, live *delivery.Live) (matched uint64) {
 	c.io.Lock()
+	defer c.unlock()
 	if !c.trySendQoS0(f, retain, ids) {
-		c.turn().OfferQoS0(f, retain, ids, live)
+		t := c.turn()
+		if t.LeaveToReplays(live) {
+			return 0
+		}
+		t.OfferQoS0(f, retain, ids, live)
 	}
-	c.unlock()
+	return 1
 }
 
 // trySendQoS0 sends a message that needs no turn, and reports whether it has. Locked.
@@ -94,12 +98,17 @@ func (c *conn) trySendQoS0(f *message.Fanout, retain bool, ids []uint32) bool {
 }
 
 // deliverWithAck gives a transient session the message of f with QoS 1 or 2.
-func (c *conn) deliverWithAck(f *message.Fanout, d *session.Delivery, live *delivery.Live) {
+func (c *conn) deliverWithAck(f *message.Fanout, d *session.Delivery, live *delivery.Live) (matched uint64) {
 	c.io.Lock()
 	defer c.unlock()
 	if c.sender.Queued() > 0 || !c.trySend(d) {
-		c.turn().Offer(f, d, live)
+		t := c.turn()
+		if t.LeaveToReplays(live) {
+			return 0
+		}
+		t.Offer(f, d, live)
 	}
+	return 1
 }
 
 // trySend is trySendQoS0 for QoS 1 and 2. Locked.

@@ -76,6 +76,7 @@ type Replay struct {
 	noLocal      bool // the subscription has No Local
 	established  bool // the subscription has replaced another
 	hasMissed    bool // the client has lost a live message that the replay has to make up for
+	isInForce    bool // it has been probed, or SUBACK is sent: see LeaveToReplays
 	beforeSuback bool // it has begun although SUBACK is not sent yet: see Prefetch
 }
 
@@ -149,7 +150,7 @@ func (t *Turn) StartReplays(list []*Replay, granted bool) {
 		return
 	}
 	for _, r := range list {
-		switch {
+		switch r.isInForce = true; {
 		case r.beforeSuback:
 			r.beforeSuback, r.waiter = false, nil
 		case r.ended:

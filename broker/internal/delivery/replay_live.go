@@ -135,6 +135,27 @@ func (rs *replayState) eachMatching(name string, visit func(*Replay)) {
 	}
 }
 
+// LeaveToReplays reports whether a live message is only for new subscriptions that are not in force yet. Then it has not
+// matched, and their replays bring the topic. Otherwise the holder must offer it. Such a message may have come by the route of
+// an earlier subscription, and a newer one by none. m may be nil.
+func (t *Turn) LeaveToReplays(m *Live) bool {
+	if m == nil {
+		return false
+	}
+	others := 1 + m.overlaps
+	t.s.replays.eachWaiting(m, func(r *Replay) {
+		if !r.established && !r.isInForce {
+			others--
+		}
+	})
+	if others > 0 {
+		return false
+	}
+	t.s.replays.recordRetained(m.Message)
+	t.s.replays.recordMissed(m)
+	return true
+}
+
 // isReplacedBy reports whether a live message replaces the retained message of a replay of client: it is
 // the first of its topic, and the replay waits for the topic. staysLive says that it is also for a subscription
 // that is not new, which has to get it as a live message ([MQTT-3.3.1-12]). rs and m may be nil.

@@ -164,6 +164,7 @@ func (t *Turn) Probed(read *Read, some []bool) {
 	}
 	rs.requesting = false
 	for i, r := range read.replays {
+		r.isInForce = r.isInForce || some != nil
 		if some != nil && !some[i] && !r.ended && !r.hasMissed {
 			rs.end(r)
 		}

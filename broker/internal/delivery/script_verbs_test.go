@@ -165,6 +165,8 @@ func (p *player) offer(a args) {
 		p.sayRefusal(p.turn().OfferSharedQoS0(f, false, nil))
 	case d.Share != "":
 		p.sayRefusal(p.turn().OfferShared(&d, a.flag("needs-room")))
+	case p.turn().LeaveToReplays(live):
+		p.unaccounted--
 	case d.QoS == 0:
 		p.turn().OfferQoS0(f, false, nil, live)
 	default:
