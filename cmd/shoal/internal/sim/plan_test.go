@@ -160,10 +160,15 @@ func (w *world) disturb(ctx context.Context, r *rand.Rand, p plan) {
 			for w.awaitTurn(ctx, between(r, 0, p.gap), &still) {
 				// Short faults meet elections and fences. Long ones show whether the cluster serves meanwhile, and repairs itself.
 				span, holds := between(r, 0, pick(r, 500*time.Millisecond, 3*time.Second, 8*time.Second)), int32(0)
-				if oneIn(r, 5) {
+				if p.has("pauses") {
+					span = between(r, 2*time.Second, 8*time.Second)
+				} else if oneIn(r, 5) {
 					span, holds = between(r, grace+2*patience, 40*time.Second), pick[int32](r, 0, 1, 1)
 				}
 				name := pick(r, p.acts...)
+				if p.has("pauses") && oneIn(r, 2) {
+					name = "isolate"
+				}
 				still.Add(holds)
 				w.countActs(1)
 				if acts[name](w, fork(r), span) {

@@ -48,7 +48,7 @@ func drawLineHabits(r *rand.Rand) lineHabits {
 	return lineHabits{
 		publishQoS: some(r, packet.QoS0, packet.QoS1, packet.QoS2), retain: pick(r, []bool{true}, []bool{true, false}, []bool{true, false}),
 		lengths: some(r, 1, 2, 4), pace: pick(r, 300*time.Millisecond, time.Second, 5*time.Second),
-		presets: !oneIn(r, 4), greets: !oneIn(r, 3), movesOn: !oneIn(r, 3), clears: oneIn(r, 3),
+		presets: !oneIn(r, 4), greets: !oneIn(r, 3), movesOn: !oneIn(r, 5), clears: oneIn(r, 3),
 		subscribeQoS: some(r, packet.QoS0, packet.QoS1, packet.QoS2), isClean: some(r, true, false), resubscribes: some(r, true, false),
 		overlaps: pick(r, []bool{false}, []bool{false}, []bool{true, false}),
 		shift:    pick(r, 0, 0, 15*time.Second, 35*time.Second), hasOneNode: oneIn(r, 3),
@@ -73,8 +73,8 @@ type line struct {
 // addPlant starts some lines of a few devices. With hasCrowd, the first has a fleet.
 func (l *load) addPlant(r *rand.Rand, hasCrowd bool) {
 	l.plant = &plant{l: l}
-	for i := range pick(r, 2, 3) {
-		size := pick(r, 3, 6, 10)
+	for i := range pick(r, 3, 6) {
+		size := pick(r, 3, 4, 6)
 		if hasCrowd && i == 0 {
 			size = pick(r, 60, 300, 300, 800)
 		}
