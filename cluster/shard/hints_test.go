@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/shoalmq/shoal/cluster/internal/recordtest"
+	"github.com/shoalmq/shoal/cluster/shard/internal/backlog"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -103,8 +104,14 @@ func checkStranded(m *Machine, s *session, before hinted, eff *Effects) string {
 	if is && !was && !eff.Stranded && (s.queue.Len() > before.queued[s] || before.conns[s] != 0) {
 		return "is stranded, and the leader is not told"
 	}
+	if is && m.roleOf(s) == backlog.Leftover && m.queues.IsFrozen() { // it is listed when messages may move again
+		return ""
+	}
 	known := map[string]bool{}
 	for b := range m.MemberBacklogs {
+		if b.Client == s.client && b.Leftover && b.Mixed { // the leader learns of each group when its messages are the oldest
+			return ""
+		}
 		known[b.Share] = known[b.Share] || b.Client == s.client
 	}
 	for seq, r := s.queue.Next(s.queue.SentHi()+1, true); r != nil; seq, r = s.queue.Next(seq+1, true) {
