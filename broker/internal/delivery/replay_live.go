@@ -144,7 +144,9 @@ func (t *Turn) LeaveToReplays(m *Live) bool {
 	}
 	others := 1 + m.overlaps
 	t.s.replays.eachWaiting(m, func(r *Replay) {
-		if !r.established && !r.isInForce {
+		// Once the client has got a message of the topic, it needs all later ones: no page brings a deletion.
+		name := m.Message.Topic
+		if !r.established && !r.isInForce && !r.endsPlain(name) && t.s.replays.live.latestSince(hashOf(r.filter, name), r.subscribedAt) == nil {
 			others--
 		}
 	})
