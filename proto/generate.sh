@@ -5,7 +5,8 @@ set -euo pipefail
 cd "$(dirname "$0")"
 bin=$(mktemp -d)
 trap 'rm -rf "$bin"' EXIT
-go build -o "$bin" google.golang.org/protobuf/cmd/protoc-gen-go \
+# Without -buildvcs=false, a plugin writes the commit into each file.
+go build -buildvcs=false -o "$bin" google.golang.org/protobuf/cmd/protoc-gen-go \
 	google.golang.org/grpc/cmd/protoc-gen-go-grpc \
 	github.com/shoalmq/shoal/proto/internal/protoc-gen-shoal
 protoc --plugin="$bin/protoc-gen-go" --plugin="$bin/protoc-gen-shoal" \
