@@ -146,11 +146,12 @@ func (m *machine) OldestQueued(after string, now uint64) (age uint64, place stri
 	return age, place, more
 }
 
-// matchesRequest reports whether a session is among those that q asks for, apart from its name. The shard does not
-// know how much a session has yet to read of histories, so its leader has to apply MinQueued to those.
+// matchesRequest reports whether a session is among those that q asks for, apart from its name. A row that is only for former
+// owners is no session. The shard does not know how much a session has yet to read of histories, so its leader has to apply
+// MinQueued to those.
 func (m *machine) matchesRequest(q *shoalpb.SessionsRequest, s *session) bool {
 	connected := s.seemsConnected()
-	return s.exists() && (connected || !q.Connected) && (!connected || !q.Away) &&
+	return (s.durable || connected) && (connected || !q.Connected) && (!connected || !q.Away) &&
 		(q.Node == "" || connected && s.owner.node == q.Node) &&
 		(q.Payer == 0 || m.payerOf(s).User == q.Payer) &&
 		(uint64(s.queue.Len()) >= q.MinQueued || len(s.readers()) > 0)

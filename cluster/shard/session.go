@@ -108,10 +108,6 @@ func (s *session) ensureExtra() *extra {
 // sweep after a fence has not reached the session yet.
 func (s *session) attached() bool { return s.owner != nil && !s.owner.fenced }
 
-// exists reports whether there is a session. It is false if the row exists only for former
-// owners.
-func (s *session) exists() bool { return s.durable || s.attached() }
-
 // pendingBid returns the bid that waits for its Confirm, nil if there is none.
 func (s *session) pendingBid() *bid {
 	if s.extra == nil {
