@@ -26,6 +26,9 @@ var (
 	unansweredValue     = servertest.NewException("If a publisher loses its connection before the acknowledgement, and does not repeat the message, some subscribers may have another value than the retained one.")
 	moveHasNoGrace      = servertest.NewException("for a node that counts as down while sessions move to an added shard.")
 	visitorDies         = servertest.NewException("Messages handed to a clean session die with its node.")
+	fullDiskRefuses     = servertest.NewException("Nodes stay ready while they are low on disk space, but refuse what would have to be stored.")
+	lossIsNotListed     = servertest.NewException("`shoal health` may not list a loss if a node of its shard has since stopped or given up its replica.")
+	listIsIncomplete    = servertest.NewException("While a node does not answer, the list says that it is incomplete.")
 	minorityKeepsAWhile = servertest.NewException("A client on a frozen or cut-off node may seem connected for some seconds.")
 )
 

@@ -42,7 +42,7 @@ func (w *world) lists(p *process, isWitness bool, kind, prefix string) error {
 	isNamed := slices.ContainsFunc(r.Problems, func(x health.Problem) bool {
 		return x.Kind == kind && x.NeedsAction() && slices.ContainsFunc(x.Affected, func(who health.Party) bool { return strings.HasPrefix(who.Name, prefix) })
 	})
-	if r.Status == health.Healthy || !isNamed && (isWitness || r.Complete) {
+	if r.Status == health.Healthy || !isNamed && !listIsIncomplete.If(!isWitness && !r.Complete) {
 		return fmt.Errorf("%s says %s, without %s: %+v", p, r.Status, kind, r.Problems)
 	}
 	if isNamed {
@@ -109,7 +109,7 @@ func (w *world) expectLoss(shard string, witnesses []*process, since time.Time, 
 		asked := time.Now()
 		// A witness may have got the count with a copy of the state, so only the only one must know the loss by itself.
 		err := w.lists(p, len(witnesses) == 1 && p == witnesses[0], "messages_lost", "limited")
-		if err == nil || !p.runs() || slices.ContainsFunc(witnesses, func(x *process) bool { return !x.keeps(shard) }) {
+		if err == nil || !p.runs() || lossIsNotListed.If(slices.ContainsFunc(witnesses, func(x *process) bool { return !x.keeps(shard) })) {
 			return
 		}
 		if asked.Sub(since) >= noticeTime-time.Second {

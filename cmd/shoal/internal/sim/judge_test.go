@@ -119,4 +119,6 @@ func (c *conn) IsOverdue(promise string, asked time.Time) bool {
 	return c.w.isOverdue(c.to, asked, 1)
 }
 
-func (c *conn) MayLackSpace(asked time.Time) bool { return c.w.wasFullSince(asked.Add(-grace)) }
+func (c *conn) MayLackSpace(asked time.Time) bool {
+	return fullDiskRefuses.If(c.w.wasFullSince(asked.Add(-grace)))
+}

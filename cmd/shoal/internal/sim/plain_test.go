@@ -144,6 +144,10 @@ func (b *plainBroker) judgeValue(s *plainSession, subs []*subscription, words []
 	case fullDiskLosesValue.If(subs[i].qos == packet.QoS0 && b.w.wasFullSince(m.sent.Add(-grace))):
 	case onlyFirstValue.If(b.mayOverflow(x)):
 	case orderOfOneQoS.If(has != nil && (has.from != m.from || has.isRepeated) && (has.qos != m.qos || m.from == nil) && has.acked.IsZero()):
+	case orderOfOneQoS.If(m.isRepeated && m.qos == packet.QoS2 && slices.ContainsFunc(words, func(other *word) bool {
+		// No broker takes the repeat of a QoS 2 message again, so that of an earlier one with QoS 1 comes last.
+		return other.isRepeated && other.qos == packet.QoS1 && (other == has || has == nil && other.isEmpty)
+	})):
 	default:
 		return []finding{{presentValue, fmt.Sprintf("has %v, but the value is %s", has, m), latest(m.acked, subs[i].renewed), x.client, m.writer()}}
 	}
