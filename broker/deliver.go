@@ -31,21 +31,17 @@ func (b *Broker) deliverAll(m *shoalpb.Message) {
 	if len(targets) == 0 {
 		return
 	}
-	var live *delivery.Live
-	if m.Retain {
-		live = &delivery.Live{Message: m, Stamp: stamp}
-	}
 	f := message.NewFanout(m)
 	defer f.Free()
 	matched := uint64(0)
 	for i := range targets {
 		t := &targets[i]
 		if t.Copies == nil {
-			matched += deliverCopy(t, f, live)
+			matched += deliverCopy(t, f, &delivery.Live{Message: m, Stamp: stamp})
 			continue
 		}
 		for k := range *t.Copies {
-			matched += deliverCopy(&(*t.Copies)[k].Target, f, live.OfCopy(t.Copies, k))
+			matched += deliverCopy(&(*t.Copies)[k].Target, f, &delivery.Live{Message: m, Stamp: stamp, Copies: t.Copies, Index: k})
 		}
 	}
 	b.metrics.matched.Add(matched)
@@ -59,7 +55,7 @@ func deliverCopy(t *subscriptions.Target[*conn], f *message.Fanout, live *delive
 	if g == nil {
 		return 0
 	}
-	live = live.For(int(g.Subscriptions))
+	live.Overlaps = int(g.Subscriptions) - 1
 	qos := min(uint8(m.Qos), g.QoS)
 	if qos == 0 {
 		return t.To.deliverQoS0(f, m.Retain && g.Retain, g.IDs, live)
@@ -76,7 +72,7 @@ func (c *conn) deliverQoS0(f *message.Fanout, retain bool, ids []uint32, live *d
 		if t.LeaveToReplays(live) {
 			return 0
 		}
-		t.OfferQoS0(f, retain, ids, live)
+		t.OfferQoS0(f, retain, ids, live.IfRetained())
 	}
 	return 1
 }
@@ -106,7 +102,7 @@ func (c *conn) deliverWithAck(f *message.Fanout, d *session.Delivery, live *deli
 		if t.LeaveToReplays(live) {
 			return 0
 		}
-		t.Offer(f, d, live)
+		t.Offer(f, d, live.IfRetained())
 	}
 	return 1
 }

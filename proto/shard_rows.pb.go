@@ -1616,7 +1616,9 @@ type ReplayRow struct {
 	// established, of format 15: the subscription is older than the replay, or than the connection.
 	Established bool `protobuf:"varint,10,opt,name=established,proto3" json:"established,omitempty"`
 	// plain, of format 16, has hashes of the topics whose latest live message had no RETAIN, ascending.
-	Plain         []uint64 `protobuf:"fixed64,11,rep,packed,name=plain,proto3" json:"plain,omitempty"`
+	Plain []uint64 `protobuf:"fixed64,11,rep,packed,name=plain,proto3" json:"plain,omitempty"`
+	// pending, of format 16: the subscription matches no message yet. See Subscribe.
+	Pending       bool `protobuf:"varint,12,opt,name=pending,proto3" json:"pending,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1726,6 +1728,13 @@ func (x *ReplayRow) GetPlain() []uint64 {
 		return x.Plain
 	}
 	return nil
+}
+
+func (x *ReplayRow) GetPending() bool {
+	if x != nil {
+		return x.Pending
+	}
+	return false
 }
 
 // LiveRow is a topic that was published retained and delivered while a replay had
@@ -2630,7 +2639,7 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\bQueueRow\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\fR\x05queue\x12\x16\n" +
-	"\x06shares\x18\x03 \x03(\tR\x06shares\"\xc2\x02\n" +
+	"\x06shares\x18\x03 \x03(\tR\x06shares\"\xdc\x02\n" +
 	"\tReplayRow\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12:\n" +
 	"\fsubscription\x18\x02 \x01(\v2\x16.shoal.v1.SubscriptionR\fsubscription\x12\x14\n" +
@@ -2643,7 +2652,8 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\atail_to\x18\t \x01(\x04R\x06tailTo\x12 \n" +
 	"\vestablished\x18\n" +
 	" \x01(\bR\vestablished\x12\x14\n" +
-	"\x05plain\x18\v \x03(\x06R\x05plain\"\xbf\x01\n" +
+	"\x05plain\x18\v \x03(\x06R\x05plain\x12\x18\n" +
+	"\apending\x18\f \x01(\bR\apending\"\xbf\x01\n" +
 	"\aLiveRow\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x1e\n" +
 	"\n" +

@@ -1403,6 +1403,16 @@ func (m *ReplayRow) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Pending {
+		i--
+		if m.Pending {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x60
+	}
 	if len(m.Plain) > 0 {
 		for iNdEx := len(m.Plain) - 1; iNdEx >= 0; iNdEx-- {
 			i -= 8
@@ -2751,6 +2761,9 @@ func (m *ReplayRow) SizeVT() (n int) {
 	}
 	if len(m.Plain) > 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(len(m.Plain)*8)) + len(m.Plain)*8
+	}
+	if m.Pending {
+		n += 2
 	}
 	n += len(m.unknownFields)
 	return n
@@ -6989,6 +7002,26 @@ func (m *ReplayRow) UnmarshalVT(dAtA []byte) error {
 			} else {
 				return fmt.Errorf("proto: wrong wireType = %d for field Plain", wireType)
 			}
+		case 12:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Pending", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Pending = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

@@ -1904,7 +1904,12 @@ type Subscribe struct {
 	Replay []uint32 `protobuf:"varint,4,rep,packed,name=replay,proto3" json:"replay,omitempty"`
 	// no_space: there is no disk space for another subscription; the session's own
 	// may be replaced. From format 12 on.
-	NoSpace       bool `protobuf:"varint,5,opt,name=no_space,json=noSpace,proto3" json:"no_space,omitempty"`
+	NoSpace bool `protobuf:"varint,5,opt,name=no_space,json=noSpace,proto3" json:"no_space,omitempty"`
+	// pending, of format 16: a new subscription that has a replay matches no message until its first page
+	// is applied, or a Subscribe with activate. SUBACK must follow that command.
+	Pending bool `protobuf:"varint,6,opt,name=pending,proto3" json:"pending,omitempty"`
+	// activate, of format 16, ends that for all subscriptions of the session. It adds none.
+	Activate      bool `protobuf:"varint,7,opt,name=activate,proto3" json:"activate,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1970,6 +1975,20 @@ func (x *Subscribe) GetReplay() []uint32 {
 func (x *Subscribe) GetNoSpace() bool {
 	if x != nil {
 		return x.NoSpace
+	}
+	return false
+}
+
+func (x *Subscribe) GetPending() bool {
+	if x != nil {
+		return x.Pending
+	}
+	return false
+}
+
+func (x *Subscribe) GetActivate() bool {
+	if x != nil {
+		return x.Activate
 	}
 	return false
 }
@@ -6538,13 +6557,15 @@ const file_stream_proto_rawDesc = "" +
 	"\b_sent_hi\"5\n" +
 	"\aDrained\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
-	"\x04conn\x18\x02 \x01(\x04R\x04conn\"\xa8\x01\n" +
+	"\x04conn\x18\x02 \x01(\x04R\x04conn\"\xde\x01\n" +
 	"\tSubscribe\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04conn\x18\x02 \x01(\x04R\x04conn\x12<\n" +
 	"\rsubscriptions\x18\x03 \x03(\v2\x16.shoal.v1.SubscriptionR\rsubscriptions\x12\x16\n" +
 	"\x06replay\x18\x04 \x03(\rR\x06replay\x12\x19\n" +
-	"\bno_space\x18\x05 \x01(\bR\anoSpace\"S\n" +
+	"\bno_space\x18\x05 \x01(\bR\anoSpace\x12\x18\n" +
+	"\apending\x18\x06 \x01(\bR\apending\x12\x1a\n" +
+	"\bactivate\x18\a \x01(\bR\bactivate\"S\n" +
 	"\vUnsubscribe\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04conn\x18\x02 \x01(\x04R\x04conn\x12\x18\n" +

@@ -13,15 +13,16 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// subscribeRequest is a SUBSCRIBE of a durable session. Its SUBACK waits for three things in turn: the answer
-// of the shard, the visibility of the routes, and the replay of retained messages. Each step owns it until it
-// starts the next.
+// subscribeRequest is a SUBSCRIBE of a durable session. Its SUBACK waits for four things in turn: the answer
+// of the shard, the visibility of the routes, the activation of new subscriptions, and the replay of retained
+// messages. Each step owns it until it starts the next.
 type subscribeRequest struct {
 	link     *Link
 	subs     []*shoalpb.Subscription // nil once they are sent
 	searched time.Duration           // how long it has waited in resumedSubscriptions
 	replays  bool                    // some subscription gets retained messages
 	noSpace  bool                    // there is no disk space or memory for new subscriptions
+	pending  bool                    // new subscriptions match nothing until they are activated
 	done     func(existed []bool, err error)
 	existed  []bool    // taken from the shard's answer
 	once     sync.Once // makes acknowledge act only once
@@ -55,8 +56,9 @@ func (r *subscribeRequest) send() {
 		s.replay.unanswered++
 		s.mu.Unlock()
 	}
+	c.Pending = r.replays && hasFormat16(n.View)
 	c.NoSpace = (n.Config.Space.IsFull(l.shard()) || n.Scarce.Load()) && hasFormat12(n.View)
-	r.noSpace = c.NoSpace
+	r.noSpace, r.pending = c.NoSpace, c.Pending
 	l.proc.InRound(l.slot, round.Subscribe, &outbound.Command{
 		Data: outbound.EncodeCommand(&shoalpb.Command{Subscribe: c}), Owned: true, Done: r.answered,
 	})
@@ -81,7 +83,23 @@ func (r *subscribeRequest) answered(_ uint64, a *shoalpb.Answer, err error) {
 		return
 	}
 	r.existed = a.Subscribe.Existed
-	l.proc.N.View.Visible.Await(routing.Source{Group: l.shard()}, a.Subscribe.Route, r.visible)
+	l.proc.N.View.Visible.Await(routing.Source{Group: l.shard()}, a.Subscribe.Route, r.activate)
+}
+
+// activate lets the new subscriptions match, now that every node has their routes. The notice that a replay has ended cannot
+// stand in for this: it may be about an earlier one.
+func (r *subscribeRequest) activate(err error) {
+	l := r.link
+	if err != nil || !r.pending || !slices.Contains(r.existed, false) || l.isClosed() {
+		r.visible(err)
+		return
+	}
+	c := &outbound.Command{
+		Data:  outbound.EncodeCommand(&shoalpb.Command{Subscribe: &shoalpb.Subscribe{Client: l.client, Conn: l.conn, Activate: true}}),
+		Owned: true,
+		Done:  func(_ uint64, a *shoalpb.Answer, err error) { r.visible(commandError(a, err)) },
+	}
+	l.proc.ToSession(l.slot, c.Paced())
 }
 
 // visible waits until all retained messages of the session's subscriptions are delivered, but at most for

@@ -61,6 +61,7 @@ func (m *machine) attach(s *session, p *process, conn uint64, announce bool) {
 	}
 	s.owner, s.conn = p, conn
 	s.noteAttached(m.now.Clock)
+	m.activateSubscriptions(s)         // the node answers a repeated SUBSCRIBE by itself
 	if b := s.pendingBid(); b != nil { // the bid of this connection
 		s.place, s.extra.bid = b.place, nil
 	} else {

@@ -31,6 +31,8 @@ type replay struct {
 	live live.Topics
 	// established: the subscription is older than the replay, or than the connection. See mustStayLive.
 	established bool
+	// pending: the subscription matches no message yet. See replay_pending.go.
+	pending bool
 	// The replay relies on some of the records tailFrom <= n < tailTo: see replay_tail.go.
 	tailFrom, tailTo uint64
 	// The fields below are hints for Replays, and are not replicated.
@@ -72,7 +74,7 @@ func (r *replay) setAfter(after string) {
 
 func (r *replay) row() *shoalpb.ReplayRow {
 	row := &shoalpb.ReplayRow{Id: r.id, Subscription: r.sub.row(), Group: r.group, After: r.after, TailFrom: r.tailFrom, TailTo: r.tailTo}
-	row.Established = r.established
+	row.Established, row.Pending = r.established, r.pending
 	r.live.Record(row)
 	return row
 }
@@ -80,16 +82,18 @@ func (r *replay) row() *shoalpb.ReplayRow {
 // beginReplay begins a replay if Retain Handling asks for it (MQTT 5 §3.8.3.1) and the node
 // has named a group to begin with. The new replay replaces a running one. If none begins, a
 // running one continues with the new options, so replacing a subscription loses no message
-// ([MQTT-3.8.4-4]).
-func (m *machine) beginReplay(s *session, sub *subscription, retainHandling uint32, existed bool, group uint32) {
+// ([MQTT-3.8.4-4]). It returns the new replay, or nil.
+func (m *machine) beginReplay(s *session, sub *subscription, retainHandling uint32, existed bool, group uint32) *replay {
 	if group == 0 || retainHandling >= 2 || existed && retainHandling == 1 {
-		return
+		return nil
 	}
 	m.endReplay(s, sub)
 	x := s.ensureExtra()
 	m.replaying += boolToInt(len(x.replays) == 0)
 	sub.options |= optReplays
-	x.replays = append(x.replays, m.newReplay(s, sub, group, existed && m.rules.LiveStaysLive))
+	r := m.newReplay(s, sub, group, existed && m.rules.LiveStaysLive)
+	x.replays = append(x.replays, r)
+	return r
 }
 
 func (m *machine) newReplay(s *session, sub *subscription, group uint32, established bool) *replay {
@@ -142,6 +146,7 @@ func (m *machine) applyPage(c *shoalpb.Page) {
 		return
 	}
 	m.touch(s) // even a page that is refused changes the hints
+	r.pending = false
 	if c.Group == OwedTopics && m.rules.OwedTopics {
 		m.addOwedPage(s, r, c)
 		return
@@ -350,7 +355,7 @@ func (m *machine) restoreReplays(s *session, rows []*shoalpb.ReplayRow) error {
 		}
 		x := &replay{id: row.Id, sub: s.subs[i], group: row.Group, fillLimit: firstReplayFill, nextSeq: s.queue.EndSeq(), dropped: s.ensureExtra().dropped}
 		x.setAfter(row.After)
-		x.tailFrom, x.tailTo, x.established = row.TailFrom, row.TailTo, row.Established
+		x.tailFrom, x.tailTo, x.established, x.pending = row.TailFrom, row.TailTo, row.Established, row.Pending
 		x.sub.options |= optReplays
 		x.live = live.Restore(row)
 		m.quotas.CountNoted(m.payerOf(s), x.live.Bytes())

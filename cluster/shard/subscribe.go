@@ -14,6 +14,10 @@ import (
 
 // applySubscribe adds or replaces subscriptions: all of them, or none if a limit is exceeded.
 func (m *machine) applySubscribe(s *session, c *shoalpb.Subscribe) *shoalpb.Answer {
+	if c.Activate {
+		m.activateSubscriptions(s)
+		return nil
+	}
 	limit := m.queues.Limits(m.handle(s)).Subscriptions
 	if c.NoSpace && m.rules.RefusesWithoutSpace {
 		limit = min(limit, len(s.subs))
@@ -48,7 +52,9 @@ func (m *machine) applySubscribe(s *session, c *shoalpb.Subscribe) *shoalpb.Answ
 			continue
 		}
 		if m.queues.Subscribed(m.handle(s), want); i < len(c.Replay) {
-			m.beginReplay(s, sub, want.RetainHandling, existed, c.Replay[i])
+			if r := m.beginReplay(s, sub, want.RetainHandling, existed, c.Replay[i]); r != nil {
+				r.pending = c.Pending && !a.Existed[i]
+			}
 		}
 	}
 	return &shoalpb.Answer{Subscribe: a}

@@ -3,6 +3,7 @@ package delivery
 import (
 	"hash/maphash"
 	"math"
+	"slices"
 
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/topic"
@@ -27,36 +28,30 @@ type liveTopics struct {
 // retained message. count is the message's number among all that were recorded.
 type liveTopic struct{ stamp, valueStamp, count uint64 }
 
-// Live is a live message with RETAIN 1 that is being delivered. Stamp is when it was matched, in the time of
+// Live is a live message that is being delivered. Stamp is when it was matched, in the time of
 // subscriptions.Index. If the session gets several copies, Copies is set, and this is the copy Index.
+// Only LeaveToReplays takes one without RETAIN.
 type Live struct {
 	Message *shoalpb.Message
 	Stamp   uint64
 	Copies  Copies
 	Index   int
-	// overlaps is for how many subscriptions the copy is, besides the first.
-	overlaps int
+	// Overlaps is for how many subscriptions the copy is, besides the first.
+	Overlaps int
 }
 
-// For returns m for a copy that is for this many subscriptions. m may be nil.
-func (m *Live) For(subscriptions int) *Live {
-	if m == nil || subscriptions <= 1 {
-		return m
+// IfRetained returns a copy of m, or nil if its message has no RETAIN.
+func (m *Live) IfRetained() *Live {
+	if !m.Message.Retain {
+		return nil
 	}
-	return &Live{m.Message, m.Stamp, m.Copies, m.Index, subscriptions - 1}
+	retained := *m
+	return &retained
 }
 
 // Copies says for which subscriptions the copies of a message are, as subscriptions.Copies does.
 type Copies interface {
 	IsFor(index int, filter string) bool
-}
-
-// OfCopy returns m for one of several copies. m may be nil.
-func (m *Live) OfCopy(copies Copies, index int) *Live {
-	if m == nil {
-		return nil
-	}
-	return &Live{Message: m.Message, Stamp: m.Stamp, Copies: copies, Index: index}
 }
 
 var hashSeed = maphash.MakeSeed()
@@ -137,24 +132,27 @@ func (rs *replayState) eachMatching(name string, visit func(*Replay)) {
 
 // LeaveToReplays reports whether a live message is only for new subscriptions that are not in force yet. Then it has not
 // matched, and their replays bring the topic. Otherwise the holder must offer it. Such a message may have come by the route of
-// an earlier subscription, and a newer one by none. m may be nil.
+// an earlier subscription, and a newer one by none.
 func (t *Turn) LeaveToReplays(m *Live) bool {
-	if m == nil {
-		return false
-	}
-	others := 1 + m.overlaps
-	t.s.replays.eachWaiting(m, func(r *Replay) {
-		// Once the client has got a message of the topic, it needs all later ones: no page brings a deletion.
-		name := m.Message.Topic
-		if !r.established && !r.isInForce && !r.endsPlain(name) && t.s.replays.live.latestSince(hashOf(r.filter, name), r.subscribedAt) == nil {
+	rs, name, others := t.s.replays, m.Message.Topic, 1+m.Overlaps
+	rs.eachWaiting(m, func(r *Replay) {
+		switch {
+		case r.established || r.isInForce:
+		case slices.Contains(rs.subscribing, r), r.noLocal && m.Message.Publisher == t.env.Client.ID:
+			// The copy may be for other subscriptions only.
+		case r.endsPlain(name) || rs.live.latestSince(hashOf(r.filter, name), r.subscribedAt) != nil:
+			// The client has got a message of the topic, and needs all later ones: no page brings a deletion.
+		default:
 			others--
 		}
 	})
 	if others > 0 {
 		return false
 	}
-	t.s.replays.recordRetained(m.Message)
-	t.s.replays.recordMissed(m)
+	if m.Message.Retain {
+		rs.recordRetained(m.Message)
+		rs.recordMissed(m)
+	}
 	return true
 }
 
@@ -165,7 +163,7 @@ func (rs *replayState) isReplacedBy(m *Live, client string) (value, staysLive bo
 	if m == nil || rs == nil || len(m.Message.Payload) == 0 {
 		return false, false
 	}
-	others := 1 + m.overlaps
+	others := 1 + m.Overlaps
 	rs.eachWaiting(m, func(r *Replay) {
 		if r.noLocal && m.Message.Publisher == client {
 			return

@@ -154,10 +154,7 @@ func (p *player) offer(a args) {
 	d := newDelivery(a)
 	m := d.Message
 	f := message.NewFanout(m)
-	var live *Live
-	if m.Retain {
-		live = &Live{Message: m, Stamp: p.stamp}
-	}
+	live := &Live{Message: m, Stamp: p.stamp}
 	p.unaccounted++
 	switch {
 	case p.takesShortcuts && p.try(f, &d):
@@ -168,9 +165,9 @@ func (p *player) offer(a args) {
 	case p.turn().LeaveToReplays(live):
 		p.unaccounted--
 	case d.QoS == 0:
-		p.turn().OfferQoS0(f, false, nil, live)
+		p.turn().OfferQoS0(f, false, nil, live.IfRetained())
 	default:
-		p.turn().Offer(f, &d, live)
+		p.turn().Offer(f, &d, live.IfRetained())
 	}
 	p.end()
 	f.Free()

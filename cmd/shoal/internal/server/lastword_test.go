@@ -344,3 +344,48 @@ func TestCommandsBehindAFormerConnection(t *testing.T) {
 		}
 	}, "--failure-detection=slow")
 }
+
+// TestReturningSubscriberEndsWithTheValue: a client ends its subscription and makes it again at once, so its route is gone for a
+// moment. Messages come by the former route, and the topic's last one by none.
+//
+//test:race
+func TestReturningSubscriberEndsWithTheValue(t *testing.T) {
+	for _, expiry := range []uint32{0, 600} {
+		t.Run(fmt.Sprint("expiry=", expiry), func(t *testing.T) {
+			worldtest.Run(t, func(t *testing.T) {
+				const topics = 60
+				c := servertest.Start(t, 3, "--shards=1")
+				for _, m := range c.Machines() {
+					defer m.Disk.Slow(3 * time.Millisecond)()
+				}
+				for round := range 9 {
+					controller := connectReader(c.Process(round%3), packet.V5)
+					reader := listenTo(c.Process(1), fmt.Sprint(round, "/+"), 1, mqtttest.ID(fmt.Sprint("reader", round)), mqtttest.Expiry(expiry))
+					reader.Unsubscribe(fmt.Sprint(round, "/+"))
+					time.Sleep(time.Duration(round/3) * time.Millisecond)
+					reader.Write(&packet.Subscribe{PacketID: 101, Subscriptions: []packet.Subscription{{Filter: fmt.Sprint(round, "/+"), QoS: 1}}})
+					want := map[string]string{}
+					for i := range topics + 4 { // each topic's last message follows its first by 2 ms
+						if i < topics {
+							post(controller, fmt.Sprint(round, "/", i), "run", 1, i%3 != 0)
+						}
+						if name := fmt.Sprint(round, "/", i-4); i >= 4 {
+							want[name] = []string{"stop", "stop", ""}[(i-4)%3]
+							post(controller, name, want[name], 1, true)
+						}
+						time.Sleep(500 * time.Microsecond)
+					}
+					got := map[string]string{}
+					for _, m := range untilQuiet(reader) {
+						got[string(m.Topic)] = string(m.Payload)
+					}
+					for name, value := range want {
+						if got[name] != value {
+							t.Errorf("the reader ends with %q of %s, but the value is %q", got[name], name, value)
+						}
+					}
+				}
+			})
+		})
+	}
+}
