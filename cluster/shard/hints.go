@@ -54,10 +54,10 @@ func (m *machine) updateHints() {
 	}
 }
 
-// updateAllHints must follow a change of what holds for all sessions.
+// updateAllHints must follow a change of what holds for all sessions. It looks at each queue as a restart does.
 func (m *machine) updateAllHints() {
 	for _, s := range m.sessions.byClient {
-		m.updateHintsOf(backlog.Touched{Row: s})
+		m.updateHintsOf(backlog.Touched{Row: s, Unknown: true, Regrouped: true})
 	}
 }
 

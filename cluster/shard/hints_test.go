@@ -8,6 +8,7 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/internal/recordtest"
 	"github.com/shoalmq/shoal/cluster/shard/internal/backlog"
+	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -177,5 +178,22 @@ func TestHintsAreCurrent(t *testing.T) {
 				checkHints(t, m, before, eff)
 			}
 		})
+	}
+}
+
+// TestNewFormatFindsStrandedMessages: a backup has brought a message of a group that its session has left. Format 15 moves those.
+func TestNewFormatFindsStrandedMessages(t *testing.T) {
+	f := newFixture(t, New(testConfig()))
+	f.format = stream.FormatLosses
+	f.propose(&shoalpb.Proposal{Load: &shoalpb.Load{Backup: "b"}})
+	f.propose(&shoalpb.Proposal{Load: &shoalpb.Load{
+		Backup: "b", Source: 1, Messages: []*shoalpb.LoadMessage{{Number: 1, Message: &shoalpb.Message{Topic: "t", Qos: 1}}},
+		Queues:   []*shoalpb.LoadQueue{encodeQueue("c", queued{seq: 1, number: 1, flag: 1, share: "$share/g/t"})},
+		Sessions: []*shoalpb.LoadSession{{Client: "c", ExpiryS: 60, NextSeq: 2}},
+	}})
+	f.format = stream.FormatRoom
+	f.propose(&shoalpb.Proposal{Load: &shoalpb.Load{Backup: "b", Source: 2, End: true}})
+	if got := slices.Collect(f.m.MemberBacklogs); len(got) != 1 || got[0].Share != "$share/g/t" {
+		t.Errorf("the leader learns of %+v", got)
 	}
 }
