@@ -4,9 +4,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	mqtt "github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -16,8 +16,8 @@ import (
 func TestManyMatchesOfOneSession(t *testing.T) {
 	const levels, messages = 12, 100
 	f := newFixture(t, New(testConfig()))
+	f.format = stream.FirstFormat // now a session gets fewer, but it may still have them
 	conn := f.open("s")
-	f.setLimits("s", &shoalpb.QueueLimits{Bytes: 1 << 20})
 	c := &shoalpb.Subscribe{Client: "s", Conn: conn}
 	for n := range 1 << levels {
 		parts := slices.Repeat([]string{"a"}, levels)
@@ -29,13 +29,15 @@ func TestManyMatchesOfOneSession(t *testing.T) {
 		c.Subscriptions = append(c.Subscriptions, &shoalpb.Subscription{Filter: strings.Join(parts, "/"), Qos: 1, Identifier: uint32(n + 1)})
 	}
 	f.do(&shoalpb.Command{Subscribe: c})
+	f.format = 0
+	f.setLimits("s", &shoalpb.QueueLimits{Bytes: 1 << 20})
 	publish := func(n int) { f.append(strings.Repeat("a/", levels-1)+"a", n) }
 	took := fastest(messages/2, publish) // later ones find the queue full
 	for n := range messages / 2 {
 		publish(messages/2 + n)
 	}
-	if took > 20*time.Millisecond { // usually one
-		t.Errorf("a message takes %v", took)
+	if n := inMessages(t, took); n > 4000 { // usually 400
+		t.Errorf("a message takes as long as %d plain ones", n)
 	}
 	f.m.Entries("s", conn, 0, 1, 0, func(d mqtt.Delivery, _ Stored) bool {
 		if ids := d.Identifiers; len(ids) != 1<<levels || !slices.IsSorted(ids) || ids[0] != 1 {
@@ -43,7 +45,7 @@ func TestManyMatchesOfOneSession(t *testing.T) {
 		}
 		return true
 	})
-	if queued := f.m.Stats().Queued; queued > (1<<20)/(4<<levels)+1 {
+	if queued := f.m.Stats().Queued; queued == 0 || queued > (1<<20)/(4<<levels)+1 {
 		t.Errorf("%d messages are queued", queued)
 	}
 }

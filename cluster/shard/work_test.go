@@ -34,6 +34,19 @@ func fastest(calls int, call func(n int)) time.Duration {
 	return least
 }
 
+// inMessages returns for how many plain messages apply needs this much processor time. So a bound holds on a slow machine too,
+// and under the race detector.
+func inMessages(t *testing.T, took time.Duration) int {
+	const batch = 1000
+	f := newFixture(t, New(testConfig()))
+	f.subscribe("s", f.open("s"), "a", 1)
+	return int(took * batch / fastest(10, func(int) {
+		for n := range batch {
+			f.append("a", n)
+		}
+	}))
+}
+
 // TestUnsubscribeFromManyShares: a client leaves hundreds of Shared Subscriptions at once, while many
 // messages of another one wait in its queue. Apply must not look at all messages for each of them.
 func TestUnsubscribeFromManyShares(t *testing.T) {
@@ -56,8 +69,8 @@ func TestUnsubscribeFromManyShares(t *testing.T) {
 		}
 		f.do(&shoalpb.Command{Unsubscribe: un})
 	})
-	if took > 200*time.Millisecond { // usually 3 ms
-		t.Errorf("UNSUBSCRIBE takes %v", took)
+	if n := inMessages(t, took); n > 40_000 { // usually 2,000
+		t.Errorf("UNSUBSCRIBE takes as long as %d messages", n)
 	}
 	if n := f.m.Stats().Queued; n != 50_000 {
 		t.Errorf("%d messages wait", n)
@@ -75,8 +88,8 @@ func TestManyReplaysEnd(t *testing.T) {
 		sub.Replay = append(sub.Replay, AllRegisters)
 	}
 	took := fastest(10, func(int) { f.do(&shoalpb.Command{Subscribe: sub}) })
-	if took > 200*time.Millisecond { // usually 30 ms
-		t.Errorf("SUBSCRIBE takes %v", took)
+	if n := inMessages(t, took); n > 40_000 { // usually 5,000
+		t.Errorf("SUBSCRIBE takes as long as %d messages", n)
 	}
 	if n := len(f.m.sessions.byClient["s"].extra.replays); n != 10_000 {
 		t.Errorf("the session has %d replays", n)
@@ -106,8 +119,8 @@ func TestManySharesOfOneAway(t *testing.T) {
 	for n := range messages / 2 {
 		publish(n)
 	}
-	if took > 100*time.Millisecond { // usually 5 ms
-		t.Errorf("a message takes %v", took)
+	if n := inMessages(t, took); n > 20_000 { // usually 2,000
+		t.Errorf("a message takes as long as %d plain ones", n)
 	}
 	if n := f.m.Stats().Queued; n != 100_000 {
 		t.Errorf("%d messages wait", n)
