@@ -177,6 +177,8 @@ var backlogScenes = []struct {
 		g.unsubscribe(b)
 		time.Sleep(2 * time.Second)
 		g.read(a, time.Second)
+		// What set out while b was offline cannot return to its new connection, and waits for a member.
+		g.subscribe(b, g.filter(), 1)
 		g.expectAll(b)
 	}},
 	{"handover", func(g *storeGroup, _ int) { // at any node, a member that leaves returns what its connection has not sent
