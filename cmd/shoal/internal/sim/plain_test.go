@@ -142,7 +142,7 @@ func (b *plainBroker) judgeValue(s *plainSession, subs []*subscription, words []
 	switch {
 	case retainedQoS0IsLost.If(m.qos == packet.QoS0), unansweredValue.If(m.acked.IsZero()):
 	case fullDiskLosesValue.If(subs[i].qos == packet.QoS0 && b.w.wasFullSince(m.sent.Add(-grace))):
-	case onlyFirstValue.If(b.mayOverflow(x)):
+	case onlyFirstValue.If(b.mayOverflow(x) || x.isLimited && subs[i].qos == packet.QoS0):
 	case orderOfOneQoS.If(has != nil && (has.from != m.from || has.isRepeated) && (has.qos != m.qos || m.from == nil) && has.acked.IsZero()):
 	case orderOfOneQoS.If(m.isRepeated && m.qos == packet.QoS2 && slices.ContainsFunc(words, func(other *word) bool {
 		// No broker takes the repeat of a QoS 2 message again, so that of an earlier one with QoS 1 comes last.
