@@ -40,7 +40,9 @@ func (p *process) runs() bool { return p.process.Load() == p }
 func (w *world) lists(p *process, isWitness bool, kind, prefix string) error {
 	r := p.Health().Check(p.Alive)
 	isNamed := slices.ContainsFunc(r.Problems, func(x health.Problem) bool {
-		return x.Kind == kind && x.NeedsAction() && slices.ContainsFunc(x.Affected, func(who health.Party) bool { return strings.HasPrefix(who.Name, prefix) })
+		// One cause is one problem, so a connector that stands still tells its own losses.
+		isKind := x.Kind == kind || kind == "messages_lost" && x.Kind == "connector_stalled" && strings.Contains(x.Summary, " has lost ")
+		return isKind && x.NeedsAction() && slices.ContainsFunc(x.Affected, func(who health.Party) bool { return strings.HasPrefix(who.Name, prefix) })
 	})
 	if r.Status == health.Healthy || !isNamed && !listIsIncomplete.If(!isWitness && !r.Complete) {
 		return fmt.Errorf("%s says %s, without %s: %+v", p, r.Status, kind, r.Problems)
