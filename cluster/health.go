@@ -29,7 +29,7 @@ type health struct {
 	gossipedCommit atomic.Int64 // the usual duration of a commit, as gossip tells it to the others
 
 	// Written by watchSpace:
-	usable lastingSpace // what queues and histories could use of the disk
+	gauge diskGauge // what queues and histories could use of the disk
 
 	low  atomic.Bool                     // this node is low on disk space
 	full atomic.Pointer[map[uint32]bool] // the shards that cannot store anything more; nil means none
@@ -53,7 +53,7 @@ func (n *Node) watchHealth(ctx context.Context) {
 	t.Run(func(ctx context.Context) { task.Every(ctx, hangCheckInterval, func() { n.checkHang(&hang) }) })
 	t.Run(func(ctx context.Context) { task.Every(ctx, hangCheckInterval, func() { n.compareDisks(&rank) }) })
 	t.Run(n.watchSpace)
-	t.Run(func(ctx context.Context) { task.Every(ctx, spaceCheckInterval, func() { n.diskSpace() }) }) // for health.usable
+	t.Run(func(ctx context.Context) { task.Every(ctx, spaceCheckInterval, func() { n.diskSpace() }) }) // for health.gauge
 	t.Run(func(ctx context.Context) { task.Every(ctx, compactInterval, func() { n.compactStates(compactAfter) }) })
 	t.Run(n.watchFreezes)
 	<-ctx.Done()

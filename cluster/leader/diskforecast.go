@@ -4,47 +4,35 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/shoalmq/shoal/cluster/internal/room"
 	"github.com/shoalmq/shoal/cluster/shard"
 	"github.com/shoalmq/shoal/cluster/shard/quota"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// diskRoom is the disk that has the least room for a shard, in bytes on disk. It is immutable.
-type diskRoom struct {
-	node string
-	// allowed is what the shard's tails may take, and taken what all else takes.
-	allowed, taken uint64
-	// left has by how much the largest queues and histories may grow, and free by how much any may. left is nil in format 14, where
-	// all tails of a shard are full together.
-	left map[string]uint64
-	free uint64
-	// heads is what the heads of all shards take, and forHeads how much more they can surely get.
-	heads, forHeads uint64
-}
-
 // diskLevel is one measurement of a shard's tails, and of the disk that has the least room for them.
 type diskLevel struct {
-	share       *diskRoom
+	share       *room.Outlook
 	own         *shoalpb.ShardSpace
 	maxByMemory uint64 // see shard.DiskUsage
 }
 
 // room returns how many more bytes of files the shard may have.
-func (d *diskLevel) room() uint64 { return quota.Free(d.share.allowed, compressed(d.own)) }
+func (d *diskLevel) room() uint64 { return quota.Free(d.share.Allowed, room.Compressed(d.own)) }
 
 // isFull reports whether the tail of a client has no room for another file.
 func (d *diskLevel) isFull(client string) bool {
 	const fileBytes = 4 << 20
-	left, known := d.share.left[client]
-	if d.share.left == nil {
+	left, known := d.share.Left[client]
+	if d.share.Left == nil {
 		left, known = d.room(), true
 	}
-	return known && left <= min(d.share.allowed/32, fileBytes)
+	return known && left <= min(d.share.Allowed/32, fileBytes)
 }
 
 // limit returns the one that the tails reach first.
 func (d *diskLevel) limit() shard.QueueLimit {
-	if d.recordRoom() == 0 || scale(d.recordRoom(), compressed(d.own), d.own.Used) < d.room() && d.own.RecordBytes > 0 {
+	if d.recordRoom() == 0 || room.Scale(d.recordRoom(), room.Compressed(d.own), d.own.Used) < d.room() && d.own.RecordBytes > 0 {
 		return shard.LimitFiles
 	}
 	return shard.LimitDisk
@@ -55,16 +43,16 @@ func (d *diskLevel) recordRoom() uint64 {
 }
 
 // expectShortQueues adds to f when a crowd of growing queues without tails will have used up its room on disk.
-func (t *trends) expectShortQueues(f *forecast, growing []shard.QueueLevel, d *diskRoom, seconds float64) {
+func (t *trends) expectShortQueues(f *forecast, growing []shard.QueueLevel, d *room.Outlook, seconds float64) {
 	// Of fewer, each gets a tail before it takes much, and then its messages are compressed.
 	const crowd = 8
 	switch {
 	case d == nil:
 	case len(growing) < crowd:
-		t.heads = trend{value: float64(d.heads)}
+		t.heads = trend{value: float64(d.Heads)}
 	default:
-		t.heads = t.heads.next(float64(d.heads), seconds)
-		f.expectShared(growing, shard.LimitDisk, t.heads.forecast("", shard.LimitDisk, float64(d.forHeads), QueueForecast{}).Left)
+		t.heads = t.heads.next(float64(d.Heads), seconds)
+		f.expectShared(growing, shard.LimitDisk, t.heads.forecast("", shard.LimitDisk, float64(d.ForHeads), QueueForecast{}).Left)
 	}
 }
 
@@ -97,14 +85,14 @@ func (t *diskTrend) next(d *diskLevel, seconds float64) time.Duration {
 		return mean + ((float64(to)-float64(from))/seconds-mean)/float64(min(t.samples, diskTrendSamples))
 	}
 	t.records = average(t.records, last.own.Used, d.own.Used)
-	t.others = max(average(t.others, last.share.taken, d.share.taken), 0)
+	t.others = max(average(t.others, last.share.Taken, d.share.Taken), 0)
 	if t.records <= 0 || t.still > diskTrendSamples/2 {
 		*t = diskTrend{last: d, ratio: t.ratio}
 	}
 	if t.grown < 3 { // one burst may span two measurements
 		return 0
 	}
-	ratio := cmp.Or(t.ratio, float64(compressed(d.own))/float64(d.own.Used))
+	ratio := cmp.Or(t.ratio, float64(room.Compressed(d.own))/float64(d.own.Used))
 	left := min(float64(d.room())/(t.records*ratio+t.others), float64(d.recordRoom())/t.records)
 	if left >= forecastHorizon.Seconds() {
 		return 0

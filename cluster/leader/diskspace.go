@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/shoalmq/shoal/cluster/internal/room"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
 	"github.com/shoalmq/shoal/cluster/routing"
 	"github.com/shoalmq/shoal/cluster/shard"
@@ -33,25 +34,18 @@ func Space(g Replica) *shoalpb.ShardSpace {
 	return s
 }
 
-// diskReport is the last answer of a node about its disk. It stays in force while the node is away, because the node
-// must have room for what it misses.
-type diskReport struct {
-	*shoalpb.DiskSpace
-	isStale bool // the node has not answered the latest request
-}
-
 // diskCache knows the disks of all nodes, for all leads of this one. Safe for concurrent use.
 type diskCache struct {
 	view  *routing.View
 	fetch func(ctx context.Context, node string) *shoalpb.DiskSpace
 
 	mu   sync.Mutex
-	last map[string]diskReport
+	last map[string]room.Disk
 	at   time.Time
 }
 
-// ofReplicas returns the known disks of a shard's replicas, by node. It asks again if the answers are older than maxAge.
-func (c *diskCache) ofReplicas(ctx context.Context, group uint32, maxAge time.Duration) map[string]diskReport {
+// ofReplicas returns the known disks of a shard's replicas, by node. It asks again if the answers are outdated.
+func (c *diskCache) ofReplicas(ctx context.Context, group uint32, isIdle bool) map[string]room.Disk {
 	var nodes []string
 	hasReplica := map[string]bool{}
 	c.view.Read(func(d *routing.Machine) {
@@ -64,14 +58,15 @@ func (c *diskCache) ofReplicas(ctx context.Context, group uint32, maxAge time.Du
 	})
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.last) < len(nodes) {
-		maxAge = min(maxAge, diskMaxAge)
+	maxAge := diskMaxAge
+	if isIdle && len(c.last) >= len(nodes) {
+		maxAge = diskIdleMaxAge
 	}
 	if time.Since(c.at) >= maxAge {
 		c.refresh(ctx, nodes)
 	}
 	disks := maps.Clone(c.last)
-	maps.DeleteFunc(disks, func(node string, _ diskReport) bool { return !hasReplica[node] })
+	maps.DeleteFunc(disks, func(node string, _ room.Disk) bool { return !hasReplica[node] })
 	return disks
 }
 
@@ -84,12 +79,12 @@ func (c *diskCache) refresh(ctx context.Context, nodes []string) {
 		return nil
 	})
 	before := c.last
-	c.last, c.at = map[string]diskReport{}, time.Now()
+	c.last, c.at = map[string]room.Disk{}, time.Now()
 	for i, node := range nodes {
 		if answers[i] != nil {
-			c.last[node] = diskReport{DiskSpace: answers[i]}
+			c.last[node] = room.Disk{DiskSpace: answers[i]}
 		} else if old, known := before[node]; known {
-			c.last[node] = diskReport{old.DiskSpace, true}
+			c.last[node] = room.Disk{DiskSpace: old.DiskSpace, IsStale: true}
 		}
 	}
 }

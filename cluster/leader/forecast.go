@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/shoalmq/shoal/cluster/internal/room"
 	"github.com/shoalmq/shoal/cluster/shard"
 	"github.com/shoalmq/shoal/cluster/task"
 )
@@ -41,7 +42,7 @@ func (l *Lead) runForecast(ctx context.Context) {
 				level = slog.LevelWarn
 			}
 			log.Log(ctx, level, "a backlog grows on disk", "client", q.Client, "left", q.Left.Round(time.Minute), "bytes", x.disk.own.FileBytes,
-				"max_bytes", x.disk.share.allowed, "smallest_disk", x.disk.share.node, "remedy", remedy(q.Limit))
+				"max_bytes", x.disk.share.Allowed, "smallest_disk", x.disk.share.Node, "remedy", remedy(q.Limit))
 		}
 	})
 }
@@ -54,8 +55,8 @@ type queueLevels struct {
 	dropping   map[string]bool // the clients that have lost messages to a limit lately
 	// countsTails: used includes the records of tails.
 	countsTails bool
-	disk        *diskLevel // nil without tails
-	room        *diskRoom  // nil if it is not known
+	disk        *diskLevel    // nil without tails
+	room        *room.Outlook // nil if it is not known
 	// noDisk has the clients whose tails have dropped messages lately for lack of disk, or make publishers wait.
 	noDisk map[string]bool
 }
@@ -63,13 +64,13 @@ type queueLevels struct {
 // measureQueues reads the sessions in steps, because messages for the shard wait meanwhile.
 func (l *Lead) measureQueues(ctx context.Context) (x queueLevels) {
 	var own shard.QueueUsage
-	var part uint64
+	var memory room.Memory
 	var maxByMemory uint64
 	x.dropping, x.noDisk = map[string]bool{}, map[string]bool{}
 	setAside := map[string]bool{} // these queues have no limits of their own
 	l.shard.replica.Read(func(m *Machine) {
 		now := max(l.shard.replica.Clock().Now(), m.Clock())
-		own, part = m.QueueUsage(), m.Limits().Queued
+		own, memory = m.QueueUsage(), memoryOf(m)
 		x.countsTails, maxByMemory = m.Limits().QueuedCountsTails, m.DiskUsage().MaxByMemory
 		for _, s := range m.Blocking() {
 			x.noDisk[s.Client] = !x.countsTails
@@ -86,7 +87,7 @@ func (l *Lead) measureQueues(ctx context.Context) (x queueLevels) {
 			setAside[c.State.SetAside] = true
 		}
 	})
-	x.room = l.diskRoom.Load()
+	x.room = l.diskOutlook.Load()
 	if space := Space(l.shard.replica); x.room != nil && space.Used > 0 {
 		x.disk = &diskLevel{x.room, space, maxByMemory}
 	}
@@ -100,8 +101,8 @@ func (l *Lead) measureQueues(ctx context.Context) (x queueLevels) {
 		})
 	}
 	most := own.Budget
-	if total := l.shard.config.maxQueued(); len(x.queues) > 0 && total > 0 && l.shard.hasFlow() {
-		most = maxBudget(total, part, l.usage.others(ctx, l.shard.replica.ID()).known())
+	if memory.Total = l.shard.config.maxQueued(); len(x.queues) > 0 && memory.Total > 0 && l.shard.hasFlow() {
+		most = memory.MaxBudget(l.usage.others(ctx, l.shard.replica.ID()))
 	}
 	x.used, x.left = own.Used, own.Left(most)
 	return x

@@ -10,6 +10,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/history"
 	"github.com/shoalmq/shoal/cluster/internal/callpb"
+	"github.com/shoalmq/shoal/cluster/internal/room"
 	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
 	"github.com/shoalmq/shoal/cluster/task"
@@ -123,16 +124,16 @@ func IsLost(g *raftgroup.Replica, spool, offset uint64) bool {
 // diskRoomOf returns how many bytes of records a history can have, if they compress as its files do. It returns 0 if that is not
 // known.
 func (l *Lead) diskRoomOf(i *shoalpb.HistoryInfo) uint64 {
-	room := l.diskRoom.Load()
-	if room == nil || room.left == nil {
+	disk := l.diskOutlook.Load()
+	if disk == nil || disk.Left == nil {
 		return 0
 	}
-	left, listed := room.left[history.Session(i.State.Definition.Name)]
+	left, listed := disk.Left[history.Session(i.State.Definition.Name)]
 	if !listed {
-		left = room.free
+		left = disk.Free
 	}
 	if files := l.shard.replica.State().SpoolUsage(i.State.Spool); files.DiskBytes > 0 {
-		left = scale(min(left, 1<<46), files.DataBytes, files.DiskBytes)
+		left = room.Scale(min(left, 1<<46), files.DataBytes, files.DiskBytes)
 	}
 	return max(i.Bytes+left, 1)
 }

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/shoalmq/shoal/cluster/internal/loss"
+	"github.com/shoalmq/shoal/cluster/internal/room"
 	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cluster/shard"
 	"github.com/shoalmq/shoal/cluster/task"
@@ -17,9 +18,9 @@ import (
 // fields do not change after newLead, and each is safe for concurrent use.
 type Lead struct {
 	shard  *ledShard
-	usage  *usageCache    // shared by all leads of the node
-	disks  *diskCache     // likewise
-	others *holdingsCache // likewise
+	usage  *usageCache  // shared by all leads of the node
+	disks  *diskCache   // likewise
+	others *reportCache // likewise
 
 	// The parts, each with its own state and goroutines.
 	feeds      *feeds
@@ -31,7 +32,7 @@ type Lead struct {
 	refiller   *refiller
 	readers    *historyReaders
 	ownership  *ownership
-	holdings   *ownHoldings
+	reporter   *reporter
 
 	// Each of these wakes one of the Lead's own goroutines.
 	fenceGrew     task.Signal     // runFences
@@ -43,9 +44,9 @@ type Lead struct {
 
 	historyGrew *task.Broadcast // wakes the requests that wait at the end of a history
 
-	forecast atomic.Pointer[forecast] // written by runForecast; nil before its first measurement
-	diskRoom atomic.Pointer[diskRoom] // written by runRoom; nil while it is unknown
-	confirms *task.Together           // lets concurrent reads share one confirmation of the leadership
+	forecast    atomic.Pointer[forecast]     // written by runForecast; nil before its first measurement
+	diskOutlook atomic.Pointer[room.Outlook] // written by runRoom; nil while it is unknown
+	confirms    *task.Together               // lets concurrent reads share one confirmation of the leadership
 }
 
 func newLead(ctx context.Context, leads *Leads, g Replica, term uint64) *Lead {
@@ -56,7 +57,7 @@ func newLead(ctx context.Context, leads *Leads, g Replica, term uint64) *Lead {
 		shard:  s,
 		usage:  leads.usage,
 		disks:  leads.disks,
-		others: leads.holdings,
+		others: leads.reports,
 
 		feeds:      newFeeds(s),
 		outboxes:   newOutboxes(s, dispatchMu),
@@ -65,7 +66,7 @@ func newLead(ctx context.Context, leads *Leads, g Replica, term uint64) *Lead {
 		reliever:   &reliever{shard: s, stranded: task.NewSignal()},
 		replayer:   newReplayer(s),
 		refiller:   newRefiller(s),
-		holdings:   &ownHoldings{shard: s},
+		reporter:   &reporter{shard: s},
 		readers:    newHistoryReaders(s, leads),
 		ownership:  &ownership{shard: s, waiters: newOwnerWaiters()},
 

@@ -19,12 +19,12 @@ import (
 // Leads has this node's leads, by shard, and answers requests to them. Safe for concurrent
 // use.
 type Leads struct {
-	config   Config
-	view     *routing.View
-	usage    *usageCache
-	disks    *diskCache
-	holdings *holdingsCache
-	files    *historyFiles
+	config  Config
+	view    *routing.View
+	usage   *usageCache
+	disks   *diskCache
+	reports *reportCache
+	files   *historyFiles
 
 	mu      sync.RWMutex
 	byShard map[uint32]*Lead
@@ -35,7 +35,7 @@ func NewLeads(c Config) *Leads {
 	l := &Leads{config: c, view: c.Peers.View(), files: newHistoryFiles(), byShard: make(map[uint32]*Lead)}
 	l.usage = &usageCache{view: l.view, fetch: l.askUsage}
 	l.disks = &diskCache{view: l.view, fetch: l.askSpace}
-	l.holdings = &holdingsCache{fetch: l.askHoldings, byGroup: map[uint32]holdingsAnswer{}}
+	l.reports = &reportCache{fetch: l.askReport, byGroup: map[uint32]cachedReport{}}
 	c.Registers.readLocal = l.AcceptRetained
 	return l
 }

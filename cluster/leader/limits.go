@@ -55,12 +55,8 @@ const (
 	diskMaxAge     = 4 * task.Grid
 	diskIdleMaxAge = time.Minute
 
-	// A measurement of holdings serves other shards for a millisecond for each holdingsPerMs entries that it has visited.
-	holdingsPerMs = 1000
-	// maxQueueRooms is how many queues and histories of a shard get limits of their own on a tight disk.
-	maxQueueRooms = 8
-	// maxRoomSilence is how long the others wait for a shard that has to pay, and does not answer.
-	maxRoomSilence = time.Minute
+	// A report serves other shards for a millisecond for each reportEntriesPerMs entries that it has visited.
+	reportEntriesPerMs = 1000
 
 	// A page of a tail is small, because other clients' messages wait behind it. It has minRefillRecords for each
 	// refillCommitTime that the disks and the network take, so that slow ones do not slow the reader. It has at most
@@ -81,9 +77,6 @@ const (
 	refillRetryDelay = time.Second
 	// maxKeptBlocks bounds the blocks that stay in memory between pages. If more tails are read, each page reads its own.
 	maxKeptBlocks = 8
-
-	// maxReclaim bounds the entries that one Budget drops, because apply waits meanwhile.
-	maxReclaim = 16_384
 
 	// forecastInterval is how often a leader measures how fast queues grow. It warns when a queue will be full
 	// within fullWarningLeadTime. It writes that warning, and the one about lost messages, at most once

@@ -70,8 +70,8 @@ func (l *Lead) addTimeLeft(i *shoalpb.SessionInfo) {
 // DiskShare returns how many bytes the files of a shard's tails may take. ok is false unless this node leads the shard.
 func (l *Leads) DiskShare(group uint32) (bytes uint64, ok bool) {
 	if lead := l.serving(group); lead != nil {
-		if share := lead.diskRoom.Load(); share != nil {
-			return share.allowed, true
+		if share := lead.diskOutlook.Load(); share != nil {
+			return share.Allowed, true
 		}
 	}
 	return 0, false

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/shoalmq/shoal/cluster/internal/room"
 	"github.com/shoalmq/shoal/cluster/routing"
 	"github.com/shoalmq/shoal/cluster/task"
 )
@@ -17,22 +18,15 @@ type usageCache struct {
 	fetch func(ctx context.Context, group uint32) *uint64
 
 	mu   sync.Mutex
-	last queueUsages
+	last room.OtherShards
 	at   time.Time
 }
 
-// queueUsages are the answers of shards, in the order of their numbers; nil for a shard that gave none.
-type queueUsages struct {
-	used []*uint64
-	// fence is the directory's fence number at the time. It changes when sessions move between shards.
-	fence uint64
-}
-
 // others returns the usage of all shards except group. It asks them again if the cached answers are outdated.
-func (c *usageCache) others(ctx context.Context, group uint32) queueUsages {
+func (c *usageCache) others(ctx context.Context, group uint32) room.OtherShards {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if fence := c.view.Fence(); fence != c.last.fence || time.Since(c.at) >= usageMaxAge {
+	if fence := c.view.Fence(); fence != c.last.Fence || time.Since(c.at) >= usageMaxAge {
 		ctx, cancel := context.WithTimeout(ctx, usageTimeout)
 		defer cancel()
 		used := make([]*uint64, c.view.Shards())
@@ -40,33 +34,11 @@ func (c *usageCache) others(ctx context.Context, group uint32) queueUsages {
 			used[i] = c.fetch(ctx, uint32(i+1))
 			return nil
 		})
-		c.last, c.at = queueUsages{used, fence}, time.Now()
+		c.last, c.at = room.OtherShards{Used: used, Fence: fence}, time.Now()
 	}
-	others := queueUsages{slices.Clone(c.last.used), c.last.fence}
-	if int(group) <= len(others.used) {
-		others.used = slices.Delete(others.used, int(group)-1, int(group))
+	others := room.OtherShards{Used: slices.Clone(c.last.Used), Fence: c.last.Fence}
+	if int(group) <= len(others.Used) {
+		others.Used = slices.Delete(others.Used, int(group)-1, int(group))
 	}
 	return others
-}
-
-func (u queueUsages) isComplete() bool { return !slices.Contains(u.used, nil) }
-
-func (u queueUsages) known() (list []uint64) {
-	for _, used := range u.used {
-		if used != nil {
-			list = append(list, *used)
-		}
-	}
-	return list
-}
-
-// growthSince adds up by how much shards have grown. Both usages must be complete or empty.
-func (u queueUsages) growthSince(before queueUsages) (sum uint64) {
-	if u.fence != before.fence || len(u.used) != len(before.used) {
-		return 0
-	}
-	for i, used := range u.used {
-		sum += *used - min(*used, *before.used[i])
-	}
-	return sum
 }

@@ -265,3 +265,30 @@ func TestLoadKeepsWhatWasDenied(t *testing.T) {
 		}
 	}
 }
+
+// TestUsageNamesOldestMessage: the planner must know by how much a queue overshoots when it loses one whole message.
+func TestUsageNamesOldestMessage(t *testing.T) {
+	f := newRoomFixture(t, Limits{})
+	f.away("app", "t", 1, nil)
+	f.padding = 5000
+	f.publish("t", 1)
+	f.padding = 0
+	f.publish("t", 10)
+	before := holdingsOf(f.m)[0]
+	f.room(&shoalpb.Room{Evictions: bytesOf("app", 1)})
+	if freed := before.Head - holdingsOf(f.m)[0].Head; freed < 5000 || before.Oldest != freed {
+		t.Errorf("%d bytes are freed of %+v", freed, before)
+	}
+}
+
+// TestReadingHistoryUsesNoDisk: the pages in a reader's queue are copies, and must push nothing out.
+func TestReadingHistoryUsesNoDisk(t *testing.T) {
+	f := newHistoryFixture(t, definition("h", 0, 1<<20, "t"))
+	f.publish("t", 20)
+	c := f.connect("reader", nil)
+	f.follow(c, readerOf("h", "t"))
+	f.propose(f.rows.historyPage(t, f.m, c.client, f.m.Readers(c.client)[0].Subscription, 20))
+	if list := holdingsOf(f.m); f.queued("reader") == 0 || len(list) != 1 || !list[0].IsHistory {
+		t.Errorf("with %d queued messages: %+v", f.queued("reader"), list)
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 
+	"github.com/shoalmq/shoal/cluster/internal/room"
 	"github.com/shoalmq/shoal/cluster/shard/queue"
 	"github.com/shoalmq/shoal/cluster/shard/quota"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -30,7 +31,7 @@ func (st *Store) IsBudgetLow() bool {
 }
 
 // Usable returns how much of a budget a single queue may take.
-func Usable(budget uint64) uint64 { return budget - budget/16 }
+func Usable(budget uint64) uint64 { return room.LimitFor(budget) }
 
 // guaranteedRoom returns how many entries every queue may have, whatever the others hold.
 func (st *Store) guaranteedRoom() int {

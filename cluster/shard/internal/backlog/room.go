@@ -64,23 +64,15 @@ func (q *Queue) Stored() uint64 {
 
 // roomLeft is diskRoom under a Room.
 func (st *Store) roomLeft(h Handle) uint64 {
-	r, most := st.room.limits, uint64(NoLimit)
+	r := st.room.limits
 	if h.tail() != nil && st.tails.parts >= st.tails.sizes.MaxParts() {
 		return 0
-	}
-	if r.OtherQueues != nil {
-		most = *r.OtherQueues
-	}
-	for _, q := range r.Queues {
-		if q.Client == h.client() {
-			most = q.Bytes
-		}
 	}
 	limit := r.Limit
 	if h.Role == SetAside && h.Stored() > r.Capacity/setAsideDivisor { // nobody else pays for more
 		limit = r.Full
 	}
-	return min(quota.Free(most, h.Stored()), quota.Free(limit, st.room.used))
+	return min(quota.Free(room.QuotaOf(r, h.client()), h.Stored()), quota.Free(limit, st.room.used))
 }
 
 // headLacksDisk reports whether a queue without a tail has to stop. One whose client keeps up never has to.
@@ -204,15 +196,15 @@ func (st *Store) payDebtByShares(all iter.Seq[Handle], guaranteed int) {
 		}
 	}
 	slices.SortFunc(queues, func(a, b Handle) int { return strings.Compare(a.client(), b.client()) })
-	a := room.Account{Limit: st.queueBudget(), Capacity: st.queueBudget(), Holders: make([]room.Holder, len(queues))}
+	a := room.Account{Limit: st.queueBudget(), Capacity: st.queueBudget(), Usages: make([]room.Usage, len(queues))}
 	for i, h := range queues {
-		a.Holders[i] = room.Holder{
-			User: st.payerOf(h.Queue).User, Size: uint64(h.weight()), Spare: uint64(h.overRoom(guaranteed)),
+		a.Usages[i] = room.Usage{
+			Owner: st.payerOf(h.Queue).User, Size: uint64(h.weight()), Evictable: uint64(h.overRoom(guaranteed)),
 			AwayMs: h.AwayMs(st.now.Clock), AgeMs: h.OldestMs(st.now.Clock),
 		}
 	}
-	for i, pays := range a.Collect(st.debt).Pays {
-		for st.debt = pays; st.debt > 0 && queues[i].overRoom(guaranteed) > 0; {
+	for i, amount := range a.Free(st.debt).Amounts {
+		for st.debt = amount; st.debt > 0 && queues[i].overRoom(guaranteed) > 0; {
 			st.payOne(queues[i])
 		}
 	}

@@ -1,13 +1,9 @@
-package leader
+package room
 
-import (
-	"testing"
+import "testing"
 
-	"github.com/shoalmq/shoal/cluster/shard"
-)
-
-// TestBudgetPlan follows one of three shards that may have 96,000 entries together. -1 is a shard that gives no answer.
-func TestBudgetPlan(t *testing.T) {
+// TestMemoryPlanner follows one of three shards that may have 96,000 entries together. -1 is a shard that gives no answer.
+func TestMemoryPlanner(t *testing.T) {
 	const total, part = 96_000, 32_000
 	type step struct {
 		used            uint64
@@ -47,16 +43,16 @@ func TestBudgetPlan(t *testing.T) {
 			{used: 90_000, others: [2]int{6000, 0}, fence: 1, budget: 90_000},
 		},
 	} {
-		var p budgetPlan
+		var p MemoryPlanner
 		budget := uint64(part)
 		for i, s := range steps {
-			others := queueUsages{used: make([]*uint64, 2), fence: s.fence}
+			others := OtherShards{Used: make([]*uint64, 2), Fence: s.fence}
 			for k, n := range s.others {
 				if used := uint64(n); n >= 0 {
-					others.used[k] = &used
+					others.Used[k] = &used
 				}
 			}
-			got := p.next(total, part, shard.QueueUsage{Used: s.used, Budget: budget, Moving: s.moving}, others)
+			got := p.Next(Memory{Total: total, Part: part, Used: s.used, Budget: budget, IsMoving: s.moving}, others)
 			if got != nil && got.Queued == budget && got.Reclaim == 0 {
 				t.Errorf("%s, step %d: a proposal changes nothing", name, i)
 			}
