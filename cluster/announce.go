@@ -40,7 +40,7 @@ func (n *Node) announce(ctx context.Context, boot, resumes uint64) (uint64, erro
 	waits := ""
 	for pause := peers.RetryDelay; ctx.Err() == nil; pause = min(2*pause, announceMaxDelay) {
 		info := n.nodeInfo(boot)
-		if n.view.Format() >= stream.FormatTaken {
+		if n.view.Features().LeaseDurations {
 			info.LeaseMs, info.DeadAfterMs = n.view.Detection.Recorded()
 		}
 		n.announcedBoot.Store(boot)

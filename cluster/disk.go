@@ -7,8 +7,8 @@ import (
 	"sync"
 
 	"github.com/shoalmq/shoal/cluster/directory"
+	"github.com/shoalmq/shoal/cluster/internal/feature"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
-	"github.com/shoalmq/shoal/cluster/stream"
 	"github.com/shoalmq/shoal/storage"
 )
 
@@ -115,7 +115,7 @@ func (n *Node) readDisk() (err error) {
 func (n *Node) raiseDiskFormat(ctx context.Context) {
 	for ctx.Err() == nil {
 		changed := n.view.Changed.Next()
-		if n.view.Format() >= stream.FormatLosses {
+		if n.view.Features().NewestDiskFormat {
 			_ = n.dir.RaiseFormat() // a failed write ends the node through diskFailed
 			return
 		}
@@ -130,7 +130,7 @@ func (n *Node) raiseDiskFormat(ctx context.Context) {
 // segments. So a log is not converted until the disk knows that the upgrade from that release is over.
 func (n *Node) logEngine(version uint32) storage.LogEngine {
 	want := storage.LogEngine(n.config.LogEngine)
-	if want != storage.EngineSegments || version >= stream.FormatTaken {
+	if want != storage.EngineSegments || feature.Of(version).SegmentLogs {
 		return want
 	}
 	const firstReleaseFormat = 1

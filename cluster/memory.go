@@ -3,11 +3,11 @@ package cluster
 import (
 	"math"
 
+	"github.com/shoalmq/shoal/cluster/internal/feature"
 	"github.com/shoalmq/shoal/cluster/leader"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
 	"github.com/shoalmq/shoal/cluster/routing"
 	"github.com/shoalmq/shoal/cluster/shard"
-	"github.com/shoalmq/shoal/cluster/stream"
 )
 
 // Queues and retained messages may be larger than memory. Each node has a memory budget for
@@ -79,18 +79,18 @@ func (n *Node) shardLimits(group, format uint32) shard.Limits {
 		WillBytes:         n.config.MaxWillBytes,
 		SubscriptionBytes: n.config.MaxSubscriptionBytes,
 	}
-	if format >= stream.FormatTaken {
+	if feature.Of(format).ReplicatedLimits {
 		l.Presence = n.config.Presence
 		l.HeldBytes = perShard(b.MaxHeldBytes, parts)
 		l.Queued = perShard(b.MaxQueued, parts)
 	}
-	if format >= stream.FormatFlow {
+	if feature.Of(format).SharedBudget {
 		l.SeparateCopies = !n.config.SingleCopy
 		if b.MaxQueued > 0 { // the limit for all queues protects the memory
 			l.QueueMessages, l.QueueBytes = max(b.MaxQueued, shard.FirstLimits.QueueMessages), longQueueBytes
 		}
 	}
-	if format >= stream.FormatLosses {
+	if feature.Of(format).Tails {
 		n.config.Tails.copyTo(&l)
 		l.OpenBytes = max(uint64(b.QueueMemory)/2/parts, minOpenBytes)
 		if b.MaxQueued > 0 {

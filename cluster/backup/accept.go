@@ -138,11 +138,11 @@ func loadReply(m *shard.Machine, name string, load *shoalpb.Load) *shoalpb.LoadR
 
 // Load passes a part of a backup to the leader of a shard. It tries again until ctx ends.
 func (t *Taker) Load(ctx context.Context, group uint32, load []byte) (*shoalpb.LoadReply, error) {
-	if t.isFirstFormat() {
+	if !t.Peers.View().Features().Backups {
 		return nil, errTooOld
 	}
 	// An older format would leave out the connector's state, and the node that creates it later would delete its queue.
-	if t.Peers.View().Format() < stream.FormatFlow && hasConnector(load) {
+	if !t.Peers.View().Features().Connectors && hasConnector(load) {
 		return nil, errNoConnectors
 	}
 	req := &shoalpb.LoadRequest{Group: group, Load: load}

@@ -7,7 +7,7 @@ import (
 	"io"
 	"slices"
 
-	"github.com/shoalmq/shoal/cluster/stream"
+	"github.com/shoalmq/shoal/cluster/internal/feature"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -48,15 +48,15 @@ type Shard struct {
 func (c *Contents) CheckVersion(version uint32) error {
 	var has string
 	switch {
-	case version < stream.FormatLosses && c.Counts.GetHistories() > 0:
+	case !feature.Of(version).Histories && c.Counts.GetHistories() > 0:
 		has = "histories"
-	case version < stream.FormatLosses && c.Counts.GetBacklog() > 0:
+	case !feature.Of(version).Tails && c.Counts.GetBacklog() > 0:
 		has = "queues on disk"
 	case version < c.definitionsNeed:
 		has = "definitions of connectors"
-	case version < stream.FormatRoom && c.roles:
+	case !feature.Of(version).Roles && c.roles:
 		has = "users with roles"
-	case version >= stream.FormatFlow:
+	case feature.Of(version).Users:
 		return nil
 	case c.users != position{}:
 		has = "users or rules"

@@ -17,7 +17,6 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
-	"github.com/shoalmq/shoal/cluster/stream"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 	peerpb "github.com/shoalmq/shoal/proto/peer"
@@ -62,7 +61,7 @@ func (t *Taker) Take(ctx context.Context, w io.Writer) (*shoalpb.BackupCounts, e
 	switch {
 	case t.Peers.View().Shards() == 0:
 		return nil, errors.New("take a backup: this node does not know its cluster yet")
-	case t.isFirstFormat():
+	case !t.Peers.View().Features().Backups:
 		return nil, errTooOld
 	case t.AwaitsRestore(): // a nightly backup would take the place of the one that is needed
 		return nil, fmt.Errorf("take a backup: %w", ErrAwaitsRestore)
@@ -372,6 +371,3 @@ func addCounts(sum, more *shoalpb.BackupCounts) {
 	sum.Wills += more.GetWills()
 	sum.Exchanges += more.GetExchanges()
 }
-
-// isFirstFormat reports whether the cluster still has the log format of the first release, which knows no backups.
-func (t *Taker) isFirstFormat() bool { return t.Peers.View().Format() < stream.FormatTaken }

@@ -14,7 +14,6 @@ import (
 	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
 	"github.com/shoalmq/shoal/cluster/routing"
-	"github.com/shoalmq/shoal/cluster/stream"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 	peerpb "github.com/shoalmq/shoal/proto/peer"
@@ -59,7 +58,7 @@ func (n *Controller) AddShards(ctx context.Context, shards uint32, force bool) (
 
 // addShards commits the new number of shards. It runs at the directory's leader.
 func (n *Controller) addShards(ctx context.Context, g routing.Replica, shards uint32, force bool) (text string, err error) {
-	if isFirstFormat(n.view) {
+	if !n.view.Features().AddedShards {
 		return "", errors.New("a node runs a version of shoal that does not support this: upgrade it first")
 	}
 	nodes := 0
@@ -283,7 +282,7 @@ var errNoBans = errors.New("some nodes run an older version, which does not supp
 // stored the change and this node's copy of the directory has it. The other nodes apply it
 // within moments.
 func (n *Controller) SetBan(ctx context.Context, s *shoalpb.SetBan) error {
-	if isFirstFormat(n.view) {
+	if !n.view.Features().Bans {
 		return &Refused{errNoBans.Error()}
 	}
 	r, err := n.operate(ctx, &shoalpb.OperateRequest{Command: "ban", SetBan: s})
@@ -319,7 +318,7 @@ func (n *Controller) hasBanChange(s *shoalpb.SetBan) (yes bool) {
 
 // commitBan stores a change of a ban. It runs at the directory's leader.
 func (n *Controller) commitBan(ctx context.Context, g routing.Replica, s *shoalpb.SetBan) error {
-	if s == nil || s.Ban == nil || isFirstFormat(n.view) {
+	if s == nil || s.Ban == nil || !n.view.Features().Bans {
 		return errNoBans
 	}
 	refused, err := g.Commit(ctx, &shoalpb.Proposal{SetBan: s})
@@ -328,7 +327,3 @@ func (n *Controller) commitBan(ctx context.Context, g routing.Replica, s *shoalp
 	}
 	return err
 }
-
-// isFirstFormat reports whether the cluster still has the log format of the first release, which knows neither
-// bans nor added shards.
-func isFirstFormat(v *routing.View) bool { return v.Format() < stream.FormatTaken }

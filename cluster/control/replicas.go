@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"github.com/shoalmq/shoal/cluster/routing"
-	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -19,7 +18,7 @@ func (n *Controller) SetReplicas(ctx context.Context, replicas uint32) (text str
 	switch {
 	case err != nil:
 		return "", fmt.Errorf("set replicas: %w", err)
-	case r.Error != "" && n.view.Format() < stream.FormatFlow: // an older leader calls the command unknown
+	case r.Error != "" && !n.view.Features().ReplicaCounts: // an older leader calls the command unknown
 		return "", fmt.Errorf("set replicas: %w", errNoReplicas)
 	case r.Error != "":
 		return "", fmt.Errorf("set replicas: %s", r.Error)
@@ -29,7 +28,7 @@ func (n *Controller) SetReplicas(ctx context.Context, replicas uint32) (text str
 
 // setReplicas commits the new number of replicas. It runs at the directory's leader.
 func (n *Controller) setReplicas(ctx context.Context, g routing.Replica, replicas uint32) (text string, err error) {
-	if n.view.Format() < stream.FormatFlow {
+	if !n.view.Features().ReplicaCounts {
 		return "", errNoReplicas
 	}
 	n.operatorMu.Lock()

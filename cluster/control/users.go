@@ -8,7 +8,6 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/routing"
-	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -31,7 +30,7 @@ func (n *Controller) ChangeUsers(ctx context.Context, edit func(*directory.Users
 		if err != nil {
 			return err
 		}
-		if n.view.Format() < stream.FormatFlow {
+		if !n.view.Features().Users {
 			return errNoUsers
 		}
 		changes, refusal := edit(users)
@@ -58,7 +57,7 @@ func (n *Controller) ChangeUsers(ctx context.Context, edit func(*directory.Users
 
 // commitUsers runs at the directory's leader. It returns the reason of a refusal, or "".
 func (n *Controller) commitUsers(ctx context.Context, g routing.Replica, c *shoalpb.ChangeUsers) (refused string, err error) {
-	if c == nil || n.view.Format() < stream.FormatFlow {
+	if c == nil || !n.view.Features().Users {
 		return errNoUsers.Reason, nil
 	}
 	return g.Commit(ctx, &shoalpb.Proposal{ChangeUsers: c})

@@ -17,7 +17,7 @@ func (l *Lead) runBudget(ctx context.Context) {
 		own.Total = l.shard.config.maxQueued()
 		every := budgetIdleInterval
 		var want *shoalpb.Budget
-		if l.shard.hasFlow() {
+		if l.shard.view.Features().SharedBudget {
 			var others room.OtherShards
 			if own.Borrows() {
 				every, others = budgetBusyInterval, l.usage.others(ctx, l.shard.replica.ID())

@@ -125,7 +125,7 @@ func (fs *feeds) copyPendingLives() map[string]int {
 // pending is the result of copyPendingLives before the shard was read. A Live that was pending then, or that this call
 // proposes, is missing in what was read. It may be in the queue by now, and a later delivery must not overtake it.
 func (fs *feeds) proposeOrdered(all []shard.Volatile, pending map[string]int) []shard.Volatile {
-	if fs.shard.isFirstFormat() {
+	if !fs.shard.view.Features().QueuesQoS0 {
 		return all
 	}
 	return slices.DeleteFunc(all, func(v shard.Volatile) bool {

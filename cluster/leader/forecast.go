@@ -101,7 +101,7 @@ func (l *Lead) measureQueues(ctx context.Context) (x queueLevels) {
 		})
 	}
 	most := own.Budget
-	if memory.Total = l.shard.config.maxQueued(); len(x.queues) > 0 && memory.Total > 0 && l.shard.hasFlow() {
+	if memory.Total = l.shard.config.maxQueued(); len(x.queues) > 0 && memory.Total > 0 && l.shard.view.Features().SharedBudget {
 		most = memory.MaxBudget(l.usage.others(ctx, l.shard.replica.ID()))
 	}
 	x.used, x.left = own.Used, own.Left(most)

@@ -9,7 +9,6 @@ import (
 	"github.com/shoalmq/shoal/cluster/raftgroup"
 	"github.com/shoalmq/shoal/cluster/routing"
 	"github.com/shoalmq/shoal/cluster/shard"
-	"github.com/shoalmq/shoal/cluster/stream"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 	"github.com/shoalmq/shoal/storage"
@@ -25,15 +24,6 @@ type ledShard struct {
 	tasks   *task.Set // the goroutines of the lead; its context ends with the term
 	heirs   heirs
 }
-
-// isFirstFormat reports whether the cluster still writes entries in the format of the first release.
-func (s *ledShard) isFirstFormat() bool { return s.view.Format() < stream.FormatTaken }
-
-// hasFlow reports whether all nodes can read entries of stream.FormatFlow.
-func (s *ledShard) hasFlow() bool { return s.view.Format() >= stream.FormatFlow }
-
-// hasSafeMoves reports whether stored messages of Shared Subscriptions move only to members that will acknowledge them.
-func (s *ledShard) hasSafeMoves() bool { return s.view.Format() >= stream.FormatRoom }
 
 func (s *ledShard) fenceNumber() (number uint64) {
 	s.replica.Read(func(m *Machine) { number = m.FenceNumber() })

@@ -63,7 +63,7 @@ func (rl *reliever) runRelieve(ctx context.Context) {
 			return
 		}
 		pace := relieveDelayBeforeFlow
-		if rl.shard.hasFlow() {
+		if rl.shard.view.Features().MembersBehind {
 			pace = relieveDelay
 			rl.reportBehind(ctx, beat)
 		}
@@ -118,7 +118,7 @@ func (rl *reliever) reportBehind(ctx context.Context, beat bool) {
 // isAlone reports whether nobody needs to know that the member of a Shared Subscription is behind. With safe moves, that also
 // paces the backlogs of former members.
 func (rl *reliever) isAlone(share string) bool {
-	return !rl.shard.hasSafeMoves() && rl.shard.view.Members(share).IsAlone()
+	return !rl.shard.view.Features().SafeMoves && rl.shard.view.Members(share).IsAlone()
 }
 
 // relieve does one round. It reports whether more messages may be left.
@@ -127,7 +127,7 @@ func (rl *reliever) relieve(ctx context.Context) (some bool) {
 	defer rl.mu.Unlock()
 	var backlogs []shard.MemberBacklog
 	var held []shard.HeldMessages
-	busy, seen, safe, now := false, 0, rl.shard.hasSafeMoves(), rl.shard.replica.Clock().Now()
+	busy, seen, safe, now := false, 0, rl.shard.view.Features().SafeMoves, rl.shard.replica.Clock().Now()
 	rl.shard.replica.Read(func(m *Machine) {
 		for b := range m.MemberBacklogs {
 			if !b.Attached || rl.lags[b.Client].Behind || b.Left && safe {
@@ -185,7 +185,7 @@ func (r *relieveRound) group(share string) *takers {
 	if g != nil {
 		return g
 	}
-	if r.shard.hasSafeMoves() {
+	if r.shard.view.Features().SafeMoves {
 		g = r.shard.takersOf(share)
 	} else {
 		g = &takers{ShareTargets: r.shard.view.Members(share)}
@@ -201,7 +201,7 @@ func (r *relieveRound) group(share string) *takers {
 }
 
 func (r *relieveRound) add(c *shoalpb.Relieve, g *takers) {
-	if page := g.page(r.shard.view.IsKeyed()); r.shard.hasSafeMoves() && page > 0 {
+	if page := g.page(r.shard.view.IsKeyed()); r.shard.view.Features().SafeMoves && page > 0 {
 		c.Limit = min(c.Limit, uint32(page))
 	}
 	r.list, r.chosen[c.Share] = append(r.list, c), true
@@ -255,13 +255,13 @@ func (r *relieveRound) choose(backlogs []shard.MemberBacklog, all bool) {
 
 // mayMove reports whether other members can take a backlog now.
 func (r *relieveRound) mayMove(b shard.MemberBacklog, g *takers) bool {
-	if !r.shard.hasFlow() {
+	if !r.shard.view.Features().MembersBehind {
 		return !b.Refused && hasConnectedMembers(r.shard.view, b.Share)
 	}
 	if b.Mixed && g.members > 0 && !slices.ContainsFunc(g.Candidates, isConnected) { // they must not hold up the others
 		return true
 	}
-	return (b.Left || g.members > 1) && r.isReady(g, b.Attached && !(b.Left && r.shard.hasSafeMoves()))
+	return (b.Left || g.members > 1) && r.isReady(g, b.Attached && !(b.Left && r.shard.view.Features().SafeMoves))
 }
 
 // isReady is routing.View.MayRelieve.

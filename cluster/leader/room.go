@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/shoalmq/shoal/cluster/internal/room"
-	"github.com/shoalmq/shoal/cluster/stream"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -15,15 +14,15 @@ func (l *Lead) runRoom(ctx context.Context) {
 	var planner14 room.Planner14
 	for l.shard.config.DiskSpace != nil && ctx.Err() == nil {
 		changed, every, known := l.shard.view.Changed.Next(), budgetIdleInterval, false
-		switch format := l.shard.view.Format(); {
-		case format >= stream.FormatRoom:
+		switch features := l.shard.view.Features(); {
+		case features.Quotas:
 			var again bool
 			if known, again = l.updateRoom(ctx, &planner); again {
 				continue
 			} else if planner.IsTight() {
 				every = budgetBusyInterval
 			}
-		case format >= stream.FormatLosses:
+		case features.Tails:
 			known = l.updateBudgets14(ctx, &planner14)
 		}
 		if known { // the first budget must not wait

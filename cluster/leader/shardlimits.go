@@ -3,9 +3,9 @@ package leader
 import (
 	"context"
 
+	"github.com/shoalmq/shoal/cluster/internal/feature"
 	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cluster/shard"
-	"github.com/shoalmq/shoal/cluster/stream"
 	"github.com/shoalmq/shoal/cluster/task"
 )
 
@@ -23,7 +23,7 @@ func (l *Lead) runLimits(ctx context.Context) {
 		var have shard.Limits
 		l.shard.replica.Read(func(m *Machine) { have = m.Limits() })
 		want := l.shard.config.Limits(l.shard.replica.ID(), format)
-		if format >= stream.FormatTaken && have != want {
+		if feature.Of(format).ReplicatedLimits && have != want {
 			if l.shard.commit(ctx, want.Proposal()) != nil {
 				task.Pause(ctx, peers.RetryDelay)
 				continue
@@ -32,7 +32,7 @@ func (l *Lead) runLimits(ctx context.Context) {
 			l.shard.replica.Log().Debug("limits of the shard", "now", want, "before", have)
 			continue
 		}
-		if format >= stream.FormatFlow {
+		if feature.Of(format).SharedBudget {
 			changed = moved
 		}
 		select {

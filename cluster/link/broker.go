@@ -55,11 +55,11 @@ func (n *Links) OpenCommand(r *session.OpenRequest) *shoalpb.Open {
 	c := &shoalpb.Open{
 		Client: r.Client, CleanStart: r.CleanStart, ExpiryS: r.ExpirySeconds, Window: uint32(r.Window), Will: r.Will, Limits: r.Queue,
 	}
-	if !hasFormat13(n.View) && r.Queue.GetPolicy() == shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK {
+	if !n.View.Features().BlockPolicy && r.Queue.GetPolicy() == shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK {
 		c.Limits = proto.CloneOf(r.Queue)
 		c.Limits.Policy = shoalpb.QueuePolicy_QUEUE_POLICY_DROP_NEW
 	}
-	if !hasFormat12(n.View) {
+	if !n.View.Features().Takeovers {
 		return c
 	}
 	c.Ask, c.Payer, c.OnlyOwn = true, r.Payer, r.OnlyOwn
@@ -152,7 +152,7 @@ func (n *Links) Redispatch(share string, m *shoalpb.Message) {
 }
 
 // KeepsBacklogs reports whether stored messages of Shared Subscriptions move only to members with QoS 1 or 2 that have room.
-func (n *Links) KeepsBacklogs() bool { return hasFormat15(n.View) }
+func (n *Links) KeepsBacklogs() bool { return n.View.Features().SafeMoves }
 
 // RedispatchStored is Redispatch for the message of a stored pick. If noRoom is set, it is offered to no member now.
 // One that a shard has sent goes back to a shard even if its group has no member.
@@ -193,7 +193,7 @@ func (n *Links) HasRoomElsewhere(share string) bool {
 // for another member. pick is nil if the message has been to too many members; then it is
 // dropped.
 func (n *Links) Refused(pick *shoalpb.Pick, m *shoalpb.Message) {
-	if pick == nil || !hasFormat12(n.View) {
+	if pick == nil || !n.View.Features().PassesOnRefused {
 		lose(n.Node, loss.NoMember, m)
 		return
 	}

@@ -19,7 +19,7 @@ var (
 
 // SupportsConnectors returns nil if all nodes of the cluster know connectors, and otherwise the reason.
 func (n *Links) SupportsConnectors() error {
-	if !hasFormat13(n.View) {
+	if !n.View.Features().Connectors {
 		return errOldNodes
 	}
 	return nil

@@ -76,7 +76,7 @@ func (l *Link) PassOn(d *session.Delivery) {
 	switch {
 	case d.Seq == 0:
 		n.ToMember(shard.PassedBy(l.client, shard.PickOf(d.Share)), d.Message)
-	case !hasFormat12(n.View):
+	case !n.View.Features().PassesOnRefused:
 		lose(n, loss.NoMember, d.Message)
 		l.Ack(d.Seq)
 	default:
@@ -153,7 +153,7 @@ type pubrecBatch struct {
 func (l *Link) Release(seq uint64, done func(error)) {
 	s := &l.durable.subscriber
 	s.mu.Lock()
-	if b := s.pubrecs; b != nil && hasFormat13(l.proc.N.View) {
+	if b := s.pubrecs; b != nil && l.proc.N.View.Features().BatchedReleases {
 		b.command.More, b.done = append(b.command.More, seq), append(b.done, done)
 		s.mu.Unlock()
 		return

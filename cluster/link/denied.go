@@ -19,7 +19,7 @@ import (
 const inspectTimeout = 3 * time.Second
 
 // CountsDiscards reports whether the shard understands Denied and TooLarge.
-func (l *Link) CountsDiscards() bool { return hasFormat14(l.proc.N.View) }
+func (l *Link) CountsDiscards() bool { return l.proc.N.View.Features().CountsDiscards }
 
 // Denied is Ack for an entry that the access rules forbid.
 func (l *Link) Denied(seq uint64) {
@@ -32,7 +32,7 @@ func (l *Link) TooLarge(seq uint64) {
 }
 
 // CountsRefusals reports whether the shard counts what Refused finishes as lost.
-func (l *Link) CountsRefusals() bool { return hasFormat15(l.proc.N.View) }
+func (l *Link) CountsRefusals() bool { return l.proc.N.View.Features().CountsRefusals }
 
 // Refused is Ack for an entry that the client has answered with an error.
 func (l *Link) Refused(seq uint64) {
@@ -65,7 +65,7 @@ func (l *Link) InspectQueue(parent context.Context, topicsAfter *uint64) (sessio
 // canPassOn returns session.QueueFacts.CanPassOn for the present members.
 func (l *Link) canPassOn(subs []*shoalpb.Subscription) func(string) bool {
 	targets := map[string][]directory.ShareCandidate{}
-	safe := hasFormat15(l.proc.N.View)
+	safe := l.proc.N.View.Features().SafeMoves
 	l.proc.N.View.Read(func(d *routing.Machine) {
 		for _, s := range subs {
 			t := d.Share(s.Filter)

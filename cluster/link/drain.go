@@ -116,7 +116,7 @@ func (p *Process) sendDrained(client string, conn uint64) {
 func (l *Link) sendClose() {
 	r := l.closeRequest
 	l.closeRequest = nil
-	if !hasFormat12(l.proc.N.View) {
+	if !l.proc.N.View.Features().CloseSaysSent {
 		r.SentHi = nil
 	}
 	c := &outbound.Command{Haste: outbound.Lazy, Data: outbound.EncodeCommand(&shoalpb.Command{Close: &shoalpb.Close{

@@ -8,7 +8,6 @@ import (
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/outbound"
 	"github.com/shoalmq/shoal/cluster/routing"
-	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -22,7 +21,7 @@ var (
 
 // SupportsHistories returns nil if all nodes of the cluster know histories, and otherwise the reason.
 func (n *Links) SupportsHistories() error {
-	if n.View.Format() < stream.FormatLosses {
+	if !n.View.Features().Histories {
 		return errNoHistories
 	}
 	return nil

@@ -14,7 +14,6 @@ import (
 	"github.com/shoalmq/shoal/cluster/outbound"
 	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cluster/routing"
-	"github.com/shoalmq/shoal/cluster/stream"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -66,7 +65,7 @@ func (n *Links) EndOfflineSession(ctx context.Context, client string, offlineFor
 	if p == nil {
 		return false, session.ErrUnavailable
 	}
-	if n.View.Format() < stream.FormatRoom {
+	if !n.View.Features().EndsOffline {
 		return false, errors.New("some nodes run an older version of shoal, which cannot delete sessions by their time offline: upgrade all nodes")
 	}
 	done := make(chan error, 1)

@@ -32,11 +32,11 @@ func (l *Link) IsPublishing() bool {
 	l.mu.Lock()
 	pub, unsettled := l.pub, l.unsettled
 	l.mu.Unlock()
-	return pub != nil && (unsettled > 0 || pub.outbox.used.Load() && pub.queues.hasAnyRelayed()) && hasFormat14(l.proc.N.View)
+	return pub != nil && (unsettled > 0 || pub.outbox.used.Load() && pub.queues.hasAnyRelayed()) && l.proc.N.View.Features().OrderAcrossQoS
 }
 
 // TakesRetained reports whether every retained message of QoS 0 has to be given to Follow.
-func (l *Link) TakesRetained() bool { return hasFormat16(l.proc.N.View) }
+func (l *Link) TakesRetained() bool { return l.proc.N.View.Features().ReliableRetained }
 
 // Bypassed says that the connection has published QoS 0 messages without Follow since its last other message.
 func (l *Link) Bypassed() { l.bypasses.Add(1) }
@@ -170,7 +170,7 @@ func (l *Link) overtakesOtherQoS(t *directory.Targets, p *publish) bool {
 	if !p.received && l.awaitsOutbox(p.m.Topic) {
 		return true
 	}
-	if !p.received && l.bypasses.Load() == 0 || !hasFormat14(l.proc.N.View) {
+	if !p.received && l.bypasses.Load() == 0 || !l.proc.N.View.Features().OrderAcrossQoS {
 		return false
 	}
 	earlier := func(group uint32) bool {
@@ -225,7 +225,7 @@ func (l *Link) awaitsOutbox(topic string) bool {
 
 // isRelayed is awaitsOutbox without its questions.
 func (l *Link) isRelayed(topic string) bool {
-	return l.pub.outbox.used.Load() && l.pub.queues.hasRelayed(topic) && hasFormat14(l.proc.N.View)
+	return l.pub.outbox.used.Load() && l.pub.queues.hasRelayed(topic) && l.proc.N.View.Features().OrderAcrossQoS
 }
 
 // askOutbox asks whether all targets have the QoS 2 message id.

@@ -34,7 +34,7 @@ func (l *Link) routeReceived(p *publish, t *directory.Targets, targets []*shoalp
 	view, receipts := l.proc.N.View, &l.durable.receipts
 	c := &shoalpb.Received{
 		Client: l.client, Conn: l.conn, Id: uint32(p.id), Hash: leader.MessageHash(p.m), Dup: p.dup, Message: p.m,
-		Targets: targets, Picks: receivedPicks(t), NoSpace: noSpace && hasFormat12(view),
+		Targets: targets, Picks: receivedPicks(t), NoSpace: noSpace && view.Features().RefusesWithoutSpace,
 	}
 	r := &receivedPublish{fanout: f, publish: p, targets: t, noSpace: c.NoSpace}
 	receipts.clearMarks(p.id) // of an earlier message that was refused

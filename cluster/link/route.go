@@ -107,7 +107,7 @@ func (l *Link) routeToTargets(p *publish) bool {
 // of the subscriptions. A retained message does: if it were lost, connected clients would keep the value that it replaces.
 func (l *Link) isReliable(m *shoalpb.Message, group uint32) bool {
 	n := l.proc.N
-	return m.Retain && hasFormat16(n.View) && (group == 0 || !n.Config.Space.IsFull(group))
+	return m.Retain && n.View.Features().ReliableRetained && (group == 0 || !n.Config.Space.IsFull(group))
 }
 
 // raiseForRetained returns t, but with QoS 1 for the targets for which isReliable holds. ok is false if m would overtake

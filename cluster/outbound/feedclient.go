@@ -151,7 +151,7 @@ func (f *feedClient) Detach(l fetcher) {
 // leader has passed m on, or will never get it.
 func (f *feedClient) Volatile(m *shoalpb.Message, picks []*shoalpb.Pick, done func(error)) {
 	v := volatileMessage{m: m, picks: picks, done: done, key: downgradeKey(m)}
-	if done != nil && !f.from.node.hasFormat12() { // the leader may stay silent: see Owed
+	if done != nil && !f.from.node.View.Features().FeedHeartbeats { // the leader may stay silent: see Owed
 		v.finish(f.from.undeliveredError())
 		v.done = nil
 	}
@@ -351,7 +351,7 @@ func (f *feedClient) Take(w leader.FeedWord) error {
 
 // Owed implements sender.Stream. Leaders of format 1 send nothing while they have no entries.
 func (f *feedClient) Owed() bool {
-	return f.leader.IsRemote() && f.from.node.hasFormat12()
+	return f.leader.IsRemote() && f.from.node.View.Features().FeedHeartbeats
 }
 
 // Tick implements sender.Stream.

@@ -29,7 +29,7 @@ type localShares interface {
 // describe members.
 func (n *Node) localShares() localShares {
 	local := n.Local.Load()
-	if local == nil || !n.hasFormat13() {
+	if local == nil || !n.View.Features().MembersBehind {
 		return nil
 	}
 	s, _ := (*local).(localShares)
@@ -97,11 +97,11 @@ func (p *Streams) relieve(beat bool) (more bool) {
 			}
 		}
 		isAlone := members.IsAlone()
-		if n.hasFormat15() {
+		if n.View.Features().SafeMoves {
 			members = members.Takers()
 		}
 		switch {
-		case isAlone && !n.hasFormat15(): // afterwards it paces the backlogs of former members
+		case isAlone && !n.View.Features().SafeMoves: // afterwards it paces the backlogs of former members
 			delete(behind, share)
 		case !isAlone && n.View.MayRelieve(members, true):
 			more = busy || local.RelieveShare(share, relieveLimit) > 0 || more

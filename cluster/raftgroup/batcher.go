@@ -11,6 +11,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/lockorder"
 	"github.com/shoalmq/shoal/cluster/internal/beat"
+	"github.com/shoalmq/shoal/cluster/internal/feature"
 	"github.com/shoalmq/shoal/cluster/round"
 	"github.com/shoalmq/shoal/cluster/stream"
 )
@@ -136,7 +137,7 @@ func (b *batcher) run(ctx context.Context, apply func(entry []byte) (future, err
 		format := b.entryFormat()
 		b.lastFormat.Store(format)
 		entry := appendEntry(format, b.clock(), props)
-		if format >= stream.FormatFlow {
+		if feature.Of(format).WallTimes {
 			entry = protowire.AppendFixed64(protowire.AppendTag(entry, fieldEntryWall, protowire.Fixed64Type), uint64(at.UnixMicro()))
 		}
 		f, err := apply(entry)

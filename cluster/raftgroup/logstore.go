@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/shoalmq/shoal/cluster/stream"
+	"github.com/shoalmq/shoal/cluster/internal/feature"
 	"github.com/shoalmq/shoal/storage"
 )
 
@@ -54,7 +54,7 @@ func (s *logStore) maySendFirst(logs []*raft.Log) bool {
 		return false
 	}
 	// An older follower would take a leader that has lost such entries for one with a restored disk: see raftnet.Ends.
-	if s.format.Load() < stream.FormatRoom {
+	if !feature.Of(s.format.Load()).SendsWhileFlushing {
 		return false
 	}
 	// A new configuration may leave this server as the only voter.

@@ -7,7 +7,6 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/leader"
 	"github.com/shoalmq/shoal/cluster/link"
-	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -22,7 +21,7 @@ func (n *Inventory) Queue(parent context.Context, client string, req *shoalpb.Qu
 	switch {
 	case !leader.IsQueueCursor(req.Cursor):
 		return nil, ErrCursor
-	case n.view.Format() < stream.FormatLosses, req.Action == shoalpb.QueueRequest_ACTION_SKIP_OLDEST && n.view.Format() < stream.FormatRoom:
+	case !n.view.Features().Cuts, req.Action == shoalpb.QueueRequest_ACTION_SKIP_OLDEST && !n.view.Features().GiveUps:
 		return nil, fmt.Errorf("a node %w", ErrTooOld)
 	case req.Action == shoalpb.QueueRequest_ACTION_LOOK || req.DryRun:
 		r, err := n.askQueue(ctx, client, req)

@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/shoalmq/shoal/cluster/directory"
+	"github.com/shoalmq/shoal/cluster/internal/feature"
 	"github.com/shoalmq/shoal/cluster/leader"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
 	"github.com/shoalmq/shoal/cluster/routing"
@@ -55,6 +56,9 @@ type Status struct {
 	// Only the directory's leader sets it.
 	Waiting string `json:"waiting,omitempty"`
 }
+
+// Features are those of the cluster's version.
+func (s *Status) Features() *feature.Set { return feature.Of(s.Version) }
 
 // Listener is an address at which clients connect to a node.
 type Listener struct {

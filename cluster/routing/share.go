@@ -7,7 +7,6 @@ import (
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/internal/moves"
-	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -236,7 +235,7 @@ func (v *View) PickStored(takers directory.ShareTargets, lives bool, p *shoalpb.
 // QoSOfPick returns the value of Pick.Qos for a message that was published with qos. It is 0 where the
 // field is not needed: only a process can die with a message, and only QoS 2 makes a difference then.
 func (v *View) QoSOfPick(c *directory.ShareCandidate, qos uint8) uint32 {
-	if qos < 2 || c.Node == "" || v.Format() < stream.FormatTaken {
+	if qos < 2 || c.Node == "" || !v.Features().PicksHaveQoS {
 		return 0
 	}
 	return uint32(c.QoS)
@@ -257,7 +256,7 @@ func (v *View) Picked(t *directory.Targets, m *shoalpb.Message) *directory.Targe
 			continue
 		}
 		p := &shoalpb.Pick{Share: s.Share, Hint: hint, Qos: v.QoSOfPick(c, uint8(m.Qos))}
-		if v.Format() >= stream.FormatFlow {
+		if v.Features().KeyedPicks {
 			p.Keyed, p.Loose = v.IsKeyed(), hint != 0 && !v.IsKeyed()
 			if v.strategy == "local" && c.Node == "" {
 				p.Near = topic.Key(v.node)

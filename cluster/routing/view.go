@@ -9,6 +9,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/lockorder"
 	"github.com/shoalmq/shoal/cluster/directory"
+	"github.com/shoalmq/shoal/cluster/internal/feature"
 	"github.com/shoalmq/shoal/cluster/lease"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
 	"github.com/shoalmq/shoal/cluster/stream"
@@ -196,8 +197,11 @@ func (v *View) Format() uint32 {
 	return stream.FormatOf(version)
 }
 
+// Features are those of Format.
+func (v *View) Features() *feature.Set { return feature.Of(v.Format()) }
+
 // HasGraces reports whether a fenced process may come back to its clients.
-func (v *View) HasGraces() bool { return v.Detection.Grace > 0 && v.Format() >= stream.FormatRoom }
+func (v *View) HasGraces() bool { return v.Detection.Grace > 0 && v.Features().Graces }
 
 // RaiseVersion records that the cluster has reached a version. The version never falls, so a caller
 // may raise it before this node's copy has it.

@@ -27,7 +27,7 @@ func (m *machine) HistoryUsage() HistoryUsage {
 }
 
 func (m *machine) applyHistoryBudget(c *shoalpb.HistoryBudget) {
-	if !m.queues.HasRoom() {
+	if !m.queues.HasQuotas() {
 		m.file.Changed()
 		m.histories.budget = c.Bytes
 	}

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/shoalmq/shoal/cluster/internal/feature"
 	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
-	"github.com/shoalmq/shoal/cluster/stream"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -170,7 +170,7 @@ func (k *Keeper) ask(ctx context.Context) survey {
 
 // fits reports whether the anchor predicts a survey.
 func (k *Keeper) fits(anchor *shoalpb.Tick, now survey) bool {
-	if k.Format() < stream.FormatFlow {
+	if !feature.Of(k.Format()).WallTimes {
 		return fits(anchor, now.clockMs, now.readings[0], false)
 	}
 	return !slices.ContainsFunc(now.readings, func(r *reading) bool { return !fits(anchor, now.clockMs, r, true) })
@@ -186,7 +186,7 @@ func (k *Keeper) anchor(last *shoalpb.Tick, now survey) *shoalpb.Proposal {
 		}
 	}
 	wall := agreedWall(now.readings, now.voters, now.took.Milliseconds())
-	if wall != never && k.Format() < stream.FormatFlow { // it belongs to the entry's clock, which is read from now on
+	if wall != never && !feature.Of(k.Format()).WallTimes { // it belongs to the entry's clock, which is read from now on
 		wall += uint64(now.took.Milliseconds())
 	}
 	readings := now.readings

@@ -1,7 +1,5 @@
 package questions
 
-import "github.com/shoalmq/shoal/cluster/stream"
-
 // This file has all that nodes of release 0.2.0 (log format 12) need to ask and to be asked. It may go
 // when a version no longer runs in one cluster with that release. New questions add nothing here.
 
@@ -19,7 +17,7 @@ var format12Names = map[string]string{
 
 // wireName returns the name under which all nodes of the cluster know a question.
 func (n *Node) wireName(name string) string {
-	if old, differs := format12Names[name]; differs && n.Cluster.Status().Version <= stream.FormatTaken {
+	if old, differs := format12Names[name]; differs && !n.Cluster.View.Features().QuestionNames {
 		return old
 	}
 	return name

@@ -9,7 +9,6 @@ import (
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/routing"
-	"github.com/shoalmq/shoal/cluster/stream"
 	"github.com/shoalmq/shoal/cmd/shoal/admin"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
 )
@@ -75,11 +74,8 @@ func (t Taps) Retained(ctx context.Context, cursor string) (names []string, next
 // AllTopics returns the filter that lists all retained messages. Older nodes cannot list the topics
 // that begin with $ in this way.
 func AllTopics(n *cluster.Node) string {
-	filter := "#"
-	n.View.Read(func(d *routing.Machine) {
-		if d.Version() >= stream.FormatFlow {
-			filter = topic.Everything
-		}
-	})
-	return filter
+	if n.View.Features().EverythingFilter {
+		return topic.Everything
+	}
+	return "#"
 }

@@ -108,5 +108,5 @@ func (st *Store) SetBudget(c *shoalpb.Budget) (pays bool) {
 func (st *Store) spillsFreely() bool {
 	x := &st.tails
 	return x.sizes.headMessages > 0 && !st.limits.QueuedCountsTails && 2*uint64(len(x.list)) < x.sizes.tails &&
-		(st.HasRoom() || x.total.bytes < x.budget)
+		(st.HasQuotas() || x.total.bytes < x.budget)
 }

@@ -93,7 +93,7 @@ func (st *Store) PayDebt(all iter.Seq[Handle]) {
 	case st.debt <= uint64(st.queues/SessionsPerDebtEntry):
 		return
 	}
-	if st.HasRoom() {
+	if st.HasQuotas() {
 		st.payDebtByShares(all, st.guaranteedRoom())
 	} else {
 		st.payDebtByLength(all, st.guaranteedRoom())

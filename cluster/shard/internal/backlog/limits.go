@@ -247,7 +247,7 @@ func (st *Store) sharedLimit(h Handle) Limit {
 
 // diskLimit returns the limit that leaves a queue no room on disk.
 func (st *Store) diskLimit(h Handle) Limit {
-	if st.HasRoom() && h.tail() != nil && st.tails.parts >= st.tails.sizes.MaxParts() {
+	if st.HasQuotas() && h.tail() != nil && st.tails.parts >= st.tails.sizes.MaxParts() {
 		return LimitFiles
 	}
 	return LimitDisk

@@ -48,7 +48,7 @@ func (st *Store) IsBlocking(h Handle) bool {
 
 // blockingMargin returns how many bytes before its limit on disk a queue blocks.
 func (st *Store) blockingMargin() uint64 {
-	if st.HasRoom() { // it must be less than what a queue that has stopped leaves to the others
+	if st.HasQuotas() { // it must be less than what a queue that has stopped leaves to the others
 		return min(st.tails.budget/128, inTransitBytes)
 	}
 	return min(st.tails.budget/16, inTransitBytes)

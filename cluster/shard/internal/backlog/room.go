@@ -26,8 +26,8 @@ type roomState struct {
 	told uint64
 }
 
-// HasRoom reports whether the shard has had a Room.
-func (st *Store) HasRoom() bool { return st.room.limits != nil }
+// HasQuotas reports whether the shard has applied a Room. Until then it has the budgets of format 14.
+func (st *Store) HasQuotas() bool { return st.room.limits != nil }
 
 // RoomUsed returns what the queues have together, for the limit of a Room.
 func (st *Store) RoomUsed() uint64 { return st.tails.total.bytes + uint64(st.bodies.Bytes()) }
@@ -77,7 +77,7 @@ func (st *Store) roomLeft(h Handle) uint64 {
 
 // headLacksDisk reports whether a queue without a tail has to stop. One whose client keeps up never has to.
 func (st *Store) headLacksDisk(h Handle, margin uint64) bool {
-	return st.HasRoom() && !h.DropsOldest() && h.Unsent() > 0 && h.reserveLeft() <= 0 && st.roomLeft(h) <= margin
+	return st.HasQuotas() && !h.DropsOldest() && h.Unsent() > 0 && h.reserveLeft() <= 0 && st.roomLeft(h) <= margin
 }
 
 // Holding looks at all entries and parts of a queue, and returns their number as cost.

@@ -210,7 +210,7 @@ func (st *Store) SettleTails(all []Tailed) {
 	if st.spools.LimitOpen(st.tails.sizes.OpenBytes, st.now.Clock) {
 		st.changes.DiskUseRose = true
 	}
-	if st.ChargeTails(); st.HasRoom() {
+	if st.ChargeTails(); st.HasQuotas() {
 		st.limitParts(all, parts)
 		st.tails.debt = 0
 	} else {

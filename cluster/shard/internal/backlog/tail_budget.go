@@ -31,7 +31,7 @@ func (st *Store) DiskUsage() DiskUsage {
 
 // SetDiskBudget sets the budget that the leader has computed. If other shards need room, it adds debt.
 func (st *Store) SetDiskBudget(c *shoalpb.DiskBudget) {
-	if !st.rules.DiskBudget || st.HasRoom() {
+	if !st.rules.DiskBudget || st.HasQuotas() {
 		return
 	}
 	st.file.Changed()
@@ -86,7 +86,7 @@ func (x *tailTable) maxByMemory() uint64 {
 
 // diskRoom returns how many more bytes of records a queue may have without making a tail drop any.
 func (st *Store) diskRoom(h Handle) uint64 {
-	if st.HasRoom() {
+	if st.HasQuotas() {
 		return st.roomLeft(h)
 	}
 	all, user, own := st.tails.total.bytes, st.tails.byUser[st.payerOf(h.Queue).User].bytes, uint64(0)
@@ -150,7 +150,7 @@ func (st *Store) offerRecord(h Handle, b **body.Body, e Entry) Placement {
 // those that were in transit.
 func (st *Store) mayExceedDiskShare(q *Queue) bool {
 	used, budget := st.tails.total.bytes, st.diskBudget()
-	if st.HasRoom() {
+	if st.HasQuotas() {
 		used, budget = quota.Free(st.room.used, st.room.limits.Limit), st.tails.budget/8
 	} else {
 		budget += budget / 8

@@ -81,7 +81,7 @@ func (st *Store) needsTail(h Handle) bool {
 		return false
 	}
 	sent, sentBytes := h.head.Sent()
-	return n-sent >= st.headLimit(h) || h.head.Bytes()-sentBytes >= sizes.headBytes && (!st.HasRoom() || st.hasOwnBytes(h))
+	return n-sent >= st.headLimit(h) || h.head.Bytes()-sentBytes >= sizes.headBytes && (!st.HasQuotas() || st.hasOwnBytes(h))
 }
 
 // hasOwnBytes reports whether the size of a head is a reason for a tail. Heads share their messages, and each tail would have a
@@ -117,7 +117,7 @@ func (st *Store) mayStartTail(h Handle) bool {
 	if st.tails.sizes.headMessages == 0 || !h.Durable || st.isPaused() {
 		return false
 	}
-	if st.diskRoom(h) == 0 && (!st.HasRoom() || !h.DropsOldest()) {
+	if st.diskRoom(h) == 0 && (!st.HasQuotas() || !h.DropsOldest()) {
 		return false
 	}
 	most := st.tails.sizes.tails
@@ -126,9 +126,9 @@ func (st *Store) mayStartTail(h Handle) bool {
 		most = NoLimit
 	case h.reservedRoom(0) > 0:
 		most *= 2
-	case st.HasRoom() && st.deservesTail(h):
+	case st.HasQuotas() && st.deservesTail(h):
 		return true
-	case st.HasRoom() || !st.isLong(h):
+	case st.HasQuotas() || !st.isLong(h):
 		most -= most / 4
 	}
 	free := quota.Free(most, uint64(len(st.tails.list)))

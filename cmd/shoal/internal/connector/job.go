@@ -16,7 +16,6 @@ import (
 	"github.com/shoalmq/shoal/broker/watch"
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/link"
-	"github.com/shoalmq/shoal/cluster/stream"
 	"github.com/shoalmq/shoal/cluster/task"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/applied"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
@@ -199,7 +198,7 @@ func (j *job) own(parent context.Context) error {
 
 // checkSupported returns an error while some nodes are too old for the definition.
 func (j *job) checkSupported() error {
-	if j.node.View.Format() < stream.FormatLosses && (len(j.Excluded) > 0 || j.History != "" || j.readsSparkplug() || MappingOf(j.Kind).ReadsUser()) {
+	if !j.node.View.Features().ConnectorSources && (len(j.Excluded) > 0 || j.History != "" || j.readsSparkplug() || MappingOf(j.Kind).ReadsUser()) {
 		return errors.New("some nodes run an older version of shoal, which has no exclude-topics, history, Sparkplug or field user: upgrade all nodes")
 	}
 	return j.node.SupportsConnectors()

@@ -8,7 +8,6 @@ import (
 	"math"
 
 	"github.com/shoalmq/shoal/broker/session"
-	"github.com/shoalmq/shoal/cluster/stream"
 )
 
 // errSetAsideFull lacks the target's reason: that may quote the payload, and the role view reads this error in the status.
@@ -29,7 +28,7 @@ func setAsideError(err error, partly bool) error {
 
 // checkSetAsideRoom returns an error if no more messages may be set aside. From format 14 on, the shard decides that.
 func (s *Session) checkSetAsideRoom(ctx context.Context) error {
-	if s.job.node.View.Format() >= stream.FormatLosses {
+	if s.job.node.View.Features().SetAsideLimits {
 		return nil
 	}
 	// Each message takes memory on all replicas, and a wrong mapping may reject them all.

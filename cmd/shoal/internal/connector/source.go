@@ -9,7 +9,6 @@ import (
 	"github.com/shoalmq/shoal/broker/history"
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/routing"
-	"github.com/shoalmq/shoal/cluster/stream"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -40,7 +39,7 @@ func (j *job) putInForce(ctx context.Context, s *Session, i *shoalpb.ConnectorIn
 		if c.Former, err = j.markOf(ctx, was.Name); err != nil {
 			return err
 		}
-		if j.node.View.Format() < stream.FormatLastWord { // the shard would forget the unread messages
+		if !j.node.View.Features().ReadsFormerSource { // the shard would forget the unread messages
 			unread, err := countUnread(ctx, j.node, i)
 			if err != nil {
 				return err

@@ -16,7 +16,6 @@ import (
 	"github.com/shoalmq/shoal/broker"
 	"github.com/shoalmq/shoal/broker/watch"
 	"github.com/shoalmq/shoal/cluster"
-	"github.com/shoalmq/shoal/cluster/stream"
 	"github.com/shoalmq/shoal/cluster/task"
 	"github.com/shoalmq/shoal/cmd/shoal/admin"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/agreement"
@@ -155,8 +154,8 @@ func (s *Server) open() (err error) {
 		return err
 	}
 	s.users = &users.Service{Logins: s.access.logins, Listeners: s.describeListeners(), MaxBytes: memory / usersMemoryDivisor}
-	s.users.HasOldNodes = func() bool { return s.node.View.Format() < stream.FormatLosses }
-	s.users.LacksRoles = func() bool { return s.node.View.Format() < stream.FormatRoom }
+	s.users.HasOldNodes = func() bool { return !s.node.View.Features().ChecksUserAgain }
+	s.users.LacksRoles = func() bool { return !s.node.View.Features().Roles }
 	s.openSharing()
 	rulesReloaded := s.watchRuleFiles()
 	s.watcher.OnSettled(func() {

@@ -21,7 +21,7 @@ const KeyQuestion = "secrets-key"
 const encryptInterval = 6 * time.Second
 
 // encrypts reports whether the cluster's version has encrypted secrets.
-func (s *Service) encrypts() bool { return s.Node.View.Format() >= stream.FormatRoom }
+func (s *Service) encrypts() bool { return s.Node.View.Features().EncryptedSecrets }
 
 // compareKeys returns the nodes that say they have another first key or none, and whether all members have answered.
 func (s *Service) compareKeys(ctx context.Context, k *Keyring) (others []string, isComplete bool) {

@@ -14,7 +14,6 @@ import (
 
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/directory"
-	"github.com/shoalmq/shoal/cluster/stream"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
@@ -124,7 +123,7 @@ func (s *Service) change(ctx context.Context, name string, edit func(now *record
 
 // checkFormat needs a node that has had a lease. The format never falls.
 func (s *Service) checkFormat() error {
-	if s.Node.View.Format() < stream.FormatLosses {
+	if !s.Node.View.Features().DefinedConnectors {
 		return connector.Conflictf("some nodes run an older version of shoal, which reads connectors only from its file: upgrade all nodes first")
 	}
 	return nil
@@ -232,7 +231,7 @@ func (s *Service) checkSource(ctx context.Context, c *config.Connector, old *rec
 		return nil
 	}
 	isChanged := was.History != c.History || !slices.Equal(was.Filters(), c.Filters()) || !slices.Equal(was.ExcludeTopics, c.ExcludeTopics)
-	if isChanged && was.History != "" && s.Node.View.Format() < stream.FormatLastWord {
+	if isChanged && was.History != "" && !s.Node.View.Features().ReadsFormerSource {
 		if status, err := s.Status(ctx, c.Name); err != nil || status.Node == "" || status.HistoryUnread > 0 {
 			return connector.Conflictf("connector %s may not have read all of history %s, and nodes of an older version would drop the rest: "+
 				"wait until it has, or upgrade all nodes first", c.Name, was.History)

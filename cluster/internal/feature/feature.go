@@ -1,0 +1,149 @@
+// Package feature says what nodes may do in each log format. A cluster has a feature once all its nodes understand it.
+//
+// No other code compares formats, except the state machines: their rules say what an entry of a format does.
+package feature
+
+import "github.com/shoalmq/shoal/cluster/stream"
+
+// Set has the features of one format. Format 1 has none of them.
+type Set struct {
+	// Sessions.
+
+	Takeovers       bool // an Open asks the former owner first, and names its user
+	CloseSaysSent   bool // a Close says which entries were sent
+	FencesSaySent   bool // a fence says how far the outboxes for its process were sent
+	Graces          bool // a fenced process may come back to its clients
+	EndsOffline     bool // operators may end a session on the condition that its client is offline
+	ChecksUserAgain bool // all settings of a user hold after the login too
+
+	// Messages.
+
+	QueuesQoS0       bool // QoS 0 messages go through the queue to keep their order with a replay
+	ReplaysAllShards bool // a replay reads all shards in one order
+	AwaitsRoutes     bool // a new subscription matches nothing until its route is visible
+	BatchedReleases  bool // one command records several PUBRECs
+	OrderAcrossQoS   bool // a connection's messages keep their order when their QoS differs
+	ReliableRetained bool // retained messages take the way of QoS 1
+	CountsDiscards   bool // shards count the messages that are denied or too large
+	CountsRefusals   bool // and those that clients answer with an error
+	FeedHeartbeats   bool // a feed is never silent for long
+	RelaysForwarding bool // the network relays cut links, so forwarding need not
+	EverythingFilter bool // nodes match topic.Everything
+	QuestionNames    bool // questions between nodes have their present names
+
+	// Shared Subscriptions.
+
+	PassesOnRefused bool // a member passes on the messages that it may not receive
+	PicksHaveQoS    bool // a pick for a process says the highest QoS of its members
+	KeyedPicks      bool // a pick may be keyed, loose or near a node
+	MembersBehind   bool // routes count the members that are behind
+	SafeMoves       bool // stored messages move only to members with QoS 1 or 2 that have room
+
+	// Limits.
+
+	ReplicatedLimits    bool // leaders propose the limits of their shards
+	RefusesWithoutSpace bool // without disk space, new subscriptions and QoS 2 messages are refused
+	SharedBudget        bool // shards lend each other their parts of the limit for all queues
+	BlockPolicy         bool // a queue may block its publishers
+	Tails               bool // long queues continue in files, within a disk budget
+	Quotas              bool // leaders propose quotas and evictions in place of that budget
+	Cuts                bool // operators may look into a queue, and remove its old messages
+	GiveUps             bool // and give up its oldest one
+
+	// Connectors and histories.
+
+	Connectors        bool // shards keep the sessions of connectors
+	DefinedConnectors bool // the directory keeps their definitions
+	ConnectorSources  bool // they may exclude topics, and read histories, Sparkplug and the publisher's user
+	SetAsideLimits    bool // shards limit set-aside messages
+	EncryptedSecrets  bool // the secrets of connectors may be encrypted
+	BridgesContinue   bool // a restored bridge may continue its session at the other broker
+	ReadsFormerSource bool // a connector first reads what its former history and filters have selected
+	Histories         bool // shards keep histories
+
+	// The cluster.
+
+	LeaseDurations     bool // each process records the duration of its lease
+	Backups            bool // backups may be taken and loaded
+	Bans               bool // the directory keeps bans
+	AddedShards        bool // shards may be added, and slots move
+	ReplicaCounts      bool // operators may change the number of replicas
+	Users              bool // the directory keeps users and rules
+	Roles              bool // users have roles for the HTTP API
+	WallTimes          bool // entries have their leader's wall time, and anchors the readings of all voters
+	SegmentLogs        bool // a raft log may be converted to segments
+	NewestDiskFormat   bool // no node can go back to a release that needs an older data directory
+	SendsWhileFlushing bool // a leader sends entries while it flushes them
+}
+
+var sets = func() (all [stream.LastFormat + 1]Set) {
+	for format := range all {
+		all[format] = derive(format)
+	}
+	return all
+}()
+
+// Of returns the features of a format, or of a cluster version. They are read only.
+func Of(format uint32) *Set { return &sets[stream.FormatOf(format)] }
+
+func derive(format int) Set {
+	taken, flow := format >= stream.FormatTaken, format >= stream.FormatFlow
+	losses, room := format >= stream.FormatLosses, format >= stream.FormatRoom
+	lastWord := format >= stream.FormatLastWord
+	return Set{
+		Takeovers:           taken,
+		CloseSaysSent:       taken,
+		FencesSaySent:       taken,
+		QueuesQoS0:          taken,
+		ReplaysAllShards:    taken,
+		FeedHeartbeats:      taken,
+		PassesOnRefused:     taken,
+		PicksHaveQoS:        taken,
+		ReplicatedLimits:    taken,
+		RefusesWithoutSpace: taken,
+		LeaseDurations:      taken,
+		Backups:             taken,
+		Bans:                taken,
+		AddedShards:         taken,
+		SegmentLogs:         taken,
+
+		BatchedReleases:  flow,
+		RelaysForwarding: flow,
+		EverythingFilter: flow,
+		QuestionNames:    flow,
+		KeyedPicks:       flow,
+		MembersBehind:    flow,
+		SharedBudget:     flow,
+		BlockPolicy:      flow,
+		Connectors:       flow,
+		ReplicaCounts:    flow,
+		Users:            flow,
+		WallTimes:        flow,
+
+		ChecksUserAgain:   losses,
+		OrderAcrossQoS:    losses,
+		CountsDiscards:    losses,
+		Tails:             losses,
+		Cuts:              losses,
+		DefinedConnectors: losses,
+		ConnectorSources:  losses,
+		SetAsideLimits:    losses,
+		Histories:         losses,
+		NewestDiskFormat:  losses,
+
+		Graces:             room,
+		EndsOffline:        room,
+		CountsRefusals:     room,
+		SafeMoves:          room,
+		Quotas:             room,
+		GiveUps:            room,
+		EncryptedSecrets:   room,
+		BridgesContinue:    room,
+		Roles:              room,
+		SendsWhileFlushing: room,
+
+		ReliableRetained:  lastWord,
+		AwaitsRoutes:      lastWord,
+		ReadsFormerSource: lastWord,
+	}
+}
