@@ -37,12 +37,13 @@ func (b *Broker) keeper() shareKeeper {
 }
 
 // passOn gives a delivery of a transient member to another one.
-func (b *Broker) passOn(d *session.Delivery) {
-	if k := b.keeper(); k != nil && d.QoS > 0 {
-		k.RedispatchStored(&shoalpb.Pick{Share: d.Share, Stored: true, Returnable: d.FromShard}, d.Message, false)
+func (c *conn) passOn(d *session.Delivery) {
+	if k := c.broker.keeper(); k != nil && d.QoS > 0 {
+		p := &shoalpb.Pick{Share: d.Share, Stored: true, Returnable: d.FromShard, Owner: c.accepted.payer, Policy: c.accepted.bounds.Queue.GetPolicy()}
+		k.RedispatchStored(p, d.Message, false)
 		return
 	}
-	b.cluster.Redispatch(d.Share, d.Message)
+	c.broker.cluster.Redispatch(d.Share, d.Message)
 }
 
 // deliverShared gives m to one member. If p has a hint that is not loose, the hint chooses the

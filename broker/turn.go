@@ -210,7 +210,7 @@ func (c *conn) reportFinished(f delivery.Finished) {
 	case f.PassOn != nil && c.accepted.durable:
 		link.PassOn(f.PassOn)
 	case f.PassOn != nil:
-		c.broker.passOn(f.PassOn)
+		c.passOn(f.PassOn)
 	case f.Lost == delivery.Expired:
 		link.Expired(f.Seq)
 	case f.Lost == delivery.NotAuthorized:

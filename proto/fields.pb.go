@@ -584,6 +584,11 @@ func (m *Room) findUnknown() string {
 			return name
 		}
 	}
+	for _, x := range m.Owners {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
 	for _, x := range m.Disks {
 		if name := x.findUnknown(); name != "" {
 			return name
@@ -628,6 +633,16 @@ func (m *QueueBytes) findUnknown() string {
 	}
 	if len(m.unknownFields) > 0 {
 		return "QueueBytes"
+	}
+	return ""
+}
+
+func (m *OwnerBytes) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "OwnerBytes"
 	}
 	return ""
 }

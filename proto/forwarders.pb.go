@@ -92,6 +92,8 @@ func (m *ShardEpoch) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b)
 
 func (m *QueueBytes) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
+func (m *OwnerBytes) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
 func (m *HoldingsRequest) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *HoldingsReply) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }

@@ -1129,7 +1129,11 @@ type Pick struct {
 	// of its home, or without one that of its group's leftover session.
 	Waits bool `protobuf:"varint,12,opt,name=waits,proto3" json:"waits,omitempty"`
 	// home, of format 15, is the durable session that has given the stored message away.
-	Home          *Home `protobuf:"bytes,13,opt,name=home,proto3" json:"home,omitempty"`
+	Home *Home `protobuf:"bytes,13,opt,name=home,proto3" json:"home,omitempty"`
+	// owner and policy, of format 16, are those of the queue that has given the stored message
+	// away. The leftover session of its group takes them over.
+	Owner         uint64      `protobuf:"fixed64,14,opt,name=owner,proto3" json:"owner,omitempty"`
+	Policy        QueuePolicy `protobuf:"varint,15,opt,name=policy,proto3,enum=shoal.v1.QueuePolicy" json:"policy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1253,6 +1257,20 @@ func (x *Pick) GetHome() *Home {
 		return x.Home
 	}
 	return nil
+}
+
+func (x *Pick) GetOwner() uint64 {
+	if x != nil {
+		return x.Owner
+	}
+	return 0
+}
+
+func (x *Pick) GetPolicy() QueuePolicy {
+	if x != nil {
+		return x.Policy
+	}
+	return QueuePolicy_QUEUE_POLICY_DROP_OLDEST
 }
 
 // Home is a durable session that takes a message back if no other member can take it.
@@ -6487,7 +6505,7 @@ const file_stream_proto_rawDesc = "" +
 	"endOffline\"[\n" +
 	"\x06Append\x12+\n" +
 	"\amessage\x18\x01 \x01(\v2\x11.shoal.v1.MessageR\amessage\x12$\n" +
-	"\x05picks\x18\x02 \x03(\v2\x0e.shoal.v1.PickR\x05picks\"\xcc\x02\n" +
+	"\x05picks\x18\x02 \x03(\v2\x0e.shoal.v1.PickR\x05picks\"\x91\x03\n" +
 	"\x04Pick\x12\x14\n" +
 	"\x05share\x18\x01 \x01(\tR\x05share\x12\x12\n" +
 	"\x04hint\x18\x02 \x01(\x04R\x04hint\x12\x12\n" +
@@ -6504,7 +6522,9 @@ const file_stream_proto_rawDesc = "" +
 	"returnable\x12\x16\n" +
 	"\x06stored\x18\v \x01(\bR\x06stored\x12\x14\n" +
 	"\x05waits\x18\f \x01(\bR\x05waits\x12\"\n" +
-	"\x04home\x18\r \x01(\v2\x0e.shoal.v1.HomeR\x04home\"\x96\x01\n" +
+	"\x04home\x18\r \x01(\v2\x0e.shoal.v1.HomeR\x04home\x12\x14\n" +
+	"\x05owner\x18\x0e \x01(\x06R\x05owner\x12-\n" +
+	"\x06policy\x18\x0f \x01(\x0e2\x15.shoal.v1.QueuePolicyR\x06policy\"\x96\x01\n" +
 	"\x04Home\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04conn\x18\x02 \x01(\x04R\x04conn\x12\x10\n" +
@@ -7145,81 +7165,82 @@ var file_stream_proto_depIdxs = []int32{
 	9,   // 53: shoal.v1.Append.picks:type_name -> shoal.v1.Pick
 	22,  // 54: shoal.v1.Pick.without:type_name -> shoal.v1.Target
 	10,  // 55: shoal.v1.Pick.home:type_name -> shoal.v1.Home
-	89,  // 56: shoal.v1.Retain.message:type_name -> shoal.v1.Message
-	90,  // 57: shoal.v1.Open.will:type_name -> shoal.v1.Will
-	15,  // 58: shoal.v1.Open.limits:type_name -> shoal.v1.QueueLimits
-	0,   // 59: shoal.v1.QueueLimits.policy:type_name -> shoal.v1.QueuePolicy
-	91,  // 60: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
-	89,  // 61: shoal.v1.Received.message:type_name -> shoal.v1.Message
-	22,  // 62: shoal.v1.Received.targets:type_name -> shoal.v1.Target
-	21,  // 63: shoal.v1.Received.picks:type_name -> shoal.v1.TargetPick
-	22,  // 64: shoal.v1.TargetPick.target:type_name -> shoal.v1.Target
-	9,   // 65: shoal.v1.TargetPick.pick:type_name -> shoal.v1.Pick
-	27,  // 66: shoal.v1.ConnectorState.notes:type_name -> shoal.v1.ConnectorNote
-	92,  // 67: shoal.v1.ConnectorState.overlap:type_name -> shoal.v1.ConnectorOverlap
-	3,   // 68: shoal.v1.ConnectorCommand.action:type_name -> shoal.v1.ConnectorCommand.Action
-	15,  // 69: shoal.v1.ConnectorCommand.limits:type_name -> shoal.v1.QueueLimits
-	29,  // 70: shoal.v1.ConnectorCommand.entries:type_name -> shoal.v1.ConnectorEntry
-	27,  // 71: shoal.v1.ConnectorCommand.notes:type_name -> shoal.v1.ConnectorNote
-	93,  // 72: shoal.v1.ConnectorCommand.history:type_name -> shoal.v1.HistoryCursor
-	94,  // 73: shoal.v1.ConnectorCommand.former:type_name -> shoal.v1.HistoryMark
-	89,  // 74: shoal.v1.ConnectorEntry.message:type_name -> shoal.v1.Message
-	89,  // 75: shoal.v1.RejectedMessage.message:type_name -> shoal.v1.Message
-	33,  // 76: shoal.v1.Tick.readings:type_name -> shoal.v1.ClockReading
-	89,  // 77: shoal.v1.Page.messages:type_name -> shoal.v1.Message
-	89,  // 78: shoal.v1.Live.message:type_name -> shoal.v1.Message
-	40,  // 79: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
-	22,  // 80: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
-	21,  // 81: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
-	42,  // 82: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
-	43,  // 83: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
-	44,  // 84: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
-	47,  // 85: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
-	48,  // 86: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
-	49,  // 87: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
-	66,  // 88: shoal.v1.Load.tails:type_name -> shoal.v1.LoadTail
-	95,  // 89: shoal.v1.Load.histories:type_name -> shoal.v1.LoadHistory
-	89,  // 90: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
-	90,  // 91: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
-	91,  // 92: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
-	15,  // 93: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
-	45,  // 94: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
-	26,  // 95: shoal.v1.LoadSession.connector:type_name -> shoal.v1.ConnectorState
-	46,  // 96: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
-	89,  // 97: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
-	90,  // 98: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
-	89,  // 99: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
-	9,   // 100: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
-	46,  // 101: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
-	42,  // 102: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
-	43,  // 103: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
-	52,  // 104: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
-	51,  // 105: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
-	38,  // 106: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
-	96,  // 107: shoal.v1.ArrivalWill.login:type_name -> shoal.v1.Login
-	22,  // 108: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
-	21,  // 109: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
-	89,  // 110: shoal.v1.Dispatch.message:type_name -> shoal.v1.Message
-	58,  // 111: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
-	57,  // 112: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
-	22,  // 113: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
-	22,  // 114: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
-	61,  // 115: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
-	1,   // 116: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
-	61,  // 117: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
-	22,  // 118: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
-	2,   // 119: shoal.v1.Answer.code:type_name -> shoal.v1.Code
-	62,  // 120: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
-	64,  // 121: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
-	65,  // 122: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
-	63,  // 123: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
-	67,  // 124: shoal.v1.LoadTail.records:type_name -> shoal.v1.LoadRecord
-	89,  // 125: shoal.v1.LoadRecord.message:type_name -> shoal.v1.Message
-	126, // [126:126] is the sub-list for method output_type
-	126, // [126:126] is the sub-list for method input_type
-	126, // [126:126] is the sub-list for extension type_name
-	126, // [126:126] is the sub-list for extension extendee
-	0,   // [0:126] is the sub-list for field type_name
+	0,   // 56: shoal.v1.Pick.policy:type_name -> shoal.v1.QueuePolicy
+	89,  // 57: shoal.v1.Retain.message:type_name -> shoal.v1.Message
+	90,  // 58: shoal.v1.Open.will:type_name -> shoal.v1.Will
+	15,  // 59: shoal.v1.Open.limits:type_name -> shoal.v1.QueueLimits
+	0,   // 60: shoal.v1.QueueLimits.policy:type_name -> shoal.v1.QueuePolicy
+	91,  // 61: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
+	89,  // 62: shoal.v1.Received.message:type_name -> shoal.v1.Message
+	22,  // 63: shoal.v1.Received.targets:type_name -> shoal.v1.Target
+	21,  // 64: shoal.v1.Received.picks:type_name -> shoal.v1.TargetPick
+	22,  // 65: shoal.v1.TargetPick.target:type_name -> shoal.v1.Target
+	9,   // 66: shoal.v1.TargetPick.pick:type_name -> shoal.v1.Pick
+	27,  // 67: shoal.v1.ConnectorState.notes:type_name -> shoal.v1.ConnectorNote
+	92,  // 68: shoal.v1.ConnectorState.overlap:type_name -> shoal.v1.ConnectorOverlap
+	3,   // 69: shoal.v1.ConnectorCommand.action:type_name -> shoal.v1.ConnectorCommand.Action
+	15,  // 70: shoal.v1.ConnectorCommand.limits:type_name -> shoal.v1.QueueLimits
+	29,  // 71: shoal.v1.ConnectorCommand.entries:type_name -> shoal.v1.ConnectorEntry
+	27,  // 72: shoal.v1.ConnectorCommand.notes:type_name -> shoal.v1.ConnectorNote
+	93,  // 73: shoal.v1.ConnectorCommand.history:type_name -> shoal.v1.HistoryCursor
+	94,  // 74: shoal.v1.ConnectorCommand.former:type_name -> shoal.v1.HistoryMark
+	89,  // 75: shoal.v1.ConnectorEntry.message:type_name -> shoal.v1.Message
+	89,  // 76: shoal.v1.RejectedMessage.message:type_name -> shoal.v1.Message
+	33,  // 77: shoal.v1.Tick.readings:type_name -> shoal.v1.ClockReading
+	89,  // 78: shoal.v1.Page.messages:type_name -> shoal.v1.Message
+	89,  // 79: shoal.v1.Live.message:type_name -> shoal.v1.Message
+	40,  // 80: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
+	22,  // 81: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
+	21,  // 82: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
+	42,  // 83: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
+	43,  // 84: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
+	44,  // 85: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
+	47,  // 86: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
+	48,  // 87: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
+	49,  // 88: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
+	66,  // 89: shoal.v1.Load.tails:type_name -> shoal.v1.LoadTail
+	95,  // 90: shoal.v1.Load.histories:type_name -> shoal.v1.LoadHistory
+	89,  // 91: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
+	90,  // 92: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
+	91,  // 93: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
+	15,  // 94: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
+	45,  // 95: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
+	26,  // 96: shoal.v1.LoadSession.connector:type_name -> shoal.v1.ConnectorState
+	46,  // 97: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
+	89,  // 98: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
+	90,  // 99: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
+	89,  // 100: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
+	9,   // 101: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
+	46,  // 102: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
+	42,  // 103: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
+	43,  // 104: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
+	52,  // 105: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
+	51,  // 106: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
+	38,  // 107: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
+	96,  // 108: shoal.v1.ArrivalWill.login:type_name -> shoal.v1.Login
+	22,  // 109: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
+	21,  // 110: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
+	89,  // 111: shoal.v1.Dispatch.message:type_name -> shoal.v1.Message
+	58,  // 112: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
+	57,  // 113: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
+	22,  // 114: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
+	22,  // 115: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
+	61,  // 116: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
+	1,   // 117: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
+	61,  // 118: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
+	22,  // 119: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
+	2,   // 120: shoal.v1.Answer.code:type_name -> shoal.v1.Code
+	62,  // 121: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
+	64,  // 122: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
+	65,  // 123: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
+	63,  // 124: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
+	67,  // 125: shoal.v1.LoadTail.records:type_name -> shoal.v1.LoadRecord
+	89,  // 126: shoal.v1.LoadRecord.message:type_name -> shoal.v1.Message
+	127, // [127:127] is the sub-list for method output_type
+	127, // [127:127] is the sub-list for method input_type
+	127, // [127:127] is the sub-list for extension type_name
+	127, // [127:127] is the sub-list for extension extendee
+	0,   // [0:127] is the sub-list for field type_name
 }
 
 func init() { file_stream_proto_init() }

@@ -40,7 +40,7 @@ func (l *Lead) runRoom(ctx context.Context) {
 // updateRoom does one round. known is false if no replica's disk is known. again says that the next round must not wait.
 func (l *Lead) updateRoom(ctx context.Context, planner *room.Planner) (known, again bool) {
 	poll := roomPoller{ctx, l}
-	plan := planner.Next(poll)
+	plan := planner.Next(poll, l.shard.view.Features().OwnerQuotas)
 	if plan == nil {
 		return false, false
 	}

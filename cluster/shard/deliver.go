@@ -148,14 +148,15 @@ func (m *machine) deliverPick(b **body.Body, message *shoalpb.Message, p *shoalp
 		m.handleNoMember(b, message, p, qos)
 		return false
 	}
-	if p.Stored && (m.isMemberFull(sub, size) || !sub.session.attached() && m.memberLoad(sub.session).HalfFull) {
+	if p.Stored && !m.memberTakesMoved(sub.session, size) {
 		m.seekKeeper(b, message, p)
 		return false
 	}
-	if from := m.current.batch.GetGroup(); p.Returnable && from != 0 && m.isMemberFull(sub, size) {
+	if from := m.current.batch.GetGroup(); p.Returnable && !p.Stored && from != 0 && m.isMemberFull(sub, size) {
 		m.pushOutbox(&shoalpb.Target{Group: from}, outbox.Entry{Body: m.useBody(b, message), Picks: []*shoalpb.Pick{moves.Again(p)}})
 		return false
 	}
+	isMoved := m.rules.MovesDropNothing && p.Stored
 	if m.rules.MarksTransientPasses && len(p.Without) > 0 && len(p.Passed) == 0 { // the entry keeps only Passed
 		p = &shoalpb.Pick{Share: p.Share, Only: p.Only, Passed: []string{someTransient}}
 	}
@@ -166,7 +167,7 @@ func (m *machine) deliverPick(b **body.Body, message *shoalpb.Message, p *shoalp
 		session: sub.session, from: sub.originFor(p), qos: min(qos, sub.options.qos()), retain: retain && sub.options&optRetainAsPublished != 0,
 		// A redispatched message may have been evicted from memory, and the leader reads only queue entries
 		// back from disk.
-		queued: m.rules.QueuesPassedOn && p.Only,
+		queued: m.rules.QueuesPassedOn && p.Only, isMoved: isMoved,
 	}
 	return m.deliverCopy(b, message, &found)
 }
@@ -222,7 +223,7 @@ func (m *machine) deliverCopy(b **body.Body, message *shoalpb.Message, f *match)
 		return m.enqueueLive(f, b, message) == backlog.Rejected
 	}
 	value := live && m.replacesRetained(f, message)
-	placement := m.enqueue(f.session, b, backlog.Entry{Message: message, From: f.from, Flag: m.entryFlags(f, value)})
+	placement := m.enqueue(f.session, b, backlog.Entry{Message: message, From: f.from, Flag: m.entryFlags(f, value), IsMoved: f.isMoved})
 	switch {
 	case !live:
 		if !f.from.IsShared() && placement.IsQueued() {

@@ -21,6 +21,7 @@ type match struct {
 	retain  bool
 	merged  bool // the Origin in from belongs to this match alone
 	queued  bool // it goes through the queue even with QoS 0
+	isMoved bool // see backlog.Entry
 	// separate: the session gets several copies, and this one is only for the subscriptions with this from.
 	// extra: it is not the first of them.
 	separate, extra bool

@@ -32,7 +32,7 @@ func (m *model) enqueue(s *modelSession, e *modelEntry) (rejected bool) {
 	sent = slices.DeleteFunc(sent, func(e *modelEntry) bool { return e.seq > s.sentHi && !e.value })
 	policy := s.limits.GetPolicy()
 	if policy == shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK {
-		if !m.mayQueue(s, 0) {
+		if !m.mayQueue(s, 0) && m.format < stream.FormatLastWord {
 			s.dropped++
 			return false
 		}
@@ -61,11 +61,15 @@ func (m *model) enqueue(s *modelSession, e *modelEntry) (rejected bool) {
 		}
 	}
 	m.debt += boolToInt(owes && len(s.queue) == had)
+	m.addEntry(s, e)
+	return false
+}
+
+func (m *model) addEntry(s *modelSession, e *modelEntry) {
 	s.seq++
 	e.seq = s.seq
 	s.queue = append(s.queue, e)
 	m.advance(s, 0)
-	return false
 }
 
 func (s *modelSession) dropsOldest() bool {

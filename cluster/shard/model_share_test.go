@@ -157,13 +157,17 @@ func (m *model) pick(p *shoalpb.Pick, msg *shoalpb.Message, until uint64) (rejec
 	if p.Hint == 0 {
 		m.shares[p.Share] = &modelShare{uint64(place) + 1, m.behindOf(p.Share)}
 	}
-	if p.Stored && (m.crowded(chosen, msg) || !m.attached(chosen) && m.isHalfFull(chosen)) {
+	isMoved, isFull := p.Stored && m.format >= stream.FormatLastWord, m.crowded(chosen, msg)
+	if isMoved && m.attached(chosen) {
+		isFull = m.isAtOwnLimit(chosen, msg)
+	}
+	if p.Stored && (isFull || !m.attached(chosen) && m.isHalfFull(chosen)) {
 		p = again(p)
 		p.Waits = true
 		m.seek(msg, until, p)
 		return false
 	}
-	if p.Returnable && m.sender != 0 && m.crowded(chosen, msg) {
+	if p.Returnable && m.sender != 0 && isFull {
 		m.hand(msg, until, &shoalpb.Target{Group: m.sender}, []*shoalpb.Pick{again(p)})
 		return false
 	}
@@ -174,6 +178,10 @@ func (m *model) pick(p *shoalpb.Pick, msg *shoalpb.Message, until uint64) (rejec
 	}
 	if flow && p.Passed == nil && p.Without != nil {
 		e.passed = []string{""}
+	}
+	if isMoved && until > m.clock && (e.qos > 0 || p.Only) {
+		m.addEntry(chosen, e)
+		return false
 	}
 	return (e.qos > 0 || flow && p.Only) && until > m.clock && m.enqueue(chosen, e)
 }
@@ -188,12 +196,16 @@ func (m *model) behind(s *modelSession) int {
 
 // crowded tells that a queue may get no longer, or is not empty and has no room for a message.
 func (m *model) crowded(s *modelSession, msg *shoalpb.Message) bool {
+	return !m.mayQueue(s, 0) || m.isAtOwnLimit(s, msg)
+}
+
+func (m *model) isAtOwnLimit(s *modelSession, msg *shoalpb.Message) bool {
 	messages, bytes := m.limitsOf(s)
 	size := body.ContentBytes(msg)
 	for _, e := range s.queue {
 		size += body.ContentBytes(e.message)
 	}
-	return !m.mayQueue(s, 0) || len(s.queue) > 0 && (len(s.queue) >= messages || size > bytes)
+	return len(s.queue) > 0 && (len(s.queue) >= messages || size > bytes)
 }
 
 func (m *model) isHalfFull(s *modelSession) bool {
@@ -211,12 +223,15 @@ func (m *model) passes(s *modelSession, e *modelEntry) bool {
 }
 
 func again(p *shoalpb.Pick) *shoalpb.Pick {
-	return &shoalpb.Pick{Share: p.Share, Only: true, Passed: p.Passed, Without: p.Without, Stored: p.Stored, Home: p.Home}
+	return &shoalpb.Pick{Share: p.Share, Only: true, Passed: p.Passed, Without: p.Without, Stored: p.Stored, Home: p.Home, Owner: p.Owner, Policy: p.Policy}
 }
 
-// pickOf returns the pick for an entry that leaves a queue. home is nil if it cannot come back.
-func (m *model) pickOf(home *modelSession, e *modelEntry) *shoalpb.Pick {
+// pickOf returns the pick for an entry that leaves the queue of s. home is nil if it cannot come back.
+func (m *model) pickOf(s, home *modelSession, e *modelEntry) *shoalpb.Pick {
 	p := &shoalpb.Pick{Share: e.share, Only: true, Passed: e.passed, Stored: m.format >= stream.FormatRoom && e.qos > 0}
+	if p.Stored && m.format >= stream.FormatLastWord {
+		p.Owner, p.Policy = s.payer, s.limits.GetPolicy()
+	}
 	if p.Stored && home != nil {
 		p.Home = &shoalpb.Home{Client: home.client, Conn: home.lastConn, Qos: e.qos, Retain: e.retain, Identifiers: e.ids}
 		if home.owner != nil {
@@ -227,9 +242,9 @@ func (m *model) pickOf(home *modelSession, e *modelEntry) *shoalpb.Pick {
 }
 
 // passOn makes entries due for other members.
-func (m *model) passOn(home *modelSession, list []*modelEntry) {
+func (m *model) passOn(s, home *modelSession, list []*modelEntry) {
 	for _, e := range list {
-		m.seek(e.message, e.until, m.pickOf(home, e))
+		m.seek(e.message, e.until, m.pickOf(s, home, e))
 	}
 }
 
@@ -244,11 +259,11 @@ func (m *model) seek(msg *shoalpb.Message, until uint64, p *shoalpb.Pick) {
 // one with an entry of QoS 1.
 func (m *model) refused(s *modelSession, e *modelEntry) {
 	if e.share != "" && e.message.Qos > 0 && e.until > m.clock && (e.qos == 1 || e.seq > s.openHi && !e.released) {
-		p := m.pickOf(nil, e)
+		p := m.pickOf(s, nil, e)
 		if m.format < stream.FormatLosses || s.subs[e.share] != nil {
 			p.Passed = slices.Concat(e.passed, []string{s.client})
 		} else if p.Stored && e.passed == nil {
-			p = m.pickOf(s, e)
+			p = m.pickOf(s, s, e)
 			p.Home.Passed = true
 		}
 		m.seek(e.message, e.until, p)
@@ -277,7 +292,7 @@ func (m *model) passUnsent(s *modelSession, share string, limit int, refused boo
 		passed = append(passed, e)
 		return true
 	})
-	m.passOn(s, passed)
+	m.passOn(s, s, passed)
 	s.renumber()
 }
 
@@ -293,7 +308,7 @@ func (m *model) relieve(c *shoalpb.Relieve) {
 				return false
 			}
 			if limit--; m.passes(s, e) {
-				m.passOn(s, []*modelEntry{e})
+				m.passOn(s, s, []*modelEntry{e})
 			}
 			return true
 		})
@@ -307,7 +322,7 @@ func (m *model) recede(s *modelSession, sent uint64) {
 	s.queue = slices.DeleteFunc(s.queue, func(e *modelEntry) bool {
 		goes := m.format == stream.FormatLosses && e.seq > s.sentHi && e.seq <= was && s.subs[e.share] == nil && m.passes(s, e)
 		if goes {
-			m.passOn(nil, []*modelEntry{e})
+			m.passOn(s, nil, []*modelEntry{e})
 		}
 		return goes
 	})
@@ -317,7 +332,7 @@ func (m *model) recede(s *modelSession, sent uint64) {
 func (m *model) keepInDoubt(s *modelSession) {
 	for _, e := range s.queue {
 		if m.format >= stream.FormatLosses && m.attached(s) && e.share != "" && e.qos == 2 && !e.released && e.seq > s.openHi && e.seq <= s.sentHi {
-			m.passOn(nil, []*modelEntry{e})
+			m.passOn(s, nil, []*modelEntry{e})
 			d := m.due[m.nextDue]
 			d.client, d.conn, d.seq = s.client, s.owner.Conn, e.seq
 		}

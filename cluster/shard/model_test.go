@@ -420,7 +420,7 @@ func (m *model) end(s *modelSession) {
 		delete(s.subs, f)
 		m.route(f)
 	}
-	m.passOn(nil, slices.DeleteFunc(s.queue, func(e *modelEntry) bool { return !m.passes(s, e) }))
+	m.passOn(s, nil, slices.DeleteFunc(s.queue, func(e *modelEntry) bool { return !m.passes(s, e) }))
 	for _, x := range s.exchanges {
 		m.abandon(s, x)
 	}

@@ -214,7 +214,7 @@ func subText(s *shoalpb.Subscription) string {
 }
 
 func pickLine(p *shoalpb.Pick) string {
-	return sharedText(p.GetShare(), p.GetPassed(), p.GetWithout()) + fmt.Sprint(" ", p.GetStored(), p.GetWaits(), p.GetHome())
+	return sharedText(p.GetShare(), p.GetPassed(), p.GetWithout()) + fmt.Sprint(" ", p.GetStored(), p.GetWaits(), p.GetHome(), p.GetOwner(), p.GetPolicy())
 }
 
 func commandText(c *shoalpb.Command) string {

@@ -90,17 +90,16 @@ const blockingBytes = 256 << 10
 // Blocking returns the sessions for which publishers have to wait, with the Topic Filters that fill their queues. Each
 // filter is named once.
 func (m *machine) Blocking() (list []*shoalpb.Starved) {
-	size, named := 0, map[*filter]bool{}
+	size, named := 0, map[string]bool{}
 	for _, client := range slices.Sorted(maps.Keys(m.hints.blocking)) {
 		s := m.sessions.byClient[client]
 		if s == nil || !m.queues.IsBlocking(m.handle(s)) {
 			continue
 		}
 		one := &shoalpb.Starved{Client: client, Blocks: true}
-		for _, sub := range s.subs {
-			if sub.options.qos() > 0 && !named[sub.filter] {
-				named[sub.filter] = true
-				one.Filters = append(one.Filters, sub.filter.name)
+		for _, name := range m.fillingFilters(s) {
+			if !named[name] {
+				named[name], one.Filters = true, append(one.Filters, name)
 			}
 		}
 		if len(one.Filters) > 0 || s.attached() { // a connected client may be a publisher, too
@@ -112,6 +111,28 @@ func (m *machine) Blocking() (list []*shoalpb.Starved) {
 		}
 	}
 	return list
+}
+
+// fillingFilters returns the Topic Filters whose messages may end in the queue of s. For a leftover session, these are the groups
+// of its oldest message and of its tail.
+func (m *machine) fillingFilters(s *session) (names []string) {
+	for _, sub := range s.subs {
+		if sub.options.qos() > 0 {
+			names = append(names, sub.filter.name)
+		}
+	}
+	if m.roleOf(s) != backlog.Leftover {
+		return names
+	}
+	if _, r := s.queue.Next(0, true); r != nil {
+		names = append(names, r.From.ShareName())
+	}
+	for _, mark := range s.queue.TailShares() {
+		if mark.Share != "" {
+			names = append(names, mark.Share)
+		}
+	}
+	return names
 }
 
 // QueueUsage says how much of the limit for all queues a shard uses, in entries.

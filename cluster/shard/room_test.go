@@ -148,7 +148,10 @@ func TestLowerLimitDeletesNothing(t *testing.T) {
 		f.appendMany("empty", backlog.MaxGuaranteedRoom)
 		f.expectQueue("long", 2000, 0)
 		f.expectQueue("empty", backlog.MaxGuaranteedRoom, 0)
-		f.appendMany("long", 10)
+		if f.appendMany("long", 10); l.Policy == shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK { // they were in transit
+			f.expectQueue("long", 2010, 0)
+			continue
+		}
 		f.expectQueue("long", 2000, 10)
 		if f.append("empty", 0); l.Policy == shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST {
 			f.expectQueue("long", 1999, 11)

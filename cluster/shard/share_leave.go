@@ -36,7 +36,7 @@ func (m *machine) keepInDoubt(s *session) {
 	for seq, r := s.queue.Next(s.queue.OpenSentHi()+1, true); r != nil && seq <= s.queue.SentHi(); seq, r = s.queue.Next(seq+1, true) {
 		if r.Flag.QoS() == 2 && r.Flag&queue.Released == 0 {
 			b := r.Body
-			m.due.Add(&due.Message{Body: m.useBody(&b, nil), Pick: m.pickOfEntry(r), Client: s.client, Conn: s.conn, Seq: seq})
+			m.due.Add(&due.Message{Body: m.useBody(&b, nil), Pick: m.pickOfEntry(s, r), Client: s.client, Conn: s.conn, Seq: seq})
 			m.queues.Finish(m.handle(s), seq, backlog.PassedOn)
 		}
 	}

@@ -37,10 +37,13 @@ func MayReplace(p *shoalpb.Pick, qos uint8, sent bool) bool {
 	return !sent || qos == 1 || p.Qos == 1
 }
 
-// pickOfEntry returns the pick with which an entry looks for another member.
-func (m *machine) pickOfEntry(r *queue.Ref) *shoalpb.Pick {
+// pickOfEntry returns the pick with which an entry of s looks for another member.
+func (m *machine) pickOfEntry(s *session, r *queue.Ref) *shoalpb.Pick {
 	p := queue.PickOf(r.From.Share)
 	p.Stored = m.rules.SafeMoves && r.Flag.QoS() > 0
+	if p.Stored && m.rules.MovesDropNothing {
+		p.Owner, p.Policy = m.payerOf(s).User, s.queue.Policy()
+	}
 	return p
 }
 
@@ -52,7 +55,7 @@ func (m *machine) redispatchEntry(s *session, seq uint64, r *queue.Ref) bool {
 	if !r.From.IsShared() || seq <= s.queue.SentHi() && r.Flag.QoS() != 1 || r.Body.IsExpired(m.now.Clock) {
 		return false
 	}
-	b, p := r.Body, m.pickOfEntry(r)
+	b, p := r.Body, m.pickOfEntry(s, r)
 	if p.Stored && s.durable && m.roleOf(s) != backlog.Leftover { // a session that ends is not durable any more
 		p.Home = homeOf(s, r)
 	}
@@ -130,7 +133,7 @@ func (m *machine) finishForbidden(s *session, seq uint64, r *queue.Ref) {
 		}
 		return
 	}
-	b, p := r.Body, m.pickOfEntry(r)
+	b, p := r.Body, m.pickOfEntry(s, r)
 	if !m.rules.LeaversMayReturn || !h.HasLeft(r.From) {
 		p = queue.PassedBy(s.client, p)
 	} else if p.Stored && !r.From.WasPassed() { // it may be forbidden, so it comes back only once

@@ -17,6 +17,24 @@ func homeOf(s *session, r *queue.Ref) *shoalpb.Home {
 	return &shoalpb.Home{Client: s.client, Conn: s.conn, Qos: uint32(r.Flag.QoS()), Retain: r.Flag&queue.Retain != 0, Identifiers: r.From.IDs}
 }
 
+// takesMoved reports whether the home of a stored message, or a connected member, has room for it. The limits that queues share
+// do not count: a move adds nothing to them, and a full disk would only send the message round and round. A member that gets
+// too many is behind, which ends the move.
+func (m *machine) takesMoved(s *session, size int) bool {
+	if m.rules.MovesDropNothing {
+		return s.queue.Len() == 0 || m.queues.FitsOwnLimits(m.handle(s), 1, size)
+	}
+	return !m.queueLoad(s, size).full
+}
+
+// memberTakesMoved is takesMoved for any member. One that is offline must keep room for new messages.
+func (m *machine) memberTakesMoved(s *session, size int) bool {
+	if s.attached() {
+		return m.takesMoved(s, size)
+	}
+	return !m.queueLoad(s, size).full && !m.memberLoad(s).HalfFull
+}
+
 // seekKeeper makes a message due for the shard of its moves.Keeper.
 func (m *machine) seekKeeper(b **body.Body, message *shoalpb.Message, p *shoalpb.Pick) {
 	p = moves.Again(p)
@@ -34,22 +52,26 @@ func (m *machine) keep(b **body.Body, message *shoalpb.Message, p *shoalpb.Pick)
 		m.seekKeeper(b, message, p)
 		return
 	case home == nil && (s == nil || !s.durable || m.roleOf(s) != backlog.Leftover):
-		s = m.createReserved(name, 0, nil)
-	case home != nil && (s == nil || !s.durable || s.conn != home.Conn || m.queueLoad(s, size).full):
+		s = m.createReserved(name, p.Owner, nil)
+	case home != nil && (s == nil || !s.durable || s.conn != home.Conn || !m.takesMoved(s, size)):
 		p = moves.Again(p)
 		p.Home = nil
 		m.seekKeeper(b, message, p)
 		return
 	}
+	if home == nil {
+		m.queues.RaisePolicy(m.handle(s), p.Policy)
+	}
 	if len(p.Passed) == 0 && (len(p.Without) > 0 || home.GetPassed()) {
 		p = &shoalpb.Pick{Share: p.Share, Passed: []string{someTransient}}
 	}
 	found := match{session: s, from: &queue.Origin{IDs: home.GetIdentifiers(), Share: queue.PickText(p)}, qos: qos, retain: home.GetRetain()}
+	found.isMoved = m.rules.MovesDropNothing
 	if home != nil {
 		found.qos = uint8(home.Qos)
 		m.noteLeft(s, p.Share)
 	}
-	if m.deliverCopy(b, message, &found); home == nil && s.queue.Len() == 0 { // it has expired, or found no room
+	if m.deliverCopy(b, message, &found); home == nil && s.queue.Len() == 0 { // it has expired, or an older format has dropped it
 		m.endReserved(s)
 	}
 }

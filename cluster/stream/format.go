@@ -102,6 +102,9 @@ const FormatRoom = 15
 //   - A process keeps its routes through its grace, and learns with its claim what it has missed.
 //   - A connector whose history or filters change first reads what the former ones have selected.
 //   - Unread messages count as lost when their history is removed, their session ends, or the rules begin to deny them.
+//   - A message that moves between the queues of a Shared Subscription is never dropped, and keeps its policy and its user.
+//   - Users whose queues never evict are stopped while others still find space.
+//   - A queue that blocks takes the messages in transit also at the limit for all queues, and rejects what it cannot take.
 const FormatLastWord = 16
 
 // FormatOf returns the format of entries for a cluster version: the newest format that this build

@@ -47,6 +47,7 @@ type Set struct {
 	BlockPolicy         bool // a queue may block its publishers
 	Tails               bool // long queues continue in files, within a disk budget
 	Quotas              bool // leaders propose quotas and evictions in place of that budget
+	OwnerQuotas         bool // those limit the users whose queues never evict
 	Cuts                bool // operators may look into a queue, and remove its old messages
 	GiveUps             bool // and give up its oldest one
 
@@ -145,5 +146,6 @@ func derive(format int) Set {
 		ReliableRetained:  lastWord,
 		AwaitsRoutes:      lastWord,
 		ReadsFormerSource: lastWord,
+		OwnerQuotas:       lastWord,
 	}
 }

@@ -19,7 +19,9 @@ const (
 
 // Again returns the pick with which a message looks for another member. It has nothing that concerns one target.
 func Again(p *shoalpb.Pick) *shoalpb.Pick {
-	return &shoalpb.Pick{Share: p.Share, Only: true, Passed: p.Passed, Without: p.Without, Stored: p.Stored, Home: p.Home}
+	return &shoalpb.Pick{
+		Share: p.Share, Only: true, Passed: p.Passed, Without: p.Without, Stored: p.Stored, Home: p.Home, Owner: p.Owner, Policy: p.Policy,
+	}
 }
 
 // WasRefused reports whether some members may not receive the message of a pick.

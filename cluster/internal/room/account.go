@@ -44,6 +44,18 @@ func (a *Account) Used() (sum uint64) {
 	return sum
 }
 
+// pinned returns what may not be evicted of each owner, and how much of the capacity nobody has pinned.
+func (a *Account) pinned() (byOwner map[uint64]uint64, rest uint64) {
+	byOwner, rest = map[uint64]uint64{}, a.Capacity
+	for _, u := range a.Usages {
+		amount := less(u.Size, u.Evictable)
+		if rest = less(rest, amount); amount > 0 && !u.IsHistory && u.Owners == 0 {
+			byOwner[u.Owner] += amount
+		}
+	}
+	return byOwner, rest
+}
+
 // Evict returns the evictions for what exceeds the limit.
 func (a *Account) Evict() Evictions {
 	used := a.Used()

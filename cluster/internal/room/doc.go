@@ -20,6 +20,7 @@
 //  4. Of that owner, the session that has been offline longest, as far as it has more than a small part of the owner's total.
 //     Of those that have been offline about as long, the largest.
 //
-// A queue whose turn it is, but of which nothing may be evicted, is stopped: it must not grow. The others then share half of what is
-// still free beyond the limit.
+// What may not be evicted is pinned. An owner may pin only so much that others still find space: see quota.go. Besides, a
+// queue whose turn it is, but of which nothing may be evicted, is stopped: it must not grow. The others then share half of
+// what is still free beyond the limit.
 package room

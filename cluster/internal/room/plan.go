@@ -13,8 +13,11 @@ import (
 // keeps an account for each of these disks. The leaders of all shards on a disk come to the same evictions, and each proposes
 // those of its own shard.
 
-// maxQueueQuotas is how many queues and histories of a shard get quotas of their own on a tight disk.
-const maxQueueQuotas = 8
+// On a tight disk, so many queues and histories of a shard get quotas of their own, and so many owners.
+const (
+	maxQueueQuotas = 8
+	maxOwnerQuotas = 32
+)
 
 // Poller fetches facts for the leader of a shard. A Planner asks only for those that it needs.
 type Poller interface {
@@ -57,9 +60,9 @@ type Outlook struct {
 // IsTight reports whether half of some disk was used in the last round. Then rounds should be frequent.
 func (p *Planner) IsTight() bool { return p.isTight }
 
-// Next does a round. It returns nil if no replica's disk is known.
-func (p *Planner) Next(poll Poller) *Plan {
-	f := facts{Shard: poll.Shard()}
+// Next does a round. It returns nil if no replica's disk is known. hasOwnerQuotas says that all nodes know shoalpb.Room.Owners.
+func (p *Planner) Next(poll Poller, hasOwnerQuotas bool) *Plan {
+	f := facts{Shard: poll.Shard(), HasOwnerQuotas: hasOwnerQuotas}
 	f.Disks = poll.Disks(!p.isTight && onDisk(f.Space) < f.Quotas.GetCapacity()/1024)
 	if maps.DeleteFunc(f.Disks, func(_ string, d Disk) bool { return d.Room == nil }); len(f.Disks) == 0 {
 		return nil
@@ -99,11 +102,13 @@ type draft struct {
 	listed  []int
 	// growth is what all queues of the shard may add.
 	growth uint64
+	// owners has the quota for each unlisted queue of the owners that have pinned much.
+	owners map[uint64]uint64
 }
 
 func (f *facts) plan() *Plan {
 	d := draft{
-		facts: f, room: &shoalpb.Room{Capacity: math.MaxUint64}, listed: f.largest(), growth: math.MaxUint64,
+		facts: f, room: &shoalpb.Room{Capacity: math.MaxUint64}, listed: f.largest(), growth: math.MaxUint64, owners: map[uint64]uint64{},
 		outlook: &Outlook{Allowed: math.MaxUint64, Free: math.MaxUint64, ForHeads: math.MaxUint64, Left: map[string]uint64{}},
 	}
 	if f.Own != nil {
@@ -116,6 +121,9 @@ func (f *facts) plan() *Plan {
 		d.room.Disks, d.room.Capacity = append(d.room.Disks, limit), min(d.room.Capacity, a.Capacity)
 		d.evictFor(a)
 		d.limitGrowth(node, a)
+		if f.HasOwnerQuotas {
+			d.limitOwners(a)
+		}
 	}
 	d.finish()
 	p := &Plan{Room: d.room, Outlook: d.outlook, before: f.Shard}
@@ -143,8 +151,12 @@ func (d *draft) limitGrowth(node string, a *diskAccount) {
 	free := less(a.Limit, used)
 	// most is what the shard can get by free space, and by evictions of others.
 	most, ofLargest := free, free
+	pinned, unpinned := a.pinned()
 	for _, i := range slices.Backward(d.listed) {
 		s, left := &d.sources[i], a.Left(a.own+i)
+		if d.HasOwnerQuotas && s.Spare == 0 {
+			left = min(left, Growth(unpinned, pinned[s.User], a.Usages[a.own+i].Size))
+		}
 		if other, known := o.Left[s.Client]; !known || left < other {
 			o.Left[s.Client] = left
 		}
@@ -162,6 +174,22 @@ func (d *draft) limitGrowth(node string, a *diskAccount) {
 	}
 }
 
+// limitOwners lowers the quotas of unlisted queues to what a disk allows their owners. An owner that has pinned less than the
+// rest is far from that, and would only need log entries.
+func (d *draft) limitOwners(a *diskAccount) {
+	// Until the next round, only the quota of the shard stops a queue that is not listed yet.
+	pinned, unpinned := a.pinned()
+	if d.growth = min(d.growth, Growth(unpinned, 0, 0)); d.Own == nil { // all that is used may be one queue's
+		d.growth = min(d.growth, Growth(less(a.Capacity, a.Used()), a.Used(), a.Used()))
+	}
+	for owner, bytes := range pinned {
+		quota := queueQuota(unpinned, bytes)
+		if other, known := d.owners[owner]; bytes >= unpinned && (!known || quota < other) {
+			d.owners[owner] = quota
+		}
+	}
+}
+
 // finish turns bytes on disk into those that apply knows.
 func (d *draft) finish() {
 	r, unsure := d.room, unsureBytes(d.Space)
@@ -171,6 +199,13 @@ func (d *draft) finish() {
 		r.Queues = append(r.Queues, &shoalpb.QueueBytes{Client: s.Client, Bytes: s.Stored + less(d.outlook.Left[s.Client], min(unsure, s.Records))})
 	}
 	slices.SortFunc(r.Queues, func(a, b *shoalpb.QueueBytes) int { return cmp.Compare(a.Client, b.Client) })
+	for owner, bytes := range d.owners {
+		r.Owners = append(r.Owners, &shoalpb.OwnerBytes{Owner: owner, Bytes: bytes})
+	}
+	byOwner := func(a, b *shoalpb.OwnerBytes) int { return cmp.Compare(a.Owner, b.Owner) }
+	slices.SortFunc(r.Owners, func(a, b *shoalpb.OwnerBytes) int { return cmp.Or(cmp.Compare(a.Bytes, b.Bytes), byOwner(a, b)) })
+	r.Owners = r.Owners[:min(len(r.Owners), maxOwnerQuotas)]
+	slices.SortFunc(r.Owners, byOwner)
 	offset(d.evicted, d.sources)
 	for i, bytes := range d.evicted {
 		if s := &d.sources[i]; bytes > 0 {
@@ -208,11 +243,16 @@ func (f *facts) differs(want *shoalpb.Room) bool {
 		i := slices.IndexFunc(f.Own.Sources, func(s Source) bool { return s.Client == b.Client })
 		return a.Client == b.Client && isNear(a.Bytes, b.Bytes, f.Own.Sources[i].Stored)
 	}
+	// However small the queues of an owner are, there may be very many.
+	isSameOwner := func(a, b *shoalpb.OwnerBytes) bool {
+		return a.Owner == b.Owner && distance(a.Bytes, b.Bytes) <= min(a.Bytes, b.Bytes)/8
+	}
 	isSameDisk := func(a, b *shoalpb.DiskLimit) bool {
 		return a.Node == b.Node && distance(a.Bytes, b.Bytes) <= b.Bytes/256 &&
 			slices.EqualFunc(a.Epochs, b.Epochs, func(a, b *shoalpb.ShardEpoch) bool { return a.Group == b.Group && a.Epoch == b.Epoch })
 	}
 	return !slices.EqualFunc(has.Disks, want.Disks, isSameDisk) || !slices.EqualFunc(has.Queues, want.Queues, isSameQueue) ||
+		!slices.EqualFunc(has.Owners, want.Owners, isSameOwner) ||
 		!isNear(has.Capacity, want.Capacity, 0) || !isNear(has.GetOtherQueues(), want.GetOtherQueues(), 0) ||
 		!isNear(has.Limit, want.Limit, f.Stored) || !isNear(has.Full, want.Full, f.Stored)
 }

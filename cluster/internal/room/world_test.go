@@ -27,8 +27,9 @@ type world struct {
 	// maxAge is for how long a leader is given the same answers, unless it asks for fresh ones.
 	maxAge time.Duration
 	// lastCause is when a message was last accepted, or a shard was silent and so could not evict.
-	lastCause time.Duration
-	proposals int
+	lastCause   time.Duration
+	proposals   int
+	hasOldNodes bool
 	// tolerated is what a restore or a smaller disk has left beyond the capacity.
 	tolerated uint64
 }
@@ -95,7 +96,7 @@ func (q *modelQueue) pop() { q.messages, q.files = q.messages[1:], q.files-q.mes
 func (q *modelQueue) offer() {
 	s := q.shard
 	// The last queue of a fleet has no quota of its own.
-	if !q.evicts() && (q.stored() >= QuotaOf(s.quotas, q.client(q.count-1)) || s.Shard().Stored >= s.quotas.Limit) {
+	if !q.evicts() && (q.stored() >= QuotaOf(s.quotas, q.client(q.count-1), q.owner, true) || s.Shard().Stored >= s.quotas.Limit) {
 		q.refused++
 		return
 	}
@@ -185,7 +186,7 @@ func (s *modelShard) Others(groups []uint32, isFresh bool) map[uint32]Answer {
 // lead does rounds as package leader does.
 func (s *modelShard) lead() {
 	for rounds := 1; !s.isSilent; rounds++ {
-		plan := s.planner.Next(s)
+		plan := s.planner.Next(s, !s.w.hasOldNodes)
 		if !plan.IsDue {
 			return
 		}

@@ -274,6 +274,9 @@ func checkPick(p *shoalpb.Pick) error {
 			return ErrValue
 		}
 	}
+	if shoalpb.QueuePolicy_name[int32(p.Policy)] == "" {
+		return fmt.Errorf("queue policy %d: %w", p.Policy, ErrValue)
+	}
 	return Known(p)
 }
 

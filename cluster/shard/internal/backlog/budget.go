@@ -24,10 +24,19 @@ func (st *Store) Usage() (used, budget uint64) {
 	return quota.Free(st.quotas.Total().Entries(), st.debt), st.queueBudget()
 }
 
-// IsBudgetLow reports whether three quarters of the budget are used, so that the leader should raise it.
+// IsBudgetLow reports whether so much of the budget is used that the leader should raise it before a queue is full.
 func (st *Store) IsBudgetLow() bool {
 	budget := st.queueBudget()
+	if st.limitsOwners() {
+		return st.quotas.Total().Entries() > budget/2+budget/8
+	}
 	return st.quotas.Total().Entries() > budget-budget/4
+}
+
+// limitsOwners reports whether queues that never evict must leave much of the budget to others. Unless tails count, the others
+// can continue in a tail.
+func (st *Store) limitsOwners() bool {
+	return st.rules.OwnersLeaveMemory && st.limits.QueuedCountsTails
 }
 
 // Usable returns how much of a budget a single queue may take.
@@ -86,7 +95,13 @@ func (st *Store) memoryRoom(h Handle) int {
 	if st.rules.SharedBudget {
 		own, guaranteed = weight, max(guaranteed, h.reservedRoom(st.guaranteedRoom()))
 	}
-	return max(st.fairShareRoom(st.payerOf(h.Queue), own), guaranteed-weight)
+	owner := st.payerOf(h.Queue)
+	share := st.fairShareRoom(owner, own)
+	if st.limitsOwners() && !h.DropsOldest() {
+		free := quota.Free(st.queueBudget(), st.quotas.Total().Entries())
+		share = int(min(uint64(share), room.Growth(free, owner.Entries(), uint64(own))))
+	}
+	return max(share, guaranteed-weight)
 }
 
 // SetBudget sets the budget that the leader has computed from the use of all shards. If other shards need room, it adds

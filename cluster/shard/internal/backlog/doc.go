@@ -24,7 +24,7 @@
 //	offer.go, remove.go, window.go   messages come, go, and may be sent
 //	budget*.go                       the limit for all queues
 //	tail*.go                         long queues, and the disk budget of format 14
-//	room*.go                         the room on the disks, and who pays
+//	room*.go                         the quotas and evictions of package room
 //	share.go, setaside.go            what members of Shared Subscriptions and connectors need of tails
 //	rows.go                          state files, backups and transfers
 package backlog

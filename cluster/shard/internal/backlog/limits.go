@@ -96,8 +96,9 @@ const (
 	// MinSpilledCopies.
 	burstMessages    = 256
 	MinSpilledCopies = 8
-	// inTransitBytes is what publishers may send until they learn that a tail blocks them.
-	inTransitBytes = 16 << 20
+	// inTransitBytes is what publishers may send until they learn that a queue blocks them, and inTransitEntries likewise.
+	inTransitBytes   = 16 << 20
+	inTransitEntries = 1 << 16
 	// The set-aside messages of a connector are sure of this part of the disk: about half the share of a large user.
 	setAsideDivisor = 16
 	// MaxReservedBytes bounds the reserved messages that may exceed the disk budget, or large ones would fill any disk. It is

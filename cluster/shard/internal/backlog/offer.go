@@ -21,6 +21,8 @@ type Entry struct {
 	Flag    queue.Flag
 	// HeadOnly: it must not become a record, as when some replicas may not have the message in memory.
 	HeadOnly bool
+	// IsMoved: it has left another queue, and so no limit applies.
+	IsMoved bool
 }
 
 func (e Entry) size(b *body.Body) int {
@@ -46,6 +48,9 @@ func (p Placement) IsQueued() bool { return p >= InHead }
 
 // Offer adds a message to a queue. If the queue is full, its policy decides which message is lost.
 func (st *Store) Offer(h Handle, b **body.Body, e Entry) Placement {
+	if e.IsMoved {
+		return st.Force(h, b, e)
+	}
 	st.touch(h)
 	if st.tailFor(h, e); h.tail() != nil {
 		return st.offerRecord(h, b, e)
@@ -72,7 +77,7 @@ func (st *Store) Force(h Handle, b **body.Body, e Entry) Placement {
 
 // Refuse loses a new message for which a queue has no room.
 func (st *Store) Refuse(h Handle, message *shoalpb.Message, limit Limit) Placement {
-	placement, reason := h.refusal()
+	placement, reason := st.refusal(h.Queue)
 	st.lose(h, Loss{Reason: reason, Count: 1, Limit: limit, Message: message})
 	return placement
 }
@@ -94,8 +99,13 @@ func (st *Store) AdmitQoS0(h Handle, message *shoalpb.Message) bool {
 
 // Fits reports whether this many messages, of size bytes in total, fit into a queue without dropping any.
 func (st *Store) Fits(h Handle, messages, size int) bool {
+	return st.FitsOwnLimits(h, messages, size) && messages <= st.Room(h)
+}
+
+// FitsOwnLimits is Fits without the limits that queues share.
+func (st *Store) FitsOwnLimits(h Handle, messages, size int) bool {
 	l := st.Limits(h)
-	return h.Len()+messages <= l.Messages && h.Bytes()+size <= l.Bytes && messages <= st.Room(h)
+	return h.Len()+messages <= l.Messages && h.Bytes()+size <= l.Bytes
 }
 
 // push adds a message to the tail t, or to the head if t is nil.
@@ -136,7 +146,7 @@ func (st *Store) pushHead(h Handle, r queue.Ref) {
 // For transient sessions, package broker makes this decision.
 func (st *Store) makeRoom(h Handle, size, heavy int, credit bool) bool {
 	if h.Blocks() { // publishers wait before their next message
-		return st.memoryRoom(h) > 0
+		return st.memoryRoom(h) > 0 || st.mayExceedMemory(h.Queue)
 	}
 	l, queued := st.Limits(h), h.head.Len()
 	// toFree is how many entries must be dropped for a heavy one.

@@ -2,6 +2,7 @@ package backlog
 
 import (
 	"github.com/shoalmq/shoal/cluster/internal/loss"
+	"github.com/shoalmq/shoal/cluster/shard/quota"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -17,9 +18,28 @@ func (q *Queue) DropsOldest() bool {
 // the queue accepts those that were in transit, beyond its own limits.
 func (q *Queue) Blocks() bool { return q.own().policy == shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK }
 
-// refusal returns what becomes of a new message for which the queue has no room.
-func (q *Queue) refusal() (Placement, loss.Reason) {
-	if q.own().policy == shoalpb.QueuePolicy_QUEUE_POLICY_REJECT {
+// Policy returns that of the queue, for RaisePolicy.
+func (q *Queue) Policy() shoalpb.QueuePolicy { return q.own().policy }
+
+// RaisePolicy gives a queue the policy of one whose message it takes, if that promises more. The values ascend in this order.
+func (st *Store) RaisePolicy(h Handle, policy shoalpb.QueuePolicy) {
+	if l := *h.own(); policy > l.policy {
+		l.policy = policy
+		st.SetLimits(h, l.Row())
+	}
+}
+
+// mayExceedMemory reports whether q accepts a message for which the limit for all queues has no room. A queue that blocks takes
+// those that were in transit.
+func (st *Store) mayExceedMemory(q *Queue) bool {
+	budget := st.queueBudget()
+	return st.rules.BlockTakesInTransit && q.Blocks() && quota.Free(st.quotas.Total().Entries(), budget) < budget/8+inTransitEntries
+}
+
+// refusal returns what becomes of a new message for which a queue has no room. If one that blocks cannot take it, its publisher
+// must at least not believe that it has arrived.
+func (st *Store) refusal(q *Queue) (Placement, loss.Reason) {
+	if q.own().policy == shoalpb.QueuePolicy_QUEUE_POLICY_REJECT || q.Blocks() && st.rules.BlockTakesInTransit {
 		return Rejected, loss.Rejected
 	}
 	return Dropped, loss.QueueFull
@@ -31,7 +51,7 @@ func SetAsideLimits() *shoalpb.QueueLimits {
 }
 
 // IsBlocking reports whether publishers have to wait for a queue now. They also wait shortly before a limit for all queues
-// is reached, because messages beyond that limit are dropped.
+// is reached, because only so many messages may exceed it.
 func (st *Store) IsBlocking(h Handle) bool {
 	if !h.Blocks() || h.Len() == 0 {
 		return false

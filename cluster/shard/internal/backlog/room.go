@@ -38,7 +38,9 @@ func (st *Store) Rooms() *shoalpb.Room { return st.room.limits }
 // SetRoom puts the limits of c in force.
 func (st *Store) SetRoom(c *shoalpb.Room) {
 	st.file.Changed()
-	st.room.limits = &shoalpb.Room{Capacity: c.Capacity, Limit: c.Limit, Full: c.Full, Queues: c.Queues, OtherQueues: c.OtherQueues, Disks: c.Disks}
+	st.room.limits = &shoalpb.Room{
+		Capacity: c.Capacity, Limit: c.Limit, Full: c.Full, Queues: c.Queues, OtherQueues: c.OtherQueues, Owners: c.Owners, Disks: c.Disks,
+	}
 	st.tails.budget = max(c.Capacity, 1)
 	st.updateTailSizes()
 }
@@ -72,7 +74,9 @@ func (st *Store) roomLeft(h Handle) uint64 {
 	if h.Role == SetAside && h.Stored() > r.Capacity/setAsideDivisor { // nobody else pays for more
 		limit = r.Full
 	}
-	return min(quota.Free(room.QuotaOf(r, h.client()), h.Stored()), quota.Free(limit, st.room.used))
+	// A connector is an owner of its own, whatever user it is charged to.
+	most := room.QuotaOf(r, h.client(), st.payerOf(h.Queue).User, !h.DropsOldest() && !h.Role.servesConnector())
+	return min(quota.Free(most, h.Stored()), quota.Free(limit, st.room.used))
 }
 
 // headLacksDisk reports whether a queue without a tail has to stop. One whose client keeps up never has to.

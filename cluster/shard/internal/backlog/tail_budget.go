@@ -126,7 +126,7 @@ func (st *Store) offerRecord(h Handle, b **body.Body, e Entry) Placement {
 	if st.limits.QueuedCountsTails {
 		credit, owes = st.creditFor(h, 0)
 	}
-	if !credit && st.memoryRoom(h) <= 0 {
+	if !credit && st.memoryRoom(h) <= 0 && !st.mayExceedMemory(h.Queue) {
 		return st.Refuse(h, e.Message, LimitTotal)
 	}
 	full := st.diskRoom(h) == 0

@@ -117,7 +117,9 @@ func (st *Store) mayStartTail(h Handle) bool {
 	if st.tails.sizes.headMessages == 0 || !h.Durable || st.isPaused() {
 		return false
 	}
-	if st.diskRoom(h) == 0 && (!st.HasQuotas() || !h.DropsOldest()) {
+	// A leftover session gets its messages anyway, and a head would take more than the files that they come from.
+	isExempt := st.HasQuotas() && h.DropsOldest() || st.rules.MovesDropNothing && h.Role == Leftover
+	if !isExempt && st.diskRoom(h) == 0 {
 		return false
 	}
 	most := st.tails.sizes.tails

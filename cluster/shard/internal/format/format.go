@@ -34,17 +34,19 @@ type Rules struct {
 
 	// Queues.
 
-	QueueSegments   bool // a long queue has several rows
-	OriginsCount    bool // long lists of Subscription Identifiers count in the size of an entry
-	TotalQueueLimit bool // all queues together are limited
-	SharedBudget    bool // that limit is a budget, with guaranteed rooms and debts
-	FastAcks        bool // a client that acknowledges many messages at once is sent more ahead
-	LargeWindows    bool // windows may be large, and are bounded by the limits of their queues
-	LargeLimits     bool // the limits of a queue may exceed 32 bits
-	DiskBudget      bool // the shard accepts a disk budget, without which no tail starts
-	Cuts            bool // operators may remove the old messages of a queue
-	PassesOpen      bool // later entries leave out the Packet Identifier of one that stays unfinished
-	LossHistory     bool // the shard remembers when it has lost messages
+	QueueSegments       bool // a long queue has several rows
+	OriginsCount        bool // long lists of Subscription Identifiers count in the size of an entry
+	TotalQueueLimit     bool // all queues together are limited
+	SharedBudget        bool // that limit is a budget, with guaranteed rooms and debts
+	FastAcks            bool // a client that acknowledges many messages at once is sent more ahead
+	LargeWindows        bool // windows may be large, and are bounded by the limits of their queues
+	LargeLimits         bool // the limits of a queue may exceed 32 bits
+	DiskBudget          bool // the shard accepts a disk budget, without which no tail starts
+	Cuts                bool // operators may remove the old messages of a queue
+	PassesOpen          bool // later entries leave out the Packet Identifier of one that stays unfinished
+	LossHistory         bool // the shard remembers when it has lost messages
+	OwnersLeaveMemory   bool // a user whose queues never evict gets less of a limit for all queues that counts tails
+	BlockTakesInTransit bool // a queue that blocks exceeds that limit for messages in transit, and rejects what it cannot take
 
 	// QoS 2 and retained messages.
 
@@ -86,6 +88,7 @@ type Rules struct {
 	LeftoversAreReserved bool // no client may open a session with the name of a leftover
 	SafeMoves            bool // entries move only to members with QoS 1 or 2 that have room, so an UNSUBSCRIBE moves none
 	CountsSentInDoubt    bool // a QoS 2 entry in doubt that was sent counts as lost
+	MovesDropNothing     bool // a moved message is queued whatever the shared limits say, and keeps its policy and its user
 
 	// Connectors.
 
@@ -184,5 +187,8 @@ func RulesOf(format uint32) Rules {
 		PlainReplacesRetained: lastWord,
 		QueuesRetained:        lastWord,
 		CountsUnread:          lastWord,
+		OwnersLeaveMemory:     lastWord,
+		BlockTakesInTransit:   lastWord,
+		MovesDropNothing:      lastWord,
 	}
 }

@@ -52,8 +52,13 @@ func TestFullDiskBudget(t *testing.T) {
 				m := noisyMeter(p, "t")
 				m.publish(1500)
 				time.Sleep(untilCheckpoint)
-				expectBudgetUsed(t, p)
-				lost := int(sessionDetails(p, "app").Dropped)
+				s := sessionDetails(p, "app")
+				if policy == "drop-oldest" {
+					expectBudgetUsed(t, p)
+				} else if bytes := int(s.Queued) * m.size; bytes < smallBudget*7/10 || bytes > smallBudget*17/20 { // with those in transit
+					t.Errorf("the queue has %d bytes of %d, and not three quarters", bytes, smallBudget)
+				}
+				lost := int(s.Dropped)
 				if blocks := policy == "block"; (lost == 0) != blocks || (m.answered < m.sent) != blocks || (m.rejected > 0) != (policy == "reject") {
 					t.Fatalf("%d are lost: %+v", lost, m)
 				}
