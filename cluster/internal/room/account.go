@@ -44,16 +44,16 @@ func (a *Account) Used() (sum uint64) {
 	return sum
 }
 
-// pinned returns what may not be evicted of each owner, and how much of the capacity nobody has pinned.
-func (a *Account) pinned() (byOwner map[uint64]uint64, rest uint64) {
-	byOwner, rest = map[uint64]uint64{}, a.Capacity
+// pinned returns what may not be evicted of each owner, and of all together.
+func (a *Account) pinned() (byOwner map[uint64]uint64, all uint64) {
+	byOwner = map[uint64]uint64{}
 	for _, u := range a.Usages {
 		amount := less(u.Size, u.Evictable)
-		if rest = less(rest, amount); amount > 0 && !u.IsHistory && u.Owners == 0 {
+		if all += amount; amount > 0 && !u.IsHistory && u.Owners == 0 {
 			byOwner[u.Owner] += amount
 		}
 	}
-	return byOwner, rest
+	return byOwner, all
 }
 
 // Evict returns the evictions for what exceeds the limit.

@@ -100,8 +100,9 @@ type draft struct {
 	sources []Source
 	evicted []uint64
 	listed  []int
-	// growth is what all queues of the shard may add.
-	growth uint64
+	// growth is what all queues of the shard may add. excess is what is pinned beyond the capacity: queues that block may exceed the
+	// shard's quota by a margin, which must not begin anew with each round.
+	growth, excess uint64
 	// owners has the quota for each unlisted queue of the owners that have pinned much.
 	owners map[uint64]uint64
 }
@@ -151,11 +152,11 @@ func (d *draft) limitGrowth(node string, a *diskAccount) {
 	free := less(a.Limit, used)
 	// most is what the shard can get by free space, and by evictions of others.
 	most, ofLargest := free, free
-	pinned, unpinned := a.pinned()
+	pinned, all := a.pinned()
 	for _, i := range slices.Backward(d.listed) {
 		s, left := &d.sources[i], a.Left(a.own+i)
 		if d.HasOwnerQuotas && s.Spare == 0 {
-			left = min(left, Growth(unpinned, pinned[s.User], a.Usages[a.own+i].Size))
+			left = min(left, Growth(less(a.Capacity, all), pinned[s.User], a.Usages[a.own+i].Size))
 		}
 		if other, known := o.Left[s.Client]; !known || left < other {
 			o.Left[s.Client] = left
@@ -177,8 +178,10 @@ func (d *draft) limitGrowth(node string, a *diskAccount) {
 // limitOwners lowers the quotas of unlisted queues to what a disk allows their owners. An owner that has pinned less than the
 // rest is far from that, and would only need log entries.
 func (d *draft) limitOwners(a *diskAccount) {
+	pinned, all := a.pinned()
+	unpinned := less(a.Capacity, all)
+	d.excess = max(d.excess, less(all, a.Capacity))
 	// Until the next round, only the quota of the shard stops a queue that is not listed yet.
-	pinned, unpinned := a.pinned()
 	if d.growth = min(d.growth, Growth(unpinned, 0, 0)); d.Own == nil { // all that is used may be one queue's
 		d.growth = min(d.growth, Growth(less(a.Capacity, a.Used()), a.Used(), a.Used()))
 	}
@@ -193,7 +196,7 @@ func (d *draft) limitOwners(a *diskAccount) {
 // finish turns bytes on disk into those that apply knows.
 func (d *draft) finish() {
 	r, unsure := d.room, unsureBytes(d.Space)
-	r.Full, r.Limit = d.Stored+less(d.outlook.Free, unsure), d.Stored+less(d.growth, unsure)
+	r.Full, r.Limit = d.Stored+less(d.outlook.Free, unsure), less(d.Stored+less(d.growth, unsure), d.excess)
 	for _, i := range d.listed {
 		s := &d.sources[i]
 		r.Queues = append(r.Queues, &shoalpb.QueueBytes{Client: s.Client, Bytes: s.Stored + less(d.outlook.Left[s.Client], min(unsure, s.Records))})

@@ -63,3 +63,14 @@ func TestReadingEvictsNothing(t *testing.T) {
 		}
 	}
 }
+
+// TestQuotaDoesNotFollowExcess: publishers that cannot be blocked, such as bridges, would otherwise fill the disk bit by bit.
+func TestQuotaDoesNotFollowExcess(t *testing.T) {
+	for _, stored := range []uint64{1600, 1700, 3000} {
+		f := factsAt(1500, Source{Holding{Client: "app", Records: stored, Stored: stored}, 1})
+		f.Stored, f.HasOwnerQuotas = stored, true
+		if want := f.plan().Room; want.Limit != want.Capacity {
+			t.Errorf("with %d bytes: %v", stored, want)
+		}
+	}
+}
