@@ -255,3 +255,76 @@ func upgradeFullBudget(t *testing.T, readings int) {
 		return nil
 	})
 }
+
+// lastWithoutOwnerQuotas is the last release in which a queue that never evicts may take the whole budget.
+var lastWithoutOwnerQuotas = releasetest.All[4]
+
+// TestReleaseFullBudgetWithEachPolicy: a forgotten session has used up the budget of a release. It keeps all that it has through
+// the upgrade, although that is more than a queue may get now, and another user's application still gets its messages.
+//
+//test:long
+func TestReleaseFullBudgetWithEachPolicy(t *testing.T) {
+	skipIfShort(t)
+	const capacity, size = 16 << 20, 10_000
+	for _, policy := range []string{"drop-oldest", "drop-new", "reject", "block"} {
+		t.Run(policy, func(t *testing.T) {
+			c := newCluster(t, 3, 3)
+			for _, n := range c.nodes {
+				n.program = lastWithoutOwnerQuotas.Program(t)
+				n.configure(fmt.Sprintf("max-backlog-bytes: %d\nqueue-overflow: %s\nhistories: [{name: h, topics: [h]}]", capacity, policy))
+			}
+			a, m := c.serve().nodes[0], c.newNoiseMaker("office")
+			leaveWith(a.connectAs(0, "forgotten"), "f")
+			leaveWith(a.connectAs(1, "application"), "t")
+			m.send("t", 5, size)
+			m.send("h", 20, size)
+			m.leave()
+			a.fillQueue("forgotten", "f", size)
+			count := func() [3]uint64 {
+				return [3]uint64{a.session("forgotten").Queued, a.session("application").Queued, a.history("h").Messages}
+			}
+			var before [3]uint64
+			eventually(t, "the release has deleted what it must", func() error {
+				last := count()
+				time.Sleep(2 * time.Second)
+				if before = count(); before != last {
+					return fmt.Errorf("%v messages, after %v", before, last)
+				}
+				return nil
+			})
+			if t.Logf("the queues and the history have %v messages", before); before[0]*size < capacity*85/100 {
+				t.Fatal("the budget is not used up")
+			}
+			for _, n := range slices.Backward(c.nodes) {
+				n.restart("")
+				c.awaitReady()
+			}
+			c.awaitVersion(formats.LastFormat)
+			time.Sleep(3 * time.Second) // several rounds of each leader
+			if now := count(); now != before {
+				t.Fatalf("after the upgrade, they have %v", now)
+			}
+			m.send("t", 10, size)
+			if s := a.session("application"); s.Queued != before[1]+10 {
+				t.Errorf("%+v", s)
+			}
+			c.awaitEqual()
+		})
+	}
+}
+
+// fillQueue publishes until the queue of a client loses a message, or makes its publisher wait.
+func (n *node) fillQueue(client, topic string, size int) {
+	c, noise := n.connectAs(2, "filler"), rand.NewChaCha8([32]byte{1})
+	defer c.Disconnect()
+	for n.session(client).Dropped == 0 {
+		for range 20 {
+			payload := make([]byte, size)
+			_, _ = noise.Read(payload)
+			c.Write(&packet.Publish{Topic: []byte(topic), QoS: 1, PacketID: c.NextID(), Payload: payload})
+			if _, err := c.Receive(5 * time.Second); err != nil {
+				return
+			}
+		}
+	}
+}

@@ -65,7 +65,7 @@ func drawnKeys() map[string]bool {
 		p := newPlan(seed)
 		settings := p.serveFlags()
 		if p.has("neighbours") {
-			settings = append(settings, newNeighbourRun(seed).diskFlags()...)
+			settings = append(settings, newNeighbourRun(seed, p.overflow).diskFlags()...)
 		}
 		for _, limit := range p.plantLimits {
 			settings = append(settings, "client."+limit)

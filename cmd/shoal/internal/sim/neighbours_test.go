@@ -18,6 +18,9 @@ import (
 
 // This file gives the machines small and unequal disks, and adds offline sessions and a history that want several times their
 // room. The usual clients and an offline application are within their shares, and must lose nothing.
+//
+// With a policy that never evicts, nothing can be taken back. So the disks keep their size, and the greedy sessions are those
+// of one user, who has to stop while the others still find room. With block, nobody may lose an acknowledged message.
 
 const (
 	whoPays = "who causes a shortage pays for it"
@@ -35,9 +38,12 @@ type neighbourRun struct {
 	mu   sync.Mutex
 	rand *rand.Rand
 
+	policy    string
 	sessions  []neighbour
 	publisher sync.WaitGroup
-	sent      []neighbourMessage // by number; the publisher owns them while it runs
+	// The publisher owns these while it runs. waits counts how often a full queue has held it back.
+	sent  []neighbourMessage // by number
+	waits int
 }
 
 // neighbour is a session that is offline for the whole run. Its address counts as its user.
@@ -54,11 +60,11 @@ type neighbourMessage struct {
 	isAcknowledged bool
 }
 
-func newNeighbourRun(seed uint64) *neighbourRun {
+func newNeighbourRun(seed uint64, policy string) *neighbourRun {
 	r := rand.New(rand.NewPCG(seed, 3<<32))
 	suffix := fmt.Sprint("-", r.IntN(1000)) // the names decide the shards
 	// watchLosses expects the prefix "limited" in the names of clients that lose messages.
-	n := &neighbourRun{rand: r, sessions: []neighbour{
+	n := &neighbourRun{rand: r, policy: policy, sessions: []neighbour{
 		{name: "application" + suffix, host: 40, filters: []string{"n/readings"}, isInnocent: true},
 		{name: "limited-forgotten" + suffix, host: 41, filters: []string{"n/#"}},
 		{name: "limited-sleeper" + suffix, host: 42, filters: []string{"brief"}, expires: true},
@@ -66,14 +72,26 @@ func newNeighbourRun(seed uint64) *neighbourRun {
 	for i := range fleetSize {
 		n.sessions = append(n.sessions, neighbour{name: fmt.Sprint("limited-device", i, suffix), host: 43, filters: []string{"n/all", fmt.Sprint("n/device/", i)}})
 	}
+	if !n.evicts() {
+		n.sessions[1].filters = []string{"n/noise", "n/device/+"} // it must not hold back the readings, or have them rejected
+		for i := range n.sessions[1:] {
+			n.sessions[1+i].host = 41
+		}
+	}
 	return n
 }
+
+func (n *neighbourRun) evicts() bool { return n.policy == "drop-oldest" }
 
 // diskFlags returns the flags for the next start of a machine.
 func (n *neighbourRun) diskFlags() []string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return []string{fmt.Sprint("--max-backlog-bytes=", pick(n.rand, 1, 1, 2, 4)*smallestDisk)}
+	size := 2 * smallestDisk // the greedy user keeps four fifths, and the others must fit into the rest
+	if n.evicts() {
+		size = pick(n.rand, 1, 1, 2, 4) * smallestDisk
+	}
+	return []string{fmt.Sprint("--max-backlog-bytes=", size)}
 }
 
 func (n *neighbourRun) fork() *rand.Rand {
@@ -136,7 +154,7 @@ func (n *neighbourRun) publish(l *load, p *probe) {
 		m := &packet.Publish{Topic: []byte(name), QoS: packet.QoS1, Payload: make([]byte, size), HasExpiry: name == "brief", MessageExpiry: 5}
 		_, _ = noise.Read(m.Payload)
 		binary.BigEndian.PutUint32(m.Payload, uint32(len(n.sent)))
-		n.sent = append(n.sent, neighbourMessage{name, c.Publish(p.ctx, m)})
+		n.sent = append(n.sent, neighbourMessage{name, n.send(p.ctx, c, m)})
 		return n.sent[len(n.sent)-1].isAcknowledged
 	}
 	for burst := 0; worldtest.Pause(p.ctx, between(p.rand, 0, 2*time.Second)) && !l.IsEnding(); burst++ {
@@ -149,7 +167,16 @@ func (n *neighbourRun) publish(l *load, p *probe) {
 			works, readingsSent = send(c, "n/readings", readingBytes), readingsSent+1
 		}
 		name := pick(p.rand, "n/noise", "n/noise", "n/all", "brief", "n/device/")
-		for i := 0; works && i < 240_000/size; i++ {
+		count, pause := 240_000/size, time.Duration(0)
+		if !n.evicts() {
+			count *= 2
+		}
+		// Each tail has a copy. A full burst would fill these small disks between two rounds of the leaders, and stay.
+		if !n.evicts() && name == "n/all" {
+			count, pause = count/fleetSize, 200*time.Millisecond
+		}
+		for i := 0; works && i < count; i++ {
+			time.Sleep(pause)
 			if name == "n/device/" {
 				works = send(c, fmt.Sprint(name, i%fleetSize), size)
 			} else {
@@ -158,6 +185,26 @@ func (n *neighbourRun) publish(l *load, p *probe) {
 		}
 		c.Disconnect()
 	}
+}
+
+// send reports whether a message is acknowledged. Only one for the greedy sessions may be rejected or held back.
+func (n *neighbourRun) send(ctx context.Context, c *conn, m *packet.Publish) bool {
+	if string(m.Topic) == "n/readings" || n.evicts() {
+		return c.Publish(ctx, m)
+	}
+	if c.mayBeBlocked = n.policy == "block"; c.mayBeBlocked {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Second)
+		defer cancel()
+	}
+	asked := time.Now()
+	m.PacketID = 1
+	c.Send(m)
+	a, ok := servertest.Await[*packet.Ack](ctx, c.Conn, "the acknowledgement on "+string(m.Topic), nil)
+	if !ok && c.mayBeBlocked {
+		n.waits++
+	}
+	return ok && !servertest.QueueOverflows.If(n.policy == "reject" && a.Code == packet.CodeQuotaExceeded) && c.Succeeded(asked, "PUBLISH", a.Code)
 }
 
 // settleNeighbours ends the load, and lets each session read what it has kept.
@@ -185,7 +232,7 @@ func (l *load) settleNeighbours() {
 	if lost > 0 && most < smallestDisk/10 {
 		w.Violate(whoPays, "", "%d messages were deleted, although the longest queue has only %d bytes", lost, most)
 	}
-	if lost > 0 {
+	if lost > 0 || n.waits > 0 {
 		w.Count("shortages")
 	}
 	if err := w.removeHistory(n.fork(), floodedHistory); err != nil {
@@ -225,7 +272,9 @@ func (n *neighbourRun) check(w *world, r *rand.Rand, x neighbour) (bytes int, dr
 		}
 		return err
 	})
-	if err != nil || lost > 0 && !servertest.QueueOverflows.If(!x.isInnocent) || dropped > lost+uncertain || dropped < lost && !x.expires {
+	mayDrop := !x.isInnocent && n.policy != "block"
+	if err != nil || lost > 0 && !servertest.QueueOverflows.If(mayDrop || x.expires) || dropped > 0 && !mayDrop ||
+		dropped > lost+uncertain || dropped < lost && !x.expires {
 		w.Violate(whoPays, x.name, "%s has %d bytes, lacks %d acknowledged messages and %d others, and %d count as dropped (%v)", x.name, bytes, lost, uncertain, dropped, err)
 	}
 	return bytes, dropped

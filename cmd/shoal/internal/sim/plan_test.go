@@ -54,8 +54,8 @@ func (p plan) run(t *testing.T, h *servertest.History) {
 	if p.has("histories") {
 		p.histories = newHistoryRun(p.seed)
 	}
-	if p.has("neighbours") { // with another policy they would keep what they have borrowed
-		p.neighbours, p.overflow = newNeighbourRun(p.seed), "drop-oldest"
+	if p.has("neighbours") {
+		p.neighbours = newNeighbourRun(p.seed, p.overflow)
 	}
 	w := newWorld(t, h, r, p.settings)
 	l := w.newLoad()
