@@ -16,7 +16,7 @@ import (
 // On a tight disk, so many queues and histories of a shard get quotas of their own, and so many owners.
 const (
 	maxQueueQuotas = 8
-	maxOwnerQuotas = 32
+	maxOwnerQuotas = 64
 )
 
 // Poller fetches facts for the leader of a shard. A Planner asks only for those that it needs.
@@ -103,7 +103,7 @@ type draft struct {
 	// growth is what all queues of the shard may add. excess is what is pinned beyond the capacity: queues that block may exceed the
 	// shard's quota by a margin, which must not begin anew with each round.
 	growth, excess uint64
-	// owners has the quota for each unlisted queue of the owners that have pinned much.
+	// owners has the quota for each unlisted queue of the owners that have pinned much, or are stopped.
 	owners map[uint64]uint64
 }
 
@@ -120,11 +120,11 @@ func (f *facts) plan() *Plan {
 		limit := f.nextLimit(node, a)
 		a.Limit, a.Capacity = limit.Bytes, max(f.Disks[node].GetRoom(), limit.Bytes+limit.Bytes/64)
 		d.room.Disks, d.room.Capacity = append(d.room.Disks, limit), min(d.room.Capacity, a.Capacity)
-		d.evictFor(a)
-		d.limitGrowth(node, a)
 		if f.HasOwnerQuotas {
 			d.limitOwners(a)
 		}
+		d.evictFor(a)
+		d.limitGrowth(node, a)
 	}
 	d.finish()
 	p := &Plan{Room: d.room, Outlook: d.outlook, before: f.Shard}
@@ -141,8 +141,25 @@ func (d *draft) evictFor(a *diskAccount) {
 			continue
 		}
 		if d.evicted[i] = max(d.evicted[i], e.Amounts[a.own+i]); e.Stopped[a.own+i] && s.Spare == 0 {
-			d.room.OtherQueues = new(min(s.Stored, cmp.Or(d.room.GetOtherQueues(), s.Stored)))
+			d.stopLike(&s)
 		}
+	}
+}
+
+// stopLike stops the unlisted queues of an owner at the size of s. If that owner is one of a crowd that the report cannot list,
+// it stops those of all owners.
+func (d *draft) stopLike(s *Source) {
+	_, hasQuota := d.owners[s.User]
+	if d.HasOwnerQuotas && (hasQuota || !slices.ContainsFunc(d.Own.Usages, func(u Usage) bool { return u.Owners > 0 })) {
+		d.limitOwner(s.User, s.Stored)
+		return
+	}
+	d.room.OtherQueues = new(min(s.Stored, cmp.Or(d.room.GetOtherQueues(), s.Stored)))
+}
+
+func (d *draft) limitOwner(owner, quota uint64) {
+	if other, known := d.owners[owner]; !known || quota < other {
+		d.owners[owner] = quota
 	}
 }
 
@@ -186,9 +203,8 @@ func (d *draft) limitOwners(a *diskAccount) {
 		d.growth = min(d.growth, Growth(less(a.Capacity, a.Used()), a.Used(), a.Used()))
 	}
 	for owner, bytes := range pinned {
-		quota := queueQuota(unpinned, bytes)
-		if other, known := d.owners[owner]; bytes >= unpinned && (!known || quota < other) {
-			d.owners[owner] = quota
+		if bytes >= unpinned {
+			d.limitOwner(owner, queueQuota(unpinned, bytes))
 		}
 	}
 }

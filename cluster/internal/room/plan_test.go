@@ -74,3 +74,24 @@ func TestQuotaDoesNotFollowExcess(t *testing.T) {
 		}
 	}
 }
+
+// TestStoppedQueuesStopNoOtherOwner: the disk is full, and the application is too small for a quota of its own. Only of a crowd of
+// owners, which no report can list, must all unlisted queues stop.
+func TestStoppedQueuesStopNoOtherOwner(t *testing.T) {
+	for _, tc := range []struct {
+		owners, queues uint64
+		stopsAll       bool
+	}{{1, 12, false}, {3, 12, false}, {100, 100, true}} {
+		sources := []Source{{Holding{Client: "app", User: 1000, Records: 10, Stored: 10}, 1}}
+		for i := range tc.queues {
+			bytes := 12_000 / tc.queues
+			sources = append(sources, Source{Holding{Client: fmt.Sprint("device", i), User: i % tc.owners, Records: bytes, Stored: bytes}, 1})
+		}
+		f := factsAt(11_500, sources...)
+		f.HasOwnerQuotas = true
+		want := f.plan().Room
+		if greedy, app := QuotaOf(want, "unlisted", 0, true), QuotaOf(want, "app", 1000, true); greedy > 12_000/tc.queues || (app != noQuota) != tc.stopsAll {
+			t.Errorf("%d owners: their queues may have %d bytes, and the application %d", tc.owners, greedy, app)
+		}
+	}
+}
