@@ -316,7 +316,7 @@ func TestReleaseFullBudgetWithEachPolicy(t *testing.T) {
 // fillQueue publishes until the queue of a client loses a message, or makes its publisher wait.
 func (n *node) fillQueue(client, topic string, size int) {
 	c, noise := n.connectAs(2, "filler"), rand.NewChaCha8([32]byte{1})
-	defer c.Disconnect()
+	defer c.Close() // a DISCONNECT would wait behind a blocked message
 	for n.session(client).Dropped == 0 {
 		for range 20 {
 			payload := make([]byte, size)

@@ -31,6 +31,9 @@ const (
 	readingBytes, readings = 1000, smallestDisk / 10 / 1100
 	fleetSize              = 12
 	floodedHistory         = "flooded"
+	// With a policy that never evicts, disks and bursts are so much larger: the greedy user keeps four fifths, and the others must
+	// fit into the rest.
+	pinnedFactor = 3
 )
 
 // neighbourRun has its own random source, so the other choices of a seed stay.
@@ -87,7 +90,7 @@ func (n *neighbourRun) evicts() bool { return n.policy == "drop-oldest" }
 func (n *neighbourRun) diskFlags() []string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	size := 2 * smallestDisk // the greedy user keeps four fifths, and the others must fit into the rest
+	size := pinnedFactor * smallestDisk
 	if n.evicts() {
 		size = pick(n.rand, 1, 1, 2, 4) * smallestDisk
 	}
@@ -123,6 +126,9 @@ func (l *load) beginNeighbours() {
 	r := n.fork()
 	err := w.command(r, "add the history "+floodedHistory, func(ctx context.Context, p *process) error {
 		d := &shoalpb.HistoryDefinition{Name: floodedHistory, Filters: []string{"n/noise"}, MaxBytes: 1 << 30}
+		if !n.evicts() { // or it would have a right to half of that rest
+			d.MaxBytes = smallestDisk / 16
+		}
 		return p.Node().ChangeHistory(ctx, &shoalpb.HistoryCommand{Action: shoalpb.HistoryCommand_ACTION_ADD, Definition: d})
 	})
 	if err != nil {
@@ -169,7 +175,7 @@ func (n *neighbourRun) publish(l *load, p *probe) {
 		name := pick(p.rand, "n/noise", "n/noise", "n/all", "brief", "n/device/")
 		count, pause := 240_000/size, time.Duration(0)
 		if !n.evicts() {
-			count *= 2
+			count *= pinnedFactor
 		}
 		// Each tail has a copy. A full burst would fill these small disks between two rounds of the leaders, and stay.
 		if !n.evicts() && name == "n/all" {
