@@ -17,6 +17,7 @@ var (
 	twoWriters          = servertest.NewException("If two publishers write one topic at once, the last message that a subscriber sees may not be the retained one.")
 	onlyFirstValue      = servertest.NewException("Only the first value of each topic is protected: a full queue drops later ones like any message, and at QoS 0 it blocks nobody.")
 	abandonedConnect    = servertest.NewException("A client that abandons a CONNECT and at once tries another node may need one more attempt.")
+	deletionTakesOver   = servertest.NewException("So may one that connects while an operator deletes its session.")
 	disconnectIsLost    = servertest.NewException("A Will is also published if the node died before it stored the client's DISCONNECT")
 	clocksJump          = servertest.NewException("If they jump ahead together, things expire early")
 	cleanMayHaveMissed  = servertest.NewException("A clean session that has missed a message of QoS 1 or 2, or a retained one.")

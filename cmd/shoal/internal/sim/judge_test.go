@@ -76,6 +76,9 @@ func (c *conn) Acknowledged(asked time.Time, what any) {
 }
 
 func (c *conn) Refused(asked time.Time, what any, code packet.Code) {
+	if deletionTakesOver.If(what == "CONNECT" && c.w.mayBeDeleted(c.Client) && c.w.mayBeEndedByOperator(c)) {
+		return
+	}
 	c.w.refused(c.to, c.Client, asked, fmt.Sprintf("refuses %v of %s: %v", what, c.Client, code))
 }
 
