@@ -139,17 +139,24 @@ func TestUnreadHistoryIsAQueue(t *testing.T) {
 				expectOutput(t, p, "20 messages", "session", "show", "app")
 
 				var expected time.Time // once the pause above has left the average of the growth
+				// A forecast is up to 5 s old. The quota of a disk is renewed only when what it leaves is wrong by an eighth.
+				accuracy := 10 * time.Second
 				for s := historyStatus(p); s.Messages == uint64(m.sent); s = historyStatus(p) {
 					if x := problemWith(p, "queue_filling", "("+limit+" of history h)"); x != nil && expected.IsZero() && m.sent >= 250 {
 						expected = time.Now().Add(time.Duration(*sessionDetails(p, "app").FullInSeconds) * time.Second)
+						if limit == "the disk space" {
+							accuracy += time.Until(expected) / 8
+						}
 						if x.Affected[0].Name != "app" || !strings.Contains(x.Action, "shoal history show h") {
 							t.Errorf("%+v", x)
 						}
 					}
-					m.publish(10)
-					time.Sleep(2 * time.Second)
+					for range 5 { // or a measurement would see now two bursts, now three
+						m.publish(2)
+						time.Sleep(400 * time.Millisecond)
+					}
 				}
-				if time.Since(expected).Abs() > 20*time.Second {
+				if time.Since(expected).Abs() > accuracy {
 					t.Errorf("the reader is overtaken at %v, and the forecast was %v", time.Now(), expected)
 				}
 
