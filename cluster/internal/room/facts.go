@@ -147,6 +147,14 @@ type diskAccount struct {
 	own int
 	// epochs has an element for each shard that has answered.
 	epochs map[uint32]uint64
+	// chosen is the capacity that the disk offers now. Capacity is higher while more than that is stored.
+	chosen uint64
+}
+
+// unpinned returns what is left of the capacity beside all pinned bytes. What was stored under a higher capacity does not count,
+// or it would be pinned for good. But a little always stays for the small owners.
+func (a *diskAccount) unpinned(all uint64) uint64 {
+	return min(less(a.Capacity, all), max(less(a.chosen, all), all/64))
 }
 
 // account returns that of a disk, without its limits.

@@ -119,6 +119,7 @@ func (f *facts) plan() *Plan {
 		a := f.account(f.Disks[node])
 		limit := f.nextLimit(node, a)
 		a.Limit, a.Capacity = limit.Bytes, max(f.Disks[node].GetRoom(), limit.Bytes+limit.Bytes/64)
+		a.chosen = f.Disks[node].GetRoom()
 		d.room.Disks, d.room.Capacity = append(d.room.Disks, limit), min(d.room.Capacity, a.Capacity)
 		if f.HasOwnerQuotas {
 			d.limitOwners(a)
@@ -173,7 +174,7 @@ func (d *draft) limitGrowth(node string, a *diskAccount) {
 	for _, i := range slices.Backward(d.listed) {
 		s, left := &d.sources[i], a.Left(a.own+i)
 		if d.HasOwnerQuotas && s.Spare == 0 {
-			left = min(left, Growth(less(a.Capacity, all), pinned[s.User], a.Usages[a.own+i].Size))
+			left = min(left, Growth(a.unpinned(all), pinned[s.User], a.Usages[a.own+i].Size))
 		}
 		if other, known := o.Left[s.Client]; !known || left < other {
 			o.Left[s.Client] = left
@@ -196,7 +197,7 @@ func (d *draft) limitGrowth(node string, a *diskAccount) {
 // rest is far from that, and would only need log entries.
 func (d *draft) limitOwners(a *diskAccount) {
 	pinned, all := a.pinned()
-	unpinned := less(a.Capacity, all)
+	unpinned := a.unpinned(all)
 	d.excess = max(d.excess, less(all, a.Capacity))
 	// Until the next round, only the quota of the shard stops a queue that is not listed yet.
 	if d.growth = min(d.growth, Growth(unpinned, 0, 0)); d.Own == nil { // all that is used may be one queue's
