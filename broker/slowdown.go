@@ -140,7 +140,7 @@ func (x *slowdowns) block(c *conn, topic, subscriber string) {
 	if x.blockedLogGate.allow(x.metrics.clock(), slowdownLogInterval) {
 		x.log.Warn("publishers wait, because a subscriber's queue is full and queue-overflow is block",
 			"client", c.accepted.clientID, "topic", topic, "subscriber", subscriber,
-			"remedy", "let the subscriber read, raise max-queued-messages and max-queued-bytes, or delete its session")
+			"remedy", "let the subscriber read, raise the limit that shoal health names, or delete its session")
 	}
 }
 

@@ -3,6 +3,8 @@ package leader
 import (
 	"context"
 	"log/slog"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/shoalmq/shoal/cluster/internal/room"
@@ -59,6 +61,8 @@ type queueLevels struct {
 	room        *room.Outlook // nil if it is not known
 	// noDisk has the clients whose tails have dropped messages lately for lack of disk, or make publishers wait.
 	noDisk map[string]bool
+	// blocking has clients whose queues make publishers wait. That begins before a shared limit is reached.
+	blocking map[string]bool
 }
 
 // measureQueues reads the sessions in steps, because messages for the shard wait meanwhile.
@@ -66,14 +70,14 @@ func (l *Lead) measureQueues(ctx context.Context) (x queueLevels) {
 	var own shard.QueueUsage
 	var memory room.Memory
 	var maxByMemory uint64
-	x.dropping, x.noDisk = map[string]bool{}, map[string]bool{}
+	x.dropping, x.noDisk, x.blocking = map[string]bool{}, map[string]bool{}, map[string]bool{}
 	setAside := map[string]bool{} // these queues have no limits of their own
 	l.shard.replica.Read(func(m *Machine) {
 		now := max(l.shard.replica.Clock().Now(), m.Clock())
 		own, memory = m.QueueUsage(), memoryOf(m)
 		x.countsTails, maxByMemory = m.Limits().QueuedCountsTails, m.DiskUsage().MaxByMemory
 		for _, s := range m.Blocking() {
-			x.noDisk[s.Client] = !x.countsTails
+			x.noDisk[s.Client], x.blocking[s.Client] = !x.countsTails, true
 		}
 		for _, loss := range m.RecentLosses(now) {
 			switch shard.QueueLimit(loss.Cause) {
@@ -207,6 +211,7 @@ func (t *trends) next(x queueLevels, now time.Time) *forecast {
 			f.noteFull(q.Client, shard.LimitBytes)
 		case q.TailMessages > 0 && x.disk != nil && (x.noDisk[q.Client] || x.disk.isFull(q.Client) || x.disk.recordRoom() == 0):
 			f.noteFull(q.Client, x.disk.limit())
+		case x.blocking[q.Client]: // see noteBlocking
 		case !x.dropping[q.Client]:
 			g := t.nextOfQueue(f, q, seconds)
 			if queues[q.Client] = g; q.TailMessages > 0 {
@@ -221,6 +226,7 @@ func (t *trends) next(x queueLevels, now time.Time) *forecast {
 			}
 		}
 	}
+	f.noteBlocking(x)
 	if len(spilling) > surelySpilling {
 		inMemory = append(inMemory, spilling...)
 	}
@@ -253,6 +259,20 @@ func (t *trends) nextOfQueue(f *forecast, q shard.QueueLevel, seconds float64) q
 	byCount := g.messages.forecast(q.Client, shard.LimitMessages, float64(q.MaxMessages-q.Messages), QueueForecast{})
 	f.expect(g.bytes.forecast(q.Client, shard.LimitBytes, float64(q.MaxBytes-q.Bytes), byCount))
 	return g
+}
+
+// noteBlocking counts a queue as full if it makes publishers wait, however short it is. If it is within its own limits, a shared
+// one has stopped it. That for all queues stops none before half is used.
+func (f *forecast) noteBlocking(x queueLevels) {
+	limit := shard.LimitDisk
+	if x.used > x.left {
+		limit = shard.LimitTotal
+	}
+	for _, client := range slices.Sorted(maps.Keys(x.blocking)) {
+		if _, isNoted := f.fullIn[client]; !isNoted {
+			f.noteFull(client, limit)
+		}
+	}
 }
 
 // noteMemoryFull names the longest queue that the limit for all queues stops, and no other limit.

@@ -77,3 +77,17 @@ func TestOutlookIsBounded(t *testing.T) {
 		t.Errorf("%+v", q)
 	}
 }
+
+// TestQueueThatBlocksIsFull: although it leaves a part of a shared limit to others, or is too short to be measured.
+func TestQueueThatBlocksIsFull(t *testing.T) {
+	long := shard.QueueLevel{Client: "worker", Messages: 1200, MaxMessages: 1 << 30, Bytes: 1 << 20, MaxBytes: 1 << 30}
+	for limit, x := range map[shard.QueueLimit]queueLevels{
+		shard.LimitTotal: {queues: []shard.QueueLevel{long}, used: 1200, left: 700, countsTails: true},
+		shard.LimitDisk:  {used: 8, left: 100_000},
+	} {
+		x.blocking = map[string]bool{"worker": true}
+		if full := new(trends).next(x, time.Now()).Full.Named; len(full) != 1 || full[0].Client != "worker" || full[0].Limit != limit {
+			t.Errorf("want %s, but full are %+v", limit, full)
+		}
+	}
+}
