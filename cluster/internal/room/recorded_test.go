@@ -49,9 +49,6 @@ type record struct {
 // TestRecordedRounds: in formats 14 and 15, leaders of several releases share a disk, and must come to the same plans. The
 // recording has rounds of real nodes under load and faults.
 func TestRecordedRounds(t *testing.T) {
-	if testing.Short() {
-		t.Skip("plans hundreds of rounds with full disks")
-	}
 	file, err := os.Open("testdata/recorded.jsonl.gz")
 	if err != nil {
 		t.Fatal(err)
