@@ -92,6 +92,7 @@ var floors = []floor{
 	inShoal("internal/connector/target", "").without(frontEnds...),
 	inShoal("internal/connector/sparkplug", "./internal/connector/target").without(frontEnds...),
 	inShoal("internal/connector/field", "./internal/value ./internal/connector/sparkplug ./internal/connector/target").without(frontEnds...),
+	inShoal("internal/payload", "./internal/connector/field ./internal/connector/sparkplug ./internal/connector/target").without(frontEnds...),
 	inShoal("internal/connector/credential", "./internal/value broker/watch").without(frontEnds...),
 	inShoal("internal/connector/section", targetParts+" broker/packet broker/topic").without(frontEnds...).neverReaching(nodeAndDrivers...),
 	inShoal("internal/connector/postgres", targetParts).without(frontEnds...),
@@ -114,8 +115,8 @@ var floors = []floor{
 	inShoal("internal/users", "broker cluster proto").without(frontEnds...).neverReaching(apiAndDrivers...),
 	inShoal("internal/devices", "broker cluster storage/durable").without(frontEnds...).neverReaching(apiAndDrivers...),
 	inShoal("internal/topics", "broker proto").without(frontEnds...).neverReaching(apiAndDrivers...),
-	inShoal("internal/histories", "broker cluster proto ./internal/applied ./internal/connector/field ./internal/topics").without(frontEnds...).neverReaching(apiAndDrivers...),
-	inShoal("internal/readings", "broker cluster proto ./internal/histories").without(frontEnds...).neverReaching(apiAndDrivers...),
+	inShoal("internal/histories", "broker cluster proto ./internal/applied ./internal/connector/sparkplug ./internal/payload ./internal/topics").without(frontEnds...).neverReaching(apiAndDrivers...),
+	inShoal("internal/readings", "broker cluster proto ./internal/connector/sparkplug ./internal/payload").without(frontEnds...).neverReaching(apiAndDrivers...),
 	inShoal("internal/agreement", "broker/access cluster/task").without(frontEnds...),
 	inShoal("internal/losses", "").without(frontEnds...),
 	inShoal("internal/health", "broker/history broker/session cluster/task ./internal/agreement").without(frontEnds...),
@@ -156,7 +157,7 @@ func (f floor) neverReaching(packages ...string) floor { f.never = packages; ret
 const (
 	shoalDir     = "cmd/shoal"
 	targetParts  = " ./internal/value ./internal/connector/target ./internal/connector/field ./internal/connector/credential ./internal/connector/section"
-	services     = " broker cluster storage proto ./internal/connector ./internal/users ./internal/tickets ./internal/headroom ./internal/lastbackup ./internal/topics ./internal/devices ./internal/agreement ./internal/health ./internal/histories ./internal/readings ./internal/losses ./explain"
+	services     = " broker cluster storage proto ./internal/connector ./internal/users ./internal/tickets ./internal/headroom ./internal/lastbackup ./internal/topics ./internal/devices ./internal/agreement ./internal/health ./internal/histories ./internal/payload ./internal/readings ./internal/losses ./explain"
 	processParts = " ./internal/dialer ./cli ./internal/config ./internal/buildinfo ./internal/logqueue ./internal/system ./internal/value"
 	commands     = " ./internal/server ./operate ./pubsub ./mosquitto"
 )

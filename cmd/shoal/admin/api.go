@@ -35,8 +35,8 @@ type endpoint struct {
 	fileName string // file name of the download
 	// hasLargeBody means that the body may be large and take partTimeout.
 	hasLargeBody bool
-	// hasManyFilters means that the parameter filter may be repeated.
-	hasManyFilters bool
+	// repeated is the parameter that may be given several times, or "".
+	repeated string
 }
 
 // request is a request while it is being answered.
@@ -129,9 +129,9 @@ func (e endpoint) withRole(r Role) endpoint {
 	return e
 }
 
-// withManyFilters returns the endpoint with a parameter filter that may be repeated. It is not in Query.
-func (e endpoint) withManyFilters() endpoint {
-	e.hasManyFilters = true
+// withMany returns the endpoint with a parameter that may be repeated. It is not in Query.
+func (e endpoint) withMany(param string) endpoint {
+	e.repeated = param
 	return e
 }
 

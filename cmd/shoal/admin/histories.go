@@ -30,9 +30,9 @@ var historyEndpoints = []endpoint{
 	get("/api/v1/history", showHistory, "name"),
 	post("/api/v1/history/change", changeHistory),
 	post("/api/v1/history/remove", removeHistory),
-	get("/api/v1/history/messages", readHistory, paged("name", "filter", "since", "until")...).withRole(Read).withManyFilters(),
-	get("/api/v1/history/stats", historyStats, "name", "filter", "since", "until", "field", "interval", "cursor").withRole(Read).withManyFilters(),
-	get("/api/v1/readings", listReadings, "search", "filter", "client", "silent_for", "limits", "only", "order", "limit").withRole(Read),
+	get("/api/v1/history/messages", readHistory, paged("name", "filter", "since", "until")...).withRole(Read).withMany("filter"),
+	get("/api/v1/history/stats", historyStats, "name", "filter", "since", "until", "field", "interval", "cursor").withRole(Read).withMany("filter"),
+	get("/api/v1/readings", listReadings, paged("search", "filter", "client", "field", "silent_for", "limits", "only", "order", "problems_first")...).withRole(Read).withMany("field"),
 }
 
 // withHistory calls f for the history with a name, and converts its errors.

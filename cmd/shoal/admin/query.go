@@ -74,8 +74,9 @@ type Query struct {
 	Interval     time.Duration
 
 	// These are those of readings.Query.
-	order        readings.Order
-	only, limits string
+	order         readings.Order
+	only, limits  string
+	problemsFirst bool
 	// count is that of devices.Query.
 	count bool
 }
@@ -156,6 +157,7 @@ var parameters = map[string]func(q *Query, v string) error{
 		_, err := readings.ParseLimits(v)
 		return err
 	},
+	"problems_first":  boolParam(func(q *Query) *bool { return &q.problemsFirst }),
 	"count":           boolParam(func(q *Query) *bool { return &q.count }),
 	"all":             boolParam(func(q *Query) *bool { return &q.All }),
 	"denied":          boolParam(func(q *Query) *bool { return &q.Denied }),
@@ -247,7 +249,7 @@ func (e *endpoint) parseQuery(raw string) (Query, error) {
 		switch {
 		case !slices.Contains(e.params, name):
 			return q, fmt.Errorf("unknown parameter %q: want %s", name, cmp.Or(strings.Join(e.params, ", "), "none"))
-		case name == "filter" && e.hasManyFilters: // the endpoint checks them
+		case name == e.repeated: // the endpoint checks them
 			continue
 		case len(values[name]) > 1:
 			return q, fmt.Errorf("parameter %q is given %d times", name, len(values[name]))

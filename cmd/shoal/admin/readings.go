@@ -2,6 +2,8 @@ package admin
 
 import (
 	"context"
+	"fmt"
+	"net/http"
 	"time"
 
 	"github.com/shoalmq/shoal/broker/access"
@@ -20,11 +22,28 @@ func listReadings(r *request) (readings.List, error) {
 		return readings.List{Items: []readings.Row{}, Histories: []string{}}, nil
 	}
 	limits, _ := readings.ParseLimits(q.limits) // nil for none: parseQuery has checked it
+	fields, err := fieldsOf(r)
+	if err != nil {
+		return readings.List{}, err
+	}
+	if q.order.ProblemsFirst = q.problemsFirst; q.Cursor != "" && q.order != (readings.Order{}) {
+		return readings.List{}, &Refusal{http.StatusBadRequest, "cursor: is only for the order topic, without problems_first"}
+	}
 	l, err := r.backend.Readings.List(r.Context(), readings.Query{
 		Filter: q.Filter, Search: q.Search, Client: q.Client, StaleAfter: q.SilentFor, Limits: limits, Only: q.only, Order: q.order, Limit: q.Limit,
+		Fields: fields, After: q.Cursor,
 	})
 	if len(l.Items) > 0 && !r.guard.readers.note(r.token.Name, "\x00\x00\x00"+q.Filter+"\x00"+q.Client, time.Now()) { // no history has this key
 		r.logChange(err, "topic", access.Logged(q.Filter), "client", access.Logged(q.Client))
 	}
 	return l, err
+}
+
+// fieldsOf returns the values of the parameter field. An empty one names a payload that is one value.
+func fieldsOf(r *request) ([]string, error) {
+	fields := r.URL.Query()["field"]
+	if len(fields) > readings.MaxFields {
+		return nil, &Refusal{http.StatusBadRequest, fmt.Sprintf("field: want at most %d", readings.MaxFields)}
+	}
+	return fields, nil
 }

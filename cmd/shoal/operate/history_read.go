@@ -156,12 +156,13 @@ func historyStatsCommand() *cobra.Command {
 		Long: "Print minimum, mean and maximum of a number, by topic and interval.\n\n" + timesHelp + `
 
 Intervals are aligned to UTC. With --align they follow the local clock, which TZ sets,
-and weeks begin on Monday. A number may be in quotes, and true counts as 1.`,
+and weeks begin on Monday. A number may be in quotes, have a unit such as °C or a clear
+decimal comma, and true counts as 1.`,
 		Example: "  shoal history stats plant --topic 'plant/+/+/data' --field temperature --interval 15m --since 1d\n" +
 			"  shoal history stats plant --field parts --interval 8h --align 06:00 --since yesterday",
 	}
 	q := historyQueryFlags(cmd)
-	field := cmd.Flags().String("field", "", "the number in a JSON payload, such as motor.rpm or values.0; without it, the whole payload")
+	field := cmd.Flags().String("field", "", "the number in a JSON payload, such as motor.rpm, samples.0 or values[temp].v, or a Sparkplug metric; without it, the whole payload")
 	interval := cmd.Flags().Duration("interval", time.Hour, "the length of an interval")
 	align := cmd.Flags().String("align", "", "a local time at which an interval begins, such as 00:00 for days or 06:00 for shifts")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -191,8 +192,13 @@ and weeks begin on Monday. A number may be in quotes, and true counts as 1.`,
 			meter.printf("reading: %d intervals so far", len(all))
 		}
 		rows := newRowWriter(cmd.OutOrStdout(), q.output.String(), intervalFormat)
-		if err := errors.Join(rows.write(all.Sorted()), rows.close()); err != nil {
+		intervals := all.Sorted()
+		if err := errors.Join(rows.write(intervals), rows.close()); err != nil {
 			return err
+		}
+		if x := firstMixed(intervals); x != nil {
+			fmt.Fprintf(cmd.ErrOrStderr(), "warning: %q is a position, and on %s the item there changes, so these figures mix several; name one by its key, such as --field %s\n",
+				*field, quoteName(x.Topic), quoteName(x.Item))
 		}
 		if *align == "" && len(all) > 0 && *interval > time.Hour && offsetOf(time.Now())%*interval != 0 {
 			fmt.Fprintln(cmd.ErrOrStderr(), "note: these intervals follow UTC; --align 00:00 begins them at local midnight")
@@ -205,6 +211,16 @@ and weeks begin on Monday. A number may be in quotes, and true counts as 1.`,
 		return q.end(cmd, len(all)+int(skipped))
 	}
 	return cmd
+}
+
+// firstMixed returns an interval of a topic whose numbers come from different items of a list, or nil.
+func firstMixed(sorted []histories.Interval) *histories.Interval {
+	for i, x := range sorted {
+		if x.Mixed || i > 0 && x.Topic == sorted[i-1].Topic && x.Item != sorted[i-1].Item {
+			return &sorted[i]
+		}
+	}
+	return nil
 }
 
 // intervals returns those of the result, and the length of their parts for which the node is asked.

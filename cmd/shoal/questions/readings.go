@@ -8,7 +8,7 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-var askReadings = newQuestion("readings", func(n *Node, p readings.Part) readings.List { return n.Readings.List(p) })
+var askReadings = newQuestion("readings", func(n *Node, p readings.Part) readings.Answer { return n.Readings.List(p) })
 
 // HistoryLeaders implements readings.Cluster.
 type HistoryLeaders struct{ Node *Node }
@@ -19,6 +19,6 @@ func (h HistoryLeaders) Histories(ctx context.Context) (cluster.Page[*shoalpb.Hi
 }
 
 // Readings implements readings.Cluster.
-func (h HistoryLeaders) Readings(ctx context.Context, node string, p readings.Part) (readings.List, error) {
+func (h HistoryLeaders) Readings(ctx context.Context, node string, p readings.Part) (readings.Answer, error) {
 	return askIfUp(ctx, askReadings, h.Node, node, p)
 }

@@ -78,11 +78,8 @@ func cursorText(c *shoalpb.HistoryCursor, offset uint64) string {
 
 // scan offers the messages of a query to take, in the order of their arrival, until it refuses one or the budget is
 // spent. most is about how many it wants.
-func (s *Service) scan(ctx context.Context, q *Query, most int, take func(*shoalpb.Message) bool) (p Progress, err error) {
-	c, err := s.open(ctx, q)
-	if err != nil {
-		return p, err
-	}
+func (s *Service) scan(ctx context.Context, c *shoalpb.HistoryCursor, most int, take func(*shoalpb.Message) bool) (p Progress, err error) {
+	name := c.Name
 	select {
 	case s.turns <- struct{}{}:
 		defer func() { <-s.turns }()
@@ -92,7 +89,7 @@ func (s *Service) scan(ctx context.Context, q *Query, most int, take func(*shoal
 	for steps := 0; steps < maxSteps && most > 0 && (steps == 0 || hasTimeLeft(ctx)); steps++ {
 		reply, err := s.node.Leads.AskHistory(ctx, &shoalpb.HistoryRequest{Name: c.Name, Cursor: c, Limit: uint32(min(most, stepMessages)), Bytes: stepBytes})
 		if err != nil || reply.Next.GetId() != c.Id {
-			return p, cmp.Or(err, notFound(q.Name))
+			return p, cmp.Or(err, notFound(name))
 		}
 		c, p.Missed, most = reply.Next, reply.Next.Missed, most-len(reply.Messages)
 		for _, m := range reply.Messages {
@@ -143,8 +140,12 @@ type Messages struct {
 // Messages returns up to limit messages of a query.
 func (s *Service) Messages(ctx context.Context, q Query, limit int) (page Messages, err error) {
 	page.Items = []Message{}
+	c, err := s.open(ctx, &q)
+	if err != nil {
+		return page, err
+	}
 	bytes := 0
-	page.Progress, err = s.scan(ctx, &q, limit, func(m *shoalpb.Message) bool {
+	page.Progress, err = s.scan(ctx, c, limit, func(m *shoalpb.Message) bool {
 		if bytes += m.SizeVT(); bytes > maxPageBytes && len(page.Items) > 0 {
 			return false
 		}

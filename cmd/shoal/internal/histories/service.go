@@ -43,12 +43,16 @@ type Service struct {
 	log      *slog.Logger
 	declared declarations
 	// turns bounds the queries that run at once, and so their memory and processor time.
-	turns chan struct{}
+	turns  chan struct{}
+	births *births
 }
 
 // New returns the service of a node whose configuration declares some histories. They are added by Run.
 func New(node *cluster.Node, log *slog.Logger, dataDir string, declared []Definition) *Service {
 	s := &Service{node: node, log: log, declared: declarations{changed: task.NewSignal()}, turns: make(chan struct{}, max(runtime.GOMAXPROCS(0)/2, 2))}
+	s.births = newBirths(func(ctx context.Context, r *shoalpb.HistoryRequest) (*shoalpb.HistoryReply, error) {
+		return node.Leads.AskHistory(ctx, r)
+	})
 	s.declared.applied = applied.At[Definition](filepath.Join(dataDir, appliedName))
 	s.Declare(declared)
 	return s

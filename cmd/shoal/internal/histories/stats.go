@@ -1,22 +1,19 @@
 package histories
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"math"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
-	"github.com/tidwall/gjson"
-
-	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/field"
+	"github.com/shoalmq/shoal/broker/history"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/sparkplug"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/payload"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -31,6 +28,11 @@ type Interval struct {
 	Min   float64   `json:"min"`
 	Mean  float64   `json:"mean"`
 	Max   float64   `json:"max"`
+	// Item is present if the field names a position, and the item there has a key. It is the field's name by that key, such as
+	// values[temp].v. If it differs between intervals, so does what was measured.
+	Item string `json:"item,omitempty"`
+	// Mixed: the numbers of this interval are from several items, of which item is the first.
+	Mixed bool `json:"mixed,omitempty"`
 }
 
 // Stats is a page of statistics. An interval may go on in the next page.
@@ -58,9 +60,10 @@ func (x *Interval) key() intervalKey { return intervalKey{x.Topic, x.Start.UnixM
 func (all Intervals) Add(x Interval) {
 	if was, has := all[x.key()]; has {
 		share := float64(x.Count) / float64(was.Count+x.Count)
-		x = Interval{was.Topic, was.Start, was.Count + x.Count, min(was.Min, x.Min), was.Mean + (x.Mean-was.Mean)*share, max(was.Max, x.Max)}
+		x = Interval{was.Topic, was.Start, was.Count + x.Count, min(was.Min, x.Min), was.Mean + (x.Mean-was.Mean)*share, max(was.Max, x.Max),
+			was.Item, was.Mixed || x.Mixed || was.Item != x.Item}
 	} else {
-		x.Topic = strings.Clone(x.Topic) // it may keep a whole page of messages in memory
+		x.Topic, x.Item = strings.Clone(x.Topic), strings.Clone(x.Item) // they may keep a whole page of messages in memory
 	}
 	all[x.key()] = x
 }
@@ -72,63 +75,62 @@ func (all Intervals) Sorted() []Interval {
 	return list
 }
 
-// Stats returns minimum, mean and maximum of a field in JSON payloads, for each topic and interval. name is "" if the
-// payloads are plain numbers. Intervals begin at multiples of every since 1970.
+// Stats returns minimum, mean and maximum of a field, for each topic and interval. Package payload has the names of fields.
 func (s *Service) Stats(ctx context.Context, q Query, name string, every time.Duration) (page Stats, err error) {
-	path, err := field.JSONPath(name)
+	field, err := payload.ParseField(name)
 	if err != nil {
 		return page, Invalid{fmt.Errorf("field %.100q: %w", name, err)}
 	}
 	if every < time.Millisecond {
 		return page, Invalid{errors.New("interval: want a time of 1ms or more, such as 5m")}
 	}
+	c, err := s.open(ctx, &q)
+	if err != nil {
+		return page, err
+	}
+	asked := &shoalpb.HistoryCursor{Filters: q.Filters}
+	c.Filters = withBirths(q.Filters)
+	var reader payload.Reader
+	var failure error
 	all, size, step := Intervals{}, 0, uint64(every.Microseconds())
-	page.Progress, err = s.scan(ctx, &q, math.MaxInt, func(m *shoalpb.Message) bool {
-		n, ok := numberIn(m.Payload, path)
-		if !ok {
-			page.WithoutNumber++
-			return true
-		}
-		x := Interval{m.Topic, time.UnixMicro(int64(m.ReceivedUs - m.ReceivedUs%step)).UTC(), 1, n, n, n}
-		if _, has := all[x.key()]; !has {
-			if size += len(x.Topic); len(all) >= maxIntervals || size > maxPageBytes {
+	page.Progress, err = s.scan(ctx, c, math.MaxInt, func(m *shoalpb.Message) bool {
+		x := Interval{Topic: m.Topic, Start: time.UnixMicro(int64(m.ReceivedUs - m.ReceivedUs%step)).UTC(), Count: 1}
+		var birth *payload.Birth
+		if t, ok := sparkplug.ParseTopic(m.Topic); ok && t.IsData() {
+			if birth, failure = s.births.at(ctx, c, t, m.History.Offset); failure != nil {
 				return false
 			}
+		} else if ok && t.IsBirth() && history.Selects(asked, payload.DataTopic(t)) {
+			x.Topic = payload.DataTopic(t)
 		}
-		all.Add(x)
+		if _, has := all[x.key()]; !has && (len(all) >= maxIntervals || size > maxPageBytes) {
+			return false
+		}
+		before, hasNumber := len(all), false
+		for _, r := range reader.Find(m.Topic, m.Payload, &field, birth) {
+			if n, _ := r.Value(); !math.IsNaN(n) {
+				if x.Min, x.Mean, x.Max, x.Item, hasNumber = n, n, n, "", true; r.Name != name {
+					x.Item = r.Name[:min(len(r.Name), payload.MaxNameBytes)]
+				}
+				all.Add(x)
+			}
+		}
+		if size += (len(all) - before) * (len(x.Topic) + len(x.Item)); !hasNumber {
+			page.WithoutNumber++
+		}
 		return true
 	})
 	page.Items = all.Sorted()
-	return page, err
+	return page, cmp.Or(err, failure)
 }
 
-// numberIn returns the figure at a path of gjson: a number, also in quotes, or 1 and 0 for true and false.
-func numberIn(payload []byte, path string) (float64, bool) {
-	payload = bytes.TrimPrefix(payload, []byte("\ufeff"))
-	text := ""
-	if path == "" && len(payload) <= maxNumberBytes {
-		text = string(payload)
-	} else if path != "" && json.Valid(payload) {
-		text = gjson.GetBytes(payload, path).Raw
+// withBirths adds filters for the births of Sparkplug B, which have the first values of the topics for data.
+func withBirths(filters []string) []string {
+	all := slices.Clone(filters)
+	for _, f := range filters {
+		if births := sparkplug.ChangeType(f, "DATA", "BIRTH"); births != f && (strings.Contains(f, "spBv1.0/") || strings.HasPrefix(f, "+/")) {
+			all = append(all, births)
+		}
 	}
-	return Number(text)
+	return all
 }
-
-// Number returns the figure in a value of JSON.
-func Number(text string) (float64, bool) {
-	if text = strings.TrimSpace(text); len(text) >= 2 && text[0] == '"' && text[len(text)-1] == '"' {
-		text = text[1 : len(text)-1]
-	}
-	switch {
-	case text == "true":
-		return 1, true
-	case text == "false":
-		return 0, true
-	case text == "" || text[0] > '9' || len(text) > maxNumberBytes || strings.ContainsAny(text, "xX_"):
-		return 0, false
-	}
-	n, err := strconv.ParseFloat(text, 64)
-	return n, err == nil && math.Abs(n) < 1e300 // no NaN, and differences do not overflow
-}
-
-const maxNumberBytes = 64

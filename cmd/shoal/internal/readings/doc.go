@@ -1,18 +1,29 @@
-// Package readings has the latest values of all topics in the histories, for the console's page of readings.
+// Package readings has the latest values of all topics in the histories, for the console, the command line and Prometheus.
 //
-// The leader of a history keeps an index of it in memory: for each topic the fields of its last message, and samples
-// for a small chart. The index is no part of the replicated state. A new leader builds its own.
+// The leader of a history keeps an index of it in memory: for each topic the last value of each field, and samples for a
+// small chart. The index is no part of the replicated state. A new leader builds its own.
+//
+// # Invariants
+//
+// A number in an answer is what a fold over the whole history would give. Otherwise the answer says why it has none.
+//
+//   - Records are read from the newest to the oldest, and each is read in full. So all from index.frontier on are known,
+//     and a value that lies there is the latest. An older one is "still reading".
+//   - What was left out for lack of room leaves a mark, and nothing from before the mark gets in: entry.lostEnd for
+//     fields, and losses for topics. Otherwise an older record would bring an old value back.
+//   - An entry has what each name had last, in whatever order the records came. All that depends on other records is
+//     decided for each answer, by a view: an alias of Sparkplug B, a position, a null in place of an object.
 //
 // # Cost
 //
-// Nothing runs unless somebody asks. A request first reads what the index lacks, the newest records first, and at most
-// once a second however many pages are open (see pauseFactor). So the first answer has the topics that are active, and later ones add
-// those that stopped long ago. Most records cost only a look at their topic. Publishers do no work for the index, and
-// reading the past gives way to them: see pastShare.
+// Nothing runs unless somebody asks. A request first reads what the index lacks, so it sees all that was acknowledged
+// before it. Publishers do no work for the index, and reading the past gives way to them: see pastShare. A scraper
+// asks too seldom to catch up by itself, so for it the index goes on reading: see Query.Follow.
 //
 // A request selects and sorts at the leader, so only the rows of one screen leave it.
 //
 // # Locks
 //
-// index.turn is held while files are read. The mutexes are never held during I/O, or together with another lock.
+// index.turn is held while files are read. Who holds one may only try to take another. The mutexes are never held during
+// I/O, and no other lock is taken under them.
 package readings

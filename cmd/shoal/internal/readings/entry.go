@@ -4,194 +4,297 @@ import (
 	"math"
 	"slices"
 	"strings"
-	"time"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/payload"
 )
 
 const (
-	// A topic has up to maxSamples samples, at most one in each step. Its step doubles whenever they are full, so a
-	// young topic has a chart at once, and an old one that of about an hour. A slow one reaches back further.
-	maxSamples = 32
-	minStepUs  = uint64(250 * time.Millisecond / time.Microsecond)
-	maxStepUs  = 512 * minStepUs
-	// fieldLifeUs is how long a field outlasts its last message, if later ones lack it.
-	fieldLifeUs = uint64(time.Hour / time.Microsecond)
+	// maxValues bounds the fields of a topic. The position of an item counts as one.
+	maxValues = 4096
+	// Beyond fewValues, a map finds a name.
+	fewValues = 16
 
-	// About what these take, without their texts.
-	entryBytes, valueBytes, sampleBytes = 200, 80, 4
+	// About what these take, with their places in maps and lists, and without their texts.
+	entryBytes, extrasBytes, valueBytes, nameBytes, placeBytes, headerBytes = 144, 96, 48, 80, 48, 16
 )
 
-// entry is what an index knows of a topic. Messages may be added in any order, and more than once.
+// entry is what an index knows of a topic. Messages may be added in any order, and more than once. Most entries of a large
+// fleet have only this and their values, so each word counts.
 type entry struct {
 	topic string
-	// These describe the last message.
-	publisher      string
-	offset, wallUs uint64
-	isCut          bool // it has fields for which there was no room
+	// These describe the last message. end is its offset plus 1, here and below.
+	publisher   string
+	end, wallUs uint64
+	// lostEnd is the end of the last message of which a field was left out for lack of room.
+	lostEnd uint64
+	values  []value
+	extras  *extras // may be nil
+	// textBytes is the size of the texts of its values.
+	textBytes int32
+	// isRepeated: it has had more than one message.
+	isRepeated bool
+}
 
-	values []value
-	// oldest is the lowest offset of the values. It is below offset if the topic's messages differ in their fields.
-	oldest uint64
-	// samples are ascending wall times. It is nil if there was no memory for a chart.
-	samples []uint64
-	stepUs  uint64
+// extras is what only some entries have.
+type extras struct {
+	places map[string]int // in entry.values, beyond fewValues
+	chart  *chart
+	// cutEnd is the end of the last message with a field that package payload never returns.
+	cutEnd uint64
+	life   payload.Life
+	// node is the topic of a device's edge node, for Sparkplug B.
+	node        string
+	birthUs     uint64
+	isSparkplug bool
 }
 
 // value is the latest one of a field.
 type value struct {
-	field
-	offset, wallUs uint64
-	// trend has the number at each of entry.samples, or NaN. It is relative to base, so that a large counter keeps its
-	// last digits. It is nil until a sample has a number.
-	trend []float32
-	base  float64
+	name        *name
+	text        *string // nil for ""
+	number      float64
+	end, wallUs uint64
+	kind        payload.Kind
+	// hasChanged: a position has had different keys.
+	hasChanged bool
 }
 
+func (v *value) textOrEmpty() string {
+	if v.text == nil {
+		return ""
+	}
+	return *v.text
+}
+
+// name is that of a field, which many topics share.
+type name struct {
+	text string
+	uses int
+}
+
+// names has the names of an index.
+type names struct {
+	byText map[string]*name
+	bytes  int
+}
+
+func (all *names) use(text string) *name {
+	n := all.byText[text]
+	if n == nil {
+		n = &name{text: strings.Clone(text)}
+		all.byText[n.text], all.bytes = n, all.bytes+nameBytes+len(text)
+	}
+	n.uses++
+	return n
+}
+
+func (all *names) release(n *name) {
+	if n.uses--; n.uses == 0 {
+		delete(all.byText, n.text)
+		all.bytes -= nameBytes + len(n.text)
+	}
+}
+
+// allocated is about what the runtime gives to a small object.
+func allocated(bytes int) int { return (bytes + 15) &^ 15 }
+
+func textBytes(text *string) int32 {
+	if text == nil {
+		return 0
+	}
+	return int32(headerBytes + allocated(len(*text)))
+}
+
+// bytes leaves out the chart, and the names.
 func (e *entry) bytes() int {
-	n := entryBytes + len(e.topic) + len(e.publisher) + 8*cap(e.samples) + valueBytes*cap(e.values)
-	for i := range e.values {
-		v := &e.values[i]
-		n += len(v.name) + len(v.text) + sampleBytes*cap(v.trend)
+	n := entryBytes + allocated(len(e.topic)) + allocated(len(e.publisher)) + valueBytes*cap(e.values) + int(e.textBytes)
+	if x := e.extras; x != nil {
+		n += extrasBytes + len(x.node) + placeBytes*len(x.places)
+		for _, b := range [...]*payload.Birth{x.life.Birth.Birth, x.life.Death.Birth} {
+			if b != nil {
+				n += b.Bytes
+			}
+		}
 	}
 	return n
 }
 
-// wants reports whether adding a message may change the entry.
-func (e *entry) wants(offset, wallUs uint64) bool {
-	return offset > e.oldest && offset != e.offset || e.wantsSample(wallUs)
+func (e *entry) more() *extras {
+	if e.extras == nil {
+		e.extras = new(extras)
+	}
+	return e.extras
 }
 
-func (e *entry) wantsSample(wallUs uint64) bool {
-	if e.samples == nil || len(e.samples) == maxSamples && e.stepUs == maxStepUs && wallUs < e.samples[0] {
-		return false
+// chart may return nil.
+func (e *entry) chart() *chart {
+	if e.extras == nil {
+		return nil
 	}
-	step := wallUs - wallUs%e.stepUs
-	i, _ := slices.BinarySearch(e.samples, step)
-	return i == len(e.samples) || e.samples[i] >= step+e.stepUs
+	return e.extras.chart
 }
 
-// add takes a message. Without hasRoom it adds no field.
-func (e *entry) add(offset, wallUs uint64, publisher string, fields []field, hasRoom bool) {
-	isLast := offset >= e.offset
-	if isLast {
-		if e.offset, e.wallUs, e.isCut = offset, wallUs, false; e.publisher != publisher {
-			e.publisher = strings.Clone(publisher)
-		}
+// find returns the place of a value, or -1. Most messages have their fields in one order, so it tries hint first.
+func (e *entry) find(name string, hint int) int {
+	if hint < len(e.values) && e.values[hint].name.text == name {
+		return hint
 	}
-	sample := e.addSample(wallUs)
-	if e.values == nil {
-		e.values = make([]value, 0, min(len(fields), maxFields))
+	if len(e.values) <= fewValues {
+		return slices.IndexFunc(e.values, func(v value) bool { return v.name.text == name })
 	}
-	for i, f := range fields {
-		if i >= len(e.values) || e.values[i].name != f.name {
-			i = slices.IndexFunc(e.values, func(v value) bool { return v.name == f.name })
-		}
-		if i < 0 && hasRoom && len(e.values) < maxFields && wallUs+fieldLifeUs > e.wallUs {
-			i, e.values = len(e.values), append(e.values, value{field: field{name: strings.Clone(f.name)}})
-		}
-		if i >= 0 {
-			e.values[i].set(f, offset, wallUs)
-		} else if isLast {
-			e.isCut = true
-		}
-		if i >= 0 && sample >= 0 && !math.IsNaN(f.number) && (hasRoom || e.values[i].trend != nil) {
-			e.values[i].setSample(sample, len(e.samples), f.number)
-		}
-	}
-	e.values = slices.DeleteFunc(e.values, func(v value) bool { return v.wallUs+fieldLifeUs <= e.wallUs })
-	e.oldest = e.offset
-	for i := range e.values {
-		e.oldest = min(e.oldest, e.values[i].offset)
-	}
-}
-
-func (v *value) set(f field, offset, wallUs uint64) {
-	if offset < v.offset {
-		return
-	}
-	if v.offset, v.wallUs, v.number = offset, wallUs, f.number; v.text != f.text {
-		v.text = strings.Clone(f.text)
-	}
-}
-
-var noNumber = float32(math.NaN())
-
-func (v *value) setSample(i, count int, number float64) {
-	if v.trend == nil {
-		v.trend, v.base = slices.Repeat([]float32{noNumber}, maxSamples)[:count], number
-	}
-	if d := number - v.base; math.Abs(d) <= math.MaxFloat32 {
-		v.trend[i] = float32(d)
-	}
-}
-
-// addSample returns the place of a new sample, or -1 if none is wanted.
-func (e *entry) addSample(wallUs uint64) int {
-	for e.wantsSample(wallUs) {
-		switch {
-		case len(e.samples) < maxSamples:
-			at, _ := slices.BinarySearch(e.samples, wallUs)
-			e.samples = slices.Insert(e.samples, at, wallUs)
-			for i := range e.values {
-				if v := &e.values[i]; v.trend != nil {
-					v.trend = slices.Insert(v.trend, at, noNumber)
-				}
-			}
-			return at
-		case e.stepUs == maxStepUs:
-			e.removeSample(0)
-		default:
-			e.stepUs *= 2
-			for i := len(e.samples) - 1; i > 0; i-- {
-				if e.samples[i]/e.stepUs == e.samples[i-1]/e.stepUs {
-					e.removeSample(i - 1)
-				}
-			}
-		}
+	if i, ok := e.extras.places[name]; ok {
+		return i
 	}
 	return -1
 }
 
-func (e *entry) removeSample(at int) {
-	e.samples = slices.Delete(e.samples, at, at+1)
-	for i := range e.values {
-		if v := &e.values[i]; v.trend != nil {
-			v.trend = slices.Delete(v.trend, at, at+1)
+// stamp is the place and time of a message.
+type stamp struct{ end, wallUs uint64 }
+
+// note takes what describes a message.
+func (e *entry) note(at stamp, publisher string) {
+	if e.isRepeated = e.isRepeated || e.end != 0 && e.end != at.end; at.end < e.end {
+		return
+	}
+	if e.end, e.wallUs = at.end, at.wallUs; e.publisher != publisher {
+		e.publisher = strings.Clone(publisher)
+	}
+}
+
+// positionMark keeps a position apart from a value with its name, and no other name ends with it.
+const positionMark = ".[]"
+
+// add takes the readings of a message. With mayChart, the chart may grow.
+func (e *entry) add(all *names, at stamp, readings []payload.Reading, mayChart bool) {
+	if e.values == nil {
+		e.values = make([]value, 0, min(len(readings), maxValues))
+	}
+	c, sample := e.chart(), -1
+	if c != nil {
+		sample = c.addSample(at.wallUs)
+	}
+	for n, i := 0, -1; n < len(readings); n++ {
+		r := &readings[n]
+		if r.IsEarlier {
+			continue
+		}
+		text := r.Name
+		if r.Kind == payload.Position {
+			text += positionMark
+		}
+		if i = e.find(text, i+1); i < 0 {
+			if i = e.place(all, text, at.end); i < 0 {
+				continue
+			}
+		}
+		v := &e.values[i]
+		if at.end < v.end && sample < 0 && (r.Kind != payload.Position || v.hasChanged) {
+			continue
+		}
+		number, text := r.Value()
+		if v.hasChanged = v.hasChanged || r.Kind == payload.Position && v.end != 0 && text != v.textOrEmpty(); at.end >= v.end {
+			v.end, v.wallUs, v.number, v.kind = at.end, at.wallUs, number, r.Kind
+			e.setText(v, text)
+		}
+		if sample >= 0 && !math.IsNaN(number) {
+			c.set(i, sample, number, mayChart)
 		}
 	}
 }
 
-// find returns nil if the topic has no such field.
-func (e *entry) find(name string) *value {
-	for i := range e.values {
-		if e.values[i].name == name {
-			return &e.values[i]
-		}
+func (e *entry) setText(v *value, text string) {
+	if text == v.textOrEmpty() {
+		return
 	}
-	return nil
+	e.textBytes -= textBytes(v.text)
+	if v.text = nil; text != "" {
+		v.text = new(strings.Clone(text))
+	}
+	e.textBytes += textBytes(v.text)
 }
 
-// chart returns the samples of a value and then its latest number, or nil if that makes no line.
-func (e *entry) chart(v *value) *Trend {
-	numbers, first, last := make([]float64, 0, maxSamples+1), uint64(0), uint64(0)
-	for i, d := range v.trend {
-		if !math.IsNaN(float64(d)) {
-			if numbers, last = append(numbers, float64(d)), e.samples[i]; first == 0 {
-				first = last
+// place returns where a new field of the message with this end is, or -1 if it is left out. Older fields make room.
+func (e *entry) place(all *names, text string, end uint64) int {
+	if len(e.values) == maxValues && end > e.lostEnd {
+		ends := make([]uint64, maxValues)
+		for i := range e.values {
+			ends[i] = e.values[i].end
+		}
+		slices.Sort(ends)
+		last, count := min(ends[maxValues/8], end-1), 0
+		e.remove(all, func(v *value) bool {
+			goes := v.end < last || v.end == last && count < maxValues/8
+			if goes {
+				e.lostEnd, count = max(e.lostEnd, v.end), count+1
+			}
+			return goes
+		})
+	}
+	if len(e.values) == maxValues || end <= e.lostEnd {
+		e.lostEnd = max(e.lostEnd, end)
+		return -1
+	}
+	if n := len(e.values); n == cap(e.values) && n < fewValues { // append would double it
+		e.values = append(make([]value, 0, n+1), e.values...)
+	}
+	e.values = append(e.values, value{name: all.use(text)})
+	if i := len(e.values) - 1; i == fewValues {
+		e.mapPlaces()
+	} else if i > fewValues {
+		e.extras.places[e.values[i].name.text] = i
+	}
+	return len(e.values) - 1
+}
+
+func (e *entry) mapPlaces() {
+	if len(e.values) <= fewValues {
+		if e.extras != nil {
+			e.extras.places = nil
+		}
+		return
+	}
+	e.more().places = make(map[string]int, len(e.values))
+	for i := range e.values {
+		e.extras.places[e.values[i].name.text] = i
+	}
+}
+
+// remove deletes some values.
+func (e *entry) remove(all *names, goes func(*value) bool) {
+	c, kept := e.chart(), 0
+	for i := range e.values {
+		if v := &e.values[i]; goes(v) {
+			all.release(v.name)
+			e.setText(v, "")
+			continue
+		}
+		e.values[kept] = e.values[i]
+		c.move(i, kept)
+		kept++
+	}
+	if kept < len(e.values) {
+		e.values = slices.Clone(e.values[:kept])
+		c.keep(kept)
+		e.mapPlaces()
+	}
+}
+
+// forgetBefore removes what has left the history, which now begins at the offset first.
+func (e *entry) forgetBefore(all *names, first uint64) {
+	e.remove(all, func(v *value) bool { return v.end <= first })
+	if x := e.extras; x != nil {
+		for _, event := range [...]*payload.Event{&x.life.Birth, &x.life.Death} {
+			if event.End <= first {
+				*event = payload.Event{}
 			}
 		}
 	}
-	if d := v.number - v.base; v.wallUs > last && math.Abs(d) <= math.MaxFloat32 {
-		numbers = append(numbers, float64(float32(d)))
+}
+
+// lastEnd is the end of the last message that counts for the topic, which may be a death.
+func (e *entry) lastEnd() uint64 {
+	if e.extras == nil {
+		return e.end
 	}
-	if len(numbers) < 2 {
-		return nil
-	}
-	low, high := slices.Min(numbers), slices.Max(numbers)
-	t := &Trend{Seconds: (v.wallUs - min(first, v.wallUs)) / 1e6, Min: v.base + low, Max: v.base + high, Heights: make([]byte, len(numbers))}
-	for i, n := range numbers {
-		if t.Heights[i] = 128; high > low {
-			t.Heights[i] = byte(math.Round(255 * (n - low) / (high - low)))
-		}
-	}
-	return t
+	return max(e.end, e.extras.life.Death.End)
 }

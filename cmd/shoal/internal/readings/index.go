@@ -1,6 +1,7 @@
 package readings
 
 import (
+	"math"
 	"runtime"
 	"slices"
 	"strings"
@@ -8,15 +9,13 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/history"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/sparkplug"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/payload"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 const (
-	// A round decodes the last message of each active topic, however many came. So rounds that take long are further apart:
-	// pauseFactor times as long as reading what was new took, within these bounds.
-	roundPause, maxRoundPause = time.Second, 4 * time.Second
-	pauseFactor               = 25
-	// A round begins no further file after roundTime.
+	// A round begins no further file after roundTime, and leaves one after as long.
 	roundTime = 500 * time.Millisecond
 	// What has come since a round less than liveTime ago is read at once. The rest is the past.
 	liveTime = 30 * time.Second
@@ -30,139 +29,243 @@ func pastShare(rate float64) float64 {
 	return min(max(0.03*float64(runtime.GOMAXPROCS(0)), 0.5-rate/20_000), 0.5)
 }
 
-// memory is shared by the indexes of a node.
-type memory struct {
-	limit int64
-	used  atomic.Int64
-}
-
-// index has the topics of one history. turn guards the rest.
+// index has the topics of one history. turn guards all but memory and bytes.
 type index struct {
 	turn   chan struct{}
 	memory *memory
+	// bytes is its part of memory.values.
+	bytes atomic.Int64
 
 	id      uint64
 	byTopic map[string]*entry
-	sorted  []*entry // by compareTopics, if isSorted
+	// entries are sorted by compareTopics, up to sorted.
+	entries []*entry
+	sorted  int
+	names   names
+	losses  losses
 	// first <= n < end were the offsets of the history at the last round. The index has all that are not in unread.
 	first, end uint64
 	unread     []offsets // ascending
-	bytes      int64
 
-	isSorted, isFull bool
-	roundAt          time.Time
-	liveTook         time.Duration // in the last round
-	credit           time.Duration // for reading the past
-	fields           []field       // a buffer
-	lastWallUs       uint64        // of the record that was offered last
+	roundAt time.Time
+	credit  time.Duration // for reading the past
+	reader  payload.Reader
 }
 
 // offsets are from <= n < to. Their messages came before about wallUs.
-type offsets struct{ from, to, wallUs uint64 }
-
-func newIndex(m *memory) *index {
-	return &index{turn: make(chan struct{}, 1), memory: m, byTopic: map[string]*entry{}}
+type offsets struct {
+	from, to, wallUs uint64
+	isPast           bool
 }
 
-func (x *index) count(bytes int) {
-	x.bytes += int64(bytes)
-	x.memory.used.Add(int64(bytes))
+// record is a message of a history.
+type record struct {
+	topic          string
+	offset, wallUs uint64
+	decode         func() (publisher string, payload []byte)
+}
+
+// scanner visits the newest records in from <= n < to, the newest first, and returns the to of the rest.
+type scanner func(from, to uint64, visit func(record)) (uint64, error)
+
+func newIndex(m *memory) *index {
+	x := &index{turn: make(chan struct{}, 1), memory: m, byTopic: map[string]*entry{}, names: names{byText: map[string]*name{}}}
+	m.add(x)
+	return x
+}
+
+// frontier is the offset from which on all has been read.
+func (x *index) frontier() uint64 {
+	if len(x.unread) == 0 {
+		return 0
+	}
+	return x.unread[len(x.unread)-1].to
+}
+
+// size is what an entry takes now.
+type size struct{ values, chart int }
+
+func (x *index) sizeOf(e *entry) size { return size{e.bytes() + x.names.bytes, e.chart().bytes()} }
+
+// count adds to the memory that is used.
+func (x *index) count(before, after size) {
+	if after != before {
+		x.bytes.Add(int64(after.values - before.values))
+		x.memory.values.Add(int64(after.values - before.values))
+		x.memory.charts.Add(int64(after.chart - before.chart))
+	}
+}
+
+// drop frees an entry, which stays in x.entries until sweep.
+func (x *index) drop(e *entry) {
+	before := x.sizeOf(e)
+	for i := range e.values {
+		x.names.release(e.values[i].name)
+	}
+	x.count(before, size{values: x.names.bytes})
+	delete(x.byTopic, e.topic)
+	*e = entry{}
+}
+
+func (x *index) sweep() {
+	isDropped := func(e *entry) bool { return e.topic == "" }
+	for _, e := range x.entries[:x.sorted] {
+		if isDropped(e) {
+			x.sorted--
+		}
+	}
+	x.entries = slices.DeleteFunc(x.entries, isDropped)
+}
+
+// sort merges the new entries into the sorted ones.
+func (x *index) sort() {
+	compare := func(a, b *entry) int { return compareTopics(a.topic, b.topic) }
+	added := slices.Clone(x.entries[x.sorted:])
+	slices.SortFunc(added, compare)
+	for i, e := range slices.Backward(added) {
+		at, _ := slices.BinarySearchFunc(x.entries[:x.sorted], e, compare)
+		copy(x.entries[at+i+1:], x.entries[at:x.sorted])
+		x.entries[at+i], x.sorted = e, at
+	}
+	x.sorted = len(x.entries)
 }
 
 func (x *index) clear() {
-	x.count(-int(x.bytes))
-	x.byTopic, x.sorted, x.unread, x.first, x.end, x.isFull, x.roundAt = map[string]*entry{}, nil, nil, 0, 0, false, time.Time{}
+	x.forgetBefore(math.MaxUint64)
+	x.byTopic, x.entries, x.first, x.end, x.roundAt, x.reader = map[string]*entry{}, nil, 0, 0, time.Time{}, payload.Reader{}
 }
 
-func (x *index) isDue() bool {
-	return time.Since(x.roundAt) >= min(max(pauseFactor*x.liveTook, roundPause), maxRoundPause)
-}
-
-// round reads what the index lacks of a history, as far as its time allows. scan offers it the newest records in from <= n < to,
-// and returns the to of the rest.
-func (x *index) round(h *shoalpb.HistoryInfo, scan func(from, to uint64) (uint64, error)) error {
+// round reads what the index lacks of a history, as far as its time allows.
+func (x *index) round(h *shoalpb.HistoryInfo, scan scanner) error {
 	if x.id != h.State.Id || h.End < x.end {
 		x.clear()
 	}
 	x.forgetBefore(h.First)
 	began, from := time.Now(), max(x.end, h.First)
-	pause, live := min(began.Sub(x.roundAt), liveTime), h.End
+	pause, rate := min(began.Sub(x.roundAt), liveTime), 0.0
 	if pause < liveTime {
-		live = from
+		rate = float64(history.Count(h.State, from, h.End)) / max(pause, time.Millisecond).Seconds()
 	}
-	rate := float64(history.Count(h.State, live, h.End)) / pause.Seconds()
 	x.credit = min(x.credit+time.Duration(pastShare(rate)*float64(pause)), roundTime)
-	if x.id, x.end, x.roundAt, x.liveTook = h.State.Id, h.End, began, 0; from < h.End {
-		x.unread = append(x.unread, offsets{from, h.End, h.NowUs})
+	if x.id, x.end, x.roundAt = h.State.Id, h.End, began; from < h.End {
+		x.unread = append(x.unread, offsets{from, h.End, h.NowUs, pause == liveTime})
 	}
 	if len(x.unread) > maxUnread { // reading a record again does no harm
-		x.unread[1].from, x.unread = x.unread[0].from, x.unread[1:]
+		x.unread[1].from, x.unread[1].isPast, x.unread = x.unread[0].from, true, x.unread[1:]
 	}
 	for len(x.unread) > 0 && time.Since(began) < roundTime {
 		next, stepBegan := &x.unread[len(x.unread)-1], time.Now()
-		isPast := next.from < live
-		if isPast && x.credit <= 0 {
+		if next.isPast && x.credit <= 0 {
 			break
 		}
-		x.lastWallUs = next.wallUs
-		rest, err := scan(next.from, next.to)
-		if err != nil {
+		if err := x.step(next, scan); err != nil {
 			return err
 		}
-		if isPast {
+		if next.isPast {
 			x.credit -= time.Since(stepBegan)
-		} else {
-			x.liveTook += time.Since(stepBegan)
 		}
-		if next.to, next.wallUs = rest, x.lastWallUs; rest <= next.from {
+		if next.to <= next.from {
 			x.unread = x.unread[:len(x.unread)-1]
 		}
 	}
 	return nil
 }
 
-// forgetBefore removes the topics whose last message has left the history.
+// step reads the end of a range, and shortens it. Compressed payloads can make a file take far longer than a round.
+func (x *index) step(o *offsets, scan scanner) error {
+	const clockEvery = 16
+	var began time.Time
+	count, isLate := 0, false
+	rest, err := scan(o.from, o.to, func(r record) {
+		if count%clockEvery == 0 {
+			if count == 0 {
+				began = time.Now()
+			}
+			isLate = time.Since(began) > roundTime
+		}
+		if !isLate {
+			x.offer(r)
+			o.to, o.wallUs, count = r.offset, r.wallUs, count+1
+		}
+	})
+	if err == nil && !isLate {
+		o.to = rest
+	}
+	return err
+}
+
+// forgetBefore removes all that has left the history.
 func (x *index) forgetBefore(first uint64) {
 	if first == x.first {
 		return
 	}
 	x.first = first
-	x.sorted = slices.DeleteFunc(x.sorted, func(e *entry) bool {
-		if e.offset < first {
-			delete(x.byTopic, e.topic)
-			x.count(-e.bytes())
+	for _, e := range x.entries {
+		if e.lastEnd() <= first {
+			x.drop(e)
+			continue
 		}
-		return e.offset < first
-	})
+		before := x.sizeOf(e)
+		e.forgetBefore(&x.names, first)
+		x.count(before, x.sizeOf(e))
+	}
+	x.sweep()
+	x.losses = slices.DeleteFunc(x.losses, func(l loss) bool { return l.end <= first })
 	for x.unread = slices.DeleteFunc(x.unread, func(o offsets) bool { return o.to <= first }); len(x.unread) > 0 && x.unread[0].from < first; {
 		x.unread[0].from = first
 	}
 }
 
-// offer adds a record. It calls decode only if the record changes something.
-func (x *index) offer(topic string, offset, wallUs uint64, decode func() (publisher string, payload []byte)) {
-	x.lastWallUs = wallUs
-	e, before := x.byTopic[topic], 0
-	if e != nil && !e.wants(offset, wallUs) {
-		return
-	}
-	used := x.memory.used.Load()
-	hasRoom := used < x.memory.limit
-	switch {
-	case e != nil:
-		before = e.bytes()
-	case !hasRoom:
-		x.isFull = true
-		return
-	default:
-		e = &entry{topic: strings.Clone(topic), stepUs: minStepUs}
-		if used < x.memory.limit/2 { // charts take most of the memory, and matter less than values
-			e.samples = make([]uint64, 0, maxSamples)
+// offer adds a record. The births and deaths of Sparkplug B count for the topic of their data, and its commands for none.
+func (x *index) offer(r record) {
+	topic, at := r.topic, stamp{r.offset + 1, r.wallUs}
+	t, isSparkplug := sparkplug.ParseTopic(topic)
+	if isSparkplug && !t.IsData() {
+		if !t.IsBirth() && !t.IsDeath() {
+			return
 		}
-		x.byTopic[e.topic], x.sorted, x.isSorted = e, append(x.sorted, e), false
+		topic = payload.DataTopic(t)
 	}
-	publisher, payload := decode()
-	x.fields = appendFields(x.fields[:0], payload)
-	e.add(offset, wallUs, publisher, x.fields, hasRoom)
-	x.count(e.bytes() - before)
+	e, before := x.byTopic[topic], size{values: x.names.bytes}
+	if e != nil {
+		before = x.sizeOf(e)
+	} else if lostEnd := x.losses.endOf(topic); at.end > lostEnd {
+		e = &entry{topic: strings.Clone(topic), lostEnd: lostEnd}
+		x.byTopic[e.topic], x.entries = e, append(x.entries, e)
+	} else {
+		return
+	}
+	publisher, data := r.decode()
+	mayChart := x.memory.hasRoomForCharts()
+	if mayChart && e.end != 0 && e.end != at.end && e.chart() == nil { // so a topic with one message costs little
+		e.more().chart = newChart(e)
+	}
+	if isSparkplug {
+		e.noteSparkplug(t, at, data)
+	}
+	if !isSparkplug || !t.IsDeath() {
+		e.note(at, publisher)
+		readings, isCut := x.reader.Read(r.topic, data)
+		if e.add(&x.names, at, readings, mayChart); isCut {
+			e.more().cutEnd = max(e.more().cutEnd, at.end)
+		}
+	} else if e.end == 0 {
+		e.wallUs = max(e.wallUs, at.wallUs)
+	}
+	x.count(before, x.sizeOf(e))
+	x.memory.makeRoom(x)
+}
+
+// noteSparkplug keeps the last birth and death.
+func (e *entry) noteSparkplug(t sparkplug.Topic, at stamp, data []byte) {
+	x := e.more()
+	if x.isSparkplug = true; x.node == "" && t.Type[0] == 'D' {
+		x.node = t.OfNode("NDATA")
+	}
+	switch {
+	case t.IsBirth() && at.end > x.life.Birth.End:
+		x.life.Birth, x.birthUs = payload.Event{End: at.end, Birth: payload.ParseBirth(data)}, at.wallUs
+	case t.IsDeath() && at.end > x.life.Death.End:
+		x.life.Death = payload.Event{End: at.end, Birth: payload.ParseBirth(data)}
+	}
 }

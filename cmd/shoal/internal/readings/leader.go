@@ -16,11 +16,14 @@ const (
 	idleTime = time.Hour
 	// answerTime is below the time for which another node waits.
 	answerTime = 2500 * time.Millisecond
+	// An index has a round after each followPause, until followTime after the last request with Query.Follow.
+	followPause, followTime = time.Second, 10 * time.Minute
 )
 
 // Indexes answers for the histories that this node leads. Safe for concurrent use.
 type Indexes struct {
 	node   *cluster.Node
+	name   string // of the node
 	memory memory
 
 	mu     sync.Mutex // guards byName, and is never held during I/O
@@ -30,19 +33,22 @@ type Indexes struct {
 type usedIndex struct {
 	*index
 	idle *time.Timer
+	// index.turn guards these. followUntil is zero unless a timer will call follow.
+	followUntil time.Time
+	missing     uint64 // see shoalpb.HistoryInfo
 }
 
 // NewIndexes returns indexes that take about bytes at most.
-func NewIndexes(node *cluster.Node, bytes int64) *Indexes {
-	return &Indexes{node: node, memory: memory{limit: bytes}, byName: map[string]*usedIndex{}}
+func NewIndexes(node *cluster.Node, name string, bytes int64) *Indexes {
+	return &Indexes{node: node, name: name, memory: memory{limit: bytes}, byName: map[string]*usedIndex{}}
 }
 
-func (all *Indexes) use(name string) *index {
+func (all *Indexes) use(name string) *usedIndex {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	if u := all.byName[name]; u != nil && u.idle.Stop() {
 		u.idle.Reset(idleTime)
-		return u.index
+		return u
 	}
 	u := &usedIndex{index: newIndex(&all.memory)}
 	u.idle = time.AfterFunc(idleTime, func() {
@@ -53,45 +59,73 @@ func (all *Indexes) use(name string) *index {
 		all.mu.Unlock()
 		u.turn <- struct{}{}
 		u.clear()
+		all.memory.remove(u.index)
 		<-u.turn
 	})
 	all.byName[name] = u
-	return u.index
+	return u
 }
 
 // List answers for one history. A failure is in List.Problems.
-func (all *Indexes) List(p Part) (l List) {
+func (all *Indexes) List(p Part) Answer {
 	ctx, cancel := context.WithTimeout(context.Background(), answerTime)
 	defer cancel()
-	x := all.use(p.History)
+	u := all.use(p.History)
 	select {
-	case x.turn <- struct{}{}:
-		defer func() { <-x.turn }()
+	case u.turn <- struct{}{}:
+		defer func() { <-u.turn }()
 	case <-ctx.Done():
-		return List{Problems: []string{problem(p.History, errors.New("its leader is busy"))}}
+		return Answer{List{Problems: []string{problem(p.History, errors.New("its leader is busy"))}}, true}
 	}
-	var err error
-	if x.isDue() {
-		err = all.update(ctx, x, p.History)
+	err := all.update(ctx, u, p.History)
+	a := u.list(&p, time.Now(), err == nil)
+	if err == nil && p.Follow {
+		if u.followUntil.IsZero() {
+			time.AfterFunc(followPause, func() { all.follow(u, p.History) })
+		}
+		u.followUntil = time.Now().Add(followTime)
 	}
-	if l = x.list(&p, time.Now()); err != nil {
-		l.Problems = []string{problem(p.History, err)}
+	if err == nil && u.missing > 0 {
+		err = fmt.Errorf("no replica can read %d of its messages, which may have later values", u.missing)
 	}
-	return l
+	if err != nil {
+		a.Problems = []string{problem(p.History, err)}
+	}
+	return a
 }
 
-func (all *Indexes) update(ctx context.Context, x *index, name string) error {
+// follow has one round. It is the last one if it fails, as it does when the node no longer leads or has closed.
+func (all *Indexes) follow(u *usedIndex, name string) {
+	u.turn <- struct{}{}
+	defer func() { <-u.turn }()
+	ctx, cancel := context.WithTimeout(context.Background(), answerTime)
+	defer cancel()
+	if time.Now().After(u.followUntil) || all.update(ctx, u, name) != nil {
+		u.followUntil = time.Time{}
+		return
+	}
+	time.AfterFunc(followPause, func() { all.follow(u, name) })
+}
+
+func (all *Indexes) update(ctx context.Context, u *usedIndex, name string) error {
 	h, err := all.node.FindHistory(ctx, name)
-	if err != nil {
+	switch {
+	case err != nil:
 		return err
-	}
-	if h == nil {
-		x.clear()
+	case h == nil:
+		u.clear()
+		u.missing = 0
 		return nil
+	case h.Leader != all.name: // this replica may end earlier, and a scan would take the rest for a gap
+		return errors.New("its shard has a new leader")
 	}
-	return x.round(h, func(from, to uint64) (uint64, error) {
+	u.missing = h.Missing
+	return u.round(h, func(from, to uint64, visit func(record)) (uint64, error) {
+		var current leader.HistoryRecord
+		decode := func() (string, []byte) { return current.Message() }
 		return all.node.Leads.ScanHistory(ctx, name, h.State.Id, from, to, func(r leader.HistoryRecord) {
-			x.offer(r.Topic, r.Offset, r.WallUs, r.Message)
+			current = r
+			visit(record{r.Topic, r.Offset, r.WallUs, decode})
 		})
 	})
 }

@@ -1,6 +1,7 @@
 package readings
 
 import (
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -11,72 +12,11 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// maxListBytes is about how large the rows of one history get. Further ones are left out.
-const maxListBytes = 4 << 20
-
-// List has the latest readings of topics.
-type List struct {
-	Items []Row `json:"items"`
-	// More is the number of rows beyond the limit.
-	More int `json:"more"`
-	// Topics is how many match, whatever only says.
-	Topics int `json:"topics"`
-	// Stale is how many of these are stale.
-	Stale int `json:"stale"`
-	// Outside is how many of these have a value outside the limits.
-	Outside int `json:"outside"`
-	// Histories are those that can have a topic of the filter.
-	Histories []string `json:"histories"`
-	// SearchingBefore: older messages have not been read yet, so topics that stopped before this time may be missing. Further
-	// requests go on reading.
-	SearchingBefore time.Time `json:"searching_before,omitzero"`
-	// Full means that topics are missing, because the memory for them is used up.
-	Full bool `json:"full,omitempty"`
-	// Problems say which histories are missing, and why.
-	Problems []string `json:"problems,omitempty"`
-}
-
-// Row has the latest readings of a topic.
-type Row struct {
-	Topic   string `json:"topic"`
-	History string `json:"history"`
-	// Time is when the history stored the last message.
-	Time       time.Time `json:"time"`
-	AgeSeconds uint64    `json:"age_seconds"`
-	// Publisher is the Client Identifier of the last message.
-	Publisher string `json:"publisher,omitempty"`
-	// Stale: the last message is older than silent_for.
-	Stale bool `json:"stale,omitempty"`
-	// Values: up to 32 fields. A payload that is not text has none.
-	Values []Value `json:"values"`
-	// Cut: the last message has further fields.
-	Cut bool `json:"cut,omitempty"`
-}
-
-// Value is the latest value of a field.
-type Value struct {
-	// Field is a name as for the statistics of a history. It is empty if the payload is one value.
-	Field string `json:"field"`
-	// Number is missing for a text. true counts as 1.
-	Number *float64 `json:"number,omitempty"`
-	// Text has true, false, null, or the first 64 bytes of what is in quotes or is no number.
-	Text string `json:"text,omitempty"`
-	// AgeSeconds is present if the last message lacks the field.
-	AgeSeconds *uint64 `json:"age_seconds,omitempty"`
-	// Outside: the number is outside the limits.
-	Outside bool   `json:"outside,omitempty"`
-	Trend   *Trend `json:"trend,omitempty"`
-}
-
-// Trend has samples of a number, for a small chart. It may miss peaks.
-type Trend struct {
-	// Seconds is the time from the first sample to the last one.
-	Seconds uint64  `json:"seconds"`
-	Min     float64 `json:"min"`
-	Max     float64 `json:"max"`
-	// Heights has a byte for each sample, the oldest first: 0 for min and 255 for max.
-	Heights []byte `json:"heights_base64"`
-}
+const (
+	// maxListBytes is about how large the rows of one history get as JSON. Further ones are counted in List.More.
+	maxListBytes                  = 4 << 20
+	rowJSON, valueJSON, trendJSON = 200, 100, 150
+)
 
 // Part is a query for one history.
 type Part struct {
@@ -86,86 +26,143 @@ type Part struct {
 	Topics, Excluded []string
 }
 
-func (q *Query) isStale(e *entry, nowUs uint64) bool {
-	return q.StaleAfter > 0 && nowUs > e.wallUs+uint64(q.StaleAfter.Microseconds())
+// marks are what is wrong with a row.
+type marks struct{ isOutside, isUnchecked, isStale bool }
+
+func (m marks) match(only string) bool {
+	isAny := only == "marked"
+	return only == "" || m.isStale && (isAny || only == "stale") || m.isOutside && (isAny || only == "outside") || m.isUnchecked && (isAny || only == "unchecked")
 }
 
-func (q *Query) isOutside(e *entry) bool {
-	for i := 0; i < len(e.values) && len(q.Limits) > 0; i++ {
-		if q.Limits[e.values[i].name].excludes(e.values[i].number) {
-			return true
+// rank puts the gravest first.
+func (m marks) rank() int {
+	return slices.Index([]bool{m.isOutside, m.isUnchecked, m.isStale, true}, true)
+}
+
+func (q *Query) marksOfRow(r *Row) marks {
+	m := marks{isStale: r.Stale, isUnchecked: r.Reading && q.StaleAfter > 0}
+	for _, v := range r.Values {
+		m.isOutside, m.isUnchecked = m.isOutside || v.Outside, m.isUnchecked || v.Unchecked
+	}
+	return m
+}
+
+// lister makes the answer to one Part.
+type lister struct {
+	*Part
+	view    view
+	nowUs   uint64
+	limited []string // the fields with limits, sorted
+	isFound []bool   // for each of these
+}
+
+// isStale also holds for a time that is too far ahead: a wrong clock must not keep a topic fresh.
+func (l *lister) isStale() bool {
+	wallUs := l.view.entry.wallUs
+	return l.view.isOffline || l.StaleAfter > 0 && !l.view.isReading() && max(l.nowUs, wallUs)-min(l.nowUs, wallUs) > uint64(l.StaleAfter.Microseconds())
+}
+
+func (l *lister) check(f *fact) (isOutside, isUnchecked bool) {
+	b, hasLimits := l.Limits[f.name]
+	isUnchecked = hasLimits && (math.IsNaN(f.number) || f.unknown != "")
+	return !isUnchecked && b.excludes(f.number), isUnchecked
+}
+
+func (l *lister) marks() marks {
+	m := marks{isStale: l.isStale(), isUnchecked: l.StaleAfter > 0 && l.view.isReading()}
+	for i, name := range l.limited {
+		if f, ok := l.view.field(name); ok {
+			isOutside, isUnchecked := l.check(&f)
+			m.isOutside, m.isUnchecked, l.isFound[i] = m.isOutside || isOutside, m.isUnchecked || isUnchecked, true
 		}
 	}
-	return false
+	return m
 }
 
-func (o Order) keyOf(name string, wallUs uint64, f *field) sortKey {
+func (o Order) keyOf(name string, wallUs uint64, m marks, f *fact) sortKey {
+	key := sortKey{topic: name}
+	if o.ProblemsFirst {
+		key.rank = m.rank()
+	}
 	switch {
 	case !o.ByField:
-		return sortKey{kindNumber, -float64(wallUs), "", name}
+		key.number = -float64(wallUs)
 	case f == nil:
-		return sortKey{kindMissing, 0, "", name}
+		key.kind = kindMissing
 	case math.IsNaN(f.number):
-		return sortKey{kindText, 0, f.text, name}
+		key.kind, key.text = kindText, f.text
+	default:
+		key.number = f.number
 	}
-	return sortKey{kindNumber, f.number, "", name}
+	return key
 }
 
-func (o Order) keyOfEntry(e *entry) sortKey {
-	if o.ByField {
-		if v := e.find(o.Field); v != nil {
-			return o.keyOf(e.topic, e.wallUs, &v.field)
+func (l *lister) key(m marks) sortKey {
+	e := l.view.entry
+	if l.Order.ByField {
+		if f, ok := l.view.field(l.Order.Field); ok {
+			return l.Order.keyOf(e.topic, e.wallUs, m, &f)
 		}
 	}
-	return o.keyOf(e.topic, e.wallUs, nil)
+	return l.Order.keyOf(e.topic, e.wallUs, m, nil)
 }
 
-func (o Order) keyOfRow(r *Row) sortKey {
-	var f *field
-	if i := slices.IndexFunc(r.Values, func(v Value) bool { return v.Field == o.Field }); i >= 0 {
-		if f = (&field{number: math.NaN(), text: r.Values[i].Text}); r.Values[i].Number != nil {
+func (q *Query) keyOfRow(r *Row) sortKey {
+	var f *fact
+	if i := slices.IndexFunc(r.Values, func(v Value) bool { return q.Order.ByField && v.Field == q.Order.Field }); i >= 0 {
+		if f = (&fact{number: math.NaN(), text: r.Values[i].Text}); r.Values[i].Number != nil {
 			f.number = *r.Values[i].Number
 		}
 	}
-	return o.keyOf(r.Topic, uint64(r.Time.UnixMicro()), f)
+	return q.Order.keyOf(r.Topic, uint64(r.Time.UnixMicro()), q.marksOfRow(r), f)
 }
 
-// list answers from what the index has.
-func (x *index) list(p *Part, now time.Time) (l List) {
-	if !x.isSorted {
-		slices.SortFunc(x.sorted, func(a, b *entry) int { return compareTopics(a.topic, b.topic) })
-		x.isSorted = true
+// list answers from what the index has. Unless isCurrent, the history may have messages that the index has not heard of.
+func (x *index) list(p *Part, now time.Time, isCurrent bool) (a Answer) {
+	x.sort()
+	if a.IsExact, a.Full = true, x.losses.touch(p.Filter); len(x.unread) > 0 {
+		a.SearchingBefore = time.UnixMicro(int64(x.unread[len(x.unread)-1].wallUs)).UTC()
 	}
-	if l.Full = x.isFull; len(x.unread) > 0 {
-		l.SearchingBefore = time.UnixMicro(int64(x.unread[len(x.unread)-1].wallUs)).UTC()
+	l := lister{p, view{index: x, frontier: x.frontier()}, uint64(now.UnixMicro()), slices.Sorted(maps.Keys(p.Limits)), make([]bool, len(p.Limits))}
+	if !isCurrent {
+		l.view.frontier = math.MaxUint64
 	}
-	nowUs, search, kept := uint64(now.UnixMicro()), strings.ToLower(p.Search), &shoalpb.HistoryCursor{Filters: p.Topics, Excluded: p.Excluded}
+	search, kept := strings.ToLower(p.Search), &shoalpb.HistoryCursor{Filters: p.Topics, Excluded: p.Excluded}
 	best := bestEntries{order: p.Order, limit: p.Limit}
-	for _, e := range x.sorted {
+	after, isEqual := slices.BinarySearchFunc(x.entries, p.After, func(e *entry, name string) int { return compareTopics(e.topic, name) })
+	after += rankOf(isEqual)
+	for i, e := range x.entries {
 		if p.Client != "" && e.publisher != p.Client || p.Filter != "" && !topic.MatchOne(p.Filter, e.topic) ||
 			search != "" && !strings.Contains(strings.ToLower(e.topic), search) || !history.Selects(kept, e.topic) {
 			continue
 		}
-		isStale, isOutside := p.isStale(e, nowUs), p.isOutside(e)
-		if l.Topics++; isStale {
-			l.Stale++
-		}
-		if isOutside {
-			l.Outside++
-		}
-		if p.Only == "" || isStale && p.Only != "outside" || isOutside && p.Only != "stale" {
-			best.offer(e)
-			l.More++
+		l.view.open(e)
+		m := l.marks()
+		a.Topics, a.Stale, a.Outside, a.Unchecked = a.Topics+1, a.Stale+rankOf(m.isStale), a.Outside+rankOf(m.isOutside), a.Unchecked+rankOf(m.isUnchecked)
+		if i >= after && m.match(p.Only) {
+			best.offer(keyedEntry{l.key(m), e})
+			a.More++
 		}
 	}
-	size := 0
-	for _, b := range best.trim() {
-		if size += 2 * b.entry.bytes(); size > maxListBytes {
-			break
+	for i, name := range l.limited {
+		if !l.isFound[i] {
+			a.Unmatched = append(a.Unmatched, name)
 		}
-		l.Items, l.More = append(l.Items, p.rowOf(b.entry, nowUs)), l.More-1
 	}
-	return l
+	for size, rows := 0, best.trim(); len(rows) > 0 && size < maxListBytes; rows = rows[1:] {
+		l.view.open(rows[0].entry)
+		r := l.row()
+		a.Items, a.More, size = append(a.Items, r), a.More-1, size+r.jsonBytes()
+	}
+	return a
+}
+
+func (r *Row) jsonBytes() int {
+	n := rowJSON + len(r.Topic) + len(r.Publisher)
+	for _, v := range r.Values {
+		n += valueJSON + len(v.Field) + len(v.Text) + trendJSON*rankOf(v.Trend != nil)
+	}
+	return n
 }
 
 // bestEntries keeps the first entries in an order. Those that are equal stay in the order in which they were offered.
@@ -181,15 +178,14 @@ type keyedEntry struct {
 	entry *entry
 }
 
-func (b *bestEntries) offer(e *entry) {
+func (b *bestEntries) offer(e keyedEntry) {
 	if b.order == (Order{}) && len(b.list) == b.limit { // the index has this order
 		return
 	}
-	key := b.order.keyOfEntry(e)
-	if b.isTrimmed && b.order.compare(&key, &b.list[b.limit-1].key) >= 0 {
+	if b.isTrimmed && b.order.compare(&e.key, &b.list[b.limit-1].key) >= 0 {
 		return
 	}
-	if b.list = append(b.list, keyedEntry{key, e}); len(b.list) == 2*b.limit {
+	if b.list = append(b.list, e); len(b.list) == 2*b.limit {
 		b.list, b.isTrimmed = b.trim(), true
 	}
 }
@@ -199,21 +195,45 @@ func (b *bestEntries) trim() []keyedEntry {
 	return b.list[:min(len(b.list), b.limit)]
 }
 
-func (p *Part) rowOf(e *entry, nowUs uint64) Row {
-	age := func(wallUs uint64) uint64 { return (nowUs - min(wallUs, nowUs)) / 1e6 }
+func (l *lister) age(wallUs uint64) uint64 { return (l.nowUs - min(wallUs, l.nowUs)) / 1e6 }
+
+func (l *lister) row() Row {
+	v, e := &l.view, l.view.entry
 	r := Row{
-		Topic: e.topic, History: p.History, Time: time.UnixMicro(int64(e.wallUs)).UTC(), AgeSeconds: age(e.wallUs), Publisher: e.publisher,
-		Stale: p.isStale(e, nowUs), Cut: e.isCut, Values: make([]Value, len(e.values)),
+		Topic: e.topic, History: l.History, Time: time.UnixMicro(int64(e.wallUs)).UTC(), AgeSeconds: l.age(e.wallUs), Publisher: e.publisher,
+		Stale: l.isStale(), Offline: v.isOffline, Reading: v.isReading(), Cut: v.isCut(), Values: []Value{},
 	}
-	for i := range e.values {
-		v := &e.values[i]
-		r.Values[i] = Value{Field: v.name, Text: v.text, Outside: p.Limits[v.name].excludes(v.number)}
-		if !math.IsNaN(v.number) {
-			r.Values[i].Number, r.Values[i].Trend = new(v.number), e.chart(v)
+	if len(l.Fields) == 0 {
+		for _, f := range v.all() {
+			if !f.isHidden {
+				r.Values = append(r.Values, l.value(&f))
+			}
 		}
-		if v.offset != e.offset {
-			r.Values[i].AgeSeconds = new(age(v.wallUs))
+	}
+	asked := slices.Concat(l.Fields, l.limited)
+	if l.Order.ByField {
+		asked = append(asked, l.Order.Field)
+	}
+	for _, name := range asked {
+		f, ok := v.field(name)
+		if i := slices.IndexFunc(r.Values, func(x Value) bool { return x.Field == name }); ok && i < 0 {
+			r.Values = append(r.Values, l.value(&f))
+		} else if ok {
+			r.Values[i] = l.value(&f)
 		}
 	}
 	return r
+}
+
+func (l *lister) value(f *fact) Value {
+	e, v := l.view.entry, Value{Field: f.name, Text: f.text, Unknown: f.unknown}
+	if v.Outside, v.Unchecked = l.check(f); !math.IsNaN(f.number) {
+		if v.Number = new(f.number); !l.NoTrends {
+			v.Trend = e.chart().line(f)
+		}
+	}
+	if f.end != e.end {
+		v.Time, v.AgeSeconds = time.UnixMicro(int64(f.wallUs)).UTC(), new(l.age(f.wallUs))
+	}
+	return v
 }

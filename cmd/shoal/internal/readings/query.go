@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"strings"
 	"time"
 )
@@ -18,7 +19,17 @@ type Query struct {
 	Only       string
 	Order      Order
 	Limit      int
+	// Fields are the only ones that rows have, beside those of Limits and Order. Without any, they have all.
+	Fields []string
+	// After is List.Next of the previous page.
+	After    string
+	NoTrends bool
+	// Follow: the caller asks seldom and cannot wait, so the leaders go on reading between its requests.
+	Follow bool
 }
+
+// MaxFields bounds Query.Fields, and the fields with limits.
+const MaxFields = 256
 
 // Limits has the numbers that are normal, by field.
 type Limits map[string]Bounds
@@ -37,8 +48,8 @@ func (b Bounds) excludes(n float64) bool {
 func ParseLimits(text string) (l Limits, err error) {
 	d := json.NewDecoder(strings.NewReader(text))
 	d.DisallowUnknownFields()
-	if d.Decode(&l) != nil || d.More() || len(l) > maxFields {
-		return nil, errors.New(`want JSON such as {"temp":{"min":10,"max":80}}, for up to 32 fields`)
+	if d.Decode(&l) != nil || d.More() || len(l) > MaxFields {
+		return nil, fmt.Errorf(`want JSON such as {"temp":{"min":10,"max":80}}, for up to %d fields`, MaxFields)
 	}
 	for _, b := range l {
 		if b.Min != nil && b.excludes(*b.Min) {
@@ -50,8 +61,8 @@ func ParseLimits(text string) (l Limits, err error) {
 
 // CheckOnly checks a value of Query.Only.
 func CheckOnly(text string) error {
-	if text != "stale" && text != "outside" && text != "marked" {
-		return errors.New("want stale, outside, or marked for both")
+	if text != "stale" && text != "outside" && text != "unchecked" && text != "marked" {
+		return errors.New("want stale, outside, unchecked, or marked for all three")
 	}
 	return nil
 }
@@ -60,6 +71,8 @@ func CheckOnly(text string) error {
 type Order struct {
 	ByAge, ByField, IsDescending bool
 	Field                        string
+	// ProblemsFirst puts rows outside their limits before those that cannot be checked, the stale ones, and the rest.
+	ProblemsFirst bool
 }
 
 // ParseOrder reads topic, age or field:NAME, with a minus in front for a descending order.
@@ -75,6 +88,7 @@ func ParseOrder(text string) (o Order, err error) {
 
 // sortKey is the place of a row in an Order.
 type sortKey struct {
+	rank int // see marks.rank
 	// kind puts numbers before texts, and rows that lack the field last.
 	kind   int
 	number float64
@@ -91,6 +105,8 @@ const (
 // compare ignores the topics of keys, unless the order is by topic.
 func (o Order) compare(a, b *sortKey) (c int) {
 	switch {
+	case a.rank != b.rank:
+		return a.rank - b.rank
 	case a.kind != b.kind:
 		return a.kind - b.kind
 	case !o.ByAge && !o.ByField:
@@ -131,7 +147,7 @@ func compareTopics(a, b string) int {
 }
 
 func countDigits(s string) (n int) {
-	for n < len(s) && '0' <= s[n] && s[n] <= '9' {
+	for n < len(s) && isDigit(s[n]) {
 		n++
 	}
 	return n

@@ -1,10 +1,10 @@
 package readings
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -23,12 +23,13 @@ type testHistory struct {
 	fileTime     time.Duration
 	index        *index
 	read         int
-	decoded      int
+	// fileRecords is 100 if it is 0.
+	fileRecords uint64
 }
 
 type testRecord struct {
-	topic, payload string
-	at             time.Time
+	topic, payload, publisher string
+	at                        time.Time
 }
 
 func newHistory(name, filter string) *testHistory {
@@ -36,7 +37,7 @@ func newHistory(name, filter string) *testHistory {
 }
 
 func (h *testHistory) add(topic, payload string, ago time.Duration) {
-	h.records = append(h.records, testRecord{topic, payload, time.Now().Add(-ago)})
+	h.records = append(h.records, testRecord{topic, payload, "", time.Now().Add(-ago)})
 }
 
 func (h *testHistory) info() *shoalpb.HistoryInfo {
@@ -46,15 +47,14 @@ func (h *testHistory) info() *shoalpb.HistoryInfo {
 	}
 }
 
-func (h *testHistory) scan(from, to uint64) (uint64, error) {
+func (h *testHistory) scan(from, to uint64, visit func(record)) (uint64, error) {
 	time.Sleep(h.fileTime)
-	rest := max(from, (to-1)/100*100)
+	rest := max(from, to-1-(to-1)%cmp.Or(h.fileRecords, 100))
 	for i, r := range slices.Backward(h.records[rest:to]) {
 		h.read++
-		h.index.offer(r.topic, rest+uint64(i), uint64(r.at.UnixMicro()), func() (string, []byte) {
-			h.decoded++
-			return "client of " + r.topic, []byte(r.payload)
-		})
+		visit(record{r.topic, rest + uint64(i), uint64(r.at.UnixMicro()), func() (string, []byte) {
+			return cmp.Or(r.publisher, "client of "+r.topic), []byte(r.payload)
+		}})
 	}
 	return rest, nil
 }
@@ -68,17 +68,13 @@ func (c testCluster) Histories(context.Context) (page cluster.Page[*shoalpb.Hist
 	return page, nil
 }
 
-func (c testCluster) Readings(_ context.Context, node string, p Part) (List, error) {
+func (c testCluster) Readings(_ context.Context, node string, p Part) (Answer, error) {
 	h := c[slices.IndexFunc(c, func(h *testHistory) bool { return h.name == node })]
 	if h.index == nil {
-		return List{}, errors.New("it is down")
+		return Answer{}, errors.New("it is down")
 	}
-	if h.index.isDue() {
-		if err := h.index.round(h.info(), h.scan); err != nil {
-			return List{}, err
-		}
-	}
-	return h.index.list(&p, time.Now()), nil
+	err := h.index.round(h.info(), h.scan)
+	return h.index.list(&p, time.Now(), true), err
 }
 
 func list(t *testing.T, q Query, all ...*testHistory) List {
@@ -92,7 +88,7 @@ func list(t *testing.T, q Query, all ...*testHistory) List {
 	return l
 }
 
-// text marks what is stale with ~, and what is outside with !.
+// text marks what is stale with ~, what is outside with !, and what cannot be checked with ?.
 func text(l List) string {
 	var rows []string
 	for _, r := range l.Items {
@@ -101,7 +97,7 @@ func text(l List) string {
 			if row += " " + v.Field + "=" + v.Text; v.Text == "" && v.Number != nil {
 				row += fmt.Sprint(*v.Number)
 			}
-			if row += map[bool]string{true: "!"}[v.Outside]; v.AgeSeconds != nil {
+			if row += map[bool]string{true: "!"}[v.Outside] + map[bool]string{true: "?"}[v.Unchecked]; v.AgeSeconds != nil {
 				row += fmt.Sprintf("(%ds)", *v.AgeSeconds)
 			}
 		}
@@ -114,29 +110,6 @@ func expect(t *testing.T, l List, want string) {
 	t.Helper()
 	if got := text(l); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
-	}
-}
-
-func TestFields(t *testing.T) {
-	for payload, want := range map[string]string{
-		"\ufeff 21.5\n": "=21.5", "on": "=on", `"7"`: "=7", "true": "=true", "NaN": "=NaN", "1e999": "=1e999",
-		"": "", "null": "=null", `"1.10"`: "=1.10", "\xff": "", "\x08\x01": "", `{"a":`: `={"a":`,
-		`{"t":"-4","m":{"rpm":9,"on":false},"x.y":[1,"b"],"":3,"n":null}`: `t=-4 m.rpm=9 m.on=false x\.y.0=1 x\.y.1=b n=null`,
-		`{"w":[1,2,3,4,5,6,7,8,9],"t":1}`:                                 "w.0=1 w.1=2 w.2=3 w.3=4 w.4=5 w.5=6 w.6=7 w.7=8 t=1",
-		strings.Repeat("€", 30):                                           "=" + strings.Repeat("€", 21) + "…",
-		strings.Repeat("[", 9000) + strings.Repeat("]", 9000):             "",
-		`{"t":95,"image":"` + strings.Repeat("x", 1<<20) + `"}`:           "t=95 image=" + strings.Repeat("x", 64) + "…",
-	} {
-		var got []string
-		for _, f := range appendFields(nil, []byte(payload)) {
-			if f.text == "" && !math.IsNaN(f.number) {
-				f.text = fmt.Sprint(f.number)
-			}
-			got = append(got, f.name+"="+f.text)
-		}
-		if strings.Join(got, " ") != want {
-			t.Errorf("%.80q: %q, want %q", payload, got, want)
-		}
 	}
 }
 
@@ -157,25 +130,29 @@ func TestSelection(t *testing.T) {
 			t.Fatal(err)
 		}
 		for want, q := range map[string]Query{
-			"Q/1 t=5!, p/1 t=broken, p/2~ t=90!, p/9 u=1, p/10 t=20 +0": {},
-			"p/10 t=20 +4":                           {Order: Order{IsDescending: true}, Limit: 1},
-			"p/2~ t=90!, p/10 t=20 +3":               {Order: Order{ByField: true, Field: "t", IsDescending: true}, Limit: 2},
-			"p/10 t=20, p/2~ t=90!, p/1 t=broken +1": {Order: Order{ByField: true, Field: "t"}, Filter: "p/+", Limit: 3},
-			"Q/1 t=5!, p/9 u=1 +3":                   {Order: Order{ByAge: true}, Limit: 2},
-			"p/2~ t=90! +0":                          {Only: "stale"},
-			"Q/1 t=5!, p/2~ t=90! +0":                {Only: "marked"},
-			"Q/1 t=5! +0":                            {Search: "q/"},
-			"p/9 u=1 +0":                             {Client: "client of p/9"},
+			"Q/1 t=5!, p/1 t=broken?, p/2~ t=90!, p/9 u=1, p/10 t=20 +0": {},
+			"p/10 t=20 +4":                                    {Order: Order{IsDescending: true}, Limit: 1},
+			"p/2~ t=90!, p/10 t=20 +3":                        {Order: Order{ByField: true, Field: "t", IsDescending: true}, Limit: 2},
+			"p/10 t=20, p/2~ t=90!, p/1 t=broken? +1":         {Order: Order{ByField: true, Field: "t"}, Filter: "p/+", Limit: 3},
+			"Q/1 t=5!, p/9 u=1 +3":                            {Order: Order{ByAge: true}, Limit: 2},
+			"p/2~ t=90! +0":                                   {Only: "stale"},
+			"p/1 t=broken? +0":                                {Only: "unchecked"},
+			"Q/1 t=5!, p/2~ t=90!, p/1 t=broken?, p/9 u=1 +1": {Order: Order{ProblemsFirst: true}, Limit: 4},
+			"p/9 u=1 +1":                                      {After: "p/2", Limit: 1},
+			"p/9 +0":                                          {Filter: "p/9", Fields: []string{"x"}},
+			"Q/1 t=5!, p/1 t=broken?, p/2~ t=90! +0":          {Only: "marked"},
+			"Q/1 t=5! +0":                                     {Search: "q/"},
+			"p/9 u=1 +0":                                      {Client: "client of p/9"},
 		} {
 			q.Limits, q.StaleAfter = limits, time.Hour
 			l := list(t, q, young, old)
-			if expect(t, l, want); q.Filter+q.Search+q.Client == "" && (l.Topics != 5 || l.Stale != 1 || l.Outside != 2) {
+			if expect(t, l, want); q.Filter+q.Search+q.Client == "" && (l.Topics != 5 || l.Stale != 1 || l.Outside != 2 || l.Unchecked != 1) {
 				t.Errorf("%+v counts %d, %d stale, %d outside", q, l.Topics, l.Stale, l.Outside)
 			}
 		}
 		old.index = nil
 		l := list(t, Query{}, young, old)
-		if expect(t, l, "Q/1 t=5 +0"); fmt.Sprint(l.Problems) != "[history old: it is down]" {
+		if expect(t, l, "Q/1 t=5 +0"); fmt.Sprint(l.Problems) != "[history old: its leader, node old, does not answer]" {
 			t.Error(l.Problems)
 		}
 	})
@@ -198,79 +175,22 @@ func TestPastComesLater(t *testing.T) {
 			t.Errorf("the first answer took %v, and is searching before %v", time.Since(began), l.SearchingBefore)
 		}
 		h.add("s0", "-1", 0)
-		time.Sleep(roundPause)
 		expect(t, list(t, Query{}, h), "s0 =-1, s1 =19999 +0")
 		for ; !l.SearchingBefore.IsZero(); l = list(t, Query{}, h) {
 			time.Sleep(200 * time.Millisecond)
 		}
 		expect(t, l, "s0 =-1, s1 =19999, stopped =7 +0")
-		if busy := records / 100 * h.fileTime; h.read != len(h.records) || h.decoded > 400 || time.Since(began) < 2*(busy-roundTime-h.fileTime) {
-			t.Errorf("in %v, %d records were read and %d decoded", time.Since(began), h.read, h.decoded)
+		if busy := records / 100 * h.fileTime; h.read != len(h.records) || time.Since(began) < 2*(busy-roundTime-h.fileTime) {
+			t.Errorf("in %v, %d records were read", time.Since(began), h.read)
 		}
 		if c := l.Items[1].Values[0].Trend; c.Seconds < 3600 || c.Seconds > 4200 || c.Max != 19999 || !slices.IsSorted(c.Heights) || len(c.Heights) < maxSamples {
 			t.Errorf("the chart is %+v, want the last hour", c)
 		}
 
 		h.first = 100
-		time.Sleep(roundPause)
 		expect(t, list(t, Query{}, h), "s0 =-1, s1 =19999 +0")
-		if h.index.clear(); h.index.memory.used.Load() != 0 {
-			t.Errorf("%d bytes are left", h.index.memory.used.Load())
-		}
-	})
-}
-
-// TestFieldsInSeveralMessages: a field that the last message lacks stays for an hour, with its own age.
-func TestFieldsInSeveralMessages(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		h := newHistory("h", "#")
-		h.add("s", `{"retired":1}`, 2*time.Hour)
-		h.add("s", `{"b":1}`, time.Minute)
-		h.add("s", `{"a":1}`, 0)
-		expect(t, list(t, Query{}, h), "s a=1 b=1(60s) +0")
-		time.Sleep(roundPause)
-		for _, payload := range []string{`{"b":2}`, `{"b":3}`, `{"a":2}`} {
-			h.add("s", payload, 0)
-		}
-		expect(t, list(t, Query{}, h), "s a=2 b=3(0s) +0")
-		time.Sleep(time.Hour)
-		h.add("s", `{"a":3}`, 0)
-		expect(t, list(t, Query{}, h), "s a=3 +0")
-	})
-}
-
-// TestMemoryIsBounded: charts go first, and then topics.
-func TestMemoryIsBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		h := newHistory("h", "#")
-		h.index.memory.limit = 100 << 10
-		for i := range 1000 {
-			h.add(fmt.Sprint(i), "1", time.Second)
-			h.add(fmt.Sprint(i), "2", 0)
-		}
-		l := list(t, Query{Limit: 1000}, h)
-		charts := len(slices.DeleteFunc(slices.Clone(l.Items), func(r Row) bool { return r.Values[0].Trend == nil }))
-		if used := h.index.memory.used.Load(); !l.Full || used > 101<<10 || charts < 50 || l.Topics < 2*charts {
-			t.Errorf("%d topics with %d charts take %d bytes; full: %v", l.Topics, charts, used, l.Full)
-		}
-	})
-}
-
-// TestNoValueMisleads: null takes the place of a number, and a row says that it lacks fields.
-func TestNoValueMisleads(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		h := newHistory("h", "#")
-		h.add("dead", `{"t":20}`, time.Minute)
-		h.add("dead", `{"t":null}`, time.Second)
-		fields := ""
-		for i := range maxFields {
-			fields += fmt.Sprintf(`"f%d":1,`, i)
-		}
-		h.add("full", "{"+strings.TrimSuffix(fields, ",")+"}", time.Second)
-		h.add("wide", "{"+fields+`"t":96}`, time.Second)
-		rows := list(t, Query{}, h).Items
-		if v := rows[0].Values[0]; v.Number != nil || v.Text != "null" || rows[1].Cut || !rows[2].Cut || len(rows[2].Values) != maxFields {
-			t.Errorf("%+v", rows)
+		if h.index.clear(); h.index.memory.used() != 0 {
+			t.Errorf("%d bytes are left", h.index.memory.used())
 		}
 	})
 }
@@ -302,31 +222,51 @@ func (c *movingCluster) Histories(ctx context.Context) (cluster.Page[*shoalpb.Hi
 	return page, err
 }
 
-func (c *movingCluster) Readings(ctx context.Context, node string, p Part) (List, error) {
+func (c *movingCluster) Readings(ctx context.Context, node string, p Part) (Answer, error) {
 	if node != c.leader {
-		return List{}, errors.New("this node no longer leads its shard")
+		return Answer{}, errors.New("this node no longer leads its shard")
 	}
 	return c.testCluster.Readings(ctx, p.History, p)
 }
 
-// TestCostlyRoundsAreFurtherApart: but values never get older than maxRoundPause.
-func TestCostlyRoundsAreFurtherApart(t *testing.T) {
-	for fileTime, want := range map[time.Duration]int{time.Millisecond: 12, 80 * time.Millisecond: 6, 400 * time.Millisecond: 3} {
-		synctest.Test(t, func(t *testing.T) {
-			h := newHistory("h", "#")
-			h.add("a", "1", 0)
-			list(t, Query{}, h)
-			h.fileTime = fileTime
-			rounds := map[time.Time]bool{}
-			for tick, i := time.Tick(time.Second), 0; i < 12; i++ {
-				<-tick
-				h.add("a", "1", 0)
-				list(t, Query{}, h)
-				rounds[h.index.roundAt] = true
-			}
-			if len(rounds) != want {
-				t.Errorf("%d rounds of %v in 12 s, want %d", len(rounds), fileTime, want)
-			}
-		})
+func (m *memory) used() int64 { return m.values.Load() + m.charts.Load() }
+
+// oldLeader answers like a node of 0.5.0.
+type oldLeader struct{ testCluster }
+
+func (c oldLeader) Readings(ctx context.Context, node string, p Part) (Answer, error) {
+	a, err := c.testCluster.Readings(ctx, node, p)
+	return Answer{List: a.List}, err
+}
+
+// TestOldLeaderIsNotBelieved: a node of 0.5.0 knows only the last message of a topic for sure.
+func TestOldLeaderIsNotBelieved(t *testing.T) {
+	h := newHistory("h", "#")
+	h.add("a", `{"temp":60}`, 0)
+	h.add("a", `{"rpm":1}`, 0)
+	l, err := New(oldLeader{testCluster{h}}).List(t.Context(), Query{Limit: 1, Limits: upTo80("temp")})
+	if expect(t, l, "a rpm=1 temp=(still reading)? +0"); err != nil || l.IsComplete() {
+		t.Errorf("%+v, %v", l, err)
 	}
+}
+
+// TestPagesMissNoRow: also if the rows of one history are too large for one answer.
+func TestPagesMissNoRow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		wide, narrow := newHistory("wide", "+/wide"), newHistory("narrow", "+/narrow")
+		for i := range 15 {
+			wide.add(fmt.Sprint(i, "/wide"), manyFields(0, 4000), 0)
+			narrow.add(fmt.Sprint(i, "/narrow"), "1", 0)
+		}
+		rows, pages := 0, 0
+		for q := (Query{}); pages == 0 || q.After != ""; pages++ {
+			l := list(t, q, wide, narrow)
+			if rows, q.After = rows+len(l.Items), l.Next; rows+l.More != 30 {
+				t.Fatalf("%d rows and %d more", rows, l.More)
+			}
+		}
+		if rows != 30 || pages < 2 {
+			t.Errorf("%d rows in %d pages", rows, pages)
+		}
+	})
 }

@@ -3,6 +3,8 @@ package readings
 import (
 	"cmp"
 	"context"
+	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -20,7 +22,7 @@ const knownTime = 3 * time.Second
 type Cluster interface {
 	Histories(context.Context) (cluster.Page[*shoalpb.HistoryInfo], error)
 	// Readings calls Indexes.List at a node.
-	Readings(ctx context.Context, node string, p Part) (List, error)
+	Readings(ctx context.Context, node string, p Part) (Answer, error)
 }
 
 // Service answers for all histories of the cluster. Safe for concurrent use.
@@ -85,40 +87,80 @@ func (s *Service) list(ctx context.Context, q Query) (List, error) {
 	if len(missing) > 0 {
 		l.Problems = []string{"histories may be missing: no leader in " + strings.Join(missing, ", ")}
 	}
-	answers := make([]List, len(all))
+	var answers []*Answer
 	var excluded []string
 	var asked sync.WaitGroup
-	for i, h := range all {
+	for _, h := range all {
 		d := h.State.Definition
 		if q.Filter != "" && !slices.ContainsFunc(d.Filters, func(f string) bool { return topic.Intersects(f, q.Filter) }) {
 			continue
 		}
-		p := Part{q, d.Name, d.Filters, excluded}
-		excluded, l.Histories = slices.Concat(excluded, d.Filters), append(l.Histories, d.Name)
-		asked.Go(func() {
-			var err error
-			if answers[i], err = s.cluster.Readings(ctx, h.Leader, p); err != nil {
-				answers[i].Problems = []string{problem(d.Name, err)}
-			}
-		})
+		p, a := Part{q, d.Name, d.Filters, excluded}, new(Answer)
+		excluded, l.Histories, answers = slices.Concat(excluded, d.Filters), append(l.Histories, d.Name), append(answers, a)
+		asked.Go(func() { *a = s.ask(ctx, h.Leader, p) })
 	}
 	asked.Wait()
-	for i := range answers {
-		l.add(&answers[i])
-	}
-	slices.SortFunc(l.Items, func(a, b Row) int {
-		x, y := q.Order.keyOfRow(&a), q.Order.keyOfRow(&b)
-		return cmp.Or(q.Order.compare(&x, &y), compareTopics(a.Topic, b.Topic))
-	})
-	if len(l.Items) > q.Limit {
-		l.Items, l.More = l.Items[:q.Limit], l.More+len(l.Items)-q.Limit
-	}
+	l.merge(&q, answers)
 	return l, nil
+}
+
+func (s *Service) ask(ctx context.Context, node string, p Part) Answer {
+	a, err := s.cluster.Readings(ctx, node, p)
+	switch {
+	case err != nil:
+		a.Problems = []string{problem(p.History, fmt.Errorf("its leader, node %s, does not answer", node))}
+	case !a.IsExact:
+		a.Problems = append(a.Problems, problem(p.History, fmt.Errorf("node %s leads it with an older version, which may miss the latest values; upgrade it", node)))
+		if p.After != "" { // it knows no cursor
+			a.More = 0
+		}
+		a.Items = slices.DeleteFunc(a.Items, func(r Row) bool { return compareTopics(r.Topic, p.After) <= 0 })
+		for i := range a.Items {
+			a.Items[i].doubtOlderValues(&p.Query)
+		}
+	}
+	return a
+}
+
+// doubtOlderValues keeps only the values of the last message. A node of 0.5.0 has these right.
+func (r *Row) doubtOlderValues(q *Query) {
+	for i, v := range r.Values {
+		_, hasLimits := q.Limits[v.Field]
+		if v.AgeSeconds != nil {
+			r.Values[i] = Value{Field: v.Field, Text: StillReading.text(), Unknown: StillReading}
+		}
+		r.Values[i].Unchecked = hasLimits && r.Values[i].Number == nil
+	}
+}
+
+// merge joins the answers of histories.
+func (l *List) merge(q *Query, answers []*Answer) {
+	compare := func(a, b Row) int {
+		x, y := q.keyOfRow(&a), q.keyOfRow(&b)
+		return cmp.Or(q.Order.compare(&x, &y), compareTopics(a.Topic, b.Topic))
+	}
+	l.Unmatched = slices.Sorted(maps.Keys(q.Limits))
+	for _, a := range answers {
+		l.add(&a.List)
+	}
+	slices.SortFunc(l.Items, compare)
+	end := min(len(l.Items), q.Limit)
+	for _, a := range answers {
+		if a.More > 0 && len(a.Items) > 0 { // its next row may come before those of the others
+			i, _ := slices.BinarySearchFunc(l.Items, a.Items[len(a.Items)-1], compare)
+			end = min(end, i+1)
+		}
+	}
+	if l.Items, l.More = l.Items[:end], l.More+len(l.Items)-end; l.More > 0 && end > 0 && q.Order == (Order{}) {
+		l.Next = l.Items[end-1].Topic
+	}
 }
 
 func (l *List) add(part *List) {
 	l.Items, l.Problems = append(l.Items, part.Items...), append(l.Problems, part.Problems...)
-	l.More, l.Topics, l.Stale, l.Outside = l.More+part.More, l.Topics+part.Topics, l.Stale+part.Stale, l.Outside+part.Outside
+	l.More, l.Topics, l.Stale = l.More+part.More, l.Topics+part.Topics, l.Stale+part.Stale
+	l.Outside, l.Unchecked = l.Outside+part.Outside, l.Unchecked+part.Unchecked
+	l.Unmatched = slices.DeleteFunc(l.Unmatched, func(field string) bool { return !slices.Contains(part.Unmatched, field) })
 	if l.Full = l.Full || part.Full; part.SearchingBefore.After(l.SearchingBefore) {
 		l.SearchingBefore = part.SearchingBefore
 	}

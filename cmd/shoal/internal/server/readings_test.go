@@ -44,6 +44,9 @@ func TestReadingsOutlastTheLeader(t *testing.T) {
 				api.ask(200, "GET", "/api/v1/readings?silent_for=2m", "", &l)
 				got := fmt.Sprint(l.Problems)
 				for _, r := range l.Items {
+					if r.Values[0].Number == nil {
+						return false
+					}
 					got += fmt.Sprint(", ", r.Publisher, " ", *r.Values[0].Number, " ", r.Stale)
 				}
 				return got == want

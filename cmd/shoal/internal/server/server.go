@@ -170,7 +170,7 @@ func (s *Server) open() (err error) {
 	s.api.Registry().MustRegister(s.agreement, s.health, s.histories, s.lastBackup.Metric())
 	s.questions.Tap = topics.NewTap(s.config.NodeID, b.Events, topicMemory(memory))
 	s.topics = topics.NewTree(questions.Taps{Node: s.questions}, topicMemory(memory))
-	s.questions.Readings = readings.NewIndexes(s.node, 2*topicMemory(memory))
+	s.questions.Readings = readings.NewIndexes(s.node, s.config.NodeID, 4*topicMemory(memory))
 	s.isOpen.Store(true)
 	s.api.Attach(admin.Backend{
 		Health: s.readiness, Logins: s.users, Agreement: s.questions, Reports: s.node, Placement: s.node, Backups: s.node.Backups, Queues: s.node.Inventory,

@@ -770,13 +770,18 @@ export interface HistoryInterval {
   min: number;
   mean: number;
   max: number;
+  item?: string;
+  mixed?: boolean;
 }
 export interface ReadingList {
   items: ReadingRow[];
   more: number;
+  next?: string;
   topics: number;
   stale: number;
   outside: number;
+  unchecked: number;
+  unmatched?: string[];
   histories: string[];
   searching_before?: string;
   full?: boolean;
@@ -790,6 +795,8 @@ export interface ReadingRow {
   age_seconds: number;
   publisher?: string;
   stale?: boolean;
+  offline?: boolean;
+  reading?: boolean;
   values: ReadingValue[];
   cut?: boolean;
 }
@@ -797,8 +804,11 @@ export interface ReadingValue {
   field: string;
   number?: number;
   text?: string;
+  unknown?: "reading" | "unreadable" | "replaced" | "left_out" | "no_birth" | "moved";
+  time?: string;
   age_seconds?: number;
   outside?: boolean;
+  unchecked?: boolean;
   trend?: ReadingTrend;
 }
 export interface ReadingTrend {

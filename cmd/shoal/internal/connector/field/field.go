@@ -111,16 +111,20 @@ func MustParse(name string) Field {
 	return f
 }
 
-// JSONPath converts PATH of json.PATH for gjson. It is "" for the whole payload.
-func JSONPath(path string) (string, error) {
-	if path == "" {
-		return "", nil
-	}
-	return escapePath(path)
-}
-
 // escapePath turns off gjson's wildcards, queries and modifiers in a path.
 func escapePath(path string) (string, error) {
+	keys, err := SplitPath(path)
+	for i, key := range keys {
+		keys[i] = gjson.Escape(key)
+	}
+	return strings.Join(keys, "."), err
+}
+
+// ErrBracket is the error for a bracket in a path.
+var ErrBracket = errors.New(`write json.list.0 for the first item of a list, and \[ and \] for brackets in a key`)
+
+// SplitPath returns the keys in PATH of json.PATH.
+func SplitPath(path string) ([]string, error) {
 	keys := []string{""}
 	for i := 0; i < len(path); i++ {
 		switch path[i] {
@@ -128,21 +132,18 @@ func escapePath(path string) (string, error) {
 			keys = append(keys, "")
 			continue
 		case '[', ']':
-			return "", errors.New(`write json.list.0 for the first item of a list, and \[ and \] for brackets in a key`)
+			return nil, ErrBracket
 		case '\\':
 			if i++; i == len(path) {
-				return "", errors.New(`ends with a backslash; write \\ for one in a key`)
+				return nil, errors.New(`ends with a backslash; write \\ for one in a key`)
 			}
 		}
 		keys[len(keys)-1] += path[i : i+1]
 	}
-	for i, key := range keys {
-		if key == "" {
-			return "", errors.New(`has an empty key; write \. for a dot in a key`)
-		}
-		keys[i] = gjson.Escape(key)
+	if slices.Contains(keys, "") {
+		return nil, errors.New(`has an empty key; write \. for a dot in a key`)
 	}
-	return strings.Join(keys, "."), nil
+	return keys, nil
 }
 
 // String returns the name as the user wrote it.

@@ -3,6 +3,7 @@ package sparkplug
 import (
 	"bytes"
 	"encoding/binary"
+	"maps"
 	"slices"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
@@ -19,6 +20,13 @@ func (b *birth) TypeOf(name string) uint32  { return b.types[name] }
 
 // ParseBirth returns what a payload declares, which is nothing if it is invalid.
 func ParseBirth(payload []byte) target.Birth { return parseBirth(payload) }
+
+// SameBirth reports whether two results of ParseBirth declare the same.
+func SameBirth(a, b target.Birth) bool {
+	x, isParsed := a.(*birth)
+	y, isToo := b.(*birth)
+	return isParsed && isToo && maps.Equal(x.names, y.names) && maps.Equal(x.types, y.types)
+}
 
 func parseBirth(payload []byte) *birth {
 	p, err := Decode(payload, nil)

@@ -56,6 +56,9 @@ func (t Topic) IsBirth() bool { return t.Type[1:] == "BIRTH" }
 // IsData reports whether the messages have new values.
 func (t Topic) IsData() bool { return t.Type[1:] == "DATA" }
 
+// IsDeath reports whether the messages say that an edge node or a device is offline.
+func (t Topic) IsDeath() bool { return t.Type[1:] == "DEATH" }
+
 // Birth returns the topic whose messages declare the metrics of t.
 func (t Topic) Birth() string {
 	t.Type = t.Type[:1] + "BIRTH"

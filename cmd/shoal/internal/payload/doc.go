@@ -1,0 +1,17 @@
+// Package payload turns a message into readings, for the page of readings, statistics, charts and exports.
+//
+// It forgives what is clear and guesses nothing: one bad field does not hide the others, and an ambiguous text is no
+// number. Connectors store for good, so they have a strict reader. Both have their paths, decimal commas and Sparkplug
+// from the packages below connector.
+//
+// # Names
+//
+//	""               the payload is one value
+//	motor.rpm        a member of an object; \. is a dot in a key
+//	samples.0        an item of a list, by its position
+//	values[temp].v   an item of a list, by its key: see itemKey
+//	Motor/Speed      a metric of Sparkplug B
+//	[alias 5]        such a metric, until Birth.Resolve has named it
+//
+// Publishers choose the payloads, so work and memory are bounded. The package does no I/O.
+package payload

@@ -1,0 +1,176 @@
+package payload
+
+import (
+	"math"
+	"regexp"
+	"strings"
+	"time"
+)
+
+// role is what a member of an object says about its neighbours.
+type role uint8
+
+const (
+	ordinary role = iota
+	valueRole
+	qualityRole
+	timeRole
+	baseRole // of SenML: it also holds for the items that follow
+	// The other roles name an item. Their order is that of the parts of its key.
+	deviceRole
+	idRole
+	nameRole
+	typeRole
+	labelRole // counts only without an identifier or a name
+	roleCount
+)
+
+// roles is by the member's name in lower case.
+var roles = func() map[string]role {
+	all := map[string]role{}
+	for r, names := range map[role]string{
+		valueRole:   "v val value",
+		qualityRole: "q quality qualitycode status statuscode",
+		timeRole:    "t ts time timestamp sourcetimestamp",
+		baseRole:    "bn bt bv bs bu bver",
+		deviceRole:  "device deviceid device_id deveui gatewayid sensor sensorid sensor_id datasetwriterid",
+		idRole:      "id nodeid tagid tag_id tagpath path address register",
+		nameRole:    "n name tag tagname tag_name key metric variable parameter",
+		typeRole:    "type",
+		labelRole:   "browsename displayname datasetwritername label topic channel",
+	} {
+		for name := range strings.FieldsSeq(names) {
+			all[name] = r
+		}
+	}
+	return all
+}()
+
+func roleOf(key string) role {
+	var lower [len("datasetwritername")]byte
+	if len(key) > len(lower) {
+		return ordinary
+	}
+	for i := range len(key) {
+		if lower[i] = key[i]; 'A' <= key[i] && key[i] <= 'Z' {
+			lower[i] += 'a' - 'A'
+		}
+	}
+	return roles[string(lower[:len(key)])]
+}
+
+// NamesItems reports whether a member with this name can be the key of an item.
+func NamesItems(member string) bool { return roleOf(member) >= deviceRole }
+
+// dataType matches a member "type" that says how a value is encoded, and not what is measured.
+var dataType = regexp.MustCompile(`(?i)^(u?int|u?[dl]?word|[sdl]int|u[sdl]int|integer|float|double|l?real|bool|boolean|bit|s?byte|short|long|number|numeric|string|text|datetime)\d*$`)
+
+// item is what an object in a list says about itself.
+type item struct {
+	// key joins all members that name it, since one alone may not be unique. It is "" if there is none.
+	key     string
+	members [roleCount]string // those in the key
+	// at is its time in any unit, or 0.
+	at float64
+}
+
+// isKeyedBy reports whether a member is a part of the key, and so no reading.
+func (it *item) isKeyedBy(member string) bool {
+	r := roleOf(member)
+	return r == baseRole || r >= deviceRole && it.members[r] == member
+}
+
+// base has the base fields of SenML.
+type base struct {
+	name        string
+	time, value float64
+}
+
+// itemKey reads an object in a list. It updates b, which begins empty with each list.
+func itemKey(n node, b *base) (it item) {
+	var parts [roleCount]string
+	for m := membersOf(n); ; {
+		key, v, ok := m.next()
+		if !ok {
+			break
+		}
+		switch r := roleOf(key); {
+		case r < timeRole || v.isContainer() || v.raw == "null":
+		case r == timeRole:
+			it.at = timeIn(v)
+		case key == "bn":
+			b.name = v.text()
+		case key == "bt":
+			b.time = timeIn(v)
+		case key == "bv":
+			b.value, _ = numberIn(v.text())
+		case r == baseRole || parts[r] != "":
+		case v.kind == bare && r > idRole && key != "channel": // n may be a count
+		case r != typeRole || !dataType.MatchString(v.text()):
+			parts[r], it.members[r] = v.text(), key
+		}
+	}
+	if parts[idRole] != "" || parts[nameRole] != "" || it.members[deviceRole] == "gatewayId" { // a radio's channel changes
+		parts[labelRole], it.members[labelRole] = "", ""
+	}
+	for _, part := range parts[deviceRole:] {
+		if it.key != "" && part != "" {
+			it.key += "/"
+		}
+		it.key += part
+	}
+	it.key, it.at = b.name[:min(len(b.name), MaxNameBytes+1)]+it.key, b.time+it.at
+	return it
+}
+
+func timeIn(n node) float64 {
+	if at, _ := numberIn(n.text()); !math.IsNaN(at) {
+		return at
+	}
+	if t, err := time.Parse(time.RFC3339, n.text()); err == nil {
+		return float64(t.UnixMicro())
+	}
+	return 0
+}
+
+// hasBadQuality reports whether an object clearly says that its value is not to be believed.
+func hasBadQuality(n node) bool {
+	for m := membersOf(n); ; {
+		key, v, ok := m.next()
+		if !ok {
+			return false
+		}
+		if roleOf(key) != qualityRole {
+			continue
+		}
+		if v.kind != object && isBadQuality(strings.ToLower(key), v.text()) {
+			return true
+		}
+		if v.kind != object {
+			continue
+		}
+		for code := membersOf(v); ; { // such as {"Code": 2147483648, "Symbol": "Bad"}
+			_, part, ok := code.next()
+			if !ok {
+				break
+			}
+			if isBadQuality("statuscode", part.text()) {
+				return true
+			}
+		}
+	}
+}
+
+// The severity of OPC UA is in the two highest of 32 bits. Older OPC, Ignition and Sparkplug have 192 for good.
+const uncertainStatus, lowestGoodQuality, highestGoodQuality = 1 << 30, 192, 255
+
+func isBadQuality(key, text string) bool {
+	n, isPlain := numberIn(text)
+	switch text = strings.ToLower(text); {
+	case !isPlain:
+		return text == "false" && key[0] == 'q' || strings.HasPrefix(text, "bad") || strings.HasPrefix(text, "uncertain") || strings.HasPrefix(text, "error")
+	case key == "qualitycode":
+		return n < lowestGoodQuality || n > highestGoodQuality
+	}
+	return key != "q" && n >= uncertainStatus // q may be reactive power, and 0 is good for some and bad for others
+}

@@ -1,0 +1,242 @@
+package payload
+
+import (
+	"bytes"
+	"cmp"
+	"math"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"golang.org/x/text/encoding/charmap"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/sparkplug"
+)
+
+const (
+	maxDepth = 32
+	// maxPositions bounds the items of a list that have no key, so that a waveform does not displace other fields.
+	maxPositions = 64
+	// maxReadings bounds what Read returns, and maxFound what Find does.
+	maxReadings, maxFound = 16 << 10, 128 << 10
+)
+
+// The texts of readings of the kind Unreadable, unless the payload is a text.
+const binaryText, brokenText, tooManyText = "(binary)", "(broken JSON)", "(too many fields)"
+
+// Reader reads one message after another. The zero value is ready. It is not safe for concurrent use.
+type Reader struct {
+	readings []Reading
+	most     int
+	// wanted is nil unless Find reads.
+	wanted *Field
+	isCut  bool
+	// failure says why a part has not been read.
+	failure string
+}
+
+// Read returns the readings of a message, which are valid until the next call. isCut: fields are left out for their depth,
+// the length of their names, or their positions in a long list.
+func (r *Reader) Read(topic string, payload []byte) (readings []Reading, isCut bool) {
+	r.read(topic, payload, nil, maxReadings)
+	r.markEarlier()
+	return r.readings, r.isCut
+}
+
+// Find returns the readings of one field, which are valid until the next call. A batch has several. Each is named by keys,
+// also if f names a position. birth is for Sparkplug B, and may be nil.
+func (r *Reader) Find(topic string, payload []byte, f *Field, birth *Birth) []Reading {
+	_, isSparkplug := sparkplug.ParseTopic(topic)
+	if isSparkplug {
+		r.read(topic, payload, nil, maxFound)
+	} else {
+		r.read(topic, payload, f, maxFound)
+	}
+	found := r.readings[:0]
+	for _, x := range r.readings {
+		if isSparkplug {
+			x = birth.Resolve(x)
+		}
+		if x.Kind == Plain && (x.Name == f.name || !isSparkplug && x.Name != "") {
+			found = append(found, x)
+		}
+	}
+	return found
+}
+
+func (r *Reader) read(topic string, payload []byte, wanted *Field, most int) {
+	clear(r.readings)
+	*r = Reader{readings: r.readings[:0], most: most, wanted: wanted}
+	if t, ok := sparkplug.ParseTopic(topic); !ok || !r.readSparkplug(t, payload) {
+		r.readText(payload)
+	}
+	if r.failure != "" {
+		r.readings = append(r.readings, Reading{Kind: Unreadable, value: node{bare, r.failure}})
+	}
+}
+
+func (r *Reader) readText(payload []byte) {
+	payload = bytes.TrimSpace(bytes.TrimPrefix(payload, []byte("\ufeff")))
+	isJSON := len(payload) > 0 && (payload[0] == '{' || payload[0] == '[')
+	// C ends a text with a zero byte. A short payload such as "9\x00" may be a binary integer, though.
+	if end := bytes.IndexByte(payload, 0); end > 0 && (isJSON || end >= 2 && end == len(payload)-1) {
+		payload = bytes.TrimSpace(payload[:end])
+	}
+	text, isUTF8 := string(payload), utf8.Valid(payload)
+	if !isUTF8 {
+		text = toUTF8(text)
+	}
+	if isJSON && r.readJSON(text) {
+		return
+	}
+	value := node{bare, text}
+	if endOfString(text) == len(text) {
+		value.kind = quoted
+	}
+	switch n, _ := numberIn(value.text()); {
+	case !math.IsNaN(n):
+		r.add(Reading{value: value})
+	case !isUTF8 || strings.ContainsFunc(text, func(c rune) bool { return c < '\t' }):
+		r.failure = binaryText
+	case strings.ContainsAny(text, "0123456789"): // such as temp=95
+		r.add(Reading{Kind: Unreadable, value: value})
+	default:
+		r.add(Reading{value: value})
+	}
+}
+
+// toUTF8 takes the bytes that are no UTF-8 for Windows-1252, which includes Latin-1.
+func toUTF8(text string) string {
+	var b strings.Builder
+	for i := 0; i < len(text); {
+		c, size := utf8.DecodeRuneInString(text[i:])
+		if size == 1 && c == utf8.RuneError {
+			c = charmap.Windows1252.DecodeByte(text[i])
+		}
+		b.WriteRune(c)
+		i += size
+	}
+	return b.String()
+}
+
+// readJSON reads one document, or several in a row. It returns false for a text such as "[warn] hot".
+func (r *Reader) readJSON(text string) bool {
+	for isFirst := true; text != "" && r.failure == ""; isFirst = false {
+		n, rest, _ := cutValue(text, false)
+		text = skipBlanks(rest)
+		isFollowed := text != "" && text[0] != '{' && text[0] != '['
+		if isFirst && isFollowed && n.kind == list {
+			return false
+		}
+		if r.walk("", n, 0, context{}); isFollowed {
+			r.failure = brokenText
+		}
+	}
+	return true
+}
+
+func (r *Reader) add(x Reading) {
+	if len(r.readings) < r.most {
+		r.readings = append(r.readings, x)
+	} else {
+		r.failure = tooManyText
+	}
+}
+
+// walk adds the readings in a value.
+func (r *Reader) walk(name string, n node, depth int, c context) {
+	switch {
+	case r.wanted != nil && (depth == len(r.wanted.steps)) == n.isContainer():
+	case r.wanted == nil && len(name) > MaxNameBytes, depth == maxDepth && n.isContainer():
+		r.isCut = true
+	case n.kind == object:
+		r.walkObject(name, n, depth, c, nil)
+	case n.kind == list:
+		r.walkList(name, n, depth, c)
+	default:
+		r.add(Reading{Name: name, value: n, context: c})
+	}
+}
+
+// walkObject gets it if the object is an item with a key.
+func (r *Reader) walkObject(name string, n node, depth int, c context, it *item) {
+	m, isJudged, isBad := membersOf(n), false, c.isBad
+	for r.failure != tooManyText {
+		key, value, ok := m.next()
+		if !ok {
+			break
+		}
+		if r.wanted != nil && r.wanted.steps[depth] != (step{text: key}) || r.wanted == nil && it != nil && it.isKeyedBy(key) {
+			continue
+		}
+		inner := context{isBad: c.isBad, at: c.at}
+		if len(key) <= len("value") && key != "" && key[0]|0x20 == 'v' && roleOf(key) == valueRole {
+			if !isJudged {
+				isJudged, isBad = true, isBad || hasBadQuality(n)
+			}
+			inner.isBad, inner.base = isBad, c.base
+		}
+		if key == "" { // it has no name
+			r.isCut = true
+		} else {
+			r.walk(memberName(name, key), value, depth+1, inner)
+		}
+	}
+	if m.isBroken {
+		r.failure = brokenText
+	}
+}
+
+func (r *Reader) walkList(name string, n node, depth int, c context) {
+	var b base
+	m := membersOf(n)
+	for i := 0; r.failure != tooManyText; i++ {
+		_, value, ok := m.next()
+		if !ok {
+			break
+		}
+		var it item
+		if value.kind == object {
+			it = itemKey(value, &b)
+		}
+		switch {
+		case r.wanted != nil && r.wanted.steps[depth] != (step{text: strconv.Itoa(i)}) && r.wanted.steps[depth] != (step{it.key, true}):
+		case r.wanted == nil && (it.key == "" && i >= maxPositions || len(name)+len(it.key) > MaxNameBytes):
+			r.isCut = true
+		case it.key == "":
+			r.walk(memberName(name, strconv.Itoa(i)), value, depth+1, c)
+		case depth+1 == maxDepth:
+			r.isCut = true
+		case r.wanted == nil:
+			r.add(Reading{Name: memberName(name, strconv.Itoa(i)), Kind: Position, value: node{bare, it.key}})
+			fallthrough
+		case depth+1 < len(r.wanted.steps):
+			r.walkObject(ItemName(name, it.key), value, depth+1, context{c.isBad, cmp.Or(it.at, c.at), b.value}, &it)
+		}
+	}
+	if m.isBroken {
+		r.failure = brokenText
+	}
+}
+
+// markEarlier sets IsEarlier. That costs something only if the times in a message go back.
+func (r *Reader) markEarlier() {
+	latest, goesBack := math.Inf(-1), false
+	for i := range r.readings {
+		if x := &r.readings[i]; x.Kind != Position {
+			goesBack, latest = goesBack || x.at < latest, x.at
+		}
+	}
+	if !goesBack {
+		return
+	}
+	byName := map[string]float64{}
+	for i := range r.readings {
+		x := &r.readings[i]
+		if at, isKnown := byName[x.Name]; isKnown && x.at < at {
+			x.IsEarlier = true
+		} else {
+			byName[x.Name] = x.at
+		}
+	}
+}

@@ -1,0 +1,70 @@
+package payload
+
+import (
+	"math"
+	"strings"
+)
+
+// MaxTextBytes is how much of a text a reading keeps.
+const MaxTextBytes = 64
+
+// Kind says what a Reading is.
+type Kind uint8
+
+const (
+	// Plain is a number or a text.
+	Plain Kind = iota
+	// Unreadable stands for all of the payload that has not been read. Its name is "", and it may hide any other reading.
+	Unreadable
+	// Position says which item is at a position: its name is like values.0, and its text is the item's key.
+	Position
+	// Untyped is an integer of Sparkplug B whose sign only its birth knows. Its text has the bits.
+	Untyped
+)
+
+// Reading is a value in a message. Its texts may keep the whole payload in memory.
+type Reading struct {
+	Name string
+	Kind Kind
+	// IsEarlier: the message is a batch, and has a reading with this name and a later time. Otherwise the last one is the latest.
+	IsEarlier bool
+
+	value node
+	context
+}
+
+// context is what the surroundings say about a value.
+type context struct {
+	isBad bool
+	at    float64 // see item.at
+	base  float64 // is added to the number
+}
+
+// Value returns the number, or NaN if there is none. The text is "" if the number says it all. So it stays for true, for
+// 21 °C, and for what is in quotes: "1.10" may be a version.
+func (r *Reading) Value() (number float64, text string) {
+	text = r.value.text()
+	if r.Kind == Position || r.Kind == Untyped {
+		return math.NaN(), text
+	}
+	number, isPlain := numberIn(text)
+	const exactDigits = 1 << 53
+	switch {
+	case r.isBad:
+		return math.NaN(), shorten(text) + " (bad quality)"
+	case r.Kind == Unreadable || math.IsNaN(number):
+		return math.NaN(), shorten(text)
+	case r.base != 0:
+		return number + r.base, ""
+	case isPlain && r.value.kind == bare && math.Abs(number) < exactDigits:
+		return number, ""
+	}
+	return number, shorten(text)
+}
+
+func shorten(text string) string {
+	if len(text) <= MaxTextBytes {
+		return text
+	}
+	return strings.ToValidUTF8(text[:MaxTextBytes], "") + "…"
+}

@@ -1,0 +1,121 @@
+package readings
+
+import "time"
+
+// List has the latest readings of topics.
+type List struct {
+	Items []Row `json:"items"`
+	// More is the number of rows beyond the limit.
+	More int `json:"more"`
+	// Next is the cursor of the next page, if more is not 0 and the order is topic.
+	Next string `json:"next,omitempty"`
+	// Topics is how many match, whatever only says.
+	Topics int `json:"topics"`
+	// Stale is how many of these are stale.
+	Stale int `json:"stale"`
+	// Outside is how many of these have a value outside the limits.
+	Outside int `json:"outside"`
+	// Unchecked is how many of these have a limit that cannot be checked, or may be stale because they are still being read.
+	Unchecked int `json:"unchecked"`
+	// Unmatched are the fields with limits that none of these topics has.
+	Unmatched []string `json:"unmatched,omitempty"`
+	// Histories are those that can have a topic of the filter.
+	Histories []string `json:"histories"`
+	// SearchingBefore: older messages have not been read yet, so topics and fields that stopped before this time may be missing.
+	// Further requests go on reading.
+	SearchingBefore time.Time `json:"searching_before,omitzero"`
+	// Full means that topics of the filter may be missing, because the memory for them is used up.
+	Full bool `json:"full,omitempty"`
+	// Problems say which histories are missing, and why.
+	Problems []string `json:"problems,omitempty"`
+}
+
+// IsComplete reports whether nothing can be missing from the histories' topics and fields, apart from what rows say.
+func (l *List) IsComplete() bool {
+	return l.SearchingBefore.IsZero() && !l.Full && len(l.Problems) == 0
+}
+
+// Answer is the List of one history.
+type Answer struct {
+	List
+	// IsExact is false from a node of 0.5.0, which may have missed the latest value of a field.
+	IsExact bool `json:",omitempty"`
+}
+
+// Row has the latest readings of a topic.
+type Row struct {
+	// Topic: for Sparkplug B, that of NDATA or DDATA, which also has the values of the birth.
+	Topic   string `json:"topic"`
+	History string `json:"history"`
+	// Time is when the history stored the last message.
+	Time       time.Time `json:"time"`
+	AgeSeconds uint64    `json:"age_seconds"`
+	// Publisher is the Client Identifier of the last message.
+	Publisher string `json:"publisher,omitempty"`
+	// Stale: the last message is older than silent_for, or the row is offline.
+	Stale bool `json:"stale,omitempty"`
+	// Offline: a death of Sparkplug B, or a new birth of the device's edge node, has followed the last message.
+	Offline bool `json:"offline,omitempty"`
+	// Reading: later messages are still being read, so time may not be that of the last one.
+	Reading bool `json:"reading,omitempty"`
+	// Values: the fields of all its messages in the history, or those that were asked for. Fields with limits are among them.
+	Values []Value `json:"values"`
+	// Cut: it has fields for which there was no room.
+	Cut bool `json:"cut,omitempty"`
+}
+
+// Value is the latest value of a field.
+type Value struct {
+	// Field is a name as for the statistics of a history. It is empty if the payload is one value.
+	Field string `json:"field"`
+	// Number is missing for a text, and if the latest value is unknown. true counts as 1.
+	Number *float64 `json:"number,omitempty"`
+	// Text has up to 64 bytes of the value, unless that is a bare number. If it is unknown, it says why.
+	Text string `json:"text,omitempty"`
+	// Unknown is why the latest value is not known. Only with moved there may be a number: that of the item now at the position.
+	Unknown Unknown `json:"unknown,omitempty" jsonschema:"enum=reading,enum=unreadable,enum=replaced,enum=left_out,enum=no_birth,enum=moved"`
+	// Time is when the history stored the value. It is present if the last message lacks the field.
+	Time time.Time `json:"time,omitzero"`
+	// AgeSeconds is present if the last message lacks the field.
+	AgeSeconds *uint64 `json:"age_seconds,omitempty"`
+	// Outside: the number is outside the limits.
+	Outside bool `json:"outside,omitempty"`
+	// Unchecked: the field has limits, but no number to which they apply.
+	Unchecked bool   `json:"unchecked,omitempty"`
+	Trend     *Trend `json:"trend,omitempty"`
+}
+
+// Unknown is why the latest value of a field is not known.
+type Unknown string
+
+const (
+	// StillReading ends by itself.
+	StillReading Unknown = "reading"
+	// Unreadable means that a later payload could not be read.
+	Unreadable Unknown = "unreadable"
+	// Replaced means that a later message has another shape there, or is a birth without it.
+	Replaced Unknown = "replaced"
+	// LeftOut means that it may be one of the fields for which there was no room.
+	LeftOut Unknown = "left_out"
+	// NoBirth means that it may be an alias of Sparkplug B whose birth the history lacks.
+	NoBirth Unknown = "no_birth"
+	// Moved means that it names a position in a list, which has had different items.
+	Moved Unknown = "moved"
+)
+
+var unknownTexts = map[Unknown]string{
+	StillReading: "(still reading)", Unreadable: "(unreadable payload)", Replaced: "(no single value)", LeftOut: "(left out)",
+	NoBirth: "(no birth)", Moved: "(position changes)",
+}
+
+func (u Unknown) text() string { return unknownTexts[u] }
+
+// Trend has samples of a number, for a small chart. It may miss peaks.
+type Trend struct {
+	// Seconds is the time from the first sample to the last one.
+	Seconds uint64  `json:"seconds"`
+	Min     float64 `json:"min"`
+	Max     float64 `json:"max"`
+	// Heights has a byte for each sample, the oldest first: 0 for min and 255 for max.
+	Heights []byte `json:"heights_base64"`
+}
