@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/times"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/histories"
 )
 
 // TestLocalIntervals counts the minutes of each interval, through the parts that a node would answer with.
@@ -70,5 +71,13 @@ func TestWrongAlignment(t *testing.T) {
 		if _, err := parseAlignment(c.text, time.Now().UTC()); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%+v: %v", c, err)
 		}
+	}
+}
+
+// TestChangingItemsAreFound: within an interval, and between the intervals of one topic.
+func TestChangingItemsAreFound(t *testing.T) {
+	all := []histories.Interval{{Topic: "a", Item: "l[x].v"}, {Topic: "b", Item: "l[y].v"}, {Topic: "b", Item: "l[x].v"}, {Topic: "c", Mixed: true}}
+	if firstMixed(all[:2]) != nil || firstMixed(all) != &all[2] || firstMixed(all[2:]) != &all[3] {
+		t.Errorf("%v, %v, %v", firstMixed(all[:2]), firstMixed(all), firstMixed(all[2:]))
 	}
 }
