@@ -1,46 +1,20 @@
+// With the race detector, the heap also has what package lockorder keeps for each goroutine that has run.
+
+//go:build !race
+
 package server_test
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"os"
 	"os/exec"
-	"strconv"
-	"strings"
 	"testing"
-	"time"
 
 	"github.com/shoalmq/shoal/broker/heaptest"
-	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/server"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
-	"github.com/shoalmq/shoal/cmd/shoal/mqtt"
 )
-
-// idleClients is the argument of a process with many clients that do nothing. They
-// are in a process of their own so that the node's shows what they cost it.
-const idleClients = "idle-clients"
-
-// beIdleClients connects a number of clients to a URL, and keeps them until its standard input ends.
-func beIdleClients(url, count string) int {
-	scheme, addr, _ := strings.Cut(url, "://")
-	n, err := strconv.Atoi(count)
-	must(err)
-	go func() {
-		hub, way := mqtt.NewHub(), map[string]mqtt.Dialer{"mqtt": overTCP, "mqtts": overTLS, "ws": overWS, "wss": overWSS}[scheme]
-		for i := 0; i < n; {
-			connect := packet.Connect{Version: packet.V5, ClientID: fmt.Sprint(scheme, "-", i), CleanStart: true}
-			if _, err := mqtt.Open(context.Background(), hub, mqtt.Options{Dialer: way, Servers: []string{addr}, Connect: connect}); err == nil {
-				i++
-			} else {
-				time.Sleep(time.Second) // like any client, it comes again
-			}
-		}
-	}()
-	_, _ = io.Copy(io.Discard, os.Stdin)
-	return 0
-}
 
 // TestIdleConnections measures what a node has in memory for a connection that does nothing, for the table
 // in docs/performance.md, and compares it with what the node says. Only real sockets show that.
