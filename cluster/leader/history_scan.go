@@ -24,6 +24,9 @@ func (r HistoryRecord) Message() (publisher string, payload []byte) {
 	return record.Message.GetPublisher(), record.Message.GetPayload()
 }
 
+// Peek is like Message, but copies nothing. Its results are read only, and valid only during the visit.
+func (r HistoryRecord) Peek() (publisher string, payload []byte) { return spool.PeekContent(r.data) }
+
 // ScanHistory visits the newest records of a history that have offsets from <= n < to, the newest first: those of one
 // file, or of one block in memory. It returns the to of the next call, which is from at the end. It works only at the
 // history's leader. Unlike a page, it costs little for a record that the caller does not decode.

@@ -10,6 +10,8 @@ import (
 	"unsafe"
 
 	"google.golang.org/protobuf/encoding/protowire"
+
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // The files of a history have their records sorted by topic and offset, so that reading one topic takes one page of
@@ -63,6 +65,17 @@ func (d *Decoder) peek(data []byte, offset uint64) (Entry, bool) {
 		e.Topic = unsafe.String(unsafe.SliceData(name), len(name))
 	}
 	return e, ok
+}
+
+// PeekContent returns the publisher and the payload of a record, which refer to data. Both are empty for a malformed one.
+func PeekContent(data []byte) (publisher string, payload []byte) {
+	var r Record
+	var m shoalpb.Message
+	var d Decoder
+	if message, _, ok := d.decodeHead(data, &r); !ok || m.UnmarshalVTUnsafe(message) != nil {
+		return "", nil
+	}
+	return m.Publisher, m.Payload
 }
 
 func keyOf(name string) string { return name[:min(len(name), keyBytes)] }

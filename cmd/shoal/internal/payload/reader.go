@@ -33,6 +33,7 @@ type Reader struct {
 	isCut  bool
 	// failure says why a part has not been read.
 	failure string
+	shape   []byte // a buffer
 }
 
 // Read returns the readings of a message, which are valid until the next call. isCut: fields are left out for their depth,
@@ -66,7 +67,7 @@ func (r *Reader) Find(topic string, payload []byte, f *Field, birth *Birth) []Re
 
 func (r *Reader) read(topic string, payload []byte, wanted *Field, most int) {
 	clear(r.readings)
-	*r = Reader{readings: r.readings[:0], most: most, wanted: wanted}
+	*r = Reader{readings: r.readings[:0], most: most, wanted: wanted, shape: r.shape}
 	if t, ok := sparkplug.ParseTopic(topic); !ok || !r.readSparkplug(t, payload) {
 		r.readText(payload)
 	}

@@ -222,10 +222,47 @@ func FuzzRead(f *testing.F) {
 	})
 }
 
+// FuzzShape: a payload has no field that a readable one of its shape lacks.
+func FuzzShape(f *testing.F) {
+	for _, pair := range [][2]string{
+		{`{"t":1,"s":"a"}`, `{"t": -20.5,"s":"bc"}`}, {`{"t1":1}`, `{"t2":1}`}, {`{"w":[]}`, `{"w":[5]}`}, {`[{"id":1,"v":1}]`, `[{"id":2,"v":1}]`},
+		{`{"a":"x","b":1}`, `{"a":"x\",\"c","b":1}`}, {`{"a":"x"}`, `{"a":{"x":1}}`}, {"1", "22.5"},
+	} {
+		f.Add([]byte(pair[0]), []byte(pair[1]))
+	}
+	f.Fuzz(func(t *testing.T, a, b []byte) {
+		var x, y Reader
+		known, _ := x.Read("t", a)
+		if shape := x.Shape(a); shape == 0 || shape != y.Shape(b) || slices.ContainsFunc(known, func(r Reading) bool { return r.Kind == Unreadable }) {
+			return
+		}
+		others, _ := y.Read("t", b)
+		for _, r := range others {
+			if r.Kind != Unreadable && !slices.ContainsFunc(known, func(k Reading) bool { return k.Name == r.Name }) {
+				t.Errorf("%q has the field %q, and %q has not", b, r.Name, a)
+			}
+		}
+	})
+}
+
+func TestValuesHaveNoShape(t *testing.T) {
+	var r Reader
+	if a, b := r.Shape([]byte(`{"t":1,"s":"a","w":[1,2]}`)), r.Shape([]byte(`{"t": -20.5,"s":"bc","w":[10,0.2]}`)); a == 0 || a != b {
+		t.Errorf("the shapes are %x and %x", a, b)
+	}
+}
+
 func BenchmarkRead(b *testing.B) {
 	var r Reader
 	payload := []byte(`{"time":"2026-12-24T06:00:00.123Z","seq":81234,"temperature":21.53,"humidity":48.2,"vibration":0.031,"state":"running"}`)
-	for b.Loop() {
-		r.Read("plant/data/7", payload)
-	}
+	b.Run("readings", func(b *testing.B) {
+		for b.Loop() {
+			r.Read("plant/data/7", payload)
+		}
+	})
+	b.Run("shape", func(b *testing.B) {
+		for b.Loop() {
+			r.Shape(payload)
+		}
+	})
 }

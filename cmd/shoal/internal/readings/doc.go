@@ -7,7 +7,8 @@
 //
 // A number in an answer is what a fold over the whole history would give. Otherwise the answer says why it has none.
 //
-//   - Records are read from the newest to the oldest, and each is read in full. So all from index.frontier on are known,
+//   - Records are read from the newest to the oldest, and none is skipped unless its shape shows that it adds nothing.
+//     So all from index.frontier on are known,
 //     and a value that lies there is the latest. An older one is "still reading".
 //   - What was left out for lack of room leaves a mark, and nothing from before the mark gets in: entry.lostEnd for
 //     fields, and losses for topics. Otherwise an older record would bring an old value back.
@@ -17,7 +18,7 @@
 // # Cost
 //
 // Nothing runs unless somebody asks. A request first reads what the index lacks, so it sees all that was acknowledged
-// before it. Publishers do no work for the index, and reading the past gives way to them: see pastShare. A scraper
+// before it, or under heavy load until some seconds before: see pauseFactor. Publishers do no work for the index, and reading the past gives way to them: see pastShare. A scraper
 // asks too seldom to catch up by itself, so for it the index goes on reading: see Query.Follow.
 //
 // A request selects and sorts at the leader, so only the rows of one screen leave it.

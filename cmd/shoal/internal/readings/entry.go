@@ -15,7 +15,7 @@ const (
 	fewValues = 16
 
 	// About what these take, with their places in maps and lists, and without their texts.
-	entryBytes, extrasBytes, valueBytes, nameBytes, placeBytes, headerBytes = 144, 96, 48, 80, 48, 16
+	entryBytes, extrasBytes, valueBytes, nameBytes, placeBytes, headerBytes = 160, 96, 48, 80, 48, 16
 )
 
 // entry is what an index knows of a topic. Messages may be added in any order, and more than once. Most entries of a large
@@ -27,8 +27,10 @@ type entry struct {
 	end, wallUs uint64
 	// lostEnd is the end of the last message of which a field was left out for lack of room.
 	lostEnd uint64
-	values  []value
-	extras  *extras // may be nil
+	// shape is that of the last message, or 0: see payload.Reader.Shape.
+	shape  uint64
+	values []value
+	extras *extras // may be nil
 	// textBytes is the size of the texts of its values.
 	textBytes int32
 	// isRepeated: it has had more than one message.
@@ -146,6 +148,12 @@ func (e *entry) find(name string, hint int) int {
 		return i
 	}
 	return -1
+}
+
+// knowsAllOf reports whether the entry has a later value of each field of a message, and wants no sample of it.
+func (e *entry) knowsAllOf(at stamp, r *payload.Reader, data []byte) bool {
+	c := e.chart()
+	return at.end < e.end && e.shape != 0 && (c == nil || !c.wantsSample(at.wallUs)) && r.Shape(data) == e.shape
 }
 
 // stamp is the place and time of a message.

@@ -19,6 +19,9 @@ const (
 	roundTime = 500 * time.Millisecond
 	// What has come since a round less than liveTime ago is read at once. The rest is the past.
 	liveTime = 30 * time.Second
+	// A round reads the last message of each active topic in full, however many came. So beyond fewRecords, the next one
+	// waits pauseFactor times as long as reading what was new took, and at most maxRoundPause.
+	fewRecords, pauseFactor, maxRoundPause = 1000, 25, 4 * time.Second
 	// maxUnread bounds the ranges that wait, if the node cannot keep up.
 	maxUnread = 32
 )
@@ -47,9 +50,10 @@ type index struct {
 	first, end uint64
 	unread     []offsets // ascending
 
-	roundAt time.Time
-	credit  time.Duration // for reading the past
-	reader  payload.Reader
+	roundAt  time.Time
+	liveTook time.Duration // in the last round
+	credit   time.Duration // for reading the past
+	reader   payload.Reader
 }
 
 // offsets are from <= n < to. Their messages came before about wallUs.
@@ -58,11 +62,11 @@ type offsets struct {
 	isPast           bool
 }
 
-// record is a message of a history.
+// record is a message of a history. It is valid only during its visit.
 type record struct {
-	topic          string
-	offset, wallUs uint64
-	decode         func() (publisher string, payload []byte)
+	topic, publisher string
+	offset, wallUs   uint64
+	payload          []byte
 }
 
 // scanner visits the newest records in from <= n < to, the newest first, and returns the to of the rest.
@@ -140,6 +144,9 @@ func (x *index) round(h *shoalpb.HistoryInfo, scan scanner) error {
 	if x.id != h.State.Id || h.End < x.end {
 		x.clear()
 	}
+	if h.End > x.end+fewRecords && time.Since(x.roundAt) < min(pauseFactor*x.liveTook, maxRoundPause) {
+		return nil
+	}
 	x.forgetBefore(h.First)
 	began, from := time.Now(), max(x.end, h.First)
 	pause, rate := min(began.Sub(x.roundAt), liveTime), 0.0
@@ -147,7 +154,7 @@ func (x *index) round(h *shoalpb.HistoryInfo, scan scanner) error {
 		rate = float64(history.Count(h.State, from, h.End)) / max(pause, time.Millisecond).Seconds()
 	}
 	x.credit = min(x.credit+time.Duration(pastShare(rate)*float64(pause)), roundTime)
-	if x.id, x.end, x.roundAt = h.State.Id, h.End, began; from < h.End {
+	if x.id, x.end, x.roundAt, x.liveTook = h.State.Id, h.End, began, 0; from < h.End {
 		x.unread = append(x.unread, offsets{from, h.End, h.NowUs, pause == liveTime})
 	}
 	if len(x.unread) > maxUnread { // reading a record again does no harm
@@ -163,6 +170,8 @@ func (x *index) round(h *shoalpb.HistoryInfo, scan scanner) error {
 		}
 		if next.isPast {
 			x.credit -= time.Since(stepBegan)
+		} else {
+			x.liveTook += time.Since(stepBegan)
 		}
 		if next.to <= next.from {
 			x.unread = x.unread[:len(x.unread)-1]
@@ -235,25 +244,38 @@ func (x *index) offer(r record) {
 	} else {
 		return
 	}
-	publisher, data := r.decode()
 	mayChart := x.memory.hasRoomForCharts()
 	if mayChart && e.end != 0 && e.end != at.end && e.chart() == nil { // so a topic with one message costs little
 		e.more().chart = newChart(e)
 	}
 	if isSparkplug {
-		e.noteSparkplug(t, at, data)
+		e.noteSparkplug(t, at, r.payload)
 	}
 	if !isSparkplug || !t.IsDeath() {
-		e.note(at, publisher)
-		readings, isCut := x.reader.Read(r.topic, data)
-		if e.add(&x.names, at, readings, mayChart); isCut {
-			e.more().cutEnd = max(e.more().cutEnd, at.end)
-		}
+		e.note(at, r.publisher)
+		x.addReadings(e, &r, mayChart, !isSparkplug)
 	} else if e.end == 0 {
 		e.wallUs = max(e.wallUs, at.wallUs)
 	}
 	x.count(before, x.sizeOf(e))
 	x.memory.makeRoom(x)
+}
+
+// addReadings reads a payload, unless its shape shows that it has nothing new. Most do not.
+func (x *index) addReadings(e *entry, r *record, mayChart, hasShape bool) {
+	at := stamp{r.offset + 1, r.wallUs}
+	if e.knowsAllOf(at, &x.reader, r.payload) {
+		return
+	}
+	readings, isCut := x.reader.Read(r.topic, r.payload)
+	if e.add(&x.names, at, readings, mayChart); isCut {
+		e.more().cutEnd = max(e.more().cutEnd, at.end)
+	}
+	if at.end == e.end {
+		if e.shape = 0; hasShape && !isCut && (len(readings) == 0 || readings[len(readings)-1].Kind != payload.Unreadable) {
+			e.shape = x.reader.Shape(r.payload)
+		}
+	}
 }
 
 // noteSparkplug keeps the last birth and death.

@@ -121,11 +121,9 @@ func (all *Indexes) update(ctx context.Context, u *usedIndex, name string) error
 	}
 	u.missing = h.Missing
 	return u.round(h, func(from, to uint64, visit func(record)) (uint64, error) {
-		var current leader.HistoryRecord
-		decode := func() (string, []byte) { return current.Message() }
 		return all.node.Leads.ScanHistory(ctx, name, h.State.Id, from, to, func(r leader.HistoryRecord) {
-			current = r
-			visit(record{r.Topic, r.Offset, r.WallUs, decode})
+			publisher, payload := r.Peek()
+			visit(record{r.Topic, publisher, r.Offset, r.WallUs, payload})
 		})
 	})
 }

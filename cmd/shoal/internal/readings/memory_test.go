@@ -82,9 +82,8 @@ func TestFleetFits(t *testing.T) {
 	before := heaptest.Live()
 	x := newIndex(&memory{limit: limit})
 	for i := range uint64(2 * topics) {
-		x.offer(record{fmt.Sprintf("devices/press-%06d/data", i%topics), i, i * 1000, func() (string, []byte) {
-			return fmt.Sprintf("press-%06d", i%topics), fmt.Appendf(nil, `{"seq":%d,"temp":21.5,"humidity":40,"rpm":900,"bar":2.1,"state":"running"}`, i)
-		}})
+		x.offer(record{fmt.Sprintf("devices/press-%06d/data", i%topics), fmt.Sprintf("press-%06d", i%topics), i, i * 1000,
+			fmt.Appendf(nil, `{"seq":%d,"temp":21.5,"humidity":40,"rpm":900,"bar":2.1,"state":"running"}`, i)})
 	}
 	heap := int64(heaptest.Live()) - int64(before)
 	if t.Logf("%d bytes on the heap, %d counted", heap, x.memory.used()); len(x.byTopic) != topics || len(x.losses) > 0 || heap > limit {

@@ -52,9 +52,7 @@ func (h *testHistory) scan(from, to uint64, visit func(record)) (uint64, error) 
 	rest := max(from, to-1-(to-1)%cmp.Or(h.fileRecords, 100))
 	for i, r := range slices.Backward(h.records[rest:to]) {
 		h.read++
-		visit(record{r.topic, rest + uint64(i), uint64(r.at.UnixMicro()), func() (string, []byte) {
-			return cmp.Or(r.publisher, "client of "+r.topic), []byte(r.payload)
-		}})
+		visit(record{r.topic, cmp.Or(r.publisher, "client of "+r.topic), rest + uint64(i), uint64(r.at.UnixMicro()), []byte(r.payload)})
 	}
 	return rest, nil
 }
@@ -269,4 +267,31 @@ func TestPagesMissNoRow(t *testing.T) {
 			t.Errorf("%d rows in %d pages", rows, pages)
 		}
 	})
+}
+
+// TestCostlyRoundsAreFurtherApart: but values never get older than maxRoundPause, and a few messages are read at once.
+func TestCostlyRoundsAreFurtherApart(t *testing.T) {
+	for _, c := range []struct {
+		fileTime        time.Duration
+		records, rounds int
+	}{{time.Millisecond, 2000, 12}, {80 * time.Millisecond, 2000, 6}, {400 * time.Millisecond, 2000, 3}, {400 * time.Millisecond, 1, 12}} {
+		synctest.Test(t, func(t *testing.T) {
+			h := newHistory("h", "#")
+			h.add("a", "1", 0)
+			list(t, Query{}, h)
+			h.fileTime, h.fileRecords = c.fileTime, 1<<20
+			rounds := map[time.Time]bool{}
+			for tick, i := time.Tick(time.Second), 0; i < 12; i++ {
+				<-tick
+				for range c.records {
+					h.add("a", "1", 0)
+				}
+				list(t, Query{}, h)
+				rounds[h.index.roundAt] = true
+			}
+			if len(rounds) != c.rounds {
+				t.Errorf("%+v: %d rounds in 12 s", c, len(rounds))
+			}
+		})
+	}
 }
