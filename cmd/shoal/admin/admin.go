@@ -82,6 +82,7 @@ type Server struct {
 	losses     losses.Ledger   // for a Backend without one
 	lossesOnce sync.Once
 	traffic    trafficHistory
+	scrapes    chan struct{} // has an element for each scrape of readings that is in memory
 
 	mu      sync.Mutex
 	backend *Backend // nil until Attach
@@ -93,7 +94,7 @@ type Server struct {
 func New(c Config) *Server {
 	g := &guard{log: c.Log, audit: c.Audit, tokens: c.Tokens, allowProxied: c.AllowProxied, proxies: c.Proxies}
 	closing, end := context.WithCancel(context.Background())
-	s := &Server{closing: closing, registry: prometheus.NewRegistry(), guard: g, phase: "opening the data directory"}
+	s := &Server{closing: closing, registry: prometheus.NewRegistry(), guard: g, scrapes: make(chan struct{}, maxScrapes), phase: "opening the data directory"}
 	g.backend = s.current
 	s.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	mux := http.NewServeMux()

@@ -33,6 +33,8 @@ type endpoint struct {
 	// download is set instead of answer and serve if the answer is a file.
 	download func(*request, io.Writer) error
 	fileName string // file name of the download
+	// respond is set instead of answer and serve if the answer is neither JSON nor a file.
+	respond func(*Server, http.ResponseWriter, *request)
 	// hasLargeBody means that the body may be large and take partTimeout.
 	hasLargeBody bool
 	// repeated is the parameter that may be given several times, or "".
@@ -89,6 +91,7 @@ var endpoints = slices.Concat(loginEndpoints, userEndpoints, historyEndpoints, [
 	get("/api/v1/latencies", latencies),
 	get("/api/v1/traffic", traffic, "node"),
 	get("/api/v1/topics", listTopics, "branch", "filter", "search", "sort", "limit"),
+	readingMetricsEndpoint,
 	get("/api/v1/topic/messages", topicMessages, "topic", "cursor").withRole(Read),
 	post("/api/v1/log-level", setLogLevel).withRole(Operate),
 	stream("/api/v1/trace", trace, "client", "topic", "address", "for").withRole(Operate),
@@ -245,6 +248,10 @@ func (s *Server) handler(e *endpoint) func(http.ResponseWriter, *http.Request, T
 		req := &request{r, by, backend, q, s.guard, s.lossesOf(backend), &s.traffic}
 		if e.download != nil {
 			sendFile(w, req, e.fileName, e.download)
+			return
+		}
+		if e.respond != nil {
+			e.respond(s, w, req)
 			return
 		}
 		timeout := answerTimeout

@@ -44,7 +44,7 @@ func TestSurfaceSchemasAreCurrent(t *testing.T) {
 		if e.isStream {
 			answerType = jsonLinesType
 		}
-		if e.download == nil {
+		if e.answer != nil {
 			put(all.of(e.answer), "paths", e.path, method, "responses", "200", "content", answerType, "schema")
 		}
 	}

@@ -119,7 +119,7 @@ func (d *described) check(method, path string, resp *http.Response, text []byte)
 	if err != nil {
 		return err
 	}
-	if resp.Header.Get("Content-Type") == "application/octet-stream" {
+	if kind := resp.Header.Get("Content-Type"); kind == "application/octet-stream" || strings.HasPrefix(kind, "text/plain") {
 		return schema.Validate(string(text))
 	}
 	value, err := jsonschema.UnmarshalJSON(bytes.NewReader(text))

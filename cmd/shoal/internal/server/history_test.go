@@ -526,7 +526,7 @@ func (d *described) askHistories() {
 	}
 	for path, status := range map[string]int{
 		"?name=h": 200, "?name=g": 404, "": 400, "/messages?name=h&since=-1h": 200, "/stats?name=h&interval=1m": 200, "/stats?name=h": 400,
-		"/messages?name=h&cursor=x": 400, "/messages?name=h&filter=%23/a": 400, "/messages?name=h&since=-1h&until=-2h": 400, "/stats?name=h&interval=1m&field=a[0]": 400,
+		"/messages?name=h&cursor=x": 400, "/messages?name=h&filter=%23/a": 400, "/messages?name=h&since=-1h&until=-2h": 400, "/stats?name=h&interval=1m&field=a[0": 400,
 	} {
 		d.ask(status, "GET", "/api/v1/history"+path, "", nil)
 	}
@@ -536,6 +536,8 @@ func (d *described) askHistories() {
 	} {
 		d.ask(status, "GET", "/api/v1/readings?"+query, "", nil)
 	}
+	d.ask(200, "GET", "/api/v1/readings/metrics?filter=kept/%2B&field=&field=temp", "", nil)
+	d.ask(400, "GET", "/api/v1/readings/metrics?filter=%23/a", "", nil)
 	d.ask(409, "POST", "/api/v1/history/remove", `{"name": "h"}`, nil)
 	d.ask(200, "POST", "/api/v1/history/remove", `{"name": "h", "force": true}`, nil)
 }
