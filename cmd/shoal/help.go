@@ -16,7 +16,7 @@ var commandGroups = []struct {
 	{"Control access", []string{"ban", "rule", "user"}},
 	{"Keep and forward messages", []string{"connector", "history", "retained"}},
 	{"Manage clients", []string{"client", "queue", "session", "subscription"}},
-	{"Watch and troubleshoot", []string{"explain", "health", "top", "trace"}},
+	{"Watch and troubleshoot", []string{"explain", "health", "readings", "top", "trace"}},
 	{"Maintain a cluster", []string{"backup", "cluster", "restore"}},
 	{"About this program", []string{"completion", "help", "version"}},
 }

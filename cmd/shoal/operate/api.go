@@ -290,7 +290,7 @@ func apiCommand[T any](use, short string, ask func(*api, context.Context) (T, er
 
 // Commands returns the commands of this package.
 func Commands() []*cobra.Command {
-	return []*cobra.Command{clusterCommand(), clientCommand(), sessionCommand(), queueCommand(), subscriptionCommand(), retainedCommand(), banCommand(), ruleCommand(), historyCommand(), connectorCommand(), explainCommand(), healthCommand(), topCommand(), traceCommand(), backupCommand(), restoreCommand(), fencingAgentCommand()}
+	return []*cobra.Command{clusterCommand(), clientCommand(), sessionCommand(), queueCommand(), subscriptionCommand(), retainedCommand(), banCommand(), ruleCommand(), historyCommand(), readingsCommand(), connectorCommand(), explainCommand(), healthCommand(), topCommand(), traceCommand(), backupCommand(), restoreCommand(), fencingAgentCommand()}
 }
 
 // downNodes returns the nodes that are not up. The answers of the other nodes lack what only these

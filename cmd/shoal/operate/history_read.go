@@ -162,7 +162,7 @@ decimal comma, and true counts as 1.`,
 			"  shoal history stats plant --field parts --interval 8h --align 06:00 --since yesterday",
 	}
 	q := historyQueryFlags(cmd)
-	field := cmd.Flags().String("field", "", "the number in a JSON payload, such as motor.rpm, samples.0 or values[temp].v, or a Sparkplug metric; without it, the whole payload")
+	field := cmd.Flags().String("field", "", "a JSON field such as motor.rpm or values[temp].v, or a Sparkplug metric; else the whole payload")
 	interval := cmd.Flags().Duration("interval", time.Hour, "the length of an interval")
 	align := cmd.Flags().String("align", "", "a local time at which an interval begins, such as 00:00 for days or 06:00 for shifts")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

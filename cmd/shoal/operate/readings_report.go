@@ -1,0 +1,210 @@
+package operate
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/shoalmq/shoal/cmd/shoal/cli"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/readings"
+)
+
+const (
+	statusOK, statusProblem = "OK", "PROBLEM"
+	// shownExampleBytes keeps the summary short enough for a monitoring system.
+	shownExampleBytes = 120
+)
+
+// readingsReport is the result of "shoal readings", and its JSON. Only a check has a Status and a Summary.
+type readingsReport struct {
+	Status  string `json:"status,omitempty"`
+	Summary string `json:"summary,omitempty"`
+	// These count topics.
+	Topics    int `json:"topics"`
+	Outside   int `json:"outside"`
+	Unchecked int `json:"unchecked"`
+	Stale     int `json:"stale"`
+	// Unmatched are the fields with limits that no topic has.
+	Unmatched []string `json:"unmatched,omitempty"`
+	// Incomplete says why topics or values may be missing.
+	Incomplete []string       `json:"incomplete,omitempty"`
+	Items      []readings.Row `json:"items"`
+
+	hasHistory bool
+	// isPending: a later answer may be more complete.
+	isPending bool
+}
+
+func (r *readingsReport) add(page *readings.List) {
+	isReading := !page.SearchingBefore.IsZero()
+	for _, row := range page.Items {
+		isReading = isReading || row.Reading
+		for i := range row.Values {
+			row.Values[i].Trend = nil
+			isReading = isReading || row.Values[i].Unknown == readings.StillReading
+		}
+	}
+	reasons := page.Problems
+	if isReading {
+		reasons = append(reasons, "older messages are still being read (see --wait)")
+	}
+	r.isPending = r.isPending || len(reasons) > 0
+	if page.Full {
+		reasons = append(reasons, "topics may be missing, because the memory for readings is used up")
+	}
+	if page.More > 0 && page.Next == "" {
+		reasons = append(reasons, "further topics cannot be listed")
+	}
+	for _, reason := range reasons {
+		if !slices.Contains(r.Incomplete, reason) {
+			r.Incomplete = append(r.Incomplete, reason)
+		}
+	}
+	r.Items, r.Topics = append(r.Items, page.Items...), max(r.Topics, page.Topics)
+	r.Unmatched, r.hasHistory = page.Unmatched, r.hasHistory || len(page.Histories) > 0
+}
+
+func (r *readingsReport) whyEmpty() string {
+	if !r.hasHistory {
+		return "no history keeps these topics (see shoal history add)"
+	}
+	return "no topic matches"
+}
+
+// judge sets the counts, the status and the summary. It counts the rows, so that the summary agrees with the table.
+func (r *readingsReport) judge() {
+	var problems []string
+	count := func(what string, example func(*readings.Row) (string, bool)) (n int) {
+		first := ""
+		for i := range r.Items {
+			if text, ok := example(&r.Items[i]); ok {
+				n, first = n+1, cmp.Or(first, text)
+			}
+		}
+		if n > 0 {
+			problems = append(problems, fmt.Sprintf("%d of %d %s (%s%s)", n, r.Topics, what, clipLine(first, shownExampleBytes), strings.Repeat(", ...", min(n-1, 1))))
+		}
+		return n
+	}
+	r.Outside = count("outside limits", firstValue(func(v readings.Value) bool { return v.Outside }))
+	r.Unchecked = count("cannot be checked", firstValue(func(v readings.Value) bool { return v.Unchecked }))
+	r.Stale = count("stale", func(row *readings.Row) (string, bool) { return quoteName(row.Topic), row.Stale })
+	switch {
+	case len(r.Incomplete) > 0:
+		problems = append(problems, "incomplete: "+strings.Join(r.Incomplete, "; "))
+	case r.Topics == 0:
+		problems = append(problems, r.whyEmpty())
+	default:
+		for _, field := range r.Unmatched {
+			problems = append(problems, fmt.Sprintf("no topic has the field %q", field))
+		}
+	}
+	if len(problems) == 0 {
+		r.Status, r.Summary = statusOK, fmt.Sprintf("%d of %[1]d topics pass", r.Topics)
+		return
+	}
+	// Nagios and its heirs take what follows a | for measurements.
+	r.Status, r.Summary = statusProblem, strings.ReplaceAll(visibleLine(strings.Join(problems, "; ")), "|", `\x7c`)
+}
+
+// firstValue returns a function that describes the first such value of a row.
+func firstValue(is func(readings.Value) bool) func(*readings.Row) (string, bool) {
+	return func(row *readings.Row) (string, bool) {
+		i := slices.IndexFunc(row.Values, is)
+		if i < 0 {
+			return "", false
+		}
+		l := readingLine{row, &row.Values[i]}
+		return strings.TrimSpace(quoteName(row.Topic)+" "+quoteName(l.value.Field)) + " = " + l.shown(), true
+	}
+}
+
+func (r *readingsReport) write(cmd *cobra.Command, form string, onlyProblems bool) error {
+	out := cmd.OutOrStdout()
+	if form == "json" {
+		return cli.WriteJSON(out, r)
+	}
+	if r.Status == statusProblem || r.Status == statusOK && !onlyProblems {
+		to := out
+		if form == "csv" {
+			to = cmd.ErrOrStderr()
+		}
+		if _, err := fmt.Fprintf(to, "%s: %s\n", r.Status, r.Summary); err != nil {
+			return err
+		}
+	}
+	var lines []readingLine
+	for i := range r.Items {
+		row := &r.Items[i]
+		for j := range row.Values {
+			lines = append(lines, readingLine{row, &row.Values[j]})
+		}
+		if len(row.Values) == 0 {
+			lines = append(lines, readingLine{row, new(readings.Value)})
+		}
+	}
+	rows := newRowWriter(out, form, readingFormat)
+	return errors.Join(rows.write(lines), rows.close())
+}
+
+// readingLine is one field of a topic. A topic without the fields that were asked for has a line with an empty value.
+type readingLine struct {
+	row   *readings.Row
+	value *readings.Value
+}
+
+// number has all digits, and an exponent only where they would be many.
+func (l *readingLine) number() string {
+	n := l.value.Number
+	if n == nil {
+		return ""
+	}
+	if size := math.Abs(*n); size != 0 && (size < 1e-9 || size >= 1e21) {
+		return strconv.FormatFloat(*n, 'e', -1, 64)
+	}
+	return strconv.FormatFloat(*n, 'f', -1, 64)
+}
+
+// shown prefers the text: it has the unit, and the digits that a float64 lacks.
+func (l *readingLine) shown() string { return orDash(cmp.Or(quoteName(l.value.Text), l.number())) }
+
+func (l *readingLine) ageSeconds() uint64 { return *cmp.Or(l.value.AgeSeconds, &l.row.AgeSeconds) }
+
+// marks uses the names of the API.
+func (l *readingLine) marks() string {
+	var marks []string
+	mark := func(is bool, name string) {
+		if is && !slices.Contains(marks, name) {
+			marks = append(marks, name)
+		}
+	}
+	mark(l.value.Outside, "outside")
+	mark(l.value.Unchecked, "unchecked")
+	mark(l.value.Unknown != "", string(l.value.Unknown))
+	mark(l.row.Stale, "stale")
+	mark(l.row.Offline, "offline")
+	mark(l.row.Reading, string(readings.StillReading))
+	mark(l.row.Cut, "cut")
+	return strings.Join(marks, " ")
+}
+
+var readingFormat = rowFormat[readingLine]{
+	tableHead: "TOPIC\tFIELD\tVALUE\tAGE\tMARKS",
+	tableRow: func(l *readingLine) string {
+		return strings.Join([]string{quoteName(l.row.Topic), orDash(quoteName(l.value.Field)), l.shown(), secondsText(l.ageSeconds()), orDash(quoteName(l.marks()))}, "\t")
+	},
+	csvHead: []string{"topic", "field", "number", "text", "time", "age_seconds", "marks"},
+	csvRow: func(l *readingLine) []string {
+		at := l.value.Time
+		if at.IsZero() {
+			at = l.row.Time
+		}
+		return []string{textCell(l.row.Topic), textCell(l.value.Field), l.number(), textCell(l.value.Text), at.UTC().Format(exportTime), fmt.Sprint(l.ageSeconds()), textCell(l.marks())}
+	},
+}
