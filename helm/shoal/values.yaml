@@ -262,6 +262,14 @@ metrics:
   dashboard:
     enabled: false
     labels: {grafana_dashboard: "1"}
+  # Alerts for hot and silent sensors, as in docs/alarms.md: one more ServiceMonitor and
+  # PrometheusRule, with the labels above. It needs a history, and httpAPI.existingSecret.
+  readings:
+    enabled: false
+    filter: "#"
+    limits: []  # such as {field: temp, min: 10, max: 80, topicRegex: "plant/oven-.*"}
+    silentSeconds: 600  # 0 for no such alert
+    existingSecret: ""  # its "token" has the role read; httpAPI.existingSecret if empty
 
 # Lets only the nodes themselves reach the ports between nodes.
 networkPolicy:

@@ -35,7 +35,7 @@ topologySpreadConstraints: [{maxSkew: 1, topologyKey: zone, whenUnsatisfiable: S
 priorityClassName: high
 lifecycle: {preStop: {sleep: {seconds: 5}}}
 upgradeCheck: {admissionPolicy: true}
-metrics: {serviceMonitor: {enabled: true, labels: {e: f}}, prometheusRule: {enabled: true}, dashboard: {enabled: true}}
+metrics: {serviceMonitor: {enabled: true, labels: {e: f}}, prometheusRule: {enabled: true}, dashboard: {enabled: true}, readings: {enabled: true, existingSecret: read-token, limits: [{field: temp, min: 0, max: 80, topicRegex: "plant/oven-.*"}]}}
 networkPolicy: {enabled: true, egress: [{to: [{podSelector: {matchLabels: {app: postgres}}}], ports: [{port: 5432}]}]}
 connectors: [{name: history, topics: ["plant/#"], max-queued-messages: 5000000, postgres: {url-file: /etc/shoal/connectors/postgres-app/uri, table: readings}}]
 connectorSecrets: [postgres-app]
