@@ -90,9 +90,9 @@ var endpoints = slices.Concat(loginEndpoints, userEndpoints, historyEndpoints, [
 	get("/api/v1/drops", drops),
 	get("/api/v1/latencies", latencies),
 	get("/api/v1/traffic", traffic, "node"),
-	get("/api/v1/topics", listTopics, "branch", "filter", "search", "sort", "limit"),
 	readingMetricsEndpoint,
-	get("/api/v1/topic/messages", topicMessages, "topic", "cursor").withRole(Read),
+	get("/api/v1/topics", listTopics, "branch", "filter", "search", "sort", "limit", "readings"),
+	get("/api/v1/topic/messages", topicMessages, "topic", "cursor", "readings").withRole(Read),
 	post("/api/v1/log-level", setLogLevel).withRole(Operate),
 	stream("/api/v1/trace", trace, "client", "topic", "address", "for").withRole(Operate),
 	get("/api/v1/bans", bans, paged("address", "client", "user")...),
@@ -121,7 +121,7 @@ var endpoints = slices.Concat(loginEndpoints, userEndpoints, historyEndpoints, [
 	get("/api/v1/restore", slots).withRole(Admin),
 	postLarge("/api/v1/restore", restore),
 	get("/api/v1/retained", retained, paged("filter", "all", "older_than")...),
-	get("/api/v1/retained/message", retainedMessage, "topic").withRole(Read),
+	get("/api/v1/retained/message", retainedMessage, "topic", "readings").withRole(Read),
 	post("/api/v1/retained/previews", retainedPreviews).withRole(Read),
 	deleteEndpoint("/api/v1/retained", func(b *Backend) deleter { return b.Messages.ClearRetained }, paged("filter")...).withRole(Operate),
 })
@@ -276,7 +276,7 @@ func (s *Server) handler(e *endpoint) func(http.ResponseWriter, *http.Request, T
 			}
 			writeProblem(w, refusal.Reason, refusal.Status)
 		default:
-			writeProblem(w, err.Error(), http.StatusServiceUnavailable)
+			writeProblem(w, withoutRPC(err.Error()), http.StatusServiceUnavailable)
 		}
 	}
 }

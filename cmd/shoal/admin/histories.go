@@ -30,7 +30,7 @@ var historyEndpoints = []endpoint{
 	get("/api/v1/history", showHistory, "name"),
 	post("/api/v1/history/change", changeHistory),
 	post("/api/v1/history/remove", removeHistory),
-	get("/api/v1/history/messages", readHistory, paged("name", "filter", "since", "until")...).withRole(Read).withMany("filter"),
+	get("/api/v1/history/messages", readHistory, paged("name", "filter", "since", "until", "readings")...).withRole(Read).withMany("filter"),
 	get("/api/v1/history/stats", historyStats, "name", "filter", "since", "until", "field", "interval", "cursor").withRole(Read).withMany("filter"),
 	get("/api/v1/readings", listReadings, paged("search", "filter", "client", "field", "silent_for", "limits", "only", "order", "problems_first")...).withRole(Read).withMany("field"),
 }
@@ -87,7 +87,7 @@ func removeHistory(r *request, b histories.Removal) (histories.Status, error) {
 // queryHistory logs the first of a series of requests for the same topics. A chart asks again and again.
 func queryHistory[T any](r *request, ask func(Histories, histories.Query) (T, error)) (T, error) {
 	filters := slices.DeleteFunc(r.URL.Query()["filter"], func(f string) bool { return f == "" })
-	q := histories.Query{Name: r.query.Name, Filters: filters, Since: r.query.Since, Until: r.query.Until, Cursor: r.query.Cursor}
+	q := histories.Query{Name: r.query.Name, Filters: filters, Since: r.query.Since, Until: r.query.Until, Cursor: r.query.Cursor, WithReadings: r.query.withReadings}
 	answer, err := withHistory(r, q.Name, func(h Histories) (T, error) { return ask(h, q) })
 	if !r.guard.readers.note(r.token.Name, "\x00\x00"+q.Name+"\x00"+strings.Join(q.Filters, "\x00"), time.Now()) { // no topic or queue has this key
 		r.logChange(err, "history", access.Logged(q.Name), "topic", access.Logged(strings.Join(q.Filters, ", ")))

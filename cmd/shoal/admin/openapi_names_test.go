@@ -12,6 +12,7 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/devices"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/histories"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/payload"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/readings"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
@@ -52,6 +53,8 @@ var schemaNames = map[reflect.Type]string{
 	reflect.TypeFor[loginRequest]():                   "LoginRequest",
 	reflect.TypeFor[logoutRequest]():                  "LogoutRequest",
 	reflect.TypeFor[newLogin]():                       "Login",
+	reflect.TypeFor[payload.Summary]():                "MessageReadings",
+	reflect.TypeFor[payload.Value]():                  "MessageReading",
 	reflect.TypeFor[previewList]():                    "RetainedPreviews",
 	reflect.TypeFor[previewRequest]():                 "PreviewRequest",
 	reflect.TypeFor[readings.List]():                  "ReadingList",

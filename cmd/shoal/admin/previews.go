@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/topic"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/payload"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
 )
 
@@ -31,6 +32,8 @@ type previewList struct {
 type retainedPreview struct {
 	Topic   string `json:"topic"`
 	Preview string `json:"preview,omitempty"`
+	// Readings are the first ones of the preview.
+	Readings *payload.Summary `json:"readings,omitempty"`
 }
 
 // retainedPreviews leaves out the topics that it could not read in time, so one shard cannot fail the whole answer.
@@ -54,7 +57,7 @@ func retainedPreviews(r *request, b previewRequest) (page previewList, _ error) 
 		readers.Go(func() {
 			for i := range waiting {
 				if text, err := readPreview(ctx, r.backend.Messages, b.Topics[i]); err == nil {
-					page.Items[i] = retainedPreview{b.Topics[i], text}
+					page.Items[i] = retainedPreview{b.Topics[i], text, summarizePreview(text)}
 				}
 			}
 		})

@@ -35,8 +35,11 @@ func TestRetainedPreviews(t *testing.T) {
 
 	code, body := do(t, http.MethodPost, url, `{"topics": ["short", "away", "long", "large", "none"]}`)
 	var got previewList
-	want := []retainedPreview{{"short", "on"}, {"long", strings.Repeat("€", 170) + "…"}, {"large", ""}, {"none", ""}}
-	if err := json.Unmarshal([]byte(body), &got); err != nil || code != http.StatusOK || !slices.Equal(got.Items, want) {
+	want := [][2]string{{"short", "on"}, {"long", strings.Repeat("€", 170) + "…"}, {"large", ""}, {"none", ""}}
+	isAsWanted := func(p retainedPreview, w [2]string) bool {
+		return p.Topic == w[0] && p.Preview == w[1] && (p.Readings == nil) == (p.Preview == "")
+	}
+	if err := json.Unmarshal([]byte(body), &got); err != nil || code != http.StatusOK || !slices.EqualFunc(got.Items, want, isAsWanted) {
 		t.Errorf("%d %s; want %v", code, body, want)
 	}
 	for _, list := range []string{`"a/#"`, `""`, strings.Repeat(`"a",`, maxPreviews) + `"a"`} {

@@ -3,6 +3,7 @@ package admin
 import (
 	"encoding/json"
 	"net/http"
+	"regexp"
 )
 
 // Problem: every error has this form (RFC 9457).
@@ -12,6 +13,17 @@ type Problem struct {
 	Status int    `json:"status"`
 	// Detail is what is wrong, and what to do.
 	Detail string `json:"detail"`
+}
+
+var (
+	rpcPrefix = regexp.MustCompile(`rpc error: code = \w+ desc = `)
+	// rpcSilence matches what gRPC itself says when a call gets no answer.
+	rpcSilence = regexp.MustCompile(rpcPrefix.String() + `(connection error|error reading from server|(closing )?transport|context |keepalive|stream terminated|grpc: |received context error|latest balancer).*`)
+)
+
+// withoutRPC words the error of a call between nodes for people.
+func withoutRPC(text string) string {
+	return rpcPrefix.ReplaceAllString(rpcSilence.ReplaceAllString(text, "another node does not answer"), "")
 }
 
 func writeProblem(w http.ResponseWriter, detail string, status int) {

@@ -79,6 +79,8 @@ type Query struct {
 	problemsFirst bool
 	// count is that of devices.Query.
 	count bool
+	// withReadings asks for the readings of each payload.
+	withReadings bool
 }
 
 const (
@@ -158,6 +160,7 @@ var parameters = map[string]func(q *Query, v string) error{
 		return err
 	},
 	"problems_first":  boolParam(func(q *Query) *bool { return &q.problemsFirst }),
+	"readings":        boolParam(func(q *Query) *bool { return &q.withReadings }),
 	"count":           boolParam(func(q *Query) *bool { return &q.count }),
 	"all":             boolParam(func(q *Query) *bool { return &q.All }),
 	"denied":          boolParam(func(q *Query) *bool { return &q.Denied }),

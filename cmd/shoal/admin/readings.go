@@ -15,6 +15,12 @@ type Readings interface {
 	List(context.Context, readings.Query) (readings.List, error)
 }
 
+// Descriptions has the descriptions of devices.
+type Descriptions interface {
+	// Description returns that of a client's user, or "". It asks no other node.
+	Description(client string) string
+}
+
 // listReadings logs the first of a series of requests for the same topics. A page asks again and again.
 func listReadings(r *request) (readings.List, error) {
 	q := &r.query
@@ -33,10 +39,27 @@ func listReadings(r *request) (readings.List, error) {
 		Filter: q.Filter, Search: q.Search, Client: q.Client, StaleAfter: q.SilentFor, Limits: limits, Only: q.only, Order: q.order, Limit: q.Limit,
 		Fields: fields, After: q.Cursor,
 	})
+	describeRows(l.Items, r.backend.Descriptions)
+	for i, p := range l.Problems {
+		l.Problems[i] = withoutRPC(p)
+	}
 	if len(l.Items) > 0 && !r.guard.readers.note(r.token.Name, "\x00\x00\x00"+q.Filter+"\x00"+q.Client, time.Now()) { // no history has this key
 		r.logChange(err, "topic", access.Logged(q.Filter), "client", access.Logged(q.Client))
 	}
 	return l, err
+}
+
+func describeRows(rows []readings.Row, d Descriptions) {
+	if d == nil {
+		return
+	}
+	for i := range rows {
+		if i > 0 && rows[i].Publisher == rows[i-1].Publisher { // a gateway
+			rows[i].Description = rows[i-1].Description
+		} else {
+			rows[i].Description = d.Description(rows[i].Publisher)
+		}
+	}
 }
 
 // fieldsOf returns the values of the parameter field. An empty one names a payload that is one value.

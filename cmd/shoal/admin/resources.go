@@ -6,6 +6,7 @@ import (
 
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cmd/shoal/explain"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/payload"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
 )
 
@@ -89,6 +90,8 @@ type RetainedMessage struct {
 	PayloadBase64 []byte `json:"payload_base64,omitempty"`
 	// Sparkplug is the payload as JSON, if it is Sparkplug B.
 	Sparkplug string `json:"sparkplug,omitempty"`
+	// Readings is present if the request asks for it.
+	Readings payload.Summary `json:"readings,omitzero"`
 	// Properties: without the Message Expiry Interval, which is in expires_seconds.
 	Properties topics.Properties `json:"properties,omitzero"`
 }
@@ -102,7 +105,9 @@ func retainedMessage(r *request) (*RetainedMessage, error) {
 	if err == nil && m == nil {
 		err = &Refusal{http.StatusNotFound, fmt.Sprintf("topic %q has no retained message", topic)}
 	} else if err == nil {
-		decodeRetained(topic, m)
+		if decodeRetained(topic, m); r.query.withReadings {
+			m.Readings = new(payload.Reader).Summarize(topic, append([]byte(m.Payload), m.PayloadBase64...), nil, payload.MaxSummary)
+		}
 	}
 	return m, err
 }

@@ -49,11 +49,12 @@ func findBirths(r *request, t sparkplug.Topic) func(time.Time) target.Birth {
 	}
 }
 
-// decodeSparkplug sets Message.Sparkplug if the messages of a topic are Sparkplug B. It begins with the newest.
-func decodeSparkplug(r *request, topic string, messages []topics.Message) {
+// decodeSparkplug sets Message.Sparkplug if the messages of a topic are Sparkplug B. It begins with the newest. It returns
+// the result of findBirths, or nil for another topic.
+func decodeSparkplug(r *request, topic string, messages []topics.Message) func(time.Time) target.Birth {
 	t, ok := sparkplug.ParseTopic(topic)
 	if !ok {
-		return
+		return nil
 	}
 	birthAt := findBirths(r, t) // also without messages, so that the nodes keep whole births
 	room, began := maxDecodedBytes, time.Now()
@@ -66,6 +67,7 @@ func decodeSparkplug(r *request, topic string, messages []topics.Message) {
 			room -= len(messages[i].Sparkplug)
 		}
 	}
+	return birthAt
 }
 
 // decodeRetained does the same for a retained message. No birth is known to be as old, so aliases get no names.

@@ -25,9 +25,15 @@ func listTopics(r *request) (topics.List, error) {
 	if r.backend.Topics == nil {
 		return topics.List{}, errNoTopics
 	}
-	return r.backend.Topics.List(r.Context(), topics.Query{
+	l, err := r.backend.Topics.List(r.Context(), topics.Query{
 		Branch: q.Branch, Filter: q.Filter, Search: q.Search, Sort: q.Sort, Limit: q.Limit, Previews: r.token.Role.includes(Read),
 	})
+	if q.withReadings {
+		for i, row := range l.Items {
+			l.Items[i].Readings = summarizePreview(row.Preview)
+		}
+	}
+	return l, err
 }
 
 // topicMessages logs the first request of a series, as a trace is logged. A cursor does not prove that there
@@ -47,7 +53,9 @@ func topicMessages(r *request) (topics.Messages, error) {
 	if continues := r.guard.readers.note(r.token.Name, q.Topic, time.Now()); !continues || q.Cursor == "" {
 		r.logChange(err, "topic", q.Topic)
 	}
-	decodeSparkplug(r, q.Topic, m.Items)
+	if birthAt := decodeSparkplug(r, q.Topic, m.Items); q.withReadings {
+		summarize(q.Topic, m.Items, birthAt)
+	}
 	return m, err
 }
 

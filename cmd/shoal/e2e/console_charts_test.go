@@ -154,7 +154,7 @@ func TestConsoleKeepsHistories(t *testing.T) {
 	p.shows(".tree", "<b>ajar")
 	p.shows(".topic", "The last message in history tanks")
 	p.shows(".payload", "100")
-	p.shows(".chart h2", field)
+	p.shows(".chart h2", "a.b.0")
 	awaitSum := func(count int, sum, most float64) {
 		t.Helper()
 		eventually(t, fmt.Sprint(count, " messages in the chart"), func() error {

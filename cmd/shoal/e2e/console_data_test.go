@@ -107,7 +107,7 @@ func TestConsoleShowsPayloads(t *testing.T) {
 	p.click(`hall/<b>climate\u202e`)
 	p.shows(".payload", `"id": 9007199254740993`)
 	p.shows(".topic", `<u>site: north\u202e`)
-	p.shows(".choices", `__proto__["a.b"][1]`)
+	p.shows(".choices", `__proto__.a.b.1`)
 	p.shows(".chart", "Value -4.5")
 	p.tick("id")
 	p.shows(".chart h2", "id")
@@ -121,7 +121,7 @@ func TestConsoleShowsPayloads(t *testing.T) {
 	p.click("Follow")
 	send(`{"cold": 1e299, "id": -1e999}`, ".charts", "1e+299")
 	send(strings.Repeat("[", 50_000)+strings.Repeat("]", 50_000), ".topic", "more than 32 levels")
-	send("["+strings.Repeat("1,", 50_000)+"1]", ".topic", "the first 2,000 lines")
+	send("["+strings.Repeat("1,", 50_000)+"1]", ".topic", "the first 2000 lines")
 	send(strings.Repeat("long ", 150_000), ".topic", "Only the first 256 KiB")
 	send("<script>\x1b[2J\u202eopen", ".payload", `<script>\u001b[2J\u202eopen`)
 	send("<script>\x1b[2J\u202eshut", ".topic .facts.card", "shut")
@@ -203,10 +203,10 @@ func TestConsoleLists(t *testing.T) {
 
 	p := openConsole(t, n.http)
 	p.click("Cluster")
-	p.click("2,501") // with the status of the client
+	p.click("2501") // with the status of the client
 	p.shows(".count", "only these are sorted")
 	p.click("Size")
-	p.shows(".count", "2,501 retained messages")
+	p.shows(".count", "2501 retained messages")
 	p.shows("tbody tr", "order/2499")
 	p.look("sorted list")
 
@@ -400,7 +400,7 @@ func TestConsoleWithManyTopics(t *testing.T) {
 			fleet.Disconnect()
 		}
 		summary := p.run(`new Promise((done) => setTimeout(done, 4000)).then(() => document.querySelector(".summary")?.innerText)`)
-		if !strings.HasPrefix(summary, "100,000 topics") {
+		if !strings.HasPrefix(summary, "100\u202f000 topics") {
 			return fmt.Errorf("the page says %q", summary)
 		}
 		return nil
@@ -409,7 +409,7 @@ func TestConsoleWithManyTopics(t *testing.T) {
 	p.shows(".summary", "1 topic,")
 	p.fill("Search, or Topic Filter", "")
 	p.click("fleet/")
-	p.shows(".tree", "99,900 more")
+	p.shows(".tree", "99\u202f900 more")
 	p.look("many topics")
 }
 

@@ -83,7 +83,7 @@ func TestConsoleFindsBrokenDevices(t *testing.T) {
 	})
 
 	p := openConsole(t, n.http)
-	p.shows(".tiles", "19,997")
+	p.shows(".tiles", "19\u202f997")
 	deny()
 	p.shows(".problems", deviceName(denied))
 	p.look("overview of a fleet")

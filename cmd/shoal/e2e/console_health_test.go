@@ -52,7 +52,7 @@ func TestConsoleShowsProblems(t *testing.T) {
 	p.click("Traffic")
 	p.shows("tbody", "The queue was full")
 	n.awaitConnector("history", "the chart has all its losses", func(s connector.Status) bool {
-		return strings.HasPrefix(strings.ReplaceAll(p.text(".chart .bad"), ",", ""), fmt.Sprint(s.Dropped, " lost"))
+		return strings.HasPrefix(strings.ReplaceAll(p.text(".chart .bad"), "\u202f", ""), fmt.Sprint(s.Dropped, " lost"))
 	})
 	p.look("traffic with losses")
 	p.run(`document.querySelector(".health").click()`)

@@ -193,6 +193,15 @@ func (r *Registry) LastLogin(client string) (user, address, listener string, ok 
 	return d.User, d.Address, d.Listener, d.ConnectedAt != nil
 }
 
+// Description returns that of the user as which a client last logged in, or "". It asks no other node, so it may learn of a
+// login elsewhere only with the next fetch.
+func (r *Registry) Description(client string) string {
+	if u := r.config.Cluster.Users().Find(r.recordOf(clientKind + client).connection.user); u != "" {
+		return u.Decode().Description
+	}
+	return ""
+}
+
 // recordOf returns an empty record for an unknown key.
 func (r *Registry) recordOf(key string) record {
 	r.mu.Lock()

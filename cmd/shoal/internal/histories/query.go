@@ -11,6 +11,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/shoalmq/shoal/broker/history"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/sparkplug"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/payload"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -31,6 +33,8 @@ type Query struct {
 	// It selects Since <= time < Until. Each may be zero. A Cursor has those of the first page.
 	Since, Until time.Time
 	Cursor       string
+	// WithReadings asks for Message.Readings.
+	WithReadings bool
 }
 
 // Progress says how an answer goes on.
@@ -129,6 +133,8 @@ type Message struct {
 	// PayloadBase64 is the payload, if it is not UTF-8.
 	PayloadBase64 []byte            `json:"payload_base64,omitempty"`
 	Properties    topics.Properties `json:"properties,omitzero"`
+	// Readings is present if the request asks for it.
+	Readings payload.Summary `json:"readings,omitzero"`
 }
 
 // Messages is a page of messages. It may be short or empty although more follow.
@@ -144,6 +150,8 @@ func (s *Service) Messages(ctx context.Context, q Query, limit int) (page Messag
 	if err != nil {
 		return page, err
 	}
+	var reader payload.Reader
+	var failure error
 	bytes := 0
 	page.Progress, err = s.scan(ctx, c, limit, func(m *shoalpb.Message) bool {
 		if bytes += m.SizeVT(); bytes > maxPageBytes && len(page.Items) > 0 {
@@ -161,8 +169,18 @@ func (s *Service) Messages(ctx context.Context, q Query, limit int) (page Messag
 		} else {
 			x.PayloadBase64 = m.Payload
 		}
+		if q.WithReadings {
+			var birth *payload.Birth
+			if t, ok := sparkplug.ParseTopic(m.Topic); ok && t.IsData() {
+				if birth, failure = s.births.at(ctx, c, t, m.History.Offset); failure != nil {
+					return false
+				}
+			}
+			x.Readings = reader.Summarize(m.Topic, m.Payload, birth, payload.MaxSummary)
+			bytes += x.Readings.Bytes()
+		}
 		page.Items = append(page.Items, x)
 		return true
 	})
-	return page, err
+	return page, cmp.Or(err, failure)
 }

@@ -52,6 +52,10 @@ type Row struct {
 	AgeSeconds uint64    `json:"age_seconds"`
 	// Publisher is the Client Identifier of the last message.
 	Publisher string `json:"publisher,omitempty"`
+	// Description is that of the publisher's user, if it is one of the cluster.
+	//
+	// The HTTP API sets it.
+	Description string `json:"description,omitempty"`
 	// Stale: the last message is older than silent_for, or the row is offline.
 	Stale bool `json:"stale,omitempty"`
 	// Offline: a death of Sparkplug B, or a new birth of the device's edge node, has followed the last message.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/topic"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/payload"
 )
 
 // Query selects rows of the tree. With Filter or Search, each row is one topic. Otherwise the rows are
@@ -33,6 +34,10 @@ type Row struct {
 	Counts
 	// Preview is the beginning of a topic's last payload, if that is text. The role view does not get it.
 	Preview string `json:"preview,omitempty"`
+	// Readings are the first ones of the preview, if the request asks for them.
+	//
+	// The HTTP API sets it.
+	Readings *payload.Summary `json:"readings,omitempty"`
 
 	lastFrom *string
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/message"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/payload"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -25,6 +26,10 @@ type Message struct {
 	//
 	// The HTTP API sets it.
 	Sparkplug string `json:"sparkplug,omitempty"`
+	// Readings is present if the request asks for it.
+	//
+	// The HTTP API sets it.
+	Readings payload.Summary `json:"readings,omitzero"`
 	// Truncated means that the end of the payload, the properties or the publisher were not kept.
 	Truncated  bool       `json:"truncated,omitempty"`
 	Properties Properties `json:"properties,omitzero"`

@@ -38,7 +38,8 @@ export const authorization = () => (hasToken() ? { Authorization: `Bearer ${lati
 
 // send returns the answer. It throws a Problem, or what signal was aborted with.
 async function send(method, path, params, { body, signal } = {}) {
-  const query = new URLSearchParams(Object.entries(params ?? {}).flatMap(([name, values]) => [values].flat().map((v) => [name, v])).filter(([, v]) => v !== undefined && v !== ""));
+  const given = Object.entries(params ?? {}).filter(([, v]) => v !== undefined && v !== ""); // a list keeps its empty texts
+  const query = new URLSearchParams(given.flatMap(([name, values]) => [values].flat().map((v) => [name, v])));
   const headers = authorization();
   if (body) headers["Content-Type"] = "application/json";
   const late = AbortSignal.timeout(patience);

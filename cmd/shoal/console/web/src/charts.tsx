@@ -1,52 +1,42 @@
 // The charts of a topic. The link has all that the user chooses.
 import type { ComponentChildren, VNode } from "preact";
-import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { Compare, maxCompared } from "./compare.tsx";
-import { csv } from "./csv.ts";
-import { apiField, numberOf, shown } from "./decode.ts";
+import { shown } from "./decode.ts";
+import { FieldChart, type Source } from "./field_chart.tsx";
+import { fullName, isAlias, measured } from "./fields.ts";
 import { FormDialog, Input, type Values } from "./form.tsx";
-import { list, plural, seconds } from "./format.js";
+import { list, seconds } from "./format.js";
 import { AddHistory } from "./histories.tsx";
-import { href, type Poll, type RouteParams } from "./hooks.js";
+import type { Poll, RouteParams } from "./hooks.js";
+import { chartsOf, listOf } from "./links.ts";
 import { type Message, useMessages } from "./messages.ts";
-import type { History, HistoryPage } from "./model.ts";
+import type { HistoryPage } from "./model.ts";
 import { Notice, Stale } from "./parts.jsx";
-import { keeping, newestOf, oldestOf, type Point, useHistories, usePast } from "./past.ts";
-import { fieldName, save } from "./payload.tsx";
-import { moment, Plot } from "./plot.tsx";
+import { keeping, newestOf, oldestOf, useHistories } from "./past.ts";
 import { covering, hour, paramsOf, presets, type Range, rangeOf, shifted, zoomed } from "./range.ts";
-import { isBookkeeping } from "./values.ts";
+import { useReadings } from "./reading_poll.ts";
 import { may } from "./role.ts";
 
 const maxChoices = 200;
 const maxCharts = 8;
 
-// listOf reads a list in JSON from the link.
-export function listOf(text = ""): string[] | undefined {
-  try {
-    const items: unknown = JSON.parse(text);
-    return Array.isArray(items) ? [...new Set(items.filter((f) => typeof f === "string"))] : undefined;
-  } catch {
-    return undefined;
-  }
+// useNumericFields returns the fields that have had a number in the messages: a device may send only what has changed. A
+// history may have the birth of Sparkplug B that they lack, and then its names replace their aliases.
+function useNumericFields(topic: string, messages: Message[], isStored: boolean): string[] {
+  const readings = useMemo(() => messages.flatMap((m) => m.readings.items ?? []), [messages]);
+  const lacksBirth = isStored && readings.some((r) => isAlias(r.field));
+  const { data } = useReadings(lacksBirth ? { filter: topic, limit: 1 } : undefined, 5000);
+  return useMemo(() => {
+    const all = [...readings.filter((r) => !lacksBirth || !isAlias(r.field)), ...data?.items[0]?.values ?? []];
+    return [...new Set(all.filter((r) => r.number !== undefined).map((r) => r.field))];
+  }, [readings, lacksBirth, data]);
 }
-
-const isSparkplug = (topic: string): boolean => /^spBv1\.0\/[^/]+\/[ND](BIRTH|DATA|DEATH|CMD)\//.test(topic);
-
-// Source is a topic in the charts.
-interface Source {
-  topic: string;
-  history?: History;
-  live: Message[];
-}
-
-// isStored reports whether a field of a source comes from its history.
-const isStored = (s: Source, path: string): s is Source & { history: History } => s.history !== undefined && !isSparkplug(s.topic) && apiField(path) !== undefined;
 
 interface Props {
   topic: string;
   messages: Message[];
-  // current is the message whose fields are offered.
+  // current is the message that is shown.
   current?: Message;
   histories: Poll<HistoryPage>;
   // now is the cluster's time.
@@ -59,21 +49,22 @@ interface Props {
 export function Charts({ topic, messages, current, histories, now: clock, params, set }: Props): VNode | null {
   const [dialog, setDialog] = useState<"range" | "compare">();
   const [followed, setFollowed] = useState(new Map<string, Message[]>());
-  const figures = [...current?.payload.fields ?? []].filter(([, token]) => numberOf(token) !== undefined).map(([path]) => path);
+  const all = histories.data?.items ?? [];
+  const figures = useNumericFields(topic, messages, keeping(all, topic).length > 0);
 
   // The first message with a number decides what is shown until the user chooses.
   const first = useRef<{ field: string; age: number }>();
-  const field = figures.find((f) => !isBookkeeping(f)) ?? figures[0];
-  if (current && field !== undefined) first.current ??= { field, age: clock - current.time };
-  const fields = (listOf(params.fields) ?? (first.current ? [first.current.field] : [])).slice(0, maxCharts);
-  const change = (other: RouteParams): void => set({ fields: JSON.stringify(fields), ...other });
+  const field = first.current ? undefined : measured(figures)[0];
+  if (current && field !== undefined && (histories.data ?? histories.error)) first.current = { field, age: clock - current.time };
+  const fields = (chartsOf(params, topic.startsWith("spBv1.0/")) ?? (first.current ? [first.current.field] : [])).slice(0, maxCharts);
+  const change = (other: RouteParams): void => set({ charts: JSON.stringify(fields), fields: "", ...other });
   const choices = [...new Set([...figures.slice(0, maxChoices), ...fields])];
   if (choices.length === 0) return null;
+  const isCut = figures.length > maxChoices || current?.readings.cut;
 
-  const all = histories.data?.items ?? [];
   const others = (listOf(params.with) ?? []).filter((t) => t !== topic).slice(0, maxCompared);
   const sources = [topic, ...others].map((t): Source => ({ topic: t, history: keeping(all, t, params.history)[0], live: t === topic ? messages : followed.get(t) ?? [] }));
-  const read = sources.flatMap((s) => (s.history && fields.some((f) => isStored(s, f)) ? [s.history] : []));
+  const read = sources.flatMap((s) => (s.history ? [s.history] : []));
   const now = Math.max(clock, ...read.map(newestOf), ...sources.map((s) => s.live.at(-1)?.time ?? 0));
   const chosen = rangeOf(params);
   const automatic = read.length > 0 ? { span: covering(Math.min(now - Math.min(...read.map(oldestOf)), Math.max(hour, 2 * (first.current?.age ?? 0)))) } : liveRange(sources, now);
@@ -84,14 +75,14 @@ export function Charts({ topic, messages, current, histories, now: clock, params
   return (
     <div class="topic-charts">
       <fieldset class="choices">
-        <legend class={figures.length > maxChoices ? "" : "hidden"}>Fields to chart{figures.length > maxChoices && `: the first ${maxChoices} of ${plural(figures.length, "number")}`}</legend>
-        {choices.map((path) => {
-          const isChosen = fields.includes(path);
+        <legend class={isCut ? "" : "hidden"}>Fields to chart{isCut && ": only the first ones are offered"}</legend>
+        {choices.map((name) => {
+          const isChosen = fields.includes(name);
           return (
-            <label key={path} class="id">
+            <label key={name} class="id">
               <input type="checkbox" checked={isChosen} disabled={!isChosen && fields.length >= maxCharts}
-                onChange={() => change({ fields: JSON.stringify(isChosen ? fields.filter((f) => f !== path) : [...fields, path]) })} />
-              {fieldName(path)}
+                onChange={() => change({ charts: JSON.stringify(isChosen ? fields.filter((f) => f !== name) : [...fields, name]) })} />
+              {fullName(name)}
             </label>
           );
         })}
@@ -108,9 +99,9 @@ export function Charts({ topic, messages, current, histories, now: clock, params
           )}
         </div>
         {/* The field that was chosen last is on top, where the user sees it. */}
-        <div class="charts">{fields.toReversed().map((path) => <FieldChart key={path} path={path} sources={sources} range={range} to={to} setRange={setRange} />)}</div>
+        <div class="charts">{fields.toReversed().map((name) => <FieldChart key={name} field={name} sources={sources} range={range} to={to} setRange={setRange} />)}</div>
         <Unkept sources={sources} histories={histories} />
-        {sources.slice(1).filter((s) => !fields.every((f) => isStored(s, f))).map((s) => (
+        {sources.slice(1).filter((s) => !s.history).map((s) => (
           <Follower key={s.topic} topic={s.topic} got={(live) => setFollowed((was) => new Map([...was].filter(([t]) => others.includes(t))).set(s.topic, live))} />
         ))}
       </>}
@@ -121,16 +112,15 @@ export function Charts({ topic, messages, current, histories, now: clock, params
 }
 
 interface StoredProps extends Pick<Props, "topic" | "now" | "params" | "set"> {
-  // field has the API's syntax, and name is what people read.
   field: string;
-  name: string;
+  unit?: string;
   // lastAt is the time of the topic's last message, if that is known.
   lastAt?: number;
   title: ComponentChildren;
 }
 
 // StoredChart is the chart of one field that a history has.
-export function StoredChart({ topic, field, name, lastAt, now: clock, params, set, title }: StoredProps): VNode {
+export function StoredChart({ topic, field, unit, lastAt, now: clock, params, set, title }: StoredProps): VNode {
   const histories = useHistories();
   const [isAsking, setAsking] = useState(false);
   const last = useRef<number>(); // the row may leave the screen
@@ -148,7 +138,7 @@ export function StoredChart({ topic, field, name, lastAt, now: clock, params, se
         <RangeControls chosen={chosen} range={range} now={now} setRange={setRange} />
         <button onClick={() => setAsking(true)}>From and to…</button>
       </div>
-      {history ? <FieldChart path="" field={field} name={name} sources={[{ topic, history, live: [] }]} range={range} to={to} setRange={setRange} />
+      {history ? <FieldChart field={field} unit={unit} sources={[{ topic, history, live: [] }]} range={range} to={to} setRange={setRange} />
         : histories.data ? <Notice>No history that answers keeps this topic.</Notice> : <Stale error={histories.error} />}
       {isAsking && <RangeDialog from={to - range.span} to={to} setRange={setRange} close={() => setAsking(false)} />}
     </div>
@@ -231,70 +221,5 @@ function RangeDialog({ setRange, close, ...range }: { from: number; to: number; 
       <Input label="To" name="to" type="datetime-local" step={1} required defaultValue={localSeconds(initial.to)} wide />
       <p class="hint">Times are in this browser's zone, {Intl.DateTimeFormat().resolvedOptions().timeZone}.</p>
     </FormDialog>
-  );
-}
-
-function livePoints(messages: Message[], path: string, from: number, to: number): Point[] {
-  return messages.flatMap((m) => {
-    const n = numberOf(m.payload.fields.get(path));
-    return n === undefined || m.time < from || m.time > to ? [] : [{ time: m.time, count: 1, min: n, mean: n, max: n }];
-  }).sort((a, b) => a.time - b.time); // the clocks of nodes differ
-}
-
-// labelsOf leaves out the levels with which all topics begin and end.
-function labelsOf(topics: string[]): string[] {
-  if (topics.length === 1) return ["Value"];
-  const levels = topics.map((t) => t.split("/"));
-  const isCommon = (at: number): boolean => levels.every((l) => l.length > 1 && l.at(at) === levels[0]?.at(at));
-  while (isCommon(0)) for (const l of levels) l.shift();
-  while (isCommon(-1)) for (const l of levels) l.pop();
-  return levels.map((l) => shown(l.join("/"), 80) || "(empty)");
-}
-
-interface FieldProps {
-  // path finds the field in live messages, and field in a history.
-  path: string;
-  field?: string;
-  name?: string;
-  sources: Source[];
-  range: Range;
-  to: number;
-  setRange: (r: Range) => void;
-}
-
-function FieldChart({ path, field = apiField(path) ?? "", name = fieldName(path), sources, range, to, setRange }: FieldProps): VNode {
-  const from = to - range.span;
-  const stored = sources.filter((s) => isStored(s, path));
-  const past = usePast(stored, field, range, from);
-  const labels = labelsOf(sources.map((s) => s.topic));
-  const lines = sources.map((s, n) => ({
-    topic: s.topic, label: labels[n] ?? "", colour: `--series-${n + 1}`,
-    points: stored.some((t) => t === s) ? past.points.get(s.topic) ?? [] : livePoints(s.live, path, from, to),
-  }));
-  const isEmpty = lines.every((l) => l.points.length === 0);
-  const exportCSV = (): void => save("chart.csv", csv(["topic", "field", "start", "count", "min", "mean", "max"],
-    lines.flatMap((l) => l.points.map((p) => [l.topic, path || field || "value", new Date(p.time), p.count, p.min, p.mean, p.max]))));
-  const names = [...new Set(stored.map((s) => s.history.name))];
-  const unread = sources.find((s) => s.history && !stored.some((t) => t === s));
-  return (
-    <figure class="card chart" aria-busy={!past.isComplete && !past.error}>
-      <figcaption>
-        <h2>{name}</h2>
-        <span class="muted" role="status">{past.error ? "" : !past.isComplete ? "Reading…" : isEmpty && "No numbers in this range"}</span>
-        <button class="quiet" disabled={isEmpty || !past.isComplete} onClick={exportCSV}>Export CSV</button>
-      </figcaption>
-      <Plot title={name} lines={lines} from={from} to={to} zoom={(a, b) => setRange({ span: b - a, end: b })} />
-      {past.error && <Notice tone="bad">The chart is not complete: {shown(past.error.message, 500)}.</Notice>}
-      {past.hasMissed && <Notice>The history has lost messages of this range.</Notice>}
-      <p class="hint">
-        {range.end !== undefined && `${moment(from)} to ${moment(to)}. `}
-        {names.length > 0 && <>
-          Mean, minimum and maximum of each {past.interval < 1000 ? `${past.interval} ms` : seconds(past.interval / 1000)}, from history{" "}
-          {names.map((name, i) => <>{i > 0 && ", "}<a href={href("histories", name)}>{name}</a></>)}.{" "}
-        </>}
-        {unread && `A history cannot sum up ${isSparkplug(unread.topic) ? "Sparkplug B" : "a field with an empty or very long key"}, so these are live messages. `}
-        Drag to zoom.
-      </p>
-    </figure>
   );
 }

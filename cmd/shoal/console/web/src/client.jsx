@@ -9,7 +9,7 @@ import { ProblemsOf } from "./health.tsx";
 import { href, usePoll } from "./hooks.js";
 import { Badge, Confirm, Notice, Page, Scroll, Stale, Tile } from "./parts.jsx";
 import { Queue } from "./queued.tsx";
-import { SomeReadings } from "./reading_table.tsx";
+import { SomeReadings } from "./some_readings.tsx";
 import { ofLimit, timeLeft } from "./queue.ts";
 import { may } from "./role.ts";
 import { notes } from "./text.tsx";

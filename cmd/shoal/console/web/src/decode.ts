@@ -1,4 +1,4 @@
-// Turns payloads into text. Clients choose them, so the work and the result are bounded.
+// Turns payloads into text, but not into readings. Clients choose them, so the work and the result are bounded.
 import { visible } from "./format.js";
 
 export const maxDepth = 32;
@@ -26,7 +26,7 @@ export interface Decoded {
   // sparkplug is the JSON that the node has made of a Sparkplug B payload. hasAliases means that names are missing.
   sparkplug?: string;
   hasAliases?: boolean;
-  // fields has the values by path.
+  // fields has the tokens by path, to mark the lines that have changed. Readings come from the node.
   fields: Map<string, string>;
 }
 
@@ -51,7 +51,6 @@ export function decode(bytes: Uint8Array, cut = false, sparkplug?: string): Deco
   const json = text.replace(/^\ufeff/, "");
   const decoded: Decoded = { bytes, text, fields: new Map(), ...(!cut && isJSON(json) && indent(json)) };
   for (const { path, token } of decoded.lines ?? []) if (path !== undefined) decoded.fields.set(path, token);
-  if (!decoded.lines && !cut && numberOf(text) !== undefined) decoded.fields.set("", text.trim());
   return decoded;
 }
 
@@ -130,29 +129,6 @@ function pathOf(parent: string, quoted: string): string {
   return parent ? `${parent}.${key}` : key;
 }
 
-// apiField returns a path as the API wants it: a["x.y"][0] becomes a.x\.y.0. The API cannot name an empty key, and a
-// path lacks the end of a long one.
-export function apiField(path: string): string | undefined {
-  const keys = [];
-  const step = /\.?([\p{L}\p{N}_$@-]+)|\[(\d+)\]|\[("(?:[^"\\]|\\.)+")\]/uy;
-  while (step.lastIndex < path.length) {
-    const [, name, index, quoted] = step.exec(path) ?? [];
-    const key = name ?? index ?? (quoted && quoted.length <= maxKeyLength + 2 && isJSON(quoted) ? JSON.parse(quoted) as string : undefined);
-    if (key === undefined) return undefined;
-    keys.push(key.replace(/[.[\]\\]/g, "\\$&"));
-  }
-  return keys.join(".");
-}
-
-// numberOf returns the figure in a value: a number, also in quotes, or 1 and 0 for true and false.
-export function numberOf(token: string | undefined): number | undefined {
-  if (token === undefined || token.length > 64) return undefined;
-  const text = token.trim().replace(/^"(.*)"$/, "$1");
-  if (text === "true" || text === "false") return Number(text === "true");
-  const n = /^[-+]?(\d+\.?\d*|\.\d+)(e[-+]?\d+)?$/i.test(text) ? Number(text) : NaN;
-  return Math.abs(n) < 1e300 ? n : undefined; // an axis needs room around it
-}
-
 export const shorten = (text: string, length: number): string => (text.length > length ? `${text.slice(0, length)}…` : text);
 
 // shown is a client's text on one line.
@@ -172,19 +148,6 @@ export function hexDump(bytes: Uint8Array, width: number): string {
     lines.push(`${at.toString(16).padStart(4, "0")}  ${hex(part).padEnd(3 * width)} ${ascii}`);
   }
   return lines.join("\n");
-}
-
-// Change is a field that differs between two payloads. It is missing from one if its value is.
-export interface Change {
-  path: string;
-  before?: string;
-  now?: string;
-}
-
-export function changes(before: Decoded, now: Decoded): Change[] {
-  return [...new Set([...now.fields.keys(), ...before.fields.keys()])]
-    .map((path) => ({ path, before: before.fields.get(path), now: now.fields.get(path) }))
-    .filter((c) => c.before !== c.now);
 }
 
 // commonEnds returns how many elements two sequences share at their start, and then at their end.

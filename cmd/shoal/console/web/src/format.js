@@ -1,11 +1,11 @@
 // Numbers as people read them.
+import { figure } from "./numbers.ts";
 
-const whole = new Intl.NumberFormat("en");
 const short = new Intl.NumberFormat("en", { notation: "compact", maximumFractionDigits: 1 });
-const few = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
+const few = (n) => figure(Number(Number(n).toPrecision(3)));
 
-export const count = (n) => whole.format(n);
-export const brief = (n) => (n < 10_000 ? few.format(n) : short.format(n));
+export const count = (n) => figure(Math.round(n * 100) / 100);
+export const brief = (n) => (n < 10_000 ? few(n) : short.format(n));
 
 export const bytes = (n) => scaled(n, 1024, ["B", "KiB", "MiB", "GiB", "TiB"]);
 export const bytesPerSecond = (n) => scaled(n, 1000, ["B/s", "kB/s", "MB/s", "GB/s"]);
@@ -13,7 +13,7 @@ export const bytesPerSecond = (n) => scaled(n, 1000, ["B/s", "kB/s", "MB/s", "GB
 function scaled(n, step, units) {
   let i = 0;
   for (; n >= step && i < units.length - 1; i++) n /= step;
-  return `${few.format(n)} ${units[i]}`;
+  return `${few(n)} ${units[i]}`;
 }
 
 // seconds is a duration: its two largest units.
@@ -27,7 +27,7 @@ export function seconds(n) {
 }
 
 // delay is a short time, given in seconds.
-export const delay = (s) => (s < 1 ? `${few.format(s * 1000)} ms` : `${few.format(s)} s`);
+export const delay = (s) => (s < 1 ? `${few(s * 1000)} ms` : `${few(s)} s`);
 
 export const plural = (n, one, many = `${one}s`) => `${count(n)} ${n === 1 ? one : many}`;
 

@@ -3,7 +3,7 @@ import { useRef } from "preact/hooks";
 import { get, Problem } from "./api.js";
 import { bytesOf, commonEnds, decode, type Decoded, fromBase64 } from "./decode.ts";
 import { type Poll, usePoll } from "./hooks.js";
-import type { HistoryMessage, MessageProperties, RetainedMessage, SilentNode, TopicMessage } from "./model.ts";
+import type { HistoryMessage, MessageProperties, MessageReadings, RetainedMessage, SilentNode, TopicMessage } from "./model.ts";
 
 export interface Message {
   time: number;
@@ -17,6 +17,7 @@ export interface Message {
   truncated?: boolean;
   properties?: MessageProperties;
   payload: Decoded;
+  readings: MessageReadings;
 }
 
 export interface Collected {
@@ -29,6 +30,7 @@ export interface Collected {
 
 const maxMessages = 1000;
 const maxBytes = 4 * 1024 * 1024;
+const readingBytes = 50;
 const retainedEvery = 5000; // milliseconds
 const followTime = 10_000; // as in package topics
 
@@ -39,7 +41,7 @@ export function useMessages(topic: string): Poll<Collected> {
     if (state.refusal) throw state.refusal; // each refusal is a line in the audit log
     let page;
     try {
-      page = await get("topic/messages", { topic, cursor: state.cursor }, signal);
+      page = await get("topic/messages", { topic, cursor: state.cursor, readings: true }, signal);
     } catch (error) {
       if (error instanceof Problem && (error.status === 400 || error.status === 403)) state.refusal = error;
       throw error;
@@ -47,7 +49,7 @@ export function useMessages(topic: string): Poll<Collected> {
     let messages = page.items.length ? [...state.collected.messages, ...page.items.map(fromLive)] : state.collected.messages;
     if (messages.length === 0 && Date.now() - state.retainedAt > retainedEvery || state.cursor === undefined) {
       state.retainedAt = Date.now();
-      const stored = await get("retained/message", { topic }, signal).then(fromRetained, () => undefined);
+      const stored = await get("retained/message", { topic, readings: true }, signal).then(fromRetained, () => undefined);
       if (stored) messages = withRetained(messages, stored);
     }
     const interrupted = state.collected.interrupted === true || (page.items.length > 0 && Date.now() - (state.askedAt ?? Infinity) > followTime);
@@ -60,20 +62,20 @@ export function useMessages(topic: string): Poll<Collected> {
 
 function fromLive(m: TopicMessage): Message {
   const bytes = fromBase64(m.payload_base64);
-  const { node, publisher, qos, retain, truncated, properties } = m;
-  return { time: Date.parse(m.time), node, publisher, qos, retain, truncated, properties, size: m.bytes, payload: decode(bytes, bytes.length < m.bytes, m.sparkplug) };
+  const { node, publisher, qos, retain, truncated, properties, readings = {} } = m;
+  return { time: Date.parse(m.time), node, publisher, qos, retain, truncated, properties, readings, size: m.bytes, payload: decode(bytes, bytes.length < m.bytes, m.sparkplug) };
 }
 
 function fromRetained(m: RetainedMessage): Message {
   const bytes = bytesOf(m);
   const properties = { ...m.properties, expiry_seconds: m.expires_seconds };
-  return { time: Date.now() - 1000 * m.age_seconds, publisher: m.publisher, qos: m.qos, retain: true, size: bytes.length, properties, payload: decode(bytes, false, m.sparkplug) };
+  return { time: Date.now() - 1000 * m.age_seconds, publisher: m.publisher, qos: m.qos, retain: true, size: bytes.length, properties, readings: m.readings ?? {}, payload: decode(bytes, false, m.sparkplug) };
 }
 
 export function fromHistory(m: HistoryMessage, history: string): Message {
   const bytes = bytesOf(m);
-  const { publisher, qos, retain, properties } = m;
-  return { time: Date.parse(m.time), history, publisher, qos, retain, properties, size: bytes.length, payload: decode(bytes) };
+  const { publisher, qos, retain, properties, readings = {} } = m;
+  return { time: Date.parse(m.time), history, publisher, qos, retain, properties, readings, size: bytes.length, payload: decode(bytes) };
 }
 
 // withRetained adds the retained message, unless it is among the others. It completes one that is cut.
@@ -87,7 +89,7 @@ function withRetained(messages: Message[], stored: Message): Message[] {
 function latest(messages: Message[]): Message[] {
   let size = 0;
   const tooOld = messages.findLastIndex((m, i) => {
-    size += m.payload.bytes.length + (m.payload.sparkplug?.length ?? 0) + JSON.stringify(m.properties ?? {}).length;
+    size += m.payload.bytes.length + (m.payload.sparkplug?.length ?? 0) + JSON.stringify(m.properties ?? {}).length + readingBytes * (m.readings.items?.length ?? 0);
     return messages.length - i > (size > maxBytes ? 2 : maxMessages);
   });
   return tooOld < 0 ? messages : messages.slice(tooOld + 1);

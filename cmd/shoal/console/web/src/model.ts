@@ -202,6 +202,8 @@ export interface Api {
     Loss: Loss;
     Member: Member;
     MessageProperties: MessageProperties;
+    MessageReading: MessageReading;
+    MessageReadings: MessageReadings;
     Moment: Moment;
     NewBan: NewBan;
     NewRule: NewRule;
@@ -658,6 +660,19 @@ export interface TopicRow {
   messages: number;
   rate: number;
   preview?: string;
+  readings?: MessageReadings;
+}
+export interface MessageReadings {
+  items?: MessageReading[];
+  cut?: boolean;
+  minItems?: 0;
+}
+export interface MessageReading {
+  field: string;
+  position?: string;
+  number?: number;
+  text?: string;
+  earlier?: boolean;
 }
 export interface TopicCounts {
   topics: number;
@@ -685,6 +700,7 @@ export interface TopicMessage {
   bytes: number;
   payload_base64?: string;
   sparkplug?: string;
+  readings?: MessageReadings;
   truncated?: boolean;
   properties?: MessageProperties;
   required?: [];
@@ -753,6 +769,7 @@ export interface HistoryMessage {
   payload?: string;
   payload_base64?: string;
   properties?: MessageProperties;
+  readings?: MessageReadings;
   required?: [];
   additionalProperties?: never;
 }
@@ -794,6 +811,7 @@ export interface ReadingRow {
   time: string;
   age_seconds: number;
   publisher?: string;
+  description?: string;
   stale?: boolean;
   offline?: boolean;
   reading?: boolean;
@@ -857,6 +875,7 @@ export interface RetainedMessage {
   payload?: string;
   payload_base64?: string;
   sparkplug?: string;
+  readings?: MessageReadings;
   properties?: MessageProperties;
   required?: [];
   additionalProperties?: never;
@@ -1128,6 +1147,7 @@ export interface RetainedPreviews {
 export interface RetainedPreview {
   topic: string;
   preview?: string;
+  readings?: MessageReadings;
 }
 export interface Changed {
   nodes: string[];

@@ -7,7 +7,7 @@ import { href, usePoll } from "./hooks.js";
 import type { HealthDisk, Health as HealthReport } from "./model.ts";
 import { Page, Stale, Tile } from "./parts.jsx";
 import { ofLimit, timeLeft } from "./queue.ts";
-import { SomeReadings } from "./reading_table.tsx";
+import { SomeReadings } from "./some_readings.tsx";
 import { MessagesChart, RateTiles, useTraffic } from "./throughput.tsx";
 
 // Overview is the first page: what is wrong, and the figures that show a cluster at work.

@@ -4,6 +4,7 @@ import { get, type Params, type Problem } from "./api.js";
 import { type Poll, usePoll } from "./hooks.js";
 import { fromHistory, type Message } from "./messages.ts";
 import type { History, HistoryMessage, HistoryMessages, HistoryPage } from "./model.ts";
+import { birthTopic, type Point, pointsOf } from "./points.ts";
 import { intervalOf, iso, type Range } from "./range.ts";
 
 // useHistories lists the histories. Those of a shard that has no leader stay in the list.
@@ -36,15 +37,6 @@ export function keeping(histories: History[], topic: string, preferred?: string)
     .sort((a, b) => Number(b.name === preferred) - Number(a.name === preferred) || oldestOf(a) - oldestOf(b));
 }
 
-// Point sums up the numbers of one interval, or is one number.
-export interface Point {
-  time: number;
-  count: number;
-  min: number;
-  mean: number;
-  max: number;
-}
-
 // Points has the points of each topic by their time.
 type Points = Map<string, Map<number, Point>>;
 
@@ -53,9 +45,15 @@ function add(all: Points, topic: string, p: Point): void {
   const points = all.get(topic) ?? new Map<number, Point>();
   const was = points.get(p.time);
   const count = p.count + (was?.count ?? 0);
-  points.set(p.time, !was ? p : { time: p.time, count, min: Math.min(was.min, p.min), mean: was.mean + (p.mean - was.mean) * (p.count / count), max: Math.max(was.max, p.max) });
+  points.set(p.time, !was ? p : {
+    time: p.time, count, min: Math.min(was.min, p.min), mean: was.mean + (p.mean - was.mean) * (p.count / count), max: Math.max(was.max, p.max),
+    item: was.item, mixed: was.mixed === true || p.mixed === true || was.item !== p.item,
+  });
   all.set(topic, points);
 }
+
+// maxSingles is how many readings a chart shows one by one, however close they are.
+const maxSingles = 40;
 
 // StatsReader reads one field of some topics from one history. What lies before the history's newest message does not
 // change, so it reads that once. Only the few seconds after it are read at each update.
@@ -64,13 +62,18 @@ class StatsReader {
   points = new Map<string, Point[]>();
   hasMissed = false;
   isComplete = false;
+  // isSplit: each point is one reading, although some share an interval.
+  isSplit = false;
 
   readonly #settled: Points = new Map();
   #settledUntil = 0;
   // #unfinished is the read that goes on after a failure.
   #unfinished?: { until: number; params: Params };
 
-  constructor(readonly history: string, readonly query: Params, readonly interval: number) {}
+  // #singles has the readings of intervals, by the interval's topic, time and count.
+  #singles = new Map<string, Point[]>();
+
+  constructor(readonly history: string, readonly field: string, readonly topics: string[], readonly interval: number) {}
 
   // update reads from since to until, which may be Infinity. During the first read it calls progress after each page.
   async update(since: number, until: number, newest: number, signal: AbortSignal, progress: () => void): Promise<void> {
@@ -95,12 +98,36 @@ class StatsReader {
       let cursor = await this.#readPage({ since: iso(rest), until: until < Infinity ? iso(until) : undefined }, all, signal);
       while (cursor) cursor = await this.#readPage({ cursor }, all, signal);
     }
+    await this.#split(all, signal);
     this.#show(all);
     this.isComplete = true;
   }
 
+  // #split replaces each mean by its readings, if there are few in all. Several may have one time, so no interval is short enough.
+  async #split(all: Points, signal: AbortSignal): Promise<void> {
+    const flat = (): [string, Point][] => [...all].flatMap(([topic, points]) => [...points.values()].map((p): [string, Point] => [topic, p]));
+    const means = flat().reduce((n, [, p]) => n + p.count, 0) > maxSingles ? [] : flat().filter(([, p]) => p.count > 1);
+    const singles = new Map<string, Point[]>();
+    for (const [topic, mean] of means) {
+      const key = JSON.stringify([topic, mean.time, mean.count]);
+      const points = this.#singles.get(key) ?? await this.#readSingles(topic, mean.time, signal);
+      singles.set(key, points);
+      if (points.length !== mean.count) continue; // one page did not have them all, or another has come since
+      all.get(topic)?.delete(mean.time);
+      for (const p of points) add(all, topic, p);
+    }
+    this.#singles = singles;
+    this.isSplit = means.length > 0 && flat().every(([, p]) => p.count === 1);
+  }
+
+  async #readSingles(topic: string, start: number, signal: AbortSignal): Promise<Point[]> {
+    const filter = [...new Set([topic, birthTopic(topic)])];
+    const page = await get("history/messages", { name: this.history, filter, since: iso(start), until: iso(start + this.interval), readings: true, limit: 1000 }, signal);
+    return pointsOf(page.items.map((m) => ({ time: Date.parse(m.time), readings: m.readings ?? {} })), this.field);
+  }
+
   async #readPage(params: Params, into: Points, signal: AbortSignal): Promise<string | undefined> {
-    const page = await get("history/stats", { name: this.history, interval: `${this.interval}ms`, ...this.query, ...params }, signal);
+    const page = await get("history/stats", { name: this.history, interval: `${this.interval}ms`, field: this.field, filter: this.topics, ...params }, signal);
     for (const { topic, start, ...figures } of page.items) add(into, topic, { time: Date.parse(start), ...figures });
     this.hasMissed ||= Boolean(page.missed);
     return page.next;
@@ -115,18 +142,20 @@ export interface Past {
   points: Map<string, Point[]>;
   interval: number;
   isComplete: boolean;
+  // isSplit means that the points are single readings, and not the means of intervals.
+  isSplit: boolean;
   // hasMissed means that a history had lost messages of the range.
   hasMissed: boolean;
   error?: Problem;
 }
 
-// usePast reads a field, in the API's syntax, of topics from their histories. from is where the range begins now.
+// usePast reads a field of topics from their histories. from is where the range begins now.
 export function usePast(topics: { topic: string; history: History }[], field: string, range: Range, from: number): Past {
   const interval = intervalOf(range.span);
   const latest = useRef({ topics, from });
   latest.current = { topics, from };
   const readers = useMemo(() => [...new Set(topics.map((t) => t.history.name))].map((name) =>
-    new StatsReader(name, { field, filter: topics.filter((t) => t.history.name === name).map((t) => t.topic) }, interval),
+    new StatsReader(name, field, topics.filter((t) => t.history.name === name).map((t) => t.topic), interval),
   ), [JSON.stringify([topics.map((t) => [t.topic, t.history.name]), field, range])]);
   const [, setPages] = useState(0);
   const { error } = usePoll(async (signal) => {
@@ -137,7 +166,7 @@ export function usePast(topics: { topic: string; history: History }[], field: st
   }, interval < 60_000 ? 1000 : 5000, [readers]);
   return {
     points: new Map(readers.flatMap((r) => [...r.points])), interval, error,
-    isComplete: readers.every((r) => r.isComplete), hasMissed: readers.some((r) => r.hasMissed),
+    isComplete: readers.every((r) => r.isComplete), isSplit: readers.every((r) => r.isSplit), hasMissed: readers.some((r) => r.hasMissed),
   };
 }
 
@@ -149,7 +178,7 @@ async function lastMessage(history: History, topic: string, signal: AbortSignal)
   const look = async (since: number, until: number, all = false): Promise<"none" | "some" | "last"> => {
     let [cursor, found]: [string | undefined, boolean] = [undefined, false];
     do {
-      const page: HistoryMessages = await get("history/messages", { name: history.name, filter: topic, since: iso(since), until: iso(until), cursor, limit: all ? 1000 : 20 }, signal);
+      const page: HistoryMessages = await get("history/messages", { name: history.name, filter: topic, since: iso(since), until: iso(until), cursor, readings: true, limit: all ? 1000 : 20 }, signal);
       [cursor, found, last] = [page.next, found || page.items.length > 0, page.items.at(-1) ?? last];
     } while (cursor && (all || !found));
     return !found ? "none" : cursor ? "some" : "last";

@@ -1,8 +1,11 @@
 import type { VNode } from "preact";
 import { useMemo, useState } from "preact/hooks";
-import { bytesOf, changes, commonEnds, decode, type Decoded, fromBase64, hex, hexDump, type Line, maxDepth, maxLines, numberOf, shown, visibleLines } from "./decode.ts";
+import { bytesOf, commonEnds, decode, type Decoded, fromBase64, hex, hexDump, type Line, maxDepth, maxLines, shown, visibleLines } from "./decode.ts";
+import { fullName, latestOf, textOf } from "./fields.ts";
 import { bytes, count, plural, seconds } from "./format.js";
-import type { MessageProperties, RetainedMessage } from "./model.ts";
+import type { Message } from "./messages.ts";
+import type { MessageProperties, MessageReading, RetainedMessage } from "./model.ts";
+import { figure, readingText } from "./numbers.ts";
 import { Scroll } from "./parts.jsx";
 
 const forms = ["JSON", "Text", "Hex"] as const;
@@ -43,7 +46,7 @@ export function Payload({ payload, before }: { payload: Decoded; before?: Decode
         : <pre class={`card payload ${form.toLowerCase()}`} tabIndex={0} role="region" aria-label="Payload">{body}</pre>}
       {form === "JSON" && payload.hasAliases && <p class="hint">Some metrics have only an alias. Their names come with the next birth, or from a connector that reads Sparkplug B.</p>}
       {payload.tooDeep && <p class="hint">This JSON has more than {maxDepth} levels, so it is not indented.</p>}
-      {form === "JSON" && payload.tooLong && <p class="hint">These are the first {count(maxLines)} lines. Only they are compared and charted.</p>}
+      {form === "JSON" && payload.tooLong && <p class="hint">These are the first {count(maxLines)} lines.</p>}
       {payload.bytes.length > limit && <p class="hint">These are the first {bytes(limit)} of {bytes(payload.bytes.length)}.</p>}
     </>
   );
@@ -67,38 +70,52 @@ export function RetainedPayload({ message }: { message: RetainedMessage }): VNod
   return <Payload payload={useMemo(() => decode(bytesOf(message), false, message.sparkplug), [message.payload, message.payload_base64])} />;
 }
 
-export const fieldName = (path: string): string => (path === "" ? "value" : shown(path));
-
 const maxChanges = 50;
 
-// Changes says how a payload differs from the one before.
-export function Changes({ before, now }: { before: Decoded; now: Decoded }): VNode {
-  const [start] = commonEnds(before.bytes, now.bytes);
-  if (start === before.bytes.length && start === now.bytes.length) return <p class="muted">The payload is the same.</p>;
-  const list = before.fields.size && now.fields.size ? changes(before, now) : [];
-  if (list.length === 0 && before.sparkplug && now.sparkplug) return <p class="muted">The metrics have the same values.</p>;
-  if (list.length === 0) return <Difference before={before} now={now} />;
-  const value = (token?: string): VNode => (token === undefined ? <td class="muted">missing</td> : <td class="id">{shown(token, 100)}</td>);
+// Change is a field that differs between two messages.
+interface Change {
+  field: string;
+  before?: MessageReading;
+  now?: MessageReading;
+}
+
+function changes(before: Message, now: Message): Change[] {
+  const [a, b] = [latestOf(before.readings.items), latestOf(now.readings.items)];
+  const isNamed = (all: Map<string, MessageReading>): boolean => all.size > 0 && (!all.has("") || all.get("")?.number !== undefined); // and no plain text
+  return (isNamed(a) && isNamed(b) ? [...new Set([...b.keys(), ...a.keys()])] : [])
+    .map((field) => ({ field, before: a.get(field), now: b.get(field) }))
+    .filter((c) => !c.before || !c.now || c.before.number !== c.now.number || c.before.text !== c.now.text);
+}
+
+// Changes says how a message differs from the one before.
+export function Changes({ before, now }: { before: Message; now: Message }): VNode {
+  const [a, b] = [before.payload, now.payload];
+  const [start] = commonEnds(a.bytes, b.bytes);
+  if (start === a.bytes.length && start === b.bytes.length) return <p class="muted">The payload is the same.</p>;
+  const list = changes(before, now);
+  const isCut = before.readings.cut ?? now.readings.cut;
+  if (list.length === 0 && a.sparkplug && b.sparkplug && !isCut) return <p class="muted">The metrics have the same values.</p>;
+  if (list.length === 0) return <Difference before={a} now={b} />;
+  const value = (r?: MessageReading): VNode => (!r ? <td class="muted">missing</td> : <td class="id">{r.number !== undefined && r.text === undefined ? figure(r.number) : textOf(r)}</td>);
   return (
     <>
       <Scroll label="Changed fields">
         <table>
           <thead><tr><th scope="col">Field</th><th scope="col">Before</th><th scope="col">Now</th><th scope="col" class="number optional">Change</th></tr></thead>
           <tbody>{list.slice(0, maxChanges).map((c) => (
-            <tr key={c.path}><th scope="row" class="id">{fieldName(c.path)}</th>{value(c.before)}{value(c.now)}<td class="number optional">{delta(c.before, c.now)}</td></tr>
+            <tr key={c.field}><th scope="row" class="id">{fullName(c.field)}</th>{value(c.before)}{value(c.now)}<td class="number optional">{delta(c.before, c.now)}</td></tr>
           ))}</tbody>
         </table>
       </Scroll>
       {list.length > maxChanges && <p class="hint">And {plural(list.length - maxChanges, "more field")}.</p>}
+      {isCut && <p class="hint">Not all fields of these messages are compared.</p>}
     </>
   );
 }
 
-const signed = new Intl.NumberFormat("en", { signDisplay: "always", maximumSignificantDigits: 6 });
-
-function delta(before?: string, now?: string): string {
-  const [a, b] = [numberOf(before), numberOf(now)];
-  return a === undefined || b === undefined || !Number.isSafeInteger(Math.round(Math.abs(a) + Math.abs(b))) ? "" : signed.format(b - a);
+function delta(before?: MessageReading, now?: MessageReading): string {
+  const [a, b] = [before?.number, now?.number];
+  return a === undefined || b === undefined || !Number.isSafeInteger(Math.round(Math.abs(a) + Math.abs(b))) ? "" : `${b > a ? "+" : ""}${readingText(b - a)}`;
 }
 
 // Difference marks the part of two payloads between their common start and their common end.

@@ -3,7 +3,8 @@ import type { VNode } from "preact";
 import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import uPlot from "uplot";
 import { axisOf, colour, useColours } from "./chart.jsx";
-import type { Point } from "./past.ts";
+import { figure } from "./numbers.ts";
+import type { Point } from "./points.ts";
 
 export interface Line {
   label: string;
@@ -26,13 +27,11 @@ const maxDots = 40;
 // A line breaks at a pause that is so many times as long as its usual one.
 const gapFactor = 10;
 
-const exact = new Intl.NumberFormat("en", { maximumSignificantDigits: 15 });
-const rounded = new Intl.NumberFormat("en", { maximumSignificantDigits: 5, maximumFractionDigits: 0, roundingPriority: "morePrecision" });
+// An axis has fewer digits than a number can have, which hides the errors of its arithmetic.
+const axisDigits = 15;
+const meanDigits = 5;
 
-export const figure = (n: number, format = exact): string =>
-  (n !== 0 && (Math.abs(n) >= 1e15 || Math.abs(n) < 1e-6) ? Number(n.toPrecision(10)).toExponential() : format.format(n));
-
-const valueOf = (p?: Point): string => (p ? figure(p.mean, p.min < p.max ? rounded : exact) : "–");
+const valueOf = (p?: Point): string => (p ? figure(p.mean, p.min < p.max ? meanDigits : undefined) : "–");
 
 export const moment = (time: number): string => new Date(time).toLocaleString("en-GB", { dateStyle: "medium", timeStyle: "medium" });
 
@@ -60,7 +59,7 @@ export function Plot({ title, lines, from, to, zoom }: Props): VNode {
       scales: { x: { range: () => [latest.current.from, latest.current.to] }, y: { range: (_, min, max) => around(min, max) } },
       axes: [
         { ...axis, space: 76, size: 28, values: (_u, times, _axis, _space, step) => times.map((t) => mark(t, step)) },
-        { ...axis, values: (_, values) => values.map((v) => figure(v)), size: (_, texts: string[] | null) => Math.max(44, ...(texts ?? []).map((t) => 7 * t.length + 16)) },
+        { ...axis, values: (_, values) => values.map((v) => figure(v, axisDigits)), size: (_, texts: string[] | null) => Math.max(44, ...(texts ?? []).map((t) => 7 * t.length + 16)) },
       ],
       series: [{}, ...strokes.flatMap((stroke, n): uPlot.Series[] => [
         { stroke, width: 1.75, points: { show: false, size: 5, fill: stroke, filter: (u, i) => dots(u.data[i] ?? [], latest.current.lines[n]?.points.length ?? 0) } }, edge, edge,
@@ -80,7 +79,6 @@ export function Plot({ title, lines, from, to, zoom }: Props): VNode {
   useLayoutEffect(() => plot.current?.setData(data), [data, from, to]);
 
   const shown = lines.map((l) => (pointed === undefined ? l.points.at(-1) : nearest(l.points, pointed, (to - from) / 20)));
-  const at = pointed === undefined ? undefined : nearest(shown.filter((p) => p !== undefined), pointed, Infinity)?.time ?? pointed;
   return (
     <>
       <div ref={box} class="plot" role="img" aria-label={`${title}: ${lines.map((l, n) => `${l.label} ${valueOf(shown[n])}`).join(", ")}`} />
@@ -90,11 +88,11 @@ export function Plot({ title, lines, from, to, zoom }: Props): VNode {
           return (
             <li key={l.colour}>
               <i class="swatch" style={{ background: `var(${l.colour})` }} /><bdi>{l.label}</bdi> <b>{valueOf(p)}</b>
-              {p && p.min < p.max && ` (${figure(p.min)} to ${figure(p.max)})`}
+              {p && p.min < p.max && ` (mean of ${figure(p.min)} to ${figure(p.max)})`}
+              {p && <> <span class="time">at {moment(p.time)}</span></>}
             </li>
           );
         })}
-        {at !== undefined && <li class="time">{moment(at)}</li>}
       </ul>
     </>
   );

@@ -2,6 +2,7 @@
 import { useMemo } from "preact/hooks";
 import { post } from "./api.js";
 import { usePoll } from "./hooks.js";
+import type { RetainedPreview } from "./model.ts";
 import { may } from "./role.ts";
 
 // A request has at most so many topics, and ends with the one that reaches so many characters.
@@ -11,13 +12,13 @@ const validFor = 30_000;
 const retryAfter = 5000;
 
 interface Entry {
-  preview?: string;
+  preview?: RetainedPreview;
   dueAt: number;
 }
 
 // usePreviews returns the preview of a topic, as soon as it is there. It makes at most one request a second, and one when
 // topics change. A new version makes it read all again.
-export function usePreviews(topics: string[], version?: number): (topic: string) => string | undefined {
+export function usePreviews(topics: string[], version?: number): (topic: string) => RetainedPreview | undefined {
   const entries = useMemo(() => new Map<string, Entry>(), [version]);
   usePoll(async () => {
     const wanted = new Set(topics);
@@ -29,7 +30,7 @@ export function usePreviews(topics: string[], version?: number): (topic: string)
     if (batch.length === 0 || !may("read")) return;
     for (const topic of batch) entries.set(topic, { ...entries.get(topic), dueAt: Date.now() + retryAfter });
     const page = await post("retained/previews", { topics: batch }); // the list itself says when the node does not answer
-    for (const { topic, preview } of page.items) entries.set(topic, { preview, dueAt: Date.now() + validFor });
+    for (const preview of page.items) entries.set(preview.topic, { preview, dueAt: Date.now() + validFor });
   }, 1000, [entries, topics.toSorted().join("\0")]);
   return (topic) => entries.get(topic)?.preview;
 }

@@ -1,132 +1,142 @@
 // Rows of latest readings, as a table or as cards.
 import type { VNode } from "preact";
-import { get, type Params } from "./api.js";
-import { fromBase64, shown } from "./decode.ts";
-import { seconds } from "./format.js";
-import { href, type Poll, usePoll } from "./hooks.js";
-import type { ReadingList, ReadingRow, ReadingTrend, ReadingValue } from "./model.ts";
-import { Badge, Notice, Scroll } from "./parts.jsx";
-import { figure, moment } from "./plot.tsx";
-import { may } from "./role.ts";
+import { useRef } from "preact/hooks";
+import { shown } from "./decode.ts";
+import { fullName, measured, namesOf, usualFields } from "./fields.ts";
+import { useFit } from "./fit.ts";
+import { count, plural, seconds } from "./format.js";
+import { href } from "./hooks.js";
+import type { ReadingList, ReadingRow, ReadingValue } from "./model.ts";
+import type { Bounds } from "./numbers.ts";
+import { Badge } from "./parts.jsx";
+import { moment } from "./plot.tsx";
+import { captionOf, Cell, type Column } from "./reading_cell.tsx";
 import { type Sorting, Th } from "./table.tsx";
-import { isBookkeeping } from "./values.ts";
 
-// useReadings asks only if the role may read them. data is null otherwise.
-export const useReadings = (query: Params, every: number): Poll<ReadingList | null> =>
-  usePoll((signal) => (may("read") ? get("readings", query, signal) : Promise.resolve(null)), every, [JSON.stringify(query)]);
+// Link leads to the chart of a field.
+type Link = (topic: string, field: string) => string;
 
-export const columnName = (field: string): string => (field === "" ? "value" : shown(field.replace(/\\(.)/g, "$1"), 60));
+const isOutside = (r: ReadingRow): boolean => r.values.some((v) => v.outside);
+const isUnchecked = (r: ReadingRow): boolean => r.values.some((v) => v.unchecked);
 
-export const fieldsOf = (rows: ReadingRow[]): string[] => [...new Set(rows.flatMap((r) => r.values.map((v) => v.field)))];
-
-const maxUsualColumns = 8;
-
-// usualFields are the columns until the viewer chooses: what is measured comes before texts. If topics differ, a few more
-// columns keep their rows from being blank.
-export function usualFields(rows: ReadingRow[]): string[] {
-  const all = fieldsOf(rows);
-  const measured = all.filter((f) => !isBookkeeping(f));
-  const numbers = new Set(rows.flatMap((r) => r.values.filter((v) => v.number !== undefined).map((v) => v.field)));
-  const usual = (measured.length ? measured : all).sort((a, b) => Number(numbers.has(b)) - Number(numbers.has(a))).slice(0, maxUsualColumns);
-  for (const r of rows) {
-    if (r.values.length > 0 && usual.length < 1.5 * maxUsualColumns && !r.values.some((v) => usual.includes(v.field))) usual.unshift(...usualFields([r]).slice(0, 1));
-  }
-  return usual;
-}
+// problemsBeside returns the marked values that have no column, those outside their limits first.
+const problemsBeside = (r: ReadingRow, fields: string[]): ReadingValue[] =>
+  r.values.filter((v) => (v.outside ?? v.unchecked) && !fields.includes(v.field)).sort((a, b) => Number(b.outside ?? 0) - Number(a.outside ?? 0));
 
 interface Props {
-  rows: ReadingRow[];
-  // Without fields, each row is a card with its own usual ones.
-  fields?: string[];
-  // captions has a note for the head of a column.
-  captions?: Map<string, string>;
-  sorting?: Sorting;
-  chosen?: { topic?: string; field?: string };
-  // link leads to the chart of a field.
-  link: (topic: string, field: string) => string;
+  list: ReadingList;
+  fields: string[];
+  limits: Map<string, Bounds>;
+  units: Map<string, string>;
+  sorting: Sorting;
+  chosen: { topic?: string; field: string };
+  link: Link;
+  isWall: boolean;
 }
 
-export function ReadingTable({ rows, fields, captions, sorting, chosen, link }: Props): VNode {
-  const isText = (field: string): boolean => rows.every((r) => r.values.every((v) => v.field !== field || v.number === undefined));
+export function ReadingTable({ list, fields, limits, units, sorting, chosen, link, isWall }: Props): VNode {
+  const rows = list.items;
+  const box = useRef<HTMLDivElement>(null);
+  const hasOthers = rows.some((r) => problemsBeside(r, fields).length > 0);
+  const fit = useFit(box, isWall, rows.filter((r) => isOutside(r) || isUnchecked(r)).length, JSON.stringify([fields, hasOthers]));
+  const nameOf = namesOf([...new Set([...fields, ...limits.keys()])]);
+  const major = limits.size > 0 ? limits : new Set(fields.slice(0, 2));
+  const columnOf = (f: string): Column => ({ name: nameOf(f), bounds: limits.get(f), unit: units.get(f), isMinor: !major.has(f) });
   return (
-    <Scroll label="Readings">
-      <table class={`readings ${fields ? "" : "cards"}`}>
-        {fields && sorting && (
+    <>
+      <div ref={box} class="sheet">
+        <table class="readings" aria-label="Readings">
           <thead>
             <tr>
               <Th table={sorting} by="topic">Topic</Th>
               <Th table={sorting} by="age" class="age">Age</Th>
               {fields.map((f) => (
-                <Th key={f} table={sorting} by={`field:${f}`} class={isText(f) ? "" : "measured"}><bdi>{columnName(f)}</bdi>{captions?.has(f) && <small> {captions.get(f)}</small>}</Th>
+                <Th key={f} table={sorting} by={`field:${f}`} class={major.has(f) ? "" : "minor"}>
+                  <bdi title={fullName(f)}>{nameOf(f)}</bdi>{limits.has(f) && <small> {captionOf(columnOf(f))}</small>}
+                </Th>
               ))}
+              {hasOthers && <th scope="col" class="others">Other fields</th>}
             </tr>
           </thead>
-        )}
-        <tbody>
-          {rows.map((r) => (
-            <tr key={r.topic} class={[r.stale && "stale", r.values.some((v) => v.outside) && "alarm"].filter(Boolean).join(" ")}>
-              <th scope="row"><a class="id" href={href("topics", undefined, { topic: r.topic })}><TopicName topic={r.topic} /></a></th>
-              <td class="age" title={moment(Date.parse(r.time))}>{r.stale && <Badge tone="warn">stale</Badge>} {r.age_seconds < 1 ? "now" : seconds(r.age_seconds)}</td>
-              {(fields ?? usualFields([r])).map((f) => {
-                const value = r.values.find((v) => v.field === f);
-                return <td key={f} class={value ? "cell" : "none"}>{value && <Cell value={value} link={link(r.topic, f)} isChosen={chosen?.topic === r.topic && chosen.field === f} />}</td>;
-              })}
-            </tr>
-          ))}
-        </tbody>
-      </table>
-    </Scroll>
+          <tbody>
+            {rows.map((r) => <Row key={r.topic} row={r} fields={fields} columnOf={columnOf} link={link} hasOthers={hasOthers} chosen={chosen.topic === r.topic ? chosen.field : undefined} />)}
+          </tbody>
+        </table>
+      </div>
+      {isWall && <OutOfView list={list} shown={rows.slice(0, fit.shown)} isBrief={fit.isBrief} />}
+    </>
+  );
+}
+
+// ReadingCards shows each row with its own usual fields.
+export const ReadingCards = ({ rows, link }: { rows: ReadingRow[]; link: Link }): VNode => (
+  <table class="readings cards" aria-label="Readings">
+    <tbody>
+      {rows.map((r) => {
+        const fields = usualFields([r]);
+        const nameOf = namesOf(fields);
+        return <Row key={r.topic} row={r} fields={fields} columnOf={(f) => ({ name: nameOf(f) })} link={link} further={measured(r.values.map((v) => v.field)).length - fields.length} />;
+      })}
+    </tbody>
+  </table>
+);
+
+interface RowProps {
+  row: ReadingRow;
+  fields: string[];
+  columnOf: (field: string) => Column;
+  link: Link;
+  chosen?: string;
+  // hasOthers: the table has a column for marked values of other fields.
+  hasOthers?: boolean;
+  // further is the number of fields that a card leaves out.
+  further?: number;
+}
+
+const maxOthers = 3;
+
+function Row({ row: r, fields, columnOf, link, chosen, hasOthers, further = 0 }: RowProps): VNode {
+  const cell = (v: ReadingValue): VNode => <Cell key={v.field} value={v} column={columnOf(v.field)} link={link(r.topic, v.field)} isChosen={chosen === v.field} />;
+  const others = problemsBeside(r, fields);
+  const badge = r.offline ? "offline" : r.stale ? "stale" : r.reading && "still reading";
+  return (
+    <tr class={[r.stale && "stale", isOutside(r) ? "alarm" : isUnchecked(r) && "unsure"].filter(Boolean).join(" ")}>
+      <th scope="row">
+        <a class="id" href={href("topics", undefined, { topic: r.topic })}><TopicName topic={r.topic} /></a>
+        {r.description && <> <bdi class="description">{shown(r.description, 100)}</bdi></>}
+        {r.cut && <> <Badge>fields left out</Badge></>}
+      </th>
+      <td class="age" title={moment(Date.parse(r.time))}>{badge && <Badge tone={r.stale ? "warn" : ""}>{badge}</Badge>} {r.age_seconds < 1 ? "now" : seconds(r.age_seconds)}</td>
+      {fields.map((f) => {
+        const value = r.values.find((v) => v.field === f);
+        return <td key={f} class={`${value ? "cell" : "none"} ${columnOf(f).isMinor ? "minor" : ""}`}>{value && cell(value)}</td>;
+      })}
+      {hasOthers && (
+        <td class={others.length ? "others" : "none"}>
+          <div>{others.slice(0, maxOthers).map(cell)}{others.length > maxOthers && <small>and {count(others.length - maxOthers)} more</small>}</div>
+        </td>
+      )}
+      {further > 0 && <td class="further">and {plural(further, "more field")}</td>}
+    </tr>
   );
 }
 
 // TopicName breaks only behind a slash, where it can.
 const TopicName = ({ topic }: { topic: string }): VNode => <>{shown(topic).split(/(?<=\/)/).map((level, i) => <span key={i}>{level}</span>)}</>;
 
-const digits = new Intl.NumberFormat("en", { maximumSignificantDigits: 6, maximumFractionDigits: 0, roundingPriority: "morePrecision" });
-
-function Cell({ value: v, link, isChosen }: { value: ReadingValue; link: string; isChosen: boolean }): VNode {
-  const label = <small class="label"><bdi>{columnName(v.field)}</bdi></small>;
-  const age = v.age_seconds !== undefined && <small class="own-age">{seconds(v.age_seconds)} ago</small>;
-  if (v.number === undefined) return <span class="value text">{label}<bdi>{shown(v.text ?? "")}</bdi>{age}</span>;
-  const t = v.trend;
+// OutOfView says what a wall has no room for. Nobody scrolls there.
+function OutOfView({ list, shown, isBrief }: { list: ReadingList; shown: ReadingRow[]; isBrief: boolean }): VNode {
+  const rest = (all: number, has: (r: ReadingRow) => unknown): number => all - shown.filter(has).length;
+  const topics = list.topics - shown.length;
+  const marks = ([
+    [rest(list.outside, isOutside), "outside limits", "bad"],
+    [rest(list.unchecked, (r) => isUnchecked(r) || r.reading), "cannot be checked", "unsure"],
+    [rest(list.stale, (r) => r.stale), "stale", "warn"],
+  ] as const).filter(([n]) => n > 0);
   return (
-    <a class={`value ${v.outside ? "alarm" : ""}`} href={link} aria-current={isChosen ? "true" : undefined}
-      title={t && `${figure(t.min, digits)} to ${figure(t.max, digits)} in samples of ${seconds(t.seconds)}`}>
-      {label}<b>{v.text ?? figure(v.number, digits)}</b>{v.outside && <span class="hidden"> outside its limits</span>}
-      <Sparkline trend={t} />{age}
-    </a>
-  );
-}
-
-function Sparkline({ trend }: { trend?: ReadingTrend }): VNode {
-  const heights = fromBase64(trend?.heights_base64);
-  const points = Array.from(heights, (h, i) => `${(100 * i / (heights.length - 1)).toFixed(1)},${255 - h}`);
-  return (
-    <svg class="spark" viewBox="0 0 100 255" preserveAspectRatio="none" aria-hidden="true">
-      {trend && <><path class="area" d={`M0,290L${points.join("L")}L100,290Z`} /><path d={`M${points.join("L")}`} /><path class="end" d={`M${points.at(-1)}h0`} /></>}
-    </svg>
-  );
-}
-
-// Gaps says why topics may be missing.
-export const Gaps = ({ list }: { list: ReadingList }): VNode => (
-  <>
-    {list.problems?.map((p) => <Notice key={p} tone="bad">Readings are missing or out of date: {shown(p, 500)}.</Notice>)}
-    {list.full && <Notice>The histories have more topics than the node has memory for, so some are missing.</Notice>}
-    {list.items.some((r) => r.cut) && <Notice>Some topics have more fields than a row holds, which is at most 32. Limits do not apply to the others.</Notice>}
-    {list.searching_before && <p class="hint searching" role="status">Still searching for topics that stopped before {moment(Date.parse(list.searching_before))}…</p>}
-  </>
-);
-
-// SomeReadings shows the first readings of a query on another page, if there are any.
-export function SomeReadings({ query, limit }: { query: { client?: string }; limit: number }): VNode | null {
-  const { data, error } = useReadings({ ...query, limit }, 3000);
-  if (!data || (data.items.length === 0 && !(query.client && (data.searching_before ?? data.problems)))) return null;
-  return (
-    <section class={`some-readings ${error ? "old" : ""}`}>
-      <div class="section"><h2>Readings</h2><a href={href("readings", undefined, query)}>{data.more ? `All ${data.topics.toLocaleString("en")} topics` : "Open as a page"}</a></div>
-      <Gaps list={query.client ? data : { ...data, searching_before: undefined }} />
-      {data.items.length > 0 && <ReadingTable rows={data.items} link={(topic, field) => href("readings", undefined, { ...query, topic, field })} />}
-    </section>
+    <p class="beyond">
+      {topics > 0 && <>{plural(topics, "more topic")} out of view{marks.map(([n, text, tone], i) => <>{i ? ", " : ": "}<b class={tone}>{count(n)} {text}</b></>)}. </>}
+      {isBrief && "Some columns are out of view."}
+    </p>
   );
 }

@@ -12,7 +12,7 @@ export function Retained({ route }) {
   const { filters, type } = useFilters(route);
   const list = useTable("retained", { filter: filters.filter, all: true }, columns);
   const valueOf = usePreviews(list.items.map((m) => m.topic), list.at);
-  const hasValues = list.items.some((m) => valueOf(m.topic)); // not for a role that may not read them
+  const hasValues = list.items.some((m) => valueOf(m.topic)?.preview); // not for a role that may not read them
   return (
     <Page title="Retained" intro="The cluster keeps the last retained message of each topic for new subscribers." actions={<button onClick={list.reload}>Refresh</button>}>
       <form class="filters" role="search" onSubmit={(e) => e.preventDefault()}>
@@ -33,7 +33,7 @@ export function Retained({ route }) {
           <tbody>{list.items.map((m) => (
             <tr key={m.topic}>
               <th scope="row" class="id"><a href={href("retained", m.topic)}>{visible(m.topic)}</a></th>
-              {hasValues && <td class="id">{shown(valueOf(m.topic) ?? "", 80)}</td>}
+              {hasValues && <td class="id">{shown(valueOf(m.topic)?.preview ?? "", 80)}</td>}
               <td class="number">{seconds(m.age_seconds)}</td>
               <td class="number">{bytes(m.bytes)}</td>
               <td class="number optional">{m.qos}</td>

@@ -69,7 +69,7 @@ export function Topic({ topic, now, params, set, publish }: Props): VNode {
         <Payload payload={message.payload} before={before?.payload} />
         <Facts message={message} />
         <h3>Changes since the message before</h3>
-        {before ? <Changes before={before.payload} now={message.payload} /> : <p class="muted">This is the first message that the console has seen.</p>}
+        {before ? <Changes before={before} now={message} /> : <p class="muted">This is the first message that the console has seen.</p>}
       </>}
     </section>
   );

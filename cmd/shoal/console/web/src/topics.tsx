@@ -3,17 +3,18 @@ import { useState } from "preact/hooks";
 import { get, type Params } from "./api.js";
 import { searchParams } from "./compare.tsx";
 import { shown } from "./decode.ts";
+import { latestOf, measured, namesOf, textOf } from "./fields.ts";
 import { brief, clock, count, plural, seconds } from "./format.js";
 import { clusterTime, type Health } from "./health.tsx";
 import { href, type Poll, type Route, type RouteParams, useFilters, usePoll } from "./hooks.js";
-import type { TopicList, TopicRow } from "./model.ts";
+import type { MessageReading, TopicList, TopicRow } from "./model.ts";
 import { Badge, Field, Notice, Page, Search, Stale } from "./parts.jsx";
 import { usePreviews } from "./previews.ts";
 import { Publish } from "./publish.tsx";
-import { Gaps, useReadings } from "./reading_table.tsx";
+import { Gaps, HistoryProblems } from "./reading_notes.tsx";
+import { useReadings } from "./reading_poll.ts";
 import { may } from "./role.ts";
 import { Silent, Topic } from "./topic.tsx";
-import { valuesOf } from "./values.ts";
 
 const firstRows = 100;
 const maxRows = 1000; // the API's limit
@@ -30,7 +31,7 @@ interface Level extends Poll<TopicList> {
 function useLevel(params: Params, every: number): Level {
   const [limit, setLimit] = useState(firstRows);
   const key = JSON.stringify(params);
-  const poll = usePoll((signal) => get("topics", { ...params, limit }, signal), every, [key, limit]);
+  const poll = usePoll((signal) => get("topics", { ...params, limit, readings: true }, signal), every, [key, limit]);
   const [kept, setKept] = useState<{ key: string; data?: TopicList }>(); // shown until the longer list is there
   const more = (): void => {
     setKept({ key, data: poll.data });
@@ -40,7 +41,7 @@ function useLevel(params: Params, every: number): Level {
 }
 
 // otherTopic is the change of the link that opens a topic. The range stays.
-const otherTopic = (topic: string): RouteParams => ({ topic, fields: "", with: "", history: "" });
+const otherTopic = (topic: string): RouteParams => ({ topic, charts: "", fields: "", with: "", history: "" });
 
 // Topics is the tree of all topics, and beside it the chosen one.
 export function Topics({ route, health }: { route: Route; health: Health }): VNode {
@@ -104,6 +105,7 @@ function Quiet({ filter, listed, params }: { filter: string; listed: TopicRow[];
           ))}
         </ul>
       </>}
+      <HistoryProblems list={data} />
       <Gaps list={data} />
     </section>
   );
@@ -128,7 +130,7 @@ function Rows({ level, ...place }: { level: Level } & Place): VNode {
   const retainedValue = usePreviews(items.filter((row) => !row.branch && row.retained > 0 && !row.preview).map((row) => row.name));
   return (
     <ul>
-      {items.map((row) => (row.branch ? <Branch key={`b${row.name}`} row={row} {...place} /> : <Leaf key={`t${row.name}`} row={{ ...row, preview: row.preview ?? retainedValue(row.name) }} {...place} />))}
+      {items.map((row) => (row.branch ? <Branch key={`b${row.name}`} row={row} {...place} /> : <Leaf key={`t${row.name}`} row={row.preview ? row : { ...row, ...retainedValue(row.name) }} {...place} />))}
       {more > 0 && <li class="rest hint">{count(more)} more. {level.more ? <button class="quiet" onClick={level.more}>Show more</button> : "Search to find them."}</li>}
     </ul>
   );
@@ -171,15 +173,28 @@ const Leaf = ({ row, branch, params }: { row: TopicRow } & Place): VNode => (
       <span class="name leaf">
         <a href={href("topics", undefined, { ...params, ...otherTopic(row.name) })} aria-current={row.name === params.topic ? "true" : undefined}>{label(row.name, branch)}</a>
         {row.retained > 0 && <Badge>retained</Badge>}
-        {row.preview && valuesOf(row.preview).length === 0 && <small class="preview">{shown(row.preview)}</small>}
+        {row.preview && namedReadings(row).size === 0 && <small class="preview">{shown(row.preview)}</small>}
       </span>
       <Figures row={row} />
-      {row.preview && <PreviewValues preview={row.preview} />}
+      {row.preview && <PreviewValues row={row} />}
     </div>
   </li>
 );
 
-function PreviewValues({ preview }: { preview: string }): VNode | null {
-  const values = valuesOf(preview);
-  return values.length === 0 ? null : <p class="values">{values.map(([path, value]) => <span key={path}><bdi>{shown(path, 30)}</bdi> <b><bdi>{shown(value, 40)}</bdi></b>{" "}</span>)}</p>;
+// namedReadings is empty if the payload is one value, or no document.
+const namedReadings = (row: TopicRow): Map<string, MessageReading> => latestOf(row.readings?.items?.filter((r) => r.field !== ""));
+
+const maxPreviewValues = 8;
+
+function PreviewValues({ row }: { row: TopicRow }): VNode | null {
+  const readings = namedReadings(row);
+  const all = measured([...readings.keys()]);
+  const fields = all.slice(0, maxPreviewValues);
+  const nameOf = namesOf(fields);
+  return fields.length === 0 ? null : (
+    <p class="values">
+      {fields.map((f) => <span key={f}><bdi>{nameOf(f)}</bdi> <b><bdi>{textOf(readings.get(f)!)}</bdi></b>{" "}</span>)}
+      {(all.length > fields.length || row.readings?.cut) && <span>…</span>}
+    </p>
+  );
 }

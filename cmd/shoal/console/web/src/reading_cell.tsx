@@ -1,0 +1,58 @@
+// One reading. It is within its limits, outside, or cannot be checked, and each state has a shape as well as a colour.
+import type { VNode } from "preact";
+import { fromBase64, shown } from "./decode.ts";
+import { seconds } from "./format.js";
+import type { ReadingTrend, ReadingValue } from "./model.ts";
+import { type Bounds, boundsText, readingText, sideOf } from "./numbers.ts";
+
+// Column is what the viewer has said about a field.
+export interface Column {
+  name: string;
+  bounds?: Bounds;
+  unit?: string;
+  // isMinor: a small wall leaves it out to show more problems.
+  isMinor?: boolean;
+}
+
+export const captionOf = ({ bounds, unit }: Column): string => (bounds ? [boundsText(bounds), shown(unit ?? "", 20)].filter(Boolean).join("\u00a0") : "");
+
+// reasons explains the texts that the node has for unknown values.
+export const reasons: Record<NonNullable<ReadingValue["unknown"]>, string> = {
+  reading: "Still reading: the node has not come to this field's last message yet.",
+  unreadable: "Unreadable payload: a later message could not be read, and may have had this field.",
+  replaced: "No single value: a later message has another shape here, or is a birth without this metric.",
+  left_out: "Left out: this may be one of the fields for which the node had no room.",
+  no_birth: "No birth: the history lacks the birth of Sparkplug B that declares this metric. Ask the edge node for a rebirth.",
+  moved: "Position changes: this place in a list has had different items. Choose the item by its key, such as values[temp].v, under Columns and limits.",
+};
+
+export function Cell({ value: v, column, link, isChosen }: { value: ReadingValue; column: Column; link: string; isChosen: boolean }): VNode {
+  const label = <small class="label"><bdi>{column.name}</bdi> {captionOf(column)}</small>;
+  const age = v.age_seconds !== undefined && <small class="own-age">{seconds(v.age_seconds)} ago</small>;
+  const isUnsure = v.unchecked === true || v.unknown === "moved";
+  const state = v.outside ? `alarm ${sideOf(v.number ?? 0, column.bounds) < 0 ? "low" : ""}` : isUnsure ? "unsure" : "";
+  const spoken = (v.outside ?? v.unchecked) && <span class="hidden"> {v.outside ? "outside its limits" : "cannot be checked"}</span>;
+  const reason = v.unknown && reasons[v.unknown];
+  if (v.number === undefined) {
+    return <span class={`value text ${state} ${v.unknown ? "unknown" : ""}`} title={reason}>{label}<bdi>{shown(v.text ?? (isUnsure ? "(empty)" : ""))}</bdi>{spoken}{age}</span>;
+  }
+  const t = v.trend;
+  const samples = t && `${readingText(t.min, undefined, column.bounds)} to ${readingText(t.max, undefined, column.bounds)} in samples of ${seconds(t.seconds)}`;
+  const unit = column.unit && !/[^-+\d.,\s]/.test(v.text ?? "") && <bdi class="unit">{"\u00a0"}{shown(column.unit, 20)}</bdi>; // unless the device has sent one
+  return (
+    <a class={`value ${state}`} href={link} aria-current={isChosen ? "true" : undefined} title={reason ?? samples}>
+      {label}<b>{readingText(v.number, v.text && shown(v.text), column.bounds)}{unit}</b>{spoken}
+      <Sparkline trend={t} />{v.unknown === "moved" && <small>position changes</small>}{age}
+    </a>
+  );
+}
+
+function Sparkline({ trend }: { trend?: ReadingTrend }): VNode {
+  const heights = fromBase64(trend?.heights_base64);
+  const points = Array.from(heights, (h, i) => `${(100 * i / (heights.length - 1)).toFixed(1)},${255 - h}`);
+  return (
+    <svg class="spark" viewBox="0 0 100 255" preserveAspectRatio="none" aria-hidden="true">
+      {trend && <><path class="area" d={`M0,290L${points.join("L")}L100,290Z`} /><path d={`M${points.join("L")}`} /><path class="end" d={`M${points.at(-1)}h0`} /></>}
+    </svg>
+  );
+}

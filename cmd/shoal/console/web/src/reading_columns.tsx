@@ -1,0 +1,103 @@
+// The dialog for columns, limits, units and the title. Topics may have thousands of fields, so it lists only some.
+import type { VNode } from "preact";
+import { useMemo, useState } from "preact/hooks";
+import type { Params } from "./api.js";
+import { fieldsOf, fullName } from "./fields.ts";
+import { Check, FormDialog, Input, type Values } from "./form.tsx";
+import { count, plural } from "./format.js";
+import type { RouteParams } from "./hooks.js";
+import { mapText } from "./links.ts";
+import type { ReadingRow } from "./model.ts";
+import type { Bounds } from "./numbers.ts";
+import { useReadings } from "./reading_poll.ts";
+
+// These are limits of the API.
+export const maxFields = 256;
+export const maxRows = 1000;
+
+const maxListed = 40;
+
+// Setting has the texts of the inputs for one field.
+interface Setting {
+  isTicked?: boolean;
+  min?: string;
+  max?: string;
+  unit?: string;
+}
+
+interface Props {
+  // topics selects the topics whose fields are offered. Those of rows are there at once.
+  topics: Params;
+  rows: ReadingRow[];
+  fields: string[];
+  limits: Map<string, Bounds>;
+  units: Map<string, string>;
+  title?: string;
+  set: (change: RouteParams) => void;
+  close: () => void;
+}
+
+export function Columns({ topics, set, close, ...props }: Props): VNode {
+  const [{ rows, fields, limits, units, title }] = useState(props); // they change while the viewer types
+  const [initial] = useState(() => [...new Set([...fields, ...limits.keys(), ...units.keys()])]);
+  const [settings, setSettings] = useState(() => new Map(initial.map((f): [string, Setting] => (
+    [f, { isTicked: fields.includes(f), min: limits.get(f)?.min?.toString(), max: limits.get(f)?.max?.toString(), unit: units.get(f) }]
+  ))));
+  const [search, setSearch] = useState("");
+  const { data } = useReadings({ ...topics, limit: maxRows }, 3_600_000);
+  const known = useMemo(() => new Set([...initial, ...fieldsOf(rows), ...fieldsOf(data?.items ?? [])]), [data]);
+
+  const name = search.trim();
+  const part = name.toLowerCase();
+  const typed = [...settings.keys()].filter((f) => !known.has(f) && f !== name);
+  const found = [...typed, ...known].filter((f) => f !== name && (f === "" ? "value" : f.replaceAll("\\", "")).toLowerCase().includes(part.replaceAll("\\", "")));
+  if (known.has(name)) found.unshift(name);
+  const isNew = name !== "" && !known.has(name);
+  const listed = [...found.slice(0, maxListed), ...(isNew ? [name] : [])];
+
+  const submit = (v: Values): Promise<undefined> => {
+    const all = [...settings];
+    const number = (text?: string): number | undefined => (text ? Number(text) : undefined);
+    const bounds = all.map(([f, s]): [string, Bounds] => [f, { min: number(s.min), max: number(s.max) }]).filter(([, b]) => (b.min ?? b.max) !== undefined);
+    const wrong = bounds.find(([, { min = -Infinity, max = Infinity }]) => min > max);
+    if (wrong) throw new Error(`The lower limit of ${fullName(wrong[0])} is above its upper limit`);
+    const ticked = all.filter(([, s]) => s.isTicked).map(([f]) => f);
+    if (Math.max(ticked.length, bounds.length) > maxFields) throw new Error(`A page can have up to ${maxFields} columns, and as many limits`);
+    set({
+      title: v.text("title").trim(), limits: mapText(bounds), units: mapText(all.flatMap(([f, s]): [string, string][] => (s.unit?.trim() ? [[f, s.unit.trim()]] : []))),
+      ...(JSON.stringify(ticked) !== JSON.stringify(fields) && { fields: ticked.length ? JSON.stringify(ticked) : "" }),
+    });
+    return Promise.resolve(undefined);
+  };
+  return (
+    <FormDialog title="Columns and limits" action="Apply" submit={submit} close={close}>
+      <Input label="Title" name="title" defaultValue={title} maxLength={100} placeholder="e.g. Hall 7" wide />
+      <Input label="Search for a field, or type its name" type="search" value={search} onInput={(e) => setSearch(e.currentTarget.value)} wide />
+      <div class="limits">
+        {listed.map((f) => (
+          <FieldInputs key={f} field={f} isTyped={!known.has(f)} setting={settings.get(f) ?? {}} change={(c) => setSettings((was) => new Map(was).set(f, { ...was.get(f), ...c }))} />
+        ))}
+      </div>
+      <p class="hint" role="status">
+        {found.length > maxListed && `${plural(found.length - maxListed, "more field")}: search for them. `}
+        {data && data.more > 0 && `These are the fields of the first ${count(data.items.length)} topics. `}
+        The link keeps these choices, so bookmark it.
+      </p>
+    </FormDialog>
+  );
+}
+
+function FieldInputs({ field, isTyped, setting, change }: { field: string; isTyped: boolean; setting: Setting; change: (c: Setting) => void }): VNode {
+  const name = fullName(field);
+  const limit = (end: "min" | "max", label: string): VNode => (
+    <input type="number" step="any" aria-label={`${label} limit of ${name}`} placeholder={label} defaultValue={setting[end]} onInput={(e) => change({ [end]: e.currentTarget.value })} />
+  );
+  return (
+    <>
+      <Check label={isTyped ? `${name} (as typed)` : name} checked={setting.isTicked ?? false} onChange={(e) => change({ isTicked: e.currentTarget.checked })} />
+      {limit("min", "Lower")}
+      {limit("max", "Upper")}
+      <input aria-label={`Unit of ${name}`} placeholder="Unit" maxLength={20} defaultValue={setting.unit} onInput={(e) => change({ unit: e.currentTarget.value })} />
+    </>
+  );
+}
