@@ -171,7 +171,7 @@ func (p *consolePage) awaitResult(what, expression, want string) {
 }
 
 // TestConsoleMarksWhatItCannotCheck: a limit has three states, also for a field without a column. A number keeps its side of
-// the limit, and reads the same in German.
+// the limit, and reads the same in German. An outage clears no alarm.
 func TestConsoleMarksWhatItCannotCheck(t *testing.T) {
 	skipIfShort(t)
 	n, gateway := startKeepingNode(t)
@@ -200,6 +200,13 @@ func TestConsoleMarksWhatItCannotCheck(t *testing.T) {
 	p.openReadings("filter", "plant/close", "fields", `["bar"]`, "limits", `{"temp":{"max":80},"tmep":{"max":80}}`)
 	p.shows("td.others .alarm", "80.0000001")
 	p.shows(".reading-page > .notice", "No topic has this field, so its limit checks nothing: tmep")
+
+	// The node answers, but the history's leader does not.
+	p.run(`const send = fetch, list = {items: [], more: 0, topics: 0, stale: 0, outside: 0, unchecked: 0, histories: ["plant"], problems: ["history plant has no leader"]};
+		fetch = (url, options) => url.includes("/readings?") ? Promise.resolve(Response.json(list)) : send(url, options)`)
+	p.shows(".status .notice", "history plant has no leader")
+	p.shows(".old .counts", "1 outside limits")
+	p.shows(".old tbody", "80.0000001")
 }
 
 // TestConsoleNamesItemsByKey: the columns of a gateway's list are its items' values. A link of release 0.5.0 names a position,
