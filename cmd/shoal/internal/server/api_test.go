@@ -169,7 +169,7 @@ func TestAnswersAreAsDescribed(t *testing.T) {
 		}
 		api.ask(200, "POST", "/api/v1/queue/skip-oldest", `{"client": "away", "dry_run": true}`, nil)
 		var kept admin.RetainedMessage
-		if api.ask(200, "GET", "/api/v1/retained/message?topic=site/1", "", &kept); kept.Topic != "site/1" || kept.Payload != "on" {
+		if api.ask(200, "GET", "/api/v1/retained/message?topic=site/1&readings=true", "", &kept); kept.Topic != "site/1" || kept.Payload != "on" || len(kept.Readings.Items) != 1 {
 			t.Errorf("retained: %+v", kept)
 		}
 		api.ask(404, "GET", "/api/v1/retained/message?topic=site/2", "", nil)
