@@ -77,6 +77,7 @@ type Query struct {
 	order         readings.Order
 	only, limits  string
 	problemsFirst bool
+	isMonitor     bool
 	// count is that of devices.Query.
 	count bool
 	// withReadings asks for the readings of each payload.
@@ -159,6 +160,7 @@ var parameters = map[string]func(q *Query, v string) error{
 		_, err := readings.ParseLimits(v)
 		return err
 	},
+	"monitor":         boolParam(func(q *Query) *bool { return &q.isMonitor }),
 	"problems_first":  boolParam(func(q *Query) *bool { return &q.problemsFirst }),
 	"readings":        boolParam(func(q *Query) *bool { return &q.withReadings }),
 	"count":           boolParam(func(q *Query) *bool { return &q.count }),

@@ -37,7 +37,7 @@ func listReadings(r *request) (readings.List, error) {
 	}
 	l, err := r.backend.Readings.List(r.Context(), readings.Query{
 		Filter: q.Filter, Search: q.Search, Client: q.Client, StaleAfter: q.SilentFor, Limits: limits, Only: q.only, Order: q.order, Limit: q.Limit,
-		Fields: fields, After: q.Cursor,
+		Fields: fields, After: q.Cursor, Follow: q.isMonitor, NoTrends: q.isMonitor,
 	})
 	describeRows(l.Items, r.backend.Descriptions)
 	for i, p := range l.Problems {

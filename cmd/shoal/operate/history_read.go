@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -207,6 +208,9 @@ decimal comma, and true counts as 1.`,
 			fmt.Fprintf(cmd.ErrOrStderr(), "left out: %s whose payload is not a number; --field names one in JSON\n", messagesText(skipped))
 		} else if skipped > 0 {
 			fmt.Fprintf(cmd.ErrOrStderr(), "left out: %s without a number in %q\n", messagesText(skipped), *field)
+		}
+		if len(all) == 0 && strings.Contains(*field, "[") {
+			fmt.Fprintln(cmd.ErrOrStderr(), "note: brackets hold the key of an item; write list.0 for the first item of a list")
 		}
 		return q.end(cmd, len(all)+int(skipped))
 	}

@@ -99,7 +99,7 @@ func (q *readingsQuery) parameters(filter []string) (url.Values, error) {
 			fields = append(fields, name)
 		}
 	}
-	values := url.Values{"filter": filter, "field": fields, "limit": {strconv.Itoa(admin.MaxLimit)}}
+	values := url.Values{"filter": filter, "field": fields, "monitor": {"true"}, "limit": {strconv.Itoa(admin.MaxLimit)}}
 	if len(limits) > 0 {
 		text, err := json.Marshal(limits)
 		if err != nil {

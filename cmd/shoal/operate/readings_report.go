@@ -45,9 +45,8 @@ func (r *readingsReport) add(page *readings.List) {
 	isReading := !page.SearchingBefore.IsZero()
 	for _, row := range page.Items {
 		isReading = isReading || row.Reading
-		for i := range row.Values {
-			row.Values[i].Trend = nil
-			isReading = isReading || row.Values[i].Unknown == readings.StillReading
+		for _, v := range row.Values {
+			isReading = isReading || v.Unknown == readings.StillReading
 		}
 	}
 	reasons := page.Problems

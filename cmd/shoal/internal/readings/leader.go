@@ -15,7 +15,7 @@ const (
 	// idleTime is how long an index outlasts its last request. It costs only memory meanwhile.
 	idleTime = time.Hour
 	// answerTime is below the time for which another node waits.
-	answerTime = 2500 * time.Millisecond
+	answerTime = 1800 * time.Millisecond
 	// An index has a round after each followPause, until followTime after the last request with Query.Follow.
 	followPause, followTime = time.Second, 10 * time.Minute
 )
