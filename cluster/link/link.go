@@ -35,6 +35,8 @@ type Link struct {
 	behindWill atomic.Bool
 	// bypasses counts the calls of Bypassed. It is 0 only if the connection has not mixed QoS 0 with others.
 	bypasses atomic.Uint32
+	// forwards rises after messages have entered a stream to another process, or may have.
+	forwards atomic.Uint32
 	// opening is nil once the client has received its CONNACK.
 	opening atomic.Pointer[opening]
 

@@ -25,6 +25,14 @@ type outboxOrder struct {
 
 	// Owned by the goroutine that routes.
 	nextAsk, delay time.Duration
+	forwards       []forwardMark
+}
+
+// forwardMark is where the stream to a process was when Link.forwards had the value count.
+type forwardMark struct {
+	node           string
+	boot, position uint64
+	count          uint32
 }
 
 // IsPublishing reports whether a QoS 0 message could overtake earlier messages, unless it is given to Follow.
@@ -39,7 +47,10 @@ func (l *Link) IsPublishing() bool {
 func (l *Link) TakesRetained() bool { return l.proc.N.View.Features().ReliableRetained }
 
 // Bypassed says that the connection has published QoS 0 messages without Follow since its last other message.
-func (l *Link) Bypassed() { l.bypasses.Add(1) }
+func (l *Link) Bypassed() {
+	l.bypasses.Add(1)
+	l.forwards.Add(1)
+}
 
 // Follow publishes a QoS 0 message behind the link's earlier ones. It calls routed when m waits for them no more,
 // and done when m is no longer held. congested is as for PassQoS0.
@@ -146,6 +157,7 @@ func (l *Link) routeQoS0(p *publish) bool {
 		}
 	} else {
 		p.congested = l.proc.volatileToNodes(t, p.m) || p.congested
+		l.forwards.Add(1)
 	}
 	p.routed()
 	f.finishPart(nil)
@@ -167,7 +179,7 @@ func (l *Link) qos0MustWait(m *shoalpb.Message, group uint32) bool {
 
 // overtakesOtherQoS reports whether p, of QoS 1 or 2, could arrive before an earlier message with another QoS.
 func (l *Link) overtakesOtherQoS(t *directory.Targets, p *publish) bool {
-	if !p.received && l.awaitsOutbox(p.m.Topic) {
+	if !p.received && l.awaitsOutbox(p.m.Topic) || p.received && l.awaitsForwards(t.Nodes) {
 		return true
 	}
 	if !p.received && l.bypasses.Load() == 0 || !l.proc.N.View.Features().OrderAcrossQoS {
@@ -182,6 +194,30 @@ func (l *Link) overtakesOtherQoS(t *directory.Targets, p *publish) bool {
 		}
 	}
 	return anyMember(t, earlier)
+}
+
+// awaitsForwards reports whether messages of the link may still be in a stream to one of these processes. The outbox has
+// its own streams to them.
+func (l *Link) awaitsForwards(nodes []directory.NodeTarget) (waits bool) {
+	o, count := &l.pub.outbox, l.forwards.Load()
+	for _, to := range nodes {
+		if count == 0 || to.Node == l.proc.N.Peers.Node() {
+			continue
+		}
+		i := slices.IndexFunc(o.forwards, func(m forwardMark) bool { return m.node == to.Node })
+		if i < 0 {
+			i, o.forwards = len(o.forwards), append(o.forwards, forwardMark{node: to.Node})
+		}
+		m := &o.forwards[i]
+		if m.count != count || m.boot != to.Boot {
+			m.count, m.boot, m.position = count, to.Boot, l.proc.Forward(to.Node, to.Boot).Position()
+		}
+		if m.position != 0 && l.proc.Forward(to.Node, to.Boot).HasPassed(m.position, l.proc.resumer.wake) {
+			m.position = 0
+		}
+		waits = waits || m.position != 0
+	}
+	return waits
 }
 
 // awaitsFeed reports whether QoS 0 messages of the link may still be in the feed to a shard. If all is set, messages

@@ -206,6 +206,7 @@ func (l *Link) pass(m *shoalpb.Message, later bool, token session.Token) session
 		return session.PassedOn
 	}
 	l.proc.Forward(t.Nodes[remote].Node, t.Nodes[remote].Boot).Pass(m, l, token)
+	l.forwards.Add(1)
 	return session.PassedLater
 }
 
@@ -227,6 +228,7 @@ func (l *Link) routePublish(p *publish, t *directory.Targets, f *fanout) {
 	for _, t := range t.Nodes {
 		if t.QoS == 0 && t.Node != l.proc.N.Peers.Node() {
 			l.proc.Forward(t.Node, t.Boot).Volatile(p.m, t.Picks, f.awaitVolatile())
+			l.forwards.Add(1)
 		} else {
 			l.sendNumbered(p.m, t, f)
 		}
@@ -249,6 +251,7 @@ func (l *Link) sendNumbered(m *shoalpb.Message, to directory.NodeTarget, f *fano
 	}
 	f.missing.Add(1)
 	l.proc.Forward(to.Node, to.Boot).EnqueueFor(l, m, to.Picks, f.finishPart)
+	l.forwards.Add(1)
 }
 
 // appendCommand returns the command that gives a message to the subscribers of a shard.

@@ -46,6 +46,9 @@ type forwarder struct {
 	reachability  reachability
 	slowdowns     []*shoalpb.Slowdown // go with the next request
 	closed        bool
+	// opened and answered count batches. passed is set with the next answer.
+	opened, answered uint64
+	passed           task.Signal
 
 	// Owned by the goroutine of Streams.runForwarder.
 	next     uint64 // number of the next message
@@ -230,7 +233,34 @@ func (f *forwarder) openBatch(numberedTopic string) *forwardBatch {
 		b, f.spare = f.spare[n-1], f.spare[:n-1]
 	}
 	f.waiting = append(f.waiting, b)
+	f.opened++
 	return b
+}
+
+// Position is the place behind all messages that are queued now.
+func (f *forwarder) Position() uint64 {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.opened
+}
+
+// HasPassed reports whether the target has the messages before a Position, or will never get them. If not, it sets wake later.
+func (f *forwarder) HasPassed(position uint64, wake task.Signal) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.closed || f.answered >= position {
+		return true
+	}
+	f.passed = wake
+	return false
+}
+
+// notePassed wakes the caller of HasPassed. Called with mu held.
+func (f *forwarder) notePassed() {
+	if f.passed != nil {
+		f.passed.Set()
+		f.passed = nil
+	}
 }
 
 // Wait implements sender.Stream.
@@ -265,6 +295,7 @@ func (p encodedPipe) Close() { p.remote.Close() }
 func (f *forwarder) finish() {
 	f.mu.Lock()
 	f.closed = true
+	f.notePassed()
 	waiting := f.waiting
 	f.waiting = nil
 	f.mu.Unlock()
@@ -344,6 +375,10 @@ func (f *forwarder) Take(r *shoalpb.ForwardReply) error {
 	b := f.inflight[0]
 	f.inflight = f.inflight[1:]
 	f.sent--
+	f.mu.Lock()
+	f.answered++
+	f.notePassed()
+	f.mu.Unlock()
 	f.answer(b.messages)
 	b.finishVolatiles(nil)
 	if !b.resent && cap(b.encoded)+cap(b.volatiles) <= 4*batchBytes {

@@ -107,6 +107,39 @@ func TestOrderAcrossQoS(t *testing.T) {
 	})
 }
 
+// TestOutboxOvertakesNoForward: a persistent session's QoS 2 message reaches a clean session from the leader of a shard. It
+// still follows an earlier message that is held up between the nodes of the two clients.
+func TestOutboxOvertakesNoForward(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		c := newCluster(t, 3, "--shards=1")
+		nodes := startAll(c)
+		for i := range 3 * 6 {
+			from, to, topic := nodes[i%3], nodes[(i+1)%3], fmt.Sprint("t/", i)
+			got, sub, pub := new(numberLog), to.Dial(packet.V5), from.Dial(packet.V5)
+			sub.Connect(mqtttest.KeepAlive(0))
+			sub.Subscribe(topic, 1)
+			go got.read(sub.Conn)
+			pub.Connect(mqtttest.ID(fmt.Sprint("controller-", i)), mqtttest.Expiry(100))
+			first := &packet.Publish{Topic: []byte(topic), Payload: []byte("1"), QoS: packet.QoS(i / 3 % 2), Retain: i/6 == 1}
+			if first.QoS > 0 {
+				first.PacketID = pub.NextID()
+			}
+			mend := c.Net.Hold(from.Machine.Host, to.Machine.Host)
+			if i/6 == 2 { // the first message then follows this one through the link
+				pub.Write(&packet.Publish{Topic: []byte("other"), QoS: 2, PacketID: pub.NextID()})
+			}
+			pub.Write(first)
+			pub.Write(&packet.Publish{Topic: []byte(topic), Payload: []byte("2"), QoS: 2, PacketID: pub.NextID()})
+			time.Sleep(100 * time.Millisecond)
+			mend()
+			var numbers []int
+			if eventually(t, "both messages", func() bool { numbers = got.take(2); return numbers != nil }); !slices.IsSorted(numbers) {
+				t.Errorf("from %s to %s, after %+v: %v", from.Machine, to.Machine, first, numbers)
+			}
+		}
+	})
+}
+
 // TestQoS0PassesStuckReader: QoS 0 waits only once for a reader that acknowledges nothing.
 func TestQoS0PassesStuckReader(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
