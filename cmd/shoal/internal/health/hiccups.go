@@ -74,7 +74,7 @@ func hiccups(f *Facts) []Problem {
 		clients = fmt.Sprintf("Clients stayed connected, except %d that had to reconnect.", all.Closed)
 	}
 	if all.WasFenced {
-		clients += " The other nodes went on meanwhile, so subscribers with a clean session or QoS 0 may have missed messages."
+		clients += " Other nodes may have gone on meanwhile, so subscribers with a clean session or QoS 0 may have missed messages."
 	}
 	cause := "There was no contact with the majority."
 	p.Action = "If you did not stop nodes then, check the network between them."

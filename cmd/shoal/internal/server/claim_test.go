@@ -136,7 +136,7 @@ func TestFenceClosesThoseWhoMissMessages(t *testing.T) {
 		for _, c := range complete {
 			a.expect(c, "during", "after")
 		}
-		if problemWith(a.other, "hiccup", "except 1 that had to reconnect. The other nodes went on meanwhile") == nil {
+		if problemWith(a.other, "hiccup", "except 1 that had to reconnect. Other nodes may have gone on meanwhile") == nil {
 			t.Errorf("the problems are %+v", a.other.Health().Check(t.Context()).Problems)
 		}
 	})
