@@ -52,7 +52,7 @@ func TestConsoleReadings(t *testing.T) {
 	p.click("temp")
 	p.shows("tbody tr:nth-child(3)", "press-60/")
 	p.click("Columns and limits…")
-	p.enter("Upper limit of temp", "79.5")
+	p.enter("Upper limit of temp", "79,5")
 	p.look("columns and limits")
 	p.click("Apply")
 	p.click("3 outside limits")

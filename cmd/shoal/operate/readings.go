@@ -62,6 +62,9 @@ incomplete list has the code 1.`,
 		if err != nil {
 			return err
 		}
+		if limits, _ := q.limits(); len(limits) > 0 { // parameters has checked them
+			r.countUnlimited(limits)
+		}
 		if r.judge(); !q.isCheck() {
 			r.Status, r.Summary = "", ""
 		}

@@ -37,6 +37,8 @@ type readingsReport struct {
 	Items      []readings.Row `json:"items"`
 
 	hasHistory bool
+	// unlimited counts the rows to which no limit applies.
+	unlimited int
 	// isPending: a later answer may be more complete.
 	isPending bool
 }
@@ -55,7 +57,7 @@ func (r *readingsReport) add(page *readings.List) {
 	}
 	r.isPending = r.isPending || len(reasons) > 0
 	if page.Full {
-		reasons = append(reasons, "topics may be missing, because the memory for readings is used up")
+		reasons = append(reasons, fmt.Sprintf("topics may be missing, because the memory for readings is used up: it has dropped some that begin with %q", page.FullAt))
 	}
 	if page.More > 0 && page.Next == "" {
 		reasons = append(reasons, "further topics cannot be listed")
@@ -74,6 +76,14 @@ func (r *readingsReport) whyEmpty() string {
 		return "no history keeps these topics (see shoal history add)"
 	}
 	return "no topic matches"
+}
+
+func (r *readingsReport) countUnlimited(limits readings.Limits) {
+	for _, row := range r.Items {
+		if !slices.ContainsFunc(row.Values, func(v readings.Value) bool { _, has := limits[v.Field]; return has }) {
+			r.unlimited++
+		}
+	}
 }
 
 // judge sets the counts, the status and the summary. It counts the rows, so that the summary agrees with the table.
@@ -105,7 +115,10 @@ func (r *readingsReport) judge() {
 		}
 	}
 	if len(problems) == 0 {
-		r.Status, r.Summary = statusOK, fmt.Sprintf("%d of %[1]d topics pass", r.Topics)
+		r.Status, r.Summary = statusOK, fmt.Sprintf("%d of %d topics pass", r.Topics-r.unlimited, r.Topics)
+		if r.unlimited > 0 {
+			r.Summary += "; the others have no field with a limit"
+		}
 		return
 	}
 	// Nagios and its heirs take what follows a | for measurements.

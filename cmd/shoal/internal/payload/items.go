@@ -68,8 +68,8 @@ var dataType = regexp.MustCompile(`(?i)^(u?int|u?[dl]?word|[sdl]int|u[sdl]int|in
 // item is what an object in a list says about itself.
 type item struct {
 	// key joins all members that name it, since one alone may not be unique. It is "" if there is none.
-	key     string
-	members [roleCount]string // those in the key
+	key            string
+	members, parts [roleCount]string // those in the key, and their values
 	// at is its time in any unit, or 0.
 	at float64
 }
@@ -88,7 +88,7 @@ type base struct {
 
 // itemKey reads an object in a list. It updates b, which begins empty with each list.
 func itemKey(n node, b *base) (it item) {
-	var parts [roleCount]string
+	parts := &it.parts
 	for m := membersOf(n); ; {
 		key, v, ok := m.next()
 		if !ok {
@@ -113,14 +113,18 @@ func itemKey(n node, b *base) (it item) {
 	if parts[idRole] != "" || parts[nameRole] != "" || it.members[deviceRole] == "gatewayId" { // a radio's channel changes
 		parts[labelRole], it.members[labelRole] = "", ""
 	}
-	for _, part := range parts[deviceRole:] {
-		if it.key != "" && part != "" {
-			it.key += "/"
-		}
-		it.key += part
-	}
-	it.key, it.at = b.name[:min(len(b.name), MaxNameBytes+1)]+it.key, b.time+it.at
+	it.key, it.at = b.name[:min(len(b.name), MaxNameBytes+1)]+it.joinedParts(), b.time+it.at
 	return it
+}
+
+func (it *item) joinedParts() (key string) {
+	for _, part := range it.parts[deviceRole:] {
+		if key != "" && part != "" {
+			key += "/"
+		}
+		key += part
+	}
+	return key
 }
 
 func timeIn(n node) float64 {
@@ -133,44 +137,15 @@ func timeIn(n node) float64 {
 	return 0
 }
 
-// hasBadQuality reports whether an object clearly says that its value is not to be believed.
-func hasBadQuality(n node) bool {
-	for m := membersOf(n); ; {
-		key, v, ok := m.next()
-		if !ok {
-			return false
-		}
-		if roleOf(key) != qualityRole {
-			continue
-		}
-		if v.kind != object && isBadQuality(strings.ToLower(key), v.text()) {
-			return true
-		}
-		if v.kind != object {
-			continue
-		}
-		for code := membersOf(v); ; { // such as {"Code": 2147483648, "Symbol": "Bad"}
-			_, part, ok := code.next()
-			if !ok {
-				break
-			}
-			if isBadQuality("statuscode", part.text()) {
-				return true
-			}
-		}
-	}
-}
+// IsValue reports whether a member with this name is the value of an item.
+func IsValue(member string) bool { return roleOf(member) == valueRole }
 
-// The severity of OPC UA is in the two highest of 32 bits. Older OPC, Ignition and Sparkplug have 192 for good.
-const uncertainStatus, lowestGoodQuality, highestGoodQuality = 1 << 30, 192, 255
-
-func isBadQuality(key, text string) bool {
-	n, isPlain := numberIn(text)
-	switch text = strings.ToLower(text); {
-	case !isPlain:
-		return text == "false" && key[0] == 'q' || strings.HasPrefix(text, "bad") || strings.HasPrefix(text, "uncertain") || strings.HasPrefix(text, "error")
-	case key == "qualitycode":
-		return n < lowestGoodQuality || n > highestGoodQuality
+// tagOf returns the key of a payload that is one item, or "". An id may number the messages, so it counts only beside a v.
+func tagOf(n node, valueMember string) string {
+	it := itemKey(n, new(base))
+	if id := it.members[idRole]; strings.EqualFold(id, "id") && valueMember != "v" {
+		it.parts[idRole] = ""
 	}
-	return key != "q" && n >= uncertainStatus // q may be reactive power, and 0 is good for some and bad for others
+	it.parts[typeRole], it.parts[labelRole] = "", ""
+	return it.joinedParts()
 }

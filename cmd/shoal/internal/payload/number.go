@@ -18,8 +18,8 @@ var units = strings.Fields(`° °C °F ℃ C F degC degF % %RH %rH V A W VA var 
 
 var (
 	decimalComma = &field.Mapping{Options: field.Options{DecimalComma: true}}
-	// commaOrGroup matches 1,234, whose comma may separate decimals or thousands.
-	commaOrGroup = regexp.MustCompile(`^[+-]?[1-9]\d{0,2},\d{3}$`)
+	// decimalsOrGroup matches 1,234 and 1.234, which may have decimals or thousands.
+	decimalsOrGroup = regexp.MustCompile(`^[+-]?[1-9]\d{0,2}[.,]\d{3}$`)
 )
 
 // numberIn returns the number in a text, or NaN if it has none or is ambiguous. isPlain: the text is only that number.
@@ -41,9 +41,12 @@ func numberIn(text string) (number float64, isPlain bool) {
 	if end == 0 || unit != "" && (len(unit) == 1 && unit != "%" || !slices.Contains(units, strings.TrimSpace(unit))) {
 		return math.NaN(), false
 	}
+	if unit != "" && decimalsOrGroup.MatchString(digits) { // a text for people, such as 1.200 rpm
+		return math.NaN(), false
+	}
 	if strings.Contains(digits, ",") {
 		v, err := decimalComma.Number(field.Value{Kind: field.String, Text: digits})
-		if err != nil || commaOrGroup.MatchString(digits) {
+		if err != nil || decimalsOrGroup.MatchString(digits) {
 			return math.NaN(), false
 		}
 		digits = v.Text

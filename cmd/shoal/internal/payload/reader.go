@@ -24,6 +24,8 @@ const (
 // The texts of readings of the kind Unreadable, unless the payload is a text.
 const binaryText, brokenText, tooManyText = "(binary)", "(broken JSON)", "(too many fields)"
 
+const badText = "(bad quality)"
+
 // Reader reads one message after another. The zero value is ready. It is not safe for concurrent use.
 type Reader struct {
 	readings []Reading
@@ -31,6 +33,8 @@ type Reader struct {
 	// wanted is nil unless Find reads.
 	wanted *Field
 	isCut  bool
+	// namesVary: another payload of the same shape may have other fields.
+	namesVary bool
 	// failure says why a part has not been read.
 	failure string
 	shape   []byte // a buffer
@@ -70,6 +74,8 @@ func (r *Reader) read(topic string, payload []byte, wanted *Field, most int) {
 	*r = Reader{readings: r.readings[:0], most: most, wanted: wanted, shape: r.shape}
 	if t, ok := sparkplug.ParseTopic(topic); !ok || !r.readSparkplug(t, payload) {
 		r.readText(payload)
+	} else {
+		r.namesVary = true
 	}
 	if r.failure != "" {
 		r.readings = append(r.readings, Reading{Kind: Unreadable, value: node{bare, r.failure}})
@@ -148,7 +154,7 @@ func (r *Reader) add(x Reading) {
 func (r *Reader) walk(name string, n node, depth int, c context) {
 	switch {
 	case r.wanted != nil && (depth == len(r.wanted.steps)) == n.isContainer():
-	case r.wanted == nil && len(name) > MaxNameBytes, depth == maxDepth && n.isContainer():
+	case r.wanted == nil && len(name) > MaxNameBytes, depth >= maxDepth && n.isContainer():
 		r.isCut = true
 	case n.kind == object:
 		r.walkObject(name, n, depth, c, nil)
@@ -161,26 +167,45 @@ func (r *Reader) walk(name string, n node, depth int, c context) {
 
 // walkObject gets it if the object is an item with a key.
 func (r *Reader) walkObject(name string, n node, depth int, c context, it *item) {
-	m, isJudged, isBad := membersOf(n), false, c.isBad
+	m, first, quality := membersOf(n), len(r.readings), noDoubt
+	var hasQuality, hasContent, hasValue bool
 	for r.failure != tooManyText {
 		key, value, ok := m.next()
 		if !ok {
 			break
 		}
-		if r.wanted != nil && r.wanted.steps[depth] != (step{text: key}) || r.wanted == nil && it != nil && it.isKeyedBy(key) {
-			continue
+		inner, from := context{isBad: c.isBad, at: c.at, role: quickRoleOf(key)}, len(r.readings)
+		switch inner.role {
+		case qualityRole:
+			hasQuality, quality = hasQuality || !strings.EqualFold(key, "status") || depth > 0, max(quality, doubtIn(key, value))
+		case valueRole:
+			inner.base = c.base
 		}
-		inner := context{isBad: c.isBad, at: c.at}
-		if len(key) <= len("value") && key != "" && key[0]|0x20 == 'v' && roleOf(key) == valueRole {
-			if !isJudged {
-				isJudged, isBad = true, isBad || hasBadQuality(n)
-			}
-			inner.isBad, inner.base = isBad, c.base
-		}
-		if key == "" { // it has no name
+		isKey := it != nil && it.isKeyedBy(key)
+		hasContent = hasContent || !isKey && inner.role != qualityRole && inner.role != timeRole
+		switch {
+		case depth == 0 && inner.role == valueRole && !hasValue:
+			hasValue = true
+			r.walkValueOfPayload(n, key, value, inner)
+		case r.wanted != nil && r.wanted.steps[depth] != (step{text: key}), r.wanted == nil && isKey:
+		case key == "": // it has no name
 			r.isCut = true
-		} else {
+		default:
 			r.walk(memberName(name, key), value, depth+1, inner)
+			if it != nil && key == "vs" && r.wanted == nil { // SenML has a text in place of v
+				r.walk(memberName(name, "v"), value, depth+1, inner)
+			}
+		}
+		for i := from; value.isContainer() && i < len(r.readings); i++ {
+			r.readings[i].role = inner.role
+		}
+	}
+	if quality != noDoubt {
+		quality.spoil(r.readings[first:])
+	}
+	if hasQuality && !hasContent && r.wanted == nil {
+		if r.namesVary = true; quality != noDoubt { // a bad value is often left out, and the last good one must not stand
+			r.add(Reading{Name: name, value: node{bare, badText}})
 		}
 	}
 	if m.isBroken {
@@ -188,10 +213,40 @@ func (r *Reader) walkObject(name string, n node, depth int, c context, it *item)
 	}
 }
 
+// quickRoleOf is roleOf for values, qualities and times. Most keys fail at their first letter.
+func quickRoleOf(key string) role {
+	if key == "" || strings.IndexByte("vqst", key[0]|0x20) < 0 {
+		return ordinary
+	}
+	return roleOf(key)
+}
+
+// walkValueOfPayload reads a member such as "value" of the outermost object, which may say whose value it is.
+func (r *Reader) walkValueOfPayload(payload node, key string, value node, c context) {
+	tag := tagOf(payload, key)
+	r.namesVary = r.namesVary || tag != ""
+	if tag == "" || len(tag) > MaxNameBytes {
+		if r.wanted == nil || r.wanted.steps[0] == (step{text: key}) {
+			r.walk(key, value, 1, c)
+		}
+		return
+	}
+	switch name := memberName(ItemName("", tag), key); {
+	case r.wanted == nil:
+		r.add(Reading{Kind: Tag, value: node{bare, tag}})
+		r.walk(key, value, 1, c)
+		r.walk(name, value, 2, c)
+	case r.wanted.steps[0] == step{text: key}:
+		r.walk(name, value, 1, c)
+	case len(r.wanted.steps) > 1 && r.wanted.steps[0] == step{tag, true} && r.wanted.steps[1] == step{text: key}:
+		r.walk(name, value, 2, c)
+	}
+}
+
 func (r *Reader) walkList(name string, n node, depth int, c context) {
 	var b base
-	m := membersOf(n)
-	for i := 0; r.failure != tooManyText; i++ {
+	m, i, hasKeys := membersOf(n), 0, false
+	for ; r.failure != tooManyText; i++ {
 		_, value, ok := m.next()
 		if !ok {
 			break
@@ -199,6 +254,7 @@ func (r *Reader) walkList(name string, n node, depth int, c context) {
 		var it item
 		if value.kind == object {
 			it = itemKey(value, &b)
+			hasKeys = hasKeys || it.key != ""
 		}
 		switch {
 		case r.wanted != nil && r.wanted.steps[depth] != (step{text: strconv.Itoa(i)}) && r.wanted.steps[depth] != (step{it.key, true}):
@@ -212,8 +268,11 @@ func (r *Reader) walkList(name string, n node, depth int, c context) {
 			r.add(Reading{Name: memberName(name, strconv.Itoa(i)), Kind: Position, value: node{bare, it.key}})
 			fallthrough
 		case depth+1 < len(r.wanted.steps):
-			r.walkObject(ItemName(name, it.key), value, depth+1, context{c.isBad, cmp.Or(it.at, c.at), b.value}, &it)
+			r.walkObject(ItemName(name, it.key), value, depth+1, context{isBad: c.isBad, at: cmp.Or(it.at, c.at), base: b.value}, &it)
 		}
+	}
+	if r.wanted == nil && !hasKeys && i > 0 {
+		r.add(Reading{Name: name, Kind: Length, value: node{bare, strconv.Itoa(i)}})
 	}
 	if m.isBroken {
 		r.failure = brokenText
@@ -224,7 +283,7 @@ func (r *Reader) walkList(name string, n node, depth int, c context) {
 func (r *Reader) markEarlier() {
 	latest, goesBack := math.Inf(-1), false
 	for i := range r.readings {
-		if x := &r.readings[i]; x.Kind != Position {
+		if x := &r.readings[i]; !x.Kind.IsMarker() {
 			goesBack, latest = goesBack || x.at < latest, x.at
 		}
 	}

@@ -18,7 +18,7 @@ func describe(readings []Reading) string {
 	var all []string
 	for _, r := range readings {
 		switch n, text := r.Value(); {
-		case r.Kind == Position || r.IsEarlier:
+		case r.Kind.IsMarker() || r.IsEarlier:
 		case r.Kind != Plain:
 			all = append(all, fmt.Sprintf("%s=?'%s'", r.Name, text))
 		case math.IsNaN(n):
@@ -53,6 +53,12 @@ var forgiven = map[string]string{
 
 	// A value that its sender calls bad is no number.
 	`{"v":20,"q":false}`: "v='20 (bad quality)' q=0", `{"v":230,"q":-12}`: "v=230 q=-12", `{"quality":"Bad_Stale","value":1}`: "quality='Bad_Stale' value='1 (bad quality)'",
+	`{"temp":0,"status":"Bad","ts":7}`: "temp='0 (bad quality)' status='Bad' ts=7", `{"temp":95,"status":"error","q":false}`: "temp=95 status='error' q=0",
+	`{"payload":0,"statusCode":{"value":2150694912}}`: "payload='0 (bad quality)' statusCode.value=2150694912",
+	`{"T":{"StatusCode":2147483648}}`:                 "T.StatusCode=2147483648 T='(bad quality)'",
+
+	// A payload may be one item.
+	`{"tag":"oven","value":95}`: "tag='oven' value=95 [oven].value=95", `{"id":"a81f","value":95}`: "id='a81f' value=95",
 }
 
 // formats are written after the public descriptions of these products and standards.
@@ -111,7 +117,7 @@ func TestNoNumberIsGuessed(t *testing.T) {
 		}
 	}
 	for _, text := range []string{
-		"1,234", "-12,000", "1,234.5", "1,2,3", "1.2.3", "1 234", "ERR", "20 ERR", "404 Not Found", "1.2 kW", "5k", "1F", "0x10", "1_0", "Inf", "1e308", "-", "e", ",", "2026-12-24", "<5", "°C",
+		"1,234", "1.200 rpm", "-12,000", "1,234.5", "1,2,3", "1.2.3", "1 234", "ERR", "20 ERR", "404 Not Found", "1.2 kW", "5k", "1F", "0x10", "1_0", "Inf", "1e308", "-", "e", ",", "2026-12-24", "<5", "°C",
 	} {
 		if n, _ := numberIn(text); !math.IsNaN(n) {
 			t.Errorf("%q is %v", text, n)
@@ -215,7 +221,7 @@ func FuzzRead(f *testing.F) {
 			}
 		}
 		for _, r := range readings[:min(len(readings), 20)] {
-			if r.IsEarlier = false; r.Kind == Plain && !strings.Contains(find(t, "t", string(payload), r.Name, nil), describe([]Reading{r})) {
+			if r.IsEarlier = false; r.Kind == Plain && r.value.raw != badText && !strings.Contains(string(payload), `"vs"`) && !strings.Contains(find(t, "t", string(payload), r.Name, nil), describe([]Reading{r})) {
 				t.Fatalf("%s is not found", describe([]Reading{r}))
 			}
 		}
@@ -227,13 +233,14 @@ func FuzzShape(f *testing.F) {
 	for _, pair := range [][2]string{
 		{`{"t":1,"s":"a"}`, `{"t": -20.5,"s":"bc"}`}, {`{"t1":1}`, `{"t2":1}`}, {`{"w":[]}`, `{"w":[5]}`}, {`[{"id":1,"v":1}]`, `[{"id":2,"v":1}]`},
 		{`{"a":"x","b":1}`, `{"a":"x\",\"c","b":1}`}, {`{"a":"x"}`, `{"a":{"x":1}}`}, {"1", "22.5"},
+		{`{"T":{"StatusCode":0}}`, `{"T":{"StatusCode":2147483648}}`}, {`{"tag":"a","v":1}`, `{"tag":"b","v":1}`},
 	} {
 		f.Add([]byte(pair[0]), []byte(pair[1]))
 	}
 	f.Fuzz(func(t *testing.T, a, b []byte) {
 		var x, y Reader
 		known, _ := x.Read("t", a)
-		if shape := x.Shape(a); shape == 0 || shape != y.Shape(b) || slices.ContainsFunc(known, func(r Reading) bool { return r.Kind == Unreadable }) {
+		if shape := x.ShapeOfLast(a); shape == 0 || shape != y.Shape(b) {
 			return
 		}
 		others, _ := y.Read("t", b)

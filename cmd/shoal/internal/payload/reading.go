@@ -16,11 +16,21 @@ const (
 	Plain Kind = iota
 	// Unreadable stands for all of the payload that has not been read. Its name is "", and it may hide any other reading.
 	Unreadable
-	// Position says which item is at a position: its name is like values.0, and its text is the item's key.
-	Position
 	// Untyped is an integer of Sparkplug B whose sign only its birth knows. Its text has the bits.
 	Untyped
+
+	// The other kinds are markers. If the text of one changes between messages, so does the meaning of some names.
+
+	// Position has the key of the item at a position. Its name is like values.0.
+	Position
+	// Length has the length of a list without keys, such as a batch of samples.
+	Length
+	// Tag has the key of a payload that is one item, as in {"tag":"oven","value":95}. Its value comes twice: also as [oven].value.
+	Tag
 )
+
+// IsMarker reports whether a reading of this kind is no value.
+func (k Kind) IsMarker() bool { return k >= Position }
 
 // Reading is a value in a message. Its texts may keep the whole payload in memory.
 type Reading struct {
@@ -36,22 +46,24 @@ type Reading struct {
 // context is what the surroundings say about a value.
 type context struct {
 	isBad bool
-	at    float64 // see item.at
-	base  float64 // is added to the number
+	// role is that of the member in which it lies, in the innermost object that is still being read.
+	role role
+	at   float64 // see item.at
+	base float64 // is added to the number
 }
 
 // Value returns the number, or NaN if there is none. The text is "" if the number says it all. So it stays for true, for
 // 21 °C, and for what is in quotes: "1.10" may be a version.
 func (r *Reading) Value() (number float64, text string) {
 	text = r.value.text()
-	if r.Kind == Position || r.Kind == Untyped {
+	if r.Kind.IsMarker() || r.Kind == Untyped {
 		return math.NaN(), text
 	}
 	number, isPlain := numberIn(text)
 	const exactDigits = 1 << 53
 	switch {
-	case r.isBad:
-		return math.NaN(), shorten(text) + " (bad quality)"
+	case r.isBad && !math.IsNaN(number):
+		return math.NaN(), shorten(text) + " " + badText
 	case r.Kind == Unreadable || math.IsNaN(number):
 		return math.NaN(), shorten(text)
 	case r.base != 0:

@@ -10,9 +10,17 @@ const maxShapeBytes = 64 << 10
 
 var shapeSeed = maphash.MakeSeed()
 
-// Shape returns a hash of a payload without its values, at a fraction of the cost of Read. If Read finds nothing
-// Unreadable in a payload, then one with the same shape has no field that it lacks. The shape is 0 if names may depend on
-// values, as the keys of items do. It does not apply to Sparkplug B.
+// ShapeOfLast returns the shape of the payload that Read has just read, if no payload of that shape has a field that
+// this one lacks. Otherwise it returns 0.
+func (r *Reader) ShapeOfLast(payload []byte) uint64 {
+	if n := len(r.readings); r.namesVary || r.isCut || n > 0 && r.readings[n-1].Kind == Unreadable {
+		return 0
+	}
+	return r.Shape(payload)
+}
+
+// Shape returns a hash of a payload without its values, at a fraction of the cost of Read. It is 0 if names may depend on
+// values, as the keys of items do.
 func (r *Reader) Shape(payload []byte) uint64 {
 	if len(payload) > maxShapeBytes || bytes.IndexByte(payload, '\\') >= 0 || bytes.IndexByte(payload, 0) >= 0 {
 		return 0

@@ -24,7 +24,7 @@ func (r *Reader) readSparkplug(t sparkplug.Topic, payload []byte) bool {
 		if name == "" && m.HasAlias {
 			name = aliasPrefix + strconv.FormatUint(m.Alias, 10) + "]"
 		}
-		c := context{isBad: m.Quality != "" && isBadQuality("qualitycode", m.Quality), at: float64(m.Timestamp)}
+		c := context{isBad: m.Quality != "" && doubtInText("qualitycode", m.Quality) != noDoubt, at: float64(m.Timestamp)}
 		switch value, _, _ := cutValue(m.Value+",", false); {
 		case m.IsHistorical: // it is not the present value, and the time of its message is not its own
 		case name == "":

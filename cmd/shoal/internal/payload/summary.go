@@ -61,6 +61,8 @@ func (r *Reader) Summarize(topic string, payload []byte, birth *Birth, most int)
 		case x.Kind == Position:
 			at.add(x.Name, text)
 			continue
+		case x.Kind.IsMarker():
+			continue
 		case x.Kind == Unreadable:
 			s.Cut = s.Cut || len(readings) > 1 // otherwise the payload is no document
 			continue

@@ -26,6 +26,8 @@ type List struct {
 	SearchingBefore time.Time `json:"searching_before,omitzero"`
 	// Full means that topics of the filter may be missing, because the memory for them is used up.
 	Full bool `json:"full,omitempty"`
+	// FullAt is how the missing topics begin that were dropped last, which shows who floods the history.
+	FullAt string `json:"full_at,omitempty"`
 	// Problems say which histories are missing, and why.
 	Problems []string `json:"problems,omitempty"`
 }
@@ -77,7 +79,7 @@ type Value struct {
 	// Text has up to 64 bytes of the value, unless that is a bare number. If it is unknown, it says why.
 	Text string `json:"text,omitempty"`
 	// Unknown is why the latest value is not known. Only with moved there may be a number: that of the item now at the position.
-	Unknown Unknown `json:"unknown,omitempty" jsonschema:"enum=reading,enum=unreadable,enum=replaced,enum=left_out,enum=no_birth,enum=moved"`
+	Unknown Unknown `json:"unknown,omitempty" jsonschema:"enum=reading,enum=unreadable,enum=replaced,enum=left_out,enum=expired,enum=no_birth,enum=moved"`
 	// Time is when the history stored the value. It is present if the last message lacks the field.
 	Time time.Time `json:"time,omitzero"`
 	// AgeSeconds is present if the last message lacks the field.
@@ -101,15 +103,17 @@ const (
 	Replaced Unknown = "replaced"
 	// LeftOut means that it may be one of the fields for which there was no room.
 	LeftOut Unknown = "left_out"
+	// Expired means that its last message has left the history.
+	Expired Unknown = "expired"
 	// NoBirth means that it may be an alias of Sparkplug B whose birth the history lacks.
 	NoBirth Unknown = "no_birth"
-	// Moved means that it names a position in a list, which has had different items.
+	// Moved means that its name has meant different things, such as a position that has had different items.
 	Moved Unknown = "moved"
 )
 
 var unknownTexts = map[Unknown]string{
 	StillReading: "(still reading)", Unreadable: "(unreadable payload)", Replaced: "(no single value)", LeftOut: "(left out)",
-	NoBirth: "(no birth)", Moved: "(position changes)",
+	Expired: "(no longer kept)", NoBirth: "(no birth)", Moved: "(position changes)",
 }
 
 func (u Unknown) text() string { return unknownTexts[u] }

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// maxValues bounds the fields of a topic. The position of an item counts as one.
+	// maxValues bounds the fields of a topic. A marker counts as one.
 	maxValues = 4096
 	// Beyond fewValues, a map finds a name.
 	fewValues = 16
@@ -57,7 +57,7 @@ type value struct {
 	number      float64
 	end, wallUs uint64
 	kind        payload.Kind
-	// hasChanged: a position has had different keys.
+	// hasChanged: a marker has had different texts.
 	hasChanged bool
 }
 
@@ -169,8 +169,8 @@ func (e *entry) note(at stamp, publisher string) {
 	}
 }
 
-// positionMark keeps a position apart from a value with its name, and no other name ends with it.
-const positionMark = ".[]"
+// markerEnds keep a marker apart from a value with its name. No other name ends so.
+var markerEnds = [...]string{payload.Position: ".[]", payload.Length: ".[][]", payload.Tag: ".[][][]"}
 
 // add takes the readings of a message. With mayChart, the chart may grow.
 func (e *entry) add(all *names, at stamp, readings []payload.Reading, mayChart bool) {
@@ -186,21 +186,18 @@ func (e *entry) add(all *names, at stamp, readings []payload.Reading, mayChart b
 		if r.IsEarlier {
 			continue
 		}
-		text := r.Name
-		if r.Kind == payload.Position {
-			text += positionMark
-		}
+		text := r.Name + markerEnds[r.Kind]
 		if i = e.find(text, i+1); i < 0 {
 			if i = e.place(all, text, at.end); i < 0 {
 				continue
 			}
 		}
 		v := &e.values[i]
-		if at.end < v.end && sample < 0 && (r.Kind != payload.Position || v.hasChanged) {
+		if at.end < v.end && sample < 0 && (!r.Kind.IsMarker() || v.hasChanged) {
 			continue
 		}
 		number, text := r.Value()
-		if v.hasChanged = v.hasChanged || r.Kind == payload.Position && v.end != 0 && text != v.textOrEmpty(); at.end >= v.end {
+		if v.hasChanged = v.hasChanged || r.Kind.IsMarker() && v.end != 0 && text != v.textOrEmpty(); at.end >= v.end {
 			v.end, v.wallUs, v.number, v.kind = at.end, at.wallUs, number, r.Kind
 			e.setText(v, text)
 		}
@@ -287,9 +284,10 @@ func (e *entry) remove(all *names, goes func(*value) bool) {
 	}
 }
 
-// forgetBefore removes what has left the history, which now begins at the offset first.
+// forgetBefore removes what has left the history, which now begins at the offset first. A number stays as a sign that
+// the topic has such a field, or its limit would pass from then on.
 func (e *entry) forgetBefore(all *names, first uint64) {
-	e.remove(all, func(v *value) bool { return v.end <= first })
+	e.remove(all, func(v *value) bool { return v.end <= first && math.IsNaN(v.number) })
 	if x := e.extras; x != nil {
 		for _, event := range [...]*payload.Event{&x.life.Birth, &x.life.Death} {
 			if event.End <= first {

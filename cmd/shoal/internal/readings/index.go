@@ -253,7 +253,7 @@ func (x *index) offer(r record) {
 	}
 	if !isSparkplug || !t.IsDeath() {
 		e.note(at, r.publisher)
-		x.addReadings(e, &r, mayChart, !isSparkplug)
+		x.addReadings(e, &r, mayChart)
 	} else if e.end == 0 {
 		e.wallUs = max(e.wallUs, at.wallUs)
 	}
@@ -262,7 +262,7 @@ func (x *index) offer(r record) {
 }
 
 // addReadings reads a payload, unless its shape shows that it has nothing new. Most do not.
-func (x *index) addReadings(e *entry, r *record, mayChart, hasShape bool) {
+func (x *index) addReadings(e *entry, r *record, mayChart bool) {
 	at := stamp{r.offset + 1, r.wallUs}
 	if e.knowsAllOf(at, &x.reader, r.payload) {
 		return
@@ -272,9 +272,7 @@ func (x *index) addReadings(e *entry, r *record, mayChart, hasShape bool) {
 		e.more().cutEnd = max(e.more().cutEnd, at.end)
 	}
 	if at.end == e.end {
-		if e.shape = 0; hasShape && !isCut && (len(readings) == 0 || readings[len(readings)-1].Kind != payload.Unreadable) {
-			e.shape = x.reader.Shape(r.payload)
-		}
+		e.shape = x.reader.ShapeOfLast(r.payload)
 	}
 }
 

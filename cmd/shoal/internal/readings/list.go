@@ -1,6 +1,7 @@
 package readings
 
 import (
+	"cmp"
 	"maps"
 	"math"
 	"slices"
@@ -122,6 +123,9 @@ func (x *index) list(p *Part, now time.Time, isCurrent bool) (a Answer) {
 	x.sort()
 	if a.IsExact, a.Full = true, x.losses.touch(p.Filter); len(x.unread) > 0 {
 		a.SearchingBefore = time.UnixMicro(int64(x.unread[len(x.unread)-1].wallUs)).UTC()
+	}
+	if a.Full {
+		a.FullAt = strings.ToValidUTF8(slices.MaxFunc(x.losses, func(a, b loss) int { return cmp.Compare(a.end, b.end) }).prefix, "")
 	}
 	l := lister{p, view{index: x, frontier: x.frontier()}, uint64(now.UnixMicro()), slices.Sorted(maps.Keys(p.Limits)), make([]bool, len(p.Limits))}
 	if !isCurrent {

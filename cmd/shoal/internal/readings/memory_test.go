@@ -3,6 +3,7 @@ package readings
 import (
 	"fmt"
 	"runtime"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -33,7 +34,7 @@ func TestFloodPaysForItself(t *testing.T) {
 				if expect(t, l, "devices/press/data temp=96!, devices/stopped/data rpm=1 temp=95!(3600s) +0"); !l.IsComplete() || h.index.memory.used() > limit {
 					t.Errorf("%d bytes: %+v", h.index.memory.used(), l)
 				}
-				if l := list(t, Query{Filter: "devices/bad/#", Search: "19999"}, h); !l.Full || len(l.Items) != 1 {
+				if l := list(t, Query{Filter: "devices/bad/#", Search: "19999"}, h); !l.Full || !strings.HasPrefix(l.FullAt, "devices/bad/data/") || len(l.Items) != 1 {
 					t.Errorf("the flood: %+v", l)
 				}
 				h.index = newIndex(&memory{limit: limit})

@@ -295,3 +295,19 @@ func TestCostlyRoundsAreFurtherApart(t *testing.T) {
 		})
 	}
 }
+
+// TestNewHistoryIsChecked: a check does not rely on a list of histories that is a second old.
+func TestNewHistoryIsChecked(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var all testCluster
+		s := New(&all)
+		for i, name := range []string{"a", "b"} {
+			all = append(all, newHistory(name, name))
+			all[i].add(name, "1", 0)
+			if l, err := s.List(t.Context(), Query{Limit: 9, Follow: true}); err != nil || l.Topics != i+1 {
+				t.Errorf("%+v, %v", l, err)
+			}
+			time.Sleep(time.Second)
+		}
+	})
+}

@@ -60,8 +60,11 @@ func (s *Service) histories(ctx context.Context) (list []*shoalpb.HistoryInfo, m
 // List returns the first rows of a query. A topic that several histories keep comes from the one that reaches back furthest.
 func (s *Service) List(ctx context.Context, q Query) (List, error) {
 	began := time.Now()
+	if q.Follow && q.After == "" { // a check must not miss a new history
+		s.forgetBefore(began)
+	}
 	l, err := s.list(ctx, q)
-	if len(l.Problems) > 0 && s.forgetBefore(began) { // a history may have another leader by now
+	if (len(l.Problems) > 0 || len(l.Histories) == 0) && s.forgetBefore(began) { // a history may be new, or have another leader
 		return s.list(ctx, q)
 	}
 	return l, err
@@ -161,7 +164,7 @@ func (l *List) add(part *List) {
 	l.More, l.Topics, l.Stale = l.More+part.More, l.Topics+part.Topics, l.Stale+part.Stale
 	l.Outside, l.Unchecked = l.Outside+part.Outside, l.Unchecked+part.Unchecked
 	l.Unmatched = slices.DeleteFunc(l.Unmatched, func(field string) bool { return !slices.Contains(part.Unmatched, field) })
-	if l.Full = l.Full || part.Full; part.SearchingBefore.After(l.SearchingBefore) {
+	if l.Full, l.FullAt = l.Full || part.Full, cmp.Or(l.FullAt, part.FullAt); part.SearchingBefore.After(l.SearchingBefore) {
 		l.SearchingBefore = part.SearchingBefore
 	}
 }

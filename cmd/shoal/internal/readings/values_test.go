@@ -94,6 +94,17 @@ func TestNoLimitIsPassedUnchecked(t *testing.T) {
 		{"temp", "(left out)?", []string{cool, manyFields(0, maxValues+1)}},
 		{"temp", "95!", []string{cool, manyFields(0, maxValues+1), hot}},
 		{"temp", "(left out)?", []string{cool, strings.TrimSuffix(manyFields(0, 20_000), "}") + `,"temp":95}`}},
+		{"T.Value", "(no single value)?", []string{`{"T":{"Value":20}}`, `{"T":{"StatusCode":2147483648}}`}},
+		{"T.Value", "95!", []string{`{"T":{"StatusCode":2147483648}}`, `{"T":{"Value":95}}`}},
+		{"l[a].v", "(no single value)?", []string{`{"l":[{"id":"a","v":20,"q":true,"t":1}]}`, `{"l":[{"id":"a","q":false,"t":2}]}`}},
+		{"[o:temp].v", "ERR?", []string{`[{"bn":"o:","n":"temp","v":20}]`, `[{"bn":"o:","n":"temp","vs":"ERR"}]`}},
+		{"temp", "60", []string{cool, `{"status":"error"}`}},
+		{"d.0.temp", "21?", []string{`{"d":[{"ts":1,"temp":20}]}`, `{"d":[{"ts":2,"temp":21},{"ts":3,"temp":95}]}`}},
+		{"1", "21?", []string{`[20,21]`, `[95]`}},
+		{"value", "20?", []string{`{"tag":"oven","value":95}`, `{"tag":"hall","value":20}`}},
+		{"[oven].value", "95!", []string{`{"tag":"oven","value":95}`, `{"tag":"hall","value":20}`}},
+		{"value", "95!", []string{`{"tag":"oven","value":20}`, `{"tag":"oven","value":95}`}},
+		{"[a].v", "95!", []string{`[{"id":"a","v":20},{"id":"b","v":20}]`, `{"id":"a","v":95}`}},
 		{"temp", "", []string{rpm, "online"}},
 	} {
 		var messages [][2]string
@@ -165,6 +176,19 @@ func TestGapHidesOldValues(t *testing.T) {
 		if got := ownAge.ReplaceAllString(text(l), ""); got != "a temp=95! rpm=1, b temp=95!" {
 			t.Error(got)
 		}
+	})
+}
+
+// TestExpiredFieldPassesNoLimit: the oven still sends, but its last temperature has left the history.
+func TestExpiredFieldPassesNoLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHistory("h", "#")
+		h.add("a", `{"temp":95}`, time.Minute)
+		h.add("a", `{"rpm":1}`, 0)
+		list(t, Query{}, h)
+		h.first = 1
+		expect(t, list(t, Query{}, h), "a rpm=1 +0")
+		expect(t, list(t, Query{Limits: upTo80("temp")}, h), "a rpm=1 temp=(no longer kept)?(60s) +0")
 	})
 }
 

@@ -105,19 +105,27 @@ func (v *view) all() []fact {
 	if isSparkplug {
 		v.applyBirth()
 	}
-	isMixed := false
+	isMixed, hasMarkers := false, false
 	for i := range v.facts {
 		f := &v.facts[i]
 		if isMixed = isMixed || f.end != v.facts[0].end; f.end <= v.frontier {
 			f.unknown = ""
 			f.doubt(StillReading)
 		}
+		if f.end <= v.index.first {
+			f.isHidden = true
+			f.doubt(Expired)
+		}
 		if f.kind == payload.Unreadable {
 			v.hides = Unreadable
 		}
+		hasMarkers = hasMarkers || f.kind == payload.Length || f.kind == payload.Tag
 	}
 	if isMixed {
 		v.markReplaced()
+	}
+	if hasMarkers {
+		v.markMoved()
 	}
 	switch {
 	case v.frontier > 0:
@@ -129,7 +137,7 @@ func (v *view) all() []fact {
 }
 
 func factOf(x *value, place int) fact {
-	return fact{name: x.name.text, text: x.textOrEmpty(), number: x.number, end: x.end, wallUs: x.wallUs, kind: x.kind, isHidden: x.kind == payload.Position, place: place}
+	return fact{name: x.name.text, text: x.textOrEmpty(), number: x.number, end: x.end, wallUs: x.wallUs, kind: x.kind, isHidden: x.kind.IsMarker(), place: place}
 }
 
 // markReplaced finds the fields that a later message has overwritten by another shape, as in {"motor": null}. A text or an
@@ -137,7 +145,7 @@ func factOf(x *value, place int) fact {
 func (v *view) markReplaced() {
 	for i := range v.facts {
 		child := &v.facts[i]
-		if child.kind == payload.Position {
+		if child.kind.IsMarker() {
 			continue
 		}
 		for name := range payload.Parents(child.name) {
@@ -151,6 +159,33 @@ func (v *view) markReplaced() {
 				parent.doubt(Replaced)
 				parent.isHidden = true
 			}
+		}
+	}
+}
+
+// markMoved finds the fields whose names have meant different things: the items of a list whose length changes, and the
+// value of a payload whose tag changes. Otherwise that value needs no second name.
+func (v *view) markMoved() {
+	marker := func(name string, kind payload.Kind) (exists, hasChanged bool) {
+		m := v.find(name + markerEnds[kind])
+		return m != nil, m != nil && v.entry.values[m.place].hasChanged
+	}
+	hasTag, hasTags := marker("", payload.Tag)
+	for i := range v.facts {
+		f := &v.facts[i]
+		if f.kind.IsMarker() {
+			continue
+		}
+		outermost := f.name[:strings.IndexAny(f.name+".", ".[")]
+		isMoved := hasTags && payload.IsValue(outermost)
+		f.isHidden = f.isHidden || hasTag && !hasTags && strings.HasPrefix(f.name, "[") && f.end == v.find(markerEnds[payload.Tag]).end
+		for parent := range payload.Parents(f.name) {
+			if _, hasChanged := marker(parent, payload.Length); hasChanged && f.name[len(parent)] != '[' {
+				isMoved = true
+			}
+		}
+		if isMoved && f.unknown == "" {
+			f.unknown, f.place = Moved, math.MaxInt
 		}
 	}
 }
@@ -180,7 +215,7 @@ func (v *view) applyBirth() {
 	}
 	unnamedEnd := uint64(0)
 	for i := range e.values {
-		if x := &e.values[i]; !payload.IsAlias(x.name.text) || x.end < life.Birth.End {
+		if x := &e.values[i]; !payload.IsAlias(x.name.text) || x.end < life.Birth.End || x.end <= v.index.first {
 			continue
 		}
 		f := factOf(&e.values[i], i)
@@ -218,7 +253,7 @@ func (v *view) field(name string) (fact, bool) {
 	if f, ok := v.byPosition(name); ok && (own == nil || own.end < f.end) {
 		return f, true
 	}
-	if own != nil && own.kind != payload.Position {
+	if own != nil && !own.kind.IsMarker() {
 		return *own, true
 	}
 	missing := fact{name: name, place: math.MaxInt, end: v.entry.end, wallUs: v.entry.wallUs}
@@ -240,7 +275,7 @@ func (v *view) byPosition(name string) (f fact, ok bool) {
 			continue
 		}
 		position := keyed + parent[done:]
-		if p := v.find(position + positionMark); p != nil {
+		if p := v.find(position + markerEnds[payload.Position]); p != nil {
 			list := position[:max(strings.LastIndexByte(position, '.'), 0)]
 			stored := &v.entry.values[p.place]
 			keyed, done, last, hasChanged = payload.ItemName(list, stored.textOrEmpty()), len(parent), p, hasChanged || stored.hasChanged

@@ -802,6 +802,7 @@ export interface ReadingList {
   histories: string[];
   searching_before?: string;
   full?: boolean;
+  full_at?: string;
   problems?: string[];
   minItems?: 0;
 }
@@ -822,7 +823,7 @@ export interface ReadingValue {
   field: string;
   number?: number;
   text?: string;
-  unknown?: "reading" | "unreadable" | "replaced" | "left_out" | "no_birth" | "moved";
+  unknown?: "reading" | "unreadable" | "replaced" | "left_out" | "expired" | "no_birth" | "moved";
   time?: string;
   age_seconds?: number;
   outside?: boolean;

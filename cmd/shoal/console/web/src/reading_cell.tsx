@@ -22,6 +22,7 @@ export const reasons: Record<NonNullable<ReadingValue["unknown"]>, string> = {
   unreadable: "Unreadable payload: a later message could not be read, and may have had this field.",
   replaced: "No single value: a later message has another shape here, or is a birth without this metric.",
   left_out: "Left out: this may be one of the fields for which the node had no room.",
+  expired: "No longer kept: the last message with this field has left the history. Let the device send all its fields now and then.",
   no_birth: "No birth: the history lacks the birth of Sparkplug B that declares this metric. Ask the edge node for a rebirth.",
   moved: "Position changes: this place in a list has had different items. Choose the item by its key, such as values[temp].v, under Columns and limits.",
 };

@@ -25,6 +25,21 @@ interface Setting {
   unit?: string;
 }
 
+// ambiguous matches 1,200 and 1.200, which are a thousand times as much in one language as in another.
+const ambiguous = /^[-+]?[1-9]\d{0,2}[.,]\d{3}$/;
+
+// limitOf reads what was typed. An input of the type number would drop the comma of 80,5.
+function limitOf(field: string, typed = ""): number | undefined {
+  const text = typed.replace(/\s/g, "");
+  if (text === "") return undefined;
+  if (ambiguous.test(text)) throw new Error(`The limit ${text} of ${fullName(field)} is ambiguous: write ${text.replace(/[.,]/, "")} or ${text}0`);
+  const n = /^[-+]?(\d+[.,]?\d*|[.,]\d+)(e[-+]?\d+)?$/i.test(text) ? Number(text.replace(",", ".")) : NaN;
+  if (!Number.isFinite(n)) throw new Error(`A limit of ${fullName(field)} is no number: write it like 80.5`);
+  return n;
+}
+
+const limitText = (n?: number): string | undefined => (n === undefined ? n : String(n).replace(ambiguous, (text) => `${text}0`));
+
 interface Props {
   // topics selects the topics whose fields are offered. Those of rows are there at once.
   topics: Params;
@@ -41,7 +56,7 @@ export function Columns({ topics, set, close, ...props }: Props): VNode {
   const [{ rows, fields, limits, units, title }] = useState(props); // they change while the viewer types
   const [initial] = useState(() => [...new Set([...fields, ...limits.keys(), ...units.keys()])]);
   const [settings, setSettings] = useState(() => new Map(initial.map((f): [string, Setting] => (
-    [f, { isTicked: fields.includes(f), min: limits.get(f)?.min?.toString(), max: limits.get(f)?.max?.toString(), unit: units.get(f) }]
+    [f, { isTicked: fields.includes(f), min: limitText(limits.get(f)?.min), max: limitText(limits.get(f)?.max), unit: units.get(f) }]
   ))));
   const [search, setSearch] = useState("");
   const { data } = useReadings({ ...topics, limit: maxRows }, 3_600_000);
@@ -57,8 +72,7 @@ export function Columns({ topics, set, close, ...props }: Props): VNode {
 
   const submit = (v: Values): Promise<undefined> => {
     const all = [...settings];
-    const number = (text?: string): number | undefined => (text ? Number(text) : undefined);
-    const bounds = all.map(([f, s]): [string, Bounds] => [f, { min: number(s.min), max: number(s.max) }]).filter(([, b]) => (b.min ?? b.max) !== undefined);
+    const bounds = all.map(([f, s]): [string, Bounds] => [f, { min: limitOf(f, s.min), max: limitOf(f, s.max) }]).filter(([, b]) => (b.min ?? b.max) !== undefined);
     const wrong = bounds.find(([, { min = -Infinity, max = Infinity }]) => min > max);
     if (wrong) throw new Error(`The lower limit of ${fullName(wrong[0])} is above its upper limit`);
     const ticked = all.filter(([, s]) => s.isTicked).map(([f]) => f);
@@ -90,7 +104,7 @@ export function Columns({ topics, set, close, ...props }: Props): VNode {
 function FieldInputs({ field, isTyped, setting, change }: { field: string; isTyped: boolean; setting: Setting; change: (c: Setting) => void }): VNode {
   const name = fullName(field);
   const limit = (end: "min" | "max", label: string): VNode => (
-    <input type="number" step="any" aria-label={`${label} limit of ${name}`} placeholder={label} defaultValue={setting[end]} onInput={(e) => change({ [end]: e.currentTarget.value })} />
+    <input aria-label={`${label} limit of ${name}`} placeholder={label} defaultValue={setting[end]} onInput={(e) => change({ [end]: e.currentTarget.value })} />
   );
   return (
     <>
