@@ -220,4 +220,7 @@ func TestEndedSessionLeavesItsReadersToBeCounted(t *testing.T) {
 	if f.restart(); len(list) != 2 || len(f.m.Abandoned(9)) > 0 || f.m.counters.SessionEnded != 10 {
 		t.Errorf("%v are abandoned, and %d count as lost", list, f.m.counters.SessionEnded)
 	}
+	if stats := f.m.Stats(); stats.Account() != nil {
+		t.Error(stats.Account())
+	}
 }

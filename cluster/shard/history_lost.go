@@ -95,7 +95,9 @@ func (m *machine) countAbandoned(c *shoalpb.HistoryPage) {
 	}
 	m.file.Changed()
 	m.isDeleting = m.histories.abandoned[i].ByOperator
-	m.lose(c.Client, backlog.Loss{Reason: loss.SessionEnded, Count: c.Next.Missed - c.From.Missed})
+	unread := c.Next.Missed - c.From.Missed
+	m.counters.Enqueued += unread // the counters balance only if all that ends with a session has been in its queue
+	m.lose(c.Client, backlog.Loss{Reason: loss.SessionEnded, Count: unread})
 	m.isDeleting = false
 	m.histories.abandoned = slices.Delete(m.histories.abandoned, i, i+1)
 }
