@@ -139,8 +139,8 @@ func (x *index) clear() {
 	x.byTopic, x.entries, x.first, x.end, x.roundAt, x.reader = map[string]*entry{}, nil, 0, 0, time.Time{}, payload.Reader{}
 }
 
-// round reads what the index lacks of a history, as far as its time allows.
-func (x *index) round(h *shoalpb.HistoryInfo, scan scanner) error {
+// round reads what the index lacks of a history, as far as its time allows. It begins no file of the past after pastTime.
+func (x *index) round(h *shoalpb.HistoryInfo, pastTime time.Duration, scan scanner) error {
 	if x.id != h.State.Id || h.End < x.end {
 		x.clear()
 	}
@@ -162,7 +162,7 @@ func (x *index) round(h *shoalpb.HistoryInfo, scan scanner) error {
 	}
 	for len(x.unread) > 0 && time.Since(began) < roundTime {
 		next, stepBegan := &x.unread[len(x.unread)-1], time.Now()
-		if next.isPast && x.credit <= 0 {
+		if next.isPast && (x.credit <= 0 || stepBegan.Sub(began) >= pastTime) {
 			break
 		}
 		if err := x.step(next, scan); err != nil {

@@ -16,6 +16,8 @@ const (
 	idleTime = time.Hour
 	// answerTime is below the time for which another node waits.
 	answerTime = 1800 * time.Millisecond
+	// requestPastTime is how long a request waits for the past. The rest of its share is read after the answer.
+	requestPastTime = 150 * time.Millisecond
 	// An index has a round after each followPause, until followTime after the last request with Query.Follow.
 	followPause, followTime = time.Second, 10 * time.Minute
 )
@@ -77,13 +79,12 @@ func (all *Indexes) List(p Part) Answer {
 	case <-ctx.Done():
 		return Answer{List{Problems: []string{problem(p.History, errors.New("its leader is busy"))}}, true}
 	}
-	err := all.update(ctx, u, p.History)
+	err := all.update(ctx, u, p.History, requestPastTime)
 	a := u.list(&p, time.Now(), err == nil)
 	if err == nil && p.Follow {
-		if u.followUntil.IsZero() {
-			time.AfterFunc(followPause, func() { all.follow(u, p.History) })
-		}
-		u.followUntil = time.Now().Add(followTime)
+		all.followFor(u, p.History, followTime)
+	} else if err == nil && len(u.unread) > 0 {
+		all.followFor(u, p.History, 2*followPause)
 	}
 	if err == nil && u.missing > 0 {
 		err = fmt.Errorf("no replica can read %d of its messages, which may have later values", u.missing)
@@ -94,20 +95,29 @@ func (all *Indexes) List(p Part) Answer {
 	return a
 }
 
+func (all *Indexes) followFor(u *usedIndex, name string, d time.Duration) {
+	if u.followUntil.IsZero() {
+		time.AfterFunc(followPause, func() { all.follow(u, name) })
+	}
+	if until := time.Now().Add(d); until.After(u.followUntil) {
+		u.followUntil = until
+	}
+}
+
 // follow has one round. It is the last one if it fails, as it does when the node no longer leads or has closed.
 func (all *Indexes) follow(u *usedIndex, name string) {
 	u.turn <- struct{}{}
 	defer func() { <-u.turn }()
 	ctx, cancel := context.WithTimeout(context.Background(), answerTime)
 	defer cancel()
-	if time.Now().After(u.followUntil) || all.update(ctx, u, name) != nil {
+	if time.Now().After(u.followUntil) || all.update(ctx, u, name, roundTime) != nil {
 		u.followUntil = time.Time{}
 		return
 	}
 	time.AfterFunc(followPause, func() { all.follow(u, name) })
 }
 
-func (all *Indexes) update(ctx context.Context, u *usedIndex, name string) error {
+func (all *Indexes) update(ctx context.Context, u *usedIndex, name string, pastTime time.Duration) error {
 	h, err := all.node.FindHistory(ctx, name)
 	switch {
 	case err != nil:
@@ -120,7 +130,7 @@ func (all *Indexes) update(ctx context.Context, u *usedIndex, name string) error
 		return errors.New("its shard has a new leader")
 	}
 	u.missing = h.Missing
-	return u.round(h, func(from, to uint64, visit func(record)) (uint64, error) {
+	return u.round(h, pastTime, func(from, to uint64, visit func(record)) (uint64, error) {
 		return all.node.Leads.ScanHistory(ctx, name, h.State.Id, from, to, func(r leader.HistoryRecord) {
 			publisher, payload := r.Peek()
 			visit(record{r.Topic, publisher, r.Offset, r.WallUs, payload})

@@ -71,7 +71,7 @@ func (c testCluster) Readings(_ context.Context, node string, p Part) (Answer, e
 	if h.index == nil {
 		return Answer{}, errors.New("it is down")
 	}
-	err := h.index.round(h.info(), h.scan)
+	err := h.index.round(h.info(), roundTime, h.scan)
 	return h.index.list(&p, time.Now(), true), err
 }
 
