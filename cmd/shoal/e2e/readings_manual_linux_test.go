@@ -66,7 +66,7 @@ func TestSeeThePlant(t *testing.T) {
 	p.click("Log in")
 	p.shows(".counts", "3 topics")
 	p.click("Columns and limits…")
-	p.find("the upper limit", `document.querySelector('[aria-label="Upper limit of temp"]')`, `it.value = "80"`)
+	p.enter("Upper limit of temp", "80")
 	p.click("Apply")
 	p.shows("tbody tr.alarm", "devices/press-3/data")
 	p.click("Wall view")

@@ -18,7 +18,15 @@ func (h HistoryLeaders) Histories(ctx context.Context) (cluster.Page[*shoalpb.Hi
 	return h.Node.Cluster.Inventory.Histories(ctx)
 }
 
-// Readings implements readings.Cluster.
-func (h HistoryLeaders) Readings(ctx context.Context, node string, p readings.Part) (readings.Answer, error) {
+// Readings is Ask without the sign of whether the node's values are exact.
+//
+// Deprecated: Use Ask.
+func (h HistoryLeaders) Readings(ctx context.Context, node string, p readings.Part) (readings.List, error) {
+	a, err := h.Ask(ctx, node, p)
+	return a.List, err
+}
+
+// Ask implements readings.Cluster.
+func (h HistoryLeaders) Ask(ctx context.Context, node string, p readings.Part) (readings.Answer, error) {
 	return askIfUp(ctx, askReadings, h.Node, node, p)
 }

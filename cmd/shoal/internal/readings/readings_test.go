@@ -66,7 +66,7 @@ func (c testCluster) Histories(context.Context) (page cluster.Page[*shoalpb.Hist
 	return page, nil
 }
 
-func (c testCluster) Readings(_ context.Context, node string, p Part) (Answer, error) {
+func (c testCluster) Ask(_ context.Context, node string, p Part) (Answer, error) {
 	h := c[slices.IndexFunc(c, func(h *testHistory) bool { return h.name == node })]
 	if h.index == nil {
 		return Answer{}, errors.New("it is down")
@@ -220,11 +220,11 @@ func (c *movingCluster) Histories(ctx context.Context) (cluster.Page[*shoalpb.Hi
 	return page, err
 }
 
-func (c *movingCluster) Readings(ctx context.Context, node string, p Part) (Answer, error) {
+func (c *movingCluster) Ask(ctx context.Context, node string, p Part) (Answer, error) {
 	if node != c.leader {
 		return Answer{}, errors.New("this node no longer leads its shard")
 	}
-	return c.testCluster.Readings(ctx, p.History, p)
+	return c.testCluster.Ask(ctx, p.History, p)
 }
 
 func (m *memory) used() int64 { return m.values.Load() + m.charts.Load() }
@@ -232,8 +232,8 @@ func (m *memory) used() int64 { return m.values.Load() + m.charts.Load() }
 // oldLeader answers like a node of 0.5.0.
 type oldLeader struct{ testCluster }
 
-func (c oldLeader) Readings(ctx context.Context, node string, p Part) (Answer, error) {
-	a, err := c.testCluster.Readings(ctx, node, p)
+func (c oldLeader) Ask(ctx context.Context, node string, p Part) (Answer, error) {
+	a, err := c.testCluster.Ask(ctx, node, p)
 	return Answer{List: a.List}, err
 }
 

@@ -21,8 +21,8 @@ const knownTime = 3 * time.Second
 // Cluster is how a Service reaches the histories.
 type Cluster interface {
 	Histories(context.Context) (cluster.Page[*shoalpb.HistoryInfo], error)
-	// Readings calls Indexes.List at a node.
-	Readings(ctx context.Context, node string, p Part) (Answer, error)
+	// Ask calls Indexes.List at a node.
+	Ask(ctx context.Context, node string, p Part) (Answer, error)
 }
 
 // Service answers for all histories of the cluster. Safe for concurrent use.
@@ -108,7 +108,7 @@ func (s *Service) list(ctx context.Context, q Query) (List, error) {
 }
 
 func (s *Service) ask(ctx context.Context, node string, p Part) Answer {
-	a, err := s.cluster.Readings(ctx, node, p)
+	a, err := s.cluster.Ask(ctx, node, p)
 	switch {
 	case err != nil:
 		a.Problems = []string{problem(p.History, fmt.Errorf("its leader, node %s, does not answer", node))}
