@@ -144,7 +144,7 @@ func TestPrometheusTellsOfHotAndSilentSensors(t *testing.T) {
 	for topic, temp := range map[string]string{"hot": "95", "cooling": "95", "broken": `"ERR"`, `fine "\`: "60", "silent": "60"} {
 		must(t, publish(topic, `{"temp": `+temp+`}`))
 	}
-	var hasStalled atomic.Bool // on a machine that slow, more alerts are right
+	var hasStalled atomic.Bool // the sensors could not publish for longer than a silence
 	go func() {
 		for before := time.Now(); ; time.Sleep(time.Second / 2) {
 			began := time.Now()
@@ -177,13 +177,14 @@ func TestPrometheusTellsOfHotAndSilentSensors(t *testing.T) {
 	c.nodes[(slices.Index(c.nodes, leader)+1)%3].kill()
 	lasting = append(lasting, "ShoalReadingsIncomplete")
 	p.await(firing, lasting...)
+	ever := "count_over_time(" + firing + "[1h])"
 	if hasStalled.Load() {
-		t.Log("the sensors could not publish for longer than a silence, so further alerts are no fault")
-		return
+		t.Log("the sensors were really silent for a while, so these alerts about them are right")
+		ever += ` unless count_over_time(ALERTS{alertname="ShoalTopicSilent", topic!="plant/silent"}[1h])`
 	}
-	p.await("count_over_time("+firing+"[1h])", append(lasting, cooling)...)
+	p.await(ever, append(lasting, cooling)...)
 	// The value of this series is when its alert began, so it changes if an alert ends and begins again.
-	p.await(`changes(ALERTS_FOR_STATE[1h]) == 0 and ignoring (alertstate) count_over_time(`+firing+`[1h])`, append(lasting, cooling)...)
+	p.await(`changes(ALERTS_FOR_STATE[1h]) == 0 and ignoring (alertstate) (`+ever+`)`, append(lasting, cooling)...)
 }
 
 // checkAlarmScripts runs the manual's lines, and gives a scrape to promtool.
