@@ -171,10 +171,11 @@ func (n *Node) knownAddress(node string) (addr string, ok bool) {
 
 // meta is what this node tells others about itself by gossip.
 func (n *Node) meta() gossip.Meta {
+	stays := !n.lifecycle.hasSteppedDown() && !n.health.isUnfitToLead()
 	return gossip.Meta{
 		Node: n.config.NodeID, Disk: n.disk, ClusterID: n.lifecycle.clusterID(), RPCAddr: n.rpcAddr, Boot: n.boot.Load(),
-		Expect: n.config.BootstrapExpect, Shards: n.config.Shards, Draining: n.lifecycle.hasSteppedDown() || n.health.isUnfitToLead() || n.health.slower.Load() || n.health.lacksLease.Load(),
-		Low:    n.health.low.Load(),
+		Expect: n.config.BootstrapExpect, Shards: n.config.Shards, Draining: !stays || n.health.slower.Load() || n.health.lacksLease.Load(),
+		Stays: stays, Low: n.health.low.Load(),
 		Stalls: n.health.stalls.Load(), Hangs: n.health.hangs.Load(), Commit: time.Duration(n.health.gossipedCommit.Load()),
 	}
 }

@@ -27,8 +27,10 @@ type Meta struct {
 	Expect, Shards int
 	// Format is the highest cluster version that the program supports.
 	Format int
-	// Draining means that the node is about to stop and must not get leaderships.
+	// Draining means that the node must not get leaderships, and unless Stays is set, no clients either.
 	Draining bool
+	// Stays means that the node takes clients, although it may be Draining. Older builds do not send it.
+	Stays bool
 	// Low means that the node's disk has no space for new messages. Older builds do not send it.
 	Low bool
 	// Stalls means that a write to the node's disk is taking long. Hangs means that it has taken so
@@ -50,7 +52,7 @@ func (m Meta) encode() ([]byte, error) {
 		b = binary.AppendUvarint(b, uint64(len(s)))
 		b = append(b, s...)
 	}
-	for _, v := range []uint64{m.Boot, uint64(m.Expect), uint64(m.Shards), uint64(m.Format), flag(m.Draining), flag(m.Low), flag(m.Stalls), flag(m.Hangs), uint64(m.Commit.Milliseconds())} {
+	for _, v := range []uint64{m.Boot, uint64(m.Expect), uint64(m.Shards), uint64(m.Format), flag(m.Draining), flag(m.Low), flag(m.Stalls), flag(m.Hangs), uint64(m.Commit.Milliseconds()), flag(m.Stays)} {
 		b = binary.AppendUvarint(b, v)
 	}
 	if most := metaBytes - max(0, clusterIDBytes-len(m.ClusterID)); len(b) > most {
@@ -107,7 +109,9 @@ func decodeMeta(b []byte) (Meta, error) {
 		v, k := binary.Uvarint(b)
 		*later, b = v != 0, b[max(k, 0):]
 	}
-	commit, _ := binary.Uvarint(b)
+	commit, k := binary.Uvarint(b)
+	stays, _ := binary.Uvarint(b[max(k, 0):])
+	m.Stays = stays != 0
 	m.Commit = time.Duration(min(commit, math.MaxInt32)) * time.Millisecond
 	if err := m.check(); err != nil {
 		return Meta{}, err

@@ -267,7 +267,7 @@ func shardOverview(p PlacementStatus, statuses map[string]Status) Shard {
 func (n *Reporter) Elsewhere(names []string) string {
 	leaves := make(map[string]bool)
 	for _, m := range n.c.Members() {
-		leaves[m.Node] = m.Draining
+		leaves[m.Node] = m.Draining && !m.Stays
 	}
 	var addrs []string
 	n.view.Read(func(d *routing.Machine) {

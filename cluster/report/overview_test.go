@@ -89,7 +89,7 @@ func TestElsewhere(t *testing.T) {
 		x.Down("b", 1)
 		x.Commit(&shoalpb.Proposal{SetNode: &shoalpb.SetNode{Node: "c", Drained: true}})
 		x.Commit(&shoalpb.Proposal{SetNode: &shoalpb.SetNode{Node: "d", Leaving: true}})
-		draining = []gossip.Member{{Meta: gossip.Meta{Node: "e", Draining: true}}, {Meta: gossip.Meta{Node: "f"}}}
+		draining = []gossip.Member{{Meta: gossip.Meta{Node: "e", Draining: true}}, {Meta: gossip.Meta{Node: "f", Draining: true, Stays: true}}}
 		expect("f:1883", "g:1883")
 		if got := n.Elsewhere([]string{"c", "g"}) + n.Elsewhere([]string{"c", "g"}) + n.Elsewhere([]string{}); got != "g:1883g:1883" {
 			t.Errorf("of c and g, clients are sent to %q", got)
