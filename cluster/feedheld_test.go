@@ -92,3 +92,39 @@ func TestQoS0WhileLeadersMove(t *testing.T) {
 		}
 	})
 }
+
+// A leader with a slow disk learns late that it has been replaced. A QoS 0 message that it passed on meanwhile would overtake
+// what its successor has queued.
+func TestReplacedLeaderPassesNoQoS0(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		c := newCluster(t, 3, 1)
+		c.lead(0, "n3")
+		c.lead(1, "n1")
+		old, next := c.node("n1"), c.node("n2")
+		sub, pub := old.open(t, "sub", true, 1000), next.open(t, "pub", true, 0)
+		sub.subscribe("a", 1)
+		old.PublishQoS0(message("a", 0, "first"))
+		sub.expect("first")
+		c.settled()
+
+		c.disk("n1").Pause(time.Second)
+		go old.replicas.Get(1).Transfer(next.self)
+		for end := time.Now().Add(time.Second); !next.replicas.Get(1).Leads() && time.Now().Before(end); {
+			time.Sleep(time.Millisecond)
+		}
+		pub.publish("a", 1, "run")
+		if !old.replicas.Get(1).Leads() {
+			t.Fatal("the former leader knows of its end already")
+		}
+		old.PublishQoS0(message("a", 0, "stop"))
+		eventually(t, "both messages are accounted for", func() error {
+			if got := sub.in.payloads(); len(got)+dropped(t, c.up()) != 3 {
+				return fmt.Errorf("got %v", got)
+			}
+			return nil
+		})
+		if got := sub.in.payloads(); got[1] != "run" {
+			t.Errorf("got %v, want run before stop", got)
+		}
+	})
+}

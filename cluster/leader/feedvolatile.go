@@ -203,8 +203,9 @@ func (fs *feeds) fanOut(r *shoalpb.FeedRequest) {
 	for next := 0; next < len(r.Volatiles); next = fs.fanOutFrom(next, r.Volatiles, &of) {
 		fs.awaitRoom()
 		// A process that was frozen may have been declared dead since its stream was opened. Its clients have
-		// published newer messages elsewhere.
-		if fs.shard.view.IsFenced(routing.Process{Node: r.Node, Boot: r.Boot}) || !fs.awaitTransferEnd(r.Fence) {
+		// published newer messages elsewhere. A leader that has been replaced lacks entries that these must follow.
+		if fs.shard.view.IsFenced(routing.Process{Node: r.Node, Boot: r.Boot}) || !fs.awaitTransferEnd(r.Fence) ||
+			fs.shard.replica.ConfirmLately(fs.shard.tasks.Context(), fs.shard.term) != nil {
 			fs.shard.dropForLeaderChange("", r.Volatiles[next:]...)
 			return
 		}

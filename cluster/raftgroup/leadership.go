@@ -129,8 +129,18 @@ func (g *Replica) LedTo() (term, commit uint64) {
 // Confirm waits until a quorum has answered requests of this term that were sent after the
 // call. So no other leader can have committed anything before the call.
 func (g *Replica) Confirm(ctx context.Context) error {
-	since, i, term := raftnet.Now(), g.instance.Load(), g.term.Load()
-	if term == 0 {
+	return g.confirm(ctx, g.instance.Load(), g.term.Load(), raftnet.Now())
+}
+
+// ConfirmLately is Confirm for the lead of a term, but usually asks nobody: see raftnet.Transport.TrustedSince. The end
+// of a lead is no substitute, because raft reports that only after it has written the new term to a disk that may be slow.
+func (g *Replica) ConfirmLately(ctx context.Context, term uint64) error {
+	i := g.instance.Load()
+	return g.confirm(ctx, i, term, i.transport.TrustedSince())
+}
+
+func (g *Replica) confirm(ctx context.Context, i *instance, term uint64, since time.Duration) error {
+	if term == 0 || i.State() != raft.Leader {
 		return ErrNotLeader
 	}
 	voters, err := i.voters()

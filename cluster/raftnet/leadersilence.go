@@ -156,9 +156,12 @@ func answerElectionSignal(m *Mux, t *Transport, from string, cmd any) (a raft.RP
 	}
 	return raft.RPCResponse{Response: &raft.RequestPreVoteResponse{
 		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(m.identity.self), Addr: []byte(m.identity.self)},
-		Term:      q.Term, Granted: !t.role.isLeader() && !m.elections.hasHeardLeader(t.group, 3*t.beatInterval()),
+		Term:      q.Term, Granted: !t.role.isLeader() && !m.elections.hasHeardLeader(t.group, heardBeats*t.beatInterval()),
 	}}, true
 }
+
+// heardBeats is for how many heartbeat intervals a voter says that it hears a leader.
+const heardBeats = 3
 
 // hasHeardLeader reports whether a group has a leader that this server has heard lately.
 func (e *elections) hasHeardLeader(group uint32, lately time.Duration) bool {

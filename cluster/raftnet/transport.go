@@ -32,6 +32,7 @@ type Transport struct {
 	streams        streams
 	beat           atomic.Int64 // see awaitBeat
 	lastBeat       atomic.Int64 // number of the beat for which sendHeartbeats was called last
+	handedOver     atomic.Int64 // when a TimeoutNow was last sent or answered, on the clock of Now
 	sendHeartbeats atomic.Pointer[func()]
 	ownLog         atomic.Pointer[ownLog]
 	awaitStored    atomic.Pointer[func(stop <-chan struct{}, index uint64) error]
@@ -271,5 +272,17 @@ func (t *Transport) RequestPreVote(_ raft.ServerID, to raft.ServerAddress, args 
 
 // TimeoutNow implements raft.Transport.
 func (t *Transport) TimeoutNow(_ raft.ServerID, to raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
+	t.handedOver.Store(int64(Now()))
+	defer func() { t.handedOver.Store(int64(Now())) }()
 	return t.streams.callElection(to, KindTimeoutNow, controlTimeout, encodeTimeoutNow(args), resp)
+}
+
+// TrustedSince returns a time for Confirm that the usual heartbeats satisfy. Voters that have answered a request of that time
+// elect no other leader yet, unless this one's port is closed. After a TimeoutNow they may, so then it is the present time.
+func (t *Transport) TrustedSince() time.Duration {
+	now := Now()
+	if at := time.Duration(t.handedOver.Load()); at != 0 && now-at < controlTimeout {
+		return now
+	}
+	return now - heardBeats*t.beatInterval()
 }
