@@ -34,7 +34,7 @@ const (
 // the directory requires it. An error means that the directory refuses this disk. resumes is the first boot of a
 // process that wants its sessions back, or 0.
 func (n *Node) announce(ctx context.Context, boot, resumes uint64) (uint64, error) {
-	if err := n.checkBootUnused(ctx, boot); err != nil {
+	if err := n.awaitTurn(ctx, boot); err != nil {
 		return 0, err
 	}
 	waits := ""
@@ -46,6 +46,8 @@ func (n *Node) announce(ctx context.Context, boot, resumes uint64) (uint64, erro
 		n.announcedBoot.Store(boot)
 		known := n.view.Changed.Next()
 		if n.isAnnounced(info) {
+			n.arrival.isAccepted.Store(true)
+			n.arrival.placeDue.Set()
 			return boot, nil
 		}
 		reply, err := n.askAnnounce(ctx, info, &shoalpb.AnnounceRequest{Resumes: resumes})
@@ -70,7 +72,7 @@ func (n *Node) announce(ctx context.Context, boot, resumes uint64) (uint64, erro
 				n.lifecycle.setPhase("waiting to be accepted by the cluster: " + waits)
 			}
 		case reply.BadDisk:
-			return 0, n.dir.Condemn(reply.Error)
+			return 0, n.outdate(reply.Error)
 		case reply.Removed:
 			return 0, &removedError{reply.Error}
 		case reply.Error != "":
@@ -125,31 +127,12 @@ type removedError struct{ reason string }
 
 func (e *removedError) Error() string { return e.reason }
 
-// checkBootUnused asks the directory, before this process announces its first boot, whether
-// it knows this boot already. If so, another process has used the boot on this disk, and
-// the disk was restored from a copy since. Two processes with one boot could not be told
-// apart.
-func (n *Node) checkBootUnused(ctx context.Context, boot uint64) error {
-	for pause := peers.RetryDelay; ctx.Err() == nil && n.announcedBoot.Load() < boot; pause = min(2*pause, announceMaxDelay) {
-		reply, err := n.askAnnounce(ctx, &shoalpb.NodeInfo{Node: n.config.NodeID, Disk: n.disk, Boot: boot}, &shoalpb.AnnounceRequest{Look: true})
-		switch {
-		case err != nil || reply.NotLeader:
-			task.Pause(ctx, pause)
-		case reply.KnownBoot >= boot:
-			return n.dir.Condemn(fmt.Sprintf("disk %s is rolled back: boot %d was seen, but this process has only just taken boot %d; check whether a copy of the disk is running too", n.disk, reply.KnownBoot, boot))
-		default:
-			n.view.RaiseVersion(reply.Version) // so that the first announcement is complete
-			return nil                         // if there was an error, the announcement reports it again
-		}
-	}
-	return ctx.Err()
-}
-
 // isAnnounced reports whether this node's copy of the directory has exactly this process.
 func (n *Node) isAnnounced(info *shoalpb.NodeInfo) (known bool) {
 	n.view.Read(func(d *routing.Machine) {
 		node, ok := d.Node(info.Node)
-		known = ok && node.Up && node.Info.Boot == info.Boot && node.Info.Disk == info.Disk && node.Info.LeaseMs == info.LeaseMs
+		known = ok && node.Up && node.Info.Boot == info.Boot && node.Info.Disk == info.Disk && node.Info.LeaseMs == info.LeaseMs &&
+			node.Info.RpcAddr == info.RpcAddr
 	})
 	return known
 }

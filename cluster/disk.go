@@ -61,8 +61,8 @@ func badDiskAdvice(why error) string {
 	if alone := (*noJoinError)(nil); errors.As(why, &alone) {
 		return "Name some of them in join, and start this node again"
 	}
-	return "If the other nodes come back, start this one again. If their disks are lost for good, use another disk that is not damaged: " +
-		"see `shoal cluster recover --help`. If there is none, " + restore
+	return "If the other nodes come back, start this one again. If their disks are lost for good, or they all say this, " +
+		"see `shoal cluster recover --help`. If all disks are damaged, " + restore
 }
 
 // readDisk opens all files and checks that each group's log fits its state file.
@@ -76,6 +76,9 @@ func (n *Node) readDisk() (err error) {
 	}
 	if n.dir.Identity().Recovering {
 		return errHalfRecovered
+	}
+	if id := n.dir.Identity(); id.Outdated != "" && id.Copied == "" {
+		return &storage.BadDiskError{File: n.config.DataDir, Reason: id.Outdated}
 	}
 	states := make(map[uint32]*storage.StateFile)
 	n.unusedStates.byGroup = states // no other goroutine runs yet
@@ -182,10 +185,4 @@ func (n *Node) openState(id uint32) (*storage.StateFile, error) {
 		return nil, fmt.Errorf("open state of %s: %w", raftgroup.Name(id), err)
 	}
 	return state, nil
-}
-
-// condemnRolledBack condemns the disk, which stops the node: other nodes know a higher boot number of
-// this disk, so it was restored from an old copy.
-func (n *Node) condemnRolledBack(known uint64) {
-	_ = n.dir.Condemn(fmt.Sprintf("disk %s is rolled back: boot %d was seen, this is %d", n.disk, known, n.boot.Load()))
 }

@@ -40,6 +40,9 @@ type health struct {
 	lateness lateness
 	hiccups  hiccups
 
+	// Written by the lease stream:
+	duplicates duplicates
+
 	// Written by checkLeaderships:
 	lacksLease atomic.Bool // the process has had no lease at the last check
 }

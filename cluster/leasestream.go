@@ -109,9 +109,12 @@ func (s *leaseStream) Take(r *shoalpb.LeaseReply) error {
 	case r.Reason != "":
 		s.lease.Fail(r.Reason)
 	}
+	if r.Twin != "" {
+		s.n.health.duplicates.note(r.Twin)
+	}
 	if r.Twin != "" && time.Since(s.duplicateLogged) > time.Minute {
 		s.duplicateLogged = time.Now()
-		s.n.log.Error("duplicate node-id: another process uses this node's id, and is refused until it gets its own", "this", s.n.rpcAddr, "other", r.Twin)
+		s.n.log.Error("duplicate node-id: another process uses this node's id, and is refused. It is a copy of this machine, or needs an id of its own", "this", s.n.rpcAddr, "other", r.Twin)
 	}
 	if r.Visible > 0 {
 		s.lease.Told(r.Term, r.Visible)

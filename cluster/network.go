@@ -41,9 +41,10 @@ func (n *Node) openPool(codec compat.Codec) {
 
 // servePeers starts gossip, and answers the calls of other nodes from now on.
 func (n *Node) servePeers(codec compat.Codec) error {
-	n.server = grpc.NewServer(append(raftnet.ServerOptions(n.config.NodeID, n.lifecycle.clusterID, n.trust.Server()), grpc.ForceServerCodecV2(codec))...)
+	options := append(raftnet.ServerOptions(n.config.NodeID, n.lifecycle.clusterID, n.trust.Server()), grpc.ForceServerCodecV2(codec))
+	n.server = grpc.NewServer(append(options, n.arrival.serverOptions()...)...)
 	n.mux = raftnet.NewMux(string(n.self), n.lifecycle.clusterID, n.pool, n.server, n.log)
-	n.mux.CheckBoots(raftnet.Boots{Own: n.boot.Load, Told: n.announcedBoot.Load, Known: n.view.KnownBoot, RolledBack: n.condemnRolledBack})
+	n.mux.CheckBoots(raftnet.Boots{Own: n.boot.Load, Told: n.announcedBoot.Load, Known: n.view.KnownBoot, RolledBack: func(known uint64) { _ = n.superseded(known) }})
 	n.mux.CheckEnds(raftnet.Ends{Own: n.logEnd, Led: n.ledTo, Short: n.suspectRollback})
 	n.birth = birth.New(n.birthConfig())
 	callpb.Register(n.server, &peerServer{n: n})
@@ -162,6 +163,10 @@ func (n *Node) knownProcess(node string) (disk string, boot uint64) {
 
 // knownAddress returns the address that the directory has for a node.
 func (n *Node) knownAddress(node string) (addr string, ok bool) {
+	if n.arrival.waits.Load() { // the directory is not open
+		addr, ok = n.arrival.former.Others[node]
+		return addr, ok
+	}
 	n.view.Read(func(d *routing.Machine) {
 		x, known := d.Node(node)
 		addr, ok = x.Info.GetRpcAddr(), known && x.Info.GetRpcAddr() != ""
@@ -172,6 +177,9 @@ func (n *Node) knownAddress(node string) (addr string, ok bool) {
 // meta is what this node tells others about itself by gossip.
 func (n *Node) meta() gossip.Meta {
 	stays := !n.lifecycle.hasSteppedDown() && !n.health.isUnfitToLead()
+	if n.arrival.waits.Load() {
+		return gossip.Meta{Node: n.config.NodeID, Disk: n.disk, ClusterID: n.lifecycle.clusterID(), RPCAddr: n.rpcAddr, Draining: true, Waits: true}
+	}
 	return gossip.Meta{
 		Node: n.config.NodeID, Disk: n.disk, ClusterID: n.lifecycle.clusterID(), RPCAddr: n.rpcAddr, Boot: n.boot.Load(),
 		Expect: n.config.BootstrapExpect, Shards: n.config.Shards, Draining: !stays || n.health.slower.Load() || n.health.lacksLease.Load(),

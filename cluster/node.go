@@ -70,6 +70,7 @@ type Node struct {
 	firstBoot      uint64        // boot number of the first process of this run
 	boot           atomic.Uint64 // boot number of the latest process; it is fsynced
 	announcedBoot  atomic.Uint64 // the highest boot number of this disk that other nodes may know
+	arrival        arrival
 
 	// The network (network.go).
 	trust         *trust.Trust
@@ -189,6 +190,7 @@ func (n *Node) open() (err error) {
 	n.self = raft.ServerID(n.config.NodeID + "/" + n.disk)
 	codec := compat.Codec{CodecV2: raftnet.Counting(n.metrics.Sent, n.metrics.SentBytes), Format: n.view.Format}
 	n.openPool(codec)
+	n.noteArrival(id)
 	if err := n.openServices(); err != nil {
 		return err
 	}
@@ -225,6 +227,7 @@ func (n *Node) openServices() (err error) {
 	n.Reporter = report.New(report.Config{
 		DiskID: n.disk, Boot: n.firstBoot, Build: n.config.Build, Log: n.log, Ready: n.Ready, Disk: diskStatus{n.health, n.logs, n.config.freeBytes}, Clocks: n.clocks,
 		Members: others.Members, Listeners: n.config.Listeners, CutLinks: n.cutLinks, DiskShrunk: n.health.gauge.hasFallen, Hiccups: n.health.hiccups.recent,
+		Duplicates: n.health.duplicates.recent,
 	}, n.Links, n.control, &n.replicas)
 	n.Inventory = report.NewInventory(n.Links, n.log)
 	n.Questions = report.NewQuestions(n.config.Answer, n.Links.Peers)

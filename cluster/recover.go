@@ -81,7 +81,7 @@ type stoppedDisk struct {
 }
 
 func openStoppedDisk(path, node string, log *slog.Logger) (d stoppedDisk, err error) {
-	if d.dir, err = storage.Open(path, storage.Options{NodeID: node, Logger: log}); err != nil {
+	if d.dir, err = storage.Open(path, storage.Options{NodeID: node, Logger: log, Salvage: true}); err != nil {
 		return d, err
 	}
 	if d.logs, err = d.dir.OpenLog(storage.LogOptions{}); err != nil {

@@ -9,11 +9,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cluster/raftnet"
 	"github.com/shoalmq/shoal/cluster/task"
 	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/storage"
 )
 
 // TestRecover loses two of three nodes for good and makes a cluster of the third.
@@ -218,5 +220,40 @@ func TestRecoverWithLostShards(t *testing.T) {
 			})
 		}
 		c.placed(1, 1, "n4")
+	})
+}
+
+// TestRecoverFromMarkedDisks: a mark, also in a directory that was set aside, does not keep a recovery from sound files.
+func TestRecoverFromMarkedDisks(t *testing.T) {
+	skipIfShort(t)
+	worldtest.Run(t, func(t *testing.T) {
+		c := newCluster(t, 3, 1)
+		sub, pub := newDevice(c, "sub"), newDevice(c, "pub")
+		sub.subscribes("a", 1, "n2")
+		sub.hangUp()
+		pub.publishes("a", 1, "a row that can be found", "n1")
+		pub.hangUp()
+		c.settled()
+		c.must(c.node("n1").replicas.Get(1).Checkpoints.Write())
+		_ = c.node("n1").dir.Condemn("a row is damaged")
+		_ = c.node("n2").superseded(9)
+		_ = c.node("n3").dir.Condemn("a flush has failed")
+		c.kill(c.names...)
+		flip(t, filepath.Join(c.path("n1"), "state-1.db"))
+		aside, err := storage.MoveAside(c.path("n3"), time.Now(), "a flush has failed")
+		c.must(err)
+
+		if _, err := PlanRecovery(aside, nil, c.path("n1")); err == nil || !strings.Contains(err.Error(), "state-1.db") {
+			t.Errorf("with a damaged file: %v", err)
+		}
+		if _, err := PlanRecovery(c.path("n2"), nil, aside); err != nil {
+			t.Error(err)
+		}
+		if r, err := Recover(aside, nil, c.path("n2")); err != nil || len(r.Kept) != 1 {
+			t.Fatalf("recovered %+v: %v", r, err)
+		}
+		c.changes = append(c.changes, func(config *Config) { config.DataDir = aside })
+		eventually(t, "n3 is ready", c.start("n3").Ready)
+		sub.gets("n3", "a row that can be found")
 	})
 }

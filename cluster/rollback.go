@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"sync"
@@ -16,8 +17,27 @@ import (
 // notice, because they know how many log entries the disk had (raftnet.Ends). A server
 // that hears this takes no part in the group until the group's leader has answered. Only
 // the leader knows for certain: it knows which replicas were deleted and made anew, and
-// another replica may be behind. If the leader confirms the loss, the disk is condemned,
+// another replica may be behind. If the leader confirms the loss, the disk is outdated,
 // like one whose boot number has fallen.
+
+var errOutdated = errors.New("this data directory is outdated, and is kept as it is")
+
+// outdate stops the node, because a process with its disk has done what the disk does not know. The files are sound, so
+// a recovery may use them. The next start replaces the disk if the cluster can do without it.
+func (n *Node) outdate(reason string) error {
+	err := fmt.Errorf("%w: %s", errOutdated, reason)
+	if n.Live() == nil {
+		_ = n.dir.SetOutdated(reason) // a failed write ends the node too
+		n.fatal(err)
+	}
+	return err
+}
+
+// superseded calls outdate because another node knows this boot of the disk, which the disk has never announced.
+func (n *Node) superseded(known uint64) error {
+	return n.outdate(fmt.Sprintf("disk %s is rolled back, or a copy of it has taken its place: the cluster knows its start number %d, and this process has %d",
+		n.disk, known, n.boot.Load()))
+}
 
 // suspicions has the groups in which this disk may have lost entries. Safe for concurrent use.
 type suspicions struct {
@@ -101,7 +121,7 @@ func (n *Node) runRollbackChecks(ctx context.Context) {
 			case err != nil:
 				n.log.Debug("could not ask the group's leader to check this disk", "group", raftgroup.Name(id), "err", err)
 			case known > n.logEnd(id):
-				_ = n.dir.Condemn(fmt.Sprintf("disk %s is rolled back: %s ends at %d, and the disk is known to have had %d committed entries (first noticed by %s)",
+				_ = n.outdate(fmt.Sprintf("disk %s is rolled back: %s ends at %d, and the disk is known to have had %d committed entries (first noticed by %s)",
 					n.disk, raftgroup.Name(id), n.logEnd(id), known, s.peer))
 				return
 			default:

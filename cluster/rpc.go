@@ -32,6 +32,9 @@ func (s *peerServer) Lease(stream grpc.BidiStreamingServer[shoalpb.LeaseRequest,
 }
 
 func (s *peerServer) Announce(ctx context.Context, r *shoalpb.AnnounceRequest) (*shoalpb.AnnounceReply, error) {
+	if r.CallBack {
+		s.n.callBack(r)
+	}
 	return s.n.control.AcceptAnnounce(ctx, r), nil
 }
 

@@ -11,7 +11,7 @@ import (
 // fatal stops the node for good. Fatal reports the first cause.
 func (n *Node) fatal(err error) {
 	var bad *storage.BadDiskError
-	if errors.As(err, &bad) {
+	if errors.As(err, &bad) || errors.Is(err, errOutdated) {
 		err = fmt.Errorf("%w. Start this node again: it then gets its data from the other nodes, or says why it cannot", err)
 	}
 	n.log.Error("the node stops after an error", "err", err)
@@ -51,6 +51,7 @@ func (n *Node) Drain() { n.lifecycle.drain() }
 // groups, network, disk. Connections that are still open are closed with an error.
 func (n *Node) Close(ctx context.Context) error {
 	n.lifecycle.drain()
+	n.arrival.stopsInOrder.Store(true)
 	if p := n.Links.Process(); p != nil {
 		p.LoseClients(errStopping)
 		retiring, cancel := context.WithTimeout(ctx, retireTimeout)
@@ -107,6 +108,7 @@ func (n *Node) stopAll() error {
 		errs = append(errs, n.logs.Close())
 	}
 	if n.dir != nil {
+		n.recordStop()
 		errs = append(errs, n.dir.Close())
 	}
 	if n.fencing != nil { // last: when it closes, agents conclude that the process has ended

@@ -1673,7 +1673,13 @@ type AnnounceRequest struct {
 	// look: nothing is announced, known_boot is asked for. An older build announces.
 	Look bool `protobuf:"varint,3,opt,name=look,proto3" json:"look,omitempty"`
 	// resumes is that of NodeUp.
-	Resumes       uint64 `protobuf:"varint,4,opt,name=resumes,proto3" json:"resumes,omitempty"`
+	Resumes uint64 `protobuf:"varint,4,opt,name=resumes,proto3" json:"resumes,omitempty"`
+	// machine, with look, names the addresses of the asking machine for operators.
+	Machine string `protobuf:"bytes,5,opt,name=machine,proto3" json:"machine,omitempty"`
+	// elsewhere, with look: the disk's last process ran on another machine, and may still do so.
+	Elsewhere bool `protobuf:"varint,6,opt,name=elsewhere,proto3" json:"elsewhere,omitempty"`
+	// call_back, with look: the process does not know whether others reach it at its node's address.
+	CallBack      bool `protobuf:"varint,7,opt,name=call_back,json=callBack,proto3" json:"call_back,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1734,6 +1740,27 @@ func (x *AnnounceRequest) GetResumes() uint64 {
 		return x.Resumes
 	}
 	return 0
+}
+
+func (x *AnnounceRequest) GetMachine() string {
+	if x != nil {
+		return x.Machine
+	}
+	return ""
+}
+
+func (x *AnnounceRequest) GetElsewhere() bool {
+	if x != nil {
+		return x.Elsewhere
+	}
+	return false
+}
+
+func (x *AnnounceRequest) GetCallBack() bool {
+	if x != nil {
+		return x.CallBack
+	}
+	return false
 }
 
 type AnnounceReply struct {
@@ -6252,13 +6279,16 @@ const file_peer_proto_rawDesc = "" +
 	"\x04twin\x18\n" +
 	" \x01(\tR\x04twin\x12\x18\n" +
 	"\asettled\x18\v \x01(\x04R\asettled\x12\x14\n" +
-	"\x05fence\x18\f \x01(\x04R\x05fence\"r\n" +
+	"\x05fence\x18\f \x01(\x04R\x05fence\"\xc7\x01\n" +
 	"\x0fAnnounceRequest\x12\x12\n" +
 	"\x04info\x18\x01 \x01(\fR\x04info\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x02 \x01(\tR\tclusterId\x12\x12\n" +
 	"\x04look\x18\x03 \x01(\bR\x04look\x12\x18\n" +
-	"\aresumes\x18\x04 \x01(\x04R\aresumes\"\x8f\x02\n" +
+	"\aresumes\x18\x04 \x01(\x04R\aresumes\x12\x18\n" +
+	"\amachine\x18\x05 \x01(\tR\amachine\x12\x1c\n" +
+	"\telsewhere\x18\x06 \x01(\bR\telsewhere\x12\x1b\n" +
+	"\tcall_back\x18\a \x01(\bR\bcallBack\"\x8f\x02\n" +
 	"\rAnnounceReply\x12\x1d\n" +
 	"\n" +
 	"not_leader\x18\x01 \x01(\bR\tnotLeader\x12\x16\n" +

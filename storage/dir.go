@@ -23,6 +23,9 @@ type Options struct {
 	NodeID string
 	// MayRename lets NodeID replace the name of a directory that is unbound (Identity.IsUnbound).
 	MayRename bool
+	// Salvage opens a directory although a failed write or a node has marked it as bad, if Verify finds nothing else.
+	// BeginRecovery removes the mark.
+	Salvage bool
 	// ReserveBytes is the minimum size of the log file. OpenLog reserves the space.
 	ReserveBytes int64
 	// SpareBytes is the disk space that must stay free while a copy of a state is sent or received.
@@ -122,6 +125,11 @@ func (d *Dir) load() error {
 	if err := checkIdentity(d.path, id, d.opt); err != nil {
 		return err
 	}
+	if d.opt.Salvage {
+		if err := checkSalvageable(d.path); err != nil {
+			return err
+		}
+	}
 	d.id, d.disk = id, id.DiskID
 	d.isRaised.Store(id.Format >= partsFormat)
 	if err := removeLeftovers(d.path, &id); err != nil || id.NodeID == d.opt.NodeID {
@@ -147,9 +155,10 @@ func Check(path string, o Options) error {
 
 func checkIdentity(path string, id Identity, o Options) error {
 	if id.NodeID != o.NodeID && !(o.MayRename && id.IsUnbound()) {
-		return fmt.Errorf("%s %w: %q, not %q; a new node needs a data directory of its own", path, ErrOtherNode, id.NodeID, o.NodeID)
+		return fmt.Errorf("%s %w: %q, not %q. If that node has only got another address, keep its node-id, as `shoal init --move` does. "+
+			"A new node needs a data directory of its own", path, ErrOtherNode, id.NodeID, o.NodeID)
 	}
-	if reason := durable.ReadTaint(path); reason != "" {
+	if reason := durable.ReadTaint(path); reason != "" && !o.Salvage {
 		return durable.BadDisk(filepath.Join(path, durable.TaintName), "%s", reason)
 	}
 	for _, name := range id.Files {
@@ -292,14 +301,23 @@ func (d *Dir) SetBirth(clusterID string, shards int) error {
 	})
 }
 
-// BeginRecovery is like SetBirth, but no node may use the disk until EndRecovery. It withdraws the promise.
+// BeginRecovery is like SetBirth, but no node may use the disk until EndRecovery. It forgets what the former cluster
+// has said of the disk, and withdraws the promise.
 func (d *Dir) BeginRecovery(clusterID string, shards int) error {
-	return d.updateIdentity(func(id *Identity) {
+	err := d.updateIdentity(func(id *Identity) {
 		if id.ClusterID != clusterID {
 			id.Former = strings.TrimSpace(id.Former + " " + id.ClusterID)
 		}
 		id.ClusterID, id.Shards, id.Promise, id.Recovering = clusterID, shards, nil, true
+		id.Place, id.Outdated, id.Copied = Place{}, "", ""
 	})
+	if err != nil {
+		return err
+	}
+	if err := os.Remove(filepath.Join(d.path, durable.TaintName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return durable.SyncDir(d.path)
 }
 
 // EndRecovery durably records that the recovery is complete.

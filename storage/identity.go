@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/shoalmq/shoal/storage/durable"
@@ -43,6 +44,24 @@ type Identity struct {
 	// Files lists the files that the directory must hold. If one is missing, the disk is bad:
 	// without the file the node would forget votes or entries.
 	Files []string `json:"files"`
+	// Place is where the cluster has last accepted a process of this disk.
+	Place Place `json:"place,omitzero"`
+	// Outdated, if not empty, says how it became known that this disk lacks what a process with its DiskID has done.
+	// Its files are sound, but it must not vote again.
+	Outdated string `json:"outdated,omitempty"`
+	// Copied, if not empty, says how it became known that this is a copy, and that the original goes on.
+	Copied string `json:"copied,omitempty"`
+}
+
+// Place lets a process notice that its disk may be a copy of one that is in use. It is zero for a cluster of one node.
+type Place struct {
+	// Addr is the address that the process has advertised, and Machine has the IP addresses of its machine.
+	Addr    string `json:"addr"`
+	Machine string `json:"machine"`
+	// Others has the addresses of the other nodes, by name.
+	Others map[string]string `json:"others"`
+	// Stopped says that the process has stopped in order.
+	Stopped bool `json:"stopped,omitempty"`
 }
 
 // ReadIdentity returns the identity of the data directory at path. The rest of the directory
@@ -62,6 +81,7 @@ func newIdentity(nodeID string) Identity {
 func (id Identity) clone() Identity {
 	id.Promise = slices.Clone(id.Promise)
 	id.Files = slices.Clone(id.Files)
+	id.Place.Others = maps.Clone(id.Place.Others)
 	return id
 }
 
@@ -90,4 +110,19 @@ func decodeIdentity(file string, b []byte) (Identity, error) {
 		return id, durable.BadDisk(file, "fields are missing")
 	}
 	return id, nil
+}
+
+// SetPlace durably records Identity.Place.
+func (d *Dir) SetPlace(p Place) error {
+	return d.updateIdentity(func(id *Identity) { id.Place = p })
+}
+
+// SetOutdated durably records Identity.Outdated.
+func (d *Dir) SetOutdated(reason string) error {
+	return d.updateIdentity(func(id *Identity) { id.Outdated = reason })
+}
+
+// SetCopied durably records Identity.Copied.
+func (d *Dir) SetCopied(reason string) error {
+	return d.updateIdentity(func(id *Identity) { id.Copied = reason })
 }

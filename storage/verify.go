@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -22,7 +23,10 @@ func Verify(path string, report func(file, problem string)) error {
 		return fmt.Errorf("verify: %w", err)
 	}
 	defer lock.Close()
+	return verifyLocked(path, report)
+}
 
+func verifyLocked(path string, report func(file, problem string)) error {
 	if reason := durable.ReadTaint(path); reason != "" {
 		report(durable.TaintName, reason)
 	}
@@ -52,6 +56,20 @@ func Verify(path string, report func(file, problem string)) error {
 		}
 	}
 	return nil
+}
+
+// checkSalvageable returns the first damage of a tainted directory. The files of long queues do not count: a recovery
+// takes them from other disks, or loses only their messages.
+func checkSalvageable(path string) (damage error) {
+	if durable.ReadTaint(path) == "" {
+		return nil
+	}
+	err := verifyLocked(path, func(file, problem string) {
+		if damage == nil && file != durable.TaintName && filepath.Dir(file) == "." {
+			damage = durable.BadDisk(filepath.Join(path, file), "%s", problem)
+		}
+	})
+	return cmp.Or(err, damage)
 }
 
 // verifyFile checks a file if it is a log or a state file, and the parts of a state file.

@@ -3,6 +3,7 @@ package control
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/routing"
@@ -24,14 +25,17 @@ func (n *Controller) AcceptAnnounce(ctx context.Context, req *shoalpb.AnnounceRe
 		unborn, refusal = d.ClusterID() == "", d.Refuse(info)
 	})
 	server := info.Node + "/" + info.Disk
+	known, isUp := n.processOf(info.Node)
 	switch own := n.peers.Cluster(); {
 	case unborn:
 		return &shoalpb.AnnounceReply{NotLeader: true} // the leader is about to create the cluster
 	case req.ClusterId != own:
 		return &shoalpb.AnnounceReply{Error: fmt.Sprintf("this node belongs to cluster %s, but the others belong to cluster %s", req.ClusterId, own)}
 	case req.Look:
-		return &shoalpb.AnnounceReply{KnownBoot: n.view.KnownBoot(server), Version: n.view.Format()}
-	case refusal.Twin != "" && n.isDuplicateNode(ctx, info):
+		return n.answerLook(ctx, info, req)
+	case isUp && known.Disk == info.Disk && known.Boot == info.Boot && known.RpcAddr != info.RpcAddr:
+		return &shoalpb.AnnounceReply{Error: fmt.Sprintf("disk %s is rolled back: the process at %s has taken boot %d first", info.Disk, known.RpcAddr, info.Boot), BadDisk: true}
+	case refusal.Twin != "" && n.isDuplicateNode(ctx, info.Node, info.RpcAddr):
 		return &shoalpb.AnnounceReply{Error: fmt.Sprintf("duplicate node-id %s: this process (%s) is refused, because the one at %s uses that id", info.Node, info.RpcAddr, refusal.Twin), Wait: true, Twice: true}
 	case refusal.Reason != "":
 		return &shoalpb.AnnounceReply{Error: refusal.Reason, Wait: refusal.Wait, MinBoot: refusal.MinBoot, BadDisk: refusal.BadDisk, Removed: refusal.Removed}
@@ -43,6 +47,45 @@ func (n *Controller) AcceptAnnounce(ctx context.Context, req *shoalpb.AnnounceRe
 		return &shoalpb.AnnounceReply{NotLeader: true}
 	}
 	return &shoalpb.AnnounceReply{Error: refused, Wait: refused != ""} // the next call gets the details of the refusal
+}
+
+// lookPatience is how long a look waits for a sign of life. It is shorter than the time for which nodes wait for an answer.
+const lookPatience = time.Second
+
+// answerLook tells a process, before it announces a boot, what is known of its disk. If the former process of that
+// disk counts as up, that one either renews its lease or is declared down. A restart on the same machine need not wait for
+// either once the former process's stream has closed.
+func (n *Controller) answerLook(parent context.Context, info *shoalpb.NodeInfo, req *shoalpb.AnnounceRequest) *shoalpb.AnnounceReply {
+	reply, s := &shoalpb.AnnounceReply{Version: n.view.Format()}, n.leases.Load()
+	if s == nil && req.Machine != "" {
+		return &shoalpb.AnnounceReply{NotLeader: true}
+	}
+	mayLive := func() bool {
+		former, isUp := n.processOf(info.Node)
+		return isUp && former.Disk == info.Disk && (req.Elsewhere || s.hasStream(info.Node))
+	}
+	ctx, cancel := context.WithTimeout(parent, lookPatience)
+	defer cancel()
+	switch former, _ := n.processOf(info.Node); {
+	case req.Machine == "" || !mayLive(): // an older build would not heed the answer
+	case s.awaitRenewalWhile(ctx, info.Node, mayLive):
+		s.noteDuplicate(info.Node, req.Machine)
+		reply.Wait, reply.Twice = true, true
+		reply.Error = fmt.Sprintf("this data directory is a copy: node %s runs with the original at %s", info.Node, former.RpcAddr)
+	case mayLive():
+		reply.Wait, reply.Error = true, fmt.Sprintf("the former process of node %s, at %s, does not count as down yet", info.Node, former.RpcAddr)
+	}
+	reply.KnownBoot = n.view.KnownBoot(info.Node + "/" + info.Disk)
+	return reply
+}
+
+// processOf returns the latest process of a node, nil if there is none.
+func (n *Controller) processOf(node string) (info *shoalpb.NodeInfo, isUp bool) {
+	n.view.Read(func(d *routing.Machine) {
+		x, _ := d.Node(node)
+		info, isUp = x.Info, x.Up
+	})
+	return info, isUp
 }
 
 // forwardAnnounce answers an Announce on a node that does not lead the directory. If the leader has
@@ -62,13 +105,26 @@ func (n *Controller) forwardAnnounce(ctx context.Context, leader, from string, r
 // isDuplicateNode reports whether the process that is up with the same node id and another disk is
 // really alive, and did not just die. If it is alive, it learns of the second process with its next
 // lease.
-func (n *Controller) isDuplicateNode(ctx context.Context, info *shoalpb.NodeInfo) bool {
+func (n *Controller) isDuplicateNode(ctx context.Context, node, addr string) bool {
 	s := n.leases.Load()
-	if s == nil || !s.awaitRenewal(ctx, info.Node) {
+	if s == nil || !s.awaitRenewal(ctx, node) {
 		return false
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.duplicateAddrs[info.Node] = info.RpcAddr
+	s.noteDuplicate(node, addr)
 	return true
+}
+
+func (n *Controller) isUp(node string) bool {
+	_, isUp := n.processOf(node)
+	return isUp
+}
+
+// checkVacant returns an error if a process of a node is alive. Another process of that node may then not give up its
+// disk: with an empty one it would take the node's place at the next chance.
+func (n *Controller) checkVacant(ctx context.Context, node string) error {
+	process, isUp := n.processOf(node)
+	if s := n.leases.Load(); isUp && s != nil && s.awaitRenewalWhile(ctx, node, func() bool { return s.hasStream(node) && n.isUp(node) }) {
+		return fmt.Errorf("another process runs as node %s, at %s: stop one of the two", node, process.RpcAddr)
+	}
+	return nil
 }

@@ -58,6 +58,7 @@ type leaseServer struct {
 type lastRenewal struct {
 	at         time.Duration
 	hasClients bool // the node was serving clients
+	from       *leaseStream
 }
 
 type renewal struct {
@@ -145,7 +146,7 @@ func (s *leaseServer) handleRequest(r *shoalpb.LeaseRequest, from *leaseStream) 
 		}
 	}
 	if r.Renew && !r.Over { // with Over set, the request only asks whether the process is fenced
-		s.recordRenewal(r.Node, lastRenewal{task.BootTime(), r.Clients})
+		s.recordRenewal(r.Node, lastRenewal{task.BootTime(), r.Clients, from})
 	}
 	s.mu.Unlock()
 	s.broadcast()
@@ -175,19 +176,34 @@ func (s *leaseServer) revokeLease(m lease.Member) (gone bool) {
 	return s.table.Dismiss(now, now+2*peers.AskTimeout, m)
 }
 
+// hasStream reports whether the stream of a node's latest renewal is open.
+func (s *leaseServer) hasStream(node string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	_, isOpen := s.streams[s.renewals[node].from]
+	return isOpen
+}
+
+// noteDuplicate tells a node, with its next lease, where another process uses its id.
+func (s *leaseServer) noteDuplicate(node, addr string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.duplicateAddrs[node] = addr
+}
+
 // awaitRenewal waits until a node that counts as up renews its lease, and returns true. If the node is
 // declared down meanwhile, it returns false. This detects a node that died a moment ago.
 func (s *leaseServer) awaitRenewal(ctx context.Context, node string) (heard bool) {
+	return s.awaitRenewalWhile(ctx, node, func() bool { return s.n.isUp(node) })
+}
+
+// awaitRenewalWhile is awaitRenewal, but returns false as soon as mayLive does.
+func (s *leaseServer) awaitRenewalWhile(ctx context.Context, node string, mayLive func() bool) (heard bool) {
 	for began := task.BootTime(); ctx.Err() == nil; task.Pause(ctx, peers.RetryDelay) {
 		s.mu.Lock()
 		heard = s.renewals[node].at > began
 		s.mu.Unlock()
-		up := false
-		s.g.Read(func(m *routing.Machine) {
-			n, _ := m.Node(node)
-			up = n.Up
-		})
-		if heard || !up {
+		if heard || !mayLive() {
 			return heard
 		}
 	}

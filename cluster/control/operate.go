@@ -131,6 +131,9 @@ func (n *Controller) runCommand(ctx context.Context, g routing.Replica, req *sho
 	}
 	switch req.Command {
 	case "":
+		if err := n.checkVacant(ctx, req.Node); err != nil {
+			return "", err
+		}
 		return "every group has a quorum without it", n.checkQuorumWithout(ctx, g, req.Node)
 	case "drain":
 		set.Drained = true

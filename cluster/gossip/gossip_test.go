@@ -346,7 +346,7 @@ func TestMeta(t *testing.T) {
 			Node: "n" + strings.ReplaceAll(text.Draw(t, "node"), "/", ""), Disk: text.Draw(t, "disk"), ClusterID: text.Draw(t, "cluster"),
 			RPCAddr: text.Draw(t, "addr"), Boot: rapid.Uint64().Draw(t, "boot"), Expect: rapid.IntRange(0, 15).Draw(t, "expect"),
 			Shards: rapid.IntRange(0, 1024).Draw(t, "shards"), Format: rapid.IntRange(0, 9).Draw(t, "format"),
-			Draining: rapid.Bool().Draw(t, "draining"), Stays: rapid.Bool().Draw(t, "stays"), Low: rapid.Bool().Draw(t, "low"),
+			Draining: rapid.Bool().Draw(t, "draining"), Stays: rapid.Bool().Draw(t, "stays"), Waits: rapid.Bool().Draw(t, "waits"), Low: rapid.Bool().Draw(t, "low"),
 			Stalls: rapid.Bool().Draw(t, "stalls"), Hangs: rapid.Bool().Draw(t, "hangs"),
 			Commit: time.Duration(rapid.IntRange(0, 100_000).Draw(t, "commit")) * time.Millisecond,
 		}
@@ -357,9 +357,9 @@ func TestMeta(t *testing.T) {
 		if got, err := decodeMeta(append(b, 1, 2)); err != nil || got != m { // a later program adds fields
 			t.Fatalf("got %+v, %v, want %+v", got, err, m)
 		}
-		m.Low, m.Stalls, m.Hangs, m.Commit, m.Stays = false, false, false, 0, false
+		m.Low, m.Stalls, m.Hangs, m.Commit, m.Stays, m.Waits = false, false, false, 0, false, false
 		b, _ = m.encode()
-		old := b[:len(b)-5] // an earlier program did not tell of its disk
+		old := b[:len(b)-6] // an earlier program did not tell of its disk
 		if got, err := decodeMeta(old); err != nil || got != m {
 			t.Fatalf("of an earlier program: got %+v, %v, want %+v", got, err, m)
 		}

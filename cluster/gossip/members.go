@@ -184,7 +184,7 @@ func (t *table) remove(n *memberlist.Node) {
 // process first.
 func (t *table) addresses(node string) (addrs []string) {
 	for _, e := range t.live() {
-		if e.meta.Node == node && e.meta.RPCAddr != "" {
+		if e.meta.Node == node && e.meta.RPCAddr != "" && !e.meta.Waits {
 			addrs = slices.Insert(addrs, 0, e.meta.RPCAddr)
 		}
 	}

@@ -31,6 +31,9 @@ type Meta struct {
 	Draining bool
 	// Stays means that the node takes clients, although it may be Draining. Older builds do not send it.
 	Stays bool
+	// Waits means that the process may be a copy of one that runs, so RPCAddr is not in the address book. Older builds
+	// do not send it.
+	Waits bool
 	// Low means that the node's disk has no space for new messages. Older builds do not send it.
 	Low bool
 	// Stalls means that a write to the node's disk is taking long. Hangs means that it has taken so
@@ -52,7 +55,7 @@ func (m Meta) encode() ([]byte, error) {
 		b = binary.AppendUvarint(b, uint64(len(s)))
 		b = append(b, s...)
 	}
-	for _, v := range []uint64{m.Boot, uint64(m.Expect), uint64(m.Shards), uint64(m.Format), flag(m.Draining), flag(m.Low), flag(m.Stalls), flag(m.Hangs), uint64(m.Commit.Milliseconds()), flag(m.Stays)} {
+	for _, v := range []uint64{m.Boot, uint64(m.Expect), uint64(m.Shards), uint64(m.Format), flag(m.Draining), flag(m.Low), flag(m.Stalls), flag(m.Hangs), uint64(m.Commit.Milliseconds()), flag(m.Stays), flag(m.Waits)} {
 		b = binary.AppendUvarint(b, v)
 	}
 	if most := metaBytes - max(0, clusterIDBytes-len(m.ClusterID)); len(b) > most {
@@ -75,6 +78,15 @@ func flag(b bool) uint64 {
 		return 1
 	}
 	return 0
+}
+
+// readFlags reads flags that older builds leave out, and returns the rest of b.
+func readFlags(b []byte, flags ...*bool) []byte {
+	for _, f := range flags {
+		v, k := binary.Uvarint(b)
+		*f, b = v != 0, b[max(k, 0):]
+	}
+	return b
 }
 
 var errBadMeta = errors.New("gossip metadata is truncated")
@@ -105,13 +117,9 @@ func decodeMeta(b []byte) (Meta, error) {
 	}
 	m.Boot, m.Expect, m.Shards, m.Format = numbers[0], int(numbers[1]), int(numbers[2]), int(numbers[3])
 	m.Draining = numbers[4] != 0
-	for _, later := range []*bool{&m.Low, &m.Stalls, &m.Hangs} {
-		v, k := binary.Uvarint(b)
-		*later, b = v != 0, b[max(k, 0):]
-	}
+	b = readFlags(b, &m.Low, &m.Stalls, &m.Hangs)
 	commit, k := binary.Uvarint(b)
-	stays, _ := binary.Uvarint(b[max(k, 0):])
-	m.Stays = stays != 0
+	readFlags(b[max(k, 0):], &m.Stays, &m.Waits)
 	m.Commit = time.Duration(min(commit, math.MaxInt32)) * time.Millisecond
 	if err := m.check(); err != nil {
 		return Meta{}, err

@@ -27,6 +27,8 @@ type Condition struct {
 	Shards  []ShardCondition
 	// Hiccups are those of the last hour, the oldest first.
 	Hiccups []Hiccup
+	// Duplicates are the addresses at which other processes try to be this node.
+	Duplicates []string
 }
 
 // Hiccup is a time in which a node could not serve, because it had no lease.
@@ -60,6 +62,9 @@ func (n *Reporter) Condition() Condition {
 		HasLease: n.view.Lease.IsValid(), CutLinks: n.cutLinks(), DiskLow: n.c.Disk.IsLow(), DiskBusy: n.c.Disk.Busy(), Dropped: countsByLabel(n.links.Dropped),
 	}
 	c.DiskShrunk = n.c.DiskShrunk != nil && n.c.DiskShrunk()
+	if n.c.Duplicates != nil {
+		c.Duplicates = n.c.Duplicates()
+	}
 	if n.c.Hiccups != nil {
 		c.Hiccups = n.c.Hiccups()
 	}

@@ -43,6 +43,8 @@ type Config struct {
 	DiskShrunk func() bool
 	// Hiccups, if not nil, returns Condition.Hiccups.
 	Hiccups func() []Hiccup
+	// Duplicates, if not nil, returns Condition.Duplicates.
+	Duplicates func() []string
 }
 
 // disk reports the state of this node's disk.

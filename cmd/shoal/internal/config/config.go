@@ -72,6 +72,8 @@ type Config struct {
 	Host, Zone string
 	// FencingSocket is the path of the socket for "shoal fencing-agent"; empty means none.
 	FencingSocket string
+	// MovedFrom is cluster.Config.MovedFrom.
+	MovedFrom string
 	// AdvertiseMQTT is the host:port that other nodes give to their clients; empty means
 	// none.
 	AdvertiseMQTT string

@@ -69,6 +69,7 @@ var keys = []key{
 	text("gossip-addr", "127.0.0.1:7946", "gossip listener (TCP and UDP)", checkAddress, func(c *Config) *string { return &c.GossipAddr }),
 	text("rpc-addr", "127.0.0.1:7947", "listener for raft and streams between nodes", checkAddress, func(c *Config) *string { return &c.RPCAddr }),
 	text("advertise-host", "", "host name or address at which other nodes reach this node (default: the host of rpc-addr)\nIf rpc-addr is on all interfaces, the default is node-id if that is set, else the host name", checkHostName, func(c *Config) *string { return &c.AdvertiseHost }),
+	text("moved-from", "", "former advertise-host of this node, where it runs no more (default: none)\nA majority of nodes that have new addresses and did not stop in order starts only with this", checkHostName, func(c *Config) *string { return &c.MovedFrom }),
 	text("host", "", "name of the machine that this node runs on, if nodes can share one (default: none)\nReplicas of a shard are placed on different machines if possible", checkHostOrZone, func(c *Config) *string { return &c.Host }),
 	text("zone", "", "zone of this node, such as a data centre (default: none)\nReplicas of a shard are placed in different zones if possible", checkHostOrZone, func(c *Config) *string { return &c.Zone }),
 	text("fencing-socket", "", "Unix socket for \"shoal fencing-agent\" (default: none)\nThe agent tells the cluster at once if this process is killed", checkOptionalSocketPath, func(c *Config) *string { return &c.FencingSocket }),

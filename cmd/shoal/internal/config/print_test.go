@@ -40,6 +40,7 @@ http-tls-key: "" # default
 gossip-addr: 127.0.0.1:7946 # default
 rpc-addr: 127.0.0.1:7947 # default
 advertise-host: 127.0.0.1 # default
+moved-from: "" # default
 host: "" # default
 zone: "" # default
 fencing-socket: "" # default

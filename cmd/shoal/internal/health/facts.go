@@ -39,6 +39,8 @@ type NodeFacts struct {
 	Connections   int
 	Disk          DiskFacts
 	Hiccups       Hiccups `json:",omitzero"`
+	// Duplicates are the addresses at which other processes try to be this node.
+	Duplicates []string `json:",omitempty"`
 	// Throttled is the part of the last minute in which a processor limit has held it back, from 0 to 1.
 	Throttled float64 `json:",omitempty"`
 	// CutLinks has the nodes to which it cannot connect, each with the node that relays, or "".

@@ -75,6 +75,7 @@ var situations = []struct {
 	{"host_at_risk", Healthy, "", func(f *Facts, _ *NodeFacts) { f.Layout.Risks = []Risk{{Kind: "host", Nodes: []string{"a", "b", "c"}}} }},
 	{"zone_at_risk", Healthy, "zone z", func(f *Facts, _ *NodeFacts) { f.Layout.Risks = []Risk{{"zone", "z", []string{"a", "b"}, nil, "b"}} }},
 	{"", Healthy, "", func(f *Facts, _ *NodeFacts) { f.Layout.Risks = []Risk{{Kind: "zone", Nodes: []string{"a", "b", "c"}}} }},
+	{"node_copied", Warning, "at 10.0.0.11, tries to be node a", func(_ *Facts, a *NodeFacts) { a.Duplicates = []string{"10.0.0.11"} }},
 	{"node_drained", Healthy, "c is drained", func(f *Facts, _ *NodeFacts) { f.Layout.Drained = []string{"c"} }},
 	{"link_cut", Warning, "c relays", func(f *Facts, a *NodeFacts) {
 		a.CutLinks, f.Nodes[1].CutLinks = map[string]string{"b": "c"}, map[string]string{"a": "c"}

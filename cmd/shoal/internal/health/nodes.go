@@ -3,6 +3,7 @@ package health
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -68,6 +69,16 @@ func uncheckedNodes(f *Facts) (list []Problem) {
 		}
 	}
 	return list
+}
+
+func copiedNode(n *NodeFacts) *Problem {
+	if len(n.Duplicates) == 0 {
+		return nil
+	}
+	return &Problem{
+		Summary: fmt.Sprintf("Another process, at %s, tries to be node %s. It is refused.", strings.Join(n.Duplicates, " and at "), n.Node),
+		Action:  "If that machine is a copy, switch it off. To make it a node of its own, give it its own node-id and an empty data directory.",
+	}
 }
 
 func nodesNotReady(f *Facts) []Problem {

@@ -32,6 +32,7 @@ func (s *Server) healthFacts() health.NodeFacts {
 	c := s.node.Reporter.Condition()
 	f := health.NodeFacts{
 		Node: s.config.NodeID, Time: time.Now(), HasLease: c.HasLease, ClockOffsets: c.ClockOffsets, CutLinks: map[string]string{},
+		Duplicates:  c.Duplicates,
 		Disk:        health.DiskFacts{FreeBytes: c.DiskFree, TotalBytes: max(c.DiskFree, durable.TotalBytes(s.config.DataDir)), IsFull: c.DiskLow, HasShrunk: c.DiskShrunk, BusyFor: c.DiskBusy},
 		Differences: s.agreement.Latest(), Certificates: s.expiringCertificates(), Listeners: s.listenerFacts(), FirstSeen: s.health.FirstSeen(),
 		LastBackup: s.lastBackup.Time(), NextStart: s.nextStart.failure(), Authorities: s.agingAuthorities(),

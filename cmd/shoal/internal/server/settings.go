@@ -33,7 +33,7 @@ func (s *Server) clusterConfig(memory int64) cluster.Config {
 	detection.Grace = c.FailureGrace
 	return cluster.Config{
 		NodeID: c.NodeID, DataDir: c.DataDir,
-		GossipAddr: c.GossipAddr, RPCAddr: c.RPCAddr, AdvertiseHost: c.AdvertiseHost,
+		GossipAddr: c.GossipAddr, RPCAddr: c.RPCAddr, AdvertiseHost: c.AdvertiseHost, MovedFrom: c.MovedFrom,
 		HTTPAddr: s.HTTPAddr(), MQTTAddr: cmp.Or(c.AdvertiseMQTT, s.MQTTAddr()),
 		Listeners: s.listeners.describe(s.publicAddr), Answer: s.answer,
 		Host: c.Host, Zone: c.Zone, FencingSocket: c.FencingSocket,

@@ -3,6 +3,7 @@ package servertest
 import (
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -44,6 +45,7 @@ type Cluster struct {
 
 	mu       sync.Mutex
 	machines []*Machine
+	copies   []*Machine
 }
 
 // Start starts a cluster, and waits until all its nodes are ready.
@@ -86,6 +88,26 @@ func (c *Cluster) AddMachine() *Machine {
 	}
 	m.MemoryBytes.Store(defaultMemoryBytes)
 	c.machines = append(c.machines, m)
+	return m
+}
+
+// CopyMachine returns a copy of a machine that is still off, with the same name and another address. It is not among Machines.
+func (c *Cluster) CopyMachine(of *Machine) *Machine {
+	const firstHost, hosts = 100, 50
+	disk := worldtest.NewDisk(c.t.TempDir())
+	time.Sleep(time.Nanosecond) // all other goroutines wait then, so the files do not change while they are copied
+	if err := os.CopyFS(disk.Dir(), os.DirFS(of.Disk.Dir())); err != nil {
+		c.t.Errorf("copy the disk of %s: %v", of, err)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	h := worldtest.Host(firstHost + len(c.copies)%hosts)
+	m := &Machine{
+		Name: of.Name, Host: h, Disk: disk, Flags: slices.Clone(of.Flags),
+		cluster: c, rand: rand.New(rand.NewPCG(uint64(h), c.options.Seed)), isFounder: of.isFounder,
+	}
+	m.MemoryBytes.Store(defaultMemoryBytes)
+	c.copies = append(c.copies, m)
 	return m
 }
 
@@ -153,7 +175,10 @@ func (c *Cluster) AwaitLeaders() {
 // Close ends all processes. If the test has failed, it prints the end of their logs.
 func (c *Cluster) Close() {
 	const shownBytes = 4 << 10
-	for _, m := range c.Machines() {
+	c.mu.Lock()
+	all := slices.Concat(c.machines, c.copies)
+	c.mu.Unlock()
+	for _, m := range all {
 		p := m.process.Swap(nil)
 		if p == nil {
 			continue

@@ -105,7 +105,7 @@ func (m *Machine) loadConfig() (*config.Config, error) {
 	}
 	var others []string
 	for _, other := range m.cluster.Machines() {
-		if other != m {
+		if other.Name != m.Name {
 			others = append(others, other.Host.Addr(GossipPort))
 		}
 	}

@@ -39,6 +39,7 @@ var acts = map[string]act{
 	"bad-files":  damageFiles,
 	"unflushed":  powerAfterSend,
 	"bad-flush":  failFlush,
+	"copy":       startCopy,
 }
 
 // outage returns an act that ends one node, and starts it again.

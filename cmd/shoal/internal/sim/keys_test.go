@@ -11,7 +11,7 @@ import (
 
 // undrawnKeys says for each key that no seed draws why that is so. A name that ends with * stands for all that begin with it.
 var undrawnKeys = map[string]string{
-	"it names a node, a file or an address": "node-id default-node-id base-dir data-dir gossip-addr rpc-addr advertise-* join bootstrap-expect " +
+	"it names a node, a file or an address": "node-id default-node-id base-dir data-dir gossip-addr rpc-addr advertise-* moved-from join bootstrap-expect " +
 		"listeners.name listeners.addr connectors.name histories.name",
 	"it changes how clients reach a node, not what they get": "mqtt-addr mqtts-addr ws-* wss-addr unix-socket* tls-* proxy-protocol-from forwarded-for-from " +
 		"listeners.ip-version listeners.protocol listeners.path listeners.origins listeners.mode listeners.tls* listeners.proxy-protocol-from",

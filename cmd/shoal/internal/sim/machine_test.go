@@ -84,7 +84,11 @@ func (w *world) start(m *machine) {
 
 // prepare gives a server what no flag can.
 func (w *world) prepare(p *servertest.Process, c *config.Config, env *server.Env) {
-	m := w.machines()[p.Machine.Host-1]
+	all := w.machines()
+	if int(p.Machine.Host) > len(all) { // a copy, which keeps its log to itself
+		return
+	}
+	m := all[p.Machine.Host-1]
 	c.QueueMemory = int64(w.queueMemory)
 	env.Log = io.MultiWriter(logWriter{w.History, p.Alive}, logWatcher{w, m})
 	env.Net.Step = func(ctx context.Context, what string) { w.step(ctx, m, what) }

@@ -41,6 +41,7 @@ func (p plan) String() string {
 func (p plan) run(t *testing.T, h *servertest.History) {
 	r := rand.New(rand.NewPCG(p.seed, 1))
 	h.Note("%v", p)
+	p.isSerial = p.overlap == 1
 	if p.has("tails") {
 		p.tails = tinyTails(p.seed)
 	}

@@ -31,6 +31,7 @@ type settings struct {
 	logEngine          string
 	strategy           string
 	overflow           string        // of the clients of limitedPort
+	isSerial           bool          // acts do not overlap
 	clockBehind        time.Duration // by so much all clocks are wrong at first
 	connector          *connectorRun // nil for none
 	tails              cluster.TailSizes

@@ -1,0 +1,186 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/shoalmq/shoal/cluster/peers"
+	"github.com/shoalmq/shoal/cluster/raftnet"
+	"github.com/shoalmq/shoal/cluster/task"
+	shoalpb "github.com/shoalmq/shoal/proto"
+	"github.com/shoalmq/shoal/storage"
+)
+
+// This file tells a restart from the start of a copy: see DESIGN.md.
+
+const (
+	// copyProofTime is for how long the original must go on renewing its lease until a disk counts as a copy for good. A
+	// slow link may still deliver the last renewals of a process that has ended.
+	copyProofTime = 10 * time.Second
+	// copyAskInterval is how often a refused process asks again. That keeps it in the list of problems.
+	copyAskInterval = time.Second
+)
+
+// arrival is how this process relates to the last one of its disk. noteArrival sets the fields that are not atomic.
+type arrival struct {
+	former storage.Place
+	// isElsewhere: the former process had another machine or address, so it may still run.
+	isElsewhere bool
+	// hasSameAddr: this process advertises the address of the former one.
+	hasSameAddr bool
+	// isExpected: something says that the former process has ended.
+	isExpected bool
+
+	waits        atomic.Bool // the process takes no part in any group yet
+	wasCalled    atomic.Bool // another node has reached it
+	isAccepted   atomic.Bool // the directory has had this process
+	placeDue     task.Signal // wakes recordPlace
+	stopsInOrder atomic.Bool
+}
+
+func (n *Node) noteArrival(id storage.Identity) {
+	a, former := &n.arrival, id.Place
+	a.former, a.hasSameAddr, a.placeDue = former, former.Addr == n.rpcAddr, task.NewSignal()
+	host, port := splitAddr(former.Addr)
+	ownHost, _ := splitAddr(n.rpcAddr)
+	listenHost, _ := splitAddr(n.config.RPCAddr)
+	sameMachine := host == ownHost && former.Machine == n.machineAddrs()
+	a.isElsewhere = len(former.Others) > 0 && !(sameMachine && (a.hasSameAddr || n.config.tryListen(net.JoinHostPort(listenHost, port)) == nil))
+	a.isExpected = former.Stopped || sameMachine || host == n.config.MovedFrom
+	a.waits.Store(id.Copied != "" || a.isElsewhere)
+}
+
+// isUnreached reports whether the advertised address may still lead to the former process's machine, and not to this one.
+func (a *arrival) isUnreached() bool { return a.isElsewhere && a.hasSameAddr && !a.wasCalled.Load() }
+
+// serverOptions make a server set wasCalled, if that matters.
+func (a *arrival) serverOptions() []grpc.ServerOption {
+	if !a.isUnreached() {
+		return nil
+	}
+	return []grpc.ServerOption{
+		grpc.ChainUnaryInterceptor(func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
+			a.wasCalled.Store(true)
+			return handle(ctx, req)
+		}),
+		grpc.ChainStreamInterceptor(func(srv any, s grpc.ServerStream, _ *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
+			a.wasCalled.Store(true)
+			return handle(srv, s)
+		}),
+	}
+}
+
+// callBack calls the node that has sent r at its advertised address, so that the sender learns whether that is its own.
+func (n *Node) callBack(r *shoalpb.AnnounceRequest) {
+	var info shoalpb.NodeInfo
+	if info.UnmarshalVT(r.Info) != nil || info.Node == n.config.NodeID {
+		return
+	}
+	n.pool.Redial(info.Node, raftnet.Data)
+	n.tasks.Run(func(parent context.Context) {
+		ctx, cancel := context.WithTimeout(parent, peers.AskTimeout)
+		defer cancel()
+		if peer, err := n.Links.Peers.Client(info.Node); err == nil {
+			_, _ = peer.Hello(ctx, &shoalpb.HelloRequest{Space: true}) // only its arrival matters
+		}
+	})
+}
+
+// awaitPlace returns when this process may open its replicas, and so vote.
+func (n *Node) awaitPlace(ctx context.Context) error {
+	if !n.arrival.waits.Load() {
+		return nil
+	}
+	if err := n.awaitTurn(ctx, n.firstBoot); err != nil {
+		return err
+	}
+	n.arrival.waits.Store(false)
+	n.updateMeta()
+	return nil
+}
+
+// awaitTurn asks the directory's leader until that has no objection to a boot of this disk: no other process of the disk
+// runs, and none has used the boot. While this process waits for its place, there may be no leader without it. It then
+// goes on after one failure detection, if something speaks for a restart.
+func (n *Node) awaitTurn(ctx context.Context, boot uint64) error {
+	a, said := &n.arrival, ""
+	say := func(level slog.Level, why string) {
+		if why != said {
+			said = why
+			n.log.Log(ctx, level, "waiting to be accepted by the cluster", "reason", why)
+			n.lifecycle.setPhase("waiting to be accepted by the cluster: " + why)
+		}
+	}
+	began, silence := task.BootTime(), n.view.Detection.Silence()
+	aloneAt, refusedAt := began+silence, time.Duration(0)
+	if a.former.Stopped && a.hasSameAddr {
+		aloneAt = began
+	}
+	for pause := peers.RetryDelay; ctx.Err() == nil && n.announcedBoot.Load() < boot; pause = min(2*pause, announceMaxDelay) {
+		asked, isElsewhere := task.BootTime(), a.isElsewhere && boot == n.firstBoot
+		reply, err := n.askAnnounce(ctx, &shoalpb.NodeInfo{Node: n.config.NodeID, Disk: n.disk, Boot: boot},
+			&shoalpb.AnnounceRequest{Look: true, Machine: n.machineAddrs(), Elsewhere: a.waits.Load() && !a.former.Stopped, CallBack: a.isUnreached()})
+		hasLeader, copied := err == nil && !reply.NotLeader, n.dir.Identity().Copied
+		if hasLeader {
+			aloneAt = max(aloneAt, task.BootTime()+silence)
+		}
+		if hasLeader && !reply.Twice {
+			refusedAt = 0
+		}
+		switch {
+		case copied != "":
+			if !a.waits.Load() { // the next start opens no replica
+				return errors.New(copied + copyAdvice)
+			}
+			say(slog.LevelError, copied+copyAdvice)
+			pause = copyAskInterval
+		case !hasLeader && (!a.waits.Load() || asked < aloneAt):
+		case !hasLeader && !a.hasSameAddr && !a.isExpected:
+			say(slog.LevelError, n.moveAdvice())
+		case hasLeader && reply.KnownBoot >= boot && !isElsewhere:
+			return n.superseded(reply.KnownBoot)
+		case hasLeader && reply.Twice:
+			say(slog.LevelError, reply.Error+copyAdvice)
+			if aloneAt = task.BootTime() + copyProofTime; refusedAt == 0 {
+				refusedAt = task.BootTime()
+			} else if asked-refusedAt > copyProofTime {
+				_ = n.dir.SetCopied(reply.Error) // a failed write ends the node
+			}
+		case hasLeader && reply.Wait:
+			say(slog.LevelInfo, reply.Error)
+		case a.isUnreached():
+			if asked-began > silence {
+				say(slog.LevelWarn, n.unreachedAdvice())
+			}
+		case !hasLeader:
+			return nil
+		case reply.KnownBoot >= boot:
+			return n.superseded(reply.KnownBoot)
+		default:
+			n.view.RaiseVersion(reply.Version) // so that the first announcement is complete
+			return nil                         // if there was an error, the announcement reports it again
+		}
+		task.Pause(ctx, pause)
+	}
+	return ctx.Err()
+}
+
+const copyAdvice = ". Switch this machine off. To make it a node of its own, give it its own configuration and an empty data directory"
+
+func (n *Node) moveAdvice() string {
+	host, _ := splitAddr(n.arrival.former.Addr)
+	return fmt.Sprintf("this node last ran at %s and did not stop in order, and no majority can say that it has ended there. "+
+		"If the cluster has moved and nothing runs at its former addresses, set moved-from: %s, as `shoal init --move` does", host, host)
+}
+
+func (n *Node) unreachedAdvice() string {
+	return fmt.Sprintf("no other node reaches this machine (%s) at %s. If it is a copy, switch it off. If it has a new address, "+
+		"change advertise-host: see `shoal init --move`", n.machineAddrs(), n.rpcAddr)
+}
