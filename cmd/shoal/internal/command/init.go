@@ -72,6 +72,11 @@ Run it again with a new host to add a node, also to env. Your edits stay. To ren
 certificate, which lasts 825 days, delete node.crt and node.key in the node's folder,
 run it with that host, and copy the two files. The node needs no restart.
 
+--move is for machines that keep their disks and get other addresses. Their nodes keep
+their names and folders. It takes no HOST:
+
+  shoal init --move 10.0.0.1=10.9.0.1,10.0.0.2=10.9.0.2,10.0.0.3=10.9.0.3
+
 --rotate replaces the CA and the gossip key in three steps, and takes no HOST. Each
 step says what to do before the next.`,
 	}
@@ -80,8 +85,9 @@ step says what to do before the next.`,
 	keyType := cmd.Flags().String("key-type", "", "key of new certificates: ecdsa, or rsa for devices without ECDSA (default: as before, or ecdsa)")
 	step := cmd.Flags().String("rotate", "", "step of replacing the CA and the gossip key: add, then switch, then finish")
 	anew := cmd.Flags().Bool("new-cluster", false, "all machines are lost: the hosts create a new cluster, with the same CA and token")
+	moves := cmd.Flags().StringSlice("move", nil, "OLD=NEW: the machine of host OLD is now host NEW, with its disk")
 	cmd.Args = func(cmd *cobra.Command, hosts []string) error {
-		if cmd.Flags().Changed("rotate") {
+		if cmd.Flags().Changed("rotate") || cmd.Flags().Changed("move") {
 			return nil
 		}
 		return cobra.MinimumNArgs(1)(cmd, hosts)
@@ -89,6 +95,12 @@ step says what to do before the next.`,
 	cmd.RunE = func(cmd *cobra.Command, hosts []string) error {
 		if *dir == "" {
 			return cli.Usage(errors.New("--dir is empty: name a directory, or leave it out"))
+		}
+		if cmd.Flags().Changed("move") {
+			if len(hosts)+len(*aliases) > 0 || *anew || cmd.Flags().Changed("rotate") || *keyType != "" {
+				return cli.Usage(errors.New("--move takes no HOST and no other change; separate several moves by commas: --move OLD=NEW,OLD=NEW"))
+			}
+			return clusterDir(*dir).move(*moves, cmd.OutOrStdout(), cmd.ErrOrStderr())
 		}
 		if err := errors.Join(normalizeHosts("HOST", hosts), normalizeHosts("--alias", *aliases), checkKeyType("--key-type", strings.ToLower(*keyType))); err != nil {
 			return cli.Usage(err)
@@ -166,7 +178,7 @@ func (d clusterDir) init(hosts, aliases []string, keyType string, anew bool, out
 	}
 	if err == nil && lost != nil {
 		if err = d.recoverSecretsKey(lost, notes); err == nil {
-			err = d.putAway(lost, notes)
+			err = d.putAway(lost, "the lost nodes", notes)
 		}
 	}
 	if err == nil { // before the plan, or a repeated run would not know that the nodes are new
@@ -209,7 +221,8 @@ func (d clusterDir) init(hosts, aliases []string, keyType string, anew bool, out
 	if len(all) > known {
 		d.writeNextSteps(&report, &all[known], isNew)
 		if known > 0 {
-			fmt.Fprintln(&report, "\nNew nodes join the running cluster. If all of its machines are lost, run this again with --new-cluster.")
+			fmt.Fprintln(&report, "\nNew nodes join the running cluster. If all of its machines are lost, run this again with --new-cluster.\n"+
+				"If these are its machines with new addresses, run it again with --move OLD=NEW.")
 		}
 		writeNotes(notes, plan, all)
 	}
@@ -235,7 +248,7 @@ func (d clusterDir) readPlan() (*clusterPlan, error) {
 	if err = yaml.Unmarshal(text, plan); err == nil && (plan.Founders < 1 || plan.Founders > len(plan.Hosts)) {
 		err = errors.New("want a list of hosts, and the number of founders among them")
 	}
-	if err = errors.Join(err, normalizeHosts("host", plan.Hosts), normalizeHosts("alias", plan.Aliases), checkKeyType("key-type", plan.KeyType), checkRotation(plan.Rotation)); err != nil {
+	if err = errors.Join(err, normalizeHosts("host", plan.Hosts), normalizeHosts("alias", plan.Aliases), checkKeyType("key-type", plan.KeyType), checkRotation(plan.Rotation), checkNames(plan.Names)); err != nil {
 		return nil, fmt.Errorf("%s: %w; restore that file, or choose another --dir for a new cluster", d.path(planFile), err)
 	}
 	return plan, nil
@@ -304,7 +317,7 @@ func (d clusterDir) checkAuthority(notes io.Writer) error {
 
 // putAway moves the folders of a lost cluster aside, with a copy of its plan. They may have edits, and new nodes may
 // have their names.
-func (d clusterDir) putAway(lost []plannedNode, notes io.Writer) error {
+func (d clusterDir) putAway(lost []plannedNode, whose string, notes io.Writer) error {
 	name := "_lost" // no host begins like this
 	for i := 2; d.has(name); i++ {
 		name = "_lost-" + strconv.Itoa(i)
@@ -320,7 +333,7 @@ func (d clusterDir) putAway(lost []plannedNode, notes io.Writer) error {
 			return err
 		}
 	}
-	fmt.Fprintf(notes, "note: the folders of the lost nodes are now in %s; the new nodes have none of your edits to them\n", d.path(name))
+	fmt.Fprintf(notes, "note: the folders of %s are now in %s; the new nodes have none of your edits to them\n", whose, d.path(name))
 	return nil
 }
 

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -32,6 +33,8 @@ func checkKeyType(what, name string) error {
 type clusterPlan struct {
 	// Hosts has an entry for each node, in the order in which they were added.
 	Hosts []string `yaml:"hosts,flow"`
+	// Names has the names of the nodes that have moved, by their position in Hosts. The others are named after their hosts.
+	Names map[int]string `yaml:"names,flow,omitempty"`
 	// Founders is how many of the first nodes create the cluster. The others only join.
 	Founders int `yaml:"founders"`
 	// Aliases are in the certificates of all nodes.
@@ -141,7 +144,7 @@ func (p *clusterPlan) startAnew(hosts []string) (lost []plannedNode, err error) 
 		return nil, nil
 	}
 	lost, err = p.nodes()
-	p.Hosts, p.Founders = nil, 0
+	p.Hosts, p.Names, p.Founders = nil, nil, 0
 	return lost, err
 }
 
@@ -164,6 +167,7 @@ func (p *clusterPlan) nodes() ([]plannedNode, error) {
 		if turn > 0 {
 			n.Name += "-" + strconv.Itoa(turn+1)
 		}
+		n.Name = cmp.Or(p.Names[i], n.Name)
 		if slices.Contains(operatorFiles, n.Name) || slices.ContainsFunc(all, func(m plannedNode) bool { return m.Name == n.Name }) {
 			return nil, fmt.Errorf("%s: its folder would have the name %s, which is taken; use the host's address or full name", host, n.Name)
 		}
