@@ -4838,6 +4838,7 @@ type HelloReply struct {
 	SetBackMs     uint64     `protobuf:"varint,22,opt,name=set_back_ms,json=setBackMs,proto3" json:"set_back_ms,omitempty"`
 	SetBackForMs  uint64     `protobuf:"varint,23,opt,name=set_back_for_ms,json=setBackForMs,proto3" json:"set_back_for_ms,omitempty"`
 	SetForwardMs  uint64     `protobuf:"varint,24,opt,name=set_forward_ms,json=setForwardMs,proto3" json:"set_forward_ms,omitempty"`
+	Synchronised  bool       `protobuf:"varint,25,opt,name=synchronised,proto3" json:"synchronised,omitempty"`
 	Space         *DiskSpace `protobuf:"bytes,31,opt,name=space,proto3" json:"space,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4997,6 +4998,13 @@ func (x *HelloReply) GetSetForwardMs() uint64 {
 		return x.SetForwardMs
 	}
 	return 0
+}
+
+func (x *HelloReply) GetSynchronised() bool {
+	if x != nil {
+		return x.Synchronised
+	}
+	return false
 }
 
 func (x *HelloReply) GetSpace() *DiskSpace {
@@ -6566,7 +6574,7 @@ const file_peer_proto_rawDesc = "" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12+\n" +
 	"\apromise\x18\x02 \x01(\v2\x11.shoal.v1.PromiseR\apromise\x12\x14\n" +
-	"\x05space\x18\x03 \x01(\bR\x05space\"\xa8\x04\n" +
+	"\x05space\x18\x03 \x01(\bR\x05space\"\xcc\x04\n" +
 	"\n" +
 	"HelloReply\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
@@ -6588,7 +6596,8 @@ const file_peer_proto_rawDesc = "" +
 	"\tuptime_ms\x18\x15 \x01(\x04R\buptimeMs\x12\x1e\n" +
 	"\vset_back_ms\x18\x16 \x01(\x04R\tsetBackMs\x12%\n" +
 	"\x0fset_back_for_ms\x18\x17 \x01(\x04R\fsetBackForMs\x12$\n" +
-	"\x0eset_forward_ms\x18\x18 \x01(\x04R\fsetForwardMs\x12)\n" +
+	"\x0eset_forward_ms\x18\x18 \x01(\x04R\fsetForwardMs\x12\"\n" +
+	"\fsynchronised\x18\x19 \x01(\bR\fsynchronised\x12)\n" +
 	"\x05space\x18\x1f \x01(\v2\x13.shoal.v1.DiskSpaceR\x05space\"7\n" +
 	"\aPromise\x12\x18\n" +
 	"\amembers\x18\x01 \x03(\tR\amembers\x12\x12\n" +

@@ -3286,7 +3286,9 @@ type ClockReading struct {
 	SetBackForMs uint64 `protobuf:"varint,6,opt,name=set_back_for_ms,json=setBackForMs,proto3" json:"set_back_for_ms,omitempty"`
 	// set_forward_ms is the sum of all steps forward that the node has seen its
 	// wall clock make, since its disk was empty.
-	SetForwardMs  uint64 `protobuf:"varint,7,opt,name=set_forward_ms,json=setForwardMs,proto3" json:"set_forward_ms,omitempty"`
+	SetForwardMs uint64 `protobuf:"varint,7,opt,name=set_forward_ms,json=setForwardMs,proto3" json:"set_forward_ms,omitempty"`
+	// synchronised, of format 16: the kernel says that a time server keeps the wall clock right.
+	Synchronised  bool `protobuf:"varint,8,opt,name=synchronised,proto3" json:"synchronised,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3368,6 +3370,13 @@ func (x *ClockReading) GetSetForwardMs() uint64 {
 		return x.SetForwardMs
 	}
 	return 0
+}
+
+func (x *ClockReading) GetSynchronised() bool {
+	if x != nil {
+		return x.Synchronised
+	}
+	return false
 }
 
 // Page is one page of a replay of retained messages.
@@ -6714,7 +6723,7 @@ const file_stream_proto_rawDesc = "" +
 	"\x04Tick\x12\x17\n" +
 	"\awall_ms\x18\x01 \x01(\x04R\x06wallMs\x12\x19\n" +
 	"\bclock_ms\x18\x02 \x01(\x04R\aclockMs\x122\n" +
-	"\breadings\x18\x03 \x03(\v2\x16.shoal.v1.ClockReadingR\breadings\"\xdf\x01\n" +
+	"\breadings\x18\x03 \x03(\v2\x16.shoal.v1.ClockReadingR\breadings\"\x83\x02\n" +
 	"\fClockReading\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\amachine\x18\x02 \x01(\x06R\amachine\x12\x1b\n" +
@@ -6722,7 +6731,8 @@ const file_stream_proto_rawDesc = "" +
 	"\awall_ms\x18\x04 \x01(\x04R\x06wallMs\x12\x1e\n" +
 	"\vset_back_ms\x18\x05 \x01(\x04R\tsetBackMs\x12%\n" +
 	"\x0fset_back_for_ms\x18\x06 \x01(\x04R\fsetBackForMs\x12$\n" +
-	"\x0eset_forward_ms\x18\a \x01(\x04R\fsetForwardMs\"\x9c\x02\n" +
+	"\x0eset_forward_ms\x18\a \x01(\x04R\fsetForwardMs\x12\"\n" +
+	"\fsynchronised\x18\b \x01(\bR\fsynchronised\"\x9c\x02\n" +
 	"\x04Page\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x16\n" +
 	"\x06replay\x18\x02 \x01(\x04R\x06replay\x12\x14\n" +

@@ -2859,6 +2859,16 @@ func (m *ClockReading) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Synchronised {
+		i--
+		if m.Synchronised {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x40
+	}
 	if m.SetForwardMs != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.SetForwardMs))
 		i--
@@ -6753,6 +6763,9 @@ func (m *ClockReading) SizeVT() (n int) {
 	}
 	if m.SetForwardMs != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.SetForwardMs))
+	}
+	if m.Synchronised {
+		n += 2
 	}
 	n += len(m.unknownFields)
 	return n
@@ -15608,6 +15621,26 @@ func (m *ClockReading) UnmarshalVT(dAtA []byte) error {
 					break
 				}
 			}
+		case 8:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Synchronised", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Synchronised = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
