@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/shoalmq/shoal/cluster/backup"
+	"github.com/shoalmq/shoal/cluster/internal/timekeeper"
 	"github.com/shoalmq/shoal/cluster/leader"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
 	"github.com/shoalmq/shoal/cluster/routing"
@@ -32,7 +33,9 @@ func (n *Node) Ready() error {
 	if err := n.checkRecoveredRoutes(); err != nil {
 		return err
 	}
-	if err := n.shardProbe.err(); err != nil || !n.awaitsRestore.Load() {
+	if err := n.shardProbe.err(); err != nil && n.clocks.AwaitingNTP.Load() > 0 {
+		return fmt.Errorf("the clocks show a long downtime: waiting up to %v for NTP to confirm it", timekeeper.NTPWait)
+	} else if err != nil || !n.awaitsRestore.Load() {
 		return err
 	}
 	return backup.ErrAwaitsRestore

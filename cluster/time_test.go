@@ -63,6 +63,11 @@ func (t *testTime) hooks(name string) *peers.ClockHooks {
 			defer t.mu.Unlock()
 			return task.BootTime() + t.passed
 		},
+		Synchronised: func() bool {
+			t.mu.Lock()
+			defer t.mu.Unlock()
+			return t.wrong[name] == 0
+		},
 		Look: 100 * time.Millisecond, Machine: t.machine,
 	}
 }

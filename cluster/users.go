@@ -35,5 +35,5 @@ func (n *Node) ChangeUsers(ctx context.Context, edit func(*directory.Users) ([]*
 }
 
 func (n *Node) isRevoked(l *shoalpb.Login) bool {
-	return n.Users().IsRevoked(l, int64(n.clocks.Wall()))
+	return n.Users().IsRevoked(l, int64(n.clocks.TrustedWall()))
 }

@@ -21,7 +21,7 @@ func (l *Lead) beginClock(ctx context.Context) {
 			s = timekeeper.State{ClockMs: m.Clock(), Anchor: m.LastAnchor(), Timed: m.Timed()}
 		})
 		return s
-	}}
+	}, NTPWait: timekeeper.NTPWait}
 	k.Begin(ctx)
 	l.shard.tasks.Run(k.Run)
 }

@@ -140,7 +140,7 @@ func (dp *dispatcher) loadEvicted(list []shard.Due) {
 func (dp *dispatcher) matchDue(d shard.Due, groups map[string]*takers) (p *shoalpb.Dispatch, isRevoked bool) {
 	v := dp.shard.view
 	if !v.Certain(func() {
-		switch isRevoked = d.Login != nil && v.Users().IsRevoked(d.Login, int64(dp.shard.config.Clocks.Wall())); {
+		switch isRevoked = d.Login != nil && v.Users().IsRevoked(d.Login, int64(dp.shard.config.Clocks.TrustedWall())); {
 		case isRevoked:
 			p = &shoalpb.Dispatch{Due: d.ID}
 		case d.Pick.GetStored():

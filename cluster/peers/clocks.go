@@ -18,8 +18,9 @@ type Clocks struct {
 	peers     *Peers
 	Boot      func() time.Duration // the boot-time clock
 	wallClock func() time.Time     // the wall clock
-	// machine is as in ClockHooks.
-	machine uint64
+	// machine and synchronised are as in ClockHooks.
+	machine      uint64
+	synchronised func() bool
 	// Look is how often a leader checks a boot-time clock that may jump in tests; 0 for a real
 	// one.
 	Look time.Duration
@@ -29,18 +30,42 @@ type Clocks struct {
 	// Offsets says by how much the wall clock of each other node is ahead; nil before the
 	// first comparison.
 	Offsets atomic.Pointer[map[string]time.Duration]
+	// AwaitingNTP counts the groups that this node leads, and that wait for NTP to confirm a downtime.
+	AwaitingNTP atomic.Int32
+	// Unconfirmed is the last downtime of which such a group has counted only an hour; nil if there was none.
+	Unconfirmed atomic.Pointer[Downtime]
+}
+
+// Downtime is a time in which all nodes were down, according to their wall clocks.
+type Downtime struct {
+	// Ended is on the boot-time clock.
+	Length, Ended time.Duration
+	// HadNTP: the clocks were synchronised before it.
+	HadNTP bool
 }
 
 func NewClocks(p *Peers, hooks *ClockHooks) *Clocks {
-	c := &Clocks{peers: p, Boot: task.BootTime, wallClock: time.Now, machine: machineBootID()}
+	c := &Clocks{peers: p, Boot: task.BootTime, wallClock: time.Now, machine: machineBootID(), synchronised: isKernelSynchronised}
 	if hooks != nil {
-		c.Boot, c.wallClock, c.Look, c.machine = hooks.Boot, hooks.Wall, hooks.Look, hooks.Machine
+		c.Boot, c.wallClock, c.Look, c.machine, c.synchronised = hooks.Boot, hooks.Wall, hooks.Look, hooks.Machine, hooks.Synchronised
 	}
 	return c
 }
 
 // Wall is the wall clock in milliseconds since 1970, and 0 before that.
 func (c *Clocks) Wall() uint64 { return uint64(max(c.wallClock().UnixMilli(), 0)) }
+
+// IsSynchronised reports whether a time server keeps the wall clock right.
+func (c *Clocks) IsSynchronised() bool { return c.synchronised != nil && c.synchronised() }
+
+// TrustedWall is Wall for a decision that deletes something. It is 0 while the machine has just started, and NTP has
+// not confirmed its clock.
+func (c *Clocks) TrustedWall() uint64 {
+	if c.Boot() < bootDoubtTime && !c.IsSynchronised() {
+		return 0
+	}
+	return c.Wall()
+}
 
 // Own reads this node's clocks.
 func (c *Clocks) Own() *shoalpb.ClockReading {
@@ -52,9 +77,10 @@ func (c *Clocks) Own() *shoalpb.ClockReading {
 
 // readOwn reads both clocks at one moment. A pause of the process between them would look like a step.
 func (c *Clocks) readOwn() *shoalpb.ClockReading {
+	synchronised := c.IsSynchronised() // first, so that it does not vouch for the time before a correction
 	for {
 		if up, wall := c.Boot(), c.Wall(); c.Boot()-up < 100*time.Millisecond {
-			return &shoalpb.ClockReading{Node: c.peers.Node(), Machine: c.machine, UptimeMs: uint64(up.Milliseconds()), WallMs: wall}
+			return &shoalpb.ClockReading{Node: c.peers.Node(), Machine: c.machine, UptimeMs: uint64(up.Milliseconds()), WallMs: wall, Synchronised: synchronised}
 		}
 	}
 }
@@ -62,7 +88,7 @@ func (c *Clocks) readOwn() *shoalpb.ClockReading {
 // Tell adds this node's clocks to the answer to a Hello.
 func (c *Clocks) Tell(reply *shoalpb.HelloReply) {
 	own := c.Own()
-	reply.Machine, reply.UptimeMs, reply.WallMs = own.Machine, own.UptimeMs, own.WallMs
+	reply.Machine, reply.UptimeMs, reply.WallMs, reply.Synchronised = own.Machine, own.UptimeMs, own.WallMs, own.Synchronised
 	reply.SetBackMs, reply.SetBackForMs, reply.SetForwardMs = own.SetBackMs, own.SetBackForMs, own.SetForwardMs
 }
 
@@ -98,7 +124,7 @@ func (c *Clocks) read(ctx context.Context, node string) *shoalpb.ClockReading {
 		return nil
 	}
 	return &shoalpb.ClockReading{
-		Node: node, Machine: r.Machine, UptimeMs: r.UptimeMs, WallMs: r.WallMs,
+		Node: node, Machine: r.Machine, UptimeMs: r.UptimeMs, WallMs: r.WallMs, Synchronised: r.Synchronised,
 		SetBackMs: r.SetBackMs, SetBackForMs: r.SetBackForMs, SetForwardMs: r.SetForwardMs,
 	}
 }
@@ -181,4 +207,6 @@ type ClockHooks struct {
 	Machine uint64
 	// Look is how often a leader checks a Boot clock that may jump.
 	Look time.Duration
+	// Synchronised reports whether a time server keeps Wall right. With nil, none does.
+	Synchronised func() bool
 }

@@ -22,6 +22,8 @@ type Condition struct {
 	DiskShrunk bool
 	// ClockOffsets says how far the wall clocks of other nodes are ahead. It is read only.
 	ClockOffsets map[string]time.Duration
+	// Downtime is nil unless this node has counted only an hour of one.
+	Downtime *UnconfirmedDowntime
 	// Dropped counts the messages that were lost between nodes, by the reason in the metric.
 	Dropped map[string]uint64
 	Shards  []ShardCondition
@@ -69,6 +71,7 @@ func (n *Reporter) Condition() Condition {
 		c.Hiccups = n.c.Hiccups()
 	}
 	c.DiskFree, _ = n.c.Disk.FreeBytes() // 0 if it is unknown
+	c.Downtime = n.unconfirmedDowntime()
 	if offsets := n.c.Clocks.Offsets.Load(); offsets != nil {
 		c.ClockOffsets = *offsets
 	}

@@ -72,6 +72,7 @@ type Set struct {
 	Users              bool // the directory keeps users and rules
 	Roles              bool // users have roles for the HTTP API
 	WallTimes          bool // entries have their leader's wall time, and anchors the readings of all voters
+	SynchronisedClocks bool // those say whether a wall clock is synchronised
 	SegmentLogs        bool // a raft log may be converted to segments
 	NewestDiskFormat   bool // no node can go back to a release that needs an older data directory
 	SendsWhileFlushing bool // a leader sends entries while it flushes them
@@ -147,5 +148,7 @@ func derive(format int) Set {
 		AwaitsRoutes:      lastWord,
 		ReadsFormerSource: lastWord,
 		OwnerQuotas:       lastWord,
+
+		SynchronisedClocks: lastWord,
 	}
 }

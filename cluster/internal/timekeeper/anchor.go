@@ -149,7 +149,7 @@ func predictMissing(anchor *shoalpb.Tick, clockMs uint64, now []*reading) (predi
 			continue
 		}
 		r := &reading{
-			Node: then.Node, Machine: then.Machine, SetForwardMs: then.SetForwardMs,
+			Node: then.Node, Machine: then.Machine, SetForwardMs: then.SetForwardMs, Synchronised: then.Synchronised,
 			UptimeMs: then.UptimeMs + uint64(passed), WallMs: then.WallMs + uint64(passed),
 		}
 		carrySetBack(then, passed, r)

@@ -37,6 +37,8 @@ type Keeper struct {
 	// Format returns the cluster's format, State the group's state now.
 	Format func() uint32
 	State  func() State
+	// NTPWait is how long Begin may wait for NTP.
+	NTPWait time.Duration
 
 	// found is the anchor that Begin has found. The one that Begin writes may lack readings.
 	found *shoalpb.Tick
@@ -64,52 +66,28 @@ func (k *Keeper) Begin(ctx context.Context) {
 		clock.SetLive()
 		return
 	}
-	passed, known := byUptime(state.Anchor, now.readings)
-	if !known && !clock.IsLive() {
-		now, passed, known = k.downtime(ctx, state.Anchor)
+	var m measurement
+	if passed, ok := byUptime(state.Anchor, now.readings); ok {
+		m = measurement{passed, confirmed}
+	}
+	wasDown := m.evidence == none && !clock.IsLive()
+	if wasDown {
+		now, m = k.downtime(ctx, state)
 	}
 	if ctx.Err() != nil {
 		return
 	}
-	if known && passed > margin {
-		// The survey keeps its distance to the clock. With the present time, its readings would seem younger than they are.
-		to := state.Anchor.ClockMs + passed - margin
-		now.clockMs += to - min(to, clock.Now())
-		clock.Raise(to)
-	}
+	before := clock.Now()
+	counted, rest := m.split(state.Anchor, before)
+	// The survey keeps its distance to the clock. With the present time, its readings would seem younger than they are.
+	now.clockMs += counted
+	clock.Raise(before + counted)
 	clock.SetLive()
+	if wasDown && (state.Timed || m.evidence == none) {
+		k.report(state.Anchor, now.voters, m.evidence, counted, rest)
+	}
 	// Proposals keep their order, so nothing of this leader is committed before it.
 	k.Replica.Propose(ctx, k.anchor(state.Anchor, now), func(raftgroup.Result, error) {})
-}
-
-// downtime asks the other voters how much time has passed since the anchor. It waits a little for nodes that
-// are about to start.
-func (k *Keeper) downtime(parent context.Context, anchor *shoalpb.Tick) (now survey, passed uint64, known bool) {
-	ctx, cancel := context.WithTimeout(parent, peers.WallTimeout)
-	defer cancel()
-	for {
-		now = k.ask(ctx)
-		if passed, known = byUptime(anchor, now.readings); !known {
-			passed, known = byWall(anchor, now.readings, now.voters)
-			if known && passed > uint64(time.Hour.Milliseconds()) {
-				k.Replica.Log().Info("all nodes were down: the downtime, measured by their wall clocks, counts towards the expiry of sessions and messages",
-					"downtime", time.Duration(passed/1000)*time.Second)
-			}
-		}
-		if known {
-			return now, passed, true
-		}
-		if len(now.readings) == now.voters {
-			break
-		}
-		if task.Pause(ctx, peers.RetryDelay); ctx.Err() != nil {
-			break
-		}
-	}
-	if parent.Err() == nil {
-		k.Replica.Log().Warn("could not determine from the nodes' clocks how long all nodes were down, so the downtime does not count towards expiry: check the time (NTP) on all nodes")
-	}
-	return now, 0, false
 }
 
 // Run replaces the anchor when it is out of date, until ctx ends.
@@ -170,10 +148,14 @@ func (k *Keeper) ask(ctx context.Context) survey {
 
 // fits reports whether the anchor predicts a survey.
 func (k *Keeper) fits(anchor *shoalpb.Tick, now survey) bool {
-	if !feature.Of(k.Format()).WallTimes {
+	has := feature.Of(k.Format())
+	if !has.WallTimes {
 		return fits(anchor, now.clockMs, now.readings[0], false)
 	}
-	return !slices.ContainsFunc(now.readings, func(r *reading) bool { return !fits(anchor, now.clockMs, r, true) })
+	return !slices.ContainsFunc(now.readings, func(r *reading) bool {
+		isNewlySynchronised := has.SynchronisedClocks && r.Synchronised && !readingOf(anchor, r.Node).GetSynchronised()
+		return isNewlySynchronised || !fits(anchor, now.clockMs, r, true)
+	})
 }
 
 // anchor returns the proposal that replaces the last anchor by a survey.

@@ -46,6 +46,7 @@ type NodeFacts struct {
 	// CutLinks has the nodes to which it cannot connect, each with the node that relays, or "".
 	CutLinks     map[string]string        `json:",omitempty"`
 	ClockOffsets map[string]time.Duration `json:",omitempty"`
+	Downtime     Downtime                 `json:",omitzero"`
 	Shards       []ShardFacts             `json:",omitempty"`
 	// Dropped and Refused are the node's own recent failures, without clients. Losers are some clients of Dropped.
 	Dropped []Loss   `json:",omitempty"`

@@ -241,6 +241,7 @@ var situations = []struct {
 		a.ClockOffsets = map[string]time.Duration{"c": time.Hour}
 		f.Nodes[1].ClockOffsets, f.Nodes[2].ClockOffsets = a.ClockOffsets, map[string]time.Duration{"a": -time.Hour, "b": -time.Hour}
 	}},
+	{"downtime_unconfirmed", Healthy, "30 days", func(_ *Facts, a *NodeFacts) { a.Downtime.Length = 30 * 24 * time.Hour }},
 	{"start_would_fail", Warning, "node a would not start again: no key", func(_ *Facts, a *NodeFacts) { a.NextStart = StartFailure{"no key", noon} }},
 	{"ca_expiring", Healthy, "90 days", func(_ *Facts, a *NodeFacts) { a.Authorities = []Certificate{{"ca.crt", noon, noon.AddDate(0, 0, 90)}} }},
 	{"certificate_expiring", Warning, "3 days", func(_ *Facts, a *NodeFacts) { a.Certificates = []Certificate{{"a.crt", noon, noon.AddDate(0, 0, 3)}} }},

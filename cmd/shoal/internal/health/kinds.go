@@ -54,6 +54,7 @@ var kinds = []struct {
 	{"replica_copying", Notice, eachReplica(copyingReplica)},
 	{"nodes_disagree", Warning, disagreements},
 	{"clock_wrong", Warning, wrongClocks},
+	{"downtime_unconfirmed", Notice, unconfirmedDowntime},
 	{"start_would_fail", Warning, failingStarts},
 	{"certificate_expiring", Warning, expiringCertificates},
 	{"ca_expiring", Notice, expiringAuthorities},

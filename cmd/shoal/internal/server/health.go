@@ -55,6 +55,9 @@ func (s *Server) healthFacts() health.NodeFacts {
 		f.Hiccups.Add(h.Ago, h.Length, h.IsLate, h.HasClosed)
 		f.Hiccups.WasFenced, f.Hiccups.Closed = f.Hiccups.WasFenced || h.WasFenced, f.Hiccups.Closed+h.Closed
 	}
+	if d := c.Downtime; d != nil {
+		f.Downtime = health.Downtime(*d)
+	}
 	f.Connections, _ = s.broker.Population()
 	f.Histories, f.Declared = s.historyFacts(), s.declaredFacts()
 	f.Connectors, f.Definitions = s.connectors.Health()

@@ -43,6 +43,8 @@ type Machine struct {
 	Flags []string
 	// Skew is the time.Duration by which the wall clock is ahead.
 	Skew atomic.Int64
+	// LacksNTP: no time server answers. Otherwise the wall clock is synchronised whenever it is right.
+	LacksNTP atomic.Bool
 	// MemoryBytes is what the machine has, and UsedBytes what its node believes to use.
 	MemoryBytes, UsedBytes atomic.Uint64
 

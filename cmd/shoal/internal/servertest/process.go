@@ -53,6 +53,8 @@ func (p *Process) env() server.Env {
 			Machine: uint64(m.Host)<<32 | m.boots,
 			Boot:    func() time.Duration { return task.BootTime() - booted },
 			Wall:    func() time.Time { return time.Now().Add(time.Duration(m.Skew.Load())) },
+
+			Synchronised: func() bool { return m.Skew.Load() == 0 && !m.LacksNTP.Load() },
 		},
 		Memory: server.Memory{
 			Available: func() (uint64, error) { return m.MemoryBytes.Load(), nil },

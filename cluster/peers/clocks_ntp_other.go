@@ -1,0 +1,6 @@
+//go:build !linux
+
+package peers
+
+// isKernelSynchronised is known only on Linux.
+func isKernelSynchronised() bool { return false }
