@@ -69,7 +69,8 @@ func TestHangup(t *testing.T) {
 // TestUnit: systemd understands the unit.
 func TestUnit(t *testing.T) {
 	unit := string(read(t, "../../deploy/shoal.service"))
-	for _, line := range []string{"Type=notify", "ExecReload=/bin/kill -HUP $MAINPID", "User=shoal", "RuntimeDirectory=shoal", "LogsDirectory=shoal"} {
+	for _, line := range []string{"Type=notify", "ExecReload=/bin/kill -HUP $MAINPID", "User=shoal", "RuntimeDirectory=shoal", "LogsDirectory=shoal",
+		"After=network-online.target time-sync.target", "SystemCallErrorNumber=EPERM"} {
 		if !strings.Contains(unit, "\n"+line+"\n") {
 			t.Errorf("the unit has no %s", line)
 		}
