@@ -28,6 +28,7 @@ var acts = map[string]act{
 	"full-disk":  fullDisk,
 	"skew":       skewClock,
 	"step":       stepClocks,
+	"boot-clock": bootClock,
 	"add-shards": addShards,
 	"replicas":   setReplicas,
 	"drain":      drain,

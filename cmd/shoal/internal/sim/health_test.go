@@ -167,6 +167,8 @@ var lastingProblems = map[string]func(*world) bool{
 	"hiccup":         func(*world) bool { return true },                     // is told for an hour
 	"logins_refused": func(*world) bool { return true },                     // rare logins of revoked users are told for minutes
 	"rules_bypassed": func(*world) bool { return true },                     // the cluster's rules hold only at usersPort, on purpose
+
+	"downtime_unconfirmed": func(w *world) bool { return w.doubts() > 0 }, // is told for an hour
 }
 
 // passingProblems are all other kinds. They end with the faults and the load, or no run has their cause.

@@ -108,6 +108,8 @@ func (l logWatcher) Write(line []byte) (int, error) {
 	switch w := l.w; {
 	case bytes.Contains(line, []byte(claimLogged)):
 		w.ledger.NoteClaim(l.m.Name)
+	case bytes.Contains(line, []byte(ntpWaitLogged)):
+		w.excuseNTPWait(l.m)
 	case w.neighbours != nil && w.connector != nil && bytes.Contains(line, []byte("a connector drops rejected messages")): // they fill the disks
 		w.connector.written.Load().LacksRoomAside()
 	}

@@ -50,7 +50,7 @@ func (p plan) run(t *testing.T, h *servertest.History) {
 	} else if p.has("bridge") {
 		p.bridge = newBridgeRun(connectorStream(p.seed, 1))
 	} else if p.has("edits") {
-		p.archive = newArchive(connectorStream(p.seed, 1), p.clockBehind > 0 || slices.Contains(p.acts, "skew") || slices.Contains(p.acts, "step"))
+		p.archive = newArchive(connectorStream(p.seed, 1), p.clockBehind > 0 || slices.Contains(p.acts, "skew") || slices.Contains(p.acts, "step") || slices.Contains(p.acts, "boot-clock"))
 	}
 	if p.has("histories") {
 		p.histories = newHistoryRun(p.seed)

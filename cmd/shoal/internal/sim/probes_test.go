@@ -201,9 +201,10 @@ func (p *probe) delayedWill() {
 	}
 }
 
-// expiry leaves a session with an hour's expiry, and finds it again within a minute.
+// expiry leaves a session with an expiry of an hour or of days, and finds it again within a minute.
 func (p *probe) expiry() {
-	hello := &packet.Connect{Version: packet.V5, ClientID: p.name, HasSessionExpiry: true, SessionExpiry: 3600}
+	lasts := pick(p.rand, time.Hour, longExpiry)
+	hello := &packet.Connect{Version: packet.V5, ClientID: p.name, HasSessionExpiry: true, SessionExpiry: uint32(lasts.Seconds())}
 	doubts := p.doubts()
 	c := p.connect(p.ctx, p.anyReady(), mqttPort, hello, time.Minute)
 	if c == nil {
@@ -217,8 +218,8 @@ func (p *probe) expiry() {
 		return
 	}
 	defer c.Disconnect()
-	if !c.Connack.SessionPresent && p.doubts() == doubts {
-		p.Violate(servertest.SessionKept, p.name, "the session of %s is gone, long before its expiry of an hour", p.name)
+	if !c.Connack.SessionPresent && (p.doubts() == doubts || lasts == longExpiry) {
+		p.Violate(servertest.SessionKept, p.name, "the session of %s is gone, long before its expiry of %v", p.name, lasts)
 	}
 	p.Count("resumed sessions")
 }
