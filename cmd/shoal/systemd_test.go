@@ -70,7 +70,7 @@ func TestHangup(t *testing.T) {
 func TestUnit(t *testing.T) {
 	unit := string(read(t, "../../deploy/shoal.service"))
 	for _, line := range []string{"Type=notify", "ExecReload=/bin/kill -HUP $MAINPID", "User=shoal", "RuntimeDirectory=shoal", "LogsDirectory=shoal",
-		"After=network-online.target time-sync.target", "SystemCallErrorNumber=EPERM"} {
+		"After=network-online.target time-sync.target", "SystemCallErrorNumber=EPERM", "Environment=ADJTIMEX_IS_SAFE=1"} {
 		if !strings.Contains(unit, "\n"+line+"\n") {
 			t.Errorf("the unit has no %s", line)
 		}
