@@ -72,7 +72,11 @@ func (l *Link) routeToTargets(p *publish) bool {
 	if noSpace && !l.mayBeRepeat(p) {
 		return l.handleNoSpace(p)
 	}
-	if t, ok = l.raiseForRetained(t, p.m); !ok || l.overtakes(t, p) || l.overtakesOtherQoS(t, p) { // before members are picked, which uses up their turns
+	if t, ok = l.raiseForRetained(t, p.m); !ok {
+		return false
+	}
+	// A shard that is raised here changes its path too. This comes before members are picked, which uses up their turns.
+	if t = l.keepOrder(t, p.m.Topic); l.overtakes(t, p) || l.overtakesOtherQoS(t, p) {
 		return false
 	}
 	t = l.keepOrder(n.View.Picked(t, p.m), p.m.Topic)

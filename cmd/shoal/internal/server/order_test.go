@@ -107,6 +107,60 @@ func TestOrderAcrossQoS(t *testing.T) {
 	})
 }
 
+// TestOrderOnEveryPath: the path of a message to a shard depends on the subscribers that its topic has there, and on what
+// else the connection has under way. Here each topic has one reader of any kind, and one link of the publisher's node stutters.
+func TestOrderOnEveryPath(t *testing.T) {
+	skipIfShort(t)
+	worldtest.Run(t, func(t *testing.T) {
+		c := newCluster(t, 3, "--shards=3")
+		nodes := startAll(c)
+		const topics, rounds, count = 3, 160, 40
+		for round := range rounds {
+			r := rand.New(rand.NewPCG(uint64(round), 1))
+			var readers [topics]numberLog
+			var clients []*mqtttest.Client
+			for i := range readers {
+				sub := nodes[r.IntN(3)].Dial(packet.V5)
+				sub.Connect(mqtttest.ID(fmt.Sprint("reader-", round, "-", i)), mqtttest.Expiry(uint32(min(r.IntN(4), 1))))
+				sub.Subscribe(fmt.Sprint("t/", round, "/", i), packet.QoS(max(r.IntN(4)-1, 0)))
+				go readers[i].read(sub.Conn)
+				clients = append(clients, sub)
+			}
+			at := r.IntN(3)
+			pub, held := nodes[at].Dial(packet.V5), c.Machine((at+1+r.IntN(2))%3).Host
+			pub.Connect(mqtttest.ID(fmt.Sprint("controller-", round)), mqtttest.Expiry(uint32(min(r.IntN(4), 1))))
+			go new(numberLog).read(pub.Conn)
+			mend := func() {}
+			var sent [topics][]string
+			for i := range count {
+				k := r.IntN(topics)
+				p := &packet.Publish{Topic: fmt.Append(nil, "t/", round, "/", k), Payload: fmt.Append(nil, i), QoS: packet.QoS(r.IntN(3)), Retain: r.IntN(4) == 0}
+				if p.QoS > 0 {
+					p.PacketID = pub.NextID()
+				}
+				sent[k] = append(sent[k], fmt.Sprintf("%d (QoS %d, retain %t)", i, p.QoS, p.Retain))
+				if pub.Write(p); r.IntN(4) == 0 {
+					time.Sleep(time.Duration(r.IntN(50_000)) * time.Microsecond)
+					mend()
+					time.Sleep(time.Duration(r.IntN(30_000)) * time.Microsecond)
+					mend = c.Net.Hold(c.Machine(at).Host, held)
+				}
+			}
+			mend()
+			for k := range readers {
+				var got []int
+				eventually(t, "all messages", func() bool { got = readers[k].take(len(sent[k])); return len(got) >= len(sent[k]) })
+				if len(got) != len(sent[k]) || !slices.IsSorted(got) {
+					t.Errorf("round %d, topic %d: got %v of %q", round, k, got, sent[k])
+				}
+			}
+			for _, client := range append(clients, pub) {
+				client.Close()
+			}
+		}
+	})
+}
+
 // TestOutboxOvertakesNoForward: a persistent session's QoS 2 message reaches a clean session from the leader of a shard. It
 // still follows an earlier message that is held up between the nodes of the two clients.
 func TestOutboxOvertakesNoForward(t *testing.T) {
