@@ -36,7 +36,7 @@ func (g gossipTransport) WriteTo(b []byte, hostport string) (time.Time, error) {
 	n := g.stack.net
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if to := n.listeners[addr]; to != nil && !g.stack.dead && n.passes(g.stack.host, to.stack.host) {
+	if to := n.listeners[addr]; to != nil && !g.stack.dead && n.passes(g.stack.host, to.stack.host) && n.fits(g.stack.host, to.stack.host, len(b)) {
 		select {
 		case to.packets <- &memberlist.Packet{Buf: slices.Clone(b), From: g.Addr(), Timestamp: time.Now()}:
 		default:

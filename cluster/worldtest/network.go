@@ -41,6 +41,7 @@ type Network struct {
 	cuts, holds, rejects map[way]int
 	off                  map[Host]bool // has no power
 	delays               map[Host]time.Duration
+	mtus                 map[way][]int // of the calls of Narrow
 }
 
 // NewNetwork returns a network without faults. Each host draws its delays from its own source, so
@@ -49,6 +50,7 @@ func NewNetwork(seed uint64) *Network {
 	return &Network{
 		seed: seed, rands: map[Host]*rand.Rand{}, listeners: map[netip.AddrPort]*listener{},
 		cuts: map[way]int{}, holds: map[way]int{}, rejects: map[way]int{}, off: map[Host]bool{}, delays: map[Host]time.Duration{},
+		mtus: map[way][]int{},
 	}
 }
 
@@ -99,6 +101,7 @@ func (n *Network) change(f func()) {
 	for _, s := range slices.Clone(n.sockets) {
 		s.readable.set()
 		s.writable.set()
+		n.watchStall(s)
 		from, to := s.stack.host, s.peer.stack.host
 		switch {
 		case !s.dialled:

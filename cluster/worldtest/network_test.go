@@ -55,6 +55,30 @@ func TestFaultsOfALink(t *testing.T) {
 	}
 }
 
+// A narrow link stalls a connection from the first large write on, until it is mended or the writer gives up.
+func TestNarrowLink(t *testing.T) {
+	for lasts, want := range map[time.Duration]int{2 * time.Second: 1449 + 5, time.Minute: 0} {
+		Run(t, func(t *testing.T) {
+			n := NewNetwork(1)
+			near, far := connect(t, n)
+			time.AfterFunc(lasts, n.Narrow(1, 2, 1500))
+			for _, size := range []int{1448, 1449, 5} {
+				near.Write(make([]byte, size))
+			}
+			b := make([]byte, 4000)
+			far.SetReadDeadline(time.Now().Add(time.Second))
+			if got, _ := io.ReadFull(far, b); got != 1448 {
+				t.Errorf("%d bytes have passed the narrow link", got)
+			}
+			far.SetReadDeadline(time.Now().Add(DeadAfter))
+			got, _ := io.ReadFull(far, b)
+			if _, err := near.Write(b[:1]); got != want || errors.Is(err, syscall.ETIMEDOUT) != (want == 0) {
+				t.Errorf("narrow for %v: %d more bytes, want %d; the writer gets %v", lasts, got, want, err)
+			}
+		})
+	}
+}
+
 func TestWriterWaitsForReader(t *testing.T) {
 	Run(t, func(t *testing.T) {
 		near, far := connect(t, NewNetwork(1))

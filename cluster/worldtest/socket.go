@@ -34,6 +34,8 @@ type socket struct {
 	err           error
 	isShutDown    bool        // for writing
 	timeout       *time.Timer // runs while the link is cut
+	stall         *time.Timer // runs while a narrow link loses what this end has written
+	segmentBytes  int         // the most data in a packet
 
 	readDeadline, writeDeadline time.Time
 	readable, writable          signal
@@ -41,7 +43,7 @@ type socket struct {
 }
 
 func newSocket(s *Stack, addr netip.AddrPort) *socket {
-	return &socket{net: s.net, stack: s, addr: addr, readable: make(signal, 1), writable: make(signal, 1)}
+	return &socket{net: s.net, stack: s, addr: addr, segmentBytes: jumboMTU - headerBytes, readable: make(signal, 1), writable: make(signal, 1)}
 }
 
 // signal tells one goroutine to look again.
@@ -91,7 +93,7 @@ func (s *socket) take(b []byte) (n int, until time.Time, err error) {
 		return 0, until, s.err
 	case hasPassed(s.readDeadline):
 		return 0, until, os.ErrDeadlineExceeded
-	case len(s.incoming) == 0 || s.isBlocked():
+	case len(s.incoming) == 0 || s.isBlocked() || s.isTooLarge(s.incoming[0]):
 		return 0, s.readDeadline, nil
 	}
 	switch next := s.incoming[0]; {
@@ -102,7 +104,7 @@ func (s *socket) take(b []byte) (n int, until time.Time, err error) {
 	case next.data == nil:
 		return 0, until, io.EOF
 	}
-	for n < len(b) && len(s.incoming) > 0 && s.incoming[0].data != nil && hasPassed(s.incoming[0].arrives) {
+	for n < len(b) && len(s.incoming) > 0 && s.incoming[0].data != nil && hasPassed(s.incoming[0].arrives) && !s.isTooLarge(s.incoming[0]) {
 		next := &s.incoming[0]
 		copied := copy(b[n:], next.data)
 		if n, next.data = n+copied, next.data[copied:]; len(next.data) == 0 {
@@ -168,6 +170,9 @@ func (s *socket) send(data []byte) {
 	p.incoming = append(p.incoming, segment{time.Now().Add(s.net.latency(s.stack.host, p.stack.host)), data})
 	if len(p.incoming) == 1 {
 		p.readable.set()
+	}
+	if p.isTooLarge(segment{data: data}) {
+		s.net.watchStall(s)
 	}
 }
 
