@@ -25,7 +25,7 @@ func (n *Node) openPool(codec compat.Codec) {
 	_, port, _ := net.SplitHostPort(n.listener.Addr().String())
 	n.rpcAddr = net.JoinHostPort(n.config.advertisedHost(n.config.RPCAddr), port)
 	n.book = gossip.NewBook(n.knownAddress)
-	c := raftnet.PoolConfig{Resolve: n.book.Resolve, Heard: n.book.Heard, Credentials: n.trust.Client(), Log: n.log, Cluster: n.lifecycle.clusterID, Codec: codec}
+	c := raftnet.PoolConfig{Resolve: n.book.Resolve, Heard: n.book.Heard, Credentials: n.trust.Client(), Log: n.log, Cluster: n.lifecycle.clusterID, Codec: sizeCodec{codec, n}}
 	if h := n.config.Net; h != nil {
 		c.Fault, c.Dial = h.Fault, h.Dial
 	}
@@ -34,14 +34,14 @@ func (n *Node) openPool(codec compat.Codec) {
 	}
 	n.pool = raftnet.NewPool(c)
 	n.router = relay.New(relay.Config{
-		Node: n.config.NodeID, Pool: n.pool, Nodes: n.knownNodes, IsUrgent: n.carriesLease,
+		Node: n.config.NodeID, Pool: n.pool, Nodes: n.knownNodes, IsUrgent: n.carriesLease, Voters: n.directoryVoters,
 		MaxRoundTrip: n.view.Detection.RoundTrip(), Log: n.log,
 	})
 }
 
 // servePeers starts gossip, and answers the calls of other nodes from now on.
 func (n *Node) servePeers(codec compat.Codec) error {
-	options := append(raftnet.ServerOptions(n.config.NodeID, n.lifecycle.clusterID, n.trust.Server()), grpc.ForceServerCodecV2(codec))
+	options := append(raftnet.ServerOptions(n.config.NodeID, n.lifecycle.clusterID, n.trust.Server()), grpc.ForceServerCodecV2(sizeCodec{codec, n}))
 	n.server = grpc.NewServer(append(options, n.arrival.serverOptions()...)...)
 	n.mux = raftnet.NewMux(string(n.self), n.lifecycle.clusterID, n.pool, n.server, n.log)
 	n.mux.CheckBoots(raftnet.Boots{Own: n.boot.Load, Told: n.announcedBoot.Load, Known: n.view.KnownBoot, RolledBack: func(known uint64) { _ = n.superseded(known) }})

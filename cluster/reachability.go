@@ -5,13 +5,31 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/grpc/encoding"
+	"google.golang.org/grpc/mem"
+
+	"github.com/shoalmq/shoal/cluster/internal/relay"
 	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cluster/routing"
 )
 
 // Package relay connects two nodes if there is any route between them. It cannot help a node that connects
 // to the others while they cannot connect to it, for example because of its firewall. That node would keep its
-// lease and its leaderships, but no message would reach it. So it falls silent (silence.go).
+// lease and its leaderships, but no message would reach it. So it falls silent (silence.go). So does a node
+// whose links all lose large packets.
+
+// sizeCodec tells the router the size of each message to another node.
+type sizeCodec struct {
+	encoding.CodecV2
+	n *Node
+}
+
+// Marshal implements encoding.CodecV2.
+func (c sizeCodec) Marshal(v any) (mem.BufferSlice, error) {
+	data, err := c.CodecV2.Marshal(v)
+	c.n.router.NoteSent(v, data.Len())
+	return data, err
+}
 
 // knownNodes are the nodes that gossip or the directory knows.
 func (n *Node) knownNodes() (nodes []string) {
@@ -33,13 +51,13 @@ func (n *Node) carriesLease(node string) bool {
 }
 
 // cutLinks returns the links from this node to other members that do not work. It leaves out nodes that are down and
-// cannot be reached through a relay either.
+// answer on no way.
 func (n *Node) cutLinks() (links []report.CutLink) {
 	cuts := n.router.Cuts()
 	n.view.Read(func(d *routing.Machine) {
 		for _, c := range cuts {
-			if x, known := d.Node(c.To); known && (x.Up || c.Via != "") {
-				links = append(links, report.CutLink{From: n.config.NodeID, To: c.To, Via: c.Via})
+			if x, known := d.Node(c.To); known && (x.Up || c.Via != "" || c.IsNarrow) {
+				links = append(links, report.CutLink{From: n.config.NodeID, To: c.To, Via: c.Via, LosesLargePackets: c.IsNarrow})
 			}
 		}
 	})
@@ -67,6 +85,9 @@ func (n *Node) checkReachable() error {
 	from = slices.DeleteFunc(from, func(node string) bool { return !slices.Contains(voters, node) })
 	if len(from) <= len(voters)/2 {
 		return nil
+	}
+	if slices.ContainsFunc(n.router.Cuts(), func(c relay.Cut) bool { return c.IsNarrow && slices.Contains(from, c.To) }) {
+		return fmt.Errorf("large packets between this node and the nodes %s are lost: check the MTU of its network", strings.Join(from, ", "))
 	}
 	return fmt.Errorf("the nodes %s cannot connect to this node at %s: check its firewall and advertise-host", strings.Join(from, ", "), n.rpcAddr)
 }

@@ -49,7 +49,7 @@ func (w *network) plug(c *Config) (unplug func()) {
 	c.Net = &NetHooks{
 		Fault: w, Listen: stack.Listen, Gossip: stack.Gossip,
 		Dial: func(ctx context.Context, _ string, class raftnet.Class, hostport string) (net.Conn, error) {
-			if class == raftnet.Probe && !w.relays {
+			if class >= raftnet.Probe && !w.relays {
 				return probes.Dial(ctx, hostport)
 			}
 			return stack.Dial(ctx, hostport)

@@ -28,7 +28,11 @@ type ProbeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	To    string                 `protobuf:"bytes,1,opt,name=to,proto3" json:"to,omitempty"`
 	// passed are the node that asks and those that have passed the request on.
-	Passed        []string `protobuf:"bytes,2,rep,name=passed,proto3" json:"passed,omitempty"`
+	Passed []string `protobuf:"bytes,2,rep,name=passed,proto3" json:"passed,omitempty"`
+	// padding makes the request fill a packet. It is not read, nor passed on.
+	Padding []byte `protobuf:"bytes,3,opt,name=padding,proto3" json:"padding,omitempty"`
+	// knows_narrow: the node that asks understands ProbeReply.narrow.
+	KnowsNarrow   bool `protobuf:"varint,4,opt,name=knows_narrow,json=knowsNarrow,proto3" json:"knows_narrow,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -77,10 +81,28 @@ func (x *ProbeRequest) GetPassed() []string {
 	return nil
 }
 
+func (x *ProbeRequest) GetPadding() []byte {
+	if x != nil {
+		return x.Padding
+	}
+	return nil
+}
+
+func (x *ProbeRequest) GetKnowsNarrow() bool {
+	if x != nil {
+		return x.KnowsNarrow
+	}
+	return false
+}
+
 type ProbeReply struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// unreachable: the node that answers finds no way to the node that asks.
-	Unreachable   bool `protobuf:"varint,1,opt,name=unreachable,proto3" json:"unreachable,omitempty"`
+	Unreachable bool `protobuf:"varint,1,opt,name=unreachable,proto3" json:"unreachable,omitempty"`
+	// narrow: its large packets to the node that asks are lost.
+	Narrow bool `protobuf:"varint,2,opt,name=narrow,proto3" json:"narrow,omitempty"`
+	// stranded: narrow links keep it from a majority of the directory's voters.
+	Stranded      bool `protobuf:"varint,3,opt,name=stranded,proto3" json:"stranded,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -118,6 +140,20 @@ func (*ProbeReply) Descriptor() ([]byte, []int) {
 func (x *ProbeReply) GetUnreachable() bool {
 	if x != nil {
 		return x.Unreachable
+	}
+	return false
+}
+
+func (x *ProbeReply) GetNarrow() bool {
+	if x != nil {
+		return x.Narrow
+	}
+	return false
+}
+
+func (x *ProbeReply) GetStranded() bool {
+	if x != nil {
+		return x.Stranded
 	}
 	return false
 }
@@ -208,13 +244,17 @@ var File_relay_proto protoreflect.FileDescriptor
 
 const file_relay_proto_rawDesc = "" +
 	"\n" +
-	"\vrelay.proto\x12\bshoal.v1\"6\n" +
+	"\vrelay.proto\x12\bshoal.v1\"s\n" +
 	"\fProbeRequest\x12\x0e\n" +
 	"\x02to\x18\x01 \x01(\tR\x02to\x12\x16\n" +
-	"\x06passed\x18\x02 \x03(\tR\x06passed\".\n" +
+	"\x06passed\x18\x02 \x03(\tR\x06passed\x12\x18\n" +
+	"\apadding\x18\x03 \x01(\fR\apadding\x12!\n" +
+	"\fknows_narrow\x18\x04 \x01(\bR\vknowsNarrow\"b\n" +
 	"\n" +
 	"ProbeReply\x12 \n" +
-	"\vunreachable\x18\x01 \x01(\bR\vunreachable\"y\n" +
+	"\vunreachable\x18\x01 \x01(\bR\vunreachable\x12\x16\n" +
+	"\x06narrow\x18\x02 \x01(\bR\x06narrow\x12\x1a\n" +
+	"\bstranded\x18\x03 \x01(\bR\bstranded\"y\n" +
 	"\vTunnelFrame\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\x12\x18\n" +

@@ -101,7 +101,7 @@ func (d *dialer) dialOne(ctx context.Context, p endpoint, timeout time.Duration)
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var c net.Conn
-	if route := d.pool.cfg.Route; route != nil && d.class != Probe {
+	if route := d.pool.cfg.Route; route != nil && d.class < Probe {
 		c, err = route(ctx, d.node, d.class, p.at)
 	} else {
 		c, err = d.pool.dialTCP(ctx, d.node, d.class, p.at)
@@ -129,10 +129,13 @@ func (p *Pool) dialTCP(ctx context.Context, node string, class Class, hostport s
 	if p.cfg.Dial != nil {
 		c, err = p.cfg.Dial(ctx, node, class, hostport)
 	} else {
-		c, err = tcpDialer.DialContext(ctx, "tcp", hostport)
+		c, err = dialerOf(class).DialContext(ctx, "tcp", hostport)
 	}
 	if err != nil {
 		return nil, err
+	}
+	if class == LargeProbe {
+		return inFullSegments(c), nil
 	}
 	return early.Conn(c), nil
 }

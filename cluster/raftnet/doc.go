@@ -36,7 +36,7 @@
 // Heartbeats, votes, pre-votes, TimeoutNow and leases use the Control connection,
 // entries, snapshots and parts the Append connection, and the callers' own services
 // the Data connection: a full window of one never delays another. Any of the three may pass through
-// other nodes (PoolConfig.Route). The Probe connection never does.
+// other nodes (PoolConfig.Route). The connections of probes never do.
 //
 // # The heartbeat fast path
 //

@@ -31,6 +31,10 @@ const (
 	// maxIdleStreams is how many idle streams are kept for each (peer, Class): one for
 	// heartbeats and one for votes.
 	maxIdleStreams = 2
+	// smallSegmentBytes makes packets of 576 bytes, which every IP network carries.
+	smallSegmentBytes = 536
+	// maxSegmentBytes fills the largest jumbo frames of switches. Only loopback and InfiniBand have larger packets.
+	maxSegmentBytes = 9216
 	// maxRefusalsLogged limits how many refusals are remembered, so that each is logged
 	// only once.
 	maxRefusalsLogged = 1024

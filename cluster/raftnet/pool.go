@@ -26,8 +26,11 @@ const (
 	Append
 	// Data carries the callers' own services.
 	Data
-	// Probe finds out whether the link to a node works. It is always direct: see PoolConfig.Route.
+	// Probe finds out whether the link to a node works. It is always direct: see PoolConfig.Route. On Linux
+	// its packets are small, also those of the TLS handshake.
 	Probe
+	// LargeProbe finds out whether the link carries the largest packets. It is always direct too.
+	LargeProbe
 )
 
 func (c Class) String() string {
@@ -40,6 +43,8 @@ func (c Class) String() string {
 		return "data"
 	case Probe:
 		return "probe"
+	case LargeProbe:
+		return "large probe"
 	}
 	return fmt.Sprintf("class %d", int(c))
 }
@@ -66,7 +71,7 @@ type PoolConfig struct {
 	Cluster func() string
 	// Codec, if not nil, replaces the Codec of this package: see Counting.
 	Codec encoding.CodecV2
-	// Route, if not nil, makes all connections but those of Probe: with DialDirect, or through other nodes.
+	// Route, if not nil, makes all connections but those of Probe and LargeProbe: with DialDirect, or through other nodes.
 	Route func(ctx context.Context, node string, class Class, hostport string) (net.Conn, error)
 	// Dial, if not nil, replaces the TCP dial. Tests use it to cut and slow down links.
 	Dial func(ctx context.Context, node string, class Class, hostport string) (net.Conn, error)
@@ -164,7 +169,7 @@ func (p *Pool) Redial(node string, class Class) {
 }
 
 // Forget closes the connections to node; calls on them fail.
-func (p *Pool) Forget(node string) { p.drop(node, Control, Append, Data, Probe) }
+func (p *Pool) Forget(node string) { p.drop(node, Control, Append, Data, Probe, LargeProbe) }
 
 // Prune forgets the nodes for which Resolve has no address any more. gRPC would try to reach them for ever.
 func (p *Pool) Prune() {

@@ -7,6 +7,8 @@ type CutLink struct {
 	To   string `json:"to"`
 	// Via is the node that relays the traffic. Absent if there is no way through other nodes.
 	Via string `json:"via,omitempty"`
+	// LosesLargePackets is true if the link carries only small packets, as with a wrong MTU.
+	LosesLargePackets bool `json:"loses_large_packets,omitempty"`
 }
 
 // cutLinks returns the links from this node that do not work.

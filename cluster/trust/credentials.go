@@ -112,6 +112,7 @@ func (t *Trust) clientTLS(host string) *tls.Config {
 	s := t.current.Load()
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{s.cert}, RootCAs: s.pool, ServerName: host,
+		DynamicRecordSizingDisabled: true, // the first records of a connection would be too short for a probe of jumbo frames
 		VerifyConnection: func(state tls.ConnectionState) error {
 			leaf := state.PeerCertificates[0]
 			if err := checkNodeCert(leaf); err != nil {

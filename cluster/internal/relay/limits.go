@@ -43,6 +43,20 @@ const (
 	// start, it takes a slowProbeInterval and a pause between two dials until others have noticed this node.
 	complaintDelay = 3 * time.Second
 
+	// largeMessageBytes is the size of a message after which all links get a large probe, at most every
+	// slowProbeInterval. With its headers it is still below the MTU of any overlay network.
+	largeMessageBytes = 1000
+	// idleCheckInterval is the longest time between two large probes of a link.
+	idleCheckInterval = 16 * slowProbeInterval
+	// A large probe counts as lost when overtakeLimit small ones, each sent after the answer to the one before, have
+	// overtaken it. That is more round trips than a new connection with TLS needs. A link is narrow after
+	// lossLimit such losses in a row, each on another connection.
+	overtakeLimit = 4
+	lossLimit     = 2
+	// overtakeTimeout is how long each of these small probes may take. On a slower link, a new connection could
+	// time out whatever the size of its packets.
+	overtakeTimeout = 500 * time.Millisecond
+
 	// maxFrameBytes bounds the data of a frame. TLS writes 16 KiB at a time, and gRPC without TLS 32 KiB.
 	maxFrameBytes = 32 << 10
 )

@@ -35,7 +35,9 @@ func (r *Router) watch(ctx context.Context, p *peer) {
 		a, via := noAnswer, ""
 		take := func(answered bool) {
 			if direct = nil; answered {
-				a = speed
+				if a = speed; r.isNarrow(p) {
+					a = narrowAnswer
+				}
 			}
 		}
 		late := time.NewTimer(fastProbeInterval)
@@ -46,7 +48,7 @@ func (r *Router) watch(ctx context.Context, p *peer) {
 			speed = lateAnswer
 		}
 		late.Stop()
-		if a == noAnswer || w.via != "" {
+		if a == noAnswer || a == narrowAnswer || w.via != "" {
 			asked := time.Now()
 			via = r.findRelay(ctx, p, w.via)
 			if limit := r.c.MaxRoundTrip; a == promptAnswer && limit > 0 && time.Since(asked) > limit {
@@ -104,7 +106,7 @@ func (r *Router) neighbours(except string) (nodes []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for node, p := range r.peers {
-		if node != except && p.way.via == "" && !p.way.lost {
+		if node != except && p.way.via == "" && !p.way.lost && !p.way.narrow {
 			nodes = append(nodes, node)
 		}
 	}
@@ -122,7 +124,9 @@ func (r *Router) probe(parent context.Context, p *peer, first string, timeout ti
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	p.complaint.record(task.BootTime(), reply.Unreachable)
+	p.toldNarrow = reply.Narrow
+	// An older node does not notice a narrow link, so this node complains in its place.
+	p.complaint.record(task.BootTime(), reply.Unreachable || p.way.isBlocked() && !reply.Stranded)
 	return true
 }
 
@@ -133,7 +137,7 @@ func (r *Router) sendProbe(ctx context.Context, next, to string, passed []string
 	if err != nil {
 		return nil, err
 	}
-	reply, err := peerpb.NewRelayClient(conn).Probe(ctx, &shoalpb.ProbeRequest{To: to, Passed: append(passed, r.c.Node)})
+	reply, err := peerpb.NewRelayClient(conn).Probe(ctx, &shoalpb.ProbeRequest{To: to, Passed: append(passed, r.c.Node), KnowsNarrow: true})
 	if status.Code(err) != codes.Unimplemented {
 		return reply, err
 	}
@@ -143,7 +147,10 @@ func (r *Router) sendProbe(ctx context.Context, next, to string, passed []string
 	return nil, errNoWay // it cannot relay, which the next caller must not take for an answer
 }
 
-var errNoWay = status.Error(codes.Unavailable, "no route to that node")
+var (
+	errNoWay  = status.Error(codes.Unavailable, "no route to that node")
+	errNarrow = status.Error(codes.Unavailable, "this link loses large packets")
+)
 
 // server implements the calls of other nodes.
 type server struct {
@@ -158,13 +165,28 @@ func (r *Router) Server() peerpb.RelayServer { return server{r: r} }
 func (s server) Probe(ctx context.Context, q *shoalpb.ProbeRequest) (*shoalpb.ProbeReply, error) {
 	r := s.r
 	if q.To == r.c.Node {
-		return &shoalpb.ProbeReply{Unreachable: len(q.Passed) > 0 && r.IsLost(q.Passed[0])}, nil
+		return r.answer(q)
 	}
 	next := r.nextHop(q.To)
 	if next == "" || slices.Contains(q.Passed, next) {
 		return nil, errNoWay
 	}
 	return r.sendProbe(ctx, next, q.To, q.Passed)
+}
+
+// answer tells the node that has sent a probe what this node knows of the way back.
+func (r *Router) answer(q *shoalpb.ProbeRequest) (*shoalpb.ProbeReply, error) {
+	var back peer
+	r.mu.Lock()
+	if len(q.Passed) > 0 && r.peers[q.Passed[0]] != nil {
+		back = *r.peers[q.Passed[0]]
+	}
+	r.mu.Unlock()
+	if !q.KnowsNarrow && len(q.Passed) == 1 && back.way.narrow && !back.way.isBlocked() {
+		return nil, errNarrow // an older node takes the link for cut then, and finds the relay
+	}
+	stranded := back.way.isBlocked() && r.isStranded()
+	return &shoalpb.ProbeReply{Unreachable: back.way.lost || back.way.isBlocked() && !stranded, Narrow: back.foundNarrow, Stranded: stranded}, nil
 }
 
 // nextHop returns the node that gets a probe for another one, "" if no way works.

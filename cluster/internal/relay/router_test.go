@@ -120,8 +120,8 @@ func (m *mesh) echoes(c net.Conn) {
 func TestTunnelToOlderBuild(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		m := newMesh(t, "ab bc cd", "bc", "d")
-		m.await("a", Cut{"c", "b"}, Cut{"d", "b"})
-		m.await("b", Cut{"d", "c"})
+		m.await("a", Cut{To: "c", Via: "b"}, Cut{To: "d", Via: "b"})
+		m.await("b", Cut{To: "d", Via: "c"})
 		m.echoes(m.dial("a", "d"))
 	})
 }
@@ -130,7 +130,7 @@ func TestTunnelToOlderBuild(t *testing.T) {
 func TestOlderBuildDoesNotRelay(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		m := newMesh(t, "ab bc cd", "bc", "c")
-		m.await("a", Cut{"c", "b"}, Cut{To: "d"})
+		m.await("a", Cut{To: "c", Via: "b"}, Cut{To: "d"})
 	})
 }
 
@@ -147,7 +147,7 @@ func TestRelayEnds(t *testing.T) {
 		if _, err := c.Read(make([]byte, 1)); err == nil {
 			t.Error("the connection has outlived its relay")
 		}
-		m.await("a", Cut{To: first}, Cut{"d", strings.Trim("bc", first)})
+		m.await("a", Cut{To: first}, Cut{To: "d", Via: strings.Trim("bc", first)})
 		m.echoes(m.dial("a", "d"))
 	})
 }
@@ -156,8 +156,8 @@ func TestRelayEnds(t *testing.T) {
 func TestRelayRefuses(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		m := newMesh(t, "ab bc cd", "bc", "")
-		m.await("a", Cut{"c", "b"}, Cut{"d", "b"})
-		m.await("b", Cut{"d", "c"})
+		m.await("a", Cut{To: "c", Via: "b"}, Cut{To: "d", Via: "b"})
+		m.await("b", Cut{To: "d", Via: "c"})
 		a := m.routers["a"]
 		if _, err := a.Dial(t.Context(), "c", raftnet.Data, m.addrs["a"]); err == nil || !strings.Contains(err.Error(), "not known to be at") {
 			t.Errorf("a tunnel to an address that is not the node's: %v", err)

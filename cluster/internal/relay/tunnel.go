@@ -40,6 +40,7 @@ func (r *Router) dial(ctx context.Context, via string, lasts context.Context, op
 	case open.Class > uint32(raftnet.Probe):
 		return nil, fmt.Errorf("unknown class of connections: %d", open.Class)
 	case via == "":
+		r.noteDial(open.To)
 		return r.c.Pool.DialDirect(ctx, open.To, class, open.Address)
 	case slices.Contains(open.Passed, via):
 		return nil, errNoWay

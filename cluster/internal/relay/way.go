@@ -9,6 +9,7 @@ const (
 	noAnswer     probeResult = iota // it has failed, or is still under way
 	lateAnswer                      // it took longer than fastProbeInterval
 	promptAnswer                    // it took less
+	narrowAnswer                    // it was answered, but the link loses large packets
 )
 
 // way decides how one other node is reached. It is pure: times are arguments, all on one clock.
@@ -17,9 +18,11 @@ type way struct {
 	via string
 	// cut is set if the link is relayed, and has failed for long enough to tell operators.
 	cut bool
-	// direct is set if the node answered directly in the last round. lost is set if it has not
+	// direct is set if the node answered directly in the last round, over a link that is not narrow. lost is set if it has not
 	// answered at all for lostAfter.
 	direct, lost bool
+	// narrow is set if the last direct answer came over a narrow link, and the node is not lost.
+	narrow bool
 	// found is the neighbour through which the node has answered in the last round, "" for none.
 	found string
 	// misses counts the last rounds in which the node answered through others only.
@@ -37,23 +40,25 @@ func newWay(now time.Duration) way { return way{lastAnswer: now} }
 // update takes the result of a round. via is a neighbour through which the node has answered, "" if
 // there is none, or if none was asked because the link is direct and works.
 func (w *way) update(now time.Duration, a probeResult, via string) {
-	w.direct, w.found = a != noAnswer, via
-	if w.direct {
-		w.freshUntil = now + freshTime
+	answered := a != noAnswer
+	w.direct, w.found = answered && a != narrowAnswer, via
+	if answered {
+		w.freshUntil, w.narrow = now+freshTime, a == narrowAnswer
 	}
-	if w.direct || via != "" {
+	if answered || via != "" {
 		w.lastAnswer = now
 	}
 	if a != promptAnswer {
 		w.lastMiss = now
 	}
 	w.lost = now-w.lastAnswer >= lostAfter
+	w.narrow = w.narrow && !w.lost
 	if w.via == "" {
 		w.updateDirect(now, via)
 		return
 	}
 	switch {
-	case w.direct && (via == "" || now-w.lastMiss >= w.holdDown):
+	case answered && via == "", w.direct && now-w.lastMiss >= w.holdDown:
 		w.via, w.cut, w.switchedAt = "", false, now
 	case via != "":
 		w.via = via
@@ -89,6 +94,9 @@ func (w *way) nextHop(node string) string {
 	}
 	return w.found
 }
+
+// isBlocked reports whether the node answers, but large packets reach it on no way.
+func (w *way) isBlocked() bool { return w.narrow && w.found == "" }
 
 // isSettled reports whether nothing is about to change: the link works, or the node has been away for a while.
 func (w *way) isSettled(now time.Duration) bool {

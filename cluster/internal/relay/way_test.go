@@ -52,6 +52,8 @@ func TestWay(t *testing.T) {
 		{"a node behind a cut link pauses", []step{works, cut, away}, "b", true, true},
 		{"a link that is back must prove itself", []step{works, cut, {10, promptAnswer, "b"}}, "b", true, false},
 		{"unless it is the only way", []step{works, cut, {1, lateAnswer, ""}}, "", false, false},
+		{"a narrow link is relayed", []step{works, {10, narrowAnswer, "b"}}, "b", true, false},
+		{"or used if there is no relay", []step{works, {10, narrowAnswer, "b"}, {30, narrowAnswer, ""}}, "", false, false},
 		{"a slow link stays relayed", []step{works, cut, {100, lateAnswer, "b"}}, "b", true, false},
 	} {
 		r := newRounds()

@@ -52,6 +52,9 @@ func writeCutLinks(out io.Writer, o *cluster.Overview) error {
 			if l.Via == "" {
 				way = "no relay through other nodes"
 			}
+			if l.LosesLargePackets {
+				way += "; only large packets are lost: check the MTU"
+			}
 			lines += fmt.Sprintf("cut link: %s -> %s, %s\n", l.From, l.To, way)
 		}
 	}

@@ -45,6 +45,7 @@ type NodeFacts struct {
 	Throttled float64 `json:",omitempty"`
 	// CutLinks has the nodes to which it cannot connect, each with the node that relays, or "".
 	CutLinks     map[string]string        `json:",omitempty"`
+	NarrowLinks  []string                 `json:",omitempty"` // those of CutLinks that lose only large packets
 	ClockOffsets map[string]time.Duration `json:",omitempty"`
 	Downtime     Downtime                 `json:",omitzero"`
 	Shards       []ShardFacts             `json:",omitempty"`

@@ -80,6 +80,9 @@ var situations = []struct {
 	{"link_cut", Warning, "c relays", func(f *Facts, a *NodeFacts) {
 		a.CutLinks, f.Nodes[1].CutLinks = map[string]string{"b": "c"}, map[string]string{"a": "c"}
 	}},
+	{"link_cut", Warning, "A wrong MTU is the likely cause. Node c relays", func(f *Facts, a *NodeFacts) { // a has an older version
+		a.CutLinks, f.Nodes[1].CutLinks, f.Nodes[1].NarrowLinks = map[string]string{"b": "c"}, map[string]string{"a": "c"}, []string{"a"}
+	}},
 	{"messages_lost", Critical, `90 messages lost for client "app"`, func(f *Facts, a *NodeFacts) { // the leader has restarted
 		a.Shards[0].Losses, f.Nodes[1].Shards[0].Losses, f.Nodes[2].Shards[0].Losses = overflow(2), overflow(90), overflow(89)
 		a.Shards[0].Filling = Queues{[]Queue{{Client: "app"}}, 1}

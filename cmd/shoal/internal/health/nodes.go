@@ -93,25 +93,6 @@ func nodesNotReady(f *Facts) []Problem {
 	})(f)
 }
 
-func cutLinks(f *Facts) (list []Problem) {
-	for _, n := range f.Nodes {
-		for _, to := range sortedKeys(n.CutLinks) {
-			relay := ""
-			if via := n.CutLinks[to]; via != "" {
-				relay = fmt.Sprintf(" Node %s relays their traffic.", via)
-			} else if slices.ContainsFunc(f.Absent, func(a Absent) bool { return a.Node == to && !a.IsOld }) {
-				continue // it is listed as lost
-			}
-			list = merge(list, Problem{
-				subject: min(n.Node, to) + " " + max(n.Node, to), Affected: []Party{node(n.Node), node(to)},
-				Summary: fmt.Sprintf("Node %s cannot connect to node %s.%s", n.Node, to, relay),
-				Action:  "Check the routes, firewalls and network policies between the two.",
-			})
-		}
-	}
-	return list
-}
-
 const diskAction = "Enlarge the volume, or empty the long queues that `shoal top` shows."
 
 func fullDisk(n *NodeFacts) *Problem {

@@ -62,7 +62,9 @@ func (s *Server) healthFacts() health.NodeFacts {
 	f.Histories, f.Declared = s.historyFacts(), s.declaredFacts()
 	f.Connectors, f.Definitions = s.connectors.Health()
 	for _, l := range c.CutLinks {
-		f.CutLinks[l.To] = l.Via
+		if f.CutLinks[l.To] = l.Via; l.LosesLargePackets {
+			f.NarrowLinks = append(f.NarrowLinks, l.To)
+		}
 	}
 	for _, shard := range c.Shards {
 		facts := shardFacts(shard)

@@ -44,7 +44,10 @@ func (p *Process) env() server.Env {
 		Log: &p.Log, Hangups: p.hangups, FileLimit: func() int { return 1 << 20 }, Tails: m.cluster.Tails,
 		Net: &cluster.NetHooks{
 			Listen: p.Stack.Listen, Gossip: p.Stack.Gossip,
-			Dial: func(ctx context.Context, _ string, _ raftnet.Class, hostport string) (net.Conn, error) {
+			Dial: func(ctx context.Context, _ string, class raftnet.Class, hostport string) (net.Conn, error) {
+				if class == raftnet.Probe {
+					return p.Stack.DialSmall(ctx, hostport)
+				}
 				return p.Stack.Dial(ctx, hostport)
 			},
 		},

@@ -380,6 +380,7 @@ export interface CutLink {
   from: string;
   to: string;
   via?: string;
+  loses_large_packets?: boolean;
 }
 export interface GroupDigest {
   group: string;
