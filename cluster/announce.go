@@ -39,6 +39,10 @@ func (n *Node) announce(ctx context.Context, boot, resumes uint64) (uint64, erro
 	}
 	waits := ""
 	for pause := peers.RetryDelay; ctx.Err() == nil; pause = min(2*pause, announceMaxDelay) {
+		if n.health.silenceReason() != nil { // it would ask for no lease, and everybody would wait for its next fence
+			task.Pause(ctx, pause)
+			continue
+		}
 		info := n.nodeInfo(boot)
 		if n.view.Features().LeaseDurations {
 			info.LeaseMs, info.DeadAfterMs = n.view.Detection.Recorded()

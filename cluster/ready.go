@@ -23,7 +23,7 @@ func (n *Node) Ready() error {
 	switch {
 	case draining:
 		return errors.New("draining: about to stop")
-	case phase != "" && !n.health.hangs.Load(): // a disk that hangs is why the phase does not end
+	case phase != "" && !n.health.hangs.Load() && n.health.silenceReason() == nil: // otherwise that is why the phase does not end
 		return n.explainNoMajority(errors.New(phase))
 	case n.healthError() != nil:
 		return n.healthError()
