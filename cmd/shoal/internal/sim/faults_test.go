@@ -23,6 +23,7 @@ var acts = map[string]act{
 	"hiccup":     hiccup,
 	"one-way":    oneWay,
 	"slow-link":  slowLink,
+	"mtu":        wrongMTU,
 	"slow-disk":  slowDisk,
 	"pause-disk": pauseDisk,
 	"full-disk":  fullDisk,

@@ -199,7 +199,8 @@ func (w *world) watchProgress() {
 		began, list := time.Now(), w.processes()
 		groups := groupsOf(list)
 		talks, healthy, slowest := w.hardware(list)
-		team := largestTeam(talks, healthy, groups)
+		wide := w.withoutNarrowLinks(talks)
+		team := largestTeam(wide, healthy, groups)
 
 		w.mu.Lock()
 		if !maps.Equal(groups, former) {
@@ -233,7 +234,7 @@ func (w *world) watchProgress() {
 		if !due {
 			continue
 		}
-		promise, err := available, enoughReady(list, talks, team, groups["directory"])
+		promise, err := available, enoughReady(list, wide, team, groups["directory"])
 		if err == nil && time.Since(since) > w.repairAfter+repairTime && team.count() == len(list) {
 			promise, err = healing, isRepaired(list, team, groups)
 		}
