@@ -55,6 +55,7 @@ func (n *Node) watchHealth(ctx context.Context) {
 	t := task.NewSet(ctx)
 	t.Run(func(ctx context.Context) { task.Every(ctx, hangCheckInterval, func() { n.checkHang(&hang) }) })
 	t.Run(func(ctx context.Context) { task.Every(ctx, hangCheckInterval, func() { n.compareDisks(&rank) }) })
+	t.Run(func(ctx context.Context) { task.Every(ctx, placeCheckInterval, func() { _ = n.dir.CheckPlace() }) }) // see diskFailed
 	t.Run(n.watchSpace)
 	t.Run(func(ctx context.Context) { task.Every(ctx, spaceCheckInterval, func() { n.diskSpace() }) }) // for health.gauge
 	t.Run(func(ctx context.Context) { task.Every(ctx, compactInterval, func() { n.compactStates(compactAfter) }) })

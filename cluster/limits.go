@@ -63,6 +63,9 @@ const (
 	// not be replaced while the other disks are nearly full.
 	copySparePart = 4
 
+	// placeCheckInterval is for how long a node may go on acknowledging after its data directory was deleted or hidden.
+	placeCheckInterval = time.Second
+
 	// compactInterval is how often state files are checked for free pages. A shard writes a
 	// checkpoint after maxCheckpointDelay, which frees the pages of messages that clients have
 	// received, so the space is back within 15 seconds. After a failed compaction, the next

@@ -10,6 +10,7 @@ import (
 
 // fatal stops the node for good. Fatal reports the first cause.
 func (n *Node) fatal(err error) {
+	err = explainDisplaced(err)
 	var bad *storage.BadDiskError
 	if errors.As(err, &bad) || errors.Is(err, errOutdated) {
 		err = fmt.Errorf("%w. Start this node again: it then gets its data from the other nodes, or says why it cannot", err)

@@ -52,7 +52,7 @@ func (s *StateFile) Copy(parent context.Context, fixed func(ctx context.Context,
 			if err := fixed(ctx, m.Index, tx.Size()); err != nil {
 				return err
 			}
-			f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+			f, err := s.dir.inPlace(os.OpenFile)(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 			if err != nil {
 				return err
 			}

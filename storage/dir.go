@@ -15,6 +15,7 @@ import (
 
 	"github.com/shoalmq/shoal/storage/durable"
 	"github.com/shoalmq/shoal/storage/internal/partfile"
+	"github.com/shoalmq/shoal/storage/internal/place"
 )
 
 // Options of a data directory.
@@ -57,6 +58,7 @@ type Dir struct {
 	opt    Options
 	log    *slog.Logger
 	lock   *os.File
+	place  *place.Place
 	health *durable.Health
 	disk   string // the disk id, which never changes
 	codec  func() *partfile.Codec
@@ -93,16 +95,23 @@ func Open(path string, o Options) (*Dir, error) {
 	if err != nil {
 		return nil, err
 	}
+	at, err := place.Open(path)
+	if err != nil {
+		_ = lock.Close()
+		return nil, fmt.Errorf("open data directory: %w", err)
+	}
 	d := &Dir{
-		path: path, opt: o, log: o.Logger.With("component", "storage"), lock: lock,
+		path: path, opt: o, log: o.Logger.With("component", "storage"), lock: lock, place: at,
 		health:    durable.NewHealth(path, o.OnFatal, o.BeforeSync),
 		codec:     sync.OnceValue(partfile.NewCodec),
 		openFiles: make(map[string]io.Closer),
 	}
+	d.opt.OpenFile = d.inPlace(o.OpenFile)
 	if err := d.load(); err != nil {
-		_ = lock.Close()
+		_, _ = at.Close(), lock.Close()
 		return nil, fmt.Errorf("open data directory: %w", err)
 	}
+	at.Require(identityName)
 	durable.WritePid(lock)
 	return d, nil
 }
@@ -346,7 +355,7 @@ func (d *Dir) Close() error {
 	for _, p := range parts {
 		errs = append(errs, p.Close())
 	}
-	errs = append(errs, d.lock.Close())
+	errs = append(errs, d.place.Close(), d.lock.Close())
 	return errors.Join(errs...)
 }
 

@@ -97,6 +97,7 @@ func (d *Dir) openFile(name string, makeFile func(path string) error, open func(
 		return nil, err
 	}
 	d.openFiles[name] = p
+	d.place.Watch(name)
 	return p, nil
 }
 
@@ -148,6 +149,7 @@ func (d *Dir) createFile(path string, makeFile func(path string) error) error {
 
 // forget removes a closed file from the open ones.
 func (d *Dir) forget(name string) {
+	d.place.Unwatch(name)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	delete(d.openFiles, name)
@@ -184,6 +186,9 @@ func (d *Dir) removeStateFile(group uint32) error {
 	name := stateName(group)
 	if d.closed {
 		return ErrClosed
+	}
+	if err := d.CheckPlace(); err != nil {
+		return err
 	}
 	if d.openFiles[name] != nil {
 		return fmt.Errorf("remove %s: it is open", name)

@@ -174,6 +174,11 @@ func (s *StateFile) adoptReceived(path string, m Marker) (*shoalpb.StateHead, []
 func (s *StateFile) swap(path string, h *shoalpb.StateHead) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if err := s.dir.CheckPlace(); err != nil {
+		return err
+	}
+	s.dir.place.Unwatch(stateName(s.group))
+	defer s.dir.place.Watch(stateName(s.group))
 	err := s.file.Close()
 	if err == nil {
 		err = durable.Rename(path, s.path)

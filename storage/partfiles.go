@@ -2,6 +2,7 @@ package storage
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -97,7 +98,7 @@ func (p *Parts) changeNames(fn func() error) error {
 	if p.closed { // close holds both locks
 		return ErrClosed
 	}
-	if err := p.dir.health.Check(); err != nil {
+	if err := cmp.Or(p.dir.CheckPlace(), p.dir.health.Check()); err != nil {
 		return err
 	}
 	return fn()
@@ -252,6 +253,9 @@ func readFile(path string, fn func(r io.ReaderAt, size int64) error) error {
 func (p *Parts) read(part Part, fn func(r io.ReaderAt, size int64) error) error {
 	err := readFile(p.pathOf(part), fn)
 	if err == nil || errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) {
+		return err
+	}
+	if err := p.dir.CheckPlace(); err != nil { // the file may only be hidden
 		return err
 	}
 	p.mu.Lock()

@@ -188,7 +188,7 @@ func (c *snapshotReader) makeCopy() error {
 	if err := space.checkSpace(int(c.meta.Size)); err != nil {
 		return fmt.Errorf("copy state: %w", err)
 	}
-	f, err := os.OpenFile(durable.TempName(c.s.path, durable.SendInfix), os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o600)
+	f, err := c.s.dir.inPlace(os.OpenFile)(durable.TempName(c.s.path, durable.SendInfix), os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o600)
 	if err != nil {
 		return fmt.Errorf("copy state: %w", err)
 	}

@@ -81,7 +81,7 @@ var floors = []floor{
 	inShoal("internal/system", ""),
 	inShoal("internal/logqueue", ""),
 	inShoal("internal/dialer", ""),
-	inShoal("internal/applied", "storage/durable"),
+	inShoal("internal/applied", "storage storage/durable"),
 	inShoal("internal/value", "broker/times broker/watch"),
 	inShoal("internal/plant", "broker/packet broker/transport ./mqtt"),
 	inShoal("console", ""),

@@ -1,6 +1,7 @@
 package durable
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -12,6 +13,7 @@ import (
 	"syscall"
 
 	"github.com/shoalmq/shoal/storage/internal/fsync"
+	"github.com/shoalmq/shoal/storage/internal/place"
 )
 
 const TaintName = "tainted"
@@ -20,6 +22,7 @@ const TaintName = "tainted"
 // works.
 type Health struct {
 	dir     string
+	place   *place.Place // nil unless package storage has opened dir
 	onFatal func(error)
 	// beforeSync is called before a file is made durable.
 	beforeSync func(file string)
@@ -31,22 +34,23 @@ type Health struct {
 // NewHealth returns the Health of the directory at dir. onFatal is called with the first
 // failure, beforeSync before each transaction or file is made durable; both may be nil.
 func NewHealth(dir string, onFatal func(error), beforeSync func(file string)) *Health {
-	return &Health{dir: dir, onFatal: onFatal, beforeSync: beforeSync}
+	return &Health{dir: dir, place: place.Of(dir), onFatal: onFatal, beforeSync: beforeSync}
 }
 
 // Fail ends the use of the directory and returns the error that all later writes get. It also
-// taints the directory, unless the failure is harmless.
+// taints the directory, unless the failure is harmless, or the directory is not at its path any more.
 func (h *Health) Fail(err error) error {
+	displaced := h.place.Check()
 	h.mu.Lock()
 	if h.err != nil {
 		defer h.mu.Unlock()
 		return h.err
 	}
-	h.err = fmt.Errorf("disk failed: %w", err)
+	h.err = cmp.Or(displaced, fmt.Errorf("disk failed: %w", err))
 	failed := h.err
 	h.mu.Unlock()
 
-	if !isHarmless(err) {
+	if displaced == nil && !isHarmless(err) {
 		WriteTaint(h.dir, failed.Error())
 	}
 	if h.onFatal != nil {

@@ -4,10 +4,12 @@ package applied
 
 import (
 	"encoding/json"
+	"errors"
 	"os"
 	"reflect"
 	"sync"
 
+	"github.com/shoalmq/shoal/storage"
 	"github.com/shoalmq/shoal/storage/durable"
 )
 
@@ -62,7 +64,7 @@ func (f *File[T]) Note(cluster, name string, d T) error {
 	if err == nil {
 		err = durable.ReplaceFile(os.OpenFile, f.path, append(text, '\n'))
 	}
-	if err != nil {
+	if err != nil && !errors.Is(err, storage.ErrDisplaced) {
 		_ = os.Remove(f.path) // or the next start would take d for a new decision
 	}
 	return err

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"errors"
 	"os"
 	"os/signal"
 	"syscall"
@@ -10,6 +11,7 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/server"
+	"github.com/shoalmq/shoal/storage"
 )
 
 // Serve runs a node.
@@ -40,7 +42,10 @@ docs/configuration.md have the details of each key.`,
 		if err != nil {
 			return err
 		}
-		return s.Run(cmd.Context())
+		if err = s.Run(cmd.Context()); errors.Is(err, storage.ErrDisplaced) {
+			return cli.Usage(err) // a service manager must not start a new node in whatever is at that path
+		}
+		return err
 	}
 	return cmd
 }

@@ -146,13 +146,13 @@ func (n *nextStart) check(files fileStates) error {
 	return nil
 }
 
-// checkData returns an error if a start would not find the node's data. The node writes to its open files even after
-// somebody has deleted them, and a start takes an empty directory for that of a new node.
+// checkData returns an error if a start would not find the node's data. The key may name another directory
+// by now, and a start takes an empty one for that of a new node.
 func (n *nextStart) checkData() error {
 	dir := n.latest.DataDir
 	id, err := storage.ReadIdentity(dir)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && id.DiskID != n.disk {
-		return fmt.Errorf("data-dir: %s does not have this node's data, so a node without them would start: correct the key, or take a backup now", dir)
+		return fmt.Errorf("data-dir: %s does not have this node's data, so a node without them would start: correct the key", dir)
 	}
 	if err == nil {
 		err = storage.Check(dir, storage.Options{NodeID: id.NodeID})

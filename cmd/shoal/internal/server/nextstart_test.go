@@ -215,27 +215,6 @@ func TestNextStartFollowsChanges(t *testing.T) {
 	})
 }
 
-// TestNextStartWithoutData: the node goes on with its open files, but health and can-lose tell.
-func TestNextStartWithoutData(t *testing.T) {
-	skipIfShort(t)
-	worldtest.Run(t, func(t *testing.T) {
-		all := startAll(newCluster(t, 3))
-		p := all[1]
-		for name, want := range map[string]string{"": "does not have this node's data", "identity": "identity", "state-1.db": "state-1.db"} {
-			path, aside := filepath.Join(p.Config.DataDir, name), p.Config.DataDir+".aside"
-			must(os.Rename(path, aside))
-			time.Sleep(50 * time.Second)
-			if got := startError(t, all[0]); !strings.Contains(got, want) {
-				t.Errorf("without %s: got %q", path, got)
-			}
-			expectOutput(t, all[0], "it would not start again: data-dir", "cluster", "can-lose", p.Machine.Name)
-			must(os.Rename(aside, path))
-			time.Sleep(30 * time.Second)
-			expectProblems(t, all[0])
-		}
-	})
-}
-
 // TestNextStartWithExpiredCertificate: a node does not start with one, although no file has changed.
 func TestNextStartWithExpiredCertificate(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
