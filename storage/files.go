@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"os"
@@ -110,7 +111,7 @@ func (d *Dir) claimFile(name string, makeFile func(path string) error) error {
 	if d.closed {
 		return ErrClosed
 	}
-	if err := d.health.Check(); err != nil {
+	if err := cmp.Or(d.CheckPlace(), d.health.Check()); err != nil { // a hidden file must not count as a bad disk
 		return err
 	}
 	if d.openFiles[name] != nil {

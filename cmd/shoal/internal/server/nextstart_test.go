@@ -215,6 +215,33 @@ func TestNextStartFollowsChanges(t *testing.T) {
 	})
 }
 
+// TestNextStartWithoutData: data-dir has been changed to another directory. Health and can-lose tell.
+func TestNextStartWithoutData(t *testing.T) {
+	skipIfShort(t)
+	worldtest.Run(t, func(t *testing.T) {
+		c, dir := servertest.NewCluster(t, servertest.Options{Founders: 3, Flags: []string{"--shards=1"}, Without: []string{"data-dir", "allow-anonymous"}}), t.TempDir()
+		configure := func(m *servertest.Machine, dataDir string) {
+			file := filepath.Join(dir, m.Name+".yaml")
+			must(os.WriteFile(file, []byte("data-dir: "+dataDir+"\n"), 0o600))
+			m.Flags = []string{"--config=" + file}
+		}
+		for _, m := range c.Machines() {
+			configure(m, m.Disk.Dir())
+		}
+		all := startAll(c)
+		m := all[1].Machine
+		configure(m, t.TempDir())
+		time.Sleep(50 * time.Second)
+		if got := startError(t, all[0]); !strings.Contains(got, "does not have this node's data") {
+			t.Errorf("got %q", got)
+		}
+		expectOutput(t, all[0], "it would not start again: data-dir", "cluster", "can-lose", m.Name)
+		configure(m, m.Disk.Dir())
+		time.Sleep(30 * time.Second)
+		expectProblems(t, all[0])
+	})
+}
+
 // TestNextStartWithExpiredCertificate: a node does not start with one, although no file has changed.
 func TestNextStartWithExpiredCertificate(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
