@@ -30,7 +30,7 @@ const (
 
 // arrival is how this process relates to the last one of its disk. noteArrival sets the fields that are not atomic.
 type arrival struct {
-	former storage.Place
+	former storage.Site
 	// isElsewhere: the former process had another machine or address, so it may still run.
 	isElsewhere bool
 	// hasSameAddr: this process advertises the address of the former one.
@@ -41,13 +41,13 @@ type arrival struct {
 	waits        atomic.Bool // the process takes no part in any group yet
 	wasCalled    atomic.Bool // another node has reached it
 	isAccepted   atomic.Bool // the directory has had this process
-	placeDue     task.Signal // wakes recordPlace
+	siteDue      task.Signal // wakes recordSite
 	stopsInOrder atomic.Bool
 }
 
 func (n *Node) noteArrival(id storage.Identity) {
-	a, former := &n.arrival, id.Place
-	a.former, a.hasSameAddr, a.placeDue = former, former.Addr == n.rpcAddr, task.NewSignal()
+	a, former := &n.arrival, id.Site
+	a.former, a.hasSameAddr, a.siteDue = former, former.Addr == n.rpcAddr, task.NewSignal()
 	host, port := splitAddr(former.Addr)
 	ownHost, _ := splitAddr(n.rpcAddr)
 	listenHost, _ := splitAddr(n.config.RPCAddr)

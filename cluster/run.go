@@ -32,7 +32,7 @@ func (n *Node) run(ctx context.Context) {
 		n.tasks.Run(n.runCheckpoints)
 		n.tasks.Run(n.clearBirthPromise)
 		n.tasks.Run(n.raiseDiskFormat)
-		n.tasks.Run(n.recordPlace)
+		n.tasks.Run(n.recordSite)
 		n.tasks.Run(n.awaitRestore)
 		n.tasks.Run(n.control.CountAbsences)
 		n.tasks.Run(n.view.Visible.Run)
@@ -83,7 +83,7 @@ func (n *Node) onDirectoryApplied(eff *directory.Effects, fence uint64) {
 // onNodesChanged is called when processes have started or ended.
 func (n *Node) onNodesChanged() {
 	n.control.NodesChanged()
-	n.arrival.placeDue.Set()
+	n.arrival.siteDue.Set()
 	var up []string
 	shortest := n.view.Detection.Election
 	n.view.Read(func(d *routing.Machine) {

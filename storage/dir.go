@@ -318,7 +318,7 @@ func (d *Dir) BeginRecovery(clusterID string, shards int) error {
 			id.Former = strings.TrimSpace(id.Former + " " + id.ClusterID)
 		}
 		id.ClusterID, id.Shards, id.Promise, id.Recovering = clusterID, shards, nil, true
-		id.Place, id.Outdated, id.Copied = Place{}, "", ""
+		id.Site, id.Outdated, id.Copied = Site{}, "", ""
 	})
 	if err != nil {
 		return err

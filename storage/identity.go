@@ -44,8 +44,8 @@ type Identity struct {
 	// Files lists the files that the directory must hold. If one is missing, the disk is bad:
 	// without the file the node would forget votes or entries.
 	Files []string `json:"files"`
-	// Place is where the cluster has last accepted a process of this disk.
-	Place Place `json:"place,omitzero"`
+	// Site is where the cluster has last accepted a process of this disk.
+	Site Site `json:"site,omitzero"`
 	// Outdated, if not empty, says how it became known that this disk lacks what a process with its DiskID has done.
 	// Its files are sound, but it must not vote again.
 	Outdated string `json:"outdated,omitempty"`
@@ -53,8 +53,8 @@ type Identity struct {
 	Copied string `json:"copied,omitempty"`
 }
 
-// Place lets a process notice that its disk may be a copy of one that is in use. It is zero for a cluster of one node.
-type Place struct {
+// Site lets a process notice that its disk may be a copy of one that is in use. It is zero for a cluster of one node.
+type Site struct {
 	// Addr is the address that the process has advertised, and Machine has the IP addresses of its machine.
 	Addr    string `json:"addr"`
 	Machine string `json:"machine"`
@@ -81,7 +81,7 @@ func newIdentity(nodeID string) Identity {
 func (id Identity) clone() Identity {
 	id.Promise = slices.Clone(id.Promise)
 	id.Files = slices.Clone(id.Files)
-	id.Place.Others = maps.Clone(id.Place.Others)
+	id.Site.Others = maps.Clone(id.Site.Others)
 	return id
 }
 
@@ -112,9 +112,9 @@ func decodeIdentity(file string, b []byte) (Identity, error) {
 	return id, nil
 }
 
-// SetPlace durably records Identity.Place.
-func (d *Dir) SetPlace(p Place) error {
-	return d.updateIdentity(func(id *Identity) { id.Place = p })
+// SetSite durably records Identity.Site.
+func (d *Dir) SetSite(p Site) error {
+	return d.updateIdentity(func(id *Identity) { id.Site = p })
 }
 
 // SetOutdated durably records Identity.Outdated.

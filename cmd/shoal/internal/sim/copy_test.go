@@ -20,7 +20,7 @@ func startCopy(w *world, r *rand.Rand, span time.Duration) bool {
 		return false
 	}
 	defer m.power.Unlock()
-	if id, err := storage.ReadIdentity(m.Disk.Dir()); err != nil || len(id.Place.Others) == 0 || m.process.Load() == nil {
+	if id, err := storage.ReadIdentity(m.Disk.Dir()); err != nil || len(id.Site.Others) == 0 || m.process.Load() == nil {
 		return false // the copy of a single node is a cluster of its own
 	}
 	if hasOwnAddr {

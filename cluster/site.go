@@ -17,11 +17,11 @@ import (
 
 // This file records on the disk where its process runs, for arrival.go.
 
-// recordPlace brings the disk's place up to date whenever the cluster has accepted this process or its nodes have changed.
-func (n *Node) recordPlace(ctx context.Context) {
+// recordSite brings the disk's site up to date whenever the cluster has accepted this process or its nodes have changed.
+func (n *Node) recordSite(ctx context.Context) {
 	for recorded, machine := n.arrival.former, ""; ; {
 		select {
-		case <-n.arrival.placeDue:
+		case <-n.arrival.siteDue:
 		case <-ctx.Done():
 			return
 		}
@@ -31,12 +31,12 @@ func (n *Node) recordPlace(ctx context.Context) {
 		if machine == "" {
 			machine = n.machineAddrs()
 		}
-		p := storage.Place{Addr: n.rpcAddr, Machine: machine, Others: n.otherAddrs()}
+		p := storage.Site{Addr: n.rpcAddr, Machine: machine, Others: n.otherAddrs()}
 		if len(p.Others) == 0 {
-			p = storage.Place{}
+			p = storage.Site{}
 		}
 		if recorded.Stopped || p.Addr != recorded.Addr || p.Machine != recorded.Machine || !maps.Equal(p.Others, recorded.Others) {
-			_ = n.dir.SetPlace(p) // a failed write ends the node through diskFailed
+			_ = n.dir.SetSite(p) // a failed write ends the node through diskFailed
 			recorded = p
 		}
 	}
@@ -57,11 +57,11 @@ func (n *Node) otherAddrs() map[string]string {
 
 // recordStop records an orderly stop, once no replica is open. Without the record the next start may have to wait.
 func (n *Node) recordStop() {
-	p := n.dir.Identity().Place
+	p := n.dir.Identity().Site
 	if n.arrival.stopsInOrder.Load() && n.arrival.isAccepted.Load() && n.Live() == nil && len(p.Others) > 0 {
 		n.diskOpen.Store(false)
 		p.Stopped = true
-		if err := n.dir.SetPlace(p); err != nil {
+		if err := n.dir.SetSite(p); err != nil {
 			n.log.Warn("could not record that this node has stopped in order", "err", err)
 		}
 	}
