@@ -66,25 +66,29 @@ func makeIsland(t *testing.T, prefix string) {
 	t.Helper()
 	hub := prefix + "-hub"
 	ip := func(args ...string) { t.Helper(); command(t, "", "ip", args...) }
-	t.Cleanup(func() {
-		for _, name := range []string{"hub", "a", "b", "c"} {
-			exec.Command("ip", "netns", "del", prefix+"-"+name).Run()
-		}
-	})
+	t.Cleanup(func() { exec.Command("ip", "netns", "del", hub).Run() })
 	ip("netns", "add", hub)
 	ip("-n", hub, "link", "set", "lo", "up")
 	ip("-n", hub, "link", "add", "bridge", "type", "bridge")
 	ip("-n", hub, "addr", "add", islandAddr(0)+"/24", "dev", "bridge")
 	ip("-n", hub, "link", "set", "bridge", "up")
 	for i, name := range []string{"a", "b", "c"} {
-		ns := prefix + "-" + name
-		ip("netns", "add", ns)
-		ip("-n", ns, "link", "set", "lo", "up")
-		ip("-n", hub, "link", "add", "name", "to-"+name, "type", "veth", "peer", "name", "eth0", "netns", ns)
-		ip("-n", hub, "link", "set", "dev", "to-"+name, "master", "bridge", "up")
-		ip("-n", ns, "addr", "add", islandAddr(i+1)+"/24", "dev", "eth0")
-		ip("-n", ns, "link", "set", "eth0", "up")
+		addMachine(t, prefix, name, islandAddr(i+1))
 	}
+}
+
+// addMachine connects a new namespace to the bridge.
+func addMachine(t *testing.T, prefix, name, addr string) {
+	t.Helper()
+	hub, ns := prefix+"-hub", prefix+"-"+name
+	ip := func(args ...string) { t.Helper(); command(t, "", "ip", args...) }
+	t.Cleanup(func() { exec.Command("ip", "netns", "del", ns).Run() })
+	ip("netns", "add", ns)
+	ip("-n", ns, "link", "set", "lo", "up")
+	ip("-n", hub, "link", "add", "name", "to-"+name, "type", "veth", "peer", "name", "eth0", "netns", ns)
+	ip("-n", hub, "link", "set", "dev", "to-"+name, "master", "bridge", "up")
+	ip("-n", ns, "addr", "add", addr+"/24", "dev", "eth0")
+	ip("-n", ns, "link", "set", "eth0", "up")
 }
 
 // islandAddr returns the address of the clients (0) or of the i-th node.
