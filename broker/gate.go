@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -19,10 +20,14 @@ import (
 // gateRetryInterval is how often closed gates are tried again.
 const gateRetryInterval = 100 * time.Millisecond
 
+var errMissedValue = errors.New("this node was out of contact, so a subscription of this clean session has missed a retained message")
+
 // gate is the access.Gate of a connection.
 type gate struct {
 	proof   access.Gate
 	waiting atomic.Bool // retryGate is due
+	// hasMissed: a retained message was dropped at the gate.
+	hasMissed atomic.Bool
 }
 
 // gateOf returns the Gate of an identity, nil if it has none. who may be nil.
@@ -122,6 +127,8 @@ func (c *conn) retryGate() {
 	if c.gate.proof.Check() != nil {
 		c.closeIfRevoked()
 		c.abandonPending()
+	} else if c.gate.hasMissed.Swap(false) {
+		c.Lost(errMissedValue)
 	}
 	c.io.Lock()
 	if c.io.Freed() {

@@ -115,3 +115,46 @@ func TestRevokedClientGetsNoWill(t *testing.T) {
 		t.Errorf("close %+v", got)
 	}
 }
+
+// TestGateHoldsRetainedQoS0: a client that stays connected has each new value, in its place among the other messages, and
+// with what is left of its Message Expiry Interval.
+func TestGateHoldsRetainedQoS0(t *testing.T) {
+	withGate(t, func(t *testing.T, n *node, g *gated, revoked bool) {
+		c, other := n.connect(packet.V5, "gated"), n.connect(packet.V5, "other")
+		c.Subscribe("down", packet.QoS1)
+		g.uncertain.Store(true)
+		other.Write(&packet.Publish{Topic: []byte("down"), Payload: []byte("expires"), Retain: true, HasExpiry: true, MessageExpiry: 2})
+		other.Write(&packet.Publish{Topic: []byte("down"), Payload: []byte("first"), Retain: true, HasExpiry: true, MessageExpiry: 60})
+		other.Publish("down", "dropped", packet.QoS0)
+		other.Publish("down", "second", packet.QoS1)
+		other.Write(&packet.Publish{Topic: []byte("down"), Payload: []byte("third"), Retain: true})
+		for range 3 {
+			expectSilence(t, c)
+		}
+		g.revoked.Store(revoked)
+		g.uncertain.Store(false)
+		if revoked {
+			c.ExpectDisconnect(packet.CodeAdministrativeAction)
+		} else {
+			if left := c.ExpectPublish("down", "first").MessageExpiry; left != 57 {
+				t.Errorf("it expires in %d s", left)
+			}
+			c.ExpectPublish("down", "second")
+			c.ExpectPublish("down", "third")
+		}
+	})
+}
+
+// TestGateClosesWhoMissesAValue: retained messages wait only while the output could take them.
+func TestGateClosesWhoMissesAValue(t *testing.T) {
+	g := &gated{}
+	inFakeTime(t, func(t *testing.T, n *node) {
+		c, other := n.connect(packet.V5, "gated"), n.connect(packet.V5, "other")
+		c.Subscribe("down", packet.QoS0)
+		g.uncertain.Store(true)
+		for range 3 {
+			other.Write(&packet.Publish{Topic: []byte("down"), Payload: make([]byte, 20<<10), Retain: true})
+		}
+		c.ExpectDisconnect(packet.CodeServerBusy)
+	}, func(c *broker.Config) { c.Authenticator, c.AllowAnonymous, c.MaxOutputBytes = g, false, 64<<10 })
+}

@@ -159,6 +159,9 @@ func (c *conn) schedule(r *delivery.Ready) {
 	for _, at := range r.Wake {
 		time.AfterFunc(at-c.broker.metrics.clock(), c.tick)
 	}
+	if r.MissedValue {
+		c.gate.hasMissed.Store(true)
+	}
 	if r.Gated {
 		c.retryGateLater()
 	}

@@ -52,8 +52,8 @@ func (t *Turn) OfferQoS0(f *message.Fanout, retain bool, ids []uint32, live *Liv
 	rs := t.s.replays
 	rs.recordRetained(f.Message)
 	value, staysLive := rs.isReplacedBy(live, t.env.Client.ID)
-	if q := t.s.queue; q != nil && !t.env.Client.Durable && q.hasWaitingLive() {
-		d := session.Delivery{Retain: retain || value && !staysLive, Identifiers: ids, Message: f.Message, After: q.session.LastSeq()}
+	if q := t.s.queue; !t.env.Client.Durable && (q != nil && q.hasWaitingLive() || t.mustAwaitGate(f.Message)) {
+		d := session.Delivery{Retain: retain || value && !staysLive, Identifiers: ids, Message: f.Message, After: t.ensureQueue().session.LastSeq()}
 		if t.mustDelay(&d) {
 			d.Message = f.Keep()
 			if t.delay(d); staysLive && !retain {
@@ -79,6 +79,7 @@ func (t *Turn) OfferQoS0(f *message.Fanout, retain bool, ids []uint32, live *Liv
 	if reason == OutputFull || reason == NoMemory { // a replay cannot make up for the other reasons
 		rs.recordMissed(live)
 	}
+	t.ready.MissedValue = t.ready.MissedValue || reason == Unconfirmed && f.Message.Retain
 	t.lose(f.Message, reason)
 }
 

@@ -5,10 +5,12 @@ import (
 
 	"github.com/shoalmq/shoal/broker/message"
 	"github.com/shoalmq/shoal/broker/session"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // A QoS 0 message needs no room in the window, so it would overtake earlier messages that do. It waits for them while
-// the client keeps up: for maxQoS0Delay at most, and while the output could take it.
+// the client keeps up: for maxQoS0Delay at most, and while the output could take it. A retained one also waits here for a
+// closed gate, or the client would keep the value that it replaces.
 
 // delayedQoS0 are the QoS 0 deliveries that wait for a client, in order.
 type delayedQoS0 struct {
@@ -17,6 +19,8 @@ type delayedQoS0 struct {
 	checkAt time.Duration // when checkDelayed is due, 0 for never
 	// overtaken is the last entry that a delivery has not waited for. Until that is sent, the client is behind.
 	overtaken uint64
+	// wasGated: the wait has met a closed gate, so the client gets its time anew.
+	wasGated bool
 }
 
 // hasSent reports whether no entry up to seq is still to be sent.
@@ -34,20 +38,26 @@ func (q *queue) hasWaitingLive() bool { return q.session.Queued() > 0 || q.hasDe
 // mustDelay reports whether the caller has to give d to delay. Otherwise d is next.
 func (t *Turn) mustDelay(d *session.Delivery) bool {
 	q := t.s.queue
-	if q.hasSent(d.After) {
+	awaitsGate := t.mustAwaitGate(d.Message)
+	if !awaitsGate && q.hasSent(d.After) {
 		t.sendDelayed(true)
 		return false
 	}
 	if q.delayed == nil {
 		q.delayed = new(delayedQoS0)
 	}
+	q.delayed.wasGated = q.delayed.wasGated || awaitsGate
 	bytes := q.delayed.bytes + session.ContentBytes(d) + messageOverheadBytes
-	if q.hasSent(q.delayed.overtaken) && (t.env.Out.Pending()+bytes <= t.env.MaxOutputBytes/2 || t.env.takesBurst(2*bytes)) {
+	if (awaitsGate || q.hasSent(q.delayed.overtaken)) && (t.env.Out.Pending()+bytes <= t.env.MaxOutputBytes/2 || t.env.takesBurst(2*bytes)) {
 		return true
 	}
 	t.sendDelayed(true)
 	q.delayed.overtaken = d.After
 	return false
+}
+
+func (t *Turn) mustAwaitGate(m *shoalpb.Message) bool {
+	return t.env.Gated && m.Retain && t.env.Serving && t.isGated()
 }
 
 // delay keeps d, which must own its message.
@@ -73,7 +83,11 @@ func (t *Turn) checkDelayed() {
 	if delayed.checkAt = 0; len(delayed.list) == 0 {
 		return
 	}
-	if left := delayed.list[0].Age + maxQoS0Delay - t.env.Now; left > 0 {
+	left := delayed.list[0].Age + maxQoS0Delay - t.env.Now
+	if isGated := t.env.Serving && t.isGated(); isGated || delayed.wasGated {
+		delayed.wasGated, left = isGated, maxQoS0Delay
+	}
+	if left > 0 {
 		delayed.checkAt = t.wakeAfter(left)
 		return
 	}
@@ -84,19 +98,24 @@ func (t *Turn) checkDelayed() {
 // sendDelayed sends the deliveries that need not wait any more, or all.
 func (t *Turn) sendDelayed(all bool) {
 	q := t.s.queue
-	if q == nil || !q.hasDelayed() {
+	if q == nil || !q.hasDelayed() || t.env.Serving && t.isGated() {
 		return
 	}
 	delayed, f := q.delayed, message.NewFanout(nil)
 	defer f.Free()
 	for len(delayed.list) > 0 && (all || q.hasSent(delayed.list[0].After)) {
 		q.countDelayed(&delayed.list[0], -1)
-		t.sendQoS0(f, &delayed.list[0])
+		d := delayed.list[0]
+		if waited := t.env.Now - d.Age; d.Message.ExpiryMs != nil && waited >= time.Second { // [MQTT-3.3.2-6]
+			d.Age = waited
+			d.Message = withExpiry(d.Message, max(remainingExpiry(&d), 0))
+		}
+		t.sendQoS0(f, &d)
 		q.release(delayed.list[0].Message)
 		delayed.list[0], delayed.list = session.Delivery{}, delayed.list[1:]
 	}
 	if len(delayed.list) == 0 {
-		delayed.list = nil
+		delayed.list, delayed.wasGated = nil, false
 	}
 }
 

@@ -109,11 +109,15 @@ func (t *Turn) unexpiredMessage(d *session.Delivery) (m *shoalpb.Message, ok boo
 	if at <= t.env.Now {
 		return nil, false
 	}
-	ms := uint64((at - t.env.Now) / time.Millisecond)
+	return withExpiry(d.Message, at-t.env.Now), true
+}
+
+// withExpiry returns m with another Message Expiry Interval.
+func withExpiry(m *shoalpb.Message, left time.Duration) *shoalpb.Message {
 	return &shoalpb.Message{
-		Topic: d.Message.Topic, Payload: d.Message.Payload, Properties: d.Message.Properties, Qos: d.Message.Qos,
-		Retain: d.Message.Retain, ExpiryMs: &ms, Publisher: d.Message.Publisher, User: d.Message.User,
-	}, true
+		Topic: m.Topic, Payload: m.Payload, Properties: m.Properties, Qos: m.Qos,
+		Retain: m.Retain, ExpiryMs: new(uint64(left / time.Millisecond)), Publisher: m.Publisher, User: m.User,
+	}
 }
 
 // sendQueued sends the queued messages for which there is room.

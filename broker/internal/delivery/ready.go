@@ -20,6 +20,8 @@ type Ready struct {
 	Wake []time.Duration
 	// Gated: something has met the closed gate. Call Resume when it may be open.
 	Gated bool
+	// MissedValue: a retained message had no room to wait for the gate. Close the connection, so that the client subscribes again.
+	MissedValue bool
 	// Backlog: much waits for the client. Call SampleBacklog regularly, until it says that the backlog is gone.
 	Backlog bool
 	// HoldChanged: Sender.Hold has another result.
@@ -113,7 +115,7 @@ type Prefetched struct {
 // Free ends the use of r and of its Turn.
 func (r *Ready) Free() {
 	r.Counts, r.Sent, r.Window, r.Prefetched, r.Read = Counts{}, 0, 0, nil, nil
-	r.Gated, r.Backlog, r.HoldChanged, r.HistoryRoom = false, false, false, false
+	r.Gated, r.MissedValue, r.Backlog, r.HoldChanged, r.HistoryRoom = false, false, false, false, false
 	empty(&r.Notes)
 	empty(&r.Wake)
 	empty(&r.Finished)
