@@ -20,13 +20,8 @@ import (
 
 // This file tells a restart from the start of a copy: see DESIGN.md.
 
-const (
-	// copyProofTime is for how long the original must go on renewing its lease until a disk counts as a copy for good. A
-	// slow link may still deliver the last renewals of a process that has ended.
-	copyProofTime = 10 * time.Second
-	// copyAskInterval is how often a refused process asks again. That keeps it in the list of problems.
-	copyAskInterval = time.Second
-)
+// copyAskInterval is how often a refused process asks again. That keeps it in the list of problems.
+const copyAskInterval = time.Second
 
 // arrival is how this process relates to the last one of its disk. noteArrival sets the fields that are not atomic.
 type arrival struct {
@@ -119,7 +114,7 @@ func (n *Node) awaitTurn(ctx context.Context, boot uint64) error {
 		}
 	}
 	began, silence := task.BootTime(), n.view.Detection.Silence()
-	aloneAt, refusedAt := began+silence, time.Duration(0)
+	aloneAt := began + silence
 	if a.former.Stopped && a.hasSameAddr {
 		aloneAt = began
 	}
@@ -128,11 +123,8 @@ func (n *Node) awaitTurn(ctx context.Context, boot uint64) error {
 		reply, err := n.askAnnounce(ctx, &shoalpb.NodeInfo{Node: n.config.NodeID, Disk: n.disk, Boot: boot},
 			&shoalpb.AnnounceRequest{Look: true, Machine: n.machineAddrs(), Elsewhere: a.waits.Load() && !a.former.Stopped, CallBack: a.isUnreached()})
 		hasLeader, copied := err == nil && !reply.NotLeader, n.dir.Identity().Copied
-		if hasLeader {
-			aloneAt = max(aloneAt, task.BootTime()+silence)
-		}
-		if hasLeader && !reply.Twice {
-			refusedAt = 0
+		if hasLeader || !a.hasSameAddr && !n.hasTriedJoin() { // join may lead to the originals
+			aloneAt = task.BootTime() + silence
 		}
 		switch {
 		case copied != "":
@@ -148,9 +140,7 @@ func (n *Node) awaitTurn(ctx context.Context, boot uint64) error {
 			return n.superseded(reply.KnownBoot)
 		case hasLeader && reply.Twice:
 			say(slog.LevelError, reply.Error+copyAdvice)
-			if aloneAt = task.BootTime() + copyProofTime; refusedAt == 0 {
-				refusedAt = task.BootTime()
-			} else if asked-refusedAt > copyProofTime {
+			if reply.BadDisk {
 				_ = n.dir.SetCopied(reply.Error) // a failed write ends the node
 			}
 		case hasLeader && reply.Wait:
@@ -164,6 +154,11 @@ func (n *Node) awaitTurn(ctx context.Context, boot uint64) error {
 		case reply.KnownBoot >= boot:
 			return n.superseded(reply.KnownBoot)
 		default:
+			if isElsewhere && !a.waits.Load() && !a.hasSameAddr && !a.former.Stopped {
+				if err := n.checkEnds(ctx); err != nil {
+					return err
+				}
+			}
 			n.view.RaiseVersion(reply.Version) // so that the first announcement is complete
 			return nil                         // if there was an error, the announcement reports it again
 		}
@@ -172,7 +167,26 @@ func (n *Node) awaitTurn(ctx context.Context, boot uint64) error {
 	return ctx.Err()
 }
 
-const copyAdvice = ". Switch this machine off. To make it a node of its own, give it its own configuration and an empty data directory"
+func (n *Node) hasTriedJoin() bool {
+	_, hasTried := n.gossip.Foreign("")
+	return hasTried || len(n.config.Join) == 0
+}
+
+// checkEnds stops the node if the leader of a group knows that its disk has had more entries. Streams would show that only
+// after this process has announced itself, and so has outdated the disk that has them.
+func (n *Node) checkEnds(parent context.Context) error {
+	ctx, cancel := context.WithTimeout(parent, announceTimeout)
+	defer cancel()
+	groups := n.dir.Groups()
+	return task.Parallel(len(groups), func(i int) error {
+		if known, err := n.knownToLeader(ctx, groups[i]); err == nil && known > n.logEnd(groups[i]) {
+			return n.outdate(n.describeEnd(groups[i], known))
+		}
+		return nil
+	})
+}
+
+const copyAdvice = ". Switch this machine off. To use it, give it an empty data directory, and a node-id that no running node has"
 
 func (n *Node) moveAdvice() string {
 	host, _ := splitAddr(n.arrival.former.Addr)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 
 	"github.com/shoalmq/shoal/cluster/directory"
@@ -47,7 +48,11 @@ func (n *Node) openDisk() error {
 	n.log.Error("this node's data directory is damaged, or is an old copy", "err", bad)
 	n.closeDisk()
 	if why := n.replaceDisk(bad); why != nil {
-		return fmt.Errorf("%w; it is kept as it is, because %w. %s", bad, why, badDiskAdvice(why))
+		advice := badDiskAdvice(why)
+		if strings.HasPrefix(bad.Reason, "missing") {
+			advice = "If somebody has moved that file, put it back: then nothing is lost. " + advice
+		}
+		return fmt.Errorf("%w; it is kept as it is, because %w. %s", bad, why, advice)
 	}
 	return n.readDisk()
 }

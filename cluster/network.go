@@ -22,8 +22,6 @@ import (
 
 // openPool creates the pool of connections to other nodes, and the router that chooses a direct or relayed route for each.
 func (n *Node) openPool(codec compat.Codec) {
-	_, port, _ := net.SplitHostPort(n.listener.Addr().String())
-	n.rpcAddr = net.JoinHostPort(n.config.advertisedHost(n.config.RPCAddr), port)
 	n.book = gossip.NewBook(n.knownAddress)
 	c := raftnet.PoolConfig{Resolve: n.book.Resolve, Heard: n.book.Heard, Credentials: n.trust.Client(), Log: n.log, Cluster: n.lifecycle.clusterID, Codec: sizeCodec{codec, n}}
 	if h := n.config.Net; h != nil {

@@ -177,6 +177,8 @@ func (n *Node) open() (err error) {
 		return fmt.Errorf("listen for other nodes (rpc-addr): %w", err)
 	}
 	n.listener = early.Listener(n.listener, nil)
+	_, port := splitAddr(n.listener.Addr().String())
+	n.rpcAddr = net.JoinHostPort(n.config.advertisedHost(n.config.RPCAddr), port)
 	if err = n.config.tryListen(n.config.GossipAddr); err != nil {
 		return fmt.Errorf("listen for gossip (gossip-addr): %w", err)
 	}

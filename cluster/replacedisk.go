@@ -69,7 +69,8 @@ type replaceClient struct {
 	pool    *raftnet.Pool
 }
 
-// openReplaceClient joins gossip as a node without disk or cluster, so that nobody relies on it.
+// openReplaceClient joins gossip as a node without disk or cluster, so that nobody relies on it. Others accept its
+// certificate only if they know its host, and the directory may have another by now.
 func (n *Node) openReplaceClient(cluster string) (*replaceClient, error) {
 	book := gossip.NewBook(nil)
 	pc := raftnet.PoolConfig{Resolve: book.Resolve, Heard: book.Heard, Credentials: n.trust.Client(), Log: n.log.With("disk", "bad")}
@@ -77,7 +78,7 @@ func (n *Node) openReplaceClient(cluster string) (*replaceClient, error) {
 		pc.Fault, pc.Dial = h.Fault, h.Dial
 	}
 	pool := raftnet.NewPool(pc)
-	g, err := gossip.Start(n.gossipConfig(gossip.Meta{Node: n.config.NodeID, Draining: true}))
+	g, err := gossip.Start(n.gossipConfig(gossip.Meta{Node: n.config.NodeID, RPCAddr: n.rpcAddr, Draining: true, Waits: true}))
 	if err != nil {
 		pool.Close()
 		return nil, err

@@ -23,11 +23,16 @@ import (
 var errOutdated = errors.New("this data directory is outdated, and is kept as it is")
 
 // outdate stops the node, because a process with its disk has done what the disk does not know. The files are sound, so
-// a recovery may use them. The next start replaces the disk if the cluster can do without it.
+// a recovery may use them. The next start replaces the disk if the cluster can do without it. But a disk that
+// has just arrived at another address is a copy, which must not take the place of its original in that way.
 func (n *Node) outdate(reason string) error {
-	err := fmt.Errorf("%w: %s", errOutdated, reason)
+	mark, err := n.dir.SetOutdated, fmt.Errorf("%w: %s", errOutdated, reason)
+	if a := &n.arrival; a.isElsewhere && !a.hasSameAddr && !a.isAccepted.Load() {
+		reason = "this data directory is an old copy: " + reason
+		mark, err = n.dir.SetCopied, errors.New(reason+copyAdvice)
+	}
 	if n.Live() == nil {
-		_ = n.dir.SetOutdated(reason) // a failed write ends the node too
+		_ = mark(reason) // a failed write ends the node too
 		n.fatal(err)
 	}
 	return err
@@ -35,8 +40,8 @@ func (n *Node) outdate(reason string) error {
 
 // superseded calls outdate because another node knows this boot of the disk, which the disk has never announced.
 func (n *Node) superseded(known uint64) error {
-	return n.outdate(fmt.Sprintf("disk %s is rolled back, or a copy of it has taken its place: the cluster knows its start number %d, and this process has %d",
-		n.disk, known, n.boot.Load()))
+	return n.outdate(fmt.Sprintf("disk %s is rolled back, or a copy of it has taken its place: another process has used its start number %d",
+		n.disk, known))
 }
 
 // suspicions has the groups in which this disk may have lost entries. Safe for concurrent use.
@@ -121,8 +126,7 @@ func (n *Node) runRollbackChecks(ctx context.Context) {
 			case err != nil:
 				n.log.Debug("could not ask the group's leader to check this disk", "group", raftgroup.Name(id), "err", err)
 			case known > n.logEnd(id):
-				_ = n.outdate(fmt.Sprintf("disk %s is rolled back: %s ends at %d, and the disk is known to have had %d committed entries (first noticed by %s)",
-					n.disk, raftgroup.Name(id), n.logEnd(id), known, s.peer))
+				_ = n.outdate(fmt.Sprintf("%s (first noticed by %s)", n.describeEnd(id, known), s.peer))
 				return
 			default:
 				n.suspicions.clear(id)
@@ -135,6 +139,10 @@ func (n *Node) runRollbackChecks(ctx context.Context) {
 			n.suspicions.added.Set()
 		}
 	}
+}
+
+func (n *Node) describeEnd(id uint32, known uint64) string {
+	return fmt.Sprintf("disk %s is rolled back: %s ends at %d, and the disk is known to have had %d committed entries", n.disk, raftgroup.Name(id), n.logEnd(id), known)
 }
 
 // knownToLeader asks a group's leader for the highest committed index that this disk is known

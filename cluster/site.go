@@ -111,7 +111,7 @@ func splitAddr(addr string) (host, port string) {
 
 // duplicateMemory is how long a process that has tried to be this node is reported. maxDuplicates bounds their number.
 const (
-	duplicateMemory = 30 * time.Second
+	duplicateMemory = 15 * time.Second
 	maxDuplicates   = 16
 )
 

@@ -2,6 +2,7 @@ package control
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"time"
 
@@ -70,13 +71,33 @@ func (n *Controller) answerLook(parent context.Context, info *shoalpb.NodeInfo, 
 	case req.Machine == "" || !mayLive(): // an older build would not heed the answer
 	case s.awaitRenewalWhile(ctx, info.Node, mayLive):
 		s.noteDuplicate(info.Node, req.Machine)
-		reply.Wait, reply.Twice = true, true
-		reply.Error = fmt.Sprintf("this data directory is a copy: node %s runs with the original at %s", info.Node, former.RpcAddr)
+		reply.Wait, reply.Twice, reply.BadDisk = true, true, n.holdsLease(parent, former)
+		reply.Error = fmt.Sprintf("this data directory is a copy: node %s has been seen running with the original at %s", info.Node, former.RpcAddr)
 	case mayLive():
 		reply.Wait, reply.Error = true, fmt.Sprintf("the former process of node %s, at %s, does not count as down yet", info.Node, former.RpcAddr)
 	}
 	reply.KnownBoot = n.view.KnownBoot(info.Node + "/" + info.Disk)
 	return reply
+}
+
+// holdsLease asks a node whether it has a lease with a disk. Unlike a renewal, which a slow link may deliver after the end of its
+// process, the answer is newer than the question.
+func (n *Controller) holdsLease(parent context.Context, p *shoalpb.NodeInfo) bool {
+	if p.Node == n.peers.Node() {
+		return n.view.Lease.IsValid()
+	}
+	peer, err := n.peers.Client(p.Node)
+	if err != nil {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(parent, lookPatience)
+	defer cancel()
+	reply, err := peer.Hello(ctx, &shoalpb.HelloRequest{ClusterId: n.peers.Cluster()})
+	var status struct { // of report.Status
+		Disk  string `json:"disk"`
+		Lease bool   `json:"lease"`
+	}
+	return err == nil && json.Unmarshal(reply.Status, &status) == nil && status.Disk == p.Disk && status.Lease
 }
 
 // processOf returns the latest process of a node, nil if there is none.

@@ -72,7 +72,7 @@ func TestClonedMachines(t *testing.T) {
 				}
 				return nil
 			})
-			if want := "this data directory is a copy: node " + islandAddr(i+1) + " runs with the original"; !strings.Contains(c.tail(1<<20), want) {
+			if want := "this data directory is a copy: node " + islandAddr(i+1) + " has been seen running with the original"; !strings.Contains(c.tail(1<<20), want) {
 				t.Errorf("the log of %s lacks %q", c.name, want)
 			}
 			eventually(t, "health names the copy", func() error {
@@ -134,5 +134,61 @@ func TestNewSubnet(t *testing.T) {
 		}
 		r.send(s.login(s.nodes[2], "sensor1"))
 		r.expectAt(s.nodes[1])
+	})
+}
+
+// TestMovedCopies: copies get addresses of their own from shoal init --move, and start beside their originals. Then one
+// replaces a paused original, which returns when the copy is gone.
+//
+//test:long
+func TestMovedCopies(t *testing.T) {
+	skipIfShort(t)
+	inNamespaces(t, func(t *testing.T) {
+		s := startInitIsland(t)
+		r, originals, folder := s.beginReadings(), slices.Clone(s.nodes), t.TempDir()
+		command(t, "", "cp", "-a", s.path+"/.", folder)
+		startCopy := func(name string, i int) *node {
+			c := s.plan(name)
+			command(t, "", "cp", "-a", "--sparse=always", originals[i].dir+"/.", c.dir)
+			c.program, c.under, c.http = program, []string{"ip", "netns", "exec", fmt.Sprint(s.prefix, "-m", i)}, islandAddr(i+11)+":18083"
+			c.pod = &container{args: []string{"serve", "--config=" + filepath.Join(folder, islandAddr(i+1), "shoal.yaml"), "--data-dir=" + c.dir}}
+			c.start()
+			return c
+		}
+		var moves []string
+		for i := range originals {
+			addMachine(t, s.prefix, fmt.Sprint("m", i), islandAddr(i+11))
+			moves = append(moves, islandAddr(i+1)+"="+islandAddr(i+11))
+		}
+		command(t, "", program, "init", "--dir="+folder, "--move="+strings.Join(moves, ","))
+		var copies []*node
+		for i, n := range originals {
+			n.freeze()
+			copies = append(copies, startCopy(n.name+"2", i))
+			n.thaw()
+		}
+		for _, c := range copies {
+			eventually(t, "the copy is refused", func() error {
+				if log := c.tail(1 << 20); !strings.Contains(log, "has been seen running with the original") {
+					return errors.New(log)
+				}
+				return nil
+			})
+		}
+		s.kill(copies...)
+		r.send(s.login(originals[0], "sensor0"))
+
+		paused := originals[2]
+		paused.freeze()
+		c := startCopy("c3", 2)
+		s.awaitClients(c)
+		paused.thaw()
+		if err := paused.wait(); err == nil || !strings.Contains(paused.tail(1<<20), "outdated, and is kept as it is") {
+			t.Fatalf("the original ends with %v", err)
+		}
+		c.stop()
+		paused.start()
+		s.awaitClients(paused)
+		r.expectAt(paused)
 	})
 }

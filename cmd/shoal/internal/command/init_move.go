@@ -142,8 +142,8 @@ func (d clusterDir) move(args []string, out, notes io.Writer) error {
 	if err := errors.Join(d.writeEnv(all, all, slices.Concat(before, displaced), notes), d.writePlan(plan)); err != nil {
 		return err
 	}
-	fmt.Fprint(&report, "\nStop the nodes that move, if they still run. Then copy these files to each machine, in place of\n"+
-		"those that its node had, and start the node. Keep its data directory.\n")
+	fmt.Fprint(&report, "\nOn each machine: stop the node, put these files in place of those that it had, and start it\n"+
+		"at its new address. Keep its data directory.\n")
 	_, err = report.WriteTo(out)
 	return err
 }
@@ -169,6 +169,12 @@ func (d clusterDir) movedConfig(before, all []plannedNode, at int) (string, erro
 		for i := range all {
 			if i != at {
 				join = append(join, yamlWord(all[i].Dial.Gossip))
+			}
+		}
+		// The former addresses lead to nodes that have not moved yet. And copies of the machines find their originals there.
+		for i := range all {
+			if former := yamlWord(before[i].Dial.Gossip); i != at && former != yamlWord(n.Dial.Gossip) && !slices.Contains(join, former) {
+				join = append(join, former)
 			}
 		}
 		text = setKey(text, "join", "["+strings.Join(join, ", ")+"]")

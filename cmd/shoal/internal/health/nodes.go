@@ -24,7 +24,7 @@ func noMajority(f *Facts) []Problem {
 	}
 	return []Problem{{
 		Summary: summary + ".", Affected: []Party{{Kind: "cluster"}},
-		Action: "Start the missing nodes, or repair the network. If most nodes are lost for good, see `shoal cluster recover --help`.",
+		Action: "Start the missing nodes with their data directories, repair the network, or do what the nodes' logs ask for. If most nodes are lost for good, see `shoal cluster recover --help`.",
 	}}
 }
 
@@ -51,9 +51,13 @@ func lostNodes(f *Facts) (list []Problem) {
 		if a.IsDown {
 			state = "is down"
 		}
+		action := fmt.Sprintf("Start it, or check its network. If it is lost for good, run `shoal cluster remove %s`.", a.Node)
+		if slices.ContainsFunc(f.Nodes, func(n *NodeFacts) bool { return slices.Contains(n.NarrowLinks, a.Node) }) {
+			action = "It runs, but its links lose large packets: check the MTU of its network."
+		}
 		list = append(list, Problem{
 			subject: a.Node, Affected: []Party{node(a.Node)}, Since: f.Time.Add(-a.DownFor), Summary: fmt.Sprintf("Node %s %s.", a.Node, state),
-			Action: fmt.Sprintf("Start it, or check its network. If it is lost for good, run `shoal cluster remove %s`. `shoal cluster members` says how many more nodes may fail.", a.Node),
+			Action: action + " `shoal cluster members` says how many more nodes may fail.",
 		})
 	}
 	return list

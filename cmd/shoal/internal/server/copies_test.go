@@ -107,7 +107,7 @@ func TestCopiesAreRefused(t *testing.T) {
 					time.Sleep(500 * time.Millisecond)
 				}
 				for _, m := range copies {
-					expectWaiting(t, m.Process(), "this data directory is a copy: node "+m.Name+" runs with the original")
+					expectWaiting(t, m.Process(), "this data directory is a copy: node "+m.Name+" has been seen running with the original")
 					if problemWith(nodes[2], "node_copied", "at "+ipOf(m)+", tries to be node "+m.Name) == nil {
 						t.Errorf("health does not name the copy of %s", m)
 					}
@@ -212,6 +212,40 @@ func TestCopyReplacesPausedMachine(t *testing.T) {
 			t.Errorf("a recovery from what was set aside: %+v, %v", r, err)
 		}
 	})
+}
+
+// TestCopyMeetsARestart: the original restarts right after its copy was refused, or the copy starts meanwhile and lacks
+// what the original has. Neither takes its place.
+func TestCopyMeetsARestart(t *testing.T) {
+	skipIfShort(t)
+	for _, startsFirst := range []bool{true, false} {
+		worldtest.Run(t, func(t *testing.T) {
+			c := newCluster(t, 3)
+			nodes, original := startAll(c), c.Machine(2)
+			l, writer := openLedger(nodes[0]), writerAt(nodes[0])
+			copied := copyOf(c, original, true)
+			if startsFirst {
+				boot(copied)
+				time.Sleep(2 * time.Second)
+			} else {
+				l.write(writer)
+				time.Sleep(time.Second)
+			}
+			must(original.Stop())
+			if !startsFirst {
+				p := boot(copied)
+				eventually(t, "the copy stops", func() bool { return p.Err() != nil })
+				copied.Kill()
+				boot(copied)
+			}
+			time.Sleep(7 * time.Second)
+			expectWaiting(t, copied.Process(), "copy: ")
+			l.expectAt(c.Start().Process(2))
+			if aside, _ := filepath.Glob(filepath.Join(original.Disk.Dir(), "aside-*")); aside != nil {
+				t.Errorf("the original has given up its disk")
+			}
+		})
+	}
 }
 
 // TestAllNodesMove: the disks start on machines with other addresses. Unless the nodes had stopped in order, they could
