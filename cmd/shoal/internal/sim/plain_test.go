@@ -98,6 +98,10 @@ func (w *world) droppedFor(client string) uint64 {
 	return 0
 }
 
+// spaceNewsTime is how long messages may go on waiting when the disks have space again: a second each for a node's look at its
+// disk, for gossip to tell the others, and for their next look.
+const spaceNewsTime = 3 * time.Second
+
 // judgeEndings finds the messages that have ended behind a later one of their connection and topic. No counter excuses that.
 func (b *plainBroker) judgeEndings(s *plainSession) (found []finding) {
 	for _, e := range s.endings {
@@ -109,7 +113,7 @@ func (b *plainBroker) judgeEndings(s *plainSession) (found []finding) {
 			// A later SUBSCRIBE has asked for it.
 		case e.isRedeliver && (e.newestQoS == packet.QoS0 || s.skipsAnswers):
 			// Any broker repeats just what has no answer.
-		case qos0Overtakes.If(e.newestQoS == packet.QoS0 && m.qos > packet.QoS0 && !e.isRetained && (e.at.Sub(m.sent) > time.Second || b.w.wasFullSince(m.sent))):
+		case qos0Overtakes.If(e.newestQoS == packet.QoS0 && m.qos > packet.QoS0 && !e.isRetained && (e.at.Sub(m.sent) > time.Second || b.w.wasFullSince(m.sent.Add(-spaceNewsTime)))):
 		default:
 			text := fmt.Sprintf("ends with %s, behind %s", m, later)
 			if e.isRetained {

@@ -41,7 +41,7 @@ func (l *load) addSkipper(r *rand.Rand) *skipper {
 func (s *skipper) run(ctx context.Context) {
 	defer close(s.done)
 	for worldtest.Pause(ctx, time.Second) {
-		hello := &packet.Connect{Version: packet.V5, ClientID: skipperName, HasSessionExpiry: true, SessionExpiry: 3600}
+		hello := &packet.Connect{Version: packet.V5, ClientID: skipperName, HasSessionExpiry: true, SessionExpiry: uint32(longExpiry.Seconds())}
 		c := s.w.connect(ctx, pick(s.rand, s.w.processes()...), mqttPort, hello, 5*time.Second)
 		if c == nil {
 			continue
