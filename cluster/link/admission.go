@@ -19,9 +19,12 @@ type admission struct {
 func newAdmission() *admission { return &admission{limit: initialOpenLimit} }
 
 // enter reports whether another Open is admitted. Call leave when an admitted Open has ended.
-func (a *admission) enter() bool {
+func (a *admission) enter(now time.Time) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	if a.inFlight == 0 && now.Sub(a.lastCut) > openLimitMemory { // only a storm raises the limit, so the next one would meet the old one
+		a.limit = max(a.limit, initialOpenLimit)
+	}
 	if a.inFlight >= int(a.limit) {
 		return false
 	}

@@ -24,7 +24,7 @@ func runAdmission(a *admission, rate float64, arrivals int, lasts time.Duration)
 			under = under[1:]
 		}
 		for carry += float64(arrivals) * tick.Seconds(); carry >= 1; carry-- {
-			if !a.enter() {
+			if !a.enter(now) {
 				refused++
 				continue
 			}
@@ -56,16 +56,34 @@ func TestAdmissionFollowsTheShard(t *testing.T) {
 }
 
 // newFrom is an admission with the bound of another, without its Opens.
-func newFrom(a *admission) *admission { return &admission{limit: a.limit} }
+func newFrom(a *admission) *admission { return &admission{limit: a.limit, lastCut: time.Unix(1000, 0)} }
 
 func TestAdmissionLetsBurstsThrough(t *testing.T) {
 	a := newAdmission()
 	for i := range initialOpenLimit {
-		if !a.enter() {
+		if !a.enter(time.Now()) {
 			t.Fatalf("the Open %d of a burst was refused", i)
 		}
 	}
-	if a.enter() {
+	if a.enter(time.Now()) {
 		t.Fatal("there is no bound")
+	}
+}
+
+// TestAdmissionForgetsASlowShard: a crowd that comes after a slow time is not refused for it.
+func TestAdmissionForgetsASlowShard(t *testing.T) {
+	a, now := newAdmission(), time.Unix(1000, 0)
+	for range 20 {
+		a.enter(now)
+		now = now.Add(time.Second)
+		a.leave(time.Second, now)
+	}
+	if a.currentLimit() != minOpenLimit {
+		t.Fatalf("the limit of a slow shard is %d", a.currentLimit())
+	}
+	for i := range 300 {
+		if !a.enter(now.Add(time.Minute)) {
+			t.Fatalf("a minute later, Open %d is refused", i)
+		}
 	}
 }

@@ -37,12 +37,13 @@ func (n *Links) Open(r session.OpenRequest, sink session.Sink, done func(session
 	}
 	l := &Link{proc: p, client: r.Client, slot: outbound.SlotOf(r.Client), ackWindow: lazyAckWindow(&r), guessesWindow: r.GuessesWindow, sink: sink, onHeld: r.Held}
 	admission := p.groups.Of(l.shard()).admission
-	if !admission.enter() {
+	began := time.Now()
+	if !admission.enter(began) {
 		n.Config.OpensRefused.Inc()
 		done(nil, session.Opened{}, session.ErrBusy)
 		return
 	}
-	o := &opening{proc: p, link: l, admission: admission, clientWaits: r.Waits, done: done, began: time.Now(), open: n.OpenCommand(&r)}
+	o := &opening{proc: p, link: l, admission: admission, clientWaits: r.Waits, done: done, began: began, open: n.OpenCommand(&r)}
 	o.register()
 	o.sendOpen(stepOpen, false)
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/topic"
@@ -19,7 +20,7 @@ func TestOpenIsRefusedAtOnce(t *testing.T) {
 		return &shoalpb.Will{Message: &shoalpb.Message{Payload: make([]byte, size)}}
 	}
 	busy := func(x *rig) {
-		for x.groups.Of(0).admission.enter() {
+		for x.groups.Of(0).admission.enter(time.Now()) {
 		}
 	}
 	for _, tc := range []struct {

@@ -262,7 +262,7 @@ func (x *rig) begun(name string) (*client, *opening) {
 	x.t.Helper()
 	c := &client{}
 	l := &Link{proc: x.Process, client: name, slot: x.slot(), sink: c}
-	if !x.groups.Of(x.group).admission.enter() {
+	if !x.groups.Of(x.group).admission.enter(time.Now()) {
 		x.t.Fatal("not admitted")
 	}
 	done := func(l session.Link, o session.Opened, err error) {

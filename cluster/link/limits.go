@@ -17,6 +17,8 @@ const (
 	openLatencyGoal  = 250 * time.Millisecond
 	openLimitBackoff = 0.7
 	openLimitStep    = 16.0
+	// openLimitMemory is how long after its last reduction a limit outlasts the Opens that are unanswered.
+	openLimitMemory = 2 * time.Second
 )
 
 // Opening and closing.
