@@ -128,3 +128,30 @@ func TestReplacedLeaderPassesNoQoS0(t *testing.T) {
 		}
 	})
 }
+
+// A node without a replica guesses the leader. A guess that has been wrong since an election long ago costs no message.
+func TestIdleFeedFindsTheLeaderFirst(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		c := newCluster(t, 4, 1)
+		var homes []string
+		var outside *testNode
+		for _, n := range c.up() {
+			if n.has(1) {
+				homes = append(homes, n.config.NodeID)
+			} else {
+				outside = n
+			}
+		}
+		sub := c.node(homes[0]).open(t, "sub", true, 1000)
+		sub.subscribe("a", 0)
+		var want []string
+		for i := range 6 {
+			c.lead(1, homes[i%3])
+			c.lead(1, homes[(i+1)%3])
+			time.Sleep(100 * time.Millisecond)
+			want = append(want, fmt.Sprint(i))
+			outside.PublishQoS0(message("a", 0, want[i]))
+			sub.expect(want...)
+		}
+	})
+}

@@ -72,6 +72,7 @@ func (fs *feeds) handleRequest(feed *nodeFeed, r *shoalpb.FeedRequest) (taken bo
 		feed.mu.Unlock()
 		return false
 	}
+	feed.takenDue = feed.takenDue || r.Reports && !feed.sendsReports // the first request is answered at once
 	feed.sendsReports = feed.sendsReports || r.Reports
 	feed.takenDue = feed.takenDue || feed.taken > 0 && len(r.Fetches)+len(r.Volatiles) == 0 // an empty request asks for taken
 	feed.mu.Unlock()

@@ -48,6 +48,8 @@ type feedClient struct {
 	// Owned by the goroutine of run.
 	leader peers.Search
 	first  bool // nothing has been sent on this stream
+	// isGuess: the other end has not answered yet. It may have lost the lead long ago, and volatile messages are sent only once.
+	isGuess bool
 	// sent counts the volatile messages sent on this stream, taken those that the leader has confirmed.
 	sent, taken uint64
 	awaited     []awaitedMessage // unconfirmed, in order
@@ -277,6 +279,7 @@ func (f *feedClient) Dial(ctx context.Context) (leader.FeedPipe, error) {
 // received.
 func (f *feedClient) Begin() {
 	f.sent, f.taken, f.first = 0, 0, true
+	f.isGuess = f.leader.IsRemote() && f.from.node.View.Features().FeedsAnswerAtOnce
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.fetches = f.fetches[:0]
@@ -297,14 +300,17 @@ func (f *feedClient) Next() (*shoalpb.FeedRequest, bool) {
 	if !f.first && (f.downgraded.takeAsk() || f.positions.takeAsk(f.sent)) {
 		return &shoalpb.FeedRequest{Group: f.group, Node: f.from.node.Peers.Node(), Boot: f.from.present.Load()}, true
 	}
-	if !f.first && len(f.fetches)+len(f.volatiles.list) == 0 {
+	if !f.first && len(f.fetches) == 0 && (f.isGuess || len(f.volatiles.list) == 0) {
 		return nil, false
 	}
 	req := &shoalpb.FeedRequest{
 		Group: f.group, Node: f.from.node.Peers.Node(), Boot: f.from.present.Load(), Fetches: f.fetches, Reports: f.first,
 	}
 	f.first = false
-	list := f.volatiles.take()
+	var list []volatileMessage
+	if !f.isGuess {
+		list = f.volatiles.take()
+	}
 	if len(list) > 0 {
 		f.positions.sent = list[len(list)-1].position
 		f.congestion.noteTaken(f.volatiles.bytes)
@@ -345,6 +351,10 @@ func (f *feedClient) Take(w leader.FeedWord) error {
 	}
 	if w.NotLeader {
 		return peers.NotLeading(w.Leader)
+	}
+	if f.isGuess {
+		f.isGuess = false
+		f.wake.Set()
 	}
 	return nil
 }

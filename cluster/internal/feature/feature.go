@@ -72,6 +72,7 @@ type Set struct {
 	Users              bool // the directory keeps users and rules
 	Roles              bool // users have roles for the HTTP API
 	WallTimes          bool // entries have their leader's wall time, and anchors the readings of all voters
+	FeedsAnswerAtOnce  bool // a leader answers the first request of a feed at once
 	SynchronisedClocks bool // those say whether a wall clock is synchronised
 	SegmentLogs        bool // a raft log may be converted to segments
 	NewestDiskFormat   bool // no node can go back to a release that needs an older data directory
@@ -150,5 +151,6 @@ func derive(format int) Set {
 		OwnerQuotas:       lastWord,
 
 		SynchronisedClocks: lastWord,
+		FeedsAnswerAtOnce:  lastWord,
 	}
 }
