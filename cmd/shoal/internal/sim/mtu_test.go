@@ -42,7 +42,9 @@ func wrongMTU(w *world, r *rand.Rand, span time.Duration) bool {
 	var senders sync.WaitGroup
 	for _, m := range w.machines() {
 		name := fmt.Sprint("large", r.IntN(1e6))
-		senders.Go(func() { w.sendLarge(ctx, m, name) })
+		if !w.isForRestore { // a restore refuses clients, and sends large messages itself
+			senders.Go(func() { w.sendLarge(ctx, m, name) })
+		}
 	}
 	if worldtest.Pause(ctx, narrowNoticeTime) {
 		w.changed("the nodes have had time to notice that large packets are lost")

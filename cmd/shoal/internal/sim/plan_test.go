@@ -122,7 +122,7 @@ func (w *world) finish(l *load) {
 func (p plan) runRestore(t *testing.T, r *rand.Rand, old *world, clients []*servertest.Client, file *backupFile) {
 	s := newSettings(r)
 	s.nodes, s.clockBehind = min(s.nodes, 4), 0
-	s.tails = p.tails
+	s.tails, s.isForRestore = p.tails, true
 	s.connector = old.connectorAfterRestore()
 	old.Note("a new cluster for the backup: %v", s)
 	w := newWorld(t, old.History, r, s)

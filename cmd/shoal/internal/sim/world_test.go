@@ -32,6 +32,7 @@ type settings struct {
 	strategy           string
 	overflow           string        // of the clients of limitedPort
 	isSerial           bool          // acts do not overlap
+	isForRestore       bool          // it gets a backup, and no clients meanwhile
 	clockBehind        time.Duration // by so much all clocks are wrong at first
 	connector          *connectorRun // nil for none
 	tails              cluster.TailSizes
