@@ -65,7 +65,9 @@ func TestSilentDevicesCostLittle(t *testing.T) {
 		name := func(i int) string { return fmt.Sprintf("sensor-%05d", i) }
 		for i := range silent + busy {
 			connect(r, name(i))
+			r.Active(name(i), onePublish)
 		}
+		r.collect(t.Context())
 		w.must(r.save(t.Context(), false))
 		before := r.Changes(ChangesQuery{})
 		for i := range busy {

@@ -68,9 +68,9 @@ type agedEntry struct {
 	place int
 }
 
-// fitsAge reports whether an age can express the change of a time.
+// fitsAge reports whether an age can express the change of a time. The first one is saved with its count.
 func fitsAge(old, updated, now int64) bool {
-	return updated == old || updated > old && now-updated <= recentSeconds && updated-now < ageStep
+	return updated == old || old > 0 && updated > old && now-updated <= recentSeconds && updated-now < ageStep
 }
 
 // encodeAge rounds towards the past. It returns 0 for a time that is too old.

@@ -16,7 +16,9 @@ func TestTrafficIsSavedInLessThanAByte(t *testing.T) {
 	w, random := newWorld(t, 1<<20), rand.New(rand.NewPCG(1, 2))
 	a := w.start("a")
 	for i := range count {
-		connect(a, fmt.Sprint("sensor-", i))
+		if connect(a, fmt.Sprint("sensor-", i)); i%50 > 0 {
+			a.Active(fmt.Sprint("sensor-", i), broker.Activity{Published: 1})
+		}
 	}
 	whole := w.save(a)
 	for round := range rounds {
@@ -41,6 +43,9 @@ func TestTrafficIsSavedInLessThanAByte(t *testing.T) {
 	for i, d := range want {
 		if got := crashed[i]; !isClose(got.LastSeen, d.LastSeen) || !isClose(got.LastPublish, d.LastPublish) {
 			t.Fatalf("after a crash %s has %v and %v, want %v and %v", d.Client, got.LastSeen, got.LastPublish, d.LastSeen, d.LastPublish)
+		}
+		if got := crashed[i]; got.LastPublish != nil && got.Published == 0 {
+			t.Fatalf("after a crash %s has a last publish, but counts none", d.Client)
 		}
 		if d.State = Offline; !reflect.DeepEqual(stopped[i], d) {
 			t.Fatalf("after a stop %+v, want %+v", stopped[i], d)
