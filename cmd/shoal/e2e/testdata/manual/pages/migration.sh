@@ -19,15 +19,22 @@ echo secret
 #: type -nocerts
 echo secret
 
-#: before --retained-only
+#: after shoal rule add --user bridge
+install -m 644 shoal-cluster/ca.crt /etc/mosquitto/shoal-ca.crt
+start_mosquitto "allow_anonymous true"$'\n'"$(fenced 'connection shoal' | sed "s/SECRET/${secret:?}/")"
+mosquitto_pub -h old.example.com -q 1 -r -t 'line 7/state' -m on
+await says 'line 7/state' shoal retained list
+publish orders/1 go -r
+await says go mosquitto_sub -h old.example.com -t orders/1 -C 1 -W 1
+
+#: before shoal session delete
+says bridge shoal session list
+pkill -f '^mosquitto -c /tmp/mosquitto.conf'
+await fails listens old.example.com 1883
+
+#: after shoal user remove
+counts 0 bridge shoal session list
 start_mosquitto 'allow_anonymous true'
-mosquitto_pub -h old.example.com -q 1 -r -t line/7/state -m on
-
-#: refused --retained-only
-test "${code:?}" = 27
-
-#: after <retained.txt
-says line/7/state shoal retained list
 
 #: before -i plc-7
 echo PASSWORD | shoal user add plc-7 --stdin
