@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -48,7 +49,7 @@ func (n *Node) noteArrival(id storage.Identity) {
 	listenHost, _ := splitAddr(n.config.RPCAddr)
 	sameMachine := host == ownHost && former.Machine == n.machineAddrs()
 	a.isElsewhere = len(former.Others) > 0 && !(sameMachine && (a.hasSameAddr || n.config.tryListen(net.JoinHostPort(listenHost, port)) == nil))
-	a.isExpected = former.Stopped || sameMachine || host == n.config.MovedFrom
+	a.isExpected = former.Stopped || sameMachine || slices.Contains(n.config.MovedFrom, host)
 	a.waits.Store(id.Copied != "" || a.isElsewhere)
 }
 

@@ -102,7 +102,9 @@ func (c *Config) birthPhase() string {
 // joinOrCreateCluster returns when this node belongs to a cluster. If the node is one of the founders,
 // it returns their names.
 func (n *Node) joinOrCreateCluster(ctx context.Context) (founders []string, err error) {
-	n.lifecycle.setPhase(n.config.birthPhase())
+	if n.dir.Identity().ClusterID == "" {
+		n.lifecycle.setPhase(n.config.birthPhase())
+	}
 	r, err := n.birth.Run(ctx)
 	if err != nil {
 		return nil, err

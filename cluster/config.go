@@ -42,8 +42,8 @@ type Config struct {
 	Host, Zone string
 	// FencingSocket is the path of the socket for fencing.Agent; empty means none.
 	FencingSocket string
-	// MovedFrom is a former AdvertiseHost of this node, at which no process runs any more.
-	MovedFrom string
+	// MovedFrom has former values of AdvertiseHost, at which this node runs no more.
+	MovedFrom []string
 	// HTTPAddr, MQTTAddr and Listeners are shown to operators on other nodes.
 	HTTPAddr, MQTTAddr string
 	Listeners          []report.Listener

@@ -91,7 +91,8 @@ func TestClonedMachines(t *testing.T) {
 	})
 }
 
-// TestNewSubnet: the machines are switched off, and come up in another subnet. The errors lead to the procedure.
+// TestNewSubnet: the machines are switched off, and come up in another subnet. The errors lead to the procedure,
+// whose addresses are mistyped at first.
 //
 //test:long
 func TestNewSubnet(t *testing.T) {
@@ -101,14 +102,15 @@ func TestNewSubnet(t *testing.T) {
 		r := s.beginReadings()
 		r.send(s.login(s.nodes[0], "sensor0"))
 		command(t, "", "ip", "addr", "add", "10.84.0.1/24", "dev", "bridge")
-		var hosts, moves []string
+		var hosts, mistakes, moves []string
 		for i, n := range s.nodes {
 			n.kill()
 			host := fmt.Sprint("10.84.0.", i+2)
 			command(t, "", "ip", "-n", s.prefix+"-"+n.name, "addr", "flush", "dev", "eth0")
 			command(t, "", "ip", "-n", s.prefix+"-"+n.name, "addr", "add", host+"/24", "dev", "eth0")
 			n.mqtt, n.http = host+":8883", host+":18083"
-			hosts, moves = append(hosts, host), append(moves, islandAddr(i+1)+"="+host)
+			typo := host + "0"
+			hosts, mistakes, moves = append(hosts, host), append(mistakes, islandAddr(i+1)+"="+typo), append(moves, typo+"="+host)
 		}
 
 		a := s.nodes[0]
@@ -127,7 +129,11 @@ func TestNewSubnet(t *testing.T) {
 			t.Fatalf("with the files of a new node: %v\n%s", err, out)
 		}
 
+		command(t, "", program, "init", "--dir="+s.path, "--move="+strings.Join(mistakes, ","))
 		command(t, "", program, "init", "--dir="+s.path, "--move="+strings.Join(moves, ","))
+		for i, n := range s.nodes {
+			n.pod.args[1] = "--config=" + filepath.Join(s.path, hosts[i], "shoal.yaml")
+		}
 		s.start()
 		for _, n := range s.nodes {
 			s.awaitClients(n)
@@ -151,7 +157,7 @@ func TestMovedCopies(t *testing.T) {
 			c := s.plan(name)
 			command(t, "", "cp", "-a", "--sparse=always", originals[i].dir+"/.", c.dir)
 			c.program, c.under, c.http = program, []string{"ip", "netns", "exec", fmt.Sprint(s.prefix, "-m", i)}, islandAddr(i+11)+":18083"
-			c.pod = &container{args: []string{"serve", "--config=" + filepath.Join(folder, islandAddr(i+1), "shoal.yaml"), "--data-dir=" + c.dir}}
+			c.pod = &container{args: []string{"serve", "--config=" + filepath.Join(folder, islandAddr(i+11), "shoal.yaml"), "--data-dir=" + c.dir}}
 			c.start()
 			return c
 		}

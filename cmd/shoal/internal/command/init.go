@@ -74,7 +74,7 @@ run it with that host, and copy the two files. The node needs no restart.
 A key that you have added to one secrets.key in --dir gets into all of them.
 
 --move is for machines that keep their disks and get other addresses. Their nodes keep
-their names and folders. It takes no HOST:
+their names, and their folders are renamed. Stop these nodes first. It takes no HOST:
 
   shoal init --move 10.0.0.1=10.9.0.1,10.0.0.2=10.9.0.2,10.0.0.3=10.9.0.3
 
@@ -168,7 +168,7 @@ func (d clusterDir) init(hosts, aliases []string, keyType string, anew bool, out
 	if err := d.checkUnused(all[known:], lost, isNew); err != nil {
 		return cli.Usage(err)
 	}
-	signs := len(all) > known || slices.ContainsFunc(positions, func(at int) bool { return !d.has(all[at].Name, "node.crt") })
+	signs := len(all) > known || slices.ContainsFunc(positions, func(at int) bool { return !d.has(all[at].Folder, "node.crt") })
 	if isNew {
 		err = d.writeSecrets(keyTypes[plan.KeyType])
 	} else {
@@ -207,15 +207,15 @@ func (d clusterDir) init(hosts, aliases []string, keyType string, anew bool, out
 		if err != nil {
 			return fmt.Errorf("node %s: %w", n.Name, err)
 		}
-		fmt.Fprintf(table, "%s\tmqtts://%s\thttps://%s\t%s\n", d.path(n.Name), n.Dial.MQTTS, n.Dial.HTTP, written)
-		if ca := d.path(n.Name, "ca.crt"); !isSignedBy(d.path(n.Name, "node.crt"), ca) {
+		fmt.Fprintf(table, "%s\tmqtts://%s\thttps://%s\t%s\n", d.path(n.Folder), n.Dial.MQTTS, n.Dial.HTTP, written)
+		if ca := d.path(n.Folder, "ca.crt"); !isSignedBy(d.path(n.Folder, "node.crt"), ca) {
 			fmt.Fprintf(notes, "note: no CA in %s has signed node.crt beside it, so the node would not start with these files\n", ca)
 		}
-		if len(aliases) > 0 && !(trust.Wanted{Name: "node", Hosts: aliases}).Serves(d.path(n.Name), 0) {
-			fmt.Fprintf(notes, "note: %s lacks the alias: delete it and node.key, and run this again\n", d.path(n.Name, "node.crt"))
+		if len(aliases) > 0 && !(trust.Wanted{Name: "node", Hosts: aliases}).Serves(d.path(n.Folder), 0) {
+			fmt.Fprintf(notes, "note: %s lacks the alias: delete it and node.key, and run this again\n", d.path(n.Folder, "node.crt"))
 		}
-		if key := keyTypes[keyType]; key != 0 && !(trust.Wanted{Name: "node", Key: key}).Serves(d.path(n.Name), 0) {
-			fmt.Fprintf(notes, "note: %s has no %v key: delete it and node.key, and run this again\n", d.path(n.Name, "node.crt"), key)
+		if key := keyTypes[keyType]; key != 0 && !(trust.Wanted{Name: "node", Key: key}).Serves(d.path(n.Folder), 0) {
+			fmt.Fprintf(notes, "note: %s has no %v key: delete it and node.key, and run this again\n", d.path(n.Folder, "node.crt"), key)
 		}
 	}
 	table.Flush()
@@ -237,7 +237,7 @@ func (d clusterDir) init(hosts, aliases []string, keyType string, anew bool, out
 	return err
 }
 
-// readPlan returns an empty plan for a new directory.
+// readPlan returns an empty plan for a new directory. It puts back the folders of an interrupted move.
 func (d clusterDir) readPlan() (*clusterPlan, error) {
 	plan := new(clusterPlan)
 	if info, err := os.Stat(d.path()); err == nil && !info.IsDir() {
@@ -255,7 +255,7 @@ func (d clusterDir) readPlan() (*clusterPlan, error) {
 	if err = errors.Join(err, normalizeHosts("host", plan.Hosts), normalizeHosts("alias", plan.Aliases), checkKeyType("key-type", plan.KeyType), checkRotation(plan.Rotation), checkNames(plan.Names)); err != nil {
 		return nil, fmt.Errorf("%s: %w; restore that file, or choose another --dir for a new cluster", d.path(planFile), err)
 	}
-	return plan, nil
+	return plan, d.placeFolders(plan)
 }
 
 // checkUnused keeps init from taking somebody else's files for its own. It does take the CA and the
@@ -266,8 +266,8 @@ func (d clusterDir) checkUnused(added, lost []plannedNode, isNew bool) error {
 		names = []string{"env", "rules.yaml"}
 	}
 	for _, n := range added {
-		if !slices.ContainsFunc(lost, func(m plannedNode) bool { return m.Name == n.Name }) {
-			names = append(names, n.Name)
+		if !slices.ContainsFunc(lost, func(m plannedNode) bool { return m.Folder == n.Folder }) {
+			names = append(names, n.Folder)
 		}
 	}
 	for _, name := range names {
@@ -333,7 +333,7 @@ func (d clusterDir) putAway(lost []plannedNode, whose string, notes io.Writer) e
 		return err
 	}
 	for _, n := range lost {
-		if err := os.Rename(d.path(n.Name), d.path(name, n.Name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := os.Rename(d.path(n.Folder), d.path(name, n.Folder)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}
@@ -351,14 +351,14 @@ func (d clusterDir) writePlan(plan *clusterPlan) error {
 
 // certify gives a node a new certificate and key.
 func (d clusterDir) certify(n *plannedNode, plan *clusterPlan) error {
-	wanted := trust.Wanted{Name: filepath.Join(n.Name, "node"), Hosts: plan.certificateHosts(n), Key: keyTypes[plan.KeyType]}
+	wanted := trust.Wanted{Name: filepath.Join(n.Folder, "node"), Hosts: plan.certificateHosts(n), Key: keyTypes[plan.KeyType]}
 	_, err := trust.Certify(d.path(), []trust.Wanted{wanted}, certificateValidity)
 	return err
 }
 
 // writeNode fills the folder of a node, and says what it has written.
 func (d clusterDir) writeNode(n *plannedNode, plan *clusterPlan) (string, error) {
-	folder, isNew := clusterDir(d.path(n.Name)), !d.has(n.Name)
+	folder, isNew := clusterDir(d.path(n.Folder)), !d.has(n.Folder)
 	if err := os.MkdirAll(folder.path(), 0o700); err != nil {
 		return "", err
 	}
@@ -379,20 +379,20 @@ func (d clusterDir) writeNode(n *plannedNode, plan *clusterPlan) (string, error)
 		if folder.has(f.to) {
 			continue
 		}
-		if err := d.copy(f.from, filepath.Join(n.Name, f.to), f.mode); err != nil {
+		if err := d.copy(f.from, filepath.Join(n.Folder, f.to), f.mode); err != nil {
 			return "", err
 		}
 		written = append(written, f.to)
 	}
 	if n.HasUsersCA = d.has(trust.UsersCAFile); n.HasUsersCA && !folder.has(trust.UsersCAFile) {
-		if err := d.copy(trust.UsersCAFile, filepath.Join(n.Name, trust.UsersCAFile), 0o644); err != nil {
+		if err := d.copy(trust.UsersCAFile, filepath.Join(n.Folder, trust.UsersCAFile), 0o644); err != nil {
 			return "", err
 		}
 		written = append(written, trust.UsersCAFile)
 	}
 	// A cluster from release 0.4.0 has no such key, and then its new nodes must have none either.
 	if n.HasSecretsKey = d.has(secretsKeyFile); n.HasSecretsKey && !folder.has(secretsKeyFile) {
-		if err := d.copy(secretsKeyFile, filepath.Join(n.Name, secretsKeyFile), 0o600); err != nil {
+		if err := d.copy(secretsKeyFile, filepath.Join(n.Folder, secretsKeyFile), 0o600); err != nil {
 			return "", err
 		}
 		written = append(written, secretsKeyFile)
@@ -448,9 +448,9 @@ func (d clusterDir) write(name, text string, mode fs.FileMode) error {
 
 func (d clusterDir) writeNextSteps(w io.Writer, first *plannedNode, isNew bool) {
 	if isLoopback(first.Host) {
-		fmt.Fprintf(w, "\nStart each new node:\n\n    shoal serve --config %s\n", shellWord(d.path(first.Name, "shoal.yaml")))
+		fmt.Fprintf(w, "\nStart each new node:\n\n    shoal serve --config %s\n", shellWord(d.path(first.Folder, "shoal.yaml")))
 	} else {
-		fmt.Fprintf(w, "\nCopy each new folder to its machine, and start the node there:\n\n    shoal serve --config %s/shoal.yaml\n", first.Name)
+		fmt.Fprintf(w, "\nCopy each new folder to its machine, and start the node there:\n\n    shoal serve --config %s/shoal.yaml\n", first.Folder)
 	}
 	if !isNew {
 		return

@@ -111,6 +111,9 @@ func (d clusterDir) move(args []string, out, notes io.Writer) error {
 	if err := errors.Join(d.checkSecrets(true), d.checkAuthority(notes)); err != nil {
 		return err
 	}
+	if err := d.checkUnused(all, slices.Concat(before, displaced), false); err != nil {
+		return cli.Usage(err)
+	}
 	configs := make([]string, len(all))
 	for i := range all { // before anything changes
 		if configs[i], err = d.movedConfig(before, all, i); err != nil {
@@ -126,20 +129,27 @@ func (d clusterDir) move(args []string, out, notes io.Writer) error {
 	table := tabwriter.NewWriter(&report, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "FOLDER\tMACHINE\tFILES")
 	for i := range all {
-		n, files := &all[i], "shoal.yaml"
+		n, files := all[i], "shoal.yaml"
+		n.Folder = before[i].Folder
 		if n.Host != before[i].Host {
-			files, err = "shoal.yaml, node.crt, node.key", d.certify(n, plan)
+			files, err = "shoal.yaml, node.crt, node.key", d.certify(&n, plan)
 		}
 		if err == nil {
-			err = d.write(filepath.Join(n.Name, "shoal.yaml"), configs[i], 0o644)
+			err = d.write(filepath.Join(n.Folder, "shoal.yaml"), configs[i], 0o644)
+		}
+		if err == nil && n.Folder != all[i].Folder {
+			err = os.Rename(d.path(n.Folder), d.path(movingPrefix+n.Name))
 		}
 		if err != nil {
 			return fmt.Errorf("node %s: %w", n.Name, err)
 		}
-		fmt.Fprintf(table, "%s\t%s\t%s\n", d.path(n.Name), n.Host, files)
+		fmt.Fprintf(table, "%s\t%s\t%s\n", d.path(all[i].Folder), n.Host, files)
 	}
 	table.Flush()
 	if err := errors.Join(d.writeEnv(all, all, slices.Concat(before, displaced), notes), d.writePlan(plan)); err != nil {
+		return err
+	}
+	if err := d.placeFolders(plan); err != nil {
 		return err
 	}
 	fmt.Fprint(&report, "\nOn each machine: stop the node, put these files in place of those that it had, and start it\n"+
@@ -148,11 +158,27 @@ func (d clusterDir) move(args []string, out, notes io.Writer) error {
 	return err
 }
 
+// movingPrefix and a node's name are its folder while the plan changes, because nodes may swap their hosts.
+const movingPrefix = "_moving-"
+
+// placeFolders gives such folders the names that the plan has for them, be it the old plan or the new one.
+func (d clusterDir) placeFolders(plan *clusterPlan) error {
+	all, _ := plan.nodes() // no move begins with a wrong plan
+	for _, n := range all {
+		if d.has(movingPrefix + n.Name) {
+			if err := os.Rename(d.path(movingPrefix+n.Name), d.path(n.Folder)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
 // movedConfig returns the configuration of a node with new addresses, and with all other edits. It sets values and does not
 // translate them, so a second run changes nothing.
 func (d clusterDir) movedConfig(before, all []plannedNode, at int) (string, error) {
 	was, n := &before[at], &all[at]
-	path := d.path(n.Name, "shoal.yaml")
+	path := d.path(was.Folder, "shoal.yaml")
 	data, err := watch.ReadText(path)
 	if errors.Is(err, os.ErrNotExist) {
 		return "", fmt.Errorf("%s is missing: copy it back from the node's machine, or write it again with: shoal init %s", path, was.Host)
@@ -165,22 +191,19 @@ func (d clusterDir) movedConfig(before, all []plannedNode, at int) (string, erro
 	}
 	text := string(data)
 	if values["join"] != nil {
-		var join []string
-		for i := range all {
-			if i != at {
-				join = append(join, yamlWord(all[i].Dial.Gossip))
-			}
-		}
 		// The former addresses lead to nodes that have not moved yet. And copies of the machines find their originals there.
-		for i := range all {
-			if former := yamlWord(before[i].Dial.Gossip); i != at && former != yamlWord(n.Dial.Gossip) && !slices.Contains(join, former) {
-				join = append(join, former)
+		var join []string
+		for _, other := range slices.Concat(all, before) {
+			if other.Name != n.Name {
+				join = append(join, other.Dial.Gossip)
 			}
 		}
-		text = setKey(text, "join", "["+strings.Join(join, ", ")+"]")
+		text = setKey(text, "join", yamlSet(append(join, listOf(values["join"])...), n.Dial.Gossip))
 	}
 	if n.Host != was.Host {
-		text = setKey(setKey(text, "advertise-host", yamlWord(n.Host)), "moved-from", yamlWord(was.Host))
+		text = setKey(text, "advertise-host", yamlWord(n.Host))
+		// The node may not have run since an earlier move.
+		text = setKey(text, "moved-from", yamlSet(append(listOf(values["moved-from"]), was.Host), n.Host))
 		if values["host"] == was.Host {
 			text = setKey(text, "host", yamlWord(n.Host))
 		}
@@ -197,6 +220,30 @@ func (d clusterDir) movedConfig(before, all []plannedNode, at int) (string, erro
 		return "", fmt.Errorf("%s: cannot change its addresses: write each key at the start of a line of its own", path)
 	}
 	return text, nil
+}
+
+// listOf returns the items of a key that takes a list or a text with commas.
+func listOf(value any) (items []string) {
+	switch v := value.(type) {
+	case string:
+		return strings.Fields(strings.ReplaceAll(v, ",", " "))
+	case []any:
+		for _, item := range v {
+			items = append(items, listOf(item)...)
+		}
+	}
+	return items
+}
+
+// yamlSet returns a list that has each item once, except one.
+func yamlSet(items []string, except string) string {
+	var words []string
+	for i, item := range items {
+		if item != except && slices.Index(items, item) == i {
+			words = append(words, yamlWord(item))
+		}
+	}
+	return "[" + strings.Join(words, ", ") + "]"
 }
 
 // setKey gives a key at the top of a YAML text another value, or adds the key.

@@ -51,6 +51,7 @@ type clusterPlan struct {
 // plannedNode has the values of a node's configuration.
 type plannedNode struct {
 	Name, Host    string
+	Folder        string // follows the host when the node moves, so that recipes find it
 	Listen, Dial  nodeAddrs
 	HasSecretsKey bool
 	// gotSecretsKeys: this run has added keys to its file.
@@ -163,15 +164,18 @@ func (p *clusterPlan) nodes() ([]plannedNode, error) {
 		isNeighbour := func(other string) bool { return sameMachine(host, other) }
 		turn := count(p.Hosts[:i], isNeighbour)
 		n := plannedNode{
-			Name: strings.Trim(strings.ReplaceAll(host, ":", "-"), "-"), Host: host, Listen: addrsAt(bindHost(host), turn), Dial: addrsAt(host, turn),
+			Folder: strings.Trim(strings.ReplaceAll(host, ":", "-"), "-"), Host: host, Listen: addrsAt(bindHost(host), turn), Dial: addrsAt(host, turn),
 			SharesMachine: !isLoopback(host) && count(p.Hosts, isNeighbour) > 1, Edition: p.Edition,
 		}
 		if turn > 0 {
-			n.Name += "-" + strconv.Itoa(turn+1)
+			n.Folder += "-" + strconv.Itoa(turn+1)
 		}
-		n.Name = cmp.Or(p.Names[i], n.Name)
-		if slices.Contains(operatorFiles, n.Name) || slices.ContainsFunc(all, func(m plannedNode) bool { return m.Name == n.Name }) {
-			return nil, fmt.Errorf("%s: its folder would have the name %s, which is taken; use the host's address or full name", host, n.Name)
+		n.Name = cmp.Or(p.Names[i], n.Folder)
+		if slices.Contains(operatorFiles, n.Folder) || slices.ContainsFunc(all, func(m plannedNode) bool { return m.Folder == n.Folder }) {
+			return nil, fmt.Errorf("%s: its folder would have the name %s, which is taken; use the host's address or full name", host, n.Folder)
+		}
+		if at := slices.IndexFunc(all, func(m plannedNode) bool { return m.Name == n.Name }); at >= 0 {
+			return nil, fmt.Errorf("%s: the node that has moved to %s has kept the name %s; use another address or name of the host", host, all[at].Host, n.Name)
 		}
 		all = append(all, n)
 	}

@@ -91,15 +91,15 @@ func (d clusterDir) rotate(name, keyType string, out, notes io.Writer) error {
 	}
 	for i := range all {
 		n := &all[i]
-		if !d.has(n.Name) {
-			fmt.Fprintf(notes, "note: %s is missing; if that node still runs, write its folder with shoal init %s\n", d.path(n.Name), n.Host)
+		if !d.has(n.Folder) {
+			fmt.Fprintf(notes, "note: %s is missing; if that node still runs, write its folder with shoal init %s\n", d.path(n.Folder), n.Host)
 			continue
 		}
-		err := d.writeAccepted(n.Name, step.accepted)
-		lacksPair := !d.has(n.Name, "node.crt") || !d.has(n.Name, "node.key") // a renewal was begun
-		if err == nil && (lacksPair || isSignedBy(d.path(n.Name, "node.crt"), unused)) {
+		err := d.writeAccepted(n.Folder, step.accepted)
+		lacksPair := !d.has(n.Folder, "node.crt") || !d.has(n.Folder, "node.key") // a renewal was begun
+		if err == nil && (lacksPair || isSignedBy(d.path(n.Folder, "node.crt"), unused)) {
 			if err = d.certify(n, plan); err != nil && lacksPair && name == "add" { // the old CA has expired, or its key is lost
-				fmt.Fprintf(notes, "note: %s gets node.crt and node.key with --rotate switch; for now, copy the other two files\n", d.path(n.Name))
+				fmt.Fprintf(notes, "note: %s gets node.crt and node.key with --rotate switch; for now, copy the other two files\n", d.path(n.Folder))
 				continue
 			}
 		}

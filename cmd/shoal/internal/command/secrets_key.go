@@ -24,7 +24,7 @@ func (d clusterDir) writeSecretsKey() error {
 func (d clusterDir) shareSecretsKeys(nodes, lost []plannedNode, notes io.Writer) error {
 	folders := []string{"."}
 	for _, n := range slices.Concat(nodes, lost) {
-		folders = append(folders, n.Name)
+		folders = append(folders, n.Folder)
 	}
 	copies := make([][]string, len(folders))
 	for i, folder := range folders {

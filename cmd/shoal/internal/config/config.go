@@ -73,7 +73,7 @@ type Config struct {
 	// FencingSocket is the path of the socket for "shoal fencing-agent"; empty means none.
 	FencingSocket string
 	// MovedFrom is cluster.Config.MovedFrom.
-	MovedFrom string
+	MovedFrom []string
 	// AdvertiseMQTT is the host:port that other nodes give to their clients; empty means
 	// none.
 	AdvertiseMQTT string

@@ -2,7 +2,6 @@ package config
 
 import (
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
@@ -69,16 +68,12 @@ var keys = []key{
 	text("gossip-addr", "127.0.0.1:7946", "gossip listener (TCP and UDP)", checkAddress, func(c *Config) *string { return &c.GossipAddr }),
 	text("rpc-addr", "127.0.0.1:7947", "listener for raft and streams between nodes", checkAddress, func(c *Config) *string { return &c.RPCAddr }),
 	text("advertise-host", "", "host name or address at which other nodes reach this node (default: the host of rpc-addr)\nIf rpc-addr is on all interfaces, the default is node-id if that is set, else the host name", checkHostName, func(c *Config) *string { return &c.AdvertiseHost }),
-	text("moved-from", "", "former advertise-host of this node, where it runs no more (default: none)\nA majority of nodes that have new addresses and did not stop in order starts only with this", checkHostName, func(c *Config) *string { return &c.MovedFrom }),
+	hosts("moved-from", "former values of advertise-host, where this node runs no more, comma-separated (default: none)\nA majority of nodes that have new addresses and did not stop in order starts only with this", checkHostName, func(c *Config) *[]string { return &c.MovedFrom }),
 	text("host", "", "name of the machine that this node runs on, if nodes can share one (default: none)\nReplicas of a shard are placed on different machines if possible", checkHostOrZone, func(c *Config) *string { return &c.Host }),
 	text("zone", "", "zone of this node, such as a data centre (default: none)\nReplicas of a shard are placed in different zones if possible", checkHostOrZone, func(c *Config) *string { return &c.Zone }),
 	text("fencing-socket", "", "Unix socket for \"shoal fencing-agent\" (default: none)\nThe agent tells the cluster at once if this process is killed", checkOptionalSocketPath, func(c *Config) *string { return &c.FencingSocket }),
 	text("advertise-mqtt", "", "host:port at which clients reach this node (default: none)\nAnother node that stops redirects its MQTT 5 clients to this address", checkDialable, func(c *Config) *string { return &c.AdvertiseMQTT }),
-	{
-		name: "join", usage: "gossip addresses or DNS names of other nodes, comma-separated",
-		parse:  func(c *Config, v string) error { return parseJoin(c, v) },
-		format: func(c *Config) string { return strings.Join(c.Join, ",") },
-	},
+	hosts("join", "gossip addresses or DNS names of other nodes, comma-separated", checkJoinTarget, func(c *Config) *[]string { return &c.Join }),
 	choice("failure-detection", "normal", "how soon a silent node counts as dead: fast (0.8 s), normal (2 s) or slow (4 s)\nfast raises false alarms on busy machines; normal tolerates pauses of a second. Nodes may have different values", func(c *Config) *string { return &c.FailureDetection }, "fast", "normal", "slow"),
 	duration("failure-grace", "10s", "how long nodes or their network may pause without closing clients or publishing Wills\nMeanwhile acknowledgements wait. The Wills of a dead node come about 4 s after this time; with 0s, after 2 s", 0, time.Minute, func(c *Config) *time.Duration { return &c.FailureGrace }),
 	fixed(number("bootstrap-expect", "1", "number of nodes that create the cluster; ignored once the cluster exists", 1, maxNodes, func(c *Config) *int { return &c.BootstrapExpect })),

@@ -61,7 +61,7 @@ var keyCases = []keyCase{
 	{name: "gossip-addr", fallback: "127.0.0.1:7946", value: "127.0.0.1:1", bad: "off", want: wantAddress},
 	{name: "rpc-addr", fallback: "127.0.0.1:7947", value: "127.0.0.1:1", bad: "127.0.0.1:-1", want: `port "-1": want a number from 0 to 65535`},
 	{name: "advertise-host", fallback: "127.0.0.1", value: "node-1.example.com", bad: "a:1", want: "want a host name or an IP address, without a port"},
-	{name: "moved-from", fallback: "", value: "node-1.example.com", bad: "a:1", want: "want a host name or an IP address, without a port"},
+	{name: "moved-from", fallback: "", value: "node-1.example.com,10.0.0.1", bad: "a:1", want: `"a:1": want a host name or an IP address, without a port`},
 	{name: "host", fallback: "", value: "rack-1/7", bad: "a b", want: "want a name of at most 253 printable ASCII characters, without spaces"},
 	{name: "zone", fallback: "", value: "eu", bad: strings.Repeat("z", 254), want: "want a name of at most 253 printable ASCII characters, without spaces"},
 	{name: "fencing-socket", fallback: "", value: "/run/shoal", bad: strings.Repeat("s", 108), want: "want a path of 1 to 107 bytes"},

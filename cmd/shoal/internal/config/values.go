@@ -242,19 +242,26 @@ func parseLevel(c *Config, v string) error {
 	return c.LogLevel.UnmarshalText([]byte(v))
 }
 
-func parseJoin(c *Config, v string) error {
-	c.Join = nil
-	if v == "" {
-		return nil
+// hosts is a key with a list of hosts or addresses.
+func hosts(name, usage string, check func(string) error, field func(*Config) *[]string) key {
+	return key{
+		name: name, usage: usage,
+		parse: func(c *Config, v string) error {
+			list := field(c)
+			if *list = nil; v == "" {
+				return nil
+			}
+			for part := range strings.SplitSeq(v, ",") {
+				part = strings.TrimSpace(part)
+				if err := check(part); err != nil {
+					return fmt.Errorf("%q: %w", part, err)
+				}
+				*list = append(*list, part)
+			}
+			return nil
+		},
+		format: func(c *Config) string { return strings.Join(*field(c), ",") },
 	}
-	for _, part := range strings.Split(v, ",") {
-		part = strings.TrimSpace(part)
-		if err := checkJoinTarget(part); err != nil {
-			return fmt.Errorf("%q: %w", part, err)
-		}
-		c.Join = append(c.Join, part)
-	}
-	return nil
 }
 
 // checkJoinTarget accepts a host or host:port.

@@ -283,7 +283,7 @@ func TestAllNodesMove(t *testing.T) {
 					for i, m := range moved {
 						expectWaiting(t, m.Process(), "moved-from")
 						must(m.Stop())
-						m.Flags = append(m.Flags, "--moved-from="+ipOf(c.Machine(i)))
+						m.Flags = append(m.Flags, "--moved-from="+ipOf(c.Machine(i))+",never-used")
 					}
 					for _, m := range moved {
 						boot(m)
