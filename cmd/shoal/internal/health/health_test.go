@@ -57,6 +57,14 @@ var situations = []struct {
 		a.Hiccups.Add(3*time.Second, 2*time.Second, false, false)
 		f.Nodes[2].Hiccups.Add(4*time.Second, 8*time.Second, true, true)
 	}},
+	{"hiccup", Healthy, "at least 2 times in the last hour, for up to 8 seconds, last 4 seconds ago", func(f *Facts, a *NodeFacts) {
+		a.Hiccups.Add(time.Minute, 8*time.Second, true, false)
+		f.Nodes[2].Hiccups.Add(4*time.Second, 5*time.Second, true, false)
+	}},
+	{"hiccup", Healthy, "and 1 more for 8 seconds, until 4 seconds ago", func(f *Facts, a *NodeFacts) {
+		a.Hiccups.Add(5*time.Second, 8*time.Second, true, false)
+		f.Nodes[2].Hiccups.Add(4*time.Second, 5*time.Second, true, false)
+	}},
 	{"node_at_risk", Warning, "if node a or b fails", func(f *Facts, _ *NodeFacts) {
 		f.Layout = Layout{Takers: 2, Replicas: 3, Risks: []Risk{{Kind: "node", Name: "a"}, {Kind: "node", Name: "b"}}}
 	}},

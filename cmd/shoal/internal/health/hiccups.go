@@ -45,6 +45,11 @@ func hiccups(f *Facts) []Problem {
 		if h.Count == 0 {
 			continue
 		}
+		for _, other := range f.Nodes {
+			if other.Hiccups.LastAgo > h.FirstAgo { // these cannot be one pause
+				h.Count = max(h.Count, n.Hiccups.Count+other.Hiccups.Count)
+			}
+		}
 		if all.Count == 0 || h.LastAgo < all.LastAgo {
 			all.LastAgo = h.LastAgo
 		}
