@@ -9,6 +9,8 @@ import (
 	"time"
 )
 
+const longest = stretch * shortest
+
 var start = time.Unix(1_800_000_000, 0)
 
 // TestTempo: a group's interval follows its share of the log.
@@ -28,7 +30,7 @@ func TestTempo(t *testing.T) {
 		{"three readers", []int{0, 5, 5, 5}, false, "4222"},
 		{"a storm of connects", []int{9, 9, 9, 9, 9, 9}, false, "444444"},
 	} {
-		for end := now.Add(3 * tempoPeriod); now.Before(end); now = now.Add(longest) {
+		for end := now.Add(4 * tempoBeats * longest); now.Before(end); now = now.Add(longest) {
 			for g, bytes := range step.bytes {
 				tempo.Count(uint32(g), bytes, step.relays, now)
 			}
@@ -43,12 +45,27 @@ func TestTempo(t *testing.T) {
 	}
 }
 
+// TestTempoFollowsReadings: the readings after a storm of connects soon get the shortest interval, and a gap does not take it away.
+func TestTempoFollowsReadings(t *testing.T) {
+	const storm, readings = 1, 2
+	var tempo Tempo
+	for i, step := range []struct {
+		busy uint32
+		want time.Duration
+	}{{storm, shortest}, {readings, longest}, {storm, shortest}, {storm, shortest}, {storm, longest}} {
+		tempo.Count(step.busy, 100, false, start.Add(time.Duration(i)*120*time.Millisecond))
+		if got := tempo.Interval(readings); got != step.want {
+			t.Errorf("period %d begins with %v, want %v", i, got, step.want)
+		}
+	}
+}
+
 func TestChosenInterval(t *testing.T) {
 	const ms = time.Millisecond
 	for chosen, quiet := range map[time.Duration]time.Duration{4 * ms: 16 * ms, 15 * ms: 60 * ms, 28 * ms: 56 * ms, 60 * ms: 60 * ms} {
 		tempo := Tempo{Shortest: chosen}
 		tempo.Count(1, 100, false, start)
-		tempo.Count(1, 100, false, start.Add(tempoPeriod))
+		tempo.Count(1, 100, false, start.Add(tempoBeats*MaxInterval))
 		if tempo.Interval(1) != chosen || tempo.Interval(2) != quiet {
 			t.Errorf("with %v the intervals are %v and %v", chosen, tempo.Interval(1), tempo.Interval(2))
 		}

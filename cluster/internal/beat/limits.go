@@ -3,9 +3,8 @@ package beat
 import "time"
 
 const (
-	// shortest and longest bound the interval by default. A command waits for half of it on average.
+	// By default an interval is from shortest to stretch times that. A command waits for half of it on average.
 	shortest = 7 * time.Millisecond
-	longest  = stretch * shortest
 	stretch  = 4
 
 	// MinInterval leaves room for the window. After MaxInterval, a client that waits for each answer still sends again
@@ -14,7 +13,7 @@ const (
 	MaxInterval = 60 * time.Millisecond
 
 	// largeShare of a node's log gives a group the shortest interval, and half of that the next one. So the groups
-	// with short intervals make at most 360 entries a second together, by default.
+	// with short intervals make at most 360 entries a second together, by default, while their shares are steady.
 	largeShare = 0.4
 
 	// relayWeight multiplies the share of entries that messages wait for on their way to another group, and with it that bound.
@@ -36,8 +35,8 @@ const (
 	// regularEntries is for how many entries a sender is expected after its last batch.
 	regularEntries = 3
 
-	// tempoPeriod is how long a node counts before it changes its intervals.
-	tempoPeriod = 250 * time.Millisecond
+	// tempoBeats is for how many of the longest intervals a node counts before it changes them.
+	tempoBeats = 4
 
 	// beatExpiry is how long a sender keeps to a beat that no answer has confirmed.
 	beatExpiry = 100 * time.Millisecond

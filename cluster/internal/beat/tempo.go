@@ -14,8 +14,8 @@ type Tempo struct {
 
 	mu    sync.Mutex
 	since time.Time
-	// counted is about this period, and last about the one before.
-	counted, last usage
+	// counted is about this period, last about the one before, and earlier about the one before that.
+	counted, last, earlier usage
 }
 
 // usage is what the groups have written to a node's log.
@@ -29,8 +29,8 @@ type usage struct {
 func (t *Tempo) Count(group uint32, bytes int, relays bool, now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if now.Sub(t.since) >= tempoPeriod {
-		t.since, t.last, t.counted = now, t.counted, usage{weighted: make(map[uint32]int, len(t.counted.weighted))}
+	if now.Sub(t.since) >= tempoBeats*t.longest() {
+		t.since, t.earlier, t.last, t.counted = now, t.last, t.counted, usage{weighted: make(map[uint32]int, len(t.counted.weighted))}
 	}
 	t.counted.total += bytes
 	if relays {
@@ -44,10 +44,18 @@ func (t *Tempo) Count(group uint32, bytes int, relays bool, now time.Time) {
 func (t *Tempo) Interval(group uint32) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	interval := cmp.Or(t.Shortest, shortest)
-	most := min(stretch*interval, MaxInterval)
-	for least := largeShare * float64(t.last.total); float64(t.last.weighted[group]) < least && 2*interval <= most; least /= 2 {
+	// One period speeds a group up, because its messages wait. Two slow it down, because one may be short of them by chance.
+	interval, share := cmp.Or(t.Shortest, shortest), max(t.last.share(group), t.earlier.share(group))
+	for least := largeShare; t.last.total > 0 && share < least && 2*interval <= t.longest(); least /= 2 {
 		interval *= 2
 	}
 	return interval
+}
+
+func (t *Tempo) longest() time.Duration {
+	return min(stretch*cmp.Or(t.Shortest, shortest), MaxInterval)
+}
+
+func (u usage) share(group uint32) float64 {
+	return float64(u.weighted[group]) / float64(max(u.total, 1))
 }
