@@ -220,7 +220,7 @@ const (
 	// so in a storm of SUBSCRIBEs many have to share one.
 	settleMinInterval = 10 * time.Millisecond
 
-	// stormSearchInterval is how often new replays begin in a storm of CONNECTs. All shards then share one search,
+	// stormSearchInterval is how often replays without a new route begin in a storm of CONNECTs. All shards then share one search,
 	// and each needs one entry for the replays that find nothing. SUBACK waits for that.
 	stormSearchInterval = 100 * time.Millisecond
 

@@ -110,11 +110,8 @@ func (rp *replayer) finishEmpty(ctx context.Context, client string) (matching []
 	for i, r := range list {
 		route, filters[i] = max(route, r.Route), r.Filter
 	}
-	if rp.shard.view.Visible.Wait(ctx, routing.Source{Group: rp.shard.replica.ID()}, route) != nil {
+	if rp.awaitSearch(ctx, route) != nil {
 		return nil
-	}
-	if rp.shard.config.Peers.Cycle.IsStorm() {
-		task.Pause(ctx, task.Beat(stormSearchInterval))
 	}
 	some, err := rp.shard.config.Registers.Any(ctx, filters)
 	if err != nil {
@@ -131,6 +128,18 @@ func (rp *replayer) finishEmpty(ctx context.Context, client string) (matching []
 	}
 	rp.commitPages(ctx, pages)
 	return matching
+}
+
+// awaitSearch waits until a route change is visible, and in a storm also for other replays that can share a search.
+// New routes need no such pause: they become visible together.
+func (rp *replayer) awaitSearch(ctx context.Context, route uint64) error {
+	group, isNew := rp.shard.replica.ID(), false
+	rp.shard.view.Read(func(d *routing.Machine) { isNew = route > d.RouteIndex("", 0, group) })
+	err := rp.shard.view.Visible.Wait(ctx, routing.Source{Group: group}, route)
+	if err == nil && !isNew && rp.shard.config.Peers.Cycle.IsStorm() {
+		task.Pause(ctx, task.Beat(stormSearchInterval))
+	}
+	return err
 }
 
 // commitFirstPages commits the first pages of several replays of a session, as long as its queue has room. They share
