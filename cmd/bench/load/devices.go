@@ -247,7 +247,7 @@ func (r *devices) count(payload []byte) error {
 // awaitReadings returns an error unless all acknowledged readings arrive in time.
 func (r *devices) awaitReadings(within time.Duration) error {
 	if missing := r.missingAfter(within); missing > 0 {
-		return fmt.Errorf("%d acknowledged readings were lost", missing)
+		return fmt.Errorf("%d acknowledged readings were still missing %v after the last", missing, within)
 	}
 	return nil
 }
