@@ -15,7 +15,7 @@ var (
 	// stay: tests download tools through them, and they never apply to loopback.
 	ofProgram = regexp.MustCompile(`^(_?SHOAL_.*|OTEL_.*|GRPC_.*|PG[A-Z_]+|KUBERNETES_SERVICE_.*|NOTIFY_SOCKET|GOMEMLIMIT|GOGC|GOTRACEBACK)$`)
 	// ofTests matches the switches of the tests. A new one begins with SHOAL_TEST_.
-	ofTests = regexp.MustCompile(`^SHOAL_((TEST|CHAOS|BENCH|K8S)(_.*)?|E2E|BINARY|DEVICES|FAILOVERS|INTEROP|MESSAGES|OUTAGE_SECONDS|SCREENSHOTS?)$`)
+	ofTests = regexp.MustCompile(`^SHOAL_((TEST|CHAOS|BENCH|K8S)(_.*)?|E2E|BINARY|DEVICES|FAILOVERS|HICCUPS|INTEROP|MESSAGES|OUTAGE_SECONDS|SCREENSHOTS?)$`)
 )
 
 // hidden is the prefix under which Clear keeps a switch, also for child processes.
