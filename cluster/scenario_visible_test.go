@@ -84,7 +84,7 @@ func testScenarioRouteHeldBack(t *testing.T, size int) {
 		pub := c.at("n1").open(t, "pub", true, 0)
 		c.net.hold("n1", "n2")
 		one, two := first.subscribing("f"), second.subscribing("f")
-		c.shardHas(1, "n3", "f")
+		c.shardHas(1, "f")
 		stays(t, "SUBACK before the route is visible", one)
 		stays(t, "SUBACK of the second subscriber before the route is visible", two)
 		c.net.heal()
@@ -99,17 +99,18 @@ func testScenarioRouteHeldBack(t *testing.T, size int) {
 	})
 }
 
-// shardHas waits until a node's replica of a shard has a filter.
-func (c *testCluster) shardHas(shard uint32, node, filter string) {
+// shardHas waits until a shard has committed a filter. It asks the leader: a follower learns of a commit up to
+// a second later, and a leader that is cut off from the directory for two seconds hands its shard over.
+func (c *testCluster) shardHas(shard uint32, filter string) {
 	c.t.Helper()
-	c.shardFilter(shard, node, filter, true)
+	c.shardFilter(shard, filter, true)
 }
 
-func (c *testCluster) shardFilter(shard uint32, node, filter string, want bool) {
+func (c *testCluster) shardFilter(shard uint32, filter string, want bool) {
 	c.t.Helper()
 	eventually(c.t, "committed", func() error {
 		has := false
-		leader.Replica{Replica: c.node(node).replicas.Get(shard)}.Read(func(m *leader.Machine) {
+		leader.Replica{Replica: c.node(c.leader(shard)).replicas.Get(shard)}.Read(func(m *leader.Machine) {
 			m.RouteFilters(func(f string, _ uint8) bool {
 				has = has || f == filter
 				return !has
@@ -139,7 +140,7 @@ func testScenarioLeaderDiesBeforeRoute(t *testing.T, size int) {
 		pub := c.at("n1").open(t, "pub", true, 0)
 		c.net.hold("n1", "n2")
 		suback := sub.subscribing("f")
-		c.shardHas(1, "n3", "f")
+		c.shardHas(1, "f")
 		stays(t, "SUBACK before the route is visible", suback)
 		c.kill("n2")
 		c.net.heal()
@@ -174,9 +175,9 @@ func testScenarioResubscribe(t *testing.T, size int) {
 		c.net.hold("n1", "n2")
 		unsuback := make(chan error, 1)
 		sub.link.Unsubscribe([]string{"f"}, func(_ []bool, err error) { unsuback <- err })
-		c.shardFilter(1, "n3", "f", false)
+		c.shardFilter(1, "f", false)
 		suback := sub.subscribing("f")
-		c.shardHas(1, "n3", "f")
+		c.shardHas(1, "f")
 		stays(t, "SUBACK before the route is visible", suback)
 		c.kill("n2")
 		c.net.heal()
