@@ -102,7 +102,8 @@ func checkStranded(m *Machine, s *session, before hinted, eff *Effects) string {
 	_, was := before.shareBacklogs[s]
 	shares, is := m.hints.shareBacklogs[s]
 	is = is && (shares == nil || len(shares) > 0) // a Relieve leaves an empty list for a member that is still connected
-	if is && !was && !eff.Stranded && (s.queue.Len() > before.queued[s] || before.conns[s] != 0) {
+	mayMove := m.rules.SafeMoves || s.subs.haveShared() // older formats move only the messages of members
+	if is && !was && mayMove && !eff.Stranded && (s.queue.Len() > before.queued[s] || before.conns[s] != 0) {
 		return "is stranded, and the leader is not told"
 	}
 	if is && m.roleOf(s) == backlog.Leftover && m.queues.IsFrozen() { // it is listed when messages may move again

@@ -108,7 +108,8 @@ func (m *model) mayHold(payer uint64, more int) bool {
 // mayQueue tells whether a queue may get longer, after so many entries more.
 func (m *model) mayQueue(s *modelSession, more int) bool {
 	own := len(s.queue) + more
-	return m.format < stream.FormatTaken || m.attached(s) && own < 64 || m.format >= stream.FormatFlow && own < m.roomOf(s) || m.hasShare(s, more)
+	inFlight := max(64, int(s.window))
+	return m.format < stream.FormatTaken || m.attached(s) && own < inFlight || m.format >= stream.FormatFlow && own < m.roomOf(s) || m.hasShare(s, more)
 }
 
 // hasShare tells whether a queue has a share of what is free, after so many entries more.

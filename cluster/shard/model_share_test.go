@@ -243,6 +243,9 @@ func (m *model) pickOf(s, home *modelSession, e *modelEntry) *shoalpb.Pick {
 
 // passOn makes entries due for other members.
 func (m *model) passOn(s, home *modelSession, list []*modelEntry) {
+	if !s.durable { // only random backups give it a queue
+		home = nil
+	}
 	for _, e := range list {
 		m.seek(e.message, e.until, m.pickOf(s, home, e))
 	}

@@ -312,11 +312,7 @@ func (m *model) open(o *shoalpb.Open, owner *shoalpb.Owner) *shoalpb.Answer {
 	if m.loading != nil {
 		return nil
 	}
-	if s := m.sessions[o.Client]; s != nil && m.anyDead(s) {
-		m.fenceSession(s)
-		m.pass()
-	}
-	s := m.sessions[o.Client]
+	s := m.catchUp(o.Client)
 	if o.OnlyOwn && m.isOthers(s, o.Payer) && (s.durable || !o.OwnsClient) {
 		return refuse(shoalpb.Code_CODE_OTHER_PAYER)
 	}
@@ -388,7 +384,7 @@ func (m *model) close(s *modelSession, c *shoalpb.Close) {
 	}
 	if c.SentHi != nil && (s.bid == nil || !s.bid.present && m.format >= stream.FormatLosses) && len(s.queue) > 0 {
 		sent := max(*c.SentHi, s.openHi)
-		if !slices.ContainsFunc(s.queue, func(e *modelEntry) bool { return e.released && e.seq > sent }) {
+		if !slices.ContainsFunc(s.queue, func(e *modelEntry) bool { return e.released && e.seq > sent && e.seq <= s.sentHi }) {
 			m.recede(s, sent)
 		}
 	}

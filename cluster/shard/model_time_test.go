@@ -45,26 +45,40 @@ func (m *model) pass() {
 		if len(list) == 0 || at(list[0]) > m.clock {
 			return
 		}
-		s := list[0]
-		will, end := s.deadlines()
-		if will <= m.clock {
-			m.makeDue(s)
-		}
-		if end <= m.clock {
-			m.end(s)
-			m.settle(s)
-		}
+		m.passFor(list[0])
 	}
+}
+
+// passFor does what the clock says for one session.
+func (m *model) passFor(s *modelSession) {
+	will, end := s.deadlines()
+	if will <= m.clock {
+		m.makeDue(s)
+	}
+	if end <= m.clock {
+		m.end(s)
+		m.settle(s)
+	}
+}
+
+// catchUp returns what fences and deadlines leave of a session. An unused connection can leave it overdue within an entry.
+func (m *model) catchUp(client string) *modelSession {
+	if s := m.sessions[client]; s != nil && m.anyDead(s) {
+		m.fenceSession(s)
+	}
+	if s := m.sessions[client]; s != nil {
+		m.passFor(s)
+	}
+	return m.sessions[client]
 }
 
 // endOffline ends a session that has been without a connection for long enough.
 func (m *model) endOffline(c *shoalpb.EndOffline) *shoalpb.Answer {
-	if s := m.sessions[c.Client]; m.loading == nil && s != nil && m.anyDead(s) {
-		m.fenceSession(s)
-		m.pass()
+	if m.loading != nil {
+		return refuse(shoalpb.Code_CODE_STALE)
 	}
-	s := m.sessions[c.Client]
-	if m.loading != nil || s == nil || !s.durable || s.owner != nil || s.bid != nil || s.detached+c.OfflineMs > m.clock {
+	s := m.catchUp(c.Client)
+	if s == nil || !s.durable || s.owner != nil || s.bid != nil || s.detached+c.OfflineMs > m.clock {
 		return refuse(shoalpb.Code_CODE_STALE)
 	}
 	if s.will != nil {

@@ -329,6 +329,9 @@ func repeat(t *rapid.T, m *Machine, l logged) {
 	if len(m.processes.unswept) > 0 {
 		return // any entry goes on with the sweep
 	}
+	if m.deadlines.Len() > 0 && m.deadlines.First().at <= m.now.Clock {
+		return // or ends a session that has got its old deadline back from an unused connection
+	}
 	before := m.Digest()
 	e := &shoalpb.Entry{}
 	if err := e.UnmarshalVT(l.entry); err != nil {
@@ -340,6 +343,8 @@ func repeat(t *rapid.T, m *Machine, l logged) {
 			return // the others may have removed what it loads
 		case p.Relieve != nil, p.Page != nil, p.Dispatch != nil && m.due.Find(p.Dispatch.Due) != nil:
 			return // it was not there then
+		case p.Behind != nil && len(e.Proposals) > 1 && maps.Collect(m.Behind)[p.Behind.Share] != p.Behind.Members:
+			return // a later proposal has made the Shared Subscription, or changed its count
 		case p.Budget.GetReclaim() > 0:
 			return // it counts each time, so a leader never repeats it
 		case p.Announce != nil && p.Announce.First == m.presence.First():
@@ -364,7 +369,7 @@ func repeat(t *rapid.T, m *Machine, l logged) {
 	}
 	m.applied = applied
 	if m.Digest() != before {
-		t.Fatalf("a repeat of entry %d changed the state: %q", l.index, stateLines(t, m, nil))
+		t.Fatalf("a repeat of entry %d changed the state\nentry: %v\nstate: %q", l.index, e, stateLines(t, m, nil))
 	}
 }
 
