@@ -101,7 +101,7 @@ func checkStranded(m *Machine, s *session, before hinted, eff *Effects) string {
 	}
 	_, was := before.shareBacklogs[s]
 	shares, is := m.hints.shareBacklogs[s]
-	is = is && (shares == nil || len(shares) > 0) // a Relieve leaves an empty list for a member that is still connected
+	is = is && (shares == nil || len(shares) > 0)       // a Relieve leaves an empty list for a member that is still connected
 	mayMove := m.rules.SafeMoves || s.subs.haveShared() // older formats move only the messages of members
 	if is && !was && mayMove && !eff.Stranded && (s.queue.Len() > before.queued[s] || before.conns[s] != 0) {
 		return "is stranded, and the leader is not told"
