@@ -10,7 +10,7 @@ import (
 func TestClear(t *testing.T) {
 	stays := map[string]bool{
 		"SHOAL_API_ADDR": false, "SHOAL_MISTYPED": false, "OTEL_SERVICE_NAME": false, "NOTIFY_SOCKET": false, "GOMEMLIMIT": false, "PGSSLMODE": false,
-		"SHOAL_CHAOS": true, "SHOAL_TEST_SEED": true, "SHOAL_BENCH_NATS": true, "CI": true,
+		"SHOAL_CHAOS": true, "SHOAL_HICCUPS": true, "SHOAL_TEST_SEED": true, "SHOAL_BENCH_NATS": true, "CI": true,
 	}
 	for name := range stays {
 		t.Setenv(name, "x")
