@@ -66,9 +66,12 @@ const (
 	// placeCheckInterval is for how long a node may go on acknowledging after its data directory was deleted or hidden.
 	placeCheckInterval = time.Second
 
+	// checkpointCheckInterval is the longest time between two checks whether enough has changed for a checkpoint.
+	checkpointCheckInterval = time.Second
+
 	// compactInterval is how often state files are checked for free pages. A shard writes a
 	// checkpoint after maxCheckpointDelay, which frees the pages of messages that clients have
-	// received, so the space is back within 15 seconds. After a failed compaction, the next
+	// received, so the space is back within 20 seconds. After a failed compaction, the next
 	// one waits compactBackoffFactor times as long as the failed one took.
 	compactInterval      = 5 * time.Second
 	compactBackoffFactor = 10

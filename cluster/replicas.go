@@ -170,17 +170,19 @@ func (n *Node) closeShard(id uint32) {
 // runCheckpoints writes checkpoints, one group after the other, and keeps messages within their
 // memory budget.
 func (n *Node) runCheckpoints(ctx context.Context) {
-	tick := time.NewTicker(time.Second) // not task.Beat: the replicas of a group should not write at the same time
-	defer tick.Stop()
+	timer := time.NewTimer(checkpointCheckInterval) // not task.Beat: the replicas of a group should not write at the same time
+	defer timer.Stop()
 	for {
 		select {
-		case <-tick.C:
+		case <-timer.C:
 		case <-n.checkpointDue:
 		case <-ctx.Done():
 			return
 		}
+		began, next := time.Now(), checkpointCheckInterval
 		for _, g := range n.replicas.All() {
-			if !g.Checkpoints.IsDue(time.Now()) {
+			if now := time.Now(); !g.Checkpoints.IsDue(now) {
+				next = min(next, now.Sub(began)+g.Checkpoints.DueIn(now))
 				continue
 			}
 			if err := g.Checkpoints.Write(); err != nil && ctx.Err() == nil {
@@ -189,6 +191,7 @@ func (n *Node) runCheckpoints(ctx context.Context) {
 			n.evictOverBudget()
 		}
 		n.evictOverBudget()
+		timer.Reset(next - time.Since(began))
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -18,11 +19,11 @@ import (
 // Checkpoints decides when a replica's state is written to its state file, and writes it.
 // Until then, new messages stay in memory. Safe for concurrent use.
 type Checkpoints struct {
-	replica    *Replica
-	last       atomic.Uint64 // index of the last completed checkpoint
-	dirtySince atomic.Int64  // in Unix nanoseconds, 0 if nothing has changed
-	logged     atomic.Int64  // bytes of entries applied since the last checkpoint
-	writing    sync.Mutex    // held by Write
+	replica *Replica
+	last    atomic.Uint64 // index of the last completed checkpoint
+	dueAt   atomic.Int64  // in Unix nanoseconds, 0 if nothing has changed
+	logged  atomic.Int64  // bytes of entries applied since the last checkpoint
+	writing sync.Mutex    // held by Write
 }
 
 // Logged is how many bytes of entries were applied since the last checkpoint.
@@ -41,10 +42,24 @@ func (c *Checkpoints) IsDue(now time.Time) bool {
 	if behind == 0 {
 		return false
 	}
-	c.dirtySince.CompareAndSwap(0, now.UnixNano())
-	since := now.UnixNano() - c.dirtySince.Load() // negative if somebody has set the clock back
+	if c.dueAt.Load() == 0 {
+		c.dueAt.Store(now.Add(maxCheckpointDelay - rand.N(checkpointJitter)).UnixNano())
+	}
 	return c.logged.Load() >= CheckpointLog || refs >= checkpointRefs || bytes >= c.replica.cfg.DirtyLimit || behind >= checkpointEntries ||
-		since >= int64(maxCheckpointDelay) || since < 0
+		c.DueIn(now) == 0
+}
+
+// DueIn returns the time until the changes that IsDue has seen are old enough for a checkpoint.
+func (c *Checkpoints) DueIn(now time.Time) time.Duration {
+	at := c.dueAt.Load()
+	if at == 0 {
+		return maxCheckpointDelay
+	}
+	left := time.Duration(at - now.UnixNano())
+	if left > maxCheckpointDelay { // somebody has set the clock back
+		return 0
+	}
+	return max(left, 0)
 }
 
 // Write writes the changes to the state file and truncates the log.
@@ -72,7 +87,7 @@ func (c *Checkpoints) Write() error {
 	if err == nil {
 		m, _ := c.replica.State().Marker()
 		c.last.Store(max(applied, m.Index)) // raft may have applied more meanwhile
-		c.dirtySince.Store(0)
+		c.dueAt.Store(0)
 		c.logged.Add(-logged)
 	}
 	return err

@@ -98,7 +98,7 @@ func TestCheckpointIsDue(t *testing.T) {
 		{"a little has changed", 6, 1, 99, 1, 0, false},
 		{"for long", 6, 1, 99, 1, maxCheckpointDelay, true},
 		{"the clock was set back", 6, 1, 99, 1, -time.Hour, true},
-		{"not so long", 6, 1, 99, 1, maxCheckpointDelay - 1, false},
+		{"not so long", 6, 1, 99, 1, maxCheckpointDelay - checkpointJitter, false},
 		{"many references", 6, checkpointRefs, 0, 0, 0, true},
 		{"many bytes", 6, 0, 100, 0, 0, true},
 		{"a long log", 6, 0, 0, CheckpointLog, 0, true},

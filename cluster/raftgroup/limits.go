@@ -88,7 +88,10 @@ const (
 const (
 	checkpointRefs     = 64 << 10
 	checkpointEntries  = 16 << 10
-	maxCheckpointDelay = 10 * time.Second
+	maxCheckpointDelay = 11 * time.Second
+	// checkpointJitter shortens each delay at random. A fleet that connects changes all replicas at the same
+	// moment, and their checkpoints together would take the processors from its readings.
+	checkpointJitter = time.Second
 	// CheckpointBytes of new messages make a checkpoint due, unless memory is scarce.
 	CheckpointBytes = 32 << 20
 	// CheckpointLog bytes of the log make a checkpoint due, even if nobody receives the
