@@ -4,6 +4,7 @@ import (
 	"context"
 	"runtime"
 	"runtime/debug"
+	"runtime/metrics"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -32,7 +33,8 @@ func Run(t *testing.T, f func(t *testing.T)) {
 	if setLocksIdle == nil {
 		t.Fatal("the package's TestMain must call worldtest.Main")
 	}
-	t.Setenv("WORLDTEST", "1")                      // panics in a parallel test
+	t.Setenv("WORLDTEST", "1") // panics in a parallel test
+	awaitCleanups()
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // more threads would only wake each other
 	defer debug.SetGCPercent(debug.SetGCPercent(400))
 	setLocksIdle(true)
@@ -43,6 +45,18 @@ func Run(t *testing.T, f func(t *testing.T)) {
 		t.Cleanup(func() { time.Sleep(time.Hour) }) // lets the last timers of closed nodes run out
 		f(t)
 	})
+}
+
+// awaitCleanups lets the queued functions of runtime.AddCleanup finish. They run outside the bubble, and changing
+// GOMAXPROCS interrupts them anywhere, also with the lock of crypto's key cache. The bubble would take that for a deadlock.
+func awaitCleanups() {
+	counts := []metrics.Sample{{Name: "/gc/cleanups/executed:cleanups"}, {Name: "/gc/cleanups/queued:cleanups"}}
+	for range 1000 { // the counts are approximate, and may never meet
+		if metrics.Read(counts); counts[0].Value.Uint64() >= counts[1].Value.Uint64() {
+			return
+		}
+		time.Sleep(time.Millisecond)
+	}
 }
 
 // checkRuntime fails if a bubble's clock stands while a goroutine waits for a lock.
