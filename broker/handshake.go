@@ -152,8 +152,17 @@ func (c *conn) accountHalfOpen(b []byte, size int) {
 	}
 	c.unlock()
 	if tooMuch {
+		heaviest.evictHalfOpen("connections that wait for CONNACK hold too much memory, and this one holds most")
+	}
+}
+
+// evictHalfOpen ends and counts a connection, unless it has ended or got its CONNACK since it was chosen.
+func (c *conn) evictHalfOpen(reason string) {
+	c.io.Lock()
+	defer c.unlock()
+	if c.phase.Load() < phaseServing {
 		c.broker.metrics.halfOpenClosed.Add(1)
-		heaviest.abort("connections that wait for CONNACK hold too much memory, and this one holds most")
+		c.abortLocked(reason)
 	}
 }
 

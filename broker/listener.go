@@ -242,8 +242,7 @@ func (b *Broker) startConn(l *listener, nc transport.Incoming) {
 	closing := b.closing
 	b.mu.Unlock()
 	if oldest, tooMany := b.halfOpen.Enter(c); tooMany {
-		b.metrics.halfOpenClosed.Add(1)
-		oldest.abort("too many connections have not finished CONNECT or AUTH, and this is the oldest")
+		oldest.evictHalfOpen("too many connections have not finished CONNECT or AUTH, and this is the oldest")
 	}
 	c.start(a)
 	if closing { // Close listed the clients before this one was added

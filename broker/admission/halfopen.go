@@ -28,13 +28,15 @@ type HalfOpen[C comparable] struct {
 	// connections that hold nothing.
 	held      map[C]int
 	heldBytes int // the sum of held
+	// evicted has the connections that Hold has returned, until their Release. They may read more meanwhile.
+	evicted map[C]bool
 }
 
 // NewHalfOpen returns a HalfOpen that allows max connections to wait for their client, and
 // maxBytes of packets. waits may be called with any connection that was entered, at any later
 // time.
 func NewHalfOpen[C comparable](max, maxBytes int, waits func(C) bool) *HalfOpen[C] {
-	return &HalfOpen[C]{max: max, maxBytes: maxBytes, isWaiting: waits, held: make(map[C]int)}
+	return &HalfOpen[C]{max: max, maxBytes: maxBytes, isWaiting: waits, held: make(map[C]int), evicted: make(map[C]bool)}
 }
 
 // Enter records a new connection. If too many connections wait now, it returns the oldest of
@@ -49,7 +51,7 @@ func (h *HalfOpen[C]) Enter(c C) (oldest C, tooMany bool) {
 	h.accepted = append(h.accepted, c)
 	h.waiting++
 	if h.waiting > h.max && h.accepted[0] != c {
-		return h.accepted[0], true
+		return h.takeFirst(), true // so that another listener does not get the same one
 	}
 	return oldest, false
 }
@@ -66,11 +68,17 @@ func (h *HalfOpen[C]) Oldest() (oldest C, ok bool) {
 
 // skipFinished removes the first connections as long as they do not wait. mu is held.
 func (h *HalfOpen[C]) skipFinished() {
-	var none C
 	for len(h.accepted) > 0 && !h.isWaiting(h.accepted[0]) {
-		h.accepted[0] = none // for the garbage collector
-		h.accepted = h.accepted[1:]
+		h.takeFirst()
 	}
+}
+
+// takeFirst removes the first connection and returns it. mu is held.
+func (h *HalfOpen[C]) takeFirst() C {
+	first := h.accepted[0]
+	clear(h.accepted[:1]) // for the garbage collector
+	h.accepted = h.accepted[1:]
+	return first
 }
 
 // Leave records that a connection no longer waits: it has sent CONNECT and finished any
@@ -87,6 +95,9 @@ func (h *HalfOpen[C]) Leave() {
 func (h *HalfOpen[C]) Hold(c C, bytes int) (heaviest C, tooMuch bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	if h.evicted[c] {
+		return heaviest, false
+	}
 	h.release(c)
 	h.held[c] = bytes
 	if h.heldBytes += bytes; h.heldBytes <= h.maxBytes {
@@ -99,6 +110,7 @@ func (h *HalfOpen[C]) Hold(c C, bytes int) (heaviest C, tooMuch bool) {
 		}
 	}
 	h.release(heaviest)
+	h.evicted[heaviest] = true
 	return heaviest, true
 }
 
@@ -107,9 +119,10 @@ func (h *HalfOpen[C]) Release(c C) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.release(c)
+	delete(h.evicted, c)
 }
 
-// release is Release for callers that hold mu.
+// release stops counting the bytes of a connection. mu is held.
 func (h *HalfOpen[C]) release(c C) {
 	h.heldBytes -= h.held[c]
 	delete(h.held, c)

@@ -36,6 +36,7 @@ func TestHalfOpenBytes(t *testing.T) {
 	for _, step := range []struct{ c, bytes, heaviest int }{
 		{1, 40, 0}, {2, 50, 0}, {1, 45, 0}, // in the place of its 40
 		{3, 10, 2}, {3, 50, 0}, {4, 20, 3}, {5, 200, 5},
+		{2, 60, 0}, {3, 40, 0}, {4, 55, 0}, // 2 and 3 read more before they are closed
 	} {
 		heaviest, tooMuch := h.Hold(step.c, step.bytes)
 		if tooMuch != (step.heaviest != 0) || heaviest != step.heaviest {
@@ -46,8 +47,8 @@ func TestHalfOpenBytes(t *testing.T) {
 		h.Release(c)
 		h.Release(c)
 	}
-	if h.heldBytes != 0 || len(h.held) != 0 {
-		t.Errorf("%d bytes of %d connections are left", h.heldBytes, len(h.held))
+	if h.heldBytes != 0 || len(h.held)+len(h.evicted) != 0 {
+		t.Errorf("%d bytes of %d connections are left", h.heldBytes, len(h.held)+len(h.evicted))
 	}
 }
 
@@ -61,5 +62,15 @@ func TestHalfOpenForgets(t *testing.T) {
 	}
 	if oldest, ok := h.Oldest(); !ok || oldest != 0 || len(h.accepted) > 21 {
 		t.Errorf("the oldest is %d, %v; %d are kept", oldest, ok, len(h.accepted))
+	}
+}
+
+// TestHalfOpenEvictsOnce: listeners that accept at the same moment close a different connection each.
+func TestHalfOpenEvictsOnce(t *testing.T) {
+	h := NewHalfOpen(2, 0, func(int) bool { return true })
+	for c := 1; c <= 5; c++ {
+		if oldest, tooMany := h.Enter(c); oldest != max(c-2, 0) || tooMany != (c > 2) {
+			t.Errorf("connection %d evicts %d, %t", c, oldest, tooMany)
+		}
 	}
 }
