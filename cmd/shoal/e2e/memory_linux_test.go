@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -44,7 +43,6 @@ func TestShortOfMemory(t *testing.T) {
 	flooding, end := context.WithCancel(t.Context())
 	defer end()
 	var published atomic.Int64
-	body := []byte(strings.Repeat("x", 64<<10))
 	// flood publishes to a client that does not read, as fast as the node takes it, until a connection ends.
 	flood := func(i int) error {
 		topic := fmt.Sprintf("slow/%d", i)
@@ -63,7 +61,9 @@ func TestShortOfMemory(t *testing.T) {
 		defer w.Close()
 		go io.Copy(io.Discard, w.Conn)
 		defer context.AfterFunc(flooding, func() { w.Close() })()
+		body := make([]byte, 64<<10)
 		for id := uint16(1); ; id++ {
+			copy(body, fmt.Sprint(i, id)) // equal payloads would be in memory only once
 			p := packet.Publish{Topic: []byte(topic), QoS: packet.QoS1, PacketID: id, Payload: body}
 			if _, err := w.Write(p.Append(nil, packet.V5)); err != nil { // it has no deadline: the node may pause it
 				if flooding.Err() != nil {
