@@ -239,9 +239,10 @@ func BenchmarkMeasureBurstOverTLS(b *testing.B) {
 		time.Sleep(idle) // part of the load, not a wait for the node
 		return fmt.Sprintf("%.0f MiB; %d MiB", n.metric("shoal_memory_used_bytes")/(1<<20), n.resident()>>20)
 	}
-	before, readings := idleMemory(), make([]byte, 60_000)
-	rand.Read(readings)
+	before := idleMemory()
 	n.forEachDevice(crowdedAtOnce, func(i int) error {
+		readings := make([]byte, 60_000)
+		rand.Read(readings) // equal payloads would be in memory only once
 		_, err := ask[*packet.Ack](devices[i], &packet.Publish{Topic: deviceTopic(i), Payload: readings, QoS: 1, PacketID: 1}, patience)
 		return err
 	})
