@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"sync"
 	"testing"
 	"time"
 
@@ -36,6 +37,20 @@ func slowDisks(c *testCluster, by time.Duration) (mend func()) {
 	}
 }
 
+func writeCheckpoints(t *testing.T, c *testCluster) {
+	var writes sync.WaitGroup
+	for _, n := range c.up() {
+		for _, g := range n.replicas.All() {
+			writes.Go(func() {
+				if err := g.Checkpoints.Write(); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+	}
+	writes.Wait()
+}
+
 // TestCommitsOfAReturningDevice counts the flushes in a row by virtual time, with disks that are slower than all else.
 //
 //test:race
@@ -45,11 +60,14 @@ func TestCommitsOfAReturningDevice(t *testing.T) {
 		const flush = 60 * time.Millisecond
 		c := newCluster(t, 3, 6)
 		defer slowDisks(c, flush)()
-		time.Sleep(time.Minute) // leaderships move until all disks are known to be alike
-		for i := range 4 {      // the session and its status are in one shard or in two
+		// Leaderships move for half a minute, until all disks are known to be alike. Each leader then commits the time
+		// once a minute, so only the second half of a minute has no other entries.
+		time.Sleep(90 * time.Second)
+		for i := range 4 { // the session and its status are in one shard or in two
 			id := fmt.Sprint("device", i)
 			commits := func(node string) (*client, int) {
-				time.Sleep(2 * time.Second)
+				time.Sleep(1500 * time.Millisecond)
+				writeCheckpoints(t, c) // a checkpoint meanwhile would truncate the log, which takes a flush
 				began := time.Now()
 				x := joinAsDevice(t, c.at(node), id)
 				return x, int(time.Since(began) / flush)
