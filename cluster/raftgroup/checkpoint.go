@@ -40,6 +40,7 @@ func (c *Checkpoints) IsDue(now time.Time) bool {
 	})
 	behind := applied - min(applied, c.last.Load())
 	if behind == 0 {
+		c.dueAt.Store(0) // an install may have replaced the changes
 		return false
 	}
 	if c.dueAt.Load() == 0 {

@@ -119,6 +119,19 @@ func TestCheckpointIsDue(t *testing.T) {
 	}
 }
 
+// TestInstallEndsCheckpointDeadline: a deadline that stayed without changes to write would wake the node without pause.
+func TestInstallEndsCheckpointDeadline(t *testing.T) {
+	m, now := &full{}, time.Unix(1000, 0)
+	m.index = 6
+	c := bare(t, m).Checkpoints
+	c.IsDue(now)
+	c.last.Store(m.index) // as an install does
+	now = now.Add(time.Hour)
+	if due, left := c.IsDue(now), c.DueIn(now); due || left == 0 {
+		t.Errorf("due %t, in %v", due, left)
+	}
+}
+
 // TestRoom: while a checkpoint is late, publishers wait, but not for ever.
 func TestRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
