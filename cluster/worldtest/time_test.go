@@ -1,6 +1,7 @@
 package worldtest
 
 import (
+	"bytes"
 	"runtime"
 	"sync"
 	"testing"
@@ -11,12 +12,14 @@ import (
 func TestRunAwaitsCleanups(t *testing.T) {
 	var cache sync.Mutex
 	locked := make(chan struct{})
-	runtime.AddCleanup(new([64]byte), func(d time.Duration) {
+	runtime.AddCleanup(new([64]byte), func(stacks []byte) {
 		cache.Lock()
 		defer cache.Unlock()
 		close(locked)
-		time.Sleep(d)
-	}, 100*time.Millisecond)
+		for t.Context().Err() == nil && !bytes.Contains(stacks[:runtime.Stack(stacks, true)], []byte("worldtest.awaitCleanups(")) {
+			runtime.Gosched()
+		}
+	}, make([]byte, 1<<20))
 	runtime.GC()
 	<-locked
 	Run(t, func(t *testing.T) {
