@@ -151,18 +151,20 @@ func TestOpenMessagesStopNoReader(t *testing.T) {
 func TestOpenMessagesBeforeATail(t *testing.T) {
 	skipIfShort(t)
 	worldtest.Run(t, func(t *testing.T) {
-		const count = pastRound + 3000
+		const unread, count = 3000, pastRound + 6000
 		c := newCluster(t, 1, "--shards=1")
 		c.Tails = cluster.TailSizes{HeadMessages: 1024, PartBytes: 64 << 10}
 		p := c.Start().Process(0)
 		leaveSubscribed(p, "app", "t")
-		newMeter(p, "t", 8).publish(count)
+		m := newMeter(p, "t", 8)
+		m.publish(count - unread)
 		a := newPicky(t, "app", 0, 1, 200, 2500)
 		a.connect(p, packet.V311, mqtttest.Resume()).read(pastRound)
 		time.Sleep(time.Second)
 		if a.conn.Close(); t.Failed() {
 			return
 		}
+		m.publish(unread) // a window that has grown may have emptied the tail
 		if page := expectQueue(t, p, 0, 2, "--limit=2"); page.OnDisk == 0 {
 			t.Fatalf("the queue has no tail: %+v", page)
 		}
