@@ -167,12 +167,12 @@ func (m *Machine) end(powerLost bool) (lost []string) {
 		return nil
 	}
 	var err error
-	if powerLost {
-		p.Stack.PowerOff()
+	if powerLost { // the disk goes first, because closed sockets wake the process
 		lost, err = m.Disk.PowerOff(m.rand)
+		p.Stack.PowerOff()
 	} else {
-		p.Stack.Kill()
 		err = m.Disk.Kill()
+		p.Stack.Kill()
 	}
 	if err != nil {
 		m.cluster.t.Errorf("copy the disk of %s: %v", m, err)
