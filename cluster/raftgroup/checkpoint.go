@@ -21,6 +21,7 @@ import (
 type Checkpoints struct {
 	replica *Replica
 	last    atomic.Uint64 // index of the last completed checkpoint
+	lastAt  atomic.Int64  // when Write completed one, in Unix nanoseconds
 	dueAt   atomic.Int64  // in Unix nanoseconds, 0 if nothing has changed
 	logged  atomic.Int64  // bytes of entries applied since the last checkpoint
 	writing sync.Mutex    // held by Write
@@ -44,7 +45,8 @@ func (c *Checkpoints) IsDue(now time.Time) bool {
 		return false
 	}
 	if c.dueAt.Load() == 0 {
-		c.dueAt.Store(now.Add(maxCheckpointDelay - rand.N(checkpointJitter)).UnixNano())
+		from := max(now.Add(-rand.N(checkpointJitter)).UnixNano(), c.lastAt.Load())
+		c.dueAt.Store(from + int64(maxCheckpointDelay))
 	}
 	return c.logged.Load() >= CheckpointLog || refs >= checkpointRefs || bytes >= c.replica.cfg.DirtyLimit || behind >= checkpointEntries ||
 		c.DueIn(now) == 0
@@ -88,6 +90,7 @@ func (c *Checkpoints) Write() error {
 	if err == nil {
 		m, _ := c.replica.State().Marker()
 		c.last.Store(max(applied, m.Index)) // raft may have applied more meanwhile
+		c.lastAt.Store(time.Now().UnixNano())
 		c.dueAt.Store(0)
 		c.logged.Add(-logged)
 	}

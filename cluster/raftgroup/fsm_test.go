@@ -119,6 +119,29 @@ func TestCheckpointIsDue(t *testing.T) {
 	}
 }
 
+// TestCheckpointsAreSpread: replicas that change at one moment write at different ones, but a steady load writes no more often.
+func TestCheckpointsAreSpread(t *testing.T) {
+	m, now := &full{}, time.Unix(1000, 0)
+	m.index = 6
+	c := bare(t, m).Checkpoints
+	draw := func() time.Duration {
+		c.dueAt.Store(0)
+		c.IsDue(now)
+		return c.DueIn(now)
+	}
+	seconds := map[time.Duration]bool{}
+	for range 1000 {
+		seconds[draw().Truncate(time.Second)] = true
+	}
+	if len(seconds) < 8 {
+		t.Errorf("all are due in the seconds %v", seconds)
+	}
+	c.lastAt.Store(now.UnixNano())
+	if left := draw(); left != maxCheckpointDelay {
+		t.Errorf("right after a checkpoint, the next is due in %v", left)
+	}
+}
+
 // TestInstallEndsCheckpointDeadline: a deadline that stayed without changes to write would wake the node without pause.
 func TestInstallEndsCheckpointDeadline(t *testing.T) {
 	m, now := &full{}, time.Unix(1000, 0)

@@ -90,8 +90,9 @@ const (
 	checkpointEntries  = 16 << 10
 	maxCheckpointDelay = 11 * time.Second
 	// checkpointJitter shortens each delay at random. A fleet that connects changes all replicas at the same
-	// moment, and their checkpoints together would take the processors from its readings.
-	checkpointJitter = time.Second
+	// moment, and their checkpoints together would take the processors from its readings: with 50,000
+	// sessions, for over half a second. Age alone still makes at most one checkpoint in each maxCheckpointDelay.
+	checkpointJitter = 8 * time.Second
 	// CheckpointBytes of new messages make a checkpoint due, unless memory is scarce.
 	CheckpointBytes = 32 << 20
 	// CheckpointLog bytes of the log make a checkpoint due, even if nobody receives the
