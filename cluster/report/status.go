@@ -170,6 +170,21 @@ func (n *Reporter) Status() Status {
 	return s
 }
 
+// Place returns the position of this node, from 0, among the nodes of its cluster, so that they can take turns.
+func (n *Reporter) Place() (position, nodes int) {
+	self, after := n.peers.Node(), 0
+	n.view.Read(func(d *routing.Machine) {
+		for _, x := range d.Nodes() {
+			if x.Info.Node < self {
+				position++
+			} else if x.Info.Node > self {
+				after++
+			}
+		}
+	})
+	return position, position + 1 + after
+}
+
 // readDirectory adds to s what this node's copy of the directory says.
 func (n *Reporter) readDirectory(s *Status) {
 	s.Voters = n.directoryVoters()

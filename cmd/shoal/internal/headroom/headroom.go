@@ -1,64 +1,91 @@
-// Package headroom chooses how much garbage a node lets gather between two collections.
+// Package headroom chooses when a node collects its garbage.
 //
-// By default Go allows as much as is alive. A calm node takes many seconds to fill that, so it can collect more often at
-// little cost, and needs less memory. A busy node keeps the default, or more if its heap is so small that it
-// would collect many times a second.
+// By default Go allows as much garbage as is alive. A calm node takes many seconds to fill that, so it collects earlier,
+// and needs less memory. It starts these collections itself, and leaves GOGC alone, for two reasons. Far from its goal, the
+// collector hardly makes the goroutines that carry messages help it. And nodes can take turns: a commit needs only a
+// majority, and nodes on one machine would take all its processors.
+//
+// A busy node keeps the default, or more if its heap is so small that it would collect many times a second.
 package headroom
 
 import (
 	"context"
+	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
 	"time"
 )
 
 const (
-	// The headroom is what the node allocates in period, as a percentage of its live heap within these bounds.
-	period                    = 3 * time.Second
-	leastPercent, mostPercent = 25, 100
-	// Beyond mostPercent, it is what the node allocates in shortPeriod, within these bounds.
+	// Each node has one turn in each interval of the wall clock.
+	interval = 1500 * time.Millisecond
+	// It collects if calmTurns have passed without a collection, and its garbage is calmPercent of the live heap.
+	calmTurns, calmPercent = 2, 30
+
+	defaultPercent = 100
+	// Beyond defaultPercent, the headroom is what the node allocates in shortPeriod, within these bounds.
 	shortPeriod                      = time.Second / 4
 	smallHeapBytes, smallHeapPercent = 48 << 20, 400
-	// step is how fast the percentage falls, in each interval. It rises at once.
-	step     = 5
-	interval = 1500 * time.Millisecond
+	// leastHeap is the runtime's own least goal.
+	leastHeap = 4 << 20
 )
 
-// Run adjusts the collector of this process until ctx ends.
-func Run(ctx context.Context) {
-	samples := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/heap/live:bytes"}}
-	ticker := time.NewTicker(interval)
-	defer ticker.Stop()
-	defer debug.SetGCPercent(mostPercent)
-	percent, before := mostPercent, uint64(0)
+// Place returns the position of this node, from 0, among so many nodes.
+type Place func() (position, nodes int)
+
+// Run directs the collector of this process until ctx ends.
+func Run(ctx context.Context, place Place) {
+	defer debug.SetGCPercent(defaultPercent)
+	percent, turns, before := defaultPercent, 0, readHeap()
 	for {
 		select {
-		case <-ticker.C:
+		case <-time.After(untilTurn(time.Now(), place)):
 		case <-ctx.Done():
 			return
 		}
-		metrics.Read(samples)
-		allocated, live := samples[0].Value.Uint64(), samples[1].Value.Uint64()
-		if next := nextPercent(percent, allocated-before, live); next != percent {
+		now := readHeap()
+		if next := percentFor(now.allocated-before.allocated, now.live); next != percent {
 			percent = next
 			debug.SetGCPercent(percent) // it stops all goroutines briefly
 		}
-		before = allocated
+		if turns++; now.cycles != before.cycles {
+			turns = 0
+		}
+		if turns >= calmTurns && now.objects >= now.live+now.live*calmPercent/100 {
+			runtime.GC()
+			now, turns = readHeap(), 0
+		}
+		before = now
 	}
 }
 
-// nextPercent returns the value for GOGC after an interval in which so many bytes were allocated.
-func nextPercent(percent int, allocated, live uint64) int {
-	rate, onePercent := float64(allocated)/interval.Seconds(), float64(max(live, 4<<20))/100
-	forSmallHeap := min(min(rate*shortPeriod.Seconds(), smallHeapBytes)/onePercent, smallHeapPercent)
-	want := int(max(leastPercent, min(rate*period.Seconds()/onePercent, mostPercent), forSmallHeap))
-	switch {
-	case want > percent+2*step, percent > mostPercent && want > mostPercent:
-		return want
-	case percent > mostPercent: // at once, because the heap may have grown
-		return mostPercent
-	case want <= percent-step:
-		return max(percent-step, leastPercent)
+// untilTurn returns the time until this node's next turn. Clocks that differ only let turns coincide.
+func untilTurn(now time.Time, place Place) time.Duration {
+	position, nodes := place()
+	offset := interval * time.Duration(position) / time.Duration(nodes)
+	// Rounding, because a timer may fire a little before its turn.
+	return now.Add(-offset).Round(interval).Add(interval + offset).Sub(now)
+}
+
+// percentFor returns the value for GOGC after an interval in which so many bytes were allocated.
+func percentFor(allocated, live uint64) int {
+	headroom := min(allocated/uint64(interval/shortPeriod), smallHeapBytes)
+	return int(min(max(headroom*100/live, defaultPercent), smallHeapPercent))
+}
+
+// heap is what the runtime reports.
+type heap struct {
+	allocated uint64 // bytes, since the process began
+	objects   uint64 // bytes, alive or not
+	live      uint64 // bytes at the last collection, at least leastHeap
+	cycles    uint64
+}
+
+func readHeap() heap {
+	s := []metrics.Sample{
+		{Name: "/gc/heap/allocs:bytes"}, {Name: "/memory/classes/heap/objects:bytes"},
+		{Name: "/gc/heap/live:bytes"}, {Name: "/gc/cycles/total:gc-cycles"},
 	}
-	return percent
+	metrics.Read(s)
+	return heap{s[0].Value.Uint64(), s[1].Value.Uint64(), max(s[2].Value.Uint64(), leastHeap), s[3].Value.Uint64()}
 }

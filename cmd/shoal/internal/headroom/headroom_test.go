@@ -3,58 +3,110 @@ package headroom
 import (
 	"context"
 	"runtime"
+	"runtime/debug"
 	"runtime/metrics"
 	"testing"
 	"testing/synctest"
 	"time"
 )
 
-func TestNextPercent(t *testing.T) {
-	const mib = 1 << 20
+const mib = 1 << 20
+
+func TestPercentFor(t *testing.T) {
 	for _, tc := range []struct {
 		name            string
-		before          int
 		allocated, live uint64
 		want            int
 	}{
-		{"a calm node gives back slowly", 100, mib, 100 * mib, 95},
-		{"but keeps some", 25, 0, 100 * mib, 25},
-		{"a storm gets all at once", 25, 500 * mib, 100 * mib, 100},
-		{"more load", 25, 30 * mib, 100 * mib, 60},
-		{"a little more changes nothing", 50, 28 * mib, 100 * mib, 50},
-		{"before the first collection", 100, 2 * mib, 0, 100},
-		{"a small heap under full load", 100, 500 * mib, 12 * mib, 400},
-		{"a tiny one", 100, 500 * mib, mib, 400},
-		{"that heap has grown", 400, 500 * mib, 24 * mib, 200},
-		{"that load is over", 400, mib, 12 * mib, 100},
+		{"a calm node", mib, 100 * mib, 100},
+		{"a storm", 500 * mib, 100 * mib, 100},
+		{"a small heap under full load", 500 * mib, 12 * mib, 400},
+		{"under less", 108 * mib, 12 * mib, 150},
+		{"a tiny one", 500 * mib, leastHeap, 400},
+		{"that heap has grown", 500 * mib, 24 * mib, 200},
+		{"that load is over", mib, 12 * mib, 100},
 	} {
-		if got := nextPercent(tc.before, tc.allocated, tc.live); got != tc.want {
+		if got := percentFor(tc.allocated, tc.live); got != tc.want {
 			t.Errorf("%s: %d, want %d", tc.name, got, tc.want)
 		}
 	}
 }
 
-func TestRunFollowsTheLoad(t *testing.T) {
-	expect := func(t *testing.T, when string, want uint64) {
-		synctest.Wait()
-		sample := []metrics.Sample{{Name: "/gc/gogc:percent"}}
-		if metrics.Read(sample); sample[0].Value.Uint64() != want {
-			t.Errorf("%s: GOGC is %d, want %d", when, sample[0].Value.Uint64(), want)
+func TestNodesTakeTurns(t *testing.T) {
+	began := time.Unix(1000, 0).Truncate(interval)
+	for position := range 3 {
+		for since := time.Duration(0); since < 2*interval; since += 7 * time.Millisecond {
+			wait := untilTurn(began.Add(since), func() (int, int) { return position, 3 })
+			if (since+wait)%interval != time.Duration(position)*interval/3 || wait < interval/2 || wait > interval*3/2 {
+				t.Fatalf("after %v, node %d waits for %v", since, position, wait)
+			}
 		}
 	}
-	synctest.Test(t, func(t *testing.T) {
-		state := make([]byte, 64<<20)
-		runtime.GC()
-		ctx, cancel := context.WithCancel(t.Context())
-		defer cancel()
-		go Run(ctx)
-		time.Sleep(time.Minute)
-		expect(t, "calm", leastPercent)
-		for range 64 {
-			runtime.KeepAlive(make([]byte, len(state)/8))
-		}
-		time.Sleep(interval)
-		expect(t, "busy", mostPercent)
+}
+
+// run starts Run beside a live heap of so many bytes, and returns between two turns.
+func run(t *testing.T, live int) {
+	state := make([]byte, live)
+	debug.SetGCPercent(defaultPercent)
+	runtime.GC()
+	ctx, cancel := context.WithCancel(t.Context())
+	t.Cleanup(func() {
+		cancel()
 		runtime.KeepAlive(state)
+	})
+	alone := func() (int, int) { return 0, 1 }
+	go Run(ctx, alone)
+	time.Sleep(untilTurn(time.Now(), alone) + interval/2)
+}
+
+func allocate(bytes int) {
+	for range bytes / mib {
+		runtime.KeepAlive(make([]byte, mib))
+	}
+}
+
+func metric(name string) uint64 {
+	sample := []metrics.Sample{{Name: name}}
+	metrics.Read(sample)
+	return sample[0].Value.Uint64()
+}
+
+func TestCalmNodeCollectsEarly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		run(t, 64*mib)
+		for _, step := range []struct {
+			name         string
+			bytes, turns int // bytes before each turn
+			want         uint64
+		}{
+			{"idle", 0, 10, 0},
+			{"little garbage", mib, 8, 0},
+			{"enough", 16 * mib, 1, 1},
+			{"enough for each turn", 20 * mib, 6, 3},
+			{"so much that the runtime collects", 512 * mib, 3, 0},
+		} {
+			before := metric("/gc/cycles/forced:gc-cycles")
+			for range step.turns {
+				allocate(step.bytes)
+				time.Sleep(interval)
+			}
+			if got := metric("/gc/cycles/forced:gc-cycles") - before; got != step.want {
+				t.Errorf("%s: %d collections, want %d", step.name, got, step.want)
+			}
+		}
+	})
+}
+
+func TestSmallHeapFollowsTheLoad(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		run(t, 4*mib)
+		allocate(512 * mib)
+		runtime.GC() // a collection counts what is allocated during it as alive
+		for _, want := range []uint64{smallHeapPercent, defaultPercent} {
+			time.Sleep(interval)
+			if got := metric("/gc/gogc:percent"); got != want {
+				t.Errorf("GOGC is %d, want %d", got, want)
+			}
+		}
 	})
 }

@@ -54,7 +54,7 @@ type Memory struct {
 	// SetLimit gives a limit to the garbage collector.
 	SetLimit func(bytes int64)
 	// Tune, if not nil, adjusts the garbage collector until its context ends.
-	Tune func(context.Context)
+	Tune func(context.Context, headroom.Place)
 	// Used is broker.Config.MemoryUsed. nil asks the Go runtime.
 	Used func() (bytes, held, cycles uint64)
 }

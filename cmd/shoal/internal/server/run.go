@@ -71,7 +71,7 @@ func (s *Server) startLoops() {
 		s.loops.Run(s.tickets.Run)
 	}
 	if tune := s.env.Memory.Tune; tune != nil {
-		s.loops.Run(tune)
+		s.loops.Run(func(ctx context.Context) { tune(ctx, s.node.Reporter.Place) })
 	}
 }
 
