@@ -22,7 +22,7 @@ const (
 //
 // Slow allocations do not count, so a process with a steady low load does not collect more often.
 //
-// Gain: six seconds after 10,000 clients have connected, each takes 1.6 KB of resident memory
+// Gain: when 10,000 clients have connected and the node is quiet, each takes 1.6 KB of resident memory
 // instead of 2.5 KB (a node with and without the collection, in turn; medians of three runs).
 type burstDetector struct {
 	allocated uint64 // by the process, at the last check

@@ -130,7 +130,9 @@ var scenarios = []scenario{
 	{name: "rate-20000", nodes: 1, title: "QoS 1, 20,000 messages/s", load: flow(load.Flow{QoS: 1, Rate: 20000}), rows: costAlone},
 	{
 		name: "clients", nodes: 1, fresh: true, title: "10,000 clients connect, then send 2,000 PINGREQ a second",
-		load: func(d time.Duration) runner { return load.Crowd{Clients: 10000, Pings: 2000, For: d} },
+		load: func(d time.Duration) runner {
+			return load.Crowd{Clients: 10000, Pings: 2000, For: d, Idle: 15 * time.Second}
+		},
 		rows: []row{{load.CPU, "CPU-µs per connect"}, {load.Rate, "connects/s"}, {load.Memory, "bytes per idle connection"}, {load.Ping, "CPU-µs per PINGREQ"}},
 	},
 

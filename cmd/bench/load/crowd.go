@@ -18,6 +18,8 @@ type Crowd struct {
 	Clients int
 	Pings   float64       // a second, each from the next client; 0 for none
 	For     time.Duration // how long the pings are sent
+	// Idle is how long they do nothing before the memory is read. A broker may write their state seconds later.
+	Idle time.Duration
 }
 
 // Run returns CPU and Rate of connecting, the Memory of a connection, and what a PINGREQ costs.
@@ -33,7 +35,7 @@ func (c Crowd) Run(t Target) (Figures, error) {
 		return nil, err
 	}
 	f := Figures{Rate: float64(c.Clients) / time.Since(begin).Seconds(), CPU: perUnit(t.ProcessorTime()-used, c.Clients)}
-	if err := l.pause(settling); err != nil {
+	if err := l.pause(max(settling, c.Idle)); err != nil {
 		return nil, err
 	}
 	f[Memory] = (sum(t.resident()) - memory) / float64(c.Clients)
