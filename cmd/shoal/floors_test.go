@@ -109,12 +109,13 @@ var floors = []floor{
 
 	// The services of a node do not know how they are asked.
 	inShoal("internal/connector", "broker/history broker/packet broker/session broker/topic broker/watch cluster proto ./internal/applied ./internal/health").without(frontEnds...).neverReaching(apiAndDrivers...),
-	inShoal("internal/headroom", ""),
+	inShoal("internal/turns", ""),
+	inShoal("internal/headroom", "./internal/turns"),
 	inShoal("internal/lastbackup", "storage/durable"),
 	inShoal("internal/tickets", "cluster/task").without(frontEnds...),
 	inShoal("internal/guesses", "broker/access broker/auth"),
 	inShoal("internal/users", "broker cluster proto ./internal/guesses").without(frontEnds...).neverReaching(apiAndDrivers...),
-	inShoal("internal/devices", "./internal/users broker cluster storage/durable").without(frontEnds...).neverReaching(apiAndDrivers...),
+	inShoal("internal/devices", "./internal/turns ./internal/users broker cluster storage/durable").without(frontEnds...).neverReaching(apiAndDrivers...),
 	inShoal("internal/topics", "broker proto ./internal/payload").without(frontEnds...).neverReaching(apiAndDrivers...),
 	inShoal("internal/histories", "broker cluster proto ./internal/applied ./internal/connector/sparkplug ./internal/payload ./internal/topics").without(frontEnds...).neverReaching(apiAndDrivers...),
 	inShoal("internal/readings", "broker cluster proto ./internal/connector/sparkplug ./internal/payload").without(frontEnds...).neverReaching(apiAndDrivers...),
@@ -158,7 +159,7 @@ func (f floor) neverReaching(packages ...string) floor { f.never = packages; ret
 const (
 	shoalDir     = "cmd/shoal"
 	targetParts  = " ./internal/value ./internal/connector/target ./internal/connector/field ./internal/connector/credential ./internal/connector/section"
-	services     = " broker cluster storage proto ./internal/connector ./internal/users ./internal/guesses ./internal/tickets ./internal/headroom ./internal/lastbackup ./internal/topics ./internal/devices ./internal/agreement ./internal/health ./internal/histories ./internal/payload ./internal/readings ./internal/losses ./explain"
+	services     = " broker cluster storage proto ./internal/connector ./internal/users ./internal/guesses ./internal/tickets ./internal/turns ./internal/headroom ./internal/lastbackup ./internal/topics ./internal/devices ./internal/agreement ./internal/health ./internal/histories ./internal/payload ./internal/readings ./internal/losses ./explain"
 	processParts = " ./internal/dialer ./cli ./internal/config ./internal/buildinfo ./internal/logqueue ./internal/system ./internal/value"
 	commands     = " ./internal/server ./operate ./pubsub ./mosquitto"
 )

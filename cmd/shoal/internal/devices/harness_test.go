@@ -42,6 +42,7 @@ func (w *world) start(node string) *Registry {
 	w.up[node] = Open(Config{
 		Node: node, DataDir: w.dirs[node], MaxBytes: w.maxBytes, Log: slog.New(slog.NewTextHandler(&w.log, nil)),
 		Now: func() time.Time { return w.now }, Cluster: w, Peers: worldPeers{w, node}, ReportActivity: func(time.Duration) {},
+		Place: func() (int, int) { return slices.Index(slices.Sorted(maps.Keys(w.up)), node), len(w.up) },
 	})
 	return w.up[node]
 }

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/shoalmq/shoal/cluster"
@@ -131,4 +132,31 @@ func TestRefusalsBeforeFetchCount(t *testing.T) {
 			t.Errorf("%s has %d refusals: %q", r.config.Node, d.Refused, d.RefusedReason)
 		}
 	}
+}
+
+// TestNodesFetchInTurn: one node after the other learns of a device, and all within one interval.
+func TestNodesFetchInTurn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1<<20)
+		nodes := []*Registry{w.start("a"), w.start("b"), w.start("c"), w.start("d")}
+		for _, r := range nodes {
+			r.Start()
+			defer func() { w.must(r.Close(t.Context())) }()
+		}
+		time.Sleep(time.Second) // the clock starts at the turn of a
+		for _, client := range []string{"first", "second"} {
+			connect(nodes[0], client)
+			for latest := range nodes {
+				for i, r := range nodes {
+					r.mu.Lock()
+					knows := r.table.find(clientKind+client) != nil
+					r.mu.Unlock()
+					if knows != (i <= latest) {
+						t.Errorf("after the turn of node %d, node %d knows %s: %v", latest, i, client, knows)
+					}
+				}
+				time.Sleep(syncInterval / 4)
+			}
+		}
+	})
 }

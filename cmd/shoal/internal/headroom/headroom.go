@@ -2,8 +2,7 @@
 //
 // By default Go allows as much garbage as is alive. A calm node takes many seconds to fill that, so it collects earlier,
 // and needs less memory. It starts these collections itself, and leaves GOGC alone, for two reasons. Far from its goal, the
-// collector hardly makes the goroutines that carry messages help it. And nodes can take turns: a commit needs only a
-// majority, and nodes on one machine would take all its processors.
+// collector hardly makes the goroutines that carry messages help it. And nodes can take turns.
 //
 // A busy node keeps the default, or more if its heap is so small that it would collect many times a second.
 package headroom
@@ -14,6 +13,8 @@ import (
 	"runtime/debug"
 	"runtime/metrics"
 	"time"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/turns"
 )
 
 const (
@@ -30,16 +31,13 @@ const (
 	leastHeap = 4 << 20
 )
 
-// Place returns the position of this node, from 0, among so many nodes.
-type Place func() (position, nodes int)
-
 // Run directs the collector of this process until ctx ends.
-func Run(ctx context.Context, place Place) {
+func Run(ctx context.Context, place turns.Place) {
 	defer debug.SetGCPercent(defaultPercent)
-	percent, turns, before := defaultPercent, 0, readHeap()
+	percent, passed, before := defaultPercent, 0, readHeap()
 	for {
 		select {
-		case <-time.After(untilTurn(time.Now(), place)):
+		case <-time.After(turns.UntilNext(time.Now(), interval, place)):
 		case <-ctx.Done():
 			return
 		}
@@ -48,23 +46,15 @@ func Run(ctx context.Context, place Place) {
 			percent = next
 			debug.SetGCPercent(percent) // it stops all goroutines briefly
 		}
-		if turns++; now.cycles != before.cycles {
-			turns = 0
+		if passed++; now.cycles != before.cycles {
+			passed = 0
 		}
-		if turns >= calmTurns && now.objects >= now.live+now.live*calmPercent/100 {
+		if passed >= calmTurns && now.objects >= now.live+now.live*calmPercent/100 {
 			runtime.GC()
-			now, turns = readHeap(), 0
+			now, passed = readHeap(), 0
 		}
 		before = now
 	}
-}
-
-// untilTurn returns the time until this node's next turn. Clocks that differ only let turns coincide.
-func untilTurn(now time.Time, place Place) time.Duration {
-	position, nodes := place()
-	offset := interval * time.Duration(position) / time.Duration(nodes)
-	// Rounding, because a timer may fire a little before its turn.
-	return now.Add(-offset).Round(interval).Add(interval + offset).Sub(now)
 }
 
 // percentFor returns the value for GOGC after an interval in which so many bytes were allocated.

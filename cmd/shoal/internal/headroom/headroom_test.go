@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/turns"
 )
 
 const mib = 1 << 20
@@ -32,18 +34,6 @@ func TestPercentFor(t *testing.T) {
 	}
 }
 
-func TestNodesTakeTurns(t *testing.T) {
-	began := time.Unix(1000, 0).Truncate(interval)
-	for position := range 3 {
-		for since := time.Duration(0); since < 2*interval; since += 7 * time.Millisecond {
-			wait := untilTurn(began.Add(since), func() (int, int) { return position, 3 })
-			if (since+wait)%interval != time.Duration(position)*interval/3 || wait < interval/2 || wait > interval*3/2 {
-				t.Fatalf("after %v, node %d waits for %v", since, position, wait)
-			}
-		}
-	}
-}
-
 // run starts Run beside a live heap of so many bytes, and returns between two turns.
 func run(t *testing.T, live int) {
 	state := make([]byte, live)
@@ -56,7 +46,7 @@ func run(t *testing.T, live int) {
 	})
 	alone := func() (int, int) { return 0, 1 }
 	go Run(ctx, alone)
-	time.Sleep(untilTurn(time.Now(), alone) + interval/2)
+	time.Sleep(turns.UntilNext(time.Now(), interval, alone) + interval/2)
 }
 
 func allocate(bytes int) {

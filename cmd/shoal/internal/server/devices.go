@@ -21,7 +21,7 @@ func (s *Server) openDevices(memory int64) *devices.Registry {
 	}
 	return devices.Open(devices.Config{
 		Node: id, DataDir: s.config.DataDir, MaxBytes: int(limit), Log: s.log.With("component", "devices", "node", id),
-		Now: s.env.now, Cluster: s.node, Peers: questions.DevicePeers(id, s.node), IsRotating: s.isRotating,
+		Now: s.env.now, Cluster: s.node, Peers: questions.DevicePeers(id, s.node), Place: s.node.Reporter.Place, IsRotating: s.isRotating,
 		ReportActivity: func(within time.Duration) { s.broker.ReportActivity(within) },
 	})
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/headroom"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/system"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/turns"
 )
 
 // Env is what a server uses of its process and machine.
@@ -54,7 +55,7 @@ type Memory struct {
 	// SetLimit gives a limit to the garbage collector.
 	SetLimit func(bytes int64)
 	// Tune, if not nil, adjusts the garbage collector until its context ends.
-	Tune func(context.Context, headroom.Place)
+	Tune func(context.Context, turns.Place)
 	// Used is broker.Config.MemoryUsed. nil asks the Go runtime.
 	Used func() (bytes, held, cycles uint64)
 }
