@@ -44,6 +44,10 @@ var lateMetrics = []string{"metric shoal_shard_wills_total", "metric shoal_strea
 
 // addScraped adds what the node reports, because only a scrape shows types.
 func (s Surface) addScraped(n *node) error {
+	// shoal_health_problems appears with the first check. Releases without this route lack the metric too.
+	if _, _, err := n.get("/api/v1/health"); err != nil {
+		return err
+	}
 	poll, deadline := time.Tick(20*time.Millisecond), time.After(5*time.Minute)
 	for {
 		_, page, err := n.get("/metrics")
