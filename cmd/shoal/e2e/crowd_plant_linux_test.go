@@ -91,10 +91,9 @@ func (p *plant) sumOf(metric string) (sum int) {
 
 // cut lets a share of the devices connect again at once, and prints how they come back.
 func (p *plant) cut(share float64) {
-	p.order(hallOrder{Cut: share, Sends: true})
-	var all hallReport
 	var course []string
 	began, want := time.Now(), int(share*float64(p.devices))
+	all := p.order(hallOrder{Cut: share, Sends: true}) // takes seconds in a large plant
 	for all.Joined-all.Closed < want && time.Since(began) < 15*time.Minute {
 		r := p.runFor(2 * time.Second)
 		all.add(r)

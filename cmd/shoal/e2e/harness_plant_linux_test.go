@@ -127,6 +127,8 @@ func (h *hall) runDevice(i int, cut <-chan struct{}) {
 		case <-time.After(time.Until(due)):
 		}
 		if due = due.Add(h.Every); !h.sends.Load() {
+			// A large plant takes longer to connect than a keep-alive. The next reading finds a broken connection.
+			_, _ = ask[*packet.Pingresp](w, &packet.Pingreq{}, patience)
 			continue
 		}
 		began, p := time.Now(), &packet.Publish{Topic: []byte("plant/data/" + deviceName(h.First+i)), QoS: 1, PacketID: 1}
