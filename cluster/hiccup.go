@@ -112,7 +112,7 @@ func (n *Node) observeLease(now, late time.Duration) {
 		return
 	}
 	switch began, ended := n.health.hiccups.observe(n.view.Detection, now, n.view.Lease.Expiry(), late); {
-	case began && n.view.HasGraces() && n.isPausing():
+	case began && n.view.HasGraces() && n.isPausing() && !n.isRemoved(): // a removal ends the lease on purpose
 		n.log.Warn("no contact with the majority: clients stay connected, and their acknowledgements wait",
 			"reason", n.view.Lease.Why(), "failure-grace", n.view.Detection.Grace)
 	case ended != nil:

@@ -88,3 +88,31 @@ func goroutines() map[string]string {
 	}
 	return kinds
 }
+
+// TestPlannedRemovalWarnsOfNothing: the cluster takes the lease from a node that it removes. That is no loss of the majority,
+// also if nobody stops the node afterwards.
+func TestPlannedRemovalWarnsOfNothing(t *testing.T) {
+	skipIfShort(t)
+	worldtest.Run(t, func(t *testing.T) {
+		c := servertest.Start(t, 3, "--shards=1")
+		m := c.AddMachine()
+		p, err := m.Start()
+		must(err)
+		servertest.Eventually(t, "the new node is ready", p.Ready)
+		time.Sleep(15 * time.Second)
+		before := len(p.Log.With("level=WARN"))
+		expectOutput(t, c.Process(0), "", "cluster", "drain", m.Name, "--wait")
+		expectOutput(t, c.Process(0), "", "cluster", "remove", m.Name, "--wait")
+		time.Sleep(time.Minute)
+		for _, line := range p.Log.With("level=WARN")[before:] {
+			t.Error(line)
+		}
+
+		c.Machine(1).PowerOff()
+		c.Machine(2).PowerOff()
+		time.Sleep(8 * time.Second)
+		if lines := c.Process(0).Log.With("level=WARN", "no contact with the majority: clients stay"); len(lines) != 1 {
+			t.Errorf("a node that has really lost the majority says %q", lines)
+		}
+	})
+}
