@@ -15,7 +15,7 @@ import (
 type scenario struct {
 	name  string
 	nodes int
-	fresh bool // each run needs new processes, because it measures their memory
+	fresh bool // each run needs new processes, because earlier loads leave memory and work behind
 	slow  bool // each flush of a disk takes 3 ms longer
 	// fleet puts it into the table of that name. Only its peers take part beside Shoal, and listen for TLS if secure is set.
 	fleet, secure bool
@@ -157,7 +157,8 @@ var scenarios = []scenario{
 		rows: []row{{load.CPU, "CPU-µs per connect"}, {load.Rate, "connects/s"}},
 	},
 	{
-		name: "three-idle", nodes: 3, title: "no clients", load: func(d time.Duration) runner { return load.Idle{For: 2 * d} },
+		name: "three-idle", nodes: 3, fresh: true, title: "no clients",
+		load: func(d time.Duration) runner { return load.Idle{After: 5 * d, For: 5 * d} },
 		rows: []row{{load.Share, "% of a processor, each node"}},
 	},
 	{

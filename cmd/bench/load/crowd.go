@@ -147,10 +147,14 @@ func (i Interest) Run(t Target) (Figures, error) {
 }
 
 // Idle is no load at all.
-type Idle struct{ For time.Duration }
+type Idle struct {
+	After time.Duration // lets the broker finish its start
+	For   time.Duration
+}
 
 // Run returns the Share of a processor that a node takes.
 func (i Idle) Run(t Target) (Figures, error) {
+	time.Sleep(i.After)
 	used, begin := t.ProcessorTime(), time.Now()
 	time.Sleep(i.For)
 	return Figures{Share: 100 * float64(t.ProcessorTime()-used) / float64(time.Since(begin)) / float64(len(t.PIDs))}, nil
