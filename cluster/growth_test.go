@@ -65,7 +65,7 @@ const (
 	// used is the part of a machine's memory that a node takes as its limit.
 	used = 0.75
 	// One message a minute from each device, to a durable session.
-	messageSeconds = 416e-6 // processor time of all nodes, for a reading of the fleet in docs/benchmarks.md
+	messageSeconds = 355e-6 // processor time of all nodes, for a reading of the fleet in docs/benchmarks.md
 	messageBytes   = 380    // between nodes
 	gibPrice       = 5      // dollars a month
 )
