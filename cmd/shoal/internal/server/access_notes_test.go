@@ -32,6 +32,44 @@ func TestFileThatStillAdmitsIsNamed(t *testing.T) {
 	})
 }
 
+// TestRuleCheckOfReplays: rule check says what a client gets that subscribes to a history.
+func TestRuleCheckOfReplays(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		k := newCredentials(t)
+		n := k.start(1, "authentication: [{cluster: {}}]")[0]
+		n.says("history add plant --topic plant/#")
+		rights := map[string]string{"ann": "$history/plant/# plant/a/#", "bob": "$history/#", "eve": "#"}
+		for name, filters := range rights {
+			k.add(n, name)
+			n.says("rule add --user " + name + " allow subscribe " + filters)
+		}
+		for filter, allowed := range map[string]string{
+			"$history/plant/-2h/#":               "ann",
+			"$history/plant/earliest/plant/a/t":  "ann",
+			"$history/plant/earliest/plant/b/t":  "",
+			"$history/plant/soon/#":              "",
+			"$history/plant":                     "",
+			"$stream/plant":                      "ann bob",
+			"$stream/plant/plant/+/t":            "ann",
+			"$share/g/$history/plant/earliest/#": "",
+			"$history/other/-2h/#":               "bob",
+			"$stream/other":                      "",
+		} {
+			for name := range rights {
+				want := strings.Contains(allowed, name)
+				c, _ := k.connect(n, mainEntrance, "cluster", name, name)
+				if code := c.SubscribeAll(packet.Subscription{Filter: filter, QoS: packet.QoS1})[0]; code.Failed() == want {
+					t.Errorf("%s subscribes to %s: %s", name, filter, code)
+				}
+				c.Close()
+				n.says("rule check "+name+" subscribe "+filter, map[bool]string{true: "yes: ", false: "no: "}[want])
+			}
+		}
+		n.says("rule check eve subscribe $stream/plant", "needs the right to subscribe to $history/plant.")
+		n.says("rule check bob subscribe $history/plant/-2h/plant/#", "needs the right to subscribe to plant/#.")
+	})
+}
+
 // TestBypassedRulesAreNamed: the command, the log and the list of problems say where rules do not hold.
 func TestBypassedRulesAreNamed(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {

@@ -158,7 +158,7 @@ func (s *Server) open() (err error) {
 	if err := s.watchConfig(); err != nil {
 		return err
 	}
-	s.users = &users.Service{Logins: s.access.logins, Listeners: s.describeListeners(), MaxBytes: memory / usersMemoryDivisor}
+	s.users = &users.Service{Logins: s.access.logins, Listeners: s.describeListeners(), FindHistory: s.node.FindHistory, MaxBytes: memory / usersMemoryDivisor}
 	s.users.HasOldNodes = func() bool { return !s.node.View.Features().ChecksUserAgain }
 	s.users.LacksRoles = func() bool { return !s.node.View.Features().Roles }
 	s.users.LacksPins = func() bool { return !s.node.View.Features().PinnedCertificates }

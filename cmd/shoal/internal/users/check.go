@@ -16,6 +16,7 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/directory"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // login is one way in which a client may come in.
@@ -134,11 +135,15 @@ func (s *Service) CheckAccess(ctx context.Context, in AccessQuestion) (AccessAns
 	if err != nil {
 		return AccessAnswer{}, invalid(err)
 	}
+	replayed, err := s.replayedHistory(ctx, q)
+	if err != nil {
+		return AccessAnswer{}, err
+	}
 	answers, best := make([]ListenerAnswer, len(logins)), bestEvidence(logins)
 	var chosen *ListenerAnswer
 	for i := range logins {
 		l, a := &logins[i], &answers[i]
-		*a = s.answer(all, l, q)
+		*a = s.answer(all, l, q, replayed)
 		a.Listener, a.Login = l.at.Name, l.part.String()
 		if l.evidence == best && (chosen == nil || a.Allowed && !chosen.Allowed) {
 			chosen = a
@@ -148,7 +153,7 @@ func (s *Service) CheckAccess(ctx context.Context, in AccessQuestion) (AccessAns
 }
 
 // answer asks the broker and the listener's rules, as a connection does after its authentication.
-func (s *Service) answer(all *directory.Users, l *login, q acl.Question) ListenerAnswer {
+func (s *Service) answer(all *directory.Users, l *login, q acl.Question, replayed *shoalpb.HistoryInfo) ListenerAnswer {
 	var limits *admission.Limits
 	err := l.err
 	if err == nil {
@@ -165,8 +170,14 @@ func (s *Service) answer(all *directory.Users, l *login, q acl.Question) Listene
 	case limits.IsTooLong(q.Publish + q.Subscribe):
 		return ListenerAnswer{Reason: "The topic has more bytes or levels than the client's limits allow."}
 	}
-	a := s.rulesAt(all, l.at).Ask(l.client, q)
-	return ListenerAnswer{Allowed: a.Decision.Allowed, By: a.Decision.By, Rule: a.Rule, Reason: explain(all, l.at, q, a) + explainLogin(all, l)}
+	ask := func(q acl.Question) ListenerAnswer {
+		a := s.rulesAt(all, l.at).Ask(l.client, q)
+		return ListenerAnswer{Allowed: a.Decision.Allowed, By: a.Decision.By, Rule: a.Rule, Reason: explain(all, l.at, q, a) + explainLogin(all, l)}
+	}
+	if replayed != nil {
+		return answerReplay(replayed, q, ask)
+	}
+	return ask(q)
 }
 
 // explainLogin returns the sentences that follow the reason if the client does not log in as a user of the cluster.

@@ -24,6 +24,8 @@ type Service struct {
 	Logins *Logins
 	// Listeners are those of this node.
 	Listeners []Listener
+	// FindHistory returns nil if the cluster has no history of that name.
+	FindHistory func(ctx context.Context, name string) (*shoalpb.HistoryInfo, error)
 	// MaxBytes is how much memory users and rules may take before new users are refused, 0 for any.
 	MaxBytes int64
 	// HasOldNodes reports whether nodes may run that check a user only at a login by its secrets. nil means never.

@@ -1,0 +1,47 @@
+package users
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/shoalmq/shoal/broker/acl"
+	"github.com/shoalmq/shoal/broker/history"
+	"github.com/shoalmq/shoal/broker/topic"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// replayedHistory returns the history that a subscription would replay, or nil if its filter is an ordinary one.
+func (s *Service) replayedHistory(ctx context.Context, q acl.Question) (*shoalpb.HistoryInfo, error) {
+	name, ok := history.NameIn(q.Subscribe)
+	if !ok {
+		return nil, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	return s.FindHistory(ctx, name)
+}
+
+// answerReplay decides about a subscription to h as the broker does: the client needs the history and the original topics.
+func answerReplay(h *shoalpb.HistoryInfo, q acl.Question, ask func(acl.Question) ListenerAnswer) ListenerAnswer {
+	if q.Shared {
+		return ListenerAnswer{Reason: "A replay of a history cannot be a Shared Subscription."}
+	}
+	cursor, err := history.Open(h, q.Subscribe, "")
+	if err == nil {
+		err = topic.ValidateFilter(q.Subscribe)
+	}
+	if err != nil {
+		return ListenerAnswer{Reason: fmt.Sprintf("The filter names a history, but is no valid replay: %v.", err)}
+	}
+	var a ListenerAnswer
+	for _, filter := range append([]string{history.Topic(cursor.Name)}, cursor.Filters...) {
+		a = ask(acl.Question{Subscribe: filter})
+		if a.Reason = fmt.Sprintf("This replay needs the right to subscribe to %s. %s", filter, a.Reason); !a.Allowed {
+			return a
+		}
+	}
+	if len(cursor.Filters) == 0 {
+		a.Reason += " The client gets only those topics that the rules allow."
+	}
+	return a
+}
