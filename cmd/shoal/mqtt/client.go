@@ -28,6 +28,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/transport"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/neterr"
 )
 
 // Options say what a Client does. The functions may be nil, except Message if messages come.
@@ -102,10 +103,14 @@ func Open(ctx context.Context, hub *transport.Hub, o Options) (*Client, error) {
 	c.ctx, c.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	var err error
 	for range o.Servers {
-		if err = c.connect(ctx); err == nil {
+		failure := c.connect(ctx)
+		if failure == nil {
 			return c, nil
 		}
-		if ctx.Err() != nil || !isTemporary(err) {
+		if err == nil || !neterr.IsRefused(failure) { // a server that runs has more to say than one that is off
+			err = failure
+		}
+		if ctx.Err() != nil || !isTemporary(failure) {
 			break
 		}
 	}

@@ -235,6 +235,24 @@ func TestServersInTurn(t *testing.T) {
 	})
 }
 
+// TestErrorIsOfServerThatRuns: where most nodes are off, the one that is left says what is wrong.
+func TestErrorIsOfServerThatRuns(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		left, hub := newServer(t), NewHub()
+		defer hub.Close()
+		refused := make(chan error, 1)
+		go func() {
+			servers := []string{worldtest.Host(1).Addr(1), left.l.Addr().String(), worldtest.Host(1).Addr(2)}
+			_, err := Open(t.Context(), hub, Options{Dialer: Dialer{Network: "tcp", Via: left.stack}, Servers: servers, Connect: packet.Connect{Version: packet.V5}})
+			refused <- err
+		}()
+		left.accept(packet.V5, packet.Connack{Code: packet.CodeServerUnavailable})
+		if err := <-refused; err == nil || !strings.HasPrefix(err.Error(), "connect: refused with 0x88") {
+			t.Error(err)
+		}
+	})
+}
+
 // TestLimitsOfTheServer: what the server has said that it does not take is not sent.
 func TestLimitsOfTheServer(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
