@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"slices"
 	"sync/atomic"
 
 	"github.com/shoalmq/shoal/broker/message"
@@ -12,19 +13,34 @@ import (
 // that follows treats it as if its publisher had set the interval. The zero value and nil limit nothing. Safe for
 // concurrent use.
 type ExpiryLimits struct {
-	byFilter atomic.Pointer[topic.Trie[uint32]] // nil if it would be empty
+	current atomic.Pointer[expiryTable] // nil if it would be empty
+}
+
+type expiryTable struct {
+	filters  []string
+	byFilter topic.Trie[uint32]
 }
 
 // Set replaces the limits by these seconds for valid Topic Filters.
 func (l *ExpiryLimits) Set(seconds map[string]uint32) {
-	var t *topic.Trie[uint32]
+	var t *expiryTable
 	for filter, n := range seconds {
 		if t == nil {
-			t = new(topic.Trie[uint32])
+			t = new(expiryTable)
 		}
-		t.Set(filter, n)
+		t.filters = append(t.filters, filter)
+		t.byFilter.Set(filter, n)
 	}
-	l.byFilter.Store(t)
+	l.current.Store(t)
+}
+
+// Intersects reports whether some topic of a Topic Filter has a limit.
+func (l *ExpiryLimits) Intersects(filter string) bool {
+	if l == nil {
+		return false
+	}
+	t := l.current.Load()
+	return t != nil && slices.ContainsFunc(t.filters, func(f string) bool { return topic.Intersects(f, filter) })
 }
 
 // shorten is Apply for the fields of a packet.
@@ -32,8 +48,8 @@ func (l *ExpiryLimits) shorten(name string, has bool, seconds uint32) (bool, uin
 	if l == nil {
 		return has, seconds
 	}
-	if t := l.byFilter.Load(); t != nil {
-		t.Match(name, func(limit uint32) bool {
+	if t := l.current.Load(); t != nil {
+		t.byFilter.Match(name, func(limit uint32) bool {
 			if !has || limit < seconds {
 				has, seconds = true, limit
 			}

@@ -112,10 +112,21 @@ func (s *Session) NoteRemote(ctx context.Context, filters []string, incarnation 
 	return s.change(ctx, &shoalpb.ConnectorCommand{Action: shoalpb.ConnectorCommand_ACTION_NOTE_REMOTE, Filters: filters, Incarnation: incarnation})
 }
 
+// ExpiryLimits shorten the Message Expiry Interval of what connectors publish: see broker.ExpiryLimits.
+type ExpiryLimits interface {
+	Apply(*shoalpb.Message)
+	Intersects(filter string) bool
+}
+
+// LimitsExpiry reports whether LimitExpiry applies to some topic of a Topic Filter.
+func (s *Session) LimitsExpiry(filter string) bool {
+	return s.job.expiry != nil && s.job.expiry.Intersects(filter)
+}
+
 // LimitExpiry must be called for each message that the connector publishes in this cluster.
 func (s *Session) LimitExpiry(m *shoalpb.Message) {
-	if s.job.limitExpiry != nil {
-		s.job.limitExpiry(m)
+	if s.job.expiry != nil {
+		s.job.expiry.Apply(m)
 	}
 }
 

@@ -21,8 +21,8 @@ import (
 
 // Manager runs the connectors of one node. It is safe for concurrent use.
 type Manager struct {
-	// LimitExpiry, if not nil, may shorten the Message Expiry Interval of what connectors publish. Set it before Run.
-	LimitExpiry func(*shoalpb.Message)
+	// Expiry may be nil. Set it before Run.
+	Expiry ExpiryLimits
 
 	node    *cluster.Node
 	log     *slog.Logger

@@ -1,6 +1,11 @@
 package bridge
 
-import "testing"
+import (
+	"testing"
+	"time"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/section"
+)
 
 // TestExpiryLimitsApplyToLocalTopics: to incoming messages and to the bridge's state.
 func TestExpiryLimitsApplyToLocalTopics(t *testing.T) {
@@ -16,4 +21,31 @@ func TestExpiryLimitsApplyToLocalTopics(t *testing.T) {
 			}
 		}
 	})
+}
+
+// TestExpiredCommandIsNotFetchedAgain: the other broker still retains it. Other rules are refreshed, and new commands come.
+func TestExpiredCommandIsNotFetchedAgain(t *testing.T) {
+	for _, version := range []string{"5", "3.1.1"} {
+		runPair(t, version, faults{}, func(p *pair) {
+			p.expiry.Set(map[string]uint32{"local/doors/+/open": 600})
+			doors, values := inRules[0], inRules[0]
+			doors.Topic, values.Topic = "doors/#", "values/#"
+			c := Config{Version: version, In: []section.Rule{doors, values}}
+			p.retainThere("down/doors/1/open", "once", 1)
+			p.start(c)
+			p.want(p.gotHere(), "once")
+			time.Sleep(11 * time.Minute)
+			p.other.Set(faults{IsDown: true})
+			p.retainThere("down/doors/2/open", "queued", 1)
+			p.retainThere("down/values/1", "fetched", 0)
+			p.other.Set(faults{})
+			p.settle()
+			p.want(p.gotHere(), "queued", "fetched")
+			if version == "5" { // a new owner subscribes again, which in MQTT 3 always brings copies
+				time.Sleep(11 * time.Minute)
+				p.outage(func() { p.define(2, c) })
+				p.want(p.gotHere())
+			}
+		})
+	}
 }

@@ -68,7 +68,7 @@ func startRig(t *testing.T) *rig {
 	targettest.Must(t, err)
 	r.node = nodetest.Open(t, r.near, func() ([]byte, error) { return manager.Load().Answer() })
 	r.manager = connector.New(r.node, slog.New(slog.NewTextHandler(t.Output(), nil)), t.TempDir(), nil)
-	r.manager.LimitExpiry = r.expiry.Apply
+	r.manager.Expiry = &r.expiry
 	manager.Store(r.manager)
 	tasks := task.NewSet(context.Background())
 	tasks.Run(r.manager.Run)

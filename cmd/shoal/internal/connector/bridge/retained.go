@@ -134,14 +134,24 @@ func (c *connection) readRetained(r *replay, in section.Route, from session.Reta
 	})
 }
 
-// skipsRefresh reports whether a filter must not be refreshed, because it has retained messages of QoS 2. Their copies look
-// like new messages, so they could be doubled.
+// skipsRefresh reports whether a filter must not be refreshed, because copies look like new messages. Those of QoS 2 could be
+// doubled. Those that have expired here would come to life again, because the other broker still has them.
 func (c *connection) skipsRefresh(filter string) bool {
-	if !c.isReady || !c.connack.SessionPresent || !slices.ContainsFunc(c.replay.exactlyOnce, func(f string) bool { return topic.Intersects(f, filter) }) {
+	if !c.isReady || !c.connack.SessionPresent {
 		return false
 	}
-	c.warn("a bridge does not fetch retained messages that it has missed, because that could double those of QoS 2", "topic", filter,
-		"remedy", "give the topics of QoS 0 a rule of their own, or set no-retained-refresh")
+	switch {
+	case slices.ContainsFunc(c.replay.exactlyOnce, func(f string) bool { return topic.Intersects(f, filter) }):
+		c.warn("a bridge does not fetch retained messages that it has missed, because that could double those of QoS 2", "topic", filter,
+			"remedy", "give the topics of QoS 0 a rule of their own, or set no-retained-refresh")
+	case slices.ContainsFunc(c.in, func(in section.Route) bool {
+		return topic.Intersects(in.Filter, filter) && c.session.LimitsExpiry(in.OtherFilter())
+	}):
+		c.warn("a bridge does not fetch retained messages that it has missed, because that could repeat those that message-expiry has ended", "topic", filter,
+			"remedy", "give the topics that do not expire a rule of their own, or set no-retained-refresh")
+	default:
+		return false
+	}
 	return true
 }
 
