@@ -18,6 +18,21 @@ func TestMessageExpiryInAFile(t *testing.T) {
 	}
 }
 
+func TestMessageExpiryThatYAMLHides(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for text, want := range map[string]string{
+		"message-expiry:\n  - #=1h\n":           "put it in quotes",
+		"message-expiry:\n  a/#: 1h\n":          "FILTER=TIME",
+		"message-expiry:\n  - a/#: 1h\n":        "FILTER=TIME",
+		"message-expiry:\n  a/x=1h\n  b/c=2h\n": "several items",
+	} {
+		write(t, "c.yaml", text)
+		if _, err := load(t, nil, "--node-id=a", "--config=c.yaml"); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: got %v, want %s", text, err, want)
+		}
+	}
+}
+
 func TestBadMessageExpiry(t *testing.T) {
 	for text, want := range map[string]string{
 		"a=1s,":         "want FILTER=TIME",
@@ -28,6 +43,10 @@ func TestBadMessageExpiry(t *testing.T) {
 		"a=":            "whole seconds",
 		"=1s":           `filter "": `,
 		"a/#/b=1s":      `filter "a/#/b": `,
+		"a=30":          "with a unit",
+		"a=1s b=2s":     "several items",
+		"a=1.5h;b=2s":   "several items",
+		"cmd/%u/#=1h":   "write +",
 		"a=1s,a=2s":     "given twice",
 		"$share/g/a=1s": "nobody can publish there",
 		"$SYS/#=1s":     "nobody can publish there",

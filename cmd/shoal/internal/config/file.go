@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -59,6 +60,9 @@ func readMapping(path string, root *yaml.Node) (*fileContents, error) {
 			continue
 		}
 		value, err := scalar(node)
+		if name == messageExpiryKey {
+			err = cmp.Or(checkExpiryNode(resolveAlias(node)), err)
+		}
 		if err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", where, err))
 			continue

@@ -122,7 +122,7 @@ var keys = []key{
 	size("max-subscription-bytes", "1MiB", off, "maximum total bytes of the long Topic Filters of a persistent session, or \"off\"\nA Topic Filter is long if it has more than 100 bytes", func(c *Config) *int64 { return &c.MaxSubscriptionBytes }),
 	size("max-will-bytes", "16KiB", off, "maximum bytes of a Will (topic, payload and properties), or \"off\" for no limit", func(c *Config) *int64 { return &c.MaxWillBytes }),
 	{
-		name: "message-expiry", defaultValue: off, parse: parseMessageExpiry, format: formatMessageExpiry, applier: applyLimits,
+		name: messageExpiryKey, defaultValue: off, parse: parseMessageExpiry, format: formatMessageExpiry, applier: applyLimits,
 		usage: "longest Message Expiry Interval of topics: FILTER=TIME, comma-separated, or \"off\"\nFor example meters/+/command=24h. A new message gets the shortest of its own interval and those that match. It also ends retained messages",
 	},
 	choice("denied-publish", "drop", "when a client publishes without permission: drop (the message) or disconnect (the client)\nWith drop, MQTT 5 clients get an error for QoS 1 and 2", func(c *Config) *string { return &c.DeniedPublish }, "drop", "disconnect"),

@@ -25,7 +25,7 @@ var commonKeys = []string{
 	"allow-anonymous", "max-queued-messages", "max-queued-bytes", "queue-overflow", "max-retained-messages", "max-retained-bytes",
 	"max-sessions", "max-total-queued-messages", "max-sessions-bytes", "max-subscription-bytes", "max-will-bytes",
 	"denied-publish", "session-owner", "overlapping-subscriptions", "shared-strategy", "repair-after", "sys-interval", "client-status",
-	"temporary-refusal", "denied-will", "message-expiry",
+	"temporary-refusal", "denied-will",
 }
 
 // commonSettings returns what is in force on this node, and should be the same on all.
@@ -34,6 +34,9 @@ func (s *Server) commonSettings() agreement.Report {
 	r := agreement.Report{"access": {}, "limits": {}}
 	for _, key := range commonKeys {
 		r[key] = agreement.Area{key: {Text: values[key]}}
+	}
+	if text := values["message-expiry"]; text != "off" { // in an area that all releases report, so that an older node disagrees
+		r["limits"]["message-expiry"] = agreement.Value{Text: text}
 	}
 	if r["limits"].SetSection("limits", values["limits"]) != nil {
 		delete(r, "limits")

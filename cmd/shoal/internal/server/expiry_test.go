@@ -79,10 +79,10 @@ func TestMessageExpiry(t *testing.T) {
 func TestNodesDisagreeAboutMessageExpiry(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		c := newCluster(t, 3)
-		for i, list := range []string{"a=1h,b=1d", "b=24h,a=60m", "a=1h"} {
+		for i, list := range []string{"a=1h,b=1d", "b=24h,a=60m", "off"} {
 			c.Machine(i).Flags = []string{"--message-expiry=" + list}
 		}
-		want := "message-expiry: a=1h0m0s,b=24h0m0s on a, b; a=1h0m0s on c"
+		want := "message-expiry: a=1h0m0s,b=24h0m0s on a, b; not set on c"
 		if _, got := startAll(c)[0].Get("/api/v1/differences"); !strings.Contains(got, want) {
 			t.Errorf("got %s, want %s", got, want)
 		}
