@@ -278,6 +278,13 @@ func (w *Waiting) Add(topic string, m *shoalpb.Message, age time.Duration) {
 	}
 }
 
+// AddSent is Add for a message that may have been sent. It is sent again however old it is ([MQTT-4.4.0-1]).
+func (w *Waiting) AddSent(topic string, m *shoalpb.Message, age time.Duration) {
+	expired := w.Expired
+	w.Add(topic, m, age)
+	w.Expired = expired
+}
+
 // Delivery is one entry of a durable session's queue.
 type Delivery struct {
 	// Seq numbers the entries of a session; 0 for QoS 0. The Packet Identifier is

@@ -140,8 +140,11 @@ func (t *Taker) take(ctx context.Context, head *shoalpb.BackupHead, w io.Writer)
 func (t *Taker) begin(ctx context.Context) ([]*shardCopy, error) {
 	for end := time.Now().Add(beginTimeout); ; task.Pause(ctx, peers.RetryDelay) {
 		copies, err := t.tryBegin(ctx)
-		if err == nil || ctx.Err() != nil || time.Now().After(end) || isFinal(err) {
+		if err == nil || ctx.Err() != nil || isFinal(err) {
 			return copies, err
+		}
+		if time.Now().After(end) {
+			return nil, fmt.Errorf("%w; each shard needs a quorum and a leader for this: see shoal health", err)
 		}
 		t.Log.Debug("restarting the copies of a backup", "err", err)
 	}

@@ -126,7 +126,9 @@ func (l *Lead) findWaiting(ctx context.Context, client, topic string) (w session
 	for after, more := uint64(0), true; more; {
 		var page []session.Delivery
 		var at []shard.Stored
+		var sentHi uint64
 		l.shard.replica.Read(func(m *Machine) {
+			sentHi = m.QueueView(client).SentHi
 			more = m.Queued(client, after, waitingPage, max(l.shard.replica.Clock().Now(), m.Clock()), func(d session.Delivery, x shard.Stored) {
 				page, at, after = append(page, d), append(at, x), d.Seq
 			})
@@ -147,7 +149,11 @@ func (l *Lead) findWaiting(ctx context.Context, client, topic string) (w session
 				if m == nil {
 					m = found[at[i].Body].Message
 				}
-				w.Add(topic, m, page[i].Age)
+				if page[i].Seq <= sentHi {
+					w.AddSent(topic, m, page[i].Age)
+				} else {
+					w.Add(topic, m, page[i].Age)
+				}
 			}
 			page, at = page[n:], at[n:]
 		}

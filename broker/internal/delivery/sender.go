@@ -186,7 +186,11 @@ func (t *Turn) Describe(topic string) Status {
 	}
 	s := Status{Window: int(q.window.Size()), InFlight: q.session.InFlight(), LastAck: q.lastAck, HasAcked: q.hasAcked}
 	for d, sent := range q.session.Unfinished {
-		s.Waiting.Add(topic, d.Message, d.Age+t.env.Now)
+		if sent {
+			s.Waiting.AddSent(topic, d.Message, d.Age+t.env.Now)
+		} else {
+			s.Waiting.Add(topic, d.Message, d.Age+t.env.Now)
+		}
 		if !sent && d.Message != nil && d.Message.Topic == topic {
 			s.Unsent++
 		}

@@ -390,9 +390,9 @@ func limitText(f *facts, r Reason) string {
 const (
 	useQoS1      = "Publish and subscribe with QoS 1 if no message may be lost."
 	keepWithQoS1 = "Publish and subscribe with QoS 1 if messages have to wait for the client."
-	enlargeQueue = "Let the client read faster or reconnect sooner, or raise max-queued-messages. Without that limit, add disk space or memory."
+	enlargeQueue = "Let the client read faster or reconnect sooner, or raise max-queued-messages, which applies from the client's next connect. Without that limit, add disk space or memory."
 	readFaster   = "Subscribe with QoS 1 if no message may be lost, or let the client read faster."
-	expireLater  = "Publish with a longer Message Expiry Interval, or let the client reconnect sooner."
+	expireLater  = "Publish with a longer Message Expiry Interval, or let the client reconnect sooner. The key message-expiry may have set the interval."
 )
 
 // dropCauses has the causes of an event.Drop or event.Expire by its reason.
@@ -550,7 +550,7 @@ func checkRetained(f *facts) *verdict {
 		}
 		if p != nil && p.Retain && p.Expires && p.Time.Before(f.subscribed.after) {
 			return &verdict{Expired, fmt.Sprintf("Probably the retained message of %q has expired. It was published %s with a Message Expiry Interval, and %q subscribed later.", f.Topic, f.ago(p.Time), f.Client),
-				"Publish it with a longer Message Expiry Interval, or with none."}
+				"Publish it with a longer Message Expiry Interval, or with none. The key message-expiry may have set the interval."}
 		}
 		return nil
 	}

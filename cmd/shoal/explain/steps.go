@@ -318,14 +318,10 @@ func (f *facts) messages() []Message {
 		if f.subscriber != nil {
 			sent = f.subscriber.Waiting.Messages - f.subscriber.Unsent
 		}
-		expired := w.Expired
-		if f.subscriber != nil { // what was sent in time counts as sent
-			expired -= min(expired, f.subscriber.Waiting.Expired)
+		if w.Expired > 0 {
+			list = append(list, Message{Count: uint64(w.Expired), Fate: "expired", Why: "while it waited"})
 		}
-		if expired > 0 {
-			list = append(list, Message{Count: uint64(expired), Fate: "expired", Why: "while it waited"})
-		}
-		if n := w.Messages - expired - sent; n > 0 {
+		if n := w.Messages - w.Expired - sent; n > 0 {
 			list = append(list, Message{Count: uint64(n), Fate: "waiting"})
 		}
 		if sent > 0 {

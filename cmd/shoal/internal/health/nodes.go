@@ -51,7 +51,7 @@ func lostNodes(f *Facts) (list []Problem) {
 		if a.IsDown {
 			state = "is down"
 		}
-		action := fmt.Sprintf("Start it, or check its network. If it is lost for good, run `shoal cluster remove %s`.", a.Node)
+		action := fmt.Sprintf("Start it, or check its network. If it is lost for good, add another node, and then run `shoal cluster remove %s`.", a.Node)
 		if slices.ContainsFunc(f.Nodes, func(n *NodeFacts) bool { return slices.Contains(n.NarrowLinks, a.Node) }) {
 			action = "It runs, but its links lose large packets: check the MTU of its network."
 		}

@@ -31,7 +31,7 @@ func queueAction(who Party, limit string) string {
 	case who.Kind == "connector":
 		return fmt.Sprintf("Find out why the connector falls behind (`shoal connector show %s`), or raise its %s.", who.Name, limit)
 	}
-	return "Let the client connect and read, delete its session (`shoal session delete`), or raise " + limit + "."
+	return "Let the client connect and read, delete its session (`shoal session delete`), or raise " + limit + ". A new limit applies from its next connect."
 }
 
 // queueProblem makes one problem of the queues in a list of each shard. describe gets the most urgent one.

@@ -432,6 +432,17 @@ var explainCases = []struct {
 		x.publish(0, "p", m)
 		return "a"
 	}},
+	{"expired in flight", explain.WaitsForClient, "connects again", func(x *explainCase) string {
+		c := x.client(0, mqtttest.Expiry(3600))
+		c.Subscribe(x.id+"/#", 1)
+		m := message(x.id+"/a", 1)
+		m.HasExpiry, m.MessageExpiry = true, 1
+		x.publish(0, "p", m)
+		mqtttest.Expect[*packet.Publish](c)
+		c.Close()
+		time.Sleep(time.Minute)
+		return "a"
+	}},
 	{"the client does not read", explain.SlowClient, "%s/a", func(x *explainCase) string {
 		x.client(0).Subscribe(x.id+"/#", 0)
 		m := message(x.id+"/a", 1)
