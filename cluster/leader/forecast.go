@@ -69,6 +69,8 @@ type queueLevels struct {
 	standstills []shard.Standstill
 	used, left  uint64
 	dropping    map[string]bool // the clients that have lost messages to a limit lately
+	// isAtTotal: the limit for all queues has caused such a loss.
+	isAtTotal bool
 	// countsTails: used includes the records of tails.
 	countsTails bool
 	disk        *diskLevel    // nil without tails
@@ -95,8 +97,10 @@ func (l *Lead) measureQueues(ctx context.Context, t *trends) (x queueLevels) {
 		}
 		for _, loss := range m.RecentLosses(now) {
 			switch shard.QueueLimit(loss.Cause) {
-			case shard.LimitMessages, shard.LimitBytes, shard.LimitTotal:
+			case shard.LimitMessages, shard.LimitBytes:
 				x.dropping[loss.Client] = true
+			case shard.LimitTotal:
+				x.dropping[loss.Client], x.isAtTotal = true, true
 			case shard.LimitDisk, shard.LimitFiles:
 				x.dropping[loss.Client], x.noDisk[loss.Client] = true, true
 			}
@@ -260,6 +264,9 @@ func (t *trends) next(x queueLevels, now time.Time) *forecast {
 	f.expectShared(inMemory, shard.LimitTotal, t.all.forecast("", shard.LimitTotal, float64(x.left), QueueForecast{}).Left)
 	if left := t.disk.next(x.disk, seconds); left > 0 {
 		f.expectShared(onDisk, x.disk.limit(), left)
+	}
+	if x.isAtTotal { // short queues will never get as far as the disk quota
+		short = nil
 	}
 	t.expectShortQueues(f, short, x.room, seconds)
 	f.LongestLeft = f.fullIn[f.Longest.Client]

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/shoalmq/shoal/cluster/internal/room"
 	"github.com/shoalmq/shoal/cluster/shard"
 )
 
@@ -38,6 +39,24 @@ func TestForecast(t *testing.T) {
 		}
 		if got != tc.want {
 			t.Errorf("%s: %+v, want %+v", tc.name, got, tc.want)
+		}
+	}
+}
+
+// TestCrowdAtTheLimitForAllQueues: while that drops messages, nobody is told that the disks last for days.
+func TestCrowdAtTheLimitForAllQueues(t *testing.T) {
+	for _, isAtTotal := range []bool{false, true} {
+		var x trends
+		var f *forecast
+		for i, used := range []uint64{900, 950, 990, 940} { // the last round follows a trim
+			levels := queueLevels{used: used, left: 1000 - used, isAtTotal: isAtTotal && i == 3, room: &room.Outlook{Heads: uint64(1000 * i), ForHeads: 1 << 25}}
+			for k := range 20 {
+				levels.queues = append(levels.queues, shard.QueueLevel{Client: fmt.Sprint(k), Messages: 5 + i, MaxMessages: shard.NoLimit, MaxBytes: 1 << 30})
+			}
+			f = x.next(levels, time.Unix(int64(10*i), 0))
+		}
+		if (f.first.Limit == shard.LimitDisk) == isAtTotal || (f.LongestLeft == 0) != isAtTotal {
+			t.Errorf("at the limit: %t, forecast: %+v", isAtTotal, f)
 		}
 	}
 }

@@ -52,6 +52,9 @@ func queueProblem(f *Facts, of func(*ShardFacts) Queues, describe func(whose str
 		p.hits(owner(q.Client))
 	}
 	p.Summary, p.Action = describe(p.whom(), all[0]), queueAction(p.Affected[0], all[0].Limit)
+	if all[0].Limit == totalLimit { // a shard names only its longest queue
+		p.Action += " All queues share this limit, so more clients than these may be affected."
+	}
 	return []Problem{p}
 }
 
