@@ -58,6 +58,19 @@ var hallMachines = []hallMachine{
 		[]string{`opcua {"oil":{"StatusCode":2156658688,"ServerTimestamp":"2027-01-01T00:00:01Z"}}`}, alertUnchecked + "plant/opcua",
 	},
 	{
+		[]string{`dataset {"DataSetWriterId":1,"Status":0,"Payload":{"T":60}}`},
+		[]string{`dataset {"DataSetWriterId":1,"Status":2147483648,"Payload":{"T":60}}`}, alertUnchecked + "plant/dataset",
+	},
+	{
+		[]string{`rivals {"DataSetWriterId":1,"Payload":{"T":60}}`},
+		[]string{`rivals {"DataSetWriterId":2,"Payload":{"T":61}}`, `rivals {"DataSetWriterId":1,"Payload":{"T":60}}`}, alertUnchecked + "plant/rivals",
+	},
+	{
+		[]string{`writers {"Messages":[{"DataSetWriterId":1,"Payload":{"T":61}}]}`, `writers {"Messages":[{"DataSetWriterId":2,"Payload":{"T":60}}]}`},
+		[]string{`writers {"Messages":[{"DataSetWriterId":1,"Payload":{"T":95}}]}`, `writers {"Messages":[{"DataSetWriterId":2,"Payload":{"T":60}}]}`},
+		alertOutside + "plant/writers",
+	},
+	{
 		[]string{`senml [{"n":"air","u":"Cel","v":60}]`},
 		[]string{`senml [{"n":"air","u":"Cel","v":60},{"n":"air","u":"%RH","v":40}]`}, alertUnchecked + "plant/senml",
 	},
@@ -72,22 +85,27 @@ func TestHallAlarms(t *testing.T) {
 	n, admin := c.nodes[0], "--http-token-file="+tokens
 	n.shoal("history", "add", "declared", "--topic=plant/gateway", "--topic=plant/buffered", "--topic=plant/clock", "--device=deviceId", "--time=ts", "--time-format=unix-ms", admin)
 	plain := []string{"history", "add", "plant", "--topic=plant/+/+", admin}
-	for _, name := range strings.Fields("probe undeclared batch late quality opcua senml") {
+	for _, name := range strings.Fields("probe undeclared batch late quality opcua dataset rivals writers senml") {
 		plain = append(plain, "--topic=plant/"+name)
 	}
 	n.shoal(plain...)
 	isFaulty, hasStalled := runMachines(t, c)
 
 	// These are the manual's steps for a retired machine, and for further fields.
-	short := silence.String()
-	prometheus := startPrometheus(t, c, "600s", short, `"plant/+/status"`, `"plant/+/status", "plant/oven-9/#"`, "[temp]", `[temp, oil.Value, "[air].v"]`)
-	recipe := string(replaceEach(t, alarmsPage(t, `(shoal readings .*?) +# on your own machine`), "10m", short)) + ` --exclude 'plant/oven-9/#' --max oil.Value=80 --max '[air].v=80'`
+	short, fields := silence.String(), []string{"oil.Value", "Payload.T", "Messages[1].Payload.T", "Messages[2].Payload.T", "[air].v"}
+	prometheus := startPrometheus(t, c, "600s", short, `"plant/+/status"`, `"plant/+/status", "plant/oven-9/#"`, "[temp]", `[temp, "`+strings.Join(fields, `", "`)+`"]`)
+	recipe := string(replaceEach(t, alarmsPage(t, `(shoal readings .*?) +# on your own machine`), "10m", short)) + ` --exclude 'plant/oven-9/#'`
+	limits := `"temp":{"max":80}`
+	for _, field := range fields {
+		recipe += fmt.Sprintf(" --max '%s=80'", field)
+		limits += fmt.Sprintf(`,%q:{"max":80}`, field)
+	}
 	p := openConsole(t, n.http)
 	p.fill("Token of the HTTP API", readToken)
 	p.click("Log in")
 	p.visit("#/readings?" + url.Values{
 		"filter": {"plant/#"}, "group_level": {"2"}, "exclude": {"plant/+/status", "plant/oven-9/#"}, "max_age": {short}, "stale": {short},
-		"limits": {`{"temp":{"max":80},"oil.Value":{"max":80},"[air].v":{"max":80}}`},
+		"limits": {"{" + limits + "}"},
 	}.Encode())
 	p.shows(".counts", fmt.Sprint(len(hallMachines)+1, " rows")) // the gateway has two
 	expect := func(want ...string) {
