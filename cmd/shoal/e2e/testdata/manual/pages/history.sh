@@ -12,8 +12,8 @@ printed press-4/data
 
 #: before shoal connector edit
 start_postgres
-sql 'CREATE TABLE readings (message_id text PRIMARY KEY, received timestamptz, topic text, payload text)'
+sql "$(fenced 'CREATE TABLE')"
 echo postgres://shoal:secret@db.example.org/plant >postgres.url
-fenced 'name: archive' >archive.yaml
-shoal connector add archive --file archive.yaml
+fenced 'name: backfill' >backfill.yaml
+shoal connector add backfill --file backfill.yaml
 await says 21.5 sql 'SELECT payload FROM readings'
