@@ -26,8 +26,11 @@ const (
 
 	// entryBytes is the memory of an entry and its place in the tree, without its data.
 	entryBytes = 56
-	// trimDivisor: a full table frees this part of itself at once, because that needs a sort.
-	trimDivisor = 8
+	// trimDivisor: a full table frees this part of itself, because that needs a sort. Each new entry ranks or removes
+	// trimEntries. The ranking begins when only a part of rankingDivisor is free, which is twice what it needs.
+	trimDivisor    = 8
+	trimEntries    = 32
+	rankingDivisor = trimEntries / 2
 	// maxTextBytes is where topics and reasons are cut.
 	maxTextBytes = 128
 	// maxClockLead is how many seconds a time may be in the future before it counts as wrong.

@@ -1,9 +1,6 @@
 package devices
 
 import (
-	"cmp"
-	"math/bits"
-	"slices"
 	"strings"
 	"sync"
 
@@ -75,6 +72,8 @@ type table struct {
 	version, changedAt, trimmedAt uint32
 	// offered is the size of the entries that wanted room since the last trim.
 	offered int
+	// trimming is nil unless a trim is being prepared or done.
+	trimming *trimming
 	// overflowed is when there was last no room for a device that matters.
 	overflowed int64
 	// isDirty: some entry is unsaved. hasShrunk: entries were removed since the last save.
@@ -111,14 +110,13 @@ func (t *table) admit(key string, now int64) *entry {
 		return e
 	}
 	t.offered = min(t.offered+entryBytes+len(key), t.maxBytes)
-	if t.bytes >= t.maxBytes && t.offered >= t.maxBytes/trimDivisor {
-		t.trim(now)
-	}
-	if t.bytes >= t.maxBytes {
+	if t.makeRoom(now); t.bytes >= t.maxBytes {
 		t.overflowed = now
 		return nil
 	}
-	return t.ensure(key)
+	e := t.ensure(key)
+	t.trimming.noteNew(e, now)
+	return e
 }
 
 // ensure is admit without a limit.
@@ -165,73 +163,5 @@ func (t *table) markChanged(e *entry) { e.version, t.changedAt = t.version, t.ve
 func (t *table) keepUser(e *entry, from origin, now int64) {
 	if r := e.record(); strings.HasPrefix(e.key(), clientKind) && t.isUser(r.connection.user) {
 		t.update(t.ensure(userKind+r.connection.user), from, now, func(u *record) { u.merge(r, now) })
-	}
-}
-
-// userRank is above the rank of any client.
-const userRank = 63
-
-// rank says how much an entry looks like a real device: one that was there for long, and came back.
-// It is 0 for a Client Identifier that was used for less than a minute.
-func (t *table) rank(e *entry, r *record) int {
-	if name, ok := strings.CutPrefix(e.key(), userKind); ok {
-		if t.isUser(name) {
-			return userRank
-		}
-		return 0
-	}
-	rank := bits.Len32(uint32(max(r.seen-r.first, 0) / 60))
-	if rank > 0 && r.total(countConnects) > 1 {
-		rank += 4
-	}
-	return rank
-}
-
-// candidate is an entry that trim may remove.
-type candidate struct {
-	entry *entry
-	atMs  int64
-}
-
-// trim frees a part of the table, from the lowest rank up. Connected devices stay.
-func (t *table) trim(now int64) {
-	var ranks [userRank + 1][]candidate
-	t.each(clientKind, func(e *entry) bool {
-		if !e.isConnected() {
-			r := e.record()
-			rank := t.rank(e, &r)
-			ranks[rank] = append(ranks[rank], candidate{e, max(r.connection.atMs, 1000*max(r.first, r.forgotten))})
-		}
-		return true
-	})
-	target := t.maxBytes - t.maxBytes/trimDivisor
-	for rank := 0; rank < len(ranks) && t.bytes > target; rank++ {
-		if t.trimRank(ranks[rank], target, now); rank > 0 {
-			t.overflowed = now
-		}
-	}
-	if t.bytes > target { // another try is futile until much has changed
-		t.offered = 0
-	}
-}
-
-// trimRank removes entries until the table has shrunk to target. It keeps the oldest, which a flood of
-// identifiers must not displace, and some of the newest, which had no time to earn a rank.
-func (t *table) trimRank(list []candidate, target int, now int64) {
-	slices.SortFunc(list, func(a, b candidate) int { return cmp.Compare(b.atMs, a.atMs) })
-	spare := target - t.bytes
-	for _, c := range list {
-		spare += c.entry.bytes()
-	}
-	start := 0
-	for newest := spare / 4; newest > 0; start++ {
-		newest -= list[start].entry.bytes()
-	}
-	for i := 0; i < len(list) && t.bytes > target; i++ {
-		e := list[(start+i)%len(list)].entry
-		t.entries.Delete(e)
-		t.bytes -= e.bytes()
-		t.isDirty, t.hasShrunk, t.trimmedAt = true, true, t.version
-		t.keepUser(e, local, now)
 	}
 }

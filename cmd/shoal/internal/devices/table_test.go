@@ -36,6 +36,48 @@ func TestChurnDisplacesOnlyItself(t *testing.T) {
 	}
 }
 
+// TestTrimIsSpreadOverConnects: the readers of all connections wait for the table, so no CONNECT may read all of it.
+func TestTrimIsSpreadOverConnects(t *testing.T) {
+	read, most, trims := 0, 0, 0
+	all := newTable(1<<20, func(string) bool { read++; return false }) // it is asked for each entry that is ranked or removed
+	for i := range 30_000 {
+		before := all.entries.Len()
+		read = 0
+		e := all.admit(fmt.Sprint(userKind, i*7919%30_000), int64(i))
+		if most = max(most, read); e == nil || all.bytes > all.maxBytes+e.bytes() {
+			t.Fatalf("entry %d: %v, in a table of %d bytes", i, e, all.bytes)
+		}
+		if all.entries.Len() < before && all.trimming == nil {
+			trims++
+		}
+	}
+	if most > 2*trimEntries || trims < 2 {
+		t.Errorf("one entry has read %d others, in %d trims", most, trims)
+	}
+}
+
+// TestTrimSparesWhatHasRisen: a table can stay nearly full for long, while its ranking grows old.
+func TestTrimSparesWhatHasRisen(t *testing.T) {
+	w, count := newWorld(t, 64<<10), 0
+	a := w.start("a")
+	for ; a.table.trimming == nil || a.table.trimming.unranked != ""; count++ {
+		w.pass(time.Second)
+		visit(a, fmt.Sprint("early-", count))
+	}
+	w.pass(time.Hour)
+	for i := 0; i < count; i += 2 {
+		visit(a, fmt.Sprint("early-", i))
+	}
+	for i := range count {
+		visit(a, fmt.Sprint("flood-", i))
+	}
+	for i := 0; i < count; i += 2 {
+		if _, _, _, known := a.LastLogin(fmt.Sprint("early-", i)); !known {
+			t.Fatalf("device %d of %d has returned, and is gone", i, count)
+		}
+	}
+}
+
 func TestTrimHidesNoDisconnect(t *testing.T) {
 	w := newWorld(t, 1<<20)
 	b := w.start("b")
