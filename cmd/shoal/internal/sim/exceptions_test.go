@@ -12,6 +12,7 @@ import (
 // These are the exceptions of the simulator's checks. Package servertest has those of the ledger.
 var (
 	blockSlows          = servertest.NewException("A subscriber that is slow, stuck or offline slows nobody, so its queue may overflow, unless you choose `queue-overflow: block`.")
+	movesCopyMessages   = servertest.NewException("So an added shard can use up a disk quota that is nearly full, and unless the policy is `drop-oldest`, that stops every growing queue.")
 	stuckOverflows      = servertest.NewException("A subscriber that is slow, stuck or offline slows nobody, so its queue may overflow")
 	qos0Overtakes       = servertest.NewException("QoS 0 overtakes if the subscriber is more than a second behind (unless it is a connector), or if earlier messages wait for disk space.")
 	orderOfOneQoS       = servertest.NewException("A subscriber gets the messages of one publisher, topic and QoS in the order of publication.")

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/shoalmq/shoal/broker/packet"
@@ -45,6 +46,8 @@ type neighbourRun struct {
 	policy    string
 	sessions  []neighbour
 	publisher sync.WaitGroup
+	// hasNewShards: an operator has tried to add one.
+	hasNewShards atomic.Bool
 	// The publisher owns these while it runs. waits counts how often a full queue has held it back.
 	sent  []neighbourMessage // by number
 	waits int
@@ -120,6 +123,11 @@ func (n *neighbourRun) mayExceedShare(x neighbour) bool {
 		}
 	}
 	return !x.isInnocent && bytes > smallestDisk/10
+}
+
+// mayLackRoom reports whether even the application may find the disks full: the greedy user has had its share, and moves have added to it.
+func (n *neighbourRun) mayLackRoom() bool {
+	return movesCopyMessages.If(!n.evicts() && n.hasNewShards.Load() && n.mayExceedShare(n.sessions[1]))
 }
 
 // connect resumes the session while there are no faults.
@@ -214,7 +222,7 @@ func (n *neighbourRun) publish(l *load, p *probe) {
 
 // send reports whether a message is acknowledged. Only one for greedy sessions beyond their share may be rejected or held back.
 func (n *neighbourRun) send(ctx context.Context, c *conn, m *packet.Publish) bool {
-	if string(m.Topic) == "n/readings" || n.evicts() || !n.mayExceedShare(n.sessions[1]) {
+	if string(m.Topic) == "n/readings" && !n.mayLackRoom() || n.evicts() || !n.mayExceedShare(n.sessions[1]) {
 		return c.Publish(ctx, m)
 	}
 	if c.mayBeBlocked = n.policy == "block"; c.mayBeBlocked {
@@ -297,7 +305,7 @@ func (n *neighbourRun) check(w *world, r *rand.Rand, x neighbour) (bytes int, dr
 		}
 		return err
 	})
-	mayDrop := n.mayExceedShare(x) && n.policy != "block"
+	mayDrop := (n.mayExceedShare(x) || n.mayLackRoom()) && n.policy != "block"
 	if err != nil || lost > 0 && !servertest.QueueOverflows.If(mayDrop || x.expires) || dropped > 0 && !mayDrop ||
 		dropped > lost+uncertain || dropped < lost && !x.expires {
 		w.Violate(whoPays, x.name, "%s has %d bytes, lacks %d acknowledged messages and %d others, and %d count as dropped (%v)", x.name, bytes, lost, uncertain, dropped, err)
