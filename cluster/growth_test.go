@@ -110,7 +110,7 @@ func TestScalingPage(t *testing.T) {
 		}
 		b.WriteString(" |\n")
 	}
-	b.WriteString("\n| devices | nodes | memory of each | processors for messages, all nodes | between nodes | machines |\n|---|---|---|---|---|---|\n")
+	b.WriteString("\n| devices | nodes | memory of each | CPUs for messages, all nodes | between nodes | machines |\n|---|---|---|---|---|---|\n")
 	for _, f := range []struct {
 		devices float64
 		nodes   int
