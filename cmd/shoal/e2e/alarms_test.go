@@ -77,6 +77,7 @@ func startPrometheus(t *testing.T, c *cluster, changes ...string) *prometheusSer
 	p.await(`count(max by (instance) (shoal_readings_incomplete) == 0) == 3`, "")
 	rules, err := os.ReadFile("../../../helm/shoal/files/readings.yaml")
 	must(t, err)
+	rules = replaceEach(t, string(rules), `field="temp"} > 80`, `field=~"temp|.*Payload.T"} > 80`) // the hall's second threshold
 	// A gap is reported only when it has lasted longer than a silence.
 	write("readings.yaml", replaceEach(t, string(rules), "15s", "1s", "for: 2m", "for: 2s",
 		"> 600", fmt.Sprint("> ", silence.Seconds()), "> 180", fmt.Sprint("> ", silence.Seconds()+5)))
