@@ -55,6 +55,10 @@ func (s *storedShares) store(c *cluster, halfWay func()) {
 		s.Messages += count
 		return wantPositive(n.metric("shoal_shard_backlog_messages") - others - count)
 	})
+	// The second member has room for a head. If that could take the whole tail, timing would decide whether anything is left over.
+	first := s.Messages
+	must(t, publisher.publishMany(first, 16, func(i int) packet.Publish { return leftMessage(first + i) }))
+	s.Messages += first
 	halfWay()
 
 	// One queue lets go of the payload, which the others still need.
