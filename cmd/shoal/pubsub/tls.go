@@ -24,7 +24,7 @@ type clientTLS struct {
 }
 
 func (t *clientTLS) add(fs *pflag.FlagSet) {
-	fs.StringVar(&t.ca, "cafile", "", "use TLS; PEM file with the CAs that may have signed the server's certificate (SHOAL_BROKER_CA, which does not turn TLS on)")
+	fs.StringVar(&t.ca, "cafile", "", "use TLS; PEM file with the CAs to trust (SHOAL_BROKER_CA, which alone does not turn TLS on)")
 	fs.StringVar(&t.caDir, "capath", "", "use TLS; directory with PEM files of CAs")
 	fs.BoolVar(&t.useSystemCAs, "tls-use-os-certs", false, "use TLS; one of this machine's CAs must have signed the server's certificate")
 	fs.StringVar(&t.cert, "cert", "", "PEM file with the client's certificate")
