@@ -137,25 +137,8 @@ func runUpgradeJob(t *testing.T, values string, secrets map[string]map[string]st
 //
 //test:norace
 func TestUpgradeJobChecksFiles(t *testing.T) {
-	dir := t.TempDir()
-	_, err := trust.Create(dir, []trust.Wanted{{Name: "tls", Hosts: []string{"shoal-0.shoal-headless.default.svc"}}}, 90*24*time.Hour)
-	must(err)
-	made := map[string]string{}
-	for _, key := range []string{"ca.crt", "tls.crt", "tls.key", "gossip.key"} {
-		made[key] = string(read(t, filepath.Join(dir, key)))
-	}
-	users := servertest.UsersFile("ann")
-	secrets := map[string]map[string]string{
-		"shoal-nodes": made, "shoal-tls": made, "shoal-users": {"passwords": users}, "api": {"token": "0123456789abcdef"},
-		"ca":  {"ca.crt": made["ca.crt"]},
-		"bad": {"passwords": users, "acl": "topic read plant/#/temp\n", "token": "short", "ca.crt": "text", "tls.crt": made["tls.crt"], "tls.key": "text"},
-	}
-	const passes, typo = "works only in a pod", `auth: {rules: {default: deny, rules: [{allow: [publish], topics: ["plant/#/temp"]}]}}`
-	for _, c := range []struct {
-		values  string
-		isFirst bool // the secrets do not exist yet
-		want    string
-	}{
+	const typo = `auth: {rules: {default: deny, rules: [{allow: [publish], topics: ["plant/#/temp"]}]}}`
+	checkUpgradeJob(t, []jobCase{
 		{"", false, passes},
 		{"", true, passes},
 		{string(read(t, chartDir+"/fleet.yaml")), false, passes},
@@ -165,8 +148,6 @@ func TestUpgradeJobChecksFiles(t *testing.T) {
 		{"tls: {clientCert: require, clientCASecret: later}", false, passes},
 		{"extraArgs: [--acl-file=/mine/acl]", false, passes},
 		{"extraArgs: [--config=/mine/shoal.yaml]", false, passes},
-		{bothSecrets + "connectors: [" + historyConnector + "]", false, passes},
-		{bothSecrets + "connectors: [" + strings.Replace(historyConnector, "table", "tabel", 1) + "]", false, "tabel"},
 		{typo, false, "rules.yaml"},
 		{typo, true, "rules.yaml"},
 		{typo + "\nreplicaCount: 1", false, "rules.yaml"},
@@ -182,7 +163,44 @@ func TestUpgradeJobChecksFiles(t *testing.T) {
 		{"tls: {existingSecret: bad}", false, "clients/tls.key"},
 		{"tls: {clientCert: require, clientCASecret: bad}", false, "clients/ca.crt"},
 		{"nodes: {existingSecret: bad, gossipSecret: shoal-nodes}", false, "nodes/"},
-	} {
+	})
+}
+
+// TestUpgradeJobChecksConnectors: so does a mistake in a connector.
+//
+//test:norace
+func TestUpgradeJobChecksConnectors(t *testing.T) {
+	checkUpgradeJob(t, []jobCase{
+		{bothSecrets + "connectors: [" + historyConnector + "]", false, passes},
+		{bothSecrets + "connectors: [" + strings.Replace(historyConnector, "table", "tabel", 1) + "]", false, "tabel"},
+	})
+}
+
+// jobCase is values of the chart, and a part of what the job says about them.
+type jobCase struct {
+	values  string
+	isFirst bool // the secrets do not exist yet
+	want    string
+}
+
+// passes is what the job says when it has found no mistake.
+const passes = "works only in a pod"
+
+func checkUpgradeJob(t *testing.T, cases []jobCase) {
+	dir := t.TempDir()
+	_, err := trust.Create(dir, []trust.Wanted{{Name: "tls", Hosts: []string{"shoal-0.shoal-headless.default.svc"}}}, 90*24*time.Hour)
+	must(err)
+	made := map[string]string{}
+	for _, key := range []string{"ca.crt", "tls.crt", "tls.key", "gossip.key"} {
+		made[key] = string(read(t, filepath.Join(dir, key)))
+	}
+	users := servertest.UsersFile("ann")
+	secrets := map[string]map[string]string{
+		"shoal-nodes": made, "shoal-tls": made, "shoal-users": {"passwords": users}, "api": {"token": "0123456789abcdef"},
+		"ca":  {"ca.crt": made["ca.crt"]},
+		"bad": {"passwords": users, "acl": "topic read plant/#/temp\n", "token": "short", "ca.crt": "text", "tls.crt": made["tls.crt"], "tls.key": "text"},
+	}
+	for _, c := range cases {
 		t.Run("", func(t *testing.T) {
 			said := runUpgradeJob(t, c.values, map[bool]map[string]map[string]string{false: secrets}[c.isFirst])
 			_, why, isRefused := strings.Cut(said, "a node would not start")
