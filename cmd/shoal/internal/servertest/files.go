@@ -13,6 +13,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -39,11 +40,17 @@ func UsersFile(users ...string) (text string) {
 	return text
 }
 
-// WriteFiles writes files by name. DIR in their texts becomes the directory.
+// dirInPath does not match within Base64, where random keys and hashes may have these letters.
+var dirInPath = regexp.MustCompile(`(^|[\s'"=,\[])DIR/`)
+
+// WriteFiles writes files by name. DIR at the start of a path in their texts becomes the directory.
 func WriteFiles(t *testing.T, dir string, files map[string]string) {
 	t.Helper()
 	for name, text := range files {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(strings.ReplaceAll(text, "DIR", dir)), 0o600); err != nil {
+		if !strings.HasPrefix(text, "-----BEGIN") {
+			text = dirInPath.ReplaceAllStringFunc(text, func(m string) string { return strings.TrimSuffix(m, "DIR/") + dir + "/" })
+		}
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
