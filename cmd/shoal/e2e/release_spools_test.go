@@ -66,9 +66,10 @@ func (s *storedSpools) store(c *cluster, halfWay func()) {
 	clients.leaveAcknowledged(reader)
 
 	eventually(t, "a budget for tails", func() error { return wantPositive(c.total("shoal_shard_backlog_limit_bytes")) })
+	others := n.metric("shoal_shard_backlog_messages")
 	eventually(t, "a long tail", func() error {
 		publish(2 * rareEvery)
-		return wantPositive(n.metric("shoal_shard_backlog_messages") - spooledMessages)
+		return wantPositive(n.metric("shoal_shard_backlog_messages") - others - spooledMessages)
 	})
 	for _, metric := range []string{"shoal_shard_backlog_bytes", "shoal_history_disk_bytes"} {
 		eventually(t, metric, func() error { return wantPositive(c.total(metric)) })
