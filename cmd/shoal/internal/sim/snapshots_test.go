@@ -74,7 +74,7 @@ func (s *snapshotRun) run(t *testing.T) {
 		}
 	}
 
-	s.acked, stop = nil, s.publish("new")
+	stop = s.publish("new")
 	ctx, cancel := context.WithTimeout(s.running, 2*time.Minute)
 	defer cancel()
 	var kubelets sync.WaitGroup
@@ -91,7 +91,7 @@ func (s *snapshotRun) run(t *testing.T) {
 		s.expect(name, s.acked)
 	}
 	newest := s.subscribe("newest")
-	s.acked, stop = nil, s.publish("newest")
+	stop = s.publish("newest")
 	time.Sleep(2 * time.Second)
 	stop()
 	for _, name := range newest {
@@ -165,8 +165,9 @@ func (s *snapshotRun) subscribe(prefix string) (names []string) {
 	return names
 }
 
-// publish lets six sensors in different shards publish at QoS 1 and 2 until stop is called.
+// publish lets six sensors in different shards publish at QoS 1 and 2 until stop is called. It begins acked anew.
 func (s *snapshotRun) publish(prefix string) (stop func()) {
+	s.acked = nil
 	ctx, cancel := context.WithCancel(s.running)
 	var sensors sync.WaitGroup
 	for i := range 6 {
