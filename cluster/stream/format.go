@@ -14,7 +14,7 @@ import "fmt"
 // what shards do or store, also give it rules in cluster/shard/internal/format.
 const FirstFormat = 1
 
-const newest = FormatLoans
+const newest = FormatShortages
 
 // FormatTaken is the format that follows FirstFormat: no release has written 2 to 11. It adds:
 //
@@ -122,7 +122,7 @@ const FormatLastWord = 16
 //   - A connection has a share window, which bounds what its shard releases to it of Shared Subscriptions.
 const FormatLightQueues = 17
 
-// FormatLoans is not released yet. It adds:
+// FormatLoans adds:
 //
 //   - With the strategy local, a shard prefers the member at the publisher's node to one with fewer messages.
 //   - A queue may borrow beyond its own limits while its client's window grows. Above them, a new message pushes out only as
@@ -133,6 +133,9 @@ const FormatLightQueues = 17
 //   - A history may name the device and the time for a Topic Filter, and a device by several members.
 //   - A client's status may have its user, address and reason. Waiting statuses are thinned by whole connections.
 const FormatLoans = 18
+
+// FormatShortages is not released yet.
+const FormatShortages = 19
 
 // FormatOf returns the format of entries for a cluster version: the newest format that this build
 // writes and that is not above version.

@@ -8,7 +8,7 @@ import (
 // TestFormats: whatever version a cluster has, its entries can be read. Formats that no release has
 // written are refused, and never chosen.
 func TestFormats(t *testing.T) {
-	for version, want := range map[uint32]uint32{0: 1, 1: 1, 2: 1, 11: 1, 12: 12, 13: 13, 14: 14, 15: 15, 16: 16, 17: 17, LastFormat + 1: LastFormat} {
+	for version, want := range map[uint32]uint32{0: 1, 1: 1, 2: 1, 11: 1, 12: 12, 13: 13, 14: 14, 15: 15, 16: 16, 17: 17, 18: 18, LastFormat + 1: LastFormat} {
 		if got := FormatOf(version); got != want || CheckFormat(got) != nil {
 			t.Errorf("version %d has format %d (%v), want %d", version, got, CheckFormat(got), want)
 		}

@@ -8,7 +8,7 @@ package format
 import "github.com/shoalmq/shoal/cluster/stream"
 
 // Newest is the newest format of entries that changes the effect of an entry or the contents of rows.
-const Newest = stream.FormatLoans
+const Newest = stream.FormatShortages
 
 // Rules are the behaviours that some formats lack. Format 1 has none of them.
 type Rules struct {

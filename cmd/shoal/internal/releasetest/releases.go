@@ -18,6 +18,7 @@ var All = []Release{
 	{Version: "0.5.0", Commit: "515cae30", LogEntries: 15, DataDirectory: 3, Backup: 2},
 	{Version: "0.6.0", Commit: "4d5fe4f1", LogEntries: 16, DataDirectory: 3, Backup: 2},
 	{Version: "0.7.0", Commit: "c7b5e7c0", LogEntries: 17, DataDirectory: 3, Backup: 2},
+	{Version: "0.8.0", Commit: "84fd7c3c", LogEntries: 18, DataDirectory: 3, Backup: 2},
 }
 
 // Latest returns the newest release.
