@@ -61,16 +61,26 @@ type logWriter struct {
 	m *Machine
 	// newest is the format of the release.
 	newest uint32
+	// planned are the proposals that come before the random ones.
+	planned []*shoalpb.Proposal
 }
 
 func oneOf[T any](x *logWriter, of ...T) T { return of[x.IntN(len(of))] }
 
 // seededLog returns a log for a release with the format newest. Its cluster may be born with an older one.
 func seededLog(t *testing.T, seed uint64, newest uint32) recordtest.Log {
-	x, l := &logWriter{rand.New(rand.NewPCG(seed, uint64(newest))), New(), newest}, recordtest.Log{Name: fmt.Sprint("seed ", seed)}
+	x, l := &logWriter{Rand: rand.New(rand.NewPCG(seed, uint64(newest))), m: New(), newest: newest}, recordtest.Log{Name: fmt.Sprint("seed ", seed)}
 	known := recordtest.Formats()[:slices.Index(recordtest.Formats(), newest)+1]
 	birth := &shoalpb.Birth{ClusterId: "c", Shards: 3, Version: known[int(seed)%len(known)], Members: []*shoalpb.NodeDisk{{Node: "x", Disk: "d1"}, {Node: "y", Disk: "d1"}}}
-	for p := (&shoalpb.Proposal{Birth: birth}); len(l.Entries) < 80; p = x.proposal() {
+	x.planned = []*shoalpb.Proposal{{Birth: birth}}
+	if int(seed) < len(known) { // once in each format, a node that has run is recovered
+		x.planned = append(x.planned,
+			&shoalpb.Proposal{NodeUp: &shoalpb.NodeUp{Node: &shoalpb.NodeInfo{Node: "x", Disk: "d1", Boot: 1, Version: birth.Version}}},
+			&shoalpb.Proposal{Recover: &shoalpb.Recover{ClusterId: "r", Server: birth.Members[0], Shards: 3, Kept: []uint32{1}}},
+		)
+	}
+	for len(l.Entries) < 80 {
+		p := x.proposal()
 		index := x.m.Applied() + 1
 		e := &shoalpb.Entry{Format: stream.FormatOf(max(x.m.Version(), birth.Version)), ClockMs: 10 * index, Proposals: []*shoalpb.Proposal{p}}
 		data, err := compat.Downgrade(e.Format, e, encode(e))
@@ -86,6 +96,11 @@ func seededLog(t *testing.T, seed uint64, newest uint32) recordtest.Log {
 }
 
 func (x *logWriter) proposal() *shoalpb.Proposal {
+	if len(x.planned) > 0 {
+		p := x.planned[0]
+		x.planned = x.planned[1:]
+		return p
+	}
 	node, disk := oneOf(x, "x", "y", "z"), oneOf(x, "d1", "d1", "d1", "d2")
 	boot, group := x.m.MinBoot(node)+x.Uint64N(2), 1+x.Uint32N(x.m.Shards())
 	switch x.IntN(23) {

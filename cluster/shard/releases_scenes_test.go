@@ -200,6 +200,11 @@ var scenes = []scene{
 		x.join(&shoalpb.Open{Client: "b", Window: 10}, sceneShare)
 		x.publish(3, reading(1), sceneShare)
 	}},
+	{"a Dispatch brings its message", func(x stage) {
+		x.publish(1, reading(1), sceneShare)
+		later := &shoalpb.Message{Topic: "t", Payload: []byte("21.5"), Qos: 1, ExpiryMs: new(uint64(500))}
+		x.propose(&shoalpb.Proposal{Dispatch: &shoalpb.Dispatch{Due: 1, Targets: []*shoalpb.Target{{Group: 2}}, Message: later}})
+	}},
 	{"messages are passed on", func(x stage) {
 		x.publish(1, reading(1), sceneShare)
 		x.propose(&shoalpb.Proposal{Dispatch: &shoalpb.Dispatch{Due: 1, Targets: []*shoalpb.Target{{Group: 2}}}})

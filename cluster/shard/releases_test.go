@@ -96,6 +96,9 @@ func logsFor(t *testing.T, newest uint32) (logs []recordtest.Log) {
 	if newest >= stream.FormatLightQueues {
 		add(lightScenes)
 	}
+	if newest >= stream.FormatLoans {
+		add(loanScenes)
+	}
 	add(largeScenes) // last, so that TestEveryRuleMatters seldom needs them
 	return logs
 }

@@ -34,6 +34,9 @@ func TestRecordingsHaveNewFields(t *testing.T) {
 	if addFields((*shoalpb.Entry)(nil).ProtoReflect().Descriptor()); len(unused) == 0 {
 		t.Fatal("the latest release has added no field")
 	}
+	for _, field := range []protoreflect.Name{"holds", "has_old_marks"} { // only rows set them
+		delete(unused, nameOf((*shoalpb.RulesStamp)(nil).ProtoReflect().Descriptor().Fields().ByName(field)))
+	}
 	for _, machine := range []string{"shard", "directory"} {
 		t.Run(machine, func(t *testing.T) {
 			t.Chdir("../../" + machine)
