@@ -57,7 +57,7 @@ func TestQueuePolicies(t *testing.T) {
 			c.hangUp(x)
 		}
 		policies := []shoalpb.QueuePolicy{
-			shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST, shoalpb.QueuePolicy_QUEUE_POLICY_DROP_NEW, shoalpb.QueuePolicy_QUEUE_POLICY_REJECT,
+			shoalpb.QueuePolicy_QUEUE_POLICY_DEFAULT, shoalpb.QueuePolicy_QUEUE_POLICY_DROP_NEW, shoalpb.QueuePolicy_QUEUE_POLICY_REJECT,
 		}
 		for _, policy := range policies {
 			away(policy)

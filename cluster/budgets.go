@@ -29,6 +29,12 @@ func (n *Node) SetBudgets(b Budgets) {
 	n.budgetsChanged.Wake()
 }
 
+// SetAutoPolicy replaces Config.AutoPolicy.
+func (n *Node) SetAutoPolicy(auto bool) {
+	n.autoPolicy.Store(auto)
+	n.budgetsChanged.Wake()
+}
+
 // Size returns the numbers of nodes and shards, as far as this node knows them; 0 before it is in
 // a cluster.
 func (n *Node) Size() (nodes, shards int) {

@@ -99,6 +99,8 @@ type Config struct {
 	// Presence: subscribers are told when clients connect and go. A shard does what its leader is
 	// configured for, so all nodes should have the same value.
 	Presence bool
+	// AutoPolicy is shard.Limits.AutoPolicy for the shards that this node leads, until Node.SetAutoPolicy.
+	AutoPolicy bool
 	// StatusDetails is broker.Config.StatusDetails for the shards that this node leads.
 	StatusDetails bool
 	// SingleCopy is broker.Config.SingleCopy for durable sessions. As with Presence, a shard does what its

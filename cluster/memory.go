@@ -100,6 +100,7 @@ func (n *Node) shardLimits(group, format uint32) shard.Limits {
 			l.QueueMessages = shard.NoLimit
 		}
 	}
+	l.AutoPolicy = feature.Of(format).Shortages && n.autoPolicy.Load()
 	return l.Or(shard.FirstLimits)
 }
 

@@ -109,6 +109,7 @@ type Node struct {
 	awaitsRestore  atomic.Bool             // config.AwaitRestore, until the cluster has been restored
 	hasClients     atomic.Bool             // set by ServesClients
 	budgets        atomic.Pointer[Budgets] // replace the same fields of config
+	autoPolicy     atomic.Bool             // the same
 	budgetsChanged *task.Broadcast
 
 	// How the node ends (stop.go).
@@ -167,6 +168,7 @@ func newNode(c Config) *Node {
 		fatalC:         make(chan error, 1),
 	}
 	n.budgets.Store(c.budgets())
+	n.autoPolicy.Store(c.AutoPolicy)
 	n.awaitsRestore.Store(c.AwaitRestore)
 	n.replicas.Tempo.Shortest = c.CommitInterval
 	n.view = routing.New(c.NodeID, &n.replicas, routing.Config{

@@ -2916,6 +2916,26 @@ func (m *Slowdown) findUnknown() string {
 			return name
 		}
 	}
+	for _, x := range m.Stops {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *Stop) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "Stop"
+	}
+	for _, x := range m.Rules {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
 	return ""
 }
 

@@ -326,6 +326,8 @@ func (m *ForwardRequest) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalV
 
 func (m *Slowdown) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
+func (m *Stop) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
 func (m *Starved) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *ForwardReply) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }

@@ -84,7 +84,7 @@ func (x ReconfigureRequest_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ReconfigureRequest_Change.Descriptor instead.
 func (ReconfigureRequest_Change) EnumDescriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{26, 0}
+	return file_peer_proto_rawDescGZIP(), []int{27, 0}
 }
 
 type QueueRequest_Action int32
@@ -140,7 +140,7 @@ func (x QueueRequest_Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use QueueRequest_Action.Descriptor instead.
 func (QueueRequest_Action) EnumDescriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{62, 0}
+	return file_peer_proto_rawDescGZIP(), []int{63, 0}
 }
 
 // AppendRequest is one batch, already encoded: the bytes that a peer sends are
@@ -1308,7 +1308,10 @@ type Slowdown struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Subscribers []*Starved             `protobuf:"bytes,1,rep,name=subscribers,proto3" json:"subscribers,omitempty"`
 	// group is the shard that has their sessions, 0 if they are named by the node of their connections.
-	Group         uint32 `protobuf:"varint,2,opt,name=group,proto3" json:"group,omitempty"`
+	Group uint32 `protobuf:"varint,2,opt,name=group,proto3" json:"group,omitempty"`
+	// stops are those of that shard. is_cut says that it has more than fit into one message, and no room for what they let through.
+	Stops         []*Stop `protobuf:"bytes,3,rep,name=stops,proto3" json:"stops,omitempty"`
+	IsCut         bool    `protobuf:"varint,4,opt,name=is_cut,json=isCut,proto3" json:"is_cut,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1357,6 +1360,119 @@ func (x *Slowdown) GetGroup() uint32 {
 	return 0
 }
 
+func (x *Slowdown) GetStops() []*Stop {
+	if x != nil {
+		return x.Stops
+	}
+	return nil
+}
+
+func (x *Slowdown) GetIsCut() bool {
+	if x != nil {
+		return x.IsCut
+	}
+	return false
+}
+
+// Stop keeps new messages of QoS 1 and 2 away from a queue that has no room for them, and must drop none.
+type Stop struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Client string                 `protobuf:"bytes,1,opt,name=client,proto3" json:"client,omitempty"`
+	// filters fill the queue. They may be those of Shared Subscriptions.
+	Filters []string `protobuf:"bytes,2,rep,name=filters,proto3" json:"filters,omitempty"`
+	// rules say which of their topics do. The first one that matches decides, and a topic that none matches does.
+	Rules []*ReceiveRule `protobuf:"bytes,3,rep,name=rules,proto3" json:"rules,omitempty"`
+	// no_local: the client's own messages do not fill it.
+	NoLocal bool `protobuf:"varint,4,opt,name=no_local,json=noLocal,proto3" json:"no_local,omitempty"`
+	// payer, if not 0: only the publishers of this payer are stopped.
+	Payer uint64 `protobuf:"fixed64,5,opt,name=payer,proto3" json:"payer,omitempty"`
+	// is_read: its client is connected, so it may itself wait for a stopped message. Publishers with credit pass.
+	IsRead bool `protobuf:"varint,6,opt,name=is_read,json=isRead,proto3" json:"is_read,omitempty"`
+	// limit is the configuration key of the limit that is reached.
+	Limit         string `protobuf:"bytes,7,opt,name=limit,proto3" json:"limit,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Stop) Reset() {
+	*x = Stop{}
+	mi := &file_peer_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Stop) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Stop) ProtoMessage() {}
+
+func (x *Stop) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Stop.ProtoReflect.Descriptor instead.
+func (*Stop) Descriptor() ([]byte, []int) {
+	return file_peer_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *Stop) GetClient() string {
+	if x != nil {
+		return x.Client
+	}
+	return ""
+}
+
+func (x *Stop) GetFilters() []string {
+	if x != nil {
+		return x.Filters
+	}
+	return nil
+}
+
+func (x *Stop) GetRules() []*ReceiveRule {
+	if x != nil {
+		return x.Rules
+	}
+	return nil
+}
+
+func (x *Stop) GetNoLocal() bool {
+	if x != nil {
+		return x.NoLocal
+	}
+	return false
+}
+
+func (x *Stop) GetPayer() uint64 {
+	if x != nil {
+		return x.Payer
+	}
+	return 0
+}
+
+func (x *Stop) GetIsRead() bool {
+	if x != nil {
+		return x.IsRead
+	}
+	return false
+}
+
+func (x *Stop) GetLimit() string {
+	if x != nil {
+		return x.Limit
+	}
+	return ""
+}
+
 // Starved is a subscriber that waits for the cluster while its backlog grows, or one that blocks.
 type Starved struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -1372,7 +1488,7 @@ type Starved struct {
 
 func (x *Starved) Reset() {
 	*x = Starved{}
-	mi := &file_peer_proto_msgTypes[12]
+	mi := &file_peer_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1384,7 +1500,7 @@ func (x *Starved) String() string {
 func (*Starved) ProtoMessage() {}
 
 func (x *Starved) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[12]
+	mi := &file_peer_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1397,7 +1513,7 @@ func (x *Starved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Starved.ProtoReflect.Descriptor instead.
 func (*Starved) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{12}
+	return file_peer_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Starved) GetClient() string {
@@ -1441,7 +1557,7 @@ type ForwardReply struct {
 
 func (x *ForwardReply) Reset() {
 	*x = ForwardReply{}
-	mi := &file_peer_proto_msgTypes[13]
+	mi := &file_peer_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1453,7 +1569,7 @@ func (x *ForwardReply) String() string {
 func (*ForwardReply) ProtoMessage() {}
 
 func (x *ForwardReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[13]
+	mi := &file_peer_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1466,7 +1582,7 @@ func (x *ForwardReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardReply.ProtoReflect.Descriptor instead.
 func (*ForwardReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{13}
+	return file_peer_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ForwardReply) GetRefusal() Refusal {
@@ -1520,7 +1636,7 @@ type LeaseRequest struct {
 
 func (x *LeaseRequest) Reset() {
 	*x = LeaseRequest{}
-	mi := &file_peer_proto_msgTypes[14]
+	mi := &file_peer_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1532,7 +1648,7 @@ func (x *LeaseRequest) String() string {
 func (*LeaseRequest) ProtoMessage() {}
 
 func (x *LeaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[14]
+	mi := &file_peer_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1545,7 +1661,7 @@ func (x *LeaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseRequest.ProtoReflect.Descriptor instead.
 func (*LeaseRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{14}
+	return file_peer_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *LeaseRequest) GetNode() string {
@@ -1647,7 +1763,7 @@ type LeaseReply struct {
 
 func (x *LeaseReply) Reset() {
 	*x = LeaseReply{}
-	mi := &file_peer_proto_msgTypes[15]
+	mi := &file_peer_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1659,7 +1775,7 @@ func (x *LeaseReply) String() string {
 func (*LeaseReply) ProtoMessage() {}
 
 func (x *LeaseReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[15]
+	mi := &file_peer_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1672,7 +1788,7 @@ func (x *LeaseReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseReply.ProtoReflect.Descriptor instead.
 func (*LeaseReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{15}
+	return file_peer_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *LeaseReply) GetNotLeader() bool {
@@ -1780,7 +1896,7 @@ type AnnounceRequest struct {
 
 func (x *AnnounceRequest) Reset() {
 	*x = AnnounceRequest{}
-	mi := &file_peer_proto_msgTypes[16]
+	mi := &file_peer_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1792,7 +1908,7 @@ func (x *AnnounceRequest) String() string {
 func (*AnnounceRequest) ProtoMessage() {}
 
 func (x *AnnounceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[16]
+	mi := &file_peer_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1805,7 +1921,7 @@ func (x *AnnounceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceRequest.ProtoReflect.Descriptor instead.
 func (*AnnounceRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{16}
+	return file_peer_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *AnnounceRequest) GetInfo() []byte {
@@ -1885,7 +2001,7 @@ type AnnounceReply struct {
 
 func (x *AnnounceReply) Reset() {
 	*x = AnnounceReply{}
-	mi := &file_peer_proto_msgTypes[17]
+	mi := &file_peer_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1897,7 +2013,7 @@ func (x *AnnounceReply) String() string {
 func (*AnnounceReply) ProtoMessage() {}
 
 func (x *AnnounceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[17]
+	mi := &file_peer_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1910,7 +2026,7 @@ func (x *AnnounceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceReply.ProtoReflect.Descriptor instead.
 func (*AnnounceReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{17}
+	return file_peer_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *AnnounceReply) GetNotLeader() bool {
@@ -2015,7 +2131,7 @@ type RetainedRequest struct {
 
 func (x *RetainedRequest) Reset() {
 	*x = RetainedRequest{}
-	mi := &file_peer_proto_msgTypes[18]
+	mi := &file_peer_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2027,7 +2143,7 @@ func (x *RetainedRequest) String() string {
 func (*RetainedRequest) ProtoMessage() {}
 
 func (x *RetainedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[18]
+	mi := &file_peer_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2040,7 +2156,7 @@ func (x *RetainedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetainedRequest.ProtoReflect.Descriptor instead.
 func (*RetainedRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{18}
+	return file_peer_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RetainedRequest) GetGroup() uint32 {
@@ -2151,7 +2267,7 @@ type RetainedReply struct {
 
 func (x *RetainedReply) Reset() {
 	*x = RetainedReply{}
-	mi := &file_peer_proto_msgTypes[19]
+	mi := &file_peer_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2163,7 +2279,7 @@ func (x *RetainedReply) String() string {
 func (*RetainedReply) ProtoMessage() {}
 
 func (x *RetainedReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[19]
+	mi := &file_peer_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2176,7 +2292,7 @@ func (x *RetainedReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetainedReply.ProtoReflect.Descriptor instead.
 func (*RetainedReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{19}
+	return file_peer_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RetainedReply) GetNotLeader() bool {
@@ -2266,7 +2382,7 @@ type SettleRequest struct {
 
 func (x *SettleRequest) Reset() {
 	*x = SettleRequest{}
-	mi := &file_peer_proto_msgTypes[20]
+	mi := &file_peer_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2278,7 +2394,7 @@ func (x *SettleRequest) String() string {
 func (*SettleRequest) ProtoMessage() {}
 
 func (x *SettleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[20]
+	mi := &file_peer_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2291,7 +2407,7 @@ func (x *SettleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleRequest.ProtoReflect.Descriptor instead.
 func (*SettleRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{20}
+	return file_peer_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *SettleRequest) GetRegister() uint32 {
@@ -2350,7 +2466,7 @@ type SettleReply struct {
 
 func (x *SettleReply) Reset() {
 	*x = SettleReply{}
-	mi := &file_peer_proto_msgTypes[21]
+	mi := &file_peer_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2362,7 +2478,7 @@ func (x *SettleReply) String() string {
 func (*SettleReply) ProtoMessage() {}
 
 func (x *SettleReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[21]
+	mi := &file_peer_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2375,7 +2491,7 @@ func (x *SettleReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleReply.ProtoReflect.Descriptor instead.
 func (*SettleReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{21}
+	return file_peer_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *SettleReply) GetNotLeader() bool {
@@ -2417,7 +2533,7 @@ type TransferRequest struct {
 
 func (x *TransferRequest) Reset() {
 	*x = TransferRequest{}
-	mi := &file_peer_proto_msgTypes[22]
+	mi := &file_peer_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2429,7 +2545,7 @@ func (x *TransferRequest) String() string {
 func (*TransferRequest) ProtoMessage() {}
 
 func (x *TransferRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[22]
+	mi := &file_peer_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2442,7 +2558,7 @@ func (x *TransferRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferRequest.ProtoReflect.Descriptor instead.
 func (*TransferRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{22}
+	return file_peer_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *TransferRequest) GetTransfer() *Transfer {
@@ -2466,7 +2582,7 @@ type TransferReply struct {
 
 func (x *TransferReply) Reset() {
 	*x = TransferReply{}
-	mi := &file_peer_proto_msgTypes[23]
+	mi := &file_peer_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2478,7 +2594,7 @@ func (x *TransferReply) String() string {
 func (*TransferReply) ProtoMessage() {}
 
 func (x *TransferReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[23]
+	mi := &file_peer_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2491,7 +2607,7 @@ func (x *TransferReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferReply.ProtoReflect.Descriptor instead.
 func (*TransferReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{23}
+	return file_peer_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *TransferReply) GetNotLeader() bool {
@@ -2541,7 +2657,7 @@ type ArriveRequest struct {
 
 func (x *ArriveRequest) Reset() {
 	*x = ArriveRequest{}
-	mi := &file_peer_proto_msgTypes[24]
+	mi := &file_peer_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2553,7 +2669,7 @@ func (x *ArriveRequest) String() string {
 func (*ArriveRequest) ProtoMessage() {}
 
 func (x *ArriveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[24]
+	mi := &file_peer_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2566,7 +2682,7 @@ func (x *ArriveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArriveRequest.ProtoReflect.Descriptor instead.
 func (*ArriveRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{24}
+	return file_peer_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ArriveRequest) GetGroup() uint32 {
@@ -2595,7 +2711,7 @@ type ArriveReply struct {
 
 func (x *ArriveReply) Reset() {
 	*x = ArriveReply{}
-	mi := &file_peer_proto_msgTypes[25]
+	mi := &file_peer_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2607,7 +2723,7 @@ func (x *ArriveReply) String() string {
 func (*ArriveReply) ProtoMessage() {}
 
 func (x *ArriveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[25]
+	mi := &file_peer_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2620,7 +2736,7 @@ func (x *ArriveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArriveReply.ProtoReflect.Descriptor instead.
 func (*ArriveReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{25}
+	return file_peer_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ArriveReply) GetNotLeader() bool {
@@ -2656,7 +2772,7 @@ type ReconfigureRequest struct {
 
 func (x *ReconfigureRequest) Reset() {
 	*x = ReconfigureRequest{}
-	mi := &file_peer_proto_msgTypes[26]
+	mi := &file_peer_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2668,7 +2784,7 @@ func (x *ReconfigureRequest) String() string {
 func (*ReconfigureRequest) ProtoMessage() {}
 
 func (x *ReconfigureRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[26]
+	mi := &file_peer_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2681,7 +2797,7 @@ func (x *ReconfigureRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReconfigureRequest.ProtoReflect.Descriptor instead.
 func (*ReconfigureRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{26}
+	return file_peer_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ReconfigureRequest) GetGroup() uint32 {
@@ -2730,7 +2846,7 @@ type ReconfigureReply struct {
 
 func (x *ReconfigureReply) Reset() {
 	*x = ReconfigureReply{}
-	mi := &file_peer_proto_msgTypes[27]
+	mi := &file_peer_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2742,7 +2858,7 @@ func (x *ReconfigureReply) String() string {
 func (*ReconfigureReply) ProtoMessage() {}
 
 func (x *ReconfigureReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[27]
+	mi := &file_peer_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2755,7 +2871,7 @@ func (x *ReconfigureReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReconfigureReply.ProtoReflect.Descriptor instead.
 func (*ReconfigureReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{27}
+	return file_peer_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ReconfigureReply) GetNotLeader() bool {
@@ -2850,7 +2966,7 @@ type OperateRequest struct {
 
 func (x *OperateRequest) Reset() {
 	*x = OperateRequest{}
-	mi := &file_peer_proto_msgTypes[28]
+	mi := &file_peer_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2862,7 +2978,7 @@ func (x *OperateRequest) String() string {
 func (*OperateRequest) ProtoMessage() {}
 
 func (x *OperateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[28]
+	mi := &file_peer_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2875,7 +2991,7 @@ func (x *OperateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperateRequest.ProtoReflect.Descriptor instead.
 func (*OperateRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{28}
+	return file_peer_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *OperateRequest) GetCommand() string {
@@ -2943,7 +3059,7 @@ type OperateReply struct {
 
 func (x *OperateReply) Reset() {
 	*x = OperateReply{}
-	mi := &file_peer_proto_msgTypes[29]
+	mi := &file_peer_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2955,7 +3071,7 @@ func (x *OperateReply) String() string {
 func (*OperateReply) ProtoMessage() {}
 
 func (x *OperateReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[29]
+	mi := &file_peer_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2968,7 +3084,7 @@ func (x *OperateReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperateReply.ProtoReflect.Descriptor instead.
 func (*OperateReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{29}
+	return file_peer_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *OperateReply) GetNotLeader() bool {
@@ -3050,7 +3166,7 @@ type SessionsRequest struct {
 
 func (x *SessionsRequest) Reset() {
 	*x = SessionsRequest{}
-	mi := &file_peer_proto_msgTypes[30]
+	mi := &file_peer_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3062,7 +3178,7 @@ func (x *SessionsRequest) String() string {
 func (*SessionsRequest) ProtoMessage() {}
 
 func (x *SessionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[30]
+	mi := &file_peer_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3075,7 +3191,7 @@ func (x *SessionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionsRequest.ProtoReflect.Descriptor instead.
 func (*SessionsRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{30}
+	return file_peer_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *SessionsRequest) GetGroup() uint32 {
@@ -3221,14 +3337,16 @@ type SessionsReply struct {
 	Connectors []*ConnectorInfo `protobuf:"bytes,8,rep,name=connectors,proto3" json:"connectors,omitempty"`
 	Topics     *QueueTopics     `protobuf:"bytes,9,opt,name=topics,proto3" json:"topics,omitempty"`
 	// queue is absent if there is no such durable session.
-	Queue         *QueueReply `protobuf:"bytes,10,opt,name=queue,proto3" json:"queue,omitempty"`
+	Queue *QueueReply `protobuf:"bytes,10,opt,name=queue,proto3" json:"queue,omitempty"`
+	// payers has two of the users whose clients have sessions in the shard, or all if there are fewer.
+	Payers        []uint64 `protobuf:"fixed64,11,rep,packed,name=payers,proto3" json:"payers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SessionsReply) Reset() {
 	*x = SessionsReply{}
-	mi := &file_peer_proto_msgTypes[31]
+	mi := &file_peer_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3240,7 +3358,7 @@ func (x *SessionsReply) String() string {
 func (*SessionsReply) ProtoMessage() {}
 
 func (x *SessionsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[31]
+	mi := &file_peer_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3253,7 +3371,7 @@ func (x *SessionsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionsReply.ProtoReflect.Descriptor instead.
 func (*SessionsReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{31}
+	return file_peer_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SessionsReply) GetNotLeader() bool {
@@ -3326,6 +3444,13 @@ func (x *SessionsReply) GetQueue() *QueueReply {
 	return nil
 }
 
+func (x *SessionsReply) GetPayers() []uint64 {
+	if x != nil {
+		return x.Payers
+	}
+	return nil
+}
+
 // QueueTopics are the distinct topics of a part of a queue.
 type QueueTopics struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3341,7 +3466,7 @@ type QueueTopics struct {
 
 func (x *QueueTopics) Reset() {
 	*x = QueueTopics{}
-	mi := &file_peer_proto_msgTypes[32]
+	mi := &file_peer_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3353,7 +3478,7 @@ func (x *QueueTopics) String() string {
 func (*QueueTopics) ProtoMessage() {}
 
 func (x *QueueTopics) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[32]
+	mi := &file_peer_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3366,7 +3491,7 @@ func (x *QueueTopics) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueTopics.ProtoReflect.Descriptor instead.
 func (*QueueTopics) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{32}
+	return file_peer_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *QueueTopics) GetNames() []string {
@@ -3422,7 +3547,7 @@ type ConnectorInfo struct {
 
 func (x *ConnectorInfo) Reset() {
 	*x = ConnectorInfo{}
-	mi := &file_peer_proto_msgTypes[33]
+	mi := &file_peer_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3434,7 +3559,7 @@ func (x *ConnectorInfo) String() string {
 func (*ConnectorInfo) ProtoMessage() {}
 
 func (x *ConnectorInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[33]
+	mi := &file_peer_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3447,7 +3572,7 @@ func (x *ConnectorInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectorInfo.ProtoReflect.Descriptor instead.
 func (*ConnectorInfo) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{33}
+	return file_peer_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ConnectorInfo) GetSession() *SessionInfo {
@@ -3556,7 +3681,7 @@ type SessionInfo struct {
 
 func (x *SessionInfo) Reset() {
 	*x = SessionInfo{}
-	mi := &file_peer_proto_msgTypes[34]
+	mi := &file_peer_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3568,7 +3693,7 @@ func (x *SessionInfo) String() string {
 func (*SessionInfo) ProtoMessage() {}
 
 func (x *SessionInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[34]
+	mi := &file_peer_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3581,7 +3706,7 @@ func (x *SessionInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionInfo.ProtoReflect.Descriptor instead.
 func (*SessionInfo) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{34}
+	return file_peer_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *SessionInfo) GetClient() string {
@@ -3730,7 +3855,7 @@ type ClientsRequest struct {
 
 func (x *ClientsRequest) Reset() {
 	*x = ClientsRequest{}
-	mi := &file_peer_proto_msgTypes[35]
+	mi := &file_peer_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3742,7 +3867,7 @@ func (x *ClientsRequest) String() string {
 func (*ClientsRequest) ProtoMessage() {}
 
 func (x *ClientsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[35]
+	mi := &file_peer_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3755,7 +3880,7 @@ func (x *ClientsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientsRequest.ProtoReflect.Descriptor instead.
 func (*ClientsRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{35}
+	return file_peer_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ClientsRequest) GetBoot() uint64 {
@@ -3789,7 +3914,7 @@ type ClientsReply struct {
 
 func (x *ClientsReply) Reset() {
 	*x = ClientsReply{}
-	mi := &file_peer_proto_msgTypes[36]
+	mi := &file_peer_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3801,7 +3926,7 @@ func (x *ClientsReply) String() string {
 func (*ClientsReply) ProtoMessage() {}
 
 func (x *ClientsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[36]
+	mi := &file_peer_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3814,7 +3939,7 @@ func (x *ClientsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientsReply.ProtoReflect.Descriptor instead.
 func (*ClientsReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{36}
+	return file_peer_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ClientsReply) GetClients() []*ClientInfo {
@@ -3843,7 +3968,7 @@ type ClientInfo struct {
 
 func (x *ClientInfo) Reset() {
 	*x = ClientInfo{}
-	mi := &file_peer_proto_msgTypes[37]
+	mi := &file_peer_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3855,7 +3980,7 @@ func (x *ClientInfo) String() string {
 func (*ClientInfo) ProtoMessage() {}
 
 func (x *ClientInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[37]
+	mi := &file_peer_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3868,7 +3993,7 @@ func (x *ClientInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientInfo.ProtoReflect.Descriptor instead.
 func (*ClientInfo) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{37}
+	return file_peer_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ClientInfo) GetClient() string {
@@ -3933,7 +4058,7 @@ type AskRequest struct {
 
 func (x *AskRequest) Reset() {
 	*x = AskRequest{}
-	mi := &file_peer_proto_msgTypes[38]
+	mi := &file_peer_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3945,7 +4070,7 @@ func (x *AskRequest) String() string {
 func (*AskRequest) ProtoMessage() {}
 
 func (x *AskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[38]
+	mi := &file_peer_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3958,7 +4083,7 @@ func (x *AskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskRequest.ProtoReflect.Descriptor instead.
 func (*AskRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{38}
+	return file_peer_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *AskRequest) GetQuestion() string {
@@ -3984,7 +4109,7 @@ type AskReply struct {
 
 func (x *AskReply) Reset() {
 	*x = AskReply{}
-	mi := &file_peer_proto_msgTypes[39]
+	mi := &file_peer_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3996,7 +4121,7 @@ func (x *AskReply) String() string {
 func (*AskReply) ProtoMessage() {}
 
 func (x *AskReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[39]
+	mi := &file_peer_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4009,7 +4134,7 @@ func (x *AskReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskReply.ProtoReflect.Descriptor instead.
 func (*AskReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{39}
+	return file_peer_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *AskReply) GetAnswer() []byte {
@@ -4032,7 +4157,7 @@ type RegistersRequest struct {
 
 func (x *RegistersRequest) Reset() {
 	*x = RegistersRequest{}
-	mi := &file_peer_proto_msgTypes[40]
+	mi := &file_peer_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4044,7 +4169,7 @@ func (x *RegistersRequest) String() string {
 func (*RegistersRequest) ProtoMessage() {}
 
 func (x *RegistersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[40]
+	mi := &file_peer_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4057,7 +4182,7 @@ func (x *RegistersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistersRequest.ProtoReflect.Descriptor instead.
 func (*RegistersRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{40}
+	return file_peer_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *RegistersRequest) GetGroup() uint32 {
@@ -4101,7 +4226,7 @@ type RegistersReply struct {
 
 func (x *RegistersReply) Reset() {
 	*x = RegistersReply{}
-	mi := &file_peer_proto_msgTypes[41]
+	mi := &file_peer_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4113,7 +4238,7 @@ func (x *RegistersReply) String() string {
 func (*RegistersReply) ProtoMessage() {}
 
 func (x *RegistersReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[41]
+	mi := &file_peer_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4126,7 +4251,7 @@ func (x *RegistersReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistersReply.ProtoReflect.Descriptor instead.
 func (*RegistersReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{41}
+	return file_peer_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *RegistersReply) GetNotLeader() bool {
@@ -4179,7 +4304,7 @@ type RegisterInfo struct {
 
 func (x *RegisterInfo) Reset() {
 	*x = RegisterInfo{}
-	mi := &file_peer_proto_msgTypes[42]
+	mi := &file_peer_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4191,7 +4316,7 @@ func (x *RegisterInfo) String() string {
 func (*RegisterInfo) ProtoMessage() {}
 
 func (x *RegisterInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[42]
+	mi := &file_peer_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4204,7 +4329,7 @@ func (x *RegisterInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterInfo.ProtoReflect.Descriptor instead.
 func (*RegisterInfo) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{42}
+	return file_peer_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *RegisterInfo) GetTopic() string {
@@ -4253,7 +4378,7 @@ type KickRequest struct {
 
 func (x *KickRequest) Reset() {
 	*x = KickRequest{}
-	mi := &file_peer_proto_msgTypes[43]
+	mi := &file_peer_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4265,7 +4390,7 @@ func (x *KickRequest) String() string {
 func (*KickRequest) ProtoMessage() {}
 
 func (x *KickRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[43]
+	mi := &file_peer_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4278,7 +4403,7 @@ func (x *KickRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KickRequest.ProtoReflect.Descriptor instead.
 func (*KickRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{43}
+	return file_peer_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *KickRequest) GetClient() string {
@@ -4312,7 +4437,7 @@ type KickReply struct {
 
 func (x *KickReply) Reset() {
 	*x = KickReply{}
-	mi := &file_peer_proto_msgTypes[44]
+	mi := &file_peer_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4324,7 +4449,7 @@ func (x *KickReply) String() string {
 func (*KickReply) ProtoMessage() {}
 
 func (x *KickReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[44]
+	mi := &file_peer_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4337,7 +4462,7 @@ func (x *KickReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KickReply.ProtoReflect.Descriptor instead.
 func (*KickReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{44}
+	return file_peer_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *KickReply) GetFound() bool {
@@ -4362,7 +4487,7 @@ type TakeoverRequest struct {
 
 func (x *TakeoverRequest) Reset() {
 	*x = TakeoverRequest{}
-	mi := &file_peer_proto_msgTypes[45]
+	mi := &file_peer_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4374,7 +4499,7 @@ func (x *TakeoverRequest) String() string {
 func (*TakeoverRequest) ProtoMessage() {}
 
 func (x *TakeoverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[45]
+	mi := &file_peer_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4387,7 +4512,7 @@ func (x *TakeoverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeoverRequest.ProtoReflect.Descriptor instead.
 func (*TakeoverRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{45}
+	return file_peer_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *TakeoverRequest) GetClient() string {
@@ -4428,7 +4553,7 @@ type Connection struct {
 
 func (x *Connection) Reset() {
 	*x = Connection{}
-	mi := &file_peer_proto_msgTypes[46]
+	mi := &file_peer_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4440,7 +4565,7 @@ func (x *Connection) String() string {
 func (*Connection) ProtoMessage() {}
 
 func (x *Connection) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[46]
+	mi := &file_peer_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4453,7 +4578,7 @@ func (x *Connection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Connection.ProtoReflect.Descriptor instead.
 func (*Connection) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{46}
+	return file_peer_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Connection) GetClient() string {
@@ -4480,7 +4605,7 @@ type TakeoverReply struct {
 
 func (x *TakeoverReply) Reset() {
 	*x = TakeoverReply{}
-	mi := &file_peer_proto_msgTypes[47]
+	mi := &file_peer_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4492,7 +4617,7 @@ func (x *TakeoverReply) String() string {
 func (*TakeoverReply) ProtoMessage() {}
 
 func (x *TakeoverReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[47]
+	mi := &file_peer_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4505,7 +4630,7 @@ func (x *TakeoverReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeoverReply.ProtoReflect.Descriptor instead.
 func (*TakeoverReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{47}
+	return file_peer_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *TakeoverReply) GetListed() bool {
@@ -4531,7 +4656,7 @@ type AwaitRequest struct {
 
 func (x *AwaitRequest) Reset() {
 	*x = AwaitRequest{}
-	mi := &file_peer_proto_msgTypes[48]
+	mi := &file_peer_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4543,7 +4668,7 @@ func (x *AwaitRequest) String() string {
 func (*AwaitRequest) ProtoMessage() {}
 
 func (x *AwaitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[48]
+	mi := &file_peer_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4556,7 +4681,7 @@ func (x *AwaitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitRequest.ProtoReflect.Descriptor instead.
 func (*AwaitRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{48}
+	return file_peer_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *AwaitRequest) GetGroup() uint32 {
@@ -4608,7 +4733,7 @@ type AwaitQuestion struct {
 
 func (x *AwaitQuestion) Reset() {
 	*x = AwaitQuestion{}
-	mi := &file_peer_proto_msgTypes[49]
+	mi := &file_peer_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4620,7 +4745,7 @@ func (x *AwaitQuestion) String() string {
 func (*AwaitQuestion) ProtoMessage() {}
 
 func (x *AwaitQuestion) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[49]
+	mi := &file_peer_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4633,7 +4758,7 @@ func (x *AwaitQuestion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitQuestion.ProtoReflect.Descriptor instead.
 func (*AwaitQuestion) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{49}
+	return file_peer_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *AwaitQuestion) GetClient() string {
@@ -4678,7 +4803,7 @@ type AwaitReply struct {
 
 func (x *AwaitReply) Reset() {
 	*x = AwaitReply{}
-	mi := &file_peer_proto_msgTypes[50]
+	mi := &file_peer_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4690,7 +4815,7 @@ func (x *AwaitReply) String() string {
 func (*AwaitReply) ProtoMessage() {}
 
 func (x *AwaitReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[50]
+	mi := &file_peer_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4703,7 +4828,7 @@ func (x *AwaitReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitReply.ProtoReflect.Descriptor instead.
 func (*AwaitReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{50}
+	return file_peer_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *AwaitReply) GetNotLeader() bool {
@@ -4780,7 +4905,7 @@ type AwaitAnswer struct {
 
 func (x *AwaitAnswer) Reset() {
 	*x = AwaitAnswer{}
-	mi := &file_peer_proto_msgTypes[51]
+	mi := &file_peer_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4792,7 +4917,7 @@ func (x *AwaitAnswer) String() string {
 func (*AwaitAnswer) ProtoMessage() {}
 
 func (x *AwaitAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[51]
+	mi := &file_peer_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4805,7 +4930,7 @@ func (x *AwaitAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitAnswer.ProtoReflect.Descriptor instead.
 func (*AwaitAnswer) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{51}
+	return file_peer_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *AwaitAnswer) GetPlace() uint32 {
@@ -4856,7 +4981,7 @@ type HelloRequest struct {
 
 func (x *HelloRequest) Reset() {
 	*x = HelloRequest{}
-	mi := &file_peer_proto_msgTypes[52]
+	mi := &file_peer_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4868,7 +4993,7 @@ func (x *HelloRequest) String() string {
 func (*HelloRequest) ProtoMessage() {}
 
 func (x *HelloRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[52]
+	mi := &file_peer_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4881,7 +5006,7 @@ func (x *HelloRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HelloRequest.ProtoReflect.Descriptor instead.
 func (*HelloRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{52}
+	return file_peer_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *HelloRequest) GetClusterId() string {
@@ -4940,7 +5065,7 @@ type HelloReply struct {
 
 func (x *HelloReply) Reset() {
 	*x = HelloReply{}
-	mi := &file_peer_proto_msgTypes[53]
+	mi := &file_peer_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4952,7 +5077,7 @@ func (x *HelloReply) String() string {
 func (*HelloReply) ProtoMessage() {}
 
 func (x *HelloReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[53]
+	mi := &file_peer_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4965,7 +5090,7 @@ func (x *HelloReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HelloReply.ProtoReflect.Descriptor instead.
 func (*HelloReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{53}
+	return file_peer_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *HelloReply) GetNode() string {
@@ -5121,7 +5246,7 @@ type Promise struct {
 
 func (x *Promise) Reset() {
 	*x = Promise{}
-	mi := &file_peer_proto_msgTypes[54]
+	mi := &file_peer_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5133,7 +5258,7 @@ func (x *Promise) String() string {
 func (*Promise) ProtoMessage() {}
 
 func (x *Promise) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[54]
+	mi := &file_peer_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5146,7 +5271,7 @@ func (x *Promise) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Promise.ProtoReflect.Descriptor instead.
 func (*Promise) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{54}
+	return file_peer_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Promise) GetMembers() []string {
@@ -5179,7 +5304,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_peer_proto_msgTypes[55]
+	mi := &file_peer_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5191,7 +5316,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[55]
+	mi := &file_peer_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5204,7 +5329,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{55}
+	return file_peer_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *WatchRequest) GetClient() string {
@@ -5249,7 +5374,7 @@ type WatchReply struct {
 
 func (x *WatchReply) Reset() {
 	*x = WatchReply{}
-	mi := &file_peer_proto_msgTypes[56]
+	mi := &file_peer_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5261,7 +5386,7 @@ func (x *WatchReply) String() string {
 func (*WatchReply) ProtoMessage() {}
 
 func (x *WatchReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[56]
+	mi := &file_peer_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5274,7 +5399,7 @@ func (x *WatchReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchReply.ProtoReflect.Descriptor instead.
 func (*WatchReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{56}
+	return file_peer_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *WatchReply) GetEvents() []byte {
@@ -5302,7 +5427,7 @@ type HoldRequest struct {
 
 func (x *HoldRequest) Reset() {
 	*x = HoldRequest{}
-	mi := &file_peer_proto_msgTypes[57]
+	mi := &file_peer_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5314,7 +5439,7 @@ func (x *HoldRequest) String() string {
 func (*HoldRequest) ProtoMessage() {}
 
 func (x *HoldRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[57]
+	mi := &file_peer_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5327,7 +5452,7 @@ func (x *HoldRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldRequest.ProtoReflect.Descriptor instead.
 func (*HoldRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{57}
+	return file_peer_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *HoldRequest) GetGroup() uint32 {
@@ -5349,7 +5474,7 @@ type HoldReply struct {
 
 func (x *HoldReply) Reset() {
 	*x = HoldReply{}
-	mi := &file_peer_proto_msgTypes[58]
+	mi := &file_peer_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5361,7 +5486,7 @@ func (x *HoldReply) String() string {
 func (*HoldReply) ProtoMessage() {}
 
 func (x *HoldReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[58]
+	mi := &file_peer_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5374,7 +5499,7 @@ func (x *HoldReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldReply.ProtoReflect.Descriptor instead.
 func (*HoldReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{58}
+	return file_peer_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *HoldReply) GetTerm() uint64 {
@@ -5406,7 +5531,7 @@ type CopyRequest struct {
 
 func (x *CopyRequest) Reset() {
 	*x = CopyRequest{}
-	mi := &file_peer_proto_msgTypes[59]
+	mi := &file_peer_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5418,7 +5543,7 @@ func (x *CopyRequest) String() string {
 func (*CopyRequest) ProtoMessage() {}
 
 func (x *CopyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[59]
+	mi := &file_peer_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5431,7 +5556,7 @@ func (x *CopyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest.ProtoReflect.Descriptor instead.
 func (*CopyRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{59}
+	return file_peer_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *CopyRequest) GetGroup() uint32 {
@@ -5477,7 +5602,7 @@ type LoadRequest struct {
 
 func (x *LoadRequest) Reset() {
 	*x = LoadRequest{}
-	mi := &file_peer_proto_msgTypes[60]
+	mi := &file_peer_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5489,7 +5614,7 @@ func (x *LoadRequest) String() string {
 func (*LoadRequest) ProtoMessage() {}
 
 func (x *LoadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[60]
+	mi := &file_peer_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5502,7 +5627,7 @@ func (x *LoadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadRequest.ProtoReflect.Descriptor instead.
 func (*LoadRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{60}
+	return file_peer_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *LoadRequest) GetGroup() uint32 {
@@ -5548,7 +5673,7 @@ type LoadReply struct {
 
 func (x *LoadReply) Reset() {
 	*x = LoadReply{}
-	mi := &file_peer_proto_msgTypes[61]
+	mi := &file_peer_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5560,7 +5685,7 @@ func (x *LoadReply) String() string {
 func (*LoadReply) ProtoMessage() {}
 
 func (x *LoadReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[61]
+	mi := &file_peer_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5573,7 +5698,7 @@ func (x *LoadReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadReply.ProtoReflect.Descriptor instead.
 func (*LoadReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{61}
+	return file_peer_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *LoadReply) GetNotLeader() bool {
@@ -5655,7 +5780,7 @@ type QueueRequest struct {
 
 func (x *QueueRequest) Reset() {
 	*x = QueueRequest{}
-	mi := &file_peer_proto_msgTypes[62]
+	mi := &file_peer_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5667,7 +5792,7 @@ func (x *QueueRequest) String() string {
 func (*QueueRequest) ProtoMessage() {}
 
 func (x *QueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[62]
+	mi := &file_peer_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5680,7 +5805,7 @@ func (x *QueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueRequest.ProtoReflect.Descriptor instead.
 func (*QueueRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{62}
+	return file_peer_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *QueueRequest) GetAction() QueueRequest_Action {
@@ -5769,7 +5894,7 @@ type QueueReply struct {
 
 func (x *QueueReply) Reset() {
 	*x = QueueReply{}
-	mi := &file_peer_proto_msgTypes[63]
+	mi := &file_peer_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5781,7 +5906,7 @@ func (x *QueueReply) String() string {
 func (*QueueReply) ProtoMessage() {}
 
 func (x *QueueReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[63]
+	mi := &file_peer_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5794,7 +5919,7 @@ func (x *QueueReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueReply.ProtoReflect.Descriptor instead.
 func (*QueueReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{63}
+	return file_peer_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *QueueReply) GetQueued() uint64 {
@@ -5876,7 +6001,7 @@ type QueuedMessage struct {
 
 func (x *QueuedMessage) Reset() {
 	*x = QueuedMessage{}
-	mi := &file_peer_proto_msgTypes[64]
+	mi := &file_peer_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5888,7 +6013,7 @@ func (x *QueuedMessage) String() string {
 func (*QueuedMessage) ProtoMessage() {}
 
 func (x *QueuedMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[64]
+	mi := &file_peer_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5901,7 +6026,7 @@ func (x *QueuedMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueuedMessage.ProtoReflect.Descriptor instead.
 func (*QueuedMessage) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{64}
+	return file_peer_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *QueuedMessage) GetMessage() *Message {
@@ -5972,7 +6097,7 @@ type QueueRange struct {
 
 func (x *QueueRange) Reset() {
 	*x = QueueRange{}
-	mi := &file_peer_proto_msgTypes[65]
+	mi := &file_peer_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5984,7 +6109,7 @@ func (x *QueueRange) String() string {
 func (*QueueRange) ProtoMessage() {}
 
 func (x *QueueRange) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[65]
+	mi := &file_peer_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5997,7 +6122,7 @@ func (x *QueueRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueRange.ProtoReflect.Descriptor instead.
 func (*QueueRange) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{65}
+	return file_peer_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *QueueRange) GetMessages() uint64 {
@@ -6038,7 +6163,7 @@ type DiskSpace struct {
 
 func (x *DiskSpace) Reset() {
 	*x = DiskSpace{}
-	mi := &file_peer_proto_msgTypes[66]
+	mi := &file_peer_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6050,7 +6175,7 @@ func (x *DiskSpace) String() string {
 func (*DiskSpace) ProtoMessage() {}
 
 func (x *DiskSpace) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[66]
+	mi := &file_peer_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6063,7 +6188,7 @@ func (x *DiskSpace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskSpace.ProtoReflect.Descriptor instead.
 func (*DiskSpace) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{66}
+	return file_peer_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *DiskSpace) GetCapacity() uint64 {
@@ -6112,7 +6237,7 @@ type ShardSpace struct {
 
 func (x *ShardSpace) Reset() {
 	*x = ShardSpace{}
-	mi := &file_peer_proto_msgTypes[67]
+	mi := &file_peer_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6124,7 +6249,7 @@ func (x *ShardSpace) String() string {
 func (*ShardSpace) ProtoMessage() {}
 
 func (x *ShardSpace) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[67]
+	mi := &file_peer_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6137,7 +6262,7 @@ func (x *ShardSpace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardSpace.ProtoReflect.Descriptor instead.
 func (*ShardSpace) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{67}
+	return file_peer_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ShardSpace) GetGroup() uint32 {
@@ -6193,7 +6318,7 @@ type HistorySpace struct {
 
 func (x *HistorySpace) Reset() {
 	*x = HistorySpace{}
-	mi := &file_peer_proto_msgTypes[68]
+	mi := &file_peer_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6205,7 +6330,7 @@ func (x *HistorySpace) String() string {
 func (*HistorySpace) ProtoMessage() {}
 
 func (x *HistorySpace) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[68]
+	mi := &file_peer_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6218,7 +6343,7 @@ func (x *HistorySpace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistorySpace.ProtoReflect.Descriptor instead.
 func (*HistorySpace) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{68}
+	return file_peer_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *HistorySpace) GetUsed() uint64 {
@@ -6351,10 +6476,20 @@ const file_peer_proto_rawDesc = "" +
 	"\x0evolatile_picks\x18\f \x03(\v2\x15.shoal.v1.MessagePickR\rvolatilePicks\x120\n" +
 	"\tslowdowns\x18\r \x03(\v2\x12.shoal.v1.SlowdownR\tslowdowns\x12\x14\n" +
 	"\x05order\x18\x0e \x03(\rR\x05order\x12\x16\n" +
-	"\x06origin\x18\x0f \x01(\x04R\x06origin\"U\n" +
+	"\x06origin\x18\x0f \x01(\x04R\x06origin\"\x92\x01\n" +
 	"\bSlowdown\x123\n" +
 	"\vsubscribers\x18\x01 \x03(\v2\x11.shoal.v1.StarvedR\vsubscribers\x12\x14\n" +
-	"\x05group\x18\x02 \x01(\rR\x05group\"i\n" +
+	"\x05group\x18\x02 \x01(\rR\x05group\x12$\n" +
+	"\x05stops\x18\x03 \x03(\v2\x0e.shoal.v1.StopR\x05stops\x12\x15\n" +
+	"\x06is_cut\x18\x04 \x01(\bR\x05isCut\"\xc5\x01\n" +
+	"\x04Stop\x12\x16\n" +
+	"\x06client\x18\x01 \x01(\tR\x06client\x12\x18\n" +
+	"\afilters\x18\x02 \x03(\tR\afilters\x12+\n" +
+	"\x05rules\x18\x03 \x03(\v2\x15.shoal.v1.ReceiveRuleR\x05rules\x12\x19\n" +
+	"\bno_local\x18\x04 \x01(\bR\anoLocal\x12\x14\n" +
+	"\x05payer\x18\x05 \x01(\x06R\x05payer\x12\x17\n" +
+	"\ais_read\x18\x06 \x01(\bR\x06isRead\x12\x14\n" +
+	"\x05limit\x18\a \x01(\tR\x05limit\"i\n" +
 	"\aStarved\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x18\n" +
 	"\afilters\x18\x02 \x03(\tR\afilters\x12\x14\n" +
@@ -6534,7 +6669,7 @@ const file_peer_proto_rawDesc = "" +
 	"\ftopics_after\x18\x10 \x01(\x04H\x00R\vtopicsAfter\x88\x01\x01\x12,\n" +
 	"\x05queue\x18\x11 \x01(\v2\x16.shoal.v1.QueueRequestR\x05queue\x12\x14\n" +
 	"\x05notes\x18\x12 \x01(\bR\x05notesB\x0f\n" +
-	"\r_topics_after\"\xf5\x02\n" +
+	"\r_topics_after\"\x8d\x03\n" +
 	"\rSessionsReply\x12\x1d\n" +
 	"\n" +
 	"not_leader\x18\x01 \x01(\bR\tnotLeader\x12\x16\n" +
@@ -6549,7 +6684,8 @@ const file_peer_proto_rawDesc = "" +
 	"connectors\x12-\n" +
 	"\x06topics\x18\t \x01(\v2\x15.shoal.v1.QueueTopicsR\x06topics\x12*\n" +
 	"\x05queue\x18\n" +
-	" \x01(\v2\x14.shoal.v1.QueueReplyR\x05queueB\t\n" +
+	" \x01(\v2\x14.shoal.v1.QueueReplyR\x05queue\x12\x16\n" +
+	"\x06payers\x18\v \x03(\x06R\x06payersB\t\n" +
 	"\a_queued\"e\n" +
 	"\vQueueTopics\x12\x14\n" +
 	"\x05names\x18\x01 \x03(\tR\x05names\x12\x12\n" +
@@ -6814,7 +6950,7 @@ func file_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 69)
+var file_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 70)
 var file_peer_proto_goTypes = []any{
 	(ReconfigureRequest_Change)(0), // 0: shoal.v1.ReconfigureRequest.Change
 	(QueueRequest_Action)(0),       // 1: shoal.v1.QueueRequest.Action
@@ -6830,141 +6966,145 @@ var file_peer_proto_goTypes = []any{
 	(*Notice)(nil),                 // 11: shoal.v1.Notice
 	(*ForwardRequest)(nil),         // 12: shoal.v1.ForwardRequest
 	(*Slowdown)(nil),               // 13: shoal.v1.Slowdown
-	(*Starved)(nil),                // 14: shoal.v1.Starved
-	(*ForwardReply)(nil),           // 15: shoal.v1.ForwardReply
-	(*LeaseRequest)(nil),           // 16: shoal.v1.LeaseRequest
-	(*LeaseReply)(nil),             // 17: shoal.v1.LeaseReply
-	(*AnnounceRequest)(nil),        // 18: shoal.v1.AnnounceRequest
-	(*AnnounceReply)(nil),          // 19: shoal.v1.AnnounceReply
-	(*RetainedRequest)(nil),        // 20: shoal.v1.RetainedRequest
-	(*RetainedReply)(nil),          // 21: shoal.v1.RetainedReply
-	(*SettleRequest)(nil),          // 22: shoal.v1.SettleRequest
-	(*SettleReply)(nil),            // 23: shoal.v1.SettleReply
-	(*TransferRequest)(nil),        // 24: shoal.v1.TransferRequest
-	(*TransferReply)(nil),          // 25: shoal.v1.TransferReply
-	(*ArriveRequest)(nil),          // 26: shoal.v1.ArriveRequest
-	(*ArriveReply)(nil),            // 27: shoal.v1.ArriveReply
-	(*ReconfigureRequest)(nil),     // 28: shoal.v1.ReconfigureRequest
-	(*ReconfigureReply)(nil),       // 29: shoal.v1.ReconfigureReply
-	(*OperateRequest)(nil),         // 30: shoal.v1.OperateRequest
-	(*OperateReply)(nil),           // 31: shoal.v1.OperateReply
-	(*SessionsRequest)(nil),        // 32: shoal.v1.SessionsRequest
-	(*SessionsReply)(nil),          // 33: shoal.v1.SessionsReply
-	(*QueueTopics)(nil),            // 34: shoal.v1.QueueTopics
-	(*ConnectorInfo)(nil),          // 35: shoal.v1.ConnectorInfo
-	(*SessionInfo)(nil),            // 36: shoal.v1.SessionInfo
-	(*ClientsRequest)(nil),         // 37: shoal.v1.ClientsRequest
-	(*ClientsReply)(nil),           // 38: shoal.v1.ClientsReply
-	(*ClientInfo)(nil),             // 39: shoal.v1.ClientInfo
-	(*AskRequest)(nil),             // 40: shoal.v1.AskRequest
-	(*AskReply)(nil),               // 41: shoal.v1.AskReply
-	(*RegistersRequest)(nil),       // 42: shoal.v1.RegistersRequest
-	(*RegistersReply)(nil),         // 43: shoal.v1.RegistersReply
-	(*RegisterInfo)(nil),           // 44: shoal.v1.RegisterInfo
-	(*KickRequest)(nil),            // 45: shoal.v1.KickRequest
-	(*KickReply)(nil),              // 46: shoal.v1.KickReply
-	(*TakeoverRequest)(nil),        // 47: shoal.v1.TakeoverRequest
-	(*Connection)(nil),             // 48: shoal.v1.Connection
-	(*TakeoverReply)(nil),          // 49: shoal.v1.TakeoverReply
-	(*AwaitRequest)(nil),           // 50: shoal.v1.AwaitRequest
-	(*AwaitQuestion)(nil),          // 51: shoal.v1.AwaitQuestion
-	(*AwaitReply)(nil),             // 52: shoal.v1.AwaitReply
-	(*AwaitAnswer)(nil),            // 53: shoal.v1.AwaitAnswer
-	(*HelloRequest)(nil),           // 54: shoal.v1.HelloRequest
-	(*HelloReply)(nil),             // 55: shoal.v1.HelloReply
-	(*Promise)(nil),                // 56: shoal.v1.Promise
-	(*WatchRequest)(nil),           // 57: shoal.v1.WatchRequest
-	(*WatchReply)(nil),             // 58: shoal.v1.WatchReply
-	(*HoldRequest)(nil),            // 59: shoal.v1.HoldRequest
-	(*HoldReply)(nil),              // 60: shoal.v1.HoldReply
-	(*CopyRequest)(nil),            // 61: shoal.v1.CopyRequest
-	(*LoadRequest)(nil),            // 62: shoal.v1.LoadRequest
-	(*LoadReply)(nil),              // 63: shoal.v1.LoadReply
-	(*QueueRequest)(nil),           // 64: shoal.v1.QueueRequest
-	(*QueueReply)(nil),             // 65: shoal.v1.QueueReply
-	(*QueuedMessage)(nil),          // 66: shoal.v1.QueuedMessage
-	(*QueueRange)(nil),             // 67: shoal.v1.QueueRange
-	(*DiskSpace)(nil),              // 68: shoal.v1.DiskSpace
-	(*ShardSpace)(nil),             // 69: shoal.v1.ShardSpace
-	(*HistorySpace)(nil),           // 70: shoal.v1.HistorySpace
-	(*BatchAnswer)(nil),            // 71: shoal.v1.BatchAnswer
-	(*Message)(nil),                // 72: shoal.v1.Message
-	(*Pick)(nil),                   // 73: shoal.v1.Pick
-	(Refusal)(0),                   // 74: shoal.v1.Refusal
-	(*Transfer)(nil),               // 75: shoal.v1.Transfer
-	(*SetBan)(nil),                 // 76: shoal.v1.SetBan
-	(*ChangeUsers)(nil),            // 77: shoal.v1.ChangeUsers
-	(*ConnectorState)(nil),         // 78: shoal.v1.ConnectorState
-	(*ConnectorEntry)(nil),         // 79: shoal.v1.ConnectorEntry
-	(*QueueLimits)(nil),            // 80: shoal.v1.QueueLimits
-	(*Subscription)(nil),           // 81: shoal.v1.Subscription
-	(*HistoryUnread)(nil),          // 82: shoal.v1.HistoryUnread
-	(*Owner)(nil),                  // 83: shoal.v1.Owner
-	(*HistoryReaders)(nil),         // 84: shoal.v1.HistoryReaders
-	(*GiveUp)(nil),                 // 85: shoal.v1.GiveUp
+	(*Stop)(nil),                   // 14: shoal.v1.Stop
+	(*Starved)(nil),                // 15: shoal.v1.Starved
+	(*ForwardReply)(nil),           // 16: shoal.v1.ForwardReply
+	(*LeaseRequest)(nil),           // 17: shoal.v1.LeaseRequest
+	(*LeaseReply)(nil),             // 18: shoal.v1.LeaseReply
+	(*AnnounceRequest)(nil),        // 19: shoal.v1.AnnounceRequest
+	(*AnnounceReply)(nil),          // 20: shoal.v1.AnnounceReply
+	(*RetainedRequest)(nil),        // 21: shoal.v1.RetainedRequest
+	(*RetainedReply)(nil),          // 22: shoal.v1.RetainedReply
+	(*SettleRequest)(nil),          // 23: shoal.v1.SettleRequest
+	(*SettleReply)(nil),            // 24: shoal.v1.SettleReply
+	(*TransferRequest)(nil),        // 25: shoal.v1.TransferRequest
+	(*TransferReply)(nil),          // 26: shoal.v1.TransferReply
+	(*ArriveRequest)(nil),          // 27: shoal.v1.ArriveRequest
+	(*ArriveReply)(nil),            // 28: shoal.v1.ArriveReply
+	(*ReconfigureRequest)(nil),     // 29: shoal.v1.ReconfigureRequest
+	(*ReconfigureReply)(nil),       // 30: shoal.v1.ReconfigureReply
+	(*OperateRequest)(nil),         // 31: shoal.v1.OperateRequest
+	(*OperateReply)(nil),           // 32: shoal.v1.OperateReply
+	(*SessionsRequest)(nil),        // 33: shoal.v1.SessionsRequest
+	(*SessionsReply)(nil),          // 34: shoal.v1.SessionsReply
+	(*QueueTopics)(nil),            // 35: shoal.v1.QueueTopics
+	(*ConnectorInfo)(nil),          // 36: shoal.v1.ConnectorInfo
+	(*SessionInfo)(nil),            // 37: shoal.v1.SessionInfo
+	(*ClientsRequest)(nil),         // 38: shoal.v1.ClientsRequest
+	(*ClientsReply)(nil),           // 39: shoal.v1.ClientsReply
+	(*ClientInfo)(nil),             // 40: shoal.v1.ClientInfo
+	(*AskRequest)(nil),             // 41: shoal.v1.AskRequest
+	(*AskReply)(nil),               // 42: shoal.v1.AskReply
+	(*RegistersRequest)(nil),       // 43: shoal.v1.RegistersRequest
+	(*RegistersReply)(nil),         // 44: shoal.v1.RegistersReply
+	(*RegisterInfo)(nil),           // 45: shoal.v1.RegisterInfo
+	(*KickRequest)(nil),            // 46: shoal.v1.KickRequest
+	(*KickReply)(nil),              // 47: shoal.v1.KickReply
+	(*TakeoverRequest)(nil),        // 48: shoal.v1.TakeoverRequest
+	(*Connection)(nil),             // 49: shoal.v1.Connection
+	(*TakeoverReply)(nil),          // 50: shoal.v1.TakeoverReply
+	(*AwaitRequest)(nil),           // 51: shoal.v1.AwaitRequest
+	(*AwaitQuestion)(nil),          // 52: shoal.v1.AwaitQuestion
+	(*AwaitReply)(nil),             // 53: shoal.v1.AwaitReply
+	(*AwaitAnswer)(nil),            // 54: shoal.v1.AwaitAnswer
+	(*HelloRequest)(nil),           // 55: shoal.v1.HelloRequest
+	(*HelloReply)(nil),             // 56: shoal.v1.HelloReply
+	(*Promise)(nil),                // 57: shoal.v1.Promise
+	(*WatchRequest)(nil),           // 58: shoal.v1.WatchRequest
+	(*WatchReply)(nil),             // 59: shoal.v1.WatchReply
+	(*HoldRequest)(nil),            // 60: shoal.v1.HoldRequest
+	(*HoldReply)(nil),              // 61: shoal.v1.HoldReply
+	(*CopyRequest)(nil),            // 62: shoal.v1.CopyRequest
+	(*LoadRequest)(nil),            // 63: shoal.v1.LoadRequest
+	(*LoadReply)(nil),              // 64: shoal.v1.LoadReply
+	(*QueueRequest)(nil),           // 65: shoal.v1.QueueRequest
+	(*QueueReply)(nil),             // 66: shoal.v1.QueueReply
+	(*QueuedMessage)(nil),          // 67: shoal.v1.QueuedMessage
+	(*QueueRange)(nil),             // 68: shoal.v1.QueueRange
+	(*DiskSpace)(nil),              // 69: shoal.v1.DiskSpace
+	(*ShardSpace)(nil),             // 70: shoal.v1.ShardSpace
+	(*HistorySpace)(nil),           // 71: shoal.v1.HistorySpace
+	(*BatchAnswer)(nil),            // 72: shoal.v1.BatchAnswer
+	(*Message)(nil),                // 73: shoal.v1.Message
+	(*Pick)(nil),                   // 74: shoal.v1.Pick
+	(*ReceiveRule)(nil),            // 75: shoal.v1.ReceiveRule
+	(Refusal)(0),                   // 76: shoal.v1.Refusal
+	(*Transfer)(nil),               // 77: shoal.v1.Transfer
+	(*SetBan)(nil),                 // 78: shoal.v1.SetBan
+	(*ChangeUsers)(nil),            // 79: shoal.v1.ChangeUsers
+	(*ConnectorState)(nil),         // 80: shoal.v1.ConnectorState
+	(*ConnectorEntry)(nil),         // 81: shoal.v1.ConnectorEntry
+	(*QueueLimits)(nil),            // 82: shoal.v1.QueueLimits
+	(*Subscription)(nil),           // 83: shoal.v1.Subscription
+	(*HistoryUnread)(nil),          // 84: shoal.v1.HistoryUnread
+	(*Owner)(nil),                  // 85: shoal.v1.Owner
+	(*HistoryReaders)(nil),         // 86: shoal.v1.HistoryReaders
+	(*GiveUp)(nil),                 // 87: shoal.v1.GiveUp
 }
 var file_peer_proto_depIdxs = []int32{
-	71, // 0: shoal.v1.AppendReply.answer:type_name -> shoal.v1.BatchAnswer
+	72, // 0: shoal.v1.AppendReply.answer:type_name -> shoal.v1.BatchAnswer
 	6,  // 1: shoal.v1.FeedRequest.fetches:type_name -> shoal.v1.Fetch
-	72, // 2: shoal.v1.FeedRequest.volatiles:type_name -> shoal.v1.Message
+	73, // 2: shoal.v1.FeedRequest.volatiles:type_name -> shoal.v1.Message
 	5,  // 3: shoal.v1.FeedRequest.picks:type_name -> shoal.v1.MessagePick
-	73, // 4: shoal.v1.MessagePick.pick:type_name -> shoal.v1.Pick
+	74, // 4: shoal.v1.MessagePick.pick:type_name -> shoal.v1.Pick
 	8,  // 5: shoal.v1.FeedReply.sessions:type_name -> shoal.v1.FeedEntries
 	11, // 6: shoal.v1.FeedReply.notices:type_name -> shoal.v1.Notice
 	9,  // 7: shoal.v1.FeedEntries.entries:type_name -> shoal.v1.FeedEntry
-	72, // 8: shoal.v1.FeedEntry.message:type_name -> shoal.v1.Message
+	73, // 8: shoal.v1.FeedEntry.message:type_name -> shoal.v1.Message
 	10, // 9: shoal.v1.FeedEntry.backlog:type_name -> shoal.v1.Backlog
-	72, // 10: shoal.v1.ForwardRequest.messages:type_name -> shoal.v1.Message
-	72, // 11: shoal.v1.ForwardRequest.volatiles:type_name -> shoal.v1.Message
+	73, // 10: shoal.v1.ForwardRequest.messages:type_name -> shoal.v1.Message
+	73, // 11: shoal.v1.ForwardRequest.volatiles:type_name -> shoal.v1.Message
 	5,  // 12: shoal.v1.ForwardRequest.picks:type_name -> shoal.v1.MessagePick
 	5,  // 13: shoal.v1.ForwardRequest.volatile_picks:type_name -> shoal.v1.MessagePick
 	13, // 14: shoal.v1.ForwardRequest.slowdowns:type_name -> shoal.v1.Slowdown
-	14, // 15: shoal.v1.Slowdown.subscribers:type_name -> shoal.v1.Starved
-	74, // 16: shoal.v1.ForwardReply.refusal:type_name -> shoal.v1.Refusal
-	72, // 17: shoal.v1.RetainedReply.messages:type_name -> shoal.v1.Message
-	75, // 18: shoal.v1.TransferRequest.transfer:type_name -> shoal.v1.Transfer
-	0,  // 19: shoal.v1.ReconfigureRequest.change:type_name -> shoal.v1.ReconfigureRequest.Change
-	76, // 20: shoal.v1.OperateRequest.set_ban:type_name -> shoal.v1.SetBan
-	77, // 21: shoal.v1.OperateRequest.users:type_name -> shoal.v1.ChangeUsers
-	64, // 22: shoal.v1.SessionsRequest.queue:type_name -> shoal.v1.QueueRequest
-	36, // 23: shoal.v1.SessionsReply.sessions:type_name -> shoal.v1.SessionInfo
-	35, // 24: shoal.v1.SessionsReply.connectors:type_name -> shoal.v1.ConnectorInfo
-	34, // 25: shoal.v1.SessionsReply.topics:type_name -> shoal.v1.QueueTopics
-	65, // 26: shoal.v1.SessionsReply.queue:type_name -> shoal.v1.QueueReply
-	36, // 27: shoal.v1.ConnectorInfo.session:type_name -> shoal.v1.SessionInfo
-	78, // 28: shoal.v1.ConnectorInfo.state:type_name -> shoal.v1.ConnectorState
-	79, // 29: shoal.v1.ConnectorInfo.entries:type_name -> shoal.v1.ConnectorEntry
-	80, // 30: shoal.v1.SessionInfo.limits:type_name -> shoal.v1.QueueLimits
-	81, // 31: shoal.v1.SessionInfo.list:type_name -> shoal.v1.Subscription
-	82, // 32: shoal.v1.SessionInfo.unread:type_name -> shoal.v1.HistoryUnread
-	48, // 33: shoal.v1.ClientsRequest.list:type_name -> shoal.v1.Connection
-	39, // 34: shoal.v1.ClientsReply.clients:type_name -> shoal.v1.ClientInfo
-	81, // 35: shoal.v1.ClientInfo.subscriptions:type_name -> shoal.v1.Subscription
-	44, // 36: shoal.v1.RegistersReply.registers:type_name -> shoal.v1.RegisterInfo
-	48, // 37: shoal.v1.TakeoverRequest.list:type_name -> shoal.v1.Connection
-	51, // 38: shoal.v1.AwaitRequest.list:type_name -> shoal.v1.AwaitQuestion
-	83, // 39: shoal.v1.AwaitReply.former:type_name -> shoal.v1.Owner
-	53, // 40: shoal.v1.AwaitReply.answers:type_name -> shoal.v1.AwaitAnswer
-	83, // 41: shoal.v1.AwaitAnswer.former:type_name -> shoal.v1.Owner
-	56, // 42: shoal.v1.HelloRequest.promise:type_name -> shoal.v1.Promise
-	56, // 43: shoal.v1.HelloReply.promise:type_name -> shoal.v1.Promise
-	68, // 44: shoal.v1.HelloReply.space:type_name -> shoal.v1.DiskSpace
-	84, // 45: shoal.v1.HoldReply.readers:type_name -> shoal.v1.HistoryReaders
-	84, // 46: shoal.v1.CopyRequest.readers:type_name -> shoal.v1.HistoryReaders
-	1,  // 47: shoal.v1.QueueRequest.action:type_name -> shoal.v1.QueueRequest.Action
-	85, // 48: shoal.v1.QueueRequest.oldest:type_name -> shoal.v1.GiveUp
-	66, // 49: shoal.v1.QueueReply.messages:type_name -> shoal.v1.QueuedMessage
-	67, // 50: shoal.v1.QueueReply.removed:type_name -> shoal.v1.QueueRange
-	67, // 51: shoal.v1.QueueReply.missing:type_name -> shoal.v1.QueueRange
-	85, // 52: shoal.v1.QueueReply.oldest:type_name -> shoal.v1.GiveUp
-	72, // 53: shoal.v1.QueuedMessage.message:type_name -> shoal.v1.Message
-	69, // 54: shoal.v1.DiskSpace.shards:type_name -> shoal.v1.ShardSpace
-	70, // 55: shoal.v1.ShardSpace.histories:type_name -> shoal.v1.HistorySpace
-	56, // [56:56] is the sub-list for method output_type
-	56, // [56:56] is the sub-list for method input_type
-	56, // [56:56] is the sub-list for extension type_name
-	56, // [56:56] is the sub-list for extension extendee
-	0,  // [0:56] is the sub-list for field type_name
+	15, // 15: shoal.v1.Slowdown.subscribers:type_name -> shoal.v1.Starved
+	14, // 16: shoal.v1.Slowdown.stops:type_name -> shoal.v1.Stop
+	75, // 17: shoal.v1.Stop.rules:type_name -> shoal.v1.ReceiveRule
+	76, // 18: shoal.v1.ForwardReply.refusal:type_name -> shoal.v1.Refusal
+	73, // 19: shoal.v1.RetainedReply.messages:type_name -> shoal.v1.Message
+	77, // 20: shoal.v1.TransferRequest.transfer:type_name -> shoal.v1.Transfer
+	0,  // 21: shoal.v1.ReconfigureRequest.change:type_name -> shoal.v1.ReconfigureRequest.Change
+	78, // 22: shoal.v1.OperateRequest.set_ban:type_name -> shoal.v1.SetBan
+	79, // 23: shoal.v1.OperateRequest.users:type_name -> shoal.v1.ChangeUsers
+	65, // 24: shoal.v1.SessionsRequest.queue:type_name -> shoal.v1.QueueRequest
+	37, // 25: shoal.v1.SessionsReply.sessions:type_name -> shoal.v1.SessionInfo
+	36, // 26: shoal.v1.SessionsReply.connectors:type_name -> shoal.v1.ConnectorInfo
+	35, // 27: shoal.v1.SessionsReply.topics:type_name -> shoal.v1.QueueTopics
+	66, // 28: shoal.v1.SessionsReply.queue:type_name -> shoal.v1.QueueReply
+	37, // 29: shoal.v1.ConnectorInfo.session:type_name -> shoal.v1.SessionInfo
+	80, // 30: shoal.v1.ConnectorInfo.state:type_name -> shoal.v1.ConnectorState
+	81, // 31: shoal.v1.ConnectorInfo.entries:type_name -> shoal.v1.ConnectorEntry
+	82, // 32: shoal.v1.SessionInfo.limits:type_name -> shoal.v1.QueueLimits
+	83, // 33: shoal.v1.SessionInfo.list:type_name -> shoal.v1.Subscription
+	84, // 34: shoal.v1.SessionInfo.unread:type_name -> shoal.v1.HistoryUnread
+	49, // 35: shoal.v1.ClientsRequest.list:type_name -> shoal.v1.Connection
+	40, // 36: shoal.v1.ClientsReply.clients:type_name -> shoal.v1.ClientInfo
+	83, // 37: shoal.v1.ClientInfo.subscriptions:type_name -> shoal.v1.Subscription
+	45, // 38: shoal.v1.RegistersReply.registers:type_name -> shoal.v1.RegisterInfo
+	49, // 39: shoal.v1.TakeoverRequest.list:type_name -> shoal.v1.Connection
+	52, // 40: shoal.v1.AwaitRequest.list:type_name -> shoal.v1.AwaitQuestion
+	85, // 41: shoal.v1.AwaitReply.former:type_name -> shoal.v1.Owner
+	54, // 42: shoal.v1.AwaitReply.answers:type_name -> shoal.v1.AwaitAnswer
+	85, // 43: shoal.v1.AwaitAnswer.former:type_name -> shoal.v1.Owner
+	57, // 44: shoal.v1.HelloRequest.promise:type_name -> shoal.v1.Promise
+	57, // 45: shoal.v1.HelloReply.promise:type_name -> shoal.v1.Promise
+	69, // 46: shoal.v1.HelloReply.space:type_name -> shoal.v1.DiskSpace
+	86, // 47: shoal.v1.HoldReply.readers:type_name -> shoal.v1.HistoryReaders
+	86, // 48: shoal.v1.CopyRequest.readers:type_name -> shoal.v1.HistoryReaders
+	1,  // 49: shoal.v1.QueueRequest.action:type_name -> shoal.v1.QueueRequest.Action
+	87, // 50: shoal.v1.QueueRequest.oldest:type_name -> shoal.v1.GiveUp
+	67, // 51: shoal.v1.QueueReply.messages:type_name -> shoal.v1.QueuedMessage
+	68, // 52: shoal.v1.QueueReply.removed:type_name -> shoal.v1.QueueRange
+	68, // 53: shoal.v1.QueueReply.missing:type_name -> shoal.v1.QueueRange
+	87, // 54: shoal.v1.QueueReply.oldest:type_name -> shoal.v1.GiveUp
+	73, // 55: shoal.v1.QueuedMessage.message:type_name -> shoal.v1.Message
+	70, // 56: shoal.v1.DiskSpace.shards:type_name -> shoal.v1.ShardSpace
+	71, // 57: shoal.v1.ShardSpace.histories:type_name -> shoal.v1.HistorySpace
+	58, // [58:58] is the sub-list for method output_type
+	58, // [58:58] is the sub-list for method input_type
+	58, // [58:58] is the sub-list for extension type_name
+	58, // [58:58] is the sub-list for extension extendee
+	0,  // [0:58] is the sub-list for field type_name
 }
 
 func init() { file_peer_proto_init() }
@@ -6977,18 +7117,18 @@ func file_peer_proto_init() {
 	file_message_proto_init()
 	file_stream_proto_init()
 	file_users_proto_init()
-	file_peer_proto_msgTypes[30].OneofWrappers = []any{}
 	file_peer_proto_msgTypes[31].OneofWrappers = []any{}
-	file_peer_proto_msgTypes[34].OneofWrappers = []any{}
-	file_peer_proto_msgTypes[42].OneofWrappers = []any{}
-	file_peer_proto_msgTypes[66].OneofWrappers = []any{}
+	file_peer_proto_msgTypes[32].OneofWrappers = []any{}
+	file_peer_proto_msgTypes[35].OneofWrappers = []any{}
+	file_peer_proto_msgTypes[43].OneofWrappers = []any{}
+	file_peer_proto_msgTypes[67].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_peer_proto_rawDesc), len(file_peer_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   69,
+			NumMessages:   70,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

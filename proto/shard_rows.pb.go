@@ -87,9 +87,13 @@ type ShardMeta struct {
 	// abandoned is of format 16.
 	Abandoned []*AbandonedReader `protobuf:"bytes,71,rep,name=abandoned,proto3" json:"abandoned,omitempty"`
 	// rules_version, of format 18, is the last RulesStamp.version that a leader has proposed.
-	RulesVersion  uint64 `protobuf:"fixed64,73,opt,name=rules_version,json=rulesVersion,proto3" json:"rules_version,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	RulesVersion uint64 `protobuf:"fixed64,73,opt,name=rules_version,json=rulesVersion,proto3" json:"rules_version,omitempty"`
+	// auto_since_ms, of format 19, is the clock at which the shard got ShardLimits.auto_policy; 0 if its queues were empty.
+	AutoSinceMs uint64 `protobuf:"varint,74,opt,name=auto_since_ms,json=autoSinceMs,proto3" json:"auto_since_ms,omitempty"`
+	// refuses_until_ms, of format 19: until then the shard answers CODE_NO_ROOM, even if it has a little room again.
+	RefusesUntilMs uint64 `protobuf:"varint,75,opt,name=refuses_until_ms,json=refusesUntilMs,proto3" json:"refuses_until_ms,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ShardMeta) Reset() {
@@ -342,6 +346,20 @@ func (x *ShardMeta) GetAbandoned() []*AbandonedReader {
 func (x *ShardMeta) GetRulesVersion() uint64 {
 	if x != nil {
 		return x.RulesVersion
+	}
+	return 0
+}
+
+func (x *ShardMeta) GetAutoSinceMs() uint64 {
+	if x != nil {
+		return x.AutoSinceMs
+	}
+	return 0
+}
+
+func (x *ShardMeta) GetRefusesUntilMs() uint64 {
+	if x != nil {
+		return x.RefusesUntilMs
 	}
 	return 0
 }
@@ -2607,7 +2625,7 @@ var File_shard_rows_proto protoreflect.FileDescriptor
 const file_shard_rows_proto_rawDesc = "" +
 	"\n" +
 	"\x10shard_rows.proto\x12\bshoal.v1\x1a\rhistory.proto\x1a\rmessage.proto\x1a\n" +
-	"room.proto\x1a\fstream.proto\"\xd5\b\n" +
+	"room.proto\x1a\fstream.proto\"\xa3\t\n" +
 	"\tShardMeta\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\rR\x05group\x12\x18\n" +
@@ -2644,7 +2662,9 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\x04room\x18\x1c \x01(\v2\x0e.shoal.v1.RoomR\x04room\x12C\n" +
 	"\x11removed_histories\x18F \x03(\v2\x16.shoal.v1.HistoryStateR\x10removedHistories\x127\n" +
 	"\tabandoned\x18G \x03(\v2\x19.shoal.v1.AbandonedReaderR\tabandoned\x12#\n" +
-	"\rrules_version\x18I \x01(\x06R\frulesVersion\"V\n" +
+	"\rrules_version\x18I \x01(\x06R\frulesVersion\x12\"\n" +
+	"\rauto_since_ms\x18J \x01(\x04R\vautoSinceMs\x12(\n" +
+	"\x10refuses_until_ms\x18K \x01(\x04R\x0erefusesUntilMs\"V\n" +
 	"\aLossRow\x12\x17\n" +
 	"\awall_ms\x18\x01 \x01(\x04R\x06wallMs\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x1a\n" +

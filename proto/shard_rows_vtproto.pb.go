@@ -49,6 +49,20 @@ func (m *ShardMeta) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.RefusesUntilMs != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.RefusesUntilMs))
+		i--
+		dAtA[i] = 0x4
+		i--
+		dAtA[i] = 0xd8
+	}
+	if m.AutoSinceMs != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.AutoSinceMs))
+		i--
+		dAtA[i] = 0x4
+		i--
+		dAtA[i] = 0xd0
+	}
 	if m.RulesVersion != 0 {
 		i -= 8
 		binary.LittleEndian.PutUint64(dAtA[i:], uint64(m.RulesVersion))
@@ -2366,6 +2380,12 @@ func (m *ShardMeta) SizeVT() (n int) {
 	if m.RulesVersion != 0 {
 		n += 10
 	}
+	if m.AutoSinceMs != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.AutoSinceMs))
+	}
+	if m.RefusesUntilMs != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.RefusesUntilMs))
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -3980,6 +4000,44 @@ func (m *ShardMeta) UnmarshalVT(dAtA []byte) error {
 			}
 			m.RulesVersion = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
 			iNdEx += 8
+		case 74:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field AutoSinceMs", wireType)
+			}
+			m.AutoSinceMs = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.AutoSinceMs |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 75:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field RefusesUntilMs", wireType)
+			}
+			m.RefusesUntilMs = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.RefusesUntilMs |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

@@ -23,33 +23,48 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// QueuePolicy says what is lost when a queue is full.
+// QueuePolicy says what happens when a queue is full. Formats before 19 have QUEUE_POLICY_DEFAULT
+// in place of the values that they lack.
 type QueuePolicy int32
 
 const (
-	// the oldest entry that was never sent goes; if all were, the new message.
-	QueuePolicy_QUEUE_POLICY_DROP_OLDEST QueuePolicy = 0
+	// QUEUE_POLICY_AUTO if the shard has ShardLimits.auto_policy, else QUEUE_POLICY_DROP_OLDEST.
+	QueuePolicy_QUEUE_POLICY_DEFAULT QueuePolicy = 0
 	// the new message is not taken.
 	QueuePolicy_QUEUE_POLICY_DROP_NEW QueuePolicy = 1
 	// the new message is not taken, and its publisher is told (0x97).
 	QueuePolicy_QUEUE_POLICY_REJECT QueuePolicy = 2
 	// Of format 13: the queue takes the message, and its publishers wait before the next.
 	QueuePolicy_QUEUE_POLICY_BLOCK QueuePolicy = 3
+	// Of format 19: the oldest entry that was never sent goes; if all were, the new message.
+	QueuePolicy_QUEUE_POLICY_DROP_OLDEST QueuePolicy = 4
+	// Of format 19: QUEUE_POLICY_DROP_OLDEST at the queue's own limits. At those that queues share, its
+	// publishers are stopped: see Stop.
+	QueuePolicy_QUEUE_POLICY_AUTO QueuePolicy = 5
+	// Of format 19: QUEUE_POLICY_DROP_OLDEST for a queue that was full when its shard got
+	// ShardLimits.auto_policy. Only shards set it, and the next Open replaces it.
+	QueuePolicy_QUEUE_POLICY_INHERITED QueuePolicy = 6
 )
 
 // Enum value maps for QueuePolicy.
 var (
 	QueuePolicy_name = map[int32]string{
-		0: "QUEUE_POLICY_DROP_OLDEST",
+		0: "QUEUE_POLICY_DEFAULT",
 		1: "QUEUE_POLICY_DROP_NEW",
 		2: "QUEUE_POLICY_REJECT",
 		3: "QUEUE_POLICY_BLOCK",
+		4: "QUEUE_POLICY_DROP_OLDEST",
+		5: "QUEUE_POLICY_AUTO",
+		6: "QUEUE_POLICY_INHERITED",
 	}
 	QueuePolicy_value = map[string]int32{
-		"QUEUE_POLICY_DROP_OLDEST": 0,
+		"QUEUE_POLICY_DEFAULT":     0,
 		"QUEUE_POLICY_DROP_NEW":    1,
 		"QUEUE_POLICY_REJECT":      2,
 		"QUEUE_POLICY_BLOCK":       3,
+		"QUEUE_POLICY_DROP_OLDEST": 4,
+		"QUEUE_POLICY_AUTO":        5,
+		"QUEUE_POLICY_INHERITED":   6,
 	}
 )
 
@@ -175,6 +190,9 @@ const (
 	Code_CODE_RETAIN_FULL Code = 10
 	// Open: the session is kept for another payer. Nothing has changed.
 	Code_CODE_OTHER_PAYER Code = 11
+	// Append of a node, from format 19 on: a queue is full, and the shard has taken as much beyond its
+	// limits as it can. No queue of the shard has got the message.
+	Code_CODE_NO_ROOM Code = 12
 )
 
 // Enum value maps for Code.
@@ -192,6 +210,7 @@ var (
 		9:  "CODE_STALE",
 		10: "CODE_RETAIN_FULL",
 		11: "CODE_OTHER_PAYER",
+		12: "CODE_NO_ROOM",
 	}
 	Code_value = map[string]int32{
 		"CODE_DONE":        0,
@@ -206,6 +225,7 @@ var (
 		"CODE_STALE":       9,
 		"CODE_RETAIN_FULL": 10,
 		"CODE_OTHER_PAYER": 11,
+		"CODE_NO_ROOM":     12,
 	}
 )
 
@@ -1110,9 +1130,11 @@ func (x *Command) GetSetQueueLimits() *SetQueueLimits {
 // to all that match by themselves, and to one member of each Shared
 // Subscription picked.
 type Append struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Message       *Message               `protobuf:"bytes,1,opt,name=message,proto3" json:"message,omitempty"`
-	Picks         []*Pick                `protobuf:"bytes,2,rep,name=picks,proto3" json:"picks,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Message *Message               `protobuf:"bytes,1,opt,name=message,proto3" json:"message,omitempty"`
+	Picks   []*Pick                `protobuf:"bytes,2,rep,name=picks,proto3" json:"picks,omitempty"`
+	// has_credit, of format 19: its publisher has earned the right to pass a Stop, so it never gets CODE_NO_ROOM.
+	HasCredit     bool `protobuf:"varint,3,opt,name=has_credit,json=hasCredit,proto3" json:"has_credit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1159,6 +1181,13 @@ func (x *Append) GetPicks() []*Pick {
 		return x.Picks
 	}
 	return nil
+}
+
+func (x *Append) GetHasCredit() bool {
+	if x != nil {
+		return x.HasCredit
+	}
+	return false
 }
 
 // Pick says that the target of a message is to give it to one member of a
@@ -1338,7 +1367,7 @@ func (x *Pick) GetPolicy() QueuePolicy {
 	if x != nil {
 		return x.Policy
 	}
-	return QueuePolicy_QUEUE_POLICY_DROP_OLDEST
+	return QueuePolicy_QUEUE_POLICY_DEFAULT
 }
 
 // Home is a durable session that takes a message back if no other member can take it.
@@ -1749,7 +1778,7 @@ func (x *SetQueueLimits) GetPolicy() QueuePolicy {
 	if x != nil && x.Policy != nil {
 		return *x.Policy
 	}
-	return QueuePolicy_QUEUE_POLICY_DROP_OLDEST
+	return QueuePolicy_QUEUE_POLICY_DEFAULT
 }
 
 // Purge, of format 18, removes the expired messages of some queues.
@@ -1969,7 +1998,7 @@ func (x *QueueLimits) GetPolicy() QueuePolicy {
 	if x != nil {
 		return x.Policy
 	}
-	return QueuePolicy_QUEUE_POLICY_DROP_OLDEST
+	return QueuePolicy_QUEUE_POLICY_DEFAULT
 }
 
 func (x *QueueLimits) GetSubscriptions() uint64 {
@@ -3886,8 +3915,10 @@ type ShardLimits struct {
 	OpenBytes         uint64 `protobuf:"varint,17,opt,name=open_bytes,json=openBytes,proto3" json:"open_bytes,omitempty"`
 	Tails             uint64 `protobuf:"varint,18,opt,name=tails,proto3" json:"tails,omitempty"`
 	QueuedCountsTails bool   `protobuf:"varint,19,opt,name=queued_counts_tails,json=queuedCountsTails,proto3" json:"queued_counts_tails,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// auto_policy, of format 19, says what QUEUE_POLICY_DEFAULT means.
+	AutoPolicy    bool `protobuf:"varint,20,opt,name=auto_policy,json=autoPolicy,proto3" json:"auto_policy,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ShardLimits) Reset() {
@@ -4049,6 +4080,13 @@ func (x *ShardLimits) GetTails() uint64 {
 func (x *ShardLimits) GetQueuedCountsTails() bool {
 	if x != nil {
 		return x.QueuedCountsTails
+	}
+	return false
+}
+
+func (x *ShardLimits) GetAutoPolicy() bool {
+	if x != nil {
+		return x.AutoPolicy
 	}
 	return false
 }
@@ -6839,10 +6877,12 @@ const file_stream_proto_rawDesc = "" +
 	"\ahistory\x18\x0f \x01(\v2\x18.shoal.v1.HistoryCommandR\ahistory\x125\n" +
 	"\vend_offline\x18\x10 \x01(\v2\x14.shoal.v1.EndOfflineR\n" +
 	"endOffline\x12B\n" +
-	"\x10set_queue_limits\x18\x12 \x01(\v2\x18.shoal.v1.SetQueueLimitsR\x0esetQueueLimits\"[\n" +
+	"\x10set_queue_limits\x18\x12 \x01(\v2\x18.shoal.v1.SetQueueLimitsR\x0esetQueueLimits\"z\n" +
 	"\x06Append\x12+\n" +
 	"\amessage\x18\x01 \x01(\v2\x11.shoal.v1.MessageR\amessage\x12$\n" +
-	"\x05picks\x18\x02 \x03(\v2\x0e.shoal.v1.PickR\x05picks\"\x91\x03\n" +
+	"\x05picks\x18\x02 \x03(\v2\x0e.shoal.v1.PickR\x05picks\x12\x1d\n" +
+	"\n" +
+	"has_credit\x18\x03 \x01(\bR\thasCredit\"\x91\x03\n" +
 	"\x04Pick\x12\x14\n" +
 	"\x05share\x18\x01 \x01(\tR\x05share\x12\x12\n" +
 	"\x04hint\x18\x02 \x01(\x04R\x04hint\x12\x12\n" +
@@ -7102,7 +7142,7 @@ const file_stream_proto_rawDesc = "" +
 	"\x04Live\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04conn\x18\x02 \x01(\x04R\x04conn\x12+\n" +
-	"\amessage\x18\x03 \x01(\v2\x11.shoal.v1.MessageR\amessage\"\x9e\x05\n" +
+	"\amessage\x18\x03 \x01(\v2\x11.shoal.v1.MessageR\amessage\"\xbf\x05\n" +
 	"\vShardLimits\x12%\n" +
 	"\x0equeue_messages\x18\x01 \x01(\x04R\rqueueMessages\x12\x1f\n" +
 	"\vqueue_bytes\x18\x02 \x01(\x04R\n" +
@@ -7130,7 +7170,9 @@ const file_stream_proto_rawDesc = "" +
 	"\n" +
 	"open_bytes\x18\x11 \x01(\x04R\topenBytes\x12\x14\n" +
 	"\x05tails\x18\x12 \x01(\x04R\x05tails\x12.\n" +
-	"\x13queued_counts_tails\x18\x13 \x01(\bR\x11queuedCountsTails\":\n" +
+	"\x13queued_counts_tails\x18\x13 \x01(\bR\x11queuedCountsTails\x12\x1f\n" +
+	"\vauto_policy\x18\x14 \x01(\bR\n" +
+	"autoPolicy\":\n" +
 	"\x06Budget\x12\x16\n" +
 	"\x06queued\x18\x01 \x01(\x04R\x06queued\x12\x18\n" +
 	"\areclaim\x18\x02 \x01(\x04R\areclaim\"\xc7\x01\n" +
@@ -7331,19 +7373,22 @@ const file_stream_proto_rawDesc = "" +
 	"\x05again\x18\x04 \x01(\bR\x05again\"0\n" +
 	"\x04Skip\x12\x14\n" +
 	"\x05spool\x18\x01 \x01(\x04R\x05spool\x12\x12\n" +
-	"\x04from\x18\x02 \x01(\x04R\x04from*w\n" +
-	"\vQueuePolicy\x12\x1c\n" +
-	"\x18QUEUE_POLICY_DROP_OLDEST\x10\x00\x12\x19\n" +
+	"\x04from\x18\x02 \x01(\x04R\x04from*\xc4\x01\n" +
+	"\vQueuePolicy\x12\x18\n" +
+	"\x14QUEUE_POLICY_DEFAULT\x10\x00\x12\x19\n" +
 	"\x15QUEUE_POLICY_DROP_NEW\x10\x01\x12\x17\n" +
 	"\x13QUEUE_POLICY_REJECT\x10\x02\x12\x16\n" +
-	"\x12QUEUE_POLICY_BLOCK\x10\x03*\x81\x01\n" +
+	"\x12QUEUE_POLICY_BLOCK\x10\x03\x12\x1c\n" +
+	"\x18QUEUE_POLICY_DROP_OLDEST\x10\x04\x12\x15\n" +
+	"\x11QUEUE_POLICY_AUTO\x10\x05\x12\x1a\n" +
+	"\x16QUEUE_POLICY_INHERITED\x10\x06*\x81\x01\n" +
 	"\aRefusal\x12\x10\n" +
 	"\fREFUSAL_NONE\x10\x00\x12\x0f\n" +
 	"\vREFUSAL_GAP\x10\x01\x12\x12\n" +
 	"\x0eREFUSAL_FENCED\x10\x02\x12\x17\n" +
 	"\x13REFUSAL_FENCE_AHEAD\x10\x03\x12\x10\n" +
 	"\fREFUSAL_LIFE\x10\x04\x12\x14\n" +
-	"\x10REFUSAL_DIVERGED\x10\x05*\xe8\x01\n" +
+	"\x10REFUSAL_DIVERGED\x10\x05*\xfa\x01\n" +
 	"\x04Code\x12\r\n" +
 	"\tCODE_DONE\x10\x00\x12\x12\n" +
 	"\x0eCODE_NOT_OWNER\x10\x01\x12\x13\n" +
@@ -7360,7 +7405,8 @@ const file_stream_proto_rawDesc = "" +
 	"CODE_STALE\x10\t\x12\x14\n" +
 	"\x10CODE_RETAIN_FULL\x10\n" +
 	"\x12\x14\n" +
-	"\x10CODE_OTHER_PAYER\x10\vB(Z&github.com/shoalmq/shoal/proto;shoalpbb\x06proto3"
+	"\x10CODE_OTHER_PAYER\x10\v\x12\x10\n" +
+	"\fCODE_NO_ROOM\x10\fB(Z&github.com/shoalmq/shoal/proto;shoalpbb\x06proto3"
 
 var (
 	file_stream_proto_rawDescOnce sync.Once

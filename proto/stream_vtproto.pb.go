@@ -871,6 +871,16 @@ func (m *Append) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.HasCredit {
+		i--
+		if m.HasCredit {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x18
+	}
 	if len(m.Picks) > 0 {
 		for iNdEx := len(m.Picks) - 1; iNdEx >= 0; iNdEx-- {
 			size, err := m.Picks[iNdEx].MarshalToSizedBufferVT(dAtA[:i])
@@ -3346,6 +3356,18 @@ func (m *ShardLimits) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.AutoPolicy {
+		i--
+		if m.AutoPolicy {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x1
+		i--
+		dAtA[i] = 0xa0
 	}
 	if m.QueuedCountsTails {
 		i--
@@ -6255,6 +6277,9 @@ func (m *Append) SizeVT() (n int) {
 			n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 		}
 	}
+	if m.HasCredit {
+		n += 2
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -7292,6 +7317,9 @@ func (m *ShardLimits) SizeVT() (n int) {
 		n += 2 + protohelpers.SizeOfVarint(uint64(m.Tails))
 	}
 	if m.QueuedCountsTails {
+		n += 3
+	}
+	if m.AutoPolicy {
 		n += 3
 	}
 	n += len(m.unknownFields)
@@ -10875,6 +10903,26 @@ func (m *Append) UnmarshalVT(dAtA []byte) error {
 				return err
 			}
 			iNdEx = postIndex
+		case 3:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field HasCredit", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.HasCredit = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -17642,6 +17690,26 @@ func (m *ShardLimits) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.QueuedCountsTails = bool(v != 0)
+		case 20:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field AutoPolicy", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.AutoPolicy = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

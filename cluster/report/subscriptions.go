@@ -241,6 +241,9 @@ func (n *Inventory) Session(parent context.Context, client string) (*SessionDeta
 
 // overflowName returns the name that the configuration gives to a policy, such as "drop-oldest".
 func overflowName(p shoalpb.QueuePolicy) string {
+	if p == shoalpb.QueuePolicy_QUEUE_POLICY_DEFAULT || p == shoalpb.QueuePolicy_QUEUE_POLICY_INHERITED { // shards name auto themselves
+		p = shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST
+	}
 	return strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(p.String(), "QUEUE_POLICY_"), "_", "-"))
 }
 

@@ -445,8 +445,8 @@ func (f *fixture) connectorContents() string {
 // TestMessagesDoNotExpireForConnectors: neither on their way, nor in a full queue. For a client they still do.
 func TestMessagesDoNotExpireForConnectors(t *testing.T) {
 	for policy, want := range map[shoalpb.QueuePolicy]string{
-		shoalpb.QueuePolicy_QUEUE_POLICY_REJECT:      "[a b] dropped=1",
-		shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST: "[b c] dropped=1",
+		shoalpb.QueuePolicy_QUEUE_POLICY_REJECT:  "[a b] dropped=1",
+		shoalpb.QueuePolicy_QUEUE_POLICY_DEFAULT: "[b c] dropped=1",
 	} {
 		f := limitedConnector(t, policy)
 		f.subscribe("client", f.open("client"), "t", 1)

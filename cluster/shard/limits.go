@@ -47,6 +47,9 @@ type Limits struct {
 	Tails uint64
 	// QueuedCountsTails: Queued also limits the records of tails, and not only the entries in memory.
 	QueuedCountsTails bool
+
+	// AutoPolicy: queues without a policy of their own have auto, and not drop-oldest. Log entries have it since format 19.
+	AutoPolicy bool
 }
 
 // NoLimit is the highest limit of a queue, which no queue reaches. JSON can hold it.
@@ -91,6 +94,7 @@ func (l Limits) Or(others Limits) Limits {
 		OpenBytes:         cmp.Or(l.OpenBytes, others.OpenBytes),
 		Tails:             cmp.Or(l.Tails, others.Tails),
 		QueuedCountsTails: l.QueuedCountsTails || others.QueuedCountsTails,
+		AutoPolicy:        l.AutoPolicy || others.AutoPolicy,
 	}
 }
 
@@ -109,7 +113,7 @@ func (l Limits) Proposal() *shoalpb.Proposal {
 		SubscriptionBytes: l.SubscriptionBytes, WillBytes: l.WillBytes, Sessions: l.Sessions, HeldBytes: l.HeldBytes, Queued: l.Queued,
 		Presence: l.Presence, SeparateCopies: l.SeparateCopies,
 		HeadMessages: l.HeadMessages, HeadBytes: l.HeadBytes, BlockBytes: l.BlockBytes, PartBytes: l.PartBytes,
-		OpenBytes: l.OpenBytes, Tails: l.Tails, QueuedCountsTails: l.QueuedCountsTails,
+		OpenBytes: l.OpenBytes, Tails: l.Tails, QueuedCountsTails: l.QueuedCountsTails, AutoPolicy: l.AutoPolicy,
 	}}
 }
 
@@ -120,7 +124,7 @@ func limitsFromProto(c *shoalpb.ShardLimits) Limits {
 		SubscriptionBytes: c.SubscriptionBytes, WillBytes: c.WillBytes, Sessions: c.Sessions, HeldBytes: c.HeldBytes, Queued: c.Queued,
 		Presence: c.Presence, SeparateCopies: c.SeparateCopies,
 		HeadMessages: c.HeadMessages, HeadBytes: c.HeadBytes, BlockBytes: c.BlockBytes, PartBytes: c.PartBytes,
-		OpenBytes: c.OpenBytes, Tails: c.Tails, QueuedCountsTails: c.QueuedCountsTails,
+		OpenBytes: c.OpenBytes, Tails: c.Tails, QueuedCountsTails: c.QueuedCountsTails, AutoPolicy: c.AutoPolicy,
 	}
 }
 

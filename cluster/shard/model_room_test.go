@@ -63,7 +63,7 @@ func (m *model) enqueue(s *modelSession, e *modelEntry) (rejected bool) {
 	for begun := false; !fits(s.queue) && !(begun && len(s.queue) == 0); begun = true {
 		i := slices.IndexFunc(s.queue, func(e *modelEntry) bool { return e.seq > s.sentHi })
 		expired := i >= 0 && s.queue[i].until <= m.clock
-		oldest := policy == shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST && fits(sent)
+		oldest := policy == shoalpb.QueuePolicy_QUEUE_POLICY_DEFAULT && fits(sent)
 		if oldest && !expired {
 			i = slices.IndexFunc(s.queue, func(e *modelEntry) bool { return e.seq > s.sentHi && !e.value })
 			expired = i >= 0 && s.queue[i].until <= m.clock
@@ -131,7 +131,7 @@ func (m *model) charged(s *modelSession) (n int) {
 }
 
 func (s *modelSession) dropsOldest() bool {
-	return s.limits.GetPolicy() == shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST
+	return s.limits.GetPolicy() == shoalpb.QueuePolicy_QUEUE_POLICY_DEFAULT
 }
 
 func (m *model) queueBudget() int { return cmp.Or(m.budget, int(m.limits.Queued)) }

@@ -96,9 +96,9 @@ func slowReplay(t *testing.T, format uint32, policy shoalpb.QueuePolicy, most, b
 // topics that do not change nevertheless.
 func TestReplayBesideFullQueue(t *testing.T) {
 	for _, hot := range []string{"a/%d", "m/050/%d", "z/%d"} {
-		for _, policy := range []shoalpb.QueuePolicy{shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST, shoalpb.QueuePolicy_QUEUE_POLICY_DROP_NEW, shoalpb.QueuePolicy_QUEUE_POLICY_REJECT} {
+		for _, policy := range []shoalpb.QueuePolicy{shoalpb.QueuePolicy_QUEUE_POLICY_DEFAULT, shoalpb.QueuePolicy_QUEUE_POLICY_DROP_NEW, shoalpb.QueuePolicy_QUEUE_POLICY_REJECT} {
 			for _, x := range [][3]int{{10, 8, 10}, {10, 11, 10}, {10, 20, 10}, {100, 101, 100}, {100, 110, 40}} {
-				if policy == shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST && x[0] == 100 {
+				if policy == shoalpb.QueuePolicy_QUEUE_POLICY_DEFAULT && x[0] == 100 {
 					continue // the replay goes on until the queue overflows no more
 				}
 				pages, still, last := slowReplay(t, stream.FormatTaken, policy, x[0], x[1], x[2], hot)

@@ -104,7 +104,7 @@ func TestQueuesStopAtTheirRoom(t *testing.T) {
 				f.restart()
 				rejected := f.publish("t", 500)
 				kept, blocks := f.queued("app"), len(f.m.Blocking()) > 0
-				keeps := policy == shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST || policy == shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK
+				keeps := policy == shoalpb.QueuePolicy_QUEUE_POLICY_DEFAULT || policy == shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK
 				if (kept == 500) != keeps || kept < 10 || blocks != (policy == shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK) ||
 					(rejected > 0) != (policy == shoalpb.QueuePolicy_QUEUE_POLICY_REJECT) {
 					t.Errorf("%s, head %d, %v: %d are kept and %d rejected; publishers wait: %t", name, head, policy, kept, rejected, blocks)

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	policyDropOldest = shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST
+	policyDropOldest = shoalpb.QueuePolicy_QUEUE_POLICY_DEFAULT
 	policyBlock      = shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK
 	jobShare         = "$share/g/t"
 )

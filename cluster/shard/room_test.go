@@ -152,7 +152,7 @@ func TestLowerLimitDeletesNothing(t *testing.T) {
 			continue
 		}
 		f.expectQueue("long", 2000, 10)
-		if f.append("empty", 0); l.Policy == shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST {
+		if f.append("empty", 0); l.Policy == shoalpb.QueuePolicy_QUEUE_POLICY_DEFAULT {
 			f.expectQueue("long", 1999, 11)
 			f.expectQueue("empty", backlog.MaxGuaranteedRoom+1, 0)
 		} else {
@@ -190,7 +190,7 @@ func TestReclaim(t *testing.T) {
 // TestLossNamesItsLimit: the leader learns which limit has cost a message.
 func TestLossNamesItsLimit(t *testing.T) {
 	for want, l := range map[QueueLimit]*shoalpb.QueueLimits{LimitMessages: {Messages: 3}, LimitBytes: {Bytes: 10}, LimitTotal: {}} {
-		for _, l.Policy = range []shoalpb.QueuePolicy{shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST, shoalpb.QueuePolicy_QUEUE_POLICY_REJECT} {
+		for _, l.Policy = range []shoalpb.QueuePolicy{shoalpb.QueuePolicy_QUEUE_POLICY_DEFAULT, shoalpb.QueuePolicy_QUEUE_POLICY_REJECT} {
 			f := limitedTo(t, 20)
 			f.away(1, "c", "t", l)
 			f.eff = &Effects{}

@@ -63,7 +63,7 @@ func TestConnectStampsTheRulesOfAnOlderRelease(t *testing.T) {
 		stamp := &shoalpb.RulesStamp{Version: 7, Hash: hash}
 		f.propose(&shoalpb.Proposal{RulesVersion: stamp})
 		open := func(stamp *shoalpb.RulesStamp) uint64 {
-			limits := &shoalpb.QueueLimits{Messages: 9, Policy: shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST}
+			limits := &shoalpb.QueueLimits{Messages: 9, Policy: shoalpb.QueuePolicy_QUEUE_POLICY_DEFAULT}
 			return f.do(&shoalpb.Command{Open: &shoalpb.Open{Client: "a", ExpiryS: neverExpires, Window: 1, Limits: limits, RulesStamp: stamp}}).Open.Conn
 		}
 		conn := open(nil)

@@ -130,7 +130,7 @@ func TestPoliciesAtTheDiskBudget(t *testing.T) {
 				rejected != lost*boolToInt(policy == shoalpb.QueuePolicy_QUEUE_POLICY_REJECT) {
 				t.Errorf("%d are lost; the leader knows of %d, and publishers of %d", lost, told, rejected)
 			}
-			if policy == shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST {
+			if policy == shoalpb.QueuePolicy_QUEUE_POLICY_DEFAULT {
 				first += lost
 			}
 			if f.propose(&shoalpb.Proposal{DiskBudget: &shoalpb.DiskBudget{Bytes: 10 * budget}}); len(f.m.Blocking()) > 0 {

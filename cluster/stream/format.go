@@ -134,7 +134,10 @@ const FormatLightQueues = 17
 //   - A client's status may have its user, address and reason. Waiting statuses are thinned by whole connections.
 const FormatLoans = 18
 
-// FormatShortages is not released yet.
+// FormatShortages is not released yet. It adds:
+//
+//   - Queues have the policy auto, which is the default. A shortage of disk or memory drops none of their messages.
+//   - A shard that is far beyond its limits refuses a message as a whole.
 const FormatShortages = 19
 
 // FormatOf returns the format of entries for a cluster version: the newest format that this build

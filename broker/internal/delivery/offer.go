@@ -211,7 +211,7 @@ func (t *Turn) makeRoom(d *session.Delivery) bool {
 		if t.queueTakesBurst(d) || t.mayBorrow(size) {
 			return true
 		}
-		if size > c.MaxQueuedBytes || q.session.ValueBytes()+size > maxBytes || c.Policy != shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST {
+		if size > c.MaxQueuedBytes || q.session.ValueBytes()+size > maxBytes || c.Policy != shoalpb.QueuePolicy_QUEUE_POLICY_DEFAULT && c.Policy < shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST {
 			return false
 		}
 		oldest, ok := q.session.DropOldest()

@@ -54,6 +54,7 @@ type Set struct {
 	OperatorLimits      bool // an operator may set the limits of an offline session
 	SparesDenied        bool // denied messages count for no limit while the rules stay the same
 	PurgesExpired       bool // expired messages make room, also those of QoS 1 that were sent
+	Shortages           bool // queues have the policy auto, and leaders stop the publishers of those that have no room
 	Quotas              bool // leaders propose quotas and evictions in place of that budget
 	OwnerQuotas         bool // those limit the users whose queues never evict
 	Cuts                bool // operators may look into a queue, and remove its old messages
@@ -182,5 +183,7 @@ func derive(format int) Set {
 		OperatorLimits: format >= stream.FormatLoans,
 		SparesDenied:   format >= stream.FormatLoans,
 		PurgesExpired:  format >= stream.FormatLoans,
+
+		Shortages: format >= stream.FormatShortages,
 	}
 }

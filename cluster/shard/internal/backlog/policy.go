@@ -11,7 +11,7 @@ import (
 
 // DropsOldest reports whether a full queue makes room by dropping its oldest unsent messages. Only such a queue pays debts.
 func (q *Queue) DropsOldest() bool {
-	return q.own().policy == shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST
+	return q.own().policy == shoalpb.QueuePolicy_QUEUE_POLICY_DEFAULT || q.own().policy >= shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST
 }
 
 // Blocks reports whether publishers wait for a full queue. The leader tells all nodes to hold back their next messages, so

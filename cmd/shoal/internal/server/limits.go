@@ -96,5 +96,5 @@ func queuePolicy(overflow string) shoalpb.QueuePolicy {
 	case "block":
 		return shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK
 	}
-	return shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST
+	return shoalpb.QueuePolicy_QUEUE_POLICY_DEFAULT
 }

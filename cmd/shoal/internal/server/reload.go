@@ -86,6 +86,7 @@ func (s *Server) SetLimits(c *config.Config) error {
 	limits := admissionConfig(c)
 	limits.ConnectRate = s.config.ConnectRate // it cannot be reloaded
 	s.broker.SetLimits(limits)
+	s.node.SetAutoPolicy(hasAutoPolicy(c))
 	s.expiryLimits.Set(c.MessageExpiry)
 	s.limitsConfig.Store(c)
 	s.log.Info("limits changed: they apply to new connections")

@@ -52,7 +52,7 @@ func (s *Server) clusterConfig(memory int64) cluster.Config {
 		MaxSessions: b.MaxSessions, MaxSubscriptionBytes: uint64(c.MaxSubscriptionBytes), MaxWillBytes: uint64(c.MaxWillBytes),
 		MaxHeldBytes: b.MaxHeldBytes, MaxQueued: b.MaxQueued, MaxQueuedOmitsTails: c.MaxTotalQueued == 0,
 		MaxBacklogBytes: uint64(c.MaxBacklogBytes), Tails: s.env.Tails,
-		Presence: c.ClientStatus, StatusDetails: c.ClientStatusDetails,
+		AutoPolicy: hasAutoPolicy(c), Presence: c.ClientStatus, StatusDetails: c.ClientStatusDetails,
 		SingleCopy:      c.OverlappingSubscriptions == "single",
 		RouteCacheBytes: b.RouteCacheBytes,
 		Build:           buildinfo.Version(), Log: s.log.Logger, Metrics: s.api.Registry(),
@@ -89,3 +89,7 @@ func (s *Server) publicAddr(a net.Addr) string {
 	}
 	return net.JoinHostPort(host, port)
 }
+
+// hasAutoPolicy reports whether stored sessions without a policy of their own have auto. Releases up to 0.8.0 store none for
+// drop-oldest, whether or not it was chosen, so only the setting can tell.
+func hasAutoPolicy(c *config.Config) bool { return c.QueueOverflow != "drop-oldest" }
