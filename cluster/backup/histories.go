@@ -13,8 +13,8 @@ import (
 	"github.com/shoalmq/shoal/storage"
 )
 
-// This file writes histories into a backup: their definitions, the messages that persistent readers have not read, and on
-// request all others. Messages travel as the records of tails do, one part at a time.
+// This file writes histories into a backup: their definitions and their messages, or on request only those that persistent
+// readers have not read. Messages travel as the records of tails do, one part at a time.
 
 // errLostPart is the error of rows.ReadBlocks for a part that no replica has. Readers skip it, and so does a backup.
 var errLostPart = errors.New("no replica has the part")

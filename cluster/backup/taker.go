@@ -47,11 +47,11 @@ type Taker struct {
 	Build  string
 	Log    *slog.Logger
 
-	withHistories bool
+	onlyUnread bool
 }
 
 // Take writes a backup of the whole cluster to w, and returns what it contains. It is complete
-// only if err is nil. Of histories it has the messages that connectors and persistent sessions have not read.
+// only if err is nil.
 func (t *Taker) Take(ctx context.Context, w io.Writer) (*shoalpb.BackupCounts, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // ends the copies
@@ -73,10 +73,10 @@ func (t *Taker) Take(ctx context.Context, w io.Writer) (*shoalpb.BackupCounts, e
 	return total, nil
 }
 
-// TakeWithHistories is Take with all messages of histories.
-func (t *Taker) TakeWithHistories(ctx context.Context, w io.Writer) (*shoalpb.BackupCounts, error) {
+// TakeWithoutHistories is Take, but of histories it has only the messages that connectors and persistent sessions have not read.
+func (t *Taker) TakeWithoutHistories(ctx context.Context, w io.Writer) (*shoalpb.BackupCounts, error) {
 	own := *t
-	own.withHistories = true
+	own.onlyUnread = true
 	return own.Take(ctx, w)
 }
 
@@ -179,7 +179,7 @@ func (t *Taker) tryBegin(ctx context.Context) (copies []*shardCopy, err error) {
 	if t.Peers.View().Shards() > len(groups) { // new shards may have got sessions before the holds began
 		return nil, errors.New("shards were added")
 	}
-	whole := t.withHistories
+	whole := !t.onlyUnread
 	var cursors []*shoalpb.HistoryCursor
 	for _, h := range holds {
 		whole = whole || h.Readers == nil // an older node does not say what its readers need

@@ -60,7 +60,7 @@ func TestChartAlertsOfOverdueBackups(t *testing.T) {
 	}
 }
 
-// TestChartPreparesForALostSite: backups can have the readings, and nodes get the key for the secrets of connectors if the
+// TestChartPreparesForALostSite: backups have the readings, and nodes get the key for the secrets of connectors if the
 // chart makes it and their image knows it.
 func TestChartPreparesForALostSite(t *testing.T) {
 	const backups, key = "httpAPI: {existingSecret: api}\nbackup: {existingClaim: b, schedule: '@daily'", "--secrets-key-file=/etc/shoal/nodes/secrets.key"
@@ -68,8 +68,9 @@ func TestChartPreparesForALostSite(t *testing.T) {
 		values, text string
 		want         bool
 	}{
-		{backups + "}", "--histories", false},
-		{backups + ", histories: true}", "--histories", true},
+		{backups + "}", "--histories\n", true},
+		{backups + ", histories: false}", "--histories=false", true},
+		{backups + "}\nimage: {tag: 0.3.0}", "--histories", false},
 		{"{}", key, true},
 		{"image: {tag: 0.4.0}", key, false},
 		{"nodes: {insecure: true}", key, false},

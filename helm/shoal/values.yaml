@@ -272,9 +272,9 @@ podDisruptionBudget:
 # must have the role admin.
 backup:
   schedule: ""  # such as "30 2 * * *"; without it there are none
-  existingClaim: ""  # the volume for them
+  existingClaim: ""  # the volume for them, with space for one more than keep
   keep: 7  # how many to keep
-  histories: false  # true: all messages of histories, not only the unread ones
+  histories: true  # false: of histories, only the unread messages
 
 # For the Prometheus Operator, and for Grafana's sidecar, which looks for the label.
 metrics:

@@ -138,7 +138,7 @@ func readSlots(r *request) (Slots, error) {
 
 // historyTaker is an optional interface of Backend.Backups.
 type historyTaker interface {
-	TakeWithHistories(context.Context, io.Writer) (*shoalpb.BackupCounts, error)
+	TakeWithoutHistories(context.Context, io.Writer) (*shoalpb.BackupCounts, error)
 }
 
 var _ historyTaker = (*backup.Taker)(nil)
@@ -147,8 +147,8 @@ var _ historyTaker = (*backup.Taker)(nil)
 func takeBackup(r *request, w io.Writer) error {
 	counted := &countingWriter{w: w}
 	take := r.backend.Backups.Take
-	if t, ok := r.backend.Backups.(historyTaker); ok && r.query.Histories {
-		take = t.TakeWithHistories
+	if t, ok := r.backend.Backups.(historyTaker); ok && r.query.withoutHistories {
+		take = t.TakeWithoutHistories
 	}
 	_, err := take(r.Context(), counted)
 	r.logChange(err, "bytes", counted.bytes)

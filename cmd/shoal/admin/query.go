@@ -66,8 +66,8 @@ type Query struct {
 	// MaxAge is the maximum age of queued messages, and PayloadBytes how much of each payload is wanted.
 	MaxAge       time.Duration
 	PayloadBytes int
-	// Histories asks for a backup with all messages of histories.
-	Histories bool
+	// withoutHistories asks for a backup that has only the unread messages of histories.
+	withoutHistories bool
 	// Since, Until, Field and Interval belong to a query of a history.
 	Since, Until time.Time
 	Field        string
@@ -115,8 +115,13 @@ var parameters = map[string]func(q *Query, v string) error{
 	"device":        stringParam(func(q *Query) *string { return &q.device }),
 	"since":         timeParam(func(q *Query) *time.Time { return &q.Since }),
 	"until":         timeParam(func(q *Query) *time.Time { return &q.Until }),
-	"histories":     boolParam(func(q *Query) *bool { return &q.Histories }),
 	"cursor":        stringParam(func(q *Query) *string { return &q.Cursor }),
+	"histories": func(q *Query, v string) error {
+		if q.withoutHistories = v == "false"; v != "true" && v != "false" {
+			return errors.New("want true or false")
+		}
+		return nil
+	},
 	"connected": func(q *Query, v string) error {
 		q.Connected, q.Away = v == "true", v == "false"
 		if !q.Connected && !q.Away {

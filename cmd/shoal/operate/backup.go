@@ -30,8 +30,8 @@ their subscriptions and queues, retained messages, Wills, and the state of QoS 2
 exchanges. It has every message that was acknowledged before the command began.
 Messages that are published later may be missing. It has the cluster's users with
 their hashes, its rules, and its connectors, with their secrets if secrets-key-file
-encrypts them. Of histories it has the definitions, and the messages that a connector
-or a persistent session has not read; with --histories, all messages. The lines
+encrypts them. It has the histories; with --histories=false, only their definitions
+and the messages that a connector or a persistent session has not read. The lines
 "left out" say what it lacks.
 
 FILE appears when the backup is complete. If it is the backup of another cluster, that
@@ -45,7 +45,7 @@ files of long queues.`,
 	a := apiFlags(cmd)
 	check := cmd.Flags().Bool("check", false, "check FILE and show what is in it; this needs no cluster")
 	keep := cmd.Flags().Int("keep", 1, "how many backups to keep: former ones become FILE.1, FILE.2 and so on")
-	cmd.Flags().Bool("histories", false, "include all messages of histories, not only the unread ones")
+	cmd.Flags().Bool("histories", true, "include all messages of histories; false for only the unread ones")
 	retry := cmd.Flags().Duration("retry-for", 0, "how long to try again while no node can begin the backup (SHOAL_API_RETRY_FOR)")
 	output := cli.OutputFlag(cmd, "table")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -295,7 +295,7 @@ func writeBackupSummary(out io.Writer, c *backup.Contents) error {
 		fmt.Fprintf(w, "begun again\tshards %v: a node failed during the transfer\n", x.Again)
 	}
 	if x.LeftOutMessages > 0 {
-		fmt.Fprintf(w, "left out\t%s of histories: shoal backup --histories includes them\n", messagesText(x.LeftOutMessages))
+		fmt.Fprintf(w, "left out\t%s of histories: --histories=true includes them\n", messagesText(x.LeftOutMessages))
 	}
 	if len(x.WithoutSecrets) > 0 {
 		fmt.Fprintf(w, "left out\tthe secrets of these connectors, which no secrets-key-file encrypts: %s\n", strings.Join(x.WithoutSecrets, ", "))

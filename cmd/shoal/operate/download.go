@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/shoalmq/shoal/cluster/backup"
+	"github.com/shoalmq/shoal/cmd/shoal/cli"
 	"github.com/shoalmq/shoal/storage/durable"
 )
 
@@ -159,11 +160,12 @@ func withoutPath(err error) error {
 
 // download takes a backup and checks it on its way to out.
 func (a *api) download(ctx context.Context, name string, out io.Writer) (*backup.Contents, error) {
-	path := "/api/v1/backup"
-	if with, _ := a.cmd.Flags().GetBool("histories"); with { // older nodes refuse the parameter
-		path += "?histories=true"
+	const path = "/api/v1/backup"
+	with, _ := a.cmd.Flags().GetBool("histories")
+	resp, err := a.getWithRetries(ctx, "take a backup", fmt.Sprint(path, "?histories=", with)) // the default of older nodes is false
+	if cli.ExitCode(err) == cli.ExitUsage {                                                    // a node that knows no histories refuses the parameter
+		resp, err = a.getWithRetries(ctx, "take a backup", path)
 	}
-	resp, err := a.getWithRetries(ctx, "take a backup", path)
 	if err != nil {
 		return nil, err
 	}

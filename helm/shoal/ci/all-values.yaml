@@ -11,7 +11,7 @@ nodes: {existingSecret: node-certificates, gossipSecret: gossip-key, wildcards: 
 auth: {existingSecret: users, acl: true}
 configFile: {http-protect-metrics: true, limits: {client: {publish-rate: 100}}, listeners: [{name: factory, addr: "0.0.0.0:8885", allow-anonymous: true}]}
 httpAPI: {existingSecret: api-token}
-backup: {schedule: "30 2 * * *", existingClaim: backups, keep: 3, histories: true}
+backup: {schedule: "30 2 * * *", existingClaim: backups, keep: 3, histories: false}
 bootstrapExpect: 3
 autoscaling: {enabled: true, minReplicas: 5, maxReplicas: 7, connectionsPerNode: 1000000}
 config: {max-queued-messages: 1000000, max-queued-bytes: 1GiB, queue-overflow: reject, shared-strategy: local}

@@ -60,7 +60,7 @@ jobs:
   affinity: {}
   priorityClassName: ""
 separateMachines: false
-backup: {schedule: "", existingClaim: "", keep: 7, histories: false}
+backup: {schedule: "", existingClaim: "", keep: 7, histories: true}
 metrics:
   prometheusRule: {enabled: false, labels: {}}
   dashboard: {enabled: false, labels: {grafana_dashboard: "1"}}

@@ -11,8 +11,9 @@ container:
     - --http-addr={{ join "," $nodes }}
     - --http-token-file=/etc/shoal/http/token
     - --keep={{ .Values.backup.keep }}
-    {{- if .Values.backup.histories }}
-    - --histories
+    {{- /* Images before 0.4.0 refuse the flag. */}}
+    {{- if not (regexMatch "^v?0\\.[1-3]\\." (toString .Values.image.tag)) }}
+    - --histories{{ if eq (toString .Values.backup.histories) "false" }}=false{{ end }}
     {{- end }}
     - /backups/shoal.backup
   # A variable, because older images would refuse the flag.

@@ -165,7 +165,7 @@ func TestRestoreKeepsDeclaredHistory(t *testing.T) {
 		p, file := startNode(t, "--shards=1", declaring(t, keys)), filepath.Join(t.TempDir(), "backup")
 		newMeter(p, "t/a", 20_000).publish(100)
 		expectOutput(t, p, "", "history", "change", "h", "--max-bytes=5MiB")
-		expectOutput(t, p, "with 100 messages", "backup", "--histories", file)
+		expectOutput(t, p, "with 100 messages", "backup", file)
 
 		expectKept(t, restoreTiny(t, file, "--shards=1", declaring(t, keys)), "[t/#] 1h 5MiB")
 

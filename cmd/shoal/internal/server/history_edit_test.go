@@ -127,7 +127,7 @@ func TestBackupHasWhatFormerReadersNeed(t *testing.T) {
 		m.publish(300)
 		expectOutput(t, p, "is changed", "connector", "edit", "archive", "--unset=history")
 		m.publish(10)
-		expectOutput(t, p, "", "backup", file)
+		expectOutput(t, p, "", "backup", "--histories=false", file)
 		p = startAll(h.cluster(1, new(uint32)))[0]
 		expectOutput(t, p, "restored", "restore", file)
 		expectOutput(t, p, "is changed", "connector", "edit", "archive", "--http="+firstHook)

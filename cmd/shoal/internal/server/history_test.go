@@ -396,8 +396,8 @@ func TestHistoryFiles(t *testing.T) {
 		expectRuns(t, r, fmt.Sprintf("0-%d %d-299", from-1, to))
 		expectFailure(t, p, fmt.Sprintf("No replica can read %d messages of history h", to-from), "health")
 		expectFailure(t, p, "may be incomplete", "history", "read", "h")
-		expectOutput(t, p, "1, with 0 messages", "backup", filepath.Join(t.TempDir(), "plain")) // a clean session is in no backup
-		expectOutput(t, p, fmt.Sprintf("1, with %d messages", 300-to+from), "backup", "--histories", filepath.Join(t.TempDir(), "backup"))
+		expectOutput(t, p, "1, with 0 messages", "backup", "--histories=false", filepath.Join(t.TempDir(), "plain")) // a clean session is in no backup
+		expectOutput(t, p, fmt.Sprintf("1, with %d messages", 300-to+from), "backup", filepath.Join(t.TempDir(), "backup"))
 	})
 }
 
@@ -412,8 +412,8 @@ func TestHistoryInBackups(t *testing.T) {
 		time.Sleep(untilCheckpoint)
 		m.publish(105)
 		with, without := filepath.Join(t.TempDir(), "with"), filepath.Join(t.TempDir(), "without")
-		expectOutput(t, p, "1, with 205 messages", "backup", "--histories", with)
-		expectOutput(t, p, "1, with 105 messages", "backup", without)
+		expectOutput(t, p, "1, with 205 messages", "backup", with)
+		expectOutput(t, p, "1, with 105 messages", "backup", "--histories=false", without)
 		m.publish(10)
 		before := expectStored(t, p, "0-214")
 

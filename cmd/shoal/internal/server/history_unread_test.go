@@ -55,7 +55,7 @@ func TestBackupHasWhatIsUnread(t *testing.T) {
 		}
 		m.publish(10)
 		file := filepath.Join(t.TempDir(), "backup")
-		expectOutput(t, p, "1, with 310 messages", "backup", file)
+		expectOutput(t, p, "1, with 310 messages", "backup", "--histories=false", file)
 
 		p = restoreTiny(t, file, "--shards=2")
 		for i := range 6 {
@@ -80,7 +80,7 @@ func TestBackupHasWhatIsUnread(t *testing.T) {
 			t.Error(p.Health().Check(p.Context()))
 		}
 		file = filepath.Join(t.TempDir(), "second")
-		expectOutput(t, p, "", "backup", file)
+		expectOutput(t, p, "", "backup", "--histories=false", file)
 		p = restoreTiny(t, file)
 		to := defineArchive(t, p)
 		expectOutput(t, p, "", "connector", "resume", "archive")
@@ -97,7 +97,7 @@ func TestRestoredReaderMissesOnlyWhatIsRemoved(t *testing.T) {
 		newMeter(p, "t/a", 10_000).publish(300)
 		leaveSubscribed(p, "app", "$history/h/latest/#")
 		file := filepath.Join(t.TempDir(), "backup")
-		expectOutput(t, p, "", "backup", "--histories", file)
+		expectOutput(t, p, "", "backup", file)
 		p = startNode(t)
 		expectOutput(t, p, "\nrestored\n", "restore", file)
 		newMeter(p, "t/a", 10_000).publish(150)

@@ -73,7 +73,7 @@ func TestReadingsAfterRestore(t *testing.T) {
 		_, p := startHistory(t, 1)
 		connectReader(p, packet.V5).Publish("t/before", "1", 1)
 		file := filepath.Join(t.TempDir(), "backup")
-		expectOutput(t, p, "1, with 1 message", "backup", "--histories", file)
+		expectOutput(t, p, "1, with 1 message", "backup", file)
 		to := restoreTiny(t, file)
 		connectReader(to, packet.V5).Publish("t/after", "2", 1)
 		var l readings.List

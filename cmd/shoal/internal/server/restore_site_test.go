@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -69,7 +70,7 @@ func (s *site) send(prefix string, count int) {
 
 // lose takes the backup, and turns all machines off.
 func (s *site) lose(c *servertest.Cluster) {
-	expectOutput(s.t, c.Process(0), "", "backup", "--histories", s.backup)
+	expectOutput(s.t, c.Process(0), "", "backup", s.backup)
 	for _, m := range c.Machines() {
 		m.Kill()
 	}
@@ -180,15 +181,28 @@ func TestBackupNamesWhatItLeftOut(t *testing.T) {
 		for range 7 {
 			publishOnce(from, "plant/1", "21.5")
 		}
-		const want = "7 messages of histories: shoal backup --histories includes them"
-		expectOutput(t, from, want, "backup", file)
+		const want = "7 messages of histories: --histories=true includes them"
+		expectOutput(t, from, want, "backup", "--histories=false", file)
 		expectOutput(t, from, `"left_out_history_messages": 7`, "backup", "--check", "-o", "json", file)
 		expectFailure(t, from, "empty data directories and --await-restore", "restore", file)
 		expectOutput(t, to, want, "restore", file)
 		for _, p := range []*node{from, to} {
-			if out, err := shoal(p, "backup", "--histories", file); err != nil || strings.Contains(out, "of histories") || !strings.Contains(out, "certificates") {
+			if out, err := shoal(p, "backup", file); err != nil || strings.Contains(out, "of histories") || !strings.Contains(out, "certificates") {
 				t.Errorf("%v\n%s", err, out)
 			}
+		}
+	})
+}
+
+// TestBackupRouteHasTheHistories: a program that fetches a backup gets them unless it says otherwise.
+func TestBackupRouteHasTheHistories(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		p, file := startNode(t, "--config="+tempFile(t, readingsHistory)), filepath.Join(t.TempDir(), "backup")
+		publishOnce(p, "plant/1", "21.5")
+		for query, want := range map[string]string{"": "with 1 message", "?histories=true": "with 1 message", "?histories=false": "with 0 messages"} {
+			_, body := p.Get("/api/v1/backup" + query)
+			must(os.WriteFile(file, []byte(body), 0o600))
+			expectOutput(t, p, want, "backup", "--check", file)
 		}
 	})
 }

@@ -229,9 +229,9 @@ func takeBackup(w *world, r *rand.Rand, _ time.Duration) bool {
 	var file bytes.Buffer
 	began := time.Now()
 	err := w.command(r, "backup", func(ctx context.Context, p *process) error {
-		take := p.Node().Backups.Take
+		take := p.Node().Backups.TakeWithoutHistories
 		if w.histories != nil && w.histories.areBackedUp {
-			take = p.Node().Backups.TakeWithHistories
+			take = p.Node().Backups.Take
 		}
 		_, err := take(ctx, &file)
 		return err
