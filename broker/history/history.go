@@ -22,7 +22,7 @@ const (
 	// MaxSubscriptions is how many subscriptions to histories a session may have. Each reads for itself.
 	MaxSubscriptions = 16
 
-	// DefaultBytes limits a history whose definition names no size.
+	// DefaultBytes limits a history whose definition names neither a size nor an age.
 	DefaultBytes = 1 << 30
 	// UnlimitedBytes stands for no limit of the size. It is the highest limit, so older nodes apply it correctly.
 	UnlimitedBytes = 1 << 50
@@ -89,7 +89,7 @@ func CheckMaxAge(seconds float64) error {
 	return nil
 }
 
-// CheckMaxBytes returns an error unless an operator may choose this limit. 0 stands for DefaultBytes.
+// CheckMaxBytes returns an error unless an operator may choose this limit. 0 stands for the default.
 func CheckMaxBytes(bytes uint64) error {
 	if bytes != 0 && (bytes < 1<<20 || bytes > UnlimitedBytes) {
 		return errors.New("want a size from 1MiB to 1024TiB, such as 5GiB")

@@ -133,7 +133,7 @@ connectorSecrets: []
 
 # Histories, as docs/reference/history.md writes them. A change reaches the nodes as one of connectors does.
 histories: []
-#  - {name: plant, topics: ["plant/#"], max-age: 7d, max-bytes: 5GiB}
+#  - {name: plant, topics: ["plant/#"], max-age: 7d}
 #  - {name: gateways, topics: ["gateways/#"], device: [deviceId], time: [ts]}
 
 # Further flags of shoal serve, such as ["--name=value"].

@@ -36,7 +36,7 @@ func definitionFlags(cmd *cobra.Command) func(name string) (histories.Change, er
 	flags := cmd.Flags()
 	topics := flags.StringArray("topic", nil, "a Topic Filter whose messages it keeps; may be repeated")
 	age := flags.Duration("max-age", 0, "retention: how long a message is kept, such as 7d; 0 for no limit")
-	bytes := flags.Uint64("max-bytes", 0, "maximum size of its messages before compression, or unlimited; 1GiB for a new history")
+	bytes := flags.Uint64("max-bytes", 0, "maximum size of its messages before compression, or unlimited; for a new history without --max-age, 1GiB")
 	device := flags.StringArray("device", nil, "path of the device in payloads, such as deviceId or deviceId+ch; may be repeated; '' for none")
 	at := flags.StringArray("time", nil, "path of a sample's time in payloads, such as ts; may be repeated; '' for none")
 	format := flags.String("time-format", "", "form of these times, such as '%d.%m.%Y %H:%M:%S', or unix, unix-ms, unix-us or unix-ns")
@@ -87,8 +87,8 @@ func historyAddCommand() *cobra.Command {
 
 Each message that is acknowledged after the command is in the history, on a majority
 of disks. The oldest messages are deleted at --max-age or --max-bytes, or if queues
-need the disk space.`,
-		Example: "  shoal history add plant --topic 'plant/#' --max-age 7d --max-bytes 5GiB",
+need the disk space. With --max-age alone, its size has no limit.`,
+		Example: "  shoal history add plant --topic 'plant/#' --max-age 7d",
 	}
 	a, read := apiFlags(cmd), definitionFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -33,7 +34,24 @@ type declarations struct {
 	list    atomic.Pointer[[]Definition]
 	changed task.Signal
 	tried   atomic.Bool // the first attempt is over
-	applied *applied.File[Definition]
+	applied *applied.File[note]
+	// sizes has, by name, the limit that a declaration stands for in this cluster: see Service.declare.
+	sizes sync.Map
+}
+
+// note is a declaration that the node has applied.
+type note struct {
+	Definition
+	// AsWritten: MaxBytes is 0 if the declaration has no size. Otherwise a release before 0.9.0 has filled in its default.
+	AsWritten bool `json:"as_written,omitempty"`
+}
+
+// differsFrom reports whether the operator has changed the declaration to d.
+func (n *note) differsFrom(d *Definition) bool {
+	if !n.AsWritten {
+		d = d.withFormerDefault()
+	}
+	return n.MaxBytes != d.MaxBytes || !proto.Equal(n.row(), d.row())
 }
 
 func (d *declarations) has(name string) bool {
@@ -46,9 +64,17 @@ func (s *Service) Declare(list []Definition) {
 	s.declared.changed.Set()
 }
 
-// Declared returns the histories of the node's configuration, with the defaults of their limits.
+// Declared returns the histories of the node's configuration, with the defaults of their limits. It leaves out one without a
+// size until the node has compared it with the cluster's.
 func (s *Service) Declared() (list []Definition) {
 	for _, d := range *s.declared.list.Load() {
+		if d.MaxBytes == 0 {
+			size, isKnown := s.declared.sizes.Load(d.Name)
+			if !isKnown {
+				continue
+			}
+			d.MaxBytes = size.(uint64)
+		}
 		list = append(list, definitionOf(d.row()))
 	}
 	return list
@@ -112,29 +138,35 @@ func (s *Service) declareAll(parent context.Context) (err error) {
 	cluster := s.node.ClusterID()
 	for _, d := range *s.declared.list.Load() {
 		last, isKnown := s.declared.applied.Last(cluster, d.Name)
-		row := d.row()
-		if s.checkVersion(row.Keys) != nil {
-			row.Keys = nil
+		usable := d
+		if s.checkVersion(d.Keys.row()) != nil {
+			usable.Keys = Keys{}
 			s.log.Warn("the keys device and time of a history take effect when all nodes are upgraded", "history", d.Name)
 		}
-		holds, failure := s.declare(ctx, row, isKnown && !proto.Equal(last.row(), d.row()))
+		holds, failure := s.declare(ctx, usable, isKnown && last.differsFrom(&d))
 		if err = errors.Join(err, failure); !holds {
 			continue
 		}
-		if err := s.declared.applied.Note(cluster, d.Name, definitionOf(d.row())); err != nil {
+		if err := s.declared.applied.Note(cluster, d.Name, note{d, true}); err != nil {
 			s.log.Warn("cannot note the declaration of a history; after a restart, the configuration will only widen it", "history", d.Name, "err", err)
 		}
 	}
 	return err
 }
 
-// declare puts d in force, and reports whether the cluster has it as its declaration. Only a decision narrows a
-// history: the file of a new node, or one that nobody has touched, may be out of date.
-func (s *Service) declare(ctx context.Context, d *shoalpb.HistoryDefinition, isDecision bool) (holds bool, err error) {
-	h, err := s.node.FindHistory(ctx, d.Name)
+// declare puts a declaration in force, and reports whether the cluster has it as its own. Only a decision narrows a
+// history: the file of a new node, or one that nobody has touched, may be out of date. Such a file also keeps the size
+// that an earlier release has stored for it.
+func (s *Service) declare(ctx context.Context, written Definition, isDecision bool) (holds bool, err error) {
+	h, err := s.node.FindHistory(ctx, written.Name)
 	if err != nil {
 		return false, err
 	}
+	d := written.row()
+	if former := written.withFormerDefault().row(); !isDecision && proto.Equal(h.GetState().GetDeclared(), former) {
+		d = former
+	}
+	s.declared.sizes.Store(d.Name, d.MaxBytes)
 	now, want := h.GetState().GetDefinition(), d
 	isNews := h != nil && !proto.Equal(h.State.Declared, d) // otherwise the shard keeps what a command has changed
 	if isNews && !isDecision {

@@ -53,7 +53,7 @@ func New(node *cluster.Node, log *slog.Logger, dataDir string, declared []Defini
 	s.births = newBirths(func(ctx context.Context, r *shoalpb.HistoryRequest) (*shoalpb.HistoryReply, error) {
 		return node.Leads.AskHistory(ctx, r)
 	})
-	s.declared.applied = applied.At[Definition](filepath.Join(dataDir, appliedName))
+	s.declared.applied = applied.At[note](filepath.Join(dataDir, appliedName))
 	s.Declare(declared)
 	return s
 }
@@ -65,7 +65,7 @@ type Definition struct {
 	Topics []string `json:"topics"`
 	// MaxAgeSeconds: absent or 0 for no limit.
 	MaxAgeSeconds uint64 `json:"max_age_seconds,omitempty"`
-	// MaxBytes is the limit for its messages before compression. Absent or 0 for 1 GiB. 2^50 (1125899906842624) stands for no limit.
+	// MaxBytes is the limit for its messages before compression. 2^50 (1125899906842624) stands for no limit. Absent or 0 for no limit if it has a max_age_seconds, otherwise for 1 GiB.
 	MaxBytes uint64 `json:"max_bytes,omitempty"`
 	Keys
 }
@@ -89,9 +89,22 @@ func (d *Definition) check() error {
 	return nil
 }
 
+func (d *Definition) maxBytes() uint64 {
+	if d.MaxAgeSeconds != 0 {
+		return cmp.Or(d.MaxBytes, history.UnlimitedBytes)
+	}
+	return cmp.Or(d.MaxBytes, history.DefaultBytes)
+}
+
+// withFormerDefault returns d as releases before 0.9.0 have stored it: without a size, it had DefaultBytes.
+func (d Definition) withFormerDefault() *Definition {
+	d.MaxBytes = cmp.Or(d.MaxBytes, history.DefaultBytes)
+	return &d
+}
+
 func (d *Definition) row() *shoalpb.HistoryDefinition {
 	return &shoalpb.HistoryDefinition{
-		Name: d.Name, Filters: slices.Compact(slices.Sorted(slices.Values(d.Topics))), MaxAgeMs: 1000 * d.MaxAgeSeconds, MaxBytes: cmp.Or(d.MaxBytes, history.DefaultBytes),
+		Name: d.Name, Filters: slices.Compact(slices.Sorted(slices.Values(d.Topics))), MaxAgeMs: 1000 * d.MaxAgeSeconds, MaxBytes: d.maxBytes(),
 		Keys: d.Keys.row(),
 	}
 }

@@ -16,6 +16,8 @@ import (
 const (
 	narrowHistory = "topics: [t/#], max-age: 1h, max-bytes: 1MiB"
 	wideHistory   = "topics: [t/#], max-age: 365d, max-bytes: 20GiB"
+	// noSize is what expectKept shows for an unlimited size.
+	noSize = "1073741824MiB"
 )
 
 // declaring returns the flag for a configuration with the history h.
@@ -155,6 +157,50 @@ func TestFirstStartWithoutNotesOfDeclarations(t *testing.T) {
 		expectListed(t, p, "history_differs", health.Notice, "its max-age is 30d, not 365d")
 		redeclare(p, narrowHistory)
 		expectKept(t, p, "[t/#] 1h 1MiB")
+	})
+}
+
+// TestAgeAloneLeavesTheSizeOpen: the default size is only for a history without any limit.
+func TestAgeAloneLeavesTheSizeOpen(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		c := newCluster(t, 1, "--shards=1")
+		c.Machine(0).Flags = []string{declaring(t, "topics: [t/#], max-age: 1h")}
+		p := c.Start().Process(0)
+		expectKept(t, p, "[t/#] 1h "+noSize)
+		expectListed(t, p, "history_differs", "", "")
+		expectOutput(t, p, "keeps u: at most 30d\n", "history", "add", "aged", "--topic=u", "--max-age=30d")
+		expectOutput(t, p, "keeps u: at most 1.0G\n", "history", "add", "plain", "--topic=u")
+		expectOutput(t, p, "keeps u: at most 1.0G, 30d\n", "history", "change", "plain", "--max-age=30d")
+
+		redeclare(p, "topics: [t/#], max-age: 1h, max-bytes: 1GiB")
+		expectKept(t, p, "[t/#] 1h 1024MiB")
+		redeclare(p, "topics: [t/#], max-age: 1h")
+		expectKept(t, p, "[t/#] 1h "+noSize)
+	})
+}
+
+// TestStoredHistoryKeepsItsSize: a declaration that nobody has touched since release 0.8.0 changes nothing and is no
+// problem, also at a new node.
+func TestStoredHistoryKeepsItsSize(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		const keys = "topics: [t/#], max-age: 1h"
+		c := newCluster(t, 1, "--shards=1")
+		c.Machine(0).Flags = []string{declaring(t, keys+", max-bytes: 1GiB")}
+		p := c.Start().Process(0)
+		notes := filepath.Join(p.Config.DataDir, "declared-histories")
+		must(os.WriteFile(notes, []byte(strings.Replace(string(mustRead(notes)), `,"as_written":true`, "", 1)), 0o600)) // as 0.8.0 has left it
+		for range 2 {
+			p = restart(t, p, declaring(t, keys))
+			expectKept(t, p, "[t/#] 1h 1024MiB")
+			expectListed(t, p, "history_differs", "", "")
+		}
+		c.AddMachine().Flags = []string{declaring(t, keys)}
+		c.Start()
+		expectKept(t, p, "[t/#] 1h 1024MiB")
+		expectListed(t, p, "history_differs", "", "")
+
+		redeclare(p, keys+", max-bytes: unlimited")
+		expectKept(t, p, "[t/#] 1h "+noSize)
 	})
 }
 

@@ -167,7 +167,7 @@ export function AddHistory({ topics, close }: { topics: string[]; close: () => v
   return (
     <FormDialog title="Add a history" action="Add" submit={add} close={close}>
       <Input label="Name" name="name" required wide defaultValue={topics[0]?.replace(/[^\w.-]+/g, "-").slice(0, 64)} />
-      <Definition of={{ topics, max_age_seconds: 7 * 86_400, max_bytes: 2 ** 30 }} />
+      <Definition of={{ topics, max_age_seconds: 7 * 86_400, max_bytes: unlimited }} />
     </FormDialog>
   );
 }
