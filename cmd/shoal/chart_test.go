@@ -197,12 +197,17 @@ func loadConfiguration(t *testing.T, all []object) (*config.Config, error) {
 	return config.Load(serve.Flags(), environ)
 }
 
-// TestChartFleetIsLikeInit: with fleet.yaml, clients find the same cluster as after shoal init.
+// TestChartFleetIsLikeInit: with fleet.yaml, clients find the same cluster as after shoal init. Only the expiry of sessions is
+// a comment, because existing clusters are upgraded with that file.
 //
 //test:norace
 func TestChartFleetIsLikeInit(t *testing.T) {
 	t.Parallel()
-	files, err := renderChart(string(read(t, filepath.Join(chartDir, "fleet.yaml"))))
+	fleet := string(read(t, filepath.Join(chartDir, "fleet.yaml")))
+	if strings.Contains(renderedText(t, fleet), "max-session-expiry") {
+		t.Error("an upgrade with fleet.yaml would let sessions expire")
+	}
+	files, err := renderChart(strings.Replace(fleet, "# client: {max-session-expiry", "client: {max-session-expiry", 1))
 	must(err)
 	inPod, err := loadConfiguration(t, objects(t, files))
 	must(err)

@@ -21,8 +21,11 @@ configFile:
   authentication:
     - cluster: {}
   session-owner: name  # nobody can take over the session of another user
-  # A device that sends more in a second has to wait. An entry under limits.users replaces this for one device.
   limits:
+    # Set this for a new cluster. A session that stays offline for this long then ends, and loses its queue.
+    # Otherwise the queues of retired devices fill the disks, and stop their publishers one day.
+    # client: {max-session-expiry: 90d}
+    # A device that sends more in a second has to wait. An entry under limits.users replaces this for one device.
     groups:
       devices: {publish-rate: 1000, publish-bytes-rate: 64KiB}
       gateways: {publish-rate: 50000, publish-bytes-rate: 16MiB}

@@ -200,15 +200,15 @@ func TestNewClusterNamesAddressesThatStay(t *testing.T) {
 
 // TestInitClosesRefusalsOnlyInNewClusters: a node that joins an older cluster refuses clients as the other nodes do.
 func TestInitClosesRefusalsOnlyInNewClusters(t *testing.T) {
-	for edition, want := range map[string]bool{"edition: 3": true, "edition: 2": true, "edition: 1": false, "": false} {
+	for edition, want := range map[string]bool{"edition: 4": true, "edition: 3": true, "edition: 2": true, "edition: 1": false, "": false} {
 		dir := t.TempDir()
 		runInit(t, dir, "a b c")
-		must(clusterDir(dir).write(planFile, strings.Replace(filesBelow(dir)[planFile], "edition: 3", edition, 1), 0o644))
+		must(clusterDir(dir).write(planFile, strings.Replace(filesBelow(dir)[planFile], "edition: 4", edition, 1), 0o644))
 		runInit(t, dir, "d")
 		for node, want := range map[string]bool{"a": true, "d": want} {
 			if text := filesBelow(filepath.Join(dir, node))["shoal.yaml"]; strings.Contains(text, "\ntemporary-refusal: close ") != want {
 				t.Errorf("with %q, node %s has:\n%s", edition, node, text)
-			} else if strings.Contains(text, "gateways: {") != (node == "a" || edition == "edition: 3") {
+			} else if strings.Contains(text, "gateways: {") != (node == "a" || edition >= "edition: 3") {
 				t.Errorf("with %q, node %s has the wrong groups:\n%s", edition, node, text)
 			}
 		}

@@ -17,8 +17,9 @@ import (
 const maxFounders = 9
 
 // newestEdition is that of a new cluster. Edition 1 has limits for devices, a history without max-bytes, and
-// session-owner: name. Edition 2 adds temporary-refusal: close, and edition 3 the group gateways.
-const newestEdition = 3
+// session-owner: name. Edition 2 adds temporary-refusal: close, edition 3 the group gateways, and edition 4
+// max-session-expiry.
+const newestEdition = 4
 
 // keyTypes has the values of --key-type. Without one, a certificate has the type of its CA.
 var keyTypes = map[string]x509.PublicKeyAlgorithm{"": 0, "ecdsa": x509.ECDSA, "rsa": x509.RSA}

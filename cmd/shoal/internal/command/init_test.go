@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/spf13/pflag"
 
@@ -231,4 +232,22 @@ func TestInitAddsNodesLikeTheFirst(t *testing.T) {
 	must(os.WriteFile(filepath.Join(dir, "nodes.yaml"), []byte("{hosts: [a, b], founders: 1}"), 0o600))
 	expect("c", "1GiB 0 0")
 	expect("d", "1GiB 0 0")
+}
+
+// TestInitLetsSessionsExpireOnlyInNewClusters: a node that joins an older cluster ends no session that the others keep.
+func TestInitLetsSessionsExpireOnlyInNewClusters(t *testing.T) {
+	dir := t.TempDir()
+	expect := func(host string, want time.Duration) {
+		t.Helper()
+		runInit(t, dir, host)
+		c, err := config.Load(pflag.NewFlagSet("", 0), []string{"SHOAL_CONFIG=" + filepath.Join(dir, host, "shoal.yaml")})
+		must(err)
+		if got := time.Duration(c.Limits.Client.MaxSessionExpiry); got != want {
+			t.Errorf("node %s has max-session-expiry %v, want %v", host, got, want)
+		}
+	}
+	expect("a", 90*24*time.Hour)
+	expect("b", 90*24*time.Hour)
+	must(os.WriteFile(filepath.Join(dir, "nodes.yaml"), []byte("{hosts: [a, b], founders: 1, edition: 3}"), 0o600))
+	expect("c", 0)
 }
