@@ -115,7 +115,7 @@ func (n *Reporter) Condition() Condition {
 			s.NowMs = max(g.Clock().Now(), m.Clock())
 			s.Losses, s.Restoring = m.RecentLosses(s.NowMs), m.Loading().Backup != ""
 			if s.Leads {
-				s.Crowded = m.CrowdedLimits()
+				s.Crowded = m.CrowdedLimits(s.NowMs)
 			}
 		})
 		c.Shards = append(c.Shards, s)

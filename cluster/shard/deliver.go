@@ -65,7 +65,7 @@ func (m *machine) distribute(b **body.Body, message *shoalpb.Message, targets []
 // to wait for.
 func (m *machine) distributeRetained(b **body.Body, message *shoalpb.Message, group uint32, waiter *outbox.Waiter) (p outbox.Pending, ok bool) {
 	if group == m.cfg.Group {
-		if ok = m.retain(b, message); !ok {
+		if ok = m.retain(b, message, message.Qos == 2); !ok {
 			m.loseOne("", loss.Refused)
 		}
 		return outbox.Pending{}, ok

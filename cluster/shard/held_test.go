@@ -170,3 +170,34 @@ func testHeld(t *testing.T, seed uint64, enough int, kinds []string) {
 	}
 	runtime.KeepAlive(m)
 }
+
+// TestHeapOfRetainedMessage: the default of max-retained-messages relies on these figures. They leave out the payloads, which
+// are evicted from memory.
+func TestHeapOfRetainedMessage(t *testing.T) {
+	skiptest.Slow(t)
+	if heaptest.RanInChild(t) {
+		return
+	}
+	const count = 30_000
+	for _, x := range []struct {
+		what, topic      string
+		publishers, most int
+	}{
+		{"the tags of a gateway", "plant/tag/%d", 1, 256},
+		{"one status for each device", "devices/sensor-%d/status", count, 512},
+		{"the longest topics that count as one", "devices/sensor-%05d/" + strings.Repeat("x", longTopic-22), count, 800},
+	} {
+		before := heaptest.Live()
+		f := newFixture(t, New(testConfig()))
+		for i := range count {
+			m := &shoalpb.Message{Topic: fmt.Sprintf(x.topic, i), Payload: []byte("21.5"), Retain: true, Publisher: fmt.Sprint(i % x.publishers)}
+			f.do(&shoalpb.Command{Retain: &shoalpb.Retain{Message: m}})
+		}
+		save(t, f.m, memRows{})
+		evict(t, f.m)
+		each := (heaptest.Live() - before) / count
+		if t.Logf("%s: %d bytes each", x.what, each); each > x.most || f.m.Stats().Retained != count {
+			t.Errorf("%s: %d messages take %d bytes each, want at most %d", x.what, f.m.Stats().Retained, each, x.most)
+		}
+	}
+}

@@ -189,6 +189,11 @@ const (
 	// topics are always in memory on every replica.
 	longTopic = 256
 
+	// Retained messages that replace smaller ones may exceed Limits.RetainedBytes by this part of it. A user may have four
+	// times what is free. So with less, the clients of the largest user could not replace their values when the limit is
+	// reached. With a quarter, one user could take all of the limit.
+	retainedReserveDivisor = 5
+
 	// deadlinePage and deadlineEntries limit the work that passed deadlines cause in one
 	// entry: the number of sessions, and the queue entries that end with them. This takes a
 	// few milliseconds of apply. The leader proposes a Tick for the next page.

@@ -158,7 +158,7 @@ func (m *model) publisherOf(msg *shoalpb.Message) quota.Key {
 
 // mayRetain tells whether a publisher has room of its own: its user of what is free,
 // and it of what its user has left.
-func (m *model) mayRetain(msg *shoalpb.Message, another bool) bool {
+func (m *model) mayRetain(msg *shoalpb.Message, bytes uint64, another bool) bool {
 	if m.format < stream.FormatTaken {
 		return true
 	}
@@ -175,7 +175,7 @@ func (m *model) mayRetain(msg *shoalpb.Message, another bool) bool {
 		}
 	}
 	left := func(bound uint64, all, user, own int) bool { return own < 4*(4*(int(bound)-all)-user) }
-	return left(m.limits.RetainedBytes, all.bytes, user.bytes, of.bytes) &&
+	return left(bytes, all.bytes, user.bytes, of.bytes) &&
 		(!another || left(m.limits.RetainedMessages, all.messages, user.messages, of.messages))
 }
 

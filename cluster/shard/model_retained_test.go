@@ -5,6 +5,7 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/shard/body"
 	"github.com/shoalmq/shoal/cluster/shard/quota"
+	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -16,12 +17,14 @@ type modelRetained struct {
 }
 
 // retain is a message for the register that expires at until.
-func (m *model) retain(msg *shoalpb.Message, until uint64) bool {
+func (m *model) retain(msg *shoalpb.Message, until uint64, fromNode bool) bool {
 	switch {
 	case len(msg.Payload) == 0 || until <= m.clock:
 		delete(m.retained, msg.Topic)
 	case !m.canRetain(msg):
-		delete(m.retained, msg.Topic)
+		if isTold := msg.Qos == 2 || msg.Qos == 1 && fromNode; !isTold || m.format < stream.FormatShortages {
+			delete(m.retained, msg.Topic)
+		}
 		return false
 	default:
 		m.retained[msg.Topic] = &modelRetained{msg, until, m.publisherOf(msg)}
@@ -41,7 +44,11 @@ func (m *model) canRetain(msg *shoalpb.Message) bool {
 	if was == 0 && len(m.retained) >= int(m.limits.RetainedMessages) {
 		return false
 	}
-	return body.ContentBytes(msg) <= was || bytes <= int(m.limits.RetainedBytes) && m.mayRetain(msg, was == 0)
+	most := m.limits.RetainedBytes
+	if was > 0 && m.format >= stream.FormatShortages {
+		most += most / 5
+	}
+	return body.ContentBytes(msg) <= was || bytes <= int(most) && m.mayRetain(msg, most, was == 0)
 }
 
 // until is when a message that comes now expires.
@@ -56,7 +63,7 @@ func (m *model) until(msg *shoalpb.Message) uint64 {
 // the outbox entry if that is another, and false if its own is full.
 func (m *model) retainIn(group uint32, msg *shoalpb.Message, until uint64) (uint64, bool) {
 	if group == m.config.Group {
-		return 0, m.retain(msg, until)
+		return 0, m.retain(msg, until, false)
 	}
 	return m.push(&shoalpb.Target{Group: group}, &shoalpb.Command{Retain: &shoalpb.Retain{Message: msg}}), true
 }

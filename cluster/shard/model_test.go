@@ -222,7 +222,7 @@ func (m *model) command(b *shoalpb.Batch, c *shoalpb.Command, conn uint64) *shoa
 		}
 		return nil
 	case c.Retain != nil:
-		if !m.retain(c.Retain.Message, m.until(c.Retain.Message)) {
+		if !m.retain(c.Retain.Message, m.until(c.Retain.Message), b.Node != "") {
 			if m.format >= stream.FormatTaken {
 				return refuse(shoalpb.Code_CODE_RETAIN_FULL)
 			}

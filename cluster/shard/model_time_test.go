@@ -212,7 +212,7 @@ func (m *model) announce(c *shoalpb.Announce) {
 				m.hand(msg, m.until(msg), t, picksOf(t, run.Picks))
 			}
 			kept := presence.Retained(s, msg)
-			m.retain(kept, m.until(kept))
+			m.retain(kept, m.until(kept), false)
 		}
 	}
 }

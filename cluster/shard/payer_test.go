@@ -165,6 +165,49 @@ func TestRetainedAreSharedOut(t *testing.T) {
 	}
 }
 
+// TestRetainedValuesCanBeReplacedAtTheLimit: also by larger ones, of the same user or of others. Whoever uses up the reserve for that
+// leaves room for others, and a refusal deletes no value that was acknowledged.
+func TestRetainedValuesCanBeReplacedAtTheLimit(t *testing.T) {
+	var f *fixture
+	var client string
+	retain := func(payer uint64, topic string, size int, qos uint32) *shoalpb.Answer {
+		m := &shoalpb.Message{Topic: topic, Payload: make([]byte, size), Qos: qos, Retain: true, Publisher: client, Payer: payer}
+		return f.do(&shoalpb.Command{Retain: &shoalpb.Retain{Message: m}})
+	}
+	fill := func(users uint64) {
+		config := testConfig()
+		config.limits = Limits{RetainedBytes: 100_000}
+		f, client = newFixture(t, New(config)), "gateway"
+		for payer := range users {
+			untilFull(t, 2000, func(i int) *shoalpb.Answer { return retain(payer+1, fmt.Sprint(payer+1, "/", i), 100, 1) })
+		}
+	}
+	fill(10)
+	client = "another connection"
+	for _, payer := range []uint64{1, 10, 11} {
+		if a := retain(payer, "new", 100, 1); a.GetCode() != shoalpb.Code_CODE_RETAIN_FULL {
+			t.Fatalf("a new topic of user %d: %v", payer, a)
+		}
+		if a := retain(payer, "1/0", 200+int(payer), 1); a != nil {
+			t.Errorf("a larger value of user %d: %v", payer, a)
+		}
+	}
+
+	fill(1)
+	n := untilFull(t, 500, func(i int) *shoalpb.Answer { return retain(1, fmt.Sprint("1/", i), 1000, 1) })
+	refused := fmt.Sprint("1/", n)
+	if a := retain(2, "new", 100, 1); n == 0 || n == 500 || a != nil {
+		t.Errorf("after %d larger values, the new topic of another user: %v", n, a)
+	}
+	if got := retainedIn(t, f.m, nil)[refused]; len(got) != 100 {
+		t.Errorf("after a refusal, the topic has %d bytes", len(got))
+	}
+	retain(1, refused, 1000, 0)
+	if _, has := retainedIn(t, f.m, nil)[refused]; has {
+		t.Error("a value stays that is out of date, and no publisher was told")
+	}
+}
+
 // TestHeldBytes: what all sessions have in filters and Wills is bounded and shared out.
 func TestHeldBytes(t *testing.T) {
 	config := testConfig()

@@ -2,11 +2,12 @@ package shard
 
 import (
 	"fmt"
+	"strings"
 
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// loanScenes are the scenes for what stream.FormatLoans has added.
+// loanScenes are the scenes for what stream.FormatLoans has added, and for what the next format changes.
 var loanScenes = []scene{
 	{"a queue borrows beyond its limit", func(x stage) {
 		conn := x.join(&shoalpb.Open{Client: "a", Window: 2, Loan: 4, Limits: &shoalpb.QueueLimits{Messages: 5}}, "t")
@@ -26,6 +27,12 @@ var loanScenes = []scene{
 		x.open(&shoalpb.Open{Client: "a", Window: 10, Limits: limits})
 		x.read("a", 6)
 		x.publish(6, reading(1))
+	}},
+	{"larger retained messages at the limit", func(x stage) {
+		x.propose(Limits{RetainedBytes: 100}.Proposal())
+		for _, size := range []int{70, 110, 10, 500} {
+			x.do(retainCommand("t", strings.Repeat("x", size), 0))
+		}
 	}},
 	{"expired messages make room", func(x stage) {
 		limits := &shoalpb.QueueLimits{Messages: 4, Policy: shoalpb.QueuePolicy_QUEUE_POLICY_DROP_NEW}

@@ -2,6 +2,7 @@ package shard
 
 import (
 	"hash/fnv"
+	"math"
 	"strings"
 
 	"github.com/shoalmq/shoal/cluster/shard/body"
@@ -13,14 +14,14 @@ import (
 // retain sets the retained message of a topic. It clears it if the payload is empty
 // ([MQTT-3.3.1-6], [MQTT-3.3.1-7]) or the message has expired. *b is the body of message,
 // or nil; retain sets it if it stores the message. It returns false if there is no room for
-// the message. Then the topic has no retained message any more: subscribers have got the
-// new message, and nobody should get an older one after it.
-func (m *machine) retain(b **body.Body, message *shoalpb.Message) bool {
+// the message. If isAnswered is set, its publisher learns that, and the former message stays. Otherwise
+// the topic has none any more, because nobody would know that it is out of date.
+func (m *machine) retain(b **body.Body, message *shoalpb.Message, isAnswered bool) bool {
 	old, _ := m.retained.topics.Lookup(message.Topic)
 	expired := message.ExpiryMs != nil && *message.ExpiryMs == 0 || *b != nil && (*b).IsExpired(m.now.Clock)
 	clears := len(message.Payload) == 0 || expired
 	if clears || !m.retainedFits(old, message) {
-		if old != nil {
+		if old != nil && (clears || !isAnswered || !m.rules.RetainedValuesStay) {
 			m.retained.remove(old)
 		}
 		return clears
@@ -40,36 +41,59 @@ func (m *machine) retain(b **body.Body, message *shoalpb.Message) bool {
 	return true
 }
 
-// retainedFits reports whether there is room for a message that replaces old, which may be
-// nil. A message that is not larger than old always fits, even if a limit was lowered.
-func (m *machine) retainedFits(old *register, message *shoalpb.Message) bool {
-	size, oldSize := uint64(body.ContentBytes(message)), uint64(0)
-	if old != nil {
-		oldSize = uint64(old.body.Size)
-	} else {
-		count := uint64(m.retained.topics.Len())
-		if m.rules.RetainedQuotas {
-			count += m.retained.longTopics + longTopicCharge(message.Topic)
-		}
-		if count >= m.limits.RetainedMessages {
-			return false
-		}
-	}
-	return size <= oldSize || m.retained.bytes-oldSize+size <= m.limits.RetainedBytes && m.publisherMayRetain(message, old == nil)
+// retainedDemand is what a message asks of the limits for retained messages.
+type retainedDemand struct {
+	payer quota.Key
+	// oldSize is that of the message that it replaces, 0 for none. long is its longTopicCharge.
+	size, oldSize, long uint64
 }
 
-// publisherMayRetain reports whether the quotas of the publisher and its user allow more bytes of
-// retained messages and, if another is set, another message.
-func (m *machine) publisherMayRetain(message *shoalpb.Message, another bool) bool {
-	if !m.rules.RetainedQuotas {
+// retainedRefusal is the last demand that a limit has refused, and the shard's clock then.
+type retainedRefusal struct {
+	retainedDemand
+	at uint64
+}
+
+// retainedFits reports whether there is room for a message that replaces old, which may be nil.
+func (m *machine) retainedFits(old *register, message *shoalpb.Message) bool {
+	d := retainedDemand{payer: m.retainedPayer(message), size: uint64(body.ContentBytes(message)), long: longTopicCharge(message.Topic)}
+	if old != nil {
+		d.oldSize = uint64(old.body.Size)
+	}
+	fits := m.hasRetainedPlace(d) && m.hasRetainedBytes(d)
+	if !fits {
+		m.retained.refused = retainedRefusal{d, m.now.Clock}
+	}
+	return fits
+}
+
+// hasRetainedPlace reports whether the limit for the number of retained messages allows d.
+func (m *machine) hasRetainedPlace(d retainedDemand) bool {
+	count := uint64(m.retained.topics.Len())
+	switch {
+	case d.oldSize > 0:
+		return true
+	case !m.rules.RetainedQuotas:
+		return count < m.limits.RetainedMessages
+	}
+	free := quota.Free(m.limits.RetainedMessages, count+m.retained.longTopics)
+	client, user := m.quotas.Of(d.payer), m.quotas.Of(quota.Key{User: d.payer.User})
+	return d.long < free && quota.Left(quota.Left(free, user.Retained+user.Long), client.Retained+client.Long) > 0
+}
+
+// hasRetainedBytes reports whether the limit for their size allows d. A message that is not larger than the one that it
+// replaces always fits, even if the limit was lowered. A larger one has a reserve that no new topic can take.
+func (m *machine) hasRetainedBytes(d retainedDemand) bool {
+	if d.size <= d.oldSize {
 		return true
 	}
-	client := m.quotas.Of(m.retainedPayer(message))
-	user := m.quotas.Of(quota.Key{User: message.Payer})
-	messages := quota.Free(m.limits.RetainedMessages, uint64(m.retained.topics.Len())+m.retained.longTopics)
-	bytes := quota.Free(m.limits.RetainedBytes, m.retained.bytes)
-	return quota.Left(quota.Left(bytes, user.RetainedBytes), client.RetainedBytes) > 0 &&
-		(!another || quota.Left(quota.Left(messages, user.Retained+user.Long), client.Retained+client.Long) > 0)
+	bound := m.limits.RetainedBytes
+	if d.oldSize > 0 && m.rules.RetainedValuesStay {
+		bound += min(bound/retainedReserveDivisor, math.MaxUint64-bound)
+	}
+	client, user := m.quotas.Of(d.payer), m.quotas.Of(quota.Key{User: d.payer.User})
+	return quota.Free(m.retained.bytes+d.size, d.oldSize) <= bound &&
+		(!m.rules.RetainedQuotas || quota.Left(quota.Left(quota.Free(bound, m.retained.bytes), user.RetainedBytes), client.RetainedBytes) > 0)
 }
 
 // retainedPayer returns the payer of a retained message. Clients whose identifiers have the
@@ -86,8 +110,9 @@ func (m *machine) retainedPayer(message *shoalpb.Message) quota.Key {
 // applyRetain applies a Retain from a node or an outbox.
 func (m *machine) applyRetain(c *shoalpb.Retain) *shoalpb.Answer {
 	var b *body.Body
-	switch {
-	case m.retain(&b, c.Message):
+	// An outbox brings messages of QoS 2, whose PUBREC waits, and Wills and statuses, which have no publisher to tell.
+	switch isAnswered := c.Message.Qos == 2 || c.Message.Qos == 1 && m.current.batch.Node != ""; {
+	case m.retain(&b, c.Message, isAnswered):
 		return nil
 	case !m.rules.RetainFullCode:
 		return refuse(shoalpb.Code_CODE_QUOTA)

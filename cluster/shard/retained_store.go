@@ -55,6 +55,8 @@ type retainedStore struct {
 	expiring   *ordered.Heap[*register]
 	bytes      uint64 // total size of the retained messages
 	longTopics uint64 // sum of longTopicCharge over all topics
+	// refused is only for reports. It is in no row, and no command depends on it.
+	refused retainedRefusal
 }
 
 func newRetainedStore(file *statefile.File, bodies *body.Store, quotas *quota.Book, slotOfKey func(string) int) retainedStore {

@@ -138,6 +138,7 @@ const FormatLoans = 18
 //
 //   - Queues have the policy auto, which is the default. A shortage of disk or memory drops none of their messages.
 //   - A shard that is far beyond its limits refuses a message as a whole.
+//   - A larger retained message has a reserve, and one that is refused leaves the former in place.
 const FormatShortages = 19
 
 // FormatOf returns the format of entries for a cluster version: the newest format that this build

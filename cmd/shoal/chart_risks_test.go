@@ -68,7 +68,8 @@ func TestChartPreparesForALostSite(t *testing.T) {
 		values, text string
 		want         bool
 	}{
-		{backups + "}", "--histories\n", true},
+		{backups + "}", "--histories", true},
+		{backups + "}", "--histories=false", false},
 		{backups + ", histories: false}", "--histories=false", true},
 		{backups + "}\nimage: {tag: 0.3.0}", "--histories", false},
 		{"{}", key, true},

@@ -57,6 +57,7 @@ type Rules struct {
 	ReusedIdentifiers  bool // a publisher that has lost its state may reuse a Packet Identifier, also with DUP 1
 	PubrecAwaitsAll    bool // PUBREC of a retained message waits for all targets, not only for the register
 	RetainFullCode     bool // a full register has a code of its own
+	RetainedValuesStay bool // a larger value has a reserve, and one whose publisher is refused leaves the former in place
 	ExchangesKeepOrder bool // a new connection waits for its client's QoS 2 messages in outboxes
 
 	// Replays.
@@ -205,5 +206,7 @@ func RulesOf(format uint32) Rules {
 
 		Loans:           format >= stream.FormatLoans,
 		ExpiredMakeRoom: format >= stream.FormatLoans,
+
+		RetainedValuesStay: format >= stream.FormatShortages,
 	}
 }

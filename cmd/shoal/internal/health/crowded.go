@@ -70,18 +70,22 @@ func (c *Crowded) problem(shard string) Problem {
 		p.Summary += fmt.Sprintf("%s. Its %s are refused, so that others still find room.", holds, refused)
 	case c.HasCulprit():
 		p.Summary += fmt.Sprintf("%s. Its %s will be refused at about %d %%.", holds, refused, c.percent(c.Used+c.Room))
+	case c.Room == 0 && c.Used <= c.Bound/2:
+		p.Summary += "A message was refused that is larger than what is left."
 	case c.Room == 0:
 		p.Summary += fmt.Sprintf("Many users share it, and %s are refused.", refused)
 	default:
 		p.Summary += fmt.Sprintf("Many users share it. When it is full, %s will be refused.", refused)
 	}
-	raise := "or raise " + c.Limit + "."
 	if strings.HasPrefix(c.Limit, "max-retained") {
-		p.Severity = Warning // the messages are still delivered
-		p.Action = "Find old or large ones (`shoal retained list --older-than 30d`) and delete them (`shoal retained delete`), " + raise
+		if c.Room == 0 {
+			p.Summary += " Publishers with MQTT 3 wait until there is room."
+		}
+		p.Action = "Delete those that nobody needs with `shoal retained delete FILTER`, which frees the publishers at once; " +
+			"`shoal retained list --older-than 30d` finds old ones. Or raise " + c.Limit + " on all nodes, and restart them."
 		return p
 	}
-	p.Action = "Delete abandoned sessions (`shoal session delete --offline-for 30d" + selector + " --dry-run`), " + raise +
-		" Give each device one Client Identifier, and set max-session-expiry, which holds from a session's next connection on."
+	p.Action = "Delete abandoned sessions (`shoal session delete --offline-for 30d" + selector + " --dry-run`), or raise " + c.Limit +
+		". Give each device one Client Identifier, and set max-session-expiry, which holds from a session's next connection on."
 	return p
 }

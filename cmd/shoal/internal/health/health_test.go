@@ -181,7 +181,7 @@ var situations = []struct {
 		f.Shards, a.Shards[0].Crowded = append(f.Shards, "shard-2"), []Crowded{{Limit: "max-sessions", Bound: 100, Used: 90, Has: 1, Room: 8}}
 		a.Shards = append(a.Shards, ShardFacts{Shard: "shard-2", Leads: true, Crowded: []Crowded{{Limit: "max-sessions", Bound: 100, Used: 100, Has: 1}}})
 	}},
-	{"limit_reached", Warning, "The address 10.0.0.7", func(_ *Facts, a *NodeFacts) {
+	{"limit_reached", Critical, "The address 10.0.0.7", func(_ *Facts, a *NodeFacts) {
 		a.Shards[0].Crowded = []Crowded{{Limit: "max-retained-bytes", Bound: 100, Used: 80, Has: 80, Address: "10.0.0.7"}}
 	}},
 	{"connector_degraded", Warning, "one replica", func(_ *Facts, a *NodeFacts) {

@@ -160,9 +160,8 @@ var kinds = []struct {
 	},
 	{
 		name: "limit_reached", severity: Critical, find: crowdedLimits(true),
-		when: "A user has reached a limit on sessions or retained messages. For retained messages it is a warning, because they are " +
-			"still delivered.",
-		see: []string{"reference/limits.md#persistent-sessions"},
+		when: "A user has reached a limit on sessions or retained messages. New ones are refused, and publishers with MQTT 3 wait.",
+		see:  []string{"reference/limits.md#persistent-sessions", "reference/limits.md#retained-messages"},
 	},
 	{
 		name: "limit_filling", severity: Warning, find: crowdedLimits(false),

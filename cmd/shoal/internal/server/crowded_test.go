@@ -104,3 +104,36 @@ func TestOtherLimitsFill(t *testing.T) {
 		})
 	}
 }
+
+// TestRetainedLimitIsCriticalAtOnce: one client is refused before its user is, and a large message before the limit is near.
+// The command that health names ends the problem.
+func TestRetainedLimitIsCriticalAtOnce(t *testing.T) {
+	for _, x := range []struct {
+		limit, value string
+		size         int
+	}{{"max-retained-messages", "100", 1}, {"max-retained-bytes", "64KiB", 100}, {"max-retained-bytes", "64KiB", 32_800}} {
+		t.Run(fmt.Sprint(x), func(t *testing.T) {
+			worldtest.Run(t, func(t *testing.T) {
+				p := startNode(t, "--shards=1", "--"+x.limit+"="+x.value)
+				c := p.Dial(packet.V5)
+				c.Connect(mqtttest.ID("gateway"))
+				isRetained := func(i int) bool {
+					c.Write(&packet.Publish{Topic: fmt.Append(nil, "tag/", i), Payload: make([]byte, x.size), QoS: 1, Retain: true, PacketID: c.NextID()})
+					return mqtttest.Expect[*packet.Ack](c).Code < packet.CodeUnspecifiedError
+				}
+				n := 0
+				for isRetained(n) {
+					n++
+				}
+				if problem := expectProblems(t, p, "critical limit_reached ", "warning publishes_refused a").Problems[0]; !strings.Contains(problem.Action, x.limit) || !strings.Contains(problem.Action, "shoal retained delete") {
+					t.Errorf("%+v", problem)
+				}
+				expectOutput(t, p, "", "retained", "delete", "tag/#")
+				time.Sleep(5 * time.Second)
+				if out, _ := shoal(p, "health"); strings.Contains(out, x.limit) || !isRetained(n) {
+					t.Errorf("there is still no room:\n%s", out)
+				}
+			})
+		})
+	}
+}

@@ -85,10 +85,12 @@ func topicMemory(memory int64) int64 {
 
 // countLimit returns how many items of a kind the cluster may keep: the configured number, else one
 // for each bytesPerItem of the process's memory. On every replica an item really takes a tenth to a
-// seventh of bytesPerItem. The defaults are chosen to fit together: with a memory limit of 384 MiB
+// seventh of bytesPerItem, and a retained message with a publisher of its own a fifth (TestHeapOfRetainedMessage).
+// The defaults are chosen to fit together: with a memory limit of 384 MiB
 // and everything full, sessions take 56 MiB, subscriptions and Wills 96, queue entries 54,
-// retained messages 38, their contents 48, the newest log entries 11, the caches of matches and
-// routes 24, and packets before CONNACK 16: 343 MiB in all. It returns 0 if the memory is unknown.
+// retained messages 40 to 73, their contents 48, the newest log entries 11, the caches of matches and
+// routes 24, and packets before CONNACK 16: 345 to 378 MiB in all.
+// It returns 0 if the memory is unknown.
 func countLimit(configured int, memory, bytesPerItem int64) uint64 {
 	if configured > 0 {
 		return uint64(configured)

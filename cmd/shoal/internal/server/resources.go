@@ -88,7 +88,7 @@ func (s *Server) warnAboutMemory() {
 func clusterBudgets(c *config.Config, memory int64) cluster.Budgets {
 	return cluster.Budgets{
 		QueueMemory: queueMemory(c.QueueMemory, memory), RouteCacheBytes: cacheMemory(memory),
-		MaxRetainedMessages: countLimit(c.MaxRetainedMessages, memory, 4<<10), MaxSessions: countLimit(c.MaxSessions, memory, 4<<10),
+		MaxRetainedMessages: countLimit(c.MaxRetainedMessages, memory, 2<<10), MaxSessions: countLimit(c.MaxSessions, memory, 4<<10),
 		MaxHeldBytes: sessionMemory(c.MaxSessionsBytes, memory), MaxQueued: countLimit(c.MaxTotalQueued, memory, 512),
 	}
 }

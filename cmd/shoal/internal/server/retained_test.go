@@ -52,8 +52,8 @@ func TestRetainedBounds(t *testing.T) {
 		retain(c, "a", 0, packet.CodeSuccess)
 		retain(c, "c", 10, packet.CodeSuccess)
 		expect(c, "b c")
-		retain(c, "c", 700, full) // larger, and too large: an older one must not stay in its place
-		expect(c, "b")
+		retain(c, "c", 700, full) // larger, and too large: the acknowledged one stays
+		expect(c, "b c")
 		retain(c, "b", 10, packet.CodeSuccess)
 		retain(c, "c", 700, packet.CodeSuccess)
 		expect(c, "b c")
