@@ -204,10 +204,27 @@ func TestOfflineSubscribersCostNoWrites(t *testing.T) {
 				if with := cost(); with > alone*5/4 {
 					t.Errorf("100 messages take %d log entries, and %d without subscribers", with, alone)
 				}
+				// Each shard commits its own copy. So a value that one reader has got may still be on its way to the shard of the next.
+				const longestCommitWait = 60 * time.Millisecond
+				var sent []time.Time
 				for i := range 24 {
-					r := connectReader(c.Process(i%3), packet.V5, persistent(fmt.Sprint("reader", i))...)
-					post(sensor, "state", fmt.Sprint("back", i), qos.published, true)
-					r.ExpectPublish("state", fmt.Sprint("back", i))
+					var onTheWay []string
+					for k, at := range sent {
+						if time.Since(at) <= longestCommitWait {
+							onTheWay = append(onTheWay, fmt.Sprint("back", k))
+						}
+					}
+					r, want := connectReader(c.Process(i%3), packet.V5, persistent(fmt.Sprint("reader", i))...), fmt.Sprint("back", i)
+					sent = append(sent, time.Now())
+					post(sensor, "state", want, qos.published, true)
+					for got := ""; got != want; {
+						got = string(mqtttest.Expect[*packet.Publish](r).Payload)
+						k := slices.Index(onTheWay, got)
+						if k < 0 && got != want {
+							t.Fatalf("reader%d gets %q, want %q or before it some of %q", i, got, want, onTheWay)
+						}
+						onTheWay = onTheWay[k+1:]
+					}
 				}
 			})
 		})
