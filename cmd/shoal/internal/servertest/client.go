@@ -147,7 +147,7 @@ func (c *Client) beginSession() {
 	if c.Group != nil {
 		c.readers = append(c.readers, c.Group)
 	} else if c.Filter != "" && c.Receive == nil {
-		c.readers = append(c.readers, l.NewReader(Reader{Name: c.Name, Filter: c.Filter, QoS: c.QoS, Lossy: c.Limited}))
+		c.readers = append(c.readers, l.NewReader(Reader{Name: c.Name, Filter: c.Filter, QoS: c.QoS, Lossy: c.Limited, isClean: c.Clean}))
 	}
 	if c.Overlap != "" {
 		c.readers = append(c.readers, l.NewReader(Reader{Name: c.Name + " (second)", Filter: c.Overlap, QoS: c.QoS, members: []string{c.Name}}))

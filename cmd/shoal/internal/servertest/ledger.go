@@ -21,6 +21,8 @@ type Ledger struct {
 	messages []*Message // by number, from 1
 	readers  []*Reader
 	owed     int
+	// dropsSince is zero unless MayDropSince was called.
+	dropsSince time.Time
 }
 
 // Source is what messages have in common for which an order is promised.
@@ -110,6 +112,14 @@ func (l *Ledger) Owe(m *Message) {
 	defer l.mu.Unlock()
 	m.owed = time.Now()
 	l.owed++
+}
+
+// MayDropSince records that the disks may be full from a time on, and that the operator has chosen a policy that then drops new
+// messages. Persistent sessions may lack what is acknowledged later, and Overflowed counts that.
+func (l *Ledger) MayDropSince(t time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.dropsSince = t
 }
 
 // DiscardWill records that a Will must not arrive, because the cluster has got DISCONNECT.
@@ -262,15 +272,15 @@ func (l *Ledger) CheckStoredIn(name, filter string, lists ...[]string) error {
 	return nil
 }
 
-// Overflowed returns how many messages the readers with small queues have not got. Whether a message was meant for
-// a queue is not certain if it was sent before SUBACK, or not acknowledged.
+// Overflowed returns how many messages the readers with small queues, or on full disks, have not got. Whether a message
+// was meant for a queue is not certain if it was sent before SUBACK, or not acknowledged.
 func (l *Ledger) Overflowed() (least, most int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, r := range l.readers {
 		for _, m := range l.messages {
-			if r.Lossy && !r.Shared && r.matches(m) && !r.has(m) {
-				if most++; r.isOwed(m) {
+			if (r.Lossy && !r.Shared || r.mayFindDisksFull(m)) && r.matches(m) && !r.has(m) {
+				if most++; r.isOwed(m) && !(r.Lossy && r.Shared) {
 					least++
 				}
 			}

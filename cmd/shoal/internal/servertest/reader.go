@@ -19,6 +19,7 @@ type Reader struct {
 
 	ledger   *Ledger
 	members  []string
+	isClean  bool      // it has no stored queue
 	from     int       // the number of the first message after its SUBACK, 0 before
 	since    time.Time // its SUBACK
 	hasEnded bool      // it was transient, and its connection has ended
@@ -159,11 +160,17 @@ func (r *Reader) mayLose() bool {
 	return QueueOverflows.If(r.Lossy && !r.Shared) || cleanMemberLoses.If(r.Lossy && r.Shared) || QoS0IsDropped.If(r.QoS == packet.QoS0)
 }
 
+// mayFindDisksFull reports whether a message may have come for the reader's queue after the time of Ledger.MayDropSince.
+func (r *Reader) mayFindDisksFull(m *Message) bool {
+	since := r.ledger.dropsSince
+	return !since.IsZero() && !r.isClean && min(m.QoS, r.QoS) > packet.QoS0 && (m.owed.IsZero() || m.owed.After(since))
+}
+
 // missing returns the acknowledged messages that a reader should have and has not. Of a transient session that
 // has ended, these are the ones that later messages have overtaken.
 func (r *Reader) missing() (list []*Message) {
 	for _, m := range r.ledger.messages {
-		if rejectedIsSetAside.If(r.lacksRoomAside && r.receipt(m).isSetAside) {
+		if rejectedIsSetAside.If(r.lacksRoomAside && r.receipt(m).isSetAside) || QueueOverflows.If(r.mayFindDisksFull(m)) {
 			continue
 		}
 		if !r.mayLose() && !r.has(m) && r.isOwed(m) && !cleanSessionEnds.If(r.hasEnded && !r.isOvertaken(m, stream{Source: m.Source})) {
@@ -191,7 +198,7 @@ func (r *Reader) QueuedDuring(began, ended time.Time) (list []*Message) {
 	r.locked(func() {
 		for _, m := range r.ledger.messages {
 			hadArrived := r.has(m) && r.arrival(m).Before(ended)
-			if !r.mayLose() && !m.IsWill && r.isOwed(m) && m.owed.Before(began) && !hadArrived {
+			if !r.mayLose() && !r.mayFindDisksFull(m) && !m.IsWill && r.isOwed(m) && m.owed.Before(began) && !hadArrived {
 				list = append(list, m)
 			}
 		}

@@ -92,6 +92,10 @@ func (c *conn) Refused(asked time.Time, what any, code packet.Code) {
 	if deletionTakesOver.If(what == "CONNECT" && c.w.mayBeDeleted(c.Client) && c.w.mayBeEndedByOperator(c)) {
 		return
 	}
+	if _, isMessage := what.(*servertest.Message); (isMessage || what == "PUBLISH") && code == packet.CodeQuotaExceeded && c.w.mayStopPublishers() {
+		c.w.Count("refusals in a shortage")
+		return
+	}
 	c.w.refused(c.to, c.Client, asked, fmt.Sprintf("refuses %v of %s: %v", what, c.Client, code))
 }
 
@@ -126,7 +130,7 @@ func (c *conn) Left(will *servertest.Message) {
 }
 
 func (c *conn) IsOverdue(promise string, asked time.Time) bool {
-	if blockSlows.If(c.mayBeBlocked) {
+	if blockSlows.If(c.mayBeBlocked) || c.w.mayStopPublishers() {
 		return false
 	}
 	if promise == servertest.Register {
@@ -136,5 +140,5 @@ func (c *conn) IsOverdue(promise string, asked time.Time) bool {
 }
 
 func (c *conn) MayLackSpace(asked time.Time) bool {
-	return fullDiskRefuses.If(c.w.wasFullSince(asked.Add(-grace)))
+	return fullDiskRefuses.If(c.w.wasFullSince(asked.Add(-grace))) || c.w.mayStopPublishers()
 }

@@ -109,10 +109,40 @@ func (b *plainBroker) copiesOf(m *word) int {
 
 // mayOverflow returns whether the queue of a session may have dropped a message. The caller holds mu, also for the result.
 func (b *plainBroker) mayOverflow(s *plainSession) func(*word) bool {
+	findsDisksFull := func(m *word) bool { return b.w.dropsInShortage() && b.w.mayBeShortAt(b.routedBy(m)) }
 	if !s.wire.isLimited || b.w.overflow == "block" {
-		return func(*word) bool { return false }
+		return findsDisksFull
 	}
-	return b.queueOf(s).mayDrop
+	q := b.queueOf(s)
+	return func(m *word) bool { return q.mayDrop(m) || findsDisksFull(m) }
+}
+
+const possibleShortages = "possible shortages"
+
+// beginShortage notes that all queues may lack room from now on. The caller has computed that from what clients have sent.
+func (w *world) beginShortage(why string) {
+	since := time.Now().Add(-grace) // a Will or a message of QoS 2 enters its queues after it is owed
+	w.Note("%s", why)
+	w.Count(possibleShortages)
+	w.shortSince.Store(&since)
+	if w.dropsInShortage() {
+		w.ledger.MayDropSince(since)
+	}
+}
+
+func (w *world) mayBeShort() bool { return w.shortSince.Load() != nil }
+
+func (w *world) mayBeShortAt(t time.Time) bool {
+	since := w.shortSince.Load()
+	return since != nil && t.After(*since)
+}
+
+// dropsInShortage reports whether the scenario has chosen a policy that drops new messages. reject does where it cannot refuse.
+func (s settings) dropsInShortage() bool { return s.overflow == "drop-new" || s.overflow == "reject" }
+
+// mayStopPublishers reports whether a shortage may refuse any publisher, or let it wait.
+func (w *world) mayStopPublishers() bool {
+	return w.mayBeShort() && w.overflow != "drop-oldest" && w.overflow != "drop-new"
 }
 
 // noteHeldBack records that a publisher was rejected, or has waited for longer than a cluster without full queues may take.
@@ -134,6 +164,7 @@ func (b *plainBroker) judgeHeldBack() (found []finding) {
 	}
 	for _, m := range b.heldBack {
 		isFull := slices.ContainsFunc(queues, func(q smallQueue) bool { return q.hasWriter(m.writer()) && q.mayHoldBack(m) })
+		isFull = isFull || b.w.mayStopPublishers() && b.w.mayBeShortAt(m.heldBack)
 		if !servertest.QueueOverflows.If(isFull) && !fullDiskRefuses.If(b.w.wasFullDuring(period{m.sent.Add(-grace), m.heldBack})) {
 			found = append(found, finding{qos0IsFree, fmt.Sprintf("has sent %s, and is rejected or blocked without a full queue", m), m.heldBack, m.writer(), ""})
 		}

@@ -41,14 +41,15 @@ const (
 type neighbourRun struct {
 	mu   sync.Mutex
 	rand *rand.Rand
+	// mu also guards these while the publisher runs.
+	sent  []neighbourMessage // by number
+	added []time.Time        // when each added shard was first seen
 
 	policy    string
 	sessions  []neighbour
-	publisher sync.WaitGroup
-	// The publisher owns these while it runs. waits counts how often a full queue has held it back.
-	sent  []neighbourMessage // by number
+	publisher sync.WaitGroup // it, and the watcher of copies
+	// waits counts how often a full queue has held the publisher back, which owns it.
 	waits int
-	added []time.Time // when each added shard was first seen
 }
 
 // neighbour is a session that is offline for the whole run. Its address counts as its user.
@@ -155,12 +156,20 @@ func (n *neighbourRun) copiedBytes(w *world) (bytes int) {
 	return bytes
 }
 
-// mayLackRoom reports whether even the application may find the disks full: the greedy user's share and the copies leave less
+// noteCopies tells the world when every queue may find the disks full: the greedy user's share and the copies leave less
 // than the others need.
-func (n *neighbourRun) mayLackRoom(w *world) bool {
+func (n *neighbourRun) noteCopies(w *world) {
+	if n.evicts() || w.mayBeShort() {
+		return
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
 	const quota = pinnedFactor * smallestDisk
 	const greedyShare, othersNeed = quota * 4 / 5, quota / 10
-	return movesCopyMessages.If(!n.evicts() && len(n.added) > 0 && min(n.bytesOfUser(n.sessions[1]), greedyShare)+n.copiedBytes(w) > quota-othersNeed)
+	n.noteAddedShards(w)
+	if movesCopyMessages.If(len(n.added) > 0 && min(n.bytesOfUser(n.sessions[1]), greedyShare)+n.copiedBytes(w) > quota-othersNeed) {
+		w.beginShortage("the copies in added shards may fill the disks")
+	}
 }
 
 // connect resumes the session while there are no faults.
@@ -206,7 +215,13 @@ func (l *load) beginNeighbours() {
 		}
 		c.Disconnect()
 	}
-	n.publisher.Add(1)
+	n.publisher.Add(2)
+	l.running.Go(func() {
+		defer n.publisher.Done()
+		for !l.IsEnding() && worldtest.Pause(l.ctx, 500*time.Millisecond) {
+			n.noteCopies(w)
+		}
+	})
 	l.running.Go(func() {
 		defer n.publisher.Done()
 		n.publish(l, &probe{w, l.ctx, r, "neighbours"})
@@ -220,15 +235,17 @@ func (n *neighbourRun) publish(l *load, p *probe) {
 		m := &packet.Publish{Topic: []byte(name), QoS: packet.QoS1, Payload: make([]byte, size), HasExpiry: name == "brief", MessageExpiry: 5}
 		_, _ = noise.Read(m.Payload)
 		binary.BigEndian.PutUint32(m.Payload, uint32(len(n.sent)))
-		n.sent = append(n.sent, neighbourMessage{name, size, time.Now(), n.send(p.ctx, c, m)})
-		return n.sent[len(n.sent)-1].isAcknowledged
+		sent := neighbourMessage{name, size, time.Now(), n.send(p.ctx, c, m)}
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		n.sent = append(n.sent, sent)
+		return sent.isAcknowledged
 	}
 	for burst := 0; worldtest.Pause(p.ctx, between(p.rand, 0, 2*time.Second)) && !l.IsEnding(); burst++ {
 		c := p.visit(p.anyReady(), fmt.Sprint(p.name, burst))
 		if c == nil {
 			continue
 		}
-		n.noteAddedShards(l.w)
 		works := true
 		for i := 0; works && i < 5 && readingsSent < readings; i++ {
 			works, readingsSent = send(c, "n/readings", readingBytes), readingsSent+1
@@ -256,7 +273,7 @@ func (n *neighbourRun) publish(l *load, p *probe) {
 
 // send reports whether a message is acknowledged. Only one for greedy sessions beyond their share may be rejected or held back.
 func (n *neighbourRun) send(ctx context.Context, c *conn, m *packet.Publish) bool {
-	if string(m.Topic) == "n/readings" && !n.mayLackRoom(c.w) || n.evicts() || !n.mayExceedShare(n.sessions[1]) {
+	if string(m.Topic) == "n/readings" && !c.w.mayBeShort() || n.evicts() || !n.mayExceedShare(n.sessions[1]) {
 		return c.Publish(ctx, m)
 	}
 	if c.mayBeBlocked = n.policy == "block"; c.mayBeBlocked {
@@ -282,7 +299,7 @@ func (l *load) settleNeighbours() {
 	}
 	l.End()
 	n.publisher.Wait()
-	n.noteAddedShards(w)
+	n.noteCopies(w)
 	time.Sleep(time.Second) // the last payments
 	var visits sync.WaitGroup
 	kept, dropped := make([]int, len(n.sessions)), make([]uint64, len(n.sessions))
@@ -340,7 +357,7 @@ func (n *neighbourRun) check(w *world, r *rand.Rand, x neighbour) (bytes int, dr
 		}
 		return err
 	})
-	mayDrop := (n.mayExceedShare(x) || n.mayLackRoom(w)) && n.policy != "block"
+	mayDrop := (n.mayExceedShare(x) || w.mayBeShort()) && n.policy != "block"
 	if err != nil || lost > 0 && !servertest.QueueOverflows.If(mayDrop || x.expires) || dropped > 0 && !mayDrop ||
 		dropped > lost+uncertain || dropped < lost && !x.expires {
 		w.Violate(whoPays, x.name, "%s has %d bytes, lacks %d acknowledged messages and %d others, and %d count as dropped (%v)", x.name, bytes, lost, uncertain, dropped, err)

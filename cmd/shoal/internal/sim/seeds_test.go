@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
 )
 
 // TestOneSeed is the simulation of make test: three nodes serve clients while they are killed and cut off.
@@ -35,4 +37,17 @@ func TestSeeds(t *testing.T) {
 			runSeed(t, p)
 		})
 	}
+}
+
+// TestAddedShardsFillTheDisks: the copies in added shards use up the quota. Then every queue does what its policy says, and
+// each loss is counted.
+func TestAddedShardsFillTheDisks(t *testing.T) {
+	p := newPlan(9003)
+	p.nodes, p.overflow, p.lasts = 1, "drop-new", 80*time.Second
+	p.parts, p.acts = []string{"clients", "neighbours", "sleepers", "users"}, []string{"add-shards", "kill", "backup"}
+	simulate(t, t.Name(), func(t *testing.T, h *servertest.History) {
+		if p.run(t, h); h.Counted(possibleShortages) == 0 {
+			t.Error("the copies are too few to fill the disks")
+		}
+	})
 }

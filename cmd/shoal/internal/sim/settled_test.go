@@ -95,7 +95,7 @@ func (w *world) replicasAgree() error {
 // accountsBalance checks the equations of docs/reference/monitoring.md and of ShardCounters,
 // and compares the counted losses with the real ones.
 func (w *world) accountsBalance() error {
-	var overflowed float64
+	var overflowed, refused float64
 	for _, p := range w.processes() {
 		sum := p.figures()
 		if in, out := sum("messages_matched_total"), sum("messages_delivered_total")+sum("messages_queued")+sum("messages_dropped_total"); in != out {
@@ -125,10 +125,13 @@ func (w *world) accountsBalance() error {
 				return fmt.Errorf("%s has enqueued %v messages, but accounts for %v", g.Group, in, out)
 			}
 			overflowed += of("messages_dropped_total", "dropped_oldest", "queue_full", "rejected")
+			if w.mayStopPublishers() { // a message counts each time that it is refused
+				refused += of("messages_dropped_total", "rejected")
+			}
 		}
 	}
 	overflowed -= float64(w.droppedElsewhere.Load())
-	if least, most := w.ledger.Overflowed(); overflowed < float64(least) || overflowed > float64(most) {
+	if least, most := w.ledger.Overflowed(); overflowed < float64(least) || overflowed-refused > float64(most) {
 		return fmt.Errorf("full queues have lost %d to %d messages, but the shards count %v", least, most, overflowed)
 	}
 	return nil

@@ -44,6 +44,10 @@ var queuePolicies = map[string]shoalpb.QueuePolicy{
 
 func holdsBack(policy string) bool { return policy == "reject" || policy == "block" }
 
+func dropsForRoom(policy string) bool {
+	return policy == "drop-oldest" || policy == "drop-new" || policy == "reject"
+}
+
 // dormitory is the sleepers of a run.
 type dormitory struct {
 	l        *load
@@ -62,9 +66,10 @@ type sleeper struct {
 	d        *dormitory
 	hasRules bool
 	// limit is the lowest that may be in force. mayHoldBack: so may a policy that rejects or blocks.
-	limit       int
-	mayHoldBack bool
-	sent        []sleeperMessage // by number
+	limit          int
+	mayHoldBack    bool
+	mayDropForRoom bool             // a policy that drops in a shortage has been chosen for it
+	sent           []sleeperMessage // by number
 	// excess counts the messages that may not have fitted. Each may cost one message.
 	excess int
 }
@@ -89,7 +94,7 @@ func (l *load) beginDormitory(r *rand.Rand, editsUsers bool) {
 		return
 	}
 	for i := range 6 {
-		s := &sleeper{d: d, hasRules: i%2 == 0, limit: limitedQueue, mayHoldBack: holdsBack(w.overflow)}
+		s := &sleeper{d: d, hasRules: i%2 == 0, limit: limitedQueue, mayHoldBack: holdsBack(w.overflow), mayDropForRoom: dropsForRoom(w.overflow)}
 		s.probe = probe{w, l.ctx, fork(r), fmt.Sprint("limited-dormant", i, "-", r.IntN(1000))} // watchLosses expects this prefix
 		switch code, ok := s.peek(true); {
 		case !ok:
@@ -241,6 +246,7 @@ func (s *sleeper) changeLimits() (isCertain bool) {
 	} else if policy != "" {
 		c.Policy = new(queuePolicies[policy])
 	}
+	s.mayDropForRoom = s.mayDropForRoom || dropsForRoom(policy)
 	var isOffline, isAsked bool
 	err := s.command(s.rand, fmt.Sprint("limit ", s.name, " to ", limit, " ", policy), func(ctx context.Context, at *process) (err error) {
 		isAsked = true
@@ -273,6 +279,9 @@ func (s *sleeper) visitBriefly() (isCertain bool) {
 
 // mayLose adds to excess the messages without an acknowledgement: they may come at any time, and under any limit.
 func (s *sleeper) mayLose() int {
+	if s.mayDropForRoom && s.mayBeShort() {
+		return len(s.sent)
+	}
 	count := s.excess
 	for _, m := range s.sent {
 		if m.acked.IsZero() {

@@ -77,6 +77,9 @@ type world struct {
 	// droppedElsewhere is what full queues have lost of which the ledger does not know. Their own checks have counted it.
 	droppedElsewhere atomic.Uint64
 
+	// shortSince is from when on the queues may have used up their disk quota or their memory. It is nil before.
+	shortSince atomic.Pointer[time.Time]
+
 	// members is held by an operator who takes a disk away: two at once might take a majority.
 	members sync.Mutex
 	backup  atomic.Pointer[backupFile] // the latest
