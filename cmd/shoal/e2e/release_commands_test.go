@@ -150,6 +150,20 @@ var scriptLines = map[string][]scriptLine{"0.3.0": {
 	{"cluster rebalance --wait {api}", 0, ""},
 	{"config check --data-dir={dir}/data --temporary-refusal=close --denied-will=drop --fencing-agent=false", 0, ""},
 	{"config check --data-dir={dir}/data --temporary-refusal=unknown", 2, ""},
+}, "0.8.0": {
+	{"history change kept --for=t --device=id+ch {api}", 0, ""},
+	{"history change kept --for=t/#/u --device=id {api}", 2, ""},
+	{"readings t --max=30 --window=1s {api}", 0, ""},
+	{"readings t --max=30 --window=25h {api}", 2, ""},
+	{"session limit --all --max-queued-messages=auto {api}", 0, ""},
+	{"session limit nobody --max-queued-messages=5 {api}", 1, ""},
+	{"session limit --max-queued-messages=5 {api}", 2, ""},
+	{"cluster readmit unknown {api}", 1, ""},
+	{"backup {dir}/retried --retry-for=1s {api}", 0, ""},
+	{"history edit kept {api}", 2, ""},
+	{"unknown --help", 2, ""},
+	{"config check --data-dir={dir}/data --expire-in-flight --client-status --client-status-details --commit-interval=0s", 0, ""},
+	{"config check --data-dir={dir}/data --commit-interval=1ms", 2, ""},
 }}
 
 // addedColumns has what a release has appended to the last table of an earlier line.

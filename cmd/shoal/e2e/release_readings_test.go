@@ -89,3 +89,32 @@ func checkGateway(n *node) {
 		`shoal_reading_value{topic="stored/gateway/hall#oven-2",field="temp"} 60`,
 	})
 }
+
+// storeChannels fills a history in which one topic has a device of two members, and calls halfWay in the middle.
+func storeChannels(c *cluster, halfWay func()) {
+	c.t.Helper()
+	clients := &storedState{t: c.t, c: c, name: "channels"}
+	c.nodes[0].ownShoal("history", "add", "channels", "--topic="+clients.topic("#"), "--max-bytes=1MiB")
+	c.nodes[0].ownShoal("history", "change", "channels", "--for="+clients.topic("logger"), "--device=id+ch")
+	logger := clients.person("logger")
+	defer logger.leave()
+	clients.publish(logger, clients.message("logger", `{"id": "oven", "ch": 1, "temp": 85}`, packet.QoS1))
+	halfWay()
+	clients.publish(logger, clients.message("logger", `{"id": "oven", "ch": 2, "temp": 60}`, packet.QoS1))
+	clients.publish(logger, clients.message("plain", `{"id": "oven", "ch": 3, "temp": 20}`, packet.QoS1))
+}
+
+// checkChannels expects a row for each channel of that topic only, and the series of a window.
+func checkChannels(n *node) {
+	n.t.Helper()
+	awaitSeries(n, "stored/channels/%23&field=temp&window=1s", []string{
+		`shoal_reading_value{topic="stored/channels/logger#oven/1",field="temp"} 85`,
+		`shoal_reading_value{topic="stored/channels/logger#oven/2",field="temp"} 60`,
+		`shoal_reading_value{topic="stored/channels/plain",field="temp"} 20`,
+		`shoal_reading_window_max{topic="stored/channels/plain",field="temp"} 20`,
+		`shoal_reading_window_min{topic="stored/channels/plain",field="temp"} 20`,
+		`# TYPE shoal_reading_window_max gauge`,
+		`# TYPE shoal_reading_window_min gauge`,
+		`# TYPE shoal_reading_window_unchecked gauge`,
+	})
+}

@@ -103,6 +103,10 @@ func rollingUpgrade(t *testing.T, r releasetest.Release, oldValues, newValues st
 		storeGateway(s.cluster, func() {})
 		storeBodies(s.cluster, func() {})
 	}
+	if hasLoans(r) {
+		storeChannels(s.cluster, func() {})
+		storeLimited(s.cluster, func() {})
+	}
 	clients := chaosConfig(t, 0, 0).load()
 	clients.pace = max(clients.pace, 200*time.Millisecond) // most of the time goes to waiting for nodes
 	l := startLoad(t, s.cluster, clients)
@@ -141,6 +145,9 @@ func rollingUpgrade(t *testing.T, r releasetest.Release, oldValues, newValues st
 				}
 				if hasLightQueues(r) {
 					checkGateway(n)
+				}
+				if hasLoans(r) {
+					checkChannels(n)
 				}
 			}
 		}
@@ -202,6 +209,9 @@ func rollingUpgrade(t *testing.T, r releasetest.Release, oldValues, newValues st
 		checkBodies(s.cluster)
 	}
 	l.finish()
+	if hasLoans(r) { // after finish, which allows no dropped message
+		checkLimited(s.cluster)
+	}
 	s.awaitEqual()
 
 	if r.LogEntries < formats.LastFormat { // it is too late to go back, and trying it harms nothing

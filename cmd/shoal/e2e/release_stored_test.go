@@ -49,6 +49,10 @@ func hasQueuedQoS0(r releasetest.Release) bool { return r.LogEntries >= 16 }
 // that: cached bodies, share windows, and a history's device and time. Its shards also send their lineage with their routes.
 func hasLightQueues(r releasetest.Release) bool { return r.LogEntries >= 17 }
 
+// hasLoans reports whether a release lets queues borrow, and has what came with that: an operator's limits for a session,
+// and a history's device for some of its topics.
+func hasLoans(r releasetest.Release) bool { return r.LogEntries >= 18 }
+
 // ownShoal runs a command of the program that the node runs.
 func (n *node) ownShoal(args ...string) string {
 	n.t.Helper()
@@ -112,6 +116,10 @@ func (f fixture) write(t *testing.T, end func(*node)) {
 		halfWay = func() {
 			o.Shares.store(c, func() { o.Roles.store(n, func() { o.Spools.store(c, func() { definitions.store(c, checkpoint) }) }) })
 		}
+	}
+	if hasLoans(f.release) {
+		write := checkpoint
+		checkpoint = func() { storeChannels(c, func() { storeLimited(c, write) }) }
 	}
 	if hasLightQueues(f.release) {
 		write := checkpoint
@@ -242,9 +250,15 @@ func (f fixture) prepare(t *testing.T, c *cluster) (check func(isRestored bool))
 			if hasLightQueues(f.release) {
 				checkGateway(n)
 			}
+			if hasLoans(f.release) {
+				checkChannels(n)
+			}
 		}
 		if hasLightQueues(f.release) {
 			checkBodies(c)
+		}
+		if hasLoans(f.release) {
+			checkLimited(c)
 		}
 	}
 }
