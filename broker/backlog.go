@@ -15,6 +15,9 @@ type backlogTracker struct {
 	// filters cover the subscriptions of a transient session, as they were at filtersAt.
 	filters   []string
 	filtersAt time.Duration
+	// blocksSince is when the queue began to make publishers wait, if blocks is set.
+	blocksSince time.Duration
+	blocks      bool
 }
 
 // trackBacklog makes sure that slowdowns tracks the backlog. Locked.
@@ -28,7 +31,7 @@ func (c *conn) trackBacklog() {
 // findStarved returns the subscribers that are starved now, and forgets those without a backlog.
 func findStarved(tracked map[*conn]*backlogTracker, now time.Duration) (starved []flowcontrol.Subscriber) {
 	for c, b := range tracked {
-		s, behind := c.sampleBacklog(b)
+		s, behind := c.sampleBacklog(b, now)
 		if !behind {
 			delete(tracked, c)
 		}
@@ -45,11 +48,17 @@ func findStarved(tracked map[*conn]*backlogTracker, now time.Duration) (starved 
 
 // sampleBacklog describes the subscriber if publishers have to wait for it, and returns nil
 // otherwise. It leaves out the filters of a transient session. If the backlog is gone, behind is
-// false, and the caller must forget c.
-func (c *conn) sampleBacklog(b *backlogTracker) (_ *flowcontrol.Subscriber, behind bool) {
+// false, and the caller must forget c. It disconnects a transient session that blocks publishers in silence.
+func (c *conn) sampleBacklog(b *backlogTracker, now time.Duration) (_ *flowcontrol.Subscriber, behind bool) {
 	c.io.Lock()
 	defer c.unlock()
 	s := c.turn().SampleBacklog(&b.lag)
+	if !b.blocks {
+		b.blocksSince = now
+	}
+	if b.blocks = s.Blocks; s.Blocks && min(s.Silence, now-b.blocksSince) >= maxSilentBlock {
+		c.closeLocked(tooFarBehind(reasonBlocksInSilence))
+	}
 	if c.backlogTracked = s.IsBehind; !s.IsStarved && !s.Blocks {
 		return nil, s.IsBehind
 	}

@@ -8,10 +8,18 @@ import (
 	"github.com/shoalmq/shoal/broker/transport"
 )
 
-// hasBurstMemory reports whether a connection may hold more than its usual limits.
+// burstMemory reports whether a connection may hold more than its usual limits, and whether half of the memory for that is gone.
+func (b *Broker) burstMemory() (has, isScarce bool) {
+	if b.memory.IsShort(memory.RefuseConnects) {
+		return false, true
+	}
+	held, all := b.ledger[memory.Output].Load()+b.ledger[memory.Queue].Load(), int64(burstClients*b.burstBytes())
+	return held < all, held >= all/2
+}
+
 func (b *Broker) hasBurstMemory() bool {
-	held := b.ledger[memory.Output].Load() + b.ledger[memory.Queue].Load()
-	return held < int64(burstClients*b.burstBytes()) && !b.memory.IsShort(memory.RefuseConnects)
+	has, _ := b.burstMemory()
+	return has
 }
 
 // readAheadBytes bounds the pending packets of a client whose PUBRELs or acknowledgements are behind them.
@@ -27,7 +35,8 @@ func (b *Broker) readAheadBytes() int {
 func (c *conn) describeBurst(burst *delivery.Burst) {
 	b := c.broker
 	burst.Bytes, burst.Patience = b.burstBytes(), time.Duration(b.burstStallTimeout.Load())
-	burst.HasMemory, burst.OutputGrows, burst.Tracked = b.hasBurstMemory(), b.outputGrows, c.backlogTracked
+	burst.HasMemory, burst.IsScarce = b.burstMemory()
+	burst.OutputGrows, burst.Tracked = b.outputGrows, c.backlogTracked
 	if stuck := c.io.Stuck.Load(); stuck != 0 {
 		burst.Stuck = time.Since(transport.At(stuck))
 	}

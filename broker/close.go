@@ -24,6 +24,8 @@ type closeReason struct {
 	request *session.CloseRequest
 	// revoked says that the client has lost its access, which its event shows as 0x87.
 	revoked bool
+	// isTooFarBehind says that the node gives up what waits for the client, which is a loss to report.
+	isTooFarBehind bool
 }
 
 // close ends the connection if it has not ended already.
@@ -63,7 +65,7 @@ func (c *conn) closeLocked(e closeReason) {
 		c.broker.metrics.served.Add(-1)
 	}
 	c.phase.Store(phaseClosing)
-	c.ensureCold().closeRequest, c.ensureCold().closeText = e.request, e.text
+	c.ensureCold().closeRequest, c.ensureCold().closeText, c.ensureCold().wasTooFarBehind = e.request, e.text, e.isTooFarBehind
 	client := ""
 	if phase >= phaseServing { // before CONNACK, the owner of the connectRequest may change it
 		client = c.accepted.clientID

@@ -119,6 +119,8 @@ type coldState struct {
 	closeText    string                // why the connection has ended
 	rateTimer    *time.Timer           // see pauseForRate
 	readers      *shardReaders         // nil unless the connection has had one
+	// wasTooFarBehind is closeReason.isTooFarBehind.
+	wasTooFarBehind bool
 }
 
 // shardReaders are the goroutines that ask shards on behalf of a connection's Sender.

@@ -155,5 +155,8 @@ func (c *conn) endDeliveries() (sentHi uint64) {
 	for len(c.historyReaders()) > 0 {
 		c.removeHistoryReader(c.historyReaders()[0].sub.Filter)
 	}
-	return c.turn().Close()
+	if c.cold != nil && c.cold.wasTooFarBehind {
+		return c.turn().Close(delivery.TooFarBehind)
+	}
+	return c.turn().Close(delivery.Closed)
 }

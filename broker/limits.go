@@ -137,6 +137,10 @@ const (
 	burstClients       = 2
 	burstMemoryDivisor = 4
 	burstStallTimeout  = time.Second
+	// oversizeInterval is how often the oversized queues are added up while memory for bursts is scarce.
+	oversizeInterval = 100 * time.Millisecond
+	// maxSilentBlock is how long a transient session may make publishers wait without acknowledging anything.
+	maxSilentBlock = 30 * time.Second
 	// backlogTick is how often backlogs are sampled.
 	backlogTick = 20 * time.Millisecond
 	// slowdownTTL is for how long a node's Slowdown holds if it is not repeated. maxSlowdownPause

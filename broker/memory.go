@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/memory"
-	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/transport"
 )
 
@@ -158,5 +157,5 @@ func (c *conn) Shed(bytes int) {
 		return
 	}
 	c.broker.log.Warn("short of memory: closing a client", "client", c.accepted.clientID, "holds", bytes)
-	c.closeLocked(closeReason{code: packet.CodeQuotaExceeded, notify: true, text: reason})
+	c.closeLocked(tooFarBehind(reason))
 }

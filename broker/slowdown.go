@@ -155,12 +155,13 @@ func (x *slowdowns) add(p pausedPublisher) {
 	x.metrics.slowed.Add(1)
 }
 
-// run tracks backlogs and resumes publishers, until done is closed. cluster may be nil.
-func (x *slowdowns) run(cluster flowControlCluster, done <-chan struct{}) {
+// run tracks backlogs and resumes publishers, until done is closed. cluster may be nil. limitBacklogs is called
+// in each oversizeInterval.
+func (x *slowdowns) run(cluster flowControlCluster, limitBacklogs func(map[*conn]*backlogTracker), done <-chan struct{}) {
 	tracked := map[*conn]*backlogTracker{}
 	var paused []pausedPublisher
 	var sent *shoalpb.Slowdown
-	var sampled, sentAt time.Duration
+	var sampled, sentAt, limitedAt time.Duration
 	turns := 0 // how many more slowed publishers may go on in this tick
 	tick := time.NewTimer(backlogTick)
 	defer tick.Stop()
@@ -188,6 +189,10 @@ func (x *slowdowns) run(cluster flowControlCluster, done <-chan struct{}) {
 				sent, sentAt = own, now
 				x.broadcast(cluster, own)
 			}
+		}
+		if now-limitedAt >= oversizeInterval {
+			limitedAt = now
+			limitBacklogs(tracked)
 		}
 		sources := x.update(now)
 		paused = x.resume(paused, &turns, now)

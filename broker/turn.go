@@ -75,7 +75,8 @@ func (c *conn) deliveryPermissions() delivery.Permissions {
 func (a *connectResult) describe(c *delivery.Client) {
 	limits := a.bounds.Limits
 	c.ID, c.Durable, c.ConnectedAt, c.SentHi, c.RestoredSeq = a.clientID, a.durable, a.connectedAt, a.sentHi, a.restoredSeq
-	c.MaxQueuedMessages, c.MaxQueuedBytes, c.Policy, c.QueueGrows = limits.MaxQueuedMessages, limits.MaxQueuedBytes, limits.Queue.GetPolicy(), limits.QueueGrows
+	c.MaxQueuedMessages, c.MaxQueuedBytes, c.Policy = limits.MaxQueuedMessages, limits.MaxQueuedBytes, limits.Queue.GetPolicy()
+	c.MessagesUnset, c.BytesUnset = limits.MessagesUnset, limits.BytesUnset
 	if a.durable {
 		c.ShardQueue = limits.Queue
 	}
@@ -128,6 +129,9 @@ func (c *conn) count(n *delivery.Counts) {
 	if n.HasDrops {
 		m.dropped.add(&n.Dropped)
 		m.droppedInShards.add(&n.DroppedInShard)
+		if lost := n.Dropped[delivery.TooFarBehind]; lost > 0 {
+			c.reportTooFarBehind(int(lost))
+		}
 	}
 	c.addMemory(memory.Aliases, n.AliasBytes)
 }
@@ -251,6 +255,9 @@ func (c *conn) callCluster(r *delivery.Ready) {
 	}
 	if r.TooManyValues {
 		c.disconnect(packet.CodeQuotaExceeded, "the client reads too slowly: the retained messages of too many topics wait for it")
+	}
+	if r.Overflows {
+		c.close(tooFarBehind(reasonQueueOverflows))
 	}
 	if r.Read != nil {
 		c.readRetained(r.Read)

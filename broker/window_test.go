@@ -11,6 +11,7 @@ import (
 	"github.com/shoalmq/shoal/broker/logtest"
 	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // publishAll publishes numbered messages, a hundred at a time, and returns when the node has them all.
@@ -87,7 +88,7 @@ func TestBurstIsNotSlowness(t *testing.T) {
 	}
 }
 
-// TestBurstEnds: a client that makes no progress, or for which there is no memory, loses messages, and the log says so.
+// TestBurstEnds: with drop-oldest, a client that makes no progress, or for which there is no memory, loses messages, and the log says so.
 func TestBurstEnds(t *testing.T) {
 	for _, qos := range []packet.QoS{0, 1} {
 		for _, reason := range []string{"no progress", "no memory"} {
@@ -100,6 +101,7 @@ func TestBurstEnds(t *testing.T) {
 				n := startNarrow(t, func(c *broker.Config) {
 					c.Log, c.MemoryLimit = slog.New(slog.NewTextHandler(&log, nil)), limit
 					c.MemoryUsed = func() (bytes, held, cycles uint64) { return 1, 0, 0 }
+					c.Client.Queue = &shoalpb.QueueLimits{Policy: shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST}
 				})
 				n.broker.SetBurstPatience(patience)
 				stuck := n.connectNarrow(packet.V311, "stuck")

@@ -34,10 +34,9 @@ type Limits struct {
 	// MaxInFlight limits the unfinished deliveries to the client. The client's Receive
 	// Maximum may limit them further.
 	MaxInFlight uint16
-	// WindowGrows says that MaxInFlight is only the initial size of the window, and QueueGrows that the queue of a
-	// transient session may exceed MaxQueuedMessages and MaxQueuedBytes in a burst. Both hold for the
-	// defaults, and end with Limits that set these values.
-	WindowGrows, QueueGrows bool
+	// WindowGrows says that MaxInFlight is only the initial size of the window. MessagesUnset and BytesUnset say that
+	// nobody has chosen MaxQueuedMessages or MaxQueuedBytes. Each holds for the default, and ends with Limits that set the value.
+	WindowGrows, MessagesUnset, BytesUnset bool
 	// ReceiveMaximum is announced to MQTT 5 clients. MQTT 3 does not have it: the broker
 	// stops reading from such a client while so many of its publishes are unanswered.
 	ReceiveMaximum uint16
@@ -54,7 +53,7 @@ type Limits struct {
 	MaxSessionExpiry time.Duration
 	// MaxQueuedMessages limits the queued QoS 1 and 2 messages of a transient session,
 	// without those in its window. MaxQueuedBytes limits their contents. If a message does
-	// not fit, it or the oldest one is dropped and counted.
+	// not fit, it or the oldest one is dropped and counted. With the policy auto, the defaults drop nothing.
 	MaxQueuedMessages, MaxQueuedBytes int
 	// ReservedMessages is how many messages the queue of a durable session may have, whatever other queues have.
 	ReservedMessages int
@@ -104,7 +103,8 @@ var defaults = Limits{
 	// This is enough for a thousand messages of 16 KB that wait for a slow or stalled client.
 	MaxQueuedMessages: 1000,
 	MaxQueuedBytes:    16 << 20,
-	QueueGrows:        true,
+	MessagesUnset:     true,
+	BytesUnset:        true,
 }
 
 const (
@@ -178,7 +178,8 @@ func (l Limits) overriddenBy(m *Limits) Limits {
 	l.Disconnect = l.Disconnect && !m.Pause
 	l.WindowGrows = l.WindowGrows && m.MaxInFlight == 0
 	l.ExcessWaits = l.ExcessWaits && m.ReceiveMaximum == 0
-	l.QueueGrows = l.QueueGrows && m.MaxQueuedMessages == 0 && m.MaxQueuedBytes == 0
+	l.MessagesUnset = l.MessagesUnset && m.MaxQueuedMessages == 0
+	l.BytesUnset = l.BytesUnset && m.MaxQueuedBytes == 0
 	to, from := reflect.ValueOf(&l).Elem(), reflect.ValueOf(m).Elem()
 	for i := range to.NumField() {
 		if v := from.Field(i); !v.IsZero() {

@@ -13,6 +13,7 @@ const (
 	LostSlow      = "the client did not read fast enough"
 	LostMemory    = "the node was short of memory, and the client did not read fast enough"
 	LostClosed    = "the connection ended before the client had it"
+	LostBehind    = "the clean session was too far behind, so the node disconnected it"
 	LostExpired   = "its Message Expiry Interval had passed"
 	LostRefused   = "the client answered it with an error"
 	LostOvertaken = "the history had removed them before the client read them"

@@ -50,7 +50,7 @@ func isLarge(b flowcontrol.Backlog) bool { return b.Waiting > min(b.Burst, b.Roo
 
 // hasUntrackedBacklog reports whether the holder must begin to sample the backlog of a transient session.
 func (t *Turn) hasUntrackedBacklog() bool {
-	return !t.env.Burst.Tracked && !t.env.Client.Durable && (isLarge(t.localBacklog()) || t.isBlocking())
+	return !t.env.Burst.Tracked && !t.env.Client.Durable && (isLarge(t.localBacklog()) || t.isBlocking() || t.isOversized())
 }
 
 // outputBacklog returns the bytes that wait in the output.
@@ -68,8 +68,11 @@ func (t *Turn) localBacklog() flowcontrol.Backlog {
 	s, c := t.s.queue.session, &t.env.Client
 	queued := s.QueuedBytes() + s.Queued()*messageOverheadBytes
 	b.Waiting += queued
-	if b.Room = t.env.Burst.Bytes - s.Bytes(); !c.QueueGrows {
+	switch b.Room = t.env.Burst.Bytes - s.Bytes(); {
+	case !c.queueGrows():
 		b.Room = min((c.MaxQueuedMessages-s.Queued())*(queued/s.Queued()), c.MaxQueuedBytes-s.QueuedBytes())
+	case t.env.Burst.IsScarce: // other clients may take the rest
+		b.Room = min(b.Room, c.MaxQueuedMessages*(queued/s.Queued()), c.MaxQueuedBytes)
 	}
 	return b
 }
@@ -105,12 +108,24 @@ func (t *Turn) waitsForBroker() bool {
 	}
 }
 
+// silence returns for how long the client of a transient session has acknowledged nothing, although it has something to
+// acknowledge or to read.
+func (t *Turn) silence() time.Duration {
+	q := t.s.queue
+	if q == nil || q.session.Owed() == 0 && t.env.Burst.Stuck == 0 {
+		return 0
+	}
+	return t.env.Now - max(q.lastAck, q.lastProgress)
+}
+
 // BacklogSample describes the backlog of a client at one moment.
 type BacklogSample struct {
 	// IsBehind is false if the backlog is gone.
 	IsBehind bool
 	// IsStarved: publishers have to slow down. Blocks: they have to wait for the full queue.
 	IsStarved, Blocks bool
+	// Silence is how long the client of a transient session has owed an acknowledgement without sending any.
+	Silence time.Duration
 	// Filters cover the subscriptions of a durable session.
 	Filters []string
 }
@@ -125,7 +140,7 @@ func (t *Turn) SampleBacklog(lag *flowcontrol.Lag) BacklogSample {
 			t.dropExpired()
 		}
 		local := t.localBacklog()
-		return BacklogSample{IsBehind: local.Waiting > 0, IsStarved: lag.IsStarved(local, t.waitsForBroker(), now), Blocks: t.isBlocking()}
+		return BacklogSample{IsBehind: local.Waiting > 0, IsStarved: lag.IsStarved(local, t.waitsForBroker(), now), Blocks: t.isBlocking(), Silence: t.silence()}
 	case q.shardBacklog.report != nil:
 		reported, owed := q.shardBacklog, q.session.Owed()+q.session.Queued()+len(q.replayed)+q.early.entries()
 		if reported.initial > 0 {

@@ -16,6 +16,7 @@
 //
 //   - Every copy of a message ends in one way: it is sent, queued, or counted in Ready with a Reason. An entry of a
 //     durable session is in Ready.Finished at most once, and otherwise stays in its shard.
+//   - With the policy auto, only a limit that somebody has set drops a message of QoS 1 or 2 from a full queue.
 //   - Nothing is sent unless Wire.Serving is set, and no PUBLISH unless the Permissions allow it at that moment and
 //     Wire.Gated is not set.
 //   - Messages of QoS 1 and 2 leave in the order of their Seq. One of QoS 0 overtakes them only if the client is behind,

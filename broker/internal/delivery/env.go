@@ -51,8 +51,8 @@ type Burst struct {
 	// A burst ends when the client has made no progress for Patience. Stuck is for how long it has read nothing
 	// although output waits.
 	Patience, Stuck time.Duration
-	// HasMemory: the node has memory for bursts.
-	HasMemory bool
+	// HasMemory: the node has memory for bursts. IsScarce: it has less than half of it left, or none.
+	HasMemory, IsScarce bool
 	// OutputGrows: MaxOutputBytes is a default, which a burst may exceed.
 	OutputGrows bool
 	// Tracked: the holder samples the backlog already, so Ready.Backlog is not needed.
@@ -65,10 +65,10 @@ type Client struct {
 	ConnectedAt time.Duration
 	// SentHi and RestoredSeq are those of session.Opened.
 	SentHi, RestoredSeq uint64
-	// The limits of a transient session's queue. With QueueGrows a burst may exceed them.
+	// The limits of a transient session's queue. MessagesUnset and BytesUnset say which of them are only defaults.
 	MaxQueuedMessages, MaxQueuedBytes int
 	Policy                            shoalpb.QueuePolicy
-	QueueGrows                        bool
+	MessagesUnset, BytesUnset         bool
 	// ShardQueue has the limits of a durable session's queue, and is nil if it has none of its own.
 	ShardQueue *shoalpb.QueueLimits
 	// InitialWindow is the window that any client can get, and MaxWindow the limit. WindowRequested says that the

@@ -40,7 +40,7 @@ func (t *Turn) expireEntries() {
 	if q == nil || !q.isDurable || len(q.deadlines) == 0 || q.session.Queued() == 0 || !t.env.Serving || q.hold != nil {
 		return
 	}
-	if messages, bytes := t.env.Client.ownLimits(); messages+bytes > 0 {
+	if messages, bytes := t.ownLimits(); messages+bytes > 0 {
 		t.dropExpired()
 		t.checkWindowAfter(flowcontrol.ProbeInterval)
 	}

@@ -44,12 +44,13 @@ func (t *Turn) updateLoan() {
 // mayBorrow reports whether the full queue of a transient session takes a message of size bytes.
 func (t *Turn) mayBorrow(size int) bool {
 	q, c, b := t.s.queue, &t.env.Client, &t.env.Burst
+	messages, bytes := c.dropLimits()
 	if q.loanEnded || q.window.IsOverdue(t.env.Now) || b.Stuck >= b.Patience ||
-		size > c.MaxQueuedBytes || !b.HasMemory || q.session.Bytes()+size > b.Bytes {
+		size > bytes || !b.HasMemory || q.session.Bytes()+size > b.Bytes {
 		return false
 	}
 	queued := q.session.Queued()
 	loan := int64(c.loan(c.MaxWindow)) - int64(q.session.InFlight())
-	return int64(queued-c.MaxQueuedMessages) < loan &&
-		int64(q.session.QueuedBytes()+size-c.MaxQueuedBytes) < loan*int64(q.session.QueuedBytes()/max(queued, 1))
+	return int64(queued-messages) < loan &&
+		int64(q.session.QueuedBytes()+size-bytes) < loan*int64(q.session.QueuedBytes()/max(queued, 1))
 }

@@ -111,11 +111,11 @@ func (t *Turn) Offer(f *message.Fanout, d *session.Delivery, live *Live) {
 	if taken && staysLive {
 		taken = t.repeatAsValue(f, *d)
 	}
-	switch {
+	switch _, maxBytes := t.env.Client.dropLimits(); {
 	case taken:
 		t.s.replays.recordLive(live, value)
 		t.s.replays.recordPlain(f.Message)
-	case session.ContentBytes(d) <= t.env.Client.MaxQueuedBytes: // a larger one never fits
+	case session.ContentBytes(d) <= maxBytes: // a larger one never fits
 		t.s.replays.recordMissed(live)
 	}
 }
@@ -180,6 +180,7 @@ func (t *Turn) enqueue(d *session.Delivery) bool {
 		t.lose(d.Message, QueueFull)
 		return false
 	}
+	t.checkOverflow()
 	t.enqueueUnlimited(d)
 	return true
 }
@@ -203,15 +204,16 @@ func (t *Turn) enqueueUnlimited(d *session.Delivery) {
 func (t *Turn) makeRoom(d *session.Delivery) bool {
 	c, q := &t.env.Client, t.s.queue
 	size := session.ContentBytes(d)
-	if q.session.Queued() >= c.MaxQueuedMessages || q.session.QueuedBytes()+size > c.MaxQueuedBytes {
+	messages, bytes := c.dropLimits()
+	if q.session.Queued() >= messages || q.session.QueuedBytes()+size > bytes {
 		t.dropExpired()
 	}
-	maxMessages, maxBytes := max(c.MaxQueuedMessages, q.session.Queued()), max(c.MaxQueuedBytes, q.session.QueuedBytes())
+	maxMessages, maxBytes := max(messages, q.session.Queued()), max(bytes, q.session.QueuedBytes())
 	for q.session.Queued() >= maxMessages || q.session.QueuedBytes()+size > maxBytes {
 		if t.queueTakesBurst(d) || t.mayBorrow(size) {
 			return true
 		}
-		if size > c.MaxQueuedBytes || q.session.ValueBytes()+size > maxBytes || c.Policy != shoalpb.QueuePolicy_QUEUE_POLICY_DEFAULT && c.Policy < shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST {
+		if size > bytes || q.session.ValueBytes()+size > maxBytes || !c.dropsOldest() {
 			return false
 		}
 		oldest, ok := q.session.DropOldest()
@@ -230,6 +232,6 @@ func (t *Turn) makeRoom(d *session.Delivery) bool {
 // the queue also takes the messages that arrive before their publishers are blocked.
 func (t *Turn) queueTakesBurst(d *session.Delivery) bool {
 	b, q := &t.env.Burst, t.s.queue
-	takes := t.blocksPublishers() || t.env.Client.QueueGrows && t.env.Now-q.lastProgress < b.Patience
+	takes := t.blocksPublishers() || t.env.Client.queueGrows() && t.env.Now-q.lastProgress < b.Patience
 	return takes && b.HasMemory && q.session.Bytes()+session.ContentBytes(d) <= b.Bytes
 }

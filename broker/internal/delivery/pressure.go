@@ -24,19 +24,29 @@ type pressure struct {
 }
 
 // ownLimits returns the limits at which the queue loses messages. Each is 0 for none.
-func (c *Client) ownLimits() (messages, bytes uint64) {
-	switch {
-	case c.Durable:
+func (t *Turn) ownLimits() (messages, bytes uint64) {
+	c := &t.env.Client
+	if c.Durable {
 		return c.ShardQueue.GetMessages(), c.ShardQueue.GetBytes()
-	case c.QueueGrows:
+	}
+	dropMessages, dropBytes := c.dropLimits()
+	if t.isOversized() { // it loses them all when its memory is full
+		dropMessages = min(dropMessages, max(t.env.Burst.Bytes/(t.s.queue.averageBytes()+messageOverheadBytes), 1))
+	} else if c.queueGrows() {
 		return 0, 0
 	}
-	return uint64(c.MaxQueuedMessages), uint64(c.MaxQueuedBytes)
+	if dropMessages < math.MaxInt {
+		messages = uint64(dropMessages)
+	}
+	if dropBytes < math.MaxInt {
+		bytes = uint64(dropBytes)
+	}
+	return messages, bytes
 }
 
 // pressure returns nil if no message is unfinished, or their number has no limit.
 func (t *Turn) pressure() *pressure {
-	if messages, bytes := t.env.Client.ownLimits(); messages == 0 && bytes == 0 || !t.s.HasUnfinished() {
+	if messages, bytes := t.ownLimits(); messages == 0 && bytes == 0 || !t.s.HasUnfinished() {
 		return nil
 	}
 	q := t.s.queue
@@ -94,7 +104,7 @@ func (t *Turn) mustGiveWay() bool {
 		return false
 	}
 	waiting, before := q.waiting(p.end), uint64(p.waitedBefore[1])
-	messages, bytes := t.env.Client.ownLimits()
+	messages, bytes := t.ownLimits()
 	if b := q.shardBacklog; b != nil && b.report != nil {
 		p.raised = uint32(min(b.report.Waiting+b.report.Room, math.MaxUint32))
 	}

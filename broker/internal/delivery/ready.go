@@ -44,6 +44,8 @@ type Ready struct {
 	Loan        uint16
 	// TooManyValues: the client is behind with more retained topics than may wait. Close the connection.
 	TooManyValues bool
+	// Overflows: the queue of a transient session has no more memory. Close the connection, with the reason TooFarBehind.
+	Overflows bool
 	// Read, if not nil, asks for retained messages.
 	Read *Read
 	// Release has the entries whose PUBREC the shard must record. Call Released for each when it has.
@@ -124,7 +126,7 @@ type Prefetched struct {
 // Free ends the use of r and of its Turn.
 func (r *Ready) Free() {
 	r.Counts, r.Sent, r.Window, r.ShareWindow, r.Prefetched, r.Read = Counts{}, 0, 0, 0, nil, nil
-	r.Gated, r.MissedValue, r.Backlog, r.HoldChanged, r.HistoryRoom = false, false, false, false, false
+	r.Gated, r.MissedValue, r.Backlog, r.HoldChanged, r.HistoryRoom, r.Overflows = false, false, false, false, false, false
 	r.TooManyValues, r.LoanChanged, r.Loan, r.Awaits, r.AwaitsAnswer = false, false, 0, 0, false
 	empty(&r.Notes)
 	empty(&r.Wake)

@@ -34,11 +34,13 @@ const (
 	Unconfirmed
 	// Refused: the client has answered with a Reason Code of 0x80 or above. It is not sent again ([MQTT-4.4.0-2]).
 	Refused
+	// TooFarBehind is Closed if the node has ended the connection because of what waited for the client.
+	TooFarBehind
 	NumReasons
 )
 
 // ReasonNames are the names of the reasons in metrics and logs.
-var ReasonNames = [NumReasons]string{"output_full", "queue_full", "packet_too_large", "connection_closed", "expired", "memory", "dropped_oldest", "no_member", "passed_on", "not_authorized", "user_unconfirmed", "refused_by_client"}
+var ReasonNames = [NumReasons]string{"output_full", "queue_full", "packet_too_large", "connection_closed", "expired", "memory", "dropped_oldest", "no_member", "passed_on", "not_authorized", "user_unconfirmed", "refused_by_client", "too_far_behind"}
 
 // IsRefusal reports whether another client may be able to receive the message although this
 // one may not.

@@ -145,6 +145,7 @@ func (p *player) sayTasks(r *Ready) {
 	}
 	p.sayIf(r.Gated, "gated")
 	p.sayIf(r.Backlog, "backlog")
+	p.sayIf(r.Overflows, "overflows")
 	p.sayIf(r.TooManyValues, "too many values")
 	p.env.Burst.Tracked = p.env.Burst.Tracked || r.Backlog
 	if r.HoldChanged {

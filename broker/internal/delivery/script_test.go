@@ -14,14 +14,14 @@ import (
 // TestScripts plays testdata/*.txt. A line that is not indented is an event; the indented lines below it are the
 // packets that follow from it, and then what Ready says. A '#' begins a comment.
 //
-//	connect [durable] [v3] [window=N] [max-window=N] [requested] [queue=N] [policy=drop_oldest|block] [grows]
+//	connect [durable] [v3] [window=N] [max-window=N] [requested] [queue=N] [policy=NAME] [grows] [bytes-unset]
 //	        [output=BYTES] [burst=BYTES] [max-packet=BYTES] [aliases=N] [sent-hi=N] [restored=N] [old-shard] [resumed]
-//	set | clear  stalled gated short subscribing watched reads-history    conditions of the Env
+//	set | clear  stalled gated short scarce subscribing watched reads-history    conditions of the Env
 //	deny FILTER...                         the rules forbid these topics, and no others
 //	sleep DURATION                         time passes, and Tick is called when it is due
 //	written                                the client has read its output
 //	resume                                 the gate may be open
-//	describe TOPIC | sample | close
+//	describe TOPIC | sample | oversize | close [behind]
 //
 //	offer MESSAGE [share=NAME] [needs-room] [refused]    a live message for a transient session
 //	entry MESSAGE [seq=N] [after=N] [age=DURATION] [share=NAME] [report] [released] [waiting=N] [of-history]

@@ -6,8 +6,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
+	"github.com/shoalmq/shoal/broker/internal/payloads"
 	"github.com/shoalmq/shoal/broker/message"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/session"
@@ -24,6 +26,7 @@ var verbs = map[string]func(*player, args){
 	"resume":   func(p *player, _ args) { p.turn().Resume() },
 	"describe": (*player).describe,
 	"sample":   (*player).sample,
+	"oversize": (*player).oversize,
 	"close":    (*player).close,
 
 	"offer":    (*player).offer,
@@ -67,12 +70,12 @@ func (p *player) connect(a args) {
 	window, isDurable := a.number("window", 10), a.flag("durable")
 	p.env = Env{
 		Wire: Wire{
-			Out: &p.out, MaxOutputBytes: a.number("output", 1<<20), MaxPacketBytes: uint32(a.number("max-packet", 0)), Version: packet.V5, Serving: true,
+			Out: &p.out, Payloads: payloads.NewTable(new(atomic.Int64)), MaxOutputBytes: a.number("output", 1<<20), MaxPacketBytes: uint32(a.number("max-packet", 0)), Version: packet.V5, Serving: true,
 			Burst: Burst{Bytes: a.number("burst", 128<<20), Patience: time.Second, HasMemory: true, OutputGrows: a.text("burst") != ""},
 		},
 		Client: Client{
 			ID: "me", Durable: isDurable, SentHi: uint64(a.number("sent-hi", 0)), RestoredSeq: uint64(a.number("restored", 0)),
-			MaxQueuedMessages: a.number("queue", 1000), MaxQueuedBytes: 1 << 20, QueueGrows: a.flag("grows"),
+			MaxQueuedMessages: a.number("queue", 1000), MaxQueuedBytes: 1 << 20, MessagesUnset: a.flag("grows"), BytesUnset: a.flag("grows") || a.flag("bytes-unset"),
 			Policy:        shoalpb.QueuePolicy(shoalpb.QueuePolicy_value["QUEUE_POLICY_"+strings.ToUpper(cmp.Or(a.text("policy"), "reject"))]),
 			InitialWindow: uint16(window), MaxWindow: uint16(a.number("max-window", window)), WindowRequested: a.flag("requested"),
 			ConnectedAt: time.Hour,
@@ -95,7 +98,7 @@ func (p *player) connect(a args) {
 func (p *player) setConditions(a args, to bool) {
 	conditions := map[string]*bool{
 		"stalled": &p.isStalled, "gated": &p.env.Gated, "short": &p.env.ShortOfMemory, "subscribing": &p.env.Subscribing,
-		"watched": &p.env.Watched, "reads-history": &p.env.ReadsHistory,
+		"watched": &p.env.Watched, "reads-history": &p.env.ReadsHistory, "scarce": &p.env.Burst.IsScarce,
 	}
 	for _, name := range a {
 		*conditions[name] = to
@@ -139,12 +142,17 @@ func (p *player) sample(args) {
 	p.env.Burst.Tracked = s.IsBehind
 	p.sayIf(s.IsBehind, "behind")
 	p.sayIf(s.IsStarved, "starved")
-	p.sayIf(s.Blocks, "blocks")
+	p.sayIf(s.Blocks, "blocks%s", word(s.Silence > 0, "after %v of silence", s.Silence))
 }
 
-func (p *player) close(args) {
+func (p *player) oversize(args) {
+	bytes, behind := p.turn().Oversize()
+	p.sayIf(bytes > 0, "%d bytes, %v behind", bytes, behind)
+}
+
+func (p *player) close(a args) {
 	p.env.Serving = false
-	sentHi := p.turn().Close()
+	sentHi := p.turn().Close(map[bool]Reason{false: Closed, true: TooFarBehind}[a.flag("behind")])
 	p.sayIf(p.env.Client.Durable, "sent-hi=%d", sentHi)
 }
 

@@ -147,16 +147,16 @@ func (t *Turn) Tick() {
 	}
 }
 
-// Close forgets everything, because the connection has ended. A transient session loses its messages, except those
+// Close forgets everything, because the connection has ended. A transient session loses its messages for reason, except those
 // that other members of a Shared Subscription get. The messages of a durable session stay in its shard: sentHi is the
 // highest Seq that was sent.
-func (t *Turn) Close() (sentHi uint64) {
+func (t *Turn) Close(reason Reason) (sentHi uint64) {
 	if q := t.s.queue; q != nil {
 		sentHi = q.sentHi()
 		if !t.env.Client.Durable {
 			queued, passedOn := q.session.Queued(), t.passOnUnfinished()
 			t.ready.Counts.Queued -= queued
-			t.countMany(Closed, queued-passedOn)
+			t.countMany(reason, queued-passedOn)
 			t.countMany(PassedOn, passedOn)
 		}
 		t.sendDelayed(true) // counts them as lost

@@ -14,7 +14,7 @@ import (
 // another member gets it: with QoS 1 always, with QoS 2 unless it was sent ([MQTT-4.8.2-5]).
 
 // OfferShared gives a transient member a message with QoS 1 or 2. It returns NotDropped if the member has taken it, even
-// if it is then dropped for lack of room. Otherwise it returns the reason: the connection ends, the client has
+// if it is then dropped at a limit. Otherwise it returns the reason: the connection ends, the client has
 // unsubscribed or may not receive the message, or needsRoom is set and its queue is full.
 func (t *Turn) OfferShared(d *session.Delivery, needsRoom bool) Reason {
 	switch q := t.s.queue; {
@@ -69,7 +69,7 @@ func (t *Turn) OfferSharedQoS0(f *message.Fanout, retain bool, ids []uint32) Rea
 	return NotDropped
 }
 
-// isFullFor reports whether the queue would have to drop a message for d.
+// isFullFor reports whether the queue would have to drop a message for d, or be oversized while its client makes no progress.
 func (t *Turn) isFullFor(d *session.Delivery) bool {
 	s, c := t.ensureQueue().session, &t.env.Client
 	full := s.Queued() >= c.MaxQueuedMessages || s.QueuedBytes()+session.ContentBytes(d) > c.MaxQueuedBytes
@@ -90,7 +90,7 @@ func (t *Turn) MemberLoad() session.MemberLoad {
 	hasShardWindow := t.s.queue.hasFromShard && s.Queued() >= t.s.queue.shardWindow()
 	return session.MemberLoad{
 		Unfinished: s.InFlight() + s.Queued(), Waiting: s.Queued(), Window: int(t.s.queue.window.Size()), Sent: s.SentHi(), Last: s.LastSeq(),
-		HalfFull: hasShardWindow || !c.QueueGrows && 2*s.Queued() >= c.MaxQueuedMessages || 2*s.QueuedBytes() >= c.MaxQueuedBytes,
+		HalfFull: hasShardWindow || !c.queueGrows() && 2*s.Queued() >= c.MaxQueuedMessages || 2*s.QueuedBytes() >= c.MaxQueuedBytes,
 	}
 }
 

@@ -71,12 +71,25 @@ const checkMembers = "A shard needs a majority of its replicas. `shoal cluster m
 
 const keepSession = "To get messages that are published while it is away, the client has to connect with Clean Start 0 and a Session Expiry Interval above 0 (MQTT 3: Clean Session 0), and to subscribe with QoS 1."
 
+// checkTooFarBehind applies if the node has ended the client's last connection, and its queue with it.
+func checkTooFarBehind(f *facts) *verdict {
+	lost, ended := f.lastEvent(f.clientEvents, event.Drop), f.lastEvent(f.clientEvents, event.Disconnect, event.Takeover)
+	if lost == nil || ended == nil || lost.Reason != event.LostBehind || lost.Time.Before(ended.Time) {
+		return nil
+	}
+	return &verdict{SlowClient, fmt.Sprintf("%q was disconnected %s: %s. It has lost %s in that way.",
+		f.Client, f.ago(ended.Time), ended.Reason, messagesText(lost.Count)), keepUp}
+}
+
 // checkNoSession explains why there is no session.
 func checkNoSession(f *facts) *verdict {
 	if f.Session != nil {
 		return nil
 	}
 	if v := checkRefused(f); v != nil {
+		return v
+	}
+	if v := checkTooFarBehind(f); v != nil {
 		return v
 	}
 	if e := f.lastEvent(f.clientEvents, event.End); e != nil {
@@ -407,6 +420,7 @@ const (
 	keepWithQoS1 = "Publish and subscribe with QoS 1 if messages have to wait for the client."
 	enlargeQueue = "Let the client read faster or reconnect sooner, or raise max-queued-messages: for an offline session, with shoal session limit. Without that limit, add disk space or memory."
 	readFaster   = "Subscribe with QoS 1 if no message may be lost, or let the client read faster."
+	keepUp       = "Let the client read faster, or give it a persistent session, whose messages wait on disk."
 	expireLater  = "Publish with a longer Message Expiry Interval, or let the client reconnect sooner. The key message-expiry may have set the interval."
 )
 
@@ -418,6 +432,7 @@ var dropCauses = map[string]cause{
 	event.LostTooLarge:  {TooLarge, "Publish smaller messages, or let the client accept larger packets."},
 	event.LostSlow:      {SlowClient, readFaster},
 	event.LostMemory:    {SlowClient, readFaster},
+	event.LostBehind:    {SlowClient, keepUp},
 	event.LostDetached:  {OfflineQoS0, keepWithQoS1},
 	event.LostClosed:    {Dropped, keepSession},
 	event.LostExpired:   {Expired, expireLater},

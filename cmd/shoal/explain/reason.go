@@ -56,7 +56,7 @@ const (
 	Rejected      Reason = "rejected"       // the queue was full, and the publisher was told
 	Expired       Reason = "expired"        // its Message Expiry Interval passed
 	TooLarge      Reason = "too_large"      // for the client's Maximum Packet Size
-	SlowClient    Reason = "slow_client"    // QoS 0, and the client did not read
+	SlowClient    Reason = "slow_client"    // the client did not read: QoS 0, or a clean session
 	OfflineQoS0   Reason = "offline_qos0"   // QoS 0 is not kept for a client that is away
 	Dropped       Reason = "dropped"        // for another reason
 

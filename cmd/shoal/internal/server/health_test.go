@@ -276,3 +276,25 @@ func TestHealthOfOpenListener(t *testing.T) {
 		worldtest.Run(t, func(t *testing.T) { expectProblems(t, startNode(t, c.flags...), c.want...) })
 	}
 }
+
+// TestCleanSessionTooFarBehind: health, the list of ended connections and explain all name a clean session that was
+// disconnected because its queue had filled its memory.
+func TestCleanSessionTooFarBehind(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		p := startNode(t, "--memory-limit=128MiB")
+		listenTo(p, "data", 1, mqtttest.ID("viewer"), mqtttest.ReceiveMaximum(1))
+		sensor := connectReader(p, packet.V5)
+		for i := range 40 {
+			sensor.Publish("data", fmt.Sprintf("%-512000d", i), 1)
+		}
+		time.Sleep(15 * time.Second)
+		expectOutput(t, p, "too far behind", "client", "ended")
+		expectOutput(t, p, "A clean session was too far behind", "cluster", "drops")
+		if out, _ := shoal(p, "explain", "--client=viewer", "--topic=data"); !strings.Contains(strings.Join(strings.Fields(out), " "), "It has lost 34 messages") {
+			t.Errorf("shoal explain:\n%s", out)
+		}
+		if out, _ := shoal(p, "health"); !strings.Contains(out, "too_far_behind") || !strings.Contains(out, "viewer") {
+			t.Errorf("shoal health:\n%s", out)
+		}
+	})
+}

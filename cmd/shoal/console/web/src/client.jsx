@@ -15,9 +15,11 @@ import { may } from "./role.ts";
 import { notes } from "./text.tsx";
 
 const overflows = {
+  auto: "the oldest message makes room at a limit that is set; otherwise publishers are refused or wait",
   "drop-oldest": "the oldest message makes room for a new one",
   "drop-new": "new messages are dropped",
   reject: "new messages are dropped, and their publishers are told",
+  block: "publishers wait",
 };
 
 // Client shows what one client has done, its connection and its session.

@@ -9,6 +9,7 @@ const reasons = {
     packet_too_large: "The message was larger than the client accepts",
     refused_by_client: "The client answered the message with an error",
     connection_closed: "The connection ended: a clean session, or QoS 0",
+    too_far_behind: "A clean session was too far behind, and was disconnected",
     expired: "The message had expired",
     no_member: "The shared subscription had no clients left",
     memory: "The node was short of memory, and the client read slowly",
