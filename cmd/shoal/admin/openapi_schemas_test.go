@@ -12,8 +12,6 @@ import (
 	"time"
 
 	"github.com/invopop/jsonschema"
-
-	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 const (
@@ -65,9 +63,7 @@ func (s *schemas) components() jsonschema.Definitions {
 	}
 	s.at("Event.kind").Examples = eventKinds
 	overflow := s.at("SessionDetails.queue_overflow")
-	for policy := range shoalpb.QueuePolicy(len(shoalpb.QueuePolicy_name)) {
-		overflow.Enum = append(overflow.Enum, strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(policy.String(), "QUEUE_POLICY_"), "_", "-")))
-	}
+	overflow.Enum = []any{"auto", "drop-oldest", "drop-new", "reject", "block"}
 	return s.named
 }
 

@@ -26,7 +26,7 @@ type SessionLimit struct {
 	// MaxQueuedBytes is 0 for no limit. If it is missing, each session keeps its own.
 	MaxQueuedBytes *uint64 `json:"max_queued_bytes,omitempty"`
 	// QueueOverflow is the policy. If it is missing, each session keeps its own.
-	QueueOverflow string `json:"queue_overflow,omitempty" jsonschema:"enum=drop-oldest,enum=drop-new"`
+	QueueOverflow string `json:"queue_overflow,omitempty" jsonschema:"enum=auto,enum=drop-oldest,enum=drop-new"`
 	// Cursor is next of the last answer.
 	Cursor string `json:"cursor,omitempty"`
 }
@@ -55,9 +55,9 @@ func limitSessions(r *request, b SessionLimit) (SessionsLimited, error) {
 		refusal = "want one of client, user and all"
 	case !utf8.ValidString(b.Client):
 		refusal = fmt.Sprintf("the name %q is not UTF-8", b.Client)
-	case b.QueueOverflow != "" && b.QueueOverflow != "drop-oldest" && b.QueueOverflow != "drop-new":
-		// The others let a queue stop publishers, which needs a right that only SUBSCRIBE checks.
-		refusal = fmt.Sprintf("queue_overflow %q: want drop-oldest or drop-new", b.QueueOverflow)
+	case b.QueueOverflow != "" && b.QueueOverflow != "auto" && b.QueueOverflow != "drop-oldest" && b.QueueOverflow != "drop-new":
+		// With the others, a client needs the right to all that its filters match, which only SUBSCRIBE checks.
+		refusal = fmt.Sprintf("queue_overflow %q: want auto, drop-oldest or drop-new", b.QueueOverflow)
 	case c.Messages == nil && c.Bytes == nil && c.Policy == nil:
 		refusal = "want max_queued_messages, max_queued_bytes or queue_overflow"
 	case r.backend.QueueLimits == nil:

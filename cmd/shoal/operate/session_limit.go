@@ -29,7 +29,7 @@ of the settings. A limit that you leave out stays as it is.`,
 	flags.BoolVar(&b.All, "all", false, "instead of CLIENT: all offline sessions")
 	flags.String("max-queued-messages", "", "maximum queued messages, or auto for no limit")
 	flags.String("max-queued-bytes", "", "maximum queued bytes, such as 2GiB, or auto for no limit")
-	flags.StringVar(&b.QueueOverflow, "queue-overflow", "", "what a full queue does: drop-oldest or drop-new")
+	flags.StringVar(&b.QueueOverflow, "queue-overflow", "", "what a full queue does: auto, drop-oldest or drop-new")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := readSessionLimit(cmd, args, &b); err != nil {
 			return cli.Usage(err)
@@ -71,7 +71,7 @@ func readSessionLimit(cmd *cobra.Command, args []string, b *admin.SessionLimit) 
 		return err
 	}
 	if cmd.Flags().Changed("queue-overflow") {
-		if b.QueueOverflow, err = value.Word(b.QueueOverflow, "drop-oldest", "drop-new"); err != nil {
+		if b.QueueOverflow, err = value.Word(b.QueueOverflow, "auto", "drop-oldest", "drop-new"); err != nil {
 			return fmt.Errorf("--queue-overflow: %w", err)
 		}
 	} else if b.MaxQueuedMessages == nil && b.MaxQueuedBytes == nil {

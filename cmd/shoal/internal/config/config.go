@@ -126,7 +126,7 @@ type Config struct {
 	// HTTPTLSCert and HTTPTLSKey are PEM files; empty means HTTP without TLS.
 	HTTPTLSCert, HTTPTLSKey string
 	// MaxQueuedMessages and MaxQueuedBytes limit the queue of a persistent session; 0 means the default.
-	// QueueOverflow says what happens when it is full: drop-oldest, drop-new, reject or block.
+	// QueueOverflow says what happens when it is full: auto, drop-oldest, drop-new, reject or block.
 	MaxQueuedMessages int
 	MaxQueuedBytes    int64
 	QueueOverflow     string

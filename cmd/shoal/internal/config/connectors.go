@@ -26,7 +26,7 @@ type Connector struct {
 	Start             string               `yaml:"start,omitempty" doc:"where it begins in that history: earliest, latest, an age such as -2h, or a UTC time; earliest if missing"`
 	MaxQueuedMessages int                  `yaml:"max-queued-messages,omitempty" doc:"maximum messages that wait for the target; as many as fit on the disks if missing"`
 	MaxQueuedBytes    Size                 `yaml:"max-queued-bytes,omitempty" doc:"maximum size of these messages; no limit of its own if missing"`
-	QueueOverflow     string               `yaml:"queue-overflow,omitempty" doc:"what happens when the queue is full: drop-oldest, drop-new, reject or block; the node's queue-overflow if missing"`
+	QueueOverflow     string               `yaml:"queue-overflow,omitempty" doc:"what happens when the queue is full: auto, drop-oldest, drop-new, reject or block; the node's queue-overflow if missing"`
 	MaxAttempts       int                  `yaml:"max-attempts,omitempty" doc:"failures after which a message that may have caused them becomes a dead letter; no limit if missing"`
 	Postgres          *targetkeys.Postgres `yaml:"postgres,omitempty" doc:"writes each message as a row of PostgreSQL"`
 	Kafka             *targetkeys.Kafka    `yaml:"kafka,omitempty" doc:"writes each message as a record of Kafka"`
@@ -148,11 +148,7 @@ func (c *Connector) check(at position) error {
 	if c.MaxAttempts < 0 {
 		errs = append(errs, at.key("max-attempts").errorf("want 1 or more, or leave it out for no limit"))
 	}
-	if c.QueueOverflow != "" {
-		if err := normalizeChoice(&c.QueueOverflow, dropOldest, "drop-new", "reject", "block"); err != nil {
-			errs = append(errs, at.key("queue-overflow").errorf("%s: %w", value.Quoted(c.QueueOverflow), err))
-		}
-	}
+	errs = append(errs, checkQueuePolicy(at, &c.QueueOverflow))
 	if key, _, err := c.Kind(); key == "" {
 		errs = append(errs, at.errorf("%w", err))
 	} else if err != nil {

@@ -110,9 +110,9 @@ var keys = []key{
 	},
 	file("gossip-key-file", "file with gossip keys, one per line; the first encrypts, all of them decrypt", func(c *Config) *string { return &c.GossipKeyFile }),
 	optionalFile("secrets-key-file", "file with the key that encrypts the secrets of stored connectors\nGive all nodes the same file, and keep a copy. Further lines have former keys, which only decrypt", func(c *Config) *string { return &c.SecretsKeyFile }),
-	reloaded(applyLimits, countOrAuto("max-queued-messages", "maximum queued messages of a persistent session\nauto: as many as fit on the disks. Clean sessions: 1,000", func(c *Config) *int { return &c.MaxQueuedMessages })),
+	reloaded(applyLimits, countOrAuto("max-queued-messages", "maximum queued messages of a persistent session\nauto: as many as fit on the disks. For clean sessions, see the section limits", func(c *Config) *int { return &c.MaxQueuedMessages })),
 	reloaded(applyLimits, size("max-queued-bytes", "default", "default", "maximum bytes in the queue of a persistent session; \"default\" is as many as fit on the disks", func(c *Config) *int64 { return &c.MaxQueuedBytes })),
-	reloaded(applyLimits, choice("queue-overflow", dropOldest, "what happens when a queue is full: drop-oldest, drop-new, reject or block\nreject drops the new message and tells its QoS 1 publisher. block makes publishers wait", func(c *Config) *string { return &c.QueueOverflow }, dropOldest, "drop-new", "reject", "block")),
+	reloaded(applyLimits, choice("queue-overflow", "auto", "what happens when a queue is full: auto, drop-oldest, drop-new, reject or block\nauto drops only at a limit that you set. If disk or memory is short, it refuses publishers or makes them wait, and disconnects a clean session that is too far behind", func(c *Config) *string { return &c.QueueOverflow }, queuePolicies...)),
 	countOrAuto("max-retained-messages", "maximum retained messages in the cluster; further ones are refused, or wait\nauto: one for each 2KiB of memory-limit", func(c *Config) *int { return &c.MaxRetainedMessages }),
 	size("max-retained-bytes", "4GiB", off, "maximum bytes of all retained messages in the cluster, or \"off\" for no limit", func(c *Config) *int64 { return &c.MaxRetainedBytes }),
 	countOrAuto("max-sessions", "maximum persistent sessions in the cluster; further ones are refused at CONNECT\nauto: one for each 4KiB of memory-limit", func(c *Config) *int { return &c.MaxSessions }),
@@ -170,8 +170,7 @@ var keys = []key{
 }
 
 const (
-	off        = "off"
-	dropOldest = "drop-oldest"
+	off = "off"
 	// maxCount is more than fits into the memory of any machine.
 	maxCount = 1_000_000_000
 	// maxNodes is how many nodes may create a cluster. Tests run clusters of that size.

@@ -87,7 +87,7 @@ var keyCases = []keyCase{
 	{name: "secrets-key-file", fallback: "", value: "absent", bad: ".", want: "want a regular file"},
 	{name: "max-queued-messages", fallback: "auto", value: "1", bad: "0", want: wantCount},
 	{name: "max-queued-bytes", fallback: "default", value: "1GiB", bad: "1XB", want: wantSize + `, or "default"`},
-	{name: "queue-overflow", fallback: "drop-oldest", value: "reject", bad: "drop", want: "want drop-oldest, drop-new, reject or block"},
+	{name: "queue-overflow", fallback: "auto", value: "reject", bad: "drop", want: "want auto, drop-oldest, drop-new, reject or block"},
 	{name: "max-retained-messages", fallback: "auto", value: "5", bad: "off", want: wantCount},
 	{name: "max-retained-bytes", fallback: "4GiB", value: "off", bad: "auto", want: wantSize + `, or "off"`},
 	{name: "max-sessions", fallback: "auto", value: "5", bad: "0", want: wantCount},

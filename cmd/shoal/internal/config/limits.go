@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
 // Limits are the limits for clients (docs/reference/limits.md).
@@ -54,6 +56,7 @@ type ClientLimits struct {
 	MaxSubscriptions  int      `yaml:"max-subscriptions,omitempty" doc:"maximum subscriptions of a session; 10,000 if missing, of a clean session 100,000"`
 	MaxQueuedMessages int      `yaml:"max-queued-messages,omitempty" doc:"maximum queued messages of a session, instead of the key max-queued-messages"`
 	MaxQueuedBytes    Size     `yaml:"max-queued-bytes,omitempty" doc:"maximum bytes in the queue of a session, instead of the key max-queued-bytes"`
+	QueueOverflow     string   `yaml:"queue-overflow,omitempty" doc:"what happens when the queue of a session is full, instead of the key queue-overflow"`
 	ReservedMessages  int      `yaml:"reserved-messages,omitempty" doc:"queued messages that a persistent session keeps when max-total-queued-messages is reached; up to 100 if missing"`
 }
 
@@ -93,7 +96,7 @@ type AddressBan struct {
 	Exempt []Network `yaml:"exempt,omitempty" doc:"addresses and ranges that are never banned"`
 }
 
-// check reports invalid values, and normalizes the spelling of on-excess.
+// check reports invalid values, and normalizes the spelling of on-excess and queue-overflow.
 func (l *ClientLimits) check(at position) error {
 	switch {
 	case l.OnExcess != "" && normalizeChoice(&l.OnExcess, "pause", "disconnect") != nil:
@@ -113,7 +116,21 @@ func (l *ClientLimits) check(at position) error {
 		checkNotNegative(at, "publish-rate", l.PublishRate), checkNotNegative(at, "request-rate", l.RequestRate),
 		checkNotNegative(at, "max-topic-bytes", l.MaxTopicBytes), checkNotNegative(at, "max-topic-levels", l.MaxTopicLevels),
 		checkNotNegative(at, "max-subscriptions", l.MaxSubscriptions), checkNotNegative(at, "max-queued-messages", l.MaxQueuedMessages),
-		checkNotNegative(at, "reserved-messages", l.ReservedMessages))
+		checkNotNegative(at, "reserved-messages", l.ReservedMessages), checkQueuePolicy(at, &l.QueueOverflow))
+}
+
+// queuePolicies are the values of queue-overflow.
+var queuePolicies = []string{"auto", "drop-oldest", "drop-new", "reject", "block"}
+
+// checkQueuePolicy checks the queue-overflow of a section, which may be missing, and normalizes its spelling.
+func checkQueuePolicy(at position, policy *string) error {
+	if *policy == "" {
+		return nil
+	}
+	if err := normalizeChoice(policy, queuePolicies...); err != nil {
+		return at.key("queue-overflow").errorf("%s: %w", value.Quoted(*policy), err)
+	}
+	return nil
 }
 
 // checkNotNegative reports a limit below 0.

@@ -66,7 +66,7 @@ gossip-key-file: "" # default
 secrets-key-file: "" # default
 max-queued-messages: auto # default
 max-queued-bytes: default # default
-queue-overflow: drop-oldest # default
+queue-overflow: auto # default
 max-retained-messages: auto # default
 max-retained-bytes: off # --max-retained-bytes
 max-sessions: auto # default

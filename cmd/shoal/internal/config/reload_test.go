@@ -45,12 +45,12 @@ func TestOnlyAppliedValuesAreInForce(t *testing.T) {
 		fails                  error
 		calls, result, inForce string
 	}{
-		{"nothing has changed", "", nil, "[]", "{[] [] [] []}", "auto drop-oldest info 0 6"},
+		{"nothing has changed", "", nil, "[]", "{[] [] [] []}", "auto auto info 0 6"},
 		{"one function fails", changed, errors.New("no"), "[limits 7 DEBUG]",
-			"{[log-level] [{[max-queued-messages queue-overflow] no}] [connect-rate] [shards]}", "auto drop-oldest debug 0 6"},
+			"{[log-level] [{[max-queued-messages queue-overflow] no}] [connect-rate] [shards]}", "auto auto debug 0 6"},
 		{"it is tried again", changed, nil, "[limits 7]", "{[max-queued-messages queue-overflow] [] [connect-rate] [shards]}", "7 block debug 0 6"},
 		{"the same again", changed, nil, "[]", "{[] [] [connect-rate] [shards]}", "7 block debug 0 6"},
-		{"back to the start", "", nil, "[limits 0 INFO]", "{[max-queued-messages queue-overflow log-level] [] [] []}", "auto drop-oldest info 0 6"},
+		{"back to the start", "", nil, "[limits 0 INFO]", "{[max-queued-messages queue-overflow log-level] [] [] []}", "auto auto info 0 6"},
 	} {
 		node.calls, node.fails = nil, step.fails
 		result := fmt.Sprint(r.Reload(loadNode(t, strings.Fields(step.args)...)))

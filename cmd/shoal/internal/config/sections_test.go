@@ -32,6 +32,7 @@ var clientCases = []sectionCase{
 	{key: "publish-bytes-rate", value: "64KiB", bad: "fast", want: `"fast": ` + wantSize},
 	{key: "request-rate", value: "10", bad: "often", want: `"often": want a number`},
 	{key: "on-excess", value: "disconnect", bad: "explode", want: `"explode": want pause or disconnect`},
+	{key: "queue-overflow", value: "auto", bad: "wait", want: `"wait": want auto, drop-oldest, drop-new, reject or block`},
 	{key: "max-packet-bytes", value: "1MiB", bad: "1GiB", want: "want 268435460 at most, the largest packet of MQTT"},
 	{key: "max-payload-bytes", value: "64KiB", bad: "-1", want: `"-1": ` + wantSize},
 	{key: "max-in-flight", value: "20", bad: "65536", want: `"65536": want a whole number from 0 to 65535`},

@@ -20,7 +20,7 @@ import (
 // commonKeys should have the same value on all nodes. They are compared as configured, so "auto" agrees
 // with "auto" on machines of any size. Keys that describe a machine, such as memory-limit, are not here.
 var commonKeys = []string{
-	"allow-anonymous", "max-queued-messages", "max-queued-bytes", "queue-overflow", "max-retained-messages", "max-retained-bytes",
+	"allow-anonymous", "max-queued-messages", "max-queued-bytes", "max-retained-messages", "max-retained-bytes",
 	"max-sessions", "max-total-queued-messages", "max-sessions-bytes", "max-subscription-bytes", "max-will-bytes",
 	"denied-publish", "session-owner", "overlapping-subscriptions", "shared-strategy", "repair-after", "sys-interval", "client-status",
 	"temporary-refusal", "denied-will",
@@ -33,6 +33,8 @@ func (s *Server) commonSettings() agreement.Report {
 	for _, key := range commonKeys {
 		r[key] = agreement.Area{key: {Text: values[key]}}
 	}
+	// Releases with another default have another area for this key, so that an upgrade causes no difference.
+	r["queue policy"] = agreement.Area{"queue-overflow": {Text: values["queue-overflow"]}}
 	if text := values["message-expiry"]; text != "off" { // in an area that all releases report, so that an older node disagrees
 		r["limits"]["message-expiry"] = agreement.Value{Text: text}
 	}

@@ -260,6 +260,20 @@ func TestDefinitionsInBackups(t *testing.T) {
 	})
 }
 
+// TestStoredPolicyAutoWaitsForTheUpgrade: an older node could not read such a definition, and would stop the connector.
+func TestStoredPolicyAutoWaitsForTheUpgrade(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		h, version := &hooks{t: t}, new(uint32(stream.FormatLoans))
+		add := []string{"connector", "add", "hook", "--topic=t", "--http=" + firstHook, "--set=queue-overflow=auto"}
+		p := startAll(h.cluster(1, version))[0]
+		expectFailure(t, p, "cannot read queue-overflow: auto", add...)
+		*version = 0
+		p = restart(t, p)
+		time.Sleep(15 * time.Second)
+		expectOutput(t, p, "is running", add...)
+	})
+}
+
 // TestRestoreTakesNoSecretElsewhere: a restored definition gets the secrets that the cluster has only if its target is the same.
 func TestRestoreTakesNoSecretElsewhere(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {

@@ -144,7 +144,7 @@ func connectorDefinitions(s *defined.Service, c *config.Config, inCluster []defi
 func queueOf(x *config.Connector, c *config.Config) *shoalpb.QueueLimits {
 	return &shoalpb.QueueLimits{
 		Messages: cmp.Or(uint64(x.MaxQueuedMessages), connector.DefaultQueuedMessages), Bytes: cmp.Or(uint64(x.MaxQueuedBytes), connector.DefaultQueuedBytes),
-		Policy: queuePolicy(cmp.Or(x.QueueOverflow, c.QueueOverflow)), Reserved: uint64(cmp.Or(x.MaxQueuedMessages, defaultReservedMessages)),
+		Policy: cmp.Or(queuePolicies[x.QueueOverflow], nodePolicy(c)), Reserved: uint64(cmp.Or(x.MaxQueuedMessages, defaultReservedMessages)),
 	}
 }
 

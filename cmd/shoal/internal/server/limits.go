@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"reflect"
 	"time"
 
@@ -41,7 +42,7 @@ func clientLimits(l *config.ClientLimits, queue *shoalpb.QueueLimits) admission.
 	out := admission.Limits{Disconnect: l.OnExcess == "disconnect", Pause: l.OnExcess == "pause"}
 	from, to := reflect.ValueOf(l).Elem(), reflect.ValueOf(&out).Elem()
 	for i := range from.NumField() {
-		if name := from.Type().Field(i).Name; name != "OnExcess" {
+		if name := from.Type().Field(i).Name; name != "OnExcess" && name != "QueueOverflow" {
 			limit := to.FieldByName(name)
 			if !limit.IsValid() {
 				panic("admission.Limits has no " + name)
@@ -49,13 +50,10 @@ func clientLimits(l *config.ClientLimits, queue *shoalpb.QueueLimits) admission.
 			limit.Set(from.Field(i).Convert(limit.Type()))
 		}
 	}
-	if l.MaxQueuedMessages > 0 || l.MaxQueuedBytes > 0 {
-		out.Queue = &shoalpb.QueueLimits{Messages: queue.GetMessages(), Bytes: queue.GetBytes(), Policy: queue.GetPolicy()}
-		if l.MaxQueuedMessages > 0 {
-			out.Queue.Messages = uint64(l.MaxQueuedMessages)
-		}
-		if l.MaxQueuedBytes > 0 {
-			out.Queue.Bytes = uint64(l.MaxQueuedBytes)
+	if l.MaxQueuedMessages > 0 || l.MaxQueuedBytes > 0 || l.QueueOverflow != "" {
+		out.Queue = &shoalpb.QueueLimits{
+			Messages: cmp.Or(uint64(l.MaxQueuedMessages), queue.GetMessages()), Bytes: cmp.Or(uint64(l.MaxQueuedBytes), queue.GetBytes()),
+			Policy: cmp.Or(queuePolicies[l.QueueOverflow], queue.GetPolicy()),
 		}
 	}
 	return out
@@ -80,21 +78,26 @@ func banRule(b config.Ban) admission.BanRule {
 // queueLimits returns the configured limits for persistent sessions. It returns nil if all
 // have their defaults, because sessions then need no memory for limits of their own.
 func queueLimits(c *config.Config) *shoalpb.QueueLimits {
-	if c.Origin("max-queued-messages") == "default" && c.Origin("max-queued-bytes") == "default" && c.Origin("queue-overflow") == "default" {
+	policy := nodePolicy(c)
+	if c.MaxQueuedMessages == 0 && c.MaxQueuedBytes == 0 && policy == shoalpb.QueuePolicy_QUEUE_POLICY_DEFAULT {
 		return nil
 	}
-	return &shoalpb.QueueLimits{Messages: uint64(c.MaxQueuedMessages), Bytes: uint64(c.MaxQueuedBytes), Policy: queuePolicy(c.QueueOverflow)}
+	return &shoalpb.QueueLimits{Messages: uint64(c.MaxQueuedMessages), Bytes: uint64(c.MaxQueuedBytes), Policy: policy}
 }
 
-// queuePolicy converts a value of queue-overflow.
-func queuePolicy(overflow string) shoalpb.QueuePolicy {
-	switch overflow {
-	case "drop-new":
-		return shoalpb.QueuePolicy_QUEUE_POLICY_DROP_NEW
-	case "reject":
-		return shoalpb.QueuePolicy_QUEUE_POLICY_REJECT
-	case "block":
-		return shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK
+// queuePolicies has the values of queue-overflow. Any other text yields QUEUE_POLICY_DEFAULT.
+var queuePolicies = map[string]shoalpb.QueuePolicy{
+	"auto":        shoalpb.QueuePolicy_QUEUE_POLICY_AUTO,
+	"drop-oldest": shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST,
+	"drop-new":    shoalpb.QueuePolicy_QUEUE_POLICY_DROP_NEW,
+	"reject":      shoalpb.QueuePolicy_QUEUE_POLICY_REJECT,
+	"block":       shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK,
+}
+
+// nodePolicy returns the policy of the queues for which nobody has chosen one.
+func nodePolicy(c *config.Config) shoalpb.QueuePolicy {
+	if c.QueueOverflow == "auto" {
+		return shoalpb.QueuePolicy_QUEUE_POLICY_DEFAULT
 	}
-	return shoalpb.QueuePolicy_QUEUE_POLICY_DEFAULT
+	return queuePolicies[c.QueueOverflow]
 }

@@ -23,6 +23,15 @@ func TestQueueLimits(t *testing.T) {
 	if l := queueLimits(loadConfig(t)); l != nil {
 		t.Errorf("limits %v although none are configured", l)
 	}
+	if l := queueLimits(loadConfig(t, "--queue-overflow=auto", "--max-queued-messages=auto")); l != nil {
+		t.Errorf("limits %v although only the defaults are named", l)
+	}
+	if l := queueLimits(loadConfig(t, "--max-queued-messages=5")); l.GetMessages() != 5 || l.Policy != shoalpb.QueuePolicy_QUEUE_POLICY_DEFAULT {
+		t.Errorf("limits %v", l)
+	}
+	if l := queueLimits(loadConfig(t, "--queue-overflow=drop-oldest")); l.GetPolicy() != shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST {
+		t.Errorf("limits %v", l)
+	}
 	l := queueLimits(loadConfig(t, "--queue-overflow=reject", "--max-queued-bytes=1MiB"))
 	if l == nil || l.Messages != 0 || l.Bytes != 1<<20 || l.Policy != shoalpb.QueuePolicy_QUEUE_POLICY_REJECT {
 		t.Errorf("limits %v", l)
@@ -101,6 +110,43 @@ func TestQueueLimitsOfUsers(t *testing.T) {
 				t.Errorf("%s\n%s: %v, want %v", text, of, got, want)
 			}
 		}
+	}
+}
+
+// TestQueuePolicyOfUsers: the most specific queue-overflow holds, also if that is auto, and changes no limit.
+func TestQueuePolicyOfUsers(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "shoal.yaml")
+	const text = `
+max-queued-messages: 7
+queue-overflow: block
+limits:
+  groups: {sensors: {client: {queue-overflow: Drop_Oldest}}}
+  users: {ann: {client: {queue-overflow: auto}}}
+connectors:
+- {name: a, topics: a, queue-overflow: auto, postgres: {url-file: u, table: t}}
+`
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	c := loadConfig(t, "--config="+file)
+	configured := admissionConfig(c)
+	limits := configured.WithDefaults()
+	a, l := admission.New(&limits, slog.New(slog.DiscardHandler)), limits.NewListener(&admission.ListenerLimits{})
+	for who, want := range map[*access.Identity]shoalpb.QueuePolicy{
+		{Username: "ann", Groups: []string{"sensors"}}: shoalpb.QueuePolicy_QUEUE_POLICY_AUTO,
+		{Username: "bob", Groups: []string{"sensors"}}: shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST,
+		{Username: "cat"}: shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK,
+	} {
+		got, err := a.AdmitClient(l, who.Username, who, &access.Peer{Remote: new(net.TCPAddr)}, true)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got.Queue.GetPolicy() != want || got.Queue.GetMessages() != 7 || !got.MessagesUnset {
+			t.Errorf("%s has %v, want 7 messages and %v", who.Username, got.Queue, want)
+		}
+	}
+	if got := queueOf(&c.Connectors[0], c).Policy; got != shoalpb.QueuePolicy_QUEUE_POLICY_AUTO {
+		t.Errorf("the connector has %v", got)
 	}
 }
 

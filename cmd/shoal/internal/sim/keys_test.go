@@ -32,7 +32,7 @@ var undrawnKeys = map[string]string{
 		"listeners.limits.connect-rate client.publish-* client.request-rate client.on-excess client.max-packet-bytes client.max-payload-bytes " +
 		"client.max-topic-* client.max-subscriptions",
 	"the simulated clients use no Topic Alias or Keep Alive, and their sessions must outlive the run": "client.no-topic-aliases client.max-keep-alive client.max-session-expiry",
-	"one listener always has queues of limitedQueue messages, which meet each queue-overflow":         "max-queued-* client.max-queued-*",
+	"one listener always has queues of limitedQueue messages, which meet each queue-overflow":         "max-queued-* client.max-queued-* client.queue-overflow",
 	"all nodes share one heap, so a lack of memory cannot be simulated":                               "memory-limit client.reserved-messages",
 	"seeds set it below its minimum, so that they cannot use the key":                                 "queue-memory histories.max-*",
 	"the act full-disk takes the space away instead":                                                  "min-free-bytes",

@@ -530,7 +530,7 @@ export interface SessionDetails {
   full_in_seconds?: number;
   max_queued_messages: number;
   max_queued_bytes: number;
-  queue_overflow: "drop-oldest" | "drop-new" | "reject" | "block";
+  queue_overflow: "auto" | "drop-oldest" | "drop-new" | "reject" | "block";
   connection?: Connection;
   filters: Subscription[];
 }
@@ -1565,7 +1565,7 @@ export interface SessionLimit {
   all?: boolean;
   max_queued_messages?: number;
   max_queued_bytes?: number;
-  queue_overflow?: "drop-oldest" | "drop-new";
+  queue_overflow?: "auto" | "drop-oldest" | "drop-new";
   cursor?: string;
 }
 export interface SetAsideSelection {
