@@ -14,6 +14,8 @@ type limits struct {
 	// client becomes limits: client. Unlike the keys max-queued-messages and max-queued-bytes, it
 	// holds for clean sessions too.
 	client config.ClientLimits
+	// hasQueuedMessages: a line has max_queued_messages, perhaps with the value for no limit.
+	hasQueuedMessages bool
 	// connections is the value of global_max_connections, and connectionsFrom its line.
 	connections     int
 	connectionsFrom *setting
@@ -22,8 +24,6 @@ type limits struct {
 const (
 	// maxQueued is the highest value of the key max-queued-messages.
 	maxQueued = 1_000_000_000
-	// maxQueuedBytes stands for no limit. A clean session keeps its queue in memory, so it is not higher.
-	maxQueuedBytes = 2047 << 20
 	// leastPacketBytes and maxPacketBytes are the range of max-packet-bytes.
 	leastPacketBytes, maxPacketBytes = 64, 268_435_460
 	// defaultPacketBytes is the default of Mosquitto 2.1.
@@ -44,11 +44,10 @@ func maxInFlight(c *conversion, s *setting) error {
 
 func queuedMessages(c *conversion, s *setting) error {
 	n, err := c.limit(s, maxCount)
-	if c.remarks.forget(s); n == 0 || n > maxQueued {
-		n = maxQueued
-		c.remarks.add(note, s, "a queue still ends at 2GiB. Without max-queued-messages and max-queued-bytes, only the disks limit that of a persistent session")
+	if n > maxQueued {
+		n = 0
 	}
-	c.limits.client.MaxQueuedMessages = n
+	c.limits.client.MaxQueuedMessages, c.limits.hasQueuedMessages = n, true
 	return err
 }
 
@@ -158,10 +157,10 @@ func (c *conversion) convertLimits() {
 		}
 	}
 	if l.MaxQueuedMessages > 0 || l.MaxQueuedBytes > 0 {
-		c.set("queue-overflow", "drop-new")
-		l.MaxQueuedBytes = cmp.Or(l.MaxQueuedBytes, maxQueuedBytes) // or a clean session would end at 16 MiB
+		c.report(note, c.whole(), "at its limit a queue drops the oldest message, where Mosquitto drops the new one. Remove max-queued-messages and max-queued-bytes to lose none. "+
+			"queue-overflow: drop-new acts as Mosquitto does, but also drops messages when the disks are full")
 	}
-	if l.MaxQueuedMessages == 0 {
+	if !c.limits.hasQueuedMessages {
 		c.report(note, c.whole(), "without max_queued_messages Mosquitto keeps 1,000 messages for an absent client, Shoal many more: max-queued-messages limits them")
 	}
 	if l.MaxInFlight == 0 {

@@ -34,8 +34,8 @@ func TestMeaning(t *testing.T) {
 	for text, want := range map[string]string{
 		// Limits hold for clean sessions too, and 0 and -1 are no limit.
 		open:                              "{mqtt-addr: ':1', allow-anonymous: true, queue-overflow: null, limits: {client: {" + packets + "}}}",
-		open + "max_queued_messages 5000": "{queue-overflow: drop-new, limits: {client: {" + packets + ", max-queued-messages: 5000, max-queued-bytes: 2047MiB}}}",
-		open + "max_queued_messages 0\nmax_queued_bytes 1024":    "{limits: {client: {" + packets + ", max-queued-messages: 1000000000, max-queued-bytes: 1KiB}}}",
+		open + "max_queued_messages 5000": "{queue-overflow: null, limits: {client: {" + packets + ", max-queued-messages: 5000}}}",
+		open + "max_queued_messages 0\nmax_queued_bytes 1024":    "{limits: {client: {" + packets + ", max-queued-bytes: 1KiB}}}",
 		open + "max_queued_bytes 1024\nmax_queued_bytes -1":      "{queue-overflow: null, limits: {client: {" + packets + "}}}",
 		open + "max_inflight_messages -1\nmax_packet_size 0":     "{limits: {client: {max-packet-bytes: '268435460', max-in-flight: 65535}}}",
 		open + "message_size_limit 4194304":                      "{limits: {client: {max-packet-bytes: 4224KiB, max-payload-bytes: 4MiB}}}",

@@ -170,8 +170,13 @@ func TestFromMosquittoLimits(t *testing.T) {
 			for persistent, their := range theirs {
 				our := ours[persistent]
 				t.Logf("persistent %t: %d from Mosquitto, %d from Shoal", persistent, len(their), len(our))
-				if min(len(their), len(our)) < c.kept || max(len(their), len(our)) > c.kept+c.more || !slices.Equal(their[:c.kept], our[:c.kept]) {
-					t.Errorf("persistent %t: want the same %d to %d", persistent, c.kept, c.kept+c.more)
+				switch {
+				case min(len(their), len(our)) < c.kept || max(len(their), len(our)) > c.kept+c.more:
+					t.Errorf("persistent %t: want %d to %d", persistent, c.kept, c.kept+c.more)
+				case c.more == 0 && !slices.Equal(their, our):
+					t.Errorf("persistent %t: want the same messages", persistent)
+				case our[len(our)-1] != c.payloads[len(c.payloads)-1]: // a full queue of Mosquitto keeps the oldest
+					t.Errorf("persistent %t: the newest message is lost", persistent)
 				}
 			}
 		})

@@ -8,7 +8,6 @@ data-dir: /srv/mqtt/shoal
 mqtt-addr: "off"
 allow-anonymous: false
 acl-file: /etc/mosquitto/acl
-queue-overflow: drop-new
 denied-will: drop
 memory-limit: 1GiB
 temporary-refusal: close
@@ -55,3 +54,6 @@ listeners:
 #   and containers keep; it only has log-level and log-format
 # * devices.conf: a persistent session that subscribes to more than it may read costs CPU time for
 #   each denied message. If there are thousands, narrow their filters (docs/acl.md)
+# * devices.conf: at its limit a queue drops the oldest message, where Mosquitto drops the new one.
+#   Remove max-queued-messages and max-queued-bytes to lose none. queue-overflow: drop-new acts as
+#   Mosquitto does, but also drops messages when the disks are full
