@@ -11,7 +11,7 @@ import (
 // QueueLimit is the limit of a queue in all loads that have one. It is Mosquitto's default.
 const QueueLimit = 1000
 
-// ShoalConfig returns the configuration file for a Load.Policy. It has the limit as from-mosquitto writes it, which holds
+// ShoalConfig returns the configuration file for a Load.Policy. It has the limit in the section limits, so that it holds
 // for clean sessions too.
 func ShoalConfig(policy string) string {
 	if policy == "" {
@@ -31,7 +31,7 @@ var Dimensions = [][]string{
 	{"qos1", "qos2"},
 	{"alone", "plain", "retained"},
 	{"small", "large"},
-	{"no-limit", "drop-oldest", "drop-new", "reject", "block"},
+	{"no-limit", "auto", "drop-oldest", "drop-new", "reject", "block"},
 }
 
 // Load is a row of the table, without its results.
