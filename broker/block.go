@@ -60,7 +60,7 @@ const maxUnaskedPingInterval = 5 * time.Second
 // arrive, and without an answer it would give up the connection. It returns when to call it again. Locked.
 func (c *conn) answerUnreadPing(now time.Time) (again time.Time) {
 	awaitsService := c.service != nil && c.io.Paused()&pausePending != 0
-	if c.accepted.keepAliveMs == 0 || !c.blockedByQueue && !c.awaitsDisk && !awaitsService || c.phase.Load() != phaseServing {
+	if c.accepted.keepAliveMs == 0 || !c.blockedByQueue && !c.awaitsRoom && !awaitsService || c.phase.Load() != phaseServing {
 		return time.Time{}
 	}
 	interval := min(time.Duration(c.accepted.keepAliveMs)*time.Millisecond/4, maxUnaskedPingInterval)

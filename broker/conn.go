@@ -77,7 +77,8 @@ type conn struct {
 	subscribing, unsubscribing, retaining int16
 	following                             int16 // 1 while a QoS 0 message waits in the Link
 
-	awaitsDisk        bool // messages from the client wait for disk space
+	awaitsRoom        bool // messages from the client wait in the Link: see held.go
+	awaitsDisk        bool // they wait for disk space
 	blockedByQueue    bool // slowdowns knows that a message from the client waits for a full queue
 	closingAfterInput bool // the connection ends as soon as all input that has arrived is handled
 	observed          bool // Config.Clients follows this connection

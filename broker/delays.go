@@ -35,12 +35,13 @@ const (
 // DelayCause says what holds a client back.
 type DelayCause string
 
-// The first four causes are added up.
+// The first five causes are added up.
 const (
 	DelayRate         DelayCause = "rate_limit"
 	DelayBackpressure DelayCause = "backpressure" // Detail is the subscriber, or empty for the way between nodes
 	DelayBlocked      DelayCause = "queue_full"   // Detail is the subscriber
-	DelayRefused      DelayCause = "refused"      // a limit has refused a message; Detail says which
+	DelayRetained     DelayCause = "retained_limit"
+	DelayRefused      DelayCause = "refused" // a limit has refused a message; Detail says which
 
 	DelayDisk     DelayCause = "disk"
 	DelayMemory   DelayCause = "memory"

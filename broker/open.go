@@ -123,7 +123,7 @@ func (c *conn) newOpenRequest(q *connectRequest, a *connectResult) session.OpenR
 		}
 	}
 	if c.format.version != packet.V5 {
-		r.Held = c.setAwaitsDisk
+		r.Holder = (*heldConn)(c)
 	}
 	if w := q.packet.Will; w != nil {
 		r.Will = willMessage(w, a.clientID)

@@ -11,7 +11,7 @@ import "github.com/shoalmq/shoal/broker/packet"
 //   - PUBLISH waits until all earlier SUBSCRIBEs and UNSUBSCRIBEs are answered, so that it
 //     matches the subscriptions that result from them.
 //   - SUBSCRIBE and UNSUBSCRIBE wait for each other, and for the earlier messages that the
-//     Link has not settled. They do not wait for messages that wait for disk space: that may
+//     Link has not settled. They do not wait for messages that wait for room: that may
 //     take hours, and the client may have to subscribe to the messages that fill the disk.
 //     Several packets of one kind are handled at the same time.
 //   - DISCONNECT waits for SUBSCRIBE and UNSUBSCRIBE. It need not wait for earlier messages:
@@ -59,24 +59,10 @@ func (c *conn) mayHandle(p *pendingPacket) bool {
 	return true
 }
 
-// setAwaitsDisk is called when messages of the client begin to wait for disk space, and when
-// they no longer do.
-func (c *conn) setAwaitsDisk(waits bool) {
-	c.io.Lock()
-	defer c.unlock()
-	if c.io.Freed() {
-		return
-	}
-	if c.awaitsDisk = waits; waits {
-		c.expectLongWait()
-	}
-	c.resumePending()
-}
-
 // unsettledMessages counts the messages that the Link has got, but whose order relative to later
 // packets is not certain yet. Locked.
 func (c *conn) unsettledMessages() int {
-	if c.awaitsDisk {
+	if c.awaitsRoom {
 		return 0
 	}
 	return int(c.retaining) + c.incoming.unanswered()

@@ -12,6 +12,7 @@ import (
 	"github.com/shoalmq/shoal/broker/brokertest"
 	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/session"
 )
 
 // subscriptionOps are held to keep a SUBSCRIBE, or an UNSUBSCRIBE, unanswered.
@@ -174,18 +175,18 @@ func TestSubscribeWithoutDiskSpace(t *testing.T) {
 	c := n.connect(packet.V311, "c")
 	c.Write(publish("x", "1", 1, 1), subscribe("y", 1, 3))
 	c.ExpectNothing()
-	held := n.cluster.Requests()[0].Held
-	held(true)
+	held := n.cluster.Requests()[0].Holder.Held
+	held(session.ErrNoSpace)
 	mqtttest.Expect[*packet.Suback](c)
 	c.Write(&packet.Unsubscribe{PacketID: 4, Filters: []string{"y"}})
 	mqtttest.Expect[*packet.Unsuback](c)
-	held(false)
+	held(nil)
 	c.Write(subscribe("y", 1, 5))
 	c.ExpectNothing()
 	n.release(brokertest.Publish)
 	c.ExpectAck(packet.TypePuback, 1, 0)
 	mqtttest.Expect[*packet.Suback](c)
-	if n.connect(packet.V5, "d"); n.cluster.Requests()[1].Held != nil {
+	if n.connect(packet.V5, "d"); n.cluster.Requests()[1].Holder != nil {
 		t.Error("an MQTT 5 client can be told")
 	}
 }

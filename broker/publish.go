@@ -397,5 +397,13 @@ func (c *conn) hasTooManyUnanswered() bool {
 		return true
 	}
 	in, config := c.incoming, &c.broker.config
-	return in != nil && (in.bytes > config.MaxUnfinishedBytes || c.format.version != packet.V5 && in.unanswered() >= int(c.accepted.bounds.ReceiveMaximum))
+	switch {
+	case in == nil:
+		return false
+	case in.bytes > config.MaxUnfinishedBytes:
+		return true
+	case c.awaitsRoom && in.pubrecs.Len() == 0 && c.broker.hasBurstMemory(): // its PINGREQ and its acknowledgements are behind them
+		return in.memoryBytes() > config.MaxUnfinishedBytes
+	}
+	return c.format.version != packet.V5 && in.unanswered() >= int(c.accepted.bounds.ReceiveMaximum)
 }

@@ -111,7 +111,8 @@ func (c *conn) publishDone(a pendingAck, token session.Token, err error) {
 	}
 	switch {
 	case errors.Is(err, session.ErrRetainFull):
-		c.countRetainRefused()
+		c.broker.metrics.publishRefused[refusedRetainFull].Add(1)
+		c.warnOfRetainedLimit("retained message refused: the limit for retained messages is reached")
 	case errors.Is(err, session.ErrNoSpace):
 		c.broker.metrics.publishRefused[refusedNoSpace].Add(1)
 	}
@@ -119,9 +120,9 @@ func (c *conn) publishDone(a pendingAck, token session.Token, err error) {
 		c.beginDelay(Delay{Cause: DelayRefused, Detail: err.Error()}, 0)
 	}
 	if session.IsPartial(err) && c.format.version != packet.V5 {
-		// MQTT 3 has no Reason Code for this. Closing the connection would make the
-		// publisher send the message again and again, although all other subscribers have
-		// it. So the message is acknowledged, and the loss is counted.
+		// A queue with the policy reject is full, and MQTT 3 has no Reason Code for this. Closing
+		// the connection would make the publisher send the message again and again, although all
+		// other subscribers have it. So the message is acknowledged, and the loss is counted.
 		err = nil
 	}
 	if err != nil {
@@ -161,12 +162,10 @@ func (c *conn) Answered(tokens []session.Token, err error) {
 	}
 }
 
-// countRetainRefused counts a retained message that was refused because of the limit, and logs the
-// client's name.
-func (c *conn) countRetainRefused() {
-	c.broker.metrics.publishRefused[refusedRetainFull].Add(1)
+// warnOfRetainedLimit logs the name of a client that has met the limit for retained messages.
+func (c *conn) warnOfRetainedLimit(text string) {
 	if more, ok := c.broker.throttles.retainRefused.Allow(time.Now()); ok {
-		c.broker.log.Warn("retained message refused: the limit for retained messages is reached", "client", c.accepted.clientID, "others", more)
+		c.broker.log.Warn(text, "client", c.accepted.clientID, "others", more)
 	}
 }
 

@@ -2,6 +2,7 @@ package session
 
 import (
 	"errors"
+	"fmt"
 	"math"
 	"time"
 
@@ -29,9 +30,12 @@ var (
 	ErrNotOwner = errors.New("another connection owns the session")
 	// ErrQuota: a limit of the session or its shard is reached (0x97).
 	ErrQuota = errors.New("quota exceeded")
-	// ErrNoSpace: there is no disk space to store the message (0x97). No subscriber has got
-	// it.
+	// ErrNoSpace: there is no disk space to store the message, or the error is a FullQueue (0x97). No
+	// subscriber has got it.
 	ErrNoSpace = errors.New("no disk space to store the message")
+	// ErrOverfull is an ErrQuota: a queue is full, and its shard has not taken the message. Other
+	// subscribers may have got it.
+	ErrOverfull = fmt.Errorf("%w: the queues of a shard have no room", ErrQuota)
 	// ErrQueueFull: the queue of a matching session is full, and its policy is to report that
 	// to the publisher (0x97). The other subscribers got the message.
 	ErrQueueFull = errors.New("the queue of a subscriber is full")
@@ -53,6 +57,29 @@ var (
 	// ErrClosed: the Link was closed, or the node is stopping.
 	ErrClosed = errors.New("connection closed")
 )
+
+// FullQueue is an ErrNoSpace for one queue, which has reached a limit that queues share.
+type FullQueue struct {
+	// Client has the queue. Limit is a configuration key.
+	Client, Limit string
+}
+
+func (e FullQueue) Error() string {
+	return fmt.Sprintf("the queue of %.100q has no room (%s)", e.Client, e.Limit)
+}
+
+// Is makes it an ErrNoSpace.
+func (FullQueue) Is(target error) bool { return target == ErrNoSpace }
+
+// Holder is a publisher that cannot be refused, as with MQTT 3. If there is no room for one of its messages of QoS 1 or 2, that
+// waits in the Link, and all later ones wait behind it. Close gives up those that still wait.
+type Holder interface {
+	// Held is called about once a second while messages wait, with ErrNoSpace, a FullQueue, ErrOverfull or ErrRetainFull. It is called
+	// with nil when the waiting ends.
+	Held(shortage error)
+	// UnreadAcks returns how many acknowledgements of the client may be stuck behind its waiting messages.
+	UnreadAcks() int
+}
 
 // IsPartial reports whether some subscribers have got the message, but one did not because its
 // queue was full, or the message was not retained because the limit was reached.
@@ -95,11 +122,8 @@ type OpenRequest struct {
 	// Waits, if not nil, reports whether the client is still waiting for its CONNACK. The Link calls it
 	// before another connection is ended in favour of this client.
 	Waits func() bool
-	// Held, if not nil, says that the client cannot get ErrNoSpace, because it speaks MQTT 3.
-	// Its messages of QoS 1 or 2 then wait in the Link until there is disk space, and all
-	// later ones wait behind them. Close gives up those that still wait. Held is called when
-	// the waiting begins and when it ends.
-	Held func(held bool)
+	// Holder is nil if the client can be told that there is no room for a message.
+	Holder Holder
 }
 
 // Opened is the shard's answer to an OpenRequest.

@@ -30,6 +30,9 @@ func (l *Lead) readSessions(ctx context.Context, req *shoalpb.SessionsRequest) *
 		if u := m.QueueUsage(); !u.Moving {
 			r.Queued = &u.Used
 		}
+		if req.Exact && req.Prefix == "" {
+			r.Payers = m.Payers()
+		}
 		if req.Exact {
 			if i := m.Session(req, now); i != nil && l.readers.addUnread(m, i) >= req.MinQueued {
 				r.Sessions = append(r.Sessions, i)

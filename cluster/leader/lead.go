@@ -18,6 +18,7 @@ import (
 // fields do not change after newLead, and each is safe for concurrent use.
 type Lead struct {
 	shard  *ledShard
+	leads  *Leads       // those of the node, which ask other shards
 	usage  *usageCache  // shared by all leads of the node
 	disks  *diskCache   // likewise
 	others *reportCache // likewise
@@ -55,6 +56,7 @@ func newLead(ctx context.Context, leads *Leads, g Replica, term uint64) *Lead {
 	dispatchMu := new(sync.RWMutex)
 	l := &Lead{
 		shard:  s,
+		leads:  leads,
 		usage:  leads.usage,
 		disks:  leads.disks,
 		others: leads.reports,

@@ -120,9 +120,17 @@ func (l *Leads) AcceptSessions(ctx context.Context, r *shoalpb.SessionsRequest) 
 
 // askUsage asks the leader of a shard how much of the limit for all queues it uses. It returns nil if that is not known.
 func (l *Leads) askUsage(ctx context.Context, group uint32) *uint64 {
+	if r := l.askSummary(ctx, group); r != nil {
+		return r.Queued
+	}
+	return nil
+}
+
+// askSummary returns what the leader of a shard says with every list of sessions, nil if it does not answer.
+func (l *Leads) askSummary(ctx context.Context, group uint32) *shoalpb.SessionsReply {
 	req := &shoalpb.SessionsRequest{Group: group, Exact: true} // matches no session
 	if r := l.AcceptSessions(ctx, req); !r.NotLeader {
-		return r.Queued
+		return r
 	}
 	r, err := peers.AskLeader(ctx, l.config.Peers, group, func(ctx context.Context, p peerpb.PeerClient) (*shoalpb.SessionsReply, error) {
 		return p.Sessions(ctx, req)
@@ -130,7 +138,7 @@ func (l *Leads) askUsage(ctx context.Context, group uint32) *uint64 {
 	if err != nil {
 		return nil
 	}
-	return r.Queued
+	return r
 }
 
 // UntilFull returns the time until the first queue of a shard is full, if queues grow as they have lately. ok is false

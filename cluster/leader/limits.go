@@ -41,6 +41,8 @@ const (
 	// second. blockingMinInterval is the shortest time between two changes.
 	blockingRepeatInterval = 100 * time.Millisecond
 	blockingMinInterval    = 5 * time.Millisecond
+	// stopsRepeatInterval is the same for its stops, which hold for stops.Lifetime.
+	stopsRepeatInterval = time.Second
 
 	// budgetBusyInterval is how often a shard whose queues are long asks the other shards about theirs, budgetIdleInterval how often
 	// any other shard checks its own. A burst triggers a check at once. usageMaxAge is for how long the answers serve all leads of a

@@ -23,7 +23,7 @@ func TestRepeatWithoutDiskSpace(t *testing.T) {
 		disk := x.N.Config.Space.(*space)
 		disk.full = true
 		c, l := x.connected("c")
-		l.onHeld = func(held bool) { c.note("held ", held) }
+		l.holder = &holder{client: c}
 		l.Received(1, false, retained("t", "first"), func(err error) { c.note(err) })
 		synctest.Wait()
 		x.expect("no space", "")
@@ -34,7 +34,7 @@ func TestRepeatWithoutDiskSpace(t *testing.T) {
 		x.answer()
 
 		c, l = x.connected("c")
-		l.onHeld = func(held bool) { c.note("held ", held) }
+		l.holder = &holder{client: c}
 		l.Received(1, true, retained("t", "first"), func(err error) { c.note(err) })
 		synctest.Wait()
 		x.expect("repeated without space", "")

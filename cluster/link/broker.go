@@ -35,7 +35,7 @@ func (n *Links) Open(r session.OpenRequest, sink session.Sink, done func(session
 		done(nil, session.Opened{}, fmt.Errorf("%w: the Will has %d bytes, and max-will-bytes is %d", session.ErrQuota, len(w.Message.Payload), limit))
 		return
 	}
-	l := &Link{proc: p, client: r.Client, slot: outbound.SlotOf(r.Client), ackWindow: lazyAckWindow(&r), guessesWindow: r.GuessesWindow, sink: sink, onHeld: r.Held}
+	l := &Link{proc: p, client: r.Client, slot: outbound.SlotOf(r.Client), ackWindow: lazyAckWindow(&r), guessesWindow: r.GuessesWindow, sink: sink, holder: r.Holder, payer: r.Payer}
 	admission := p.groups.Of(l.shard()).admission
 	began := time.Now()
 	if !admission.enter(began) {

@@ -91,6 +91,7 @@ func (l *Link) Sent(seq uint64) { l.proc.Report(l.client, l.conn, seq) }
 // Identifier to no other message.
 func (l *Link) Ack(seq uint64) {
 	l.addAck(seq, true, func(a *shoalpb.Ack) { a.Seqs = append(a.Seqs, seq) })
+	l.earnCredit()
 }
 
 // Expired implements session.Link. Its entries go into the same command as the acks.

@@ -40,10 +40,10 @@ func (l *Link) markClosed(r session.CloseRequest) (wasOpen bool) {
 		return false
 	}
 	l.closed, l.closeRequest = true, &r
-	waits := l.blocked && len(l.pub.waiting) > 0
+	waits := l.blocked && len(l.pub.waiting)+len(l.pub.refused) > 0
 	l.mu.Unlock()
 	if waits {
-		l.proc.resumer.add(l) // fails the publishes that wait for disk space
+		l.proc.resumer.add(l) // fails the publishes that wait for room
 	}
 	return true
 }

@@ -44,9 +44,18 @@ func (f *fanout) awaitVolatile() func(error) {
 	return f.finishPart
 }
 
-// finishPart records the result of one part. A failure takes precedence over a partial success, which the
-// client may not be told about.
+// finishPart records the result of one part, unless the client has to wait until the register has room.
 func (f *fanout) finishPart(err error) {
+	if err == session.ErrRetainFull && f.link.holder != nil {
+		f.link.keepRefused(f, f.retained.m, nil)
+		return
+	}
+	f.endPart(err)
+}
+
+// endPart records the result of one part. A failure takes precedence over a partial success, which the
+// client may not be told about.
+func (f *fanout) endPart(err error) {
 	if err != nil {
 		f.mu.Lock()
 		if f.err == nil || session.IsPartial(f.err) {

@@ -20,7 +20,8 @@ type Link struct {
 	client string
 	conn   uint64
 	sink   session.Sink
-	onHeld func(held bool) // session.OpenRequest.Held; nil if the client can be told that there is no space
+	holder session.Holder // nil if the client can be told that there is no room
+	payer  uint64         // 0 for an operator
 	// durable is nil for a transient session. Its parts have their own locks.
 	durable *durableState
 	slot    uint16 // the slot to which client hashes
@@ -72,6 +73,8 @@ type durableState struct {
 	subscriber subscriber // its subscriptions and deliveries
 	// resumed is nil once the client has repeated or changed the subscriptions that its session had.
 	resumed atomic.Pointer[resumedSubscriptions]
+	// credit is how many messages the client has acknowledged, less those that have passed a stop: see Link.checkStops.
+	credit atomic.Int32
 }
 
 // shard returns the shard that has the session. It may change while the cluster pauses.

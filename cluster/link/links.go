@@ -17,6 +17,7 @@ type Links struct {
 	*outbound.Node
 	proc     atomic.Pointer[Process]
 	searches retainedSearches
+	stops    nodeStops
 }
 
 // New returns the links of a node. It also creates the leads of the node's shards, which reach

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/outbound"
 	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cluster/routing"
@@ -24,6 +25,7 @@ type Process struct {
 	takeovers     *takeoverRequests
 	resumer       *resumer
 	searches      *retainedSearches
+	stops         *nodeStops
 	inboxes       inboxes
 	pause         pauseState
 
@@ -52,6 +54,7 @@ func newProcess(n *Links, boot uint64, shards int) *Process {
 		clients:  clients{links: make(map[string]*Link), openings: make(map[string]*clientOpenings)},
 		resumer:  newResumer(n.View.Lease),
 		searches: &n.searches,
+		stops:    &n.stops,
 		inboxes:  inboxes{byKey: make(map[inboxKey]*inbox)},
 		fenced:   task.NewSignal(),
 	}
@@ -101,6 +104,7 @@ func (p *Process) Stop(err error) {
 	p.Tasks.Wait()
 	p.waitClosed(open)
 	for _, l := range open {
+		l.failRefused(session.ErrNotOwner)
 		l.failWaiting()
 	}
 }
@@ -201,7 +205,7 @@ func (p *Process) SetFenced() { p.fenced.Set() }
 // IsRetired reports whether the process has ended by itself, and waits to be fenced.
 func (p *Process) IsRetired() bool { return p.retired.Load() }
 
-// SpaceChanged retries the publishes that wait for disk space.
+// SpaceChanged retries the publishes that wait for disk space, or for room in a queue.
 func (p *Process) SpaceChanged() { p.resumer.space.Set() }
 
 // Backlog says what a process still has to send to a group.

@@ -19,14 +19,15 @@ type publishState struct {
 	// Guarded by the lock of the link, because the link closes and drains together with this queue.
 	waiting     order.Line[*publish] // publishes that cannot be routed yet, in order
 	heldBytes   int                  // size of the messages that Hold has kept
-	awaitsSpace bool                 // the first of waiting needs disk space
+	refused     []*refusedPart       // they go before waiting: see refused.go
+	awaitsSpace bool                 // the first of refused or waiting needs room
 	answeredAt  time.Duration        // see Link.noteAnswer
 
 	// flushMu guards no memory. It lets one goroutine at a time send QoS 0 messages ahead of waiting.
 	flushMu sync.Mutex
 
 	// Owned by the goroutine of the resumer.
-	reportedHeld bool // the last argument of Link.onHeld
+	reportedHeld bool // the holder was last told that messages wait
 
 	// Safe for concurrent use.
 	queues    groupQueues
@@ -34,7 +35,7 @@ type publishState struct {
 	registers registerWrites
 	pickBytes atomic.Int64 // size of the picks of unanswered messages: see Link.reservePicks
 	rest      atomic.Int64 // before the last publish: see Link.noteRest
-	// refusedAfterClose: a publish found no disk space after the connection had closed. The client has not
+	// refusedAfterClose: a publish found no room after the connection had closed. The client has not
 	// heard that and will repeat it, so its later publishes must not get ahead.
 	refusedAfterClose atomic.Bool
 	isVoid            atomic.Bool // see Link.void
@@ -62,8 +63,10 @@ type publish struct {
 	// endUnderway removes a retained message from outbound.Streams.Underway. It may be called more than
 	// once.
 	endUnderway func()
-	// needsSpace: the message waits for disk space.
-	needsSpace bool
+	// shortage says for which room the message waits, nil if for none.
+	shortage error
+	// hasCredit: it passes the stops of queues that are read. See Link.checkStops.
+	hasCredit bool
 	// since is when it began to wait, on the boot-time clock.
 	since time.Duration
 }
@@ -213,24 +216,31 @@ func (l *Link) postpone(p *publish) {
 	l.blocked = true
 	p.since = task.BootTime()
 	l.pub.waiting = append([]*publish{p}, l.pub.waiting...)
-	var pass, stay, replaced []*publish
-	if p.needsSpace {
-		pass, stay = l.pub.waiting.TakeRegisterOnly()
-	} else {
+	var replaced []*publish
+	if p.shortage == nil {
 		replaced, l.pub.awaitsSpace = l.pub.waiting.TakeReplaced(), false
 	}
+	shortage := p.shortage
 	l.mu.Unlock()
-	l.sendAhead(pass, stay)
 	for _, p := range replaced {
 		p.endUnderway()
 		l.settle(p.done, nil)
 	}
-	if p.needsSpace {
-		l.releaseFollowers()
-		l.proc.resumer.parkForSpace(l)
+	if shortage != nil {
+		l.awaitRoom(shortage)
 	} else {
 		l.proc.resumer.park(l)
 	}
+}
+
+// awaitRoom hands a blocked link to the resumer until there may be room. Its messages of QoS 0 do not wait for that.
+func (l *Link) awaitRoom(shortage error) {
+	l.mu.Lock()
+	pass, stay := l.pub.waiting.TakeRegisterOnly()
+	l.mu.Unlock()
+	l.sendAhead(pass, stay)
+	l.releaseFollowers()
+	l.proc.resumer.parkForSpace(l, shortage)
 }
 
 // sendAhead sends the messages in pass to their registers, ahead of the publishes that wait for disk space.
@@ -258,15 +268,18 @@ func (l *Link) resume() {
 		l.flushHeld()
 	}
 	for range resumeBatch {
+		if l.resumeRefused() {
+			return
+		}
 		l.mu.Lock()
-		if !l.blocked {
+		if !l.blocked || len(l.pub.refused) > 0 { // keepRefused resumes the link again
 			l.mu.Unlock()
 			return
 		}
 		if !isBehind && len(l.pub.waiting) == 0 {
 			l.pub.waiting, l.blocked = nil, false
 			l.mu.Unlock()
-			l.reportHeld(false)
+			l.reportHeld(nil)
 			return
 		}
 		p, ok := l.pub.waiting.TakeNext(isBehind)
@@ -287,6 +300,11 @@ func (l *Link) resume() {
 // resumeBatch is how many publishes of a link are routed before the resumer goes on to other links.
 const resumeBatch = 1024
 
+func (l *Link) isBlocked() bool {
+	isBlocked, _ := l.waitState()
+	return isBlocked
+}
+
 // waitState reports whether publishes wait, and whether for former owners. Once these have drained, the link
 // never waits for them again.
 func (l *Link) waitState() (isBlocked, isBehind bool) {
@@ -295,11 +313,11 @@ func (l *Link) waitState() (isBlocked, isBehind bool) {
 	return l.blocked, l.behindOwners
 }
 
-// reportHeld tells the connection whether its publishes wait for disk space. Only the resumer calls it.
-func (l *Link) reportHeld(held bool) {
-	if l.pub.reportedHeld != held && !l.isClosed() {
-		l.pub.reportedHeld = held
-		l.onHeld(held)
+// reportHeld tells the holder for which room the publishes wait, or with nil that they no longer do. Only the resumer calls it.
+func (l *Link) reportHeld(shortage error) {
+	if (shortage != nil || l.pub.reportedHeld) && !l.isClosed() {
+		l.pub.reportedHeld = shortage != nil
+		l.holder.Held(shortage)
 	}
 }
 

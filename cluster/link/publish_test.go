@@ -108,7 +108,7 @@ func TestNoDiskSpace(t *testing.T) {
 		x.answer()
 		x.got(c, "deletes a message", "<nil>")
 
-		l.onHeld = func(held bool) { c.note("held ", held) }
+		l.holder = &holder{client: c}
 		publish("2")
 		publish("")
 		synctest.Wait()
@@ -337,7 +337,7 @@ func TestQoS0PassesWhatWaitsForSpace(t *testing.T) {
 		disk := x.N.Config.Space.(*space)
 		disk.full = true
 		c, l := x.connected("c")
-		l.onHeld = func(held bool) { c.note("held ", held) }
+		l.holder = &holder{client: c}
 		l.waitForOwners(false) // so that all of them wait
 		l.Publish(retained("a", "1"), func(err error) { c.note("a1 ", err) })
 		l.Retain(&shoalpb.Message{Topic: "a", Payload: []byte("2"), Retain: true}, func() { c.note("a2") })
@@ -372,7 +372,7 @@ func TestHeldQoS0PassesWhatWaitsForSpace(t *testing.T) {
 		disk := x.N.Config.Space.(*space)
 		disk.full = true
 		c, l := x.connected("c")
-		l.onHeld = func(held bool) { c.note("held ", held) }
+		l.holder = &holder{client: c}
 		l.waitForOwners(true)
 		m := &shoalpb.Message{Topic: "a", Payload: []byte("online")}
 		l.Publish(retained("a", "1"), func(err error) { c.note("a1 ", err) })

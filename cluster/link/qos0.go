@@ -53,7 +53,7 @@ func (l *Link) Follow(m *shoalpb.Message, routed func(), done func(error)) (cong
 	return false
 }
 
-// overtake sends a QoS 0 message ahead of publishes that wait for disk space. Called with flushMu held.
+// overtake sends a QoS 0 message ahead of publishes that wait for room. Called with flushMu held.
 func (l *Link) overtake(p *publish) (congested bool) {
 	if l.pub.tracker.hasFollowers() { // it must not overtake these
 		lose(l.proc.N, loss.NoSpace, p.m)
@@ -66,7 +66,7 @@ func (l *Link) overtake(p *publish) (congested bool) {
 	return congested
 }
 
-// releaseFollowers lets the messages from Follow overtake, because an earlier one waits for disk space.
+// releaseFollowers lets the messages from Follow overtake, because an earlier one waits for room.
 func (l *Link) releaseFollowers() {
 	l.pub.flushMu.Lock()
 	defer l.pub.flushMu.Unlock()
@@ -102,7 +102,7 @@ func (l *Link) routeQoS0(p *publish) bool {
 			p.congested = p.congested || feed.IsCongested()
 			continue
 		}
-		c, ticket := appendCommand(p.m, s.Picks), plan.Ticket(t, i)
+		c, ticket := appendCommand(p, s.Picks), plan.Ticket(t, i)
 		c.Optional, p.congested = s.Picks == nil, p.congested || l.proc.Source(s.Group).IsCongested()
 		f.missing.Add(1)
 		c.Done = func(_ uint64, _ *shoalpb.Answer, err error) {

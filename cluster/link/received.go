@@ -17,11 +17,11 @@ import (
 // order.FeedLater get it from this process, after the answer.
 type receivedPublish struct {
 	// Immutable once the command is queued.
-	fanout  *fanout
-	publish *publish
-	noSpace bool // the shard refuses the message unless it is a repeat
-	feeds   []laterFeed
-	receipt *receipt // nil unless the message is retained
+	fanout   *fanout
+	publish  *publish
+	shortage error // if not nil, the shard refuses the message unless it is a repeat
+	feeds    []laterFeed
+	receipt  *receipt // nil unless the message is retained
 
 	// unconfirmed counts the feeds whose leaders do not have a retained message yet, and one for sendToFeeds itself.
 	unconfirmed atomic.Int32
@@ -33,15 +33,15 @@ type laterFeed struct {
 	ticket order.Ticket
 }
 
-// routeReceived sends a QoS 2 message with the list of its targets to the publisher's own shard. noSpace says
-// that there is no disk space for a message that the shard does not have yet.
-func (l *Link) routeReceived(p *publish, t *directory.Targets, plan *order.Plan, targets []*shoalpb.Target, f *fanout, noSpace bool) {
+// routeReceived sends a QoS 2 message with the list of its targets to the publisher's own shard. shortage, if not
+// nil, says that there is no room for a message that the shard does not have yet.
+func (l *Link) routeReceived(p *publish, t *directory.Targets, plan *order.Plan, targets []*shoalpb.Target, f *fanout, shortage error) {
 	view, receipts := l.proc.N.View, &l.durable.receipts
 	c := &shoalpb.Received{
 		Client: l.client, Conn: l.conn, Id: uint32(p.id), Hash: leader.MessageHash(p.m), Dup: p.dup, Message: p.m,
-		Targets: targets, Picks: receivedPicks(t, plan), NoSpace: noSpace && view.Features().RefusesWithoutSpace,
+		Targets: targets, Picks: receivedPicks(t, plan), NoSpace: shortage != nil && view.Features().RefusesWithoutSpace,
 	}
-	r := &receivedPublish{fanout: f, publish: p, noSpace: c.NoSpace}
+	r := &receivedPublish{fanout: f, publish: p, shortage: shortage}
 	l.pub.tracker.usedOutbox.Store(true)
 	for i, path := range plan.Shards {
 		if path == order.FeedLater {
@@ -63,8 +63,8 @@ func (r *receivedPublish) answered(n uint64, a *shoalpb.Answer, err error) {
 	if refused := outbound.AnswerError(a); err != nil || refused != nil && refused != session.ErrRetainFull {
 		l.pub.tracker.completed(id) // nobody gets the message
 	}
-	if err == nil && r.noSpace && a.GetCode() == shoalpb.Code_CODE_QUOTA {
-		err = session.ErrNoSpace
+	if err == nil && a.GetCode() == shoalpb.Code_CODE_QUOTA {
+		err = r.shortage
 	}
 	if err == nil {
 		r.sendToFeeds(a)

@@ -2,6 +2,8 @@ package link
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -10,20 +12,30 @@ import (
 	"github.com/shoalmq/shoal/cluster/task"
 )
 
+// spaceRetryInterval is how often links that wait for room try again although nothing has changed. That repeats refused commands,
+// and tells their connections that they still wait.
+const spaceRetryInterval = time.Second
+
 // resumer resumes links whose publishes wait. Safe for concurrent use.
 type resumer struct {
 	// Immutable.
 	lease *routing.Lease
 	wake  task.Signal
-	space task.Signal // set when there may be disk space
+	space task.Signal // set when there may be room
 
 	// Guarded by mu.
 	mu       sync.Mutex
 	ready    []*Link // links to resume now
 	parked   []*Link // links to resume while the lease is valid
 	retrying bool    // a timer will wake run for the parked links
-	// needSpace has the links that have just begun to wait for disk space; run keeps the earlier ones.
-	needSpace []*Link
+	// needSpace has the links that have just begun to wait for room; run keeps the earlier ones.
+	needSpace []heldLink
+}
+
+// heldLink is a link with the room that it waits for.
+type heldLink struct {
+	link     *Link
+	shortage error
 }
 
 func newResumer(lease *routing.Lease) *resumer {
@@ -58,23 +70,26 @@ func (r *resumer) retry() {
 	r.wake.Set()
 }
 
-// parkForSpace resumes l when there may be disk space.
-func (r *resumer) parkForSpace(l *Link) {
+// parkForSpace resumes l when there may be room.
+func (r *resumer) parkForSpace(l *Link, shortage error) {
 	r.mu.Lock()
-	r.needSpace = append(r.needSpace, l)
+	r.needSpace = append(r.needSpace, heldLink{l, shortage})
 	r.mu.Unlock()
 	r.wake.Set()
 }
 
 // run resumes links when they may continue.
 func (r *resumer) run(ctx context.Context) {
-	var needSpace []*Link
+	needSpace := map[*Link]bool{} // its random order gives each link the same chance of a little room
+	var retry <-chan time.Time
 	for {
 		space := false
 		select {
 		case <-r.wake:
 		case <-r.space:
 			space = true
+		case <-retry:
+			space, retry = true, nil
 		case <-r.lease.Granted:
 		case <-ctx.Done():
 			return
@@ -89,13 +104,18 @@ func (r *resumer) run(ctx context.Context) {
 		added := r.needSpace
 		r.needSpace = nil
 		r.mu.Unlock()
-		for _, l := range added {
-			l.reportHeld(true)
+		for _, x := range added {
+			if x.link.isBlocked() { // credit may have let it go on
+				x.link.reportHeld(x.shortage)
+				needSpace[x.link] = true
+			}
 		}
-		needSpace = append(needSpace, added...)
 		if space {
-			list = append(list, needSpace...)
-			needSpace = nil
+			list = slices.AppendSeq(list, maps.Keys(needSpace))
+			clear(needSpace)
+		}
+		if retry == nil && len(needSpace) > 0 {
+			retry = time.After(spaceRetryInterval)
 		}
 		for _, l := range list {
 			l.resume()

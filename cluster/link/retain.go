@@ -18,14 +18,22 @@ import (
 type registerWrites struct {
 	// mu guards the rest, and each queuedRetain.
 	mu sync.Mutex
-	// order has the topics with messages on their way. Its note is the last of them, unless that is not routed yet.
-	order order.Registers[*lastMessages]
+	// order has the topics with messages on their way.
+	order order.Registers[topicWrites]
 	// routed counts the calls of noteRouted.
 	routed uint64
 	// queued has the QoS 0 messages that wait for a batch, by topic. A newer message replaces an older one.
 	queued map[string]*queuedRetain
 	// unanswered counts the commands for QoS 0 messages that have no answer yet.
 	unanswered int
+}
+
+// topicWrites is what a link knows of a topic with retained messages on their way.
+type topicWrites struct {
+	// last is nil while the last of them is not routed yet.
+	last *lastMessages
+	// newest is the last that has left for the register.
+	newest *shoalpb.Message
 }
 
 // lastMessages are a retained message, and the last one without RETAIN that was routed to its topic afterwards.
@@ -45,8 +53,13 @@ type queuedRetain struct {
 func (r *registerWrites) claim(topic string, viaOutbox bool) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	var newest *shoalpb.Message
+	if note := r.order.Note(topic); note != nil {
+		newest = note.newest
+	}
 	ok := r.order.Claim(topic, viaOutbox)
 	if ok {
+		r.order.Note(topic).newest = newest
 		delete(r.queued, topic) // a later QoS 0 message must not replace one that is ahead of this
 	}
 	return ok
@@ -63,14 +76,27 @@ func (r *registerWrites) release(topic string, err error) (retry bool) {
 func (r *registerWrites) noteRouted(m *shoalpb.Message, f *fanout) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	switch latest := r.order.Note(m.Topic); {
-	case latest == nil:
+	switch note := r.order.Note(m.Topic); {
+	case note == nil:
 	case m.Retain:
 		r.routed++
-		*latest = &lastMessages{retained: m, fanout: f, number: r.routed}
-	case *latest != nil:
-		(*latest).plain = m
+		if note.last = (&lastMessages{retained: m, fanout: f, number: r.routed}); f != nil {
+			note.newest = m
+		}
+	case note.last != nil:
+		note.last.plain = m
 	}
+}
+
+// newestInPlaceOf returns the last message that has left for the register of m, which is on its way. If that is m itself, it
+// returns otherwise.
+func (r *registerWrites) newestInPlaceOf(m, otherwise *shoalpb.Message) *shoalpb.Message {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if note := r.order.Note(m.Topic); note != nil && note.newest != nil && note.newest != m {
+		return note.newest
+	}
+	return otherwise
 }
 
 // isBusy reports whether a message is on its way to a topic's register.
@@ -84,9 +110,9 @@ func (r *registerWrites) isBusy(topic string) bool {
 func (r *registerWrites) takeLatest(selects func(topic string) bool) (latest []*lastMessages) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for topic, last := range r.order.Notes() {
-		if *last != nil && selects(topic) {
-			latest, *last = append(latest, *last), nil
+	for topic, note := range r.order.Notes() {
+		if note.last != nil && selects(topic) {
+			latest, note.last = append(latest, note.last), nil
 		}
 	}
 	slices.SortFunc(latest, func(a, b *lastMessages) int { return cmp.Compare(a.number, b.number) })
@@ -120,7 +146,7 @@ func (r *registerWrites) isUndecided(topic string) bool {
 func (r *registerWrites) enqueue(m *shoalpb.Message) (x *queuedRetain, first, ok bool) {
 	r.mu.Lock()
 	if x := r.queued[m.Topic]; x != nil {
-		x.m, x.since = m, task.BootTime()
+		x.m, x.since, r.order.Note(m.Topic).newest = m, task.BootTime(), m
 		r.mu.Unlock()
 		return x, false, true
 	}
@@ -135,7 +161,7 @@ func (r *registerWrites) enqueue(m *shoalpb.Message) (x *queuedRetain, first, ok
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	x = &queuedRetain{m, task.BootTime()}
+	x, r.order.Note(m.Topic).newest = &queuedRetain{m, task.BootTime()}, m
 	if r.queued == nil {
 		r.queued = make(map[string]*queuedRetain)
 	}

@@ -19,7 +19,7 @@ import (
 //     subscription that the match has not seen.
 //   - Package order says that p could overtake an earlier message.
 //   - An outbox that p needs is full, or the link's unanswered messages have too many picks.
-//   - There is no disk space, and the client cannot be told.
+//   - There is no room on a disk or in a queue, and the client cannot be told.
 func (l *Link) route(p *publish) bool {
 	if l.isVoid() {
 		l.refuseVoid(p)
@@ -63,19 +63,26 @@ func (l *Link) releaseRegister(p *publish, err error) {
 // routeToTargets is route after a retained message has claimed its register.
 func (l *Link) routeToTargets(p *publish) bool {
 	n := l.proc.N
-	p.needsSpace = false
+	p.shortage = nil
 	t, ok := n.View.Resolve(p.m.Topic)
 	if !ok {
 		return false
 	}
-	noSpace := !n.MayStore(p.m, t) || l.pub.refusedAfterClose.Load()
-	if noSpace && !l.mayBeRepeat(p) {
-		return l.handleNoSpace(p)
+	var shortage error
+	if !n.MayStore(p.m, t) || l.pub.refusedAfterClose.Load() {
+		if shortage = session.ErrNoSpace; !l.mayBeRepeat(p) {
+			return l.handleShortage(p, shortage)
+		}
 	}
 	var buffer order.Buffer
 	plan, t, ok := l.plan(p, t, &buffer)
 	if !ok {
 		return false
+	}
+	if shortage == nil { // only now are the members of Shared Subscriptions known
+		if shortage = l.checkStops(p, t.Shards); shortage != nil && !l.mayBeRepeat(p) {
+			return l.handleShortage(p, shortage)
+		}
 	}
 	var targets []*shoalpb.Target
 	if p.received {
@@ -96,7 +103,7 @@ func (l *Link) routeToTargets(p *publish) bool {
 	l.pub.registers.noteRouted(p.m, f)
 	l.pub.tracker.start(&plan, t)
 	if p.received {
-		l.routeReceived(p, t, &plan, targets, f, noSpace)
+		l.routeReceived(p, t, &plan, targets, f, shortage)
 	} else {
 		l.routePublish(p, t, &plan, f)
 	}
@@ -126,22 +133,23 @@ func (l *Link) reservePicks(t *directory.Targets) (size int64, ok bool) {
 	return size, true
 }
 
-// mayBeRepeat reports whether p goes to the publisher's shard although there is no disk space. The shard
+// mayBeRepeat reports whether p goes to the publisher's shard although there is no room. The shard
 // knows whether it has accepted the message before, and refuses it if not. MQTT 3 clients cannot be told of
 // a refusal, so their messages wait.
-func (l *Link) mayBeRepeat(p *publish) bool { return p.received && p.dup && l.onHeld == nil }
+func (l *Link) mayBeRepeat(p *publish) bool { return p.received && p.dup && l.holder == nil }
 
-// handleNoSpace refuses a publish for which there is no disk space. An MQTT 3 client cannot be told that: an
+// handleShortage refuses a publish for which there is no room. An MQTT 3 client cannot be told that: an
 // acknowledgement would lose the message, and after a disconnect the client would send it again for ever. So
-// for such a client handleNoSpace returns false, and the publish waits. The connection stays open, so that
+// for such a client handleShortage returns false, and the publish waits. The connection stays open, so that
 // the client can still empty its own queue.
-func (l *Link) handleNoSpace(p *publish) bool {
+func (l *Link) handleShortage(p *publish, shortage error) bool {
 	if l.isClosed() {
 		l.pub.refusedAfterClose.Store(true)
-	} else if p.needsSpace = l.onHeld != nil; p.needsSpace {
+	} else if l.holder != nil {
+		p.shortage = shortage
 		return false
 	}
-	newFanout(l, p, 0).finishPart(session.ErrNoSpace)
+	newFanout(l, p, 0).finishPart(shortage)
 	return true
 }
 
@@ -175,12 +183,17 @@ func (l *Link) routePublish(p *publish, t *directory.Targets, plan *order.Plan, 
 			l.proc.Feed(s.Group).Volatile(p.m, s.Picks, f.awaitVolatile())
 			continue
 		}
-		c, ticket := appendCommand(p.m, s.Picks), plan.Ticket(t, i)
+		c, ticket := appendCommand(p, s.Picks), plan.Ticket(t, i)
+		m, target := p.m, &t.Shards[i]
 		c.Optional = p.m.Retain && s.Picks == nil && s.QoS == 0
 		f.missing.Add(1)
 		c.Done = func(n uint64, a *shoalpb.Answer, err error) {
 			f.link.pub.tracker.arrived(ticket)
-			f.answered(n, a, err)
+			if f.link.holder != nil && a.GetCode() == shoalpb.Code_CODE_NO_ROOM {
+				f.link.keepRefused(f, m, target)
+			} else {
+				f.answered(n, a, err)
+			}
 		}
 		l.enqueue(s.Group, c)
 	}
@@ -214,9 +227,9 @@ func (l *Link) sendToNodes(m *shoalpb.Message, t *directory.Targets, paths []ord
 }
 
 // appendCommand returns the command that gives a message to the subscribers of a shard.
-func appendCommand(m *shoalpb.Message, picks []*shoalpb.Pick) *outbound.Command {
-	if picks == nil {
-		return &outbound.Command{Message: m}
+func appendCommand(p *publish, picks []*shoalpb.Pick) *outbound.Command {
+	if picks == nil && !p.hasCredit {
+		return &outbound.Command{Message: p.m}
 	}
-	return &outbound.Command{Data: outbound.EncodeCommand(&shoalpb.Command{Append: &shoalpb.Append{Message: m, Picks: picks}})}
+	return &outbound.Command{Data: outbound.EncodeCommand(&shoalpb.Command{Append: &shoalpb.Append{Message: p.m, Picks: picks, HasCredit: p.hasCredit}})}
 }

@@ -119,6 +119,8 @@ func AnswerError(a *shoalpb.Answer) error {
 		return session.ErrNotOwner
 	case shoalpb.Code_CODE_ID_IN_USE:
 		return session.ErrIDInUse
+	case shoalpb.Code_CODE_NO_ROOM:
+		return session.ErrOverfull
 	case shoalpb.Code_CODE_QUEUE_FULL:
 		return session.ErrQueueFull
 	case shoalpb.Code_CODE_RETAIN_FULL:

@@ -3,6 +3,7 @@ package shard
 import (
 	"slices"
 
+	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/internal/loss"
 	"github.com/shoalmq/shoal/cluster/internal/moves"
 	"github.com/shoalmq/shoal/cluster/shard/body"
@@ -25,8 +26,14 @@ import (
 // publisher told, although the others got the message. An outbox is not told, because its
 // message was acknowledged to the publisher long ago.
 func (m *machine) applyAppend(c *shoalpb.Append) *shoalpb.Answer {
+	if m.lacksRoom(c) {
+		m.queues.NoteRefusal()
+		return refuse(shoalpb.Code_CODE_NO_ROOM)
+	}
+	m.isFromNode = m.current.batch.Node != ""
+	defer func() { m.isFromNode = false }()
 	var b *body.Body
-	if rejected := m.deliver(&b, c.Message, c.Picks); rejected && m.current.batch.Node != "" {
+	if rejected := m.deliver(&b, c.Message, c.Picks); rejected && m.isFromNode {
 		return refuse(shoalpb.Code_CODE_QUEUE_FULL)
 	}
 	return nil
@@ -223,7 +230,9 @@ func (m *machine) deliverCopy(b **body.Body, message *shoalpb.Message, f *match)
 		return m.enqueueLive(f, b, message) == backlog.Rejected
 	}
 	value := live && m.replacesRetained(f, message)
-	placement := m.enqueue(f.session, b, backlog.Entry{Message: message, From: f.from, Flag: m.entryFlags(f, value), IsMoved: f.isMoved})
+	placement := m.enqueue(f.session, b, backlog.Entry{
+		Message: message, From: f.from, Flag: m.entryFlags(f, value), IsMoved: f.isMoved, IsEvent: m.isEvent(f, message),
+	})
 	switch {
 	case !live:
 		if !f.from.IsShared() && placement.IsQueued() {
@@ -235,6 +244,12 @@ func (m *machine) deliverCopy(b **body.Body, message *shoalpb.Message, f *match)
 		m.noteLiveDropped(f, message)
 	}
 	return placement == backlog.Rejected
+}
+
+// isEvent reports whether a shard has published a message itself. All else that shards send was acknowledged: QoS 2, and what
+// members of Shared Subscriptions pass on. A Will of QoS 2 cannot be told from that.
+func (m *machine) isEvent(f *match, message *shoalpb.Message) bool {
+	return !m.isFromNode && !f.from.IsShared() && (message.Qos < 2 || topic.IsSystem(message.Topic))
 }
 
 // entryFlags returns the flags of the queue entry for f. value says that the message takes the

@@ -17,6 +17,8 @@ type hints struct {
 	replayReady map[*session]struct{}
 	// blocking has the clients whose queue blocked publishers when it last changed.
 	blocking map[string]struct{}
+	// stopping is the same for stops.
+	stopping map[string]struct{}
 	// shareBacklogs has the sessions that may have unsent entries of Shared Subscriptions.
 	shareBacklogs map[*session]backlogShares
 	// shareEntries has the sessions for which that value is not empty.
@@ -37,7 +39,7 @@ type backlogShares map[string]bool
 
 func newHints() hints {
 	return hints{
-		replayReady: map[*session]struct{}{}, blocking: map[string]struct{}{},
+		replayReady: map[*session]struct{}{}, blocking: map[string]struct{}{}, stopping: map[string]struct{}{},
 		shareBacklogs: map[*session]backlogShares{}, shareEntries: map[*session]shareEntries{},
 	}
 }
@@ -72,6 +74,7 @@ func (m *machine) updateHintsOf(x backlog.Touched) {
 	}
 	m.updateReplayReady(s)
 	m.updateBlocking(s)
+	m.updateStopping(s)
 	if x.Renewed {
 		delete(m.hints.shareBacklogs, s)
 	}

@@ -263,7 +263,10 @@ func (m *machine) applyLimits(c *shoalpb.ShardLimits) {
 	before := m.limits
 	m.proposedLimits = c
 	m.setLimits(limitsFromProto(c).Or(m.cfg.limits))
-	if before.QueueMessages != m.limits.QueueMessages || before.QueueBytes != m.limits.QueueBytes {
+	if m.limits.AutoPolicy && !before.AutoPolicy {
+		m.queues.BeginAuto(m.handles)
+	}
+	if before.QueueMessages != m.limits.QueueMessages || before.QueueBytes != m.limits.QueueBytes || before.AutoPolicy != m.limits.AutoPolicy {
 		m.updateAllHints() // rare: nodes of one build have the same limits
 	}
 }

@@ -160,6 +160,8 @@ type machine struct {
 	lost lossCounts
 	// isDeleting: an operator ends a session.
 	isDeleting bool
+	// isFromNode: a node's Append is being applied, and not one of a shard.
+	isFromNode bool
 	// current is the command that is being applied.
 	current batchPosition
 	// sweepLeft is how many more sessions and outbox entries this entry may sweep.

@@ -80,7 +80,7 @@ func (m *machine) QueueEnd(client string) (last uint64, crowded bool) {
 	if s == nil {
 		return 0, false
 	}
-	makesRoom := s.queue.DropsOldest() && s.queue.Len()-s.queue.Sent() >= longBacklog
+	makesRoom := m.handle(s).DropsOldest() && s.queue.Len()-s.queue.Sent() >= longBacklog
 	return s.queue.NextSeq() - 1, !makesRoom && !m.queues.Fits(m.handle(s), s.queue.Len(), s.queue.Bytes())
 }
 

@@ -20,6 +20,7 @@ func (m *machine) handle(s *session) backlog.Handle {
 	return backlog.Handle{
 		Queue: &s.queue, Row: s, Shares: &s.subs, Dropped: s.dropped(), DetachedAt: s.detachedAt, Role: m.roleOf(s),
 		Durable: s.durable, Attached: s.attached(), HasBid: s.pendingBid() != nil, HoldsTail: s.holdsTail(), HasLight: m.rules.LightQoS0,
+		DefaultIsAuto: m.limits.AutoPolicy,
 	}
 }
 
@@ -116,7 +117,7 @@ func (m *machine) payDebt() {
 }
 
 func (m *machine) applyBudget(c *shoalpb.Budget) {
-	if m.queues.SetBudget(c) {
+	if m.noteRoomMoved(); m.queues.SetBudget(c) {
 		m.payDebt()
 	}
 }

@@ -47,6 +47,7 @@ func (m *machine) applyAck(s *session, c *shoalpb.Ack) *shoalpb.Answer {
 	if c.Window != 0 {
 		m.queues.SetWindow(h, c.Window)
 	}
+	m.queues.EndInherited(h)
 	if m.queues.EndOperatorLimits(h); c.Loan != nil {
 		m.queues.SetLoan(h, *c.Loan)
 	}

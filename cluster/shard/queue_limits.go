@@ -38,9 +38,11 @@ func (m *machine) RulesVersion() uint64 { return m.queues.RulesVersion() }
 
 // BlockedByExpired returns the clients whose queues make publishers wait, and have expired messages at the time now.
 func (m *machine) BlockedByExpired(now uint64) (clients []string) {
-	for client := range m.hints.blocking {
-		if s := m.sessions.byClient[client]; s != nil && m.handle(s).HasExpired(now, math.MaxInt) {
-			clients = append(clients, client)
+	for _, hinted := range []map[string]struct{}{m.hints.blocking, m.hints.stopping} {
+		for client := range hinted {
+			if s := m.sessions.byClient[client]; s != nil && m.handle(s).HasExpired(now, math.MaxInt) {
+				clients = append(clients, client)
+			}
 		}
 	}
 	return clients

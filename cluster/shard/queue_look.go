@@ -121,6 +121,11 @@ func (m *machine) BlockingClients() (clients []string) {
 			clients = append(clients, client)
 		}
 	}
+	for client := range m.hints.stopping {
+		if limit, isOwn := m.stopOf(m.sessions.byClient[client]); limit != "" && !isOwn {
+			clients = append(clients, client)
+		}
+	}
 	return clients
 }
 

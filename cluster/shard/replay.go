@@ -433,7 +433,7 @@ func (m *machine) replayRoom(s *session) (messages, bytes int, force bool) {
 	}
 	most := min(r.fillLimit, l.Messages)
 	messages, bytes = most-queued, max(l.Bytes-size, boolToInt(queued == 0))
-	if m.rules.ProtectedValues && s.queue.DropsOldest() { // leave half of the queue to new messages, which cannot push these out
+	if m.rules.ProtectedValues && m.handle(s).DropsOldest() { // leave half of the queue to new messages, which cannot push these out
 		values, valueBytes := s.queue.UnsentValues()
 		messages, bytes = min(messages, max(l.Messages/2, queue.MinSendable)-values), min(bytes, max(l.Bytes/2, 1)-valueBytes)
 	}

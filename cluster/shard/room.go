@@ -18,6 +18,8 @@ const holdingsScan = 64 << 10
 
 func (m *machine) applyRoom(c *shoalpb.Room) {
 	m.queues.SetRoom(c)
+	m.queues.FollowQuotas(m.handles)
+	m.noteRoomMoved()
 	m.histories.budget = 0
 	if c.Purge {
 		m.cache.purge()

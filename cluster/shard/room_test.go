@@ -147,12 +147,12 @@ func TestLowerLimitDeletesNothing(t *testing.T) {
 		f.appendMany("empty", backlog.MaxGuaranteedRoom)
 		f.expectQueue("long", 2000, 0)
 		f.expectQueue("empty", backlog.MaxGuaranteedRoom, 0)
-		if f.appendMany("long", 10); l.Policy == shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK { // they were in transit
+		if f.appendMany("long", 10); l.Policy == policyBlock || l.Policy == shoalpb.QueuePolicy_QUEUE_POLICY_AUTO { // they were in transit
 			f.expectQueue("long", 2010, 0)
 			continue
 		}
 		f.expectQueue("long", 2000, 10)
-		if f.append("empty", 0); l.Policy == shoalpb.QueuePolicy_QUEUE_POLICY_DEFAULT {
+		if f.append("empty", 0); f.m.handle(f.m.sessions.byClient["long"]).DropsOldest() {
 			f.expectQueue("long", 1999, 11)
 			f.expectQueue("empty", backlog.MaxGuaranteedRoom+1, 0)
 		} else {

@@ -44,7 +44,7 @@ func TestBounds(t *testing.T) {
 		{"the largest window", Open(&shoalpb.Open{Client: "c", Window: 65535}), nil},
 		{"a window that is larger", Open(&shoalpb.Open{Client: "c", Window: 65536}), ErrValue},
 		{"the last queue policy", Open(policy(shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK)), nil},
-		{"a later queue policy", Open(policy(shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK + 1)), ErrValue},
+		{"a later queue policy", Open(policy(shoalpb.QueuePolicy_QUEUE_POLICY_INHERITED + 1)), ErrValue},
 		{"a queue policy below 0", Open(policy(-1)), ErrValue},
 		{"a Will without a message", Open(&shoalpb.Open{Client: "c", Will: &shoalpb.Will{}}), errIncomplete},
 		{"the largest subscription options", Subscribe(subscribe(2, 2)), nil},

@@ -123,6 +123,15 @@ func (b *Book) At(id uint32) *Payer { return b.users[id] }
 // UserOf returns the hash of the user with an ID.
 func (b *Book) UserOf(id uint32) uint64 { return b.users[id].User }
 
+// Users visits the hashes of all users.
+func (b *Book) Users(yield func(uint64) bool) {
+	for _, p := range b.users {
+		if p != nil && !yield(p.User) {
+			return
+		}
+	}
+}
+
 // Of returns a copy of a payer's counts, the zero Payer if there is none.
 func (b *Book) Of(k Key) Payer {
 	if p := b.payers[k]; p != nil {

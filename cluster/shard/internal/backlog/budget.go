@@ -99,7 +99,7 @@ func (st *Store) memoryRoom(h Handle) int {
 	}
 	owner := st.payerOf(h.Queue)
 	share := st.fairShareRoom(owner, own)
-	if st.limitsOwners() && !h.DropsOldest() {
+	if st.limitsOwners() && !h.evicts() {
 		free := quota.Free(st.queueBudget(), st.quotas.Total().Entries())
 		share = int(min(uint64(share), room.Growth(free, owner.Entries(), uint64(own))))
 	}

@@ -22,7 +22,7 @@ func (st *Store) creditFor(h Handle, heavy int) (credit, owes bool) {
 	if !st.rules.SharedBudget || !st.isBudgetNearlyFull() || st.fairShareRoom(st.payerOf(h.Queue), h.weight()) > 0 {
 		return false, false
 	}
-	credit = heavy == 0 && h.DropsOldest() && st.memoryRoom(h) <= 0
+	credit = heavy == 0 && h.evicts() && st.memoryRoom(h) <= 0
 	if !credit && !st.limits.QueuedCountsTails && st.mayStartTail(h) { // it will spill at the end of its guaranteed room
 		return false, false
 	}
@@ -34,7 +34,7 @@ func (st *Store) creditFor(h Handle, heavy int) (credit, owes bool) {
 // The newest entry always stays: the caller of Offer may still use its body.
 func (h *Handle) overRoom(room int) int {
 	unsent := h.Unsent() - h.lightLen() + h.tail().inQuota()
-	if !h.Durable || unsent < 2 || !h.DropsOldest() {
+	if !h.Durable || unsent < 2 || !h.evicts() {
 		return 0
 	}
 	return max(unsent+h.head.Heavy()-h.reservedRoom(room), 0)

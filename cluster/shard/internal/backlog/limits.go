@@ -213,6 +213,9 @@ func (st *Store) configuredLimits(h Handle) Limits {
 	if h.Role.servesConnector() {
 		l.Messages, l.Bytes = uncapped(l.Messages), uncapped(l.Bytes)
 	}
+	if h.IsAuto() { // only a limit that an operator has set may drop its messages
+		l.Messages, l.Bytes, l.policy = cmp.Or(l.Messages, NoLimit), cmp.Or(l.Bytes, NoLimit), h.policy()
+	}
 	l.Messages = cmp.Or(l.Messages, st.capLimit(st.limits.QueueMessages))
 	l.Bytes = cmp.Or(l.Bytes, st.capLimit(st.limits.QueueBytes))
 	l.Subscriptions = int(min(uint64(cmp.Or(l.Subscriptions, MaxLimit)), st.limits.Subscriptions))

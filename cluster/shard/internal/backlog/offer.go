@@ -23,6 +23,8 @@ type Entry struct {
 	HeadOnly bool
 	// IsMoved: it has left another queue, and so no limit applies.
 	IsMoved bool
+	// IsEvent: it is a Will or a client's status, which nobody has been promised.
+	IsEvent bool
 	// late is queue.Ref.Late: see ForceHead.
 	late uint32
 }
@@ -56,12 +58,15 @@ func (st *Store) Offer(h Handle, b **body.Body, e Entry) Placement {
 	if h.isLight(e.Flag) {
 		return st.offerLight(h, b, e)
 	}
-	if st.followRules(h); !e.HeadOnly && h.isSpare(e.Flag|queue.Denied) && h.isDenied(e.Message, e.From) {
+	if st.followRules(h); !e.HeadOnly && h.isSpare(e.Flag|queue.Denied) && h.IsDenied(e.Message, e.From) {
 		return st.offerSpare(h, b, e)
 	}
 	st.touch(h)
 	st.expireForRoom(h, e.size(*b))
-	if st.tailFor(h, e); h.tail() != nil {
+	if st.tailFor(h, e); st.dropUnstoppable(h, e) {
+		return Dropped
+	}
+	if h.tail() != nil {
 		return st.offerRecord(h, b, e)
 	}
 	if st.headLacksDisk(h, 0) && !st.mayExceedDiskShare(h) {
@@ -69,7 +74,7 @@ func (st *Store) Offer(h Handle, b **body.Body, e Entry) Placement {
 	}
 	size, heavy, had := e.size(*b), (&queue.Ref{From: e.From}).Heavy(), h.head.Len()
 	credit, owes := st.creditFor(h, heavy)
-	if !st.makeRoom(h, size, heavy, credit) {
+	if !st.makeRoom(h, size, heavy, credit || st.keepsAll(h)) {
 		return st.Refuse(h, e.Message, st.limitReached(h, size))
 	}
 	if owes && h.head.Len() == had {
@@ -125,7 +130,7 @@ func (st *Store) push(h Handle, t *tail, b **body.Body, e Entry) Placement {
 	if e.From.IsShared() {
 		st.listShare(h, e.From.ShareName())
 	}
-	if !e.HeadOnly && h.isDenied(e.Message, e.From) {
+	if !e.HeadOnly && h.IsDenied(e.Message, e.From) {
 		e.Flag |= queue.Denied
 	}
 	if t != nil {
@@ -156,7 +161,7 @@ func (st *Store) pushHead(h Handle, r queue.Ref) {
 // For transient sessions, package broker makes this decision.
 func (st *Store) makeRoom(h Handle, size, heavy int, credit bool) bool {
 	if h.Blocks() { // publishers wait before their next message
-		return st.memoryRoom(h) > 0 || st.mayExceedMemory(h.Queue)
+		return st.memoryRoom(h) > 0 || st.mayExceedMemory(h)
 	}
 	l, queued := st.limitsFor(h, size), h.head.Len()
 	// toFree is how many entries must be dropped for a heavy one.
@@ -196,12 +201,12 @@ func (st *Store) makeRoom(h Handle, size, heavy int, credit bool) bool {
 	return true
 }
 
-// mayDropUnsent reports whether q drops unsent messages for a new one of size bytes. It does so only if that makes
+// mayDropUnsent reports whether a queue drops unsent messages for a new one of size bytes. It does so only if that makes
 // enough room.
-func (q *Queue) mayDropUnsent(l Limits, size int) bool {
-	sent, sentBytes := q.head.Sent()
-	values, valueBytes := q.head.UnsentValues()
-	return q.DropsOldest() && sent+values < l.Messages && sentBytes+valueBytes+size <= l.Bytes
+func (h Handle) mayDropUnsent(l Limits, size int) bool {
+	sent, sentBytes := h.head.Sent()
+	values, valueBytes := h.head.UnsentValues()
+	return h.DropsOldest() && sent+values < l.Messages && sentBytes+valueBytes+size <= l.Bytes
 }
 
 // canFree reports whether dropping all unsent entries would free at least count entries, including their extra charges.

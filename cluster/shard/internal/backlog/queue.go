@@ -69,6 +69,8 @@ type Handle struct {
 	HoldsTail bool
 	// HasLight: the log format has light entries. See light.go.
 	HasLight bool
+	// DefaultIsAuto is shard.Limits.AutoPolicy.
+	DefaultIsAuto bool
 }
 
 // client returns the Client Identifier, which orders queues alike on all replicas.

@@ -79,13 +79,13 @@ func (st *Store) roomLeft(h Handle) uint64 {
 		limit = r.Full
 	}
 	// A connector is an owner of its own, whatever user it is charged to.
-	most := room.QuotaOf(r, h.client(), st.payerOf(h.Queue).User, !h.DropsOldest() && !h.Role.servesConnector())
+	most := room.QuotaOf(r, h.client(), st.payerOf(h.Queue).User, !h.evicts() && !h.Role.servesConnector())
 	return min(quota.Free(most, h.Stored()), quota.Free(limit, st.room.used))
 }
 
 // headLacksDisk reports whether a queue without a tail has to stop. One whose client keeps up never has to.
 func (st *Store) headLacksDisk(h Handle, margin uint64) bool {
-	return st.HasQuotas() && !h.DropsOldest() && h.Unsent() > h.lightLen() && h.reserveLeft() <= 0 && st.roomLeft(h) <= margin
+	return st.HasQuotas() && !h.evicts() && h.Unsent() > h.lightLen() && h.reserveLeft() <= 0 && st.roomLeft(h) <= margin
 }
 
 // Holding looks at all entries and parts of a queue, and returns their number as cost.
@@ -131,7 +131,7 @@ func (x Tailed) evictable() int {
 	switch {
 	case x.Role == SetAside && x.Connector != nil && !x.Connector.Blocks():
 		return x.TailLen()
-	case !x.DropsOldest():
+	case !x.evicts():
 		return 0
 	}
 	values, _ := x.head.UnsentValues()

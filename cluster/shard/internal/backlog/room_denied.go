@@ -38,8 +38,8 @@ func (q *Queue) denial() *denial {
 // maxReceiveRules bounds the rules of a queue. Beyond it, nothing is marked.
 const maxReceiveRules = 64
 
-// receiveRules returns nil if nothing is known to be denied. They are immutable.
-func (q *Queue) receiveRules() []*shoalpb.ReceiveRule {
+// ReceiveRules returns nil if nothing is known to be denied. They are immutable.
+func (q *Queue) ReceiveRules() []*shoalpb.ReceiveRule {
 	if d := q.denial(); d != nil {
 		return d.rules
 	}
@@ -47,7 +47,7 @@ func (q *Queue) receiveRules() []*shoalpb.ReceiveRule {
 }
 
 // HasReceiveRules reports whether the client may not receive some topics of its subscriptions.
-func (q *Queue) HasReceiveRules() bool { return len(q.receiveRules()) > 0 }
+func (q *Queue) HasReceiveRules() bool { return len(q.ReceiveRules()) > 0 }
 
 // setReceiveRules keeps the stamp, because it decides how the marked entries are charged.
 func (q *Queue) setReceiveRules(rules []*shoalpb.ReceiveRule) {
@@ -70,7 +70,7 @@ func (q *Queue) setReceiveRules(rules []*shoalpb.ReceiveRule) {
 // Subscribed tells a queue what its client may receive of a subscription that is not shared.
 func (st *Store) Subscribed(h Handle, sub *shoalpb.Subscription) {
 	rules := sub.ReceiveRules
-	if known := h.receiveRules(); len(rules) == 0 && len(known) > 0 { // all of it is allowed, whatever was before
+	if known := h.ReceiveRules(); len(rules) == 0 && len(known) > 0 { // all of it is allowed, whatever was before
 		rules = slices.DeleteFunc(slices.Clone(known), func(r *shoalpb.ReceiveRule) bool { return r.Filter == sub.Filter })
 		rules = slices.Insert(rules, 0, &shoalpb.ReceiveRule{Filter: sub.Filter, Allow: true})
 	} else if len(rules) == 0 {
@@ -89,9 +89,9 @@ func (st *Store) Subscribed(h Handle, sub *shoalpb.Subscription) {
 	}
 }
 
-// isDenied reports whether a message is to be marked.
-func (q *Queue) isDenied(message *shoalpb.Message, from *queue.Origin) bool {
-	for _, r := range q.receiveRules() {
+// IsDenied reports whether a message is to be marked.
+func (q *Queue) IsDenied(message *shoalpb.Message, from *queue.Origin) bool {
+	for _, r := range q.ReceiveRules() {
 		if r.Filter == "" || topic.MatchOne(r.Filter, message.Topic) {
 			return !r.Allow && !from.IsShared()
 		}
@@ -149,7 +149,7 @@ func (st *Store) noteRefilled(h Handle, r *spool.Record, length uint64) {
 // deniedRecords returns about how many bytes of its tail a queue can lose by refills and purges. The entries and bytes that would
 // stay in its head may keep the refills from coming.
 func (st *Store) deniedRecords(h Handle, entries, bytes int) uint64 {
-	if len(h.receiveRules()) == 0 || 2*entries > min(st.headLimit(h), int(st.refillShare())) || 2*bytes > st.tails.sizes.headBytes {
+	if len(h.ReceiveRules()) == 0 || 2*entries > min(st.headLimit(h), int(st.refillShare())) || 2*bytes > st.tails.sizes.headBytes {
 		return 0
 	}
 	return h.tail().marks.DeniedBytes

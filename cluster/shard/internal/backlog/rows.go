@@ -18,13 +18,13 @@ import (
 // RecordBudgets sets the budgets and debts in the meta row.
 func (st *Store) RecordBudgets(row *shoalpb.ShardMeta) {
 	row.Budget, row.Debt, row.DiskBudget, row.DiskDebt = st.budget, st.debt, st.tails.budget, st.tails.debt
-	row.Room, row.RulesVersion = st.room.limits, st.rulesVersion
+	row.Room, row.RulesVersion, row.AutoSinceMs, row.RefusesUntilMs = st.room.limits, st.rulesVersion, st.autoSince, st.refusesUntil
 }
 
 // RestoreBudgets undoes RecordBudgets.
 func (st *Store) RestoreBudgets(row *shoalpb.ShardMeta) {
 	st.budget, st.debt, st.tails.budget, st.tails.debt = row.Budget, row.Debt, row.DiskBudget, row.DiskDebt
-	st.room.limits, st.rulesVersion = row.Room, row.RulesVersion
+	st.room.limits, st.rulesVersion, st.autoSince, st.refusesUntil = row.Room, row.RulesVersion, row.AutoSinceMs, row.RefusesUntilMs
 	st.updateTailSizes()
 }
 
@@ -34,7 +34,7 @@ func (q *Queue) Record(row *shoalpb.SessionRow, use func(*body.Body), whole bool
 	row.NextSeq, row.SentHi, row.OpenSentHi, row.UnseenSeq = q.head.NextSeq, q.head.SentHi, q.head.OpenSentHi, q.head.Unseen()
 	row.Queue, row.Shares, row.QueueRows = q.head.Record(use, whole)
 	row.Window, row.ShareWindow, row.Limits = uint32(q.window), uint32(q.shareWindow), q.OwnLimits()
-	row.ReceiveRules, row.Loan = q.receiveRules(), uint32(q.loan())
+	row.ReceiveRules, row.Loan = q.ReceiveRules(), uint32(q.loan())
 	row.RulesStamp, row.LaterLimits = q.stamp(), q.laterLimitsRow()
 	if t := q.tail(); t != nil {
 		row.Tail = &shoalpb.TailRow{Spool: t.spool.ID(), CutBeforeMs: t.cutBefore, Owed: uint64(t.owed), OverLimit: t.overLimit, Marks: t.marks}

@@ -48,6 +48,8 @@ type Store struct {
 	room         roomState
 	// rulesVersion is that of the access rules, as the leader has last proposed it: see spare.go.
 	rulesVersion uint64
+	// autoSince and refusesUntil are times on the shard's clock: see shoalpb.ShardMeta.
+	autoSince, refusesUntil uint64
 
 	// Derived.
 

@@ -127,7 +127,7 @@ func (st *Store) offerRecord(h Handle, b **body.Body, e Entry) Placement {
 	if st.limits.QueuedCountsTails {
 		credit, owes = st.creditFor(h, 0)
 	}
-	if !credit && st.memoryRoom(h) <= 0 && !st.mayExceedMemory(h.Queue) {
+	if !credit && st.memoryRoom(h) <= 0 && !st.mayExceedMemory(h) {
 		return st.Refuse(h, e.Message, LimitTotal)
 	}
 	full := st.diskRoom(h) == 0
@@ -136,7 +136,7 @@ func (st *Store) offerRecord(h Handle, b **body.Body, e Entry) Placement {
 	}
 	before := t.spool.Bytes()
 	placement := st.Force(h, b, e)
-	if full && h.DropsOldest() {
+	if full && h.evicts() {
 		st.tails.debt += int64(t.spool.Bytes() - before)
 	}
 	if replaces {
@@ -156,7 +156,7 @@ func (st *Store) mayExceedDiskShare(h Handle) bool {
 	} else {
 		budget += budget / 8
 	}
-	return h.DropsOldest() || h.reserveLeft() > 0 || h.Blocks() && used < budget+inTransitBytes
+	return h.evicts() || st.keepsAll(h) || h.reserveLeft() > 0 || h.Blocks() && used < budget+inTransitBytes
 }
 
 // makeOwnRoom is makeRoom for the own limits of a queue with a tail. replaces says that older messages have to go for the
@@ -196,6 +196,8 @@ func (st *Store) excess(h Handle) (messages, bytes int, limit Limit) {
 		return h.Len() - l.Messages, 0, LimitMessages
 	case t.overLimit && h.Bytes() > l.Bytes:
 		return 0, h.Bytes() - l.Bytes, LimitBytes
+	case !h.evicts():
+		return 0, 0, ""
 	}
 	return t.owed, 0, LimitTotal
 }
@@ -262,17 +264,17 @@ func (st *Store) diskDebtor(all []Tailed) (debtor *Tailed) {
 	return debtor
 }
 
-// mayDropForDisk reports whether q has records to drop, and would still have its reserved messages then.
-func (q *Queue) mayDropForDisk() bool {
-	t := q.tail()
+// mayDropForDisk reports whether a queue has records to drop, and would still have its reserved messages then.
+func (h Handle) mayDropForDisk() bool {
+	t := h.tail()
 	switch {
-	case t.len() == 0 || !q.DropsOldest():
+	case t.len() == 0 || !h.evicts():
 		return false
 	case t.spool.Parts() == 0:
-		return Handle{Queue: q}.reserveLeft() < 0 // format 14 has no light entries
+		return Handle{Queue: h.Queue}.reserveLeft() < 0 // format 14 has no light entries
 	}
 	front := t.spool.Front()
-	return t.len()-int(front.To-front.From) >= q.reservedRoom(0) || t.size()-int(front.Size) >= MaxReservedBytes
+	return t.len()-int(front.To-front.From) >= h.reservedRoom(0) || t.size()-int(front.Size) >= MaxReservedBytes
 }
 
 // dropForDisk drops the oldest part of a tail. The unsent entries of the head are older, so they go first: what the client

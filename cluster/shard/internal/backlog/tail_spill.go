@@ -119,7 +119,7 @@ func (st *Store) mayStartTail(h Handle) bool {
 		return false
 	}
 	// A leftover session gets its messages anyway, and a head would take more than the files that they come from.
-	isExempt := st.HasQuotas() && h.DropsOldest() || st.rules.MovesDropNothing && h.Role == Leftover
+	isExempt := st.HasQuotas() && (h.evicts() || h.IsAuto()) || st.rules.MovesDropNothing && h.Role == Leftover
 	if !isExempt && st.diskRoom(h) == 0 {
 		return false
 	}
@@ -131,6 +131,7 @@ func (st *Store) mayStartTail(h Handle) bool {
 		most *= 2
 	case st.HasQuotas() && st.deservesTail(h):
 		return true
+	case st.isCrowdedOut(h):
 	case st.HasQuotas() || !st.isLong(h):
 		most -= most / 4
 	}
@@ -148,6 +149,12 @@ func (st *Store) deservesTail(h Handle) bool {
 	}
 	long := max(min(longQueue, sizes.headMessages), sizes.headMessages/free)
 	return uint64(h.head.Len()) >= min(uint64(long), st.queueBudget()/8) || h.head.Bytes() >= MaxLimit/2/free
+}
+
+// isCrowdedOut reports whether a queue is out of memory at the end of its guaranteed room, because queues that never evict have
+// the rest. It can never get long enough to deserve a tail.
+func (st *Store) isCrowdedOut(h Handle) bool {
+	return h.IsAuto() && h.head.Len() <= 2*st.guaranteedRoom()+h.Sent() && st.isOutOfMemory(h)
 }
 
 // isLong reports whether a queue is long, or would be if it had dropped nothing.

@@ -35,22 +35,23 @@ type Rules struct {
 
 	// Queues.
 
-	QueueSegments       bool // a long queue has several rows
-	OriginsCount        bool // long lists of Subscription Identifiers count in the size of an entry
-	TotalQueueLimit     bool // all queues together are limited
-	SharedBudget        bool // that limit is a budget, with guaranteed rooms and debts
-	FastAcks            bool // a client that acknowledges many messages at once is sent more ahead
-	LargeWindows        bool // windows may be large, and are bounded by the limits of their queues
-	LargeLimits         bool // the limits of a queue may exceed 32 bits
-	DiskBudget          bool // the shard accepts a disk budget, without which no tail starts
-	Cuts                bool // operators may remove the old messages of a queue
-	PassesOpen          bool // later entries leave out the Packet Identifier of one that stays unfinished
-	LossHistory         bool // the shard remembers when it has lost messages
-	OwnersLeaveMemory   bool // a user whose queues never evict gets less of a limit for all queues that counts tails
-	BlockTakesInTransit bool // a queue that blocks exceeds that limit for messages in transit, and rejects what it cannot take
-	Loans               bool // a queue may borrow beyond its own limits, and above them drops no more than a new message needs
-	ExpiredMakeRoom     bool // a full queue loses all its expired entries, and one of QoS 1 may expire although it was sent
-	LightQoS0           bool // live messages of QoS 0 bypass the queue, and entries of QoS 0 count for none of its limits
+	QueueSegments        bool // a long queue has several rows
+	OriginsCount         bool // long lists of Subscription Identifiers count in the size of an entry
+	TotalQueueLimit      bool // all queues together are limited
+	SharedBudget         bool // that limit is a budget, with guaranteed rooms and debts
+	FastAcks             bool // a client that acknowledges many messages at once is sent more ahead
+	LargeWindows         bool // windows may be large, and are bounded by the limits of their queues
+	LargeLimits          bool // the limits of a queue may exceed 32 bits
+	DiskBudget           bool // the shard accepts a disk budget, without which no tail starts
+	Cuts                 bool // operators may remove the old messages of a queue
+	PassesOpen           bool // later entries leave out the Packet Identifier of one that stays unfinished
+	LossHistory          bool // the shard remembers when it has lost messages
+	OwnersLeaveMemory    bool // a user whose queues never evict gets less of a limit for all queues that counts tails
+	BlockTakesInTransit  bool // a queue that blocks exceeds that limit for messages in transit, and rejects what it cannot take
+	RefusesWholeMessages bool // that queue rejects nothing: an overfull shard refuses a node's message for all its queues
+	Loans                bool // a queue may borrow beyond its own limits, and above them drops no more than a new message needs
+	ExpiredMakeRoom      bool // a full queue loses all its expired entries, and one of QoS 1 may expire although it was sent
+	LightQoS0            bool // live messages of QoS 0 bypass the queue, and entries of QoS 0 count for none of its limits
 
 	// QoS 2 and retained messages.
 
@@ -207,6 +208,7 @@ func RulesOf(format uint32) Rules {
 		Loans:           format >= stream.FormatLoans,
 		ExpiredMakeRoom: format >= stream.FormatLoans,
 
-		RetainedValuesStay: format >= stream.FormatShortages,
+		RetainedValuesStay:   format >= stream.FormatShortages,
+		RefusesWholeMessages: format >= stream.FormatShortages,
 	}
 }

@@ -23,7 +23,7 @@ type Delay struct {
 	Client string `json:"client"`
 	User   string `json:"user,omitempty"`
 	Node   string `json:"node"`
-	// Cause: rate_limit, backpressure, queue_full or refused. For a single client also disk, memory, no_majority, back_end,
+	// Cause: rate_limit, backpressure, queue_full, retained_limit or refused. For a single client also disk, memory, no_majority, back_end,
 	// receive_maximum, requests or slow_reader. Later versions add more.
 	Cause string `json:"cause"`
 	// Limit names what holds it back, in a few words.
@@ -76,7 +76,9 @@ func words(d *broker.Delay, limits *admission.Config) (limit, action string) {
 		return fmt.Sprintf("backpressure: the cluster cannot deliver to %q as fast as it publishes", d.Detail),
 			"Add CPUs or nodes, or divide that subscriber's work with a Shared Subscription."
 	case broker.DelayBlocked:
-		return fmt.Sprintf("the full queue of %q (queue-overflow: block)", d.Detail), "Let that subscriber read, raise the limit that `shoal health` names, or delete its session."
+		return fmt.Sprintf("the full queue of %q", d.Detail), "Let that subscriber read, raise the limit that `shoal health` names, or delete its session."
+	case broker.DelayRetained:
+		return "the limit for retained messages", "Delete retained messages, or raise the limit that `shoal health` names."
 	case broker.DelayRefused:
 		return d.Detail, "`shoal health` names the limit, and what fills it."
 	case broker.DelayDisk:

@@ -82,12 +82,13 @@ func (a apiMessages) Publish(ctx context.Context, m admin.Message) error {
 	a.events.Observe(message)
 	err := a.node.Publish(ctx, message)
 	for full, advice := range map[error]string{
-		session.ErrNoSpace:    "nobody has received the message; enlarge the volumes, or empty queues",
+		session.ErrNoSpace:    "nobody has received the message; shoal health says how to make room",
+		session.ErrOverfull:   "some subscribers may have received the message; shoal health says how to make room",
 		session.ErrQueueFull:  "all other subscribers have received the message; shoal session list --backlog-gt 0 shows whose queue it is",
 		session.ErrRetainFull: "subscribers have received the message; delete retained messages, or raise max-retained-messages",
 	} {
 		if errors.Is(err, full) {
-			return &admin.Refusal{Status: http.StatusInsufficientStorage, Reason: full.Error() + ": " + advice}
+			return &admin.Refusal{Status: http.StatusInsufficientStorage, Reason: err.Error() + ": " + advice}
 		}
 	}
 	return err

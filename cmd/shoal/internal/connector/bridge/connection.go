@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"sync/atomic"
 	"time"
 
 	"github.com/shoalmq/shoal/broker/packet"
@@ -76,7 +77,7 @@ type connection struct {
 	pubrecs          uint64
 	uncommitted      int
 	uncommittedBytes int
-	isInStalled      bool
+	isInStalled      atomic.Bool // the Link's goroutines set it too
 }
 
 // newConnection takes over nc, on which the other broker has answered hello with ack.

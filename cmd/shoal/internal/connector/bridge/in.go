@@ -65,7 +65,7 @@ func (c *connection) handleWaitingQoS0() {
 // handlePublish publishes a message of the other broker in this cluster.
 func (c *connection) handlePublish(in incoming) {
 	p := in.Publish
-	if c.isInStalled && p.QoS > packet.QoS0 { // it comes again, after the one that has failed
+	if c.isInStalled.Load() && p.QoS > packet.QoS0 { // it comes again, after the one that has failed
 		return
 	}
 	if in.isCopy {
@@ -201,7 +201,7 @@ func (c *connection) publishIncoming(e *entry) {
 
 // stallIn takes no more messages of QoS 1 and 2. The other broker repeats them on the next connection.
 func (c *connection) stallIn(why error) {
-	c.isInStalled = true
+	c.isInStalled.Store(true)
 	c.endSoon(why)
 }
 
@@ -226,12 +226,12 @@ func (c *connection) awaitCommit(m *shoalpb.Message, handle func(error) error) (
 
 // afterStored returns a done function for the Link. It calls stored, unless the cluster has not taken the packet.
 func (c *connection) afterStored(m *shoalpb.Message, stored func()) (done func(error)) {
-	return c.awaitCommit(m, func(err error) error {
+	handle := c.awaitCommit(m, func(err error) error {
 		switch {
 		case err == nil:
-		case session.IsPartial(err): // a repeat would reach the other subscribers twice
-			c.warn("a message from the other broker of a bridge has not reached all subscribers, or is not retained", "err", err)
-		case errors.Is(err, session.ErrQuota), errors.Is(err, session.ErrNoSpace):
+		case errors.Is(err, session.ErrQueueFull): // an operator has chosen that, and a repeat would reach the other subscribers twice
+			c.warn("a message from the other broker of a bridge has not reached all subscribers", "err", err)
+		case isShortage(err):
 			c.stallIn(fmt.Errorf("this cluster cannot store a message of the other broker: %w", err))
 			return nil
 		default: // also ErrIDInUse: a new owner of the session replaces the older exchange
@@ -240,6 +240,16 @@ func (c *connection) afterStored(m *shoalpb.Message, stored func()) (done func(e
 		stored()
 		return nil
 	})
+	return func(err error) {
+		if isShortage(err) { // at once: there may be room again for the next message, which must not overtake this one
+			c.isInStalled.Store(true)
+		}
+		handle(err)
+	}
+}
+
+func isShortage(err error) bool {
+	return errors.Is(err, session.ErrQuota) || errors.Is(err, session.ErrNoSpace) || errors.Is(err, session.ErrRetainFull)
 }
 
 // replyAfterCommit returns the done function for the Link. If the cluster does not take the packet, the connection
