@@ -24,7 +24,7 @@ type Load struct {
 // Wait is a period in which publishers had to wait for a subscriber.
 type Wait struct {
 	Subscriber string `json:"subscriber"`
-	// Its queue was full, and queue-overflow is block. Otherwise the cluster delivered too slowly.
+	// Its queue was full. Otherwise the cluster delivered too slowly.
 	Blocked bool `json:"blocked"`
 	// Seconds is how long the period of waits lasted, in seconds.
 	Seconds float64 `json:"seconds"`

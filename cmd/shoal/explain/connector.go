@@ -107,7 +107,7 @@ func checkConnectorDropped(f *facts) *verdict {
 		return nil
 	}
 	if v.todo == enlargeQueue {
-		v.todo = "Raise the connector's max-queued-messages and max-queued-bytes if it has them, add disk space, or set its queue-overflow to block."
+		v.todo = "Raise the connector's max-queued-messages and max-queued-bytes if it has them. Otherwise add disk space, or set its queue-overflow to auto."
 	}
 	if state := checkConnectorState(f); state != nil {
 		v.text, v.todo = v.text+" "+state.text, state.todo+" "+v.todo

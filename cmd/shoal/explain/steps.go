@@ -292,7 +292,7 @@ func (f *facts) publishersText() string {
 		for _, w := range f.Nodes[i].Waits {
 			why := "the cluster could not deliver to it as fast as they published"
 			if w.Blocked {
-				why = "its queue was full, and queue-overflow is block"
+				why = "its queue was full"
 			}
 			sentences = append(sentences, fmt.Sprintf("Publishers at node %s waited for client %q for %s, last %s: %s.",
 				f.Nodes[i].Node, w.Subscriber, durationText(w.Last.Sub(w.First)), f.ago(w.Last), why))

@@ -140,7 +140,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value | humanize }} messages for connected clients were dropped in 10 minutes: {{ $labels.reason }}"
-          description: docs/monitoring.md explains the reason. output_full, dropped_oldest and queue_full mean that clients read more slowly than they are written to.
+          description: docs/monitoring.md explains the reason. output_full, too_far_behind, dropped_oldest and queue_full mean that clients read more slowly than they are written to.
 
       - alert: ShoalConnectorDown
         expr: max by (namespace, job, connector) (shoal_connector_up) == 0

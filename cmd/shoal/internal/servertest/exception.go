@@ -10,7 +10,7 @@ var exceptions []Exception
 
 // The exceptions of the clients and the ledger.
 var (
-	QueueOverflows       = NewException("Messages and sessions expire, and a full queue drops messages.")
+	QueueOverflows       = NewException("Messages and sessions expire, and a queue drops messages at a limit or by a policy that you have set.")
 	QoS0IsDropped        = NewException("QoS 0 messages without RETAIN are dropped while a leader changes, a link breaks or memory is short.")
 	SharedHasNoOrder     = NewException("They move only to a member with QoS 1 or 2 that has room, and arrive after newer ones.")
 	ClaimRepeats         = NewException("the node sends the retained message again, and then the publisher's latest message on that topic, to keep their order. Subscribers may get both twice.")

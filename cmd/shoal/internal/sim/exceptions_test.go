@@ -11,10 +11,10 @@ import (
 
 // These are the exceptions of the simulator's checks. Package servertest has those of the ledger.
 var (
-	blockSlows          = servertest.NewException("A subscriber that is slow, stuck or offline slows nobody, so its queue may overflow, unless you choose `queue-overflow: block`.")
+	blockSlows          = servertest.NewException("A full queue drops messages or makes publishers wait, as `queue-overflow` says.")
 	movesCopyMessages   = servertest.NewException("So an added shard can use up a disk quota that is nearly full, and unless the policy is `drop-oldest`, that stops every growing queue.")
 	expiredStayInFiles  = servertest.NewException("Expired messages make room, but those in the files of a long queue may stay until the messages before them have left.")
-	stuckOverflows      = servertest.NewException("A subscriber that is slow, stuck or offline slows nobody, so its queue may overflow")
+	stuckOverflows      = servertest.NewException("A subscriber that is slow, stuck or offline slows nobody while its queue has space. A full queue drops messages")
 	qos0Overtakes       = servertest.NewException("QoS 0 overtakes if the subscriber is more than a second behind (unless it is a connector), or if earlier messages wait for disk space.")
 	qos0NeedsConnection = servertest.NewException("A message of QoS 0 is sent only while its subscriber is connected")
 	slowReaderMisses    = servertest.NewException("A client that reads too slowly misses messages without RETAIN.")
