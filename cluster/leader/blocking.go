@@ -26,6 +26,7 @@ func (l *Lead) runBlocking(ctx context.Context) {
 			s.Subscribers, stops = m.Blocking(), m.Stops(users.isSeveral, max(l.shard.replica.Clock().Now(), m.Clock()))
 		})
 		s.Stops, s.IsCut = stops.List, stops.IsCut
+		l.noteStopping(stops.Queues)
 		every := stopsRepeatInterval
 		if len(s.Subscribers) > 0 {
 			every = blockingRepeatInterval

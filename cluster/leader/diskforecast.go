@@ -15,10 +15,17 @@ type diskLevel struct {
 	share       *room.Outlook
 	own         *shoalpb.ShardSpace
 	maxByMemory uint64 // see shard.DiskUsage
+	isAuto      bool   // the largest tail has that policy
 }
 
 // room returns how many more bytes of files the shard may have.
-func (d *diskLevel) room() uint64 { return quota.Free(d.share.Allowed, room.Compressed(d.own)) }
+func (d *diskLevel) room() uint64 {
+	allowed := d.share.Allowed
+	if d.isAuto && len(d.share.Left) == 0 { // it has no quota yet, which will leave a fifth to others
+		allowed -= allowed / 5
+	}
+	return quota.Free(allowed, room.Compressed(d.own))
+}
 
 // isFull reports whether the tail of a client has no room for another file.
 func (d *diskLevel) isFull(client string) bool {

@@ -34,7 +34,7 @@ func TestDiskTrend(t *testing.T) {
 		limit := 3_600_000 + tc.own(1800) + tc.other(1800)
 		for s := uint64(60); s <= 1800; s += 5 {
 			outlook := &room.Outlook{Node: "a", Allowed: limit - tc.other(s), Taken: tc.other(s)}
-			left = trend.next(&diskLevel{outlook, inFiles(1, tc.own(s)), shard.NoLimit}, 5)
+			left = trend.next(&diskLevel{share: outlook, own: inFiles(1, tc.own(s)), maxByMemory: shard.NoLimit}, 5)
 		}
 		if left.Hours() < 0.9*tc.hours || left.Hours() > 1.1*tc.hours {
 			t.Errorf("%s: %v, want %v hours", name, left, tc.hours)

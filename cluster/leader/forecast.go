@@ -22,6 +22,8 @@ type forecast struct {
 	fullIn map[string]time.Duration
 	// idleFullIn is the same for all idle queues of a kind.
 	idleFullIn map[shard.IdleKind]time.Duration
+	// autoAway has the queues with the policy auto, and how long their clients are offline. It is nil once the forecast is made.
+	autoAway map[string]time.Duration
 }
 
 // runForecast measures how fast the queues of the shard grow, and warns the operator before one is full.
@@ -56,6 +58,8 @@ func (l *Lead) nextForecast(ctx context.Context, t *trends, now time.Time) (*for
 	f := t.next(x, now)
 	unread := l.readers.measureUnread(ctx)
 	f.addUnread(unread, x.queues)
+	f.describeStops()
+	f.Inherited = x.inherited
 	f.Stalled, f.Unread = rankStandstills(x.standstills, unread)
 	return f, x
 }
@@ -81,7 +85,10 @@ type queueLevels struct {
 	// noDisk has the clients whose tails have dropped messages lately for lack of disk, or make publishers wait.
 	noDisk map[string]bool
 	// blocking has clients whose queues make publishers wait. That begins before a shared limit is reached.
-	blocking map[string]bool
+	blocking  map[string]bool
+	inherited Queues
+	// nowMs is the shard's clock.
+	nowMs uint64
 }
 
 // measureQueues reads the queues in steps, because messages for the shard wait meanwhile.
@@ -93,7 +100,10 @@ func (l *Lead) measureQueues(ctx context.Context, t *trends) (x queueLevels) {
 	setAside := map[string]bool{} // these queues have no limits of their own
 	l.shard.replica.Read(func(m *Machine) {
 		now := max(l.shard.replica.Clock().Now(), m.Clock())
-		own, memory = m.QueueUsage(), memoryOf(m)
+		own, memory, x.nowMs = m.QueueUsage(), memoryOf(m), now
+		for client := range m.Inherited() {
+			x.inherited.add(QueueForecast{Client: client})
+		}
 		x.countsTails, maxByMemory = m.Limits().QueuedCountsTails, m.DiskUsage().MaxByMemory
 		for _, client := range m.BlockingClients() {
 			x.noDisk[client], x.blocking[client] = !x.countsTails, true
@@ -114,7 +124,7 @@ func (l *Lead) measureQueues(ctx context.Context, t *trends) (x queueLevels) {
 	})
 	x.room = l.diskOutlook.Load()
 	if space := Space(l.shard.replica); x.room != nil && space.Used > 0 {
-		x.disk = &diskLevel{x.room, space, maxByMemory}
+		x.disk = &diskLevel{share: x.room, own: space, maxByMemory: maxByMemory}
 	}
 	level := func(q shard.QueueLevel) {
 		if !setAside[q.Client] {
@@ -129,6 +139,9 @@ func (l *Lead) measureQueues(ctx context.Context, t *trends) (x queueLevels) {
 	}
 	if own.Used == 0 && x.disk == nil || own.Moving {
 		x.queues, x.moreFull = nil, 0
+	}
+	if x.disk != nil && len(x.queues) > 0 {
+		x.disk.isAuto = slices.MaxFunc(x.queues, func(a, b shard.QueueLevel) int { return a.TailBytes - b.TailBytes }).IsAuto
 	}
 	slices.SortFunc(x.queues, func(a, b shard.QueueLevel) int { return strings.Compare(a.Client, b.Client) }) // among equals, always name the same
 	most := own.Budget
@@ -206,7 +219,7 @@ func earlier(a, b QueueForecast) QueueForecast {
 // expect records when a limit will be reached, if q says that it will.
 func (f *forecast) expect(q QueueForecast) {
 	f.noteLeft(q.Client, q.Left)
-	if f.first = earlier(f.first, q); q.isUrgent() {
+	if f.first = earlier(f.first, q); q.isUrgent() || f.stopsPublishers(q) && q.Left > 0 && q.Left < stopHorizon {
 		f.Filling.add(q)
 	}
 }
@@ -247,12 +260,17 @@ func (f *forecast) noteHalfFull(q shard.QueueLevel) {
 
 // next adds a measurement. A queue that is full or drops messages already gets no forecast.
 func (t *trends) next(x queueLevels, now time.Time) *forecast {
-	f, seconds := &forecast{fullIn: map[string]time.Duration{}}, now.Sub(t.at).Seconds()
+	f, seconds := &forecast{fullIn: map[string]time.Duration{}, autoAway: map[string]time.Duration{}}, now.Sub(t.at).Seconds()
 	queues := make(map[string]queueTrend, len(x.queues))
 	var onDisk, short, inMemory, spilling []shard.QueueLevel
 	for _, q := range x.queues {
 		if q.Messages > f.Longest.Messages {
 			f.Longest = q
+		}
+		if q.IsAuto {
+			if f.autoAway[q.Client] = 0; q.DetachedAt > 0 {
+				f.autoAway[q.Client] = time.Duration(x.nowMs-min(q.DetachedAt, x.nowMs)+1) * time.Millisecond
+			}
 		}
 		switch own := q.OwnLimit(); {
 		case own != "":

@@ -45,9 +45,10 @@ type Lead struct {
 
 	historyGrew *task.Broadcast // wakes the requests that wait at the end of a history
 
-	forecast    atomic.Pointer[forecast]     // written by runForecast; nil before its first measurement
-	diskOutlook atomic.Pointer[room.Outlook] // written by runRoom; nil while it is unknown
-	confirms    *task.Together               // lets concurrent reads share one confirmation of the leadership
+	forecast    atomic.Pointer[forecast]       // written by runForecast; nil before its first measurement
+	diskOutlook atomic.Pointer[room.Outlook]   // written by runRoom; nil while it is unknown
+	stopping    atomic.Pointer[stoppingQueues] // written by runBlocking; nil before the first stop
+	confirms    *task.Together                 // lets concurrent reads share one confirmation of the leadership
 }
 
 func newLead(ctx context.Context, leads *Leads, g Replica, term uint64) *Lead {

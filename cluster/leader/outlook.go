@@ -24,6 +24,10 @@ type Outlook struct {
 	LongestLeft time.Duration
 	// Full have no room for another message. Filling will have none within an hour, or on disk within a day.
 	Full, Filling Queues
+	// ComingStops has the named ones of Filling that will stop their publishers, by client. They are listed a week ahead.
+	ComingStops map[string]ComingStop
+	// Inherited have kept drop-oldest when auto became the default.
+	Inherited Queues
 	// HalfFull have used half of a limit of their own, and are not full.
 	HalfFull Queues
 	// Stalled stand still although their clients are there. Unread are long, and their clients are away.

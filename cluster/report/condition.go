@@ -79,7 +79,9 @@ type ShardCondition struct {
 	NowMs   uint64 // on the shard's clock
 	Losses  []shard.RecentLoss
 	Outlook leader.Outlook
-	Parts   *PartCondition
+	// Stopping is the result of leader.Leads.Stopping.
+	Stopping []shard.StoppingQueue
+	Parts    *PartCondition
 	// Crowded is empty unless this node leads.
 	Crowded []shard.CrowdedLimit
 	// Restoring: a restore has begun, and has not ended.
@@ -110,7 +112,7 @@ func (n *Reporter) Condition() Condition {
 		c.ClockOffsets = *offsets
 	}
 	for _, g := range leader.Replicas(n.replicas) {
-		s := ShardCondition{Shard: g.Name(), Leads: g.Leads(), Parts: partCondition(g), Outlook: n.links.Leads.Outlook(g.ID())}
+		s := ShardCondition{Shard: g.Name(), Leads: g.Leads(), Parts: partCondition(g), Outlook: n.links.Leads.Outlook(g.ID()), Stopping: n.links.Leads.Stopping(g.ID())}
 		g.Read(func(m *leader.Machine) {
 			s.NowMs = max(g.Clock().Now(), m.Clock())
 			s.Losses, s.Restoring = m.RecentLosses(s.NowMs), m.Loading().Backup != ""

@@ -17,8 +17,8 @@ type hints struct {
 	replayReady map[*session]struct{}
 	// blocking has the clients whose queue blocked publishers when it last changed.
 	blocking map[string]struct{}
-	// stopping is the same for stops.
-	stopping map[string]struct{}
+	// stopping is the same for stops. inherited has the clients whose queues have QUEUE_POLICY_INHERITED.
+	stopping, inherited map[string]struct{}
 	// shareBacklogs has the sessions that may have unsent entries of Shared Subscriptions.
 	shareBacklogs map[*session]backlogShares
 	// shareEntries has the sessions for which that value is not empty.
@@ -39,7 +39,7 @@ type backlogShares map[string]bool
 
 func newHints() hints {
 	return hints{
-		replayReady: map[*session]struct{}{}, blocking: map[string]struct{}{}, stopping: map[string]struct{}{},
+		replayReady: map[*session]struct{}{}, blocking: map[string]struct{}{}, stopping: map[string]struct{}{}, inherited: map[string]struct{}{},
 		shareBacklogs: map[*session]backlogShares{}, shareEntries: map[*session]shareEntries{},
 	}
 }

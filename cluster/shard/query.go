@@ -6,6 +6,7 @@ import (
 	"time"
 
 	mqtt "github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cluster/shard/internal/backlog"
 	"github.com/shoalmq/shoal/cluster/shard/queue"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -221,6 +222,9 @@ type QueueLevel struct {
 	TailMessages, TailBytes int
 	// Spills: the queue has a tail, or could start one.
 	Spills bool
+	// IsAuto: it has that policy. DetachedAt is then when its client went offline, on the shard's clock; 0 if it is connected.
+	IsAuto     bool
+	DetachedAt uint64
 	// Idle is set for a sample of BeginSurvey. Past is set for it too, and in the first survey after the queue was idle.
 	Idle IdleKind
 	Past QueuePast
@@ -246,8 +250,12 @@ func (m *machine) queueLevel(s *session) (q QueueLevel, ok bool) {
 	l, spills := m.queues.ShownLimits(h)
 	_, tailBytes := h.TailUsage()
 	spare, spareBytes := h.Spare()
-	return QueueLevel{
+	q = QueueLevel{
 		Client: s.client, Messages: h.Len() - spare, MaxMessages: l.Messages, Bytes: h.Bytes() - spareBytes, MaxBytes: l.Bytes,
-		TailMessages: h.TailLen(), TailBytes: int(tailBytes), Spills: spills,
-	}, true
+		TailMessages: h.TailLen(), TailBytes: int(tailBytes), Spills: spills, IsAuto: h.IsAuto() && (h.Role == backlog.Client || h.Role == backlog.Connector),
+	}
+	if q.IsAuto && !h.Attached {
+		q.DetachedAt = max(h.DetachedAt, 1)
+	}
+	return q, true
 }

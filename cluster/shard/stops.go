@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"iter"
 	"maps"
 	"slices"
 
@@ -26,6 +27,20 @@ type Stops struct {
 	IsCut bool
 	// HasOwn: some user has taken so much that it would be stopped first, if there were others.
 	HasOwn bool
+	// Queues has all that stop somebody. List leaves out those whose filters another one has.
+	Queues []StoppingQueue
+}
+
+// StoppingQueue is a queue whose publishers are stopped.
+type StoppingQueue struct {
+	Client string
+	Limit  QueueLimit
+	// Payer stands for its user. IsOwn says that only that user's publishers are stopped.
+	Payer    uint64
+	IsOwn    bool
+	Messages int
+	// AwayMs is how long its client has been offline, 0 if it is connected.
+	AwayMs uint64
 }
 
 // stopOf returns the limit for which the publishers of s are stopped, or "". isOwn says that only those of its own user are.
@@ -45,6 +60,11 @@ func (m *machine) stopOf(s *session) (limit backlog.Limit, isOwn bool) {
 
 // updateStopping must follow each change of s. A queue may also lose its room to others, but then its next message changes it.
 func (m *machine) updateStopping(s *session) {
+	if s.queue.IsInherited() && m.sessions.byClient[s.client] == s {
+		m.hints.inherited[s.client] = struct{}{}
+	} else if len(m.hints.inherited) > 0 {
+		delete(m.hints.inherited, s.client)
+	}
 	_, was := m.hints.stopping[s.client]
 	limit, _ := m.stopOf(s)
 	if limit != "" {
@@ -56,6 +76,9 @@ func (m *machine) updateStopping(s *session) {
 		m.eff.BlockingMoved = true
 	}
 }
+
+// Inherited returns the clients whose queues have kept drop-oldest when auto became the default, in no order.
+func (m *machine) Inherited() iter.Seq[string] { return maps.Keys(m.hints.inherited) }
 
 // noteRoomMoved must follow a change of the limits that queues share.
 func (m *machine) noteRoomMoved() {
@@ -74,9 +97,12 @@ func (m *machine) Stops(hasOtherUsers bool, now uint64) (x Stops) {
 		if x.HasOwn = x.HasOwn || limit != "" && isOwn; limit == "" || isOwn && !hasOtherUsers {
 			continue
 		}
+		if slices.ContainsFunc(s.subs, func(sub *subscription) bool { return list.fills(sub, isOwn) }) {
+			x.Queues = append(x.Queues, StoppingQueue{client, QueueLimit(limit), m.payerOf(s).User, isOwn, s.queue.Len(), m.handle(s).AwayMs(now)})
+		}
 		if list.bytes > stopsBytes {
 			x.IsCut = isOverfull
-			break
+			continue
 		}
 		isStuck := isOverfull && s.stillSince != 0 && now > uint64(s.stillSince)*1000+stuckMs
 		stop := &shoalpb.Stop{Client: client, Limit: string(limit), IsRead: s.attached() && !isStuck, Rules: s.fillingRules()}
@@ -118,7 +144,7 @@ func (l *stopList) add(s *session, stop *shoalpb.Stop) {
 	for _, sub := range s.subs {
 		name := sub.filter.name
 		switch key := (namedFilter{name, stop.Payer, stop.IsRead}); {
-		case sub.options.qos() == 0, l.named[key], isShared(name) && !l.isShareStopped(name, stop.Payer != 0):
+		case l.named[key], !l.fills(sub, stop.Payer != 0):
 		case sub.options&optNoLocal != 0:
 			noLocal.Filters = append(noLocal.Filters, name)
 		default:
@@ -131,6 +157,11 @@ func (l *stopList) add(s *session, stop *shoalpb.Stop) {
 	if len(noLocal.Filters) > 0 {
 		l.stops, l.bytes = append(l.stops, noLocal), l.bytes+noLocal.SizeVT()
 	}
+}
+
+// fills reports whether the publishers of a subscription have to stop if its queue is full.
+func (l *stopList) fills(sub *subscription, isOwn bool) bool {
+	return sub.options.qos() > 0 && (!isShared(sub.filter.name) || l.isShareStopped(sub.filter.name, isOwn))
 }
 
 // isShareStopped reports whether no member in this shard has room. With isOwn, a stop for its own user counts.

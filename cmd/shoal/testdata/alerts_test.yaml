@@ -126,15 +126,24 @@ tests:
       - *healthy
       - {expr: *firing, eval_time: 7h, exp_samples: [{labels: '{alertname="ShoalQueueFullSoon"}', value: 1}]}
 
-  # A backlog on disk has room for days, and later for ten hours.
+  # A backlog on disk has room for more than three days, and later for two.
   - interval: 1m
     input_series:
       - *ready
       - {series: 'shoal_shard_backlog_bytes{instance="a", group="shard-1"}', values: '1000+1000x420'}
-      - {series: 'shoal_shard_queue_full_seconds{instance="a", group="shard-1"}', values: '300000x300 36000x120'}
+      - {series: 'shoal_shard_queue_full_seconds{instance="a", group="shard-1"}', values: '300000x300 172800x120'}
     promql_expr_test:
       - *healthy
       - {expr: *firing, eval_time: 7h, exp_samples: [{labels: '{alertname="ShoalBacklogFillsUp"}', value: 1}]}
+
+  # Later a queue has no room.
+  - interval: 1m
+    input_series:
+      - *ready
+      - {series: 'shoal_health_problems{instance="a", kind="publishers_stopped", severity="critical"}', values: '0x305 1x115'}
+    promql_expr_test:
+      - *healthy
+      - {expr: *firing, eval_time: 7h, exp_samples: [{labels: '{alertname="ShoalPublishersStopped"}', value: 1}]}
 
   # Messages expire. Later a queue is full.
   - interval: 1m

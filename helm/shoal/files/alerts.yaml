@@ -15,7 +15,7 @@ groups:
           description: Either all nodes are down, or Prometheus does not reach port 18083. Check that the nodes run, and check the targets of Prometheus.
 
       - alert: ShoalUnhealthy
-        expr: max by (namespace, job, kind) (max_over_time(shoal_health_problems{severity!="notice"}[2m])) > 0
+        expr: max by (namespace, job, kind) (max_over_time(shoal_health_problems{severity!="notice", kind!="publishers_stopped"}[2m])) > 0
         for: 15m # longer than the restarts of a rollout
         labels: {severity: warning}
         annotations:
@@ -114,13 +114,20 @@ groups:
 
       - alert: ShoalBacklogFillsUp
         expr: |
-          min by (namespace, job, group) (shoal_shard_queue_full_seconds) < 24 * 3600
+          min by (namespace, job, group) (shoal_shard_queue_full_seconds) < 3 * 24 * 3600
           and max by (namespace, job, group) (shoal_shard_backlog_bytes) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "The backlog in group {{ $labels.group }} has room for {{ $value | humanizeDuration }}"
-          description: Then messages are lost, or publishers wait. `shoal health` names the longest queue. Bring its reader back, or enlarge the volumes.
+          description: By default its publishers are then stopped. `shoal health` names the session, and says since when it is offline. Bring its client back, enlarge the volumes, or run `shoal session delete` for it.
+
+      - alert: ShoalPublishersStopped
+        expr: max by (namespace, job) (shoal_health_problems{kind="publishers_stopped"}) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: A queue has no room, so its publishers are refused or wait
+          description: "`shoal health` names the session, and says since when it is offline. Bring its client back, or run `shoal session delete` for it."
 
       # The counter goes on at the shard's next leader, so it is put together before its growth is measured.
       - alert: ShoalMessagesLost

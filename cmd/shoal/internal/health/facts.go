@@ -60,6 +60,8 @@ type NodeFacts struct {
 	Losers  []string `json:",omitempty"`
 	// Rejections are the messages that its clients have answered with an error, unless shards count them.
 	Rejections []Loss `json:",omitempty"`
+	// Waits are the full queues for which its publishers wait now.
+	Waits []Wait `json:",omitempty"`
 	// Stalled has its clean sessions that stand still.
 	Stalled Readers `json:",omitzero"`
 	// Denied has the clients whose publishes are denied, Held those that may read nothing of their queues.
@@ -119,6 +121,9 @@ type ShardFacts struct {
 	Unread  Readers   `json:",omitzero"`
 	Files   FileFacts `json:",omitzero"`
 	Crowded []Crowded `json:",omitempty"`
+	// Stopping stop their publishers. Inherited have kept drop-oldest when auto became the default.
+	Stopping  Queues `json:",omitzero"`
+	Inherited Queues `json:",omitzero"`
 	// Outdated are half full and not filling, and have a lower limit than the settings give.
 	Outdated Queues `json:",omitzero"`
 	// Restoring: a restore has begun, and has not ended.
@@ -148,6 +153,11 @@ type Queue struct {
 	Left          time.Duration
 	// Has is the limit of an offline session, if that is lower than Settings, which it would get now. Settings is 0 for none.
 	Has, Settings uint64
+	// The other fields are for a queue that stops its publishers, or will. Away is how long its client has been offline.
+	Messages uint64        `json:",omitempty"`
+	Away     time.Duration `json:",omitempty"`
+	// IsFarAhead: a queue that stops nobody would not be listed yet.
+	WillStop, IsFarAhead, StopsOwnUser bool `json:",omitempty"`
 }
 
 // Clients names some of Count clients that have the same trouble.

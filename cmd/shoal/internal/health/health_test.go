@@ -272,6 +272,16 @@ var situations = []struct {
 	{"queue_full", Warning, "connector db and 99 more", func(_ *Facts, a *NodeFacts) {
 		a.Shards[0].Full = Queues{[]Queue{{Client: "$connector/db", Limit: "max-queued-bytes"}}, 100}
 	}},
+	{"publishers_stopped", Critical, "offline for 3 days", func(_ *Facts, a *NodeFacts) {
+		a.Shards[0].Stopping = Queues{[]Queue{{Client: "app", Limit: "max-backlog-bytes", Messages: 2_500_000, Away: 72 * time.Hour}}, 1}
+		a.Shards[0].Full = Queues{[]Queue{{Client: "app", Limit: "max-backlog-bytes"}}, 1}
+	}},
+	{"publishers_stopped", Warning, `client "viewer"`, func(_ *Facts, a *NodeFacts) {
+		a.Waits = []Wait{{"reader", time.Second}, {"viewer", 8 * time.Second}}
+	}},
+	{"queue_inherited", Warning, `client "app"`, func(_ *Facts, a *NodeFacts) {
+		a.Shards[0].Inherited = Queues{[]Queue{{Client: "app"}}, 1}
+	}},
 	{"queue_filling", Warning, "5 minutes", func(_ *Facts, a *NodeFacts) {
 		a.Shards[0].Filling = Queues{[]Queue{{Client: "app", Left: 5 * time.Minute}}, 1}
 	}},

@@ -92,6 +92,12 @@ var kinds = []struct {
 		see:  []string{"reference/guarantees.md#brief-stalls"},
 	},
 	{
+		name: "publishers_stopped", severity: Critical, find: stoppedPublishers,
+		when: "A queue has reached the disk quota or the limit for all queues, so its publishers are refused or wait. It is a warning if " +
+			"they have waited for 5 s for a clean session with `queue-overflow: block`.",
+		see: []string{"limits.md#full-queues"},
+	},
+	{
 		name: "messages_lost", severity: Critical, find: lostMessages,
 		when: "In the last minute, a persistent session or a connector has lost a message, or a client has answered one with an " +
 			"error. It is critical if a limit was the cause. Expired messages and cut queues are notices. So are refusals, Clean " +
@@ -212,9 +218,16 @@ var kinds = []struct {
 	{
 		name: "queue_filling", severity: Warning, find: fillingQueues,
 		when: "A queue will be full within an hour, or a history will soon remove unread messages. For a backlog on disk, the warning " +
-			"comes a day ahead. A half full queue gets it if its limit is lower than that of the settings. For the reader of a " +
+			"comes a day ahead. If its publishers will be stopped, it is listed a week ahead: as a notice, until the client has been " +
+			"offline for an hour. A half full queue gets it if its limit is lower than that of the settings. For the reader of a " +
 			"history it begins an hour before the loss; for `max-age`, in its last quarter and at most a day before.",
 		see: []string{"limits.md#full-queues", "reference/history.md#unread-messages"},
+	},
+	{
+		name: "queue_inherited", severity: Warning, find: inheritedQueues,
+		when: "A queue was full when `auto` became the default of `queue-overflow`, as in the upgrade from 0.8.0. It goes on dropping its " +
+			"oldest messages until its client connects or empties it, or you choose a policy.",
+		see: []string{"limits.md#full-queues"},
 	},
 	{
 		name: "queue_unread", severity: Notice, find: unreadQueues,

@@ -54,7 +54,7 @@ func queueProblem(f *Facts, of func(*ShardFacts) Queues, describe func(whose str
 		all = append(all, q.Named...)
 		p.MoreAffected += q.Count - len(q.Named)
 	}
-	if all = slices.DeleteFunc(all, func(q Queue) bool { return f.isStalled(q.Client) }); len(all) == 0 {
+	if all = slices.DeleteFunc(all, func(q Queue) bool { return f.isStalled(q.Client) && !q.WillStop || f.isStopping(q.Client) }); len(all) == 0 {
 		return nil
 	}
 	slices.SortStableFunc(all, func(a, b Queue) int { return cmp.Compare(a.Left, b.Left) })
@@ -64,6 +64,12 @@ func queueProblem(f *Facts, of func(*ShardFacts) Queues, describe func(whose str
 	p.Summary, p.Action = describe(p.whom(), all[0]), queueAction(p.Affected[0], all[0].Limit)
 	if i := slices.IndexFunc(all, func(q Queue) bool { return q.Has > 0 }); i >= 0 {
 		p.Action = lowLimitAction(all[i])
+	}
+	if all[0].WillStop {
+		describeComingStop(&p, all[0])
+	}
+	if slices.ContainsFunc(all, func(q Queue) bool { return !q.IsFarAhead || q.Away >= longAbsence }) {
+		p.Severity = Warning
 	}
 	if all[0].Limit == totalLimit { // a shard names only its longest queue
 		p.Action += " All queues share this limit, so more clients than these may be affected."

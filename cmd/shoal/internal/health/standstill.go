@@ -127,7 +127,7 @@ func unreadQueues(f *Facts) []Problem {
 	led, _ := f.leaders()
 	for _, s := range led {
 		lists = append(lists, s.Unread)
-		for _, q := range slices.Concat(s.Full.Named, s.Filling.Named) {
+		for _, q := range slices.Concat(s.Full.Named, s.Filling.Named, s.Stopping.Named) {
 			explained[q.Client] = true
 		}
 	}

@@ -19,6 +19,9 @@ import (
 	"github.com/shoalmq/shoal/storage/durable"
 )
 
+// maxNamedQueues bounds the full queues in the facts of a shard, and those for which a node's publishers wait.
+const maxNamedQueues = 16
+
 // healthTrends has the earlier readings that healthFacts compares with. mu guards them.
 type healthTrends struct {
 	mu                               sync.Mutex
@@ -50,6 +53,11 @@ func (s *Server) healthFacts() health.NodeFacts {
 		f.Held.Add(q.Client, 0, q.Since)
 	}
 	f.Held.Count = count
+	for _, w := range s.broker.Waits() {
+		if w.Blocked && f.Time.Sub(w.Last) < 2*time.Second && len(f.Waits) < maxNamedQueues {
+			f.Waits = append(f.Waits, health.Wait{Subscriber: health.Clip(w.Subscriber), For: w.Last.Sub(w.First)})
+		}
+	}
 	f.Stalled, f.Rejections = s.stalledCleanSessions(f.Time), s.rejections(f.Time)
 	f.Denied, f.RateLimited, f.Unstored = s.deniedClients(f.Time), s.rateLimitedClients(), s.crashes.State()
 	s.addKeptOut(&f)
@@ -147,6 +155,18 @@ func shardFacts(c report.ShardCondition) health.ShardFacts {
 			Client: health.Clip(longest.Client), Queued: uint64(longest.Messages), Limit: uint64(longest.MaxMessages),
 			FullInSeconds: uint64(c.Outlook.LongestLeft.Seconds()),
 		},
+	}
+	f.Stopping.Count, f.Inherited = len(c.Stopping), queueFacts(c.Outlook.Inherited)
+	for _, q := range c.Stopping[:min(len(c.Stopping), maxNamedQueues)] {
+		f.Stopping.Named = append(f.Stopping.Named, health.Queue{
+			Client: health.Clip(q.Client), Limit: string(q.Limit), Messages: uint64(q.Messages), Away: time.Duration(q.AwayMs) * time.Millisecond, StopsOwnUser: q.IsOwn,
+		})
+	}
+	for i, q := range c.Outlook.Filling.Named {
+		if stop, stops := c.Outlook.ComingStops[q.Client]; stops {
+			named := &f.Filling.Named[i]
+			named.WillStop, named.Away, named.IsFarAhead = true, stop.Away, stop.IsFarAhead
+		}
 	}
 	for _, l := range c.Losses {
 		f.Losses = append(f.Losses, health.Loss{

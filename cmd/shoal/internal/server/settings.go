@@ -92,6 +92,4 @@ func (s *Server) publicAddr(a net.Addr) string {
 
 // hasAutoPolicy reports whether stored sessions without a policy of their own have auto. Releases up to 0.8.0 store none for
 // drop-oldest, whether or not it was chosen, so only the setting can tell.
-func hasAutoPolicy(c *config.Config) bool {
-	return c.QueueOverflow != "drop-oldest" || c.Origin("queue-overflow") == "default"
-}
+func hasAutoPolicy(c *config.Config) bool { return c.QueueOverflow != "drop-oldest" }

@@ -462,6 +462,7 @@ func TestQueueThatIsFullWhenAutoBegins(t *testing.T) {
 				time.Sleep(15 * time.Second)
 				newGateway(p, packet.V5, "old/1").expectAll(t, 1000)
 				expectOutput(t, p, `"queue_overflow": "drop-oldest"`, "session", "show", "full", "-o", "json")
+				expectTexts(t, findProblem(t, p, "queue_inherited").Action, "shoal session limit full --queue-overflow auto")
 				acked := newGateway(p, packet.V5, "new/1").fill(t, 5000)
 				expectArrived(t, comeBack(p, persistent("empty")...), acked)
 				comeBack(p, persistent("full")...)
