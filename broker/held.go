@@ -10,7 +10,7 @@ import (
 // heldDelay is for how long a client counts as held back after the Link has last said so.
 const heldDelay = 3 * time.Second
 
-// heldConn is the connection of an MQTT 3 client as a session.Holder.
+// heldConn is the connection of an MQTT 3 client, or of another cluster's bridge, as a session.Holder.
 type heldConn conn
 
 // Held implements session.Holder.

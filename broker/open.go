@@ -122,7 +122,7 @@ func (c *conn) newOpenRequest(q *connectRequest, a *connectResult) session.OpenR
 			r.Address = event.AddressOf(c.remotePeer().Remote).String()
 		}
 	}
-	if c.format.version != packet.V5 {
+	if c.format.version != packet.V5 || q.asksCluster { // a bridge of Shoal would repeat a refused message behind later ones
 		r.Holder = (*heldConn)(c)
 	}
 	if w := q.packet.Will; w != nil {

@@ -210,7 +210,7 @@ var clusterGroups = []clusterGroup{
 		name: "network", uses: []string{"state", "scheduling"},
 		packages: []string{"raftnet", "gossip", "trust", "internal/relay", "internal/compat", "internal/callpb", "internal/rawconn", "early", "quiet"},
 	},
-	{name: "state", packages: []string{"shard", "directory", "stream", "lease", "internal/spool", "internal/room", "internal/feature", "internal/loss", "internal/moves", "internal/skipped", "internal/stops", "internal/lineage", "internal/order"}},
+	{name: "state", packages: []string{"shard", "directory", "stream", "lease", "internal/spool", "internal/room", "internal/feature", "internal/loss", "internal/moves", "internal/stops", "internal/skipped", "internal/lineage", "internal/order"}},
 	{name: "scheduling", packages: []string{"task", "sender", "round", "internal/beat"}},
 }
 

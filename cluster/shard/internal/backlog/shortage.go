@@ -50,8 +50,10 @@ func (st *Store) mayBeShort(h Handle) bool {
 	return h.Blocks() || st.FitsOwnLimits(h, 1, h.Bytes()/h.Len())
 }
 
+// mayLackDisk ignores the reserve that every connector has. That is against evictions, and would let it fill a small disk.
 func (st *Store) mayLackDisk(h Handle) bool {
-	return (st.HasQuotas() || h.tail() != nil) && h.reserveLeft() <= 0 && (h.Bytes() >= smallQueueBytes || h.Len() >= st.guaranteedRoom())
+	hasReserve := h.reserveLeft() > 0 && (h.Role != Connector || !h.IsAuto())
+	return (st.HasQuotas() || h.tail() != nil) && !hasReserve && (h.Bytes() >= smallQueueBytes || h.Len() >= st.guaranteedRoom())
 }
 
 func (st *Store) takesMemory(h Handle) bool { return h.tail() == nil || st.limits.QueuedCountsTails }

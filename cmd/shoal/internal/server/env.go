@@ -14,6 +14,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/dialer"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/headroom"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/system"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/turns"
@@ -101,4 +102,12 @@ func (e *Env) now() time.Time {
 		return e.Clocks.Wall()
 	}
 	return time.Now()
+}
+
+// context returns one in which bridges dial the environment's network.
+func (e *Env) context() context.Context {
+	if dial := e.dial(); dial != nil {
+		return dialer.With(context.Background(), dial)
+	}
+	return context.Background()
 }

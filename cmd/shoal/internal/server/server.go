@@ -4,7 +4,6 @@
 package server
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"sync"
@@ -91,7 +90,7 @@ type Server struct {
 // Open starts a node. It takes clients as soon as it is ready. The caller must call Run next.
 func Open(c *config.Config, env Env) (*Server, error) {
 	s := &Server{
-		config: c, env: env, log: newLogger(c, env.Log), loops: task.NewSet(context.Background()), closing: make(chan struct{}),
+		config: c, env: env, log: newLogger(c, env.Log), loops: task.NewSet(env.context()), closing: make(chan struct{}),
 		tasks: tasks{failed: make(chan error, 2+len(c.AllListeners))},
 	}
 	s.closeOnce = sync.OnceValue(s.close)
