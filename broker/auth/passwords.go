@@ -11,6 +11,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
 	"runtime"
 	"strings"
 	"sync"
@@ -80,6 +81,9 @@ func (p *Passwords) Has(user string) bool {
 	_, has := p.users.Load().users[user]
 	return has
 }
+
+// Names visits the users of the file, in no order.
+func (p *Passwords) Names(yield func(string) bool) { maps.Keys(p.users.Load().users)(yield) }
 
 func readPasswords(path string) (*passwordFile, error) {
 	data, err := textfile.Read(path)

@@ -87,6 +87,15 @@ func (s *SCRAM) Has(user string) bool {
 	return u != nil && u.name == user
 }
 
+// Names visits the users of the file that have a hash for SCRAM, in no order.
+func (s *SCRAM) Names(yield func(string) bool) {
+	for _, u := range s.users.Load().users {
+		if !yield(u.name) {
+			return
+		}
+	}
+}
+
 // newSCRAMFile selects the users that have a hash for SCRAM.
 func newSCRAMFile(f *passwordFile) *scramFile {
 	s := &scramFile{users: make(map[string]*scramUser)}

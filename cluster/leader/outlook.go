@@ -26,7 +26,7 @@ type Outlook struct {
 	Full, Filling Queues
 	// ComingStops has the named ones of Filling that will stop their publishers, by client. They are listed a week ahead.
 	ComingStops map[string]ComingStop
-	// Inherited have kept drop-oldest when auto became the default.
+	// Inherited have drop-oldest in place of auto.
 	Inherited Queues
 	// HalfFull have used half of a limit of their own, and are not full.
 	HalfFull Queues

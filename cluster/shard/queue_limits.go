@@ -14,6 +14,9 @@ func (m *machine) applySetQueueLimits(c *shoalpb.SetQueueLimits) *shoalpb.Answer
 		return refuse(shoalpb.Code_CODE_STALE)
 	}
 	s := m.catchUp(c.Client)
+	if s != nil && s.durable && m.queues.Inherit(m.handle(s), c) {
+		return nil
+	}
 	if s == nil || !s.durable || s.owner != nil {
 		return refuse(shoalpb.Code_CODE_STALE)
 	}

@@ -41,6 +41,8 @@ type StoppingQueue struct {
 	Messages int
 	// AwayMs is how long its client has been offline, 0 if it is connected.
 	AwayMs uint64
+	// Filters are those that fill it.
+	Filters []string
 }
 
 // stopOf returns the limit for which the publishers of s are stopped, or "". isOwn says that only those of its own user are.
@@ -77,7 +79,7 @@ func (m *machine) updateStopping(s *session) {
 	}
 }
 
-// Inherited returns the clients whose queues have kept drop-oldest when auto became the default, in no order.
+// Inherited returns the clients whose queues have QUEUE_POLICY_INHERITED, in no order.
 func (m *machine) Inherited() iter.Seq[string] { return maps.Keys(m.hints.inherited) }
 
 // noteRoomMoved must follow a change of the limits that queues share.
@@ -97,8 +99,14 @@ func (m *machine) Stops(hasOtherUsers bool, now uint64) (x Stops) {
 		if x.HasOwn = x.HasOwn || limit != "" && isOwn; limit == "" || isOwn && !hasOtherUsers {
 			continue
 		}
-		if slices.ContainsFunc(s.subs, func(sub *subscription) bool { return list.fills(sub, isOwn) }) {
-			x.Queues = append(x.Queues, StoppingQueue{client, QueueLimit(limit), m.payerOf(s).User, isOwn, s.queue.Len(), m.handle(s).AwayMs(now)})
+		q := StoppingQueue{Client: client, Limit: QueueLimit(limit), Payer: m.payerOf(s).User, IsOwn: isOwn, Messages: s.queue.Len(), AwayMs: m.handle(s).AwayMs(now)}
+		for _, sub := range s.subs {
+			if list.fills(sub, isOwn) {
+				q.Filters = append(q.Filters, sub.filter.name)
+			}
+		}
+		if len(q.Filters) > 0 {
+			x.Queues = append(x.Queues, q)
 		}
 		if list.bytes > stopsBytes {
 			x.IsCut = isOverfull

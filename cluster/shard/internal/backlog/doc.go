@@ -22,7 +22,7 @@
 //	queue.go, store.go, changes.go   the types
 //	limits*.go, policy.go            the limits of one queue, and what it does at them
 //	offer.go, remove.go, window.go   messages come, go, and may be sent
-//	shortage*.go                     when the publishers of a queue must stop
+//	shortage.go, inherited.go        when the publishers of a queue must stop
 //	loan.go                          what a queue takes beyond its limits while its client's window grows
 //	light.go                         entries of QoS 0, which count for no other limit
 //	spare.go, expired.go             denied and expired entries, which cost no other

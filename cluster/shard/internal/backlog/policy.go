@@ -39,9 +39,20 @@ func (st *Store) keepsAll(h Handle) bool {
 	return h.IsAuto() || h.Blocks() && st.rules.RefusesWholeMessages
 }
 
-// IsInherited reports whether the queue has kept drop-oldest when auto became the default: see shortage_upgrade.go.
+// IsInherited reports whether the queue has drop-oldest in place of auto: see inherited.go.
 func (q *Queue) IsInherited() bool {
 	return q.own().policy == shoalpb.QueuePolicy_QUEUE_POLICY_INHERITED
+}
+
+// Inherit reports whether c asks for that. It then gives it to a queue with auto, also while its client is connected.
+func (st *Store) Inherit(h Handle, c *shoalpb.SetQueueLimits) bool {
+	if c.GetPolicy() != shoalpb.QueuePolicy_QUEUE_POLICY_INHERITED {
+		return false
+	}
+	if h.IsAuto() {
+		st.setInherited(h, true)
+	}
+	return true
 }
 
 func (h Handle) hasDefaultPolicy() bool {

@@ -121,7 +121,7 @@ type ShardFacts struct {
 	Unread  Readers   `json:",omitzero"`
 	Files   FileFacts `json:",omitzero"`
 	Crowded []Crowded `json:",omitempty"`
-	// Stopping stop their publishers. Inherited have kept drop-oldest when auto became the default.
+	// Stopping stop their publishers. Inherited have drop-oldest in place of auto.
 	Stopping  Queues `json:",omitzero"`
 	Inherited Queues `json:",omitzero"`
 	// Outdated are half full and not filling, and have a lower limit than the settings give.

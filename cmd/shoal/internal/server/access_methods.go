@@ -42,7 +42,7 @@ var authMethods = map[string]authMethod{
 			return p, ac.watcher.Add("passwords", []string{a.PasswordFile}, p.Load)
 		},
 		describe: func(a *config.Authentication, opened access.Authenticator, _ *config.Listener) []users.Part {
-			return []users.Part{{Kind: users.PasswordFile, File: a.PasswordFile, Has: opened.(*auth.Passwords).Has}}
+			return []users.Part{{Kind: users.PasswordFile, File: a.PasswordFile, Has: opened.(*auth.Passwords).Has, Names: opened.(*auth.Passwords).Names}}
 		},
 		users: func(a *config.Authentication) (string, bool) { return a.PasswordFile, false },
 		unit:  "user",
@@ -54,7 +54,7 @@ var authMethods = map[string]authMethod{
 			return s, ac.watcher.Add("passwords", []string{a.SCRAM.File}, s.Load)
 		},
 		describe: func(a *config.Authentication, opened access.Authenticator, _ *config.Listener) []users.Part {
-			return []users.Part{{Kind: users.SCRAM, File: a.SCRAM.File, Has: opened.(*auth.SCRAM).Has}}
+			return []users.Part{{Kind: users.SCRAM, File: a.SCRAM.File, Has: opened.(*auth.SCRAM).Has, Names: opened.(*auth.SCRAM).Names}}
 		},
 		users: func(a *config.Authentication) (string, bool) { return a.SCRAM.File, false },
 		unit:  "user",

@@ -329,6 +329,58 @@ func TestDeniedMessagesStopNobody(t *testing.T) {
 	})
 }
 
+func TestQueueThatNobodyCanEmptyStopsNobody(t *testing.T) {
+	const acl = "user backend\ntopic write #\n"
+	const mayRead = acl + "user device\ntopic read commands\n"
+	for name, c := range map[string]struct {
+		file, text            string
+		isConnected, restarts bool
+	}{
+		"removed user":                  {file: "users", text: servertest.UsersFile("backend")},
+		"removed user, and a restart":   {file: "users", text: servertest.UsersFile("backend"), restarts: true},
+		"removed rule":                  {file: "acl", text: acl},
+		"removed rule, while connected": {file: "acl", text: acl, isConnected: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			worldtest.Run(t, func(t *testing.T) {
+				p := startWithUsers(t, mayRead, littleDisk)
+				device := listenTo(p, "commands", 1, append(persistent("device"), servertest.LoginAs("device"))...)
+				if !c.isConnected {
+					device.Disconnect()
+					newGateway(p, packet.V5, "commands", servertest.LoginAs("backend")).fill(t, 5000)
+				}
+				servertest.WriteFiles(t, filepath.Dir(p.Config.ACLFile), map[string]string{c.file: c.text})
+				if c.restarts {
+					p = restart(t, p)
+				} else {
+					p.Reload()
+				}
+				newGateway(p, packet.V311, "commands", servertest.LoginAs("backend")).expectAll(t, 5000)
+				time.Sleep(10 * time.Second)
+				expectTexts(t, findProblem(t, p, "queue_inherited").Summary, `"device"`)
+			})
+		})
+	}
+}
+
+func TestRemovedUserOfTheClusterStopsNobody(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		n := startUsersNode(t, t.TempDir(), "max-backlog-bytes: 4MiB\n")
+		p := n.d
+		login := func(name string) mqtttest.Option {
+			secret := n.post("users", fmt.Sprintf(`{"name": %q}`, name))
+			return func(c *packet.Connect) {
+				c.HasUsername, c.Username, c.HasPassword, c.Password = true, name, true, []byte(secret)
+			}
+		}
+		listenTo(p, "commands", 1, append(persistent("device"), login("device"))...).Disconnect()
+		backEnd := newGateway(p, packet.V311, "commands", login("backend"))
+		backEnd.fill(t, 5000)
+		n.api.ask(200, "DELETE", "/api/v1/users?name=device", "", nil)
+		backEnd.expectAll(t, 1000)
+	})
+}
+
 // transform reads plant/#, publishes a result there for each reading, and acknowledges the reading only after the result's PUBACK.
 // It sends the numbers of its readings when nothing has come for a minute.
 func transform(p *node, name string, readings chan<- []int) {

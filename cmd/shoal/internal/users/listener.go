@@ -2,6 +2,7 @@ package users
 
 import (
 	"errors"
+	"iter"
 
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/acl"
@@ -28,9 +29,10 @@ type Listener struct {
 // Part is a part of a chain of authentication that can name a client's user.
 type Part struct {
 	Kind PartKind
-	// File is a password file, and Has reports whether it has a user. They are set for PasswordFile and SCRAM.
-	File string
-	Has  func(user string) bool
+	// File is a password file, Has reports whether it has a user, and Names has all. They are set for PasswordFile and SCRAM.
+	File  string
+	Has   func(user string) bool
+	Names iter.Seq[string]
 	// The rest is for Certificate and ClusterCertificate. IsRequired: every client has one. IsCommonName and IsClientID say what else the
 	// user name is.
 	IsRequired, IsCommonName, IsClientID bool

@@ -7,7 +7,7 @@ import (
 )
 
 // When auto becomes a shard's default, a queue may have more than auto would have let it take. Its publishers would stop at once,
-// so it keeps drop-oldest until its client connects or empties it.
+// so it keeps drop-oldest until its client connects or empties it. A node may ask for the same if nobody can empty a full queue.
 
 // quotaRoundsMs is how long the leaders of all shards may need to agree on the quotas for queues that no longer evict.
 const quotaRoundsMs = 10_000
