@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -29,6 +30,7 @@ type load struct {
 	history *servertest.History
 	ledger  *servertest.Ledger
 	clients *servertest.Load
+	judge   servertest.Judge
 	nodes   []string
 	first   sync.Map // the node of each client that has not tried to connect yet
 }
@@ -45,16 +47,37 @@ type loadConfig struct {
 	publishers int
 	qos        packet.QoS
 	padding    int // bytes before each payload
+	// fillsDisks: the subscribers stay away until Recall, the padding does not compress, and nodes may refuse messages.
+	fillsDisks bool
+}
+
+// shortOfSpace is the judge for nodes that may refuse messages. It counts that as refusals.
+type shortOfSpace struct {
+	servertest.Untimed
+	history *servertest.History
+}
+
+const refusals = "refusals"
+
+func (shortOfSpace) MayLackSpace(time.Time) bool { return true }
+
+func (j shortOfSpace) Refused(_ time.Time, what any, code packet.Code) {
+	if _, isMessage := what.(*servertest.Message); isMessage && code == packet.CodeQuotaExceeded {
+		j.history.Count(refusals)
+	}
 }
 
 // startLoad returns when all subscribers have their SUBACK and the publishers are started. Everything ends with the test.
 func startLoad(t testing.TB, c *cluster, lc loadConfig) *load {
 	t.Helper()
 	h := servertest.NewHistory(nil)
-	l := &load{t: t, c: c, history: h, ledger: servertest.NewLedger(h), nodes: c.addrs()}
+	l := &load{t: t, c: c, history: h, ledger: servertest.NewLedger(h), judge: servertest.Untimed{}, nodes: c.addrs()}
 	config := servertest.LoadConfig{Connect: l.connect, Backoff: 200 * time.Millisecond, MaxLag: maxLag}
 	if lc.publishers == 0 {
 		config.Stay = 10 * time.Second
+	}
+	if lc.fillsDisks {
+		l.judge, config.MaxLag = shortOfSpace{history: h}, 0
 	}
 	l.clients = servertest.NewLoad(l.ledger, config)
 	t.Cleanup(func() {
@@ -76,6 +99,7 @@ func startLoad(t testing.TB, c *cluster, lc loadConfig) *load {
 	}
 	for i := 0; lc.publishers == 0 && i < len(l.nodes); i++ {
 		role := []servertest.Role{{Filter: "chaos/#"}, {Filter: "chaos/+"}, {Filter: "+/+", ReceiveMaximum: 7}}[i%3]
+		role.Absent = lc.fillsDisks
 		for role.QoS = packet.QoS1; role.QoS <= packet.QoS2; role.QoS++ {
 			add(fmt.Sprintf("subscriber-qos%d", role.QoS), i, role)
 		}
@@ -84,6 +108,7 @@ func startLoad(t testing.TB, c *cluster, lc loadConfig) *load {
 	for i := range cmp.Or(lc.publishers, len(l.nodes)) {
 		add("publisher", i, servertest.Role{
 			Topic: fmt.Sprint("chaos/", i), QoS: lc.qos, MixesQoS: lc.publishers == 0, Window: lc.window, Pace: lc.pace, Padding: lc.padding,
+			Noise: lc.fillsDisks,
 		})
 	}
 	return l
@@ -100,7 +125,7 @@ func (l *load) connect(ctx context.Context, r *rand.Rand, role servertest.Role, 
 	}
 	ctx, cancel := context.WithTimeout(ctx, connackTimeout)
 	defer cancel()
-	c := servertest.NewConn(l.history, w.Conn, addr, servertest.Untimed{})
+	c := servertest.NewConn(l.history, w.Conn, addr, l.judge)
 	if !c.Connect(ctx, l.c.access.sign(hello)) {
 		c.Close()
 		return nil
@@ -137,7 +162,7 @@ func (l *load) finish() string {
 	must(l.t, l.clients.Settle(patience))
 	for _, n := range l.c.nodes {
 		for series, count := range n.series("shoal_shard_messages_dropped_total") {
-			if count > 0 {
+			if count > 0 && !(l.history.Counted(refusals) > 0 && strings.Contains(series, `"rejected"`)) {
 				l.t.Errorf("node %s counts %v dropped messages for %s", n.name, count, series)
 			}
 		}

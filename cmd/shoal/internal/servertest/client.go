@@ -30,7 +30,7 @@ type Role struct {
 	Overlap        string  // subscribes to it too; the two subscriptions have the identifiers 1 and 2
 	Group          *Reader // is a member of this Shared Subscription
 	Fickle         bool    // leaves its group now and then
-	Absent         bool    // stays away from its SUBACK until the load ends
+	Absent         bool    // stays away from its SUBACK until Load.Recall or the end of the load
 	Limited        bool    // has a small queue, which may overflow
 	ReceiveMaximum uint16
 	After          time.Duration // it first connects after this time, or when the load ends
@@ -43,6 +43,7 @@ type Role struct {
 	MixesQoS bool          // publishes with QoS 1 and 2 in turn
 	LowestID bool          // takes the lowest free Packet Identifier, as some libraries do
 	Padding  int           // the most bytes that it adds to a payload
+	Noise    bool          // these bytes do not compress
 	Pace     time.Duration // the longest time between two publishes; a second by default
 	Burst    int           // publishes so many messages at once now and then
 	// Window makes a publisher steady: it sends one message with all its Padding in each Pace, which may be 0,
@@ -88,7 +89,7 @@ func (c *Client) run() {
 	l := c.load
 	returns := time.Now().Add(c.After)
 	for worldtest.Pause(l.ctx, 20*time.Millisecond+c.upTo(l.config.Backoff)) {
-		if !l.IsEnding() && (c.Absent && c.isSubscribed.Load() || time.Now().Before(returns)) {
+		if !l.IsEnding() && (c.staysAway() || time.Now().Before(returns)) {
 			continue
 		}
 		c.mustMove.Store(false)
@@ -104,6 +105,10 @@ func (c *Client) run() {
 			returns = time.Now().Add(c.upTo(l.config.Away))
 		}
 	}
+}
+
+func (c *Client) staysAway() bool {
+	return c.Absent && c.isSubscribed.Load() && !c.load.isRecalled.Load()
 }
 
 func (c *Client) connect() (x *Conn, will *Message) {
@@ -219,7 +224,7 @@ func (c *Client) serve(x *Conn) {
 	}
 	for nextCheck := heard; l.ctx.Err() == nil && !x.Ended && !c.mustMove.Load(); {
 		now, isEnding := time.Now(), l.IsEnding()
-		if !isEnding && (l.config.Stay > 0 && (packets <= 0 || now.After(leaves)) || c.Absent && c.isSubscribed.Load()) {
+		if !isEnding && (l.config.Stay > 0 && (packets <= 0 || now.After(leaves)) || c.staysAway()) {
 			return
 		}
 		if !now.Before(nextCheck) {
@@ -287,7 +292,7 @@ func (c *Client) publish(x *Conn, window, padding int) bool {
 	if len(c.session.taken) >= min(window, int(cmp.Or(x.Connack.ReceiveMaximum, math.MaxUint16))) {
 		return false
 	}
-	s := Source{Publisher: c.Name, Topic: c.Topic, QoS: c.QoS, Retain: c.Retain}
+	s := Source{Publisher: c.Name, Topic: c.Topic, QoS: c.QoS, Retain: c.Retain, isNoise: c.Noise}
 	if c.published++; c.MixesQoS {
 		s.QoS = packet.QoS(1 + c.published%2)
 	}

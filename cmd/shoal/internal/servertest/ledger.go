@@ -2,7 +2,9 @@ package servertest
 
 import (
 	"bytes"
+	"encoding/binary"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strconv"
 	"sync"
@@ -32,6 +34,7 @@ type Source struct {
 	QoS       packet.QoS
 	Retain    bool
 	IsWill    bool
+	isNoise   bool // its padding does not compress
 }
 
 // Message is a published message or a Will. Its payload ends with its number.
@@ -54,7 +57,13 @@ func (m *Message) String() string { return fmt.Sprintf("%s #%d (QoS %d)", m.Topi
 
 // Payload returns the payload by which the ledger knows the message.
 func (m *Message) Payload() []byte {
-	return strconv.AppendInt(append(bytes.Repeat([]byte("x"), m.padding), '#'), int64(m.Number), 10)
+	padding := bytes.Repeat([]byte("x"), m.padding)
+	if m.isNoise {
+		var seed [32]byte
+		binary.BigEndian.PutUint64(seed[:], uint64(m.Number))
+		_, _ = rand.NewChaCha8(seed).Read(padding)
+	}
+	return strconv.AppendInt(append(padding, '#'), int64(m.Number), 10)
 }
 
 // Packet returns a PUBLISH without a Packet Identifier.
@@ -134,6 +143,26 @@ func (l *Ledger) Owed() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.owed
+}
+
+// Sent returns how many messages there are.
+func (l *Ledger) Sent() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.messages)
+}
+
+// OwedByPublisher is Owed for each publisher.
+func (l *Ledger) OwedByPublisher() map[string]int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	counts := map[string]int{}
+	for _, m := range l.messages {
+		if !m.owed.IsZero() {
+			counts[m.Publisher]++
+		}
+	}
+	return counts
 }
 
 // OwedSince returns when Owe was called for a message.

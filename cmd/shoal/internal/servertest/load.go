@@ -3,6 +3,7 @@ package servertest
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -29,12 +30,13 @@ type LoadConfig struct {
 type Load struct {
 	Clients []*Client
 
-	config   LoadConfig
-	ledger   *Ledger
-	ctx      context.Context
-	cancel   context.CancelFunc
-	running  sync.WaitGroup
-	isEnding atomic.Bool
+	config  LoadConfig
+	ledger  *Ledger
+	ctx     context.Context
+	cancel  context.CancelFunc
+	running sync.WaitGroup
+
+	isEnding, isRecalled atomic.Bool
 }
 
 // NewLoad returns a load without clients.
@@ -65,6 +67,24 @@ func (l *Load) End() {
 	if !l.isEnding.Swap(true) {
 		l.ledger.history.Note("the load ends")
 	}
+}
+
+// Recall lets the absent subscribers come back, while the publishers go on.
+func (l *Load) Recall() {
+	l.isRecalled.Store(true)
+	l.ledger.history.Note("the absent subscribers return")
+}
+
+// AllPublishersPassed returns an error unless each publisher has had more messages acknowledged since a call of
+// Ledger.OwedByPublisher.
+func (l *Load) AllPublishersPassed(before map[string]int, more int) error {
+	now := l.ledger.OwedByPublisher()
+	for _, c := range l.Clients {
+		if got := now[c.Name] - before[c.Name]; c.Topic != "" && got < more {
+			return fmt.Errorf("%s has had %d of %d more messages acknowledged", c.Name, got, more)
+		}
+	}
+	return nil
 }
 
 // IsEnding reports whether End was called.

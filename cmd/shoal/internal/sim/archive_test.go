@@ -46,6 +46,7 @@ var archiveEdits = [][]string{
 	{fmt.Sprint("--set=max-queued-messages=", archiveQueue)},
 	{"--set=max-queued-bytes=64KiB"},
 	{"--unset=max-queued-messages", "--unset=max-queued-bytes"},
+	{"--set=queue-overflow=auto"},
 	{"--set=queue-overflow=block"},
 	{"--set=queue-overflow=drop-new"},
 }

@@ -15,9 +15,13 @@ import (
 // sites are the hosts of clients that are far away, by their round trip to the nodes.
 var sites = map[time.Duration]worldtest.Host{50 * time.Millisecond: 140, 300 * time.Millisecond: 141}
 
+const neighbourHost = 45
+
 // distances says where clients are. Safe for concurrent use.
 type distances struct {
 	stacks map[time.Duration]*worldtest.Stack // immutable
+	// neighbours has the clients that come from neighbourHost. An address counts as the user of an anonymous client.
+	neighbours sync.Map
 
 	mu       sync.Mutex
 	rand     *rand.Rand // nil without the part
@@ -72,6 +76,9 @@ func (w *world) siteOf(client string) (time.Duration, *worldtest.Stack) {
 	d := &w.distances
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if _, ok := d.neighbours.Load(client); ok {
+		return 0, w.cluster.Net.Stack(neighbourHost)
+	}
 	if roundTrip := d.byClient[client]; roundTrip > 0 {
 		return roundTrip, d.stacks[roundTrip]
 	}

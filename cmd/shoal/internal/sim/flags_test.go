@@ -56,7 +56,7 @@ func planOf(t *testing.T, seed uint64) plan {
 	if *partsFlag != "" {
 		p.parts = withNeeded(namesIn(t, "-parts", *partsFlag, parts))
 	}
-	return p
+	return p.withPolicyForParts()
 }
 
 // namesIn splits the value of a flag, which may have only keys of known.

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"maps"
+	"math/rand/v2"
 	"os"
 	"regexp"
 	"slices"
@@ -69,6 +70,9 @@ func drawnKeys() map[string]bool {
 		settings := append(p.serveFlags(), p.totalLimit()...)
 		if p.has("neighbours") {
 			settings = append(settings, newNeighbourRun(seed, p.overflow).diskFlags()...)
+		}
+		if p.has("shortage") {
+			settings = append(settings, newShortage(rand.New(rand.NewPCG(seed, 19))).flags()...)
 		}
 		for _, limit := range p.plantLimits {
 			settings = append(settings, "client."+limit)

@@ -97,7 +97,10 @@ func (b *plainBroker) queueOf(s *plainSession) smallQueue {
 	return q
 }
 
-func (s settings) dropsOldest() bool { return s.overflow == "" || s.overflow == "drop-oldest" }
+func isAuto(policy string) bool { return policy == "" || policy == "auto" }
+
+// dropsOldest reports whether a queue does so at a limit of its own.
+func (s settings) dropsOldest() bool { return isAuto(s.overflow) || s.overflow == "drop-oldest" }
 
 // copiesOf returns how often a message may have been routed. The caller holds mu.
 func (b *plainBroker) copiesOf(m *word) int {
@@ -119,8 +122,8 @@ func (b *plainBroker) mayOverflow(s *plainSession) func(*word) bool {
 
 const possibleShortages = "possible shortages"
 
-// beginShortage notes that all queues may lack room from now on. The caller has computed that from what clients have sent.
-func (w *world) beginShortage(why string) {
+// noteShortage records that all queues may lack room from now on. The caller has computed that from what clients have sent.
+func (w *world) noteShortage(why string) {
 	since := time.Now().Add(-grace) // a Will or a message of QoS 2 enters its queues after it is owed
 	w.Note("%s", why)
 	w.Count(possibleShortages)

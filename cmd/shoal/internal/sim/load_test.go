@@ -29,6 +29,7 @@ type load struct {
 	plant     *plant // nil for none
 	gateways  []*gateway
 	dormitory *dormitory // nil for none
+	shortage  *shortage  // nil for none
 	// isWhole: the run has no other clients. Those of a scenario may stay connected without reading.
 	isWhole bool
 }

@@ -21,7 +21,7 @@ import (
 // room. The usual clients and an offline application are within their shares, and must lose nothing.
 //
 // With a policy that never evicts, nothing can be taken back. So the disks keep their size, and the greedy sessions are those
-// of one user, who has to stop while the others still find room. With block, nobody may lose an acknowledged message.
+// of one user, who has to stop while the others still find room. With auto or block, nobody may lose an acknowledged message.
 
 const (
 	whoPays = "who causes a shortage pays for it"
@@ -48,7 +48,7 @@ type neighbourRun struct {
 	policy    string
 	sessions  []neighbour
 	publisher sync.WaitGroup // it, and the watcher of copies
-	// waits counts how often a full queue has held the publisher back, which owns it.
+	// waits counts how often a full queue has refused the publisher or held it back. The publisher owns it.
 	waits int
 }
 
@@ -90,6 +90,8 @@ func newNeighbourRun(seed uint64, policy string) *neighbourRun {
 }
 
 func (n *neighbourRun) evicts() bool { return n.policy == "drop-oldest" }
+
+func (n *neighbourRun) keepsAll() bool { return isAuto(n.policy) || n.policy == "block" }
 
 // diskFlags returns the flags for the next start of a machine.
 func (n *neighbourRun) diskFlags() []string {
@@ -168,7 +170,7 @@ func (n *neighbourRun) noteCopies(w *world) {
 	const greedyShare, othersNeed = quota * 4 / 5, quota / 10
 	n.noteAddedShards(w)
 	if movesCopyMessages.If(len(n.added) > 0 && min(n.bytesOfUser(n.sessions[1]), greedyShare)+n.copiedBytes(w) > quota-othersNeed) {
-		w.beginShortage("the copies in added shards may fill the disks")
+		w.noteShortage("the copies in added shards may fill the disks")
 	}
 }
 
@@ -276,7 +278,7 @@ func (n *neighbourRun) send(ctx context.Context, c *conn, m *packet.Publish) boo
 	if string(m.Topic) == "n/readings" && !c.w.mayBeShort() || n.evicts() || !n.mayExceedShare(n.sessions[1]) {
 		return c.Publish(ctx, m)
 	}
-	if c.mayBeBlocked = n.policy == "block"; c.mayBeBlocked {
+	if c.mayBeBlocked = n.keepsAll(); c.mayBeBlocked {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, time.Second)
 		defer cancel()
@@ -288,7 +290,11 @@ func (n *neighbourRun) send(ctx context.Context, c *conn, m *packet.Publish) boo
 	if !ok && c.mayBeBlocked {
 		n.waits++
 	}
-	return ok && !servertest.QueueOverflows.If(n.policy == "reject" && a.Code == packet.CodeQuotaExceeded) && c.Succeeded(asked, "PUBLISH", a.Code)
+	if ok && a.Code == packet.CodeQuotaExceeded && (isAuto(n.policy) || servertest.QueueOverflows.If(n.policy == "reject")) {
+		n.waits++
+		return false
+	}
+	return ok && c.Succeeded(asked, "PUBLISH", a.Code)
 }
 
 // settleNeighbours ends the load, and lets each session read what it has kept.
@@ -357,7 +363,7 @@ func (n *neighbourRun) check(w *world, r *rand.Rand, x neighbour) (bytes int, dr
 		}
 		return err
 	})
-	mayDrop := (n.mayExceedShare(x) || w.mayBeShort()) && n.policy != "block"
+	mayDrop := (n.mayExceedShare(x) || w.mayBeShort()) && !n.keepsAll()
 	if err != nil || lost > 0 && !servertest.QueueOverflows.If(mayDrop || x.expires) || dropped > 0 && !mayDrop ||
 		dropped > lost+uncertain || dropped < lost && !x.expires {
 		w.Violate(whoPays, x.name, "%s has %d bytes, lacks %d acknowledged messages and %d others, and %d count as dropped (%v)", x.name, bytes, lost, uncertain, dropped, err)

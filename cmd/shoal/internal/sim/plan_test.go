@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -24,13 +25,15 @@ type plan struct {
 	gap     time.Duration // the longest time between two acts of a series
 	lasts   time.Duration // for so long acts begin
 	parts   []string
+	// shortage, if not nil, replaces the one that the seed draws for that part.
+	shortage *shortage
 }
 
 func (p plan) has(part string) bool { return slices.Contains(p.parts, part) }
 
 func (s settings) String() string {
 	return fmt.Sprintf("%d nodes, %d shards, %d replicas, repair after %v, %s detection, %s log, grace %v, %s",
-		s.nodes, s.shards, s.replicas, s.repairAfter, s.detection, s.logEngine, s.failureGrace, strings.Join(slices.Concat([]string{s.overflow}, s.flags, s.plantLimits), " "))
+		s.nodes, s.shards, s.replicas, s.repairAfter, s.detection, s.logEngine, s.failureGrace, strings.Join(slices.Concat([]string{cmp.Or(s.overflow, "default policy")}, s.flags, s.plantLimits), " "))
 }
 
 func (p plan) String() string {
@@ -59,6 +62,11 @@ func (p plan) run(t *testing.T, h *servertest.History) {
 		p.neighbours = newNeighbourRun(p.seed, p.overflow)
 	}
 	p.settings.flags = slices.Concat(p.settings.flags, p.totalLimit())
+	var short *shortage
+	if p.has("shortage") {
+		short = cmp.Or(p.shortage, newShortage(rand.New(rand.NewPCG(p.seed, 19))))
+		p.settings.flags = slices.Concat(p.settings.flags, short.flags())
+	}
 	w := newWorld(t, h, r, p.settings)
 	l := w.newLoad()
 	l.isWhole = true
@@ -74,6 +82,9 @@ func (p plan) run(t *testing.T, h *servertest.History) {
 		l.beginArchive()
 		if p.has("sleepers") {
 			l.beginDormitory(rand.New(rand.NewPCG(p.seed, 18)), p.has("users") || p.archive != nil)
+		}
+		if short != nil {
+			l.beginShortage(rand.New(rand.NewPCG(p.seed, 20)), short)
 		}
 		if p.has("health") {
 			w.watchHealth()
@@ -122,7 +133,7 @@ func (p plan) run(t *testing.T, h *servertest.History) {
 // finish checks all that can be known only when the faults are over.
 func (w *world) finish(l *load) {
 	for _, check := range []func(){
-		func() { w.awaitHealed() }, w.awaitServing, w.noteSpill, l.settleConnector, l.settleBridge, l.settleNeighbours, l.dormitory.settle, l.drain,
+		func() { w.awaitHealed() }, w.awaitServing, w.noteSpill, l.settleConnector, l.settleBridge, l.settleNeighbours, l.dormitory.settle, l.settleShortage, l.drain,
 		l.plant.settle, l.settleGateways, w.settleArchive, l.habits.check, l.settleApplications, l.skipper.check, l.judgeAtRest, w.settleHistories, w.checkSettled,
 	} {
 		if !w.HasFailed() {

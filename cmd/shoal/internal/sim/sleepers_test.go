@@ -40,6 +40,7 @@ const (
 var queuePolicies = map[string]shoalpb.QueuePolicy{
 	"drop-oldest": shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST, "drop-new": shoalpb.QueuePolicy_QUEUE_POLICY_DROP_NEW,
 	"reject": shoalpb.QueuePolicy_QUEUE_POLICY_REJECT, "block": shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK,
+	"auto": shoalpb.QueuePolicy_QUEUE_POLICY_AUTO,
 }
 
 func holdsBack(policy string) bool { return policy == "reject" || policy == "block" }

@@ -28,6 +28,7 @@ var parts = map[string]part{
 	"habits":     {12, ""},        // applications that make mistakes
 	"neighbours": {6, ""},         // small disks, and sessions that want more than their share
 	"sleepers":   {20, ""},        // offline sessions with small queues, denied and expired messages, and changing limits and rules
+	"shortage":   {10, ""},        // absent readers fill the disks or the limit for all queues; it excludes the other loads
 	"histories":  {15, "clients"}, // histories of messages, and their readers
 	"connector":  {15, "clients"}, // a connector whose target fails
 	"bridge":     {12, "clients"}, // a bridge whose other broker fails
@@ -65,11 +66,21 @@ func newPlan(seed uint64) plan {
 			p.parts = append(p.parts, name)
 		}
 	}
-	if p.parts = withNeeded(p.parts); !p.has("clients") && !p.has("qos0") { // no seed is without messages
+	if p.has("shortage") {
+		p.parts = slices.DeleteFunc(p.parts, func(name string) bool { return !slices.Contains([]string{"shortage", "tails", "far"}, name) })
+	} else if p.parts = withNeeded(p.parts); !p.has("clients") && !p.has("qos0") { // no seed is without messages
 		p.parts = withNeeded(append(p.parts, "plant"))
 	}
 	if p.has("pauses") {
 		p.overlap = 1
+	}
+	return p.withPolicyForParts()
+}
+
+// withPolicyForParts gives the part shortage the default policy in place of one that drops messages.
+func (p plan) withPolicyForParts() plan {
+	if p.has("shortage") && dropsForRoom(p.overflow) {
+		p.overflow = ""
 	}
 	return p
 }
@@ -82,7 +93,7 @@ func newSettings(r *rand.Rand) settings {
 		failureGrace: pick(r, 0, 4*time.Second, failureGrace, failureGrace, failureGrace, 20*time.Second),
 		queueMemory:  pick(r, 4<<10, 0), logEngine: pick(r, "segments", "segments", "segments", "bbolt"),
 		strategy:    pick(r, routing.ShareStrategies...),
-		overflow:    pick(r, overflowPolicies...),
+		overflow:    pick(r, append([]string{"", ""}, overflowPolicies...)...),
 		clockBehind: pick(r, 0, 0, 0, 24*time.Hour),
 		replicas:    pick(r, 3, 3, 5), repairAfter: pick(r, 3*time.Second, 10*time.Second, 10*time.Minute),
 		drainDelay: pick(r, 0, 0, 2*time.Second),
@@ -92,7 +103,7 @@ func newSettings(r *rand.Rand) settings {
 	}
 }
 
-var overflowPolicies = []string{"drop-oldest", "drop-new", "reject", "block"}
+var overflowPolicies = []string{"auto", "drop-oldest", "drop-new", "reject", "block"}
 
 // few returns about a third of list.
 func few[T any](r *rand.Rand, list ...T) []T {

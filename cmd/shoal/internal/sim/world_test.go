@@ -30,7 +30,7 @@ type settings struct {
 	queueMemory        int
 	logEngine          string
 	strategy           string
-	overflow           string        // of the clients of limitedPort
+	overflow           string        // queue-overflow, or "" for the default
 	isSerial           bool          // acts do not overlap
 	isForRestore       bool          // it gets a backup, and no clients meanwhile
 	clockBehind        time.Duration // by so much all clocks are wrong at first
@@ -43,10 +43,13 @@ type settings struct {
 }
 
 func (s settings) serveFlags() []string {
+	if s.overflow != "" {
+		s.flags = slices.Concat([]string{"--queue-overflow=" + s.overflow}, s.flags)
+	}
 	return append([]string{
 		fmt.Sprint("--shards=", s.shards), fmt.Sprint("--replicas=", s.replicas), fmt.Sprint("--repair-after=", s.repairAfter),
 		fmt.Sprint("--drain-delay=", s.drainDelay), "--failure-detection=" + s.detection, "--log-engine=" + s.logEngine,
-		"--shared-strategy=" + cmp.Or(s.strategy, "round-robin"), "--queue-overflow=" + cmp.Or(s.overflow, "drop-oldest"),
+		"--shared-strategy=" + cmp.Or(s.strategy, "round-robin"),
 		"--log-level=" + strings.ToLower(logLevel.String()), fmt.Sprint("--failure-grace=", s.failureGrace),
 	}, s.flags...)
 }
