@@ -412,6 +412,31 @@ func (m *HistoryBudget) findUnknown() string {
 	return ""
 }
 
+func (m *HistoryPins) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "HistoryPins"
+	}
+	for _, x := range m.Pins {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *HistoryPin) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "HistoryPin"
+	}
+	return ""
+}
+
 func (m *HistoryPage) findUnknown() string {
 	if m == nil {
 		return ""
@@ -535,6 +560,11 @@ func (m *HistoryReply) findUnknown() string {
 		}
 	}
 	for _, x := range m.Unread {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	for _, x := range m.Pins {
 		if name := x.findUnknown(); name != "" {
 			return name
 		}
@@ -1044,6 +1074,11 @@ func (m *Proposal) findUnknown() string {
 			return name
 		}
 	}
+	if m.HistoryPins != nil {
+		if name := m.HistoryPins.findUnknown(); name != "" {
+			return name
+		}
+	}
 	if m.Birth != nil {
 		if name := m.Birth.findUnknown(); name != "" {
 			return name
@@ -1181,41 +1216,44 @@ func (m *Proposal) PresentFields() (bits uint64) {
 	if m.RulesVersion != nil {
 		bits |= 1 << 23
 	}
-	if m.Birth != nil {
+	if m.HistoryPins != nil {
 		bits |= 1 << 24
 	}
-	if m.NodeUp != nil {
+	if m.Birth != nil {
 		bits |= 1 << 25
 	}
-	if m.NodeDown != nil {
+	if m.NodeUp != nil {
 		bits |= 1 << 26
 	}
-	if m.Place != nil {
+	if m.NodeDown != nil {
 		bits |= 1 << 27
 	}
-	if m.SetNode != nil {
+	if m.Place != nil {
 		bits |= 1 << 28
 	}
-	if m.RemoveNode != nil {
+	if m.SetNode != nil {
 		bits |= 1 << 29
 	}
-	if m.SetBan != nil {
+	if m.RemoveNode != nil {
 		bits |= 1 << 30
 	}
-	if m.AddShards != nil {
+	if m.SetBan != nil {
 		bits |= 1 << 31
 	}
-	if m.Transfer != nil {
+	if m.AddShards != nil {
 		bits |= 1 << 32
 	}
-	if m.SetReplicas != nil {
+	if m.Transfer != nil {
 		bits |= 1 << 33
 	}
-	if m.ChangeUsers != nil {
+	if m.SetReplicas != nil {
 		bits |= 1 << 34
 	}
-	if m.Recover != nil {
+	if m.ChangeUsers != nil {
 		bits |= 1 << 35
+	}
+	if m.Recover != nil {
+		bits |= 1 << 36
 	}
 	return bits
 }
@@ -3177,6 +3215,11 @@ func (m *ShardMeta) findUnknown() string {
 		}
 	}
 	for _, x := range m.Abandoned {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	for _, x := range m.HistoryPins {
 		if name := x.findUnknown(); name != "" {
 			return name
 		}

@@ -66,6 +66,10 @@ func (m *HistoryCommand) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalV
 
 func (m *HistoryBudget) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
+func (m *HistoryPins) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *HistoryPin) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
 func (m *HistoryPage) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *AbandonedReader) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }

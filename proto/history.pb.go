@@ -625,6 +625,147 @@ func (x *HistoryBudget) GetBytes() uint64 {
 	return 0
 }
 
+// HistoryPins, of format 19, replaces the pins of all histories of a shard.
+type HistoryPins struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Pins          []*HistoryPin          `protobuf:"bytes,1,rep,name=pins,proto3" json:"pins,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HistoryPins) Reset() {
+	*x = HistoryPins{}
+	mi := &file_history_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HistoryPins) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HistoryPins) ProtoMessage() {}
+
+func (x *HistoryPins) ProtoReflect() protoreflect.Message {
+	mi := &file_history_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HistoryPins.ProtoReflect.Descriptor instead.
+func (*HistoryPins) Descriptor() ([]byte, []int) {
+	return file_history_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *HistoryPins) GetPins() []*HistoryPin {
+	if x != nil {
+		return x.Pins
+	}
+	return nil
+}
+
+// HistoryPin says that no shortage may evict the records of a history from an offset on, because a reader needs them.
+type HistoryPin struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Name   string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Id     uint64                 `protobuf:"fixed64,2,opt,name=id,proto3" json:"id,omitempty"`
+	Offset uint64                 `protobuf:"varint,3,opt,name=offset,proto3" json:"offset,omitempty"`
+	// since_us is as in HistoryCursor. Only HistoryReply has it.
+	SinceUs uint64 `protobuf:"fixed64,4,opt,name=since_us,json=sinceUs,proto3" json:"since_us,omitempty"`
+	// client has the reader that is furthest behind. It had been offline for away_ms, 0 if it was connected, when the clock of the
+	// history's shard showed at_ms.
+	Client        string `protobuf:"bytes,5,opt,name=client,proto3" json:"client,omitempty"`
+	AwayMs        uint64 `protobuf:"varint,6,opt,name=away_ms,json=awayMs,proto3" json:"away_ms,omitempty"`
+	AtMs          uint64 `protobuf:"varint,7,opt,name=at_ms,json=atMs,proto3" json:"at_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HistoryPin) Reset() {
+	*x = HistoryPin{}
+	mi := &file_history_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HistoryPin) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HistoryPin) ProtoMessage() {}
+
+func (x *HistoryPin) ProtoReflect() protoreflect.Message {
+	mi := &file_history_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HistoryPin.ProtoReflect.Descriptor instead.
+func (*HistoryPin) Descriptor() ([]byte, []int) {
+	return file_history_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *HistoryPin) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *HistoryPin) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *HistoryPin) GetOffset() uint64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
+func (x *HistoryPin) GetSinceUs() uint64 {
+	if x != nil {
+		return x.SinceUs
+	}
+	return 0
+}
+
+func (x *HistoryPin) GetClient() string {
+	if x != nil {
+		return x.Client
+	}
+	return ""
+}
+
+func (x *HistoryPin) GetAwayMs() uint64 {
+	if x != nil {
+		return x.AwayMs
+	}
+	return 0
+}
+
+func (x *HistoryPin) GetAtMs() uint64 {
+	if x != nil {
+		return x.AtMs
+	}
+	return 0
+}
+
 // HistoryPage queues messages of a history for a durable session, and moves the cursor of its
 // subscription. It is taken only if that cursor equals from.
 type HistoryPage struct {
@@ -644,7 +785,7 @@ type HistoryPage struct {
 
 func (x *HistoryPage) Reset() {
 	*x = HistoryPage{}
-	mi := &file_history_proto_msgTypes[7]
+	mi := &file_history_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -656,7 +797,7 @@ func (x *HistoryPage) String() string {
 func (*HistoryPage) ProtoMessage() {}
 
 func (x *HistoryPage) ProtoReflect() protoreflect.Message {
-	mi := &file_history_proto_msgTypes[7]
+	mi := &file_history_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -669,7 +810,7 @@ func (x *HistoryPage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryPage.ProtoReflect.Descriptor instead.
 func (*HistoryPage) Descriptor() ([]byte, []int) {
-	return file_history_proto_rawDescGZIP(), []int{7}
+	return file_history_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *HistoryPage) GetClient() string {
@@ -734,7 +875,7 @@ type AbandonedReader struct {
 
 func (x *AbandonedReader) Reset() {
 	*x = AbandonedReader{}
-	mi := &file_history_proto_msgTypes[8]
+	mi := &file_history_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -746,7 +887,7 @@ func (x *AbandonedReader) String() string {
 func (*AbandonedReader) ProtoMessage() {}
 
 func (x *AbandonedReader) ProtoReflect() protoreflect.Message {
-	mi := &file_history_proto_msgTypes[8]
+	mi := &file_history_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -759,7 +900,7 @@ func (x *AbandonedReader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AbandonedReader.ProtoReflect.Descriptor instead.
 func (*AbandonedReader) Descriptor() ([]byte, []int) {
-	return file_history_proto_rawDescGZIP(), []int{8}
+	return file_history_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *AbandonedReader) GetClient() string {
@@ -803,7 +944,7 @@ type HistoryMark struct {
 
 func (x *HistoryMark) Reset() {
 	*x = HistoryMark{}
-	mi := &file_history_proto_msgTypes[9]
+	mi := &file_history_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -815,7 +956,7 @@ func (x *HistoryMark) String() string {
 func (*HistoryMark) ProtoMessage() {}
 
 func (x *HistoryMark) ProtoReflect() protoreflect.Message {
-	mi := &file_history_proto_msgTypes[9]
+	mi := &file_history_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -828,7 +969,7 @@ func (x *HistoryMark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryMark.ProtoReflect.Descriptor instead.
 func (*HistoryMark) Descriptor() ([]byte, []int) {
-	return file_history_proto_rawDescGZIP(), []int{9}
+	return file_history_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *HistoryMark) GetId() uint64 {
@@ -874,7 +1015,7 @@ type ConnectorOverlap struct {
 
 func (x *ConnectorOverlap) Reset() {
 	*x = ConnectorOverlap{}
-	mi := &file_history_proto_msgTypes[10]
+	mi := &file_history_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -886,7 +1027,7 @@ func (x *ConnectorOverlap) String() string {
 func (*ConnectorOverlap) ProtoMessage() {}
 
 func (x *ConnectorOverlap) ProtoReflect() protoreflect.Message {
-	mi := &file_history_proto_msgTypes[10]
+	mi := &file_history_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -899,7 +1040,7 @@ func (x *ConnectorOverlap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectorOverlap.ProtoReflect.Descriptor instead.
 func (*ConnectorOverlap) Descriptor() ([]byte, []int) {
-	return file_history_proto_rawDescGZIP(), []int{10}
+	return file_history_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ConnectorOverlap) GetBegin() *HistoryMark {
@@ -936,7 +1077,7 @@ type LoadHistory struct {
 
 func (x *LoadHistory) Reset() {
 	*x = LoadHistory{}
-	mi := &file_history_proto_msgTypes[11]
+	mi := &file_history_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -948,7 +1089,7 @@ func (x *LoadHistory) String() string {
 func (*LoadHistory) ProtoMessage() {}
 
 func (x *LoadHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_history_proto_msgTypes[11]
+	mi := &file_history_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -961,7 +1102,7 @@ func (x *LoadHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadHistory.ProtoReflect.Descriptor instead.
 func (*LoadHistory) Descriptor() ([]byte, []int) {
-	return file_history_proto_rawDescGZIP(), []int{11}
+	return file_history_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *LoadHistory) GetState() *HistoryState {
@@ -998,14 +1139,16 @@ type HistoryRequest struct {
 	// behind_in asks for HistoryReply.unread of the reader in group that is furthest behind in this history.
 	BehindIn string `protobuf:"bytes,31,opt,name=behind_in,json=behindIn,proto3" json:"behind_in,omitempty"`
 	// subscribed: cursor is that of a reader, which misses the rest of a history that was removed.
-	Subscribed    bool `protobuf:"varint,32,opt,name=subscribed,proto3" json:"subscribed,omitempty"`
+	Subscribed bool `protobuf:"varint,32,opt,name=subscribed,proto3" json:"subscribed,omitempty"`
+	// pins asks for HistoryReply.pins of the readers in group.
+	Pins          bool `protobuf:"varint,33,opt,name=pins,proto3" json:"pins,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *HistoryRequest) Reset() {
 	*x = HistoryRequest{}
-	mi := &file_history_proto_msgTypes[12]
+	mi := &file_history_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1017,7 +1160,7 @@ func (x *HistoryRequest) String() string {
 func (*HistoryRequest) ProtoMessage() {}
 
 func (x *HistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_history_proto_msgTypes[12]
+	mi := &file_history_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1030,7 +1173,7 @@ func (x *HistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRequest.ProtoReflect.Descriptor instead.
 func (*HistoryRequest) Descriptor() ([]byte, []int) {
-	return file_history_proto_rawDescGZIP(), []int{12}
+	return file_history_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *HistoryRequest) GetGroup() uint32 {
@@ -1110,6 +1253,13 @@ func (x *HistoryRequest) GetSubscribed() bool {
 	return false
 }
 
+func (x *HistoryRequest) GetPins() bool {
+	if x != nil {
+		return x.Pins
+	}
+	return false
+}
+
 type HistoryReply struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	NotLeader bool                   `protobuf:"varint,1,opt,name=not_leader,json=notLeader,proto3" json:"not_leader,omitempty"`
@@ -1126,13 +1276,14 @@ type HistoryReply struct {
 	Error string `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"`
 	// unread is empty if there is no such history or reader, and from nodes before format 15.
 	Unread        []*HistoryUnread `protobuf:"bytes,30,rep,name=unread,proto3" json:"unread,omitempty"`
+	Pins          []*HistoryPin    `protobuf:"bytes,31,rep,name=pins,proto3" json:"pins,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *HistoryReply) Reset() {
 	*x = HistoryReply{}
-	mi := &file_history_proto_msgTypes[13]
+	mi := &file_history_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1144,7 +1295,7 @@ func (x *HistoryReply) String() string {
 func (*HistoryReply) ProtoMessage() {}
 
 func (x *HistoryReply) ProtoReflect() protoreflect.Message {
-	mi := &file_history_proto_msgTypes[13]
+	mi := &file_history_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1157,7 +1308,7 @@ func (x *HistoryReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryReply.ProtoReflect.Descriptor instead.
 func (*HistoryReply) Descriptor() ([]byte, []int) {
-	return file_history_proto_rawDescGZIP(), []int{13}
+	return file_history_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *HistoryReply) GetNotLeader() bool {
@@ -1216,6 +1367,13 @@ func (x *HistoryReply) GetUnread() []*HistoryUnread {
 	return nil
 }
 
+func (x *HistoryReply) GetPins() []*HistoryPin {
+	if x != nil {
+		return x.Pins
+	}
+	return nil
+}
+
 // HistoryUnread is the part of a history that a reader has yet to look at. It has records of any topic.
 type HistoryUnread struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -1242,7 +1400,7 @@ type HistoryUnread struct {
 
 func (x *HistoryUnread) Reset() {
 	*x = HistoryUnread{}
-	mi := &file_history_proto_msgTypes[14]
+	mi := &file_history_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1254,7 +1412,7 @@ func (x *HistoryUnread) String() string {
 func (*HistoryUnread) ProtoMessage() {}
 
 func (x *HistoryUnread) ProtoReflect() protoreflect.Message {
-	mi := &file_history_proto_msgTypes[14]
+	mi := &file_history_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1267,7 +1425,7 @@ func (x *HistoryUnread) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryUnread.ProtoReflect.Descriptor instead.
 func (*HistoryUnread) Descriptor() ([]byte, []int) {
-	return file_history_proto_rawDescGZIP(), []int{14}
+	return file_history_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *HistoryUnread) GetMessages() uint64 {
@@ -1358,7 +1516,7 @@ type HistoryReaders struct {
 
 func (x *HistoryReaders) Reset() {
 	*x = HistoryReaders{}
-	mi := &file_history_proto_msgTypes[15]
+	mi := &file_history_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1370,7 +1528,7 @@ func (x *HistoryReaders) String() string {
 func (*HistoryReaders) ProtoMessage() {}
 
 func (x *HistoryReaders) ProtoReflect() protoreflect.Message {
-	mi := &file_history_proto_msgTypes[15]
+	mi := &file_history_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1383,7 +1541,7 @@ func (x *HistoryReaders) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryReaders.ProtoReflect.Descriptor instead.
 func (*HistoryReaders) Descriptor() ([]byte, []int) {
-	return file_history_proto_rawDescGZIP(), []int{15}
+	return file_history_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *HistoryReaders) GetCursors() []*HistoryCursor {
@@ -1419,7 +1577,7 @@ type HistoryInfo struct {
 
 func (x *HistoryInfo) Reset() {
 	*x = HistoryInfo{}
-	mi := &file_history_proto_msgTypes[16]
+	mi := &file_history_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1431,7 +1589,7 @@ func (x *HistoryInfo) String() string {
 func (*HistoryInfo) ProtoMessage() {}
 
 func (x *HistoryInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_history_proto_msgTypes[16]
+	mi := &file_history_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1444,7 +1602,7 @@ func (x *HistoryInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryInfo.ProtoReflect.Descriptor instead.
 func (*HistoryInfo) Descriptor() ([]byte, []int) {
-	return file_history_proto_rawDescGZIP(), []int{16}
+	return file_history_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *HistoryInfo) GetState() *HistoryState {
@@ -1552,7 +1710,7 @@ type HistoryOutlook struct {
 
 func (x *HistoryOutlook) Reset() {
 	*x = HistoryOutlook{}
-	mi := &file_history_proto_msgTypes[17]
+	mi := &file_history_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1564,7 +1722,7 @@ func (x *HistoryOutlook) String() string {
 func (*HistoryOutlook) ProtoMessage() {}
 
 func (x *HistoryOutlook) ProtoReflect() protoreflect.Message {
-	mi := &file_history_proto_msgTypes[17]
+	mi := &file_history_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1577,7 +1735,7 @@ func (x *HistoryOutlook) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryOutlook.ProtoReflect.Descriptor instead.
 func (*HistoryOutlook) Descriptor() ([]byte, []int) {
-	return file_history_proto_rawDescGZIP(), []int{17}
+	return file_history_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *HistoryOutlook) GetBytesPerHour() uint64 {
@@ -1634,7 +1792,7 @@ type HistorySource struct {
 
 func (x *HistorySource) Reset() {
 	*x = HistorySource{}
-	mi := &file_history_proto_msgTypes[18]
+	mi := &file_history_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1646,7 +1804,7 @@ func (x *HistorySource) String() string {
 func (*HistorySource) ProtoMessage() {}
 
 func (x *HistorySource) ProtoReflect() protoreflect.Message {
-	mi := &file_history_proto_msgTypes[18]
+	mi := &file_history_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1659,7 +1817,7 @@ func (x *HistorySource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistorySource.ProtoReflect.Descriptor instead.
 func (*HistorySource) Descriptor() ([]byte, []int) {
-	return file_history_proto_rawDescGZIP(), []int{18}
+	return file_history_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *HistorySource) GetName() []byte {
@@ -1741,7 +1899,18 @@ const file_history_proto_rawDesc = "" +
 	"\rACTION_REMOVE\x10\x03\x12\x12\n" +
 	"\x0eACTION_DECLARE\x10\x04\"%\n" +
 	"\rHistoryBudget\x12\x14\n" +
-	"\x05bytes\x18\x01 \x01(\x04R\x05bytes\"\xf8\x01\n" +
+	"\x05bytes\x18\x01 \x01(\x04R\x05bytes\"7\n" +
+	"\vHistoryPins\x12(\n" +
+	"\x04pins\x18\x01 \x03(\v2\x14.shoal.v1.HistoryPinR\x04pins\"\xa9\x01\n" +
+	"\n" +
+	"HistoryPin\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\x06R\x02id\x12\x16\n" +
+	"\x06offset\x18\x03 \x01(\x04R\x06offset\x12\x19\n" +
+	"\bsince_us\x18\x04 \x01(\x06R\asinceUs\x12\x16\n" +
+	"\x06client\x18\x05 \x01(\tR\x06client\x12\x17\n" +
+	"\aaway_ms\x18\x06 \x01(\x04R\x06awayMs\x12\x13\n" +
+	"\x05at_ms\x18\a \x01(\x04R\x04atMs\"\xf8\x01\n" +
 	"\vHistoryPage\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x16\n" +
 	"\x06filter\x18\x02 \x01(\tR\x06filter\x12+\n" +
@@ -1767,7 +1936,7 @@ const file_history_proto_rawDesc = "" +
 	"\x06copies\x18\x03 \x03(\x06R\x06copies\"b\n" +
 	"\vLoadHistory\x12,\n" +
 	"\x05state\x18\x01 \x01(\v2\x16.shoal.v1.HistoryStateR\x05state\x12%\n" +
-	"\x0ekeeps_declared\x18\x02 \x01(\bR\rkeepsDeclared\"\xf8\x02\n" +
+	"\x0ekeeps_declared\x18\x02 \x01(\bR\rkeepsDeclared\"\x8c\x03\n" +
 	"\x0eHistoryRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12/\n" +
@@ -1781,7 +1950,8 @@ const file_history_proto_rawDesc = "" +
 	"\tbehind_in\x18\x1f \x01(\tR\bbehindIn\x12\x1e\n" +
 	"\n" +
 	"subscribed\x18  \x01(\bR\n" +
-	"subscribed\"\xb4\x02\n" +
+	"subscribed\x12\x12\n" +
+	"\x04pins\x18! \x01(\bR\x04pins\"\xde\x02\n" +
 	"\fHistoryReply\x12\x1d\n" +
 	"\n" +
 	"not_leader\x18\x01 \x01(\bR\tnotLeader\x12\x16\n" +
@@ -1791,7 +1961,8 @@ const file_history_proto_rawDesc = "" +
 	"\x04next\x18\x05 \x01(\v2\x17.shoal.v1.HistoryCursorR\x04next\x12\x15\n" +
 	"\x06at_end\x18\x06 \x01(\bR\x05atEnd\x12\x14\n" +
 	"\x05error\x18\a \x01(\tR\x05error\x12/\n" +
-	"\x06unread\x18\x1e \x03(\v2\x17.shoal.v1.HistoryUnreadR\x06unread\"\xbc\x02\n" +
+	"\x06unread\x18\x1e \x03(\v2\x17.shoal.v1.HistoryUnreadR\x06unread\x12(\n" +
+	"\x04pins\x18\x1f \x03(\v2\x14.shoal.v1.HistoryPinR\x04pins\"\xbc\x02\n" +
 	"\rHistoryUnread\x12\x1a\n" +
 	"\bmessages\x18\x01 \x01(\x04R\bmessages\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12\x15\n" +
@@ -1850,7 +2021,7 @@ func file_history_proto_rawDescGZIP() []byte {
 }
 
 var file_history_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_history_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
+var file_history_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
 var file_history_proto_goTypes = []any{
 	(HistoryCommand_Action)(0), // 0: shoal.v1.HistoryCommand.Action
 	(*HistoryDefinition)(nil),  // 1: shoal.v1.HistoryDefinition
@@ -1860,21 +2031,23 @@ var file_history_proto_goTypes = []any{
 	(*HistoryGap)(nil),         // 5: shoal.v1.HistoryGap
 	(*HistoryCommand)(nil),     // 6: shoal.v1.HistoryCommand
 	(*HistoryBudget)(nil),      // 7: shoal.v1.HistoryBudget
-	(*HistoryPage)(nil),        // 8: shoal.v1.HistoryPage
-	(*AbandonedReader)(nil),    // 9: shoal.v1.AbandonedReader
-	(*HistoryMark)(nil),        // 10: shoal.v1.HistoryMark
-	(*ConnectorOverlap)(nil),   // 11: shoal.v1.ConnectorOverlap
-	(*LoadHistory)(nil),        // 12: shoal.v1.LoadHistory
-	(*HistoryRequest)(nil),     // 13: shoal.v1.HistoryRequest
-	(*HistoryReply)(nil),       // 14: shoal.v1.HistoryReply
-	(*HistoryUnread)(nil),      // 15: shoal.v1.HistoryUnread
-	(*HistoryReaders)(nil),     // 16: shoal.v1.HistoryReaders
-	(*HistoryInfo)(nil),        // 17: shoal.v1.HistoryInfo
-	(*HistoryOutlook)(nil),     // 18: shoal.v1.HistoryOutlook
-	(*HistorySource)(nil),      // 19: shoal.v1.HistorySource
-	(*HistoryCursor)(nil),      // 20: shoal.v1.HistoryCursor
-	(*Message)(nil),            // 21: shoal.v1.Message
-	(*Subscription)(nil),       // 22: shoal.v1.Subscription
+	(*HistoryPins)(nil),        // 8: shoal.v1.HistoryPins
+	(*HistoryPin)(nil),         // 9: shoal.v1.HistoryPin
+	(*HistoryPage)(nil),        // 10: shoal.v1.HistoryPage
+	(*AbandonedReader)(nil),    // 11: shoal.v1.AbandonedReader
+	(*HistoryMark)(nil),        // 12: shoal.v1.HistoryMark
+	(*ConnectorOverlap)(nil),   // 13: shoal.v1.ConnectorOverlap
+	(*LoadHistory)(nil),        // 14: shoal.v1.LoadHistory
+	(*HistoryRequest)(nil),     // 15: shoal.v1.HistoryRequest
+	(*HistoryReply)(nil),       // 16: shoal.v1.HistoryReply
+	(*HistoryUnread)(nil),      // 17: shoal.v1.HistoryUnread
+	(*HistoryReaders)(nil),     // 18: shoal.v1.HistoryReaders
+	(*HistoryInfo)(nil),        // 19: shoal.v1.HistoryInfo
+	(*HistoryOutlook)(nil),     // 20: shoal.v1.HistoryOutlook
+	(*HistorySource)(nil),      // 21: shoal.v1.HistorySource
+	(*HistoryCursor)(nil),      // 22: shoal.v1.HistoryCursor
+	(*Message)(nil),            // 23: shoal.v1.Message
+	(*Subscription)(nil),       // 24: shoal.v1.Subscription
 }
 var file_history_proto_depIdxs = []int32{
 	2,  // 0: shoal.v1.HistoryDefinition.keys:type_name -> shoal.v1.HistoryKeys
@@ -1884,28 +2057,30 @@ var file_history_proto_depIdxs = []int32{
 	5,  // 4: shoal.v1.HistoryState.gaps:type_name -> shoal.v1.HistoryGap
 	0,  // 5: shoal.v1.HistoryCommand.action:type_name -> shoal.v1.HistoryCommand.Action
 	1,  // 6: shoal.v1.HistoryCommand.definition:type_name -> shoal.v1.HistoryDefinition
-	20, // 7: shoal.v1.HistoryPage.from:type_name -> shoal.v1.HistoryCursor
-	20, // 8: shoal.v1.HistoryPage.next:type_name -> shoal.v1.HistoryCursor
-	21, // 9: shoal.v1.HistoryPage.messages:type_name -> shoal.v1.Message
-	22, // 10: shoal.v1.AbandonedReader.subscription:type_name -> shoal.v1.Subscription
-	10, // 11: shoal.v1.ConnectorOverlap.begin:type_name -> shoal.v1.HistoryMark
-	4,  // 12: shoal.v1.LoadHistory.state:type_name -> shoal.v1.HistoryState
-	20, // 13: shoal.v1.HistoryRequest.cursor:type_name -> shoal.v1.HistoryCursor
-	20, // 14: shoal.v1.HistoryRequest.unread_of:type_name -> shoal.v1.HistoryCursor
-	17, // 15: shoal.v1.HistoryReply.histories:type_name -> shoal.v1.HistoryInfo
-	21, // 16: shoal.v1.HistoryReply.messages:type_name -> shoal.v1.Message
-	20, // 17: shoal.v1.HistoryReply.next:type_name -> shoal.v1.HistoryCursor
-	15, // 18: shoal.v1.HistoryReply.unread:type_name -> shoal.v1.HistoryUnread
-	20, // 19: shoal.v1.HistoryReaders.cursors:type_name -> shoal.v1.HistoryCursor
-	4,  // 20: shoal.v1.HistoryInfo.state:type_name -> shoal.v1.HistoryState
-	18, // 21: shoal.v1.HistoryInfo.outlook:type_name -> shoal.v1.HistoryOutlook
-	19, // 22: shoal.v1.HistoryOutlook.client:type_name -> shoal.v1.HistorySource
-	19, // 23: shoal.v1.HistoryOutlook.topic:type_name -> shoal.v1.HistorySource
-	24, // [24:24] is the sub-list for method output_type
-	24, // [24:24] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	9,  // 7: shoal.v1.HistoryPins.pins:type_name -> shoal.v1.HistoryPin
+	22, // 8: shoal.v1.HistoryPage.from:type_name -> shoal.v1.HistoryCursor
+	22, // 9: shoal.v1.HistoryPage.next:type_name -> shoal.v1.HistoryCursor
+	23, // 10: shoal.v1.HistoryPage.messages:type_name -> shoal.v1.Message
+	24, // 11: shoal.v1.AbandonedReader.subscription:type_name -> shoal.v1.Subscription
+	12, // 12: shoal.v1.ConnectorOverlap.begin:type_name -> shoal.v1.HistoryMark
+	4,  // 13: shoal.v1.LoadHistory.state:type_name -> shoal.v1.HistoryState
+	22, // 14: shoal.v1.HistoryRequest.cursor:type_name -> shoal.v1.HistoryCursor
+	22, // 15: shoal.v1.HistoryRequest.unread_of:type_name -> shoal.v1.HistoryCursor
+	19, // 16: shoal.v1.HistoryReply.histories:type_name -> shoal.v1.HistoryInfo
+	23, // 17: shoal.v1.HistoryReply.messages:type_name -> shoal.v1.Message
+	22, // 18: shoal.v1.HistoryReply.next:type_name -> shoal.v1.HistoryCursor
+	17, // 19: shoal.v1.HistoryReply.unread:type_name -> shoal.v1.HistoryUnread
+	9,  // 20: shoal.v1.HistoryReply.pins:type_name -> shoal.v1.HistoryPin
+	22, // 21: shoal.v1.HistoryReaders.cursors:type_name -> shoal.v1.HistoryCursor
+	4,  // 22: shoal.v1.HistoryInfo.state:type_name -> shoal.v1.HistoryState
+	20, // 23: shoal.v1.HistoryInfo.outlook:type_name -> shoal.v1.HistoryOutlook
+	21, // 24: shoal.v1.HistoryOutlook.client:type_name -> shoal.v1.HistorySource
+	21, // 25: shoal.v1.HistoryOutlook.topic:type_name -> shoal.v1.HistorySource
+	26, // [26:26] is the sub-list for method output_type
+	26, // [26:26] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_history_proto_init() }
@@ -1920,7 +2095,7 @@ func file_history_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_history_proto_rawDesc), len(file_history_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   19,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

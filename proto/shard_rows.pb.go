@@ -92,8 +92,10 @@ type ShardMeta struct {
 	AutoSinceMs uint64 `protobuf:"varint,74,opt,name=auto_since_ms,json=autoSinceMs,proto3" json:"auto_since_ms,omitempty"`
 	// refuses_until_ms, of format 19: until then the shard answers CODE_NO_ROOM, even if it has a little room again.
 	RefusesUntilMs uint64 `protobuf:"varint,75,opt,name=refuses_until_ms,json=refusesUntilMs,proto3" json:"refuses_until_ms,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// history_pins, of format 19, are ascending by name.
+	HistoryPins   []*HistoryPin `protobuf:"bytes,80,rep,name=history_pins,json=historyPins,proto3" json:"history_pins,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ShardMeta) Reset() {
@@ -362,6 +364,13 @@ func (x *ShardMeta) GetRefusesUntilMs() uint64 {
 		return x.RefusesUntilMs
 	}
 	return 0
+}
+
+func (x *ShardMeta) GetHistoryPins() []*HistoryPin {
+	if x != nil {
+		return x.HistoryPins
+	}
+	return nil
 }
 
 // LossRow counts the messages that a shard has lost for one reason within ten seconds.
@@ -2625,7 +2634,7 @@ var File_shard_rows_proto protoreflect.FileDescriptor
 const file_shard_rows_proto_rawDesc = "" +
 	"\n" +
 	"\x10shard_rows.proto\x12\bshoal.v1\x1a\rhistory.proto\x1a\rmessage.proto\x1a\n" +
-	"room.proto\x1a\fstream.proto\"\xa3\t\n" +
+	"room.proto\x1a\fstream.proto\"\xdc\t\n" +
 	"\tShardMeta\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\rR\x05group\x12\x18\n" +
@@ -2664,7 +2673,8 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\tabandoned\x18G \x03(\v2\x19.shoal.v1.AbandonedReaderR\tabandoned\x12#\n" +
 	"\rrules_version\x18I \x01(\x06R\frulesVersion\x12\"\n" +
 	"\rauto_since_ms\x18J \x01(\x04R\vautoSinceMs\x12(\n" +
-	"\x10refuses_until_ms\x18K \x01(\x04R\x0erefusesUntilMs\"V\n" +
+	"\x10refuses_until_ms\x18K \x01(\x04R\x0erefusesUntilMs\x127\n" +
+	"\fhistory_pins\x18P \x03(\v2\x14.shoal.v1.HistoryPinR\vhistoryPins\"V\n" +
 	"\aLossRow\x12\x17\n" +
 	"\awall_ms\x18\x01 \x01(\x04R\x06wallMs\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x1a\n" +
@@ -2913,19 +2923,20 @@ var file_shard_rows_proto_goTypes = []any{
 	(*Room)(nil),            // 27: shoal.v1.Room
 	(*HistoryState)(nil),    // 28: shoal.v1.HistoryState
 	(*AbandonedReader)(nil), // 29: shoal.v1.AbandonedReader
-	(*Target)(nil),          // 30: shoal.v1.Target
-	(*Message)(nil),         // 31: shoal.v1.Message
-	(*RouteChange)(nil),     // 32: shoal.v1.RouteChange
-	(*Pick)(nil),            // 33: shoal.v1.Pick
-	(*Login)(nil),           // 34: shoal.v1.Login
-	(*Owner)(nil),           // 35: shoal.v1.Owner
-	(*Will)(nil),            // 36: shoal.v1.Will
-	(*Subscription)(nil),    // 37: shoal.v1.Subscription
-	(*QueueLimits)(nil),     // 38: shoal.v1.QueueLimits
-	(*ConnectorState)(nil),  // 39: shoal.v1.ConnectorState
-	(*ReceiveRule)(nil),     // 40: shoal.v1.ReceiveRule
-	(*RulesStamp)(nil),      // 41: shoal.v1.RulesStamp
-	(*Open)(nil),            // 42: shoal.v1.Open
+	(*HistoryPin)(nil),      // 30: shoal.v1.HistoryPin
+	(*Target)(nil),          // 31: shoal.v1.Target
+	(*Message)(nil),         // 32: shoal.v1.Message
+	(*RouteChange)(nil),     // 33: shoal.v1.RouteChange
+	(*Pick)(nil),            // 34: shoal.v1.Pick
+	(*Login)(nil),           // 35: shoal.v1.Login
+	(*Owner)(nil),           // 36: shoal.v1.Owner
+	(*Will)(nil),            // 37: shoal.v1.Will
+	(*Subscription)(nil),    // 38: shoal.v1.Subscription
+	(*QueueLimits)(nil),     // 39: shoal.v1.QueueLimits
+	(*ConnectorState)(nil),  // 40: shoal.v1.ConnectorState
+	(*ReceiveRule)(nil),     // 41: shoal.v1.ReceiveRule
+	(*RulesStamp)(nil),      // 42: shoal.v1.RulesStamp
+	(*Open)(nil),            // 43: shoal.v1.Open
 }
 var file_shard_rows_proto_depIdxs = []int32{
 	2,  // 0: shoal.v1.ShardMeta.outboxes:type_name -> shoal.v1.OutboxMeta
@@ -2937,41 +2948,42 @@ var file_shard_rows_proto_depIdxs = []int32{
 	27, // 6: shoal.v1.ShardMeta.room:type_name -> shoal.v1.Room
 	28, // 7: shoal.v1.ShardMeta.removed_histories:type_name -> shoal.v1.HistoryState
 	29, // 8: shoal.v1.ShardMeta.abandoned:type_name -> shoal.v1.AbandonedReader
-	30, // 9: shoal.v1.OutboxMeta.target:type_name -> shoal.v1.Target
-	31, // 10: shoal.v1.BodyRow.message:type_name -> shoal.v1.Message
-	32, // 11: shoal.v1.OutboxRow.route:type_name -> shoal.v1.RouteChange
-	33, // 12: shoal.v1.OutboxRow.picks:type_name -> shoal.v1.Pick
-	33, // 13: shoal.v1.DueRow.pick:type_name -> shoal.v1.Pick
-	34, // 14: shoal.v1.DueRow.login:type_name -> shoal.v1.Login
-	35, // 15: shoal.v1.SessionRow.former:type_name -> shoal.v1.Owner
-	36, // 16: shoal.v1.SessionRow.will:type_name -> shoal.v1.Will
-	37, // 17: shoal.v1.SessionRow.subscriptions:type_name -> shoal.v1.Subscription
-	16, // 18: shoal.v1.SessionRow.received:type_name -> shoal.v1.ReceivedRow
-	38, // 19: shoal.v1.SessionRow.limits:type_name -> shoal.v1.QueueLimits
-	14, // 20: shoal.v1.SessionRow.replays:type_name -> shoal.v1.ReplayRow
-	11, // 21: shoal.v1.SessionRow.bid:type_name -> shoal.v1.BidRow
-	12, // 22: shoal.v1.SessionRow.wills:type_name -> shoal.v1.WillRow
-	39, // 23: shoal.v1.SessionRow.connector:type_name -> shoal.v1.ConnectorState
-	18, // 24: shoal.v1.SessionRow.tail:type_name -> shoal.v1.TailRow
-	28, // 25: shoal.v1.SessionRow.history:type_name -> shoal.v1.HistoryState
-	40, // 26: shoal.v1.SessionRow.receive_rules:type_name -> shoal.v1.ReceiveRule
-	41, // 27: shoal.v1.SessionRow.rules_stamp:type_name -> shoal.v1.RulesStamp
-	38, // 28: shoal.v1.SessionRow.later_limits:type_name -> shoal.v1.QueueLimits
-	42, // 29: shoal.v1.BidRow.open:type_name -> shoal.v1.Open
-	17, // 30: shoal.v1.WillRow.pending:type_name -> shoal.v1.PendingRow
-	37, // 31: shoal.v1.ReplayRow.subscription:type_name -> shoal.v1.Subscription
-	15, // 32: shoal.v1.ReplayRow.seen:type_name -> shoal.v1.LiveRow
-	17, // 33: shoal.v1.ReceivedRow.pending:type_name -> shoal.v1.PendingRow
-	17, // 34: shoal.v1.ReceivedRow.retained:type_name -> shoal.v1.PendingRow
-	30, // 35: shoal.v1.PendingRow.target:type_name -> shoal.v1.Target
-	19, // 36: shoal.v1.TailRow.marks:type_name -> shoal.v1.TailMarks
-	20, // 37: shoal.v1.TailMarks.shares:type_name -> shoal.v1.ShareMark
-	21, // 38: shoal.v1.TailMarks.removed:type_name -> shoal.v1.RemovedRecords
-	39, // [39:39] is the sub-list for method output_type
-	39, // [39:39] is the sub-list for method input_type
-	39, // [39:39] is the sub-list for extension type_name
-	39, // [39:39] is the sub-list for extension extendee
-	0,  // [0:39] is the sub-list for field type_name
+	30, // 9: shoal.v1.ShardMeta.history_pins:type_name -> shoal.v1.HistoryPin
+	31, // 10: shoal.v1.OutboxMeta.target:type_name -> shoal.v1.Target
+	32, // 11: shoal.v1.BodyRow.message:type_name -> shoal.v1.Message
+	33, // 12: shoal.v1.OutboxRow.route:type_name -> shoal.v1.RouteChange
+	34, // 13: shoal.v1.OutboxRow.picks:type_name -> shoal.v1.Pick
+	34, // 14: shoal.v1.DueRow.pick:type_name -> shoal.v1.Pick
+	35, // 15: shoal.v1.DueRow.login:type_name -> shoal.v1.Login
+	36, // 16: shoal.v1.SessionRow.former:type_name -> shoal.v1.Owner
+	37, // 17: shoal.v1.SessionRow.will:type_name -> shoal.v1.Will
+	38, // 18: shoal.v1.SessionRow.subscriptions:type_name -> shoal.v1.Subscription
+	16, // 19: shoal.v1.SessionRow.received:type_name -> shoal.v1.ReceivedRow
+	39, // 20: shoal.v1.SessionRow.limits:type_name -> shoal.v1.QueueLimits
+	14, // 21: shoal.v1.SessionRow.replays:type_name -> shoal.v1.ReplayRow
+	11, // 22: shoal.v1.SessionRow.bid:type_name -> shoal.v1.BidRow
+	12, // 23: shoal.v1.SessionRow.wills:type_name -> shoal.v1.WillRow
+	40, // 24: shoal.v1.SessionRow.connector:type_name -> shoal.v1.ConnectorState
+	18, // 25: shoal.v1.SessionRow.tail:type_name -> shoal.v1.TailRow
+	28, // 26: shoal.v1.SessionRow.history:type_name -> shoal.v1.HistoryState
+	41, // 27: shoal.v1.SessionRow.receive_rules:type_name -> shoal.v1.ReceiveRule
+	42, // 28: shoal.v1.SessionRow.rules_stamp:type_name -> shoal.v1.RulesStamp
+	39, // 29: shoal.v1.SessionRow.later_limits:type_name -> shoal.v1.QueueLimits
+	43, // 30: shoal.v1.BidRow.open:type_name -> shoal.v1.Open
+	17, // 31: shoal.v1.WillRow.pending:type_name -> shoal.v1.PendingRow
+	38, // 32: shoal.v1.ReplayRow.subscription:type_name -> shoal.v1.Subscription
+	15, // 33: shoal.v1.ReplayRow.seen:type_name -> shoal.v1.LiveRow
+	17, // 34: shoal.v1.ReceivedRow.pending:type_name -> shoal.v1.PendingRow
+	17, // 35: shoal.v1.ReceivedRow.retained:type_name -> shoal.v1.PendingRow
+	31, // 36: shoal.v1.PendingRow.target:type_name -> shoal.v1.Target
+	19, // 37: shoal.v1.TailRow.marks:type_name -> shoal.v1.TailMarks
+	20, // 38: shoal.v1.TailMarks.shares:type_name -> shoal.v1.ShareMark
+	21, // 39: shoal.v1.TailMarks.removed:type_name -> shoal.v1.RemovedRecords
+	40, // [40:40] is the sub-list for method output_type
+	40, // [40:40] is the sub-list for method input_type
+	40, // [40:40] is the sub-list for extension type_name
+	40, // [40:40] is the sub-list for extension extendee
+	0,  // [0:40] is the sub-list for field type_name
 }
 
 func init() { file_shard_rows_proto_init() }

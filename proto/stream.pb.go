@@ -475,6 +475,8 @@ type Proposal struct {
 	// From format 18 on.
 	Purge        *Purge      `protobuf:"bytes,35,opt,name=purge,proto3" json:"purge,omitempty"`
 	RulesVersion *RulesStamp `protobuf:"bytes,36,opt,name=rules_version,json=rulesVersion,proto3" json:"rules_version,omitempty"`
+	// From format 19 on.
+	HistoryPins *HistoryPins `protobuf:"bytes,45,opt,name=history_pins,json=historyPins,proto3" json:"history_pins,omitempty"`
 	// Of the directory:
 	Birth      *Birth      `protobuf:"bytes,8,opt,name=birth,proto3" json:"birth,omitempty"`
 	NodeUp     *NodeUp     `protobuf:"bytes,9,opt,name=node_up,json=nodeUp,proto3" json:"node_up,omitempty"`
@@ -690,6 +692,13 @@ func (x *Proposal) GetPurge() *Purge {
 func (x *Proposal) GetRulesVersion() *RulesStamp {
 	if x != nil {
 		return x.RulesVersion
+	}
+	return nil
+}
+
+func (x *Proposal) GetHistoryPins() *HistoryPins {
+	if x != nil {
+		return x.HistoryPins
 	}
 	return nil
 }
@@ -6797,7 +6806,7 @@ const file_stream_proto_rawDesc = "" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x19\n" +
 	"\bclock_ms\x18\x02 \x01(\x04R\aclockMs\x120\n" +
 	"\tproposals\x18\x03 \x03(\v2\x12.shoal.v1.ProposalR\tproposals\x12\x17\n" +
-	"\awall_us\x18\x04 \x01(\x06R\x06wallUs\"\xf8\f\n" +
+	"\awall_us\x18\x04 \x01(\x06R\x06wallUs\"\xb2\r\n" +
 	"\bProposal\x12%\n" +
 	"\x05batch\x18\x01 \x01(\v2\x0f.shoal.v1.BatchR\x05batch\x12%\n" +
 	"\x05fence\x18\x02 \x01(\v2\x0f.shoal.v1.FenceR\x05fence\x12A\n" +
@@ -6823,7 +6832,8 @@ const file_stream_proto_rawDesc = "" +
 	"\x04room\x18\x1f \x01(\v2\x0e.shoal.v1.RoomR\x04room\x12)\n" +
 	"\agive_up\x18! \x01(\v2\x10.shoal.v1.GiveUpR\x06giveUp\x12%\n" +
 	"\x05purge\x18# \x01(\v2\x0f.shoal.v1.PurgeR\x05purge\x129\n" +
-	"\rrules_version\x18$ \x01(\v2\x14.shoal.v1.RulesStampR\frulesVersion\x12%\n" +
+	"\rrules_version\x18$ \x01(\v2\x14.shoal.v1.RulesStampR\frulesVersion\x128\n" +
+	"\fhistory_pins\x18- \x01(\v2\x15.shoal.v1.HistoryPinsR\vhistoryPins\x12%\n" +
 	"\x05birth\x18\b \x01(\v2\x0f.shoal.v1.BirthR\x05birth\x12)\n" +
 	"\anode_up\x18\t \x01(\v2\x10.shoal.v1.NodeUpR\x06nodeUp\x12/\n" +
 	"\tnode_down\x18\n" +
@@ -7502,27 +7512,28 @@ var file_stream_proto_goTypes = []any{
 	(*HistoryPage)(nil),          // 76: shoal.v1.HistoryPage
 	(*Room)(nil),                 // 77: shoal.v1.Room
 	(*RulesStamp)(nil),           // 78: shoal.v1.RulesStamp
-	(*Birth)(nil),                // 79: shoal.v1.Birth
-	(*NodeUp)(nil),               // 80: shoal.v1.NodeUp
-	(*NodeDown)(nil),             // 81: shoal.v1.NodeDown
-	(*Place)(nil),                // 82: shoal.v1.Place
-	(*SetNode)(nil),              // 83: shoal.v1.SetNode
-	(*RemoveNode)(nil),           // 84: shoal.v1.RemoveNode
-	(*SetBan)(nil),               // 85: shoal.v1.SetBan
-	(*AddShards)(nil),            // 86: shoal.v1.AddShards
-	(*Transfer)(nil),             // 87: shoal.v1.Transfer
-	(*SetReplicas)(nil),          // 88: shoal.v1.SetReplicas
-	(*ChangeUsers)(nil),          // 89: shoal.v1.ChangeUsers
-	(*Recover)(nil),              // 90: shoal.v1.Recover
-	(*HistoryCommand)(nil),       // 91: shoal.v1.HistoryCommand
-	(*Message)(nil),              // 92: shoal.v1.Message
-	(*Will)(nil),                 // 93: shoal.v1.Will
-	(*Subscription)(nil),         // 94: shoal.v1.Subscription
-	(*ConnectorOverlap)(nil),     // 95: shoal.v1.ConnectorOverlap
-	(*HistoryCursor)(nil),        // 96: shoal.v1.HistoryCursor
-	(*HistoryMark)(nil),          // 97: shoal.v1.HistoryMark
-	(*LoadHistory)(nil),          // 98: shoal.v1.LoadHistory
-	(*Login)(nil),                // 99: shoal.v1.Login
+	(*HistoryPins)(nil),          // 79: shoal.v1.HistoryPins
+	(*Birth)(nil),                // 80: shoal.v1.Birth
+	(*NodeUp)(nil),               // 81: shoal.v1.NodeUp
+	(*NodeDown)(nil),             // 82: shoal.v1.NodeDown
+	(*Place)(nil),                // 83: shoal.v1.Place
+	(*SetNode)(nil),              // 84: shoal.v1.SetNode
+	(*RemoveNode)(nil),           // 85: shoal.v1.RemoveNode
+	(*SetBan)(nil),               // 86: shoal.v1.SetBan
+	(*AddShards)(nil),            // 87: shoal.v1.AddShards
+	(*Transfer)(nil),             // 88: shoal.v1.Transfer
+	(*SetReplicas)(nil),          // 89: shoal.v1.SetReplicas
+	(*ChangeUsers)(nil),          // 90: shoal.v1.ChangeUsers
+	(*Recover)(nil),              // 91: shoal.v1.Recover
+	(*HistoryCommand)(nil),       // 92: shoal.v1.HistoryCommand
+	(*Message)(nil),              // 93: shoal.v1.Message
+	(*Will)(nil),                 // 94: shoal.v1.Will
+	(*Subscription)(nil),         // 95: shoal.v1.Subscription
+	(*ConnectorOverlap)(nil),     // 96: shoal.v1.ConnectorOverlap
+	(*HistoryCursor)(nil),        // 97: shoal.v1.HistoryCursor
+	(*HistoryMark)(nil),          // 98: shoal.v1.HistoryMark
+	(*LoadHistory)(nil),          // 99: shoal.v1.LoadHistory
+	(*Login)(nil),                // 100: shoal.v1.Login
 }
 var file_stream_proto_depIdxs = []int32{
 	5,   // 0: shoal.v1.Entry.proposals:type_name -> shoal.v1.Proposal
@@ -7550,118 +7561,119 @@ var file_stream_proto_depIdxs = []int32{
 	73,  // 22: shoal.v1.Proposal.give_up:type_name -> shoal.v1.GiveUp
 	14,  // 23: shoal.v1.Proposal.purge:type_name -> shoal.v1.Purge
 	78,  // 24: shoal.v1.Proposal.rules_version:type_name -> shoal.v1.RulesStamp
-	79,  // 25: shoal.v1.Proposal.birth:type_name -> shoal.v1.Birth
-	80,  // 26: shoal.v1.Proposal.node_up:type_name -> shoal.v1.NodeUp
-	81,  // 27: shoal.v1.Proposal.node_down:type_name -> shoal.v1.NodeDown
-	82,  // 28: shoal.v1.Proposal.place:type_name -> shoal.v1.Place
-	83,  // 29: shoal.v1.Proposal.set_node:type_name -> shoal.v1.SetNode
-	84,  // 30: shoal.v1.Proposal.remove_node:type_name -> shoal.v1.RemoveNode
-	85,  // 31: shoal.v1.Proposal.set_ban:type_name -> shoal.v1.SetBan
-	86,  // 32: shoal.v1.Proposal.add_shards:type_name -> shoal.v1.AddShards
-	87,  // 33: shoal.v1.Proposal.transfer:type_name -> shoal.v1.Transfer
-	88,  // 34: shoal.v1.Proposal.set_replicas:type_name -> shoal.v1.SetReplicas
-	89,  // 35: shoal.v1.Proposal.change_users:type_name -> shoal.v1.ChangeUsers
-	90,  // 36: shoal.v1.Proposal.recover:type_name -> shoal.v1.Recover
-	7,   // 37: shoal.v1.Batch.commands:type_name -> shoal.v1.Command
-	8,   // 38: shoal.v1.Command.append:type_name -> shoal.v1.Append
-	12,  // 39: shoal.v1.Command.open:type_name -> shoal.v1.Open
-	18,  // 40: shoal.v1.Command.close:type_name -> shoal.v1.Close
-	19,  // 41: shoal.v1.Command.drained:type_name -> shoal.v1.Drained
-	20,  // 42: shoal.v1.Command.subscribe:type_name -> shoal.v1.Subscribe
-	21,  // 43: shoal.v1.Command.unsubscribe:type_name -> shoal.v1.Unsubscribe
-	22,  // 44: shoal.v1.Command.received:type_name -> shoal.v1.Received
-	25,  // 45: shoal.v1.Command.released:type_name -> shoal.v1.Released
-	26,  // 46: shoal.v1.Command.release:type_name -> shoal.v1.Release
-	27,  // 47: shoal.v1.Command.ack:type_name -> shoal.v1.Ack
-	33,  // 48: shoal.v1.Command.route:type_name -> shoal.v1.RouteChange
-	11,  // 49: shoal.v1.Command.retain:type_name -> shoal.v1.Retain
-	16,  // 50: shoal.v1.Command.confirm:type_name -> shoal.v1.Confirm
-	30,  // 51: shoal.v1.Command.connector:type_name -> shoal.v1.ConnectorCommand
-	91,  // 52: shoal.v1.Command.history:type_name -> shoal.v1.HistoryCommand
-	15,  // 53: shoal.v1.Command.end_offline:type_name -> shoal.v1.EndOffline
-	13,  // 54: shoal.v1.Command.set_queue_limits:type_name -> shoal.v1.SetQueueLimits
-	92,  // 55: shoal.v1.Append.message:type_name -> shoal.v1.Message
-	9,   // 56: shoal.v1.Append.picks:type_name -> shoal.v1.Pick
-	24,  // 57: shoal.v1.Pick.without:type_name -> shoal.v1.Target
-	10,  // 58: shoal.v1.Pick.home:type_name -> shoal.v1.Home
-	0,   // 59: shoal.v1.Pick.policy:type_name -> shoal.v1.QueuePolicy
-	92,  // 60: shoal.v1.Retain.message:type_name -> shoal.v1.Message
-	93,  // 61: shoal.v1.Open.will:type_name -> shoal.v1.Will
-	17,  // 62: shoal.v1.Open.limits:type_name -> shoal.v1.QueueLimits
-	78,  // 63: shoal.v1.Open.rules_stamp:type_name -> shoal.v1.RulesStamp
-	0,   // 64: shoal.v1.SetQueueLimits.policy:type_name -> shoal.v1.QueuePolicy
-	0,   // 65: shoal.v1.QueueLimits.policy:type_name -> shoal.v1.QueuePolicy
-	94,  // 66: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
-	92,  // 67: shoal.v1.Received.message:type_name -> shoal.v1.Message
-	24,  // 68: shoal.v1.Received.targets:type_name -> shoal.v1.Target
-	23,  // 69: shoal.v1.Received.picks:type_name -> shoal.v1.TargetPick
-	24,  // 70: shoal.v1.TargetPick.target:type_name -> shoal.v1.Target
-	9,   // 71: shoal.v1.TargetPick.pick:type_name -> shoal.v1.Pick
-	29,  // 72: shoal.v1.ConnectorState.notes:type_name -> shoal.v1.ConnectorNote
-	95,  // 73: shoal.v1.ConnectorState.overlap:type_name -> shoal.v1.ConnectorOverlap
-	3,   // 74: shoal.v1.ConnectorCommand.action:type_name -> shoal.v1.ConnectorCommand.Action
-	17,  // 75: shoal.v1.ConnectorCommand.limits:type_name -> shoal.v1.QueueLimits
-	31,  // 76: shoal.v1.ConnectorCommand.entries:type_name -> shoal.v1.ConnectorEntry
-	29,  // 77: shoal.v1.ConnectorCommand.notes:type_name -> shoal.v1.ConnectorNote
-	96,  // 78: shoal.v1.ConnectorCommand.history:type_name -> shoal.v1.HistoryCursor
-	97,  // 79: shoal.v1.ConnectorCommand.former:type_name -> shoal.v1.HistoryMark
-	92,  // 80: shoal.v1.ConnectorEntry.message:type_name -> shoal.v1.Message
-	92,  // 81: shoal.v1.RejectedMessage.message:type_name -> shoal.v1.Message
-	35,  // 82: shoal.v1.Tick.readings:type_name -> shoal.v1.ClockReading
-	92,  // 83: shoal.v1.Page.messages:type_name -> shoal.v1.Message
-	92,  // 84: shoal.v1.Live.message:type_name -> shoal.v1.Message
-	42,  // 85: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
-	24,  // 86: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
-	23,  // 87: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
-	44,  // 88: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
-	45,  // 89: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
-	46,  // 90: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
-	49,  // 91: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
-	50,  // 92: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
-	51,  // 93: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
-	68,  // 94: shoal.v1.Load.tails:type_name -> shoal.v1.LoadTail
-	98,  // 95: shoal.v1.Load.histories:type_name -> shoal.v1.LoadHistory
-	92,  // 96: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
-	93,  // 97: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
-	94,  // 98: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
-	17,  // 99: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
-	47,  // 100: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
-	28,  // 101: shoal.v1.LoadSession.connector:type_name -> shoal.v1.ConnectorState
-	48,  // 102: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
-	92,  // 103: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
-	93,  // 104: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
-	92,  // 105: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
-	9,   // 106: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
-	48,  // 107: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
-	44,  // 108: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
-	45,  // 109: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
-	54,  // 110: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
-	53,  // 111: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
-	40,  // 112: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
-	99,  // 113: shoal.v1.ArrivalWill.login:type_name -> shoal.v1.Login
-	24,  // 114: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
-	23,  // 115: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
-	92,  // 116: shoal.v1.Dispatch.message:type_name -> shoal.v1.Message
-	60,  // 117: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
-	59,  // 118: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
-	24,  // 119: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
-	24,  // 120: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
-	63,  // 121: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
-	1,   // 122: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
-	63,  // 123: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
-	24,  // 124: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
-	2,   // 125: shoal.v1.Answer.code:type_name -> shoal.v1.Code
-	64,  // 126: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
-	66,  // 127: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
-	67,  // 128: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
-	65,  // 129: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
-	69,  // 130: shoal.v1.LoadTail.records:type_name -> shoal.v1.LoadRecord
-	92,  // 131: shoal.v1.LoadRecord.message:type_name -> shoal.v1.Message
-	132, // [132:132] is the sub-list for method output_type
-	132, // [132:132] is the sub-list for method input_type
-	132, // [132:132] is the sub-list for extension type_name
-	132, // [132:132] is the sub-list for extension extendee
-	0,   // [0:132] is the sub-list for field type_name
+	79,  // 25: shoal.v1.Proposal.history_pins:type_name -> shoal.v1.HistoryPins
+	80,  // 26: shoal.v1.Proposal.birth:type_name -> shoal.v1.Birth
+	81,  // 27: shoal.v1.Proposal.node_up:type_name -> shoal.v1.NodeUp
+	82,  // 28: shoal.v1.Proposal.node_down:type_name -> shoal.v1.NodeDown
+	83,  // 29: shoal.v1.Proposal.place:type_name -> shoal.v1.Place
+	84,  // 30: shoal.v1.Proposal.set_node:type_name -> shoal.v1.SetNode
+	85,  // 31: shoal.v1.Proposal.remove_node:type_name -> shoal.v1.RemoveNode
+	86,  // 32: shoal.v1.Proposal.set_ban:type_name -> shoal.v1.SetBan
+	87,  // 33: shoal.v1.Proposal.add_shards:type_name -> shoal.v1.AddShards
+	88,  // 34: shoal.v1.Proposal.transfer:type_name -> shoal.v1.Transfer
+	89,  // 35: shoal.v1.Proposal.set_replicas:type_name -> shoal.v1.SetReplicas
+	90,  // 36: shoal.v1.Proposal.change_users:type_name -> shoal.v1.ChangeUsers
+	91,  // 37: shoal.v1.Proposal.recover:type_name -> shoal.v1.Recover
+	7,   // 38: shoal.v1.Batch.commands:type_name -> shoal.v1.Command
+	8,   // 39: shoal.v1.Command.append:type_name -> shoal.v1.Append
+	12,  // 40: shoal.v1.Command.open:type_name -> shoal.v1.Open
+	18,  // 41: shoal.v1.Command.close:type_name -> shoal.v1.Close
+	19,  // 42: shoal.v1.Command.drained:type_name -> shoal.v1.Drained
+	20,  // 43: shoal.v1.Command.subscribe:type_name -> shoal.v1.Subscribe
+	21,  // 44: shoal.v1.Command.unsubscribe:type_name -> shoal.v1.Unsubscribe
+	22,  // 45: shoal.v1.Command.received:type_name -> shoal.v1.Received
+	25,  // 46: shoal.v1.Command.released:type_name -> shoal.v1.Released
+	26,  // 47: shoal.v1.Command.release:type_name -> shoal.v1.Release
+	27,  // 48: shoal.v1.Command.ack:type_name -> shoal.v1.Ack
+	33,  // 49: shoal.v1.Command.route:type_name -> shoal.v1.RouteChange
+	11,  // 50: shoal.v1.Command.retain:type_name -> shoal.v1.Retain
+	16,  // 51: shoal.v1.Command.confirm:type_name -> shoal.v1.Confirm
+	30,  // 52: shoal.v1.Command.connector:type_name -> shoal.v1.ConnectorCommand
+	92,  // 53: shoal.v1.Command.history:type_name -> shoal.v1.HistoryCommand
+	15,  // 54: shoal.v1.Command.end_offline:type_name -> shoal.v1.EndOffline
+	13,  // 55: shoal.v1.Command.set_queue_limits:type_name -> shoal.v1.SetQueueLimits
+	93,  // 56: shoal.v1.Append.message:type_name -> shoal.v1.Message
+	9,   // 57: shoal.v1.Append.picks:type_name -> shoal.v1.Pick
+	24,  // 58: shoal.v1.Pick.without:type_name -> shoal.v1.Target
+	10,  // 59: shoal.v1.Pick.home:type_name -> shoal.v1.Home
+	0,   // 60: shoal.v1.Pick.policy:type_name -> shoal.v1.QueuePolicy
+	93,  // 61: shoal.v1.Retain.message:type_name -> shoal.v1.Message
+	94,  // 62: shoal.v1.Open.will:type_name -> shoal.v1.Will
+	17,  // 63: shoal.v1.Open.limits:type_name -> shoal.v1.QueueLimits
+	78,  // 64: shoal.v1.Open.rules_stamp:type_name -> shoal.v1.RulesStamp
+	0,   // 65: shoal.v1.SetQueueLimits.policy:type_name -> shoal.v1.QueuePolicy
+	0,   // 66: shoal.v1.QueueLimits.policy:type_name -> shoal.v1.QueuePolicy
+	95,  // 67: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
+	93,  // 68: shoal.v1.Received.message:type_name -> shoal.v1.Message
+	24,  // 69: shoal.v1.Received.targets:type_name -> shoal.v1.Target
+	23,  // 70: shoal.v1.Received.picks:type_name -> shoal.v1.TargetPick
+	24,  // 71: shoal.v1.TargetPick.target:type_name -> shoal.v1.Target
+	9,   // 72: shoal.v1.TargetPick.pick:type_name -> shoal.v1.Pick
+	29,  // 73: shoal.v1.ConnectorState.notes:type_name -> shoal.v1.ConnectorNote
+	96,  // 74: shoal.v1.ConnectorState.overlap:type_name -> shoal.v1.ConnectorOverlap
+	3,   // 75: shoal.v1.ConnectorCommand.action:type_name -> shoal.v1.ConnectorCommand.Action
+	17,  // 76: shoal.v1.ConnectorCommand.limits:type_name -> shoal.v1.QueueLimits
+	31,  // 77: shoal.v1.ConnectorCommand.entries:type_name -> shoal.v1.ConnectorEntry
+	29,  // 78: shoal.v1.ConnectorCommand.notes:type_name -> shoal.v1.ConnectorNote
+	97,  // 79: shoal.v1.ConnectorCommand.history:type_name -> shoal.v1.HistoryCursor
+	98,  // 80: shoal.v1.ConnectorCommand.former:type_name -> shoal.v1.HistoryMark
+	93,  // 81: shoal.v1.ConnectorEntry.message:type_name -> shoal.v1.Message
+	93,  // 82: shoal.v1.RejectedMessage.message:type_name -> shoal.v1.Message
+	35,  // 83: shoal.v1.Tick.readings:type_name -> shoal.v1.ClockReading
+	93,  // 84: shoal.v1.Page.messages:type_name -> shoal.v1.Message
+	93,  // 85: shoal.v1.Live.message:type_name -> shoal.v1.Message
+	42,  // 86: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
+	24,  // 87: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
+	23,  // 88: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
+	44,  // 89: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
+	45,  // 90: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
+	46,  // 91: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
+	49,  // 92: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
+	50,  // 93: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
+	51,  // 94: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
+	68,  // 95: shoal.v1.Load.tails:type_name -> shoal.v1.LoadTail
+	99,  // 96: shoal.v1.Load.histories:type_name -> shoal.v1.LoadHistory
+	93,  // 97: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
+	94,  // 98: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
+	95,  // 99: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
+	17,  // 100: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
+	47,  // 101: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
+	28,  // 102: shoal.v1.LoadSession.connector:type_name -> shoal.v1.ConnectorState
+	48,  // 103: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
+	93,  // 104: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
+	94,  // 105: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
+	93,  // 106: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
+	9,   // 107: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
+	48,  // 108: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
+	44,  // 109: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
+	45,  // 110: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
+	54,  // 111: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
+	53,  // 112: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
+	40,  // 113: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
+	100, // 114: shoal.v1.ArrivalWill.login:type_name -> shoal.v1.Login
+	24,  // 115: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
+	23,  // 116: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
+	93,  // 117: shoal.v1.Dispatch.message:type_name -> shoal.v1.Message
+	60,  // 118: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
+	59,  // 119: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
+	24,  // 120: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
+	24,  // 121: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
+	63,  // 122: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
+	1,   // 123: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
+	63,  // 124: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
+	24,  // 125: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
+	2,   // 126: shoal.v1.Answer.code:type_name -> shoal.v1.Code
+	64,  // 127: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
+	66,  // 128: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
+	67,  // 129: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
+	65,  // 130: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
+	69,  // 131: shoal.v1.LoadTail.records:type_name -> shoal.v1.LoadRecord
+	93,  // 132: shoal.v1.LoadRecord.message:type_name -> shoal.v1.Message
+	133, // [133:133] is the sub-list for method output_type
+	133, // [133:133] is the sub-list for method input_type
+	133, // [133:133] is the sub-list for extension type_name
+	133, // [133:133] is the sub-list for extension extendee
+	0,   // [0:133] is the sub-list for field type_name
 }
 
 func init() { file_stream_proto_init() }

@@ -40,7 +40,7 @@ func joinReaders(cursors []*shoalpb.HistoryCursor) *shoalpb.HistoryReaders {
 // readersOf returns the readers of a shard. Cursors only move forward, so those in a later copy need no earlier records.
 func readersOf(g *raftgroup.Replica) *shoalpb.HistoryReaders {
 	var readers []shard.Reader
-	leader.Replica{Replica: g}.Read(func(m *leader.Machine) { readers = m.AllReaders() })
+	leader.Replica{Replica: g}.Read(func(m *leader.Machine) { readers = m.AllReaders(m.Clock()) })
 	cursors := make([]*shoalpb.HistoryCursor, len(readers))
 	for i, r := range readers {
 		cursors[i] = r.Subscription.History

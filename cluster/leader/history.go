@@ -64,6 +64,12 @@ func (l *Lead) describeHistories(r *shoalpb.HistoryRequest) *shoalpb.HistoryRepl
 	switch {
 	case len(r.UnreadOf) > 0:
 		l.shard.replica.Read(func(m *Machine) { reply.Unread = m.Unread(r.UnreadOf, max(l.shard.replica.Clock().Now(), m.Clock())) })
+	case r.Pins:
+		l.shard.replica.Read(func(m *Machine) {
+			if reply.Pins = m.ReaderPins(max(l.shard.replica.Clock().Now(), m.Clock())); m.Loading().Backup != "" {
+				reply.Error = "a backup is being restored"
+			}
+		})
 	case r.BehindIn != "":
 		reply.Unread = l.readers.furthestBehind(r.BehindIn)
 	default:

@@ -31,6 +31,9 @@ const (
 	advanceTime = forecastInterval / 10
 )
 
+// historyDisk begins the name of the limit that the disks set for a history.
+const historyDisk shard.QueueLimit = "the disk space"
+
 // unreadPart is the measurement of one reader.
 type unreadPart struct {
 	reader shard.Reader
@@ -118,7 +121,7 @@ func (h *historyReaders) readerPages() (pages [][]shard.Reader) {
 	var all []shard.Reader
 	h.shard.replica.Read(func(m *Machine) {
 		if m.Loading().Backup == "" { // the history may not be loaded yet, and one of its name would reset the cursor
-			all = m.AllReaders()
+			all = m.AllReaders(max(h.shard.replica.Clock().Now(), m.Clock()))
 		}
 	})
 	byName := map[string][]shard.Reader{}
@@ -222,9 +225,9 @@ func (p *unreadPart) forecasts() (first, urgent QueueForecast) {
 	u, client, of := p.unread, p.reader.Client, shard.QueueLimit(" of history "+p.cursor().Name)
 	limit := "max-bytes" + of
 	if u.ByDisk {
-		limit = "the disk space" + of
+		limit = historyDisk + of
 	}
-	if first = p.lag.forecast(client, limit, float64(quota.Free(u.MaxBytes, u.KeptBytes)), first); first.isUrgent() {
+	if first = p.lag.forecast(client, limit, float64(quota.Free(u.MaxBytes, u.KeptBytes)), first); first.isUrgent() || p.reader.Pins && u.ByDisk && first.Left < stopHorizon {
 		urgent = first
 	}
 	if u.MaxAgeMs == 0 {
@@ -247,7 +250,9 @@ func (f *forecast) addUnread(parts unreadParts, queues []shard.QueueLevel) {
 	for key, p := range parts {
 		if p.unread.Messages > 0 {
 			first, urgent := p.forecasts()
-			f.noteLeft(key.client, first.Left)
+			if f.noteLeft(key.client, first.Left); p.reader.Pins {
+				f.autoAway[key.client] = time.Duration(p.reader.AwayMs) * time.Millisecond
+			}
 			lengths[key.client], urgents[key.client] = lengths[key.client]+int(p.unread.Messages), earlier(urgents[key.client], urgent)
 		}
 	}

@@ -41,6 +41,7 @@ type Lead struct {
 	blockingMoved task.Signal     // runBlocking
 	budgetLow     task.Signal     // runBudget
 	diskBudgetLow task.Signal     // runRoom
+	pinsDue       task.Signal     // runPins
 	firstLoss     chan shard.Lost // runLossLog; the first loss since its last warning
 
 	historyGrew *task.Broadcast // wakes the requests that wait at the end of a history
@@ -78,6 +79,7 @@ func newLead(ctx context.Context, leads *Leads, g Replica, term uint64) *Lead {
 		blockingMoved: task.NewSignal(),
 		budgetLow:     task.NewSignal(),
 		diskBudgetLow: task.NewSignal(),
+		pinsDue:       task.NewSignal(),
 		firstLoss:     make(chan shard.Lost, 1),
 
 		historyGrew: task.NewBroadcast(),
@@ -97,7 +99,7 @@ func (l *Lead) start() {
 	for _, run := range []func(context.Context){
 		l.runFences, l.outboxes.runOutbox, l.runClock, l.dispatcher.runDispatch, l.reliever.runRelieve,
 		l.ownership.runEndFormerOwners, l.replayer.runReplays, l.announcer.runAnnounce, l.runBlocking, l.runLimits, l.runPurges,
-		l.runBudget, l.runRoom, l.refiller.runRefills, l.runForecast, l.runLossLog, l.runHistoryLossLog, l.runMissingLog, l.readers.run,
+		l.runBudget, l.runRoom, l.runPins, l.refiller.runRefills, l.runForecast, l.runLossLog, l.runHistoryLossLog, l.runMissingLog, l.readers.run,
 	} {
 		l.shard.tasks.Run(run)
 	}

@@ -34,6 +34,7 @@ func (l *Lead) runRoom(ctx context.Context) {
 		select {
 		case <-changed:
 		case <-l.diskBudgetLow:
+			l.pinsDue.Set()
 		case <-task.NextBeat(every):
 		case <-ctx.Done():
 		}
@@ -65,7 +66,9 @@ func (l *Lead) updateRoom(ctx context.Context, planner *room.Planner) (known, ag
 	if plan == nil {
 		return false, false
 	}
-	l.diskOutlook.Store(plan.Outlook)
+	if l.diskOutlook.Store(plan.Outlook); planner.IsTight() {
+		l.pinsDue.Set()
+	}
 	if !plan.IsDue || l.shard.commit(ctx, &shoalpb.Proposal{Room: plan.Room}) != nil { // the next round decides again
 		return true, false
 	}

@@ -3,6 +3,7 @@ package leader
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/shoalmq/shoal/cluster/shard"
@@ -44,7 +45,7 @@ func (l *Leads) Stopping(group uint32) []shard.StoppingQueue {
 // stopsPublishers reports whether a queue with the policy auto will have no room for a reason that it shares with others.
 func (f *forecast) stopsPublishers(q QueueForecast) bool {
 	_, isAuto := f.autoAway[q.Client]
-	return isAuto && (q.isOnDisk() || q.Limit == shard.LimitTotal)
+	return isAuto && (q.isOnDisk() || q.Limit == shard.LimitTotal || strings.HasPrefix(string(q.Limit), string(historyDisk)))
 }
 
 // describeStops fills Outlook.ComingStops.

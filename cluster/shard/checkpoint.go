@@ -77,6 +77,7 @@ func (m *machine) metaRow() []byte {
 		HistoryBudget:    m.histories.budget,
 		RemovedHistories: m.histories.removed,
 		Abandoned:        m.histories.abandoned,
+		HistoryPins:      m.pinRows(),
 	}
 	m.queues.RecordBudgets(row)
 	return statefile.Encode(row)

@@ -27,7 +27,7 @@ import (
 // message was acknowledged to the publisher long ago.
 func (m *machine) applyAppend(c *shoalpb.Append) *shoalpb.Answer {
 	if m.lacksRoom(c) {
-		m.queues.NoteRefusal()
+		m.queues.NoteRefusal(m.hasOverfullHistory())
 		return refuse(shoalpb.Code_CODE_NO_ROOM)
 	}
 	m.isFromNode = m.current.batch.Node != ""
@@ -42,7 +42,9 @@ func (m *machine) applyAppend(c *shoalpb.Append) *shoalpb.Answer {
 // applyLive applies a message that MatchVolatile has marked with Volatile.Joins.
 func (m *machine) applyLive(c *shoalpb.Live) {
 	if h := m.sessions.byClient[c.Client].history(); h != nil && !m.queues.IsFrozen() {
-		m.storeInHistory(h, c.Message)
+		if !m.dropAtShortHistory(h, c.Message, false) {
+			m.storeInHistory(h, c.Message)
+		}
 	} else if s := m.receiverOf(c); s != nil && !m.isPaused() {
 		m.deliverLive(s, c.Message)
 	} else if m.eff != nil {

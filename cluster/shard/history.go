@@ -18,7 +18,8 @@ import (
 // A history is a spool that only retention trims. It belongs to a reserved session, which nobody opens and whose
 // subscriptions bring the routes. cluster/internal/spool/DESIGN.md has the reasons.
 //
-// This file has the life of a history. history_retention.go trims it, and history_reader.go has the subscriptions
+// This file has the life of a history. history_retention.go trims it, history_pins.go keeps what is unread, and
+// history_reader.go has the subscriptions
 // that read one, which may be in any shard.
 
 // maxHistories bounds the histories of a shard, because every log entry looks at each.
@@ -33,6 +34,7 @@ type history struct {
 	state   *shoalpb.HistoryState // its definitions are immutable
 	spool   *spool.Spool
 	inflow  historyInflow
+	pin     historyPin
 }
 
 // historyTable has the histories of a shard, and its sessions that read any.
@@ -106,7 +108,7 @@ func (m *machine) createHistory(state *shoalpb.HistoryState) *history {
 }
 
 func (m *machine) addHistory(s *session, state *shoalpb.HistoryState, records *spool.Spool) *history {
-	h := &history{s, state, records, historyInflow{removedForSize: state.RemovedForSize}}
+	h := &history{session: s, state: state, spool: records, inflow: historyInflow{removedForSize: state.RemovedForSize}}
 	s.ensureExtra().history = h
 	m.histories.list = append(m.histories.list, h)
 	slices.SortFunc(m.histories.list, func(a, b *history) int { return strings.Compare(a.session.client, b.session.client) })
@@ -146,7 +148,7 @@ func (m *machine) storeInHistories(message *shoalpb.Message, copies []match) []m
 	}
 	return slices.DeleteFunc(copies, func(f match) bool {
 		h := f.session.history()
-		if h != nil {
+		if h != nil && !m.dropAtShortHistory(h, message, m.isEvent(&f, message)) {
 			m.storeInHistory(h, message)
 		}
 		return h != nil
@@ -188,11 +190,15 @@ func (m *machine) appendToHistory(h *history, r *spool.Record) {
 	if at, isOpen := h.spool.OpenSince(); isOpen && d.MaxAgeMs > 0 && r.At-at > d.MaxAgeMs/8 {
 		h.spool.Seal()
 	}
-	partBytes := min(cmp.Or(m.limits.PartBytes, backlog.DefaultPartBytes), d.MaxBytes/8, m.historyPartBytes())
+	partBytes := m.partBytesOf(h)
 	if h.spool.Append(r, min(m.queues.SpoolSizes().BlockBytes, partBytes)); h.spool.OpenBytes() >= partBytes {
 		h.spool.Seal()
 		m.notifyDiskUse()
 	}
+}
+
+func (m *machine) partBytesOf(h *history) uint64 {
+	return min(cmp.Or(m.limits.PartBytes, backlog.DefaultPartBytes), h.state.Definition.MaxBytes/8, m.historyPartBytes())
 }
 
 // interruptHistories must be called if the state may lack records that readers have got.

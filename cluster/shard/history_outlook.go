@@ -112,11 +112,7 @@ func (m *machine) HistoryOutlook(name string, nowUs uint64) *shoalpb.HistoryOutl
 		o.BytesPerHour = uint64(float64(h.spool.BytesSince(quota.Free(nowUs, span))) * hourUs / float64(span))
 	}
 	if parts := uint64(h.spool.Parts()); parts > 0 {
-		var all uint64
-		for _, other := range m.histories.list {
-			all += uint64(other.spool.Parts())
-		}
-		most := m.queues.SpoolSizes().MaxParts()
+		all, most := m.historyParts(), m.queues.SpoolSizes().MaxParts()
 		allowed := max(quota.Free(most, all-parts), most/uint64(len(m.histories.list))) // the largest history gives way
 		o.MemoryRoom = allowed * ((h.spool.Bytes() - h.spool.OpenBytes()) / parts)
 	}

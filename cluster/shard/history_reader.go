@@ -184,6 +184,10 @@ type Reader struct {
 	Messages, Bytes int
 	IsConnector     bool
 	Client          string
+	// Pins: a shortage stops the history's publishers rather than overtake it. AwayMs is how long its client has been offline. Only
+	// AllReaders sets them.
+	Pins   bool
+	AwayMs uint64
 }
 
 // Readers returns the readers of a client, if it is connected.
@@ -194,7 +198,7 @@ func (m *machine) Readers(client string) (list []Reader) {
 	}
 	messages, bytes, low := m.queues.ReaderRoom(m.handle(s))
 	for i, sub := range s.readers() {
-		list = append(list, Reader{sub, messages * boolToInt(low && s.hasTurn(i)), bytes, s.connector() != nil, client})
+		list = append(list, Reader{Subscription: sub, Messages: messages * boolToInt(low && s.hasTurn(i)), Bytes: bytes, IsConnector: s.connector() != nil, Client: client})
 	}
 	return list
 }

@@ -2,6 +2,7 @@ package shard
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/shoalmq/shoal/cluster/shard/body"
 	"github.com/shoalmq/shoal/cluster/shard/internal/backlog"
@@ -33,9 +34,9 @@ func (m *machine) applyHistoryBudget(c *shoalpb.HistoryBudget) {
 	}
 }
 
-// evictHistory removes the oldest parts that have so many bytes.
+// evictHistory removes the oldest parts that have so many bytes, as far as they are not pinned.
 func (m *machine) evictHistory(h *history, bytes uint64) {
-	for before := h.spool.Bytes(); !m.queues.IsFrozen() && h.spool.Len() > 0 && before-h.spool.Bytes() < bytes; {
+	for before := h.spool.Bytes(); !m.queues.IsFrozen() && h.mayEvict() && before-h.spool.Bytes() < bytes; {
 		m.removeForDisk(h)
 	}
 }
@@ -73,21 +74,40 @@ func (m *machine) trimHistories() {
 	for h := m.historyBeyondBudget(); h != nil; h = m.historyBeyondBudget() {
 		m.removeForDisk(h)
 	}
+	m.noteShortHistories()
 }
 
 // historyBeyondBudget returns the largest history if all together exceed their budget, or have more parts than memory
-// allows. Otherwise it returns nil.
+// allows. If that is pinned, it returns another large one. Otherwise it returns nil.
 func (m *machine) historyBeyondBudget() (largest *history) {
-	var bytes, parts uint64
+	var bytes uint64
 	for _, h := range m.histories.list {
-		if bytes, parts = bytes+h.spool.Bytes(), parts+uint64(h.spool.Parts()); largest == nil || h.spool.Bytes() > largest.spool.Bytes() {
+		if bytes += h.spool.Bytes(); largest == nil || h.spool.Bytes() > largest.spool.Bytes() {
 			largest = h
 		}
 	}
-	if budget := m.histories.budget; (budget == 0 || bytes <= budget) && parts <= m.queues.SpoolSizes().MaxParts() {
+	if budget := m.histories.budget; (budget == 0 || bytes <= budget) && m.historyParts() <= m.queues.SpoolSizes().MaxParts() {
 		return nil
 	}
-	return largest
+	if largest.mayEvict() {
+		return largest
+	}
+	if i := slices.IndexFunc(m.histories.list, func(h *history) bool { return h.mayEvict() && m.hasManyParts(h) }); i >= 0 {
+		return m.histories.list[i]
+	}
+	return nil
+}
+
+func (m *machine) historyParts() (parts uint64) {
+	for _, h := range m.histories.list {
+		parts += uint64(h.spool.Parts())
+	}
+	return parts
+}
+
+// hasManyParts reports whether h has more than an equal share of the parts that memory allows.
+func (m *machine) hasManyParts(h *history) bool {
+	return uint64(h.spool.Parts()) > m.queues.SpoolSizes().MaxParts()/uint64(len(m.histories.list))
 }
 
 // removeOldest removes the oldest part of h, and adds its records to count.
@@ -95,6 +115,7 @@ func (m *machine) removeOldest(h *history, count *uint64) {
 	m.touch(h.session)
 	gone := h.spool.RemoveFront()
 	*count += gone.To - gone.From
+	h.pin.readBytes -= min(h.pin.readBytes, gone.Bytes)
 	h.state.RemovedEnd, h.state.RemovedWallUs = gone.To, max(h.state.RemovedWallUs, gone.MaxWallUs)
 }
 

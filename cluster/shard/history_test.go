@@ -29,6 +29,9 @@ func TestRandomWithHistories(t *testing.T) {
 		if w.choose(5, "history budget") == 4 {
 			list = append(list, &shoalpb.Proposal{HistoryBudget: &shoalpb.HistoryBudget{Bytes: number("bytes", 1<<30, 500, 1)}})
 		}
+		if pins := r.m.NextPins(r.m.ReaderPins(0), true, 0); pins != nil && w.choose(2, "pins") == 1 {
+			list = append(list, &shoalpb.Proposal{HistoryPins: pins})
+		}
 		d := definition(w.one("history", "h", "i"), number("age", 0, 100, 3000), number("size", 1<<20, 800, 1), w.one("kept", "#", "a/#"), w.filter())
 		action := shoalpb.HistoryCommand_Action(number("action", 1, 1, 4, 4, 2, 3))
 		c := w.conns[len(w.conns)-1-w.choose(len(w.conns), "reader")]

@@ -12,13 +12,15 @@ import (
 // command depends on it.
 
 // AllReaders returns the readers of all sessions, connected or not, in no order. It does not say what room they have.
-func (m *machine) AllReaders() (list []Reader) {
+func (m *machine) AllReaders(now uint64) (list []Reader) {
 	for s := range m.histories.readers {
 		if !m.Owns(s.client) { // a transfer of slots has made a copy
 			continue
 		}
 		for _, sub := range s.readers() {
-			list = append(list, Reader{Subscription: sub, IsConnector: s.connector() != nil, Client: s.client})
+			list = append(list, Reader{
+				Subscription: sub, IsConnector: s.connector() != nil, Client: s.client, Pins: m.pinsHistory(s, sub), AwayMs: m.handle(s).AwayMs(now),
+			})
 		}
 	}
 	return list
@@ -75,15 +77,22 @@ func restBeyond(o spool.Outline, c *shoalpb.HistoryCursor) spool.Rest {
 	return o.Rest(min(*c.End, o.Until(c.UntilUs)))
 }
 
-// historyDiskRoom returns about how many bytes h may have before the disks shorten it. Larger histories pay first.
+// historyDiskRoom returns about how many bytes h may have before the disks shorten it, or stop the publishers of its unread part.
+// Larger histories pay first.
 func (m *machine) historyDiskRoom(h *history) uint64 {
 	if r := m.queues.Rooms(); r != nil {
+		most := h.spool.Bytes() + quota.Free(r.Full, m.queues.RoomUsed())
 		for _, q := range r.Queues {
-			if q.Client == h.session.client {
+			if q.Client == h.unreadName() {
 				return q.Bytes
+			} else if q.Client == h.session.client {
+				most = q.Bytes + h.unreadBytes()
 			}
 		}
-		return h.spool.Bytes() + quota.Free(r.Full, m.queues.RoomUsed())
+		if h.pin.row != nil { // its quota will leave a quarter to others
+			most -= most / 4
+		}
+		return most
 	}
 	u := m.HistoryUsage()
 	if u.Budget == 0 {

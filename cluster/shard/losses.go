@@ -3,6 +3,7 @@ package shard
 import (
 	"slices"
 
+	names "github.com/shoalmq/shoal/broker/history"
 	"github.com/shoalmq/shoal/cluster/internal/loss"
 	"github.com/shoalmq/shoal/cluster/shard/internal/backlog"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -69,6 +70,9 @@ func (m *machine) lose(client string, l backlog.Loss) {
 		s := m.sessions.byClient[client]
 		m.touch(s)
 		s.ensureExtra().dropped += l.Count
+	}
+	if name, isHistory := names.OfSession(client); isHistory {
+		client = names.Topic(name)
 	}
 	if l.IsOverflow() {
 		if cause = string(l.Limit); m.eff != nil {

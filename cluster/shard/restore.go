@@ -53,6 +53,7 @@ func (r *restorer) metaRow(_, v []byte) error {
 	m.lossHistory = row.Losses
 	m.spools.SetLastID(row.LastSpool)
 	m.histories.budget, m.histories.removed, m.histories.abandoned = row.HistoryBudget, row.RemovedHistories, row.Abandoned
+	r.historyPins = row.HistoryPins
 	r.bodies.SetLastSeq(row.BodySeq)
 	if row.Limits != nil {
 		m.applyLimits(row.Limits)
@@ -75,6 +76,8 @@ type restorer struct {
 	// pinned has the numbers of the bodies that apply will need in memory.
 	pinned map[uint64]bool
 	conns  []restoredConn
+	// historyPins wait for their histories.
+	historyPins []*shoalpb.HistoryPin
 }
 
 // restoredConn is a connection that owns a session, owned it, or bids for it.
@@ -127,6 +130,8 @@ func (r *restorer) restore(scan func(bucket string, fn func(k, v []byte) error) 
 	}
 	m.queues.ChargeTails()
 	m.queues.NoteRoomUsed()
+	m.restorePins(r.historyPins)
+	m.noteShortHistories()
 	return nil
 }
 

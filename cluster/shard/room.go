@@ -81,7 +81,9 @@ func (m *machine) Holdings(after string, now uint64, yield func(room.Holding)) (
 		}
 		place, cost = s.client, cost+holdingsScan/sessionScan
 		if h := s.history(); h != nil && h.spool.Len() > 0 {
-			yield(room.Holding{Client: s.client, IsHistory: true, Spool: h.spool.ID(), Records: h.spool.Bytes(), Stored: h.spool.Bytes(), Spare: 1})
+			for _, y := range h.holdings() {
+				yield(y)
+			}
 		} else if x := m.tailedOf(s); x.Len() > 0 && (len(s.readers()) == 0 || !x.IsReadAhead()) { // a copy must push nothing out
 			y, visited := m.queues.Holding(x)
 			y.Client, y.User, y.AwayMs, y.AgeMs = s.client, m.userOf(s, x.Role), x.AwayMs(now), x.OldestMs(now)
@@ -101,6 +103,11 @@ func (m *machine) userOf(s *session, role backlog.Role) uint64 {
 	} else if role != backlog.Connector {
 		return m.payerOf(s).User
 	}
+	return ownerOf(name)
+}
+
+// ownerOf returns the owner for a session that has a share of its own.
+func ownerOf(name string) uint64 {
 	h := fnv.New64a()
 	h.Write([]byte(name))
 	return h.Sum64()

@@ -92,6 +92,7 @@ func (m *machine) noteRoomMoved() {
 // Stops returns the stops at the time now. hasOtherUsers says that the cluster has more than one user.
 func (m *machine) Stops(hasOtherUsers bool, now uint64) (x Stops) {
 	list := stopList{m: m, named: map[namedFilter]bool{}, shares: map[string]bool{}}
+	list.stops, x.Queues = m.historyStops(now)
 	isOverfull := m.queues.IsOverfull()
 	for _, client := range slices.Sorted(maps.Keys(m.hints.stopping)) {
 		s := m.sessions.byClient[client]
@@ -191,10 +192,16 @@ func (l *stopList) isShareStopped(name string, isOwn bool) bool {
 
 // lacksRoom reports whether the shard must refuse a node's message: it is overfull, and a queue that would get the message is full.
 func (m *machine) lacksRoom(c *shoalpb.Append) bool {
-	if c.Message.Qos == 0 || c.HasCredit || m.current.batch.Node == "" || !m.queues.MayRefuse() {
+	if c.Message.Qos == 0 || c.HasCredit || m.current.batch.Node == "" || !m.queues.MayRefuse() && !m.hasOverfullHistory() {
 		return false
 	}
-	isFull := func(s *session) bool { return m.queues.Shortage(m.handle(s)) != "" }
+	isFull := func(s *session) bool {
+		if h := s.history(); h != nil {
+			limit, _ := m.shortageOf(h)
+			return limit != ""
+		}
+		return m.queues.Shortage(m.handle(s)) != ""
+	}
 	if len(c.Picks) > 0 && c.Picks[0].Only { // it was acknowledged before
 		return false
 	}

@@ -77,6 +77,29 @@ func (s *Spool) findPart(offset uint64) (int, bool) {
 	return i, i < len(s.sealed) && s.sealed[i].From <= offset
 }
 
+// SealedBefore returns where the sealed parts end that have no record from an offset on, and their bytes. Without any, end is
+// the start of the spool.
+func (s *Spool) SealedBefore(offset uint64) (end, bytes uint64) {
+	end = s.cursor
+	for _, p := range s.sealed {
+		if p.To > offset {
+			break
+		}
+		end, bytes = p.To, bytes+p.Bytes
+	}
+	return end, bytes
+}
+
+// Newest returns the start of the oldest sealed part from which on the spool has at most so many bytes, or else the end of the
+// sealed parts.
+func (s *Spool) Newest(bytes uint64) (offset uint64) {
+	offset, rest := s.cursor, s.bytes
+	for i := 0; i < len(s.sealed) && rest > bytes; i++ {
+		offset, rest = s.sealed[i].To, rest-s.sealed[i].Bytes
+	}
+	return offset
+}
+
 // Next returns the first sealed part or open block that has records from an offset on, and that is wanted.
 func (s *Spool) Next(offset uint64, wanted func(*Part) bool) (Part, bool) {
 	first, _ := s.findPart(offset)

@@ -34,6 +34,11 @@ func (h Handle) DropsOldest() bool { return h.evicts() || h.IsAuto() }
 // the queue accepts those that were in transit, beyond its own limits.
 func (q *Queue) Blocks() bool { return q.own().policy == shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK }
 
+// HoldsPublishers reports whether publishers wait or are refused in a shortage, so that the queue loses nothing.
+func (h Handle) HoldsPublishers() bool {
+	return h.IsAuto() || h.Blocks() || h.policy() == shoalpb.QueuePolicy_QUEUE_POLICY_REJECT
+}
+
 // keepsAll reports whether no shortage makes the queue drop or reject a message.
 func (st *Store) keepsAll(h Handle) bool {
 	return h.IsAuto() || h.Blocks() && st.rules.RefusesWholeMessages

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/shoalmq/shoal/cluster/internal/loss"
+	"github.com/shoalmq/shoal/cluster/internal/room"
 	"github.com/shoalmq/shoal/cluster/shard/quota"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -56,6 +57,20 @@ func (st *Store) mayLackDisk(h Handle) bool {
 	return (st.HasQuotas() || h.tail() != nil) && !hasReserve && (h.Bytes() >= smallQueueBytes || h.Len() >= st.guaranteedRoom())
 }
 
+// DiskShortage is Shortage for the unread part of a history, which has stored bytes. isOverfull says that it has far exceeded its
+// quota since the last Room, or that nothing is left of the shard's.
+func (st *Store) DiskShortage(name string, owner, stored uint64) (limit Limit, isOverfull bool) {
+	r := st.room.limits
+	if r == nil {
+		return "", false
+	}
+	most, ofShard := room.QuotaOf(r, name, owner, true), quota.Free(r.Limit, st.room.used)
+	if min(quota.Free(most, stored), ofShard) > st.blockingMargin() {
+		return "", false
+	}
+	return LimitDisk, ofShard == 0 || quota.Free(stored, most) >= st.tails.budget/8+inTransitBytes
+}
+
 func (st *Store) takesMemory(h Handle) bool { return h.tail() == nil || st.limits.QueuedCountsTails }
 
 // OwnShortage returns the shared limit of which the user of a queue has taken so much that it may send the queue no more, or "".
@@ -101,9 +116,9 @@ func (st *Store) MayRefuse() bool {
 	return st.rules.RefusesWholeMessages && (st.now.Clock < st.refusesUntil || st.IsOverfull())
 }
 
-// NoteRefusal records that the shard has refused a message.
-func (st *Store) NoteRefusal() {
-	if st.IsOverfull() {
+// NoteRefusal records that the shard has refused a message. isOverfull says that a history is.
+func (st *Store) NoteRefusal(isOverfull bool) {
+	if isOverfull || st.IsOverfull() {
 		st.file.Changed()
 		st.refusesUntil = st.now.Clock + refusalMs
 	}

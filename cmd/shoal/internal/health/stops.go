@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -83,7 +84,7 @@ func (q *Queue) presence() string {
 // freeingAction names the command that frees the publishers of the queues of p.
 func freeingAction(p *Problem, limit string) string {
 	room := "enlarge the smallest disk or raise " + diskLimit
-	if limit != diskLimit {
+	if limit != diskLimit && !strings.Contains(limit, " of history ") {
 		room = "raise memory-limit or " + totalLimit
 	}
 	switch first := p.Affected[0]; {

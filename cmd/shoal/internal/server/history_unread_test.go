@@ -117,11 +117,11 @@ func TestUnreadHistoryIsAQueue(t *testing.T) {
 	}{
 		"max-bytes":      {3, "--shards=3", "--max-bytes=1MiB"},
 		"max-age":        {1, "--shards=2", "--max-age=4m"},
-		"the disk space": {1, smallBudgetFlag, "--max-bytes=1GiB"},
+		"the disk space": {1, smallBudgetFlag + " --queue-overflow=drop-oldest", "--max-bytes=1GiB"},
 	} {
 		t.Run(limit, func(t *testing.T) {
 			worldtest.Run(t, func(t *testing.T) {
-				p := startAll(newCluster(t, c.nodes, c.flag))[0]
+				p := startAll(newCluster(t, c.nodes, strings.Fields(c.flag)...))[0]
 				expectOutput(t, p, "", "history", "add", "h", "--topic=t/#", c.history)
 				leaveSubscribed(p, "app", wholeHistory)
 				m := noisyMeter(p, "t/a")

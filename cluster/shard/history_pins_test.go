@@ -1,0 +1,66 @@
+package shard
+
+import (
+	"testing"
+
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// pinnedFixture has the history h, of which the client app has read the first 100 messages of 200.
+func pinnedFixture(t *testing.T, maxBytes uint64) historyFixture {
+	f := newHistoryFixture(t, definition("h", 0, maxBytes, "#"))
+	c := f.connect("app", &shoalpb.QueueLimits{Policy: shoalpb.QueuePolicy_QUEUE_POLICY_AUTO})
+	f.follow(c, readerOf("h", "#"))
+	f.publish("t", 100)
+	f.replay(c)
+	f.leave(c)
+	f.publish("t", 100)
+	f.propose(&shoalpb.Proposal{HistoryPins: f.m.NextPins(f.m.ReaderPins(0), true, 0)})
+	return f
+}
+
+func (f historyFixture) setRoom(unreadQuota, evicted uint64) {
+	h := f.m.findHistory("h")
+	f.propose(&shoalpb.Proposal{Room: &shoalpb.Room{
+		Capacity: 1 << 20, Limit: 1 << 20, Full: 1 << 20, Queues: []*shoalpb.QueueBytes{{Client: h.unreadName(), Bytes: unreadQuota}},
+		Evictions: []*shoalpb.QueueBytes{{Client: h.session.client, Bytes: evicted}},
+	}})
+}
+
+func (f historyFixture) stops() []*shoalpb.Stop { return f.m.Stops(false, f.m.Clock()).List }
+
+// TestNoEvictionPassesAPin: also after a restart, and while the shard of the reader does not answer.
+func TestNoEvictionPassesAPin(t *testing.T) {
+	f := pinnedFixture(t, 1<<20)
+	f.restart()
+	if next := f.m.NextPins(nil, false, 0); next != nil {
+		t.Errorf("without the answer of the reader's shard: %v", next)
+	}
+	f.setRoom(1<<20, 1<<30)
+	if h := f.info("h"); h.First > 100 || h.First < 90 || len(f.stops()) > 0 {
+		t.Errorf("the history begins at %d, and has the stops %v", h.First, f.stops())
+	}
+	f.propose(&shoalpb.Proposal{HistoryPins: f.m.NextPins(nil, true, 0)})
+	if f.setRoom(1<<20, 1<<30); f.info("h").Messages > 0 {
+		t.Errorf("without readers: %v", f.info("h"))
+	}
+}
+
+// TestHistoryAtItsQuota: it stops its publishers, and refuses what passes in excess. Its own limit removes unread messages instead.
+func TestHistoryAtItsQuota(t *testing.T) {
+	f := pinnedFixture(t, 1<<20)
+	f.setRoom(1, 0)
+	if stops := f.stops(); len(stops) != 1 || stops[0].Client != "app" || stops[0].Filters[0] != "#" || f.publish("t", 10) > 0 {
+		t.Errorf("the stops are %v, or messages in transit are refused", stops)
+	}
+	f.propose(&shoalpb.Proposal{Room: &shoalpb.Room{Capacity: 1 << 20}})
+	if refused := f.publish("t", 10); refused != 10 || f.info("h").Messages != 210 {
+		t.Errorf("on a full disk, %d messages are refused: %v", refused, f.info("h"))
+	}
+
+	f = pinnedFixture(t, 1000)
+	f.setRoom(1, 0)
+	if f.publish("t", 10); f.info("h").First <= 100 || len(f.stops()) > 0 {
+		t.Errorf("at max-bytes: %v, with the stops %v", f.info("h"), f.stops())
+	}
+}
