@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"testing"
 	"time"
 
 	"github.com/shoalmq/shoal/broker/packet"
@@ -273,4 +274,35 @@ func (b *plainBroker) mayEndAtFence(x *wire, since time.Time) (may bool) {
 		may = may || retainedQoS2Closes.If(hasRetained && hasQoS2)
 	})
 	return may
+}
+
+// TestRepeatBeforePubrelIsNoDelivery: a client passes a message of QoS 2 to its application only once until it gets PUBREL
+// ([MQTT-4.3.3-10]). So a repeat before that cannot end behind a later message, and one after it does.
+func TestRepeatBeforePubrelIsNoDelivery(t *testing.T) {
+	for isReleased, want := range map[bool]int{false: 0, true: 1} {
+		b := newPlainBroker(&world{})
+		connect := func(client string) *wire {
+			x := b.newWire(nil, false, 0)
+			x.Sent(&packet.Connect{ClientID: client})
+			x.Received(&packet.Connack{SessionPresent: true})
+			return x
+		}
+		run := &packet.Publish{Topic: []byte("t"), Payload: []byte("run"), QoS: packet.QoS2, PacketID: 1}
+		stop := &packet.Publish{Topic: []byte("t"), Payload: []byte("stop"), QoS: packet.QoS1, PacketID: 2}
+		controller, device := connect("controller"), connect("device")
+		controller.Sent(run)
+		controller.Sent(stop)
+		device.Received(run)
+		device.Sent(&packet.Ack{Type: packet.TypePubrec, PacketID: 1})
+		device.Received(stop)
+		device.Sent(&packet.Ack{Type: packet.TypePuback, PacketID: 2})
+		if isReleased {
+			device.Received(&packet.Ack{Type: packet.TypePubrel, PacketID: 1})
+		}
+		run.Dup = true
+		connect("device").Received(run)
+		if found := b.judgeEndings(b.sessions["device"]); len(found) != want {
+			t.Errorf("after PUBREL %t: the checker finds %v, want %d", isReleased, found, want)
+		}
+	}
 }

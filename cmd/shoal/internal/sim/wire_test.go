@@ -107,8 +107,10 @@ type plainSession struct {
 
 // receipt says how often a session has got a message, and when it sent the last answer to it; zero while one is due.
 type receipt struct {
-	copies   int
-	finished time.Time
+	// awaitsPubrel: the client has answered with PUBREC, and keeps a repeat from its application.
+	awaitsPubrel bool
+	copies       int
+	finished     time.Time
 }
 
 type subscription struct {
@@ -235,7 +237,10 @@ func (x *wire) noteAnswer(p *packet.Ack) {
 		if !slices.ContainsFunc(x.untaken, func(e exchange) bool { return e.id == p.PacketID }) {
 			x.untaken = append(x.untaken, exchange{id: p.PacketID})
 		}
-	case p.Type != packet.TypePubrec && x.session.byID[p.PacketID] != nil:
+	case x.session.byID[p.PacketID] == nil:
+	case p.Type == packet.TypePubrec:
+		x.session.byID[p.PacketID].awaitsPubrel = !p.Code.Failed()
+	default:
 		x.session.byID[p.PacketID].finished = time.Now()
 	}
 }
@@ -274,6 +279,9 @@ func (x *wire) Received(p packet.Packet) {
 	case *packet.Ack:
 		if p.Type == packet.TypePuback || p.Type == packet.TypePubcomp || p.Type == packet.TypePubrec && p.Code.Failed() {
 			x.finish(p.PacketID)
+		}
+		if p.Type == packet.TypePubrel && x.session != nil && x.session.byID[p.PacketID] != nil {
+			x.session.byID[p.PacketID].awaitsPubrel = false
 		}
 		if m := x.published[p.PacketID]; m != nil && (p.Type == packet.TypePuback || p.Type == packet.TypePubrec) {
 			if delete(x.published, p.PacketID); !p.Code.Failed() {
@@ -348,8 +356,10 @@ func (s *plainSession) take(m *word, p *packet.Publish) {
 	if e.newest == nil || m.number > e.newest.number {
 		e.newest, e.newestQoS, e.newestAt = m, p.QoS, time.Now()
 	}
-	e.last, e.at, e.isRetained, e.isRedeliver = m, time.Now(), p.Retain, p.Dup
-	s.got[m], s.last[m.topic] = true, m
+	if r := s.receipts[m]; r == nil || !r.awaitsPubrel || p.QoS != packet.QoS2 || s.byID[p.PacketID] != r {
+		e.last, e.at, e.isRetained, e.isRedeliver = m, time.Now(), p.Retain, p.Dup
+		s.got[m], s.last[m.topic] = true, m
+	}
 	if p.QoS > packet.QoS0 {
 		r := cmp.Or(s.receipts[m], &receipt{})
 		s.receipts[m], s.byID[p.PacketID], r.copies, r.finished = r, r, r.copies+1, time.Time{}
