@@ -680,9 +680,12 @@ type HistoryPin struct {
 	SinceUs uint64 `protobuf:"fixed64,4,opt,name=since_us,json=sinceUs,proto3" json:"since_us,omitempty"`
 	// client has the reader that is furthest behind. It had been offline for away_ms, 0 if it was connected, when the clock of the
 	// history's shard showed at_ms.
-	Client        string `protobuf:"bytes,5,opt,name=client,proto3" json:"client,omitempty"`
-	AwayMs        uint64 `protobuf:"varint,6,opt,name=away_ms,json=awayMs,proto3" json:"away_ms,omitempty"`
-	AtMs          uint64 `protobuf:"varint,7,opt,name=at_ms,json=atMs,proto3" json:"at_ms,omitempty"`
+	Client string `protobuf:"bytes,5,opt,name=client,proto3" json:"client,omitempty"`
+	AwayMs uint64 `protobuf:"varint,6,opt,name=away_ms,json=awayMs,proto3" json:"away_ms,omitempty"`
+	AtMs   uint64 `protobuf:"varint,7,opt,name=at_ms,json=atMs,proto3" json:"at_ms,omitempty"`
+	// payer is that of the client's session. filters are those of its readers, unless it has other subscriptions too.
+	Payer         uint64   `protobuf:"fixed64,8,opt,name=payer,proto3" json:"payer,omitempty"`
+	Filters       []string `protobuf:"bytes,9,rep,name=filters,proto3" json:"filters,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -764,6 +767,20 @@ func (x *HistoryPin) GetAtMs() uint64 {
 		return x.AtMs
 	}
 	return 0
+}
+
+func (x *HistoryPin) GetPayer() uint64 {
+	if x != nil {
+		return x.Payer
+	}
+	return 0
+}
+
+func (x *HistoryPin) GetFilters() []string {
+	if x != nil {
+		return x.Filters
+	}
+	return nil
 }
 
 // HistoryPage queues messages of a history for a durable session, and moves the cursor of its
@@ -1901,7 +1918,7 @@ const file_history_proto_rawDesc = "" +
 	"\rHistoryBudget\x12\x14\n" +
 	"\x05bytes\x18\x01 \x01(\x04R\x05bytes\"7\n" +
 	"\vHistoryPins\x12(\n" +
-	"\x04pins\x18\x01 \x03(\v2\x14.shoal.v1.HistoryPinR\x04pins\"\xa9\x01\n" +
+	"\x04pins\x18\x01 \x03(\v2\x14.shoal.v1.HistoryPinR\x04pins\"\xd9\x01\n" +
 	"\n" +
 	"HistoryPin\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
@@ -1910,7 +1927,9 @@ const file_history_proto_rawDesc = "" +
 	"\bsince_us\x18\x04 \x01(\x06R\asinceUs\x12\x16\n" +
 	"\x06client\x18\x05 \x01(\tR\x06client\x12\x17\n" +
 	"\aaway_ms\x18\x06 \x01(\x04R\x06awayMs\x12\x13\n" +
-	"\x05at_ms\x18\a \x01(\x04R\x04atMs\"\xf8\x01\n" +
+	"\x05at_ms\x18\a \x01(\x04R\x04atMs\x12\x14\n" +
+	"\x05payer\x18\b \x01(\x06R\x05payer\x12\x18\n" +
+	"\afilters\x18\t \x03(\tR\afilters\"\xf8\x01\n" +
 	"\vHistoryPage\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x16\n" +
 	"\x06filter\x18\x02 \x01(\tR\x06filter\x12+\n" +

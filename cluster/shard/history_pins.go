@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 
+	"google.golang.org/protobuf/proto"
+
 	names "github.com/shoalmq/shoal/broker/history"
 	"github.com/shoalmq/shoal/cluster/internal/loss"
 	"github.com/shoalmq/shoal/cluster/internal/room"
@@ -60,9 +62,8 @@ func (m *machine) applyHistoryPins(c *shoalpb.HistoryPins) {
 	for _, h := range m.histories.list {
 		h.pin.row, h.pin.readBytes = nil, 0
 		if i := slices.IndexFunc(c.Pins, func(p *shoalpb.HistoryPin) bool { return p.Name == h.state.Definition.Name && p.Id == h.state.Id }); i >= 0 {
-			p := c.Pins[i]
-			h.pin.row = &shoalpb.HistoryPin{Name: p.Name, Id: p.Id, Client: p.Client, AwayMs: p.AwayMs, AtMs: p.AtMs}
-			h.pin.row.Offset, h.pin.readBytes = h.spool.SealedBefore(p.Offset)
+			h.pin.row = proto.CloneOf(c.Pins[i])
+			h.pin.row.Offset, h.pin.readBytes = h.spool.SealedBefore(h.pin.row.Offset)
 		}
 	}
 }
@@ -112,7 +113,15 @@ func (m *machine) ReaderPins(now uint64) (list []*shoalpb.HistoryPin) {
 				byKey[key{c.Name, c.Id}], list = p, append(list, p)
 			}
 			if p.SinceUs = min(p.SinceUs, c.SinceUs); cmp.Or(cmp.Compare(c.Offset, p.Offset), cmp.Compare(s.client, p.Client)) <= 0 {
-				p.Offset, p.Client, p.AwayMs = c.Offset, s.client, m.handle(s).AwayMs(now)
+				p.Offset, p.Client = c.Offset, s.client
+			}
+		}
+	}
+	for _, p := range list {
+		s := m.sessions.byClient[p.Client]
+		if p.AwayMs, p.Payer = m.handle(s).AwayMs(now), m.payerOf(s).User; len(s.subs) == 0 {
+			for _, sub := range s.readers() {
+				p.Filters = append(p.Filters, sub.Filter)
 			}
 		}
 	}
@@ -154,7 +163,8 @@ func awayMs(p *shoalpb.HistoryPin, now uint64) uint64 {
 func isSameReader(p, q *shoalpb.HistoryPin, now uint64) bool {
 	const tolerance = 60_000
 	a, b := awayMs(p, now), awayMs(q, now)
-	return p.Client == q.Client && (a == 0) == (b == 0) && max(a, b)-min(a, b) < tolerance
+	return p.Client == q.Client && p.Payer == q.Payer && slices.Equal(p.Filters, q.Filters) &&
+		(a == 0) == (b == 0) && max(a, b)-min(a, b) < tolerance
 }
 
 // lowestPin returns the pin that h needs for readers, or nil.
@@ -169,7 +179,8 @@ func (m *machine) lowestPin(h *history, readers []*shoalpb.HistoryPin, now uint6
 		}
 		step, _ := m.SeekHistory(&shoalpb.HistoryCursor{Name: r.Name, Id: r.Id, Offset: r.Offset, SinceUs: r.SinceUs})
 		if p == nil || step.Cursor.Offset < p.Offset {
-			p = &shoalpb.HistoryPin{Name: r.Name, Id: h.state.Id, Offset: step.Cursor.Offset, Client: r.Client, AwayMs: r.AwayMs, AtMs: now}
+			p = proto.CloneOf(r)
+			p.Id, p.Offset, p.SinceUs, p.AtMs = h.state.Id, step.Cursor.Offset, 0, now
 		}
 	}
 	if p == nil {
@@ -226,7 +237,9 @@ func (m *machine) historyStops(now uint64) (list []*shoalpb.Stop, queues []Stopp
 			p := h.pin.row
 			list = append(list, &shoalpb.Stop{Client: p.Client, Filters: h.state.Definition.Filters, Limit: string(limit), IsRead: p.AwayMs == 0 && !isOverfull})
 			unread := names.Count(h.state, max(p.Offset, h.spool.Cursor()), h.spool.End())
-			queues = append(queues, StoppingQueue{Client: p.Client, Limit: QueueLimit(limit), Messages: int(unread), AwayMs: awayMs(p, now)})
+			queues = append(queues, StoppingQueue{
+				Client: p.Client, Limit: QueueLimit(limit), Payer: p.Payer, Filters: p.Filters, Messages: int(unread), AwayMs: awayMs(p, now),
+			})
 		}
 	}
 	return list, queues

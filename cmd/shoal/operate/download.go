@@ -162,8 +162,9 @@ func withoutPath(err error) error {
 func (a *api) download(ctx context.Context, name string, out io.Writer) (*backup.Contents, error) {
 	const path = "/api/v1/backup"
 	with, _ := a.cmd.Flags().GetBool("histories")
-	resp, err := a.getWithRetries(ctx, "take a backup", fmt.Sprint(path, "?histories=", with)) // the default of older nodes is false
-	if cli.ExitCode(err) == cli.ExitUsage {                                                    // a node that knows no histories refuses the parameter
+	// Older nodes have another default, and the oldest refuse the parameter.
+	resp, err := a.getWithRetries(ctx, "take a backup", fmt.Sprint(path, "?histories=", with))
+	if cli.ExitCode(err) == cli.ExitUsage {
 		resp, err = a.getWithRetries(ctx, "take a backup", path)
 	}
 	if err != nil {

@@ -2,6 +2,7 @@ package server_test
 
 import (
 	"fmt"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
 )
 
 // overflowing is how many readings of a noisyMeter take twice the disk of startSmallHistory.
@@ -154,4 +156,29 @@ func TestReaderOfThePastStopsNobodyAtOnce(t *testing.T) {
 			t.Errorf("%d more readings are acknowledged: %+v", acknowledged-overflowing, s)
 		}
 	})
+}
+
+// TestReaderThatCannotReturnStopsNobody: the history gives way once its user or its rule is removed, and not before.
+func TestReaderThatCannotReturnStopsNobody(t *testing.T) {
+	skipIfShort(t)
+	const acl = "user backend\ntopic write #\n"
+	for file, text := range map[string]string{"users": servertest.UsersFile("backend"), "acl": acl} {
+		t.Run(file, func(t *testing.T) {
+			worldtest.Run(t, func(t *testing.T) {
+				p := startWithUsers(t, acl+"user device\ntopic read t/#\ntopic read $history/h/#\n", "--shards=3", littleDisk)
+				expectOutput(t, p, "", "history", "add", "h", "--topic=t/#", "--max-age=30d")
+				listenTo(p, wholeHistory, 1, append(persistent("app"), servertest.LoginAs("device"))...).Disconnect()
+				backEnd := newGateway(p, packet.V5, "t/a", servertest.LoginAs("backend"))
+				backEnd.fill(t, 5000)
+				time.Sleep(untilCheckpoint) // the quota rises a little when the first files are written
+				backEnd.fill(t, 500)
+				time.Sleep(10 * time.Second)
+				expectTexts(t, findProblem(t, p, "publishers_stopped").Summary, `"app"`)
+
+				servertest.WriteFiles(t, filepath.Dir(p.Config.ACLFile), map[string]string{file: text})
+				p.Reload()
+				newGateway(p, packet.V311, "t/a", servertest.LoginAs("backend")).expectAll(t, 5000)
+			})
+		})
+	}
 }
