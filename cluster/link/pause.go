@@ -71,6 +71,11 @@ func (p *Process) followTransfer() {
 // pause is unsettled until all its targets have answered.
 func (p *Process) isPauseReached() bool {
 	p.pause.busy = slices.DeleteFunc(p.pause.busy, (*Link).isPaused)
+	for _, l := range p.pause.busy {
+		if l.hasRefused() { // that may last for hours, and its targets move. The client sends the message again
+			l.timedOut()
+		}
+	}
 	return len(p.pause.busy) == 0 && p.operatorLinks.arePaused() && p.HasPaused()
 }
 

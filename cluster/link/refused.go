@@ -53,6 +53,12 @@ func (l *Link) keepRefused(f *fanout, m *shoalpb.Message, target *directory.Shar
 	l.proc.resumer.add(l)
 }
 
+func (l *Link) hasRefused() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.pub != nil && len(l.pub.refused) > 0
+}
+
 // resumeRefused reports whether the link has refused parts. Then it goes on with the first of them. Only the resumer calls it.
 func (l *Link) resumeRefused() bool {
 	l.mu.Lock()

@@ -85,3 +85,24 @@ func TestCloseGivesUpRefusedMessages(t *testing.T) {
 		x.expect("the later message does not overtake", "close 1 drained")
 	})
 }
+
+func TestRefusedMessageHoldsUpNoTransfer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := newRig(t)
+		c, l, _ := refusedRetained(x, "retain t1", "1")
+		x.expect("repeat", "retain t1")
+		x.answer(retainFull())
+		synctest.Wait()
+		x.got(c, "still full", "held true")
+		x.Pause()
+		x.pause.busy = x.clients.all()
+		x.isPauseReached()
+		x.got(c, "slots are to move", "lost: "+session.ErrUnavailable.Error())
+		l.Close(session.CloseRequest{})
+		time.Sleep(spaceRetryInterval)
+		synctest.Wait()
+		if !x.isPauseReached() {
+			t.Error("the pause is not reached")
+		}
+	})
+}

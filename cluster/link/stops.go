@@ -106,7 +106,7 @@ func (l *Link) checkStops(p *publish, targets []directory.ShardTarget) error {
 	}
 	x := stops.Publish{Message: p.m, Payer: l.payer, HasCredit: p.hasCredit, TakesOutbox: p.received}
 	stop := table.Find(x, targets)
-	if stop != nil && !p.hasCredit && l.durable != nil && table[l.shard()].Names(l.client) {
+	if stop != nil && !p.hasCredit && l.durable != nil && table.Names(l.client) {
 		x.HasCredit = true
 		if firm := table.Find(x, targets); firm != nil {
 			stop = firm

@@ -66,8 +66,15 @@ func NewList(s *shoalpb.Slowdown) *List {
 	return l
 }
 
-// Names reports whether the queue of a client is full. l may be nil.
-func (l *List) Names(client string) bool { return l != nil && l.clients[client] }
+// Names reports whether the queue of a client is full, or a history that it has not read, which may be in any shard.
+func (t Table) Names(client string) bool {
+	for _, l := range t {
+		if l.clients[client] {
+			return true
+		}
+	}
+	return false
+}
 
 // Publish is a message of QoS 1 or 2 with what decides about its stops.
 type Publish struct {
