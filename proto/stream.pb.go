@@ -42,7 +42,7 @@ const (
 	// publishers are stopped: see Stop.
 	QueuePolicy_QUEUE_POLICY_AUTO QueuePolicy = 5
 	// Of format 19: QUEUE_POLICY_DROP_OLDEST for a queue that was full when its shard got
-	// ShardLimits.auto_policy. Only shards set it, and the next Open replaces it.
+	// ShardLimits.auto_policy, or that nobody can empty. The next Open replaces it.
 	QueuePolicy_QUEUE_POLICY_INHERITED QueuePolicy = 6
 )
 

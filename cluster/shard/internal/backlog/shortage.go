@@ -138,6 +138,9 @@ func (st *Store) dropUnstoppable(h Handle, e Entry) (dropped bool) {
 		limit = st.Shortage(h)
 	}
 	if limit != "" {
+		if reason == loss.Denied { // the counters take every denied message for one that was in a queue
+			st.changes.Enqueued++
+		}
 		st.lose(h, Loss{Reason: reason, Count: 1, Limit: limit, Message: e.Message})
 	}
 	return limit != ""
