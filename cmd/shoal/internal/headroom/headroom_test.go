@@ -49,7 +49,14 @@ func run(t *testing.T, live int) {
 	time.Sleep(turns.UntilNext(time.Now(), interval, alone) + interval/2)
 }
 
+// untilCollected is an amount for allocate. No fixed one will do: a slow collection counts all that is allocated during it as
+// alive, and so puts off the next.
+const untilCollected = -1
+
 func allocate(bytes int) {
+	for cycles := readHeap().cycles; bytes == untilCollected && readHeap().cycles == cycles; {
+		runtime.KeepAlive(make([]byte, mib))
+	}
 	for range bytes / mib {
 		runtime.KeepAlive(make([]byte, mib))
 	}
@@ -73,7 +80,7 @@ func TestCalmNodeCollectsEarly(t *testing.T) {
 			{"little garbage", mib, 8, 0},
 			{"enough", 16 * mib, 1, 1},
 			{"enough for each turn", 20 * mib, 6, 3},
-			{"so much that the runtime collects", 512 * mib, 3, 0},
+			{"so much that the runtime collects", untilCollected, 3, 0},
 		} {
 			before := metric("/gc/cycles/forced:gc-cycles")
 			for range step.turns {
