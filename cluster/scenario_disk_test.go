@@ -116,7 +116,12 @@ func testScenarioNoSpace(t *testing.T, size int) {
 			t.Errorf("a new subscription: %v", err)
 		}
 		held := make(chan bool, 4)
-		mqtt3 := c.node("n1").openWith(t, session.OpenRequest{Client: "mqtt3", CleanStart: true, Held: func(h bool) { held <- h }}, nil)
+		mqtt3 := c.node("n1").openWith(t, session.OpenRequest{Client: "mqtt3", CleanStart: true, Holder: holder(func(shortage error) {
+			select {
+			case held <- shortage != nil:
+			default: // it is told each second
+			}
+		})}, nil)
 		first, second := mqtt3.publishing("a", 1, "held"), mqtt3.publishing("live", 1, "behind")
 		if !wait(t, "the connection is told that it is held", held) {
 			t.Error("it was told that it is not")
@@ -188,7 +193,7 @@ func TestScenarioCloseWithoutSpace(t *testing.T) {
 			}
 			return nil
 		})
-		pub := c.node("n1").openWith(t, session.OpenRequest{Client: "pub", CleanStart: true, ExpirySeconds: 1000, Held: func(bool) {}}, nil)
+		pub := c.node("n1").openWith(t, session.OpenRequest{Client: "pub", CleanStart: true, ExpirySeconds: 1000, Holder: holder(func(error) {})}, nil)
 		pub.publishing("a", 1, "given up")
 		pub.link.Close(session.CloseRequest{})
 		eventually(t, "the connection drains", func() error {
@@ -268,3 +273,9 @@ func TestLow(t *testing.T) {
 		}
 	}
 }
+
+// holder stands for a connection with MQTT 3.
+type holder func(shortage error)
+
+func (h holder) Held(shortage error) { h(shortage) }
+func (holder) UnreadAcks() int       { return 0 }

@@ -20,6 +20,8 @@ import (
 const (
 	smallBudget     = 2 << 20
 	smallBudgetFlag = "--max-backlog-bytes=2MiB"
+	// dropOldest is for tests of who loses messages.
+	dropOldest = "--queue-overflow=drop-oldest"
 )
 
 func noisyMeter(p *node, topic string) *meter {
@@ -179,7 +181,7 @@ func TestTimeLeftComesTrue(t *testing.T) {
 func TestLimitsThatAreSetCountTails(t *testing.T) {
 	for _, flag := range []string{"--max-queued-messages=300", "--max-queued-bytes=300KiB", "--max-total-queued-messages=300"} {
 		worldtest.Run(t, func(t *testing.T) {
-			p := servertest.StartTiny(t, 1, "--shards=1", flag).Process(0)
+			p := servertest.StartTiny(t, 1, "--shards=1", dropOldest, flag).Process(0)
 			leaveSubscribed(p, "app", "t")
 			newMeter(p, "t", 1024).publish(500)
 			time.Sleep(time.Second)

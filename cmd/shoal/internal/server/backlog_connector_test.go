@@ -105,7 +105,7 @@ func setAsideNumbers(p *node) map[int]uint64 {
 // TestSetAsideMessagesHaveAShare: a forgotten session has taken all the room.
 func TestSetAsideMessagesHaveAShare(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
-		p := new(pickyTable).startNode(t, "--max-backlog-bytes=512KiB")
+		p := new(pickyTable).startNode(t, "--max-backlog-bytes=512KiB", dropOldest)
 		leaveSubscribed(p, "forgotten", "t")
 		noisyMeter(p, "t").publishSlowly(300, 300)
 		newMeter(p, "bad/a", 8).publishSlowly(200, 100)

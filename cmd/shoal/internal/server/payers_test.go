@@ -70,7 +70,8 @@ func TestNobodyFillsUp(t *testing.T) {
 		other, _ := connect(there, packet.V5, "other")
 		expect("a topic of another address", retain(other, "other", "x"), packet.CodeSuccess)
 		old, _ := connect(here, packet.V311, "greedy")
-		expect("MQTT 3 has no word for it", retain(old, "greedy/more", "x"), packet.CodeSuccess)
+		old.Write(&packet.Publish{Topic: []byte("greedy/more"), Payload: []byte("x"), QoS: packet.QoS1, PacketID: 1, Retain: true})
+		old.ExpectNothing() // MQTT 3 has no word for it, and waits
 		eventually(t, "the client's name in the log", func() bool { return strings.Contains(p.Log.String(), "client=greedy") })
 	})
 }

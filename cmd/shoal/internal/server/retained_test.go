@@ -46,7 +46,9 @@ func TestRetainedBounds(t *testing.T) {
 		retain(c, "c", 10, full)
 		old := p.Dial(packet.V311)
 		old.Connect(mqtttest.ID("old"))
-		retain(old, "c", 10, packet.CodeSuccess)
+		old.Write(&packet.Publish{Topic: []byte("c"), Payload: []byte("x"), QoS: packet.QoS1, PacketID: 1, Retain: true})
+		old.ExpectNothing()
+		old.Disconnect()
 		retain(c, "b", 700, packet.CodeSuccess) // in its place
 		expect(c, "a b")
 		retain(c, "a", 0, packet.CodeSuccess)

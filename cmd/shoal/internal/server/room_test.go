@@ -153,7 +153,7 @@ func TestEarlyDeletionsAreLogged(t *testing.T) {
 // TestSessionsBringNoRoom: the user's sessions are in all shards, and the application in one.
 func TestSessionsBringNoRoom(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
-		c := newCluster(t, 1, smallBudgetFlag, "--shards=3").Start()
+		c := newCluster(t, 1, smallBudgetFlag, dropOldest, "--shards=3").Start()
 		p := c.Process(0)
 		leaveSubscribed(p, "app", "t")
 		for i := range 9 {
@@ -180,7 +180,7 @@ func TestShortQueuesTakeRoom(t *testing.T) {
 	const devices, chunks, size = 100, 11, 6500
 	for _, users := range []int{1, devices} {
 		worldtest.Run(t, func(t *testing.T) {
-			c := newCluster(t, 1, smallBudgetFlag, "--shards=3").Start()
+			c := newCluster(t, 1, smallBudgetFlag, dropOldest, "--shards=3").Start()
 			p := c.Process(0)
 			m := noisyMeter(p, "")
 			for i := range devices {
@@ -288,7 +288,7 @@ func TestVisitorPaysForItself(t *testing.T) {
 // TestExpiredMessagesPayFirst: although their queue is the shorter one.
 func TestExpiredMessagesPayFirst(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
-		c := newCluster(t, 1, smallBudgetFlag, "--shards=3").Start()
+		c := newCluster(t, 1, smallBudgetFlag, dropOldest, "--shards=3").Start()
 		p := c.Process(0)
 		leaveAt(t, c, 9, "device", "d")
 		leaveSubscribed(p, "app", "t")

@@ -28,10 +28,11 @@ const (
 // gateway publishes numbered messages with a window, and notes the answers. Its goroutine ends with its connection.
 type gateway struct {
 	*mqtttest.Client
-	qos          packet.QoS
-	retain       bool
-	size, window int
-	topic        func(number int) string
+	qos           packet.QoS
+	retain        bool
+	size, window  int
+	expirySeconds uint32
+	topic         func(number int) string
 
 	mu            sync.Mutex
 	next, end     int
@@ -98,7 +99,10 @@ func (g *gateway) fillWindow() (out []packet.Packet) {
 		copy(payload, strconv.Itoa(g.next)+" ")
 		id := uint16(g.next%60_000 + 1)
 		g.open[id] = g.next
-		out = append(out, &packet.Publish{Topic: []byte(g.topic(g.next)), Payload: payload, QoS: g.qos, Retain: g.retain, PacketID: id})
+		out = append(out, &packet.Publish{
+			Topic: []byte(g.topic(g.next)), Payload: payload, QoS: g.qos, Retain: g.retain, PacketID: id,
+			HasExpiry: g.expirySeconds > 0, MessageExpiry: g.expirySeconds,
+		})
 	}
 	return out
 }
@@ -126,7 +130,7 @@ func (g *gateway) fill(t *testing.T, count int) []int {
 	t.Helper()
 	acked, refused, waiting := g.offer(count)
 	for before := 0; refused > 0 && len(acked) > before; { // a quota rises when the files show what their messages take
-		time.Sleep(10 * time.Second)
+		time.Sleep(untilCheckpoint)
 		before = len(acked)
 		acked, refused, waiting = g.offer(count / 10)
 	}
@@ -520,6 +524,25 @@ func TestQueueThatIsFullWhenAutoBegins(t *testing.T) {
 				comeBack(p, persistent("full")...)
 				expectOutput(t, p, `"queue_overflow": "auto"`, "session", "show", "full", "-o", "json")
 			})
+		})
+	}
+}
+
+// TestExpiredMessagesStopNobody: over time the queue gets several times its quota.
+func TestExpiredMessagesStopNobody(t *testing.T) {
+	for _, limit := range []string{littleDisk, littleMemory} {
+		worldtest.Run(t, func(t *testing.T) {
+			p := startNode(t, limit)
+			listenTo(p, "plant/#", 1, persistent("app")...).Disconnect()
+			g := newGateway(p, packet.V5, "plant/1")
+			g.expirySeconds = 30
+			if _, refused, _ := g.offer(5000); refused == 0 {
+				t.Fatal("the queue is not full")
+			}
+			for range 20 {
+				time.Sleep(time.Minute)
+				g.expectAll(t, 500)
+			}
 		})
 	}
 }
