@@ -75,7 +75,7 @@ func (m *machine) distribute(b **body.Body, message *shoalpb.Message, targets []
 func (m *machine) distributeRetained(b **body.Body, message *shoalpb.Message, group uint32, waiter *outbox.Waiter) (p outbox.Pending, ok bool) {
 	if group == m.cfg.Group {
 		if ok = m.retain(b, message, message.Qos == 2); !ok {
-			m.loseOne("", loss.Refused)
+			m.countRefusal(shoalpb.Code_CODE_RETAIN_FULL)
 		}
 		return outbox.Pending{}, ok
 	}

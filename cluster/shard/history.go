@@ -237,6 +237,9 @@ func (m *machine) loadHistory(c *shoalpb.LoadHistory) {
 	h := m.createHistory(state)
 	h.spool.SkipTo(state.RemovedEnd) // or a new reader would begin before that, and count the removed records as missed
 	m.defineHistory(h, state.Definition)
+	if m.rules.RefusesWholeMessages { // a pin that is new would leave out the older half. The leader moves this one to the readers
+		h.pin.row = &shoalpb.HistoryPin{Name: state.Definition.Name, Id: state.Id}
+	}
 }
 
 // loadHistoryRecords appends the records that continue a loaded history. They keep their offsets.

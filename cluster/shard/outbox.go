@@ -40,7 +40,7 @@ func (m *machine) applyOutboxAnswered(c *shoalpb.OutboxAnswered) {
 	var codes map[uint64]shoalpb.Code // nearly always stays nil
 	for _, a := range c.Refused {
 		if a.N >= first && a.N < end {
-			m.loseOne("", loss.Refused)
+			m.countRefusal(a.Code)
 			if codes == nil {
 				codes = make(map[uint64]shoalpb.Code)
 			}
@@ -49,6 +49,13 @@ func (m *machine) applyOutboxAnswered(c *shoalpb.OutboxAnswered) {
 	}
 	for ; first < end; first++ {
 		m.popOutbox(box, codes[first])
+	}
+}
+
+// countRefusal counts a message that a target has refused. No subscriber misses one that was only not retained.
+func (m *machine) countRefusal(code shoalpb.Code) {
+	if code != shoalpb.Code_CODE_RETAIN_FULL || !m.rules.RefusesWholeMessages {
+		m.loseOne("", loss.Refused)
 	}
 }
 

@@ -27,6 +27,9 @@ const refusalMs = 2000
 // smallQueueBytes bounds the guaranteed room of a queue on disk.
 const smallQueueBytes = 16 << 10
 
+// keepsUpBytes is how much a client that keeps up may have unacknowledged. A large window alone could exceed a small quota.
+const keepsUpBytes = inTransitBytes / 2
+
 // Shortage returns the shared limit that leaves a queue no room, or "".
 func (st *Store) Shortage(h Handle) Limit { return st.shortage(h, 0) }
 
@@ -45,7 +48,7 @@ func (st *Store) shortage(h Handle, entries int) Limit {
 
 // mayBeShort is false for a queue whose client keeps up, and for one whose own limit makes room for each new message.
 func (st *Store) mayBeShort(h Handle) bool {
-	if !st.keepsAll(h) || h.Unsent()+h.TailLen() <= h.lightLen() {
+	if !st.keepsAll(h) || h.Unsent()+h.TailLen() <= h.lightLen() && h.Bytes() <= keepsUpBytes {
 		return false
 	}
 	return h.Blocks() || st.FitsOwnLimits(h, 1, h.Bytes()/h.Len())

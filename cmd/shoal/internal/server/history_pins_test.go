@@ -182,3 +182,23 @@ func TestReaderThatCannotReturnStopsNobody(t *testing.T) {
 		})
 	}
 }
+
+func TestRestoreKeepsAllOfAnUnreadHistory(t *testing.T) {
+	skipIfShort(t)
+	worldtest.Run(t, func(t *testing.T) {
+		p := startSmallHistory(t, 1)[0]
+		leaveSubscribed(p, "app", wholeHistory)
+		time.Sleep(time.Minute)
+		acknowledged := noisyMeter(p, "t/a").publishUntilRefused(overflowing)
+		file := filepath.Join(t.TempDir(), "backup")
+		expectOutput(t, p, "", "backup", file)
+
+		p = startNode(t, "--shards=3", "--max-backlog-bytes=8MiB")
+		expectOutput(t, p, "\nrestored\n", "restore", file)
+		time.Sleep(time.Minute)
+		leaveSubscribed(p, "other", "u")
+		noisyMeter(p, "u").publishUntilRefused(overflowing)
+		time.Sleep(time.Minute)
+		expectReadings(t, p, "app", 0, acknowledged)
+	})
+}
