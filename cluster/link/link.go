@@ -75,6 +75,8 @@ type durableState struct {
 	resumed atomic.Pointer[resumedSubscriptions]
 	// credit is how many messages the client has acknowledged, less those that have passed a stop: see Link.checkStops.
 	credit atomic.Int32
+	// creditSpentAt is a time.Duration on the boot-time clock.
+	creditSpentAt atomic.Int64
 }
 
 // shard returns the shard that has the session. It may change while the cluster pauses.

@@ -10,6 +10,7 @@ import (
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/internal/stops"
+	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -18,6 +19,10 @@ import (
 // maxCredit bounds the credit that a client can save up. It covers an application that acknowledges a batch before it publishes
 // the results.
 const maxCredit = 128
+
+// stallTime is after how long a client without credit may publish one message all the same. An application may have spent its
+// credit on a message of its own, such as its status, and would then never acknowledge anything.
+const stallTime = 10 * time.Second
 
 // nodeStops has the stops that the leaders of shards have sent. The zero value is empty. Safe for concurrent use.
 type nodeStops struct {
@@ -127,10 +132,13 @@ func (l *Link) spendCredit() bool {
 	if credit.Load() < 0 && l.holder != nil {
 		unread = l.holder.UnreadAcks()
 	}
-	if int(credit.Load())+unread < 0 {
+	now := task.BootTime()
+	if int(credit.Load())+unread >= 0 {
+		credit.Add(-1)
+	} else if now-time.Duration(l.durable.creditSpentAt.Load()) < stallTime {
 		return false
 	}
-	credit.Add(-1)
+	l.durable.creditSpentAt.Store(int64(now))
 	return true
 }
 

@@ -3,6 +3,8 @@ package server_test
 import (
 	"fmt"
 	"math/rand/v2"
+	"net/http"
+	"net/http/httptest"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -385,6 +387,9 @@ func TestRemovedUserOfTheClusterStopsNobody(t *testing.T) {
 	})
 }
 
+// announcing is the name of an application that begins with a message of its own.
+const announcing = "announcing"
+
 // transform reads plant/#, publishes a result there for each reading, and acknowledges the reading only after the result's PUBACK.
 // It sends the numbers of its readings when nothing has come for a minute.
 func transform(p *node, name string, readings chan<- []int) {
@@ -398,13 +403,19 @@ func transform(p *node, name string, readings chan<- []int) {
 			_ = c.Send(p) // Receive fails too
 		}
 	}()
+	const announcement = 60_000
+	if name == announcing {
+		out <- &packet.Publish{Topic: []byte("plant/result"), QoS: 1, PacketID: announcement}
+	}
 	for {
 		switch p, _ := c.Receive(time.Minute); p := p.(type) {
 		case nil:
 			readings <- numbersOf(got)
 			return
 		case *packet.Ack: // the result has the identifier of its reading
-			out <- p
+			if p.PacketID != announcement {
+				out <- p
+			}
 		case *packet.Publish:
 			if string(p.Topic) == "plant/result" {
 				out <- &packet.Ack{Type: packet.TypePuback, PacketID: p.PacketID}
@@ -417,8 +428,8 @@ func transform(p *node, name string, readings chan<- []int) {
 }
 
 func TestApplicationsThatPublishWhatTheyRead(t *testing.T) {
-	for _, names := range [][]string{{"a"}, {"a", "b"}} {
-		t.Run(fmt.Sprint(len(names)), func(t *testing.T) {
+	for _, names := range [][]string{{"a"}, {"a", "b"}, {announcing}} {
+		t.Run(fmt.Sprint(names), func(t *testing.T) {
 			worldtest.Run(t, func(t *testing.T) {
 				p := startNode(t, "--shards=2", littleDisk)
 				for _, name := range names {
@@ -489,6 +500,9 @@ func TestRetainedLimitMakesMQTT3Wait(t *testing.T) {
 				if got := stored(); len(got) < len(acked) || !slices.Equal(got[:len(acked)], acked) {
 					t.Errorf("%v are acknowledged, and %v retained", acked, got)
 				}
+				if out, _ := shoal(p, "cluster", "drops"); strings.Contains(out, "did not accept") {
+					t.Errorf("a message that waits counts as lost:\n%s", out)
+				}
 				other := connectReader(p, packet.V311)
 				for _, i := range acked[:50] {
 					retainNow(other, fmt.Sprint("tags/", i), "")
@@ -545,4 +559,21 @@ func TestExpiredMessagesStopNobody(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestLargeWindowStaysWithinTheQuota: all messages are sent to a reader that acknowledges none.
+func TestLargeWindowStaysWithinTheQuota(t *testing.T) {
+	skipIfShort(t)
+	target := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) }))
+	defer target.Close()
+	worldtest.Run(t, func(t *testing.T) {
+		const quota, size = 32 << 20, 16_000
+		p := startNode(t, "--max-backlog-bytes=32MiB", "--config="+tempFile(t, "connectors: [{name: db, topics: [t], http: {url: '"+target.URL+"'}}]"))
+		time.Sleep(3 * time.Second)
+		m := noisyMeter(p, "t")
+		m.size = size
+		if acked := m.publishUntilRefused(3 * quota / size); acked*size > quota {
+			t.Errorf("%d bytes are acknowledged", acked*size)
+		}
+	})
 }
