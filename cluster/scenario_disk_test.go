@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -115,11 +116,10 @@ func testScenarioNoSpace(t *testing.T, size int) {
 		if err := subscribe("another"); !errors.Is(err, session.ErrNoSpace) {
 			t.Errorf("a new subscription: %v", err)
 		}
-		held := make(chan bool, 4)
+		held, isHeld := make(chan bool, 4), new(atomic.Bool)
 		mqtt3 := c.node("n1").openWith(t, session.OpenRequest{Client: "mqtt3", CleanStart: true, Holder: holder(func(shortage error) {
-			select {
-			case held <- shortage != nil:
-			default: // it is told each second
+			if is := shortage != nil; isHeld.Swap(is) != is { // it is told each second
+				held <- is
 			}
 		})}, nil)
 		first, second := mqtt3.publishing("a", 1, "held"), mqtt3.publishing("live", 1, "behind")

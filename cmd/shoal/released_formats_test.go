@@ -26,6 +26,9 @@ var onlyInCalls = []string{
 	"HoldingsRequest", "HoldingsReply", "Holding",
 }
 
+// presentNames has the released numbers that have another name today. Nodes look them up by that.
+var presentNames = strings.NewReplacer("QUEUE_POLICY_DROP_OLDEST = 0", "QUEUE_POLICY_DEFAULT = 0")
+
 // TestReleasedFormats: what nodes take for the formats of the releases is what the releases have.
 // With -update it writes the list, from their sources.
 func TestReleasedFormats(t *testing.T) {
@@ -41,7 +44,7 @@ func TestReleasedFormats(t *testing.T) {
 				continue
 			}
 			must(err)
-			addMembers(now, string(text))
+			addMembers(now, presentNames.Replace(string(text)))
 			for _, m := range protoImport.FindAllStringSubmatch(string(text), -1) {
 				if !slices.Contains(storedProtos, m[1]) {
 					t.Fatalf("%s imports %s: add it to storedProtos", file, m[1])

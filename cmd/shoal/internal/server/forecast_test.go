@@ -15,7 +15,7 @@ import (
 var timeLeft = regexp.MustCompile(`full in about (\d+) (second|minute|hour)`)
 
 // TestForecastOfBroadcasts: sleeping devices in all shards get a message every 30 s. From the third on, each forecast is
-// within a factor of two of the time until the first loss, and none jumps.
+// within a factor of two of the time until the first loss or refusal, and none jumps.
 func TestForecastOfBroadcasts(t *testing.T) {
 	skipIfShort(t)
 	for limit, sleepers := range map[string]int{"--max-total-queued-messages=20000": 900, "--max-queued-messages=22": 20} {
@@ -32,7 +32,7 @@ func TestForecastOfBroadcasts(t *testing.T) {
 						m.publish(1)
 					}
 					out, _ := shoal(p, "health")
-					if strings.Contains(out, " lost ") || len(said) > 100 {
+					if strings.Contains(out, " lost ") || strings.Contains(out, " has no room ") || len(said) > 100 {
 						break
 					}
 					var left time.Duration
