@@ -36,7 +36,7 @@ func (l *Lead) runBlocking(ctx context.Context) {
 			if len(s.Stops) > 0 && began.Sub(warnedAt) >= warnInterval {
 				warnedAt = began
 				l.shard.replica.Log().Warn("a queue has no room, so its publishers are refused or wait", "client", s.Stops[0].Client,
-					"limit", s.Stops[0].Limit, "remedy", "let the client read, raise the limit, or delete its session")
+					"limit", s.Stops[0].Limit, "remedy", "shoal health names the command that frees them")
 			}
 			told, toldAt = s, began
 			l.shard.config.Slow(s)

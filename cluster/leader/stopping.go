@@ -26,7 +26,7 @@ type stoppingQueues struct {
 
 func (l *Lead) noteStopping(queues []shard.StoppingQueue) {
 	if len(queues) > 0 {
-		slices.SortStableFunc(queues, func(a, b shard.StoppingQueue) int { return cmp.Compare(b.Messages, a.Messages) })
+		slices.SortStableFunc(queues, func(a, b shard.StoppingQueue) int { return cmp.Compare(b.Size(), a.Size()) })
 		l.stopping.Store(&stoppingQueues{queues, time.Now()})
 	}
 }

@@ -238,7 +238,7 @@ func (m *machine) historyStops(now uint64) (list []*shoalpb.Stop, queues []Stopp
 			list = append(list, &shoalpb.Stop{Client: p.Client, Filters: h.state.Definition.Filters, Limit: string(limit), IsRead: p.AwayMs == 0 && !isOverfull})
 			unread := names.Count(h.state, max(p.Offset, h.spool.Cursor()), h.spool.End())
 			queues = append(queues, StoppingQueue{
-				Client: p.Client, Limit: QueueLimit(limit), Payer: p.Payer, Filters: p.Filters, Messages: int(unread), AwayMs: awayMs(p, now),
+				Client: p.Client, Limit: QueueLimit(limit), Payer: p.Payer, Filters: p.Filters, Messages: int(unread), Bytes: h.unreadBytes(), AwayMs: awayMs(p, now),
 			})
 		}
 	}

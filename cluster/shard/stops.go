@@ -39,10 +39,19 @@ type StoppingQueue struct {
 	Payer    uint64
 	IsOwn    bool
 	Messages int
+	Bytes    uint64
 	// AwayMs is how long its client has been offline, 0 if it is connected.
 	AwayMs uint64
 	// Filters are those that fill it.
 	Filters []string
+}
+
+// Size returns what the queue takes of its limit.
+func (q *StoppingQueue) Size() uint64 {
+	if q.Limit == LimitTotal {
+		return uint64(q.Messages)
+	}
+	return q.Bytes
 }
 
 // stopOf returns the limit for which the publishers of s are stopped, or "". isOwn says that only those of its own user are.
@@ -100,7 +109,8 @@ func (m *machine) Stops(hasOtherUsers bool, now uint64) (x Stops) {
 		if x.HasOwn = x.HasOwn || limit != "" && isOwn; limit == "" || isOwn && !hasOtherUsers {
 			continue
 		}
-		q := StoppingQueue{Client: client, Limit: QueueLimit(limit), Payer: m.payerOf(s).User, IsOwn: isOwn, Messages: s.queue.Len(), AwayMs: m.handle(s).AwayMs(now)}
+		q := StoppingQueue{Client: client, Limit: QueueLimit(limit), Payer: m.payerOf(s).User, IsOwn: isOwn, Messages: s.queue.Len()}
+		q.Bytes, q.AwayMs = uint64(s.queue.Bytes()), m.handle(s).AwayMs(now)
 		for _, sub := range s.subs {
 			if list.fills(sub, isOwn) {
 				q.Filters = append(q.Filters, sub.filter.name)

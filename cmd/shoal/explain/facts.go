@@ -80,6 +80,8 @@ type Node struct {
 	Bans []Ban
 	// Waits say when the node's publishers waited for the client, or for a subscriber that delays the topic now.
 	Waits []broker.Wait
+	// StoppedBy is a client whose full queue stops the publishers of the topic.
+	StoppedBy string `json:",omitempty"`
 	// Published has the latest messages of the topic and of those that resemble it. It also has refused
 	// messages of the latter. It is empty for a node of an older release.
 	Published event.Published

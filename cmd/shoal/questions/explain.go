@@ -55,7 +55,8 @@ func (n *Node) localFacts(q explainQuery) explain.Node {
 		}
 	}
 	n.addPublishers(&a, q)
-	ofTopic := cmp.Or(n.Cluster.StoppedBy(q.Topic), n.Broker.WaitsFor(q.Topic))
+	a.StoppedBy = n.Cluster.StoppedBy(q.Topic)
+	ofTopic := cmp.Or(a.StoppedBy, n.Broker.WaitsFor(q.Topic))
 	a.Waits = slices.DeleteFunc(n.Broker.Waits(), func(w broker.Wait) bool { return w.Subscriber != q.Client && w.Subscriber != ofTopic })
 	a.Handshakes = n.Broker.Events().Handshakes()
 	held, _ := n.Broker.HeldQueues()

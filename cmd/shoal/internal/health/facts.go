@@ -154,8 +154,9 @@ type Queue struct {
 	// Has is the limit of an offline session, if that is lower than Settings, which it would get now. Settings is 0 for none.
 	Has, Settings uint64
 	// The other fields are for a queue that stops its publishers, or will. Away is how long its client has been offline.
-	Messages uint64        `json:",omitempty"`
-	Away     time.Duration `json:",omitempty"`
+	// Size is what it takes of its limit.
+	Messages, Size uint64        `json:",omitempty"`
+	Away           time.Duration `json:",omitempty"`
 	// IsFarAhead: a queue that stops nobody would not be listed yet.
 	WillStop, IsFarAhead, StopsOwnUser bool `json:",omitempty"`
 }

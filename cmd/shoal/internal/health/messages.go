@@ -176,7 +176,7 @@ func refusedPublishes(f *Facts) []Problem {
 		return nil
 	}
 	p.Summary = fmt.Sprintf("%s refused or not retained because of a limit (%s).", count(messages, "message"), strings.Join(reasons, ", "))
-	p.Action = "`shoal trace` shows the publishers. Raise max-payload-bytes for too_large and the limits of retained messages for retain_full; for no_space, free disk space or the queue that is named here."
+	p.Action = "`shoal trace` shows the publishers. Raise max-payload-bytes for too_large and the limits of retained messages for retain_full; for no_space, free disk space, or the queue that publishers_stopped names."
 	return []Problem{p}
 }
 

@@ -132,6 +132,9 @@ func (f *Facts) longestBacklog() *Backlog {
 	if longest.Queued == 0 {
 		return nil
 	}
+	if f.isStopping(longest.Client) {
+		longest.FullInSeconds = 0
+	}
 	if who := owner(longest.Client); who.Kind == "connector" {
 		longest.Connector = who.Name
 	}

@@ -34,7 +34,7 @@ func stoppedPublishers(f *Facts) []Problem {
 	if len(all) == 0 {
 		return blockedPublishers(f)
 	}
-	slices.SortStableFunc(all, func(a, b Queue) int { return cmp.Compare(b.Messages, a.Messages) })
+	slices.SortStableFunc(all, func(a, b Queue) int { return cmp.Compare(b.Size, a.Size) })
 	for _, q := range all {
 		p.hits(owner(q.Client))
 	}
@@ -44,7 +44,7 @@ func stoppedPublishers(f *Facts) []Problem {
 	}
 	p.Summary = fmt.Sprintf("The queue has no room for %s (%s). %s %s, and has %s queued. %s are refused, or wait if they speak MQTT 3.",
 		p.whom(), q.Limit, p.firstOf(), q.presence(), count(q.Messages, "message"), whose)
-	p.Action = freeingAction(&p, q.Limit)
+	p.Action = freeingAction(&p, q)
 	return []Problem{p}
 }
 
@@ -75,25 +75,31 @@ func blockedPublishers(f *Facts) []Problem {
 }
 
 func (q *Queue) presence() string {
+	if owner(q.Client).Kind == "connector" {
+		return "is behind"
+	}
 	if q.Away == 0 {
 		return "is connected"
 	}
 	return "has been offline for " + Span(q.Away)
 }
 
-// freeingAction names the command that frees the publishers of the queues of p.
-func freeingAction(p *Problem, limit string) string {
+// freeingAction names the command that frees the publishers of the queues of p, of which q is the first.
+func freeingAction(p *Problem, q Queue) string {
 	room := "enlarge the smallest disk or raise " + diskLimit
-	if limit != diskLimit && !strings.Contains(limit, " of history ") {
+	if q.Limit != diskLimit && !strings.Contains(q.Limit, " of history ") {
 		room = "raise memory-limit or " + totalLimit
 	}
 	switch first := p.Affected[0]; {
 	case first.Kind == "connector":
 		return fmt.Sprintf("Find out why the connector falls behind (`shoal connector show %s`), or %s. To free its publishers now, let it drop its oldest messages: "+
 			"`shoal connector edit %[1]s --set queue-overflow=drop-oldest`, or set that in its file.", first.Name, room)
-	case len(distinct(p.Affected))+p.MoreAffected > maxAffected:
-		return "Let the clients read, or " + room + ". To free their publishers now, let offline sessions drop their oldest messages: " +
-			"`shoal session limit --all --queue-overflow drop-oldest`."
+	case len(distinct(p.Affected))+p.MoreAffected > maxAffected && !q.StopsOwnUser:
+		return "Let the clients read, or " + room + ". To free their publishers now: `shoal session limit --all --queue-overflow drop-oldest`. " +
+			"Then every offline session may lose its oldest messages, also one that stops nobody. To spare other users, write --user NAME for --all."
+	case q.Away > 0:
+		return fmt.Sprintf("Let the client read, or %s. To free its publishers now, let it drop its oldest messages: `shoal session limit %s --queue-overflow drop-oldest`. "+
+			"If it is gone for good, delete its session with its messages: `shoal session delete %[2]s`.", room, shellWord(first.Name))
 	default:
 		return fmt.Sprintf("Let the client read, or %s. If it is gone for good, delete its session with its messages: `shoal session delete %s`.", room, shellWord(first.Name))
 	}
@@ -110,7 +116,7 @@ func (f *Facts) isStopping(client string) bool {
 // describeComingStop completes the problem of a filling queue whose publishers will be stopped.
 func describeComingStop(p *Problem, q Queue) {
 	p.Summary += fmt.Sprintf(" %s %s. Its publishers will then be refused, or wait.", p.firstOf(), q.presence())
-	p.Action = freeingAction(p, q.Limit)
+	p.Action = freeingAction(p, q)
 	if q.IsFarAhead && q.Away < longAbsence {
 		p.Severity = Notice
 	}

@@ -159,7 +159,8 @@ func shardFacts(c report.ShardCondition) health.ShardFacts {
 	f.Stopping.Count, f.Inherited = len(c.Stopping), queueFacts(c.Outlook.Inherited)
 	for _, q := range c.Stopping[:min(len(c.Stopping), maxNamedQueues)] {
 		f.Stopping.Named = append(f.Stopping.Named, health.Queue{
-			Client: health.Clip(q.Client), Limit: string(q.Limit), Messages: uint64(q.Messages), Away: time.Duration(q.AwayMs) * time.Millisecond, StopsOwnUser: q.IsOwn,
+			Client: health.Clip(q.Client), Limit: string(q.Limit), Messages: uint64(q.Messages), Size: q.Size(),
+			Away: time.Duration(q.AwayMs) * time.Millisecond, StopsOwnUser: q.IsOwn,
 		})
 	}
 	for i, q := range c.Outlook.Filling.Named {

@@ -67,7 +67,7 @@ func TestHealthTellsOfAStopDaysAhead(t *testing.T) {
 			}
 			problem := findProblem(t, p, "queue_filling")
 			expectTexts(t, problem.Summary, "in about 3 days", `client "app"`, "has been offline for", "publishers will then be refused")
-			expectTexts(t, problem.Action, "shoal session delete app")
+			expectTexts(t, problem.Action, "shoal session limit app --queue-overflow drop-oldest", "shoal session delete app")
 			if want := []health.Severity{health.Notice, health.Warning}[severity]; problem.Severity != want {
 				t.Errorf("it is a %s, want a %s", problem.Severity, want)
 			}
@@ -87,5 +87,25 @@ func TestHealthOfACleanSessionThatBlocks(t *testing.T) {
 			_, _, waiting = g.offer(100)
 		}
 		expectTexts(t, findProblem(t, p, "publishers_stopped").Action, "shoal session delete viewer")
+	})
+}
+
+// TestHealthNamesTheLargestQueue: on disk that is not the one with the most messages.
+func TestHealthNamesTheLargestQueue(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		p := startNode(t, littleDisk)
+		for _, name := range []string{"large", "long"} {
+			listenTo(p, name, 1, persistent(name)...).Disconnect()
+		}
+		g := newGateway(p, packet.V5, "large")
+		g.size = 10_000
+		g.fill(t, 500)
+		g.topic, g.size = func(int) string { return "long" }, 100
+		g.fill(t, 10_000)
+		problem := findProblem(t, p, "publishers_stopped")
+		if expectTexts(t, problem.Action, "shoal session delete large"); len(problem.Affected) != 2 {
+			t.Errorf("it affects %v", problem.Affected)
+		}
+		expectOutput(t, p, `The full queue of "long" stops`, "explain", "--topic", "long")
 	})
 }
