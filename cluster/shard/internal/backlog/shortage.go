@@ -133,8 +133,8 @@ func (st *Store) dropUnstoppable(h Handle, e Entry) (dropped bool) {
 	reason := loss.QueueFull
 	switch {
 	case !st.keepsAll(h) || e.HeadOnly:
-	case h.IsDenied(e.Message, e.From): // it is not spare, because the rules may have changed. It must leave room for the others
-		if limit, reason = st.shortage(h, h.weight()), loss.Denied; limit == "" && st.mayLackDisk(h) && st.diskRoom(h) <= h.Stored() {
+	case h.IsDenied(e.Message, e.From): // it is not spare, because the rules may have changed. It must leave a quarter to the others
+		if limit, reason = st.shortage(h, h.weight()/3), loss.Denied; limit == "" && st.mayLackDisk(h) && st.diskRoom(h) <= h.Stored()/3 {
 			limit = LimitDisk
 		}
 	case e.Message.GetQos() == 0, e.IsEvent && st.exceeds(reserve):

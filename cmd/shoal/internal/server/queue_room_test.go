@@ -186,7 +186,9 @@ func TestNewRuleReachesAnOfflineClient(t *testing.T) {
 		must(os.WriteFile(file, []byte("pattern track/#\n"), 0o600))
 		p.Reload()
 		time.Sleep(5 * time.Second)
-		publishMany(phone, "track/other/b", later, 0)
+		if accepted := publishMany(phone, "track/other/b", later, 0); accepted != later {
+			t.Errorf("%d messages are accepted", accepted)
+		}
 		got := map[string]int{}
 		for _, m := range untilQuiet(connectReader(p, packet.V5, persistent("user0")...)) {
 			got[string(m.Topic)]++
