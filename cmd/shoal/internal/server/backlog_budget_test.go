@@ -84,7 +84,7 @@ func TestFullDiskBudget(t *testing.T) {
 func TestCompressionBuysTime(t *testing.T) {
 	skipIfShort(t)
 	worldtest.Run(t, func(t *testing.T) {
-		p := startNode(t, smallBudgetFlag)
+		p := startNode(t, smallBudgetFlag, dropOldest)
 		leaveSubscribed(p, "app", "t")
 		m := newMeter(p, "t", 2000)
 		m.publishSlowly(4000, 500)
@@ -106,7 +106,7 @@ func TestCompressionBuysTime(t *testing.T) {
 func TestShardsShareDiskBudget(t *testing.T) {
 	skipIfShort(t)
 	worldtest.Run(t, func(t *testing.T) {
-		p := startNode(t, smallBudgetFlag, "--shards=3")
+		p := startNode(t, smallBudgetFlag, dropOldest, "--shards=3")
 		leaveSubscribed(p, "first", "a")
 		second := "first"
 		for i := 0; sessionDetails(p, second).Shard == sessionDetails(p, "first").Shard; i++ {
@@ -148,7 +148,7 @@ func TestBudgetFollowsSmallestDisk(t *testing.T) {
 func TestTimeLeftComesTrue(t *testing.T) {
 	skipIfShort(t)
 	worldtest.Run(t, func(t *testing.T) {
-		p := startNode(t, smallBudgetFlag)
+		p := startNode(t, smallBudgetFlag, dropOldest)
 		leaveSubscribed(p, "app", "t")
 		m := noisyMeter(p, "t")
 		m.size = 1000

@@ -152,10 +152,10 @@ func checkDetails(t *testing.T, run func(...string) string) {
 	}
 	s = cluster.SessionDetails{}
 	read(&s, "session", "show", "away")
-	if s.Connection != nil || s.Queued != 2 || s.MaxQueued != 200_000 || s.MaxQueuedBytes != 1<<53-1 || s.QueueOverflow != "drop-oldest" || len(s.Filters) != 1 {
+	if s.Connection != nil || s.Queued != 2 || s.MaxQueued != 1<<53-1 || s.MaxQueuedBytes != 1<<53-1 || s.QueueOverflow != "auto" || len(s.Filters) != 1 {
 		t.Errorf("a session whose client is away: %+v", s)
 	}
-	if text := run("session", "show", "away"); !strings.Contains(text, "2 of at most 200000 messages") || !strings.Contains(text, "\nsite/#  1    -\n") {
+	if text := run("session", "show", "away"); !strings.Contains(text, "2 messages, 38 bytes") || !strings.Contains(text, "\nsite/#  1    -\n") {
 		t.Errorf("as text:\n%s", text)
 	}
 	if text := run("session", "show", "dev/passing"); !strings.Contains(text, "to node b, listener mqtt, from 127.") || !strings.Contains(text, ", anonymous, MQTT 5") {

@@ -255,7 +255,7 @@ func TestTooMuchFirmwareCostsLittle(t *testing.T) {
 	skipIfShort(t)
 	const devices, chunks = 60, 470
 	worldtest.Run(t, func(t *testing.T) {
-		p := startNode(t, smallBudgetFlag, "--shards=2")
+		p := startNode(t, smallBudgetFlag, dropOldest, "--shards=2")
 		for i := range devices {
 			leaveSubscribed(p, fmt.Sprint("device", i), "firmware")
 			time.Sleep(5 * time.Second)
@@ -369,7 +369,7 @@ func TestNeighboursOnUnequalDisks(t *testing.T) {
 	skipIfShort(t)
 	worldtest.Run(t, func(t *testing.T) {
 		const smallest = 4 << 20
-		c := newCluster(t, 3, "--shards=3")
+		c := newCluster(t, 3, "--shards=3", dropOldest)
 		for i, m := range c.Machines() {
 			m.Flags = []string{fmt.Sprint("--max-backlog-bytes=", smallest<<i)}
 		}
@@ -409,7 +409,7 @@ func TestNeighboursOnUnequalDisks(t *testing.T) {
 func TestReadingPushesNothingOut(t *testing.T) {
 	skipIfShort(t)
 	worldtest.Run(t, func(t *testing.T) {
-		p := startNode(t, "--max-backlog-bytes=512KiB")
+		p := startNode(t, "--max-backlog-bytes=512KiB", dropOldest)
 		leaveSubscribed(p, "app", "t")
 		m := newMeter(p, "t", 2000)
 		m.publishSlowly(1000, 100)
