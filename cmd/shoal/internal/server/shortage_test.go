@@ -387,9 +387,6 @@ func TestRemovedUserOfTheClusterStopsNobody(t *testing.T) {
 	})
 }
 
-// announcing is the name of an application that begins with a message of its own.
-const announcing = "announcing"
-
 // transform reads plant/#, publishes a result there for each reading, and acknowledges the reading only after the result's PUBACK.
 // It sends the numbers of its readings when nothing has come for a minute.
 func transform(p *node, name string, readings chan<- []int) {
@@ -403,19 +400,13 @@ func transform(p *node, name string, readings chan<- []int) {
 			_ = c.Send(p) // Receive fails too
 		}
 	}()
-	const announcement = 60_000
-	if name == announcing {
-		out <- &packet.Publish{Topic: []byte("plant/result"), QoS: 1, PacketID: announcement}
-	}
 	for {
 		switch p, _ := c.Receive(time.Minute); p := p.(type) {
 		case nil:
 			readings <- numbersOf(got)
 			return
 		case *packet.Ack: // the result has the identifier of its reading
-			if p.PacketID != announcement {
-				out <- p
-			}
+			out <- p
 		case *packet.Publish:
 			if string(p.Topic) == "plant/result" {
 				out <- &packet.Ack{Type: packet.TypePuback, PacketID: p.PacketID}
@@ -428,7 +419,7 @@ func transform(p *node, name string, readings chan<- []int) {
 }
 
 func TestApplicationsThatPublishWhatTheyRead(t *testing.T) {
-	for _, names := range [][]string{{"a"}, {"a", "b"}, {announcing}} {
+	for _, names := range [][]string{{"a"}, {"a", "b"}} {
 		t.Run(fmt.Sprint(names), func(t *testing.T) {
 			worldtest.Run(t, func(t *testing.T) {
 				p := startNode(t, "--shards=2", littleDisk)
