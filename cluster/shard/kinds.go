@@ -48,7 +48,7 @@ var proposalKinds = stream.NewKinds(
 	newProposalKind("rules_version", (*shoalpb.Proposal).GetRulesVersion, check.Known, (*machine).applyRulesVersion),
 	newProposalKind("skip", (*shoalpb.Proposal).GetSkip, check.Known, (*machine).applySkip),
 	newProposalKind("history_budget", (*shoalpb.Proposal).GetHistoryBudget, check.Known, (*machine).applyHistoryBudget),
-	newProposalKind("history_pins", (*shoalpb.Proposal).GetHistoryPins, check.Known, (*machine).applyHistoryPins),
+	newProposalKind("history_pins", (*shoalpb.Proposal).GetHistoryPins, check.HistoryPins, (*machine).applyHistoryPins),
 	unlessPaused(newProposalKind("history_page", (*shoalpb.Proposal).GetHistoryPage, check.HistoryPage, (*machine).applyHistoryPage)),
 	newProposalKind("limits", (*shoalpb.Proposal).GetLimits, check.Known, (*machine).applyLimits),
 	unlessPaused(newProposalKind("announce", (*shoalpb.Proposal).GetAnnounce, check.Announce, (*machine).applyAnnounce)),

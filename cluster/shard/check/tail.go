@@ -23,6 +23,15 @@ func Room(r *shoalpb.Room) error {
 	return checkNumber(r.Capacity)
 }
 
+// HistoryPins returns an error if a shoalpb.HistoryPins is invalid.
+func HistoryPins(c *shoalpb.HistoryPins) error {
+	err := Known(c)
+	for _, p := range c.Pins {
+		err = errors.Join(err, Known(p))
+	}
+	return err
+}
+
 // Refill returns an error if a shoalpb.Refill is invalid.
 func Refill(r *shoalpb.Refill) error {
 	return errors.Join(Known(r), spool.Scan(r.Records, func(r *spool.Record) error { return checkRecord(uint32(r.Flag&^queue.Denied), r.Message) }))
