@@ -136,7 +136,7 @@ func TestForgottenSessionPays(t *testing.T) {
 // TestEarlyDeletionsAreLogged: with who fills the history, and the reader that it overtakes.
 func TestEarlyDeletionsAreLogged(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
-		p := startNode(t, smallBudgetFlag, "--shards=2")
+		p := startNode(t, smallBudgetFlag, dropOldest, "--shards=2")
 		expectOutput(t, p, "", "history", "add", "h", "--topic=t")
 		leaveSubscribed(p, "reader", "$history/h/earliest/#")
 		time.Sleep(untilCheckpoint)
