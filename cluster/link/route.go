@@ -189,7 +189,7 @@ func (l *Link) routePublish(p *publish, t *directory.Targets, plan *order.Plan, 
 		f.missing.Add(1)
 		c.Done = func(n uint64, a *shoalpb.Answer, err error) {
 			f.link.pub.tracker.arrived(ticket)
-			if f.link.holder != nil && a.GetCode() == shoalpb.Code_CODE_NO_ROOM {
+			if a.GetCode() == shoalpb.Code_CODE_NO_ROOM && f.link.holder != nil {
 				f.link.keepRefused(f, m, target)
 			} else {
 				f.answered(n, a, err)
