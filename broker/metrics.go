@@ -203,7 +203,7 @@ var descriptions = []description{
 	gauge("subscriptions_transient", "Subscriptions of clean sessions.", func(b *Broker) *atomic.Int64 { return &b.subs.Count }),
 	gauge("messages_queued", "QoS 1 and 2 messages that wait for the window of a client with a clean session.", func(b *Broker) *atomic.Int64 { return &b.metrics.queued }),
 	total("connects_accepted_total", "CONNECT packets answered with success.", func(b *Broker) *atomic.Uint64 { return &b.metrics.connects }),
-	total("wills_denied_total", "Clients accepted without their Will, because of denied-will: drop.", func(b *Broker) *atomic.Uint64 { return &b.metrics.willsDenied }),
+	total("wills_denied_total", "Clients accepted without their Will, because of denied-will: drop or the HTTP back end.", func(b *Broker) *atomic.Uint64 { return &b.metrics.willsDenied }),
 	total("connects_refused_total", "CONNECT packets refused.", func(b *Broker) *atomic.Uint64 { return &b.metrics.refused }),
 	vector("connects_refused_silently_total", "CONNECT packets refused without CONNACK, because of temporary-refusal: close.", "reason", temporaryRefusalNames[:], func(b *Broker) []atomic.Uint64 { return b.metrics.refusedSilently[:] }),
 	total("received_bytes_total", "Bytes read from clients.", func(b *Broker) *atomic.Uint64 { return &b.hub.Received }),

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"errors"
 	"fmt"
 	"time"
 
@@ -11,37 +12,43 @@ import (
 )
 
 // This file checks the right to publish a Will. A client that lacks it is refused, or admitted without one: see Config.DropDeniedWill.
+// One whose access.TopicService denies it is always admitted, because such services are written for brokers that do not ask at CONNECT.
 
 // authorizeWill returns an error if the client has to be refused because of its Will.
 func (c *conn) authorizeWill(q *connectRequest) error {
-	w, why := q.packet.Will, ""
+	w := q.packet.Will
 	if w == nil || q.permissions == nil {
 		return nil
 	}
-	isAllowed := (*q.permissions).Publish(w.Topic, w.QoS, w.Retain)
-	if isAllowed && c.service != nil {
+	if c.service != nil {
 		answer, err := c.awaitVerdict(func(now time.Duration) permits.Verdict {
 			return c.service.cache.Decide(access.TopicQuestion{Topic: w.Topic, QoS: w.QoS, Retain: w.Retain}, now)
 		})
-		if err != nil {
+		if err != nil && !errors.Is(err, access.ErrUnknownTopic) {
 			return err
 		}
-		isAllowed, why = answer == access.TopicAllowed, event.ByBackEnd+string(answer)
+		if answer != access.TopicAllowed {
+			q.dropWill()
+			return nil
+		}
 	}
-	if isAllowed || c.dropDeniedWill(q) {
+	if (*q.permissions).Publish(w.Topic, w.QoS, w.Retain) || c.dropDeniedWill(q) {
 		return nil
 	}
-	return fmt.Errorf("%w to publish the will%s", access.ErrNotAuthorized, why)
+	return fmt.Errorf("%w to publish the will", access.ErrNotAuthorized)
 }
 
 // dropDeniedWill takes the Will out of the CONNECT, and reports whether it did. If not, the caller refuses the client.
 func (c *conn) dropDeniedWill(q *connectRequest) bool {
-	if !c.broker.config.DropDeniedWill {
-		return false
+	if c.broker.config.DropDeniedWill {
+		q.dropWill()
 	}
+	return c.broker.config.DropDeniedWill
+}
+
+func (q *connectRequest) dropWill() {
 	w := q.packet.Will
 	q.packet.Will, q.deniedWill = nil, &packet.Will{Topic: w.Topic, QoS: w.QoS, Retain: w.Retain}
-	return true
 }
 
 // reportDeniedWill tells the operator that an accepted client has lost its Will, because CONNACK cannot tell the client.

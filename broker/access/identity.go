@@ -25,9 +25,9 @@ type Identity struct {
 	// Grants are permissions that came with the proof, such as a token's. If they are nil,
 	// only the Authorizer decides; otherwise both must allow an action.
 	Grants []Grant
-	// Topics, if not nil, must also allow each PUBLISH and each subscription.
+	// Topics, if not nil, must also allow each PUBLISH and each subscription. It answers by the Grants where one applies.
 	Topics TopicService
-	// Superuser exempts the client from the Authorizer's rules about topics, but not from Grants.
+	// Superuser exempts the client from the Authorizer's rules about topics. It has neither Grants nor Topics.
 	Superuser bool
 	// By names the source of the identity: "password file", "JWT", or an Authentication
 	// Method.
@@ -43,7 +43,7 @@ type Identity struct {
 }
 
 // Grant allows or denies actions on the topics that a Topic Filter matches. In a list the
-// first Grant that applies decides; an action to which none applies is denied.
+// first Grant that applies decides; an action to which none applies is denied, unless Identity.Topics allows it.
 type Grant struct {
 	Filter             string
 	Deny               bool

@@ -2,6 +2,7 @@ package access
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/shoalmq/shoal/broker/packet"
@@ -15,6 +16,10 @@ type TopicService interface {
 	// TopicTimes returns how long an answer is valid, and how much longer TopicAllowed is while the service fails.
 	TopicTimes() (valid, grace time.Duration)
 }
+
+// ErrUnknownTopic is the failure of a TopicService that works, but has no answer about a Topic Name. It denies no
+// message, because an MQTT 3 publisher would take that for a success.
+var ErrUnknownTopic = errors.New("the back end does not know the topic")
 
 // TopicQuestion asks whether a client may publish to a Topic Name, or subscribe to a Topic Filter.
 type TopicQuestion struct {

@@ -10,18 +10,19 @@ import (
 
 // grantClauses returns grants as clauses for PUBLISH and for deliveries. A delivery does not know its
 // subscription, so conditions on that are left to subscribeGranted.
-func grantClauses(grants []access.Grant) *clauses {
-	if grants == nil {
+func grantClauses(who *access.Identity) *clauses {
+	if who.Grants == nil {
 		return nil
 	}
-	return clausesOf(grants, func(g *access.Grant) bool { return !g.Deny || !isConditional(*g) })
+	return clausesOf(who, func(g *access.Grant) bool { return !g.Deny || !isConditional(*g) })
 }
 
-// clausesOf returns grants as clauses. Only those for which receives is true apply to receiving.
-func clausesOf(grants []access.Grant, receives func(*access.Grant) bool) *clauses {
-	out := &clauses{common: &list{}}
-	for i := range grants {
-		g := &grants[i]
+// clausesOf returns grants as clauses. Only those for which receives is true apply to receiving. What they
+// leave open is denied, unless the client's service decides about it.
+func clausesOf(who *access.Identity, receives func(*access.Grant) bool) *clauses {
+	out := &clauses{common: &list{}, allow: who.Topics != nil}
+	for i := range who.Grants {
+		g := &who.Grants[i]
 		r := &rule{where: "the rights in the client's token or HTTP response", deny: g.Deny, publish: g.Publish && !g.Exact, receive: g.Subscribe && receives(g), retain: g.Retain}
 		for qos := range packet.QoS(3) {
 			if g.QoS != 0 && hasQoS(g, qos) {
@@ -41,10 +42,10 @@ func hasQoS(g *access.Grant, qos packet.QoS) bool { return g.QoS == 0 || g.QoS&(
 
 // subscribeGranted decides about a subscription by the grants that apply to it. If a grant with
 // conditions lets through deliveries that this subscription may not get, all its topics must be allowed.
-func subscribeGranted(grants []access.Grant, filter string, qos packet.QoS, shared bool) (bool, *rule) {
+func subscribeGranted(who *access.Identity, filter string, qos packet.QoS, shared bool) (bool, *rule) {
 	applies := func(g *access.Grant) bool { return hasQoS(g, qos) && (!g.Exact || g.Filter == filter) }
-	whole := shared || slices.ContainsFunc(grants, func(g access.Grant) bool {
+	whole := shared || slices.ContainsFunc(who.Grants, func(g access.Grant) bool {
 		return isConditional(g) && applies(&g) == g.Deny && topic.Intersects(g.Filter, filter)
 	})
-	return clausesOf(grants, applies).subscribe(filter, whole)
+	return clausesOf(who, applies).subscribe(filter, whole)
 }

@@ -100,7 +100,7 @@ func (p *permissions) Subscribe(filter string, qos packet.QoS, shared bool) bool
 	switch grants := p.client.Identity.Grants; {
 	case !allow || grants == nil:
 	case slices.ContainsFunc(grants, isConditional):
-		allow, by = subscribeGranted(grants, filter, qos, shared)
+		allow, by = subscribeGranted(p.client.Identity, filter, qos, shared)
 	default:
 		allow, by = p.granted.subscribe(filter, shared)
 	}

@@ -57,5 +57,5 @@ func (s *Set) Permissions(c *access.Client) (access.Permissions, error) {
 	if s.path == "" && s.source == nil && c.Identity.Grants == nil {
 		return nil, nil
 	}
-	return &permissions{set: s, client: c, granted: grantClauses(c.Identity.Grants), rules: rules, sourced: from, clauses: chosen}, nil
+	return &permissions{set: s, client: c, granted: grantClauses(c.Identity), rules: rules, sourced: from, clauses: chosen}, nil
 }

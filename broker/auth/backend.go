@@ -2,6 +2,7 @@ package auth
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,7 +15,7 @@ import (
 // turns (fairQueue). While it fails, its breaker spares it.
 type backEnd struct {
 	template requestTemplate
-	http     HTTPConfig
+	denials  []int // the statuses that mean "deny"
 	client   *http.Client
 	timeout  time.Duration
 	queue    *fairQueue
@@ -31,23 +32,25 @@ type asker struct {
 
 var errPaused = errors.New("requests are paused after repeated failures of the back end")
 
-func newBackEnd(c *CallbackConfig, purpose string, t requestTemplate, placeholders []string) (*backEnd, error) {
+// newBackEnd completes the template with the headers of via.
+func newBackEnd(c *CallbackConfig, purpose string, via HTTPConfig, t requestTemplate, placeholders []string, denials ...int) (*backEnd, error) {
+	client, err := via.newClient(t.url)
+	if err != nil {
+		return nil, err
+	}
+	t.headers = via.headers
 	if err := t.check(placeholders); err != nil {
 		return nil, err
 	}
-	b := &backEnd{template: t, http: c.Client, timeout: c.Timeout, breaker: breaker{now: c.Now}}
-	b.queue, b.further = newFairQueue(maxCallbacks), newFairQueue(maxFurtherCallbacks)
-	var err error
-	if b.client, err = b.http.newClient(t.url); err != nil {
-		return nil, err
-	}
-	b.template.contentType = b.http.headers.Get("Content-Type")
-	b.failures = failureSeries{now: c.Now, failure: Failure{Purpose: purpose, Host: hostOf(t.url)}}
-	return b, nil
+	return &backEnd{
+		template: t, denials: denials, client: client, timeout: c.Timeout, breaker: breaker{now: c.Now},
+		queue: newFairQueue(maxCallbacks), further: newFairQueue(maxFurtherCallbacks),
+		failures: failureSeries{now: c.Now, failure: Failure{Purpose: purpose, Host: hostOf(t.url)}},
+	}, nil
 }
 
-// ask sends a request, and lets read take the response. An error of read is a failure of the back end.
-func (b *backEnd) ask(ctx context.Context, from asker, q *callbackRequest, read func(*response) error) error {
+// ask runs exchange, which calls send, when it is the client's turn. An error of exchange is a failure of the back end.
+func (b *backEnd) ask(ctx context.Context, from asker, exchange func() error) error {
 	if !b.breaker.allow(from) {
 		return fmt.Errorf("http: %w", errPaused)
 	}
@@ -65,10 +68,7 @@ func (b *backEnd) ask(ctx context.Context, from asker, q *callbackRequest, read 
 		}
 		defer queue.release()
 	}
-	r, err := b.send(ctx, q)
-	if err == nil {
-		err = read(r)
-	}
+	err := exchange()
 	if err == nil || ctx.Err() == nil { // a client that gives up says nothing about the back end
 		b.breaker.record(from, err == nil || errors.Is(err, errRequest))
 	}
@@ -81,17 +81,14 @@ func (b *backEnd) ask(ctx context.Context, from asker, q *callbackRequest, read 
 	return nil
 }
 
-func (b *backEnd) send(ctx context.Context, q *callbackRequest) (*response, error) {
+func (b *backEnd) send(ctx context.Context, q *callbackRequest) (response, error) {
 	ctx, cancel := context.WithTimeout(ctx, b.timeout)
 	defer cancel()
 	r, err := http.NewRequestWithContext(ctx, b.template.method, q.url, bytes.NewReader(q.body))
 	if err != nil { // err has the URL, which may contain a password
-		return nil, errRequest
+		return response{}, errRequest
 	}
-	b.http.addHeaders(r)
-	if r.Header.Set("Accept", "application/json"); q.body != nil {
-		r.Header.Set("Content-Type", q.contentType)
-	}
+	r.Header, r.Host = q.headers.Clone(), cmp.Or(q.headers.Get("Host"), r.Host)
 	r.Header["Idempotency-Key"] = nil // is not sent, but lets net/http try again if the server has just closed an idle connection
 	answer, err := b.client.Do(r)
 	if failed, ok := errors.AsType[*url.Error](err); ok { // it has the URL, with the client's names
@@ -101,8 +98,8 @@ func (b *backEnd) send(ctx context.Context, q *callbackRequest) (*response, erro
 		err = fmt.Errorf("no answer in time: %w", err)
 	}
 	if err != nil {
-		return nil, err
+		return response{}, err
 	}
 	defer answer.Body.Close()
-	return readResponse(answer)
+	return readResponse(answer, b.denials)
 }

@@ -425,7 +425,7 @@ func FuzzCallbackAnswer(f *testing.F) {
 		if (who == nil) == (err == nil) {
 			t.Fatalf("%+v, %v", who, err)
 		}
-		if who != nil && a.ACL != nil && who.Grants == nil {
+		if who != nil && a.ACL != nil && who.Grants == nil && !who.Superuser {
 			t.Fatal("rights were given and got lost")
 		}
 	})

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"time"
 	"unicode/utf8"
 
@@ -19,7 +20,8 @@ type CallbackConfig struct {
 	URL string
 	// Method is POST, or GET with the body as the query: POST.
 	Method string
-	// Body replaces the fields of the request. Its values may have placeholders.
+	// Body has the fields of the request. It and the headers of Client may have placeholders too. A request without Body
+	// and without any placeholder has the default fields.
 	Body   map[string]string
 	Client HTTPConfig
 	// Timeout is how long an answer may take: 5 s.
@@ -62,7 +64,8 @@ func NewCallback(c CallbackConfig) (*Callback, error) {
 	if c.Now == nil {
 		c.Now = time.Now
 	}
-	logins, err := newBackEnd(&c, "logins", requestTemplate{url: c.URL, method: c.Method, body: c.Body}, loginPlaceholders)
+	request := requestTemplate{url: c.URL, method: c.Method, body: c.Body}
+	logins, err := newBackEnd(&c, "logins", c.Client, request, loginPlaceholders, http.StatusUnauthorized, http.StatusForbidden)
 	if err != nil {
 		return nil, fmt.Errorf("http: %w", err)
 	}
@@ -103,7 +106,7 @@ func (b *Callback) Authenticate(ctx context.Context, c *access.Credentials) (*ac
 	values := placeholderValues(c)
 	q, err := b.logins.template.fill(values, loginFields(c, values))
 	if err != nil {
-		return nil, fmt.Errorf("http: %w", err)
+		return nil, fmt.Errorf("%w: %w", access.ErrBadCredentials, err)
 	}
 	// The Identity depends on these names, and a configured body may leave them out.
 	key := fmt.Appendf(q.key(), "%q%q%q", c.ClientID, c.Username, c.Peer.CertifiedName())
@@ -130,7 +133,11 @@ func (b *Callback) queryBackend(ctx context.Context, q *callbackRequest, c *acce
 	if c.Assigned { // it has another identifier at each attempt
 		from.client = ""
 	}
-	err := b.logins.ask(ctx, from, q, func(r *response) error {
+	err := b.logins.ask(ctx, from, func() error {
+		r, err := b.logins.send(ctx, q)
+		if err != nil {
+			return err
+		}
 		switch result, err := r.result(); {
 		case err != nil:
 			return err

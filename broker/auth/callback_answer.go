@@ -50,17 +50,16 @@ type response struct {
 	json   []byte
 }
 
-func (r *response) isRefusal() bool {
-	return r.status == http.StatusUnauthorized || r.status == http.StatusForbidden
-}
-
-func readResponse(from *http.Response) (_ *response, err error) {
-	r := &response{status: from.StatusCode}
+// readResponse returns the status also with an error. A status among denials means "deny".
+func readResponse(from *http.Response, denials []int) (_ response, err error) {
+	r := response{status: from.StatusCode}
 	switch kind, _, _ := mime.ParseMediaType(from.Header.Get("Content-Type")); {
 	case r.status == http.StatusNoContent:
 		r.json = []byte(`{"result": "allow"}`)
-	case r.isRefusal():
+	case slices.Contains(denials, r.status):
 		r.json = []byte(`{"result": "deny"}`)
+	case r.status == http.StatusUnauthorized:
+		err = errors.New("status 401: it does not accept the node's own credentials (headers-file); to deny a topic, it must answer 403")
 	case r.status/100 == 4:
 		err = fmt.Errorf("%w: status %d", errRequest, r.status)
 	case r.status != http.StatusOK:
@@ -76,7 +75,7 @@ func readResponse(from *http.Response) (_ *response, err error) {
 }
 
 // result returns allow, deny or ignore.
-func (r *response) result() (string, error) {
+func (r response) result() (string, error) {
 	var a struct {
 		Result string `json:"result"`
 	}
@@ -125,9 +124,6 @@ func parseAnswer(data []byte) (*answer, error) {
 // identity returns the Identity for an answer that allows the client.
 func (b *Callback) identity(a *answer, c *access.Credentials) (who *access.Identity, err error) {
 	who = &access.Identity{By: "http", Username: c.Username, ClientID: cmp.Or(a.ClientID, a.ClientIDOverride), Groups: a.Groups}
-	if who.Superuser, _ = parseBool(a.Superuser); b.topics != nil && !who.Superuser { // EMQX does not ask about superusers
-		who.Topics = b.topics
-	}
 	if a.Username != nil {
 		who.Username = *a.Username
 	}
@@ -147,14 +143,21 @@ func (b *Callback) identity(a *answer, c *access.Credentials) (who *access.Ident
 			return nil, fmt.Errorf("%w: expired", access.ErrNotAuthorized)
 		}
 	}
+	if who.Superuser, _ = parseBool(a.Superuser); who.Superuser { // as in EMQX, neither acl nor the back end binds it
+		return who, nil
+	}
+	var acl any
 	if a.ACL != nil {
-		var acl any
 		if err = json.Unmarshal(a.ACL, &acl); err == nil {
 			who.Grants, err = readGrants(acl, grantPlaceholderValues(c, who, a.Attributes))
 		}
 		if err != nil {
 			return nil, fmt.Errorf("http: acl of the response: %w", err)
 		}
+	}
+	// As in EMQX, only a list of rules leaves the other topics open.
+	if _, isList := acl.([]any); b.topics != nil && (isList || a.ACL == nil) {
+		who.Topics = b.topics
 	}
 	return who, nil
 }

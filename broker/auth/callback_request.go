@@ -44,52 +44,86 @@ func placeholderValues(c *access.Credentials) map[string]string {
 // loginPlaceholders are those of a request about a login.
 var loginPlaceholders = []string{"${clientid}", "${username}", "${password}", "${peerhost}", "${peerport}", "${listener}", "${cert_common_name}", "${cert_subject}"}
 
-// requestTemplate is a configured request, with placeholders in its URL and in the values of its body.
+// requestTemplate is a configured request, with placeholders in its URL, its body and the values of its headers.
 type requestTemplate struct {
 	url, method string
-	body        map[string]string
-	contentType string // from the headers
+	body        map[string]string // nil if none is configured
+	headers     http.Header
+	// hasDefaultFields: nothing in it is about the client. Any other request has only what is configured, as in EMQX.
+	hasDefaultFields bool
 }
 
-// text returns all that may have placeholders.
-func (t *requestTemplate) text() string {
-	return t.url + " " + strings.Join(slices.Sorted(maps.Values(t.body)), " ")
+// placeholders returns those of all its parts.
+func (t *requestTemplate) placeholders() []string {
+	texts := append(slices.Collect(maps.Keys(t.body)), t.url)
+	texts = slices.AppendSeq(texts, maps.Values(t.body))
+	for _, values := range t.headers {
+		texts = append(texts, values...)
+	}
+	var names []string
+	for _, text := range texts {
+		names = append(names, placeholder.FindAllString(text, -1)...)
+	}
+	slices.Sort(names)
+	return names
 }
 
-// check completes the method, and refuses a method or a placeholder that is unknown.
+// check completes the template, and refuses a method or a placeholder that is unknown.
 func (t *requestTemplate) check(known []string) error {
 	if t.method = cmp.Or(strings.ToUpper(t.method), http.MethodPost); t.method != http.MethodPost && t.method != http.MethodGet {
 		return fmt.Errorf("method %q: want post or get", t.method)
 	}
-	for _, name := range placeholder.FindAllString(t.text(), -1) {
-		isAttribute := strings.HasPrefix(name, attributePrefix) && slices.Contains(known, attributePrefix+"NAME}")
-		if last := len(known) - 1; !isAttribute && !slices.Contains(known, name) {
-			return fmt.Errorf("%s: want %s or %s", name, strings.Join(known[:last], ", "), known[last])
+	names := t.placeholders()
+	for _, name := range names {
+		if slices.Contains(known, name) || strings.HasPrefix(name, attributePrefix) && slices.Contains(known, attributePrefix+"NAME}") {
+			continue
 		}
+		want := strings.Join(known[:len(known)-1], ", ") + " or " + known[len(known)-1]
+		if inHeaders := (&requestTemplate{headers: t.headers}).placeholders(); slices.Contains(inHeaders, name) {
+			return fmt.Errorf("headers-file: %s: want %s; authorization can have a headers-file of its own", name, want)
+		}
+		return fmt.Errorf("%s: want %s", name, want)
 	}
 	if path, _, _ := strings.Cut(t.url, "?"); strings.Contains(path, "${password}") {
 		return errors.New("url: ${password} is in the path, which the log may show; put it into body")
 	}
+	t.hasDefaultFields = t.body == nil && len(names) == 0
 	return nil
 }
 
-// callbackRequest is the request about one client.
+// callbackRequest is the request about one client. It does not change.
 type callbackRequest struct {
-	url         string
-	body        []byte // nil for GET
-	contentType string // media type of body
+	url     string
+	headers http.Header
+	body    []byte // nil for GET
 }
 
 // key is equal for equal questions.
-func (q *callbackRequest) key() []byte { return append([]byte(q.url+"\n"), q.body...) }
+func (q *callbackRequest) key() []byte { return fmt.Appendf(nil, "%q%q%q", q.url, q.headers, q.body) }
 
-// fill fills in the values of the placeholders. A template without a body sends fields.
-func (t *requestTemplate) fill(values map[string]string, fields map[string]any) (*callbackRequest, error) {
-	q := &callbackRequest{url: placeholder.ReplaceAllStringFunc(t.url, func(name string) string { return escapeInURL(values[name]) })}
-	if len(t.body) > 0 {
+// fill fills in the values of the placeholders. It fails for a value that the request cannot carry.
+func (t *requestTemplate) fill(values map[string]string, defaultFields map[string]any) (*callbackRequest, error) {
+	filled := func(text string) string {
+		return placeholder.ReplaceAllStringFunc(text, func(name string) string { return values[name] })
+	}
+	q := &callbackRequest{
+		url:     placeholder.ReplaceAllStringFunc(t.url, func(name string) string { return escapeInURL(values[name]) }),
+		headers: http.Header{"Accept": {"application/json"}},
+	}
+	for name, texts := range t.headers {
+		q.headers.Del(name)
+		for _, text := range texts {
+			if text = filled(text); strings.ContainsFunc(text, func(r rune) bool { return r < ' ' && r != '\t' || r == 0x7F }) {
+				return nil, fmt.Errorf("the header %s would have a control character", name)
+			}
+			q.headers.Add(name, text)
+		}
+	}
+	fields := defaultFields
+	if !t.hasDefaultFields {
 		fields = make(map[string]any, len(t.body))
-		for name, value := range t.body {
-			fields[name] = placeholder.ReplaceAllStringFunc(value, func(name string) string { return values[name] })
+		for _, name := range slices.Sorted(maps.Keys(t.body)) {
+			fields[filled(name)] = filled(t.body[name])
 		}
 	}
 	form := url.Values{}
@@ -97,18 +131,29 @@ func (t *requestTemplate) fill(values map[string]string, fields map[string]any) 
 		form.Set(name, fmt.Sprint(value))
 	}
 	var err error
-	switch kind, _, _ := mime.ParseMediaType(t.contentType); {
-	case t.method == http.MethodGet && strings.Contains(q.url, "?"):
-		q.url += "&" + form.Encode()
+	switch kind, _, _ := mime.ParseMediaType(q.headers.Get("Content-Type")); {
 	case t.method == http.MethodGet:
-		q.url += "?" + form.Encode()
+		q.headers.Del("Content-Type")
+		q.url = withQuery(q.url, form.Encode())
 	case kind == formType:
-		q.contentType, q.body = formType, []byte(form.Encode())
+		q.body = []byte(form.Encode())
 	default:
-		q.contentType = "application/json"
+		if kind != "application/json" {
+			q.headers.Set("Content-Type", "application/json")
+		}
 		q.body, err = json.Marshal(fields)
 	}
 	return q, err
+}
+
+func withQuery(address, query string) string {
+	switch {
+	case query == "":
+		return address
+	case strings.Contains(address, "?"):
+		return address + "&" + query
+	}
+	return address + "?" + query
 }
 
 // escapeInURL makes a text one element of a path, or one value of a query.

@@ -1,22 +1,26 @@
 package auth
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/shoalmq/shoal/broker/access"
+	"github.com/shoalmq/shoal/broker/topic"
 )
 
 // TopicsConfig configures the requests about topics. URL, Method and Body are as in CallbackConfig.
 type TopicsConfig struct {
 	URL, Method string
 	Body        map[string]string
+	// HeadersFile, if not empty, replaces that of the logins.
+	HeadersFile string
 	// Cache is how long an answer is valid: 1 minute. Grace is how much longer an "allow" is while the back end fails: 1 hour.
 	Cache, Grace time.Duration
 }
@@ -26,6 +30,7 @@ type topicsBackEnd struct {
 	*backEnd
 	cache, grace time.Duration
 	firsts       sync.Map // has the lanes whose first request is in progress
+	answered     answeredRequests
 }
 
 const attributePrefix = "${client_attrs."
@@ -38,12 +43,15 @@ func newTopicsBackEnd(c *CallbackConfig) (*topicsBackEnd, error) {
 	t := *c.Topics
 	setDefault(&t.Cache, time.Minute)
 	setDefault(&t.Grace, time.Hour)
-	b, err := newBackEnd(c, "topics", requestTemplate{url: t.URL, method: t.Method, body: t.Body}, topicPlaceholders)
+	via := c.Client
+	via.HeadersFile = cmp.Or(t.HeadersFile, via.HeadersFile)
+	// 401 is no denial: it means that the node's own secret is wrong, and would drop the messages of all clients.
+	b, err := newBackEnd(c, "topics", via, requestTemplate{url: t.URL, method: t.Method, body: t.Body}, topicPlaceholders, http.StatusForbidden)
 	if err != nil {
 		return nil, err
 	}
-	if len(t.Body) > 0 && !strings.Contains(b.template.text(), "${topic}") {
-		return nil, errors.New("body: has no ${topic}, so the back end could not know what it is asked")
+	if !b.template.hasDefaultFields && !slices.Contains(b.template.placeholders(), "${topic}") {
+		return nil, errors.New("the request has no ${topic}, so the back end could not know what it is asked; add it to body or url")
 	}
 	return &topicsBackEnd{backEnd: b, cache: t.Cache, grace: t.Grace}, nil
 }
@@ -54,6 +62,9 @@ func (b *topicsBackEnd) TopicTimes() (valid, grace time.Duration) { return b.cac
 // AskTopic is part of access.TopicService. Clients take turns, because many may have one address. All refreshes together count
 // as one client.
 func (b *topicsBackEnd) AskTopic(ctx context.Context, c *access.Client, q access.TopicQuestion, isRefresh bool) (access.TopicAnswer, error) {
+	if answer := grantedAnswer(c.Identity.Grants, q); answer != "" {
+		return answer, nil
+	}
 	values := placeholderValues(&access.Credentials{ClientID: c.ID, Username: c.Identity.Username, Peer: c.Peer})
 	values["${action}"], values["${topic}"] = "publish", q.Topic
 	values["${qos}"], values["${retain}"] = strconv.Itoa(int(q.QoS)), strconv.FormatBool(q.Retain)
@@ -81,15 +92,94 @@ func (b *topicsBackEnd) AskTopic(ctx context.Context, c *access.Client, q access
 	ctx, cancel := context.WithTimeout(ctx, maxTopicWait+b.timeout)
 	defer cancel()
 	var result access.TopicAnswer
-	err = b.ask(ctx, from, request, func(r *response) error {
-		word, err := r.result()
-		if result = access.TopicAnswer(word); r.isRefusal() {
-			result = access.TopicAnswer(strconv.Itoa(r.status))
-		}
+	err = b.ask(ctx, from, func() (err error) {
+		result, err = b.exchange(ctx, q, request)
 		return err
 	})
-	if err != nil {
-		return "", err
+	return result, err
+}
+
+// unknownStatuses are those with which a back end says that it knows nothing of a topic. For EMQX they mean "no match".
+var unknownStatuses = []int{http.StatusBadRequest, http.StatusNotFound, http.StatusGone, http.StatusUnprocessableEntity}
+
+// exchange sends a question. A wrong URL, or a proxy that has lost its route, has unknownStatuses for all questions, and that
+// must deny nothing. So such a status counts only if it comes again after the back end has answered another question.
+func (b *topicsBackEnd) exchange(ctx context.Context, q access.TopicQuestion, request *callbackRequest) (access.TopicAnswer, error) {
+	answer, status, err := b.answer(ctx, q.Topic, request)
+	if !slices.Contains(unknownStatuses, status) || !b.answersOthers(ctx) {
+		return answer, err
 	}
-	return result, nil
+	switch answer, status, err = b.answer(ctx, q.Topic, request); {
+	case !slices.Contains(unknownStatuses, status):
+		return answer, err
+	case q.Subscribe:
+		return access.TopicAnswer(strconv.Itoa(status)), nil
+	}
+	return "", fmt.Errorf("%w: %w", access.ErrUnknownTopic, err)
+}
+
+// answer sends one request about a topic. The status is 0 without a response.
+func (b *topicsBackEnd) answer(ctx context.Context, about string, request *callbackRequest) (_ access.TopicAnswer, status int, err error) {
+	var word string
+	r, err := b.send(ctx, request)
+	if err == nil {
+		word, err = r.result()
+	}
+	if ctx.Err() == nil {
+		b.answered.record(answeredRequest{about, request}, err == nil)
+	}
+	if r.status == http.StatusForbidden {
+		word = strconv.Itoa(r.status)
+	}
+	return access.TopicAnswer(word), r.status, err
+}
+
+// answersOthers repeats the latest requests that have got an answer, until one gets an answer again.
+func (b *topicsBackEnd) answersOthers(ctx context.Context) bool {
+	for _, a := range slices.Backward(b.answered.list()) {
+		if _, status, err := b.answer(ctx, a.topic, a.request); !slices.Contains(unknownStatuses, status) {
+			return err == nil
+		}
+	}
+	return false
+}
+
+// answeredRequests has the latest requests that got an answer, one for each topic. It is safe for concurrent use.
+type answeredRequests struct {
+	mu     sync.Mutex
+	latest []answeredRequest // the newest is last
+}
+
+type answeredRequest struct {
+	topic   string
+	request *callbackRequest
+}
+
+func (l *answeredRequests) record(r answeredRequest, isAnswered bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.latest = slices.DeleteFunc(l.latest, func(a answeredRequest) bool { return a.topic == r.topic }); isAnswered {
+		l.latest = append(slices.Delete(l.latest, 0, len(l.latest)/maxAnsweredRequests), r)
+	}
+}
+
+func (l *answeredRequests) list() []answeredRequest {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Clone(l.latest)
+}
+
+// grantedAnswer returns what the acl of the client's login says about all topics of a question, or "" if it leaves some open.
+func grantedAnswer(grants []access.Grant, q access.TopicQuestion) access.TopicAnswer {
+	i := slices.IndexFunc(grants, func(g access.Grant) bool {
+		hasAction := g.Subscribe && q.Subscribe || g.Publish && !q.Subscribe && (g.Retain == nil || *g.Retain == q.Retain)
+		return hasAction && (g.QoS == 0 || g.QoS&(1<<q.QoS) != 0) && (g.Filter == q.Topic || !g.Exact && topic.Covers(g.Filter, q.Topic))
+	})
+	switch {
+	case i < 0:
+		return ""
+	case grants[i].Deny:
+		return "deny, in the acl of the login"
+	}
+	return access.TopicAllowed
 }

@@ -107,12 +107,12 @@ func TestRulesForEMQX(t *testing.T) {
 	}
 }
 
-// TestSuperuser: the rules about topics do not hold for a superuser. Its own acl and the rules about connecting do.
+// TestSuperuser: the rules about topics do not hold for a superuser, nor does its own acl. The rules about connecting do.
 func TestSuperuser(t *testing.T) {
 	const rules = "rules:\n- {allow: [publish], topics: ['%{site}']}\n"
 	for more, want := range map[string][3]bool{
 		`"is_superuser":true`:                              {true, true, true},
-		`"is_superuser":true,"acl":{"pub":["a"]}`:          {true, false, false},
+		`"is_superuser":true,"acl":{"pub":["a"]}`:          {true, true, true},
 		`"is_superuser":false,"client_attrs":{"site":"b"}`: {false, true, false},
 	} {
 		may, err := rightsOf(t, rules, `{"result":"allow",`+more+`}`)
@@ -166,5 +166,63 @@ func TestConfiguredRequests(t *testing.T) {
 		if who, err := b.Authenticate(t.Context(), c); err != nil || who.Grants[0].Filter != id {
 			t.Errorf("%s: %+v, %v", id, who, err)
 		}
+	}
+}
+
+// TestCopiedRequests: a request with placeholders has only what is configured, as in EMQX, and its headers are filled in.
+func TestCopiedRequests(t *testing.T) {
+	server := newBackend(t)
+	got := make(chan string, 16)
+	server.behave(func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		got <- fmt.Sprintf("%s %s [%s] %s", r.Method, r.RequestURI, r.Header.Get("X-Who"), body)
+		w.WriteHeader(http.StatusNoContent)
+	})
+	headers := func(text string) HTTPConfig { return HTTPConfig{HeadersFile: writeFile(t, "headers", text)} }
+	expect := func(want string, err error) {
+		t.Helper()
+		if err != nil {
+			t.Errorf("%s: %v", want, err)
+		} else if len(got) == 0 {
+			t.Errorf("%s: no request", want)
+		} else if got := <-got; got != want {
+			t.Errorf("got  %s\nwant %s", got, want)
+		}
+	}
+	for want, c := range map[string]CallbackConfig{
+		`GET /?username=u [] `:    {URL: "/?username=${username}", Method: "get"},
+		`GET /u [] `:              {URL: "/${username}", Method: "get"},
+		`POST /u [] {}`:           {URL: "/${username}"},
+		`POST / [] {}`:            {Body: map[string]string{}},
+		`POST / [] {"u":"x"}`:     {Body: map[string]string{"${username}": "${password}"}},
+		`GET / [Basic u:x] `:      {Method: "get", Client: headers("X-Who: Basic ${username}:${password}")},
+		`POST / [u] {"key":"$1"}`: {Body: map[string]string{"key": "$1"}, Client: headers("X-Who: ${username}")},
+	} {
+		c.URL = server.URL + c.URL
+		_, err := newTestCallback(t, c).Authenticate(t.Context(), bring("x"))
+		expect(want, err)
+	}
+
+	// A password in a header is part of what the cache compares. One that a header cannot carry is wrong, and no outage.
+	c := CallbackConfig{URL: server.URL, Client: headers("X-Who: ${password}"), CacheAllowed: time.Hour}
+	b := newTestCallback(t, c)
+	for _, password := range []string{"right", "wrong"} {
+		_, err := b.Authenticate(t.Context(), bring(password))
+		expect("POST / ["+password+"] {}", err)
+	}
+	if _, err := b.Authenticate(t.Context(), bring("two\r\nlines")); !errors.Is(err, access.ErrBadCredentials) {
+		t.Errorf("a line break in a header: %v", err)
+	}
+
+	c.Topics = &TopicsConfig{URL: server.URL + "/?topic=${topic}", Method: "get"}
+	if _, err := NewCallback(c); err == nil || !strings.Contains(err.Error(), "headers-file of its own") {
+		t.Errorf("the password in a question about a topic: %v", err)
+	}
+	c.Topics.HeadersFile = writeFile(t, "headers", "X-Who: ${action}")
+	_, err := newTestCallback(t, c).topics.AskTopic(t.Context(), &access.Client{Identity: &access.Identity{}}, access.TopicQuestion{Topic: "a/b"}, false)
+	expect("GET /?topic=a%2Fb [publish] ", err)
+	c.Topics.URL = server.URL
+	if _, err := NewCallback(c); err == nil || !strings.Contains(err.Error(), "no ${topic}") {
+		t.Errorf("a question without its topic: %v", err)
 	}
 }

@@ -21,7 +21,7 @@ import (
 //	[{"permission": "deny", "action": "publish", "topic": "a/secret"}]
 //
 // As in EMQX, a rule may have qos and retain, and a filter after "eq " is taken literally. Other
-// filters may have the placeholders of grantPlaceholderValues. The result is never nil: everything that is not allowed is denied. If v is invalid,
+// filters may have the placeholders of grantPlaceholderValues. The result is never nil. If v is invalid,
 // readGrants returns an error, not an empty list.
 func readGrants(v any, names map[string]string) ([]access.Grant, error) {
 	l := &grantList{grants: []access.Grant{}, names: names}

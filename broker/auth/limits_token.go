@@ -42,6 +42,8 @@ const (
 	maxCachedBytes   = 16 << 20
 	// maxCachedDenials limits the refused logins in it.
 	maxCachedDenials = 20_000
+	// maxAnsweredRequests is how many requests are kept to find out whether a back end that answers 404 still works.
+	maxAnsweredRequests = 8
 	// maxTopicWait is how long a question about a topic may wait for its turn.
 	maxTopicWait = 30 * time.Second
 	// After breakerFailures failures in a row, the clients that had them are stopped. breakerPause is the time between two

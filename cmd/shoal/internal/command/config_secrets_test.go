@@ -22,6 +22,7 @@ var fileSettings = []string{
 	"authentication: {jwt: {algorithms: ES256, key-files: [%s]}}",
 	"authentication: {jwt: {algorithms: ES256, jwks-file: %s}}",
 	"authentication: {http: {url: 'http://localhost/', headers-file: %s}}",
+	"authentication: {http: {url: 'http://localhost/', authorization: {url: 'http://localhost/', headers-file: %s}}}",
 }
 
 // checkOffline returns all that config check says of a configuration. Health and the log have the same errors.

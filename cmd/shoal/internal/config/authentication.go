@@ -166,7 +166,7 @@ func (j *JWT) check(at position, _ chainPlace) error {
 type HTTP struct {
 	URL           string             `yaml:"url" doc:"URL that the node sends each login to"`
 	Method        string             `yaml:"method,omitempty" doc:"post (the default), or get with the fields in the query"`
-	Body          *map[string]string `yaml:"body,omitempty" doc:"fields of the request, with placeholders such as ${username}; all that is known of the client if missing"`
+	Body          *map[string]string `yaml:"body,omitempty" doc:"fields of the request, with placeholders such as ${username}; all that is known of the client if missing, unless the URL or a header has a placeholder"`
 	Timeout       Duration           `yaml:"timeout,omitempty" doc:"how long the answer may take; 5s if missing"`
 	CacheAllowed  Duration           `yaml:"cache-allowed,omitempty" doc:"how long an accepted login is cached; no caching if missing"`
 	CacheDenied   Duration           `yaml:"cache-denied,omitempty" doc:"how long a refused login is cached; no caching if missing"`
@@ -177,11 +177,12 @@ type HTTP struct {
 
 // Authorization asks the HTTP server whether a client may publish or subscribe.
 type Authorization struct {
-	URL    string            `yaml:"url" doc:"URL that the node asks about topics"`
-	Method string            `yaml:"method,omitempty" doc:"post (the default), or get with the fields in the query"`
-	Body   map[string]string `yaml:"body,omitempty" doc:"fields of the request, with placeholders such as ${action} and ${topic}; clientid, username, peerhost, action, topic, qos and retain if missing"`
-	Cache  *Duration         `yaml:"cache,omitempty" doc:"how long an answer is cached for a connection; 1m if missing"`
-	Grace  *Duration         `yaml:"grace,omitempty" doc:"how much longer an answer that allows is used while the server fails; 1h if missing"`
+	URL     string            `yaml:"url" doc:"URL that the node asks about topics"`
+	Method  string            `yaml:"method,omitempty" doc:"post (the default), or get with the fields in the query"`
+	Body    map[string]string `yaml:"body,omitempty" doc:"fields of the request, with placeholders such as ${action} and ${topic}; clientid, username, peerhost, action, topic, qos and retain if missing, unless the URL or a header has a placeholder"`
+	Headers string            `yaml:"headers-file,omitempty" doc:"file with headers for these requests; that of the logins if missing"`
+	Cache   *Duration         `yaml:"cache,omitempty" doc:"how long an answer is cached for a connection; 1m if missing"`
+	Grace   *Duration         `yaml:"grace,omitempty" doc:"how much longer an answer that allows is used while the server fails; 1h if missing"`
 }
 
 func (h *HTTP) check(at position, _ chainPlace) error {

@@ -158,6 +158,7 @@ var sectionCases = map[string][]sectionCase{
 		{key: "acl-claim", value: "acl", bad: "[]", want: "want a plain value"},
 	}, httpClientCases...),
 	"authentication: part 1: http: authorization": {
+		{key: "headers-file", value: "headers", bad: "[a]", want: "want a plain value"},
 		{key: "url", value: "https://auth.example.com/acl", bad: "[]", want: "want a plain value"},
 		{key: "method", value: "get", bad: "[]", want: "want a plain value"},
 		{key: "body", value: "{site: north}", bad: "north", want: `want lines of the form "key: value"`},

@@ -145,7 +145,8 @@ func openCallback(ac *accessControl, a *config.Authentication) (access.Authentic
 	if t := h.Authorization; t != nil {
 		missing := new(config.Duration)
 		c.Topics = &auth.TopicsConfig{
-			URL: t.URL, Method: t.Method, Body: t.Body, Cache: time.Duration(*cmp.Or(t.Cache, missing)), Grace: time.Duration(*cmp.Or(t.Grace, missing)),
+			URL: t.URL, Method: t.Method, Body: t.Body, HeadersFile: t.Headers,
+			Cache: time.Duration(*cmp.Or(t.Cache, missing)), Grace: time.Duration(*cmp.Or(t.Grace, missing)),
 		}
 	}
 	b, err := auth.NewCallback(c)

@@ -32,7 +32,7 @@ type backEnd struct {
 	delay atomic.Int64 // of answers about topics
 
 	mu sync.Mutex
-	// answers are by "ACTION TOPIC", or "login USER". A number is a status.
+	// answers are by "ACTION TOPIC", or "login USER". A number is a status, and a json.RawMessage the whole body.
 	answers map[string]any
 	asked   map[string]int
 }
@@ -63,6 +63,10 @@ func (b *backEnd) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
+	if body, ok := answer.(json.RawMessage); ok {
+		_, _ = w.Write(body)
+		return
+	}
 	fmt.Fprintf(w, `{"result": %q, "is_superuser": %t}`, answer, q.Username == "root")
 }
 
@@ -133,7 +137,7 @@ func TestBackEndDecidesTopics(t *testing.T) {
 		p := nodes[0]
 		expectOutput(t, p, "history h keeps", "history", "add", "h", "--topic=t/#")
 		c := connectDevice(p, packet.V5, "c")
-		for name, answer := range map[string]any{"allow": "allow", "204": 204, "deny": "deny", "ignore": "ignore", "401": 401, "403": 403, "acl": "allow"} {
+		for name, answer := range map[string]any{"allow": "allow", "204": 204, "deny": "deny", "ignore": "ignore", "403": 403, "acl": "allow"} {
 			b.set("publish "+name, answer)
 			b.set("subscribe "+name, answer)
 			want := packet.CodeNotAuthorized
@@ -147,7 +151,7 @@ func TestBackEndDecidesTopics(t *testing.T) {
 				t.Errorf("%s: SUBACK %v", name, codes)
 			}
 			will := func(p *packet.Connect) { p.Will = &packet.Will{Topic: name} }
-			if ack := p.Dial(packet.V5).TryConnect(deviceLogin("w"+name, will)...); ack.Code != want {
+			if ack := p.Dial(packet.V5).TryConnect(deviceLogin("w"+name, will)...); ack.Code.Failed() != (name == "acl") {
 				t.Errorf("%s: CONNACK %s for a Will", name, ack.Code)
 			}
 		}
@@ -180,7 +184,7 @@ func TestBackEndFailureIsNoDenial(t *testing.T) {
 		p := nodes[0]
 		all := connectDevice(p, packet.V311, "root")
 		all.Subscribe("#", 1)
-		for _, failure := range []any{500, 404, 429, "maybe"} {
+		for _, failure := range []any{500, 401, 429, "maybe"} {
 			b.set("publish new", failure)
 			b.set("subscribe new", failure)
 			c := connectDevice(p, packet.V311, "c")
