@@ -85,6 +85,7 @@ func (l *Link) countSettled(publishes int, areAnswered bool) (closed, drained bo
 	if areAnswered {
 		l.noteAnswer()
 	}
+	l.resumeAfterAnswer()
 	closed, drained = l.closed, l.drain()
 	l.mu.Unlock()
 	if drained {

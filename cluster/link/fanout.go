@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cluster/internal/order"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -57,6 +58,9 @@ func (f *fanout) finishPart(err error) {
 // client may not be told about.
 func (f *fanout) endPart(err error) {
 	if err != nil {
+		if order.IsGivenUp(err) {
+			f.link.pub.hasGivenUp.Store(true)
+		}
 		f.mu.Lock()
 		if f.err == nil || session.IsPartial(f.err) {
 			f.err = err

@@ -80,7 +80,7 @@ const (
 	maxHeldBytes    = 1 << 20
 
 	// maxPickBytes bounds the memory in which unanswered messages name the Shared Subscriptions that get them.
-	// Further messages wait, and are tried again after a short delay.
+	// Further messages wait.
 	maxPickBytes = 4 << 20
 )
 

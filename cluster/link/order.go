@@ -36,9 +36,9 @@ func (t *tracker) start(plan *order.Plan, to *directory.Targets) {
 	t.lock().Start(plan, to)
 }
 
-func (t *tracker) arrived(r order.Ticket) (wasLast bool) {
+func (t *tracker) arrived(r order.Ticket) {
 	defer t.unlock()
-	return t.lock().Arrived(r)
+	t.lock().Arrived(r)
 }
 
 func (t *tracker) completed(id uint16) {
@@ -142,7 +142,7 @@ func (l *Link) askOutbox(topic string) {
 				wasLast := tracker.lock().Answered(id, a.GetCode() == shoalpb.Code_CODE_PENDING)
 				tracker.unlock()
 				if wasLast {
-					l.proc.resumer.wake.Set()
+					l.proc.resumer.add(l)
 				}
 			},
 		})

@@ -35,11 +35,11 @@ type publishState struct {
 	registers registerWrites
 	pickBytes atomic.Int64 // size of the picks of unanswered messages: see Link.reservePicks
 	rest      atomic.Int64 // before the last publish: see Link.noteRest
-	// refusedAfterClose: a publish found no room after the connection had closed. The client has not
-	// heard that and will repeat it, so its later publishes must not get ahead.
-	refusedAfterClose atomic.Bool
-	isVoid            atomic.Bool // see Link.void
-	isCongested       atomic.Bool // publish.congested of the last one that has waited
+	// hasGivenUp: a publish has failed without a refusal that the client hears. The client will repeat it on its next
+	// connection, so its later publishes of QoS 1 and 2 must not get ahead.
+	hasGivenUp  atomic.Bool
+	isVoid      atomic.Bool // see Link.void
+	isCongested atomic.Bool // publish.congested of the last one that has waited
 }
 
 // publish is a message of a link, from its arrival until it is routed. It belongs to the goroutine that
@@ -209,10 +209,11 @@ func (l *Link) publishUnordered(m *shoalpb.Message, done func(error)) {
 }
 
 // postpone puts a publish that could not be routed at the front of the waiting ones, and hands the link to
-// the resumer.
+// the resumer. If the link was not blocked, that tries at once, because resumeAfterAnswer may have come too early.
 func (l *Link) postpone(p *publish) {
 	l.pub.rest.Store(0) // the time in the line is no rest, and each beat would hold up all behind it
 	l.mu.Lock()
+	wasBlocked := l.blocked
 	l.blocked = true
 	p.since = task.BootTime()
 	l.pub.waiting = append([]*publish{p}, l.pub.waiting...)
@@ -226,10 +227,21 @@ func (l *Link) postpone(p *publish) {
 		p.endUnderway()
 		l.settle(p.done, nil)
 	}
-	if shortage != nil {
+	switch {
+	case shortage != nil:
 		l.awaitRoom(shortage)
-	} else {
+	case wasBlocked:
 		l.proc.resumer.park(l)
+	default:
+		l.proc.resumer.add(l)
+	}
+}
+
+// resumeAfterAnswer tries the waiting publishes again, because one of the link's commands has ended. That may be what they
+// wait for, unless they need room. Called with mu held.
+func (l *Link) resumeAfterAnswer() {
+	if l.blocked && !l.pub.awaitsSpace {
+		l.proc.resumer.add(l)
 	}
 }
 

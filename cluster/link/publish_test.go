@@ -578,7 +578,7 @@ func TestRetriesDoNotAddUp(t *testing.T) {
 		tries, last := 0, time.Duration(0)
 		for i := range 400 {
 			if i < 100 {
-				x.resumer.wake.Set() // a message of another connection has reached its register
+				x.resumer.wake.Set() // a stream has confirmed a position for another connection
 			}
 			time.Sleep(time.Millisecond)
 			synctest.Wait()

@@ -109,9 +109,7 @@ func (l *Link) routeQoS0(p *publish) bool {
 			if err != nil {
 				lose(n, loss.LeaderMoved, p.m)
 			}
-			if wasLast := l.pub.tracker.arrived(ticket); wasLast {
-				l.proc.resumer.wake.Set()
-			}
+			l.pub.tracker.arrived(ticket)
 			f.finishPart(nil)
 		}
 		l.enqueue(s.Group, c)

@@ -73,7 +73,7 @@ func (l *Link) resumeRefused() bool {
 		return true
 	}
 	if isClosed || l.isVoid() {
-		l.pub.refusedAfterClose.Store(true)
+		l.pub.hasGivenUp.Store(true)
 		l.failRefused(session.ErrNoSpace)
 		return false
 	}

@@ -99,13 +99,14 @@ func (r *release) handleRepeatAnswer(_ uint64, a *shoalpb.Answer, err error) {
 
 // finish ends the exchange.
 func (r *release) finish(known bool, err error) {
-	r.link.mu.Lock()
-	pub := r.link.pub
-	r.link.noteAnswer()
-	r.link.mu.Unlock()
-	if pub != nil {
+	l := r.link
+	if pub := l.publishState(); pub != nil {
 		pub.tracker.completed(r.id)
 	}
+	l.mu.Lock()
+	l.noteAnswer()
+	l.resumeAfterAnswer()
+	l.mu.Unlock()
 	r.done(known, err)
 }
 

@@ -20,14 +20,15 @@ const spaceRetryInterval = time.Second
 type resumer struct {
 	// Immutable.
 	lease *routing.Lease
-	wake  task.Signal
+	added task.Signal // set when ready or needSpace has grown
+	wake  task.Signal // set when the parked links should try again
 	space task.Signal // set when there may be room
 
 	// Guarded by mu.
 	mu       sync.Mutex
-	ready    []*Link // links to resume now
-	parked   []*Link // links to resume while the lease is valid
-	retrying bool    // a timer will wake run for the parked links
+	ready    map[*Link]bool // links to resume now
+	parked   map[*Link]bool // links to resume at wake, while the lease is valid
+	retrying bool           // a timer will wake run for the parked links
 	// needSpace has the links that have just begun to wait for room; run keeps the earlier ones.
 	needSpace []heldLink
 }
@@ -39,24 +40,26 @@ type heldLink struct {
 }
 
 func newResumer(lease *routing.Lease) *resumer {
-	return &resumer{lease: lease, wake: task.NewSignal(), space: task.NewSignal()}
+	return &resumer{
+		lease: lease, added: task.NewSignal(), wake: task.NewSignal(), space: task.NewSignal(),
+		ready: map[*Link]bool{}, parked: map[*Link]bool{},
+	}
 }
 
 // add resumes l as soon as possible.
 func (r *resumer) add(l *Link) {
 	r.mu.Lock()
-	r.ready = append(r.ready, l)
+	r.ready[l] = true
 	r.mu.Unlock()
-	r.wake.Set()
+	r.added.Set()
 }
 
-// park resumes l when the lease is valid again. If the lease is valid now, l waits for something else, such
-// as a full outbox or an earlier message, and is tried again after a short delay. A register that becomes
-// free wakes the resumer earlier: see Link.releaseRegister.
+// park resumes l when the lease is valid again, or a stream has confirmed a position. An answer to one of l's own commands
+// resumes it too: see Link.resumeAfterAnswer. The timer is for what nobody announces, such as an outbox that has room again.
 func (r *resumer) park(l *Link) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.parked = append(r.parked, l)
+	r.parked[l] = true
 	if r.lease.IsValid() && !r.retrying { // one timer for all, or each wake would add another
 		r.retrying = true
 		time.AfterFunc(peers.RetryDelay, r.retry)
@@ -75,7 +78,7 @@ func (r *resumer) parkForSpace(l *Link, shortage error) {
 	r.mu.Lock()
 	r.needSpace = append(r.needSpace, heldLink{l, shortage})
 	r.mu.Unlock()
-	r.wake.Set()
+	r.added.Set()
 }
 
 // run resumes links when they may continue.
@@ -83,24 +86,27 @@ func (r *resumer) run(ctx context.Context) {
 	needSpace := map[*Link]bool{} // its random order gives each link the same chance of a little room
 	var retry <-chan time.Time
 	for {
-		space := false
+		space, woken := false, false
 		select {
+		case <-r.added:
 		case <-r.wake:
+			woken = true
 		case <-r.space:
 			space = true
 		case <-retry:
 			space, retry = true, nil
 		case <-r.lease.Granted:
+			woken = true
 		case <-ctx.Done():
 			return
 		}
 		r.mu.Lock()
-		list := r.ready
-		r.ready = nil
-		if r.lease.IsValid() {
-			list = append(list, r.parked...)
-			r.parked = nil
+		if woken && r.lease.IsValid() {
+			maps.Copy(r.ready, r.parked)
+			r.parked = map[*Link]bool{}
 		}
+		list := slices.Collect(maps.Keys(r.ready))
+		r.ready = map[*Link]bool{} // a cleared map would keep the size of a storm
 		added := r.needSpace
 		r.needSpace = nil
 		r.mu.Unlock()

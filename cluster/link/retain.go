@@ -66,10 +66,10 @@ func (r *registerWrites) claim(topic string, viaOutbox bool) bool {
 }
 
 // release is order.Registers.Release.
-func (r *registerWrites) release(topic string, err error) (retry bool) {
+func (r *registerWrites) release(topic string, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.order.Release(topic, err)
+	r.order.Release(topic, err)
 }
 
 // noteRouted records a message if a retained one of its topic is on its way. f is the fanout of one with QoS 1 or 2.
@@ -117,13 +117,6 @@ func (r *registerWrites) takeLatest(selects func(topic string) bool) (latest []*
 	}
 	slices.SortFunc(latest, func(a, b *lastMessages) int { return cmp.Compare(a.number, b.number) })
 	return latest
-}
-
-// isBarred reports whether a retained message of QoS 1 or 2 must fail, because an earlier one could replace it.
-func (r *registerWrites) isBarred(topic string) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.order.HasLost() || r.order.IsUndecided(topic)
 }
 
 // isFull reports whether too many QoS 0 messages are unanswered.
@@ -183,16 +176,15 @@ func (r *registerWrites) encode(x *queuedRetain) []byte {
 	return encodeRetain(x.m)
 }
 
-// finish removes x when its command has ended. It reports whether a waiting message may be tried again.
-func (r *registerWrites) finish(x *queuedRetain, topic string) (retry bool) {
-	retry = r.release(topic, nil)
+// finish removes x when its command has ended.
+func (r *registerWrites) finish(x *queuedRetain, topic string) {
+	r.release(topic, nil)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.queued[topic] == x {
 		delete(r.queued, topic)
 	}
 	r.unanswered--
-	return retry
 }
 
 // routeRegisterOnly queues a retained QoS 0 message for its register. It returns false if the topic's other
@@ -243,9 +235,7 @@ func (l *Link) replaceByDeletion(p *publish) {
 // retainAnswered settles a QoS 0 message that was answered or has timed out. It is not settled earlier,
 // because a link has drained only when everything that it sent is answered. A timeout ends the connection.
 func (l *Link) retainAnswered(p *publish, x *queuedRetain, a *shoalpb.Answer, err error) {
-	if l.pub.registers.finish(x, p.m.Topic) {
-		l.proc.resumer.wake.Set()
-	}
+	l.pub.registers.finish(x, p.m.Topic)
 	p.endUnderway()
 	if err != nil || a != nil {
 		l.countDrop(loss.RetainLost)

@@ -34,14 +34,8 @@ func (l *Link) route(p *publish) bool {
 	if !p.m.Retain {
 		return l.routeToTargets(p)
 	}
-	registers := &l.pub.registers
-	if !registers.claim(p.m.Topic, p.received) {
+	if !l.pub.registers.claim(p.m.Topic, p.received) {
 		return false
-	}
-	if registers.isBarred(p.m.Topic) {
-		registers.release(p.m.Topic, nil)
-		l.settle(p.done, session.ErrUnavailable)
-		return true
 	}
 	p.endUnderway = l.beginUnderway(p.m.Topic)
 	routed := l.routeToTargets(p)
@@ -54,9 +48,7 @@ func (l *Link) route(p *publish) bool {
 // releaseRegister undoes what route has done for a retained message before routeToTargets. err is the result
 // of the publish.
 func (l *Link) releaseRegister(p *publish, err error) {
-	if l.pub.registers.release(p.m.Topic, err) {
-		l.proc.resumer.wake.Set()
-	}
+	l.pub.registers.release(p.m.Topic, err)
 	p.endUnderway()
 }
 
@@ -64,12 +56,16 @@ func (l *Link) releaseRegister(p *publish, err error) {
 func (l *Link) routeToTargets(p *publish) bool {
 	n := l.proc.N
 	p.shortage = nil
+	if l.pub.hasGivenUp.Load() { // after the claim, which follows the failure of the other path
+		newFanout(l, p, 0).finishPart(session.ErrUnavailable)
+		return true
+	}
 	t, ok := n.View.Resolve(p.m.Topic)
 	if !ok {
 		return false
 	}
 	var shortage error
-	if !n.MayStore(p.m, t) || l.pub.refusedAfterClose.Load() {
+	if !n.MayStore(p.m, t) {
 		if shortage = session.ErrNoSpace; !l.mayBeRepeat(p) {
 			return l.handleShortage(p, shortage)
 		}
@@ -144,7 +140,7 @@ func (l *Link) mayBeRepeat(p *publish) bool { return p.received && p.dup && l.ho
 // the client can still empty its own queue.
 func (l *Link) handleShortage(p *publish, shortage error) bool {
 	if l.isClosed() {
-		l.pub.refusedAfterClose.Store(true)
+		l.pub.hasGivenUp.Store(true)
 	} else if l.holder != nil {
 		p.shortage = shortage
 		return false

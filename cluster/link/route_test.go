@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/shoalmq/shoal/broker/session"
@@ -34,7 +35,7 @@ func TestWorstAnswerCounts(t *testing.T) {
 		{[]*shoalpb.Answer{full, retain, nil}, 3, session.ErrUnavailable},
 	} {
 		got := errors.New("not done")
-		w := &fanout{link: &Link{}, done: func(err error) { got = err }}
+		w := &fanout{link: &Link{pub: new(publishState)}, done: func(err error) { got = err }}
 		w.missing.Store(int32(len(test.answers)))
 		for i, a := range test.answers {
 			if i+1 == test.lost {
@@ -49,34 +50,76 @@ func TestWorstAnswerCounts(t *testing.T) {
 	}
 }
 
-// TestNothingOvertakesWhatWasLost: a retained message was given up, and its client will send it
-// again. A later message to the same register waited for it, and must not get there first.
+// TestNothingOvertakesWhatWasLost: a message was given up, and its client will send it again. The later ones have waited
+// for it, and none of them may get ahead, whatever its QoS and RETAIN.
 func TestNothingOvertakesWhatWasLost(t *testing.T) {
-	for _, test := range []struct {
-		answer error
-		lost   bool
-	}{
-		{nil, false}, {session.ErrRetainFull, false}, {session.ErrNotOwner, false}, {session.ErrUnavailable, true}, {session.ErrClosed, true},
+	for code, want := range map[shoalpb.Code]string{
+		shoalpb.Code_CODE_DONE:        "append t2, retain t2, append t3",
+		shoalpb.Code_CODE_RETAIN_FULL: "append t2, retain t2, append t3",
+		shoalpb.Code_CODE_NOT_OWNER:   "",
 	} {
-		l := &Link{pub: new(publishState)}
-		l.pub.registers.claim("t", false)
-		later := &publish{m: &shoalpb.Message{Topic: "t", Retain: true}, received: true}
-		if l.route(later) {
-			t.Fatalf("%v: the later message did not wait", test.answer)
-		}
-		l.pub.registers.release("t", test.answer)
-		if !test.lost {
-			if l.pub.registers.order.HasLost() {
-				t.Errorf("%v: no later message may be sent", test.answer)
+		worldtest.Run(t, func(t *testing.T) {
+			x := newWired(t)
+			x.Tasks.Run(x.resumer.run)
+			x.route(&shoalpb.Target{Group: x.N.View.RegisterOf("t")}, "t", 1)
+			x.group = x.N.View.RegisterOf("t")
+			_, l := x.linked("c")
+			first := retained("t", "1")
+			first.Qos = 2
+			l.Received(1, false, first, func(error) {})
+			l.Publish(retained("t", "2"), func(error) {})
+			l.Publish(&shoalpb.Message{Topic: "t", Payload: []byte("3"), Qos: 1}, func(error) {})
+			synctest.Wait()
+			x.expect("the first", "received 1")
+			x.answer(&shoalpb.Answer{Code: code})
+			var got []string
+			for range 3 {
+				time.Sleep(time.Second / 10)
+				commands := x.commands()
+				for _, c := range commands {
+					if c.Released == nil {
+						got = append(got, describe(c))
+					}
+				}
+				if commands != nil {
+					x.answer()
+				}
 			}
-			continue
-		}
-		var got error
-		l.unsettled, later.done = 1, func(err error) { got = err }
-		if !l.route(later) || !errors.Is(got, session.ErrUnavailable) || l.unsettled != 0 {
-			t.Errorf("%v: the later message was answered with %v", test.answer, got)
-		}
+			if all := strings.Join(got, ", "); all != want {
+				t.Errorf("after %v the shard gets %q, want %q", code, all, want)
+			}
+		})
 	}
+}
+
+// TestAnswerEndsTheWait: a message that waits for an earlier one of its topic leaves with that one's answer. No time passes.
+func TestAnswerEndsTheWait(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		x := newWiredAt(t, stream.FormatShortages)
+		x.Tasks.Run(x.resumer.run)
+		x.route(&shoalpb.Target{Group: 1}, "t", 2)
+		_, l := x.linked("c")
+		message := func(qos uint32) *shoalpb.Message { return &shoalpb.Message{Topic: "t", Qos: qos} }
+		step := func(name, want string, answers ...*shoalpb.Answer) {
+			t.Helper()
+			synctest.Wait()
+			x.expect(name, want)
+			x.answer(answers...)
+		}
+		pending := func() *shoalpb.Answer { return &shoalpb.Answer{Code: shoalpb.Code_CODE_PENDING} }
+		l.Publish(message(1), func(error) {})
+		l.Received(2, false, message(2), func(error) {})
+		step("QoS 1", "append t")
+		step("QoS 2 after its answer", "received 2")
+		l.Publish(message(1), func(error) {})
+		for range 8 {
+			step("a question", "released 2", pending())
+		}
+		synctest.Wait()
+		l.Released(2, func(bool, error) {})
+		step("PUBREL", "released 2")
+		step("QoS 1 after PUBCOMP", "append t")
+	})
 }
 
 // TestPublishReachesAll: a message reaches the subscribers of all shards and processes. It has an

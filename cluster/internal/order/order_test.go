@@ -24,21 +24,20 @@ func TestRegistersKeepNothing(t *testing.T) {
 // After a message whose fate is unknown, no later one may reach a register that it could still reach.
 func TestRegistersAfterFailure(t *testing.T) {
 	for _, tc := range []struct {
-		err                        error
-		viaOutbox, lost, undecided bool
+		err                  error
+		viaOutbox, undecided bool
 	}{
-		{nil, true, false, false},
-		{session.ErrRetainFull, true, false, false},
-		{session.ErrNotOwner, false, false, false},
-		{session.ErrNotOwner, true, false, true},
-		{session.ErrUnavailable, false, true, false},
-		{session.ErrClosed, true, true, true},
+		{nil, true, false},
+		{session.ErrRetainFull, true, false},
+		{session.ErrNotOwner, false, false},
+		{session.ErrNotOwner, true, true},
+		{session.ErrUnavailable, false, false},
+		{session.ErrClosed, true, true},
 	} {
 		var r Registers[int]
 		r.Claim("t", tc.viaOutbox)
-		r.Claim("t", !tc.viaOutbox)
-		if retry := r.Release("t", tc.err); !retry || r.HasLost() != tc.lost || r.IsUndecided("t") != tc.undecided || r.IsUndecided("u") {
-			t.Errorf("%+v: retry %t, lost %t, undecided %t", tc, retry, r.HasLost(), r.IsUndecided("t"))
+		if r.Release("t", tc.err); r.IsUndecided("t") != tc.undecided || r.IsUndecided("u") {
+			t.Errorf("%+v: undecided %t", tc, r.IsUndecided("t"))
 		}
 	}
 }

@@ -7,16 +7,21 @@ import (
 	"github.com/shoalmq/shoal/cluster/directory"
 )
 
-// maxQuestionDelay bounds the pause between two rounds of Questions.
-const maxQuestionDelay = time.Second
+const (
+	// promptRounds is how many rounds of Questions follow each other without a pause. Each takes a commit, and a sound
+	// outbox needs only a few for a message.
+	promptRounds = 8
+	// maxQuestionDelay bounds the pause between later rounds.
+	maxQuestionDelay = time.Second
+)
 
 // outbox is what a Tracker needs for messages of kind DurableQoS2.
 type outbox struct {
 	// exchanges has the messages that some target may still lack, by Packet Identifier, and topics has their topics.
 	exchanges map[uint16]exchange
 	topics    topics
-	// questions counts the unanswered Questions. The next ones are due at nextQuestion, and those after them delay later.
-	questions           int
+	// questions counts the unanswered Questions, and rounds those of this wait. The next ones are due at nextQuestion, delay after the last.
+	questions, rounds   int
 	nextQuestion, delay time.Duration
 	streams             []stream
 }
@@ -92,14 +97,17 @@ func (u *Tracker) IsInOutbox(topic string) bool {
 }
 
 // Questions returns the Packet Identifiers about which the holder should ask its shard now, for an AwaitOutbox. PUBCOMP would
-// tell the same, but the client's PUBREL may be stuck behind the message that waits. The pause between the rounds begins
-// with step, and doubles. The holder has to call Answered for each question.
+// tell the same, but the client's PUBREL may be stuck behind the message that waits. After promptRounds, the pause between
+// the rounds begins with step, and doubles. The holder has to call Answered for each question.
 func (u *Tracker) Questions(topic string, now, step time.Duration) (ids []uint16) {
 	o := u.outbox
 	if o.questions > 0 || now < o.nextQuestion {
 		return nil
 	}
-	o.nextQuestion, o.delay = now+o.delay, min(2*o.delay+step, maxQuestionDelay)
+	if o.rounds++; o.rounds >= promptRounds {
+		o.delay = min(2*o.delay+step, maxQuestionDelay)
+		o.nextQuestion = now + o.delay
+	}
 	hash := hashTopic(topic)
 	for id, x := range o.exchanges {
 		if x.topic == hash {

@@ -16,11 +16,6 @@ type Registers[T any] struct {
 	// undecided has the topics of messages that may still be in the outbox. The connection never learns when they
 	// arrive, because it has closed or lost its session.
 	undecided map[string]bool
-	// hasLost: a message was given up. That ends the connection, and the client sends the message again on its
-	// next one. Until then no later message may reach a register, because the repeat would replace it.
-	hasLost bool
-	// isContended: a Claim has failed.
-	isContended bool
 }
 
 // writes counts the messages of a topic that are under way.
@@ -40,7 +35,6 @@ func (r *Registers[T]) Claim(topic string, viaOutbox bool) bool {
 		}
 		r.busy[topic] = &writes[T]{viaOutbox: viaOutbox, count: 1}
 	case x.viaOutbox != viaOutbox:
-		r.isContended = true
 		return false
 	default:
 		*x = writes[T]{viaOutbox: viaOutbox, count: x.count + 1}
@@ -48,33 +42,31 @@ func (r *Registers[T]) Claim(topic string, viaOutbox bool) bool {
 	return true
 }
 
-// Release ends a Claim. err is the result of the message, if it has one. Release reports whether a Claim that has failed
-// may be tried again.
-func (r *Registers[T]) Release(topic string, err error) (retry bool) {
-	isLost := errors.Is(err, session.ErrUnavailable) || errors.Is(err, session.ErrClosed)
-	r.hasLost = r.hasLost || isLost
+// Release ends a Claim. err is the result of the message, if it has one.
+func (r *Registers[T]) Release(topic string, err error) {
 	x := r.busy[topic]
 	if x == nil {
-		return false
+		return
 	}
-	if x.viaOutbox && (isLost || errors.Is(err, session.ErrNotOwner)) {
+	if x.viaOutbox && IsGivenUp(err) {
 		if r.undecided == nil {
 			r.undecided = make(map[string]bool)
 		}
 		r.undecided[topic] = true
 	}
 	if x.count--; x.count > 0 {
-		return false
+		return
 	}
 	if delete(r.busy, topic); len(r.busy) == 0 {
 		r.busy = nil // most devices retain one status, and an empty map would keep 250 bytes
 	}
-	retry, r.isContended = r.isContended, false
-	return retry
 }
 
-// HasLost reports whether no further message of QoS 1 or 2 may go to any register.
-func (r *Registers[T]) HasLost() bool { return r.hasLost }
+// IsGivenUp reports whether a message with this result may or may not arrive. Its connection then ends without an answer, and the
+// client repeats it on the next one.
+func IsGivenUp(err error) bool {
+	return errors.Is(err, session.ErrUnavailable) || errors.Is(err, session.ErrClosed) || errors.Is(err, session.ErrNotOwner)
+}
 
 // IsUndecided reports whether no further message of a topic may go to its register, because an earlier one could replace it.
 func (r *Registers[T]) IsUndecided(topic string) bool { return r.undecided[topic] }

@@ -207,7 +207,7 @@ func (u *Tracker) outboxWait(waits []Wait, topic uint64, f *Facts) []Wait {
 	case o.questions > 0, f.OrderAcrossQoS && o.topics.has(topic): // no Packet Identifier may be used again before its answer
 		return add(waits, AwaitOutbox, 0)
 	default:
-		o.nextQuestion, o.delay = 0, 0
+		o.nextQuestion, o.delay, o.rounds = 0, 0, 0
 	}
 	return waits
 }

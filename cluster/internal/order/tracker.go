@@ -93,12 +93,8 @@ func (u *Tracker) Start(p *Plan, t *directory.Targets) {
 }
 
 // Arrived records that a shard has answered a message on Log or Follow, or that one on FeedLater has entered the feed or never
-// will. It reports whether that was the last message on this path to the shard.
-func (u *Tracker) Arrived(r Ticket) (wasLast bool) {
-	list := &u.shard(r.group).lists[r.path]
-	list.remove(r.topic)
-	return len(*list) == 0
-}
+// will.
+func (u *Tracker) Arrived(r Ticket) { u.shard(r.group).lists[r.path].remove(r.topic) }
 
 // HasFollowers reports whether a message is on Follow to any shard.
 func (u *Tracker) HasFollowers() bool {
