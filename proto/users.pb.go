@@ -53,7 +53,7 @@ type User struct {
 	// certificate is the SHA-256, in hexadecimal, of the only certificate that stands for the user. It is "none" if no
 	// certificate does, and empty if all do. It and removed are of format 16.
 	Certificate string `protobuf:"bytes,14,opt,name=certificate,proto3" json:"certificate,omitempty"`
-	// removed: this is no user, but what stays of a removed one, so that its certificates stay refused.
+	// removed: this is no user, but what stays of a removed one, so that its certificates or its name stay refused.
 	Removed       bool `protobuf:"varint,15,opt,name=removed,proto3" json:"removed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -95,6 +95,9 @@ func (u *Users) Bytes() int {
 // AllowsTopics reports whether any rule allows a topic.
 func (u *Users) AllowsTopics() bool { return u.allowing > 0 }
 
+// AllowingLists returns how many lists of rules allow a topic.
+func (u *Users) AllowingLists() int { return u.allowing }
+
 // Find returns a user, "" if there is none of this name.
 func (u *Users) Find(name string) StoredUser { return findUser(u.users, name) }
 

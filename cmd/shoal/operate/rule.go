@@ -245,7 +245,8 @@ func ruleDefaultCommand() *cobra.Command {
 		Long: `Decide what holds if no rule applies: allow, deny or auto.
 
 With auto, the default of the node's rule file holds. Without such a file, all topics
-are allowed until the cluster has a rule that allows one; then the others are denied.
+are allowed until the cluster gets a rule that allows one, or the default deny. From then
+on it denies what no rule allows, whatever you remove. Only allow opens it again.
 
 allow and deny replace the default of every rule file. So with allow, a file no longer
 protects the topics that it does not name.`,

@@ -237,7 +237,8 @@ func userRemoveCommand() *cobra.Command {
 sessions, which stay unless you give --delete-sessions.
 
 A password file, certificate or token with the same name still admits the client.
-"shoal user disable" refuses the name, however it logs in.
+"shoal user disable" refuses the name, however it logs in. That outlasts the removal,
+until you add the name again.
 
 The user's certificates work again when you add the name again. To keep a stolen one out
 for good, first run "shoal user set USER --certificate none". That outlasts the removal.`,

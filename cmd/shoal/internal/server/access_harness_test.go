@@ -169,22 +169,42 @@ func tokenFor(name string) string {
 	return token
 }
 
-// says runs a command, and checks that its output and notes have the texts, but none that follows a "!". The exit
-// code for "no" is not a failure.
-func (n *usersNode) says(line string, texts ...string) {
-	n.t.Helper()
+// run runs a command, and returns its output with its notes.
+func (n *usersNode) run(stdin string, args ...string) (string, error) {
 	root, user, notes := rootCommand(), &cobra.Command{Use: "user"}, new(strings.Builder)
 	user.AddCommand(operate.UserCommands()...)
 	root.AddCommand(user)
 	root.SetErr(notes)
-	out, err := clitest.Run(n.d.Context(), root, nil, append(strings.Fields(line), fmt.Sprint("--http-addr=127.0.0.1:", servertest.HTTPPort))...)
-	if out += notes.String(); err != nil && !clitest.HasCode(err, cli.ExitNo) {
+	out, err := clitest.Run(n.d.Context(), root, strings.NewReader(stdin), append(args, fmt.Sprint("--http-addr=127.0.0.1:", servertest.HTTPPort))...)
+	return out + notes.String(), err
+}
+
+// says runs a command, and checks that its output and notes have the texts, but none that follows a "!". The exit
+// code for "no" is not a failure.
+func (n *usersNode) says(line string, texts ...string) {
+	n.t.Helper()
+	n.reads("", line, texts...)
+}
+
+// reads is says for a command with a standard input.
+func (n *usersNode) reads(stdin, line string, texts ...string) {
+	n.t.Helper()
+	out, err := n.run(stdin, strings.Fields(line)...)
+	if err != nil && !clitest.HasCode(err, cli.ExitNo) {
 		n.t.Fatalf("shoal %s: %v\n%s", line, err, out)
 	}
 	for _, want := range texts {
 		if text, isAbsent := strings.CutPrefix(want, "!"); strings.Contains(out, text) == isAbsent {
 			n.t.Errorf("shoal %s: want %q in:\n%s", line, want, out)
 		}
+	}
+}
+
+// refuses runs a command that has to fail, and to say why.
+func (n *usersNode) refuses(stdin, line, why string) {
+	n.t.Helper()
+	if out, err := n.run(stdin, strings.Fields(line)...); err == nil || !strings.Contains(out+err.Error(), why) {
+		n.t.Errorf("shoal %s with %q: %v; want a failure with %q:\n%s", line, stdin, err, why, out)
 	}
 }
 

@@ -75,19 +75,23 @@ func TestBypassedRulesAreNamed(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		k := newCredentials(t)
 		servertest.WriteFiles(t, k.dir, map[string]string{"acl": "pattern readwrite own/%u\n"})
-		n := k.start(1, `authentication: [{cluster: {}}]
+		start := func() *usersNode {
+			n := k.start(1, `authentication: [{cluster: {}}]
 listeners:
 - {name: ruled, addr: '127.0.0.1:2001', acl-file: DIR/acl}
 - {name: legacy, addr: '127.0.0.1:2002', password-file: DIR/passwords}
 `)[0]
-		k.add(n, "eve")
-		eve := k.expect(packet.CodeSuccess, n, entrance{port: 2001}, "cluster", "eve", "eve")
+			k.add(n, "eve")
+			return n
+		}
 		unprotected := filepath.Join(k.dir, "acl") + " no longer protects"
 		for _, c := range []struct{ open, gap, shut string }{
 			{"rule default allow", unprotected + " the topics", "rule default auto"},
-			{"rule default deny", "Listener legacy has no access rules", "rule default auto"},
+			{"rule default deny", "Listener legacy has no access rules", "rule default allow"},
 			{"rule add allow publish #", unprotected + " its topics", "rule remove 1"},
 		} {
+			n := start()
+			eve := k.expect(packet.CodeSuccess, n, entrance{port: 2001}, "cluster", "eve", "eve")
 			n.says(c.open, c.gap)
 			time.Sleep(2 * time.Second)
 			n.says("health", c.gap)
@@ -102,7 +106,7 @@ listeners:
 			time.Sleep(2 * time.Second)
 			n.says("health", "!"+c.gap)
 		}
-		n.says("rule add --user eve allow publish t", "first rule", "listeners: [mqtt]", "!default to allow")
+		start().says("rule add --user eve allow publish t", "first rule", "listeners: [mqtt]", "!default to allow")
 	})
 }
 

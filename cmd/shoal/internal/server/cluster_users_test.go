@@ -221,24 +221,6 @@ func TestClusterRules(t *testing.T) {
 	})
 }
 
-// TestRemovalThatOpensTopicsSaysSo: the last rule that allows a topic may go with its user.
-func TestRemovalThatOpensTopicsSaysSo(t *testing.T) {
-	worldtest.Run(t, func(t *testing.T) {
-		n := startUsersNode(t, t.TempDir(), "")
-		names := []string{"ann", "bob"}
-		for _, name := range names {
-			n.post("users", `{"name": "`+name+`", "rules": [{"allow": ["publish"], "topics": ["t"]}]}`)
-		}
-		for _, name := range names {
-			var d admin.Deleted
-			n.api.ask(200, "DELETE", "/api/v1/users?name="+name, "", &d)
-			if strings.Contains(d.Note, "no rule allows a topic any more") != (name == "bob") {
-				t.Errorf("the removal of %s has the note %q", name, d.Note)
-			}
-		}
-	})
-}
-
 // TestClusterUsersPerListener: the cluster's rules go with the authentication of a listener.
 func TestClusterUsersPerListener(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
@@ -291,7 +273,7 @@ func TestClusterUsersImport(t *testing.T) {
 		send("created refused created")
 		ann, last := n.login(packet.CodeSuccess, "ann", "chosen", "ann"), n.login(packet.CodeSuccess, "d-1199", secret, "last")
 		send("unchanged refused unchanged")
-		in.Users[0].Groups, in.Users[1202].Hashes = []string{"staff"}, nil
+		in.Users[0].Groups, in.Users[1202].Hashes = []string{"staff"}, []string{auth.SecretHash("another")}
 		send("exists refused unchanged exists")
 		in.Replace = true
 		send("replaced refused unchanged replaced")

@@ -242,7 +242,7 @@ func explain(all *directory.Users, at *Listener, q acl.Question, a acl.Answer) s
 	case at.RuleFile != "":
 		return fmt.Sprintf("%s by the default of the rule file %s: no rule applies.", verdict, at.RuleFile)
 	case a.Decision.Allowed:
-		return "Allowed: no rule applies, and the cluster has no rule that allows a topic, so all that is not denied is allowed."
+		return "Allowed: no rule applies, and the cluster has never had a rule that allows a topic, so all that is not denied is allowed."
 	}
 	return "Denied: no rule allows it."
 }

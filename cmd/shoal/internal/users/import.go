@@ -170,10 +170,10 @@ func (s *Service) Restore(ctx context.Context, part *shoalpb.BackupUsers) error 
 		for _, c := range part.Changes {
 			switch old := all.Find(c.Name).Decode(); {
 			case c.User.GetRemoved() && old == nil:
-				c = &shoalpb.UserChange{Name: c.Name, User: remainderOf(c.User), Create: true}
+				c = &shoalpb.UserChange{Name: c.Name, User: remainderOf(c.User, c.User.Disabled), Create: true}
 			case c.User.GetRemoved(): // the name was added again before the restore
 				u := proto.CloneOf(old)
-				u.Certificate = cmp.Or(old.Certificate, noCertificate)
+				u.Certificate = cmp.Or(old.Certificate, c.User.Certificate)
 				c = s.store(all, c.Name, old, u)
 			case c.Name != "":
 				c = s.store(all, c.Name, old, withPin(all, c.Name, c.User, importedPin))

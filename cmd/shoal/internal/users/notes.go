@@ -98,15 +98,20 @@ func (s *Service) rulesNote(before *directory.Users) string {
 	if !s.isUsed() {
 		return s.note(before)
 	}
-	return JoinNotes(s.note(before), s.gapsNote(nil))
+	return JoinNotes(s.note(before), s.closedNote(), s.gapsNote(nil))
 }
 
 // removalNote is note for users that were removed.
 func (s *Service) removalNote(before *directory.Users, names []string) string {
-	notes := []string{s.note(before), s.filesNote(names, stillInFile), s.removedPinsNote(before, names)}
+	now := s.Logins.Cluster.Users()
+	free := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return now.FindOrRemoved(name).Decode().GetDisabled() })
+	notes := []string{s.note(before), s.filesNote(free, stillInFile), s.removedPinsNote(before, names)}
+	if len(free) < len(names) {
+		notes = append(notes, "a removed name stays refused, because a password file, certificate, token or back end would admit it otherwise. shoal user add NAME ends that")
+	}
 	for _, l := range s.Listeners {
 		for _, p := range l.Chain {
-			if p.admitsAnyName() && len(names) > 0 {
+			if p.admitsAnyName() && len(free) > 0 {
 				notes = append(notes, fmt.Sprintf("a removed name can still log in by %s, if it has such a login. To refuse the name, run shoal user add NAME --disabled", p.Kind))
 			}
 		}
@@ -123,16 +128,29 @@ func (s *Service) gapsNote(known []Gap) (note string) {
 	return note
 }
 
-// defaultNote says if a change has turned the automatic default.
+// listenersWithoutFile names the listeners at which the cluster's rules alone decide.
+func (s *Service) listenersWithoutFile() string {
+	return s.listenerNames(func(l *Listener) bool { return l.UsesCluster && l.RuleFile == "" })
+}
+
+// closedNote explains a cluster that denies by default although it has no default and no allow rule.
+func (s *Service) closedNote() string {
+	now, withoutFile := s.Logins.Cluster.Users(), s.listenersWithoutFile()
+	if !hasClosedMark(now) || hasAllowRule(now) || defaultOf(now) != "" || withoutFile == "" {
+		return ""
+	}
+	return fmt.Sprintf("no rule allows a topic any more, so the clients of listener %s can neither publish nor subscribe. Add a rule, or open all topics with shoal rule default allow", withoutFile)
+}
+
+// defaultNote says if a change has added the first rule that allows a topic, or removed the last.
 func (s *Service) defaultNote(before *directory.Users) string {
 	const first = "this is the first rule that allows a topic: from now on, "
-	now := s.Logins.Cluster.Users()
-	withoutFile := s.listenerNames(func(l *Listener) bool { return l.UsesCluster && l.RuleFile == "" })
+	now, withoutFile := s.Logins.Cluster.Users(), s.listenersWithoutFile()
 	switch {
-	case before.AllowsTopics() == now.AllowsTopics() || defaultOf(now) != "" || withoutFile == "":
+	case hasAllowRule(before):
+		return s.closedNote()
+	case before.AllowsTopics() || !hasAllowRule(now) || defaultOf(now) != "" || withoutFile == "":
 		return ""
-	case !now.AllowsTopics():
-		return "no rule allows a topic any more: from now on, all clients may do what no rule denies. To avoid that, set the default to deny"
 	case slices.ContainsFunc(s.Listeners, func(l Listener) bool { return l.UsesCluster && l.RuleFile != "" }): // the default allow would open these
 		return first + fmt.Sprintf(`the clients of listeners without a rule file are denied what no rule allows. To avoid that, add the rule {allow: [publish, subscribe], topics: ["#"], listeners: [%s]}`, withoutFile)
 	}

@@ -85,14 +85,6 @@ func withPin(all *directory.Users, name string, u *shoalpb.User, next func(prese
 	return u
 }
 
-// remainderOf returns what stays of a user after its removal, nil for nothing.
-func remainderOf(u *shoalpb.User) *shoalpb.User {
-	if u.Certificate == "" {
-		return nil
-	}
-	return &shoalpb.User{Removed: true, Certificate: noCertificate}
-}
-
 // shownCertificate returns the fingerprint of a client's certificate if that is the user's, and otherwise "". It is the
 // user's if it has supplied the name, or has it as its Common Name. from may be nil.
 func shownCertificate(from *access.Peer, user string, suppliedName bool) string {
@@ -128,7 +120,7 @@ func IsCertificateRefusal(reason string) bool {
 
 // checkPinsAreKnown refuses a pin that nodes of an older release would not enforce.
 func (s *Service) checkPinsAreKnown(changes []*shoalpb.UserChange) error {
-	hasPin := func(c *shoalpb.UserChange) bool { return c.User.GetCertificate() != "" }
+	hasPin := func(c *shoalpb.UserChange) bool { return c.User.GetCertificate() != "" || c.User.GetRemoved() }
 	if slices.ContainsFunc(changes, hasPin) && s.LacksPins != nil && s.LacksPins() {
 		return refusal(Conflict, "some nodes run an older version, which accepts all certificates of a user: "+
 			"run shoal user disable NAME now, and repeat this when all nodes are upgraded")

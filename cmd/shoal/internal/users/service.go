@@ -61,7 +61,7 @@ func (s *Service) change(ctx context.Context, edit func(*directory.Users) ([]*sh
 			return nil, refusal(Conflict, "the %d users take %d MiB, which is all that this node can spare: raise memory-limit on all nodes and restart them, or remove users",
 				all.Count(), all.Bytes()>>20)
 		}
-		return changes, err
+		return withClosedMark(all, changes), err
 	})
 	if r := (*cluster.Refused)(nil); errors.As(err, &r) {
 		return refusal(Conflict, "%s", r.Reason)
@@ -259,7 +259,7 @@ func (s *Service) Remove(ctx context.Context, q Query) (Deleted, error) {
 	err := s.change(ctx, func(all *directory.Users) (changes []*shoalpb.UserChange, err error) {
 		before, d = all, Deleted{Items: []string{}}
 		remove := func(name string, u *shoalpb.User) {
-			d.Items, changes = append(d.Items, name), append(changes, &shoalpb.UserChange{Name: name, User: remainderOf(u)})
+			d.Items, changes = append(d.Items, name), append(changes, &shoalpb.UserChange{Name: name, User: remainderOf(u, s.keepsLoginOut(all, name, u))})
 		}
 		if q.Name == "" {
 			d.Next = page(all, q, remove)

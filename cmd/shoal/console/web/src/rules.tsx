@@ -125,7 +125,7 @@ const FileRules = ({ file }: { file: RuleFile }): VNode => (
   </div>
 );
 
-const automatic = "the rule file's default; without a file, deny as soon as any rule allows a topic";
+const automatic = "the rule file's default; without a file, allow until the first rule allows a topic or the default is deny, and deny ever after";
 
 function RuleCells({ rule: { allow, deny, topics, ...conditions } }: { rule: Rule }): VNode {
   return (

@@ -1,0 +1,69 @@
+package users
+
+import (
+	"slices"
+
+	"github.com/shoalmq/shoal/cluster/directory"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// This file keeps a removal from granting a right. DESIGN.md has the reasons.
+
+// closedMark names a list without rules that counts as one that allows a topic. So a cluster that has it denies by default, also
+// at nodes of older releases. No real group has a control character in its name.
+const closedMark = "\x01closed"
+
+func hasClosedMark(all *directory.Users) bool { return all.Group(closedMark).Rules != nil }
+
+// hasAllowRule reports whether a real rule allows a topic.
+func hasAllowRule(all *directory.Users) bool {
+	if hasClosedMark(all) {
+		return all.AllowingLists() > 1
+	}
+	return all.AllowsTopics()
+}
+
+// withClosedMark adds the mark to changes if the cluster is closed before or after them. It looks at the state before too,
+// because older releases have closed clusters without the mark.
+func withClosedMark(all *directory.Users, changes []*shoalpb.UserChange) []*shoalpb.UserChange {
+	if len(changes) == 0 || hasClosedMark(all) {
+		return changes
+	}
+	closes := func(c *shoalpb.UserChange) bool {
+		return c.Rules.GetAllows() || c.User.GetRules().GetAllows() || c.Rules.GetByDefault() == "deny"
+	}
+	if all.AllowsTopics() || defaultOf(all) == "deny" || slices.ContainsFunc(changes, closes) {
+		return append(changes, &shoalpb.UserChange{Group: closedMark, Rules: &shoalpb.RuleList{Allows: true}})
+	}
+	return changes
+}
+
+// remainderOf returns what stays of a removed user, nil for nothing.
+func remainderOf(u *shoalpb.User, locksName bool) *shoalpb.User {
+	switch {
+	case u.Certificate != "":
+		return &shoalpb.User{Removed: true, Disabled: locksName, Certificate: noCertificate}
+	case locksName:
+		return &shoalpb.User{Removed: true, Disabled: true}
+	}
+	return nil
+}
+
+// keepsLoginOut reports whether another authenticator would admit a user's name if the user were gone, and cannot now: the
+// user is locked, or the cluster is asked first.
+func (s *Service) keepsLoginOut(all *directory.Users, name string, u *shoalpb.User) bool {
+	isLocked := whyNameLocked(u) != nil || s.Logins.hasPassed(u.ExpiresMs)
+	for i := range s.Listeners {
+		l := &s.Listeners[i]
+		now := l.partsFor(all, name)
+		for _, p := range l.partsFor(noUsers, name) {
+			isAsked := slices.ContainsFunc(now, func(q Part) bool { return q.Kind == p.Kind && q.File == p.File })
+			if p.Kind != anonymous && (isLocked || !isAsked) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+var noUsers = directory.NoUsers()

@@ -1,0 +1,59 @@
+package users
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/shoalmq/shoal/cluster/directory"
+	"github.com/shoalmq/shoal/cluster/stream"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// oldCluster is a directory with the log format of 0.8.0.
+type oldCluster struct {
+	Cluster
+	machine *directory.Machine
+}
+
+// serviceWith returns a Service whose cluster has stored something without the checks of today.
+func serviceWith(t *testing.T, stored ...*shoalpb.UserChange) *Service {
+	s := &Service{Logins: NewLogins(time.Now)}
+	s.Logins.Cluster = &oldCluster{machine: directory.New()}
+	if err := s.Logins.Cluster.ChangeUsers(t.Context(), func(*directory.Users) ([]*shoalpb.UserChange, error) { return stored, nil }); err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+func (c *oldCluster) Users() *directory.Users { return c.machine.Users() }
+
+func (c *oldCluster) CurrentUsers(context.Context) (*directory.Users, error) { return c.Users(), nil }
+
+func (c *oldCluster) ChangeUsers(_ context.Context, edit func(*directory.Users) ([]*shoalpb.UserChange, error)) error {
+	changes, err := edit(c.Users())
+	if err != nil || len(changes) == 0 {
+		return err
+	}
+	index := c.machine.Applied() + 1
+	p := &shoalpb.Proposal{ChangeUsers: &shoalpb.ChangeUsers{Id: index, Base: c.Users().Revision(), Changes: changes}}
+	results, err := c.machine.Apply(index, &shoalpb.Entry{Format: stream.FormatShortages - 1, Proposals: []*shoalpb.Proposal{p}}, nil)
+	if err == nil && results[0].Err != "" {
+		err = errors.New(results[0].Err)
+	}
+	return err
+}
+
+// TestClusterOfOlderReleaseStaysClosed asks AllowsTopics, because nodes of older releases go by that.
+func TestClusterOfOlderReleaseStaysClosed(t *testing.T) {
+	rules, _ := encodeRules([]Rule{{Allow: []string{"publish"}, Topics: []string{"t"}}}, "")
+	s := serviceWith(t, &shoalpb.UserChange{Name: "app", Create: true, User: &shoalpb.User{Rules: rules}})
+	if _, err := s.Remove(t.Context(), Query{Name: "app"}); err != nil || !s.Logins.Cluster.Users().AllowsTopics() {
+		t.Errorf("the removal of the last allow rule has opened the cluster: %v", err)
+	}
+	s = serviceWith(t, &shoalpb.UserChange{Rules: &shoalpb.RuleList{ByDefault: "deny"}})
+	if _, err := s.SetRules(t.Context(), RulesChange{Default: "auto"}); err != nil || !s.Logins.Cluster.Users().AllowsTopics() {
+		t.Errorf("the removal of the default has opened the cluster: %v", err)
+	}
+}
