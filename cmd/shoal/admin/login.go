@@ -88,7 +88,7 @@ func logIn(r *request, b loginRequest) (newLogin, error) {
 	}
 	if errors.Is(err, users.ErrNoLogin) {
 		g.logRefusedLogin(r.Request, wrongPassword, "user", access.LoggedName(b.User), "error", err)
-		return newLogin{}, &Refusal{http.StatusUnauthorized, "the user name or password is wrong, or the user has no role"}
+		return newLogin{}, &Refusal{http.StatusUnauthorized, fmt.Sprintf("the user name or password is wrong, the password has fewer than %d characters, or the user has no role", users.MinRolePassword)}
 	}
 	if err != nil {
 		return newLogin{}, err

@@ -54,6 +54,7 @@ type (
 	Import        = users.Import
 	Imported      = users.Imported
 	ImportResult  = users.ImportResult
+	Properties    = users.Properties
 )
 
 // The limits of an Import. Each password takes a slow hash.
@@ -71,6 +72,24 @@ const (
 	ImportExists    = users.ImportExists
 	ImportRefused   = users.ImportRefused
 )
+
+// The properties that an import can set or clear.
+const (
+	PropertyDescription = users.PropertyDescription
+	PropertyGroups      = users.PropertyGroups
+	PropertyClientID    = users.PropertyClientID
+	PropertyExpires     = users.PropertyExpires
+	PropertyDisabled    = users.PropertyDisabled
+	PropertySecrets     = users.PropertySecrets
+	PropertyRules       = users.PropertyRules
+	PropertyRole        = users.PropertyRole
+)
+
+// StatedIn returns the properties for which a UserRecord in JSON has keys.
+func StatedIn(record []byte) Properties { return users.StatedIn(record) }
+
+// CheckRolePassword refuses a chosen password that is too short for a user with this role. Both may be empty.
+func CheckRolePassword(role, password string) error { return users.CheckRolePassword(role, password) }
 
 // userEndpoints are the endpoints for users, groups and rules.
 var userEndpoints = []endpoint{

@@ -227,6 +227,9 @@ for standard input. To empty a list, give a file with "rules: []".`,
 		if err == nil && len(bytes.TrimSpace(text)) == 0 { // as after a failed command in a pipe
 			err = errors.New(`is empty; write "rules: []" to remove all rules`)
 		}
+		if line := watch.GuessedLine(data); err == nil && line > 0 {
+			err = fmt.Errorf("line %d is not UTF-8, so its rule may name other topics than you mean: save the file as UTF-8", line)
+		}
 		if err == nil {
 			_, _, err = acl.ParseSpecs(text)
 		}

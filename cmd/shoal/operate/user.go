@@ -111,8 +111,9 @@ password. It is shown only once, and nothing else goes to standard output:
 
   secret=$(shoal user add sensor-17 --group sensors --client-id sensor-17)
 
-To choose a password yourself, use --ask or --stdin. With --file, the command adds the
-user to a password file, creates the file if necessary, and always takes a password.
+To choose a password yourself, use --ask or --stdin. With a role, it needs at least 12
+characters. With --file, the command adds the user to a password file, creates the file
+if necessary, and always takes a password.
 
 Every certificate with the name stands for the user, also one of a removed user. If one
 was stolen, name the new one with --certificate.`,
@@ -127,7 +128,7 @@ was stolen, name the new one with --certificate.`,
 		if u.Certificate, err = certificateFlag(cmd, u.Name); err != nil {
 			return err
 		}
-		if u.Hash, err = password.hash(cmd); err != nil {
+		if u.Hash, err = password.hash(cmd, func() (string, error) { return u.Role, nil }); err != nil {
 			return err
 		}
 		return a.changeUser(output, "/api/v1/users", u, "is added")

@@ -31,7 +31,11 @@ show what it is:
 
 Rows of a table without a password get generated secrets. Each is written to the file of
 --secrets before its user is added. Users that exist stay as they are, unless you add
---replace. So an import that fails half-way can be run again.
+--replace. So an import that fails half-way can be run again. Each cluster needs its own
+file of secrets.
+
+--replace changes only what the file has a column or key for. An entry without a password
+or hash keeps its secrets.
 
 The command reports each entry that it refuses, and imports the others. Its exit code is
 then 1.`,
@@ -39,7 +43,7 @@ then 1.`,
 	a, output := apiFlags(cmd), cli.OutputFlag(cmd, "text")
 	flags := addReadFlags(cmd)
 	groups := cmd.Flags().StringSlice("group", nil, "put each user into these groups, before its own; repeat the flag, or use commas")
-	replace := cmd.Flags().Bool("replace", false, "overwrite users and lists of rules that exist; rows without a password keep their secrets")
+	replace := cmd.Flags().Bool("replace", false, "update users and lists of rules that exist, in what the file has a column or key for")
 	dryRun := cmd.Flags().Bool("dry-run", false, "report what would happen, and change nothing")
 	secretsPath := cmd.Flags().String("secrets", "", "the file for generated secrets, which only you can read (default: NAME.secrets.csv beside NAME.csv)")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -54,7 +58,11 @@ then 1.`,
 			return err
 		}
 		for i := range file.Users {
-			file.Users[i].Groups = slices.Concat(*groups, file.Users[i].Groups)
+			if u := &file.Users[i]; *replace && u.Stated&admin.PropertyGroups == 0 { // an existing user keeps its other groups
+				u.AddGroups = slices.Concat(*groups, u.AddGroups)
+			} else {
+				u.Groups = slices.Concat(*groups, u.Groups)
+			}
 		}
 		im := &importer{api: a, replace: *replace, progress: newProgress(cmd, len(file.Users))}
 		im.report = importReport{File: inputName(args[0]), Format: file.Format, Columns: file.Columns, DryRun: *dryRun, Refused: file.Refused, Notes: file.Notes}
@@ -68,10 +76,17 @@ then 1.`,
 			if *secretsPath == "" {
 				*secretsPath = strings.TrimSuffix(args[0], filepath.Ext(args[0])) + ".secrets.csv"
 			}
-			if im.secrets, err = openSecretsFile(*secretsPath); err != nil {
+			status, err := a.status(cmd.Context())
+			if err != nil {
+				return err
+			}
+			if im.secrets, err = openSecretsFile(*secretsPath, status.ClusterID); err != nil {
 				return err
 			}
 			defer im.secrets.close()
+			if err := im.checkSecretsFile(cmd.Context(), file.Users); err != nil {
+				return err
+			}
 		}
 		if err := im.importLists(cmd.Context(), file.Lists); err != nil {
 			return err
@@ -80,6 +95,9 @@ then 1.`,
 		slices.SortStableFunc(file.Users, func(a, b userlist.User) int { return strings.Compare(a.Name, b.Name) })
 		failure := im.importUsers(cmd.Context(), file.Users)
 		im.progress.end()
+		if im.secrets != nil && im.secrets.isUsed {
+			im.report.SecretsFile = im.secrets.path
+		}
 		if failure != nil && im.progress.done == 0 && !im.hasSent {
 			return failure
 		}
@@ -171,7 +189,7 @@ type importReport struct {
 	Created   int    `json:"created"`
 	Replaced  int    `json:"replaced"`
 	Unchanged int    `json:"unchanged"`
-	// Kept counts rows without a password whose users exist with another secret or other properties.
+	// Kept counts rows without a password whose users exist with other properties.
 	Kept int `json:"kept"`
 	// RuleLists counts the lists of groups and of everybody that were set.
 	RuleLists   int               `json:"rule_lists"`

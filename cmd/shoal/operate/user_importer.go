@@ -1,7 +1,6 @@
 package operate
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -13,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/shoalmq/shoal/broker/auth"
+	"github.com/shoalmq/shoal/broker/acl"
 	"github.com/shoalmq/shoal/cmd/shoal/admin"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/userlist"
 )
@@ -62,8 +61,14 @@ func (im *importer) importLists(ctx context.Context, lists []userlist.RuleList) 
 		if err != nil {
 			return err
 		}
-		if list.KeepsDefault {
+		if list.Rules == nil {
+			list.Rules = have.Rules
+		}
+		if list.Default == "" {
 			have.Default = ""
+		}
+		if err := acl.CheckNew(list.Rules, have.Rules, acl.Surroundings{}); err != nil {
+			return fmt.Errorf("nothing is imported: %s: %s, %w", im.report.File, owner, err)
 		}
 		if have.Default == list.Default && slices.EqualFunc(have.Rules, list.Rules, func(a, b admin.Rule) bool { return reflect.DeepEqual(a, b) }) {
 			continue
@@ -73,11 +78,7 @@ func (im *importer) importLists(ctx context.Context, lists []userlist.RuleList) 
 				return fmt.Errorf("nothing is imported: %s %w. Compare with shoal rule list; --replace sets the rules of %s", owner, err, im.report.File)
 			}
 		}
-		change := admin.RulesChange{Group: list.Group, Rules: append([]admin.Rule{}, list.Rules...), Revision: have.Revision}
-		if list.Everybody && !list.KeepsDefault {
-			change.Default = cmp.Or(list.Default, "auto")
-		}
-		changes = append(changes, change)
+		changes = append(changes, admin.RulesChange{Group: list.Group, Rules: append([]admin.Rule{}, list.Rules...), Default: list.Default, Revision: have.Revision})
 	}
 	im.report.RuleLists = len(changes)
 	if im.report.DryRun {
@@ -153,84 +154,79 @@ func batchLength(users []userlist.User) (count int) {
 	return count
 }
 
-// importGenerated imports users that need a secret. A secret is generated only for a user that does
-// not exist, and is on disk before the cluster learns its hash. No secret is ever replaced.
-func (im *importer) importGenerated(ctx context.Context, users []*userlist.User) error {
-	var known, unknown []*userlist.User
-	for _, u := range users {
-		if secret, ok := im.secrets.byUser[u.Name]; ok {
-			u.Hashes, known = []string{auth.SecretHash(secret)}, append(known, u)
-		} else {
-			unknown = append(unknown, u)
+// checkSecretsFile refuses a file that has a secret for a user who is to be added, unless this import has generated it. That
+// secret opens another cluster, or is that of a removed device. It may be the only copy, so it is not replaced either.
+func (im *importer) checkSecretsFile(ctx context.Context, users []userlist.User) error {
+	var listed []*userlist.User
+	for i := range users {
+		if u := &users[i]; u.NeedsSecret && im.secrets.isLeftOver(u.Name) {
+			listed = append(listed, &userlist.User{UserRecord: admin.UserRecord{Name: u.Name}})
 		}
 	}
-	results, err := im.send(ctx, unknown, false, true)
-	if err != nil {
-		return err
-	}
-	var lines []byte
-	firstNew := len(known)
-	for i, result := range results {
-		u := unknown[i]
-		if result.Status == admin.ImportCreated && !im.report.DryRun {
-			secret, hash := auth.NewSecret()
-			u.Hashes, known, lines = []string{hash}, append(known, u), append(lines, userlist.SecretLine(u.Name, secret)...)
-		} else if err := im.countGenerated(ctx, u, result); err != nil {
+	for batch := range slices.Chunk(listed, batchUsers) {
+		answer, err := im.ask(ctx, batch, false, true)
+		if err != nil {
 			return err
 		}
-	}
-	if err := im.secrets.append(lines); err != nil {
-		return err
-	}
-	if len(known) > 0 {
-		im.report.SecretsFile = im.secrets.path
-	}
-	if results, err = im.send(ctx, known, false, im.report.DryRun); err != nil {
-		return err
-	}
-	for i, result := range results {
-		if i >= firstNew && result.Status == admin.ImportExists {
-			result = admin.ImportResult{Status: admin.ImportRefused, Reason: "somebody else has added it meanwhile, so its secret in " + im.secrets.path + " does not work"}
-		}
-		if err := im.countGenerated(ctx, known[i], result); err != nil {
-			return err
+		if i := slices.IndexFunc(answer.Results, func(r admin.ImportResult) bool { return r.Status == admin.ImportCreated }); i >= 0 {
+			return fmt.Errorf("nothing is imported: %s has a secret for %q, who is not in this cluster. It is left over from an import into another cluster, or the user was removed. "+
+				"For new secrets, move that file away, or name another with --secrets", im.secrets.path, batch[i].Name)
 		}
 	}
 	return nil
 }
 
-// countGenerated counts the result for a row without a password. With --replace it changes a user
-// that exists, except for its secrets.
-func (im *importer) countGenerated(ctx context.Context, u *userlist.User, result admin.ImportResult) error {
-	switch {
-	case result.Status != admin.ImportExists:
-	case !im.replace:
-		im.report.Kept++
+// importGenerated imports users that need a secret. A secret is generated only for a user that does
+// not exist, and is on disk before the cluster learns its hash. No secret is ever replaced.
+func (im *importer) importGenerated(ctx context.Context, users []*userlist.User) error {
+	if len(users) == 0 {
 		return nil
-	case im.report.DryRun:
-		result.Status = admin.ImportReplaced
-	default:
-		change := admin.UserChange{
-			Name: u.Name, Description: &u.Description, Groups: new(append([]string{}, u.Groups...)), ClientID: &u.ClientID, Expires: new(endText(u.Expires)), Disabled: &u.Disabled,
-		}
-		if strings.EqualFold(u.Certificate, "none") {
-			change.Certificate = u.Certificate
-		}
-		var changed admin.UserResult
-		err := im.post(ctx, "/api/v1/user/change", change, &changed)
-		if err == nil && u.Certificate != "" && changed.User.Certificate == "" { // as in the cluster's import, a restriction stays
-			err = im.post(ctx, "/api/v1/user/change", admin.UserChange{Name: u.Name, Certificate: u.Certificate}, &changed)
-		}
-		if err == nil && changed.User.RuleCount+len(u.Rules) > 0 {
-			err = im.post(ctx, "/api/v1/rules", admin.RulesChange{User: u.Name, Rules: append([]admin.Rule{}, u.Rules...)}, new(admin.RuleList))
-		}
-		if err != nil {
-			return fmt.Errorf("line %d: %w", u.Line, err)
-		}
-		result.Status = admin.ImportReplaced
 	}
-	im.count(u, result)
-	return nil
+	results, err := im.send(ctx, users, im.replace, true)
+	if err != nil {
+		return err
+	}
+	var created, changed []*userlist.User
+	for i, result := range results {
+		switch u := users[i]; {
+		case result.Status == admin.ImportExists:
+			im.report.Kept++
+		case result.Status == admin.ImportCreated && !im.report.DryRun:
+			created = append(created, u)
+		case result.Status == admin.ImportReplaced && !im.report.DryRun:
+			changed = append(changed, u)
+		default:
+			im.count(u, result)
+		}
+	}
+	if im.report.DryRun {
+		return nil
+	}
+	if err := im.create(ctx, created); err != nil {
+		return err
+	}
+	if results, err = im.send(ctx, changed, true, false); err != nil {
+		return err
+	}
+	for i, result := range results {
+		im.count(changed[i], result)
+	}
+	return im.secrets.confirm(users)
+}
+
+// create adds users with generated secrets.
+func (im *importer) create(ctx context.Context, users []*userlist.User) error {
+	if err := im.secrets.provide(users); err != nil {
+		return err
+	}
+	results, err := im.send(ctx, users, false, false)
+	for i, result := range results {
+		if result.Status == admin.ImportExists {
+			result = admin.ImportResult{Status: admin.ImportRefused, Reason: "somebody else has added it meanwhile, so its secret in " + im.secrets.path + " does not work"}
+		}
+		im.count(users[i], result)
+	}
+	return err
 }
 
 func (im *importer) count(u *userlist.User, result admin.ImportResult) {
@@ -249,25 +245,33 @@ func (im *importer) count(u *userlist.User, result admin.ImportResult) {
 	}
 }
 
-// send returns a result for each user.
+// send returns a result for each user, and notes what the cluster says.
 func (im *importer) send(ctx context.Context, users []*userlist.User, replace, dryRun bool) ([]admin.ImportResult, error) {
 	if len(users) == 0 {
 		return nil, nil
 	}
-	request := admin.Import{Users: make([]admin.UserRecord, len(users)), Replace: replace, DryRun: dryRun}
-	for i, u := range users {
-		request.Users[i] = u.UserRecord
-	}
-	var answer admin.Imported
-	if err := im.post(ctx, "/api/v1/users/import", request, &answer); err != nil {
+	answer, err := im.ask(ctx, users, replace, dryRun)
+	if err != nil {
 		return nil, err
-	}
-	if len(answer.Results) != len(users) {
-		return nil, fmt.Errorf("the node has answered for %d users of %d", len(answer.Results), len(users))
 	}
 	im.hasSent = true
 	im.note(answer.Note)
 	return answer.Results, nil
+}
+
+func (im *importer) ask(ctx context.Context, users []*userlist.User, replace, dryRun bool) (answer admin.Imported, err error) {
+	request := admin.Import{Users: make([]admin.UserRecord, len(users)), Update: replace, DryRun: dryRun}
+	for i, u := range users {
+		request.Users[i] = u.UserRecord
+	}
+	err = im.post(ctx, "/api/v1/users/import", request, &answer)
+	switch {
+	case err != nil && replace && strings.Contains(err.Error(), `"update"`):
+		err = errors.New("the node runs 0.8.0 or earlier, where --replace would clear what the file has no column for: upgrade it, or ask an upgraded node")
+	case err == nil && len(answer.Results) != len(users):
+		err = fmt.Errorf("the node has answered for %d users of %d", len(answer.Results), len(users))
+	}
+	return answer, err
 }
 
 // post sends a request that may be repeated, and repeats it while the cluster cannot answer.

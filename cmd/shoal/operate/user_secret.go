@@ -26,8 +26,8 @@ func addPasswordFlags(cmd *cobra.Command) *passwordFlags {
 }
 
 // hash reads the password and returns its hash, so that the password does not leave this machine. It
-// returns "" if the cluster is to generate a secret.
-func (f *passwordFlags) hash(cmd *cobra.Command) (string, error) {
+// returns "" if the cluster is to generate a secret. role returns that of the user.
+func (f *passwordFlags) hash(cmd *cobra.Command, role func() (string, error)) (string, error) {
 	if !f.stdin && !f.ask {
 		if cmd.Flags().Changed("hash") {
 			return "", cli.Usage(errors.New("--hash is for a password that you choose: add --ask or --stdin"))
@@ -37,6 +37,13 @@ func (f *passwordFlags) hash(cmd *cobra.Command) (string, error) {
 	password, err := cli.AskPassword(cmd.InOrStdin(), cmd.ErrOrStderr(), f.stdin, true)
 	if err != nil {
 		return "", err
+	}
+	has, err := role()
+	if err != nil {
+		return "", err
+	}
+	if err := admin.CheckRolePassword(has, string(password)); err != nil {
+		return "", cli.Usage(err)
 	}
 	hash, err := auth.NewHash(f.kind, password)
 	return hash, cli.Usage(err)
@@ -56,7 +63,10 @@ The old secret stops working, and its connections end. To change it without a ga
 	a, output, password := apiFlags(cmd), cli.OutputFlag(cmd, "text"), addPasswordFlags(cmd)
 	keep := cmd.Flags().Bool("keep", false, "keep the present secret too, until shoal user retire")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		hash, err := password.hash(cmd)
+		hash, err := password.hash(cmd, func() (string, error) {
+			u, err := a.user(cmd.Context(), args[0])
+			return u.Role, err
+		})
 		if err != nil {
 			return err
 		}

@@ -1,6 +1,7 @@
 package operate
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -8,15 +9,22 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/shoalmq/shoal/broker/auth"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/userlist"
 )
 
 // secretsFile has the secrets that imports have generated. Lines are only appended. The file is
 // created with its first secret, and locked against other imports.
+//
+// A secret is pending from before it is written until the cluster has confirmed its user. Only then may a later run use it, and
+// only for the same cluster. Scripts read the file, so a second one beside it lists the pending secrets.
 type secretsFile struct {
 	path string
-	// byUser has the secrets of earlier imports.
-	byUser map[string]string
+	// byUser has the secrets of the file.
+	byUser  map[string]string
+	pending pendingSecrets
+	// isUsed is true if the file has secrets of this import.
+	isUsed bool
 	file   *os.File // nil until it exists
 	// size is where the next line goes; a line that a crash has cut short lies beyond it.
 	size int64
@@ -24,13 +32,98 @@ type secretsFile struct {
 	prefix string
 }
 
-func openSecretsFile(path string) (*secretsFile, error) {
-	s := &secretsFile{path: path, prefix: userlist.SecretsHeader}
-	if err := s.read(); err != nil && !errors.Is(err, fs.ErrNotExist) {
+// pendingSecrets is the contents of the file beside a secretsFile.
+type pendingSecrets struct {
+	Cluster string          `json:"cluster_id"`
+	Hashes  map[string]bool `json:"hashes"`
+}
+
+func openSecretsFile(path, clusterID string) (*secretsFile, error) {
+	if clusterID == "" {
+		return nil, errors.New("the node belongs to no cluster yet: try again when it is ready")
+	}
+	s := &secretsFile{path: path, prefix: userlist.SecretsHeader, byUser: map[string]string{}, pending: pendingSecrets{clusterID, map[string]bool{}}}
+	err := s.read()
+	if err == nil {
+		err = s.readPending()
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		s.close()
 		return nil, s.explain(err)
 	}
 	return s, nil
+}
+
+func (s *secretsFile) pendingPath() string { return s.path + ".pending" }
+
+func (s *secretsFile) readPending() error {
+	data, err := os.ReadFile(s.pendingPath())
+	if err != nil {
+		return err
+	}
+	var found pendingSecrets
+	if err := json.Unmarshal(data, &found); err != nil {
+		return fmt.Errorf("%s is damaged: delete it", s.pendingPath())
+	}
+	if found.Cluster != s.pending.Cluster {
+		return fmt.Errorf("it belongs to an unfinished import into another cluster, %s", found.Cluster)
+	}
+	for _, secret := range s.byUser { // a crash may have kept others from being written
+		if hash := auth.SecretHash(secret); found.Hashes[hash] {
+			s.pending.Hashes[hash] = true
+		}
+	}
+	return nil
+}
+
+func (s *secretsFile) writePending() error {
+	if len(s.pending.Hashes) == 0 {
+		return os.Remove(s.pendingPath())
+	}
+	err := writePrivateFile(s.pendingPath(), func(w io.Writer) error { return json.NewEncoder(w).Encode(s.pending) })
+	if dir, err := os.Open(filepath.Dir(s.path)); err == nil {
+		dir.Sync() // not all systems can
+		dir.Close()
+	}
+	return err
+}
+
+// isLeftOver reports whether the file has a secret for a user that is not pending.
+func (s *secretsFile) isLeftOver(user string) bool {
+	secret, has := s.byUser[user]
+	return has && !s.pending.Hashes[auth.SecretHash(secret)]
+}
+
+// provide gives each new user the hash of a pending secret. It returns when all are on disk.
+func (s *secretsFile) provide(users []*userlist.User) error {
+	var lines []byte
+	for _, u := range users {
+		if s.isLeftOver(u.Name) {
+			return s.explain(fmt.Errorf("it has a secret for %q, who was removed meanwhile", u.Name))
+		}
+		if _, has := s.byUser[u.Name]; !has {
+			secret, hash := auth.NewSecret()
+			s.byUser[u.Name], s.pending.Hashes[hash] = secret, true
+			lines = append(lines, userlist.SecretLine(u.Name, secret)...)
+		}
+		u.Hashes = []string{auth.SecretHash(s.byUser[u.Name])}
+	}
+	err := s.append(lines)
+	s.isUsed = s.isUsed || err == nil && len(users) > 0
+	return err
+}
+
+// confirm is told the users that the cluster has answered for. Their secrets are no longer pending.
+func (s *secretsFile) confirm(users []*userlist.User) error {
+	before := len(s.pending.Hashes)
+	for _, u := range users {
+		delete(s.pending.Hashes, auth.SecretHash(s.byUser[u.Name]))
+	}
+	if len(s.pending.Hashes) == before {
+		return nil
+	}
+	s.isUsed = true
+	return s.writePending()
 }
 
 func (s *secretsFile) explain(err error) error {
@@ -80,10 +173,9 @@ func (s *secretsFile) append(lines []byte) error {
 		if err := s.open(os.O_CREATE | os.O_EXCL); err != nil {
 			return s.explain(err)
 		}
-		if dir, err := os.Open(filepath.Dir(s.path)); err == nil {
-			dir.Sync() // not all systems can
-			dir.Close()
-		}
+	}
+	if err := s.writePending(); err != nil { // this also syncs the name of a new file
+		return s.explain(err)
 	}
 	lines = append([]byte(s.prefix), lines...)
 	if err := errors.Join(s.file.Chmod(0o600), s.file.Truncate(s.size)); err != nil {

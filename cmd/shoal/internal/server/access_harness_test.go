@@ -38,6 +38,9 @@ type credentials struct {
 	scram        map[string]*scram.Client
 }
 
+// chosenPassword is that of the file scram. It is long enough for a user with a role.
+const chosenPassword = "a pencil of wood"
+
 const tokenKey = "0123456789abcdef0123456789abcdef"
 
 // chainParts has the parts of a chain that credentials serves, by the names that rule check gives them.
@@ -65,7 +68,7 @@ func newCredentials(t *testing.T) *credentials {
 		k.certificates[name] = tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
 		files["clients.pem"] += string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
 
-		k.scram[name], err = scram.SHA256.NewClient(name, "pencil", "")
+		k.scram[name], err = scram.SHA256.NewClient(name, chosenPassword, "")
 		must(err)
 		keys, err := k.scram[name].GetStoredCredentialsWithError(scram.KeyFactors{Salt: "salt and pepper ", Iters: 4096})
 		must(err)

@@ -130,7 +130,7 @@ func TestRevocationEndsLogin(t *testing.T) {
 			"disabled":     func() { change(`"disabled": true`) },
 			"no role":      func() { change(`"role": ""`) },
 			"new password": func() { api.ask(200, "POST", "/api/v1/user/secret", `{"name": "ann"}`, nil) },
-			"no secret":    func() { replace(`{"name": "ann", "api_role": "operate"}`) },
+			"no secret":    func() { replace(`{"name": "ann", "hashes": []}`) },
 			"import":       func() { replace(strings.Replace(string(exported), `"operate"`, `""`, 1)) },
 			"removed":      func() { api.ask(200, "DELETE", "/api/v1/users?name=ann", "", nil) },
 			"expired": func() {
@@ -146,7 +146,7 @@ func TestRevocationEndsLogin(t *testing.T) {
 			revoke()
 			ann.expectRole("")
 			api.logIn(401, "ann", secret, true)
-			replace(string(exported))
+			replace(strings.Replace(string(exported), "{", `{"disabled": false, "expires": null, `, 1))
 			ann.expectRole("")
 		}
 
@@ -198,14 +198,14 @@ func TestFailedLoginsAreLimited(t *testing.T) {
 				t.Errorf("%q: %v", try, answers)
 			}
 		}
-		api.ask(200, "POST", "/api/v1/users", `{"name": "bob", "role": "view", "password": "pencil"}`, nil)
+		api.ask(200, "POST", "/api/v1/users", `{"name": "bob", "role": "view", "password": "`+chosenPassword+`"}`, nil)
 		for _, user := range []string{"ann", "bob", "nobody", "device"} {
-			api.logIn(429, user, "pencil", false)
+			api.logIn(429, user, chosenPassword, false)
 		}
 		ann.expectRole("admin")
 		api.logIn(200, "ann", secret, false) // it is generated
 		time.Sleep(30 * time.Second)
-		api.logIn(200, "bob", "pencil", false)
+		api.logIn(200, "bob", chosenPassword, false)
 
 		found, filter := 0, fail2banFilter()
 		for line := range strings.Lines(p.Log.String()) {

@@ -22,7 +22,7 @@ listeners:
 - {name: proxied, addr: '127.0.0.1:2002', proxy-protocol-from: [127.0.0.0/8, 10.0.0.0/8]}
 `
 
-// startWithPassword starts a node at which ann has the password pencil everywhere, and also a generated secret.
+// startWithPassword starts a node at which ann has chosenPassword everywhere, and also a generated secret.
 func startWithPassword(t *testing.T) (*credentials, *usersNode) {
 	k := newCredentials(t)
 	n := k.start(1, guessesConfig)[0]
@@ -32,7 +32,7 @@ func startWithPassword(t *testing.T) (*credentials, *usersNode) {
 
 func addWithPassword(k *credentials, n *usersNode) {
 	k.add(n, "ann", `"role": "admin"`)
-	sum := sha256.Sum256([]byte("pencil"))
+	sum := sha256.Sum256([]byte(chosenPassword))
 	n.post("user/secret", fmt.Sprintf(`{"name": "ann", "keep": true, "hash": %q}`, auth.SaltedHash("sha256", false, nil, sum[:])))
 }
 
@@ -67,7 +67,7 @@ func TestGuessesAreLimitedAtAllDoors(t *testing.T) {
 		for guessedAt, guess := range doors {
 			expectAll := func(want bool) {
 				for name, logsIn := range doors {
-					if logsIn("pencil") != want {
+					if logsIn(chosenPassword) != want {
 						t.Errorf("guesses at %s: the right password works at %s: %t", guessedAt, name, !want)
 					}
 				}
@@ -97,7 +97,7 @@ func TestGuessesFromManyAddresses(t *testing.T) {
 			c.WriteRaw(fmt.Appendf(nil, "PROXY TCP4 192.0.2.%d 127.0.0.1 5000 2002\r\n", host)...)
 			return tryPassword(c, user, password)
 		}
-		try(100, "ann", "pencil")
+		try(100, "ann", chosenPassword)
 		for i := range 45 {
 			want := try(i/15, "ann", fmt.Sprint(i))
 			for _, user := range []string{"nobody", "device"} {
@@ -106,7 +106,7 @@ func TestGuessesFromManyAddresses(t *testing.T) {
 				}
 			}
 		}
-		if known, other := try(100, "ann", "pencil"), try(101, "ann", "pencil"); known.Code != 0 || other.Code != packet.CodeServerBusy {
+		if known, other := try(100, "ann", chosenPassword), try(101, "ann", "pencil"); known.Code != 0 || other.Code != packet.CodeServerBusy {
 			t.Errorf("the known address gets %+v, and a new one %+v", known, other)
 		}
 		for line := range strings.Lines(n.d.Log.String()) {
@@ -131,9 +131,9 @@ func TestBannedAddressCannotGuessAtAPI(t *testing.T) {
 		for i := range 25 {
 			api.logIn(403, "ann", fmt.Sprint(i), false)
 		}
-		api.logIn(403, "ann", "pencil", false)
+		api.logIn(403, "ann", chosenPassword, false)
 		changeBans("remove")
-		api.logIn(200, "ann", "pencil", false)
+		api.logIn(200, "ann", chosenPassword, false)
 	})
 }
 
@@ -151,7 +151,7 @@ func TestDeviceKeepsItsAllowanceAtAllNodes(t *testing.T) {
 		nodes := k.start(2, guessesConfig)
 		n := nodes[0]
 		addWithPassword(k, n)
-		tryFrom(nodes[1], 100, "pencil")
+		tryFrom(nodes[1], 100, chosenPassword)
 		time.Sleep(40 * time.Second)
 		for _, when := range []string{"at another node", "after a restart"} {
 			if when == "after a restart" {
@@ -160,13 +160,13 @@ func TestDeviceKeepsItsAllowanceAtAllNodes(t *testing.T) {
 			for i := range 20 {
 				tryFrom(n, i, fmt.Sprint(i))
 			}
-			if code := tryFrom(n, 100, "pencil"); code != 0 {
+			if code := tryFrom(n, 100, chosenPassword); code != 0 {
 				t.Errorf("%s, the device gets %v", when, code)
 			}
 		}
 		time.Sleep(time.Second)
 		for range 3 {
-			if code := tryFrom(n, 101, "pencil"); code != packet.CodeServerBusy {
+			if code := tryFrom(n, 101, chosenPassword); code != packet.CodeServerBusy {
 				t.Errorf("a new address gets %v", code)
 			}
 		}
@@ -188,7 +188,7 @@ func TestOldPasswordsBehindOneAddress(t *testing.T) {
 				for i := range devices {
 					tryFrom(n, 7, fmt.Sprint("old", i))
 				}
-				if tryFrom(n, 7, "pencil") != 0 {
+				if tryFrom(n, 7, chosenPassword) != 0 {
 					refused++
 				}
 				time.Sleep(time.Second)

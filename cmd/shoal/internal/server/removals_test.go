@@ -55,7 +55,7 @@ func TestOnlyDefaultAllowOpensTheCluster(t *testing.T) {
 				n.says("restore " + filepath.Join(k.dir, "closed"))
 				expect(false)
 				n.says("user groups", "!closed")
-				n.says("rule list", "no rule allows a topic", "shoal rule default allow")
+				n.says("rule default auto", "no rule allows a topic", "shoal rule default allow")
 				n.says("rule default allow", "!no rule allows a topic")
 				expect(true)
 			})

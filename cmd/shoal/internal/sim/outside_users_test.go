@@ -124,7 +124,7 @@ func TestImportRunsAgain(t *testing.T) {
 			s.t.Fatal("a dry run has written secrets")
 		}
 
-		broken := &losingAnswer{o.client.Transport, 5} // the node has added the second batch
+		broken := &losingAnswer{o.client.Transport, 6} // the node has added the second batch
 		operator{s, &http.Client{Transport: broken}}.run(1, "stopped after 2000 of 4501 users", "", "user", "import", path)
 		before, err := os.ReadFile(secretsPath)
 		s.must(err)
@@ -132,7 +132,7 @@ func TestImportRunsAgain(t *testing.T) {
 		rotated := o.ok("user passwd device-1", "")
 
 		o.run(1, path+`:5: refused: user "=ann": duplicate`, "", "user", "import", path)
-		o.run(1, "0 created, 2 replaced, 4499 unchanged", "", "user", "import", path, "--replace")
+		o.run(1, "0 created, 1 replaced, 4500 unchanged", "", "user", "import", path, "--replace")
 		after, err := os.ReadFile(secretsPath)
 		s.must(err)
 		lines := strings.Fields(string(after))[1:]
@@ -161,6 +161,41 @@ func TestImportRunsAgain(t *testing.T) {
 				s.expectLogin(true, user, secret, "a")
 			}
 		}
+	})
+}
+
+// losingRequest fails one request before it reaches the node.
+type losingRequest struct {
+	http.RoundTripper
+	countdown int
+}
+
+func (l *losingRequest) RoundTrip(r *http.Request) (*http.Response, error) {
+	if l.countdown--; l.countdown == 0 {
+		return &http.Response{StatusCode: http.StatusForbidden, Body: http.NoBody}, nil
+	}
+	return l.RoundTripper.RoundTrip(r)
+}
+
+// TestUnfinishedImportKeepsItsSecrets: secrets that are on disk but not in the cluster serve that cluster once, and no other.
+func TestUnfinishedImportKeepsItsSecrets(t *testing.T) {
+	onSite(t, 1, withClusterUsers(t), func(s site) {
+		o, other := s.operator(), newSite(s.t, 1, withClusterUsers(s.t)).operator()
+		s.t.Chdir(filepath.Dir(scratchFile(s.t, "fleet.csv", "user\npress\n")))
+		args := []string{"user", "import", "fleet.csv"}
+		operator{s, &http.Client{Transport: &losingRequest{o.client.Transport, 3}}}.run(1, "stopped after 0 of 1 users", "", args...)
+		written, err := os.ReadFile("fleet.secrets.csv")
+		s.must(err)
+		secret := strings.TrimSpace(strings.TrimPrefix(string(written), "user,secret\npress,"))
+		s.expectLogin(false, "press", secret, "a")
+
+		other.run(1, "unfinished import into another cluster", "", args...)
+		o.run(0, "1 created", "", args...)
+		s.expectLogin(true, "press", secret, "a")
+		if files, _ := filepath.Glob("fleet.secrets*"); len(files) != 1 {
+			s.t.Errorf("the finished import has left %q", files)
+		}
+		other.run(1, "left over", "", args...)
 	})
 }
 

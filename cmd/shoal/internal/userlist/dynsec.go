@@ -146,7 +146,7 @@ func (d *dynsec) readGroup(n node) error {
 	if err != nil {
 		return fmt.Errorf("%.60q: %w", name, err)
 	}
-	d.out.Lists = append(d.out.Lists, RuleList{Group: name, Rules: rules})
+	d.out.Lists = append(d.out.Lists, RuleList{Group: name, Rules: append([]admin.Rule{}, rules...)})
 	return nil
 }
 
@@ -168,7 +168,7 @@ func (d *dynsec) readAnonymousGroup(n node) error {
 	for i := range rules {
 		rules[i].Anonymous = new(true)
 	}
-	d.out.Lists = append(d.out.Lists, RuleList{Everybody: true, Rules: rules, KeepsDefault: true})
+	d.out.Lists = append(d.out.Lists, RuleList{Everybody: true, Rules: rules})
 	return err
 }
 
@@ -179,11 +179,14 @@ func (d *dynsec) readClient(n node) (u User, err error) {
 		Password, Salt                      string
 		Iterations                          int
 		Encoded                             string `json:"encoded_password"`
-		Disabled                            bool
+		Disabled                            *bool
 		Roles                               []reference
 	}
 	err = n.decode(&e)
-	u.Line, u.Name, u.Disabled = n.line, e.Username, e.Disabled
+	u.Line, u.Name, u.Stated = n.line, e.Username, admin.PropertyGroups|admin.PropertyRules
+	if e.Disabled != nil {
+		u.Disabled, u.Stated = *e.Disabled, u.Stated|admin.PropertyDisabled
+	}
 	u.Description = shorten(oneLine.Replace(cmp.Or(e.Textname, e.Textdescription)))
 	if e.ClientID != nil {
 		u.ClientID = *e.ClientID

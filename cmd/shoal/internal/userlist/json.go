@@ -220,6 +220,9 @@ func readRecord(c *collector, n node, emqx EMQXHash) {
 	}
 	u := User{UserRecord: r.UserRecord, Line: n.line}
 	u.Name = cmp.Or(r.Name, r.UserID)
+	if err == nil {
+		u.Stated = admin.StatedIn(n.text) &^ admin.PropertySecrets // a file whose hashes were blanked must delete no secret
+	}
 	isList := r.Group != "" || r.Everybody
 	switch {
 	case isList && u.Name == "" && err != nil: // its users would have other rights without it

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/shoalmq/shoal/cmd/shoal/admin"
 )
 
 // noHash stands in the column hash for a user that has no secret, and must not get one.
@@ -174,6 +176,12 @@ var (
 	totalRow    = regexp.MustCompile(`(?i)^(grand )?(totals?|sum|summe|gesamt)(:.*| \d.*)?$`)
 )
 
+// statedBy has the property that a column sets, also with an empty cell. An empty password or hash changes no secret.
+var statedBy = [fieldCount]admin.Properties{
+	descriptionField: admin.PropertyDescription, groupsField: admin.PropertyGroups, clientField: admin.PropertyClientID, expiresField: admin.PropertyExpires,
+	disabledField: admin.PropertyDisabled, enabledField: admin.PropertyDisabled, rulesField: admin.PropertyRules, roleField: admin.PropertyRole,
+}
+
 func (t *table) readUser(u *User, r row) error {
 	if err := t.checkCommentedOut(r); err != nil {
 		return err
@@ -196,6 +204,10 @@ func (t *table) readUser(u *User, r row) error {
 		if err := t.readField(u, r, f); err != nil {
 			return fmt.Errorf("column %.40s: %w", t.header.title(f), err)
 		}
+		u.Stated |= statedBy[f]
+	}
+	if t.text(r, hashField) == noHash {
+		u.Stated |= admin.PropertySecrets
 	}
 	u.NeedsSecret = u.Password == "" && t.text(r, hashField)+t.text(r, secondHashField) == ""
 	switch {

@@ -13,6 +13,8 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
+	"unicode"
 
 	"github.com/shoalmq/shoal/broker/auth"
 	"github.com/shoalmq/shoal/broker/watch"
@@ -63,14 +65,12 @@ type User struct {
 	NeedsSecret bool
 }
 
-// RuleList has the rules of a group, or those of everybody.
+// RuleList has the rules of a group, or those of everybody. An import leaves the default if Default is empty, and the rules if Rules is nil.
 type RuleList struct {
 	Group     string       `json:"group,omitempty"`
 	Everybody bool         `json:"everybody,omitempty"`
 	Default   string       `json:"default,omitempty"`
 	Rules     []admin.Rule `json:"rules"`
-	// KeepsDefault is true if the file says nothing about the cluster's default.
-	KeepsDefault bool `json:"-"`
 }
 
 // Remark is a text about an entry, or about the whole file if Line is 0.
@@ -99,6 +99,9 @@ func Read(data []byte, o Options) (*File, error) {
 	if len(c.Users)+len(c.Lists)+len(c.Refused) == 0 {
 		return nil, fmt.Errorf("has no users (read as %s)", c.Format)
 	}
+	if c.guessedLine > 0 && c.hasForeignLettersInRules() {
+		return nil, fmt.Errorf("line %d is not UTF-8, so the file's rules may name other topics than you mean: save it as UTF-8", c.guessedLine)
+	}
 	slices.SortStableFunc(c.Refused, func(a, b Remark) int { return a.Line - b.Line })
 	return &c.File, nil
 }
@@ -108,7 +111,15 @@ type collector struct {
 	File
 	lines          map[string]int // the line of each user
 	hasNotedDigest bool
+	guessedLine    int   // the first that is not UTF-8, or 0
 	err            error // a limit is exceeded, or an option is missing: readers stop
+}
+
+func (f *File) hasForeignLettersInRules() bool {
+	has := func(rules []admin.Rule) bool {
+		return len(rules) > 0 && strings.ContainsFunc(asJSON(rules), func(r rune) bool { return r > unicode.MaxASCII })
+	}
+	return slices.ContainsFunc(f.Lists, func(l RuleList) bool { return has(l.Rules) }) || slices.ContainsFunc(f.Users, func(u User) bool { return has(u.Rules) })
 }
 
 // beginsAsJSON also matches after comments, so that the error names them.
@@ -128,8 +139,8 @@ func (c *collector) read(data []byte, o Options) error {
 	if err != nil {
 		return err
 	}
-	if line := watch.GuessedLine(data); line > 0 {
-		c.note(line, "", "the file is not UTF-8, and is read as Windows-1252. If it has letters of other than Western European languages, save it as UTF-8")
+	if c.guessedLine = watch.GuessedLine(data); c.guessedLine > 0 {
+		c.note(c.guessedLine, "", "the file is not UTF-8, and is read as Windows-1252. If it has letters of other than Western European languages, save it as UTF-8")
 	}
 	switch {
 	case len(bytes.TrimSpace(text)) == 0:

@@ -11,10 +11,12 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/shoalmq/shoal/broker/access"
+	"github.com/shoalmq/shoal/broker/auth"
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/guesses"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -38,6 +40,29 @@ const (
 var ErrNoLogin = errors.New("no login")
 
 var errNoRole = errors.New("the user has no role")
+
+// MinRolePassword is the fewest characters of a password that opens the API.
+const MinRolePassword = 12
+
+var errShortPassword = fmt.Errorf("password: a user with a role needs one of at least %d characters, or a generated secret", MinRolePassword)
+
+// CheckRolePassword refuses a chosen password that is too short for a user with this role. Both may be empty.
+func CheckRolePassword(role, password string) error {
+	if role != "" && password != "" && isShort([]byte(password)) {
+		return errShortPassword
+	}
+	return nil
+}
+
+func isShort(password []byte) bool { return utf8.RuneCount(password) < MinRolePassword }
+
+// unknownPasswordNote is for a user that gets a role, and of whose password the cluster has only a hash.
+func unknownPasswordNote(u *shoalpb.User) string {
+	if u.Role == "" || !slices.ContainsFunc(hashesOf(u), func(hash string) bool { return auth.StoredKind(hash) != "generated" }) {
+		return ""
+	}
+	return fmt.Sprintf("the console and the API accept a user's password only if it has at least %d characters. shoal user passwd NAME sets another", MinRolePassword)
+}
 
 // APILogin is a valid login to the HTTP API.
 type APILogin struct {
@@ -110,6 +135,8 @@ func (s *Service) checkPassword(ctx context.Context, c *access.Credentials) (has
 		err = verifier.Decoy(ctx, c, decoyHashes(all, c.Username))
 	} else if hash, err = verifier.Match(ctx, c, hashesOf(u)); errors.Is(err, access.ErrBadCredentials) {
 		why = errors.New("wrong password")
+	} else if err == nil && isShort(c.Password) { // a hash does not show the length, so only a login can enforce it
+		why = errShortPassword
 	}
 	if why != nil && !errors.As(err, new(*guesses.Refused)) {
 		return "", fmt.Errorf("%w: %w", ErrNoLogin, why)

@@ -27,8 +27,8 @@ const (
 
 // imported is a valid entry of an import.
 type imported struct {
-	name   string
-	user   *shoalpb.User
+	record *UserRecord
+	user   *shoalpb.User // has only what the record states
 	result *ImportResult
 }
 
@@ -45,7 +45,7 @@ func (s *Service) Import(ctx context.Context, in Import) (Imported, error) {
 	seen := make(map[string]bool, len(in.Users))
 	var part []imported
 	var cost hashCost
-	var keptPins []string
+	var keptPins, enabled []string
 	doubts := s.newMistakes(before)
 	size, done := 0, 0
 	for i := range in.Users {
@@ -63,9 +63,17 @@ func (s *Service) Import(ctx context.Context, in Import) (Imported, error) {
 			if pin := before.FindOrRemoved(r.Name).Decode().GetCertificate(); importedPin(pin, u.Certificate) != nextPin("", u.Certificate) {
 				keptPins = append(keptPins, r.Name)
 			}
+			old := before.Find(r.Name).Decode()
+			after := r.applyTo(old, u)
+			if old.GetDisabled() && !after.Disabled && in.updates() {
+				enabled = append(enabled, r.Name)
+			}
 			cost.add(u)
-			doubts.check(r.Name, u)
-			part, size = append(part, imported{r.Name, u, &results[i]}), size+len(r.Name)+u.SizeVT()
+			doubts.check(r.Name, after)
+			if r.Role != "" && r.Password == "" && old.GetRole() == "" {
+				doubts.warn("%s", unknownPasswordNote(after))
+			}
+			part, size = append(part, imported{r, u, &results[i]}), size+len(r.Name)+u.SizeVT()
 		}
 		if len(part) == entryUsers || size >= entryBytes || i == len(in.Users)-1 {
 			if err := s.importPart(ctx, &in, part); err != nil {
@@ -74,7 +82,16 @@ func (s *Service) Import(ctx context.Context, in Import) (Imported, error) {
 			part, size, done = nil, 0, i+1
 		}
 	}
-	return Imported{Results: results, Note: JoinNotes(s.note(before, slices.Collect(maps.Keys(seen))...), s.coldStartNote(cost), doubts.note(), keptPinsNote(keptPins))}, nil
+	return Imported{Results: results, Note: JoinNotes(s.note(before, slices.Collect(maps.Keys(seen))...), s.coldStartNote(cost), doubts.note(), keptPinsNote(keptPins), enabledNote(enabled))}, nil
+}
+
+func (in *Import) updates() bool { return in.Update || in.Replace }
+
+func enabledNote(names []string) string {
+	if len(names) == 0 {
+		return ""
+	}
+	return "the file enables " + quotedNames(names) + ", which the cluster had disabled"
 }
 
 func checkImportSize(records []UserRecord) error {
@@ -96,14 +113,18 @@ func checkImportSize(records []UserRecord) error {
 // readRecord checks a record and hashes its password. If the user has this password already, it keeps the hash.
 func (s *Service) readRecord(ctx context.Context, all *directory.Users, r *UserRecord) (*shoalpb.User, error) {
 	u, err := fromRecord(r, s.nowMs())
-	switch {
+	if err != nil {
+		return nil, err
+	}
+	old := all.Find(r.Name).Decode()
+	switch err := cmp.Or(s.checkNewRules(u.Rules, old.GetRules()), CheckRolePassword(r.applyTo(old, u).Role, r.Password)); {
 	case err != nil || r.Password == "":
 		return u, err
 	case len(r.Hashes) > 0:
 		return nil, errors.New("password: cannot be combined with hashes")
 	}
 	login := &access.Credentials{Username: r.Name, HasPassword: true, Password: []byte(r.Password)}
-	hash, err := s.Logins.verifier.Limited(nil).Match(ctx, login, hashesOf(all.Find(r.Name).Decode()))
+	hash, err := s.Logins.verifier.Limited(nil).Match(ctx, login, hashesOf(old))
 	if err != nil {
 		_, hash, err = s.newSecret(r.Password, "")
 	}
@@ -115,21 +136,26 @@ func (s *Service) readRecord(ctx context.Context, all *directory.Users, r *UserR
 func (s *Service) importPart(ctx context.Context, in *Import, part []imported) error {
 	return s.change(ctx, func(all *directory.Users) (changes []*shoalpb.UserChange, _ error) {
 		for _, x := range part {
-			old, u := all.Find(x.name).Decode(), withPin(all, x.name, x.user, importedPin)
+			name := x.record.Name
+			old := all.Find(name).Decode()
+			u := withPin(all, name, x.record.applyTo(old, x.user), importedPin)
 			switch {
+			case len(x.record.AddGroups) > 0 && checkUser(name, u) != nil:
+				*x.result = ImportResult{Status: ImportRefused, Reason: checkUser(name, u).Error()}
+				continue
 			case old == nil:
 				x.result.Status = ImportCreated
 			case isSameUser(old, u):
 				x.result.Status = ImportUnchanged
 				continue
-			case !in.Replace:
+			case !in.updates():
 				x.result.Status = ImportExists
 				continue
 			default:
-				x.result.Status, u = ImportReplaced, replacement(old, u)
+				x.result.Status = ImportReplaced
 			}
 			if !in.DryRun {
-				changes = append(changes, s.store(all, x.name, old, u))
+				changes = append(changes, s.store(all, name, old, u))
 			}
 		}
 		return changes, nil
@@ -141,22 +167,6 @@ func isSameUser(a, b *shoalpb.User) bool {
 	return a.Description == b.Description && slices.Equal(a.Groups, b.Groups) && a.ClientId == b.ClientId && a.ExpiresMs == b.ExpiresMs &&
 		a.Disabled == b.Disabled && a.Role == b.Role && a.Certificate == b.Certificate &&
 		slices.Equal(hashesOf(a), hashesOf(b)) && bytes.Equal(a.Rules.GetRules(), b.Rules.GetRules())
-}
-
-// replacement returns u with the history of old: when it was created, and the ids of the secrets that stay.
-func replacement(old, u *shoalpb.User) *shoalpb.User {
-	out := &shoalpb.User{
-		Description: u.Description, Groups: u.Groups, ClientId: u.ClientId, ExpiresMs: u.ExpiresMs, Disabled: u.Disabled, Rules: u.Rules,
-		Role: u.Role, Certificate: u.Certificate, CreatedMs: old.CreatedMs, LastSecret: old.LastSecret,
-	}
-	for _, secret := range u.Secrets {
-		if i := slices.Index(hashesOf(old), secret.Hash); i >= 0 {
-			out.Secrets = append(out.Secrets, old.Secrets[i])
-		} else {
-			addSecret(out, secret.Hash, secret.CreatedMs)
-		}
-	}
-	return out
 }
 
 // Restore stores a part of a backup.

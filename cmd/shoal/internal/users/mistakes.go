@@ -66,7 +66,7 @@ func (s *Service) mistakesNote(before *directory.Users, name string, u *shoalpb.
 func (m *mistakes) note() string { return JoinNotes(m.notes...) }
 
 func (m *mistakes) warn(format string, args ...any) {
-	if text := fmt.Sprintf(format, args...); len(m.notes) < maxMistakes && !slices.Contains(m.notes, text) {
+	if text := fmt.Sprintf(format, args...); text != "" && len(m.notes) < maxMistakes && !slices.Contains(m.notes, text) {
 		m.notes = append(m.notes, text)
 	}
 }

@@ -145,14 +145,14 @@ type SecretRemoval struct {
 	ID uint32 `json:"id,omitempty"`
 }
 
-// UserRecord is a user in an import or an export.
+// UserRecord is a user in an import or an export. In an import, a missing key leaves that property of an existing user as it is.
 type UserRecord struct {
 	Name        string   `json:"name"`
 	Description string   `json:"description,omitempty"`
 	Groups      []string `json:"groups,omitempty"`
 	// ClientID is the only Client Identifier that the user may have.
 	ClientID string `json:"client_id,omitempty"`
-	// Expires is the user's end date.
+	// Expires is the user's end date. In an import, null removes it.
 	Expires  time.Time `json:"expires,omitzero"`
 	Disabled bool      `json:"disabled,omitempty"`
 	Created  time.Time `json:"created,omitzero"`
@@ -168,13 +168,19 @@ type UserRecord struct {
 	// Certificate is the SHA-256 fingerprint of the only certificate that stands for the user, none or any. A restriction
 	// that exists changes only to none.
 	Certificate string `json:"certificate,omitempty"`
+	// AddGroups: only in an import. The user joins these groups, before its others.
+	AddGroups []string `json:"add_groups,omitempty"`
+	// Stated are properties that the record has even if they are empty.
+	Stated Properties `json:"-"`
 }
 
 // Import is a request to add many users. It may be repeated.
 type Import struct {
 	// Users: at most 5,000, and at most 50 of them with a password.
 	Users []UserRecord `json:"users"`
-	// Replace users that exist and differ.
+	// Update users that exist and differ, in the properties that their records have.
+	Update bool `json:"update,omitempty"`
+	// Replace is the same as update. But a node of 0.8.0 or earlier, which refuses update, clears the other properties.
 	Replace bool `json:"replace,omitempty"`
 	// DryRun: change nothing.
 	DryRun bool `json:"dry_run,omitempty"`
@@ -196,7 +202,7 @@ type Imported struct {
 
 // ImportResult says what has happened to one user of an Import.
 type ImportResult struct {
-	// exists means that the user differs, and replace is not set.
+	// exists means that the user differs, and update is not set.
 	Status string `json:"status" jsonschema:"enum=created,enum=unchanged,enum=replaced,enum=exists,enum=refused"`
 	// Reason says why the user is refused.
 	Reason string `json:"reason,omitempty"`
@@ -207,6 +213,6 @@ const (
 	ImportCreated   = "created"
 	ImportUnchanged = "unchanged" // the user exists, and is equal
 	ImportReplaced  = "replaced"
-	ImportExists    = "exists" // the user exists and differs, and Replace is not set
+	ImportExists    = "exists" // the user exists and differs, and Update is not set
 	ImportRefused   = "refused"
 )

@@ -1,6 +1,7 @@
 package users
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/sha256"
@@ -57,7 +58,7 @@ func (s *Service) Rules(ctx context.Context, q Query) (RuleList, error) {
 	}
 	l, err := o.describe(list)
 	l.Files = s.ruleFiles(o, user)
-	l.Note = JoinNotes(s.rulesNote(nil), s.filesNote([]string{o.user}, alsoInFile))
+	l.Note = JoinNotes(s.doubtsNote(l.Rules), s.rulesNote(nil), s.filesNote([]string{o.user}, alsoInFile))
 	return l, err
 }
 
@@ -89,6 +90,29 @@ func (s *Service) ruleFiles(o owner, user *shoalpb.User) (files []RuleFile) {
 	return files
 }
 
+func (s *Service) surroundings() (on acl.Surroundings) {
+	for i := range s.Listeners {
+		on.Listeners = append(on.Listeners, s.Listeners[i].Name)
+	}
+	return on
+}
+
+// checkNewRules refuses the rules of a list that would not work, unless the stored list has them too.
+func (s *Service) checkNewRules(list, stored *shoalpb.RuleList) error {
+	if list.GetCount() == 0 || bytes.Equal(list.Rules, stored.GetRules()) {
+		return nil
+	}
+	specs, _ := decodeRules(list)   // encodeRules has made it
+	known, _ := decodeRules(stored) // an unreadable list excuses nothing
+	return acl.CheckNew(specs, known, s.surroundings())
+}
+
+// doubtsNote names the first rules of a list that may match nothing.
+func (s *Service) doubtsNote(rules []Rule) string {
+	all := acl.SpecWarnings(rules, s.surroundings())
+	return JoinNotes(all[:min(len(all), maxMistakes)]...)
+}
+
 // editRules lets f change the rules and the default of a list, and returns the result. revision may be empty.
 func (s *Service) editRules(ctx context.Context, o owner, revision string, f func(*RuleList) error) (RuleList, error) {
 	var before *directory.Users
@@ -109,7 +133,10 @@ func (s *Service) editRules(ctx context.Context, o owner, revision string, f fun
 		if err != nil {
 			return nil, err
 		}
-		switch list, err = encodeRules(l.Rules, l.Default); {
+		if list, err = encodeRules(l.Rules, l.Default); err == nil {
+			err = s.checkNewRules(list, old)
+		}
+		switch {
 		case err != nil:
 			return nil, invalid(err)
 		case proto.Equal(list, old):
@@ -124,7 +151,7 @@ func (s *Service) editRules(ctx context.Context, o owner, revision string, f fun
 		return RuleList{}, err
 	}
 	l, err := o.describe(list)
-	l.Note = JoinNotes(s.rulesNote(before), s.filesNote([]string{o.user}, alsoInFile))
+	l.Note = JoinNotes(s.doubtsNote(l.Rules), s.rulesNote(before), s.filesNote([]string{o.user}, alsoInFile))
 	return l, err
 }
 

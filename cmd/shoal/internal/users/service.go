@@ -150,6 +150,9 @@ func (s *Service) Add(ctx context.Context, n NewUser) (UserResult, error) {
 		Name: n.Name, Description: n.Description, Groups: n.Groups, ClientID: n.ClientID, Expires: n.Expires, Disabled: n.Disabled, Hashes: []string{hash}, Rules: n.Rules,
 		Role: n.Role, Certificate: n.Certificate,
 	}, s.nowMs())
+	if err == nil {
+		err = cmp.Or(s.checkNewRules(asked.Rules, nil), CheckRolePassword(n.Role, n.Password))
+	}
 	if err != nil {
 		return UserResult{}, invalid(err)
 	}
@@ -165,7 +168,7 @@ func (s *Service) Add(ctx context.Context, n NewUser) (UserResult, error) {
 	if err != nil {
 		return UserResult{}, err
 	}
-	return UserResult{User: s.describe(n.Name, u), Secret: secret, Note: JoinNotes(s.note(before, n.Name), s.mistakesNote(before, n.Name, u), s.pinNote(u))}, nil
+	return UserResult{User: s.describe(n.Name, u), Secret: secret, Note: JoinNotes(s.note(before, n.Name), s.mistakesNote(before, n.Name, u), s.doubtsNote(n.Rules), s.pinNote(u))}, nil
 }
 
 // Change changes a user.
@@ -208,6 +211,9 @@ func (s *Service) Change(ctx context.Context, c UserChange) (UserResult, error) 
 	if err == nil && (c.Groups != nil || c.ClientID != nil) {
 		r.Note = JoinNotes(r.Note, s.mistakesNote(before, c.Name, changed))
 	}
+	if err == nil && c.Role != nil {
+		r.Note = JoinNotes(r.Note, unknownPasswordNote(changed))
+	}
 	if err == nil && pin != "" {
 		r.Note = JoinNotes(r.Note, s.pinNote(changed))
 	}
@@ -221,6 +227,9 @@ func (s *Service) AddSecret(ctx context.Context, n NewSecret) (UserResult, error
 		return UserResult{}, invalid(err)
 	}
 	r, err := s.edit(ctx, n.Name, func(u *shoalpb.User) error {
+		if err := CheckRolePassword(u.Role, n.Password); err != nil {
+			return invalid(err)
+		}
 		u.Secrets = slices.DeleteFunc(u.Secrets, func(old *shoalpb.UserSecret) bool { return !n.Keep || old.Hash == hash })
 		if len(u.Secrets) >= maxSecrets {
 			return refusal(Conflict, "user %q has %d secrets already: remove one first", n.Name, len(u.Secrets))

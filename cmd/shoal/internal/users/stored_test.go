@@ -3,6 +3,7 @@ package users
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -55,5 +56,27 @@ func TestClusterOfOlderReleaseStaysClosed(t *testing.T) {
 	s = serviceWith(t, &shoalpb.UserChange{Rules: &shoalpb.RuleList{ByDefault: "deny"}})
 	if _, err := s.SetRules(t.Context(), RulesChange{Default: "auto"}); err != nil || !s.Logins.Cluster.Users().AllowsTopics() {
 		t.Errorf("the removal of the default has opened the cluster: %v", err)
+	}
+}
+
+// TestStoredUselessRuleBlocksNothing: it is named, and stays through other changes, an import of itself and a restore.
+func TestStoredUselessRuleBlocksNothing(t *testing.T) {
+	useless := Rule{Deny: []string{"publish"}, Topics: []string{"vault/*"}}
+	rules, _ := encodeRules([]Rule{useless}, "")
+	stored := &shoalpb.UserChange{Name: "ann", Create: true, User: &shoalpb.User{Rules: rules}}
+	s, ctx := serviceWith(t, stored), t.Context()
+	list, err := s.AddRule(ctx, NewRule{User: "ann", Position: 1, Rule: Rule{Deny: []string{"connect"}}})
+	if err != nil || !strings.Contains(list.Note, `rule 2: topic "vault/*"`) {
+		t.Errorf("another rule: %v, note %q", err, list.Note)
+	}
+	if _, err := s.AddRule(ctx, NewRule{User: "ann", Rule: Rule{Deny: []string{"subscribe"}, Topics: useless.Topics}}); err == nil {
+		t.Error("a second useless rule is accepted")
+	}
+	done, err := s.Import(ctx, Import{Update: true, Users: []UserRecord{{Name: "ann", Rules: []Rule{useless}}}})
+	if err != nil || done.Results[0].Status != ImportReplaced {
+		t.Errorf("import: %+v, %v", done, err)
+	}
+	if err := serviceWith(t).Restore(ctx, &shoalpb.BackupUsers{Changes: []*shoalpb.UserChange{stored}}); err != nil {
+		t.Errorf("restore: %v", err)
 	}
 }

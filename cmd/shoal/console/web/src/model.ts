@@ -1442,6 +1442,7 @@ export interface HistoryRemoval {
 }
 export interface Import {
   users: UserRecord[];
+  update?: boolean;
   replace?: boolean;
   dry_run?: boolean;
 }
@@ -1458,6 +1459,7 @@ export interface UserRecord {
   rules?: Rule[];
   api_role?: "view" | "read" | "operate" | "admin";
   certificate?: string;
+  add_groups?: string[];
 }
 export interface LogLevel {
   level: "debug" | "info" | "warn" | "error";

@@ -76,7 +76,7 @@ async function addUser(v: Values): Promise<VNode> {
   return <><Credentials result={result} /><p><a href={href("users", result.user.name)}>Show this user</a>{!result.user.role && <>, or <a href={href("topics")}>wait for its first message</a></>}.</p></>;
 }
 
-export const Password = (): VNode => <Input label="Password" name="password" type="password" autocomplete="new-password" placeholder="Empty for a generated secret" wide />;
+export const Password = (): VNode => <Input label="Password" name="password" type="password" autocomplete="new-password" placeholder="Empty for a generated secret; with a role, 12 characters or more" wide />;
 
 // localTime returns a time as a field of the type datetime-local wants it.
 export function localTime(time?: string): string {
