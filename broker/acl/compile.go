@@ -28,7 +28,7 @@ func (s *clauses) mayConnect() bool { return s.connectBy == nil || !s.connectBy.
 func (r *Rules) clausesFor(c *access.Client) (*clauses, bool) {
 	out := &clauses{allow: r.allow}
 	var common []int32
-	for i := range r.rules {
+	for _, i := range r.candidates(c) {
 		rule := &r.rules[i]
 		if !rule.appliesToClient(c) {
 			continue
@@ -37,13 +37,13 @@ func (r *Rules) clausesFor(c *access.Client) (*clauses, bool) {
 			out.connectBy = rule
 		}
 		if rule.pattern && strings.ContainsAny(c.ID+c.Identity.Username, "+#") {
-			out.own.add(clause{rule: &unsafeName, ruleIndex: int32(i)})
+			out.own.add(clause{rule: &unsafeName, ruleIndex: i})
 			break // no later rule may allow anything
 		}
 		if slices.ContainsFunc(rule.filters, rule.isCommon) {
-			common = append(common, int32(i))
+			common = append(common, i)
 		}
-		out.own.addClientFilters(rule, int32(i), c)
+		out.own.addClientFilters(rule, i, c)
 	}
 	if c.Identity.Superuser {
 		return &clauses{common: &list{}, allow: true, connectBy: out.connectBy}, out.mayConnect()

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 
 	"github.com/shoalmq/shoal/broker/access"
@@ -50,6 +51,9 @@ type Rules struct {
 	// allow is the decision if no rule applies.
 	allow  bool
 	shared listCache
+	// index is set when it is first needed.
+	index     *nameIndex
+	indexOnce sync.Once
 	// fingerprint is set when it is first needed.
 	fingerprint atomic.Pointer[access.Fingerprint]
 }
