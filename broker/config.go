@@ -67,6 +67,9 @@ type Config struct {
 	// OwnSessions refuses a client (0x85) if the session of its Client Identifier belongs to
 	// another user.
 	OwnSessions bool
+	// IsUser, if not nil, leaves the sessions of anonymous clients open to all: see session.OpenRequest. And users who
+	// share a Client Identifier share its session.
+	IsUser func(client string, payer uint64) bool
 	// ExpiryLimits shortens the Message Expiry Intervals of messages and Wills; nil for none.
 	ExpiryLimits *ExpiryLimits
 	// SingleCopy: a transient session gets one copy of a message, with the Subscription Identifiers

@@ -49,6 +49,8 @@ type FullGuard interface {
 	AdmitFrom(clientID string, who *access.Identity, from *access.Peer) (access.Gate, error)
 	// IsReservedFor reports whether a Client Identifier is reserved for this user alone. It does not block.
 	IsReservedFor(clientID, user string) bool
+	// IsSharedBy reports whether an operator has given a Client Identifier to this user and to another. It does not block.
+	IsSharedBy(clientID, user string) bool
 }
 
 // askGuard returns the identity with the Gate that Config.Guard gives it. It returns who beside an error.

@@ -106,10 +106,14 @@ func (c *conn) newOpenRequest(q *connectRequest, a *connectResult) session.OpenR
 		Queue:         q.bounds.Queue,
 		Waits:         c.awaitsConnack, // may be kept, so it must not refer to q
 		Payer:         admission.Payer(q.identity, c.remotePeer()),
+		HasUser:       usernameOr(q.identity, "") != "",
 		OnlyOwn:       c.broker.config.OwnSessions,
+		IsUser:        c.broker.config.IsUser,
 	}
 	if g, ok := c.broker.config.Guard.(FullGuard); ok && r.OnlyOwn {
-		r.OwnsClient = g.IsReservedFor(a.clientID, usernameOr(q.identity, ""))
+		user := usernameOr(q.identity, "")
+		r.OwnsClient = g.IsReservedFor(a.clientID, user)
+		r.OnlyOwn = r.IsUser == nil || !g.IsSharedBy(a.clientID, user)
 	}
 	if q.permissions != nil && a.expirySeconds > 0 {
 		_, r.RulesStamp = c.broker.receiveRules(*q.permissions, "#")
@@ -131,9 +135,7 @@ func (c *conn) newOpenRequest(q *connectRequest, a *connectResult) session.OpenR
 		if c.broker.namesUsers.Load() {
 			r.Will.Message.User = usernameOr(q.identity, "")
 		}
-		if g, ok := gateOf(q.identity).(LoginGate); ok {
-			r.Will.Login = g.Login()
-		}
+		r.Will.Login = c.willLogin(q)
 	}
 	return r
 }

@@ -51,6 +51,8 @@ type topicService struct {
 	hasDiscarded bool
 	// queueWaits: the queue has lately waited for an answer, and its timer runs.
 	queueWaits bool
+	// hasDeniedWill is what the shard was last told: see reportWillAnswer.
+	hasDeniedWill bool
 }
 
 // nextPacket is what the service has said about the packet that is handled next. The packet handler takes it without the
@@ -99,6 +101,7 @@ func (c *conn) sendAsks() {
 			c.io.Lock()
 			defer c.unlock()
 			s.cache.Answered(a, answer, err, c.broker.metrics.clock())
+			c.reportWillAnswer()
 			select {
 			case s.answered <- struct{}{}:
 			default:

@@ -21,9 +21,8 @@ func (c *conn) authorizeWill(q *connectRequest) error {
 		return nil
 	}
 	if c.service != nil {
-		answer, err := c.awaitVerdict(func(now time.Duration) permits.Verdict {
-			return c.service.cache.Decide(access.TopicQuestion{Topic: w.Topic, QoS: w.QoS, Retain: w.Retain}, now)
-		})
+		question := access.TopicQuestion{Topic: w.Topic, QoS: w.QoS, Retain: w.Retain}
+		answer, err := c.awaitVerdict(func(now time.Duration) permits.Verdict { return c.service.cache.Decide(question, now) })
 		if err != nil && !errors.Is(err, access.ErrUnknownTopic) {
 			return err
 		}
@@ -31,11 +30,22 @@ func (c *conn) authorizeWill(q *connectRequest) error {
 			q.dropWill()
 			return nil
 		}
+		c.service.cache.KeepWill(question)
 	}
 	if (*q.permissions).Publish(w.Topic, w.QoS, w.Retain) || c.dropDeniedWill(q) {
 		return nil
 	}
 	return fmt.Errorf("%w to publish the will", access.ErrNotAuthorized)
+}
+
+// reportWillAnswer tells the shard when the service has changed its mind about the Will. That cannot wait for the end of
+// the connection: the Will also becomes due if this node dies. Locked.
+func (c *conn) reportWillAnswer() {
+	s := c.service
+	if denies := s.cache.DeniesWill(); denies != s.hasDeniedWill && c.phase.Load() == phaseServing {
+		s.hasDeniedWill = denies
+		c.accepted.link.JudgeWill(denies)
+	}
 }
 
 // dropDeniedWill takes the Will out of the CONNECT, and reports whether it did. If not, the caller refuses the client.

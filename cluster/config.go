@@ -22,6 +22,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cluster/routing"
 	"github.com/shoalmq/shoal/cluster/trust"
+	shoalpb "github.com/shoalmq/shoal/proto"
 	"github.com/shoalmq/shoal/storage"
 )
 
@@ -126,6 +127,10 @@ type Config struct {
 	Build string
 	// RulesVersion returns a number that changes with the access rules, and is the same on nodes with the same rules. It may be nil.
 	RulesVersion func() uint64
+	// AdmitsPeer, if not nil, is asked about each connection to RPCAddr before anything is read from it.
+	AdmitsPeer func(net.Conn) bool
+	// DeniesWill reports whether the access rules forbid a Will now. It must not block, and may be nil.
+	DeniesWill func(*directory.Users, *shoalpb.Login, *shoalpb.Message) bool
 	// Events records what sessions lose; nil records nothing.
 	Events  *event.Recorder
 	Log     *slog.Logger

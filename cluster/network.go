@@ -66,7 +66,7 @@ func (n *Node) trustConfig() trust.Config {
 	c := n.config.Trust
 	c.Host, c.Nodes, c.Log = n.config.advertisedHost(n.config.RPCAddr), n.knownHosts, n.log
 	if c.Members = n.memberHosts; len(c.Names) == 0 {
-		c.Names = trust.SiblingNames(c.Host)
+		c.Names = c.DefaultNames(n.config.Join)
 	}
 	c.Changed = func(keys [][]byte) error {
 		if g := n.book.Gossip(); g != nil {

@@ -186,7 +186,12 @@ func (n *Node) open() (err error) {
 	if n.listener, err = n.config.listen(n.config.RPCAddr); err != nil {
 		return fmt.Errorf("listen for other nodes (rpc-addr): %w", err)
 	}
-	n.listener = early.Listener(n.listener, nil)
+	n.listener = early.Listener(n.listener, func(c net.Conn) net.Conn {
+		if admits := n.config.AdmitsPeer; admits != nil && !admits(c) {
+			c.Close()
+		}
+		return c
+	})
 	_, port := splitAddr(n.listener.Addr().String())
 	n.rpcAddr = net.JoinHostPort(n.config.advertisedHost(n.config.RPCAddr), port)
 	if err = n.config.tryListen(n.config.GossipAddr); err != nil {
@@ -225,7 +230,7 @@ func (n *Node) openServices() (err error) {
 		OpensRefused: n.metrics.OpensRefused, TakeoverAsked: n.metrics.TakeoverAsked,
 	}, &n.replicas, leader.Config{
 		Peers: others, Clocks: n.clocks, Limits: n.shardLimits, LimitsChanged: n.budgetsChanged, DiskSpace: n.diskSpace, LacksSpace: n.lacksSpace,
-		MaxQueued: func() uint64 { return n.budgets.Load().MaxQueued }, RulesVersion: n.config.RulesVersion,
+		MaxQueued: func() uint64 { return n.budgets.Load().MaxQueued }, RulesVersion: n.config.RulesVersion, IsRevoked: n.isRevoked,
 		Dropped: n.metrics.Dropped, Events: n.config.Events, Step: n.config.step, Fatal: n.fatal,
 		StatusDetails: n.config.StatusDetails,
 	})

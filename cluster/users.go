@@ -34,6 +34,8 @@ func (n *Node) ChangeUsers(ctx context.Context, edit func(*directory.Users) ([]*
 	})
 }
 
-func (n *Node) isRevoked(l *shoalpb.Login) bool {
-	return n.Users().IsRevoked(l, int64(n.clocks.TrustedWall()))
+// isRevoked reports whether a client has lost the right to its Will.
+func (n *Node) isRevoked(l *shoalpb.Login, will *shoalpb.Message) bool {
+	all := n.Users()
+	return l.Denied || all.IsRevoked(l, int64(n.clocks.TrustedWall())) || n.config.DeniesWill != nil && n.config.DeniesWill(all, l, will)
 }

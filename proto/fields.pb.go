@@ -299,6 +299,21 @@ func (m *Login) findUnknown() string {
 	if len(m.unknownFields) > 0 {
 		return "Login"
 	}
+	if m.Subject != nil {
+		if name := m.Subject.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *Subject) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "Subject"
+	}
 	return ""
 }
 
@@ -1365,6 +1380,11 @@ func (m *Command) findUnknown() string {
 			return name
 		}
 	}
+	if m.JudgeWill != nil {
+		if name := m.JudgeWill.findUnknown(); name != "" {
+			return name
+		}
+	}
 	return ""
 }
 
@@ -1420,6 +1440,9 @@ func (m *Command) PresentFields() (bits uint64) {
 	}
 	if m.SetQueueLimits != nil {
 		bits |= 1 << 16
+	}
+	if m.JudgeWill != nil {
+		bits |= 1 << 17
 	}
 	return bits
 }
@@ -1518,6 +1541,16 @@ func (m *Open) findUnknown() string {
 		if name := m.RulesStamp.findUnknown(); name != "" {
 			return name
 		}
+	}
+	return ""
+}
+
+func (m *JudgeWill) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "JudgeWill"
 	}
 	return ""
 }

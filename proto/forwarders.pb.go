@@ -50,6 +50,8 @@ func (m *Will) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *Login) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
+func (m *Subject) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
 func (m *RulesStamp) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *HistoryDefinition) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
@@ -151,6 +153,8 @@ func (m *Home) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 func (m *Retain) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *Open) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *JudgeWill) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *SetQueueLimits) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 

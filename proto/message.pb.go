@@ -553,7 +553,7 @@ type Will struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Message *Message               `protobuf:"bytes,1,opt,name=message,proto3" json:"message,omitempty"`
 	DelayS  uint32                 `protobuf:"varint,2,opt,name=delay_s,json=delayS,proto3" json:"delay_s,omitempty"`
-	// login, of format 14, is missing if the cluster's users have no say about the client.
+	// login, of format 14, is missing if nothing can take the client's right to the Will away.
 	Login         *Login `protobuf:"bytes,3,opt,name=login,proto3" json:"login,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -610,15 +610,20 @@ func (x *Will) GetLogin() *Login {
 	return nil
 }
 
-// Login says in whose name a Will is published, so that it can be discarded when that user has lost its access.
+// Login says in whose name a Will is published, so that it can be discarded when the client has lost its right to it.
 type Login struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	User  string                 `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
+	// user is empty if the cluster's users have no say about the client.
+	User string `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
 	// secret is directory.SecretSum of the secret that the client has used. It is 0 if another part of the
 	// authentication has admitted the client.
 	Secret uint64 `protobuf:"fixed64,2,opt,name=secret,proto3" json:"secret,omitempty"`
 	// certificate, of format 16, is the user's certificate that the client has shown, as in User. It is empty for none.
-	Certificate   string `protobuf:"bytes,3,opt,name=certificate,proto3" json:"certificate,omitempty"`
+	Certificate string `protobuf:"bytes,3,opt,name=certificate,proto3" json:"certificate,omitempty"`
+	// subject, of format 19, is missing for an anonymous client to which no access rules apply.
+	Subject *Subject `protobuf:"bytes,4,opt,name=subject,proto3" json:"subject,omitempty"`
+	// denied, of format 19: the latest answer of the client's login service forbids the Will.
+	Denied        bool `protobuf:"varint,5,opt,name=denied,proto3" json:"denied,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -674,6 +679,116 @@ func (x *Login) GetCertificate() string {
 	return ""
 }
 
+func (x *Login) GetSubject() *Subject {
+	if x != nil {
+		return x.Subject
+	}
+	return nil
+}
+
+func (x *Login) GetDenied() bool {
+	if x != nil {
+		return x.Denied
+	}
+	return false
+}
+
+// Subject has what access rules may ask about a client, except its Client Identifier.
+type Subject struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Listener string                 `protobuf:"bytes,1,opt,name=listener,proto3" json:"listener,omitempty"`
+	User     string                 `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`
+	Groups   []string               `protobuf:"bytes,3,rep,name=groups,proto3" json:"groups,omitempty"`
+	// claims are names and values in turn, ascending by name.
+	Claims    []string `protobuf:"bytes,4,rep,name=claims,proto3" json:"claims,omitempty"`
+	Superuser bool     `protobuf:"varint,5,opt,name=superuser,proto3" json:"superuser,omitempty"`
+	// address is an IP address in binary form, or empty.
+	Address []byte `protobuf:"bytes,6,opt,name=address,proto3" json:"address,omitempty"`
+	// common_name is that of a verified certificate.
+	CommonName    string `protobuf:"bytes,7,opt,name=common_name,json=commonName,proto3" json:"common_name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Subject) Reset() {
+	*x = Subject{}
+	mi := &file_message_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Subject) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Subject) ProtoMessage() {}
+
+func (x *Subject) ProtoReflect() protoreflect.Message {
+	mi := &file_message_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Subject.ProtoReflect.Descriptor instead.
+func (*Subject) Descriptor() ([]byte, []int) {
+	return file_message_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Subject) GetListener() string {
+	if x != nil {
+		return x.Listener
+	}
+	return ""
+}
+
+func (x *Subject) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *Subject) GetGroups() []string {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
+func (x *Subject) GetClaims() []string {
+	if x != nil {
+		return x.Claims
+	}
+	return nil
+}
+
+func (x *Subject) GetSuperuser() bool {
+	if x != nil {
+		return x.Superuser
+	}
+	return false
+}
+
+func (x *Subject) GetAddress() []byte {
+	if x != nil {
+		return x.Address
+	}
+	return nil
+}
+
+func (x *Subject) GetCommonName() string {
+	if x != nil {
+		return x.CommonName
+	}
+	return ""
+}
+
 // RulesStamp, of format 18, tells whether the receive rules of a client still hold.
 type RulesStamp struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -691,7 +806,7 @@ type RulesStamp struct {
 
 func (x *RulesStamp) Reset() {
 	*x = RulesStamp{}
-	mi := &file_message_proto_msgTypes[7]
+	mi := &file_message_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -703,7 +818,7 @@ func (x *RulesStamp) String() string {
 func (*RulesStamp) ProtoMessage() {}
 
 func (x *RulesStamp) ProtoReflect() protoreflect.Message {
-	mi := &file_message_proto_msgTypes[7]
+	mi := &file_message_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -716,7 +831,7 @@ func (x *RulesStamp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RulesStamp.ProtoReflect.Descriptor instead.
 func (*RulesStamp) Descriptor() ([]byte, []int) {
-	return file_message_proto_rawDescGZIP(), []int{7}
+	return file_message_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *RulesStamp) GetVersion() uint64 {
@@ -809,11 +924,22 @@ const file_message_proto_rawDesc = "" +
 	"\x04Will\x12+\n" +
 	"\amessage\x18\x01 \x01(\v2\x11.shoal.v1.MessageR\amessage\x12\x17\n" +
 	"\adelay_s\x18\x02 \x01(\rR\x06delayS\x12%\n" +
-	"\x05login\x18\x03 \x01(\v2\x0f.shoal.v1.LoginR\x05login\"U\n" +
+	"\x05login\x18\x03 \x01(\v2\x0f.shoal.v1.LoginR\x05login\"\x9a\x01\n" +
 	"\x05Login\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\x06R\x06secret\x12 \n" +
-	"\vcertificate\x18\x03 \x01(\tR\vcertificate\"t\n" +
+	"\vcertificate\x18\x03 \x01(\tR\vcertificate\x12+\n" +
+	"\asubject\x18\x04 \x01(\v2\x11.shoal.v1.SubjectR\asubject\x12\x16\n" +
+	"\x06denied\x18\x05 \x01(\bR\x06denied\"\xc2\x01\n" +
+	"\aSubject\x12\x1a\n" +
+	"\blistener\x18\x01 \x01(\tR\blistener\x12\x12\n" +
+	"\x04user\x18\x02 \x01(\tR\x04user\x12\x16\n" +
+	"\x06groups\x18\x03 \x03(\tR\x06groups\x12\x16\n" +
+	"\x06claims\x18\x04 \x03(\tR\x06claims\x12\x1c\n" +
+	"\tsuperuser\x18\x05 \x01(\bR\tsuperuser\x12\x18\n" +
+	"\aaddress\x18\x06 \x01(\fR\aaddress\x12\x1f\n" +
+	"\vcommon_name\x18\a \x01(\tR\n" +
+	"commonName\"t\n" +
 	"\n" +
 	"RulesStamp\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x06R\aversion\x12\x12\n" +
@@ -833,7 +959,7 @@ func file_message_proto_rawDescGZIP() []byte {
 	return file_message_proto_rawDescData
 }
 
-var file_message_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_message_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_message_proto_goTypes = []any{
 	(*Message)(nil),       // 0: shoal.v1.Message
 	(*HistoryOrigin)(nil), // 1: shoal.v1.HistoryOrigin
@@ -842,20 +968,22 @@ var file_message_proto_goTypes = []any{
 	(*ReceiveRule)(nil),   // 4: shoal.v1.ReceiveRule
 	(*Will)(nil),          // 5: shoal.v1.Will
 	(*Login)(nil),         // 6: shoal.v1.Login
-	(*RulesStamp)(nil),    // 7: shoal.v1.RulesStamp
+	(*Subject)(nil),       // 7: shoal.v1.Subject
+	(*RulesStamp)(nil),    // 8: shoal.v1.RulesStamp
 }
 var file_message_proto_depIdxs = []int32{
 	1, // 0: shoal.v1.Message.history:type_name -> shoal.v1.HistoryOrigin
 	2, // 1: shoal.v1.Subscription.history:type_name -> shoal.v1.HistoryCursor
 	4, // 2: shoal.v1.Subscription.receive_rules:type_name -> shoal.v1.ReceiveRule
-	7, // 3: shoal.v1.Subscription.rules_stamp:type_name -> shoal.v1.RulesStamp
+	8, // 3: shoal.v1.Subscription.rules_stamp:type_name -> shoal.v1.RulesStamp
 	0, // 4: shoal.v1.Will.message:type_name -> shoal.v1.Message
 	6, // 5: shoal.v1.Will.login:type_name -> shoal.v1.Login
-	6, // [6:6] is the sub-list for method output_type
-	6, // [6:6] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	7, // 6: shoal.v1.Login.subject:type_name -> shoal.v1.Subject
+	7, // [7:7] is the sub-list for method output_type
+	7, // [7:7] is the sub-list for method input_type
+	7, // [7:7] is the sub-list for extension type_name
+	7, // [7:7] is the sub-list for extension extendee
+	0, // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_message_proto_init() }
@@ -871,7 +999,7 @@ func file_message_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_message_proto_rawDesc), len(file_message_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   8,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1241,7 +1241,9 @@ type SessionRow struct {
 	// rules_stamp, of format 18, belongs to receive_rules.
 	RulesStamp *RulesStamp `protobuf:"bytes,49,opt,name=rules_stamp,json=rulesStamp,proto3" json:"rules_stamp,omitempty"`
 	// later_limits, of format 18, is present while limits are those of an operator, and replaces them.
-	LaterLimits   *QueueLimits `protobuf:"bytes,50,opt,name=later_limits,json=laterLimits,proto3" json:"later_limits,omitempty"`
+	LaterLimits *QueueLimits `protobuf:"bytes,50,opt,name=later_limits,json=laterLimits,proto3" json:"later_limits,omitempty"`
+	// has_user, of format 19: an Open has said that payer is the hash of a user.
+	HasUser       bool `protobuf:"varint,51,opt,name=has_user,json=hasUser,proto3" json:"has_user,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1540,6 +1542,13 @@ func (x *SessionRow) GetLaterLimits() *QueueLimits {
 		return x.LaterLimits
 	}
 	return nil
+}
+
+func (x *SessionRow) GetHasUser() bool {
+	if x != nil {
+		return x.HasUser
+	}
+	return false
 }
 
 // BidRow is an Open that changes the session when it is confirmed.
@@ -2738,7 +2747,7 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\x04conn\x18\x03 \x01(\x04R\x04conn\x12\"\n" +
 	"\x04pick\x18\x04 \x01(\v2\x0e.shoal.v1.PickR\x04pick\x12%\n" +
 	"\x05login\x18\x05 \x01(\v2\x0f.shoal.v1.LoginR\x05login\x12\x10\n" +
-	"\x03seq\x18\x06 \x01(\x04R\x03seq\"\xb1\n" +
+	"\x03seq\x18\x06 \x01(\x04R\x03seq\"\xcc\n" +
 	"\n" +
 	"\n" +
 	"SessionRow\x12\x18\n" +
@@ -2785,7 +2794,8 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\x04loan\x18/ \x01(\rR\x04loan\x125\n" +
 	"\vrules_stamp\x181 \x01(\v2\x14.shoal.v1.RulesStampR\n" +
 	"rulesStamp\x128\n" +
-	"\flater_limits\x182 \x01(\v2\x15.shoal.v1.QueueLimitsR\vlaterLimits\"\x82\x01\n" +
+	"\flater_limits\x182 \x01(\v2\x15.shoal.v1.QueueLimitsR\vlaterLimits\x12\x19\n" +
+	"\bhas_user\x183 \x01(\bR\ahasUser\"\x82\x01\n" +
 	"\x06BidRow\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
 	"\x04boot\x18\x02 \x01(\x04R\x04boot\x12\x12\n" +

@@ -361,7 +361,7 @@ func (x ConnectorCommand_Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ConnectorCommand_Action.Descriptor instead.
 func (ConnectorCommand_Action) EnumDescriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{26, 0}
+	return file_stream_proto_rawDescGZIP(), []int{27, 0}
 }
 
 // Entry is the data of one raft log entry of any group. Entries of an unknown
@@ -982,8 +982,10 @@ type Command struct {
 	EndOffline *EndOffline `protobuf:"bytes,16,opt,name=end_offline,json=endOffline,proto3" json:"end_offline,omitempty"`
 	// To shards, from nodes; of format 18:
 	SetQueueLimits *SetQueueLimits `protobuf:"bytes,18,opt,name=set_queue_limits,json=setQueueLimits,proto3" json:"set_queue_limits,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// To shards, from nodes; of format 19:
+	JudgeWill     *JudgeWill `protobuf:"bytes,19,opt,name=judge_will,json=judgeWill,proto3" json:"judge_will,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Command) Reset() {
@@ -1131,6 +1133,13 @@ func (x *Command) GetEndOffline() *EndOffline {
 func (x *Command) GetSetQueueLimits() *SetQueueLimits {
 	if x != nil {
 		return x.SetQueueLimits
+	}
+	return nil
+}
+
+func (x *Command) GetJudgeWill() *JudgeWill {
+	if x != nil {
+		return x.JudgeWill
 	}
 	return nil
 }
@@ -1558,9 +1567,16 @@ type Open struct {
 	User    string `protobuf:"bytes,16,opt,name=user,proto3" json:"user,omitempty"`
 	Address string `protobuf:"bytes,17,opt,name=address,proto3" json:"address,omitempty"`
 	// rules_stamp, of format 18, is that of the client's present receive rules; absent if it has none.
-	RulesStamp    *RulesStamp `protobuf:"bytes,18,opt,name=rules_stamp,json=rulesStamp,proto3" json:"rules_stamp,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	RulesStamp *RulesStamp `protobuf:"bytes,18,opt,name=rules_stamp,json=rulesStamp,proto3" json:"rules_stamp,omitempty"`
+	// has_user, of format 19: payer is the hash of a user.
+	HasUser bool `protobuf:"varint,19,opt,name=has_user,json=hasUser,proto3" json:"has_user,omitempty"`
+	// keeps_users, of format 19, is only_own for the sessions of users. If the shard cannot tell whether
+	// the other payer is one, it refuses with OpenAnswer.unproven_payer. The node may then name that in
+	// anonymous_payer.
+	KeepsUsers     bool   `protobuf:"varint,20,opt,name=keeps_users,json=keepsUsers,proto3" json:"keeps_users,omitempty"`
+	AnonymousPayer uint64 `protobuf:"fixed64,21,opt,name=anonymous_payer,json=anonymousPayer,proto3" json:"anonymous_payer,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Open) Reset() {
@@ -1719,6 +1735,88 @@ func (x *Open) GetRulesStamp() *RulesStamp {
 	return nil
 }
 
+func (x *Open) GetHasUser() bool {
+	if x != nil {
+		return x.HasUser
+	}
+	return false
+}
+
+func (x *Open) GetKeepsUsers() bool {
+	if x != nil {
+		return x.KeepsUsers
+	}
+	return false
+}
+
+func (x *Open) GetAnonymousPayer() uint64 {
+	if x != nil {
+		return x.AnonymousPayer
+	}
+	return 0
+}
+
+// JudgeWill, of format 19, sets Login.denied in the Will of the connection conn.
+type JudgeWill struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Client        string                 `protobuf:"bytes,1,opt,name=client,proto3" json:"client,omitempty"`
+	Conn          uint64                 `protobuf:"varint,2,opt,name=conn,proto3" json:"conn,omitempty"`
+	Denied        bool                   `protobuf:"varint,3,opt,name=denied,proto3" json:"denied,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JudgeWill) Reset() {
+	*x = JudgeWill{}
+	mi := &file_stream_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JudgeWill) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JudgeWill) ProtoMessage() {}
+
+func (x *JudgeWill) ProtoReflect() protoreflect.Message {
+	mi := &file_stream_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JudgeWill.ProtoReflect.Descriptor instead.
+func (*JudgeWill) Descriptor() ([]byte, []int) {
+	return file_stream_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *JudgeWill) GetClient() string {
+	if x != nil {
+		return x.Client
+	}
+	return ""
+}
+
+func (x *JudgeWill) GetConn() uint64 {
+	if x != nil {
+		return x.Conn
+	}
+	return 0
+}
+
+func (x *JudgeWill) GetDenied() bool {
+	if x != nil {
+		return x.Denied
+	}
+	return false
+}
+
 // SetQueueLimits, of format 18, changes the limits of an offline client's queue for an operator. They
 // hold until the client is connected and its queue is below the limits of its Open.
 type SetQueueLimits struct {
@@ -1734,7 +1832,7 @@ type SetQueueLimits struct {
 
 func (x *SetQueueLimits) Reset() {
 	*x = SetQueueLimits{}
-	mi := &file_stream_proto_msgTypes[9]
+	mi := &file_stream_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1746,7 +1844,7 @@ func (x *SetQueueLimits) String() string {
 func (*SetQueueLimits) ProtoMessage() {}
 
 func (x *SetQueueLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[9]
+	mi := &file_stream_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1759,7 +1857,7 @@ func (x *SetQueueLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetQueueLimits.ProtoReflect.Descriptor instead.
 func (*SetQueueLimits) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{9}
+	return file_stream_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *SetQueueLimits) GetClient() string {
@@ -1800,7 +1898,7 @@ type Purge struct {
 
 func (x *Purge) Reset() {
 	*x = Purge{}
-	mi := &file_stream_proto_msgTypes[10]
+	mi := &file_stream_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1812,7 +1910,7 @@ func (x *Purge) String() string {
 func (*Purge) ProtoMessage() {}
 
 func (x *Purge) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[10]
+	mi := &file_stream_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1825,7 +1923,7 @@ func (x *Purge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Purge.ProtoReflect.Descriptor instead.
 func (*Purge) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{10}
+	return file_stream_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Purge) GetClients() []string {
@@ -1847,7 +1945,7 @@ type EndOffline struct {
 
 func (x *EndOffline) Reset() {
 	*x = EndOffline{}
-	mi := &file_stream_proto_msgTypes[11]
+	mi := &file_stream_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1859,7 +1957,7 @@ func (x *EndOffline) String() string {
 func (*EndOffline) ProtoMessage() {}
 
 func (x *EndOffline) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[11]
+	mi := &file_stream_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1872,7 +1970,7 @@ func (x *EndOffline) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndOffline.ProtoReflect.Descriptor instead.
 func (*EndOffline) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{11}
+	return file_stream_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *EndOffline) GetClient() string {
@@ -1901,7 +1999,7 @@ type Confirm struct {
 
 func (x *Confirm) Reset() {
 	*x = Confirm{}
-	mi := &file_stream_proto_msgTypes[12]
+	mi := &file_stream_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1913,7 +2011,7 @@ func (x *Confirm) String() string {
 func (*Confirm) ProtoMessage() {}
 
 func (x *Confirm) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[12]
+	mi := &file_stream_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1926,7 +2024,7 @@ func (x *Confirm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Confirm.ProtoReflect.Descriptor instead.
 func (*Confirm) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{12}
+	return file_stream_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Confirm) GetClient() string {
@@ -1961,7 +2059,7 @@ type QueueLimits struct {
 
 func (x *QueueLimits) Reset() {
 	*x = QueueLimits{}
-	mi := &file_stream_proto_msgTypes[13]
+	mi := &file_stream_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1973,7 +2071,7 @@ func (x *QueueLimits) String() string {
 func (*QueueLimits) ProtoMessage() {}
 
 func (x *QueueLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[13]
+	mi := &file_stream_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1986,7 +2084,7 @@ func (x *QueueLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueLimits.ProtoReflect.Descriptor instead.
 func (*QueueLimits) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{13}
+	return file_stream_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *QueueLimits) GetMessages() uint64 {
@@ -2053,7 +2151,7 @@ type Close struct {
 
 func (x *Close) Reset() {
 	*x = Close{}
-	mi := &file_stream_proto_msgTypes[14]
+	mi := &file_stream_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2065,7 +2163,7 @@ func (x *Close) String() string {
 func (*Close) ProtoMessage() {}
 
 func (x *Close) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[14]
+	mi := &file_stream_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2078,7 +2176,7 @@ func (x *Close) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Close.ProtoReflect.Descriptor instead.
 func (*Close) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{14}
+	return file_stream_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Close) GetClient() string {
@@ -2156,7 +2254,7 @@ type Drained struct {
 
 func (x *Drained) Reset() {
 	*x = Drained{}
-	mi := &file_stream_proto_msgTypes[15]
+	mi := &file_stream_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2168,7 +2266,7 @@ func (x *Drained) String() string {
 func (*Drained) ProtoMessage() {}
 
 func (x *Drained) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[15]
+	mi := &file_stream_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2181,7 +2279,7 @@ func (x *Drained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drained.ProtoReflect.Descriptor instead.
 func (*Drained) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{15}
+	return file_stream_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Drained) GetClient() string {
@@ -2220,7 +2318,7 @@ type Subscribe struct {
 
 func (x *Subscribe) Reset() {
 	*x = Subscribe{}
-	mi := &file_stream_proto_msgTypes[16]
+	mi := &file_stream_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2232,7 +2330,7 @@ func (x *Subscribe) String() string {
 func (*Subscribe) ProtoMessage() {}
 
 func (x *Subscribe) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[16]
+	mi := &file_stream_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2245,7 +2343,7 @@ func (x *Subscribe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Subscribe.ProtoReflect.Descriptor instead.
 func (*Subscribe) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{16}
+	return file_stream_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Subscribe) GetClient() string {
@@ -2308,7 +2406,7 @@ type Unsubscribe struct {
 
 func (x *Unsubscribe) Reset() {
 	*x = Unsubscribe{}
-	mi := &file_stream_proto_msgTypes[17]
+	mi := &file_stream_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2320,7 +2418,7 @@ func (x *Unsubscribe) String() string {
 func (*Unsubscribe) ProtoMessage() {}
 
 func (x *Unsubscribe) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[17]
+	mi := &file_stream_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2333,7 +2431,7 @@ func (x *Unsubscribe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Unsubscribe.ProtoReflect.Descriptor instead.
 func (*Unsubscribe) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{17}
+	return file_stream_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Unsubscribe) GetClient() string {
@@ -2384,7 +2482,7 @@ type Received struct {
 
 func (x *Received) Reset() {
 	*x = Received{}
-	mi := &file_stream_proto_msgTypes[18]
+	mi := &file_stream_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2396,7 +2494,7 @@ func (x *Received) String() string {
 func (*Received) ProtoMessage() {}
 
 func (x *Received) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[18]
+	mi := &file_stream_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2409,7 +2507,7 @@ func (x *Received) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Received.ProtoReflect.Descriptor instead.
 func (*Received) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{18}
+	return file_stream_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Received) GetClient() string {
@@ -2492,7 +2590,7 @@ type TargetPick struct {
 
 func (x *TargetPick) Reset() {
 	*x = TargetPick{}
-	mi := &file_stream_proto_msgTypes[19]
+	mi := &file_stream_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2504,7 +2602,7 @@ func (x *TargetPick) String() string {
 func (*TargetPick) ProtoMessage() {}
 
 func (x *TargetPick) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[19]
+	mi := &file_stream_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2517,7 +2615,7 @@ func (x *TargetPick) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TargetPick.ProtoReflect.Descriptor instead.
 func (*TargetPick) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{19}
+	return file_stream_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *TargetPick) GetTarget() *Target {
@@ -2546,7 +2644,7 @@ type Target struct {
 
 func (x *Target) Reset() {
 	*x = Target{}
-	mi := &file_stream_proto_msgTypes[20]
+	mi := &file_stream_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2558,7 +2656,7 @@ func (x *Target) String() string {
 func (*Target) ProtoMessage() {}
 
 func (x *Target) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[20]
+	mi := &file_stream_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2571,7 +2669,7 @@ func (x *Target) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Target.ProtoReflect.Descriptor instead.
 func (*Target) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{20}
+	return file_stream_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Target) GetGroup() uint32 {
@@ -2609,7 +2707,7 @@ type Released struct {
 
 func (x *Released) Reset() {
 	*x = Released{}
-	mi := &file_stream_proto_msgTypes[21]
+	mi := &file_stream_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2621,7 +2719,7 @@ func (x *Released) String() string {
 func (*Released) ProtoMessage() {}
 
 func (x *Released) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[21]
+	mi := &file_stream_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2634,7 +2732,7 @@ func (x *Released) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Released.ProtoReflect.Descriptor instead.
 func (*Released) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{21}
+	return file_stream_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Released) GetClient() string {
@@ -2679,7 +2777,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_stream_proto_msgTypes[22]
+	mi := &file_stream_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2691,7 +2789,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[22]
+	mi := &file_stream_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2704,7 +2802,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{22}
+	return file_stream_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Release) GetClient() string {
@@ -2768,7 +2866,7 @@ type Ack struct {
 
 func (x *Ack) Reset() {
 	*x = Ack{}
-	mi := &file_stream_proto_msgTypes[23]
+	mi := &file_stream_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2780,7 +2878,7 @@ func (x *Ack) String() string {
 func (*Ack) ProtoMessage() {}
 
 func (x *Ack) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[23]
+	mi := &file_stream_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2793,7 +2891,7 @@ func (x *Ack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ack.ProtoReflect.Descriptor instead.
 func (*Ack) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{23}
+	return file_stream_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Ack) GetClient() string {
@@ -2920,7 +3018,7 @@ type ConnectorState struct {
 
 func (x *ConnectorState) Reset() {
 	*x = ConnectorState{}
-	mi := &file_stream_proto_msgTypes[24]
+	mi := &file_stream_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2932,7 +3030,7 @@ func (x *ConnectorState) String() string {
 func (*ConnectorState) ProtoMessage() {}
 
 func (x *ConnectorState) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[24]
+	mi := &file_stream_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2945,7 +3043,7 @@ func (x *ConnectorState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectorState.ProtoReflect.Descriptor instead.
 func (*ConnectorState) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{24}
+	return file_stream_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ConnectorState) GetIncarnation() uint64 {
@@ -3051,7 +3149,7 @@ type ConnectorNote struct {
 
 func (x *ConnectorNote) Reset() {
 	*x = ConnectorNote{}
-	mi := &file_stream_proto_msgTypes[25]
+	mi := &file_stream_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3063,7 +3161,7 @@ func (x *ConnectorNote) String() string {
 func (*ConnectorNote) ProtoMessage() {}
 
 func (x *ConnectorNote) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[25]
+	mi := &file_stream_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3076,7 +3174,7 @@ func (x *ConnectorNote) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectorNote.ProtoReflect.Descriptor instead.
 func (*ConnectorNote) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{25}
+	return file_stream_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ConnectorNote) GetKey() string {
@@ -3128,7 +3226,7 @@ type ConnectorCommand struct {
 
 func (x *ConnectorCommand) Reset() {
 	*x = ConnectorCommand{}
-	mi := &file_stream_proto_msgTypes[26]
+	mi := &file_stream_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3140,7 +3238,7 @@ func (x *ConnectorCommand) String() string {
 func (*ConnectorCommand) ProtoMessage() {}
 
 func (x *ConnectorCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[26]
+	mi := &file_stream_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3153,7 +3251,7 @@ func (x *ConnectorCommand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectorCommand.ProtoReflect.Descriptor instead.
 func (*ConnectorCommand) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{26}
+	return file_stream_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ConnectorCommand) GetClient() string {
@@ -3293,7 +3391,7 @@ type ConnectorEntry struct {
 
 func (x *ConnectorEntry) Reset() {
 	*x = ConnectorEntry{}
-	mi := &file_stream_proto_msgTypes[27]
+	mi := &file_stream_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3305,7 +3403,7 @@ func (x *ConnectorEntry) String() string {
 func (*ConnectorEntry) ProtoMessage() {}
 
 func (x *ConnectorEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[27]
+	mi := &file_stream_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3318,7 +3416,7 @@ func (x *ConnectorEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectorEntry.ProtoReflect.Descriptor instead.
 func (*ConnectorEntry) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{27}
+	return file_stream_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ConnectorEntry) GetSeq() uint64 {
@@ -3348,7 +3446,7 @@ type RejectedMessage struct {
 
 func (x *RejectedMessage) Reset() {
 	*x = RejectedMessage{}
-	mi := &file_stream_proto_msgTypes[28]
+	mi := &file_stream_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3360,7 +3458,7 @@ func (x *RejectedMessage) String() string {
 func (*RejectedMessage) ProtoMessage() {}
 
 func (x *RejectedMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[28]
+	mi := &file_stream_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3373,7 +3471,7 @@ func (x *RejectedMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectedMessage.ProtoReflect.Descriptor instead.
 func (*RejectedMessage) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{28}
+	return file_stream_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *RejectedMessage) GetMessage() *Message {
@@ -3421,7 +3519,7 @@ type RouteChange struct {
 
 func (x *RouteChange) Reset() {
 	*x = RouteChange{}
-	mi := &file_stream_proto_msgTypes[29]
+	mi := &file_stream_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3433,7 +3531,7 @@ func (x *RouteChange) String() string {
 func (*RouteChange) ProtoMessage() {}
 
 func (x *RouteChange) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[29]
+	mi := &file_stream_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3446,7 +3544,7 @@ func (x *RouteChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteChange.ProtoReflect.Descriptor instead.
 func (*RouteChange) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{29}
+	return file_stream_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *RouteChange) GetFilter() string {
@@ -3525,7 +3623,7 @@ type Tick struct {
 
 func (x *Tick) Reset() {
 	*x = Tick{}
-	mi := &file_stream_proto_msgTypes[30]
+	mi := &file_stream_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3537,7 +3635,7 @@ func (x *Tick) String() string {
 func (*Tick) ProtoMessage() {}
 
 func (x *Tick) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[30]
+	mi := &file_stream_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3550,7 +3648,7 @@ func (x *Tick) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tick.ProtoReflect.Descriptor instead.
 func (*Tick) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{30}
+	return file_stream_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Tick) GetWallMs() uint64 {
@@ -3599,7 +3697,7 @@ type ClockReading struct {
 
 func (x *ClockReading) Reset() {
 	*x = ClockReading{}
-	mi := &file_stream_proto_msgTypes[31]
+	mi := &file_stream_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3611,7 +3709,7 @@ func (x *ClockReading) String() string {
 func (*ClockReading) ProtoMessage() {}
 
 func (x *ClockReading) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[31]
+	mi := &file_stream_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3624,7 +3722,7 @@ func (x *ClockReading) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClockReading.ProtoReflect.Descriptor instead.
 func (*ClockReading) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{31}
+	return file_stream_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ClockReading) GetNode() string {
@@ -3719,7 +3817,7 @@ type Page struct {
 
 func (x *Page) Reset() {
 	*x = Page{}
-	mi := &file_stream_proto_msgTypes[32]
+	mi := &file_stream_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3731,7 +3829,7 @@ func (x *Page) String() string {
 func (*Page) ProtoMessage() {}
 
 func (x *Page) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[32]
+	mi := &file_stream_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3744,7 +3842,7 @@ func (x *Page) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Page.ProtoReflect.Descriptor instead.
 func (*Page) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{32}
+	return file_stream_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Page) GetClient() string {
@@ -3838,7 +3936,7 @@ type Live struct {
 
 func (x *Live) Reset() {
 	*x = Live{}
-	mi := &file_stream_proto_msgTypes[33]
+	mi := &file_stream_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3850,7 +3948,7 @@ func (x *Live) String() string {
 func (*Live) ProtoMessage() {}
 
 func (x *Live) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[33]
+	mi := &file_stream_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3863,7 +3961,7 @@ func (x *Live) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Live.ProtoReflect.Descriptor instead.
 func (*Live) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{33}
+	return file_stream_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Live) GetClient() string {
@@ -3932,7 +4030,7 @@ type ShardLimits struct {
 
 func (x *ShardLimits) Reset() {
 	*x = ShardLimits{}
-	mi := &file_stream_proto_msgTypes[34]
+	mi := &file_stream_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3944,7 +4042,7 @@ func (x *ShardLimits) String() string {
 func (*ShardLimits) ProtoMessage() {}
 
 func (x *ShardLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[34]
+	mi := &file_stream_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3957,7 +4055,7 @@ func (x *ShardLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardLimits.ProtoReflect.Descriptor instead.
 func (*ShardLimits) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{34}
+	return file_stream_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ShardLimits) GetQueueMessages() uint64 {
@@ -4115,7 +4213,7 @@ type Budget struct {
 
 func (x *Budget) Reset() {
 	*x = Budget{}
-	mi := &file_stream_proto_msgTypes[35]
+	mi := &file_stream_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4127,7 +4225,7 @@ func (x *Budget) String() string {
 func (*Budget) ProtoMessage() {}
 
 func (x *Budget) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[35]
+	mi := &file_stream_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4140,7 +4238,7 @@ func (x *Budget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Budget.ProtoReflect.Descriptor instead.
 func (*Budget) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{35}
+	return file_stream_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Budget) GetQueued() uint64 {
@@ -4177,7 +4275,7 @@ type ClientStatus struct {
 
 func (x *ClientStatus) Reset() {
 	*x = ClientStatus{}
-	mi := &file_stream_proto_msgTypes[36]
+	mi := &file_stream_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4189,7 +4287,7 @@ func (x *ClientStatus) String() string {
 func (*ClientStatus) ProtoMessage() {}
 
 func (x *ClientStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[36]
+	mi := &file_stream_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4202,7 +4300,7 @@ func (x *ClientStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientStatus.ProtoReflect.Descriptor instead.
 func (*ClientStatus) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{36}
+	return file_stream_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ClientStatus) GetClient() string {
@@ -4275,7 +4373,7 @@ type Announce struct {
 
 func (x *Announce) Reset() {
 	*x = Announce{}
-	mi := &file_stream_proto_msgTypes[37]
+	mi := &file_stream_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4287,7 +4385,7 @@ func (x *Announce) String() string {
 func (*Announce) ProtoMessage() {}
 
 func (x *Announce) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[37]
+	mi := &file_stream_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4300,7 +4398,7 @@ func (x *Announce) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Announce.ProtoReflect.Descriptor instead.
 func (*Announce) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{37}
+	return file_stream_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Announce) GetFirst() uint64 {
@@ -4336,7 +4434,7 @@ type AnnounceRun struct {
 
 func (x *AnnounceRun) Reset() {
 	*x = AnnounceRun{}
-	mi := &file_stream_proto_msgTypes[38]
+	mi := &file_stream_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4348,7 +4446,7 @@ func (x *AnnounceRun) String() string {
 func (*AnnounceRun) ProtoMessage() {}
 
 func (x *AnnounceRun) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[38]
+	mi := &file_stream_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4361,7 +4459,7 @@ func (x *AnnounceRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceRun.ProtoReflect.Descriptor instead.
 func (*AnnounceRun) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{38}
+	return file_stream_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *AnnounceRun) GetCount() uint32 {
@@ -4420,7 +4518,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_stream_proto_msgTypes[39]
+	mi := &file_stream_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4432,7 +4530,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[39]
+	mi := &file_stream_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4445,7 +4543,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{39}
+	return file_stream_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Load) GetBackup() string {
@@ -4543,7 +4641,7 @@ type LoadMessage struct {
 
 func (x *LoadMessage) Reset() {
 	*x = LoadMessage{}
-	mi := &file_stream_proto_msgTypes[40]
+	mi := &file_stream_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4555,7 +4653,7 @@ func (x *LoadMessage) String() string {
 func (*LoadMessage) ProtoMessage() {}
 
 func (x *LoadMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[40]
+	mi := &file_stream_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4568,7 +4666,7 @@ func (x *LoadMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadMessage.ProtoReflect.Descriptor instead.
 func (*LoadMessage) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{40}
+	return file_stream_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *LoadMessage) GetNumber() uint64 {
@@ -4597,7 +4695,7 @@ type LoadQueue struct {
 
 func (x *LoadQueue) Reset() {
 	*x = LoadQueue{}
-	mi := &file_stream_proto_msgTypes[41]
+	mi := &file_stream_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4609,7 +4707,7 @@ func (x *LoadQueue) String() string {
 func (*LoadQueue) ProtoMessage() {}
 
 func (x *LoadQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[41]
+	mi := &file_stream_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4622,7 +4720,7 @@ func (x *LoadQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadQueue.ProtoReflect.Descriptor instead.
 func (*LoadQueue) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{41}
+	return file_stream_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *LoadQueue) GetClient() string {
@@ -4669,7 +4767,7 @@ type LoadSession struct {
 
 func (x *LoadSession) Reset() {
 	*x = LoadSession{}
-	mi := &file_stream_proto_msgTypes[42]
+	mi := &file_stream_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4681,7 +4779,7 @@ func (x *LoadSession) String() string {
 func (*LoadSession) ProtoMessage() {}
 
 func (x *LoadSession) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[42]
+	mi := &file_stream_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4694,7 +4792,7 @@ func (x *LoadSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadSession.ProtoReflect.Descriptor instead.
 func (*LoadSession) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{42}
+	return file_stream_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *LoadSession) GetClient() string {
@@ -4789,7 +4887,7 @@ type LoadReceived struct {
 
 func (x *LoadReceived) Reset() {
 	*x = LoadReceived{}
-	mi := &file_stream_proto_msgTypes[43]
+	mi := &file_stream_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4801,7 +4899,7 @@ func (x *LoadReceived) String() string {
 func (*LoadReceived) ProtoMessage() {}
 
 func (x *LoadReceived) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[43]
+	mi := &file_stream_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4814,7 +4912,7 @@ func (x *LoadReceived) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadReceived.ProtoReflect.Descriptor instead.
 func (*LoadReceived) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{43}
+	return file_stream_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *LoadReceived) GetId() uint32 {
@@ -4856,7 +4954,7 @@ type LoadSent struct {
 
 func (x *LoadSent) Reset() {
 	*x = LoadSent{}
-	mi := &file_stream_proto_msgTypes[44]
+	mi := &file_stream_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4868,7 +4966,7 @@ func (x *LoadSent) String() string {
 func (*LoadSent) ProtoMessage() {}
 
 func (x *LoadSent) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[44]
+	mi := &file_stream_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4881,7 +4979,7 @@ func (x *LoadSent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadSent.ProtoReflect.Descriptor instead.
 func (*LoadSent) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{44}
+	return file_stream_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *LoadSent) GetGroup() uint32 {
@@ -4910,7 +5008,7 @@ type LoadRetained struct {
 
 func (x *LoadRetained) Reset() {
 	*x = LoadRetained{}
-	mi := &file_stream_proto_msgTypes[45]
+	mi := &file_stream_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4922,7 +5020,7 @@ func (x *LoadRetained) String() string {
 func (*LoadRetained) ProtoMessage() {}
 
 func (x *LoadRetained) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[45]
+	mi := &file_stream_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4935,7 +5033,7 @@ func (x *LoadRetained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadRetained.ProtoReflect.Descriptor instead.
 func (*LoadRetained) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{45}
+	return file_stream_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *LoadRetained) GetMessage() *Message {
@@ -4971,7 +5069,7 @@ type LoadWake struct {
 
 func (x *LoadWake) Reset() {
 	*x = LoadWake{}
-	mi := &file_stream_proto_msgTypes[46]
+	mi := &file_stream_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4983,7 +5081,7 @@ func (x *LoadWake) String() string {
 func (*LoadWake) ProtoMessage() {}
 
 func (x *LoadWake) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[46]
+	mi := &file_stream_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4996,7 +5094,7 @@ func (x *LoadWake) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadWake.ProtoReflect.Descriptor instead.
 func (*LoadWake) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{46}
+	return file_stream_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *LoadWake) GetClient() string {
@@ -5029,7 +5127,7 @@ type LoadDue struct {
 
 func (x *LoadDue) Reset() {
 	*x = LoadDue{}
-	mi := &file_stream_proto_msgTypes[47]
+	mi := &file_stream_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5041,7 +5139,7 @@ func (x *LoadDue) String() string {
 func (*LoadDue) ProtoMessage() {}
 
 func (x *LoadDue) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[47]
+	mi := &file_stream_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5054,7 +5152,7 @@ func (x *LoadDue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadDue.ProtoReflect.Descriptor instead.
 func (*LoadDue) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{47}
+	return file_stream_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *LoadDue) GetNumber() uint64 {
@@ -5113,7 +5211,7 @@ type Arrival struct {
 
 func (x *Arrival) Reset() {
 	*x = Arrival{}
-	mi := &file_stream_proto_msgTypes[48]
+	mi := &file_stream_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5125,7 +5223,7 @@ func (x *Arrival) String() string {
 func (*Arrival) ProtoMessage() {}
 
 func (x *Arrival) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[48]
+	mi := &file_stream_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5138,7 +5236,7 @@ func (x *Arrival) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Arrival.ProtoReflect.Descriptor instead.
 func (*Arrival) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{48}
+	return file_stream_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Arrival) GetTransfer() uint64 {
@@ -5224,7 +5322,7 @@ type ArrivalRetained struct {
 
 func (x *ArrivalRetained) Reset() {
 	*x = ArrivalRetained{}
-	mi := &file_stream_proto_msgTypes[49]
+	mi := &file_stream_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5236,7 +5334,7 @@ func (x *ArrivalRetained) String() string {
 func (*ArrivalRetained) ProtoMessage() {}
 
 func (x *ArrivalRetained) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[49]
+	mi := &file_stream_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5249,7 +5347,7 @@ func (x *ArrivalRetained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArrivalRetained.ProtoReflect.Descriptor instead.
 func (*ArrivalRetained) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{49}
+	return file_stream_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ArrivalRetained) GetMessage() uint64 {
@@ -5287,7 +5385,7 @@ type ArrivalWill struct {
 
 func (x *ArrivalWill) Reset() {
 	*x = ArrivalWill{}
-	mi := &file_stream_proto_msgTypes[50]
+	mi := &file_stream_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5299,7 +5397,7 @@ func (x *ArrivalWill) String() string {
 func (*ArrivalWill) ProtoMessage() {}
 
 func (x *ArrivalWill) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[50]
+	mi := &file_stream_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5312,7 +5410,7 @@ func (x *ArrivalWill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArrivalWill.ProtoReflect.Descriptor instead.
 func (*ArrivalWill) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{50}
+	return file_stream_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ArrivalWill) GetClient() string {
@@ -5367,7 +5465,7 @@ type Dispatch struct {
 
 func (x *Dispatch) Reset() {
 	*x = Dispatch{}
-	mi := &file_stream_proto_msgTypes[51]
+	mi := &file_stream_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5379,7 +5477,7 @@ func (x *Dispatch) String() string {
 func (*Dispatch) ProtoMessage() {}
 
 func (x *Dispatch) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[51]
+	mi := &file_stream_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5392,7 +5490,7 @@ func (x *Dispatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dispatch.ProtoReflect.Descriptor instead.
 func (*Dispatch) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{51}
+	return file_stream_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Dispatch) GetDue() uint64 {
@@ -5473,7 +5571,7 @@ type Relieve struct {
 
 func (x *Relieve) Reset() {
 	*x = Relieve{}
-	mi := &file_stream_proto_msgTypes[52]
+	mi := &file_stream_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5485,7 +5583,7 @@ func (x *Relieve) String() string {
 func (*Relieve) ProtoMessage() {}
 
 func (x *Relieve) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[52]
+	mi := &file_stream_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5498,7 +5596,7 @@ func (x *Relieve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Relieve.ProtoReflect.Descriptor instead.
 func (*Relieve) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{52}
+	return file_stream_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Relieve) GetClient() string {
@@ -5555,7 +5653,7 @@ type Behind struct {
 
 func (x *Behind) Reset() {
 	*x = Behind{}
-	mi := &file_stream_proto_msgTypes[53]
+	mi := &file_stream_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5567,7 +5665,7 @@ func (x *Behind) String() string {
 func (*Behind) ProtoMessage() {}
 
 func (x *Behind) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[53]
+	mi := &file_stream_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5580,7 +5678,7 @@ func (x *Behind) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Behind.ProtoReflect.Descriptor instead.
 func (*Behind) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{53}
+	return file_stream_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Behind) GetShare() string {
@@ -5618,7 +5716,7 @@ type Fence struct {
 
 func (x *Fence) Reset() {
 	*x = Fence{}
-	mi := &file_stream_proto_msgTypes[54]
+	mi := &file_stream_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5630,7 +5728,7 @@ func (x *Fence) String() string {
 func (*Fence) ProtoMessage() {}
 
 func (x *Fence) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[54]
+	mi := &file_stream_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5643,7 +5741,7 @@ func (x *Fence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fence.ProtoReflect.Descriptor instead.
 func (*Fence) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{54}
+	return file_stream_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Fence) GetNumber() uint64 {
@@ -5699,7 +5797,7 @@ type OutboxSent struct {
 
 func (x *OutboxSent) Reset() {
 	*x = OutboxSent{}
-	mi := &file_stream_proto_msgTypes[55]
+	mi := &file_stream_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5711,7 +5809,7 @@ func (x *OutboxSent) String() string {
 func (*OutboxSent) ProtoMessage() {}
 
 func (x *OutboxSent) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[55]
+	mi := &file_stream_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5724,7 +5822,7 @@ func (x *OutboxSent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutboxSent.ProtoReflect.Descriptor instead.
 func (*OutboxSent) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{55}
+	return file_stream_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *OutboxSent) GetTarget() *Target {
@@ -5758,7 +5856,7 @@ type NodeBoot struct {
 
 func (x *NodeBoot) Reset() {
 	*x = NodeBoot{}
-	mi := &file_stream_proto_msgTypes[56]
+	mi := &file_stream_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5770,7 +5868,7 @@ func (x *NodeBoot) String() string {
 func (*NodeBoot) ProtoMessage() {}
 
 func (x *NodeBoot) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[56]
+	mi := &file_stream_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5783,7 +5881,7 @@ func (x *NodeBoot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeBoot.ProtoReflect.Descriptor instead.
 func (*NodeBoot) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{56}
+	return file_stream_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *NodeBoot) GetNode() string {
@@ -5830,7 +5928,7 @@ type OutboxAnswered struct {
 
 func (x *OutboxAnswered) Reset() {
 	*x = OutboxAnswered{}
-	mi := &file_stream_proto_msgTypes[57]
+	mi := &file_stream_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5842,7 +5940,7 @@ func (x *OutboxAnswered) String() string {
 func (*OutboxAnswered) ProtoMessage() {}
 
 func (x *OutboxAnswered) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[57]
+	mi := &file_stream_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5855,7 +5953,7 @@ func (x *OutboxAnswered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutboxAnswered.ProtoReflect.Descriptor instead.
 func (*OutboxAnswered) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{57}
+	return file_stream_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *OutboxAnswered) GetTarget() *Target {
@@ -5907,7 +6005,7 @@ type BatchAnswer struct {
 
 func (x *BatchAnswer) Reset() {
 	*x = BatchAnswer{}
-	mi := &file_stream_proto_msgTypes[58]
+	mi := &file_stream_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5919,7 +6017,7 @@ func (x *BatchAnswer) String() string {
 func (*BatchAnswer) ProtoMessage() {}
 
 func (x *BatchAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[58]
+	mi := &file_stream_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5932,7 +6030,7 @@ func (x *BatchAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchAnswer.ProtoReflect.Descriptor instead.
 func (*BatchAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{58}
+	return file_stream_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *BatchAnswer) GetRefusal() Refusal {
@@ -5990,7 +6088,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_stream_proto_msgTypes[59]
+	mi := &file_stream_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6002,7 +6100,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[59]
+	mi := &file_stream_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6015,7 +6113,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{59}
+	return file_stream_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Answer) GetN() uint64 {
@@ -6073,13 +6171,15 @@ type OpenAnswer struct {
 	// without a bid. A SUBSCRIBE that repeats these changes nothing. route is as in SubscribeAnswer.
 	Subscriptions []uint64 `protobuf:"fixed64,21,rep,packed,name=subscriptions,proto3" json:"subscriptions,omitempty"`
 	Route         uint64   `protobuf:"varint,22,opt,name=route,proto3" json:"route,omitempty"`
+	// unproven_payer, of format 19, comes with CODE_OTHER_PAYER: see Open.keeps_users.
+	UnprovenPayer uint64 `protobuf:"fixed64,23,opt,name=unproven_payer,json=unprovenPayer,proto3" json:"unproven_payer,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *OpenAnswer) Reset() {
 	*x = OpenAnswer{}
-	mi := &file_stream_proto_msgTypes[60]
+	mi := &file_stream_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6091,7 +6191,7 @@ func (x *OpenAnswer) String() string {
 func (*OpenAnswer) ProtoMessage() {}
 
 func (x *OpenAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[60]
+	mi := &file_stream_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6104,7 +6204,7 @@ func (x *OpenAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenAnswer.ProtoReflect.Descriptor instead.
 func (*OpenAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{60}
+	return file_stream_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *OpenAnswer) GetPresent() bool {
@@ -6177,6 +6277,13 @@ func (x *OpenAnswer) GetRoute() uint64 {
 	return 0
 }
 
+func (x *OpenAnswer) GetUnprovenPayer() uint64 {
+	if x != nil {
+		return x.UnprovenPayer
+	}
+	return 0
+}
+
 // Owner is one connection that owned a session. Without a node it has ended, and
 // its Will is on its way.
 type Owner struct {
@@ -6190,7 +6297,7 @@ type Owner struct {
 
 func (x *Owner) Reset() {
 	*x = Owner{}
-	mi := &file_stream_proto_msgTypes[61]
+	mi := &file_stream_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6202,7 +6309,7 @@ func (x *Owner) String() string {
 func (*Owner) ProtoMessage() {}
 
 func (x *Owner) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[61]
+	mi := &file_stream_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6215,7 +6322,7 @@ func (x *Owner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Owner.ProtoReflect.Descriptor instead.
 func (*Owner) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{61}
+	return file_stream_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Owner) GetNode() string {
@@ -6252,7 +6359,7 @@ type SubscribeAnswer struct {
 
 func (x *SubscribeAnswer) Reset() {
 	*x = SubscribeAnswer{}
-	mi := &file_stream_proto_msgTypes[62]
+	mi := &file_stream_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6264,7 +6371,7 @@ func (x *SubscribeAnswer) String() string {
 func (*SubscribeAnswer) ProtoMessage() {}
 
 func (x *SubscribeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[62]
+	mi := &file_stream_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6277,7 +6384,7 @@ func (x *SubscribeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscribeAnswer.ProtoReflect.Descriptor instead.
 func (*SubscribeAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{62}
+	return file_stream_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *SubscribeAnswer) GetRoute() uint64 {
@@ -6305,7 +6412,7 @@ type UnsubscribeAnswer struct {
 
 func (x *UnsubscribeAnswer) Reset() {
 	*x = UnsubscribeAnswer{}
-	mi := &file_stream_proto_msgTypes[63]
+	mi := &file_stream_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6317,7 +6424,7 @@ func (x *UnsubscribeAnswer) String() string {
 func (*UnsubscribeAnswer) ProtoMessage() {}
 
 func (x *UnsubscribeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[63]
+	mi := &file_stream_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6330,7 +6437,7 @@ func (x *UnsubscribeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsubscribeAnswer.ProtoReflect.Descriptor instead.
 func (*UnsubscribeAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{63}
+	return file_stream_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *UnsubscribeAnswer) GetExisted() []bool {
@@ -6355,7 +6462,7 @@ type LoadTail struct {
 
 func (x *LoadTail) Reset() {
 	*x = LoadTail{}
-	mi := &file_stream_proto_msgTypes[64]
+	mi := &file_stream_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6367,7 +6474,7 @@ func (x *LoadTail) String() string {
 func (*LoadTail) ProtoMessage() {}
 
 func (x *LoadTail) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[64]
+	mi := &file_stream_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6380,7 +6487,7 @@ func (x *LoadTail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadTail.ProtoReflect.Descriptor instead.
 func (*LoadTail) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{64}
+	return file_stream_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *LoadTail) GetClient() string {
@@ -6429,7 +6536,7 @@ type LoadRecord struct {
 
 func (x *LoadRecord) Reset() {
 	*x = LoadRecord{}
-	mi := &file_stream_proto_msgTypes[65]
+	mi := &file_stream_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6441,7 +6548,7 @@ func (x *LoadRecord) String() string {
 func (*LoadRecord) ProtoMessage() {}
 
 func (x *LoadRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[65]
+	mi := &file_stream_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6454,7 +6561,7 @@ func (x *LoadRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadRecord.ProtoReflect.Descriptor instead.
 func (*LoadRecord) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{65}
+	return file_stream_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *LoadRecord) GetMessage() *Message {
@@ -6512,7 +6619,7 @@ type DiskBudget struct {
 
 func (x *DiskBudget) Reset() {
 	*x = DiskBudget{}
-	mi := &file_stream_proto_msgTypes[66]
+	mi := &file_stream_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6524,7 +6631,7 @@ func (x *DiskBudget) String() string {
 func (*DiskBudget) ProtoMessage() {}
 
 func (x *DiskBudget) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[66]
+	mi := &file_stream_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6537,7 +6644,7 @@ func (x *DiskBudget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskBudget.ProtoReflect.Descriptor instead.
 func (*DiskBudget) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{66}
+	return file_stream_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *DiskBudget) GetBytes() uint64 {
@@ -6568,7 +6675,7 @@ type Refill struct {
 
 func (x *Refill) Reset() {
 	*x = Refill{}
-	mi := &file_stream_proto_msgTypes[67]
+	mi := &file_stream_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6580,7 +6687,7 @@ func (x *Refill) String() string {
 func (*Refill) ProtoMessage() {}
 
 func (x *Refill) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[67]
+	mi := &file_stream_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6593,7 +6700,7 @@ func (x *Refill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refill.ProtoReflect.Descriptor instead.
 func (*Refill) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{67}
+	return file_stream_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Refill) GetSpool() uint64 {
@@ -6628,7 +6735,7 @@ type Cut struct {
 
 func (x *Cut) Reset() {
 	*x = Cut{}
-	mi := &file_stream_proto_msgTypes[68]
+	mi := &file_stream_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6640,7 +6747,7 @@ func (x *Cut) String() string {
 func (*Cut) ProtoMessage() {}
 
 func (x *Cut) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[68]
+	mi := &file_stream_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6653,7 +6760,7 @@ func (x *Cut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cut.ProtoReflect.Descriptor instead.
 func (*Cut) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{68}
+	return file_stream_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Cut) GetClient() string {
@@ -6686,7 +6793,7 @@ type GiveUp struct {
 
 func (x *GiveUp) Reset() {
 	*x = GiveUp{}
-	mi := &file_stream_proto_msgTypes[69]
+	mi := &file_stream_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6698,7 +6805,7 @@ func (x *GiveUp) String() string {
 func (*GiveUp) ProtoMessage() {}
 
 func (x *GiveUp) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[69]
+	mi := &file_stream_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6711,7 +6818,7 @@ func (x *GiveUp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveUp.ProtoReflect.Descriptor instead.
 func (*GiveUp) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{69}
+	return file_stream_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *GiveUp) GetClient() string {
@@ -6754,7 +6861,7 @@ type Skip struct {
 
 func (x *Skip) Reset() {
 	*x = Skip{}
-	mi := &file_stream_proto_msgTypes[70]
+	mi := &file_stream_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6766,7 +6873,7 @@ func (x *Skip) String() string {
 func (*Skip) ProtoMessage() {}
 
 func (x *Skip) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[70]
+	mi := &file_stream_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6779,7 +6886,7 @@ func (x *Skip) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Skip.ProtoReflect.Descriptor instead.
 func (*Skip) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{70}
+	return file_stream_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Skip) GetSpool() uint64 {
@@ -6867,7 +6974,7 @@ const file_stream_proto_rawDesc = "" +
 	"sourceTerm\x12!\n" +
 	"\fsource_index\x18\f \x01(\x04R\vsourceIndex\x12\x18\n" +
 	"\alineage\x18\r \x01(\fR\alineage\x12\x18\n" +
-	"\aresumes\x18\x0e \x01(\bR\aresumes\"\xb2\x06\n" +
+	"\aresumes\x18\x0e \x01(\bR\aresumes\"\xe6\x06\n" +
 	"\aCommand\x12(\n" +
 	"\x06append\x18\x01 \x01(\v2\x10.shoal.v1.AppendR\x06append\x12\"\n" +
 	"\x04open\x18\x02 \x01(\v2\x0e.shoal.v1.OpenR\x04open\x12%\n" +
@@ -6887,7 +6994,9 @@ const file_stream_proto_rawDesc = "" +
 	"\ahistory\x18\x0f \x01(\v2\x18.shoal.v1.HistoryCommandR\ahistory\x125\n" +
 	"\vend_offline\x18\x10 \x01(\v2\x14.shoal.v1.EndOfflineR\n" +
 	"endOffline\x12B\n" +
-	"\x10set_queue_limits\x18\x12 \x01(\v2\x18.shoal.v1.SetQueueLimitsR\x0esetQueueLimits\"z\n" +
+	"\x10set_queue_limits\x18\x12 \x01(\v2\x18.shoal.v1.SetQueueLimitsR\x0esetQueueLimits\x122\n" +
+	"\n" +
+	"judge_will\x18\x13 \x01(\v2\x13.shoal.v1.JudgeWillR\tjudgeWill\"z\n" +
 	"\x06Append\x12+\n" +
 	"\amessage\x18\x01 \x01(\v2\x11.shoal.v1.MessageR\amessage\x12$\n" +
 	"\x05picks\x18\x02 \x03(\v2\x0e.shoal.v1.PickR\x05picks\x12\x1d\n" +
@@ -6920,7 +7029,7 @@ const file_stream_proto_rawDesc = "" +
 	"\videntifiers\x18\x05 \x03(\rR\videntifiers\x12\x16\n" +
 	"\x06passed\x18\x06 \x01(\bR\x06passed\"5\n" +
 	"\x06Retain\x12+\n" +
-	"\amessage\x18\x01 \x01(\v2\x11.shoal.v1.MessageR\amessage\"\x96\x04\n" +
+	"\amessage\x18\x01 \x01(\v2\x11.shoal.v1.MessageR\amessage\"\xfb\x04\n" +
 	"\x04Open\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x1f\n" +
 	"\vclean_start\x18\x02 \x01(\bR\n" +
@@ -6943,7 +7052,15 @@ const file_stream_proto_rawDesc = "" +
 	"\x04user\x18\x10 \x01(\tR\x04user\x12\x18\n" +
 	"\aaddress\x18\x11 \x01(\tR\aaddress\x125\n" +
 	"\vrules_stamp\x18\x12 \x01(\v2\x14.shoal.v1.RulesStampR\n" +
-	"rulesStamp\"\xba\x01\n" +
+	"rulesStamp\x12\x19\n" +
+	"\bhas_user\x18\x13 \x01(\bR\ahasUser\x12\x1f\n" +
+	"\vkeeps_users\x18\x14 \x01(\bR\n" +
+	"keepsUsers\x12'\n" +
+	"\x0fanonymous_payer\x18\x15 \x01(\x06R\x0eanonymousPayer\"O\n" +
+	"\tJudgeWill\x12\x16\n" +
+	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
+	"\x04conn\x18\x02 \x01(\x04R\x04conn\x12\x16\n" +
+	"\x06denied\x18\x03 \x01(\bR\x06denied\"\xba\x01\n" +
 	"\x0eSetQueueLimits\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x1f\n" +
 	"\bmessages\x18\x02 \x01(\x04H\x00R\bmessages\x88\x01\x01\x12\x19\n" +
@@ -7330,7 +7447,7 @@ const file_stream_proto_rawDesc = "" +
 	"\x04code\x18\x02 \x01(\x0e2\x0e.shoal.v1.CodeR\x04code\x12(\n" +
 	"\x04open\x18\x03 \x01(\v2\x14.shoal.v1.OpenAnswerR\x04open\x127\n" +
 	"\tsubscribe\x18\x04 \x01(\v2\x19.shoal.v1.SubscribeAnswerR\tsubscribe\x12=\n" +
-	"\vunsubscribe\x18\x05 \x01(\v2\x1b.shoal.v1.UnsubscribeAnswerR\vunsubscribe\"\xa2\x02\n" +
+	"\vunsubscribe\x18\x05 \x01(\v2\x1b.shoal.v1.UnsubscribeAnswerR\vunsubscribe\"\xc9\x02\n" +
 	"\n" +
 	"OpenAnswer\x12\x18\n" +
 	"\apresent\x18\x01 \x01(\bR\apresent\x12\x12\n" +
@@ -7342,7 +7459,8 @@ const file_stream_proto_rawDesc = "" +
 	"\bwill_due\x18\a \x01(\bR\awillDue\x12!\n" +
 	"\frestored_seq\x18\x14 \x01(\x04R\vrestoredSeq\x12$\n" +
 	"\rsubscriptions\x18\x15 \x03(\x06R\rsubscriptions\x12\x14\n" +
-	"\x05route\x18\x16 \x01(\x04R\x05route\"C\n" +
+	"\x05route\x18\x16 \x01(\x04R\x05route\x12%\n" +
+	"\x0eunproven_payer\x18\x17 \x01(\x06R\runprovenPayer\"C\n" +
 	"\x05Owner\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
 	"\x04boot\x18\x02 \x01(\x04R\x04boot\x12\x12\n" +
@@ -7431,7 +7549,7 @@ func file_stream_proto_rawDescGZIP() []byte {
 }
 
 var file_stream_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_stream_proto_msgTypes = make([]protoimpl.MessageInfo, 71)
+var file_stream_proto_msgTypes = make([]protoimpl.MessageInfo, 72)
 var file_stream_proto_goTypes = []any{
 	(QueuePolicy)(0),             // 0: shoal.v1.QueuePolicy
 	(Refusal)(0),                 // 1: shoal.v1.Refusal
@@ -7446,234 +7564,236 @@ var file_stream_proto_goTypes = []any{
 	(*Home)(nil),                 // 10: shoal.v1.Home
 	(*Retain)(nil),               // 11: shoal.v1.Retain
 	(*Open)(nil),                 // 12: shoal.v1.Open
-	(*SetQueueLimits)(nil),       // 13: shoal.v1.SetQueueLimits
-	(*Purge)(nil),                // 14: shoal.v1.Purge
-	(*EndOffline)(nil),           // 15: shoal.v1.EndOffline
-	(*Confirm)(nil),              // 16: shoal.v1.Confirm
-	(*QueueLimits)(nil),          // 17: shoal.v1.QueueLimits
-	(*Close)(nil),                // 18: shoal.v1.Close
-	(*Drained)(nil),              // 19: shoal.v1.Drained
-	(*Subscribe)(nil),            // 20: shoal.v1.Subscribe
-	(*Unsubscribe)(nil),          // 21: shoal.v1.Unsubscribe
-	(*Received)(nil),             // 22: shoal.v1.Received
-	(*TargetPick)(nil),           // 23: shoal.v1.TargetPick
-	(*Target)(nil),               // 24: shoal.v1.Target
-	(*Released)(nil),             // 25: shoal.v1.Released
-	(*Release)(nil),              // 26: shoal.v1.Release
-	(*Ack)(nil),                  // 27: shoal.v1.Ack
-	(*ConnectorState)(nil),       // 28: shoal.v1.ConnectorState
-	(*ConnectorNote)(nil),        // 29: shoal.v1.ConnectorNote
-	(*ConnectorCommand)(nil),     // 30: shoal.v1.ConnectorCommand
-	(*ConnectorEntry)(nil),       // 31: shoal.v1.ConnectorEntry
-	(*RejectedMessage)(nil),      // 32: shoal.v1.RejectedMessage
-	(*RouteChange)(nil),          // 33: shoal.v1.RouteChange
-	(*Tick)(nil),                 // 34: shoal.v1.Tick
-	(*ClockReading)(nil),         // 35: shoal.v1.ClockReading
-	(*Page)(nil),                 // 36: shoal.v1.Page
-	(*Live)(nil),                 // 37: shoal.v1.Live
-	(*ShardLimits)(nil),          // 38: shoal.v1.ShardLimits
-	(*Budget)(nil),               // 39: shoal.v1.Budget
-	(*ClientStatus)(nil),         // 40: shoal.v1.ClientStatus
-	(*Announce)(nil),             // 41: shoal.v1.Announce
-	(*AnnounceRun)(nil),          // 42: shoal.v1.AnnounceRun
-	(*Load)(nil),                 // 43: shoal.v1.Load
-	(*LoadMessage)(nil),          // 44: shoal.v1.LoadMessage
-	(*LoadQueue)(nil),            // 45: shoal.v1.LoadQueue
-	(*LoadSession)(nil),          // 46: shoal.v1.LoadSession
-	(*LoadReceived)(nil),         // 47: shoal.v1.LoadReceived
-	(*LoadSent)(nil),             // 48: shoal.v1.LoadSent
-	(*LoadRetained)(nil),         // 49: shoal.v1.LoadRetained
-	(*LoadWake)(nil),             // 50: shoal.v1.LoadWake
-	(*LoadDue)(nil),              // 51: shoal.v1.LoadDue
-	(*Arrival)(nil),              // 52: shoal.v1.Arrival
-	(*ArrivalRetained)(nil),      // 53: shoal.v1.ArrivalRetained
-	(*ArrivalWill)(nil),          // 54: shoal.v1.ArrivalWill
-	(*Dispatch)(nil),             // 55: shoal.v1.Dispatch
-	(*Relieve)(nil),              // 56: shoal.v1.Relieve
-	(*Behind)(nil),               // 57: shoal.v1.Behind
-	(*Fence)(nil),                // 58: shoal.v1.Fence
-	(*OutboxSent)(nil),           // 59: shoal.v1.OutboxSent
-	(*NodeBoot)(nil),             // 60: shoal.v1.NodeBoot
-	(*OutboxAnswered)(nil),       // 61: shoal.v1.OutboxAnswered
-	(*BatchAnswer)(nil),          // 62: shoal.v1.BatchAnswer
-	(*Answer)(nil),               // 63: shoal.v1.Answer
-	(*OpenAnswer)(nil),           // 64: shoal.v1.OpenAnswer
-	(*Owner)(nil),                // 65: shoal.v1.Owner
-	(*SubscribeAnswer)(nil),      // 66: shoal.v1.SubscribeAnswer
-	(*UnsubscribeAnswer)(nil),    // 67: shoal.v1.UnsubscribeAnswer
-	(*LoadTail)(nil),             // 68: shoal.v1.LoadTail
-	(*LoadRecord)(nil),           // 69: shoal.v1.LoadRecord
-	(*DiskBudget)(nil),           // 70: shoal.v1.DiskBudget
-	(*Refill)(nil),               // 71: shoal.v1.Refill
-	(*Cut)(nil),                  // 72: shoal.v1.Cut
-	(*GiveUp)(nil),               // 73: shoal.v1.GiveUp
-	(*Skip)(nil),                 // 74: shoal.v1.Skip
-	(*HistoryBudget)(nil),        // 75: shoal.v1.HistoryBudget
-	(*HistoryPage)(nil),          // 76: shoal.v1.HistoryPage
-	(*Room)(nil),                 // 77: shoal.v1.Room
-	(*RulesStamp)(nil),           // 78: shoal.v1.RulesStamp
-	(*HistoryPins)(nil),          // 79: shoal.v1.HistoryPins
-	(*Birth)(nil),                // 80: shoal.v1.Birth
-	(*NodeUp)(nil),               // 81: shoal.v1.NodeUp
-	(*NodeDown)(nil),             // 82: shoal.v1.NodeDown
-	(*Place)(nil),                // 83: shoal.v1.Place
-	(*SetNode)(nil),              // 84: shoal.v1.SetNode
-	(*RemoveNode)(nil),           // 85: shoal.v1.RemoveNode
-	(*SetBan)(nil),               // 86: shoal.v1.SetBan
-	(*AddShards)(nil),            // 87: shoal.v1.AddShards
-	(*Transfer)(nil),             // 88: shoal.v1.Transfer
-	(*SetReplicas)(nil),          // 89: shoal.v1.SetReplicas
-	(*ChangeUsers)(nil),          // 90: shoal.v1.ChangeUsers
-	(*Recover)(nil),              // 91: shoal.v1.Recover
-	(*HistoryCommand)(nil),       // 92: shoal.v1.HistoryCommand
-	(*Message)(nil),              // 93: shoal.v1.Message
-	(*Will)(nil),                 // 94: shoal.v1.Will
-	(*Subscription)(nil),         // 95: shoal.v1.Subscription
-	(*ConnectorOverlap)(nil),     // 96: shoal.v1.ConnectorOverlap
-	(*HistoryCursor)(nil),        // 97: shoal.v1.HistoryCursor
-	(*HistoryMark)(nil),          // 98: shoal.v1.HistoryMark
-	(*LoadHistory)(nil),          // 99: shoal.v1.LoadHistory
-	(*Login)(nil),                // 100: shoal.v1.Login
+	(*JudgeWill)(nil),            // 13: shoal.v1.JudgeWill
+	(*SetQueueLimits)(nil),       // 14: shoal.v1.SetQueueLimits
+	(*Purge)(nil),                // 15: shoal.v1.Purge
+	(*EndOffline)(nil),           // 16: shoal.v1.EndOffline
+	(*Confirm)(nil),              // 17: shoal.v1.Confirm
+	(*QueueLimits)(nil),          // 18: shoal.v1.QueueLimits
+	(*Close)(nil),                // 19: shoal.v1.Close
+	(*Drained)(nil),              // 20: shoal.v1.Drained
+	(*Subscribe)(nil),            // 21: shoal.v1.Subscribe
+	(*Unsubscribe)(nil),          // 22: shoal.v1.Unsubscribe
+	(*Received)(nil),             // 23: shoal.v1.Received
+	(*TargetPick)(nil),           // 24: shoal.v1.TargetPick
+	(*Target)(nil),               // 25: shoal.v1.Target
+	(*Released)(nil),             // 26: shoal.v1.Released
+	(*Release)(nil),              // 27: shoal.v1.Release
+	(*Ack)(nil),                  // 28: shoal.v1.Ack
+	(*ConnectorState)(nil),       // 29: shoal.v1.ConnectorState
+	(*ConnectorNote)(nil),        // 30: shoal.v1.ConnectorNote
+	(*ConnectorCommand)(nil),     // 31: shoal.v1.ConnectorCommand
+	(*ConnectorEntry)(nil),       // 32: shoal.v1.ConnectorEntry
+	(*RejectedMessage)(nil),      // 33: shoal.v1.RejectedMessage
+	(*RouteChange)(nil),          // 34: shoal.v1.RouteChange
+	(*Tick)(nil),                 // 35: shoal.v1.Tick
+	(*ClockReading)(nil),         // 36: shoal.v1.ClockReading
+	(*Page)(nil),                 // 37: shoal.v1.Page
+	(*Live)(nil),                 // 38: shoal.v1.Live
+	(*ShardLimits)(nil),          // 39: shoal.v1.ShardLimits
+	(*Budget)(nil),               // 40: shoal.v1.Budget
+	(*ClientStatus)(nil),         // 41: shoal.v1.ClientStatus
+	(*Announce)(nil),             // 42: shoal.v1.Announce
+	(*AnnounceRun)(nil),          // 43: shoal.v1.AnnounceRun
+	(*Load)(nil),                 // 44: shoal.v1.Load
+	(*LoadMessage)(nil),          // 45: shoal.v1.LoadMessage
+	(*LoadQueue)(nil),            // 46: shoal.v1.LoadQueue
+	(*LoadSession)(nil),          // 47: shoal.v1.LoadSession
+	(*LoadReceived)(nil),         // 48: shoal.v1.LoadReceived
+	(*LoadSent)(nil),             // 49: shoal.v1.LoadSent
+	(*LoadRetained)(nil),         // 50: shoal.v1.LoadRetained
+	(*LoadWake)(nil),             // 51: shoal.v1.LoadWake
+	(*LoadDue)(nil),              // 52: shoal.v1.LoadDue
+	(*Arrival)(nil),              // 53: shoal.v1.Arrival
+	(*ArrivalRetained)(nil),      // 54: shoal.v1.ArrivalRetained
+	(*ArrivalWill)(nil),          // 55: shoal.v1.ArrivalWill
+	(*Dispatch)(nil),             // 56: shoal.v1.Dispatch
+	(*Relieve)(nil),              // 57: shoal.v1.Relieve
+	(*Behind)(nil),               // 58: shoal.v1.Behind
+	(*Fence)(nil),                // 59: shoal.v1.Fence
+	(*OutboxSent)(nil),           // 60: shoal.v1.OutboxSent
+	(*NodeBoot)(nil),             // 61: shoal.v1.NodeBoot
+	(*OutboxAnswered)(nil),       // 62: shoal.v1.OutboxAnswered
+	(*BatchAnswer)(nil),          // 63: shoal.v1.BatchAnswer
+	(*Answer)(nil),               // 64: shoal.v1.Answer
+	(*OpenAnswer)(nil),           // 65: shoal.v1.OpenAnswer
+	(*Owner)(nil),                // 66: shoal.v1.Owner
+	(*SubscribeAnswer)(nil),      // 67: shoal.v1.SubscribeAnswer
+	(*UnsubscribeAnswer)(nil),    // 68: shoal.v1.UnsubscribeAnswer
+	(*LoadTail)(nil),             // 69: shoal.v1.LoadTail
+	(*LoadRecord)(nil),           // 70: shoal.v1.LoadRecord
+	(*DiskBudget)(nil),           // 71: shoal.v1.DiskBudget
+	(*Refill)(nil),               // 72: shoal.v1.Refill
+	(*Cut)(nil),                  // 73: shoal.v1.Cut
+	(*GiveUp)(nil),               // 74: shoal.v1.GiveUp
+	(*Skip)(nil),                 // 75: shoal.v1.Skip
+	(*HistoryBudget)(nil),        // 76: shoal.v1.HistoryBudget
+	(*HistoryPage)(nil),          // 77: shoal.v1.HistoryPage
+	(*Room)(nil),                 // 78: shoal.v1.Room
+	(*RulesStamp)(nil),           // 79: shoal.v1.RulesStamp
+	(*HistoryPins)(nil),          // 80: shoal.v1.HistoryPins
+	(*Birth)(nil),                // 81: shoal.v1.Birth
+	(*NodeUp)(nil),               // 82: shoal.v1.NodeUp
+	(*NodeDown)(nil),             // 83: shoal.v1.NodeDown
+	(*Place)(nil),                // 84: shoal.v1.Place
+	(*SetNode)(nil),              // 85: shoal.v1.SetNode
+	(*RemoveNode)(nil),           // 86: shoal.v1.RemoveNode
+	(*SetBan)(nil),               // 87: shoal.v1.SetBan
+	(*AddShards)(nil),            // 88: shoal.v1.AddShards
+	(*Transfer)(nil),             // 89: shoal.v1.Transfer
+	(*SetReplicas)(nil),          // 90: shoal.v1.SetReplicas
+	(*ChangeUsers)(nil),          // 91: shoal.v1.ChangeUsers
+	(*Recover)(nil),              // 92: shoal.v1.Recover
+	(*HistoryCommand)(nil),       // 93: shoal.v1.HistoryCommand
+	(*Message)(nil),              // 94: shoal.v1.Message
+	(*Will)(nil),                 // 95: shoal.v1.Will
+	(*Subscription)(nil),         // 96: shoal.v1.Subscription
+	(*ConnectorOverlap)(nil),     // 97: shoal.v1.ConnectorOverlap
+	(*HistoryCursor)(nil),        // 98: shoal.v1.HistoryCursor
+	(*HistoryMark)(nil),          // 99: shoal.v1.HistoryMark
+	(*LoadHistory)(nil),          // 100: shoal.v1.LoadHistory
+	(*Login)(nil),                // 101: shoal.v1.Login
 }
 var file_stream_proto_depIdxs = []int32{
 	5,   // 0: shoal.v1.Entry.proposals:type_name -> shoal.v1.Proposal
 	6,   // 1: shoal.v1.Proposal.batch:type_name -> shoal.v1.Batch
-	58,  // 2: shoal.v1.Proposal.fence:type_name -> shoal.v1.Fence
-	61,  // 3: shoal.v1.Proposal.outbox_answered:type_name -> shoal.v1.OutboxAnswered
-	34,  // 4: shoal.v1.Proposal.tick:type_name -> shoal.v1.Tick
-	36,  // 5: shoal.v1.Proposal.page:type_name -> shoal.v1.Page
-	55,  // 6: shoal.v1.Proposal.dispatch:type_name -> shoal.v1.Dispatch
-	56,  // 7: shoal.v1.Proposal.relieve:type_name -> shoal.v1.Relieve
-	37,  // 8: shoal.v1.Proposal.live:type_name -> shoal.v1.Live
-	38,  // 9: shoal.v1.Proposal.limits:type_name -> shoal.v1.ShardLimits
-	41,  // 10: shoal.v1.Proposal.announce:type_name -> shoal.v1.Announce
-	43,  // 11: shoal.v1.Proposal.load:type_name -> shoal.v1.Load
-	52,  // 12: shoal.v1.Proposal.arrival:type_name -> shoal.v1.Arrival
-	57,  // 13: shoal.v1.Proposal.behind:type_name -> shoal.v1.Behind
-	39,  // 14: shoal.v1.Proposal.budget:type_name -> shoal.v1.Budget
-	70,  // 15: shoal.v1.Proposal.disk_budget:type_name -> shoal.v1.DiskBudget
-	71,  // 16: shoal.v1.Proposal.refill:type_name -> shoal.v1.Refill
-	72,  // 17: shoal.v1.Proposal.cut:type_name -> shoal.v1.Cut
-	74,  // 18: shoal.v1.Proposal.skip:type_name -> shoal.v1.Skip
-	75,  // 19: shoal.v1.Proposal.history_budget:type_name -> shoal.v1.HistoryBudget
-	76,  // 20: shoal.v1.Proposal.history_page:type_name -> shoal.v1.HistoryPage
-	77,  // 21: shoal.v1.Proposal.room:type_name -> shoal.v1.Room
-	73,  // 22: shoal.v1.Proposal.give_up:type_name -> shoal.v1.GiveUp
-	14,  // 23: shoal.v1.Proposal.purge:type_name -> shoal.v1.Purge
-	78,  // 24: shoal.v1.Proposal.rules_version:type_name -> shoal.v1.RulesStamp
-	79,  // 25: shoal.v1.Proposal.history_pins:type_name -> shoal.v1.HistoryPins
-	80,  // 26: shoal.v1.Proposal.birth:type_name -> shoal.v1.Birth
-	81,  // 27: shoal.v1.Proposal.node_up:type_name -> shoal.v1.NodeUp
-	82,  // 28: shoal.v1.Proposal.node_down:type_name -> shoal.v1.NodeDown
-	83,  // 29: shoal.v1.Proposal.place:type_name -> shoal.v1.Place
-	84,  // 30: shoal.v1.Proposal.set_node:type_name -> shoal.v1.SetNode
-	85,  // 31: shoal.v1.Proposal.remove_node:type_name -> shoal.v1.RemoveNode
-	86,  // 32: shoal.v1.Proposal.set_ban:type_name -> shoal.v1.SetBan
-	87,  // 33: shoal.v1.Proposal.add_shards:type_name -> shoal.v1.AddShards
-	88,  // 34: shoal.v1.Proposal.transfer:type_name -> shoal.v1.Transfer
-	89,  // 35: shoal.v1.Proposal.set_replicas:type_name -> shoal.v1.SetReplicas
-	90,  // 36: shoal.v1.Proposal.change_users:type_name -> shoal.v1.ChangeUsers
-	91,  // 37: shoal.v1.Proposal.recover:type_name -> shoal.v1.Recover
+	59,  // 2: shoal.v1.Proposal.fence:type_name -> shoal.v1.Fence
+	62,  // 3: shoal.v1.Proposal.outbox_answered:type_name -> shoal.v1.OutboxAnswered
+	35,  // 4: shoal.v1.Proposal.tick:type_name -> shoal.v1.Tick
+	37,  // 5: shoal.v1.Proposal.page:type_name -> shoal.v1.Page
+	56,  // 6: shoal.v1.Proposal.dispatch:type_name -> shoal.v1.Dispatch
+	57,  // 7: shoal.v1.Proposal.relieve:type_name -> shoal.v1.Relieve
+	38,  // 8: shoal.v1.Proposal.live:type_name -> shoal.v1.Live
+	39,  // 9: shoal.v1.Proposal.limits:type_name -> shoal.v1.ShardLimits
+	42,  // 10: shoal.v1.Proposal.announce:type_name -> shoal.v1.Announce
+	44,  // 11: shoal.v1.Proposal.load:type_name -> shoal.v1.Load
+	53,  // 12: shoal.v1.Proposal.arrival:type_name -> shoal.v1.Arrival
+	58,  // 13: shoal.v1.Proposal.behind:type_name -> shoal.v1.Behind
+	40,  // 14: shoal.v1.Proposal.budget:type_name -> shoal.v1.Budget
+	71,  // 15: shoal.v1.Proposal.disk_budget:type_name -> shoal.v1.DiskBudget
+	72,  // 16: shoal.v1.Proposal.refill:type_name -> shoal.v1.Refill
+	73,  // 17: shoal.v1.Proposal.cut:type_name -> shoal.v1.Cut
+	75,  // 18: shoal.v1.Proposal.skip:type_name -> shoal.v1.Skip
+	76,  // 19: shoal.v1.Proposal.history_budget:type_name -> shoal.v1.HistoryBudget
+	77,  // 20: shoal.v1.Proposal.history_page:type_name -> shoal.v1.HistoryPage
+	78,  // 21: shoal.v1.Proposal.room:type_name -> shoal.v1.Room
+	74,  // 22: shoal.v1.Proposal.give_up:type_name -> shoal.v1.GiveUp
+	15,  // 23: shoal.v1.Proposal.purge:type_name -> shoal.v1.Purge
+	79,  // 24: shoal.v1.Proposal.rules_version:type_name -> shoal.v1.RulesStamp
+	80,  // 25: shoal.v1.Proposal.history_pins:type_name -> shoal.v1.HistoryPins
+	81,  // 26: shoal.v1.Proposal.birth:type_name -> shoal.v1.Birth
+	82,  // 27: shoal.v1.Proposal.node_up:type_name -> shoal.v1.NodeUp
+	83,  // 28: shoal.v1.Proposal.node_down:type_name -> shoal.v1.NodeDown
+	84,  // 29: shoal.v1.Proposal.place:type_name -> shoal.v1.Place
+	85,  // 30: shoal.v1.Proposal.set_node:type_name -> shoal.v1.SetNode
+	86,  // 31: shoal.v1.Proposal.remove_node:type_name -> shoal.v1.RemoveNode
+	87,  // 32: shoal.v1.Proposal.set_ban:type_name -> shoal.v1.SetBan
+	88,  // 33: shoal.v1.Proposal.add_shards:type_name -> shoal.v1.AddShards
+	89,  // 34: shoal.v1.Proposal.transfer:type_name -> shoal.v1.Transfer
+	90,  // 35: shoal.v1.Proposal.set_replicas:type_name -> shoal.v1.SetReplicas
+	91,  // 36: shoal.v1.Proposal.change_users:type_name -> shoal.v1.ChangeUsers
+	92,  // 37: shoal.v1.Proposal.recover:type_name -> shoal.v1.Recover
 	7,   // 38: shoal.v1.Batch.commands:type_name -> shoal.v1.Command
 	8,   // 39: shoal.v1.Command.append:type_name -> shoal.v1.Append
 	12,  // 40: shoal.v1.Command.open:type_name -> shoal.v1.Open
-	18,  // 41: shoal.v1.Command.close:type_name -> shoal.v1.Close
-	19,  // 42: shoal.v1.Command.drained:type_name -> shoal.v1.Drained
-	20,  // 43: shoal.v1.Command.subscribe:type_name -> shoal.v1.Subscribe
-	21,  // 44: shoal.v1.Command.unsubscribe:type_name -> shoal.v1.Unsubscribe
-	22,  // 45: shoal.v1.Command.received:type_name -> shoal.v1.Received
-	25,  // 46: shoal.v1.Command.released:type_name -> shoal.v1.Released
-	26,  // 47: shoal.v1.Command.release:type_name -> shoal.v1.Release
-	27,  // 48: shoal.v1.Command.ack:type_name -> shoal.v1.Ack
-	33,  // 49: shoal.v1.Command.route:type_name -> shoal.v1.RouteChange
+	19,  // 41: shoal.v1.Command.close:type_name -> shoal.v1.Close
+	20,  // 42: shoal.v1.Command.drained:type_name -> shoal.v1.Drained
+	21,  // 43: shoal.v1.Command.subscribe:type_name -> shoal.v1.Subscribe
+	22,  // 44: shoal.v1.Command.unsubscribe:type_name -> shoal.v1.Unsubscribe
+	23,  // 45: shoal.v1.Command.received:type_name -> shoal.v1.Received
+	26,  // 46: shoal.v1.Command.released:type_name -> shoal.v1.Released
+	27,  // 47: shoal.v1.Command.release:type_name -> shoal.v1.Release
+	28,  // 48: shoal.v1.Command.ack:type_name -> shoal.v1.Ack
+	34,  // 49: shoal.v1.Command.route:type_name -> shoal.v1.RouteChange
 	11,  // 50: shoal.v1.Command.retain:type_name -> shoal.v1.Retain
-	16,  // 51: shoal.v1.Command.confirm:type_name -> shoal.v1.Confirm
-	30,  // 52: shoal.v1.Command.connector:type_name -> shoal.v1.ConnectorCommand
-	92,  // 53: shoal.v1.Command.history:type_name -> shoal.v1.HistoryCommand
-	15,  // 54: shoal.v1.Command.end_offline:type_name -> shoal.v1.EndOffline
-	13,  // 55: shoal.v1.Command.set_queue_limits:type_name -> shoal.v1.SetQueueLimits
-	93,  // 56: shoal.v1.Append.message:type_name -> shoal.v1.Message
-	9,   // 57: shoal.v1.Append.picks:type_name -> shoal.v1.Pick
-	24,  // 58: shoal.v1.Pick.without:type_name -> shoal.v1.Target
-	10,  // 59: shoal.v1.Pick.home:type_name -> shoal.v1.Home
-	0,   // 60: shoal.v1.Pick.policy:type_name -> shoal.v1.QueuePolicy
-	93,  // 61: shoal.v1.Retain.message:type_name -> shoal.v1.Message
-	94,  // 62: shoal.v1.Open.will:type_name -> shoal.v1.Will
-	17,  // 63: shoal.v1.Open.limits:type_name -> shoal.v1.QueueLimits
-	78,  // 64: shoal.v1.Open.rules_stamp:type_name -> shoal.v1.RulesStamp
-	0,   // 65: shoal.v1.SetQueueLimits.policy:type_name -> shoal.v1.QueuePolicy
-	0,   // 66: shoal.v1.QueueLimits.policy:type_name -> shoal.v1.QueuePolicy
-	95,  // 67: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
-	93,  // 68: shoal.v1.Received.message:type_name -> shoal.v1.Message
-	24,  // 69: shoal.v1.Received.targets:type_name -> shoal.v1.Target
-	23,  // 70: shoal.v1.Received.picks:type_name -> shoal.v1.TargetPick
-	24,  // 71: shoal.v1.TargetPick.target:type_name -> shoal.v1.Target
-	9,   // 72: shoal.v1.TargetPick.pick:type_name -> shoal.v1.Pick
-	29,  // 73: shoal.v1.ConnectorState.notes:type_name -> shoal.v1.ConnectorNote
-	96,  // 74: shoal.v1.ConnectorState.overlap:type_name -> shoal.v1.ConnectorOverlap
-	3,   // 75: shoal.v1.ConnectorCommand.action:type_name -> shoal.v1.ConnectorCommand.Action
-	17,  // 76: shoal.v1.ConnectorCommand.limits:type_name -> shoal.v1.QueueLimits
-	31,  // 77: shoal.v1.ConnectorCommand.entries:type_name -> shoal.v1.ConnectorEntry
-	29,  // 78: shoal.v1.ConnectorCommand.notes:type_name -> shoal.v1.ConnectorNote
-	97,  // 79: shoal.v1.ConnectorCommand.history:type_name -> shoal.v1.HistoryCursor
-	98,  // 80: shoal.v1.ConnectorCommand.former:type_name -> shoal.v1.HistoryMark
-	93,  // 81: shoal.v1.ConnectorEntry.message:type_name -> shoal.v1.Message
-	93,  // 82: shoal.v1.RejectedMessage.message:type_name -> shoal.v1.Message
-	35,  // 83: shoal.v1.Tick.readings:type_name -> shoal.v1.ClockReading
-	93,  // 84: shoal.v1.Page.messages:type_name -> shoal.v1.Message
-	93,  // 85: shoal.v1.Live.message:type_name -> shoal.v1.Message
-	42,  // 86: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
-	24,  // 87: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
-	23,  // 88: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
-	44,  // 89: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
-	45,  // 90: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
-	46,  // 91: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
-	49,  // 92: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
-	50,  // 93: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
-	51,  // 94: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
-	68,  // 95: shoal.v1.Load.tails:type_name -> shoal.v1.LoadTail
-	99,  // 96: shoal.v1.Load.histories:type_name -> shoal.v1.LoadHistory
-	93,  // 97: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
-	94,  // 98: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
-	95,  // 99: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
-	17,  // 100: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
-	47,  // 101: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
-	28,  // 102: shoal.v1.LoadSession.connector:type_name -> shoal.v1.ConnectorState
-	48,  // 103: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
-	93,  // 104: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
-	94,  // 105: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
-	93,  // 106: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
-	9,   // 107: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
-	48,  // 108: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
-	44,  // 109: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
-	45,  // 110: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
-	54,  // 111: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
-	53,  // 112: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
-	40,  // 113: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
-	100, // 114: shoal.v1.ArrivalWill.login:type_name -> shoal.v1.Login
-	24,  // 115: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
-	23,  // 116: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
-	93,  // 117: shoal.v1.Dispatch.message:type_name -> shoal.v1.Message
-	60,  // 118: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
-	59,  // 119: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
-	24,  // 120: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
-	24,  // 121: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
-	63,  // 122: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
-	1,   // 123: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
-	63,  // 124: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
-	24,  // 125: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
-	2,   // 126: shoal.v1.Answer.code:type_name -> shoal.v1.Code
-	64,  // 127: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
-	66,  // 128: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
-	67,  // 129: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
-	65,  // 130: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
-	69,  // 131: shoal.v1.LoadTail.records:type_name -> shoal.v1.LoadRecord
-	93,  // 132: shoal.v1.LoadRecord.message:type_name -> shoal.v1.Message
-	133, // [133:133] is the sub-list for method output_type
-	133, // [133:133] is the sub-list for method input_type
-	133, // [133:133] is the sub-list for extension type_name
-	133, // [133:133] is the sub-list for extension extendee
-	0,   // [0:133] is the sub-list for field type_name
+	17,  // 51: shoal.v1.Command.confirm:type_name -> shoal.v1.Confirm
+	31,  // 52: shoal.v1.Command.connector:type_name -> shoal.v1.ConnectorCommand
+	93,  // 53: shoal.v1.Command.history:type_name -> shoal.v1.HistoryCommand
+	16,  // 54: shoal.v1.Command.end_offline:type_name -> shoal.v1.EndOffline
+	14,  // 55: shoal.v1.Command.set_queue_limits:type_name -> shoal.v1.SetQueueLimits
+	13,  // 56: shoal.v1.Command.judge_will:type_name -> shoal.v1.JudgeWill
+	94,  // 57: shoal.v1.Append.message:type_name -> shoal.v1.Message
+	9,   // 58: shoal.v1.Append.picks:type_name -> shoal.v1.Pick
+	25,  // 59: shoal.v1.Pick.without:type_name -> shoal.v1.Target
+	10,  // 60: shoal.v1.Pick.home:type_name -> shoal.v1.Home
+	0,   // 61: shoal.v1.Pick.policy:type_name -> shoal.v1.QueuePolicy
+	94,  // 62: shoal.v1.Retain.message:type_name -> shoal.v1.Message
+	95,  // 63: shoal.v1.Open.will:type_name -> shoal.v1.Will
+	18,  // 64: shoal.v1.Open.limits:type_name -> shoal.v1.QueueLimits
+	79,  // 65: shoal.v1.Open.rules_stamp:type_name -> shoal.v1.RulesStamp
+	0,   // 66: shoal.v1.SetQueueLimits.policy:type_name -> shoal.v1.QueuePolicy
+	0,   // 67: shoal.v1.QueueLimits.policy:type_name -> shoal.v1.QueuePolicy
+	96,  // 68: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
+	94,  // 69: shoal.v1.Received.message:type_name -> shoal.v1.Message
+	25,  // 70: shoal.v1.Received.targets:type_name -> shoal.v1.Target
+	24,  // 71: shoal.v1.Received.picks:type_name -> shoal.v1.TargetPick
+	25,  // 72: shoal.v1.TargetPick.target:type_name -> shoal.v1.Target
+	9,   // 73: shoal.v1.TargetPick.pick:type_name -> shoal.v1.Pick
+	30,  // 74: shoal.v1.ConnectorState.notes:type_name -> shoal.v1.ConnectorNote
+	97,  // 75: shoal.v1.ConnectorState.overlap:type_name -> shoal.v1.ConnectorOverlap
+	3,   // 76: shoal.v1.ConnectorCommand.action:type_name -> shoal.v1.ConnectorCommand.Action
+	18,  // 77: shoal.v1.ConnectorCommand.limits:type_name -> shoal.v1.QueueLimits
+	32,  // 78: shoal.v1.ConnectorCommand.entries:type_name -> shoal.v1.ConnectorEntry
+	30,  // 79: shoal.v1.ConnectorCommand.notes:type_name -> shoal.v1.ConnectorNote
+	98,  // 80: shoal.v1.ConnectorCommand.history:type_name -> shoal.v1.HistoryCursor
+	99,  // 81: shoal.v1.ConnectorCommand.former:type_name -> shoal.v1.HistoryMark
+	94,  // 82: shoal.v1.ConnectorEntry.message:type_name -> shoal.v1.Message
+	94,  // 83: shoal.v1.RejectedMessage.message:type_name -> shoal.v1.Message
+	36,  // 84: shoal.v1.Tick.readings:type_name -> shoal.v1.ClockReading
+	94,  // 85: shoal.v1.Page.messages:type_name -> shoal.v1.Message
+	94,  // 86: shoal.v1.Live.message:type_name -> shoal.v1.Message
+	43,  // 87: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
+	25,  // 88: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
+	24,  // 89: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
+	45,  // 90: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
+	46,  // 91: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
+	47,  // 92: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
+	50,  // 93: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
+	51,  // 94: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
+	52,  // 95: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
+	69,  // 96: shoal.v1.Load.tails:type_name -> shoal.v1.LoadTail
+	100, // 97: shoal.v1.Load.histories:type_name -> shoal.v1.LoadHistory
+	94,  // 98: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
+	95,  // 99: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
+	96,  // 100: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
+	18,  // 101: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
+	48,  // 102: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
+	29,  // 103: shoal.v1.LoadSession.connector:type_name -> shoal.v1.ConnectorState
+	49,  // 104: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
+	94,  // 105: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
+	95,  // 106: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
+	94,  // 107: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
+	9,   // 108: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
+	49,  // 109: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
+	45,  // 110: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
+	46,  // 111: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
+	55,  // 112: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
+	54,  // 113: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
+	41,  // 114: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
+	101, // 115: shoal.v1.ArrivalWill.login:type_name -> shoal.v1.Login
+	25,  // 116: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
+	24,  // 117: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
+	94,  // 118: shoal.v1.Dispatch.message:type_name -> shoal.v1.Message
+	61,  // 119: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
+	60,  // 120: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
+	25,  // 121: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
+	25,  // 122: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
+	64,  // 123: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
+	1,   // 124: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
+	64,  // 125: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
+	25,  // 126: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
+	2,   // 127: shoal.v1.Answer.code:type_name -> shoal.v1.Code
+	65,  // 128: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
+	67,  // 129: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
+	68,  // 130: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
+	66,  // 131: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
+	70,  // 132: shoal.v1.LoadTail.records:type_name -> shoal.v1.LoadRecord
+	94,  // 133: shoal.v1.LoadRecord.message:type_name -> shoal.v1.Message
+	134, // [134:134] is the sub-list for method output_type
+	134, // [134:134] is the sub-list for method input_type
+	134, // [134:134] is the sub-list for extension type_name
+	134, // [134:134] is the sub-list for extension extendee
+	0,   // [0:134] is the sub-list for field type_name
 }
 
 func init() { file_stream_proto_init() }
@@ -7686,16 +7806,16 @@ func file_stream_proto_init() {
 	file_message_proto_init()
 	file_room_proto_init()
 	file_users_proto_init()
-	file_stream_proto_msgTypes[9].OneofWrappers = []any{}
-	file_stream_proto_msgTypes[14].OneofWrappers = []any{}
-	file_stream_proto_msgTypes[23].OneofWrappers = []any{}
+	file_stream_proto_msgTypes[10].OneofWrappers = []any{}
+	file_stream_proto_msgTypes[15].OneofWrappers = []any{}
+	file_stream_proto_msgTypes[24].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_stream_proto_rawDesc), len(file_stream_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   71,
+			NumMessages:   72,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

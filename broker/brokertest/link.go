@@ -205,6 +205,9 @@ func (l *link) Sent(seq uint64) {
 	l.cluster.pump([]*durable{d})
 }
 
+// JudgeWill is part of session.Link. This cluster publishes no Wills.
+func (*link) JudgeWill(bool) {}
+
 // Fetch is part of session.Link.
 func (l *link) Fetch() {
 	l.cluster.mu.Lock()

@@ -31,6 +31,7 @@ const (
 
 	DeniedPublish  = "not authorized to publish to it"
 	DeniedWill     = "its Will may not be published there, so the client was admitted without a Will"
+	RevokedWill    = "its Will was not published, because the client had lost the right to it"
 	DeniedPayload  = "the payload is larger than max-payload-bytes"
 	DeniedPacket   = "the packet is larger than max-packet-bytes, so the connection was closed"
 	DeniedReserved = "only the server publishes to topics below $SYS and $share"

@@ -110,8 +110,13 @@ type OpenRequest struct {
 	// sessions the user may have in the cluster; 0 means no separate limit.
 	Payer         uint64
 	PayerSessions int
+	// HasUser says that Payer stands for a user, and not for the address of an anonymous client.
+	HasUser bool
 	// OnlyOwn refuses to open a session that belongs to another Payer: ErrOtherPayer.
 	OnlyOwn bool
+	// IsUser, if not nil, limits OnlyOwn to the sessions of users. It is asked about the Payer of a session that does not say
+	// whether it has one, and may block.
+	IsUser func(client string, payer uint64) bool
 	// OwnsClient says that Client is reserved for this Payer. Then OnlyOwn refuses only if the session is durable.
 	OwnsClient bool
 	// Connector must be set to open the session of a connector: see IsConnector. Without it, the result
@@ -203,6 +208,8 @@ type Link interface {
 	Sent(seq uint64)
 	// Release records that PUBREC has arrived for seq. After done(nil) PUBREL may be sent.
 	Release(seq uint64, done func(error))
+	// JudgeWill records whether the client's login service now denies its Will. There is no confirmation.
+	JudgeWill(denied bool)
 	// Fetch starts deliveries to the Sink, beginning with the first unfinished entry. It is
 	// called once, when CONNACK is being sent. Transient sessions need no Fetch.
 	Fetch()

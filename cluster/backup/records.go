@@ -38,7 +38,7 @@ type recorder struct {
 	names map[string]string
 	// skippedSessions are the keys of sessions whose queues are not in the backup.
 	skippedSessions map[string]bool
-	isRevoked       func(*shoalpb.Login) bool // see Source
+	isRevoked       func(*shoalpb.Login, *shoalpb.Message) bool // see Source
 	tails           []sessionTail
 	spools          map[uint64]spool.View
 	// request says which messages of histories follow.
@@ -46,10 +46,10 @@ type recorder struct {
 	histories []*shoalpb.HistoryState
 }
 
-// omitsWill reports whether the user of a Will has lost its access. That is decided here, and a backup has no
+// omitsWill reports whether a client has lost the right to its Will. That is decided here, and a backup has no
 // logins, because older programs refuse a backup with a field that they do not know.
-func (x *recorder) omitsWill(l *shoalpb.Login) bool {
-	return l != nil && x.isRevoked != nil && x.isRevoked(l)
+func (x *recorder) omitsWill(l *shoalpb.Login, will *shoalpb.Message) bool {
+	return l != nil && x.isRevoked != nil && x.isRevoked(l, will)
 }
 
 // readMeta returns the row with the small parts of a shard's state. A new shard has none.
@@ -73,7 +73,7 @@ func lastReceived(meta *shoalpb.ShardMeta) (list []*shoalpb.LoadSent, err error)
 
 // emitRecords calls emit with all records of a shard, in the order in which they can be loaded. clock
 // is the shard's clock at the time of the copy. It may be later than that of the last entry.
-func emitRecords(r rows, clock uint64, req *shoalpb.CopyRequest, isRevoked func(*shoalpb.Login) bool, emit func(*shoalpb.Load) error) (*shoalpb.BackupCounts, error) {
+func emitRecords(r rows, clock uint64, req *shoalpb.CopyRequest, isRevoked func(*shoalpb.Login, *shoalpb.Message) bool, emit func(*shoalpb.Load) error) (*shoalpb.BackupCounts, error) {
 	x := &recorder{rows: r, emit: emit, isRevoked: isRevoked, clock: clock, counts: &shoalpb.BackupCounts{}, load: &shoalpb.Load{}, queued: numberSet{}, names: map[string]string{}, skippedSessions: map[string]bool{}}
 	var err error
 	x.request = req
@@ -161,11 +161,11 @@ func (x *recorder) retained(_, v []byte) error {
 func (x *recorder) due(_, v []byte) error {
 	row := &shoalpb.DueRow{}
 	// With Seq it is a QoS 2 message that an ended member may have got, so no other member may ([MQTT-4.8.2-5]).
-	if err := statefile.Decode(v, row); err != nil || x.omitsWill(row.Login) || row.Seq != 0 {
+	if err := statefile.Decode(v, row); err != nil || row.Seq != 0 {
 		return err
 	}
 	m, err := x.body(row.Body)
-	if err != nil {
+	if err != nil || x.omitsWill(row.Login, m) {
 		return err
 	}
 	return x.addDue(&shoalpb.LoadDue{Message: m, Pick: row.Pick})
@@ -310,7 +310,7 @@ func (x *recorder) session(k, v []byte) error {
 	if err != nil || strings.HasPrefix(client, "\x00") { // the shard itself is loading a backup
 		return err
 	}
-	if x.omitsWill(row.Will.GetLogin()) {
+	if x.omitsWill(row.Will.GetLogin(), row.Will.GetMessage()) {
 		row.Will = nil
 	} else if row.Will != nil {
 		row.Will.Login = nil

@@ -40,8 +40,8 @@ type Source struct {
 	Reserved uint64
 	// Full reports whether a shard cannot store anything more, because its disks are full.
 	Full func(group uint32) bool
-	// IsRevoked reports whether the user of a Will has lost its access; nil if none can.
-	IsRevoked func(*shoalpb.Login) bool
+	// IsRevoked reports whether a client has lost the right to its Will; nil if none can.
+	IsRevoked func(*shoalpb.Login, *shoalpb.Message) bool
 	// AwaitsRestore reports whether this node keeps clients and connectors out until a restore; nil if it never does.
 	AwaitsRestore func() bool
 

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
@@ -84,8 +85,10 @@ func (dp *dispatcher) dispatch(ctx context.Context, list []shard.Due) bool {
 		}
 		if p == nil || !dp.shard.replica.ProposePaced(ctx, &shoalpb.Proposal{Dispatch: p}, func(_ raftgroup.Result, err error) { results <- err }) {
 			results <- raftgroup.ErrNotLeader
-		} else if d.Pick == nil && !isRevoked { // a Will
-			dp.shard.config.Events.Observe(d.Message)
+		} else if m := d.Message; isRevoked {
+			dp.shard.config.Events.Note(event.Event{Kind: event.Deny, Client: m.Publisher, Topic: m.Topic, QoS: uint8(m.Qos), Retain: m.Retain, Reason: event.RevokedWill})
+		} else if d.Pick == nil { // a Will
+			dp.shard.config.Events.Observe(m)
 		}
 	}
 	all := true
@@ -136,11 +139,11 @@ func (dp *dispatcher) loadEvicted(list []shard.Due) {
 
 // matchDue finds the targets of a due message. It returns nil if this node's lease did not
 // hold during the match: another node may have acknowledged a subscription that the match has not seen.
-// The Will of a user who has lost its access gets no targets. groups has the takers that this round has read.
+// A Will to which its client has lost the right gets no targets. groups has the takers that this round has read.
 func (dp *dispatcher) matchDue(d shard.Due, groups map[string]*takers) (p *shoalpb.Dispatch, isRevoked bool) {
 	v := dp.shard.view
 	if !v.Certain(func() {
-		switch isRevoked = d.Login != nil && v.Users().IsRevoked(d.Login, int64(dp.shard.config.Clocks.TrustedWall())); {
+		switch isRevoked = d.Login != nil && dp.shard.config.IsRevoked(d.Login, d.Message); {
 		case isRevoked:
 			p = &shoalpb.Dispatch{Due: d.ID}
 		case d.Pick.GetStored():

@@ -45,7 +45,7 @@ func (o *opening) openAccepted(a *shoalpb.OpenAnswer) {
 		s.shareWindow, s.toldShareWindow = uint16(o.open.ShareWindow), uint16(o.open.ShareWindow)
 		l.durable.resumed.Store(newResumedSubscriptions(l, a))
 	}
-	l.lazyClose = !a.Durable && o.open.Will == nil && !o.open.OnlyOwn // with OnlyOwn, other users are refused until it ends
+	l.lazyClose = !a.Durable && o.open.Will == nil && o.user() == 0 // else other users are refused until it ends
 	known := o.proc.clients.add(l)
 	askedToEnd := o.unregister(a.Conn)
 	o.mu.Lock()

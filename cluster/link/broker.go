@@ -43,7 +43,7 @@ func (n *Links) Open(r session.OpenRequest, sink session.Sink, done func(session
 		done(nil, session.Opened{}, session.ErrBusy)
 		return
 	}
-	o := &opening{proc: p, link: l, admission: admission, clientWaits: r.Waits, done: done, began: began, open: n.OpenCommand(&r)}
+	o := &opening{proc: p, link: l, admission: admission, clientWaits: r.Waits, isUser: r.IsUser, done: done, began: began, open: n.OpenCommand(&r)}
 	o.register()
 	o.sendOpen(stepOpen, false)
 }
@@ -65,7 +65,8 @@ func (n *Links) OpenCommand(r *session.OpenRequest) *shoalpb.Open {
 	if !n.View.Features().Takeovers {
 		return c
 	}
-	c.Ask, c.Payer, c.OnlyOwn = true, r.Payer, r.OnlyOwn
+	c.Ask, c.Payer, c.HasUser = true, r.Payer, r.HasUser
+	c.OnlyOwn, c.KeepsUsers = r.OnlyOwn && r.IsUser == nil, r.OnlyOwn && r.IsUser != nil
 	c.OwnsClient = r.OwnsClient && n.View.Features().OwnersTakeOver
 	if r.PayerSessions > 0 {
 		c.PayerSessions = sessionsPerShard(uint64(r.PayerSessions), n.View.Parts(r.Client))

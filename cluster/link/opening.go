@@ -1,6 +1,7 @@
 package link
 
 import (
+	"context"
 	"fmt"
 	"time"
 
@@ -28,7 +29,8 @@ type opening struct {
 	// Immutable.
 	proc        *Process
 	link        *Link
-	clientWaits func() bool // session.OpenRequest.Waits
+	clientWaits func() bool                            // session.OpenRequest.Waits
+	isUser      func(client string, payer uint64) bool // session.OpenRequest.IsUser
 	done        func(session.Link, session.Opened, error)
 	began       time.Time
 	timer       *time.Timer // calls checkTimeout
@@ -200,9 +202,11 @@ func (o *opening) openAnswered(n uint64, a *shoalpb.Answer, err error) {
 	case err != nil:
 		o.failAndUnregister(session.ErrUnavailable)
 	case a.GetCode() == shoalpb.Code_CODE_STALE:
-		o.resendStale()
+		o.resend()
 	case a.GetCode() == shoalpb.Code_CODE_ATTACHED:
 		o.requestTakeover(a.Open.GetFormer())
+	case a.GetOpen().GetUnprovenPayer() != 0:
+		o.resendIfAnonymous(a.Open.UnprovenPayer)
 	case outbound.AnswerError(a) != nil:
 		o.failAndUnregister(outbound.AnswerError(a))
 	case a.GetOpen() == nil: // the shard answers like this during a restore
@@ -269,9 +273,25 @@ func (o *opening) unregister(conn uint64) (askedToEnd bool) {
 	return first && o.proc.clients.removeOpening(o, conn)
 }
 
-// resendStale sends another Open, because the last one got its number before another connection was
-// accepted.
-func (o *opening) resendStale() {
+// resendIfAnonymous sends another Open, unless the session's payer is a user.
+func (o *opening) resendIfAnonymous(payer uint64) {
+	started := o.proc.N.Config.Tasks.Run(func(context.Context) {
+		if o.isUser(o.link.client, payer) {
+			o.failAndUnregister(session.ErrOtherPayer)
+			return
+		}
+		o.mu.Lock()
+		o.open.AnonymousPayer = payer
+		o.mu.Unlock()
+		o.resend()
+	})
+	if !started {
+		o.failAndUnregister(session.ErrUnavailable)
+	}
+}
+
+// resend sends another Open, after one that has changed nothing.
+func (o *opening) resend() {
 	if o.clientLeft() {
 		o.failAndUnregister(session.ErrUndecided)
 		return
@@ -289,9 +309,9 @@ func (o *opening) clientLeft() bool {
 }
 
 // user returns a key that is equal for those openings of a client that supersede each other. It is 0 for
-// all if users may take over each other's sessions.
+// those whose session others may take over.
 func (o *opening) user() uint64 {
-	if o.open.OnlyOwn {
+	if o.open.OnlyOwn || o.open.KeepsUsers && o.open.HasUser {
 		return o.open.Payer
 	}
 	return 0

@@ -69,6 +69,7 @@ func (m *machine) setPayer(s *session, user uint64) {
 	if previous.User == user {
 		return
 	}
+	s.hasUser = false
 	p := m.quotas.Use(quota.Key{User: user})
 	m.queues.SetPayer(m.handle(s), p)
 	held := len(s.subs)*subscriptionBytes + m.readerBytes(s.readers()...) + willBytes(s.will())
@@ -141,5 +142,12 @@ func willBytes(w *shoalpb.Will) int {
 	if w == nil {
 		return 0
 	}
-	return willOverhead + body.ContentBytes(w.Message) + len(w.Login.GetUser())
+	return willOverhead + body.ContentBytes(w.Message) + len(w.Login.GetUser()) + subjectBytes(w.Login.GetSubject())
+}
+
+func subjectBytes(s *shoalpb.Subject) int {
+	if s == nil {
+		return 0
+	}
+	return subjectOverhead + s.SizeVT() + stringOverhead*(len(s.Groups)+len(s.Claims))
 }

@@ -66,6 +66,7 @@ var commandKinds = stream.NewKinds(
 	relayedCommand("retain", (*shoalpb.Command).GetRetain, check.Retain, (*machine).applyRetain),
 	ownerCommand("subscribe", (*shoalpb.Command).GetSubscribe, check.Subscribe, (*machine).applySubscribe),
 	ownerCommand("unsubscribe", (*shoalpb.Command).GetUnsubscribe, check.Known, (*machine).applyUnsubscribe),
+	nodeCommand("judge_will", (*shoalpb.Command).GetJudgeWill, check.Known, (*machine).applyJudgeWill),
 	nodeCommand("open", (*shoalpb.Command).GetOpen, check.Open, (*machine).applyOpen),
 	nodeCommand("close", (*shoalpb.Command).GetClose, check.Known, (*machine).applyClose),
 	nodeCommand("confirm", (*shoalpb.Command).GetConfirm, check.Known, (*machine).applyConfirm),

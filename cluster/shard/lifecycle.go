@@ -39,7 +39,9 @@ func (m *machine) takeOver(s *session, c *shoalpb.Open, owner *process, conn uin
 		m.endSession(s, replacementReason(c))
 		m.setDurable(s, c.ExpiryS > 0)
 	}
-	m.setPayer(s, payer)
+	if m.setPayer(s, payer); payer == c.Payer {
+		s.hasUser = c.HasUser
+	}
 	m.attach(s, owner, conn)
 	if s.announced = m.limits.Presence && s.connector() == nil && !isOperatorDelete(c); s.announced {
 		m.recordStatus(s, &shoalpb.ClientStatus{Online: true, User: c.User, Address: c.Address})

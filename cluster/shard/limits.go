@@ -149,11 +149,13 @@ const (
 	// Measured memory of subscriptions and Wills. A Topic Filter takes filterOverhead,
 	// levelBytes for each level, and four times its length, here and among the routes of
 	// the node. Each session that subscribes to it takes subscriptionBytes more. A Will
-	// takes willOverhead besides its contents.
+	// takes willOverhead besides its contents, and its Subject subjectOverhead and stringOverhead for each name.
 	subscriptionBytes = 64
 	filterOverhead    = 350
 	levelBytes        = 220
 	willOverhead      = 350
+	subjectOverhead   = 300
+	stringOverhead    = 16
 	// A subscription to a history takes readerOverhead besides its filter: two messages of protobuf, and session.extra.
 	readerOverhead = 500
 

@@ -64,6 +64,7 @@ type modelSession struct {
 	exchanges                    []*modelExchange
 	replays                      []*modelReplay
 	payer                        uint64
+	hasUser                      bool
 	announced                    bool
 	values                       int    // the retained messages that its owner was sent with QoS 0
 	partly                       bool   // a backup has loaded a part of its queue, and nothing else
@@ -332,6 +333,14 @@ func (m *model) open(o *shoalpb.Open, owner *shoalpb.Owner) *shoalpb.Answer {
 	if o.OnlyOwn && m.isOthers(s, o.Payer) && (s.durable || !o.OwnsClient) {
 		return refuse(shoalpb.Code_CODE_OTHER_PAYER)
 	}
+	if o.KeepsUsers && m.isOthers(s, o.Payer) && (s.durable || !o.OwnsClient) {
+		if s.hasUser {
+			return refuse(shoalpb.Code_CODE_OTHER_PAYER)
+		}
+		if s.payer != o.AnonymousPayer {
+			return &shoalpb.Answer{Code: shoalpb.Code_CODE_OTHER_PAYER, Open: &shoalpb.OpenAnswer{UnprovenPayer: s.payer}}
+		}
+	}
 	if o.Will != nil && body.ContentBytes(o.Will.Message) > int(m.limits.WillBytes) || !m.mayOpen(s, o) {
 		return refuse(shoalpb.Code_CODE_QUOTA)
 	}
@@ -375,7 +384,9 @@ func (m *model) attach(s *modelSession, o *shoalpb.Open, owner *shoalpb.Owner, p
 		m.end(s)
 		s.durable = o.ExpiryS > 0
 	}
-	s.payer = payer
+	if s.payer = payer; payer == o.Payer {
+		s.hasUser = o.HasUser
+	}
 	s.owner, s.expiry, s.window = owner, o.ExpiryS, max(o.Window, 1)
 	if s.laterLimits == nil {
 		s.limits = o.Limits
@@ -443,7 +454,7 @@ func (m *model) end(s *modelSession) {
 	for _, x := range s.exchanges {
 		m.abandon(s, x)
 	}
-	*s = modelSession{client: s.client, payer: s.payer, owner: s.owner, former: s.former, lastConn: s.lastConn, wills: s.wills, subs: map[string]*shoalpb.Subscription{}}
+	*s = modelSession{client: s.client, payer: s.payer, hasUser: s.hasUser, owner: s.owner, former: s.former, lastConn: s.lastConn, wills: s.wills, subs: map[string]*shoalpb.Subscription{}}
 }
 
 func (m *model) subscribe(s *modelSession, c *shoalpb.Subscribe) *shoalpb.Answer {

@@ -31,8 +31,11 @@ func (m *machine) openSession(c *shoalpb.Open, conn openingConn) *shoalpb.Answer
 		return nil // an answer without a connection: the client has to retry
 	}
 	s := m.catchUp(c.Client)
-	if c.OnlyOwn && s != nil && m.belongsToOtherUser(s, c) || m.isReserved(s, c) {
+	if m.isReserved(s, c) {
 		return refuse(shoalpb.Code_CODE_OTHER_PAYER)
+	}
+	if a := m.refuseOtherUser(s, c); a != nil {
+		return a
 	}
 	if !m.mayOpen(s, c) {
 		return refuse(shoalpb.Code_CODE_QUOTA)
@@ -67,11 +70,21 @@ func (m *machine) openSession(c *shoalpb.Open, conn openingConn) *shoalpb.Answer
 	return &shoalpb.Answer{Open: a}
 }
 
-// belongsToOtherUser reports whether the session exists and belongs to another user. Sessions from
+// refuseOtherUser returns nil unless c has to respect another owner of s, which may be nil. Sessions from
 // format 1 belong to nobody. A transient session has no queue to lose, so it yields to the owner of its identifier.
-func (m *machine) belongsToOtherUser(s *session, c *shoalpb.Open) bool {
-	payer := m.payerOf(s).User
-	return payer != 0 && payer != c.Payer && (s.durable || !c.OwnsClient && (s.owner != nil || s.pendingBid() != nil))
+func (m *machine) refuseOtherUser(s *session, c *shoalpb.Open) *shoalpb.Answer {
+	if s == nil || !c.OnlyOwn && !c.KeepsUsers {
+		return nil
+	}
+	payer, isHeld := m.payerOf(s).User, s.durable || !c.OwnsClient && (s.owner != nil || s.pendingBid() != nil)
+	switch {
+	case payer == 0 || payer == c.Payer || !isHeld:
+	case c.OnlyOwn || s.hasUser:
+		return refuse(shoalpb.Code_CODE_OTHER_PAYER)
+	case payer != c.AnonymousPayer: // earlier formats and backups do not say whether a payer is a user
+		return &shoalpb.Answer{Code: shoalpb.Code_CODE_OTHER_PAYER, Open: &shoalpb.OpenAnswer{UnprovenPayer: payer}}
+	}
+	return nil
 }
 
 // mayOpen reports whether the shard's limits allow what c asks for. An existing durable

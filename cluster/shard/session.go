@@ -35,6 +35,8 @@ type session struct {
 	// announced: subscribers are told that the owner has connected. So they must be told when it
 	// disconnects, even if Limits.Presence is off by then.
 	announced bool
+	// hasUser: its payer is known to be a user, and not the address of an anonymous client.
+	hasUser bool
 	// The next three fields are not replicated: see standstill.go and idle.go.
 	marks      marks
 	stillSince uint32

@@ -26,6 +26,7 @@ func (s *session) record(enc statefile.Encoder, whole bool) *shoalpb.SessionRow 
 		DetachedMs: s.detachedAt,
 		Payer:      enc.UserOf(s.queue.Payer()),
 		Announced:  s.announced,
+		HasUser:    s.hasUser,
 	}
 	s.queue.Record(row, enc.Use, whole)
 	if s.owner != nil {
@@ -78,7 +79,7 @@ func (r *restorer) sessionRow(k, v []byte) error {
 	m := r.m
 	s := m.createSession(client, row.Payer)
 	s.detachedAt, s.expiry = row.DetachedMs, row.ExpiryS
-	s.announced = row.Announced
+	s.announced, s.hasUser = row.Announced, row.HasUser
 	m.setDurable(s, row.Durable)
 	if s.conn = row.Conn; row.Conn != 0 {
 		s.owner = r.noteConn(s, row.Node, row.Boot, row.Conn)

@@ -108,7 +108,7 @@ func (a *arrival) addSession(row *shoalpb.SessionRow) {
 	m.setPayer(s, row.Payer)
 	m.setDurable(s, row.Durable)
 	m.queues.Continue(m.handle(s), row)
-	s.expiry, s.announced = row.ExpiryS, row.Announced
+	s.expiry, s.announced, s.hasUser = row.ExpiryS, row.Announced, row.HasUser
 	away := a.sourceClock - min(row.DetachedMs, a.sourceClock)
 	s.detachedAt = m.now.Clock - min(away, m.now.Clock)
 	if s.conn = row.Conn; s.conn != 0 {

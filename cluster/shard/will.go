@@ -1,7 +1,10 @@
 package shard
 
 import (
+	"cmp"
 	"slices"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/shoalmq/shoal/cluster/shard/body"
 	"github.com/shoalmq/shoal/cluster/shard/due"
@@ -27,6 +30,22 @@ func (m *machine) setWill(s *session, w *shoalpb.Will) {
 	} else if s.extra != nil {
 		s.extra.will, s.extra.willConn = nil, 0
 	}
+}
+
+// applyJudgeWill records the answer of the owner's login service. The leader acts on it when the Will is due.
+func (m *machine) applyJudgeWill(c *shoalpb.JudgeWill) *shoalpb.Answer {
+	s := m.sessions.owned(c.Client, c.Conn)
+	if s == nil {
+		return notOwner()
+	}
+	if s.hasWill() {
+		m.touch(s)
+		w := proto.CloneOf(s.will()) // a checkpoint may be reading it
+		w.Login = cmp.Or(w.Login, &shoalpb.Login{})
+		w.Login.Denied = c.Denied
+		m.setWill(s, w)
+	}
+	return nil
 }
 
 // publishUndelayedWill publishes the Will of a session whose connection has ended, unless it has a

@@ -346,7 +346,7 @@ func (w *world) command(node string) *shoalpb.Command {
 		}
 		return &shoalpb.Command{SetQueueLimits: c}
 	case kind < 7 || len(w.conns) == 0:
-		return &shoalpb.Command{Open: &shoalpb.Open{
+		o := &shoalpb.Open{
 			Client: w.one("client", "c0", "c1", "c2"), CleanStart: w.choose(4, "clean") == 0,
 			ExpiryS: uint32(w.choose(4, "expiry")), Window: uint32(w.choose(3, "window")),
 			Limits: w.limits(), Will: w.will(), Ask: w.choose(4, "ask") > 0, Force: w.flip("force"),
@@ -355,7 +355,11 @@ func (w *world) command(node string) *shoalpb.Command {
 			OnlyOwn:     w.format >= stream.FormatTaken && w.choose(3, "only own") == 0,
 			OwnsClient:  w.format >= stream.FormatLastWord && w.flip("owns client"),
 			ShareWindow: w.shareWindow(), Loan: w.loan(),
-		}}
+		}
+		if w.format >= stream.FormatShortages {
+			o.HasUser, o.KeepsUsers, o.AnonymousPayer = w.flip("has user"), w.choose(3, "keeps users") == 0, w.payer()
+		}
+		return &shoalpb.Command{Open: o}
 	}
 	c := w.conns[len(w.conns)-1-w.choose(min(len(w.conns), 4), "conn")]
 	switch kind {

@@ -140,6 +140,8 @@ const FormatLoans = 18
 //   - A shard that is far beyond its limits refuses a message as a whole.
 //   - Leaders pin what readers have not read of a history, which then counts as a queue.
 //   - A larger retained message has a reserve, and one that is refused leaves the former in place.
+//   - A session says whether it belongs to a user, and an Open may ask to respect only such owners.
+//   - A Will has what the access rules ask about its client, and the latest answer of the login service.
 const FormatShortages = 19
 
 // FormatOf returns the format of entries for a cluster version: the newest format that this build

@@ -2,6 +2,7 @@ package trust
 
 import (
 	"fmt"
+	"net"
 	"path"
 	"regexp"
 	"slices"
@@ -19,6 +20,22 @@ func SiblingNames(host string) []string {
 		return nil
 	}
 	return []string{"*." + m[1], "*." + m[1] + ".*"}
+}
+
+// DefaultNames returns Names for an operator who has chosen none. If devices have certificates of the nodes' CA, a
+// certificate alone must not make a node, so only the hosts in join are admitted.
+func (c *Config) DefaultNames(join []string) []string {
+	names := SiblingNames(c.Host)
+	if names != nil || !c.SignsClients {
+		return names
+	}
+	for _, addr := range join {
+		if host, _, err := net.SplitHostPort(addr); err == nil {
+			addr = host
+		}
+		names = append(names, addr)
+	}
+	return append(names, c.Host)
 }
 
 // admit returns an error if a node may not have this host. Members stay members, so that new

@@ -46,6 +46,11 @@ func TestMatches(t *testing.T) {
 		want  bool
 	}{
 		{nil, "anything", true},
+		{(&Config{Host: "a"}).DefaultNames([]string{"b:7946"}), "anything", true},
+		{(&Config{Host: "a", SignsClients: true}).DefaultNames([]string{"b:7946", "c"}), "device", false},
+		{(&Config{Host: "a", SignsClients: true}).DefaultNames([]string{"b:7946", "c"}), "b", true},
+		{(&Config{Host: "a", SignsClients: true}).DefaultNames([]string{"b:7946", "c"}), "c", true},
+		{(&Config{Host: "a", SignsClients: true}).DefaultNames(nil), "a", true},
 		{SiblingNames("broker.example.org"), "anything", true},
 		{[]string{"mq-*.example.org"}, "MQ-7.Example.org.", true},
 		{[]string{"mq-*.example.org"}, "sensor-7.example.org", false},

@@ -46,6 +46,8 @@ type Config struct {
 	// Members returns the hosts of the nodes that the cluster has accepted already; it may be nil.
 	Names   []string        `json:"-"`
 	Members func() []string `json:"-"`
+	// SignsClients says that a CA of CAFile also signs the certificates of clients: see DefaultNames.
+	SignsClients bool `json:"-"`
 	// Watch, if not nil, reads the files again when they change. Changed then gets the new
 	// gossip keys.
 	Watch   *watch.Watcher                  `json:"-"`

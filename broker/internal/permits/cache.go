@@ -1,7 +1,7 @@
 // Package permits keeps what an access.TopicService has answered about the topics of one connection, and says what to ask
 // next. It sends no request and reads no clock.
 //
-// An answer is in use if a subscription or a second message relies on it. Such an answer is renewed in the background when
+// An answer is in use if a subscription, a second message or the Will relies on it. Such an answer is renewed in the background when
 // it expires, so a steady client never waits. Any other is renewed by the next packet that needs it, which waits for that.
 package permits
 
@@ -40,6 +40,7 @@ type Cache struct {
 	started           []Ask    // not yet returned by Asks
 	due               []*entry // wait for their refresh
 	running           int
+	will              *entry // nil for none
 }
 
 // entry is a question, and what is known of its answer.
@@ -223,7 +224,7 @@ func (c *Cache) Sweep(now time.Duration) (again time.Duration, overdue bool) {
 		case now < e.expires:
 			again = min(again, e.expires)
 		case e.holds > 0, e.isUsed && now < e.expires+c.grace:
-			overdue = overdue || e.holds > 0 && e.isAllowed() && e.err != nil && !c.servesOn(e, now)
+			overdue = overdue || e.holds > 0 && e != c.will && e.isAllowed() && e.err != nil && !c.servesOn(e, now)
 			again, c.due = min(again, max(now, e.retryAt), max(now, e.expires+c.grace)), append(c.due, e)
 		case e.isAsking, now < e.retryAt, c.servesOn(e, now):
 			e.hasLapsed = true

@@ -14,6 +14,7 @@ type Set struct {
 	FencesSaySent   bool // a fence says how far the outboxes for its process were sent
 	Graces          bool // a fenced process may come back to its clients
 	EndsOffline     bool // operators may end a session on the condition that its client is offline
+	JudgesWills     bool // a connection may tell its shard what the login service says about its Will
 	OwnersTakeOver  bool // the owner of a Client Identifier takes it from another user's transient session
 	ChecksUserAgain bool // all settings of a user hold after the login too
 
@@ -184,6 +185,7 @@ func derive(format int) Set {
 		SparesDenied:   format >= stream.FormatLoans,
 		PurgesExpired:  format >= stream.FormatLoans,
 
-		Shortages: format >= stream.FormatShortages,
+		Shortages:   format >= stream.FormatShortages,
+		JudgesWills: format >= stream.FormatShortages,
 	}
 }

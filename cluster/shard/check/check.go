@@ -362,7 +362,7 @@ func checkWill(w *shoalpb.Will) error {
 	if w == nil {
 		return nil
 	}
-	if err := errors.Join(Known(w), Known(w.Login)); err != nil {
+	if err := errors.Join(Known(w), Known(w.Login), Known(w.Login.GetSubject())); err != nil {
 		return err
 	}
 	return checkMessage(w.Message)
