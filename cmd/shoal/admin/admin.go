@@ -24,7 +24,8 @@
 // arrive over loopback and have a loopback address in the Host header, whatever address the
 // listener has. The Host header matters because a web page can point a name of its own to
 // 127.0.0.1; the browser then sends that name. A request with the header of a proxy does not count
-// as one over loopback. In both cases, a user of the cluster who has a role can log in, and gets a token
+// as one over loopback, and a node with logins also asks which account has sent it: see accounts.go.
+// In both cases, a user of the cluster who has a role can log in, and gets a token
 // that works at every node: see login.go. A proxy may also add the token of a company login: see jwt.go.
 //
 // Every trace and every request that changes something is logged, with its sender, the name of its token and
@@ -64,6 +65,8 @@ type Config struct {
 	Tokens func() []Token
 	// JWT, if not nil, accepts the tokens of a company login. Then loopback has no rights of its own.
 	JWT *JWTLogin
+	// Accounts, if not nil, limits who may use the API over loopback while there are no Tokens.
+	Accounts *LocalAccounts
 	// ProtectMetrics requires a token for /metrics too.
 	ProtectMetrics bool
 	// AllowProxied makes a server without tokens answer what a proxy on this host has forwarded.
@@ -94,7 +97,7 @@ type Server struct {
 // New returns a server with its own metrics registry, which has the metrics of the Go runtime
 // and the process.
 func New(c Config) *Server {
-	g := &guard{log: c.Log, audit: c.Audit, tokens: c.Tokens, jwt: c.JWT, allowProxied: c.AllowProxied, proxies: c.Proxies}
+	g := &guard{log: c.Log, audit: c.Audit, tokens: c.Tokens, jwt: c.JWT, accounts: c.Accounts, allowProxied: c.AllowProxied, proxies: c.Proxies}
 	closing, end := context.WithCancel(context.Background())
 	s := &Server{closing: closing, registry: prometheus.NewRegistry(), guard: g, scrapes: make(chan struct{}, maxScrapes), phase: "opening the data directory"}
 	g.backend = s.current
@@ -120,8 +123,10 @@ func New(c Config) *Server {
 		WriteTimeout:      writeTimeout,
 		MaxHeaderBytes:    maxHeaderBytes,
 		ErrorLog:          log.New(errorLog{c.Log}, "", 0),
-		ConnContext:       withConn,
-		ConnState:         g.conns.onStateChange,
+		ConnContext: func(ctx context.Context, conn net.Conn) context.Context {
+			return withConn(c.Accounts.withAccount(ctx, conn), conn)
+		},
+		ConnState: g.conns.onStateChange,
 	}
 	s.http.RegisterOnShutdown(end)
 	return s

@@ -24,6 +24,7 @@ type guard struct {
 	audit        *slog.Logger
 	tokens       func() []Token // nil for none
 	jwt          *JWTLogin      // nil for none
+	accounts     *LocalAccounts // nil if all may use loopback
 	backend      func() (_ *Backend, phase string)
 	allowProxied bool
 	proxies      access.Proxies
@@ -70,8 +71,11 @@ func (g *guard) requireRole(needs Role, next func(w http.ResponseWriter, r *http
 	}
 }
 
-// identify returns the token of a request. Without a token file and a company login, a request without a login that arrives over
-// loopback may do everything. If the request must be refused, status is not 200, and why is the
+// loopbackToken stands for a request that needs no token.
+var loopbackToken = Token{Name: "loopback", Role: Admin}
+
+// identify returns the token of a request. Without a token file and a company login, a request that arrives over
+// loopback may do everything, if LocalAccounts admits it. If the request must be refused, status is not 200, and why is the
 // reason.
 func (g *guard) identify(r *http.Request) (by Token, why string, status int) {
 	given, bearer := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
@@ -89,7 +93,10 @@ func (g *guard) identify(r *http.Request) (by Token, why string, status int) {
 			return by, "the API answers only over loopback, and a proxy has forwarded this request (" + header +
 				"): set http-token-file, or http-allow-proxied if the proxy checks who may use the API", http.StatusForbidden
 		}
-		return Token{Name: "loopback", Role: Admin}, "", http.StatusOK
+		if g.accounts != nil {
+			return g.accounts.identify(r)
+		}
+		return loopbackToken, "", http.StatusOK
 	}
 	if !bearer {
 		return by, "no token: want one of http-token-file (Authorization: Bearer), also over loopback", http.StatusUnauthorized

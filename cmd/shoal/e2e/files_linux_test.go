@@ -34,7 +34,7 @@ func TestFewFiles(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3, 6)
 	n, ws := c.nodes[0], unusedAddr(t)
-	n.under = []string{"sh", "-c", `ulimit -n 256; exec "$@" --ws-addr=` + ws, "sh"}
+	n.under = []string{"sh", "-c", `ulimit -n 256; exec "$@" --temporary-refusal=connack --ws-addr=` + ws, "sh"}
 	c.serve()
 	idle := func(addr, request string, count int) {
 		for range count {

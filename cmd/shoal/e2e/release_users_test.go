@@ -56,14 +56,16 @@ func (u *storedUsers) check(n *node, addr string) {
 		var c *mqtttest.Client
 		var ack *packet.Connack
 		eventually(t, "a decision about the login", func() error {
-			c = mqtttest.DialTest(t, addr, packet.V5)
-			ack = c.TryConnect(mqtttest.ID(u.Name+"-"+client), func(p *packet.Connect) {
-				p.HasUsername, p.Username, p.HasPassword, p.Password = true, u.Name+"-"+user, true, []byte(secret)
-			})
-			if ack.Code == packet.CodeServerUnavailable { // leaders move after a restart
+			conn, err := mqtttest.Dial(addr, packet.V5, mqtttest.Timeout)
+			must(t, err)
+			c = mqtttest.New(t, conn)
+			ack, err = conn.Connect(packet.Connect{
+				ClientID: u.Name + "-" + client, CleanStart: true, HasUsername: true, Username: u.Name + "-" + user, HasPassword: true, Password: []byte(secret),
+			}, mqtttest.Timeout)
+			if err == nil && ack.Code == packet.CodeServerUnavailable { // leaders move after a restart
 				return fmt.Errorf("CONNACK: %s", ack.Code)
 			}
-			return nil
+			return err
 		})
 		if ack.Code != want {
 			t.Fatalf("node %s: user %s-%s as client %s gets %v, want %v", n.name, u.Name, user, client, ack.Code, want)

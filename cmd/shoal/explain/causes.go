@@ -517,6 +517,7 @@ func checkDiskFull(f *facts) *verdict {
 // publishDenials says what to do about a refused message, by the reason of its event.
 var publishDenials = map[string]string{
 	event.DeniedPublish:  "Let the publisher publish to the topic in the access rules, or correct its topic.",
+	event.RevokedWill:    "If the Will is wanted, let the client publish to its topic again, in the access rules or at the login service.",
 	event.DeniedWill:     "Let the client publish to the topic in the access rules, and reconnect it. Or correct the topic of its Will.",
 	event.DeniedPayload:  "Publish smaller messages, or raise max-payload-bytes.",
 	event.DeniedPacket:   "Publish smaller messages, or raise max-packet-bytes.",

@@ -86,8 +86,7 @@ func (c *conversion) finish() (*Result, error) {
 	c.reportUnusedPlugins()
 	c.convertLimits()
 	c.convertBridges()
-	c.set("denied-will", "drop")        // few ACL files allow the default Will of a Mosquitto bridge
-	c.set("temporary-refusal", "close") // a Mosquitto that cannot serve is down, and clients try again
+	c.set("denied-will", "drop") // few ACL files allow the default Will of a Mosquitto bridge
 	if c.logRank > 0 {
 		c.set("log-level", logLevels[c.logRank-1].level)
 	}

@@ -14,7 +14,7 @@ const client = mqtt.connect(process.argv[2], {
   username: process.env.MQTT_USER,
   password: process.env.MQTT_PASSWORD,
   ca: process.env.MQTT_CA && readFileSync(process.env.MQTT_CA), // for mqtts://
-  reconnectOnConnackError: true, // otherwise the library gives up when a node answers "server unavailable"
+  reconnectOnConnackError: true, // otherwise the library gives up for good after any refusal
   clean: false, // continue the session of the last run
   properties: { sessionExpiryInterval: 7 * 24 * 3600 }, // seconds for which messages wait while this program is away
 });

@@ -21,6 +21,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/listener"
 	"github.com/shoalmq/shoal/cmd/shoal/cli"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
 const (
@@ -307,7 +308,7 @@ func isReady(ctx context.Context, addr string) bool {
 func introduction(nodes []*devNode, tokenFile string) string {
 	api := nodes[0].http
 	if tokenFile != "" {
-		api += " --http-token-file " + shellWord(tokenFile)
+		api += " --http-token-file " + value.ShellWord(tokenFile)
 	}
 	port := func(i int) string { return nodes[i].mqtt[strings.LastIndex(nodes[i].mqtt, ":")+1:] }
 	return fmt.Sprintf(`starting %[1]d nodes; Ctrl-C stops them. When they are ready, try

@@ -26,6 +26,7 @@ import (
 	"github.com/shoalmq/shoal/broker/watch"
 	"github.com/shoalmq/shoal/cluster/trust"
 	"github.com/shoalmq/shoal/cmd/shoal/cli"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
 var (
@@ -449,7 +450,7 @@ func (d clusterDir) write(name, text string, mode fs.FileMode) error {
 
 func (d clusterDir) writeNextSteps(w io.Writer, first *plannedNode, isNew bool) {
 	if isLoopback(first.Host) {
-		fmt.Fprintf(w, "\nStart each new node:\n\n    shoal serve --config %s\n", shellWord(d.path(first.Folder, "shoal.yaml")))
+		fmt.Fprintf(w, "\nStart each new node:\n\n    shoal serve --config %s\n", value.ShellWord(d.path(first.Folder, "shoal.yaml")))
 	} else {
 		fmt.Fprintf(w, "\nCopy each new folder to its machine, and start the node there:\n\n    shoal serve --config %s/shoal.yaml\n", first.Folder)
 	}
@@ -469,7 +470,7 @@ When the nodes are ready, add a device and let it publish:
 
 The console asks for the token in %s. Browsers and devices need %s.
 Keep %s safe, and off the nodes: it signs their certificates.
-`, shellWord(env), d.path("token"), d.path("ca.crt"), d.path("ca.key"))
+`, value.ShellWord(env), d.path("token"), d.path("ca.crt"), d.path("ca.key"))
 }
 
 func writeNotes(notes io.Writer, plan *clusterPlan, all []plannedNode) {
@@ -483,13 +484,6 @@ func writeNotes(notes io.Writer, plan *clusterPlan, all []plannedNode) {
 }
 
 var plainWord = regexp.MustCompile(`^[\w./][\w./:,-]*$`)
-
-func shellWord(s string) string {
-	if plainWord.MatchString(s) {
-		return s
-	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
-}
 
 // yamlWord quotes a name or an address if YAML would read it as something else.
 func yamlWord(s string) string {

@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
 // addressLists are the variables of the file env that have an address of each node.
@@ -78,17 +80,17 @@ func (l addressList) edit(text string, added, lost []plannedNode) (_ string, kep
 		return text, nil, false
 	}
 	start, end := lines[len(lines)-1][2], lines[len(lines)-1][3]
-	value := literalValue.FindStringSubmatch(text[start:end])
-	if value == nil {
+	word := literalValue.FindStringSubmatch(text[start:end])
+	if word == nil {
 		return text, nil, false
 	}
 	list, gone := l.of(added), l.of(lost)
-	for address := range strings.SplitSeq(strings.Trim(value[1], `'"`), ",") {
+	for address := range strings.SplitSeq(strings.Trim(word[1], `'"`), ",") {
 		if address = strings.TrimSpace(address); address != "" && !slices.Contains(list, address) && !slices.Contains(gone, address) {
 			list = append(list, address)
 		}
 	}
-	return text[:start] + shellWord(strings.Join(list, ",")) + text[start+len(value[1]):], list[len(added):], true
+	return text[:start] + value.ShellWord(strings.Join(list, ",")) + text[start+len(word[1]):], list[len(added):], true
 }
 
 // literalValue matches a word of the shell that expands to nothing else.
@@ -97,7 +99,7 @@ var literalValue = regexp.MustCompile(`^('[^']*'|"[^"$\\` + "`" + `]*"|[\w./:,@%
 func (d clusterDir) createEnv(all []plannedNode, absolute string) error {
 	env := `# ". ./env" points the commands of a shell to this cluster.` + "\n" + folderLines(absolute)
 	for _, l := range addressLists {
-		env += "export " + l.variable + "=" + shellWord(strings.Join(l.of(all), ",")) + "\n"
+		env += "export " + l.variable + "=" + value.ShellWord(strings.Join(l.of(all), ",")) + "\n"
 	}
 	for _, f := range envFiles {
 		env += f.line() + "\n"

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
 // locateFolder is the part of env that sets shoal_dir to where the folder is now.
@@ -21,19 +23,19 @@ type envFile struct{ variable, name string }
 
 func (f envFile) line() string { return "export " + f.variable + `="$shoal_dir/` + f.name + `"` }
 
-// writtenWord matches what shellWord returns.
+// writtenWord matches what value.ShellWord returns.
 const writtenWord = `('(?:[^']|'\\'')*'|[\w./:,-]+)`
 
 var folderLine = regexp.MustCompile(`(?m)^shoal_dir=` + writtenWord + `$`)
 
 func folderLines(absolute string) string {
-	return "shoal_dir=" + shellWord(absolute) + "\n" + locateFolder + "\n"
+	return "shoal_dir=" + value.ShellWord(absolute) + "\n" + locateFolder + "\n"
 }
 
 // relocateEnv returns the text of env for the folder at its present place.
 func relocateEnv(text, absolute string, notes io.Writer) string {
 	if folderLine.MatchString(text) {
-		return folderLine.ReplaceAllLiteralString(text, "shoal_dir="+shellWord(absolute))
+		return folderLine.ReplaceAllLiteralString(text, "shoal_dir="+value.ShellWord(absolute))
 	}
 	// Releases up to 0.5.0 wrote whole paths. One that the operator has pointed to a file elsewhere stays. So does
 	// one that is still right, because programs other than shells may read that plain form.

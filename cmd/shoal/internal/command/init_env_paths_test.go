@@ -7,6 +7,8 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
 const printPaths = `; cd /; printenv SHOAL_API_CA; printenv SHOAL_API_TOKEN_FILE; printenv SHOAL_BROKER_CA`
@@ -66,8 +68,8 @@ func TestInitEnvOfOlderRelease(t *testing.T) {
 		if args == "b" {
 			token, want = own, own
 		}
-		ca := shellWord(former + "/ca.crt")
-		must(clusterDir(former).write("env", "export SHOAL_API_CA="+ca+"\nexport SHOAL_API_TOKEN_FILE="+shellWord(token)+"\nexport SHOAL_BROKER_CA="+ca+"\n", 0o644))
+		ca := value.ShellWord(former + "/ca.crt")
+		must(clusterDir(former).write("env", "export SHOAL_API_CA="+ca+"\nexport SHOAL_API_TOKEN_FILE="+value.ShellWord(token)+"\nexport SHOAL_BROKER_CA="+ca+"\n", 0o644))
 		if must(os.CopyFS(dir, os.DirFS(former))); i%2 == 0 {
 			must(os.RemoveAll(former))
 		}
@@ -80,7 +82,7 @@ func TestInitEnvOfOlderRelease(t *testing.T) {
 func TestInitKeepsPlainEnvThatIsRight(t *testing.T) {
 	dir := t.TempDir()
 	runInit(t, dir, "a")
-	plain := "export SHOAL_API_CA=" + shellWord(dir+"/ca.crt") + "\n"
+	plain := "export SHOAL_API_CA=" + value.ShellWord(dir+"/ca.crt") + "\n"
 	must(clusterDir(dir).write("env", plain, 0o644))
 	runInit(t, dir, "a")
 	if got := filesBelow(dir)["env"]; got != plain {

@@ -18,6 +18,7 @@ import (
 	"github.com/shoalmq/shoal/broker/watch"
 	"github.com/shoalmq/shoal/cluster/trust"
 	"github.com/shoalmq/shoal/cmd/shoal/cli"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
 // During a rotation, these folders have ca.crt, ca.key and gossip.key of before and after. No host begins like them.
@@ -121,7 +122,7 @@ func (d clusterDir) rotate(name, keyType string, out, notes io.Writer) error {
 	text := "Copy ca.crt, gossip.key, node.crt and node.key from each node's folder to its machine.\nGo on only if, 30 seconds later, shoal health does not say that nodes disagree.\n"
 	text += fmt.Sprintf(step.advice+"\n", d.path("ca.crt"))
 	if step.next != "" {
-		text += fmt.Sprintf("\nThe next step is:\n\n    shoal init --dir %s --rotate %s\n", shellWord(d.path()), step.next)
+		text += fmt.Sprintf("\nThe next step is:\n\n    shoal init --dir %s --rotate %s\n", value.ShellWord(d.path()), step.next)
 	}
 	_, err = io.WriteString(out, text)
 	return err

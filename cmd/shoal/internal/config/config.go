@@ -14,6 +14,7 @@ package config
 import (
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 )
 
@@ -158,7 +159,7 @@ type Config struct {
 	DeniedWill string
 	// TemporaryRefusal says how a CONNECT is refused for a reason that passes by itself: connack or close.
 	TemporaryRefusal string
-	// SessionOwner says who may take over a session: anybody, or only the user that owns it (user and name).
+	// SessionOwner says who may take over a session: anybody, or only the user that owns it (auto, user and name).
 	SessionOwner string
 	// OverlappingSubscriptions says whether subscriptions with a Subscription Identifier get
 	// separate copies of a message, or a single one.
@@ -227,6 +228,13 @@ func (c *Config) Again() (*Config, error) {
 
 // Authenticates reports whether any authentication method is configured.
 func (c *Config) Authenticates() bool { return c.PasswordFile != "" || len(c.Authentication) > 0 }
+
+// HasLogins reports whether clients of any listener can prove who they are.
+func (c *Config) HasLogins() bool {
+	return c.Authenticates() || slices.ContainsFunc(c.AllListeners, func(l Listener) bool {
+		return l.Authenticates() || l.TLS != nil && l.TLS.ClientCA != "" && l.TLS.ClientCert != "none"
+	})
+}
 
 // Differs returns the names of the keys and sections whose values differ in other, in the
 // order of the tables.

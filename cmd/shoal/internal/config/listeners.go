@@ -26,7 +26,7 @@ type Listener struct {
 	// Path is the URL path for WebSocket. Origins are patterns for the hosts whose web pages
 	// may connect; if there are none, all may.
 	Path    string   `yaml:"path,omitempty" doc:"the only path of the URL that is accepted, for ws; any if missing"`
-	Origins []string `yaml:"origins,omitempty" doc:"hosts whose web pages may connect, for ws, such as *.example.com; all if missing"`
+	Origins []string `yaml:"origins,omitempty" doc:"hosts whose web pages may connect, for ws, such as *.example.com; if missing all, or localhost where anonymous clients are allowed by default"`
 	// Mode is the file mode of a Unix socket.
 	Mode FileMode     `yaml:"mode,omitempty" doc:"file mode of a Unix socket"`
 	TLS  *ListenerTLS `yaml:"tls,omitempty" doc:"TLS of the listener; none if missing"`
@@ -47,6 +47,19 @@ type Listener struct {
 
 	where         position  // where the listener was found
 	forwardedFrom []Network // Config.ForwardedFrom, if it is for WebSocket
+	trustsLocal   bool      // it takes anonymous clients only because they are on this machine
+}
+
+// localOrigins are the hosts of pages that this machine serves.
+var localOrigins = []string{"localhost", "localhost:*", "127.0.0.1", "127.0.0.1:*", `\[::1\]*`}
+
+// AllowedOrigins returns Origins with its default. A browser lets any page reach loopback, so being on this machine says
+// nothing about a page.
+func (l *Listener) AllowedOrigins() []string {
+	if len(l.Origins) == 0 && l.trustsLocal {
+		return localOrigins
+	}
+	return l.Origins
 }
 
 // ListenerTLS has the TLS settings of a listener. Files are PEM.
@@ -361,7 +374,7 @@ func (c *draft) checkAnonymous() error {
 		l := &c.AllListeners[i]
 		if l.AllowAnonymous == nil {
 			allow := c.AllowAnonymous && (isExplicit || !l.Authenticates())
-			l.AllowAnonymous = &allow
+			l.AllowAnonymous, l.trustsLocal = &allow, allow && !isExplicit && Loopback(l.Addr)
 			if !isExplicit && allow && !l.isRestricted() {
 				errs = append(errs, fmt.Errorf("%s: %q: this listener would accept anonymous clients from other hosts; bind to 127.0.0.1, configure authentication (password-file), or allow it explicitly with --allow-anonymous", l.where, l.Addr))
 			}

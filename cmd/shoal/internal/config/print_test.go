@@ -79,7 +79,7 @@ message-expiry: off # default
 expire-in-flight: false # default
 denied-publish: drop # default
 denied-will: refuse # default
-session-owner: anybody # default
+session-owner: auto # default
 overlapping-subscriptions: separate # default
 shared-strategy: round-robin # default
 queue-memory: auto # default
@@ -88,7 +88,7 @@ log-engine: segments # default
 commit-interval: 7ms # default
 memory-limit: 2GiB # --memory-limit
 connect-rate: 0 # default
-temporary-refusal: connack # default
+temporary-refusal: close # default
 rebalance-clients: off # default
 rebalance-rate: 100 # default
 drain-delay: 1m0s # --drain-delay

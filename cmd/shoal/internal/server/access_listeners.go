@@ -11,8 +11,10 @@ import (
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/acl"
 	"github.com/shoalmq/shoal/broker/admission"
+	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // listenerAccess is the access control of one listener. For a nil field, the node's setting applies.
@@ -83,6 +85,11 @@ func (s *Server) describeListeners() []users.Listener {
 // logAccessGaps warns of rules that do not hold, until ctx ends.
 func (s *Server) logAccessGaps(ctx context.Context) {
 	s.users.LogGaps(ctx, s.log.With("component", "config", "node", s.config.NodeID))
+}
+
+// deniesWill is cluster.Config.DeniesWill.
+func (ac *accessControl) deniesWill(all *directory.Users, login *shoalpb.Login, will *shoalpb.Message) bool {
+	return ac.logins.DeniesWill(ac.listeners, all, login, will)
 }
 
 // usesClusterUsers reports whether the authentication of any listener has the part cluster.

@@ -211,10 +211,14 @@ listeners:
 		}
 		k.expect(reserved, n, entrance{port: 2002}, "cluster", "app", "other")
 		n.says("rule check bob connect --client app", "no: ", "reserved")
-		k.expect(packet.CodeSuccess, n, at, "cluster", "standby", "app", mqtttest.Resume()).ExpectPublish("t", "queued")
+		c = k.expect(packet.CodeSuccess, n, at, "cluster", "standby", "app", mqtttest.Resume())
+		c.ExpectPublish("t", "queued")
+		c.Disconnect()
 		n.says("user remove owner")
 		k.expect(reserved, n, at, "password file", "bob", "app")
 		n.says("user set standby --client-id=")
+		k.expect(reserved, n, at, "password file", "bob", "app") // by the name of that user
+		n.says("user remove app")
 		k.expect(packet.CodeSuccess, n, at, "password file", "bob", "app")
 	})
 }

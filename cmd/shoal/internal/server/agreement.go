@@ -22,8 +22,8 @@ import (
 var commonKeys = []string{
 	"allow-anonymous", "max-queued-messages", "max-queued-bytes", "max-retained-messages", "max-retained-bytes",
 	"max-sessions", "max-total-queued-messages", "max-sessions-bytes", "max-subscription-bytes", "max-will-bytes",
-	"denied-publish", "session-owner", "overlapping-subscriptions", "shared-strategy", "repair-after", "sys-interval", "client-status",
-	"temporary-refusal", "denied-will",
+	"denied-publish", "overlapping-subscriptions", "shared-strategy", "repair-after", "sys-interval", "client-status",
+	"denied-will",
 }
 
 // commonSettings returns what is in force on this node, and should be the same on all.
@@ -33,7 +33,8 @@ func (s *Server) commonSettings() agreement.Report {
 	for _, key := range commonKeys {
 		r[key] = agreement.Area{key: {Text: values[key]}}
 	}
-	// Releases with another default have another area for this key, so that an upgrade causes no difference.
+	// Releases with another default have another area for these keys, so that an upgrade causes no difference.
+	r["connects"] = agreement.Area{"session-owner": {Text: values["session-owner"]}, "temporary-refusal": {Text: values["temporary-refusal"]}}
 	r["queue policy"] = agreement.Area{"queue-overflow": {Text: values["queue-overflow"]}}
 	if text := values["message-expiry"]; text != "off" { // in an area that all releases report, so that an older node disagrees
 		r["limits"]["message-expiry"] = agreement.Value{Text: text}

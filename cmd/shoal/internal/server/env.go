@@ -33,6 +33,8 @@ type Env struct {
 	// FileLimit returns how many files may be open now, 0 if that is unknown. InheritedFiles are open already.
 	FileLimit      func() int
 	InheritedFiles int
+	// IsOwnAccount is system.IsOwnAccount. nil means that the machine has no other accounts.
+	IsOwnAccount func(net.Conn) (bool, error)
 	// Hangups asks for a reload. It may be nil.
 	Hangups <-chan os.Signal
 	// ChildMayOutlive says that this program can run as a fencing agent, and that a child would survive this process.
@@ -78,6 +80,7 @@ func ProcessEnv(log io.Writer) Env {
 	return Env{
 		Log: log, Memory: memory, Throttling: func() (periods, throttled uint64) { return system.Throttling("/") },
 		FileLimit: system.FileLimit, InheritedFiles: system.OpenFiles(), NotifySocket: os.Getenv("NOTIFY_SOCKET"),
+		IsOwnAccount: system.IsOwnAccount,
 	}
 }
 

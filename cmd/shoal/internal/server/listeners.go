@@ -161,7 +161,7 @@ func listenerConfig(c *config.Listener, w *watch.Watcher) listener.Config {
 		l.Network = fmt.Sprintf("tcp%d", c.IPVersion)
 	}
 	if c.Protocol == "ws" {
-		l.WebSocket = &listener.WebSocket{Path: c.Path, Origins: c.Origins, Proxies: prefixes(c.ForwardedFrom())}
+		l.WebSocket = &listener.WebSocket{Path: c.Path, Origins: c.AllowedOrigins(), Proxies: prefixes(c.ForwardedFrom())}
 	}
 	if t := c.TLS; t != nil {
 		l.TLS = &listener.TLS{CertFile: t.Cert, KeyFile: t.Key, ClientCAFile: t.ClientCA, CRLFile: t.CRL, MinVersion: tls.VersionTLS12}

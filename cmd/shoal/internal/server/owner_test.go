@@ -1,20 +1,31 @@
 package server_test
 
 import (
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/cluster/stream"
 	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/server"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
 )
 
-// TestSessionOwner: with session-owner nobody ends or takes another user's session by
-// its Client Identifier; without, whoever may connect does.
+// TestSessionOwner: nobody ends or takes another user's session by its Client Identifier, except
+// with session-owner: anybody.
 func TestSessionOwner(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
-		for _, owner := range []string{"anybody", "user"} {
-			p := startNode(t, "--session-owner="+owner, passwordFlag(t, "ann", "bob"), "--allow-anonymous")
+		for _, owner := range []string{"anybody", "user", "the default"} {
+			flags := []string{passwordFlag(t, "ann", "bob"), "--allow-anonymous"}
+			if owner != "the default" {
+				flags = append(flags, "--session-owner="+owner)
+			}
+			p := startNode(t, flags...)
 			connect := func(v packet.Version, user string, options ...mqtttest.Option) (*mqtttest.Client, packet.Code) {
 				t.Helper()
 				c := p.Dial(v)
@@ -58,7 +69,7 @@ func TestSessionOwner(t *testing.T) {
 }
 
 // TestSessionOwnerAfterAnonymous: a session from the time when clients were anonymous belongs to their
-// address. It goes to its client's user when that has connected once without session-owner.
+// address. It goes to its client's user when that has connected once under the default.
 func TestSessionOwnerAfterAnonymous(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		p, users := startNode(t), passwordFlag(t, "ann")
@@ -80,6 +91,83 @@ func TestSessionOwnerAfterAnonymous(t *testing.T) {
 		run([]string{"a"}, 0, "ann", users)
 		run([]string{"a"}, 0, "ann", users, "--session-owner=user")
 		run([]string{"b"}, packet.CodeClientIdentifierNotValid, "ann", users, "--session-owner=user")
+	})
+}
+
+// TestDefaultOwnerOfAnonymousSession: it follows its client to a new address, and belongs to the first user who logs in.
+// That outlasts the user's entry in the password file, and a restart.
+func TestDefaultOwnerOfAnonymousSession(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		c := newCluster(t, 1, passwordFlag(t, "ann", "bob"), "--allow-anonymous")
+		p := startAll(c)[0]
+		resume := func(from worldtest.Host, user string, want packet.Code, present bool) {
+			t.Helper()
+			socket, err := c.Net.Stack(from).Dial(t.Context(), p.Machine.Host.Addr(servertest.MQTTPort))
+			must(err)
+			client := mqtttest.Over(t, socket, packet.V5)
+			if a := client.TryConnect(mqtttest.ID("c"), mqtttest.Resume(), mqtttest.Expiry(3600), loginIfAny(user)); a.Code != want || a.SessionPresent != present {
+				t.Fatalf("user %q from %v: CONNACK %s, Session Present %t", user, from, a.Code, a.SessionPresent)
+			}
+		}
+		resume(70, "", 0, false)
+		resume(71, "", 0, true)
+		resume(72, "ann", 0, true)
+		resume(72, "", packet.CodeClientIdentifierNotValid, false)
+		must(p.Machine.Stop())
+		must(os.Remove(filepath.Join(p.Config.DataDir, "devices")))
+		p = restart(t, p, passwordFlag(t, "bob"))
+		for range 5 {
+			resume(72, "bob", packet.CodeClientIdentifierNotValid, false)
+			time.Sleep(10 * time.Second)
+		}
+		out, _ := shoal(p, "health")
+		for _, want := range []string{"belongs to another user", `"c"`, "session-owner: anybody"} {
+			if !strings.Contains(out, want) {
+				t.Errorf("health lacks %q:\n%s", want, out)
+			}
+		}
+	})
+}
+
+// TestDefaultOwnerOfStoredSession: a session of an earlier format, or from a backup, is its user's if the node knows the
+// name. Any other goes to whoever logs in next.
+func TestDefaultOwnerOfStoredSession(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		k, version := newCredentials(t), uint32(stream.FormatLoans)
+		const settings = "password-file: DIR/passwords\nauthentication: [{cluster: {}}, {jwt: {algorithms: [HS256], secret-file: DIR/token-key}}]"
+		p := servertest.NewCluster(t, servertest.Options{
+			Founders: 1, Flags: []string{"--shards=1"}, Config: strings.ReplaceAll(settings, "DIR", k.dir),
+			Prepare: func(_ *node, _ *config.Config, env *server.Env) { env.Version = version },
+		}).Start().Process(0)
+		n := &usersNode{t, p, describe(t, p)}
+		k.add(n, "joe")
+		resume := func(want packet.Code, login, user, client string) {
+			t.Helper()
+			k.expect(want, n, mainEntrance, login, user, client, mqtttest.Resume(), mqtttest.Expiry(3600)).Close()
+		}
+		resume(0, "password file", "bob", "of-file")
+		resume(0, "password file", "ann", "of-file") // as on the nodes that are not upgraded yet
+		resume(0, "cluster", "joe", "of-cluster")
+		resume(0, "token", "eve", "of-token")
+		resume(0, "none", "", "of-nobody")
+		backup := filepath.Join(k.dir, "backup")
+		n.says("backup " + backup)
+
+		version = 0
+		n.d = restart(t, n.d)
+		time.Sleep(10 * time.Second)
+		for _, client := range []string{"of-file", "of-cluster", "of-token"} {
+			resume(packet.CodeClientIdentifierNotValid, "password file", "bob", client)
+		}
+		resume(0, "token", "eve", "of-token")
+		resume(0, "password file", "bob", "of-nobody")
+		resume(packet.CodeClientIdentifierNotValid, "password file", "ann", "of-nobody")
+
+		n = k.start(1, settings)[0]
+		n.says("restore " + backup)
+		resume(packet.CodeClientIdentifierNotValid, "password file", "bob", "of-file")
+		resume(packet.CodeClientIdentifierNotValid, "password file", "bob", "of-cluster")
+		resume(0, "password file", "ann", "of-file")
 	})
 }
 

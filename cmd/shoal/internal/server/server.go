@@ -49,6 +49,7 @@ type Server struct {
 	tracer     *otlp.Tracer // nil for none
 	listeners  listeners
 	http       httpListener
+	accounts   *admin.LocalAccounts // nil if the API does not ask for them
 	api        *admin.Server
 	node       *cluster.Node
 	access     *accessControl
@@ -77,6 +78,7 @@ type Server struct {
 	// limitsConfig is the configuration whose limits new connections get.
 	limitsConfig atomic.Pointer[config.Config]
 
+	userPayers   userPayers
 	isOpen       atomic.Bool // all parts above are set
 	tasks        tasks
 	loops        *task.Set // see startLoops
@@ -94,7 +96,10 @@ func Open(c *config.Config, env Env) (*Server, error) {
 		tasks: tasks{failed: make(chan error, 2+len(c.AllListeners))},
 	}
 	s.closeOnce = sync.OnceValue(s.close)
-	s.api = admin.New(s.http.apiConfig(c, s.log.With("component", "api", "node", c.NodeID)))
+	api := s.http.apiConfig(c, s.log.With("component", "api", "node", c.NodeID))
+	s.accounts = s.localAccounts()
+	api.Accounts = s.accounts
+	s.api = admin.New(api)
 	if err := s.open(); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
@@ -135,14 +140,13 @@ func (s *Server) open() (err error) {
 		return err
 	}
 	c := s.clusterConfig(memory)
-	c.Events, c.RulesVersion = b.Events, b.RulesVersion
+	c.Events, c.RulesVersion, c.DeniesWill = b.Events, b.RulesVersion, s.access.deniesWill
 	if s.node, err = cluster.Open(c); err != nil {
 		return err
 	}
+	s.openLocalToken()
 	s.access.logins.Cluster = s.node
-	if s.config.SessionOwner == "name" {
-		s.access.logins.HasSession = apiSessions{s.node}.isOfUser
-	}
+	s.applySessionOwner(&b)
 	if s.config.AdvertiseMQTT != "" {
 		b.Elsewhere = s.node.Elsewhere
 	}
@@ -171,6 +175,7 @@ func (s *Server) open() (err error) {
 	rulesReloaded := s.watchRuleFiles()
 	s.watcher.OnSettled(func() {
 		s.broker.CheckProofs()
+		s.userPayers.forget()
 		rulesReloaded()
 	})
 	s.crashes = crashes.Open(s.config.DataDir, s.config.NodeID, s.broker.Unstored, s.log.With("component", "crashes", "node", s.config.NodeID))

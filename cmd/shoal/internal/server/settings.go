@@ -2,7 +2,9 @@ package server
 
 import (
 	"cmp"
+	"crypto/x509"
 	"net"
+	"slices"
 
 	"github.com/shoalmq/shoal/broker"
 	"github.com/shoalmq/shoal/broker/event"
@@ -20,7 +22,7 @@ func (s *Server) brokerConfig(memory int64) broker.Config {
 		Config: admissionConfig(s.config),
 		Log:    s.log.With("component", "broker", "node", s.config.NodeID), Metrics: s.api.Registry(),
 		NodeID: s.config.NodeID, AllowAnonymous: s.config.AllowAnonymous,
-		DisconnectDenied: s.config.DeniedPublish == "disconnect", OwnSessions: s.config.SessionOwner != "anybody",
+		DisconnectDenied:       s.config.DeniedPublish == "disconnect",
 		CloseTemporaryRefusals: s.config.TemporaryRefusal == "close", DropDeniedWill: s.config.DeniedWill == "drop",
 		ExpireInFlight: s.config.ExpireInFlight, RulesVersion: s.rulesVersion,
 		StatusDetails: s.config.ClientStatus && s.config.ClientStatusDetails,
@@ -44,6 +46,7 @@ func (s *Server) clusterConfig(memory int64) cluster.Config {
 		Join: c.Join, BootstrapExpect: c.BootstrapExpect, Shards: c.Shards, Replicas: c.Replicas, RepairAfter: c.RepairAfter,
 		AwaitRestore:   c.AwaitRestore,
 		Trust:          trustConfig(c, s.watcher),
+		AdmitsPeer:     s.peerFilter(),
 		Detection:      detection,
 		SharedStrategy: c.SharedStrategy,
 		LogEngine:      c.LogEngine, CommitInterval: c.CommitInterval,
@@ -72,7 +75,16 @@ func trustConfig(c *config.Config, w *watch.Watcher) trust.Config {
 	return trust.Config{
 		CAFile: c.ClusterCA, CertFile: c.ClusterCert, KeyFile: c.ClusterKey, GossipKeyFile: c.GossipKeyFile,
 		Stage: trust.Stage(c.ClusterSecurity), Wildcards: c.ClusterWildcards, Names: c.ClusterNames, Watch: w,
+		SignsClients: hasSharedCA(c),
 	}
+}
+
+// hasSharedCA reports whether a CA of the nodes is also one for client certificates.
+func hasSharedCA(c *config.Config) bool {
+	ofNodes := certificatesIn(c.ClusterCA)
+	return slices.ContainsFunc(c.AllListeners, func(l config.Listener) bool {
+		return l.TLS != nil && slices.ContainsFunc(certificatesIn(l.TLS.ClientCA), func(ca *x509.Certificate) bool { return slices.ContainsFunc(ofNodes, ca.Equal) })
+	})
 }
 
 // publicAddr returns an address in the form that other hosts can use.

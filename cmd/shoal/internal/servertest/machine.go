@@ -99,6 +99,7 @@ func (m *Machine) loadConfig() (*config.Config, error) {
 	o := &m.cluster.options
 	args := []string{
 		"--node-id=" + m.Name, "--data-dir=" + m.Disk.Dir(), "--allow-anonymous", fmt.Sprint("--min-free-bytes=", worldtest.MinFreeBytes),
+		"--temporary-refusal=connack", // so that tests can judge why a client is refused
 		"--mqtt-addr=" + m.Host.Addr(MQTTPort), "--http-addr=" + m.Host.Addr(HTTPPort),
 		"--gossip-addr=" + m.Host.Addr(GossipPort), "--rpc-addr=" + m.Host.Addr(RPCPort),
 	}

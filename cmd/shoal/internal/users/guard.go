@@ -79,6 +79,12 @@ func (l *Logins) IsReservedFor(clientID, user string) bool {
 	return (isByName || u.ClientId == clientID) && all.OtherOwnerOf(clientID, user) == ""
 }
 
+// IsSharedBy is part of broker.FullGuard.
+func (l *Logins) IsSharedBy(clientID, user string) bool {
+	all := l.Cluster.Users()
+	return all.OtherOwnerOf(clientID, user) != "" && all.Find(user).Decode().GetClientId() == clientID
+}
+
 // nameGate is the access.Gate of a client that has not logged in with a secret of the cluster.
 type nameGate struct {
 	logins      *Logins

@@ -8,7 +8,6 @@
 mqtt-addr: :1883
 allow-anonymous: true
 denied-will: drop
-temporary-refusal: close
 limits:
   client:
     max-packet-bytes: "2000000"

@@ -4,7 +4,6 @@ mqtt-addr: :1883
 allow-anonymous: false
 password-file: /etc/mosquitto/passwd
 denied-will: drop
-temporary-refusal: close
 limits:
   client:
     max-packet-bytes: "2000000"

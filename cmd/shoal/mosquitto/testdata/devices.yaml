@@ -10,7 +10,6 @@ allow-anonymous: false
 acl-file: /etc/mosquitto/acl
 denied-will: drop
 memory-limit: 1GiB
-temporary-refusal: close
 log-level: warn
 limits:
   client:

@@ -4,7 +4,6 @@ mqtt-addr: :1883
 ws-addr: :9001
 allow-anonymous: true
 denied-will: drop
-temporary-refusal: close
 log-level: debug
 limits:
   client:

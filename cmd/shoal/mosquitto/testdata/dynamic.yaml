@@ -2,7 +2,6 @@
 mqtt-addr: :1883
 allow-anonymous: false
 denied-will: drop
-temporary-refusal: close
 authentication:
   - cluster: {}
 limits:

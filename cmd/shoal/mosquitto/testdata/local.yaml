@@ -3,7 +3,6 @@ mqtt-addr: 127.0.0.1:1883
 allow-anonymous: true
 password-file: /etc/mosquitto/passwd
 denied-will: drop
-temporary-refusal: close
 limits:
   client:
     max-packet-bytes: "2000000"

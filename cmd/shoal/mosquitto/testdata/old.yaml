@@ -11,7 +11,6 @@
 mqtt-addr: "off"
 allow-anonymous: false
 denied-will: drop
-temporary-refusal: close
 sys-interval: 10s
 limits:
   client:

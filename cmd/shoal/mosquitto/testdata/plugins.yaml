@@ -4,7 +4,6 @@ allow-anonymous: false
 password-file: /etc/mosquitto/passwd
 acl-file: /etc/mosquitto/acl
 denied-will: drop
-temporary-refusal: close
 limits:
   client:
     max-packet-bytes: "2000000"

@@ -9,7 +9,6 @@
 mqtt-addr: "off"
 allow-anonymous: false
 denied-will: drop
-temporary-refusal: close
 limits:
   client:
     max-packet-bytes: "2000000"

@@ -21,6 +21,8 @@ const isLogin = (): boolean => authorization().Authorization?.startsWith("Bearer
 // Login is shown after the node has refused a request. It calls again when there is a new token.
 export function Login({ refusal, again }: { refusal: Problem; again: () => void }): VNode {
   const wantsToken = refusal.status === 401;
+  // A node without http-token-file says where its token is.
+  const printsToken = /`(.+)` prints one$/.exec(refusal.message)?.[1];
   const isByCompany = refusal.message.startsWith("the company login");
   const [state, setState] = useState<{ running?: boolean; error?: string }>(() => (
     { error: isLogin() ? "Your login has ended" : isByCompany ? `T${shown(refusal.message, 500).slice(1)}` : wantsToken && hasToken() ? "This token is wrong" : undefined }
@@ -69,7 +71,7 @@ export function Login({ refusal, again }: { refusal: Problem; again: () => void 
       <button class="primary" form="login" disabled={state.running}>Log in</button>
       <p class="muted">
         A user needs a role: <code>shoal user set NAME --role read</code>.{" "}
-        {wantsToken ? <>Tokens are in the node's <code>http-token-file</code>.</> : !isByCompany && <>Without a login, {shown(refusal.message, 500)}.</>}
+        {printsToken ? <>On the node's machine, <code>{shown(printsToken, 500)}</code> prints a token.</> : wantsToken ? <>Tokens are in the node's <code>http-token-file</code>, or else in <code>api-token</code> of its data directory.</> : !isByCompany && <>Without a login, {shown(refusal.message, 500)}.</>}
       </p>
     </Outside>
   );
