@@ -5657,7 +5657,7 @@ type LoadReply struct {
 	Leader    string                 `protobuf:"bytes,2,opt,name=leader,proto3" json:"leader,omitempty"`
 	// refused says why the shard does not accept the backup.
 	Refused string `protobuf:"bytes,3,opt,name=refused,proto3" json:"refused,omitempty"`
-	// outbox is the number of entries in the shard's outboxes.
+	// outbox is the number of entries in the shard's outboxes, and of its due messages.
 	Outbox uint64 `protobuf:"varint,4,opt,name=outbox,proto3" json:"outbox,omitempty"`
 	// left: messages are left to be removed (Load.done).
 	Left bool `protobuf:"varint,5,opt,name=left,proto3" json:"left,omitempty"`

@@ -114,7 +114,7 @@ func (s *Source) lacksSpace(group uint32, l *shoalpb.Load) bool {
 // loadReply describes the state of a shard after load was applied; load may be nil.
 func loadReply(m *shard.Machine, name string, load *shoalpb.Load) *shoalpb.LoadReply {
 	stats := m.Stats()
-	r := &shoalpb.LoadReply{Outbox: uint64(stats.OutboxEntries)}
+	r := &shoalpb.LoadReply{Outbox: uint64(stats.OutboxEntries + stats.Due)} // a due message is about to enter an outbox
 	if load == nil {
 		return r
 	}

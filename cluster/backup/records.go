@@ -7,6 +7,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/internal/spool"
 	"github.com/shoalmq/shoal/cluster/shard"
 	"github.com/shoalmq/shoal/cluster/shard/outbox"
+	"github.com/shoalmq/shoal/cluster/shard/presence"
 	"github.com/shoalmq/shoal/cluster/shard/queue"
 	"github.com/shoalmq/shoal/cluster/shard/statefile"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -38,7 +39,7 @@ type recorder struct {
 	names map[string]string
 	// skippedSessions are the keys of sessions whose queues are not in the backup.
 	skippedSessions map[string]bool
-	isRevoked       func(*shoalpb.Login, *shoalpb.Message) bool // see Source
+	source          *Source
 	tails           []sessionTail
 	spools          map[uint64]spool.View
 	// request says which messages of histories follow.
@@ -49,7 +50,7 @@ type recorder struct {
 // omitsWill reports whether a client has lost the right to its Will. That is decided here, and a backup has no
 // logins, because older programs refuse a backup with a field that they do not know.
 func (x *recorder) omitsWill(l *shoalpb.Login, will *shoalpb.Message) bool {
-	return l != nil && x.isRevoked != nil && x.isRevoked(l, will)
+	return l != nil && x.source.IsRevoked != nil && x.source.IsRevoked(l, will)
 }
 
 // readMeta returns the row with the small parts of a shard's state. A new shard has none.
@@ -73,8 +74,8 @@ func lastReceived(meta *shoalpb.ShardMeta) (list []*shoalpb.LoadSent, err error)
 
 // emitRecords calls emit with all records of a shard, in the order in which they can be loaded. clock
 // is the shard's clock at the time of the copy. It may be later than that of the last entry.
-func emitRecords(r rows, clock uint64, req *shoalpb.CopyRequest, isRevoked func(*shoalpb.Login, *shoalpb.Message) bool, emit func(*shoalpb.Load) error) (*shoalpb.BackupCounts, error) {
-	x := &recorder{rows: r, emit: emit, isRevoked: isRevoked, clock: clock, counts: &shoalpb.BackupCounts{}, load: &shoalpb.Load{}, queued: numberSet{}, names: map[string]string{}, skippedSessions: map[string]bool{}}
+func (s *Source) emitRecords(r rows, clock uint64, req *shoalpb.CopyRequest, emit func(*shoalpb.Load) error) (*shoalpb.BackupCounts, error) {
+	x := &recorder{rows: r, emit: emit, source: s, clock: clock, counts: &shoalpb.BackupCounts{}, load: &shoalpb.Load{}, queued: numberSet{}, names: map[string]string{}, skippedSessions: map[string]bool{}}
 	var err error
 	x.request = req
 	if x.spools, err = spool.Views(r.Scan); err != nil {
@@ -86,6 +87,7 @@ func emitRecords(r rows, clock uint64, req *shoalpb.CopyRequest, isRevoked func(
 	}{
 		{statefile.BucketRetained, x.retained},
 		{statefile.BucketDue, x.due},
+		{statefile.BucketMeta, x.waitingStatuses},
 		{statefile.BucketOutbox, x.outboxEntry},
 		{statefile.BucketSessions, x.scanSession},
 		{statefile.BucketQueues, x.scanSegment},
@@ -182,6 +184,33 @@ func (x *recorder) addDue(d *shoalpb.LoadDue) error {
 	}
 	x.load.Due = append(x.load.Due, d)
 	return x.addSize(d.Message.SizeVT())
+}
+
+// reasonRestored is the reason in the status of a client that was connected during the backup.
+const reasonRestored = "the cluster was restored from a backup"
+
+// waitingStatuses adds the statuses that subscribers have not been told yet.
+func (x *recorder) waitingStatuses(_, v []byte) error {
+	meta := &shoalpb.ShardMeta{}
+	if err := statefile.Decode(v, meta); err != nil {
+		return err
+	}
+	for _, s := range meta.Statuses {
+		if err := x.addStatus(s); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// addStatus adds a client's status as a due message, which every release can restore. It is not retained, like all of $SYS.
+func (x *recorder) addStatus(s *shoalpb.ClientStatus) error {
+	m := presence.Message(s)
+	if m.Retain = false; x.source.StatusDetails {
+		presence.AddDetails(m, s)
+	}
+	x.load.Due = append(x.load.Due, &shoalpb.LoadDue{Message: m})
+	return x.addSize(m.SizeVT())
 }
 
 // outboxEntry handles an entry of an outbox. Only one kind of entry may be the last copy of a message
@@ -309,6 +338,11 @@ func (x *recorder) session(k, v []byte) error {
 	client, err := statefile.NameOf(k, row.Client)
 	if err != nil || strings.HasPrefix(client, "\x00") { // the shard itself is loading a backup
 		return err
+	}
+	if row.Announced {
+		if err := x.addStatus(&shoalpb.ClientStatus{Client: client, Conn: row.Conn, Node: row.Node, Reason: reasonRestored}); err != nil {
+			return err
+		}
 	}
 	if x.omitsWill(row.Will.GetLogin(), row.Will.GetMessage()) {
 		row.Will = nil

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 	"time"
 
@@ -22,6 +23,9 @@ const (
 
 	// routesEvery is how often Restore checks whether all subscriptions are known everywhere.
 	routesEvery = 100 * time.Millisecond
+
+	// duePatience is how long Restore waits for Wills that do not move. They may need room that only a client can make.
+	duePatience = 10 * time.Second
 )
 
 // Restore loads a backup into a cluster without sessions. One goroutine uses it.
@@ -95,7 +99,8 @@ func (r *Restore) Run(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := r.awaitRoutes(ctx); err != nil {
+	r.Progress("waiting until all nodes know the subscriptions")
+	if err := r.awaitOutboxes(ctx, math.MaxInt64); err != nil {
 		return err
 	}
 	r.Progress("Wills")
@@ -105,6 +110,10 @@ func (r *Restore) Run(ctx context.Context) error {
 		}
 	}
 	if err := r.flushAll(ctx, 0); err != nil {
+		return err
+	}
+	// A Will or an "offline" must not arrive after what its client publishes when it is back.
+	if err := r.awaitOutboxes(ctx, duePatience); err != nil {
 		return err
 	}
 	return r.end(ctx)
@@ -389,17 +398,20 @@ func (r *Restore) sendToAllUntilDone(ctx context.Context, part func() *shoalpb.L
 	return nil
 }
 
-// awaitRoutes waits until all nodes know all subscriptions: see Source.awaitRoutes.
-func (r *Restore) awaitRoutes(ctx context.Context) error {
-	r.Progress("waiting until all nodes know the subscriptions")
+// awaitOutboxes waits until all shards have passed on their due messages and their routes: see Source.awaitRoutes. It gives
+// a shard up that has made no progress for the time of patience.
+func (r *Restore) awaitOutboxes(ctx context.Context, patience time.Duration) error {
 	for _, shard := range r.shards {
-		for {
+		for left, moved := uint64(0), time.Now(); time.Since(moved) < patience; {
 			reply, err := r.Load(ctx, shard, nil)
 			if err != nil {
 				return err
 			}
 			if reply.Outbox == 0 {
 				break
+			}
+			if reply.Outbox != left {
+				left, moved = reply.Outbox, time.Now()
 			}
 			if task.Pause(ctx, routesEvery); ctx.Err() != nil {
 				return ctx.Err()

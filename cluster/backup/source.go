@@ -42,6 +42,8 @@ type Source struct {
 	Full func(group uint32) bool
 	// IsRevoked reports whether a client has lost the right to its Will; nil if none can.
 	IsRevoked func(*shoalpb.Login, *shoalpb.Message) bool
+	// StatusDetails adds the client and the reason to the statuses in a backup.
+	StatusDetails bool
 	// AwaitsRestore reports whether this node keeps clients and connectors out until a restore; nil if it never does.
 	AwaitsRestore func() bool
 
@@ -180,7 +182,7 @@ func (s *Source) copy(ctx context.Context, g *raftgroup.Replica, req *shoalpb.Co
 		return err
 	}
 	begun, blocks := time.Now(), new(packer)
-	end.Counts, err = emitRecords(mendedCopy{c, ctx, g}, max(clock, meta.ClockMs), req, s.IsRevoked, func(l *shoalpb.Load) error {
+	end.Counts, err = s.emitRecords(mendedCopy{c, ctx, g}, max(clock, meta.ClockMs), req, func(l *shoalpb.Load) error {
 		b, err := blocks.pack(l)
 		if err != nil {
 			return err

@@ -116,6 +116,7 @@ What clients notice:
   does not duplicate it. If the message was sent later, it may arrive twice.
 - All clients count as disconnected: Wills are published, unless their clients come
   back within the Will Delay Interval. Session Expiry Intervals begin anew.
+  With client-status, those that were connected at the backup are announced as offline.
 - Message Expiry Intervals have gone on since the backup.`,
 		Args: cobra.ExactArgs(1),
 	}

@@ -1,7 +1,11 @@
 package server_test
 
 import (
+	"fmt"
+	"path/filepath"
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
@@ -67,5 +71,63 @@ func TestClientStatus(t *testing.T) {
 			t.Errorf("then %s (retain %t) of connection %s, not %s", p.Payload, p.Retain, connection, online)
 		}
 		all.ExpectNothing()
+	})
+}
+
+// TestRestoreAnnouncesClientsAsOffline: who was online at the backup goes offline with the restore, and that comes before the
+// status of its next connection.
+func TestRestoreAnnouncesClientsAsOffline(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		const devices = 300
+		flags, file := []string{"--client-status", "--client-status-details", "--shards=2"}, filepath.Join(t.TempDir(), "backup")
+		old := startNode(t, flags...)
+		connect := func(p *node, id string, more ...mqtttest.Option) *mqtttest.Client {
+			c := p.Dial(packet.V5)
+			c.AutoAck = true
+			c.Connect(append(more, mqtttest.ID(id))...)
+			return c
+		}
+		table := connect(old, "table", keepsSession)
+		table.Subscribe("$SYS/clients/+/status", 1)
+		table.Close()
+		for i := range devices {
+			connect(old, fmt.Sprint("d", i), mqtttest.Expiry(uint32(i%2*3600)))
+		}
+		leaving := connect(old, "leaving")
+		time.Sleep(time.Second)
+		connect(old, "early").Disconnect()
+		time.Sleep(time.Millisecond)
+		leaving.Disconnect() // its status waits for the next announcement
+		expectOutput(t, old, "", "backup", file)
+		old.Machine.Kill()
+
+		p := startNode(t, flags...)
+		expectOutput(t, p, "\nrestored\n", "restore", file)
+		connect(p, "d99")
+		table, statuses := connect(p, "table", keepsSession), map[string][]string{}
+		for {
+			got, err := table.Receive(5 * time.Second)
+			if err != nil {
+				break
+			}
+			m := got.(*packet.Publish)
+			properties, err := packet.ParseForward(m.Forward)
+			must(err)
+			for _, u := range properties.UserProperties {
+				if u.Key == "client" {
+					statuses[u.Value] = append(statuses[u.Value], string(m.Payload))
+				}
+			}
+		}
+		want := map[string][]string{"leaving": {"online", "offline"}}
+		for i := range devices {
+			want[fmt.Sprint("d", i)] = want["leaving"]
+		}
+		want["d99"] = []string{"online", "offline", "online"}
+		for id := range want {
+			if !slices.Equal(statuses[id], want[id]) {
+				t.Fatalf("%s: %q, want %q", id, statuses[id], want[id])
+			}
+		}
 	})
 }

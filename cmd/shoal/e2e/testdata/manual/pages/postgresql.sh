@@ -22,3 +22,4 @@ fenced 'name: online' >online.yaml
 shoal connector add online --file online.yaml
 publish devices/sensor-2/temp 21.5 -i sensor-2
 await says 'sensor-2\|offline\|client disconnected' sql 'SELECT client, status, reason FROM devices'
+sql "$(fenced 'UPDATE devices')"
