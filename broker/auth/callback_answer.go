@@ -127,7 +127,7 @@ func (b *Callback) identity(a *answer, c *access.Credentials) (who *access.Ident
 	if a.Username != nil {
 		who.Username = *a.Username
 	}
-	if err := validateNames(who); err != nil || len(a.Groups) > maxGroups {
+	if err := validateNames(who); err != nil {
 		return nil, errors.Join(errors.New("http: the response has an invalid user name, client identifier or group list"), err)
 	}
 	if len(a.Attributes) > 0 {

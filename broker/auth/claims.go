@@ -53,7 +53,7 @@ func asStrings(v any) ([]string, bool) {
 		return []string{s}, true
 	}
 	list, ok := v.([]any)
-	if !ok || len(list) > maxGroups {
+	if !ok {
 		return nil, false
 	}
 	words := make([]string, len(list))
@@ -76,8 +76,7 @@ func isScope(name string) bool {
 func claimValues(claims map[string]any, name string) ([]string, bool) {
 	v := claim(claims, name)
 	if s, ok := v.(string); ok && isScope(name) {
-		scopes := splitScopes(s)
-		return scopes, len(scopes) <= maxGroups
+		return splitScopes(s), true
 	}
 	return asStrings(v)
 }
@@ -113,8 +112,11 @@ func textClaims(claims map[string]any) (map[string]string, error) {
 	return found, nil
 }
 
-// validateNames refuses names that are not allowed in MQTT ([MQTT-1.5.4-2]), or much too long.
+// validateNames refuses names that are not allowed in MQTT ([MQTT-1.5.4-2]), much too long, or too many.
 func validateNames(who *access.Identity) error {
+	if len(who.Groups) > maxGroups {
+		return fmt.Errorf("%w: the user is in %d groups: want at most %d", access.ErrNotAuthorized, len(who.Groups), maxGroups)
+	}
 	for _, name := range append([]string{who.Username, who.ClientID}, who.Groups...) {
 		switch {
 		case len(name) > access.MaxNameBytes:

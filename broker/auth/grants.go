@@ -78,7 +78,7 @@ func (l *grantList) addLists(object map[string]any) error {
 	for _, name := range []string{"pub", "sub", "all"} {
 		filters, ok := asStrings(object[name])
 		if !ok {
-			return fmt.Errorf("%s: want a list of topic filters, %d at most", name, maxGroups)
+			return fmt.Errorf("%s: want a list of topic filters", name)
 		}
 		for _, f := range filters {
 			if err := l.add(actions[name], f); err != nil {

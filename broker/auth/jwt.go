@@ -48,6 +48,9 @@ type JWTConfig struct {
 	Now func() time.Time
 }
 
+// ErrTokenExpired refuses a token that was valid once.
+var ErrTokenExpired = fmt.Errorf("%w: the token has expired", access.ErrNotAuthorized)
+
 // JWT is an Authenticator for signed tokens. If the client has sent no token, it returns
 // ErrNotMine. A client with an invalid token is refused, even if it has another proof.
 type JWT struct {
@@ -115,7 +118,8 @@ func (j *JWT) Authenticate(ctx context.Context, c *access.Credentials) (*access.
 		return nil, ErrNotMine
 	}
 	if len(text) > maxTokenBytes {
-		return nil, fmt.Errorf("%w: the token is longer than %d bytes", access.ErrBadCredentials, maxTokenBytes)
+		return nil, fmt.Errorf("%w: the token has %d KiB: want at most %d KiB; let its issuer send only the groups that are needed",
+			access.ErrNotAuthorized, (len(text)+1023)>>10, maxTokenBytes>>10)
 	}
 	token, err := jwt.ParseSigned(text, j.algorithms)
 	if err != nil {
@@ -176,7 +180,9 @@ func (j *JWT) identityFromClaims(c *access.Credentials, claims map[string]any, r
 		return nil, fmt.Errorf("%w: the token has no expiry time (claim exp)", access.ErrNotAuthorized)
 	}
 	registered.IssuedAt = nil // RFC 7519 §4.1.6: iat is no reason to refuse; nbf is
-	if err := registered.ValidateWithLeeway(expected, j.config.Leeway); err != nil {
+	if err := registered.ValidateWithLeeway(expected, j.config.Leeway); errors.Is(err, jwt.ErrExpired) {
+		return nil, ErrTokenExpired
+	} else if err != nil {
 		return nil, fmt.Errorf("%w: %s", access.ErrNotAuthorized, strings.TrimPrefix(err.Error(), "go-jose/go-jose/jwt: "))
 	}
 	texts, err := textClaims(claims)
@@ -211,6 +217,11 @@ func (j *JWT) copyNames(c *access.Credentials, who *access.Identity, claims map[
 		}
 	}
 	if j.config.GroupsClaim != "" {
+		// OpenID Connect Core §5.6.2. Entra ID does this above 200 groups, and no rule for a group would apply.
+		if claim(claims, j.config.GroupsClaim) == nil && claim(claims, "_claim_names."+j.config.GroupsClaim) != nil {
+			return fmt.Errorf("%w: the issuer has left the claim %s out of the token, as it does for too many groups; let it send only those that are needed",
+				access.ErrNotAuthorized, j.config.GroupsClaim)
+		}
 		if who.Groups, ok = claimValues(claims, j.config.GroupsClaim); !ok {
 			return fmt.Errorf("%w: claim %s of the token is not a list of names", access.ErrNotAuthorized, j.config.GroupsClaim)
 		}

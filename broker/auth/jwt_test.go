@@ -190,7 +190,7 @@ func TestJWTForged(t *testing.T) {
 		if who != nil || err == nil {
 			t.Errorf("%s: let in as %+v", name, who)
 		}
-		if name != "two signatures" && !errors.Is(err, access.ErrBadCredentials) {
+		if name != "two signatures" && name != "too long" && !errors.Is(err, access.ErrBadCredentials) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -4,12 +4,12 @@ import "time"
 
 // Limits of tokens and callbacks.
 const (
-	// maxTokenBytes is enough for tokens with large claims, which have some KB.
-	maxTokenBytes = 16 << 10
+	// maxTokenBytes is enough for the distinguished names of the 1,015 groups that Active Directory allows a person.
+	maxTokenBytes = 256 << 10
 	// maxLeeway is the largest leeway: clocks that differ more should be corrected.
 	maxLeeway = 5 * time.Minute
 	// maxGroups and maxClaims limit the memory for each client.
-	maxGroups = 256
+	maxGroups = 4096
 	maxClaims = 512
 	// maxGrants limits the rules that come with a proof, because each publish may have to
 	// check all of them.
@@ -34,8 +34,8 @@ const (
 	maxCallbacks = 64
 	// maxFurtherCallbacks is how many of them may be about topics for clients that have a request in progress already.
 	maxFurtherCallbacks = maxCallbacks / 2
-	// maxAnswerBytes is far more than any list of permissions needs.
-	maxAnswerBytes = 64 << 10
+	// maxAnswerBytes has room for all that a token can say.
+	maxAnswerBytes = maxTokenBytes
 	// maxCachedAnswers and maxCachedBytes limit the cache: an answer takes about 300 bytes, and more if
 	// the client has many rights.
 	maxCachedAnswers = 100_000

@@ -128,6 +128,9 @@ func New(c Config) *Server {
 		},
 		ConnState: g.conns.onStateChange,
 	}
+	if c.JWT != nil {
+		s.http.MaxHeaderBytes += maxProxyHeaderBytes
+	}
 	s.http.RegisterOnShutdown(end)
 	return s
 }

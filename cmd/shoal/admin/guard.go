@@ -42,6 +42,7 @@ func (g *guard) requireRole(needs Role, next func(w http.ResponseWriter, r *http
 			next(w, r, Token{})
 			return
 		}
+		g.jwt.offerLogout(w, r)
 		by, why, status := g.identify(r)
 		if status == http.StatusUnauthorized {
 			w.Header().Set("WWW-Authenticate", "Bearer")

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/shoalmq/shoal/broker/access"
+	"github.com/shoalmq/shoal/broker/auth"
 )
 
 // JWTLogin lets people use the API with the tokens of a company login, which a proxy adds to their requests.
@@ -18,6 +19,21 @@ type JWTLogin struct {
 	Verify func(ctx context.Context, token string) (*access.Identity, error)
 	// Roles has the names of roles by group. A member of several groups gets the highest.
 	Roles map[string]string
+	// LogoutPath is where the proxy ends its session.
+	LogoutPath string
+}
+
+// maxProxyHeaderBytes is room for the largest token, and for the cookies and the list of groups that a proxy sends with it.
+const maxProxyHeaderBytes = 512 << 10
+
+// logoutHeader tells the console how to end a company login.
+const logoutHeader = "Shoal-Logout-Path"
+
+// offerLogout sets logoutHeader if a request has a JWT, also one that is refused. j may be nil.
+func (j *JWTLogin) offerLogout(w http.ResponseWriter, r *http.Request) {
+	if j != nil && j.tokenIn(r) != "" {
+		w.Header().Set(logoutHeader, j.LogoutPath)
+	}
 }
 
 // jwtMark stands for the secret of a person's Token. No line of a token file can be equal to it.
@@ -76,6 +92,8 @@ func (g *guard) identifyBehindProxy(r *http.Request) (by Token, why string, stat
 	case errors.Is(err, access.ErrBadCredentials):
 		g.log.Debug("a token of the company login cannot be verified", "error", err)
 		return by, "the company login is not valid: its token cannot be verified with the keys and algorithms of http-jwt", http.StatusUnauthorized
+	case errors.Is(err, auth.ErrTokenExpired):
+		return by, "the company login has expired", http.StatusUnauthorized
 	case errors.Is(err, access.ErrNotAuthorized):
 		return by, "the company login is not valid: " + strings.TrimPrefix(err.Error(), access.ErrNotAuthorized.Error()+": "), http.StatusUnauthorized
 	case err != nil:

@@ -24,7 +24,11 @@ type HTTPJWT struct {
 	UsernameClaim string            `yaml:"username-claim,omitempty" doc:"claim with the person's name for the console and the audit log, such as email; sub if missing"`
 	GroupsClaim   string            `yaml:"groups-claim,omitempty" doc:"claim with the person's groups; groups if missing"`
 	Roles         map[string]string `yaml:"roles" doc:"the role of each group: view, read, operate or admin. The highest applies"`
+	LogoutPath    string            `yaml:"logout-path,omitempty" doc:"path at which the proxy ends a login, which may have a query; /oauth2/sign_out if missing"`
 }
+
+// Logout returns LogoutPath, or that of oauth2-proxy.
+func (j *HTTPJWT) Logout() string { return cmp.Or(j.LogoutPath, "/oauth2/sign_out") }
 
 // Verification returns the settings with which the authenticator jwt verifies these tokens.
 func (j *HTTPJWT) Verification() *JWT {
@@ -40,7 +44,11 @@ func (j *HTTPJWT) HasPlainURL() bool {
 	return err == nil && u.Scheme == "http" && !Loopback(net.JoinHostPort(u.Hostname(), "80"))
 }
 
-var headerName = regexp.MustCompile(`^[A-Za-z0-9_-]*$`)
+var (
+	headerName = regexp.MustCompile(`^[A-Za-z0-9_-]*$`)
+	// localPath matches no URL of another host, which the console may not fetch.
+	localPath = regexp.MustCompile(`^/[A-Za-z0-9._~-][!-~]*$`)
+)
 
 // check checks all but the keys. j may be nil.
 func (j *HTTPJWT) check(at position) error {
@@ -59,6 +67,9 @@ func (j *HTTPJWT) check(at position) error {
 	}
 	if !headerName.MatchString(j.Header) {
 		errs = append(errs, at.key("header").errorf("%q: want the name of a header, such as X-Forwarded-Access-Token", j.Header))
+	}
+	if !localPath.MatchString(j.Logout()) {
+		errs = append(errs, at.key("logout-path").errorf("%q: want a path at the console's host, such as /oauth2/sign_out", j.LogoutPath))
 	}
 	if len(j.Roles) == 0 {
 		errs = append(errs, at.key("roles").errorf("want a role for at least one group, such as {platform-team: admin}"))

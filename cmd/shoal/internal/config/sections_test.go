@@ -177,6 +177,7 @@ var sectionCases = map[string][]sectionCase{
 		{key: "audience", value: "a", bad: "[]", want: "want a plain value", with: companyLogin},
 		{key: "username-claim", value: "a", bad: "[]", want: "want a plain value", with: companyLogin},
 		{key: "groups-claim", value: "a", bad: "[]", want: "want a plain value", with: companyLogin},
+		{key: "logout-path", value: "/out", bad: "//other/out", want: `"//other/out": want a path at the console's host, such as /oauth2/sign_out`, with: companyLogin},
 		{key: "roles", value: "{staff: view}", bad: "admin", want: `want lines of the form "key: value"`, with: companyLogin},
 	},
 	"histories: plant": {

@@ -96,15 +96,44 @@ func TestCompanyLogin(t *testing.T) {
 		}
 		expectAnswer(t, p, "POST publish", 403, "has the role read", header, bearer("groups", []string{"analysts", "staff"}))
 		expectAnswer(t, p, "GET login", 403, "no role", header, bearer("groups", []string{"sales", "admin"}))
-		for _, change := range [][]any{{"aud", "mqtt"}, {"iss", "other"}, {"exp", time.Now().Unix() - 60}, {"exp", nil}, {"email", ""}} {
+		for _, change := range [][]any{{"aud", "mqtt"}, {"iss", "other"}, {"exp", nil}, {"email", ""}} {
 			expectAnswer(t, p, "GET login", 401, "not valid", header, bearer(change...))
 		}
+		expectAnswer(t, p, "GET login", 401, "the company login has expired", header, bearer("exp", time.Now().Unix()-60))
 		expectAnswer(t, p, "GET login", 401, "cannot be verified", header, "Bearer "+newIssuer("forger").token())
 
 		expectAnswer(t, p, "POST publish", 403, "cross-origin", header, bearer(), "Sec-Fetch-Site", "same-site")
 		expectAnswer(t, p, "POST publish", 403, "cross-origin", header, bearer(), "Origin", "http://evil.example.com")
 		expectAnswer(t, p, "GET trace?client=c", 403, "cross-origin", header, bearer(), "Sec-Fetch-Site", "cross-site")
 		expectAnswer(t, p, "POST publish", 200, "", header, "Bearer "+fileToken, "Origin", "http://proxy.example.com")
+	})
+}
+
+// TestCompanyLoginWithManyGroups: a colleague may be in as many groups as a directory allows. A refusal names the limit.
+func TestCompanyLoginWithManyGroups(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		company := newIssuer("company")
+		c := newCluster(t, 1, companyLogin(t, ""))
+		serveOn(t, c, company)
+		p := c.Start().Process(0)
+		const short, long = "g%d", "CN=Group number %d,OU=Security Groups,OU=Plant,DC=corp,DC=example,DC=com"
+		for _, tc := range []struct {
+			name           string
+			groups, status int
+			want           string
+		}{
+			{short, 4096, 200, "view"}, {long, 1015, 200, "view"},
+			{short, 4097, 401, "4097 groups: want at most 4096"}, {long, 3000, 401, "KiB: want at most 256 KiB"},
+		} {
+			groups := []string{"staff"}
+			for i := range tc.groups - 1 {
+				groups = append(groups, fmt.Sprintf(tc.name, i))
+			}
+			// oauth2-proxy sends the groups twice.
+			expectAnswer(t, p, "GET login", tc.status, tc.want, "Authorization", "Bearer "+company.token("groups", groups), "X-Forwarded-Groups", strings.Join(groups, ","))
+		}
+		elsewhere := company.token("groups", nil, "_claim_names", map[string]string{"groups": "src1"})
+		expectAnswer(t, p, "GET login", 401, "has left the claim groups out", "Authorization", "Bearer "+elsewhere)
 	})
 }
 

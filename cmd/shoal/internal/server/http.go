@@ -36,7 +36,7 @@ func (s *httpListener) apiConfig(c *config.Config, log *slog.Logger) admin.Confi
 		a.Tokens = func() []admin.Token { return *s.tokens.Load() }
 	}
 	if j := c.HTTPJWT; j != nil {
-		a.JWT = &admin.JWTLogin{Header: j.Header, Roles: j.Roles, Verify: func(ctx context.Context, token string) (*access.Identity, error) {
+		a.JWT = &admin.JWTLogin{Header: j.Header, Roles: j.Roles, LogoutPath: j.Logout(), Verify: func(ctx context.Context, token string) (*access.Identity, error) {
 			return s.jwt.Authenticate(ctx, &access.Credentials{HasPassword: true, Password: []byte(token)})
 		}}
 	}

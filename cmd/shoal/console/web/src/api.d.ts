@@ -14,6 +14,7 @@ export class Problem extends Error {
 }
 
 export function hasToken(): boolean;
+export function logoutPath(): string;
 export function setToken(value: string): void;
 export function setLogin(value: string): void;
 export function forgetToken(): void;

@@ -18,6 +18,10 @@ export function setLogin(value) {
 // forgetToken forgets the token that is in use.
 export const forgetToken = () => (sessionStorage.getItem(key) === null ? localStorage : sessionStorage).removeItem(key);
 
+// logoutPath returns where the proxy ends the company login, or "" if the node has seen none.
+let proxyLogout = "";
+export const logoutPath = () => proxyLogout;
+
 // Problem is an answer of the API that says what is wrong. Its status is 0 if the node did not
 // answer.
 export class Problem extends Error {
@@ -53,6 +57,7 @@ async function send(method, path, params, { body, signal } = {}) {
     if (signal?.aborted) throw err;
     throw new Problem(0, "the node does not answer");
   }
+  proxyLogout = answer.headers.get("Shoal-Logout-Path") ?? proxyLogout;
   if (answer.ok) return JSON.parse(text);
   throw new Problem(answer.status, detail(text) ?? `${answer.status} ${answer.statusText}`);
 }

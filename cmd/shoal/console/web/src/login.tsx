@@ -1,7 +1,7 @@
 // Logging in and out.
 import type { ComponentChildren, VNode } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
-import { authorization, forgetToken, get, hasToken, post, Problem, setLogin, setToken } from "./api.js";
+import { authorization, forgetToken, get, hasToken, logoutPath, post, Problem, setLogin, setToken } from "./api.js";
 import { shown } from "./decode.ts";
 import { Check, Input, messageOf, Values } from "./form.tsx";
 import type { Caller } from "./model.ts";
@@ -9,8 +9,32 @@ import { Notice } from "./parts.jsx";
 
 export const Outside = ({ children }: { children: ComponentChildren }): VNode => <main class="outside"><img src="icon.svg" alt="" width="40" height="40" />{children}</main>;
 
+// renewedKey marks a tab that has gone for a new company login, and has not been admitted since.
+const renewedKey = "shoal-renewed";
+
+// renewCompanyLogin leads to a new login. The proxy may pass on an expired token as long as its cookie lasts, so its session
+// ends first. Only a new page can follow it to the company's login, which usually leads straight back to this view.
+async function renewCompanyLogin(): Promise<void> {
+  sessionStorage.setItem(renewedKey, "yes");
+  if (logoutPath()) await fetch(logoutPath(), { redirect: "manual", cache: "no-store" }).catch(() => undefined);
+  location.reload();
+}
+
+// useCompanyLogin renews a company login that has ended, but only once: a wrong clock must not cause a loop. It returns
+// whether the page is about to leave.
+export function useCompanyLogin(caller: Caller | undefined, error: Problem | undefined): boolean {
+  const hasEnded = error?.status === 401 && !hasToken() && (Boolean(caller?.is_jwt) || error.message === "the company login has expired");
+  const leaves = useRef(false);
+  leaves.current ||= hasEnded && sessionStorage.getItem(renewedKey) === null;
+  useLayoutEffect(() => void (leaves.current && renewCompanyLogin()), [leaves.current]);
+  return leaves.current;
+}
+
 // getCaller asks who the user is. A node of an older release does not say, and refuses what the role may not do.
-export const getCaller = (signal: AbortSignal): Promise<Caller> => get("login", {}, signal).catch((error: unknown) => {
+export const getCaller = (signal: AbortSignal): Promise<Caller> => get("login", {}, signal).then((caller: Caller) => {
+  sessionStorage.removeItem(renewedKey);
+  return caller;
+}, (error: unknown) => {
   if (error instanceof Problem && error.status === 404) return { name: "", role: "admin" };
   throw error;
 });
@@ -56,6 +80,7 @@ export function Login({ refusal, again }: { refusal: Problem; again: () => void 
   return (
     <Outside>
       <h1>Log in</h1>
+      {isByCompany && logoutPath() && <button onClick={() => void renewCompanyLogin()}>New company login</button>}
       <form id="login" onSubmit={onSubmit}>
         <Input label="User" name="user" autocomplete="username" autofocus />
         <Input label="Password" name="password" type="password" autocomplete="current-password" />
@@ -77,7 +102,7 @@ export function Login({ refusal, again }: { refusal: Problem; again: () => void 
   );
 }
 
-// LogOut ends a user's login at the nodes too. The browser forgets it in any case.
+// LogOut ends a user's login at the nodes too. The browser forgets it in any case. A company login ends at its proxy.
 export function LogOut({ again }: { again: () => void }): VNode | null {
   const logOut = async (): Promise<void> => {
     const ended = isLogin() && post("logout", {}).catch(() => undefined);
@@ -85,5 +110,6 @@ export function LogOut({ again }: { again: () => void }): VNode | null {
     await ended;
     again();
   };
-  return hasToken() ? <button onClick={() => void logOut()}>Log out</button> : null;
+  if (hasToken()) return <button onClick={() => void logOut()}>Log out</button>;
+  return logoutPath() ? <button onClick={() => location.assign(logoutPath())}>Log out</button> : null;
 }

@@ -13,7 +13,7 @@ import { visible } from "./format.js";
 import { HealthBadge, useHealth } from "./health.tsx";
 import { Histories, HistoryPage } from "./histories.tsx";
 import { href, usePoll, useRoute } from "./hooks.js";
-import { getCaller, Login, LogOut, Outside } from "./login.tsx";
+import { getCaller, Login, LogOut, Outside, useCompanyLogin } from "./login.tsx";
 import { Menu } from "./menu.tsx";
 import { Message } from "./message.jsx";
 import { Overview } from "./overview.tsx";
@@ -85,9 +85,7 @@ function Session({ again }) {
   const { data, error } = usePoll(async (signal) => [await getCaller(signal), ...await Promise.all([get("status", {}, signal), getView(signal)])], 10_000, []);
   const refusal = useRef(); // it holds while the node does not answer
   if (!error || error.status === 401 || error.status === 403) refusal.current = error;
-  // Only a new page can follow the proxy to the company's login, which usually leads straight back.
-  const hasEnded = Boolean(data?.[0].is_jwt) && error?.status === 401;
-  useLayoutEffect(() => void (hasEnded && location.reload()), [hasEnded]);
+  if (useCompanyLogin(data?.[0], error)) return <Outside><h1>Shoal</h1><p role="status">Your company login has ended. Going to a new one…</p></Outside>;
   if (refusal.current) return <Login refusal={refusal.current} again={again} />;
   if (!data) {
     return (
