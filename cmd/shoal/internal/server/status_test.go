@@ -78,9 +78,9 @@ func TestClientStatus(t *testing.T) {
 // status of its next connection.
 func TestRestoreAnnouncesClientsAsOffline(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
-		const devices = 300
-		flags, file := []string{"--client-status", "--client-status-details", "--shards=2"}, filepath.Join(t.TempDir(), "backup")
-		old := startNode(t, flags...)
+		const devices, back = 2000, 10
+		flags, file := []string{"--client-status", "--client-status-details"}, filepath.Join(t.TempDir(), "backup")
+		old := startNode(t, append(flags, "--shards=2")...)
 		connect := func(p *node, id string, more ...mqtttest.Option) *mqtttest.Client {
 			c := p.Dial(packet.V5)
 			c.AutoAck = true
@@ -101,9 +101,12 @@ func TestRestoreAnnouncesClientsAsOffline(t *testing.T) {
 		expectOutput(t, old, "", "backup", file)
 		old.Machine.Kill()
 
-		p := startNode(t, flags...)
+		p := startNode(t, append(flags, "--shards=1")...)
+		p.Machine.Disk.Slow(200 * time.Millisecond) // so that the statuses take longer than a login
 		expectOutput(t, p, "\nrestored\n", "restore", file)
-		connect(p, "d99")
+		for i := range back {
+			connect(p, fmt.Sprint("d", 999-i)) // the last in the backup
+		}
 		table, statuses := connect(p, "table", keepsSession), map[string][]string{}
 		for {
 			got, err := table.Receive(5 * time.Second)
@@ -123,7 +126,9 @@ func TestRestoreAnnouncesClientsAsOffline(t *testing.T) {
 		for i := range devices {
 			want[fmt.Sprint("d", i)] = want["leaving"]
 		}
-		want["d99"] = []string{"online", "offline", "online"}
+		for i := range back {
+			want[fmt.Sprint("d", 999-i)] = []string{"online", "offline", "online"}
+		}
 		for id := range want {
 			if !slices.Equal(statuses[id], want[id]) {
 				t.Fatalf("%s: %q, want %q", id, statuses[id], want[id])
