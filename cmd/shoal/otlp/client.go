@@ -20,7 +20,7 @@ func newClient(ctx context.Context, s *settings) (sdktrace.SpanExporter, error) 
 		}
 		return otlptracehttp.New(ctx, otlptracehttp.WithEndpointURL(s.endpoint.String()), otlptracehttp.WithTLSClientConfig(s.tls),
 			otlptracehttp.WithHeaders(s.headers), otlptracehttp.WithCompression(compression), otlptracehttp.WithTimeout(s.timeout),
-			otlptracehttp.WithRetry(otlptracehttp.RetryConfig{}))
+			otlptracehttp.WithRetry(otlptracehttp.RetryConfig{}), otlptracehttp.WithEncoding(otlptracehttp.EncodingProtobuf))
 	}
 	security := insecure.NewCredentials()
 	if s.tls != nil {

@@ -219,7 +219,7 @@ func TestVariablesReachCollector(t *testing.T) {
 func TestBadVariables(t *testing.T) {
 	c := newReceiver(t, false)
 	for _, variable := range []string{
-		"@TIMEOUT=10s", "@TRACES_TIMEOUT=-1", "@COMPRESSION=zstd", "@HEADERS=hush", "@HEADERS=a=hush%", "@HEADERS=a=hush%0A", "RESOURCE_ATTRIBUTES=x",
+		"@PROTOCOL=http/json", "@TIMEOUT=10s", "@TRACES_TIMEOUT=-1", "@COMPRESSION=zstd", "@HEADERS=hush", "@HEADERS=a=hush%", "@HEADERS=a=hush%0A", "RESOURCE_ATTRIBUTES=x",
 		"BSP_MAX_QUEUE_SIZE=-1", "BSP_MAX_QUEUE_SIZE=99999999999", "BSP_MAX_EXPORT_BATCH_SIZE=-1", "BSP_SCHEDULE_DELAY=0", "BSP_EXPORT_TIMEOUT=x", "TRACES_SAMPLER=xray",
 	} {
 		name, _, _ := strings.Cut(strings.Replace(variable, "@", "EXPORTER_OTLP_", 1), "=")
