@@ -107,6 +107,10 @@ func connect(ctx context.Context, c *Config) (*pgconn.PgConn, error) {
 	l := newLink(config)
 	conn, err := pgconn.ConnectConfig(ctx, config)
 	if err == nil {
+		if err := checkVersion(conn.ParameterStatus("server_version")); err != nil {
+			disconnect(conn)
+			return nil, err
+		}
 		conn.CustomData()[linkKey] = l
 		return conn, nil
 	}
@@ -119,6 +123,22 @@ func connect(ctx context.Context, c *Config) (*pgconn.PgConn, error) {
 	}
 	_, addr := pgconn.NetworkAddress(config.Host, config.Port)
 	return nil, fmt.Errorf("connect to PostgreSQL at %s: %w", addr, l.secrets.MaskError(err))
+}
+
+const (
+	// oldestVersion is the first PostgreSQL with pg_attribute.attgenerated, which the query for a table's columns needs.
+	oldestVersion = 12
+	// wantedVersion is the first whose errors name the parameter with a bad value (faults.go).
+	wantedVersion = 14
+)
+
+// checkVersion takes a server_version such as "11.5 (Debian)". It accepts one that it cannot read.
+func checkVersion(version string) error {
+	var major int
+	if _, err := fmt.Sscanf(version, "%d", &major); err == nil && major < oldestVersion {
+		return fmt.Errorf("the server is PostgreSQL %d; want %d or later", major, wantedVersion)
+	}
+	return nil
 }
 
 // disconnect says goodbye if that is possible without waiting.

@@ -334,6 +334,20 @@ func TestLogin(t *testing.T) {
 	tt.WantError(t, newTarget(t, strings.Replace(url, "disable", "prefer", 1), Config{TLS: files}).Check(t.Context()), "TLS")
 }
 
+// TestPasswordsBeyondASCII: a password works as it does for psql, which prepares it with SASLprep.
+func TestPasswordsBeyondASCII(t *testing.T) {
+	url := newDatabase(t)
+	for _, password := range []string{"5µm-thick", "m²-ﬁne", "pässwort", "no\u00a0break", "sun-🌞-µ"} {
+		pgtest.Query(t, shared.server.URL("postgres", "postgres"), "DROP USER IF EXISTS micro; CREATE USER micro PASSWORD '"+password+"'")
+		conn, err := connect(t.Context(), &Config{URL: strings.Replace(url, "shoal:"+tt.Password, "micro", 1), PasswordFile: tt.File(t, password)})
+		if err != nil {
+			t.Errorf("%s: %v", password, err)
+			continue
+		}
+		disconnect(conn)
+	}
+}
+
 func TestTLS(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -368,6 +382,14 @@ func TestTLS(t *testing.T) {
 	tt.WantError(t, to.Check(t.Context()), "contents are missing")
 	other, _ := tt.Certificates(t)
 	tt.WantError(t, newTarget(t, url, Config{TLS: other}).Check(t.Context()), "unknown authority")
+}
+
+func TestOldServerIsNamed(t *testing.T) {
+	tt.WantError(t, checkVersion("9.6.24"), "PostgreSQL 9; want 14 or later")
+	tt.WantError(t, checkVersion("11.5 (Debian 11.5-1)"), "PostgreSQL 11; want 14 or later")
+	for _, version := range []string{"12.3", "19beta1", ""} {
+		tt.Must(t, checkVersion(version))
+	}
 }
 
 func TestValidate(t *testing.T) {
