@@ -193,8 +193,10 @@ func (p *page) shows(selector, want string) {
 	p.t.Helper()
 	eventually(p.t, fmt.Sprintf("%q in %s", want, selector), func() error {
 		var r struct{ Result struct{ Value string } }
-		p.do("Runtime.evaluate", map[string]any{
-			"expression": fmt.Sprintf("document.querySelector(%q)?.innerText ?? ''", selector)}, &r)
+		read := map[string]any{"expression": fmt.Sprintf("document.querySelector(%q)?.innerText ?? ''", selector)}
+		if err := p.try("Runtime.evaluate", read, &r); err != nil { // the browser refuses while it goes to another page
+			return err
+		}
 		if !strings.Contains(r.Result.Value, want) {
 			return fmt.Errorf("it shows %q", r.Result.Value)
 		}
