@@ -1,9 +1,6 @@
 package flowcontrol
 
-import (
-	"cmp"
-	"time"
-)
+import "time"
 
 // This file measures how far away a client is, and how much it takes in one round trip. DESIGN.md has the rule.
 
@@ -19,7 +16,7 @@ type round struct {
 	start time.Duration
 	// roundTripUs is the shortest time in which the client has answered, 0 if none is known.
 	roundTripUs uint32
-	// owed is 0 until the first acknowledgement. older is how many messages were in flight at the start.
+	// owed is that of the round before until the first acknowledgement. older is how many messages were in flight at the start.
 	owed, acks, older uint16
 	// number counts the rounds.
 	number uint8
@@ -74,6 +71,11 @@ func (w *Window) IsOverdue(now time.Duration) bool {
 	return w.round.state != idle && now-w.round.start > patience
 }
 
+// answersSingly reports whether the client's last answers were less than a whole round at once.
+func (w *Window) answersSingly() bool {
+	return w.round.acks > 0 || w.acks < int32(w.round.owed) || w.pace.incomplete > 0 && w.pace.incomplete < w.Size()
+}
+
 // way returns the shortest time from a PUBLISH until its place in the window is free again.
 func (w *Window) way() time.Duration {
 	if w.round.hasPubrec {
@@ -93,7 +95,10 @@ func (w *Window) patience() time.Duration { return max(minPeriod, 2*w.way()*9/8)
 func (w *Window) countRound(count, inFlight int, now time.Duration) int32 {
 	w.Owes(now)
 	r := &w.round
-	r.owed, r.acks = cmp.Or(r.owed, uint16(inFlight)), uint16(min(int(r.acks)+count, maxWindow))
+	if r.acks == 0 {
+		r.owed = uint16(inFlight)
+	}
+	r.acks = uint16(min(int(r.acks)+count, maxWindow))
 	r.measure(int(r.acks), now)
 	period, passed := w.period(), now-r.start
 	wanted := int32(time.Duration(r.acks) * period / max(passed, period/2))
@@ -129,7 +134,7 @@ func (r *round) begin(state roundState, older int, now time.Duration) {
 	if r.acks > 0 {
 		r.number++
 	}
-	r.state, r.start, r.owed, r.acks, r.older, r.hasPubrec = state, now, 0, 0, uint16(older), false
+	r.state, r.start, r.acks, r.older, r.hasPubrec = state, now, 0, uint16(older), false
 }
 
 // measure takes a sample of the round trip if one of so many answers must be for a message that was sent in this round.

@@ -90,3 +90,22 @@ func TestFarClientWithFewMessagesIsNotSlow(t *testing.T) {
 		t.Error("a client that answers within 315 ms counts as slow")
 	}
 }
+
+// TestSlowWorkerIsNotProbed: it answers one job at a time, so it waits for no batch, also when a round has just ended.
+func TestSlowWorkerIsNotProbed(t *testing.T) {
+	for _, job := range []time.Duration{600 * time.Millisecond, 1200 * time.Millisecond, 4 * time.Second} {
+		w, now := NewWindow(128, maxWindow), time.Hour
+		w.BeginSmall()
+		w.SentFirst(now)
+		now += job
+		for done := range 100 {
+			w.Acknowledged(1, int(w.Size()), now)
+			for end := now + job; now < end; now += 100 * time.Millisecond {
+				w.Probe(now, false)
+			}
+			if w.Size() > 25 {
+				t.Fatalf("jobs of %v: after %d the window is %d", job, done, w.Size())
+			}
+		}
+	}
+}

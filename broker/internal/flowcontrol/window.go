@@ -52,6 +52,8 @@ type Window struct {
 	// ahead is about how many answers the client has sent during the last aheadCommits.
 	ahead float32
 	pace  pace
+	// Borrowed is how many messages the queue had beyond its limits when its loan ended. Only the owner uses it.
+	Borrowed uint16
 	// acks counts the acknowledgements since periodStart, previousAcks those in a minPeriod before.
 	acks, previousAcks int32
 	periodStart        time.Duration
@@ -162,7 +164,7 @@ func (w *Window) Probe(now time.Duration, isShared bool) {
 	switch {
 	case w.replies.isReplying(w.size):
 		silence = replyingProbeInterval
-	case w.round.acks > 0, w.pace.incomplete > 0 && w.pace.incomplete < w.Size():
+	case w.answersSingly():
 		silence = busyProbeInterval
 	case isShared && w.probedSize > 0:
 		silence *= time.Duration(w.size / w.minSize)
