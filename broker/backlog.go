@@ -53,7 +53,7 @@ func (c *conn) sampleBacklog(b *backlogTracker, now time.Duration) (_ *flowcontr
 	c.io.Lock()
 	defer c.unlock()
 	s := c.turn().SampleBacklog(&b.lag)
-	if !b.blocks {
+	if c.isBlocking = s.Blocks; !b.blocks {
 		b.blocksSince = now
 	}
 	if b.blocks = s.Blocks; s.Blocks && min(s.Silence, now-b.blocksSince) >= maxSilentBlock {

@@ -153,7 +153,8 @@ func TestSilentCleanSessionStopsBlocking(t *testing.T) {
 	inFakeTime(t, func(t *testing.T, n *node) {
 		r := n.pausedReader("viewer", 2)
 		time.Sleep(time.Minute)
-		r.feed(n, 6) // they come before the node knows that the queue is full
+		r.feed(n, 3)
+		n.connect(packet.V5, "camera").Publish("viewer", strings.Repeat("x", 9<<10), 1) // the queue stays full when one message leaves
 		time.Sleep(time.Second)
 		pub := n.connect(packet.V5, "plc")
 		pub.Write(&packet.Publish{Topic: []byte("viewer"), QoS: 1, PacketID: 1})
@@ -165,5 +166,5 @@ func TestSilentCleanSessionStopsBlocking(t *testing.T) {
 		r.ExpectNothing()
 		expectTooFarBehind(t, r.Client)
 		mqtttest.Expect[*packet.Ack](pub)
-	}, blocking(5))
+	}, blocking(5), func(c *broker.Config) { c.Client.MaxQueuedBytes = 10 << 10 })
 }

@@ -85,9 +85,11 @@ type conn struct {
 
 	// Messages to the client. See turn.go.
 	backlogTracked bool // slowdowns tracks the client's backlog
+	isBlocking     bool // slowdowns knows that its full queue makes publishers wait
 	isLagging      bool // it is in Broker.lagging
 	isStalled      bool // it is in Broker.stalled
 	wasPrompted    bool // see WasPrompted
+	hasSubscribed  bool // the client was sent a SUBACK
 	sender         delivery.Sender
 }
 

@@ -60,6 +60,7 @@ func (c *conn) endSubscribe() {
 	if c.resumedMs != 0 {
 		c.setResumedAt(c.broker.metrics.clock())
 	}
+	c.hasSubscribed = true
 	c.endBarrier(&c.subscribing)
 	c.turn().Subscribed()
 }

@@ -39,9 +39,10 @@ type slowdowns struct {
 	newlyBehind []*conn
 	newlyPaused []pausedPublisher
 	// bySource has the last Slowdown of each source. This node has the name "".
-	bySource map[slowdownSource]receivedSlowdown
-	changed  bool            // bySource has changed since the matcher was made
-	waits    map[string]Wait // by subscriber
+	bySource    map[slowdownSource]receivedSlowdown
+	hasNewBlock bool            // see sampleSoon
+	changed     bool            // bySource has changed since the matcher was made
+	waits       map[string]Wait // by subscriber
 }
 
 type slowdownSource struct {
@@ -93,6 +94,15 @@ func (x *slowdowns) signal() {
 func (x *slowdowns) track(c *conn) {
 	x.mu.Lock()
 	x.newlyBehind = append(x.newlyBehind, c)
+	x.mu.Unlock()
+	x.signal()
+}
+
+// sampleSoon makes run sample the backlogs before its next tick, because a queue has begun to block. Publishers to a transient
+// session wait for no commit, so in one tick they could queue minutes of work.
+func (x *slowdowns) sampleSoon() {
+	x.mu.Lock()
+	x.hasNewBlock = true
 	x.mu.Unlock()
 	x.signal()
 }
@@ -177,13 +187,18 @@ func (x *slowdowns) run(cluster flowControlCluster, limitBacklogs func(map[*conn
 			tracked[c] = new(backlogTracker)
 		}
 		paused, x.newlyBehind, x.newlyPaused = append(paused, x.newlyPaused...), nil, nil
+		isUrgent := x.hasNewBlock
+		x.hasNewBlock = false
 		x.mu.Unlock()
 		now := x.metrics.clock()
-		if now-sampled >= backlogTick {
+		isDue := now-sampled >= backlogTick
+		if isDue {
 			sampled, turns = now, minResumedPerTick+len(paused)/resumedDivisor
 			if len(paused) > 0 {
 				x.prolongBlocks()
 			}
+		}
+		if isDue || isUrgent {
 			own := flowcontrol.SlowdownFor(findStarved(tracked, now), now)
 			if some := len(own.Subscribers) > 0; some && now-sentAt >= slowdownTTL/4 || !slices.EqualFunc(own.Subscribers, sent.GetSubscribers(), sameStarved) {
 				sent, sentAt = own, now

@@ -39,7 +39,7 @@ func (c *conn) turn() *delivery.Turn {
 	if a := c.accepted; a != nil {
 		a.describe(&env.Client)
 		env.Subscribing, env.ReadsHistory, env.Traced = c.subscribing > 0, len(c.historyReaders()) > 0, c.broker.config.Tracer != nil
-		env.ResumedAt = c.resumedAt(env.Now)
+		env.ResumedAt, env.HasSubscribed = c.resumedAt(env.Now), c.hasSubscribed
 		if l := c.queueLink(); l != nil {
 			env.ShardInspects, env.ShardCounts = true, l.CountsDiscards()
 			env.ShardCountsRefusals = c.shardCountsRefusals()
@@ -202,6 +202,10 @@ func (c *conn) schedule(r *delivery.Ready) {
 	}
 	if r.Backlog {
 		c.trackBacklog()
+	}
+	if r.Blocks && !c.isBlocking {
+		c.isBlocking = true
+		c.broker.slowdowns.sampleSoon()
 	}
 	if r.HoldChanged {
 		c.followHold()

@@ -1238,6 +1238,8 @@ type SessionRow struct {
 	ShareWindow uint32 `protobuf:"varint,46,opt,name=share_window,json=shareWindow,proto3" json:"share_window,omitempty"`
 	// loan, of format 18, is that of the owner's Open or latest Ack.
 	Loan uint32 `protobuf:"varint,47,opt,name=loan,proto3" json:"loan,omitempty"`
+	// loan_ended, of format 19: loan is instead what the queue had borrowed when an Ack ended it.
+	LoanEnded bool `protobuf:"varint,52,opt,name=loan_ended,json=loanEnded,proto3" json:"loan_ended,omitempty"`
 	// rules_stamp, of format 18, belongs to receive_rules.
 	RulesStamp *RulesStamp `protobuf:"bytes,49,opt,name=rules_stamp,json=rulesStamp,proto3" json:"rules_stamp,omitempty"`
 	// later_limits, of format 18, is present while limits are those of an operator, and replaces them.
@@ -1528,6 +1530,13 @@ func (x *SessionRow) GetLoan() uint32 {
 		return x.Loan
 	}
 	return 0
+}
+
+func (x *SessionRow) GetLoanEnded() bool {
+	if x != nil {
+		return x.LoanEnded
+	}
+	return false
 }
 
 func (x *SessionRow) GetRulesStamp() *RulesStamp {
@@ -2747,7 +2756,7 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\x04conn\x18\x03 \x01(\x04R\x04conn\x12\"\n" +
 	"\x04pick\x18\x04 \x01(\v2\x0e.shoal.v1.PickR\x04pick\x12%\n" +
 	"\x05login\x18\x05 \x01(\v2\x0f.shoal.v1.LoginR\x05login\x12\x10\n" +
-	"\x03seq\x18\x06 \x01(\x04R\x03seq\"\xcc\n" +
+	"\x03seq\x18\x06 \x01(\x04R\x03seq\"\xeb\n" +
 	"\n" +
 	"\n" +
 	"SessionRow\x12\x18\n" +
@@ -2791,7 +2800,9 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\rreceive_rules\x18, \x03(\v2\x15.shoal.v1.ReceiveRuleR\freceiveRules\x12\x16\n" +
 	"\x06values\x18- \x01(\x04R\x06values\x12!\n" +
 	"\fshare_window\x18. \x01(\rR\vshareWindow\x12\x12\n" +
-	"\x04loan\x18/ \x01(\rR\x04loan\x125\n" +
+	"\x04loan\x18/ \x01(\rR\x04loan\x12\x1d\n" +
+	"\n" +
+	"loan_ended\x184 \x01(\bR\tloanEnded\x125\n" +
 	"\vrules_stamp\x181 \x01(\v2\x14.shoal.v1.RulesStampR\n" +
 	"rulesStamp\x128\n" +
 	"\flater_limits\x182 \x01(\v2\x15.shoal.v1.QueueLimitsR\vlaterLimits\x12\x19\n" +

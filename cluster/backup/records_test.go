@@ -26,6 +26,7 @@ var notInLoadSession = map[protoreflect.Name]string{
 	"rules_stamp":   "the rules may be others after a restore",
 	"has_user":      "the next connection brings it, and older programs would refuse the backup",
 	"later_limits":  "the next connection brings them",
+	"loan_ended":    "no connection survives",
 	"loan":          "no connection survives",
 	"share_window":  "no connection survives",
 	"open_sent_hi":  "no connection survives",

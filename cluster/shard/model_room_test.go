@@ -12,6 +12,27 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
+// setLoan changes a loan. One that ends shrinks to the least with which the queue fits, if new messages would be dropped.
+func (m *model) setLoan(s *modelSession, loan uint32) {
+	policy := s.limits.GetPolicy()
+	dropsNew := policy == shoalpb.QueuePolicy_QUEUE_POLICY_DROP_NEW || policy == shoalpb.QueuePolicy_QUEUE_POLICY_REJECT
+	if loan > 0 || m.format < stream.FormatShortages || !dropsNew {
+		s.loan, s.loanEnded = loan, false
+		return
+	}
+	messages, bytes := m.limitsOf(s)
+	queued := 0
+	for _, e := range s.queue {
+		queued += body.ContentBytes(e.message)
+	}
+	for average := max(queued/max(len(s.queue), 1), 1); !s.loanEnded && s.loan > 0; s.loan-- {
+		if less := int(s.loan) - 1; len(s.queue) > messages+less || queued > bytes+less*average {
+			break
+		}
+	}
+	s.loanEnded = s.loan > 0
+}
+
 // enqueue gives an entry to a session if its queue's limits and policy let it,
 // and reports whether it was refused for the publisher to know.
 func (m *model) enqueue(s *modelSession, e *modelEntry) (rejected bool) {
@@ -29,6 +50,9 @@ func (m *model) enqueue(s *modelSession, e *modelEntry) (rejected bool) {
 		queued := 0
 		for _, e := range s.queue {
 			queued += body.ContentBytes(e.message)
+		}
+		if s.loanEnded && len(s.queue) < messages && queued+body.ContentBytes(e.message) <= bytes {
+			s.loan, s.loanEnded = 0, false
 		}
 		if m.attached(s) && !m.isCrowded() && s.hasOwnLimits() {
 			messages, bytes = messages+int(s.loan), bytes+int(s.loan)*(queued/max(len(s.queue), 1))

@@ -52,6 +52,7 @@ type modelSession struct {
 	former                       []*shoalpb.Owner
 	expiry, window, shareWindow  uint32
 	loan                         uint32
+	loanEnded                    bool
 	limits, laterLimits          *shoalpb.QueueLimits
 	will                         *shoalpb.Will
 	willConn, detached           uint64
@@ -394,7 +395,7 @@ func (m *model) attach(s *modelSession, o *shoalpb.Open, owner *shoalpb.Owner, p
 		s.laterLimits = cmp.Or(o.Limits, &shoalpb.QueueLimits{})
 		m.endOperatorLimits(s)
 	}
-	s.shareWindow, s.loan = o.ShareWindow, o.Loan
+	s.shareWindow, s.loan, s.loanEnded = o.ShareWindow, o.Loan, false
 	m.attend(s)
 	if !o.CleanStart || o.Payer != 0 { // else an operator ends the session
 		m.changeStatus(s, true)

@@ -88,7 +88,7 @@ func (m *model) ack(s *modelSession, c *shoalpb.Ack) {
 		return true
 	})
 	if m.endOperatorLimits(s); c.Loan != nil {
-		s.loan = *c.Loan
+		m.setLoan(s, *c.Loan)
 	}
 	mostShared := s.mostShared()
 	s.window, s.shareWindow = cmp.Or(c.Window, s.window), cmp.Or(c.ShareWindow, s.shareWindow)

@@ -17,6 +17,14 @@ var loanScenes = []scene{
 		x.close("a", conn, nil)
 		x.publish(2, reading(1))
 	}},
+	{"room becomes free after a loan", func(x stage) {
+		limits := &shoalpb.QueueLimits{Messages: 2, Policy: shoalpb.QueuePolicy_QUEUE_POLICY_DROP_NEW}
+		x.join(&shoalpb.Open{Client: "a", Window: 2, Loan: 4, Limits: limits}, "t")
+		x.publish(6, reading(1))
+		x.ack("a", func(a *shoalpb.Ack) { a.Loan = new(uint32(0)) })
+		x.ack("a", func(a *shoalpb.Ack) { a.Seqs = []uint64{1} })
+		x.publish(2, reading(1))
+	}},
 	{"an operator sets the limits of a queue", func(x stage) {
 		limits := &shoalpb.QueueLimits{Messages: 5}
 		x.close("a", x.join(&shoalpb.Open{Client: "a", Limits: limits}, "t"), nil)

@@ -138,6 +138,7 @@ const FormatLoans = 18
 //
 //   - Queues have the policy auto, which is the default. A shortage of disk or memory drops none of their messages.
 //   - A shard that is far beyond its limits refuses a message as a whole.
+//   - After its loan, a queue that drops new messages takes one for each that leaves it.
 //   - Leaders pin what readers have not read of a history, which then counts as a queue.
 //   - A larger retained message has a reserve, and one that is refused leaves the former in place.
 //   - A session says whether it belongs to a user, and an Open may ask to respect only such owners.

@@ -83,7 +83,7 @@ func (t *Turn) blocksPublishers() bool {
 
 // isBlocking reports whether publishers have to wait for the full queue of a transient session.
 func (t *Turn) isBlocking() bool {
-	if !t.blocksPublishers() || t.s.queue == nil || t.mayBorrow(0) {
+	if !t.blocksPublishers() || t.s.queue == nil {
 		return false
 	}
 	s, c := t.s.queue.session, &t.env.Client

@@ -9,7 +9,8 @@ import (
 //
 //   - Most clients expect retained messages after SUBACK.
 //   - Some libraries subscribe in a callback, and read only resumeMessages until that returns. A SUBACK behind more would
-//     never be read. So a resumed session gets no more until it finishes one, or Env.ResumedAt is 0.
+//     never be read. So a resumed session gets no more until it finishes one, or Env.ResumedAt is 0. Messages
+//     of QoS 0 count only until the first SUBACK, because no answer of the client would end the wait for them.
 
 // earlyDeliveries are these deliveries, as toQueued returns them. The entries among them are bounded by what a shard sends.
 type earlyDeliveries struct {
@@ -40,8 +41,11 @@ func (t *Turn) isResuming() bool { return t.env.ResumedAt != 0 && !t.s.queue.has
 
 func (t *Turn) isEarly(d *session.Delivery) bool {
 	q := t.s.queue
-	return d.Seq != 0 && d.Retain && t.env.Subscribing ||
-		t.isResuming() && q.session.InFlight()+q.session.Queued()+int(q.firstQoS0) >= resumeMessages
+	unread := q.session.InFlight() + q.session.Queued()
+	if !t.env.HasSubscribed {
+		unread += int(q.firstQoS0)
+	}
+	return d.Seq != 0 && d.Retain && t.env.Subscribing || t.isResuming() && unread >= resumeMessages
 }
 
 // followsEarly reports whether d must not pass the early deliveries. For a late SUBACK, QoS 0 waits only as it does for any entry.

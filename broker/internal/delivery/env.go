@@ -84,8 +84,8 @@ type Env struct {
 	Client Client
 	// Now is the time since any fixed moment. All times of this package are on that clock.
 	Now time.Duration
-	// Subscribing: a SUBSCRIBE is unanswered.
-	Subscribing bool
+	// Subscribing: a SUBSCRIBE is unanswered. HasSubscribed: one has been answered.
+	Subscribing, HasSubscribed bool
 	// ResumedAt is when a resumed session got CONNACK or its latest SUBACK. It is 0 once the client has published, or
 	// ResumePatience has passed since then without Subscribing. See early.go.
 	ResumedAt time.Duration

@@ -196,6 +196,7 @@ func (t *Turn) enqueueUnlimited(d *session.Delivery) {
 	if t.noteOldest(); t.hasUntrackedBacklog() {
 		t.ready.Backlog = true
 	}
+	t.ready.Blocks = t.isBlocking()
 }
 
 // makeRoom drops the oldest queued messages until d fits, if the queue's policy allows that. It reports whether d fits.
@@ -207,6 +208,8 @@ func (t *Turn) makeRoom(d *session.Delivery) bool {
 	messages, bytes := c.dropLimits()
 	if q.session.Queued() >= messages || q.session.QueuedBytes()+size > bytes {
 		t.dropExpired()
+	} else {
+		q.window.Borrowed = 0
 	}
 	maxMessages, maxBytes := max(messages, q.session.Queued()), max(bytes, q.session.QueuedBytes())
 	for q.session.Queued() >= maxMessages || q.session.QueuedBytes()+size > maxBytes {

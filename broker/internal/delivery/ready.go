@@ -39,6 +39,8 @@ type Ready struct {
 	Window, ShareWindow uint16
 	// Awaits, if not 0, is an entry that has not come for long. Call Absent if the shard has none to send.
 	Awaits uint64
+	// Blocks: publishers have to wait for the queue of a transient session.
+	Blocks bool
 	// LoanChanged: the shard must learn of Loan, which is Client.Loan or 0.
 	LoanChanged bool
 	Loan        uint16
@@ -127,7 +129,7 @@ type Prefetched struct {
 func (r *Ready) Free() {
 	r.Counts, r.Sent, r.Window, r.ShareWindow, r.Prefetched, r.Read = Counts{}, 0, 0, 0, nil, nil
 	r.Gated, r.MissedValue, r.Backlog, r.HoldChanged, r.HistoryRoom, r.Overflows = false, false, false, false, false, false
-	r.TooManyValues, r.LoanChanged, r.Loan, r.Awaits, r.AwaitsAnswer = false, false, 0, 0, false
+	r.Blocks, r.TooManyValues, r.LoanChanged, r.Loan, r.Awaits, r.AwaitsAnswer = false, false, false, 0, 0, false
 	empty(&r.Notes)
 	empty(&r.Wake)
 	empty(&r.Finished)

@@ -300,7 +300,7 @@ func (p *player) suback(a args) {
 	if p.env.ResumedAt != 0 {
 		p.env.ResumedAt = p.env.Now
 	}
-	p.env.Subscribing = false
+	p.env.Subscribing, p.env.HasSubscribed = false, true
 	p.turn().StartReplays(p.unanswered, !a.flag("failed"))
 	p.turn().Subscribed()
 	p.unanswered = nil

@@ -5,22 +5,38 @@ import "math"
 // This file lets a queue exceed its own limits while the window of its client is still growing. The client's node knows
 // whether it is, and says so with the Open and with an Ack. broker/internal/flowcontrol/DESIGN.md has the reasons.
 
-// SetLoan changes how many messages a queue may borrow.
+// SetLoan changes how many messages a queue may borrow. At the end of a loan, a queue that would drop new messages keeps
+// what it has borrowed, so it takes one for each that leaves it.
 func (st *Store) SetLoan(h Handle, messages uint32) {
 	st.touch(h)
-	h.setLoan(messages)
-	st.listUnknown(h) // it may block its publishers now
+	switch {
+	case messages > 0 || !st.rules.BorrowedRoomStays || h.DropsOldest() || h.Blocks():
+		h.setLoan(messages, false)
+	case !h.hasLoanEnded():
+		l, average := st.Limits(h), max(h.Bytes()/max(h.Len(), 1), 1)
+		excess := max(h.Len()-l.Messages, (max(h.Bytes()-l.Bytes, 0)+average-1)/average)
+		h.setLoan(uint32(min(excess, int(h.loan()))), true)
+	}
+}
+
+// repayLoan forgets a loan that has ended, once a new message of size bytes fits without it.
+func (st *Store) repayLoan(h Handle, size int) {
+	if h.hasLoanEnded() && st.FitsOwnLimits(h, 1, size) {
+		h.setLoan(0, false)
+	}
 }
 
 // setLoan must follow the limits. A queue that has none of its own needs no loan.
-func (q *Queue) setLoan(messages uint32) {
+func (q *Queue) setLoan(messages uint32, hasEnded bool) {
 	if q.own() == &noLimits {
 		messages = 0
 	}
 	if q.more != nil {
-		q.more.loan = uint16(min(messages, math.MaxUint16))
+		q.more.loan, q.more.loanEnded = uint16(min(messages, math.MaxUint16)), hasEnded && messages > 0
 	}
 }
+
+func (q *Queue) hasLoanEnded() bool { return q.more != nil && q.more.loanEnded }
 
 func (q *Queue) loan() uint16 {
 	if q.more == nil {

@@ -63,6 +63,7 @@ func (st *Store) Offer(h Handle, b **body.Body, e Entry) Placement {
 	}
 	st.touch(h)
 	st.expireForRoom(h, e.size(*b))
+	st.repayLoan(h, e.size(*b))
 	if st.tailFor(h, e); st.dropUnstoppable(h, e) {
 		return Dropped
 	}

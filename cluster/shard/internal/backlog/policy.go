@@ -120,7 +120,7 @@ func (st *Store) IsBlocking(h Handle) bool {
 	if !h.Blocks() || h.Len() == h.lightLen() {
 		return false
 	}
-	switch l := st.withLoan(h, st.Limits(h)); {
+	switch l := st.Limits(h); {
 	case h.Len() >= l.Messages || h.Bytes() >= l.Bytes:
 		return true
 	case h.tail() != nil:

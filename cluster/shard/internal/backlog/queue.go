@@ -26,6 +26,7 @@ type more struct {
 	laterLimits *Limits
 	expiry      expiryBound
 	loan        uint16 // see loan.go
+	loanEnded   bool   // loan is what the queue had borrowed by then
 }
 
 // Role is what a session is for.

@@ -34,7 +34,7 @@ func (q *Queue) Record(row *shoalpb.SessionRow, use func(*body.Body), whole bool
 	row.NextSeq, row.SentHi, row.OpenSentHi, row.UnseenSeq = q.head.NextSeq, q.head.SentHi, q.head.OpenSentHi, q.head.Unseen()
 	row.Queue, row.Shares, row.QueueRows = q.head.Record(use, whole)
 	row.Window, row.ShareWindow, row.Limits = uint32(q.window), uint32(q.shareWindow), q.OwnLimits()
-	row.ReceiveRules, row.Loan = q.ReceiveRules(), uint32(q.loan())
+	row.ReceiveRules, row.Loan, row.LoanEnded = q.ReceiveRules(), uint32(q.loan()), q.hasLoanEnded()
 	row.RulesStamp, row.LaterLimits = q.stamp(), q.laterLimitsRow()
 	if t := q.tail(); t != nil {
 		row.Tail = &shoalpb.TailRow{Spool: t.spool.ID(), CutBeforeMs: t.cutBefore, Owed: uint64(t.owed), OverLimit: t.overLimit, Marks: t.marks}
@@ -56,7 +56,7 @@ func (st *Store) Restore(h Handle, segments *queue.Restorer, key string, row *sh
 	t, err := st.restoreTail(h, row.Tail)
 	h.setReceiveRules(row.ReceiveRules)
 	h.set(st.intern(row.Limits), t)
-	h.setLoan(row.Loan)
+	h.setLoan(row.Loan, row.LoanEnded)
 	h.restoreStamp(row.RulesStamp)
 	st.restoreLaterLimits(h, row.LaterLimits)
 	st.Charge(h, 1)
@@ -106,7 +106,7 @@ func (st *Store) Resume(h Handle, next, sentHi uint64, limits *shoalpb.QueueLimi
 func (st *Store) Continue(h Handle, row *shoalpb.SessionRow) {
 	st.SetLimits(h, row.Limits)
 	h.setReceiveRules(row.ReceiveRules)
-	h.setLoan(row.Loan)
+	h.setLoan(row.Loan, row.LoanEnded)
 	if s := row.RulesStamp; s != nil {
 		st.setStamp(h, s.Version, s.Hash, s.HasOldMarks)
 	}

@@ -14,7 +14,7 @@ func (st *Store) Attach(h Handle, c *shoalpb.Open) {
 	st.takeLimits(h, c.Limits)
 	st.checkStamp(h, c.RulesStamp)
 	h.window, h.shareWindow = uint16(max(c.Window, 1)), storedShareWindow(c.ShareWindow)
-	h.setLoan(c.Loan)
+	h.setLoan(c.Loan, false)
 	// Entries of QoS 0 are sent at most once.
 	for seq, r := h.head.Next(1, false); r != nil && seq <= h.head.SentHi; seq, r = h.head.Next(seq+1, false) {
 		if r.Flag.QoS() == 0 {
@@ -30,7 +30,7 @@ func (st *Store) Attach(h Handle, c *shoalpb.Open) {
 func (st *Store) Detach(h Handle) {
 	st.touch(h)
 	h.head.OpenSentHi, h.window, h.shareWindow = 0, 0, 0
-	h.setLoan(0)
+	h.setLoan(0, false)
 	st.listUnknown(h)
 }
 

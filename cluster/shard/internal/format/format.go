@@ -50,6 +50,7 @@ type Rules struct {
 	BlockTakesInTransit  bool // a queue that blocks exceeds that limit for messages in transit, and rejects what it cannot take
 	RefusesWholeMessages bool // that queue rejects nothing: an overfull shard refuses a node's message for all its queues
 	Loans                bool // a queue may borrow beyond its own limits, and above them drops no more than a new message needs
+	BorrowedRoomStays    bool // after the loan, a queue that drops new messages takes one for each that leaves it
 	ExpiredMakeRoom      bool // a full queue loses all its expired entries, and one of QoS 1 may expire although it was sent
 	LightQoS0            bool // live messages of QoS 0 bypass the queue, and entries of QoS 0 count for none of its limits
 
@@ -208,6 +209,7 @@ func RulesOf(format uint32) Rules {
 		Loans:           format >= stream.FormatLoans,
 		ExpiredMakeRoom: format >= stream.FormatLoans,
 
+		BorrowedRoomStays:    format >= stream.FormatShortages,
 		RetainedValuesStay:   format >= stream.FormatShortages,
 		RefusesWholeMessages: format >= stream.FormatShortages,
 	}

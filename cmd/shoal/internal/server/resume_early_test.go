@@ -32,6 +32,7 @@ func subscribeInCallback(t *testing.T, c *mqtttest.Client, filter string, unread
 }
 
 // TestResumedSessionMaySubscribeInACallback: it has a backlog, retained messages and a stream of QoS 0, and loses none of them.
+// Behind a backlog it may subscribe a second time.
 func TestResumedSessionMaySubscribeInACallback(t *testing.T) {
 	for _, v := range []packet.Version{packet.V311, packet.V5} {
 		for _, backlog := range []int{0, 200} {
@@ -90,12 +91,16 @@ func resumeInCallback(t *testing.T, v packet.Version, backlog int, isFrozen bool
 	}
 	var unread []*packet.Publish
 	began := time.Now()
-	for _, filter := range []string{"state/#", "more/#"} {
+	filters := []string{"state/#"}
+	if backlog > 0 {
+		filters = append(filters, "more/#")
+	}
+	for _, filter := range filters {
 		time.Sleep(600 * time.Millisecond)
 		subscribeInCallback(t, app, filter, &unread)
 	}
-	if took := time.Since(began); isFrozen && took < 2500*time.Millisecond {
-		t.Fatalf("no SUBACK has waited for the frozen node: both took %v", took)
+	if took := time.Since(began); isFrozen && took < time.Duration(len(filters))*600*time.Millisecond+1300*time.Millisecond {
+		t.Fatalf("no SUBACK has waited for the frozen node: they took %v", took)
 	}
 	for _, m := range unread {
 		if m.QoS > 0 {
@@ -131,4 +136,38 @@ func TestPublishEndsTheWaitOfAResumedSession(t *testing.T) {
 			mqtttest.Expect[*packet.Ack](device)
 		}
 	})
+}
+
+// TestNothingWaitsAfterSuback: a resumed session that is sent only QoS 0 has nothing to acknowledge. It gets all retained and live
+// messages of each new subscription at once.
+func TestNothingWaitsAfterSuback(t *testing.T) {
+	const count = 30
+	for _, isRetained := range []bool{true, false} {
+		worldtest.Run(t, func(t *testing.T) {
+			p := servertest.Start(t, 1, "--shards=1").Process(0)
+			listenTo(p, "command", 1, persistent("device")...).Disconnect()
+			control, device := connectReader(p, packet.V5), p.Dial(packet.V5)
+			write := func(prefix string) {
+				for i := range count {
+					post(control, fmt.Sprint(prefix, i), "x", 0, isRetained)
+				}
+			}
+			if isRetained {
+				write("a/")
+				write("b/")
+				untilQuiet(control)
+			}
+			device.Connect(persistent("device")...)
+			for _, prefix := range []string{"a/", "b/"} {
+				if device.Subscribe(prefix+"#", 0); !isRetained {
+					write(prefix)
+				}
+				for i := range count {
+					if _, err := device.Receive(200 * time.Millisecond); err != nil {
+						t.Fatalf("retained %t: after %d messages of %s: %v", isRetained, i, prefix, err)
+					}
+				}
+			}
+		})
+	}
 }
