@@ -72,7 +72,7 @@ func (c *conn) deliverQoS0(f *message.Fanout, retain bool, ids []uint32, live *d
 		if t.LeaveToReplays(live) {
 			return 0
 		}
-		t.OfferQoS0(f, retain, ids, live.IfRetained())
+		t.OfferQoS0(f, retain, ids, live)
 	}
 	return 1
 }
@@ -102,7 +102,7 @@ func (c *conn) deliverWithAck(f *message.Fanout, d *session.Delivery, live *deli
 		if t.LeaveToReplays(live) {
 			return 0
 		}
-		t.Offer(f, d, live.IfRetained())
+		t.Offer(f, d, live)
 	}
 	return 1
 }

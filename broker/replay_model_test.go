@@ -84,7 +84,11 @@ func (m *replayModel) publish(t *rapid.T) {
 		text = ""
 	}
 	topic := rapid.SampledFrom([]string{"a", "b"}).Draw(t, "topic")
-	m.n.retain(m.pub, m.name+"/"+topic, text, packet.QoS(rapid.IntRange(0, 2).Draw(t, "qos")))
+	number := strconv.Itoa(m.last) // as Content Type, because a deletion has no payload
+	m.n.publishRetained(m.pub, packet.Publish{
+		Topic: []byte(m.name + "/" + topic), Payload: []byte(text), QoS: packet.QoS(rapid.IntRange(0, 2).Draw(t, "qos")),
+		Forward: append([]byte{0x03, 0, byte(len(number))}, number...),
+	})
 }
 
 var replayFilters = []string{"a", "b", "+"}
@@ -124,10 +128,7 @@ func (m *replayModel) read(t *rapid.T) {
 
 func (m *replayModel) take(t *rapid.T, p *packet.Publish) {
 	topic := string(p.Topic[len(m.name)+1:])
-	value, _ := strconv.Atoi(string(p.Payload))
-	if len(p.Payload) == 0 {
-		value = m.last // what clears is newer than all before
-	}
+	value, _ := strconv.Atoi(string(p.Forward[3:]))
 	if value < m.known[topic] {
 		t.Fatalf("%s: %d after %d", topic, value, m.known[topic])
 	}

@@ -22,12 +22,16 @@ func retained(topic, payload string, qos uint32) *shoalpb.Message {
 // retain publishes a retained message and waits until it is one.
 func (n *node) retain(c *mqtttest.Client, topic, payload string, qos packet.QoS) {
 	n.t.Helper()
-	p := packet.Publish{Topic: []byte(topic), Payload: []byte(payload), QoS: qos, Retain: true}
-	if qos > 0 {
+	n.publishRetained(c, packet.Publish{Topic: []byte(topic), Payload: []byte(payload), QoS: qos})
+}
+
+func (n *node) publishRetained(c *mqtttest.Client, p packet.Publish) {
+	n.t.Helper()
+	if p.Retain = true; p.QoS > 0 {
 		p.PacketID = c.NextID()
 	}
 	c.Write(&p)
-	switch qos {
+	switch p.QoS {
 	case packet.QoS0:
 		c.ExpectNothing()
 	case packet.QoS1:

@@ -125,7 +125,8 @@ type subscribeRequest struct {
 	pendingRoutes atomic.Int32
 	failed        atomic.Pointer[error]
 	// replays are the replays that begin with SUBACK.
-	replays []*delivery.Replay
+	replays  []*delivery.Replay
+	snapshot *delivery.Snapshot // nil if no live message waits for them
 }
 
 // sysFilter is a subscription that gets the present values of topics below $SYS, as retained
@@ -157,6 +158,7 @@ func (s *subscribeRequest) noteReplaced(granted int, existed bool) {
 // routes that bring messages to this node.
 func (c *conn) subscribeTransient(s *subscribeRequest) {
 	s.pendingRoutes.Store(1)
+	c.beginSnapshot(s)
 	r := routeBatch{routes: make([]topic.Route, 0, len(s.granted))}
 	var p shoalpb.Subscription // reused for each subscription
 	for i, at := range s.granted {
@@ -175,6 +177,23 @@ func (c *conn) subscribeTransient(s *subscribeRequest) {
 	c.requestRoutes(s, &r)
 	c.matchAtOnce(s.replays)
 	c.routesAdded(s, nil)
+}
+
+// beginSnapshot makes the live messages of the new subscriptions wait, if the SUBSCRIBE may bring retained ones.
+func (c *conn) beginSnapshot(s *subscribeRequest) {
+	filters, replays := make([]string, 0, len(s.granted)), false
+	for _, at := range s.granted {
+		if sub := &s.requested[at]; s.cursors[at] == nil && !subscriptions.IsShared(sub.Filter) {
+			if _, exists := c.broker.subs.Lookup(c, sub.Filter); !exists {
+				filters, replays = append(filters, sub.Filter), replays || sub.RetainHandling != 2
+			}
+		}
+	}
+	if replays {
+		c.io.Lock()
+		s.snapshot = c.turn().BeginSnapshot(filters)
+		c.unlock()
+	}
 }
 
 // routingCluster is a Cluster that knows which of this node's routes are in force.
@@ -251,7 +270,7 @@ func (c *conn) addSubscription(s *subscribeRequest, p *shoalpb.Subscription, cod
 		replaces := former != subscriptions.NoRoute
 		c.io.Lock()
 		if ok && exists && (p.RetainHandling == 0 || !replaces) {
-			c.turn().ConfirmReplay(replay, sub.Born, replaces)
+			c.turn().ConfirmReplay(replay, s.snapshot, sub.Born, replaces)
 			s.replays = append(s.replays, replay)
 		} else {
 			c.turn().WithdrawReplay(replay, replaces)
@@ -320,8 +339,8 @@ func (c *conn) completeSubscribe(s *subscribeRequest, err error, values []*shoal
 			c.turn().OfferSysValues(values, f.filter, f.id)
 		}
 	}
-	if len(s.replays) > 0 {
-		c.turn().StartReplays(s.replays, err == nil)
+	if len(s.replays) > 0 || s.snapshot != nil {
+		c.turn().StartReplays(s.replays, s.snapshot, err == nil)
 	}
 	c.endSubscribe()
 	c.unlock()

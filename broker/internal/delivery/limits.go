@@ -55,6 +55,8 @@ const (
 	// If a client is always behind, one round of retained messages adds 1/replayRoundDivisor to its
 	// queue. So live messages wait only a little longer.
 	replayRoundDivisor = 8
+	// maxReplayStall is how long live messages wait for a replay that does not move. An election takes less.
+	maxReplayStall = 2 * time.Second
 	// maxMissedBytes bounds the topics that the replays of a session come back to: some ten thousand.
 	maxMissedBytes = 1 << 20
 	// maxReadFilters and maxReadBytes bound the filters of one Read.

@@ -46,12 +46,16 @@ func mayStart(w *Wire, d *session.Delivery) bool {
 	return d.Message.ExpiryMs == nil && !w.Watched && !w.isFull()
 }
 
-// OfferQoS0 sends the message of f with QoS 0, lets it wait behind earlier messages, or drops it. live is nil unless
-// the message has RETAIN 1.
+// OfferQoS0 sends the message of f with QoS 0, lets it wait behind earlier messages, or drops it. live is nil
+// if replays need not look at it.
 func (t *Turn) OfferQoS0(f *message.Fanout, retain bool, ids []uint32, live *Live) {
 	rs := t.s.replays
+	value, staysLive := rs.isReplacedBy(live.ifRetained(), t.env.Client.ID)
+	if t.awaitSnapshot(f, session.Delivery{Retain: retain, Identifiers: ids, Message: f.Message}, live, value, staysLive) {
+		return
+	}
+	live = live.ifRetained()
 	rs.recordRetained(f.Message)
-	value, staysLive := rs.isReplacedBy(live, t.env.Client.ID)
 	if q := t.s.queue; !t.env.Client.Durable && (q != nil && q.hasWaitingLive() || t.mustAwaitGate(f.Message)) {
 		d := session.Delivery{Retain: retain || value && !staysLive, Identifiers: ids, Message: f.Message, After: t.ensureQueue().session.LastSeq()}
 		if t.noteQueueEnd(d.After); t.mustDelay(&d) {
@@ -65,7 +69,7 @@ func (t *Turn) OfferQoS0(f *message.Fanout, retain bool, ids []uint32, live *Liv
 			rs.recordPlain(d.Message)
 			return
 		}
-		if live == nil && t.mustGiveWay() {
+		if !f.Message.Retain && t.mustGiveWay() {
 			t.lose(f.Message, OutputFull)
 			return
 		}
@@ -87,15 +91,19 @@ func (t *Turn) OfferQoS0(f *message.Fanout, retain bool, ids []uint32, live *Liv
 	t.lose(f.Message, reason)
 }
 
-// Offer sends d, which has the message of f, with QoS 1 or 2. If it has to wait, it is queued or dropped. live is nil
-// unless the message has RETAIN 1.
+// Offer sends d, which has the message of f, with QoS 1 or 2. If it has to wait, it is queued or dropped. live is as
+// for OfferQoS0.
 func (t *Turn) Offer(f *message.Fanout, d *session.Delivery, live *Live) {
 	if !t.env.Serving {
 		t.count(Closed)
 		return
 	}
+	value, staysLive := t.s.replays.isReplacedBy(live.ifRetained(), t.env.Client.ID)
+	if t.awaitSnapshot(f, *d, live, value, staysLive) {
+		return
+	}
+	live = live.ifRetained()
 	t.s.replays.recordRetained(f.Message)
-	value, staysLive := t.s.replays.isReplacedBy(live, t.env.Client.ID)
 	if staysLive = staysLive && !d.Retain; value && !staysLive {
 		d.Retain, d.Value = true, true
 	}

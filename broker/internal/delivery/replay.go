@@ -21,7 +21,8 @@ import (
 // replaces the retained message: it is delivered with RETAIN 1, and the replay leaves the
 // topic out ([MQTT-4.6.0-6]). A subscription that is not new gets it with RETAIN 0 first. If the client loses
 // such a message after the page with its topic was requested, the replay comes back to the topic at its end
-// (replay_missed.go). A live message without RETAIN makes the replay leave its topic out too (replay_plain.go).
+// (replay_missed.go). Other live messages of new subscriptions wait (snapshot.go). One without RETAIN that does not wait
+// makes the replay leave its topic out too (replay_plain.go).
 type replayState struct {
 	// unfinished has all replays that have not ended. queue has the replays to read next, in order;
 	// some may have ended.
@@ -54,12 +55,14 @@ type replayState struct {
 	live liveTopics
 	// plainTopics is the sum of len(Replay.plain).
 	plainTopics int
+
+	snapshots snapshots
 }
 
 // bytes estimates the memory of all replays.
 func (rs *replayState) bytes() int {
 	return rs.filterBytes + rs.pageBytes + rs.missedBytes + (len(rs.live.current)+len(rs.live.previous))*liveTopicBytes +
-		rs.plainTopics*plainTopicBytes
+		rs.plainTopics*plainTopicBytes + rs.snapshots.bytes
 }
 
 // Replay is the sending of retained messages for one subscription.
@@ -68,6 +71,7 @@ type Replay struct {
 	subscribedAt uint64              // when the subscription was made, in the time of Live.Stamp
 	progress     *replayProgress     // nil until its first page is wanted
 	plain        map[uint64]struct{} // hashes of the topics whose latest message had no RETAIN
+	snapshot     *Snapshot           // nil unless live messages wait for it
 	waiter       any                 // the argument of Prefetch, until the first page arrives
 	index        int                 // position in replayState.unfinished
 	bytes        int32               // memory of the filter
@@ -99,11 +103,16 @@ func (t *Turn) AnnounceReplay(filter string, noLocal, established bool, since ui
 	if !t.env.Serving {
 		return r
 	}
+	rs := t.ensureReplays()
+	rs.subscribing = append(rs.subscribing, r)
+	return r
+}
+
+func (t *Turn) ensureReplays() *replayState {
 	if t.s.replays == nil {
 		t.s.replays = new(replayState)
 	}
-	t.s.replays.subscribing = append(t.s.replays.subscribing, r)
-	return r
+	return t.s.replays
 }
 
 // endAnnouncement returns nil if the connection has ended.
@@ -117,12 +126,14 @@ func (t *Turn) endAnnouncement(r *Replay) *replayState {
 
 // ConfirmReplay says that the subscription gets its replay, which begins with StartReplays. If the subscription
 // replaces another, the replay of that one ends.
-func (t *Turn) ConfirmReplay(r *Replay, subscribedAt uint64, replaces bool) {
+func (t *Turn) ConfirmReplay(r *Replay, in *Snapshot, subscribedAt uint64, replaces bool) {
 	rs := t.endAnnouncement(r)
 	if rs == nil {
 		return
 	}
-	r.subscribedAt = subscribedAt
+	if r.subscribedAt, r.snapshot = subscribedAt, in; in != nil {
+		in.open++
+	}
 	if replaces {
 		rs.endByFilter(r.filter)
 	}
@@ -150,11 +161,12 @@ func (t *Turn) WithdrawReplay(r *Replay, replaces bool) {
 func (t *Turn) PutInForce(r *Replay) { r.isInForce = true }
 
 // StartReplays begins the replays that waited for SUBACK, or ends them if the subscription failed.
-func (t *Turn) StartReplays(list []*Replay, granted bool) {
+func (t *Turn) StartReplays(list []*Replay, in *Snapshot, granted bool) {
 	rs := t.activeReplays()
 	if rs == nil {
 		return
 	}
+	rs.snapshots.finishPart(in)
 	for _, r := range list {
 		switch r.isInForce = true; {
 		case r.beforeSuback:
@@ -241,6 +253,7 @@ func (rs *replayState) end(r *Replay) {
 	rs.unfinished.remove(r)
 	rs.filterBytes -= int(r.bytes)
 	rs.forgetPlain(r)
+	rs.leaveSnapshot(r)
 	if r.progress != nil {
 		rs.dropPage(r)
 		rs.forgetMissed(r)
@@ -250,34 +263,40 @@ func (rs *replayState) end(r *Replay) {
 	}
 }
 
-// continueReplays sends retained messages while the client has room for them, and asks for
-// the next page when one is finished.
+// continueReplays sends retained messages, and then the live ones that have waited for them.
 func (t *Turn) continueReplays() {
 	rs := t.activeReplays()
 	if rs == nil || t.isGated() {
 		return
 	}
+	isIdle := t.sendPages(rs)
+	if t.endSnapshots(rs, false); isIdle && len(rs.unfinished.list)+len(rs.subscribing)+len(rs.snapshots.list) == 0 {
+		t.s.replays = nil
+	}
+}
+
+// sendPages sends retained messages while the client has room for them, and asks for the next page when one is
+// finished. It returns true if no replay is due.
+func (t *Turn) sendPages(rs *replayState) (isIdle bool) {
 	for t.hasRoomForReplay(rs) {
 		switch r := rs.current; {
 		case r != nil && r.progress.page != nil && r.beforeSuback:
-			return
+			return false
 		case r != nil && r.progress.page != nil:
 			t.sendDelayed(false) // they may be older values
 			t.sendNextRetained(rs, r)
 		case rs.requesting:
-			return
+			return false
 		case r != nil && r.progress.from.Done && (!r.progress.revisiting || len(r.progress.missed) == 0):
 			rs.finishPass(r)
 		case r != nil:
 			t.ready.Read, rs.requesting = rs.nextRead(), true
-			return
+			return false
 		case !rs.advance():
-			if len(rs.unfinished.list) == 0 && len(rs.subscribing) == 0 {
-				t.s.replays = nil
-			}
-			return
+			return true
 		}
 	}
+	return false
 }
 
 // advance makes the next replay in the queue the current one. It returns false if there is
@@ -353,7 +372,7 @@ func (t *Turn) sendNextRetained(rs *replayState, r *Replay) {
 		return
 	}
 	if !p.isRevisit {
-		r.progress.lastSent = m.Topic
+		r.progress.lastSent, rs.snapshots.progressAt = m.Topic, t.env.Now
 	}
 	rs.payloads.Release(m.Payload)
 	if p.messages[0], p.messages = nil, p.messages[1:]; len(p.messages) == 0 {
@@ -387,19 +406,24 @@ func (t *Turn) sendRetained(rs *replayState, r *Replay, m *shoalpb.Message) bool
 	switch {
 	case page.sub.NoLocal && m.Publisher == t.env.Client.ID, r.endsPlain(m.Topic):
 	case live == nil:
-		t.deliverRetained(rs, page, m, true)
+		t.deliverRetained(rs, page, m, true, nil)
 	case rs.live.latestSince(hashOf(r.filter, m.Topic, m.Publisher), page.sub.Born) != nil:
 	case live.count > page.liveCount:
 		return false
 	default:
-		t.deliverRetained(rs, page, m, live.valueStamp < page.sub.Born || page.sub.Retain)
+		in, isFirst := rs.snapshots.byTopic[m.Topic], live.valueStamp < page.sub.Born
+		if in == nil && !isFirst && r.snapshot != nil && r.snapshot.filters != nil && !r.established {
+			in = r.snapshot
+		}
+		t.deliverRetained(rs, page, m, isFirst || page.sub.Retain, in)
 	}
 	rs.clearMissed(r, m.Topic)
 	return true
 }
 
-// deliverRetained queues a message of a page, or puts it into the output, or drops and counts it.
-func (t *Turn) deliverRetained(rs *replayState, page *retainedPage, m *shoalpb.Message, retain bool) {
+// deliverRetained queues a message of a page, or puts it into the output, or drops and counts it. With a snapshot, it
+// waits there like a live message.
+func (t *Turn) deliverRetained(rs *replayState, page *retainedPage, m *shoalpb.Message, retain bool, in *Snapshot) {
 	t.ready.Counts.Matched++
 	if !t.env.mayReceive(m) {
 		t.count(NotAuthorized)
@@ -410,6 +434,8 @@ func (t *Turn) deliverRetained(rs *replayState, page *retainedPage, m *shoalpb.M
 		Identifiers: identifiers(page.sub.ID), Message: m,
 	}
 	switch {
+	case in != nil && t.hasRoomToWait(&d):
+		t.keepWaiting(in, d)
 	case d.QoS == 0:
 		t.writeRequestedQoS0(&d)
 	case rs.roundMessages > 0 && session.ContentBytes(&d) <= t.env.Client.MaxQueuedBytes: // the queue may be full

@@ -30,7 +30,6 @@ type liveTopic struct{ stamp, valueStamp, count uint64 }
 
 // Live is a live message that is being delivered. Stamp is when it was matched, in the time of
 // subscriptions.Index. If the session gets several copies, Copies is set, and this is the copy Index.
-// Only LeaveToReplays takes one without RETAIN.
 type Live struct {
 	Message *shoalpb.Message
 	Stamp   uint64
@@ -40,13 +39,12 @@ type Live struct {
 	Overlaps int
 }
 
-// IfRetained returns a copy of m, or nil if its message has no RETAIN.
-func (m *Live) IfRetained() *Live {
-	if !m.Message.Retain {
+// ifRetained returns m, or nil if m is nil or its message has no RETAIN.
+func (m *Live) ifRetained() *Live {
+	if m == nil || !m.Message.Retain {
 		return nil
 	}
-	retained := *m
-	return &retained
+	return m
 }
 
 // Copies says for which subscriptions the copies of a message are, as subscriptions.Copies does.

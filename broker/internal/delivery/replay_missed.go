@@ -51,6 +51,7 @@ func (rs *replayState) forgetMissed(r *Replay) {
 // finishPass ends the current replay, which has sent its last page. If it has to come back to
 // topics, the other replays go first.
 func (rs *replayState) finishPass(r *Replay) {
+	rs.leaveSnapshot(r)
 	switch {
 	case r.progress.mustRestart:
 		rs.forgetMissed(r)

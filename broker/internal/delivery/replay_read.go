@@ -201,7 +201,9 @@ func (t *Turn) takePages(rs *replayState, read *Read, answer *Answer) {
 	for i, got := range answer.Pages {
 		r, sub := read.replays[i], answer.Subscriptions[i]
 		if t.endPrefetch(r, len(got.Messages)); t.acceptPage(rs, r, sub.Exists, answer.Failed) {
-			r.progress.from = got.Next
+			if r.progress.from = got.Next; len(got.Messages) == 0 { // otherwise it may have to be read again
+				rs.snapshots.progressAt = t.env.Now
+			}
 			t.keepPage(rs, r, &retainedPage{messages: slices.Clone(got.Messages), liveCount: read.liveCount, sub: sub})
 		}
 	}

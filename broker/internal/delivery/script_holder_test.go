@@ -31,6 +31,7 @@ type player struct {
 	stamp         uint64
 	subscriptions map[string]Subscription
 	unanswered    []*Replay // they wait for SUBACK
+	snapshot      *Snapshot
 
 	// unaccounted is the number of copies that have matched, and that Ready has not counted as anything else. queued is
 	// the sum of Counts.Queued, and aliasBytes that of Counts.AliasBytes.
@@ -205,11 +206,17 @@ func (p *player) checkAccounts() error {
 	if q != nil && q.early != nil {
 		delayed += q.early.qos0
 	}
+	waiting := 0
+	if rs := p.sender.replays; rs != nil {
+		for _, s := range rs.snapshots.list {
+			waiting += len(s.waiting)
+		}
+	}
 	queueBytes, _ := p.sender.Bytes()
 	switch {
-	case p.unaccounted != delayed:
+	case p.unaccounted != delayed+waiting-p.sender.AwaitingSnapshots():
 		return fmt.Errorf("%d copies are not counted, but %d are delayed", p.unaccounted, delayed)
-	case !p.env.Client.Durable && p.queued != p.sender.Queued():
+	case !p.env.Client.Durable && p.queued != p.sender.Queued()+p.sender.AwaitingSnapshots():
 		return fmt.Errorf("%d messages are counted as queued, but %d are", p.queued, p.sender.Queued())
 	case p.aliasBytes != p.sender.AliasBytes():
 		return fmt.Errorf("%d bytes of aliases are counted, but there are %d", p.aliasBytes, p.sender.AliasBytes())

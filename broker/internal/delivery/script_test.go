@@ -23,7 +23,7 @@ import (
 //	resume                                 the gate may be open
 //	describe TOPIC | sample | oversize | close [behind]
 //
-//	offer MESSAGE [share=NAME] [needs-room] [refused]    a live message for a transient session
+//	offer MESSAGE [share=NAME] [needs-room] [refused] [overlaps=N]    a live message for a transient session
 //	entry MESSAGE [seq=N] [after=N] [age=DURATION] [share=NAME] [report] [released] [waiting=N] [of-history]
 //	      [ordered] [at=MS]                              from the shard
 //	sys FILTER TOPIC=VALUE...                            the values of $SYS for a new subscription
@@ -34,6 +34,7 @@ import (
 //	inspected [subscription=FILTER] [topic=TOPIC] [crowded] [others], retry    a queue that waits for the rules
 //	history-room, history TOPIC... [qos=N]
 //
+//	snapshot FILTER...                                   the new filters of the next SUBSCRIBE; without it, nothing waits
 //	subscribe FILTER [qos=N] [no-local] [no-replay] [prefetch], suback [failed], unsubscribe FILTER
 //	probed [FILTER...] [failed]                          these filters have retained messages
 //	page [TOPIC=VALUE...] [from=CLIENT] [expiry=DURATION] [size=BYTES] [more] [failed]    the answer to the last read

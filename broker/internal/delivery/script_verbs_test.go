@@ -46,6 +46,7 @@ var verbs = map[string]func(*player, args){
 	"history-room": (*player).historyRoom,
 	"history":      (*player).history,
 
+	"snapshot":    func(p *player, a args) { p.snapshot = p.turn().BeginSnapshot(a) },
 	"subscribe":   (*player).subscribe,
 	"suback":      (*player).suback,
 	"unsubscribe": (*player).unsubscribe,
@@ -171,7 +172,7 @@ func (p *player) offer(a args) {
 	d := newDelivery(a)
 	m := d.Message
 	f := message.NewFanout(m)
-	live := &Live{Message: m, Stamp: p.stamp}
+	live := &Live{Message: m, Stamp: p.stamp, Overlaps: a.number("overlaps", 0)}
 	p.unaccounted++
 	switch {
 	case p.takesShortcuts && p.try(f, &d):
@@ -182,9 +183,9 @@ func (p *player) offer(a args) {
 	case p.turn().LeaveToReplays(live):
 		p.unaccounted--
 	case d.QoS == 0:
-		p.turn().OfferQoS0(f, false, nil, live.IfRetained())
+		p.turn().OfferQoS0(f, false, nil, live)
 	default:
-		p.turn().Offer(f, &d, live.IfRetained())
+		p.turn().Offer(f, &d, live)
 	}
 	p.end()
 	f.Free()
@@ -289,7 +290,7 @@ func (p *player) subscribe(a args) {
 		p.turn().WithdrawReplay(r, replaces)
 	} else {
 		sub.Born = p.stamp
-		p.turn().ConfirmReplay(r, sub.Born, replaces)
+		p.turn().ConfirmReplay(r, p.snapshot, sub.Born, replaces)
 		p.unanswered = append(p.unanswered, r)
 	}
 	p.subscriptions[a[0]] = sub
@@ -301,9 +302,9 @@ func (p *player) suback(a args) {
 		p.env.ResumedAt = p.env.Now
 	}
 	p.env.Subscribing, p.env.HasSubscribed = false, true
-	p.turn().StartReplays(p.unanswered, !a.flag("failed"))
+	p.turn().StartReplays(p.unanswered, p.snapshot, !a.flag("failed"))
 	p.turn().Subscribed()
-	p.unanswered = nil
+	p.unanswered, p.snapshot = nil, nil
 }
 
 func (p *player) unsubscribe(a args) {

@@ -141,6 +141,9 @@ func (t *Turn) Tick() {
 			t.checkWindow()
 		}
 	}
+	if rs := t.activeReplays(); rs != nil && t.isDue(rs.snapshots.checkAt) {
+		t.checkSnapshots(rs)
+	}
 	if rs := t.activeReplays(); rs != nil && t.isDue(rs.retryAt) {
 		rs.retryAt, rs.requesting = 0, false
 		t.continueReplays()
@@ -168,6 +171,7 @@ func (t *Turn) Close(reason Reason) (sentHi uint64) {
 		q.payloads.ReleaseAll()
 	}
 	if rs := t.s.replays; rs != nil {
+		t.dropWaiting(rs, reason)
 		rs.payloads.ReleaseAll()
 	}
 	t.s.queue, t.s.replays = nil, nil

@@ -22,6 +22,8 @@ var (
 	orderOfOneQoS       = servertest.NewException("A subscriber gets the messages of one publisher, topic and QoS in the order of publication.")
 	twoWriters          = servertest.NewException("If two publishers write one topic at once, the last message that a subscriber sees may not be the retained one.")
 	onlyFirstValue      = servertest.NewException("A full queue keeps the one retained message of each topic that a SUBSCRIBE brings. It drops later values of QoS 1 or 2 like any other message.")
+	liveAmongRetained   = servertest.NewException("Live messages may come between the retained ones.")
+	stalledReplay       = servertest.NewException("no retained message has come for 2 s")
 	abandonedConnect    = servertest.NewException("A client that abandons a CONNECT and at once tries another node may need one more attempt.")
 	deletionTakesOver   = servertest.NewException("So may one that connects while an operator deletes its session.")
 	disconnectIsLost    = servertest.NewException("A Will is also published if the node died before it stored the client's DISCONNECT")

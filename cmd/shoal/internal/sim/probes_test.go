@@ -66,7 +66,11 @@ func (l *load) addProbes(r *rand.Rand) {
 // visit connects with a new session, which is transient or ends soon after the connection.
 func (p *probe) visit(at *process, name string) *conn {
 	hello := &packet.Connect{Version: packet.V5, ClientID: name, CleanStart: true, HasSessionExpiry: true, SessionExpiry: pick[uint32](p.rand, 0, 5)}
-	return p.connect(p.ctx, at, mqttPort, hello, time.Minute)
+	c := p.connect(p.ctx, at, mqttPort, hello, time.Minute)
+	if c != nil {
+		c.isCleanVisit = hello.SessionExpiry == 0
+	}
+	return c
 }
 
 func (p *probe) anyReady() *process { return pick(p.rand, p.ready()...) }
@@ -121,10 +125,13 @@ func (p *probe) replay(at *process) {
 	}
 }
 
-// expectRetained subscribes, and waits for messages with at least these numbers.
+// expectRetained subscribes, and waits for messages with at least these numbers. They come before any live one.
 func (c *conn) expectRetained(ctx context.Context, l *servertest.Ledger, promise string, least map[string]int) bool {
-	lacking := maps.Clone(least)
+	lacking, asked := maps.Clone(least), time.Now()
 	see := func(p *packet.Publish) {
+		if !p.Retain && len(lacking) > 0 && !liveAmongRetained.If(!c.isCleanVisit) && !stalledReplay.If(time.Since(asked) >= 2*time.Second) {
+			c.w.ViolateAt(promise, time.Now(), []string{c.Client}, "%s gets a live message of %s before the retained ones %v", c.Client, p.Topic, lacking)
+		}
 		switch m := l.Find(c.Client, p); {
 		case m == nil:
 		case m.Number >= least[m.Topic]:
