@@ -116,7 +116,7 @@ func (c *conn) newOpenRequest(q *connectRequest, a *connectResult) session.OpenR
 		r.OnlyOwn = r.IsUser == nil || !g.IsSharedBy(a.clientID, user)
 	}
 	if q.permissions != nil && a.expirySeconds > 0 {
-		_, r.RulesStamp = c.broker.receiveRules(*q.permissions, "#")
+		_, r.RulesStamp = c.receiveRules(q.identity, *q.permissions, "#")
 	}
 	if u := c.broker.admission.Config().OfUser(q.identity); u != nil {
 		r.PayerSessions = u.MaxSessions

@@ -11,16 +11,18 @@ import (
 
 // addReceiveRules adds the rules for one subscription.
 func (c *conn) addReceiveRules(sub *shoalpb.Subscription) {
-	permissions := c.deliveryPermissions()
+	c.io.Lock()
+	who, permissions := c.identity, c.deliveryPermissions()
+	c.unlock()
 	if sub.History == nil {
 		if !subscriptions.IsShared(sub.Filter) {
-			sub.ReceiveRules, sub.RulesStamp = c.broker.receiveRules(permissions, sub.Filter)
+			sub.ReceiveRules, sub.RulesStamp = c.receiveRules(who, permissions, sub.Filter)
 		}
 		return
 	}
 	filter := history.FilterOf(sub.History)
 	if !subscriptions.IsShared(filter) {
-		sub.ReceiveRules, _ = c.broker.receiveRules(permissions, filter)
+		sub.ReceiveRules, _ = c.receiveRules(who, permissions, filter)
 	}
 	if _, ok := permissions.(access.ReceiveLister); sub.ReceiveRules == nil && (ok || permissions == nil) { // a reader without rules is one of an older release
 		sub.ReceiveRules = []*shoalpb.ReceiveRule{{Filter: filter, Allow: true}}
@@ -28,20 +30,31 @@ func (c *conn) addReceiveRules(sub *shoalpb.Subscription) {
 }
 
 // receiveRules returns nothing if the permissions allow all topics of a filter, or cannot list their rules.
-func (b *Broker) receiveRules(permissions any, filter string) (rules []*shoalpb.ReceiveRule, stamp *shoalpb.RulesStamp) {
+func (c *conn) receiveRules(who *access.Identity, permissions any, filter string) ([]*shoalpb.ReceiveRule, *shoalpb.RulesStamp) {
 	lister, ok := permissions.(access.ReceiveLister)
 	if !ok {
 		return nil, nil
 	}
 	var version uint64
-	if b.config.RulesVersion != nil {
-		version = b.config.RulesVersion() // first, so that newer rules get a version that no longer holds
+	if c.broker.config.RulesVersion != nil {
+		version = c.broker.config.RulesVersion() // first, so that newer rules get a version that no longer holds
 	}
-	for _, r := range lister.ReceiveRules(filter) {
-		rules = append(rules, &shoalpb.ReceiveRule{Filter: r.Filter, Allow: r.Allow})
-	}
-	if rules == nil {
+	list := lister.ReceiveRules(filter)
+	if list == nil {
 		return nil, nil
 	}
-	return rules, &shoalpb.RulesStamp{Version: version, Hash: shoalpb.HashReceiveRules(rules)}
+	receiver := &shoalpb.Receiver{Subject: subjectOf(who, c.remotePeer()), IsGranted: list[0].IsGranted}
+	if g, ok := gateOf(who).(LoginGate); ok {
+		receiver.IsClusterUser = g.Login().GetSecret() != 0
+	}
+	rules := EncodeReceiveRules(list)
+	return rules, &shoalpb.RulesStamp{Version: version, Hash: shoalpb.HashReceiveRules(rules), Receiver: receiver}
+}
+
+// EncodeReceiveRules returns the rules as a shard keeps them.
+func EncodeReceiveRules(list []access.ReceiveRule) (rules []*shoalpb.ReceiveRule) {
+	for _, r := range list {
+		rules = append(rules, &shoalpb.ReceiveRule{Filter: r.Filter, Allow: r.Allow})
+	}
+	return rules
 }

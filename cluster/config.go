@@ -127,6 +127,8 @@ type Config struct {
 	Build string
 	// RulesVersion returns a number that changes with the access rules, and is the same on nodes with the same rules. It may be nil.
 	RulesVersion func() uint64
+	// ReceiveRules returns what the present rules let a client receive, nil for everything. It may be nil.
+	ReceiveRules func(client string, r *shoalpb.Receiver) (rules []*shoalpb.ReceiveRule, isKnown bool)
 	// AdmitsPeer, if not nil, is asked about each connection to RPCAddr before anything is read from it.
 	AdmitsPeer func(net.Conn) bool
 	// DeniesWill reports whether the access rules forbid a Will now. It must not block, and may be nil.

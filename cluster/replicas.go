@@ -109,6 +109,7 @@ func (n *Node) openShard(id uint32, placed directory.Placement) error {
 	return n.openReplica(raftgroup.Config{
 		ID: id, Founders: raftgroup.Voters(founders), Before: placed.Before, Clock: clock,
 		Fresh: n.Links.Leads.Machine(config, clock), Lead: n.Links.Leads.Run,
+		BeforeBatch: func(ctx context.Context) { n.Links.Leads.FollowRules(ctx, id) },
 	})
 }
 

@@ -324,6 +324,26 @@ func (m *RulesStamp) findUnknown() string {
 	if len(m.unknownFields) > 0 {
 		return "RulesStamp"
 	}
+	if m.Receiver != nil {
+		if name := m.Receiver.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *Receiver) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "Receiver"
+	}
+	if m.Subject != nil {
+		if name := m.Subject.findUnknown(); name != "" {
+			return name
+		}
+	}
 	return ""
 }
 
@@ -1094,6 +1114,11 @@ func (m *Proposal) findUnknown() string {
 			return name
 		}
 	}
+	if m.RulesUpdate != nil {
+		if name := m.RulesUpdate.findUnknown(); name != "" {
+			return name
+		}
+	}
 	if m.Birth != nil {
 		if name := m.Birth.findUnknown(); name != "" {
 			return name
@@ -1234,41 +1259,44 @@ func (m *Proposal) PresentFields() (bits uint64) {
 	if m.HistoryPins != nil {
 		bits |= 1 << 24
 	}
-	if m.Birth != nil {
+	if m.RulesUpdate != nil {
 		bits |= 1 << 25
 	}
-	if m.NodeUp != nil {
+	if m.Birth != nil {
 		bits |= 1 << 26
 	}
-	if m.NodeDown != nil {
+	if m.NodeUp != nil {
 		bits |= 1 << 27
 	}
-	if m.Place != nil {
+	if m.NodeDown != nil {
 		bits |= 1 << 28
 	}
-	if m.SetNode != nil {
+	if m.Place != nil {
 		bits |= 1 << 29
 	}
-	if m.RemoveNode != nil {
+	if m.SetNode != nil {
 		bits |= 1 << 30
 	}
-	if m.SetBan != nil {
+	if m.RemoveNode != nil {
 		bits |= 1 << 31
 	}
-	if m.AddShards != nil {
+	if m.SetBan != nil {
 		bits |= 1 << 32
 	}
-	if m.Transfer != nil {
+	if m.AddShards != nil {
 		bits |= 1 << 33
 	}
-	if m.SetReplicas != nil {
+	if m.Transfer != nil {
 		bits |= 1 << 34
 	}
-	if m.ChangeUsers != nil {
+	if m.SetReplicas != nil {
 		bits |= 1 << 35
 	}
-	if m.Recover != nil {
+	if m.ChangeUsers != nil {
 		bits |= 1 << 36
+	}
+	if m.Recover != nil {
+		bits |= 1 << 37
 	}
 	return bits
 }
@@ -1561,6 +1589,41 @@ func (m *SetQueueLimits) findUnknown() string {
 	}
 	if len(m.unknownFields) > 0 {
 		return "SetQueueLimits"
+	}
+	return ""
+}
+
+func (m *RulesUpdate) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "RulesUpdate"
+	}
+	for _, x := range m.Queues {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *QueueRules) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "QueueRules"
+	}
+	if m.Receiver != nil {
+		if name := m.Receiver.findUnknown(); name != "" {
+			return name
+		}
+	}
+	for _, x := range m.Rules {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
 	}
 	return ""
 }

@@ -54,6 +54,8 @@ func (m *Subject) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *RulesStamp) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
+func (m *Receiver) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
 func (m *HistoryDefinition) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *HistoryKeys) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
@@ -157,6 +159,10 @@ func (m *Open) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 func (m *JudgeWill) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *SetQueueLimits) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *RulesUpdate) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *QueueRules) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *Purge) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 

@@ -799,7 +799,9 @@ type RulesStamp struct {
 	// holds, only in a SessionRow: version was that of the shard when the queue has last looked.
 	Holds bool `protobuf:"varint,3,opt,name=holds,proto3" json:"holds,omitempty"`
 	// has_old_marks, only in a SessionRow: the queue may have entries that only earlier rules have denied.
-	HasOldMarks   bool `protobuf:"varint,4,opt,name=has_old_marks,json=hasOldMarks,proto3" json:"has_old_marks,omitempty"`
+	HasOldMarks bool `protobuf:"varint,4,opt,name=has_old_marks,json=hasOldMarks,proto3" json:"has_old_marks,omitempty"`
+	// receiver, of format 19, lets the leader find the client's rules after a change.
+	Receiver      *Receiver `protobuf:"bytes,5,opt,name=receiver,proto3" json:"receiver,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -858,6 +860,76 @@ func (x *RulesStamp) GetHolds() bool {
 func (x *RulesStamp) GetHasOldMarks() bool {
 	if x != nil {
 		return x.HasOldMarks
+	}
+	return false
+}
+
+func (x *RulesStamp) GetReceiver() *Receiver {
+	if x != nil {
+		return x.Receiver
+	}
+	return nil
+}
+
+// Receiver is the client of a queue, as it has last logged in.
+type Receiver struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Subject *Subject               `protobuf:"bytes,1,opt,name=subject,proto3" json:"subject,omitempty"`
+	// is_cluster_user: it has the groups and rules of the cluster's user with its name.
+	IsClusterUser bool `protobuf:"varint,2,opt,name=is_cluster_user,json=isClusterUser,proto3" json:"is_cluster_user,omitempty"`
+	// is_granted: its receive rules came with its login, so no change of the access rules concerns them.
+	IsGranted     bool `protobuf:"varint,3,opt,name=is_granted,json=isGranted,proto3" json:"is_granted,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Receiver) Reset() {
+	*x = Receiver{}
+	mi := &file_message_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Receiver) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Receiver) ProtoMessage() {}
+
+func (x *Receiver) ProtoReflect() protoreflect.Message {
+	mi := &file_message_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Receiver.ProtoReflect.Descriptor instead.
+func (*Receiver) Descriptor() ([]byte, []int) {
+	return file_message_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *Receiver) GetSubject() *Subject {
+	if x != nil {
+		return x.Subject
+	}
+	return nil
+}
+
+func (x *Receiver) GetIsClusterUser() bool {
+	if x != nil {
+		return x.IsClusterUser
+	}
+	return false
+}
+
+func (x *Receiver) GetIsGranted() bool {
+	if x != nil {
+		return x.IsGranted
 	}
 	return false
 }
@@ -939,13 +1011,19 @@ const file_message_proto_rawDesc = "" +
 	"\tsuperuser\x18\x05 \x01(\bR\tsuperuser\x12\x18\n" +
 	"\aaddress\x18\x06 \x01(\fR\aaddress\x12\x1f\n" +
 	"\vcommon_name\x18\a \x01(\tR\n" +
-	"commonName\"t\n" +
+	"commonName\"\xa4\x01\n" +
 	"\n" +
 	"RulesStamp\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x06R\aversion\x12\x12\n" +
 	"\x04hash\x18\x02 \x01(\x06R\x04hash\x12\x14\n" +
 	"\x05holds\x18\x03 \x01(\bR\x05holds\x12\"\n" +
-	"\rhas_old_marks\x18\x04 \x01(\bR\vhasOldMarksB(Z&github.com/shoalmq/shoal/proto;shoalpbb\x06proto3"
+	"\rhas_old_marks\x18\x04 \x01(\bR\vhasOldMarks\x12.\n" +
+	"\breceiver\x18\x05 \x01(\v2\x12.shoal.v1.ReceiverR\breceiver\"~\n" +
+	"\bReceiver\x12+\n" +
+	"\asubject\x18\x01 \x01(\v2\x11.shoal.v1.SubjectR\asubject\x12&\n" +
+	"\x0fis_cluster_user\x18\x02 \x01(\bR\risClusterUser\x12\x1d\n" +
+	"\n" +
+	"is_granted\x18\x03 \x01(\bR\tisGrantedB(Z&github.com/shoalmq/shoal/proto;shoalpbb\x06proto3"
 
 var (
 	file_message_proto_rawDescOnce sync.Once
@@ -959,7 +1037,7 @@ func file_message_proto_rawDescGZIP() []byte {
 	return file_message_proto_rawDescData
 }
 
-var file_message_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_message_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_message_proto_goTypes = []any{
 	(*Message)(nil),       // 0: shoal.v1.Message
 	(*HistoryOrigin)(nil), // 1: shoal.v1.HistoryOrigin
@@ -970,6 +1048,7 @@ var file_message_proto_goTypes = []any{
 	(*Login)(nil),         // 6: shoal.v1.Login
 	(*Subject)(nil),       // 7: shoal.v1.Subject
 	(*RulesStamp)(nil),    // 8: shoal.v1.RulesStamp
+	(*Receiver)(nil),      // 9: shoal.v1.Receiver
 }
 var file_message_proto_depIdxs = []int32{
 	1, // 0: shoal.v1.Message.history:type_name -> shoal.v1.HistoryOrigin
@@ -979,11 +1058,13 @@ var file_message_proto_depIdxs = []int32{
 	0, // 4: shoal.v1.Will.message:type_name -> shoal.v1.Message
 	6, // 5: shoal.v1.Will.login:type_name -> shoal.v1.Login
 	7, // 6: shoal.v1.Login.subject:type_name -> shoal.v1.Subject
-	7, // [7:7] is the sub-list for method output_type
-	7, // [7:7] is the sub-list for method input_type
-	7, // [7:7] is the sub-list for extension type_name
-	7, // [7:7] is the sub-list for extension extendee
-	0, // [0:7] is the sub-list for field type_name
+	9, // 7: shoal.v1.RulesStamp.receiver:type_name -> shoal.v1.Receiver
+	7, // 8: shoal.v1.Receiver.subject:type_name -> shoal.v1.Subject
+	9, // [9:9] is the sub-list for method output_type
+	9, // [9:9] is the sub-list for method input_type
+	9, // [9:9] is the sub-list for extension type_name
+	9, // [9:9] is the sub-list for extension extendee
+	0, // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_message_proto_init() }
@@ -999,7 +1080,7 @@ func file_message_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_message_proto_rawDesc), len(file_message_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

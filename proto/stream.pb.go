@@ -361,7 +361,7 @@ func (x ConnectorCommand_Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ConnectorCommand_Action.Descriptor instead.
 func (ConnectorCommand_Action) EnumDescriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{27, 0}
+	return file_stream_proto_rawDescGZIP(), []int{29, 0}
 }
 
 // Entry is the data of one raft log entry of any group. Entries of an unknown
@@ -477,6 +477,7 @@ type Proposal struct {
 	RulesVersion *RulesStamp `protobuf:"bytes,36,opt,name=rules_version,json=rulesVersion,proto3" json:"rules_version,omitempty"`
 	// From format 19 on.
 	HistoryPins *HistoryPins `protobuf:"bytes,45,opt,name=history_pins,json=historyPins,proto3" json:"history_pins,omitempty"`
+	RulesUpdate *RulesUpdate `protobuf:"bytes,46,opt,name=rules_update,json=rulesUpdate,proto3" json:"rules_update,omitempty"`
 	// Of the directory:
 	Birth      *Birth      `protobuf:"bytes,8,opt,name=birth,proto3" json:"birth,omitempty"`
 	NodeUp     *NodeUp     `protobuf:"bytes,9,opt,name=node_up,json=nodeUp,proto3" json:"node_up,omitempty"`
@@ -699,6 +700,13 @@ func (x *Proposal) GetRulesVersion() *RulesStamp {
 func (x *Proposal) GetHistoryPins() *HistoryPins {
 	if x != nil {
 		return x.HistoryPins
+	}
+	return nil
+}
+
+func (x *Proposal) GetRulesUpdate() *RulesUpdate {
+	if x != nil {
+		return x.RulesUpdate
 	}
 	return nil
 }
@@ -1888,6 +1896,129 @@ func (x *SetQueueLimits) GetPolicy() QueuePolicy {
 	return QueuePolicy_QUEUE_POLICY_DEFAULT
 }
 
+// RulesUpdate, of format 19, sets the version of the access rules, and says what some clients may receive under them.
+type RulesUpdate struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Version       uint64                 `protobuf:"fixed64,1,opt,name=version,proto3" json:"version,omitempty"`
+	Queues        []*QueueRules          `protobuf:"bytes,2,rep,name=queues,proto3" json:"queues,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RulesUpdate) Reset() {
+	*x = RulesUpdate{}
+	mi := &file_stream_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RulesUpdate) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RulesUpdate) ProtoMessage() {}
+
+func (x *RulesUpdate) ProtoReflect() protoreflect.Message {
+	mi := &file_stream_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RulesUpdate.ProtoReflect.Descriptor instead.
+func (*RulesUpdate) Descriptor() ([]byte, []int) {
+	return file_stream_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *RulesUpdate) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *RulesUpdate) GetQueues() []*QueueRules {
+	if x != nil {
+		return x.Queues
+	}
+	return nil
+}
+
+// QueueRules has no effect if the queue has another receiver by now.
+type QueueRules struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Client   string                 `protobuf:"bytes,1,opt,name=client,proto3" json:"client,omitempty"`
+	Receiver *Receiver              `protobuf:"bytes,2,opt,name=receiver,proto3" json:"receiver,omitempty"`
+	// hash is RulesStamp.hash of the present rules. rules is left out if the queue has this hash.
+	Hash          uint64         `protobuf:"fixed64,3,opt,name=hash,proto3" json:"hash,omitempty"`
+	Rules         []*ReceiveRule `protobuf:"bytes,4,rep,name=rules,proto3" json:"rules,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QueueRules) Reset() {
+	*x = QueueRules{}
+	mi := &file_stream_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QueueRules) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QueueRules) ProtoMessage() {}
+
+func (x *QueueRules) ProtoReflect() protoreflect.Message {
+	mi := &file_stream_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QueueRules.ProtoReflect.Descriptor instead.
+func (*QueueRules) Descriptor() ([]byte, []int) {
+	return file_stream_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *QueueRules) GetClient() string {
+	if x != nil {
+		return x.Client
+	}
+	return ""
+}
+
+func (x *QueueRules) GetReceiver() *Receiver {
+	if x != nil {
+		return x.Receiver
+	}
+	return nil
+}
+
+func (x *QueueRules) GetHash() uint64 {
+	if x != nil {
+		return x.Hash
+	}
+	return 0
+}
+
+func (x *QueueRules) GetRules() []*ReceiveRule {
+	if x != nil {
+		return x.Rules
+	}
+	return nil
+}
+
 // Purge, of format 18, removes the expired messages of some queues.
 type Purge struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1898,7 +2029,7 @@ type Purge struct {
 
 func (x *Purge) Reset() {
 	*x = Purge{}
-	mi := &file_stream_proto_msgTypes[11]
+	mi := &file_stream_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1910,7 +2041,7 @@ func (x *Purge) String() string {
 func (*Purge) ProtoMessage() {}
 
 func (x *Purge) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[11]
+	mi := &file_stream_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1923,7 +2054,7 @@ func (x *Purge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Purge.ProtoReflect.Descriptor instead.
 func (*Purge) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{11}
+	return file_stream_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Purge) GetClients() []string {
@@ -1945,7 +2076,7 @@ type EndOffline struct {
 
 func (x *EndOffline) Reset() {
 	*x = EndOffline{}
-	mi := &file_stream_proto_msgTypes[12]
+	mi := &file_stream_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1957,7 +2088,7 @@ func (x *EndOffline) String() string {
 func (*EndOffline) ProtoMessage() {}
 
 func (x *EndOffline) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[12]
+	mi := &file_stream_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1970,7 +2101,7 @@ func (x *EndOffline) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndOffline.ProtoReflect.Descriptor instead.
 func (*EndOffline) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{12}
+	return file_stream_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *EndOffline) GetClient() string {
@@ -1999,7 +2130,7 @@ type Confirm struct {
 
 func (x *Confirm) Reset() {
 	*x = Confirm{}
-	mi := &file_stream_proto_msgTypes[13]
+	mi := &file_stream_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2011,7 +2142,7 @@ func (x *Confirm) String() string {
 func (*Confirm) ProtoMessage() {}
 
 func (x *Confirm) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[13]
+	mi := &file_stream_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2024,7 +2155,7 @@ func (x *Confirm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Confirm.ProtoReflect.Descriptor instead.
 func (*Confirm) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{13}
+	return file_stream_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Confirm) GetClient() string {
@@ -2059,7 +2190,7 @@ type QueueLimits struct {
 
 func (x *QueueLimits) Reset() {
 	*x = QueueLimits{}
-	mi := &file_stream_proto_msgTypes[14]
+	mi := &file_stream_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2071,7 +2202,7 @@ func (x *QueueLimits) String() string {
 func (*QueueLimits) ProtoMessage() {}
 
 func (x *QueueLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[14]
+	mi := &file_stream_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2084,7 +2215,7 @@ func (x *QueueLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueLimits.ProtoReflect.Descriptor instead.
 func (*QueueLimits) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{14}
+	return file_stream_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *QueueLimits) GetMessages() uint64 {
@@ -2151,7 +2282,7 @@ type Close struct {
 
 func (x *Close) Reset() {
 	*x = Close{}
-	mi := &file_stream_proto_msgTypes[15]
+	mi := &file_stream_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2163,7 +2294,7 @@ func (x *Close) String() string {
 func (*Close) ProtoMessage() {}
 
 func (x *Close) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[15]
+	mi := &file_stream_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2176,7 +2307,7 @@ func (x *Close) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Close.ProtoReflect.Descriptor instead.
 func (*Close) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{15}
+	return file_stream_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Close) GetClient() string {
@@ -2254,7 +2385,7 @@ type Drained struct {
 
 func (x *Drained) Reset() {
 	*x = Drained{}
-	mi := &file_stream_proto_msgTypes[16]
+	mi := &file_stream_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2266,7 +2397,7 @@ func (x *Drained) String() string {
 func (*Drained) ProtoMessage() {}
 
 func (x *Drained) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[16]
+	mi := &file_stream_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2279,7 +2410,7 @@ func (x *Drained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drained.ProtoReflect.Descriptor instead.
 func (*Drained) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{16}
+	return file_stream_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Drained) GetClient() string {
@@ -2318,7 +2449,7 @@ type Subscribe struct {
 
 func (x *Subscribe) Reset() {
 	*x = Subscribe{}
-	mi := &file_stream_proto_msgTypes[17]
+	mi := &file_stream_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2330,7 +2461,7 @@ func (x *Subscribe) String() string {
 func (*Subscribe) ProtoMessage() {}
 
 func (x *Subscribe) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[17]
+	mi := &file_stream_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2343,7 +2474,7 @@ func (x *Subscribe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Subscribe.ProtoReflect.Descriptor instead.
 func (*Subscribe) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{17}
+	return file_stream_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Subscribe) GetClient() string {
@@ -2406,7 +2537,7 @@ type Unsubscribe struct {
 
 func (x *Unsubscribe) Reset() {
 	*x = Unsubscribe{}
-	mi := &file_stream_proto_msgTypes[18]
+	mi := &file_stream_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2418,7 +2549,7 @@ func (x *Unsubscribe) String() string {
 func (*Unsubscribe) ProtoMessage() {}
 
 func (x *Unsubscribe) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[18]
+	mi := &file_stream_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2431,7 +2562,7 @@ func (x *Unsubscribe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Unsubscribe.ProtoReflect.Descriptor instead.
 func (*Unsubscribe) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{18}
+	return file_stream_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Unsubscribe) GetClient() string {
@@ -2482,7 +2613,7 @@ type Received struct {
 
 func (x *Received) Reset() {
 	*x = Received{}
-	mi := &file_stream_proto_msgTypes[19]
+	mi := &file_stream_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2494,7 +2625,7 @@ func (x *Received) String() string {
 func (*Received) ProtoMessage() {}
 
 func (x *Received) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[19]
+	mi := &file_stream_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2507,7 +2638,7 @@ func (x *Received) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Received.ProtoReflect.Descriptor instead.
 func (*Received) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{19}
+	return file_stream_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Received) GetClient() string {
@@ -2590,7 +2721,7 @@ type TargetPick struct {
 
 func (x *TargetPick) Reset() {
 	*x = TargetPick{}
-	mi := &file_stream_proto_msgTypes[20]
+	mi := &file_stream_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2602,7 +2733,7 @@ func (x *TargetPick) String() string {
 func (*TargetPick) ProtoMessage() {}
 
 func (x *TargetPick) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[20]
+	mi := &file_stream_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2615,7 +2746,7 @@ func (x *TargetPick) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TargetPick.ProtoReflect.Descriptor instead.
 func (*TargetPick) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{20}
+	return file_stream_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *TargetPick) GetTarget() *Target {
@@ -2644,7 +2775,7 @@ type Target struct {
 
 func (x *Target) Reset() {
 	*x = Target{}
-	mi := &file_stream_proto_msgTypes[21]
+	mi := &file_stream_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2656,7 +2787,7 @@ func (x *Target) String() string {
 func (*Target) ProtoMessage() {}
 
 func (x *Target) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[21]
+	mi := &file_stream_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2669,7 +2800,7 @@ func (x *Target) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Target.ProtoReflect.Descriptor instead.
 func (*Target) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{21}
+	return file_stream_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Target) GetGroup() uint32 {
@@ -2707,7 +2838,7 @@ type Released struct {
 
 func (x *Released) Reset() {
 	*x = Released{}
-	mi := &file_stream_proto_msgTypes[22]
+	mi := &file_stream_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2719,7 +2850,7 @@ func (x *Released) String() string {
 func (*Released) ProtoMessage() {}
 
 func (x *Released) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[22]
+	mi := &file_stream_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2732,7 +2863,7 @@ func (x *Released) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Released.ProtoReflect.Descriptor instead.
 func (*Released) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{22}
+	return file_stream_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Released) GetClient() string {
@@ -2777,7 +2908,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_stream_proto_msgTypes[23]
+	mi := &file_stream_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2789,7 +2920,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[23]
+	mi := &file_stream_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2802,7 +2933,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{23}
+	return file_stream_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Release) GetClient() string {
@@ -2866,7 +2997,7 @@ type Ack struct {
 
 func (x *Ack) Reset() {
 	*x = Ack{}
-	mi := &file_stream_proto_msgTypes[24]
+	mi := &file_stream_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2878,7 +3009,7 @@ func (x *Ack) String() string {
 func (*Ack) ProtoMessage() {}
 
 func (x *Ack) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[24]
+	mi := &file_stream_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2891,7 +3022,7 @@ func (x *Ack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ack.ProtoReflect.Descriptor instead.
 func (*Ack) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{24}
+	return file_stream_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Ack) GetClient() string {
@@ -3018,7 +3149,7 @@ type ConnectorState struct {
 
 func (x *ConnectorState) Reset() {
 	*x = ConnectorState{}
-	mi := &file_stream_proto_msgTypes[25]
+	mi := &file_stream_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3030,7 +3161,7 @@ func (x *ConnectorState) String() string {
 func (*ConnectorState) ProtoMessage() {}
 
 func (x *ConnectorState) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[25]
+	mi := &file_stream_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3043,7 +3174,7 @@ func (x *ConnectorState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectorState.ProtoReflect.Descriptor instead.
 func (*ConnectorState) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{25}
+	return file_stream_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ConnectorState) GetIncarnation() uint64 {
@@ -3149,7 +3280,7 @@ type ConnectorNote struct {
 
 func (x *ConnectorNote) Reset() {
 	*x = ConnectorNote{}
-	mi := &file_stream_proto_msgTypes[26]
+	mi := &file_stream_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3161,7 +3292,7 @@ func (x *ConnectorNote) String() string {
 func (*ConnectorNote) ProtoMessage() {}
 
 func (x *ConnectorNote) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[26]
+	mi := &file_stream_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3174,7 +3305,7 @@ func (x *ConnectorNote) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectorNote.ProtoReflect.Descriptor instead.
 func (*ConnectorNote) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{26}
+	return file_stream_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ConnectorNote) GetKey() string {
@@ -3226,7 +3357,7 @@ type ConnectorCommand struct {
 
 func (x *ConnectorCommand) Reset() {
 	*x = ConnectorCommand{}
-	mi := &file_stream_proto_msgTypes[27]
+	mi := &file_stream_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3238,7 +3369,7 @@ func (x *ConnectorCommand) String() string {
 func (*ConnectorCommand) ProtoMessage() {}
 
 func (x *ConnectorCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[27]
+	mi := &file_stream_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3251,7 +3382,7 @@ func (x *ConnectorCommand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectorCommand.ProtoReflect.Descriptor instead.
 func (*ConnectorCommand) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{27}
+	return file_stream_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ConnectorCommand) GetClient() string {
@@ -3391,7 +3522,7 @@ type ConnectorEntry struct {
 
 func (x *ConnectorEntry) Reset() {
 	*x = ConnectorEntry{}
-	mi := &file_stream_proto_msgTypes[28]
+	mi := &file_stream_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3403,7 +3534,7 @@ func (x *ConnectorEntry) String() string {
 func (*ConnectorEntry) ProtoMessage() {}
 
 func (x *ConnectorEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[28]
+	mi := &file_stream_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3416,7 +3547,7 @@ func (x *ConnectorEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectorEntry.ProtoReflect.Descriptor instead.
 func (*ConnectorEntry) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{28}
+	return file_stream_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ConnectorEntry) GetSeq() uint64 {
@@ -3446,7 +3577,7 @@ type RejectedMessage struct {
 
 func (x *RejectedMessage) Reset() {
 	*x = RejectedMessage{}
-	mi := &file_stream_proto_msgTypes[29]
+	mi := &file_stream_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3458,7 +3589,7 @@ func (x *RejectedMessage) String() string {
 func (*RejectedMessage) ProtoMessage() {}
 
 func (x *RejectedMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[29]
+	mi := &file_stream_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3471,7 +3602,7 @@ func (x *RejectedMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectedMessage.ProtoReflect.Descriptor instead.
 func (*RejectedMessage) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{29}
+	return file_stream_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *RejectedMessage) GetMessage() *Message {
@@ -3519,7 +3650,7 @@ type RouteChange struct {
 
 func (x *RouteChange) Reset() {
 	*x = RouteChange{}
-	mi := &file_stream_proto_msgTypes[30]
+	mi := &file_stream_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3531,7 +3662,7 @@ func (x *RouteChange) String() string {
 func (*RouteChange) ProtoMessage() {}
 
 func (x *RouteChange) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[30]
+	mi := &file_stream_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3544,7 +3675,7 @@ func (x *RouteChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteChange.ProtoReflect.Descriptor instead.
 func (*RouteChange) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{30}
+	return file_stream_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *RouteChange) GetFilter() string {
@@ -3623,7 +3754,7 @@ type Tick struct {
 
 func (x *Tick) Reset() {
 	*x = Tick{}
-	mi := &file_stream_proto_msgTypes[31]
+	mi := &file_stream_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3635,7 +3766,7 @@ func (x *Tick) String() string {
 func (*Tick) ProtoMessage() {}
 
 func (x *Tick) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[31]
+	mi := &file_stream_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3648,7 +3779,7 @@ func (x *Tick) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tick.ProtoReflect.Descriptor instead.
 func (*Tick) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{31}
+	return file_stream_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Tick) GetWallMs() uint64 {
@@ -3697,7 +3828,7 @@ type ClockReading struct {
 
 func (x *ClockReading) Reset() {
 	*x = ClockReading{}
-	mi := &file_stream_proto_msgTypes[32]
+	mi := &file_stream_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3709,7 +3840,7 @@ func (x *ClockReading) String() string {
 func (*ClockReading) ProtoMessage() {}
 
 func (x *ClockReading) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[32]
+	mi := &file_stream_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3722,7 +3853,7 @@ func (x *ClockReading) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClockReading.ProtoReflect.Descriptor instead.
 func (*ClockReading) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{32}
+	return file_stream_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ClockReading) GetNode() string {
@@ -3817,7 +3948,7 @@ type Page struct {
 
 func (x *Page) Reset() {
 	*x = Page{}
-	mi := &file_stream_proto_msgTypes[33]
+	mi := &file_stream_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3829,7 +3960,7 @@ func (x *Page) String() string {
 func (*Page) ProtoMessage() {}
 
 func (x *Page) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[33]
+	mi := &file_stream_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3842,7 +3973,7 @@ func (x *Page) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Page.ProtoReflect.Descriptor instead.
 func (*Page) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{33}
+	return file_stream_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Page) GetClient() string {
@@ -3936,7 +4067,7 @@ type Live struct {
 
 func (x *Live) Reset() {
 	*x = Live{}
-	mi := &file_stream_proto_msgTypes[34]
+	mi := &file_stream_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3948,7 +4079,7 @@ func (x *Live) String() string {
 func (*Live) ProtoMessage() {}
 
 func (x *Live) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[34]
+	mi := &file_stream_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3961,7 +4092,7 @@ func (x *Live) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Live.ProtoReflect.Descriptor instead.
 func (*Live) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{34}
+	return file_stream_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Live) GetClient() string {
@@ -4030,7 +4161,7 @@ type ShardLimits struct {
 
 func (x *ShardLimits) Reset() {
 	*x = ShardLimits{}
-	mi := &file_stream_proto_msgTypes[35]
+	mi := &file_stream_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4042,7 +4173,7 @@ func (x *ShardLimits) String() string {
 func (*ShardLimits) ProtoMessage() {}
 
 func (x *ShardLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[35]
+	mi := &file_stream_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4055,7 +4186,7 @@ func (x *ShardLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardLimits.ProtoReflect.Descriptor instead.
 func (*ShardLimits) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{35}
+	return file_stream_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ShardLimits) GetQueueMessages() uint64 {
@@ -4213,7 +4344,7 @@ type Budget struct {
 
 func (x *Budget) Reset() {
 	*x = Budget{}
-	mi := &file_stream_proto_msgTypes[36]
+	mi := &file_stream_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4225,7 +4356,7 @@ func (x *Budget) String() string {
 func (*Budget) ProtoMessage() {}
 
 func (x *Budget) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[36]
+	mi := &file_stream_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4238,7 +4369,7 @@ func (x *Budget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Budget.ProtoReflect.Descriptor instead.
 func (*Budget) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{36}
+	return file_stream_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Budget) GetQueued() uint64 {
@@ -4275,7 +4406,7 @@ type ClientStatus struct {
 
 func (x *ClientStatus) Reset() {
 	*x = ClientStatus{}
-	mi := &file_stream_proto_msgTypes[37]
+	mi := &file_stream_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4287,7 +4418,7 @@ func (x *ClientStatus) String() string {
 func (*ClientStatus) ProtoMessage() {}
 
 func (x *ClientStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[37]
+	mi := &file_stream_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4300,7 +4431,7 @@ func (x *ClientStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientStatus.ProtoReflect.Descriptor instead.
 func (*ClientStatus) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{37}
+	return file_stream_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ClientStatus) GetClient() string {
@@ -4373,7 +4504,7 @@ type Announce struct {
 
 func (x *Announce) Reset() {
 	*x = Announce{}
-	mi := &file_stream_proto_msgTypes[38]
+	mi := &file_stream_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4385,7 +4516,7 @@ func (x *Announce) String() string {
 func (*Announce) ProtoMessage() {}
 
 func (x *Announce) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[38]
+	mi := &file_stream_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4398,7 +4529,7 @@ func (x *Announce) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Announce.ProtoReflect.Descriptor instead.
 func (*Announce) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{38}
+	return file_stream_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Announce) GetFirst() uint64 {
@@ -4434,7 +4565,7 @@ type AnnounceRun struct {
 
 func (x *AnnounceRun) Reset() {
 	*x = AnnounceRun{}
-	mi := &file_stream_proto_msgTypes[39]
+	mi := &file_stream_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4446,7 +4577,7 @@ func (x *AnnounceRun) String() string {
 func (*AnnounceRun) ProtoMessage() {}
 
 func (x *AnnounceRun) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[39]
+	mi := &file_stream_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4459,7 +4590,7 @@ func (x *AnnounceRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceRun.ProtoReflect.Descriptor instead.
 func (*AnnounceRun) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{39}
+	return file_stream_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *AnnounceRun) GetCount() uint32 {
@@ -4518,7 +4649,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_stream_proto_msgTypes[40]
+	mi := &file_stream_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4530,7 +4661,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[40]
+	mi := &file_stream_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4543,7 +4674,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{40}
+	return file_stream_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Load) GetBackup() string {
@@ -4641,7 +4772,7 @@ type LoadMessage struct {
 
 func (x *LoadMessage) Reset() {
 	*x = LoadMessage{}
-	mi := &file_stream_proto_msgTypes[41]
+	mi := &file_stream_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4653,7 +4784,7 @@ func (x *LoadMessage) String() string {
 func (*LoadMessage) ProtoMessage() {}
 
 func (x *LoadMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[41]
+	mi := &file_stream_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4666,7 +4797,7 @@ func (x *LoadMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadMessage.ProtoReflect.Descriptor instead.
 func (*LoadMessage) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{41}
+	return file_stream_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *LoadMessage) GetNumber() uint64 {
@@ -4695,7 +4826,7 @@ type LoadQueue struct {
 
 func (x *LoadQueue) Reset() {
 	*x = LoadQueue{}
-	mi := &file_stream_proto_msgTypes[42]
+	mi := &file_stream_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4707,7 +4838,7 @@ func (x *LoadQueue) String() string {
 func (*LoadQueue) ProtoMessage() {}
 
 func (x *LoadQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[42]
+	mi := &file_stream_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4720,7 +4851,7 @@ func (x *LoadQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadQueue.ProtoReflect.Descriptor instead.
 func (*LoadQueue) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{42}
+	return file_stream_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *LoadQueue) GetClient() string {
@@ -4767,7 +4898,7 @@ type LoadSession struct {
 
 func (x *LoadSession) Reset() {
 	*x = LoadSession{}
-	mi := &file_stream_proto_msgTypes[43]
+	mi := &file_stream_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4779,7 +4910,7 @@ func (x *LoadSession) String() string {
 func (*LoadSession) ProtoMessage() {}
 
 func (x *LoadSession) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[43]
+	mi := &file_stream_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4792,7 +4923,7 @@ func (x *LoadSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadSession.ProtoReflect.Descriptor instead.
 func (*LoadSession) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{43}
+	return file_stream_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *LoadSession) GetClient() string {
@@ -4887,7 +5018,7 @@ type LoadReceived struct {
 
 func (x *LoadReceived) Reset() {
 	*x = LoadReceived{}
-	mi := &file_stream_proto_msgTypes[44]
+	mi := &file_stream_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4899,7 +5030,7 @@ func (x *LoadReceived) String() string {
 func (*LoadReceived) ProtoMessage() {}
 
 func (x *LoadReceived) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[44]
+	mi := &file_stream_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4912,7 +5043,7 @@ func (x *LoadReceived) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadReceived.ProtoReflect.Descriptor instead.
 func (*LoadReceived) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{44}
+	return file_stream_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *LoadReceived) GetId() uint32 {
@@ -4954,7 +5085,7 @@ type LoadSent struct {
 
 func (x *LoadSent) Reset() {
 	*x = LoadSent{}
-	mi := &file_stream_proto_msgTypes[45]
+	mi := &file_stream_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4966,7 +5097,7 @@ func (x *LoadSent) String() string {
 func (*LoadSent) ProtoMessage() {}
 
 func (x *LoadSent) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[45]
+	mi := &file_stream_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4979,7 +5110,7 @@ func (x *LoadSent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadSent.ProtoReflect.Descriptor instead.
 func (*LoadSent) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{45}
+	return file_stream_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *LoadSent) GetGroup() uint32 {
@@ -5008,7 +5139,7 @@ type LoadRetained struct {
 
 func (x *LoadRetained) Reset() {
 	*x = LoadRetained{}
-	mi := &file_stream_proto_msgTypes[46]
+	mi := &file_stream_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5020,7 +5151,7 @@ func (x *LoadRetained) String() string {
 func (*LoadRetained) ProtoMessage() {}
 
 func (x *LoadRetained) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[46]
+	mi := &file_stream_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5033,7 +5164,7 @@ func (x *LoadRetained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadRetained.ProtoReflect.Descriptor instead.
 func (*LoadRetained) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{46}
+	return file_stream_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *LoadRetained) GetMessage() *Message {
@@ -5069,7 +5200,7 @@ type LoadWake struct {
 
 func (x *LoadWake) Reset() {
 	*x = LoadWake{}
-	mi := &file_stream_proto_msgTypes[47]
+	mi := &file_stream_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5081,7 +5212,7 @@ func (x *LoadWake) String() string {
 func (*LoadWake) ProtoMessage() {}
 
 func (x *LoadWake) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[47]
+	mi := &file_stream_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5094,7 +5225,7 @@ func (x *LoadWake) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadWake.ProtoReflect.Descriptor instead.
 func (*LoadWake) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{47}
+	return file_stream_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *LoadWake) GetClient() string {
@@ -5127,7 +5258,7 @@ type LoadDue struct {
 
 func (x *LoadDue) Reset() {
 	*x = LoadDue{}
-	mi := &file_stream_proto_msgTypes[48]
+	mi := &file_stream_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5139,7 +5270,7 @@ func (x *LoadDue) String() string {
 func (*LoadDue) ProtoMessage() {}
 
 func (x *LoadDue) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[48]
+	mi := &file_stream_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5152,7 +5283,7 @@ func (x *LoadDue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadDue.ProtoReflect.Descriptor instead.
 func (*LoadDue) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{48}
+	return file_stream_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *LoadDue) GetNumber() uint64 {
@@ -5211,7 +5342,7 @@ type Arrival struct {
 
 func (x *Arrival) Reset() {
 	*x = Arrival{}
-	mi := &file_stream_proto_msgTypes[49]
+	mi := &file_stream_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5223,7 +5354,7 @@ func (x *Arrival) String() string {
 func (*Arrival) ProtoMessage() {}
 
 func (x *Arrival) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[49]
+	mi := &file_stream_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5236,7 +5367,7 @@ func (x *Arrival) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Arrival.ProtoReflect.Descriptor instead.
 func (*Arrival) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{49}
+	return file_stream_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Arrival) GetTransfer() uint64 {
@@ -5322,7 +5453,7 @@ type ArrivalRetained struct {
 
 func (x *ArrivalRetained) Reset() {
 	*x = ArrivalRetained{}
-	mi := &file_stream_proto_msgTypes[50]
+	mi := &file_stream_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5334,7 +5465,7 @@ func (x *ArrivalRetained) String() string {
 func (*ArrivalRetained) ProtoMessage() {}
 
 func (x *ArrivalRetained) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[50]
+	mi := &file_stream_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5347,7 +5478,7 @@ func (x *ArrivalRetained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArrivalRetained.ProtoReflect.Descriptor instead.
 func (*ArrivalRetained) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{50}
+	return file_stream_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ArrivalRetained) GetMessage() uint64 {
@@ -5385,7 +5516,7 @@ type ArrivalWill struct {
 
 func (x *ArrivalWill) Reset() {
 	*x = ArrivalWill{}
-	mi := &file_stream_proto_msgTypes[51]
+	mi := &file_stream_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5397,7 +5528,7 @@ func (x *ArrivalWill) String() string {
 func (*ArrivalWill) ProtoMessage() {}
 
 func (x *ArrivalWill) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[51]
+	mi := &file_stream_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5410,7 +5541,7 @@ func (x *ArrivalWill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArrivalWill.ProtoReflect.Descriptor instead.
 func (*ArrivalWill) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{51}
+	return file_stream_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ArrivalWill) GetClient() string {
@@ -5465,7 +5596,7 @@ type Dispatch struct {
 
 func (x *Dispatch) Reset() {
 	*x = Dispatch{}
-	mi := &file_stream_proto_msgTypes[52]
+	mi := &file_stream_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5477,7 +5608,7 @@ func (x *Dispatch) String() string {
 func (*Dispatch) ProtoMessage() {}
 
 func (x *Dispatch) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[52]
+	mi := &file_stream_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5490,7 +5621,7 @@ func (x *Dispatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dispatch.ProtoReflect.Descriptor instead.
 func (*Dispatch) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{52}
+	return file_stream_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Dispatch) GetDue() uint64 {
@@ -5571,7 +5702,7 @@ type Relieve struct {
 
 func (x *Relieve) Reset() {
 	*x = Relieve{}
-	mi := &file_stream_proto_msgTypes[53]
+	mi := &file_stream_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5583,7 +5714,7 @@ func (x *Relieve) String() string {
 func (*Relieve) ProtoMessage() {}
 
 func (x *Relieve) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[53]
+	mi := &file_stream_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5596,7 +5727,7 @@ func (x *Relieve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Relieve.ProtoReflect.Descriptor instead.
 func (*Relieve) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{53}
+	return file_stream_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Relieve) GetClient() string {
@@ -5653,7 +5784,7 @@ type Behind struct {
 
 func (x *Behind) Reset() {
 	*x = Behind{}
-	mi := &file_stream_proto_msgTypes[54]
+	mi := &file_stream_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5665,7 +5796,7 @@ func (x *Behind) String() string {
 func (*Behind) ProtoMessage() {}
 
 func (x *Behind) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[54]
+	mi := &file_stream_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5678,7 +5809,7 @@ func (x *Behind) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Behind.ProtoReflect.Descriptor instead.
 func (*Behind) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{54}
+	return file_stream_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Behind) GetShare() string {
@@ -5716,7 +5847,7 @@ type Fence struct {
 
 func (x *Fence) Reset() {
 	*x = Fence{}
-	mi := &file_stream_proto_msgTypes[55]
+	mi := &file_stream_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5728,7 +5859,7 @@ func (x *Fence) String() string {
 func (*Fence) ProtoMessage() {}
 
 func (x *Fence) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[55]
+	mi := &file_stream_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5741,7 +5872,7 @@ func (x *Fence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fence.ProtoReflect.Descriptor instead.
 func (*Fence) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{55}
+	return file_stream_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Fence) GetNumber() uint64 {
@@ -5797,7 +5928,7 @@ type OutboxSent struct {
 
 func (x *OutboxSent) Reset() {
 	*x = OutboxSent{}
-	mi := &file_stream_proto_msgTypes[56]
+	mi := &file_stream_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5809,7 +5940,7 @@ func (x *OutboxSent) String() string {
 func (*OutboxSent) ProtoMessage() {}
 
 func (x *OutboxSent) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[56]
+	mi := &file_stream_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5822,7 +5953,7 @@ func (x *OutboxSent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutboxSent.ProtoReflect.Descriptor instead.
 func (*OutboxSent) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{56}
+	return file_stream_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *OutboxSent) GetTarget() *Target {
@@ -5856,7 +5987,7 @@ type NodeBoot struct {
 
 func (x *NodeBoot) Reset() {
 	*x = NodeBoot{}
-	mi := &file_stream_proto_msgTypes[57]
+	mi := &file_stream_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5868,7 +5999,7 @@ func (x *NodeBoot) String() string {
 func (*NodeBoot) ProtoMessage() {}
 
 func (x *NodeBoot) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[57]
+	mi := &file_stream_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5881,7 +6012,7 @@ func (x *NodeBoot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeBoot.ProtoReflect.Descriptor instead.
 func (*NodeBoot) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{57}
+	return file_stream_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *NodeBoot) GetNode() string {
@@ -5928,7 +6059,7 @@ type OutboxAnswered struct {
 
 func (x *OutboxAnswered) Reset() {
 	*x = OutboxAnswered{}
-	mi := &file_stream_proto_msgTypes[58]
+	mi := &file_stream_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5940,7 +6071,7 @@ func (x *OutboxAnswered) String() string {
 func (*OutboxAnswered) ProtoMessage() {}
 
 func (x *OutboxAnswered) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[58]
+	mi := &file_stream_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5953,7 +6084,7 @@ func (x *OutboxAnswered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutboxAnswered.ProtoReflect.Descriptor instead.
 func (*OutboxAnswered) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{58}
+	return file_stream_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *OutboxAnswered) GetTarget() *Target {
@@ -6005,7 +6136,7 @@ type BatchAnswer struct {
 
 func (x *BatchAnswer) Reset() {
 	*x = BatchAnswer{}
-	mi := &file_stream_proto_msgTypes[59]
+	mi := &file_stream_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6017,7 +6148,7 @@ func (x *BatchAnswer) String() string {
 func (*BatchAnswer) ProtoMessage() {}
 
 func (x *BatchAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[59]
+	mi := &file_stream_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6030,7 +6161,7 @@ func (x *BatchAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchAnswer.ProtoReflect.Descriptor instead.
 func (*BatchAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{59}
+	return file_stream_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *BatchAnswer) GetRefusal() Refusal {
@@ -6088,7 +6219,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_stream_proto_msgTypes[60]
+	mi := &file_stream_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6100,7 +6231,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[60]
+	mi := &file_stream_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6113,7 +6244,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{60}
+	return file_stream_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Answer) GetN() uint64 {
@@ -6179,7 +6310,7 @@ type OpenAnswer struct {
 
 func (x *OpenAnswer) Reset() {
 	*x = OpenAnswer{}
-	mi := &file_stream_proto_msgTypes[61]
+	mi := &file_stream_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6191,7 +6322,7 @@ func (x *OpenAnswer) String() string {
 func (*OpenAnswer) ProtoMessage() {}
 
 func (x *OpenAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[61]
+	mi := &file_stream_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6204,7 +6335,7 @@ func (x *OpenAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenAnswer.ProtoReflect.Descriptor instead.
 func (*OpenAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{61}
+	return file_stream_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *OpenAnswer) GetPresent() bool {
@@ -6297,7 +6428,7 @@ type Owner struct {
 
 func (x *Owner) Reset() {
 	*x = Owner{}
-	mi := &file_stream_proto_msgTypes[62]
+	mi := &file_stream_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6309,7 +6440,7 @@ func (x *Owner) String() string {
 func (*Owner) ProtoMessage() {}
 
 func (x *Owner) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[62]
+	mi := &file_stream_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6322,7 +6453,7 @@ func (x *Owner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Owner.ProtoReflect.Descriptor instead.
 func (*Owner) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{62}
+	return file_stream_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Owner) GetNode() string {
@@ -6359,7 +6490,7 @@ type SubscribeAnswer struct {
 
 func (x *SubscribeAnswer) Reset() {
 	*x = SubscribeAnswer{}
-	mi := &file_stream_proto_msgTypes[63]
+	mi := &file_stream_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6371,7 +6502,7 @@ func (x *SubscribeAnswer) String() string {
 func (*SubscribeAnswer) ProtoMessage() {}
 
 func (x *SubscribeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[63]
+	mi := &file_stream_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6384,7 +6515,7 @@ func (x *SubscribeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscribeAnswer.ProtoReflect.Descriptor instead.
 func (*SubscribeAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{63}
+	return file_stream_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *SubscribeAnswer) GetRoute() uint64 {
@@ -6412,7 +6543,7 @@ type UnsubscribeAnswer struct {
 
 func (x *UnsubscribeAnswer) Reset() {
 	*x = UnsubscribeAnswer{}
-	mi := &file_stream_proto_msgTypes[64]
+	mi := &file_stream_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6424,7 +6555,7 @@ func (x *UnsubscribeAnswer) String() string {
 func (*UnsubscribeAnswer) ProtoMessage() {}
 
 func (x *UnsubscribeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[64]
+	mi := &file_stream_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6437,7 +6568,7 @@ func (x *UnsubscribeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsubscribeAnswer.ProtoReflect.Descriptor instead.
 func (*UnsubscribeAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{64}
+	return file_stream_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *UnsubscribeAnswer) GetExisted() []bool {
@@ -6462,7 +6593,7 @@ type LoadTail struct {
 
 func (x *LoadTail) Reset() {
 	*x = LoadTail{}
-	mi := &file_stream_proto_msgTypes[65]
+	mi := &file_stream_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6474,7 +6605,7 @@ func (x *LoadTail) String() string {
 func (*LoadTail) ProtoMessage() {}
 
 func (x *LoadTail) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[65]
+	mi := &file_stream_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6487,7 +6618,7 @@ func (x *LoadTail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadTail.ProtoReflect.Descriptor instead.
 func (*LoadTail) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{65}
+	return file_stream_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *LoadTail) GetClient() string {
@@ -6536,7 +6667,7 @@ type LoadRecord struct {
 
 func (x *LoadRecord) Reset() {
 	*x = LoadRecord{}
-	mi := &file_stream_proto_msgTypes[66]
+	mi := &file_stream_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6548,7 +6679,7 @@ func (x *LoadRecord) String() string {
 func (*LoadRecord) ProtoMessage() {}
 
 func (x *LoadRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[66]
+	mi := &file_stream_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6561,7 +6692,7 @@ func (x *LoadRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadRecord.ProtoReflect.Descriptor instead.
 func (*LoadRecord) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{66}
+	return file_stream_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *LoadRecord) GetMessage() *Message {
@@ -6619,7 +6750,7 @@ type DiskBudget struct {
 
 func (x *DiskBudget) Reset() {
 	*x = DiskBudget{}
-	mi := &file_stream_proto_msgTypes[67]
+	mi := &file_stream_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6631,7 +6762,7 @@ func (x *DiskBudget) String() string {
 func (*DiskBudget) ProtoMessage() {}
 
 func (x *DiskBudget) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[67]
+	mi := &file_stream_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6644,7 +6775,7 @@ func (x *DiskBudget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskBudget.ProtoReflect.Descriptor instead.
 func (*DiskBudget) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{67}
+	return file_stream_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *DiskBudget) GetBytes() uint64 {
@@ -6675,7 +6806,7 @@ type Refill struct {
 
 func (x *Refill) Reset() {
 	*x = Refill{}
-	mi := &file_stream_proto_msgTypes[68]
+	mi := &file_stream_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6687,7 +6818,7 @@ func (x *Refill) String() string {
 func (*Refill) ProtoMessage() {}
 
 func (x *Refill) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[68]
+	mi := &file_stream_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6700,7 +6831,7 @@ func (x *Refill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refill.ProtoReflect.Descriptor instead.
 func (*Refill) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{68}
+	return file_stream_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Refill) GetSpool() uint64 {
@@ -6735,7 +6866,7 @@ type Cut struct {
 
 func (x *Cut) Reset() {
 	*x = Cut{}
-	mi := &file_stream_proto_msgTypes[69]
+	mi := &file_stream_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6747,7 +6878,7 @@ func (x *Cut) String() string {
 func (*Cut) ProtoMessage() {}
 
 func (x *Cut) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[69]
+	mi := &file_stream_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6760,7 +6891,7 @@ func (x *Cut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cut.ProtoReflect.Descriptor instead.
 func (*Cut) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{69}
+	return file_stream_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Cut) GetClient() string {
@@ -6793,7 +6924,7 @@ type GiveUp struct {
 
 func (x *GiveUp) Reset() {
 	*x = GiveUp{}
-	mi := &file_stream_proto_msgTypes[70]
+	mi := &file_stream_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6805,7 +6936,7 @@ func (x *GiveUp) String() string {
 func (*GiveUp) ProtoMessage() {}
 
 func (x *GiveUp) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[70]
+	mi := &file_stream_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6818,7 +6949,7 @@ func (x *GiveUp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveUp.ProtoReflect.Descriptor instead.
 func (*GiveUp) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{70}
+	return file_stream_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *GiveUp) GetClient() string {
@@ -6861,7 +6992,7 @@ type Skip struct {
 
 func (x *Skip) Reset() {
 	*x = Skip{}
-	mi := &file_stream_proto_msgTypes[71]
+	mi := &file_stream_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6873,7 +7004,7 @@ func (x *Skip) String() string {
 func (*Skip) ProtoMessage() {}
 
 func (x *Skip) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[71]
+	mi := &file_stream_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6886,7 +7017,7 @@ func (x *Skip) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Skip.ProtoReflect.Descriptor instead.
 func (*Skip) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{71}
+	return file_stream_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *Skip) GetSpool() uint64 {
@@ -6913,7 +7044,7 @@ const file_stream_proto_rawDesc = "" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x19\n" +
 	"\bclock_ms\x18\x02 \x01(\x04R\aclockMs\x120\n" +
 	"\tproposals\x18\x03 \x03(\v2\x12.shoal.v1.ProposalR\tproposals\x12\x17\n" +
-	"\awall_us\x18\x04 \x01(\x06R\x06wallUs\"\xb2\r\n" +
+	"\awall_us\x18\x04 \x01(\x06R\x06wallUs\"\xec\r\n" +
 	"\bProposal\x12%\n" +
 	"\x05batch\x18\x01 \x01(\v2\x0f.shoal.v1.BatchR\x05batch\x12%\n" +
 	"\x05fence\x18\x02 \x01(\v2\x0f.shoal.v1.FenceR\x05fence\x12A\n" +
@@ -6940,7 +7071,8 @@ const file_stream_proto_rawDesc = "" +
 	"\agive_up\x18! \x01(\v2\x10.shoal.v1.GiveUpR\x06giveUp\x12%\n" +
 	"\x05purge\x18# \x01(\v2\x0f.shoal.v1.PurgeR\x05purge\x129\n" +
 	"\rrules_version\x18$ \x01(\v2\x14.shoal.v1.RulesStampR\frulesVersion\x128\n" +
-	"\fhistory_pins\x18- \x01(\v2\x15.shoal.v1.HistoryPinsR\vhistoryPins\x12%\n" +
+	"\fhistory_pins\x18- \x01(\v2\x15.shoal.v1.HistoryPinsR\vhistoryPins\x128\n" +
+	"\frules_update\x18. \x01(\v2\x15.shoal.v1.RulesUpdateR\vrulesUpdate\x12%\n" +
 	"\x05birth\x18\b \x01(\v2\x0f.shoal.v1.BirthR\x05birth\x12)\n" +
 	"\anode_up\x18\t \x01(\v2\x10.shoal.v1.NodeUpR\x06nodeUp\x12/\n" +
 	"\tnode_down\x18\n" +
@@ -7068,7 +7200,16 @@ const file_stream_proto_rawDesc = "" +
 	"\x06policy\x18\x04 \x01(\x0e2\x15.shoal.v1.QueuePolicyH\x02R\x06policy\x88\x01\x01B\v\n" +
 	"\t_messagesB\b\n" +
 	"\x06_bytesB\t\n" +
-	"\a_policy\"!\n" +
+	"\a_policy\"U\n" +
+	"\vRulesUpdate\x12\x18\n" +
+	"\aversion\x18\x01 \x01(\x06R\aversion\x12,\n" +
+	"\x06queues\x18\x02 \x03(\v2\x14.shoal.v1.QueueRulesR\x06queues\"\x95\x01\n" +
+	"\n" +
+	"QueueRules\x12\x16\n" +
+	"\x06client\x18\x01 \x01(\tR\x06client\x12.\n" +
+	"\breceiver\x18\x02 \x01(\v2\x12.shoal.v1.ReceiverR\breceiver\x12\x12\n" +
+	"\x04hash\x18\x03 \x01(\x06R\x04hash\x12+\n" +
+	"\x05rules\x18\x04 \x03(\v2\x15.shoal.v1.ReceiveRuleR\x05rules\"!\n" +
 	"\x05Purge\x12\x18\n" +
 	"\aclients\x18\x01 \x03(\tR\aclients\"C\n" +
 	"\n" +
@@ -7549,7 +7690,7 @@ func file_stream_proto_rawDescGZIP() []byte {
 }
 
 var file_stream_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_stream_proto_msgTypes = make([]protoimpl.MessageInfo, 72)
+var file_stream_proto_msgTypes = make([]protoimpl.MessageInfo, 74)
 var file_stream_proto_goTypes = []any{
 	(QueuePolicy)(0),             // 0: shoal.v1.QueuePolicy
 	(Refusal)(0),                 // 1: shoal.v1.Refusal
@@ -7566,234 +7707,242 @@ var file_stream_proto_goTypes = []any{
 	(*Open)(nil),                 // 12: shoal.v1.Open
 	(*JudgeWill)(nil),            // 13: shoal.v1.JudgeWill
 	(*SetQueueLimits)(nil),       // 14: shoal.v1.SetQueueLimits
-	(*Purge)(nil),                // 15: shoal.v1.Purge
-	(*EndOffline)(nil),           // 16: shoal.v1.EndOffline
-	(*Confirm)(nil),              // 17: shoal.v1.Confirm
-	(*QueueLimits)(nil),          // 18: shoal.v1.QueueLimits
-	(*Close)(nil),                // 19: shoal.v1.Close
-	(*Drained)(nil),              // 20: shoal.v1.Drained
-	(*Subscribe)(nil),            // 21: shoal.v1.Subscribe
-	(*Unsubscribe)(nil),          // 22: shoal.v1.Unsubscribe
-	(*Received)(nil),             // 23: shoal.v1.Received
-	(*TargetPick)(nil),           // 24: shoal.v1.TargetPick
-	(*Target)(nil),               // 25: shoal.v1.Target
-	(*Released)(nil),             // 26: shoal.v1.Released
-	(*Release)(nil),              // 27: shoal.v1.Release
-	(*Ack)(nil),                  // 28: shoal.v1.Ack
-	(*ConnectorState)(nil),       // 29: shoal.v1.ConnectorState
-	(*ConnectorNote)(nil),        // 30: shoal.v1.ConnectorNote
-	(*ConnectorCommand)(nil),     // 31: shoal.v1.ConnectorCommand
-	(*ConnectorEntry)(nil),       // 32: shoal.v1.ConnectorEntry
-	(*RejectedMessage)(nil),      // 33: shoal.v1.RejectedMessage
-	(*RouteChange)(nil),          // 34: shoal.v1.RouteChange
-	(*Tick)(nil),                 // 35: shoal.v1.Tick
-	(*ClockReading)(nil),         // 36: shoal.v1.ClockReading
-	(*Page)(nil),                 // 37: shoal.v1.Page
-	(*Live)(nil),                 // 38: shoal.v1.Live
-	(*ShardLimits)(nil),          // 39: shoal.v1.ShardLimits
-	(*Budget)(nil),               // 40: shoal.v1.Budget
-	(*ClientStatus)(nil),         // 41: shoal.v1.ClientStatus
-	(*Announce)(nil),             // 42: shoal.v1.Announce
-	(*AnnounceRun)(nil),          // 43: shoal.v1.AnnounceRun
-	(*Load)(nil),                 // 44: shoal.v1.Load
-	(*LoadMessage)(nil),          // 45: shoal.v1.LoadMessage
-	(*LoadQueue)(nil),            // 46: shoal.v1.LoadQueue
-	(*LoadSession)(nil),          // 47: shoal.v1.LoadSession
-	(*LoadReceived)(nil),         // 48: shoal.v1.LoadReceived
-	(*LoadSent)(nil),             // 49: shoal.v1.LoadSent
-	(*LoadRetained)(nil),         // 50: shoal.v1.LoadRetained
-	(*LoadWake)(nil),             // 51: shoal.v1.LoadWake
-	(*LoadDue)(nil),              // 52: shoal.v1.LoadDue
-	(*Arrival)(nil),              // 53: shoal.v1.Arrival
-	(*ArrivalRetained)(nil),      // 54: shoal.v1.ArrivalRetained
-	(*ArrivalWill)(nil),          // 55: shoal.v1.ArrivalWill
-	(*Dispatch)(nil),             // 56: shoal.v1.Dispatch
-	(*Relieve)(nil),              // 57: shoal.v1.Relieve
-	(*Behind)(nil),               // 58: shoal.v1.Behind
-	(*Fence)(nil),                // 59: shoal.v1.Fence
-	(*OutboxSent)(nil),           // 60: shoal.v1.OutboxSent
-	(*NodeBoot)(nil),             // 61: shoal.v1.NodeBoot
-	(*OutboxAnswered)(nil),       // 62: shoal.v1.OutboxAnswered
-	(*BatchAnswer)(nil),          // 63: shoal.v1.BatchAnswer
-	(*Answer)(nil),               // 64: shoal.v1.Answer
-	(*OpenAnswer)(nil),           // 65: shoal.v1.OpenAnswer
-	(*Owner)(nil),                // 66: shoal.v1.Owner
-	(*SubscribeAnswer)(nil),      // 67: shoal.v1.SubscribeAnswer
-	(*UnsubscribeAnswer)(nil),    // 68: shoal.v1.UnsubscribeAnswer
-	(*LoadTail)(nil),             // 69: shoal.v1.LoadTail
-	(*LoadRecord)(nil),           // 70: shoal.v1.LoadRecord
-	(*DiskBudget)(nil),           // 71: shoal.v1.DiskBudget
-	(*Refill)(nil),               // 72: shoal.v1.Refill
-	(*Cut)(nil),                  // 73: shoal.v1.Cut
-	(*GiveUp)(nil),               // 74: shoal.v1.GiveUp
-	(*Skip)(nil),                 // 75: shoal.v1.Skip
-	(*HistoryBudget)(nil),        // 76: shoal.v1.HistoryBudget
-	(*HistoryPage)(nil),          // 77: shoal.v1.HistoryPage
-	(*Room)(nil),                 // 78: shoal.v1.Room
-	(*RulesStamp)(nil),           // 79: shoal.v1.RulesStamp
-	(*HistoryPins)(nil),          // 80: shoal.v1.HistoryPins
-	(*Birth)(nil),                // 81: shoal.v1.Birth
-	(*NodeUp)(nil),               // 82: shoal.v1.NodeUp
-	(*NodeDown)(nil),             // 83: shoal.v1.NodeDown
-	(*Place)(nil),                // 84: shoal.v1.Place
-	(*SetNode)(nil),              // 85: shoal.v1.SetNode
-	(*RemoveNode)(nil),           // 86: shoal.v1.RemoveNode
-	(*SetBan)(nil),               // 87: shoal.v1.SetBan
-	(*AddShards)(nil),            // 88: shoal.v1.AddShards
-	(*Transfer)(nil),             // 89: shoal.v1.Transfer
-	(*SetReplicas)(nil),          // 90: shoal.v1.SetReplicas
-	(*ChangeUsers)(nil),          // 91: shoal.v1.ChangeUsers
-	(*Recover)(nil),              // 92: shoal.v1.Recover
-	(*HistoryCommand)(nil),       // 93: shoal.v1.HistoryCommand
-	(*Message)(nil),              // 94: shoal.v1.Message
-	(*Will)(nil),                 // 95: shoal.v1.Will
-	(*Subscription)(nil),         // 96: shoal.v1.Subscription
-	(*ConnectorOverlap)(nil),     // 97: shoal.v1.ConnectorOverlap
-	(*HistoryCursor)(nil),        // 98: shoal.v1.HistoryCursor
-	(*HistoryMark)(nil),          // 99: shoal.v1.HistoryMark
-	(*LoadHistory)(nil),          // 100: shoal.v1.LoadHistory
-	(*Login)(nil),                // 101: shoal.v1.Login
+	(*RulesUpdate)(nil),          // 15: shoal.v1.RulesUpdate
+	(*QueueRules)(nil),           // 16: shoal.v1.QueueRules
+	(*Purge)(nil),                // 17: shoal.v1.Purge
+	(*EndOffline)(nil),           // 18: shoal.v1.EndOffline
+	(*Confirm)(nil),              // 19: shoal.v1.Confirm
+	(*QueueLimits)(nil),          // 20: shoal.v1.QueueLimits
+	(*Close)(nil),                // 21: shoal.v1.Close
+	(*Drained)(nil),              // 22: shoal.v1.Drained
+	(*Subscribe)(nil),            // 23: shoal.v1.Subscribe
+	(*Unsubscribe)(nil),          // 24: shoal.v1.Unsubscribe
+	(*Received)(nil),             // 25: shoal.v1.Received
+	(*TargetPick)(nil),           // 26: shoal.v1.TargetPick
+	(*Target)(nil),               // 27: shoal.v1.Target
+	(*Released)(nil),             // 28: shoal.v1.Released
+	(*Release)(nil),              // 29: shoal.v1.Release
+	(*Ack)(nil),                  // 30: shoal.v1.Ack
+	(*ConnectorState)(nil),       // 31: shoal.v1.ConnectorState
+	(*ConnectorNote)(nil),        // 32: shoal.v1.ConnectorNote
+	(*ConnectorCommand)(nil),     // 33: shoal.v1.ConnectorCommand
+	(*ConnectorEntry)(nil),       // 34: shoal.v1.ConnectorEntry
+	(*RejectedMessage)(nil),      // 35: shoal.v1.RejectedMessage
+	(*RouteChange)(nil),          // 36: shoal.v1.RouteChange
+	(*Tick)(nil),                 // 37: shoal.v1.Tick
+	(*ClockReading)(nil),         // 38: shoal.v1.ClockReading
+	(*Page)(nil),                 // 39: shoal.v1.Page
+	(*Live)(nil),                 // 40: shoal.v1.Live
+	(*ShardLimits)(nil),          // 41: shoal.v1.ShardLimits
+	(*Budget)(nil),               // 42: shoal.v1.Budget
+	(*ClientStatus)(nil),         // 43: shoal.v1.ClientStatus
+	(*Announce)(nil),             // 44: shoal.v1.Announce
+	(*AnnounceRun)(nil),          // 45: shoal.v1.AnnounceRun
+	(*Load)(nil),                 // 46: shoal.v1.Load
+	(*LoadMessage)(nil),          // 47: shoal.v1.LoadMessage
+	(*LoadQueue)(nil),            // 48: shoal.v1.LoadQueue
+	(*LoadSession)(nil),          // 49: shoal.v1.LoadSession
+	(*LoadReceived)(nil),         // 50: shoal.v1.LoadReceived
+	(*LoadSent)(nil),             // 51: shoal.v1.LoadSent
+	(*LoadRetained)(nil),         // 52: shoal.v1.LoadRetained
+	(*LoadWake)(nil),             // 53: shoal.v1.LoadWake
+	(*LoadDue)(nil),              // 54: shoal.v1.LoadDue
+	(*Arrival)(nil),              // 55: shoal.v1.Arrival
+	(*ArrivalRetained)(nil),      // 56: shoal.v1.ArrivalRetained
+	(*ArrivalWill)(nil),          // 57: shoal.v1.ArrivalWill
+	(*Dispatch)(nil),             // 58: shoal.v1.Dispatch
+	(*Relieve)(nil),              // 59: shoal.v1.Relieve
+	(*Behind)(nil),               // 60: shoal.v1.Behind
+	(*Fence)(nil),                // 61: shoal.v1.Fence
+	(*OutboxSent)(nil),           // 62: shoal.v1.OutboxSent
+	(*NodeBoot)(nil),             // 63: shoal.v1.NodeBoot
+	(*OutboxAnswered)(nil),       // 64: shoal.v1.OutboxAnswered
+	(*BatchAnswer)(nil),          // 65: shoal.v1.BatchAnswer
+	(*Answer)(nil),               // 66: shoal.v1.Answer
+	(*OpenAnswer)(nil),           // 67: shoal.v1.OpenAnswer
+	(*Owner)(nil),                // 68: shoal.v1.Owner
+	(*SubscribeAnswer)(nil),      // 69: shoal.v1.SubscribeAnswer
+	(*UnsubscribeAnswer)(nil),    // 70: shoal.v1.UnsubscribeAnswer
+	(*LoadTail)(nil),             // 71: shoal.v1.LoadTail
+	(*LoadRecord)(nil),           // 72: shoal.v1.LoadRecord
+	(*DiskBudget)(nil),           // 73: shoal.v1.DiskBudget
+	(*Refill)(nil),               // 74: shoal.v1.Refill
+	(*Cut)(nil),                  // 75: shoal.v1.Cut
+	(*GiveUp)(nil),               // 76: shoal.v1.GiveUp
+	(*Skip)(nil),                 // 77: shoal.v1.Skip
+	(*HistoryBudget)(nil),        // 78: shoal.v1.HistoryBudget
+	(*HistoryPage)(nil),          // 79: shoal.v1.HistoryPage
+	(*Room)(nil),                 // 80: shoal.v1.Room
+	(*RulesStamp)(nil),           // 81: shoal.v1.RulesStamp
+	(*HistoryPins)(nil),          // 82: shoal.v1.HistoryPins
+	(*Birth)(nil),                // 83: shoal.v1.Birth
+	(*NodeUp)(nil),               // 84: shoal.v1.NodeUp
+	(*NodeDown)(nil),             // 85: shoal.v1.NodeDown
+	(*Place)(nil),                // 86: shoal.v1.Place
+	(*SetNode)(nil),              // 87: shoal.v1.SetNode
+	(*RemoveNode)(nil),           // 88: shoal.v1.RemoveNode
+	(*SetBan)(nil),               // 89: shoal.v1.SetBan
+	(*AddShards)(nil),            // 90: shoal.v1.AddShards
+	(*Transfer)(nil),             // 91: shoal.v1.Transfer
+	(*SetReplicas)(nil),          // 92: shoal.v1.SetReplicas
+	(*ChangeUsers)(nil),          // 93: shoal.v1.ChangeUsers
+	(*Recover)(nil),              // 94: shoal.v1.Recover
+	(*HistoryCommand)(nil),       // 95: shoal.v1.HistoryCommand
+	(*Message)(nil),              // 96: shoal.v1.Message
+	(*Will)(nil),                 // 97: shoal.v1.Will
+	(*Receiver)(nil),             // 98: shoal.v1.Receiver
+	(*ReceiveRule)(nil),          // 99: shoal.v1.ReceiveRule
+	(*Subscription)(nil),         // 100: shoal.v1.Subscription
+	(*ConnectorOverlap)(nil),     // 101: shoal.v1.ConnectorOverlap
+	(*HistoryCursor)(nil),        // 102: shoal.v1.HistoryCursor
+	(*HistoryMark)(nil),          // 103: shoal.v1.HistoryMark
+	(*LoadHistory)(nil),          // 104: shoal.v1.LoadHistory
+	(*Login)(nil),                // 105: shoal.v1.Login
 }
 var file_stream_proto_depIdxs = []int32{
 	5,   // 0: shoal.v1.Entry.proposals:type_name -> shoal.v1.Proposal
 	6,   // 1: shoal.v1.Proposal.batch:type_name -> shoal.v1.Batch
-	59,  // 2: shoal.v1.Proposal.fence:type_name -> shoal.v1.Fence
-	62,  // 3: shoal.v1.Proposal.outbox_answered:type_name -> shoal.v1.OutboxAnswered
-	35,  // 4: shoal.v1.Proposal.tick:type_name -> shoal.v1.Tick
-	37,  // 5: shoal.v1.Proposal.page:type_name -> shoal.v1.Page
-	56,  // 6: shoal.v1.Proposal.dispatch:type_name -> shoal.v1.Dispatch
-	57,  // 7: shoal.v1.Proposal.relieve:type_name -> shoal.v1.Relieve
-	38,  // 8: shoal.v1.Proposal.live:type_name -> shoal.v1.Live
-	39,  // 9: shoal.v1.Proposal.limits:type_name -> shoal.v1.ShardLimits
-	42,  // 10: shoal.v1.Proposal.announce:type_name -> shoal.v1.Announce
-	44,  // 11: shoal.v1.Proposal.load:type_name -> shoal.v1.Load
-	53,  // 12: shoal.v1.Proposal.arrival:type_name -> shoal.v1.Arrival
-	58,  // 13: shoal.v1.Proposal.behind:type_name -> shoal.v1.Behind
-	40,  // 14: shoal.v1.Proposal.budget:type_name -> shoal.v1.Budget
-	71,  // 15: shoal.v1.Proposal.disk_budget:type_name -> shoal.v1.DiskBudget
-	72,  // 16: shoal.v1.Proposal.refill:type_name -> shoal.v1.Refill
-	73,  // 17: shoal.v1.Proposal.cut:type_name -> shoal.v1.Cut
-	75,  // 18: shoal.v1.Proposal.skip:type_name -> shoal.v1.Skip
-	76,  // 19: shoal.v1.Proposal.history_budget:type_name -> shoal.v1.HistoryBudget
-	77,  // 20: shoal.v1.Proposal.history_page:type_name -> shoal.v1.HistoryPage
-	78,  // 21: shoal.v1.Proposal.room:type_name -> shoal.v1.Room
-	74,  // 22: shoal.v1.Proposal.give_up:type_name -> shoal.v1.GiveUp
-	15,  // 23: shoal.v1.Proposal.purge:type_name -> shoal.v1.Purge
-	79,  // 24: shoal.v1.Proposal.rules_version:type_name -> shoal.v1.RulesStamp
-	80,  // 25: shoal.v1.Proposal.history_pins:type_name -> shoal.v1.HistoryPins
-	81,  // 26: shoal.v1.Proposal.birth:type_name -> shoal.v1.Birth
-	82,  // 27: shoal.v1.Proposal.node_up:type_name -> shoal.v1.NodeUp
-	83,  // 28: shoal.v1.Proposal.node_down:type_name -> shoal.v1.NodeDown
-	84,  // 29: shoal.v1.Proposal.place:type_name -> shoal.v1.Place
-	85,  // 30: shoal.v1.Proposal.set_node:type_name -> shoal.v1.SetNode
-	86,  // 31: shoal.v1.Proposal.remove_node:type_name -> shoal.v1.RemoveNode
-	87,  // 32: shoal.v1.Proposal.set_ban:type_name -> shoal.v1.SetBan
-	88,  // 33: shoal.v1.Proposal.add_shards:type_name -> shoal.v1.AddShards
-	89,  // 34: shoal.v1.Proposal.transfer:type_name -> shoal.v1.Transfer
-	90,  // 35: shoal.v1.Proposal.set_replicas:type_name -> shoal.v1.SetReplicas
-	91,  // 36: shoal.v1.Proposal.change_users:type_name -> shoal.v1.ChangeUsers
-	92,  // 37: shoal.v1.Proposal.recover:type_name -> shoal.v1.Recover
-	7,   // 38: shoal.v1.Batch.commands:type_name -> shoal.v1.Command
-	8,   // 39: shoal.v1.Command.append:type_name -> shoal.v1.Append
-	12,  // 40: shoal.v1.Command.open:type_name -> shoal.v1.Open
-	19,  // 41: shoal.v1.Command.close:type_name -> shoal.v1.Close
-	20,  // 42: shoal.v1.Command.drained:type_name -> shoal.v1.Drained
-	21,  // 43: shoal.v1.Command.subscribe:type_name -> shoal.v1.Subscribe
-	22,  // 44: shoal.v1.Command.unsubscribe:type_name -> shoal.v1.Unsubscribe
-	23,  // 45: shoal.v1.Command.received:type_name -> shoal.v1.Received
-	26,  // 46: shoal.v1.Command.released:type_name -> shoal.v1.Released
-	27,  // 47: shoal.v1.Command.release:type_name -> shoal.v1.Release
-	28,  // 48: shoal.v1.Command.ack:type_name -> shoal.v1.Ack
-	34,  // 49: shoal.v1.Command.route:type_name -> shoal.v1.RouteChange
-	11,  // 50: shoal.v1.Command.retain:type_name -> shoal.v1.Retain
-	17,  // 51: shoal.v1.Command.confirm:type_name -> shoal.v1.Confirm
-	31,  // 52: shoal.v1.Command.connector:type_name -> shoal.v1.ConnectorCommand
-	93,  // 53: shoal.v1.Command.history:type_name -> shoal.v1.HistoryCommand
-	16,  // 54: shoal.v1.Command.end_offline:type_name -> shoal.v1.EndOffline
-	14,  // 55: shoal.v1.Command.set_queue_limits:type_name -> shoal.v1.SetQueueLimits
-	13,  // 56: shoal.v1.Command.judge_will:type_name -> shoal.v1.JudgeWill
-	94,  // 57: shoal.v1.Append.message:type_name -> shoal.v1.Message
-	9,   // 58: shoal.v1.Append.picks:type_name -> shoal.v1.Pick
-	25,  // 59: shoal.v1.Pick.without:type_name -> shoal.v1.Target
-	10,  // 60: shoal.v1.Pick.home:type_name -> shoal.v1.Home
-	0,   // 61: shoal.v1.Pick.policy:type_name -> shoal.v1.QueuePolicy
-	94,  // 62: shoal.v1.Retain.message:type_name -> shoal.v1.Message
-	95,  // 63: shoal.v1.Open.will:type_name -> shoal.v1.Will
-	18,  // 64: shoal.v1.Open.limits:type_name -> shoal.v1.QueueLimits
-	79,  // 65: shoal.v1.Open.rules_stamp:type_name -> shoal.v1.RulesStamp
-	0,   // 66: shoal.v1.SetQueueLimits.policy:type_name -> shoal.v1.QueuePolicy
-	0,   // 67: shoal.v1.QueueLimits.policy:type_name -> shoal.v1.QueuePolicy
-	96,  // 68: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
-	94,  // 69: shoal.v1.Received.message:type_name -> shoal.v1.Message
-	25,  // 70: shoal.v1.Received.targets:type_name -> shoal.v1.Target
-	24,  // 71: shoal.v1.Received.picks:type_name -> shoal.v1.TargetPick
-	25,  // 72: shoal.v1.TargetPick.target:type_name -> shoal.v1.Target
-	9,   // 73: shoal.v1.TargetPick.pick:type_name -> shoal.v1.Pick
-	30,  // 74: shoal.v1.ConnectorState.notes:type_name -> shoal.v1.ConnectorNote
-	97,  // 75: shoal.v1.ConnectorState.overlap:type_name -> shoal.v1.ConnectorOverlap
-	3,   // 76: shoal.v1.ConnectorCommand.action:type_name -> shoal.v1.ConnectorCommand.Action
-	18,  // 77: shoal.v1.ConnectorCommand.limits:type_name -> shoal.v1.QueueLimits
-	32,  // 78: shoal.v1.ConnectorCommand.entries:type_name -> shoal.v1.ConnectorEntry
-	30,  // 79: shoal.v1.ConnectorCommand.notes:type_name -> shoal.v1.ConnectorNote
-	98,  // 80: shoal.v1.ConnectorCommand.history:type_name -> shoal.v1.HistoryCursor
-	99,  // 81: shoal.v1.ConnectorCommand.former:type_name -> shoal.v1.HistoryMark
-	94,  // 82: shoal.v1.ConnectorEntry.message:type_name -> shoal.v1.Message
-	94,  // 83: shoal.v1.RejectedMessage.message:type_name -> shoal.v1.Message
-	36,  // 84: shoal.v1.Tick.readings:type_name -> shoal.v1.ClockReading
-	94,  // 85: shoal.v1.Page.messages:type_name -> shoal.v1.Message
-	94,  // 86: shoal.v1.Live.message:type_name -> shoal.v1.Message
-	43,  // 87: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
-	25,  // 88: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
-	24,  // 89: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
-	45,  // 90: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
-	46,  // 91: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
-	47,  // 92: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
-	50,  // 93: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
-	51,  // 94: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
-	52,  // 95: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
-	69,  // 96: shoal.v1.Load.tails:type_name -> shoal.v1.LoadTail
-	100, // 97: shoal.v1.Load.histories:type_name -> shoal.v1.LoadHistory
-	94,  // 98: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
-	95,  // 99: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
-	96,  // 100: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
-	18,  // 101: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
-	48,  // 102: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
-	29,  // 103: shoal.v1.LoadSession.connector:type_name -> shoal.v1.ConnectorState
-	49,  // 104: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
-	94,  // 105: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
-	95,  // 106: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
-	94,  // 107: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
-	9,   // 108: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
-	49,  // 109: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
-	45,  // 110: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
-	46,  // 111: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
-	55,  // 112: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
-	54,  // 113: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
-	41,  // 114: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
-	101, // 115: shoal.v1.ArrivalWill.login:type_name -> shoal.v1.Login
-	25,  // 116: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
-	24,  // 117: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
-	94,  // 118: shoal.v1.Dispatch.message:type_name -> shoal.v1.Message
-	61,  // 119: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
-	60,  // 120: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
-	25,  // 121: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
-	25,  // 122: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
-	64,  // 123: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
-	1,   // 124: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
-	64,  // 125: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
-	25,  // 126: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
-	2,   // 127: shoal.v1.Answer.code:type_name -> shoal.v1.Code
-	65,  // 128: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
-	67,  // 129: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
-	68,  // 130: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
-	66,  // 131: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
-	70,  // 132: shoal.v1.LoadTail.records:type_name -> shoal.v1.LoadRecord
-	94,  // 133: shoal.v1.LoadRecord.message:type_name -> shoal.v1.Message
-	134, // [134:134] is the sub-list for method output_type
-	134, // [134:134] is the sub-list for method input_type
-	134, // [134:134] is the sub-list for extension type_name
-	134, // [134:134] is the sub-list for extension extendee
-	0,   // [0:134] is the sub-list for field type_name
+	61,  // 2: shoal.v1.Proposal.fence:type_name -> shoal.v1.Fence
+	64,  // 3: shoal.v1.Proposal.outbox_answered:type_name -> shoal.v1.OutboxAnswered
+	37,  // 4: shoal.v1.Proposal.tick:type_name -> shoal.v1.Tick
+	39,  // 5: shoal.v1.Proposal.page:type_name -> shoal.v1.Page
+	58,  // 6: shoal.v1.Proposal.dispatch:type_name -> shoal.v1.Dispatch
+	59,  // 7: shoal.v1.Proposal.relieve:type_name -> shoal.v1.Relieve
+	40,  // 8: shoal.v1.Proposal.live:type_name -> shoal.v1.Live
+	41,  // 9: shoal.v1.Proposal.limits:type_name -> shoal.v1.ShardLimits
+	44,  // 10: shoal.v1.Proposal.announce:type_name -> shoal.v1.Announce
+	46,  // 11: shoal.v1.Proposal.load:type_name -> shoal.v1.Load
+	55,  // 12: shoal.v1.Proposal.arrival:type_name -> shoal.v1.Arrival
+	60,  // 13: shoal.v1.Proposal.behind:type_name -> shoal.v1.Behind
+	42,  // 14: shoal.v1.Proposal.budget:type_name -> shoal.v1.Budget
+	73,  // 15: shoal.v1.Proposal.disk_budget:type_name -> shoal.v1.DiskBudget
+	74,  // 16: shoal.v1.Proposal.refill:type_name -> shoal.v1.Refill
+	75,  // 17: shoal.v1.Proposal.cut:type_name -> shoal.v1.Cut
+	77,  // 18: shoal.v1.Proposal.skip:type_name -> shoal.v1.Skip
+	78,  // 19: shoal.v1.Proposal.history_budget:type_name -> shoal.v1.HistoryBudget
+	79,  // 20: shoal.v1.Proposal.history_page:type_name -> shoal.v1.HistoryPage
+	80,  // 21: shoal.v1.Proposal.room:type_name -> shoal.v1.Room
+	76,  // 22: shoal.v1.Proposal.give_up:type_name -> shoal.v1.GiveUp
+	17,  // 23: shoal.v1.Proposal.purge:type_name -> shoal.v1.Purge
+	81,  // 24: shoal.v1.Proposal.rules_version:type_name -> shoal.v1.RulesStamp
+	82,  // 25: shoal.v1.Proposal.history_pins:type_name -> shoal.v1.HistoryPins
+	15,  // 26: shoal.v1.Proposal.rules_update:type_name -> shoal.v1.RulesUpdate
+	83,  // 27: shoal.v1.Proposal.birth:type_name -> shoal.v1.Birth
+	84,  // 28: shoal.v1.Proposal.node_up:type_name -> shoal.v1.NodeUp
+	85,  // 29: shoal.v1.Proposal.node_down:type_name -> shoal.v1.NodeDown
+	86,  // 30: shoal.v1.Proposal.place:type_name -> shoal.v1.Place
+	87,  // 31: shoal.v1.Proposal.set_node:type_name -> shoal.v1.SetNode
+	88,  // 32: shoal.v1.Proposal.remove_node:type_name -> shoal.v1.RemoveNode
+	89,  // 33: shoal.v1.Proposal.set_ban:type_name -> shoal.v1.SetBan
+	90,  // 34: shoal.v1.Proposal.add_shards:type_name -> shoal.v1.AddShards
+	91,  // 35: shoal.v1.Proposal.transfer:type_name -> shoal.v1.Transfer
+	92,  // 36: shoal.v1.Proposal.set_replicas:type_name -> shoal.v1.SetReplicas
+	93,  // 37: shoal.v1.Proposal.change_users:type_name -> shoal.v1.ChangeUsers
+	94,  // 38: shoal.v1.Proposal.recover:type_name -> shoal.v1.Recover
+	7,   // 39: shoal.v1.Batch.commands:type_name -> shoal.v1.Command
+	8,   // 40: shoal.v1.Command.append:type_name -> shoal.v1.Append
+	12,  // 41: shoal.v1.Command.open:type_name -> shoal.v1.Open
+	21,  // 42: shoal.v1.Command.close:type_name -> shoal.v1.Close
+	22,  // 43: shoal.v1.Command.drained:type_name -> shoal.v1.Drained
+	23,  // 44: shoal.v1.Command.subscribe:type_name -> shoal.v1.Subscribe
+	24,  // 45: shoal.v1.Command.unsubscribe:type_name -> shoal.v1.Unsubscribe
+	25,  // 46: shoal.v1.Command.received:type_name -> shoal.v1.Received
+	28,  // 47: shoal.v1.Command.released:type_name -> shoal.v1.Released
+	29,  // 48: shoal.v1.Command.release:type_name -> shoal.v1.Release
+	30,  // 49: shoal.v1.Command.ack:type_name -> shoal.v1.Ack
+	36,  // 50: shoal.v1.Command.route:type_name -> shoal.v1.RouteChange
+	11,  // 51: shoal.v1.Command.retain:type_name -> shoal.v1.Retain
+	19,  // 52: shoal.v1.Command.confirm:type_name -> shoal.v1.Confirm
+	33,  // 53: shoal.v1.Command.connector:type_name -> shoal.v1.ConnectorCommand
+	95,  // 54: shoal.v1.Command.history:type_name -> shoal.v1.HistoryCommand
+	18,  // 55: shoal.v1.Command.end_offline:type_name -> shoal.v1.EndOffline
+	14,  // 56: shoal.v1.Command.set_queue_limits:type_name -> shoal.v1.SetQueueLimits
+	13,  // 57: shoal.v1.Command.judge_will:type_name -> shoal.v1.JudgeWill
+	96,  // 58: shoal.v1.Append.message:type_name -> shoal.v1.Message
+	9,   // 59: shoal.v1.Append.picks:type_name -> shoal.v1.Pick
+	27,  // 60: shoal.v1.Pick.without:type_name -> shoal.v1.Target
+	10,  // 61: shoal.v1.Pick.home:type_name -> shoal.v1.Home
+	0,   // 62: shoal.v1.Pick.policy:type_name -> shoal.v1.QueuePolicy
+	96,  // 63: shoal.v1.Retain.message:type_name -> shoal.v1.Message
+	97,  // 64: shoal.v1.Open.will:type_name -> shoal.v1.Will
+	20,  // 65: shoal.v1.Open.limits:type_name -> shoal.v1.QueueLimits
+	81,  // 66: shoal.v1.Open.rules_stamp:type_name -> shoal.v1.RulesStamp
+	0,   // 67: shoal.v1.SetQueueLimits.policy:type_name -> shoal.v1.QueuePolicy
+	16,  // 68: shoal.v1.RulesUpdate.queues:type_name -> shoal.v1.QueueRules
+	98,  // 69: shoal.v1.QueueRules.receiver:type_name -> shoal.v1.Receiver
+	99,  // 70: shoal.v1.QueueRules.rules:type_name -> shoal.v1.ReceiveRule
+	0,   // 71: shoal.v1.QueueLimits.policy:type_name -> shoal.v1.QueuePolicy
+	100, // 72: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
+	96,  // 73: shoal.v1.Received.message:type_name -> shoal.v1.Message
+	27,  // 74: shoal.v1.Received.targets:type_name -> shoal.v1.Target
+	26,  // 75: shoal.v1.Received.picks:type_name -> shoal.v1.TargetPick
+	27,  // 76: shoal.v1.TargetPick.target:type_name -> shoal.v1.Target
+	9,   // 77: shoal.v1.TargetPick.pick:type_name -> shoal.v1.Pick
+	32,  // 78: shoal.v1.ConnectorState.notes:type_name -> shoal.v1.ConnectorNote
+	101, // 79: shoal.v1.ConnectorState.overlap:type_name -> shoal.v1.ConnectorOverlap
+	3,   // 80: shoal.v1.ConnectorCommand.action:type_name -> shoal.v1.ConnectorCommand.Action
+	20,  // 81: shoal.v1.ConnectorCommand.limits:type_name -> shoal.v1.QueueLimits
+	34,  // 82: shoal.v1.ConnectorCommand.entries:type_name -> shoal.v1.ConnectorEntry
+	32,  // 83: shoal.v1.ConnectorCommand.notes:type_name -> shoal.v1.ConnectorNote
+	102, // 84: shoal.v1.ConnectorCommand.history:type_name -> shoal.v1.HistoryCursor
+	103, // 85: shoal.v1.ConnectorCommand.former:type_name -> shoal.v1.HistoryMark
+	96,  // 86: shoal.v1.ConnectorEntry.message:type_name -> shoal.v1.Message
+	96,  // 87: shoal.v1.RejectedMessage.message:type_name -> shoal.v1.Message
+	38,  // 88: shoal.v1.Tick.readings:type_name -> shoal.v1.ClockReading
+	96,  // 89: shoal.v1.Page.messages:type_name -> shoal.v1.Message
+	96,  // 90: shoal.v1.Live.message:type_name -> shoal.v1.Message
+	45,  // 91: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
+	27,  // 92: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
+	26,  // 93: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
+	47,  // 94: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
+	48,  // 95: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
+	49,  // 96: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
+	52,  // 97: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
+	53,  // 98: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
+	54,  // 99: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
+	71,  // 100: shoal.v1.Load.tails:type_name -> shoal.v1.LoadTail
+	104, // 101: shoal.v1.Load.histories:type_name -> shoal.v1.LoadHistory
+	96,  // 102: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
+	97,  // 103: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
+	100, // 104: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
+	20,  // 105: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
+	50,  // 106: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
+	31,  // 107: shoal.v1.LoadSession.connector:type_name -> shoal.v1.ConnectorState
+	51,  // 108: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
+	96,  // 109: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
+	97,  // 110: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
+	96,  // 111: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
+	9,   // 112: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
+	51,  // 113: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
+	47,  // 114: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
+	48,  // 115: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
+	57,  // 116: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
+	56,  // 117: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
+	43,  // 118: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
+	105, // 119: shoal.v1.ArrivalWill.login:type_name -> shoal.v1.Login
+	27,  // 120: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
+	26,  // 121: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
+	96,  // 122: shoal.v1.Dispatch.message:type_name -> shoal.v1.Message
+	63,  // 123: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
+	62,  // 124: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
+	27,  // 125: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
+	27,  // 126: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
+	66,  // 127: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
+	1,   // 128: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
+	66,  // 129: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
+	27,  // 130: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
+	2,   // 131: shoal.v1.Answer.code:type_name -> shoal.v1.Code
+	67,  // 132: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
+	69,  // 133: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
+	70,  // 134: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
+	68,  // 135: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
+	72,  // 136: shoal.v1.LoadTail.records:type_name -> shoal.v1.LoadRecord
+	96,  // 137: shoal.v1.LoadRecord.message:type_name -> shoal.v1.Message
+	138, // [138:138] is the sub-list for method output_type
+	138, // [138:138] is the sub-list for method input_type
+	138, // [138:138] is the sub-list for extension type_name
+	138, // [138:138] is the sub-list for extension extendee
+	0,   // [0:138] is the sub-list for field type_name
 }
 
 func init() { file_stream_proto_init() }
@@ -7807,15 +7956,15 @@ func file_stream_proto_init() {
 	file_room_proto_init()
 	file_users_proto_init()
 	file_stream_proto_msgTypes[10].OneofWrappers = []any{}
-	file_stream_proto_msgTypes[15].OneofWrappers = []any{}
-	file_stream_proto_msgTypes[24].OneofWrappers = []any{}
+	file_stream_proto_msgTypes[17].OneofWrappers = []any{}
+	file_stream_proto_msgTypes[26].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_stream_proto_rawDesc), len(file_stream_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   72,
+			NumMessages:   74,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

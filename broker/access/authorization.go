@@ -68,4 +68,6 @@ type ReceiveLister interface {
 type ReceiveRule struct {
 	Filter string
 	Allow  bool
+	// IsGranted: it is from the Grants of the client's Identity.
+	IsGranted bool
 }

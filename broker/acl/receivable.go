@@ -17,7 +17,11 @@ func (p *permissions) ReceiveRules(filter string) []access.ReceiveRule {
 			continue
 		}
 		if all, _ := s.subscribe(filter, true); !all {
-			return s.receiveRules()
+			list := s.receiveRules()
+			for i := range list {
+				list[i].IsGranted = s == p.granted
+			}
+			return list
 		}
 	}
 	return nil

@@ -39,6 +39,8 @@ type Config struct {
 	Slow func(*shoalpb.Slowdown)
 	// RulesVersion returns shoalpb.RulesStamp.Version of this node; nil if it has no access rules.
 	RulesVersion func() uint64
+	// ReceiveRules is that of cluster.Config.
+	ReceiveRules func(client string, r *shoalpb.Receiver) (rules []*shoalpb.ReceiveRule, isKnown bool)
 	// IsRevoked reports whether the client has lost its right to a Will. It does not block.
 	IsRevoked func(*shoalpb.Login, *shoalpb.Message) bool
 	// IsFull reports whether a shard has no disk space for messages; nil if all have.

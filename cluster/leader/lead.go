@@ -34,6 +34,7 @@ type Lead struct {
 	readers    *historyReaders
 	ownership  *ownership
 	reporter   *reporter
+	rules      *rulesFollower
 
 	// Each of these wakes one of the Lead's own goroutines.
 	fenceGrew     task.Signal     // runFences
@@ -71,6 +72,7 @@ func newLead(ctx context.Context, leads *Leads, g Replica, term uint64) *Lead {
 		replayer:   newReplayer(s),
 		refiller:   newRefiller(s),
 		reporter:   &reporter{shard: s},
+		rules:      &rulesFollower{shard: s},
 		readers:    newHistoryReaders(s, leads),
 		ownership:  &ownership{shard: s, waiters: newOwnerWaiters()},
 

@@ -18,30 +18,15 @@ const (
 )
 
 // runPurges keeps messages that no client will get from taking the room of others. It removes expired ones where room is short,
-// and tells the shard when the access rules have changed, by which it knows the denied ones.
+// and renews the receive rules, by which the shard knows the denied ones.
 func (l *Lead) runPurges(ctx context.Context) {
 	for round := 0; ctx.Err() == nil; round++ {
-		if l.shard.view.Features().SparesDenied {
-			l.proposeRulesVersion(ctx)
-		}
+		searchesAll := round%crowdedEvery == 0
+		l.rules.follow(ctx, searchesAll)
 		if l.shard.view.Features().PurgesExpired {
-			l.purgeExpired(ctx, round%crowdedEvery == 0)
+			l.purgeExpired(ctx, searchesAll)
 		}
 		task.Pause(ctx, purgeInterval)
-	}
-}
-
-func (l *Lead) proposeRulesVersion(ctx context.Context) {
-	if _, isCertain := l.shard.view.CertainUsers(); !isCertain { // a node that catches up would propose an old version
-		return
-	}
-	var have, want uint64
-	if l.shard.config.RulesVersion != nil {
-		want = l.shard.config.RulesVersion()
-	}
-	l.shard.replica.Read(func(m *Machine) { have = m.RulesVersion() })
-	if want != have {
-		_ = l.shard.commit(ctx, &shoalpb.Proposal{RulesVersion: &shoalpb.RulesStamp{Version: want}}) // the next round repeats it
 	}
 }
 

@@ -41,6 +41,9 @@ func (g *Replica) ProposeBatch(ctx context.Context, r *shoalpb.AppendRequest, do
 	if !r.Joined && r.Sender == "" { // not for a shard's batch, or shards could keep each other hurried for ever
 		g.hurriedUntil.Store(int64(task.BootTime() + hurryTime))
 	}
+	if g.cfg.BeforeBatch != nil {
+		g.cfg.BeforeBatch(ctx)
+	}
 	from := round.Sender{Name: r.Sender, Again: r.Again}
 	return g.batcher.propose(ctx, &proposal{data: r.Batch, batch: true, joined: r.Joined, paced: r.Brief, from: from, came: time.Now(), done: done})
 }

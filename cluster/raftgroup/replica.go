@@ -77,7 +77,9 @@ type Config struct {
 	// they do not, the channel is closed when that may have changed. Joined proposals wait until all
 	// nodes know these entries.
 	Known func() (bool, <-chan struct{})
-	Log   *slog.Logger
+	// BeforeBatch, if not nil, may commit what has to precede the next batch.
+	BeforeBatch func(context.Context)
+	Log         *slog.Logger
 	// Fatal stops the node.
 	Fatal func(error)
 }

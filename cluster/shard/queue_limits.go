@@ -36,6 +36,27 @@ func (m *machine) applyPurge(c *shoalpb.Purge) {
 
 func (m *machine) applyRulesVersion(c *shoalpb.RulesStamp) { m.queues.SetRulesVersion(c.Version) }
 
+func (m *machine) applyRulesUpdate(c *shoalpb.RulesUpdate) {
+	m.queues.SetRulesVersion(c.Version)
+	for _, u := range c.Queues {
+		if s := m.sessions.byClient[u.Client]; s != nil {
+			m.queues.UpdateRules(m.handle(s), u)
+			m.settle()
+		}
+	}
+	m.noteRoomMoved() // stops have the rules
+}
+
+// OutdatedRules returns the queues whose receive rules lack a version and can be renewed, without the rules.
+func (m *machine) OutdatedRules(version uint64) (list []*shoalpb.QueueRules) {
+	for client, s := range m.sessions.byClient {
+		if receiver, hash := s.queue.OutdatedRules(version); receiver != nil {
+			list = append(list, &shoalpb.QueueRules{Client: client, Receiver: receiver, Hash: hash})
+		}
+	}
+	return list
+}
+
 // RulesVersion returns the version of the access rules that the shard takes to be in force, 0 for none.
 func (m *machine) RulesVersion() uint64 { return m.queues.RulesVersion() }
 

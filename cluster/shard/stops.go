@@ -124,7 +124,7 @@ func (m *machine) Stops(hasOtherUsers bool, now uint64) (x Stops) {
 			continue
 		}
 		isStuck := isOverfull && s.stillSince != 0 && now > uint64(s.stillSince)*1000+stuckMs
-		stop := &shoalpb.Stop{Client: client, Limit: string(limit), IsRead: s.attached() && !isStuck, Rules: s.fillingRules()}
+		stop := &shoalpb.Stop{Client: client, Limit: string(limit), IsRead: s.attached() && !isStuck, Rules: m.fillingRules(s)}
 		if isOwn {
 			stop.Payer = m.payerOf(s).User
 		}
@@ -135,11 +135,14 @@ func (m *machine) Stops(hasOtherUsers bool, now uint64) (x Stops) {
 }
 
 // fillingRules returns shoalpb.Stop.Rules for s.
-func (s *session) fillingRules() (rules []*shoalpb.ReceiveRule) {
+func (m *machine) fillingRules(s *session) (rules []*shoalpb.ReceiveRule) {
 	for _, filter := range s.connector().GetExcluded() {
 		rules = append(rules, &shoalpb.ReceiveRule{Filter: filter})
 	}
-	return append(rules, s.queue.ReceiveRules()...)
+	if m.queues.KnowsRules(&s.queue) {
+		rules = append(rules, s.queue.ReceiveRules()...)
+	}
+	return rules
 }
 
 // stopList collects stops, and leaves out the filters that an equal stop has. A fleet shares most of its filters.
@@ -224,7 +227,7 @@ func (m *machine) lacksRoom(c *shoalpb.Append) bool {
 	defer m.matcher.clear()
 	return slices.ContainsFunc(m.matcher.match(&m.filters.plain, c.Message, false), func(f match) bool {
 		s := f.session
-		return f.qos > 0 && isFull(s) && !s.excludes(c.Message.Topic) && !s.queue.IsDenied(c.Message, f.from)
+		return f.qos > 0 && isFull(s) && !s.excludes(c.Message.Topic) && (!m.queues.KnowsRules(&s.queue) || !s.queue.IsDenied(c.Message, f.from))
 	})
 }
 

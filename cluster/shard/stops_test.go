@@ -42,6 +42,32 @@ func TestOverfullShardRefusesOnlyStoppedMessages(t *testing.T) {
 	f.expectQueue("device0", queued+1, 0)
 }
 
+// TestUnsureQueueDropsNothingAsDenied: its client may have gained rights. So the message is stored, or its publisher is stopped.
+func TestUnsureQueueDropsNothingAsDenied(t *testing.T) {
+	f := limitedTo(t, 1000)
+	f.propose(Limits{AutoPolicy: true}.Proposal())
+	stamp := &shoalpb.RulesStamp{Version: 7, Hash: 1, Receiver: &shoalpb.Receiver{Subject: &shoalpb.Subject{}}}
+	f.propose(&shoalpb.Proposal{RulesVersion: &shoalpb.RulesStamp{Version: 7}})
+	conn := f.do(&shoalpb.Command{Open: &shoalpb.Open{Client: "a", ExpiryS: neverExpires, Window: 1}}).Open.Conn
+	sub := &shoalpb.Subscription{Filter: "#", Qos: 1, ReceiveRules: []*shoalpb.ReceiveRule{{}}, RulesStamp: stamp}
+	f.do(&shoalpb.Command{Subscribe: &shoalpb.Subscribe{Client: "a", Conn: conn, Subscriptions: []*shoalpb.Subscription{sub}}})
+	f.propose(&shoalpb.Proposal{RulesVersion: &shoalpb.RulesStamp{Version: 9}})
+	for range 1100 {
+		f.do(broadcast(1))
+	}
+	f.expectQueue("a", 1100, 0)
+	if stops := f.m.Stops(false, 0).List; len(stops) != 1 || stops[0].Rules != nil {
+		t.Errorf("the stops are %v", stops)
+	}
+
+	f = f.restored(memRows{})
+	update := f.m.OutdatedRules(9)
+	f.propose(&shoalpb.Proposal{RulesUpdate: &shoalpb.RulesUpdate{Version: 9, Queues: update}})
+	if len(update) != 1 || f.m.OutdatedRules(9) != nil {
+		t.Errorf("%v were outdated, and %v still are", update, f.m.OutdatedRules(9))
+	}
+}
+
 // TestRefusalOutlastsALittleRoom: the next message of a publisher must not overtake the refused one.
 func TestRefusalOutlastsALittleRoom(t *testing.T) {
 	f, queued := overfullFleet(t)

@@ -313,17 +313,40 @@ func Open(o *shoalpb.Open) error {
 	if o.Window > 65535 {
 		return fmt.Errorf("window %d: %w", o.Window, ErrValue)
 	}
-	if err := errors.Join(checkLimits(o.Limits), checkStamp(o.RulesStamp)); err != nil {
+	if err := errors.Join(checkLimits(o.Limits), RulesStamp(o.RulesStamp)); err != nil {
 		return err
 	}
 	return checkWill(o.Will)
 }
 
-func checkStamp(s *shoalpb.RulesStamp) error {
+// RulesStamp returns an error if a shoalpb.RulesStamp is invalid. It may be nil.
+func RulesStamp(s *shoalpb.RulesStamp) error {
 	if s == nil {
 		return nil
 	}
-	return Known(s)
+	return errors.Join(Known(s), checkReceiver(s.Receiver))
+}
+
+func checkReceiver(r *shoalpb.Receiver) error {
+	switch {
+	case r == nil:
+		return nil
+	case r.Subject == nil:
+		return errors.New("a receiver has no subject")
+	}
+	return errors.Join(Known(r), Known(r.Subject))
+}
+
+// RulesUpdate returns an error if a shoalpb.RulesUpdate is invalid.
+func RulesUpdate(c *shoalpb.RulesUpdate) error {
+	err := Known(c)
+	for _, q := range c.Queues {
+		err = errors.Join(err, Known(q), checkReceiver(q.Receiver))
+		for _, r := range q.Rules {
+			err = errors.Join(err, Known(r))
+		}
+	}
+	return err
 }
 
 // SetQueueLimits returns an error if a shoalpb.SetQueueLimits is invalid.
@@ -374,7 +397,7 @@ func Subscribe(s *shoalpb.Subscribe) error {
 		if sub.Qos > 2 || sub.RetainHandling > 2 {
 			return fmt.Errorf("subscription options: %w", ErrValue)
 		}
-		if err := errors.Join(Known(sub), checkCursor(sub.History), checkStamp(sub.RulesStamp)); err != nil {
+		if err := errors.Join(Known(sub), checkCursor(sub.History), RulesStamp(sub.RulesStamp)); err != nil {
 			return err
 		}
 		for _, r := range sub.ReceiveRules {

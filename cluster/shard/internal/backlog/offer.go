@@ -58,7 +58,7 @@ func (st *Store) Offer(h Handle, b **body.Body, e Entry) Placement {
 	if h.isLight(e.Flag) {
 		return st.offerLight(h, b, e)
 	}
-	if st.followRules(h); !e.HeadOnly && h.isSpare(e.Flag|queue.Denied) && h.IsDenied(e.Message, e.From) {
+	if st.followRules(h); !e.HeadOnly && st.KnowsRules(h.Queue) && maySpare(e.Flag) && h.IsDenied(e.Message, e.From) {
 		return st.offerSpare(h, b, e)
 	}
 	st.touch(h)

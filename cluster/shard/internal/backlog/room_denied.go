@@ -20,6 +20,8 @@ type denial struct {
 	rules []*shoalpb.ReceiveRule // immutable
 	// version and hash are those of shoalpb.RulesStamp. Both are 0 for rules from before format 18.
 	version, hash uint64
+	// receiver is nil if the leader cannot find the client's rules. It is immutable.
+	receiver *shoalpb.Receiver
 	// holds: version was that of the shard when the queue has last looked.
 	holds bool
 	// hasOldMarks: other rules have marked some entries, which may be allowed now. The stamp does not hold until the queue is empty.
@@ -86,6 +88,7 @@ func (st *Store) Subscribed(h Handle, sub *shoalpb.Subscription) {
 	if h.setReceiveRules(rules); sub.RulesStamp != nil {
 		old := h.stamp()
 		st.setStamp(h, sub.RulesStamp.Version, sub.RulesStamp.Hash, old.GetHasOldMarks() || old.GetHash() != sub.RulesStamp.Hash && h.mayHaveMarks())
+		h.setReceiver(sub.RulesStamp.Receiver)
 	}
 }
 

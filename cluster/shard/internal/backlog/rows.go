@@ -58,6 +58,7 @@ func (st *Store) Restore(h Handle, segments *queue.Restorer, key string, row *sh
 	h.set(st.intern(row.Limits), t)
 	h.setLoan(row.Loan, row.LoanEnded)
 	h.restoreStamp(row.RulesStamp)
+	h.setReceiver(row.RulesStamp.GetReceiver())
 	st.restoreLaterLimits(h, row.LaterLimits)
 	st.Charge(h, 1)
 	st.listUnknown(h)
@@ -109,6 +110,7 @@ func (st *Store) Continue(h Handle, row *shoalpb.SessionRow) {
 	h.setLoan(row.Loan, row.LoanEnded)
 	if s := row.RulesStamp; s != nil {
 		st.setStamp(h, s.Version, s.Hash, s.HasOldMarks)
+		h.setReceiver(s.Receiver)
 	}
 	st.restoreLaterLimits(h, row.LaterLimits)
 	h.head.Continue(row.NextSeq, row.SentHi, row.UnseenSeq)

@@ -129,22 +129,12 @@ func (st *Store) NoteRefusal(isOverfull bool) {
 
 // dropUnstoppable loses a message that no stop keeps away from a queue, if that has no room for it.
 func (st *Store) dropUnstoppable(h Handle, e Entry) (dropped bool) {
-	var limit Limit
-	reason := loss.QueueFull
-	switch {
-	case !st.keepsAll(h) || e.HeadOnly:
-	case h.IsDenied(e.Message, e.From): // it is not spare, because the rules may have changed. It must leave a quarter to the others
-		if limit, reason = st.shortage(h, h.weight()/3), loss.Denied; limit == "" && st.mayLackDisk(h) && st.diskRoom(h) <= h.Stored()/3 {
-			limit = LimitDisk
-		}
-	case e.Message.GetQos() == 0, e.IsEvent && st.exceeds(reserve):
-		limit = st.Shortage(h)
+	if !st.keepsAll(h) || e.HeadOnly || e.Message.GetQos() > 0 && (!e.IsEvent || !st.exceeds(reserve)) {
+		return false
 	}
+	limit := st.Shortage(h)
 	if limit != "" {
-		if reason == loss.Denied { // the counters take every denied message for one that was in a queue
-			st.changes.Enqueued++
-		}
-		st.lose(h, Loss{Reason: reason, Count: 1, Limit: limit, Message: e.Message})
+		st.lose(h, Loss{Reason: loss.QueueFull, Count: 1, Limit: limit, Message: e.Message})
 	}
 	return limit != ""
 }

@@ -10,7 +10,8 @@ import (
 // their own, so they cost no allowed message anywhere. Beyond that limit, denied messages are not stored.
 //
 // The rules hold while their stamp has the shard's rulesVersion, each Open brings the same hash, and they have made all marks. Otherwise
-// the queue goes on marking, which only decides what counts as a loss, and is charged for all its entries.
+// the queue goes on marking, which only decides what counts as a loss, and treats each message as allowed. The leader renews the stamps
+// whenever the access rules change: see rules_update.go.
 
 // maxSpareEntries bounds the memory of a shard's spare entries if its queues have no limit.
 const maxSpareEntries = 1 << 20
@@ -36,7 +37,7 @@ func (q *Queue) spare() lightTotal {
 
 func (q *Queue) isSpare(flag queue.Flag) bool {
 	d := q.denial()
-	return d != nil && d.holds && flag&(queue.Denied|queue.Value) == queue.Denied && flag.QoS() > 0
+	return d != nil && d.holds && flag&queue.Denied != 0 && maySpare(flag)
 }
 
 // countSpare derives what spare returns.
@@ -56,7 +57,7 @@ func (q *Queue) countSpare() {
 // stamp returns nil if the queue has none.
 func (q *Queue) stamp() *shoalpb.RulesStamp {
 	if d := q.denial(); d != nil && d.hash != 0 {
-		return &shoalpb.RulesStamp{Version: d.version, Hash: d.hash, Holds: d.holds, HasOldMarks: d.hasOldMarks}
+		return &shoalpb.RulesStamp{Version: d.version, Hash: d.hash, Holds: d.holds, HasOldMarks: d.hasOldMarks, Receiver: d.receiver}
 	}
 	return nil
 }
@@ -71,6 +72,13 @@ func (q *Queue) restoreStamp(s *shoalpb.RulesStamp) {
 		x.denial = new(denial)
 	}
 	x.denial.version, x.denial.hash, x.denial.holds, x.denial.hasOldMarks = s.Version, s.Hash, s.Holds, s.HasOldMarks
+}
+
+// setReceiver must follow setStamp or restoreStamp.
+func (q *Queue) setReceiver(r *shoalpb.Receiver) {
+	if d := q.denial(); d != nil && d.hash != 0 {
+		d.receiver = r
+	}
 }
 
 func (st *Store) setStamp(h Handle, version, hash uint64, hasOldMarks bool) {
@@ -90,6 +98,7 @@ func (st *Store) setStamp(h Handle, version, hash uint64, hasOldMarks bool) {
 
 // checkStamp takes the stamp of a new connection, which may have other rights or never subscribe again.
 func (st *Store) checkStamp(h Handle, s *shoalpb.RulesStamp) {
+	receiver := s.GetReceiver()
 	switch d := h.denial(); {
 	case d == nil:
 	case d.hash == 0: // the rules are from before format 18
@@ -99,8 +108,11 @@ func (st *Store) checkStamp(h Handle, s *shoalpb.RulesStamp) {
 	case d.hash == s.GetHash():
 		st.setStamp(h, s.Version, d.hash, d.hasOldMarks)
 	default:
-		st.setStamp(h, 0, d.hash, d.hasOldMarks)
+		if st.setStamp(h, 0, d.hash, d.hasOldMarks); receiver.GetIsGranted() { // the leader cannot find other grants
+			receiver = nil
+		}
 	}
+	h.setReceiver(receiver)
 }
 
 // followRules must precede a new message. A change of the rules cannot visit all queues at once.
@@ -116,19 +128,28 @@ func (st *Store) followRules(h Handle) {
 
 func (st *Store) isCurrent(version uint64) bool { return version != 0 && version == st.rulesVersion }
 
+// KnowsRules reports whether a new message that q marks is really denied.
+func (st *Store) KnowsRules(q *Queue) bool {
+	d := q.denial()
+	return d != nil && st.isCurrent(d.version) && (!d.hasOldMarks || d.receiver != nil)
+}
+
+// maySpare reports whether an entry can be spare.
+func maySpare(flag queue.Flag) bool { return flag&queue.Value == 0 && flag.QoS() > 0 }
+
 func (st *Store) isSpareFull() bool {
 	most := min(max(st.limits.Queued/lightDivisor, minLightEntries), maxSpareEntries)
 	return uint64(st.spare.entries) >= most || st.spare.bytes >= st.mostLightBytes()
 }
 
 // offerSpare is Offer for a denied message. A connected client always has room for a few: if it takes one, it has gained rights.
-// A tail has none, because its records cannot be told apart.
+// A tail has none, because its records cannot be told apart, and neither has a head with old marks.
 func (st *Store) offerSpare(h Handle, b **body.Body, e Entry) Placement {
 	isFull := st.fanOut.lacksSpare
 	if !st.fanOut.begun {
 		isFull = st.isSpareFull()
 	}
-	if h.tail() != nil || h.HoldsTail || isFull && (!h.Attached || h.spare().entries >= queue.MinSendable) {
+	if h.tail() != nil || h.HoldsTail || !h.denial().holds || isFull && (!h.Attached || h.spare().entries >= queue.MinSendable) {
 		st.file.Changed()
 		st.changes.Enqueued++
 		st.changes.Left[Acked]++

@@ -5,6 +5,7 @@ import (
 	"hash/fnv"
 
 	"github.com/shoalmq/shoal/broker/acl"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // rulesVersion is cluster.Config.RulesVersion. It covers the rule files of the node and its listeners, and the users of the
@@ -31,4 +32,12 @@ func (s *Server) rulesVersion() uint64 {
 	}
 	hash.Write(binary.BigEndian.AppendUint64(nil, s.node.Users().LastEdit()))
 	return hash.Sum64() | 1
+}
+
+// receiveRules is cluster.Config.ReceiveRules.
+func (s *Server) receiveRules(client string, r *shoalpb.Receiver) (rules []*shoalpb.ReceiveRule, isKnown bool) {
+	if !s.isOpen.Load() {
+		return nil, false
+	}
+	return s.users.ReceiveRules(client, r)
 }

@@ -141,6 +141,7 @@ func (s *Server) open() (err error) {
 	}
 	c := s.clusterConfig(memory)
 	c.Events, c.RulesVersion, c.DeniesWill = b.Events, b.RulesVersion, s.access.deniesWill
+	c.ReceiveRules = s.receiveRules
 	if s.node, err = cluster.Open(c); err != nil {
 		return err
 	}
