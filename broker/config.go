@@ -55,6 +55,10 @@ type Config struct {
 	DisconnectDenied bool
 	// DropDeniedWill admits a client without its Will if it may not publish that. Otherwise the client is refused (0x87).
 	DropDeniedWill bool
+	// AllowControlCharacters lets the strings pass that message.FindControl finds.
+	AllowControlCharacters bool
+	// PublishesStatus: the Cluster publishes to topic.OfStatus of each client.
+	PublishesStatus bool
 	// StatusDetails tells the Cluster the user and address of each connection, and why it has ended.
 	StatusDetails bool
 	// ExpireInFlight: a message of QoS 1 that has expired is not sent again, although MQTT demands that.

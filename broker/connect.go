@@ -258,6 +258,9 @@ func (c *conn) admit(q *connectRequest) (err error) {
 	if err := c.broker.admission.AdmitUnbanned(q.packet.ClientID, q.identity, c.remotePeer); err != nil {
 		return err
 	}
+	if err := c.refuseControlInConnect(q); err != nil {
+		return err
+	}
 	if err := c.broker.cluster.Ready(); err != nil {
 		return &packet.Error{Code: packet.CodeServerUnavailable, Packet: packet.TypeConnect, Reason: err.Error()}
 	}

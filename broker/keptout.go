@@ -3,11 +3,12 @@ package broker
 import (
 	"time"
 
+	"github.com/shoalmq/shoal/broker/message"
 	"github.com/shoalmq/shoal/broker/packet"
 )
 
 // KeptOutObserver is a ClientObserver that also learns why clients are kept out. It never hears of a client that has
-// failed to prove who it is, nor of refusals because the server cannot serve at the moment.
+// failed to prove who it is, nor of refusals because the server cannot serve at the moment. Control characters go to Denied.
 type KeptOutObserver interface {
 	ClientObserver
 	// RefusedUser is called for a CONNECT that is refused although it has proved its user.
@@ -30,14 +31,14 @@ func isAboutClient(code packet.Code) bool {
 
 func (c *conn) reportRefusedUser(q *connectRequest, err error) {
 	observer, ok := c.broker.config.Clients.(KeptOutObserver)
-	if user, code := usernameOr(q.identity, ""), refusalCode(err); ok && user != "" && isAboutClient(code) {
+	if user, code := usernameOr(q.identity, ""), refusalCode(err); ok && user != "" && isAboutClient(code) && !message.IsControlReason(err.Error()) {
 		observer.RefusedUser(q.packet.ClientID, user, code, err.Error())
 	}
 }
 
 // reportClosed is for a connection that was served. Locked.
 func (c *conn) reportClosed(e closeReason) {
-	if observer, ok := c.broker.config.Clients.(KeptOutObserver); ok && isAboutClient(e.code) {
+	if observer, ok := c.broker.config.Clients.(KeptOutObserver); ok && isAboutClient(e.code) && !message.IsControlReason(e.text) {
 		observer.Closed(c.accepted.clientID, usernameOr(c.identity, ""), c.broker.metrics.clock()-c.accepted.connectedAt, e.code, e.text)
 	}
 }

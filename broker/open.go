@@ -15,6 +15,7 @@ import (
 	"github.com/shoalmq/shoal/broker/message"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/broker/transport"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -143,7 +144,7 @@ func (c *conn) newOpenRequest(q *connectRequest, a *connectResult) session.OpenR
 // statusText makes a text fit for a User Property. Some libraries close the connection at a control character.
 func statusText(text string) string {
 	return strings.Map(func(r rune) rune {
-		if unicode.IsControl(r) {
+		if topic.IsControl(r) {
 			return unicode.ReplacementChar
 		}
 		return r

@@ -66,7 +66,15 @@ func (c *conn) handlePublish(s *scratch, h packet.Header, body []byte) error {
 	if t := c.broker.config.Tracer; t != nil {
 		span = t.Publish(tracing.Message{Topic: name, Properties: p.Forward, Bytes: len(p.Payload), QoS: uint8(p.QoS), Client: c.accepted.clientID})
 	}
-	code := c.checkPublish(p, name, answer)
+	var code packet.Code
+	if e := c.broker.findControl(name, p.Forward); e == nil {
+		code = c.checkPublish(p, name, answer)
+	} else if code, err = c.refuseControlInPublish(p, name, e); err != nil {
+		if span != nil {
+			span.End(spanFailure(code))
+		}
+		return err
+	}
 	if !code.Failed() {
 		s.published++
 		c.rememberPublish(s, name)

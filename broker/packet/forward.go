@@ -95,6 +95,19 @@ func FindUserProperty(block []byte, name string) []byte {
 	return nil
 }
 
+// EachText calls f with each string in a Forward block and the name of its property, until f returns false.
+func EachText(block []byte, f func(property string, text []byte) bool) {
+	r := reader{rest: block, packet: TypePublish, ps: properties{in: TypePublish, block: block}}
+	for more := true; more && r.next(); {
+		switch name := propertyTable[r.ps.id].name; r.ps.id {
+		case propUserProperty:
+			more = f(name, r.ps.key) && f(name, r.ps.data)
+		case propContentType, propResponseTopic:
+			more = f(name, r.ps.data)
+		}
+	}
+}
+
 // AppendForward appends the properties as a Forward block for ParseForward.
 func (m *MessageProperties) AppendForward(dst []byte) []byte {
 	if m.HasPayloadFormat {

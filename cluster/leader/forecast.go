@@ -60,6 +60,9 @@ func (l *Lead) nextForecast(ctx context.Context, t *trends, now time.Time) (*for
 	f.addUnread(unread, x.queues)
 	f.describeStops()
 	f.Inherited = x.inherited
+	if found := l.controlTopics.Load(); found != nil {
+		f.Control = *found
+	}
 	f.Stalled, f.Unread = rankStandstills(x.standstills, unread)
 	return f, x
 }

@@ -47,10 +47,11 @@ type Lead struct {
 
 	historyGrew *task.Broadcast // wakes the requests that wait at the end of a history
 
-	forecast    atomic.Pointer[forecast]       // written by runForecast; nil before its first measurement
-	diskOutlook atomic.Pointer[room.Outlook]   // written by runRoom; nil while it is unknown
-	stopping    atomic.Pointer[stoppingQueues] // written by runBlocking; nil before the first stop
-	confirms    *task.Together                 // lets concurrent reads share one confirmation of the leadership
+	forecast      atomic.Pointer[forecast]       // written by runForecast; nil before its first measurement
+	diskOutlook   atomic.Pointer[room.Outlook]   // written by runRoom; nil while it is unknown
+	stopping      atomic.Pointer[stoppingQueues] // written by runBlocking; nil before the first stop
+	controlTopics atomic.Pointer[ControlTopics]  // written by runControlTopics; nil before its first search
+	confirms      *task.Together                 // lets concurrent reads share one confirmation of the leadership
 }
 
 func newLead(ctx context.Context, leads *Leads, g Replica, term uint64) *Lead {
@@ -102,6 +103,7 @@ func (l *Lead) start() {
 		l.runFences, l.outboxes.runOutbox, l.runClock, l.dispatcher.runDispatch, l.reliever.runRelieve,
 		l.ownership.runEndFormerOwners, l.replayer.runReplays, l.announcer.runAnnounce, l.runBlocking, l.runLimits, l.runPurges,
 		l.runBudget, l.runRoom, l.runPins, l.refiller.runRefills, l.runForecast, l.runLossLog, l.runHistoryLossLog, l.runMissingLog, l.readers.run,
+		l.runControlTopics,
 	} {
 		l.shard.tasks.Run(run)
 	}

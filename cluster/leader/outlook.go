@@ -32,6 +32,7 @@ type Outlook struct {
 	HalfFull Queues
 	// Stalled stand still although their clients are there. Unread are long, and their clients are away.
 	Stalled, Unread Standstills
+	Control         ControlTopics
 }
 
 // Queues names the most urgent of Count queues.

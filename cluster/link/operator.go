@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/outbound"
 	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cluster/routing"
@@ -104,8 +105,12 @@ func (n *Links) ClearRetained(parent context.Context, topics []string) error {
 	}
 	defer cancel()
 	done := make(chan error, len(topics))
-	for _, topic := range topics {
-		l.publishUnordered(&shoalpb.Message{Topic: topic, Qos: 1, Retain: true}, func(err error) { done <- err })
+	for _, name := range topics {
+		if topic.HasControl(name) { // only from the register: the empty message would stop subscribers, as the retained one does
+			l.Retain(&shoalpb.Message{Topic: name, Retain: true}, func() { done <- nil })
+		} else {
+			l.publishUnordered(&shoalpb.Message{Topic: name, Qos: 1, Retain: true}, func(err error) { done <- err })
+		}
 	}
 	for range topics {
 		if err := waitAnswer(ctx, done); err != nil { // one error is enough to report

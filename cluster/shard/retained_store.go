@@ -55,6 +55,8 @@ type retainedStore struct {
 	expiring   *ordered.Heap[*register]
 	bytes      uint64 // total size of the retained messages
 	longTopics uint64 // sum of longTopicCharge over all topics
+	// withControl has the topics with a control character. It is only for reports, and nil without any.
+	withControl map[string]bool
 	// refused is only for reports. It is in no row, and no command depends on it.
 	refused retainedRefusal
 }
@@ -78,6 +80,12 @@ func (t *retainedStore) slotOf(name string) int { return t.slotOfKey(topic.KeyOf
 // link adds a new register to topics and bySlot.
 func (t *retainedStore) link(r *register) {
 	t.topics.Set(r.topic, r)
+	if topic.HasControl(r.topic) {
+		if t.withControl == nil {
+			t.withControl = map[string]bool{}
+		}
+		t.withControl[r.topic] = true
+	}
 	slot := t.slotOf(r.topic)
 	if r.next = t.bySlot[slot]; r.next != nil {
 		r.next.prev = r
@@ -88,6 +96,9 @@ func (t *retainedStore) link(r *register) {
 // unlink reverses link.
 func (t *retainedStore) unlink(r *register) {
 	t.topics.Delete(r.topic)
+	if delete(t.withControl, r.topic); len(t.withControl) == 0 {
+		t.withControl = nil
+	}
 	if r.next != nil {
 		r.next.prev = r.prev
 	}

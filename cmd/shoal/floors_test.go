@@ -55,7 +55,7 @@ var floors = []floor{
 	// time is for parsing: times and history ask no clock.
 	{prefix: "broker/times", not: []string{"net", "log", "sync", "os"}},
 	{prefix: "broker/history", ours: []string{"broker/times", "broker/topic", "proto"}, not: []string{"net", "log", "sync"}},
-	{prefix: "broker/message", ours: []string{"broker/history", "broker/packet", "proto"}, not: []string{"net", "log"}},
+	{prefix: "broker/message", ours: []string{"broker/history", "broker/packet", "broker/topic", "proto"}, not: []string{"net", "log"}},
 	// A Sender knows neither its connection nor the socket. sync is for the pool of Turns.
 	{prefix: "broker/internal/delivery", ours: append([]string{"proto"}, pureBroker...), not: []string{"net", "log", "sync/atomic"}},
 	{prefix: "broker/sys", ours: []string{"proto"}, not: append([]string{"net", "log"}, replicated...)},

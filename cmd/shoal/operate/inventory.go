@@ -107,7 +107,7 @@ func retainedCommand() *cobra.Command {
 all topics except those that begin with $).
 
 The command publishes an empty retained message to each topic, as a client would:
-subscribers receive these messages too.`, "deleted"))
+subscribers receive these messages too, unless the topic has a control character.`, "deleted"))
 }
 
 // commandGroup makes a command that only has subcommands.

@@ -142,6 +142,8 @@ type Config struct {
 	MaxSubscriptionBytes, MaxWillBytes int64
 	// MessageExpiry has the longest Message Expiry Intervals in seconds, by Topic Filter.
 	MessageExpiry map[string]uint32
+	// AllowControlCharacters lets them pass in topics and properties.
+	AllowControlCharacters bool
 	// ExpireInFlight lets a message of QoS 1 expire although it was sent.
 	ExpireInFlight bool
 	// MaxTotalQueued limits the queued messages of all persistent sessions of the cluster

@@ -98,6 +98,7 @@ var keyCases = []keyCase{
 	{name: "max-will-bytes", fallback: "16KiB", value: "1000", bad: "1.5", want: wantSize + `, or "off"`},
 	{name: "message-expiry", fallback: "off", value: "#=1h0m0s,a/+=30s", bad: "a/+", want: "want FILTER=TIME, comma-separated, such as meters/+/command=24h"},
 	{name: "expire-in-flight", fallback: "false", value: "true", bad: "auto", want: wantBool},
+	{name: "allow-control-characters", fallback: "false", value: "true", bad: "auto", want: wantBool},
 	{name: "denied-publish", fallback: "drop", value: "disconnect", bad: "deny", want: "want drop or disconnect"},
 	{name: "denied-will", fallback: "refuse", value: "drop", bad: "allow", want: "want refuse or drop"},
 	{name: "session-owner", fallback: "auto", value: "user", bad: "me", want: "want auto, anybody, user or name"},

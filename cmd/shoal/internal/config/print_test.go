@@ -77,6 +77,7 @@ max-subscription-bytes: 1MiB # default
 max-will-bytes: 16KiB # default
 message-expiry: off # default
 expire-in-flight: false # default
+allow-control-characters: false # default
 denied-publish: drop # default
 denied-will: refuse # default
 session-owner: auto # default

@@ -112,6 +112,9 @@ func (s *Session) NoteRemote(ctx context.Context, filters []string, incarnation 
 	return s.change(ctx, &shoalpb.ConnectorCommand{Action: shoalpb.ConnectorCommand_ACTION_NOTE_REMOTE, Filters: filters, Incarnation: incarnation})
 }
 
+// AllowsControlCharacters reports whether the connector may publish what message.FindControl finds.
+func (s *Session) AllowsControlCharacters() bool { return s.job.allowsControl }
+
 // ExpiryLimits shorten the Message Expiry Interval of what connectors publish: see broker.ExpiryLimits.
 type ExpiryLimits interface {
 	Apply(*shoalpb.Message)

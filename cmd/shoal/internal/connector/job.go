@@ -25,11 +25,13 @@ import (
 // job runs one Definition whenever this node leads the shard of its session.
 type job struct {
 	Definition
-	node    *cluster.Node
-	expiry  ExpiryLimits // may be nil
-	log     *slog.Logger
-	tasks   *task.Set
-	applied *applied.File[declaredLimits]
+	node   *cluster.Node
+	expiry ExpiryLimits // may be nil
+	// allowsControl is Manager.AllowControlCharacters.
+	allowsControl bool
+	log           *slog.Logger
+	tasks         *task.Set
+	applied       *applied.File[declaredLimits]
 	// started is set when the first attempt to create the session is over.
 	started atomic.Bool
 	// written, rejected and failures count what has happened on this node.
@@ -77,7 +79,7 @@ const notStarted = "it is starting, or moving to another node"
 
 func (m *Manager) startJob(ctx context.Context, d Definition) *job {
 	j := &job{
-		Definition: d, node: m.node, expiry: m.Expiry, log: m.log.With("connector", d.Name), applied: m.applied, tasks: task.NewSet(ctx),
+		Definition: d, node: m.node, expiry: m.Expiry, allowsControl: m.AllowControlCharacters, log: m.log.With("connector", d.Name), applied: m.applied, tasks: task.NewSet(ctx),
 		progress: progress{State: Waiting, Reason: notStarted},
 	}
 	j.watchFiles()

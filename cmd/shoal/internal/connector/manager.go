@@ -23,6 +23,8 @@ import (
 type Manager struct {
 	// Expiry may be nil. Set it before Run.
 	Expiry ExpiryLimits
+	// AllowControlCharacters is that of broker.Config. Set it before Run.
+	AllowControlCharacters bool
 
 	node    *cluster.Node
 	log     *slog.Logger

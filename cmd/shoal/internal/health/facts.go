@@ -62,6 +62,9 @@ type NodeFacts struct {
 	Rejections []Loss `json:",omitempty"`
 	// Waits are the full queues for which its publishers wait now.
 	Waits []Wait `json:",omitempty"`
+	// Control has the clients that it refuses for a control character. With AllowsControl, it lets them pass.
+	Control       Clients `json:",omitzero"`
+	AllowsControl bool    `json:",omitempty"`
 	// Stalled has its clean sessions that stand still.
 	Stalled Readers `json:",omitzero"`
 	// Denied has the clients whose publishes are denied, Held those that may read nothing of their queues.
@@ -121,6 +124,8 @@ type ShardFacts struct {
 	Unread  Readers   `json:",omitzero"`
 	Files   FileFacts `json:",omitzero"`
 	Crowded []Crowded `json:",omitempty"`
+	// ControlRetained has the retained topics with a control character, and ControlQueues the clients whose next message has one.
+	ControlRetained, ControlQueues Clients `json:",omitzero"`
 	// Stopping stop their publishers. Inherited have drop-oldest in place of auto.
 	Stopping  Queues `json:",omitzero"`
 	Inherited Queues `json:",omitzero"`

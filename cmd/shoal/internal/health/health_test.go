@@ -111,6 +111,7 @@ var situations = []struct {
 	}},
 	{"messages_lost", Critical, "in shard-1: new_cause", func(_ *Facts, a *NodeFacts) { a.Shards[0].Losses = []Loss{{Cause: "new_cause", Messages: 1}} }},
 	{"messages_dropped", Warning, "3 messages", func(_ *Facts, a *NodeFacts) { a.Dropped = []Loss{{Cause: "output_full", Messages: 3}} }},
+	{"control_characters", Warning, `7 messages from client "s"`, func(_ *Facts, a *NodeFacts) { a.Control.Add("s", 7, noon) }},
 	{"publishes_denied", Warning, `7 messages from client "s"`, func(_ *Facts, a *NodeFacts) { a.Denied.Add("s", 7, noon) }},
 	{"logins_refused", Warning, `4 logins of client "s" refused: the user's end date`, func(f *Facts, a *NodeFacts) {
 		a.KeptOut = map[string]Clients{"expired": {Named: []string{"s"}, Count: 1, Messages: 2}}

@@ -121,6 +121,12 @@ var kinds = []struct {
 		see:  []string{"acl.md"},
 	},
 	{
+		name: "control_characters", severity: Warning, find: controlCharacters,
+		when: "A client was recently refused for a control character in a topic, a Will or a property. Or a message with such a topic " +
+			"is retained, or is next in a queue. With `allow-control-characters`, stored messages are a notice.",
+		see: []string{"reference/limits.md#control-characters"},
+	},
+	{
 		name: "publishes_refused", severity: Warning, find: refusedPublishes,
 		when: "A limit has recently refused a publish.",
 		see:  []string{"limits.md"},

@@ -33,8 +33,8 @@ func owner(client string) Party {
 
 func (p Party) String() string {
 	switch p.Kind {
-	case "client":
-		return "client " + strconv.Quote(p.Name)
+	case "client", "topic":
+		return p.Kind + " " + strconv.Quote(p.Name)
 	case "shard":
 		return p.Name
 	case "cluster":

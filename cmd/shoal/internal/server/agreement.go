@@ -42,6 +42,9 @@ func (s *Server) commonSettings() agreement.Report {
 	if c.ClientStatusDetails { // likewise
 		r["client-status"]["client-status-details"] = agreement.Value{Text: "true"}
 	}
+	if c.AllowControlCharacters {
+		r["limits"]["allow-control-characters"] = agreement.Value{Text: "true"}
+	}
 	if c.ExpireInFlight {
 		r["limits"]["expire-in-flight"] = agreement.Value{Text: "true"}
 	}

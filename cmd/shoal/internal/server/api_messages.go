@@ -12,6 +12,7 @@ import (
 	"github.com/shoalmq/shoal/broker"
 	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cmd/shoal/admin"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
@@ -24,6 +25,8 @@ type apiMessages struct {
 	node   *cluster.Node
 	events *event.Recorder
 	expiry *broker.ExpiryLimits
+	// allowsControl is allow-control-characters.
+	allowsControl bool
 }
 
 func (a apiMessages) Retained(ctx context.Context, q admin.Query) (cluster.Page[cluster.Register], error) {
@@ -76,6 +79,9 @@ func (a apiMessages) RetainedMessage(ctx context.Context, topic string) (*admin.
 func (a apiMessages) Publish(ctx context.Context, m admin.Message) error {
 	if broker.IsReserved(m.Topic) {
 		return &admin.Refusal{Status: http.StatusBadRequest, Reason: fmt.Sprintf("topic %q: is reserved for the server", m.Topic)}
+	}
+	if r, found := topic.FindControl(m.Topic); found && !a.allowsControl {
+		return &admin.Refusal{Status: http.StatusBadRequest, Reason: fmt.Sprintf("topic %q: has the control character %U, at which many subscribers close their connection: remove it", m.Topic, r)}
 	}
 	message := &shoalpb.Message{Topic: m.Topic, Payload: m.Payload, Qos: uint32(m.QoS), Retain: m.Retain}
 	a.expiry.Apply(message)

@@ -45,7 +45,7 @@ type connectorSources struct {
 func (s *Server) openConnectors(memory int64) error {
 	log := s.log.With("component", "connector", "node", s.config.NodeID)
 	s.sources.memory, s.connectors = memory, connector.New(s.node, log, s.config.DataDir, nil)
-	s.connectors.Expiry = &s.expiryLimits
+	s.connectors.Expiry, s.connectors.AllowControlCharacters = &s.expiryLimits, s.config.AllowControlCharacters
 	s.defined = &defined.Service{Manager: s.connectors, Node: s.node, Log: log, NewKind: kinds.New, MaxRowsBytes: rowsMemory(memory)}
 	if s.env.NewKind != nil {
 		s.defined.NewKind = s.env.NewKind

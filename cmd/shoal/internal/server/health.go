@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/event"
+	"github.com/shoalmq/shoal/broker/message"
 	"github.com/shoalmq/shoal/broker/watch"
 	"github.com/shoalmq/shoal/cluster/backup"
 	"github.com/shoalmq/shoal/cluster/leader"
@@ -59,7 +60,9 @@ func (s *Server) healthFacts() health.NodeFacts {
 		}
 	}
 	f.Stalled, f.Rejections = s.stalledCleanSessions(f.Time), s.rejections(f.Time)
-	f.Denied, f.RateLimited, f.Unstored = s.deniedClients(f.Time), s.rateLimitedClients(), s.crashes.State()
+	f.Denied, f.Control = s.deniedClients(f.Time)
+	f.AllowsControl = s.config.AllowControlCharacters
+	f.RateLimited, f.Unstored = s.rateLimitedClients(), s.crashes.State()
 	s.addKeptOut(&f)
 	f.Handshakes = s.handshakeFacts(f.Time)
 	f.Groups, f.LoginServices = s.groupFacts(f.Time), s.failingLoginServices()
@@ -117,11 +120,15 @@ func (s *Server) failingLoginServices() (list []health.LoginService) {
 	return list
 }
 
-// deniedClients returns the clients whose publishes this node keeps denying.
-func (s *Server) deniedClients(now time.Time) (denied health.Clients) {
+// deniedClients returns the clients whose publishes this node keeps denying: for a control character, and for other reasons.
+func (s *Server) deniedClients(now time.Time) (others, control health.Clients) {
 	for _, d := range s.devices.Denials() {
 		if !health.IsOngoing(d.Since, d.Last, d.Count, now) || health.IsLibraryBug(d.Reason) {
 			continue
+		}
+		denied := &others
+		if message.IsControlReason(d.Reason) {
+			denied = &control
 		}
 		if denied.Add(d.Client, d.Count, d.Since); denied.Example == "" {
 			denied.Example = fmt.Sprintf("on the topic %q: %s", health.Clip(d.Topic), health.Clip(d.Reason))
@@ -130,7 +137,7 @@ func (s *Server) deniedClients(now time.Time) (denied health.Clients) {
 			}
 		}
 	}
-	return denied
+	return others, control
 }
 
 // recentLosers returns some clients for which this node has dropped messages lately, the latest first.
@@ -156,6 +163,15 @@ func shardFacts(c report.ShardCondition) health.ShardFacts {
 			FullInSeconds: uint64(c.Outlook.LongestLeft.Seconds()),
 		},
 	}
+	clipped := func(names []string, count int) (c health.Clients) {
+		for _, name := range names {
+			c.Add(name, 0, time.Time{})
+		}
+		c.Count = count
+		return c
+	}
+	retained, queues := c.Outlook.Control.Retained, c.Outlook.Control.Queues
+	f.ControlRetained, f.ControlQueues = clipped(retained.Named, retained.Count), clipped(queues.Named, queues.Count)
 	f.Stopping.Count, f.Inherited = len(c.Stopping), queueFacts(c.Outlook.Inherited)
 	for _, q := range c.Stopping[:min(len(c.Stopping), maxNamedQueues)] {
 		f.Stopping.Named = append(f.Stopping.Named, health.Queue{

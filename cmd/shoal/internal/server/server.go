@@ -194,7 +194,7 @@ func (s *Server) open() (err error) {
 	s.api.Attach(admin.Backend{
 		Health: s.readiness, Logins: unbannedLogins{s.users, s.node}, Agreement: s.questions, Reports: s.node, Placement: s.node, Backups: s.node.Backups, Queues: s.node.Inventory,
 		QueueLimits: apiSessions{s.node},
-		Sessions:    apiSessions{s.node}, Messages: apiMessages{s.node, b.Events, b.ExpiryLimits}, Topics: s.topics, Traffic: s.questions,
+		Sessions:    apiSessions{s.node}, Messages: apiMessages{s.node, b.Events, b.ExpiryLimits, b.AllowControlCharacters}, Topics: s.topics, Traffic: s.questions,
 		Nodes: s.questions, Bans: s.questions, Diagnostics: s.questions, Connectors: s.defined, ConnectorTools: s.defined, Histories: s.histories,
 		Readings: readings.New(questions.HistoryLeaders{Node: s.questions}), ReadingsView: s.config.HTTPReadingsView, Descriptions: s.devices, Delays: s.questions, Crashes: s.questions,
 		Users: warningUsers{usersWithSessions{apiUsers{s.users}, apiSessions{s.node}}, s}, Devices: s.devices, Problems: s.health, LastBackup: s.lastBackup, Losses: s.questions.Losses, MemoryLimit: memory,

@@ -25,6 +25,7 @@ func (s *Server) brokerConfig(memory int64) broker.Config {
 		DisconnectDenied:       s.config.DeniedPublish == "disconnect",
 		CloseTemporaryRefusals: s.config.TemporaryRefusal == "close", DropDeniedWill: s.config.DeniedWill == "drop",
 		ExpireInFlight: s.config.ExpireInFlight, RulesVersion: s.rulesVersion,
+		AllowControlCharacters: s.config.AllowControlCharacters, PublishesStatus: s.config.ClientStatus,
 		StatusDetails: s.config.ClientStatus && s.config.ClientStatusDetails,
 		SingleCopy:    s.config.OverlappingSubscriptions == "single",
 		MemoryLimit:   memory, MemoryUsed: s.env.Memory.Used, CacheBytes: cacheMemory(memory),

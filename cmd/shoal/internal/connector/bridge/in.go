@@ -117,6 +117,9 @@ func (c *connection) makeLocal(m *shoalpb.Message) error {
 	if section.IsReserved(name) {
 		return errors.New("only the server publishes below $SYS and $share")
 	}
+	if e := message.FindControl(name, m.Properties); e != nil && !c.session.AllowsControlCharacters() {
+		return e
+	}
 	properties, err := addHop(m, place{c.otherBroker, m.Topic}, place{c.session.Source.Cluster, name})
 	if err == errLoop {
 		c.warnOfLoop(name)
