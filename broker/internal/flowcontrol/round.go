@@ -64,11 +64,7 @@ func (w *Window) IsSlow() bool { return w.round.isSlow }
 
 // IsOverdue reports whether the present round should have ended.
 func (w *Window) IsOverdue(now time.Duration) bool {
-	patience := w.patience()
-	if w.round.roundTripUs == 0 {
-		patience = max(patience, maxRoundTrip)
-	}
-	return w.round.state != idle && now-w.round.start > patience
+	return w.round.state != idle && now-w.round.start > w.patience()
 }
 
 // answersSingly reports whether the client's last answers were less than a whole round at once.
@@ -88,7 +84,14 @@ func (w *Window) way() time.Duration {
 func (w *Window) period() time.Duration { return max(minPeriod, 2*w.way()) }
 
 // patience returns how long a round may take. That of a prompt client with few messages takes up to two ways, and ways vary.
-func (w *Window) patience() time.Duration { return max(minPeriod, 2*w.way()*9/8) }
+// Until a round trip is measured, the client may be at any distance.
+func (w *Window) patience() time.Duration {
+	least := minPeriod
+	if w.round.roundTripUs == 0 {
+		least = maxRoundTrip
+	}
+	return max(least, 2*w.way()*9/8)
+}
 
 // countRound counts acknowledgements, and returns how many messages the client can take beyond its least window: twice
 // those of this round, and fewer if the round has lasted more than half a period.

@@ -66,7 +66,10 @@ func (p *pace) silence(now time.Duration) time.Duration {
 }
 
 // WaitedForPubrel says that the client owes an answer again, after it has only waited for a commit. That time is not its own.
-func (w *Window) WaitedForPubrel(now time.Duration) { w.pace.updatedMs = uint32(now.Milliseconds()) }
+func (w *Window) WaitedForPubrel(now time.Duration) {
+	w.round.start = min(w.round.start+w.pace.silence(now), now)
+	w.pace.updatedMs = uint32(now.Milliseconds())
+}
 
 // RestartDelay returns how long a member has to be idle for a Restart. ok is false if that would change little.
 func (w *Window) RestartDelay() (delay time.Duration, ok bool) {
