@@ -178,16 +178,11 @@ func (w *world) settleHistories() {
 		return
 	}
 	h.operator.Wait()
-	for _, check := range []struct {
-		promise string
-		f       func() error
-	}{{inHistory, w.checkWholeHistory}, {replayRule, w.checkReplays}, {accounts, w.checkOvertaken}, {healing, w.replicasAgree}, {healing, w.removeHistories}} {
-		if err := until(time.Minute, check.f); err != nil {
-			w.Violate(check.promise, "", "in the end %v", err)
-			return
-		}
+	if w.awaitInTurn([]lastCheck{
+		{inHistory, w.checkWholeHistory}, {replayRule, w.checkReplays}, {accounts, w.checkOvertaken}, {healing, w.replicasAgree}, {healing, w.removeHistories},
+	}) {
+		w.Count("histories")
 	}
-	w.Count("histories")
 }
 
 // readWholeHistory sets historyRun.stored.

@@ -60,18 +60,25 @@ func (w *world) awaitServing() {
 // checkSettled checks a cluster whose clients have got everything. Nothing is left in it, replicas are equal,
 // and the counters add up.
 func (w *world) checkSettled() {
-	var promise string
-	err := until(time.Minute, func() error {
-		promise = healing
-		if err := errors.Join(w.replicasAgree(), w.noFileIsLeft()); err != nil {
-			return err
+	w.awaitInTurn([]lastCheck{{healing, w.noFileIsLeft}, {healing, w.replicasAgree}, {accounts, w.accountsBalance}})
+}
+
+// lastCheck returns an error until a cluster at rest keeps a promise.
+type lastCheck struct {
+	promise string
+	f       func() error
+}
+
+// awaitInTurn gives each check a minute, and reports the first that fails. One that has passed is not asked again: shards
+// at rest still commit now and then, and a follower that has yet to learn of it would hide what a later check finds.
+func (w *world) awaitInTurn(checks []lastCheck) (ok bool) {
+	for _, check := range checks {
+		if err := until(time.Minute, check.f); err != nil {
+			w.Violate(check.promise, "", "in the end %v", err)
+			return false
 		}
-		promise = accounts
-		return w.accountsBalance()
-	})
-	if err != nil {
-		w.Violate(promise, "", "in the end %v", err)
 	}
+	return true
 }
 
 // replicasAgree returns an error unless all replicas of each group have the same state.
