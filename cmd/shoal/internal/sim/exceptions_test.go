@@ -20,6 +20,7 @@ var (
 	slowReaderMisses    = servertest.NewException("A client that reads too slowly misses messages without RETAIN.")
 	qos0GivesWay        = servertest.NewException("Shoal drops QoS 0 first")
 	orderOfOneQoS       = servertest.NewException("A subscriber gets the messages of one publisher, topic and QoS in the order of publication.")
+	qos2IsTakenOnce     = servertest.NewException("The client discards a repeat of QoS 2, so it may end with an earlier message of QoS 1.")
 	twoWriters          = servertest.NewException("If two publishers write one topic at once, the last message that a subscriber sees may not be the retained one.")
 	onlyFirstValue      = servertest.NewException("A full queue keeps the one retained message of each topic that a SUBSCRIBE brings. It drops later values of QoS 1 or 2 like any other message.")
 	liveAmongRetained   = servertest.NewException("Live messages may come between the retained ones.")

@@ -281,15 +281,9 @@ func (b *plainBroker) mayEndAtFence(x *wire, since time.Time) (may bool) {
 func TestRepeatBeforePubrelIsNoDelivery(t *testing.T) {
 	for isReleased, want := range map[bool]int{false: 0, true: 1} {
 		b := newPlainBroker(&world{})
-		connect := func(client string) *wire {
-			x := b.newWire(nil, false, 0)
-			x.Sent(&packet.Connect{ClientID: client})
-			x.Received(&packet.Connack{SessionPresent: true})
-			return x
-		}
 		run := &packet.Publish{Topic: []byte("t"), Payload: []byte("run"), QoS: packet.QoS2, PacketID: 1}
 		stop := &packet.Publish{Topic: []byte("t"), Payload: []byte("stop"), QoS: packet.QoS1, PacketID: 2}
-		controller, device := connect("controller"), connect("device")
+		controller, device := b.resume("controller"), b.resume("device")
 		controller.Sent(run)
 		controller.Sent(stop)
 		device.Received(run)
@@ -300,9 +294,47 @@ func TestRepeatBeforePubrelIsNoDelivery(t *testing.T) {
 			device.Received(&packet.Ack{Type: packet.TypePubrel, PacketID: 1})
 		}
 		run.Dup = true
-		connect("device").Received(run)
+		b.resume("device").Received(run)
 		if found := b.judgeEndings(b.sessions["device"]); len(found) != want {
 			t.Errorf("after PUBREL %t: the checker finds %v, want %d", isReleased, found, want)
 		}
 	}
+}
+
+// TestRepeatOfQoS1BeforeOneOfQoS2: if both answers are lost, any broker sends both messages again ([MQTT-4.4.0-1]), and the client
+// passes on only the older one. That excuses no other repeat.
+func TestRepeatOfQoS1BeforeOneOfQoS2(t *testing.T) {
+	for repeats, want := range map[string]int{"run stop": 0, "run": 1, "stop run": 1, "run reconnect stop": 1} {
+		b := newPlainBroker(&world{})
+		messages := map[string]*packet.Publish{
+			"run":  {Topic: []byte("t"), Payload: []byte("run"), QoS: packet.QoS1, PacketID: 1},
+			"stop": {Topic: []byte("t"), Payload: []byte("stop"), QoS: packet.QoS2, PacketID: 2},
+		}
+		controller, device := b.resume("controller"), b.resume("device")
+		for _, name := range []string{"run", "stop"} {
+			controller.Sent(messages[name])
+			device.Received(messages[name])
+			messages[name].Dup = true
+		}
+		device.Sent(&packet.Ack{Type: packet.TypePuback, PacketID: 1})
+		device.Sent(&packet.Ack{Type: packet.TypePubrec, PacketID: 2})
+		for name := range strings.FieldsSeq("reconnect " + repeats) {
+			if name == "reconnect" {
+				device = b.resume("device")
+			} else {
+				device.Received(messages[name])
+			}
+		}
+		if found := b.judgeEndings(device.session); len(found) != want {
+			t.Errorf("after the repeats %q the checker finds %v, want %d", repeats, found, want)
+		}
+	}
+}
+
+// resume connects a client of a test of the checker.
+func (b *plainBroker) resume(client string) *wire {
+	x := b.newWire(nil, false, 0)
+	x.Sent(&packet.Connect{ClientID: client})
+	x.Received(&packet.Connack{SessionPresent: true})
+	return x
 }

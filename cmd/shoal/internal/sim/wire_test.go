@@ -140,6 +140,7 @@ type ending struct {
 	// These describe the delivery of last.
 	at                      time.Time
 	isRetained, isRedeliver bool
+	qos1RepeatedOn          *wire // nil unless it was a repeat with QoS 1
 }
 
 func newPlainBroker(w *world) *plainBroker {
@@ -356,12 +357,18 @@ func (s *plainSession) take(m *word, p *packet.Publish) {
 	if e.newest == nil || m.number > e.newest.number {
 		e.newest, e.newestQoS, e.newestAt = m, p.QoS, time.Now()
 	}
-	if r := s.receipts[m]; r == nil || !r.awaitsPubrel || p.QoS != packet.QoS2 || s.byID[p.PacketID] != r {
-		e.last, e.at, e.isRetained, e.isRedeliver = m, time.Now(), p.Retain, p.Dup
+	r := s.receipts[m]
+	isDiscarded := r != nil && r.awaitsPubrel && p.QoS == packet.QoS2 && s.byID[p.PacketID] == r
+	// Behind a repeat with QoS 1, the broker has sent the newest message last, which is all that it can do.
+	if !isDiscarded || qos2IsTakenOnce.If(m == e.newest && e.qos1RepeatedOn == s.wire) {
+		e.last, e.at, e.isRetained, e.isRedeliver, e.qos1RepeatedOn = m, time.Now(), p.Retain, p.Dup, nil
+		if p.Dup && p.QoS == packet.QoS1 {
+			e.qos1RepeatedOn = s.wire
+		}
 		s.got[m], s.last[m.topic] = true, m
 	}
 	if p.QoS > packet.QoS0 {
-		r := cmp.Or(s.receipts[m], &receipt{})
+		r = cmp.Or(r, &receipt{})
 		s.receipts[m], s.byID[p.PacketID], r.copies, r.finished = r, r, r.copies+1, time.Time{}
 	}
 }
