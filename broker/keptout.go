@@ -1,17 +1,20 @@
 package broker
 
 import (
+	"errors"
 	"time"
 
 	"github.com/shoalmq/shoal/broker/message"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/session"
 )
 
 // KeptOutObserver is a ClientObserver that also learns why clients are kept out. It never hears of a client that has
 // failed to prove who it is, nor of refusals because the server cannot serve at the moment. Control characters go to Denied.
 type KeptOutObserver interface {
 	ClientObserver
-	// RefusedUser is called for a CONNECT that is refused although it has proved its user.
+	// RefusedUser is called for a CONNECT that is refused although it has proved its user, or that is anonymous
+	// and finds its session owned by another.
 	RefusedUser(client, user string, code packet.Code, reason string)
 	// Closed is called when the server ends a connection of this age for a takeover, or for what its client has sent.
 	// user is "" for an anonymous client.
@@ -31,7 +34,9 @@ func isAboutClient(code packet.Code) bool {
 
 func (c *conn) reportRefusedUser(q *connectRequest, err error) {
 	observer, ok := c.broker.config.Clients.(KeptOutObserver)
-	if user, code := usernameOr(q.identity, ""), refusalCode(err); ok && user != "" && isAboutClient(code) && !message.IsControlReason(err.Error()) {
+	user, code := usernameOr(q.identity, ""), refusalCode(err)
+	isKnown := user != "" || errors.Is(err, session.ErrOtherPayer)
+	if ok && isKnown && isAboutClient(code) && !message.IsControlReason(err.Error()) {
 		observer.RefusedUser(q.packet.ClientID, user, code, err.Error())
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"net"
 	"slices"
+	"time"
 
 	"github.com/shoalmq/shoal/broker/access"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -23,6 +24,7 @@ func (c *conn) willLogin(q *connectRequest) (l *shoalpb.Login) {
 		l = &shoalpb.Login{}
 	}
 	l.Subject = subjectOf(q.identity, c.remotePeer())
+	l.Subject.AdmittedMs = time.Now().UnixMilli()
 	return l
 }
 

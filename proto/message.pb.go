@@ -623,7 +623,9 @@ type Login struct {
 	// subject, of format 19, is missing for an anonymous client to which no access rules apply.
 	Subject *Subject `protobuf:"bytes,4,opt,name=subject,proto3" json:"subject,omitempty"`
 	// denied, of format 19: the latest answer of the client's login service forbids the Will.
-	Denied        bool `protobuf:"varint,5,opt,name=denied,proto3" json:"denied,omitempty"`
+	Denied bool `protobuf:"varint,5,opt,name=denied,proto3" json:"denied,omitempty"`
+	// last_edit, of format 19, is that of the cluster's users and rules at the login.
+	LastEdit      uint64 `protobuf:"varint,6,opt,name=last_edit,json=lastEdit,proto3" json:"last_edit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -693,6 +695,13 @@ func (x *Login) GetDenied() bool {
 	return false
 }
 
+func (x *Login) GetLastEdit() uint64 {
+	if x != nil {
+		return x.LastEdit
+	}
+	return 0
+}
+
 // Subject has what access rules may ask about a client, except its Client Identifier.
 type Subject struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -705,7 +714,9 @@ type Subject struct {
 	// address is an IP address in binary form, or empty.
 	Address []byte `protobuf:"bytes,6,opt,name=address,proto3" json:"address,omitempty"`
 	// common_name is that of a verified certificate.
-	CommonName    string `protobuf:"bytes,7,opt,name=common_name,json=commonName,proto3" json:"common_name,omitempty"`
+	CommonName string `protobuf:"bytes,7,opt,name=common_name,json=commonName,proto3" json:"common_name,omitempty"`
+	// admitted_ms, only for a Will, is the Unix time of the CONNECT, by the clock of the client's node.
+	AdmittedMs    int64 `protobuf:"varint,8,opt,name=admitted_ms,json=admittedMs,proto3" json:"admitted_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -787,6 +798,13 @@ func (x *Subject) GetCommonName() string {
 		return x.CommonName
 	}
 	return ""
+}
+
+func (x *Subject) GetAdmittedMs() int64 {
+	if x != nil {
+		return x.AdmittedMs
+	}
+	return 0
 }
 
 // RulesStamp, of format 18, tells whether the receive rules of a client still hold.
@@ -996,13 +1014,14 @@ const file_message_proto_rawDesc = "" +
 	"\x04Will\x12+\n" +
 	"\amessage\x18\x01 \x01(\v2\x11.shoal.v1.MessageR\amessage\x12\x17\n" +
 	"\adelay_s\x18\x02 \x01(\rR\x06delayS\x12%\n" +
-	"\x05login\x18\x03 \x01(\v2\x0f.shoal.v1.LoginR\x05login\"\x9a\x01\n" +
+	"\x05login\x18\x03 \x01(\v2\x0f.shoal.v1.LoginR\x05login\"\xb7\x01\n" +
 	"\x05Login\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\x06R\x06secret\x12 \n" +
 	"\vcertificate\x18\x03 \x01(\tR\vcertificate\x12+\n" +
 	"\asubject\x18\x04 \x01(\v2\x11.shoal.v1.SubjectR\asubject\x12\x16\n" +
-	"\x06denied\x18\x05 \x01(\bR\x06denied\"\xc2\x01\n" +
+	"\x06denied\x18\x05 \x01(\bR\x06denied\x12\x1b\n" +
+	"\tlast_edit\x18\x06 \x01(\x04R\blastEdit\"\xe3\x01\n" +
 	"\aSubject\x12\x1a\n" +
 	"\blistener\x18\x01 \x01(\tR\blistener\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x16\n" +
@@ -1011,7 +1030,9 @@ const file_message_proto_rawDesc = "" +
 	"\tsuperuser\x18\x05 \x01(\bR\tsuperuser\x12\x18\n" +
 	"\aaddress\x18\x06 \x01(\fR\aaddress\x12\x1f\n" +
 	"\vcommon_name\x18\a \x01(\tR\n" +
-	"commonName\"\xa4\x01\n" +
+	"commonName\x12\x1f\n" +
+	"\vadmitted_ms\x18\b \x01(\x03R\n" +
+	"admittedMs\"\xa4\x01\n" +
 	"\n" +
 	"RulesStamp\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x06R\aversion\x12\x12\n" +

@@ -546,6 +546,11 @@ func (m *Login) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.LastEdit != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.LastEdit))
+		i--
+		dAtA[i] = 0x30
+	}
 	if m.Denied {
 		i--
 		if m.Denied {
@@ -618,6 +623,11 @@ func (m *Subject) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.AdmittedMs != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.AdmittedMs))
+		i--
+		dAtA[i] = 0x40
 	}
 	if len(m.CommonName) > 0 {
 		i -= len(m.CommonName)
@@ -1048,6 +1058,9 @@ func (m *Login) SizeVT() (n int) {
 	if m.Denied {
 		n += 2
 	}
+	if m.LastEdit != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.LastEdit))
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -1088,6 +1101,9 @@ func (m *Subject) SizeVT() (n int) {
 	l = len(m.CommonName)
 	if l > 0 {
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.AdmittedMs != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.AdmittedMs))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -2600,6 +2616,25 @@ func (m *Login) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.Denied = bool(v != 0)
+		case 6:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field LastEdit", wireType)
+			}
+			m.LastEdit = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.LastEdit |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -2865,6 +2900,25 @@ func (m *Subject) UnmarshalVT(dAtA []byte) error {
 			}
 			m.CommonName = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
+		case 8:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field AdmittedMs", wireType)
+			}
+			m.AdmittedMs = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.AdmittedMs |= int64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

@@ -4891,7 +4891,9 @@ type LoadSession struct {
 	Limits   *QueueLimits    `protobuf:"bytes,9,opt,name=limits,proto3" json:"limits,omitempty"`
 	Received []*LoadReceived `protobuf:"bytes,10,rep,name=received,proto3" json:"received,omitempty"`
 	// connector, of format 13, is as in SessionRow.
-	Connector     *ConnectorState `protobuf:"bytes,11,opt,name=connector,proto3" json:"connector,omitempty"`
+	Connector *ConnectorState `protobuf:"bytes,11,opt,name=connector,proto3" json:"connector,omitempty"`
+	// has_user, of format 19, is as in SessionRow.
+	HasUser       bool `protobuf:"varint,12,opt,name=has_user,json=hasUser,proto3" json:"has_user,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5001,6 +5003,13 @@ func (x *LoadSession) GetConnector() *ConnectorState {
 		return x.Connector
 	}
 	return nil
+}
+
+func (x *LoadSession) GetHasUser() bool {
+	if x != nil {
+		return x.HasUser
+	}
+	return false
 }
 
 // LoadReceived is a QoS 2 message of the session's client that has got PUBREC and not
@@ -7481,7 +7490,7 @@ const file_stream_proto_rawDesc = "" +
 	"\tLoadQueue\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\fR\x05queue\x12\x16\n" +
-	"\x06shares\x18\x03 \x03(\tR\x06shares\"\xa1\x03\n" +
+	"\x06shares\x18\x03 \x03(\tR\x06shares\"\xbc\x03\n" +
 	"\vLoadSession\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x14\n" +
 	"\x05payer\x18\x02 \x01(\x06R\x05payer\x12\x19\n" +
@@ -7494,7 +7503,8 @@ const file_stream_proto_rawDesc = "" +
 	"\x06limits\x18\t \x01(\v2\x15.shoal.v1.QueueLimitsR\x06limits\x122\n" +
 	"\breceived\x18\n" +
 	" \x03(\v2\x16.shoal.v1.LoadReceivedR\breceived\x126\n" +
-	"\tconnector\x18\v \x01(\v2\x18.shoal.v1.ConnectorStateR\tconnector\"t\n" +
+	"\tconnector\x18\v \x01(\v2\x18.shoal.v1.ConnectorStateR\tconnector\x12\x19\n" +
+	"\bhas_user\x18\f \x01(\bR\ahasUser\"t\n" +
 	"\fLoadReceived\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x12\n" +
 	"\x04hash\x18\x02 \x01(\x04R\x04hash\x12\x18\n" +

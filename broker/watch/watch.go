@@ -16,6 +16,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -43,7 +44,12 @@ type Watcher struct {
 
 	mu      sync.Mutex
 	entries []*entry
+
+	lastLoadMs atomic.Int64
 }
+
+// LastLoad returns when files were last read, which happens at the start and after a change.
+func (w *Watcher) LastLoad() time.Time { return time.UnixMilli(w.lastLoadMs.Load()) }
 
 // entry is a group of files that are loaded together.
 type entry struct {
@@ -83,6 +89,7 @@ func (w *Watcher) Add(what string, paths []string, load func() error) error {
 	}
 	e := &entry{what: what, paths: paths, load: load}
 	e.seen = e.stat() // before load, so that a change during load is detected later
+	w.lastLoadMs.Store(time.Now().UnixMilli())
 	if err := load(); err != nil {
 		return err
 	}
@@ -148,7 +155,9 @@ func (e *entry) loadIfChanged(w *Watcher, wait bool) (loaded bool) {
 		return false
 	}
 	e.postponed = 0
-	e.seen = now
+	if e.seen = now; changed {
+		w.lastLoadMs.Store(time.Now().UnixMilli())
+	}
 	if err := e.load(); err != nil {
 		if changed || err.Error() != e.lastError {
 			w.log.Error("cannot load a changed file; its former contents stay in use", "what", e.what, "error", err)

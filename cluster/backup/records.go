@@ -361,7 +361,7 @@ func (x *recorder) session(k, v []byte) error {
 		}
 	}
 	s := &shoalpb.LoadSession{
-		Client: client, Payer: row.Payer, ExpiryS: row.ExpiryS, Will: row.Will, Subscriptions: row.Subscriptions,
+		Client: client, Payer: row.Payer, HasUser: row.HasUser, ExpiryS: row.ExpiryS, Will: row.Will, Subscriptions: row.Subscriptions,
 		NextSeq: row.NextSeq, SentHi: row.SentHi, Limits: row.Limits, Received: openExchanges(row.Received), Connector: row.Connector,
 	}
 	for _, r := range row.Replays {

@@ -24,7 +24,6 @@ var notInLoadSession = map[protoreflect.Name]string{
 	"former":        "no connection survives",
 	"window":        "no connection survives",
 	"rules_stamp":   "the rules may be others after a restore",
-	"has_user":      "the next connection brings it, and older programs would refuse the backup",
 	"later_limits":  "the next connection brings them",
 	"loan_ended":    "no connection survives",
 	"loan":          "no connection survives",

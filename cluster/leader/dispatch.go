@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/peers"
@@ -66,6 +67,9 @@ func firstBatch(due iter.Seq[shard.Due]) (list []shard.Due) {
 	return list
 }
 
+// maxLoggedWills bounds the lines about one batch, because a whole fleet may lose a right at once.
+const maxLoggedWills = 10
+
 // dispatch proposes the targets of list, and reports whether all proposals succeeded.
 func (dp *dispatcher) dispatch(ctx context.Context, list []shard.Due) bool {
 	dp.dispatchMu.Lock()
@@ -77,7 +81,7 @@ func (dp *dispatcher) dispatch(ctx context.Context, list []shard.Due) bool {
 	if hasTails || dp.shard.view.IsKeyed() || slices.ContainsFunc(list, func(d shard.Due) bool { return d.Pick.GetStored() }) {
 		dp.loadEvicted(list)
 	}
-	groups := map[string]*takers{}
+	groups, revoked := map[string]*takers{}, 0
 	for _, d := range list {
 		p, isRevoked := dp.matchDue(d, groups)
 		if hasTails || p.GetWaits() {
@@ -86,6 +90,9 @@ func (dp *dispatcher) dispatch(ctx context.Context, list []shard.Due) bool {
 		if p == nil || !dp.shard.replica.ProposePaced(ctx, &shoalpb.Proposal{Dispatch: p}, func(_ raftgroup.Result, err error) { results <- err }) {
 			results <- raftgroup.ErrNotLeader
 		} else if m := d.Message; isRevoked {
+			if revoked++; revoked <= maxLoggedWills {
+				dp.shard.replica.Log().Info("Will discarded: its client has lost the right to it", "client", m.Publisher, "topic", access.Logged(m.Topic))
+			}
 			dp.shard.config.Events.Note(event.Event{Kind: event.Deny, Client: m.Publisher, Topic: m.Topic, QoS: uint8(m.Qos), Retain: m.Retain, Reason: event.RevokedWill})
 		} else if d.Pick == nil { // a Will
 			dp.shard.config.Events.Observe(m)

@@ -185,6 +185,7 @@ func (m *machine) loadSession(c *shoalpb.LoadSession) {
 	}
 	m.touch(s)
 	m.setPayer(s, c.Payer)
+	s.hasUser = c.HasUser
 	m.setDurable(s, true)
 	m.queues.Resume(m.handle(s), c.NextSeq+skippedIdentifiers, c.SentHi, c.Limits)
 	m.noteRestored(s, c)

@@ -109,7 +109,7 @@ func (m *model) loadSession(c *shoalpb.LoadSession, s *modelSession) {
 		s = &modelSession{client: c.Client, subs: map[string]*shoalpb.Subscription{}}
 		m.sessions[s.client] = s
 	}
-	s.hasUser = s.hasUser && s.payer == c.Payer
+	s.hasUser = c.HasUser
 	s.partly, s.durable, s.payer, s.expiry, s.limits = false, true, c.Payer, c.ExpiryS, c.Limits
 	s.detached = m.clock + sleepMs
 	s.seq = max(s.seq, c.NextSeq+skippedIdentifiers-1)

@@ -81,7 +81,7 @@ func (m *machine) refuseOtherUser(s *session, c *shoalpb.Open) *shoalpb.Answer {
 	case payer == 0 || payer == c.Payer || !isHeld:
 	case c.OnlyOwn || s.hasUser:
 		return refuse(shoalpb.Code_CODE_OTHER_PAYER)
-	case payer != c.AnonymousPayer: // earlier formats and backups do not say whether a payer is a user
+	case payer != c.AnonymousPayer: // earlier formats do not say whether a payer is a user
 		return &shoalpb.Answer{Code: shoalpb.Code_CODE_OTHER_PAYER, Open: &shoalpb.OpenAnswer{UnprovenPayer: payer}}
 	}
 	return nil
