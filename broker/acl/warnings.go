@@ -2,12 +2,14 @@ package acl
 
 import (
 	"fmt"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/shoalmq/shoal/broker/internal/textfile"
+	"github.com/shoalmq/shoal/broker/topic"
 )
 
 // Surroundings are what the rules can refer to on a node.
@@ -56,7 +58,26 @@ func CheckNew(specs, stored []Spec, on Surroundings) error {
 // SpecWarnings is Warnings for a list of rules. Each begins with the rule's position.
 func SpecWarnings(specs []Spec, on Surroundings) (all []string) {
 	eachDoubt(specs, &on, func(position int, _ *rule, d doubt) { all = append(all, fmt.Sprintf("rule %d: %s", position, d.text)) })
+	for i := range specs {
+		if first := Overruling(specs[:i], &specs[i]); first > 0 {
+			all = append(all, fmt.Sprintf("rule %d: denies nothing, because rule %d allows its topics and comes first", i+1, first))
+		}
+	}
 	return all
+}
+
+// Overruling returns the position of an earlier rule that allows all that a deny rule is about, 0 if there is none.
+func Overruling(earlier []Spec, deny *Spec) int {
+	if len(deny.Deny) == 0 || len(deny.Topics) == 0 {
+		return 0
+	}
+	return 1 + slices.IndexFunc(earlier, func(r Spec) bool {
+		lacksAction := func(action string) bool { return !slices.Contains(r.Allow, action) }
+		lacksTopic := func(denied string) bool {
+			return !slices.ContainsFunc(r.Topics, func(allowed string) bool { return topic.Covers(allowed, denied) })
+		}
+		return !slices.ContainsFunc(deny.Deny, lacksAction) && !slices.ContainsFunc(deny.Topics, lacksTopic) && reflect.DeepEqual(r, Spec{Allow: r.Allow, Topics: r.Topics})
+	})
 }
 
 // doubt says why a rule may match nothing. The zero value is none.

@@ -89,7 +89,7 @@ func (s *Server) logAccessGaps(ctx context.Context) {
 
 // deniesWill is cluster.Config.DeniesWill.
 func (ac *accessControl) deniesWill(all *directory.Users, login *shoalpb.Login, will *shoalpb.Message) bool {
-	return ac.logins.DeniesWill(ac.listeners, all, login, will)
+	return ac.logins.DeniesWill(ac.listeners, ac.watcher.LastLoad(), all, login, will)
 }
 
 // usesClusterUsers reports whether the authentication of any listener has the part cluster.

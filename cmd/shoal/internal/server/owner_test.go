@@ -112,7 +112,13 @@ func TestDefaultOwnerOfAnonymousSession(t *testing.T) {
 		resume(70, "", 0, false)
 		resume(71, "", 0, true)
 		resume(72, "ann", 0, true)
-		resume(72, "", packet.CodeClientIdentifierNotValid, false)
+		for range 5 {
+			resume(72, "", packet.CodeClientIdentifierNotValid, false)
+			time.Sleep(10 * time.Second)
+		}
+		if out, _ := shoal(p, "health"); !strings.Contains(out, "belongs to another user") {
+			t.Errorf("health does not name the anonymous client:\n%s", out)
+		}
 		must(p.Machine.Stop())
 		must(os.Remove(filepath.Join(p.Config.DataDir, "devices")))
 		p = restart(t, p, passwordFlag(t, "bob"))
@@ -129,8 +135,8 @@ func TestDefaultOwnerOfAnonymousSession(t *testing.T) {
 	})
 }
 
-// TestDefaultOwnerOfStoredSession: a session of an earlier format, or from a backup, is its user's if the node knows the
-// name. Any other goes to whoever logs in next.
+// TestDefaultOwnerOfStoredSession: a session of an earlier format, also from a backup, is its user's if the node knows the
+// name. Any other goes to whoever logs in next. A backup of the present format has all owners.
 func TestDefaultOwnerOfStoredSession(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		k, version := newCredentials(t), uint32(stream.FormatLoans)
@@ -168,6 +174,12 @@ func TestDefaultOwnerOfStoredSession(t *testing.T) {
 		resume(packet.CodeClientIdentifierNotValid, "password file", "bob", "of-file")
 		resume(packet.CodeClientIdentifierNotValid, "password file", "bob", "of-cluster")
 		resume(0, "password file", "ann", "of-file")
+
+		resume(0, "token", "eve", "of-token")
+		n.says("backup " + backup + "2")
+		n = k.start(1, settings)[0]
+		n.says("restore " + backup + "2")
+		resume(packet.CodeClientIdentifierNotValid, "password file", "bob", "of-token")
 	})
 }
 

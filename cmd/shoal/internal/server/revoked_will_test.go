@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -83,6 +84,7 @@ func TestClusterRulesJudgeWill(t *testing.T) {
 		}
 		n.post("user/change", `{"name": "leaves", "groups": []}`)
 		n.post("rules/add", `{"user": "denied", "rule": {"deny": ["publish"], "topics": ["will/#"]}}`)
+		n.refuses("", "rule add --group plant deny publish will/stays", "would deny nothing")
 		backup := filepath.Join(k.dir, "backup")
 		n.says("backup " + backup)
 		restored := k.start(1, config)[0]
@@ -105,6 +107,38 @@ func TestPasswordFileJudgesWill(t *testing.T) {
 		servertest.WriteFiles(t, k.dir, map[string]string{"passwords": servertest.UsersFile("ann")})
 		time.Sleep(2 * time.Minute)
 		n.says("retained list", "will/ann", "!will/bob")
+		if log := n.d.Log.String(); !strings.Contains(log, "client=bob topic=will/bob") {
+			t.Errorf("the log does not name the Will:\n%s", log)
+		}
+	})
+}
+
+// TestOlderFilesRevokeNoWill: while new files are copied from node to node, a client that only one of them admits has its Will.
+func TestOlderFilesRevokeNoWill(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		c, dirs := newCluster(t, 3, "--shards=3"), map[*servertest.Machine]string{}
+		write := func(m *servertest.Machine, users ...string) {
+			rules := fmt.Sprintf("rules: [{allow: [publish, subscribe], topics: ['#'], users: [%s]}]", strings.Join(users, ","))
+			servertest.WriteFiles(t, dirs[m], map[string]string{"passwords": servertest.UsersFile(users...), "rules.yaml": rules})
+		}
+		for _, m := range c.Machines() {
+			dirs[m] = t.TempDir()
+			write(m, "ann")
+			m.Flags = []string{"--password-file=" + filepath.Join(dirs[m], "passwords"), "--acl-rules=" + filepath.Join(dirs[m], "rules.yaml")}
+		}
+		nodes := startAll(c)
+		app := connectDevice(nodes[0], packet.V5, "ann")
+		app.Subscribe("will/#", packet.QoS1)
+		write(c.Machine(2), "ann", "bob")
+		time.Sleep(time.Minute)
+		var want []string
+		for i := range 10 {
+			want = append(want, fmt.Sprint("will/", i))
+			device := nodes[2].Dial(packet.V5)
+			device.Connect(mqtttest.ID(fmt.Sprint("c", i)), servertest.LoginAs("bob"), retainedWill(want[i], 0))
+			device.Close()
+		}
+		expectWills(t, app, want...)
 	})
 }
 

@@ -90,6 +90,7 @@ type nameGate struct {
 	logins      *Logins
 	name        string
 	certificate string    // see shownCertificate
+	lastEdit    uint64    // of the users, from before the rules were asked about the client
 	method      *nameGate // for Identity.MethodUser; nil for none
 	last        atomic.Pointer[nameState]
 }
@@ -105,7 +106,7 @@ type nameState struct {
 }
 
 func (l *Logins) newNameGate(name string) *nameGate {
-	g := &nameGate{logins: l, name: name}
+	g := &nameGate{logins: l, name: name, lastEdit: l.Cluster.Users().LastEdit()}
 	g.last.Store(&nameState{})
 	return g
 }
@@ -157,5 +158,5 @@ func (g *nameGate) IsOpen() bool {
 
 // Login is part of broker.LoginGate.
 func (g *nameGate) Login() *shoalpb.Login {
-	return &shoalpb.Login{User: g.name, Certificate: g.certificate}
+	return &shoalpb.Login{User: g.name, Certificate: g.certificate, LastEdit: g.lastEdit}
 }

@@ -63,12 +63,13 @@ func (l *Logins) Hashed() uint64 { return l.remembered.hashed.Load() }
 
 // The reasons why a user who has given the right secret has no access.
 var (
-	errRemoved  = errors.New("the user was removed")
-	errDisabled = errors.New("the user is disabled")
-	errExpired  = errors.New("the user's end date has passed")
-	errRevoked  = errors.New("the user's access was revoked")
-	errSecret   = errors.New("the user's secret was replaced or removed")
-	errClientID = errors.New("the user must use another Client Identifier")
+	errRemoved    = errors.New("the user was removed")
+	errNameLocked = errors.New("the user was removed, and its name stays refused until it is added again")
+	errDisabled   = errors.New("the user is disabled")
+	errExpired    = errors.New("the user's end date has passed")
+	errRevoked    = errors.New("the user's access was revoked")
+	errSecret     = errors.New("the user's secret was replaced or removed")
+	errClientID   = errors.New("the user must use another Client Identifier")
 )
 
 var errUncertain = errors.New("this node may not know the latest users, because it has no contact with the cluster's majority")
@@ -96,7 +97,7 @@ func (l *Logins) Authenticate(ctx context.Context, c *access.Credentials) (*acce
 
 // logIn completes the proof of a client that has shown its user's secret or certificate.
 func (l *Logins) logIn(all *directory.Users, stored directory.StoredUser, user *shoalpb.User, c *access.Credentials, p *proof) (*access.Identity, error) {
-	p.logins, p.client, p.epoch = l, c.ClientID, user.Epoch
+	p.logins, p.client, p.epoch, p.lastEdit = l, c.ClientID, user.Epoch, all.LastEdit()
 	p.certificate = shownCertificate(c.Peer, p.name, p.byCertificate)
 	if c.Assigned && user.ClientId != "" {
 		p.client = user.ClientId
@@ -147,6 +148,8 @@ func whyLocked(u *shoalpb.User, client string) error {
 // whyNameLocked is the part of whyLocked that holds for every login with the user's name. u may be nil.
 func whyNameLocked(u *shoalpb.User) error {
 	switch {
+	case u.GetDisabled() && u.Removed:
+		return errNameLocked
 	case u.GetDisabled():
 		return errDisabled
 	case u.GetEnded():
@@ -165,6 +168,7 @@ type proof struct {
 	byCertificate      bool   // then it has no hash
 	certificate        string // see shownCertificate
 	epoch              uint64
+	lastEdit           uint64 // of the users at the login
 	last               atomic.Pointer[verdict]
 }
 
@@ -228,9 +232,9 @@ func (p *proof) Check() error {
 // Login is part of broker.LoginGate.
 func (p *proof) Login() *shoalpb.Login {
 	if p.byCertificate {
-		return &shoalpb.Login{User: p.name, Secret: directory.NoSecret, Certificate: p.certificate}
+		return &shoalpb.Login{User: p.name, Secret: directory.NoSecret, Certificate: p.certificate, LastEdit: p.lastEdit}
 	}
-	return &shoalpb.Login{User: p.name, Secret: directory.SecretSum(p.hash), Certificate: p.certificate}
+	return &shoalpb.Login{User: p.name, Secret: directory.SecretSum(p.hash), Certificate: p.certificate, LastEdit: p.lastEdit}
 }
 
 // IsOpen is part of access.Gate.

@@ -159,7 +159,7 @@ func (s *Service) defaultNote(before *directory.Users) string {
 
 // The formats of filesNote take the file and the users.
 const (
-	alsoInFile = "the password file %[1]s also has %[2]s. A login by that file ignores the secrets, groups and rules of the cluster's user, and outlasts its removal. " +
+	alsoInFile = "the password file %[1]s also has %[2]s. Where that file comes first, a login by it ignores the secrets, groups and rules of the cluster's user, and outlasts its removal. " +
 		"To end that, run shoal user remove --file %[1]s NAME on each node"
 	stillInFile = "the password file %[1]s still admits %[2]s: run shoal user remove --file %[1]s NAME on each node"
 )

@@ -198,7 +198,11 @@ func (s *Service) AddRule(ctx context.Context, n NewRule) (RuleList, error) {
 			return refusal(Invalid, "position: want a number from 1 to %d", end)
 		}
 		if n.Position != 0 || !slices.ContainsFunc(l.Rules, func(r Rule) bool { return reflect.DeepEqual(r, n.Rule) }) {
-			l.Rules = slices.Insert(l.Rules, cmp.Or(n.Position, end)-1, n.Rule)
+			at := cmp.Or(n.Position, end) - 1
+			if first := acl.Overruling(l.Rules[:at], &n.Rule); first > 0 {
+				return refusal(Invalid, "the rule would deny nothing: rule %d allows its topics, and the first match decides. Give it the position %d", first, first)
+			}
+			l.Rules = slices.Insert(l.Rules, at, n.Rule)
 		}
 		return nil
 	})

@@ -2,6 +2,7 @@ package users
 
 import (
 	"slices"
+	"time"
 
 	"github.com/shoalmq/shoal/broker"
 	"github.com/shoalmq/shoal/broker/acl"
@@ -10,14 +11,22 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// DeniesWill reports whether today's rules of its client's listener forbid a Will, or its user is gone from there. If this node
-// lacks the listener, the decision at CONNECT stands.
-func (l *Logins) DeniesWill(listeners []Listener, all *directory.Users, login *shoalpb.Login, will *shoalpb.Message) bool {
+// clockMargin covers the difference of two nodes' clocks, and the time from a client's admission to its Open.
+const clockMargin = 10 * time.Second
+
+// DeniesWill reports whether today's rules of its client's listener forbid a Will, or its user is gone from there. The
+// decision at CONNECT stands if this node lacks the listener, or nothing has changed here since: while new files are copied
+// from node to node, those of the client's node may be the newer ones. filesRead is when this node has last read its own.
+func (l *Logins) DeniesWill(listeners []Listener, filesRead time.Time, all *directory.Users, login *shoalpb.Login, will *shoalpb.Message) bool {
 	i := slices.IndexFunc(listeners, func(at Listener) bool { return at.Name == login.Subject.GetListener() })
 	if i < 0 || login.Subject == nil {
 		return false
 	}
-	if listeners[i].lacksUser(all, login.Subject.GetUser()) {
+	hasNewFiles := filesRead.Add(clockMargin).UnixMilli() > login.Subject.AdmittedMs
+	if !hasNewFiles && (!listeners[i].UsesCluster || login.LastEdit == all.LastEdit()) {
+		return false
+	}
+	if hasNewFiles && listeners[i].lacksUser(all, login.Subject.User) {
 		return true
 	}
 	c, rules := broker.ClientOf(login.Subject, will.Publisher), listeners[i].Rules
