@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net/http"
 	"slices"
 	"strconv"
@@ -102,17 +103,31 @@ func (b *topicsBackEnd) AskTopic(ctx context.Context, c *access.Client, q access
 // unknownStatuses are those with which a back end says that it knows nothing of a topic. For EMQX they mean "no match".
 var unknownStatuses = []int{http.StatusBadRequest, http.StatusNotFound, http.StatusGone, http.StatusUnprocessableEntity}
 
-// exchange sends a question. A wrong URL, or a proxy that has lost its route, has unknownStatuses for all questions, and that
-// must deny nothing. So such a status counts only if it comes again after the back end has answered another question.
+// unknownChecks is how often a question with one of unknownStatuses is repeated, and as often another one.
+const unknownChecks = 10
+
+// exchange sends a question. A wrong URL, or a proxy that has lost its route, has unknownStatuses for all questions, and one bad
+// replica for some. That must deny nothing. So such a status counts only if it keeps coming while another question is always
+// answered. Their order is random, so that no load balancer follows it.
 func (b *topicsBackEnd) exchange(ctx context.Context, q access.TopicQuestion, request *callbackRequest) (access.TopicAnswer, error) {
 	answer, status, err := b.answer(ctx, q.Topic, request)
-	if !slices.Contains(unknownStatuses, status) || !b.answersOthers(ctx) {
+	if !slices.Contains(unknownStatuses, status) {
 		return answer, err
 	}
-	switch answer, status, err = b.answer(ctx, q.Topic, request); {
-	case !slices.Contains(unknownStatuses, status):
-		return answer, err
-	case q.Subscribe:
+	other, found := b.findAnswered(ctx)
+	if !found {
+		return "", err
+	}
+	for _, turn := range rand.Perm(2 * unknownChecks) {
+		if turn < unknownChecks {
+			if _, _, failed := b.answer(ctx, other.topic, other.request); failed != nil {
+				return "", err
+			}
+		} else if answer, status, err = b.answer(ctx, q.Topic, request); !slices.Contains(unknownStatuses, status) {
+			return answer, err
+		}
+	}
+	if q.Subscribe {
 		return access.TopicAnswer(strconv.Itoa(status)), nil
 	}
 	return "", fmt.Errorf("%w: %w", access.ErrUnknownTopic, err)
@@ -134,14 +149,14 @@ func (b *topicsBackEnd) answer(ctx context.Context, about string, request *callb
 	return access.TopicAnswer(word), r.status, err
 }
 
-// answersOthers repeats the latest requests that have got an answer, until one gets an answer again.
-func (b *topicsBackEnd) answersOthers(ctx context.Context) bool {
+// findAnswered repeats the latest requests that have got an answer, until one gets an answer again.
+func (b *topicsBackEnd) findAnswered(ctx context.Context) (_ answeredRequest, found bool) {
 	for _, a := range slices.Backward(b.answered.list()) {
 		if _, status, err := b.answer(ctx, a.topic, a.request); !slices.Contains(unknownStatuses, status) {
-			return err == nil
+			return a, err == nil
 		}
 	}
-	return false
+	return answeredRequest{}, false
 }
 
 // answeredRequests has the latest requests that got an answer, one for each topic. It is safe for concurrent use.

@@ -6,6 +6,7 @@
 package permits
 
 import (
+	"errors"
 	"strings"
 	"sync"
 	"time"
@@ -41,6 +42,7 @@ type Cache struct {
 	due               []*entry // wait for their refresh
 	running           int
 	will              *entry // nil for none
+	deniesWill        bool
 }
 
 // entry is a question, and what is known of its answer.
@@ -206,8 +208,14 @@ func (c *Cache) Answered(a Ask, answer access.TopicAnswer, err error, now time.D
 	defer c.mu.Unlock()
 	e := c.entries[a.Question]
 	c.running--
+	isUnknown := errors.Is(err, access.ErrUnknownTopic)
+	if e == c.will && (err == nil || isUnknown) {
+		c.deniesWill = isUnknown || answer != access.TopicAllowed
+	}
 	if e.isAsking, e.err = false, err; err != nil {
-		e.retryAt = now + retryInterval
+		if e.retryAt = now + retryInterval; isUnknown { // finding that out takes many requests
+			e.retryAt = now + max(retryInterval, c.valid)
+		}
 		return
 	}
 	e.answer, e.expires, e.isUsed, e.hasLapsed = answer, now+c.valid, false, false

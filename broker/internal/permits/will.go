@@ -10,9 +10,9 @@ func (c *Cache) KeepWill(q access.TopicQuestion) {
 	c.hold(c.will, 1)
 }
 
-// DeniesWill reports whether the latest answer forbids the Will. A failure changes nothing, however long it lasts.
+// DeniesWill reports whether the latest answer forbids the Will, or knows nothing of its topic. A failure changes nothing, however long it lasts.
 func (c *Cache) DeniesWill() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.will != nil && c.will.answer != "" && !c.will.isAllowed()
+	return c.deniesWill
 }

@@ -29,7 +29,7 @@ func TestForeignPagesStayOutOfLocalNode(t *testing.T) {
 		}
 	}
 	foreign := []string{"https://example.org", "http://localhost.example.org", "null"}
-	expect(true, "", "http://localhost:5173", "http://127.0.0.1", "http://[::1]:3000")
+	expect(true, "", "http://localhost:5173", "http://app.localhost", "http://127.0.0.1", "http://[::1]:3000")
 	expect(false, foreign...)
 	n.flags = append(n.flags, "--allow-anonymous")
 	n.restart("")

@@ -51,7 +51,7 @@ type Listener struct {
 }
 
 // localOrigins are the hosts of pages that this machine serves.
-var localOrigins = []string{"localhost", "localhost:*", "127.0.0.1", "127.0.0.1:*", `\[::1\]*`}
+var localOrigins = []string{"localhost", "localhost:*", "*.localhost", "*.localhost:*", "127.0.0.1", "127.0.0.1:*", `\[::1\]*`}
 
 // AllowedOrigins returns Origins with its default. A browser lets any page reach loopback, so being on this machine says
 // nothing about a page.

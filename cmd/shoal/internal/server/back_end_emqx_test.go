@@ -137,3 +137,22 @@ func TestBackEndIsNotFound(t *testing.T) {
 		connectDevice(p, packet.V5, "away", keepsSession).ExpectPublish("a", "kept")
 	})
 }
+
+// TestBackEndWithBadReplica: a 404 that comes only now and then denies nothing.
+func TestBackEndWithBadReplica(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		b, nodes := startWithBackEnd(t, 1)
+		app, reader := connectDevice(nodes[0], packet.V5, "root"), connectDevice(nodes[0], packet.V5, "reader", keepsSession)
+		reader.Subscribe("a", 1)
+		reader.Subscribe("b", 1)
+		b.mu.Lock()
+		b.badEvery = 2
+		b.mu.Unlock()
+		for i := range 100 {
+			name := []string{"a", "b"}[i%2]
+			app.Publish(name, "kept", 1)
+			reader.ExpectPublish(name, "kept")
+			time.Sleep(backEndGrace / 100)
+		}
+	})
+}

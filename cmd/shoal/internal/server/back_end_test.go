@@ -35,6 +35,8 @@ type backEnd struct {
 	// answers are by "ACTION TOPIC", or "login USER". A number is a status, and a json.RawMessage the whole body.
 	answers map[string]any
 	asked   map[string]int
+	// badEvery, if not 0, is the number of replicas that take turns. One of them answers 404 about all topics.
+	badEvery int
 }
 
 func (b *backEnd) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -54,6 +56,9 @@ func (b *backEnd) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		answer = all
 	} else if !isSet {
 		answer = "allow"
+	}
+	if b.badEvery > 0 && r.URL.Path == "/acl" && b.asked["/acl"]%b.badEvery == 0 {
+		answer = http.StatusNotFound
 	}
 	b.asked[question]++
 	b.asked[r.URL.Path]++

@@ -150,18 +150,19 @@ func TestBackEndJudgesWill(t *testing.T) {
 		app := connectDevice(nodes[0], packet.V5, "root", mqtttest.Expiry(3600))
 		app.Subscribe("will/#", packet.QoS1)
 		devices := map[string]*mqtttest.Client{}
-		for name, at := range map[string]int{"again": 0, "allowed": 0, "lost": 0, "kicked": 0, "crashed": 2} {
+		for name, at := range map[string]int{"again": 0, "allowed": 0, "lost": 0, "kicked": 0, "unknown": 0, "crashed": 2} {
 			devices[name] = connectDevice(nodes[at], packet.V5, name, retainedWill("will/"+name, 0))
 			if name != "allowed" {
 				b.set("publish will/"+name, "deny")
 			}
 		}
+		b.set("publish will/unknown", 404)
 		time.Sleep(2 * backEndCache)
 		b.set("publish will/again", nil)
 		time.Sleep(2 * backEndCache)
 		b.stack.Kill()
 		time.Sleep(2 * backEndGrace)
-		for _, name := range []string{"again", "allowed", "lost"} {
+		for _, name := range []string{"again", "allowed", "lost", "unknown"} {
 			devices[name].Ping()
 			devices[name].Close()
 		}
