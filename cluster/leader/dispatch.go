@@ -2,12 +2,12 @@ package leader
 
 import (
 	"context"
+	"fmt"
 	"iter"
 	"slices"
 	"sync"
 	"sync/atomic"
 
-	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/peers"
@@ -91,7 +91,7 @@ func (dp *dispatcher) dispatch(ctx context.Context, list []shard.Due) bool {
 			results <- raftgroup.ErrNotLeader
 		} else if m := d.Message; isRevoked {
 			if revoked++; revoked <= maxLoggedWills {
-				dp.shard.replica.Log().Info("Will discarded: its client has lost the right to it", "client", m.Publisher, "topic", access.Logged(m.Topic))
+				dp.shard.replica.Log().Info("Will discarded: its client has lost the right to it", "client", m.Publisher, "topic", fmt.Sprintf("%.200s", m.Topic))
 			}
 			dp.shard.config.Events.Note(event.Event{Kind: event.Deny, Client: m.Publisher, Topic: m.Topic, QoS: uint8(m.Qos), Retain: m.Retain, Reason: event.RevokedWill})
 		} else if d.Pick == nil { // a Will
