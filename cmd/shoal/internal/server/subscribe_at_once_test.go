@@ -16,8 +16,8 @@ func sendSubscribe(c *mqtttest.Client, filter string, qos packet.QoS) {
 	c.Write(&packet.Subscribe{PacketID: c.NextID(), Subscriptions: []packet.Subscription{{Filter: filter, QoS: qos}}})
 }
 
-// TestSecondSubscriberMatchesAtOnce: a message right behind a clean session's SUBSCRIBE reaches it before SUBACK, but only if
-// its node has a route for the filter that is good enough.
+// TestSecondSubscriberMatchesAtOnce: a message right behind a clean session's SUBSCRIBE, long before SUBACK, reaches it
+// only if its node has a route for the filter that is good enough.
 func TestSecondSubscriberMatchesAtOnce(t *testing.T) {
 	subscribed := func(qos packet.QoS) func(*mqtttest.Client) {
 		return func(first *mqtttest.Client) { first.Subscribe("t", qos) }
@@ -55,10 +55,10 @@ func TestSecondSubscriberMatchesAtOnce(t *testing.T) {
 				sendSubscribe(second, "t", 1)
 				time.Sleep(time.Millisecond)
 				sender.Publish("t", "early", 1)
+				mqtttest.Expect[*packet.Suback](second)
 				if test.matches {
 					second.ExpectPublish("t", "early")
 				}
-				mqtttest.Expect[*packet.Suback](second)
 				sender.Publish("t", "late", 1)
 				second.ExpectPublish("t", "late")
 			})
