@@ -89,10 +89,12 @@ func (a *Control) AdmitAddress(client net.Addr, serves func() bool) error {
 		return nil
 	}
 	if !a.addresses.IsExempt(client) {
-		if a.addresses.isEnabled() && serves() && !a.IsFull() && a.addresses.Count(from, now) {
+		isBanned := a.addresses.IsBanned(from, now) // first, or a later connection's ban could hit this one
+		if !isBanned && a.addresses.isEnabled() && serves() && !a.IsFull() && a.addresses.Count(from, now) {
 			a.logBan("it connects too often", from, a.addresses)
+			isBanned = true
 		}
-		if a.addresses.IsBanned(from, now) {
+		if isBanned {
 			a.Count(LimitAddressRate)
 			return ErrBannedAddress
 		}
