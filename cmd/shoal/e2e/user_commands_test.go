@@ -97,7 +97,7 @@ func TestImportFromMosquitto(t *testing.T) {
 	command(t, "", "mosquitto_passwd", "-H", "sha512", "-b", passwords, "old", "older")
 	o.run(0, "2 created", "", "user", "import", passwords)
 	wantLoginAt(t, c.nodes[0], true, "jürgen", "pä ss", "a")
-	wantLoginAt(t, c.nodes[0], true, "old", "older", "a")
+	wantLoginAt(t, c.nodes[0], true, "old", "older", "b")
 
 	file := filepath.Join(t.TempDir(), "dynamic-security.json")
 	command(t, "", "mosquitto_ctrl", "dynsec", "init", file, "admin", "pw")

@@ -18,7 +18,7 @@ func TestHostileClient(t *testing.T) {
 	skipIfShort(t)
 	worldtest.Run(t, func(t *testing.T) {
 		const evil = "evil\x1b]0;x\a\x1b[31m\u009b31m\u202e\x7f'\n\t"
-		d := startNode(t)
+		d := startNode(t, "--allow-control-characters")
 		addr := "--http-addr=" + d.HTTPAddr()
 		harmless := func(args []string, out string) {
 			t.Helper()

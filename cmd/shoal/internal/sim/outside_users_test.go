@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/shoalmq/shoal/broker/auth"
 	"github.com/shoalmq/shoal/broker/mqtttest"
@@ -25,6 +26,7 @@ func withClusterUsers(t *testing.T) string {
 func (s site) expectLogin(want bool, user, password, client string) {
 	s.t.Helper()
 	c := s.Process(len(s.Machines()) - 1).Dial(packet.V5)
+	defer time.Sleep(100 * time.Millisecond) // until the session has ended, no other user gets its identifier
 	defer c.Close()
 	ack := c.TryConnect(mqtttest.ID(client), func(p *packet.Connect) {
 		p.HasUsername, p.Username, p.HasPassword, p.Password = true, user, true, []byte(password)
