@@ -209,7 +209,7 @@ func TestConnectorHostileMessages(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	sinks := []*sink{startDatabase(t).sink(), startKafkaSink(t), startHTTPSink(t)}
-	c, config := newCluster(t, 1, 1), "limits: {client: {max-packet-bytes: 2MiB}}\nconnectors:\n"
+	c, config := newCluster(t, 1, 1), "allow-control-characters: true\nlimits: {client: {max-packet-bytes: 2MiB}}\nconnectors:\n"
 	for _, s := range sinks {
 		config += s.entry("#")
 	}
