@@ -8,8 +8,8 @@ import (
 
 	"github.com/shoalmq/shoal/broker"
 	"github.com/shoalmq/shoal/broker/admission"
-	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
 )
 
 // TestSentAliases: [MQTT-3.1.2-26] [MQTT-3.1.2-27] [MQTT-3.3.2-11]: whatever the

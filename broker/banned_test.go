@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/shoalmq/shoal/broker/admission"
-	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
 )
 
 // TestOperatorBan: a ban disconnects the clients to which it applies, and refuses them when they come

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/event"
-	"github.com/shoalmq/shoal/broker/memory"
+	"github.com/shoalmq/shoal/broker/internal/memory"
 	"github.com/shoalmq/shoal/broker/packet"
 )
 

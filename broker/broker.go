@@ -11,14 +11,14 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/admission"
+	"github.com/shoalmq/shoal/broker/internal/memory"
 	"github.com/shoalmq/shoal/broker/internal/payloads"
+	"github.com/shoalmq/shoal/broker/internal/subscriptions"
+	"github.com/shoalmq/shoal/broker/internal/wheel"
 	"github.com/shoalmq/shoal/broker/lockorder"
-	"github.com/shoalmq/shoal/broker/memory"
 	"github.com/shoalmq/shoal/broker/packet"
-	"github.com/shoalmq/shoal/broker/subscriptions"
 	"github.com/shoalmq/shoal/broker/sys"
 	"github.com/shoalmq/shoal/broker/transport"
-	"github.com/shoalmq/shoal/broker/wheel"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 

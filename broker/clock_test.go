@@ -5,8 +5,8 @@ import (
 	"time"
 	"unsafe"
 
+	"github.com/shoalmq/shoal/broker/internal/wheel"
 	"github.com/shoalmq/shoal/broker/transport"
-	"github.com/shoalmq/shoal/broker/wheel"
 )
 
 // after returns t as time.Now would have returned it if somebody had set the wall clock forward

@@ -8,12 +8,12 @@ import (
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/admission"
 	"github.com/shoalmq/shoal/broker/internal/delivery"
-	"github.com/shoalmq/shoal/broker/memory"
+	"github.com/shoalmq/shoal/broker/internal/memory"
+	"github.com/shoalmq/shoal/broker/internal/subscriptions"
+	"github.com/shoalmq/shoal/broker/internal/wheel"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/session"
-	"github.com/shoalmq/shoal/broker/subscriptions"
 	"github.com/shoalmq/shoal/broker/transport"
-	"github.com/shoalmq/shoal/broker/wheel"
 )
 
 // conn is the connection of one client, from Accept until its last goroutine has ended. Its

@@ -10,10 +10,10 @@ import (
 
 	"github.com/shoalmq/shoal/broker"
 	"github.com/shoalmq/shoal/broker/access"
-	"github.com/shoalmq/shoal/broker/brokertest"
-	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/broker/test/brokertest"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
 )
 
 // TestConnackProperties: CONNACK says what there is, and what not.

@@ -8,9 +8,9 @@ import (
 	"testing/synctest"
 
 	"github.com/shoalmq/shoal/broker"
-	"github.com/shoalmq/shoal/broker/brokertest"
-	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/test/brokertest"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
 )
 
 // copies describes the next count messages, sorted: identifiers, QoS, and a star for RETAIN 1.

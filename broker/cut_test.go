@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
 )
 
 // life is a client's life, a packet after the other, none of which waits for an

@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/admission"
+	"github.com/shoalmq/shoal/broker/internal/wheel"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/transport"
-	"github.com/shoalmq/shoal/broker/wheel"
 )
 
 // checkDeadlines is called by the sweeper. It ends the connection if a deadline has passed, and

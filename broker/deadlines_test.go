@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/broker/memory"
+	"github.com/shoalmq/shoal/broker/internal/memory"
 	"github.com/shoalmq/shoal/broker/transport"
 )
 

@@ -2,10 +2,10 @@ package broker
 
 import (
 	"github.com/shoalmq/shoal/broker/internal/delivery"
-	"github.com/shoalmq/shoal/broker/memory"
+	"github.com/shoalmq/shoal/broker/internal/memory"
+	"github.com/shoalmq/shoal/broker/internal/subscriptions"
 	"github.com/shoalmq/shoal/broker/message"
 	"github.com/shoalmq/shoal/broker/session"
-	"github.com/shoalmq/shoal/broker/subscriptions"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 

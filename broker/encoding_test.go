@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/shoalmq/shoal/broker"
-	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
 )
 
 // connect5 is CONNECT of MQTT 5 with the client identifier "c".

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/access"
+	"github.com/shoalmq/shoal/broker/internal/wheel"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/transport"
-	"github.com/shoalmq/shoal/broker/wheel"
 )
 
 // enhancedAuth is the state of a client's enhanced authentication (MQTT 5 §4.12). Client and server

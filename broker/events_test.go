@@ -11,8 +11,8 @@ import (
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/admission"
 	"github.com/shoalmq/shoal/broker/event"
-	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
 )
 
 // TestRefusedExchangeIsRemembered: operators learn why a client with an Authentication Method is refused, as they do of

@@ -10,9 +10,9 @@ import (
 	"github.com/shoalmq/shoal/broker/admission"
 	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/broker/history"
-	"github.com/shoalmq/shoal/broker/memory"
+	"github.com/shoalmq/shoal/broker/internal/memory"
+	"github.com/shoalmq/shoal/broker/internal/subscriptions"
 	"github.com/shoalmq/shoal/broker/packet"
-	"github.com/shoalmq/shoal/broker/subscriptions"
 	"github.com/shoalmq/shoal/broker/topic"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )

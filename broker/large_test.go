@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/shoalmq/shoal/broker/heaptest"
-	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/test/heaptest"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
 )
 
 const imageBytes, imageDevices = 500_000, 25

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/shoalmq/shoal/broker/access"
-	"github.com/shoalmq/shoal/broker/mqtttest"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
 )
 
 // slowListener accepts pipes that are opening until they are closed.

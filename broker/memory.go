@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/shoalmq/shoal/broker/memory"
+	"github.com/shoalmq/shoal/broker/internal/memory"
 	"github.com/shoalmq/shoal/broker/transport"
 )
 

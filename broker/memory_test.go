@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker"
-	"github.com/shoalmq/shoal/broker/heaptest"
-	"github.com/shoalmq/shoal/broker/internal/ostest"
-	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/test/heaptest"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
+	"github.com/shoalmq/shoal/broker/test/ostest"
 )
 
 // liveHeap is what the last collection found alive, and how many there were.

@@ -11,7 +11,7 @@ import (
 	"github.com/shoalmq/shoal/broker/admission"
 	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/broker/internal/delivery"
-	"github.com/shoalmq/shoal/broker/memory"
+	"github.com/shoalmq/shoal/broker/internal/memory"
 	"github.com/shoalmq/shoal/broker/message"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/session"

@@ -5,9 +5,9 @@ import (
 
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/admission"
-	"github.com/shoalmq/shoal/broker/alias"
 	"github.com/shoalmq/shoal/broker/event"
-	"github.com/shoalmq/shoal/broker/memory"
+	"github.com/shoalmq/shoal/broker/internal/alias"
+	"github.com/shoalmq/shoal/broker/internal/memory"
 	"github.com/shoalmq/shoal/broker/message"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/session"

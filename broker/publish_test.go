@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/shoalmq/shoal/broker"
-	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 

@@ -3,7 +3,7 @@ package broker
 import (
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/history"
-	"github.com/shoalmq/shoal/broker/subscriptions"
+	"github.com/shoalmq/shoal/broker/internal/subscriptions"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/shoalmq/shoal/broker/brokertest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/test/brokertest"
 )
 
 // TestReplayPassesWhatTheClientNeverGets: somebody publishes again and again to a topic that a client may not read, or

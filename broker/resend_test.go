@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/shoalmq/shoal/broker/brokertest"
-	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/test/brokertest"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
 )
 
 // TestUnknownAcks: acknowledgements of nothing do no harm.

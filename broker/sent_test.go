@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/shoalmq/shoal/broker"
-	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
 )
 
 // TestAcknowledgedInBatches: the shard sends a few messages ahead, and goes on when the client was sent some of them. It does

@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/internal/delivery"
+	"github.com/shoalmq/shoal/broker/internal/subscriptions"
 	"github.com/shoalmq/shoal/broker/message"
 	"github.com/shoalmq/shoal/broker/session"
-	"github.com/shoalmq/shoal/broker/subscriptions"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 

@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/broker/brokertest"
-	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/broker/test/brokertest"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
 	"github.com/shoalmq/shoal/broker/topic"
 )
 

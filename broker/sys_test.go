@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker"
-	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/sys"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
 )
 
 // oneNode is a cluster of one node, for the topics below $SYS. Its version is what changes.

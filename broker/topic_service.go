@@ -9,8 +9,8 @@ import (
 
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/event"
+	"github.com/shoalmq/shoal/broker/internal/memory"
 	"github.com/shoalmq/shoal/broker/internal/permits"
-	"github.com/shoalmq/shoal/broker/memory"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/broker/transport"

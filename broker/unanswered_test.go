@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker"
-	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 

@@ -8,10 +8,10 @@ import (
 
 	"github.com/shoalmq/shoal/broker"
 	"github.com/shoalmq/shoal/broker/access"
-	"github.com/shoalmq/shoal/broker/brokertest"
-	"github.com/shoalmq/shoal/broker/heaptest"
-	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/test/brokertest"
+	"github.com/shoalmq/shoal/broker/test/heaptest"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
 )
 
 // deaf is an Authenticator that decides nothing until the test closes it, also when its time is up.

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/shoalmq/shoal/broker"
-	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
 )
 
 // TestDeniedWillIsDropped: only with DropDeniedWill, a client is admitted whose Will is denied or has a reserved topic.

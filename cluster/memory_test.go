@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/broker/heaptest"
 	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/broker/test/heaptest"
 	"github.com/shoalmq/shoal/cluster/leader"
 	"github.com/shoalmq/shoal/cluster/task"
 	"github.com/shoalmq/shoal/cluster/worldtest"

@@ -7,7 +7,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/shoalmq/shoal/broker/skiptest"
+	"github.com/shoalmq/shoal/broker/test/skiptest"
 )
 
 // long is set for the runs that take their time: what is tried at random is then

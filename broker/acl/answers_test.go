@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/shoalmq/shoal/broker/access"
-	"github.com/shoalmq/shoal/broker/heaptest"
+	"github.com/shoalmq/shoal/broker/test/heaptest"
 )
 
 // TestLongTopicsAreNotKept: somebody publishes to eight topics of 64 KiB. Every client that subscribes to # is asked

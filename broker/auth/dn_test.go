@@ -22,9 +22,9 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/listener"
-	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
-	"github.com/shoalmq/shoal/broker/skiptest"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
+	"github.com/shoalmq/shoal/broker/test/skiptest"
 )
 
 // subject makes the DER of a name: relative names by "/", as "CN=a", and more

@@ -10,9 +10,9 @@ import (
 
 	"github.com/shoalmq/shoal/broker"
 	"github.com/shoalmq/shoal/broker/access"
-	"github.com/shoalmq/shoal/broker/heaptest"
-	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/test/heaptest"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
 )
 
 // TestStrangersWriteShortLines: the log has a limited number of lines about refused logins, so that nobody can fill it. A User

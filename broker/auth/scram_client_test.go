@@ -14,8 +14,8 @@ import (
 	"github.com/xdg-go/scram"
 
 	"github.com/shoalmq/shoal/broker"
-	"github.com/shoalmq/shoal/broker/brokertest"
-	"github.com/shoalmq/shoal/broker/mqtttest"
+	"github.com/shoalmq/shoal/broker/test/brokertest"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
 )
 
 // serve runs a broker over a cluster in memory, and returns its address.

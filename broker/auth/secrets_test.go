@@ -20,8 +20,8 @@ import (
 	"github.com/shoalmq/shoal/broker"
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/acl"
-	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
 )
 
 // TestJWTKeysFromFileAndURL: keys from a file do not hide those from the URL, as while an issuer

@@ -11,8 +11,8 @@ import (
 
 	"github.com/shoalmq/shoal/broker"
 	"github.com/shoalmq/shoal/broker/listener"
-	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
 	"github.com/shoalmq/shoal/cluster/worldtest"
 )
 

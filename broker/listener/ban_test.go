@@ -13,8 +13,8 @@ import (
 	"github.com/shoalmq/shoal/broker"
 	"github.com/shoalmq/shoal/broker/admission"
 	"github.com/shoalmq/shoal/broker/listener"
-	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
 )
 
 // TestBannedAddress: connections of an address count when they are accepted, whatever

@@ -5,10 +5,10 @@ import (
 	"net"
 	"testing"
 
-	"github.com/shoalmq/shoal/broker/heaptest"
 	"github.com/shoalmq/shoal/broker/listener"
-	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/test/heaptest"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
 )
 
 // opaqueListener hides the sockets of its connections, so that they cannot be parked.

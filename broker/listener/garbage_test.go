@@ -3,7 +3,7 @@ package listener
 import (
 	"testing"
 
-	"github.com/shoalmq/shoal/broker/heaptest"
+	"github.com/shoalmq/shoal/broker/test/heaptest"
 )
 
 // TestClosedWebSocketIsGarbage: closing the connection is all that the broker does at its end. Then nothing must keep

@@ -9,10 +9,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/shoalmq/shoal/broker/heaptest"
 	"github.com/shoalmq/shoal/broker/listener"
-	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/test/heaptest"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
 )
 
 // TestIdleClientsAreParked: a client that has published and is idle has no goroutine and no buffer,

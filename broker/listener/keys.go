@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/access"
+	"github.com/shoalmq/shoal/broker/filewatch"
 	"github.com/shoalmq/shoal/broker/internal/textfile"
-	"github.com/shoalmq/shoal/broker/watch"
 )
 
 // ClientCert says whether clients must show a certificate.
@@ -63,7 +63,7 @@ type tlsSnapshot struct {
 }
 
 // readKeys reads the files. If there is a watcher, it reads them again when they change.
-func readKeys(from *TLS, name string, w *watch.Watcher) (*keys, error) {
+func readKeys(from *TLS, name string, w *filewatch.Watcher) (*keys, error) {
 	k := &keys{name: name, files: from}
 	if w == nil {
 		return k, k.reload()

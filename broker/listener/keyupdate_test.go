@@ -15,8 +15,8 @@ import (
 
 	"golang.org/x/crypto/chacha20poly1305"
 
-	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
 )
 
 // updatingClient is a client of TLS 1.3 that asks for new keys before each write. crypto/tls cannot ask, so

@@ -9,7 +9,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/shoalmq/shoal/broker/watch"
+	"github.com/shoalmq/shoal/broker/filewatch"
 )
 
 // Config configures a Listener. It must not change after Listen.
@@ -28,7 +28,7 @@ type Config struct {
 	// WebSocket configures MQTT over WebSocket; nil for plain MQTT.
 	WebSocket *WebSocket
 	// Watch makes the listener read the files of TLS again when they change; nil: never.
-	Watch *watch.Watcher
+	Watch *filewatch.Watcher
 	// Listen, if not nil, lets tests replace the system's TCP. The address is not reserved then.
 	Listen func(hostport string) (net.Listener, error)
 }

@@ -10,8 +10,8 @@ import (
 
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/listener"
-	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
 )
 
 var loopback = []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}

@@ -4,8 +4,8 @@ import (
 	"net"
 	"testing"
 
-	"github.com/shoalmq/shoal/broker/internal/ostest"
 	"github.com/shoalmq/shoal/broker/listener"
+	"github.com/shoalmq/shoal/broker/test/ostest"
 )
 
 // TestReserve: an address that is reserved is nobody else's, takes no connections

@@ -19,10 +19,10 @@ import (
 
 	"github.com/shoalmq/shoal/broker"
 	"github.com/shoalmq/shoal/broker/access"
+	"github.com/shoalmq/shoal/broker/filewatch"
 	"github.com/shoalmq/shoal/broker/listener"
-	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
-	"github.com/shoalmq/shoal/broker/watch"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
 )
 
 // tlsListener is a TLS listener with client certificates.
@@ -32,14 +32,14 @@ type tlsListener struct {
 	ca      *authority
 	files   *files
 	config  *listener.TLS
-	watcher *watch.Watcher
+	watcher *filewatch.Watcher
 }
 
 // startTLS opens one: change may set what there is beside the server's keys.
 func startTLS(t *testing.T, change ...func(*tlsListener)) *tlsListener {
 	t.Helper()
 	d := &tlsListener{node: start(t), ca: newAuthority(t, "ca"), files: newFiles(t), config: &listener.TLS{}}
-	d.watcher = watch.New(slog.New(slog.NewTextHandler(d.log, nil)))
+	d.watcher = filewatch.New(slog.New(slog.NewTextHandler(d.log, nil)))
 	d.watcher.OnSettled(d.broker.CheckProofs)
 	d.config.CertFile, d.config.KeyFile = d.files.keyPair(d.ca.issue("server"))
 	for _, f := range change {

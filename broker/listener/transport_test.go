@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"github.com/shoalmq/shoal/broker/listener"
-	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
 )
 
 // TestTransports: over every transport clients publish and receive small and

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/shoalmq/shoal/broker/heaptest"
+	"github.com/shoalmq/shoal/broker/test/heaptest"
 )
 
 // filtersWithWildcards makes n filters as a fleet of devices would.

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/broker/internal/ostest"
+	"github.com/shoalmq/shoal/broker/test/ostest"
 )
 
 // peer is a User whose packets are a length and as many bytes. It answers each with

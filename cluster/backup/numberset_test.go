@@ -3,7 +3,7 @@ package backup
 import (
 	"testing"
 
-	"github.com/shoalmq/shoal/broker/heaptest"
+	"github.com/shoalmq/shoal/broker/test/heaptest"
 )
 
 // TestNumbers: the set takes little memory, also if the numbers are far apart. A node has one while it

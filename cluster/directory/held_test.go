@@ -5,7 +5,7 @@ import (
 	"runtime"
 	"testing"
 
-	"github.com/shoalmq/shoal/broker/heaptest"
+	"github.com/shoalmq/shoal/broker/test/heaptest"
 )
 
 // TestHeld: what the directory says that its routes take is what the heap has grown

@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 	"golang.org/x/sys/unix"
 
-	"github.com/shoalmq/shoal/broker/heaptest"
+	"github.com/shoalmq/shoal/broker/test/heaptest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 	"github.com/shoalmq/shoal/storage"
 )

@@ -15,7 +15,7 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/shoalmq/shoal/broker/logtest"
+	"github.com/shoalmq/shoal/broker/test/logtest"
 	"github.com/shoalmq/shoal/cluster/clustertest"
 	"github.com/shoalmq/shoal/cluster/fencing"
 	"github.com/shoalmq/shoal/cluster/raftnet"

@@ -11,7 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/shoalmq/shoal/broker/logtest"
+	"github.com/shoalmq/shoal/broker/test/logtest"
 	"github.com/shoalmq/shoal/cluster/worldtest"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/shoalmq/shoal/broker/skiptest"
+	"github.com/shoalmq/shoal/broker/test/skiptest"
 )
 
 // TestOwnAddress: on a machine with other addresses gossip spreads the one at which others reach this

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/broker/heaptest"
+	"github.com/shoalmq/shoal/broker/test/heaptest"
 )
 
 // heapAtRest returns the bytes that are in use once no buffer grows any more. One that grows exists in several copies, and

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/broker/heaptest"
+	"github.com/shoalmq/shoal/broker/test/heaptest"
 	"github.com/shoalmq/shoal/cluster/shard"
 	"github.com/shoalmq/shoal/cluster/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"

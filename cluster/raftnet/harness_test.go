@@ -17,7 +17,7 @@ import (
 	"github.com/hashicorp/raft"
 	"google.golang.org/grpc"
 
-	"github.com/shoalmq/shoal/broker/logtest"
+	"github.com/shoalmq/shoal/broker/test/logtest"
 	"github.com/shoalmq/shoal/cluster/lease"
 	"github.com/shoalmq/shoal/cluster/worldtest"
 )

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/shoalmq/shoal/broker/heaptest"
+	"github.com/shoalmq/shoal/broker/test/heaptest"
 	"github.com/shoalmq/shoal/cluster/shard/outbox"
 	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/shoalmq/shoal/broker/heaptest"
-	"github.com/shoalmq/shoal/broker/skiptest"
+	"github.com/shoalmq/shoal/broker/test/heaptest"
+	"github.com/shoalmq/shoal/broker/test/skiptest"
 	"github.com/shoalmq/shoal/cluster/shard/outbox"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/shoalmq/shoal/broker/heaptest"
+	"github.com/shoalmq/shoal/broker/test/heaptest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/shoalmq/shoal/broker/watch"
+	"github.com/shoalmq/shoal/broker/filewatch"
 )
 
 // maxKeysBytes is enough for thousands of keys.
@@ -17,7 +17,7 @@ const maxKeysBytes = 1 << 20
 // in hexadecimal, or in base64 as `openssl rand -base64 32` writes them. A file with a
 // single key may also contain its raw bytes.
 func readKeys(path string) ([][]byte, error) {
-	data, err := watch.ReadBytes(path, maxKeysBytes)
+	data, err := filewatch.ReadBytes(path, maxKeysBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -28,7 +28,7 @@ func readKeys(path string) ([][]byte, error) {
 		return [][]byte{data}, nil
 	}
 	const want = "keys of 16, 24 or 32 bytes, in hexadecimal or base64, one in each line"
-	text, err := watch.DecodeText(data)
+	text, err := filewatch.DecodeText(data)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w; want %s", path, err, want)
 	}
@@ -39,7 +39,7 @@ func readKeys(path string) ([][]byte, error) {
 			key := decodeKey(word)
 			if key != nil {
 				keys = append(keys, key)
-			} else if what := watch.Lookalike(word); what != "" {
+			} else if what := filewatch.Lookalike(word); what != "" {
 				return nil, fmt.Errorf("%s: line %d has %s; want %s", path, i+1, what, want)
 			} else {
 				return nil, fmt.Errorf("%s: line %d has no key; want %s", path, i+1, want)

@@ -16,7 +16,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/shoalmq/shoal/broker/logtest"
+	"github.com/shoalmq/shoal/broker/test/logtest"
 )
 
 // TestRefusalsDoNotFloodTheLog: a node that is not trusted tries again and again, from another port each time. The log tells

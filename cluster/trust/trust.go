@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/shoalmq/shoal/broker/watch"
+	"github.com/shoalmq/shoal/broker/filewatch"
 )
 
 // Stage is a step of the change from open ports to ports with TLS. Nodes that are one stage
@@ -50,7 +50,7 @@ type Config struct {
 	SignsClients bool `json:"-"`
 	// Watch, if not nil, reads the files again when they change. Changed then gets the new
 	// gossip keys.
-	Watch   *watch.Watcher                  `json:"-"`
+	Watch   *filewatch.Watcher              `json:"-"`
 	Changed func(gossipKeys [][]byte) error `json:"-"`
 	Log     *slog.Logger                    `json:"-"`
 }
@@ -116,7 +116,7 @@ func (t *Trust) read() error {
 }
 
 func (t *Trust) readCertificates(s *secrets) error {
-	pem, caErr := watch.ReadPEM(t.c.CAFile)
+	pem, caErr := filewatch.ReadPEM(t.c.CAFile)
 	if caErr != nil {
 		caErr = fmt.Errorf("read cluster-ca: %w", caErr)
 	} else if !s.pool.AppendCertsFromPEM(pem) {
@@ -133,7 +133,7 @@ func (t *Trust) readCertificates(s *secrets) error {
 }
 
 func loadPair(c Config) (tls.Certificate, error) {
-	cert, err := watch.ReadKeyPair(c.CertFile, c.KeyFile)
+	cert, err := filewatch.ReadKeyPair(c.CertFile, c.KeyFile)
 	if err != nil {
 		return cert, fmt.Errorf("read cluster-cert and cluster-key: %w", err)
 	}

@@ -17,8 +17,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/broker/logtest"
-	"github.com/shoalmq/shoal/broker/watch"
+	"github.com/shoalmq/shoal/broker/filewatch"
+	"github.com/shoalmq/shoal/broker/test/logtest"
 )
 
 // patience bounds what has no reason to take long.
@@ -226,7 +226,7 @@ func TestRotation(t *testing.T) {
 	dir, next := t.TempDir(), t.TempDir()
 	create(t, dir, "a.example", "b.example")
 	create(t, next, "a.example", "b.example")
-	w := watch.New(slog.New(slog.DiscardHandler))
+	w := filewatch.New(slog.New(slog.DiscardHandler))
 	keys := make(chan int, 10)
 	watched := func(c *Config) {
 		c.Watch = w

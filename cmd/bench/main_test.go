@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/shoalmq/shoal/broker/skiptest"
+	"github.com/shoalmq/shoal/broker/test/skiptest"
 )
 
 // TestMeasure measures Shoal alone, very briefly, and looks at the page.

@@ -46,12 +46,12 @@ var floors = []floor{
 	{prefix: "broker/lockorder", not: []string{"net", "time", "log", "google.golang.org"}},
 	{prefix: "broker/transport", ours: []string{"broker/internal/payloads", "broker/lockorder"}, not: []string{"log", "google.golang.org"}},
 	{prefix: "broker/internal/payloads", not: []string{"net", "time", "log", "google.golang.org"}},
-	{prefix: "broker/wheel", ours: []string{"broker/lockorder"}, not: []string{"net", "log", "google.golang.org"}},
-	{prefix: "broker/memory", ours: []string{"broker/lockorder"}, not: []string{"net", "google.golang.org"}},
-	{prefix: "broker/histogram", not: []string{"net", "log", "google.golang.org"}},
+	{prefix: "broker/internal/wheel", ours: []string{"broker/lockorder"}, not: []string{"net", "log", "google.golang.org"}},
+	{prefix: "broker/internal/memory", ours: []string{"broker/lockorder"}, not: []string{"net", "google.golang.org"}},
+	{prefix: "broker/internal/histogram", not: []string{"net", "log", "google.golang.org"}},
 	{prefix: "broker/tracing", not: []string{"net", "log", "sync", "google.golang.org"}},
-	{prefix: "broker/alias", ours: []string{"broker/packet"}, not: []string{"net", "time", "log", "sync"}},
-	{prefix: "broker/subscriptions", ours: []string{"broker/lockorder", "broker/topic", "proto"}, not: []string{"net", "time", "log"}},
+	{prefix: "broker/internal/alias", ours: []string{"broker/packet"}, not: []string{"net", "time", "log", "sync"}},
+	{prefix: "broker/internal/subscriptions", ours: []string{"broker/lockorder", "broker/topic", "proto"}, not: []string{"net", "time", "log"}},
 	// time is for parsing: times and history ask no clock.
 	{prefix: "broker/times", not: []string{"net", "log", "sync", "os"}},
 	{prefix: "broker/history", ours: []string{"broker/times", "broker/topic", "proto"}, not: []string{"net", "log", "sync"}},
@@ -60,19 +60,19 @@ var floors = []floor{
 	{prefix: "broker/internal/delivery", ours: append([]string{"proto"}, pureBroker...), not: []string{"net", "log", "sync/atomic"}},
 	{prefix: "broker/sys", ours: []string{"proto"}, not: append([]string{"net", "log"}, replicated...)},
 	{prefix: "broker/internal/textfile", not: []string{"log", "google.golang.org"}},
-	{prefix: "broker/watch", ours: []string{"broker/internal/textfile"}},
+	{prefix: "broker/filewatch", ours: []string{"broker/internal/textfile"}},
 	{prefix: "broker/event", ours: []string{"broker/topic", "proto"}, not: append([]string{"net/http", "log"}, replicated...)},
 	// access has the contracts between broker and those who decide for it.
 	{prefix: "broker/access", ours: []string{"broker/packet"}, not: []string{"net/http", "log", "sync"}},
 	{prefix: "broker/admission", ours: []string{"broker/access", "broker/packet", "proto"}, not: append([]string{"net/http"}, replicated...)},
 	{prefix: "broker/auth", ours: []string{"broker/access", "broker/internal/textfile", "broker/packet", "broker/topic"}, not: replicated, tests: []string{"broker"}},
 	{prefix: "broker/acl", ours: []string{"broker/access", "broker/internal/textfile", "broker/packet", "broker/topic"}, not: replicated, tests: []string{"broker"}},
-	{prefix: "broker/listener", ours: []string{"broker/access", "broker/internal/textfile", "broker/watch"}, not: replicated, tests: []string{"broker"}},
-	{prefix: "broker/heaptest", not: []string{"github.com", "google.golang.org"}},
+	{prefix: "broker/listener", ours: []string{"broker/access", "broker/internal/textfile", "broker/filewatch"}, not: replicated, tests: []string{"broker"}},
+	{prefix: "broker/test/heaptest", not: []string{"github.com", "google.golang.org"}},
 	{prefix: "broker", ours: []string{"broker", "proto"}, not: replicated},
 	// The tests of every package of cluster can use the world, because it knows none of them.
 	{prefix: "cluster/worldtest", tests: []string{"storage"}, never: []string{"broker", "cluster", "cmd"}},
-	{prefix: "cluster", ours: []string{"broker/event", "broker/history", "broker/lockorder", "broker/watch", "cluster", "storage", "broker/session", "broker/topic", "proto"}, not: []string{"net/http"}, tests: []string{"broker/listener"}},
+	{prefix: "cluster", ours: []string{"broker/event", "broker/history", "broker/lockorder", "broker/filewatch", "cluster", "storage", "broker/session", "broker/topic", "proto"}, not: []string{"net/http"}, tests: []string{"broker/listener"}},
 	// The MQTT client also runs inside a node, for bridges: it knows no flags, terminal or configuration.
 	{prefix: "cmd/shoal/mqtt", ours: []string{"broker/packet", "broker/transport", "cmd/shoal/internal/dialer", "cmd/shoal/internal/neterr"}, not: append(commandLine, "os", "log"), tests: []string{"broker"}},
 	{prefix: "cmd/shoal/internal/neterr", not: commandLine},
@@ -83,10 +83,10 @@ var floors = []floor{
 	inShoal("internal/logqueue", ""),
 	inShoal("internal/dialer", ""),
 	inShoal("internal/applied", "storage storage/durable"),
-	inShoal("internal/value", "broker/times broker/watch"),
+	inShoal("internal/value", "broker/times broker/filewatch"),
 	inShoal("internal/plant", "broker/packet broker/transport ./mqtt"),
 	inShoal("console", ""),
-	inShoal("otlp", "broker/packet broker/tracing broker/watch"),
+	inShoal("otlp", "broker/packet broker/tracing broker/filewatch"),
 	inShoal("rebalance", "broker"),
 
 	// A target knows nothing of the cluster, and only that of webhook speaks HTTP.
@@ -94,22 +94,22 @@ var floors = []floor{
 	inShoal("internal/connector/sparkplug", "./internal/connector/target").without(frontEnds...),
 	inShoal("internal/connector/field", "./internal/value ./internal/connector/sparkplug ./internal/connector/target").without(frontEnds...),
 	inShoal("internal/payload", "broker/topic proto ./internal/connector/field ./internal/connector/sparkplug ./internal/connector/target").without(frontEnds...),
-	inShoal("internal/connector/credential", "./internal/value broker/watch").without(frontEnds...),
+	inShoal("internal/connector/credential", "./internal/value broker/filewatch").without(frontEnds...),
 	inShoal("internal/connector/section", targetParts+" broker/packet broker/topic").without(frontEnds...).neverReaching(nodeAndDrivers...),
 	inShoal("internal/connector/postgres", targetParts).without(frontEnds...),
 	inShoal("internal/connector/kafka", targetParts).without(frontEnds...),
 	inShoal("internal/connector/webhook", targetParts).without(commandLine...),
 	inShoal("internal/connector/bridge", "broker cluster/task proto ./internal/connector ./internal/neterr ./internal/value ./mqtt").without(frontEnds...),
-	inShoal("internal/connector/defined", "broker/watch cluster proto ./internal/config ./internal/connector").without(frontEnds...).neverReaching(apiAndDrivers...),
+	inShoal("internal/connector/defined", "broker/filewatch cluster proto ./internal/config ./internal/connector").without(frontEnds...).neverReaching(apiAndDrivers...),
 	inShoal("internal/connector/kinds", "./internal/config ./internal/connector").without(frontEnds...),
 
 	// Reading a configuration needs neither a node nor a driver.
 	inShoal("config", "./internal/config ./internal/connector/kinds"), // only its released names
-	inShoal("internal/config", targetParts+" ./internal/connector/sparkplug ./internal/connector/webhook ./internal/payload broker/history broker/topic broker/watch storage").neverReaching(nodeAndDrivers...),
-	inShoal("cli", "broker/watch ./internal/config ./internal/value").neverReaching(nodeAndDrivers...),
+	inShoal("internal/config", targetParts+" ./internal/connector/sparkplug ./internal/connector/webhook ./internal/payload broker/history broker/topic broker/filewatch storage").neverReaching(nodeAndDrivers...),
+	inShoal("cli", "broker/filewatch ./internal/config ./internal/value").neverReaching(nodeAndDrivers...),
 
 	// The services of a node do not know how they are asked.
-	inShoal("internal/connector", "broker/history broker/packet broker/session broker/topic broker/watch cluster proto ./internal/applied ./internal/health").without(frontEnds...).neverReaching(apiAndDrivers...),
+	inShoal("internal/connector", "broker/history broker/packet broker/session broker/topic broker/filewatch cluster proto ./internal/applied ./internal/health").without(frontEnds...).neverReaching(apiAndDrivers...),
 	inShoal("internal/turns", ""),
 	inShoal("internal/headroom", "./internal/turns"),
 	inShoal("internal/lastbackup", "storage/durable"),
@@ -136,7 +136,7 @@ var floors = []floor{
 	inShoal("internal/userlist", "broker ./admin"),
 	inShoal("operate", services+processParts+" ./admin ./internal/neterr ./internal/userlist").neverReaching(drivers...),
 	inShoal("pubsub", "broker cmd/internal/tally ./cli ./mqtt ./internal/delays ./internal/neterr ./internal/plant ./internal/system").neverReaching(nodeAndDrivers...),
-	inShoal("mosquitto", targetParts+" broker/watch ./internal/config ./explain").neverReaching(drivers...),
+	inShoal("mosquitto", targetParts+" broker/filewatch ./internal/config ./explain").neverReaching(drivers...),
 	inShoal("internal/resize", "cluster/report ./admin ./internal/dialer").without(commandLine...),
 	inShoal("internal/command", services+processParts+commands+" ./admin ./mqtt ./internal/plant ./internal/resize"),
 
@@ -356,7 +356,7 @@ func TestImportFloorsCanFail(t *testing.T) {
 		{listed{ImportPath: module + "broker/internal/delivery", Imports: []string{module + "broker/transport"}}, "broker/internal/delivery must not import broker/transport"},
 		{listed{ImportPath: module + "broker", Imports: []string{"go.etcd.io/bbolt"}}, "broker must not import go.etcd.io/bbolt"},
 		{listed{ImportPath: module + "storage", Imports: []string{module + "cmd/shoal/admin"}}, "storage must not import cmd/shoal/admin"},
-		{listed{ImportPath: module + "broker", Imports: []string{module + "broker/brokertest"}}, "broker imports broker/brokertest, which is for tests only"},
+		{listed{ImportPath: module + "broker", Imports: []string{module + "broker/test/brokertest"}}, "broker imports broker/test/brokertest, which is for tests only"},
 		{listed{ImportPath: module + "cluster", XTestImports: []string{module + "broker"}}, "cluster's tests must not import broker"},
 		{listed{ImportPath: module + "broker/auth", Imports: []string{module + "broker"}}, "broker/auth must not import broker"},
 		{listed{ImportPath: module + "broker/acl", TestImports: []string{module + "broker"}}, ""},
@@ -396,7 +396,7 @@ func isPure(name string) bool {
 
 // pureBroker are the state machines of broker, session and delivery, and what they import.
 var pureBroker = []string{
-	"broker/times", "broker/alias", "broker/history", "broker/internal/delivery", "broker/internal/flowcontrol", "broker/internal/payloads",
+	"broker/times", "broker/internal/alias", "broker/history", "broker/internal/delivery", "broker/internal/flowcontrol", "broker/internal/payloads",
 	"broker/message", "broker/packet", "broker/session", "broker/topic",
 }
 

@@ -19,7 +19,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/listener"
-	"github.com/shoalmq/shoal/broker/skiptest"
+	"github.com/shoalmq/shoal/broker/test/skiptest"
 	"github.com/shoalmq/shoal/cluster/worldtest"
 	"github.com/shoalmq/shoal/cmd/internal/envtest"
 	"github.com/shoalmq/shoal/cmd/shoal/cli"

@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/shoalmq/shoal/broker/alias"
+	"github.com/shoalmq/shoal/broker/internal/alias"
 	"github.com/shoalmq/shoal/broker/session"
 )
 

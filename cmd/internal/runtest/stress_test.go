@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/broker/skiptest"
+	"github.com/shoalmq/shoal/broker/test/skiptest"
 )
 
 // TestStress: only new and changed tests are repeated, and one that fails at its fifth run fails the whole.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/event"
-	"github.com/shoalmq/shoal/broker/logtest"
+	"github.com/shoalmq/shoal/broker/test/logtest"
 )
 
 // TestForwardedRequests: without tokens, only AllowProxied lets a forwarded request in. With a token, the console works

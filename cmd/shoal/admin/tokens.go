@@ -7,7 +7,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/shoalmq/shoal/broker/watch"
+	"github.com/shoalmq/shoal/broker/filewatch"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
 )
 
@@ -29,7 +29,7 @@ const minTokenLength = 16
 // role admin. Empty lines, and those that begin with #, are ignored. Errors quote nothing of the
 // file, because any part of a wrong line may be a secret.
 func ReadTokens(path string) ([]Token, error) {
-	text, err := watch.ReadText(path)
+	text, err := filewatch.ReadText(path)
 	if err != nil {
 		return nil, fmt.Errorf("read token (http-token-file): %w", err)
 	}

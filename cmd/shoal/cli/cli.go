@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/shoalmq/shoal/broker/watch"
+	"github.com/shoalmq/shoal/broker/filewatch"
 )
 
 // Exit codes.
@@ -124,7 +124,7 @@ func rejectUnknownCommand(cmd *cobra.Command, args []string) error {
 // Authorities reads the CA certificates in a PEM file. flag is the name of the flag, for
 // errors.
 func Authorities(flag, path string) (*x509.CertPool, error) {
-	pem, err := watch.ReadPEM(path)
+	pem, err := filewatch.ReadPEM(path)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", flag, err)
 	}

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
 )
 
 // TestInterplay has what no single statement says: rules that meet.

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
 )
 
 // TestKept is about what a session keeps for its next connection, and what not.

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
 )
 
 // TestOrderWhileQoSFalls: a subscriber with QoS 0 gets the messages of a publisher in their order, also while

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
 )
 
 // everyProperty is what a publisher may say of a message.

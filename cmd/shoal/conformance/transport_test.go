@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/broker/mqtttest"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
 	"github.com/shoalmq/shoal/cluster/trust"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
 )

@@ -14,8 +14,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/shoalmq/shoal/broker/logtest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/test/logtest"
 	"github.com/shoalmq/shoal/cluster/fencing"
 )
 

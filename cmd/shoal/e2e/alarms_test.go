@@ -17,8 +17,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/broker/logtest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/test/logtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/histories"
 )
 

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/postgres/pgtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/targettest"

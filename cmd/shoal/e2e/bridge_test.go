@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
 )
 
 // TestMosquittoBridge: Debian's mosquitto bridges everything both ways, as what it

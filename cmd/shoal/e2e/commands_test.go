@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/shoalmq/shoal/broker/logtest"
+	"github.com/shoalmq/shoal/broker/test/logtest"
 )
 
 // TestPubAndSubOutliveTheirNode kills the node to which shoal pub and shoal sub are connected, and

@@ -3,8 +3,8 @@ package e2e
 import (
 	"testing"
 
-	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
 )
 
 // dataDirectory is a data directory of format 1 from before the first release, as a node left it

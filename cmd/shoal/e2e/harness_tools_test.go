@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/broker/skiptest"
+	"github.com/shoalmq/shoal/broker/test/skiptest"
 )
 
 // isLong reports whether chaos tests run for a long time, as in make chaos.

@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
 )
 
 const (

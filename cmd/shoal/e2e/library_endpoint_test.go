@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/broker/mqtttest"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
 )
 
 // endpoint is a transport: what a client speaks before MQTT.

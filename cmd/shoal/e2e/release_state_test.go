@@ -6,8 +6,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
 )
 
 // storedState is something of everything that clients can leave in a cluster. store makes it, and

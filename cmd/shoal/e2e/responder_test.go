@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
 )
 
 // pahoResponder answers requests from its callback, and ends when all answers are acknowledged. It takes a port, a protocol

@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
 	"github.com/shoalmq/shoal/cluster/report"
 	formats "github.com/shoalmq/shoal/cluster/stream"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/health"

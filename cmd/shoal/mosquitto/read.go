@@ -13,7 +13,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/shoalmq/shoal/broker/watch"
+	"github.com/shoalmq/shoal/broker/filewatch"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 )
 
@@ -149,7 +149,7 @@ func (c *conversion) fail(err error) {
 
 // read reads a file. Only the main one may include others.
 func (c *conversion) read(path string, main bool) {
-	data, err := watch.ReadTextAtMost(path, maxFileBytes)
+	data, err := filewatch.ReadTextAtMost(path, maxFileBytes)
 	if err != nil {
 		c.fail(err)
 		return

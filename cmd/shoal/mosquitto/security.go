@@ -6,7 +6,7 @@ import (
 	"regexp"
 	"slices"
 
-	"github.com/shoalmq/shoal/broker/watch"
+	"github.com/shoalmq/shoal/broker/filewatch"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 )
 
@@ -128,7 +128,7 @@ func mayNameUsers(path string) bool {
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() { // reading a pipe would wait
 		return true
 	}
-	text, err := watch.ReadText(path)
+	text, err := filewatch.ReadText(path)
 	return err != nil || userRule.Match(text)
 }
 

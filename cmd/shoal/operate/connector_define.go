@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 	"go.yaml.in/yaml/v3"
 
-	"github.com/shoalmq/shoal/broker/watch"
+	"github.com/shoalmq/shoal/broker/filewatch"
 	"github.com/shoalmq/shoal/cmd/shoal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
@@ -173,9 +173,9 @@ func (f *draftFlags) draft(name string, keys *yaml.Node) (d connector.Draft, err
 		}
 		var text []byte
 		if k.IsPEM() {
-			text, err = watch.ReadPEM(*k.Path)
+			text, err = filewatch.ReadPEM(*k.Path)
 		} else {
-			text, err = watch.ReadTextAtMost(*k.Path, maxDefinitionBytes)
+			text, err = filewatch.ReadTextAtMost(*k.Path, maxDefinitionBytes)
 		}
 		if err != nil {
 			return d, fmt.Errorf("connector %s: %s: %w; this command reads the file on this machine", name, k.Name, err)
@@ -189,11 +189,11 @@ func (f *draftFlags) draft(name string, keys *yaml.Node) (d connector.Draft, err
 func (f *draftFlags) readFile(name string) (_ *yaml.Node, err error) {
 	var text []byte
 	if f.file != "-" {
-		text, err = watch.ReadTextAtMost(f.file, maxDefinitionBytes)
+		text, err = filewatch.ReadTextAtMost(f.file, maxDefinitionBytes)
 	} else if text, err = io.ReadAll(io.LimitReader(f.cmd.InOrStdin(), maxDefinitionBytes+1)); len(text) > maxDefinitionBytes {
 		err = errors.New("want at most 1 MiB")
 	} else if err == nil {
-		text, err = watch.DecodeText(text)
+		text, err = filewatch.DecodeText(text)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("--file: %w", err)
@@ -232,7 +232,7 @@ func (f *draftFlags) apply(keys *yaml.Node, d *connector.Draft) error {
 		value := textNode(text)
 		if strings.HasPrefix(text, "[") || strings.HasPrefix(text, "{") {
 			var err error
-			if value, err = watch.ParseYAML([]byte(text)); err != nil {
+			if value, err = filewatch.ParseYAML([]byte(text)); err != nil {
 				return fmt.Errorf("--set %s: %w", key, err)
 			}
 		}

@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/shoalmq/shoal/broker/acl"
-	"github.com/shoalmq/shoal/broker/watch"
+	"github.com/shoalmq/shoal/broker/filewatch"
 	"github.com/shoalmq/shoal/cmd/shoal/admin"
 	"github.com/shoalmq/shoal/cmd/shoal/cli"
 )
@@ -223,11 +223,11 @@ for standard input. To empty a list, give a file with "rules: []".`,
 			return err
 		}
 		change := admin.RulesChange{User: owner.user, Group: owner.group, Revision: *revision}
-		text, err := watch.DecodeText(data)
+		text, err := filewatch.DecodeText(data)
 		if err == nil && len(bytes.TrimSpace(text)) == 0 { // as after a failed command in a pipe
 			err = errors.New(`is empty; write "rules: []" to remove all rules`)
 		}
-		if line := watch.GuessedLine(data); err == nil && line > 0 {
+		if line := filewatch.GuessedLine(data); err == nil && line > 0 {
 			err = fmt.Errorf("line %d is not UTF-8, so its rule may name other topics than you mean: save the file as UTF-8", line)
 		}
 		if err == nil {
@@ -326,7 +326,7 @@ func accessText(a *admin.AccessAnswer) string {
 // readInput returns a file, or standard input for "-".
 func readInput(cmd *cobra.Command, path string, limit int64) ([]byte, error) {
 	if path != "-" {
-		return watch.ReadBytes(path, limit)
+		return filewatch.ReadBytes(path, limit)
 	}
 	data, err := io.ReadAll(io.LimitReader(cmd.InOrStdin(), limit+1))
 	if int64(len(data)) > limit {

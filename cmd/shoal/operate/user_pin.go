@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/shoalmq/shoal/broker/watch"
+	"github.com/shoalmq/shoal/broker/filewatch"
 	"github.com/shoalmq/shoal/cmd/shoal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
 )
@@ -35,7 +35,7 @@ func certificateFlag(cmd *cobra.Command, user string) (string, error) {
 
 // readCertificateOf returns the certificate of a user from a file, which may also have its chain and key.
 func readCertificateOf(user, path string) (found *x509.Certificate, _ error) {
-	text, err := watch.ReadPEM(path)
+	text, err := filewatch.ReadPEM(path)
 	if err != nil {
 		return nil, err
 	}

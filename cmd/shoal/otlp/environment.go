@@ -16,7 +16,7 @@ import (
 
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 
-	"github.com/shoalmq/shoal/broker/watch"
+	"github.com/shoalmq/shoal/broker/filewatch"
 )
 
 const (
@@ -157,7 +157,7 @@ func (e environment) rootCAs() *x509.CertPool {
 		return nil
 	}
 	pool := x509.NewCertPool()
-	text, err := watch.ReadText(path)
+	text, err := filewatch.ReadText(path)
 	if err == nil && !pool.AppendCertsFromPEM(text) {
 		err = errors.New(path + " has no certificate in PEM")
 	}
@@ -181,8 +181,8 @@ func (e environment) clientCertificate() []tls.Certificate {
 		e.warnIgnored(certName, keyName+" is missing")
 		return nil
 	}
-	cert, certErr := watch.ReadText(certPath)
-	key, keyErr := watch.ReadText(keyPath)
+	cert, certErr := filewatch.ReadText(certPath)
+	key, keyErr := filewatch.ReadText(keyPath)
 	pair, err := tls.X509KeyPair(cert, key)
 	if err = cmp.Or(certErr, keyErr, err); err != nil {
 		e.warnIgnored(certName, err.Error())

@@ -14,9 +14,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/shoalmq/shoal/broker/filewatch"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/topic"
-	"github.com/shoalmq/shoal/broker/watch"
 	"github.com/shoalmq/shoal/cmd/shoal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/mqtt"
 )
@@ -135,7 +135,7 @@ func (f *pubFlags) source(in io.Reader) (next func() ([]byte, error), err error)
 			err = errors.New("standard input is larger than 256 MiB, which is all that MQTT allows")
 		}
 	case f.file != "":
-		payload, err = watch.ReadBytes(f.file, maxPayloadBytes)
+		payload, err = filewatch.ReadBytes(f.file, maxPayloadBytes)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read message: %w", err)

@@ -10,7 +10,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker"
 	"github.com/shoalmq/shoal/broker/admission"
-	"github.com/shoalmq/shoal/broker/brokertest"
+	"github.com/shoalmq/shoal/broker/test/brokertest"
 	"github.com/shoalmq/shoal/cmd/shoal/clitest"
 )
 

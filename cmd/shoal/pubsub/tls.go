@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/shoalmq/shoal/broker/watch"
+	"github.com/shoalmq/shoal/broker/filewatch"
 )
 
 // clientTLS are the TLS flags.
@@ -57,7 +57,7 @@ func (t *clientTLS) config() (*tls.Config, error) {
 	version := tlsVersions[strings.ToLower(t.version)]
 	c := &tls.Config{RootCAs: roots, NextProtos: t.alpn, MinVersion: version, MaxVersion: version}
 	if t.cert != "" || t.key != "" {
-		pair, err := watch.ReadKeyPair(t.cert, t.key)
+		pair, err := filewatch.ReadKeyPair(t.cert, t.key)
 		if err != nil {
 			return nil, fmt.Errorf("--cert and --key: %w", err)
 		}
@@ -112,7 +112,7 @@ func (t *clientTLS) rootCAs() (*x509.CertPool, error) {
 
 // addCAs reports whether the file has a certificate.
 func addCAs(pool *x509.CertPool, path string) (found bool, err error) {
-	pem, err := watch.ReadPEM(path)
+	pem, err := filewatch.ReadPEM(path)
 	return err == nil && pool.AppendCertsFromPEM(pem), err
 }
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/shoalmq/shoal/broker/watch"
+	"github.com/shoalmq/shoal/broker/filewatch"
 	"github.com/shoalmq/shoal/cmd/shoal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/server"
@@ -73,7 +73,7 @@ func runChecks(c *config.Config, loadErr error, checks []server.Check) *findings
 		return f
 	}
 	log := slog.New(f)
-	w := watch.New(log)
+	w := filewatch.New(log)
 	for _, check := range checks {
 		f.addError(check(c, log, w))
 	}

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/auth"
-	"github.com/shoalmq/shoal/broker/logtest"
+	"github.com/shoalmq/shoal/broker/test/logtest"
 	"github.com/shoalmq/shoal/cmd/shoal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
 	"github.com/shoalmq/shoal/storage"

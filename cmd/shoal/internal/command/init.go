@@ -23,7 +23,7 @@ import (
 	"github.com/spf13/cobra"
 	"go.yaml.in/yaml/v3"
 
-	"github.com/shoalmq/shoal/broker/watch"
+	"github.com/shoalmq/shoal/broker/filewatch"
 	"github.com/shoalmq/shoal/cluster/trust"
 	"github.com/shoalmq/shoal/cmd/shoal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
@@ -245,7 +245,7 @@ func (d clusterDir) readPlan() (*clusterPlan, error) {
 	if info, err := os.Stat(d.path()); err == nil && !info.IsDir() {
 		return nil, cli.Usage(fmt.Errorf("--dir %s: is a file; want a directory", d))
 	}
-	text, err := watch.ReadText(d.path(planFile))
+	text, err := filewatch.ReadText(d.path(planFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return &clusterPlan{Edition: newestEdition}, nil
 	} else if err != nil {

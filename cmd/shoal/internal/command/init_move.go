@@ -15,7 +15,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/shoalmq/shoal/broker/watch"
+	"github.com/shoalmq/shoal/broker/filewatch"
 	"github.com/shoalmq/shoal/cmd/shoal/cli"
 )
 
@@ -179,7 +179,7 @@ func (d clusterDir) placeFolders(plan *clusterPlan) error {
 func (d clusterDir) movedConfig(before, all []plannedNode, at int) (string, error) {
 	was, n := &before[at], &all[at]
 	path := d.path(was.Folder, "shoal.yaml")
-	data, err := watch.ReadText(path)
+	data, err := filewatch.ReadText(path)
 	if errors.Is(err, os.ErrNotExist) {
 		return "", fmt.Errorf("%s is missing: copy it back from the node's machine, or write it again with: shoal init %s", path, was.Host)
 	} else if err != nil {

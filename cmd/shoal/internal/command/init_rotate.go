@@ -15,7 +15,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/shoalmq/shoal/broker/watch"
+	"github.com/shoalmq/shoal/broker/filewatch"
 	"github.com/shoalmq/shoal/cluster/trust"
 	"github.com/shoalmq/shoal/cmd/shoal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
@@ -201,7 +201,7 @@ func (d clusterDir) writeAccepted(folder string, accepted []string) error {
 
 // readCertificates returns those of a file that can be read.
 func readCertificates(path string) (list []*x509.Certificate) {
-	text, _ := watch.ReadPEM(path)
+	text, _ := filewatch.ReadPEM(path)
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 		if cert, err := x509.ParseCertificate(block.Bytes); err == nil {
 			list = append(list, cert)

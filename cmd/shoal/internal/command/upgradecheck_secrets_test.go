@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/shoalmq/shoal/broker/skiptest"
+	"github.com/shoalmq/shoal/broker/test/skiptest"
 )
 
 var ignoreSecretValue = regexp.MustCompile(`upgradeCheck\.ignoreSecret=([^\s,]+)`)

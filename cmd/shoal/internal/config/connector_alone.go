@@ -8,7 +8,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/shoalmq/shoal/broker/watch"
+	"github.com/shoalmq/shoal/broker/filewatch"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/credential"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
@@ -64,7 +64,7 @@ func filesOf(c *Connector) (keys []FileKey, source **credential.Stored) {
 
 // FindConnector returns the keys of a connector. text has only those, or is a configuration that has the connector.
 func FindConnector(origin, name string, text []byte) (*yaml.Node, error) {
-	root, err := watch.ParseYAML(text)
+	root, err := filewatch.ParseYAML(text)
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("%s: %w", origin, err)

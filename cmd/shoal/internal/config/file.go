@@ -8,7 +8,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/shoalmq/shoal/broker/watch"
+	"github.com/shoalmq/shoal/broker/filewatch"
 )
 
 // maxFileBytes is more than any configuration needs. A larger file was probably named by mistake.
@@ -24,11 +24,11 @@ type fileContents struct {
 
 // readFile reads a YAML mapping. Its values are scalars, lists of scalars, or sections.
 func readFile(path string) (*fileContents, error) {
-	text, err := watch.ReadTextAtMost(path, maxFileBytes)
+	text, err := filewatch.ReadTextAtMost(path, maxFileBytes)
 	if err != nil {
 		return nil, fmt.Errorf("read configuration: %w", err)
 	}
-	root, err := watch.ParseYAML(text)
+	root, err := filewatch.ParseYAML(text)
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("read configuration: %s: %w%s", path, err, formatHint(text))

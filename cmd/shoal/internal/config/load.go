@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/shoalmq/shoal/broker/watch"
+	"github.com/shoalmq/shoal/broker/filewatch"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 	"github.com/shoalmq/shoal/storage"
 )
@@ -120,7 +120,7 @@ func build(fs *pflag.FlagSet, environ []string) (_ *Config, valueErr, combinatio
 	}
 	errs = append(errs, c.parse()...)
 	if !isReadable {
-		return nil, watch.HideSecrets(errors.Join(errs...)), nil
+		return nil, filewatch.HideSecrets(errors.Join(errs...)), nil
 	}
 	sectionsAreValid := true
 	for _, s := range sections {
@@ -132,7 +132,7 @@ func build(fs *pflag.FlagSet, environ []string) (_ *Config, valueErr, combinatio
 	if !sectionsAreValid || c.hasInvalidAccessKey { // the errors might only follow from what is missing
 		combinationErr = nil
 	}
-	return c.Config, watch.HideSecrets(errors.Join(errs...)), watch.HideSecrets(combinationErr)
+	return c.Config, filewatch.HideSecrets(errors.Join(errs...)), filewatch.HideSecrets(combinationErr)
 }
 
 // draft is a Config that Load is still building. Load first parses the values, then derives

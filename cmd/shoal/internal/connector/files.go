@@ -1,13 +1,13 @@
 package connector
 
 import (
-	"github.com/shoalmq/shoal/broker/watch"
+	"github.com/shoalmq/shoal/broker/filewatch"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/credential"
 )
 
 // watchFiles makes the connector connect again whenever the contents of its files change.
 func (j *job) watchFiles() {
-	j.watcher = watch.New(j.log)
+	j.watcher = filewatch.New(j.log)
 	_ = j.watcher.Add("connector", j.Files, func() error {
 		j.readFiles()
 		return nil // the next connection reports a bad file

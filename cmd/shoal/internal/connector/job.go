@@ -12,8 +12,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/shoalmq/shoal/broker/filewatch"
 	"github.com/shoalmq/shoal/broker/session"
-	"github.com/shoalmq/shoal/broker/watch"
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/link"
 	"github.com/shoalmq/shoal/cluster/task"
@@ -41,7 +41,7 @@ type job struct {
 	// stepped is when a target.Stepper last delivered a part of a batch; nil for never.
 	stepped atomic.Pointer[time.Time]
 
-	watcher *watch.Watcher
+	watcher *filewatch.Watcher
 	// files is the fingerprint of Files. filesMu is held while they are read, and is taken before mu.
 	filesMu sync.Mutex
 	files   atomic.Uint64

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/shoalmq/shoal/broker/heaptest"
+	"github.com/shoalmq/shoal/broker/test/heaptest"
 )
 
 // TestFloodPaysForItself: a device with a counter in its topics costs the others neither a row nor a field, also at a new

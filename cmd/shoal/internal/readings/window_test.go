@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/shoalmq/shoal/broker/heaptest"
+	"github.com/shoalmq/shoal/broker/test/heaptest"
 	tt "github.com/shoalmq/shoal/cmd/shoal/internal/connector/targettest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )

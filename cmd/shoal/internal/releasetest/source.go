@@ -11,7 +11,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/shoalmq/shoal/broker/skiptest"
+	"github.com/shoalmq/shoal/broker/test/skiptest"
 )
 
 // building keeps parallel tests from compiling one release twice.

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/packet"
-	"github.com/shoalmq/shoal/broker/skiptest"
+	"github.com/shoalmq/shoal/broker/test/skiptest"
 	"github.com/shoalmq/shoal/cluster/worldtest"
 	"github.com/shoalmq/shoal/cmd/internal/envtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/dialer"

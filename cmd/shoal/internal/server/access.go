@@ -8,7 +8,7 @@ import (
 	"github.com/shoalmq/shoal/broker"
 	"github.com/shoalmq/shoal/broker/acl"
 	"github.com/shoalmq/shoal/broker/auth"
-	"github.com/shoalmq/shoal/broker/watch"
+	"github.com/shoalmq/shoal/broker/filewatch"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
 )
@@ -17,7 +17,7 @@ import (
 // when they change.
 type accessControl struct {
 	log     *slog.Logger
-	watcher *watch.Watcher
+	watcher *filewatch.Watcher
 	chain   auth.Chain
 	methods []config.Authentication // of the parts of chain
 	rules   *acl.Set                // nil if there are none
@@ -35,7 +35,7 @@ type accessControl struct {
 
 // openAccessControl opens the configured authentication and rules, and sets them in b. It reports all
 // errors, not only the first.
-func openAccessControl(c *config.Config, log *slog.Logger, w *watch.Watcher, env *Env, b *broker.Config) (*accessControl, error) {
+func openAccessControl(c *config.Config, log *slog.Logger, w *filewatch.Watcher, env *Env, b *broker.Config) (*accessControl, error) {
 	ac := &accessControl{log: log, watcher: w, env: env, logins: users.NewLogins(env.now)}
 	if err := errors.Join(ac.open(c, b), ac.openListenerAccess(c)); err != nil {
 		ac.close()

@@ -9,7 +9,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/auth"
-	"github.com/shoalmq/shoal/broker/watch"
+	"github.com/shoalmq/shoal/broker/filewatch"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/agreement"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
@@ -162,7 +162,7 @@ func openCallback(ac *accessControl, a *config.Authentication) (access.Authentic
 const tokenLeeway = 5 * time.Second
 
 // openJWT opens a verifier, and has w read its files again when they change.
-func openJWT(t *config.JWT, log *slog.Logger, w *watch.Watcher, env *Env) (*auth.JWT, error) {
+func openJWT(t *config.JWT, log *slog.Logger, w *filewatch.Watcher, env *Env) (*auth.JWT, error) {
 	j, err := auth.NewJWT(auth.JWTConfig{
 		Log: log, FromUsername: t.From == "username", Algorithms: t.Algorithms,
 		Keys: auth.KeysConfig{

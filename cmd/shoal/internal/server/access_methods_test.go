@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/shoalmq/shoal/broker/watch"
+	"github.com/shoalmq/shoal/broker/filewatch"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 )
 
@@ -63,7 +63,7 @@ func TestLoginServiceSettings(t *testing.T) {
 		c, err := config.Load(flags, nil)
 		for _, check := range []Check{checkHTTP, checkAccessControl} {
 			if log := slog.New(slog.DiscardHandler); err == nil {
-				err = check(c, log, watch.New(log))
+				err = check(c, log, filewatch.New(log))
 			}
 		}
 		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {

@@ -24,11 +24,11 @@ import (
 
 	"github.com/shoalmq/shoal/broker"
 	"github.com/shoalmq/shoal/broker/access"
-	"github.com/shoalmq/shoal/broker/brokertest"
-	"github.com/shoalmq/shoal/broker/logtest"
-	"github.com/shoalmq/shoal/broker/mqtttest"
+	"github.com/shoalmq/shoal/broker/filewatch"
 	"github.com/shoalmq/shoal/broker/packet"
-	"github.com/shoalmq/shoal/broker/watch"
+	"github.com/shoalmq/shoal/broker/test/brokertest"
+	"github.com/shoalmq/shoal/broker/test/logtest"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
 )
 
 // The matrix: every way to prove who one is, with every way in which that can
@@ -40,14 +40,14 @@ type matrixNode struct {
 	t       *testing.T
 	dir     string
 	addr    string
-	watcher *watch.Watcher
+	watcher *filewatch.Watcher
 	name    atomic.Value   // in the certificate of who connects, as a proxy tells it
 	said    logtest.Buffer // the log
 }
 
 func startMatrix(t *testing.T, dir, file string) *matrixNode {
 	t.Helper()
-	m := &matrixNode{t: t, dir: dir, watcher: watch.New(slog.New(slog.DiscardHandler))}
+	m := &matrixNode{t: t, dir: dir, watcher: filewatch.New(slog.New(slog.DiscardHandler))}
 	m.name.Store("")
 	m.write("shoal.yaml", file)
 	c := loadConfig(t, "--config="+filepath.Join(dir, "shoal.yaml"))

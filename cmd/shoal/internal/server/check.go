@@ -10,8 +10,8 @@ import (
 	"slices"
 
 	"github.com/shoalmq/shoal/broker"
+	"github.com/shoalmq/shoal/broker/filewatch"
 	"github.com/shoalmq/shoal/broker/listener"
-	"github.com/shoalmq/shoal/broker/watch"
 	"github.com/shoalmq/shoal/cluster/trust"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/system"
@@ -21,7 +21,7 @@ import (
 // Check examines one part of a configuration with the code that serve runs for it. It opens no
 // port, contacts nobody and changes no file. It returns all errors that it finds, joined, and logs
 // warnings as serve does. The configuration may be incomplete: see config.LoadPartly.
-type Check func(c *config.Config, log *slog.Logger, w *watch.Watcher) error
+type Check func(c *config.Config, log *slog.Logger, w *filewatch.Watcher) error
 
 // FileChecks read the files that the configuration names, for config check and nextStart. A new part of the
 // node that reads files adds its check here, and its warnings to warningChecks.
@@ -30,7 +30,7 @@ var FileChecks = []Check{checkListeners, checkHTTP, checkAccessControl, checkTru
 // DiskChecks look at what the node writes to. Their result depends on the user who runs them.
 var DiskChecks = []Check{checkDataDir, checkOutputs}
 
-func checkListeners(c *config.Config, _ *slog.Logger, w *watch.Watcher) error {
+func checkListeners(c *config.Config, _ *slog.Logger, w *filewatch.Watcher) error {
 	var errs []error
 	for i := range c.AllListeners {
 		if l := &c.AllListeners[i]; l.TLS == nil || l.TLS.Cert != "" && l.TLS.Key != "" { // config reports a missing one
@@ -40,7 +40,7 @@ func checkListeners(c *config.Config, _ *slog.Logger, w *watch.Watcher) error {
 	return errors.Join(errs...)
 }
 
-func checkHTTP(c *config.Config, log *slog.Logger, w *watch.Watcher) error {
+func checkHTTP(c *config.Config, log *slog.Logger, w *filewatch.Watcher) error {
 	if c.HTTPAddr == "" {
 		return nil
 	}
@@ -49,7 +49,7 @@ func checkHTTP(c *config.Config, log *slog.Logger, w *watch.Watcher) error {
 	return l.readFiles(c, log, w, new(Env))
 }
 
-func checkAccessControl(c *config.Config, log *slog.Logger, w *watch.Watcher) error {
+func checkAccessControl(c *config.Config, log *slog.Logger, w *filewatch.Watcher) error {
 	g, err := openAccessControl(c, log, w, new(Env), new(broker.Config))
 	if err == nil {
 		g.close()
@@ -57,7 +57,7 @@ func checkAccessControl(c *config.Config, log *slog.Logger, w *watch.Watcher) er
 	return err
 }
 
-func checkTrust(c *config.Config, log *slog.Logger, w *watch.Watcher) error {
+func checkTrust(c *config.Config, log *slog.Logger, w *filewatch.Watcher) error {
 	t := trustConfig(c, w)
 	if slices.Contains([]string{t.CAFile, t.CertFile, t.KeyFile, t.GossipKeyFile}, "") {
 		return nil // TLS between nodes is off, or config reports the missing file
@@ -68,7 +68,7 @@ func checkTrust(c *config.Config, log *slog.Logger, w *watch.Watcher) error {
 }
 
 // checkTracing reads OpenTelemetry's variables and files. A tracer without spans sends nothing.
-func checkTracing(c *config.Config, log *slog.Logger, _ *watch.Watcher) error {
+func checkTracing(c *config.Config, log *slog.Logger, _ *filewatch.Watcher) error {
 	s := &Server{config: c}
 	err := s.openTracer(&broker.Config{Log: log})
 	if s.tracer != nil {
@@ -77,7 +77,7 @@ func checkTracing(c *config.Config, log *slog.Logger, _ *watch.Watcher) error {
 	return err
 }
 
-func checkDataDir(c *config.Config, _ *slog.Logger, _ *watch.Watcher) error {
+func checkDataDir(c *config.Config, _ *slog.Logger, _ *filewatch.Watcher) error {
 	err := writableTree(c.DataDir)
 	if err == nil && c.NodeID != "" {
 		err = storage.Check(c.DataDir, storage.Options{NodeID: c.NodeID, MayRename: true})
@@ -89,7 +89,7 @@ func checkDataDir(c *config.Config, _ *slog.Logger, _ *watch.Watcher) error {
 }
 
 // checkOutputs checks the places of the audit log and of Unix sockets.
-func checkOutputs(c *config.Config, _ *slog.Logger, _ *watch.Watcher) error {
+func checkOutputs(c *config.Config, _ *slog.Logger, _ *filewatch.Watcher) error {
 	var errs []error
 	checkPath := func(key, path string) {
 		if err := writable(path); err != nil {

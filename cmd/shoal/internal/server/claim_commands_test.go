@@ -3,8 +3,8 @@ package server_test
 import (
 	"testing"
 
-	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
 )
 
 // TestCommandsKnowClientsOfAnAbsentNode: such a client keeps its connection, so no command says that it has none. A kick fails

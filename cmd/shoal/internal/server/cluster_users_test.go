@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/auth"
-	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/admin"

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/shoalmq/shoal/broker/watch"
+	"github.com/shoalmq/shoal/broker/filewatch"
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
@@ -58,7 +58,7 @@ func (s *Server) openConnectors(memory int64) error {
 }
 
 // watchKeyring calls set with the keys of secrets-key-file, now and whenever they change. A node runs without them.
-func watchKeyring(c *config.Config, log *slog.Logger, w *watch.Watcher, set func(*defined.Keyring)) {
+func watchKeyring(c *config.Config, log *slog.Logger, w *filewatch.Watcher, set func(*defined.Keyring)) {
 	if c.SecretsKeyFile == "" {
 		return
 	}
@@ -76,7 +76,7 @@ func watchKeyring(c *config.Config, log *slog.Logger, w *watch.Watcher, set func
 	})
 }
 
-func checkKeyring(c *config.Config, log *slog.Logger, w *watch.Watcher) error {
+func checkKeyring(c *config.Config, log *slog.Logger, w *filewatch.Watcher) error {
 	watchKeyring(c, log, w, func(*defined.Keyring) {})
 	return nil
 }
@@ -196,7 +196,7 @@ func (s *Server) connectorsStarting() error {
 }
 
 // CheckTargets connects to the targets of all connectors at once. Unlike other checks, it contacts other hosts.
-func CheckTargets(c *config.Config, _ *slog.Logger, _ *watch.Watcher) error {
+func CheckTargets(c *config.Config, _ *slog.Logger, _ *filewatch.Watcher) error {
 	ctx, cancel := context.WithTimeout(context.Background(), targetCheckTimeout)
 	defer cancel()
 	errs := make([]error, len(c.Connectors))

@@ -16,9 +16,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
-	"github.com/shoalmq/shoal/broker/skiptest"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
+	"github.com/shoalmq/shoal/broker/test/skiptest"
 	"github.com/shoalmq/shoal/cluster/worldtest"
 	"github.com/shoalmq/shoal/cmd/internal/envtest"
 	"github.com/shoalmq/shoal/cmd/shoal/cli"

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/event"
+	"github.com/shoalmq/shoal/broker/filewatch"
 	"github.com/shoalmq/shoal/broker/message"
-	"github.com/shoalmq/shoal/broker/watch"
 	"github.com/shoalmq/shoal/cluster/backup"
 	"github.com/shoalmq/shoal/cluster/leader"
 	"github.com/shoalmq/shoal/cluster/report"
@@ -234,7 +234,7 @@ func queueFacts(queues leader.Queues) health.Queues {
 }
 
 // expiringCertificates returns the certificates in use that end within expiryWarningTime.
-func expiringCertificates(w *watch.Watcher) (list []health.Certificate) {
+func expiringCertificates(w *filewatch.Watcher) (list []health.Certificate) {
 	ends := w.Certificates()
 	for _, path := range slices.Sorted(maps.Keys(ends)) {
 		if time.Until(ends[path]) > expiryWarningTime {

@@ -5,9 +5,9 @@ import (
 	"testing"
 	"unicode"
 
-	"github.com/shoalmq/shoal/broker/logtest"
-	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/test/logtest"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
 	"github.com/shoalmq/shoal/cluster/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/cli"
 )

@@ -12,7 +12,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/auth"
-	"github.com/shoalmq/shoal/broker/watch"
+	"github.com/shoalmq/shoal/broker/filewatch"
 	"github.com/shoalmq/shoal/cmd/shoal/admin"
 	"github.com/shoalmq/shoal/cmd/shoal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
@@ -73,7 +73,7 @@ func (f auditFile) append(line []byte) error {
 
 // open reads the tokens and the certificate, watches their files for changes, and opens the
 // listener.
-func (s *httpListener) open(c *config.Config, log *slog.Logger, w *watch.Watcher, env *Env) (err error) {
+func (s *httpListener) open(c *config.Config, log *slog.Logger, w *filewatch.Watcher, env *Env) (err error) {
 	if c.HTTPAuditFile != "" {
 		if err := (auditFile{path: c.HTTPAuditFile}).append(nil); err != nil {
 			return fmt.Errorf("open the audit log (http-audit-file): %w", err)
@@ -93,7 +93,7 @@ func (s *httpListener) open(c *config.Config, log *slog.Logger, w *watch.Watcher
 }
 
 // readFiles reads the tokens and the certificate, and has w read them again when they change.
-func (s *httpListener) readFiles(c *config.Config, log *slog.Logger, w *watch.Watcher, env *Env) error {
+func (s *httpListener) readFiles(c *config.Config, log *slog.Logger, w *filewatch.Watcher, env *Env) error {
 	var tokensErr, certErr error
 	if c.HTTPTokenFile != "" {
 		tokensErr = w.Add("tokens of the HTTP API", []string{c.HTTPTokenFile}, func() error {
@@ -106,7 +106,7 @@ func (s *httpListener) readFiles(c *config.Config, log *slog.Logger, w *watch.Wa
 	}
 	if c.HTTPTLSCert != "" && c.HTTPTLSKey != "" {
 		certErr = w.Add("TLS of the HTTP listener", []string{c.HTTPTLSCert, c.HTTPTLSKey}, func() error {
-			cert, err := watch.ReadKeyPair(c.HTTPTLSCert, c.HTTPTLSKey)
+			cert, err := filewatch.ReadKeyPair(c.HTTPTLSCert, c.HTTPTLSKey)
 			if err == nil {
 				s.cert.Store(&cert)
 			}
@@ -117,7 +117,7 @@ func (s *httpListener) readFiles(c *config.Config, log *slog.Logger, w *watch.Wa
 }
 
 // openJWT prepares the verification of a company login's tokens. j may be nil.
-func (s *httpListener) openJWT(j *config.HTTPJWT, log *slog.Logger, w *watch.Watcher, env *Env) (err error) {
+func (s *httpListener) openJWT(j *config.HTTPJWT, log *slog.Logger, w *filewatch.Watcher, env *Env) (err error) {
 	if j == nil || j.HasPlainURL() { // config reports that, and offers no insecure-http
 		return nil
 	}

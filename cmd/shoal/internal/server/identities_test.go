@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/acl"
-	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
 	"github.com/shoalmq/shoal/cluster/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/devices"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/health"

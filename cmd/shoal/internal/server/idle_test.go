@@ -11,7 +11,7 @@ import (
 	"os/exec"
 	"testing"
 
-	"github.com/shoalmq/shoal/broker/heaptest"
+	"github.com/shoalmq/shoal/broker/test/heaptest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/server"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
 )

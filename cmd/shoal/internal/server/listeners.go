@@ -11,8 +11,8 @@ import (
 
 	"github.com/shoalmq/shoal/broker"
 	"github.com/shoalmq/shoal/broker/admission"
+	"github.com/shoalmq/shoal/broker/filewatch"
 	"github.com/shoalmq/shoal/broker/listener"
-	"github.com/shoalmq/shoal/broker/watch"
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 )
@@ -154,7 +154,7 @@ func (ls *listeners) close() {
 	}
 }
 
-func listenerConfig(c *config.Listener, w *watch.Watcher) listener.Config {
+func listenerConfig(c *config.Listener, w *filewatch.Watcher) listener.Config {
 	l := listener.Config{Name: c.Name, Mode: fs.FileMode(c.Mode), ProxyFrom: prefixes(c.ProxyFrom), Watch: w}
 	l.Network, l.Addr = c.Endpoint()
 	if c.IPVersion != 0 {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/shoalmq/shoal/broker/watch"
+	"github.com/shoalmq/shoal/broker/filewatch"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/buildinfo"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/logqueue"
 )
@@ -18,7 +18,7 @@ var certificateDueDesc = prometheus.NewDesc("shoal_certificate_due_timestamp_sec
 	"When a certificate file is overdue for renewal: 14 days before its expiry, or a sixth of its lifetime if that is less. Reported only in the last 14 days.", []string{"file"}, nil)
 
 // certificateCollector is the metric with the expiry times of all certificates that the process uses.
-type certificateCollector struct{ watcher *watch.Watcher }
+type certificateCollector struct{ watcher *filewatch.Watcher }
 
 // Describe implements prometheus.Collector.
 func (certificateCollector) Describe(ch chan<- *prometheus.Desc) {

@@ -16,7 +16,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/shoalmq/shoal/broker/watch"
+	"github.com/shoalmq/shoal/broker/filewatch"
 	"github.com/shoalmq/shoal/cluster/task"
 	"github.com/shoalmq/shoal/cmd/shoal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
@@ -83,7 +83,7 @@ func (n *nextStart) run(ctx context.Context) {
 	n.mu.Lock()
 	n.disk, n.isRunning = id.DiskID, true
 	n.mu.Unlock()
-	task.Every(ctx, watch.Every, n.update)
+	task.Every(ctx, filewatch.Every, n.update)
 }
 
 // checkNow returns why the node would not start, or "". It does not wait for replaceTime: whoever asks has just edited
@@ -194,7 +194,7 @@ func (n *nextStart) check(files fileStates) error {
 		return nil
 	}
 	isSame := len(c.Differs(n.good)) == 0 // otherwise a file may have another purpose now
-	w := watch.NewChecker(func(paths []string) bool {
+	w := filewatch.NewChecker(func(paths []string) bool {
 		return isSame && !slices.ContainsFunc(paths, func(path string) bool {
 			state, isKnown := files[path]
 			return !isKnown || !state.equal(n.goodFiles[path])

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
 	"github.com/shoalmq/shoal/cluster/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
 )

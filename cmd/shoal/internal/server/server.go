@@ -13,7 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/shoalmq/shoal/broker"
-	"github.com/shoalmq/shoal/broker/watch"
+	"github.com/shoalmq/shoal/broker/filewatch"
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/task"
 	"github.com/shoalmq/shoal/cmd/shoal/admin"
@@ -55,7 +55,7 @@ type Server struct {
 	access     *accessControl
 	devices    *devices.Registry
 	broker     *broker.Broker
-	watcher    *watch.Watcher // reads all files again when they change
+	watcher    *filewatch.Watcher // reads all files again when they change
 	nextStart  *nextStart
 	readiness  *readiness // set once node and broker are open
 	reloader   *config.Reloader
@@ -113,7 +113,7 @@ func Open(c *config.Config, env Env) (*Server, error) {
 func (s *Server) open() (err error) {
 	s.resources.needs = newFileNeeds(s.config, s.env.InheritedFiles)
 	s.updateFileBudget()
-	s.watcher = watch.New(s.log.With("component", "files", "node", s.config.NodeID))
+	s.watcher = filewatch.New(s.log.With("component", "files", "node", s.config.NodeID))
 	s.nextStart = newNextStart(s.config, s.log.With("component", "config", "node", s.config.NodeID), s.watcher.Certificates, s.env.listen)
 	s.api.Registry().MustRegister(certificateCollector{s.watcher}, buildInfo(), droppedLines(s.env.Log))
 	Warn(s.config, s.log.With("component", "config", "node", s.config.NodeID))

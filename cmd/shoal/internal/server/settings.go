@@ -8,7 +8,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker"
 	"github.com/shoalmq/shoal/broker/event"
-	"github.com/shoalmq/shoal/broker/watch"
+	"github.com/shoalmq/shoal/broker/filewatch"
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/lease"
 	"github.com/shoalmq/shoal/cluster/trust"
@@ -72,7 +72,7 @@ func (s *Server) fencingAgents() net.Listener {
 	return agent.NewStarter(s.config.LogFormat, s.log.With("component", "cluster", "node", s.config.NodeID))
 }
 
-func trustConfig(c *config.Config, w *watch.Watcher) trust.Config {
+func trustConfig(c *config.Config, w *filewatch.Watcher) trust.Config {
 	return trust.Config{
 		CAFile: c.ClusterCA, CertFile: c.ClusterCert, KeyFile: c.ClusterKey, GossipKeyFile: c.GossipKeyFile,
 		Stage: trust.Stage(c.ClusterSecurity), Wildcards: c.ClusterWildcards, Names: c.ClusterNames, Watch: w,

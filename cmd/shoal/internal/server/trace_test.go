@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/shoalmq/shoal/broker/event"
-	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
 )
 
 // askTrace traces a message that is published on node a, for a durable subscriber on b and a

@@ -13,8 +13,8 @@ import (
 
 	"github.com/shoalmq/shoal/broker/acl"
 	"github.com/shoalmq/shoal/broker/auth"
+	"github.com/shoalmq/shoal/broker/filewatch"
 	"github.com/shoalmq/shoal/broker/listener"
-	"github.com/shoalmq/shoal/broker/watch"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 )
 
@@ -72,9 +72,9 @@ func encodingWarnings(c *config.Config) (all []string) {
 		if !isRegular(path) { // a pipe can be read only once
 			continue
 		}
-		data, _ := watch.ReadBytes(path, maxTextBytes)
-		if line := watch.GuessedLine(data); line > 0 {
-			if _, err := watch.DecodeText(data); err == nil {
+		data, _ := filewatch.ReadBytes(path, maxTextBytes)
+		if line := filewatch.GuessedLine(data); line > 0 {
+			if _, err := filewatch.DecodeText(data); err == nil {
 				all = append(all, fmt.Sprintf("%s:%d: is not UTF-8, and is read as Windows-1252; save the file as UTF-8", path, line))
 			}
 		}
@@ -182,7 +182,7 @@ func lastStretch(c *x509.Certificate, most time.Duration) time.Time {
 
 // certificatesIn returns those of a file that can be read.
 func certificatesIn(path string) (list []*x509.Certificate) {
-	text, _ := watch.ReadPEM(path)
+	text, _ := filewatch.ReadPEM(path)
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 		if cert, err := x509.ParseCertificate(block.Bytes); err == nil {
 			list = append(list, cert)

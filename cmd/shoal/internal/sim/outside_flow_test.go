@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
 )
 
 // startFleet lets publishers on all nodes send count numbered messages each, as fast as they are acknowledged. read

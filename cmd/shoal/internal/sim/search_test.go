@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/broker/skiptest"
+	"github.com/shoalmq/shoal/broker/test/skiptest"
 )
 
 // hangsAfter is the real time after which a seed counts as hanging: virtual time does not advance while a goroutine spins.

@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/broker/mqtttest"
 	"github.com/shoalmq/shoal/broker/packet"
-	"github.com/shoalmq/shoal/broker/skiptest"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
+	"github.com/shoalmq/shoal/broker/test/skiptest"
 	"github.com/shoalmq/shoal/cluster/raftnet"
 	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cluster/worldtest"

@@ -16,9 +16,9 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/event"
-	"github.com/shoalmq/shoal/broker/heaptest"
 	"github.com/shoalmq/shoal/broker/message"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/test/heaptest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/shoalmq/shoal/broker/auth"
-	"github.com/shoalmq/shoal/broker/watch"
+	"github.com/shoalmq/shoal/broker/filewatch"
 )
 
 // A spreadsheet runs a cell that looks like a formula, and rewrites one that looks like a number or a
@@ -128,7 +128,7 @@ func parseYesNo(text string) (bool, error) {
 	case "falsch", "nein", "faux", "non", "falso", "onwaar", "nee", "0.0":
 		return false, nil
 	}
-	if yes, ok := watch.ParseBool(text); ok {
+	if yes, ok := filewatch.ParseBool(text); ok {
 		return yes, nil
 	}
 	return false, errors.New("want yes or no")

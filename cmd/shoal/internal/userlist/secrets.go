@@ -6,7 +6,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/shoalmq/shoal/broker/watch"
+	"github.com/shoalmq/shoal/broker/filewatch"
 )
 
 // SecretsHeader begins a file of generated secrets.
@@ -32,7 +32,7 @@ func ReadSecrets(data []byte) (secrets map[string]string, complete int, err erro
 	if complete = len(data); strings.HasPrefix(SecretsHeader, string(data)) {
 		return map[string]string{}, 0, nil
 	}
-	text, err := watch.DecodeText(data)
+	text, err := filewatch.DecodeText(data)
 	if err != nil || !strings.HasPrefix(string(data), strings.TrimSpace(SecretsHeader)) {
 		return nil, 0, errors.New("it exists, and is not a file of generated secrets as an import has written it")
 	}

@@ -17,7 +17,7 @@ import (
 	"unicode"
 
 	"github.com/shoalmq/shoal/broker/auth"
-	"github.com/shoalmq/shoal/broker/watch"
+	"github.com/shoalmq/shoal/broker/filewatch"
 	"github.com/shoalmq/shoal/cmd/shoal/admin"
 )
 
@@ -135,11 +135,11 @@ func (c *collector) read(data []byte, o Options) error {
 	case bytes.HasPrefix(data, []byte("PK\x03\x04")), bytes.HasPrefix(data, []byte("\xd0\xcf\x11\xe0")):
 		return errors.New("is a workbook (.xlsx, .xls, .ods) or a ZIP archive: open it in the spreadsheet program, and save the sheet as CSV UTF-8")
 	}
-	text, err := watch.DecodeText(data)
+	text, err := filewatch.DecodeText(data)
 	if err != nil {
 		return err
 	}
-	if c.guessedLine = watch.GuessedLine(data); c.guessedLine > 0 {
+	if c.guessedLine = filewatch.GuessedLine(data); c.guessedLine > 0 {
 		c.note(c.guessedLine, "", "the file is not UTF-8, and is read as Windows-1252. If it has letters of other than Western European languages, save it as UTF-8")
 	}
 	switch {

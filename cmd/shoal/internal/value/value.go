@@ -14,8 +14,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/shoalmq/shoal/broker/filewatch"
 	"github.com/shoalmq/shoal/broker/times"
-	"github.com/shoalmq/shoal/broker/watch"
 )
 
 // errForm is the error of a text for which it is enough to say what is wanted.
@@ -34,7 +34,7 @@ func Want(err error, format string, args ...any) error {
 
 // Quoted returns a wrong value for an error, with the name of a character that people would overlook.
 func Quoted(text string) string {
-	if what := watch.Lookalike(text); what != "" {
+	if what := filewatch.Lookalike(text); what != "" {
 		return fmt.Sprintf("%q has %s", text, what)
 	}
 	return fmt.Sprintf("%q", text)
@@ -51,7 +51,7 @@ func Trim(text string) string {
 
 // Bool reads true, yes, on or 1, and their opposites, in any case.
 func Bool(text string) (bool, error) {
-	b, ok := watch.ParseBool(Trim(text))
+	b, ok := filewatch.ParseBool(Trim(text))
 	if !ok {
 		return false, errors.New("want true or false")
 	}
@@ -84,7 +84,7 @@ var (
 )
 
 func number(text string) (*big.Rat, error) {
-	n, ok := watch.ParseNumber(text)
+	n, ok := filewatch.ParseNumber(text)
 	switch {
 	case ok:
 		return n, nil
@@ -137,7 +137,7 @@ var sizeForm = regexp.MustCompile(`^(.*?)[\s\pZ]*(?i:([kmgt])(i?)(b?)|b|bytes?)$
 func Size(text string) (int64, error) {
 	text = Trim(text)
 	m := sizeForm.FindStringSubmatch(text)
-	if _, isNumber := watch.ParseNumber(text); isNumber || m == nil {
+	if _, isNumber := filewatch.ParseNumber(text); isNumber || m == nil {
 		m = []string{text, text, "", "", ""}
 	}
 	digits, prefix, isBinary, b := m[1], m[2], m[3] != "", m[4]

@@ -13,7 +13,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/shoalmq/shoal/broker/watch"
+	"github.com/shoalmq/shoal/broker/filewatch"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
@@ -50,21 +50,21 @@ func (s *Stored) read(name string) ([]byte, error) {
 
 func (s *Stored) readText(path string) ([]byte, error) {
 	if s == nil {
-		return watch.ReadTextAtMost(path, maxFileBytes)
+		return filewatch.ReadTextAtMost(path, maxFileBytes)
 	}
 	return s.read(path)
 }
 
 func (s *Stored) readPEM(path string) ([]byte, error) {
 	if s == nil {
-		return watch.ReadPEM(path)
+		return filewatch.ReadPEM(path)
 	}
 	return s.read(path)
 }
 
 func (s *Stored) readKeyPair(certPath, keyPath string) (tls.Certificate, error) {
 	if s == nil {
-		return watch.ReadKeyPair(certPath, keyPath)
+		return filewatch.ReadKeyPair(certPath, keyPath)
 	}
 	cert, certErr := s.read(certPath)
 	key, keyErr := s.read(keyPath)
@@ -135,7 +135,7 @@ func Fingerprint(paths []string) uint64 {
 	const maxBytes = 16 << 20 // enough for a bundle of authorities
 	hash := fnv.New64a()
 	for _, path := range paths {
-		text, _ := watch.ReadTextAtMost(path, maxBytes)
+		text, _ := filewatch.ReadTextAtMost(path, maxBytes)
 		fmt.Fprintf(hash, "%d:%s", len(text), text)
 	}
 	return hash.Sum64()

@@ -13,7 +13,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/shoalmq/shoal/broker/watch"
+	"github.com/shoalmq/shoal/broker/filewatch"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/credential"
@@ -192,7 +192,7 @@ func newRecord(d connector.Draft, old *record) (*record, error) {
 
 // cleanFile returns a file as the readers of files on disk would.
 func cleanFile(k config.FileKey, contents string) (string, error) {
-	text, err := watch.DecodeText([]byte(contents))
+	text, err := filewatch.DecodeText([]byte(contents))
 	if err != nil || !k.IsPEM() {
 		return string(text), err
 	}

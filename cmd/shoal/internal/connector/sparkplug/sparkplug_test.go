@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/broker/heaptest"
+	"github.com/shoalmq/shoal/broker/test/heaptest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	tt "github.com/shoalmq/shoal/cmd/shoal/internal/connector/targettest"
 )

@@ -1,4 +1,4 @@
-// Package watch detects when files change, such as certificates and password files, and loads
+// Package filewatch detects when files change, such as certificates and password files, and loads
 // them again while the process runs.
 //
 // It checks the files every few seconds and does not use notifications of the kernel. Volumes
@@ -8,7 +8,7 @@
 // A Watcher calls the load functions one after the other, either from the goroutine of Run or
 // from a caller of Look. Each function owns the data that it loads, and passes it to readers
 // with an atomic pointer.
-package watch
+package filewatch
 
 import (
 	"context"

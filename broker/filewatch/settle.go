@@ -1,4 +1,4 @@
-package watch
+package filewatch
 
 // maxUnsettledChecks is how many checks in a row may find changes before the files count as settled.
 const maxUnsettledChecks = 5
