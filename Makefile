@@ -9,7 +9,7 @@ GO          ?= go
 STATICCHECK  = honnef.co/go/tools/cmd/staticcheck@v0.8.2
 GOVULNCHECK  = golang.org/x/vuln/cmd/govulncheck@v1.11.0
 HELM         = helm.sh/helm/v3/cmd/helm@v3.22.1 helm.sh/helm/v4/cmd/helm@v4.3.2
-WEB          = cmd/shoal/console/web
+WEB          = cmd/shoal/internal/api/console/web
 FUZZTIME    ?= 20s
 SIM         ?= -time=5m
 INTEROP     ?= all
@@ -96,7 +96,7 @@ chaos: setup
 
 # sim runs new seeds of the simulator, or one seed again. SIM has flags: see docs/contributing.md#testing.
 sim:
-	cd cmd/shoal/internal/sim && $(GOTEST) -count=1 -timeout=0 -run '^TestSearch$$' $(SIM)
+	cd cmd/shoal/test/sim && $(GOTEST) -count=1 -timeout=0 -run '^TestSearch$$' $(SIM)
 
 setup:
 	.ci/setup
@@ -107,7 +107,7 @@ check: format vet lint console-check tidy generated licences surface
 
 # surface fails if a flag, key, metric or other name of the last release is gone.
 surface:
-	$(GOTEST) -run '^TestSurface' ./cmd/shoal ./cmd/shoal/admin ./cmd/shoal/internal/...
+	$(GOTEST) -run '^TestSurface' ./cmd/shoal ./cmd/shoal/internal/api ./cmd/shoal/internal/...
 
 format:
 	@unformatted=$$(.ci/files | grep '\.go$$' | xargs gofmt -l) || exit 1; \
@@ -139,7 +139,7 @@ console-check: $(WEB)/node_modules/.installed
 
 # pictures takes docs/console*.png from the demo. It needs Chromium, and runs for a minute.
 pictures:
-	SHOAL_SCREENSHOTS='$(CURDIR)/docs' $(GOTEST) -count=1 -run '^TestPictures$$' ./cmd/shoal/e2e
+	SHOAL_SCREENSHOTS='$(CURDIR)/docs' $(GOTEST) -count=1 -run '^TestPictures$$' ./cmd/shoal/test/e2e
 
 $(WEB)/node_modules/.installed: $(WEB)/package-lock.json
 	@command -v npm >/dev/null || .ci/setup
@@ -172,15 +172,15 @@ microbench:
 # writes to Apache Kafka.
 interop:
 	SHOAL_INTEROP='$(filter all kafka,$(or $(INTEROP),all))' $(GO) test -count=1 -timeout 1h -v -run '^TestInterop$$' ./cmd/shoal/internal/connector/kafka
-	$(if $(filter all kafka,$(or $(INTEROP),all)),SHOAL_INTEROP=kafka $(GO) test -count=1 -timeout 1h -v -run '^TestConnectorExactlyOnce$$' ./cmd/shoal/e2e)
-	SHOAL_INTEROP='$(filter-out kafka haproxy nginx,$(or $(INTEROP),all))' $(GO) test -count=1 -timeout 3h -v -run '^TestInterop$$' ./cmd/shoal/e2e
-	SHOAL_INTEROP='$(or $(INTEROP),all)' $(GO) test -count=1 -timeout 1h -v -run '^TestProx(iesOfTheManual|yWithDefaults)$$' ./cmd/shoal/e2e
+	$(if $(filter all kafka,$(or $(INTEROP),all)),SHOAL_INTEROP=kafka $(GO) test -count=1 -timeout 1h -v -run '^TestConnectorExactlyOnce$$' ./cmd/shoal/test/e2e)
+	SHOAL_INTEROP='$(filter-out kafka haproxy nginx,$(or $(INTEROP),all))' $(GO) test -count=1 -timeout 3h -v -run '^TestInterop$$' ./cmd/shoal/test/e2e
+	SHOAL_INTEROP='$(or $(INTEROP),all)' $(GO) test -count=1 -timeout 1h -v -run '^TestProx(iesOfTheManual|yWithDefaults)$$' ./cmd/shoal/test/e2e
 
 # e2e-k8s tries the chart on the Kubernetes of KUBECONFIG, see docs/contributing.md#testing. The
 # programs are static: their images have nothing else.
 e2e-k8s:
 	@[ -n "$$SHOAL_K8S_LOAD" ] || { echo "set SHOAL_K8S_LOAD: see the comment of TestKubernetes"; exit 1; }
-	CGO_ENABLED=0 $(GO) test -count=1 -timeout 4h -v -run TestKubernetes ./cmd/shoal/e2e
+	CGO_ENABLED=0 $(GO) test -count=1 -timeout 4h -v -run TestKubernetes ./cmd/shoal/test/e2e
 
 # fuzz runs every fuzz target for FUZZTIME.
 fuzz:
@@ -209,14 +209,14 @@ install-check:
 # portable runs the code that macOS has in place of Linux's own, on either system.
 portable:
 	$(GOTEST) -tags=portable,virtualtime -short -count=1 -vet=off ./broker ./broker/listener ./broker/transport ./storage/... \
-		./cluster/raftnet ./cluster/task ./cmd/shoal/operate ./cmd/shoal/pubsub
+		./cluster/raftnet ./cluster/task ./cmd/shoal/internal/cli/operate ./cmd/shoal/internal/cli/pubsub
 	$(GO) build -tags portable -trimpath -o bin/shoal-portable ./cmd/shoal
 	.ci/smoke bin/shoal-portable
 
 # openapi checks the document of the HTTP API as others would. It is not part of check: npx
 # downloads the program.
 openapi:
-	npx --yes @redocly/cli@2.83.0 lint cmd/shoal/admin/openapi.json
+	npx --yes @redocly/cli@2.83.0 lint cmd/shoal/internal/api/openapi.json
 
 # helm-check is not part of test-full: compiling helm takes more than a minute.
 helm-check:

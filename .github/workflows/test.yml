@@ -119,7 +119,7 @@ jobs:
           go-version: "1.26"
           check-latest: true
       - run: go build -o bin/shoal.exe ./cmd/shoal
-      - run: go test -short ./broker/packet ./broker/topic ./cmd/shoal/cli ./cmd/shoal/mqtt
+      - run: go test -short ./broker/packet ./broker/topic ./cmd/shoal/internal/cli ./cmd/shoal/internal/mqttclient
       - name: Use the program
         run: |
           bin/shoal.exe version

@@ -38,4 +38,4 @@ jobs:
         with:
           persist-credentials: false
       - run: npm audit --package-lock-only
-        working-directory: cmd/shoal/console/web
+        working-directory: cmd/shoal/internal/api/console/web

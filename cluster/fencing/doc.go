@@ -15,7 +15,7 @@
 // A node names only a boot that the directory has accepted from its own process. A copy of a node has the
 // original's name and may have its boot, so the end of a refused copy must not be reported.
 //
-// An agent is a child of the node (cmd/shoal/internal/agent), or connects to a path, as a container's sidecar does.
+// An agent is a child of the node (cmd/shoal/internal/system/agent), or connects to a path, as a container's sidecar does.
 //
 // # What it owns
 //

@@ -11,8 +11,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/shoalmq/shoal/cmd/shoal/internal/charttest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/targettest"
+	"github.com/shoalmq/shoal/cmd/shoal/test/charttest"
 )
 
 var (

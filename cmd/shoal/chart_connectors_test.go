@@ -8,7 +8,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/shoalmq/shoal/cmd/shoal/internal/charttest"
+	"github.com/shoalmq/shoal/cmd/shoal/test/charttest"
 )
 
 const (

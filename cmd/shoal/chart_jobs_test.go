@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/cluster/trust"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/charttest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/releasetest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
+	"github.com/shoalmq/shoal/cmd/shoal/test/charttest"
+	"github.com/shoalmq/shoal/cmd/shoal/test/releasetest"
+	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
 
 const withBackups = "httpAPI: {existingSecret: api}\nbackup: {schedule: '@daily', existingClaim: b}\n"

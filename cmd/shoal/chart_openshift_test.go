@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/shoalmq/shoal/cmd/shoal/internal/charttest"
+	"github.com/shoalmq/shoal/cmd/shoal/test/charttest"
 )
 
 // TestChartIDs: OpenShift's policy restricted-v2 refuses a pod that names an id outside the range

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/shoalmq/shoal/cmd/shoal/internal/charttest"
+	"github.com/shoalmq/shoal/cmd/shoal/test/charttest"
 )
 
 const (

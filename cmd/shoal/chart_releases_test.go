@@ -15,8 +15,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/shoalmq/shoal/cmd/shoal/internal/charttest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/releasetest"
+	"github.com/shoalmq/shoal/cmd/shoal/test/charttest"
+	"github.com/shoalmq/shoal/cmd/shoal/test/releasetest"
 )
 
 // These tests give today's chart values that were written for the charts of releases.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
-	"github.com/shoalmq/shoal/cmd/shoal/internal/charttest"
+	"github.com/shoalmq/shoal/cmd/shoal/test/charttest"
 )
 
 // TestChartSchemaIsValid: helm installs nothing if the schema is invalid, or refuses the default values.

@@ -13,8 +13,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/shoalmq/shoal/cmd/shoal/internal/charttest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
+	"github.com/shoalmq/shoal/cmd/shoal/test/charttest"
 )
 
 const chartDir = "../../helm/shoal"

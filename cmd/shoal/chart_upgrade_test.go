@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/shoalmq/shoal/cmd/shoal/internal/charttest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/releasetest"
+	"github.com/shoalmq/shoal/cmd/shoal/test/charttest"
+	"github.com/shoalmq/shoal/cmd/shoal/test/releasetest"
 )
 
 // These tests upgrade a running release to today's chart.

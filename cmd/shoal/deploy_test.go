@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v3"
 
-	"github.com/shoalmq/shoal/cmd/shoal/internal/buildinfo"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/system/buildinfo"
 )
 
 // Flags and variables in what is deployed must be ones that serve knows: helm
@@ -38,7 +38,7 @@ func TestDeployedFlagsExist(t *testing.T) {
 	secrets.Flags().VisitAll(func(f *pflag.Flag) { known["--"+f.Name] = true })
 	known["--dir"] = true // of init
 	found := 0
-	for _, file := range []string{"helm/shoal/templates/statefulset.yaml", "helm/shoal/templates/secrets.yaml", "deploy/shoal.service", "deploy/Dockerfile", "deploy/compose.yaml", "cmd/shoal/internal/command/dev.go"} {
+	for _, file := range []string{"helm/shoal/templates/statefulset.yaml", "helm/shoal/templates/secrets.yaml", "deploy/shoal.service", "deploy/Dockerfile", "deploy/compose.yaml", "cmd/shoal/internal/cli/nodecmd/dev.go"} {
 		text, err := os.ReadFile(filepath.Join("..", "..", file))
 		if err != nil {
 			t.Fatal(err)

@@ -17,10 +17,10 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/plant"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/postgres/pgtest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/plant"
-	"github.com/shoalmq/shoal/cmd/shoal/mqtt"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/mqttclient"
 )
 
 // These tests keep the example in deploy/factory working. They need no Docker.
@@ -145,7 +145,7 @@ func TestFactoryDashboard(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var sensors sync.WaitGroup
 	sensors.Go(func() {
-		broker := mqtt.Options{Dialer: mqtt.Dialer{Network: "tcp"}, Servers: []string{"127.0.0.1:" + p.mqtt}, Connect: packet.Connect{Version: packet.V5}}
+		broker := mqttclient.Options{Dialer: mqttclient.Dialer{Network: "tcp"}, Servers: []string{"127.0.0.1:" + p.mqtt}, Connect: packet.Connect{Version: packet.V5}}
 		plant.Run(ctx, plant.Config{Broker: broker, Step: 20 * time.Millisecond, Failed: func(client string, err error) { t.Log(client, err) }})
 	})
 	stop := func() { cancel(); sensors.Wait() }

@@ -74,7 +74,7 @@ var floors = []floor{
 	{prefix: "cluster/worldtest", tests: []string{"storage"}, never: []string{"broker", "cluster", "cmd"}},
 	{prefix: "cluster", ours: []string{"broker/event", "broker/history", "broker/lockorder", "broker/filewatch", "cluster", "storage", "broker/session", "broker/topic", "proto"}, not: []string{"net/http"}, tests: []string{"broker/listener"}},
 	// The MQTT client also runs inside a node, for bridges: it knows no flags, terminal or configuration.
-	{prefix: "cmd/shoal/mqtt", ours: []string{"broker/packet", "broker/transport", "cmd/shoal/internal/dialer", "cmd/shoal/internal/neterr"}, not: append(commandLine, "os", "log"), tests: []string{"broker"}},
+	{prefix: "cmd/shoal/internal/mqttclient", ours: []string{"broker/packet", "broker/transport", "cmd/shoal/internal/dial", "cmd/shoal/internal/neterr"}, not: append(commandLine, "os", "log"), tests: []string{"broker"}},
 	{prefix: "cmd/shoal/internal/neterr", not: commandLine},
 
 	inShoal("internal/buildinfo", ""),
@@ -174,7 +174,7 @@ var (
 	frontEnds      = append([]string{"net/http"}, commandLine...)
 	drivers        = []string{"github.com/jackc", "github.com/twmb"}
 	nodeAndDrivers = append([]string{"cluster"}, drivers...)
-	apiAndDrivers  = append([]string{"cmd/shoal/admin"}, drivers...)
+	apiAndDrivers  = append([]string{"cmd/shoal/internal/api"}, drivers...)
 )
 
 // replicated are the libraries of the replicated side, and that for traces.
@@ -355,7 +355,7 @@ func TestImportFloorsCanFail(t *testing.T) {
 		{listed{ImportPath: module + "broker/session", Imports: []string{"sync/atomic"}}, "broker/session must not import sync/atomic"},
 		{listed{ImportPath: module + "broker/internal/delivery", Imports: []string{module + "broker/transport"}}, "broker/internal/delivery must not import broker/transport"},
 		{listed{ImportPath: module + "broker", Imports: []string{"go.etcd.io/bbolt"}}, "broker must not import go.etcd.io/bbolt"},
-		{listed{ImportPath: module + "storage", Imports: []string{module + "cmd/shoal/admin"}}, "storage must not import cmd/shoal/admin"},
+		{listed{ImportPath: module + "storage", Imports: []string{module + "cmd/shoal/internal/api"}}, "storage must not import cmd/shoal/internal/api"},
 		{listed{ImportPath: module + "broker", Imports: []string{module + "broker/test/brokertest"}}, "broker imports broker/test/brokertest, which is for tests only"},
 		{listed{ImportPath: module + "cluster", XTestImports: []string{module + "broker"}}, "cluster's tests must not import broker"},
 		{listed{ImportPath: module + "broker/auth", Imports: []string{module + "broker"}}, "broker/auth must not import broker"},
@@ -367,13 +367,13 @@ func TestImportFloorsCanFail(t *testing.T) {
 		{listed{ImportPath: module + "cluster/link", Imports: []string{module + "cluster"}}, "cluster/link (messaging) must not import cluster (node)"},
 		{listed{ImportPath: module + "cluster/link", Imports: []string{module + "cluster/leader", module + "cluster/shard/body"}}, ""},
 		{listed{ImportPath: module + "cluster/utils"}, "cluster/utils is in no group: give it one in floors_test.go and docs/architecture.md"},
-		{listed{ImportPath: module + "cmd/shoal/mqtt", Imports: []string{module + "cmd/shoal/cli"}}, "cmd/shoal/mqtt must not import cmd/shoal/cli"},
-		{listed{ImportPath: module + "cmd/shoal/mqtt", Imports: []string{"github.com/spf13/pflag"}}, "cmd/shoal/mqtt must not import github.com/spf13/pflag"},
-		{listed{ImportPath: module + "cmd/shoal/mqtt", Imports: []string{"os"}}, "cmd/shoal/mqtt must not import os"},
-		{listed{ImportPath: module + "cmd/shoal/internal/connector/bridge", Imports: []string{module + "cmd/shoal/mqtt"}}, ""},
+		{listed{ImportPath: module + "cmd/shoal/internal/mqttclient", Imports: []string{module + "cmd/shoal/internal/cli"}}, "cmd/shoal/internal/mqttclient must not import cmd/shoal/internal/cli"},
+		{listed{ImportPath: module + "cmd/shoal/internal/mqttclient", Imports: []string{"github.com/spf13/pflag"}}, "cmd/shoal/internal/mqttclient must not import github.com/spf13/pflag"},
+		{listed{ImportPath: module + "cmd/shoal/internal/mqttclient", Imports: []string{"os"}}, "cmd/shoal/internal/mqttclient must not import os"},
+		{listed{ImportPath: module + "cmd/shoal/internal/connector/bridge", Imports: []string{module + "cmd/shoal/internal/mqttclient"}}, ""},
 		{listed{ImportPath: module + "utils"}, "utils is on no floor: give it one in floors_test.go"},
 		{listed{ImportPath: module + "cmd/shoal/internal/server", Imports: []string{module + "broker", module + "cluster", "net/http"}}, ""},
-		{listed{ImportPath: module + "cmd/shoal", Imports: []string{module + "cmd/shoal/admin"}}, "cmd/shoal must not import cmd/shoal/admin"},
+		{listed{ImportPath: module + "cmd/shoal", Imports: []string{module + "cmd/shoal/internal/api"}}, "cmd/shoal must not import cmd/shoal/internal/api"},
 		{listed{ImportPath: module + "cmd/shoal/utils"}, "cmd/shoal/utils is on no floor: give it one in floors_test.go"},
 		{listed{ImportPath: module + "cmd/shoal/internal/config", Deps: []string{"github.com/jackc/pgx/v5"}}, "cmd/shoal/internal/config must not depend on github.com/jackc, not even indirectly"},
 		{listed{ImportPath: module + "cmd/shoal/internal/config", Deps: []string{module + "cluster"}}, "cmd/shoal/internal/config must not depend on cluster, not even indirectly"},

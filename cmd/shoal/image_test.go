@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/shoalmq/shoal/cmd/shoal/internal/releasetest"
+	"github.com/shoalmq/shoal/cmd/shoal/test/releasetest"
 	"github.com/shoalmq/shoal/storage"
 )
 

@@ -17,7 +17,7 @@ import (
 func TestLogKeys(t *testing.T) {
 	first := map[string]int{"With": 0, "Debug": 1, "Info": 1, "Warn": 1, "Error": 1, "logStranger": 2}
 	files, calls := gotoken.NewFileSet(), 0
-	for _, dir := range []string{"broker", "cluster", "storage", "cmd/shoal/admin"} {
+	for _, dir := range []string{"broker", "cluster", "storage", "cmd/shoal/internal/api"} {
 		err := filepath.WalkDir(filepath.Join("..", "..", dir), func(path string, _ fs.DirEntry, err error) error {
 			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 				return err

@@ -17,12 +17,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/shoalmq/shoal/cmd/shoal/cli"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/agent"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/command"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/nodecmd"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/operate"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/pubsub"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/system"
-	"github.com/shoalmq/shoal/cmd/shoal/operate"
-	"github.com/shoalmq/shoal/cmd/shoal/pubsub"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/system/agent"
 )
 
 func main() {
@@ -62,7 +62,7 @@ func run(args []string) int {
 		flush()
 	})
 	defer stop()
-	command.StopWithParent(stop)
+	nodecmd.StopWithParent(stop)
 	switch {
 	case service:
 		system.IgnoreReloadSignals()
@@ -127,8 +127,8 @@ func awaitSecondSignal(signals <-chan os.Signal, atFirst func()) {
 
 func rootCommand() *cobra.Command {
 	root := cli.Root("A clustered MQTT broker that acknowledges only what a majority has stored", pubsub.Commands(), operate.Commands(), []*cobra.Command{
-		command.Init(), command.Serve(), command.Dev(), command.Config(), command.User(), command.KubernetesSecrets(),
-		command.WithUpgradeCheck(versionCommand()), command.Completion(), command.ManPages(),
+		nodecmd.Init(), nodecmd.Serve(), nodecmd.Dev(), nodecmd.Config(), nodecmd.User(), nodecmd.KubernetesSecrets(),
+		nodecmd.WithUpgradeCheck(versionCommand()), nodecmd.Completion(), nodecmd.ManPages(),
 	})
 	groupCommands(root)
 	return root

@@ -16,9 +16,9 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/cluster/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/admin"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/buildinfo"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/system/buildinfo"
+	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 	"github.com/shoalmq/shoal/storage"
 )
 
@@ -289,14 +289,14 @@ func startServers(t *testing.T, scene *strings.Replacer) context.Context {
 	c := servertest.NewCluster(t, servertest.Options{Founders: 1, Flags: strings.Fields(flags)})
 	c.Machine(0).Name = "a"
 	p := c.Start().Process(0)
-	known, err := admin.ReadTokens(scene.Replace("{view}"))
+	known, err := api.ReadTokens(scene.Replace("{view}"))
 	must(err)
 	for port, files := range map[string][2]string{"{https}": {"{cert}", "{key}"}, "{late}": {"{expired}", "{expiredkey}"}} {
 		pair, err := tls.LoadX509KeyPair(scene.Replace(files[0]), scene.Replace(files[1]))
 		must(err)
 		l, err := p.Stack.Listen(scene.Replace("127.0.0.1:" + port))
 		must(err)
-		s := admin.New(admin.Config{Log: slog.New(slog.DiscardHandler), Tokens: func() []admin.Token { return known }})
+		s := api.New(api.Config{Log: slog.New(slog.DiscardHandler), Tokens: func() []api.Token { return known }})
 		go s.Serve(tls.NewListener(l, &tls.Config{Certificates: []tls.Certificate{pair}}))
 		t.Cleanup(func() { s.Close(context.Background()) })
 	}

@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc/grpclog"
 
-	"github.com/shoalmq/shoal/cmd/shoal/internal/logqueue"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/system"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/system/logqueue"
 )
 
 // queueOutput makes a long-running command independent of its standard output and error:

@@ -207,7 +207,7 @@ func checkFlags(cmd *cobra.Command, args []string) string {
 func TestMeasurementsOfPages(t *testing.T) {
 	t.Parallel()
 	var source []byte
-	for _, dir := range []string{"cluster", "cmd/shoal/e2e", "cmd/shoal/internal/server"} {
+	for _, dir := range []string{"cluster", "cmd/shoal/test/e2e", "cmd/shoal/internal/server"} {
 		files, _ := filepath.Glob(filepath.Join(pagesDir, dir, "*_test.go"))
 		for _, file := range files {
 			source = append(source, read(t, file)...)
@@ -262,7 +262,7 @@ func TestTestsOfPages(t *testing.T) {
 	}
 	promises := promiseOfTable.FindAllStringSubmatch(pages(t)["README.md"], -1)
 	for _, m := range promises {
-		if !slices.Contains(slices.Concat(in("cmd/shoal/e2e"), in("cmd/shoal/internal/sim")), m[1]) {
+		if !slices.Contains(slices.Concat(in("cmd/shoal/test/e2e"), in("cmd/shoal/test/sim")), m[1]) {
 			t.Errorf("README.md: there is no test %s", m[1])
 		}
 	}

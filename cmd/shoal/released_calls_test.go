@@ -9,7 +9,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/shoalmq/shoal/cmd/shoal/internal/releasetest"
+	"github.com/shoalmq/shoal/cmd/shoal/test/releasetest"
 )
 
 // TestSurfaceBetweenNodes: the questions and internal calls of each release are still there. No list of TestSurface has
@@ -17,8 +17,8 @@ import (
 func TestSurfaceBetweenNodes(t *testing.T) {
 	t.Parallel()
 	for file, item := range map[string]*regexp.Regexp{
-		"cmd/shoal/questions/testdata/wire.txt": regexp.MustCompile(`.+`),
-		"cluster/internal/callpb/calls.proto":   regexp.MustCompile(`rpc \w+\(.*;`),
+		"cmd/shoal/internal/api/peerquery/testdata/wire.txt": regexp.MustCompile(`.+`),
+		"cluster/internal/callpb/calls.proto":                regexp.MustCompile(`rpc \w+\(.*;`),
 	} {
 		today := item.FindAllString(string(mustRead(filepath.Join("../..", file))), -1)
 		if len(today) == 0 {

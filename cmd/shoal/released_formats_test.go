@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/shoalmq/shoal/cmd/shoal/internal/releasetest"
+	"github.com/shoalmq/shoal/cmd/shoal/test/releasetest"
 )
 
 const releasedFormats = "../../cluster/internal/compat/released.txt"

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/shoalmq/shoal/cmd/shoal/internal/releasetest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/surfacetest"
+	"github.com/shoalmq/shoal/cmd/shoal/test/releasetest"
+	"github.com/shoalmq/shoal/cmd/shoal/test/surfacetest"
 )
 
 const (

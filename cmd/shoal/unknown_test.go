@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/shoalmq/shoal/cmd/shoal/cli"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 )
 
 // executeLine returns the exit code of a command line, and all that it prints.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/shoalmq/shoal/cmd/shoal/internal/buildinfo"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/system/buildinfo"
 )
 
 // version is set when a release is built: -ldflags "-X main.version=v1.2.3".

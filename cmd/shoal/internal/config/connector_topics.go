@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/shoalmq/shoal/broker/topic"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/sparkplug"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/message/sparkplug"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 

@@ -9,7 +9,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/shoalmq/shoal/broker/history"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/payload"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/message/payload"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/topic"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/sparkplug"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/message/sparkplug"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 

@@ -11,8 +11,8 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/shoalmq/shoal/cluster/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/field"
 	tt "github.com/shoalmq/shoal/cmd/shoal/internal/connector/targettest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/message/field"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 

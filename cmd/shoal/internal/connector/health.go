@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 

@@ -17,8 +17,8 @@ import (
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/link"
 	"github.com/shoalmq/shoal/cluster/task"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/applied"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/declared"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -31,7 +31,7 @@ type job struct {
 	allowsControl bool
 	log           *slog.Logger
 	tasks         *task.Set
-	applied       *applied.File[declaredLimits]
+	applied       *declared.File[declaredLimits]
 	// started is set when the first attempt to create the session is over.
 	started atomic.Bool
 	// written, rejected and failures count what has happened on this node.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
 )
 
 // A connector keeps falling behind if its backlog has grown through three periods in a row. The short period finds a steady

@@ -15,7 +15,7 @@ import (
 
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/task"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/applied"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/declared"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -30,7 +30,7 @@ type Manager struct {
 	log     *slog.Logger
 	changed task.Signal // wanted has changed
 	created time.Time
-	applied *applied.File[declaredLimits]
+	applied *declared.File[declaredLimits]
 
 	shownBirth atomic.Pointer[shownBirth]
 
@@ -45,7 +45,7 @@ type Manager struct {
 // New returns the connectors of a node. They start with Run.
 func New(node *cluster.Node, log *slog.Logger, dataDir string, list []Definition) *Manager {
 	return &Manager{
-		node: node, log: log, changed: task.NewSignal(), created: time.Now(), applied: applied.At[declaredLimits](filepath.Join(dataDir, appliedName)),
+		node: node, log: log, changed: task.NewSignal(), created: time.Now(), applied: declared.At[declaredLimits](filepath.Join(dataDir, appliedName)),
 		wanted: list, jobs: map[string]*job{}, formerQueues: map[string]*ledQueue{},
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/topic"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/field"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/message/field"
 )
 
 // previewTimeout is how long a test waits for the target.

@@ -3,8 +3,8 @@ package connector
 import (
 	"context"
 
-	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/sparkplug"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/message/sparkplug"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 

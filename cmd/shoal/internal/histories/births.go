@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/sparkplug"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/payload"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/message/payload"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/message/sparkplug"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 

@@ -14,7 +14,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/history"
 	"github.com/shoalmq/shoal/cluster/task"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/applied"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/declared"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -34,7 +34,7 @@ type declarations struct {
 	list    atomic.Pointer[[]Definition]
 	changed task.Signal
 	tried   atomic.Bool // the first attempt is over
-	applied *applied.File[note]
+	applied *declared.File[note]
 	// sizes has, by name, the limit that a declaration stands for in this cluster: see Service.declare.
 	sizes sync.Map
 }

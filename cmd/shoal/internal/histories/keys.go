@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/shoalmq/shoal/cmd/shoal/internal/payload"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/message/payload"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 

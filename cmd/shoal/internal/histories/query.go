@@ -11,8 +11,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/shoalmq/shoal/broker/history"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/sparkplug"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/payload"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/message/payload"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/message/sparkplug"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )

@@ -20,7 +20,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/link"
 	"github.com/shoalmq/shoal/cluster/raftgroup"
 	"github.com/shoalmq/shoal/cluster/task"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/applied"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/declared"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -48,13 +48,13 @@ type Service struct {
 }
 
 // New returns the service of a node whose configuration declares some histories. They are added by Run.
-func New(node *cluster.Node, log *slog.Logger, dataDir string, declared []Definition) *Service {
+func New(node *cluster.Node, log *slog.Logger, dataDir string, definitions []Definition) *Service {
 	s := &Service{node: node, log: log, declared: declarations{changed: task.NewSignal()}, turns: make(chan struct{}, max(runtime.GOMAXPROCS(0)/2, 2))}
 	s.births = newBirths(func(ctx context.Context, r *shoalpb.HistoryRequest) (*shoalpb.HistoryReply, error) {
 		return node.Leads.AskHistory(ctx, r)
 	})
-	s.declared.applied = applied.At[note](filepath.Join(dataDir, appliedName))
-	s.Declare(declared)
+	s.declared.applied = declared.At[note](filepath.Join(dataDir, appliedName))
+	s.Declare(definitions)
 	return s
 }
 

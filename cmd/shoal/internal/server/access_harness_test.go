@@ -22,10 +22,10 @@ import (
 	"github.com/shoalmq/shoal/broker/auth"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
-	"github.com/shoalmq/shoal/cmd/shoal/cli"
-	"github.com/shoalmq/shoal/cmd/shoal/clitest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
-	"github.com/shoalmq/shoal/cmd/shoal/operate"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/clitest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/operate"
+	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
 
 // credentials has every kind of proof for ann, bob and eve, and the files that a node needs to check them. The file

@@ -10,8 +10,8 @@ import (
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/auth"
 	"github.com/shoalmq/shoal/broker/filewatch"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/agreement"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/agreement"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
 )
 

@@ -9,8 +9,8 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
 	"github.com/shoalmq/shoal/cluster/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/admin"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
 
 // TestFileThatStillAdmitsIsNamed: the commands about a user name the password file that also has it.
@@ -123,7 +123,7 @@ func TestRemovalNamesSessions(t *testing.T) {
 		}
 		n.says("user remove ann", "1 removed", "sessions stay", `"ann-away", "ann-here"`, "!clean", "!bob")
 		n.says("user remove bob --delete-sessions", "deleted", "bob-away", "bob-here")
-		var d admin.Deleted
+		var d api.Deleted
 		if n.api.ask(200, "DELETE", "/api/v1/users?prefix=d&delete_sessions=true", "", &d); d.SessionCount != 4 || len(d.Sessions) != 4 {
 			t.Errorf("two users: %+v", d)
 		}

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/admission"
-	"github.com/shoalmq/shoal/cmd/shoal/admin"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/system"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
@@ -18,7 +18,7 @@ import (
 const localTokenFile = "api-token"
 
 // localAccounts returns nil if the API has other means to know its callers, or the operator has opened it.
-func (s *Server) localAccounts() *admin.LocalAccounts {
+func (s *Server) localAccounts() *api.LocalAccounts {
 	c := s.config
 	if !c.HasLogins() || s.env.IsOwnAccount == nil || c.HTTPAddr == "" || c.HTTPTokenFile != "" || c.HTTPJWT != nil || c.HTTPAllowProxied {
 		return nil
@@ -27,7 +27,7 @@ func (s *Server) localAccounts() *admin.LocalAccounts {
 	if abs, err := filepath.Abs(path); err == nil {
 		path = abs
 	}
-	return &admin.LocalAccounts{IsOwn: s.env.IsOwnAccount, TokenFile: path, PrintToken: "sudo cat " + value.ShellWord(path)}
+	return &api.LocalAccounts{IsOwn: s.env.IsOwnAccount, TokenFile: path, PrintToken: "sudo cat " + value.ShellWord(path)}
 }
 
 // openLocalToken must be called when the node has its data directory. A full disk must not keep a node from starting.

@@ -12,9 +12,9 @@ import (
 	"github.com/shoalmq/shoal/broker/acl"
 	"github.com/shoalmq/shoal/broker/auth"
 	"github.com/shoalmq/shoal/cluster/trust"
-	"github.com/shoalmq/shoal/cmd/shoal/admin"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/agreement"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/agreement"
 )
 
 // commonKeys should have the same value on all nodes. They are compared as configured, so "auto" agrees
@@ -67,7 +67,7 @@ func (s *Server) commonSettings() agreement.Report {
 	if c.HTTPAddr != "" {
 		r["http"] = agreement.Area{}
 		if tokens := s.http.tokens.Load(); tokens != nil {
-			r["http"].SetFile("http-token-file", "token", admin.FingerprintTokens(*tokens))
+			r["http"].SetFile("http-token-file", "token", api.FingerprintTokens(*tokens))
 		}
 		if j := c.HTTPJWT; j != nil {
 			r["http"]["http-jwt"] = agreement.Value{Text: fmt.Sprint(j.Issuer, " for ", j.Audience, ", roles ", j.Roles)}

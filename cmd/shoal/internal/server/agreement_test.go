@@ -11,7 +11,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/auth"
 	"github.com/shoalmq/shoal/cluster/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/agreement"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/agreement"
 )
 
 func userLine(t *testing.T, user, kind string) string {

@@ -12,10 +12,10 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/cluster/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/cli"
-	"github.com/shoalmq/shoal/cmd/shoal/clitest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/clitest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/targettest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/readings"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/histories/readings"
 )
 
 // expectReadingsOutput runs "shoal readings" with the words of a line, and compares its exit code and the beginning of its output.

@@ -12,10 +12,10 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/stream"
 	"github.com/shoalmq/shoal/cluster/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/admin"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/server"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
+	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
 
 const adminToken = "0123456789abcdef"
@@ -23,7 +23,7 @@ const adminToken = "0123456789abcdef"
 // addWithRole adds a user, and returns its secret.
 func (d *described) addWithRole(name, role string) string {
 	d.t.Helper()
-	var added admin.UserResult
+	var added api.UserResult
 	d.ask(200, "POST", "/api/v1/users", fmt.Sprintf(`{"name": %q, "role": %q}`, name, role), &added)
 	return added.Secret
 }

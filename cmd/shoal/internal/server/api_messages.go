@@ -14,9 +14,9 @@ import (
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster"
-	"github.com/shoalmq/shoal/cmd/shoal/admin"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/peerquery"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
-	"github.com/shoalmq/shoal/cmd/shoal/questions"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -29,18 +29,18 @@ type apiMessages struct {
 	allowsControl bool
 }
 
-func (a apiMessages) Retained(ctx context.Context, q admin.Query) (cluster.Page[cluster.Register], error) {
+func (a apiMessages) Retained(ctx context.Context, q api.Query) (cluster.Page[cluster.Register], error) {
 	unfiltered := "#"
 	if q.All {
-		unfiltered = questions.AllTopics(a.node)
+		unfiltered = peerquery.AllTopics(a.node)
 	}
 	page, err := a.node.Registers(ctx, cmp.Or(q.Filter, unfiltered), q.Cursor, q.Limit)
 	page.Items = slices.DeleteFunc(page.Items, func(r cluster.Register) bool { return r.AgeSeconds < uint64(q.MinAge.Seconds()) })
-	return page, questions.Refusal(err)
+	return page, peerquery.Refusal(err)
 }
 
 // RetainedMessage returns the retained message of a topic, nil if there is none.
-func (a apiMessages) RetainedMessage(ctx context.Context, topic string) (*admin.RetainedMessage, error) {
+func (a apiMessages) RetainedMessage(ctx context.Context, topic string) (*api.RetainedMessage, error) {
 	registers, err := a.node.Registers(ctx, topic, "", 1)
 	if err != nil || len(registers.Items) == 0 {
 		return nil, err
@@ -64,7 +64,7 @@ func (a apiMessages) RetainedMessage(ctx context.Context, topic string) (*admin.
 			return nil, p.err
 		}
 		if len(p.messages) > 0 {
-			m := &admin.RetainedMessage{Register: registers.Items[0], Publisher: p.messages[0].Publisher, Properties: topics.ParseProperties(p.messages[0].Properties)}
+			m := &api.RetainedMessage{Register: registers.Items[0], Publisher: p.messages[0].Publisher, Properties: topics.ParseProperties(p.messages[0].Properties)}
 			if payload := p.messages[0].Payload; utf8.Valid(payload) {
 				m.Payload = string(payload)
 			} else {
@@ -76,12 +76,12 @@ func (a apiMessages) RetainedMessage(ctx context.Context, topic string) (*admin.
 	return nil, nil // deleted meanwhile
 }
 
-func (a apiMessages) Publish(ctx context.Context, m admin.Message) error {
+func (a apiMessages) Publish(ctx context.Context, m api.Message) error {
 	if broker.IsReserved(m.Topic) {
-		return &admin.Refusal{Status: http.StatusBadRequest, Reason: fmt.Sprintf("topic %q: is reserved for the server", m.Topic)}
+		return &api.Refusal{Status: http.StatusBadRequest, Reason: fmt.Sprintf("topic %q: is reserved for the server", m.Topic)}
 	}
 	if r, found := topic.FindControl(m.Topic); found && !a.allowsControl {
-		return &admin.Refusal{Status: http.StatusBadRequest, Reason: fmt.Sprintf("topic %q: has the control character %U, at which many subscribers close their connection: remove it", m.Topic, r)}
+		return &api.Refusal{Status: http.StatusBadRequest, Reason: fmt.Sprintf("topic %q: has the control character %U, at which many subscribers close their connection: remove it", m.Topic, r)}
 	}
 	message := &shoalpb.Message{Topic: m.Topic, Payload: m.Payload, Qos: uint32(m.QoS), Retain: m.Retain}
 	a.expiry.Apply(message)
@@ -94,15 +94,15 @@ func (a apiMessages) Publish(ctx context.Context, m admin.Message) error {
 		session.ErrRetainFull: "subscribers have received the message; delete retained messages, or raise max-retained-messages",
 	} {
 		if errors.Is(err, full) {
-			return &admin.Refusal{Status: http.StatusInsufficientStorage, Reason: err.Error() + ": " + advice}
+			return &api.Refusal{Status: http.StatusInsufficientStorage, Reason: err.Error() + ": " + advice}
 		}
 	}
 	return err
 }
 
-func (a apiMessages) ClearRetained(ctx context.Context, q admin.Query) (admin.Deleted, error) {
+func (a apiMessages) ClearRetained(ctx context.Context, q api.Query) (api.Deleted, error) {
 	page, err := a.Retained(ctx, q)
-	d := admin.Deleted{Items: []string{}, Missing: page.Missing, Next: page.Next}
+	d := api.Deleted{Items: []string{}, Missing: page.Missing, Next: page.Next}
 	for _, r := range page.Items {
 		d.Items = append(d.Items, r.Topic)
 	}

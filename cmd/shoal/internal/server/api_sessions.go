@@ -9,8 +9,8 @@ import (
 	"github.com/shoalmq/shoal/broker/admission"
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster"
-	"github.com/shoalmq/shoal/cmd/shoal/admin"
-	"github.com/shoalmq/shoal/cmd/shoal/questions"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/peerquery"
 )
 
 // apiSessions implements admin.Sessions.
@@ -20,14 +20,14 @@ func (a apiSessions) Session(ctx context.Context, client string) (*cluster.Sessi
 	return a.node.Session(ctx, client)
 }
 
-func (a apiSessions) Sessions(ctx context.Context, q admin.Query) (cluster.Page[cluster.Session], error) {
+func (a apiSessions) Sessions(ctx context.Context, q api.Query) (cluster.Page[cluster.Session], error) {
 	page, err := a.selected(ctx, q)
 	a.node.Inventory.AddConnections(ctx, page.Items)
 	return page, err
 }
 
 // selected returns the page that q selects, with only what the shards know.
-func (a apiSessions) selected(ctx context.Context, q admin.Query) (cluster.Page[cluster.Session], error) {
+func (a apiSessions) selected(ctx context.Context, q api.Query) (cluster.Page[cluster.Session], error) {
 	s := cluster.SessionQuery{
 		Client: q.Client, Prefix: q.Prefix, Connected: q.Connected, Away: q.Away, Node: q.Node, MinQueued: q.MinQueued,
 		OfflineFor: q.OfflineFor, Cursor: q.Cursor, Limit: q.Limit,
@@ -36,14 +36,14 @@ func (a apiSessions) selected(ctx context.Context, q admin.Query) (cluster.Page[
 		s.Payer = admission.UserPayer(q.User)
 	}
 	page, err := a.node.Sessions(ctx, s)
-	return page, questions.Refusal(err)
+	return page, peerquery.Refusal(err)
 }
 
-func (a apiSessions) Subscriptions(ctx context.Context, q admin.Query) (cluster.Page[cluster.Subscription], error) {
+func (a apiSessions) Subscriptions(ctx context.Context, q api.Query) (cluster.Page[cluster.Subscription], error) {
 	page, err := a.node.Subscriptions(ctx, cluster.SubscriptionQuery{
 		Client: q.Client, Prefix: q.Prefix, Filter: q.FilterPrefix, Cursor: q.Cursor, Limit: q.Limit,
 	})
-	return page, questions.Refusal(err)
+	return page, peerquery.Refusal(err)
 }
 
 // maxDeletesPerRequest is how many sessions or connections one request can end, and
@@ -53,14 +53,14 @@ const (
 	maxConcurrentDeletes = 16
 )
 
-func (a apiSessions) Kick(ctx context.Context, q admin.Query) (admin.Deleted, error) {
+func (a apiSessions) Kick(ctx context.Context, q api.Query) (api.Deleted, error) {
 	q.Connected = true
 	return a.endAll(ctx, q, a.node.Kick, "is not connected")
 }
 
-func (a apiSessions) DeleteSessions(ctx context.Context, q admin.Query) (admin.Deleted, error) {
+func (a apiSessions) DeleteSessions(ctx context.Context, q api.Query) (api.Deleted, error) {
 	if session.IsConnector(q.Client) {
-		return admin.Deleted{}, &admin.Refusal{Status: http.StatusConflict, Reason: fmt.Sprintf("session %q belongs to a connector: see shoal connector remove", q.Client)}
+		return api.Deleted{}, &api.Refusal{Status: http.StatusConflict, Reason: fmt.Sprintf("session %q belongs to a connector: see shoal connector remove", q.Client)}
 	}
 	if q.OfflineFor > 0 {
 		return a.endAll(ctx, q, func(ctx context.Context, client string) (bool, error) {
@@ -80,10 +80,10 @@ func (a apiSessions) deleteUnlessConnector(ctx context.Context, client string) (
 // endAll calls end for each client of a page. end returns found = false if the client has
 // disappeared in the meantime. If q names one client and it is not found, the error is a 404 with the
 // text missing.
-func (a apiSessions) endAll(ctx context.Context, q admin.Query, end func(context.Context, string) (found bool, err error), missing string) (admin.Deleted, error) {
+func (a apiSessions) endAll(ctx context.Context, q api.Query, end func(context.Context, string) (found bool, err error), missing string) (api.Deleted, error) {
 	q.Limit = min(q.Limit, maxDeletesPerRequest)
 	page, err := a.selected(ctx, q)
-	d := admin.Deleted{Items: []string{}, Missing: page.Missing, Next: page.Next}
+	d := api.Deleted{Items: []string{}, Missing: page.Missing, Next: page.Next}
 	if err != nil {
 		return d, err
 	}
@@ -96,7 +96,7 @@ func (a apiSessions) endAll(ctx context.Context, q admin.Query, end func(context
 	case err != nil && len(page.Items) > 1:
 		err = fmt.Errorf("%d of %d are done: %w", len(d.Items), len(page.Items), err)
 	case err == nil && q.Client != "" && len(d.Items) == 0:
-		err = &admin.Refusal{Status: http.StatusNotFound, Reason: fmt.Sprintf("client %q %s", q.Client, missing)}
+		err = &api.Refusal{Status: http.StatusNotFound, Reason: fmt.Sprintf("client %q %s", q.Client, missing)}
 	}
 	return d, err
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/admin"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
 )
 
 // described is a client of the HTTP API that checks each answer against the document that the
@@ -163,30 +163,30 @@ func TestAnswersAreAsDescribed(t *testing.T) {
 			t.Fatalf("the third connection gets %v", ack.Code)
 		}
 
-		api := describe(t, c)
+		client := describe(t, c)
 		for range 3 { // the queue has room for one
-			api.ask(200, "POST", "/api/v1/publish", `{"topic": "site/1", "payload": "on", "retain": true}`, nil)
+			client.ask(200, "POST", "/api/v1/publish", `{"topic": "site/1", "payload": "on", "retain": true}`, nil)
 		}
-		api.ask(200, "POST", "/api/v1/queue/skip-oldest", `{"client": "away", "dry_run": true}`, nil)
-		var kept admin.RetainedMessage
-		if api.ask(200, "GET", "/api/v1/retained/message?topic=site/1&readings=true", "", &kept); kept.Topic != "site/1" || kept.Payload != "on" || len(kept.Readings.Items) != 1 {
+		client.ask(200, "POST", "/api/v1/queue/skip-oldest", `{"client": "away", "dry_run": true}`, nil)
+		var kept api.RetainedMessage
+		if client.ask(200, "GET", "/api/v1/retained/message?topic=site/1&readings=true", "", &kept); kept.Topic != "site/1" || kept.Payload != "on" || len(kept.Readings.Items) != 1 {
 			t.Errorf("retained: %+v", kept)
 		}
-		api.ask(404, "GET", "/api/v1/retained/message?topic=site/2", "", nil)
-		api.askLists()
-		api.askTopics(a, b)
-		api.askOwn(b)
-		api.askBans(a)
-		api.askUsers(a)
-		api.askDevices(a)
-		api.askLogins()
-		api.ask(200, "POST", "/api/v1/retained/previews", `{"topics": ["site/1", "site/2"]}`, nil)
-		api.askHistories()
-		api.askDefinitions()
-		api.askConnectors(a, b, c)
+		client.ask(404, "GET", "/api/v1/retained/message?topic=site/2", "", nil)
+		client.askLists()
+		client.askTopics(a, b)
+		client.askOwn(b)
+		client.askBans(a)
+		client.askUsers(a)
+		client.askDevices(a)
+		client.askLogins()
+		client.ask(200, "POST", "/api/v1/retained/previews", `{"topics": ["site/1", "site/2"]}`, nil)
+		client.askHistories()
+		client.askDefinitions()
+		client.askConnectors(a, b, c)
 		var loss cluster.Loss
 		eventually(t, "node a may stop", func() bool {
-			api.ask(200, "GET", "/api/v1/can-lose?node=a", "", &loss)
+			client.ask(200, "GET", "/api/v1/can-lose?node=a", "", &loss)
 			return loss.Can && len(loss.Effects) > 0
 		})
 		for _, request := range []string{
@@ -195,38 +195,38 @@ func TestAnswersAreAsDescribed(t *testing.T) {
 			"DELETE clients?client=here", "DELETE sessions?prefix=a", "DELETE retained?filter=%23",
 		} {
 			method, path, _ := strings.Cut(request, " ")
-			api.ask(200, method, "/api/v1/"+path, "{}", nil)
+			client.ask(200, method, "/api/v1/"+path, "{}", nil)
 		}
-		api.ask(200, "POST", "/api/v1/log-level", `{"level": "info"}`, nil)
-		api.askTrace(a, b, c)
-		api.ask(400, "GET", "/api/v1/trace?for=1m", "", nil)
-		api.ask(400, "GET", "/api/v1/trace?address=here", "", nil)
-		api.ask(200, "GET", "/api/v1/backup", "", nil)
-		api.ask(200, "POST", "/api/v1/backup/confirm", "{}", nil)
-		api.answered["GET /api/v1/profile/cpu"] = true // the profiler needs real time: see TestServeFromStartToStop
+		client.ask(200, "POST", "/api/v1/log-level", `{"level": "info"}`, nil)
+		client.askTrace(a, b, c)
+		client.ask(400, "GET", "/api/v1/trace?for=1m", "", nil)
+		client.ask(400, "GET", "/api/v1/trace?address=here", "", nil)
+		client.ask(200, "GET", "/api/v1/backup", "", nil)
+		client.ask(200, "POST", "/api/v1/backup/confirm", "{}", nil)
+		client.answered["GET /api/v1/profile/cpu"] = true // the profiler needs real time: see TestServeFromStartToStop
 		for _, profile := range []string{"heap", "goroutines"} {
-			api.ask(200, "GET", "/api/v1/profile/"+profile, "", nil)
+			client.ask(200, "GET", "/api/v1/profile/"+profile, "", nil)
 		}
-		var slots admin.Slots
-		if api.ask(200, "GET", "/api/v1/restore", "", &slots); !slices.Contains(slots.Slots, 2) {
+		var slots api.Slots
+		if client.ask(200, "GET", "/api/v1/restore", "", &slots); !slices.Contains(slots.Slots, 2) {
 			t.Errorf("no slot belongs to the second shard: %v", slots.Slots)
 		}
-		api.ask(200, "POST", "/api/v1/restore", `{"shard": 1}`, nil)
-		api.ask(400, "POST", "/api/v1/restore", `{"shard": 3}`, nil)
-		api.ask(400, "GET", "/api/v1/sessions?limit=0", "", nil)
-		api.ask(400, "GET", "/api/v1/bans?cursor=x", "", nil)
-		api.ask(400, "GET", "/api/v1/explain", "", nil)
-		api.ask(400, "GET", "/api/v1/explain?client=away&topic=site/1&at=noon", "", nil)
-		api.ask(404, "GET", "/api/v1/session?client=nobody", "", nil)
-		api.ask(404, "GET", "/api/v1/config?node=d", "", nil)
-		api.ask(404, "GET", "/api/v1/can-lose?node=d", "", nil)
-		api.ask(400, "POST", "/api/v1/bans", `{"address": "0.0.0.0/0"}`, nil)
-		api.ask(404, "DELETE", "/api/v1/bans?client=here", "", nil)
-		api.ask(409, "POST", "/api/v1/cluster/drain", `{"node": "d"}`, nil)
-		paths, _ := api.find([]string{"paths"}).(map[string]any)
+		client.ask(200, "POST", "/api/v1/restore", `{"shard": 1}`, nil)
+		client.ask(400, "POST", "/api/v1/restore", `{"shard": 3}`, nil)
+		client.ask(400, "GET", "/api/v1/sessions?limit=0", "", nil)
+		client.ask(400, "GET", "/api/v1/bans?cursor=x", "", nil)
+		client.ask(400, "GET", "/api/v1/explain", "", nil)
+		client.ask(400, "GET", "/api/v1/explain?client=away&topic=site/1&at=noon", "", nil)
+		client.ask(404, "GET", "/api/v1/session?client=nobody", "", nil)
+		client.ask(404, "GET", "/api/v1/config?node=d", "", nil)
+		client.ask(404, "GET", "/api/v1/can-lose?node=d", "", nil)
+		client.ask(400, "POST", "/api/v1/bans", `{"address": "0.0.0.0/0"}`, nil)
+		client.ask(404, "DELETE", "/api/v1/bans?client=here", "", nil)
+		client.ask(409, "POST", "/api/v1/cluster/drain", `{"node": "d"}`, nil)
+		paths, _ := client.find([]string{"paths"}).(map[string]any)
 		for path, methods := range paths {
 			for method := range methods.(map[string]any) {
-				if name := strings.ToUpper(method) + " " + path; !api.answered[name] {
+				if name := strings.ToUpper(method) + " " + path; !client.answered[name] {
 					t.Errorf("this test does not try %s", name)
 				}
 			}
@@ -254,7 +254,7 @@ func (d *described) askLists() {
 // askOwn asks for what only the nodes themselves know.
 func (d *described) askOwn(b *node) {
 	d.t.Helper()
-	var drops cluster.Page[admin.Drop]
+	var drops cluster.Page[api.Drop]
 	d.ask(200, "GET", "/api/v1/crashes", "", nil)
 	d.ask(200, "GET", "/api/v1/delays?client=here", "", nil)
 	d.ask(200, "GET", "/api/v1/drops", "", &drops)
@@ -267,21 +267,21 @@ func (d *described) askOwn(b *node) {
 	if lost != 2 {
 		d.t.Errorf("lost messages: %+v, want 2 dropped_oldest", drops.Items)
 	}
-	var ended cluster.Page[admin.Ended]
+	var ended cluster.Page[api.Ended]
 	if d.ask(200, "GET", "/api/v1/ended", "", &ended); len(ended.Items) == 0 || ended.Items[0].Why == "" {
 		d.t.Errorf("ended connections: %+v", ended.Items)
 	}
-	var settings admin.Configuration
+	var settings api.Configuration
 	d.ask(200, "GET", "/api/v1/config?node=b", "", &settings)
 	if got := settings.Settings["data-dir"]; settings.Node != "b" || got != b.Config.DataDir {
 		d.t.Errorf("the data directory of node %s is %q", settings.Node, got)
 	}
-	var bans cluster.Page[admin.Ban]
+	var bans cluster.Page[api.Ban]
 	d.ask(200, "GET", "/api/v1/bans", "", &bans)
 	if len(bans.Items) != 1 || bans.Items[0].Client != "flapping" || bans.Items[0].Node != "a" || bans.Items[0].Limit != "flapping" {
 		d.t.Errorf("bans: %+v", bans.Items)
 	}
-	var lifted admin.Deleted
+	var lifted api.Deleted
 	d.ask(200, "DELETE", "/api/v1/bans?client=flapping", "", &lifted)
 	if len(lifted.Items) != 1 {
 		d.t.Errorf("lifted: %+v", lifted)
@@ -302,9 +302,9 @@ func (d *described) askBans(other *node) {
 	if ack := other.Dial(packet.V5).TryConnect(mqtttest.ID("banned")); ack.Code != packet.CodeBanned {
 		d.t.Errorf("the banned client gets %v", ack.Code)
 	}
-	var bans cluster.Page[admin.Ban]
+	var bans cluster.Page[api.Ban]
 	d.ask(200, "GET", "/api/v1/bans?client=banned", "", &bans)
-	if len(bans.Items) != 1 || bans.Items[0].Reason != "stolen" || bans.Items[0].Limit != admin.ByOperator || bans.Items[0].EndsSeconds < 3000 {
+	if len(bans.Items) != 1 || bans.Items[0].Reason != "stolen" || bans.Items[0].Limit != api.ByOperator || bans.Items[0].EndsSeconds < 3000 {
 		d.t.Errorf("bans: %+v", bans.Items)
 	}
 }

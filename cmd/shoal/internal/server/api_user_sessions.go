@@ -10,7 +10,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/admission"
 	"github.com/shoalmq/shoal/cluster"
-	"github.com/shoalmq/shoal/cmd/shoal/admin"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
 )
 
@@ -24,12 +24,12 @@ const (
 
 // usersWithSessions names or deletes the persistent sessions of the users that it removes.
 type usersWithSessions struct {
-	admin.Users
+	api.Users
 	sessions apiSessions
 }
 
 // Remove removes the users first, so that their clients cannot begin new sessions.
-func (u usersWithSessions) Remove(ctx context.Context, q admin.Query) (admin.Deleted, error) {
+func (u usersWithSessions) Remove(ctx context.Context, q api.Query) (api.Deleted, error) {
 	d, err := u.Users.Remove(ctx, q)
 	if err != nil || len(d.Items) == 0 {
 		return d, err
@@ -57,7 +57,7 @@ func (u usersWithSessions) Remove(ctx context.Context, q admin.Query) (admin.Del
 	return d, nil
 }
 
-func sessionsNote(d *admin.Deleted, deleted bool) string {
+func sessionsNote(d *api.Deleted, deleted bool) string {
 	var names []string
 	for _, client := range d.Sessions[:min(len(d.Sessions), maxNotedSessions)] {
 		names = append(names, strconv.Quote(client))
@@ -78,7 +78,7 @@ func sessionsNote(d *admin.Deleted, deleted bool) string {
 // eachOfUsers calls f with the Client Identifiers of the persistent sessions of some users, page by page. It reads
 // each shard once, however many users there are.
 func (a apiSessions) eachOfUsers(ctx context.Context, names []string, f func(clients []string) error) (incomplete error) {
-	q, payers := cluster.SessionQuery{Limit: admin.MaxLimit}, make(map[uint64]bool, len(names))
+	q, payers := cluster.SessionQuery{Limit: api.MaxLimit}, make(map[uint64]bool, len(names))
 	for _, name := range names {
 		payers[admission.UserPayer(name)] = true
 	}

@@ -5,38 +5,38 @@ import (
 	"io"
 
 	"github.com/shoalmq/shoal/cluster"
-	"github.com/shoalmq/shoal/cmd/shoal/admin"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
 )
 
 // apiUsers is the admin.Users of a users.Service, which does not know the parameters of URLs.
 type apiUsers struct{ *users.Service }
 
-func usersQuery(q admin.Query) users.Query {
+func usersQuery(q api.Query) users.Query {
 	return users.Query{Name: q.Name, Prefix: q.Prefix, User: q.User, Group: q.Group, Search: q.Search, Cursor: q.Cursor, Limit: q.Limit}
 }
 
-func (u apiUsers) List(ctx context.Context, q admin.Query) (admin.UserPage, error) {
+func (u apiUsers) List(ctx context.Context, q api.Query) (api.UserPage, error) {
 	return u.Service.List(ctx, usersQuery(q))
 }
 
-func (u apiUsers) Show(ctx context.Context, q admin.Query) (admin.User, error) {
+func (u apiUsers) Show(ctx context.Context, q api.Query) (api.User, error) {
 	return u.Service.Show(ctx, usersQuery(q))
 }
 
-func (u apiUsers) Groups(ctx context.Context, q admin.Query) (cluster.Page[admin.Group], error) {
+func (u apiUsers) Groups(ctx context.Context, q api.Query) (cluster.Page[api.Group], error) {
 	return u.Service.Groups(ctx, usersQuery(q))
 }
 
-func (u apiUsers) Rules(ctx context.Context, q admin.Query) (admin.RuleList, error) {
+func (u apiUsers) Rules(ctx context.Context, q api.Query) (api.RuleList, error) {
 	return u.Service.Rules(ctx, usersQuery(q))
 }
 
-func (u apiUsers) Export(ctx context.Context, q admin.Query, w io.Writer) (int, error) {
+func (u apiUsers) Export(ctx context.Context, q api.Query, w io.Writer) (int, error) {
 	return u.Service.Export(ctx, usersQuery(q), w)
 }
 
-func (u apiUsers) Remove(ctx context.Context, q admin.Query) (admin.Deleted, error) {
+func (u apiUsers) Remove(ctx context.Context, q api.Query) (api.Deleted, error) {
 	d, err := u.Service.Remove(ctx, usersQuery(q))
-	return admin.Deleted{Items: d.Items, Next: d.Next, Note: d.Note}, err
+	return api.Deleted{Items: d.Items, Next: d.Next, Note: d.Note}, err
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
 	"github.com/shoalmq/shoal/cluster/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
+	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
 
 // behindBacklog returns a reader that has acknowledged nothing of a long queue. That has jobs of a Shared Subscription, and then the

@@ -12,7 +12,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/backup"
 	"github.com/shoalmq/shoal/cluster/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
+	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
 
 func restoreTiny(t *testing.T, file string, flags ...string) *node {

@@ -13,7 +13,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/server"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
+	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
 
 // smallBudget holds about 1,000 readings of noisyMeter.

@@ -11,7 +11,7 @@ import (
 	"github.com/shoalmq/shoal/broker/admission"
 	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/cluster"
-	"github.com/shoalmq/shoal/cmd/shoal/admin"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
 )
 
@@ -40,7 +40,7 @@ func operatorBans(stored *cluster.BanList) (list []admission.OperatorBan) {
 		ban := admission.OperatorBan{Client: x.Client, User: x.User, Reason: x.Reason}
 		if x.Network != "" {
 			var err error
-			if ban.Network, err = admin.ParseNetwork(x.Network); err != nil {
+			if ban.Network, err = api.ParseNetwork(x.Network); err != nil {
 				continue // a newer version can set a ban that this one does not understand
 			}
 		}
@@ -55,7 +55,7 @@ func operatorBans(stored *cluster.BanList) (list []admission.OperatorBan) {
 // unbannedLogins refuses a banned address before its password is judged or counted. Tokens still work from there, so that
 // an operator can lift a ban of their own address.
 type unbannedLogins struct {
-	admin.Logins
+	api.Logins
 	node *cluster.Node
 }
 

@@ -9,8 +9,8 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
 	"github.com/shoalmq/shoal/cluster/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/clitest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/clitest"
+	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
 
 // TestBanOutlivesRestart: a ban by an operator holds from the first connection after a restart on,

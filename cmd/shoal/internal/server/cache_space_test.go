@@ -8,7 +8,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/cluster/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
+	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
 
 // TestLowDiskEmptiesTheCache: also if the cache is far within its quota, and whichever replica has that disk. Queued documents stay.

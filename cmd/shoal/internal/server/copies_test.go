@@ -18,7 +18,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/server"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
+	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
 
 func ipOf(m *servertest.Machine) string {

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/shoalmq/shoal/cluster/task"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/crashes"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/crashes"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
 )
 
 // This file keeps the record of what a crash would lose up to date.

@@ -10,7 +10,7 @@ import (
 	"github.com/shoalmq/shoal/broker/admission"
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/directory"
-	"github.com/shoalmq/shoal/cmd/shoal/admin"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/devices"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
 )
@@ -26,7 +26,7 @@ const (
 
 // warningUsers adds the warning to the answer of each request that can change what a client may read.
 type warningUsers struct {
-	admin.Users
+	api.Users
 	server *Server
 }
 
@@ -117,7 +117,7 @@ func (s *Server) eachSubscriber(ctx context.Context, payer uint64, visit func(us
 	usersByPayer := sync.OnceValue(s.usersByPayer)
 	var missing []string
 	for cursor, more := "", true; more; {
-		page, err := s.node.Inventory.Subscribers(ctx, payer, cursor, admin.MaxLimit)
+		page, err := s.node.Inventory.Subscribers(ctx, payer, cursor, api.MaxLimit)
 		if err != nil {
 			return err
 		}

@@ -13,10 +13,10 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
 	"github.com/shoalmq/shoal/cluster/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/clitest"
-	"github.com/shoalmq/shoal/cmd/shoal/explain"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/command"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/clitest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/nodecmd"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/explain"
+	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
 
 // keepWriting writes a packet at each interval, until stop closes the connection.
@@ -50,7 +50,7 @@ func startWithGroups(t *testing.T, nodes int, limits string) *servertest.Cluster
 }
 
 func changeUser(p *node, args ...string) (string, error) {
-	cmd := command.User()
+	cmd := nodecmd.User()
 	cmd.SetErr(io.Discard)
 	return clitest.Run(p.Context(), cmd, nil, append(args, fmt.Sprint("--http-addr=127.0.0.1:", servertest.HTTPPort))...)
 }

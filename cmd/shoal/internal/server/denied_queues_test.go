@@ -12,10 +12,10 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
 	"github.com/shoalmq/shoal/cluster/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/admin"
-	"github.com/shoalmq/shoal/cmd/shoal/cli"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
-	"github.com/shoalmq/shoal/cmd/shoal/operate"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/operate"
+	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
 
 // factory is a cluster with the users sensor, of the group line, and app and app2, of the group apps.
@@ -35,10 +35,10 @@ func newFactoryCluster(t *testing.T, nodes int, flags ...string) *servertest.Clu
 
 func startFactoryOn(t *testing.T, c *servertest.Cluster) *factory {
 	f := &factory{t, startAll(c), map[string]string{}}
-	api := describe(t, f.nodes[0])
+	client := describe(t, f.nodes[0])
 	for name, group := range map[string]string{"sensor": "line", "app": "apps", "app2": "apps"} {
-		var added admin.UserResult
-		api.ask(200, "POST", "/api/v1/users", fmt.Sprintf(`{"name": %q, "groups": [%q]}`, name, group), &added)
+		var added api.UserResult
+		client.ask(200, "POST", "/api/v1/users", fmt.Sprintf(`{"name": %q, "groups": [%q]}`, name, group), &added)
 		f.secrets[name] = added.Secret
 	}
 	return f

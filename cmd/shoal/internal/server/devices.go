@@ -3,8 +3,8 @@ package server
 import (
 	"time"
 
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/peerquery"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/devices"
-	"github.com/shoalmq/shoal/cmd/shoal/questions"
 )
 
 // The table of devices may take a part of the memory limit. Its maximum bounds the work of a list.
@@ -21,7 +21,7 @@ func (s *Server) openDevices(memory int64) *devices.Registry {
 	}
 	return devices.Open(devices.Config{
 		Node: id, DataDir: s.config.DataDir, MaxBytes: int(limit), Log: s.log.With("component", "devices", "node", id),
-		Now: s.env.now, Cluster: s.node, Peers: questions.DevicePeers(id, s.node), Place: s.node.Reporter.Place, IsRotating: s.isRotating,
+		Now: s.env.now, Cluster: s.node, Peers: peerquery.DevicePeers(id, s.node), Place: s.node.Reporter.Place, IsRotating: s.isRotating,
 		ReportActivity: func(within time.Duration) { s.broker.ReportActivity(within) },
 	})
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/dialer"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/dial"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/headroom"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/system"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/turns"
@@ -107,10 +107,10 @@ func (e *Env) now() time.Time {
 	return time.Now()
 }
 
-// context returns one in which bridges dial the environment's network.
+// context returns one in which bridges connect the environment's network.
 func (e *Env) context() context.Context {
-	if dial := e.dial(); dial != nil {
-		return dialer.With(context.Background(), dial)
+	if connect := e.dial(); connect != nil {
+		return dial.With(context.Background(), connect)
 	}
 	return context.Background()
 }

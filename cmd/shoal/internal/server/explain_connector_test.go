@@ -9,9 +9,9 @@ import (
 
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/explain"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/explain"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
 	"github.com/shoalmq/shoal/cluster/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/explain"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/explain"
 )
 
 // situation is something that happens to users, after which they ask why a client got no message of the topic

@@ -10,8 +10,8 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
 	"github.com/shoalmq/shoal/cluster/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/explain"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/explain"
+	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
 
 // explainRules are the access rules of the cluster of TestExplain. The cases name their lines.

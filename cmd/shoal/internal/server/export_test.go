@@ -1,6 +1,6 @@
 package server
 
-import "github.com/shoalmq/shoal/cmd/shoal/internal/agreement"
+import "github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/agreement"
 
 var (
 	SignToken  = matrixToken

@@ -15,8 +15,8 @@ import (
 
 	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/cluster/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/explain"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/explain"
+	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
 
 // withExpiredCertificate returns the configuration of a client that sends such a certificate.

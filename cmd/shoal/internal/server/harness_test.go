@@ -21,13 +21,13 @@ import (
 	"github.com/shoalmq/shoal/broker/test/skiptest"
 	"github.com/shoalmq/shoal/cluster/worldtest"
 	"github.com/shoalmq/shoal/cmd/internal/envtest"
-	"github.com/shoalmq/shoal/cmd/shoal/cli"
-	"github.com/shoalmq/shoal/cmd/shoal/clitest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/dialer"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
-	"github.com/shoalmq/shoal/cmd/shoal/mqtt"
-	"github.com/shoalmq/shoal/cmd/shoal/operate"
-	"github.com/shoalmq/shoal/cmd/shoal/pubsub"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/clitest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/operate"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/pubsub"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/dial"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/mqttclient"
+	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
 
 func TestMain(m *testing.M) {
@@ -92,17 +92,17 @@ func expectOutput(t *testing.T, p *node, want string, args ...string) {
 	}
 }
 
-func httpClient(p *node) *http.Client { return dialer.HTTP(p.Context(), http.DefaultClient) }
+func httpClient(p *node) *http.Client { return dial.HTTP(p.Context(), http.DefaultClient) }
 
 // Ways to reach a listener.
 var (
-	overTCP = mqtt.Dialer{Network: "tcp"}
-	overTLS = mqtt.Dialer{Network: "tcp", TLS: &tls.Config{InsecureSkipVerify: true}}
-	overWS  = mqtt.Dialer{Network: "tcp", WebSocket: true}
-	overWSS = mqtt.Dialer{Network: "tcp", WebSocket: true, TLS: overTLS.TLS}
+	overTCP = mqttclient.Dialer{Network: "tcp"}
+	overTLS = mqttclient.Dialer{Network: "tcp", TLS: &tls.Config{InsecureSkipVerify: true}}
+	overWS  = mqttclient.Dialer{Network: "tcp", WebSocket: true}
+	overWSS = mqttclient.Dialer{Network: "tcp", WebSocket: true, TLS: overTLS.TLS}
 )
 
-func dialOver(t *testing.T, p *node, way mqtt.Dialer, port uint16, v packet.Version) *mqtttest.Client {
+func dialOver(t *testing.T, p *node, way mqttclient.Dialer, port uint16, v packet.Version) *mqtttest.Client {
 	t.Helper()
 	nc, err := way.Dial(p.Context(), p.Machine.Host.Addr(port))
 	if err != nil {

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/cluster/leader"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
 )
 
 // groupFacts describes the messages of Shared Subscriptions that must wait, or that members have left unanswered.

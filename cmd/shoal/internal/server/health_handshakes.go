@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/devices"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
 )
 
 // handshakeFacts returns the addresses whose TLS handshakes keep failing. During a rotation, one failure of a device is enough,

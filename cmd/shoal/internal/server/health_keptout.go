@@ -7,7 +7,7 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/devices"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
 )
 
 // addKeptOut adds the clients that this node keeps out, and the users that it soon will.

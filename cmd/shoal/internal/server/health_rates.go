@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"github.com/shoalmq/shoal/broker"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/delays"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/delays"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
 )
 
 // rateLimitedClients returns the clients that a rate limit has held back for most of the last minute. If that is true of a user, but

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/cluster/leader"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
 )
 
 // This file has the facts about clients that do not take their messages. Shards know those of persistent sessions, and

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/cluster/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
+	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
 
 func clusterOnHosts(t *testing.T, hosts ...string) *servertest.Cluster {

@@ -9,7 +9,7 @@ import (
 	"github.com/shoalmq/shoal/broker/test/logtest"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
 	"github.com/shoalmq/shoal/cluster/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/cli"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 )
 
 // TestHostileClient: a client has a name that changes a terminal, and so have its topics and

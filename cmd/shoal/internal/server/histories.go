@@ -8,9 +8,9 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/shoalmq/shoal/cmd/shoal/internal/agreement"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/agreement"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/histories"
 )
 

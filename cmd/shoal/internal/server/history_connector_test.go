@@ -11,7 +11,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
 )
 
 // listingTarget lists the payloads that it gets, and fails the test if one has two ids.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/cluster/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
 )
 
 const (

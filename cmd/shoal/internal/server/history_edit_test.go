@@ -13,8 +13,8 @@ import (
 	"github.com/shoalmq/shoal/cluster/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
+	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 

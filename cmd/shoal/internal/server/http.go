@@ -13,30 +13,30 @@ import (
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/auth"
 	"github.com/shoalmq/shoal/broker/filewatch"
-	"github.com/shoalmq/shoal/cmd/shoal/admin"
-	"github.com/shoalmq/shoal/cmd/shoal/cli"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
 )
 
 // httpListener is the HTTP listener of the node, with its current tokens and certificate.
 // Listener is nil if HTTP is off.
 type httpListener struct {
 	net.Listener
-	tokens atomic.Pointer[[]admin.Token]
+	tokens atomic.Pointer[[]api.Token]
 	cert   atomic.Pointer[tls.Certificate]
 	jwt    *auth.JWT // nil without http-jwt; set before the listener serves
 }
 
 // apiConfig returns the access settings of the HTTP API. Its Tokens function works only after open
 // has returned.
-func (s *httpListener) apiConfig(c *config.Config, log *slog.Logger) admin.Config {
-	a := admin.Config{ProtectMetrics: c.HTTPProtectMetrics, AllowProxied: c.HTTPAllowProxied, Proxies: prefixes(c.ForwardedFrom), Log: log}
+func (s *httpListener) apiConfig(c *config.Config, log *slog.Logger) api.Config {
+	a := api.Config{ProtectMetrics: c.HTTPProtectMetrics, AllowProxied: c.HTTPAllowProxied, Proxies: prefixes(c.ForwardedFrom), Log: log}
 	if c.HTTPTokenFile != "" {
-		a.Tokens = func() []admin.Token { return *s.tokens.Load() }
+		a.Tokens = func() []api.Token { return *s.tokens.Load() }
 	}
 	if j := c.HTTPJWT; j != nil {
-		a.JWT = &admin.JWTLogin{Header: j.Header, Roles: j.Roles, LogoutPath: j.Logout(), Verify: func(ctx context.Context, token string) (*access.Identity, error) {
+		a.JWT = &api.JWTLogin{Header: j.Header, Roles: j.Roles, LogoutPath: j.Logout(), Verify: func(ctx context.Context, token string) (*access.Identity, error) {
 			return s.jwt.Authenticate(ctx, &access.Credentials{HasPassword: true, Password: []byte(token)})
 		}}
 	}
@@ -97,7 +97,7 @@ func (s *httpListener) readFiles(c *config.Config, log *slog.Logger, w *filewatc
 	var tokensErr, certErr error
 	if c.HTTPTokenFile != "" {
 		tokensErr = w.Add("tokens of the HTTP API", []string{c.HTTPTokenFile}, func() error {
-			tokens, err := admin.ReadTokens(c.HTTPTokenFile)
+			tokens, err := api.ReadTokens(c.HTTPTokenFile)
 			if err == nil {
 				s.tokens.Store(&tokens)
 			}

@@ -9,8 +9,8 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/trust"
 	"github.com/shoalmq/shoal/cluster/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/cli"
-	"github.com/shoalmq/shoal/cmd/shoal/clitest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/clitest"
 )
 
 // httpFiles writes a token and a certificate for 127.0.0.1 of a new authority, in

@@ -14,8 +14,8 @@ import (
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
 	"github.com/shoalmq/shoal/cluster/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/devices"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
+	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
 
 // fleet has nodes with the rules of shoal init, and the users ann and bob in the group devices.
@@ -28,7 +28,7 @@ var certificateEntrance = entrance{port: 2000, clientCert: "request"}
 
 func startFleet(t *testing.T, nodes int, sessionOwner string) fleet {
 	f := fleet{credentials: newCredentials(t)}
-	servertest.WriteFiles(t, f.dir, map[string]string{"rules.yaml": string(mustRead("../command/initfiles/rules.yaml"))})
+	servertest.WriteFiles(t, f.dir, map[string]string{"rules.yaml": string(mustRead("../cli/nodecmd/initfiles/rules.yaml"))})
 	f.nodes = f.start(nodes, "authentication: [{cluster: {certificate: cn}}]\nacl-rules: DIR/rules.yaml\nsession-owner: "+sessionOwner+
 		"\nlisteners:\n- name: fleet\n  addr: 127.0.0.1:2000\n  "+fmt.Sprintf(tlsSection, "request")+"\n")
 	f.add(f.nodes[0], "ann", `"groups": ["devices"]`)

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/packet"
-	"github.com/shoalmq/shoal/cmd/shoal/mqtt"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/mqttclient"
 )
 
 // idleClients is the argument of a process with many clients that do nothing. They
@@ -23,10 +23,10 @@ func beIdleClients(url, count string) int {
 	n, err := strconv.Atoi(count)
 	must(err)
 	go func() {
-		hub, way := mqtt.NewHub(), map[string]mqtt.Dialer{"mqtt": overTCP, "mqtts": overTLS, "ws": overWS, "wss": overWSS}[scheme]
+		hub, way := mqttclient.NewHub(), map[string]mqttclient.Dialer{"mqtt": overTCP, "mqtts": overTLS, "ws": overWS, "wss": overWSS}[scheme]
 		for i := 0; i < n; {
 			connect := packet.Connect{Version: packet.V5, ClientID: fmt.Sprint(scheme, "-", i), CleanStart: true}
-			if _, err := mqtt.Open(context.Background(), hub, mqtt.Options{Dialer: way, Servers: []string{addr}, Connect: connect}); err == nil {
+			if _, err := mqttclient.Open(context.Background(), hub, mqttclient.Options{Dialer: way, Servers: []string{addr}, Connect: connect}); err == nil {
 				i++
 			} else {
 				time.Sleep(time.Second) // like any client, it comes again

@@ -11,9 +11,9 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
 	"github.com/shoalmq/shoal/cluster/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/clitest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/command"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/clitest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/nodecmd"
+	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
 
 // TestImportNamesItsColumns uses a file in /dev/shm, where there is one: its secrets are written beside it.
@@ -26,7 +26,7 @@ func TestImportNamesItsColumns(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		n := startUsersNode(t, t.TempDir(), "")
 		servertest.WriteFiles(t, dir, map[string]string{"fleet.csv": "Role;Device\npumps;p1\n"})
-		out, err := clitest.Run(n.d.Context(), command.User(), nil, "import", dir+"/fleet.csv", fmt.Sprint("--http-addr=127.0.0.1:", servertest.HTTPPort))
+		out, err := clitest.Run(n.d.Context(), nodecmd.User(), nil, "import", dir+"/fleet.csv", fmt.Sprint("--http-addr=127.0.0.1:", servertest.HTTPPort))
 		if err != nil || !strings.Contains(out, `columns: "Role" as groups, "Device" as user`) {
 			t.Error(out, err)
 		}

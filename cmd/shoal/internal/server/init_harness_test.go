@@ -16,13 +16,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/shoalmq/shoal/cmd/shoal/cli"
-	"github.com/shoalmq/shoal/cmd/shoal/clitest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/command"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/dialer"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
-	"github.com/shoalmq/shoal/cmd/shoal/operate"
-	"github.com/shoalmq/shoal/cmd/shoal/pubsub"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/clitest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/nodecmd"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/operate"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/pubsub"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/dial"
+	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
 
 // initSite is an operator's shell, and machines that run from the folders of shoal init. Machine N is 10.0.0.N
@@ -138,9 +138,9 @@ func (s *initSite) run(script string, check ...func()) (lastOutput string) {
 
 // shoal runs a command with the variables of the last script.
 func (s *initSite) shoal(args ...string) (string, error) {
-	root := cli.Root("", pubsub.Commands(), operate.Commands(), []*cobra.Command{command.Init(), command.User()})
+	root := cli.Root("", pubsub.Commands(), operate.Commands(), []*cobra.Command{nodecmd.Init(), nodecmd.User()})
 	root.SetErr(io.Discard)
-	ctx := dialer.With(s.t.Context(), func(ctx context.Context, _, addr string) (net.Conn, error) { return s.Clients.Dial(ctx, addr) })
+	ctx := dial.With(s.t.Context(), func(ctx context.Context, _, addr string) (net.Conn, error) { return s.Clients.Dial(ctx, addr) })
 	return clitest.Run(ctx, root, strings.NewReader(devicePassword), args...)
 }
 

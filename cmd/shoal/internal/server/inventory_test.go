@@ -12,7 +12,7 @@ import (
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
+	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
 
 // fill turns the nodes' memory full, as far as they know, and waits until they refuse

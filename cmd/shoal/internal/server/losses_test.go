@@ -12,17 +12,17 @@ import (
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/admin"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
 )
 
 // expectLost checks that the traffic, the list of drops and top all count so many lost messages.
 func expectLost(t *testing.T, p *node, want uint64) {
 	t.Helper()
-	api := describe(t, p)
-	var traffic cluster.Page[admin.TrafficSample]
-	var drops cluster.Page[admin.Drop]
-	api.ask(200, "GET", "/api/v1/traffic", "", &traffic)
-	api.ask(200, "GET", "/api/v1/drops", "", &drops)
+	client := describe(t, p)
+	var traffic cluster.Page[api.TrafficSample]
+	var drops cluster.Page[api.Drop]
+	client.ask(200, "GET", "/api/v1/traffic", "", &traffic)
+	client.ask(200, "GET", "/api/v1/drops", "", &drops)
 	var sampled, lastHour, ever uint64
 	area := 0.0
 	for i, s := range traffic.Items {
@@ -58,7 +58,7 @@ func TestLossesAreTheSameEverywhere(t *testing.T) {
 		sensor := n[1].Dial(packet.V311)
 		sensor.Connect(mqtttest.ID("sensor"))
 		publishNumbered(sensor, "line/1", 100, packet.QoS1)
-		time.Sleep(admin.TrafficInterval + time.Second)
+		time.Sleep(api.TrafficInterval + time.Second)
 		for _, p := range n {
 			expectLost(t, p, 90)
 		}
@@ -70,7 +70,7 @@ func TestLossesAreTheSameEverywhere(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		n = startAll(c)
-		time.Sleep(admin.TrafficInterval + time.Second)
+		time.Sleep(api.TrafficInterval + time.Second)
 		for _, p := range n {
 			expectLost(t, p, 90)
 			expectOutput(t, p, "90         90 ", "cluster", "drops")
@@ -92,7 +92,7 @@ func TestEveryKindOfLossCountsOnce(t *testing.T) {
 		sensor.Publish("large", strings.Repeat("x", 200), packet.QoS1)
 		publishNumbered(sensor, "small", 10, packet.QoS1)
 		p.Dial(packet.V5).Connect(mqtttest.ID("forgetful"))
-		time.Sleep(admin.TrafficInterval + time.Second)
+		time.Sleep(api.TrafficInterval + time.Second)
 		expectLost(t, p, 12)
 		expectLost(t, restart(t, p), 11) // the process has counted for the clean session
 	})
@@ -112,7 +112,7 @@ func TestSteadyLossHasASteadyRate(t *testing.T) {
 				p.Get("/api/v1/drops")
 			}
 		}
-		var traffic cluster.Page[admin.TrafficSample]
+		var traffic cluster.Page[api.TrafficSample]
 		describe(t, p).ask(200, "GET", "/api/v1/traffic", "", &traffic)
 		for _, s := range traffic.Items[len(traffic.Items)-2:] {
 			if math.Abs(s.Lost-s.Received) > 1 || len(s.Latencies) == 0 {

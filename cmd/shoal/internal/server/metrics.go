@@ -7,8 +7,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/shoalmq/shoal/broker/filewatch"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/buildinfo"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/logqueue"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/system/buildinfo"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/system/logqueue"
 )
 
 var certificateExpiryDesc = prometheus.NewDesc("shoal_certificate_expiry_timestamp_seconds",

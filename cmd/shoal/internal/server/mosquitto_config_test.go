@@ -10,21 +10,21 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
-	"github.com/shoalmq/shoal/cmd/shoal/mqtt"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/mqttclient"
+	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
 
 // certifiedListener returns the lines of a listener that requires a certificate, and a way to bring one.
-func certifiedListener(t *testing.T) (lines string, way mqtt.Dialer) {
+func certifiedListener(t *testing.T) (lines string, way mqttclient.Dialer) {
 	cert, key := servertest.KeyPair(t, t.TempDir())
 	device, err := tls.LoadX509KeyPair(cert, key)
 	must(err)
 	return fmt.Sprintf("LISTENER\ncertfile %s\nkeyfile %s\ncafile %[1]s\nrequire_certificate true\n", cert, key),
-		mqtt.Dialer{Network: "tcp", TLS: &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{device}}}
+		mqttclient.Dialer{Network: "tcp", TLS: &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{device}}}
 }
 
 // logins returns the logins that a listener lets in, of four.
-func (b compared) logins(listener int, way mqtt.Dialer) (letIn []string) {
+func (b compared) logins(listener int, way mqttclient.Dialer) (letIn []string) {
 	for i, login := range []mqtttest.Option{asUser("ann", "secret"), asUser("ann", "wrong"), asUser("bob", "secret"), loginIfAny("")} {
 		if b.enters(listener, way, packet.V311, login) {
 			letIn = append(letIn, fmt.Sprintf("login %d at listener %d", i, listener))

@@ -11,7 +11,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
+	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
 
 // passwordFileByMosquitto makes a file in every way that mosquitto_passwd has.

@@ -14,10 +14,10 @@ import (
 	"github.com/shoalmq/shoal/broker/test/logtest"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
 	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/migrate/mosquitto"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/targettest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
-	"github.com/shoalmq/shoal/cmd/shoal/mosquitto"
-	"github.com/shoalmq/shoal/cmd/shoal/mqtt"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/mqttclient"
+	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
 
 // These tests give Debian's Mosquitto and Shoal the same files, and ask both the same questions.
@@ -91,7 +91,7 @@ func (b compared) dial(v packet.Version) *mqtttest.Client {
 }
 
 // enter returns a connected client, or nil if the listener does not let it in.
-func (b compared) enter(listener int, way mqtt.Dialer, v packet.Version, options ...mqtttest.Option) *mqtttest.Client {
+func (b compared) enter(listener int, way mqttclient.Dialer, v packet.Version, options ...mqtttest.Option) *mqtttest.Client {
 	nc, err := way.Dial(b.ctx, b.addrs[listener])
 	if err != nil {
 		return nil
@@ -108,7 +108,7 @@ func (b compared) enter(listener int, way mqtt.Dialer, v packet.Version, options
 }
 
 // enters reports whether a listener lets a client in.
-func (b compared) enters(listener int, way mqtt.Dialer, v packet.Version, login mqtttest.Option) bool {
+func (b compared) enters(listener int, way mqttclient.Dialer, v packet.Version, login mqtttest.Option) bool {
 	c := b.enter(listener, way, v, login)
 	if c != nil {
 		c.Close()

@@ -18,9 +18,9 @@ import (
 
 	"github.com/shoalmq/shoal/broker/filewatch"
 	"github.com/shoalmq/shoal/cluster/task"
-	"github.com/shoalmq/shoal/cmd/shoal/cli"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/system"
 	"github.com/shoalmq/shoal/storage"
 )

@@ -19,9 +19,9 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/trust"
 	"github.com/shoalmq/shoal/cluster/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/cli"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
+	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
 
 // startError returns the error with which a node says that it would not start, or "".

@@ -12,7 +12,7 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/worldtest"
 	"github.com/shoalmq/shoal/cmd/internal/ordinary"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
+	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
 
 var update = flag.Bool("update", false, "write the results of TestOrdinaryLoads into its table")

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/cluster/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
+	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
 
 // TestCommandsSayWhatIsLeft: a command that returns before its work is done says so, and with --wait the work is done.

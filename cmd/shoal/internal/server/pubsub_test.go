@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/shoalmq/shoal/cluster/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/clitest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/clitest"
 )
 
 // What a durable subscriber has not acknowledged is there the next time: also

@@ -14,7 +14,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/worldtest"
 	tt "github.com/shoalmq/shoal/cmd/shoal/internal/connector/targettest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/histories"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/readings"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/histories/readings"
 )
 
 // series is a topic and a field.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/cluster/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/cli"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/targettest"
 )
 

@@ -11,8 +11,8 @@ import (
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
 	"github.com/shoalmq/shoal/cluster/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/devices"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/readings"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/histories/readings"
+	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
 
 // TestReadingsOutlastTheLeader: each node lists a sensor whose last reading is in an old file, also after the history's

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/cluster/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
+	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
 
 // TestReadmit: a removed node stays out however often it restarts. Once it is readmitted, whether it runs at that

@@ -10,7 +10,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/cluster/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/mqtt"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/mqttclient"
 )
 
 // TestRebalanceClients: clients move from two nodes to a third one, and those with durable sessions
@@ -19,13 +19,13 @@ func TestRebalanceClients(t *testing.T) {
 	skipIfShort(t)
 	worldtest.Run(t, func(t *testing.T) {
 		nodes := startAll(newCluster(t, 3))
-		hub := mqtt.NewHub()
+		hub := mqttclient.NewHub()
 		t.Cleanup(hub.Close)
-		open := func(o mqtt.Options) *mqtt.Client {
+		open := func(o mqttclient.Options) *mqttclient.Client {
 			t.Helper()
 			o.Network = "tcp"
 			o.Connect.Version, o.Connect.HasSessionExpiry, o.Connect.SessionExpiry, o.Connect.KeepAlive = packet.V5, true, 3600, 60
-			c, err := mqtt.Open(nodes[0].Context(), hub, o)
+			c, err := mqttclient.Open(nodes[0].Context(), hub, o)
 			must(err)
 			t.Cleanup(func() { c.Close() })
 			return c
@@ -36,7 +36,7 @@ func TestRebalanceClients(t *testing.T) {
 		got := make([]map[string]bool, 11)
 		for i := range got {
 			got[i] = make(map[string]bool)
-			open(mqtt.Options{
+			open(mqttclient.Options{
 				Servers:    []string{nodes[i%2].MQTTAddr(), nodes[2].MQTTAddr()},
 				Connect:    packet.Connect{ClientID: fmt.Sprint("sub-", i), CleanStart: true},
 				Subscribe:  packet.Subscribe{Subscriptions: []packet.Subscription{{Filter: "site/1", QoS: 1}}},
@@ -49,7 +49,7 @@ func TestRebalanceClients(t *testing.T) {
 				},
 			})
 		}
-		pub := open(mqtt.Options{Servers: []string{nodes[2].MQTTAddr()}, Connect: packet.Connect{ClientID: "pub", CleanStart: true}})
+		pub := open(mqttclient.Options{Servers: []string{nodes[2].MQTTAddr()}, Connect: packet.Connect{ClientID: "pub", CleanStart: true}})
 		sent := 0
 		publish := func() {
 			t.Helper()

@@ -16,25 +16,25 @@ import (
 	"github.com/shoalmq/shoal/broker/filewatch"
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/task"
-	"github.com/shoalmq/shoal/cmd/shoal/admin"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/agreement"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/lastbackup"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/peerquery"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/systotals"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/tickets"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/defined"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/crashes"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/devices"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/agreement"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/crashes"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/losses"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/otlp"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/histories"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/lastbackup"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/losses"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/readings"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/systotals"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/tickets"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/histories/readings"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/rebalance"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
-	"github.com/shoalmq/shoal/cmd/shoal/otlp"
-	"github.com/shoalmq/shoal/cmd/shoal/questions"
-	"github.com/shoalmq/shoal/cmd/shoal/rebalance"
 )
 
 // The cluster's users may take a third of the memory limit. The garbage collector needs as much again.
@@ -49,8 +49,8 @@ type Server struct {
 	tracer     *otlp.Tracer // nil for none
 	listeners  listeners
 	http       httpListener
-	accounts   *admin.LocalAccounts // nil if the API does not ask for them
-	api        *admin.Server
+	accounts   *api.LocalAccounts // nil if the API does not ask for them
+	api        *api.Server
 	node       *cluster.Node
 	access     *accessControl
 	devices    *devices.Registry
@@ -62,7 +62,7 @@ type Server struct {
 	users      *users.Service
 	sharing    *users.Sharing
 	tickets    tickets.Ring
-	questions  *questions.Node
+	questions  *peerquery.Node
 	agreement  *agreement.Monitor
 	health     *health.Monitor
 	lastBackup *lastbackup.Record
@@ -96,10 +96,10 @@ func Open(c *config.Config, env Env) (*Server, error) {
 		tasks: tasks{failed: make(chan error, 2+len(c.AllListeners))},
 	}
 	s.closeOnce = sync.OnceValue(s.close)
-	api := s.http.apiConfig(c, s.log.With("component", "api", "node", c.NodeID))
+	client := s.http.apiConfig(c, s.log.With("component", "api", "node", c.NodeID))
 	s.accounts = s.localAccounts()
-	api.Accounts = s.accounts
-	s.api = admin.New(api)
+	client.Accounts = s.accounts
+	s.api = api.New(client)
 	if err := s.open(); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
@@ -188,24 +188,24 @@ func (s *Server) open() (err error) {
 	s.api.Registry().MustRegister(s.agreement, s.health, s.histories, s.lastBackup.Metric())
 	s.api.Registry().MustRegister(&shareCollector{sources: []func(addShared){s.node.Reporter.CountShares, s.broker.CountShares}})
 	s.questions.Tap = topics.NewTap(s.config.NodeID, b.Events, topicMemory(memory))
-	s.topics = topics.NewTree(questions.Taps{Node: s.questions}, topicMemory(memory))
+	s.topics = topics.NewTree(peerquery.Taps{Node: s.questions}, topicMemory(memory))
 	s.questions.Readings = readings.NewIndexes(s.node, s.config.NodeID, 4*topicMemory(memory))
 	s.isOpen.Store(true)
-	s.api.Attach(admin.Backend{
+	s.api.Attach(api.Backend{
 		Health: s.readiness, Logins: unbannedLogins{s.users, s.node}, Agreement: s.questions, Reports: s.node, Placement: s.node, Backups: s.node.Backups, Queues: s.node.Inventory,
 		QueueLimits: apiSessions{s.node},
 		Sessions:    apiSessions{s.node}, Messages: apiMessages{s.node, b.Events, b.ExpiryLimits, b.AllowControlCharacters}, Topics: s.topics, Traffic: s.questions,
 		Nodes: s.questions, Bans: s.questions, Diagnostics: s.questions, Connectors: s.defined, ConnectorTools: s.defined, Histories: s.histories,
-		Readings: readings.New(questions.HistoryLeaders{Node: s.questions}), ReadingsView: s.config.HTTPReadingsView, Descriptions: s.devices, Delays: s.questions, Crashes: s.questions,
+		Readings: readings.New(peerquery.HistoryLeaders{Node: s.questions}), ReadingsView: s.config.HTTPReadingsView, Descriptions: s.devices, Delays: s.questions, Crashes: s.questions,
 		Users: warningUsers{usersWithSessions{apiUsers{s.users}, apiSessions{s.node}}, s}, Devices: s.devices, Problems: s.health, LastBackup: s.lastBackup, Losses: s.questions.Losses, MemoryLimit: memory,
 	})
 	return nil
 }
 
-func (s *Server) newQuestions() *questions.Node {
+func (s *Server) newQuestions() *peerquery.Node {
 	latencies := prometheus.NewRegistry()
 	latencies.MustRegister(append(s.node.Latencies(), s.broker.Latencies())...)
-	q := &questions.Node{
+	q := &peerquery.Node{
 		ID: s.config.NodeID, Cluster: s.node, Broker: s.broker, Metrics: latencies, Started: time.Now(), CommonSettings: s.commonSettings,
 		Settings: s.reloader.Values, SetLogLevel: s.reloader.OverrideLogLevel, Ready: s.readiness.Ready, Devices: s.devices, HealthFacts: s.healthFacts,
 		Rules: s.access.rules, ListenersHaveRules: s.config.ListenersHaveRules() || s.access.usesClusterUsers(), Connectors: s.connectors,
@@ -214,7 +214,7 @@ func (s *Server) newQuestions() *questions.Node {
 	}
 	q.Losses = &losses.Ledger{Read: q.ReadLosses}
 	q.Mover = rebalance.New(rebalance.Config{
-		Cluster: questions.Clients{Node: q}, Node: s.config.NodeID, Rate: s.config.RebalanceRate,
+		Cluster: peerquery.Clients{Node: q}, Node: s.config.NodeID, Rate: s.config.RebalanceRate,
 		Auto: s.config.RebalanceClients == "auto", Log: s.log.With("component", "rebalance", "node", s.config.NodeID),
 	})
 	return q

@@ -13,9 +13,9 @@ import (
 	"github.com/shoalmq/shoal/broker/admission"
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/shard"
-	"github.com/shoalmq/shoal/cmd/shoal/admin"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/health"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -25,12 +25,12 @@ import (
 const lookUpTimeout = time.Second
 
 // LimitSessions implements admin.QueueLimits.
-func (a apiSessions) LimitSessions(ctx context.Context, q admin.Query, c *shoalpb.SetQueueLimits) (admin.SessionsLimited, error) {
+func (a apiSessions) LimitSessions(ctx context.Context, q api.Query, c *shoalpb.SetQueueLimits) (api.SessionsLimited, error) {
 	if session.IsConnector(q.Client) {
-		return admin.SessionsLimited{}, &admin.Refusal{Status: http.StatusConflict, Reason: fmt.Sprintf("session %q belongs to a connector: see shoal connector edit", q.Client)}
+		return api.SessionsLimited{}, &api.Refusal{Status: http.StatusConflict, Reason: fmt.Sprintf("session %q belongs to a connector: see shoal connector edit", q.Client)}
 	}
 	page, err := a.selected(ctx, q)
-	done := admin.SessionsLimited{Items: []string{}, Missing: page.Missing, Next: page.Next}
+	done := api.SessionsLimited{Items: []string{}, Missing: page.Missing, Next: page.Next}
 	if err != nil {
 		return done, err
 	}
@@ -52,10 +52,10 @@ func (a apiSessions) LimitSessions(ctx context.Context, q admin.Query, c *shoalp
 	switch done.Connected += len(offline) - len(done.Items); {
 	case err != nil || q.Client == "" || len(done.Items)+len(done.Missing) > 0:
 	case done.Connected > 0:
-		err = &admin.Refusal{Status: http.StatusConflict, Reason: fmt.Sprintf(
+		err = &api.Refusal{Status: http.StatusConflict, Reason: fmt.Sprintf(
 			"client %q is connected: raise the limit in the settings, reload them, and let it reconnect (shoal client kick)", q.Client)}
 	default:
-		err = &admin.Refusal{Status: http.StatusNotFound, Reason: fmt.Sprintf(`client %q has no persistent session: "shoal session list" has their names`, q.Client)}
+		err = &api.Refusal{Status: http.StatusNotFound, Reason: fmt.Sprintf(`client %q has no persistent session: "shoal session list" has their names`, q.Client)}
 	}
 	return done, err
 }

@@ -12,9 +12,9 @@ import (
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/lease"
 	"github.com/shoalmq/shoal/cluster/trust"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/agent"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/buildinfo"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/system/agent"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/system/buildinfo"
 )
 
 func (s *Server) brokerConfig(memory int64) broker.Config {

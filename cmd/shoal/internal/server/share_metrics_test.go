@@ -11,7 +11,7 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
 	"github.com/shoalmq/shoal/cluster/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
+	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
 
 var shareSeries = regexp.MustCompile(`(?m)^shoal_share_(queued_messages|oldest_queued_seconds)\{share="(.*)"\} (.*)$`)

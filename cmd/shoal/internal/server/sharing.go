@@ -4,8 +4,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/shoalmq/shoal/cluster/trust"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/peerquery"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
-	"github.com/shoalmq/shoal/cmd/shoal/questions"
 )
 
 // openSharing lets the node share the proofs of logins and the keys of TLS tickets, if it neither makes nor accepts a
@@ -14,11 +14,11 @@ func (s *Server) openSharing() {
 	c, logins := s.config, s.access.logins
 	s.users.SharesProofs = c.ClusterCA != "" && trust.Stage(c.ClusterSecurity) == trust.Require
 	if s.users.SharesProofs {
-		s.tickets.Share(questions.TicketPeers(c.NodeID, s.node))
+		s.tickets.Share(peerquery.TicketPeers(c.NodeID, s.node))
 	}
 	var peers users.Peers
 	if s.users.SharesProofs && s.access.usesClusterUsers() {
-		peers = questions.LoginPeers(c.NodeID, s.node)
+		peers = peerquery.LoginPeers(c.NodeID, s.node)
 	}
 	s.sharing = users.NewSharing(logins, peers)
 	s.api.Registry().MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/cluster/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
+	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
 
 // TestUsedDataDirectory: a node was a cluster of its own, and shall join another one now. It lets no

@@ -9,7 +9,7 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
 	"github.com/shoalmq/shoal/cluster/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/buildinfo"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/system/buildinfo"
 )
 
 // systemWatcher is a client that subscribes to $SYS/# and keeps the latest value of each topic.

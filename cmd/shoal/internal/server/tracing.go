@@ -2,8 +2,8 @@ package server
 
 import (
 	"github.com/shoalmq/shoal/broker"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/buildinfo"
-	"github.com/shoalmq/shoal/cmd/shoal/otlp"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/otlp"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/system/buildinfo"
 )
 
 // openTracer gives the broker a tracer, if the configuration or OpenTelemetry's variables name a

@@ -10,8 +10,8 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
 	"github.com/shoalmq/shoal/cluster/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
-	"github.com/shoalmq/shoal/cmd/shoal/mqtt"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/mqttclient"
+	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
 
 // TestServeOverEveryTransport: the listeners of keys and of the file, on a node
@@ -28,9 +28,9 @@ func TestServeOverEveryTransport(t *testing.T) {
 			"--ws-addr=127.0.0.1:8083", "--wss-addr=127.0.0.1:8084", "--tls-cert="+cert, "--tls-key="+key)
 		clients := map[string]*mqtttest.Client{
 			"mqtts": dialOver(t, p, overTLS, 2002, packet.V5),
-			"ws":    dialOver(t, p, mqtt.Dialer{Network: "tcp", WebSocket: true, Path: "/"}, 8083, packet.V311),
+			"ws":    dialOver(t, p, mqttclient.Dialer{Network: "tcp", WebSocket: true, Path: "/"}, 8083, packet.V311),
 			"wss":   dialOver(t, p, overWSS, 8084, packet.V5),
-			"extra": dialOver(t, p, mqtt.Dialer{Network: "tcp", WebSocket: true, Path: "/extra"}, 2001, packet.V5),
+			"extra": dialOver(t, p, mqttclient.Dialer{Network: "tcp", WebSocket: true, Path: "/extra"}, 2001, packet.V5),
 		}
 		for name, c := range clients {
 			c.Connect(mqtttest.ID(name))

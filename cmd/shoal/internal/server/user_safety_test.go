@@ -12,7 +12,7 @@ import (
 	"github.com/shoalmq/shoal/broker/auth"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/cluster/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
+	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
 
 // TestRuleThatMatchesNothingIsRefused: no command and no request stores a rule of which config check would warn that it denies nothing.

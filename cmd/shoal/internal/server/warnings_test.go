@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/shoalmq/shoal/cluster/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/servertest"
+	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
 
 func TestServeLogsTheWarningsOfCheck(t *testing.T) {

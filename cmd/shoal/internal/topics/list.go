@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/topic"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/payload"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/message/payload"
 )
 
 // Query selects rows of the tree. With Filter or Search, each row is one topic. Otherwise the rows are

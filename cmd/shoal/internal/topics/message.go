@@ -6,7 +6,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/message"
 	"github.com/shoalmq/shoal/broker/packet"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/payload"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/message/payload"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
-	"github.com/shoalmq/shoal/cmd/shoal/mqtt"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/mqttclient"
 )
 
 // trial tells a message that the other broker never takes from a broker that takes no message. Both look the same, so a
@@ -52,7 +52,7 @@ var blamingCodes = append([]packet.Code{
 func (c *connection) handleRefusal(e *entry, refusal *packet.Ack, wasAlone bool) error {
 	delete(c.inFlight, e.id())
 	// The Refusal is not wrapped, because the other messages are not to blame.
-	err := target.WithQuote(fmt.Errorf("the other broker refuses a message with %v", &mqtt.Refusal{Code: refusal.Code}), c.withoutPassword(refusal.ReasonString))
+	err := target.WithQuote(fmt.Errorf("the other broker refuses a message with %v", &mqttclient.Refusal{Code: refusal.Code}), c.withoutPassword(refusal.ReasonString))
 	switch e.reason = target.FullText(err); {
 	case slices.Contains(finalCodes, refusal.Code):
 		c.reject(e, e.reason)

@@ -24,7 +24,7 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/section"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
-	"github.com/shoalmq/shoal/cmd/shoal/mqtt"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/mqttclient"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -39,7 +39,7 @@ type bridge struct {
 	firstVersion  packet.Version
 	sessionExpiry uint32
 	out, in       section.Routes
-	network       mqtt.Network
+	network       mqttclient.Network
 }
 
 var _ connector.Kind = (*bridge)(nil)
@@ -48,7 +48,7 @@ var _ connector.Kind = (*bridge)(nil)
 func New(c Config) (connector.Kind, error) { return NewVia(c, nil) }
 
 // NewVia is New with a network that replaces the system's, unless it is nil.
-func NewVia(c Config, network mqtt.Network) (connector.Kind, error) {
+func NewVia(c Config, network mqttclient.Network) (connector.Kind, error) {
 	p, err := c.Parse()
 	if err != nil {
 		return nil, err
@@ -177,7 +177,7 @@ func (r *relay) resumeSession(ctx context.Context, to *section.Server, connect *
 		isSent = true
 		return r.session.CheckLease()
 	})
-	if isSent && err != nil && !errors.As(err, new(*mqtt.Refusal)) { // the lost CONNACK may have had Session Present 0
+	if isSent && err != nil && !errors.As(err, new(*mqttclient.Refusal)) { // the lost CONNACK may have had Session Present 0
 		r.subscribedAt = nil
 	}
 	return nc, ack, err

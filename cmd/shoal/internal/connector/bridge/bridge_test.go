@@ -21,7 +21,7 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/credential"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/section"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/targettest"
-	"github.com/shoalmq/shoal/cmd/shoal/mqtt"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/mqttclient"
 )
 
 var (
@@ -517,7 +517,7 @@ func TestHintsForRefusals(t *testing.T) {
 		packet.CodeClientIdentifierNotValid:   " (some brokers need clean-session: true, or another client-id)",
 		packet.CodeServerBusy:                 "",
 	} {
-		if got := hintFor(&packet.Connect{}, &mqtt.Refusal{Code: code}); got != want {
+		if got := hintFor(&packet.Connect{}, &mqttclient.Refusal{Code: code}); got != want {
 			t.Errorf("%v: got %q, want %q", code, got, want)
 		}
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/task"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/section"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
-	"github.com/shoalmq/shoal/cmd/shoal/mqtt"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/mqttclient"
 )
 
 // connection is one connection of a relay. setup.go has the methods for its beginning, and out.go and in.go those for
@@ -262,7 +262,7 @@ func (c *connection) handle(ctx context.Context, p packet.Packet) error {
 			return c.finishSetup(ctx)
 		}
 	case *packet.Disconnect:
-		return target.WithQuote(fmt.Errorf("%s has ended the connection with %w", c.server.Addr, &mqtt.Refusal{Code: p.Code}), c.withoutPassword(p.ReasonString))
+		return target.WithQuote(fmt.Errorf("%s has ended the connection with %w", c.server.Addr, &mqttclient.Refusal{Code: p.Code}), c.withoutPassword(p.ReasonString))
 	default:
 		return fmt.Errorf("%s has sent a packet that a broker must not send: %T", c.server.Addr, p)
 	}

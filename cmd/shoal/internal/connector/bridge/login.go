@@ -15,8 +15,8 @@ import (
 	"github.com/shoalmq/shoal/cluster/task"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/section"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/mqttclient"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/neterr"
-	"github.com/shoalmq/shoal/cmd/shoal/mqtt"
 )
 
 // Check implements connector.Kind. It tries each address.
@@ -101,7 +101,7 @@ func (b *bridge) concede(connect *packet.Connect, err error) bool {
 
 // codeOf returns the code with which the other broker has refused or ended a connection, or else CodeSuccess.
 func codeOf(err error) packet.Code {
-	if refusal := (*mqtt.Refusal)(nil); errors.As(err, &refusal) {
+	if refusal := (*mqttclient.Refusal)(nil); errors.As(err, &refusal) {
 		return refusal.Code
 	}
 	return packet.CodeSuccess
@@ -147,7 +147,7 @@ func (b *bridge) withoutPassword(reason string) string {
 }
 
 func (b *bridge) tryLogin(parent context.Context, s *section.Server, connect packet.Connect, mayConnect func() error) (net.Conn, *packet.Connack, error) {
-	c, dialer := &b.config, mqtt.Dialer{Network: "tcp", WebSocket: s.WebSocket, Path: s.Path, Via: b.network}
+	c, dialer := &b.config, mqttclient.Dialer{Network: "tcp", WebSocket: s.WebSocket, Path: s.Path, Via: b.network}
 	connect.KeepAlive = uint16(cmp.Or(c.KeepAliveSeconds, defaultKeepAliveSeconds))
 	connect.HasUsername, connect.Username = c.Username != "", c.Username
 	if c.PasswordFile != "" {
@@ -175,7 +175,7 @@ func (b *bridge) tryLogin(parent context.Context, s *section.Server, connect pac
 	undo := context.AfterFunc(ctx, func() { nc.Close() })
 	var ack *packet.Connack
 	if err = mayConnect(); err == nil {
-		ack, err = mqtt.Handshake(nc, connect)
+		ack, err = mqttclient.Handshake(nc, connect)
 	}
 	if !undo() {
 		err = context.Cause(ctx)

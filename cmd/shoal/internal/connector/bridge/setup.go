@@ -13,7 +13,7 @@ import (
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/section"
-	"github.com/shoalmq/shoal/cmd/shoal/mqtt"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/mqttclient"
 )
 
 // setup brings the session at the other broker in line with the rules. It sends one request after the other, because some
@@ -271,7 +271,7 @@ func (c *connection) handleSuback(p *packet.Suback) error {
 	}
 	filter, code := c.endRequest(), p.Codes[0]
 	if code.Failed() {
-		c.refused[filter] = &refusedFilter{why: (&mqtt.Refusal{Code: code}).Error(), at: time.Now()}
+		c.refused[filter] = &refusedFilter{why: (&mqttclient.Refusal{Code: code}).Error(), at: time.Now()}
 		return nil
 	}
 	maps.DeleteFunc(c.refused, func(f string, _ *refusedFilter) bool { return topic.Covers(filter, f) })

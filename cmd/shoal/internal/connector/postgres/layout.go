@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/field"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/section"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/message/field"
 )
 
 // encoding says how a value is written for the type of a column.

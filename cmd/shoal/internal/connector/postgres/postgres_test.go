@@ -9,10 +9,10 @@ import (
 
 	"github.com/shoalmq/shoal/cmd/internal/envtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/credential"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/field"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/postgres/pgtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	tt "github.com/shoalmq/shoal/cmd/shoal/internal/connector/targettest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/message/field"
 )
 
 // shared is the server of the tests that do not restart it.

@@ -11,9 +11,9 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/field"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/section"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/message/field"
 )
 
 // entry is a message as rows: the text of each column or nil for a null, one row after the other.

@@ -5,8 +5,8 @@ package section
 import (
 	"context"
 
-	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/field"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/message/field"
 )
 
 // Checker is the part of connector.Kind that needs no node.

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/credential"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/field"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/message/field"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/field"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	tt "github.com/shoalmq/shoal/cmd/shoal/internal/connector/targettest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/message/field"
 )
 
 func TestBodiesOfItems(t *testing.T) {

@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"context"
 
-	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/field"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/message/field"
 )
 
 // Mapping returns how the target reads messages.

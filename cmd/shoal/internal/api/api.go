@@ -1,0 +1,313 @@
+package api
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/losses"
+)
+
+// endpoint is one operation of the API. openapi.json describes the same one for users.
+type endpoint struct {
+	method, path string
+	// role is the lowest role that may use the endpoint.
+	role Role
+	// params are the parameters that the URL may have.
+	params []string
+	// body and answer are the types of the JSON; body is nil if the request has none.
+	body, answer reflect.Type
+	// isStream means that the answer has any number of lines, each a JSON value of type answer.
+	isStream bool
+	serve    func(*request) (any, error)
+	// download is set instead of answer and serve if the answer is a file.
+	download func(*request, io.Writer) error
+	fileName string // file name of the download
+	// respond is set instead of answer and serve if the answer is neither JSON nor a file.
+	respond func(*Server, http.ResponseWriter, *request)
+	// hasLargeBody means that the body may be large and take partTimeout.
+	hasLargeBody bool
+	// repeated are the parameters that may be given several times.
+	repeated []string
+}
+
+// request is a request while it is being answered.
+type request struct {
+	*http.Request
+	token   Token
+	backend *Backend
+	query   Query
+	guard   *guard
+	// losses counts the messages that were lost in the last hour.
+	losses  *losses.Ledger
+	traffic *trafficHistory
+}
+
+// logChange logs a request that was to change something, and its result.
+func (r *request) logChange(err error, args ...any) {
+	r.guard.logChange(r.Request, r.token, err, args...)
+}
+
+// endpoints is the whole API.
+var endpoints = slices.Concat(loginEndpoints, userEndpoints, historyEndpoints, []endpoint{
+	get("/api/v1/openapi.json", openAPIDocument),
+	get("/api/v1/status", func(r *request) (cluster.Status, error) { return r.backend.Reports.Status(), nil }),
+	get("/api/v1/digest", func(r *request) ([]cluster.GroupDigest, error) { return r.backend.Reports.Digests(), nil }).withRole(Operate),
+	get("/api/v1/cluster", func(r *request) (cluster.Overview, error) { return r.backend.Reports.Overview(r.Context()), nil }),
+	post("/api/v1/cluster/{operation}", operate).withRole(Operate),
+	get("/api/v1/health", checkHealth),
+	get("/api/v1/nodes", nodes),
+	get("/api/v1/shards", shards),
+	get("/api/v1/listeners", listeners),
+	get("/api/v1/can-lose", canLose, "node"),
+	get("/api/v1/load", load),
+	get("/api/v1/differences", differences),
+	get("/api/v1/config", configuration, "node"),
+	get("/api/v1/clients", clients, paged("client", "prefix", "user", "node", "backlog_gt")...),
+	deleteEndpoint("/api/v1/clients", func(b *Backend) deleter { return b.Sessions.Kick }, paged("client", "prefix")...).withRole(Operate),
+	get("/api/v1/devices", listDevices, paged("client", "prefix", "user", "node", "connected", "silent_for", "denied", "count")...),
+	deleteEndpoint("/api/v1/devices", forgetDevices, paged("client", "prefix", "user")...).withRole(Operate),
+	get("/api/v1/sessions", sessions, paged("client", "prefix", "user", "node", "backlog_gt", "connected", "offline_for")...),
+	deleteEndpoint("/api/v1/sessions", func(b *Backend) deleter { return b.Sessions.DeleteSessions }, paged("client", "prefix", "user", "offline_for")...),
+	get("/api/v1/session", session, "client"),
+	get("/api/v1/queue", showQueue, paged("client", "connector", "filter", "newer_than", "payload_bytes")...).withRole(Read),
+	post("/api/v1/sessions/limit", limitSessions),
+	post("/api/v1/queue/cut", cutQueue),
+	post("/api/v1/queue/skip", skipMissing),
+	post("/api/v1/queue/skip-oldest", skipOldest),
+	get("/api/v1/explain", explanation, "client", "topic", "at"),
+	get("/api/v1/ended", ended, "client"),
+	get("/api/v1/subscriptions", subscriptions, paged("client", "prefix", "filter_prefix")...),
+	get("/api/v1/drops", drops),
+	get("/api/v1/crashes", listCrashes),
+	get("/api/v1/delays", listDelays, "client"),
+	get("/api/v1/latencies", latencies),
+	get("/api/v1/traffic", traffic, "node"),
+	readingMetricsEndpoint,
+	get("/api/v1/topics", listTopics, "branch", "filter", "search", "sort", "limit", "readings"),
+	get("/api/v1/topic/messages", topicMessages, "topic", "cursor", "readings").withRole(Read),
+	post("/api/v1/log-level", setLogLevel).withRole(Operate),
+	stream("/api/v1/trace", trace, "client", "topic", "address", "for").withRole(Operate),
+	get("/api/v1/bans", bans, paged("address", "client", "user")...),
+	post("/api/v1/bans", addBan).withRole(Operate),
+	deleteEndpoint("/api/v1/bans", func(b *Backend) deleter { return b.Bans.LiftBans }, "address", "client", "user").withRole(Operate),
+	get("/api/v1/connectors", listConnectors),
+	post("/api/v1/connectors", defineConnector(connector.Tools.Add)),
+	get("/api/v1/connector", showConnector, "name"),
+	get("/api/v1/connector/definition", showDefinition, "name").withRole(Admin),
+	post("/api/v1/connector/edit", defineConnector(connector.Tools.Edit)),
+	post("/api/v1/connector/test", testConnector).withRole(Operate),
+	post("/api/v1/connector/pause", pauseConnector).withRole(Operate),
+	post("/api/v1/connector/resume", resumeConnector).withRole(Operate),
+	post("/api/v1/connector/skip", skipMessage).withRole(Operate),
+	post("/api/v1/connector/rewind", rewindConnector),
+	post("/api/v1/connector/remove", removeConnector),
+	get("/api/v1/connector/set-aside", listSetAside, paged("name")...).withRole(Read),
+	post("/api/v1/connector/retry", handleSetAside(Connectors.Retry)).withRole(Operate),
+	post("/api/v1/connector/discard", handleSetAside(Connectors.Discard)),
+	post("/api/v1/publish", publish).withRole(Operate),
+	download("/api/v1/profile/cpu", "cpu.pprof", cpuProfile, "for"),
+	download("/api/v1/profile/heap", "heap.pprof", runtimeProfile("heap")),
+	download("/api/v1/profile/goroutines", "goroutines.pprof", runtimeProfile("goroutine")),
+	download("/api/v1/backup", "shoal.backup", takeBackup, "histories"),
+	post("/api/v1/backup/confirm", confirmBackup),
+	get("/api/v1/restore", slots).withRole(Admin),
+	postLarge("/api/v1/restore", restore),
+	get("/api/v1/retained", retained, paged("filter", "all", "older_than")...),
+	get("/api/v1/retained/message", retainedMessage, "topic", "readings").withRole(Read),
+	post("/api/v1/retained/previews", retainedPreviews).withRole(Read),
+	deleteEndpoint("/api/v1/retained", func(b *Backend) deleter { return b.Messages.ClearRetained }, paged("filter")...).withRole(Operate),
+})
+
+// withRole returns the endpoint with another role.
+func (e endpoint) withRole(r Role) endpoint {
+	e.role = r
+	return e
+}
+
+// withMany returns the endpoint with parameters that may be repeated. They are not in Query.
+func (e endpoint) withMany(params ...string) endpoint {
+	e.repeated = params
+	return e
+}
+
+// paged adds the parameters of lists that have pages.
+func paged(selects ...string) []string { return append(selects, "cursor", "limit") }
+
+// get makes an endpoint that changes nothing. Everybody who may use the API may use it.
+func get[T any](path string, answer func(*request) (T, error), params ...string) endpoint {
+	return endpoint{
+		method: http.MethodGet, path: path, role: View, params: params, answer: reflect.TypeFor[T](),
+		serve: func(r *request) (any, error) { return answer(r) },
+	}
+}
+
+// post makes an endpoint for requests with a body of type B, and the role Admin.
+func post[B, T any](path string, answer func(*request, B) (T, error)) endpoint {
+	return postWithLimit(path, maxBodyBytes, answer)
+}
+
+// postLarge makes an endpoint like post, for bodies of up to maxPartBytes.
+func postLarge[B, T any](path string, answer func(*request, B) (T, error)) endpoint {
+	return postWithLimit(path, maxPartBytes, answer).withLargeBody()
+}
+
+// withLargeBody returns the endpoint with more time for its body.
+func (e endpoint) withLargeBody() endpoint {
+	e.hasLargeBody = true
+	return e
+}
+
+func postWithLimit[B, T any](path string, maxBytes int64, answer func(*request, B) (T, error)) endpoint {
+	return endpoint{method: http.MethodPost, path: path, role: Admin, body: reflect.TypeFor[B](), answer: reflect.TypeFor[T](), serve: func(r *request) (any, error) {
+		var body B
+		if err := r.decodeBody(&body, maxBytes); err != nil {
+			return nil, err
+		}
+		return answer(r, body)
+	}}
+}
+
+// Deleted is the answer to DELETE.
+type Deleted struct {
+	// Items are the Client Identifiers or topics that were deleted.
+	Items []string `json:"items"`
+	// Missing are the shards in which nothing was deleted, because they have no leader at the moment. It is left out if there are
+	// none.
+	Missing []string `json:"missing,omitempty"`
+	// Next is the cursor for the next request. It is missing if nothing is left.
+	Next string `json:"next,omitempty"`
+	// Note is something that the operator should know.
+	Note string `json:"note,omitempty"`
+	// Sessions: up to 100 persistent sessions of the removed users. They stay, unless delete_sessions is true.
+	Sessions []string `json:"sessions,omitempty"`
+	// SessionCount is the number of all such sessions.
+	SessionCount int `json:"session_count,omitempty"`
+}
+
+// deleter deletes the entries of the page that a Query selects.
+type deleter = func(context.Context, Query) (Deleted, error)
+
+// deleteEndpoint makes an endpoint, with the role Admin, that deletes what GET lists with the same
+// parameters. At least one parameter must be given, apart from cursor and limit.
+func deleteEndpoint(path string, how func(*Backend) deleter, params ...string) endpoint {
+	selects := slices.DeleteFunc(slices.Clone(params), func(name string) bool { return name == "cursor" || name == "limit" })
+	return endpoint{method: http.MethodDelete, path: path, role: Admin, params: params, answer: reflect.TypeFor[Deleted](), serve: func(r *request) (any, error) {
+		q := r.query
+		if q.Client == "" && q.Prefix == "" && q.Filter == "" && q.Address == "" && q.User == "" && q.OfflineFor == 0 {
+			return nil, &Refusal{http.StatusBadRequest, "nothing selected to delete: want " + strings.Join(selects, " or ")}
+		}
+		d, err := how(r.backend)(r.Context(), q)
+		args := []any{"deleted", len(d.Items)}
+		for _, name := range slices.Sorted(maps.Keys(r.URL.Query())) {
+			args = append(args, name, r.URL.Query().Get(name))
+		}
+		r.logChange(err, args...)
+		return d, err
+	}}
+}
+
+// Refusal is an error that the request has caused. All other errors mean that the cluster
+// cannot answer at the moment.
+type Refusal struct {
+	Status int // HTTP status
+	// Reason says what is wrong. If that is the value of a parameter, it begins with the parameter's
+	// name: the commands replace this by the name of their flag.
+	Reason string
+}
+
+func (r *Refusal) Error() string { return r.Reason }
+
+// answerTimeout is shorter than writeTimeout, so that the client gets the error.
+const answerTimeout = 18 * time.Second
+
+// handler returns the HTTP handler of an endpoint.
+func (s *Server) handler(e *endpoint) func(http.ResponseWriter, *http.Request, Token) {
+	return func(w http.ResponseWriter, r *http.Request, by Token) {
+		backend, phase := s.current()
+		if backend == nil {
+			writeProblem(w, phase, http.StatusServiceUnavailable)
+			return
+		}
+		q, err := e.parseQuery(r.URL.RawQuery)
+		if err != nil {
+			writeProblem(w, err.Error(), http.StatusBadRequest)
+			return
+		}
+		ctx, cancel := context.WithCancel(r.Context())
+		defer cancel()
+		defer context.AfterFunc(s.closing, cancel)() // the node closes before the server, and then cannot answer
+		r = r.WithContext(ctx)
+		req := &request{r, by, backend, q, s.guard, s.lossesOf(backend), &s.traffic}
+		if e.download != nil {
+			sendFile(w, req, e.fileName, e.download)
+			return
+		}
+		if e.respond != nil {
+			e.respond(s, w, req)
+			return
+		}
+		timeout := answerTimeout
+		if e.hasLargeBody {
+			timeout = partTimeout
+			control, end := http.NewResponseController(w), time.Now().Add(partTimeout)
+			_ = errors.Join(control.SetReadDeadline(end), control.SetWriteDeadline(end.Add(writeTimeout)))
+		}
+		limited, end := context.WithTimeout(ctx, timeout)
+		defer end()
+		req.Request = r.WithContext(limited)
+		answer, err := e.serve(req)
+		var refusal *Refusal
+		switch {
+		case err == nil && e.isStream:
+			sendStream(s.closing, s.guard, e.role, w, r, answer.(eventStream))
+		case err == nil:
+			writeJSON(w, answer)
+		case errors.As(err, &refusal):
+			if refusal.Status == http.StatusUnauthorized {
+				w.Header().Set("WWW-Authenticate", "Bearer")
+			}
+			writeProblem(w, refusal.Reason, refusal.Status)
+		default:
+			writeProblem(w, withoutRPC(err.Error()), http.StatusServiceUnavailable)
+		}
+	}
+}
+
+// handleAPI adds the API to mux. Requests that no endpoint answers get a Problem, too.
+func (s *Server) handleAPI(mux *http.ServeMux) {
+	methods := map[string][]string{}
+	for _, e := range endpoints {
+		mux.HandleFunc(e.method+" "+e.path, s.guard.requireRole(e.role, s.handler(&e)))
+		methods[e.path] = append(methods[e.path], e.method)
+	}
+	for path, known := range methods {
+		mux.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Allow", strings.Join(known, ", "))
+			writeProblem(w, fmt.Sprintf("method %s is not allowed here: want %s", r.Method, strings.Join(known, " or ")), http.StatusMethodNotAllowed)
+		})
+	}
+	mux.HandleFunc("/api/", func(w http.ResponseWriter, r *http.Request) {
+		writeProblem(w, "the API has no "+r.URL.Path+": /api/v1/openapi.json describes what it has", http.StatusNotFound)
+	})
+}
+
+func writeJSON(w http.ResponseWriter, v any) {
+	body, err := json.MarshalIndent(v, "", "  ")
+	if err != nil {
+		writeProblem(w, err.Error(), http.StatusInternalServerError)
+		return
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.Write(append(body, '\n')) // if the write fails, the client has gone
+}

@@ -1,0 +1,155 @@
+package api
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/reflect/protoreflect"
+)
+
+// This file decodes the bodies of requests. Their size does not bound the memory that they take: each
+// entry of a list costs a whole struct, even if it is {} or 0.
+
+const (
+	// These allow an import of 4 MiB that has only short rules.
+	maxListEntries = 50_000
+	maxBodyEntries = 500_000
+	maxBodyRecords = 120_000 // objects
+	maxBodyDepth   = 32
+
+	// A body is in memory several times while it is handled, so it may have only this part of the node's.
+	bodyMemoryDivisor = 8
+	// recordMemory is the share of the memory limit for each record in a part of a backup.
+	recordMemory = 1 << 10
+	// assumedMemory stands for an unknown memory limit.
+	assumedMemory = 4 << 30
+)
+
+func tooLarge(format string, args ...any) error {
+	return &Refusal{http.StatusRequestEntityTooLarge, fmt.Sprintf(format, args...)}
+}
+
+func (r *request) memoryLimit() int64 {
+	if r.backend == nil || r.backend.MemoryLimit <= 0 {
+		return assumedMemory
+	}
+	return r.backend.MemoryLimit
+}
+
+// decodeBody reads one JSON object of at most maxBytes.
+func (r *request) decodeBody(into any, maxBytes int64) error {
+	remedy := ""
+	if fitting := max(r.memoryLimit()/bodyMemoryDivisor, MaxImportBytes); fitting < maxBytes {
+		maxBytes, remedy = fitting, "; a node with a higher memory-limit takes more"
+	}
+	d := json.NewDecoder(&entryCounter{from: http.MaxBytesReader(nil, r.Body, maxBytes)})
+	d.DisallowUnknownFields()
+	switch err := d.Decode(into); { // it builds nothing before it has read the whole value
+	case errors.As(err, new(*Refusal)):
+		return err
+	case errors.As(err, new(*http.MaxBytesError)):
+		return tooLarge("body: more than %d bytes%s", maxBytes, remedy)
+	case err != nil:
+		return &Refusal{http.StatusBadRequest, fmt.Sprintf("body: %.500s", err)}
+	case d.More(): // further objects would be ignored silently
+		return &Refusal{http.StatusBadRequest, "body: want one JSON object, and nothing after it"}
+	}
+	return nil
+}
+
+// entryCounter passes JSON on, and fails once it has too many entries. The decoder checks the syntax.
+type entryCounter struct {
+	from io.Reader
+	// open has the commas so far of each list and object that has not ended.
+	open              []int
+	entries, records  int
+	inText, isEscaped bool
+}
+
+func (c *entryCounter) Read(b []byte) (int, error) {
+	n, err := c.from.Read(b)
+	for _, char := range b[:n] {
+		switch {
+		case c.isEscaped:
+			c.isEscaped = false
+		case char == '"':
+			c.inText = !c.inText
+		case c.inText:
+			c.isEscaped = char == '\\'
+		default:
+			if err := c.count(char); err != nil {
+				return 0, err
+			}
+		}
+	}
+	return n, err
+}
+
+func (c *entryCounter) count(char byte) error {
+	last := len(c.open) - 1
+	switch {
+	case char == '{' || char == '[':
+		if c.open = append(c.open, 0); len(c.open) > maxBodyDepth {
+			return &Refusal{http.StatusBadRequest, "body: is nested too deeply"}
+		}
+		if char == '{' {
+			c.records++
+		}
+	case char == 'n': // of null, which may stand for an object
+		c.records++
+	case last < 0:
+	case char == '}' || char == ']':
+		c.open = c.open[:last]
+	case char == ',':
+		c.entries++
+		if c.open[last]++; c.open[last] >= maxListEntries {
+			return tooLarge("body: a list or object has more than %d entries; send fewer at a time", maxListEntries)
+		}
+	}
+	if c.records > maxBodyRecords || c.entries > maxBodyEntries {
+		return tooLarge("body: more than %d objects or %d values; send fewer at a time", maxBodyRecords, maxBodyEntries)
+	}
+	return nil
+}
+
+// encodedPart is a part of a backup.
+type encodedPart interface {
+	protoreflect.ProtoMessage
+	UnmarshalVT([]byte) error
+}
+
+// decodePart decodes a field of a Restore.
+func (r *request) decodePart(field string, data []byte, into encodedPart) error {
+	if limit := r.memoryLimit() / recordMemory; countRecords(data, into.ProtoReflect().Descriptor()) > limit {
+		return tooLarge("%s: more than %d records; a node with a higher memory-limit takes more", field, limit)
+	}
+	if err := into.UnmarshalVT(data); err != nil {
+		return &Refusal{http.StatusBadRequest, field + ": " + err.Error()}
+	}
+	return nil
+}
+
+// countRecords returns how many messages and entries of lists an encoded message may have. Its type must not contain itself.
+func countRecords(data []byte, of protoreflect.MessageDescriptor) (count int64) {
+	for len(data) > 0 {
+		number, kind, size := protowire.ConsumeField(data)
+		if size < 0 {
+			return count + int64(len(data)/2)
+		}
+		switch f := of.Fields().ByNumber(number); {
+		case f == nil || kind != protowire.BytesType:
+		case f.Message() != nil:
+			_, _, tagSize := protowire.ConsumeTag(data)
+			inner, _ := protowire.ConsumeBytes(data[tagSize:])
+			count += 1 + countRecords(inner, f.Message())
+		case f.IsList():
+			count++
+		}
+		data = data[size:]
+	}
+	return count
+}

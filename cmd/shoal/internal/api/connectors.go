@@ -1,0 +1,131 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"net/http"
+
+	"github.com/shoalmq/shoal/broker/access"
+	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
+)
+
+// Connectors shows and steers the connectors of the cluster. The methods of connector.Manager say what each does.
+type Connectors interface {
+	List(context.Context) (cluster.Page[connector.Status], error)
+	Status(ctx context.Context, name string) (connector.Status, error)
+	Pause(ctx context.Context, name string) (connector.Status, error)
+	Resume(ctx context.Context, name string) (connector.Status, error)
+	Remove(ctx context.Context, name string, force bool) (connector.Status, error)
+	SetAside(ctx context.Context, name, cursor string, limit int) (cluster.Page[connector.SetAsideMessage], error)
+	Retry(context.Context, connector.Selection) (connector.Handled, error)
+	Discard(context.Context, connector.Selection) (connector.Handled, error)
+}
+
+// ConnectorName is the body of a request to pause or resume a connector.
+type ConnectorName struct {
+	Name string `json:"name"`
+}
+
+// ConnectorRemoval is the body of a request to remove a connector.
+type ConnectorRemoval struct {
+	Name string `json:"name"`
+	// Force: delete its messages, too.
+	Force bool `json:"force,omitempty"`
+}
+
+// withConnector calls f for the connector with a name, and converts its errors.
+func withConnector[T any](r *request, name string, f func(Connectors) (T, error)) (answer T, err error) {
+	switch {
+	case name == "":
+		return answer, &Refusal{http.StatusBadRequest, "name: is missing; want that of a connector"}
+	case r.backend.Connectors == nil:
+		return answer, &Refusal{http.StatusNotFound, "this node has no connectors"}
+	}
+	switch answer, err = f(r.backend.Connectors); {
+	case errors.As(err, new(connector.NotFound)):
+		err = &Refusal{http.StatusNotFound, err.Error()}
+	case errors.As(err, new(connector.Conflict)):
+		err = &Refusal{http.StatusConflict, err.Error()}
+	case errors.Is(err, cluster.ErrCursor), errors.As(err, new(connector.Invalid)):
+		err = &Refusal{http.StatusBadRequest, err.Error()}
+	}
+	return answer, err
+}
+
+// withTools is withConnector for the methods of Backend.ConnectorTools.
+func withTools[T any](r *request, name string, f func(connector.Tools) (T, error)) (T, error) {
+	return withConnector(r, name, func(Connectors) (none T, _ error) {
+		if r.backend.ConnectorTools == nil {
+			return none, &Refusal{http.StatusNotFound, "this node cannot define, test, skip or rewind connectors"}
+		}
+		return f(r.backend.ConnectorTools)
+	})
+}
+
+func listConnectors(r *request) (cluster.Page[connector.Status], error) {
+	if r.backend.Connectors == nil {
+		return cluster.Page[connector.Status]{Items: []connector.Status{}}, nil
+	}
+	return r.backend.Connectors.List(r.Context())
+}
+
+func showConnector(r *request) (connector.Status, error) {
+	return withConnector(r, r.query.Name, func(c Connectors) (connector.Status, error) { return c.Status(r.Context(), r.query.Name) })
+}
+
+func pauseConnector(r *request, b ConnectorName) (connector.Status, error) {
+	s, err := withConnector(r, b.Name, func(c Connectors) (connector.Status, error) { return c.Pause(r.Context(), b.Name) })
+	r.logChange(err, "connector", b.Name)
+	return s, err
+}
+
+func resumeConnector(r *request, b ConnectorName) (connector.Status, error) {
+	s, err := withConnector(r, b.Name, func(c Connectors) (connector.Status, error) { return c.Resume(r.Context(), b.Name) })
+	r.logChange(err, "connector", b.Name)
+	return s, err
+}
+
+func skipMessage(r *request, b connector.Skip) (connector.Skipped, error) {
+	done, err := withTools(r, b.Name, func(c connector.Tools) (connector.Skipped, error) { return c.Skip(r.Context(), b) })
+	r.logChange(err, "connector", b.Name, "id", done.Message.ID, "set_aside", done.IsSetAside, "dropped", done.IsDropped)
+	return done, err
+}
+
+func rewindConnector(r *request, b connector.Rewind) (connector.Status, error) {
+	if err := b.Check(); err != nil {
+		return connector.Status{}, &Refusal{http.StatusBadRequest, err.Error()}
+	}
+	s, err := withTools(r, b.Name, func(c connector.Tools) (connector.Status, error) { return c.Rewind(r.Context(), b) })
+	r.logChange(err, "connector", b.Name, "since", b.Since, "until", b.Until)
+	return s, err
+}
+
+func removeConnector(r *request, b ConnectorRemoval) (connector.Status, error) {
+	s, err := withConnector(r, b.Name, func(c Connectors) (connector.Status, error) { return c.Remove(r.Context(), b.Name, b.Force) })
+	r.logChange(err, "connector", b.Name, "force", b.Force, "queued", s.Queued, "set_aside", s.SetAside)
+	return s, err
+}
+
+func listSetAside(r *request) (cluster.Page[connector.SetAsideMessage], error) {
+	q := r.query
+	page, err := withConnector(r, q.Name, func(c Connectors) (cluster.Page[connector.SetAsideMessage], error) {
+		return c.SetAside(r.Context(), q.Name, q.Cursor, q.Limit)
+	})
+	r.logRead(err, "connector", access.Logged(q.Name))
+	return page, err
+}
+
+// handleSetAside returns the function of an endpoint that retries or discards messages.
+func handleSetAside(handle func(Connectors, context.Context, connector.Selection) (connector.Handled, error)) func(*request, connector.Selection) (connector.Handled, error) {
+	return func(r *request, s connector.Selection) (connector.Handled, error) {
+		if err := s.Check(); err != nil {
+			return connector.Handled{}, &Refusal{http.StatusBadRequest, err.Error()}
+		}
+		done, err := withConnector(r, s.Name, func(c Connectors) (connector.Handled, error) { return handle(c, r.Context(), s) })
+		if !s.DryRun && (done.Messages > 0 || done.Next == "") { // a search may pass thousands of pages
+			r.logChange(err, "connector", s.Name, "id", s.ID, "all", s.All, "messages", done.Messages, "topic", access.Logged(s.Topic), "reason", access.Logged(s.Reason))
+		}
+		return done, err
+	}
+}

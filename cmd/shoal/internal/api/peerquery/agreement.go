@@ -1,0 +1,37 @@
+package peerquery
+
+import (
+	"context"
+	"errors"
+	"sync"
+
+	"github.com/shoalmq/shoal/cluster/report"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/agreement"
+)
+
+var askCommonSettings = newQuestion("common-settings", func(n *Node, _ none) agreement.Report { return n.CommonSettings() })
+
+// Compare implements admin.Agreement. It asks each node by itself, to say why one has no report.
+func (n *Node) Compare(ctx context.Context) agreement.Comparison {
+	nodes := n.Cluster.Status().Nodes
+	answers, errs := make([]agreement.Report, len(nodes)), make([]error, len(nodes))
+	var asking sync.WaitGroup
+	for i, x := range nodes {
+		if x.Up {
+			asking.Go(func() { answers[i], errs[i] = askCommonSettings.one(ctx, n, x.Node, none{}) })
+		}
+	}
+	asking.Wait()
+	reports, skipped := map[string]agreement.Report{}, []agreement.Skipped{}
+	for i, x := range nodes {
+		switch {
+		case errors.Is(errs[i], report.ErrTooOld):
+			skipped = append(skipped, agreement.Skipped{Node: x.Node, Reason: "it runs an older version"})
+		case errs[i] != nil:
+			skipped = append(skipped, agreement.Skipped{Node: x.Node, Reason: "it does not answer"})
+		case x.Up:
+			reports[x.Node] = answers[i]
+		}
+	}
+	return agreement.Comparison{Differences: agreement.Compare(reports), NotCompared: skipped}
+}

@@ -1,0 +1,80 @@
+package peerquery
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/shoalmq/shoal/cluster/report"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/losses"
+)
+
+var (
+	askLosses = newQuestion("losses", (*Node).localLosses)
+	// askDrops is all that release 0.3.0 knows. It has no past.
+	askDrops = newQuestion("drops", (*Node).localDrops)
+)
+
+type lossesQuery struct{ WithPast bool }
+
+// ReadLosses is for losses.Ledger.Read.
+func (n *Node) ReadLosses(ctx context.Context, withPast bool) (sources []losses.Source, missing []string, err error) {
+	sources, err = concat(askLosses.all(ctx, n, lossesQuery{withPast}))
+	if errors.Is(err, report.ErrTooOld) {
+		var list []api.Drop
+		list, err = n.Drops(ctx)
+		for _, d := range list {
+			sources = losses.AddCounter(sources, losses.Total(d))
+		}
+	}
+	return sources, slices.DeleteFunc(n.Cluster.Reporter.ShardNames(), func(shard string) bool {
+		return slices.ContainsFunc(sources, func(s losses.Source) bool { return s.Where == shard })
+	}), err
+}
+
+func (n *Node) localLosses(q lossesQuery) []losses.Source {
+	sources := n.lossSources(q.WithPast)
+	for _, s := range sources {
+		maps.DeleteFunc(s.Counts, func(_ string, count uint64) bool { return count == 0 })
+	}
+	return sources
+}
+
+// lossSources reads the counters behind the metrics of dropped messages, so that the API and Prometheus agree.
+func (n *Node) lossSources(withPast bool) (sources []losses.Source) {
+	toClients, _ := n.Broker.Failures()
+	betweenNodes, shards := n.Cluster.Reporter.Drops()
+	for _, s := range []losses.Source{{Where: "client", Counts: toClients}, {Where: "cluster", Counts: betweenNodes}} {
+		if s.Node, s.Run = n.ID, n.Started.UnixNano(); withPast && n.Losses != nil {
+			s.Past = n.Losses.PastOf(s)
+		}
+		sources = append(sources, s)
+	}
+	for _, shard := range shards {
+		s := losses.Source{Node: n.ID, Where: shard.Shard, Counts: shard.ByReason}
+		if withPast {
+			for _, row := range shard.History {
+				s.Past = append(s.Past, losses.PastLoss{Ago: time.Since(time.UnixMilli(int64(row.WallMs))), Reason: row.Reason, Messages: row.Messages})
+			}
+		}
+		sources = append(sources, s)
+	}
+	return sources
+}
+
+// Drops implements admin.Diagnostics.
+func (n *Node) Drops(ctx context.Context) ([]api.Drop, error) {
+	return concat(askDrops.all(ctx, n, none{}))
+}
+
+func (n *Node) localDrops(none) (list []api.Drop) {
+	for _, s := range n.lossSources(false) {
+		for _, reason := range slices.Sorted(maps.Keys(s.Counts)) {
+			list = append(list, api.Drop{Node: s.Node, Where: s.Where, Reason: reason, Messages: s.Counts[reason]})
+		}
+	}
+	return list
+}

@@ -1,0 +1,253 @@
+package peerquery
+
+import (
+	"cmp"
+	"context"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/shoalmq/shoal/broker"
+	"github.com/shoalmq/shoal/broker/access"
+	"github.com/shoalmq/shoal/broker/admission"
+	"github.com/shoalmq/shoal/broker/event"
+	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/explain"
+)
+
+// This file collects the facts for package explain: first every node says what only it knows,
+// then Explain adds what the cluster knows.
+
+// explainTimeout bounds the search for a cause. It is long enough for a shard that is just
+// electing a leader.
+const explainTimeout = 8 * time.Second
+
+type explainQuery struct{ Client, Topic string }
+
+// noName stands for a missing client or topic in an explainQuery. MQTT allows it in neither, while ""
+// would select all events.
+const noName = "\x00"
+
+var askDeliveryFacts = newQuestion("delivery-facts", (*Node).localFacts)
+
+// localFacts returns what this node knows.
+func (n *Node) localFacts(q explainQuery) explain.Node {
+	ctx, cancel := context.WithTimeout(context.Background(), explainTimeout)
+	defer cancel()
+	a := explain.Node{
+		Node: n.ID, Paths: n.Cluster.Paths(ctx, q.Client, q.Topic), Subscriber: n.Broker.Explain(n.Cluster.Sink(q.Client), q.Topic),
+		Events: n.Broker.Recent(event.Filter{Client: q.Client}),
+	}
+	for share := range a.Paths.Members {
+		clients, taker := n.Broker.ShareMembers(share, q.Topic)
+		a.Paths.Members[share] = append(a.Paths.Members[share], clients...)
+		if taker != "" {
+			a.Paths.Takers[share] = append(a.Paths.Takers[share], taker)
+		}
+	}
+	for _, e := range n.Broker.Recent(event.Filter{Topic: q.Topic}) {
+		if e.Client != q.Client && e.Publisher != q.Client { // otherwise it is there already
+			a.Events = append(a.Events, e)
+		}
+	}
+	n.addPublishers(&a, q)
+	a.StoppedBy = n.Cluster.StoppedBy(q.Topic)
+	ofTopic := cmp.Or(a.StoppedBy, n.Broker.WaitsFor(q.Topic))
+	a.Waits = slices.DeleteFunc(n.Broker.Waits(), func(w broker.Wait) bool { return w.Subscriber != q.Client && w.Subscriber != ofTopic })
+	a.Handshakes = n.Broker.Events().Handshakes()
+	held, _ := n.Broker.HeldQueues()
+	if i := slices.IndexFunc(held, func(h broker.HeldQueue) bool { return h.Client == q.Client }); i >= 0 {
+		a.Held = &held[i]
+	}
+	a.Delays = n.localDelays(q.Client)
+	if i := slices.IndexFunc(a.Published.Latest, func(e event.Event) bool { return e.Topic == q.Topic && e.Client != "" }); i >= 0 {
+		a.PublisherDelays = n.localDelays(a.Published.Latest[i].Client)
+	}
+	a.Bans = n.localBansOf(q.Client, a.Events)
+	return a
+}
+
+// localBansOf returns the bans of a client, and of the addresses from which it came lately.
+func (n *Node) localBansOf(client string, events []event.Event) (bans []explain.Ban) {
+	var from []string
+	for i := range events {
+		if e := &events[i]; e.Client == client && e.Address.IsValid() {
+			from = append(from, access.Host(net.TCPAddrFromAddrPort(e.Address)))
+		}
+	}
+	names := admission.LimitNames()
+	n.Broker.Bans(func(b admission.Ban) bool {
+		switch {
+		case b.Client == client && client != "":
+			bans = append(bans, explain.Ban{Limit: names[b.Limit], Until: b.Until})
+		case b.Client == "" && slices.Contains(from, b.Address):
+			bans = append(bans, explain.Ban{Address: b.Address, Limit: names[b.Limit], Until: b.Until})
+		}
+		return false
+	})
+	return bans
+}
+
+// Explain implements admin.Diagnostics.
+func (n *Node) Explain(parent context.Context, q api.Query) (*explain.Explanation, error) {
+	ctx, cancel := context.WithTimeout(parent, explainTimeout)
+	defer cancel()
+	f, err := n.collectFacts(ctx, q)
+	if err == nil && q.Client != "" && n.isNameOfConnector(ctx, f) {
+		q.Client = session.ConnectorPrefix + q.Client
+		f, err = n.collectFacts(ctx, q)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return explain.Explain(f), nil
+}
+
+func (n *Node) collectFacts(ctx context.Context, q api.Query) (*explain.Facts, error) {
+	f := &explain.Facts{Client: q.Client, Topic: q.Topic, Now: time.Now(), At: q.At}
+	var o cluster.Overview
+	var err error
+	var wg sync.WaitGroup
+	wg.Go(func() { o = n.Cluster.Overview(ctx) })
+	wg.Go(func() {
+		if q.Client == "" {
+			f.Subscriptions = n.someSubscriptions(ctx)
+			return
+		}
+		var unread error
+		if f.Session, unread = n.Cluster.Session(ctx, q.Client); unread != nil {
+			f.Unreadable = unread.Error()
+		}
+	})
+	wg.Go(func() { f.Device, f.Named = n.devicesOf(ctx, q.Client, q.Topic) })
+	wg.Go(func() {
+		if q.Topic == "" {
+			return
+		}
+		if page, err := n.Cluster.Registers(ctx, q.Topic, "", 1); err == nil && len(page.Items) > 0 {
+			f.Retained = &page.Items[0]
+		}
+	})
+	wg.Go(func() {
+		var facts byNode[explain.Node]
+		facts, err = askDeliveryFacts.all(ctx, n, explainQuery{cmp.Or(q.Client, noName), cmp.Or(q.Topic, noName)})
+		f.Nodes = facts.list()
+		f.Publishers = n.askAboutPublishers(ctx, f)
+	})
+	if session.IsConnector(q.Client) {
+		wg.Go(func() { f.Connector = n.connectorFacts(ctx, q) })
+	}
+	wg.Wait()
+	if err != nil {
+		return nil, err
+	}
+	addShardAndSilentNodes(f, &o)
+	if f.Connector == nil { // rules and bans do not apply to connectors
+		f.Rules = n.rulesOf(f)
+		n.addRulesOfDevice(ctx, f)
+		f.Bans = n.operatorBansOf(f)
+	}
+	f.Denials = n.denialsOf(ctx, f)
+	return f, nil
+}
+
+// someSubscriptions returns the first subscriptions of the cluster. Routes do not name their subscribers.
+func (n *Node) someSubscriptions(ctx context.Context) (list []cluster.Subscription) {
+	const pages = 5
+	q := cluster.SubscriptionQuery{Limit: api.MaxLimit}
+	for range pages {
+		page, err := n.Cluster.Subscriptions(ctx, q)
+		if list, q.Cursor = append(list, page.Items...), page.Next; err != nil || q.Cursor == "" {
+			break
+		}
+	}
+	return list
+}
+
+// addShardAndSilentNodes adds the shard of the session, and the nodes that did not answer.
+func addShardAndSilentNodes(f *explain.Facts, o *cluster.Overview) {
+	for _, m := range o.Members {
+		if !slices.ContainsFunc(f.Nodes, func(n explain.Node) bool { return n.Node == m.Node }) {
+			f.Silent = append(f.Silent, m.Node)
+		}
+	}
+	for _, s := range o.Shards {
+		if len(f.Nodes) > 0 && s.Shard == f.Nodes[0].Paths.Shard {
+			f.Shard = s
+		}
+	}
+}
+
+// operatorBansOf returns the bans by operators of the client, and of the users and addresses with which it
+// came lately.
+func (n *Node) operatorBansOf(f *explain.Facts) (bans []explain.Ban) {
+	var users []string
+	var from []netip.Addr
+	for i := range f.Nodes {
+		for _, e := range f.Nodes[i].Events {
+			if e.Client == f.Client {
+				users, from = append(users, e.User), append(from, e.Address.Addr().Unmap())
+			}
+		}
+	}
+	for _, b := range n.operatorBans(&bansQuery{}) {
+		applies := b.Client != "" && b.Client == f.Client || b.User != "" && slices.Contains(users, b.User)
+		if network, err := api.ParseNetwork(b.Address); b.Address != "" && err == nil {
+			applies = slices.ContainsFunc(from, network.Contains)
+		}
+		if !applies {
+			continue
+		}
+		ban := explain.Ban{Address: b.Address, User: b.User, Reason: b.Reason}
+		if b.EndsSeconds > 0 {
+			ban.Until = f.Now.Add(time.Duration(b.EndsSeconds) * time.Second)
+		}
+		bans = append(bans, ban)
+	}
+	return bans
+}
+
+// rulesOf returns the access rules for the client. If it is connected, they come from the answer of
+// its node. Otherwise this node evaluates its own rules for the client's last user.
+func (n *Node) rulesOf(f *explain.Facts) (r explain.Rules) {
+	if f.Topic == "" {
+		return r
+	}
+	set := n.Rules
+	if set != nil && !n.ListenersHaveRules {
+		p := set.Publishers(f.Topic)
+		r.Publish = &p
+	}
+	var last event.Event
+	for i := range f.Nodes {
+		other := &f.Nodes[i]
+		if s := other.Subscriber; s != nil && (f.Session == nil || other.Node == f.Session.Node) {
+			r.Known, r.User, r.Receive = true, s.User, s.Receive
+			return r
+		}
+		for _, e := range other.Events {
+			if e.Client == f.Client && (e.Kind == event.Disconnect || e.Kind == event.Takeover) && e.Time.After(last.Time) {
+				last = e
+			}
+		}
+	}
+	if n.ListenersHaveRules { // and it is unknown which listener the client will use next
+		return r
+	}
+	if r.Known = set == nil || last.Client != "" && !set.AsksMore(); set == nil || !r.Known {
+		return r
+	}
+	r.User = last.User
+	may, err := set.Permissions(&access.Client{
+		ID: f.Client, Identity: &access.Identity{Username: last.User}, Peer: &access.Peer{Remote: net.TCPAddrFromAddrPort(last.Address)},
+	})
+	if e, ok := may.(access.Explainer); ok && err == nil {
+		d := e.ExplainReceive(f.Topic)
+		r.Receive = &d
+	}
+	return r
+}

@@ -1,0 +1,67 @@
+package peerquery
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/shoalmq/shoal/broker/access"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/devices"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/explain"
+)
+
+// This file collects the facts that the records of devices have.
+
+// maxNamedLevels is how many levels of a topic are looked up as names.
+const maxNamedLevels = 8
+
+// devicesOf returns the device of a client, and the others that a level of a topic names: by their client, or
+// by a user that has no other client.
+func (n *Node) devicesOf(ctx context.Context, client, topic string) (own *devices.Device, named []devices.Device) {
+	if n.Devices == nil {
+		return nil, nil
+	}
+	queries := []devices.Query{{Client: client}}
+	for _, level := range strings.SplitN(topic, "/", maxNamedLevels) {
+		queries = append(queries, devices.Query{Client: level}, devices.Query{User: level})
+	}
+	found := n.Devices.Lookup(ctx, queries)
+	for _, d := range found[1:] {
+		isSame := func(other devices.Device) bool { return other.Client == d.Client && other.User == d.User }
+		if d != nil && (client == "" || d.Client != client) && !slices.ContainsFunc(named, isSame) {
+			named = append(named, *d)
+		}
+	}
+	return found[0], named
+}
+
+// addRulesOfDevice adds what rule check says about a client that is not connected, if it logs in as it last did.
+func (n *Node) addRulesOfDevice(ctx context.Context, f *explain.Facts) {
+	d := f.Device
+	if n.Users == nil || d == nil || d.State == devices.Connected || d.User == "" {
+		return
+	}
+	q := api.AccessQuestion{User: d.User, Client: f.Client, Listener: d.Listener, Address: d.Address, Action: "connect"}
+	a, err := n.Users.CheckAccess(ctx, q)
+	if err != nil || a.Listeners == nil {
+		return
+	}
+	for _, l := range *a.Listeners {
+		// The claims of a token are not on record, nor the names in a certificate that stands for no user.
+		if l.Login != "" && !strings.HasPrefix(l.Login, "cluster") && !strings.HasPrefix(l.Login, "password file") {
+			return
+		}
+	}
+	if !a.Allowed {
+		f.Rules.User, f.Rules.CannotConnect = d.User, a.Reason
+		return
+	}
+	if f.Rules.Known || f.Topic == "" {
+		return
+	}
+	q.Action, q.Topic = "subscribe", f.Topic
+	if a, err = n.Users.CheckAccess(ctx, q); err == nil {
+		f.Rules.Known, f.Rules.User, f.Rules.Receive = true, d.User, &access.Decision{Allowed: a.Allowed, By: a.By}
+	}
+}

@@ -1,0 +1,95 @@
+// Package peerquery asks the nodes what only their processes know, such as their configuration, bans
+// and load, and answers for this node. Node implements the parts of the HTTP API that need such
+// answers from the whole cluster.
+//
+// A question is declared once, beside the method that answers it:
+//
+//	var askBans = newQuestion("bans", (*Node).localBans)
+//
+// The method's signature fixes the types of the query and the answer for both sides. askBans.one asks
+// one node, and askBans.all all that are up. A node of an older version may not know a question;
+// both then return an error that says so.
+package peerquery
+
+import (
+	"errors"
+	"log/slog"
+	"net/http"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/shoalmq/shoal/broker"
+	"github.com/shoalmq/shoal/broker/acl"
+	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/systotals"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/tickets"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/devices"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/agreement"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/crashes"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/losses"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/histories/readings"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/rebalance"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
+)
+
+// Node is this node: it answers about itself, and asks the others. Its exported fields do not change.
+type Node struct {
+	ID      string
+	Cluster *cluster.Node
+	Broker  *broker.Broker
+	// Metrics has at least the histograms of latencies.
+	Metrics prometheus.Gatherer
+	// Started is when this process began.
+	Started time.Time
+	// Losses knows when this node has lost messages. It may be nil.
+	Losses *losses.Ledger
+	// CrashRecord knows which processes have ended with messages in memory.
+	CrashRecord *crashes.Record
+	// SysTotals has the counters below $SYS.
+	SysTotals *systotals.Table
+	// Settings returns the effective configuration.
+	Settings func() map[string]string
+	// CommonSettings returns what should be the same on all nodes.
+	CommonSettings func() agreement.Report
+	// HealthFacts describes this node for the list of problems.
+	HealthFacts func() health.NodeFacts
+	// CheckStart returns why this node would not start with its files as they are now, or "". It may be nil.
+	CheckStart func() string
+	// SetLogLevel changes what this node logs.
+	SetLogLevel func(slog.Level)
+	// Rules say what clients may do; nil allows everything.
+	Rules *acl.Set
+	// ListenersHaveRules means that Rules do not hold for all clients.
+	ListenersHaveRules bool
+	// Connectors and Users may be nil.
+	Connectors api.Connectors
+	Users      api.Users
+	// Ready returns nil if this node takes clients. Mover moves them to other nodes.
+	Ready func() error
+	Mover *rebalance.Mover
+	// Tap watches the messages that are published at this node.
+	Tap *topics.Tap
+	// Readings has the latest values in the histories that this node leads.
+	Readings *readings.Indexes
+	// Devices knows when clients were last seen.
+	Devices *devices.Registry
+	// LoginProofs answers another node with the proofs of slow passwords.
+	LoginProofs func(users.ProofsQuery) users.Proofs
+	// TicketKeys answers another node with the keys of TLS session tickets.
+	TicketKeys func() []tickets.Key
+}
+
+// Refusal converts an error that the request has caused into an admin.Refusal.
+func Refusal(err error) error {
+	switch {
+	case errors.Is(err, cluster.ErrCursor):
+		return &api.Refusal{Status: http.StatusBadRequest, Reason: err.Error()}
+	case errors.Is(err, cluster.ErrNoNode):
+		return &api.Refusal{Status: http.StatusNotFound, Reason: err.Error()}
+	}
+	return err
+}

@@ -1,0 +1,55 @@
+package api
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/shoalmq/shoal/cluster"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// willingUsers carries out every request.
+type willingUsers struct{}
+
+func (willingUsers) List(context.Context, Query) (p UserPage, err error)                     { return }
+func (willingUsers) Show(context.Context, Query) (u User, err error)                         { return }
+func (willingUsers) Groups(context.Context, Query) (p cluster.Page[Group], err error)        { return }
+func (willingUsers) Add(context.Context, NewUser) (r UserResult, err error)                  { return }
+func (willingUsers) Change(context.Context, UserChange) (r UserResult, err error)            { return }
+func (willingUsers) AddSecret(context.Context, NewSecret) (r UserResult, err error)          { return }
+func (willingUsers) RemoveSecret(context.Context, SecretRemoval) (r UserResult, err error)   { return }
+func (willingUsers) Remove(context.Context, Query) (d Deleted, err error)                    { return }
+func (willingUsers) Import(context.Context, Import) (i Imported, err error)                  { return }
+func (willingUsers) Export(context.Context, Query, io.Writer) (count int, err error)         { return }
+func (willingUsers) Restore(context.Context, *shoalpb.BackupUsers) error                     { return nil }
+func (willingUsers) Rules(context.Context, Query) (l RuleList, err error)                    { return }
+func (willingUsers) SetRules(context.Context, RulesChange) (l RuleList, err error)           { return }
+func (willingUsers) AddRule(context.Context, NewRule) (l RuleList, err error)                { return }
+func (willingUsers) RemoveRule(context.Context, RuleRemoval) (l RuleList, err error)         { return }
+func (willingUsers) CheckAccess(context.Context, AccessQuestion) (a AccessAnswer, err error) { return }
+
+// TestUsersNeedAdmin: only an admin changes users and rules, or gets hashes.
+func TestUsersNeedAdmin(t *testing.T) {
+	for _, e := range userEndpoints {
+		want := Admin
+		if e.method == http.MethodGet && e.download == nil || e.path == "/api/v1/rules/check" {
+			want = View
+		}
+		if e.role != want {
+			t.Errorf("%s %s needs the role %s, want %s", e.method, e.path, e.role, want)
+		}
+	}
+}
+
+// TestAuditNamesReplacedUsers: an import may give a user other secrets and rules, so the log names it.
+func TestAuditNamesReplacedUsers(t *testing.T) {
+	in := Import{Users: []UserRecord{{Name: "ann"}, {Name: "bob"}, {Name: "eve"}}}
+	done := Imported{Results: []ImportResult{{Status: ImportCreated}, {Status: ImportReplaced}, {Status: ImportUnchanged}}}
+	if line := fmt.Sprint(auditedImport(in, done)); !strings.Contains(line, "replaced_users [bob]") {
+		t.Errorf("the log has %s", line)
+	}
+}

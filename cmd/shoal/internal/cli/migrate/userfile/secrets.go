@@ -1,0 +1,53 @@
+package userfile
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+
+	"github.com/shoalmq/shoal/broker/filewatch"
+)
+
+// SecretsHeader begins a file of generated secrets.
+const SecretsHeader = "user,secret\n"
+
+var generatedSecret = regexp.MustCompile(`^[A-Za-z0-9]{26}$`)
+
+// SecretLine returns a line of a file of generated secrets. Scripts read these files, so a name is
+// guarded only if a spreadsheet would run it.
+func SecretLine(user, secret string) string {
+	if formulaLike.MatchString(user) || HasInnerFormula(user) || unguard(user) != user {
+		user = guard(user)
+	}
+	if strings.ContainsAny(user, `",;`) {
+		user = quote(user)
+	}
+	return user + "," + secret + "\n"
+}
+
+// ReadSecrets returns the secrets of such a file by user. If the last line was cut short by a crash,
+// complete is the size of the file without it.
+func ReadSecrets(data []byte) (secrets map[string]string, complete int, err error) {
+	if complete = len(data); strings.HasPrefix(SecretsHeader, string(data)) {
+		return map[string]string{}, 0, nil
+	}
+	text, err := filewatch.DecodeText(data)
+	if err != nil || !strings.HasPrefix(string(data), strings.TrimSpace(SecretsHeader)) {
+		return nil, 0, errors.New("it exists, and is not a file of generated secrets as an import has written it")
+	}
+	secrets = map[string]string{}
+	lastLine := 1 + strings.Count(string(text), "\n")
+	for r := range rows(string(text), ',') {
+		switch {
+		case r.line == 1:
+		case len(r.cells) == 2 && generatedSecret.MatchString(r.cells[1].text):
+			secrets[unguard(r.cells[0].text)] = r.cells[1].text
+		case r.line == lastLine:
+			complete = 1 + strings.LastIndexAny(string(data), "\r\n")
+		default:
+			return nil, 0, fmt.Errorf("line %d: want a user and a generated secret", r.line)
+		}
+	}
+	return secrets, complete, nil
+}

@@ -1,0 +1,46 @@
+package operate
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"time"
+
+	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/crashes"
+)
+
+// crashes returns none if the cluster is too old to tell.
+func (a *apiClient) crashes(ctx context.Context) []crashes.Crash {
+	var page cluster.Page[crashes.Crash]
+	if a.call(ctx, "list crashes", http.MethodGet, "/api/v1/crashes", nil, &page) != nil {
+		return nil
+	}
+	return page.Items
+}
+
+// writeCrashes says what may have been lost without being counted.
+func writeCrashes(out io.Writer, list []crashes.Crash) {
+	if len(list) == 0 {
+		return
+	}
+	fmt.Fprintln(out, "\nNot counted: what clean sessions had not acknowledged, and QoS 0 on its way, may have been lost with these nodes.")
+	for _, c := range list {
+		what, held := "crashed shortly after", "It is not known whether its clean sessions had messages."
+		switch c.How {
+		case crashes.Stopped:
+			what = "was stopped at"
+		case crashes.Down:
+			what = "does not answer. Its last report is from"
+		}
+		if c.Messages > 0 {
+			held = fmt.Sprintf("Its clean sessions had %d unacknowledged messages then.", c.Messages)
+		}
+		if c.How == crashes.Stopped {
+			held += " Those that it dropped while it stopped may also be counted above."
+		}
+		fmt.Fprintf(out, "  Node %s %s %s. %s\n", quoteName(c.Node), what, c.Time.Local().Format(time.RFC3339), held)
+	}
+	fmt.Fprintln(out, "Persistent sessions keep their messages of QoS 1 and 2.")
+}

@@ -1,0 +1,96 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/shoalmq/shoal/broker/auth"
+	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+)
+
+// awaitWholeNumbers waits until no number in view is cut or covered, and on a wall no row either.
+func (p *consolePage) awaitWholeNumbers() {
+	p.t.Helper()
+	p.awaitResult("whole numbers", `(() => {
+		const sheet = document.querySelector(".sheet").getBoundingClientRect();
+		const bottom = document.querySelector(".wall") ? Math.min(sheet.bottom, innerHeight) : Infinity;
+		const numbers = [...document.querySelectorAll(".value b")].filter((b) => b.checkVisibility({visibilityProperty: true}));
+		return numbers.length === 0 ? "no numbers" : numbers.filter((b) => {
+			const text = document.createRange();
+			text.selectNodeContents(b);
+			const [spark, cell, row] = [b.parentNode.querySelector(".spark"), b.closest("td"), b.closest("tr")].map((e) => e.getBoundingClientRect());
+			return text.getBoundingClientRect().right > Math.min(spark.width ? spark.left : Infinity, cell.right, sheet.right, innerWidth) || row.bottom > bottom + 0.5;
+		}).map((b) => b.innerText).join();
+	})()`, "")
+}
+
+// TestConsoleWall: among 500 topics, a wall shows those outside their limits, or counts them. No screen cuts a number. During
+// an outage, the warning stays in view and the rows age.
+func TestConsoleWall(t *testing.T) {
+	skipIfShort(t)
+	c := newCluster(t, 1, 1)
+	n := c.nodes[0]
+	n.configure("authentication: [{cluster: {}}]\n")
+	c.serve()
+	n.shoal("history", "add", "plant", "--topic=plant/#")
+	secret, hash := auth.NewSecret()
+	n.changeUsers("users/import", api.Import{Users: []api.UserRecord{{Name: "gateway", Hashes: []string{hash}, Groups: []string{"devices"}, Description: "Hall 7, <b>north"}}})
+	n.changeUsers("rules/add", api.NewRule{Group: "devices", Rule: api.Rule{Allow: []string{"publish"}, Topics: []string{"plant/#"}}})
+	gateway := mqtttest.DialTest(t, n.mqtt, packet.V5)
+	gateway.Connect(mqtttest.ID("gateway"), mqtttest.KeepAlive(0), func(c *packet.Connect) {
+		c.HasUsername, c.Username, c.HasPassword, c.Password = true, "gateway", true, []byte(secret)
+	})
+	for i := 1; i <= 500; i++ {
+		temp := fmt.Sprint(50.5 + float64(i%25))
+		if i%40 == 0 {
+			temp = fmt.Sprint(80.5 + float64(i/40))
+		} else if i == 333 {
+			temp = `"ERR"`
+		}
+		gateway.Write(&packet.Publish{Topic: fmt.Appendf(nil, "plant/line-%d/press-%d/data", i/50+1, i), Payload: fmt.Appendf(nil,
+			`{"temp":%s,"pressure":%d.25,"rpm":%d,"flow":%d.125,"energy":%d,"strokes":6125,"state":"running"}`, temp, 100+i%90, 900+i, i%9, 1234567*i)})
+	}
+
+	p := openConsole(t, n.http)
+	link := []string{"title", "Press shop", "limits", `{"temp":{"max":80}}`, "units", `{"temp":"°C","pressure":"bar"}`, "stale", "1h"}
+	p.openReadings(append(link, "wall", "1")...)
+	p.shows(".counts", "500 topics")
+	p.shows(".counts", "12 outside limits")
+	p.shows("tbody th", "Hall 7, <b>north")
+	const inView = `[...document.querySelectorAll("tbody tr%s")].filter((r) => r.checkVisibility({visibilityProperty: true})).length`
+	alarms, rows := fmt.Sprintf(inView, ".alarm"), fmt.Sprintf(inView, "")
+	const beyond = `Number(document.querySelector(".beyond").innerText.match(/(\d+) %s/)?.[1] ?? 0)`
+	for _, screen := range [][2]int{{390, 844}, {1280, 720}, {1920, 1080}, {3840, 2160}} {
+		p.resize(screen[0], screen[1])
+		p.awaitWholeNumbers()
+		p.awaitResult("the topics in view and beyond", rows+"+"+fmt.Sprintf(beyond, "more topics"), "500")
+		p.awaitResult("the alarms in view", alarms, "12")
+		if dir := os.Getenv("SHOAL_SCREENSHOTS"); dir != "" {
+			p.screenshot(filepath.Join(dir, fmt.Sprintf("full wall-%d.png", screen[0])))
+		}
+	}
+
+	p.shows("tbody tr:nth-child(13) .unsure", "ERR")
+	p.resize(1280, 400)
+	p.shows(".beyond", "1 cannot be checked")
+	p.awaitResult("the alarms in view and beyond", alarms+"+"+fmt.Sprintf(beyond, "outside"), "12")
+	p.awaitWholeNumbers()
+
+	p.resize(1280, 720)
+	p.openReadings(link...)
+	p.shows("main", "450 more.")
+	p.awaitWholeNumbers()
+	n.kill()
+	p.shows(".status", "the node does not answer")
+	p.run(`const now = Date.now; Date.now = () => now() + 2 * 3600_000; scrollTo(0, document.body.scrollHeight)`)
+	p.shows("tbody tr.stale .age", "stale 2 h")
+	p.shows(".counts", "500 stale")
+	p.awaitResult("the warning and the heads, after scrolling", `scrollY > innerHeight && [".status .notice", "thead th"].every((selector) => {
+		const it = document.querySelector(selector), box = it.getBoundingClientRect();
+		return it.contains(document.elementFromPoint(box.x + box.width / 2, box.y + box.height / 2));
+	})`, "true")
+}

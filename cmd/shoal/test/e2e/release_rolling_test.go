@@ -1,0 +1,273 @@
+package e2e
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	formats "github.com/shoalmq/shoal/cluster/stream"
+	"github.com/shoalmq/shoal/cmd/shoal/test/releasetest"
+)
+
+// upgradeValues are the values that docs/reference/upgrading.md gives for a release that was installed with its
+// chart's defaults. Other releases need none.
+var upgradeValues = map[string]string{
+	"0.1.0": "{auth: {allowAnonymous: true}, listeners: {mqtt: {enabled: true}}, nodes: {security: accept}}",
+}
+
+// TestReleaseRollingUpgrade: three nodes of the latest release get this build one by one, under load, with
+// what the charts and the images give them. Half-way, one goes back, and at the end too if the formats allow it.
+func TestReleaseRollingUpgrade(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	const values = "shards: 3" // one for each node
+	rollingUpgrade(t, releasetest.Latest(), values, values)
+}
+
+// TestReleaseRollingUpgradeOfOlder: the same for those who skip releases.
+//
+//test:long
+func TestReleaseRollingUpgradeOfOlder(t *testing.T) {
+	skipIfShort(t)
+	eachRelease(t, releasetest.Older(), func(t *testing.T, r releasetest.Release) { rollingUpgrade(t, r, "", upgradeValues[r.Version]) })
+}
+
+// TestReleaseRollingUpgradeWithSecrets: the same with the first chart's values for secrets, which stay as they are.
+//
+//test:long
+func TestReleaseRollingUpgradeWithSecrets(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	const values = "{allowAnonymous: true, clusterTLS: {existingSecret: certificates}, gossip: {existingSecret: key}}"
+	rollingUpgrade(t, releasetest.All[0], values, values)
+}
+
+func rollingUpgrade(t *testing.T, r releasetest.Release, oldValues, newValues string) {
+	old := podTemplate{source: r.Source(t), program: r.Program(t), values: oldValues}
+	now := podTemplate{source: thisTree, values: newValues}
+	s := newStatefulSet(t)
+	var connectors storedConnectors
+	var roles storedRoles
+	if hasRoles(r) {
+		roles.issue(t, old.program)
+		if hasQueuedQoS0(r) {
+			roles.issuePinned(t, old.program)
+		}
+		roles.writeFiles(t)
+	}
+	listeners, certified := map[*node]string{}, map[*node]string{}
+	if hasConnectors(r) {
+		connectors.startTargets(t)
+		for _, n := range s.nodes {
+			listeners[n] = unusedAddr(t)
+			var more []string
+			if hasRoles(r) {
+				certified[n] = unusedAddr(t)
+				more = append(more, roles.listener(certified[n]))
+			}
+			s.config[n] = usersListener(listeners[n], more...) + connectors.config
+		}
+	}
+	var (
+		spools      storedSpools
+		definitions storedDefinitions
+		devices     storedDevices
+		shares      storedShares
+		qos0        storedQoS0
+	)
+	if hasTails(r) {
+		definitions.startTarget(t, s.cluster)
+		for _, n := range s.nodes {
+			s.config[n] += spoolsConfig
+		}
+	}
+	s.install(old)
+	if hasConnectors(r) {
+		connectors.store(s.cluster, func() {})
+	}
+	if hasRoles(r) {
+		roles.store(s.nodes[1], func() {})
+		shares.store(s.cluster, func() {})
+	}
+	if hasTails(r) {
+		spools.store(s.cluster, func() { definitions.store(s.cluster, func() {}) })
+		devices.store(s.cluster, s.nodes[2], func() {})
+	}
+	if hasQueuedQoS0(r) {
+		roles.storePinned(s.nodes[0], func() {})
+		storeReadings(s.cluster, func() {})
+		qos0.store(s.cluster, r, func() {})
+	}
+	if hasLightQueues(r) {
+		storeGateway(s.cluster, func() {})
+		storeBodies(s.cluster, func() {})
+	}
+	if hasLoans(r) {
+		storeChannels(s.cluster, func() {})
+		storeLimited(s.cluster, func() {})
+	}
+	clients := chaosConfig(t, 0, 0).load()
+	clients.pace = max(clients.pace, 200*time.Millisecond) // most of the time goes to waiting for nodes
+	l := startLoad(t, s.cluster, clients)
+	serve := func() {
+		t.Helper()
+		awaitAcked(l, l.ackedNow()+15)
+		s.failIfEnded()
+	}
+	store := func(name string) (check func()) {
+		t.Helper()
+		state := &storedState{t: t, c: s.cluster, name: name}
+		state.store(func() {}).offline()
+		if !hasConnectors(r) {
+			return state.check
+		}
+		users := &storedUsers{Name: name}
+		users.store(s.nodes[2], func() {})
+		return func() {
+			t.Helper()
+			state.check()
+			for n, addr := range listeners {
+				users.check(n, addr)
+				connectors.checkWaiting(n)
+				if hasTails(r) {
+					spools.checkWaiting(n)
+					definitions.checkWaiting(n)
+					devices.check(n)
+				}
+				if hasRoles(r) {
+					roles.check(n, certified[n], false)
+					shares.checkWaiting(n)
+				}
+				if hasQueuedQoS0(r) {
+					roles.checkPinned(n, certified[n])
+					checkReadings(n)
+				}
+				if hasLightQueues(r) {
+					checkGateway(n)
+				}
+				if hasLoans(r) {
+					checkChannels(n)
+				}
+			}
+		}
+	}
+	serve()
+	checkBefore := store("before")
+
+	s.replace(s.nodes[2], now)
+	s.nodes[2].awaitLeading() // so each version leads shards for the clients of the other
+	serve()
+	checkOneNew := store("one-new")
+	s.replace(s.nodes[1], now)
+	serve()
+	checkOneNew()
+
+	// A new node leads the directory from now on, and the old one reads what it writes.
+	s.nodes[0].kill()
+	s.leader("directory")
+	s.serve()
+	serve()
+	checkTwoNew := store("two-new")
+	s.replace(s.nodes[2], now)
+	s.awaitVersion(r.LogEntries)
+
+	s.replace(s.nodes[1], old)
+	s.nodes[1].awaitLeading()
+	serve()
+	checkTwoNew()
+	checkWentBack := store("went-back")
+	if hasQueuedQoS0(r) { // this node stays, so its client is connected when the cluster version rises
+		qos0.stallAt(s.cluster, 2)
+	}
+
+	s.replace(s.nodes[1], now)
+	s.replace(s.nodes[0], now)
+	s.awaitVersion(formats.LastFormat)
+	s.awaitHosts()
+	serve()
+	if hasQueuedQoS0(r) {
+		qos0.check(s.cluster)
+	}
+	if r.LogEntries == formats.LastFormat { // the way back is still open
+		s.replace(s.nodes[2], old)
+		serve()
+	}
+	checkBefore()
+	checkWentBack()
+	if hasConnectors(r) {
+		connectors.check(s.cluster, false)
+	}
+	if hasTails(r) {
+		spools.check(s.cluster)
+		definitions.check(s.cluster, false)
+	}
+	if hasRoles(r) {
+		shares.check(s.cluster)
+	}
+	if hasLightQueues(r) {
+		checkBodies(s.cluster)
+	}
+	l.finish()
+	if hasLoans(r) { // after finish, which allows no dropped message
+		checkLimited(s.cluster)
+	}
+	s.awaitEqual()
+
+	if r.LogEntries < formats.LastFormat { // it is too late to go back, and trying it harms nothing
+		n := s.nodes[0]
+		n.stop()
+		s.assign(n, old)
+		n.start()
+		if err := n.wait(); err == nil || !strings.Contains(n.tail(4<<10), "newer") && !strings.Contains(n.tail(4<<10), "cluster version") {
+			t.Errorf("the release ends with %v, and does not say why:\n%s", err, n.tail(4<<10))
+		}
+		s.assign(n, now)
+		s.serve()
+		s.awaitEqual()
+	}
+}
+
+// awaitLeading waits until the node leads a shard. That takes many seconds after its start, so it asks seldom.
+func (n *node) awaitLeading() {
+	n.t.Helper()
+	poll := time.Tick(500 * time.Millisecond)
+	eventually(n.t, "node "+n.name+" leads a shard", func() error {
+		<-poll
+		s, err := n.status()
+		for _, g := range s.Groups {
+			if g.Group != "directory" && g.Leader == n.name {
+				return nil
+			}
+		}
+		return fmt.Errorf("groups %+v, %v", s.Groups, err)
+	})
+}
+
+// awaitVersion waits until all nodes know a cluster version.
+func (c *cluster) awaitVersion(want uint32) {
+	c.t.Helper()
+	for _, n := range c.nodes {
+		eventually(c.t, fmt.Sprint("cluster version ", want), func() error {
+			v, err := n.version()
+			if err == nil && v != want {
+				err = fmt.Errorf("node %s: %d", n.name, v)
+			}
+			return err
+		})
+	}
+}
+
+// awaitHosts waits until the cluster knows the host and zone of each node.
+func (s *statefulSet) awaitHosts() {
+	s.t.Helper()
+	eventually(s.t, "hosts and zones", func() error {
+		status, err := s.nodes[0].status()
+		for _, n := range status.Nodes {
+			if n.Host != "host-of-"+n.Node || n.Zone != "zone-of-"+n.Node {
+				return fmt.Errorf("node %s: host %q, zone %q", n.Node, n.Host, n.Zone)
+			}
+		}
+		return err
+	})
+}
