@@ -207,7 +207,7 @@ func checkFlags(cmd *cobra.Command, args []string) string {
 func TestMeasurementsOfPages(t *testing.T) {
 	t.Parallel()
 	var source []byte
-	for _, dir := range []string{"cluster", "cmd/shoal/test/e2e", "cmd/shoal/internal/server"} {
+	for _, dir := range []string{"cluster", "cmd/shoal/test/e2e", "cmd/shoal/test/scenario"} {
 		files, _ := filepath.Glob(filepath.Join(pagesDir, dir, "*_test.go"))
 		for _, file := range files {
 			source = append(source, read(t, file)...)

@@ -28,7 +28,7 @@ import (
 
 // These tests run the real program: the test binary is one when its first
 // argument is a command. A real node may lose its lease at any time, so these tests only wait for
-// states. What clients need of a node is tested in virtual time, in internal/server.
+// states. What clients need of a node is tested in virtual time, in test/scenario.
 func TestMain(m *testing.M) {
 	if agent.IsChild() {
 		os.Exit(runAgent())

@@ -5,5 +5,5 @@
 // client shows what it costs all the others.
 //
 // The clients use only the clock and the connections that they are given. TestOrdinaryLoads in
-// cmd/shoal/internal/server runs them in virtual time, and cmd/bench against real processes.
+// cmd/shoal/test/scenario runs them in virtual time, and cmd/bench against real processes.
 package ordinary

@@ -26,8 +26,8 @@ var commonKeys = []string{
 	"denied-will",
 }
 
-// commonSettings returns what is in force on this node, and should be the same on all.
-func (s *Server) commonSettings() agreement.Report {
+// CommonSettings returns what is in force on this node, and should be the same on all.
+func (s *Server) CommonSettings() agreement.Report {
 	c, values := s.config, s.reloader.Values()
 	r := agreement.Report{"access": {}, "limits": {}}
 	for _, key := range commonKeys {

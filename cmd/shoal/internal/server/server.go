@@ -206,7 +206,7 @@ func (s *Server) newQuestions() *peerquery.Node {
 	latencies := prometheus.NewRegistry()
 	latencies.MustRegister(append(s.node.Latencies(), s.broker.Latencies())...)
 	q := &peerquery.Node{
-		ID: s.config.NodeID, Cluster: s.node, Broker: s.broker, Metrics: latencies, Started: time.Now(), CommonSettings: s.commonSettings,
+		ID: s.config.NodeID, Cluster: s.node, Broker: s.broker, Metrics: latencies, Started: time.Now(), CommonSettings: s.CommonSettings,
 		Settings: s.reloader.Values, SetLogLevel: s.reloader.OverrideLogLevel, Ready: s.readiness.Ready, Devices: s.devices, HealthFacts: s.healthFacts,
 		Rules: s.access.rules, ListenersHaveRules: s.config.ListenersHaveRules() || s.access.usesClusterUsers(), Connectors: s.connectors,
 		LoginProofs: s.sharing.Answer, TicketKeys: s.tickets.Keys, CheckStart: s.nextStart.checkNow, CrashRecord: s.crashes,

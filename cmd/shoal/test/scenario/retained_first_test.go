@@ -1,0 +1,91 @@
+package scenario_test
+
+import (
+	"fmt"
+	"strconv"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
+	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
+)
+
+// TestRetainedComeFirst: on three nodes, a clean session has all retained messages before the first live one, and before
+// a marker of its own. Of 1,000 live messages a second it loses none, and an older subscription does not wait.
+func TestRetainedComeFirst(t *testing.T) {
+	for _, topics := range []int{30, 2000, 100_000} {
+		t.Run(strconv.Itoa(topics), func(t *testing.T) {
+			if topics > 2000 {
+				skipIfShort(t)
+			}
+			worldtest.Run(t, func(t *testing.T) {
+				c := servertest.Start(t, 3, "--shards=2", "--max-retained-messages=200000")
+				writer := c.Process(0).Dial(packet.V5)
+				writer.Connect()
+				for i := range topics {
+					writer.Write(&packet.Publish{Topic: fmt.Appendf(nil, "state/%d", i), Payload: []byte("x"), QoS: packet.QoS1, Retain: true, PacketID: writer.NextID()})
+					for n := 0; i%10 == 9 && n < 10; n++ {
+						mqtttest.Expect[*packet.Ack](writer)
+					}
+				}
+				for _, qos := range []packet.QoS{packet.QoS0, packet.QoS1} {
+					readSnapshot(t, c, topics, qos)
+				}
+			})
+		})
+	}
+}
+
+func readSnapshot(t *testing.T, c *servertest.Cluster, topics int, qos packet.QoS) {
+	sensor, reader := c.Process(1).Dial(packet.V5), c.Process(2).Dial(packet.V5)
+	sensor.Connect()
+	reader.Connect()
+	reader.AutoAck = true
+	stop, last := make(chan struct{}), make(chan int, 1)
+	var sent atomic.Int64
+	go func() {
+		for i := 1; ; i++ {
+			// The retained message of its topic is older, so it belongs to the snapshot.
+			_ = sensor.Send(&packet.Publish{Topic: []byte("state/29"), Payload: []byte(strconv.Itoa(i))})
+			sent.Store(int64(i))
+			select {
+			case <-stop:
+				last <- i
+				return
+			case <-time.After(time.Millisecond):
+			}
+		}
+	}()
+	defer sensor.Close()
+	defer reader.Close()
+	reader.Write(&packet.Subscribe{PacketID: reader.NextID(), Subscriptions: []packet.Subscription{{Filter: "state/#", QoS: qos}, {Filter: "marker"}}})
+	retained, live, atSuback, end := 0, 0, 0, -1
+	for end < 0 || live < end {
+		switch p := reader.Next().(type) {
+		case *packet.Suback:
+			atSuback = int(sent.Load())
+			reader.Write(&packet.Publish{Topic: []byte("marker")})
+		case *packet.Publish:
+			n, _ := strconv.Atoi(string(p.Payload))
+			switch {
+			case p.Retain:
+				retained++
+			case retained < topics:
+				close(stop)
+				t.Fatalf("QoS %d: a live message of %s comes after %d of %d retained ones", qos, p.Topic, retained, topics)
+			case string(p.Topic) == "marker":
+				time.Sleep(10 * time.Millisecond)
+				close(stop)
+				end = <-last
+			case live > 0 && n != live+1, live == 0 && n > atSuback+1:
+				t.Errorf("QoS %d: live message %d follows %d", qos, n, live)
+				fallthrough
+			default:
+				live = n
+			}
+		}
+	}
+}

@@ -1,0 +1,68 @@
+package scenario_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
+	"github.com/shoalmq/shoal/cluster/worldtest"
+)
+
+// TestRetainedBounds: beyond max-retained-messages and max-retained-bytes retained
+// messages are refused (0x97; MQTT 3 has no word for it), deletions make room, and a
+// node that starts with other bounds holds those.
+func TestRetainedBounds(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		p := startNode(t, "--max-retained-messages=2", "--max-retained-bytes=1KiB")
+		connect := func() *mqtttest.Client {
+			c := p.Dial(packet.V5)
+			c.Connect(mqtttest.ID("publisher"))
+			return c
+		}
+		retain := func(c *mqtttest.Client, topic string, size int, want packet.Code) {
+			t.Helper()
+			id := c.NextID()
+			c.Write(&packet.Publish{Topic: []byte(topic), Payload: make([]byte, size), QoS: packet.QoS1, PacketID: id, Retain: true})
+			c.ExpectAck(packet.TypePuback, id, want)
+		}
+		expect := func(c *mqtttest.Client, want string) {
+			t.Helper()
+			c.Subscribe("#", packet.QoS0)
+			var got []string
+			for range strings.Fields(want) {
+				got = append(got, string(mqtttest.Expect[*packet.Publish](c).Topic))
+			}
+			c.ExpectNothing()
+			if strings.Join(got, " ") != want {
+				t.Fatalf("retained: %v, want %s", got, want)
+			}
+			c.Unsubscribe("#")
+		}
+		const full = packet.CodeQuotaExceeded
+		c := connect()
+		retain(c, "a", 10, packet.CodeSuccess)
+		retain(c, "b", 10, packet.CodeSuccess)
+		retain(c, "c", 10, full)
+		old := p.Dial(packet.V311)
+		old.Connect(mqtttest.ID("old"))
+		old.Write(&packet.Publish{Topic: []byte("c"), Payload: []byte("x"), QoS: packet.QoS1, PacketID: 1, Retain: true})
+		old.ExpectNothing()
+		old.Disconnect()
+		retain(c, "b", 700, packet.CodeSuccess) // in its place
+		expect(c, "a b")
+		retain(c, "a", 0, packet.CodeSuccess)
+		retain(c, "c", 10, packet.CodeSuccess)
+		expect(c, "b c")
+		retain(c, "c", 700, full) // larger, and too large: the acknowledged one stays
+		expect(c, "b c")
+		retain(c, "b", 10, packet.CodeSuccess)
+		retain(c, "c", 700, packet.CodeSuccess)
+		expect(c, "b c")
+		p = restart(t, p, "--max-retained-messages=3")
+		c = connect()
+		retain(c, "d", 10, packet.CodeSuccess)
+		retain(c, "e", 10, full)
+		expect(c, "b c d")
+	})
+}
