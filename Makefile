@@ -20,7 +20,7 @@ NO_DWARF     = -gcflags=github.com/shoalmq/shoal/...=-dwarf=false
 # Tests say themselves to which size they belong, and how they are run: see docs/contributing.md#testing.
 RUNTEST = $(GO) run ./cmd/internal/runtest
 
-# Virtual time needs these flags: see cluster/worldtest.
+# Virtual time needs these flags: see cluster/test/worldtest.
 GOTEST = $(GO) test -tags=virtualtime -ldflags=-checklinkname=0
 
 # The parts of test-full that run tests. cmd/internal/runtest/plan.go says which tests each has.
@@ -107,7 +107,7 @@ check: format vet lint console-check tidy generated licences surface
 
 # surface fails if a flag, key, metric or other name of the last release is gone.
 surface:
-	$(GOTEST) -run '^TestSurface' ./cmd/shoal ./cmd/shoal/internal/api ./cmd/shoal/internal/...
+	$(GOTEST) -run '^TestSurface' ./cmd/shoal ./cmd/shoal/internal/... ./cmd/shoal/test/surfacetest
 
 format:
 	@unformatted=$$(.ci/files | grep '\.go$$' | xargs gofmt -l) || exit 1; \
@@ -209,7 +209,7 @@ install-check:
 # portable runs the code that macOS has in place of Linux's own, on either system.
 portable:
 	$(GOTEST) -tags=portable,virtualtime -short -count=1 -vet=off ./broker ./broker/listener ./broker/transport ./storage/... \
-		./cluster/raftnet ./cluster/task ./cmd/shoal/internal/cli/operate ./cmd/shoal/internal/cli/pubsub
+		./cluster/internal/network/raftnet ./cluster/task ./cmd/shoal/internal/cli/operate ./cmd/shoal/internal/cli/pubsub
 	$(GO) build -tags portable -trimpath -o bin/shoal-portable ./cmd/shoal
 	.ci/smoke bin/shoal-portable
 

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 
 	"github.com/shoalmq/shoal/cluster/fencing"
-	"github.com/shoalmq/shoal/cluster/routing"
+	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
 )
 
 // openFencing provides for agents, which tell the cluster when this process is killed.

@@ -9,9 +9,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/shoalmq/shoal/cluster/peers"
-	"github.com/shoalmq/shoal/cluster/routing"
-	"github.com/shoalmq/shoal/cluster/stream"
+	"github.com/shoalmq/shoal/cluster/internal/replication/peers"
+	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
+	"github.com/shoalmq/shoal/cluster/logformat"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 	peerpb "github.com/shoalmq/shoal/proto/peer"
@@ -19,7 +19,7 @@ import (
 
 // supportedVersion is the highest cluster version that this node supports. The features of a version may
 // be used when the directory says that every node supports it.
-func (c *Config) supportedVersion() uint32 { return cmp.Or(c.Version, stream.LastFormat) }
+func (c *Config) supportedVersion() uint32 { return cmp.Or(c.Version, logformat.LastFormat) }
 
 const (
 	// announceTimeout bounds one attempt to announce a process.

@@ -16,11 +16,11 @@ import (
 
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/backup"
-	"github.com/shoalmq/shoal/cluster/leader"
-	"github.com/shoalmq/shoal/cluster/raftgroup"
-	"github.com/shoalmq/shoal/cluster/shard"
-	"github.com/shoalmq/shoal/cluster/stream"
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/internal/messaging/leader"
+	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard"
+	"github.com/shoalmq/shoal/cluster/logformat"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -29,7 +29,7 @@ func (c *testCluster) backup(node string, w io.Writer) {
 	c.t.Helper()
 	n := c.node(node)
 	eventually(c.t, "all nodes know backups", func() error {
-		if n.view.Format() < stream.FormatTaken {
+		if n.view.Format() < logformat.FormatTaken {
 			return errors.New("not yet")
 		}
 		return nil

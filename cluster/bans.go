@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster/internal/timekeeper"
-	"github.com/shoalmq/shoal/cluster/raftgroup"
-	"github.com/shoalmq/shoal/cluster/routing"
+	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
+	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
+	"github.com/shoalmq/shoal/cluster/internal/replication/timekeeper"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )

@@ -9,12 +9,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster/birth"
 	"github.com/shoalmq/shoal/cluster/directory"
-	"github.com/shoalmq/shoal/cluster/gossip"
-	"github.com/shoalmq/shoal/cluster/peers"
-	"github.com/shoalmq/shoal/cluster/raftgroup"
-	"github.com/shoalmq/shoal/cluster/routing"
+	"github.com/shoalmq/shoal/cluster/internal/network/gossip"
+	"github.com/shoalmq/shoal/cluster/internal/node/bootstrap"
+	"github.com/shoalmq/shoal/cluster/internal/replication/peers"
+	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
+	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 	"github.com/shoalmq/shoal/storage"
@@ -32,13 +32,13 @@ type birthPeers struct {
 	peers *peers.Peers
 }
 
-func (p birthPeers) Members() (members []birth.Peer) {
+func (p birthPeers) Members() (members []bootstrap.Peer) {
 	g := p.book.Gossip()
 	if g == nil {
 		return nil
 	}
 	for _, m := range g.Members() {
-		members = append(members, birth.Peer{
+		members = append(members, bootstrap.Peer{
 			Node: m.Node, Disk: m.Disk, ClusterID: m.ClusterID, Expect: m.Expect, Shards: m.Shards,
 		})
 	}
@@ -53,13 +53,13 @@ func (p birthPeers) Hello(ctx context.Context, node string, req *shoalpb.HelloRe
 	return peer.Hello(ctx, req)
 }
 
-func (n *Node) birthConfig() birth.Config {
+func (n *Node) birthConfig() bootstrap.Config {
 	id := n.dir.Identity()
 	shards := n.config.Shards
 	if id.ClusterID != "" {
 		shards = id.Shards
 	}
-	return birth.Config{
+	return bootstrap.Config{
 		Self: string(n.self), Nonce: id.Nonce, Expect: n.config.BootstrapExpect, Shards: shards, Replicas: n.config.chosenReplicas(),
 		Joining: len(n.config.Join) > 0, Disk: birthDisk{n.dir}, Peers: birthPeers{n.book, n.Links.Peers},
 		Log: n.log, Wake: n.gossipChanged, Look: n.config.searchTime(),

@@ -6,11 +6,11 @@ import (
 	"testing"
 
 	"github.com/shoalmq/shoal/broker/session"
-	"github.com/shoalmq/shoal/cluster/leader"
-	"github.com/shoalmq/shoal/cluster/raftgroup"
-	"github.com/shoalmq/shoal/cluster/shard"
-	"github.com/shoalmq/shoal/cluster/stream"
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/internal/messaging/leader"
+	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard"
+	"github.com/shoalmq/shoal/cluster/logformat"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -104,7 +104,7 @@ func TestLargeWill(t *testing.T) {
 func TestLimitsInAnUpgrade(t *testing.T) {
 	skipIfShort(t)
 	worldtest.Run(t, func(t *testing.T) {
-		version := map[string]uint32{"n1": stream.FirstFormat, "n2": stream.FirstFormat, "n3": stream.FirstFormat}
+		version := map[string]uint32{"n1": logformat.FirstFormat, "n2": logformat.FirstFormat, "n3": logformat.FirstFormat}
 		c := newCluster(t, 3, 1, func(c *Config) {
 			c.Version, c.MaxSessions, c.MaxHeldBytes = version[c.NodeID], 10, 5000
 		})

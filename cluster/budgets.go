@@ -3,7 +3,7 @@ package cluster
 import (
 	"cmp"
 
-	"github.com/shoalmq/shoal/cluster/routing"
+	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
 )
 
 // Budgets are the fields of Config that may change while the node runs, because they depend on the

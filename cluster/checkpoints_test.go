@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster/raftgroup"
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 )
 
 // TestCheckpointsAreSpread: groups that change together all get their checkpoints in time, but not together.

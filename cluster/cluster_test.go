@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/shoalmq/shoal/broker/session"
-	"github.com/shoalmq/shoal/cluster/stream"
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/logformat"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -111,7 +111,7 @@ func TestNoTakeoverByAnotherUser(t *testing.T) {
 		c := newCluster(t, 1, 1)
 		n := c.nodes["n1"]
 		eventually(t, "payers are known", func() error {
-			if n.view.Format() < stream.FormatTaken {
+			if n.view.Format() < logformat.FormatTaken {
 				return errors.New("not yet")
 			}
 			return nil
@@ -150,7 +150,7 @@ func TestOlderOpeningEnds(t *testing.T) {
 		c := newCluster(t, 1, 1)
 		n := c.nodes["n1"]
 		eventually(t, "payers are known", func() error {
-			if n.view.Format() < stream.FormatTaken {
+			if n.view.Format() < logformat.FormatTaken {
 				return errors.New("not yet")
 			}
 			return nil

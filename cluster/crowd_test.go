@@ -5,8 +5,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/shoalmq/shoal/cluster/round"
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/internal/scheduling/round"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 )
 
 // TestCrowdSearchesTogether: the clients of a round share one search for retained messages, and each gets the

@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster/routing"
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 )
 
 // TestNextProcessEndsTheFormer: a process that starts on the disk of a killed one proves that this

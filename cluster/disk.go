@@ -8,8 +8,8 @@ import (
 	"sync"
 
 	"github.com/shoalmq/shoal/cluster/directory"
-	"github.com/shoalmq/shoal/cluster/internal/feature"
-	"github.com/shoalmq/shoal/cluster/raftgroup"
+	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
+	"github.com/shoalmq/shoal/cluster/internal/state/feature"
 	"github.com/shoalmq/shoal/storage"
 )
 

@@ -4,15 +4,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster/stream"
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/logformat"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/storage"
 )
 
 // TestDiskFormatFollowsTheLastNode: a node can go back to the former release until the last one is upgraded.
 func TestDiskFormatFollowsTheLastNode(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
-		version := map[string]uint32{"n1": stream.FormatFlow, "n2": stream.FormatFlow, "n3": stream.FormatFlow}
+		version := map[string]uint32{"n1": logformat.FormatFlow, "n2": logformat.FormatFlow, "n3": logformat.FormatFlow}
 		c := newCluster(t, 3, 1, func(c *Config) { c.Version = version[c.NodeID] })
 		for i, name := range c.names {
 			version[name] = 0

@@ -13,7 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/shoalmq/shoal/broker/topic"
-	"github.com/shoalmq/shoal/cluster/lease"
+	"github.com/shoalmq/shoal/cluster/internal/state/lease"
 )
 
 var growthNodes = flag.String("growth", "3,5", "numbers of nodes for TestGrowth")

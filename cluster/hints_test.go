@@ -7,10 +7,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/shoalmq/shoal/cluster/gossip"
-	"github.com/shoalmq/shoal/cluster/raftgroup"
-	"github.com/shoalmq/shoal/cluster/routing"
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/internal/network/gossip"
+	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
+	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 )
 
 // TestForgedGossip: somebody who takes part in gossip, and in nothing else, tells later

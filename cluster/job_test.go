@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/shoalmq/shoal/cluster/task"
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 )
 
 // testJobs records on which nodes jobs are running.

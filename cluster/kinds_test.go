@@ -8,8 +8,9 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/shoalmq/shoal/cluster/directory"
-	"github.com/shoalmq/shoal/cluster/shard"
-	"github.com/shoalmq/shoal/cluster/stream"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard"
+	"github.com/shoalmq/shoal/cluster/internal/state/stream"
+	"github.com/shoalmq/shoal/cluster/logformat"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -17,7 +18,7 @@ import (
 // directory, or for both.
 func TestEveryKindIsTaken(t *testing.T) {
 	expect := func(name protoreflect.FullName, p *shoalpb.Proposal) {
-		e := &shoalpb.Entry{Format: stream.FirstFormat, Proposals: []*shoalpb.Proposal{p}}
+		e := &shoalpb.Entry{Format: logformat.FirstFormat, Proposals: []*shoalpb.Proposal{p}}
 		if errors.Is(shard.Check(e), stream.ErrNotHere) && errors.Is(directory.Check(e), stream.ErrNotHere) {
 			t.Errorf("%s: neither shards nor the directory take it", name)
 		}

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster/lease"
-	"github.com/shoalmq/shoal/cluster/peers"
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/internal/replication/peers"
+	"github.com/shoalmq/shoal/cluster/internal/state/lease"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 )
 
 // TestLeadershipGoesToNobodySilent: a leader does not hand over to a node that does not answer. Its group

@@ -9,10 +9,10 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/shoalmq/shoal/cluster/control"
-	"github.com/shoalmq/shoal/cluster/peers"
-	"github.com/shoalmq/shoal/cluster/routing"
-	"github.com/shoalmq/shoal/cluster/sender"
+	"github.com/shoalmq/shoal/cluster/internal/node/control"
+	"github.com/shoalmq/shoal/cluster/internal/replication/peers"
+	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
+	"github.com/shoalmq/shoal/cluster/internal/scheduling/streamloop"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 	peerpb "github.com/shoalmq/shoal/proto/peer"
@@ -22,7 +22,7 @@ import (
 func (n *Node) runLease(ctx context.Context) {
 	o := peers.ToGroup
 	o.Tick = n.view.Detection.Renew
-	sender.Run(ctx, &leaseStream{n: n, lease: n.view.Lease, leader: peers.NewLeaseSearch(n.Links.Peers)}, o)
+	streamloop.Run(ctx, &leaseStream{n: n, lease: n.view.Lease, leader: peers.NewLeaseSearch(n.Links.Peers)}, o)
 }
 
 // leaseStream is the state of runLease: it requests and renews the lease of this node.

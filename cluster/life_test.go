@@ -10,9 +10,9 @@ import (
 	"testing"
 
 	"github.com/shoalmq/shoal/broker/session"
-	"github.com/shoalmq/shoal/cluster/leader"
-	"github.com/shoalmq/shoal/cluster/routing"
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/internal/messaging/leader"
+	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 

@@ -3,7 +3,7 @@ package cluster
 import (
 	"time"
 
-	"github.com/shoalmq/shoal/cluster/raftgroup"
+	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
 	"github.com/shoalmq/shoal/cluster/task"
 )
 

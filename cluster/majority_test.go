@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 )
 
 // TestLostMajorityIsNamed: two of three disks are lost, and one of these nodes starts with an

@@ -3,11 +3,11 @@ package cluster
 import (
 	"math"
 
-	"github.com/shoalmq/shoal/cluster/internal/feature"
-	"github.com/shoalmq/shoal/cluster/leader"
-	"github.com/shoalmq/shoal/cluster/raftgroup"
-	"github.com/shoalmq/shoal/cluster/routing"
-	"github.com/shoalmq/shoal/cluster/shard"
+	"github.com/shoalmq/shoal/cluster/internal/messaging/leader"
+	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
+	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
+	"github.com/shoalmq/shoal/cluster/internal/state/feature"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard"
 )
 
 // Queues and retained messages may be larger than memory. Each node has a memory budget for

@@ -7,13 +7,13 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/shoalmq/shoal/cluster/birth"
-	"github.com/shoalmq/shoal/cluster/gossip"
 	"github.com/shoalmq/shoal/cluster/internal/callpb"
-	"github.com/shoalmq/shoal/cluster/internal/compat"
-	"github.com/shoalmq/shoal/cluster/internal/relay"
-	"github.com/shoalmq/shoal/cluster/raftnet"
-	"github.com/shoalmq/shoal/cluster/routing"
+	"github.com/shoalmq/shoal/cluster/internal/network/compat"
+	"github.com/shoalmq/shoal/cluster/internal/network/gossip"
+	"github.com/shoalmq/shoal/cluster/internal/network/raftnet"
+	"github.com/shoalmq/shoal/cluster/internal/network/relay"
+	"github.com/shoalmq/shoal/cluster/internal/node/bootstrap"
+	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
 	"github.com/shoalmq/shoal/cluster/trust"
 	peerpb "github.com/shoalmq/shoal/proto/peer"
 )
@@ -42,7 +42,7 @@ func (n *Node) servePeers(codec compat.Codec) error {
 	n.mux = raftnet.NewMux(string(n.self), n.lifecycle.clusterID, n.pool, n.server, n.log)
 	n.mux.CheckBoots(raftnet.Boots{Own: n.boot.Load, Told: n.announcedBoot.Load, Known: n.view.KnownBoot, RolledBack: func(known uint64) { _ = n.superseded(known) }})
 	n.mux.CheckEnds(raftnet.Ends{Own: n.logEnd, Led: n.ledTo, Short: n.suspectRollback})
-	n.birth = birth.New(n.birthConfig())
+	n.birth = bootstrap.New(n.birthConfig())
 	callpb.Register(n.server, &peerServer{n: n})
 	peerpb.RegisterRelayServer(n.server, n.router.Server())
 	if err := n.startGossip(); err != nil {

@@ -3,7 +3,7 @@ package cluster
 import (
 	"testing"
 
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 )
 
 // TestNewcomerWithoutMajority: a new node comes while the directory has no majority. It does not know the

@@ -13,24 +13,24 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/shoalmq/shoal/cluster/backup"
-	"github.com/shoalmq/shoal/cluster/birth"
-	"github.com/shoalmq/shoal/cluster/control"
-	"github.com/shoalmq/shoal/cluster/early"
 	"github.com/shoalmq/shoal/cluster/fencing"
-	"github.com/shoalmq/shoal/cluster/gossip"
-	"github.com/shoalmq/shoal/cluster/internal/compat"
-	"github.com/shoalmq/shoal/cluster/internal/drops"
-	"github.com/shoalmq/shoal/cluster/internal/loss"
-	"github.com/shoalmq/shoal/cluster/internal/relay"
-	"github.com/shoalmq/shoal/cluster/internal/timekeeper"
-	"github.com/shoalmq/shoal/cluster/leader"
+	"github.com/shoalmq/shoal/cluster/internal/messaging/drops"
+	"github.com/shoalmq/shoal/cluster/internal/messaging/leader"
+	"github.com/shoalmq/shoal/cluster/internal/messaging/outbound"
+	"github.com/shoalmq/shoal/cluster/internal/network/compat"
+	"github.com/shoalmq/shoal/cluster/internal/network/early"
+	"github.com/shoalmq/shoal/cluster/internal/network/gossip"
+	"github.com/shoalmq/shoal/cluster/internal/network/raftnet"
+	"github.com/shoalmq/shoal/cluster/internal/network/relay"
+	"github.com/shoalmq/shoal/cluster/internal/node/bootstrap"
+	"github.com/shoalmq/shoal/cluster/internal/node/control"
+	"github.com/shoalmq/shoal/cluster/internal/replication/peers"
+	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
+	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
+	"github.com/shoalmq/shoal/cluster/internal/replication/timekeeper"
+	"github.com/shoalmq/shoal/cluster/internal/state/loss"
 	"github.com/shoalmq/shoal/cluster/link"
-	"github.com/shoalmq/shoal/cluster/outbound"
-	"github.com/shoalmq/shoal/cluster/peers"
-	"github.com/shoalmq/shoal/cluster/raftgroup"
-	"github.com/shoalmq/shoal/cluster/raftnet"
 	"github.com/shoalmq/shoal/cluster/report"
-	"github.com/shoalmq/shoal/cluster/routing"
 	"github.com/shoalmq/shoal/cluster/task"
 	"github.com/shoalmq/shoal/cluster/trust"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -91,7 +91,7 @@ type Node struct {
 	accepted     chan struct{} // closed when there is one
 
 	// The raft groups (bootstrap.go, replicas.go).
-	birth         *birth.Birth
+	birth         *bootstrap.Birth
 	replicas      raftgroup.Replicas
 	view          *routing.View
 	control       *control.Controller

@@ -8,9 +8,9 @@ import (
 	"google.golang.org/grpc/encoding"
 	"google.golang.org/grpc/mem"
 
-	"github.com/shoalmq/shoal/cluster/internal/relay"
+	"github.com/shoalmq/shoal/cluster/internal/network/relay"
+	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
 	"github.com/shoalmq/shoal/cluster/report"
-	"github.com/shoalmq/shoal/cluster/routing"
 )
 
 // Package relay connects two nodes if there is any route between them. It cannot help a node that connects

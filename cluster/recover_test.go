@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster/peers"
-	"github.com/shoalmq/shoal/cluster/raftnet"
+	"github.com/shoalmq/shoal/cluster/internal/network/raftnet"
+	"github.com/shoalmq/shoal/cluster/internal/replication/peers"
 	"github.com/shoalmq/shoal/cluster/task"
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/storage"
 )
 

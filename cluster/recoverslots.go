@@ -9,9 +9,9 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/shoalmq/shoal/cluster/directory"
-	"github.com/shoalmq/shoal/cluster/raftgroup"
-	"github.com/shoalmq/shoal/cluster/shard"
-	"github.com/shoalmq/shoal/cluster/stream"
+	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard"
+	"github.com/shoalmq/shoal/cluster/logformat"
 	shoalpb "github.com/shoalmq/shoal/proto"
 	"github.com/shoalmq/shoal/storage"
 )
@@ -305,16 +305,16 @@ func (d stoppedDisk) replay(group uint32, restore func(raftgroup.Scan) error, ap
 
 // entries returns what a recovery appends to the log of a group, after the configuration.
 func (r *recovery) entries(group uint32) []*shoalpb.Entry {
-	first := &shoalpb.Entry{Format: stream.FirstFormat, Proposals: []*shoalpb.Proposal{{Recover: &r.entry}}}
+	first := &shoalpb.Entry{Format: logformat.FirstFormat, Proposals: []*shoalpb.Proposal{{Recover: &r.entry}}}
 	if group == 0 && (r.added != nil || r.slots != nil) { // only then an older release cannot start with the disk
-		first.Format, first.Proposals[0].Recover = stream.FormatFlow, &shoalpb.Recover{
+		first.Format, first.Proposals[0].Recover = logformat.FormatFlow, &shoalpb.Recover{
 			ClusterId: r.entry.ClusterId, Server: r.entry.Server, Shards: r.entry.Shards, Kept: r.entry.Kept,
 			Added: r.added, Slots: r.slots, Transfers: r.transfers,
 		}
 	}
 	list := []*shoalpb.Entry{first}
 	for _, p := range r.returns[group] {
-		list = append(list, &shoalpb.Entry{Format: stream.FirstFormat, Proposals: []*shoalpb.Proposal{p}})
+		list = append(list, &shoalpb.Entry{Format: logformat.FirstFormat, Proposals: []*shoalpb.Proposal{p}})
 	}
 	return list
 }
@@ -322,5 +322,5 @@ func (r *recovery) entries(group uint32) []*shoalpb.Entry {
 // isReturn reports whether planReturns has made an entry. Those of a running cluster's transfers have a time and a later format.
 func isReturn(e *shoalpb.Entry) bool {
 	p := e.Proposals[0]
-	return e.Format == stream.FirstFormat && e.ClockMs == 0 && (p.Arrival != nil || p.Fence.GetPaused() != 0)
+	return e.Format == logformat.FirstFormat && e.ClockMs == 0 && (p.Arrival != nil || p.Fence.GetPaused() != 0)
 }

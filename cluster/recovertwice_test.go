@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 )
 
 // TestRecoverTwice: a node whose disk was recovered twice lets clients in, although a node with a disk

@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster/lease"
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/internal/state/lease"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 )
 
 // TestRefusedNodeDeposesNobody: a firewall refuses all connections of a follower, to which that looks like the end of its

@@ -4,9 +4,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster/internal/room"
-	"github.com/shoalmq/shoal/cluster/leader"
-	"github.com/shoalmq/shoal/cluster/shard/quota"
+	"github.com/shoalmq/shoal/cluster/internal/messaging/leader"
+	"github.com/shoalmq/shoal/cluster/internal/state/capacity"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/quota"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -17,7 +17,7 @@ func (n *Node) diskSpace() *shoalpb.DiskSpace {
 	if err != nil || free < n.config.MinFreeBytes {
 		return nil
 	}
-	x := room.Measurement{Settings: room.Settings{MinFreeBytes: n.config.MinFreeBytes, MaxBacklogBytes: n.config.MaxBacklogBytes}, Free: free}
+	x := capacity.Measurement{Settings: capacity.Settings{MinFreeBytes: n.config.MinFreeBytes, MaxBacklogBytes: n.config.MaxBacklogBytes}, Free: free}
 	// The log is kept small beside the free space, and free pages are used again or returned.
 	x.Reusable, _ = n.logs.Usage()
 	for _, g := range leader.Replicas(&n.replicas) {
@@ -29,7 +29,7 @@ func (n *Node) diskSpace() *shoalpb.DiskSpace {
 		x.Stored += files.DiskBytes + heads
 		x.Shards = append(x.Shards, s)
 		g.Read(func(m *leader.Machine) {
-			x.InForce = max(x.InForce, room.CapacityInForce(m.RoomUsage().Limits, n.config.NodeID))
+			x.InForce = max(x.InForce, capacity.CapacityInForce(m.RoomUsage().Limits, n.config.NodeID))
 		})
 	}
 	return n.health.gauge.observe(x)
@@ -38,11 +38,11 @@ func (n *Node) diskSpace() *shoalpb.DiskSpace {
 // diskGauge gives a room.Gauge a clock. Safe for concurrent use.
 type diskGauge struct {
 	mu    sync.Mutex
-	gauge room.Gauge
+	gauge capacity.Gauge
 	began time.Time // of the first measurement
 }
 
-func (g *diskGauge) observe(m room.Measurement) *shoalpb.DiskSpace {
+func (g *diskGauge) observe(m capacity.Measurement) *shoalpb.DiskSpace {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.began.IsZero() {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/session"
-	"github.com/shoalmq/shoal/cluster/peers"
+	"github.com/shoalmq/shoal/cluster/internal/replication/peers"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 )
 
 // TestFormerFoundersRestart: a shard has left two of its three founders, and all nodes stop before the

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/shoalmq/shoal/cluster/routing"
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 )
 
 // newRelaying is a cluster whose nodes notice cut links. n1 leads the directory, and each shard is led by its

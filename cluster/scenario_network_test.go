@@ -7,8 +7,8 @@ import (
 	"net"
 	"sync"
 
-	"github.com/shoalmq/shoal/cluster/raftnet"
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/internal/network/raftnet"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 )
 
 // network is worldtest's network by the names of nodes, with a filter for single raft messages and

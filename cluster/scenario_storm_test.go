@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/shoalmq/shoal/broker/session"
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 )
 
 // What is beyond the bound is refused at once, and all is served again when the

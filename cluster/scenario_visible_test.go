@@ -6,13 +6,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster/leader"
-	"github.com/shoalmq/shoal/cluster/lease"
-	"github.com/shoalmq/shoal/cluster/peers"
-	"github.com/shoalmq/shoal/cluster/raftgroup"
-	"github.com/shoalmq/shoal/cluster/raftnet"
+	"github.com/shoalmq/shoal/cluster/internal/messaging/leader"
+	"github.com/shoalmq/shoal/cluster/internal/network/raftnet"
+	"github.com/shoalmq/shoal/cluster/internal/replication/peers"
+	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
+	"github.com/shoalmq/shoal/cluster/internal/state/lease"
 	"github.com/shoalmq/shoal/cluster/task"
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster/raftnet"
+	"github.com/shoalmq/shoal/cluster/internal/network/raftnet"
 )
 
 // TestShardProbeWithoutAShard: a node that starts lets clients in when all shards have a leader. If one gets none, it does so

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster/gossip"
-	"github.com/shoalmq/shoal/cluster/leader"
+	"github.com/shoalmq/shoal/cluster/internal/messaging/leader"
+	"github.com/shoalmq/shoal/cluster/internal/network/gossip"
 	"github.com/shoalmq/shoal/cluster/task"
 )
 

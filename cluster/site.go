@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster/routing"
+	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
 	"github.com/shoalmq/shoal/cluster/task"
 	"github.com/shoalmq/shoal/storage"
 )

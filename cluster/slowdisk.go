@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster/gossip"
+	"github.com/shoalmq/shoal/cluster/internal/network/gossip"
 	"github.com/shoalmq/shoal/cluster/task"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 )
 
 // restoreSnapshots copies the running nodes' disks, that of n3 after between has run. It stops all nodes and puts the copies back.

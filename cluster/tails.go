@@ -3,7 +3,7 @@ package cluster
 import (
 	"cmp"
 
-	"github.com/shoalmq/shoal/cluster/shard"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard"
 )
 
 const (

@@ -1,8 +1,8 @@
 package cluster
 
 import (
-	"github.com/shoalmq/shoal/cluster/control"
 	"github.com/shoalmq/shoal/cluster/directory"
+	"github.com/shoalmq/shoal/cluster/internal/node/control"
 	"github.com/shoalmq/shoal/cluster/report"
 )
 

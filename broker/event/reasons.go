@@ -1,7 +1,7 @@
 package event
 
 // These are the values of Event.Reason from which shoal explain finds causes. Nodes of other releases
-// send them too, so their texts must not change. Package cluster/shard is pure and cannot import this
+// send them too, so their texts must not change. Package cluster/internal/state/shard is pure and cannot import this
 // one; it has its own copies of the texts about queues and sessions.
 const (
 	// Reasons of Drop and Expire.

@@ -16,7 +16,7 @@ import (
 	"github.com/shoalmq/shoal/broker/test/brokertest"
 	"github.com/shoalmq/shoal/broker/test/logtest"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 )
 
 func TestMain(m *testing.M) { worldtest.Main(m) }

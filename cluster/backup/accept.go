@@ -11,12 +11,12 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/shoalmq/shoal/cluster/directory"
-	"github.com/shoalmq/shoal/cluster/leader"
-	"github.com/shoalmq/shoal/cluster/peers"
-	"github.com/shoalmq/shoal/cluster/raftgroup"
-	"github.com/shoalmq/shoal/cluster/routing"
-	"github.com/shoalmq/shoal/cluster/shard"
-	"github.com/shoalmq/shoal/cluster/stream"
+	"github.com/shoalmq/shoal/cluster/internal/messaging/leader"
+	"github.com/shoalmq/shoal/cluster/internal/replication/peers"
+	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
+	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard"
+	"github.com/shoalmq/shoal/cluster/logformat"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 	peerpb "github.com/shoalmq/shoal/proto/peer"
@@ -58,7 +58,7 @@ func (s *Source) AcceptLoad(ctx context.Context, req *shoalpb.LoadRequest) *shoa
 		p := &shoalpb.Proposal{Load: load}
 		var m *leader.Machine
 		replica.Read(func(now *leader.Machine) { m = now })
-		if err := m.Check(&shoalpb.Entry{Format: stream.LastFormat, Proposals: []*shoalpb.Proposal{p}}); err != nil {
+		if err := m.Check(&shoalpb.Entry{Format: logformat.LastFormat, Proposals: []*shoalpb.Proposal{p}}); err != nil {
 			return &shoalpb.LoadReply{Refused: err.Error()}
 		}
 		if _, err := g.Commit(ctx, p); err != nil { // loading it again does no harm

@@ -7,7 +7,7 @@ import (
 	"io"
 	"slices"
 
-	"github.com/shoalmq/shoal/cluster/internal/feature"
+	"github.com/shoalmq/shoal/cluster/internal/state/feature"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 

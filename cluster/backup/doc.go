@@ -42,5 +42,5 @@
 //
 // The command reads the file (Restore), twice or more, and sends each record to the shard that
 // owns it in the new cluster, as a Load that is committed like any other change. See loader in
-// cluster/shard for what a shard does with it.
+// cluster/internal/state/shard for what a shard does with it.
 package backup

@@ -9,7 +9,7 @@ import (
 	"io"
 	"slices"
 
-	"github.com/shoalmq/shoal/cluster/stream"
+	"github.com/shoalmq/shoal/cluster/internal/state/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 

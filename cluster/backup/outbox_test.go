@@ -3,7 +3,7 @@ package backup
 import (
 	"testing"
 
-	"github.com/shoalmq/shoal/cluster/shard"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 

@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/shoalmq/shoal/cluster/internal/spool"
-	"github.com/shoalmq/shoal/cluster/shard"
-	"github.com/shoalmq/shoal/cluster/shard/outbox"
-	"github.com/shoalmq/shoal/cluster/shard/presence"
-	"github.com/shoalmq/shoal/cluster/shard/queue"
-	"github.com/shoalmq/shoal/cluster/shard/statefile"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/outbox"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/presence"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/queue"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/statefile"
+	"github.com/shoalmq/shoal/cluster/internal/state/spool"
 	shoalpb "github.com/shoalmq/shoal/proto"
 	"github.com/shoalmq/shoal/storage"
 )

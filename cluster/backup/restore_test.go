@@ -12,11 +12,11 @@ import (
 
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/directory"
-	"github.com/shoalmq/shoal/cluster/peers"
-	"github.com/shoalmq/shoal/cluster/routing"
-	"github.com/shoalmq/shoal/cluster/shard"
-	"github.com/shoalmq/shoal/cluster/shard/statefile/statefiletest"
-	"github.com/shoalmq/shoal/cluster/stream"
+	"github.com/shoalmq/shoal/cluster/internal/replication/peers"
+	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/statefile/statefiletest"
+	"github.com/shoalmq/shoal/cluster/logformat"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -53,7 +53,7 @@ func (s *member) config(count int) shard.Config {
 
 func (s *member) apply(p *shoalpb.Proposal) *shoalpb.BatchAnswer {
 	s.t.Helper()
-	e := &shoalpb.Entry{Format: stream.LastFormat, ClockMs: 1000 + s.m.Applied(), Proposals: []*shoalpb.Proposal{p}}
+	e := &shoalpb.Entry{Format: logformat.LastFormat, ClockMs: 1000 + s.m.Applied(), Proposals: []*shoalpb.Proposal{p}}
 	results, err := s.m.Apply(s.m.Applied()+1, e, nil)
 	if err != nil {
 		s.t.Fatal(err)
@@ -490,7 +490,7 @@ func TestEndedBetweenRuns(t *testing.T) {
 		t.Fatal(err)
 	}
 	m := to[0].m
-	tick := &shoalpb.Entry{Format: stream.LastFormat, ClockMs: m.Clock() + 60_000, Proposals: []*shoalpb.Proposal{{Tick: &shoalpb.Tick{}}}}
+	tick := &shoalpb.Entry{Format: logformat.LastFormat, ClockMs: m.Clock() + 60_000, Proposals: []*shoalpb.Proposal{{Tick: &shoalpb.Tick{}}}}
 	if _, err := m.Apply(m.Applied()+1, tick, nil); err != nil {
 		t.Fatal(err)
 	}
@@ -562,7 +562,7 @@ func TestConnectorsNeedTheirFormat(t *testing.T) {
 		return part
 	}
 	view := &routing.View{}
-	view.RaiseVersion(stream.FormatTaken)
+	view.RaiseVersion(logformat.FormatTaken)
 	taker := &Taker{Peers: peers.New("a", nil, nil, view, nil, nil)}
 	part := encode(&shoalpb.LoadSession{Client: session.ConnectorPrefix + "c", Connector: &shoalpb.ConnectorState{}})
 	if _, err := taker.Load(t.Context(), 1, part); !errors.Is(err, errNoConnectors) {

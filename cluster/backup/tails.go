@@ -6,9 +6,9 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
-	"github.com/shoalmq/shoal/cluster/internal/spool"
-	"github.com/shoalmq/shoal/cluster/shard"
-	"github.com/shoalmq/shoal/cluster/shard/queue"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/queue"
+	"github.com/shoalmq/shoal/cluster/internal/state/spool"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 

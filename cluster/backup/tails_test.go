@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/shoalmq/shoal/cluster/internal/spool"
-	"github.com/shoalmq/shoal/cluster/stream"
+	"github.com/shoalmq/shoal/cluster/internal/state/spool"
+	"github.com/shoalmq/shoal/cluster/logformat"
 	shoalpb "github.com/shoalmq/shoal/proto"
 	"github.com/shoalmq/shoal/storage"
 )
@@ -132,7 +132,7 @@ func TestTailsAreRestored(t *testing.T) {
 func TestTailsAreNotLeftOut(t *testing.T) {
 	file := spilled(t).backup(t)
 	r := newShards(t, 1).restoring(t, file, -1)
-	if r.Contents.CheckVersion(stream.FormatFlow) == nil || r.Contents.CheckVersion(stream.FormatLosses) != nil {
+	if r.Contents.CheckVersion(logformat.FormatFlow) == nil || r.Contents.CheckVersion(logformat.FormatLosses) != nil {
 		t.Error("only a cluster with tails can take the backup")
 	}
 	load := r.Load

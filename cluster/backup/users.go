@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/cluster/directory"
-	"github.com/shoalmq/shoal/cluster/stream"
+	"github.com/shoalmq/shoal/cluster/logformat"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -41,9 +41,9 @@ func connectorChange(format uint32, c *shoalpb.StoredConnector) *shoalpb.UserCha
 func (c *Contents) noteConnectors(part *shoalpb.BackupUsers) {
 	for _, change := range part.Changes {
 		if name, is := strings.CutPrefix(change.Group, DefinitionPrefix); is {
-			c.definitionsNeed, c.WithoutSecrets = max(c.definitionsNeed, stream.FormatLosses), append(c.WithoutSecrets, name)
+			c.definitionsNeed, c.WithoutSecrets = max(c.definitionsNeed, logformat.FormatLosses), append(c.WithoutSecrets, name)
 		} else if x := change.Connector; x != nil {
-			if c.definitionsNeed = stream.FormatRoom; x.SecretsLeftOut {
+			if c.definitionsNeed = logformat.FormatRoom; x.SecretsLeftOut {
 				c.WithoutSecrets = append(c.WithoutSecrets, x.Name)
 			}
 		}

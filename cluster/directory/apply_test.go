@@ -6,9 +6,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/shoalmq/shoal/cluster/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/shoalmq/shoal/cluster/logformat"
 )
 
 // newer returns p with a field that this build does not know.
@@ -57,7 +58,7 @@ func TestUnknownStops(t *testing.T) {
 		}
 	}
 	m := New()
-	for _, format := range []uint32{0, stream.LastFormat + 1} {
+	for _, format := range []uint32{0, logformat.LastFormat + 1} {
 		if _, err := m.Apply(1, &shoalpb.Entry{Format: format}, nil); err == nil {
 			t.Errorf("format %d applied", format)
 		}

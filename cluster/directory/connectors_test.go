@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/shoalmq/shoal/cluster/stream"
+	"github.com/shoalmq/shoal/cluster/logformat"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -15,7 +15,7 @@ func TestConnectorsMigrate(t *testing.T) {
 	m, f := New(), newFile()
 	apply := func(p *shoalpb.Proposal) {
 		t.Helper()
-		results, err := m.Apply(m.Applied()+1, &shoalpb.Entry{Format: stream.FormatLosses, Proposals: []*shoalpb.Proposal{p}}, nil)
+		results, err := m.Apply(m.Applied()+1, &shoalpb.Entry{Format: logformat.FormatLosses, Proposals: []*shoalpb.Proposal{p}}, nil)
 		if err != nil || results[0].Err != "" {
 			t.Fatal(results, err)
 		}
@@ -47,24 +47,24 @@ func TestConnectorsMigrate(t *testing.T) {
 		}
 	}
 	apply(&shoalpb.Proposal{Birth: &shoalpb.Birth{
-		ClusterId: "c", Shards: 1, Version: stream.FormatLosses, Members: []*shoalpb.NodeDisk{{Node: "x", Disk: "d"}, {Node: "y", Disk: "d"}},
+		ClusterId: "c", Shards: 1, Version: logformat.FormatLosses, Members: []*shoalpb.NodeDisk{{Node: "x", Disk: "d"}, {Node: "y", Disk: "d"}},
 	}})
-	start("x", 1, stream.FormatRoom)
-	start("y", 1, stream.FormatLosses)
-	store(stream.FormatLosses, &shoalpb.StoredConnector{Name: "b", Definition: []byte("B")})
-	store(stream.FormatLosses, &shoalpb.StoredConnector{Name: "a", Definition: []byte("A"), Secrets: []byte("plain")})
+	start("x", 1, logformat.FormatRoom)
+	start("y", 1, logformat.FormatLosses)
+	store(logformat.FormatLosses, &shoalpb.StoredConnector{Name: "b", Definition: []byte("B")})
+	store(logformat.FormatLosses, &shoalpb.StoredConnector{Name: "a", Definition: []byte("A"), Secrets: []byte("plain")})
 	expect(4, "a A plain", "b B ")
 	if got := m.Users().Group("\x01secrets/b").Rules.GetRules(); string(got) != "{}" {
 		t.Errorf("release 0.4.0 finds the secrets %q", got)
 	}
 
-	start("y", 2, stream.FormatRoom)
+	start("y", 2, logformat.FormatRoom)
 	expect(0, "a A plain", "b B ")
-	store(stream.FormatRoom, &shoalpb.StoredConnector{Name: "a", Definition: []byte("A"), EncryptedSecrets: []byte("cipher")})
+	store(logformat.FormatRoom, &shoalpb.StoredConnector{Name: "a", Definition: []byte("A"), EncryptedSecrets: []byte("cipher")})
 	expect(0, "a A cipher", "b B ")
-	store(stream.FormatLosses, &shoalpb.StoredConnector{Name: "a", Definition: []byte("late"), Secrets: []byte("plain")})
-	store(stream.FormatLosses, &shoalpb.StoredConnector{Name: "b"})
+	store(logformat.FormatLosses, &shoalpb.StoredConnector{Name: "a", Definition: []byte("late"), Secrets: []byte("plain")})
+	store(logformat.FormatLosses, &shoalpb.StoredConnector{Name: "b"})
 	expect(0, "a late plain")
-	store(stream.FormatRoom, &shoalpb.StoredConnector{Name: "a"})
+	store(logformat.FormatRoom, &shoalpb.StoredConnector{Name: "a"})
 	expect(0)
 }

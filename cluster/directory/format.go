@@ -1,6 +1,8 @@
 package directory
 
-import "github.com/shoalmq/shoal/cluster/stream"
+import (
+	"github.com/shoalmq/shoal/cluster/logformat"
+)
 
 // rules are the behaviours that some formats lack. During a rolling upgrade, nodes of an older release apply the same
 // log, so an entry must have exactly the effect that it has there. No other code of the directory compares formats.
@@ -16,14 +18,14 @@ type rules struct {
 
 // rulesOf returns the rules of a format, or of the cluster version with that number.
 func rulesOf(format uint32) rules {
-	taken, flow := format >= stream.FormatTaken, format >= stream.FormatFlow
-	return rules{RecoveryKeepsAddedShards: taken, RecoveryFencesAll: taken, KeepsRoutes: format >= stream.FormatLastWord, BansEndByClock: flow}
+	taken, flow := format >= logformat.FormatTaken, format >= logformat.FormatFlow
+	return rules{RecoveryKeepsAddedShards: taken, RecoveryFencesAll: taken, KeepsRoutes: format >= logformat.FormatLastWord, BansEndByClock: flow}
 }
 
 // hasConnectorRecords reports whether a cluster of this version keeps connectors in records of their own. It is none of the
 // rules, because ConnectorChanges needs it without a machine.
-func hasConnectorRecords(version uint32) bool { return version >= stream.FormatRoom }
+func hasConnectorRecords(version uint32) bool { return version >= logformat.FormatRoom }
 
 // storesLastEdit reports whether a cluster of this version keeps Users.LastEdit in its state. It is none of the rules, because
 // it only fills a field that no recording of a release has.
-func storesLastEdit(version uint32) bool { return version >= stream.FormatLoans }
+func storesLastEdit(version uint32) bool { return version >= logformat.FormatLoans }

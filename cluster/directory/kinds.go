@@ -4,7 +4,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/shoalmq/shoal/cluster/stream"
+	"github.com/shoalmq/shoal/cluster/internal/state/stream"
+	"github.com/shoalmq/shoal/cluster/logformat"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -63,7 +64,7 @@ func newProposalKind[P any](name string, get func(*shoalpb.Proposal) *P, check f
 // Check returns an error if this build cannot apply e. Do not propose what it rejects: once
 // committed, such an entry stops every node.
 func Check(e *shoalpb.Entry) error {
-	if err := stream.CheckFormat(e.Format); err != nil {
+	if err := logformat.CheckFormat(e.Format); err != nil {
 		return err
 	}
 	if err := stream.CheckKnown(e); err != nil {

@@ -6,8 +6,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/shoalmq/shoal/cluster/stream"
-	"github.com/shoalmq/shoal/cluster/stream/streamtest"
+	"github.com/shoalmq/shoal/cluster/internal/state/stream/streamtest"
+	"github.com/shoalmq/shoal/cluster/logformat"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -35,7 +35,7 @@ func TestNoTwoKinds(t *testing.T) {
 // expectRefused expects that neither Check nor Apply takes p, and that nothing panics.
 func expectRefused(t *testing.T, p *shoalpb.Proposal, names string) {
 	t.Helper()
-	e := &shoalpb.Entry{Format: stream.FirstFormat, Proposals: []*shoalpb.Proposal{p}}
+	e := &shoalpb.Entry{Format: logformat.FirstFormat, Proposals: []*shoalpb.Proposal{p}}
 	if Check(e) == nil {
 		t.Errorf("%s: taken for one", names)
 	}

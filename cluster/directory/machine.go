@@ -1,7 +1,7 @@
 package directory
 
 import (
-	"github.com/shoalmq/shoal/cluster/stream"
+	"github.com/shoalmq/shoal/cluster/internal/state/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 

@@ -13,10 +13,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/shoalmq/shoal/broker/topic"
-	"github.com/shoalmq/shoal/cluster/internal/compat"
-	"github.com/shoalmq/shoal/cluster/internal/lineage"
-	"github.com/shoalmq/shoal/cluster/internal/recordtest"
-	"github.com/shoalmq/shoal/cluster/stream"
+	"github.com/shoalmq/shoal/cluster/internal/network/compat"
+	"github.com/shoalmq/shoal/cluster/internal/state/lineage"
+	"github.com/shoalmq/shoal/cluster/logformat"
+	"github.com/shoalmq/shoal/cluster/test/recordtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -82,7 +82,7 @@ func seededLog(t *testing.T, seed uint64, newest uint32) recordtest.Log {
 	for len(l.Entries) < 80 {
 		p := x.proposal()
 		index := x.m.Applied() + 1
-		e := &shoalpb.Entry{Format: stream.FormatOf(max(x.m.Version(), birth.Version)), ClockMs: 10 * index, Proposals: []*shoalpb.Proposal{p}}
+		e := &shoalpb.Entry{Format: logformat.FormatOf(max(x.m.Version(), birth.Version)), ClockMs: 10 * index, Proposals: []*shoalpb.Proposal{p}}
 		data, err := compat.Downgrade(e.Format, e, encode(e))
 		if err != nil || proto.Unmarshal(data, e) != nil || Check(e) != nil {
 			continue
@@ -146,8 +146,8 @@ func (x *logWriter) proposal() *shoalpb.Proposal {
 			&shoalpb.UserChange{Group: "g", Rules: &shoalpb.RuleList{Rules: []byte("[{}]"), Count: 1, Allows: true}},
 		))
 	case 16:
-		if format := stream.FormatOf(x.m.Version()); format >= stream.FormatLosses { // a change in the old form may come late
-			return x.changeUsers(ConnectorChanges(oneOf(x, format, format, stream.FormatLosses), oneOf(x,
+		if format := logformat.FormatOf(x.m.Version()); format >= logformat.FormatLosses { // a change in the old form may come late
+			return x.changeUsers(ConnectorChanges(oneOf(x, format, format, logformat.FormatLosses), oneOf(x,
 				&shoalpb.StoredConnector{Name: node, Definition: []byte(disk), Secrets: []byte("plain")},
 				&shoalpb.StoredConnector{Name: node, Definition: []byte(disk), EncryptedSecrets: []byte("cipher")},
 				&shoalpb.StoredConnector{Name: node, Definition: []byte(disk), SecretsLeftOut: true},
@@ -155,12 +155,12 @@ func (x *logWriter) proposal() *shoalpb.Proposal {
 			))...)
 		}
 	case 12:
-		if x.m.Version() >= stream.FormatFlow { // shards have had Ticks before
+		if x.m.Version() >= logformat.FormatFlow { // shards have had Ticks before
 			return &shoalpb.Proposal{Tick: &shoalpb.Tick{WallMs: x.Uint64N(1000)}}
 		}
 	case 13:
 		// Release 0.1.0 fences too little if the node has had another disk since. Later ones do not follow it in that.
-		if n := x.m.nodes[node]; x.IntN(4) == 0 && (x.newest > stream.FirstFormat || n == nil || n.Info.Disk == disk) {
+		if n := x.m.nodes[node]; x.IntN(4) == 0 && (x.newest > logformat.FirstFormat || n == nil || n.Info.Disk == disk) {
 			server := &shoalpb.NodeDisk{Node: node, Disk: disk}
 			return &shoalpb.Proposal{Recover: &shoalpb.Recover{ClusterId: fmt.Sprint("c", x.m.Applied()), Server: server, Shards: x.m.Shards() + 1, Kept: []uint32{group}}}
 		}

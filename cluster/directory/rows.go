@@ -12,7 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/shoalmq/shoal/broker/topic"
-	"github.com/shoalmq/shoal/cluster/stream"
+	"github.com/shoalmq/shoal/cluster/internal/state/stream"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/shoalmq/shoal/broker/test/heaptest"
-	"github.com/shoalmq/shoal/cluster/stream"
+	"github.com/shoalmq/shoal/cluster/logformat"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -18,7 +18,7 @@ import (
 func changeUsers(t *testing.T, m *Machine, id, base uint64, changes ...*shoalpb.UserChange) string {
 	t.Helper()
 	p := &shoalpb.Proposal{ChangeUsers: &shoalpb.ChangeUsers{Id: id, Base: base, Changes: changes}}
-	results, err := m.Apply(m.Applied()+1, &shoalpb.Entry{Format: stream.FormatFlow, Proposals: []*shoalpb.Proposal{p}}, nil)
+	results, err := m.Apply(m.Applied()+1, &shoalpb.Entry{Format: logformat.FormatFlow, Proposals: []*shoalpb.Proposal{p}}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -141,7 +141,7 @@ func TestUsersModel(t *testing.T) {
 // TestLastEditOutlastsARestart: shards compare it between nodes, to know whether the access rules have changed. An earlier
 // release could not read the field.
 func TestLastEditOutlastsARestart(t *testing.T) {
-	for version, want := range map[uint32]uint64{stream.FormatLoans: 1, stream.FormatLightQueues: 2} {
+	for version, want := range map[uint32]uint64{logformat.FormatLoans: 1, logformat.FormatLightQueues: 2} {
 		m, f := New(), newFile()
 		m.version, f.fail = version, -1
 		for i, name := range []string{"ann", "bob"} {

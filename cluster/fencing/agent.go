@@ -12,8 +12,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster/lease"
-	"github.com/shoalmq/shoal/cluster/raftnet"
+	"github.com/shoalmq/shoal/cluster/internal/network/raftnet"
+	"github.com/shoalmq/shoal/cluster/internal/state/lease"
 	"github.com/shoalmq/shoal/cluster/task"
 	"github.com/shoalmq/shoal/cluster/trust"
 	shoalpb "github.com/shoalmq/shoal/proto"

@@ -16,9 +16,9 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/shoalmq/shoal/broker/test/logtest"
-	"github.com/shoalmq/shoal/cluster/clustertest"
 	"github.com/shoalmq/shoal/cluster/fencing"
-	"github.com/shoalmq/shoal/cluster/raftnet"
+	"github.com/shoalmq/shoal/cluster/internal/network/raftnet"
+	"github.com/shoalmq/shoal/cluster/test/clustertest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 	peerpb "github.com/shoalmq/shoal/proto/peer"
 )

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster/early"
+	"github.com/shoalmq/shoal/cluster/internal/network/early"
 	"github.com/shoalmq/shoal/cluster/task"
 	"github.com/shoalmq/shoal/cluster/trust"
 )

@@ -6,9 +6,9 @@ import (
 
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/internal/callpb"
-	"github.com/shoalmq/shoal/cluster/internal/skipped"
-	"github.com/shoalmq/shoal/cluster/peers"
-	"github.com/shoalmq/shoal/cluster/routing"
+	"github.com/shoalmq/shoal/cluster/internal/replication/peers"
+	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
+	"github.com/shoalmq/shoal/cluster/internal/state/missed"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -87,12 +87,12 @@ func (n *Links) absenceOf(processes, shards []*shoalpb.AbsenceReply) *absence {
 	}
 	skip := func(filter string, retained bool) { a.skipped[filter] = a.skipped[filter] || retained }
 	for _, r := range processes {
-		skipped.Each(r.GetSkipped(), skip)
-		skipped.Each(r.GetRead(), func(filter string, _ bool) { a.read.Set(filter, struct{}{}) })
+		missed.Each(r.GetSkipped(), skip)
+		missed.Each(r.GetRead(), func(filter string, _ bool) { a.read.Set(filter, struct{}{}) })
 	}
 	for _, r := range shards {
 		n.View.Read(func(d *routing.Machine) {
-			skipped.Each(r.GetSkipped(), func(name string, retained bool) {
+			missed.Each(r.GetSkipped(), func(name string, retained bool) {
 				d.EachRoute(n.Peers.Node(), name, func(filter string) { skip(filter, retained) })
 			})
 		})

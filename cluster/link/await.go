@@ -4,9 +4,9 @@ import (
 	"context"
 	"sync"
 
-	"github.com/shoalmq/shoal/cluster/leader"
-	"github.com/shoalmq/shoal/cluster/outbound"
-	"github.com/shoalmq/shoal/cluster/peers"
+	"github.com/shoalmq/shoal/cluster/internal/messaging/leader"
+	"github.com/shoalmq/shoal/cluster/internal/messaging/outbound"
+	"github.com/shoalmq/shoal/cluster/internal/replication/peers"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 	peerpb "github.com/shoalmq/shoal/proto/peer"

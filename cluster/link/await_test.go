@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster/clustertest"
-	"github.com/shoalmq/shoal/cluster/leader"
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/internal/messaging/leader"
+	"github.com/shoalmq/shoal/cluster/test/clustertest"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 

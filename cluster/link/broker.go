@@ -12,10 +12,10 @@ import (
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/directory"
-	"github.com/shoalmq/shoal/cluster/internal/loss"
-	"github.com/shoalmq/shoal/cluster/internal/moves"
-	"github.com/shoalmq/shoal/cluster/outbound"
-	"github.com/shoalmq/shoal/cluster/routing"
+	"github.com/shoalmq/shoal/cluster/internal/messaging/outbound"
+	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
+	"github.com/shoalmq/shoal/cluster/internal/state/loss"
+	"github.com/shoalmq/shoal/cluster/internal/state/sharemove"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -162,7 +162,7 @@ func (n *Links) KeepsBacklogs() bool { return n.View.Features().SafeMoves }
 // RedispatchStored is Redispatch for the message of a stored pick. If noRoom is set, it is offered to no member now.
 // One that a shard has sent goes back to a shard even if its group has no member.
 func (n *Links) RedispatchStored(pick *shoalpb.Pick, m *shoalpb.Message, noRoom bool) {
-	again := moves.Again(pick)
+	again := sharemove.Again(pick)
 	again.Waits, again.Returnable = noRoom, pick.Returnable
 	n.seekMember(again, m)
 }

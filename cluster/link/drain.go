@@ -5,7 +5,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/lockorder"
 	"github.com/shoalmq/shoal/broker/session"
-	"github.com/shoalmq/shoal/cluster/outbound"
+	"github.com/shoalmq/shoal/cluster/internal/messaging/outbound"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/shoalmq/shoal/broker/session"
-	"github.com/shoalmq/shoal/cluster/internal/order"
+	"github.com/shoalmq/shoal/cluster/internal/state/order"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 

@@ -1,8 +1,8 @@
 package link
 
 import (
-	"github.com/shoalmq/shoal/cluster/internal/loss"
-	"github.com/shoalmq/shoal/cluster/internal/order"
+	"github.com/shoalmq/shoal/cluster/internal/state/loss"
+	"github.com/shoalmq/shoal/cluster/internal/state/order"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster/outbound"
+	"github.com/shoalmq/shoal/cluster/internal/messaging/outbound"
 )
 
 // groupQueues has a link's queue of publishes to each group. The zero value is empty. Safe for concurrent

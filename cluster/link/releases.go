@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/lockorder"
-	"github.com/shoalmq/shoal/cluster/outbound"
+	"github.com/shoalmq/shoal/cluster/internal/messaging/outbound"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/session"
-	"github.com/shoalmq/shoal/cluster/internal/beat"
+	"github.com/shoalmq/shoal/cluster/internal/scheduling/beat"
 )
 
 // This file measures how much time a client lets pass before it publishes. Package beat decides with that whether the

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/lockorder"
-	"github.com/shoalmq/shoal/cluster/routing"
-	"github.com/shoalmq/shoal/cluster/shard"
+	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 

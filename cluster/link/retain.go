@@ -6,9 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster/internal/loss"
-	"github.com/shoalmq/shoal/cluster/internal/order"
-	"github.com/shoalmq/shoal/cluster/outbound"
+	"github.com/shoalmq/shoal/cluster/internal/messaging/outbound"
+	"github.com/shoalmq/shoal/cluster/internal/state/loss"
+	"github.com/shoalmq/shoal/cluster/internal/state/order"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )

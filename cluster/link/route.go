@@ -5,9 +5,9 @@ import (
 
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/directory"
-	"github.com/shoalmq/shoal/cluster/internal/order"
-	"github.com/shoalmq/shoal/cluster/outbound"
-	"github.com/shoalmq/shoal/cluster/shard/outbox"
+	"github.com/shoalmq/shoal/cluster/internal/messaging/outbound"
+	"github.com/shoalmq/shoal/cluster/internal/state/order"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/outbox"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 

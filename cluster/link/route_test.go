@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/session"
-	"github.com/shoalmq/shoal/cluster/clustertest"
-	"github.com/shoalmq/shoal/cluster/leader"
-	"github.com/shoalmq/shoal/cluster/stream"
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/internal/messaging/leader"
+	"github.com/shoalmq/shoal/cluster/logformat"
+	"github.com/shoalmq/shoal/cluster/test/clustertest"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -95,7 +95,7 @@ func TestNothingOvertakesWhatWasLost(t *testing.T) {
 // TestAnswerEndsTheWait: a message that waits for an earlier one of its topic leaves with that one's answer. No time passes.
 func TestAnswerEndsTheWait(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
-		x := newWiredAt(t, stream.FormatShortages)
+		x := newWiredAt(t, logformat.FormatShortages)
 		x.Tasks.Run(x.resumer.run)
 		x.route(&shoalpb.Target{Group: 1}, "t", 2)
 		_, l := x.linked("c")
@@ -217,7 +217,7 @@ func TestRetainedBehindFormerOwners(t *testing.T) {
 func TestRetainedReachesAll(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		for _, received := range []bool{false, true} {
-			x := newWiredAt(t, stream.FormatRoom)
+			x := newWiredAt(t, logformat.FormatRoom)
 			b := x.member()
 			name := "t"
 			for x.node.View.RegisterOf(name) != x.group {

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/shoalmq/shoal/broker/session"
-	"github.com/shoalmq/shoal/cluster/leader"
-	"github.com/shoalmq/shoal/cluster/routing"
+	"github.com/shoalmq/shoal/cluster/internal/messaging/leader"
+	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/session"
-	"github.com/shoalmq/shoal/cluster/outbound"
-	"github.com/shoalmq/shoal/cluster/round"
-	"github.com/shoalmq/shoal/cluster/routing"
+	"github.com/shoalmq/shoal/cluster/internal/messaging/outbound"
+	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
+	"github.com/shoalmq/shoal/cluster/internal/scheduling/round"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 

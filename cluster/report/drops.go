@@ -1,8 +1,8 @@
 package report
 
 import (
-	"github.com/shoalmq/shoal/cluster/leader"
-	"github.com/shoalmq/shoal/cluster/raftgroup"
+	"github.com/shoalmq/shoal/cluster/internal/messaging/leader"
+	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 

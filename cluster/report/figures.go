@@ -4,9 +4,9 @@ import (
 	"math"
 	"time"
 
+	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard"
 	"github.com/shoalmq/shoal/cluster/link"
-	"github.com/shoalmq/shoal/cluster/raftgroup"
-	"github.com/shoalmq/shoal/cluster/shard"
 )
 
 // metricDef is a metric that is read from a T when Prometheus asks for metrics.

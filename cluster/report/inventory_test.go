@@ -11,7 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/shoalmq/shoal/cluster/peers"
+	"github.com/shoalmq/shoal/cluster/internal/replication/peers"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 

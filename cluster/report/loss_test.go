@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster/clustertest"
-	"github.com/shoalmq/shoal/cluster/raftgroup"
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
+	"github.com/shoalmq/shoal/cluster/test/clustertest"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 )
 
 // cluster is three nodes that are in good order, as node a sees them. Node b leads both shards and has

@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster/leader"
+	"github.com/shoalmq/shoal/cluster/internal/messaging/leader"
 )
 
 // oldestEvery is the minimum time between two searches for the oldest queued message of a shard. A

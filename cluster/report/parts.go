@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster/leader"
-	"github.com/shoalmq/shoal/cluster/raftgroup"
+	"github.com/shoalmq/shoal/cluster/internal/messaging/leader"
+	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
 )
 
 // This file reports on the files of long queues: their copies and their damage.

@@ -6,7 +6,7 @@ import (
 	"net"
 	"slices"
 
-	"github.com/shoalmq/shoal/cluster/raftgroup"
+	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
 )
 
 // This file answers "what may fail next?". The overview, the metrics and the list of problems all ask here.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/shoalmq/shoal/cluster/raftgroup"
+	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
 )
 
 func drawStatus(r *rand.Rand) *Status {

@@ -8,11 +8,11 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/shoalmq/shoal/cluster/control"
 	"github.com/shoalmq/shoal/cluster/directory"
-	"github.com/shoalmq/shoal/cluster/lease"
-	"github.com/shoalmq/shoal/cluster/raftgroup"
-	"github.com/shoalmq/shoal/cluster/routing"
+	"github.com/shoalmq/shoal/cluster/internal/node/control"
+	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
+	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
+	"github.com/shoalmq/shoal/cluster/internal/state/lease"
 )
 
 // Repair is the state of the repair of a down node's replicas.

@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster/clustertest"
-	"github.com/shoalmq/shoal/cluster/lease"
-	"github.com/shoalmq/shoal/cluster/routing"
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
+	"github.com/shoalmq/shoal/cluster/internal/state/lease"
+	"github.com/shoalmq/shoal/cluster/test/clustertest"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 

@@ -3,8 +3,8 @@ package report
 import (
 	"time"
 
-	"github.com/shoalmq/shoal/cluster/leader"
-	"github.com/shoalmq/shoal/cluster/shard"
+	"github.com/shoalmq/shoal/cluster/internal/messaging/leader"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard"
 )
 
 // CountShared is CountShares for callers that do not tell available messages apart.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster/raftgroup"
+	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
 )
 
 // slowReasons describes what has kept others waiting for longer than slowThreshold, as this node sees

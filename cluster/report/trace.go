@@ -13,8 +13,8 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/shoalmq/shoal/broker/event"
-	"github.com/shoalmq/shoal/cluster/peers"
-	"github.com/shoalmq/shoal/cluster/routing"
+	"github.com/shoalmq/shoal/cluster/internal/replication/peers"
+	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 

@@ -12,8 +12,8 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/shoalmq/shoal/broker/event"
-	"github.com/shoalmq/shoal/cluster/clustertest"
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/test/clustertest"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 )
 
 // Events that come late from another node still take their place, and the last ones are not lost.

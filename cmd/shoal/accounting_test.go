@@ -21,7 +21,7 @@ func TestReasonsAreDocumented(t *testing.T) {
 	}
 	word := regexp.MustCompile(`"([a-z_]+)"`)
 	add("../../broker/internal/delivery/reason.go", regexp.MustCompile(`var ReasonNames = (.*)`), word)
-	add("../../cluster/internal/loss/loss.go", regexp.MustCompile(`Reason = (.*)`), word)
+	add("../../cluster/internal/state/loss/loss.go", regexp.MustCompile(`Reason = (.*)`), word)
 	delete(reasons, "discarded") // it is counted as session_ended
 	if len(reasons) < 30 {
 		t.Fatalf("found only %v", reasons)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"os"
 	"path"
 	"regexp"
 	"slices"
@@ -26,8 +27,18 @@ func TestArchitecturePageHasGroups(t *testing.T) {
 		t.Fatalf("the page has %d groups, floors_test.go has %d", len(rows), len(clusterGroups))
 	}
 	for i, g := range clusterGroups {
-		if got := quotedIn(rows[i][2]); rows[i][1] != g.name || !slices.Equal(got, g.packages) {
-			t.Errorf("the page has %s %v, floors_test.go has %s %v", rows[i][1], got, g.name, g.packages)
+		want := slices.Clone(g.public)
+		folders, err := os.ReadDir("../../cluster/internal/" + g.name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, folder := range folders {
+			want = append(want, folder.Name())
+		}
+		got := quotedIn(rows[i][2])
+		slices.Sort(got)
+		if slices.Sort(want); rows[i][1] != g.name || !slices.Equal(got, want) {
+			t.Errorf("the page has %s %v, the tree has %s %v", rows[i][1], got, g.name, want)
 		}
 	}
 }

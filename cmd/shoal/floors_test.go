@@ -23,7 +23,7 @@ const module = "github.com/shoalmq/shoal/"
 // this module only what begins with one of ours (and themselves), of others
 // nothing that begins with one of not. Their tests may also import tests: a test
 // may run a part inside the whole. They reach nothing that begins with one of never,
-// not even through other packages. The first floor that fits counts.
+// not even through other packages. The floor with the longest prefix that fits counts.
 type floor struct {
 	prefix string
 	ours   []string
@@ -71,91 +71,79 @@ var floors = []floor{
 	{prefix: "broker/test/heaptest", not: []string{"github.com", "google.golang.org"}},
 	{prefix: "broker", ours: []string{"broker", "proto"}, not: replicated},
 	// The tests of every package of cluster can use the world, because it knows none of them.
-	{prefix: "cluster/worldtest", tests: []string{"storage"}, never: []string{"broker", "cluster", "cmd"}},
+	{prefix: "cluster/test/worldtest", tests: []string{"storage"}, never: []string{"broker", "cluster", "cmd"}},
 	{prefix: "cluster", ours: []string{"broker/event", "broker/history", "broker/lockorder", "broker/filewatch", "cluster", "storage", "broker/session", "broker/topic", "proto"}, not: []string{"net/http"}, tests: []string{"broker/listener"}},
 	// The MQTT client also runs inside a node, for bridges: it knows no flags, terminal or configuration.
 	{prefix: "cmd/shoal/internal/mqttclient", ours: []string{"broker/packet", "broker/transport", "cmd/shoal/internal/dial", "cmd/shoal/internal/neterr"}, not: append(commandLine, "os", "log"), tests: []string{"broker"}},
 	{prefix: "cmd/shoal/internal/neterr", not: commandLine},
 
-	inShoal("internal/buildinfo", ""),
-	inShoal("internal/system", ""),
-	inShoal("internal/agent", "cluster/fencing cluster/task ./internal/system"),
-	inShoal("internal/logqueue", ""),
-	inShoal("internal/dialer", ""),
-	inShoal("internal/applied", "storage storage/durable"),
-	inShoal("internal/value", "broker/times broker/filewatch"),
-	inShoal("internal/plant", "broker/packet broker/transport ./mqtt"),
-	inShoal("console", ""),
-	inShoal("otlp", "broker/packet broker/tracing broker/filewatch"),
-	inShoal("rebalance", "broker"),
+	inShoal("system", ""),
+	inShoal("system/agent", "cluster/fencing cluster/task ./system"),
+	inShoal("dial", ""),
+	inShoal("declared", "storage"),
+	inShoal("value", "broker/times broker/filewatch"),
+	inShoal("turns", ""),
+	inShoal("headroom", "./turns"),
 
 	// A target knows nothing of the cluster, and only that of webhook speaks HTTP.
-	inShoal("internal/connector/target", "").without(frontEnds...),
-	inShoal("internal/connector/sparkplug", "./internal/connector/target").without(frontEnds...),
-	inShoal("internal/connector/field", "./internal/value ./internal/connector/sparkplug ./internal/connector/target").without(frontEnds...),
-	inShoal("internal/payload", "broker/topic proto ./internal/connector/field ./internal/connector/sparkplug ./internal/connector/target").without(frontEnds...),
-	inShoal("internal/connector/credential", "./internal/value broker/filewatch").without(frontEnds...),
-	inShoal("internal/connector/section", targetParts+" broker/packet broker/topic").without(frontEnds...).neverReaching(nodeAndDrivers...),
-	inShoal("internal/connector/postgres", targetParts).without(frontEnds...),
-	inShoal("internal/connector/kafka", targetParts).without(frontEnds...),
-	inShoal("internal/connector/webhook", targetParts).without(commandLine...),
-	inShoal("internal/connector/bridge", "broker cluster/task proto ./internal/connector ./internal/neterr ./internal/value ./mqtt").without(frontEnds...),
-	inShoal("internal/connector/defined", "broker/filewatch cluster proto ./internal/config ./internal/connector").without(frontEnds...).neverReaching(apiAndDrivers...),
-	inShoal("internal/connector/kinds", "./internal/config ./internal/connector").without(frontEnds...),
+	inShoal("connector/target", "").without(frontEnds...),
+	inShoal("message", "broker/topic proto ./value ./connector/target").without(frontEnds...),
+	inShoal("connector/credential", "./value broker/filewatch").without(frontEnds...),
+	inShoal("connector/section", targetParts+" broker/packet broker/topic").without(frontEnds...).neverReaching(nodeAndDrivers...),
+	inShoal("connector/postgres", targetParts).without(frontEnds...),
+	inShoal("connector/kafka", targetParts).without(frontEnds...),
+	inShoal("connector/webhook", targetParts).without(commandLine...),
+	inShoal("connector/bridge", "broker cluster/task proto ./connector ./message ./neterr ./value ./mqttclient").without(frontEnds...),
+	inShoal("connector/defined", "broker/filewatch cluster proto ./config ./connector").without(frontEnds...).neverReaching(apiAndDrivers...),
+	inShoal("connector/kinds", "./config ./connector").without(frontEnds...),
 
 	// Reading a configuration needs neither a node nor a driver.
-	inShoal("config", "./internal/config ./internal/connector/kinds"), // only its released names
-	inShoal("internal/config", targetParts+" ./internal/connector/sparkplug ./internal/connector/webhook ./internal/payload broker/history broker/topic broker/filewatch storage").neverReaching(nodeAndDrivers...),
-	inShoal("cli", "broker/filewatch ./internal/config ./internal/value").neverReaching(nodeAndDrivers...),
+	{prefix: "cmd/shoal/config", ours: everything},
+	inShoal("config", targetParts+" ./connector/webhook broker/history broker/topic broker/filewatch storage").neverReaching(nodeAndDrivers...),
 
 	// The services of a node do not know how they are asked.
-	inShoal("internal/connector", "broker/history broker/packet broker/session broker/topic broker/filewatch cluster proto ./internal/applied ./internal/health").without(frontEnds...).neverReaching(apiAndDrivers...),
-	inShoal("internal/turns", ""),
-	inShoal("internal/headroom", "./internal/turns"),
-	inShoal("internal/lastbackup", "storage/durable"),
-	inShoal("internal/tickets", "cluster/task").without(frontEnds...),
-	inShoal("internal/guesses", "broker/access broker/auth"),
-	inShoal("internal/users", "broker cluster proto ./internal/guesses").without(frontEnds...).neverReaching(apiAndDrivers...),
-	inShoal("internal/devices", "./internal/turns ./internal/users broker cluster storage/durable").without(frontEnds...).neverReaching(apiAndDrivers...),
-	inShoal("internal/topics", "broker proto ./internal/payload").without(frontEnds...).neverReaching(apiAndDrivers...),
-	inShoal("internal/histories", "broker cluster proto ./internal/applied ./internal/connector/sparkplug ./internal/payload ./internal/topics").without(frontEnds...).neverReaching(apiAndDrivers...),
-	inShoal("internal/readings", "broker cluster proto ./internal/connector/sparkplug ./internal/payload").without(frontEnds...).neverReaching(apiAndDrivers...),
-	inShoal("internal/agreement", "broker/access cluster/task").without(frontEnds...),
-	inShoal("internal/crashes", "storage/durable"),
-	inShoal("internal/delays", "broker"),
-	inShoal("internal/systotals", "broker/sys"),
-	inShoal("internal/losses", "").without(frontEnds...),
-	inShoal("internal/health", "broker/history broker/session cluster/task ./internal/agreement ./internal/crashes").without(frontEnds...),
-	inShoal("explain", "broker cluster ./internal/connector ./internal/delays ./internal/devices").without(frontEnds...).neverReaching(apiAndDrivers...),
+	service("connector", "./declared ./diagnose/health ./message"),
+	service("guesses", ""),
+	service("users", "./guesses"),
+	service("devices", "./turns ./users"),
+	service("topics", "./message"),
+	service("histories", "./declared ./message ./topics"),
+	service("rebalance", ""),
+	service("diagnose", "./connector ./devices"),
+	inShoal("diagnose/otlp", "broker/packet broker/tracing broker/filewatch"),
 
-	inShoal("admin", services+" ./console").without(commandLine...).neverReaching(drivers...),
-	inShoal("questions", services+" ./admin ./rebalance").without(commandLine...),
-	inShoal("internal/server", services+processParts+" ./admin ./questions ./otlp ./rebalance ./internal/agent").without(commandLine...),
+	inShoal("api", services).without(commandLine...).neverReaching(drivers...),
+	inShoal("api/console", ""),
+	inShoal("api/peerquery", services+" ./api").without(commandLine...),
+	inShoal("server", services+processParts+" ./api").without(commandLine...),
 
-	// The commands. Only internal/command and main can start a server.
-	inShoal("internal/userlist", "broker ./admin"),
-	inShoal("operate", services+processParts+" ./admin ./internal/neterr ./internal/userlist").neverReaching(drivers...),
-	inShoal("pubsub", "broker cmd/internal/tally ./cli ./mqtt ./internal/delays ./internal/neterr ./internal/plant ./internal/system").neverReaching(nodeAndDrivers...),
-	inShoal("mosquitto", targetParts+" broker/filewatch ./internal/config ./explain").neverReaching(drivers...),
-	inShoal("internal/resize", "cluster/report ./admin ./internal/dialer").without(commandLine...),
-	inShoal("internal/command", services+processParts+commands+" ./admin ./mqtt ./internal/plant ./internal/resize"),
+	// The commands. Only nodecmd and main can start a server.
+	inShoal("cli", "broker/filewatch ./config ./value").neverReaching(nodeAndDrivers...),
+	inShoal("cli/plant", "broker/packet broker/transport ./mqttclient"),
+	inShoal("cli/migrate/userfile", "broker ./api"),
+	inShoal("cli/migrate/mosquitto", targetParts+" broker/filewatch ./config ./diagnose/explain").neverReaching(drivers...),
+	inShoal("cli/operate", services+processParts+" ./api ./neterr").neverReaching(drivers...),
+	inShoal("cli/pubsub", "broker cmd/internal/tally ./cli ./mqttclient ./diagnose/delays ./neterr ./system").neverReaching(nodeAndDrivers...),
+	inShoal("cli/kube", "cluster/report ./api ./dial").without(commandLine...),
+	inShoal("cli/nodecmd", services+processParts+" ./server ./api ./mqttclient"),
 
-	inShoal("internal/servertest", services+processParts+commands+" ./admin ./mqtt ./internal/command"),
-	// These consist of tests.
-	inShoal("internal/sim", ""),
-	inShoal("conformance", ""),
-	inShoal("e2e", ""),
-
-	inShoal(".", "./cli ./internal/config ./internal/buildinfo ./internal/logqueue ./internal/system ./internal/agent ./internal/command"+commands),
+	{prefix: "cmd/shoal/test", ours: everything},
+	{prefix: shoalDir, ours: inShoal("", "./cli ./config ./system").ours, tests: everything},
 	{prefix: "cmd", ours: everything},
 	// The examples are for people who copy them into programs of their own.
 	{prefix: "docs/examples"},
 }
 
-// inShoal returns the floor of a directory of cmd/shoal. ours is a list with spaces, in which "." stands for
-// cmd/shoal. Its tests may run the whole program.
+// inShoal returns the floor of a directory of cmd/shoal/internal. ours is a list with spaces, in which "." stands for
+// cmd/shoal/internal. Its tests may run the whole program.
 func inShoal(dir, ours string) floor {
-	return floor{prefix: path.Join(shoalDir, dir), ours: strings.Fields(strings.ReplaceAll(ours, "./", shoalDir+"/")), tests: everything}
+	const internal = shoalDir + "/internal/"
+	return floor{prefix: internal + dir, ours: strings.Fields(strings.ReplaceAll(ours, "./", internal)), tests: everything}
+}
+
+// service returns the floor of a service of a node.
+func service(dir, ours string) floor {
+	return inShoal(dir, "broker cluster proto storage/durable "+ours).without(frontEnds...).neverReaching(apiAndDrivers...)
 }
 
 func (f floor) without(libraries ...string) floor      { f.not = libraries; return f }
@@ -163,10 +151,9 @@ func (f floor) neverReaching(packages ...string) floor { f.never = packages; ret
 
 const (
 	shoalDir     = "cmd/shoal"
-	targetParts  = " ./internal/value ./internal/connector/target ./internal/connector/field ./internal/connector/credential ./internal/connector/section"
-	services     = " broker cluster storage proto ./internal/connector ./internal/users ./internal/guesses ./internal/tickets ./internal/turns ./internal/headroom ./internal/lastbackup ./internal/topics ./internal/devices ./internal/agreement ./internal/health ./internal/histories ./internal/payload ./internal/readings ./internal/losses ./internal/crashes ./internal/delays ./internal/systotals ./explain"
-	processParts = " ./internal/dialer ./cli ./internal/config ./internal/buildinfo ./internal/logqueue ./internal/system ./internal/value"
-	commands     = " ./internal/server ./operate ./pubsub ./mosquitto"
+	targetParts  = " ./value ./message ./connector/target ./connector/credential ./connector/section"
+	services     = " broker cluster storage proto ./connector ./users ./guesses ./turns ./headroom ./topics ./devices ./histories ./message ./diagnose ./rebalance"
+	processParts = " ./dial ./cli ./config ./system ./value"
 )
 
 var (
@@ -188,36 +175,24 @@ var commandLine = []string{"flag", "github.com/spf13", "golang.org/x/term"}
 type clusterGroup struct {
 	name string
 	uses []string
-	// packages are paths below cluster, and include the packages below them. "cluster" is that package alone.
-	packages []string
+	// public are its packages outside the folder cluster/internal/NAME: those that cmd needs.
+	public []string
 }
 
 // The groups of docs/architecture.md.
 var clusterGroups = []clusterGroup{
-	{
-		name: "node", uses: []string{"messaging", "replication", "network", "state", "scheduling"},
-		packages: []string{"cluster", "birth", "control", "fencing", "report", "backup"},
-	},
-	{
-		name: "messaging", uses: []string{"replication", "network", "state", "scheduling"},
-		packages: []string{"link", "outbound", "leader", "internal/drops"},
-	},
-	{
-		name: "replication", uses: []string{"network", "state", "scheduling"},
-		packages: []string{"raftgroup", "routing", "peers", "internal/timekeeper"},
-	},
-	{
-		name: "network", uses: []string{"state", "scheduling"},
-		packages: []string{"raftnet", "gossip", "trust", "internal/relay", "internal/compat", "internal/callpb", "internal/rawconn", "early", "quiet"},
-	},
-	{name: "state", packages: []string{"shard", "directory", "stream", "lease", "internal/spool", "internal/room", "internal/feature", "internal/loss", "internal/moves", "internal/stops", "internal/skipped", "internal/lineage", "internal/order"}},
-	{name: "scheduling", packages: []string{"task", "sender", "round", "internal/beat"}},
+	{name: "node", uses: []string{"messaging", "replication", "network", "state", "scheduling"}, public: []string{"cluster", "fencing", "report", "backup"}},
+	{name: "messaging", uses: []string{"replication", "network", "state", "scheduling"}, public: []string{"link"}},
+	{name: "replication", uses: []string{"network", "state", "scheduling"}},
+	{name: "network", uses: []string{"state", "scheduling"}, public: []string{"trust", "internal/callpb"}},
+	{name: "state", public: []string{"directory", "logformat"}},
+	{name: "scheduling", public: []string{"task"}},
 }
 
 // groupOf returns the group of a package of this module, or nil.
 func groupOf(name string) *clusterGroup {
 	for i, g := range clusterGroups {
-		if within(name, "cluster") && within(strings.TrimPrefix(name, "cluster/"), g.packages...) {
+		if within(name, "cluster/internal/"+g.name) || within(name, "cluster") && within(strings.TrimPrefix(name, "cluster/"), g.public...) {
 			return &clusterGroups[i]
 		}
 	}
@@ -282,11 +257,15 @@ func TestImportFloors(t *testing.T) {
 // use what is made for tests, and any library.
 func (p *listed) check() (problems []string) {
 	name := strings.TrimPrefix(p.ImportPath, module)
-	i := slices.IndexFunc(floors, func(f floor) bool { return within(name, f.prefix) })
-	if i < 0 || floors[i].prefix == shoalDir && name != shoalDir && !forTests(name) {
+	var f floor
+	for _, other := range floors {
+		if within(name, other.prefix) && len(other.prefix) > len(f.prefix) {
+			f = other
+		}
+	}
+	if f.prefix == "" || f.prefix == shoalDir && name != shoalDir && !forTests(name) {
 		return []string{name + " is on no floor: give it one in floors_test.go"}
 	}
-	f := floors[i]
 	if name != shoalDir { // main has not all that lies below it
 		f.ours = append(slices.Clone(f.ours), f.prefix)
 	}
@@ -349,7 +328,7 @@ func TestImportFloorsCanFail(t *testing.T) {
 		want string
 	}{
 		{listed{ImportPath: module + "broker", Imports: []string{module + "cluster"}}, "broker must not import cluster"},
-		{listed{ImportPath: module + "cluster/shard", Imports: []string{module + "broker"}}, "cluster/shard must not import broker"},
+		{listed{ImportPath: module + "cluster/internal/state/shard", Imports: []string{module + "broker"}}, "cluster/internal/state/shard must not import broker"},
 		{listed{ImportPath: module + "cluster", Imports: []string{module + "broker/packet"}}, "cluster must not import broker/packet"},
 		{listed{ImportPath: module + "broker/topic", Imports: []string{module + "proto"}}, "broker/topic must not import proto"},
 		{listed{ImportPath: module + "broker/session", Imports: []string{"sync/atomic"}}, "broker/session must not import sync/atomic"},
@@ -362,10 +341,10 @@ func TestImportFloorsCanFail(t *testing.T) {
 		{listed{ImportPath: module + "broker/acl", TestImports: []string{module + "broker"}}, ""},
 		{listed{ImportPath: module + "broker/access", TestImports: []string{module + "broker"}}, "broker/access's tests must not import broker"},
 		{listed{ImportPath: module + "broker/listener", XTestImports: []string{module + "broker"}}, ""},
-		{listed{ImportPath: module + "cluster/raftgroup", Imports: []string{module + "cluster/link"}}, "cluster/raftgroup (replication) must not import cluster/link (messaging)"},
-		{listed{ImportPath: module + "cluster/shard/queue", Imports: []string{module + "cluster/task"}}, "cluster/shard/queue (state) must not import cluster/task (scheduling)"},
+		{listed{ImportPath: module + "cluster/internal/replication/raftgroup", Imports: []string{module + "cluster/link"}}, "cluster/internal/replication/raftgroup (replication) must not import cluster/link (messaging)"},
+		{listed{ImportPath: module + "cluster/internal/state/shard/queue", Imports: []string{module + "cluster/task"}}, "cluster/internal/state/shard/queue (state) must not import cluster/task (scheduling)"},
 		{listed{ImportPath: module + "cluster/link", Imports: []string{module + "cluster"}}, "cluster/link (messaging) must not import cluster (node)"},
-		{listed{ImportPath: module + "cluster/link", Imports: []string{module + "cluster/leader", module + "cluster/shard/body"}}, ""},
+		{listed{ImportPath: module + "cluster/link", Imports: []string{module + "cluster/internal/messaging/leader", module + "cluster/internal/state/shard/body"}}, ""},
 		{listed{ImportPath: module + "cluster/utils"}, "cluster/utils is in no group: give it one in floors_test.go and docs/architecture.md"},
 		{listed{ImportPath: module + "cmd/shoal/internal/mqttclient", Imports: []string{module + "cmd/shoal/internal/cli"}}, "cmd/shoal/internal/mqttclient must not import cmd/shoal/internal/cli"},
 		{listed{ImportPath: module + "cmd/shoal/internal/mqttclient", Imports: []string{"github.com/spf13/pflag"}}, "cmd/shoal/internal/mqttclient must not import github.com/spf13/pflag"},
@@ -378,7 +357,7 @@ func TestImportFloorsCanFail(t *testing.T) {
 		{listed{ImportPath: module + "cmd/shoal/internal/config", Deps: []string{"github.com/jackc/pgx/v5"}}, "cmd/shoal/internal/config must not depend on github.com/jackc, not even indirectly"},
 		{listed{ImportPath: module + "cmd/shoal/internal/config", Deps: []string{module + "cluster"}}, "cmd/shoal/internal/config must not depend on cluster, not even indirectly"},
 		{listed{ImportPath: module + "cmd/shoal/internal/users", Imports: []string{"net/http"}}, "cmd/shoal/internal/users must not import net/http"},
-		{listed{ImportPath: module + "cluster/worldtest", Imports: []string{module + "cluster"}}, "cluster/worldtest must not import cluster"},
+		{listed{ImportPath: module + "cluster/test/worldtest", Imports: []string{module + "cluster"}}, "cluster/test/worldtest must not import cluster"},
 	} {
 		if got := strings.Join(tc.p.check(), "\n"); got != tc.want {
 			t.Errorf("%+v: %q, want %q", tc.p, got, tc.want)
@@ -416,7 +395,7 @@ func mayImportPure(name, imported string) bool {
 		return isPure(short)
 	case imported == "hash/maphash":
 		// Its seeds are random. The matcher, the Sender, its payloads and the Tracker use them for hash tables, as Go's maps do.
-		return name == "broker/topic" || name == "broker/internal/delivery" || name == "broker/internal/payloads" || name == "cluster/internal/order"
+		return name == "broker/topic" || name == "broker/internal/delivery" || name == "broker/internal/payloads" || name == "cluster/internal/state/order"
 	case imported == "io":
 		return name == "proto" // for io.ErrUnexpectedEOF
 	}
@@ -520,7 +499,7 @@ func TestPurityCanFail(t *testing.T) {
 		`var c chan int`:                           "has a channel",
 		`import "time"; const d = 2 * time.Second`: "",
 	} {
-		if got := strings.Join(impurities(t, "cluster/shard", "x.go", "package shard; "+src), "\n"); got != want {
+		if got := strings.Join(impurities(t, "cluster/internal/state/shard", "x.go", "package shard; "+src), "\n"); got != want {
 			t.Errorf("%s: %q, want %q", src, got, want)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/system/buildinfo"
 	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"

@@ -13,7 +13,7 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/test/releasetest"
 )
 
-const releasedFormats = "../../cluster/internal/compat/released.txt"
+const releasedFormats = "../../cluster/internal/network/compat/released.txt"
 
 // storedProtos are the files with the messages of logs and state files.
 var storedProtos = []string{

@@ -10,7 +10,7 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	tt "github.com/shoalmq/shoal/cmd/shoal/internal/connector/targettest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/message/field"
 	shoalpb "github.com/shoalmq/shoal/proto"

@@ -12,7 +12,6 @@ import (
 	"github.com/shoalmq/shoal/broker/history"
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster"
-	"github.com/shoalmq/shoal/cluster/shard"
 	"github.com/shoalmq/shoal/cluster/task"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -84,7 +83,7 @@ func countUnread(ctx context.Context, node *cluster.Node, i *shoalpb.ConnectorIn
 		if sub.History == nil || sub.History == readersOf(i).rewind {
 			continue
 		}
-		n, err := node.Leads.CountUnread(ctx, shard.Reader{Subscription: sub, IsConnector: true, Client: i.Session.Client})
+		n, err := node.Leads.CountUnread(ctx, cluster.Reader{Subscription: sub, IsConnector: true, Client: i.Session.Client})
 		if err != nil {
 			return 0, fmt.Errorf("count the unread messages of connector %s: %w", nameOf(i), err)
 		}

@@ -3,14 +3,14 @@ package connector
 import (
 	"time"
 
-	"github.com/shoalmq/shoal/cluster/shard"
+	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 )
 
 const (
 	// DefaultQueuedMessages and DefaultQueuedBytes leave it to the disks how long a target may be away.
-	DefaultQueuedMessages = shard.NoLimit
-	DefaultQueuedBytes    = shard.NoLimit
+	DefaultQueuedMessages = cluster.NoLimit
+	DefaultQueuedBytes    = cluster.NoLimit
 
 	// batchMessages and batchBytes bound one Write. The last message may exceed the bytes.
 	batchMessages = 4096

@@ -8,13 +8,12 @@ import (
 
 	"github.com/shoalmq/shoal/broker/history"
 	"github.com/shoalmq/shoal/cluster"
-	"github.com/shoalmq/shoal/cluster/routing"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // This file changes the source of a connector: its history or its subscriptions, and their filters. The shard keeps what
-// the former source still has (cluster/shard/connector_source.go). The owner tells it where that ends.
+// the former source still has (cluster/internal/state/shard/connector_source.go). The owner tells it where that ends.
 
 const (
 	// arrivalTime is how long messages that were routed to a former source may take to arrive there, in a calm cluster.
@@ -92,7 +91,7 @@ func (j *job) isCalm(parent context.Context, name string) bool {
 	ctx, cancel := context.WithTimeout(parent, history.OverlapLag)
 	defer cancel()
 	var mayReturn bool // a fenced process with messages
-	j.node.View.Read(func(d *routing.Machine) { mayReturn = d.HasGraces() })
+	j.node.View.Read(func(d *cluster.Machine) { mayReturn = d.HasGraces() })
 	if _, err := j.node.FindHistory(ctx, name); err != nil || mayReturn {
 		return false
 	}

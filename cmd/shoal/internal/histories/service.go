@@ -1,5 +1,5 @@
 // Package histories is what operators do with histories: define them, query them, and watch them. The shards own all
-// state. cluster/internal/spool/DESIGN.md has the design, and docs/reference/history.md the promises.
+// state. cluster/internal/state/spool/DESIGN.md has the design, and docs/reference/history.md the promises.
 package histories
 
 import (
@@ -18,7 +18,6 @@ import (
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/link"
-	"github.com/shoalmq/shoal/cluster/raftgroup"
 	"github.com/shoalmq/shoal/cluster/task"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/declared"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -156,7 +155,7 @@ type Status struct {
 func (s *Service) statusOf(i *shoalpb.HistoryInfo) Status {
 	state, d := i.State, i.State.Definition
 	x := Status{
-		Definition: definitionOf(d), Declared: s.declared.has(d.Name), Shard: raftgroup.Name(i.Group), Node: i.Leader,
+		Definition: definitionOf(d), Declared: s.declared.has(d.Name), Shard: cluster.Name(i.Group), Node: i.Leader,
 		Messages: i.Messages, Bytes: i.Bytes, DiskBytes: i.FileBytes, Missing: i.Missing,
 		RemovedForAge: state.RemovedForAge, RemovedForSize: state.RemovedForSize, RemovedForDisk: state.RemovedForDisk, DiskFullAt: timeOf(state.DiskFullUs),
 	}

@@ -4,7 +4,6 @@ import (
 	"github.com/shoalmq/shoal/broker"
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/link"
-	"github.com/shoalmq/shoal/cluster/outbound"
 )
 
 // Broker and cluster do not import each other, and find each other's optional methods by type assertion.
@@ -23,5 +22,5 @@ var (
 	_ broker.RefusalLink    = (*link.Link)(nil)
 	_ broker.OrderedLink    = (*link.Link)(nil)
 	_ broker.RetainingLink  = (*link.Link)(nil)
-	_ outbound.FullLocal    = (*broker.Broker)(nil)
+	_ cluster.FullLocal     = (*broker.Broker)(nil)
 )

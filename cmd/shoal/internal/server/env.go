@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/cluster"
-	"github.com/shoalmq/shoal/cluster/peers"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/dial"
@@ -26,7 +25,7 @@ type Env struct {
 	// Net, Disk and Clocks replace the real ones, unless they are nil. Net also carries MQTT and the HTTP API.
 	Net    *cluster.NetHooks
 	Disk   *cluster.DiskHooks
-	Clocks *peers.ClockHooks
+	Clocks *cluster.ClockHooks
 	Memory Memory
 	// Throttling is system.Throttling. nil means that there is no processor limit.
 	Throttling func() (periods, throttled uint64)

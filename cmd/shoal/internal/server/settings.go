@@ -10,7 +10,6 @@ import (
 	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/broker/filewatch"
 	"github.com/shoalmq/shoal/cluster"
-	"github.com/shoalmq/shoal/cluster/lease"
 	"github.com/shoalmq/shoal/cluster/trust"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/system/agent"
@@ -36,7 +35,7 @@ func (s *Server) brokerConfig(memory int64) broker.Config {
 
 func (s *Server) clusterConfig(memory int64) cluster.Config {
 	c, b := s.config, clusterBudgets(s.config, memory)
-	detection := lease.Detections[c.FailureDetection]
+	detection := cluster.Detections[c.FailureDetection]
 	detection.Grace = c.FailureGrace
 	return cluster.Config{
 		NodeID: c.NodeID, DataDir: c.DataDir,

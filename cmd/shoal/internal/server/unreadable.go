@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster/shard"
+	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/task"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -32,7 +32,7 @@ func (s *Server) releaseUnreadable(ctx context.Context) {
 }
 
 func (s *Server) findUnreadable(ctx context.Context) (clients []string) {
-	var queues []shard.StoppingQueue
+	var queues []cluster.StoppingQueue
 	_, shards := s.node.Size()
 	for group := range uint32(shards) {
 		queues = append(queues, s.node.Leads.Stopping(group+1)...)
@@ -43,7 +43,7 @@ func (s *Server) findUnreadable(ctx context.Context) (clients []string) {
 	s.fetchLogins(ctx, queues[0].Client)
 	unreadable := users.NewUnreadable(s.users.Snapshot())
 	for _, q := range queues {
-		if !shard.IsClient(q.Client) {
+		if !cluster.IsClient(q.Client) {
 			continue
 		}
 		one := users.Subscriber{Client: q.Client, Filters: q.Filters}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/cluster/directory"
-	"github.com/shoalmq/shoal/cluster/stream"
+	"github.com/shoalmq/shoal/cluster/logformat"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -39,7 +39,7 @@ func (c *oldCluster) ChangeUsers(_ context.Context, edit func(*directory.Users) 
 	}
 	index := c.machine.Applied() + 1
 	p := &shoalpb.Proposal{ChangeUsers: &shoalpb.ChangeUsers{Id: index, Base: c.Users().Revision(), Changes: changes}}
-	results, err := c.machine.Apply(index, &shoalpb.Entry{Format: stream.FormatShortages - 1, Proposals: []*shoalpb.Proposal{p}}, nil)
+	results, err := c.machine.Apply(index, &shoalpb.Entry{Format: logformat.FormatShortages - 1, Proposals: []*shoalpb.Proposal{p}}, nil)
 	if err == nil && results[0].Err != "" {
 		err = errors.New(results[0].Err)
 	}

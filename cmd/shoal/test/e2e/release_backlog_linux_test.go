@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	formats "github.com/shoalmq/shoal/cluster/stream"
+	"github.com/shoalmq/shoal/cluster/logformat"
 	"github.com/shoalmq/shoal/cmd/shoal/test/releasetest"
 )
 
@@ -70,7 +70,7 @@ func TestReleaseFullQueue(t *testing.T) {
 			c.nodes[step.node].restart(step.program)
 			c.awaitReady()
 		}
-		c.awaitVersion(formats.LastFormat)
+		c.awaitVersion(logformat.LastFormat)
 		c.awaitPreferredLeaders()
 		return 0
 	})

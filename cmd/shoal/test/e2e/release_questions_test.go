@@ -11,7 +11,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
-	formats "github.com/shoalmq/shoal/cluster/stream"
+	"github.com/shoalmq/shoal/cluster/logformat"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
 	"github.com/shoalmq/shoal/cmd/shoal/test/releasetest"
 )
@@ -37,7 +37,7 @@ func TestReleaseQuestions(t *testing.T) {
 		if hasConnectors(r) {
 			askForTopics(t, now, old)
 			askForTopics(t, old, now)
-			expectUpgradeNote(t, now, "early", r.LogEntries < formats.FormatLosses)
+			expectUpgradeNote(t, now, "early", r.LogEntries < logformat.FormatLosses)
 			for _, n := range c.nodes {
 				if out := n.shoal("cluster", "members"); strings.Contains(out, "compared") || strings.Contains(out, "differ") {
 					t.Errorf("node %s does not find the same settings on both nodes:\n%s", n.name, out)
@@ -58,7 +58,7 @@ func TestReleaseQuestions(t *testing.T) {
 		askAllQuestions(t, old, now, "2")
 		old.restart(program)
 		c.awaitReady()
-		c.awaitVersion(formats.LastFormat)
+		c.awaitVersion(logformat.LastFormat)
 		askAllQuestions(t, now, old, "3")
 		expectUpgradeNote(t, now, "late", false)
 	})

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/shoalmq/shoal/broker/packet"
-	formats "github.com/shoalmq/shoal/cluster/stream"
+	"github.com/shoalmq/shoal/cluster/logformat"
 	"github.com/shoalmq/shoal/cmd/shoal/test/releasetest"
 )
 
@@ -55,7 +55,7 @@ func TestReleaseQuotas(t *testing.T) {
 		c.awaitReady()
 		step()
 	}
-	c.awaitVersion(formats.LastFormat)
+	c.awaitVersion(logformat.LastFormat)
 	step()
 	c.awaitEqual()
 }

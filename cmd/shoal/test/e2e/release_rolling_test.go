@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	formats "github.com/shoalmq/shoal/cluster/stream"
+	"github.com/shoalmq/shoal/cluster/logformat"
 	"github.com/shoalmq/shoal/cmd/shoal/test/releasetest"
 )
 
@@ -183,13 +183,13 @@ func rollingUpgrade(t *testing.T, r releasetest.Release, oldValues, newValues st
 
 	s.replace(s.nodes[1], now)
 	s.replace(s.nodes[0], now)
-	s.awaitVersion(formats.LastFormat)
+	s.awaitVersion(logformat.LastFormat)
 	s.awaitHosts()
 	serve()
 	if hasQueuedQoS0(r) {
 		qos0.check(s.cluster)
 	}
-	if r.LogEntries == formats.LastFormat { // the way back is still open
+	if r.LogEntries == logformat.LastFormat { // the way back is still open
 		s.replace(s.nodes[2], old)
 		serve()
 	}
@@ -214,7 +214,7 @@ func rollingUpgrade(t *testing.T, r releasetest.Release, oldValues, newValues st
 	}
 	s.awaitEqual()
 
-	if r.LogEntries < formats.LastFormat { // it is too late to go back, and trying it harms nothing
+	if r.LogEntries < logformat.LastFormat { // it is too late to go back, and trying it harms nothing
 		n := s.nodes[0]
 		n.stop()
 		s.assign(n, old)

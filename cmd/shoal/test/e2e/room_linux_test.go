@@ -14,8 +14,8 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
+	"github.com/shoalmq/shoal/cluster/logformat"
 	"github.com/shoalmq/shoal/cluster/report"
-	formats "github.com/shoalmq/shoal/cluster/stream"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/histories"
 	"github.com/shoalmq/shoal/cmd/shoal/test/releasetest"
@@ -249,7 +249,7 @@ func upgradeFullBudget(t *testing.T, readings int) {
 		n.restart("")
 		expectAll("after the upgrade of " + n.name)
 	}
-	c.awaitVersion(formats.LastFormat)
+	c.awaitVersion(logformat.LastFormat)
 	time.Sleep(5 * time.Second) // several rounds of each leader
 	expectAll("in the new format")
 	c.kill(c.nodes...)
@@ -308,7 +308,7 @@ func TestReleaseFullBudgetWithEachPolicy(t *testing.T) {
 				n.restart("")
 				c.awaitReady()
 			}
-			c.awaitVersion(formats.LastFormat)
+			c.awaitVersion(logformat.LastFormat)
 			time.Sleep(3 * time.Second) // several rounds of each leader
 			if now := count(); now != before {
 				t.Fatalf("after the upgrade, they have %v", now)

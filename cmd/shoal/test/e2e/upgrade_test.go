@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	formats "github.com/shoalmq/shoal/cluster/stream"
+	"github.com/shoalmq/shoal/cluster/logformat"
 )
 
 // buildNext builds the program as a later version of itself: it serves the next
@@ -39,7 +39,7 @@ func TestRollingUpgrade(t *testing.T) {
 	l := startLoad(t, c, r.load())
 	awaitAcked(l, 500)
 	for i, n := range c.nodes {
-		if v, err := c.nodes[0].version(); err != nil || v != formats.LastFormat {
+		if v, err := c.nodes[0].version(); err != nil || v != logformat.LastFormat {
 			t.Errorf("cluster version %d with %d nodes of the next build (%v)", v, i, err)
 		}
 		begin := time.Now()
@@ -48,7 +48,7 @@ func TestRollingUpgrade(t *testing.T) {
 		t.Logf("node %s: the next build serves after %v", n.name, time.Since(begin).Round(time.Millisecond))
 		awaitAcked(l, l.ackedNow()+500)
 	}
-	c.awaitVersion(formats.LastFormat + 1)
+	c.awaitVersion(logformat.LastFormat + 1)
 	awaitAcked(l, l.ackedNow()+500)
 
 	old := c.nodes[0]

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster/stream"
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/logformat"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/server"
@@ -242,7 +242,7 @@ func TestRolesInBackups(t *testing.T) {
 	})
 	worldtest.Run(t, func(t *testing.T) {
 		p := servertest.NewCluster(t, servertest.Options{
-			Founders: 1, Flags: []string{"--shards=1"}, Prepare: func(_ *node, _ *config.Config, env *server.Env) { env.Version = stream.FormatLosses },
+			Founders: 1, Flags: []string{"--shards=1"}, Prepare: func(_ *node, _ *config.Config, env *server.Env) { env.Version = logformat.FormatLosses },
 		}).Start().Process(0)
 		expectFailure(t, p, "the backup has users with roles", "restore", file)
 		api := describe(t, p)

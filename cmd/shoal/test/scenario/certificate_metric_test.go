@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cluster/trust"
-	"github.com/shoalmq/shoal/cluster/worldtest"
 )
 
 // TestCertificateMetric: /metrics tells when the certificates of a listener, of the node and

@@ -15,8 +15,8 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
-	"github.com/shoalmq/shoal/cluster/stream"
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/logformat"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/kinds"
@@ -243,7 +243,7 @@ func TestDefinitionsInBackups(t *testing.T) {
 		publishOnce(p, "t", "2")
 		expectOutput(t, p, "the secrets of these connectors, which no secrets-key-file encrypts: hook\n", "backup", file)
 
-		version := new(uint32(stream.FormatFlow))
+		version := new(uint32(logformat.FormatFlow))
 		p = startAll(h.cluster(1, version))[0]
 		expectFailure(t, p, "older version of shoal, which reads connectors only from its file: upgrade all nodes", add...)
 		expectFailure(t, p, "the backup has definitions of connectors", "restore", file)
@@ -263,7 +263,7 @@ func TestDefinitionsInBackups(t *testing.T) {
 // TestStoredPolicyAutoWaitsForTheUpgrade: an older node could not read such a definition, and would stop the connector.
 func TestStoredPolicyAutoWaitsForTheUpgrade(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
-		h, version := &hooks{t: t}, new(uint32(stream.FormatLoans))
+		h, version := &hooks{t: t}, new(uint32(logformat.FormatLoans))
 		add := []string{"connector", "add", "hook", "--topic=t", "--http=" + firstHook, "--set=queue-overflow=auto"}
 		p := startAll(h.cluster(1, version))[0]
 		expectFailure(t, p, "cannot read queue-overflow: auto", add...)

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster/stream"
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/logformat"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 )
 
 func newSecretsKey() string { return rand.Text() + rand.Text() + "\n" }
@@ -29,7 +29,7 @@ func encryptedHook(t *testing.T, p *node) []byte {
 // over in the same way. The connector writes all the time.
 func TestSecretsAreEncryptedAfterAnUpgrade(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
-		h, version, key, backup := &hooks{t: t}, new(uint32(stream.FormatLosses)), newSecretsKey(), filepath.Join(t.TempDir(), "backup")
+		h, version, key, backup := &hooks{t: t}, new(uint32(logformat.FormatLosses)), newSecretsKey(), filepath.Join(t.TempDir(), "backup")
 		file := tempFile(t, key)
 		flag := "--secrets-key-file=" + file
 		all := startAll(h.cluster(2, version))

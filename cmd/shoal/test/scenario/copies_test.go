@@ -14,8 +14,7 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
 	"github.com/shoalmq/shoal/cluster"
-	"github.com/shoalmq/shoal/cluster/raftnet"
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/server"
 	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
@@ -303,7 +302,7 @@ func TestAllNodesMove(t *testing.T) {
 func replacePods(t *testing.T, nodes int, isOrderly bool) (pods []*servertest.Machine, l *ledger) {
 	var names sync.Map
 	c := servertest.NewCluster(t, servertest.Options{Founders: nodes, Flags: []string{"--shards=1"}, Prepare: func(p *node, _ *config.Config, env *server.Env) {
-		env.Net.Dial = func(ctx context.Context, node string, _ raftnet.Class, hostport string) (net.Conn, error) {
+		env.Net.Dial = func(ctx context.Context, node string, _ cluster.Class, hostport string) (net.Conn, error) {
 			if now, ok := names.Load(hostport); ok {
 				hostport = now.(string)
 			}

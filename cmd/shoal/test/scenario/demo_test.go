@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/shoalmq/shoal/cluster"
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/clitest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/plant"
 )

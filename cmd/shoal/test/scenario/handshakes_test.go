@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/event"
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/explain"
 	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )

@@ -9,8 +9,8 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
-	"github.com/shoalmq/shoal/cluster/stream"
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/logformat"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/server"
 	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
@@ -142,7 +142,7 @@ func TestGraceEnds(t *testing.T) {
 	}{
 		{grace: "10s", after: 14 * time.Second},
 		{grace: "0s", after: 1500 * time.Millisecond},
-		{grace: "10s", version: stream.FormatLosses, after: 1500 * time.Millisecond}, // older nodes would not take it back
+		{grace: "10s", version: logformat.FormatLosses, after: 1500 * time.Millisecond}, // older nodes would not take it back
 	} {
 		worldtest.Run(t, func(t *testing.T) {
 			c := servertest.NewCluster(t, servertest.Options{

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/packet"
-	"github.com/shoalmq/shoal/cluster/stream"
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/logformat"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/server"
 	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
@@ -66,8 +66,8 @@ func TestLatestIsAPosition(t *testing.T) {
 		"now, and ahead":          {from: "now", stored: 10, right: -wrong},
 		"now, and behind":         {from: "now", stored: 10, earlier: wrong, right: wrong},
 		"an age, and ahead":       {from: "-10m", stored: 10, earlier: -wrong, right: -wrong},
-		"ahead, with an old node": {from: "latest", version: stream.FormatLastWord, stored: 10, earlier: -wrong, right: -wrong},
-		"right, with an old node": {from: "latest", version: stream.FormatLastWord, stored: 10},
+		"ahead, with an old node": {from: "latest", version: logformat.FormatLastWord, stored: 10, earlier: -wrong, right: -wrong},
+		"right, with an old node": {from: "latest", version: logformat.FormatLastWord, stored: 10},
 	} {
 		t.Run(name, func(t *testing.T) {
 			runClockedHistory(t, 1, test.version, func(t *testing.T, x *clockedHistory) {

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster/stream"
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/logformat"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
@@ -178,7 +178,7 @@ func TestDeclaredConnectorKeepsItsBacklog(t *testing.T) {
 func TestConnectorKeepsItsHistoryAmongOlderNodes(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		h := &hooks{t: t}
-		p := startAll(h.cluster(1, new(uint32(stream.FormatRoom))))[0]
+		p := startAll(h.cluster(1, new(uint32(logformat.FormatRoom))))[0]
 		addAwayArchive(t, p, shortQueue)
 		newMeter(p, "t/a", 8).publish(300)
 		for _, change := range []string{"--unset=history", "--topic=t/b"} {

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cluster/trust"
-	"github.com/shoalmq/shoal/cluster/worldtest"
 )
 
 const addDevice = "shoal user add s1 --group devices --stdin; cp shoal-cluster/ca.crt device.crt"

@@ -10,8 +10,8 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
-	"github.com/shoalmq/shoal/cluster/stream"
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/logformat"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/server"
 	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
@@ -287,7 +287,7 @@ func TestCleanSessionEndsIfNobodyKnows(t *testing.T) {
 	}{
 		"a restart":   {nodes: 5, meanwhile: func(t *testing.T, c *servertest.Cluster) { restart(t, c.Process(4)) }},
 		"silence":     {nodes: 5, meanwhile: func(_ *testing.T, c *servertest.Cluster) { c.Machine(4).PowerOff() }},
-		"an old node": {nodes: 3, version: stream.FormatRoom, meanwhile: func(*testing.T, *servertest.Cluster) {}},
+		"an old node": {nodes: 3, version: logformat.FormatRoom, meanwhile: func(*testing.T, *servertest.Cluster) {}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			worldtest.Run(t, func(t *testing.T) {

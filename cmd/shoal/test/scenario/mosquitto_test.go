@@ -13,7 +13,7 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/logtest"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/migrate/mosquitto"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/targettest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/mqttclient"

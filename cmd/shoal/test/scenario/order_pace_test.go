@@ -8,8 +8,8 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
-	"github.com/shoalmq/shoal/cluster/peers"
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 )
 
 // TestChangeOfPathWaitsForNoTimer: a message that takes another path than the one before it waits only until that has arrived.
@@ -51,7 +51,7 @@ func TestChangeOfPathWaitsForNoTimer(t *testing.T) {
 							time.Sleep(5 * time.Millisecond)
 						}
 						each := time.Since(began) / count
-						if len(got) != count || !slices.IsSorted(got) || each > peers.RetryDelay/2 {
+						if len(got) != count || !slices.IsSorted(got) || each > cluster.RetryDelay/2 {
 							t.Errorf("%s, QoS %v, every %dth retained, PUBREL %t: got %v, in %v each", topic, levels, retainEvery, sendsPubrel, got, each)
 						}
 					}

@@ -9,8 +9,8 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
-	"github.com/shoalmq/shoal/cluster/stream"
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/logformat"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/server"
 	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
@@ -139,7 +139,7 @@ func TestDefaultOwnerOfAnonymousSession(t *testing.T) {
 // name. Any other goes to whoever logs in next. A backup of the present format has all owners.
 func TestDefaultOwnerOfStoredSession(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
-		k, version := newCredentials(t), uint32(stream.FormatLoans)
+		k, version := newCredentials(t), uint32(logformat.FormatLoans)
 		const settings = "password-file: DIR/passwords\nauthentication: [{cluster: {}}, {jwt: {algorithms: [HS256], secret-file: DIR/token-key}}]"
 		p := servertest.NewCluster(t, servertest.Options{
 			Founders: 1, Flags: []string{"--shards=1"}, Config: strings.ReplaceAll(settings, "DIR", k.dir),

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/shoalmq/shoal/broker/packet"
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 )
 
 // TestWatchConfig: a node follows a file that changes as in a volume of Kubernetes, by a symbolic link. It keeps its

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster/raftnet"
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/server"
 	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
@@ -26,7 +26,7 @@ func TestRemovedNodesLeaveNothing(t *testing.T) {
 		var dialled sync.Map // addresses
 		c := servertest.NewCluster(t, servertest.Options{Founders: 3, Flags: []string{"--shards=1"}, Prepare: func(_ *node, _ *config.Config, env *server.Env) {
 			dial := env.Net.Dial
-			env.Net.Dial = func(ctx context.Context, to string, class raftnet.Class, hostport string) (net.Conn, error) {
+			env.Net.Dial = func(ctx context.Context, to string, class cluster.Class, hostport string) (net.Conn, error) {
 				dialled.Store(hostport, true)
 				return dial(ctx, to, class, hostport)
 			}

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/shoalmq/shoal/broker/auth"
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 )
 
 // TestSCRAM: a node with a password file that serves both ways to

@@ -10,8 +10,8 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
-	"github.com/shoalmq/shoal/cluster/stream"
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/logformat"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/server"
 	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
@@ -212,9 +212,9 @@ func startInVersion(t *testing.T, nodes int, version *uint32, flags ...string) *
 func TestShareWindowBeginsWithTheUpgrade(t *testing.T) {
 	skipIfShort(t)
 	worldtest.Run(t, func(t *testing.T) {
-		version := uint32(stream.FormatLastWord)
+		version := uint32(logformat.FormatLastWord)
 		c := startInVersion(t, 3, &version, "--shards=2")
-		version = stream.LastFormat
+		version = logformat.LastFormat
 		restartMachine(t, c, c.Machine(1))
 		restartMachine(t, c, c.Machine(2))
 		w, k := newWorkforce(t, c, "plant"), workerKind{version: packet.V311, qos: 2, jobTime: time.Second}
@@ -264,7 +264,7 @@ func TestFastMemberKeepsItsThroughput(t *testing.T) {
 					})
 					return took
 				}
-				without, with := drain(stream.FormatLastWord), drain(stream.LastFormat)
+				without, with := drain(logformat.FormatLastWord), drain(logformat.LastFormat)
 				t.Logf("%d jobs take %v without a share window, and %v with one", tc.jobs, without.Round(time.Millisecond), with.Round(time.Millisecond))
 				// Its share window needs some commits to grow, and how acks fall into commits makes two runs differ by as many.
 				if with > without+without/10+12*flush {

@@ -19,8 +19,8 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
-	"github.com/shoalmq/shoal/cluster/stream"
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/logformat"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/server"
 	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
@@ -184,7 +184,7 @@ func TestStolenCertificateStaysOut(t *testing.T) {
 			step(out, "user add plc", "all certificates with this name are refused")
 
 			old := servertest.NewCluster(t, servertest.Options{
-				Founders: 1, Flags: []string{"--shards=1"}, Prepare: func(_ *node, _ *config.Config, env *server.Env) { env.Version = stream.FormatRoom },
+				Founders: 1, Flags: []string{"--shards=1"}, Prepare: func(_ *node, _ *config.Config, env *server.Env) { env.Version = logformat.FormatRoom },
 			}).Start().Process(0)
 			expectFailure(t, old, "users with refused certificates", "restore", filepath.Join(k.dir, "removed"))
 			api := describe(t, old)

@@ -8,7 +8,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/system/buildinfo"
 )
 
@@ -105,7 +105,7 @@ func TestSystemTopics(t *testing.T) {
 				"brokers":                                       "a,b,c",
 				"broker/clients/connected":                      "2",
 				"broker/clients/total":                          "2",
-				"broker/internal/subscriptions/count":           "2",
+				"broker/subscriptions/count":                    "2",
 				"broker/retained messages/count":                "0",
 				"brokers/" + leader + "/clients/connected":      "0",
 				"brokers/" + others[0] + "/clients/connected":   "1",

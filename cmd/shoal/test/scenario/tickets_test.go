@@ -9,8 +9,8 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cluster/trust"
-	"github.com/shoalmq/shoal/cluster/worldtest"
 )
 
 // TestTicketsWorkAtEveryNode: each node has its own certificate, as after shoal init.

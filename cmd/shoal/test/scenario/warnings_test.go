@@ -3,7 +3,7 @@ package scenario_test
 import (
 	"testing"
 
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
 

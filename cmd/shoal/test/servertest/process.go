@@ -13,10 +13,8 @@ import (
 	"github.com/shoalmq/shoal/broker/test/logtest"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
 	"github.com/shoalmq/shoal/cluster"
-	"github.com/shoalmq/shoal/cluster/peers"
-	"github.com/shoalmq/shoal/cluster/raftnet"
 	"github.com/shoalmq/shoal/cluster/task"
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/dial"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/server"
@@ -44,15 +42,15 @@ func (p *Process) env() server.Env {
 		Log: &p.Log, Hangups: p.hangups, FileLimit: func() int { return 1 << 20 }, Tails: m.cluster.Tails,
 		Net: &cluster.NetHooks{
 			Listen: p.Stack.Listen, Gossip: p.Stack.Gossip,
-			Dial: func(ctx context.Context, _ string, class raftnet.Class, hostport string) (net.Conn, error) {
-				if class == raftnet.Probe {
+			Dial: func(ctx context.Context, _ string, class cluster.Class, hostport string) (net.Conn, error) {
+				if class == cluster.Probe {
 					return p.Stack.DialSmall(ctx, hostport)
 				}
 				return p.Stack.Dial(ctx, hostport)
 			},
 		},
 		Disk: &cluster.DiskHooks{BeforeSync: disk.BeforeSync, Free: disk.Free},
-		Clocks: &peers.ClockHooks{
+		Clocks: &cluster.ClockHooks{
 			Machine: uint64(m.Host)<<32 | m.boots,
 			Boot:    func() time.Duration { return task.BootTime() - booted },
 			Wall:    func() time.Time { return time.Now().Add(time.Duration(m.Skew.Load())) },

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 )
 
 // This file has the part far: clients behind links with a delay, and nodes at several sites.

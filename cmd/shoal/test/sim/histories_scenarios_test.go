@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/cluster"
-	"github.com/shoalmq/shoal/cluster/raftgroup"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/histories"
 	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -54,7 +53,7 @@ func TestHistoryOutlivesItsLeader(t *testing.T) {
 			s.Violate(inHistory, "", "the history has no files: %v (%v)", info, err)
 			return
 		}
-		leader, _ := s.leaderOf(raftgroup.Name(info.Group))
+		leader, _ := s.leaderOf(cluster.Name(info.Group))
 		s.powerOff(leader)
 		time.Sleep(5 * time.Second)
 		if s.start(leader); s.awaitHealed() && !addShards(s.world, s.r, 0) {

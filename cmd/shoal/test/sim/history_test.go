@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/shoalmq/shoal/broker/test/skiptest"
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/packet"
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 )
 
 // narrowNoticeTime is how long nodes may take to notice that large packets are lost. The cluster's grace begins then.

@@ -15,9 +15,9 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
 	"github.com/shoalmq/shoal/broker/test/skiptest"
-	"github.com/shoalmq/shoal/cluster/raftnet"
+	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/report"
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
@@ -106,19 +106,19 @@ func crashWithAgent(t *testing.T, c *servertest.Cluster, m *servertest.Machine) 
 	defer stack.Kill()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 	defer cancel()
-	pool := raftnet.NewPool(raftnet.PoolConfig{
+	pool := cluster.NewPool(cluster.PoolConfig{
 		Log: slog.New(slog.DiscardHandler), Cluster: func() string { return status.ClusterID },
 		Resolve: func(node string) ([]string, error) {
 			i := slices.IndexFunc(c.Machines(), func(m *servertest.Machine) bool { return m.Name == node })
 			return []string{c.Machine(i).Host.Addr(servertest.RPCPort)}, nil
 		},
-		Dial: func(ctx context.Context, _ string, _ raftnet.Class, to string) (net.Conn, error) {
+		Dial: func(ctx context.Context, _ string, _ cluster.Class, to string) (net.Conn, error) {
 			return stack.Dial(ctx, to)
 		},
 	})
 	defer pool.Close()
 	isFenced := func(at string) bool {
-		conn, err := pool.Conn(at, raftnet.Data)
+		conn, err := pool.Conn(at, cluster.Data)
 		if err != nil {
 			return false
 		}

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster/routing"
+	"github.com/shoalmq/shoal/cluster"
 )
 
 // This file has what a seed draws. Each seed leaves out most of what there is (swarm testing). So the rest comes often, rare
@@ -92,7 +92,7 @@ func newSettings(r *rand.Rand) settings {
 		detection:    pick(r, "fast", "normal", "normal", "normal", "slow"),
 		failureGrace: pick(r, 0, 4*time.Second, failureGrace, failureGrace, failureGrace, 20*time.Second),
 		queueMemory:  pick(r, 4<<10, 0), logEngine: pick(r, "segments", "segments", "segments", "bbolt"),
-		strategy:    pick(r, routing.ShareStrategies...),
+		strategy:    pick(r, cluster.ShareStrategies...),
 		overflow:    pick(r, append([]string{"", ""}, overflowPolicies...)...),
 		clockBehind: pick(r, 0, 0, 0, 24*time.Hour),
 		replicas:    pick(r, 3, 3, 5), repairAfter: pick(r, 3*time.Second, 10*time.Second, 10*time.Minute),

@@ -25,7 +25,7 @@ func routes(root string, n *node) (Surface, error) {
 			s.add("route GET " + path)
 		}
 	}
-	d, err := readDocument(filepath.Join(root, "cmd", "shoal", "admin", "openapi.json"))
+	d, err := readDocument(filepath.Join(root, "cmd", "shoal", "internal", "api", "openapi.json"))
 	if errors.Is(err, fs.ErrNotExist) {
 		s.addUndescribedAPI()
 		return s, nil

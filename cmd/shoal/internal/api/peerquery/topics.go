@@ -8,7 +8,6 @@ import (
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/directory"
-	"github.com/shoalmq/shoal/cluster/routing"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
 )
@@ -24,7 +23,7 @@ type Taps struct{ Node *Node }
 
 // Nodes returns all members, so that an answer can name those that are down.
 func (t Taps) Nodes() (names []string) {
-	t.Node.Cluster.View.Read(func(d *routing.Machine) {
+	t.Node.Cluster.View.Read(func(d *cluster.Machine) {
 		for _, x := range d.Nodes() {
 			names = append(names, x.Info.Node)
 		}
@@ -53,7 +52,7 @@ func (t Taps) Recent(ctx context.Context, node string, q topics.RecentQuery) (to
 // askIfUp asks one node. It does not wait for a node that is known to be down.
 func askIfUp[Q, A any](ctx context.Context, q question[Q, A], n *Node, node string, query Q) (answer A, err error) {
 	var isDown bool
-	n.Cluster.View.Read(func(d *routing.Machine) {
+	n.Cluster.View.Read(func(d *cluster.Machine) {
 		isDown = slices.ContainsFunc(d.Nodes(), func(x directory.Node) bool { return x.Info.Node == node && !x.Up })
 	})
 	if isDown && node != n.ID {

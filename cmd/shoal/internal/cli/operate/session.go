@@ -13,7 +13,6 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/cluster"
-	"github.com/shoalmq/shoal/cluster/shard"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 )
 
@@ -65,7 +64,7 @@ func queueSizeText(messages, maxMessages, bytes, maxBytes uint64, readsHistory b
 		return fmt.Sprintf("%d messages, %d bytes, with what is unread in a history", messages, bytes)
 	}
 	limit := func(words string, most uint64) string {
-		if most >= shard.NoLimit {
+		if most >= cluster.NoLimit {
 			return ""
 		}
 		return fmt.Sprint(words, most)

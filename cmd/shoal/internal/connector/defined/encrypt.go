@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/cluster/directory"
-	"github.com/shoalmq/shoal/cluster/stream"
+	"github.com/shoalmq/shoal/cluster/logformat"
 	"github.com/shoalmq/shoal/cluster/task"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -81,7 +81,7 @@ func (s *Service) reencrypt(parent context.Context, k *Keyring, name string) boo
 		if changed == nil { // another node was faster
 			return nil, nil
 		}
-		return directory.ConnectorChanges(stream.FormatRoom, changed), nil
+		return directory.ConnectorChanges(logformat.FormatRoom, changed), nil
 	})
 	if err == nil && changed != nil {
 		s.Log.Info("the secrets of a connector are now encrypted with the first key of secrets-key-file", "connector", name)

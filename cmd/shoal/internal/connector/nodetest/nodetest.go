@@ -9,8 +9,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/cluster"
-	"github.com/shoalmq/shoal/cluster/raftnet"
-	"github.com/shoalmq/shoal/cluster/worldtest"
+	"github.com/shoalmq/shoal/cluster/test/worldtest"
 )
 
 // Host is where the node runs.
@@ -28,7 +27,7 @@ func Open(t *testing.T, stack *worldtest.Stack, answer func() ([]byte, error)) *
 		Disk:   &cluster.DiskHooks{BeforeSync: mount.BeforeSync, Free: mount.Free},
 		Net: &cluster.NetHooks{
 			Listen: stack.Listen, Gossip: stack.Gossip,
-			Dial: func(ctx context.Context, _ string, _ raftnet.Class, hostport string) (net.Conn, error) {
+			Dial: func(ctx context.Context, _ string, _ cluster.Class, hostport string) (net.Conn, error) {
 				return stack.Dial(ctx, hostport)
 			},
 		},

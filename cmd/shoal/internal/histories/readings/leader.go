@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/cluster"
-	"github.com/shoalmq/shoal/cluster/leader"
 )
 
 const (
@@ -132,7 +131,7 @@ func (all *Indexes) update(ctx context.Context, u *usedIndex, name string, q *Qu
 	}
 	u.missing = h.Missing
 	scan := func(from, to uint64, visit func(record)) (uint64, error) {
-		return all.node.Leads.ScanHistory(ctx, name, h.State.Id, from, to, func(r leader.HistoryRecord) {
+		return all.node.Leads.ScanHistory(ctx, name, h.State.Id, from, to, func(r cluster.HistoryRecord) {
 			publisher, payload := r.Peek()
 			visit(record{r.Topic, publisher, r.Offset, r.WallUs, payload})
 		})

@@ -42,7 +42,7 @@ func TestNumbersAgree(t *testing.T) {
 	for _, r := range releasetest.All {
 		expect("docs/reference/upgrading.md", fmt.Sprintf("| %s | `%s` | %d |", r.Version, r.Commit, r.LogEntries))
 		expect("CHANGELOG.md", "\n## "+r.Version+"\n")
-		for _, machine := range []string{"shard", "directory"} {
+		for _, machine := range []string{"internal/state/shard", "directory"} {
 			if _, err := os.Stat("../../../../../cluster/" + machine + "/testdata/releases/" + r.Version + ".gob.gz"); err != nil {
 				t.Errorf("record release %s for package %s, as contributing.md says: %v", r.Version, machine, err)
 			}

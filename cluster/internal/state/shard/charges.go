@@ -1,0 +1,153 @@
+package shard
+
+import (
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/body"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/quota"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// This file charges the memory of sessions, subscriptions and Wills to users, and checks their quotas.
+// Package quota keeps the sums.
+
+// payerOf returns the user that a session's memory is charged to.
+func (m *machine) payerOf(s *session) *quota.Payer { return m.quotas.At(s.queue.Payer()) }
+
+// mayHoldBytes reports whether a user may use more bytes for subscriptions and Wills.
+func (m *machine) mayHoldBytes(user uint64, more int) bool {
+	return !m.rules.HeldBytesLimit || m.quotas.MayHold(m.limits.HeldBytes, user, more, true)
+}
+
+// filterSurcharge returns what each subscription to a large filter costs its user in addition to
+// subscriptionBytes. No single subscriber is charged for a filter with more than maxChargedSubscribers,
+// and all of them may belong to one user.
+func (m *machine) filterSurcharge(filter string) int {
+	return max(filterBytes(filter)/m.cfg.maxChargedSubscribers-subscriptionBytes, 0)
+}
+
+// mayHaveSession reports whether the user of an Open may have another durable session.
+func (m *machine) mayHaveSession(open *shoalpb.Open) bool {
+	total, user := m.quotas.Total(), m.quotas.Of(quota.Key{User: open.Payer})
+	if !m.rules.SessionQuotas {
+		return quota.Free(m.limits.Sessions, uint64(total.Sessions)) > 0
+	}
+	if open.PayerSessions != 0 && uint64(user.Sessions) >= open.PayerSessions {
+		return false
+	}
+	free := quota.Free(m.limits.Sessions, uint64(total.Sessions)+uint64(total.Names))
+	return quota.Left(free, uint64(user.Sessions)+uint64(user.Names)) > 0
+}
+
+// longClientCharge returns how many extra sessions a long Client Identifier counts as.
+func longClientCharge(client string) int { return len(client) / longClient }
+
+// setDurable makes a session durable or transient.
+func (m *machine) setDurable(s *session, durable bool) {
+	delta := boolToInt(durable) - boolToInt(s.durable)
+	m.quotas.CountSessions(m.payerOf(s), delta, delta*longClientCharge(s.client))
+	s.durable = durable
+}
+
+// payerFor returns the user to charge for s when c opens it. That is the user of c, unless c takes over
+// another user's session and its own user has no quota left: then the previous user stays charged.
+// Otherwise two users could take over each other's sessions until they have used up the whole limit.
+func (m *machine) payerFor(s *session, c *shoalpb.Open) uint64 {
+	previous := m.payerOf(s).User
+	if !m.rules.PayersNeedQuota || previous == 0 || previous == c.Payer || !s.durable || c.OnlyOwn || c.CleanStart && c.ExpiryS == 0 {
+		return c.Payer
+	}
+	p := m.quotas.Use(quota.Key{User: c.Payer})
+	defer m.quotas.Leave(p)
+	if m.mayHaveSession(c) && m.mayHoldBytes(c.Payer, 1) && m.queues.HasShare(p) {
+		return c.Payer
+	}
+	return previous
+}
+
+// setPayer moves all charges of a session to a user.
+func (m *machine) setPayer(s *session, user uint64) {
+	previous := m.payerOf(s)
+	if previous.User == user {
+		return
+	}
+	s.hasUser = false
+	p := m.quotas.Use(quota.Key{User: user})
+	m.queues.SetPayer(m.handle(s), p)
+	held := len(s.subs)*subscriptionBytes + m.readerBytes(s.readers()...) + willBytes(s.will())
+	shared, exchanges, noted := 0, 0, 0
+	if s.extra != nil {
+		exchanges = len(s.extra.exchanges)
+		for _, r := range s.extra.replays {
+			noted += r.live.Bytes()
+		}
+	}
+	for _, sub := range s.subs {
+		shared += m.filterSurcharge(sub.filter.name)
+		if m.chargedSubscriber(sub.filter) == s {
+			held += filterBytes(sub.filter.name)
+		}
+	}
+	quota.Move(previous, p, quota.Counts{
+		Sessions: uint32(boolToInt(s.durable)), Names: uint32(boolToInt(s.durable) * longClientCharge(s.client)),
+		Held: uint64(held), Shared: uint64(shared), Noted: uint64(noted), Exchanges: uint32(exchanges),
+	})
+	m.quotas.Leave(previous)
+}
+
+// chargedSubscriber returns the session whose user pays for a filter: the first subscriber by Client
+// Identifier, or nil if the filter has many subscribers.
+func (m *machine) chargedSubscriber(f *filter) (s *session) {
+	if len(f.subs) > m.cfg.maxChargedSubscribers {
+		return nil
+	}
+	for _, sub := range f.subs {
+		if s == nil || sub.session.client < s.client {
+			s = sub.session
+		}
+	}
+	return s
+}
+
+// chargeFilter updates the charges for a filter's memory after its subscribers have changed. had says
+// whether it had subscribers before, and charged is the session that was charged for it.
+func (m *machine) chargeFilter(f *filter, had bool, charged *session) {
+	size := filterBytes(f.name)
+	switch has := len(f.subs) > 0; {
+	case has && !had:
+		m.quotas.HoldCommon(size)
+	case had && !has:
+		m.quotas.HoldCommon(-size)
+	}
+	if now := m.chargedSubscriber(f); now != charged {
+		if charged != nil {
+			m.payerOf(charged).Held -= uint64(size)
+		}
+		if now != nil {
+			m.payerOf(now).Held += uint64(size)
+		}
+	}
+}
+
+// filterBytes returns approximately how much memory a Topic Filter takes, here and among
+// the routes of each node. Each level is a node of a tree.
+func filterBytes(filter string) int {
+	levels := 1
+	for i := range len(filter) {
+		levels += boolToInt(filter[i] == '/')
+	}
+	return filterOverhead + levels*levelBytes + 4*len(filter)
+}
+
+// willBytes returns approximately how much memory a Will takes; w may be nil.
+func willBytes(w *shoalpb.Will) int {
+	if w == nil {
+		return 0
+	}
+	return willOverhead + body.ContentBytes(w.Message) + len(w.Login.GetUser()) + subjectBytes(w.Login.GetSubject())
+}
+
+func subjectBytes(s *shoalpb.Subject) int {
+	if s == nil {
+		return 0
+	}
+	return subjectOverhead + s.SizeVT() + stringOverhead*(len(s.Groups)+len(s.Claims))
+}

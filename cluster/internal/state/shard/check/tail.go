@@ -1,0 +1,58 @@
+package check
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/queue"
+	"github.com/shoalmq/shoal/cluster/internal/state/spool"
+	"github.com/shoalmq/shoal/cluster/internal/state/stream"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// DiskBudget returns an error if a shoalpb.DiskBudget is invalid.
+func DiskBudget(b *shoalpb.DiskBudget) error {
+	return errors.Join(checkNumber(b.Bytes), checkNumber(b.Reclaim), Known(b))
+}
+
+// Room returns an error if a shoalpb.Room is invalid.
+func Room(r *shoalpb.Room) error {
+	if err := stream.CheckKnown(r); err != nil {
+		return fmt.Errorf("%w: %w", ErrUnknownField, err)
+	}
+	return checkNumber(r.Capacity)
+}
+
+// HistoryPins returns an error if a shoalpb.HistoryPins is invalid.
+func HistoryPins(c *shoalpb.HistoryPins) error {
+	err := Known(c)
+	for _, p := range c.Pins {
+		err = errors.Join(err, Known(p))
+	}
+	return err
+}
+
+// Refill returns an error if a shoalpb.Refill is invalid.
+func Refill(r *shoalpb.Refill) error {
+	return errors.Join(Known(r), spool.Scan(r.Records, func(r *spool.Record) error { return checkRecord(uint32(r.Flag&^queue.Denied), r.Message) }))
+}
+
+func checkRecord(flag uint32, m *shoalpb.Message) error {
+	if qos := flag &^ uint32(queue.Retain|queue.ManyIDs|queue.Value); qos > 2 {
+		return fmt.Errorf("flags %#x: %w", flag, ErrValue)
+	}
+	return checkMessage(m)
+}
+
+// checkLoadTail accepts only records that Refill will accept.
+func checkLoadTail(t *shoalpb.LoadTail) error {
+	for _, r := range t.Records {
+		if err := checkRecord(r.Flag, r.Message); err != nil {
+			return err
+		}
+	}
+	if isHistory(t.Client) {
+		return checkNumber(t.Offset)
+	}
+	return checkClient(t.Client)
+}

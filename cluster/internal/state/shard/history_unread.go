@@ -1,0 +1,102 @@
+package shard
+
+import (
+	"cmp"
+
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/quota"
+	"github.com/shoalmq/shoal/cluster/internal/state/spool"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// This file measures what readers have not read. Their shard has the cursors, and that of the history the records. No
+// command depends on it.
+
+// AllReaders returns the readers of all sessions, connected or not, in no order. It does not say what room they have.
+func (m *machine) AllReaders(now uint64) (list []Reader) {
+	for s := range m.histories.readers {
+		if !m.Owns(s.client) { // a transfer of slots has made a copy
+			continue
+		}
+		for _, sub := range s.readers() {
+			list = append(list, Reader{
+				Subscription: sub, IsConnector: s.connector() != nil, Client: s.client, Pins: m.pinsHistory(s, sub), AwayMs: m.handle(s).AwayMs(now),
+			})
+		}
+	}
+	return list
+}
+
+// Cursors visits the filters and cursors of a client's readers. Cursors are immutable.
+func (m *machine) Cursors(client string, visit func(filter string, c *shoalpb.HistoryCursor)) {
+	if s := m.sessions.byClient[client]; s != nil {
+		for _, sub := range s.readers() {
+			visit(sub.Filter, sub.History)
+		}
+	}
+}
+
+// Unread returns what lies behind each of cursors, or nil unless all have one name. now is the shard's clock as its leader
+// knows it.
+func (m *machine) Unread(cursors []*shoalpb.HistoryCursor, now uint64) (list []*shoalpb.HistoryUnread) {
+	if len(cursors) == 0 {
+		return nil
+	}
+	var outline spool.Outline
+	var d *shoalpb.HistoryDefinition
+	var maxBytes, diskBytes uint64
+	if h := m.findHistory(cursors[0].Name); h != nil { // otherwise no step has a part
+		outline, d = h.spool.Outline(), h.state.Definition
+		maxBytes, diskBytes = cmp.Or(d.MaxBytes, NoLimit), m.historyDiskRoom(h)
+	}
+	for _, from := range cursors {
+		if from.Name != cursors[0].Name {
+			return nil
+		}
+		step, _ := m.SeekReader(from)
+		c := cmp.Or(step.Cursor, from)
+		u := &shoalpb.HistoryUnread{Outdated: c.Id != from.Id || c.Missed != from.Missed}
+		if list = append(list, u); step.Part.From == step.Part.To {
+			continue
+		}
+		rest, beyond := outline.Rest(c.Offset), restBeyond(outline, c)
+		u.Messages, u.Bytes, u.AgeMs = quota.Free(rest.Records, beyond.Records), quota.Free(rest.Bytes, beyond.Bytes), quota.Free(now, rest.At)
+		u.LagBytes, u.KeptBytes, u.MaxBytes, u.ByDisk = rest.Bytes, rest.WholeBytes, min(maxBytes, diskBytes), diskBytes < maxBytes
+		u.MaxAgeMs, u.AgeLeftMs = d.MaxAgeMs, quota.Free(d.MaxAgeMs, quota.Free(now, step.Part.MaxAt))
+	}
+	return list
+}
+
+// restBeyond returns the records behind the end of a cursor's range.
+func restBeyond(o spool.Outline, c *shoalpb.HistoryCursor) spool.Rest {
+	switch {
+	case c.End == nil:
+		return spool.Rest{}
+	case c.UntilUs == 0:
+		return o.Rest(*c.End)
+	}
+	return o.Rest(min(*c.End, o.Until(c.UntilUs)))
+}
+
+// historyDiskRoom returns about how many bytes h may have before the disks shorten it, or stop the publishers of its unread part.
+// Larger histories pay first.
+func (m *machine) historyDiskRoom(h *history) uint64 {
+	if r := m.queues.Rooms(); r != nil {
+		most := h.spool.Bytes() + quota.Free(r.Full, m.queues.RoomUsed())
+		for _, q := range r.Queues {
+			if q.Client == h.unreadName() {
+				return q.Bytes
+			} else if q.Client == h.session.client {
+				most = q.Bytes + h.unreadBytes()
+			}
+		}
+		if h.pin.row != nil { // its quota will leave a quarter to others
+			most -= most / 4
+		}
+		return most
+	}
+	u := m.HistoryUsage()
+	if u.Budget == 0 {
+		return NoLimit
+	}
+	return max(quota.Free(u.Budget, u.Used-h.spool.Bytes()), u.Budget/uint64(len(m.histories.list)))
+}

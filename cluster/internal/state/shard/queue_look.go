@@ -1,0 +1,172 @@
+package shard
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/backlog"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/queue"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/quota"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// This file shows queues and their budget to the leader.
+
+// QueueView is the outline of a queue at one moment.
+type QueueView struct {
+	// Entries up to SentHi may have been sent. The first record of Tail will get NextSeq.
+	SentHi, NextSeq uint64
+	Tail            Tail
+	// Frozen: a Cut, Skip or GiveUp would do nothing now.
+	Frozen bool
+}
+
+// QueueView describes the queue of a client. It is empty if there is none.
+func (m *machine) QueueView(client string) (v QueueView) {
+	if s := m.sessions.byClient[client]; s != nil {
+		v.SentHi, v.NextSeq, v.Frozen = s.queue.SentHi(), s.queue.NextSeq(), m.queues.IsFrozen()
+		v.Tail, _ = m.Tail(client)
+	}
+	return v
+}
+
+// Oldest returns the GiveUp for the first message in the head of a client's queue, nil if there is none. ok is false
+// if the session is not that of an MQTT client.
+func (m *machine) Oldest(client string) (c *shoalpb.GiveUp, ok bool) {
+	s := m.sessions.byClient[client]
+	if s == nil {
+		return nil, true
+	}
+	return m.handle(s).Oldest(), m.roleOf(s) == backlog.Client
+}
+
+// Cuttable visits the entries of a head that a Cut may remove, behind the entry after, with their times on the shard's
+// clock. It reports whether it has reached the end of the head.
+func (m *machine) Cuttable(client string, after uint64, yield func(seq, at uint64) bool) bool {
+	s := m.sessions.byClient[client]
+	if s == nil {
+		return true
+	}
+	for seq, r := s.queue.Next(max(after, s.queue.SentHi())+1, false); r != nil; seq, r = s.queue.Next(seq+1, false) {
+		if r.Flag&queue.Value == 0 && !yield(seq, r.Body.At) {
+			return false
+		}
+	}
+	return true
+}
+
+// Backlog describes the part of a client's queue after seq, an entry that may be sent. It returns nil
+// if that part is short, or if conn does not own the session. If filters is set, the result has the
+// session's Topic Filters.
+func (m *machine) Backlog(client string, conn, seq uint64, filters bool) *shoalpb.Backlog {
+	s := m.sessions.owned(client, conn)
+	if s == nil {
+		return nil
+	}
+	queued, sendable := s.queue.Len(), s.queue.Sent()
+	waiting := queued - sendable + min(int(s.queue.SentHi()-seq), sendable)
+	if waiting < minBacklog {
+		return nil
+	}
+	h := m.handle(s)
+	l := m.queues.Limits(h)
+	room := min(l.Messages-queued, (l.Bytes-h.Bytes())/max(h.Bytes()/queued, 1), m.queues.Room(h))
+	b := &shoalpb.Backlog{Waiting: uint64(waiting), Sendable: uint64(sendable), Room: uint64(max(room, 0))}
+	if filters {
+		b.Filters = make([]string, len(s.subs))
+		for i, sub := range s.subs {
+			b.Filters[i] = sub.filter.name
+		}
+	}
+	return b
+}
+
+// minBacklog is the shortest backlog that Backlog reports.
+const minBacklog = 16
+
+// blockingBytes bounds what Blocking returns.
+const blockingBytes = 256 << 10
+
+// Blocking returns the sessions for which publishers have to wait, with the Topic Filters that fill their queues. Each
+// filter is named once.
+func (m *machine) Blocking() (list []*shoalpb.Starved) {
+	size, named := 0, map[string]bool{}
+	for _, client := range slices.Sorted(maps.Keys(m.hints.blocking)) {
+		s := m.sessions.byClient[client]
+		if s == nil || !m.queues.IsBlocking(m.handle(s)) {
+			continue
+		}
+		one := &shoalpb.Starved{Client: client, Blocks: true}
+		for _, name := range m.fillingFilters(s) {
+			if !named[name] {
+				named[name], one.Filters = true, append(one.Filters, name)
+			}
+		}
+		if len(one.Filters) > 0 || s.attached() { // a connected client may be a publisher, too
+			list = append(list, one)
+			size += one.SizeVT()
+		}
+		if size > blockingBytes {
+			break
+		}
+	}
+	return list
+}
+
+// BlockingClients returns the clients of all sessions for which publishers have to wait, in no order. Blocking leaves out those
+// whose filters another one has too.
+func (m *machine) BlockingClients() (clients []string) {
+	for client := range m.hints.blocking {
+		if s := m.sessions.byClient[client]; s != nil && m.queues.IsBlocking(m.handle(s)) && (s.attached() || len(m.fillingFilters(s)) > 0) {
+			clients = append(clients, client)
+		}
+	}
+	for client := range m.hints.stopping {
+		if limit, isOwn := m.stopOf(m.sessions.byClient[client]); limit != "" && !isOwn {
+			clients = append(clients, client)
+		}
+	}
+	return clients
+}
+
+// fillingFilters returns the Topic Filters whose messages may end in the queue of s. For a leftover session, these are the groups
+// of its oldest message and of its tail.
+func (m *machine) fillingFilters(s *session) (names []string) {
+	for _, sub := range s.subs {
+		if sub.options.qos() > 0 {
+			names = append(names, sub.filter.name)
+		}
+	}
+	if m.roleOf(s) != backlog.Leftover {
+		return names
+	}
+	if _, r := s.queue.Next(0, true); r != nil {
+		names = append(names, r.From.ShareName())
+	}
+	for _, mark := range s.queue.TailShares() {
+		if mark.Share != "" {
+			names = append(names, mark.Share)
+		}
+	}
+	return names
+}
+
+// QueueUsage says how much of the limit for all queues a shard uses, in entries.
+type QueueUsage struct {
+	// Used is what the queues are charged for, minus the debt. Budget is what they may have.
+	Used, Budget uint64
+	// Moving: a transfer or the load of a backup is under way, so sessions may count in two shards.
+	Moving bool
+}
+
+// Excess returns how many entries the shard would drop at most if its budget were lowered to budget.
+func (u QueueUsage) Excess(budget uint64) uint64 { return quota.Free(u.Used, backlog.Usable(budget)) }
+
+// Left returns about how many more entries the queues could get with a budget.
+func (u QueueUsage) Left(budget uint64) uint64 { return quota.Free(backlog.Usable(budget), u.Used) }
+
+// QueueUsage returns how much of the limit for all queues the shard uses.
+func (m *machine) QueueUsage() QueueUsage {
+	used, budget := m.queues.Usage()
+	return QueueUsage{Used: used, Budget: budget, Moving: m.queues.IsFrozen()}
+}

@@ -1,0 +1,76 @@
+package shard
+
+import (
+	"maps"
+
+	"pgregory.net/rapid"
+
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/body"
+)
+
+// recount counts what the parts of a machine have added up for operators, and the sets that only the leader reads.
+func recount(t *rapid.T, m *Machine) {
+	names, wills, subscribed, sharing := 0, 0, 0, 0
+	held := map[*session]struct{}{}
+	for _, s := range m.sessions.byClient {
+		names += len(s.client)
+		if s.hasWill() {
+			wills += body.ContentBytes(s.will().Message) + body.Overhead
+		}
+		subscribed += len(s.subs) + len(s.readers())
+		sharing += len(s.subs.shared())
+		if s.hasFormer() {
+			held[s] = struct{}{}
+		}
+	}
+	if m.sessions.nameBytes != names || m.storedWillBytes != wills || m.Stats().Subscriptions != subscribed || m.sharedCount != sharing {
+		t.Fatalf("names %d %d, wills %d %d, subscribed %d %d, sharing %d %d", m.sessions.nameBytes, names, m.storedWillBytes, wills, m.Stats().Subscriptions, subscribed, m.sharedCount, sharing)
+	}
+	if !maps.Equal(held, m.withFormer) {
+		t.Fatalf("held %d, %d", len(m.withFormer), len(held))
+	}
+	pinned, due := map[*body.Body]bool{}, 0
+	for d := range m.due.All {
+		due++
+		if d.Pick == nil {
+			pinned[d.Body] = true
+		}
+	}
+	if m.due.Len() != due || m.bodies.Pinned() != len(pinned) {
+		t.Fatalf("due %d %d, pinned %d %d", m.due.Len(), due, m.bodies.Pinned(), len(pinned))
+	}
+	for s := range m.hints.shareBacklogs {
+		if m.sessions.byClient[s.client] != s {
+			t.Fatalf("%s is stranded and gone", s.client)
+		}
+	}
+	for _, sh := range m.filters.shares {
+		attached := 0
+		for _, sub := range sh.subs {
+			if sub.session.isSeated() {
+				attached++
+			}
+		}
+		if attached != len(sh.attached) || sh.detached != 0 || sh.sent != sh.count() {
+			t.Fatalf("share %s: attached %d %d left %d told %v", sh.name, attached, len(sh.attached), sh.detached, sh.sent)
+		}
+	}
+	slots := 0
+	for _, r := range m.retained.bySlot {
+		for ; r != nil; r = r.next {
+			slots++
+		}
+	}
+	if slots != m.retained.topics.Len() {
+		t.Fatalf("slots %d topics %d", slots, m.retained.topics.Len())
+	}
+	for k, p := range m.processes.byKey {
+		live := 0
+		for _, s := range p.conns {
+			live += boolToInt(s != nil)
+		}
+		if live != len(p.conns)-p.gaps && p.swept == 0 {
+			t.Fatalf("process %v gone %d of %d, %d", k, p.gaps, len(p.conns), live)
+		}
+	}
+}

@@ -1,0 +1,40 @@
+// Package sharemove has what shards and nodes must agree on when a message of a Shared Subscription changes its queue.
+// cluster/internal/replication/routing/DESIGN.md has the rules.
+package sharemove
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/shoalmq/shoal/broker/topic"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+const (
+	// LeftoverPrefix begins the names of the sessions that keep messages until a member has room for them.
+	LeftoverPrefix = "$leftover/"
+	// NameBytes is how much of a member's or a group's name is in that of a leftover session.
+	NameBytes = 128
+)
+
+// Again returns the pick with which a message looks for another member. It has nothing that concerns one target.
+func Again(p *shoalpb.Pick) *shoalpb.Pick {
+	return &shoalpb.Pick{
+		Share: p.Share, Only: true, Passed: p.Passed, Without: p.Without, Stored: p.Stored, Home: p.Home, Owner: p.Owner, Policy: p.Policy,
+	}
+}
+
+// WasRefused reports whether some members may not receive the message of a pick.
+func WasRefused(p *shoalpb.Pick) bool { return len(p.Passed)+len(p.Without) > 0 }
+
+// Keeper returns the session in which a stored message waits if no member has room: its home, or else the leftover session of
+// its group. Shards apply it, so it must never change.
+func Keeper(p *shoalpb.Pick) string {
+	switch {
+	case p.Home != nil:
+		return p.Home.Client
+	case len(p.Share) <= NameBytes:
+		return LeftoverPrefix + p.Share
+	}
+	return fmt.Sprintf("%s%s/%x", LeftoverPrefix, strings.ToValidUTF8(p.Share[:NameBytes], ""), topic.Hash(p.Share))
+}
