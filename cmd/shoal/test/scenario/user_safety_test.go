@@ -103,6 +103,7 @@ func TestImportChangesOnlyItsColumns(t *testing.T) {
 				}
 			}
 		}
+		n.reads(whole, replace) // the loop's last column may have been "disabled"
 		n.reads("user,enabled\nplc,yes\n", replace, `enables "plc"`)
 		n.reads("user,hash\nplc,none\n", replace, "1 replaced")
 		n.says("user show plc", "no secret")
