@@ -136,7 +136,7 @@ func Open(c Config) (*Node, error) {
 		c.Log = slog.New(slog.DiscardHandler)
 	}
 	if c.Answer == nil {
-		c.Answer = func(string, []byte) ([]byte, error) { return nil, ErrUnknownQuestion }
+		c.Answer = func(string, []byte) ([]byte, error) { return nil, report.ErrUnknownQuestion }
 	}
 	n := newNode(c)
 	if err := n.open(); err != nil {

@@ -59,7 +59,7 @@ func (n *Node) SetBan(ctx context.Context, s *shoalpb.SetBan) error { return n.c
 
 // OperatorBans returns the bans that operators have set, as this node knows them. Every change
 // makes a new list; nil is an empty one.
-func (n *Node) OperatorBans() (list *BanList) {
+func (n *Node) OperatorBans() (list *directory.BanList) {
 	n.view.Read(func(d *routing.Machine) { list = d.Bans() })
 	return list
 }

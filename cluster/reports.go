@@ -8,11 +8,12 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/shoalmq/shoal/broker/event"
+	"github.com/shoalmq/shoal/cluster/report"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // Status is [report.Reporter.Status].
-func (n *Node) Status() Status { return n.Reporter.Status() }
+func (n *Node) Status() report.Status { return n.Reporter.Status() }
 
 // Latencies returns only the histograms of commits, which cost far less to read than all metrics.
 func (n *Node) Latencies() []prometheus.Collector {
@@ -20,18 +21,18 @@ func (n *Node) Latencies() []prometheus.Collector {
 }
 
 // Overview is [report.Reporter.Overview].
-func (n *Node) Overview(ctx context.Context) Overview { return n.Reporter.Overview(ctx) }
+func (n *Node) Overview(ctx context.Context) report.Overview { return n.Reporter.Overview(ctx) }
 
 // Digests is [report.Reporter.Digests].
-func (n *Node) Digests() []GroupDigest { return n.Reporter.Digests() }
+func (n *Node) Digests() []report.GroupDigest { return n.Reporter.Digests() }
 
 // CanLose is [report.Reporter.CanLose].
-func (n *Node) CanLose(ctx context.Context, node string) (Loss, error) {
+func (n *Node) CanLose(ctx context.Context, node string) (report.Loss, error) {
 	return n.Reporter.CanLose(ctx, node)
 }
 
 // Paths is [report.Reporter.Paths].
-func (n *Node) Paths(ctx context.Context, client, topic string) Paths {
+func (n *Node) Paths(ctx context.Context, client, topic string) report.Paths {
 	return n.Reporter.Paths(ctx, client, topic)
 }
 
@@ -42,22 +43,22 @@ func (n *Node) Elsewhere(names []string) string { return n.Reporter.Elsewhere(na
 func (n *Node) PublishesSystem() bool { return n.Reporter.PublishesSystem() }
 
 // Sessions is [report.Inventory.Sessions].
-func (n *Node) Sessions(ctx context.Context, q SessionQuery) (Page[Session], error) {
+func (n *Node) Sessions(ctx context.Context, q report.SessionQuery) (report.Page[report.Session], error) {
 	return n.Inventory.Sessions(ctx, q)
 }
 
 // Session is [report.Inventory.Session].
-func (n *Node) Session(ctx context.Context, client string) (*SessionDetails, error) {
+func (n *Node) Session(ctx context.Context, client string) (*report.SessionDetails, error) {
 	return n.Inventory.Session(ctx, client)
 }
 
 // Subscriptions is [report.Inventory.Subscriptions].
-func (n *Node) Subscriptions(ctx context.Context, q SubscriptionQuery) (Page[Subscription], error) {
+func (n *Node) Subscriptions(ctx context.Context, q report.SubscriptionQuery) (report.Page[report.Subscription], error) {
 	return n.Inventory.Subscriptions(ctx, q)
 }
 
 // Registers is [report.Inventory.Registers].
-func (n *Node) Registers(ctx context.Context, filter, cursor string, limit int) (Page[Register], error) {
+func (n *Node) Registers(ctx context.Context, filter, cursor string, limit int) (report.Page[report.Register], error) {
 	return n.Inventory.Registers(ctx, filter, cursor, limit)
 }
 

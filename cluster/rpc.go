@@ -11,6 +11,8 @@ import (
 
 	shoalpb "github.com/shoalmq/shoal/proto"
 	peerpb "github.com/shoalmq/shoal/proto/peer"
+
+	"github.com/shoalmq/shoal/cluster/report"
 )
 
 // peerServer implements the RPCs that other nodes call.
@@ -112,7 +114,7 @@ func (s *peerServer) Clients(_ context.Context, r *shoalpb.ClientsRequest) (*sho
 
 func (s *peerServer) Ask(_ context.Context, r *shoalpb.AskRequest) (*shoalpb.AskReply, error) {
 	answer, err := s.n.config.Answer(r.Question, r.Query)
-	if errors.Is(err, ErrUnknownQuestion) {
+	if errors.Is(err, report.ErrUnknownQuestion) {
 		return nil, status.Error(codes.Unimplemented, err.Error())
 	}
 	return &shoalpb.AskReply{Answer: answer}, err

@@ -28,7 +28,7 @@ func (n *Node) ChangeUsers(ctx context.Context, edit func(*directory.Users) ([]*
 	return n.control.ChangeUsers(ctx, func(u *directory.Users) ([]*shoalpb.UserChange, error) {
 		changes, err := edit(u)
 		if n.health.low.Load() && slices.ContainsFunc(changes, (*shoalpb.UserChange).GetCreate) {
-			return nil, &Refused{Reason: "this node is short of disk space, so it adds no users: free some first"}
+			return nil, &directory.Refused{Reason: "this node is short of disk space, so it adds no users: free some first"}
 		}
 		return changes, err
 	})

@@ -81,9 +81,6 @@ func (n *Controller) addShards(ctx context.Context, g routing.Replica, shards ui
 	return fmt.Sprintf("the cluster has %d shards: sessions and retained messages move to the new ones in the next minutes, and clients stay connected; shoal cluster shards shows the progress", shards), err
 }
 
-// ErrNoDirectory is returned if no leader of the directory can be reached to carry out a command.
-var ErrNoDirectory = errors.New("the directory has no leader that can be reached")
-
 // operate asks the directory's leader. While there is none, it retries for operateTimeout.
 func (n *Controller) operate(ctx context.Context, req *shoalpb.OperateRequest) (*shoalpb.OperateReply, error) {
 	ctx, cancel := context.WithTimeout(ctx, operateTimeout)
@@ -100,7 +97,7 @@ func (n *Controller) operate(ctx context.Context, req *shoalpb.OperateRequest) (
 		}
 		task.Pause(ctx, 5*peers.RetryDelay)
 		if ctx.Err() != nil {
-			return nil, errors.Join(ErrNoDirectory, err)
+			return nil, errors.Join(directory.ErrNoLeader, err)
 		}
 	}
 }
@@ -289,11 +286,6 @@ func (n *Controller) checkQuorumWithout(ctx context.Context, g routing.Replica, 
 	return nil
 }
 
-// Refused is the error of a change that the cluster refuses, in words for the operator.
-type Refused struct{ Reason string }
-
-func (r *Refused) Error() string { return r.Reason }
-
 // errNoBans is the reason to refuse a ban while the cluster has nodes that do not know them.
 var errNoBans = errors.New("some nodes run an older version, which does not support cluster-wide bans: upgrade them first")
 
@@ -302,14 +294,14 @@ var errNoBans = errors.New("some nodes run an older version, which does not supp
 // within moments.
 func (n *Controller) SetBan(ctx context.Context, s *shoalpb.SetBan) error {
 	if !n.view.Features().Bans {
-		return &Refused{errNoBans.Error()}
+		return &directory.Refused{Reason: errNoBans.Error()}
 	}
 	r, err := n.operate(ctx, &shoalpb.OperateRequest{Command: "ban", SetBan: s})
 	if err != nil {
 		return err
 	}
 	if r.Error != "" {
-		return &Refused{r.Error}
+		return &directory.Refused{Reason: r.Error}
 	}
 	ctx, cancel := context.WithTimeout(ctx, operateTimeout)
 	defer cancel()

@@ -14,14 +14,14 @@ import (
 // usersCommand is the OperateRequest that has a ChangeUsers.
 const usersCommand = "users"
 
-var errNoUsers = &Refused{"some nodes run an older version, which does not support users and rules in the cluster: upgrade all nodes first"}
+var errNoUsers = &directory.Refused{Reason: "some nodes run an older version, which does not support users and rules in the cluster: upgrade all nodes first"}
 
 // ChangeUsers makes the changes that edit returns for the present users, all or none. If somebody else
 // changes the same users meanwhile, it calls edit again.
 //
 // It returns nil, or the error of edit, when the result is in force on every node with a lease. That
 // also holds if there was nothing to change: an earlier request may have made the same change and failed
-// before it was visible. After an error other than *Refused, the changes may or may not take effect.
+// before it was visible. After an error other than *directory.Refused, the changes may or may not take effect.
 func (n *Controller) ChangeUsers(ctx context.Context, edit func(*directory.Users) ([]*shoalpb.UserChange, error)) error {
 	ctx, cancel := context.WithTimeout(ctx, operateTimeout)
 	defer cancel()
@@ -50,7 +50,7 @@ func (n *Controller) ChangeUsers(ctx context.Context, edit func(*directory.Users
 		case r.Text == "":
 			return refusal
 		case r.Text != directory.UsersChanged:
-			return &Refused{r.Text}
+			return &directory.Refused{Reason: r.Text}
 		}
 	}
 }

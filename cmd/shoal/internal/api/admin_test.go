@@ -15,7 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/directory"
+	"github.com/shoalmq/shoal/cluster/report"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -54,10 +55,10 @@ func TestProbesOverALife(t *testing.T) {
 	expect("opening", "/api/v1/status", 503, `{"title":"Service Unavailable","status":503,"detail":"opening the data directory"}`)
 
 	ready, live := errors.New("no quorum:\nshard 3"), error(nil)
-	s.Opened(Node{
+	s.attachFake(fakeNode{
 		Ready:  func() error { return ready },
 		Live:   func() error { return live },
-		Status: func() cluster.Status { return cluster.Status{Node: "a"} },
+		Status: func() report.Status { return report.Status{Node: "a"} },
 	})
 	expect("unready", "/livez", 200, "ok")
 	expect("unready", "/startupz", 200, "ok")
@@ -89,7 +90,7 @@ func TestMetricsHaveTheProcess(t *testing.T) {
 
 func TestTheAPIIsForLoopback(t *testing.T) {
 	s := New(Config{Log: slog.New(slog.DiscardHandler)})
-	s.Opened(Node{Status: func() cluster.Status { return cluster.Status{} }})
+	s.attachFake(fakeNode{Status: func() report.Status { return report.Status{} }})
 	url := start(t, s)
 	for host, want := range map[string]int{"": 200, "localhost:1": 200, "[::1]": 200, "evil.example:18083": 403} {
 		if code, body := do(t, http.MethodGet, url+"/api/v1/status", "", "Host", host); code != want {
@@ -150,13 +151,13 @@ const elsewhere = "shoal.example:18083"
 
 func TestToken(t *testing.T) {
 	token := "0123456789abcdef"
-	open := Node{Status: func() cluster.Status { return cluster.Status{} }, Live: func() error { return nil }}
+	open := fakeNode{Status: func() report.Status { return report.Status{} }, Live: func() error { return nil }}
 	var log bytes.Buffer
 	closed, asked := New(Config{Log: slog.New(slog.DiscardHandler)}), New(Config{
 		Tokens: func() []Token { return []Token{{"token", Admin, token}} }, ProtectMetrics: true, Log: slog.New(slog.NewTextHandler(&log, nil)),
 	})
-	closed.Opened(open)
-	asked.Opened(open)
+	closed.attachFake(open)
+	asked.attachFake(open)
 	closedURL, askedURL := start(t, closed), start(t, asked)
 	for _, c := range []struct {
 		url, host, authorization string
@@ -223,13 +224,13 @@ func TestOperate(t *testing.T) {
 	if code, _ := do(t, http.MethodPost, url+"/api/v1/cluster/drain", `{"node":"b"}`); code != 503 {
 		t.Errorf("while opening: %d", code)
 	}
-	s.Opened(Node{Operate: func(_ context.Context, command, node string, force bool) (string, error) {
+	s.attachFake(fakeNode{Operate: func(_ context.Context, command, node string, force bool) (string, error) {
 		got = append(got, fmt.Sprint(command, " ", node, " ", force))
 		switch node {
 		case "x":
 			return "", errors.New("x is no member")
 		case "y":
-			return "", fmt.Errorf("%s %s: %w", command, node, cluster.ErrNoDirectory)
+			return "", fmt.Errorf("%s %s: %w", command, node, directory.ErrNoLeader)
 		}
 		return "done", nil
 	}, MoveClients: func(_ context.Context, rate int, stop bool) (string, error) {
@@ -276,7 +277,7 @@ func TestOperate(t *testing.T) {
 // loopback, but not drain a node.
 func TestNoOrdersOfWebPages(t *testing.T) {
 	s := New(Config{Log: slog.New(slog.DiscardHandler)})
-	s.Opened(Node{Operate: func(context.Context, string, string, bool) (string, error) {
+	s.attachFake(fakeNode{Operate: func(context.Context, string, string, bool) (string, error) {
 		t.Error("carried out")
 		return "", nil
 	}})
@@ -292,7 +293,7 @@ func TestNoOrdersOfWebPages(t *testing.T) {
 // a backup would make all nodes copy their shards.
 func TestNoWorkForWebPages(t *testing.T) {
 	s := New(Config{Log: slog.New(slog.DiscardHandler)})
-	s.Opened(Node{Status: func() cluster.Status { return cluster.Status{} }, Digest: func() []cluster.GroupDigest { return nil }})
+	s.attachFake(fakeNode{Status: func() report.Status { return report.Status{} }, Digest: func() []report.GroupDigest { return nil }})
 	url := start(t, s)
 	for site, want := range map[string]int{"cross-site": 403, "same-site": 403, "same-origin": 200, "none": 200} {
 		if code, body := do(t, http.MethodGet, url+"/api/v1/digest", "", "Sec-Fetch-Site", site); code != want {
@@ -348,7 +349,7 @@ func (endless) Take(ctx context.Context, w io.Writer) (*shoalpb.BackupCounts, er
 func TestCloseDuringRequest(t *testing.T) {
 	s := New(Config{Log: slog.New(slog.DiscardHandler)})
 	asked := make(chan struct{})
-	s.Opened(Node{Ended: func(ctx context.Context, _ string) ([]Ended, error) {
+	s.attachFake(fakeNode{Ended: func(ctx context.Context, _ string) ([]Ended, error) {
 		close(asked)
 		<-ctx.Done()
 		return nil, ctx.Err()
@@ -370,7 +371,7 @@ func TestCloseDuringRequest(t *testing.T) {
 // TestCloseDuringBackup: a node does not wait for a backup when it stops, also if the receiver is slow.
 func TestCloseDuringBackup(t *testing.T) {
 	s := New(Config{Log: slog.New(slog.DiscardHandler)})
-	s.Opened(Node{Backups: endless{}})
+	s.attachFake(fakeNode{Backups: endless{}})
 	resp, err := http.Get(start(t, s) + "/api/v1/backup")
 	if err != nil {
 		t.Fatal(err)

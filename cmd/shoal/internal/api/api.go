@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/losses"
 )
@@ -61,9 +61,9 @@ func (r *request) logChange(err error, args ...any) {
 // endpoints is the whole API.
 var endpoints = slices.Concat(loginEndpoints, userEndpoints, historyEndpoints, []endpoint{
 	get("/api/v1/openapi.json", openAPIDocument),
-	get("/api/v1/status", func(r *request) (cluster.Status, error) { return r.backend.Reports.Status(), nil }),
-	get("/api/v1/digest", func(r *request) ([]cluster.GroupDigest, error) { return r.backend.Reports.Digests(), nil }).withRole(Operate),
-	get("/api/v1/cluster", func(r *request) (cluster.Overview, error) { return r.backend.Reports.Overview(r.Context()), nil }),
+	get("/api/v1/status", func(r *request) (report.Status, error) { return r.backend.Reports.Status(), nil }),
+	get("/api/v1/digest", func(r *request) ([]report.GroupDigest, error) { return r.backend.Reports.Digests(), nil }).withRole(Operate),
+	get("/api/v1/cluster", func(r *request) (report.Overview, error) { return r.backend.Reports.Overview(r.Context()), nil }),
 	post("/api/v1/cluster/{operation}", operate).withRole(Operate),
 	get("/api/v1/health", checkHealth),
 	get("/api/v1/nodes", nodes),

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/event"
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/explain"
 )
 
@@ -24,10 +24,10 @@ type recorder struct {
 }
 
 // pages answers with an empty page.
-func pages[T any](x *recorder, name string) func(context.Context, Query) (cluster.Page[T], error) {
-	return func(_ context.Context, q Query) (cluster.Page[T], error) {
+func pages[T any](x *recorder, name string) func(context.Context, Query) (report.Page[T], error) {
+	return func(_ context.Context, q Query) (report.Page[T], error) {
 		x.asked, x.query = name, q
-		return cluster.Page[T]{Items: []T{}}, x.fails
+		return report.Page[T]{Items: []T{}}, x.fails
 	}
 }
 
@@ -38,42 +38,42 @@ func (x *recorder) deletes(name string) deleter {
 	}
 }
 
-func (x *recorder) node() Node {
-	return Node{
-		Sessions: pages[cluster.Session](x, "sessions"), Subscriptions: pages[cluster.Subscription](x, "subscriptions"),
-		Retained:    pages[cluster.Register](x, "retained"),
+func (x *recorder) node() fakeNode {
+	return fakeNode{
+		Sessions: pages[report.Session](x, "sessions"), Subscriptions: pages[report.Subscription](x, "subscriptions"),
+		Retained:    pages[report.Register](x, "retained"),
 		Drops:       func(context.Context) ([]Drop, error) { return []Drop{}, x.fails },
 		Ended:       func(context.Context, string) ([]Ended, error) { return []Ended{}, x.fails },
 		Bans:        pages[Ban](x, "bans"),
 		Ban:         func(context.Context, Ban) error { return x.fails },
 		LiftBans:    x.deletes("lift"),
 		Load:        func(context.Context) ([]Load, error) { return []Load{}, x.fails },
-		CanLose:     func(_ context.Context, node string) (cluster.Loss, error) { return cluster.Loss{Node: node}, x.fails },
+		CanLose:     func(_ context.Context, node string) (report.Loss, error) { return report.Loss{Node: node}, x.fails },
 		Latencies:   func(context.Context) ([]Latency, error) { return []Latency{}, x.fails },
 		SetLogLevel: func(context.Context, string, slog.Level) ([]string, error) { return []string{"a"}, x.fails },
 		Kick:        x.deletes("kick"), DeleteSessions: x.deletes("delete"), ClearRetained: x.deletes("clear"),
 		Explain: func(_ context.Context, q Query) (*explain.Explanation, error) {
 			return &explain.Explanation{Client: q.Client, Topic: q.Topic}, x.fails
 		},
-		Session: func(_ context.Context, client string) (*cluster.SessionDetails, error) {
+		Session: func(_ context.Context, client string) (*report.SessionDetails, error) {
 			if client == "nobody" {
 				return nil, x.fails
 			}
-			return &cluster.SessionDetails{Session: cluster.Session{Client: client}}, x.fails
+			return &report.SessionDetails{Session: report.Session{Client: client}}, x.fails
 		},
 		Message: func(_ context.Context, topic string) (*RetainedMessage, error) {
 			if topic == "none" {
 				return nil, x.fails
 			}
-			return &RetainedMessage{Register: cluster.Register{Topic: topic}, Payload: "on"}, x.fails
+			return &RetainedMessage{Register: report.Register{Topic: topic}, Payload: "on"}, x.fails
 		},
 		Trace: func(_ context.Context, _ event.Filter, _ time.Duration, pass func([]event.Event) error) error {
 			return pass([]event.Event{{Kind: event.Connect}})
 		},
-		Overview: func(context.Context) cluster.Overview {
-			return cluster.Overview{
-				Members: []cluster.Member{{Node: "a", Listeners: []cluster.Listener{{Name: "mqtt"}, {Name: "ws"}}}, {Node: "b", State: "silent"}},
-				Shards:  []cluster.Shard{{Shard: "shard-1"}},
+		Overview: func(context.Context) report.Overview {
+			return report.Overview{
+				Members: []report.Member{{Node: "a", Listeners: []report.Listener{{Name: "mqtt"}, {Name: "ws"}}}, {Node: "b", State: "silent"}},
+				Shards:  []report.Shard{{Shard: "shard-1"}},
 			}
 		},
 	}
@@ -84,7 +84,7 @@ func TestLists(t *testing.T) {
 	s := New(Config{Log: slog.New(slog.NewTextHandler(&log, nil))})
 	url := start(t, s)
 	x := &recorder{}
-	s.Opened(x.node())
+	s.attachFake(x.node())
 	for _, c := range []struct {
 		method, path string
 		asked        string
@@ -121,7 +121,7 @@ func TestLists(t *testing.T) {
 func TestOneOrFew(t *testing.T) {
 	s := New(Config{Log: slog.New(slog.DiscardHandler)})
 	url := start(t, s)
-	s.Opened((&recorder{}).node())
+	s.attachFake((&recorder{}).node())
 	for path, want := range map[string]string{
 		"session?client=a/b": `"client": "a/b"`, "retained/message?topic=a/b": `"payload": "on"`, "nodes": `"state": "silent"`, "shards": `"shard": "shard-1"`, "listeners": `"name": "ws"`,
 	} {
@@ -136,7 +136,7 @@ func TestProblems(t *testing.T) {
 	s := New(Config{Log: slog.New(slog.DiscardHandler)})
 	url := start(t, s)
 	x := &recorder{}
-	s.Opened(x.node())
+	s.attachFake(x.node())
 	for _, c := range []struct {
 		method, path string
 		fails        error
@@ -190,7 +190,7 @@ func TestProblems(t *testing.T) {
 // TestNoDeletionsByWebPages: neither do other methods than DELETE change anything.
 func TestNoDeletionsByWebPages(t *testing.T) {
 	s := New(Config{Log: slog.New(slog.DiscardHandler)})
-	s.Opened(Node{ClearRetained: func(context.Context, Query) (Deleted, error) {
+	s.attachFake(fakeNode{ClearRetained: func(context.Context, Query) (Deleted, error) {
 		t.Error("carried out")
 		return Deleted{}, nil
 	}})

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/event"
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/lastbackup"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/explain"
@@ -62,9 +62,9 @@ type Health interface {
 // Reports describes the cluster.
 type Reports interface {
 	// Status and Digests describe this node, Overview the whole cluster.
-	Status() cluster.Status
-	Digests() []cluster.GroupDigest
-	Overview(context.Context) cluster.Overview
+	Status() report.Status
+	Digests() []report.GroupDigest
+	Overview(context.Context) report.Overview
 	// Trace passes on what happens to the clients and messages that a filter selects, until ctx ends
 	// or the time is over.
 	Trace(ctx context.Context, f event.Filter, limit time.Duration, pass func([]event.Event) error) error
@@ -91,7 +91,7 @@ type Nodes interface {
 	// Load says how busy the nodes are.
 	Load(context.Context) ([]Load, error)
 	// CanLose says whether a node can be stopped now.
-	CanLose(ctx context.Context, node string) (cluster.Loss, error)
+	CanLose(ctx context.Context, node string) (report.Loss, error)
 	// MoveClients begins to move clients from nodes with many of them to others, at most rate per
 	// second (0: as configured), or stops that. It describes what happens next.
 	MoveClients(ctx context.Context, rate int, stop bool) (text string, err error)
@@ -100,9 +100,9 @@ type Nodes interface {
 // Sessions lists and ends sessions. A method that takes a Query works on the page that it selects.
 type Sessions interface {
 	// Session returns nil if the client has none.
-	Session(ctx context.Context, client string) (*cluster.SessionDetails, error)
-	Sessions(context.Context, Query) (cluster.Page[cluster.Session], error)
-	Subscriptions(context.Context, Query) (cluster.Page[cluster.Subscription], error)
+	Session(ctx context.Context, client string) (*report.SessionDetails, error)
+	Sessions(context.Context, Query) (report.Page[report.Session], error)
+	Subscriptions(context.Context, Query) (report.Page[report.Subscription], error)
 	// Kick ends the connections of sessions.
 	Kick(context.Context, Query) (Deleted, error)
 	DeleteSessions(context.Context, Query) (Deleted, error)
@@ -113,7 +113,7 @@ type Sessions interface {
 type Messages interface {
 	// Publish returns nil when the cluster has acknowledged the message.
 	Publish(context.Context, Message) error
-	Retained(context.Context, Query) (cluster.Page[cluster.Register], error)
+	Retained(context.Context, Query) (report.Page[report.Register], error)
 	// RetainedMessage returns nil if no message is retained for the topic.
 	RetainedMessage(ctx context.Context, topic string) (*RetainedMessage, error)
 	ClearRetained(context.Context, Query) (Deleted, error)
@@ -122,7 +122,7 @@ type Messages interface {
 // Bans lists, sets and lifts bans.
 type Bans interface {
 	// Bans returns the page of bans that a Query selects.
-	Bans(context.Context, Query) (cluster.Page[Ban], error)
+	Bans(context.Context, Query) (report.Page[Ban], error)
 	// Ban bans clients on all nodes.
 	Ban(context.Context, Ban) error
 	// LiftBans ends the bans that a Query selects.

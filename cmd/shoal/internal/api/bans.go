@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/access"
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 )
 
 // Ban is a ban by an operator on all nodes, or one that a node has set itself.
@@ -136,4 +136,4 @@ func NetworkText(p netip.Prefix) string {
 	return p.String()
 }
 
-func bans(r *request) (cluster.Page[Ban], error) { return r.backend.Bans.Bans(r.Context(), r.query) }
+func bans(r *request) (report.Page[Ban], error) { return r.backend.Bans.Bans(r.Context(), r.query) }

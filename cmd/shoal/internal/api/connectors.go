@@ -6,18 +6,18 @@ import (
 	"net/http"
 
 	"github.com/shoalmq/shoal/broker/access"
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 )
 
 // Connectors shows and steers the connectors of the cluster. The methods of connector.Manager say what each does.
 type Connectors interface {
-	List(context.Context) (cluster.Page[connector.Status], error)
+	List(context.Context) (report.Page[connector.Status], error)
 	Status(ctx context.Context, name string) (connector.Status, error)
 	Pause(ctx context.Context, name string) (connector.Status, error)
 	Resume(ctx context.Context, name string) (connector.Status, error)
 	Remove(ctx context.Context, name string, force bool) (connector.Status, error)
-	SetAside(ctx context.Context, name, cursor string, limit int) (cluster.Page[connector.SetAsideMessage], error)
+	SetAside(ctx context.Context, name, cursor string, limit int) (report.Page[connector.SetAsideMessage], error)
 	Retry(context.Context, connector.Selection) (connector.Handled, error)
 	Discard(context.Context, connector.Selection) (connector.Handled, error)
 }
@@ -47,7 +47,7 @@ func withConnector[T any](r *request, name string, f func(Connectors) (T, error)
 		err = &Refusal{http.StatusNotFound, err.Error()}
 	case errors.As(err, new(connector.Conflict)):
 		err = &Refusal{http.StatusConflict, err.Error()}
-	case errors.Is(err, cluster.ErrCursor), errors.As(err, new(connector.Invalid)):
+	case errors.Is(err, report.ErrCursor), errors.As(err, new(connector.Invalid)):
 		err = &Refusal{http.StatusBadRequest, err.Error()}
 	}
 	return answer, err
@@ -63,9 +63,9 @@ func withTools[T any](r *request, name string, f func(connector.Tools) (T, error
 	})
 }
 
-func listConnectors(r *request) (cluster.Page[connector.Status], error) {
+func listConnectors(r *request) (report.Page[connector.Status], error) {
 	if r.backend.Connectors == nil {
-		return cluster.Page[connector.Status]{Items: []connector.Status{}}, nil
+		return report.Page[connector.Status]{Items: []connector.Status{}}, nil
 	}
 	return r.backend.Connectors.List(r.Context())
 }
@@ -107,9 +107,9 @@ func removeConnector(r *request, b ConnectorRemoval) (connector.Status, error) {
 	return s, err
 }
 
-func listSetAside(r *request) (cluster.Page[connector.SetAsideMessage], error) {
+func listSetAside(r *request) (report.Page[connector.SetAsideMessage], error) {
 	q := r.query
-	page, err := withConnector(r, q.Name, func(c Connectors) (cluster.Page[connector.SetAsideMessage], error) {
+	page, err := withConnector(r, q.Name, func(c Connectors) (report.Page[connector.SetAsideMessage], error) {
 		return c.SetAside(r.Context(), q.Name, q.Cursor, q.Limit)
 	})
 	r.logRead(err, "connector", access.Logged(q.Name))

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 )
 
 // TestViewersFillNoLog: a token that may only look can be in many dashboards. Whoever has it cannot fill the disk with what
@@ -23,7 +23,7 @@ func TestViewersFillNoLog(t *testing.T) {
 		Tokens: func() []Token { return []Token{{"grafana", View, looks}} },
 		Log:    slog.New(slog.NewTextHandler(&log, nil)), Audit: slog.New(slog.NewJSONHandler(&audit, nil)),
 	})
-	s.Opened(Node{Status: func() cluster.Status { return cluster.Status{} }})
+	s.attachFake(fakeNode{Status: func() report.Status { return report.Status{} }})
 	url := start(t, s)
 	for i := range 500 {
 		path := "/api/v1/cluster/" + fmt.Sprint(i) + strings.Repeat("%01", 4000)
@@ -44,7 +44,7 @@ func TestViewersFillNoLog(t *testing.T) {
 func TestManyConnectionsOfStrangers(t *testing.T) {
 	const many = 1500
 	s := New(Config{Log: slog.New(slog.DiscardHandler), Tokens: func() []Token { return []Token{{"grafana", View, looks}} }})
-	s.Opened(Node{Live: func() error { return nil }, Status: func() cluster.Status { return cluster.Status{} }})
+	s.attachFake(fakeNode{Live: func() error { return nil }, Status: func() report.Status { return report.Status{} }})
 	s.http.ReadHeaderTimeout, s.http.ReadTimeout, s.http.IdleTimeout = time.Hour, time.Hour, time.Hour // nothing else may close them
 	addr := strings.TrimPrefix(start(t, s), "http://")
 	ask := func(c net.Conn, path, header string) error {
@@ -94,7 +94,7 @@ func TestManyConnectionsOfStrangers(t *testing.T) {
 // cannot keep a probe out.
 func TestLimitConnections(t *testing.T) {
 	s := New(Config{Log: slog.New(slog.DiscardHandler)})
-	s.Opened(Node{Live: func() error { return nil }, Status: func() cluster.Status { return cluster.Status{} }})
+	s.attachFake(fakeNode{Live: func() error { return nil }, Status: func() report.Status { return report.Status{} }})
 	s.http.ReadHeaderTimeout, s.http.ReadTimeout, s.http.IdleTimeout = time.Hour, time.Hour, time.Hour
 	addr := strings.TrimPrefix(start(t, s), "http://")
 	ask := func(c net.Conn, path string) bool {

@@ -3,7 +3,7 @@ package api
 import (
 	"context"
 
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/crashes"
 )
 
@@ -12,7 +12,7 @@ type Crashes interface {
 	Crashes(context.Context) ([]crashes.Crash, error)
 }
 
-func listCrashes(r *request) (page cluster.Page[crashes.Crash], err error) {
+func listCrashes(r *request) (page report.Page[crashes.Crash], err error) {
 	if page.Items = []crashes.Crash{}; r.backend.Crashes != nil {
 		page.Items, err = r.backend.Crashes.Crashes(r.Context())
 	}

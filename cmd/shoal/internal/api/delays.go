@@ -3,7 +3,7 @@ package api
 import (
 	"context"
 
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/delays"
 )
 
@@ -13,7 +13,7 @@ type Delays interface {
 	Delays(ctx context.Context, client string) ([]delays.Delay, error)
 }
 
-func listDelays(r *request) (page cluster.Page[delays.Delay], err error) {
+func listDelays(r *request) (page report.Page[delays.Delay], err error) {
 	if page.Items = []delays.Delay{}; r.backend.Delays != nil {
 		page.Items, err = r.backend.Delays.Delays(r.Context(), r.query.Client)
 	}

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"net/http"
 
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/devices"
 )
 
@@ -46,7 +46,7 @@ func askDevices(ctx context.Context, b *Backend, method func(Devices, context.Co
 		who = fmt.Sprintf("user %q ", q.User)
 	}
 	switch {
-	case errors.Is(err, cluster.ErrCursor):
+	case errors.Is(err, report.ErrCursor):
 		err = &Refusal{http.StatusBadRequest, err.Error()}
 	case errors.Is(err, devices.ErrUnknown):
 		err = &Refusal{http.StatusNotFound, who + err.Error()}

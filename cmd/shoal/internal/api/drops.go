@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/losses"
 )
 
@@ -23,9 +23,9 @@ type Drop struct {
 	LastHour uint64 `json:"last_hour"`
 }
 
-func drops(r *request) (cluster.Page[Drop], error) {
+func drops(r *request) (report.Page[Drop], error) {
 	totals, missing, err := r.losses.Refresh(r.Context())
-	page := cluster.Page[Drop]{Items: []Drop{}, Missing: missing}
+	page := report.Page[Drop]{Items: []Drop{}, Missing: missing}
 	for _, t := range totals {
 		page.Items = append(page.Items, Drop(t))
 	}

@@ -3,7 +3,7 @@ package api
 import (
 	"time"
 
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 )
 
 // Ended is a connection that ended or was refused. Repeats for one client are merged into one entry.
@@ -21,7 +21,7 @@ type Ended struct {
 	Why string `json:"why"`
 }
 
-func ended(r *request) (cluster.Page[Ended], error) {
+func ended(r *request) (report.Page[Ended], error) {
 	list, err := r.backend.Diagnostics.Ended(r.Context(), r.query.Client)
-	return cluster.Page[Ended]{Items: list}, err
+	return report.Page[Ended]{Items: list}, err
 }

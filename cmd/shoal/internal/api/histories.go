@@ -9,13 +9,13 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/access"
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/histories"
 )
 
 // Histories defines and queries the histories of the cluster. The methods of histories.Service say what each does.
 type Histories interface {
-	List(context.Context) (cluster.Page[histories.Status], error)
+	List(context.Context) (report.Page[histories.Status], error)
 	Status(ctx context.Context, name string) (histories.Status, error)
 	Add(context.Context, histories.Definition) (histories.Status, error)
 	Change(context.Context, histories.Change) (histories.Status, error)
@@ -64,9 +64,9 @@ func withHistory[T any](r *request, name string, f func(Histories) (T, error)) (
 	return answer, err
 }
 
-func listHistories(r *request) (cluster.Page[histories.Status], error) {
+func listHistories(r *request) (report.Page[histories.Status], error) {
 	if r.backend.Histories == nil {
-		return cluster.Page[histories.Status]{Items: []histories.Status{}}, nil
+		return report.Page[histories.Status]{Items: []histories.Status{}}, nil
 	}
 	return r.backend.Histories.List(r.Context())
 }

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/histories"
 )
@@ -12,8 +12,8 @@ import (
 // willingHistories accepts each request of TestRoles.
 type willingHistories struct{}
 
-func (willingHistories) List(context.Context) (p cluster.Page[histories.Status], err error) { return }
-func (willingHistories) Status(context.Context, string) (s histories.Status, err error)     { return }
+func (willingHistories) List(context.Context) (p report.Page[histories.Status], err error) { return }
+func (willingHistories) Status(context.Context, string) (s histories.Status, err error)    { return }
 func (willingHistories) Add(context.Context, histories.Definition) (s histories.Status, err error) {
 	return
 }

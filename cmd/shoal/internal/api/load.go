@@ -1,6 +1,8 @@
 package api
 
-import "github.com/shoalmq/shoal/cluster"
+import (
+	"github.com/shoalmq/shoal/cluster/report"
+)
 
 // Load says how busy the process of a node is.
 type Load struct {
@@ -40,7 +42,7 @@ type Heavy struct {
 	Bytes int `json:"bytes"`
 }
 
-func load(r *request) (cluster.Page[Load], error) {
+func load(r *request) (report.Page[Load], error) {
 	list, err := r.backend.Nodes.Load(r.Context())
-	return cluster.Page[Load]{Items: list}, err
+	return report.Page[Load]{Items: list}, err
 }

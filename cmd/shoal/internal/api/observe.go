@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 )
 
 // Latency is a histogram of how long something took on a node.
@@ -35,9 +35,9 @@ type Bucket struct {
 	Count uint64 `json:"count"`
 }
 
-func latencies(r *request) (cluster.Page[Latency], error) {
+func latencies(r *request) (report.Page[Latency], error) {
 	list, err := r.backend.Diagnostics.Latencies(r.Context())
-	return cluster.Page[Latency]{Items: list}, err
+	return report.Page[Latency]{Items: list}, err
 }
 
 // LogLevel is the body of a request to change what nodes log, until they read their

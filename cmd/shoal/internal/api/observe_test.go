@@ -14,7 +14,7 @@ func TestObserve(t *testing.T) {
 	s := New(Config{Log: slog.New(slog.NewTextHandler(&log, nil))})
 	url := start(t, s)
 	var asked []any
-	s.Opened(Node{
+	s.attachFake(fakeNode{
 		Latencies: func(context.Context) ([]Latency, error) {
 			return []Latency{{Node: "a", Of: "disk", Count: 3, Seconds: .5, Buckets: []Bucket{{.1, 2}}}}, nil
 		},

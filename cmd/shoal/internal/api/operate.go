@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/directory"
 )
 
 // operations are the commands of POST /api/v1/cluster/{operation}. The first six need a node.
@@ -78,7 +78,7 @@ func operate(r *request, o Operation) (Operated, error) {
 	text, err := runOperation(r, command, o)
 	r.logChange(err, "member", o.Node, "force", o.Force, "clients", o.Clients, "shards", o.Shards, "replicas", o.Replicas)
 	switch {
-	case errors.Is(err, cluster.ErrNoDirectory): // it may work later
+	case errors.Is(err, directory.ErrNoLeader): // it may work later
 		return Operated{}, err
 	case err != nil:
 		return Operated{}, &Refusal{http.StatusConflict, err.Error()}

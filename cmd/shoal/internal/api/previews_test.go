@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 )
 
 // TestRetainedPreviews: a preview is the beginning of a text. A large message is not read, and a topic whose shard fails
@@ -18,10 +18,10 @@ import (
 func TestRetainedPreviews(t *testing.T) {
 	payloads := map[string]string{"short": "on", "long": strings.Repeat("€", 200), "large": strings.Repeat("x", maxPreviewedBytes+1)}
 	s := New(Config{Log: slog.New(slog.DiscardHandler)})
-	s.Opened(Node{
-		Retained: func(_ context.Context, q Query) (page cluster.Page[cluster.Register], err error) {
+	s.attachFake(fakeNode{
+		Retained: func(_ context.Context, q Query) (page report.Page[report.Register], err error) {
 			if payload, ok := payloads[q.Filter]; ok {
-				page.Items = []cluster.Register{{Topic: q.Filter, Bytes: uint64(len(payload))}}
+				page.Items = []report.Register{{Topic: q.Filter, Bytes: uint64(len(payload))}}
 			} else if q.Filter == "away" {
 				err = errors.New("no leader")
 			}

@@ -41,7 +41,7 @@ func TestForwardedRequests(t *testing.T) {
 		var log logtest.Buffer
 		c.config.Log = slog.New(slog.NewTextHandler(&log, nil))
 		s := New(c.config)
-		s.Opened(Node{Operate: func(context.Context, string, string, bool) (string, error) { return "", nil }})
+		s.attachFake(fakeNode{Operate: func(context.Context, string, string, bool) (string, error) { return "", nil }})
 		status, body := do(t, http.MethodPost, start(t, s)+"/api/v1/cluster/drain", `{"node":"b"}`, c.header...)
 		if status != c.status || !strings.Contains(log.String(), "remote="+c.remote+":") {
 			t.Errorf("%s: %d %s, want %d from %s; the log has %s", name, status, body, c.status, c.remote, log.String())

@@ -14,7 +14,7 @@ func TestPublish(t *testing.T) {
 	s := New(Config{Log: slog.New(slog.NewTextHandler(&log, nil))})
 	url := start(t, s) + "/api/v1/publish"
 	var got string
-	s.Opened(Node{Publish: func(_ context.Context, m Message) error {
+	s.attachFake(fakeNode{Publish: func(_ context.Context, m Message) error {
 		got = fmt.Sprintf("%s %q %d %t", m.Topic, m.Payload, m.QoS, m.Retain)
 		return nil
 	}})

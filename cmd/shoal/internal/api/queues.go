@@ -10,7 +10,7 @@ import (
 
 	mqtt "github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/times"
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -119,7 +119,7 @@ func askQueue(r *request, s QueueSelection, req *shoalpb.QueueRequest) (*shoalpb
 	}
 	reply, err := r.backend.Queues.Queue(r.Context(), s.session(), req)
 	switch {
-	case errors.Is(err, cluster.ErrCursor):
+	case errors.Is(err, report.ErrCursor):
 		err = &Refusal{http.StatusBadRequest, err.Error()}
 	case err != nil || reply != nil:
 	case s.Connector != "":

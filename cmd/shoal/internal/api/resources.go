@@ -5,7 +5,7 @@ import (
 	"net/http"
 
 	"github.com/shoalmq/shoal/broker/access"
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/explain"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/message/payload"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
@@ -14,26 +14,26 @@ import (
 // NodeListener is a listener, and the node that has it.
 type NodeListener struct {
 	Node string `json:"node"`
-	cluster.Listener
+	report.Listener
 }
 
-func nodes(r *request) (cluster.Page[cluster.Member], error) {
-	return cluster.Page[cluster.Member]{Items: r.backend.Reports.Overview(r.Context()).Members}, nil
+func nodes(r *request) (report.Page[report.Member], error) {
+	return report.Page[report.Member]{Items: r.backend.Reports.Overview(r.Context()).Members}, nil
 }
 
-func shards(r *request) (cluster.Page[cluster.Shard], error) {
-	return cluster.Page[cluster.Shard]{Items: r.backend.Reports.Overview(r.Context()).Shards}, nil
+func shards(r *request) (report.Page[report.Shard], error) {
+	return report.Page[report.Shard]{Items: r.backend.Reports.Overview(r.Context()).Shards}, nil
 }
 
 // listeners lists the listeners of all nodes that answer.
-func listeners(r *request) (cluster.Page[NodeListener], error) {
+func listeners(r *request) (report.Page[NodeListener], error) {
 	list := []NodeListener{}
 	for _, m := range r.backend.Reports.Overview(r.Context()).Members {
 		for _, l := range m.Listeners {
 			list = append(list, NodeListener{m.Node, l})
 		}
 	}
-	return cluster.Page[NodeListener]{Items: list}, nil
+	return report.Page[NodeListener]{Items: list}, nil
 }
 
 // Configuration is the effective configuration of a node. Secrets are in files, of which it has only the names.
@@ -47,17 +47,17 @@ func configuration(r *request) (Configuration, error) {
 	return r.backend.Nodes.Configuration(r.Context(), r.query.Node)
 }
 
-func clients(r *request) (cluster.Page[cluster.Session], error) {
+func clients(r *request) (report.Page[report.Session], error) {
 	q := r.query
 	q.Connected = true
 	return r.backend.Sessions.Sessions(r.Context(), q)
 }
 
-func sessions(r *request) (cluster.Page[cluster.Session], error) {
+func sessions(r *request) (report.Page[report.Session], error) {
 	return r.backend.Sessions.Sessions(r.Context(), r.query)
 }
 
-func session(r *request) (*cluster.SessionDetails, error) {
+func session(r *request) (*report.SessionDetails, error) {
 	client := r.query.Client
 	if client == "" {
 		return nil, &Refusal{http.StatusBadRequest, "a parameter is missing: want client"}
@@ -76,13 +76,13 @@ func explanation(r *request) (*explain.Explanation, error) {
 	return r.backend.Diagnostics.Explain(r.Context(), r.query)
 }
 
-func subscriptions(r *request) (cluster.Page[cluster.Subscription], error) {
+func subscriptions(r *request) (report.Page[report.Subscription], error) {
 	return r.backend.Sessions.Subscriptions(r.Context(), r.query)
 }
 
 // RetainedMessage is a retained message with its payload.
 type RetainedMessage struct {
-	cluster.Register
+	report.Register
 	// Publisher is the client that has published it. It is missing if the message was published over HTTP.
 	Publisher string `json:"publisher,omitempty"`
 	// Payload is the payload, if it is text.
@@ -114,6 +114,6 @@ func retainedMessage(r *request) (*RetainedMessage, error) {
 	return m, err
 }
 
-func retained(r *request) (cluster.Page[cluster.Register], error) {
+func retained(r *request) (report.Page[report.Register], error) {
 	return r.backend.Messages.Retained(r.Context(), r.query)
 }

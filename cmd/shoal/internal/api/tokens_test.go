@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/devices"
@@ -106,7 +106,7 @@ func (noBackups) Load(context.Context, uint32, []byte) (*shoalpb.LoadReply, erro
 // willingConnectors carries out every request.
 type willingConnectors struct{}
 
-func (willingConnectors) List(context.Context) (page cluster.Page[connector.Status], err error) {
+func (willingConnectors) List(context.Context) (page report.Page[connector.Status], err error) {
 	return
 }
 func (willingConnectors) Status(context.Context, string) (s connector.Status, err error) { return }
@@ -133,7 +133,7 @@ func (willingConnectors) Preview(context.Context, connector.Draft, *target.Messa
 func (willingConnectors) Remove(context.Context, string, bool) (s connector.Status, err error) {
 	return
 }
-func (willingConnectors) SetAside(context.Context, string, string, int) (page cluster.Page[connector.SetAsideMessage], err error) {
+func (willingConnectors) SetAside(context.Context, string, string, int) (page report.Page[connector.SetAsideMessage], err error) {
 	return
 }
 func (willingConnectors) Retry(context.Context, connector.Selection) (h connector.Handled, err error) {
@@ -156,15 +156,15 @@ func (emptyQueues) Queue(context.Context, string, *shoalpb.QueueRequest) (*shoal
 // attachWillingBackend lets every validRequest succeed.
 func attachWillingBackend(s *Server) {
 	n := (&recorder{}).node()
-	n.Status = func() cluster.Status { return cluster.Status{} }
-	n.Digest = func() []cluster.GroupDigest { return nil }
+	n.Status = func() report.Status { return report.Status{} }
+	n.Digest = func() []report.GroupDigest { return nil }
 	n.Operate = func(context.Context, string, string, bool) (string, error) { return "done", nil }
 	n.AddShards = func(context.Context, uint32, bool) (string, error) { return "done", nil }
 	n.SetReplicas = func(context.Context, uint32) (string, error) { return "done", nil }
 	n.Publish = func(context.Context, Message) error { return nil }
 	n.Configuration = func(context.Context, string) (Configuration, error) { return Configuration{}, nil }
 	n.Backups = noBackups{}
-	s.Opened(n)
+	s.attachFake(n)
 	s.backend.Topics = noTopics{}
 	s.backend.Devices = noDevices{}
 	s.backend.Queues, s.backend.QueueLimits = emptyQueues{}, emptyQueues{}

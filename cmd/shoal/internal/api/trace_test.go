@@ -19,7 +19,7 @@ import (
 func TestTrace(t *testing.T) {
 	s := New(Config{Log: slog.New(slog.DiscardHandler)})
 	ended := make(chan struct{})
-	s.Opened(Node{Trace: func(ctx context.Context, f event.Filter, limit time.Duration, pass func([]event.Event) error) error {
+	s.attachFake(fakeNode{Trace: func(ctx context.Context, f event.Filter, limit time.Duration, pass func([]event.Event) error) error {
 		defer close(ended)
 		want := event.Filter{Client: "a", Topic: "b/#", Address: netip.MustParsePrefix("10.1.2.3/32")}
 		if f != want || limit != 5*time.Second {
@@ -59,7 +59,7 @@ func TestTraceEndsWithItsToken(t *testing.T) {
 			}
 			return []Token{{"ann", Admin, "secret"}}
 		}})
-		s.Opened(Node{Trace: func(_ context.Context, _ event.Filter, _ time.Duration, pass func([]event.Event) error) error {
+		s.attachFake(fakeNode{Trace: func(_ context.Context, _ event.Filter, _ time.Duration, pass func([]event.Event) error) error {
 			if err := pass([]event.Event{{Kind: event.Watching}}); err != nil {
 				t.Errorf("with a good token: %v", err)
 			}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/sys"
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 )
 
 const (
@@ -28,7 +28,7 @@ type Traffic interface {
 // TrafficReading has the counters of a node since its process began.
 type TrafficReading struct {
 	Node      string
-	Figures   map[string]float64 // as in cluster.Status
+	Figures   map[string]float64 // as in report.Status
 	Latencies []Latency
 }
 
@@ -59,12 +59,12 @@ type Percentiles struct {
 	P99    float64 `json:"p99"`
 }
 
-func traffic(r *request) (cluster.Page[TrafficSample], error) {
+func traffic(r *request) (report.Page[TrafficSample], error) {
 	samples := r.traffic.samplesOf(r.query.Node)
 	if len(samples) < firstTrafficSamples { // some shards may not have answered yet
 		_, _, _ = r.losses.Refresh(r.Context())
 	}
-	return cluster.Page[TrafficSample]{Items: withLosses(samples, r.losses.Events(r.query.Node), time.Now())}, nil
+	return report.Page[TrafficSample]{Items: withLosses(samples, r.losses.Events(r.query.Node), time.Now())}, nil
 }
 
 // RememberTraffic samples the traffic and the losses of the cluster until ctx ends. Each node keeps the samples of all

@@ -8,7 +8,7 @@ import (
 	"reflect"
 
 	"github.com/shoalmq/shoal/broker/access"
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -18,7 +18,7 @@ import (
 type Users interface {
 	List(context.Context, Query) (UserPage, error)
 	Show(context.Context, Query) (User, error)
-	Groups(context.Context, Query) (cluster.Page[Group], error)
+	Groups(context.Context, Query) (report.Page[Group], error)
 	Add(context.Context, NewUser) (UserResult, error)
 	Change(context.Context, UserChange) (UserResult, error)
 	AddSecret(context.Context, NewSecret) (UserResult, error)

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -17,7 +17,7 @@ type willingUsers struct{}
 
 func (willingUsers) List(context.Context, Query) (p UserPage, err error)                     { return }
 func (willingUsers) Show(context.Context, Query) (u User, err error)                         { return }
-func (willingUsers) Groups(context.Context, Query) (p cluster.Page[Group], err error)        { return }
+func (willingUsers) Groups(context.Context, Query) (p report.Page[Group], err error)         { return }
 func (willingUsers) Add(context.Context, NewUser) (r UserResult, err error)                  { return }
 func (willingUsers) Change(context.Context, UserChange) (r UserResult, err error)            { return }
 func (willingUsers) AddSecret(context.Context, NewSecret) (r UserResult, err error)          { return }

@@ -416,7 +416,7 @@ func TestClientsCannotOpenTheSession(t *testing.T) {
 // TestStatusOfDifferentFiles: the definition of the shard's leader is in force, and the others are compared with it.
 func TestStatusOfDifferentFiles(t *testing.T) {
 	with := func(hash uint64) nodeReport {
-		return nodeReport{Defined: map[string]report{"c": {progress: progress{State: Running}, Hash: hash, Kind: "model"}}}
+		return nodeReport{Defined: map[string]definitionReport{"c": {progress: progress{State: Running}, Hash: hash, Kind: "model"}}}
 	}
 	stored := &shoalpb.ConnectorInfo{Leader: "a", Session: &shoalpb.SessionInfo{}, State: &shoalpb.ConnectorState{Definition: 1}}
 	for want, reports := range map[string]map[string]nodeReport{

@@ -13,7 +13,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/shoalmq/shoal/broker/session"
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cluster/task"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/message/sparkplug"
@@ -138,7 +138,7 @@ func parseCursor(text string) (cursor, error) {
 	after, err1 := strconv.ParseUint(first, 10, 63)
 	last, err2 := strconv.ParseUint(second, 10, 63)
 	if err1 != nil || err2 != nil {
-		return cursor{}, cluster.ErrCursor
+		return cursor{}, report.ErrCursor
 	}
 	return cursor{after, last}, nil
 }
@@ -197,8 +197,8 @@ func (p *setAsidePage) keepWhatFits() {
 }
 
 // SetAside returns up to limit of the messages that a connector has set aside, the oldest first.
-func (m *Manager) SetAside(ctx context.Context, name, cursor string, limit int) (cluster.Page[SetAsideMessage], error) {
-	out := cluster.Page[SetAsideMessage]{Items: []SetAsideMessage{}}
+func (m *Manager) SetAside(ctx context.Context, name, cursor string, limit int) (report.Page[SetAsideMessage], error) {
+	out := report.Page[SetAsideMessage]{Items: []SetAsideMessage{}}
 	from, err := parseCursor(cursor)
 	if err != nil {
 		return out, err

@@ -8,6 +8,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/history"
 	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -96,7 +97,7 @@ func (j *job) isCalm(parent context.Context, name string) bool {
 		return false
 	}
 	answers, _ := j.node.AskAll(ctx, Question, nil)
-	return !slices.ContainsFunc(j.node.Status().Nodes, func(n cluster.NodeStatus) bool { return n.Up && answers[n.Node] == nil })
+	return !slices.ContainsFunc(j.node.Status().Nodes, func(n report.NodeStatus) bool { return n.Up && answers[n.Node] == nil })
 }
 
 // markOf returns an empty mark if there is no such history.

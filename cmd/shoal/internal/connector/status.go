@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -88,8 +88,8 @@ type Status struct {
 // Question is what nodes ask each other about their connectors: see Manager.Answer.
 const Question = "connectors"
 
-// report is what one node knows about one of its definitions.
-type report struct {
+// definitionReport is what one node knows about one of its definitions.
+type definitionReport struct {
 	progress
 	Hash      uint64 `json:"hash"`
 	Kind      string `json:"kind"`
@@ -99,8 +99,8 @@ type report struct {
 
 // nodeReport is the answer of one node. FullInSeconds also has the connectors that the node has no definition of.
 type nodeReport struct {
-	Defined       map[string]report  `json:"defined"`
-	FullInSeconds map[string]*uint64 `json:"full_in_seconds"`
+	Defined       map[string]definitionReport `json:"defined"`
+	FullInSeconds map[string]*uint64          `json:"full_in_seconds"`
 	// Jobs also names those that have lost their definition, and have not stopped yet.
 	Jobs []string `json:"jobs,omitempty"`
 }
@@ -110,13 +110,13 @@ func (m *Manager) Answer() ([]byte, error) {
 	m.look()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	r := nodeReport{Defined: map[string]report{}, FullInSeconds: map[string]*uint64{}, Jobs: slices.Collect(maps.Keys(m.jobs))}
+	r := nodeReport{Defined: map[string]definitionReport{}, FullInSeconds: map[string]*uint64{}, Jobs: slices.Collect(maps.Keys(m.jobs))}
 	for _, d := range m.wanted {
 		p := progress{State: Waiting, Reason: notStarted}
 		if j := m.jobs[d.Name]; j != nil && j.Hash == d.Hash {
 			p = j.currentProgress()
 		}
-		r.Defined[d.Name] = report{progress: p, Hash: d.Hash, Kind: d.KindName, InCluster: d.InCluster, Clashes: d.Clashes}
+		r.Defined[d.Name] = definitionReport{progress: p, Hash: d.Hash, Kind: d.KindName, InCluster: d.InCluster, Clashes: d.Clashes}
 	}
 	for name, q := range m.queues {
 		r.FullInSeconds[name] = q.secondsUntilFull()
@@ -138,9 +138,9 @@ func (m *Manager) askNodes(ctx context.Context) map[string]nodeReport {
 }
 
 // List returns all connectors of the cluster in one page, by name.
-func (m *Manager) List(ctx context.Context) (cluster.Page[Status], error) {
+func (m *Manager) List(ctx context.Context) (report.Page[Status], error) {
 	stored, err := m.node.Inventory.Connectors(ctx)
-	page := cluster.Page[Status]{Items: []Status{}, Missing: stored.Missing}
+	page := report.Page[Status]{Items: []Status{}, Missing: stored.Missing}
 	if err != nil {
 		return page, err
 	}

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 )
 
 // TestLargeFleetIsReadRarely: the more devices there are, the longer a count and a search for sessions serve.
@@ -15,7 +15,7 @@ func TestLargeFleetIsReadRarely(t *testing.T) {
 		const n = 2 * largeTable
 		w := newWorld(t, 64<<20)
 		for i := range n {
-			w.sessions = append(w.sessions, cluster.Session{Client: fmt.Sprint(i), Durable: true})
+			w.sessions = append(w.sessions, report.Session{Client: fmt.Sprint(i), Durable: true})
 		}
 		a := w.start("a")
 		expect := func(after time.Duration, q Query, want int) {
@@ -28,7 +28,7 @@ func TestLargeFleetIsReadRarely(t *testing.T) {
 		}
 		expect(0, Query{}, n)
 		visit(a, "new")
-		w.sessions = append(w.sessions, cluster.Session{Client: "restored", Durable: true})
+		w.sessions = append(w.sessions, report.Session{Client: "restored", Durable: true})
 		expect(0, Query{}, n)
 		expect(0, Query{Prefix: "new"}, 1)
 		expect(sessionScanInterval, Query{}, n+1)

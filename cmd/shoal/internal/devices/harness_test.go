@@ -14,8 +14,8 @@ import (
 
 	"github.com/shoalmq/shoal/broker"
 	"github.com/shoalmq/shoal/broker/test/logtest"
-	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/directory"
+	"github.com/shoalmq/shoal/cluster/report"
 )
 
 // world is a cluster of registries with one clock. The test acts for their brokers.
@@ -26,7 +26,7 @@ type world struct {
 	dirs     map[string]string
 	up       map[string]*Registry
 	mute     string // a node that is up and does not answer
-	sessions []cluster.Session
+	sessions []report.Session
 	log      logtest.Buffer
 }
 
@@ -51,8 +51,8 @@ func (w *world) pass(d time.Duration) { w.now = w.now.Add(d) }
 
 func (w *world) Users() *directory.Users { return directory.NoUsers() }
 
-func (w *world) Sessions(context.Context, cluster.SessionQuery) (cluster.Page[cluster.Session], error) {
-	return cluster.Page[cluster.Session]{Items: w.sessions}, nil
+func (w *world) Sessions(context.Context, report.SessionQuery) (report.Page[report.Session], error) {
+	return report.Page[report.Session]{Items: w.sessions}, nil
 }
 
 type worldPeers struct {

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/access"
-	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/directory"
+	"github.com/shoalmq/shoal/cluster/report"
 )
 
 // Query selects the devices that match all of its fields that are set.
@@ -140,7 +140,7 @@ func (r *Registry) List(ctx context.Context, q Query) (Page, error) {
 func (r *Registry) find(ctx context.Context, q Query) (*selection, error) {
 	kind, from, ok := strings.Cut(cmp.Or(q.Cursor, clientKind+":"), ":")
 	if !ok || kind != clientKind && kind != userKind {
-		return nil, cluster.ErrCursor
+		return nil, report.ErrCursor
 	}
 	defer r.hurry()()
 	s := &selection{query: q}

@@ -17,8 +17,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/directory"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cluster/task"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/turns"
 )
@@ -42,7 +42,7 @@ type Config struct {
 // Cluster is the replicated state that a Registry reads.
 type Cluster interface {
 	Users() *directory.Users
-	Sessions(context.Context, cluster.SessionQuery) (cluster.Page[cluster.Session], error)
+	Sessions(context.Context, report.SessionQuery) (report.Page[report.Session], error)
 }
 
 // Peers reaches the registries of the other nodes.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/session"
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 )
 
 // leftoverPrefix begins the sessions in which shards keep the backlog of a Shared Subscription's former members.
@@ -32,7 +32,7 @@ func (r *Registry) addSessions(parent context.Context) bool {
 	}
 	defer s.turn.release()
 	for !time.Now().Before(s.dueAt) {
-		page, err := r.config.Cluster.Sessions(ctx, cluster.SessionQuery{Away: true, Cursor: s.cursor, Limit: scanEntries})
+		page, err := r.config.Cluster.Sessions(ctx, report.SessionQuery{Away: true, Cursor: s.cursor, Limit: scanEntries})
 		if err != nil {
 			return false
 		}
@@ -52,7 +52,7 @@ func (r *Registry) addSessions(parent context.Context) bool {
 	return true
 }
 
-func (r *Registry) addUnknown(sessions []cluster.Session) {
+func (r *Registry) addUnknown(sessions []report.Session) {
 	now := r.now()
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 )
 
 // Devices move between nodes, which crash, lose their disks and miss that a device was forgotten.
@@ -111,7 +111,7 @@ func TestTimeOfWrongClockDoesNotStay(t *testing.T) {
 
 func TestSessionWithoutRecordIsListed(t *testing.T) {
 	w := newWorld(t, 1<<20)
-	w.sessions = []cluster.Session{{Client: "restored", Durable: true, AwaySeconds: 3600}}
+	w.sessions = []report.Session{{Client: "restored", Durable: true, AwaySeconds: 3600}}
 	a := w.start("a")
 	w.expect(a, Query{SilentFor: time.Hour}, "restored:offline")
 	_, err := a.Forget(t.Context(), Query{Client: "restored", Limit: 1})

@@ -18,6 +18,7 @@ import (
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/link"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cluster/task"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/declared"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -176,9 +177,9 @@ func timeOf(us uint64) time.Time {
 }
 
 // List returns all histories of the cluster in one page, by name.
-func (s *Service) List(ctx context.Context) (cluster.Page[Status], error) {
+func (s *Service) List(ctx context.Context) (report.Page[Status], error) {
 	all, err := s.node.Inventory.Histories(ctx)
-	page := cluster.Page[Status]{Items: []Status{}, Missing: all.Missing}
+	page := report.Page[Status]{Items: []Status{}, Missing: all.Missing}
 	for _, i := range all.Items {
 		page.Items = append(page.Items, s.statusOf(i))
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/peerquery"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
@@ -29,13 +30,13 @@ type apiMessages struct {
 	allowsControl bool
 }
 
-func (a apiMessages) Retained(ctx context.Context, q api.Query) (cluster.Page[cluster.Register], error) {
+func (a apiMessages) Retained(ctx context.Context, q api.Query) (report.Page[report.Register], error) {
 	unfiltered := "#"
 	if q.All {
 		unfiltered = peerquery.AllTopics(a.node)
 	}
 	page, err := a.node.Registers(ctx, cmp.Or(q.Filter, unfiltered), q.Cursor, q.Limit)
-	page.Items = slices.DeleteFunc(page.Items, func(r cluster.Register) bool { return r.AgeSeconds < uint64(q.MinAge.Seconds()) })
+	page.Items = slices.DeleteFunc(page.Items, func(r report.Register) bool { return r.AgeSeconds < uint64(q.MinAge.Seconds()) })
 	return page, peerquery.Refusal(err)
 }
 

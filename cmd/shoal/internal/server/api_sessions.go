@@ -9,6 +9,7 @@ import (
 	"github.com/shoalmq/shoal/broker/admission"
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/peerquery"
 )
@@ -16,19 +17,19 @@ import (
 // apiSessions implements admin.Sessions.
 type apiSessions struct{ node *cluster.Node }
 
-func (a apiSessions) Session(ctx context.Context, client string) (*cluster.SessionDetails, error) {
+func (a apiSessions) Session(ctx context.Context, client string) (*report.SessionDetails, error) {
 	return a.node.Session(ctx, client)
 }
 
-func (a apiSessions) Sessions(ctx context.Context, q api.Query) (cluster.Page[cluster.Session], error) {
+func (a apiSessions) Sessions(ctx context.Context, q api.Query) (report.Page[report.Session], error) {
 	page, err := a.selected(ctx, q)
 	a.node.Inventory.AddConnections(ctx, page.Items)
 	return page, err
 }
 
 // selected returns the page that q selects, with only what the shards know.
-func (a apiSessions) selected(ctx context.Context, q api.Query) (cluster.Page[cluster.Session], error) {
-	s := cluster.SessionQuery{
+func (a apiSessions) selected(ctx context.Context, q api.Query) (report.Page[report.Session], error) {
+	s := report.SessionQuery{
 		Client: q.Client, Prefix: q.Prefix, Connected: q.Connected, Away: q.Away, Node: q.Node, MinQueued: q.MinQueued,
 		OfflineFor: q.OfflineFor, Cursor: q.Cursor, Limit: q.Limit,
 	}
@@ -39,8 +40,8 @@ func (a apiSessions) selected(ctx context.Context, q api.Query) (cluster.Page[cl
 	return page, peerquery.Refusal(err)
 }
 
-func (a apiSessions) Subscriptions(ctx context.Context, q api.Query) (cluster.Page[cluster.Subscription], error) {
-	page, err := a.node.Subscriptions(ctx, cluster.SubscriptionQuery{
+func (a apiSessions) Subscriptions(ctx context.Context, q api.Query) (report.Page[report.Subscription], error) {
+	page, err := a.node.Subscriptions(ctx, report.SubscriptionQuery{
 		Client: q.Client, Prefix: q.Prefix, Filter: q.FilterPrefix, Cursor: q.Cursor, Limit: q.Limit,
 	})
 	return page, peerquery.Refusal(err)

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/admission"
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
 )
@@ -78,7 +78,7 @@ func sessionsNote(d *api.Deleted, deleted bool) string {
 // eachOfUsers calls f with the Client Identifiers of the persistent sessions of some users, page by page. It reads
 // each shard once, however many users there are.
 func (a apiSessions) eachOfUsers(ctx context.Context, names []string, f func(clients []string) error) (incomplete error) {
-	q, payers := cluster.SessionQuery{Limit: api.MaxLimit}, make(map[uint64]bool, len(names))
+	q, payers := report.SessionQuery{Limit: api.MaxLimit}, make(map[uint64]bool, len(names))
 	for _, name := range names {
 		payers[admission.UserPayer(name)] = true
 	}
@@ -116,7 +116,7 @@ func (a apiSessions) eachOfUsers(ctx context.Context, names []string, f func(cli
 func (a apiSessions) isOfUser(client, user string) (bool, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), findSessionsTimeout)
 	defer cancel()
-	page, err := a.node.Sessions(ctx, cluster.SessionQuery{Client: client, Payer: admission.UserPayer(user), Limit: 1})
+	page, err := a.node.Sessions(ctx, report.SessionQuery{Client: client, Payer: admission.UserPayer(user), Limit: 1})
 	if err == nil && len(page.Missing) > 0 {
 		err = fmt.Errorf("no leader answers for %s", strings.Join(page.Missing, ", "))
 	}

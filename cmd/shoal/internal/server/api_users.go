@@ -4,7 +4,7 @@ import (
 	"context"
 	"io"
 
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
 )
@@ -24,7 +24,7 @@ func (u apiUsers) Show(ctx context.Context, q api.Query) (api.User, error) {
 	return u.Service.Show(ctx, usersQuery(q))
 }
 
-func (u apiUsers) Groups(ctx context.Context, q api.Query) (cluster.Page[api.Group], error) {
+func (u apiUsers) Groups(ctx context.Context, q api.Query) (report.Page[api.Group], error) {
 	return u.Service.Groups(ctx, usersQuery(q))
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/shoalmq/shoal/broker/admission"
 	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
 )
@@ -21,7 +22,7 @@ type banSync struct {
 	broker *broker.Broker
 
 	mu      sync.Mutex
-	applied *cluster.BanList // guarded by mu
+	applied *directory.BanList // guarded by mu
 }
 
 func (b *banSync) sync() {
@@ -35,7 +36,7 @@ func (b *banSync) sync() {
 	b.broker.SetOperatorBans(operatorBans(now))
 }
 
-func operatorBans(stored *cluster.BanList) (list []admission.OperatorBan) {
+func operatorBans(stored *directory.BanList) (list []admission.OperatorBan) {
 	for _, x := range stored.Bans {
 		ban := admission.OperatorBan{Client: x.Client, User: x.User, Reason: x.Reason}
 		if x.Network != "" {

@@ -13,7 +13,7 @@ import (
 	"github.com/shoalmq/shoal/broker/admission"
 	"github.com/shoalmq/shoal/broker/filewatch"
 	"github.com/shoalmq/shoal/broker/listener"
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 )
 
@@ -116,14 +116,14 @@ func (ls *listeners) advertised(at string) net.Addr {
 
 // describe returns what operators see of the listeners. address returns an address in the form
 // that other hosts can use.
-func (ls *listeners) describe(address func(net.Addr) string) (list []cluster.Listener) {
+func (ls *listeners) describe(address func(net.Addr) string) (list []report.Listener) {
 	for _, each := range ls.all {
 		c := each.config
 		addr := address(each.Addr())
 		if network, _ := c.Endpoint(); network == "unix" {
 			addr = c.Addr
 		}
-		list = append(list, cluster.Listener{Name: c.Name, Addr: addr, Protocol: c.Protocol, TLS: c.TLS != nil, AllowAnonymous: *c.AllowAnonymous})
+		list = append(list, report.Listener{Name: c.Name, Addr: addr, Protocol: c.Protocol, TLS: c.TLS != nil, AllowAnonymous: *c.AllowAnonymous})
 	}
 	return list
 }

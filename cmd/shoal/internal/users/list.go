@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/directory"
+	"github.com/shoalmq/shoal/cluster/report"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -75,7 +75,7 @@ func (s *Service) Show(ctx context.Context, q Query) (User, error) {
 }
 
 // Groups returns a page of groups.
-func (s *Service) Groups(ctx context.Context, q Query) (p cluster.Page[Group], err error) {
+func (s *Service) Groups(ctx context.Context, q Query) (p report.Page[Group], err error) {
 	all, err := s.read(ctx)
 	if err != nil {
 		return p, err

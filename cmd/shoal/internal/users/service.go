@@ -13,7 +13,6 @@ import (
 
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/auth"
-	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/directory"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -63,7 +62,7 @@ func (s *Service) change(ctx context.Context, edit func(*directory.Users) ([]*sh
 		}
 		return withClosedMark(all, changes), err
 	})
-	if r := (*cluster.Refused)(nil); errors.As(err, &r) {
+	if r := (*directory.Refused)(nil); errors.As(err, &r) {
 		return refusal(Conflict, "%s", r.Reason)
 	}
 	return err

@@ -16,7 +16,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
 )
@@ -184,7 +184,7 @@ func TestAnswersAreAsDescribed(t *testing.T) {
 		client.askHistories()
 		client.askDefinitions()
 		client.askConnectors(a, b, c)
-		var loss cluster.Loss
+		var loss report.Loss
 		eventually(t, "node a may stop", func() bool {
 			client.ask(200, "GET", "/api/v1/can-lose?node=a", "", &loss)
 			return loss.Can && len(loss.Effects) > 0
@@ -239,7 +239,7 @@ func (d *described) askLists() {
 	d.t.Helper()
 	var filters []string
 	for cursor, more := "", true; more; more = cursor != "" {
-		var page cluster.Page[cluster.Subscription]
+		var page report.Page[report.Subscription]
 		d.ask(200, "GET", "/api/v1/subscriptions?limit=1&cursor="+url.QueryEscape(cursor), "", &page)
 		for _, s := range page.Items {
 			filters = append(filters, s.Client+" "+s.Filter)
@@ -254,7 +254,7 @@ func (d *described) askLists() {
 // askOwn asks for what only the nodes themselves know.
 func (d *described) askOwn(b *node) {
 	d.t.Helper()
-	var drops cluster.Page[api.Drop]
+	var drops report.Page[api.Drop]
 	d.ask(200, "GET", "/api/v1/crashes", "", nil)
 	d.ask(200, "GET", "/api/v1/delays?client=here", "", nil)
 	d.ask(200, "GET", "/api/v1/drops", "", &drops)
@@ -267,7 +267,7 @@ func (d *described) askOwn(b *node) {
 	if lost != 2 {
 		d.t.Errorf("lost messages: %+v, want 2 dropped_oldest", drops.Items)
 	}
-	var ended cluster.Page[api.Ended]
+	var ended report.Page[api.Ended]
 	if d.ask(200, "GET", "/api/v1/ended", "", &ended); len(ended.Items) == 0 || ended.Items[0].Why == "" {
 		d.t.Errorf("ended connections: %+v", ended.Items)
 	}
@@ -276,7 +276,7 @@ func (d *described) askOwn(b *node) {
 	if got := settings.Settings["data-dir"]; settings.Node != "b" || got != b.Config.DataDir {
 		d.t.Errorf("the data directory of node %s is %q", settings.Node, got)
 	}
-	var bans cluster.Page[api.Ban]
+	var bans report.Page[api.Ban]
 	d.ask(200, "GET", "/api/v1/bans", "", &bans)
 	if len(bans.Items) != 1 || bans.Items[0].Client != "flapping" || bans.Items[0].Node != "a" || bans.Items[0].Limit != "flapping" {
 		d.t.Errorf("bans: %+v", bans.Items)
@@ -302,7 +302,7 @@ func (d *described) askBans(other *node) {
 	if ack := other.Dial(packet.V5).TryConnect(mqtttest.ID("banned")); ack.Code != packet.CodeBanned {
 		d.t.Errorf("the banned client gets %v", ack.Code)
 	}
-	var bans cluster.Page[api.Ban]
+	var bans report.Page[api.Ban]
 	d.ask(200, "GET", "/api/v1/bans?client=banned", "", &bans)
 	if len(bans.Items) != 1 || bans.Items[0].Reason != "stolen" || bans.Items[0].Limit != api.ByOperator || bans.Items[0].EndsSeconds < 3000 {
 		d.t.Errorf("bans: %+v", bans.Items)

@@ -9,7 +9,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
 )
@@ -86,8 +86,8 @@ func TestListsSortAndAgree(t *testing.T) {
 		eventually(t, "the clients in order", func() bool {
 			return slices.Equal(strings.Fields(run("client", "list")), strings.Fields(strings.Join(want, " ")))
 		})
-		retained := func(args ...string) []cluster.Register {
-			var page cluster.Page[cluster.Register]
+		retained := func(args ...string) []report.Register {
+			var page report.Page[report.Register]
 			must(json.NewDecoder(strings.NewReader(run(append([]string{"retained", "list", "-o", "json"}, args...)...))).Decode(&page))
 			return page.Items
 		}

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
@@ -89,7 +89,7 @@ func (x *pickyTable) startNode(t *testing.T, flags ...string) *node {
 func setAsideNumbers(p *node) map[int]uint64 {
 	ids := map[int]uint64{}
 	for cursor := ""; ; {
-		var page cluster.Page[connector.SetAsideMessage]
+		var page report.Page[connector.SetAsideMessage]
 		_, body := p.Get("/api/v1/connector/set-aside?name=db&limit=37&cursor=" + cursor)
 		must(json.Unmarshal([]byte(body), &page))
 		for _, m := range page.Items {

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/packet"
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 	"github.com/shoalmq/shoal/storage/storagetest"
@@ -77,7 +77,7 @@ func (b *longQueue) awaitReplicas(nodes ...string) {
 	servertest.Eventually(b.t, fmt.Sprint("replicas on ", nodes), func() error {
 		time.Sleep(time.Second)
 		list := b.node().Node().Overview(b.t.Context()).Shards[0].Replicas
-		if len(list) != len(nodes) || slices.ContainsFunc(list, func(r cluster.Replica) bool {
+		if len(list) != len(nodes) || slices.ContainsFunc(list, func(r report.Replica) bool {
 			return !slices.Contains(nodes, r.Node) || r.Change != "" || r.Behind > 0 || r.State == "unknown"
 		}) {
 			return fmt.Errorf("%+v", list)

@@ -16,6 +16,7 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
 	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
 )
 
@@ -88,7 +89,7 @@ func expectReadings(t *testing.T, p *node, client string, from, to int) {
 	}
 }
 
-func sessionDetails(p *node, client string) (s cluster.SessionDetails) {
+func sessionDetails(p *node, client string) (s report.SessionDetails) {
 	_, body := p.Get("/api/v1/session?client=" + url.QueryEscape(client))
 	must(json.Unmarshal([]byte(body), &s))
 	return s

@@ -19,6 +19,7 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
 	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
 	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
@@ -294,7 +295,7 @@ func TestClusterUsersImport(t *testing.T) {
 				t.Errorf("%q: %d users, want %d in order", query, len(names), want)
 			}
 		}
-		var groups cluster.Page[api.Group]
+		var groups report.Page[api.Group]
 		if n.api.ask(200, "GET", "/api/v1/groups?limit=2&cursor=g2", "", &groups); !slices.Equal(groups.Items, []api.Group{{Name: "g2", Members: 400}, {Name: "staff", Members: 1}}) {
 			t.Errorf("groups: %+v", groups)
 		}

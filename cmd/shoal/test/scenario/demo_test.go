@@ -7,7 +7,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/clitest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/plant"
@@ -44,20 +44,20 @@ func TestDemoBehavesLikeDevices(t *testing.T) {
 		d := startNode(t)
 		stop := startDemo(t, d)
 		api := describe(t, d)
-		await := func(client string, is func(cluster.Session) bool) {
+		await := func(client string, is func(report.Session) bool) {
 			t.Helper()
 			eventually(t, client, func() bool {
-				var page cluster.Page[cluster.Session]
+				var page report.Page[report.Session]
 				api.ask(200, "GET", "/api/v1/sessions?client="+client, "", &page)
 				return slices.ContainsFunc(page.Items, is)
 			})
 		}
-		await("demo-historian", func(s cluster.Session) bool { return s.Node == "" && s.Queued > 0 })
-		await("demo-press-2", func(s cluster.Session) bool { return s.Node != "" })
+		await("demo-historian", func(s report.Session) bool { return s.Node == "" && s.Queued > 0 })
+		await("demo-press-2", func(s report.Session) bool { return s.Node != "" })
 		api.ask(200, "POST", "/api/v1/bans", `{"client": "demo-press-2", "seconds": 3600}`, nil)
-		await("demo-press-2", func(s cluster.Session) bool { return s.Node == "" })
+		await("demo-press-2", func(s report.Session) bool { return s.Node == "" })
 		api.ask(200, "DELETE", "/api/v1/bans?client=demo-press-2", "", nil)
-		await("demo-press-2", func(s cluster.Session) bool { return s.Node != "" })
+		await("demo-press-2", func(s report.Session) bool { return s.Node != "" })
 		awaitStates(t, d, 0)
 		stop()
 		awaitStates(t, d, plant.Presses)

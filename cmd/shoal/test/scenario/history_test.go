@@ -14,7 +14,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/histories"
 	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
@@ -286,7 +286,7 @@ func TestHistoryHasNoRetainedOrExpired(t *testing.T) {
 				t.Error("a replayed message has RETAIN")
 			}
 		}
-		var retained cluster.Page[cluster.Register]
+		var retained report.Page[report.Register]
 		if describe(t, p).ask(200, "GET", "/api/v1/retained?all=true", "", &retained); len(retained.Items) != 1 || retained.Items[0].AgeSeconds < 60 {
 			t.Errorf("the replay has retained a message: %+v", retained)
 		}
@@ -522,7 +522,7 @@ func (d *described) askHistories() {
 	d.ask(200, "POST", "/api/v1/history/change", `{"name": "h", "max_age_seconds": 0}`, nil)
 	d.ask(200, "POST", "/api/v1/history/preview", `{"name": "h", "for": "kept/+", "device": ["id+ch"]}`, nil)
 	d.ask(400, "POST", "/api/v1/history/preview", `{"name": "h", "device": ["a..b"]}`, nil)
-	var all cluster.Page[histories.Status]
+	var all report.Page[histories.Status]
 	if d.ask(200, "GET", "/api/v1/histories", "", &all); len(all.Items) != 1 || all.Items[0].Messages != 1 || all.Items[0].MaxAgeSeconds != 0 {
 		d.t.Errorf("histories: %+v", all)
 	}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
@@ -127,7 +127,7 @@ func TestUnreadHistoryIsAQueue(t *testing.T) {
 				m := noisyMeter(p, "t/a")
 				m.publish(20)
 				time.Sleep(untilMeasured)
-				var long cluster.Page[cluster.Session]
+				var long report.Page[report.Session]
 				describe(t, p).ask(200, "GET", "/api/v1/sessions?backlog_gt=19", "", &long)
 				r := p.Health().Check(p.Context())
 				if len(long.Items) != 1 || long.Items[0].Queued != 20 || long.Items[0].QueuedBytes < 40_000 || r.LongestBacklog == nil || r.LongestBacklog.Queued != 20 {

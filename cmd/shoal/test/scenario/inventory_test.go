@@ -10,7 +10,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
@@ -65,13 +65,13 @@ func TestOperatorsWayIn(t *testing.T) {
 				t.Errorf("%q printed\n%s\nwant\n%s", args, got, want)
 			}
 		}
-		listed := func(args ...string) map[string]cluster.Session {
+		listed := func(args ...string) map[string]report.Session {
 			t.Helper()
-			var page cluster.Page[cluster.Session]
+			var page report.Page[report.Session]
 			if err := json.Unmarshal([]byte(run(append(args, "list", "-o", "json")...)), &page); err != nil {
 				t.Fatal(err)
 			}
-			all := map[string]cluster.Session{}
+			all := map[string]report.Session{}
 			for _, s := range page.Items {
 				all[s.Client] = s
 			}
@@ -125,7 +125,7 @@ func checkDetails(t *testing.T, run func(...string) string) {
 	for args, want := range map[string]string{
 		"": "away site/#, dev/passing line/+", "--filter-prefix=si": "away site/#", "--prefix=dev": "dev/passing line/+", "dev/kept": "",
 	} {
-		var page cluster.Page[cluster.Subscription]
+		var page report.Page[report.Subscription]
 		read(&page, append([]string{"subscription", "list"}, strings.Fields(args)...)...)
 		var got []string
 		for _, s := range page.Items {
@@ -139,18 +139,18 @@ func checkDetails(t *testing.T, run func(...string) string) {
 	for flags, want := range map[string]string{
 		"--node=a": "dev/kept", "--backlog-gt=1": "away", "--backlog-gt=2": "", "--connected=false": "away", "--user=ann": "",
 	} {
-		var page cluster.Page[cluster.Session]
+		var page report.Page[report.Session]
 		read(&page, "session", "list", flags)
 		if want == "" != (len(page.Items) == 0) || want != "" && page.Items[0].Client != want || len(page.Items) > 1 {
 			t.Errorf("sessions %s: %+v, want %q", flags, page.Items, want)
 		}
 	}
-	var s cluster.SessionDetails
+	var s report.SessionDetails
 	read(&s, "session", "show", "dev/passing")
 	if s.Node != "b" || s.Connection == nil || s.Connection.Listener != "mqtt" || s.Connection.Protocol != 5 || len(s.Filters) != 1 || s.Subscriptions != 1 {
 		t.Errorf("a transient session: %+v, %+v", s, s.Connection)
 	}
-	s = cluster.SessionDetails{}
+	s = report.SessionDetails{}
 	read(&s, "session", "show", "away")
 	if s.Connection != nil || s.Queued != 2 || s.MaxQueued != 1<<53-1 || s.MaxQueuedBytes != 1<<53-1 || s.QueueOverflow != "auto" || len(s.Filters) != 1 {
 		t.Errorf("a session whose client is away: %+v", s)

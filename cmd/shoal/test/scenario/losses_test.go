@@ -10,7 +10,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
 )
@@ -19,8 +19,8 @@ import (
 func expectLost(t *testing.T, p *node, want uint64) {
 	t.Helper()
 	client := describe(t, p)
-	var traffic cluster.Page[api.TrafficSample]
-	var drops cluster.Page[api.Drop]
+	var traffic report.Page[api.TrafficSample]
+	var drops report.Page[api.Drop]
 	client.ask(200, "GET", "/api/v1/traffic", "", &traffic)
 	client.ask(200, "GET", "/api/v1/drops", "", &drops)
 	var sampled, lastHour, ever uint64
@@ -112,7 +112,7 @@ func TestSteadyLossHasASteadyRate(t *testing.T) {
 				p.Get("/api/v1/drops")
 			}
 		}
-		var traffic cluster.Page[api.TrafficSample]
+		var traffic report.Page[api.TrafficSample]
 		describe(t, p).ask(200, "GET", "/api/v1/traffic", "", &traffic)
 		for _, s := range traffic.Items[len(traffic.Items)-2:] {
 			if math.Abs(s.Lost-s.Received) > 1 || len(s.Latencies) == 0 {

@@ -5,7 +5,7 @@ import (
 	"reflect"
 	"strings"
 
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
 )
 
@@ -13,9 +13,9 @@ import (
 func (s Surface) addUndescribedAPI() {
 	const operate = "POST /api/v1/cluster/{operation}"
 	for route, answer := range map[string]reflect.Type{
-		"GET /api/v1/cluster": reflect.TypeFor[cluster.Overview](),
-		"GET /api/v1/digest":  reflect.TypeFor[[]cluster.GroupDigest](),
-		"GET /api/v1/status":  reflect.TypeFor[cluster.Status](),
+		"GET /api/v1/cluster": reflect.TypeFor[report.Overview](),
+		"GET /api/v1/digest":  reflect.TypeFor[[]report.GroupDigest](),
+		"GET /api/v1/status":  reflect.TypeFor[report.Status](),
 		operate:               reflect.TypeFor[api.Operated](),
 	} {
 		s.add("route "+route, "application/json")

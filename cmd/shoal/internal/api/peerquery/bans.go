@@ -11,7 +11,8 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/admission"
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/directory"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -69,7 +70,7 @@ func wholeSeconds(left time.Duration) uint64 {
 // Ban implements admin.Bans.
 func (n *Node) Ban(ctx context.Context, b api.Ban) error {
 	err := n.Cluster.SetBan(ctx, &shoalpb.SetBan{Ban: banRecord(&b, time.Now())})
-	if r := (*cluster.Refused)(nil); errors.As(err, &r) {
+	if r := (*directory.Refused)(nil); errors.As(err, &r) {
 		return &api.Refusal{Status: http.StatusConflict, Reason: r.Reason}
 	}
 	return err
@@ -108,10 +109,10 @@ func (n *Node) operatorBans(query *bansQuery) (list []api.Ban) {
 
 // Bans returns a page of the bans of all nodes, and of those by operators. Each node returns
 // enough bans to fill the page, so the first bans of the whole cluster are among the answers.
-func (n *Node) Bans(ctx context.Context, query api.Query) (page cluster.Page[api.Ban], err error) {
+func (n *Node) Bans(ctx context.Context, query api.Query) (page report.Page[api.Ban], err error) {
 	ask := bansQuery{Address: query.Address, Client: query.Client, User: query.User, Limit: query.Limit + 1}
 	if query.Cursor != "" && json.Unmarshal([]byte(query.Cursor), &ask.After) != nil {
-		return page, Refusal(cluster.ErrCursor)
+		return page, Refusal(report.ErrCursor)
 	}
 	page.Items, err = concat(askBans.all(ctx, n, ask))
 	page.Items = append(page.Items, n.operatorBans(&ask)...)

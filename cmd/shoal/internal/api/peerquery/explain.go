@@ -14,7 +14,7 @@ import (
 	"github.com/shoalmq/shoal/broker/admission"
 	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/broker/session"
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/explain"
 )
@@ -109,7 +109,7 @@ func (n *Node) Explain(parent context.Context, q api.Query) (*explain.Explanatio
 
 func (n *Node) collectFacts(ctx context.Context, q api.Query) (*explain.Facts, error) {
 	f := &explain.Facts{Client: q.Client, Topic: q.Topic, Now: time.Now(), At: q.At}
-	var o cluster.Overview
+	var o report.Overview
 	var err error
 	var wg sync.WaitGroup
 	wg.Go(func() { o = n.Cluster.Overview(ctx) })
@@ -156,9 +156,9 @@ func (n *Node) collectFacts(ctx context.Context, q api.Query) (*explain.Facts, e
 }
 
 // someSubscriptions returns the first subscriptions of the cluster. Routes do not name their subscribers.
-func (n *Node) someSubscriptions(ctx context.Context) (list []cluster.Subscription) {
+func (n *Node) someSubscriptions(ctx context.Context) (list []report.Subscription) {
 	const pages = 5
-	q := cluster.SubscriptionQuery{Limit: api.MaxLimit}
+	q := report.SubscriptionQuery{Limit: api.MaxLimit}
 	for range pages {
 		page, err := n.Cluster.Subscriptions(ctx, q)
 		if list, q.Cursor = append(list, page.Items...), page.Next; err != nil || q.Cursor == "" {
@@ -169,7 +169,7 @@ func (n *Node) someSubscriptions(ctx context.Context) (list []cluster.Subscripti
 }
 
 // addShardAndSilentNodes adds the shard of the session, and the nodes that did not answer.
-func addShardAndSilentNodes(f *explain.Facts, o *cluster.Overview) {
+func addShardAndSilentNodes(f *explain.Facts, o *report.Overview) {
 	for _, m := range o.Members {
 		if !slices.ContainsFunc(f.Nodes, func(n explain.Node) bool { return n.Node == m.Node }) {
 			f.Silent = append(f.Silent, m.Node)

@@ -10,7 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
 )
@@ -70,7 +70,7 @@ func (n *Node) localLoad(none) []api.Load {
 
 // CanLose implements admin.Nodes. The cluster does not know the memory of the
 // other nodes, so that is added here.
-func (n *Node) CanLose(ctx context.Context, node string) (cluster.Loss, error) {
+func (n *Node) CanLose(ctx context.Context, node string) (report.Loss, error) {
 	l, err := n.Cluster.CanLose(ctx, node)
 	if err != nil {
 		return l, Refusal(err)

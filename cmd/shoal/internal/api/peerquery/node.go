@@ -22,6 +22,7 @@ import (
 	"github.com/shoalmq/shoal/broker"
 	"github.com/shoalmq/shoal/broker/acl"
 	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/systotals"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/tickets"
@@ -86,9 +87,9 @@ type Node struct {
 // Refusal converts an error that the request has caused into an admin.Refusal.
 func Refusal(err error) error {
 	switch {
-	case errors.Is(err, cluster.ErrCursor):
+	case errors.Is(err, report.ErrCursor):
 		return &api.Refusal{Status: http.StatusBadRequest, Reason: err.Error()}
-	case errors.Is(err, cluster.ErrNoNode):
+	case errors.Is(err, report.ErrNoNode):
 		return &api.Refusal{Status: http.StatusNotFound, Reason: err.Error()}
 	}
 	return err

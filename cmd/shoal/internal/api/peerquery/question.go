@@ -8,7 +8,7 @@ import (
 	"reflect"
 	"slices"
 
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 )
 
 // question is a call to a node, with a query of type Q and an answer of type A. Both travel as JSON,
@@ -50,7 +50,7 @@ func newQuestion[Q, A any](name string, answer func(*Node, Q) A) question[Q, A] 
 func (n *Node) Answer(question string, query []byte) ([]byte, error) {
 	h, known := handlers[currentName(question)]
 	if !known {
-		return nil, cluster.ErrUnknownQuestion
+		return nil, report.ErrUnknownQuestion
 	}
 	return h.serve(n, query)
 }

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 )
 
 var update = flag.Bool("update", false, "add new fields to "+wireFile)
@@ -91,7 +91,7 @@ func TestAnswer(t *testing.T) {
 	if want := []slog.Level{slog.LevelWarn, slog.LevelDebug}; !slices.Equal(levels, want) {
 		t.Errorf("levels %v, want %v", levels, want)
 	}
-	if _, err := n.Answer("weather", nil); !errors.Is(err, cluster.ErrUnknownQuestion) {
+	if _, err := n.Answer("weather", nil); !errors.Is(err, report.ErrUnknownQuestion) {
 		t.Errorf("an unknown question: %v", err)
 	}
 	for name := range format12Names {

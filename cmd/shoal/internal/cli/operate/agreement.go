@@ -6,14 +6,14 @@ import (
 	"io"
 	"net/http"
 
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/agreement"
 )
 
 // comparedMembers is what cluster members prints. Its JSON has the fields of both parts.
 type comparedMembers struct {
-	*cluster.Overview
+	*report.Overview
 	*agreement.Comparison // nil if the node that was asked cannot compare
 }
 

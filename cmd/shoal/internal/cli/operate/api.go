@@ -22,7 +22,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/dial"
@@ -275,13 +275,13 @@ func explainHTTPError(err error) error {
 	return err
 }
 
-func (a *apiClient) status(ctx context.Context) (*cluster.Status, error) {
-	s := new(cluster.Status)
+func (a *apiClient) status(ctx context.Context) (*report.Status, error) {
+	s := new(report.Status)
 	return s, a.call(ctx, "ask for status", http.MethodGet, "/api/v1/status", nil, s)
 }
 
-func (a *apiClient) overview(ctx context.Context) (*cluster.Overview, error) {
-	o := new(cluster.Overview)
+func (a *apiClient) overview(ctx context.Context) (*report.Overview, error) {
+	o := new(report.Overview)
 	return o, a.call(ctx, "ask for the cluster", http.MethodGet, "/api/v1/cluster", nil, o)
 }
 

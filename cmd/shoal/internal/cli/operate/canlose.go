@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
 )
@@ -38,7 +38,7 @@ Exit codes: 0 yes, 3 no, 1 if nobody could answer. So a script can write
 	output := cli.OutputFlag(cmd, "text")
 	restart := cmd.Flags().Bool("restart", false, "also answer no if the node would not start again")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		var l cluster.Loss
+		var l report.Loss
 		if err := a.call(cmd.Context(), "ask whether a node can stop", http.MethodGet, "/api/v1/can-lose?"+url.Values{"node": args}.Encode(), nil, &l); err != nil {
 			return err
 		}
@@ -55,14 +55,14 @@ Exit codes: 0 yes, 3 no, 1 if nobody could answer. So a script can write
 }
 
 // requireStart turns the warning that the node would not start again into a reason against stopping it.
-func requireStart(l *cluster.Loss) {
+func requireStart(l *report.Loss) {
 	if i := slices.IndexFunc(l.Effects, func(s string) bool { return strings.HasPrefix(s, health.WouldNotStart) }); i >= 0 {
 		l.Can, l.Reasons = false, append(l.Reasons, strings.TrimPrefix(l.Effects[i], "but "))
 		l.Effects = slices.Delete(l.Effects, i, i+1)
 	}
 }
 
-func writeLoss(w io.Writer, l *cluster.Loss) error {
+func writeLoss(w io.Writer, l *report.Loss) error {
 	answer, list := fmt.Sprintf("yes, %s can be stopped now", l.Node), l.Effects
 	if !l.Can {
 		answer, list = fmt.Sprintf("no, do not stop %s now", l.Node), l.Reasons

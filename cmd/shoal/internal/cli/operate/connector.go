@@ -13,7 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
@@ -45,12 +45,12 @@ func connectorCommand() *cobra.Command {
 		setAsideCommand("discard", "Delete dead letters", "", "deleted"))
 }
 
-func (a *apiClient) connectors(ctx context.Context) (page cluster.Page[connector.Status], err error) {
+func (a *apiClient) connectors(ctx context.Context) (page report.Page[connector.Status], err error) {
 	err = a.call(ctx, "list connectors", http.MethodGet, "/api/v1/connectors", nil, &page)
 	return page, err
 }
 
-func writeConnectors(out io.Writer, page cluster.Page[connector.Status]) error {
+func writeConnectors(out io.Writer, page report.Page[connector.Status]) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "NAME\tKIND\tSTATE\tNODE\tQUEUED\tOLDEST\tFULL IN\tDROPPED\tSET ASIDE")
 	var notes []string

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/topic"
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cluster/task"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
@@ -74,7 +74,7 @@ func (a *apiClient) findActiveTopic(ctx context.Context, filters, excluded []str
 
 // userOf returns the user of a client, "" if it has none or that is unknown.
 func (a *apiClient) userOf(ctx context.Context, client string) string {
-	var page cluster.Page[struct{ User string }]
+	var page report.Page[struct{ User string }]
 	if client == "" || a.call(ctx, "list devices", http.MethodGet, "/api/v1/devices?"+url.Values{"client": {client}}.Encode(), nil, &page) != nil || len(page.Items) == 0 {
 		return ""
 	}

@@ -7,13 +7,13 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/crashes"
 )
 
 // crashes returns none if the cluster is too old to tell.
 func (a *apiClient) crashes(ctx context.Context) []crashes.Crash {
-	var page cluster.Page[crashes.Crash]
+	var page report.Page[crashes.Crash]
 	if a.call(ctx, "list crashes", http.MethodGet, "/api/v1/crashes", nil, &page) != nil {
 		return nil
 	}

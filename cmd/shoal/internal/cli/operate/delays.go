@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"net/url"
 
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/delays"
 )
 
@@ -15,7 +15,7 @@ import (
 func (a *apiClient) delays(ctx context.Context, client string) []delays.Delay {
 	query := url.Values{}
 	setParam(query, "client", client)
-	var page cluster.Page[delays.Delay]
+	var page report.Page[delays.Delay]
 	if a.call(ctx, "list delays", http.MethodGet, "/api/v1/delays?"+query.Encode(), nil, &page) != nil {
 		return nil
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/shoalmq/shoal/broker/packet"
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/devices"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/delays"
@@ -25,7 +25,7 @@ const devicesKind = "devices"
 
 // clientListCommand lists connections, or devices if one of their flags is given.
 func clientListCommand() *cobra.Command {
-	connections := listCommand[cluster.Session]{
+	connections := listCommand[report.Session]{
 		kind: "clients", write: writeClients, orders: sessionOrders, flags: sessionSelectors,
 		short: "List the clients that are connected, or those that are offline or silent",
 		long: `List the clients that are connected, on any node. Each row has the client's node,

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 )
@@ -28,7 +28,7 @@ Each node remembers only the latest connections, and forgets them when it restar
 	a := apiFlags(cmd)
 	output := cli.OutputFlag(cmd, "table")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		var page cluster.Page[api.Ended]
+		var page report.Page[api.Ended]
 		if err := a.call(cmd.Context(), "list ended connections", http.MethodGet, "/api/v1/ended?"+url.Values{"client": args}.Encode(), nil, &page); err != nil {
 			return err
 		}

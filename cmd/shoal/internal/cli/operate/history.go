@@ -16,7 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/shoalmq/shoal/broker/history"
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/explain"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
@@ -232,12 +232,12 @@ func historyRemoveCommand() *cobra.Command {
 	return cmd
 }
 
-func (a *apiClient) histories(ctx context.Context) (page cluster.Page[histories.Status], err error) {
+func (a *apiClient) histories(ctx context.Context) (page report.Page[histories.Status], err error) {
 	err = a.call(ctx, "list histories", http.MethodGet, "/api/v1/histories", nil, &page)
 	return page, err
 }
 
-func writeHistories(out io.Writer, page cluster.Page[histories.Status]) error {
+func writeHistories(out io.Writer, page report.Page[histories.Status]) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "NAME\tMESSAGES\tSIZE\tOLDEST\tLIMITS\tTOPICS\tREACH\tEXPECTED")
 	for _, s := range page.Items {

@@ -18,7 +18,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/shoalmq/shoal/broker/session"
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/explain"
@@ -40,7 +40,7 @@ connect again at once.`, "kicked"),
 
 func sessionCommand() *cobra.Command {
 	return commandGroup("session", "List, show, limit and delete sessions",
-		listCommand[cluster.Session]{
+		listCommand[report.Session]{
 			kind: "sessions", short: "List sessions, with the size of their queues", write: writeSessions, orders: sessionOrders,
 			long: "List sessions, with the size of their queues.\n\nBYTES is what the queued messages take, with their topics and properties.",
 			flags: append(sessionSelectors, selector{"connected", "connected", "true: list only sessions of connected clients; false: only the others"},
@@ -68,11 +68,11 @@ connectors, and a client that connects while the command runs.`, "deleted")
 
 // listToDelete prints the sessions that a deletion with the parameters q would end.
 func (a *apiClient) listToDelete(ctx context.Context, out io.Writer, q url.Values) error {
-	all, err := fetchList[cluster.Session](ctx, a, "sessions", q, "", math.MaxInt)
+	all, err := fetchList[report.Session](ctx, a, "sessions", q, "", math.MaxInt)
 	if err != nil {
 		return err
 	}
-	list := slices.DeleteFunc(all.Items, func(s cluster.Session) bool { return session.IsConnector(s.Client) })
+	list := slices.DeleteFunc(all.Items, func(s report.Session) bool { return session.IsConnector(s.Client) })
 	var queued uint64
 	for _, s := range list {
 		queued += s.Queued
@@ -85,7 +85,7 @@ func (a *apiClient) listToDelete(ctx context.Context, out io.Writer, q url.Value
 
 func subscriptionCommand() *cobra.Command {
 	return commandGroup("subscription", "List subscriptions",
-		listCommand[cluster.Subscription]{
+		listCommand[report.Subscription]{
 			kind: "subscriptions", short: "List the subscriptions of one client, or of all", write: writeSubscriptions, orders: subscriptionOrders,
 			arg: selector{"CLIENT", "client", ""}, flags: []selector{byPrefix, {"filter-prefix", "filter_prefix", "list only Topic Filters that begin with this"}},
 		}.command())
@@ -93,7 +93,7 @@ func subscriptionCommand() *cobra.Command {
 
 func retainedCommand() *cobra.Command {
 	return commandGroup("retained", "List, show and delete retained messages",
-		listCommand[cluster.Register]{
+		listCommand[report.Register]{
 			kind: "retained", short: "List retained messages, without their content", write: writeRetained, orders: retainedOrders, arg: selector{"FILTER", "filter", ""},
 			long: "List retained messages, without their content.\n\nBYTES IN ALL is what a message takes: its topic, its properties and its content.",
 			flags: []selector{
@@ -235,14 +235,14 @@ func (l listCommand[T]) run(cmd *cobra.Command, f *listFlags, q url.Values) erro
 
 // fetchList reads a list page by page, until it has limit entries or the list ends. A list that begins
 // at a cursor continues an earlier one.
-func fetchList[T any](ctx context.Context, a *apiClient, kind string, q url.Values, cursor string, limit int) (cluster.Page[T], error) {
-	all := cluster.Page[T]{Items: []T{}, Next: cursor}
+func fetchList[T any](ctx context.Context, a *apiClient, kind string, q url.Values, cursor string, limit int) (report.Page[T], error) {
+	all := report.Page[T]{Items: []T{}, Next: cursor}
 	note := ""
 	for first := true; len(all.Items) < limit && (first || all.Next != ""); first = false {
 		setParam(q, "cursor", all.Next)
 		q.Set("limit", strconv.Itoa(min(limit-len(all.Items), api.MaxLimit)))
 		var page struct {
-			cluster.Page[T]
+			report.Page[T]
 			Note string `json:"note"`
 		}
 		if err := a.call(ctx, "list "+kind, http.MethodGet, "/api/v1/"+kind+"?"+q.Encode(), nil, &page); err != nil {
@@ -266,7 +266,7 @@ func missingShardsError(shards []string) error {
 		strings.Join(shards, ", "))
 }
 
-func (l listCommand[T]) print(out io.Writer, all cluster.Page[T]) error {
+func (l listCommand[T]) print(out io.Writer, all report.Page[T]) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	l.write(w, all.Items)
 	if all.Next != "" {
@@ -345,7 +345,7 @@ func (a *apiClient) deleteAll(ctx context.Context, what, kind string, q url.Valu
 	}
 }
 
-func writeClients(w io.Writer, list []cluster.Session) {
+func writeClients(w io.Writer, list []report.Session) {
 	fmt.Fprintln(w, "CLIENT\tNODE\tSESSION\tQUEUED\tUSER\tADDRESS")
 	for _, s := range list {
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", quoteName(s.Client), s.Node, expiryText(&s), durableFigure(&s, s.Queued),
@@ -353,7 +353,7 @@ func writeClients(w io.Writer, list []cluster.Session) {
 	}
 }
 
-func writeSessions(w io.Writer, list []cluster.Session) {
+func writeSessions(w io.Writer, list []report.Session) {
 	fmt.Fprintln(w, "CLIENT\tCONNECTED TO\tAWAY\tSESSION\tSUBSCRIPTIONS\tQUEUED\tBYTES\tDROPPED")
 	for _, s := range list {
 		away := "-"
@@ -365,7 +365,7 @@ func writeSessions(w io.Writer, list []cluster.Session) {
 	}
 }
 
-func writeRetained(w io.Writer, list []cluster.Register) {
+func writeRetained(w io.Writer, list []report.Register) {
 	fmt.Fprintln(w, "TOPIC\tBYTES IN ALL\tQOS\tAGE\tEXPIRES IN")
 	for _, r := range list {
 		expires := "-"
@@ -385,7 +385,7 @@ func quoteName(s string) string {
 }
 
 // expiryText describes how long a session is kept after its connection has ended.
-func expiryText(s *cluster.Session) string {
+func expiryText(s *report.Session) string {
 	switch {
 	case !s.Durable:
 		return "transient"
@@ -397,7 +397,7 @@ func expiryText(s *cluster.Session) string {
 
 // durableFigure returns a figure of a durable session. Only the node of a transient session knows its
 // figures, so the result for it is "-".
-func durableFigure(s *cluster.Session, n uint64) string {
+func durableFigure(s *report.Session, n uint64) string {
 	if !s.Durable {
 		return "-"
 	}

@@ -7,12 +7,12 @@ import (
 	"strings"
 	"text/tabwriter"
 
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 )
 
 // writeMembers prints one line for each node, and the reason if moves of replicas have to
 // wait.
-func writeMembers(out io.Writer, o *cluster.Overview) error {
+func writeMembers(out io.Writer, o *report.Overview) error {
 	if len(o.Members) == 0 {
 		_, err := fmt.Fprintln(out, "this node has not joined the cluster yet: shoal cluster status says what it waits for")
 		return err
@@ -28,7 +28,7 @@ func writeMembers(out io.Writer, o *cluster.Overview) error {
 		switch {
 		case m.Reason != "":
 			ready += ": " + m.Reason
-		case m.Ready && m.Wish != "" && slices.ContainsFunc(o.Members, func(x cluster.Member) bool { return x.Ready && x.Wish == "" }):
+		case m.Ready && m.Wish != "" && slices.ContainsFunc(o.Members, func(x report.Member) bool { return x.Ready && x.Wish == "" }):
 			ready = "no: " + m.Wish // its /readyz says so while other nodes take its clients
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%d\t%s\t%s\t%d\t%d\t%s\t%s\t%s\t%s\n", m.Node, state, ready, m.Leads, m.Replicas,
@@ -47,9 +47,9 @@ func writeMembers(out io.Writer, o *cluster.Overview) error {
 }
 
 // writeRoundTrips prints a table of the round trips between the nodes that answer.
-func writeRoundTrips(out io.Writer, o *cluster.Overview) error {
-	up := slices.DeleteFunc(slices.Clone(o.Members), func(m cluster.Member) bool { return m.State != "up" })
-	if len(up) < 2 || !slices.ContainsFunc(up, func(m cluster.Member) bool { return len(m.RoundTrips) > 0 }) {
+func writeRoundTrips(out io.Writer, o *report.Overview) error {
+	up := slices.DeleteFunc(slices.Clone(o.Members), func(m report.Member) bool { return m.State != "up" })
+	if len(up) < 2 || !slices.ContainsFunc(up, func(m report.Member) bool { return len(m.RoundTrips) > 0 }) {
 		return nil
 	}
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
@@ -72,7 +72,7 @@ func writeRoundTrips(out io.Writer, o *cluster.Overview) error {
 }
 
 // writeCutLinks names the links between nodes that do not work.
-func writeCutLinks(out io.Writer, o *cluster.Overview) error {
+func writeCutLinks(out io.Writer, o *report.Overview) error {
 	var lines string
 	for _, m := range o.Members {
 		for _, l := range m.CutLinks {
@@ -103,7 +103,7 @@ func writeDownNodes(out io.Writer, nodes []string) error {
 }
 
 // hostText returns a node's host and zone.
-func hostText(m cluster.Member) string {
+func hostText(m report.Member) string {
 	if m.Zone == "" {
 		return m.Host
 	}
@@ -121,7 +121,7 @@ func diskFree(n uint64) string {
 	return fmt.Sprintf("%d GiB", n>>30)
 }
 
-func writeWaiting(out io.Writer, o *cluster.Overview) error {
+func writeWaiting(out io.Writer, o *report.Overview) error {
 	if o.Waiting == "" {
 		return nil
 	}
@@ -130,7 +130,7 @@ func writeWaiting(out io.Writer, o *cluster.Overview) error {
 }
 
 // writeShards prints one line for each shard.
-func writeShards(out io.Writer, o *cluster.Overview) error {
+func writeShards(out io.Writer, o *report.Overview) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "SHARD\tLEADER\tSLOTS\tSESSIONS\tQUEUED\tRETAINED\tOUTBOX\tREPLICAS")
 	for _, s := range o.Shards {
@@ -148,7 +148,7 @@ func writeShards(out io.Writer, o *cluster.Overview) error {
 }
 
 // replicaText returns the node of a replica, and what is unusual about the replica.
-func replicaText(r cluster.Replica) string {
+func replicaText(r report.Replica) string {
 	var more []string
 	if r.State != "leader" && r.State != "follower" {
 		more = append(more, r.State)

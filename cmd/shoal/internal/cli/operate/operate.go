@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
 )
 
@@ -43,9 +43,9 @@ over, and it stays a member.`,
 }
 
 // progress describes what is left to do, and whether the command is done. --wait uses it.
-type progress func(o *cluster.Overview, m *cluster.Member) (left string, done bool)
+type progress func(o *report.Overview, m *report.Member) (left string, done bool)
 
-func drainProgress(o *cluster.Overview, m *cluster.Member) (left string, done bool) {
+func drainProgress(o *report.Overview, m *report.Member) (left string, done bool) {
 	if m == nil {
 		return "it is not a member", true
 	}
@@ -53,7 +53,7 @@ func drainProgress(o *cluster.Overview, m *cluster.Member) (left string, done bo
 		m.Leads == 0 && (m.Replicas == 0 || !hasMovingShard(o) && o.Waiting == "")
 }
 
-func removeProgress(o *cluster.Overview, m *cluster.Member) (left string, done bool) {
+func removeProgress(o *report.Overview, m *report.Member) (left string, done bool) {
 	switch {
 	case len(o.Members) == 0: // the node that is asked has a new disk
 		return "the node has not joined a cluster yet", false
@@ -256,8 +256,8 @@ func stoppedWaitingError(node string) error {
 }
 
 // hasMovingShard reports whether any replica is being moved.
-func hasMovingShard(o *cluster.Overview) bool { return slices.ContainsFunc(o.Shards, isMoving) }
+func hasMovingShard(o *report.Overview) bool { return slices.ContainsFunc(o.Shards, isMoving) }
 
-func isMoving(s cluster.Shard) bool {
-	return slices.ContainsFunc(s.Replicas, func(r cluster.Replica) bool { return r.Change != "" })
+func isMoving(s report.Shard) bool {
+	return slices.ContainsFunc(s.Replicas, func(r report.Replica) bool { return r.Change != "" })
 }

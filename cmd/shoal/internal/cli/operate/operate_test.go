@@ -16,7 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/shoalmq/shoal/broker/test/logtest"
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
 )
 
@@ -24,7 +24,7 @@ import (
 // ever; nil is a connection that breaks. operated are the commands it got.
 type scripted struct {
 	t         *testing.T
-	overviews []*cluster.Overview
+	overviews []*report.Overview
 	refuse    string
 	operated  []string
 }
@@ -84,8 +84,8 @@ func apiAt(addr string) *apiClient {
 }
 
 // overview is three nodes, c as given, nil if it is no member.
-func overview(c *cluster.Member, waiting string) *cluster.Overview {
-	o := &cluster.Overview{Waiting: waiting, Members: []cluster.Member{
+func overview(c *report.Member, waiting string) *report.Overview {
+	o := &report.Overview{Waiting: waiting, Members: []report.Member{
 		{Node: "a", Disk: "d1", Boot: 3, State: "up", Ready: true, Lease: true, DiskFree: 20 << 30, Leads: 2, Replicas: 2, Build: "v1", Version: 1, MQTT: "a:1883", Host: "h1", Zone: "z1"},
 		{Node: "b", Disk: "d2", State: "down"},
 	}}
@@ -97,13 +97,13 @@ func overview(c *cluster.Member, waiting string) *cluster.Overview {
 }
 
 func TestClusterMembersAndShards(t *testing.T) {
-	o := overview(&cluster.Member{Wish: "drained", Reason: "no lease", DiskFree: 300 << 20}, "b is down")
-	o.Shards = []cluster.Shard{
-		{Shard: "shard-1", Leader: "a", Slots: 512, Sessions: 3, Queued: 4, Retained: 5, Outbox: 6, Replicas: []cluster.Replica{
+	o := overview(&report.Member{Wish: "drained", Reason: "no lease", DiskFree: 300 << 20}, "b is down")
+	o.Shards = []report.Shard{
+		{Shard: "shard-1", Leader: "a", Slots: 512, Sessions: 3, Queued: 4, Retained: 5, Outbox: 6, Replicas: []report.Replica{
 			{Node: "a", State: "leader"}, {Node: "b", State: "unknown"}, {Node: "c", State: "follower", Change: "joining", Behind: 5000}}},
 		{Shard: "shard-2"},
 	}
-	s := &scripted{t: t, overviews: []*cluster.Overview{o}}
+	s := &scripted{t: t, overviews: []*report.Overview{o}}
 	addr := s.start()
 	for command, want := range map[string]string{
 		"members": `NODE  STATE        READY         LEADS  REPLICAS  DISK FREE  BUILD  VERSION  BOOT  DISK  MQTT    HTTP  HOST
@@ -124,7 +124,7 @@ waiting: b is down
 			t.Errorf("%s: %v\n%s\nwant\n%s", command, err, got, want)
 		}
 		got, err := shoal(t.Context(), nil, "cluster", command, "--http-addr", addr, "-o", "json")
-		back := new(cluster.Overview)
+		back := new(report.Overview)
 		if err != nil || json.Unmarshal([]byte(got), back) != nil || back.Member("c").Wish != "drained" || back.Shards[0].Replicas[2].Behind != 5000 {
 			t.Errorf("%s as JSON: %v\n%s", command, err, got)
 		}
@@ -134,24 +134,24 @@ waiting: b is down
 // TestReadyColumn: a drained node is not ready while another one takes its clients, as its /readyz
 // says.
 func TestReadyColumn(t *testing.T) {
-	drained := cluster.Member{Node: "c", State: "up", Wish: "drained", Ready: true}
+	drained := report.Member{Node: "c", State: "up", Wish: "drained", Ready: true}
 	for _, c := range []struct {
-		members []cluster.Member
+		members []report.Member
 		want    string
 	}{
 		{nil, "has not joined the cluster yet"},
-		{[]cluster.Member{drained}, "up, drained  yes "},
-		{[]cluster.Member{{Node: "a", State: "up", Ready: true}, drained}, "up, drained  no: drained "},
+		{[]report.Member{drained}, "up, drained  yes "},
+		{[]report.Member{{Node: "a", State: "up", Ready: true}, drained}, "up, drained  no: drained "},
 	} {
 		var out strings.Builder
-		if err := writeMembers(&out, &cluster.Overview{Members: c.members}); err != nil || !strings.Contains(out.String(), c.want) {
+		if err := writeMembers(&out, &report.Overview{Members: c.members}); err != nil || !strings.Contains(out.String(), c.want) {
 			t.Errorf("%v; want %q in\n%s", err, c.want, &out)
 		}
 	}
 }
 
 func TestClusterOperations(t *testing.T) {
-	s := &scripted{t: t, overviews: []*cluster.Overview{nil}} // that no overview comes is no error
+	s := &scripted{t: t, overviews: []*report.Overview{nil}} // that no overview comes is no error
 	addr := s.start()
 	for _, args := range []string{"drain c", "undrain c", "remove c", "remove --force c", "rebalance", "rebalance --clients --rate 50", "rebalance --stop"} {
 		got, err := shoal(t.Context(), nil, append(append([]string{"cluster"}, strings.Fields(args)...), "--http-addr="+addr)...)
@@ -176,17 +176,17 @@ func TestClusterOperations(t *testing.T) {
 // TestWait: --wait ends when nothing is left to do and not in the moment before
 // anything has begun, and bears with a node that restarts.
 func TestWait(t *testing.T) {
-	idle, moved := overview(&cluster.Member{Wish: "drained", Replicas: 2}, ""), overview(&cluster.Member{Wish: "drained"}, "")
-	busy := overview(&cluster.Member{Wish: "leaving", Replicas: 1}, "")
-	busy.Shards = []cluster.Shard{{Shard: "shard-1", Replicas: []cluster.Replica{{Node: "c", Change: "leaving"}}}}
-	leads := overview(&cluster.Member{Wish: "drained", Leads: 1, Replicas: 2}, "b is down")
+	idle, moved := overview(&report.Member{Wish: "drained", Replicas: 2}, ""), overview(&report.Member{Wish: "drained"}, "")
+	busy := overview(&report.Member{Wish: "leaving", Replicas: 1}, "")
+	busy.Shards = []report.Shard{{Shard: "shard-1", Replicas: []report.Replica{{Node: "c", Change: "leaving"}}}}
+	leads := overview(&report.Member{Wish: "drained", Leads: 1, Replicas: 2}, "b is down")
 	gone := overview(nil, "")
 	for _, c := range []struct {
 		progress  progress
-		overviews []*cluster.Overview
+		overviews []*report.Overview
 		want      string
 	}{
-		{drainProgress, []*cluster.Overview{leads, idle, busy, nil, busy, moved}, `1 leadership and 2 replicas left; waiting: b is down
+		{drainProgress, []*report.Overview{leads, idle, busy, nil, busy, moved}, `1 leadership and 2 replicas left; waiting: b is down
 0 leaderships and 2 replicas left
 0 leaderships and 1 replica left
 was cut short
@@ -194,10 +194,10 @@ was cut short
 0 leaderships and 0 replicas left
 done
 `},
-		{drainProgress, []*cluster.Overview{idle}, "0 leaderships and 2 replicas left\ndone\n"},
-		{removeProgress, []*cluster.Overview{busy, {}, {}, {}, {}, busy, gone}, // the node that is asked has a new disk
+		{drainProgress, []*report.Overview{idle}, "0 leaderships and 2 replicas left\ndone\n"},
+		{removeProgress, []*report.Overview{busy, {}, {}, {}, {}, busy, gone}, // the node that is asked has a new disk
 			"1 replica left\nthe node has not joined a cluster yet\n1 replica left\nremoved\ndone\n"},
-		{removeProgress, []*cluster.Overview{idle, busy, gone}, "2 replicas left\n1 replica left\nremoved\ndone\n"},
+		{removeProgress, []*report.Overview{idle, busy, gone}, "2 replicas left\n1 replica left\nremoved\ndone\n"},
 	} {
 		s := &scripted{t: t, overviews: c.overviews}
 		a := apiAt(s.start())
@@ -215,7 +215,7 @@ done
 			t.Errorf("got\n%s\nwant\n%s", got, c.want)
 		}
 	}
-	s := &scripted{t: t, overviews: []*cluster.Overview{nil}}
+	s := &scripted{t: t, overviews: []*report.Overview{nil}}
 	a := apiAt(s.start())
 	if err := a.await(t.Context(), &logtest.Buffer{}, "c", drainProgress); !errors.As(err, new(unreachableError)) {
 		t.Errorf("a node that is silent for good: %v", err)
@@ -230,10 +230,10 @@ done
 // TestWaitForCancelled: --wait ends with an error if another operator lets the node serve again. The node that is
 // asked may hear of the command a moment later.
 func TestWaitForCancelled(t *testing.T) {
-	serves := overview(&cluster.Member{Replicas: 2}, "")
+	serves := overview(&report.Member{Replicas: 2}, "")
 	for name, progress := range map[string]progress{"drained": drainProgress, "leaving": removeProgress} {
-		busy := overview(&cluster.Member{Wish: name, Leads: 1, Replicas: 1}, "")
-		s := &scripted{t: t, overviews: []*cluster.Overview{serves, serves, busy, serves}}
+		busy := overview(&report.Member{Wish: name, Leads: 1, Replicas: 1}, "")
+		s := &scripted{t: t, overviews: []*report.Overview{serves, serves, busy, serves}}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		var out logtest.Buffer
@@ -267,8 +267,8 @@ func TestAPIErrors(t *testing.T) {
 func TestCursorInShell(t *testing.T) {
 	t.Parallel()
 	var out strings.Builder
-	l := listCommand[cluster.Session]{write: writeClients}
-	if err := l.print(&out, cluster.Page[cluster.Session]{Next: "1:$(reboot)"}); err != nil || !strings.HasSuffix(out.String(), "--cursor '1:$(reboot)'\n") {
+	l := listCommand[report.Session]{write: writeClients}
+	if err := l.print(&out, report.Page[report.Session]{Next: "1:$(reboot)"}); err != nil || !strings.HasSuffix(out.String(), "--cursor '1:$(reboot)'\n") {
 		t.Errorf("%v\n%s", err, &out)
 	}
 }

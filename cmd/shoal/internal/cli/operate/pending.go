@@ -6,7 +6,7 @@ import (
 	"io"
 	"slices"
 
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 )
 
 // This file says what is left to do when a command returns before the cluster has done its work.
@@ -14,7 +14,7 @@ import (
 const waitAdvice = "To wait for that, repeat the command with --wait."
 
 // pending returns the line that says what is left to do for a node, "" for none. m is nil if that is no member.
-type pending func(o *cluster.Overview, m *cluster.Member) string
+type pending func(o *report.Overview, m *report.Member) string
 
 // tellPending prints that line. The command has succeeded, so it does not fail for lack of an answer.
 func (a *apiClient) tellPending(ctx context.Context, out io.Writer, node string, describe pending) error {
@@ -29,20 +29,20 @@ func (a *apiClient) tellPending(ctx context.Context, out io.Writer, node string,
 	return err
 }
 
-func drainPending(o *cluster.Overview, m *cluster.Member) string {
+func drainPending(o *report.Overview, m *report.Member) string {
 	if m == nil {
 		return ""
 	}
-	takers := slices.DeleteFunc(slices.Clone(o.Members), func(x cluster.Member) bool { return x.Node == m.Node || x.Wish != "" || x.State == "down" })
+	takers := slices.DeleteFunc(slices.Clone(o.Members), func(x report.Member) bool { return x.Node == m.Node || x.Wish != "" || x.State == "down" })
 	leads, staying := m.Leads, 0
 	if len(takers) == 0 {
 		leads = 0
 	}
 	for _, s := range o.Shards {
-		keeps := func(x cluster.Member) bool { // one that is joining may be the successor
-			return slices.ContainsFunc(s.Replicas, func(r cluster.Replica) bool { return r.Node == x.Node && r.Change != "joining" })
+		keeps := func(x report.Member) bool { // one that is joining may be the successor
+			return slices.ContainsFunc(s.Replicas, func(r report.Replica) bool { return r.Node == x.Node && r.Change != "joining" })
 		}
-		if keeps(*m) && !slices.ContainsFunc(takers, func(x cluster.Member) bool { return !keeps(x) }) {
+		if keeps(*m) && !slices.ContainsFunc(takers, func(x report.Member) bool { return !keeps(x) }) {
 			staying++
 		}
 	}
@@ -56,21 +56,21 @@ func drainPending(o *cluster.Overview, m *cluster.Member) string {
 	return line
 }
 
-func removePending(_ *cluster.Overview, m *cluster.Member) string {
+func removePending(_ *report.Overview, m *report.Member) string {
 	if m == nil {
 		return ""
 	}
 	return stillToMove(m, countText(m.Replicas, "replica"))
 }
 
-func stillToMove(m *cluster.Member, what string) string {
+func stillToMove(m *report.Member, what string) string {
 	if m.State == "down" {
 		return fmt.Sprintf("still to move: %s. %s", what, waitAdvice)
 	}
 	return fmt.Sprintf("still to move: %s. Keep %s running until that is done. %s", what, m.Node, waitAdvice)
 }
 
-func undrainPending(_ *cluster.Overview, m *cluster.Member) string {
+func undrainPending(_ *report.Overview, m *report.Member) string {
 	if m == nil {
 		return ""
 	}
@@ -78,21 +78,21 @@ func undrainPending(_ *cluster.Overview, m *cluster.Member) string {
 		countText(m.Leads, "leadership"), countText(m.Replicas, "replica"))
 }
 
-func readmitPending(_ *cluster.Overview, m *cluster.Member) string {
+func readmitPending(_ *report.Overview, m *report.Member) string {
 	if m != nil {
 		return ""
 	}
 	return "it has not joined yet: shoal cluster members lists it after its next start, or after the second if it was stopped before its removal"
 }
 
-func rebalanceProgress(o *cluster.Overview, _ *cluster.Member) (left string, done bool) {
+func rebalanceProgress(o *report.Overview, _ *report.Member) (left string, done bool) {
 	moving := countShards(o, isMoving)
 	return countText(moving, "replica") + " moving", moving == 0 && o.Waiting == ""
 }
 
 // shardsProgress is the progress towards count shards. The node that is asked may not know of the new ones yet.
 func shardsProgress(count int) progress {
-	return func(o *cluster.Overview, _ *cluster.Member) (left string, done bool) {
+	return func(o *report.Overview, _ *report.Member) (left string, done bool) {
 		shards, slots, surplus := max(count, len(o.Shards)), 0, 0
 		for _, s := range o.Shards {
 			slots += s.Slots
@@ -110,7 +110,7 @@ func shardsProgress(count int) progress {
 
 // replicasProgress is the progress towards count replicas of each shard, or the number that is set if count is 0.
 func replicasProgress(count int) progress {
-	return func(o *cluster.Overview, _ *cluster.Member) (left string, done bool) {
+	return func(o *report.Overview, _ *report.Member) (left string, done bool) {
 		want, nodes := count, 0
 		if count == 0 {
 			want = o.ReplicaCount
@@ -120,12 +120,12 @@ func replicasProgress(count int) progress {
 				nodes++
 			}
 		}
-		shards := countShards(o, func(s cluster.Shard) bool { return want > 0 && len(s.Replicas) != min(want, nodes) || isMoving(s) })
+		shards := countShards(o, func(s report.Shard) bool { return want > 0 && len(s.Replicas) != min(want, nodes) || isMoving(s) })
 		return fmt.Sprintf("replicas of %s left", countText(shards, "shard")), shards == 0 && nodes > 0
 	}
 }
 
-func countShards(o *cluster.Overview, selects func(cluster.Shard) bool) (count int) {
+func countShards(o *report.Overview, selects func(report.Shard) bool) (count int) {
 	for _, s := range o.Shards {
 		if selects(s) {
 			count++
@@ -143,7 +143,7 @@ func (a *apiClient) followLayout(ctx context.Context, hasChanged, wait bool, pro
 	case !hasChanged:
 		return nil
 	}
-	return a.tellPending(ctx, a.cmd.ErrOrStderr(), "", func(o *cluster.Overview, _ *cluster.Member) string {
+	return a.tellPending(ctx, a.cmd.ErrOrStderr(), "", func(o *report.Overview, _ *report.Member) string {
 		if left, done := progress(o, nil); !done {
 			return left + " to move. " + waitAdvice
 		}

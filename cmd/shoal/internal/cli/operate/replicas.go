@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 )
@@ -18,7 +18,7 @@ import (
 func replicasCommand() *cobra.Command {
 	var count uint32
 	var wait bool
-	cmd := apiCommand("replicas", "Show or change how many replicas each shard has", func(a *apiClient, ctx context.Context) (*cluster.Overview, error) {
+	cmd := apiCommand("replicas", "Show or change how many replicas each shard has", func(a *apiClient, ctx context.Context) (*report.Overview, error) {
 		if count > 0 {
 			text, err := a.operate(ctx, "replicas", api.Operation{Replicas: count})
 			if err != nil {
@@ -49,7 +49,7 @@ connected: replicas are added or removed one at a time. --watch shows how far it
 }
 
 // writeReplicas prints how many shards have the number of replicas that is set.
-func writeReplicas(out io.Writer, o *cluster.Overview) error {
+func writeReplicas(out io.Writer, o *report.Overview) error {
 	if o.ReplicaCount == 0 {
 		_, err := fmt.Fprintln(out, "the node runs an older version of shoal, with 3 replicas of each shard")
 		return err
@@ -67,7 +67,7 @@ func writeReplicas(out io.Writer, o *cluster.Overview) error {
 }
 
 // writeRedundancy prints how many more nodes may fail, what is being repaired, and what moves wait for.
-func writeRedundancy(out io.Writer, o *cluster.Overview) error {
+func writeRedundancy(out io.Writer, o *report.Overview) error {
 	var text strings.Builder
 	if o.ReplicaCount > 0 && len(o.Members) > 0 { // older nodes do not say it
 		fmt.Fprintf(&text, "\ncan lose: %s\n", canLoseText(o.CanLose))
@@ -100,7 +100,7 @@ func writeRedundancy(out io.Writer, o *cluster.Overview) error {
 }
 
 // copyTexts says how far the replicas are that copy the files of long queues.
-func copyTexts(o *cluster.Overview) (lines []string) {
+func copyTexts(o *report.Overview) (lines []string) {
 	for _, s := range o.Shards {
 		for _, r := range s.Replicas {
 			if c := r.Copy; c != nil {

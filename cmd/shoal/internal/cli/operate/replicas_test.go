@@ -4,7 +4,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 )
@@ -13,12 +12,12 @@ import (
 func TestClusterReplicas(t *testing.T) {
 	o := overview(nil, "")
 	o.ReplicaCount, o.CanLose = 3, 1
-	o.Shards = []cluster.Shard{{Replicas: make([]cluster.Replica, 3)}, {Replicas: make([]cluster.Replica, 4)}, {Replicas: []cluster.Replica{{}, {}, {Change: "joining"}}}}
+	o.Shards = []report.Shard{{Replicas: make([]report.Replica, 3)}, {Replicas: make([]report.Replica, 4)}, {Replicas: []report.Replica{{}, {}, {Change: "joining"}}}}
 	o.Repairs = []report.Repair{
 		{Node: "b", Shards: []string{"shard-1"}, State: "waiting", StartsIn: 90}, {Node: "c", Shards: []string{"shard-1", "shard-2"}, State: "running"},
 		{Node: "d", Shards: []string{"shard-3"}, State: "blocked", Reason: "it rains"}, {Node: "e", Shards: []string{"shard-3"}, State: "off"},
 	}
-	addr := (&scripted{t: t, overviews: []*cluster.Overview{o}}).start()
+	addr := (&scripted{t: t, overviews: []*report.Overview{o}}).start()
 	const want = `
 can lose: any 1 node
 repair of b, which is down and has 1 replica: starts in 1m30s

@@ -13,6 +13,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 )
 
@@ -23,7 +24,7 @@ func sessionShowCommand() *cobra.Command {
 	a := apiFlags(cmd)
 	output := cli.OutputFlag(cmd, "table")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		s := new(cluster.SessionDetails)
+		s := new(report.SessionDetails)
 		if err := a.call(cmd.Context(), "show a session", http.MethodGet, "/api/v1/session?"+url.Values{"client": args}.Encode(), nil, s); err != nil {
 			return err
 		}
@@ -39,13 +40,13 @@ func droppedText(count uint64, readsHistory bool) string {
 	return fmt.Sprintf("%d, because the queue was full", count)
 }
 
-func writeSession(out io.Writer, s *cluster.SessionDetails) error {
+func writeSession(out io.Writer, s *report.SessionDetails) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintf(w, "client\t%s\n", quoteName(s.Client))
 	fmt.Fprintf(w, "connection\t%s\n", connectionText(s))
 	fmt.Fprintf(w, "session\t%s, in %s\n", expiryText(&s.Session), s.Shard)
 	if s.Durable {
-		readsHistory := slices.ContainsFunc(s.Filters, func(f cluster.Subscription) bool { return f.History != "" })
+		readsHistory := slices.ContainsFunc(s.Filters, func(f report.Subscription) bool { return f.History != "" })
 		fmt.Fprintf(w, "queue\t%s\n", queueSizeText(s.Queued, s.MaxQueued, s.QueuedBytes, s.MaxQueuedBytes, readsHistory))
 		fmt.Fprintf(w, "in flight\t%d; the client takes %d at a time\n", s.InFlight, s.ReceiveMaximum)
 		fmt.Fprintf(w, "dropped\t%s (%s)\n", droppedText(s.Dropped, readsHistory), s.QueueOverflow)
@@ -73,7 +74,7 @@ func queueSizeText(messages, maxMessages, bytes, maxBytes uint64, readsHistory b
 }
 
 // connectionText says where the client is connected, or for how long it has been away.
-func connectionText(s *cluster.SessionDetails) string {
+func connectionText(s *report.SessionDetails) string {
 	c := s.Connection
 	switch {
 	case c == nil:
@@ -88,7 +89,7 @@ func connectionText(s *cluster.SessionDetails) string {
 	return fmt.Sprintf("to node %s, listener %s, from %s, %s, MQTT %s", s.Node, c.Listener, c.Address, user, packet.Version(c.Protocol))
 }
 
-func writeSubscriptions(w io.Writer, list []cluster.Subscription) {
+func writeSubscriptions(w io.Writer, list []report.Subscription) {
 	fmt.Fprintln(w, "CLIENT\tFILTER\tQOS\tOPTIONS")
 	for _, s := range list {
 		fmt.Fprintf(w, "%s\t%s\t%d\t%s\n", quoteName(s.Client), quoteName(s.Filter), s.QoS, optionsText(&s))
@@ -96,7 +97,7 @@ func writeSubscriptions(w io.Writer, list []cluster.Subscription) {
 }
 
 // writeFilters prints the subscriptions of one client.
-func writeFilters(w io.Writer, list []cluster.Subscription) {
+func writeFilters(w io.Writer, list []report.Subscription) {
 	fmt.Fprintln(w, "FILTER\tQOS\tOPTIONS")
 	for _, s := range list {
 		fmt.Fprintf(w, "%s\t%d\t%s\n", quoteName(s.Filter), s.QoS, optionsText(&s))
@@ -104,7 +105,7 @@ func writeFilters(w io.Writer, list []cluster.Subscription) {
 }
 
 // optionsText returns what is unusual about a subscription.
-func optionsText(s *cluster.Subscription) string {
+func optionsText(s *report.Subscription) string {
 	var list []string
 	if s.NoLocal {
 		list = append(list, "no local")

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 )
 
 // orders are the values of a list's flag --sort. Texts sort in ascending order, and figures with the
@@ -26,28 +26,28 @@ func largestFirst[T any](key func(T) uint64) func(a, b T) int {
 	return func(a, b T) int { return cmp.Compare(key(b), key(a)) }
 }
 
-var sessionOrders = orders[cluster.Session]{"client", map[string]func(a, b cluster.Session) int{
-	"client":  ascending(func(s cluster.Session) string { return s.Client }),
-	"node":    ascending(func(s cluster.Session) string { return s.Node }),
-	"user":    ascending(func(s cluster.Session) string { return s.User }),
+var sessionOrders = orders[report.Session]{"client", map[string]func(a, b report.Session) int{
+	"client":  ascending(func(s report.Session) string { return s.Client }),
+	"node":    ascending(func(s report.Session) string { return s.Node }),
+	"user":    ascending(func(s report.Session) string { return s.User }),
 	"address": compareAddresses,
-	"queued":  largestFirst(func(s cluster.Session) uint64 { return s.Queued }),
-	"dropped": largestFirst(func(s cluster.Session) uint64 { return s.Dropped }),
+	"queued":  largestFirst(func(s report.Session) uint64 { return s.Queued }),
+	"dropped": largestFirst(func(s report.Session) uint64 { return s.Dropped }),
 }}
 
-var subscriptionOrders = orders[cluster.Subscription]{"client", map[string]func(a, b cluster.Subscription) int{
-	"client": ascending(func(s cluster.Subscription) string { return s.Client }),
-	"filter": ascending(func(s cluster.Subscription) string { return s.Filter }),
+var subscriptionOrders = orders[report.Subscription]{"client", map[string]func(a, b report.Subscription) int{
+	"client": ascending(func(s report.Subscription) string { return s.Client }),
+	"filter": ascending(func(s report.Subscription) string { return s.Filter }),
 }}
 
-var retainedOrders = orders[cluster.Register]{"topic", map[string]func(a, b cluster.Register) int{
-	"topic": ascending(func(r cluster.Register) string { return r.Topic }),
-	"bytes": largestFirst(func(r cluster.Register) uint64 { return r.Bytes }),
-	"age":   largestFirst(func(r cluster.Register) uint64 { return r.AgeSeconds }),
+var retainedOrders = orders[report.Register]{"topic", map[string]func(a, b report.Register) int{
+	"topic": ascending(func(r report.Register) string { return r.Topic }),
+	"bytes": largestFirst(func(r report.Register) uint64 { return r.Bytes }),
+	"age":   largestFirst(func(r report.Register) uint64 { return r.AgeSeconds }),
 }}
 
 // compareAddresses puts 10.0.0.9 before 10.0.0.10. Addresses that are no IP addresses come first.
-func compareAddresses(a, b cluster.Session) int {
+func compareAddresses(a, b report.Session) int {
 	x, _ := netip.ParseAddrPort(a.Address)
 	y, _ := netip.ParseAddrPort(b.Address)
 	return x.Compare(y)

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
 )
 
@@ -30,7 +30,7 @@ func clusterCommand() *cobra.Command {
 func shardsCommand() *cobra.Command {
 	var count uint32
 	var force, wait bool
-	cmd := apiCommand("shards", "List the shards with their leaders and replicas, or add shards", func(a *apiClient, ctx context.Context) (*cluster.Overview, error) {
+	cmd := apiCommand("shards", "List the shards with their leaders and replicas, or add shards", func(a *apiClient, ctx context.Context) (*report.Overview, error) {
 		if count > 0 {
 			text, err := a.operate(ctx, "shards", api.Operation{Shards: count, Force: force})
 			if err != nil {
@@ -63,7 +63,7 @@ Shards cannot be removed.`
 
 // writeStatus prints a line about the node that was asked, a table of nodes and a table of
 // raft groups.
-func writeStatus(out io.Writer, s *cluster.Status) error {
+func writeStatus(out io.Writer, s *report.Status) error {
 	ready := "ready"
 	if !s.Ready {
 		ready = "not ready: " + s.Reason
@@ -77,7 +77,7 @@ func writeStatus(out io.Writer, s *cluster.Status) error {
 		fmt.Fprintln(w)
 	}
 	fmt.Fprintln(w, "NODE\tUP\tBOOT\tDISK\tMQTT\tHTTP\tPEERS")
-	slices.SortFunc(s.Nodes, func(a, b cluster.NodeStatus) int { return strings.Compare(a.Node+"/"+a.Disk, b.Node+"/"+b.Disk) })
+	slices.SortFunc(s.Nodes, func(a, b report.NodeStatus) int { return strings.Compare(a.Node+"/"+a.Disk, b.Node+"/"+b.Disk) })
 	for _, n := range s.Nodes {
 		fmt.Fprintf(w, "%s\t%s\t%d\t%s\t%s\t%s\t%s\n", n.Node, yesNo(n.Up), n.Boot, n.Disk, orDash(n.MQTT), orDash(n.HTTP), orDash(n.RPC))
 	}

@@ -9,19 +9,19 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/clitest"
 )
 
 func TestClusterStatus(t *testing.T) {
-	answer := cluster.Status{
+	answer := report.Status{
 		Node: "a", Disk: "d1", ClusterID: "c0ffee", Version: 1, Build: "v0.1.0", Reason: "no lease",
-		Nodes: []cluster.NodeStatus{
+		Nodes: []report.NodeStatus{
 			{Node: "b", Disk: "d2", Boot: 1},
 			{Node: "a", Disk: "d1", Boot: 12, Up: true, RPC: "a:7947", HTTP: "a:18083", MQTT: "a:1883"},
 		},
-		Groups: []cluster.GroupStatus{
+		Groups: []report.GroupStatus{
 			{Group: "directory", State: "Leader", Leader: "a", Term: 3, Applied: 42, Replicas: []string{"a (voter)", "b (voter)"}},
 			{Group: "shard-1", State: "Follower", Term: 3, Applied: 7, Sessions: 2, Queued: 5, Outbox: 1, Replicas: []string{"a (voter)"}},
 		},
@@ -55,7 +55,7 @@ shard-1    follower  -       3     7        2         5       1       a (voter)
 	}
 
 	got, err = shoal(t.Context(), nil, "cluster", "status", "--http-addr", s.URL, "-o", "json")
-	var back cluster.Status
+	var back report.Status
 	if err != nil || json.Unmarshal([]byte(got), &back) != nil || back.Groups[1].Queued != 5 {
 		t.Errorf("got %s, %v", got, err)
 	}

@@ -18,7 +18,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/shoalmq/shoal/broker/sys"
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/delays"
@@ -74,9 +74,9 @@ type top struct {
 // sample has the cluster's answers at one time.
 type sample struct {
 	at       time.Time
-	overview *cluster.Overview
+	overview *report.Overview
 	loads    []api.Load
-	drops    *cluster.Page[api.Drop] // nil if they are unknown
+	drops    *report.Page[api.Drop] // nil if they are unknown
 	delays   []delays.Delay
 }
 
@@ -162,18 +162,18 @@ func (t *top) poll(ctx context.Context) error {
 		return err
 	}
 	at := time.Now()
-	var loads cluster.Page[api.Load]
+	var loads report.Page[api.Load]
 	if err := t.api.call(ctx, "ask for the load", http.MethodGet, "/api/v1/load", nil, &loads); err != nil {
 		return err
 	}
-	leaderless := func(s cluster.Shard) bool { return s.Leader == "" }
+	leaderless := func(s report.Shard) bool { return s.Leader == "" }
 	if t.queuesUnknown = slices.ContainsFunc(all.Shards, leaderless); !t.queuesUnknown { // otherwise nobody can list all sessions
 		if err := t.queues.advance(ctx, t.api); err != nil {
 			return err
 		}
 	}
 	t.health = t.api.healthLines(ctx)
-	drops := new(cluster.Page[api.Drop])
+	drops := new(report.Page[api.Drop])
 	if t.api.call(ctx, "count lost messages", http.MethodGet, "/api/v1/drops", nil, drops) != nil {
 		drops = nil
 	}
@@ -274,7 +274,7 @@ func trafficColumns(clients float64, rates map[string]float64, lost string) stri
 	}, "\t")
 }
 
-func stateText(m *cluster.Member) string {
+func stateText(m *report.Member) string {
 	switch {
 	case m.State != "up":
 		return strings.ToUpper(m.State)
@@ -288,7 +288,7 @@ func stateText(m *cluster.Member) string {
 
 // rates returns how fast the figures of a node grow, each second. A node that has started again
 // counts from zero.
-func (t *top) rates(m *cluster.Member) map[string]float64 {
+func (t *top) rates(m *report.Member) map[string]float64 {
 	rates := make(map[string]float64)
 	if t.previous.overview == nil {
 		return rates
@@ -341,9 +341,9 @@ func (t *top) heaviest() (list []heavyClient) {
 // all sessions of a large cluster takes several polls.
 type queueScan struct {
 	cursor       string
-	round        []cluster.Session // the longest of this round so far
-	last         []cluster.Session // the longest of the round before
-	hasFullRound bool              // a round is complete
+	round        []report.Session // the longest of this round so far
+	last         []report.Session // the longest of the round before
+	hasFullRound bool             // a round is complete
 }
 
 func (q *queueScan) advance(ctx context.Context, a *apiClient) error {
@@ -354,13 +354,13 @@ func (q *queueScan) advance(ctx context.Context, a *apiClient) error {
 		}
 		v := url.Values{"backlog_gt": {strconv.FormatUint(least, 10)}, "limit": {strconv.Itoa(api.MaxLimit)}}
 		setParam(v, "cursor", q.cursor)
-		var page cluster.Page[cluster.Session]
+		var page report.Page[report.Session]
 		if err := a.call(ctx, "list sessions", http.MethodGet, "/api/v1/sessions?"+v.Encode(), nil, &page); err != nil {
 			q.cursor, q.round = "", nil
 			return err
 		}
 		q.round = append(q.round, page.Items...)
-		slices.SortStableFunc(q.round, func(a, b cluster.Session) int { return cmp.Compare(b.Queued, a.Queued) })
+		slices.SortStableFunc(q.round, func(a, b report.Session) int { return cmp.Compare(b.Queued, a.Queued) })
 		q.round = q.round[:min(len(q.round), topRows)]
 		if q.cursor = page.Next; q.cursor == "" {
 			q.last, q.round, q.hasFullRound = q.round, nil, true
@@ -371,7 +371,7 @@ func (q *queueScan) advance(ctx context.Context, a *apiClient) error {
 }
 
 // longest returns the longest queues that are known.
-func (q *queueScan) longest() []cluster.Session {
+func (q *queueScan) longest() []report.Session {
 	if q.hasFullRound {
 		return q.last
 	}

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
 )
 
@@ -41,24 +41,24 @@ func TestTopWithoutTerminal(t *testing.T) {
 		switch r.URL.Path {
 		case "/api/v1/cluster":
 			n := float64(looks.Add(1))
-			answer = cluster.Overview{Members: []cluster.Member{
+			answer = report.Overview{Members: []report.Member{
 				{Node: "a", State: "up", Ready: true, Figures: map[string]float64{"clients/connected": 1234, "publish/messages/received": 1e9 * n}},
 				{Node: "b", State: "down"},
-			}, Shards: []cluster.Shard{{Shard: "shard-1", Leader: "a", Queued: 70}}}
+			}, Shards: []report.Shard{{Shard: "shard-1", Leader: "a", Queued: 70}}}
 		case "/api/v1/load":
-			answer = cluster.Page[api.Load]{Items: []api.Load{{
+			answer = report.Page[api.Load]{Items: []api.Load{{
 				Node: "a", MemoryBytes: 512 << 20, MemoryLimit: 1 << 30, Clients: []api.Heavy{{Client: "slow reader", Bytes: 3 << 20}},
 			}}}
 		case "/api/v1/sessions":
-			page := cluster.Page[cluster.Session]{Next: "1:c"}
+			page := report.Page[report.Session]{Next: "1:c"}
 			for _, x := range []struct {
 				client string
 				queued uint64
 			}{{"short", 20}, {"long", 50}} {
-				page.Items = append(page.Items, cluster.Session{Client: x.client, Queued: x.queued, Durable: true})
+				page.Items = append(page.Items, report.Session{Client: x.client, Queued: x.queued, Durable: true})
 			}
 			if r.URL.Query().Get("cursor") != "" {
-				page = cluster.Page[cluster.Session]{Items: []cluster.Session{{Client: "longest", Queued: 60, Durable: true}}}
+				page = report.Page[report.Session]{Items: []report.Session{{Client: "longest", Queued: 60, Durable: true}}}
 			}
 			answer = page
 		}

@@ -115,7 +115,7 @@ func (s *Service) change(ctx context.Context, name string, edit func(now *record
 		}
 		return directory.ConnectorChanges(s.Node.View.Format(), c), nil
 	})
-	if refused, ok := errors.AsType[*cluster.Refused](err); ok {
+	if refused, ok := errors.AsType[*directory.Refused](err); ok {
 		return connector.Conflictf("%s", refused.Reason)
 	}
 	return err

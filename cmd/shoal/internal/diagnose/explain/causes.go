@@ -11,6 +11,7 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 )
 
 // verdict is a cause that was found.
@@ -239,7 +240,7 @@ func checkDeniedFilter(f *facts) *verdict {
 		if i := strings.IndexAny(begin, "+#"); i >= 0 {
 			begin = begin[:i]
 		}
-		if e.Reason == event.DeniedFilter && strings.HasPrefix(f.Topic, begin) || namesHistory(e.Topic) || findNearMiss([]cluster.Subscription{{Filter: e.Topic}}, f.Topic) != nil {
+		if e.Reason == event.DeniedFilter && strings.HasPrefix(f.Topic, begin) || namesHistory(e.Topic) || findNearMiss([]report.Subscription{{Filter: e.Topic}}, f.Topic) != nil {
 			return subscriptionDeniedVerdict(f, &e)
 		}
 	}
@@ -589,16 +590,16 @@ func checkRetained(f *facts) *verdict {
 		return nil
 	}
 	if c := f.subscriber; c != nil && f.Session.Durable && f.subscribed.by.Before(c.Since) && (p == nil || p.Time.Before(c.Since)) &&
-		f.allMatching(func(s *cluster.Subscription) bool { return s.RetainHandling == 1 }) {
+		f.allMatching(func(s *report.Subscription) bool { return s.RetainHandling == 1 }) {
 		return &verdict{RetainHandling, fmt.Sprintf("%q has a retained message, but the subscription %q has Retain Handling 1, and is older than the connection of %q. So the message is not sent again.", f.Topic, f.matching[0].Filter, f.Client),
 			"Subscribe with Retain Handling 0 to get it each time."}
 	}
 	switch {
 	case p != nil && p.Time.After(f.subscribed.by):
-	case f.allMatching(func(s *cluster.Subscription) bool { return s.RetainHandling == 2 }):
+	case f.allMatching(func(s *report.Subscription) bool { return s.RetainHandling == 2 }):
 		return &verdict{RetainHandling, fmt.Sprintf("%q has a retained message, but %q subscribed to %q with Retain Handling 2, which asks for none.", f.Topic, f.Client, f.matching[0].Filter),
 			"Subscribe with Retain Handling 0 to get it."}
-	case f.allMatching(func(s *cluster.Subscription) bool { return isShared(s.Filter) }):
+	case f.allMatching(func(s *report.Subscription) bool { return isShared(s.Filter) }):
 		return &verdict{RetainHandling, fmt.Sprintf("%q has a retained message, but %q is a Shared Subscription, and those get no retained messages.", f.Topic, f.matching[0].Filter),
 			"Subscribe without $share to get it."}
 	}
@@ -617,7 +618,7 @@ func lastTopicEvent(f *facts, kind event.Kind) *event.Event {
 
 // checkSharedSubscription applies if the message may have gone to another member of a Shared Subscription.
 func checkSharedSubscription(f *facts) *verdict {
-	if !f.allMatching(func(s *cluster.Subscription) bool { return isShared(s.Filter) }) {
+	if !f.allMatching(func(s *report.Subscription) bool { return isShared(s.Filter) }) {
 		return nil
 	}
 	others, takers := f.shareMembers()
@@ -632,7 +633,7 @@ func checkSharedSubscription(f *facts) *verdict {
 }
 
 func checkNoLocal(f *facts) *verdict {
-	if p := f.published.latest; p == nil || p.Client != f.Client || !f.allMatching(func(s *cluster.Subscription) bool { return s.NoLocal }) {
+	if p := f.published.latest; p == nil || p.Client != f.Client || !f.allMatching(func(s *report.Subscription) bool { return s.NoLocal }) {
 		return nil
 	}
 	return &verdict{NoLocal, fmt.Sprintf("%q subscribed to %q with No Local, so it does not get messages that it has published itself.", f.Client, f.matching[0].Filter),

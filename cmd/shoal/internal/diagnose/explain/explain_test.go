@@ -11,7 +11,7 @@ import (
 	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/topic"
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/devices"
 )
@@ -20,20 +20,20 @@ var now = time.Date(2026, 12, 21, 14, 0, 0, 0, time.UTC)
 
 // connected returns the facts of a client whose subscription gets every message.
 func connected(filter string, qos uint32) *Facts {
-	s := &cluster.SessionDetails{Shard: "shard-1", MaxQueued: 100, QueueOverflow: "drop-oldest"}
+	s := &report.SessionDetails{Shard: "shard-1", MaxQueued: 100, QueueOverflow: "drop-oldest"}
 	s.Client, s.Node, s.Durable, s.ExpirySeconds = "c", "a", true, 3600
-	s.Filters = []cluster.Subscription{{Client: "c", Filter: filter, QoS: qos}}
-	paths := cluster.Paths{Shard: "shard-1", Places: []string{"shard-1"}}
+	s.Filters = []report.Subscription{{Client: "c", Filter: filter, QoS: qos}}
+	paths := report.Paths{Shard: "shard-1", Places: []string{"shard-1"}}
 	started := event.Published{Since: now.Add(-24 * time.Hour)}
 	published := started
 	published.Latest = []event.Event{{Kind: event.Publish, Client: "p", Topic: "x/y", QoS: 1, Time: now.Add(-2 * time.Minute), First: now.Add(-2 * time.Minute)}}
 	subscriber := &broker.Subscriber{Since: now.Add(-time.Hour), SubscribedBy: now.Add(-time.Hour), LastAck: now.Add(-time.Minute), Window: 32}
 	return &Facts{
 		Client: "c", Topic: "x/y", Now: now, Session: s, Rules: Rules{Known: true},
-		Shard: cluster.Shard{Shard: "shard-1", Leader: "b", Replicas: []cluster.Replica{{Node: "a", State: "follower"}, {Node: "b", State: "leader"}}},
+		Shard: report.Shard{Shard: "shard-1", Leader: "b", Replicas: []report.Replica{{Node: "a", State: "follower"}, {Node: "b", State: "leader"}}},
 		Nodes: []Node{
 			{Node: "a", Paths: paths, Subscriber: subscriber, Published: published},
-			{Node: "b", Paths: cluster.Paths{Shard: "shard-1", Places: []string{"shard-1"}, Waiting: &session.Waiting{}}, Published: started},
+			{Node: "b", Paths: report.Paths{Shard: "shard-1", Places: []string{"shard-1"}, Waiting: &session.Waiting{}}, Published: started},
 		},
 	}
 }
@@ -245,9 +245,9 @@ func TestNearest(t *testing.T) {
 		{"$share/\x1b[2J/x", "\x1b[2J/x", "$share/\x1b[2J/x", OtherSpelling, `"$share/NAME/\x1b[2J/x"`},
 		{"a/1/x a/2/X", "a/2/x", "a/2/X", OtherCase, `"X"`},
 	} {
-		var list []cluster.Subscription
+		var list []report.Subscription
 		for f := range strings.FieldsSeq(tc.filters) {
-			list = append(list, cluster.Subscription{Filter: f})
+			list = append(list, report.Subscription{Filter: f})
 		}
 		m := findNearMiss(list, tc.topic)
 		if m == nil {
@@ -334,7 +334,7 @@ func FuzzSimilarTopics(f *testing.F) {
 		if _, ok := Resemblance(name)(other); ok && name == other {
 			t.Error("a topic differs from itself")
 		}
-		findNearMiss([]cluster.Subscription{{Filter: other}}, name)
+		findNearMiss([]report.Subscription{{Filter: other}}, name)
 	})
 }
 

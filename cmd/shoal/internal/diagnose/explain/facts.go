@@ -10,7 +10,7 @@ import (
 	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/topic"
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/devices"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/delays"
 )
@@ -23,12 +23,12 @@ type Facts struct {
 	Now, At time.Time
 	// Session is nil if the client has none. Unreadable says why it is unknown whether there is
 	// one.
-	Session    *cluster.SessionDetails
+	Session    *report.SessionDetails
 	Unreadable string
 	// Shard keeps the client's session, or would keep it.
-	Shard cluster.Shard
+	Shard report.Shard
 	// Retained is the retained message of the topic, nil if there is none.
-	Retained *cluster.Register
+	Retained *report.Register
 	// Rules are the client's access rules. If it is not connected, they are the rules of its last
 	// user.
 	Rules Rules
@@ -49,7 +49,7 @@ type Facts struct {
 	Device *devices.Device
 	Named  []devices.Device
 	// Subscriptions are some or all of the cluster's, if Client is empty.
-	Subscriptions []cluster.Subscription
+	Subscriptions []report.Subscription
 }
 
 // Rules are the access rules for a client and a topic.
@@ -73,7 +73,7 @@ type Node struct {
 	Node string
 	// Subscriber is nil if the client is not connected to this node.
 	Subscriber *broker.Subscriber
-	Paths      cluster.Paths
+	Paths      report.Paths
 	// Events are the events that the node remembers of the client, or of the topic, the oldest first.
 	Events []event.Event
 	// Bans are the bans that the node has set itself, of the client and of its last address.
@@ -111,7 +111,7 @@ type Ban struct {
 type facts struct {
 	*Facts
 	// matching are the subscriptions that match the topic.
-	matching []cluster.Subscription
+	matching []report.Subscription
 	// subscriber is nil if the client is not connected, or its node does not answer.
 	subscriber *broker.Subscriber
 	// waiting are the messages of the topic that wait for the client, nil if unknown.
@@ -238,7 +238,7 @@ func (f *facts) maxQoS() (qos uint32) {
 
 // allMatching reports whether a condition is true for every matching subscription, of which there must
 // be one.
-func (f *facts) allMatching(is func(*cluster.Subscription) bool) bool {
+func (f *facts) allMatching(is func(*report.Subscription) bool) bool {
 	for i := range f.matching {
 		if !is(&f.matching[i]) {
 			return false

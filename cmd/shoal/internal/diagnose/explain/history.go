@@ -6,11 +6,11 @@ import (
 
 	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/broker/history"
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 )
 
 // selects reports whether a subscription asks for the messages of a topic, now or from a history.
-func selects(s *cluster.Subscription, name string) bool {
+func selects(s *report.Subscription, name string) bool {
 	if s.History == "" {
 		return matches(s.Filter, name)
 	}
@@ -35,7 +35,7 @@ func checkUnknownHistory(f *facts) *verdict {
 
 // checkHistoryReader applies if the client gets the topic only from a history, for which routes and QoS 0 do not matter.
 func checkHistoryReader(f *facts) *verdict {
-	if !f.allMatching(func(s *cluster.Subscription) bool { return s.History != "" }) {
+	if !f.allMatching(func(s *report.Subscription) bool { return s.History != "" }) {
 		return nil
 	}
 	if e := f.lastEvent(f.clientEvents, event.Drop); e != nil && e.Reason == event.LostOvertaken {

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/shoalmq/shoal/broker/topic"
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 )
 
 // nearMiss says why a Topic Filter does not match a topic although it nearly does.
@@ -36,7 +36,7 @@ var mistakes = []struct {
 }
 
 // findNearMiss returns the subscription that comes nearest to matching a topic, nil if none is near.
-func findNearMiss(subscriptions []cluster.Subscription, name string) *nearMiss {
+func findNearMiss(subscriptions []report.Subscription, name string) *nearMiss {
 	for _, s := range subscriptions {
 		if share, filter, shared, err := topic.ParseShare(s.Filter); shared && err == nil && topic.MatchOne(share+"/"+filter, name) {
 			return &nearMiss{s.Filter, OtherSpelling, fmt.Sprintf("the level after $share is the Share Name, and no part of the filter; %q matches", "$share/NAME/"+share+"/"+filter)}

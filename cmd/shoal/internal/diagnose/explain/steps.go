@@ -9,6 +9,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 )
 
 // step makes a Step. text returns "" if there is nothing to say.
@@ -131,7 +132,7 @@ func (f *facts) subscriptionsText() string {
 	return text
 }
 
-func subscriptionText(s *cluster.Subscription) string {
+func subscriptionText(s *report.Subscription) string {
 	text := fmt.Sprintf("%q with QoS %d", s.Filter, s.QoS)
 	if s.NoLocal {
 		text += ", No Local (not its own messages)"

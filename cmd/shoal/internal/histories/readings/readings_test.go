@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/message/payload"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -65,7 +65,7 @@ func (h *testHistory) scan(from, to uint64, visit func(record)) (uint64, error) 
 
 type testCluster []*testHistory
 
-func (c testCluster) Histories(context.Context) (page cluster.Page[*shoalpb.HistoryInfo], err error) {
+func (c testCluster) Histories(context.Context) (page report.Page[*shoalpb.HistoryInfo], err error) {
 	for _, h := range c {
 		page.Items = append(page.Items, h.info())
 	}
@@ -220,7 +220,7 @@ type movingCluster struct {
 	leader string
 }
 
-func (c *movingCluster) Histories(ctx context.Context) (cluster.Page[*shoalpb.HistoryInfo], error) {
+func (c *movingCluster) Histories(ctx context.Context) (report.Page[*shoalpb.HistoryInfo], error) {
 	page, err := c.testCluster.Histories(ctx)
 	page.Items[0].Leader = c.leader
 	return page, err

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/topic"
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/report"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -20,7 +20,7 @@ const knownTime = 3 * time.Second
 
 // Cluster is how a Service reaches the histories.
 type Cluster interface {
-	Histories(context.Context) (cluster.Page[*shoalpb.HistoryInfo], error)
+	Histories(context.Context) (report.Page[*shoalpb.HistoryInfo], error)
 	// Ask calls Indexes.List at a node.
 	Ask(ctx context.Context, node string, p Part) (Answer, error)
 }
