@@ -13,7 +13,6 @@ import (
 	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/broker/sys"
 	"github.com/shoalmq/shoal/broker/tracing"
-	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // Config configures a Broker. A field that is zero means the default named in its comment.
@@ -118,17 +117,6 @@ type Config struct {
 	// hold, and the number of garbage collections so far: after a collection the measure
 	// is exact. nil measures this process. Tests replace it.
 	MemoryUsed func() (bytes, held, cycles uint64)
-
-	// Deprecated: Set Client.MaxPacketBytes.
-	MaxPacketBytes int
-	// Deprecated: Set the fields of Client with the same names.
-	MaxInFlight, ReceiveMaximum uint16
-	// Deprecated: Set the fields of Client with the same names.
-	MaxKeepAlive, MaxSessionExpiry time.Duration
-	// Deprecated: Set Client.MaxQueuedMessages and Client.MaxQueuedBytes.
-	MaxQueue, MaxQueueBytes int
-	// Deprecated: Set Client.Queue.
-	Queue *shoalpb.QueueLimits
 }
 
 func (c Config) withDefaults() Config {
@@ -138,7 +126,6 @@ func (c Config) withDefaults() Config {
 	setDefault(&c.MaxOutputBytes, defaultMaxOutputBytes)
 	setDefault(&c.MaxUnfinishedBytes, defaultMaxUnfinishedBytes)
 	setDefault(&c.CacheBytes, defaultCacheBytes)
-	c.applyDeprecated()
 	c.Config = c.Config.WithDefaults()
 	c.TopicAliasMaximum = min(max(c.TopicAliasMaximum, 0), 65535)
 	if c.NewClientID == nil {

@@ -16,11 +16,11 @@ import (
 	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/internal/network/raftnet"
-	"github.com/shoalmq/shoal/cluster/internal/replication/peers"
 	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
 	"github.com/shoalmq/shoal/cluster/internal/scheduling/beat"
 	"github.com/shoalmq/shoal/cluster/internal/state/lease"
 	"github.com/shoalmq/shoal/cluster/report"
+	"github.com/shoalmq/shoal/cluster/task"
 	"github.com/shoalmq/shoal/cluster/trust"
 	shoalpb "github.com/shoalmq/shoal/proto"
 	"github.com/shoalmq/shoal/storage"
@@ -111,13 +111,11 @@ type Config struct {
 	// 0 means 16 MiB. Without the cache, a match takes a few µs.
 	RouteCacheBytes int
 	// SharedStrategy says how a member of a Shared Subscription is chosen: one of
-	// ShareStrategies, or empty for the first of them.
+	// routing.ShareStrategies, or empty for the first of them.
 	SharedStrategy string
 	// Trust says where this node's certificates and gossip key are. Set its files, Stage,
 	// Wildcards, Names and Watch. Without Names, a pod of Kubernetes admits only its Service's pods.
 	Trust trust.Config
-	// Deprecated: Set the fields of Trust with the same names.
-	CAFile, CertFile, KeyFile, GossipKeyFile string
 	// Detection says how soon silent nodes count as dead. The zero value means lease.Slow.
 	Detection lease.Detection
 	// MinFreeBytes of the data directory's file system are reserved for requests that free
@@ -145,7 +143,7 @@ type Config struct {
 	// Disk, if not nil, lets tests slow down, hang and fill the disk.
 	Disk *DiskHooks
 	// Clocks, if not nil, replaces the clocks with which shards measure time.
-	Clocks *peers.ClockHooks
+	Clocks *task.ClockHooks
 }
 
 // NetHooks let a test interfere with the traffic between nodes.

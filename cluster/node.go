@@ -122,7 +122,6 @@ type Node struct {
 // Open opens the data directory and starts the node. The node can serve clients when Ready
 // returns nil. Call Attach before the first client connects.
 func Open(c Config) (*Node, error) {
-	c.applyDeprecated()
 	if err := c.check(); err != nil {
 		return nil, fmt.Errorf("start node: %w", err)
 	}

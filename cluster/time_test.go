@@ -11,7 +11,6 @@ import (
 
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/internal/messaging/leader"
-	"github.com/shoalmq/shoal/cluster/internal/replication/peers"
 	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
 	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard"
@@ -51,8 +50,8 @@ func (t *testTime) set(name string, d time.Duration) {
 	t.wrong[name] = d
 }
 
-func (t *testTime) hooks(name string) *peers.ClockHooks {
-	return &peers.ClockHooks{
+func (t *testTime) hooks(name string) *task.ClockHooks {
+	return &task.ClockHooks{
 		Wall: func() time.Time {
 			t.mu.Lock()
 			defer t.mu.Unlock()

@@ -129,7 +129,7 @@ func testEmptyKeepsStableValues(t *testing.T) {
 	must(t, g.SetUint64([]byte("CurrentTerm"), 7))
 	must(t, g.Set([]byte("LastVoteCand"), []byte("n1/x")))
 	must(t, g.StoreLogs(entries(1, 300, 1, 10)))
-	must(t, l.EmptyGroup(2))
+	must(t, g.Empty())
 	must(t, d.Close())
 	g = openTestLog(t, openDir(t, path)).Group(2)
 	term, err := g.GetUint64([]byte("CurrentTerm"))

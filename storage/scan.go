@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"bytes"
 	"fmt"
 
 	bolt "go.etcd.io/bbolt"
@@ -45,13 +44,8 @@ func (s *stateReader) Usage() (size, free uint64) {
 // short transaction: if a checkpoint runs at the same time, Scan sees some rows from before
 // it and some from after it. fn may use the StateFile.
 func (s *stateReader) Scan(bucket string, fn func(key, value []byte) error) error {
-	return s.scanFrom(bucket, nil, fn)
-}
-
-// scanFrom is Scan from the first key that is not below from.
-func (s *stateReader) scanFrom(bucket string, from []byte, fn func(key, value []byte) error) error {
 	var p page
-	next := bytes.Clone(from)
+	var next []byte
 	for {
 		more, err := s.fill(&p, bucket, next)
 		if err != nil {
@@ -59,9 +53,7 @@ func (s *stateReader) scanFrom(bucket string, from []byte, fn func(key, value []
 		}
 		for _, r := range p.rows {
 			key := p.buf[r.key:r.value:r.value]
-			if err := fn(key, p.buf[r.value:r.end:r.end]); err == ErrStop {
-				return nil
-			} else if err != nil {
+			if err := fn(key, p.buf[r.value:r.end:r.end]); err != nil {
 				return err
 			}
 			next = append(append(next[:0], key...), 0) // the lowest key above this one

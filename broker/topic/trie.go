@@ -21,10 +21,9 @@ type Trie[V any] struct {
 	// and time where many filters differ in one level. Set it before the first filter.
 	Unordered bool
 
-	root    node[V]
-	len     int
-	bytes   int
-	deleted uint64 // counts deletions, for Generation
+	root  node[V]
+	len   int
+	bytes int
 }
 
 // node is one level of the hierarchy. A leaf also stands for the levels below it: so the last
@@ -160,7 +159,6 @@ func (t *Trie[V]) Delete(filter string) bool {
 		return false
 	}
 	t.len--
-	t.deleted++
 	return true
 }
 

@@ -62,52 +62,22 @@ func TestPick(t *testing.T) {
 	}
 }
 
-// TestPickLocal: near candidates first, unless they keep less than others.
-func TestPickLocal(t *testing.T) {
-	near := func(c *ShareCandidate) bool { return c.Group == 1 || c.Node == "a" }
-	for _, c := range []struct {
-		candidates []ShareCandidate
-		qos        uint8
-		want       string
-	}{
-		{[]ShareCandidate{shard(1, 1, 1), shard(2, 99, 99)}, 1, "#1:1*1,1"},
-		{[]ShareCandidate{shard(1, 9, 0), shard(2, 1, 1)}, 1, "#2:1*1,1"},
-		{[]ShareCandidate{shard(2, 1, 0), node("a", 9)}, 1, "a/1:1*9,0"},
-		{[]ShareCandidate{shard(2, 1, 0), behind(node("a", 9), 9)}, 1, "#2:1*1,0"},
-		{[]ShareCandidate{shard(2, 99, 99), node("a", 1)}, 0, "a/1:1*1,0"},
-		{[]ShareCandidate{node("a", 1), node("b", 99)}, 1, "a/1:1*1,0"},
-		{[]ShareCandidate{node("b", 1)}, 1, "b/1:1*1,0"},
-	} {
-		s := ShareTargets{Candidates: c.candidates, Turns: new(Turns)}
-		for range 200 {
-			p, _ := s.PickLocal(c.qos, near)
-			if got := targetText(p.Source, memberCount{p.QoS, p.Members, p.Attached, p.Behind, p.Seats, p.AtMostOnce}); got != c.want {
-				t.Fatalf("%v: %s, want %s", c.candidates, got, c.want)
-			}
-		}
-	}
-}
-
 // TestPickNext: whoever comes into question for a message gets as many as the
 // others, to one, whatever is published in between with another QoS.
 func TestPickNext(t *testing.T) {
-	near := func(c *ShareCandidate) bool { return c.Group == 1 || c.Node == "a" }
 	for _, c := range []struct {
 		name       string
 		candidates []ShareCandidate
 		qos        []uint8 // published in turn
 		members    []int   // who take part, of each QoS
-		local      bool
 	}{
-		{"one process", []ShareCandidate{node("a", 4)}, []uint8{0}, []int{4}, false},
-		{"two processes", []ShareCandidate{node("a", 1), node("b", 1)}, []uint8{1}, []int{2}, false},
-		{"unlike processes", []ShareCandidate{node("a", 3), node("b", 1), node("c", 2)}, []uint8{0}, []int{6}, false},
-		{"shards", []ShareCandidate{shard(1, 5, 3), shard(2, 2, 0), shard(3, 1, 1), node("a", 3)}, []uint8{1}, []int{7}, false},
-		{"shards with nobody there", []ShareCandidate{shard(1, 5, 0), shard(2, 2, 0), behind(node("a", 3), 3)}, []uint8{2}, []int{7}, false},
-		{"of both kinds", []ShareCandidate{shard(1, 1, 1), node("a", 1)}, []uint8{0}, []int{2}, false},
-		{"QoS 0 and 1 in turn", []ShareCandidate{shard(1, 1, 1), shard(2, 1, 1), node("a", 2)}, []uint8{0, 1}, []int{4, 4}, false},
-		{"those nearby", []ShareCandidate{shard(1, 1, 1), shard(2, 9, 9), node("a", 2), node("b", 7)}, []uint8{0, 1}, []int{3, 3}, true},
-		{"nobody nearby", []ShareCandidate{shard(2, 2, 2), node("b", 3)}, []uint8{0, 1}, []int{5, 5}, true},
+		{"one process", []ShareCandidate{node("a", 4)}, []uint8{0}, []int{4}},
+		{"two processes", []ShareCandidate{node("a", 1), node("b", 1)}, []uint8{1}, []int{2}},
+		{"unlike processes", []ShareCandidate{node("a", 3), node("b", 1), node("c", 2)}, []uint8{0}, []int{6}},
+		{"shards", []ShareCandidate{shard(1, 5, 3), shard(2, 2, 0), shard(3, 1, 1), node("a", 3)}, []uint8{1}, []int{7}},
+		{"shards with nobody there", []ShareCandidate{shard(1, 5, 0), shard(2, 2, 0), behind(node("a", 3), 3)}, []uint8{2}, []int{7}},
+		{"of both kinds", []ShareCandidate{shard(1, 1, 1), node("a", 1)}, []uint8{0}, []int{2}},
+		{"QoS 0 and 1 in turn", []ShareCandidate{shard(1, 1, 1), shard(2, 1, 1), node("a", 2)}, []uint8{0, 1}, []int{4, 4}},
 	} {
 		s := ShareTargets{Candidates: c.candidates, Turns: new(Turns)}
 		got := make([]map[string]int, len(c.qos))
@@ -116,11 +86,7 @@ func TestPickNext(t *testing.T) {
 		}
 		for n := range 80 {
 			i := n % len(c.qos)
-			pick := s.PickNext
-			if c.local {
-				pick = func(qos uint8) (*ShareCandidate, uint64) { return s.PickLocal(qos, near) }
-			}
-			p, member := pick(c.qos[i])
+			p, member := s.PickNext(c.qos[i])
 			got[i][fmt.Sprint(p.Source, member)]++
 		}
 		for i, members := range got {

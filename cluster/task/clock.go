@@ -59,3 +59,20 @@ func (c *LateClock) at(wall, monotonic time.Duration, boot func() time.Duration)
 	c.last.Store(r)
 	return r.boot
 }
+
+// ClockHooks replace the clocks by which shards measure time, in tests. Leases and everything
+// else use the real clocks.
+type ClockHooks struct {
+	// Wall is the wall clock, Boot the boot-time clock.
+	Wall func() time.Time
+	Boot func() time.Duration
+	// Entries, if not nil, is the wall clock that log entries carry, and so the messages of histories.
+	Entries func() time.Time
+	// Machine names the run of the Boot clock: it changes when the machine restarts. With 0, Boot says
+	// nothing about the time between two processes, as if the machine restarted with each.
+	Machine uint64
+	// Look is how often a leader checks a Boot clock that may jump.
+	Look time.Duration
+	// Synchronised reports whether a time server keeps Wall right. With nil, none does.
+	Synchronised func() bool
+}

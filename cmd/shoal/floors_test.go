@@ -98,7 +98,6 @@ var floors = []floor{
 	inShoal("connector/kinds", "./config ./connector").without(frontEnds...),
 
 	// Reading a configuration needs neither a node nor a driver.
-	{prefix: "cmd/shoal/config", ours: everything},
 	inShoal("config", targetParts+" ./connector/webhook broker/history broker/topic broker/filewatch storage").neverReaching(nodeAndDrivers...),
 
 	// The services of a node do not know how they are asked.

@@ -14,7 +14,7 @@ import (
 
 const (
 	surfaceDir    = "testdata/surface"
-	recordSurface = "go test ./cmd/shoal -run TestSurfaceLists -update"
+	recordSurface = "go test ./cmd/shoal -run TestSurfaceList -update"
 )
 
 // surfaceRemedies say for each kind of item how to make a change without hurting users.
@@ -30,66 +30,56 @@ var surfaceRemedies = map[string]string{
 	"protobuf": "Keep the name, number and type: disks and older nodes have them. Add a field with a new number, and run make proto.",
 }
 
-// TestSurface: whatever users of a release can depend on is still there. Adding is free.
+// TestSurface: whatever users of the newest release can depend on is still there. Adding is free. That release was
+// checked against the one before it in the same way, so its list is enough.
 func TestSurface(t *testing.T) {
 	t.Parallel()
 	today, err := surfacetest.Read(rootCommand(), "../..")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, r := range releasetest.All {
-		t.Run(r.Version, func(t *testing.T) {
-			losses := storedSurface(t, r).Losses(today)
-			for _, item := range r.Lost(t, surfaceDir) {
-				if losses[item] == "" {
-					t.Errorf("%s is not lost: delete it from %s, so that it is guarded", item, r.LostFile(surfaceDir))
-				}
-				delete(losses, item)
-			}
-			for _, item := range slices.Sorted(maps.Keys(losses)) {
-				kind, _, _ := strings.Cut(item, " ")
-				t.Errorf("%s: %s since release %s. %s", item, losses[item], r.Version, surfaceRemedies[kind])
-			}
-		})
+	r := releasetest.Latest()
+	losses := storedSurface(t, r).Losses(today)
+	for _, item := range r.Lost(t, surfaceDir) {
+		if losses[item] == "" {
+			t.Errorf("%s is not lost: delete it from %s, so that it is guarded", item, r.LostFile(surfaceDir))
+		}
+		delete(losses, item)
+	}
+	for _, item := range slices.Sorted(maps.Keys(losses)) {
+		kind, _, _ := strings.Cut(item, " ")
+		t.Errorf("%s: %s since release %s. %s", item, losses[item], r.Version, surfaceRemedies[kind])
 	}
 }
 
-// TestSurfaceLists: each stored list is what the program of its release reports. With -update it
-// writes the lists, also from the releases: no change of this tree can shorten them.
+// TestSurfaceList: the stored list is what the program of the newest release reports. With -update it
+// writes the list, also from the release: no change of this tree can shorten it.
 //
 //test:long
-func TestSurfaceLists(t *testing.T) {
+func TestSurfaceList(t *testing.T) {
 	skipIfShort(t)
+	r := releasetest.Latest()
+	// Only the release's own package surfacetest compiles with it. print.go imports a copy, wherever that package lies.
 	added := map[string]string{"cmd/shoal/surface_print.go": filepath.Join(surfaceDir, "print.go")}
-	files, err := filepath.Glob("internal/surfacetest/*.go")
+	files, err := filepath.Glob(filepath.Join(r.Source(t), "cmd/shoal/*/surfacetest/*.go"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, file := range files {
-		added["cmd/shoal/internal/surfacecopy/"+filepath.Base(file)] = file // a release may have its own surfacetest
+		added["cmd/shoal/internal/surfacecopy/"+filepath.Base(file)] = file
 	}
-	for _, r := range releasetest.All {
-		t.Run(r.Version, func(t *testing.T) {
-			released := surfacetest.Parse(r.RunWith(t, added, "./cmd/shoal", "surface"))
-			maps.DeleteFunc(released, func(item string, _ []string) bool { return !promises(r, item) })
-			if *update {
-				if err := os.WriteFile(surfaceFile(r), []byte(released.String()), 0o644); err != nil {
-					t.Fatal(err)
-				}
-			}
-			stored := storedSurface(t, r)
-			differences := released.Losses(stored)
-			maps.Copy(differences, stored.Losses(released))
-			for _, item := range slices.Sorted(maps.Keys(differences)) {
-				t.Errorf("%s differs from the release in %q: run %s", surfaceFile(r), item, recordSurface)
-			}
-		})
+	released := surfacetest.Parse(r.RunWith(t, added, "./cmd/shoal", "surface"))
+	if *update {
+		if err := os.WriteFile(surfaceFile(r), []byte(released.String()), 0o644); err != nil {
+			t.Fatal(err)
+		}
 	}
-}
-
-// promises reports whether a release guards an item. Defaults stay from 0.3.0 on.
-func promises(r releasetest.Release, item string) bool {
-	return !strings.HasPrefix(item, "default") || r.LogEntries >= 13
+	stored := storedSurface(t, r)
+	differences := released.Losses(stored)
+	maps.Copy(differences, stored.Losses(released))
+	for _, item := range slices.Sorted(maps.Keys(differences)) {
+		t.Errorf("%s differs from the release in %q: run %s", surfaceFile(r), item, recordSurface)
+	}
 }
 
 func surfaceFile(r releasetest.Release) string { return filepath.Join(surfaceDir, r.Version+".txt") }
@@ -101,7 +91,7 @@ func storedSurface(t *testing.T, r releasetest.Release) surfacetest.Surface {
 		t.Fatalf("%v: run %s", err, recordSurface)
 	}
 	for kind := range surfaceRemedies {
-		if promises(r, kind) && !strings.Contains("\n"+string(text), "\n"+kind+" ") {
+		if !strings.Contains("\n"+string(text), "\n"+kind+" ") {
 			t.Errorf("%s has no %s: run %s", surfaceFile(r), kind, recordSurface)
 		}
 	}

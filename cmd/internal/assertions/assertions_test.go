@@ -12,8 +12,6 @@ import (
 
 // excused are the assertions that need no declaration, by the name of their finding.
 var excused = []string{
-	// Only the programs of other people are meant.
-	"cmd/shoal/config SetHistories",
 	// Only the connections of the virtual network are meant.
 	"broker/transport HungUp",
 }

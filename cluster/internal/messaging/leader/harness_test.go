@@ -112,7 +112,7 @@ func newRig(t *testing.T, change ...func(*rig, *Config)) *rig {
 		}
 		return x.leads.AcceptSettle(ctx, r)
 	})
-	hooks := &peers.ClockHooks{Boot: x.boot, Wall: func() time.Time { return time.Now().Add(x.later(0)) }, Look: 5 * time.Millisecond}
+	hooks := &task.ClockHooks{Boot: x.boot, Wall: func() time.Time { return time.Now().Add(x.later(0)) }, Look: 5 * time.Millisecond}
 	c := Config{
 		Peers: x.Peers, Registers: x.registers, Processes: x.elsewhere, Clocks: peers.NewClocks(x.Peers, hooks),
 		Limits:  func(uint32, uint32) shard.Limits { return shard.FirstLimits },

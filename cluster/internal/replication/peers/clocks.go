@@ -18,7 +18,7 @@ type Clocks struct {
 	peers     *Peers
 	Boot      func() time.Duration // the boot-time clock
 	wallClock func() time.Time     // the wall clock
-	// machine and synchronised are as in ClockHooks.
+	// machine and synchronised are as in task.ClockHooks.
 	machine      uint64
 	synchronised func() bool
 	// Look is how often a leader checks a boot-time clock that may jump in tests; 0 for a real
@@ -44,7 +44,7 @@ type Downtime struct {
 	HadNTP bool
 }
 
-func NewClocks(p *Peers, hooks *ClockHooks) *Clocks {
+func NewClocks(p *Peers, hooks *task.ClockHooks) *Clocks {
 	c := &Clocks{peers: p, Boot: task.BootTime, wallClock: time.Now, machine: machineBootID(), synchronised: isKernelSynchronised}
 	if hooks != nil {
 		c.Boot, c.wallClock, c.Look, c.machine, c.synchronised = hooks.Boot, hooks.Wall, hooks.Look, hooks.Machine, hooks.Synchronised
@@ -194,21 +194,4 @@ func (c *Clocks) Compare(parent context.Context) {
 	}
 	asking.Wait()
 	c.Offsets.Store(&offsets)
-}
-
-// ClockHooks replace the clocks by which shards measure time, in tests. Leases and everything
-// else use the real clocks.
-type ClockHooks struct {
-	// Wall is the wall clock, Boot the boot-time clock.
-	Wall func() time.Time
-	Boot func() time.Duration
-	// Entries, if not nil, is the wall clock that log entries carry, and so the messages of histories.
-	Entries func() time.Time
-	// Machine names the run of the Boot clock: it changes when the machine restarts. With 0, Boot says
-	// nothing about the time between two processes, as if the machine restarted with each.
-	Machine uint64
-	// Look is how often a leader checks a Boot clock that may jump.
-	Look time.Duration
-	// Synchronised reports whether a time server keeps Wall right. With nil, none does.
-	Synchronised func() bool
 }

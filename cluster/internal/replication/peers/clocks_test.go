@@ -2,6 +2,7 @@ package peers_test
 
 import (
 	"context"
+	"maps"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/shoalmq/shoal/cluster/internal/replication/peers"
+	"github.com/shoalmq/shoal/cluster/task"
 	"github.com/shoalmq/shoal/cluster/test/clustertest"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -31,43 +33,38 @@ func (c *clock) Hello(_ context.Context, r *shoalpb.HelloRequest) (*shoalpb.Hell
 	return &shoalpb.HelloReply{WallMs: c.ms.Load()}, nil
 }
 
-// TestClocksAgree: two nodes agree if their clocks differ by a few seconds at most. A node that does
-// not answer agrees with nobody.
-func TestClocksAgree(t *testing.T) {
+// TestOffsetIsTheSmallestPossible: the time that an answer takes is no difference between two clocks.
+func TestOffsetIsTheSmallestPossible(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		n, b := clustertest.New(t, "a"), &clock{}
+		n.OpenDirectory(nil, nil)
+		n.Create(1, "a", "b")
 		n.Answer("b", b)
 		const now = 1_000_000_000
 		var step time.Duration // by which this node's clock moves during the question
 		var reads int
-		c := peers.NewClocks(n.Peers, &peers.ClockHooks{Wall: func() time.Time {
+		c := peers.NewClocks(n.Peers, &task.ClockHooks{Wall: func() time.Time {
 			reads++
 			return time.UnixMilli(now).Add(time.Duration(reads-1) * step)
 		}})
 		for _, tc := range []struct {
-			name  string
-			ms    uint64
-			step  time.Duration
-			agree bool
+			name string
+			ms   uint64
+			step time.Duration
+			want map[string]time.Duration
 		}{
-			{"equal", now, 0, true},
-			{"5 s ahead", now + 5000, 0, true},
-			{"more", now + 5001, 0, false},
-			{"5 s behind", now - 5000, 0, true},
-			{"more", now - 5001, 0, false},
-			{"a slow answer, and the clock may have been equal when it was read", now + 9000, 10 * time.Second, true},
-			{"a slow answer, and the clock is ahead anyway", now + 16_000, 10 * time.Second, false},
-			{"this node's clock was set back", now, -time.Second, false},
-			{"no answer", 0, 0, false},
+			{"equal", now, 0, map[string]time.Duration{"b": 0}},
+			{"behind", now - 5000, 0, map[string]time.Duration{"b": -5 * time.Second}},
+			{"a slow answer, and the clock may have been equal when it was read", now + 9000, 10 * time.Second, map[string]time.Duration{"b": 0}},
+			{"a slow answer, and the clock is ahead anyway", now + 16_000, 10 * time.Second, map[string]time.Duration{"b": 6 * time.Second}},
+			{"this node's clock was set back", now, -time.Second, nil},
+			{"no answer", 0, 0, nil},
 		} {
 			b.ms.Store(tc.ms)
 			reads, step = 0, tc.step
-			if agree := c.Agree(clustertest.Context(t), "b"); agree != tc.agree {
-				t.Errorf("%s: they agree: %t", tc.name, agree)
+			if c.Compare(clustertest.Context(t)); !maps.Equal(*c.Offsets.Load(), tc.want) {
+				t.Errorf("%s: the offsets are %v, want %v", tc.name, *c.Offsets.Load(), tc.want)
 			}
-		}
-		if c.Agree(t.Context(), "nobody") {
-			t.Error("a node without an address agrees")
 		}
 		if id := b.cluster.Load(); id != clustertest.ClusterID {
 			t.Errorf("the node was asked for cluster %v", id)
@@ -88,11 +85,11 @@ func TestOffsets(t *testing.T) {
 			n.Answer(node, x)
 		}
 		n.Down("d", 1)
-		c := peers.NewClocks(n.Peers, &peers.ClockHooks{Wall: func() time.Time { return time.UnixMilli(now) }})
+		c := peers.NewClocks(n.Peers, &task.ClockHooks{Wall: func() time.Time { return time.UnixMilli(now) }})
 		if c.Compare(clustertest.Context(t)); len(*c.Offsets.Load()) != 1 || (*c.Offsets.Load())["b"] != time.Second {
 			t.Errorf("the offsets are %v", *c.Offsets.Load())
 		}
-		if wall := peers.NewClocks(n.Peers, &peers.ClockHooks{Wall: func() time.Time { return time.Unix(-1, 0) }}).Wall(); wall != 0 {
+		if wall := peers.NewClocks(n.Peers, &task.ClockHooks{Wall: func() time.Time { return time.Unix(-1, 0) }}).Wall(); wall != 0 {
 			t.Errorf("before 1970 the clock says %d", wall)
 		}
 	})

@@ -209,25 +209,14 @@ func TestEnded(t *testing.T) {
 	}
 }
 
-// TestOldestQueued: the message that waits is found, whichever session has it, and no step looks at
-// more sessions than its bound.
-func TestOldestQueued(t *testing.T) {
+// TestLongestWait: a message counts from when it is queued until it is acknowledged.
+func TestLongestWait(t *testing.T) {
 	f := newFixture(t, New(testConfig()))
-	for i := range sessionScan {
-		f.do(&shoalpb.Command{Open: &shoalpb.Open{Client: fmt.Sprintf("c%05d", i), ExpiryS: 60}})
-	}
-	search := func() (age uint64, steps int) {
-		for after, more := "", true; more; steps++ {
-			var found uint64
-			found, after, more = f.m.OldestQueued(after, f.m.Clock()+5000)
-			age = max(age, found)
-		}
-		return age, steps
-	}
+	search := func() (age uint64, next int) { return f.m.LongestWait(0, f.m.Clock()+5000) }
 	conn := f.open("last")
 	f.subscribe("last", conn, "a", 1)
-	if age, steps := search(); age != 0 || steps != 2 {
-		t.Errorf("without messages: %d ms in %d steps", age, steps)
+	if age, _ := search(); age != 0 {
+		t.Errorf("without messages: %d ms", age)
 	}
 	f.append("a", 1)
 	if age, _ := search(); age != 5000 {
@@ -239,8 +228,8 @@ func TestOldestQueued(t *testing.T) {
 	}
 }
 
-// TestOldestQueuedDuringRestore: messages that a restore keeps wait for no client.
-func TestOldestQueuedDuringRestore(t *testing.T) {
+// TestLongestWaitDuringRestore: messages that a restore keeps wait for no client.
+func TestLongestWaitDuringRestore(t *testing.T) {
 	f := newFixture(t, New(testConfig()))
 	for _, l := range []*shoalpb.Load{{Backup: "b"}, {Backup: "b", Source: 1, Messages: []*shoalpb.LoadMessage{{Number: 1, Message: &shoalpb.Message{Topic: "a"}}}}} {
 		f.index++
@@ -251,7 +240,7 @@ func TestOldestQueuedDuringRestore(t *testing.T) {
 	if kept := f.m.Loading().Kept; kept != 1 {
 		t.Fatalf("%d messages are kept", kept)
 	}
-	if age, _, more := f.m.OldestQueued("", f.m.Clock()+5000); age != 0 || more {
+	if age, next := f.m.LongestWait(0, f.m.Clock()+5000); age != 0 || next != 0 {
 		t.Errorf("a message has waited for %d ms", age)
 	}
 }

@@ -21,11 +21,6 @@ const (
 	ExitTimeout = 27 // the same as mosquitto_sub
 )
 
-// ExitCodes explains the exit codes to users.
-//
-// Deprecated: other commands exit with 3 too. The help of Root names them.
-const ExitCodes = "0 success, 1 failure, 2 wrong usage or configuration, 3 no (cluster can-lose), 27 the time of sub -W ran out"
-
 const exitCodesHelp = `Exit codes: 0 success, 1 failure, 2 wrong usage or configuration,
 3 a check says no (such as health, readings or cluster can-lose),
 27 the time of sub -W ran out.`

@@ -68,7 +68,7 @@ type byDriver struct{ connector Connector }
 
 func (d byDriver) Check(ctx context.Context) error {
 	if targetkeys.Drivers == nil {
-		return errors.New("this program has no driver for the target: import github.com/shoalmq/shoal/cmd/shoal/config")
+		return errors.New("this program has no driver for the target: import github.com/shoalmq/shoal/cmd/shoal/internal/connector/kinds")
 	}
 	kind, err := targetkeys.Drivers(&d.connector)
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/task"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/dial"
@@ -25,7 +26,7 @@ type Env struct {
 	// Net, Disk and Clocks replace the real ones, unless they are nil. Net also carries MQTT and the HTTP API.
 	Net    *cluster.NetHooks
 	Disk   *cluster.DiskHooks
-	Clocks *cluster.ClockHooks
+	Clocks *task.ClockHooks
 	Memory Memory
 	// Throttling is system.Throttling. nil means that there is no processor limit.
 	Throttling func() (periods, throttled uint64)

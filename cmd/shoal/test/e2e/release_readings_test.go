@@ -20,7 +20,7 @@ func storeReadings(c *cluster, halfWay func()) {
 	clients.publish(sensor, clients.message("oven", `{"temp": 85}`, packet.QoS1))
 }
 
-// readingSeries are what alerts on readings rely on. The lists in testdata/surface have only the metrics of /metrics.
+// readingSeries are what alerts on readings rely on. The list in testdata/surface has only the metrics of /metrics.
 var readingSeries = []string{
 	`shoal_reading_value{topic="stored/readings/oven",field="temp"} 85`,
 	`shoal_reading_value{topic="stored/readings/oven",field="flow"} 2\.5`,

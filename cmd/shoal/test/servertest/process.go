@@ -50,7 +50,7 @@ func (p *Process) env() server.Env {
 			},
 		},
 		Disk: &cluster.DiskHooks{BeforeSync: disk.BeforeSync, Free: disk.Free},
-		Clocks: &cluster.ClockHooks{
+		Clocks: &task.ClockHooks{
 			Machine: uint64(m.Host)<<32 | m.boots,
 			Boot:    func() time.Duration { return task.BootTime() - booted },
 			Wall:    func() time.Time { return time.Now().Add(time.Duration(m.Skew.Load())) },

@@ -5,8 +5,6 @@ import (
 	"math/rand/v2"
 	"slices"
 	"time"
-
-	"github.com/shoalmq/shoal/cluster"
 )
 
 // This file has what a seed draws. Each seed leaves out most of what there is (swarm testing). So the rest comes often, rare
@@ -92,7 +90,7 @@ func newSettings(r *rand.Rand) settings {
 		detection:    pick(r, "fast", "normal", "normal", "normal", "slow"),
 		failureGrace: pick(r, 0, 4*time.Second, failureGrace, failureGrace, failureGrace, 20*time.Second),
 		queueMemory:  pick(r, 4<<10, 0), logEngine: pick(r, "segments", "segments", "segments", "bbolt"),
-		strategy:    pick(r, cluster.ShareStrategies...),
+		strategy:    pick(r, "round-robin", "random", "sticky", "hash", "local"),
 		overflow:    pick(r, append([]string{"", ""}, overflowPolicies...)...),
 		clockBehind: pick(r, 0, 0, 0, 24*time.Hour),
 		replicas:    pick(r, 3, 3, 5), repairAfter: pick(r, 3*time.Second, 10*time.Second, 10*time.Minute),

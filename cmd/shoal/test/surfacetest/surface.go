@@ -1,8 +1,7 @@
 // Package surfacetest lists what users of Shoal can depend on: commands, flags, keys, environment
 // variables, HTTP routes, metrics, Helm values, protobuf fields, and defaults.
 //
-// The same code reads this tree and each release, into whose program it is compiled. So it may use
-// only those names of this module, and only those libraries, that every release has.
+// A test of cmd/shoal compares that with the list of the newest release, in cmd/shoal/testdata/surface.
 package surfacetest
 
 import (
