@@ -7,7 +7,6 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/shoalmq/shoal/cluster/internal/callpb"
 	"github.com/shoalmq/shoal/cluster/internal/network/compat"
 	"github.com/shoalmq/shoal/cluster/internal/network/gossip"
 	"github.com/shoalmq/shoal/cluster/internal/network/raftnet"
@@ -43,7 +42,7 @@ func (n *Node) servePeers(codec compat.Codec) error {
 	n.mux.CheckBoots(raftnet.Boots{Own: n.boot.Load, Told: n.announcedBoot.Load, Known: n.view.KnownBoot, RolledBack: func(known uint64) { _ = n.superseded(known) }})
 	n.mux.CheckEnds(raftnet.Ends{Own: n.logEnd, Led: n.ledTo, Short: n.suspectRollback})
 	n.birth = bootstrap.New(n.birthConfig())
-	callpb.Register(n.server, &peerServer{n: n})
+	peerpb.RegisterPeerServer(n.server, &peerServer{n: n})
 	peerpb.RegisterRelayServer(n.server, n.router.Server())
 	if err := n.startGossip(); err != nil {
 		return err

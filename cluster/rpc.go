@@ -10,16 +10,12 @@ import (
 	"google.golang.org/grpc/status"
 
 	shoalpb "github.com/shoalmq/shoal/proto"
-	peerpb "github.com/shoalmq/shoal/proto/peer"
 
 	"github.com/shoalmq/shoal/cluster/report"
 )
 
 // peerServer implements the RPCs that other nodes call.
-type peerServer struct {
-	peerpb.UnimplementedPeerServer
-	n *Node
-}
+type peerServer struct{ n *Node }
 
 func (s *peerServer) Feed(stream grpc.BidiStreamingServer[shoalpb.FeedRequest, shoalpb.FeedReply]) error {
 	return s.n.Links.Leads.ServeFeed(stream)

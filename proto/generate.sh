@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Generates the Go code of every .proto file beside it, in peer and in cluster/internal/callpb.
+# Generates the Go code of every .proto file beside it and in peer.
 # Needs protoc; its plugins are tools of go.mod, and internal/protoc-gen-shoal.
 set -euo pipefail
 cd "$(dirname "$0")"
@@ -13,13 +13,8 @@ protoc --plugin="$bin/protoc-gen-go" --plugin="$bin/protoc-gen-shoal" \
 	-I . --go_out=. --go_opt=paths=source_relative \
 	--shoal_out=. --shoal_opt=paths=source_relative \
 	./*.proto
+# A server need not embed defaults, so the compiler finds a call that lacks its method.
 protoc --plugin="$bin/protoc-gen-go" --plugin="$bin/protoc-gen-go-grpc" \
 	-I . --go_out=. --go_opt=paths=source_relative \
-	--go-grpc_out=. --go-grpc_opt=paths=source_relative \
+	--go-grpc_out=. --go-grpc_opt=paths=source_relative,require_unimplemented_servers=false \
 	peer/*.proto
-# This service has the name of the one in peer, so it gets no descriptor: a program can have only one
-# for a name. Its server embeds no default, so the compiler finds a call that lacks its method.
-calls=../cluster/internal/callpb
-protoc --plugin="$bin/protoc-gen-go-grpc" -I "$calls" -I . \
-	--go-grpc_out="$calls" --go-grpc_opt=paths=source_relative,require_unimplemented_servers=false \
-	calls.proto

@@ -5,12 +5,12 @@ import (
 	"slices"
 
 	"github.com/shoalmq/shoal/broker/topic"
-	"github.com/shoalmq/shoal/cluster/internal/callpb"
 	"github.com/shoalmq/shoal/cluster/internal/replication/peers"
 	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
 	"github.com/shoalmq/shoal/cluster/internal/state/missed"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
+	peerpb "github.com/shoalmq/shoal/proto/peer"
 )
 
 // This file finds out what has happened while this process was fenced. Every process and shard that has served meanwhile has
@@ -108,11 +108,11 @@ func (n *Links) askProcess(parent context.Context, p routing.Process, r *shoalpb
 		if p.Node == r.Node {
 			return n.AcceptAbsence(r), nil
 		}
-		conn, err := n.Peers.Conn(p.Node)
+		peer, err := n.Peers.Client(p.Node)
 		if err != nil {
 			return nil, err
 		}
-		return callpb.NewPeerClient(conn).Absence(ctx, r)
+		return peer.Absence(ctx, r)
 	})
 }
 
@@ -121,7 +121,7 @@ func (n *Links) askShard(ctx context.Context, r *shoalpb.AbsenceRequest) *shoalp
 		if reply := n.AcceptAbsence(r); !reply.NotLeader {
 			return reply, nil
 		}
-		return peers.AskLeaderWith(ctx, n.Peers, r.Group, callpb.NewPeerClient, func(ctx context.Context, p callpb.PeerClient) (*shoalpb.AbsenceReply, error) {
+		return peers.AskLeader(ctx, n.Peers, r.Group, func(ctx context.Context, p peerpb.PeerClient) (*shoalpb.AbsenceReply, error) {
 			return p.Absence(ctx, r)
 		})
 	})

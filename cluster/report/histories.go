@@ -3,9 +3,9 @@ package report
 import (
 	"context"
 
-	"github.com/shoalmq/shoal/cluster/internal/callpb"
 	"github.com/shoalmq/shoal/cluster/link"
 	shoalpb "github.com/shoalmq/shoal/proto"
+	peerpb "github.com/shoalmq/shoal/proto/peer"
 )
 
 // Histories returns the histories of all shards, in one page. A shard that has no leader is left out, and the page
@@ -32,7 +32,7 @@ func askAllAboutHistories[T any](parent context.Context, n *Inventory, behindIn 
 		req := &shoalpb.HistoryRequest{Group: group, BehindIn: behindIn}
 		r, err := askLeaderWithRetry(ctx, n, group, func(ctx context.Context) *shoalpb.HistoryReply {
 			return n.links.Leads.AcceptHistory(ctx, req)
-		}, callpb.NewPeerClient, func(ctx context.Context, p callpb.PeerClient) (*shoalpb.HistoryReply, error) {
+		}, func(ctx context.Context, p peerpb.PeerClient) (*shoalpb.HistoryReply, error) {
 			return p.History(ctx, req)
 		})
 		return items(r), err

@@ -10,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"google.golang.org/grpc"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	peerpb "github.com/shoalmq/shoal/proto/peer"
@@ -264,7 +263,7 @@ func parseCursor(cursor string, first uint32) (group uint32, after string, err e
 func (n *Inventory) readSessions(ctx context.Context, req *shoalpb.SessionsRequest) (*shoalpb.SessionsReply, error) {
 	r, err := askLeaderWithRetry(ctx, n, req.Group, func(ctx context.Context) *shoalpb.SessionsReply {
 		return n.links.Leads.AcceptSessions(ctx, req)
-	}, peerpb.NewPeerClient, func(ctx context.Context, p peerpb.PeerClient) (*shoalpb.SessionsReply, error) {
+	}, func(ctx context.Context, p peerpb.PeerClient) (*shoalpb.SessionsReply, error) {
 		return p.Sessions(ctx, req)
 	})
 	if err == nil && !leaderKnowsAllFields(req, r) {
@@ -288,7 +287,7 @@ func leaderKnowsAllFields(req *shoalpb.SessionsRequest, r *shoalpb.SessionsReply
 func (n *Inventory) readRegisters(ctx context.Context, req *shoalpb.RegistersRequest) (*shoalpb.RegistersReply, error) {
 	return askLeaderWithRetry(ctx, n, req.Group, func(ctx context.Context) *shoalpb.RegistersReply {
 		return n.links.Leads.AcceptRegisters(ctx, req)
-	}, peerpb.NewPeerClient, func(ctx context.Context, p peerpb.PeerClient) (*shoalpb.RegistersReply, error) {
+	}, func(ctx context.Context, p peerpb.PeerClient) (*shoalpb.RegistersReply, error) {
 		return p.Registers(ctx, req)
 	})
 }
@@ -300,13 +299,13 @@ func (u noLeaderError) Unwrap() error { return u.error }
 
 // askLeaderWithRetry asks the leader of a shard, on this node or another, until one answers. If ctx
 // ends first, it returns a noLeaderError.
-func askLeaderWithRetry[C any, R peers.LeaderReply](ctx context.Context, n *Inventory, group uint32, here func(context.Context) R, newClient func(grpc.ClientConnInterface) C, there func(context.Context, C) (R, error)) (R, error) {
+func askLeaderWithRetry[R peers.LeaderReply](ctx context.Context, n *Inventory, group uint32, here func(context.Context) R, there func(context.Context, peerpb.PeerClient) (R, error)) (R, error) {
 	why := peers.ErrNoLeader
 	for {
 		r := here(ctx)
 		var err error
 		if r.GetNotLeader() {
-			r, err = peers.AskLeaderWith(ctx, n.peers, group, newClient, there)
+			r, err = peers.AskLeader(ctx, n.peers, group, there)
 		}
 		if err == nil && !r.GetNotLeader() {
 			return r, nil

@@ -183,7 +183,7 @@ var clusterGroups = []clusterGroup{
 	{name: "node", uses: []string{"messaging", "replication", "network", "state", "scheduling"}, public: []string{"cluster", "fencing", "report", "backup"}},
 	{name: "messaging", uses: []string{"replication", "network", "state", "scheduling"}, public: []string{"link"}},
 	{name: "replication", uses: []string{"network", "state", "scheduling"}},
-	{name: "network", uses: []string{"state", "scheduling"}, public: []string{"trust", "internal/callpb"}},
+	{name: "network", uses: []string{"state", "scheduling"}, public: []string{"trust"}},
 	{name: "state", public: []string{"directory", "logformat"}},
 	{name: "scheduling", public: []string{"task"}},
 }

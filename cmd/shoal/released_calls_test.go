@@ -1,9 +1,7 @@
 package main
 
 import (
-	"errors"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -12,29 +10,44 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/test/releasetest"
 )
 
-// TestSurfaceBetweenNodes: the questions and internal calls of each release are still there. No list of TestSurface has
-// them, so this compares the files that declare them.
+// TestSurfaceBetweenNodes: the questions and calls of the newest release are still there. The list of TestSurface does
+// not have them all, so this compares the files that declare them.
 func TestSurfaceBetweenNodes(t *testing.T) {
 	t.Parallel()
-	for file, item := range map[string]*regexp.Regexp{
-		"cmd/shoal/internal/api/peerquery/testdata/wire.txt": regexp.MustCompile(`.+`),
-		"cluster/internal/callpb/calls.proto":                regexp.MustCompile(`rpc \w+\(.*;`),
+	r := releasetest.Latest()
+	for files, item := range map[string]*regexp.Regexp{
+		"wire.txt": regexp.MustCompile(`.+`),
+		"*.proto":  regexp.MustCompile(`rpc \w+\(.*;`),
 	} {
-		today := item.FindAllString(string(mustRead(filepath.Join("../..", file))), -1)
-		if len(today) == 0 {
-			t.Errorf("%s has nothing like %s", file, item)
-		}
-		for _, r := range releasetest.All {
-			released, err := os.ReadFile(filepath.Join(r.Source(t), file))
-			if errors.Is(err, fs.ErrNotExist) { // the release is older than the file
-				continue
-			}
-			must(err)
-			for _, line := range item.FindAllString(string(released), -1) {
-				if !slices.Contains(today, line) {
-					t.Errorf("%s lacks %q. Keep it: nodes of release %s use it.", file, line, r.Version)
-				}
+		today := findInFiles(t, "../..", files, item)
+		for _, line := range findInFiles(t, r.Source(t), files, item) {
+			if !slices.Contains(today, line) {
+				t.Errorf("%s lacks %q. Keep it: nodes of release %s use it.", files, line, r.Version)
 			}
 		}
 	}
+}
+
+// findInFiles returns the matches of item in the files whose names match a pattern, in whichever folder of the code they lie.
+func findInFiles(t *testing.T, root, pattern string, item *regexp.Regexp) (found []string) {
+	t.Helper()
+	for _, top := range []string{"cluster", "cmd", "proto"} {
+		must(filepath.WalkDir(filepath.Join(root, top), func(path string, d fs.DirEntry, err error) error {
+			if err != nil {
+				return err
+			}
+			if d.Name() == "node_modules" {
+				return fs.SkipDir
+			}
+			matches, err := filepath.Match(pattern, d.Name())
+			if matches {
+				found = append(found, item.FindAllString(string(mustRead(path)), -1)...)
+			}
+			return err
+		}))
+	}
+	if len(found) == 0 {
+		t.Errorf("no %s in %s has anything like %s", pattern, root, item)
+	}
+	return found
 }

@@ -68,7 +68,7 @@ func (c *relayClient) Tunnel(ctx context.Context, opts ...grpc.CallOption) (grpc
 type Relay_TunnelClient = grpc.BidiStreamingClient[proto.TunnelFrame, proto.TunnelFrame]
 
 // RelayServer is the server API for Relay service.
-// All implementations must embed UnimplementedRelayServer
+// All implementations should embed UnimplementedRelayServer
 // for forward compatibility.
 //
 // Relay is served by every node to those that cannot reach each other.
@@ -77,10 +77,9 @@ type RelayServer interface {
 	Probe(context.Context, *proto.ProbeRequest) (*proto.ProbeReply, error)
 	// Tunnel carries the bytes of a connection to another node.
 	Tunnel(grpc.BidiStreamingServer[proto.TunnelFrame, proto.TunnelFrame]) error
-	mustEmbedUnimplementedRelayServer()
 }
 
-// UnimplementedRelayServer must be embedded to have
+// UnimplementedRelayServer should be embedded to have
 // forward compatible implementations.
 //
 // NOTE: this should be embedded by value instead of pointer to avoid a nil
@@ -93,8 +92,7 @@ func (UnimplementedRelayServer) Probe(context.Context, *proto.ProbeRequest) (*pr
 func (UnimplementedRelayServer) Tunnel(grpc.BidiStreamingServer[proto.TunnelFrame, proto.TunnelFrame]) error {
 	return status.Error(codes.Unimplemented, "method Tunnel not implemented")
 }
-func (UnimplementedRelayServer) mustEmbedUnimplementedRelayServer() {}
-func (UnimplementedRelayServer) testEmbeddedByValue()               {}
+func (UnimplementedRelayServer) testEmbeddedByValue() {}
 
 // UnsafeRelayServer may be embedded to opt out of forward compatibility for this service.
 // Use of this interface is not recommended, as added methods to RelayServer will

@@ -39,6 +39,8 @@ const (
 	Peer_Sessions_FullMethodName    = "/shoal.v1.Peer/Sessions"
 	Peer_Registers_FullMethodName   = "/shoal.v1.Peer/Registers"
 	Peer_History_FullMethodName     = "/shoal.v1.Peer/History"
+	Peer_Holdings_FullMethodName    = "/shoal.v1.Peer/Holdings"
+	Peer_Absence_FullMethodName     = "/shoal.v1.Peer/Absence"
 	Peer_Clients_FullMethodName     = "/shoal.v1.Peer/Clients"
 	Peer_Ask_FullMethodName         = "/shoal.v1.Peer/Ask"
 	Peer_Watch_FullMethodName       = "/shoal.v1.Peer/Watch"
@@ -90,6 +92,10 @@ type PeerClient interface {
 	Registers(ctx context.Context, in *proto.RegistersRequest, opts ...grpc.CallOption) (*proto.RegistersReply, error)
 	// History describes the histories of a shard, or reads a page of one, at its leader.
 	History(ctx context.Context, in *proto.HistoryRequest, opts ...grpc.CallOption) (*proto.HistoryReply, error)
+	// Holdings tells who takes a shard's part of the disks, at its leader.
+	Holdings(ctx context.Context, in *proto.HoldingsRequest, opts ...grpc.CallOption) (*proto.HoldingsReply, error)
+	// Absence tells a process that has come back from a fence what it has missed.
+	Absence(ctx context.Context, in *proto.AbsenceRequest, opts ...grpc.CallOption) (*proto.AbsenceReply, error)
 	// Clients describes clients that are connected to the node that is asked.
 	Clients(ctx context.Context, in *proto.ClientsRequest, opts ...grpc.CallOption) (*proto.ClientsReply, error)
 	// Ask asks the program of a node what the replicated side does not know.
@@ -286,6 +292,26 @@ func (c *peerClient) History(ctx context.Context, in *proto.HistoryRequest, opts
 	return out, nil
 }
 
+func (c *peerClient) Holdings(ctx context.Context, in *proto.HoldingsRequest, opts ...grpc.CallOption) (*proto.HoldingsReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(proto.HoldingsReply)
+	err := c.cc.Invoke(ctx, Peer_Holdings_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *peerClient) Absence(ctx context.Context, in *proto.AbsenceRequest, opts ...grpc.CallOption) (*proto.AbsenceReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(proto.AbsenceReply)
+	err := c.cc.Invoke(ctx, Peer_Absence_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *peerClient) Clients(ctx context.Context, in *proto.ClientsRequest, opts ...grpc.CallOption) (*proto.ClientsReply, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(proto.ClientsReply)
@@ -394,7 +420,7 @@ func (c *peerClient) Hello(ctx context.Context, in *proto.HelloRequest, opts ...
 }
 
 // PeerServer is the server API for Peer service.
-// All implementations must embed UnimplementedPeerServer
+// All implementations should embed UnimplementedPeerServer
 // for forward compatibility.
 //
 // Peer is served by every node to the others.
@@ -434,6 +460,10 @@ type PeerServer interface {
 	Registers(context.Context, *proto.RegistersRequest) (*proto.RegistersReply, error)
 	// History describes the histories of a shard, or reads a page of one, at its leader.
 	History(context.Context, *proto.HistoryRequest) (*proto.HistoryReply, error)
+	// Holdings tells who takes a shard's part of the disks, at its leader.
+	Holdings(context.Context, *proto.HoldingsRequest) (*proto.HoldingsReply, error)
+	// Absence tells a process that has come back from a fence what it has missed.
+	Absence(context.Context, *proto.AbsenceRequest) (*proto.AbsenceReply, error)
 	// Clients describes clients that are connected to the node that is asked.
 	Clients(context.Context, *proto.ClientsRequest) (*proto.ClientsReply, error)
 	// Ask asks the program of a node what the replicated side does not know.
@@ -448,10 +478,9 @@ type PeerServer interface {
 	Load(context.Context, *proto.LoadRequest) (*proto.LoadReply, error)
 	// Hello tells who a node is: used before birth and for status.
 	Hello(context.Context, *proto.HelloRequest) (*proto.HelloReply, error)
-	mustEmbedUnimplementedPeerServer()
 }
 
-// UnimplementedPeerServer must be embedded to have
+// UnimplementedPeerServer should be embedded to have
 // forward compatible implementations.
 //
 // NOTE: this should be embedded by value instead of pointer to avoid a nil
@@ -506,6 +535,12 @@ func (UnimplementedPeerServer) Registers(context.Context, *proto.RegistersReques
 func (UnimplementedPeerServer) History(context.Context, *proto.HistoryRequest) (*proto.HistoryReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method History not implemented")
 }
+func (UnimplementedPeerServer) Holdings(context.Context, *proto.HoldingsRequest) (*proto.HoldingsReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method Holdings not implemented")
+}
+func (UnimplementedPeerServer) Absence(context.Context, *proto.AbsenceRequest) (*proto.AbsenceReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method Absence not implemented")
+}
 func (UnimplementedPeerServer) Clients(context.Context, *proto.ClientsRequest) (*proto.ClientsReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method Clients not implemented")
 }
@@ -530,8 +565,7 @@ func (UnimplementedPeerServer) Load(context.Context, *proto.LoadRequest) (*proto
 func (UnimplementedPeerServer) Hello(context.Context, *proto.HelloRequest) (*proto.HelloReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method Hello not implemented")
 }
-func (UnimplementedPeerServer) mustEmbedUnimplementedPeerServer() {}
-func (UnimplementedPeerServer) testEmbeddedByValue()              {}
+func (UnimplementedPeerServer) testEmbeddedByValue() {}
 
 // UnsafePeerServer may be embedded to opt out of forward compatibility for this service.
 // Use of this interface is not recommended, as added methods to PeerServer will
@@ -795,6 +829,42 @@ func _Peer_History_Handler(srv interface{}, ctx context.Context, dec func(interf
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Peer_Holdings_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(proto.HoldingsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PeerServer).Holdings(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Peer_Holdings_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PeerServer).Holdings(ctx, req.(*proto.HoldingsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Peer_Absence_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(proto.AbsenceRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PeerServer).Absence(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Peer_Absence_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PeerServer).Absence(ctx, req.(*proto.AbsenceRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Peer_Clients_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(proto.ClientsRequest)
 	if err := dec(in); err != nil {
@@ -972,6 +1042,14 @@ var Peer_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "History",
 			Handler:    _Peer_History_Handler,
+		},
+		{
+			MethodName: "Holdings",
+			Handler:    _Peer_Holdings_Handler,
+		},
+		{
+			MethodName: "Absence",
+			Handler:    _Peer_Absence_Handler,
 		},
 		{
 			MethodName: "Clients",

@@ -8,12 +8,12 @@ import (
 	"slices"
 
 	"github.com/shoalmq/shoal/broker/history"
-	"github.com/shoalmq/shoal/cluster/internal/callpb"
 	"github.com/shoalmq/shoal/cluster/internal/replication/peers"
 	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
 	"github.com/shoalmq/shoal/cluster/internal/state/capacity"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
+	peerpb "github.com/shoalmq/shoal/proto/peer"
 )
 
 // This file passes requests about histories to their leaders, and answers them. history_page.go reads the records.
@@ -26,7 +26,7 @@ func (l *Leads) AskHistory(ctx context.Context, r *shoalpb.HistoryRequest) (*sho
 		}
 		reply, err := l.AcceptHistory(ctx, r), error(nil)
 		if reply.NotLeader {
-			reply, err = peers.AskLeaderWith(ctx, l.config.Peers, r.Group, callpb.NewPeerClient, func(ctx context.Context, p callpb.PeerClient) (*shoalpb.HistoryReply, error) {
+			reply, err = peers.AskLeader(ctx, l.config.Peers, r.Group, func(ctx context.Context, p peerpb.PeerClient) (*shoalpb.HistoryReply, error) {
 				return p.History(ctx, r)
 			})
 		}

@@ -5,11 +5,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster/internal/callpb"
 	"github.com/shoalmq/shoal/cluster/internal/replication/peers"
 	"github.com/shoalmq/shoal/cluster/internal/state/capacity"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
+	peerpb "github.com/shoalmq/shoal/proto/peer"
 )
 
 // This file lets leaders tell each other who uses their shards' parts of the disks.
@@ -76,7 +76,7 @@ func (l *Leads) askReport(ctx context.Context, group uint32) *capacity.Report {
 	reply := l.AcceptHoldings(req)
 	if reply.NotLeader {
 		var err error
-		reply, err = peers.AskLeaderWith(ctx, l.config.Peers, group, callpb.NewPeerClient, func(ctx context.Context, p callpb.PeerClient) (*shoalpb.HoldingsReply, error) {
+		reply, err = peers.AskLeader(ctx, l.config.Peers, group, func(ctx context.Context, p peerpb.PeerClient) (*shoalpb.HoldingsReply, error) {
 			return p.Holdings(ctx, req)
 		})
 		if err != nil {

@@ -4,8 +4,6 @@ import (
 	"context"
 	"slices"
 
-	"google.golang.org/grpc"
-
 	peerpb "github.com/shoalmq/shoal/proto/peer"
 )
 
@@ -23,11 +21,6 @@ type LeaderReply interface {
 // leader only while this belief lasts. The caller retries later. It does not ask this node
 // itself.
 func AskLeader[R LeaderReply](ctx context.Context, p *Peers, group uint32, call func(context.Context, peerpb.PeerClient) (R, error)) (reply R, err error) {
-	return AskLeaderWith(ctx, p, group, peerpb.NewPeerClient, call)
-}
-
-// AskLeaderWith is AskLeader for any gRPC client, which newClient makes of a connection.
-func AskLeaderWith[C any, R LeaderReply](ctx context.Context, p *Peers, group uint32, newClient func(grpc.ClientConnInterface) C, call func(context.Context, C) (R, error)) (reply R, err error) {
 	err = ErrNoLeader
 	asked := []string{p.node, ""}
 	for next := append([]string{p.Leader(group)}, p.worthAsking(group, p.candidates(group))...); len(next) > 0; next = next[1:] {
@@ -36,7 +29,7 @@ func AskLeaderWith[C any, R LeaderReply](ctx context.Context, p *Peers, group ui
 		}
 		asked = append(asked, next[0])
 		before := p.hint(group)
-		reply, err = askOne(ctx, p, group, next[0], newClient, call)
+		reply, err = askOne(ctx, p, group, next[0], call)
 		switch {
 		case ctx.Err() != nil:
 			return reply, ctx.Err()
@@ -54,8 +47,8 @@ func AskLeaderWith[C any, R LeaderReply](ctx context.Context, p *Peers, group ui
 	return reply, err
 }
 
-func askOne[C any, R LeaderReply](parent context.Context, p *Peers, group uint32, node string, newClient func(grpc.ClientConnInterface) C, call func(context.Context, C) (R, error)) (reply R, err error) {
-	conn, err := p.Conn(node)
+func askOne[R LeaderReply](parent context.Context, p *Peers, group uint32, node string, call func(context.Context, peerpb.PeerClient) (R, error)) (reply R, err error) {
+	client, err := p.Client(node)
 	if err != nil {
 		return reply, err
 	}
@@ -66,5 +59,5 @@ func askOne[C any, R LeaderReply](parent context.Context, p *Peers, group uint32
 		ctx, over = p.leaderContext(ctx, group, node, 0)
 		defer over()
 	}
-	return call(ctx, newClient(conn))
+	return call(ctx, client)
 }

@@ -9,7 +9,6 @@ import (
 
 	peerpb "github.com/shoalmq/shoal/proto/peer"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -48,12 +47,9 @@ func New(node string, pool *raftnet.Pool, replicas *raftgroup.Replicas, view *ro
 	return &Peers{node: node, pool: pool, replicas: replicas, view: view, guesses: newLeaderGuesses(), Members: members, Cluster: cluster}
 }
 
-// Conn returns the connection for calls to another node.
-func (p *Peers) Conn(node string) (*grpc.ClientConn, error) { return p.pool.Conn(node, raftnet.Data) }
-
 // Client returns the RPC client for another node.
 func (p *Peers) Client(node string) (peerpb.PeerClient, error) {
-	c, err := p.Conn(node)
+	c, err := p.pool.Conn(node, raftnet.Data)
 	if err != nil {
 		return nil, err
 	}
