@@ -103,7 +103,7 @@ var floors = []floor{
 	// The services of a node do not know how they are asked.
 	service("connector", "./declared ./diagnose/health ./message"),
 	service("guesses", ""),
-	service("users", "./guesses"),
+	service("users", "./guesses ./api/types"),
 	service("devices", "./turns ./users"),
 	service("topics", "./message"),
 	service("histories", "./declared ./message ./topics"),
@@ -113,17 +113,18 @@ var floors = []floor{
 
 	inShoal("api", services).without(commandLine...).neverReaching(drivers...),
 	inShoal("api/console", ""),
-	inShoal("api/peerquery", services+" ./api").without(commandLine...),
+	inShoal("api/types", "broker/acl broker/access broker/filewatch broker/topic cluster/report ./connector/target ./message ./topics").without(frontEnds...),
+	inShoal("api/peerquery", services+" ./api/types ./api/systotals ./api/tickets").without(frontEnds...),
 	inShoal("server", services+processParts+" ./api").without(commandLine...),
 
 	// The commands. Only nodecmd and main can start a server.
 	inShoal("cli", "broker/filewatch ./config ./value").neverReaching(nodeAndDrivers...),
 	inShoal("cli/plant", "broker/packet broker/transport ./mqttclient"),
-	inShoal("cli/migrate/userfile", "broker ./api"),
+	inShoal("cli/migrate/userfile", "broker ./api/types"),
 	inShoal("cli/migrate/mosquitto", targetParts+" broker/filewatch ./config ./diagnose/explain").neverReaching(drivers...),
-	inShoal("cli/operate", services+processParts+" ./api ./neterr").neverReaching(drivers...),
+	inShoal("cli/operate", services+processParts+" ./api/types ./neterr").neverReaching(drivers...),
 	inShoal("cli/pubsub", "broker cmd/internal/tally ./cli ./mqttclient ./diagnose/delays ./neterr ./system").neverReaching(nodeAndDrivers...),
-	inShoal("cli/kube", "cluster/report ./api ./dial").without(commandLine...),
+	inShoal("cli/kube", "cluster/report ./api/types ./dial").without(commandLine...),
 	inShoal("cli/nodecmd", services+processParts+" ./server ./api ./mqttclient"),
 
 	{prefix: "cmd/shoal/test", ours: everything},
@@ -160,7 +161,7 @@ var (
 	frontEnds      = append([]string{"net/http"}, commandLine...)
 	drivers        = []string{"github.com/jackc", "github.com/twmb"}
 	nodeAndDrivers = append([]string{"cluster"}, drivers...)
-	apiAndDrivers  = append([]string{"cmd/shoal/internal/api"}, drivers...)
+	apiAndDrivers  = append([]string{"cmd/shoal/internal/api/peerquery"}, drivers...)
 )
 
 // replicated are the libraries of the replicated side, and that for traces.

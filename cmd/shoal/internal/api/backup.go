@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster/backup"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -17,50 +17,18 @@ import (
 type Backups interface {
 	// Take writes a backup. It is complete only if the error is nil.
 	Take(context.Context, io.Writer) (*shoalpb.BackupCounts, error)
+	// TakeWithoutHistories is like Take, but has only the unread messages of histories.
+	TakeWithoutHistories(context.Context, io.Writer) (*shoalpb.BackupCounts, error)
 	// Load loads a part of a backup, an encoded shoalpb.Load, into a shard. An empty part only
 	// asks for the state of the shard.
 	Load(ctx context.Context, shard uint32, part []byte) (*shoalpb.LoadReply, error)
 	// Slots returns the shard of each slot, for sessions and for retained messages, nil if the node
 	// does not know its cluster yet.
 	Slots(ctx context.Context) (slots, retained []uint32)
-}
-
-// Restore is the body of a request to load a part of a backup into a shard. Without a part the
-// request only asks for the state of the shard.
-type Restore struct {
-	Shard uint32 `json:"shard"`
-	// Part: without a part, the request only asks for the state of the shard.
-	Part []byte `json:"part,omitempty"`
-	// Users and rules of a backup. With them, shard and part are ignored.
-	//
-	// It is an encoded shoalpb.BackupUsers.
-	Users []byte `json:"users,omitempty"`
-}
-
-// Restored is the answer to a Restore.
-type Restored struct {
-	// Refused says why the shard does not accept the backup.
-	Refused string `json:"refused,omitempty"`
-	// Outbox is how many messages and subscriptions the shard has not passed on yet.
-	Outbox uint64 `json:"outbox"`
-	// Left says whether the same request has to be repeated.
-	Left bool `json:"left"`
-	// Loaded says whether the shard has all of the backup.
-	Loaded bool `json:"loaded"`
-	// TailRecords is how many messages the shard has of the long queue that the part continues.
-	TailRecords uint64 `json:"tail_records,omitempty"`
-}
-
-// Slots says how a cluster divides sessions and retained messages among its shards.
-type Slots struct {
-	// Slots has the number of the shard of each slot of Client Identifiers.
-	Slots []uint32 `json:"slots"`
-	// Retained has the number of the shard of each slot of topics, for retained messages.
-	Retained []uint32 `json:"retained"`
-	// WallMs is the time by the clocks of most nodes, in milliseconds since 1970.
-	WallMs int64 `json:"wall_ms,omitempty"`
-	// Awaited says whether the node awaits a restore.
-	Awaited bool `json:"awaited,omitempty"`
+	// Now returns the time by the clocks of most nodes.
+	Now(context.Context) time.Time
+	// AwaitsRestore reports whether the node keeps clients out until a backup is restored.
+	AwaitsRestore() bool
 }
 
 const (
@@ -73,7 +41,7 @@ const (
 )
 
 // restore loads a part of a backup. The audit log has the first and the last part of each shard.
-func restore(r *request, p Restore) (done Restored, err error) {
+func restore(r *request, p types.Restore) (done types.Restored, err error) {
 	if len(p.Users) > 0 {
 		return done, restoreUsers(r, p.Users)
 	}
@@ -90,7 +58,7 @@ func restore(r *request, p Restore) (done Restored, err error) {
 	}
 	reply, err := r.backend.Backups.Load(r.Context(), p.Shard, p.Part)
 	if err == nil {
-		done = Restored{Refused: reply.Refused, Outbox: reply.Outbox, Left: reply.Left, Loaded: reply.Loaded, TailRecords: reply.TailRecords}
+		done = types.Restored{Refused: reply.Refused, Outbox: reply.Outbox, Left: reply.Left, Loaded: reply.Loaded, TailRecords: reply.TailRecords}
 	}
 	if step := restoreStep(load); len(p.Part) > 0 && (step != "" || err != nil) {
 		r.logChange(err, "shard", p.Shard, "restore", step, "refused", done.Refused)
@@ -111,44 +79,29 @@ func restoreStep(l *shoalpb.Load) string {
 	return ""
 }
 
-// restoreTarget is an optional interface of Backend.Backups.
-type restoreTarget interface {
-	Now(context.Context) time.Time
-	AwaitsRestore() bool
-}
-
-var _ restoreTarget = (*backup.Taker)(nil)
-
 // slots answers with what the command has to know before it loads a backup.
-func slots(r *request) (Slots, error) {
+func slots(r *request) (types.Slots, error) {
 	s, err := readSlots(r)
-	if t, ok := r.backend.Backups.(restoreTarget); ok && err == nil {
+	if t := r.backend.Backups; err == nil {
 		s.WallMs, s.Awaited = t.Now(r.Context()).UnixMilli(), t.AwaitsRestore()
 	}
 	return s, err
 }
 
-func readSlots(r *request) (Slots, error) {
+func readSlots(r *request) (types.Slots, error) {
 	list, retained := r.backend.Backups.Slots(r.Context())
 	if list == nil {
-		return Slots{}, errors.New("this node does not know its cluster yet")
+		return types.Slots{}, errors.New("this node does not know its cluster yet")
 	}
-	return Slots{Slots: list, Retained: retained}, nil
+	return types.Slots{Slots: list, Retained: retained}, nil
 }
-
-// historyTaker is an optional interface of Backend.Backups.
-type historyTaker interface {
-	TakeWithoutHistories(context.Context, io.Writer) (*shoalpb.BackupCounts, error)
-}
-
-var _ historyTaker = (*backup.Taker)(nil)
 
 // takeBackup writes a backup to w.
 func takeBackup(r *request, w io.Writer) error {
 	counted := &countingWriter{w: w}
 	take := r.backend.Backups.Take
-	if t, ok := r.backend.Backups.(historyTaker); ok && r.query.withoutHistories {
-		take = t.TakeWithoutHistories
+	if r.query.withoutHistories {
+		take = r.backend.Backups.TakeWithoutHistories
 	}
 	_, err := take(r.Context(), counted)
 	r.logChange(err, "bytes", counted.bytes)
@@ -158,9 +111,7 @@ func takeBackup(r *request, w io.Writer) error {
 // confirmBackup notes that a caller has stored a backup. The node cannot see that: the caller's disk may be full, and a small
 // backup fits into the buffers of a connection whose reader has given up.
 func confirmBackup(r *request, _ struct{}) (struct{}, error) {
-	if r.backend.LastBackup != nil {
-		r.backend.LastBackup.Note(time.Now())
-	}
+	r.backend.LastBackup.Note(time.Now())
 	r.logChange(nil)
 	return struct{}{}, nil
 }

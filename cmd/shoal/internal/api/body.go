@@ -9,6 +9,8 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 )
 
 // This file decodes the bodies of requests. Their size does not bound the memory that they take: each
@@ -34,7 +36,7 @@ func tooLarge(format string, args ...any) error {
 }
 
 func (r *request) memoryLimit() int64 {
-	if r.backend == nil || r.backend.MemoryLimit <= 0 {
+	if r.backend.MemoryLimit <= 0 {
 		return assumedMemory
 	}
 	return r.backend.MemoryLimit
@@ -43,7 +45,7 @@ func (r *request) memoryLimit() int64 {
 // decodeBody reads one JSON object of at most maxBytes.
 func (r *request) decodeBody(into any, maxBytes int64) error {
 	remedy := ""
-	if fitting := max(r.memoryLimit()/bodyMemoryDivisor, MaxImportBytes); fitting < maxBytes {
+	if fitting := max(r.memoryLimit()/bodyMemoryDivisor, types.MaxImportBytes); fitting < maxBytes {
 		maxBytes, remedy = fitting, "; a node with a higher memory-limit takes more"
 	}
 	d := json.NewDecoder(&entryCounter{from: http.MaxBytesReader(nil, r.Body, maxBytes)})

@@ -12,6 +12,8 @@ import (
 	"testing/iotest"
 
 	shoalpb "github.com/shoalmq/shoal/proto"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 )
 
 func requestWith(body io.Reader) *request {
@@ -41,8 +43,8 @@ func TestEveryBodyIsLimitedWhileItIsRead(t *testing.T) {
 }
 
 func TestRestoreMustFitIntoMemory(t *testing.T) {
-	r := requestWith(strings.NewReader(`{"part":"` + strings.Repeat("A", MaxImportBytes) + `"}`))
-	if err := r.decodeBody(new(Restore), maxPartBytes); !isTooLarge(err) || !strings.Contains(err.Error(), "memory-limit") {
+	r := requestWith(strings.NewReader(`{"part":"` + strings.Repeat("A", types.MaxImportBytes) + `"}`))
+	if err := r.decodeBody(new(types.Restore), maxPartBytes); !isTooLarge(err) || !strings.Contains(err.Error(), "memory-limit") {
 		t.Error(err)
 	}
 	one, _ := (&shoalpb.Load{Sessions: []*shoalpb.LoadSession{{}}}).MarshalVT()

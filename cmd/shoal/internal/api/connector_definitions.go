@@ -14,9 +14,9 @@ import (
 
 // defineConnector returns the function of an endpoint that stores a definition. The audit log gets no key of the target,
 // because a URL may have a token that Shoal cannot recognize.
-func defineConnector(store func(connector.Tools, context.Context, connector.Draft) (connector.Status, error)) func(*request, connector.Draft) (connector.Status, error) {
+func defineConnector(store func(Connectors, context.Context, connector.Draft) (connector.Status, error)) func(*request, connector.Draft) (connector.Status, error) {
 	return func(r *request, d connector.Draft) (connector.Status, error) {
-		s, err := withTools(r, d.Name, func(c connector.Tools) (connector.Status, error) { return store(c, r.Context(), d) })
+		s, err := withConnector(r, d.Name, func(c Connectors) (connector.Status, error) { return store(c, r.Context(), d) })
 		args := []any{"connector", access.Logged(d.Name)}
 		if err == nil { // only then are the names of the files known to be keys
 			args = append(args, "kind", s.Kind, "topics", access.Logged(strings.Join(s.Topics, " ")), "new_files", slices.Sorted(maps.Keys(d.Files)), "no_check", d.NoCheck)
@@ -27,7 +27,7 @@ func defineConnector(store func(connector.Tools, context.Context, connector.Draf
 }
 
 func showDefinition(r *request) (connector.Source, error) {
-	return withTools(r, r.query.Name, func(d connector.Tools) (connector.Source, error) { return d.Source(r.Context(), r.query.Name) })
+	return withConnector(r, r.query.Name, func(d Connectors) (connector.Source, error) { return d.Source(r.Context(), r.query.Name) })
 }
 
 // restoreDefinitions stores the definitions of connectors in a part of a backup, and takes them out of it.
@@ -43,7 +43,7 @@ func restoreDefinitions(r *request, part *shoalpb.BackupUsers) error {
 			continue
 		}
 		name := stored.Name
-		_, err := withTools(r, name, func(d connector.Tools) (any, error) { return nil, d.Restore(r.Context(), stored) })
+		_, err := withConnector(r, name, func(d Connectors) (any, error) { return nil, d.Restore(r.Context(), stored) })
 		if r.logChange(err, "restore", "connector", "connector", access.Logged(name)); err != nil {
 			return err
 		}

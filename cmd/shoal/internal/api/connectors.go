@@ -7,11 +7,13 @@ import (
 
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/cluster/report"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 )
 
 // Connectors shows and steers the connectors of the cluster. The methods of connector.Manager say what each does.
 type Connectors interface {
+	connector.Tools
 	List(context.Context) (report.Page[connector.Status], error)
 	Status(ctx context.Context, name string) (connector.Status, error)
 	Pause(ctx context.Context, name string) (connector.Status, error)
@@ -22,51 +24,23 @@ type Connectors interface {
 	Discard(context.Context, connector.Selection) (connector.Handled, error)
 }
 
-// ConnectorName is the body of a request to pause or resume a connector.
-type ConnectorName struct {
-	Name string `json:"name"`
-}
-
-// ConnectorRemoval is the body of a request to remove a connector.
-type ConnectorRemoval struct {
-	Name string `json:"name"`
-	// Force: delete its messages, too.
-	Force bool `json:"force,omitempty"`
-}
-
 // withConnector calls f for the connector with a name, and converts its errors.
 func withConnector[T any](r *request, name string, f func(Connectors) (T, error)) (answer T, err error) {
-	switch {
-	case name == "":
+	if name == "" {
 		return answer, &Refusal{http.StatusBadRequest, "name: is missing; want that of a connector"}
-	case r.backend.Connectors == nil:
-		return answer, &Refusal{http.StatusNotFound, "this node has no connectors"}
 	}
 	switch answer, err = f(r.backend.Connectors); {
 	case errors.As(err, new(connector.NotFound)):
 		err = &Refusal{http.StatusNotFound, err.Error()}
 	case errors.As(err, new(connector.Conflict)):
 		err = &Refusal{http.StatusConflict, err.Error()}
-	case errors.Is(err, report.ErrCursor), errors.As(err, new(connector.Invalid)):
+	case errors.As(err, new(connector.Invalid)):
 		err = &Refusal{http.StatusBadRequest, err.Error()}
 	}
 	return answer, err
 }
 
-// withTools is withConnector for the methods of Backend.ConnectorTools.
-func withTools[T any](r *request, name string, f func(connector.Tools) (T, error)) (T, error) {
-	return withConnector(r, name, func(Connectors) (none T, _ error) {
-		if r.backend.ConnectorTools == nil {
-			return none, &Refusal{http.StatusNotFound, "this node cannot define, test, skip or rewind connectors"}
-		}
-		return f(r.backend.ConnectorTools)
-	})
-}
-
 func listConnectors(r *request) (report.Page[connector.Status], error) {
-	if r.backend.Connectors == nil {
-		return report.Page[connector.Status]{Items: []connector.Status{}}, nil
-	}
 	return r.backend.Connectors.List(r.Context())
 }
 
@@ -74,20 +48,20 @@ func showConnector(r *request) (connector.Status, error) {
 	return withConnector(r, r.query.Name, func(c Connectors) (connector.Status, error) { return c.Status(r.Context(), r.query.Name) })
 }
 
-func pauseConnector(r *request, b ConnectorName) (connector.Status, error) {
+func pauseConnector(r *request, b types.ConnectorName) (connector.Status, error) {
 	s, err := withConnector(r, b.Name, func(c Connectors) (connector.Status, error) { return c.Pause(r.Context(), b.Name) })
 	r.logChange(err, "connector", b.Name)
 	return s, err
 }
 
-func resumeConnector(r *request, b ConnectorName) (connector.Status, error) {
+func resumeConnector(r *request, b types.ConnectorName) (connector.Status, error) {
 	s, err := withConnector(r, b.Name, func(c Connectors) (connector.Status, error) { return c.Resume(r.Context(), b.Name) })
 	r.logChange(err, "connector", b.Name)
 	return s, err
 }
 
 func skipMessage(r *request, b connector.Skip) (connector.Skipped, error) {
-	done, err := withTools(r, b.Name, func(c connector.Tools) (connector.Skipped, error) { return c.Skip(r.Context(), b) })
+	done, err := withConnector(r, b.Name, func(c Connectors) (connector.Skipped, error) { return c.Skip(r.Context(), b) })
 	r.logChange(err, "connector", b.Name, "id", done.Message.ID, "set_aside", done.IsSetAside, "dropped", done.IsDropped)
 	return done, err
 }
@@ -96,12 +70,12 @@ func rewindConnector(r *request, b connector.Rewind) (connector.Status, error) {
 	if err := b.Check(); err != nil {
 		return connector.Status{}, &Refusal{http.StatusBadRequest, err.Error()}
 	}
-	s, err := withTools(r, b.Name, func(c connector.Tools) (connector.Status, error) { return c.Rewind(r.Context(), b) })
+	s, err := withConnector(r, b.Name, func(c Connectors) (connector.Status, error) { return c.Rewind(r.Context(), b) })
 	r.logChange(err, "connector", b.Name, "since", b.Since, "until", b.Until)
 	return s, err
 }
 
-func removeConnector(r *request, b ConnectorRemoval) (connector.Status, error) {
+func removeConnector(r *request, b types.ConnectorRemoval) (connector.Status, error) {
 	s, err := withConnector(r, b.Name, func(c Connectors) (connector.Status, error) { return c.Remove(r.Context(), b.Name, b.Force) })
 	r.logChange(err, "connector", b.Name, "force", b.Force, "queued", s.Queued, "set_aside", s.SetAside)
 	return s, err

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"net/http"
 
-	"github.com/shoalmq/shoal/cluster/report"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/devices"
 )
 
@@ -15,6 +15,8 @@ import (
 type Devices interface {
 	List(context.Context, devices.Query) (devices.Page, error)
 	Forget(context.Context, devices.Query) (devices.Page, error)
+	// Description returns that of a client's user, or "". It asks no other node.
+	Description(client string) string
 }
 
 func listDevices(r *request) (devices.Page, error) {
@@ -22,9 +24,9 @@ func listDevices(r *request) (devices.Page, error) {
 }
 
 func forgetDevices(b *Backend) deleter {
-	return func(ctx context.Context, q Query) (Deleted, error) {
+	return func(ctx context.Context, q Query) (types.Deleted, error) {
 		page, err := askDevices(ctx, b, Devices.Forget, q)
-		d := Deleted{Items: []string{}, Missing: page.Missing, Next: page.Next, Note: page.Note}
+		d := types.Deleted{Items: []string{}, Missing: page.Missing, Next: page.Next, Note: page.Note}
 		for _, x := range page.Items {
 			d.Items = append(d.Items, cmp.Or(x.Client, x.User))
 		}
@@ -34,9 +36,6 @@ func forgetDevices(b *Backend) deleter {
 
 // askDevices calls a method of Devices, and turns the errors that the request has caused into refusals.
 func askDevices(ctx context.Context, b *Backend, method func(Devices, context.Context, devices.Query) (devices.Page, error), q Query) (devices.Page, error) {
-	if b.Devices == nil {
-		return devices.Page{}, &Refusal{http.StatusNotFound, "this node keeps no list of devices"}
-	}
 	page, err := method(b.Devices, ctx, devices.Query{
 		Client: q.Client, Prefix: q.Prefix, User: q.User, Node: q.Node, Connected: q.Connected, Offline: q.Away,
 		Denied: q.Denied, SilentFor: q.SilentFor, Cursor: q.Cursor, Limit: q.Limit, Count: q.count,
@@ -46,8 +45,6 @@ func askDevices(ctx context.Context, b *Backend, method func(Devices, context.Co
 		who = fmt.Sprintf("user %q ", q.User)
 	}
 	switch {
-	case errors.Is(err, report.ErrCursor):
-		err = &Refusal{http.StatusBadRequest, err.Error()}
 	case errors.Is(err, devices.ErrUnknown):
 		err = &Refusal{http.StatusNotFound, who + err.Error()}
 	case errors.Is(err, devices.ErrConnected):

@@ -19,17 +19,11 @@ type Histories interface {
 	Status(ctx context.Context, name string) (histories.Status, error)
 	Add(context.Context, histories.Definition) (histories.Status, error)
 	Change(context.Context, histories.Change) (histories.Status, error)
+	Preview(context.Context, histories.Change) (histories.Preview, error)
 	Remove(context.Context, histories.Removal) (histories.Status, error)
 	Messages(ctx context.Context, q histories.Query, limit int) (histories.Messages, error)
 	Stats(ctx context.Context, q histories.Query, field string, every time.Duration) (histories.Stats, error)
 }
-
-// historyPreviewer is a Histories that can try keys.
-type historyPreviewer interface {
-	Preview(context.Context, histories.Change) (histories.Preview, error)
-}
-
-var _ historyPreviewer = (*histories.Service)(nil)
 
 var historyEndpoints = []endpoint{
 	get("/api/v1/histories", listHistories),
@@ -47,11 +41,8 @@ var historyEndpoints = []endpoint{
 
 // withHistory calls f for the history with a name, and converts its errors.
 func withHistory[T any](r *request, name string, f func(Histories) (T, error)) (answer T, err error) {
-	switch {
-	case name == "":
+	if name == "" {
 		return answer, &Refusal{http.StatusBadRequest, "name: is missing; want that of a history"}
-	case r.backend.Histories == nil:
-		return answer, &Refusal{http.StatusNotFound, "this server has no histories"}
 	}
 	switch answer, err = f(r.backend.Histories); {
 	case errors.As(err, new(histories.Invalid)):
@@ -65,9 +56,6 @@ func withHistory[T any](r *request, name string, f func(Histories) (T, error)) (
 }
 
 func listHistories(r *request) (report.Page[histories.Status], error) {
-	if r.backend.Histories == nil {
-		return report.Page[histories.Status]{Items: []histories.Status{}}, nil
-	}
 	return r.backend.Histories.List(r.Context())
 }
 
@@ -91,12 +79,7 @@ func changeHistory(r *request, c histories.Change) (histories.Status, error) {
 }
 
 func previewHistory(r *request, c histories.Change) (histories.Preview, error) {
-	p, err := withHistory(r, c.Name, func(h Histories) (histories.Preview, error) {
-		if h, ok := h.(historyPreviewer); ok {
-			return h.Preview(r.Context(), c)
-		}
-		return histories.Preview{}, &Refusal{http.StatusNotFound, "this server has no previews"}
-	})
+	p, err := withHistory(r, c.Name, func(h Histories) (histories.Preview, error) { return h.Preview(r.Context(), c) })
 	r.logRead(err, "history", access.Logged(c.Name), "topic", access.Logged(c.For))
 	return p, err
 }

@@ -66,12 +66,7 @@ type newLogin struct {
 // wrongPassword is the reason in the log for every refused login. deploy/fail2ban reads it.
 const wrongPassword = "wrong password"
 
-var errNoLogins = &Refusal{http.StatusNotFound, "this node has no users of the cluster"}
-
 func logIn(r *request, b loginRequest) (newLogin, error) {
-	if r.backend.Logins == nil {
-		return newLogin{}, errNoLogins
-	}
 	g := r.guard
 	from, _ := netip.ParseAddrPort(g.sender(r.Request)) // all other senders count as one
 	c := &access.Credentials{
@@ -136,10 +131,7 @@ func (g *guard) identifyUser(ctx context.Context, token string) (by Token, why s
 	if backend == nil {
 		return by, phase, http.StatusServiceUnavailable
 	}
-	login, err := users.APILogin{}, users.ErrNoLogin
-	if backend.Logins != nil {
-		login, err = backend.Logins.Identify(ctx, token)
-	}
+	login, err := backend.Logins.Identify(ctx, token)
 	switch {
 	case errors.Is(err, users.ErrNoLogin):
 		return by, "the login has ended: log in again", http.StatusUnauthorized

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/shoalmq/shoal/broker/access"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
 )
 
@@ -28,8 +29,8 @@ func (oneLogin) Identify(_ context.Context, token string) (users.APILogin, error
 }
 
 func TestUsersHaveTheRolesOfTheAPI(t *testing.T) {
-	if !slices.EqualFunc(roles, users.Roles, func(r Role, name string) bool { return r.String() == name }) {
-		t.Errorf("the API has %v, users have %v", roles, users.Roles)
+	if !slices.EqualFunc(roles, types.Roles, func(r Role, name string) bool { return r.String() == name }) {
+		t.Errorf("the API has %v, users have %v", roles, types.Roles)
 	}
 }
 

@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/tidwall/gjson"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 )
 
 const jsonType = "application/json"
@@ -48,7 +50,7 @@ func TestSurfaceSchemasAreCurrent(t *testing.T) {
 			put(all.of(e.answer), "paths", e.path, method, "responses", "200", "content", answerType, "schema")
 		}
 	}
-	put(all.of(reflect.TypeFor[Problem]()), "components", "responses", "Problem", "content", "application/problem+json", "schema")
+	put(all.of(reflect.TypeFor[types.Problem]()), "components", "responses", "Problem", "content", "application/problem+json", "schema")
 	put(all.components(), "components", "schemas")
 
 	switch {

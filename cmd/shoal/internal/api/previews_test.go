@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/shoalmq/shoal/cluster/report"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 )
 
 // TestRetainedPreviews: a preview is the beginning of a text. A large message is not read, and a topic whose shard fails
@@ -27,8 +28,8 @@ func TestRetainedPreviews(t *testing.T) {
 			}
 			return page, err
 		},
-		Message: func(_ context.Context, topic string) (*RetainedMessage, error) {
-			return &RetainedMessage{Payload: payloads[topic]}, nil
+		Message: func(_ context.Context, topic string) (*types.RetainedMessage, error) {
+			return &types.RetainedMessage{Payload: payloads[topic]}, nil
 		},
 	})
 	url := start(t, s) + "/api/v1/retained/previews"

@@ -4,16 +4,9 @@ import (
 	"encoding/json"
 	"net/http"
 	"regexp"
-)
 
-// Problem: every error has this form (RFC 9457).
-type Problem struct {
-	// Title is the HTTP status in words.
-	Title  string `json:"title"`
-	Status int    `json:"status"`
-	// Detail is what is wrong, and what to do.
-	Detail string `json:"detail"`
-}
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
+)
 
 var (
 	rpcPrefix = regexp.MustCompile(`rpc error: code = \w+ desc = `)
@@ -27,7 +20,7 @@ func withoutRPC(text string) string {
 }
 
 func writeProblem(w http.ResponseWriter, detail string, status int) {
-	body, err := json.Marshal(Problem{http.StatusText(status), status, detail})
+	body, err := json.Marshal(types.Problem{Title: http.StatusText(status), Status: status, Detail: detail})
 	if err != nil { // cannot fail: strings and a number
 		panic(err)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/shoalmq/shoal/broker/history"
 	"github.com/shoalmq/shoal/broker/times"
 	"github.com/shoalmq/shoal/broker/topic"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/histories/readings"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
 )
@@ -88,18 +89,14 @@ type Query struct {
 	withReadings bool
 }
 
-const (
-	defaultLimit = 100
-	// MaxLimit is the maximum number of entries on a page.
-	MaxLimit = 1000
-)
+const defaultLimit = 100
 
 // parameters are all parameters of URLs. Each function sets a field of a Query, or returns an error
 // that names the valid values. It is not called for an empty value.
 var parameters = map[string]func(q *Query, v string) error{
 	"address": func(q *Query, v string) error {
-		p, err := ParseNetwork(v)
-		q.Address = NetworkText(p)
+		p, err := types.ParseNetwork(v)
+		q.Address = types.NetworkText(p)
 		return err
 	},
 	"client":        stringParam(func(q *Query) *string { return &q.Client }),
@@ -235,8 +232,8 @@ var parameters = map[string]func(q *Query, v string) error{
 		return nil
 	},
 	"limit": func(q *Query, v string) (err error) {
-		if q.Limit, err = strconv.Atoi(v); err != nil || q.Limit < 1 || q.Limit > MaxLimit {
-			return fmt.Errorf("want a number from 1 to %d", MaxLimit)
+		if q.Limit, err = strconv.Atoi(v); err != nil || q.Limit < 1 || q.Limit > types.MaxLimit {
+			return fmt.Errorf("want a number from 1 to %d", types.MaxLimit)
 		}
 		return nil
 	},

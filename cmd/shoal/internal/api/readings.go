@@ -16,18 +16,9 @@ type Readings interface {
 	List(context.Context, readings.Query) (readings.List, error)
 }
 
-// Descriptions has the descriptions of devices.
-type Descriptions interface {
-	// Description returns that of a client's user, or "". It asks no other node.
-	Description(client string) string
-}
-
 // listReadings logs the first of a series of requests for the same topics. A page asks again and again.
 func listReadings(r *request) (readings.List, error) {
 	q := &r.query
-	if r.backend.Readings == nil {
-		return readings.List{Items: []readings.Row{}, Histories: []string{}}, nil
-	}
 	query, err := readingsQueryOf(r)
 	if err != nil {
 		return readings.List{}, err
@@ -39,7 +30,7 @@ func listReadings(r *request) (readings.List, error) {
 	query.Search, query.Client, query.StaleAfter, query.Only = q.Search, q.Client, q.SilentFor, q.only
 	query.Order, query.Limit, query.After, query.Follow, query.NoTrends = q.order, q.Limit, q.Cursor, q.isMonitor, q.isMonitor
 	l, err := r.backend.Readings.List(r.Context(), query)
-	describeRows(l.Items, r.backend.Descriptions)
+	describeRows(l.Items, r.backend.Devices)
 	for i, p := range l.Problems {
 		l.Problems[i] = withoutRPC(p)
 	}
@@ -49,10 +40,7 @@ func listReadings(r *request) (readings.List, error) {
 	return l, err
 }
 
-func describeRows(rows []readings.Row, d Descriptions) {
-	if d == nil {
-		return
-	}
+func describeRows(rows []readings.Row, d Devices) {
 	for i := range rows {
 		if i > 0 && rows[i].Publisher == rows[i-1].Publisher { // a gateway
 			rows[i].Description = rows[i-1].Description

@@ -72,7 +72,7 @@ func TestEveryReadOfPayloadsIsAudited(t *testing.T) {
 	s := New(Config{
 		Tokens: func() []Token { return []Token{{"ann", Admin, rules}} }, Log: slog.New(slog.DiscardHandler), Audit: slog.New(slog.NewJSONHandler(&audit, nil)),
 	})
-	attachWillingBackend(s)
+	attachWillingBackend(t, s)
 	s.backend.Topics, s.backend.Readings = oneTopic{}, oneReading{}
 	url := start(t, s)
 	var asked []string

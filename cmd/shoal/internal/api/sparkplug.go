@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/message/sparkplug"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
@@ -21,12 +22,12 @@ const (
 // were published while topics were watched. If there is none, it takes that of a connector.
 func findBirths(r *request, t sparkplug.Topic) func(time.Time) target.Birth {
 	var seen topics.Messages
-	if r.backend.Topics != nil && !t.IsBirth() {
+	if !t.IsBirth() {
 		seen, _ = r.backend.Topics.Messages(r.Context(), t.Birth(), "") // without them, aliases have no names
 	}
 	ofConnector := sync.OnceValue(func() target.Birth {
-		if tools := r.backend.ConnectorTools; tools != nil && !t.IsBirth() {
-			return tools.LatestBirth(r.Context(), t)
+		if !t.IsBirth() {
+			return r.backend.Connectors.LatestBirth(r.Context(), t)
 		}
 		return nil
 	})
@@ -71,7 +72,7 @@ func decodeSparkplug(r *request, topic string, messages []topics.Message) func(t
 }
 
 // decodeRetained does the same for a retained message. No birth is known to be as old, so aliases get no names.
-func decodeRetained(topic string, m *RetainedMessage) {
+func decodeRetained(topic string, m *types.RetainedMessage) {
 	if t, ok := sparkplug.ParseTopic(topic); ok {
 		if p, err := sparkplug.Decode(append([]byte(m.Payload), m.PayloadBase64...), nil); err == nil {
 			m.Sparkplug, _ = p.JSON(t, time.Now().Add(-time.Duration(m.AgeSeconds)*time.Second), maxDecodedBytes)

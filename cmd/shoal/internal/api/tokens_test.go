@@ -11,12 +11,15 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/shoalmq/shoal/cluster/report"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/lastbackup"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/devices"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/histories/readings"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/message/sparkplug"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -66,7 +69,7 @@ func TestReadTokens(t *testing.T) {
 		if strings.Join(got, ", ") != want {
 			t.Errorf("%q: %q, want %q", text, got, want)
 		}
-		if first, err := ReadToken(path); err != nil || first != all[0].secret {
+		if first, err := types.ReadToken(path); err != nil || first != all[0].secret {
 			t.Errorf("%q: the first token is %q, %v", text, first, err)
 		}
 	}
@@ -99,6 +102,11 @@ type noBackups struct{}
 
 func (noBackups) Take(context.Context, io.Writer) (*shoalpb.BackupCounts, error) { return nil, nil }
 func (noBackups) Slots(context.Context) (slots, retained []uint32)               { return []uint32{1}, []uint32{1} }
+func (noBackups) Now(context.Context) time.Time                                  { return time.Now() }
+func (noBackups) AwaitsRestore() bool                                            { return false }
+func (noBackups) TakeWithoutHistories(context.Context, io.Writer) (*shoalpb.BackupCounts, error) {
+	return nil, nil
+}
 func (noBackups) Load(context.Context, uint32, []byte) (*shoalpb.LoadReply, error) {
 	return &shoalpb.LoadReply{}, nil
 }
@@ -145,16 +153,12 @@ func (willingConnectors) Discard(context.Context, connector.Selection) (h connec
 
 type emptyQueues struct{}
 
-func (emptyQueues) LimitSessions(context.Context, Query, *shoalpb.SetQueueLimits) (SessionsLimited, error) {
-	return SessionsLimited{}, nil
-}
-
 func (emptyQueues) Queue(context.Context, string, *shoalpb.QueueRequest) (*shoalpb.QueueReply, error) {
 	return &shoalpb.QueueReply{}, nil
 }
 
 // attachWillingBackend lets every validRequest succeed.
-func attachWillingBackend(s *Server) {
+func attachWillingBackend(t *testing.T, s *Server) {
 	n := (&recorder{}).node()
 	n.Status = func() report.Status { return report.Status{} }
 	n.Digest = func() []report.GroupDigest { return nil }
@@ -162,17 +166,16 @@ func attachWillingBackend(s *Server) {
 	n.AddShards = func(context.Context, uint32, bool) (string, error) { return "done", nil }
 	n.SetReplicas = func(context.Context, uint32) (string, error) { return "done", nil }
 	n.Publish = func(context.Context, Message) error { return nil }
-	n.Configuration = func(context.Context, string) (Configuration, error) { return Configuration{}, nil }
+	n.Configuration = func(context.Context, string) (types.Configuration, error) { return types.Configuration{}, nil }
 	n.Backups = noBackups{}
 	s.attachFake(n)
 	s.backend.Topics = noTopics{}
 	s.backend.Devices = noDevices{}
-	s.backend.Queues, s.backend.QueueLimits = emptyQueues{}, emptyQueues{}
+	s.backend.Queues = emptyQueues{}
+	s.backend.Readings = noReadings{}
+	s.backend.LastBackup = lastbackup.Open(t.TempDir(), slog.New(slog.DiscardHandler))
 	s.backend.Histories = willingHistories{}
-	s.backend.Problems = &health.Monitor{Gather: func(context.Context) *health.Facts {
-		return &health.Facts{Nodes: []*health.NodeFacts{{HasLease: true}}}
-	}}
-	s.backend.Connectors, s.backend.ConnectorTools = willingConnectors{}, willingConnectors{}
+	s.backend.Connectors = willingConnectors{}
 	s.backend.Users, s.backend.Logins = willingUsers{}, oneLogin{}
 }
 
@@ -231,7 +234,7 @@ func TestRoles(t *testing.T) {
 		Tokens: func() []Token { return tokens[:4] },
 		Log:    slog.New(slog.NewTextHandler(&log, nil)), Audit: slog.New(slog.NewJSONHandler(&audit, nil)),
 	})
-	attachWillingBackend(s)
+	attachWillingBackend(t, s)
 	url := start(t, s)
 	ask := func(by Token, method, path, body string) int {
 		code, _ := do(t, method, url+path, body, "Authorization", "Bearer "+by.secret)
@@ -301,3 +304,8 @@ type noDevices struct{}
 
 func (noDevices) List(context.Context, devices.Query) (p devices.Page, err error)   { return p, nil }
 func (noDevices) Forget(context.Context, devices.Query) (p devices.Page, err error) { return p, nil }
+func (noDevices) Description(string) string                                         { return "" }
+
+type noReadings struct{}
+
+func (noReadings) List(context.Context, readings.Query) (l readings.List, err error) { return l, nil }

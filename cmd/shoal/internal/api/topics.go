@@ -16,14 +16,9 @@ type Topics interface {
 	Messages(ctx context.Context, topic, cursor string) (topics.Messages, error)
 }
 
-var errNoTopics = &Refusal{http.StatusNotFound, "this server does not watch topics"}
-
 // listTopics has the beginnings of payloads only for a role that may read payloads.
 func listTopics(r *request) (topics.List, error) {
 	q := &r.query
-	if r.backend.Topics == nil {
-		return topics.List{}, errNoTopics
-	}
 	l, err := r.backend.Topics.List(r.Context(), topics.Query{
 		Branch: q.Branch, Filter: q.Filter, Search: q.Search, Sort: q.Sort, Limit: q.Limit, Previews: r.token.Role.includes(Read),
 	})
@@ -42,9 +37,6 @@ func topicMessages(r *request) (topics.Messages, error) {
 	q := &r.query
 	if q.Topic == "" {
 		return topics.Messages{}, &Refusal{http.StatusBadRequest, "a parameter is missing: want topic"}
-	}
-	if r.backend.Topics == nil {
-		return topics.Messages{}, errNoTopics
 	}
 	m, err := r.backend.Topics.Messages(r.Context(), q.Topic, q.Cursor)
 	if errors.Is(err, topics.ErrCursor) {

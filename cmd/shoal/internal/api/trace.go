@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/event"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 )
 
 // TraceTime is how long a trace lasts if the request does not say it.
@@ -41,7 +42,7 @@ func trace(r *request) (eventStream, error) {
 		return nil, &Refusal{http.StatusBadRequest, "nothing to trace: want client, topic or address"}
 	}
 	if q.Address != "" {
-		f.Address, _ = ParseNetwork(q.Address) // parseQuery has checked it
+		f.Address, _ = types.ParseNetwork(q.Address) // parseQuery has checked it
 	}
 	limit := q.For
 	if limit == 0 {
@@ -49,7 +50,7 @@ func trace(r *request) (eventStream, error) {
 	}
 	r.logChange(nil, "client", f.Client, "topic", f.Topic, "address", q.Address, "for", limit)
 	return func(ctx context.Context, send func([]event.Event) error) error {
-		return r.backend.Reports.Trace(ctx, f, limit, send)
+		return r.backend.Cluster.Trace(ctx, f, limit, send)
 	}, nil
 }
 

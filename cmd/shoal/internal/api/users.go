@@ -9,6 +9,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/cluster/report"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -16,91 +17,39 @@ import (
 // Users shows and changes the users, groups and rules that the cluster stores. A change returns when
 // it is in force on all nodes.
 type Users interface {
-	List(context.Context, Query) (UserPage, error)
-	Show(context.Context, Query) (User, error)
-	Groups(context.Context, Query) (report.Page[Group], error)
-	Add(context.Context, NewUser) (UserResult, error)
-	Change(context.Context, UserChange) (UserResult, error)
-	AddSecret(context.Context, NewSecret) (UserResult, error)
-	RemoveSecret(context.Context, SecretRemoval) (UserResult, error)
-	Remove(context.Context, Query) (Deleted, error)
+	List(context.Context, Query) (types.UserPage, error)
+	Show(context.Context, Query) (types.User, error)
+	Groups(context.Context, Query) (report.Page[types.Group], error)
+	Add(context.Context, types.NewUser) (types.UserResult, error)
+	Change(context.Context, types.UserChange) (types.UserResult, error)
+	AddSecret(context.Context, types.NewSecret) (types.UserResult, error)
+	RemoveSecret(context.Context, types.SecretRemoval) (types.UserResult, error)
+	Remove(context.Context, Query) (types.Deleted, error)
 
 	// Import returns, beside an error, the results of the users that it had finished.
-	Import(context.Context, Import) (Imported, error)
+	Import(context.Context, types.Import) (types.Imported, error)
 	// Export writes a UserRecord for each selected user, and returns their number.
 	Export(context.Context, Query, io.Writer) (int, error)
 	// Restore stores a part of a backup.
 	Restore(context.Context, *shoalpb.BackupUsers) error
 
-	Rules(context.Context, Query) (RuleList, error)
-	SetRules(context.Context, RulesChange) (RuleList, error)
-	AddRule(context.Context, NewRule) (RuleList, error)
-	RemoveRule(context.Context, RuleRemoval) (RuleList, error)
-	CheckAccess(context.Context, AccessQuestion) (AccessAnswer, error)
+	Rules(context.Context, Query) (types.RuleList, error)
+	SetRules(context.Context, types.RulesChange) (types.RuleList, error)
+	AddRule(context.Context, types.NewRule) (types.RuleList, error)
+	RemoveRule(context.Context, types.RuleRemoval) (types.RuleList, error)
+	CheckAccess(context.Context, types.AccessQuestion) (types.AccessAnswer, error)
 }
-
-// The requests and answers about users and groups.
-type (
-	User          = users.User
-	Secret        = users.Secret
-	UserPage      = users.UserPage
-	Group         = users.Group
-	UserResult    = users.UserResult
-	NewUser       = users.NewUser
-	UserChange    = users.UserChange
-	NewSecret     = users.NewSecret
-	SecretRemoval = users.SecretRemoval
-	UserRecord    = users.UserRecord
-	Import        = users.Import
-	Imported      = users.Imported
-	ImportResult  = users.ImportResult
-	Properties    = users.Properties
-)
-
-// The limits of an Import. Each password takes a slow hash.
-const (
-	MaxImportUsers     = users.MaxImportUsers
-	MaxImportBytes     = 8 << 20
-	MaxImportPasswords = users.MaxImportPasswords
-)
-
-// The values of ImportResult.Status.
-const (
-	ImportCreated   = users.ImportCreated
-	ImportUnchanged = users.ImportUnchanged
-	ImportReplaced  = users.ImportReplaced
-	ImportExists    = users.ImportExists
-	ImportRefused   = users.ImportRefused
-)
-
-// The properties that an import can set or clear.
-const (
-	PropertyDescription = users.PropertyDescription
-	PropertyGroups      = users.PropertyGroups
-	PropertyClientID    = users.PropertyClientID
-	PropertyExpires     = users.PropertyExpires
-	PropertyDisabled    = users.PropertyDisabled
-	PropertySecrets     = users.PropertySecrets
-	PropertyRules       = users.PropertyRules
-	PropertyRole        = users.PropertyRole
-)
-
-// StatedIn returns the properties for which a UserRecord in JSON has keys.
-func StatedIn(record []byte) Properties { return users.StatedIn(record) }
-
-// CheckRolePassword refuses a chosen password that is too short for a user with this role. Both may be empty.
-func CheckRolePassword(role, password string) error { return users.CheckRolePassword(role, password) }
 
 // userEndpoints are the endpoints for users, groups and rules.
 var userEndpoints = []endpoint{
 	get("/api/v1/users", readUsers(Users.List), paged("prefix", "search", "group")...),
 	post("/api/v1/users", changeUsers(Users.Add, auditedNewUser)),
-	{method: http.MethodDelete, path: "/api/v1/users", role: Admin, params: paged("name", "prefix", "delete_sessions"), answer: reflect.TypeFor[Deleted](), serve: removeUsers},
+	{method: http.MethodDelete, path: "/api/v1/users", role: Admin, params: paged("name", "prefix", "delete_sessions"), answer: reflect.TypeFor[types.Deleted](), serve: removeUsers},
 	get("/api/v1/user", readUsers(Users.Show), "name"),
 	post("/api/v1/user/change", changeUsers(Users.Change, auditedUserChange)),
 	post("/api/v1/user/secret", changeUsers(Users.AddSecret, auditedNewSecret)),
 	post("/api/v1/user/secret/remove", changeUsers(Users.RemoveSecret, auditedSecretRemoval)),
-	postWithLimit("/api/v1/users/import", MaxImportBytes, changeUsers(Users.Import, auditedImport)).withLargeBody(),
+	postWithLimit("/api/v1/users/import", types.MaxImportBytes, changeUsers(Users.Import, auditedImport)).withLargeBody(),
 	download("/api/v1/users/export", "users.jsonl", exportUsers, "prefix", "group"),
 	get("/api/v1/groups", readUsers(Users.Groups), paged("prefix")...),
 	get("/api/v1/rules", readRules, "user", "group"),
@@ -112,9 +61,6 @@ var userEndpoints = []endpoint{
 
 // withUsers calls a method of the backend's Users.
 func withUsers[B, T any](r *request, method func(Users, context.Context, B) (T, error), argument B) (answer T, err error) {
-	if r.backend.Users == nil {
-		return answer, &Refusal{http.StatusNotFound, "this node has no users and rules of the cluster"}
-	}
 	answer, err = method(r.backend.Users, r.Context(), argument)
 	if refused, ok := errors.AsType[*users.Refusal](err); ok {
 		err = &Refusal{refusalStatus[refused.Cause], refused.Reason}
@@ -183,7 +129,7 @@ func restoreUsers(r *request, data []byte) error {
 }
 
 // auditedUser returns the state of a user after a change. It is empty if the change has failed.
-func auditedUser(u *User, name string) []any {
+func auditedUser(u *types.User, name string) []any {
 	args := []any{"user", access.Logged(name)}
 	if u.Name == "" {
 		return args
@@ -205,30 +151,36 @@ func auditedUser(u *User, name string) []any {
 	return args
 }
 
-func auditedNewUser(n NewUser, r UserResult) []any {
+func auditedNewUser(n types.NewUser, r types.UserResult) []any {
 	return append(auditedUser(&r.User, n.Name), "rules", auditedRules(n.Rules...))
 }
 
-func auditedUserChange(c UserChange, r UserResult) []any { return auditedUser(&r.User, c.Name) }
+func auditedUserChange(c types.UserChange, r types.UserResult) []any {
+	return auditedUser(&r.User, c.Name)
+}
 
-func auditedNewSecret(s NewSecret, r UserResult) []any { return auditedUser(&r.User, s.Name) }
+func auditedNewSecret(s types.NewSecret, r types.UserResult) []any {
+	return auditedUser(&r.User, s.Name)
+}
 
-func auditedSecretRemoval(s SecretRemoval, r UserResult) []any { return auditedUser(&r.User, s.Name) }
+func auditedSecretRemoval(s types.SecretRemoval, r types.UserResult) []any {
+	return auditedUser(&r.User, s.Name)
+}
 
 // maxAuditedUsers is how many replaced users one line of the audit log names.
 const maxAuditedUsers = 100
 
 // auditedImport names the first and the last user, some that were replaced, and all with roles. The names of a million would
 // flood the log.
-func auditedImport(i Import, done Imported) []any {
+func auditedImport(i types.Import, done types.Imported) []any {
 	counts := map[string]int{}
 	var replaced, withRoles []string
 	for at, r := range done.Results {
 		counts[r.Status]++
-		if r.Status == ImportReplaced && len(replaced) < maxAuditedUsers {
+		if r.Status == types.ImportReplaced && len(replaced) < maxAuditedUsers {
 			replaced = append(replaced, i.Users[at].Name)
 		}
-		if u := &i.Users[at]; u.Role != "" && (r.Status == ImportCreated || r.Status == ImportReplaced) {
+		if u := &i.Users[at]; u.Role != "" && (r.Status == types.ImportCreated || r.Status == types.ImportReplaced) {
 			withRoles = append(withRoles, u.Role+":"+u.Name)
 		}
 	}
@@ -236,7 +188,7 @@ func auditedImport(i Import, done Imported) []any {
 	if n := len(i.Users); n > 0 {
 		args = append(args, "first", access.Logged(i.Users[0].Name), "last", access.Logged(i.Users[n-1].Name))
 	}
-	for _, status := range []string{ImportCreated, ImportReplaced, ImportUnchanged, ImportExists, ImportRefused} {
+	for _, status := range []string{types.ImportCreated, types.ImportReplaced, types.ImportUnchanged, types.ImportExists, types.ImportRefused} {
 		args = append(args, status, counts[status])
 	}
 	if len(replaced) > 0 {

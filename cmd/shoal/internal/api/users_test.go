@@ -9,28 +9,39 @@ import (
 	"testing"
 
 	"github.com/shoalmq/shoal/cluster/report"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // willingUsers carries out every request.
 type willingUsers struct{}
 
-func (willingUsers) List(context.Context, Query) (p UserPage, err error)                     { return }
-func (willingUsers) Show(context.Context, Query) (u User, err error)                         { return }
-func (willingUsers) Groups(context.Context, Query) (p report.Page[Group], err error)         { return }
-func (willingUsers) Add(context.Context, NewUser) (r UserResult, err error)                  { return }
-func (willingUsers) Change(context.Context, UserChange) (r UserResult, err error)            { return }
-func (willingUsers) AddSecret(context.Context, NewSecret) (r UserResult, err error)          { return }
-func (willingUsers) RemoveSecret(context.Context, SecretRemoval) (r UserResult, err error)   { return }
-func (willingUsers) Remove(context.Context, Query) (d Deleted, err error)                    { return }
-func (willingUsers) Import(context.Context, Import) (i Imported, err error)                  { return }
-func (willingUsers) Export(context.Context, Query, io.Writer) (count int, err error)         { return }
-func (willingUsers) Restore(context.Context, *shoalpb.BackupUsers) error                     { return nil }
-func (willingUsers) Rules(context.Context, Query) (l RuleList, err error)                    { return }
-func (willingUsers) SetRules(context.Context, RulesChange) (l RuleList, err error)           { return }
-func (willingUsers) AddRule(context.Context, NewRule) (l RuleList, err error)                { return }
-func (willingUsers) RemoveRule(context.Context, RuleRemoval) (l RuleList, err error)         { return }
-func (willingUsers) CheckAccess(context.Context, AccessQuestion) (a AccessAnswer, err error) { return }
+func (willingUsers) List(context.Context, Query) (p types.UserPage, err error)                { return }
+func (willingUsers) Show(context.Context, Query) (u types.User, err error)                    { return }
+func (willingUsers) Groups(context.Context, Query) (p report.Page[types.Group], err error)    { return }
+func (willingUsers) Add(context.Context, types.NewUser) (r types.UserResult, err error)       { return }
+func (willingUsers) Change(context.Context, types.UserChange) (r types.UserResult, err error) { return }
+func (willingUsers) AddSecret(context.Context, types.NewSecret) (r types.UserResult, err error) {
+	return
+}
+func (willingUsers) RemoveSecret(context.Context, types.SecretRemoval) (r types.UserResult, err error) {
+	return
+}
+func (willingUsers) Remove(context.Context, Query) (d types.Deleted, err error)         { return }
+func (willingUsers) Import(context.Context, types.Import) (i types.Imported, err error) { return }
+func (willingUsers) Export(context.Context, Query, io.Writer) (count int, err error)    { return }
+func (willingUsers) Restore(context.Context, *shoalpb.BackupUsers) error                { return nil }
+func (willingUsers) Rules(context.Context, Query) (l types.RuleList, err error)         { return }
+func (willingUsers) SetRules(context.Context, types.RulesChange) (l types.RuleList, err error) {
+	return
+}
+func (willingUsers) AddRule(context.Context, types.NewRule) (l types.RuleList, err error) { return }
+func (willingUsers) RemoveRule(context.Context, types.RuleRemoval) (l types.RuleList, err error) {
+	return
+}
+func (willingUsers) CheckAccess(context.Context, types.AccessQuestion) (a types.AccessAnswer, err error) {
+	return
+}
 
 // TestUsersNeedAdmin: only an admin changes users and rules, or gets hashes.
 func TestUsersNeedAdmin(t *testing.T) {
@@ -47,8 +58,8 @@ func TestUsersNeedAdmin(t *testing.T) {
 
 // TestAuditNamesReplacedUsers: an import may give a user other secrets and rules, so the log names it.
 func TestAuditNamesReplacedUsers(t *testing.T) {
-	in := Import{Users: []UserRecord{{Name: "ann"}, {Name: "bob"}, {Name: "eve"}}}
-	done := Imported{Results: []ImportResult{{Status: ImportCreated}, {Status: ImportReplaced}, {Status: ImportUnchanged}}}
+	in := types.Import{Users: []types.UserRecord{{Name: "ann"}, {Name: "bob"}, {Name: "eve"}}}
+	done := types.Imported{Results: []types.ImportResult{{Status: types.ImportCreated}, {Status: types.ImportReplaced}, {Status: types.ImportUnchanged}}}
 	if line := fmt.Sprint(auditedImport(in, done)); !strings.Contains(line, "replaced_users [bob]") {
 		t.Errorf("the log has %s", line)
 	}

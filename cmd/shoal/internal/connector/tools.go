@@ -8,8 +8,7 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// Tools is what the API needs beyond the released admin.Connectors. It is declared below internal so that it may gain
-// methods. Those of Manager and defined.Service say what each does.
+// Tools defines, tests and repairs connectors. The methods of Manager and defined.Service say what each does.
 type Tools interface {
 	Add(context.Context, Draft) (Status, error)
 	Edit(context.Context, Draft) (Status, error)

@@ -17,11 +17,12 @@ import (
 	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/peerquery"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// apiMessages implements admin.Messages.
+// apiMessages implements api.Messages.
 type apiMessages struct {
 	node   *cluster.Node
 	events *event.Recorder
@@ -37,11 +38,11 @@ func (a apiMessages) Retained(ctx context.Context, q api.Query) (report.Page[rep
 	}
 	page, err := a.node.Registers(ctx, cmp.Or(q.Filter, unfiltered), q.Cursor, q.Limit)
 	page.Items = slices.DeleteFunc(page.Items, func(r report.Register) bool { return r.AgeSeconds < uint64(q.MinAge.Seconds()) })
-	return page, peerquery.Refusal(err)
+	return page, err
 }
 
 // RetainedMessage returns the retained message of a topic, nil if there is none.
-func (a apiMessages) RetainedMessage(ctx context.Context, topic string) (*api.RetainedMessage, error) {
+func (a apiMessages) RetainedMessage(ctx context.Context, topic string) (*types.RetainedMessage, error) {
 	registers, err := a.node.Registers(ctx, topic, "", 1)
 	if err != nil || len(registers.Items) == 0 {
 		return nil, err
@@ -65,7 +66,7 @@ func (a apiMessages) RetainedMessage(ctx context.Context, topic string) (*api.Re
 			return nil, p.err
 		}
 		if len(p.messages) > 0 {
-			m := &api.RetainedMessage{Register: registers.Items[0], Publisher: p.messages[0].Publisher, Properties: topics.ParseProperties(p.messages[0].Properties)}
+			m := &types.RetainedMessage{Register: registers.Items[0], Publisher: p.messages[0].Publisher, Properties: topics.ParseProperties(p.messages[0].Properties)}
 			if payload := p.messages[0].Payload; utf8.Valid(payload) {
 				m.Payload = string(payload)
 			} else {
@@ -101,9 +102,9 @@ func (a apiMessages) Publish(ctx context.Context, m api.Message) error {
 	return err
 }
 
-func (a apiMessages) ClearRetained(ctx context.Context, q api.Query) (api.Deleted, error) {
+func (a apiMessages) ClearRetained(ctx context.Context, q api.Query) (types.Deleted, error) {
 	page, err := a.Retained(ctx, q)
-	d := api.Deleted{Items: []string{}, Missing: page.Missing, Next: page.Next}
+	d := types.Deleted{Items: []string{}, Missing: page.Missing, Next: page.Next}
 	for _, r := range page.Items {
 		d.Items = append(d.Items, r.Topic)
 	}

@@ -11,10 +11,10 @@ import (
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api/peerquery"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 )
 
-// apiSessions implements admin.Sessions.
+// apiSessions implements api.Sessions.
 type apiSessions struct{ node *cluster.Node }
 
 func (a apiSessions) Session(ctx context.Context, client string) (*report.SessionDetails, error) {
@@ -37,14 +37,14 @@ func (a apiSessions) selected(ctx context.Context, q api.Query) (report.Page[rep
 		s.Payer = admission.UserPayer(q.User)
 	}
 	page, err := a.node.Sessions(ctx, s)
-	return page, peerquery.Refusal(err)
+	return page, err
 }
 
 func (a apiSessions) Subscriptions(ctx context.Context, q api.Query) (report.Page[report.Subscription], error) {
 	page, err := a.node.Subscriptions(ctx, report.SubscriptionQuery{
 		Client: q.Client, Prefix: q.Prefix, Filter: q.FilterPrefix, Cursor: q.Cursor, Limit: q.Limit,
 	})
-	return page, peerquery.Refusal(err)
+	return page, err
 }
 
 // maxDeletesPerRequest is how many sessions or connections one request can end, and
@@ -54,14 +54,14 @@ const (
 	maxConcurrentDeletes = 16
 )
 
-func (a apiSessions) Kick(ctx context.Context, q api.Query) (api.Deleted, error) {
+func (a apiSessions) Kick(ctx context.Context, q api.Query) (types.Deleted, error) {
 	q.Connected = true
 	return a.endAll(ctx, q, a.node.Kick, "is not connected")
 }
 
-func (a apiSessions) DeleteSessions(ctx context.Context, q api.Query) (api.Deleted, error) {
+func (a apiSessions) DeleteSessions(ctx context.Context, q api.Query) (types.Deleted, error) {
 	if session.IsConnector(q.Client) {
-		return api.Deleted{}, &api.Refusal{Status: http.StatusConflict, Reason: fmt.Sprintf("session %q belongs to a connector: see shoal connector remove", q.Client)}
+		return types.Deleted{}, &api.Refusal{Status: http.StatusConflict, Reason: fmt.Sprintf("session %q belongs to a connector: see shoal connector remove", q.Client)}
 	}
 	if q.OfflineFor > 0 {
 		return a.endAll(ctx, q, func(ctx context.Context, client string) (bool, error) {
@@ -81,10 +81,10 @@ func (a apiSessions) deleteUnlessConnector(ctx context.Context, client string) (
 // endAll calls end for each client of a page. end returns found = false if the client has
 // disappeared in the meantime. If q names one client and it is not found, the error is a 404 with the
 // text missing.
-func (a apiSessions) endAll(ctx context.Context, q api.Query, end func(context.Context, string) (found bool, err error), missing string) (api.Deleted, error) {
+func (a apiSessions) endAll(ctx context.Context, q api.Query, end func(context.Context, string) (found bool, err error), missing string) (types.Deleted, error) {
 	q.Limit = min(q.Limit, maxDeletesPerRequest)
 	page, err := a.selected(ctx, q)
-	d := api.Deleted{Items: []string{}, Missing: page.Missing, Next: page.Next}
+	d := types.Deleted{Items: []string{}, Missing: page.Missing, Next: page.Next}
 	if err != nil {
 		return d, err
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/shoalmq/shoal/broker/admission"
 	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
 )
 
@@ -29,7 +30,7 @@ type usersWithSessions struct {
 }
 
 // Remove removes the users first, so that their clients cannot begin new sessions.
-func (u usersWithSessions) Remove(ctx context.Context, q api.Query) (api.Deleted, error) {
+func (u usersWithSessions) Remove(ctx context.Context, q api.Query) (types.Deleted, error) {
 	d, err := u.Users.Remove(ctx, q)
 	if err != nil || len(d.Items) == 0 {
 		return d, err
@@ -57,7 +58,7 @@ func (u usersWithSessions) Remove(ctx context.Context, q api.Query) (api.Deleted
 	return d, nil
 }
 
-func sessionsNote(d *api.Deleted, deleted bool) string {
+func sessionsNote(d *types.Deleted, deleted bool) string {
 	var names []string
 	for _, client := range d.Sessions[:min(len(d.Sessions), maxNotedSessions)] {
 		names = append(names, strconv.Quote(client))
@@ -78,7 +79,7 @@ func sessionsNote(d *api.Deleted, deleted bool) string {
 // eachOfUsers calls f with the Client Identifiers of the persistent sessions of some users, page by page. It reads
 // each shard once, however many users there are.
 func (a apiSessions) eachOfUsers(ctx context.Context, names []string, f func(clients []string) error) (incomplete error) {
-	q, payers := report.SessionQuery{Limit: api.MaxLimit}, make(map[uint64]bool, len(names))
+	q, payers := report.SessionQuery{Limit: types.MaxLimit}, make(map[uint64]bool, len(names))
 	for _, name := range names {
 		payers[admission.UserPayer(name)] = true
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
 )
 
@@ -41,7 +42,7 @@ func operatorBans(stored *directory.BanList) (list []admission.OperatorBan) {
 		ban := admission.OperatorBan{Client: x.Client, User: x.User, Reason: x.Reason}
 		if x.Network != "" {
 			var err error
-			if ban.Network, err = api.ParseNetwork(x.Network); err != nil {
+			if ban.Network, err = types.ParseNetwork(x.Network); err != nil {
 				continue // a newer version can set a ban that this one does not understand
 			}
 		}

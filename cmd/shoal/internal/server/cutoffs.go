@@ -11,6 +11,7 @@ import (
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/devices"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
 )
@@ -30,35 +31,35 @@ type warningUsers struct {
 	server *Server
 }
 
-func (u warningUsers) SetRules(ctx context.Context, in users.RulesChange) (users.RuleList, error) {
+func (u warningUsers) SetRules(ctx context.Context, in types.RulesChange) (types.RuleList, error) {
 	before := u.server.users.Snapshot()
 	r, err := u.Users.SetRules(ctx, in)
 	r.Note = users.JoinNotes(r.Note, u.server.warnOfCutOffs(ctx, before, in.User))
 	return r, err
 }
 
-func (u warningUsers) AddRule(ctx context.Context, in users.NewRule) (users.RuleList, error) {
+func (u warningUsers) AddRule(ctx context.Context, in types.NewRule) (types.RuleList, error) {
 	before := u.server.users.Snapshot()
 	r, err := u.Users.AddRule(ctx, in)
 	r.Note = users.JoinNotes(r.Note, u.server.warnOfCutOffs(ctx, before, in.User))
 	return r, err
 }
 
-func (u warningUsers) RemoveRule(ctx context.Context, in users.RuleRemoval) (users.RuleList, error) {
+func (u warningUsers) RemoveRule(ctx context.Context, in types.RuleRemoval) (types.RuleList, error) {
 	before := u.server.users.Snapshot()
 	r, err := u.Users.RemoveRule(ctx, in)
 	r.Note = users.JoinNotes(r.Note, u.server.warnOfCutOffs(ctx, before, in.User))
 	return r, err
 }
 
-func (u warningUsers) Add(ctx context.Context, in users.NewUser) (users.UserResult, error) {
+func (u warningUsers) Add(ctx context.Context, in types.NewUser) (types.UserResult, error) {
 	before := u.server.users.Snapshot()
 	r, err := u.Users.Add(ctx, in)
 	r.Note = users.JoinNotes(r.Note, u.server.warnOfCutOffs(ctx, before, in.Name))
 	return r, err
 }
 
-func (u warningUsers) Change(ctx context.Context, in users.UserChange) (users.UserResult, error) {
+func (u warningUsers) Change(ctx context.Context, in types.UserChange) (types.UserResult, error) {
 	if in.Groups == nil && in.ClientID == nil {
 		return u.Users.Change(ctx, in)
 	}
@@ -68,7 +69,7 @@ func (u warningUsers) Change(ctx context.Context, in users.UserChange) (users.Us
 	return r, err
 }
 
-func (u warningUsers) Import(ctx context.Context, in users.Import) (users.Imported, error) {
+func (u warningUsers) Import(ctx context.Context, in types.Import) (types.Imported, error) {
 	before := u.server.users.Snapshot()
 	r, err := u.Users.Import(ctx, in)
 	r.Note = users.JoinNotes(r.Note, u.server.warnOfCutOffs(ctx, before, ""))
@@ -117,7 +118,7 @@ func (s *Server) eachSubscriber(ctx context.Context, payer uint64, visit func(us
 	usersByPayer := sync.OnceValue(s.usersByPayer)
 	var missing []string
 	for cursor, more := "", true; more; {
-		page, err := s.node.Inventory.Subscribers(ctx, payer, cursor, api.MaxLimit)
+		page, err := s.node.Inventory.Subscribers(ctx, payer, cursor, types.MaxLimit)
 		if err != nil {
 			return err
 		}

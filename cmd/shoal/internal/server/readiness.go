@@ -53,10 +53,10 @@ type readiness struct {
 	stopDisconnecting context.CancelFunc // nil before the first drain
 }
 
-// Live implements admin.Health.
+// Live implements api.Health.
 func (r *readiness) Live() error { return r.node.Live() }
 
-// Ready implements admin.Health. It returns nil if clients can connect and are served, else the reason.
+// Ready implements api.Health. It returns nil if clients can connect and are served, else the reason.
 func (r *readiness) Ready() error {
 	err := r.node.Ready()
 	if err == nil && !r.listening.Load() {

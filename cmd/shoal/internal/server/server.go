@@ -181,10 +181,10 @@ func (s *Server) open() (err error) {
 	})
 	s.crashes = crashes.Open(s.config.DataDir, s.config.NodeID, s.broker.Unstored, s.log.With("component", "crashes", "node", s.config.NodeID))
 	s.questions = s.newQuestions()
-	s.questions.Users = apiUsers{s.users}
 	s.agreement = &agreement.Monitor{Compare: s.questions.Compare, Log: s.log.With("component", "config", "node", s.config.NodeID)}
 	s.lastBackup = lastbackup.Open(s.config.DataDir, s.log.With("component", "backup", "node", s.config.NodeID))
 	s.health = &health.Monitor{Gather: s.gatherHealth, Checked: func(r health.Report) { s.lastBackup.Note(r.LastBackup) }}
+	s.questions.Health = s.health
 	s.api.Registry().MustRegister(s.agreement, s.health, s.histories, s.lastBackup.Metric())
 	s.api.Registry().MustRegister(&shareCollector{sources: []func(addShared){s.node.Reporter.CountShares, s.broker.CountShares}})
 	s.questions.Tap = topics.NewTap(s.config.NodeID, b.Events, topicMemory(memory))
@@ -192,12 +192,23 @@ func (s *Server) open() (err error) {
 	s.questions.Readings = readings.NewIndexes(s.node, s.config.NodeID, 4*topicMemory(memory))
 	s.isOpen.Store(true)
 	s.api.Attach(api.Backend{
-		Health: s.readiness, Logins: unbannedLogins{s.users, s.node}, Agreement: s.questions, Reports: s.node, Placement: s.node, Backups: s.node.Backups, Queues: s.node.Inventory,
-		QueueLimits: apiSessions{s.node},
-		Sessions:    apiSessions{s.node}, Messages: apiMessages{s.node, b.Events, b.ExpiryLimits, b.AllowControlCharacters}, Topics: s.topics, Traffic: s.questions,
-		Nodes: s.questions, Bans: s.questions, Diagnostics: s.questions, Connectors: s.defined, ConnectorTools: s.defined, Histories: s.histories,
-		Readings: readings.New(peerquery.HistoryLeaders{Node: s.questions}), ReadingsView: s.config.HTTPReadingsView, Descriptions: s.devices, Delays: s.questions, Crashes: s.questions,
-		Users: warningUsers{usersWithSessions{apiUsers{s.users}, apiSessions{s.node}}, s}, Devices: s.devices, Problems: s.health, LastBackup: s.lastBackup, Losses: s.questions.Losses, MemoryLimit: memory,
+		Health:       s.readiness,
+		Cluster:      s.node,
+		Nodes:        s.questions,
+		Sessions:     apiSessions{s.node},
+		Queues:       s.node.Inventory,
+		Messages:     apiMessages{s.node, b.Events, b.ExpiryLimits, b.AllowControlCharacters},
+		Topics:       s.topics,
+		Histories:    s.histories,
+		Readings:     readings.New(peerquery.HistoryLeaders{Node: s.questions}),
+		Connectors:   s.defined,
+		Users:        warningUsers{usersWithSessions{apiUsers{s.users}, apiSessions{s.node}}, s},
+		Logins:       unbannedLogins{s.users, s.node},
+		Devices:      s.devices,
+		Backups:      s.node.Backups,
+		LastBackup:   s.lastBackup,
+		ReadingsView: s.config.HTTPReadingsView,
+		MemoryLimit:  memory,
 	})
 	return nil
 }
@@ -208,7 +219,7 @@ func (s *Server) newQuestions() *peerquery.Node {
 	q := &peerquery.Node{
 		ID: s.config.NodeID, Cluster: s.node, Broker: s.broker, Metrics: latencies, Started: time.Now(), CommonSettings: s.CommonSettings,
 		Settings: s.reloader.Values, SetLogLevel: s.reloader.OverrideLogLevel, Ready: s.readiness.Ready, Devices: s.devices, HealthFacts: s.healthFacts,
-		Rules: s.access.rules, ListenersHaveRules: s.config.ListenersHaveRules() || s.access.usesClusterUsers(), Connectors: s.connectors,
+		Rules: s.access.rules, ListenersHaveRules: s.config.ListenersHaveRules() || s.access.usesClusterUsers(), Connectors: s.connectors, Users: s.users,
 		LoginProofs: s.sharing.Answer, TicketKeys: s.tickets.Keys, CheckStart: s.nextStart.checkNow, CrashRecord: s.crashes,
 		SysTotals: systotals.New(s.config.NodeID, func() map[string]float64 { return s.broker.Figures() }),
 	}

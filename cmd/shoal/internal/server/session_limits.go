@@ -14,6 +14,7 @@ import (
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -24,13 +25,13 @@ import (
 // lookUpTimeout keeps a shard that has just lost its leader from holding up a health check.
 const lookUpTimeout = time.Second
 
-// LimitSessions implements admin.QueueLimits.
-func (a apiSessions) LimitSessions(ctx context.Context, q api.Query, c *shoalpb.SetQueueLimits) (api.SessionsLimited, error) {
+// LimitSessions implements api.Sessions.
+func (a apiSessions) LimitSessions(ctx context.Context, q api.Query, c *shoalpb.SetQueueLimits) (types.SessionsLimited, error) {
 	if session.IsConnector(q.Client) {
-		return api.SessionsLimited{}, &api.Refusal{Status: http.StatusConflict, Reason: fmt.Sprintf("session %q belongs to a connector: see shoal connector edit", q.Client)}
+		return types.SessionsLimited{}, &api.Refusal{Status: http.StatusConflict, Reason: fmt.Sprintf("session %q belongs to a connector: see shoal connector edit", q.Client)}
 	}
 	page, err := a.selected(ctx, q)
-	done := api.SessionsLimited{Items: []string{}, Missing: page.Missing, Next: page.Next}
+	done := types.SessionsLimited{Items: []string{}, Missing: page.Missing, Next: page.Next}
 	if err != nil {
 		return done, err
 	}

@@ -24,9 +24,6 @@ import (
 
 // This file lets users with a role log in to the HTTP API. DESIGN.md says why the cluster stores such logins.
 
-// Roles are those of the HTTP API, in ascending order. Package admin says what they may do.
-var Roles = []string{"view", "read", "operate", "admin"}
-
 const (
 	// maxAPILogins bounds the logins of one user, whose record is decoded for each request.
 	maxAPILogins = 50

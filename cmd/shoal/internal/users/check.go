@@ -16,6 +16,7 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/directory"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -40,7 +41,7 @@ const (
 )
 
 // logins returns the ways in for the client of a question, at least one for each listener that it asks about.
-func (s *Service) logins(all *directory.Users, in *AccessQuestion) (list []login, err error) {
+func (s *Service) logins(all *directory.Users, in *types.AccessQuestion) (list []login, err error) {
 	var remote net.Addr
 	if in.Address != "" {
 		ip, err := netip.ParseAddr(in.Address)
@@ -106,7 +107,7 @@ func (s *Service) rulesAt(all *directory.Users, at *Listener) *acl.Set {
 
 // Permissions returns what the rules of one revision allow a client, for each of the logins that give the overall
 // answer of CheckAccess. It leaves out those that cannot connect. Of in, it uses the names and the address.
-func (s *Service) Permissions(all *directory.Users, in AccessQuestion) (list []access.Permissions) {
+func (s *Service) Permissions(all *directory.Users, in types.AccessQuestion) (list []access.Permissions) {
 	logins, _ := s.logins(all, &in) // an unknown listener has none
 	best := bestEvidence(logins)
 	for _, l := range logins {
@@ -122,25 +123,25 @@ func (s *Service) Permissions(all *directory.Users, in AccessQuestion) (list []a
 
 // CheckAccess says whether a user may do something, for each listener and login. The logins with the best evidence
 // give the overall answer, which is no only if it is no for all of them.
-func (s *Service) CheckAccess(ctx context.Context, in AccessQuestion) (AccessAnswer, error) {
+func (s *Service) CheckAccess(ctx context.Context, in types.AccessQuestion) (types.AccessAnswer, error) {
 	q, err := parseQuestion(&in)
 	if err != nil {
-		return AccessAnswer{}, invalid(err)
+		return types.AccessAnswer{}, invalid(err)
 	}
 	all, err := s.read(ctx)
 	if err != nil {
-		return AccessAnswer{}, err
+		return types.AccessAnswer{}, err
 	}
 	logins, err := s.logins(all, &in)
 	if err != nil {
-		return AccessAnswer{}, invalid(err)
+		return types.AccessAnswer{}, invalid(err)
 	}
 	replayed, err := s.replayedHistory(ctx, q)
 	if err != nil {
-		return AccessAnswer{}, err
+		return types.AccessAnswer{}, err
 	}
-	answers, best := make([]ListenerAnswer, len(logins)), bestEvidence(logins)
-	var chosen *ListenerAnswer
+	answers, best := make([]types.ListenerAnswer, len(logins)), bestEvidence(logins)
+	var chosen *types.ListenerAnswer
 	for i := range logins {
 		l, a := &logins[i], &answers[i]
 		*a = s.answer(all, l, q, replayed)
@@ -149,11 +150,11 @@ func (s *Service) CheckAccess(ctx context.Context, in AccessQuestion) (AccessAns
 			chosen = a
 		}
 	}
-	return AccessAnswer{Allowed: chosen.Allowed, By: chosen.By, Rule: chosen.Rule, Reason: chosen.Reason, Listeners: &answers, Note: s.rulesNote(nil)}, nil
+	return types.AccessAnswer{Allowed: chosen.Allowed, By: chosen.By, Rule: chosen.Rule, Reason: chosen.Reason, Listeners: &answers, Note: s.rulesNote(nil)}, nil
 }
 
 // answer asks the broker and the listener's rules, as a connection does after its authentication.
-func (s *Service) answer(all *directory.Users, l *login, q acl.Question, replayed *shoalpb.HistoryInfo) ListenerAnswer {
+func (s *Service) answer(all *directory.Users, l *login, q acl.Question, replayed *shoalpb.HistoryInfo) types.ListenerAnswer {
 	var limits *admission.Limits
 	err := l.err
 	if err == nil {
@@ -164,15 +165,15 @@ func (s *Service) answer(all *directory.Users, l *login, q acl.Question, replaye
 	}
 	switch {
 	case err != nil:
-		return ListenerAnswer{Reason: "The client cannot connect: " + strings.TrimPrefix(err.Error(), access.ErrNotAuthorized.Error()+": ") + "."}
+		return types.ListenerAnswer{Reason: "The client cannot connect: " + strings.TrimPrefix(err.Error(), access.ErrNotAuthorized.Error()+": ") + "."}
 	case q.Publish != "" && broker.IsReserved(q.Publish):
-		return ListenerAnswer{Reason: "Only the server publishes to topics below $SYS and $share."}
+		return types.ListenerAnswer{Reason: "Only the server publishes to topics below $SYS and $share."}
 	case limits.IsTooLong(q.Publish + q.Subscribe):
-		return ListenerAnswer{Reason: "The topic has more bytes or levels than the client's limits allow."}
+		return types.ListenerAnswer{Reason: "The topic has more bytes or levels than the client's limits allow."}
 	}
-	ask := func(q acl.Question) ListenerAnswer {
+	ask := func(q acl.Question) types.ListenerAnswer {
 		a := s.rulesAt(all, l.at).Ask(l.client, q)
-		return ListenerAnswer{Allowed: a.Decision.Allowed, By: a.Decision.By, Rule: a.Rule, Reason: explain(all, l.at, q, a) + explainLogin(all, l)}
+		return types.ListenerAnswer{Allowed: a.Decision.Allowed, By: a.Decision.By, Rule: a.Rule, Reason: explain(all, l.at, q, a) + explainLogin(all, l)}
 	}
 	if replayed != nil {
 		return answerReplay(replayed, q, ask)
@@ -201,7 +202,7 @@ func explainLogin(all *directory.Users, l *login) (text string) {
 	return text
 }
 
-func parseQuestion(in *AccessQuestion) (q acl.Question, err error) {
+func parseQuestion(in *types.AccessQuestion) (q acl.Question, err error) {
 	if in.QoS < 0 || in.QoS > 2 {
 		return q, errors.New("qos: want 0, 1 or 2")
 	}

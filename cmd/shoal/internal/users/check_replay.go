@@ -7,6 +7,7 @@ import (
 	"github.com/shoalmq/shoal/broker/acl"
 	"github.com/shoalmq/shoal/broker/history"
 	"github.com/shoalmq/shoal/broker/topic"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -22,18 +23,18 @@ func (s *Service) replayedHistory(ctx context.Context, q acl.Question) (*shoalpb
 }
 
 // answerReplay decides about a subscription to h as the broker does: the client needs the history and the original topics.
-func answerReplay(h *shoalpb.HistoryInfo, q acl.Question, ask func(acl.Question) ListenerAnswer) ListenerAnswer {
+func answerReplay(h *shoalpb.HistoryInfo, q acl.Question, ask func(acl.Question) types.ListenerAnswer) types.ListenerAnswer {
 	if q.Shared {
-		return ListenerAnswer{Reason: "A replay of a history cannot be a Shared Subscription."}
+		return types.ListenerAnswer{Reason: "A replay of a history cannot be a Shared Subscription."}
 	}
 	cursor, err := history.Open(h, q.Subscribe, "")
 	if err == nil {
 		err = topic.ValidateFilter(q.Subscribe)
 	}
 	if err != nil {
-		return ListenerAnswer{Reason: fmt.Sprintf("The filter names a history, but is no valid replay: %v.", err)}
+		return types.ListenerAnswer{Reason: fmt.Sprintf("The filter names a history, but is no valid replay: %v.", err)}
 	}
-	var a ListenerAnswer
+	var a types.ListenerAnswer
 	for _, filter := range append([]string{history.Topic(cursor.Name)}, cursor.Filters...) {
 		a = ask(acl.Question{Subscribe: filter})
 		if a.Reason = fmt.Sprintf("This replay needs the right to subscribe to %s. %s", filter, a.Reason); !a.Allowed {

@@ -13,6 +13,7 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/directory"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -63,7 +64,7 @@ func (c *CutOffs) Check(s Subscriber) {
 	if c.Before.HasCommonRulesOf(c.After) && c.Before.Users.Find(s.User) == c.After.Users.Find(s.User) {
 		return
 	}
-	q := AccessQuestion{User: s.User, Client: s.Client, Address: s.Address, Listener: s.Listener}
+	q := types.AccessQuestion{User: s.User, Client: s.Client, Address: s.Address, Listener: s.Listener}
 	before := c.Before.service.Permissions(c.Before.Users, q)
 	if len(before) == 0 { // only another node may have its listener, or the address is that of a Unix socket
 		q.Address, q.Listener = "", ""

@@ -14,6 +14,7 @@ import (
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/cluster/backup"
 	"github.com/shoalmq/shoal/cluster/directory"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -27,21 +28,21 @@ const (
 
 // imported is a valid entry of an import.
 type imported struct {
-	record *UserRecord
+	record *types.UserRecord
 	user   *shoalpb.User // has only what the record states
-	result *ImportResult
+	result *types.ImportResult
 }
 
 // Import adds many users. Beside an error, it returns the results of those that it had finished.
-func (s *Service) Import(ctx context.Context, in Import) (Imported, error) {
+func (s *Service) Import(ctx context.Context, in types.Import) (types.Imported, error) {
 	if err := checkImportSize(in.Users); err != nil {
-		return Imported{}, err
+		return types.Imported{}, err
 	}
 	before, err := s.read(ctx)
 	if err != nil {
-		return Imported{}, err
+		return types.Imported{}, err
 	}
-	results := make([]ImportResult, len(in.Users))
+	results := make([]types.ImportResult, len(in.Users))
 	seen := make(map[string]bool, len(in.Users))
 	var part []imported
 	var cost hashCost
@@ -53,19 +54,19 @@ func (s *Service) Import(ctx context.Context, in Import) (Imported, error) {
 		u, err := s.readRecord(ctx, before, r)
 		switch {
 		case ctx.Err() != nil:
-			return Imported{Results: results[:done]}, ctx.Err()
+			return types.Imported{Results: results[:done]}, ctx.Err()
 		case err != nil:
-			results[i] = ImportResult{Status: ImportRefused, Reason: err.Error()}
+			results[i] = types.ImportResult{Status: types.ImportRefused, Reason: err.Error()}
 		case seen[r.Name]:
-			results[i] = ImportResult{Status: ImportRefused, Reason: "name: an earlier entry has the same one"}
+			results[i] = types.ImportResult{Status: types.ImportRefused, Reason: "name: an earlier entry has the same one"}
 		default:
 			seen[r.Name] = true
 			if pin := before.FindOrRemoved(r.Name).Decode().GetCertificate(); importedPin(pin, u.Certificate) != nextPin("", u.Certificate) {
 				keptPins = append(keptPins, r.Name)
 			}
 			old := before.Find(r.Name).Decode()
-			after := r.applyTo(old, u)
-			if old.GetDisabled() && !after.Disabled && in.updates() {
+			after := applyRecord(r, old, u)
+			if old.GetDisabled() && !after.Disabled && in.Updates() {
 				enabled = append(enabled, r.Name)
 			}
 			cost.add(u)
@@ -77,15 +78,13 @@ func (s *Service) Import(ctx context.Context, in Import) (Imported, error) {
 		}
 		if len(part) == entryUsers || size >= entryBytes || i == len(in.Users)-1 {
 			if err := s.importPart(ctx, &in, part); err != nil {
-				return Imported{Results: results[:done]}, err
+				return types.Imported{Results: results[:done]}, err
 			}
 			part, size, done = nil, 0, i+1
 		}
 	}
-	return Imported{Results: results, Note: JoinNotes(s.note(before, slices.Collect(maps.Keys(seen))...), s.coldStartNote(cost), doubts.note(), keptPinsNote(keptPins), enabledNote(enabled))}, nil
+	return types.Imported{Results: results, Note: JoinNotes(s.note(before, slices.Collect(maps.Keys(seen))...), s.coldStartNote(cost), doubts.note(), keptPinsNote(keptPins), enabledNote(enabled))}, nil
 }
-
-func (in *Import) updates() bool { return in.Update || in.Replace }
 
 func enabledNote(names []string) string {
 	if len(names) == 0 {
@@ -94,7 +93,7 @@ func enabledNote(names []string) string {
 	return "the file enables " + quotedNames(names) + ", which the cluster had disabled"
 }
 
-func checkImportSize(records []UserRecord) error {
+func checkImportSize(records []types.UserRecord) error {
 	passwords := 0
 	for i := range records {
 		if records[i].Password != "" {
@@ -102,22 +101,22 @@ func checkImportSize(records []UserRecord) error {
 		}
 	}
 	switch {
-	case len(records) > MaxImportUsers:
-		return refusal(TooLarge, "users: has %d entries; send at most %d at a time", len(records), MaxImportUsers)
-	case passwords > MaxImportPasswords:
-		return refusal(TooLarge, "users: has %d passwords, which are slow to hash; send at most %d at a time", passwords, MaxImportPasswords)
+	case len(records) > types.MaxImportUsers:
+		return refusal(TooLarge, "users: has %d entries; send at most %d at a time", len(records), types.MaxImportUsers)
+	case passwords > types.MaxImportPasswords:
+		return refusal(TooLarge, "users: has %d passwords, which are slow to hash; send at most %d at a time", passwords, types.MaxImportPasswords)
 	}
 	return nil
 }
 
 // readRecord checks a record and hashes its password. If the user has this password already, it keeps the hash.
-func (s *Service) readRecord(ctx context.Context, all *directory.Users, r *UserRecord) (*shoalpb.User, error) {
+func (s *Service) readRecord(ctx context.Context, all *directory.Users, r *types.UserRecord) (*shoalpb.User, error) {
 	u, err := fromRecord(r, s.nowMs())
 	if err != nil {
 		return nil, err
 	}
 	old := all.Find(r.Name).Decode()
-	switch err := cmp.Or(s.checkNewRules(u.Rules, old.GetRules()), CheckRolePassword(r.applyTo(old, u).Role, r.Password)); {
+	switch err := cmp.Or(s.checkNewRules(u.Rules, old.GetRules()), CheckRolePassword(applyRecord(r, old, u).Role, r.Password)); {
 	case err != nil || r.Password == "":
 		return u, err
 	case len(r.Hashes) > 0:
@@ -133,26 +132,26 @@ func (s *Service) readRecord(ctx context.Context, all *directory.Users, r *UserR
 }
 
 // importPart stores users with one change, and sets their results.
-func (s *Service) importPart(ctx context.Context, in *Import, part []imported) error {
+func (s *Service) importPart(ctx context.Context, in *types.Import, part []imported) error {
 	return s.change(ctx, func(all *directory.Users) (changes []*shoalpb.UserChange, _ error) {
 		for _, x := range part {
 			name := x.record.Name
 			old := all.Find(name).Decode()
-			u := withPin(all, name, x.record.applyTo(old, x.user), importedPin)
+			u := withPin(all, name, applyRecord(x.record, old, x.user), importedPin)
 			switch {
 			case len(x.record.AddGroups) > 0 && checkUser(name, u) != nil:
-				*x.result = ImportResult{Status: ImportRefused, Reason: checkUser(name, u).Error()}
+				*x.result = types.ImportResult{Status: types.ImportRefused, Reason: checkUser(name, u).Error()}
 				continue
 			case old == nil:
-				x.result.Status = ImportCreated
+				x.result.Status = types.ImportCreated
 			case isSameUser(old, u):
-				x.result.Status = ImportUnchanged
+				x.result.Status = types.ImportUnchanged
 				continue
-			case !in.updates():
-				x.result.Status = ImportExists
+			case !in.Updates():
+				x.result.Status = types.ImportExists
 				continue
 			default:
-				x.result.Status = ImportReplaced
+				x.result.Status = types.ImportReplaced
 			}
 			if !in.DryRun {
 				changes = append(changes, s.store(all, name, old, u))

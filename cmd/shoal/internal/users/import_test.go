@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/cluster/directory"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -33,12 +34,12 @@ func (c *failingCluster) ChangeUsers(_ context.Context, edit func(*directory.Use
 func TestFailedImportReportsWhatItStored(t *testing.T) {
 	s := &Service{Logins: NewLogins(time.Now)}
 	s.Logins.Cluster = &failingCluster{}
-	var in Import
+	var in types.Import
 	for i := range entryUsers + 1 {
-		in.Users = append(in.Users, UserRecord{Name: fmt.Sprint("u", i)})
+		in.Users = append(in.Users, types.UserRecord{Name: fmt.Sprint("u", i)})
 	}
 	done, err := s.Import(t.Context(), in)
-	if err == nil || len(done.Results) != entryUsers || done.Results[entryUsers-1].Status != ImportCreated {
+	if err == nil || len(done.Results) != entryUsers || done.Results[entryUsers-1].Status != types.ImportCreated {
 		t.Errorf("%d results, want %d and an error: %v", len(done.Results), entryUsers, err)
 	}
 }

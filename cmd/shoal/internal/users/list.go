@@ -10,6 +10,7 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/report"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -49,25 +50,25 @@ func page(all *directory.Users, q Query, f func(name string, u *shoalpb.User)) (
 }
 
 // List returns a page of users.
-func (s *Service) List(ctx context.Context, q Query) (UserPage, error) {
+func (s *Service) List(ctx context.Context, q Query) (types.UserPage, error) {
 	all, err := s.read(ctx)
 	if err != nil {
-		return UserPage{}, err
+		return types.UserPage{}, err
 	}
-	p := UserPage{Items: []User{}, Total: all.Count(), Note: s.note(nil)}
+	p := types.UserPage{Items: []types.User{}, Total: all.Count(), Note: s.note(nil)}
 	p.Next = page(all, q, func(name string, u *shoalpb.User) { p.Items = append(p.Items, s.describe(name, u)) })
 	return p, nil
 }
 
 // Show returns the user q.Name.
-func (s *Service) Show(ctx context.Context, q Query) (User, error) {
+func (s *Service) Show(ctx context.Context, q Query) (types.User, error) {
 	all, err := s.read(ctx)
 	if err != nil {
-		return User{}, err
+		return types.User{}, err
 	}
 	u, err := find(all, "name", q.Name)
 	if err != nil {
-		return User{}, err
+		return types.User{}, err
 	}
 	shown := s.describe(q.Name, u)
 	shown.Note = s.filesNote([]string{q.Name}, alsoInFile)
@@ -75,12 +76,12 @@ func (s *Service) Show(ctx context.Context, q Query) (User, error) {
 }
 
 // Groups returns a page of groups.
-func (s *Service) Groups(ctx context.Context, q Query) (p report.Page[Group], err error) {
+func (s *Service) Groups(ctx context.Context, q Query) (p report.Page[types.Group], err error) {
 	all, err := s.read(ctx)
 	if err != nil {
 		return p, err
 	}
-	p.Items = []Group{}
+	p.Items = []types.Group{}
 	all.EachGroup(max(q.Prefix, q.Cursor), func(g directory.UserGroup) bool {
 		switch {
 		case !strings.HasPrefix(g.Name, q.Prefix):
@@ -89,7 +90,7 @@ func (s *Service) Groups(ctx context.Context, q Query) (p report.Page[Group], er
 			p.Next = g.Name
 			return false
 		case checkName("group", g.Name) == nil: // not the list for everybody, nor the definition of a connector
-			p.Items = append(p.Items, Group{Name: g.Name, Members: g.Members, RuleCount: int(g.Rules.GetCount())})
+			p.Items = append(p.Items, types.Group{Name: g.Name, Members: g.Members, RuleCount: int(g.Rules.GetCount())})
 		}
 		return true
 	})
@@ -108,7 +109,7 @@ func (s *Service) Export(ctx context.Context, q Query, w io.Writer) (count int, 
 	out := bufio.NewWriterSize(w, exportBufferBytes)
 	lines := json.NewEncoder(out)
 	each(all, q, func(name string, u *shoalpb.User) bool {
-		var r UserRecord
+		var r types.UserRecord
 		if r, err = toRecord(name, u); err == nil {
 			err = lines.Encode(&r)
 			count++

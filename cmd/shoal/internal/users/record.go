@@ -12,6 +12,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/acl"
 	"github.com/shoalmq/shoal/broker/auth"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -61,8 +62,8 @@ func checkUser(name string, u *shoalpb.User) error {
 		errs = append(errs, checkName("client_id", u.ClientId))
 	}
 	switch {
-	case u.Role != "" && !slices.Contains(Roles, u.Role):
-		return fmt.Errorf("role: %.40q is unknown; want %s, or an empty text for none", u.Role, strings.Join(Roles, ", "))
+	case u.Role != "" && !slices.Contains(types.Roles, u.Role):
+		return fmt.Errorf("role: %.40q is unknown; want %s, or an empty text for none", u.Role, strings.Join(types.Roles, ", "))
 	case len(u.Groups) > maxGroups:
 		return fmt.Errorf("groups: has %d names; want at most %d", len(u.Groups), maxGroups)
 	case len(u.Secrets) > maxSecrets:
@@ -138,7 +139,7 @@ func encodeRules(specs []acl.Spec, byDefault string) (*shoalpb.RuleList, error) 
 }
 
 // fromRecord checks a record, and returns its user. It ignores the password.
-func fromRecord(r *UserRecord, nowMs int64) (u *shoalpb.User, err error) {
+func fromRecord(r *types.UserRecord, nowMs int64) (u *shoalpb.User, err error) {
 	u = &shoalpb.User{
 		Description: r.Description, Groups: distinct(r.Groups), ClientId: r.ClientID, ExpiresMs: toMs(r.Expires), Disabled: r.Disabled, CreatedMs: nowMs, Role: r.Role,
 	}
@@ -163,8 +164,8 @@ func addSecret(u *shoalpb.User, hash string, nowMs int64) {
 	u.Secrets = append(u.Secrets, &shoalpb.UserSecret{Id: u.LastSecret, Hash: hash, CreatedMs: nowMs})
 }
 
-func toRecord(name string, u *shoalpb.User) (r UserRecord, err error) {
-	r = UserRecord{
+func toRecord(name string, u *shoalpb.User) (r types.UserRecord, err error) {
+	r = types.UserRecord{
 		Name: name, Description: u.Description, Groups: u.Groups, ClientID: u.ClientId, Expires: fromMs(u.ExpiresMs), Disabled: u.Disabled,
 		Created: fromMs(u.CreatedMs), Hashes: hashesOf(u), Role: u.Role, Certificate: u.Certificate,
 	}
@@ -173,14 +174,14 @@ func toRecord(name string, u *shoalpb.User) (r UserRecord, err error) {
 }
 
 // describe returns a user without its hashes.
-func (s *Service) describe(name string, u *shoalpb.User) User {
-	out := User{
+func (s *Service) describe(name string, u *shoalpb.User) types.User {
+	out := types.User{
 		Name: name, Description: u.Description, Groups: u.Groups, ClientID: u.ClientId, Expires: fromMs(u.ExpiresMs), Expired: u.Ended || s.Logins.hasPassed(u.ExpiresMs),
-		Disabled: u.Disabled, Created: fromMs(u.CreatedMs), Secrets: []Secret{}, RuleCount: int(u.Rules.GetCount()), Role: u.Role,
+		Disabled: u.Disabled, Created: fromMs(u.CreatedMs), Secrets: []types.Secret{}, RuleCount: int(u.Rules.GetCount()), Role: u.Role,
 		Certificate: u.Certificate,
 	}
 	for _, secret := range u.Secrets {
-		out.Secrets = append(out.Secrets, Secret{ID: secret.Id, Kind: auth.StoredKind(secret.Hash), Created: fromMs(secret.CreatedMs)})
+		out.Secrets = append(out.Secrets, types.Secret{ID: secret.Id, Kind: auth.StoredKind(secret.Hash), Created: fromMs(secret.CreatedMs)})
 	}
 	return out
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/acl"
 	"github.com/shoalmq/shoal/cluster/directory"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -38,23 +39,23 @@ func (o owner) stored(all *directory.Users) (*shoalpb.RuleList, *shoalpb.User, e
 }
 
 // describe returns a list for the API. Its revision is a hash, so it depends on nothing but the list.
-func (o owner) describe(list *shoalpb.RuleList) (l RuleList, err error) {
+func (o owner) describe(list *shoalpb.RuleList) (l types.RuleList, err error) {
 	sum := sha256.Sum256(append([]byte(list.GetByDefault()), list.GetRules()...))
-	l = RuleList{User: o.user, Group: o.group, Default: list.GetByDefault(), Revision: hex.EncodeToString(sum[:8])}
+	l = types.RuleList{User: o.user, Group: o.group, Default: list.GetByDefault(), Revision: hex.EncodeToString(sum[:8])}
 	l.Rules, err = decodeRules(list)
 	return l, err
 }
 
 // Rules returns the rules of q.User, of q.Group, or for everybody.
-func (s *Service) Rules(ctx context.Context, q Query) (RuleList, error) {
+func (s *Service) Rules(ctx context.Context, q Query) (types.RuleList, error) {
 	all, err := s.read(ctx)
 	if err != nil {
-		return RuleList{}, err
+		return types.RuleList{}, err
 	}
 	o := owner{q.User, q.Group}
 	list, user, err := o.stored(all)
 	if err != nil {
-		return RuleList{}, err
+		return types.RuleList{}, err
 	}
 	l, err := o.describe(list)
 	l.Files = s.ruleFiles(o, user)
@@ -63,25 +64,25 @@ func (s *Service) Rules(ctx context.Context, q Query) (RuleList, error) {
 }
 
 // ruleFiles returns RuleList.Files. user is that of o, or nil.
-func (s *Service) ruleFiles(o owner, user *shoalpb.User) (files []RuleFile) {
+func (s *Service) ruleFiles(o owner, user *shoalpb.User) (files []types.RuleFile) {
 	for _, l := range s.Listeners {
 		if l.RuleFile == "" || !l.UsesCluster && o != (owner{}) {
 			continue
 		}
-		if i := slices.IndexFunc(files, func(f RuleFile) bool { return f.Path == l.RuleFile }); i >= 0 {
+		if i := slices.IndexFunc(files, func(f types.RuleFile) bool { return f.Path == l.RuleFile }); i >= 0 {
 			files[i].Listeners = append(files[i].Listeners, l.Name)
 			continue
 		}
-		var rules []Rule
+		var rules []types.Rule
 		switch {
 		case o.user != "":
 			rules = l.Rules.FileRules(&access.Identity{Username: o.user, Groups: user.Groups})
 		case o.group != "":
-			rules = slices.DeleteFunc(l.Rules.FileRules(&access.Identity{Username: "any member", Groups: []string{o.group}}), func(r Rule) bool { return r.Groups == nil })
+			rules = slices.DeleteFunc(l.Rules.FileRules(&access.Identity{Username: "any member", Groups: []string{o.group}}), func(r types.Rule) bool { return r.Groups == nil })
 		default:
 			rules = l.Rules.FileRules(nil)
 		}
-		f := RuleFile{Path: l.RuleFile, Listeners: []string{l.Name}, Rules: append([]Rule{}, rules[:min(len(rules), maxRules)]...), More: max(len(rules)-maxRules, 0), Default: "allow"}
+		f := types.RuleFile{Path: l.RuleFile, Listeners: []string{l.Name}, Rules: append([]types.Rule{}, rules[:min(len(rules), maxRules)]...), More: max(len(rules)-maxRules, 0), Default: "allow"}
 		if l.Rules.FileDeniesByDefault() {
 			f.Default = "deny"
 		}
@@ -108,13 +109,13 @@ func (s *Service) checkNewRules(list, stored *shoalpb.RuleList) error {
 }
 
 // doubtsNote names the first rules of a list that may match nothing.
-func (s *Service) doubtsNote(rules []Rule) string {
+func (s *Service) doubtsNote(rules []types.Rule) string {
 	all := acl.SpecWarnings(rules, s.surroundings())
 	return JoinNotes(all[:min(len(all), maxMistakes)]...)
 }
 
 // editRules lets f change the rules and the default of a list, and returns the result. revision may be empty.
-func (s *Service) editRules(ctx context.Context, o owner, revision string, f func(*RuleList) error) (RuleList, error) {
+func (s *Service) editRules(ctx context.Context, o owner, revision string, f func(*types.RuleList) error) (types.RuleList, error) {
 	var before *directory.Users
 	var list *shoalpb.RuleList
 	err := s.change(ctx, func(all *directory.Users) ([]*shoalpb.UserChange, error) {
@@ -148,7 +149,7 @@ func (s *Service) editRules(ctx context.Context, o owner, revision string, f fun
 		return []*shoalpb.UserChange{{Group: o.group, Rules: list}}, nil
 	})
 	if err != nil {
-		return RuleList{}, err
+		return types.RuleList{}, err
 	}
 	l, err := o.describe(list)
 	l.Note = JoinNotes(s.doubtsNote(l.Rules), s.rulesNote(before), s.filesNote([]string{o.user}, alsoInFile))
@@ -156,27 +157,27 @@ func (s *Service) editRules(ctx context.Context, o owner, revision string, f fun
 }
 
 // SetRules replaces a list of rules, or sets the default.
-func (s *Service) SetRules(ctx context.Context, c RulesChange) (RuleList, error) {
+func (s *Service) SetRules(ctx context.Context, c types.RulesChange) (types.RuleList, error) {
 	o, rules, byDefault := owner{c.User, c.Group}, c.Rules, strings.ToLower(c.Default)
 	if c.YAML != "" {
 		if rules != nil {
-			return RuleList{}, refusal(Invalid, "yaml: cannot be combined with rules")
+			return types.RuleList{}, refusal(Invalid, "yaml: cannot be combined with rules")
 		}
 		parsed, inText, err := acl.ParseSpecs([]byte(c.YAML))
 		if err != nil {
-			return RuleList{}, refusal(Invalid, "yaml: %v", oneLine(err))
+			return types.RuleList{}, refusal(Invalid, "yaml: %v", oneLine(err))
 		}
 		rules, byDefault = parsed, cmp.Or(byDefault, inText)
 	}
 	switch {
 	case rules == nil && byDefault == "":
-		return RuleList{}, refusal(Invalid, "rules: nothing to change; want rules, yaml or default")
+		return types.RuleList{}, refusal(Invalid, "rules: nothing to change; want rules, yaml or default")
 	case !slices.Contains([]string{"", "allow", "deny", "auto"}, byDefault):
-		return RuleList{}, refusal(Invalid, "default: want allow, deny or auto")
+		return types.RuleList{}, refusal(Invalid, "default: want allow, deny or auto")
 	case byDefault != "" && o != owner{}:
-		return RuleList{}, refusal(Invalid, `default: only the rules for everybody have one; end this list with a rule for the topic "#" instead`)
+		return types.RuleList{}, refusal(Invalid, `default: only the rules for everybody have one; end this list with a rule for the topic "#" instead`)
 	}
-	return s.editRules(ctx, o, c.Revision, func(l *RuleList) error {
+	return s.editRules(ctx, o, c.Revision, func(l *types.RuleList) error {
 		if rules != nil {
 			l.Rules = rules
 		}
@@ -188,16 +189,16 @@ func (s *Service) SetRules(ctx context.Context, c RulesChange) (RuleList, error)
 }
 
 // AddRule adds a rule to a list.
-func (s *Service) AddRule(ctx context.Context, n NewRule) (RuleList, error) {
+func (s *Service) AddRule(ctx context.Context, n types.NewRule) (types.RuleList, error) {
 	if err := n.Rule.Check(); err != nil {
-		return RuleList{}, refusal(Invalid, "rule: %v", oneLine(err))
+		return types.RuleList{}, refusal(Invalid, "rule: %v", oneLine(err))
 	}
-	return s.editRules(ctx, owner{n.User, n.Group}, n.Revision, func(l *RuleList) error {
+	return s.editRules(ctx, owner{n.User, n.Group}, n.Revision, func(l *types.RuleList) error {
 		end := len(l.Rules) + 1
 		if n.Position < 0 || n.Position > end {
 			return refusal(Invalid, "position: want a number from 1 to %d", end)
 		}
-		if n.Position != 0 || !slices.ContainsFunc(l.Rules, func(r Rule) bool { return reflect.DeepEqual(r, n.Rule) }) {
+		if n.Position != 0 || !slices.ContainsFunc(l.Rules, func(r types.Rule) bool { return reflect.DeepEqual(r, n.Rule) }) {
 			at := cmp.Or(n.Position, end) - 1
 			if first := acl.Overruling(l.Rules[:at], &n.Rule); first > 0 {
 				return refusal(Invalid, "the rule would deny nothing: rule %d allows its topics, and the first match decides. Give it the position %d", first, first)
@@ -209,8 +210,8 @@ func (s *Service) AddRule(ctx context.Context, n NewRule) (RuleList, error) {
 }
 
 // RemoveRule removes a rule from a list.
-func (s *Service) RemoveRule(ctx context.Context, r RuleRemoval) (RuleList, error) {
-	return s.editRules(ctx, owner{r.User, r.Group}, r.Revision, func(l *RuleList) error {
+func (s *Service) RemoveRule(ctx context.Context, r types.RuleRemoval) (types.RuleList, error) {
+	return s.editRules(ctx, owner{r.User, r.Group}, r.Revision, func(l *types.RuleList) error {
 		if r.Position < 1 || r.Position > len(l.Rules) {
 			return refusal(NotFound, "position: there is no rule %d in the list of %s, which has %d", r.Position, listName(r.User, r.Group), len(l.Rules))
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/auth"
 	"github.com/shoalmq/shoal/cluster/directory"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -92,7 +93,7 @@ func find(all *directory.Users, field, name string) (*shoalpb.User, error) {
 }
 
 // edit changes one user, and returns the result.
-func (s *Service) edit(ctx context.Context, name string, f func(*shoalpb.User) error) (UserResult, error) {
+func (s *Service) edit(ctx context.Context, name string, f func(*shoalpb.User) error) (types.UserResult, error) {
 	var u *shoalpb.User
 	err := s.change(ctx, func(all *directory.Users) ([]*shoalpb.UserChange, error) {
 		old, err := find(all, "name", name)
@@ -112,9 +113,9 @@ func (s *Service) edit(ctx context.Context, name string, f func(*shoalpb.User) e
 		return nil, nil
 	})
 	if err != nil {
-		return UserResult{}, err
+		return types.UserResult{}, err
 	}
-	return UserResult{User: s.describe(name, u), Note: s.note(nil, name)}, nil
+	return types.UserResult{User: s.describe(name, u), Note: s.note(nil, name)}, nil
 }
 
 // newSecret returns the hash for a request that has a password, a hash, or neither. In the last case it
@@ -140,12 +141,12 @@ func (s *Service) newSecret(password, hash string) (generated, stored string, er
 func (s *Service) nowMs() int64 { return s.Logins.now().UnixMilli() }
 
 // Add adds a user.
-func (s *Service) Add(ctx context.Context, n NewUser) (UserResult, error) {
+func (s *Service) Add(ctx context.Context, n types.NewUser) (types.UserResult, error) {
 	secret, hash, err := s.newSecret(n.Password, n.Hash)
 	if err != nil {
-		return UserResult{}, invalid(err)
+		return types.UserResult{}, invalid(err)
 	}
-	asked, err := fromRecord(&UserRecord{
+	asked, err := fromRecord(&types.UserRecord{
 		Name: n.Name, Description: n.Description, Groups: n.Groups, ClientID: n.ClientID, Expires: n.Expires, Disabled: n.Disabled, Hashes: []string{hash}, Rules: n.Rules,
 		Role: n.Role, Certificate: n.Certificate,
 	}, s.nowMs())
@@ -153,7 +154,7 @@ func (s *Service) Add(ctx context.Context, n NewUser) (UserResult, error) {
 		err = cmp.Or(s.checkNewRules(asked.Rules, nil), CheckRolePassword(n.Role, n.Password))
 	}
 	if err != nil {
-		return UserResult{}, invalid(err)
+		return types.UserResult{}, invalid(err)
 	}
 	var before *directory.Users
 	var u *shoalpb.User
@@ -165,23 +166,23 @@ func (s *Service) Add(ctx context.Context, n NewUser) (UserResult, error) {
 		return []*shoalpb.UserChange{s.store(all, n.Name, nil, u)}, nil
 	})
 	if err != nil {
-		return UserResult{}, err
+		return types.UserResult{}, err
 	}
-	return UserResult{User: s.describe(n.Name, u), Secret: secret, Note: JoinNotes(s.note(before, n.Name), s.mistakesNote(before, n.Name, u), s.doubtsNote(n.Rules), s.pinNote(u))}, nil
+	return types.UserResult{User: s.describe(n.Name, u), Secret: secret, Note: JoinNotes(s.note(before, n.Name), s.mistakesNote(before, n.Name, u), s.doubtsNote(n.Rules), s.pinNote(u))}, nil
 }
 
 // Change changes a user.
-func (s *Service) Change(ctx context.Context, c UserChange) (UserResult, error) {
+func (s *Service) Change(ctx context.Context, c types.UserChange) (types.UserResult, error) {
 	var expires time.Time
 	if c.Expires != nil && *c.Expires != "" {
 		var err error
 		if expires, err = time.Parse(time.RFC3339, *c.Expires); err != nil || expires.IsZero() {
-			return UserResult{}, refusal(Invalid, "expires: want a time in the form 2026-12-21T13:05:00Z, or an empty text for none")
+			return types.UserResult{}, refusal(Invalid, "expires: want a time in the form 2026-12-21T13:05:00Z, or an empty text for none")
 		}
 	}
 	pin, err := ParsePin(c.Certificate)
 	if err != nil {
-		return UserResult{}, invalid(err)
+		return types.UserResult{}, invalid(err)
 	}
 	var changed *shoalpb.User
 	before := s.Logins.Cluster.Users()
@@ -220,10 +221,10 @@ func (s *Service) Change(ctx context.Context, c UserChange) (UserResult, error) 
 }
 
 // AddSecret gives a user a new secret.
-func (s *Service) AddSecret(ctx context.Context, n NewSecret) (UserResult, error) {
+func (s *Service) AddSecret(ctx context.Context, n types.NewSecret) (types.UserResult, error) {
 	secret, hash, err := s.newSecret(n.Password, n.Hash)
 	if err != nil {
-		return UserResult{}, invalid(err)
+		return types.UserResult{}, invalid(err)
 	}
 	r, err := s.edit(ctx, n.Name, func(u *shoalpb.User) error {
 		if err := CheckRolePassword(u.Role, n.Password); err != nil {
@@ -243,7 +244,7 @@ func (s *Service) AddSecret(ctx context.Context, n NewSecret) (UserResult, error
 }
 
 // RemoveSecret takes a secret away.
-func (s *Service) RemoveSecret(ctx context.Context, r SecretRemoval) (UserResult, error) {
+func (s *Service) RemoveSecret(ctx context.Context, r types.SecretRemoval) (types.UserResult, error) {
 	return s.edit(ctx, r.Name, func(u *shoalpb.User) error {
 		i := slices.IndexFunc(u.Secrets, func(x *shoalpb.UserSecret) bool { return r.ID == 0 || x.Id == r.ID })
 		switch {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/logformat"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -48,32 +49,32 @@ func (c *oldCluster) ChangeUsers(_ context.Context, edit func(*directory.Users) 
 
 // TestClusterOfOlderReleaseStaysClosed asks AllowsTopics, because nodes of older releases go by that.
 func TestClusterOfOlderReleaseStaysClosed(t *testing.T) {
-	rules, _ := encodeRules([]Rule{{Allow: []string{"publish"}, Topics: []string{"t"}}}, "")
+	rules, _ := encodeRules([]types.Rule{{Allow: []string{"publish"}, Topics: []string{"t"}}}, "")
 	s := serviceWith(t, &shoalpb.UserChange{Name: "app", Create: true, User: &shoalpb.User{Rules: rules}})
 	if _, err := s.Remove(t.Context(), Query{Name: "app"}); err != nil || !s.Logins.Cluster.Users().AllowsTopics() {
 		t.Errorf("the removal of the last allow rule has opened the cluster: %v", err)
 	}
 	s = serviceWith(t, &shoalpb.UserChange{Rules: &shoalpb.RuleList{ByDefault: "deny"}})
-	if _, err := s.SetRules(t.Context(), RulesChange{Default: "auto"}); err != nil || !s.Logins.Cluster.Users().AllowsTopics() {
+	if _, err := s.SetRules(t.Context(), types.RulesChange{Default: "auto"}); err != nil || !s.Logins.Cluster.Users().AllowsTopics() {
 		t.Errorf("the removal of the default has opened the cluster: %v", err)
 	}
 }
 
 // TestStoredUselessRuleBlocksNothing: it is named, and stays through other changes, an import of itself and a restore.
 func TestStoredUselessRuleBlocksNothing(t *testing.T) {
-	useless := Rule{Deny: []string{"publish"}, Topics: []string{"vault/*"}}
-	rules, _ := encodeRules([]Rule{useless}, "")
+	useless := types.Rule{Deny: []string{"publish"}, Topics: []string{"vault/*"}}
+	rules, _ := encodeRules([]types.Rule{useless}, "")
 	stored := &shoalpb.UserChange{Name: "ann", Create: true, User: &shoalpb.User{Rules: rules}}
 	s, ctx := serviceWith(t, stored), t.Context()
-	list, err := s.AddRule(ctx, NewRule{User: "ann", Position: 1, Rule: Rule{Deny: []string{"connect"}}})
+	list, err := s.AddRule(ctx, types.NewRule{User: "ann", Position: 1, Rule: types.Rule{Deny: []string{"connect"}}})
 	if err != nil || !strings.Contains(list.Note, `rule 2: topic "vault/*"`) {
 		t.Errorf("another rule: %v, note %q", err, list.Note)
 	}
-	if _, err := s.AddRule(ctx, NewRule{User: "ann", Rule: Rule{Deny: []string{"subscribe"}, Topics: useless.Topics}}); err == nil {
+	if _, err := s.AddRule(ctx, types.NewRule{User: "ann", Rule: types.Rule{Deny: []string{"subscribe"}, Topics: useless.Topics}}); err == nil {
 		t.Error("a second useless rule is accepted")
 	}
-	done, err := s.Import(ctx, Import{Update: true, Users: []UserRecord{{Name: "ann", Rules: []Rule{useless}}}})
-	if err != nil || done.Results[0].Status != ImportReplaced {
+	done, err := s.Import(ctx, types.Import{Update: true, Users: []types.UserRecord{{Name: "ann", Rules: []types.Rule{useless}}}})
+	if err != nil || done.Results[0].Status != types.ImportReplaced {
 		t.Errorf("import: %+v, %v", done, err)
 	}
 	if err := serviceWith(t).Restore(ctx, &shoalpb.BackupUsers{Changes: []*shoalpb.UserChange{stored}}); err != nil {

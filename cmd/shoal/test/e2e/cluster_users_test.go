@@ -22,7 +22,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/auth"
 	"github.com/shoalmq/shoal/broker/packet"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/test/releasetest"
 )
 
@@ -52,13 +52,13 @@ func (n *node) postUsers(path string, body any) (int, []byte) {
 // importDevices adds users with generated secrets, which it returns. Each has the name of deviceName.
 func (n *node) importDevices(count int) (secrets []string) {
 	n.t.Helper()
-	var all []api.UserRecord
+	var all []types.UserRecord
 	for i := range count {
 		secret, hash := auth.NewSecret()
-		secrets, all = append(secrets, secret), append(all, api.UserRecord{Name: deviceName(i), Hashes: []string{hash}, Groups: []string{"devices"}})
+		secrets, all = append(secrets, secret), append(all, types.UserRecord{Name: deviceName(i), Hashes: []string{hash}, Groups: []string{"devices"}})
 	}
-	for batch := range slices.Chunk(all, api.MaxImportUsers) {
-		n.changeUsers("users/import", api.Import{Users: batch})
+	for batch := range slices.Chunk(all, types.MaxImportUsers) {
+		n.changeUsers("users/import", types.Import{Users: batch})
 	}
 	return secrets
 }
@@ -126,7 +126,7 @@ func TestUserDisabledWhileNodeIsFrozen(t *testing.T) {
 	defer witness.Close()
 	frozen.freeze()
 	yes := true
-	other.changeUsers("user/change", api.UserChange{Name: deviceName(0), Disabled: &yes})
+	other.changeUsers("user/change", types.UserChange{Name: deviceName(0), Disabled: &yes})
 	for _, qos := range []packet.QoS{packet.QoS0, packet.QoS1} {
 		device.append(&packet.Publish{Topic: []byte("up"), QoS: qos, PacketID: uint16(qos)})
 		witness.append(&packet.Publish{Topic: []byte("down"), QoS: qos, PacketID: uint16(qos)})
@@ -169,7 +169,7 @@ func TestReleaseRefusesUsers(t *testing.T) {
 	now.restart(program)
 	c.awaitReady()
 	eventually(t, "the user is refused", func() error {
-		status, answer := now.postUsers("users", api.NewUser{Name: "ann"})
+		status, answer := now.postUsers("users", types.NewUser{Name: "ann"})
 		if status == http.StatusOK {
 			t.Fatal("the user was added")
 		}
@@ -197,7 +197,7 @@ func BenchmarkMeasureConnectRateOfUsers(b *testing.B) {
 	addrs := c.addUsersListeners()
 	c.serve()
 	secrets := c.nodes[0].importDevices(devices)
-	c.nodes[0].changeUsers("rules/add", api.NewRule{Group: "devices", Rule: api.Rule{Allow: []string{"publish", "subscribe"}, Topics: []string{"devices/%u/#"}}})
+	c.nodes[0].changeUsers("rules/add", types.NewRule{Group: "devices", Rule: types.Rule{Allow: []string{"publish", "subscribe"}, Topics: []string{"devices/%u/#"}}})
 	var ratios []float64
 	fmt.Println("| round | clients | connects/s | CPU-µs per connect, 3 nodes | refused |\n|---|---|---|---|---|")
 	for round := range rounds + 1 { // the first one warms up

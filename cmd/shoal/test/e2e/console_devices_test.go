@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/packet"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 )
 
 // TestConsoleFindsBrokenDevices: one command, and one filter of the console, find the five broken ones among
@@ -27,7 +27,7 @@ func TestConsoleFindsBrokenDevices(t *testing.T) {
 	}
 	n := c.serve().nodes[0]
 	secrets := n.importDevices(20_000)
-	n.changeUsers("rules/add", api.NewRule{Group: "devices", Rule: api.Rule{Allow: []string{"publish"}, Topics: []string{"devices/%u/#"}}})
+	n.changeUsers("rules/add", types.NewRule{Group: "devices", Rule: types.Rule{Allow: []string{"publish"}, Topics: []string{"devices/%u/#"}}})
 
 	device := func(i int) *person {
 		d := personAs(c.nodes[i%3].mqtt, deviceName(i), secrets[i], deviceName(i))

@@ -9,7 +9,7 @@ import (
 	"github.com/shoalmq/shoal/broker/auth"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 )
 
 // awaitWholeNumbers waits until no number in view is cut or covered, and on a wall no row either.
@@ -38,8 +38,8 @@ func TestConsoleWall(t *testing.T) {
 	c.serve()
 	n.shoal("history", "add", "plant", "--topic=plant/#")
 	secret, hash := auth.NewSecret()
-	n.changeUsers("users/import", api.Import{Users: []api.UserRecord{{Name: "gateway", Hashes: []string{hash}, Groups: []string{"devices"}, Description: "Hall 7, <b>north"}}})
-	n.changeUsers("rules/add", api.NewRule{Group: "devices", Rule: api.Rule{Allow: []string{"publish"}, Topics: []string{"plant/#"}}})
+	n.changeUsers("users/import", types.Import{Users: []types.UserRecord{{Name: "gateway", Hashes: []string{hash}, Groups: []string{"devices"}, Description: "Hall 7, <b>north"}}})
+	n.changeUsers("rules/add", types.NewRule{Group: "devices", Rule: types.Rule{Allow: []string{"publish"}, Topics: []string{"plant/#"}}})
 	gateway := mqtttest.DialTest(t, n.mqtt, packet.V5)
 	gateway.Connect(mqtttest.ID("gateway"), mqtttest.KeepAlive(0), func(c *packet.Connect) {
 		c.HasUsername, c.Username, c.HasPassword, c.Password = true, "gateway", true, []byte(secret)

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/packet"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 )
 
 // TestDisabledNameOfBackEnd: a disabled name is refused although an HTTP back end accepts it, and that answer is cached.
@@ -32,7 +32,7 @@ func TestDisabledNameOfBackEnd(t *testing.T) {
 	}
 	device := connect()
 	defer device.Close()
-	n.changeUsers("user/change", api.UserChange{Name: deviceName(0), Disabled: new(true)})
+	n.changeUsers("user/change", types.UserChange{Name: deviceName(0), Disabled: new(true)})
 	got, err := device.next(time.Now().Add(patience))
 	if p, ok := got.(*packet.Disconnect); !ok || p.Code != packet.CodeAdministrativeAction {
 		t.Errorf("the connection gets %v, %v", got, err)
@@ -40,6 +40,6 @@ func TestDisabledNameOfBackEnd(t *testing.T) {
 	if _, err := connectDevice(addr, 0, "any"); err == nil || !strings.Contains(err.Error(), packet.CodeNotAuthorized.String()) {
 		t.Errorf("a new login: %v", err)
 	}
-	n.changeUsers("user/change", api.UserChange{Name: deviceName(0), Disabled: new(false)})
+	n.changeUsers("user/change", types.UserChange{Name: deviceName(0), Disabled: new(false)})
 	connect().Close()
 }

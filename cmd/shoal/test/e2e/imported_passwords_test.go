@@ -15,7 +15,7 @@ import (
 	"github.com/shoalmq/shoal/broker/auth"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/cluster/trust"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 )
 
 // BenchmarkMeasureImportedPasswords counts the hashes of 2,000 logins at a cold start, a failover and a rolling restart.
@@ -36,12 +36,12 @@ func BenchmarkMeasureImportedPasswords(b *testing.B) {
 	c.serve()
 	hash, err := auth.HashPassword([]byte(password)) // proofs are by user, so one hash for all saves the nodes nothing
 	must(b, err)
-	var records []api.UserRecord
+	var records []types.UserRecord
 	for i := range devices {
-		records = append(records, api.UserRecord{Name: deviceName(i), Hashes: []string{hash}})
+		records = append(records, types.UserRecord{Name: deviceName(i), Hashes: []string{hash}})
 	}
-	for batch := range slices.Chunk(records, api.MaxImportUsers) {
-		c.nodes[0].changeUsers("users/import", api.Import{Users: batch})
+	for batch := range slices.Chunk(records, types.MaxImportUsers) {
+		c.nodes[0].changeUsers("users/import", types.Import{Users: batch})
 	}
 	var tally readingTally
 	c.read(b, "app", sensorFilter, &tally)

@@ -9,7 +9,7 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
 
@@ -123,7 +123,7 @@ func TestRemovalNamesSessions(t *testing.T) {
 		}
 		n.says("user remove ann", "1 removed", "sessions stay", `"ann-away", "ann-here"`, "!clean", "!bob")
 		n.says("user remove bob --delete-sessions", "deleted", "bob-away", "bob-here")
-		var d api.Deleted
+		var d types.Deleted
 		if n.api.ask(200, "DELETE", "/api/v1/users?prefix=d&delete_sessions=true", "", &d); d.SessionCount != 4 || len(d.Sessions) != 4 {
 			t.Errorf("two users: %+v", d)
 		}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
 
@@ -128,7 +128,7 @@ func (w *accessWorld) change() {
 func (w *accessWorld) compare() {
 	i := w.rand.IntN(len(w.entrances))
 	at := w.entrances[i]
-	q := api.AccessQuestion{User: w.name(), Listener: fmt.Sprint("l", i), Action: w.pick("connect", "publish", "publish", "subscribe"), QoS: 1, Retain: w.rand.IntN(2) == 0}
+	q := types.AccessQuestion{User: w.name(), Listener: fmt.Sprint("l", i), Action: w.pick("connect", "publish", "publish", "subscribe"), QoS: 1, Retain: w.rand.IntN(2) == 0}
 	q.Client, q.Topic = w.pick(q.User, q.User, w.name(), "app"), w.pick("a/ann", "a/bob", "a/"+q.User, "b", w.pick("a/b/c", "$SYS/a"))
 	if q.Action == "subscribe" {
 		q.Topic = w.pick("", "$share/g/") + w.pick(q.Topic, "a/+", "#")
@@ -139,7 +139,7 @@ func (w *accessWorld) compare() {
 	}
 	body, err := json.Marshal(q)
 	must(err)
-	var answer api.AccessAnswer
+	var answer types.AccessAnswer
 	w.node.api.ask(200, "POST", "/api/v1/rules/check", string(body), &answer)
 	said := map[string]bool{}
 	for _, a := range *answer.Listeners {
@@ -165,7 +165,7 @@ func (w *accessWorld) compare() {
 }
 
 // try does what a question asks about, and reports whether the broker allows it.
-func (w *accessWorld) try(at entrance, login string, q *api.AccessQuestion) bool {
+func (w *accessWorld) try(at entrance, login string, q *types.AccessQuestion) bool {
 	c, code := w.k.connect(w.node, at, login, q.User, q.Client)
 	defer c.Close()
 	switch {

@@ -12,7 +12,7 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/logformat"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/server"
 	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
@@ -23,7 +23,7 @@ const adminToken = "0123456789abcdef"
 // addWithRole adds a user, and returns its secret.
 func (d *described) addWithRole(name, role string) string {
 	d.t.Helper()
-	var added api.UserResult
+	var added types.UserResult
 	d.ask(200, "POST", "/api/v1/users", fmt.Sprintf(`{"name": %q, "role": %q}`, name, role), &added)
 	return added.Secret
 }

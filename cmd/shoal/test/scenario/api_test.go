@@ -18,7 +18,7 @@ import (
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
 	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 )
 
 // described is a client of the HTTP API that checks each answer against the document that the
@@ -168,7 +168,7 @@ func TestAnswersAreAsDescribed(t *testing.T) {
 			client.ask(200, "POST", "/api/v1/publish", `{"topic": "site/1", "payload": "on", "retain": true}`, nil)
 		}
 		client.ask(200, "POST", "/api/v1/queue/skip-oldest", `{"client": "away", "dry_run": true}`, nil)
-		var kept api.RetainedMessage
+		var kept types.RetainedMessage
 		if client.ask(200, "GET", "/api/v1/retained/message?topic=site/1&readings=true", "", &kept); kept.Topic != "site/1" || kept.Payload != "on" || len(kept.Readings.Items) != 1 {
 			t.Errorf("retained: %+v", kept)
 		}
@@ -207,7 +207,7 @@ func TestAnswersAreAsDescribed(t *testing.T) {
 		for _, profile := range []string{"heap", "goroutines"} {
 			client.ask(200, "GET", "/api/v1/profile/"+profile, "", nil)
 		}
-		var slots api.Slots
+		var slots types.Slots
 		if client.ask(200, "GET", "/api/v1/restore", "", &slots); !slices.Contains(slots.Slots, 2) {
 			t.Errorf("no slot belongs to the second shard: %v", slots.Slots)
 		}
@@ -254,7 +254,7 @@ func (d *described) askLists() {
 // askOwn asks for what only the nodes themselves know.
 func (d *described) askOwn(b *node) {
 	d.t.Helper()
-	var drops report.Page[api.Drop]
+	var drops report.Page[types.Drop]
 	d.ask(200, "GET", "/api/v1/crashes", "", nil)
 	d.ask(200, "GET", "/api/v1/delays?client=here", "", nil)
 	d.ask(200, "GET", "/api/v1/drops", "", &drops)
@@ -267,21 +267,21 @@ func (d *described) askOwn(b *node) {
 	if lost != 2 {
 		d.t.Errorf("lost messages: %+v, want 2 dropped_oldest", drops.Items)
 	}
-	var ended report.Page[api.Ended]
+	var ended report.Page[types.Ended]
 	if d.ask(200, "GET", "/api/v1/ended", "", &ended); len(ended.Items) == 0 || ended.Items[0].Why == "" {
 		d.t.Errorf("ended connections: %+v", ended.Items)
 	}
-	var settings api.Configuration
+	var settings types.Configuration
 	d.ask(200, "GET", "/api/v1/config?node=b", "", &settings)
 	if got := settings.Settings["data-dir"]; settings.Node != "b" || got != b.Config.DataDir {
 		d.t.Errorf("the data directory of node %s is %q", settings.Node, got)
 	}
-	var bans report.Page[api.Ban]
+	var bans report.Page[types.Ban]
 	d.ask(200, "GET", "/api/v1/bans", "", &bans)
 	if len(bans.Items) != 1 || bans.Items[0].Client != "flapping" || bans.Items[0].Node != "a" || bans.Items[0].Limit != "flapping" {
 		d.t.Errorf("bans: %+v", bans.Items)
 	}
-	var lifted api.Deleted
+	var lifted types.Deleted
 	d.ask(200, "DELETE", "/api/v1/bans?client=flapping", "", &lifted)
 	if len(lifted.Items) != 1 {
 		d.t.Errorf("lifted: %+v", lifted)
@@ -302,9 +302,9 @@ func (d *described) askBans(other *node) {
 	if ack := other.Dial(packet.V5).TryConnect(mqtttest.ID("banned")); ack.Code != packet.CodeBanned {
 		d.t.Errorf("the banned client gets %v", ack.Code)
 	}
-	var bans report.Page[api.Ban]
+	var bans report.Page[types.Ban]
 	d.ask(200, "GET", "/api/v1/bans?client=banned", "", &bans)
-	if len(bans.Items) != 1 || bans.Items[0].Reason != "stolen" || bans.Items[0].Limit != api.ByOperator || bans.Items[0].EndsSeconds < 3000 {
+	if len(bans.Items) != 1 || bans.Items[0].Reason != "stolen" || bans.Items[0].Limit != types.ByOperator || bans.Items[0].EndsSeconds < 3000 {
 		d.t.Errorf("bans: %+v", bans.Items)
 	}
 }

@@ -21,13 +21,13 @@ import (
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
 
 // askUsers tries all operations for users and rules. other is another node of the cluster.
 func (d *described) askUsers(other *node) {
-	var added api.UserResult
+	var added types.UserResult
 	d.ask(200, "POST", "/api/v1/users", `{"name": "ann", "groups": ["plant"], "expires": "2099-01-01T00:00:00Z"}`, &added)
 	if len(added.Secret) < 26 || !strings.Contains(added.Note, "cluster: {}") {
 		d.t.Errorf("a new user: %+v", added)
@@ -81,7 +81,7 @@ func (d *described) askUsers(other *node) {
 		})
 	}
 	adding.Wait()
-	var list api.RuleList
+	var list types.RuleList
 	if d.ask(200, "GET", "/api/v1/rules?group=g", "", &list); len(list.Rules) != 8 {
 		d.t.Errorf("of 8 rules the list has %v", list.Rules)
 	}
@@ -183,7 +183,7 @@ func TestClusterRules(t *testing.T) {
 				t.Helper()
 				c.Write(&packet.Publish{Topic: []byte("t"), QoS: packet.QoS1, PacketID: c.NextID()})
 				code := mqtttest.Expect[*packet.Ack](c).Code
-				var a api.AccessAnswer
+				var a types.AccessAnswer
 				n.api.ask(200, "POST", "/api/v1/rules/check", `{"user": "ann", "action": "publish", "topic": "t"}`, &a)
 				if code.Failed() == allowed || a.Allowed != allowed || a.By != by || (a.Rule == nil) != (by == "") {
 					t.Errorf("%q: PUBACK %v and %+v, want %t by %q", file, code, a, allowed, by)
@@ -251,14 +251,14 @@ func TestClusterUsersImport(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		n := startUsersNode(t, t.TempDir(), "")
 		secret, hash := auth.NewSecret()
-		in := api.Import{Users: []api.UserRecord{{Name: "ann", Password: "chosen", Description: "Line Four"}, {Name: "ann"}, {Name: "bad", Hashes: []string{"$7$x"}}}}
+		in := types.Import{Users: []types.UserRecord{{Name: "ann", Password: "chosen", Description: "Line Four"}, {Name: "ann"}, {Name: "bad", Hashes: []string{"$7$x"}}}}
 		for i := range 1200 { // more than one entry of the log
-			in.Users = append(in.Users, api.UserRecord{Name: fmt.Sprintf("d-%04d", i), Hashes: []string{hash}, Groups: []string{fmt.Sprint("g", i%3)}})
+			in.Users = append(in.Users, types.UserRecord{Name: fmt.Sprintf("d-%04d", i), Hashes: []string{hash}, Groups: []string{fmt.Sprint("g", i%3)}})
 		}
 		send := func(want string) {
 			t.Helper()
 			body, _ := json.Marshal(in)
-			var done api.Imported
+			var done types.Imported
 			n.api.ask(200, "POST", "/api/v1/users/import", string(body), &done)
 			var got []string
 			for _, r := range done.Results {
@@ -284,7 +284,7 @@ func TestClusterUsersImport(t *testing.T) {
 		for query, want := range map[string]int{"": 1201, "prefix=d-01": 100, "group=g1": 400, "group=g": 0, "search=LINE+f": 1, "prefix=d-00&group=g0&search=9": 7} {
 			var names []string
 			for cursor, more := "", true; more; {
-				var p api.UserPage
+				var p types.UserPage
 				n.api.ask(200, "GET", "/api/v1/users?limit=333&"+query+"&cursor="+cursor, "", &p)
 				for _, u := range p.Items {
 					names = append(names, u.Name)
@@ -295,8 +295,8 @@ func TestClusterUsersImport(t *testing.T) {
 				t.Errorf("%q: %d users, want %d in order", query, len(names), want)
 			}
 		}
-		var groups report.Page[api.Group]
-		if n.api.ask(200, "GET", "/api/v1/groups?limit=2&cursor=g2", "", &groups); !slices.Equal(groups.Items, []api.Group{{Name: "g2", Members: 400}, {Name: "staff", Members: 1}}) {
+		var groups report.Page[types.Group]
+		if n.api.ask(200, "GET", "/api/v1/groups?limit=2&cursor=g2", "", &groups); !slices.Equal(groups.Items, []types.Group{{Name: "g2", Members: 400}, {Name: "staff", Members: 1}}) {
 			t.Errorf("groups: %+v", groups)
 		}
 		_, export := n.api.send("GET", "/api/v1/users/export", "")

@@ -12,7 +12,7 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/operate"
 	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
@@ -37,7 +37,7 @@ func startFactoryOn(t *testing.T, c *servertest.Cluster) *factory {
 	f := &factory{t, startAll(c), map[string]string{}}
 	client := describe(t, f.nodes[0])
 	for name, group := range map[string]string{"sensor": "line", "app": "apps", "app2": "apps"} {
-		var added api.UserResult
+		var added types.UserResult
 		client.ask(200, "POST", "/api/v1/users", fmt.Sprintf(`{"name": %q, "groups": [%q]}`, name, group), &added)
 		f.secrets[name] = added.Secret
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
 	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
 )
 
@@ -264,7 +264,7 @@ func TestHealthOfRefusals(t *testing.T) {
 		m.publish(1000)
 		time.Sleep(problemDelay)
 		expectTexts(t, expectProblems(t, p, "warning messages_lost "+k.name).Problems[0].Summary, "1000 messages", "error")
-		var drops report.Page[api.Drop]
+		var drops report.Page[types.Drop]
 		if describe(t, p).ask(200, "GET", "/api/v1/drops", "", &drops); len(drops.Items) != 1 || drops.Items[0].Messages != 3000 {
 			t.Errorf("%+v", drops)
 		}

@@ -19,7 +19,7 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cluster/trust"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
 	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
@@ -49,20 +49,20 @@ func startImportedFleet(t *testing.T, security string, devices int) *importedFle
 		}
 	}
 	f.Start()
-	var records []api.UserRecord
+	var records []types.UserRecord
 	for i := range devices {
 		name := fmt.Sprint("device-", i)
-		f.names, records = append(f.names, name), append(records, api.UserRecord{Name: name, Hashes: []string{slowHashOf(name)}})
+		f.names, records = append(f.names, name), append(records, types.UserRecord{Name: name, Hashes: []string{slowHashOf(name)}})
 	}
 	importUsers(t, f.Process(0), records...)
 	return f
 }
 
-func importUsers(t *testing.T, p *node, records ...api.UserRecord) (note string) {
+func importUsers(t *testing.T, p *node, records ...types.UserRecord) (note string) {
 	t.Helper()
-	body, err := json.Marshal(api.Import{Users: records, Replace: true})
+	body, err := json.Marshal(types.Import{Users: records, Replace: true})
 	must(err)
-	var answer api.Imported
+	var answer types.Imported
 	describe(t, p).ask(200, "POST", "/api/v1/users/import", string(body), &answer)
 	return answer.Note
 }
@@ -176,7 +176,7 @@ func TestProofIsVoidWithItsPassword(t *testing.T) {
 				return nil
 			}))
 		}
-		importUsers(t, f.Process(0), api.UserRecord{Name: f.names[0], Hashes: []string{slowHashOf("new")}})
+		importUsers(t, f.Process(0), types.UserRecord{Name: f.names[0], Hashes: []string{slowHashOf("new")}})
 		for node := range 3 {
 			f.expectLogin(packet.CodeBadUserNameOrPassword, node, f.names[0], f.names[0])
 		}
@@ -211,9 +211,9 @@ func TestImportWarnsOfColdStart(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		n := startUsersNode(t, t.TempDir(), "")
 		for iterations, want := range map[int]string{101: "", 200_000: "1,000 devices take about 1m40s of one processor"} {
-			var records []api.UserRecord
+			var records []types.UserRecord
 			for i := range 20 {
-				records = append(records, api.UserRecord{Name: fmt.Sprint(i), Hashes: []string{auth.PBKDF2Hash("sha512", iterations, []byte("salt"), make([]byte, 64))}})
+				records = append(records, types.UserRecord{Name: fmt.Sprint(i), Hashes: []string{auth.PBKDF2Hash("sha512", iterations, []byte("salt"), make([]byte, 64))}})
 			}
 			if note := importUsers(t, n.d, records...); !strings.Contains(note, want) || want == "" && note != "" {
 				t.Errorf("%d iterations: %q, want %q", iterations, note, want)

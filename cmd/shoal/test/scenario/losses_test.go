@@ -12,15 +12,16 @@ import (
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
 	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/peerquery"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 )
 
 // expectLost checks that the traffic, the list of drops and top all count so many lost messages.
 func expectLost(t *testing.T, p *node, want uint64) {
 	t.Helper()
 	client := describe(t, p)
-	var traffic report.Page[api.TrafficSample]
-	var drops report.Page[api.Drop]
+	var traffic report.Page[types.TrafficSample]
+	var drops report.Page[types.Drop]
 	client.ask(200, "GET", "/api/v1/traffic", "", &traffic)
 	client.ask(200, "GET", "/api/v1/drops", "", &drops)
 	var sampled, lastHour, ever uint64
@@ -58,7 +59,7 @@ func TestLossesAreTheSameEverywhere(t *testing.T) {
 		sensor := n[1].Dial(packet.V311)
 		sensor.Connect(mqtttest.ID("sensor"))
 		publishNumbered(sensor, "line/1", 100, packet.QoS1)
-		time.Sleep(api.TrafficInterval + time.Second)
+		time.Sleep(peerquery.TrafficInterval + time.Second)
 		for _, p := range n {
 			expectLost(t, p, 90)
 		}
@@ -70,7 +71,7 @@ func TestLossesAreTheSameEverywhere(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		n = startAll(c)
-		time.Sleep(api.TrafficInterval + time.Second)
+		time.Sleep(peerquery.TrafficInterval + time.Second)
 		for _, p := range n {
 			expectLost(t, p, 90)
 			expectOutput(t, p, "90         90 ", "cluster", "drops")
@@ -92,7 +93,7 @@ func TestEveryKindOfLossCountsOnce(t *testing.T) {
 		sensor.Publish("large", strings.Repeat("x", 200), packet.QoS1)
 		publishNumbered(sensor, "small", 10, packet.QoS1)
 		p.Dial(packet.V5).Connect(mqtttest.ID("forgetful"))
-		time.Sleep(api.TrafficInterval + time.Second)
+		time.Sleep(peerquery.TrafficInterval + time.Second)
 		expectLost(t, p, 12)
 		expectLost(t, restart(t, p), 11) // the process has counted for the clean session
 	})
@@ -112,7 +113,7 @@ func TestSteadyLossHasASteadyRate(t *testing.T) {
 				p.Get("/api/v1/drops")
 			}
 		}
-		var traffic report.Page[api.TrafficSample]
+		var traffic report.Page[types.TrafficSample]
 		describe(t, p).ask(200, "GET", "/api/v1/traffic", "", &traffic)
 		for _, s := range traffic.Items[len(traffic.Items)-2:] {
 			if math.Abs(s.Lost-s.Received) > 1 || len(s.Latencies) == 0 {

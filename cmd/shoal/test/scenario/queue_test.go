@@ -15,7 +15,7 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 )
 
 // partFiles returns the files of a node's long queues, by their first offsets.
@@ -41,7 +41,7 @@ func shardMetric(p *node, name string) int64 {
 }
 
 // expectQueue runs "queue show" for app, and checks that it lists the readings from <= n < to.
-func expectQueue(t *testing.T, p *node, from, to int, args ...string) (page api.QueuePage) {
+func expectQueue(t *testing.T, p *node, from, to int, args ...string) (page types.QueuePage) {
 	t.Helper()
 	out, err := shoal(p, append([]string{"queue", "show", "app", "-ojson", "--limit=5000"}, args...)...)
 	if err != nil || json.Unmarshal([]byte(out), &page) != nil || len(page.Items) != to-from {
@@ -71,7 +71,7 @@ func TestLookIntoAQueue(t *testing.T) {
 		b.publish("t/alarm", 3)
 		time.Sleep(untilCheckpoint)
 		b.publish("t", 47)
-		var page api.QueuePage
+		var page types.QueuePage
 		for i := range 30 {
 			page = expectQueue(t, b.Process(i%3), 5*i, 5*i+5, "--limit=5", "--cursor="+page.Next)
 		}

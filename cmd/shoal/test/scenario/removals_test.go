@@ -10,7 +10,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
 
@@ -219,9 +219,9 @@ func (w *removalWorld) denies(owner string, first int) bool {
 	if resp, _ := w.node.api.send("GET", "/api/v1/rules?"+owner, ""); resp.StatusCode == 404 {
 		return false
 	}
-	var list api.RuleList
+	var list types.RuleList
 	w.node.api.ask(200, "GET", "/api/v1/rules?"+owner, "", &list)
-	return slices.ContainsFunc(list.Rules[:min(first, len(list.Rules))], func(r api.Rule) bool { return r.Deny != nil })
+	return slices.ContainsFunc(list.Rules[:min(first, len(list.Rules))], func(r types.Rule) bool { return r.Deny != nil })
 }
 
 // rights returns all that real clients can do.

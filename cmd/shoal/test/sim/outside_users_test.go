@@ -15,7 +15,7 @@ import (
 	"github.com/shoalmq/shoal/broker/auth"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 )
 
 func withClusterUsers(t *testing.T) string {
@@ -218,14 +218,14 @@ func TestUserChangesAreAudited(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "audit")
 	onSite(t, 1, "--shards=1 --log-level=debug --http-audit-file="+file, func(s site) {
 		const password = "a chosen password"
-		var added api.UserResult
-		answer := s.post("users", api.NewUser{Name: "ann"})
+		var added types.UserResult
+		answer := s.post("users", types.NewUser{Name: "ann"})
 		s.must(json.Unmarshal(answer, &added))
 		_, hash := auth.NewSecret()
-		s.post("user/secret", api.NewSecret{Name: "ann", Password: password})
-		s.post("users", api.NewUser{Name: "bad", Hash: password})
-		s.post("users/import", api.Import{Users: []api.UserRecord{{Name: "bob", Hashes: []string{hash}}}})
-		s.post("rules/add", api.NewRule{User: "bob", Rule: api.Rule{Deny: []string{"connect"}}})
+		s.post("user/secret", types.NewSecret{Name: "ann", Password: password})
+		s.post("users", types.NewUser{Name: "bad", Hash: password})
+		s.post("users/import", types.Import{Users: []types.UserRecord{{Name: "bob", Hashes: []string{hash}}}})
+		s.post("rules/add", types.NewRule{User: "bob", Rule: types.Rule{Deny: []string{"connect"}}})
 		if _, export := s.Process(0).Get("/api/v1/users/export"); !strings.Contains(export, hash) {
 			s.t.Errorf("the export lacks a hash: %s", export)
 		}

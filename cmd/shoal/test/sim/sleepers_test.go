@@ -13,7 +13,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -125,11 +125,11 @@ func (d *dormitory) start(f func()) {
 
 // addUser gives it only rules that deny: one that allows would change the default for all users.
 func (d *dormitory) addUser(ctx context.Context, at *process) error {
-	added, err := at.Users().Add(ctx, api.NewUser{Name: sleeperUser})
+	added, err := at.Users().Add(ctx, types.NewUser{Name: sleeperUser})
 	d.secret = added.Secret
 	for _, level := range []string{lateTopic, deniedTopic} {
 		if err == nil {
-			_, err = at.Users().AddRule(ctx, api.NewRule{User: sleeperUser, Rule: api.Rule{Deny: []string{"subscribe"}, Topics: []string{"room/+/" + level}}})
+			_, err = at.Users().AddRule(ctx, types.NewRule{User: sleeperUser, Rule: types.Rule{Deny: []string{"subscribe"}, Topics: []string{"room/+/" + level}}})
 		}
 	}
 	return err
@@ -142,7 +142,7 @@ func (d *dormitory) changeRules(r *rand.Rand, after time.Duration) {
 	}
 	d.rulesMayDiffer.Store(true)
 	err := d.l.w.command(r, "allow the topic "+lateTopic, func(ctx context.Context, at *process) error {
-		_, err := at.Users().RemoveRule(ctx, api.RuleRemoval{User: sleeperUser, Position: 1})
+		_, err := at.Users().RemoveRule(ctx, types.RuleRemoval{User: sleeperUser, Position: 1})
 		return err
 	})
 	if err == nil {

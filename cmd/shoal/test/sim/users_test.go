@@ -11,7 +11,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
 	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
@@ -42,20 +42,20 @@ var revocations = []revocation{
 	}},
 	{"disable", true, func(ctx context.Context, at *process, user string) error {
 		yes := true
-		_, err := at.Users().Change(ctx, api.UserChange{Name: user, Disabled: &yes})
+		_, err := at.Users().Change(ctx, types.UserChange{Name: user, Disabled: &yes})
 		return err
 	}},
 	{"end", true, func(ctx context.Context, at *process, user string) error {
 		end := time.Now().Add(time.Duration(at.Skew.Load())).Add(-time.Minute).Format(time.RFC3339) // other clocks may be before it
-		_, err := at.Users().Change(ctx, api.UserChange{Name: user, Expires: &end})
+		_, err := at.Users().Change(ctx, types.UserChange{Name: user, Expires: &end})
 		return err
 	}},
 	{"replace the secret of", true, func(ctx context.Context, at *process, user string) error {
-		_, err := at.Users().AddSecret(ctx, api.NewSecret{Name: user})
+		_, err := at.Users().AddSecret(ctx, types.NewSecret{Name: user})
 		return err
 	}},
 	{"deny the group of", false, func(ctx context.Context, at *process, user string) error {
-		_, err := at.Users().AddRule(ctx, api.NewRule{Group: user, Rule: api.Rule{Deny: []string{"publish", "subscribe"}, Topics: []string{"#"}}})
+		_, err := at.Users().AddRule(ctx, types.NewRule{Group: user, Rule: types.Rule{Deny: []string{"publish", "subscribe"}, Topics: []string{"#"}}})
 		return err
 	}},
 }
@@ -96,7 +96,7 @@ type device struct {
 
 func (u *userProbe) add() bool {
 	return nil == u.command(u.rand, "add "+u.name, func(ctx context.Context, at *process) error {
-		added, err := at.Users().Add(ctx, api.NewUser{Name: u.name, Groups: []string{u.name}})
+		added, err := at.Users().Add(ctx, types.NewUser{Name: u.name, Groups: []string{u.name}})
 		u.secret = added.Secret
 		return err
 	})

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/shoalmq/shoal/cluster/report"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 )
 
 // addUndescribedAPI adds the API of the first release, which has no openapi.json, from its Go types.
@@ -16,12 +16,12 @@ func (s Surface) addUndescribedAPI() {
 		"GET /api/v1/cluster": reflect.TypeFor[report.Overview](),
 		"GET /api/v1/digest":  reflect.TypeFor[[]report.GroupDigest](),
 		"GET /api/v1/status":  reflect.TypeFor[report.Status](),
-		operate:               reflect.TypeFor[api.Operated](),
+		operate:               reflect.TypeFor[types.Operated](),
 	} {
 		s.add("route "+route, "application/json")
 		s.addJSON("route "+route+" answer", answer, output)
 	}
-	s.addJSON("route "+operate+" body", reflect.TypeFor[api.Operation](), input)
+	s.addJSON("route "+operate+" body", reflect.TypeFor[types.Operation](), input)
 }
 
 // addJSON adds the items that addSchema would add for a schema of t.

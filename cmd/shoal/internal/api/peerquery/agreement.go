@@ -9,9 +9,13 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/agreement"
 )
 
+var _ = newReport("/api/v1/differences", func(n *Node, ctx context.Context, _ Params) (agreement.Comparison, error) {
+	return n.Compare(ctx), nil
+})
+
 var askCommonSettings = newQuestion("common-settings", func(n *Node, _ none) agreement.Report { return n.CommonSettings() })
 
-// Compare implements admin.Agreement. It asks each node by itself, to say why one has no report.
+// Compare compares the users, rules, tokens and limits of the nodes. It asks each node by itself, to say why one has no report.
 func (n *Node) Compare(ctx context.Context) agreement.Comparison {
 	nodes := n.Cluster.Status().Nodes
 	answers, errs := make([]agreement.Report, len(nodes)), make([]error, len(nodes))

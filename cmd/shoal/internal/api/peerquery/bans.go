@@ -5,15 +5,13 @@ import (
 	"encoding/json"
 	"errors"
 	"maps"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/shoalmq/shoal/broker/admission"
-	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/report"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -25,25 +23,27 @@ import (
 // the page before.
 type bansQuery struct {
 	Address, Client, User string
-	After                 *api.Ban
+	After                 *types.Ban
 	Limit                 int
 }
 
-func (q *bansQuery) matches(b *api.Ban) bool {
+func (q *bansQuery) matches(b *types.Ban) bool {
 	return (q.Address == "" || q.Address == b.Address) && (q.Client == "" || q.Client == b.Client) && (q.User == "" || q.User == b.User) &&
 		(q.After == nil || b.Compare(q.After) > 0)
 }
 
 var (
-	askBans     = newQuestion("bans", func(n *Node, q bansQuery) []api.Ban { return n.localBans(&q, false) })
-	askLiftBans = newQuestion("lift-bans", func(n *Node, q bansQuery) []api.Ban { return n.localBans(&q, true) })
+	_ = newReport("/api/v1/bans", (*Node).bans, "address", "client", "user", "cursor", "limit")
+
+	askBans     = newQuestion("bans", func(n *Node, q bansQuery) []types.Ban { return n.localBans(&q, false) })
+	askLiftBans = newQuestion("lift-bans", func(n *Node, q bansQuery) []types.Ban { return n.localBans(&q, true) })
 )
 
-// localBans returns this node's bans in the order of admin.Ban.Compare. If lift is set, it ends them.
-func (n *Node) localBans(q *bansQuery, lift bool) []api.Ban {
-	list, now, names := []api.Ban{}, time.Now(), admission.LimitNames()
+// localBans returns this node's bans in the order of types.Ban.Compare. If lift is set, it ends them.
+func (n *Node) localBans(q *bansQuery, lift bool) []types.Ban {
+	list, now, names := []types.Ban{}, time.Now(), admission.LimitNames()
 	n.Broker.Bans(func(b admission.Ban) bool {
-		x := api.Ban{
+		x := types.Ban{
 			Node: n.ID, Limit: names[b.Limit], Address: b.Address, Client: b.Client, User: b.User,
 			EndsSeconds: wholeSeconds(b.Until.Sub(now)),
 		}
@@ -60,24 +60,20 @@ func (n *Node) localBans(q *bansQuery, lift bool) []api.Ban {
 	return list
 }
 
-func compareBans(a, b api.Ban) int { return a.Compare(&b) }
+func compareBans(a, b types.Ban) int { return a.Compare(&b) }
 
 // wholeSeconds rounds how long a ban still lasts, to 1 at least.
 func wholeSeconds(left time.Duration) uint64 {
 	return uint64(max(left.Round(time.Second).Seconds(), 1))
 }
 
-// Ban implements admin.Bans.
-func (n *Node) Ban(ctx context.Context, b api.Ban) error {
-	err := n.Cluster.SetBan(ctx, &shoalpb.SetBan{Ban: banRecord(&b, time.Now())})
-	if r := (*directory.Refused)(nil); errors.As(err, &r) {
-		return &api.Refusal{Status: http.StatusConflict, Reason: r.Reason}
-	}
-	return err
+// Ban bans clients on all nodes.
+func (n *Node) Ban(ctx context.Context, b types.Ban) error {
+	return n.Cluster.SetBan(ctx, &shoalpb.SetBan{Ban: banRecord(&b, time.Now())})
 }
 
 // banRecord returns a ban by an operator as the directory stores it.
-func banRecord(b *api.Ban, now time.Time) *shoalpb.Ban {
+func banRecord(b *types.Ban, now time.Time) *shoalpb.Ban {
 	r := &shoalpb.Ban{Client: b.Client, User: b.User, Network: b.Address, Reason: b.Reason, By: b.By, SinceMs: uint64(now.UnixMilli())}
 	if b.EndsSeconds != 0 {
 		r.UntilMs = r.SinceMs + b.EndsSeconds*1000
@@ -86,13 +82,13 @@ func banRecord(b *api.Ban, now time.Time) *shoalpb.Ban {
 }
 
 // operatorBans returns the bans by operators that have not ended.
-func (n *Node) operatorBans(query *bansQuery) (list []api.Ban) {
+func (n *Node) operatorBans(query *bansQuery) (list []types.Ban) {
 	all := n.Cluster.OperatorBans()
 	if all == nil {
 		return nil
 	}
 	for _, x := range all.Bans {
-		b := api.Ban{Limit: api.ByOperator, Address: x.Network, Client: x.Client, User: x.User, Reason: x.Reason, By: x.By}
+		b := types.Ban{Limit: types.ByOperator, Address: x.Network, Client: x.Client, User: x.User, Reason: x.Reason, By: x.By}
 		if x.UntilMs != 0 {
 			left, over := n.Cluster.BanLeft(x)
 			if over {
@@ -107,12 +103,12 @@ func (n *Node) operatorBans(query *bansQuery) (list []api.Ban) {
 	return list
 }
 
-// Bans returns a page of the bans of all nodes, and of those by operators. Each node returns
+// bans returns a page of the bans of all nodes, and of those by operators. Each node returns
 // enough bans to fill the page, so the first bans of the whole cluster are among the answers.
-func (n *Node) Bans(ctx context.Context, query api.Query) (page report.Page[api.Ban], err error) {
+func (n *Node) bans(ctx context.Context, query Params) (page report.Page[types.Ban], err error) {
 	ask := bansQuery{Address: query.Address, Client: query.Client, User: query.User, Limit: query.Limit + 1}
 	if query.Cursor != "" && json.Unmarshal([]byte(query.Cursor), &ask.After) != nil {
-		return page, Refusal(report.ErrCursor)
+		return page, report.ErrCursor
 	}
 	page.Items, err = concat(askBans.all(ctx, n, ask))
 	page.Items = append(page.Items, n.operatorBans(&ask)...)
@@ -126,10 +122,13 @@ func (n *Node) Bans(ctx context.Context, query api.Query) (page report.Page[api.
 	return page, err
 }
 
+// ErrNoBan is returned by LiftBans if nothing is selected.
+var ErrNoBan = errors.New("there is no such ban")
+
 // LiftBans ends the bans of an address, a client or a user: those by operators, and those that the
 // nodes have set themselves. No node bans a user.
-func (n *Node) LiftBans(ctx context.Context, query api.Query) (api.Deleted, error) {
-	d := api.Deleted{Items: []string{}}
+func (n *Node) LiftBans(ctx context.Context, query Params) (types.Deleted, error) {
+	d := types.Deleted{Items: []string{}}
 	ask := bansQuery{Address: query.Address, Client: query.Client, User: query.User}
 	lifted := n.operatorBans(&ask)
 	for _, b := range lifted {
@@ -139,7 +138,7 @@ func (n *Node) LiftBans(ctx context.Context, query api.Query) (api.Deleted, erro
 	}
 	var err error
 	if query.User == "" {
-		var own []api.Ban
+		var own []types.Ban
 		own, err = concat(askLiftBans.all(ctx, n, ask))
 		lifted = append(lifted, own...)
 	}
@@ -156,7 +155,7 @@ func (n *Node) LiftBans(ctx context.Context, query api.Query) (api.Deleted, erro
 	}
 	d.Items = append(d.Items, slices.Sorted(maps.Keys(names))...)
 	if err == nil && len(d.Items) == 0 {
-		err = &api.Refusal{Status: http.StatusNotFound, Reason: "there is no such ban"}
+		err = ErrNoBan
 	}
 	return d, err
 }

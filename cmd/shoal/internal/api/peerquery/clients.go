@@ -52,7 +52,7 @@ func (c Clients) Watches() bool {
 	return false
 }
 
-// MoveClients implements admin.Nodes.
+// MoveClients implements api.Nodes.
 func (n *Node) MoveClients(ctx context.Context, rate int, stop bool) (text string, err error) {
 	if !stop {
 		return n.Mover.Start(ctx, rate)

@@ -1,21 +1,19 @@
 package peerquery
 
 import (
-	"context"
 	"time"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/crashes"
 )
 
-var askCrashes = newQuestion("crashes", func(n *Node, _ none) []crashes.Crash { return n.CrashRecord.Crashes() })
+var _ = newList(list[none, crashes.Crash]{
+	path: "/api/v1/crashes", question: "crashes",
+	local:  func(n *Node, _ none) []crashes.Crash { return n.CrashRecord.Crashes() },
+	finish: (*Node).addSilentNodes,
+})
 
-// Crashes implements admin.Crashes.
-func (n *Node) Crashes(ctx context.Context) ([]crashes.Crash, error) {
-	answers, err := askCrashes.all(ctx, n, none{})
-	list, err := concat(answers, err)
-	if err != nil {
-		return nil, err
-	}
+// addSilentNodes adds the nodes that did not answer, because they may have crashed too.
+func (n *Node) addSilentNodes(list []crashes.Crash, answers byNode[[]crashes.Crash]) []crashes.Crash {
 	for _, x := range n.Cluster.Status().Nodes {
 		if _, hasAnswered := answers[x.Node]; hasAnswered {
 			continue
@@ -24,5 +22,5 @@ func (n *Node) Crashes(ctx context.Context) ([]crashes.Crash, error) {
 			list = append(list, c)
 		}
 	}
-	return crashes.Merge(list), nil
+	return crashes.Merge(list)
 }

@@ -2,7 +2,6 @@ package peerquery
 
 import (
 	"cmp"
-	"context"
 	"slices"
 
 	"github.com/shoalmq/shoal/broker/session"
@@ -12,9 +11,17 @@ import (
 // maxDelays is how many delays a node names.
 const maxDelays = 100
 
-// The query is a client, or "" for all.
-var askDelays = newQuestion("delays", (*Node).localDelays)
+var _ = newList(list[string, delays.Delay]{
+	path: "/api/v1/delays", params: []string{"client"}, question: "delays",
+	query: func(p Params) string { return p.Client },
+	local: (*Node).localDelays,
+	finish: func(_ *Node, all []delays.Delay, _ byNode[[]delays.Delay]) []delays.Delay {
+		slices.SortStableFunc(all, func(a, b delays.Delay) int { return cmp.Compare(b.Seconds, a.Seconds) })
+		return all
+	},
+})
 
+// localDelays returns the delays of a client at this node, or the longest of all for "".
 func (n *Node) localDelays(client string) (list []delays.Delay) {
 	var connection session.Sink
 	if client != "" {
@@ -25,11 +32,4 @@ func (n *Node) localDelays(client string) (list []delays.Delay) {
 		list = append(list, delays.Describe(&all[i], n.ID, n.Broker.Limits()))
 	}
 	return list
-}
-
-// Delays implements admin.Delays.
-func (n *Node) Delays(ctx context.Context, client string) ([]delays.Delay, error) {
-	list, err := concat(askDelays.all(ctx, n, client))
-	slices.SortStableFunc(list, func(a, b delays.Delay) int { return cmp.Compare(b.Seconds, a.Seconds) })
-	return list, err
 }

@@ -8,9 +8,18 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/cluster/report"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/losses"
 )
+
+var _ = newReport("/api/v1/drops", func(n *Node, ctx context.Context, _ Params) (report.Page[types.Drop], error) {
+	totals, missing, err := n.Losses.Refresh(ctx)
+	page := report.Page[types.Drop]{Items: []types.Drop{}, Missing: missing}
+	for _, t := range totals {
+		page.Items = append(page.Items, types.Drop(t))
+	}
+	return page, err
+})
 
 var (
 	askLosses = newQuestion("losses", (*Node).localLosses)
@@ -24,8 +33,8 @@ type lossesQuery struct{ WithPast bool }
 func (n *Node) ReadLosses(ctx context.Context, withPast bool) (sources []losses.Source, missing []string, err error) {
 	sources, err = concat(askLosses.all(ctx, n, lossesQuery{withPast}))
 	if errors.Is(err, report.ErrTooOld) {
-		var list []api.Drop
-		list, err = n.Drops(ctx)
+		var list []types.Drop
+		list, err = concat(askDrops.all(ctx, n, none{}))
 		for _, d := range list {
 			sources = losses.AddCounter(sources, losses.Total(d))
 		}
@@ -48,7 +57,7 @@ func (n *Node) lossSources(withPast bool) (sources []losses.Source) {
 	toClients, _ := n.Broker.Failures()
 	betweenNodes, shards := n.Cluster.Reporter.Drops()
 	for _, s := range []losses.Source{{Where: "client", Counts: toClients}, {Where: "cluster", Counts: betweenNodes}} {
-		if s.Node, s.Run = n.ID, n.Started.UnixNano(); withPast && n.Losses != nil {
+		if s.Node, s.Run = n.ID, n.Started.UnixNano(); withPast {
 			s.Past = n.Losses.PastOf(s)
 		}
 		sources = append(sources, s)
@@ -65,15 +74,10 @@ func (n *Node) lossSources(withPast bool) (sources []losses.Source) {
 	return sources
 }
 
-// Drops implements admin.Diagnostics.
-func (n *Node) Drops(ctx context.Context) ([]api.Drop, error) {
-	return concat(askDrops.all(ctx, n, none{}))
-}
-
-func (n *Node) localDrops(none) (list []api.Drop) {
+func (n *Node) localDrops(none) (list []types.Drop) {
 	for _, s := range n.lossSources(false) {
 		for _, reason := range slices.Sorted(maps.Keys(s.Counts)) {
-			list = append(list, api.Drop{Node: s.Node, Where: s.Where, Reason: reason, Messages: s.Counts[reason]})
+			list = append(list, types.Drop{Node: s.Node, Where: s.Where, Reason: reason, Messages: s.Counts[reason]})
 		}
 	}
 	return list

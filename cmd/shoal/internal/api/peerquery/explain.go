@@ -15,7 +15,7 @@ import (
 	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/report"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/explain"
 )
 
@@ -25,6 +25,13 @@ import (
 // explainTimeout bounds the search for a cause. It is long enough for a shard that is just
 // electing a leader.
 const explainTimeout = 8 * time.Second
+
+// Subject is what Explain is asked about: a client, a topic or both.
+type Subject struct {
+	Client, Topic string
+	// At is the time in question, zero for now.
+	At time.Time
+}
 
 type explainQuery struct{ Client, Topic string }
 
@@ -92,8 +99,8 @@ func (n *Node) localBansOf(client string, events []event.Event) (bans []explain.
 	return bans
 }
 
-// Explain implements admin.Diagnostics.
-func (n *Node) Explain(parent context.Context, q api.Query) (*explain.Explanation, error) {
+// Explain says why a client got no messages of a topic.
+func (n *Node) Explain(parent context.Context, q Subject) (*explain.Explanation, error) {
 	ctx, cancel := context.WithTimeout(parent, explainTimeout)
 	defer cancel()
 	f, err := n.collectFacts(ctx, q)
@@ -107,7 +114,7 @@ func (n *Node) Explain(parent context.Context, q api.Query) (*explain.Explanatio
 	return explain.Explain(f), nil
 }
 
-func (n *Node) collectFacts(ctx context.Context, q api.Query) (*explain.Facts, error) {
+func (n *Node) collectFacts(ctx context.Context, q Subject) (*explain.Facts, error) {
 	f := &explain.Facts{Client: q.Client, Topic: q.Topic, Now: time.Now(), At: q.At}
 	var o report.Overview
 	var err error
@@ -158,7 +165,7 @@ func (n *Node) collectFacts(ctx context.Context, q api.Query) (*explain.Facts, e
 // someSubscriptions returns the first subscriptions of the cluster. Routes do not name their subscribers.
 func (n *Node) someSubscriptions(ctx context.Context) (list []report.Subscription) {
 	const pages = 5
-	q := report.SubscriptionQuery{Limit: api.MaxLimit}
+	q := report.SubscriptionQuery{Limit: types.MaxLimit}
 	for range pages {
 		page, err := n.Cluster.Subscriptions(ctx, q)
 		if list, q.Cursor = append(list, page.Items...), page.Next; err != nil || q.Cursor == "" {
@@ -196,7 +203,7 @@ func (n *Node) operatorBansOf(f *explain.Facts) (bans []explain.Ban) {
 	}
 	for _, b := range n.operatorBans(&bansQuery{}) {
 		applies := b.Client != "" && b.Client == f.Client || b.User != "" && slices.Contains(users, b.User)
-		if network, err := api.ParseNetwork(b.Address); b.Address != "" && err == nil {
+		if network, err := types.ParseNetwork(b.Address); b.Address != "" && err == nil {
 			applies = slices.ContainsFunc(from, network.Contains)
 		}
 		if !applies {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/broker/session"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/explain"
 )
 
@@ -17,7 +17,7 @@ const setAsidePages = 8
 
 // isNameOfConnector reports whether the nodes know no such client, but a connector of that name.
 func (n *Node) isNameOfConnector(ctx context.Context, f *explain.Facts) bool {
-	if n.Connectors == nil || f.Connector != nil || f.Session != nil || f.Unreadable != "" {
+	if f.Connector != nil || f.Session != nil || f.Unreadable != "" {
 		return false
 	}
 	for i := range f.Nodes {
@@ -30,11 +30,8 @@ func (n *Node) isNameOfConnector(ctx context.Context, f *explain.Facts) bool {
 }
 
 // connectorFacts returns the facts about the connector whose session has the name q.Client.
-func (n *Node) connectorFacts(ctx context.Context, q api.Query) *explain.Connector {
+func (n *Node) connectorFacts(ctx context.Context, q Subject) *explain.Connector {
 	c := &explain.Connector{Name: strings.TrimPrefix(q.Client, session.ConnectorPrefix)}
-	if n.Connectors == nil {
-		return c
-	}
 	page, err := n.Connectors.List(ctx)
 	if err != nil {
 		c.Unreadable = err.Error()
@@ -58,7 +55,7 @@ func (n *Node) connectorFacts(ctx context.Context, q api.Query) *explain.Connect
 func (n *Node) countSetAside(ctx context.Context, c *explain.Connector, topic string) {
 	cursor := ""
 	for range setAsidePages {
-		page, err := n.Connectors.SetAside(ctx, c.Name, cursor, api.MaxLimit)
+		page, err := n.Connectors.SetAside(ctx, c.Name, cursor, types.MaxLimit)
 		for _, m := range page.Items {
 			if c.Examined++; m.Topic == topic {
 				c.SetAside, c.LastSetAside = c.SetAside+1, m.RejectedAt

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/shoalmq/shoal/broker/access"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/devices"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/explain"
 )
@@ -19,9 +19,6 @@ const maxNamedLevels = 8
 // devicesOf returns the device of a client, and the others that a level of a topic names: by their client, or
 // by a user that has no other client.
 func (n *Node) devicesOf(ctx context.Context, client, topic string) (own *devices.Device, named []devices.Device) {
-	if n.Devices == nil {
-		return nil, nil
-	}
 	queries := []devices.Query{{Client: client}}
 	for _, level := range strings.SplitN(topic, "/", maxNamedLevels) {
 		queries = append(queries, devices.Query{Client: level}, devices.Query{User: level})
@@ -39,10 +36,10 @@ func (n *Node) devicesOf(ctx context.Context, client, topic string) (own *device
 // addRulesOfDevice adds what rule check says about a client that is not connected, if it logs in as it last did.
 func (n *Node) addRulesOfDevice(ctx context.Context, f *explain.Facts) {
 	d := f.Device
-	if n.Users == nil || d == nil || d.State == devices.Connected || d.User == "" {
+	if d == nil || d.State == devices.Connected || d.User == "" {
 		return
 	}
-	q := api.AccessQuestion{User: d.User, Client: f.Client, Listener: d.Listener, Address: d.Address, Action: "connect"}
+	q := types.AccessQuestion{User: d.User, Client: f.Client, Listener: d.Listener, Address: d.Address, Action: "connect"}
 	a, err := n.Users.CheckAccess(ctx, q)
 	if err != nil || a.Listeners == nil {
 		return

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/shoalmq/shoal/broker/event"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/explain"
 )
 
@@ -66,9 +66,6 @@ func first(list []event.Event, compare func(a, b event.Event) int) []event.Event
 // denialsOf returns the rules behind the latest messages and subscriptions that were refused. Events do not
 // have them, so it asks the present rules.
 func (n *Node) denialsOf(ctx context.Context, f *explain.Facts) (list []explain.Denial) {
-	if n.Users == nil {
-		return nil
-	}
 	actions := map[string]string{event.DeniedPublish: "publish", event.DeniedSubscribe: "subscribe"}
 	var denied []event.Event
 	for i := range f.Nodes {
@@ -79,7 +76,7 @@ func (n *Node) denialsOf(ctx context.Context, f *explain.Facts) (list []explain.
 		}
 	}
 	for _, e := range first(denied, latestFirst) {
-		q := api.AccessQuestion{User: e.User, Client: e.Client, Action: actions[e.Reason], Topic: e.Topic, QoS: int(e.QoS), Retain: e.Retain}
+		q := types.AccessQuestion{User: e.User, Client: e.Client, Action: actions[e.Reason], Topic: e.Topic, QoS: int(e.QoS), Retain: e.Retain}
 		if e.Address.IsValid() {
 			q.Address = e.Address.Addr().String()
 		}

@@ -12,6 +12,10 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
 )
 
+var _ = newReport("/api/v1/health", func(n *Node, ctx context.Context, _ Params) (health.Report, error) {
+	return n.Health.Check(ctx), nil
+})
+
 var askHealth = newQuestion("health", func(n *Node, _ none) health.NodeFacts { return n.HealthFacts() })
 
 // GatherHealth is health.Monitor.Gather. It asks each node by itself, to say why one has no facts.

@@ -1,16 +1,15 @@
 package peerquery
 
 import (
-	"context"
 	"maps"
 	"slices"
 
 	dto "github.com/prometheus/client_model/go"
 
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 )
 
-// latencyMetrics are the histograms that the API shows, with the values of admin.Latency.Of.
+// latencyMetrics are the histograms that the API shows, with the values of types.Latency.Of.
 var latencyMetrics = map[string]string{
 	"shoal_publish_ack_seconds": "acknowledge",
 	"shoal_delivery_seconds":    "deliver",
@@ -18,16 +17,11 @@ var latencyMetrics = map[string]string{
 	"shoal_disk_commit_seconds": "disk",
 }
 
-var askLatencies = newQuestion("latencies", (*Node).localLatencies)
-
-// Latencies implements admin.Diagnostics.
-func (n *Node) Latencies(ctx context.Context) ([]api.Latency, error) {
-	return concat(askLatencies.all(ctx, n, none{}))
-}
+var askLatencies = newList(list[none, types.Latency]{path: "/api/v1/latencies", question: "latencies", local: (*Node).localLatencies})
 
 // localLatencies reads this node's metrics, so that the API and Prometheus agree.
-func (n *Node) localLatencies(none) []api.Latency {
-	list := []api.Latency{}
+func (n *Node) localLatencies(none) []types.Latency {
+	list := []types.Latency{}
 	families, _ := n.Metrics.Gather() // what can be read; /metrics reports errors
 	for _, family := range families {
 		if of := latencyMetrics[family.GetName()]; of != "" {
@@ -38,8 +32,8 @@ func (n *Node) localLatencies(none) []api.Latency {
 }
 
 // sumHistograms adds up the histograms of a metric, which have different labels and equal buckets.
-func sumHistograms(node, of string, metrics []*dto.Metric) api.Latency {
-	l, upTo := api.Latency{Node: node, Of: of, Buckets: []api.Bucket{}}, map[float64]uint64{}
+func sumHistograms(node, of string, metrics []*dto.Metric) types.Latency {
+	l, upTo := types.Latency{Node: node, Of: of, Buckets: []types.Bucket{}}, map[float64]uint64{}
 	for _, m := range metrics {
 		h := m.GetHistogram()
 		l.Count += h.GetSampleCount()
@@ -49,7 +43,7 @@ func sumHistograms(node, of string, metrics []*dto.Metric) api.Latency {
 		}
 	}
 	for _, bound := range slices.Sorted(maps.Keys(upTo)) {
-		l.Buckets = append(l.Buckets, api.Bucket{UpTo: bound, Count: upTo[bound]})
+		l.Buckets = append(l.Buckets, types.Bucket{UpTo: bound, Count: upTo[bound]})
 	}
 	return l
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
 	"github.com/shoalmq/shoal/cluster/report"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
 )
 
@@ -31,16 +31,11 @@ var processMetrics = func() *prometheus.Registry {
 	return r
 }()
 
-var askLoad = newQuestion("load", (*Node).localLoad)
-
-// Load implements admin.Nodes.
-func (n *Node) Load(ctx context.Context) ([]api.Load, error) {
-	return concat(askLoad.all(ctx, n, none{}))
-}
+var askLoad = newList(list[none, types.Load]{path: "/api/v1/load", question: "load", local: (*Node).localLoad})
 
 // localLoad says how busy this node is.
-func (n *Node) localLoad(none) []api.Load {
-	l := api.Load{Node: n.ID, Processors: runtime.GOMAXPROCS(0), Clients: []api.Heavy{}}
+func (n *Node) localLoad(none) []types.Load {
+	l := types.Load{Node: n.ID, Processors: runtime.GOMAXPROCS(0), Clients: []types.Heavy{}}
 	families, _ := processMetrics.Gather() // what is unknown stays 0
 	for _, f := range families {
 		switch f.GetName() {
@@ -58,24 +53,24 @@ func (n *Node) localLoad(none) []api.Load {
 		l.Refuses = err.Error()
 	}
 	for _, h := range n.Broker.Heaviest(maxHeavyClients) {
-		l.Clients = append(l.Clients, api.Heavy{Client: h.Client, Bytes: h.Bytes})
+		l.Clients = append(l.Clients, types.Heavy{Client: h.Client, Bytes: h.Bytes})
 	}
 	for _, w := range n.Broker.Waits() {
-		l.Waits = append(l.Waits, api.Wait{
+		l.Waits = append(l.Waits, types.Wait{
 			Subscriber: w.Subscriber, Blocked: w.Blocked, Seconds: w.Last.Sub(w.First).Seconds(), AgoSeconds: time.Since(w.Last).Seconds(),
 		})
 	}
-	return []api.Load{l}
+	return []types.Load{l}
 }
 
-// CanLose implements admin.Nodes. The cluster does not know the memory of the
+// CanLose implements api.Nodes. The cluster does not know the memory of the
 // other nodes, so that is added here.
 func (n *Node) CanLose(ctx context.Context, node string) (report.Loss, error) {
 	l, err := n.Cluster.CanLose(ctx, node)
 	if err != nil {
-		return l, Refusal(err)
+		return l, err
 	}
-	others, err := n.Load(ctx)
+	others, err := concat(askLoad.all(ctx, n, none{}))
 	if err != nil {
 		return l, err
 	}
@@ -99,12 +94,7 @@ func (n *Node) CanLose(ctx context.Context, node string) (report.Loss, error) {
 	return l, nil
 }
 
-var askCheckStart = newQuestion("check-start", func(n *Node, _ none) string {
-	if n.CheckStart == nil {
-		return ""
-	}
-	return n.CheckStart()
-})
+var askCheckStart = newQuestion("check-start", func(n *Node, _ none) string { return n.CheckStart() })
 
 // startFailure returns why a node would not start again. It returns "" if it would, or if the node does not answer.
 func (n *Node) startFailure(ctx context.Context, node string) string {

@@ -1,20 +1,23 @@
 // Package peerquery asks the nodes what only their processes know, such as their configuration, bans
-// and load, and answers for this node. Node implements the parts of the HTTP API that need such
-// answers from the whole cluster.
+// and load, and answers for this node.
 //
 // A question is declared once, beside the method that answers it:
 //
-//	var askBans = newQuestion("bans", (*Node).localBans)
+//	var askConnections = newQuestion("connections-of", (*Node).localConnections)
 //
-// The method's signature fixes the types of the query and the answer for both sides. askBans.one asks
-// one node, and askBans.all all that are up. A node of an older version may not know a question;
+// The method's signature fixes the types of the query and the answer for both sides. askConnections.one asks
+// one node, and askConnections.all all that are up. A node of an older version may not know a question;
 // both then return an error that says so.
+//
+// A report is a question to all nodes together with the route of the HTTP API that shows their answers. It also
+// has one declaration, and package api finds it in Reports:
+//
+//	var askLoad = newList(list[none, types.Load]{path: "/api/v1/load", question: "load", local: (*Node).localLoad})
 package peerquery
 
 import (
-	"errors"
+	"context"
 	"log/slog"
-	"net/http"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -23,9 +26,9 @@ import (
 	"github.com/shoalmq/shoal/broker/acl"
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/report"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/systotals"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/tickets"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/devices"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/agreement"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/crashes"
@@ -46,7 +49,7 @@ type Node struct {
 	Metrics prometheus.Gatherer
 	// Started is when this process began.
 	Started time.Time
-	// Losses knows when this node has lost messages. It may be nil.
+	// Losses knows when this node has lost messages.
 	Losses *losses.Ledger
 	// CrashRecord knows which processes have ended with messages in memory.
 	CrashRecord *crashes.Record
@@ -58,7 +61,9 @@ type Node struct {
 	CommonSettings func() agreement.Report
 	// HealthFacts describes this node for the list of problems.
 	HealthFacts func() health.NodeFacts
-	// CheckStart returns why this node would not start with its files as they are now, or "". It may be nil.
+	// Health checks the cluster with the facts of all nodes.
+	Health *health.Monitor
+	// CheckStart returns why this node would not start with its files as they are now, or "".
 	CheckStart func() string
 	// SetLogLevel changes what this node logs.
 	SetLogLevel func(slog.Level)
@@ -66,9 +71,8 @@ type Node struct {
 	Rules *acl.Set
 	// ListenersHaveRules means that Rules do not hold for all clients.
 	ListenersHaveRules bool
-	// Connectors and Users may be nil.
-	Connectors api.Connectors
-	Users      api.Users
+	Connectors         Connectors
+	Users              *users.Service
 	// Ready returns nil if this node takes clients. Mover moves them to other nodes.
 	Ready func() error
 	Mover *rebalance.Mover
@@ -82,15 +86,13 @@ type Node struct {
 	LoginProofs func(users.ProofsQuery) users.Proofs
 	// TicketKeys answers another node with the keys of TLS session tickets.
 	TicketKeys func() []tickets.Key
+
+	traffic trafficHistory
 }
 
-// Refusal converts an error that the request has caused into an admin.Refusal.
-func Refusal(err error) error {
-	switch {
-	case errors.Is(err, report.ErrCursor):
-		return &api.Refusal{Status: http.StatusBadRequest, Reason: err.Error()}
-	case errors.Is(err, report.ErrNoNode):
-		return &api.Refusal{Status: http.StatusNotFound, Reason: err.Error()}
-	}
-	return err
+// Connectors shows the connectors of the cluster: a *connector.Manager.
+type Connectors interface {
+	List(context.Context) (report.Page[connector.Status], error)
+	Status(ctx context.Context, name string) (connector.Status, error)
+	SetAside(ctx context.Context, name, cursor string, limit int) (report.Page[connector.SetAsideMessage], error)
 }

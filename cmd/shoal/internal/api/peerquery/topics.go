@@ -8,7 +8,7 @@ import (
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/directory"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
 )
 
@@ -63,7 +63,7 @@ func askIfUp[Q, A any](ctx context.Context, q question[Q, A], n *Node, node stri
 
 // Retained implements topics.Cluster.
 func (t Taps) Retained(ctx context.Context, cursor string) (names []string, next string, isComplete bool, err error) {
-	page, err := t.Node.Cluster.Registers(ctx, AllTopics(t.Node.Cluster), cursor, api.MaxLimit)
+	page, err := t.Node.Cluster.Registers(ctx, AllTopics(t.Node.Cluster), cursor, types.MaxLimit)
 	for _, r := range page.Items {
 		names = append(names, r.Topic)
 	}

@@ -21,7 +21,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/cluster/report"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/dial"
 )
 
@@ -108,7 +108,7 @@ func (c *Cluster) call(parent context.Context, timeout time.Duration, method, ad
 	if err != nil || answer.StatusCode == http.StatusOK {
 		return text, err
 	}
-	var p api.Problem
+	var p types.Problem
 	_ = json.Unmarshal(text, &p) // then the status is all that is known
 	if err = errors.New(cmp.Or(p.Detail, answer.Status)); answer.StatusCode < http.StatusInternalServerError {
 		err = refusal{err}
@@ -211,12 +211,12 @@ func (c *Cluster) look(ctx context.Context) (*view, error) {
 
 // order gives the cluster a command about a node, and prints the answer.
 func (c *Cluster) order(ctx context.Context, v *view, command, node string) error {
-	body, err := json.Marshal(api.Operation{Node: node})
+	body, err := json.Marshal(types.Operation{Node: node})
 	if err != nil {
 		return err
 	}
 	text, err := c.call(ctx, orderTimeout, http.MethodPost, v.addr, "/api/v1/cluster/"+command, body)
-	var done api.Operated
+	var done types.Operated
 	if err == nil {
 		err = json.Unmarshal(text, &done)
 	}

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/packet"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/plant"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
@@ -21,7 +21,7 @@ import (
 
 // demoRules are the rules of the demo's groups. Each list ends with a denial, because clients without a
 // login may do everything.
-var demoRules = map[string][]api.Rule{
+var demoRules = map[string][]types.Rule{
 	"presses": {
 		{Allow: []string{"publish"}, Topics: []string{"plant/+/%u/#"}},
 		{Deny: []string{"publish", "subscribe"}, Topics: []string{"#"}},
@@ -85,29 +85,29 @@ func (a demoAPI) addHistory(ctx context.Context) error {
 // addUsers gives each client of the plant a user in its group, and returns their secrets by name. It keeps
 // the rules that the cluster has.
 func (a demoAPI) addUsers(ctx context.Context, hasRuleFile bool) (map[string]string, error) {
-	var groups struct{ Items []api.Group }
-	var common api.RuleList
+	var groups struct{ Items []types.Group }
+	var common types.RuleList
 	if err := errors.Join(a.call(ctx, http.MethodGet, "groups", nil, &groups), a.call(ctx, http.MethodGet, "rules", nil, &common)); err != nil {
 		return nil, err
 	}
 	// Without a default, the first rule that allows a topic would lock out all other clients.
 	if isNew := len(groups.Items) == 0 && len(common.Rules) == 0 && common.Default == ""; isNew && !hasRuleFile {
-		if err := a.call(ctx, http.MethodPost, "rules", api.RulesChange{Default: "allow"}, nil); err != nil {
+		if err := a.call(ctx, http.MethodPost, "rules", types.RulesChange{Default: "allow"}, nil); err != nil {
 			return nil, err
 		}
 	}
 	secrets := map[string]string{}
 	for group, names := range map[string][]string{"presses": plant.PressNames(), "readers": plant.ReaderNames()} {
-		if !slices.ContainsFunc(groups.Items, func(g api.Group) bool { return g.Name == group }) {
-			if err := a.call(ctx, http.MethodPost, "rules", api.RulesChange{Group: group, Rules: demoRules[group]}, nil); err != nil {
+		if !slices.ContainsFunc(groups.Items, func(g types.Group) bool { return g.Name == group }) {
+			if err := a.call(ctx, http.MethodPost, "rules", types.RulesChange{Group: group, Rules: demoRules[group]}, nil); err != nil {
 				return nil, err
 			}
 		}
 		for _, name := range names {
-			var r api.UserResult
-			err := a.call(ctx, http.MethodPost, "users", api.NewUser{Name: name, Groups: []string{group}}, &r)
+			var r types.UserResult
+			err := a.call(ctx, http.MethodPost, "users", types.NewUser{Name: name, Groups: []string{group}}, &r)
 			if errors.Is(err, errExists) {
-				err = a.call(ctx, http.MethodPost, "user/secret", api.NewSecret{Name: name}, &r)
+				err = a.call(ctx, http.MethodPost, "user/secret", types.NewSecret{Name: name}, &r)
 			}
 			if err != nil {
 				return nil, fmt.Errorf("user %s: %w", name, err)
@@ -130,7 +130,7 @@ func (a demoAPI) call(ctx context.Context, method, path string, body, answer any
 	if err != nil {
 		return err
 	}
-	token, err := api.ReadToken(a.tokenFile)
+	token, err := types.ReadToken(a.tokenFile)
 	if err != nil {
 		return err
 	}
@@ -147,7 +147,7 @@ func (a demoAPI) call(ctx context.Context, method, path string, body, answer any
 	case resp.StatusCode == http.StatusConflict:
 		return errExists
 	case resp.StatusCode != http.StatusOK:
-		var p api.Problem
+		var p types.Problem
 		_ = json.NewDecoder(resp.Body).Decode(&p) // the status says enough without it
 		return fmt.Errorf("%s: %s", resp.Status, p.Detail)
 	case answer == nil:

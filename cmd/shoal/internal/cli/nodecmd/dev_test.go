@@ -11,7 +11,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/listener"
 	"github.com/shoalmq/shoal/broker/test/logtest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/clitest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
@@ -98,7 +98,7 @@ func TestDevGuardsAnOpenConsole(t *testing.T) {
 		must(err)
 		token, err := o.guardConsole(c)
 		must(err)
-		stored, err := api.ReadToken(c.HTTPTokenFile)
+		stored, err := types.ReadToken(c.HTTPTokenFile)
 		must(err)
 		args := strings.Join(nodes[0].args(o), " ")
 		if token != stored || (token != "") != needsToken || strings.Contains(args, "--http-token-file="+o.dataDir) != needsToken ||

@@ -17,7 +17,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/kube"
 )
 
@@ -95,7 +95,7 @@ func upgradeFromEnv(getenv func(string) string) upgrade {
 	u.jobTimeout = cmp.Or(time.Duration(seconds)*time.Second, defaultJobTimeout)
 	u.replicas, _ = strconv.Atoi(getenv("SHOAL_UPGRADE_REPLICAS"))
 	u.maxReplicas, _ = strconv.Atoi(getenv("SHOAL_UPGRADE_MAX_REPLICAS"))
-	u.token, _ = api.ReadToken(getenv("SHOAL_HTTP_TOKEN_FILE")) // the check of the files reports a bad one
+	u.token, _ = types.ReadToken(getenv("SHOAL_HTTP_TOKEN_FILE")) // the check of the files reports a bad one
 	return u
 }
 

@@ -23,7 +23,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/shoalmq/shoal/cluster/report"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/dial"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/neterr"
@@ -155,7 +155,7 @@ func (a *apiClient) send(ctx context.Context, what, method, path string, body an
 	if err != nil {
 		return nil, a.addrError()
 	}
-	token, err := api.ReadToken(a.tokenFile)
+	token, err := types.ReadToken(a.tokenFile)
 	if err != nil {
 		return nil, err
 	}
@@ -228,7 +228,7 @@ func (a *apiClient) getWithRetries(ctx context.Context, what, path string) (*htt
 
 // problemDetail returns the message in the body of an error. Older versions send it as plain text.
 func problemDetail(body []byte) string {
-	var p api.Problem
+	var p types.Problem
 	if json.Unmarshal(body, &p) == nil && p.Detail != "" {
 		return p.Detail
 	}
@@ -285,8 +285,8 @@ func (a *apiClient) overview(ctx context.Context) (*report.Overview, error) {
 	return o, a.call(ctx, "ask for the cluster", http.MethodGet, "/api/v1/cluster", nil, o)
 }
 
-func (a *apiClient) operate(ctx context.Context, command string, o api.Operation) (text string, err error) {
-	var done api.Operated
+func (a *apiClient) operate(ctx context.Context, command string, o types.Operation) (text string, err error) {
+	var done types.Operated
 	err = a.call(ctx, command, http.MethodPost, "/api/v1/cluster/"+command, o, &done)
 	return done.Text, err
 }

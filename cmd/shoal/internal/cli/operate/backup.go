@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/shoalmq/shoal/cluster/backup"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -131,9 +131,9 @@ What clients notice:
 		if err := writeBackupSummary(out, c); err != nil {
 			return err
 		}
-		var slots api.Slots
+		var slots types.Slots
 		look := func(ctx context.Context) ([]uint32, []uint32, error) {
-			slots = api.Slots{}
+			slots = types.Slots{}
 			err := a.call(ctx, "ask for the shards", http.MethodGet, "/api/v1/restore", nil, &slots)
 			return slots.Slots, slots.Retained, err
 		}
@@ -201,14 +201,14 @@ const (
 func (a *apiClient) loadUsers(ctx context.Context, part *shoalpb.BackupUsers) error {
 	data, err := part.MarshalVT()
 	if err == nil {
-		_, err = a.load(ctx, api.Restore{Users: data})
+		_, err = a.load(ctx, types.Restore{Users: data})
 	}
 	return err
 }
 
 // loadPart loads a part of a backup into a shard.
 func (a *apiClient) loadPart(ctx context.Context, shard uint32, part *shoalpb.Load) (*shoalpb.LoadReply, error) {
-	body := api.Restore{Shard: shard}
+	body := types.Restore{Shard: shard}
 	if part != nil {
 		var err error
 		if body.Part, err = part.MarshalVT(); err != nil {
@@ -219,9 +219,9 @@ func (a *apiClient) loadPart(ctx context.Context, shard uint32, part *shoalpb.Lo
 }
 
 // load sends a part of a backup. It tries again if the node does not answer.
-func (a *apiClient) load(ctx context.Context, body api.Restore) (*shoalpb.LoadReply, error) {
+func (a *apiClient) load(ctx context.Context, body types.Restore) (*shoalpb.LoadReply, error) {
 	for try := 1; ; try++ {
-		var r api.Restored
+		var r types.Restored
 		limited, cancel := context.WithTimeout(ctx, requestTimeout+time.Duration(len(body.Part)/minLoadBytesPerSecond)*time.Second)
 		err := a.callWithoutTimeout(limited, "restore a part of the backup", http.MethodPost, "/api/v1/restore", body, &r)
 		cancel()

@@ -12,14 +12,14 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 )
 
 func banCommand() *cobra.Command {
 	return commandGroup("ban", "Ban clients, users and addresses on all nodes",
 		banAddCommand(),
-		listCommand[api.Ban]{
+		listCommand[types.Ban]{
 			kind: "bans", short: "List the bans by operators, and those that nodes have set themselves", write: writeBans, flags: banSelectors("list only bans of this "),
 		}.command(),
 		banRemoveCommand())
@@ -46,7 +46,7 @@ func banAddCommand() *cobra.Command {
 		Use: "add", Short: "Ban a client, a user or an address", Args: cobra.NoArgs,
 		Long: "Ban a client, a user or an address. Give one of --client, --user and --address." + banHelp,
 	}
-	var b api.NewBan
+	var b types.NewBan
 	fields := []*string{&b.Client, &b.User, &b.Address}
 	for i, f := range banSelectors("ban this ") {
 		cmd.Flags().StringVar(fields[i], f.name, "", f.usage)
@@ -60,13 +60,13 @@ func clientBanCommand() *cobra.Command {
 		Use: "ban CLIENT", Short: "Ban a client on all nodes", Args: cobra.ExactArgs(1),
 		Long: "Ban a client on all nodes. \"shoal ban\" can also ban users and addresses, list the bans and end them." + banHelp,
 	}
-	banFlags(cmd, new(api.NewBan))
+	banFlags(cmd, new(types.NewBan))
 	return cmd
 }
 
 // banFlags adds the flags that all bans have. The command sets the ban b. If the command has an
 // argument, that is the client to ban.
-func banFlags(cmd *cobra.Command, b *api.NewBan) {
+func banFlags(cmd *cobra.Command, b *types.NewBan) {
 	a := apiFlags(cmd)
 	var lasts time.Duration
 	cmd.Flags().DurationVar(&lasts, "for", 0, "end the ban after this time, such as 1h (default: never)")
@@ -78,11 +78,11 @@ func banFlags(cmd *cobra.Command, b *api.NewBan) {
 		if len(slices.DeleteFunc([]string{b.Client, b.User, b.Address}, func(s string) bool { return s == "" })) != 1 {
 			return cli.Usage(errors.New("nothing to ban: want exactly one of --client, --user and --address"))
 		}
-		if cmd.Flags().Changed("for") && (lasts < time.Second || lasts > api.MaxBanTime) {
+		if cmd.Flags().Changed("for") && (lasts < time.Second || lasts > types.MaxBanTime) {
 			return cli.Usage(fmt.Errorf("--for %v: want a time from 1s to 100 years, or no --for for a ban that does not end by itself", lasts))
 		}
 		b.Seconds = uint64(lasts.Seconds())
-		var done api.Ban
+		var done types.Ban
 		if err := a.call(cmd.Context(), "ban", http.MethodPost, "/api/v1/bans", b, &done); err != nil {
 			return err
 		}
@@ -110,7 +110,7 @@ func banRemoveCommand() *cobra.Command {
 		if len(q) != 1 {
 			return cli.Usage(errors.New("no ban selected: want one of --client, --user and --address"))
 		}
-		var d api.Deleted
+		var d types.Deleted
 		if err := a.call(cmd.Context(), "end a ban", http.MethodDelete, "/api/v1/bans?"+q.Encode(), nil, &d); err != nil {
 			return err
 		}
@@ -124,7 +124,7 @@ func banRemoveCommand() *cobra.Command {
 }
 
 // banTargetText says who is banned.
-func banTargetText(b *api.Ban) string {
+func banTargetText(b *types.Ban) string {
 	var list []string
 	for _, x := range []struct{ kind, name string }{{"client", b.Client}, {"user", b.User}, {"address", b.Address}} {
 		if x.name != "" {
@@ -134,18 +134,18 @@ func banTargetText(b *api.Ban) string {
 	return strings.Join(list, ", ")
 }
 
-func banDurationText(b *api.Ban) string {
+func banDurationText(b *types.Ban) string {
 	if b.EndsSeconds == 0 {
 		return "until you end it"
 	}
 	return "for " + secondsText(b.EndsSeconds)
 }
 
-func writeBans(w io.Writer, list []api.Ban) {
+func writeBans(w io.Writer, list []types.Ban) {
 	fmt.Fprintln(w, "BANNED\tON\tBY\tENDS IN\tREASON")
 	for _, b := range list {
 		on, by, ends, reason := "node "+b.Node, "the node", "-", "limit "+b.Limit
-		if b.Limit == api.ByOperator {
+		if b.Limit == types.ByOperator {
 			on, by, reason = "all nodes", b.By, b.Reason
 		}
 		if b.EndsSeconds != 0 {

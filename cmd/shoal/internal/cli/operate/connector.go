@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/shoalmq/shoal/cluster/report"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 )
@@ -163,7 +163,7 @@ func connectorStateCommand(verb, short, long string) *cobra.Command {
 	a := apiFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		var s connector.Status
-		if err := a.call(cmd.Context(), verb+" a connector", http.MethodPost, "/api/v1/connector/"+verb, api.ConnectorName{Name: args[0]}, &s); err != nil {
+		if err := a.call(cmd.Context(), verb+" a connector", http.MethodPost, "/api/v1/connector/"+verb, types.ConnectorName{Name: args[0]}, &s); err != nil {
 			return err
 		}
 		text := fmt.Sprintf("connector %s is %sd, with %s queued", s.Name, verb, countText(int(s.Queued), "message"))
@@ -189,7 +189,7 @@ If both the cluster and files define it, only the cluster's definition is remove
 	force := cmd.Flags().Bool("force", false, "delete its queued messages and its dead letters")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		var s connector.Status
-		if err := a.call(cmd.Context(), "remove a connector", http.MethodPost, "/api/v1/connector/remove", api.ConnectorRemoval{Name: args[0], Force: *force}, &s); err != nil {
+		if err := a.call(cmd.Context(), "remove a connector", http.MethodPost, "/api/v1/connector/remove", types.ConnectorRemoval{Name: args[0], Force: *force}, &s); err != nil {
 			return err
 		}
 		text := fmt.Sprintf("connector %s is removed, with %s", s.Name, countText(int(s.Queued+s.SetAside), "message"))

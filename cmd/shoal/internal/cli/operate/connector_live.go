@@ -12,13 +12,13 @@ import (
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cluster/task"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
 )
 
 // awaitMessage fills s with a message that is published to the filter in s.Topic, or else to the topics of d.
-func (a *apiClient) awaitMessage(ctx context.Context, d *connector.Definition, wait time.Duration, s *api.ConnectorSample) error {
+func (a *apiClient) awaitMessage(ctx context.Context, d *connector.Definition, wait time.Duration, s *types.ConnectorSample) error {
 	filters, excluded := d.Topics, d.Excluded
 	if s.Topic != "" {
 		filters, excluded = []string{s.Topic}, nil

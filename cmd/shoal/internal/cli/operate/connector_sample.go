@@ -17,7 +17,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/shoalmq/shoal/broker/topic"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
@@ -31,7 +31,7 @@ const maxSampleBytes = 1 << 20
 // sampleTest is a run of the command connector test.
 type sampleTest struct {
 	api                                  *apiClient
-	sample                               api.ConnectorSample
+	sample                               types.ConnectorSample
 	message, file, birthFile, configFile string
 	properties                           []string
 	wait                                 time.Duration

@@ -13,14 +13,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/shoalmq/shoal/cluster/report"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/crashes"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/losses"
 )
 
 // dropsAnswer adds to the counted losses those that nothing can count.
 type dropsAnswer struct {
-	report.Page[api.Drop]
+	report.Page[types.Drop]
 	Crashes []crashes.Crash `json:"crashes,omitempty"`
 }
 
@@ -110,7 +110,7 @@ var dropPlaceTexts = map[string]string{"client": "on the way to clients", "shard
 
 // writeDrops prints one line for each reason, with the sums over all nodes and shards. silent are
 // the nodes that did not answer.
-func writeDrops(out io.Writer, page *report.Page[api.Drop], silent []string) error {
+func writeDrops(out io.Writer, page *report.Page[types.Drop], silent []string) error {
 	type row struct {
 		where, reason  string
 		lastHour, ever uint64

@@ -10,13 +10,13 @@ import (
 	"testing"
 
 	"github.com/shoalmq/shoal/cluster/report"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 )
 
 func TestDrops(t *testing.T) {
 	t.Parallel()
 	var out strings.Builder
-	page := &report.Page[api.Drop]{Items: []api.Drop{
+	page := &report.Page[types.Drop]{Items: []types.Drop{
 		{Node: "a", Where: "client", Reason: "passed_on", Messages: 7},
 		{Node: "a", Where: "client", Reason: "output_full", Messages: 900},
 		{Node: "a", Where: "shard-1", Reason: "dropped_oldest", Messages: 5, LastHour: 2},
@@ -35,7 +35,7 @@ func TestDrops(t *testing.T) {
 		t.Errorf("got\n%s\nwant\n%s", &out, want)
 	}
 	out.Reset()
-	if writeDrops(&out, &report.Page[api.Drop]{}, nil); out.String() != "No message was lost.\n" {
+	if writeDrops(&out, &report.Page[types.Drop]{}, nil); out.String() != "No message was lost.\n" {
 		t.Errorf("got %s", &out)
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/shoalmq/shoal/cluster/report"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 )
 
@@ -28,7 +28,7 @@ Each node remembers only the latest connections, and forgets them when it restar
 	a := apiFlags(cmd)
 	output := cli.OutputFlag(cmd, "table")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		var page report.Page[api.Ended]
+		var page report.Page[types.Ended]
 		if err := a.call(cmd.Context(), "list ended connections", http.MethodGet, "/api/v1/ended?"+url.Values{"client": args}.Encode(), nil, &page); err != nil {
 			return err
 		}
@@ -43,7 +43,7 @@ Each node remembers only the latest connections, and forgets them when it restar
 	return cmd
 }
 
-func writeEnded(out io.Writer, list []api.Ended) error {
+func writeEnded(out io.Writer, list []types.Ended) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "TIME\tNODE\tCLIENT\tUSER\tFROM\tTIMES\tWHY")
 	for _, e := range list {

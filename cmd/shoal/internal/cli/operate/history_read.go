@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/shoalmq/shoal/broker/history"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/migrate/userfile"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/histories"
@@ -109,8 +109,8 @@ if it is not text. In CSV an apostrophe keeps a spreadsheet from changing a stri
 		rows := newRowWriter(cmd.OutOrStdout(), q.output.String(), messageFormat)
 		for more := true; more; {
 			var page histories.Messages
-			if q.values.Set("limit", strconv.Itoa(api.MaxLimit)); *limit > 0 {
-				q.values.Set("limit", strconv.Itoa(int(min(*limit-uint(rows.count), api.MaxLimit))))
+			if q.values.Set("limit", strconv.Itoa(types.MaxLimit)); *limit > 0 {
+				q.values.Set("limit", strconv.Itoa(int(min(*limit-uint(rows.count), types.MaxLimit))))
 			}
 			if err := q.next(cmd.Context(), "messages", &page, &page.Progress); err != nil {
 				return err

@@ -19,7 +19,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/report"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/explain"
 )
@@ -240,7 +240,7 @@ func fetchList[T any](ctx context.Context, a *apiClient, kind string, q url.Valu
 	note := ""
 	for first := true; len(all.Items) < limit && (first || all.Next != ""); first = false {
 		setParam(q, "cursor", all.Next)
-		q.Set("limit", strconv.Itoa(min(limit-len(all.Items), api.MaxLimit)))
+		q.Set("limit", strconv.Itoa(min(limit-len(all.Items), types.MaxLimit)))
 		var page struct {
 			report.Page[T]
 			Note string `json:"note"`
@@ -329,10 +329,10 @@ func deleteCommand(use, kind, short, long, done string) *cobra.Command {
 }
 
 func (a *apiClient) deleteAll(ctx context.Context, what, kind string, q url.Values) (count int, err error) {
-	q.Set("limit", strconv.Itoa(api.MaxLimit))
+	q.Set("limit", strconv.Itoa(types.MaxLimit))
 	var missing []string
 	for {
-		var d api.Deleted
+		var d types.Deleted
 		if err := a.call(ctx, what, http.MethodDelete, "/api/v1/"+kind+"?"+q.Encode(), nil, &d); err != nil {
 			return count, err
 		}

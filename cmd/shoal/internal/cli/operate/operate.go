@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/shoalmq/shoal/cluster/report"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 )
 
 const (
@@ -128,7 +128,7 @@ The command returns at once, unless --wait makes it wait for the replicas. "shoa
 shows the numbers of clients, and --stop ends their move.`,
 	}
 	a := apiFlags(cmd)
-	var o api.Operation
+	var o types.Operation
 	var clients, stop, wait bool
 	cmd.Flags().BoolVar(&clients, "clients", false, "also move clients, by disconnecting some from the fullest nodes")
 	cmd.Flags().IntVar(&o.Rate, "rate", 0, "with --clients: maximum disconnects per second in the cluster (default: rebalance-rate)")
@@ -139,9 +139,9 @@ shows the numbers of clients, and --stop ends their move.`,
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		switch {
 		case clients:
-			o.Clients = api.MoveClients
+			o.Clients = types.MoveClients
 		case stop:
-			o.Clients = api.StopClients
+			o.Clients = types.StopClients
 		}
 		text, err := a.operate(cmd.Context(), "rebalance", o)
 		if err != nil {
@@ -174,7 +174,7 @@ func operateCommand(use, short, long string, pending pending, progress progress)
 		cmd.Flags().BoolVar(&wait, "wait", false, "wait until it is done, and print the progress")
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		text, err := a.operate(cmd.Context(), cmd.Name(), api.Operation{Node: args[0], Force: force})
+		text, err := a.operate(cmd.Context(), cmd.Name(), types.Operation{Node: args[0], Force: force})
 		if err != nil {
 			return err
 		}

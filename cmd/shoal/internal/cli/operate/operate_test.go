@@ -17,7 +17,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/test/logtest"
 	"github.com/shoalmq/shoal/cluster/report"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 )
 
 // scripted is an API that answers one overview after the other, the last for
@@ -40,7 +40,7 @@ func (s *scripted) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var answer any
 	switch {
 	case operation && r.Method == http.MethodPost:
-		var o api.Operation
+		var o types.Operation
 		if err := json.NewDecoder(r.Body).Decode(&o); err != nil {
 			s.t.Error(err)
 		}
@@ -55,7 +55,7 @@ func (s *scripted) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			http.Error(w, s.refuse, http.StatusConflict)
 			return
 		}
-		answer = api.Operated{Text: "it will be done"}
+		answer = types.Operated{Text: "it will be done"}
 	case r.URL.Path == "/api/v1/cluster":
 		o := s.overviews[0]
 		if len(s.overviews) > 1 {

@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 )
 
@@ -24,8 +24,8 @@ func queueCommand() *cobra.Command {
 }
 
 // queueFlags lets a command name a queue. The result is set before the command runs.
-func queueFlags(cmd *cobra.Command) *api.QueueSelection {
-	s := new(api.QueueSelection)
+func queueFlags(cmd *cobra.Command) *types.QueueSelection {
+	s := new(types.QueueSelection)
 	cmd.Flags().StringVar(&s.Connector, "connector", "", "instead of CLIENT: the name of a connector or bridge")
 	cmd.Args = cobra.MaximumNArgs(1)
 	cmd.PreRunE = func(_ *cobra.Command, args []string) error {
@@ -62,13 +62,13 @@ properties. --filter reads through the queue, so add --newer-than for a long one
 		if *limit < 1 || *limit > maxShownMessages {
 			return cli.Usage(fmt.Errorf("--limit %d: want 1 to %d", *limit, maxShownMessages))
 		}
-		all, meter := api.QueuePage{Items: []api.QueuedMessage{}, Next: *cursor}, newMeter(cmd.ErrOrStderr())
+		all, meter := types.QueuePage{Items: []types.QueuedMessage{}, Next: *cursor}, newMeter(cmd.ErrOrStderr())
 		for more := true; more; more = all.Next != "" && len(all.Items) < *limit {
 			query := url.Values{
 				"client": {whose.Client}, "connector": {whose.Connector}, "filter": {*filter}, "newer_than": {*newer}, "payload_bytes": {*payloadBytes},
-				"cursor": {all.Next}, "limit": {strconv.Itoa(min(*limit-len(all.Items), api.MaxLimit))},
+				"cursor": {all.Next}, "limit": {strconv.Itoa(min(*limit-len(all.Items), types.MaxLimit))},
 			}
-			var page api.QueuePage
+			var page types.QueuePage
 			if err := a.call(cmd.Context(), "look into a queue", http.MethodGet, "/api/v1/queue?"+query.Encode(), nil, &page); err != nil {
 				return err
 			}
@@ -81,7 +81,7 @@ properties. --filter reads through the queue, so add --newer-than for a long one
 	return cmd
 }
 
-func writeQueue(out io.Writer, page *api.QueuePage) error {
+func writeQueue(out io.Writer, page *types.QueuePage) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "QUEUED\tSTATE\tQOS\tTOPIC\tBYTES\tPAYLOAD")
 	for _, m := range page.Items {
@@ -117,8 +117,8 @@ Without --force the command only says what it would delete.`,
 	}
 	older := cmd.Flags().String("older-than", "", "delete what has waited this long, such as 12h; 0s for all")
 	cli.ReadWith(cmd.Flags(), cli.Duration, "older-than")
-	return withQueueRemoval(cmd, func(s api.QueueSelection) queueRequest {
-		return queueRequest{"cut", api.QueueCut{QueueSelection: s, OlderThan: *older}, "no waiting message is that old"}
+	return withQueueRemoval(cmd, func(s types.QueueSelection) queueRequest {
+		return queueRequest{"cut", types.QueueCut{QueueSelection: s, OlderThan: *older}, "no waiting message is that old"}
 	})
 }
 
@@ -141,7 +141,7 @@ Without --force the command only says what it would delete.`,
 		Example: "  shoal queue skip historian --oldest --force",
 	}
 	oldest := cmd.Flags().Bool("oldest", false, "give up the oldest message, even if it is in flight")
-	return withQueueRemoval(cmd, func(s api.QueueSelection) queueRequest {
+	return withQueueRemoval(cmd, func(s types.QueueSelection) queueRequest {
 		if *oldest {
 			return queueRequest{"skip-oldest", s, "the queue is empty"}
 		}
@@ -157,13 +157,13 @@ type queueRequest struct {
 }
 
 // withQueueRemoval completes the command cut or skip.
-func withQueueRemoval(cmd *cobra.Command, request func(api.QueueSelection) queueRequest) *cobra.Command {
+func withQueueRemoval(cmd *cobra.Command, request func(types.QueueSelection) queueRequest) *cobra.Command {
 	a, whose, output := apiFlags(cmd), queueFlags(cmd), cli.OutputFlag(cmd, "text")
 	force := cmd.Flags().Bool("force", false, "confirm that the messages are deleted for good")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		whose.DryRun = !*force
 		q := request(*whose)
-		var r api.QueueRemoval
+		var r types.QueueRemoval
 		if err := a.call(cmd.Context(), cmd.Name()+" queued messages", http.MethodPost, "/api/v1/queue/"+q.path, q.body, &r); err != nil {
 			return err
 		}
@@ -197,6 +197,6 @@ func messagesText(n uint64) string {
 	return fmt.Sprint(n, " messages")
 }
 
-func rangeText(r api.QueueRange) string {
+func rangeText(r types.QueueRange) string {
 	return fmt.Sprintf("%s, queued from %s to %s", messagesText(r.Messages), r.From.Format(time.RFC3339), r.To.Format(time.RFC3339))
 }

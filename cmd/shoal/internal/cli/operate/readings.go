@@ -16,7 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/histories/readings"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
@@ -125,7 +125,7 @@ func (q *readingsQuery) parameters(filter []string) (url.Values, error) {
 			fields = append(fields, name)
 		}
 	}
-	values := url.Values{"filter": filter, "field": fields, "monitor": {"true"}, "limit": {strconv.Itoa(api.MaxLimit)}}
+	values := url.Values{"filter": filter, "field": fields, "monitor": {"true"}, "limit": {strconv.Itoa(types.MaxLimit)}}
 	if len(limits) > 0 {
 		text, err := json.Marshal(limits)
 		if err != nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/shoalmq/shoal/cluster/report"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 )
 
@@ -20,7 +20,7 @@ func replicasCommand() *cobra.Command {
 	var wait bool
 	cmd := apiCommand("replicas", "Show or change how many replicas each shard has", func(a *apiClient, ctx context.Context) (*report.Overview, error) {
 		if count > 0 {
-			text, err := a.operate(ctx, "replicas", api.Operation{Replicas: count})
+			text, err := a.operate(ctx, "replicas", types.Operation{Replicas: count})
 			if err != nil {
 				return nil, err
 			}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 )
 
@@ -23,7 +23,7 @@ func retainedShowCommand() *cobra.Command {
 	a := apiFlags(cmd)
 	output := cli.OutputFlag(cmd, "table")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		m := new(api.RetainedMessage)
+		m := new(types.RetainedMessage)
 		if err := a.call(cmd.Context(), "show a retained message", http.MethodGet, "/api/v1/retained/message?"+url.Values{"topic": args}.Encode(), nil, m); err != nil {
 			return err
 		}
@@ -32,7 +32,7 @@ func retainedShowCommand() *cobra.Command {
 	return cmd
 }
 
-func writeRetainedMessage(out io.Writer, m *api.RetainedMessage) error {
+func writeRetainedMessage(out io.Writer, m *types.RetainedMessage) error {
 	publisher := "the HTTP API"
 	if m.Publisher != "" {
 		publisher = "client " + quoteName(m.Publisher)

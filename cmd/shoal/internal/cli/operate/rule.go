@@ -16,7 +16,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/acl"
 	"github.com/shoalmq/shoal/broker/filewatch"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 )
 
@@ -63,7 +63,7 @@ func (o ruleOwner) String() string {
 	return "everybody"
 }
 
-func (a *apiClient) rules(ctx context.Context, o ruleOwner) (list api.RuleList, err error) {
+func (a *apiClient) rules(ctx context.Context, o ruleOwner) (list types.RuleList, err error) {
 	q := url.Values{}
 	setParam(q, "user", o.user)
 	setParam(q, "group", o.group)
@@ -73,7 +73,7 @@ func (a *apiClient) rules(ctx context.Context, o ruleOwner) (list api.RuleList, 
 
 // changeRules posts a change, and prints the list as it is then.
 func (a *apiClient) changeRules(output *cli.Output, path string, change any) error {
-	var list api.RuleList
+	var list types.RuleList
 	if err := a.call(a.cmd.Context(), "rule "+a.cmd.Name(), http.MethodPost, path, change, &list); err != nil {
 		return err
 	}
@@ -85,13 +85,13 @@ func (a *apiClient) changeRules(output *cli.Output, path string, change any) err
 
 // lacksMembers is false also if the node does not answer.
 func (a *apiClient) lacksMembers(ctx context.Context, group string) bool {
-	var page struct{ Items []api.Group }
+	var page struct{ Items []types.Group }
 	err := a.call(ctx, "list groups", http.MethodGet, "/api/v1/groups?"+url.Values{"prefix": {group}, "limit": {"1"}}.Encode(), nil, &page)
 	return err == nil && len(page.Items) > 0 && page.Items[0].Name == group && page.Items[0].Members == 0
 }
 
 // printRules prints a list as a file for "rule set", with the positions in comments.
-func printRules(cmd *cobra.Command, output *cli.Output, list *api.RuleList) error {
+func printRules(cmd *cobra.Command, output *cli.Output, list *types.RuleList) error {
 	printNote(cmd, list.Note)
 	return output.Write(cmd.OutOrStdout(), list, func(w io.Writer) error {
 		var b strings.Builder
@@ -114,7 +114,7 @@ func printRules(cmd *cobra.Command, output *cli.Output, list *api.RuleList) erro
 }
 
 // writeRuleFile writes comments, so that "rule set" does not copy the file's rules into the cluster.
-func writeRuleFile(b *strings.Builder, f *api.RuleFile) {
+func writeRuleFile(b *strings.Builder, f *types.RuleFile) {
 	fmt.Fprintf(b, "\n\n# from the node's file %s, for listener %s:", quoteName(f.Path), strings.Join(f.Listeners, ", "))
 	for _, r := range f.Rules {
 		fmt.Fprintf(b, "\n# - %s", cli.Visible(strings.ReplaceAll(r.String(), "\n", " ")))
@@ -159,12 +159,12 @@ A rule with further conditions is written in YAML, as in a rule file.
 		if cmd.Flags().Changed("position") && *position < 1 { // the API takes 0 for the end
 			return cli.Usage(fmt.Errorf("--position %d: want 1 for the first place, or more", *position))
 		}
-		return a.changeRules(output, "/api/v1/rules/add", api.NewRule{User: owner.user, Group: owner.group, Rule: rule, Position: *position})
+		return a.changeRules(output, "/api/v1/rules/add", types.NewRule{User: owner.user, Group: owner.group, Rule: rule, Position: *position})
 	}
 	return cmd
 }
 
-func parseRuleArgs(args []string) (r api.Rule, err error) {
+func parseRuleArgs(args []string) (r types.Rule, err error) {
 	switch verdict := strings.ToLower(args[0]); {
 	case len(args) == 1 && strings.Contains(verdict, ":"):
 		rules, _, err := acl.ParseSpecs([]byte("rules:\n- " + args[0]))
@@ -200,7 +200,7 @@ func ruleRemoveCommand() *cobra.Command {
 		if err != nil || position < 1 {
 			return cli.Usage(fmt.Errorf("POSITION %q: want the number that shoal rule list shows behind the rule", args[0]))
 		}
-		return a.changeRules(output, "/api/v1/rules/remove", api.RuleRemoval{User: owner.user, Group: owner.group, Position: position, Revision: *revision})
+		return a.changeRules(output, "/api/v1/rules/remove", types.RuleRemoval{User: owner.user, Group: owner.group, Position: position, Revision: *revision})
 	}
 	return cmd
 }
@@ -222,7 +222,7 @@ for standard input. To empty a list, give a file with "rules: []".`,
 		if err != nil {
 			return err
 		}
-		change := api.RulesChange{User: owner.user, Group: owner.group, Revision: *revision}
+		change := types.RulesChange{User: owner.user, Group: owner.group, Revision: *revision}
 		text, err := filewatch.DecodeText(data)
 		if err == nil && len(bytes.TrimSpace(text)) == 0 { // as after a failed command in a pipe
 			err = errors.New(`is empty; write "rules: []" to remove all rules`)
@@ -256,7 +256,7 @@ protects the topics that it does not name.`,
 	}
 	a, output := apiFlags(cmd), cli.OutputFlag(cmd, "text")
 	cmd.RunE = func(_ *cobra.Command, args []string) error {
-		return a.changeRules(output, "/api/v1/rules", api.RulesChange{Default: strings.ToLower(args[0])})
+		return a.changeRules(output, "/api/v1/rules", types.RulesChange{Default: strings.ToLower(args[0])})
 	}
 	return cmd
 }
@@ -273,7 +273,7 @@ log in differ, the command lists them all. An empty USER is an anonymous client.
   shoal rule check sensor-17 publish plant/sensor-17/temperature`,
 	}
 	a, output := apiFlags(cmd), cli.OutputFlag(cmd, "text")
-	var q api.AccessQuestion
+	var q types.AccessQuestion
 	cmd.Flags().StringVar(&q.Client, "client", "", "the Client Identifier (default: the user's fixed one, or its name)")
 	cmd.Flags().IntVarP(&q.QoS, "qos", "q", 0, "the QoS of the message")
 	cmd.Flags().BoolVarP(&q.Retain, "retain", "r", false, "the message is retained")
@@ -281,7 +281,7 @@ log in differ, the command lists them all. An empty USER is an anonymous client.
 	cmd.Flags().StringVar(&q.Listener, "listener", "", "the name of the listener to which the client connects (default: all)")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		q.User, q.Action, q.Topic = args[0], strings.ToLower(args[1]), strings.Join(args[2:], "")
-		var answer api.AccessAnswer
+		var answer types.AccessAnswer
 		if err := a.call(cmd.Context(), "rule check", http.MethodPost, "/api/v1/rules/check", q, &answer); err != nil {
 			return err
 		}
@@ -299,7 +299,7 @@ log in differ, the command lists them all. An empty USER is an anonymous client.
 }
 
 // accessText returns the overall answer, and that of each listener and login if they differ.
-func accessText(a *api.AccessAnswer) string {
+func accessText(a *types.AccessAnswer) string {
 	verdict := map[bool]string{true: "yes", false: "no"}
 	text := verdict[a.Allowed] + ": " + a.Reason
 	if a.Rule != nil {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
@@ -24,7 +24,7 @@ of the settings. A limit that you leave out stays as it is.`,
 		Example: "  shoal session limit historian --max-queued-messages 100000\n  shoal session limit --all --max-queued-messages auto",
 	}
 	a, flags := apiFlags(cmd), cmd.Flags()
-	var b api.SessionLimit
+	var b types.SessionLimit
 	flags.StringVar(&b.User, "user", "", "instead of CLIENT: every offline session of this user")
 	flags.BoolVar(&b.All, "all", false, "instead of CLIENT: all offline sessions")
 	flags.String("max-queued-messages", "", "maximum queued messages, or auto for no limit")
@@ -34,10 +34,10 @@ of the settings. A limit that you leave out stays as it is.`,
 		if err := readSessionLimit(cmd, args, &b); err != nil {
 			return cli.Usage(err)
 		}
-		var all api.SessionsLimited
+		var all types.SessionsLimited
 		changed, err := 0, error(nil)
 		for more := true; more && err == nil; more = b.Cursor != "" {
-			var page api.SessionsLimited
+			var page types.SessionsLimited
 			err = a.call(cmd.Context(), "limit sessions", http.MethodPost, "/api/v1/sessions/limit", b, &page)
 			changed, all.Connected, all.Missing, b.Cursor = changed+len(page.Items), all.Connected+page.Connected, append(all.Missing, page.Missing...), page.Next
 		}
@@ -56,7 +56,7 @@ of the settings. A limit that you leave out stays as it is.`,
 }
 
 // readSessionLimit completes b with the argument and the limits.
-func readSessionLimit(cmd *cobra.Command, args []string, b *api.SessionLimit) (err error) {
+func readSessionLimit(cmd *cobra.Command, args []string, b *types.SessionLimit) (err error) {
 	if len(args) == 1 {
 		b.Client = args[0]
 	}

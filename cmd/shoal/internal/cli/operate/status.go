@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/shoalmq/shoal/cluster/report"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 )
 
 func clusterCommand() *cobra.Command {
@@ -32,7 +32,7 @@ func shardsCommand() *cobra.Command {
 	var force, wait bool
 	cmd := apiCommand("shards", "List the shards with their leaders and replicas, or add shards", func(a *apiClient, ctx context.Context) (*report.Overview, error) {
 		if count > 0 {
-			text, err := a.operate(ctx, "shards", api.Operation{Shards: count, Force: force})
+			text, err := a.operate(ctx, "shards", types.Operation{Shards: count, Force: force})
 			if err != nil {
 				return nil, err
 			}

@@ -19,7 +19,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/sys"
 	"github.com/shoalmq/shoal/cluster/report"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/delays"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/losses"
@@ -75,8 +75,8 @@ type top struct {
 type sample struct {
 	at       time.Time
 	overview *report.Overview
-	loads    []api.Load
-	drops    *report.Page[api.Drop] // nil if they are unknown
+	loads    []types.Load
+	drops    *report.Page[types.Drop] // nil if they are unknown
 	delays   []delays.Delay
 }
 
@@ -162,7 +162,7 @@ func (t *top) poll(ctx context.Context) error {
 		return err
 	}
 	at := time.Now()
-	var loads report.Page[api.Load]
+	var loads report.Page[types.Load]
 	if err := t.api.call(ctx, "ask for the load", http.MethodGet, "/api/v1/load", nil, &loads); err != nil {
 		return err
 	}
@@ -173,7 +173,7 @@ func (t *top) poll(ctx context.Context) error {
 		}
 	}
 	t.health = t.api.healthLines(ctx)
-	drops := new(report.Page[api.Drop])
+	drops := new(report.Page[types.Drop])
 	if t.api.call(ctx, "count lost messages", http.MethodGet, "/api/v1/drops", nil, drops) != nil {
 		drops = nil
 	}
@@ -245,11 +245,11 @@ func (t *top) writeNodes(w io.Writer) {
 
 // writeWaits names the subscribers for which publishers have waited lately, each once.
 func (t *top) writeWaits(w io.Writer) {
-	var waits []api.Wait
+	var waits []types.Wait
 	for _, l := range t.current.loads {
 		waits = append(waits, l.Waits...)
 	}
-	slices.SortStableFunc(waits, func(a, b api.Wait) int { return cmp.Compare(a.AgoSeconds, b.AgoSeconds) })
+	slices.SortStableFunc(waits, func(a, b types.Wait) int { return cmp.Compare(a.AgoSeconds, b.AgoSeconds) })
 	shown := map[string]bool{}
 	for _, x := range waits {
 		if shown[x.Subscriber] || len(shown) == topRows || x.AgoSeconds > maxWaitAge.Seconds() {
@@ -303,7 +303,7 @@ func (t *top) rates(m *report.Member) map[string]float64 {
 
 // usageTexts returns the use of processors and memory by a node.
 func (t *top) usageTexts(node string) (cpu, memory string) {
-	is := func(l api.Load) bool { return l.Node == node }
+	is := func(l types.Load) bool { return l.Node == node }
 	i := slices.IndexFunc(t.current.loads, is)
 	if i < 0 {
 		return "-", "-"
@@ -322,7 +322,7 @@ func (t *top) usageTexts(node string) (cpu, memory string) {
 
 // heavyClient is a client that holds much memory, with its node.
 type heavyClient struct {
-	api.Heavy
+	types.Heavy
 	node string
 }
 
@@ -352,7 +352,7 @@ func (q *queueScan) advance(ctx context.Context, a *apiClient) error {
 		if len(q.round) == topRows {
 			least = q.round[topRows-1].Queued
 		}
-		v := url.Values{"backlog_gt": {strconv.FormatUint(least, 10)}, "limit": {strconv.Itoa(api.MaxLimit)}}
+		v := url.Values{"backlog_gt": {strconv.FormatUint(least, 10)}, "limit": {strconv.Itoa(types.MaxLimit)}}
 		setParam(v, "cursor", q.cursor)
 		var page report.Page[report.Session]
 		if err := a.call(ctx, "list sessions", http.MethodGet, "/api/v1/sessions?"+v.Encode(), nil, &page); err != nil {

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/shoalmq/shoal/cluster/report"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 )
 
 // TestTopWithoutMajority: the page appears at once while nobody can list the sessions.
@@ -46,8 +46,8 @@ func TestTopWithoutTerminal(t *testing.T) {
 				{Node: "b", State: "down"},
 			}, Shards: []report.Shard{{Shard: "shard-1", Leader: "a", Queued: 70}}}
 		case "/api/v1/load":
-			answer = report.Page[api.Load]{Items: []api.Load{{
-				Node: "a", MemoryBytes: 512 << 20, MemoryLimit: 1 << 30, Clients: []api.Heavy{{Client: "slow reader", Bytes: 3 << 20}},
+			answer = report.Page[types.Load]{Items: []types.Load{{
+				Node: "a", MemoryBytes: 512 << 20, MemoryLimit: 1 << 30, Clients: []types.Heavy{{Client: "slow reader", Bytes: 3 << 20}},
 			}}}
 		case "/api/v1/sessions":
 			page := report.Page[report.Session]{Next: "1:c"}

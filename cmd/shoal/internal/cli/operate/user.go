@@ -14,7 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/migrate/userfile"
 )
@@ -36,7 +36,7 @@ func printNote(cmd *cobra.Command, note string) {
 	}
 }
 
-func (a *apiClient) user(ctx context.Context, name string) (u api.User, err error) {
+func (a *apiClient) user(ctx context.Context, name string) (u types.User, err error) {
 	err = a.call(ctx, "show a user", http.MethodGet, "/api/v1/user?"+url.Values{"name": {name}}.Encode(), nil, &u)
 	return u, err
 }
@@ -44,7 +44,7 @@ func (a *apiClient) user(ctx context.Context, name string) (u api.User, err erro
 // changeUser posts a change, and prints the result. A generated secret is all that goes to standard
 // output, so that a script can capture it.
 func (a *apiClient) changeUser(output *cli.Output, path string, change any, done string) error {
-	var r api.UserResult
+	var r types.UserResult
 	if err := a.call(a.cmd.Context(), "user "+a.cmd.Name(), http.MethodPost, path, change, &r); err != nil {
 		return err
 	}
@@ -121,7 +121,7 @@ was stolen, name the new one with --certificate.`,
 	a, output, flags, password := apiFlags(cmd), cli.OutputFlag(cmd, "text"), addUserFlags(cmd), addPasswordFlags(cmd)
 	disabled := cmd.Flags().Bool("disabled", false, "refuse the user until shoal user enable")
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
-		u := api.NewUser{Name: args[0], Description: flags.description, Groups: flags.groups, ClientID: flags.clientID, Disabled: *disabled, Role: flags.role}
+		u := types.NewUser{Name: args[0], Description: flags.description, Groups: flags.groups, ClientID: flags.clientID, Disabled: *disabled, Role: flags.role}
 		if u.Expires, err = flags.end(); err != nil {
 			return err
 		}
@@ -157,7 +157,7 @@ works: replace it with "shoal user passwd".
 		if err != nil {
 			return err
 		}
-		change := api.UserChange{Name: args[0], Certificate: pin}
+		change := types.UserChange{Name: args[0], Certificate: pin}
 		isGiven := cmd.Flags().Changed
 		if isGiven("description") {
 			change.Description = &flags.description
@@ -191,7 +191,7 @@ works: replace it with "shoal user passwd".
 			}
 			change.Groups = &groups
 		}
-		if change == (api.UserChange{Name: args[0]}) {
+		if change == (types.UserChange{Name: args[0]}) {
 			return cli.Usage(errors.New("nothing to change: want --group, --add-group, --remove-group, --role, --expires, --certificate, --client-id or --description"))
 		}
 		return a.changeUser(output, "/api/v1/user/change", change, "is changed")
@@ -199,7 +199,7 @@ works: replace it with "shoal user passwd".
 	return cmd
 }
 
-func editGroups(u *api.User, join, leave []string) ([]string, error) {
+func editGroups(u *types.User, join, leave []string) ([]string, error) {
 	groups := []string{}
 	for _, name := range leave {
 		if !slices.Contains(u.Groups, name) { // a misspelled name must not look like a revoked right
@@ -226,7 +226,7 @@ func userSwitchCommand(name, short string, disabled bool) *cobra.Command {
 	cmd := &cobra.Command{Use: name + " USER", Short: short, Args: cobra.ExactArgs(1)}
 	a, output := apiFlags(cmd), cli.OutputFlag(cmd, "text")
 	cmd.RunE = func(_ *cobra.Command, args []string) error {
-		return a.changeUser(output, "/api/v1/user/change", api.UserChange{Name: args[0], Disabled: &disabled}, "is "+name+"d on all nodes")
+		return a.changeUser(output, "/api/v1/user/change", types.UserChange{Name: args[0], Disabled: &disabled}, "is "+name+"d on all nodes")
 	}
 	return cmd
 }
@@ -269,7 +269,7 @@ for good, first run "shoal user set USER --certificate none". That outlasts the 
 }
 
 func userListCommand() *cobra.Command {
-	return listCommand[api.User]{
+	return listCommand[types.User]{
 		kind: "users", short: "List the users", write: writeUsers,
 		flags: []selector{
 			{"prefix", "prefix", "list only names that begin with this"},
@@ -279,7 +279,7 @@ func userListCommand() *cobra.Command {
 	}.command()
 }
 
-func writeUsers(w io.Writer, list []api.User) {
+func writeUsers(w io.Writer, list []types.User) {
 	fmt.Fprintln(w, "USER\tSTATE\tGROUPS\tCLIENT ID\tEXPIRES\tSECRETS\tRULES\tDESCRIPTION\tROLE")
 	for _, u := range list {
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%d\t%d\t%s\t%s\n", quoteName(u.Name), userState(&u), namesText(u.Groups), orDash(quoteName(u.ClientID)),
@@ -287,7 +287,7 @@ func writeUsers(w io.Writer, list []api.User) {
 	}
 }
 
-func userState(u *api.User) string {
+func userState(u *types.User) string {
 	switch {
 	case u.Disabled:
 		return "disabled"
@@ -337,10 +337,10 @@ func userShowCommand() *cobra.Command {
 }
 
 func userGroupsCommand() *cobra.Command {
-	cmd := listCommand[api.Group]{
+	cmd := listCommand[types.Group]{
 		kind: "groups", short: "List the groups that have members or rules",
 		flags: []selector{{"prefix", "prefix", "list only names that begin with this"}},
-		write: func(w io.Writer, list []api.Group) {
+		write: func(w io.Writer, list []types.Group) {
 			fmt.Fprintln(w, "GROUP\tMEMBERS\tRULES")
 			for _, g := range list {
 				fmt.Fprintf(w, "%s\t%d\t%d\n", quoteName(g.Name), g.Members, g.RuleCount)

@@ -16,7 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/migrate/userfile"
 )
@@ -104,16 +104,16 @@ func (e *exporter) write(ctx context.Context, out io.Writer) error {
 	defer resp.Body.Close()
 	w := bufio.NewWriterSize(out, 64<<10) // Flush reports the errors of earlier writes
 	encoder := json.NewEncoder(cli.JSONWriter(w))
-	writeUser := func(u *api.UserRecord) error { return encoder.Encode(u) }
+	writeUser := func(u *types.UserRecord) error { return encoder.Encode(u) }
 	if e.lists = len(lists); e.isCSV {
 		w.WriteString(userfile.CSVHeader)
-		lists, writeUser = nil, func(u *api.UserRecord) error { return userfile.WriteCSV(w, u) }
+		lists, writeUser = nil, func(u *types.UserRecord) error { return userfile.WriteCSV(w, u) }
 	}
 	for _, list := range lists {
 		encoder.Encode(list)
 	}
 	for decoder := json.NewDecoder(resp.Body); ; e.progress.add(1) {
-		var u api.UserRecord
+		var u types.UserRecord
 		if err := decoder.Decode(&u); errors.Is(err, io.EOF) {
 			return w.Flush()
 		} else if err != nil {
@@ -127,7 +127,7 @@ func (e *exporter) write(ctx context.Context, out io.Writer) error {
 
 // ruleLists returns the lists of everybody and of the groups, unless they are empty.
 func (e *exporter) ruleLists(ctx context.Context) (lists []userfile.RuleList, err error) {
-	groups, err := fetchList[api.Group](ctx, e.api, "groups", url.Values{}, "", math.MaxInt)
+	groups, err := fetchList[types.Group](ctx, e.api, "groups", url.Values{}, "", math.MaxInt)
 	if err != nil {
 		return nil, err
 	}

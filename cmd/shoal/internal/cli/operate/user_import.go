@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/migrate/userfile"
 )
@@ -58,7 +58,7 @@ then 1.`,
 			return err
 		}
 		for i := range file.Users {
-			if u := &file.Users[i]; *replace && u.Stated&api.PropertyGroups == 0 { // an existing user keeps its other groups
+			if u := &file.Users[i]; *replace && u.Stated&types.PropertyGroups == 0 { // an existing user keeps its other groups
 				u.AddGroups = slices.Concat(*groups, u.AddGroups)
 			} else {
 				u.Groups = slices.Concat(*groups, u.Groups)
@@ -123,7 +123,7 @@ func isDescriptor(path string) bool {
 }
 
 func allowsTopics(file *userfile.File) bool {
-	allows := func(r api.Rule) bool { return len(r.Allow) > 0 && len(r.Topics) > 0 }
+	allows := func(r types.Rule) bool { return len(r.Allow) > 0 && len(r.Topics) > 0 }
 	return slices.ContainsFunc(file.Lists, func(l userfile.RuleList) bool { return slices.ContainsFunc(l.Rules, allows) }) ||
 		slices.ContainsFunc(file.Users, func(u userfile.User) bool { return slices.ContainsFunc(u.Rules, allows) })
 }

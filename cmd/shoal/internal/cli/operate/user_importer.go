@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/acl"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/migrate/userfile"
 )
 
@@ -49,7 +49,7 @@ func (im *importer) note(text string) {
 // importLists sets the rules of groups and of everybody. They come before the users, so that no user
 // is ever without its rules. If one list conflicts with the cluster's, none is set.
 func (im *importer) importLists(ctx context.Context, lists []userfile.RuleList) error {
-	var changes []api.RulesChange
+	var changes []types.RulesChange
 	for _, list := range lists {
 		owner := ruleOwner{group: list.Group}
 		for i, rule := range list.Rules {
@@ -70,7 +70,7 @@ func (im *importer) importLists(ctx context.Context, lists []userfile.RuleList) 
 		if err := acl.CheckNew(list.Rules, have.Rules, acl.Surroundings{}); err != nil {
 			return fmt.Errorf("nothing is imported: %s: %s, %w", im.report.File, owner, err)
 		}
-		if have.Default == list.Default && slices.EqualFunc(have.Rules, list.Rules, func(a, b api.Rule) bool { return reflect.DeepEqual(a, b) }) {
+		if have.Default == list.Default && slices.EqualFunc(have.Rules, list.Rules, func(a, b types.Rule) bool { return reflect.DeepEqual(a, b) }) {
 			continue
 		}
 		if !im.replace {
@@ -78,14 +78,14 @@ func (im *importer) importLists(ctx context.Context, lists []userfile.RuleList) 
 				return fmt.Errorf("nothing is imported: %s %w. Compare with shoal rule list; --replace sets the rules of %s", owner, err, im.report.File)
 			}
 		}
-		changes = append(changes, api.RulesChange{Group: list.Group, Rules: append([]api.Rule{}, list.Rules...), Default: list.Default, Revision: have.Revision})
+		changes = append(changes, types.RulesChange{Group: list.Group, Rules: append([]types.Rule{}, list.Rules...), Default: list.Default, Revision: have.Revision})
 	}
 	im.report.RuleLists = len(changes)
 	if im.report.DryRun {
 		return nil
 	}
 	for _, change := range changes {
-		var list api.RuleList
+		var list types.RuleList
 		if err := im.api.call(ctx, "set rules", http.MethodPost, "/api/v1/rules", change, &list); err != nil {
 			return fmt.Errorf("no user is imported: rules of %s: %w", ruleOwner{group: change.Group}, err)
 		}
@@ -95,14 +95,14 @@ func (im *importer) importLists(ctx context.Context, lists []userfile.RuleList) 
 }
 
 // checkUnused refuses a list whose change would change the rights of users that exist.
-func (im *importer) checkUnused(ctx context.Context, list *api.RuleList) error {
+func (im *importer) checkUnused(ctx context.Context, list *types.RuleList) error {
 	if len(list.Rules) > 0 || list.Default != "" {
 		return errors.New("has other rules in the cluster")
 	}
 	if list.Group == "" {
 		return nil
 	}
-	groups, err := fetchList[api.Group](ctx, im.api, "groups", url.Values{"prefix": {list.Group}}, "", 1)
+	groups, err := fetchList[types.Group](ctx, im.api, "groups", url.Values{"prefix": {list.Group}}, "", 1)
 	if err != nil {
 		return fmt.Errorf("cannot be read: %w", err)
 	}
@@ -147,7 +147,7 @@ func batchLength(users []userfile.User) (count int) {
 		if bytes += len(text) + hashBytes; users[count].Password != "" {
 			passwords++
 		}
-		if count > 0 && (bytes > api.MaxImportBytes/4 || passwords > api.MaxImportPasswords) {
+		if count > 0 && (bytes > types.MaxImportBytes/4 || passwords > types.MaxImportPasswords) {
 			break
 		}
 	}
@@ -160,7 +160,7 @@ func (im *importer) checkSecretsFile(ctx context.Context, users []userfile.User)
 	var listed []*userfile.User
 	for i := range users {
 		if u := &users[i]; u.NeedsSecret && im.secrets.isLeftOver(u.Name) {
-			listed = append(listed, &userfile.User{UserRecord: api.UserRecord{Name: u.Name}})
+			listed = append(listed, &userfile.User{UserRecord: types.UserRecord{Name: u.Name}})
 		}
 	}
 	for batch := range slices.Chunk(listed, batchUsers) {
@@ -168,7 +168,7 @@ func (im *importer) checkSecretsFile(ctx context.Context, users []userfile.User)
 		if err != nil {
 			return err
 		}
-		if i := slices.IndexFunc(answer.Results, func(r api.ImportResult) bool { return r.Status == api.ImportCreated }); i >= 0 {
+		if i := slices.IndexFunc(answer.Results, func(r types.ImportResult) bool { return r.Status == types.ImportCreated }); i >= 0 {
 			return fmt.Errorf("nothing is imported: %s has a secret for %q, who is not in this cluster. It is left over from an import into another cluster, or the user was removed. "+
 				"For new secrets, move that file away, or name another with --secrets", im.secrets.path, batch[i].Name)
 		}
@@ -189,11 +189,11 @@ func (im *importer) importGenerated(ctx context.Context, users []*userfile.User)
 	var created, changed []*userfile.User
 	for i, result := range results {
 		switch u := users[i]; {
-		case result.Status == api.ImportExists:
+		case result.Status == types.ImportExists:
 			im.report.Kept++
-		case result.Status == api.ImportCreated && !im.report.DryRun:
+		case result.Status == types.ImportCreated && !im.report.DryRun:
 			created = append(created, u)
-		case result.Status == api.ImportReplaced && !im.report.DryRun:
+		case result.Status == types.ImportReplaced && !im.report.DryRun:
 			changed = append(changed, u)
 		default:
 			im.count(u, result)
@@ -221,23 +221,23 @@ func (im *importer) create(ctx context.Context, users []*userfile.User) error {
 	}
 	results, err := im.send(ctx, users, false, false)
 	for i, result := range results {
-		if result.Status == api.ImportExists {
-			result = api.ImportResult{Status: api.ImportRefused, Reason: "somebody else has added it meanwhile, so its secret in " + im.secrets.path + " does not work"}
+		if result.Status == types.ImportExists {
+			result = types.ImportResult{Status: types.ImportRefused, Reason: "somebody else has added it meanwhile, so its secret in " + im.secrets.path + " does not work"}
 		}
 		im.count(users[i], result)
 	}
 	return err
 }
 
-func (im *importer) count(u *userfile.User, result api.ImportResult) {
+func (im *importer) count(u *userfile.User, result types.ImportResult) {
 	switch result.Status {
-	case api.ImportCreated:
+	case types.ImportCreated:
 		im.report.Created++
-	case api.ImportReplaced:
+	case types.ImportReplaced:
 		im.report.Replaced++
-	case api.ImportUnchanged:
+	case types.ImportUnchanged:
 		im.report.Unchanged++
-	case api.ImportExists:
+	case types.ImportExists:
 		result.Reason = "it exists with another password or other properties; --replace replaces it"
 		fallthrough
 	default:
@@ -246,7 +246,7 @@ func (im *importer) count(u *userfile.User, result api.ImportResult) {
 }
 
 // send returns a result for each user, and notes what the cluster says.
-func (im *importer) send(ctx context.Context, users []*userfile.User, replace, dryRun bool) ([]api.ImportResult, error) {
+func (im *importer) send(ctx context.Context, users []*userfile.User, replace, dryRun bool) ([]types.ImportResult, error) {
 	if len(users) == 0 {
 		return nil, nil
 	}
@@ -259,8 +259,8 @@ func (im *importer) send(ctx context.Context, users []*userfile.User, replace, d
 	return answer.Results, nil
 }
 
-func (im *importer) ask(ctx context.Context, users []*userfile.User, replace, dryRun bool) (answer api.Imported, err error) {
-	request := api.Import{Users: make([]api.UserRecord, len(users)), Update: replace, DryRun: dryRun}
+func (im *importer) ask(ctx context.Context, users []*userfile.User, replace, dryRun bool) (answer types.Imported, err error) {
+	request := types.Import{Users: make([]types.UserRecord, len(users)), Update: replace, DryRun: dryRun}
 	for i, u := range users {
 		request.Users[i] = u.UserRecord
 	}

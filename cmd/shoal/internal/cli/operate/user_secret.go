@@ -7,8 +7,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/shoalmq/shoal/broker/auth"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
 )
 
 // passwordFlags say where a chosen password comes from.
@@ -42,7 +43,7 @@ func (f *passwordFlags) hash(cmd *cobra.Command, role func() (string, error)) (s
 	if err != nil {
 		return "", err
 	}
-	if err := api.CheckRolePassword(has, string(password)); err != nil {
+	if err := users.CheckRolePassword(has, string(password)); err != nil {
 		return "", cli.Usage(err)
 	}
 	hash, err := auth.NewHash(f.kind, password)
@@ -74,7 +75,7 @@ The old secret stops working, and its connections end. To change it without a ga
 		if *keep {
 			done += " beside the old one"
 		}
-		return a.changeUser(output, "/api/v1/user/secret", api.NewSecret{Name: args[0], Hash: hash, Keep: *keep}, done)
+		return a.changeUser(output, "/api/v1/user/secret", types.NewSecret{Name: args[0], Hash: hash, Keep: *keep}, done)
 	}
 	return cmd
 }
@@ -84,7 +85,7 @@ func userRetireCommand() *cobra.Command {
 	a, output := apiFlags(cmd), cli.OutputFlag(cmd, "text")
 	id := cmd.Flags().Uint32("id", 0, "remove the secret with this number in shoal user show, also if it is the last one")
 	cmd.RunE = func(_ *cobra.Command, args []string) error {
-		return a.changeUser(output, "/api/v1/user/secret/remove", api.SecretRemoval{Name: args[0], ID: *id}, "has one secret less")
+		return a.changeUser(output, "/api/v1/user/secret/remove", types.SecretRemoval{Name: args[0], ID: *id}, "has one secret less")
 	}
 	return cmd
 }

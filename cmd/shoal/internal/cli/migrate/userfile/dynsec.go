@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 )
 
 // defaultsGroup is the last group of each user from dynamic-security.json. It has the file's default
@@ -52,7 +52,7 @@ type dynsec struct {
 func readDynamicSecurity(c *collector, members map[string]node) error {
 	c.Format = "Mosquitto's dynamic security"
 	d := &dynsec{out: c, roles: map[string]*role{}, groups: map[string][]*role{}, memberships: map[string][]reference{}}
-	d.missingRoles, d.converter.cache = map[string]bool{}, map[string][]api.Rule{}
+	d.missingRoles, d.converter.cache = map[string]bool{}, map[string][]types.Rule{}
 	if n := members["defaultACLAccess"]; n.text != nil {
 		if err := n.decode(&d.converter.defaults); err != nil {
 			return fmt.Errorf("line %d: defaultACLAccess: %w", n.line, err)
@@ -146,7 +146,7 @@ func (d *dynsec) readGroup(n node) error {
 	if err != nil {
 		return fmt.Errorf("%.60q: %w", name, err)
 	}
-	d.out.Lists = append(d.out.Lists, RuleList{Group: name, Rules: append([]api.Rule{}, rules...)})
+	d.out.Lists = append(d.out.Lists, RuleList{Group: name, Rules: append([]types.Rule{}, rules...)})
 	return nil
 }
 
@@ -183,9 +183,9 @@ func (d *dynsec) readClient(n node) (u User, err error) {
 		Roles                               []reference
 	}
 	err = n.decode(&e)
-	u.Line, u.Name, u.Stated = n.line, e.Username, api.PropertyGroups|api.PropertyRules
+	u.Line, u.Name, u.Stated = n.line, e.Username, types.PropertyGroups|types.PropertyRules
 	if e.Disabled != nil {
-		u.Disabled, u.Stated = *e.Disabled, u.Stated|api.PropertyDisabled
+		u.Disabled, u.Stated = *e.Disabled, u.Stated|types.PropertyDisabled
 	}
 	u.Description = shorten(oneLine.Replace(cmp.Or(e.Textname, e.Textdescription)))
 	if e.ClientID != nil {

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 )
 
 const (
@@ -29,19 +29,19 @@ var everyTopic = []string{"#", "$SYS/#"}
 // the topic. Shoal has one list, so the converter multiplies the two: see deliveries.
 type converter struct {
 	defaults struct{ PublishClientSend, PublishClientReceive, Subscribe bool }
-	cache    map[string][]api.Rule // by the roles; users share the lists
+	cache    map[string][]types.Rule // by the roles; users share the lists
 	steps    int
 }
 
 // defaultRules decide about all topics that no role decides about.
-func (v *converter) defaultRules() []api.Rule {
+func (v *converter) defaultRules() []types.Rule {
 	return append(
 		asRules("publish", []clause{{filter: "#", allow: v.defaults.PublishClientSend}, {filter: "$SYS/#"}}),
 		asRules("subscribe", clausesFor(everyTopic, v.defaults.Subscribe && v.defaults.PublishClientReceive))...)
 }
 
 // userRules returns the user's own rules. parts has its own roles, and then those of each group.
-func (v *converter) userRules(parts [][]*role) ([]api.Rule, error) {
+func (v *converter) userRules(parts [][]*role) ([]types.Rule, error) {
 	all := slices.Concat(parts...)
 	if v.steps += len(all); v.isSeparable(parts) {
 		return v.rules(parts[0], false)
@@ -70,7 +70,7 @@ func (v *converter) isSeparable(parts [][]*role) bool {
 
 // rules converts roles. If isComplete is true, they are all roles of a client, so subscriptions that
 // only the default allows are included.
-func (v *converter) rules(roles []*role, isComplete bool) ([]api.Rule, error) {
+func (v *converter) rules(roles []*role, isComplete bool) ([]types.Rule, error) {
 	if v.steps > maxSteps {
 		return nil, errTooManySteps
 	}
@@ -182,7 +182,7 @@ func clausesFor(filters []string, allow bool) (all []clause) {
 }
 
 // asRules makes one rule of neighbours that decide alike, and leaves out filters that came before.
-func asRules(action string, clauses []clause) (rules []api.Rule) {
+func asRules(action string, clauses []clause) (rules []types.Rule) {
 	seen := map[string]bool{}
 	for _, c := range clauses {
 		if seen[c.filter] {
@@ -193,9 +193,9 @@ func asRules(action string, clauses []clause) (rules []api.Rule) {
 		case last >= 0 && (rules[last].Allow != nil) == c.allow:
 			rules[last].Topics = append(rules[last].Topics, c.filter)
 		case c.allow:
-			rules = append(rules, api.Rule{Allow: []string{action}, Topics: []string{c.filter}})
+			rules = append(rules, types.Rule{Allow: []string{action}, Topics: []string{c.filter}})
 		default:
-			rules = append(rules, api.Rule{Deny: []string{action}, Topics: []string{c.filter}})
+			rules = append(rules, types.Rule{Deny: []string{action}, Topics: []string{c.filter}})
 		}
 	}
 	return rules

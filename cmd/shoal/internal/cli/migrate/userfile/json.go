@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/shoalmq/shoal/broker/auth"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 )
 
 // node is a valid JSON value, and the line in which it begins.
@@ -193,7 +193,7 @@ func readDocument(c *collector, n node, emqx EMQXHash) error {
 
 // record is an entry of Shoal's export, or of a file of users for EMQX.
 type record struct {
-	api.UserRecord
+	types.UserRecord
 	// These make the entry a RuleList.
 	Group     string `json:"group"`
 	Everybody bool   `json:"everybody"`
@@ -221,7 +221,7 @@ func readRecord(c *collector, n node, emqx EMQXHash) {
 	u := User{UserRecord: r.UserRecord, Line: n.line}
 	u.Name = cmp.Or(r.Name, r.UserID)
 	if err == nil {
-		u.Stated = api.StatedIn(n.text) &^ api.PropertySecrets // a file whose hashes were blanked must delete no secret
+		u.Stated = types.StatedIn(n.text) &^ types.PropertySecrets // a file whose hashes were blanked must delete no secret
 	}
 	isList := r.Group != "" || r.Everybody
 	switch {

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 )
 
 // noHash stands in the column hash for a user that has no secret, and must not get one.
@@ -177,9 +177,9 @@ var (
 )
 
 // statedBy has the property that a column sets, also with an empty cell. An empty password or hash changes no secret.
-var statedBy = [fieldCount]api.Properties{
-	descriptionField: api.PropertyDescription, groupsField: api.PropertyGroups, clientField: api.PropertyClientID, expiresField: api.PropertyExpires,
-	disabledField: api.PropertyDisabled, enabledField: api.PropertyDisabled, rulesField: api.PropertyRules, roleField: api.PropertyRole,
+var statedBy = [fieldCount]types.Properties{
+	descriptionField: types.PropertyDescription, groupsField: types.PropertyGroups, clientField: types.PropertyClientID, expiresField: types.PropertyExpires,
+	disabledField: types.PropertyDisabled, enabledField: types.PropertyDisabled, rulesField: types.PropertyRules, roleField: types.PropertyRole,
 }
 
 func (t *table) readUser(u *User, r row) error {
@@ -207,7 +207,7 @@ func (t *table) readUser(u *User, r row) error {
 		u.Stated |= statedBy[f]
 	}
 	if t.text(r, hashField) == noHash {
-		u.Stated |= api.PropertySecrets
+		u.Stated |= types.PropertySecrets
 	}
 	u.NeedsSecret = u.Password == "" && t.text(r, hashField)+t.text(r, secondHashField) == ""
 	switch {

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/text/encoding/unicode"
 
 	"github.com/shoalmq/shoal/broker/auth"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 )
 
 func mustRead(t testing.TB, text string, o Options) *File {
@@ -168,9 +168,9 @@ func FuzzExportAsCSV(f *testing.F) {
 		if name == "" || name != strings.TrimSpace(name) || strings.ToValidUTF8(name+" "+description, "") != name+" "+description {
 			t.Skip()
 		}
-		users := []api.UserRecord{{Name: name + "2"}, {
+		users := []types.UserRecord{{Name: name + "2"}, {
 			Name: name, Role: "read", Description: description, Groups: []string{name, "b"}, ClientID: name, Disabled: true, Hashes: []string{hash, hash},
-			Expires: time.Unix(2e9, 0).UTC(), Created: time.Unix(1e9, 0).UTC(), Rules: []api.Rule{{Deny: []string{"publish"}, Topics: []string{"a/#", name}}},
+			Expires: time.Unix(2e9, 0).UTC(), Created: time.Unix(1e9, 0).UTC(), Rules: []types.Rule{{Deny: []string{"publish"}, Topics: []string{"a/#", name}}},
 		}}
 		out := bytes.NewBufferString(CSVHeader)
 		for i := range users {
@@ -190,7 +190,7 @@ func FuzzExportAsCSV(f *testing.F) {
 		for i := range back.Users {
 			back.Users[i].Stated = 0
 		}
-		if len(back.Users) != 2 || back.Users[0].NeedsSecret || !reflect.DeepEqual(users, []api.UserRecord{back.Users[0].UserRecord, back.Users[1].UserRecord}) {
+		if len(back.Users) != 2 || back.Users[0].NeedsSecret || !reflect.DeepEqual(users, []types.UserRecord{back.Users[0].UserRecord, back.Users[1].UserRecord}) {
 			t.Errorf("%s\ncame back as %+v", out, back)
 		}
 	})

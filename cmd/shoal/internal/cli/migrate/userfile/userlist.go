@@ -18,7 +18,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/auth"
 	"github.com/shoalmq/shoal/broker/filewatch"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 )
 
 const (
@@ -58,7 +58,7 @@ type Column struct {
 
 // User is a user of a file.
 type User struct {
-	api.UserRecord
+	types.UserRecord
 	// Line is where the entry begins. In a binary file it is the number of the entry.
 	Line int
 	// NeedsSecret is true for a row of a table that has neither a password nor a hash.
@@ -67,10 +67,10 @@ type User struct {
 
 // RuleList has the rules of a group, or those of everybody. An import leaves the default if Default is empty, and the rules if Rules is nil.
 type RuleList struct {
-	Group     string     `json:"group,omitempty"`
-	Everybody bool       `json:"everybody,omitempty"`
-	Default   string     `json:"default,omitempty"`
-	Rules     []api.Rule `json:"rules"`
+	Group     string       `json:"group,omitempty"`
+	Everybody bool         `json:"everybody,omitempty"`
+	Default   string       `json:"default,omitempty"`
+	Rules     []types.Rule `json:"rules"`
 }
 
 // Remark is a text about an entry, or about the whole file if Line is 0.
@@ -116,7 +116,7 @@ type collector struct {
 }
 
 func (f *File) hasForeignLettersInRules() bool {
-	has := func(rules []api.Rule) bool {
+	has := func(rules []types.Rule) bool {
 		return len(rules) > 0 && strings.ContainsFunc(asJSON(rules), func(r rune) bool { return r > unicode.MaxASCII })
 	}
 	return slices.ContainsFunc(f.Lists, func(l RuleList) bool { return has(l.Rules) }) || slices.ContainsFunc(f.Users, func(u User) bool { return has(u.Rules) })

@@ -10,7 +10,7 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 )
 
 // CSVHeader begins an export in CSV. Without the byte order mark, Excel does not read UTF-8.
@@ -18,7 +18,7 @@ const CSVHeader = "\ufeffuser,description,groups,client_id,expires,disabled,crea
 
 // WriteCSV writes a user as a row below CSVHeader. Read returns the same user, and a spreadsheet
 // takes each name and description for text.
-func WriteCSV(w io.Writer, u *api.UserRecord) error {
+func WriteCSV(w io.Writer, u *types.UserRecord) error {
 	groups := strings.Join(u.Groups, ",")
 	if back, _ := parseGroups(guard(groups)); !slices.Equal(back, u.Groups) {
 		groups = asJSON(u.Groups)

@@ -7,7 +7,7 @@
 //	/startupz  200 once the data directory is open and everything is started
 //	/readyz    200 if this node serves clients now; else 503 and the reason
 //	/metrics   Prometheus
-//	/api/v1/   the API, JSON: the table endpoints in api.go, and for users openapi.json
+//	/api/v1/   the API, JSON: the table endpoints in endpoints.go, and for users openapi.json
 //	/console/  web pages that use the API: package console. / leads there
 //
 // An endpoint of the API has a method, a path, the parameters of its URL, and the types of its
@@ -33,7 +33,7 @@
 // at most once a second.
 //
 // A Server is safe for concurrent use. Its lock is held only to read or replace the current
-// phase; the histories of lost messages and of traffic have their own.
+// phase.
 package api
 
 import (
@@ -54,8 +54,6 @@ import (
 
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/console"
-
-	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/losses"
 )
 
 // Config has the access settings of a Server.
@@ -80,14 +78,11 @@ type Config struct {
 
 // Server serves the HTTP surface of one node.
 type Server struct {
-	registry   *prometheus.Registry
-	http       http.Server
-	guard      *guard
-	closing    context.Context // ends when Close is called
-	losses     losses.Ledger   // for a Backend without one
-	lossesOnce sync.Once
-	traffic    trafficHistory
-	scrapes    chan struct{} // has an element for each scrape of readings that is in memory
+	registry *prometheus.Registry
+	http     http.Server
+	guard    *guard
+	closing  context.Context // ends when Close is called
+	scrapes  chan struct{}   // has an element for each scrape of readings that is in memory
 
 	mu      sync.Mutex
 	backend *Backend // nil until Attach

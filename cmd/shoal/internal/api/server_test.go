@@ -17,6 +17,7 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/report"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/peerquery"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -349,7 +350,7 @@ func (endless) Take(ctx context.Context, w io.Writer) (*shoalpb.BackupCounts, er
 func TestCloseDuringRequest(t *testing.T) {
 	s := New(Config{Log: slog.New(slog.DiscardHandler)})
 	asked := make(chan struct{})
-	s.attachFake(fakeNode{Ended: func(ctx context.Context, _ string) ([]Ended, error) {
+	s.attachFake(fakeNode{Report: func(ctx context.Context, _ *peerquery.Report, _ peerquery.Params) (any, error) {
 		close(asked)
 		<-ctx.Done()
 		return nil, ctx.Err()

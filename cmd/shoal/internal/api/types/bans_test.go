@@ -1,4 +1,4 @@
-package api
+package types
 
 import (
 	"strings"
@@ -26,7 +26,7 @@ func TestNewBan(t *testing.T) {
 		{NewBan{User: "u", Reason: strings.Repeat("r", 257)}, "", "want at most 256"},
 		{NewBan{User: "u", Seconds: 1 << 60}, "", "at most 100 years"},
 	} {
-		b, err := c.ban.toBan()
+		b, err := c.ban.ToBan()
 		if err == nil && (c.err != "" || b.Address != c.want) || err != nil && (c.err == "" || !strings.Contains(err.Error(), c.err)) {
 			t.Errorf("%+v: %q, %v", c.ban, b.Address, err)
 		}

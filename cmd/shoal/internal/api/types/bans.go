@@ -1,16 +1,14 @@
-package api
+package types
 
 import (
 	"cmp"
 	"errors"
 	"fmt"
-	"net/http"
 	"net/netip"
 	"strings"
 	"time"
 
 	"github.com/shoalmq/shoal/broker/access"
-	"github.com/shoalmq/shoal/cluster/report"
 )
 
 // Ban is a ban by an operator on all nodes, or one that a node has set itself.
@@ -67,19 +65,8 @@ const (
 	minPrefixBitsIPv4, minPrefixBitsIPv6 = 8, 16
 )
 
-func addBan(r *request, n NewBan) (Ban, error) {
-	b, err := n.toBan()
-	if err != nil {
-		return b, &Refusal{http.StatusBadRequest, err.Error()}
-	}
-	b.By = r.token.Name
-	err = r.backend.Bans.Ban(r.Context(), b)
-	r.logChange(err, "client", b.Client, "user", b.User, "address", b.Address, "seconds", b.EndsSeconds, "reason", b.Reason)
-	return b, err
-}
-
-// toBan returns the ban, or an error that says what is wrong with the request.
-func (n *NewBan) toBan() (Ban, error) {
+// ToBan returns the ban, or an error that says what is wrong with the request.
+func (n *NewBan) ToBan() (Ban, error) {
 	b := Ban{Limit: ByOperator, Client: n.Client, User: n.User, Reason: n.Reason, EndsSeconds: n.Seconds}
 	given := 0
 	for _, s := range []string{n.Client, n.User, n.Address} {
@@ -135,5 +122,3 @@ func NetworkText(p netip.Prefix) string {
 	}
 	return p.String()
 }
-
-func bans(r *request) (report.Page[Ban], error) { return r.backend.Bans.Bans(r.Context(), r.query) }

@@ -13,9 +13,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/report"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/losses"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/peerquery"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 )
 
 // endpoint is one operation of the API. openapi.json describes the same one for users.
@@ -48,9 +49,6 @@ type request struct {
 	backend *Backend
 	query   Query
 	guard   *guard
-	// losses counts the messages that were lost in the last hour.
-	losses  *losses.Ledger
-	traffic *trafficHistory
 }
 
 // logChange logs a request that was to change something, and its result.
@@ -59,19 +57,16 @@ func (r *request) logChange(err error, args ...any) {
 }
 
 // endpoints is the whole API.
-var endpoints = slices.Concat(loginEndpoints, userEndpoints, historyEndpoints, []endpoint{
+var endpoints = slices.Concat(reportEndpoints(), loginEndpoints, userEndpoints, historyEndpoints, []endpoint{
 	get("/api/v1/openapi.json", openAPIDocument),
-	get("/api/v1/status", func(r *request) (report.Status, error) { return r.backend.Reports.Status(), nil }),
-	get("/api/v1/digest", func(r *request) ([]report.GroupDigest, error) { return r.backend.Reports.Digests(), nil }).withRole(Operate),
-	get("/api/v1/cluster", func(r *request) (report.Overview, error) { return r.backend.Reports.Overview(r.Context()), nil }),
+	get("/api/v1/status", func(r *request) (report.Status, error) { return r.backend.Cluster.Status(), nil }),
+	get("/api/v1/digest", func(r *request) ([]report.GroupDigest, error) { return r.backend.Cluster.Digests(), nil }).withRole(Operate),
+	get("/api/v1/cluster", func(r *request) (report.Overview, error) { return r.backend.Cluster.Overview(r.Context()), nil }),
 	post("/api/v1/cluster/{operation}", operate).withRole(Operate),
-	get("/api/v1/health", checkHealth),
 	get("/api/v1/nodes", nodes),
 	get("/api/v1/shards", shards),
 	get("/api/v1/listeners", listeners),
 	get("/api/v1/can-lose", canLose, "node"),
-	get("/api/v1/load", load),
-	get("/api/v1/differences", differences),
 	get("/api/v1/config", configuration, "node"),
 	get("/api/v1/clients", clients, paged("client", "prefix", "user", "node", "backlog_gt")...),
 	deleteEndpoint("/api/v1/clients", func(b *Backend) deleter { return b.Sessions.Kick }, paged("client", "prefix")...).withRole(Operate),
@@ -86,26 +81,19 @@ var endpoints = slices.Concat(loginEndpoints, userEndpoints, historyEndpoints, [
 	post("/api/v1/queue/skip", skipMissing),
 	post("/api/v1/queue/skip-oldest", skipOldest),
 	get("/api/v1/explain", explanation, "client", "topic", "at"),
-	get("/api/v1/ended", ended, "client"),
 	get("/api/v1/subscriptions", subscriptions, paged("client", "prefix", "filter_prefix")...),
-	get("/api/v1/drops", drops),
-	get("/api/v1/crashes", listCrashes),
-	get("/api/v1/delays", listDelays, "client"),
-	get("/api/v1/latencies", latencies),
-	get("/api/v1/traffic", traffic, "node"),
 	readingMetricsEndpoint,
 	get("/api/v1/topics", listTopics, "branch", "filter", "search", "sort", "limit", "readings"),
 	get("/api/v1/topic/messages", topicMessages, "topic", "cursor", "readings").withRole(Read),
 	post("/api/v1/log-level", setLogLevel).withRole(Operate),
 	stream("/api/v1/trace", trace, "client", "topic", "address", "for").withRole(Operate),
-	get("/api/v1/bans", bans, paged("address", "client", "user")...),
 	post("/api/v1/bans", addBan).withRole(Operate),
-	deleteEndpoint("/api/v1/bans", func(b *Backend) deleter { return b.Bans.LiftBans }, "address", "client", "user").withRole(Operate),
+	deleteEndpoint("/api/v1/bans", liftBans, "address", "client", "user").withRole(Operate),
 	get("/api/v1/connectors", listConnectors),
-	post("/api/v1/connectors", defineConnector(connector.Tools.Add)),
+	post("/api/v1/connectors", defineConnector(Connectors.Add)),
 	get("/api/v1/connector", showConnector, "name"),
 	get("/api/v1/connector/definition", showDefinition, "name").withRole(Admin),
-	post("/api/v1/connector/edit", defineConnector(connector.Tools.Edit)),
+	post("/api/v1/connector/edit", defineConnector(Connectors.Edit)),
 	post("/api/v1/connector/test", testConnector).withRole(Operate),
 	post("/api/v1/connector/pause", pauseConnector).withRole(Operate),
 	post("/api/v1/connector/resume", resumeConnector).withRole(Operate),
@@ -178,31 +166,14 @@ func postWithLimit[B, T any](path string, maxBytes int64, answer func(*request, 
 	}}
 }
 
-// Deleted is the answer to DELETE.
-type Deleted struct {
-	// Items are the Client Identifiers or topics that were deleted.
-	Items []string `json:"items"`
-	// Missing are the shards in which nothing was deleted, because they have no leader at the moment. It is left out if there are
-	// none.
-	Missing []string `json:"missing,omitempty"`
-	// Next is the cursor for the next request. It is missing if nothing is left.
-	Next string `json:"next,omitempty"`
-	// Note is something that the operator should know.
-	Note string `json:"note,omitempty"`
-	// Sessions: up to 100 persistent sessions of the removed users. They stay, unless delete_sessions is true.
-	Sessions []string `json:"sessions,omitempty"`
-	// SessionCount is the number of all such sessions.
-	SessionCount int `json:"session_count,omitempty"`
-}
-
 // deleter deletes the entries of the page that a Query selects.
-type deleter = func(context.Context, Query) (Deleted, error)
+type deleter = func(context.Context, Query) (types.Deleted, error)
 
 // deleteEndpoint makes an endpoint, with the role Admin, that deletes what GET lists with the same
 // parameters. At least one parameter must be given, apart from cursor and limit.
 func deleteEndpoint(path string, how func(*Backend) deleter, params ...string) endpoint {
 	selects := slices.DeleteFunc(slices.Clone(params), func(name string) bool { return name == "cursor" || name == "limit" })
-	return endpoint{method: http.MethodDelete, path: path, role: Admin, params: params, answer: reflect.TypeFor[Deleted](), serve: func(r *request) (any, error) {
+	return endpoint{method: http.MethodDelete, path: path, role: Admin, params: params, answer: reflect.TypeFor[types.Deleted](), serve: func(r *request) (any, error) {
 		q := r.query
 		if q.Client == "" && q.Prefix == "" && q.Filter == "" && q.Address == "" && q.User == "" && q.OfflineFor == 0 {
 			return nil, &Refusal{http.StatusBadRequest, "nothing selected to delete: want " + strings.Join(selects, " or ")}
@@ -228,6 +199,21 @@ type Refusal struct {
 
 func (r *Refusal) Error() string { return r.Reason }
 
+// refusalOf returns nil unless the request has caused an error.
+func refusalOf(err error) *Refusal {
+	if refused, ok := errors.AsType[*directory.Refused](err); ok {
+		return &Refusal{http.StatusConflict, refused.Reason}
+	}
+	switch {
+	case errors.Is(err, report.ErrCursor):
+		return &Refusal{http.StatusBadRequest, err.Error()}
+	case errors.Is(err, report.ErrNoNode), errors.Is(err, peerquery.ErrNoBan):
+		return &Refusal{http.StatusNotFound, err.Error()}
+	}
+	refusal, _ := errors.AsType[*Refusal](err)
+	return refusal
+}
+
 // answerTimeout is shorter than writeTimeout, so that the client gets the error.
 const answerTimeout = 18 * time.Second
 
@@ -248,7 +234,7 @@ func (s *Server) handler(e *endpoint) func(http.ResponseWriter, *http.Request, T
 		defer cancel()
 		defer context.AfterFunc(s.closing, cancel)() // the node closes before the server, and then cannot answer
 		r = r.WithContext(ctx)
-		req := &request{r, by, backend, q, s.guard, s.lossesOf(backend), &s.traffic}
+		req := &request{r, by, backend, q, s.guard}
 		if e.download != nil {
 			sendFile(w, req, e.fileName, e.download)
 			return
@@ -267,13 +253,12 @@ func (s *Server) handler(e *endpoint) func(http.ResponseWriter, *http.Request, T
 		defer end()
 		req.Request = r.WithContext(limited)
 		answer, err := e.serve(req)
-		var refusal *Refusal
-		switch {
+		switch refusal := refusalOf(err); {
 		case err == nil && e.isStream:
 			sendStream(s.closing, s.guard, e.role, w, r, answer.(eventStream))
 		case err == nil:
 			writeJSON(w, answer)
-		case errors.As(err, &refusal):
+		case refusal != nil:
 			if refusal.Status == http.StatusUnauthorized {
 				w.Header().Set("WWW-Authenticate", "Bearer")
 			}

@@ -1,4 +1,4 @@
-package api
+package peerquery
 
 import (
 	"math"
@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/sys"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 )
 
 // TestTrafficHistory: the samples cover an hour. They keep the past of a node that died, and its restart is no spike.
@@ -14,8 +15,8 @@ func TestTrafficHistory(t *testing.T) {
 	// A node gets 5 messages a second. It acknowledges 4 of them within 10 ms, and one within 100 ms.
 	reading := func(node string, uptime uint64) TrafficReading {
 		return TrafficReading{
-			node, map[string]float64{uptimeFigure: float64(uptime), sys.Connected: 2, sys.MessagesReceived: float64(5 * uptime)},
-			[]Latency{{Of: "acknowledge", Count: 5 * uptime, Buckets: []Bucket{{0.01, 4 * uptime}, {0.1, 5 * uptime}}}, {Of: "disk", Count: 9}},
+			Node: node, Figures: map[string]float64{uptimeFigure: float64(uptime), sys.Connected: 2, sys.MessagesReceived: float64(5 * uptime)},
+			Latencies: []types.Latency{{Of: "acknowledge", Count: 5 * uptime, Buckets: []types.Bucket{{UpTo: 0.01, Count: 4 * uptime}, {UpTo: 0.1, Count: 5 * uptime}}}, {Of: "disk", Count: 9}},
 		}
 	}
 	var h trafficHistory

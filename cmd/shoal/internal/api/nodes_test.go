@@ -5,6 +5,9 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/peerquery"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 )
 
 // TestObserve: operators read how long things take, and change what nodes log.
@@ -15,8 +18,8 @@ func TestObserve(t *testing.T) {
 	url := start(t, s)
 	var asked []any
 	s.attachFake(fakeNode{
-		Latencies: func(context.Context) ([]Latency, error) {
-			return []Latency{{Node: "a", Of: "disk", Count: 3, Seconds: .5, Buckets: []Bucket{{.1, 2}}}}, nil
+		Report: func(context.Context, *peerquery.Report, peerquery.Params) (any, error) {
+			return []types.Latency{{Node: "a", Of: "disk", Count: 3, Seconds: .5, Buckets: []types.Bucket{{UpTo: .1, Count: 2}}}}, nil
 		},
 		SetLogLevel: func(_ context.Context, node string, level slog.Level) ([]string, error) {
 			asked = append(asked, node, level)

@@ -7,12 +7,17 @@ import (
 	"errors"
 	"log/slog"
 	"net/http"
+	"path"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/shoalmq/shoal/broker/event"
+	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/report"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/peerquery"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/explain"
 )
 
@@ -32,27 +37,26 @@ func pages[T any](x *recorder, name string) func(context.Context, Query) (report
 }
 
 func (x *recorder) deletes(name string) deleter {
-	return func(_ context.Context, q Query) (Deleted, error) {
+	return func(_ context.Context, q Query) (types.Deleted, error) {
 		x.asked, x.query = name, q
-		return Deleted{Items: []string{"a"}}, x.fails
+		return types.Deleted{Items: []string{"a"}}, x.fails
 	}
 }
 
 func (x *recorder) node() fakeNode {
 	return fakeNode{
 		Sessions: pages[report.Session](x, "sessions"), Subscriptions: pages[report.Subscription](x, "subscriptions"),
-		Retained:    pages[report.Register](x, "retained"),
-		Drops:       func(context.Context) ([]Drop, error) { return []Drop{}, x.fails },
-		Ended:       func(context.Context, string) ([]Ended, error) { return []Ended{}, x.fails },
-		Bans:        pages[Ban](x, "bans"),
-		Ban:         func(context.Context, Ban) error { return x.fails },
+		Retained: pages[report.Register](x, "retained"),
+		Report: func(_ context.Context, r *peerquery.Report, p peerquery.Params) (any, error) {
+			x.asked, x.query = path.Base(r.Path), queryOf(p)
+			return reflect.Zero(r.Answer).Interface(), x.fails
+		},
+		Ban:         func(context.Context, types.Ban) error { return x.fails },
 		LiftBans:    x.deletes("lift"),
-		Load:        func(context.Context) ([]Load, error) { return []Load{}, x.fails },
 		CanLose:     func(_ context.Context, node string) (report.Loss, error) { return report.Loss{Node: node}, x.fails },
-		Latencies:   func(context.Context) ([]Latency, error) { return []Latency{}, x.fails },
 		SetLogLevel: func(context.Context, string, slog.Level) ([]string, error) { return []string{"a"}, x.fails },
 		Kick:        x.deletes("kick"), DeleteSessions: x.deletes("delete"), ClearRetained: x.deletes("clear"),
-		Explain: func(_ context.Context, q Query) (*explain.Explanation, error) {
+		Explain: func(_ context.Context, q peerquery.Subject) (*explain.Explanation, error) {
 			return &explain.Explanation{Client: q.Client, Topic: q.Topic}, x.fails
 		},
 		Session: func(_ context.Context, client string) (*report.SessionDetails, error) {
@@ -61,11 +65,11 @@ func (x *recorder) node() fakeNode {
 			}
 			return &report.SessionDetails{Session: report.Session{Client: client}}, x.fails
 		},
-		Message: func(_ context.Context, topic string) (*RetainedMessage, error) {
+		Message: func(_ context.Context, topic string) (*types.RetainedMessage, error) {
 			if topic == "none" {
 				return nil, x.fails
 			}
-			return &RetainedMessage{Register: report.Register{Topic: topic}, Payload: "on"}, x.fails
+			return &types.RetainedMessage{Register: report.Register{Topic: topic}, Payload: "on"}, x.fails
 		},
 		Trace: func(_ context.Context, _ event.Filter, _ time.Duration, pass func([]event.Event) error) error {
 			return pass([]event.Event{{Kind: event.Connect}})
@@ -98,6 +102,7 @@ func TestLists(t *testing.T) {
 		{"GET", "retained?filter=%23", "retained", Query{Filter: "#", Limit: 100}},
 		{"GET", "retained?older_than=24h", "retained", Query{MinAge: 24 * time.Hour, Limit: 100}},
 		{"GET", "bans?address=10.0.0.1", "bans", Query{Address: "10.0.0.1", Limit: 100}},
+		{"GET", "traffic?node=b", "traffic", Query{Node: "b", Limit: 100}},
 		{"DELETE", "bans?client=a", "lift", Query{Client: "a", Limit: 100}},
 		{"DELETE", "clients?client=..", "kick", Query{Client: "..", Limit: 100}},
 		{"DELETE", "sessions?prefix=a", "delete", Query{Prefix: "a", Limit: 100}},
@@ -174,14 +179,18 @@ func TestProblems(t *testing.T) {
 		{"GET", "bans?address=a", nil, 400, `address "a": want an IP address such as 192.0.2.7, or a range such as 192.0.2.0/24`},
 		{"GET", "can-lose", nil, 400, "a parameter is missing: want node"},
 		{"DELETE", "sessions?client=a", &Refusal{404, "no such session"}, 404, "no such session"},
+		{"GET", "bans?cursor=x", report.ErrCursor, 400, report.ErrCursor.Error()},
+		{"GET", "can-lose?node=x", report.ErrNoNode, 404, report.ErrNoNode.Error()},
+		{"DELETE", "bans?client=a", peerquery.ErrNoBan, 404, "there is no such ban"},
+		{"DELETE", "bans?client=a", &directory.Refused{Reason: "not now"}, 409, "not now"},
 		{"GET", "sessions", errors.New("no leader"), 503, "no leader"},
 		{"POST", "retained", nil, 405, "method POST is not allowed here: want GET or DELETE"},
 		{"GET", "session/a", nil, 404, "the API has no /api/v1/session/a: /api/v1/openapi.json describes what it has"},
 	} {
 		x.fails = c.fails
 		code, body := do(t, c.method, url+"/api/v1/"+c.path, "")
-		var p Problem
-		if err := json.Unmarshal([]byte(body), &p); err != nil || code != c.code || p != (Problem{http.StatusText(c.code), c.code, c.detail}) {
+		var p types.Problem
+		if err := json.Unmarshal([]byte(body), &p); err != nil || code != c.code || p != (types.Problem{Title: http.StatusText(c.code), Status: c.code, Detail: c.detail}) {
 			t.Errorf("%s %s: %d %s, want %d %s", c.method, c.path, code, body, c.code, c.detail)
 		}
 	}
@@ -190,9 +199,9 @@ func TestProblems(t *testing.T) {
 // TestNoDeletionsByWebPages: neither do other methods than DELETE change anything.
 func TestNoDeletionsByWebPages(t *testing.T) {
 	s := New(Config{Log: slog.New(slog.DiscardHandler)})
-	s.attachFake(fakeNode{ClearRetained: func(context.Context, Query) (Deleted, error) {
+	s.attachFake(fakeNode{ClearRetained: func(context.Context, Query) (types.Deleted, error) {
 		t.Error("carried out")
-		return Deleted{}, nil
+		return types.Deleted{}, nil
 	}})
 	url := start(t, s) + "/api/v1/retained?filter=%23"
 	for _, header := range [][]string{{"Sec-Fetch-Site", "cross-site"}, {"Origin", "https://evil.example"}, {"Host", elsewhere}} {
