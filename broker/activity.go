@@ -23,6 +23,16 @@ type ClientObserver interface {
 	Denied(client, user, topic, reason string)
 	// Refused is called for each CONNECT that is refused. Both names may be only claimed.
 	Refused(client, user, reason string)
+	// RefusedUser is called for a CONNECT that is refused although it has proved its user, or that is anonymous
+	// and finds its session owned by another. It is not called if the server cannot serve at the moment, nor for control
+	// characters, which go to Denied.
+	RefusedUser(client, user string, code packet.Code, reason string)
+	// Closed is called when the server ends a connection of this age for a takeover, or for what its client has sent.
+	// user is "" for an anonymous client.
+	Closed(client, user string, age time.Duration, code packet.Code, reason string)
+	// FailedHandshake is called for a client that begins TLS and never comes to CONNECT. Strangers can cause that as
+	// often as they like.
+	FailedHandshake(from netip.Addr, reason string)
 	// Bytes returns the observer's memory, for the metrics.
 	Bytes() int
 }

@@ -47,6 +47,16 @@ func (r *rules) Subscribe(filter string, qos packet.QoS, shared bool) bool {
 
 func (r *rules) Receive(topic string) bool { return r.allowed(&r.receive, topic) }
 
+func (r *rules) ReceiveRules(string) []access.ReceiveRule { return nil }
+
+func (r *rules) ExplainReceive(topic string) access.Decision {
+	return access.Decision{Allowed: r.Receive(topic)}
+}
+
+func (r *rules) ExplainSubscribe(filter string, shared bool) access.Decision {
+	return access.Decision{Allowed: r.Subscribe(filter, packet.QoS0, shared)}
+}
+
 func (r *rules) deny(publish, subscribe, receive string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -366,7 +376,9 @@ func TestReceiveDeniedWhileQueued(t *testing.T) {
 			rules.deny("", "", "a") // it is not sent again
 			c.Close()
 			n.awaitConnections(1)
+			p.Publish("b", "4", 1) // without a readable message behind it, the queue would wait
 			c, _ = n.durable(packet.V5, "c")
+			c.Write(&packet.Ack{Type: packet.TypePuback, PacketID: c.ExpectPublish("b", "4").PacketID})
 			await(t, "discard", func() bool { return n.withheld() == 2 && n.cluster.Queued("c") == 0 })
 			c.Write(&packet.Ack{Type: packet.TypePuback, PacketID: third.PacketID})
 			c.ExpectNothing()

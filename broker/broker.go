@@ -29,10 +29,8 @@ type Broker struct {
 	config      Config
 	log         *slog.Logger
 	cluster     Cluster
-	pausing     pausingCluster     // cluster, or nil if that always serves
-	flowControl flowControlCluster // cluster, or nil if that takes no part in flow control
-	outputGrows bool               // a client's output may grow to burstBytes
-	inputGrows  bool               // so may its pending packets: see readAheadBytes
+	outputGrows bool // a client's output may grow to burstBytes
+	inputGrows  bool // so may its pending packets: see readAheadBytes
 	// ctx ends when Close begins; calls of the Authenticator get it. done is closed when the last
 	// connection has ended.
 	ctx    context.Context
@@ -120,8 +118,6 @@ func New(config Config) *Broker {
 // Attach sets the replicated side. Call it once, before Serve.
 func (b *Broker) Attach(c Cluster) {
 	b.cluster = c
-	b.flowControl, _ = c.(flowControlCluster)
-	b.pausing, _ = c.(pausingCluster)
 	b.attached.Store(true)
 }
 

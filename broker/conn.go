@@ -94,10 +94,9 @@ type conn struct {
 }
 
 var (
-	_ transport.User       = (*conn)(nil)
-	_ session.Sink         = (*conn)(nil)
-	_ session.PromptedSink = (*conn)(nil)
-	_ session.Publisher    = (*conn)(nil)
+	_ transport.User    = (*conn)(nil)
+	_ session.Sink      = (*conn)(nil)
+	_ session.Publisher = (*conn)(nil)
 )
 
 func newConn(b *Broker, l *listener) *conn {

@@ -53,11 +53,7 @@ func (b *Broker) Explain(of session.Sink, topic string) *Subscriber {
 		s.User = c.identity.Username
 	}
 	if permissions := c.permissions.Load(); permissions != nil {
-		d := access.Decision{Allowed: (*permissions).Receive(topic)}
-		if e, ok := (*permissions).(access.Explainer); ok {
-			d = e.ExplainReceive(topic)
-		}
-		s.Receive = &d
+		s.Receive = new((*permissions).ExplainReceive(topic))
 	}
 	status := c.turn().Describe(topic)
 	s.Window, s.InFlight, s.Waiting, s.Unsent = status.Window, status.InFlight, status.Waiting, status.Unsent

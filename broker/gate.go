@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/access"
-	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // This file makes clients wait while their access.Gate is closed. That happens for a moment between
@@ -42,25 +41,12 @@ func gateOf(who *access.Identity) access.Gate {
 	return g
 }
 
-// FullGuard is an access.Guard that also judges certificates, and knows the owners of Client Identifiers.
-type FullGuard interface {
-	access.Guard
-	// AdmitFrom is called in place of Admit. from is nil if there is no connection.
-	AdmitFrom(clientID string, who *access.Identity, from *access.Peer) (access.Gate, error)
-	// IsReservedFor reports whether a Client Identifier is reserved for this user alone. It does not block.
-	IsReservedFor(clientID, user string) bool
-	// IsSharedBy reports whether an operator has given a Client Identifier to this user and to another. It does not block.
-	IsSharedBy(clientID, user string) bool
-}
-
 // askGuard returns the identity with the Gate that Config.Guard gives it. It returns who beside an error.
-func (b *Broker) askGuard(clientID string, who *access.Identity, from *access.Peer) (_ *access.Identity, err error) {
-	var g access.Gate
-	if full, ok := b.config.Guard.(FullGuard); ok {
-		g, err = full.AdmitFrom(clientID, who, from)
-	} else if b.config.Guard != nil {
-		g, err = b.config.Guard.Admit(clientID, who)
+func (b *Broker) askGuard(clientID string, who *access.Identity, from *access.Peer) (*access.Identity, error) {
+	if b.config.Guard == nil {
+		return who, nil
 	}
+	g, err := b.config.Guard.Admit(clientID, who, from)
 	if err != nil {
 		return who, err
 	}
@@ -74,13 +60,6 @@ func withGate(who *access.Identity, g access.Gate) *access.Identity {
 	gated := *who
 	gated.Gate = g
 	return &gated
-}
-
-// LoginGate is a Gate that also stops the client's Will, which may become due long after the connection has ended.
-type LoginGate interface {
-	access.Gate
-	// Login returns what the Cluster checks before it publishes the Will.
-	Login() *shoalpb.Login
 }
 
 // isGated reports whether the client must not be served now. If so, retryGate is called later.
@@ -100,14 +79,8 @@ func (c *conn) retryGateLater() {
 	}
 }
 
-// pausingCluster is a Cluster that cannot always serve the clients that it has.
-type pausingCluster interface {
-	// Serves reports whether packets may be handled now. It reads a clock.
-	Serves() bool
-}
-
 // isPaused reports whether the Cluster does not serve now.
-func (b *Broker) isPaused() bool { return b.pausing != nil && !b.pausing.Serves() }
+func (b *Broker) isPaused() bool { return !b.cluster.Serves() }
 
 // isPaused is Broker.isPaused, but asks only once for the packets of one read if the Cluster serves.
 func (s *scratch) isPaused(b *Broker) bool {

@@ -12,6 +12,7 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/brokertest"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // gated accepts everybody, and is the access.Gate of the client "gated".
@@ -23,6 +24,8 @@ func (g *gated) Authenticate(_ context.Context, c *access.Credentials) (*access.
 	}
 	return &access.Identity{Username: "u", Proof: g}, nil
 }
+
+func (g *gated) Login() *shoalpb.Login { return nil }
 
 func (g *gated) IsOpen() bool { return !g.uncertain.Load() && !g.revoked.Load() }
 

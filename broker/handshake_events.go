@@ -3,7 +3,6 @@ package broker
 import (
 	"errors"
 	"fmt"
-	"net/netip"
 	"strings"
 	"unicode"
 
@@ -14,13 +13,6 @@ import (
 
 // This file records connections that fail before they have named their client. One that sends
 // nothing is a probe of the port, and is not recorded.
-
-// HandshakeObserver is a ClientObserver that also learns of clients that begin TLS and never come to CONNECT.
-type HandshakeObserver interface {
-	ClientObserver
-	// FailedHandshake may be called for strangers, as often as they like.
-	FailedHandshake(from netip.Addr, reason string)
-}
 
 // recordHandshakeError records a failed Handshake. kind is one of access.HandshakeFailures.
 func (c *conn) recordHandshakeError(kind string, err error) {
@@ -63,7 +55,7 @@ func (c *conn) recordUnnamed(class, why string) {
 	from := event.AddressOf(c.remotePeer().Remote)
 	c.broker.config.Events.NoteHandshake(class, event.Event{Address: from, Reason: reason})
 	isAboutTLS := class == access.FailedTLS || class == access.FailedCertificate || class == access.FailedLost
-	if observer, ok := c.broker.config.Clients.(HandshakeObserver); ok && isAboutTLS {
+	if observer := c.broker.config.Clients; observer != nil && isAboutTLS {
 		observer.FailedHandshake(from.Addr(), reason)
 	}
 }

@@ -31,14 +31,6 @@ const (
 	historyReaderBytes = 8 << 10
 )
 
-// historyCluster is a Cluster with histories.
-type historyCluster interface {
-	// FindHistory returns nil if there is no history of that name. It blocks.
-	FindHistory(ctx context.Context, name string) (*shoalpb.HistoryInfo, error)
-	// FollowHistory blocks until it has the page at the cursor of sub, which may be empty. It fails only when ctx ends.
-	FollowHistory(ctx context.Context, client string, sub *shoalpb.Subscription, messages, bytes int) (*shoalpb.HistoryReply, error)
-}
-
 // mayNameHistory reports whether a packet has to be handled on a goroutine that may wait for findHistories.
 func (c *conn) mayNameHistory(h packet.Header, body []byte) bool {
 	return h.Type == packet.TypeSubscribe && history.MayOccurIn(body)
@@ -46,8 +38,7 @@ func (c *conn) mayNameHistory(h packet.Header, body []byte) bool {
 
 // findHistories returns the histories that the filters of p name, by name. It blocks if they name any.
 func (c *conn) findHistories(p *packet.Subscribe) (found map[string]*shoalpb.HistoryInfo, err error) {
-	cluster, ok := c.broker.cluster.(historyCluster)
-	if !ok || !slices.ContainsFunc(p.Subscriptions, func(s packet.Subscription) bool { return historyIn(s.Filter) != "" }) {
+	if !slices.ContainsFunc(p.Subscriptions, func(s packet.Subscription) bool { return historyIn(s.Filter) != "" }) {
 		return nil, nil
 	}
 	c.broker.hub.Leave() // the output of others must not wait
@@ -60,7 +51,7 @@ func (c *conn) findHistories(p *packet.Subscribe) (found map[string]*shoalpb.His
 		if _, isKnown := found[name]; name == "" || isKnown {
 			continue
 		}
-		if found[name], err = cluster.FindHistory(ctx, name); err != nil {
+		if found[name], err = c.broker.cluster.FindHistory(ctx, name); err != nil {
 			return nil, &packet.Error{Code: packet.CodeServerUnavailable, Packet: packet.TypeSubscribe, Reason: err.Error()}
 		}
 	}
@@ -201,7 +192,7 @@ func (c *conn) wakeHistoryReaders() {
 
 // followHistory delivers one page after the other, until ctx ends.
 func (c *conn) followHistory(ctx context.Context, r *historyReader) {
-	cluster, timer := c.broker.cluster.(historyCluster), time.NewTimer(historyRetry)
+	timer := time.NewTimer(historyRetry)
 	defer timer.Stop()
 	var measured time.Time
 	for {
@@ -213,7 +204,7 @@ func (c *conn) followHistory(ctx context.Context, r *historyReader) {
 		c.unlock()
 		room, wait := r.room, historyRetry
 		if messages > 0 {
-			page, err := cluster.FollowHistory(ctx, c.accepted.clientID, sub, messages, bytes)
+			page, err := c.broker.cluster.FollowHistory(ctx, c.accepted.clientID, sub, messages, bytes)
 			if err == nil && (!c.deliverHistoryPage(ctx, r, page) || !page.AtEnd) {
 				continue
 			}

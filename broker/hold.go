@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/internal/delivery"
-	"github.com/shoalmq/shoal/broker/session"
 )
 
 // This file watches the queue of a durable session while it waits for the access rules (see delivery.Hold). It asks the
@@ -19,29 +18,6 @@ const (
 	// scanStep is how long one inspection reads. A backlog on disk takes many, and the rules are checked in between.
 	scanStep = holdRetryInterval / 5
 )
-
-// queueLink is the Link of a durable session whose shard helps with entries that the client may not
-// receive. With any other Link, the connection discards them and counts them itself.
-type queueLink interface {
-	// CountsDiscards reports whether Denied and TooLarge may be called. Once true, it stays so.
-	CountsDiscards() bool
-	// Denied and TooLarge are Link.Ack for an entry that is lost, because of the access rules or the
-	// client's Maximum Packet Size.
-	Denied(seq uint64)
-	TooLarge(seq uint64)
-	// InspectQueue asks the shard, and blocks. Unless topicsAfter is nil, it also reads a page of
-	// topics from behind that entry.
-	InspectQueue(ctx context.Context, topicsAfter *uint64) (session.QueueFacts, error)
-}
-
-// queueLink returns nil for a transient session, and if the Link is no queueLink.
-func (c *conn) queueLink() queueLink {
-	if !c.accepted.durable {
-		return nil
-	}
-	l, _ := c.accepted.link.(queueLink)
-	return l
-}
 
 // followHold makes watchHold run for the Sender's present hold, if there is one, and for no other. Locked.
 func (c *conn) followHold() {
@@ -91,7 +67,7 @@ func (c *conn) watchHold(ctx context.Context, h *delivery.Hold) {
 // answered.
 func (c *conn) inspectQueue(ctx context.Context, h *delivery.Hold, scan *delivery.Scan) bool {
 	for began := c.broker.metrics.clock(); ; {
-		facts, err := c.queueLink().InspectQueue(ctx, scan.Next(began))
+		facts, err := c.accepted.link.InspectQueue(ctx, scan.Next(began))
 		if err != nil {
 			return false
 		}

@@ -196,7 +196,7 @@ func (b *Broker) addListener(l *listener) error {
 		b.hub.Start()
 		b.tasks.Go(b.sweep)
 		b.tasks.Go(func() { b.gateRetries.run(b.done) })
-		b.tasks.Go(func() { b.slowdowns.run(b.flowControl, b.closeFurthestBehind, b.done) })
+		b.tasks.Go(func() { b.slowdowns.run(b.cluster, b.closeFurthestBehind, b.done) })
 		if b.sys.IsOn() {
 			b.tasks.Go(func() { b.sys.Run(b.ctx) })
 		}

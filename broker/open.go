@@ -111,13 +111,13 @@ func (c *conn) newOpenRequest(q *connectRequest, a *connectResult) session.OpenR
 		OnlyOwn:       c.broker.config.OwnSessions,
 		IsUser:        c.broker.config.IsUser,
 	}
-	if g, ok := c.broker.config.Guard.(FullGuard); ok && r.OnlyOwn {
+	if g := c.broker.config.Guard; g != nil && r.OnlyOwn {
 		user := usernameOr(q.identity, "")
 		r.OwnsClient = g.IsReservedFor(a.clientID, user)
 		r.OnlyOwn = r.IsUser == nil || !g.IsSharedBy(a.clientID, user)
 	}
 	if q.permissions != nil && a.expirySeconds > 0 {
-		_, r.RulesStamp = c.receiveRules(q.identity, *q.permissions, "#")
+		_, r.RulesStamp = c.receiveRules(q.identity, q.permissions, "#")
 	}
 	if u := c.broker.admission.Config().OfUser(q.identity); u != nil {
 		r.PayerSessions = u.MaxSessions

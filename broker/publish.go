@@ -104,7 +104,7 @@ func (c *conn) publishQoS0(s *scratch, name string, code packet.Code) error {
 	p, m := &s.publish, &s.message
 	message.Fill(m, p, name, c.accepted.clientID)
 	m.User = c.messageUser()
-	link := c.accepted.linkToFollow(p.Retain)
+	follows := c.accepted.mustFollow(p.Retain)
 	if p.Retain { // [MQTT-3.3.1-5]; before the match, see session.Link
 		c.retainQoS0(c.copyMessage(s, name))
 	}
@@ -114,13 +114,10 @@ func (c *conn) publishQoS0(s *scratch, name string, code packet.Code) error {
 		}
 		a.behindWill = false
 	}
-	switch b := c.broker; {
-	case link != nil:
-		c.follow(link, s, name)
-	case b.flowControl == nil:
-		b.cluster.PublishQoS0(m)
-	case b.flowControl.PassQoS0(m):
-		b.slowdowns.pauseForCongestion(c, m.Topic)
+	if follows {
+		c.follow(s, name)
+	} else if c.broker.cluster.PublishQoS0(m) {
+		c.broker.slowdowns.pauseForCongestion(c, m.Topic)
 	}
 	return nil
 }

@@ -12,7 +12,7 @@ import (
 // addReceiveRules adds the rules for one subscription.
 func (c *conn) addReceiveRules(sub *shoalpb.Subscription) {
 	c.io.Lock()
-	who, permissions := c.identity, c.deliveryPermissions()
+	who, permissions := c.identity, c.permissions.Load()
 	c.unlock()
 	if sub.History == nil {
 		if !subscriptions.IsShared(sub.Filter) {
@@ -24,27 +24,26 @@ func (c *conn) addReceiveRules(sub *shoalpb.Subscription) {
 	if !subscriptions.IsShared(filter) {
 		sub.ReceiveRules, _ = c.receiveRules(who, permissions, filter)
 	}
-	if _, ok := permissions.(access.ReceiveLister); sub.ReceiveRules == nil && (ok || permissions == nil) { // a reader without rules is one of an older release
+	if sub.ReceiveRules == nil { // a reader without rules is one of an older release
 		sub.ReceiveRules = []*shoalpb.ReceiveRule{{Filter: filter, Allow: true}}
 	}
 }
 
-// receiveRules returns nothing if the permissions allow all topics of a filter, or cannot list their rules.
-func (c *conn) receiveRules(who *access.Identity, permissions any, filter string) ([]*shoalpb.ReceiveRule, *shoalpb.RulesStamp) {
-	lister, ok := permissions.(access.ReceiveLister)
-	if !ok {
+// receiveRules returns nothing if the permissions are nil, or allow all topics of a filter.
+func (c *conn) receiveRules(who *access.Identity, permissions *access.Permissions, filter string) ([]*shoalpb.ReceiveRule, *shoalpb.RulesStamp) {
+	if permissions == nil {
 		return nil, nil
 	}
 	var version uint64
 	if c.broker.config.RulesVersion != nil {
 		version = c.broker.config.RulesVersion() // first, so that newer rules get a version that no longer holds
 	}
-	list := lister.ReceiveRules(filter)
+	list := (*permissions).ReceiveRules(filter)
 	if list == nil {
 		return nil, nil
 	}
 	receiver := &shoalpb.Receiver{Subject: subjectOf(who, c.remotePeer()), IsGranted: list[0].IsGranted}
-	if g, ok := gateOf(who).(LoginGate); ok {
+	if g := gateOf(who); g != nil {
 		receiver.IsClusterUser = g.Login().GetSecret() != 0
 	}
 	rules := EncodeReceiveRules(list)

@@ -8,26 +8,13 @@ import (
 	"time"
 )
 
-// This file remembers which clients answer messages with an error, unless their shards do.
+// This file remembers which clients of transient sessions answer messages with an error. Shards do so for durable ones.
 
 // maxKnownRefusers bounds the clients that are remembered, and maxNamedRefusers those that are reported.
 const (
 	maxKnownRefusers = 1024
 	maxNamedRefusers = 16
 )
-
-// refusalLink is the Link of a durable session whose shard counts refusals.
-type refusalLink interface {
-	// CountsRefusals reports whether Refused may be called. Once true, it stays so.
-	CountsRefusals() bool
-	// Refused is Link.Ack for an entry that the client has answered with an error.
-	Refused(seq uint64)
-}
-
-func (c *conn) shardCountsRefusals() bool {
-	l, ok := c.accepted.link.(refusalLink)
-	return ok && c.accepted.durable && l.CountsRefusals()
-}
 
 // Refusals is a series of messages that a client has answered with an error, with less than a minute between them.
 type Refusals struct {

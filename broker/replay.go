@@ -10,16 +10,9 @@ import (
 
 // This file reads retained messages from the Cluster, for the replays of a transient session.
 
-// pagingCluster is a Cluster that reads for several filters at once.
-type pagingCluster interface {
-	// FirstRetained is Retained with a zero cursor for each filter. If the pages are large, done
-	// gets only those of the first filters, but at least one.
-	FirstRetained(filters []string, done func(pages []session.RetainedPage, err error))
-}
-
 // readRetained gets the answer to a request of the Sender. The caller must not hold the lock.
 func (c *conn) readRetained(read *delivery.Read) {
-	switch cluster, isPaging := c.broker.cluster.(pagingCluster); {
+	switch {
 	case read.IsProbe:
 		c.broker.cluster.AnyRetained(read.Filters, func(some []bool, err error) {
 			if err != nil {
@@ -29,8 +22,8 @@ func (c *conn) readRetained(read *delivery.Read) {
 			defer c.unlock()
 			c.turn().Probed(read, some)
 		})
-	case isPaging && len(read.Filters) > 1:
-		cluster.FirstRetained(read.Filters, func(pages []session.RetainedPage, err error) {
+	case len(read.Filters) > 1:
+		c.broker.cluster.FirstRetained(read.Filters, func(pages []session.RetainedPage, err error) {
 			if err != nil {
 				pages = make([]session.RetainedPage, 1)
 			}

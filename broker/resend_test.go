@@ -128,7 +128,7 @@ func TestBegunButNotSentAgain(t *testing.T) {
 		t.Run(why, func(t *testing.T) {
 			n, rules := ruled(t)
 			sub, _ := n.durable(packet.V5, "s")
-			sub.Subscribe("a", 2)
+			sub.Subscribe("+", 2)
 			pub, text := n.connect(packet.V5, "p"), strings.Repeat("x", 100)
 			pub.Publish("a", text, 2)
 			id := sub.ExpectPublish("a", text).PacketID
@@ -140,8 +140,10 @@ func TestBegunButNotSentAgain(t *testing.T) {
 			} else {
 				options = append(options, func(p *packet.Connect) { p.MaximumPacketSize = 60 })
 			}
+			pub.Publish("b", "readable", 1) // without it, the queue would wait for the rules to change
 			sub, _ = n.durable(packet.V5, "s", options...)
-			sub.ExpectAck(packet.TypePubrel, id, 0)
+			sub.Write(ack(packet.TypePuback, sub.ExpectPublish("b", "readable").PacketID))
+			sub.ExpectAck(packet.TypePubrel, id, 0) // later, because the shard has to record it first
 			sub.ExpectNothing()
 			sub.Write(ack(packet.TypePubcomp, id))
 			sub.ExpectNothing()

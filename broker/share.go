@@ -18,30 +18,11 @@ import (
 
 type shareMember = subscriptions.Member[*conn]
 
-// shareKeeper is a Cluster that moves a queued message only to a member with QoS 1 or 2 that has room: see shoalpb.Pick.Stored.
-type shareKeeper interface {
-	// KeepsBacklogs is false until all nodes can do that.
-	KeepsBacklogs() bool
-	// RedispatchStored is Redispatch for the message of a stored pick. noRoom says that it has to wait in a shard. With
-	// Pick.Returnable it also does if the group has no member.
-	RedispatchStored(p *shoalpb.Pick, m *shoalpb.Message, noRoom bool)
-	// HasOtherTaker reports whether another member than client is connected, and has QoS 1 or 2.
-	HasOtherTaker(share, client string) bool
-}
-
-// keeper returns nil unless the Cluster keeps backlogs.
-func (b *Broker) keeper() shareKeeper {
-	if k, ok := b.cluster.(shareKeeper); ok && k.KeepsBacklogs() {
-		return k
-	}
-	return nil
-}
-
 // passOn gives a delivery of a transient member to another one.
 func (c *conn) passOn(d *session.Delivery) {
-	if k := c.broker.keeper(); k != nil && d.QoS > 0 {
+	if d.QoS > 0 {
 		p := &shoalpb.Pick{Share: d.Share, Stored: true, Returnable: d.FromShard, Owner: c.accepted.payer, Policy: c.accepted.bounds.Queue.GetPolicy()}
-		k.RedispatchStored(p, d.Message, false)
+		c.broker.cluster.RedispatchStored(p, d.Message, false)
 		return
 	}
 	c.broker.cluster.Redispatch(d.Share, d.Message)
@@ -52,16 +33,15 @@ func (c *conn) passOn(d *session.Delivery) {
 // turns. deliverShared returns refused if no member may receive m. If there is no member, a message
 // of QoS ≥ 1 goes back to the Cluster.
 func (b *Broker) deliverShared(m *shoalpb.Message, p *shoalpb.Pick) (refused bool) {
-	if k, ok := b.cluster.(shareKeeper); ok && p.Stored {
+	if p.Stored {
 		reason := b.offerShared(m, p, true)
 		if reason != delivery.NotDropped && !reason.IsRefusal() {
-			k.RedispatchStored(p, m, true)
+			b.cluster.RedispatchStored(p, m, true)
 		}
 		return reason.IsRefusal()
 	}
-	balancer, _ := b.cluster.(shareBalancer)
-	reason := b.offerShared(m, p, balancer != nil && anyMemberMayTake(p) && !wasRefused(p))
-	if reason == delivery.QueueFull && !balancer.HasRoomElsewhere(p.Share) {
+	reason := b.offerShared(m, p, anyMemberMayTake(p) && !wasRefused(p))
+	if reason == delivery.QueueFull && !b.cluster.HasRoomElsewhere(p.Share) {
 		reason = b.offerShared(m, p, false)
 	}
 	switch {
@@ -108,7 +88,7 @@ func (b *Broker) offerShared(m *shoalpb.Message, p *shoalpb.Pick, needsRoom bool
 			}
 			reason, crowded := list[i].To.takeShared(m, &list[i].Grant, p, needsRoom)
 			if crowded {
-				b.cluster.(shareBalancer).MemberCrowded()
+				b.cluster.MemberCrowded()
 			}
 			switch {
 			case reason == delivery.NotDropped:
@@ -234,18 +214,9 @@ func (c *conn) joinShare(filter string) {
 // leaveShare must be called when a subscription was removed, before UNSUBACK. If no other member can take the unsent
 // messages now, they stay (MQTT 5 §3.10.4).
 func (c *conn) leaveShare(filter string) {
-	if !subscriptions.IsShared(filter) {
-		return
-	}
-	k := c.broker.keeper()
-	if k != nil && !k.HasOtherTaker(filter, c.accepted.clientID) {
-		return
-	}
-	c.io.Lock()
-	defer c.unlock()
-	if k != nil && c.accepted.durable {
-		c.turn().ReturnShare(filter)
-	} else {
+	if subscriptions.IsShared(filter) && c.broker.cluster.HasOtherTaker(filter, c.accepted.clientID) {
+		c.io.Lock()
+		defer c.unlock()
 		c.turn().LeaveShare(filter)
 	}
 }

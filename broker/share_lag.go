@@ -11,15 +11,6 @@ import (
 // This file finds the transient members of Shared Subscriptions that are behind, and moves their
 // backlog to other members. The Cluster decides when, because it knows the members on other nodes.
 
-// shareBalancer is a Cluster that calls SharesBehind and RelieveShare.
-type shareBalancer interface {
-	// MemberCrowded asks for a call of SharesBehind.
-	MemberCrowded()
-	// HasRoomElsewhere reports whether another node or a shard would keep a message of a Shared
-	// Subscription.
-	HasRoomElsewhere(share string) bool
-}
-
 // laggingMembers are the transient members that have a backlog or are behind. The zero value is
 // empty. Safe for concurrent use.
 type laggingMembers struct {
@@ -57,9 +48,6 @@ func (x *laggingMembers) all() map[*conn]laggingMember {
 // trackLag is called when a message of a Shared Subscription was queued. It reports whether the
 // member has become crowded. Locked.
 func (c *conn) trackLag(load session.MemberLoad) (crowded bool) {
-	if _, balances := c.broker.cluster.(shareBalancer); !balances {
-		return false
-	}
 	if !c.isLagging {
 		c.isLagging = true
 		c.broker.lagging.set(c, laggingMember{})

@@ -246,7 +246,10 @@ func TestSharedRefusedDurable(t *testing.T) {
 		n.awaitConnections(0)
 
 		rules.deny("", "", "secret")
+		// Without a readable message, the queue would wait for the rules to change.
+		n.cluster.Give("c", session.Delivery{QoS: 1, Message: &shoalpb.Message{Topic: "open", Qos: 1, Payload: []byte("x")}})
 		c, _ = n.durable(v, "c")
+		c.Write(ack(packet.TypePuback, c.ExpectPublish("open", "x").PacketID))
 		c.ExpectAck(packet.TypePubrel, begun, 0) // in case it has come
 		c.Write(ack(packet.TypePubcomp, begun))
 		give("0", 0, share)

@@ -14,15 +14,6 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// flowControlCluster is a Cluster that takes part in flow control.
-type flowControlCluster interface {
-	// Slow tells the other nodes for whom their publishers have to wait. They call SlowFor.
-	Slow(*shoalpb.Slowdown)
-	// PassQoS0 is PublishQoS0, and reports whether the publisher should wait because the way to a
-	// subscriber is congested.
-	PassQoS0(*shoalpb.Message) (congested bool)
-}
-
 // slowdowns pauses the publishers that feed starved subscribers, on any node: see
 // internal/flowcontrol/DESIGN.md. Its goroutine sleeps while no subscriber has a backlog and no
 // publisher waits.
@@ -165,9 +156,9 @@ func (x *slowdowns) add(p pausedPublisher) {
 	x.metrics.slowed.Add(1)
 }
 
-// run tracks backlogs and resumes publishers, until done is closed. cluster may be nil. limitBacklogs is called
+// run tracks backlogs and resumes publishers, until done is closed. limitBacklogs is called
 // in each oversizeInterval.
-func (x *slowdowns) run(cluster flowControlCluster, limitBacklogs func(map[*conn]*backlogTracker), done <-chan struct{}) {
+func (x *slowdowns) run(cluster Router, limitBacklogs func(map[*conn]*backlogTracker), done <-chan struct{}) {
 	tracked := map[*conn]*backlogTracker{}
 	var paused []pausedPublisher
 	var sent *shoalpb.Slowdown
@@ -202,7 +193,8 @@ func (x *slowdowns) run(cluster flowControlCluster, limitBacklogs func(map[*conn
 			own := flowcontrol.SlowdownFor(findStarved(tracked, now), now)
 			if some := len(own.Subscribers) > 0; some && now-sentAt >= slowdownTTL/4 || !slices.EqualFunc(own.Subscribers, sent.GetSubscribers(), sameStarved) {
 				sent, sentAt = own, now
-				x.broadcast(cluster, own)
+				x.receive("", own)
+				cluster.Slow(own)
 			}
 		}
 		if now-limitedAt >= oversizeInterval {
@@ -218,14 +210,6 @@ func (x *slowdowns) run(cluster flowControlCluster, limitBacklogs func(map[*conn
 }
 
 func sameStarved(a, b *shoalpb.Starved) bool { return proto.Equal(a, b) }
-
-// broadcast passes the Slowdown of this node to all nodes.
-func (x *slowdowns) broadcast(cluster flowControlCluster, own *shoalpb.Slowdown) {
-	x.receive("", own)
-	if cluster != nil {
-		cluster.Slow(own)
-	}
-}
 
 // update removes expired Slowdowns, and rebuilds the matcher after a change. It returns how many
 // are left.

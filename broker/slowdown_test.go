@@ -31,8 +31,8 @@ func (c *slowingCluster) Open(r session.OpenRequest, sink session.Sink, done fun
 
 func (c *slowingCluster) Slow(s *shoalpb.Slowdown) { c.told.Store(s) }
 
-func (c *slowingCluster) PassQoS0(m *shoalpb.Message) bool {
-	c.PublishQoS0(m)
+func (c *slowingCluster) PublishQoS0(m *shoalpb.Message) bool {
+	c.Cluster.PublishQoS0(m)
 	return c.congested.Load()
 }
 

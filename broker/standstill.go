@@ -91,7 +91,7 @@ func (c *conn) unlistStalled() {
 func (c *conn) measureUnread(parent context.Context, r *historyReader, name string) {
 	ctx, cancel := context.WithTimeout(parent, findHistoryTimeout)
 	defer cancel()
-	info, _ := c.broker.cluster.(historyCluster).FindHistory(ctx, name)
+	info, _ := c.broker.cluster.FindHistory(ctx, name)
 	if info == nil { // the next measurement may have an answer
 		return
 	}

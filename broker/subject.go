@@ -14,7 +14,7 @@ import (
 
 // willLogin returns nil if the client cannot lose the right to its Will.
 func (c *conn) willLogin(q *connectRequest) (l *shoalpb.Login) {
-	if g, ok := gateOf(q.identity).(LoginGate); ok {
+	if g := gateOf(q.identity); g != nil {
 		l = g.Login()
 	}
 	if q.permissions == nil && usernameOr(q.identity, "") == "" {

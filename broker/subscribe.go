@@ -196,22 +196,11 @@ func (c *conn) beginSnapshot(s *subscribeRequest) {
 	}
 }
 
-// routingCluster is a Cluster that knows which of this node's routes are in force.
-type routingCluster interface {
-	// IsRouteGapless reports whether each message that arrives for a filter from now on is followed by all later ones of its
-	// topic. Call it after AddRoutes.
-	IsRouteGapless(filter string) bool
-}
-
 // matchAtOnce puts those new subscriptions in force whose routes the node has had for other clients. As with a single broker,
 // they match what is published right behind their SUBSCRIBE.
 func (c *conn) matchAtOnce(replays []*delivery.Replay) {
-	cluster, ok := c.broker.cluster.(routingCluster)
-	if !ok {
-		return
-	}
 	for _, r := range replays {
-		if cluster.IsRouteGapless(r.Filter()) {
+		if c.broker.cluster.IsRouteGapless(r.Filter()) {
 			c.io.Lock()
 			c.turn().PutInForce(r)
 			c.unlock()

@@ -2,7 +2,6 @@ package broker
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"time"
@@ -14,7 +13,6 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/broker/transport"
-	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // This file serves a client whose Identity has an access.TopicService. A PUBLISH or SUBSCRIBE without an answer is pending
@@ -29,12 +27,6 @@ const (
 	// reasonServiceFails has no details, because the client reads it. The log and the cluster's health have them.
 	reasonServiceFails = "the HTTP back end does not say what this client may do"
 )
-
-// storingCluster is a Cluster that knows the subscriptions of a session before it is opened.
-type storingCluster interface {
-	// StoredSubscriptions returns those of a client's durable session, if it has one. It blocks.
-	StoredSubscriptions(ctx context.Context, client string) ([]*shoalpb.Subscription, error)
-}
 
 // topicService is a connection's use of its access.TopicService. The connection's lock guards the fields that change.
 type topicService struct {
@@ -170,11 +162,7 @@ func (c *conn) askAboutStored(ctx context.Context, q *connectRequest, before *pe
 	if s == nil || q.packet.CleanStart {
 		return nil
 	}
-	cluster, ok := c.broker.cluster.(storingCluster)
-	if !ok {
-		return errors.New("the cluster cannot list the subscriptions of a session")
-	}
-	stored, err := cluster.StoredSubscriptions(ctx, s.client.ID)
+	stored, err := c.broker.cluster.StoredSubscriptions(ctx, s.client.ID)
 	if err != nil {
 		return &packet.Error{Code: packet.CodeServerUnavailable, Packet: packet.TypeConnect, Reason: err.Error()}
 	}

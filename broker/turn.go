@@ -14,23 +14,6 @@ import (
 // This file joins a connection to its delivery.Sender: turn tells the Sender how things are, and unlock does what the
 // Sender has decided.
 
-// windowLink is a session.Link whose shard follows the window of the connection.
-type windowLink interface{ SetWindow(window uint16) }
-
-// shareWindowLink is a session.Link whose shard releases less to a slow member of a Shared Subscription.
-type shareWindowLink interface{ SetShareWindow(window uint16) }
-
-// absenceLink is a session.Link whose shard tells whether an entry has left its queue.
-type absenceLink interface {
-	AskAbsent(seq uint64, absent func(seq uint64))
-}
-
-// loanLink is a session.Link whose queue may exceed its limits while the window of the connection grows.
-type loanLink interface{ SetLoan(messages uint16) }
-
-// expiryLink is a session.Link whose shard may let an entry of QoS 1 expire although it was sent.
-type expiryLink interface{ ExpiresSent() bool }
-
 // turn returns the access to the Sender. It is valid until unlock. Locked.
 func (c *conn) turn() *delivery.Turn {
 	env := delivery.Env{Now: c.broker.metrics.clock()}
@@ -40,14 +23,7 @@ func (c *conn) turn() *delivery.Turn {
 		a.describe(&env.Client)
 		env.Subscribing, env.ReadsHistory, env.Traced = c.subscribing > 0, len(c.historyReaders()) > 0, c.broker.config.Tracer != nil
 		env.ResumedAt, env.HasSubscribed = c.resumedAt(env.Now), c.hasSubscribed
-		if l := c.queueLink(); l != nil {
-			env.ShardInspects, env.ShardCounts = true, l.CountsDiscards()
-			env.ShardCountsRefusals = c.shardCountsRefusals()
-			if c.broker.config.ExpireInFlight {
-				l, ok := a.link.(expiryLink)
-				env.ExpiresRepeats = ok && l.ExpiresSent()
-			}
-		}
+		env.ExpiresRepeats = a.durable && c.broker.config.ExpireInFlight
 	}
 	return c.sender.Begin(&env)
 }
@@ -143,7 +119,7 @@ func (c *conn) countDelivered(qos uint8, packets int) {
 	c.wasPrompted = true
 }
 
-// WasPrompted implements session.PromptedSink.
+// WasPrompted implements session.Sink.
 func (c *conn) WasPrompted() (was bool) {
 	c.io.Lock()
 	defer c.unlock()
@@ -170,7 +146,7 @@ func (c *conn) observe(notes []delivery.Note) {
 			c.recordAck(n)
 		case delivery.NoteLost:
 			b.reportLoss(c.accepted.clientID, n.Message, n.Reason)
-			if n.Reason == delivery.Refused && !c.shardCountsRefusals() {
+			if n.Reason == delivery.Refused && !c.accepted.durable {
 				b.refusals.add(c.accepted.clientID, time.Now())
 			}
 		case delivery.NoteForbidden:
@@ -236,26 +212,16 @@ func (c *conn) callCluster(r *delivery.Ready) {
 		c.accepted.link.Sent(r.Sent)
 	}
 	if r.Window > 0 {
-		if l, ok := c.accepted.link.(windowLink); ok {
-			l.SetWindow(r.Window)
-		}
+		c.accepted.link.SetWindow(r.Window)
 	}
 	if r.ShareWindow > 0 {
-		if l, ok := c.accepted.link.(shareWindowLink); ok {
-			l.SetShareWindow(r.ShareWindow)
-		}
+		c.accepted.link.SetShareWindow(r.ShareWindow)
 	}
 	if r.Awaits > 0 {
-		if l, ok := c.accepted.link.(absenceLink); ok {
-			l.AskAbsent(r.Awaits, c.entryIsAbsent)
-		} else {
-			c.entryIsAbsent(r.Awaits)
-		}
+		c.accepted.link.AskAbsent(r.Awaits, c.entryIsAbsent)
 	}
 	if r.LoanChanged {
-		if l, ok := c.accepted.link.(loanLink); ok {
-			l.SetLoan(r.Loan)
-		}
+		c.accepted.link.SetLoan(r.Loan)
 	}
 	if r.TooManyValues {
 		c.disconnect(packet.CodeQuotaExceeded, "the client reads too slowly: the retained messages of too many topics wait for it")
@@ -282,11 +248,11 @@ func (c *conn) reportFinished(f delivery.Finished) {
 	case f.Lost == delivery.Expired:
 		link.Expired(f.Seq)
 	case f.Lost == delivery.NotAuthorized:
-		c.queueLink().Denied(f.Seq)
+		link.Denied(f.Seq)
 	case f.Lost == delivery.TooLarge:
-		c.queueLink().TooLarge(f.Seq)
+		link.TooLarge(f.Seq)
 	case f.Lost == delivery.Refused:
-		link.(refusalLink).Refused(f.Seq)
+		link.Refused(f.Seq)
 	default:
 		link.Ack(f.Seq)
 	}

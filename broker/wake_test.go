@@ -32,8 +32,13 @@ func (r *slowRights) Publish(string, packet.QoS, bool) bool {
 	return true
 }
 
-func (r *slowRights) Subscribe(string, packet.QoS, bool) bool { return true }
-func (r *slowRights) Receive(string) bool                     { return true }
+func (r *slowRights) Subscribe(string, packet.QoS, bool) bool  { return true }
+func (r *slowRights) Receive(string) bool                      { return true }
+func (r *slowRights) ReceiveRules(string) []access.ReceiveRule { return nil }
+func (r *slowRights) ExplainReceive(string) access.Decision    { return access.Decision{Allowed: true} }
+func (r *slowRights) ExplainSubscribe(string, bool) access.Decision {
+	return access.Decision{Allowed: true}
+}
 
 // TestSlowPublisherDelaysNobody: others are answered while a reader works through many
 // packets that take long.

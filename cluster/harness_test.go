@@ -28,6 +28,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/internal/state/shard"
 	"github.com/shoalmq/shoal/cluster/link"
 	"github.com/shoalmq/shoal/cluster/task"
+	"github.com/shoalmq/shoal/cluster/test/clustertest"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -66,6 +67,7 @@ type testCluster struct {
 // testNode is a node with a front end that keeps what it is given.
 type testNode struct {
 	*Node
+	clustertest.IdleLocal
 	halt func()      // takes network and disk from the process
 	dead atomic.Bool // killed: nothing of it reaches a client any more
 	mu   sync.Mutex
@@ -108,9 +110,6 @@ func (i *inboxOf) payloadsOf(filter string) []string {
 func message(name string, qos uint32, payload string) *shoalpb.Message {
 	return &shoalpb.Message{Topic: name, Qos: qos, Payload: []byte(payload)}
 }
-
-// Figures implements Local.
-func (n *testNode) Figures() map[string]float64 { return nil }
 
 // Deliver implements Local.
 func (n *testNode) Deliver(m *shoalpb.Message, picks []*shoalpb.Pick) (refused []*shoalpb.Pick) {
@@ -568,6 +567,8 @@ func (c *client) Superseded() {
 	}
 	go c.link.Close(session.CloseRequest{})
 }
+
+func (c *client) WasPrompted() bool { return false }
 
 // Lost implements session.Sink.
 func (c *client) Lost(error) {

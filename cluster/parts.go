@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"github.com/shoalmq/shoal/cluster/internal/messaging/leader"
-	"github.com/shoalmq/shoal/cluster/internal/messaging/outbound"
 	"github.com/shoalmq/shoal/cluster/internal/network/raftnet"
 	"github.com/shoalmq/shoal/cluster/internal/replication/peers"
 	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
@@ -17,7 +16,6 @@ type (
 	Queues        = leader.Queues
 	GroupWait     = leader.GroupWait
 	Standstills   = leader.Standstills
-	FullLocal     = outbound.FullLocal
 	Class         = raftnet.Class
 	Raw           = raftnet.Raw
 	PoolConfig    = raftnet.PoolConfig

@@ -175,6 +175,8 @@ func (x *deviceConn) leave() {
 // Superseded implements session.Sink.
 func (x *deviceConn) Superseded() { x.end() }
 
+func (x *deviceConn) WasPrompted() bool { return false }
+
 // Lost implements session.Sink.
 func (x *deviceConn) Lost(error) { x.end() }
 

@@ -411,6 +411,8 @@ func (s *writerSink) Superseded() {
 	}
 }
 
+func (s *writerSink) WasPrompted() bool { return false }
+
 // write writes until stop is closed, over connections to all nodes in turn, each
 // of which lasts until move or its end.
 func (w *writer) write(stop <-chan struct{}, move <-chan struct{}) {

@@ -37,6 +37,16 @@ type Permissions interface {
 	// client. It does not matter which subscription matched the message, or when the
 	// client subscribed.
 	Receive(topic string) bool
+
+	// ReceiveRules says in advance which messages Receive will refuse. If there is no room, a persistent session loses
+	// those first. It returns nil if the client may receive all topics of a filter. Otherwise it returns rules for all topics, of
+	// which the first that matches decides. They may allow more than Receive does, but not less.
+	ReceiveRules(filter string) []ReceiveRule
+
+	// ExplainReceive and ExplainSubscribe name the rule that decides Receive and Subscribe. They are for operators, and
+	// may be slower.
+	ExplainReceive(topic string) Decision
+	ExplainSubscribe(filter string, shared bool) Decision
 }
 
 // Decision says what Permissions answer to a question, and why.
@@ -45,23 +55,6 @@ type Decision struct {
 	// By is the rule that decides, such as "/etc/shoal/rules.yaml:12". It is "" if no rule
 	// applies, so that the default decides.
 	By string
-}
-
-// Explainer is implemented by Permissions that can name the rule for a decision. It is for
-// operators, so it may be slower than Permissions.
-type Explainer interface {
-	// ExplainReceive explains what Receive returns.
-	ExplainReceive(topic string) Decision
-	// ExplainSubscribe explains what Subscribe returns.
-	ExplainSubscribe(filter string, shared bool) Decision
-}
-
-// ReceiveLister is implemented by Permissions that can say in advance which messages Receive will refuse. If there is no room,
-// a persistent session loses those first.
-type ReceiveLister interface {
-	// ReceiveRules returns nil if the client may receive all topics of a filter. Otherwise it returns rules for all topics, of
-	// which the first that matches decides. They may allow more than Receive does, but not less.
-	ReceiveRules(filter string) []ReceiveRule
 }
 
 // ReceiveRule decides about the topics that match Filter, or about all if that is empty.

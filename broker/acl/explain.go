@@ -7,14 +7,12 @@ import (
 	"github.com/shoalmq/shoal/broker/access"
 )
 
-var _ access.Explainer = (*permissions)(nil)
-
-// ExplainReceive is part of access.Explainer.
+// ExplainReceive is part of access.Permissions.
 func (p *permissions) ExplainReceive(topic string) access.Decision {
 	return p.explain(func(s *clauses) (bool, *rule) { return s.receive(topic) })
 }
 
-// ExplainSubscribe is part of access.Explainer.
+// ExplainSubscribe is part of access.Permissions.
 func (p *permissions) ExplainSubscribe(filter string, shared bool) access.Decision {
 	return p.explain(func(s *clauses) (bool, *rule) { return s.subscribe(filter, shared) })
 }

@@ -44,7 +44,7 @@ func TestExplain(t *testing.T) {
 		{"secret/x", false, 2}, {"line/c/1", true, 4}, {"line/d/1", false, 0}, {"all/x", true, 4},
 	} {
 		p := permissionsOf(t, s, client("c", "u"))
-		d := p.(access.Explainer).ExplainReceive(tc.topic)
+		d := p.ExplainReceive(tc.topic)
 		if d.Allowed != tc.allow || p.Receive(tc.topic) != tc.allow || lineOf(t, d) != tc.line {
 			t.Errorf("%s: %+v; want %t by line %d", tc.topic, d, tc.allow, tc.line)
 		}
@@ -58,7 +58,7 @@ func TestExplain(t *testing.T) {
 		{"secret/+", false, false, 2}, {"#", false, true, 4}, {"#", true, false, 2}, {"other", false, false, 0},
 	} {
 		p := permissionsOf(t, s, client("c", "u"))
-		d := p.(access.Explainer).ExplainSubscribe(tc.filter, tc.shared)
+		d := p.ExplainSubscribe(tc.filter, tc.shared)
 		if d.Allowed != tc.allow || p.Subscribe(tc.filter, 1, tc.shared) != tc.allow || lineOf(t, d) != tc.line {
 			t.Errorf("%s, shared %t: %+v; want %t by line %d", tc.filter, tc.shared, d, tc.allow, tc.line)
 		}
@@ -83,7 +83,7 @@ func TestExplain(t *testing.T) {
 func TestExplainGrants(t *testing.T) {
 	c := client("c", "u")
 	c.Identity.Grants = []access.Grant{{Filter: "a/#", Subscribe: true}}
-	p := permissionsOf(t, NewSet("", nil, quiet()), c).(access.Explainer)
+	p := permissionsOf(t, NewSet("", nil, quiet()), c)
 	if d := p.ExplainReceive("a/1"); !d.Allowed || d.By == "" {
 		t.Errorf("granted: %+v", d)
 	}

@@ -5,9 +5,7 @@ import "github.com/shoalmq/shoal/broker/access"
 // maxReceiveRules bounds what ReceiveRules returns, because a session keeps it.
 const maxReceiveRules = 32
 
-var _ access.ReceiveLister = (*permissions)(nil)
-
-// ReceiveRules is part of access.ReceiveLister. If both the rules and the grants limit the client, it returns the rules.
+// ReceiveRules is part of access.Permissions. If both the rules and the grants limit the client, it returns the rules.
 func (p *permissions) ReceiveRules(filter string) []access.ReceiveRule {
 	p.mu.Lock()
 	defer p.mu.Unlock()

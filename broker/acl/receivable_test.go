@@ -20,9 +20,8 @@ func TestReceiveRules(t *testing.T) {
 		long + "topic read a/#\n": false,
 	} {
 		p := permissionsOf(t, newTestSet(t, ParseMosquitto, text), client("c", "ann"))
-		lister := p.(access.ReceiveLister)
-		rules := lister.ReceiveRules("#")
-		if len(rules) == 0 || len(rules) > maxReceiveRules+1 || lister.ReceiveRules("a/x/#") != nil {
+		rules := p.ReceiveRules("#")
+		if len(rules) == 0 || len(rules) > maxReceiveRules+1 || p.ReceiveRules("a/x/#") != nil {
 			t.Fatalf("%q: %v", text, rules)
 		}
 		for _, name := range []string{"a", "a/x", "a/secret", "b", "own/ann", "own/bob", "$SYS/x"} {

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math"
@@ -156,68 +157,125 @@ type Opened struct {
 	BehindOwner bool
 }
 
-// Link connects an open connection with its session's shard. Cluster.Open makes it, and one
-// connection uses it. Methods do not block. Messages and slices that are passed in belong to
-// the Link from then on.
+// Link is a connection's way to the replicated side. Cluster.Open makes one for each connection, and only that connection
+// uses it. Sink is the way back. link.Link in package cluster implements it.
+//
+// For example, a PUBLISH of QoS 1 becomes a call of Publish, whose done function sends PUBACK. In the other direction,
+// Sink.Deliver brings an entry of a durable session's queue, and the client's PUBACK becomes a call of Ack.
+//
+// Only InspectQueue blocks. Messages and slices that are passed in belong to the Link from then on, unless a method
+// says otherwise.
 type Link interface {
+	PublishLink
+	QoS0Link
+	SubscriptionLink
+	QueueLink
+	// JudgeWill records whether the client's login service now denies its Will. There is no confirmation.
+	JudgeWill(denied bool)
+	// Close ends the connection's ownership of the session, after everything that was passed
+	// to the Link before. That work is still completed, because packets that a client has
+	// sent outlive its connection. Close may be called again. After it has returned no done
+	// is called, except those already running.
+	Close(r CloseRequest)
+}
+
+// PublishLink takes the messages that a client publishes with QoS 1 or 2, and says when they may be acknowledged.
+type PublishLink interface {
 	// Publish routes a message of QoS 1, or of QoS 2 from a transient publisher. It calls
 	// done when every shard concerned has committed the message and every node with transient
 	// subscribers has accepted it (PUBACK, PUBREC). Messages of one Link are routed in the
-	// order of the calls. With the RETAIN flag done also waits for the topic's register.
+	// order of the calls. With the RETAIN flag done also waits until the message is retained.
 	Publish(m *shoalpb.Message, done func(error))
-	// Pass is Publish for a message that concerns only transient subscribers of this node and of one
-	// other node, as most do. m is valid only during the call. If later is nil, Pass takes the message
-	// only if it can finish before it returns.
+	// Pass is a faster Publish for a message that concerns only transient subscribers of this node and of one
+	// other node, as most do. It declines any other message: call Publish then. m is valid only during the call. If later
+	// is nil, Pass takes the message only if it can finish before it returns.
 	Pass(m *shoalpb.Message, later Publisher, token Token) Passed
-	// Retain sends a message of QoS 0 with the RETAIN flag to the topic's register, after
-	// everything that was published before. It does not deliver the message to subscribers:
-	// call Cluster.PublishQoS0 for that, afterwards. Then a new subscription that PublishQoS0
-	// does not match yet waits for the register and finds the message there. done is called
-	// when the register has the message or a later one of this Link, or when the message is
-	// lost and counted. If several messages wait for one topic, only the last is kept.
-	Retain(m *shoalpb.Message, done func())
-	// Hold keeps a message of QoS 0 back while the Will of an earlier connection of the client is on its way:
-	// see Opened.BehindWill. So subscribers do not get "offline" after "online". m is valid only during the
-	// call. Hold returns false if the message need not wait, and by then it has sent all messages that it held
-	// back. Then call Cluster.PublishQoS0.
-	Hold(m *shoalpb.Message) bool
 	// Received records a QoS 2 message of a durable publisher. After done(nil) send PUBREC
 	// with success, also for a repeat; after ErrIDInUse send PUBREC 0x91.
 	Received(id uint16, dup bool, m *shoalpb.Message, done func(error))
 	// Released ends the exchange that Received began. After done(known, nil) send PUBCOMP,
 	// with Reason Code 0x92 if known is false.
 	Released(id uint16, done func(known bool, err error))
-	// Subscribe adds or replaces subscriptions of a durable session. done is called when they
+}
+
+// QoS0Link keeps a client's QoS 0 messages in order with its other messages. Most of them bypass the Link, through
+// Cluster.PublishQoS0, which is faster. But if a client publishes "run" with QoS 1 and then "stop" with QoS 0, "stop"
+// must not overtake "run", and has to go through Follow.
+type QoS0Link interface {
+	// IsPublishing reports whether earlier messages are still under way, so that a QoS 0 message has to go through Follow.
+	IsPublishing() bool
+	// Follow publishes a QoS 0 message behind the earlier messages of the Link. Every retained one must go this way,
+	// on which it is lost less easily. Follow calls routed when m waits for no earlier message any more, and done when it no
+	// longer holds m. congested is as for Cluster.PublishQoS0.
+	Follow(m *shoalpb.Message, routed func(), done func(error)) (congested bool)
+	// Bypassed says that messages have gone through Cluster.PublishQoS0 since the last one that the Link got. Call it
+	// before the next one, so that this does not overtake them.
+	Bypassed()
+	// Retain stores a QoS 0 message with the RETAIN flag as its topic's retained message, after
+	// everything that was published before. It does not deliver the message to subscribers:
+	// call Follow for that, afterwards. In this order, a new subscription that Follow
+	// does not match yet finds the retained message. done is called
+	// when the message or a later one of this Link is stored, or when the message is
+	// lost and counted. If several messages wait for one topic, only the last is kept.
+	Retain(m *shoalpb.Message, done func())
+	// Hold keeps a QoS 0 message back while the Will of an earlier connection of the client is on its way:
+	// see Opened.BehindWill. So subscribers do not get "offline" after "online". m is valid only during the
+	// call. Hold returns false if the message need not wait, and by then it has sent all messages that it held
+	// back. Then publish the message as usual.
+	Hold(m *shoalpb.Message) bool
+}
+
+// SubscriptionLink changes the subscriptions of a durable session. A transient session uses Cluster.AddRoutes instead.
+type SubscriptionLink interface {
+	// Subscribe adds or replaces subscriptions. done is called when they
 	// are committed and visible on every node (SUBACK). existed says for each filter whether
 	// the session had subscribed to it before.
 	Subscribe(subs []*shoalpb.Subscription, done func(existed []bool, err error))
-	// Unsubscribe removes subscriptions of a durable session (UNSUBACK).
+	// Unsubscribe removes subscriptions. done is as for Subscribe (UNSUBACK).
 	Unsubscribe(filters []string, done func(existed []bool, err error))
-	// Ack finishes the entry seq of a durable session, because PUBACK, PUBCOMP, or PUBREC >=
-	// 0x80 has arrived. There is no confirmation.
-	Ack(seq uint64)
-	// Expired finishes the entry seq of a durable session, because its Message Expiry
-	// Interval has passed before it was sent on this connection. There is no confirmation.
-	Expired(seq uint64)
-	// PassOn gives a delivery of a Shared Subscription to another member, because this client
-	// may not receive it. If it is an entry of the queue, PassOn finishes it. There is no
-	// confirmation.
-	PassOn(d *Delivery)
+}
+
+// QueueLink reads the queue of a durable session, which is in the session's shard. Each entry has a number, seq. The
+// shard delivers entries to the Sink, and keeps each one until the connection finishes it with Ack or one of the five
+// methods below that. Calls without a done function have no confirmation: if one is lost, the entry comes again.
+type QueueLink interface {
+	// Fetch starts deliveries to the Sink, beginning with the first unfinished entry. It is
+	// called once, when CONNACK is being sent.
+	Fetch()
 	// Sent says that the client was sent the entry seq, which had Delivery.Report set, and all entries
-	// before it, or that they are finished.
+	// before it, or that they are finished. The shard waits for that before it delivers many more bytes.
 	Sent(seq uint64)
 	// Release records that PUBREC has arrived for seq. After done(nil) PUBREL may be sent.
 	Release(seq uint64, done func(error))
-	// JudgeWill records whether the client's login service now denies its Will. There is no confirmation.
-	JudgeWill(denied bool)
-	// Fetch starts deliveries to the Sink, beginning with the first unfinished entry. It is
-	// called once, when CONNACK is being sent. Transient sessions need no Fetch.
-	Fetch()
-	// Close ends the connection's ownership of the session, after everything that was passed
-	// to the Link before. That work is still completed, because packets that a client has
-	// sent outlive its connection. Close may be called again. After it has returned no done
-	// is called, except those already running.
-	Close(r CloseRequest)
+
+	// Ack finishes an entry that the client has acknowledged with PUBACK or PUBCOMP.
+	Ack(seq uint64)
+	// Refused finishes an entry that the client has answered with an error. The shard counts it as lost, like
+	// those of the next three methods.
+	Refused(seq uint64)
+	// Expired finishes an entry whose Message Expiry Interval has passed before it was sent on this connection.
+	Expired(seq uint64)
+	// Denied finishes an entry that the access rules forbid the client to receive.
+	Denied(seq uint64)
+	// TooLarge finishes an entry that exceeds the client's Maximum Packet Size.
+	TooLarge(seq uint64)
+	// PassOn gives a delivery of a Shared Subscription to another member, because this client
+	// does not take it. If the delivery is an entry of the queue, PassOn finishes it.
+	PassOn(d *Delivery)
+
+	// SetWindow, SetShareWindow and SetLoan change the values of OpenRequest that have these names. The connection
+	// adapts them to the pace of its client.
+	SetWindow(window uint16)
+	SetShareWindow(window uint16)
+	SetLoan(messages uint16)
+
+	// AskAbsent asks whether the entry seq may still come, because a message that must follow it waits in the connection.
+	// It calls absent if the shard has no more entries to deliver. The answer may be lost.
+	AskAbsent(seq uint64, absent func(seq uint64))
+	// InspectQueue reads the session's subscriptions from its shard, and blocks. Unless topicsAfter is nil, it also reads
+	// a page of the topics behind that entry. When the access rules deny an entry, the connection looks there for something
+	// that the client may still receive. If there is nothing, the rules are probably wrong, and the queue waits.
+	InspectQueue(ctx context.Context, topicsAfter *uint64) (QueueFacts, error)
 }
 
 // Passed is the result of Link.Pass.
@@ -253,7 +311,7 @@ type CloseRequest struct {
 	Reason string
 }
 
-// Sink is the interface through which a Link calls its connection.
+// Sink is a connection as its Link sees it. It gets the entries of a durable session's queue, and learns when it has to close.
 type Sink interface {
 	// Deliver delivers entries of a durable session's queue, in ascending order of Seq. After
 	// a change of the shard's leader entries may come again: the Sink ignores a Seq that it
@@ -272,11 +330,8 @@ type Sink interface {
 	// copy of them. Only subscriptions whose Topic Filter has the prefix filters are returned. The
 	// result is empty before CONNACK.
 	Describe(filters string) Client
-}
-
-// PromptedSink is a Sink that knows when a publish may be a response to a request, or the request after a response.
-type PromptedSink interface {
-	// WasPrompted reports whether the client was sent a message since the last call.
+	// WasPrompted reports whether the client was sent a message since the last call. Its next publish may then be a
+	// response that somebody waits for, so the Link does not delay it to fill a batch.
 	WasPrompted() bool
 }
 

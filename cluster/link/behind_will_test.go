@@ -15,6 +15,7 @@ import (
 
 // slowly is a MQTT side with many subscribers: it takes some time for each message.
 type slowly struct {
+	clustertest.IdleLocal
 	mu  sync.Mutex
 	got []string
 }
@@ -26,8 +27,6 @@ func (s *slowly) Deliver(m *shoalpb.Message, _ []*shoalpb.Pick) []*shoalpb.Pick 
 	s.got = append(s.got, string(m.Payload))
 	return nil
 }
-
-func (*slowly) Figures() map[string]float64 { return nil }
 
 // TestFastClientBehindWill: a client publishes faster with QoS 0 than its subscribers can be told, and has begun while the
 // Will of its former connection was on its way. Once that has come, the client waits for its own messages, as always.

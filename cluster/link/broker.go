@@ -85,12 +85,9 @@ func sessionsPerShard(total, shards uint64) uint64 {
 	return min(total, uint64(math.Ceil(mean+3*math.Sqrt(mean))))
 }
 
-// PublishQoS0 implements broker.Cluster.
-func (n *Links) PublishQoS0(m *shoalpb.Message) { n.PassQoS0(m) }
-
-// PassQoS0 is PublishQoS0 for a client that can wait. It reports whether the client should wait before its
+// PublishQoS0 implements broker.Cluster. It reports whether the client should wait before its
 // next message, because a queue to another node or shard fills up.
-func (n *Links) PassQoS0(m *shoalpb.Message) (congested bool) {
+func (n *Links) PublishQoS0(m *shoalpb.Message) (congested bool) {
 	p := n.proc.Load()
 	if p == nil {
 		lose(n.Node, loss.NoLease, m)
@@ -99,7 +96,7 @@ func (n *Links) PassQoS0(m *shoalpb.Message) (congested bool) {
 	return p.publishQoS0(m)
 }
 
-// publishQoS0 is PassQoS0 of one process.
+// publishQoS0 is PublishQoS0 of one process.
 func (p *Process) publishQoS0(m *shoalpb.Message) (congested bool) {
 	n := p.N
 	if !n.View.Lease.Held.Load() {
@@ -155,9 +152,6 @@ func (n *Links) Slow(s *shoalpb.Slowdown) {
 func (n *Links) Redispatch(share string, m *shoalpb.Message) {
 	n.seekMember(&shoalpb.Pick{Share: share, Only: true}, m)
 }
-
-// KeepsBacklogs reports whether stored messages of Shared Subscriptions move only to members with QoS 1 or 2 that have room.
-func (n *Links) KeepsBacklogs() bool { return n.View.Features().SafeMoves }
 
 // RedispatchStored is Redispatch for the message of a stored pick. If noRoom is set, it is offered to no member now.
 // One that a shard has sent goes back to a shard even if its group has no member.
@@ -225,7 +219,7 @@ func (n *Links) AddRoutes(routes []topic.Route, done func(error)) {
 	p.Routes.Add(routes, done)
 }
 
-// IsRouteGapless implements broker.RoutingCluster.
+// IsRouteGapless implements broker.Cluster.
 func (n *Links) IsRouteGapless(filter string) bool {
 	p := n.proc.Load()
 	return p != nil && p.Routes.IsGapless(filter)

@@ -61,8 +61,6 @@ func (l *Link) Deliver(entries []session.Delivery) {
 	l.sink.Deliver(entries)
 }
 
-var _ outbound.ValueFetcher = (*Link)(nil)
-
 var errMissedValue = errors.New("the client has missed a retained message of QoS 0 that its shard has no more")
 
 // MissedValue ends the connection, so that its client does not go on with a retained value that has been replaced.

@@ -18,9 +18,6 @@ import (
 
 const inspectTimeout = 3 * time.Second
 
-// CountsDiscards reports whether the shard understands Denied and TooLarge.
-func (l *Link) CountsDiscards() bool { return l.proc.N.View.Features().CountsDiscards }
-
 // Denied is Ack for an entry that the access rules forbid.
 func (l *Link) Denied(seq uint64) {
 	l.addAck(seq, true, func(a *shoalpb.Ack) { a.Denied = append(a.Denied, seq) })
@@ -30,12 +27,6 @@ func (l *Link) Denied(seq uint64) {
 func (l *Link) TooLarge(seq uint64) {
 	l.addAck(seq, true, func(a *shoalpb.Ack) { a.TooLarge = append(a.TooLarge, seq) })
 }
-
-// CountsRefusals reports whether the shard counts what Refused finishes as lost.
-func (l *Link) CountsRefusals() bool { return l.proc.N.View.Features().CountsRefusals }
-
-// ExpiresSent reports whether Expired may name an entry of QoS 1 that an earlier connection has sent.
-func (l *Link) ExpiresSent() bool { return l.proc.N.View.Features().PurgesExpired }
 
 // Refused is Ack for an entry that the client has answered with an error.
 func (l *Link) Refused(seq uint64) {

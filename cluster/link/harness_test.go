@@ -228,7 +228,10 @@ func (c *client) note(what ...any) {
 
 func (c *client) Deliver([]session.Delivery) { c.note("deliver") }
 func (c *client) Superseded()                { c.note("superseded") }
-func (c *client) Lost(err error)             { c.note("lost: ", err) }
+
+func (c *client) WasPrompted() bool { return false }
+
+func (c *client) Lost(err error) { c.note("lost: ", err) }
 
 func (c *client) Describe(string) session.Client { return c.about }
 

@@ -78,7 +78,7 @@ func (l *Link) flushHeld() {
 	}
 	l.pub.flushMu.Lock()
 	defer l.pub.flushMu.Unlock()
-	takesRetained := l.TakesRetained()
+	takesRetained := l.proc.N.View.Features().ReliableRetained
 	l.mu.Lock()
 	pass := l.pub.waiting.TakeBehindWill(takesRetained)
 	for _, p := range l.pub.waiting {

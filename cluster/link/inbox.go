@@ -88,13 +88,11 @@ func (n *Links) acceptForwardOn(stream peers.StreamNumber, r *shoalpb.ForwardReq
 	return &shoalpb.ForwardReply{Last: in.last}
 }
 
-// applySlowdown takes the stops of a node's Slowdown, and passes the rest to the MQTT side, if that side can slow publishers.
+// applySlowdown takes the stops of a node's Slowdown, and passes the rest to the MQTT side.
 func (n *Links) applySlowdown(node string, s *shoalpb.Slowdown) {
 	n.receiveStops(s)
 	if local := n.Local.Load(); local != nil {
-		if b, ok := (*local).(outbound.FlowControlLocal); ok {
-			b.SlowFor(node, &shoalpb.Slowdown{Group: s.Group, Subscribers: s.Subscribers})
-		}
+		(*local).SlowFor(node, &shoalpb.Slowdown{Group: s.Group, Subscribers: s.Subscribers})
 	}
 }
 

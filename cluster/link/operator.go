@@ -136,10 +136,6 @@ func (n *Links) Publish(parent context.Context, m *shoalpb.Message) error {
 		return session.ErrUnavailable
 	case m.Retain: // first the register, see session.Link.Retain
 		l.Retain(shoalpb.Clone(m), func() { done <- nil })
-		if !l.TakesRetained() {
-			n.PublishQoS0(m)
-			break
-		}
 		delivered := make(chan error, 1)
 		l.Follow(shoalpb.Clone(m), func() {}, func(err error) { delivered <- err })
 		if err := waitAnswer(ctx, delivered); err != nil {
@@ -229,6 +225,8 @@ type noClient struct{}
 func (noClient) Deliver([]session.Delivery) {}
 
 func (noClient) Superseded() {}
+
+func (noClient) WasPrompted() bool { return false }
 
 func (noClient) Lost(error) {}
 

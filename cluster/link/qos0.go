@@ -17,14 +17,11 @@ func (l *Link) IsPublishing() bool {
 	return pub != nil && (unsettled > 0 || pub.tracker.usedOutbox.Load() && pub.tracker.exchanges() > 0) && l.proc.N.View.Features().OrderAcrossQoS
 }
 
-// TakesRetained reports whether every retained message of QoS 0 has to be given to Follow.
-func (l *Link) TakesRetained() bool { return l.proc.N.View.Features().ReliableRetained }
-
 // Bypassed says that the connection has published QoS 0 messages without Follow since its last other message.
 func (l *Link) Bypassed() { l.direct.Add(1) }
 
 // Follow publishes a QoS 0 message behind the link's earlier ones. It calls routed when m waits for them no more,
-// and done when m is no longer held. congested is as for PassQoS0.
+// and done when m is no longer held. congested is as for PublishQoS0.
 func (l *Link) Follow(m *shoalpb.Message, routed func(), done func(error)) (congested bool) {
 	p := &publish{m: m, done: done, routed: routed}
 	l.mu.Lock()

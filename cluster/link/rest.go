@@ -3,7 +3,6 @@ package link
 import (
 	"time"
 
-	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/internal/scheduling/beat"
 )
 
@@ -24,7 +23,7 @@ func (l *Link) noteAnswer() {
 // have worked on a request, or waited for a response.
 func (l *Link) noteRest(answeredAt time.Duration) {
 	rest := time.Since(clockStart) - answeredAt
-	if s, ok := l.sink.(session.PromptedSink); rest < beat.MinInterval || ok && s.WasPrompted() {
+	if rest < beat.MinInterval || l.sink.WasPrompted() {
 		rest = 0
 	}
 	l.pub.rest.Store(int64(rest))

@@ -204,7 +204,7 @@ func (l *Link) routePublish(p *publish, t *directory.Targets, plan *order.Plan, 
 	}
 }
 
-// sendToNodes gives a message to the transient sessions of the nodes in t, as a part of f. congested is as for PassQoS0.
+// sendToNodes gives a message to the transient sessions of the nodes in t, as a part of f. congested is as for PublishQoS0.
 func (l *Link) sendToNodes(m *shoalpb.Message, t *directory.Targets, paths []order.Path, f *fanout) (congested bool) {
 	for i, to := range t.Nodes {
 		switch paths[i] {

@@ -18,7 +18,10 @@ import (
 )
 
 // local writes down what it delivers.
-type local struct{ got string }
+type local struct {
+	clustertest.IdleLocal
+	got string
+}
 
 func (l *local) Deliver(m *shoalpb.Message, picks []*shoalpb.Pick) []*shoalpb.Pick {
 	l.got += m.Topic
@@ -27,8 +30,6 @@ func (l *local) Deliver(m *shoalpb.Message, picks []*shoalpb.Pick) []*shoalpb.Pi
 	}
 	return nil
 }
-
-func (l *local) Figures() map[string]float64 { return nil }
 
 // TestLateForwardsOfFormerStream: QoS 0 messages that were stuck on a cut link do not follow those that took another way.
 func TestLateForwardsOfFormerStream(t *testing.T) {

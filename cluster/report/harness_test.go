@@ -127,8 +127,11 @@ type client struct {
 	lost  chan error
 }
 
-func (c *client) Deliver([]session.Delivery)     {}
-func (c *client) Superseded()                    { c.Lost(session.ErrNotOwner) }
+func (c *client) Deliver([]session.Delivery) {}
+func (c *client) Superseded()                { c.Lost(session.ErrNotOwner) }
+
+func (c *client) WasPrompted() bool { return false }
+
 func (c *client) Describe(string) session.Client { return c.about }
 func (c *client) Lost(err error) {
 	select {

@@ -96,7 +96,7 @@ func (t *Turn) finishAnswered(seq uint64, isRefused bool, m *shoalpb.Message) {
 	if m == nil {
 		m = &shoalpb.Message{}
 	}
-	if !t.env.ShardCountsRefusals {
+	if !t.env.Client.Durable {
 		t.lose(m, Refused)
 		t.finish(seq)
 		return

@@ -104,9 +104,6 @@ func (t *Turn) releaseEarly() (released bool) {
 	} else if !t.env.Subscribing {
 		t.checkWindowAfter(t.env.ResumedAt + ResumePatience - t.env.Now)
 	}
-	if released {
-		t.returnLeftEntries()
-	}
 	return released
 }
 

@@ -48,7 +48,6 @@ func (t *Turn) Deliver(entries []session.Delivery) {
 	if f != nil {
 		f.Free()
 	}
-	t.returnLeftEntries()
 	t.Resume()
 }
 

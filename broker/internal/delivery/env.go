@@ -95,9 +95,6 @@ type Env struct {
 	Traced bool
 	// ExpiresRepeats: a message of QoS 1 that an earlier connection has sent may expire too.
 	ExpiresRepeats bool
-	// ShardInspects: the shard of a durable session tells what its queue has, so the queue may wait for access rules.
-	// ShardCounts: it also counts the entries that are refused here, and ShardCountsRefusals those that the client refuses.
-	ShardInspects, ShardCounts, ShardCountsRefusals bool
 }
 
 // mayReceive reports whether the client may receive a message. It is called before every

@@ -78,7 +78,7 @@ func (t *Turn) judgeQueued(d *session.Delivery) (allowed, waits bool) {
 		if q.readable.topic == "" && t.env.Client.Durable {
 			q.readable.setMessage(d.Message)
 		}
-	case !t.env.ShardInspects, d.Denied, d.Message.History != nil && !d.Message.History.Allowed && t.env.mayReadHistoryOf(d.Message):
+	case !t.env.Client.Durable, d.Denied, d.Message.History != nil && !d.Message.History.Allowed && t.env.mayReadHistoryOf(d.Message):
 		t.endHold()
 		return false, false
 	case q.readable.holds(permissions):

@@ -254,10 +254,6 @@ func (t *Turn) countDiscard(d *session.Delivery, reason Reason) Reason {
 	}
 	if reason != Expired {
 		t.ready.Counts.Matched++
-		if !t.env.ShardCounts {
-			t.lose(m, reason)
-			return NotDropped
-		}
 		t.ready.Counts.DroppedInShard[reason]++
 		t.ready.Counts.HasDrops = true
 	}

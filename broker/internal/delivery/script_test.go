@@ -15,7 +15,7 @@ import (
 // packets that follow from it, and then what Ready says. A '#' begins a comment.
 //
 //	connect [durable] [v3] [window=N] [max-window=N] [requested] [queue=N] [policy=NAME] [grows] [bytes-unset]
-//	        [output=BYTES] [burst=BYTES] [max-packet=BYTES] [aliases=N] [sent-hi=N] [restored=N] [old-shard] [resumed]
+//	        [output=BYTES] [burst=BYTES] [max-packet=BYTES] [aliases=N] [sent-hi=N] [restored=N] [resumed]
 //	set | clear  stalled gated short scarce subscribing watched reads-history    conditions of the Env
 //	deny FILTER...                         the rules forbid these topics, and no others
 //	sleep DURATION                         time passes, and Tick is called when it is due

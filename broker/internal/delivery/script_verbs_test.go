@@ -81,9 +81,8 @@ func (p *player) connect(a args) {
 			InitialWindow: uint16(window), MaxWindow: uint16(a.number("max-window", window)), WindowRequested: a.flag("requested"),
 			ConnectedAt: time.Hour,
 		},
-		Now: time.Hour, ShardInspects: isDurable, ShardCounts: isDurable && !a.flag("old-shard"),
+		Now: time.Hour,
 	}
-	p.env.ShardCountsRefusals = p.env.ShardCounts
 	if isDurable && a.text("queue") != "" {
 		p.env.Client.ShardQueue = &shoalpb.QueueLimits{Messages: uint64(a.number("queue", 0))}
 	}

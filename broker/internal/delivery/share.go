@@ -182,33 +182,23 @@ func (t *Turn) JoinShare(share string) {
 }
 
 // LeaveShare must be called when a Shared Subscription was removed, before UNSUBACK. Other members get its unsent
-// messages, also those that are still on their way to the connection.
+// messages. A transient session also refuses those that are still on their way to the connection. The shard of a durable
+// one moves later entries itself, or else sends them.
 func (t *Turn) LeaveShare(share string) {
+	if t.env.Client.Durable {
+		if t.env.Serving && t.s.queue != nil {
+			t.returnEntries(func(d *session.Delivery) bool { return d.Seq > t.env.Client.SentHi && d.Share == share })
+		}
+		return
+	}
 	if t.env.Serving {
 		q := t.ensureQueue()
 		if q.left == nil {
 			q.left = new(leftShares)
 		}
 		q.left.add(share)
-		t.returnLeftEntries()
 	}
 	t.withdraw(func(d *session.Delivery) bool { return d.Share == share })
-}
-
-// ReturnShare is LeaveShare for a durable session whose shard moves the later entries itself, or else sends them.
-func (t *Turn) ReturnShare(share string) {
-	if t.env.Serving && t.s.queue != nil {
-		t.returnEntries(func(d *session.Delivery) bool { return d.Seq > t.env.Client.SentHi && d.Share == share })
-	}
-}
-
-// returnLeftEntries gives a durable session's entries of the Shared Subscriptions that it has left back to its shard,
-// unless this connection or an earlier one may have sent them. The shard cannot know which these are.
-func (t *Turn) returnLeftEntries() {
-	left := t.s.queue.left
-	if left != nil && len(*left) > 0 && t.env.ShardCounts { // an older shard takes them for refused, and may drop them
-		t.returnEntries(func(d *session.Delivery) bool { return d.Seq > t.env.Client.SentHi && left.has(d.Share) })
-	}
 }
 
 // leftShares has hashes of the Shared Subscriptions that a client has left last.

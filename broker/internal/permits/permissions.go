@@ -23,11 +23,7 @@ type permissions struct {
 	rules access.Permissions // nil allows everything
 }
 
-var (
-	_ access.Explainer           = (*permissions)(nil)
-	_ access.ReceiveLister       = (*permissions)(nil)
-	_ delivery.AskingPermissions = (*permissions)(nil)
-)
+var _ delivery.AskingPermissions = (*permissions)(nil)
 
 func (p *permissions) Publish(topic string, qos packet.QoS, retain bool) bool {
 	return p.rules == nil || p.rules.Publish(topic, qos, retain)
@@ -50,24 +46,24 @@ func (p *permissions) AwaitsAnswer(topic string, qos packet.QoS, now time.Durati
 }
 
 func (p *permissions) ReceiveRules(filter string) []access.ReceiveRule {
-	if lister, ok := p.rules.(access.ReceiveLister); ok {
-		return lister.ReceiveRules(filter)
+	if p.rules != nil {
+		return p.rules.ReceiveRules(filter)
 	}
 	return nil
 }
 
 func (p *permissions) ExplainReceive(topic string) access.Decision {
-	d := access.Decision{Allowed: p.rules == nil || p.rules.Receive(topic)}
-	if e, ok := p.rules.(access.Explainer); ok {
-		d = e.ExplainReceive(topic)
+	d := access.Decision{Allowed: true}
+	if p.rules != nil {
+		d = p.rules.ExplainReceive(topic)
 	}
 	return withAnswer(d, p.cache.Receives(topic))
 }
 
 func (p *permissions) ExplainSubscribe(filter string, shared bool) access.Decision {
-	d := access.Decision{Allowed: p.rules == nil || p.rules.Subscribe(filter, packet.QoS0, shared)}
-	if e, ok := p.rules.(access.Explainer); ok {
-		d = e.ExplainSubscribe(filter, shared)
+	d := access.Decision{Allowed: true}
+	if p.rules != nil {
+		d = p.rules.ExplainSubscribe(filter, shared)
 	}
 	return withAnswer(d, p.cache.Allows(filter, packet.QoS0))
 }

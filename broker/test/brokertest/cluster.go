@@ -7,6 +7,7 @@
 package brokertest
 
 import (
+	"context"
 	"errors"
 	"maps"
 	"slices"
@@ -223,6 +224,9 @@ func (c *Cluster) Ready() error {
 	return c.ready
 }
 
+// Serves is part of broker.Cluster. This one never pauses.
+func (c *Cluster) Serves() bool { return true }
+
 // IsAway is part of broker.Cluster: it is true while Open fails with session.ErrUnavailable.
 func (c *Cluster) IsAway(string) bool {
 	c.mu.Lock()
@@ -292,6 +296,16 @@ func (c *Cluster) open(r session.OpenRequest, l *link) session.Opened {
 	return session.Opened{Present: present, Durable: true, SentHi: d.sentHi, RestoredSeq: d.restored}
 }
 
+// StoredSubscriptions is part of broker.Cluster.
+func (c *Cluster) StoredSubscriptions(_ context.Context, client string) ([]*shoalpb.Subscription, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if d := c.sessions[client]; d != nil {
+		return slices.Collect(maps.Values(d.subs)), nil
+	}
+	return nil, nil
+}
+
 // SetRestored sets Opened.RestoredSeq for the next connections of a durable session.
 func (c *Cluster) SetRestored(client string, seq uint64) {
 	c.mu.Lock()
@@ -316,6 +330,18 @@ func (c *Cluster) AddRoutes(routes []topic.Route, done func(error)) {
 			}
 		})
 	}
+}
+
+// IsRouteGapless is part of broker.Cluster. Each new subscription has to wait for AddRoutes.
+func (c *Cluster) IsRouteGapless(string) bool { return false }
+
+// FindHistory is part of broker.Cluster. There are no histories.
+func (c *Cluster) FindHistory(context.Context, string) (*shoalpb.HistoryInfo, error) { return nil, nil }
+
+// FollowHistory is part of broker.Cluster. No page ever comes.
+func (c *Cluster) FollowHistory(ctx context.Context, _ string, _ *shoalpb.Subscription, _, _ int) (*shoalpb.HistoryReply, error) {
+	<-ctx.Done()
+	return nil, ctx.Err()
 }
 
 // DropCaches is part of broker.Cluster. There are no caches.
@@ -365,13 +391,13 @@ func (c *Cluster) deliver(m *shoalpb.Message) {
 	}
 }
 
-// PublishQoS0 is part of broker.Cluster.
-func (c *Cluster) PublishQoS0(m *shoalpb.Message) {
+// PublishQoS0 is part of broker.Cluster. Nothing is ever congested.
+func (c *Cluster) PublishQoS0(m *shoalpb.Message) (congested bool) {
 	c.deliver(m)
 	c.mu.Lock()
 	if len(c.sessions) == 0 {
 		c.mu.Unlock()
-		return
+		return false
 	}
 	// The message is valid only during this call.
 	own := &shoalpb.Message{
@@ -381,7 +407,11 @@ func (c *Cluster) PublishQoS0(m *shoalpb.Message) {
 	touched := c.enqueue(own)
 	c.mu.Unlock()
 	c.pump(touched)
+	return false
 }
+
+// Slow is part of broker.Cluster. There are no other nodes to tell.
+func (c *Cluster) Slow(*shoalpb.Slowdown) {}
 
 // Forget clears the result of Messages.
 func (c *Cluster) Forget() {
@@ -469,7 +499,7 @@ func (c *Cluster) Retained(filter string, from session.RetainedCursor, done func
 	c.finish(Retained, func() { done(page.Messages, page.Next, err) })
 }
 
-// FirstRetained reads the first pages of several filters, until they have firstPages messages. Its Op is Retained.
+// FirstRetained is part of broker.Cluster. It reads the first pages of several filters, until they have firstPages messages. Its Op is Retained.
 func (c *Cluster) FirstRetained(filters []string, done func([]session.RetainedPage, error)) {
 	c.mu.Lock()
 	err := c.begin(Retained)
@@ -523,6 +553,20 @@ func (c *Cluster) Redispatch(share string, m *shoalpb.Message) {
 	defer c.mu.Unlock()
 	c.redispatched = append(c.redispatched, Redispatched{share, m})
 }
+
+// RedispatchStored is part of broker.Cluster. It is recorded as a call of Redispatch.
+func (c *Cluster) RedispatchStored(p *shoalpb.Pick, m *shoalpb.Message, _ bool) {
+	c.Redispatch(p.Share, m)
+}
+
+// HasOtherTaker is part of broker.Cluster. There is always one, because Redispatch takes every message.
+func (c *Cluster) HasOtherTaker(_, _ string) bool { return true }
+
+// HasRoomElsewhere is part of broker.Cluster. The members of this node have to keep their messages.
+func (c *Cluster) HasRoomElsewhere(string) bool { return false }
+
+// MemberCrowded is part of broker.Cluster. No member is ever relieved.
+func (c *Cluster) MemberCrowded() {}
 
 // Refused returns the messages that no member of a Shared Subscription was allowed to
 // receive. The contents of QoS 0 messages are no longer valid.

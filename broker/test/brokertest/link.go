@@ -1,7 +1,9 @@
 package brokertest
 
 import (
+	"context"
 	"errors"
+	"maps"
 	"slices"
 
 	"github.com/shoalmq/shoal/broker/session"
@@ -54,6 +56,20 @@ func (l *link) Publish(m *shoalpb.Message, done func(error)) {
 		l.cluster.mu.Lock()
 	}
 	l.finish(Publish, !errors.Is(err, session.ErrClosed), func() { done(err) })
+}
+
+// IsPublishing is part of session.Link. Each message is routed before its call returns.
+func (l *link) IsPublishing() bool { return false }
+
+// Bypassed is part of session.Link.
+func (l *link) Bypassed() {}
+
+// Follow is part of session.Link.
+func (l *link) Follow(m *shoalpb.Message, routed func(), done func(error)) (congested bool) {
+	congested = l.cluster.PublishQoS0(m)
+	routed()
+	done(nil)
+	return congested
 }
 
 // Hold is part of session.Link. There are no Wills of earlier connections.
@@ -160,6 +176,35 @@ func (l *link) Expired(seq uint64) {
 	l.cluster.expired = append(l.cluster.expired, seq)
 	l.cluster.mu.Unlock()
 	l.Ack(seq)
+}
+
+// Refused, Denied and TooLarge are part of session.Link. This cluster counts no losses.
+func (l *link) Refused(seq uint64)  { l.Ack(seq) }
+func (l *link) Denied(seq uint64)   { l.Ack(seq) }
+func (l *link) TooLarge(seq uint64) { l.Ack(seq) }
+
+// SetWindow, SetShareWindow and SetLoan are part of session.Link. A queue keeps its first window, and has no limits.
+func (*link) SetWindow(uint16)      {}
+func (*link) SetShareWindow(uint16) {}
+func (*link) SetLoan(uint16)        {}
+
+// AskAbsent is part of session.Link. No entry is ever on its way.
+func (*link) AskAbsent(seq uint64, absent func(seq uint64)) { absent(seq) }
+
+// InspectQueue is part of session.Link. One page has all topics.
+func (l *link) InspectQueue(_ context.Context, topicsAfter *uint64) (session.QueueFacts, error) {
+	l.cluster.mu.Lock()
+	defer l.cluster.mu.Unlock()
+	facts := session.QueueFacts{Subscriptions: slices.Collect(maps.Values(l.durable.subs)), CanPassOn: func(string) bool { return true }}
+	if topicsAfter != nil {
+		facts.Topics = &shoalpb.QueueTopics{Last: *topicsAfter}
+		for _, e := range l.durable.queue {
+			if e.Seq > *topicsAfter {
+				facts.Topics.Names, facts.Topics.Last = append(facts.Topics.Names, e.Message.Topic), e.Seq
+			}
+		}
+	}
+	return facts, nil
 }
 
 // PassOn is part of session.Link.

@@ -85,6 +85,8 @@ type fetcher interface {
 	IsOpen() bool
 	Deliver([]session.Delivery)
 	Superseded()
+	// MissedValue ends the connection, because it has missed a retained message for good.
+	MissedValue()
 	IsReplaying() bool
 	Replayed()
 	Recorded(id uint16, refused bool)
@@ -512,8 +514,8 @@ func (f *feedClient) deliverNotice(n *shoalpb.Notice) {
 	if n.Superseded {
 		x.link.Superseded()
 	}
-	if l, ok := x.link.(ValueFetcher); ok && n.Missed {
-		l.MissedValue()
+	if n.Missed {
+		x.link.MissedValue()
 	}
 	if n.Absent > 0 {
 		f.mu.Lock()

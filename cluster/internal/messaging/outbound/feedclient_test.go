@@ -26,6 +26,7 @@ type fetched struct {
 
 func (c *fetched) note(what ...any)       { c.got = append(c.got, fmt.Sprint(what...)) }
 func (c *fetched) Name() (string, uint64) { return c.client, c.conn }
+func (c *fetched) MissedValue()           { c.note("missed") }
 func (c *fetched) Superseded()            { c.note("superseded") }
 func (c *fetched) IsReplaying() bool      { return c.replaying }
 

@@ -77,18 +77,6 @@ func (n *Node) MayRetain(m *shoalpb.Message) bool {
 	return !m.Retain || len(m.Payload) == 0 || !n.Config.Space.IsFull(n.View.RegisterOf(m.Topic))
 }
 
-// Local is the MQTT side of this node. It delivers to transient subscribers.
-type Local interface {
-	// Deliver passes a message to the matching subscribers. It queues the message, or drops
-	// and counts it, and never waits for a client. m is valid only during the call, unless it has
-	// picks and QoS ≥ 1: then it may be kept.
-	// picks are the Shared Subscriptions of which one member here gets a copy. refused are
-	// those of which no member here may receive it.
-	Deliver(m *shoalpb.Message, picks []*shoalpb.Pick) (refused []*shoalpb.Pick)
-	// Figures returns numbers for the status of this node, by name.
-	Figures() map[string]float64
-}
-
 // Config has what links need from their node. It does not change.
 type Config struct {
 	Tasks *task.Set

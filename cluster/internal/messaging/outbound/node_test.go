@@ -12,15 +12,19 @@ import (
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
+	"github.com/shoalmq/shoal/cluster/test/clustertest"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // delivering is an MQTT side that only delivers.
-type delivering func(*shoalpb.Message, []*shoalpb.Pick) []*shoalpb.Pick
+type delivering struct {
+	clustertest.IdleLocal
+	deliver func(*shoalpb.Message, []*shoalpb.Pick) []*shoalpb.Pick
+}
 
 func (f delivering) Deliver(m *shoalpb.Message, picks []*shoalpb.Pick) []*shoalpb.Pick {
-	return f(m, picks)
+	return f.deliver(m, picks)
 }
 func (delivering) Figures() map[string]float64 { return map[string]float64{"clients": 3} }
 
@@ -69,7 +73,7 @@ func TestRefusedHere(t *testing.T) {
 		if p.N.Figures() != nil {
 			t.Error("there are figures of nobody")
 		}
-		var here Local = delivering(func(_ *shoalpb.Message, picks []*shoalpb.Pick) []*shoalpb.Pick { return picks[1:] })
+		var here Local = delivering{deliver: func(_ *shoalpb.Message, picks []*shoalpb.Pick) []*shoalpb.Pick { return picks[1:] }}
 		p.N.Local.Store(&here)
 		got := ""
 		var kept *shoalpb.Message

@@ -89,7 +89,7 @@ func TestNextMember(t *testing.T) {
 			worldtest.Run(t, func(t *testing.T) {
 				p, n := wired(t)
 				got, done := "", 0
-				var here Local = delivering(func(*shoalpb.Message, []*shoalpb.Pick) []*shoalpb.Pick { got += "here"; return nil })
+				var here Local = delivering{deliver: func(*shoalpb.Message, []*shoalpb.Pick) []*shoalpb.Pick { got += "here"; return nil }}
 				p.N.Local.Store(&here)
 				member(n, tc.to)
 				if tc.here {

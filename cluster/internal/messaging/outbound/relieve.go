@@ -14,26 +14,14 @@ import (
 // This file balances the transient members of Shared Subscriptions, as a shard's leader does with durable
 // ones. It tells the directory how many members are behind, and passes their backlog to members with room.
 
-// localShares is an optional interface of Local: it describes the members of Shared Subscriptions on this
-// node.
-type localShares interface {
-	// ShareClients returns the members, nil if there are more than most.
-	ShareClients(share string, most int) []string
-	// SharesBehind returns how many members are behind, by Shared Subscription. beat is for session.MemberLag.
-	SharesBehind(beat bool) map[string]uint32
-	// RelieveShare passes on up to limit waiting messages of members that are behind, and returns their number.
-	RelieveShare(share string, limit int) int
-}
-
 // localShares returns the MQTT side. It is nil if there is none, or before format 13, when routes cannot
 // describe members.
-func (n *Node) localShares() localShares {
+func (n *Node) localShares() Local {
 	local := n.Local.Load()
 	if local == nil || !n.View.Features().MembersBehind {
 		return nil
 	}
-	s, _ := (*local).(localShares)
-	return s
+	return *local
 }
 
 // seats returns the topic.Seats of the transient members.

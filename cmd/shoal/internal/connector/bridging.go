@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/session"
-	"github.com/shoalmq/shoal/cluster/link"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -92,8 +91,8 @@ func (s *Session) SetAside(ctx context.Context, entries []session.Delivery, reas
 // PublishQoS0 publishes a message behind the earlier ones of the Link. If it has to keep the message for that, it
 // calls hold, and later its result.
 func (s *Session) PublishQoS0(m *shoalpb.Message, hold func() (done func(error))) {
-	l := s.Link.(*link.Link)
-	if l.IsPublishing() || m.Retain && l.TakesRetained() {
+	l := s.Link
+	if l.IsPublishing() || m.Retain {
 		l.Follow(shoalpb.Clone(m), func() {}, hold())
 		return
 	}

@@ -71,6 +71,9 @@ func (x *inbox) unlockAndReport() {
 // Superseded implements session.Sink.
 func (x *inbox) Superseded() { x.lose(session.ErrNotOwner) }
 
+// WasPrompted is part of session.Sink. What a bridge publishes is not known to answer what it was sent.
+func (*inbox) WasPrompted() bool { return false }
+
 // Lost implements session.Sink.
 func (x *inbox) Lost(err error) { x.lose(err) }
 

@@ -7,14 +7,10 @@ import (
 	"strings"
 	"sync"
 	"time"
-
-	"github.com/shoalmq/shoal/broker"
 )
 
 // This file follows the addresses whose TLS handshakes fail. Such a client never says its name, so only the table can tell
 // whether it is a device.
-
-var _ broker.HandshakeObserver = (*Registry)(nil)
 
 // HandshakeFailures are the failed TLS handshakes of one address at this node.
 type HandshakeFailures struct {
@@ -39,7 +35,7 @@ type handshakes struct {
 	byAddress map[netip.Addr]*HandshakeFailures
 }
 
-// FailedHandshake implements broker.HandshakeObserver.
+// FailedHandshake implements broker.ClientObserver.
 func (r *Registry) FailedHandshake(from netip.Addr, reason string) {
 	h, now := &r.handshakes, time.Now()
 	from = from.WithZone("") // as in the table

@@ -4,14 +4,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/shoalmq/shoal/broker"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
 )
 
 // This file follows the known clients that this node keeps out. No stranger adds a name to these lists.
-
-var _ broker.KeptOutObserver = (*Registry)(nil)
 
 // Cause is why a client is kept out.
 type Cause string
@@ -28,7 +25,7 @@ const (
 	OtherCause         Cause = ""
 )
 
-// RefusedUser implements broker.KeptOutObserver.
+// RefusedUser implements broker.ClientObserver.
 func (r *Registry) RefusedUser(client, user string, code packet.Code, reason string) {
 	x := Denial{Client: client, User: user, Reason: clip(reason), Last: time.Now()}
 	switch u := r.config.Cluster.Users().Find(user).Decode(); {
@@ -46,7 +43,7 @@ func (r *Registry) RefusedUser(client, user string, code packet.Code, reason str
 	r.refused.count(x, denialMemory)
 }
 
-// Closed implements broker.KeptOutObserver.
+// Closed implements broker.ClientObserver.
 func (r *Registry) Closed(client, user string, age time.Duration, code packet.Code, reason string) {
 	x := Denial{Client: client, User: user, Reason: clip(reason), Last: time.Now()}
 	if code == packet.CodeSessionTakenOver {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"sync/atomic"
 
-	"github.com/shoalmq/shoal/broker"
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/cluster/directory"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -13,18 +12,9 @@ import (
 
 // This file has what the cluster's users mean for all clients, whichever listener and part of a chain admit them.
 
-var _, _ broker.LoginGate = (*proof)(nil), (*nameGate)(nil)
-
-var _ broker.FullGuard = (*Logins)(nil)
-
-// Admit is part of access.Guard.
-func (l *Logins) Admit(clientID string, who *access.Identity) (access.Gate, error) {
-	return l.AdmitFrom(clientID, who, nil)
-}
-
-// AdmitFrom is part of broker.FullGuard. It keeps a Client Identifier for the users that have it. It refuses the name of a
+// Admit is part of access.Guard. It keeps a Client Identifier for the users that have it. It refuses the name of a
 // user who is disabled or has expired, and a certificate that does not stand for its user.
-func (l *Logins) AdmitFrom(clientID string, who *access.Identity, from *access.Peer) (access.Gate, error) {
+func (l *Logins) Admit(clientID string, who *access.Identity, from *access.Peer) (access.Gate, error) {
 	if who == nil {
 		who = &access.Identity{}
 	}
@@ -68,7 +58,7 @@ func (l *Logins) checkClientID(all *directory.Users, clientID, user string) erro
 	return access.ErrClientIDReserved
 }
 
-// IsReservedFor is part of broker.FullGuard.
+// IsReservedFor is part of access.Guard.
 func (l *Logins) IsReservedFor(clientID, user string) bool {
 	all := l.Cluster.Users()
 	u := all.Find(user).Decode()
@@ -79,7 +69,7 @@ func (l *Logins) IsReservedFor(clientID, user string) bool {
 	return (isByName || u.ClientId == clientID) && all.OtherOwnerOf(clientID, user) == ""
 }
 
-// IsSharedBy is part of broker.FullGuard.
+// IsSharedBy is part of access.Guard.
 func (l *Logins) IsSharedBy(clientID, user string) bool {
 	all := l.Cluster.Users()
 	return all.OtherOwnerOf(clientID, user) != "" && all.Find(user).Decode().GetClientId() == clientID
@@ -94,8 +84,6 @@ type nameGate struct {
 	method      *nameGate // for Identity.MethodUser; nil for none
 	last        atomic.Pointer[nameState]
 }
-
-var _ broker.LoginGate = (*nameGate)(nil)
 
 // nameState is what one revision of the users says about a name. It is immutable.
 type nameState struct {
@@ -156,7 +144,7 @@ func (g *nameGate) IsOpen() bool {
 	return certain && s.err == nil && !g.logins.hasPassed(s.endMs)
 }
 
-// Login is part of broker.LoginGate.
+// Login is part of access.Gate.
 func (g *nameGate) Login() *shoalpb.Login {
 	return &shoalpb.Login{User: g.name, Certificate: g.certificate, LastEdit: g.lastEdit}
 }

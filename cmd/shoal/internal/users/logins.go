@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/shoalmq/shoal/broker"
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/auth"
 	"github.com/shoalmq/shoal/cluster/directory"
@@ -172,7 +171,7 @@ type proof struct {
 	last               atomic.Pointer[verdict]
 }
 
-var _ broker.LoginGate = (*proof)(nil)
+var _ access.Gate = (*proof)(nil)
 
 // verdict says what a proof is worth at one state of the users. It is immutable.
 type verdict struct {
@@ -229,7 +228,7 @@ func (p *proof) Check() error {
 	return p.logins.checkEnd(v.endMs)
 }
 
-// Login is part of broker.LoginGate.
+// Login is part of access.Gate.
 func (p *proof) Login() *shoalpb.Login {
 	if p.byCertificate {
 		return &shoalpb.Login{User: p.name, Secret: directory.NoSecret, Certificate: p.certificate, LastEdit: p.lastEdit}

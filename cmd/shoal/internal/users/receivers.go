@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/shoalmq/shoal/broker"
-	"github.com/shoalmq/shoal/broker/access"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -27,8 +26,8 @@ func (s *Service) ReceiveRules(client string, r *shoalpb.Receiver) (rules []*sho
 	if err != nil {
 		return nothing, true
 	}
-	if lister, ok := permissions.(access.ReceiveLister); ok {
-		rules = broker.EncodeReceiveRules(lister.ReceiveRules("#"))
+	if permissions != nil {
+		rules = broker.EncodeReceiveRules(permissions.ReceiveRules("#"))
 	}
 	return rules, true
 }

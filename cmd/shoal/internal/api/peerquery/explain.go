@@ -252,8 +252,8 @@ func (n *Node) rulesOf(f *explain.Facts) (r explain.Rules) {
 	may, err := set.Permissions(&access.Client{
 		ID: f.Client, Identity: &access.Identity{Username: last.User}, Peer: &access.Peer{Remote: net.TCPAddrFromAddrPort(last.Address)},
 	})
-	if e, ok := may.(access.Explainer); ok && err == nil {
-		d := e.ExplainReceive(f.Topic)
+	if may != nil && err == nil {
+		d := may.ExplainReceive(f.Topic)
 		r.Receive = &d
 	}
 	return r
