@@ -14,7 +14,6 @@ import (
 	"github.com/shoalmq/shoal/broker/internal/memory"
 	"github.com/shoalmq/shoal/broker/internal/payloads"
 	"github.com/shoalmq/shoal/broker/internal/subscriptions"
-	"github.com/shoalmq/shoal/broker/internal/wheel"
 	"github.com/shoalmq/shoal/broker/lockorder"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/sys"
@@ -43,7 +42,7 @@ type Broker struct {
 	payloads    *payloads.Table
 	memory      *memory.Watch
 	hub         *transport.Hub
-	wheel       *wheel.Wheel[*conn]
+	wheel       *wheel[*conn]
 	admission   *admission.Control
 	halfOpen    *admission.HalfOpen[*conn]
 	subs        *subscriptions.Index[*conn] // subscriptions of transient sessions
@@ -82,7 +81,7 @@ var _ Local = (*Broker)(nil)
 func New(config Config) *Broker {
 	b := &Broker{
 		config:    config.withDefaults(),
-		wheel:     wheel.New[*conn](time.Now()),
+		wheel:     newWheel[*conn](time.Now()),
 		listeners: make(map[*listener]struct{}),
 		done:      make(chan struct{}),
 	}

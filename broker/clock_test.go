@@ -5,7 +5,6 @@ import (
 	"time"
 	"unsafe"
 
-	"github.com/shoalmq/shoal/broker/internal/wheel"
 	"github.com/shoalmq/shoal/broker/transport"
 )
 
@@ -32,7 +31,7 @@ func TestClockJumps(t *testing.T) {
 		t.Fatal("a client that was heard a second ago is disconnected")
 	}
 	k.io.Heard.Store(transport.Nanos(later))
-	w := wheel.New[*conn](now)
+	w := newWheel[*conn](now)
 	w.Schedule(k, k.checkKeepAlive(later))
 	if due := w.Advance(later.Add(31 * time.Second)); len(due) != 1 {
 		t.Error("the wheel does not return the connection in time")

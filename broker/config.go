@@ -12,7 +12,6 @@ import (
 	"github.com/shoalmq/shoal/broker/admission"
 	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/broker/sys"
-	"github.com/shoalmq/shoal/broker/tracing"
 )
 
 // Config configures a Broker. A field that is zero means the default named in its comment.
@@ -89,7 +88,7 @@ type Config struct {
 	Elsewhere func(names []string) string
 
 	// Tracer records how messages pass through this node; nil for none.
-	Tracer tracing.Tracer
+	Tracer event.Tracer
 
 	// SysInterval is how often the values of the topics below $SYS are published; 0 means that
 	// there are none. Sys provides the figures of the whole cluster for them.

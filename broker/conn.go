@@ -10,7 +10,6 @@ import (
 	"github.com/shoalmq/shoal/broker/internal/delivery"
 	"github.com/shoalmq/shoal/broker/internal/memory"
 	"github.com/shoalmq/shoal/broker/internal/subscriptions"
-	"github.com/shoalmq/shoal/broker/internal/wheel"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/transport"
@@ -31,7 +30,7 @@ type conn struct {
 
 	// These parts have their own rules for locking.
 	io            transport.Conn
-	timer         wheel.Entry[*conn]
+	timer         wheelEntry[*conn]
 	account       memory.Account
 	activity      activity
 	subscriptions subscriptions.Set[*conn] // used only by a transient session; guarded by Broker.subs
@@ -223,8 +222,8 @@ const (
 	longPauses = transport.PauseOutput | pauseMemory
 )
 
-// Entry is part of wheel.Item.
-func (c *conn) Entry() *wheel.Entry[*conn] { return &c.timer }
+// wheelEntry implements wheelItem.
+func (c *conn) wheelEntry() *wheelEntry[*conn] { return &c.timer }
 
 // resume removes reasons for the pause. If none is left, the client is read and its packets
 // are handled again. Locked.

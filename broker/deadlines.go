@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/admission"
-	"github.com/shoalmq/shoal/broker/internal/wheel"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/transport"
 )
@@ -22,7 +21,7 @@ func (c *conn) checkDeadlines(now time.Time) (again time.Time) {
 		}
 		c.abortLocked("timed out waiting for the client")
 	case phaseOpening:
-		return now.Add(wheel.Interval)
+		return now.Add(wheelInterval)
 	case phaseServing:
 		return c.checkServing(now)
 	}
@@ -117,7 +116,7 @@ func (c *conn) checkKeepAlive(now time.Time) (again time.Time) {
 		return at
 	}
 	if paused == 0 && !c.io.Quiet() { // this process was frozen, or is too busy to read
-		return now.Add(wheel.Interval)
+		return now.Add(wheelInterval)
 	}
 	c.broker.metrics.keepAliveTimeouts.Add(1)
 	c.closeLocked(closeReason{code: packet.CodeKeepAliveTimeout, notify: true, text: "no packet arrived within one and a half times the keep alive"})
@@ -134,7 +133,7 @@ func sooner(a, b time.Time) time.Time {
 
 // sweep checks the deadlines of all connections.
 func (b *Broker) sweep() {
-	ticker := time.NewTicker(wheel.Interval)
+	ticker := time.NewTicker(wheelInterval)
 	defer ticker.Stop()
 	for {
 		select {

@@ -52,7 +52,7 @@
 // changes, and its place in the output change in one step. Only conn.unlock releases the lock.
 //
 // No two connections are ever locked together, nor a connection and subscriptions.Index. A holder
-// of either lock may take the locks of package wheel, of Broker, and those inside transport and
+// of either lock may take the locks of the wheel, of Broker, and those inside transport and
 // memory. A holder of one of these takes no other lock. No lock is held while reading, writing, or
 // calling the Cluster, a Link or an Authenticator. So done functions and methods of session.Sink
 // may be called from any goroutine, even before the call that they answer has returned. Package

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/access"
-	"github.com/shoalmq/shoal/broker/internal/wheel"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/transport"
 )
@@ -113,7 +112,7 @@ func (c *conn) beginReauth(a *enhancedAuth) *authExchange {
 		deadline: now.Add(c.broker.admission.Config().ConnectTimeout),
 	}
 	c.ensureCold().deadline = transport.Nanos(a.exchange.deadline)
-	c.broker.wheel.Schedule(c, now.Add(wheel.Interval))
+	c.broker.wheel.Schedule(c, now.Add(wheelInterval))
 	return a.exchange
 }
 
@@ -229,6 +228,6 @@ func (c *conn) finishReauth(a *enhancedAuth, reply []byte, identity *access.Iden
 	a.exchange, c.identity, c.cold.deadline = nil, identity, 0
 	c.permissions.Store(c.service.restrict(permissions))
 	c.appendPacket(packet.TypeAuth, func(dst []byte) []byte { return append(dst, auth...) })
-	c.broker.wheel.Schedule(c, time.Now().Add(wheel.Interval)) // for the new Expires
+	c.broker.wheel.Schedule(c, time.Now().Add(wheelInterval)) // for the new Expires
 	return nil
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/shoalmq/shoal/broker/admission"
 	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/broker/internal/delivery"
-	"github.com/shoalmq/shoal/broker/internal/histogram"
 	"github.com/shoalmq/shoal/broker/internal/memory"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/sys"
@@ -87,13 +86,13 @@ var refusalNames = [numPublishRefusals]string{"not_authorized", "connection_ende
 // metrics are plain counters. A collector converts them to Prometheus metrics.
 type metrics struct {
 	connections       atomic.Int64
-	served            atomic.Int64       // clients that have CONNACK, and whose connection has not ended
-	accepted          atomic.Uint64      // connections since the start
-	connects          atomic.Uint64      // accepted CONNECTs
-	refused           atomic.Uint64      // refused CONNECTs
-	packets           [16]atomic.Uint64  // received, by type
-	packetsSent       [16]atomic.Uint64  // without PUBLISH: see sentByType
-	received          [3]histogram.Sizes // payloads of messages, by QoS
+	served            atomic.Int64      // clients that have CONNACK, and whose connection has not ended
+	accepted          atomic.Uint64     // connections since the start
+	connects          atomic.Uint64     // accepted CONNECTs
+	refused           atomic.Uint64     // refused CONNECTs
+	packets           [16]atomic.Uint64 // received, by type
+	packetsSent       [16]atomic.Uint64 // without PUBLISH: see sentByType
+	received          [3]sizeHistogram  // payloads of messages, by QoS
 	delivered         [3]atomic.Uint64
 	publishRefused    [numPublishRefusals]atomic.Uint64
 	matched           atomic.Uint64
@@ -110,10 +109,10 @@ type metrics struct {
 	willsDenied       atomic.Uint64
 	refusedSilently   [numTemporaryRefusals]atomic.Uint64
 	listeners         countsByListener
-	started           time.Time              // see clock
-	ackDelays         [2]histogram.Durations // by QoS, 1 and 2
-	deliveries        [2]histogram.Durations // by QoS, 1 and 2
-	endToEnd          [2]histogram.Durations // by QoS, 1 and 2
+	started           time.Time            // see clock
+	ackDelays         [2]durationHistogram // by QoS, 1 and 2
+	deliveries        [2]durationHistogram // by QoS, 1 and 2
+	endToEnd          [2]durationHistogram // by QoS, 1 and 2
 }
 
 // sentByType returns a copy of packetsSent with the PUBLISH packets. Only delivered counts those, because a second

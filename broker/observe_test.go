@@ -9,12 +9,12 @@ import (
 
 	"github.com/shoalmq/shoal/broker"
 	"github.com/shoalmq/shoal/broker/admission"
+	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/test/brokertest"
 	"github.com/shoalmq/shoal/broker/test/logtest"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
-	"github.com/shoalmq/shoal/broker/tracing"
 )
 
 // waited returns the count and the sum of a histogram of durations.
@@ -214,8 +214,8 @@ func TestSetLimits(t *testing.T) {
 // outcomes is a Tracer that records how the spans of published messages end.
 type outcomes chan string
 
-func (o outcomes) Publish(m tracing.Message) tracing.Span { return &outcome{o, m.Topic} }
-func (o outcomes) Deliver(tracing.Message, time.Duration) {}
+func (o outcomes) Publish(m event.TracedMessage) event.Span   { return &outcome{o, m.Topic} }
+func (o outcomes) Deliver(event.TracedMessage, time.Duration) {}
 
 type outcome struct {
 	to    outcomes

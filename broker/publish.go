@@ -6,13 +6,12 @@ import (
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/admission"
 	"github.com/shoalmq/shoal/broker/event"
-	"github.com/shoalmq/shoal/broker/internal/alias"
+	"github.com/shoalmq/shoal/broker/internal/delivery"
 	"github.com/shoalmq/shoal/broker/internal/memory"
 	"github.com/shoalmq/shoal/broker/message"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/topic"
-	"github.com/shoalmq/shoal/broker/tracing"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -25,7 +24,7 @@ import (
 // it is limited to maxLastNameBytes.
 type topicNames struct {
 	last    string
-	aliases alias.Taken
+	aliases delivery.TakenAliases
 	// hasNew: one of them was in a PUBLISH without DUP. Libraries repeat their messages without the application.
 	hasNew bool
 }
@@ -62,9 +61,9 @@ func (c *conn) handlePublish(s *scratch, h packet.Header, body []byte) error {
 	p.HasExpiry, p.MessageExpiry = c.broker.config.ExpiryLimits.shorten(name, p.HasExpiry, p.MessageExpiry)
 	c.broker.slowdowns.pauseIfSlowed(c, name)
 	c.broker.metrics.received[p.QoS].Observe(len(p.Payload))
-	var span tracing.Span
+	var span event.Span
 	if t := c.broker.config.Tracer; t != nil {
-		span = t.Publish(tracing.Message{Topic: name, Properties: p.Forward, Bytes: len(p.Payload), QoS: uint8(p.QoS), Client: c.accepted.clientID})
+		span = t.Publish(event.TracedMessage{Topic: name, Properties: p.Forward, Bytes: len(p.Payload), QoS: uint8(p.QoS), Client: c.accepted.clientID})
 	}
 	var code packet.Code
 	if e := c.broker.findControl(name, p.Forward); e == nil {
@@ -241,7 +240,7 @@ func (c *conn) copyMessage(s *scratch, name string) *shoalpb.Message {
 //
 // Most messages concern only transient subscribers: see session.Link.Pass. If they are on this
 // node, and no earlier message waits for its answer, this one need not wait either: see batchedAcks.
-func (c *conn) publishWithAck(s *scratch, name string, code packet.Code, span tracing.Span) error {
+func (c *conn) publishWithAck(s *scratch, name string, code packet.Code, span event.Span) error {
 	p := &s.publish
 	qos, id := uint8(p.QoS), p.PacketID
 	s.withAck++

@@ -4,9 +4,9 @@ import (
 	"errors"
 	"time"
 
+	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/session"
-	"github.com/shoalmq/shoal/broker/tracing"
 	"github.com/shoalmq/shoal/broker/transport"
 )
 
@@ -68,7 +68,7 @@ type pendingAck struct {
 	recorded   bool
 	size       int           // bytes of the message
 	receivedAt time.Duration // when the PUBLISH arrived, on metrics.clock
-	span       tracing.Span  // nil if the message is not traced
+	span       event.Span    // nil if the message is not traced
 }
 
 // endSpan ends the message's span.

@@ -4,10 +4,10 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/access"
+	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/broker/internal/delivery"
 	"github.com/shoalmq/shoal/broker/internal/memory"
 	"github.com/shoalmq/shoal/broker/packet"
-	"github.com/shoalmq/shoal/broker/tracing"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -161,7 +161,7 @@ func (c *conn) observe(notes []delivery.Note) {
 // traceDelivery tells the Tracer, if there is one, that a message was put into the output. Locked.
 func (c *conn) traceDelivery(m *shoalpb.Message, qos uint8, waited time.Duration) {
 	if tracer := c.broker.config.Tracer; tracer != nil {
-		tracer.Deliver(tracing.Message{Topic: m.Topic, Properties: m.Properties, Bytes: len(m.Payload), QoS: qos, Client: c.accepted.clientID}, waited)
+		tracer.Deliver(event.TracedMessage{Topic: m.Topic, Properties: m.Properties, Bytes: len(m.Payload), QoS: qos, Client: c.accepted.clientID}, waited)
 	}
 }
 

@@ -18,10 +18,10 @@ import (
 	"github.com/shoalmq/shoal/cluster/internal/messaging/leader"
 	"github.com/shoalmq/shoal/cluster/internal/messaging/outbound"
 	"github.com/shoalmq/shoal/cluster/internal/network/compat"
-	"github.com/shoalmq/shoal/cluster/internal/network/early"
 	"github.com/shoalmq/shoal/cluster/internal/network/gossip"
 	"github.com/shoalmq/shoal/cluster/internal/network/raftnet"
 	"github.com/shoalmq/shoal/cluster/internal/network/relay"
+	"github.com/shoalmq/shoal/cluster/internal/network/sockets"
 	"github.com/shoalmq/shoal/cluster/internal/node/bootstrap"
 	"github.com/shoalmq/shoal/cluster/internal/node/control"
 	"github.com/shoalmq/shoal/cluster/internal/replication/peers"
@@ -185,7 +185,7 @@ func (n *Node) open() (err error) {
 	if n.listener, err = n.config.listen(n.config.RPCAddr); err != nil {
 		return fmt.Errorf("listen for other nodes (rpc-addr): %w", err)
 	}
-	n.listener = early.Listener(n.listener, func(c net.Conn) net.Conn {
+	n.listener = sockets.Listener(n.listener, func(c net.Conn) net.Conn {
 		if admits := n.config.AdmitsPeer; admits != nil && !admits(c) {
 			c.Close()
 		}

@@ -15,7 +15,6 @@ import (
 
 	"github.com/shoalmq/shoal/storage/durable"
 	"github.com/shoalmq/shoal/storage/internal/partfile"
-	"github.com/shoalmq/shoal/storage/internal/place"
 )
 
 // Options of a data directory.
@@ -58,7 +57,7 @@ type Dir struct {
 	opt    Options
 	log    *slog.Logger
 	lock   *os.File
-	place  *place.Place
+	place  *durable.Place
 	health *durable.Health
 	disk   string // the disk id, which never changes
 	codec  func() *partfile.Codec
@@ -95,7 +94,7 @@ func Open(path string, o Options) (*Dir, error) {
 	if err != nil {
 		return nil, err
 	}
-	at, err := place.Open(path)
+	at, err := durable.OpenPlace(path)
 	if err != nil {
 		_ = lock.Close()
 		return nil, fmt.Errorf("open data directory: %w", err)

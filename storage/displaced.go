@@ -4,12 +4,11 @@ import (
 	"os"
 
 	"github.com/shoalmq/shoal/storage/durable"
-	"github.com/shoalmq/shoal/storage/internal/place"
 )
 
 // ErrDisplaced is returned when an open directory or one of its files was deleted, moved, replaced or hidden by a
 // mount. That says nothing about the disk, so nothing is tainted.
-var ErrDisplaced = place.ErrDisplaced
+var ErrDisplaced = durable.ErrDisplaced
 
 // CheckPlace ends the use of the directory with ErrDisplaced if the next Open would not find the files that are
 // open. Flushes do not notice that, so call it every second. It takes a stat for each file.

@@ -53,7 +53,7 @@ var order = []string{
 	"routing.Lease",
 
 	"broker.Broker",
-	"wheel.Wheel",
+	"broker.wheel",
 	"memory.Watch",
 	"transport.flusher",
 	"transport.taskQueue",

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster/internal/network/early"
+	"github.com/shoalmq/shoal/cluster/internal/network/sockets"
 	"github.com/shoalmq/shoal/cluster/task"
 	"github.com/shoalmq/shoal/cluster/trust"
 )
@@ -92,7 +92,7 @@ func (s *Socket) accept() {
 		if err != nil {
 			return // closed
 		}
-		s.agents.Go(func() { s.serveAgent(early.Conn(c)) })
+		s.agents.Go(func() { s.serveAgent(sockets.Conn(c)) })
 	}
 }
 

@@ -46,11 +46,7 @@ var floors = []floor{
 	{prefix: "broker/lockorder", not: []string{"net", "time", "log", "google.golang.org"}},
 	{prefix: "broker/transport", ours: []string{"broker/internal/payloads", "broker/lockorder"}, not: []string{"log", "google.golang.org"}},
 	{prefix: "broker/internal/payloads", not: []string{"net", "time", "log", "google.golang.org"}},
-	{prefix: "broker/internal/wheel", ours: []string{"broker/lockorder"}, not: []string{"net", "log", "google.golang.org"}},
 	{prefix: "broker/internal/memory", ours: []string{"broker/lockorder"}, not: []string{"net", "google.golang.org"}},
-	{prefix: "broker/internal/histogram", not: []string{"net", "log", "google.golang.org"}},
-	{prefix: "broker/tracing", not: []string{"net", "log", "sync", "google.golang.org"}},
-	{prefix: "broker/internal/alias", ours: []string{"broker/packet"}, not: []string{"net", "time", "log", "sync"}},
 	{prefix: "broker/internal/subscriptions", ours: []string{"broker/lockorder", "broker/topic", "proto"}, not: []string{"net", "time", "log"}},
 	// time is for parsing: times and history ask no clock.
 	{prefix: "broker/times", not: []string{"net", "log", "sync", "os"}},
@@ -109,7 +105,7 @@ var floors = []floor{
 	service("histories", "./declared ./message ./topics"),
 	service("rebalance", ""),
 	service("diagnose", "./connector ./devices"),
-	inShoal("diagnose/otlp", "broker/packet broker/tracing broker/filewatch"),
+	inShoal("diagnose/otlp", "broker/packet broker/event broker/filewatch"),
 
 	inShoal("api", services).without(commandLine...).neverReaching(drivers...),
 	inShoal("api/console", ""),
@@ -375,7 +371,7 @@ func isPure(name string) bool {
 
 // pureBroker are the state machines of broker, session and delivery, and what they import.
 var pureBroker = []string{
-	"broker/times", "broker/internal/alias", "broker/history", "broker/internal/delivery", "broker/internal/flowcontrol", "broker/internal/payloads",
+	"broker/times", "broker/history", "broker/internal/delivery", "broker/internal/flowcontrol", "broker/internal/payloads",
 	"broker/message", "broker/packet", "broker/session", "broker/topic",
 }
 

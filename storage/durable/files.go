@@ -12,7 +12,6 @@ import (
 	"syscall"
 
 	"github.com/shoalmq/shoal/storage/internal/fsync"
-	"github.com/shoalmq/shoal/storage/internal/place"
 )
 
 // OpenFunc opens a file like os.OpenFile.
@@ -79,7 +78,7 @@ func MakeDir(path string) error {
 // ReplaceFile durably replaces the contents of a file. After a crash the file has either the
 // old or the new contents. It writes nothing into what has taken the place of an open data directory.
 func ReplaceFile(open OpenFunc, path string, contents []byte) error {
-	if err := place.Of(filepath.Dir(path)).Check(); err != nil {
+	if err := placeOf(filepath.Dir(path)).Check(); err != nil {
 		return err
 	}
 	tmp := TempName(path, TmpInfix)
@@ -106,7 +105,7 @@ func ReplaceFile(open OpenFunc, path string, contents []byte) error {
 // AppendFile durably appends to a file that exists. After an error or a crash, any part of the new
 // contents may be there. Like ReplaceFile, it refuses a data directory that is displaced.
 func AppendFile(open OpenFunc, path string, contents []byte) error {
-	if err := place.Of(filepath.Dir(path)).Check(); err != nil {
+	if err := placeOf(filepath.Dir(path)).Check(); err != nil {
 		return err
 	}
 	f, err := open(path, os.O_WRONLY|os.O_APPEND, 0)

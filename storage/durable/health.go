@@ -13,7 +13,6 @@ import (
 	"syscall"
 
 	"github.com/shoalmq/shoal/storage/internal/fsync"
-	"github.com/shoalmq/shoal/storage/internal/place"
 )
 
 const TaintName = "tainted"
@@ -22,7 +21,7 @@ const TaintName = "tainted"
 // works.
 type Health struct {
 	dir     string
-	place   *place.Place // nil unless package storage has opened dir
+	place   *Place // nil unless package storage has opened dir
 	onFatal func(error)
 	// beforeSync is called before a file is made durable.
 	beforeSync func(file string)
@@ -34,7 +33,7 @@ type Health struct {
 // NewHealth returns the Health of the directory at dir. onFatal is called with the first
 // failure, beforeSync before each transaction or file is made durable; both may be nil.
 func NewHealth(dir string, onFatal func(error), beforeSync func(file string)) *Health {
-	return &Health{dir: dir, place: place.Of(dir), onFatal: onFatal, beforeSync: beforeSync}
+	return &Health{dir: dir, place: placeOf(dir), onFatal: onFatal, beforeSync: beforeSync}
 }
 
 // Fail ends the use of the directory and returns the error that all later writes get. It also

@@ -4,16 +4,15 @@ import (
 	"sync"
 	"time"
 
-	"github.com/shoalmq/shoal/broker/internal/alias"
 	"github.com/shoalmq/shoal/broker/session"
 )
 
 // Sender is the state of the deliveries to one client. The zero value is ready for use. Not safe for concurrent use.
 type Sender struct {
-	queue   *queue       // nil until the first delivery of QoS 1 or 2
-	replays *replayState // nil if no subscription waits for retained messages
-	aliases *alias.Given // nil for none
-	turn    *Turn        // nil after End
+	queue   *queue        // nil until the first delivery of QoS 1 or 2
+	replays *replayState  // nil if no subscription waits for retained messages
+	aliases *givenAliases // nil for none
+	turn    *Turn         // nil after End
 }
 
 // Turn is the access to a Sender from Begin to End.
@@ -59,7 +58,7 @@ func (t *Turn) end() *Ready {
 }
 
 // UseAliases lets the Sender assign Topic Aliases, up to the client's Topic Alias Maximum.
-func (t *Turn) UseAliases(maximum uint16) { t.s.aliases = alias.Give(maximum) }
+func (t *Turn) UseAliases(maximum uint16) { t.s.aliases = newGivenAliases(maximum) }
 
 // AliasBytes returns the memory of the Topic Aliases.
 func (s *Sender) AliasBytes() int { return s.aliases.Bytes() }

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc/experimental"
 	"google.golang.org/grpc/keepalive"
 
-	"github.com/shoalmq/shoal/cluster/internal/network/early"
+	"github.com/shoalmq/shoal/cluster/internal/network/sockets"
 	"github.com/shoalmq/shoal/cluster/trust"
 )
 
@@ -137,7 +137,7 @@ func (p *Pool) dialTCP(ctx context.Context, node string, class Class, hostport s
 	if class == LargeProbe {
 		return inFullSegments(c), nil
 	}
-	return early.Conn(c), nil
+	return sockets.Conn(c), nil
 }
 
 // tcpDialer detects dead peers: by TCP keep-alives on idle connections, and by

@@ -15,7 +15,7 @@ const (
 	listenerFiles = 3
 	// groupFiles covers the state file of a raft group, and a copy of it for a snapshot or a compaction.
 	groupFiles = 2
-	// nodeFiles covers the eight connections with another node, each with a second descriptor (package early).
+	// nodeFiles covers the eight connections with another node, each with a second descriptor (package sockets).
 	// It is counted for this node too, as room for a node that joins, or that returns before its old
 	// connections have ended.
 	nodeFiles = 16

@@ -47,7 +47,7 @@ func moveToARM(t *testing.T, n *node) {
 func TestARMPackages(t *testing.T) {
 	skipIfShort(t)
 	goForARM(t, "test", "-short", "-count=1", "-vet=off", "-tags=virtualtime", "-ldflags=-checklinkname=0", "-exec="+emulate, "-skip="+needTCPInfo,
-		"./broker", "./broker/transport", "./broker/listener", "./cluster/internal/network/rawconn", "./cluster/internal/network/raftnet", "./cluster/task", "./storage/...")
+		"./broker", "./broker/transport", "./broker/listener", "./cluster/internal/network/sockets", "./cluster/internal/network/raftnet", "./cluster/task", "./storage/...")
 }
 
 // TestARMBesideOthers: each of three nodes is killed under load, so the one for arm64 is twice needed for a majority.

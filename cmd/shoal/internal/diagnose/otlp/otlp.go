@@ -27,7 +27,7 @@ import (
 	semconv "go.opentelemetry.io/otel/semconv/v1.43.0"
 	"go.opentelemetry.io/otel/trace"
 
-	"github.com/shoalmq/shoal/broker/tracing"
+	"github.com/shoalmq/shoal/broker/event"
 )
 
 // flushTimeout limits how long Close waits for the collector.
@@ -49,14 +49,14 @@ type Config struct {
 	Log         *slog.Logger
 }
 
-// Tracer is a tracing.Tracer. Close ends it.
+// Tracer is a event.Tracer. Close ends it.
 type Tracer struct {
 	provider   *sdktrace.TracerProvider
 	tracer     trace.Tracer
 	deliveries deliveryLimiter
 }
 
-var _ tracing.Tracer = (*Tracer)(nil)
+var _ event.Tracer = (*Tracer)(nil)
 
 // Open starts to send traces. It does not connect to the collector yet. The Tracer is nil if
 // neither c nor the variables name a collector. No variable causes an error, only a warning.

@@ -15,8 +15,8 @@ import (
 	semconv "go.opentelemetry.io/otel/semconv/v1.43.0"
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/broker/packet"
-	"github.com/shoalmq/shoal/broker/tracing"
 )
 
 // The User Properties with the trace context (W3C Trace Context for MQTT).
@@ -48,7 +48,7 @@ func parentContext(block []byte) context.Context {
 // maxTopicBytes limits the Topic Name in a span, because thousands of spans may wait for the collector.
 const maxTopicBytes = 1 << 10
 
-func attributes(operation string, m *tracing.Message) []attribute.KeyValue {
+func attributes(operation string, m *event.TracedMessage) []attribute.KeyValue {
 	name := m.Topic
 	if len(name) > maxTopicBytes {
 		name = strings.ToValidUTF8(name[:maxTopicBytes], "") + "…" // a copy: a substring would keep the whole name in memory
@@ -60,8 +60,8 @@ func attributes(operation string, m *tracing.Message) []attribute.KeyValue {
 	}
 }
 
-// Publish is part of tracing.Tracer.
-func (t *Tracer) Publish(m tracing.Message) tracing.Span {
+// Publish is part of event.Tracer.
+func (t *Tracer) Publish(m event.TracedMessage) event.Span {
 	ctx, span := t.tracer.Start(parentContext(m.Properties), publishName, trace.WithSpanKind(trace.SpanKindServer))
 	if !span.IsRecording() {
 		return nil
@@ -78,10 +78,10 @@ type publishSpan struct {
 	commit trace.Span // nil before Route
 }
 
-// Route is part of tracing.Span.
+// Route is part of event.Span.
 func (p *publishSpan) Route() { _, p.commit = p.tracer.Start(p.ctx, commitName) }
 
-// Commit is part of tracing.Span.
+// Commit is part of event.Span.
 func (p *publishSpan) Commit(err error) {
 	if p.commit == nil {
 		return
@@ -92,7 +92,7 @@ func (p *publishSpan) Commit(err error) {
 	p.commit.End()
 }
 
-// End is part of tracing.Span.
+// End is part of event.Span.
 func (p *publishSpan) End(failure string) {
 	if failure != "" {
 		p.span.SetStatus(codes.Error, failure)
@@ -101,9 +101,9 @@ func (p *publishSpan) End(failure string) {
 	p.span.End()
 }
 
-// Deliver is part of tracing.Tracer. The span begins when the message began to wait for the
+// Deliver is part of event.Tracer. The span begins when the message began to wait for the
 // subscriber.
-func (t *Tracer) Deliver(m tracing.Message, waited time.Duration) {
+func (t *Tracer) Deliver(m event.TracedMessage, waited time.Duration) {
 	ctx := parentContext(m.Properties)
 	parent := trace.SpanContextFromContext(ctx)
 	now := time.Now()

@@ -1,5 +1,4 @@
-// Package histogram has histograms that cost two atomic additions for each value.
-package histogram
+package broker
 
 import (
 	"math/bits"
@@ -9,9 +8,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Durations counts how long something took. The zero value is ready to use. It is safe for
+// This file has histograms that cost two atomic additions for each value.
+
+// durationHistogram counts how long something took. The zero value is ready to use. It is safe for
 // concurrent use.
-type Durations struct {
+type durationHistogram struct {
 	buckets [len(durationBounds) + 1]atomic.Uint64
 	sum     atomic.Int64 // nanoseconds
 }
@@ -25,10 +26,10 @@ var durationBounds = [...]time.Duration{
 }
 
 // Observe counts one duration.
-func (d *Durations) Observe(took time.Duration) { d.ObserveAll(1, took) }
+func (d *durationHistogram) Observe(took time.Duration) { d.ObserveAll(1, took) }
 
 // ObserveAll counts n equal durations.
-func (d *Durations) ObserveAll(n int, took time.Duration) {
+func (d *durationHistogram) ObserveAll(n int, took time.Duration) {
 	i := 0
 	for i < len(durationBounds) && took > durationBounds[i] {
 		i++
@@ -39,7 +40,7 @@ func (d *Durations) ObserveAll(n int, took time.Duration) {
 
 // Above returns how many durations were longer than least. That is exact if least is the bound of a bucket.
 // Otherwise those up to the next bound are left out.
-func (d *Durations) Above(least time.Duration) (n uint64) {
+func (d *durationHistogram) Above(least time.Duration) (n uint64) {
 	for i, bound := range durationBounds {
 		if bound >= least {
 			n += d.buckets[i+1].Load()
@@ -49,12 +50,12 @@ func (d *Durations) Above(least time.Duration) (n uint64) {
 }
 
 // Collect returns the histogram in seconds, as Prometheus expects it.
-func (d *Durations) Collect(desc *prometheus.Desc, labels ...string) prometheus.Metric {
-	return collect(desc, d.buckets[:], func(i int) float64 { return durationBounds[i].Seconds() }, time.Duration(d.sum.Load()).Seconds(), labels)
+func (d *durationHistogram) Collect(desc *prometheus.Desc, labels ...string) prometheus.Metric {
+	return collectBuckets(desc, d.buckets[:], func(i int) float64 { return durationBounds[i].Seconds() }, time.Duration(d.sum.Load()).Seconds(), labels)
 }
 
-// Sizes counts sizes in bytes. The zero value is ready to use. It is safe for concurrent use.
-type Sizes struct {
+// sizeHistogram counts sizes in bytes. The zero value is ready to use. It is safe for concurrent use.
+type sizeHistogram struct {
 	buckets [sizeBounds + 1]atomic.Uint64
 	sum     atomic.Uint64
 }
@@ -67,7 +68,7 @@ const (
 )
 
 // Observe counts one size, which is not negative.
-func (s *Sizes) Observe(bytes int) {
+func (s *sizeHistogram) Observe(bytes int) {
 	i := 0
 	if bytes > 1<<smallestBits {
 		i = min((bits.Len(uint(bytes-1))-smallestBits+1)/2, sizeBounds)
@@ -77,7 +78,7 @@ func (s *Sizes) Observe(bytes int) {
 }
 
 // Count returns how many sizes were observed.
-func (s *Sizes) Count() (n uint64) {
+func (s *sizeHistogram) Count() (n uint64) {
 	for i := range s.buckets {
 		n += s.buckets[i].Load()
 	}
@@ -85,12 +86,12 @@ func (s *Sizes) Count() (n uint64) {
 }
 
 // Collect returns the histogram as Prometheus expects it.
-func (s *Sizes) Collect(desc *prometheus.Desc, labels ...string) prometheus.Metric {
-	return collect(desc, s.buckets[:], func(i int) float64 { return float64(int(1) << (smallestBits + 2*i)) }, float64(s.sum.Load()), labels)
+func (s *sizeHistogram) Collect(desc *prometheus.Desc, labels ...string) prometheus.Metric {
+	return collectBuckets(desc, s.buckets[:], func(i int) float64 { return float64(int(1) << (smallestBits + 2*i)) }, float64(s.sum.Load()), labels)
 }
 
-// collect returns a histogram. The last bucket has no upper bound.
-func collect(desc *prometheus.Desc, buckets []atomic.Uint64, bound func(i int) float64, sum float64, labels []string) prometheus.Metric {
+// collectBuckets returns a histogram. The last bucket has no upper bound.
+func collectBuckets(desc *prometheus.Desc, buckets []atomic.Uint64, bound func(i int) float64, sum float64, labels []string) prometheus.Metric {
 	last := len(buckets) - 1
 	upTo := make(map[float64]uint64, last)
 	count := uint64(0)

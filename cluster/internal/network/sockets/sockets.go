@@ -1,5 +1,13 @@
-// Package early makes the kernel close the sockets between nodes before those of clients, when a process
-// is killed or crashes.
+// Package sockets wraps the TCP sockets between nodes, for two gains on Linux.
+//
+// # Raw system calls
+//
+// Reads and writes of these sockets never block. Go's ordinary system calls allow for blocking, and so wake the runtime's
+// monitor thread in a process that was idle. A node that commits a few entries a second is idle before nearly every packet.
+//
+// # Closing first
+//
+// When a process is killed or crashes, the kernel closes the sockets between nodes before those of clients.
 //
 // Other nodes replace a leader at once when its connections break and its port is closed. But Linux closes the
 // descriptors of a process that has ended from the highest to the lowest, each socket takes it 10 µs or more,
@@ -7,19 +15,17 @@
 // so this package gives it a second one, near the limit.
 //
 // The gain was measured by killing a process with 10,000 sockets on a busy machine, three times each way.
-// Its peer read the end of the connection after 7 to 23 ms with this package, and after 530 to 870 ms without.
+// Its peer read the end of the connection after 7 to 23 ms with the second descriptor, and after 530 to 870 ms without.
 //
 // Nothing depends on that order. Without it, or without a free descriptor, raft's timeout is the bound.
-package early
+package sockets
 
 import (
 	"net"
-
-	"github.com/shoalmq/shoal/cluster/internal/network/rawconn"
 )
 
-// Conn returns a connection to use instead of c. Only its Close closes c. It reads and writes as package rawconn does.
-func Conn(c net.Conn) net.Conn { return &conn{rawconn.New(c), duplicate(c)} }
+// Conn returns a connection to use instead of c. Only its Close closes c. It reads and writes with raw system calls.
+func Conn(c net.Conn) net.Conn { return &conn{raw(c), duplicate(c)} }
 
 type conn struct {
 	net.Conn

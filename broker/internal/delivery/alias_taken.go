@@ -1,13 +1,13 @@
-// Package alias keeps the Topic Aliases of one connection (MQTT 5 §3.3.2.3.4): those that the
-// client has set (Taken), and those that the server has set for it (Given). Its types are not
-// safe for concurrent use.
-package alias
+package delivery
 
-// Taken holds the Topic Aliases that a client has set. The zero value is empty.
-type Taken struct{ names []string } // by alias, from 1
+// A connection has two sets of Topic Aliases (MQTT 5 §3.3.2.3.4): those that the client has set (TakenAliases), and those
+// that the server has set for it (givenAliases). Neither is safe for concurrent use.
+
+// TakenAliases holds the Topic Aliases that a client has set. The zero value is empty.
+type TakenAliases struct{ names []string } // by alias, from 1
 
 // Name returns the Topic Name of an alias, empty if there is none.
-func (t *Taken) Name(alias uint16) string {
+func (t *TakenAliases) Name(alias uint16) string {
 	if alias == 0 || int(alias) > len(t.names) {
 		return ""
 	}
@@ -16,7 +16,7 @@ func (t *Taken) Name(alias uint16) string {
 
 // Set sets the Topic Name of an alias, which must not be 0. It returns by how many bytes the
 // stored names have grown.
-func (t *Taken) Set(alias uint16, name string) (grown int) {
+func (t *TakenAliases) Set(alias uint16, name string) (grown int) {
 	for len(t.names) < int(alias) {
 		t.names = append(t.names, "")
 	}
@@ -26,7 +26,7 @@ func (t *Taken) Set(alias uint16, name string) (grown int) {
 }
 
 // Bytes returns the size of the stored names.
-func (t *Taken) Bytes() (n int) {
+func (t *TakenAliases) Bytes() (n int) {
 	for _, name := range t.names {
 		n += len(name)
 	}

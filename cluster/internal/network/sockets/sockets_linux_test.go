@@ -1,6 +1,6 @@
 //go:build !portable
 
-package early
+package sockets
 
 import (
 	"errors"

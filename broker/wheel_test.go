@@ -1,4 +1,4 @@
-package wheel
+package broker
 
 import (
 	"testing"
@@ -7,29 +7,29 @@ import (
 	"pgregory.net/rapid"
 )
 
-type item struct{ entry Entry[*item] }
+type wheeled struct{ entry wheelEntry[*wheeled] }
 
-func (i *item) Entry() *Entry[*item] { return &i.entry }
+func (i *wheeled) wheelEntry() *wheelEntry[*wheeled] { return &i.entry }
 
 // TestWheel: an item comes out of the wheel not before its time, unless the
 // time is more than a round away, and not more than an interval after it.
 func TestWheel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		start := time.Unix(1000, 0)
-		w, now := New[*item](start), start
-		at := make(map[*item]time.Time)
-		items := make([]*item, 5)
+		w, now := newWheel[*wheeled](start), start
+		at := make(map[*wheeled]time.Time)
+		items := make([]*wheeled, 5)
 		for i := range items {
-			items[i] = &item{}
+			items[i] = &wheeled{}
 		}
 		t.Repeat(map[string]func(*rapid.T){
 			"schedule": func(t *rapid.T) {
-				c := rapid.SampledFrom(items).Draw(t, "item")
+				c := rapid.SampledFrom(items).Draw(t, "wheeled")
 				at[c] = now.Add(time.Duration(rapid.IntRange(0, 200_000).Draw(t, "ms")) * time.Millisecond)
 				w.Schedule(c, at[c])
 			},
 			"cancel": func(t *rapid.T) {
-				c := rapid.SampledFrom(items).Draw(t, "item")
+				c := rapid.SampledFrom(items).Draw(t, "wheeled")
 				delete(at, c)
 				w.Cancel(c)
 			},
@@ -38,7 +38,7 @@ func TestWheel(t *testing.T) {
 				for _, c := range w.Advance(now) {
 					when, known := at[c]
 					if !known {
-						t.Fatal("an item that is not scheduled")
+						t.Fatal("an wheeled that is not scheduled")
 					}
 					if delete(at, c); when.After(now) {
 						at[c] = when
@@ -46,7 +46,7 @@ func TestWheel(t *testing.T) {
 					}
 				}
 				for _, when := range at {
-					if late := now.Sub(when); late > Interval {
+					if late := now.Sub(when); late > wheelInterval {
 						t.Fatalf("%v late", late)
 					}
 				}

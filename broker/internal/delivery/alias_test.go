@@ -1,6 +1,4 @@
-//test:package serial
-
-package alias
+package delivery
 
 import (
 	"fmt"
@@ -13,13 +11,13 @@ import (
 
 // Whatever is sent, and whatever becomes too large to be sent with a new alias: the client
 // can tell the topic of each packet.
-func TestGiven(t *testing.T) {
-	if Give(0) != nil || (*Given)(nil).Bytes() != 0 {
+func TestGivenAliases(t *testing.T) {
+	if newGivenAliases(0) != nil || (*givenAliases)(nil).Bytes() != 0 {
 		t.Error("a client that takes no alias has some")
 	}
 	rapid.Check(t, func(t *rapid.T) {
-		given := Give(uint16(rapid.IntRange(1, 4).Draw(t, "maximum")))
-		var client Taken
+		given := newGivenAliases(uint16(rapid.IntRange(1, 4).Draw(t, "maximum")))
+		var client TakenAliases
 		bytes := 0
 		t.Repeat(map[string]func(*rapid.T){"publish": func(t *rapid.T) {
 			topic := fmt.Sprint("a/topic/", rapid.IntRange(0, 8).Draw(t, "topic"))
@@ -39,8 +37,8 @@ func TestGiven(t *testing.T) {
 	})
 }
 
-func TestTaken(t *testing.T) {
-	var a Taken
+func TestTakenAliases(t *testing.T) {
+	var a TakenAliases
 	if a.Name(0) != "" || a.Name(1) != "" {
 		t.Error("there is an alias that nobody has set")
 	}

@@ -1,6 +1,4 @@
-//test:package serial
-
-package histogram
+package broker
 
 import (
 	"testing"
@@ -10,8 +8,8 @@ import (
 	dto "github.com/prometheus/client_model/go"
 )
 
-// read returns a histogram as Prometheus gets it.
-func read(t *testing.T, m prometheus.Metric) *dto.Histogram {
+// readHistogram returns a histogram as Prometheus gets it.
+func readHistogram(t *testing.T, m prometheus.Metric) *dto.Histogram {
 	t.Helper()
 	var d dto.Metric
 	if err := m.Write(&d); err != nil {
@@ -20,14 +18,14 @@ func read(t *testing.T, m prometheus.Metric) *dto.Histogram {
 	return d.Histogram
 }
 
-// TestBuckets: a value is in the buckets whose bound is not below it.
-func TestBuckets(t *testing.T) {
+// TestHistogramBuckets: a value is in the buckets whose bound is not below it.
+func TestHistogramBuckets(t *testing.T) {
 	desc := prometheus.NewDesc("x", "", nil, nil)
-	var sizes Sizes
+	var sizes sizeHistogram
 	for _, n := range []int{0, 1, 64, 65, 256, 257, 1024, 1 << 24, 1<<24 + 1, 1 << 28} {
-		before := read(t, sizes.Collect(desc))
+		before := readHistogram(t, sizes.Collect(desc))
 		sizes.Observe(n)
-		now := read(t, sizes.Collect(desc))
+		now := readHistogram(t, sizes.Collect(desc))
 		for i, b := range now.Bucket {
 			if counted := b.GetCumulativeCount() > before.Bucket[i].GetCumulativeCount(); counted != (float64(n) <= b.GetUpperBound()) {
 				t.Errorf("%d is in the bucket up to %v: %t", n, b.GetUpperBound(), counted)
@@ -37,11 +35,11 @@ func TestBuckets(t *testing.T) {
 			t.Errorf("%d makes %v of %v", n, now, before)
 		}
 	}
-	var durations Durations
+	var durations durationHistogram
 	for _, d := range []time.Duration{0, time.Millisecond, time.Millisecond + 1, 10 * time.Second, time.Hour} {
-		before := read(t, durations.Collect(desc))
+		before := readHistogram(t, durations.Collect(desc))
 		durations.Observe(d)
-		for i, b := range read(t, durations.Collect(desc)).Bucket {
+		for i, b := range readHistogram(t, durations.Collect(desc)).Bucket {
 			if counted := b.GetCumulativeCount() > before.Bucket[i].GetCumulativeCount(); counted != (d.Seconds() <= b.GetUpperBound()) {
 				t.Errorf("%v is in the bucket up to %v: %t", d, b.GetUpperBound(), counted)
 			}
@@ -49,9 +47,9 @@ func TestBuckets(t *testing.T) {
 	}
 }
 
-func TestAbove(t *testing.T) {
+func TestHistogramAbove(t *testing.T) {
 	const ms = time.Millisecond
-	var d Durations
+	var d durationHistogram
 	for _, took := range []time.Duration{0, 25 * ms, 26 * ms, 60 * ms, time.Hour} {
 		d.Observe(took)
 	}
@@ -62,15 +60,15 @@ func TestAbove(t *testing.T) {
 	}
 }
 
-func BenchmarkObserve(b *testing.B) {
+func BenchmarkHistogramObserve(b *testing.B) {
 	b.Run("durations", func(b *testing.B) {
-		var d Durations
+		var d durationHistogram
 		for i := range b.N {
 			d.Observe(time.Duration(i))
 		}
 	})
 	b.Run("sizes", func(b *testing.B) {
-		var s Sizes
+		var s sizeHistogram
 		for i := range b.N {
 			s.Observe(i & 4095)
 		}

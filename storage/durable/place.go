@@ -1,8 +1,4 @@
-// Package place notices when a data directory, or one of its files, is no longer where the next start will look.
-// The kernel goes on writing and flushing open files that were deleted, moved or hidden by a mount.
-//
-// Places are registered by their paths, so that whoever writes a file there can ask first.
-package place
+package durable
 
 import (
 	"errors"
@@ -13,6 +9,11 @@ import (
 	"sync"
 	"syscall"
 )
+
+// This file notices when a data directory, or one of its files, is no longer where the next start will look.
+// The kernel goes on writing and flushing open files that were deleted, moved or hidden by a mount.
+//
+// Places are registered by their paths, so that whoever writes a file there can ask first.
 
 // ErrDisplaced is wrapped by the errors of Check.
 var ErrDisplaced = errors.New("a start would not find this node's data")
@@ -33,8 +34,8 @@ type Place struct {
 	err   error
 }
 
-// Open registers the directory that is at path now.
-func Open(path string) (p *Place, err error) {
+// OpenPlace registers the directory that is at path now.
+func OpenPlace(path string) (p *Place, err error) {
 	p = &Place{key: filepath.Clean(path), stat: os.Stat, files: map[string]fs.FileInfo{}}
 	if p.path, err = filepath.Abs(path); err != nil {
 		return nil, err
@@ -49,8 +50,8 @@ func Open(path string) (p *Place, err error) {
 	return p, nil
 }
 
-// Of returns the Place of an open directory, and nil for any other path.
-func Of(path string) *Place {
+// placeOf returns the Place of an open directory, and nil for any other path.
+func placeOf(path string) *Place {
 	p, _ := places.Load(filepath.Clean(path))
 	place, _ := p.(*Place)
 	return place

@@ -1,4 +1,4 @@
-package rawconn
+package sockets
 
 import (
 	"bytes"
@@ -27,7 +27,7 @@ func pair(t *testing.T) (wrapped net.Conn, peer *net.TCPConn) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { c.Close(); peer.Close() })
-	return New(c), peer
+	return raw(c), peer
 }
 
 // TestEcho sends more than the sockets hold, so that both directions have to wait.

@@ -1,18 +1,19 @@
-// Package tracing has the contract between the broker and a Tracer, which records how messages
-// pass through a node.
-package tracing
+package event
 
 import "time"
+
+// This file has the contract between the broker and a Tracer, which records how long messages take on their way through
+// a node. It is independent of the Recorder.
 
 // Tracer records spans. Its methods do not block. They may be called from any goroutine, also
 // while a connection is locked.
 type Tracer interface {
 	// Publish begins the span of a message that a client has published. It returns nil if the
 	// message is not sampled.
-	Publish(m Message) Span
+	Publish(m TracedMessage) Span
 	// Deliver records that a message was put into the output for a subscriber. waited is how
 	// long the message had waited for the subscriber, 0 if that is unknown.
-	Deliver(m Message, waited time.Duration)
+	Deliver(m TracedMessage, waited time.Duration)
 }
 
 // Span is the way of one message from its PUBLISH to the acknowledgement.
@@ -26,8 +27,8 @@ type Span interface {
 	End(failure string)
 }
 
-// Message is what a Tracer learns about a message. It is valid only during the call.
-type Message struct {
+// TracedMessage is what a Tracer learns about a message. It is valid only during the call.
+type TracedMessage struct {
 	Topic string
 	// Properties are encoded as packet.ParseForward reads them.
 	Properties []byte

@@ -1,4 +1,4 @@
-package alias
+package delivery
 
 import "github.com/shoalmq/shoal/broker/packet"
 
@@ -14,10 +14,10 @@ const (
 	maxTopicBytes = 1 << 10
 )
 
-// Given holds the Topic Aliases that the server has set for a client: at most its Topic Alias
+// givenAliases holds the Topic Aliases that the server has set for a client: at most its Topic Alias
 // Maximum ([MQTT-3.1.2-26]). When all are in use, one that was not used lately gets a new
 // topic.
-type Given struct {
+type givenAliases struct {
 	limit     int
 	byTopic   map[string]uint16
 	topics    []aliased // the alias is the index + 1
@@ -29,19 +29,19 @@ type aliased struct {
 	used  bool // the alias was used since clockHand last passed it
 }
 
-// Give returns a Given for a client with this Topic Alias Maximum, nil if the client accepts
+// newGivenAliases returns a givenAliases for a client with this Topic Alias Maximum, nil if the client accepts
 // no aliases ([MQTT-3.1.2-27]).
-func Give(maximum uint16) *Given {
+func newGivenAliases(maximum uint16) *givenAliases {
 	if maximum == 0 {
 		return nil
 	}
-	return &Given{limit: int(min(maximum, maxServerAliases)), byTopic: make(map[string]uint16)}
+	return &givenAliases{limit: int(min(maximum, maxServerAliases)), byTopic: make(map[string]uint16)}
 }
 
 // Apply adds an alias to a PUBLISH. If the client knows the alias, it replaces the Topic
 // Name. Otherwise both are sent, and fresh is true: the caller must call Keep if it sends the
 // packet.
-func (a *Given) Apply(p *packet.Publish) (fresh bool) {
+func (a *givenAliases) Apply(p *packet.Publish) (fresh bool) {
 	if len(p.Topic) < minTopicBytes || len(p.Topic) > maxTopicBytes {
 		return false
 	}
@@ -65,7 +65,7 @@ func (a *Given) Apply(p *packet.Publish) (fresh bool) {
 
 // Keep stores the alias of a PUBLISH for which Apply returned fresh. It returns by how many
 // bytes the stored topics have grown.
-func (a *Given) Keep(p *packet.Publish) (grown int) {
+func (a *givenAliases) Keep(p *packet.Publish) (grown int) {
 	topic, i := string(p.Topic), int(p.TopicAlias)-1
 	if i == len(a.topics) {
 		a.topics = append(a.topics, aliased{})
@@ -80,7 +80,7 @@ func (a *Given) Keep(p *packet.Publish) (grown int) {
 }
 
 // Bytes returns the size of the stored topics. a may be nil.
-func (a *Given) Bytes() (n int) {
+func (a *givenAliases) Bytes() (n int) {
 	if a == nil {
 		return 0
 	}

@@ -1,4 +1,4 @@
-package rawconn
+package sockets
 
 import (
 	"errors"
@@ -13,7 +13,7 @@ import (
 // maxCallBytes bounds one call, during which the garbage collector cannot stop the thread.
 const maxCallBytes = 256 << 10
 
-type conn struct {
+type rawConn struct {
 	net.Conn
 	raw     syscall.RawConn
 	in, out transfer
@@ -34,7 +34,7 @@ func wrap(tcp *net.TCPConn) net.Conn {
 	if err != nil {
 		return tcp
 	}
-	c := &conn{Conn: tcp, raw: raw}
+	c := &rawConn{Conn: tcp, raw: raw}
 	c.in.trap, c.in.try = syscall.SYS_READ, c.in.call
 	c.out.trap, c.out.try = syscall.SYS_WRITE, c.out.call
 	return c
@@ -61,7 +61,7 @@ func (t *transfer) call(fd uintptr) (done bool) {
 }
 
 // run transfers buf, and returns errors in the form of package net.
-func (c *conn) run(op string, t *transfer, await func(syscall.RawConn, func(uintptr) bool) error, buf []byte) (int, error) {
+func (c *rawConn) run(op string, t *transfer, await func(syscall.RawConn, func(uintptr) bool) error, buf []byte) (int, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.buf, t.n, t.errno = buf, 0, 0
@@ -79,7 +79,7 @@ func (c *conn) run(op string, t *transfer, await func(syscall.RawConn, func(uint
 }
 
 // Read implements net.Conn.
-func (c *conn) Read(b []byte) (int, error) {
+func (c *rawConn) Read(b []byte) (int, error) {
 	n, err := c.run("read", &c.in, syscall.RawConn.Read, b)
 	if n == 0 && err == nil && len(b) > 0 {
 		err = io.EOF
@@ -88,4 +88,6 @@ func (c *conn) Read(b []byte) (int, error) {
 }
 
 // Write implements net.Conn.
-func (c *conn) Write(b []byte) (int, error) { return c.run("write", &c.out, syscall.RawConn.Write, b) }
+func (c *rawConn) Write(b []byte) (int, error) {
+	return c.run("write", &c.out, syscall.RawConn.Write, b)
+}

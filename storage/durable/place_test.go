@@ -1,4 +1,4 @@
-package place
+package durable
 
 import (
 	"errors"
@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-func open(t *testing.T, path string) *Place {
-	p, err := Open(path)
+func openTestPlace(t *testing.T, path string) *Place {
+	p, err := OpenPlace(path)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -23,7 +23,7 @@ func TestFailedStatProvesNothing(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "log"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	p := open(t, dir)
+	p := openTestPlace(t, dir)
 	p.Watch("log")
 	for _, errno := range []syscall.Errno{syscall.EIO, syscall.EACCES, syscall.ENOMEM, syscall.ESTALE, syscall.ENOENT} {
 		p.stat = func(path string) (fs.FileInfo, error) { return nil, &fs.PathError{Op: "stat", Path: path, Err: errno} }
@@ -39,11 +39,11 @@ func TestLinkToAnotherDirectory(t *testing.T) {
 	if err := os.Symlink(t.TempDir(), link); err != nil {
 		t.Fatal(err)
 	}
-	p := open(t, link)
+	p := openTestPlace(t, link)
 	if err := errors.Join(p.Check(), os.Remove(link), os.Symlink(t.TempDir(), link)); err != nil {
 		t.Fatal(err)
 	}
-	if err := Of(link + "/").Check(); !errors.Is(err, ErrDisplaced) {
+	if err := placeOf(link + "/").Check(); !errors.Is(err, ErrDisplaced) {
 		t.Errorf("got %v", err)
 	}
 }

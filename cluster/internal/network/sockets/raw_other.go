@@ -1,6 +1,6 @@
 //go:build !linux
 
-package rawconn
+package sockets
 
 import "net"
 
