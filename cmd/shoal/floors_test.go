@@ -81,9 +81,12 @@ var floors = []floor{
 	inShoal("turns", ""),
 	inShoal("headroom", "./turns"),
 
+	// Connectors and histories both read messages.
+	inShoal("message", "broker/topic proto ./value").without(frontEnds...).neverReaching(shoalDir + "/internal/connector"),
+
 	// A target knows nothing of the cluster, and only that of webhook speaks HTTP.
-	inShoal("connector/target", "").without(frontEnds...),
-	inShoal("message", "broker/topic proto ./value ./connector/target").without(frontEnds...),
+	inShoal("connector/target", "./message/sparkplug").without(frontEnds...),
+	inShoal("connector/mapping", "./value ./message ./connector/target").without(frontEnds...),
 	inShoal("connector/credential", "./value broker/filewatch").without(frontEnds...),
 	inShoal("connector/section", targetParts+" broker/packet broker/topic").without(frontEnds...).neverReaching(nodeAndDrivers...),
 	inShoal("connector/postgres", targetParts).without(frontEnds...),
@@ -147,7 +150,7 @@ func (f floor) neverReaching(packages ...string) floor { f.never = packages; ret
 
 const (
 	shoalDir     = "cmd/shoal"
-	targetParts  = " ./value ./message ./connector/target ./connector/credential ./connector/section"
+	targetParts  = " ./value ./message ./connector/target ./connector/mapping ./connector/credential ./connector/section"
 	services     = " broker cluster storage proto ./connector ./users ./guesses ./turns ./headroom ./topics ./devices ./histories ./message ./diagnose ./rebalance"
 	processParts = " ./dial ./cli ./config ./system ./value"
 )

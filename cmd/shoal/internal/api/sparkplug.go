@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/message/sparkplug"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -20,19 +19,19 @@ const (
 
 // findBirths returns a function that has the birth for a message on t by its time, or nil. It takes the births that
 // were published while topics were watched. If there is none, it takes that of a connector.
-func findBirths(r *request, t sparkplug.Topic) func(time.Time) target.Birth {
+func findBirths(r *request, t sparkplug.Topic) func(time.Time) sparkplug.Birth {
 	var seen topics.Messages
 	if !t.IsBirth() {
 		seen, _ = r.backend.Topics.Messages(r.Context(), t.Birth(), "") // without them, aliases have no names
 	}
-	ofConnector := sync.OnceValue(func() target.Birth {
+	ofConnector := sync.OnceValue(func() sparkplug.Birth {
 		if !t.IsBirth() {
 			return r.backend.Connectors.LatestBirth(r.Context(), t)
 		}
 		return nil
 	})
-	parsedIndex, parsed := -1, target.Birth(nil)
-	return func(at time.Time) target.Birth {
+	parsedIndex, parsed := -1, sparkplug.Birth(nil)
+	return func(at time.Time) sparkplug.Birth {
 		i := len(seen.Items) - 1
 		if i < 0 || seen.Items[i].Truncated && !seen.Items[i].Time.After(at) {
 			return ofConnector()
@@ -52,7 +51,7 @@ func findBirths(r *request, t sparkplug.Topic) func(time.Time) target.Birth {
 
 // decodeSparkplug sets Message.Sparkplug if the messages of a topic are Sparkplug B. It begins with the newest. It returns
 // the result of findBirths, or nil for another topic.
-func decodeSparkplug(r *request, topic string, messages []topics.Message) func(time.Time) target.Birth {
+func decodeSparkplug(r *request, topic string, messages []topics.Message) func(time.Time) sparkplug.Birth {
 	t, ok := sparkplug.ParseTopic(topic)
 	if !ok {
 		return nil

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/message/payload"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/message/sparkplug"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
 )
 
@@ -13,7 +13,7 @@ import (
 const maxPreviewReadings = 24
 
 // summarize sets Message.Readings, within the limits for decoding. It begins with the newest. birthAt may be nil.
-func summarize(topic string, messages []topics.Message, birthAt func(time.Time) target.Birth) {
+func summarize(topic string, messages []topics.Message, birthAt func(time.Time) sparkplug.Birth) {
 	var reader payload.Reader
 	room, began := maxDecodedBytes, time.Now()
 	for i, m := range slices.Backward(messages) {

@@ -123,7 +123,7 @@ func (willingConnectors) Resume(context.Context, string) (s connector.Status, er
 func (willingConnectors) Skip(context.Context, connector.Skip) (s connector.Skipped, err error) {
 	return
 }
-func (willingConnectors) LatestBirth(context.Context, sparkplug.Topic) target.Birth { return nil }
+func (willingConnectors) LatestBirth(context.Context, sparkplug.Topic) sparkplug.Birth { return nil }
 func (willingConnectors) Test(context.Context, string, *target.Message) (t connector.Tested, err error) {
 	return
 }

@@ -188,11 +188,11 @@ func (k *birthKeeper) notices() []target.Notice {
 type shownBirth struct {
 	topic string
 	at    time.Time
-	birth target.Birth
+	birth sparkplug.Birth
 }
 
 // LatestBirth returns the birth for a live message on t, if a connector without a backlog knows it.
-func (m *Manager) LatestBirth(ctx context.Context, t sparkplug.Topic) target.Birth {
+func (m *Manager) LatestBirth(ctx context.Context, t sparkplug.Topic) sparkplug.Birth {
 	name, node := t.Birth(), t.OfNode("NBIRTH")
 	if last := m.shownBirth.Load(); last != nil && last.topic == name && time.Since(last.at) < birthLag {
 		return last.birth

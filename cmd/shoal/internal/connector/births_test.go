@@ -11,22 +11,24 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/mapping"
 	tt "github.com/shoalmq/shoal/cmd/shoal/internal/connector/targettest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/message/field"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/message/sparkplug/sparkplugtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // mappedModel is a model that reads Sparkplug B.
 type mappedModel struct {
 	*model
-	mapping *field.Mapping
+	mapping *mapping.Mapping
 }
 
-func (m mappedModel) Mapping() *field.Mapping { return m.mapping }
+func (m mappedModel) Mapping() *mapping.Mapping { return m.mapping }
 
 func startSparkplugRig(t *testing.T, requestsRebirth bool, before func(*rig) fault) *rig {
 	return startRig(t, func(r *rig, d *Definition) {
-		mapping, err := field.NewMapping(field.Options{Each: "sparkplug", RequestRebirth: requestsRebirth})
+		mapping, err := mapping.NewMapping(mapping.Options{Each: "sparkplug", RequestRebirth: requestsRebirth})
 		r.must(err)
 		if d.Topics, d.Kind = []string{"spBv1.0/#"}, (Writing{mappedModel{r.target, mapping}}); before != nil {
 			r.target.before = func() fault { return before(r) }
@@ -36,7 +38,7 @@ func startSparkplugRig(t *testing.T, requestsRebirth bool, before func(*rig) fau
 
 func (r *rig) publishSparkplug(names ...string) {
 	for _, name := range names {
-		r.publish(map[bool]string{true: tt.DeviceBirth, false: tt.DeviceData}[strings.Contains(name, "birth")], 1, tt.Sparkplug(name))
+		r.publish(map[bool]string{true: sparkplugtest.DeviceBirth, false: sparkplugtest.DeviceData}[strings.Contains(name, "birth")], 1, sparkplugtest.Sparkplug(name))
 	}
 }
 
@@ -48,7 +50,7 @@ func (r *rig) awaitMetrics(messages int) {
 		for _, m := range r.target.rows {
 			reader, got := MappingOf(r.m.definitions()[0].Kind).NewReader(tt.Source, &m), ""
 			for reader.Next() {
-				v, _ := reader.Read(field.MustParse("${item.name}=${item.value};"))
+				v, _ := reader.Read(mapping.MustParse("${item.name}=${item.value};"))
 				got += v.Text
 			}
 			if got != "temp=21.5;rpm=-900;" {
@@ -93,10 +95,10 @@ func TestBirthsOutliveTheOwner(t *testing.T) {
 func TestSetAsideMessagesKeepTheirNames(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		r := startSparkplugRig(t, false, nil)
-		r.target.set(func() { r.target.rejects = tt.Sparkplug("data")[:1] })
+		r.target.set(func() { r.target.rejects = sparkplugtest.Sparkplug("data")[:1] })
 		r.publishSparkplug("swapped-data", "birth", "data")
 		r.awaitStatus("all are set aside", func(s Status) bool { return s.SetAside == 3 })
-		if page, err := r.m.SetAside(t.Context(), "c", "", 3); err != nil || string(page.Items[2].PayloadBase64) != tt.Sparkplug("data") {
+		if page, err := r.m.SetAside(t.Context(), "c", "", 3); err != nil || string(page.Items[2].PayloadBase64) != sparkplugtest.Sparkplug("data") {
 			t.Errorf("the list has another payload than was published: %v, %v", page, err)
 		}
 		r.target.set(func() { r.target.rejects = "" })
@@ -136,7 +138,7 @@ func TestRebirthIsRequestedOnlyIfAllowed(t *testing.T) {
 func TestRebirthIsRequestedAfterALoss(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		r := startRig(t, func(r *rig, d *Definition) {
-			mapping, err := field.NewMapping(field.Options{Each: "sparkplug", RequestRebirth: true})
+			mapping, err := mapping.NewMapping(mapping.Options{Each: "sparkplug", RequestRebirth: true})
 			r.must(err)
 			d.Topics, d.Kind = []string{"spBv1.0/#"}, Writing{mappedModel{r.target, mapping}}
 			d.Queue.Messages, d.Queue.Policy = 3, shoalpb.QueuePolicy_QUEUE_POLICY_DROP_NEW
@@ -168,14 +170,14 @@ func TestRejectionsWithLongNamesAreAllSetAside(t *testing.T) {
 		const messages, nameBytes = 20, batchBytes / 8
 		r := startSparkplugRig(t, false, nil)
 		metric := protowire.AppendString([]byte("\x10\x01\x0a"), strings.Repeat("x", nameBytes)) // alias 1 and its name
-		r.publish(tt.DeviceBirth, 1, string(protowire.AppendBytes([]byte("\x12"), metric)))
+		r.publish(sparkplugtest.DeviceBirth, 1, string(protowire.AppendBytes([]byte("\x12"), metric)))
 		r.awaitStatus("the birth is written", func(s Status) bool { return s.Queued == 0 && len(r.target.payloads()) == 1 })
 		_, err := r.m.Pause(t.Context(), "c")
 		r.must(err)
 		data := string(protowire.AppendString([]byte("\x12\x02\x10\x01\x2a"), strings.Repeat("x", 1000))) // alias 1 and a body
 		r.target.set(func() { r.target.rejects = data })
 		for range messages {
-			r.publish(tt.DeviceData, 1, data)
+			r.publish(sparkplugtest.DeviceData, 1, data)
 		}
 		r.publishSparkplug("birth")
 		_, err = r.m.Resume(t.Context(), "c")
@@ -192,13 +194,13 @@ func TestDataWithoutTypeWaitForABirth(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		r := startSparkplugRig(t, true, nil)
 		r.publishSparkplug("birth")
-		r.publish(tt.DeviceData, 1, data, strings.Replace(data, "rpm", "new", 1))
+		r.publish(sparkplugtest.DeviceData, 1, data, strings.Replace(data, "rpm", "new", 1))
 		r.awaitStatus("it asks for the births", func(Status) bool { return len(r.target.payloads()) == 4 })
 		r.target.set(func() {
 			for i, want := range []string{"-5", `"new" has no type`} {
 				reader, got := MappingOf(r.m.definitions()[0].Kind).NewReader(tt.Source, &r.target.rows[1+i]), field.Value{}
 				for reader.Next() {
-					got, _ = reader.Read(field.MustParse("item.value"))
+					got, _ = reader.Read(mapping.MustParse("item.value"))
 				}
 				if !strings.Contains(fmt.Sprint(got.Text, reader.Err()), want) {
 					t.Errorf("got %s and %v, want %s", got.Text, reader.Err(), want)

@@ -8,20 +8,20 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/topic"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/mapping"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/message/field"
 )
 
 // previewTimeout is how long a test waits for the target.
 const previewTimeout = 10 * time.Second
 
 // MappingOf returns how a Kind reads messages. It is empty for one without fields.
-func MappingOf(k Kind) *field.Mapping {
+func MappingOf(k Kind) *mapping.Mapping {
 	w, _ := k.(Writing)
-	if t, ok := w.Target.(interface{ Mapping() *field.Mapping }); ok {
+	if t, ok := w.Target.(interface{ Mapping() *mapping.Mapping }); ok {
 		return t.Mapping()
 	}
-	return new(field.Mapping)
+	return new(mapping.Mapping)
 }
 
 // Tested is what a connector would make of a message. Its texts quote the message.

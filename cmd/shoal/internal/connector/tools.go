@@ -18,5 +18,5 @@ type Tools interface {
 	Test(ctx context.Context, name string, m *target.Message) (Tested, error)
 	Skip(context.Context, Skip) (Skipped, error)
 	Rewind(context.Context, Rewind) (Status, error)
-	LatestBirth(context.Context, sparkplug.Topic) target.Birth
+	LatestBirth(context.Context, sparkplug.Topic) sparkplug.Birth
 }

@@ -14,24 +14,25 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/postgres/pgtest"
 	tt "github.com/shoalmq/shoal/cmd/shoal/internal/connector/targettest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/message/sparkplug/sparkplugtest"
 )
 
 // plantMessages returns those of step n, whose timestamps are n. Device d swaps its aliases at every tenth step, and
 // device d2 is born only once.
 func plantMessages(n int) (all []packet.Publish) {
 	sparkplug := func(topic, name string) {
-		payload := protowire.AppendVarint(protowire.AppendTag([]byte(tt.Sparkplug(name)), 1, protowire.VarintType), uint64(n))
+		payload := protowire.AppendVarint(protowire.AppendTag([]byte(sparkplugtest.Sparkplug(name)), 1, protowire.VarintType), uint64(n))
 		all = append(all, packet.Publish{Topic: []byte(topic), QoS: 1, Payload: payload})
 	}
 	if n == 1 {
-		sparkplug(tt.DeviceBirth+"2", "birth")
+		sparkplug(sparkplugtest.DeviceBirth+"2", "birth")
 	}
 	swapped := []string{"", "swapped-"}[n/10%2]
 	if n == 1 || n%10 == 0 {
-		sparkplug(tt.DeviceBirth, swapped+"birth")
+		sparkplug(sparkplugtest.DeviceBirth, swapped+"birth")
 	}
-	sparkplug(tt.DeviceData, swapped+"data")
-	sparkplug(tt.DeviceData+"2", "data")
+	sparkplug(sparkplugtest.DeviceData, swapped+"data")
+	sparkplug(sparkplugtest.DeviceData+"2", "data")
 	return append(all, packet.Publish{Topic: []byte("gateway"), QoS: 1, Payload: []byte(strings.Replace(tt.List, "1798400000000", fmt.Sprint(n), 1))})
 }
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/targettest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/message/sparkplug/sparkplugtest"
 )
 
 // openConsole opens the console of a node, with axe-core loaded. The test fails if the page throws an error, or
@@ -171,14 +171,14 @@ func TestConsoleDecodesSparkplug(t *testing.T) {
 	device := mqtttest.DialTest(t, n.mqtt, packet.V5)
 	device.Connect(mqtttest.ID("device"))
 	send := func(topic, name string) {
-		device.Write(&packet.Publish{Topic: []byte(topic), Payload: []byte(targettest.Sparkplug(name))})
+		device.Write(&packet.Publish{Topic: []byte(topic), Payload: []byte(sparkplugtest.Sparkplug(name))})
 	}
-	send(targettest.DeviceData, "data")
-	p.click(targettest.DeviceData)
+	send(sparkplugtest.DeviceData, "data")
+	p.click(sparkplugtest.DeviceData)
 	p.shows(".payload", `"value": -900`)
 	p.shows(".topic", "only an alias")
-	send(targettest.DeviceBirth, "swapped-birth")
-	send(targettest.DeviceData, "swapped-data")
+	send(sparkplugtest.DeviceBirth, "swapped-birth")
+	send(sparkplugtest.DeviceData, "swapped-data")
 	p.shows(".payload", `"name": "temp"`)
 	p.tick("temp")
 	p.shows(".chart", "Value 21.5")

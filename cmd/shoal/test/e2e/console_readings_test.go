@@ -9,7 +9,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
-	tt "github.com/shoalmq/shoal/cmd/shoal/internal/connector/targettest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/message/sparkplug/sparkplugtest"
 )
 
 // TestConsoleReadings: the page of readings sorts, searches and marks all topics, and not only those on the screen. Its link
@@ -292,9 +292,9 @@ func TestConsoleReadsSparkplug(t *testing.T) {
 	skipIfShort(t)
 	n, gateway := startKeepingNode(t)
 	const data = "spBv1.0/hall/NDATA/oven"
-	session := tt.Metric{Name: "bdSeq", Type: tt.UInt64, Value: uint64(3)}
-	gateway.Publish("spBv1.0/hall/NBIRTH/oven", tt.Metrics(session, tt.Metric{Name: "Oven/Temp", Alias: 5, Type: tt.Double, Value: 60.5}), 1)
-	gateway.Publish(data, tt.Metrics(tt.Metric{Alias: 5, Value: 95.5}), 1)
+	session := sparkplugtest.Metric{Name: "bdSeq", Type: sparkplugtest.UInt64, Value: uint64(3)}
+	gateway.Publish("spBv1.0/hall/NBIRTH/oven", sparkplugtest.Metrics(session, sparkplugtest.Metric{Name: "Oven/Temp", Alias: 5, Type: sparkplugtest.Double, Value: 60.5}), 1)
+	gateway.Publish(data, sparkplugtest.Metrics(sparkplugtest.Metric{Alias: 5, Value: 95.5}), 1)
 	p := openConsole(t, n.http)
 	p.openReadings("limits", `{"Oven/Temp":{"max":80}}`)
 	p.shows("tbody .value.alarm", "95.5")
@@ -307,13 +307,13 @@ func TestConsoleReadsSparkplug(t *testing.T) {
 
 	p.click(data)
 	p.shows(".chart h2", "Oven/Temp") // from the last message in the history
-	gateway.Publish(data, tt.Metrics(tt.Metric{Alias: 5, Value: 70.5}), 1)
+	gateway.Publish(data, sparkplugtest.Metrics(sparkplugtest.Metric{Alias: 5, Value: 70.5}), 1)
 	p.shows(".payload", "70.5")
 	p.shows(".chart ul", "Value 70.5 at")
 	p.reload() // now the page has only a live message, whose birth the nodes have not seen
 	p.shows(".chart h2", "Oven/Temp")
 
-	gateway.Publish("spBv1.0/hall/NDEATH/oven", tt.Metrics(session), 1)
+	gateway.Publish("spBv1.0/hall/NDEATH/oven", sparkplugtest.Metrics(session), 1)
 	p.openReadings()
 	p.shows("tr.stale .age", "offline")
 }

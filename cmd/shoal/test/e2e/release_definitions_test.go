@@ -15,6 +15,7 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	tt "github.com/shoalmq/shoal/cmd/shoal/internal/connector/targettest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/message/sparkplug/sparkplugtest"
 )
 
 // storedDefinitions are two paused connectors that the cluster defines, with their secrets. "metrics" knows
@@ -122,19 +123,19 @@ func (s *storedDefinitions) store(c *cluster, halfWay func()) {
 		n.ownShoal(slices.Concat([]string{"connector", "add", name}, strings.Fields(keys), s.secrets(name))...)
 		n.awaitConnector(name, "it runs", isRunning)
 	}
-	s.publish(c, tt.DeviceBirth, tt.Sparkplug("birth"))
+	s.publish(c, sparkplugtest.DeviceBirth, sparkplugtest.Sparkplug("birth"))
 	s.expect(n, "metrics", points("d")...)
 	s.publish(c, "stored/definitions/a", "written")
 	s.expect(n, "archive", "written")
 	halfWay()
 
-	s.publish(c, tt.DeviceBirth+"2", tt.Sparkplug("swapped-birth"))
+	s.publish(c, sparkplugtest.DeviceBirth+"2", sparkplugtest.Sparkplug("swapped-birth"))
 	s.expect(n, "metrics", points("d2")...)
 	for _, name := range definedConnectors {
 		n.ownShoal("connector", "pause", name)
 	}
 	s.checkWaiting(n)
-	s.publish(c, tt.DeviceData, tt.Sparkplug("data"))
+	s.publish(c, sparkplugtest.DeviceData, sparkplugtest.Sparkplug("data"))
 	s.publish(c, "stored/definitions/a", "unread")
 }
 
@@ -157,8 +158,8 @@ func (s *storedDefinitions) check(c *cluster, lacksSecrets bool) {
 		}
 		n.shoal("connector", "resume", name)
 	}
-	s.publish(c, "spBv1.0/g/DCMD/n/excluded", tt.Sparkplug("birth"))
-	s.publish(c, tt.DeviceData+"2", tt.Sparkplug("swapped-data"))
+	s.publish(c, "spBv1.0/g/DCMD/n/excluded", sparkplugtest.Sparkplug("birth"))
+	s.publish(c, sparkplugtest.DeviceData+"2", sparkplugtest.Sparkplug("swapped-data"))
 	s.publish(c, "stored/definitions/a", "new")
 	s.expect(n, "metrics", points("d", "d2")...)
 	s.expect(n, "archive", "unread", "new")

@@ -14,8 +14,8 @@ import (
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/clitest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/targettest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/histories/readings"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/message/sparkplug/sparkplugtest"
 )
 
 // expectReadingsOutput runs "shoal readings" with the words of a line, and compares its exit code and the beginning of its output.
@@ -39,7 +39,7 @@ func TestReadingsCommandPassesOnlyWhatItHasChecked(t *testing.T) {
 		c.Publish("t/oven-1", `{"temp": 61.5, "values": [{"id": "ns=2,a", "v": -3}]}`, 1)
 		c.Publish("t/oven-2", `{"temp": 95}`, 1)
 		c.Publish("t/oven-3", `{"temp": "ERR"}`, 1)
-		c.Publish("spBv1.0/g/NBIRTH/n", targettest.Metrics(targettest.Metric{Name: "temp", Type: targettest.Double, Value: 60.0}), 1)
+		c.Publish("spBv1.0/g/NBIRTH/n", sparkplugtest.Metrics(sparkplugtest.Metric{Name: "temp", Type: sparkplugtest.Double, Value: 60.0}), 1)
 		time.Sleep(time.Minute)
 		c.Publish("t/oven-2", `{"rpm": 1}`, 1)
 		time.Sleep(time.Second / 2)
@@ -63,7 +63,7 @@ t/oven-3  temp   ERR    1m0s  unchecked
 			t.Errorf("cron would mail\n%s", out)
 		}
 		expectReadingsOutput(t, p, "spBv1.0/# --max temp=80", 0, "OK: ")
-		c.Publish("spBv1.0/g/NDEATH/n", targettest.Metrics(), 1)
+		c.Publish("spBv1.0/g/NDEATH/n", sparkplugtest.Metrics(), 1)
 		expectReadingsOutput(t, p, "spBv1.0/# --max temp=80", 3, "PROBLEM: 1 of 1 stale (spBv1.0/g/NDATA/n)\n")
 		for _, line := range []string{"--max temp=", "--max temp=NaN", "--max t=1 --max t=2", "--min t=2 --max t=1", "--silent-for 0s", "--only-problems", "#/a"} {
 			expectReadingsOutput(t, p, line, cli.ExitUsage, "")

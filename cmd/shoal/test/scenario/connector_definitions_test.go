@@ -20,8 +20,8 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/kinds"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/mapping"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/message/field"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/server"
 	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
@@ -46,7 +46,7 @@ type hook struct {
 	target.FileChecker
 	target.Previewer
 	all     *hooks
-	mapping *field.Mapping
+	mapping *mapping.Mapping
 	url     func() (string, error)
 }
 
@@ -60,9 +60,9 @@ func (h *hooks) newKind(c *config.Connector) (string, connector.Kind, error) {
 	return key, connector.Writing{Target: &hook{driver.(target.FileChecker), driver.(target.Previewer), h, connector.MappingOf(kind), url}}, nil
 }
 
-func (h *hook) Mapping() *field.Mapping  { return h.mapping }
-func (h *hook) Position() (uint64, bool) { return 0, false }
-func (h *hook) Close()                   {}
+func (h *hook) Mapping() *mapping.Mapping { return h.mapping }
+func (h *hook) Position() (uint64, bool)  { return 0, false }
+func (h *hook) Close()                    {}
 
 func (h *hook) Open(ctx context.Context, _ target.Source) (target.Writer, error) {
 	return h, h.Check(ctx)

@@ -13,9 +13,10 @@ import (
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/mapping"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	tt "github.com/shoalmq/shoal/cmd/shoal/internal/connector/targettest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/message/field"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/message/sparkplug/sparkplugtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/server"
 	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -24,17 +25,17 @@ import (
 // mappedTarget is a funcTarget with fields.
 type mappedTarget struct {
 	funcTarget
-	mapping *field.Mapping
+	mapping *mapping.Mapping
 }
 
-func (t mappedTarget) Mapping() *field.Mapping { return t.mapping }
+func (t mappedTarget) Mapping() *mapping.Mapping { return t.mapping }
 
 // TestConnectorFieldsAndTopics: a message of any QoS and from any node names its user, excluded topics are not
 // written, and a mistyped path is a problem.
 func TestConnectorFieldsAndTopics(t *testing.T) {
 	skipIfShort(t)
 	worldtest.Run(t, func(t *testing.T) {
-		mapping := new(field.Mapping)
+		mapping := new(mapping.Mapping)
 		fields, err := mapping.Fields(map[string]string{"by": "user", "on": "topic", "temp": "json.tmep"})
 		tt.Must(t, err)
 		var mu sync.Mutex
@@ -88,7 +89,7 @@ func TestConnectorFieldsAndTopics(t *testing.T) {
 func TestConnectorRowsFollowMemoryLimit(t *testing.T) {
 	skipIfShort(t)
 	worldtest.Run(t, func(t *testing.T) {
-		mapping, err := field.NewMapping(field.Options{Each: "sparkplug"})
+		mapping, err := mapping.NewMapping(mapping.Options{Each: "sparkplug"})
 		tt.Must(t, err)
 		write := func(_ context.Context, batch []target.Message) error {
 			if reader := mapping.NewReader(tt.Source, &batch[0]); !reader.Next() {
@@ -107,7 +108,7 @@ func TestConnectorRowsFollowMemoryLimit(t *testing.T) {
 		}))[0]
 		c := p.Dial(packet.V5)
 		c.Connect(mqtttest.ID("edge"))
-		c.Publish(tt.DeviceData, strings.Repeat("\x12\x08\x0a\x06\x00\x00\x00\x00\x00\x00", 90_000), 1) // 11 MiB as JSON
+		c.Publish(sparkplugtest.DeviceData, strings.Repeat("\x12\x08\x0a\x06\x00\x00\x00\x00\x00\x00", 90_000), 1) // 11 MiB as JSON
 		time.Sleep(time.Second)
 		expectOutput(t, p, "more than 8 MiB of memory", "connector", "set-aside", "c")
 	})
@@ -130,26 +131,26 @@ func TestConnectorTestCommand(t *testing.T) {
 				t.Errorf("%q: want %q: %v\n%s", args, want, err, out)
 			}
 		}
-		data, birth := tt.File(t, tt.Sparkplug("data")), tt.File(t, tt.Sparkplug("birth"))
+		data, birth := tt.File(t, sparkplugtest.Sparkplug("data")), tt.File(t, sparkplugtest.Sparkplug("birth"))
 		expect(true, "mqtt,by=sample,tag=press.rpm v=900", "list", "-m", tt.List)
 		expect(true, "has no item.w.", "list", "-m", tt.List, "--config", tt.File(t, text), "--http-addr", "127.0.0.1:1")
 		expect(true, `\x1b[2J`, "raw", "-m", "\x1b[2J")
 		expect(false, "would be set aside: each: the payload is not JSON", "list", "-m", "")
 		expect(false, "exclude-topics", "list", "-m", tt.List, "-t", "t/no")
 		expect(false, "no connector", "nobody")
-		expect(false, "alias 0 has no name", "metrics", "-f", data, "-t", tt.DeviceData)
-		expect(true, "metric=rpm,node=n value=-900", "metrics", "-f", data, "-t", tt.DeviceData, "--birth", birth)
+		expect(false, "alias 0 has no name", "metrics", "-f", data, "-t", sparkplugtest.DeviceData)
+		expect(true, "metric=rpm,node=n value=-900", "metrics", "-f", data, "-t", sparkplugtest.DeviceData, "--birth", birth)
 		expect(false, "no message came within 1s", "list", "--timeout=1s")
 
 		c := n.Dial(packet.V5)
 		c.Connect(mqtttest.ID("press"))
-		for _, m := range [][2]string{{"t/no", "x"}, {"t/yes", tt.List}, {tt.DeviceBirth, tt.Sparkplug("swapped-birth")}, {tt.DeviceData, tt.Sparkplug("swapped-data")}} {
+		for _, m := range [][2]string{{"t/no", "x"}, {"t/yes", tt.List}, {sparkplugtest.DeviceBirth, sparkplugtest.Sparkplug("swapped-birth")}, {sparkplugtest.DeviceData, sparkplugtest.Sparkplug("swapped-data")}} {
 			c.Publish(m[0], m[1], 1)
 			time.Sleep(time.Millisecond)
 		}
 		expect(true, "mqtt,by=press,tag=press.temp v=21.5", "list")
 		expect(true, "metric=rpm,node=n value=-900", "metrics", "-t", "spBv1.0/+/DDATA/#")
-		if _, body := n.Get("/api/v1/topic/messages?topic=" + tt.DeviceData); !strings.Contains(body, `\"name\":\"temp\",\"alias\":1,\"value\":21.5`) {
+		if _, body := n.Get("/api/v1/topic/messages?topic=" + sparkplugtest.DeviceData); !strings.Contains(body, `\"name\":\"temp\",\"alias\":1,\"value\":21.5`) {
 			t.Errorf("the console would get %s", body)
 		}
 	})

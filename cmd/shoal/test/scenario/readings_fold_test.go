@@ -12,9 +12,9 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
-	tt "github.com/shoalmq/shoal/cmd/shoal/internal/connector/targettest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/histories"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/histories/readings"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/message/sparkplug/sparkplugtest"
 )
 
 // series is a topic and a field.
@@ -34,7 +34,7 @@ type changingPlant struct {
 
 var changingFields = []string{"temp", "rpm", "bar"}
 
-const changingDevice = "t/" + tt.DeviceData
+const changingDevice = "t/" + sparkplugtest.DeviceData
 
 func (p *changingPlant) next(topic, field string) float64 {
 	p.number++
@@ -45,19 +45,19 @@ func (p *changingPlant) next(topic, field string) float64 {
 func (p *changingPlant) send() {
 	topic, changed := fmt.Sprint("t/", p.rand.IntN(1+p.rand.IntN(8))), p.rand.Perm(len(changingFields))[:1+p.rand.IntN(2)]
 	var parts []string
-	var metrics []tt.Metric
+	var metrics []sparkplugtest.Metric
 	switch kind := p.rand.IntN(30); {
 	case kind == 0 || p.aliases == nil:
 		p.aliases = p.rand.Perm(len(changingFields))
 		for i, f := range changingFields {
-			metrics = append(metrics, tt.Metric{Name: f, Alias: uint64(1 + p.aliases[i]), Type: tt.Int32, Value: int32(p.next(changingDevice, f))})
+			metrics = append(metrics, sparkplugtest.Metric{Name: f, Alias: uint64(1 + p.aliases[i]), Type: sparkplugtest.Int32, Value: int32(p.next(changingDevice, f))})
 		}
-		p.publish("t/"+tt.DeviceBirth, tt.Metrics(metrics...))
+		p.publish("t/"+sparkplugtest.DeviceBirth, sparkplugtest.Metrics(metrics...))
 	case kind < 8:
 		for _, i := range changed {
-			metrics = append(metrics, tt.Metric{Alias: uint64(1 + p.aliases[i]), Value: int32(p.next(changingDevice, changingFields[i]))})
+			metrics = append(metrics, sparkplugtest.Metric{Alias: uint64(1 + p.aliases[i]), Value: int32(p.next(changingDevice, changingFields[i]))})
 		}
-		p.publish(changingDevice, tt.Metrics(metrics...))
+		p.publish(changingDevice, sparkplugtest.Metrics(metrics...))
 	case kind < 18:
 		for _, i := range changed {
 			parts = append(parts, fmt.Sprintf(`{"id":%q,"v":%v}`, changingFields[i], p.next(topic, "values["+changingFields[i]+"].v")))
@@ -155,7 +155,9 @@ func TestStatsHaveOneMeaning(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		_, p := startHistory(t, 1)
 		sensor, api := connectReader(p, packet.V5), describe(t, p)
-		data := func(n float64) { sensor.Publish(changingDevice, tt.Metrics(tt.Metric{Alias: 1, Value: n}), 1) }
+		data := func(n float64) {
+			sensor.Publish(changingDevice, sparkplugtest.Metrics(sparkplugtest.Metric{Alias: 1, Value: n}), 1)
+		}
 		expectTemp := func(since string, count uint64, low, high float64) {
 			t.Helper()
 			all := statsOf(api, url.Values{"field": {"temp"}, "filter": {changingDevice}, "since": {since}})
@@ -164,11 +166,11 @@ func TestStatsHaveOneMeaning(t *testing.T) {
 			}
 		}
 		data(1)
-		sensor.Publish("t/"+tt.DeviceBirth, tt.Metrics(tt.Metric{Name: "temp", Alias: 1, Type: tt.Double, Value: 60.0}), 1)
+		sensor.Publish("t/"+sparkplugtest.DeviceBirth, sparkplugtest.Metrics(sparkplugtest.Metric{Name: "temp", Alias: 1, Type: sparkplugtest.Double, Value: 60.0}), 1)
 		time.Sleep(20 * time.Second)
 		data(95)
 		expectTemp("10s", 1, 95, 95)
-		sensor.Publish("t/spBv1.0/g/NDEATH/n", tt.Metrics(), 1)
+		sensor.Publish("t/spBv1.0/g/NDEATH/n", sparkplugtest.Metrics(), 1)
 		data(1510)
 		expectTemp("", 2, 60, 95)
 

@@ -8,7 +8,7 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/targettest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/message/sparkplug/sparkplugtest"
 )
 
 // TestReadingsOptionsReachTheLeader: the command and the metrics group, exclude and age alike, at each node.
@@ -25,7 +25,7 @@ func TestReadingsOptionsReachTheLeader(t *testing.T) {
 			sensor.Publish(topic, "1500", 1)
 		}
 		sensor.Publish("t/oven-1/temp", "61", 1)
-		sensor.Publish("t/spBv1.0/g/NBIRTH/n", targettest.Metrics(targettest.Metric{Name: "temp", Type: targettest.Double, Value: 62.0}), 1)
+		sensor.Publish("t/spBv1.0/g/NBIRTH/n", sparkplugtest.Metrics(sparkplugtest.Metric{Name: "temp", Type: sparkplugtest.Double, Value: 62.0}), 1)
 
 		const check = "t/# --group-level 2 --max temp=80 --silent-for 10m "
 		for _, p := range c.Processes() {

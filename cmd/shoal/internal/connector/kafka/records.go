@@ -8,8 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/mapping"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/message/field"
 )
 
 // entry is a message as records: one, or one for each item of a list.
@@ -77,7 +77,7 @@ func (k *cluster) Preview(_ context.Context, m *target.Message) target.Preview {
 	return p
 }
 
-func (k *cluster) newRecord(reader *field.Reader, m *target.Message) (kgo.Record, error) {
+func (k *cluster) newRecord(reader *mapping.Reader, m *target.Message) (kgo.Record, error) {
 	topic, err := k.Topic.Expand(reader)
 	if err == nil && !k.Topic.IsConstant() {
 		if strings.Contains(topic, "/") {

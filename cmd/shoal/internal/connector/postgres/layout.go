@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/mapping"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/section"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/message/field"
 )
 
 // encoding says how a value is written for the type of a column.
@@ -33,7 +33,7 @@ var encodings = map[string]encoding{
 
 // column is a column that the connector fills.
 type column struct {
-	field.Named
+	mapping.Named
 	encoding   encoding
 	typeName   string
 	needsValue bool // the table refuses a null
@@ -56,14 +56,14 @@ var defaultColumns = []column{
 	{Named: named("payload_json", "payload"), encoding: asJSON, isOptional: true},
 }
 
-func named(name, from string) field.Named {
-	return field.Named{Name: name, Field: field.MustParse(from)}
+func named(name, from string) mapping.Named {
+	return mapping.Named{Name: name, Field: mapping.MustParse(from)}
 }
 
 // layout is how messages become rows of the table as it is now.
 type layout struct {
 	table   section.TableName
-	mapping *field.Mapping
+	mapping *mapping.Mapping
 	columns []column
 	// canCopy is false for views, and for tables with rules or row-level security.
 	canCopy bool

@@ -8,15 +8,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/mapping"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/postgres/pgtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	tt "github.com/shoalmq/shoal/cmd/shoal/internal/connector/targettest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/message/field"
 )
 
 func listConfig(table, onConflict string) Config {
 	return Config{
-		Table: table, PositionTable: table + "_positions", OnConflict: onConflict, Payload: field.Options{Each: "json.values"},
+		Table: table, PositionTable: table + "_positions", OnConflict: onConflict, Payload: mapping.Options{Each: "json.values"},
 		Columns: map[string]string{"time": "json.timestamp", "tag": "item.id", "value": "item.v"},
 	}
 }
@@ -93,7 +93,7 @@ func TestTimesAndNumbers(t *testing.T) {
 	c := Config{Columns: map[string]string{"at": "json.at", "local": "json.at", "temp": "json.temp", "rpm": "json.rpm", "note": "json.temp"}}
 	payloads := []string{`{"at": "05.12.2026 08:15:00"}`, `{"temp": "21,5", "rpm": "1.500,0"}`}
 	tt.WantRejected(t, tt.Deliver(t, open(t, url, c), tt.Messages(1, payloads...)), map[uint64]string{1: "set time-format", 2: "set decimal-comma"})
-	c.Payload = field.Options{TimeFormat: "%d.%m.%Y %H:%M:%S", TimeZone: "Europe/Berlin", DecimalComma: true}
+	c.Payload = mapping.Options{TimeFormat: "%d.%m.%Y %H:%M:%S", TimeZone: "Europe/Berlin", DecimalComma: true}
 	tt.WantRejected(t, tt.Deliver(t, open(t, url, c), tt.Messages(3, payloads...)), nil)
 	wantRows(t, url, "SELECT at, local, temp, rpm, note FROM readings ORDER BY n", "2026-12-05 07:15:00+00|2026-12-05 08:15:00|NULL|NULL|NULL", "NULL|NULL|21.5|1500|21,5")
 }

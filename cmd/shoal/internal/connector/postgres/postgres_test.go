@@ -9,10 +9,10 @@ import (
 
 	"github.com/shoalmq/shoal/cmd/internal/envtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/credential"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/mapping"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/postgres/pgtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	tt "github.com/shoalmq/shoal/cmd/shoal/internal/connector/targettest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/message/field"
 )
 
 // shared is the server of the tests that do not restart it.
@@ -413,7 +413,7 @@ func TestValidate(t *testing.T) {
 
 // BenchmarkEncode measures Shoal's share of a row of the default table.
 func BenchmarkEncode(b *testing.B) {
-	l := &layout{mapping: new(field.Mapping), columns: append([]column{}, defaultColumns...)}
+	l := &layout{mapping: new(mapping.Mapping), columns: append([]column{}, defaultColumns...)}
 	for name, e := range map[string]encoding{"time": asTime, "qos": asInteger, "properties": asJSON, "payload": asBytes, "payload_json": asJSON} {
 		l.column(name).encoding = e
 	}

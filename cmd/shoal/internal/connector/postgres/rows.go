@@ -11,6 +11,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/mapping"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/section"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/message/field"
@@ -71,7 +72,7 @@ var (
 )
 
 // appendValue appends the column's value to b. It returns nil for a null, and with an error.
-func (l *layout) appendValue(b []byte, c *column, r *field.Reader) ([]byte, error) {
+func (l *layout) appendValue(b []byte, c *column, r *mapping.Reader) ([]byte, error) {
 	if c.isOptional && c.encoding == asJSON {
 		if document, ok := r.JSON(); ok {
 			return append(b, document...), nil
@@ -83,7 +84,7 @@ func (l *layout) appendValue(b []byte, c *column, r *field.Reader) ([]byte, erro
 		if !exists {
 			return nil, err
 		}
-		return t.AppendFormat(b, field.TimeLayout+":00"), nil // old offsets have seconds
+		return t.AppendFormat(b, mapping.TimeLayout+":00"), nil // old offsets have seconds
 	}
 	v, err := r.Read(c.Field)
 	if err != nil || v.Kind == field.Missing {
@@ -114,7 +115,7 @@ func (l *layout) appendValue(b []byte, c *column, r *field.Reader) ([]byte, erro
 		}
 		// A string of up to eight digits is a date to the server, such as "20240131".
 		if t, ok := v.UnixTime(); ok && (v.Kind == field.Number || len(text) > 8) {
-			return t.AppendFormat(b, field.TimeLayout), nil
+			return t.AppendFormat(b, mapping.TimeLayout), nil
 		}
 		if err := field.CheckUnambiguous(text); err != nil {
 			return nil, err

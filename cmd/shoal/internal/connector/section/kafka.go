@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/credential"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/mapping"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/message/field"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
@@ -21,7 +21,7 @@ type Kafka struct {
 	Topic         string            `yaml:"topic" doc:"Kafka topic; it may have fields of the message, as in plant-${topic.2}"`
 	RecordKey     string            `yaml:"record-key,omitempty" doc:"field of the message that becomes the key, such as client or topic.3; the MQTT topic if missing"`
 	RecordValue   map[string]string `yaml:"record-value,omitempty" doc:"the field for each member of a JSON object that becomes the value; the payload, or the item of each, if missing"`
-	Payload       field.Options     `yaml:",inline"`
+	Payload       mapping.Options   `yaml:",inline"`
 	Compression   string            `yaml:"compression,omitempty" doc:"snappy (the default), lz4, zstd, gzip or none"`
 	AtLeastOnce   bool              `yaml:"at-least-once,omitempty" doc:"write without transactions, for services that have none; messages may then be repeated"`
 	PositionTopic string            `yaml:"position-topic,omitempty" doc:"compacted topic that records how far the connector has written; shoal-positions if missing"`
@@ -44,14 +44,14 @@ func (c Kafka) Validate() error {
 // ParsedKafka is a valid section kafka.
 type ParsedKafka struct {
 	Config  Kafka // with the defaults filled in
-	Topic   field.Template
-	Key     field.Field
-	Value   []field.Named
-	mapping *field.Mapping
+	Topic   mapping.Template
+	Key     mapping.Field
+	Value   []mapping.Named
+	mapping *mapping.Mapping
 }
 
 // Mapping returns how the target reads messages.
-func (k *ParsedKafka) Mapping() *field.Mapping { return k.mapping }
+func (k *ParsedKafka) Mapping() *mapping.Mapping { return k.mapping }
 
 // Parse checks the keys, and returns what they mean. It reads no file and does not connect.
 func (c Kafka) Parse() (*ParsedKafka, error) {
@@ -87,7 +87,7 @@ func (c Kafka) Parse() (*ParsedKafka, error) {
 	if c.Topic == "" {
 		return nil, errors.New("topic: is missing; want the name of a Kafka topic")
 	}
-	if k.mapping, err = field.NewMapping(c.Payload); err != nil {
+	if k.mapping, err = mapping.NewMapping(c.Payload); err != nil {
 		return nil, err
 	}
 	if k.Value, err = k.mapping.Fields(c.RecordValue); err != nil {

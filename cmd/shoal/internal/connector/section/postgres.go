@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/credential"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/mapping"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/message/field"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
@@ -20,7 +20,7 @@ type Postgres struct {
 	PasswordFile    string            `yaml:"password-file,omitempty" doc:"file with the password, if the URL has none"`
 	Table           string            `yaml:"table" doc:"table or schema.table; created if it is missing and columns is not set"`
 	Columns         map[string]string `yaml:"columns,omitempty" doc:"the field of the message for each column, such as topic.2 or json.temp; the default columns if missing"`
-	Payload         field.Options     `yaml:",inline"`
+	Payload         mapping.Options   `yaml:",inline"`
 	OnConflict      string            `yaml:"on-conflict,omitempty" doc:"if the table has a row with the same key: set-aside (the default), ignore or update"`
 	ConflictColumns []string          `yaml:"conflict-columns,omitempty" doc:"the columns of that key; if missing, any key for ignore, and the primary key for update"`
 	UpdateIfNewer   string            `yaml:"update-if-newer,omitempty" doc:"a column, such as the time: update leaves a row alone that has a higher value there"`
@@ -41,12 +41,12 @@ func (c Postgres) Validate() error {
 type ParsedPostgres struct {
 	Config           Postgres // with OnConflict filled in
 	Table, Positions TableName
-	Columns          []field.Named // empty for the default columns
-	mapping          *field.Mapping
+	Columns          []mapping.Named // empty for the default columns
+	mapping          *mapping.Mapping
 }
 
 // Mapping returns how the target reads messages.
-func (d *ParsedPostgres) Mapping() *field.Mapping { return d.mapping }
+func (d *ParsedPostgres) Mapping() *mapping.Mapping { return d.mapping }
 
 // The values of the key on-conflict.
 const (
@@ -86,7 +86,7 @@ func (c Postgres) Parse() (*ParsedPostgres, error) {
 	if d.Positions.Schema = cmp.Or(d.Positions.Schema, d.Table.Schema); d.Positions == d.Table {
 		return nil, errors.New("table and position-table: want different tables")
 	}
-	if d.mapping, err = field.NewMapping(c.Payload); err != nil {
+	if d.mapping, err = mapping.NewMapping(c.Payload); err != nil {
 		return nil, err
 	}
 	if d.mapping.HasItems() && len(c.Columns) == 0 {

@@ -5,8 +5,8 @@ package section
 import (
 	"context"
 
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/mapping"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/message/field"
 )
 
 // Checker is the part of connector.Kind that needs no node.
@@ -20,7 +20,7 @@ type Driver interface {
 	target.Target
 	target.FileChecker
 	target.Previewer
-	Mapping() *field.Mapping
+	Mapping() *mapping.Mapping
 }
 
 // Drivers returns the Checker of a *config.Connector, for its method Kind. It is nil in a program without package kinds.

@@ -6,14 +6,6 @@ import (
 	"unicode/utf8"
 )
 
-// Birth is what a Sparkplug B device has declared about its metrics. It is immutable.
-type Birth interface {
-	// NameOf returns the name of the metric with an alias, "" if there is none.
-	NameOf(alias uint64) string
-	// TypeOf returns the data type of a metric, 0 if there is none.
-	TypeOf(name string) uint32
-}
-
 // Previewer is a Target that can show what it would write.
 type Previewer interface {
 	// Preview changes nothing in the target. The Seq of m is 0.

@@ -11,6 +11,8 @@ import (
 	"fmt"
 	"strconv"
 	"time"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/message/sparkplug"
 )
 
 // Target is the configuration of a system that receives messages, such as a database table.
@@ -70,7 +72,7 @@ type Message struct {
 	// User is the publisher's user name, if a connector of its node reads it.
 	User string
 	// Birth declares the metrics of a Sparkplug B message. It is nil if none is known.
-	Birth Birth
+	Birth sparkplug.Birth
 	// Received is when the cluster accepted the message. It is the same in every attempt to write it.
 	Received time.Time
 	// History identifies the history from which it was read, 0 for none. Offset is its place there.

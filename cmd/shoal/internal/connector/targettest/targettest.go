@@ -167,3 +167,6 @@ func File(t testing.TB, contents string) string {
 	Must(t, os.WriteFile(path, []byte(contents), 0o600))
 	return path
 }
+
+// List is a payload with a list of readings, as gateways send it.
+const List = `{"timestamp":1798400000000,"values":[{"id":"press.temp","v":21.5,"q":true},{"id":"press.rpm","v":900,"q":true}]}`

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/credential"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/mapping"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/message/field"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
@@ -33,7 +33,7 @@ type Config struct {
 	Parallel       int               `yaml:"parallel,omitempty" doc:"maximum requests at the same time, which keep the order of each topic; 1 if missing"`
 	TimeoutSeconds int               `yaml:"timeout-seconds,omitempty" doc:"how long a request may make no progress; 30 if missing"`
 	Codes          *target.Codes     `yaml:"codes,omitempty" doc:"what statuses such as 409 or 5xx mean; 400, 413 and 422 set a message aside if missing"`
-	Payload        field.Options     `yaml:",inline"`
+	Payload        mapping.Options   `yaml:",inline"`
 	Fields         map[string]string `yaml:"fields,omitempty" doc:"for json: the field of the message for each member of the object fields in the body"`
 	Line           *Line             `yaml:"line,omitempty" doc:"how a message becomes a point of line protocol"`
 	TLS            credential.TLS    `yaml:",inline"`
@@ -73,7 +73,7 @@ func New(c Config) (target.Target, error) {
 		return nil, errors.New("batch: the format raw has one message in a request; leave batch out, or use json")
 	case len(c.Fields) > 0 && c.Format != "json":
 		return nil, errors.New("fields: is for the format json; the fields of a point belong below line")
-	case c.Payload != (field.Options{}) && c.Format == "raw":
+	case c.Payload != (mapping.Options{}) && c.Format == "raw":
 		return nil, errors.New("format: raw sends the payload as it is; use json or line for each, time-format and the like")
 	case c.Line != nil && c.Format != "line":
 		return nil, fmt.Errorf("line: is not for the format %s; set format to line", c.Format)
@@ -95,7 +95,7 @@ func New(c Config) (target.Target, error) {
 	}
 	c.Parallel, c.TimeoutSeconds = cmp.Or(c.Parallel, 1), cmp.Or(c.TimeoutSeconds, 30)
 	e := &endpoint{config: c, batch: cmp.Or(c.Batch, 1)}
-	if e.mapping, err = field.NewMapping(c.Payload); err != nil {
+	if e.mapping, err = mapping.NewMapping(c.Payload); err != nil {
 		return nil, err
 	}
 	switch c.Format {

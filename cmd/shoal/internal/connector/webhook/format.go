@@ -11,8 +11,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/mapping"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/message/field"
 )
 
 // format turns messages into requests.
@@ -38,8 +38,8 @@ func join(parts []part, separator string) []byte {
 
 // jsonFormat sends an object for each message, or for each of its items.
 type jsonFormat struct {
-	mapping *field.Mapping
-	fields  []field.Named
+	mapping *mapping.Mapping
+	fields  []mapping.Named
 	isList  bool
 }
 
@@ -64,7 +64,7 @@ type jsonMessage struct {
 // maxDepth keeps a payload from exceeding the limits of the receiver's parser, which begin at 64.
 const maxDepth = 32
 
-var propertiesField = field.MustParse("properties")
+var propertiesField = mapping.MustParse("properties")
 
 func (f jsonFormat) encode(from target.Source, m *target.Message) (text []byte, err error) {
 	reader := f.mapping.NewReader(from, m)
@@ -81,9 +81,9 @@ func (f jsonFormat) encode(from target.Source, m *target.Message) (text []byte, 
 	return text, reader.Err()
 }
 
-func (f jsonFormat) object(reader *field.Reader, m *target.Message) (text []byte, err error) {
+func (f jsonFormat) object(reader *mapping.Reader, m *target.Message) (text []byte, err error) {
 	j := jsonMessage{
-		ID: reader.ID(), Time: m.Received.UTC().Format(field.TimeLayout), Topic: m.Topic, Client: m.Client, QoS: m.QoS, Retain: m.Retain,
+		ID: reader.ID(), Time: m.Received.UTC().Format(mapping.TimeLayout), Topic: m.Topic, Client: m.Client, QoS: m.QoS, Retain: m.Retain,
 		ContentType: m.ContentType, ResponseTopic: m.ResponseTopic, CorrelationData: m.CorrelationData,
 	}
 	switch {
@@ -162,7 +162,7 @@ func (rawFormat) request(parts []part) (http.Header, []byte) {
 		"Mqtt-Client":  {escape(m.Client)},
 		"Mqtt-Qos":     {strconv.Itoa(int(m.QoS))},
 		"Mqtt-Retain":  {strconv.FormatBool(m.Retain)},
-		"Mqtt-Time":    {m.Received.UTC().Format(field.TimeLayout)},
+		"Mqtt-Time":    {m.Received.UTC().Format(mapping.TimeLayout)},
 	}
 	if m.ContentType != "" {
 		headers.Set("Mqtt-Content-Type", escape(m.ContentType))

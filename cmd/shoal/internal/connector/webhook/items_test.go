@@ -6,16 +6,17 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/mapping"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	tt "github.com/shoalmq/shoal/cmd/shoal/internal/connector/targettest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/message/field"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/message/sparkplug/sparkplugtest"
 )
 
 func TestBodiesOfItems(t *testing.T) {
-	values := field.Options{Each: "json.values"}
+	values := mapping.Options{Each: "json.values"}
 	points := Config{Payload: values, Line: &Line{Tags: map[string]string{"tag": "item.id"}, Fields: map[string]string{"v": "number.item.v"}, Time: "json.timestamp"}}
 	german := Config{
-		Payload: field.Options{DecimalComma: true, TimeFormat: "%d.%m.%Y", TimeZone: "UTC"},
+		Payload: mapping.Options{DecimalComma: true, TimeFormat: "%d.%m.%Y", TimeZone: "UTC"},
 		Line:    &Line{Tags: map[string]string{"hall": "constant.1"}, Fields: map[string]string{"a": "json.a", "b": "string.json.a"}, IntegerFields: map[string]string{"c": "json.a"}, Time: "json.at"},
 	}
 	const object = `","time":"0001-01-01T00:00:00.000000Z","topic":"spBv1.0/g/DBIRTH/n/d","client":"","qos":0,"retain":false,"item":`
@@ -29,7 +30,7 @@ func TestBodiesOfItems(t *testing.T) {
 		{points, `{"values": [{"id": "a"}]}`, "the message has no value for any field"},
 		{points, `{"values": []}`, ""},
 		{german, `{"a": "21,0", "at": "02.01.1970"}`, "mqtt,hall=1 a=21.0,b=\"21,0\",c=21i 86400000000000\n"},
-		{Config{Format: "line", Payload: field.Options{Each: "sparkplug"}}, tt.Sparkplug("birth"),
+		{Config{Format: "line", Payload: mapping.Options{Each: "sparkplug"}}, sparkplugtest.Sparkplug("birth"),
 			"mqtt,device=d,group=g,metric=temp,node=n value=21.5 1798400000000000000\nmqtt,device=d,group=g,metric=rpm,node=n value=-900 1798400000000000000\n"},
 		{Config{Payload: values, Fields: map[string]string{"at": "json.at"}}, `{"at": 5, "values": [1, null]}`,
 			`[{"id":"0-7-0` + object + `1,"fields":{"at":5}},` + "\n" + `{"id":"0-7-1` + object + `null,"fields":{"at":5}}]`},
@@ -37,7 +38,7 @@ func TestBodiesOfItems(t *testing.T) {
 	} {
 		tc.config.URL = "http://127.0.0.1/"
 		f := newTarget(t, tc.config).(*endpoint).format
-		text, err := f.encode(target.Source{}, &target.Message{Seq: 7, Topic: tt.DeviceBirth, Payload: []byte(tc.payload)})
+		text, err := f.encode(target.Source{}, &target.Message{Seq: 7, Topic: sparkplugtest.DeviceBirth, Payload: []byte(tc.payload)})
 		if _, text = f.request([]part{{text: text}}); err != nil {
 			text = []byte(err.Error())
 		}
@@ -52,13 +53,13 @@ func TestPrefixesAreSeries(t *testing.T) {
 	t.Parallel()
 	server := startInfluxDB(t)
 	query(t, server, "CREATE DATABASE plant")
-	birth := tt.Sparkplug("birth")
+	birth := sparkplugtest.Sparkplug("birth")
 	batch := tt.Messages(1, birth, birth, birth, birth)
 	for i, prefix := range []string{"", "/", "devices/a/", "devices/b/"} {
 		batch[i].Topic = prefix + "spBv1.0/plant/NBIRTH/b"
 	}
 	for count, line := range map[int]Line{4: {Measurement: "m4"}, 1: {Measurement: "m1", Tags: map[string]string{"node": "json.node", "metric": "item.name"}}} {
-		w := open(t, Config{URL: server + "/write?db=plant", Payload: field.Options{Each: "sparkplug"}, Line: &line})
+		w := open(t, Config{URL: server + "/write?db=plant", Payload: mapping.Options{Each: "sparkplug"}, Line: &line})
 		tt.WantRejected(t, tt.Deliver(t, w, batch), nil)
 		tt.WantEqual(t, query(t, server, "SELECT count(value) FROM "+line.Measurement+" WHERE metric = 'rpm'"), []string{fmt.Sprintf("[%d]", count)})
 		if got := noticesOf(w); strings.Contains(got, "json.prefix") != (count == 1) {
@@ -73,7 +74,7 @@ func TestNoticesNameWhatIsStoredOtherwise(t *testing.T) {
 	for payload, want := range map[string]string{
 		`[{"v": 1}]`: "[]", `[{"time": 1}]`: "payload_time", `[{"v": 9007199254740993}]`: "2^53", `[{"v": 1}, null]`: "left out",
 	} {
-		c := Config{Payload: field.Options{Each: "json"}, Line: &Line{Tags: map[string]string{"n": "item-key"}}}
+		c := Config{Payload: mapping.Options{Each: "json"}, Line: &Line{Tags: map[string]string{"n": "item-key"}}}
 		w := openInMemory(t, c, func(*http.Request) int { return 204 })
 		if w.endpoint.Preview(t.Context(), &tt.Messages(0, payload)[0]); noticesOf(w) != "[]" {
 			t.Errorf("a sample has caused %s", noticesOf(w))

@@ -13,6 +13,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/mapping"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/message/field"
 )
@@ -35,10 +36,10 @@ type Line struct {
 
 // lineFormat sends a point of InfluxDB's line protocol for each message, or for each of its items.
 type lineFormat struct {
-	mapping                *field.Mapping
-	measurement            field.Template
-	tags, fields, integers []field.Named
-	time                   field.Field
+	mapping                *mapping.Mapping
+	measurement            mapping.Template
+	tags, fields, integers []mapping.Named
+	time                   mapping.Field
 }
 
 // withDefaults gives the births and the data of a Sparkplug metric one series.
@@ -57,11 +58,11 @@ func (c Line) withDefaults(isSparkplug bool) *Line {
 	return &c
 }
 
-func newLineFormat(c *Line, mapping *field.Mapping) (*lineFormat, error) {
-	f := &lineFormat{mapping: mapping}
-	c = c.withDefaults(mapping.Options.IsSparkplug())
+func newLineFormat(c *Line, m *mapping.Mapping) (*lineFormat, error) {
+	f := &lineFormat{mapping: m}
+	c = c.withDefaults(m.Options.IsSparkplug())
 	var err error
-	if f.measurement, err = mapping.Template(cmp.Or(c.Measurement, "mqtt")); err == nil {
+	if f.measurement, err = m.Template(cmp.Or(c.Measurement, "mqtt")); err == nil {
 		_, err = appendMeasurement(nil, f.measurement.Sample())
 	}
 	if err != nil {
@@ -71,9 +72,9 @@ func newLineFormat(c *Line, mapping *field.Mapping) (*lineFormat, error) {
 	for _, section := range []struct {
 		key     string
 		mapping map[string]string
-		into    *[]field.Named
+		into    *[]mapping.Named
 	}{{"tags", c.Tags, &f.tags}, {"fields", c.Fields, &f.fields}, {"integer-fields", c.IntegerFields, &f.integers}} {
-		if *section.into, err = mapping.Fields(section.mapping); err != nil {
+		if *section.into, err = m.Fields(section.mapping); err != nil {
 			return nil, fmt.Errorf("%s: %w", section.key, err)
 		}
 		for _, n := range *section.into {
@@ -86,10 +87,10 @@ func newLineFormat(c *Line, mapping *field.Mapping) (*lineFormat, error) {
 			isTaken[n.Name] = true
 		}
 	}
-	if f.time, err = mapping.Field(cmp.Or(c.Time, "received")); err != nil {
+	if f.time, err = m.Field(cmp.Or(c.Time, "received")); err != nil {
 		return nil, fmt.Errorf("time: %w", err)
 	}
-	if mapping.HasItems() && !f.measurement.DiffersByItem() && !f.time.DiffersByItem() && !slices.ContainsFunc(f.tags, func(tag field.Named) bool { return tag.Field.DiffersByItem() }) {
+	if m.HasItems() && !f.measurement.DiffersByItem() && !f.time.DiffersByItem() && !slices.ContainsFunc(f.tags, func(tag mapping.Named) bool { return tag.Field.DiffersByItem() }) {
 		return nil, errors.New("tags: the items of a message would replace each other in InfluxDB; add a tag such as item.id or item-key, or take time from the item")
 	}
 	return f, nil
@@ -120,7 +121,7 @@ func (f *lineFormat) encode(from target.Source, m *target.Message) ([]byte, erro
 
 var errNoValue = errors.New("the message has no value for any field")
 
-func (f *lineFormat) appendPoint(line []byte, r *field.Reader, m *target.Message) ([]byte, error) {
+func (f *lineFormat) appendPoint(line []byte, r *mapping.Reader, m *target.Message) ([]byte, error) {
 	measurement, err := f.measurement.Expand(r)
 	if err == nil {
 		line, err = appendMeasurement(line, measurement)
@@ -152,9 +153,9 @@ func (f *lineFormat) appendPoint(line []byte, r *field.Reader, m *target.Message
 	return append(strconv.AppendInt(append(set.line, ' '), nanoseconds, 10), '\n'), nil
 }
 
-var jsonField, payloadField = field.MustParse("json"), field.MustParse("payload")
+var jsonField, payloadField = mapping.MustParse("json"), mapping.MustParse("payload")
 
-func (f *lineFormat) addFields(set *fieldSet, r *field.Reader) error {
+func (f *lineFormat) addFields(set *fieldSet, r *mapping.Reader) error {
 	if len(f.fields)+len(f.integers) == 0 {
 		v, err := r.Read(jsonField)
 		if f.mapping.HasItems() {
@@ -184,7 +185,7 @@ func (f *lineFormat) addFields(set *fieldSet, r *field.Reader) error {
 	return nil
 }
 
-func (f *lineFormat) timestamp(r *field.Reader, m *target.Message) (int64, error) {
+func (f *lineFormat) timestamp(r *mapping.Reader, m *target.Message) (int64, error) {
 	if f.time.IsReceived() {
 		// InfluxDB keeps one point for each series and time, and many messages arrive in one millisecond.
 		return m.Received.UnixMilli()*1e6 + int64(m.Number()%1e6), nil
@@ -205,8 +206,8 @@ func (f *lineFormat) timestamp(r *field.Reader, m *target.Message) (int64, error
 type fieldSet struct {
 	line    []byte
 	count   int
-	mapping *field.Mapping
-	reader  *field.Reader
+	mapping *mapping.Mapping
+	reader  *mapping.Reader
 }
 
 // addAll adds all values in v, with their paths as names.

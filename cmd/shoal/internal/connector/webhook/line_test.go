@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/mapping"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	tt "github.com/shoalmq/shoal/cmd/shoal/internal/connector/targettest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/message/field"
 )
 
 func TestLines(t *testing.T) {
@@ -43,7 +43,7 @@ func TestLines(t *testing.T) {
 		{mapped, `{"temp": 21}`, "has no json.at"},
 		{mapped, `{"temp": 21, "at": "9999-01-01T00:00:00Z"}`, "not a time"},
 	} {
-		f, err := newLineFormat(&tc.line, new(field.Mapping))
+		f, err := newLineFormat(&tc.line, new(mapping.Mapping))
 		tt.Must(t, err)
 		line, err := f.encode(tt.Source, &target.Message{Seq: 7, Topic: "p/a,b c", Payload: []byte(tc.payload), Received: time.Unix(1, 0)})
 		if got := fmt.Sprint(string(line), err); !strings.Contains(got, tc.want) {
@@ -56,7 +56,7 @@ func TestLines(t *testing.T) {
 func FuzzLine(f *testing.F) {
 	f.Add("a/b", `{"a": {"b": ["\n", 1]}}`)
 	f.Add("a\n/b\\", "1")
-	format, err := newLineFormat(&Line{Measurement: "${topic.1}"}, new(field.Mapping))
+	format, err := newLineFormat(&Line{Measurement: "${topic.1}"}, new(mapping.Mapping))
 	tt.Must(f, err)
 	f.Fuzz(func(t *testing.T, topic, payload string) {
 		line, err := format.encode(tt.Source, &target.Message{Topic: topic, Payload: []byte(payload)})

@@ -4,12 +4,12 @@ import (
 	"bytes"
 	"context"
 
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/mapping"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/message/field"
 )
 
 // Mapping returns how the target reads messages.
-func (e *endpoint) Mapping() *field.Mapping { return e.mapping }
+func (e *endpoint) Mapping() *mapping.Mapping { return e.mapping }
 
 // Preview implements target.Previewer.
 func (e *endpoint) Preview(_ context.Context, m *target.Message) target.Preview {

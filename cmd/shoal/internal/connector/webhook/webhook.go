@@ -11,9 +11,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/mapping"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/section"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/message/field"
 )
 
 const (
@@ -28,7 +28,7 @@ const (
 // endpoint is the target.
 type endpoint struct {
 	config   Config // with defaults, and Format in its standard spelling
-	mapping  *field.Mapping
+	mapping  *mapping.Mapping
 	format   format
 	batch    int
 	progress progress

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	tt "github.com/shoalmq/shoal/cmd/shoal/internal/connector/targettest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/message/sparkplug/sparkplugtest"
 )
 
 func upTo80(fields ...string) Limits {
@@ -122,15 +122,15 @@ func TestNoLimitIsPassedUnchecked(t *testing.T) {
 func TestSparkplugByName(t *testing.T) {
 	const node, death = "spBv1.0/g/NDATA/n", "spBv1.0/g/NDEATH/n"
 	session := func(topic string, n uint64) [2]string {
-		return [2]string{topic, tt.Metrics(tt.Metric{Name: "bdSeq", Type: tt.UInt64, Value: n})}
+		return [2]string{topic, sparkplugtest.Metrics(sparkplugtest.Metric{Name: "bdSeq", Type: sparkplugtest.UInt64, Value: n})}
 	}
 	birth := func(temp, rpm uint64) [2]string {
-		return [2]string{tt.DeviceBirth, tt.Metrics(tt.Metric{Name: "temp", Alias: temp, Type: tt.Int32, Value: int32(60)}, tt.Metric{Name: "rpm", Alias: rpm, Type: tt.Int32, Value: int32(0)})}
+		return [2]string{sparkplugtest.DeviceBirth, sparkplugtest.Metrics(sparkplugtest.Metric{Name: "temp", Alias: temp, Type: sparkplugtest.Int32, Value: int32(60)}, sparkplugtest.Metric{Name: "rpm", Alias: rpm, Type: sparkplugtest.Int32, Value: int32(0)})}
 	}
 	data := func(alias uint64, n int32) [2]string {
-		return [2]string{tt.DeviceData, tt.Metrics(tt.Metric{Alias: alias, Value: n})}
+		return [2]string{sparkplugtest.DeviceData, sparkplugtest.Metrics(sparkplugtest.Metric{Alias: alias, Value: n})}
 	}
-	up, command := session(tt.NodeBirth, 1), [2]string{"spBv1.0/g/DCMD/n/d", tt.Metrics(tt.Metric{Alias: 1, Value: int32(7)})}
+	up, command := session(sparkplugtest.NodeBirth, 1), [2]string{"spBv1.0/g/DCMD/n/d", sparkplugtest.Metrics(sparkplugtest.Metric{Alias: 1, Value: int32(7)})}
 	for _, c := range []struct {
 		device, node string
 		messages     [][2]string
@@ -142,13 +142,13 @@ func TestSparkplugByName(t *testing.T) {
 		{" temp=60", "", [][2]string{up, birth(1, 2), data(1, 95), data(2, 1510), birth(2, 1)}},
 		{" temp=(no birth)?", "", [][2]string{up, data(1, 20)}},
 		{" temp=(no birth)?", "", [][2]string{up, birth(1, 2), data(3, 95)}},
-		{" temp=(no single value)?", "", [][2]string{up, birth(1, 2), session(tt.NodeBirth, 2), data(1, 20)}},
-		{"~ temp=70", "", [][2]string{up, birth(1, 2), data(1, 70), {"spBv1.0/g/DDEATH/n/d", tt.Metrics()}}},
+		{" temp=(no single value)?", "", [][2]string{up, birth(1, 2), session(sparkplugtest.NodeBirth, 2), data(1, 20)}},
+		{"~ temp=70", "", [][2]string{up, birth(1, 2), data(1, 70), {"spBv1.0/g/DDEATH/n/d", sparkplugtest.Metrics()}}},
 		{"~ temp=70", "~", [][2]string{up, birth(1, 2), data(1, 70), session(death, 1)}},
 		{" temp=70", "", [][2]string{up, birth(1, 2), data(1, 70), session(death, 0)}},
-		{" temp=60", "", [][2]string{up, birth(1, 2), session(death, 1), session(tt.NodeBirth, 2), birth(1, 2)}},
+		{" temp=60", "", [][2]string{up, birth(1, 2), session(death, 1), session(sparkplugtest.NodeBirth, 2), birth(1, 2)}},
 	} {
-		inBothOrders(t, "temp", tt.DeviceData+c.device+", "+node+c.node, c.messages...)
+		inBothOrders(t, "temp", sparkplugtest.DeviceData+c.device+", "+node+c.node, c.messages...)
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/test/heaptest"
-	tt "github.com/shoalmq/shoal/cmd/shoal/internal/connector/targettest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/message/sparkplug/sparkplugtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -155,10 +155,10 @@ func TestWindowAnswersDoubt(t *testing.T) {
 
 func TestWindowNamesAliases(t *testing.T) {
 	birth := func(temp, rpm uint64) string {
-		return tt.DeviceBirth + " " + tt.Metrics(tt.Metric{Name: "temp", Alias: temp, Type: tt.Int32, Value: int32(60)}, tt.Metric{Name: "rpm", Alias: rpm, Type: tt.Int32, Value: int32(0)})
+		return sparkplugtest.DeviceBirth + " " + sparkplugtest.Metrics(sparkplugtest.Metric{Name: "temp", Alias: temp, Type: sparkplugtest.Int32, Value: int32(60)}, sparkplugtest.Metric{Name: "rpm", Alias: rpm, Type: sparkplugtest.Int32, Value: int32(0)})
 	}
 	data := func(alias uint64, n int32) string {
-		return tt.DeviceData + " " + tt.Metrics(tt.Metric{Alias: alias, Value: n})
+		return sparkplugtest.DeviceData + " " + sparkplugtest.Metrics(sparkplugtest.Metric{Alias: alias, Value: n})
 	}
 	inWindow(t, nil, "temp", "ok", birth(1, 2), "1h", data(2, 1500), data(1, -5))
 	inWindow(t, nil, "temp", "95!", birth(1, 2), "1h", data(1, 95), data(1, 60))

@@ -14,8 +14,8 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
-// timeReader is what the keys time-format and time-zone mean. The zero value stands for neither.
-type timeReader struct {
+// TimeReader is what the keys time-format and time-zone mean. The zero value stands for neither.
+type TimeReader struct {
 	format *timeFormat
 	unit   time.Duration // of numbers; 0 if their size tells it
 	zone   *time.Location
@@ -23,13 +23,15 @@ type timeReader struct {
 
 var unixUnits = map[string]time.Duration{"unix": time.Second, "unix-s": time.Second, "unix-ms": time.Millisecond, "unix-us": time.Microsecond, "unix-ns": time.Nanosecond}
 
-func newTimeReader(o Options) (t timeReader, err error) {
-	if o.TimeZone != "" {
-		if t.zone = parseZone(strings.TrimSpace(o.TimeZone)); t.zone == nil {
-			return t, fmt.Errorf(`time-zone: %s: want a name such as Europe/Berlin or UTC, or an offset such as "+01:00"`, value.Quoted(o.TimeZone))
+// NewTimeReader checks the values of the two keys, which may be empty. unit is that of numbers if format names none;
+// with 0, their size tells it.
+func NewTimeReader(format, zone string, unit time.Duration) (t TimeReader, err error) {
+	if zone != "" {
+		if t.zone = parseZone(strings.TrimSpace(zone)); t.zone == nil {
+			return t, fmt.Errorf(`time-zone: %s: want a name such as Europe/Berlin or UTC, or an offset such as "+01:00"`, value.Quoted(zone))
 		}
 	}
-	format := strings.TrimSpace(o.TimeFormat)
+	format = strings.TrimSpace(format)
 	if t.unit = unixUnits[strings.ReplaceAll(strings.ToLower(format), "_", "-")]; t.unit == 0 && format != "" {
 		if t.format, err = parseTimeFormat(format); err != nil {
 			return t, fmt.Errorf("time-format: %s: %w", value.Quoted(format), err)
@@ -38,9 +40,7 @@ func newTimeReader(o Options) (t timeReader, err error) {
 			return t, errors.New("time-zone: is missing, and time-format has no %z; want the zone of these times, such as Europe/Berlin or UTC")
 		}
 	}
-	if o.IsSparkplug() {
-		t.unit = cmp.Or(t.unit, time.Millisecond)
-	}
+	t.unit = cmp.Or(t.unit, unit)
 	return t, nil
 }
 
@@ -68,44 +68,14 @@ var isoFormats = sync.OnceValue(func() (all []*timeFormat) {
 	return all
 })
 
-// ReadsTimes reports whether the configuration says how to read times.
-func (m *Mapping) ReadsTimes() bool { return m.times != timeReader{} }
-
-// Time reads a field with a time in the form of time-format or of ISO 8601, or a number since 1970. The result is in
-// time-zone, or else in UTC.
-func (r *Reader) Time(f Field) (t time.Time, exists bool, err error) {
-	if t = r.message.Received; !f.IsReceived() {
-		if f.conversion == toTime {
-			f.conversion = unconverted
-		}
-		v, err := r.Read(f)
-		if err != nil || v.Kind == Missing {
-			return t, false, err
-		}
-		if t, err = r.timeOf(v); err != nil {
-			return t, false, err
-		}
-	}
-	return t.In(cmp.Or(r.mapping.times.zone, time.UTC)), true, nil
-}
-
-// TimeOf reads a value that is not from a Reader, as Reader.Time does.
-func (m *Mapping) TimeOf(v Value, received time.Time) (time.Time, error) {
-	return m.times.read(v, received)
-}
-
-func (r *Reader) timeOf(v Value) (time.Time, error) {
-	t, err := r.mapping.times.read(v, r.message.Received)
-	if err != nil {
-		err = fmt.Errorf("%.100q %w", v.Text, err)
-	}
-	return t, err
-}
-
 var errNoTime = errors.New("is not a time; want a number since 1970 or the form 2026-03-01T08:15:00Z, or set time-format")
 
-func (tr *timeReader) read(v Value, received time.Time) (time.Time, error) {
-	text := v.bare()
+// Zone returns that of time-zone, nil for none.
+func (tr *TimeReader) Zone() *time.Location { return tr.zone }
+
+// Read returns the time in v. received is when its message arrived. An error continues a sentence whose subject is v.
+func (tr *TimeReader) Read(v Value, received time.Time) (time.Time, error) {
+	text := v.Bare()
 	if len(text) > maxScalarBytes {
 		return time.Time{}, errNoTime
 	}
@@ -137,7 +107,7 @@ func (tr *timeReader) read(v Value, received time.Time) (time.Time, error) {
 
 // inZone returns the time at which the clocks of the zone show what f has read as UTC. When clocks go back, they show
 // an hour twice, and only the time of receipt can tell which is meant.
-func (tr *timeReader) inZone(wall time.Time, f *timeFormat, received time.Time) (time.Time, error) {
+func (tr *TimeReader) inZone(wall time.Time, f *timeFormat, received time.Time) (time.Time, error) {
 	if f.has('z') {
 		return wall, nil
 	}

@@ -36,7 +36,8 @@ type Value struct {
 	Text string
 }
 
-func fromResult(r gjson.Result) Value {
+// FromJSON converts a value that gjson has found.
+func FromJSON(r gjson.Result) Value {
 	switch {
 	case r.Type == gjson.Null:
 		return Value{}
@@ -50,6 +51,15 @@ func fromResult(r gjson.Result) Value {
 		return Value{Array, r.Raw}
 	}
 	return Value{Object, r.Raw}
+}
+
+// Bare returns the text without blanks around it, and a payload also without quotes.
+func (v Value) Bare() string {
+	text := strings.TrimSpace(strings.TrimPrefix(v.Text, "\ufeff"))
+	if v.Kind == Bytes && len(text) > 1 && text[0] == '"' && text[len(text)-1] == '"' {
+		return strings.TrimSpace(text[1 : len(text)-1])
+	}
+	return text
 }
 
 // JSON returns a String in quotes, and other values as they are.
@@ -68,7 +78,7 @@ func (v Value) JSON() string {
 func (v Value) Members() iter.Seq2[string, Value] {
 	return func(yield func(string, Value) bool) {
 		gjson.Parse(v.Text).ForEach(func(key, member gjson.Result) bool {
-			return yield(key.String(), fromResult(member))
+			return yield(key.String(), FromJSON(member))
 		})
 	}
 }

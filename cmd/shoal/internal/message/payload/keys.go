@@ -208,7 +208,7 @@ func (r *Reader) parseTime(n node) (float64, error) {
 	if n.kind == quoted {
 		kind = field.String
 	}
-	t, err := r.keys.times.TimeOf(field.Value{Kind: kind, Text: n.text()}, time.UnixMicro(int64(r.ArrivalUs)))
+	t, err := r.keys.times.Read(field.Value{Kind: kind, Text: n.text()}, time.UnixMicro(int64(r.ArrivalUs)))
 	return float64(t.UnixMicro()), err
 }
 

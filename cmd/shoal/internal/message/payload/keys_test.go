@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	tt "github.com/shoalmq/shoal/cmd/shoal/internal/connector/targettest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -17,7 +16,7 @@ func parseKeys(device, at []string, format, zone string) (*Keys, error) {
 func TestKeysFindDeviceAndTime(t *testing.T) {
 	arrival := time.Date(2026, 12, 24, 6, 0, 0, 0, time.UTC)
 	keys, err := parseKeys([]string{"deviceId", "info.eui", "ovens.id"}, []string{"values.at", "at", "rx.0.time"}, "%d.%m.%Y %H:%M", "Europe/Berlin")
-	tt.Must(t, err)
+	must(t, err)
 	for payload, want := range map[string]string{
 		`{"temp":95,"info":{"eui":"b"},"deviceId":"a"}`:                     "a temp=95",
 		`{"temp":95,"deviceId":null,"info":{"eui":7}}`:                      "7 temp=95",
@@ -94,7 +93,7 @@ func devicesIn(keys *Keys, topic, payload string) string {
 
 func TestDeviceOfSeveralMembers(t *testing.T) {
 	keys, err := parseKeys([]string{"deviceId+ch+probes.ch", `a\+b`, "V+", "serial"}, nil, "", "")
-	tt.Must(t, err)
+	must(t, err)
 	for payload, want := range map[string]string{
 		`{"deviceId":"o","ch":1,"temp":95}`: "o/1 temp",
 		`{"deviceId":"o","temp":95}`:        "o temp",
@@ -118,7 +117,7 @@ func TestKeysForTopics(t *testing.T) {
 	keys, err := ParseKeys(&shoalpb.HistoryKeys{Device: []string{"serial"}, ForTopics: []*shoalpb.TopicKeys{
 		{Filter: "p/gateway", Device: []string{"id"}}, {Filter: "p/+", Time: []string{"ts"}},
 	}})
-	tt.Must(t, err)
+	must(t, err)
 	for topic, want := range map[string]string{"p/gateway": "7 temp timed", "p/press": "s temp timed", "q": "s temp"} {
 		if got := devicesIn(keys, topic, `{"id":7,"serial":"s","ts":1799999999,"temp":95}`); got != want {
 			t.Errorf("%s: %s, want %s", topic, got, want)

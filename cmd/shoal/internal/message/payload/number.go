@@ -16,11 +16,8 @@ const maxNumberBytes = 64
 // are units that nobody changes with the size of the value.
 var units = strings.Fields(`° °C °F ℃ C F degC degF % %RH %rH V A W VA var Hz Pa hPa bar psi rpm Nm lx lux ppm dB dBm`)
 
-var (
-	decimalComma = &field.Mapping{Options: field.Options{DecimalComma: true}}
-	// decimalsOrGroup matches 1,234 and 1.234, which may have decimals or thousands.
-	decimalsOrGroup = regexp.MustCompile(`^[+-]?[1-9]\d{0,2}[.,]\d{3}$`)
-)
+// decimalsOrGroup matches 1,234 and 1.234, which may have decimals or thousands.
+var decimalsOrGroup = regexp.MustCompile(`^[+-]?[1-9]\d{0,2}[.,]\d{3}$`)
 
 // numberIn returns the number in a text, or NaN if it has none or is ambiguous. isPlain: the text is only that number.
 func numberIn(text string) (number float64, isPlain bool) {
@@ -45,7 +42,7 @@ func numberIn(text string) (number float64, isPlain bool) {
 		return math.NaN(), false
 	}
 	if strings.Contains(digits, ",") {
-		v, err := decimalComma.Number(field.Value{Kind: field.String, Text: digits})
+		v, err := field.Value{Kind: field.String, Text: digits}.AsNumber(true)
 		if err != nil || decimalsOrGroup.MatchString(digits) {
 			return math.NaN(), false
 		}

@@ -32,7 +32,7 @@ type TopicKeys struct {
 	filter string
 	device []devicePath
 	time   [][]string
-	times  *field.Mapping
+	times  field.TimeReader
 }
 
 // devicePath is one item of the key device. A member whose name has a PartSign is found by whole, which goes first.
@@ -104,7 +104,7 @@ func parseTopicKeys(row *shoalpb.TopicKeys) (k TopicKeys, err error) {
 	case len(row.TimeFormat) > MaxNameBytes || len(row.TimeZone) > MaxNameBytes:
 		return k, fmt.Errorf("time-format: want at most %d bytes, and as many for time-zone", MaxNameBytes)
 	}
-	k.times, err = field.NewMapping(field.Options{TimeFormat: row.TimeFormat, TimeZone: row.TimeZone})
+	k.times, err = field.NewTimeReader(row.TimeFormat, row.TimeZone, 0)
 	return k, err
 }
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	tt "github.com/shoalmq/shoal/cmd/shoal/internal/connector/targettest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/message/sparkplug/sparkplugtest"
 )
 
 // describe writes name=number, name='text', and name=?'text' for what is unreadable. It leaves positions out.
@@ -137,7 +137,7 @@ func TestNoNumberIsGuessed(t *testing.T) {
 func find(t *testing.T, topic, payload, name string, b *Birth) string {
 	t.Helper()
 	f, err := ParseField(name)
-	tt.Must(t, err)
+	must(t, err)
 	return describe(new(Reader).Find(topic, []byte(payload), &f, b))
 }
 
@@ -176,13 +176,13 @@ func TestFind(t *testing.T) {
 }
 
 func TestSparkplug(t *testing.T) {
-	birth := tt.Metrics(tt.Metric{Name: "Oven/t.in", Alias: 1, Type: tt.Double, Value: 60.0}, tt.Metric{Name: "rpm", Alias: 2, Type: tt.Int32, Value: int32(-5)})
-	data := tt.Metrics(tt.Metric{Alias: 1, Value: 95.0}, tt.Metric{Alias: 1, Value: 20.0, IsHistorical: true}, tt.Metric{Alias: 2, Value: int32(-900)}, tt.Metric{Alias: 3})
-	expect(t, tt.DeviceBirth, birth, `Oven/t\.in=60 rpm=-5`)
-	expect(t, tt.DeviceData, data, "[alias 1]=95 [alias 2]=?'4294966396' [alias 3]='null'")
-	expect(t, tt.DeviceData, `{"t":1}`, "t=1")
+	birth := sparkplugtest.Metrics(sparkplugtest.Metric{Name: "Oven/t.in", Alias: 1, Type: sparkplugtest.Double, Value: 60.0}, sparkplugtest.Metric{Name: "rpm", Alias: 2, Type: sparkplugtest.Int32, Value: int32(-5)})
+	data := sparkplugtest.Metrics(sparkplugtest.Metric{Alias: 1, Value: 95.0}, sparkplugtest.Metric{Alias: 1, Value: 20.0, IsHistorical: true}, sparkplugtest.Metric{Alias: 2, Value: int32(-900)}, sparkplugtest.Metric{Alias: 3})
+	expect(t, sparkplugtest.DeviceBirth, birth, `Oven/t\.in=60 rpm=-5`)
+	expect(t, sparkplugtest.DeviceData, data, "[alias 1]=95 [alias 2]=?'4294966396' [alias 3]='null'")
+	expect(t, sparkplugtest.DeviceData, `{"t":1}`, "t=1")
 	b := ParseBirth([]byte(birth))
-	if got := find(t, tt.DeviceData, data, `Oven/t\.in`, b) + " " + find(t, tt.DeviceData, data, "rpm", b) + find(t, tt.DeviceData, data, "rpm", nil); got != `Oven/t\.in=95 rpm=-900` {
+	if got := find(t, sparkplugtest.DeviceData, data, `Oven/t\.in`, b) + " " + find(t, sparkplugtest.DeviceData, data, "rpm", b) + find(t, sparkplugtest.DeviceData, data, "rpm", nil); got != `Oven/t\.in=95 rpm=-900` {
 		t.Error(got)
 	}
 }
@@ -212,9 +212,9 @@ func FuzzRead(f *testing.F) {
 	for _, x := range formats {
 		f.Add([]byte(x.payload))
 	}
-	f.Add([]byte(tt.Sparkplug("birth")))
+	f.Add([]byte(sparkplugtest.Sparkplug("birth")))
 	f.Fuzz(func(t *testing.T, payload []byte) {
-		new(Reader).Read(tt.DeviceData, payload)
+		new(Reader).Read(sparkplugtest.DeviceData, payload)
 		readings, isCut := new(Reader).Read("t", payload)
 		var v any
 		if json.Unmarshal(payload, &v) == nil {
@@ -275,4 +275,11 @@ func BenchmarkRead(b *testing.B) {
 			r.Shape(payload)
 		}
 	})
+}
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
 }

@@ -4,7 +4,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/message/sparkplug"
 )
 
@@ -50,7 +49,7 @@ func (r *Reader) readSparkplug(t sparkplug.Topic, payload []byte) bool {
 
 // Birth has what a birth of Sparkplug B declares.
 type Birth struct {
-	declared target.Birth
+	declared sparkplug.Birth
 	// Bytes is about the memory that it takes.
 	Bytes int
 	// session is the metric bdSeq of an edge node, or "".

@@ -5,8 +5,6 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
-
-	tt "github.com/shoalmq/shoal/cmd/shoal/internal/connector/targettest"
 )
 
 // wrappers put a value into the members that Shoal knows. They are for fmt, with the value and a number.
@@ -20,7 +18,7 @@ var wrappers = []string{
 func TestStepsGrowWithSize(t *testing.T) {
 	const stepsPerByte = 24
 	keys, err := parseKeys([]string{"a.deviceId", "deviceId"}, []string{"temp.ts", "ts"}, "", "")
-	tt.Must(t, err)
+	must(t, err)
 	worst := 0.0
 	for seed := range uint64(400) {
 		r := rand.New(rand.NewPCG(seed, 107))

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/message/sparkplug"
 )
 
 // Summary has the readings of one message.
@@ -50,7 +50,7 @@ func (s Summary) Bytes() (n int) {
 }
 
 // BirthOf returns a Birth for Resolve. declared may be nil.
-func BirthOf(declared target.Birth) *Birth {
+func BirthOf(declared sparkplug.Birth) *Birth {
 	if declared == nil {
 		return nil
 	}

@@ -4,12 +4,12 @@ import (
 	"encoding/json"
 	"testing"
 
-	tt "github.com/shoalmq/shoal/cmd/shoal/internal/connector/targettest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/message/sparkplug/sparkplugtest"
 )
 
 func TestSummaryNamesItemsByKeyAndPosition(t *testing.T) {
-	birth := ParseBirth([]byte(tt.Metrics(tt.Metric{Name: "temp", Alias: 5, Type: tt.Int32, Value: int32(0)})))
-	data := tt.Metrics(tt.Metric{Alias: 5, Value: int32(-4)})
+	birth := ParseBirth([]byte(sparkplugtest.Metrics(sparkplugtest.Metric{Name: "temp", Alias: 5, Type: sparkplugtest.Int32, Value: int32(0)})))
+	data := sparkplugtest.Metrics(sparkplugtest.Metric{Alias: 5, Value: int32(-4)})
 	for _, c := range []struct {
 		topic, payload string
 		birth          *Birth
@@ -21,8 +21,8 @@ func TestSummaryNamesItemsByKeyAndPosition(t *testing.T) {
 		{"t", "\xff", nil, `{}`},
 		{"t", `[{"id":"a","tags":[7,{"id":"b","v":1}]}]`, nil,
 			`{"items":[{"field":"[a].tags.0","position":"0.tags.0","number":7},{"field":"[a].tags[b].v","position":"0.tags.1.v","number":1}]}`},
-		{tt.DeviceData, data, birth, `{"items":[{"field":"temp","number":-4}]}`},
-		{tt.DeviceData, data, BirthOf(nil), `{"items":[{"field":"[alias 5]","text":"(no birth)"}]}`},
+		{sparkplugtest.DeviceData, data, birth, `{"items":[{"field":"temp","number":-4}]}`},
+		{sparkplugtest.DeviceData, data, BirthOf(nil), `{"items":[{"field":"[alias 5]","text":"(no birth)"}]}`},
 	} {
 		if got, err := json.Marshal(new(Reader).Summarize(c.topic, []byte(c.payload), c.birth, 2)); err != nil || string(got) != c.want {
 			t.Errorf("%q: %v\ngot  %s\nwant %s", c.payload, err, got, c.want)

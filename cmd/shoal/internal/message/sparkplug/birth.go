@@ -5,11 +5,17 @@ import (
 	"encoding/binary"
 	"maps"
 	"slices"
-
-	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 )
 
-// birth implements target.Birth.
+// Birth is what a Sparkplug B device has declared about its metrics. It is immutable.
+type Birth interface {
+	// NameOf returns the name of the metric with an alias, "" if there is none.
+	NameOf(alias uint64) string
+	// TypeOf returns the data type of a metric, 0 if there is none.
+	TypeOf(name string) uint32
+}
+
+// birth implements Birth.
 type birth struct {
 	names map[uint64]string
 	types map[string]uint32
@@ -19,10 +25,10 @@ func (b *birth) NameOf(alias uint64) string { return b.names[alias] }
 func (b *birth) TypeOf(name string) uint32  { return b.types[name] }
 
 // ParseBirth returns what a payload declares, which is nothing if it is invalid.
-func ParseBirth(payload []byte) target.Birth { return parseBirth(payload) }
+func ParseBirth(payload []byte) Birth { return parseBirth(payload) }
 
 // SameBirth reports whether two results of ParseBirth declare the same.
-func SameBirth(a, b target.Birth) bool {
+func SameBirth(a, b Birth) bool {
 	x, isParsed := a.(*birth)
 	y, isToo := b.(*birth)
 	return isParsed && isToo && maps.Equal(x.names, y.names) && maps.Equal(x.types, y.types)
@@ -71,7 +77,7 @@ const maxPinFactor = 1024
 // Pin attaches the names of its metrics to a message that leaves the order of its queue. When it returns, later births
 // may have given its aliases to other metrics, and a birth must not replace those. If names or types are unknown, nothing
 // is attached, so that a later birth can supply them. If they are absurdly long, the message is declared to have none.
-func Pin(t Topic, payload []byte, b target.Birth) []byte {
+func Pin(t Topic, payload []byte, b Birth) []byte {
 	if _, pinned := Unpin(payload); pinned != nil {
 		return payload
 	}
@@ -89,7 +95,7 @@ func Pin(t Topic, payload []byte, b target.Birth) []byte {
 }
 
 // Unpin reverses Pin. The birth is nil if nothing was attached.
-func Unpin(payload []byte) ([]byte, target.Birth) {
+func Unpin(payload []byte) ([]byte, Birth) {
 	rest, ok := bytes.CutSuffix(payload, []byte(pinMark))
 	end := len(rest) - 4
 	if !ok || end < 0 || uint64(binary.BigEndian.Uint32(rest[end:])) > uint64(end) {

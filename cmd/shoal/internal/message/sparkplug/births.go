@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 )
 
 // Births are the births in a queue, by their places in it. A message gets the last birth before it, so it has the same
@@ -138,7 +136,7 @@ func (b *Births) inForce(p *publisher, seq uint64) *birth {
 }
 
 // At returns the birth that declares the metrics of entry seq, which is on t. It returns nil if there is none.
-func (b *Births) At(seq uint64, t Topic) target.Birth {
+func (b *Births) At(seq uint64, t Topic) Birth {
 	p := b.byTopic[t.Birth()]
 	found := b.inForce(p, seq)
 	if found == nil || t.IsBirth() {

@@ -9,8 +9,6 @@ import (
 	"io"
 	"math/bits"
 	"time"
-
-	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 )
 
 const (
@@ -49,7 +47,7 @@ type metric struct {
 }
 
 // Decode reads a payload, which may be compressed. birth supplies the names and types that it lacks, and may be nil.
-func Decode(data []byte, birth target.Birth) (*Payload, error) {
+func Decode(data []byte, birth Birth) (*Payload, error) {
 	p, err := decode(data, birth)
 	if err == nil && p.uuid == "SPBV1.0_COMPRESSED" {
 		if data, err = inflate(p.body); err == nil {
@@ -81,11 +79,11 @@ func inflate(body []byte) (data []byte, err error) {
 type decoder struct {
 	scanner
 	payload   *Payload
-	birth     target.Birth
+	birth     Birth
 	nameBytes int
 }
 
-func decode(data []byte, birth target.Birth) (*Payload, error) {
+func decode(data []byte, birth Birth) (*Payload, error) {
 	p := new(Payload)
 	d := decoder{payload: p, birth: birth}
 	count := 0

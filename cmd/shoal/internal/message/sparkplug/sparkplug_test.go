@@ -16,8 +16,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/test/heaptest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
-	tt "github.com/shoalmq/shoal/cmd/shoal/internal/connector/targettest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/message/sparkplug/sparkplugtest"
 )
 
 func topicOf(name string) Topic {
@@ -25,28 +24,28 @@ func topicOf(name string) Topic {
 	return t
 }
 
-func recorded(name string) []byte { return []byte(tt.Sparkplug(name)) }
+func recorded(name string) []byte { return []byte(sparkplugtest.Sparkplug(name)) }
 
-func document(payload []byte, b target.Birth) (string, error) {
+func document(payload []byte, b Birth) (string, error) {
 	p, err := Decode(payload, b)
 	if err != nil {
 		return "", err
 	}
-	return p.JSON(topicOf(tt.DeviceData), time.UnixMilli(7), 1<<20)
+	return p.JSON(topicOf(sparkplugtest.DeviceData), time.UnixMilli(7), 1<<20)
 }
 
 // readings returns name=value for each metric.
-func readings(t *testing.T, payload []byte, b target.Birth) (all []string) {
+func readings(t *testing.T, payload []byte, b Birth) (all []string) {
 	t.Helper()
 	text, err := document(payload, b)
-	tt.Must(t, err)
+	must(t, err)
 	var decoded struct {
 		Metrics []struct {
 			Name  string
 			Value json.RawMessage
 		}
 	}
-	tt.Must(t, json.Unmarshal([]byte(text), &decoded))
+	must(t, json.Unmarshal([]byte(text), &decoded))
 	for _, m := range decoded.Metrics {
 		all = append(all, m.Name+"="+string(m.Value))
 	}
@@ -61,8 +60,8 @@ func declaring(name string) []byte {
 
 func TestTopics(t *testing.T) {
 	for name, birth := range map[string]string{
-		tt.DeviceData: tt.DeviceBirth, "spBv1.0/g/NDEATH/n": tt.NodeBirth, "site/" + tt.DeviceData: "site/" + tt.DeviceBirth,
-		"x" + tt.DeviceData: "", tt.DeviceData + "/x": "", "spBv1.0/g/DDATA/n": "", "spBv1.0/STATE/host": "", "spBv1.0/": "",
+		sparkplugtest.DeviceData: sparkplugtest.DeviceBirth, "spBv1.0/g/NDEATH/n": sparkplugtest.NodeBirth, "site/" + sparkplugtest.DeviceData: "site/" + sparkplugtest.DeviceBirth,
+		"x" + sparkplugtest.DeviceData: "", sparkplugtest.DeviceData + "/x": "", "spBv1.0/g/DDATA/n": "", "spBv1.0/STATE/host": "", "spBv1.0/": "",
 	} {
 		if topic, ok := ParseTopic(name); ok != (birth != "") || ok && (topic.Birth() != birth || topic.String() != name) {
 			t.Errorf("%s: %#v, %v", name, topic, ok)
@@ -71,7 +70,7 @@ func TestTopics(t *testing.T) {
 }
 
 func TestPayloadsOfSparkplugClient(t *testing.T) {
-	tt.WantEqual(t, readings(t, recorded("types"), nil), []string{
+	wantEqual(t, readings(t, recorded("types"), nil), []string{
 		"Int8=-128", "Int16=-2", "Int32=-2147483648", "Int64=-9007199254740993", "UInt8=255", "UInt16=65535", "UInt32=4294967295", "UInt64=18446744073709551615",
 		"Float=0.1", "Double=1e+300", "Boolean=true", `String="a \"ü\"\n"`, `Text="1,2"`, "DateTime=1798400000001", `Bytes="AP8="`, "Template/rpm=-900",
 		`DataSet=[{"a":-1,"b":"x"}]`, `NaN="NaN"`, "null=null", "old=1",
@@ -79,16 +78,16 @@ func TestPayloadsOfSparkplugClient(t *testing.T) {
 	if text, _ := document(recorded("types"), nil); !strings.Contains(text, `"timestamp":5000,"historical":true,"transient":false,"properties":{"Quality":192,"engUnit":"bar"}`) {
 		t.Error(text)
 	}
-	tt.WantEqual(t, readings(t, recorded("node-birth"), nil), []string{"Node Control/Rebirth=false", "bdSeq=0"})
+	wantEqual(t, readings(t, recorded("node-birth"), nil), []string{"Node Control/Rebirth=false", "bdSeq=0"})
 	for data, birth := range map[string]string{"data": "birth", "swapped-data": "swapped-birth", "deflated-data": "gzipped-birth"} {
-		tt.WantEqual(t, readings(t, recorded(data), ParseBirth(recorded(birth))), []string{"temp=21.5", "rpm=-900"})
+		wantEqual(t, readings(t, recorded(data), ParseBirth(recorded(birth))), []string{"temp=21.5", "rpm=-900"})
 	}
 }
 
 // TestBirthGivesTheSign: Sparkplug 3 lets data leave out the types.
 func TestBirthGivesTheSign(t *testing.T) {
 	for _, metric := range [][]byte{appendVarint(nil, metricAlias, 1), appendBytes(nil, metricName, []byte("rpm"))} {
-		tt.WantEqual(t, readings(t, withMetric(appendVarint(metric, intValue, 1<<32-5)), ParseBirth(recorded("birth"))), []string{"rpm=-5"})
+		wantEqual(t, readings(t, withMetric(appendVarint(metric, intValue, 1<<32-5)), ParseBirth(recorded("birth"))), []string{"rpm=-5"})
 	}
 }
 
@@ -109,9 +108,9 @@ func TestMissingTypeIsNotGuessed(t *testing.T) {
 		for _, metric := range metrics {
 			payload, b := withMetric(metric), ParseBirth(recorded("birth"))
 			p, err := Decode(payload, b)
-			tt.Must(t, err)
-			_, pinned := Unpin(Pin(topicOf(tt.DeviceData), payload, b)) // a later birth must be able to give the type
-			if err := p.CheckDeclared(topicOf(tt.DeviceData)); (err != nil) != matters || (pinned == nil) != matters {
+			must(t, err)
+			_, pinned := Unpin(Pin(topicOf(sparkplugtest.DeviceData), payload, b)) // a later birth must be able to give the type
+			if err := p.CheckDeclared(topicOf(sparkplugtest.DeviceData)); (err != nil) != matters || (pinned == nil) != matters {
 				t.Errorf("%q: %v; pinned: %t", metric, err, pinned != nil)
 			}
 		}
@@ -134,7 +133,7 @@ func TestArrays(t *testing.T) {
 		"[2]": array("DoubleArray", "\x00\x00\x00\x00\x00\x00\x00\x40"), "[false,false,true]": array("BooleanArray", "\x03\x00\x00\x00\x34"),
 		`["a","","bc"]`: array("StringArray", "a\x00\x00bc\x00"), "[]": array("DateTimeArray", ""),
 	} {
-		tt.WantEqual(t, readings(t, payload, nil), []string{"=" + want})
+		wantEqual(t, readings(t, payload, nil), []string{"=" + want})
 	}
 }
 
@@ -154,7 +153,9 @@ func TestPayloadsAreBounded(t *testing.T) {
 	} {
 		for _, payload := range payloads {
 			_, err := document(payload, nil)
-			tt.WantError(t, err, want)
+			if err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("got %v, want an error with %q", err, want)
+			}
 		}
 	}
 }
@@ -172,7 +173,7 @@ func FuzzPayload(f *testing.F) {
 			t.Error(text)
 		}
 		payload, _ = Unpin(payload)
-		if back, _ := Unpin(Pin(topicOf(tt.DeviceData), payload, b)); !bytes.Equal(back, payload) {
+		if back, _ := Unpin(Pin(topicOf(sparkplugtest.DeviceData), payload, b)); !bytes.Equal(back, payload) {
 			t.Errorf("%q has become %q", payload, back)
 		}
 	})
@@ -209,7 +210,7 @@ func TestRandomQueue(t *testing.T) {
 		var queue []entry
 		inForce := map[string]string{}
 		for seq := uint64(1); seq < 60; seq++ {
-			e := entry{seq: seq, topic: topicOf([]string{tt.NodeBirth, "spBv1.0/g/NDATA/n", tt.DeviceBirth, tt.DeviceData, tt.DeviceBirth + "2", tt.DeviceData + "2"}[random.IntN(6)])}
+			e := entry{seq: seq, topic: topicOf([]string{sparkplugtest.NodeBirth, "spBv1.0/g/NDATA/n", sparkplugtest.DeviceBirth, sparkplugtest.DeviceData, sparkplugtest.DeviceBirth + "2", sparkplugtest.DeviceData + "2"}[random.IntN(6)])}
 			if e.topic.Type == "NBIRTH" {
 				clear(inForce)
 			}
@@ -246,8 +247,8 @@ func TestRandomQueue(t *testing.T) {
 func TestSilentDevicesAreForgottenFirst(t *testing.T) {
 	store, b := noteStore{}, NewBirths(10_000)
 	for i := range uint64(500) {
-		changes, _ := b.Learn(2*i+1, topicOf(fmt.Sprint(tt.DeviceBirth, i)), declaring("a"))
-		if store.apply(changes); len(store) > 40 || b.At(2*i+2, topicOf(tt.DeviceData+"0")) == nil {
+		changes, _ := b.Learn(2*i+1, topicOf(fmt.Sprint(sparkplugtest.DeviceBirth, i)), declaring("a"))
+		if store.apply(changes); len(store) > 40 || b.At(2*i+2, topicOf(sparkplugtest.DeviceData+"0")) == nil {
 			t.Fatalf("after %d births, %d are stored, or the busy device is forgotten", i, len(store))
 		}
 	}
@@ -309,7 +310,7 @@ func TestEscapesAreNotUnderestimated(t *testing.T) {
 // TestPinnedNamesAreBounded: the message then has no names, because those of a later birth could be wrong.
 func TestPinnedNamesAreBounded(t *testing.T) {
 	data := withMetric(appendVarint(nil, metricAlias, 1))
-	pinned := Pin(topicOf(tt.DeviceData), data, ParseBirth(declaring(strings.Repeat("x", 1<<20))))
+	pinned := Pin(topicOf(sparkplugtest.DeviceData), data, ParseBirth(declaring(strings.Repeat("x", 1<<20))))
 	if back, b := Unpin(pinned); len(pinned) > 100 || !bytes.Equal(back, data) || b == nil || b.NameOf(1) != "" {
 		t.Errorf("%d bytes have become %d; has a birth: %t", len(data), len(pinned), b != nil)
 	}
@@ -327,12 +328,26 @@ func TestEdgeNodeCannotPushOutOthers(t *testing.T) {
 		learn("spBv1.0/g/NBIRTH/small", "a")
 		learn("spBv1.0/g/NBIRTH/large", strings.Repeat("a", 20_000))
 		for i := range 500 {
-			learn(fmt.Sprint(tt.DeviceBirth, i), name)
+			learn(fmt.Sprint(sparkplugtest.DeviceBirth, i), name)
 		}
 		for _, node := range []string{"small", "large"} {
 			if b.At(seq+1, topicOf("spBv1.0/g/NDATA/"+node)) == nil || b.bytes > b.maxBytes {
 				t.Errorf("with names of %d bytes, edge node %s is forgotten, or births take too much: %d", len(name), node, b.bytes)
 			}
 		}
+	}
+}
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func wantEqual(t testing.TB, got, want []string) {
+	t.Helper()
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -1,4 +1,4 @@
-package field
+package mapping
 
 import (
 	"cmp"
@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/shoalmq/shoal/cmd/shoal/internal/message/field"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/message/sparkplug"
 )
 
@@ -18,7 +19,7 @@ const (
 // item is an item of a list, or a member of an object.
 type item struct {
 	key   string
-	value Value
+	value field.Value
 }
 
 // Next moves to the next row of the message, and reports whether there is one. Without the key each there is exactly
@@ -80,7 +81,7 @@ func (r *Reader) readItems() error {
 	if err != nil {
 		return fmt.Errorf("each: %w", err)
 	}
-	if list.Kind != Array && list.Kind != Object {
+	if list.Kind != field.Array && list.Kind != field.Object {
 		return fmt.Errorf("each: %s is neither a list nor an object", r.mapping.list)
 	}
 	for key, v := range list.Members() {

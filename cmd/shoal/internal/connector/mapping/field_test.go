@@ -1,6 +1,6 @@
 //test:package serial
 
-package field
+package mapping
 
 import (
 	"encoding/json"
@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/message/field"
 )
 
 func TestRead(t *testing.T) {
@@ -19,17 +20,17 @@ func TestRead(t *testing.T) {
 			"no": null, "m*": 1, "#": 2, "@this": 3, "x[0]": 4, "größe": 5}`),
 		UserProperties: []target.Property{{Name: "a.b", Value: "1"}, {Name: "c", Value: ""}, {Name: "a.b", Value: "2"}},
 	})
-	for name, want := range map[string]Value{
-		"id": {String, "ff-7"}, "received": {String, "1970-01-01T00:00:01.000005Z"}, "client": {String, "c"},
-		"qos": {Number, "2"}, "retain": {Bool, "false"}, "content-type": {}, "correlation-data": {},
-		"topic.1": {String, "plant"}, "topic.2": {String, ""}, "topic.4": {String, "data"}, "topic.5": {},
-		"topic.-1": {String, "data"}, "topic.-4": {String, "plant"}, "topic.-5": {},
-		"json.motor.rpm": {Number, "12345678901234567890.50"}, "json.motor": {Object, `{"rpm": 12345678901234567890.50}`},
-		"json.list.1": {String, "a\nä"}, "json.list.2": {}, `json.a\.b`: {Bool, "true"}, "json.no": {}, "json.motor.rpm.x": {},
-		"json.m*": {Number, "1"}, "json.mo*": {}, "json.#": {Number, "2"}, "json.list.#": {}, "json.@this": {Number, "3"},
-		`json.x\[0\]`: {Number, "4"}, "json.größe": {Number, "5"},
-		"property.a.b": {String, "1"}, "property.c": {String, ""}, "property.d": {},
-		"properties": {Object, `{"a.b":["1","2"],"c":""}`},
+	for name, want := range map[string]field.Value{
+		"id": {field.String, "ff-7"}, "received": {field.String, "1970-01-01T00:00:01.000005Z"}, "client": {field.String, "c"},
+		"qos": {field.Number, "2"}, "retain": {field.Bool, "false"}, "content-type": {}, "correlation-data": {},
+		"topic.1": {field.String, "plant"}, "topic.2": {field.String, ""}, "topic.4": {field.String, "data"}, "topic.5": {},
+		"topic.-1": {field.String, "data"}, "topic.-4": {field.String, "plant"}, "topic.-5": {},
+		"json.motor.rpm": {field.Number, "12345678901234567890.50"}, "json.motor": {field.Object, `{"rpm": 12345678901234567890.50}`},
+		"json.list.1": {field.String, "a\nä"}, "json.list.2": {}, `json.a\.b`: {field.Bool, "true"}, "json.no": {}, "json.motor.rpm.x": {},
+		"json.m*": {field.Number, "1"}, "json.mo*": {}, "json.#": {field.Number, "2"}, "json.list.#": {}, "json.@this": {field.Number, "3"},
+		`json.x\[0\]`: {field.Number, "4"}, "json.größe": {field.Number, "5"},
+		"property.a.b": {field.String, "1"}, "property.c": {field.String, ""}, "property.d": {},
+		"properties": {field.Object, `{"a.b":["1","2"],"c":""}`},
 	} {
 		if got, err := r.Read(MustParse(name)); got != want || err != nil {
 			t.Errorf("%s: %v, %v; want %v", name, got, err, want)
@@ -63,18 +64,18 @@ func TestPayloadsThatAreNotJSON(t *testing.T) {
 func TestNumbers(t *testing.T) {
 	for text, want := range map[string]int64{"21": 21, "21.0": 21, "2.1e1": 21, "010.0": 10, "9007199254740993.0": 9007199254740993,
 		"21.5": 0, "1e19": 0, "1e999999999": 0, "1/1": 0, "0x10": 0, "": 0} {
-		if got, ok := (Value{Number, text}).Int(); got != want || ok != (want != 0) {
+		if got, ok := (field.Value{Kind: field.Number, Text: text}).Int(); got != want || ok != (want != 0) {
 			t.Errorf("%q: %d, %v; want %d", text, got, ok, want)
 		}
 	}
 	want := time.Unix(1700000000, 250e6)
 	for _, text := range []string{"1700000000.25", "1700000000250", "1.70000000025e15", "1700000000250000000"} {
-		if got, ok := (Value{Number, text}).UnixTime(); !ok || !got.Equal(want) {
+		if got, ok := (field.Value{Kind: field.Number, Text: text}).UnixTime(); !ok || !got.Equal(want) {
 			t.Errorf("%s: %v, %v", text, got, ok)
 		}
 	}
 	for _, text := range []string{"-1", "1e30", "2024-01-01"} {
-		if got, ok := (Value{Number, text}).UnixTime(); ok {
+		if got, ok := (field.Value{Kind: field.Number, Text: text}).UnixTime(); ok {
 			t.Errorf("%s is taken for %v", text, got)
 		}
 	}
@@ -114,7 +115,7 @@ func FuzzPath(f *testing.F) {
 		escaped := strings.NewReplacer(`\`, `\\`, ".", `\.`, "[", `\[`, "]", `\]`).Replace(key)
 		payload, _ := json.Marshal(map[string]any{"other": 1, key: map[string]int{"other": 2, key: 3}})
 		r := new(Mapping).NewReader(target.Source{}, &target.Message{Payload: payload})
-		if got, err := r.Read(MustParse("json." + escaped + "." + escaped)); got != (Value{Number, "3"}) {
+		if got, err := r.Read(MustParse("json." + escaped + "." + escaped)); got != (field.Value{Kind: field.Number, Text: "3"}) {
 			t.Errorf("%q in %s: %v, %v", key, payload, got, err)
 		}
 	})
@@ -126,10 +127,10 @@ func TestLongInputIsRefusedBeforeTheWork(t *testing.T) {
 	if _, err := Parse("json." + long); err == nil || !strings.HasSuffix(err.Error(), "at most 4096 bytes") || len(err.Error()) > 1000 {
 		t.Errorf("a long path: %.1000v", err)
 	}
-	if _, err := parseTimeFormat("%F" + long); err == nil {
+	if _, err := field.NewTimeReader("%F"+long, "UTC", 0); err == nil {
 		t.Error("a long format is accepted")
 	}
-	if n := testing.AllocsPerRun(1, func() { _, _ = SplitPath(long[:maxPathBytes]) }); n > 20 {
+	if n := testing.AllocsPerRun(1, func() { _, _ = field.SplitPath(long[:4096]) }); n > 20 {
 		t.Errorf("one key takes %v allocations", n)
 	}
 }

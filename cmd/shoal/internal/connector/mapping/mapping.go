@@ -1,4 +1,4 @@
-package field
+package mapping
 
 import (
 	"errors"
@@ -6,7 +6,9 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/shoalmq/shoal/cmd/shoal/internal/message/field"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
@@ -31,7 +33,7 @@ type Mapping struct {
 
 	list        *Field // nil if a message is one row
 	isSparkplug bool
-	times       timeReader
+	times       field.TimeReader
 	fields      []Field
 	deviations  deviations
 }
@@ -40,7 +42,11 @@ type Mapping struct {
 func NewMapping(o Options) (*Mapping, error) {
 	m := &Mapping{Options: o, isSparkplug: o.IsSparkplug()}
 	var err error
-	if m.times, err = newTimeReader(o); err != nil {
+	var unit time.Duration
+	if m.isSparkplug {
+		unit = time.Millisecond
+	}
+	if m.times, err = field.NewTimeReader(o.TimeFormat, o.TimeZone, unit); err != nil {
 		return nil, err
 	}
 	switch {

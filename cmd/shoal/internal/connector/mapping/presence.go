@@ -1,4 +1,4 @@
-package field
+package mapping
 
 import (
 	"fmt"

@@ -1,4 +1,4 @@
-package field
+package mapping
 
 import (
 	"bytes"
@@ -12,6 +12,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/message/field"
 )
 
 // TimeLayout is RFC 3339 with microseconds. Times are written in UTC.
@@ -57,7 +58,7 @@ func (r *Reader) withoutMark() []byte { return bytes.TrimPrefix(r.message.Payloa
 
 // Read returns the value of a field, which is Missing if the message does not have it. It fails if the field needs
 // JSON and the payload is something else, or if a number or a time is ambiguous.
-func (r *Reader) Read(f Field) (Value, error) {
+func (r *Reader) Read(f Field) (field.Value, error) {
 	v, exists, err := r.find(f)
 	if err != nil {
 		return v, err
@@ -71,9 +72,9 @@ func (r *Reader) Read(f Field) (Value, error) {
 }
 
 // Require is Read for a field that the message must have.
-func (r *Reader) Require(f Field) (Value, error) {
+func (r *Reader) Require(f Field) (field.Value, error) {
 	v, err := r.Read(f)
-	if err == nil && v.Kind == Missing {
+	if err == nil && v.Kind == field.Missing {
 		err = fmt.Errorf("the message has no %s", f)
 	}
 	return v, err
@@ -86,9 +87,9 @@ func (r *Reader) Object(fields []Named) ([]byte, error) {
 		switch v, err := r.Read(n.Field); {
 		case err != nil:
 			return nil, fmt.Errorf("%s: %w", n.Name, err)
-		case v.Kind == Bytes && !utf8.ValidString(v.Text):
+		case v.Kind == field.Bytes && !utf8.ValidString(v.Text):
 			object[n.Name] = []byte(v.Text)
-		case v.Kind == Bytes:
+		case v.Kind == field.Bytes:
 			object[n.Name] = v.Text
 		default:
 			object[n.Name] = json.RawMessage(v.JSON())
@@ -106,10 +107,10 @@ func (r *Reader) ID() string {
 }
 
 // Item returns the item of the row. The Mapping must have items.
-func (r *Reader) Item() Value { return r.items[r.row-1].value }
+func (r *Reader) Item() field.Value { return r.items[r.row-1].value }
 
 // find returns a field before its conversion. JSON's null exists, although it is Missing.
-func (r *Reader) find(f Field) (v Value, exists bool, err error) {
+func (r *Reader) find(f Field) (v field.Value, exists bool, err error) {
 	var result gjson.Result
 	switch {
 	case f.source == fromJSON:
@@ -117,64 +118,64 @@ func (r *Reader) find(f Field) (v Value, exists bool, err error) {
 	case f.source == fromItem && f.path == "":
 		return r.Item(), true, nil
 	case f.source == fromItem:
-		if v = r.Item(); v.Kind == Object || v.Kind == Array {
+		if v = r.Item(); v.Kind == field.Object || v.Kind == field.Array {
 			result = gjson.Get(v.Text, f.path)
 		}
 	case f.source == fromTemplate:
 		text, lacking, err := f.template.expand(r)
 		if err != nil || lacking != nil {
-			return Value{}, false, err
+			return field.Value{}, false, err
 		}
-		return Value{String, text}, true, nil
+		return field.Value{Kind: field.String, Text: text}, true, nil
 	default:
 		v = r.attribute(f)
-		return v, v.Kind != Missing, nil
+		return v, v.Kind != field.Missing, nil
 	}
-	return fromResult(result), result.Exists(), err
+	return field.FromJSON(result), result.Exists(), err
 }
 
 // attribute returns a field that needs no JSON.
-func (r *Reader) attribute(f Field) Value {
+func (r *Reader) attribute(f Field) field.Value {
 	m := r.message
 	switch f.source {
 	case fromID:
-		return Value{String, r.ID()}
+		return field.Value{Kind: field.String, Text: r.ID()}
 	case fromReceived:
-		return Value{String, m.Received.UTC().Format(TimeLayout)}
+		return field.Value{Kind: field.String, Text: m.Received.UTC().Format(TimeLayout)}
 	case fromTopic:
-		return Value{String, m.Topic}
+		return field.Value{Kind: field.String, Text: m.Topic}
 	case fromLevel:
 		return level(m.Topic, f.level)
 	case fromClient:
-		return Value{String, m.Client}
+		return field.Value{Kind: field.String, Text: m.Client}
 	case fromUser:
-		return unlessEmpty(String, m.User)
+		return unlessEmpty(field.String, m.User)
 	case fromQoS:
-		return Value{Number, strconv.Itoa(int(m.QoS))}
+		return field.Value{Kind: field.Number, Text: strconv.Itoa(int(m.QoS))}
 	case fromRetain:
-		return Value{Bool, strconv.FormatBool(m.Retain)}
+		return field.Value{Kind: field.Bool, Text: strconv.FormatBool(m.Retain)}
 	case fromPayload:
-		return Value{Bytes, string(m.Payload)}
+		return field.Value{Kind: field.Bytes, Text: string(m.Payload)}
 	case fromItemKey:
-		return Value{String, r.items[r.row-1].key}
+		return field.Value{Kind: field.String, Text: r.items[r.row-1].key}
 	case fromConstant:
-		return Value{String, f.path}
+		return field.Value{Kind: field.String, Text: f.path}
 	case fromProperty:
 		for _, p := range m.UserProperties {
 			if p.Name == f.path {
-				return Value{String, p.Value}
+				return field.Value{Kind: field.String, Text: p.Value}
 			}
 		}
 	case fromProperties:
 		return properties(m.UserProperties)
 	case fromContentType:
-		return unlessEmpty(String, m.ContentType)
+		return unlessEmpty(field.String, m.ContentType)
 	case fromResponseTopic:
-		return unlessEmpty(String, m.ResponseTopic)
+		return unlessEmpty(field.String, m.ResponseTopic)
 	case fromCorrelationData:
-		return unlessEmpty(Bytes, string(m.CorrelationData))
+		return unlessEmpty(field.Bytes, string(m.CorrelationData))
 	}
-	return Value{}
+	return field.Value{}
 }
 
 func (r *Reader) findInJSON(path string) (gjson.Result, error) {
@@ -202,22 +203,22 @@ func (r *Reader) findInJSON(path string) (gjson.Result, error) {
 	return result, nil
 }
 
-func level(topic string, n int) Value {
+func level(topic string, n int) field.Value {
 	if n < 0 {
 		n += strings.Count(topic, "/") + 2
 	}
 	for name := range strings.SplitSeq(topic, "/") {
 		if n--; n == 0 {
-			return Value{Kind: String, Text: name}
+			return field.Value{Kind: field.String, Text: name}
 		}
 	}
-	return Value{}
+	return field.Value{}
 }
 
 // properties returns User Properties as a JSON object. A name that is repeated has a list of values.
-func properties(all []target.Property) Value {
+func properties(all []target.Property) field.Value {
 	if len(all) == 0 {
-		return Value{}
+		return field.Value{}
 	}
 	object := make(map[string]any, len(all))
 	for _, p := range all {
@@ -231,12 +232,12 @@ func properties(all []target.Property) Value {
 		}
 	}
 	text, _ := json.Marshal(object) // cannot fail for strings
-	return Value{Kind: Object, Text: string(text)}
+	return field.Value{Kind: field.Object, Text: string(text)}
 }
 
-func unlessEmpty(kind Kind, text string) Value {
+func unlessEmpty(kind field.Kind, text string) field.Value {
 	if text == "" {
-		return Value{}
+		return field.Value{}
 	}
-	return Value{Kind: kind, Text: text}
+	return field.Value{Kind: kind, Text: text}
 }

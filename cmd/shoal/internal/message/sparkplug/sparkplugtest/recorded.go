@@ -1,13 +1,10 @@
-package targettest
+package sparkplugtest
 
 import (
 	_ "embed"
 	"encoding/base64"
 	"strings"
 )
-
-// List is a payload with a list of readings, as gateways send it.
-const List = `{"timestamp":1798400000000,"values":[{"id":"press.temp","v":21.5,"q":true},{"id":"press.rpm","v":900,"q":true}]}`
 
 // The topics of an edge node and its device.
 const NodeBirth, DeviceBirth, DeviceData = "spBv1.0/g/NBIRTH/n", "spBv1.0/g/DBIRTH/n/d", "spBv1.0/g/DDATA/n/d"

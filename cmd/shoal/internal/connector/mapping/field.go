@@ -1,7 +1,7 @@
-// Package field reads parts of a message by name: a level of its topic, a path in its JSON payload,
+// Package mapping reads parts of a message by name: a level of its topic, a path in its JSON payload,
 // or a property. Targets use such fields for columns, keys and tags. A [Mapping] makes rows of a message:
-// one, or one for each item of a list or metric of Sparkplug B.
-package field
+// one, or one for each item of a list or metric of Sparkplug B. Package field reads the values that it finds.
+package mapping
 
 import (
 	"errors"
@@ -13,6 +13,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"github.com/shoalmq/shoal/cmd/shoal/internal/message/field"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
@@ -113,45 +114,15 @@ func MustParse(name string) Field {
 
 // escapePath turns off gjson's wildcards, queries and modifiers in a path.
 func escapePath(path string) (string, error) {
-	keys, err := SplitPath(path)
+	keys, err := field.SplitPath(path)
 	for i, key := range keys {
 		keys[i] = gjson.Escape(key)
 	}
 	return strings.Join(keys, "."), err
 }
 
-// ErrBracket is the error for a bracket in a path.
-var ErrBracket = errors.New(`write json.list.0 for the first item of a list, and \[ and \] for brackets in a key`)
-
-// maxPathBytes bounds a path, and maxQuotedBytes what an error repeats of a field.
-const maxPathBytes, maxQuotedBytes = 4096, 256
-
-// SplitPath returns the keys in PATH of json.PATH.
-func SplitPath(path string) ([]string, error) {
-	if len(path) > maxPathBytes {
-		return nil, fmt.Errorf("want a path of at most %d bytes", maxPathBytes)
-	}
-	var keys []string
-	var key []byte
-	for i := 0; i < len(path); i++ {
-		switch path[i] {
-		case '.':
-			keys, key = append(keys, string(key)), key[:0]
-			continue
-		case '[', ']':
-			return nil, ErrBracket
-		case '\\':
-			if i++; i == len(path) {
-				return nil, errors.New(`ends with a backslash; write \\ for one in a key`)
-			}
-		}
-		key = append(key, path[i])
-	}
-	if keys = append(keys, string(key)); slices.Contains(keys, "") {
-		return nil, errors.New(`has an empty key; write \. for a dot in a key`)
-	}
-	return keys, nil
-}
+// maxQuotedBytes bounds what an error repeats of a field.
+const maxQuotedBytes = 256
 
 // String returns the name as the user wrote it.
 func (f Field) String() string { return f.name }

@@ -1,4 +1,4 @@
-package field
+package mapping
 
 import (
 	"cmp"
@@ -9,7 +9,9 @@ import (
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	tt "github.com/shoalmq/shoal/cmd/shoal/internal/connector/targettest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/message/field"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/message/sparkplug"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/message/sparkplug/sparkplugtest"
 )
 
 // rows returns the rows of a message as "a|b; c|d", or the first error. names has | between the fields.
@@ -75,11 +77,11 @@ func TestItems(t *testing.T) {
 }
 
 func TestSparkplug(t *testing.T) {
-	o, m := Options{Each: "Sparkplug"}, target.Message{Topic: tt.DeviceData, Payload: []byte(tt.Sparkplug("data"))}
+	o, m := Options{Each: "Sparkplug"}, target.Message{Topic: sparkplugtest.DeviceData, Payload: []byte(sparkplugtest.Sparkplug("data"))}
 	wantRows(t, o, m, "item.name", "!alias 0 has no name")
-	m.Birth = sparkplug.ParseBirth([]byte(tt.Sparkplug("birth")))
+	m.Birth = sparkplug.ParseBirth([]byte(sparkplugtest.Sparkplug("birth")))
 	wantRows(t, o, m, "json.device|item.name|item.value|item.timestamp", "d|temp|21.5|1798400000000; d|rpm|-900|1798400000000")
-	m.Payload = []byte(tt.Sparkplug("types"))
+	m.Payload = []byte(sparkplugtest.Sparkplug("types"))
 	if got := rows(o, m, "item.name|number.item.value|string.item.value|time.item.timestamp"); !strings.Contains(got, "Text||1,2|") || !strings.HasSuffix(got, "old|1||1970-01-01T00:00:05.000000Z") {
 		t.Error(got)
 	}
@@ -142,7 +144,7 @@ func TestAmbiguousTimes(t *testing.T) {
 		"05.12.2026 08:15:00": false, "05.12.2026 08.15.00": false, "12/25/2026": false, "05-12-26": false, "08:15 5/12/2026": false, "051226": false, "26-Dec-05 08:15:00.1234": false,
 		"05 12 2026 08 15": false,
 	} {
-		if err := CheckUnambiguous(text); (err == nil) != isClear {
+		if err := field.CheckUnambiguous(text); (err == nil) != isClear {
 			t.Errorf("%s: %v", text, err)
 		}
 	}
@@ -175,7 +177,7 @@ func FuzzConversions(f *testing.F) {
 	f.Fuzz(func(t *testing.T, format, text string, hasComma bool) {
 		rows(Options{TimeFormat: format, TimeZone: "UTC"}, target.Message{Payload: []byte(text)}, "time.payload")
 		m := Mapping{Options: Options{DecimalComma: hasComma}}
-		if v, _ := m.Number(Value{String, text}); v.Kind == Number && !json.Valid([]byte(v.Text)) {
+		if v, _ := m.Number(field.Value{Kind: field.String, Text: text}); v.Kind == field.Number && !json.Valid([]byte(v.Text)) {
 			t.Errorf("%q has become %q", text, v.Text)
 		}
 	})
@@ -186,7 +188,7 @@ func TestRowsFitTheMemory(t *testing.T) {
 	const want = "!more than 1 MiB of memory"
 	list := target.Message{Payload: []byte("[" + strings.Repeat("1,", 1000) + "1]"), MaxRowsBytes: 1 << 20}
 	wantRows(t, Options{Each: "json"}, list, "json", want)
-	metrics := target.Message{Topic: tt.DeviceData, Payload: []byte(strings.Repeat("\x12\x03\x0a\x01a", 20_000)), MaxRowsBytes: 1 << 20}
+	metrics := target.Message{Topic: sparkplugtest.DeviceData, Payload: []byte(strings.Repeat("\x12\x03\x0a\x01a", 20_000)), MaxRowsBytes: 1 << 20}
 	wantRows(t, Options{Each: "sparkplug"}, metrics, "item.name", want)
 	metrics.MaxRowsBytes = 4 << 20
 	wantRows(t, Options{Each: "sparkplug"}, metrics, "item.name", strings.Repeat("a; ", 19_999)+"a")

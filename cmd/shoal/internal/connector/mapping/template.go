@@ -1,10 +1,11 @@
-package field
+package mapping
 
 import (
 	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/shoalmq/shoal/cmd/shoal/internal/message/field"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
@@ -64,7 +65,7 @@ func (t Template) expand(r *Reader) (text string, lacking *Field, err error) {
 		if err != nil {
 			return "", nil, err
 		}
-		if v.Kind == Missing {
+		if v.Kind == field.Missing {
 			return "", &t.fields[i], nil
 		}
 		b.WriteString(v.Text)

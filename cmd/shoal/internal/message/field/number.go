@@ -5,57 +5,7 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
-	"unicode/utf8"
 )
-
-// conversion is the prefix of a field that gives its value a type, as in number.json.temp.
-type conversion uint8
-
-const (
-	unconverted conversion = iota
-	toNumber
-	toString
-	toBoolean
-	toTime
-)
-
-var conversions = map[string]conversion{"number": toNumber, "string": toString, "boolean": toBoolean, "time": toTime}
-
-// convert returns Missing for a value of another type, so that the items of a list can go to a column for each type.
-func (r *Reader) convert(v Value, to conversion) (Value, error) {
-	isText := v.Kind == String || v.Kind == Bytes
-	switch {
-	case to == unconverted || v.Kind == Missing:
-		return v, nil
-	case to == toTime:
-		t, err := r.timeOf(v)
-		return Value{String, t.UTC().Format(TimeLayout)}, err
-	case to == toString && isText && utf8.ValidString(v.Text):
-		return Value{String, v.Text}, nil
-	case to == toString || isText && r.mapping.isSparkplug: // a metric has declared its type
-		return Value{}, nil
-	}
-	switch text := strings.ToLower(v.bare()); {
-	case to == toBoolean && (text == "true" || text == "false"):
-		return Value{Bool, text}, nil
-	case to == toBoolean:
-		return Value{}, nil
-	case text == "true":
-		return Value{Number, "1"}, nil
-	case text == "false":
-		return Value{Number, "0"}, nil
-	}
-	return r.mapping.Number(v)
-}
-
-// bare returns the text without blanks around it, and a payload also without quotes.
-func (v Value) bare() string {
-	text := strings.TrimSpace(strings.TrimPrefix(v.Text, "\ufeff"))
-	if v.Kind == Bytes && len(text) > 1 && text[0] == '"' && text[len(text)-1] == '"' {
-		return strings.TrimSpace(text[1 : len(text)-1])
-	}
-	return text
-}
 
 // maxScalarBytes is the longest text that is examined as a number or a time.
 const maxScalarBytes = 200
@@ -69,20 +19,20 @@ var (
 	commaToPoint = strings.NewReplacer(",", ".", ".", "", " ", "", "'", "", "\u00a0", "", "\u202f", "")
 )
 
-// Number returns the number in v, also if that is text, in the form of JSON. It returns Missing if v is something else,
-// and an error if v could mean two numbers.
-func (m *Mapping) Number(v Value) (Value, error) {
+// AsNumber returns the number in v, also if that is text, in the form of JSON. It returns Missing if v is something else,
+// and an error if v could mean two numbers. decimalComma is the key decimal-comma.
+func (v Value) AsNumber(decimalComma bool) (Value, error) {
 	if v.Kind == Number {
 		return v, nil
 	}
-	text := v.bare()
-	if isPlainDecimal(text) && !m.Options.DecimalComma {
+	text := v.Bare()
+	if isPlainDecimal(text) && !decimalComma {
 		return Value{Number, text}, nil
 	}
 	switch hasComma := strings.Contains(text, ","); {
 	case len(text) > maxScalarBytes || !numeric.MatchString(text):
 		return Value{}, nil
-	case !m.Options.DecimalComma:
+	case !decimalComma:
 		if hasComma {
 			return Value{}, fmt.Errorf("%q is not a number; if its comma is a decimal comma, set decimal-comma: true", text)
 		}
