@@ -120,9 +120,9 @@ var floors = []floor{
 	inShoal("cli", "broker/filewatch ./config ./value").neverReaching(nodeAndDrivers...),
 	inShoal("cli/plant", "broker/packet broker/transport ./mqttclient"),
 	inShoal("cli/migrate/userfile", "broker ./api/types"),
-	inShoal("cli/migrate/mosquitto", targetParts+" broker/filewatch ./config ./diagnose/explain").neverReaching(drivers...),
+	inShoal("cli/migrate/mosquitto", targetParts+" broker/filewatch ./config").neverReaching(nodeAndDrivers...),
 	inShoal("cli/operate", services+processParts+" ./api/types ./neterr").neverReaching(drivers...),
-	inShoal("cli/pubsub", "broker cmd/internal/tally ./cli ./mqttclient ./diagnose/delays ./neterr ./system").neverReaching(nodeAndDrivers...),
+	inShoal("cli/pubsub", "broker cmd/internal/tally ./cli ./mqttclient ./value ./neterr ./system").neverReaching(nodeAndDrivers...),
 	inShoal("cli/kube", "cluster/report ./api/types ./dial").without(commandLine...),
 	inShoal("cli/nodecmd", services+processParts+" ./server ./api ./mqttclient"),
 
@@ -142,7 +142,7 @@ func inShoal(dir, ours string) floor {
 
 // service returns the floor of a service of a node.
 func service(dir, ours string) floor {
-	return inShoal(dir, "broker cluster proto storage/durable "+ours).without(frontEnds...).neverReaching(apiAndDrivers...)
+	return inShoal(dir, "broker cluster proto storage/durable ./value "+ours).without(frontEnds...).neverReaching(apiAndDrivers...)
 }
 
 func (f floor) without(libraries ...string) floor      { f.not = libraries; return f }

@@ -6,6 +6,8 @@ import (
 	"net"
 	"net/netip"
 	"strings"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
 func (c *draft) checkAuthentication() error {
@@ -24,7 +26,7 @@ func (c *draft) checkMemory() error {
 	if c.MemoryLimit == 0 || c.MemoryLimit >= minMemoryLimitBytes {
 		return nil
 	}
-	return fmt.Errorf("%s: %s: want %s or more", c.origin["memory-limit"].where, formatSize(c.MemoryLimit), formatSize(minMemoryLimitBytes))
+	return fmt.Errorf("%s: %s: want %s or more", c.origin["memory-limit"].where, value.SizeText(c.MemoryLimit), value.SizeText(minMemoryLimitBytes))
 }
 
 // checkSecrets keeps users from opening the ports between nodes to a network by accident:

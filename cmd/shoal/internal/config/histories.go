@@ -65,7 +65,7 @@ func (s SizeOrUnlimited) MarshalYAML() (any, error) {
 	if s == history.UnlimitedBytes {
 		return "unlimited", nil
 	}
-	return formatSize(int64(s)), nil
+	return value.SizeText(int64(s)), nil
 }
 
 func (c *draft) checkHistories() error {

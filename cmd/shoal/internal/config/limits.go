@@ -108,9 +108,9 @@ func (l *ClientLimits) check(at position) error {
 	case l.MaxQueuedMessages > 0 && l.ReservedMessages > l.MaxQueuedMessages:
 		return at.key("reserved-messages").errorf("%d: want %d at most, or raise max-queued-messages", l.ReservedMessages, l.MaxQueuedMessages)
 	case l.MaxPacketBytes > maxPacketBytes:
-		return at.key("max-packet-bytes").errorf("want %s at most, the largest packet of MQTT", formatSize(maxPacketBytes))
+		return at.key("max-packet-bytes").errorf("want %s at most, the largest packet of MQTT", value.SizeText(maxPacketBytes))
 	case l.MaxPacketBytes != 0 && l.MaxPacketBytes < minPacketBytes: // often the unit is missing
-		return at.key("max-packet-bytes").errorf("%s: want %d or more: it applies to CONNECT too, so nobody could connect", formatSize(int64(l.MaxPacketBytes)), minPacketBytes)
+		return at.key("max-packet-bytes").errorf("%s: want %d or more: it applies to CONNECT too, so nobody could connect", value.SizeText(int64(l.MaxPacketBytes)), minPacketBytes)
 	}
 	return errors.Join(
 		checkNotNegative(at, "publish-rate", l.PublishRate), checkNotNegative(at, "request-rate", l.RequestRate),
@@ -144,7 +144,7 @@ func checkNotNegative[N int | float64](at position, key string, n N) error {
 func (l *Limits) check(at position) error {
 	errs := []error{l.Client.check(at.key("client"))}
 	if n := l.MaxConnectBytes; n != 0 && (n < minConnectBytes || n > maxPacketBytes) {
-		errs = append(errs, at.key("max-connect-bytes").errorf("want %s to %s", formatSize(minConnectBytes), formatSize(maxPacketBytes)))
+		errs = append(errs, at.key("max-connect-bytes").errorf("want %s to %s", value.SizeText(minConnectBytes), value.SizeText(maxPacketBytes)))
 	}
 	return errors.Join(append(errs, checkUserLimits(l.Users, at.key("users")), checkUserLimits(l.Groups, at.key("groups")),
 		l.Addresses.check(at.key("addresses")), l.FailedLogins.check(at.key("failed-logins")),

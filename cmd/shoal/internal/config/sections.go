@@ -303,4 +303,4 @@ func (s *Size) UnmarshalYAML(n *yaml.Node) error {
 }
 
 // MarshalYAML implements yaml.Marshaler.
-func (s Size) MarshalYAML() (any, error) { return formatSize(int64(s)), nil }
+func (s Size) MarshalYAML() (any, error) { return value.SizeText(int64(s)), nil }

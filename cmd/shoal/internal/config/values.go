@@ -221,16 +221,10 @@ func size(name, fallback, zero, usage string, field func(*Config) *int64) key {
 			if *field(c) == 0 {
 				return zero
 			}
-			return formatSize(*field(c))
+			return value.SizeText(*field(c))
 		},
 	}
 }
-
-// sizeUnits are in descending order.
-var sizeUnits = []struct {
-	name  string
-	shift int
-}{{"TiB", 40}, {"GiB", 30}, {"MiB", 20}, {"KiB", 10}, {"", 0}}
 
 func parseSize(v string) (int64, error) {
 	n, err := value.Size(v)
@@ -238,15 +232,6 @@ func parseSize(v string) (int64, error) {
 		return 0, value.Want(err, "a size such as 512MiB or 2GiB")
 	}
 	return n, nil
-}
-
-func formatSize(n int64) string {
-	for _, u := range sizeUnits {
-		if n != 0 && n&(1<<u.shift-1) == 0 {
-			return strconv.FormatInt(n>>u.shift, 10) + u.name
-		}
-	}
-	return "0"
 }
 
 func parseLevel(c *Config, v string) error {

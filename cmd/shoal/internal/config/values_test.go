@@ -3,6 +3,8 @@ package config
 import (
 	"strings"
 	"testing"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
 // TestValues has the edges of what the parsers take.
@@ -87,7 +89,7 @@ func TestSizesArePrintedAsPeopleWriteThem(t *testing.T) {
 	for n, want := range map[int64]string{
 		0: "0", 1: "1", 1000: "1000", 1024: "1KiB", 1536 << 10: "1536KiB", 1 << 30: "1GiB", 1 << 50: "1024TiB", 1<<30 + 1: "1073741825",
 	} {
-		got := formatSize(n)
+		got := value.SizeText(n)
 		if got != want {
 			t.Errorf("%d is %q, want %q", n, got, want)
 		}

@@ -1,6 +1,6 @@
 // Package value reads the values that people write in flags, environment variables and the
 // configuration file: numbers, sizes, times, yes and no, and words. So a text has the same meaning
-// everywhere. docs/configuration.md lists the forms.
+// everywhere. It also writes sizes, and words for a shell. docs/configuration.md lists the forms.
 //
 // A text that could mean two things is refused. Callers add what they want with Want.
 package value
@@ -168,6 +168,17 @@ func Size(text string) (int64, error) {
 		return 0, errors.New("is less than a byte")
 	}
 	return size, err
+}
+
+// SizeText writes a number of bytes exactly and in the largest unit that divides it, such as 1536KiB. Size reads it.
+func SizeText(n int64) string {
+	unit := ""
+	for _, larger := range []string{"KiB", "MiB", "GiB", "TiB"} {
+		if n != 0 && n%1024 == 0 {
+			n, unit = n/1024, larger
+		}
+	}
+	return fmt.Sprint(n, unit)
 }
 
 // Duration reads a length of time: 90s, 1.5h, 1d12h, 2 weeks, 1y.

@@ -88,3 +88,15 @@ func FuzzValues(f *testing.F) {
 		}
 	})
 }
+
+// TestVisibleShellWord: a client that chooses its name cannot add a command to those that people copy.
+func TestVisibleShellWord(t *testing.T) {
+	for name, want := range map[string]string{
+		"plc-7": "plc-7", "": "''", "a/#": "'a/#'", "a\r": `$'a\r'`, "a\xff": `$'a\xff'`,
+		"plc 7": `'plc 7'`, "a'; reboot; '": `'a'\''; reboot; '\'''`, "ü$(x)": `'ü$(x)'`, "a\x1b'\\ü": `$'a\x1b\x27\x5c\xc3\xbc'`,
+	} {
+		if got := VisibleShellWord(name); got != want {
+			t.Errorf("%q: %s, want %s", name, got, want)
+		}
+	}
+}

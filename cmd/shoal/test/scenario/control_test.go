@@ -81,7 +81,7 @@ func TestStoredControlCharacters(t *testing.T) {
 		p = restart(t, p, allowControl+"=false")
 		time.Sleep(30 * time.Second)
 		r := expectProblems(t, p, "warning control_characters "+oddTopic, "warning control_characters app")
-		for i, command := range []string{`shoal retained delete $'plant/scale\r'`, "shoal queue skip 'app' --oldest --force"} {
+		for i, command := range []string{`shoal retained delete $'plant/scale\r'`, "shoal queue skip app --oldest --force"} {
 			if !strings.Contains(r.Problems[i].Action, command) {
 				t.Errorf("want %s in: %s", command, r.Problems[i].Action)
 			}

@@ -106,7 +106,7 @@ func TestFiveBrokenDevices(t *testing.T) {
 		expectDevices(t, n[2], "denied:connected", "--denied")
 		expectDevices(t, n[2], "clean:offline good:connected", "--all", "--node=a")
 		expectDevices(t, n[2], "denied: good: silent:")
-		expectOutput(t, n[2], "--cursor 'c:persistent'", "client", "list", "--offline", "--limit=1")
+		expectOutput(t, n[2], "--cursor c:persistent", "client", "list", "--offline", "--limit=1")
 		expectDevices(t, n[0], "persistent:offline", "--offline", "--limit=1", "--cursor=c:persistent")
 
 		expectOutput(t, n[2], "1 forgotten", "client", "forget", "persistent")

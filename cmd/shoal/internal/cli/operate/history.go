@@ -18,7 +18,6 @@ import (
 	"github.com/shoalmq/shoal/broker/history"
 	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/explain"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/histories"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
@@ -101,7 +100,7 @@ need the disk space. With --max-age alone, its size has no limit.`,
 			return err
 		}
 		_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s\nread it with \"shoal history read %s\", or subscribe to %s\n", keepsText(&s), s.Name,
-			explain.InShell(history.Topic(s.Name)+"/earliest/"+s.Topics[0]))
+			value.VisibleShellWord(history.Topic(s.Name)+"/earliest/"+s.Topics[0]))
 		return err
 	}
 	return cmd

@@ -21,7 +21,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/explain"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
 func clientCommand() *cobra.Command {
@@ -270,7 +270,7 @@ func (l listCommand[T]) print(out io.Writer, all report.Page[T]) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	l.write(w, all.Items)
 	if all.Next != "" {
-		fmt.Fprintf(w, "\nThere may be more: continue with --cursor %s\n", explain.InShell(all.Next))
+		fmt.Fprintf(w, "\nThere may be more: continue with --cursor %s\n", value.VisibleShellWord(all.Next))
 	}
 	return w.Flush()
 }

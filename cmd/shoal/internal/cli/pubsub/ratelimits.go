@@ -3,11 +3,12 @@ package pubsub
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/shoalmq/shoal/broker/admission"
 	"github.com/shoalmq/shoal/broker/packet"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/delays"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
 // This file lets bench say that it has measured a rate limit, and not the broker.
@@ -35,7 +36,9 @@ func (l *benchRun) exceededRateLimits(r *result) (list []string) {
 	}
 	for _, limit := range l.rateLimits {
 		perSecond, shares, who := limit.PerSecond, min(len(l.options.Servers), len(l.publishers)), "all clients of a "+limit.Scope+" on a node"
+		amount := strconv.FormatFloat(perSecond, 'f', -1, 64)
 		if limit.Key == admission.KeyPublishBytesRate {
+			amount = value.SizeText(int64(perSecond))
 			perSecond /= float64(len(l.publishers[0].topic) + f.size)
 		}
 		if limit.Scope == admission.PerClient {
@@ -43,7 +46,7 @@ func (l *benchRun) exceededRateLimits(r *result) (list []string) {
 		}
 		// A limit also lets the messages of one second pass at once.
 		if seconds := f.duration.Seconds(); f.rate*seconds > perSecond*float64(shares)*(seconds+1) {
-			list = append(list, fmt.Sprintf("%s: %s for %s, which is %.0f of these messages a second", limit.Key, delays.Value(limit), who, perSecond))
+			list = append(list, fmt.Sprintf("%s: %s for %s, which is %.0f of these messages a second", limit.Key, amount, who, perSecond))
 		}
 	}
 	return list

@@ -8,6 +8,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker"
 	"github.com/shoalmq/shoal/broker/admission"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
 const (
@@ -102,7 +103,11 @@ func words(d *broker.Delay, limits *admission.Config) (limit, action string) {
 
 // rateText names the setting, its value, and who shares it.
 func rateText(d *broker.Delay) string {
-	text := fmt.Sprintf("%s: %s", d.Rate.Key, Value(d.Rate))
+	amount := strconv.FormatFloat(d.Rate.PerSecond, 'f', -1, 64)
+	if d.Rate.Key == admission.KeyPublishBytesRate {
+		amount = value.SizeText(int64(d.Rate.PerSecond))
+	}
+	text := d.Rate.Key + ": " + amount
 	switch d.Rate.Scope {
 	case admission.PerUser:
 		return fmt.Sprintf("%s for all clients of user %q on a node", text, d.User)
@@ -110,17 +115,6 @@ func rateText(d *broker.Delay) string {
 		return fmt.Sprintf("%s for all clients of listener %s", text, d.Listener)
 	}
 	return text + " for each client"
-}
-
-// Value returns a rate as a configuration file has it.
-func Value(r admission.Rate) string {
-	value, unit := r.PerSecond, ""
-	for _, larger := range []string{"KiB", "MiB", "GiB"} {
-		if r.Key == admission.KeyPublishBytesRate && value >= 1024 && int64(value)%1024 == 0 {
-			value, unit = value/1024, larger
-		}
-	}
-	return strconv.FormatFloat(value, 'f', -1, 64) + unit
 }
 
 func rateAction(d *broker.Delay, limits *admission.Config) string {

@@ -12,6 +12,7 @@ import (
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/report"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
 // verdict is a cause that was found.
@@ -346,7 +347,7 @@ func operatorBanVerdict(f *facts, b *Ban) *verdict {
 	if b.Reason != "" {
 		text += fmt.Sprintf(": %q", b.Reason)
 	}
-	return &verdict{Banned, text + ".", fmt.Sprintf("`shoal ban remove %s %s` ends the ban.", flag, InShell(name))}
+	return &verdict{Banned, text + ".", fmt.Sprintf("`shoal ban remove %s %s` ends the ban.", flag, value.VisibleShellWord(name))}
 }
 
 // cause is the part of a verdict that follows from the reason or code of an event.
@@ -718,5 +719,5 @@ func unknownVerdict(f *facts) *verdict {
 }
 
 func watchTopic(f *facts) string {
-	return fmt.Sprintf("`shoal trace --topic %s` shows what happens to the next message.", InShell(f.Topic))
+	return fmt.Sprintf("`shoal trace --topic %s` shows what happens to the next message.", value.VisibleShellWord(f.Topic))
 }

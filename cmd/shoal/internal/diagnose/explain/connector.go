@@ -9,6 +9,7 @@ import (
 	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
 // Connector is what the cluster knows about a connector. It has neither the payloads of the messages
@@ -148,7 +149,7 @@ func checkConnectorQueue(f *facts) *verdict {
 // checkConnectorState applies if the connector does not write.
 func checkConnectorState(f *facts) *verdict {
 	s := f.Connector.Status
-	name := InShell(s.Name)
+	name := value.VisibleShellWord(s.Name)
 	switch s.State {
 	case connector.Running:
 		return nil
@@ -180,7 +181,7 @@ func checkSetAside(f *facts) *verdict {
 }
 
 func setAsideTodo(c *Connector) string {
-	return fmt.Sprintf("`shoal connector set-aside %[1]s` shows the reasons. Correct the target or the mapping, and run `shoal connector retry %[1]s --all`.", InShell(c.Name))
+	return fmt.Sprintf("`shoal connector set-aside %[1]s` shows the reasons. Correct the target or the mapping, and run `shoal connector retry %[1]s --all`.", value.VisibleShellWord(c.Name))
 }
 
 // checkConnectorAddedLater applies if the latest message is older than the connector's filter. A node records
@@ -217,7 +218,7 @@ func checkAlarm(f *facts) *verdict {
 		return nil
 	}
 	return &verdict{TargetLost, fmt.Sprintf("The target of connector %q may have lost messages after it had committed them. The connector has an alarm: %q.", s.Name, s.Alarm),
-		fmt.Sprintf("Shoal no longer has such messages. `shoal connector resume %s` ends the alarm.", InShell(s.Name))}
+		fmt.Sprintf("Shoal no longer has such messages. `shoal connector resume %s` ends the alarm.", value.VisibleShellWord(s.Name))}
 }
 
 // checkSetAsideUnread applies if more messages are set aside than were searched for the topic.

@@ -382,14 +382,3 @@ func TestSteps(t *testing.T) {
 		t.Errorf("fates: %s", got)
 	}
 }
-
-// TestInShell: a client that chooses its name cannot add a command to those that people copy.
-func TestInShell(t *testing.T) {
-	for name, want := range map[string]string{
-		"plc 7": `'plc 7'`, "a'; reboot; '": `'a'\''; reboot; '\'''`, "ü$(x)": `'ü$(x)'`, "a\x1b'\\ü": `$'a\x1b\x27\x5c\xc3\xbc'`,
-	} {
-		if got := InShell(name); got != want {
-			t.Errorf("%q: %s, want %s", name, got, want)
-		}
-	}
-}

@@ -7,6 +7,7 @@ import (
 	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/broker/history"
 	"github.com/shoalmq/shoal/cluster/report"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
 // selects reports whether a subscription asks for the messages of a topic, now or from a history.
@@ -49,5 +50,5 @@ func checkHistoryReader(f *facts) *verdict {
 	if f.isOffline() {
 		text += " It is not connected, and goes on where it was when it is back."
 	}
-	return &verdict{ReadsHistory, text, fmt.Sprintf("`shoal history read %s --topic %s` shows whether the history has the message.", s.History, InShell(f.Topic))}
+	return &verdict{ReadsHistory, text, fmt.Sprintf("`shoal history read %s --topic %s` shows whether the history has the message.", s.History, value.VisibleShellWord(f.Topic))}
 }

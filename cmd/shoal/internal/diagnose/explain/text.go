@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/shoalmq/shoal/broker/access"
 )
@@ -75,23 +74,6 @@ func ruleText(rule string) string {
 		return rule
 	}
 	return "rule " + rule
-}
-
-// InShell quotes a name for a shell, so that people can copy a command that has it. Clients choose
-// their names, and an unquoted name could inject another command.
-func InShell(name string) string {
-	if !strings.ContainsFunc(name, func(r rune) bool { return !unicode.IsPrint(r) }) {
-		return "'" + strings.ReplaceAll(name, "'", `'\''`) + "'"
-	}
-	var b strings.Builder
-	for _, c := range []byte(name) {
-		if c < ' ' || c > '~' || c == '\'' || c == '\\' {
-			fmt.Fprintf(&b, `\x%02x`, c)
-		} else {
-			b.WriteByte(c)
-		}
-	}
-	return "$'" + b.String() + "'"
 }
 
 func isByBackEnd(by string) bool { return strings.HasPrefix(by, access.BackEndAnswered) }

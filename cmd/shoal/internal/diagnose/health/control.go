@@ -3,8 +3,8 @@ package health
 import (
 	"fmt"
 	"slices"
-	"strconv"
-	"strings"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
 // This file names the clients that send control characters, and the stored messages that have one in their topic.
@@ -18,12 +18,12 @@ func controlCharacters(f *Facts) (list []Problem) {
 	}
 	if p := storedControl(f, "topic", func(s *ShardFacts) Clients { return s.ControlRetained }); p != nil {
 		p.Summary = fmt.Sprintf("A message with a control character is retained on %s. Many subscribers close their connection at it.", p.whom())
-		p.Action = fmt.Sprintf("Delete it with `shoal retained delete %s`.", bashWord(p.Affected[0].Name))
+		p.Action = fmt.Sprintf("Delete it with `shoal retained delete %s`.", value.VisibleShellWord(p.Affected[0].Name))
 		list = append(list, *p)
 	}
 	if p := storedControl(f, "client", func(s *ShardFacts) Clients { return s.ControlQueues }); p != nil {
 		p.Summary = fmt.Sprintf("The next message for %s has a control character in its topic. Many clients close their connection at it, and get none behind it.", p.whom())
-		p.Action = fmt.Sprintf("If the client does, give up the message with `shoal queue skip %s --oldest --force`.", bashWord(p.Affected[0].Name))
+		p.Action = fmt.Sprintf("If the client does, give up the message with `shoal queue skip %s --oldest --force`.", value.VisibleShellWord(p.Affected[0].Name))
 		list = append(list, *p)
 	}
 	return list
@@ -47,13 +47,4 @@ func storedControl(f *Facts, kind string, of func(*ShardFacts) Clients) *Problem
 		p.Severity = Notice
 	}
 	return p
-}
-
-// bashWord quotes a name for bash or zsh, which know Go's escapes between $' and '.
-func bashWord(name string) string {
-	quoted := strconv.Quote(name)
-	if quoted = quoted[1 : len(quoted)-1]; quoted == name && !strings.Contains(name, "'") {
-		return "'" + name + "'"
-	}
-	return "$'" + strings.ReplaceAll(quoted, "'", `\'`) + "'"
 }

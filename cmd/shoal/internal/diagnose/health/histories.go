@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/history"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
 // shortenedFor is how long it stays a problem that a history has given way. It loses a part at a time, with long pauses.
@@ -87,13 +88,7 @@ func maxBytesText(n uint64) string {
 	if n == history.UnlimitedBytes {
 		return "unlimited"
 	}
-	unit := ""
-	for _, next := range []string{"KiB", "MiB", "GiB", "TiB"} {
-		if n%1024 == 0 {
-			n, unit = n/1024, next
-		}
-	}
-	return fmt.Sprint(n, unit)
+	return value.SizeText(int64(n))
 }
 
 // differingHistories finds the nodes whose declarations are not in force. It is a notice if the history has got that

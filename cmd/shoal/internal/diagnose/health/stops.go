@@ -3,10 +3,11 @@ package health
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
 // This file reports the queues that stop their publishers, or will.
@@ -70,7 +71,7 @@ func blockedPublishers(f *Facts) []Problem {
 		return nil
 	}
 	p.Summary = fmt.Sprintf("Publishers wait for the full queue of %s.", p.whom())
-	p.Action = fmt.Sprintf("Let the client read. To free its publishers now, delete its session with its messages: `shoal session delete %s`.", shellWord(p.Affected[0].Name))
+	p.Action = fmt.Sprintf("Let the client read. To free its publishers now, delete its session with its messages: `shoal session delete %s`.", nameOrPlaceholder(p.Affected[0].Name))
 	return []Problem{p}
 }
 
@@ -99,9 +100,9 @@ func freeingAction(p *Problem, q Queue) string {
 			"Then every offline session may lose its oldest messages, also one that stops nobody. To spare other users, write --user NAME for --all."
 	case q.Away > 0:
 		return fmt.Sprintf("Let the client read, or %s. To free its publishers now, let it drop its oldest messages: `shoal session limit %s --queue-overflow drop-oldest`. "+
-			"If it is gone for good, delete its session with its messages: `shoal session delete %[2]s`.", room, shellWord(first.Name))
+			"If it is gone for good, delete its session with its messages: `shoal session delete %[2]s`.", room, nameOrPlaceholder(first.Name))
 	default:
-		return fmt.Sprintf("Let the client read, or %s. If it is gone for good, delete its session with its messages: `shoal session delete %s`.", room, shellWord(first.Name))
+		return fmt.Sprintf("Let the client read, or %s. If it is gone for good, delete its session with its messages: `shoal session delete %s`.", room, nameOrPlaceholder(first.Name))
 	}
 }
 
@@ -137,18 +138,16 @@ func inheritedQueues(f *Facts) []Problem {
 	p.Summary = fmt.Sprintf("The queue of %s drops its oldest messages when it has no room, and stops no publisher. "+
 		"It was full when auto became the default of queue-overflow, or its user is removed or may not read it.", p.whom())
 	p.Action = fmt.Sprintf("Let the client connect, delete its session, or decide: `shoal session limit %s --queue-overflow auto` stops its publishers instead, and `--queue-overflow drop-oldest` keeps this.",
-		shellWord(p.Affected[0].Name))
+		nameOrPlaceholder(p.Affected[0].Name))
 	if first := p.Affected[0]; first.Kind == "connector" {
 		p.Action = fmt.Sprintf("Let the connector catch up, or decide: `shoal connector edit %s --set queue-overflow=auto` stops its publishers instead.", first.Name)
 	}
 	return []Problem{p}
 }
 
-var plainWord = regexp.MustCompile(`^\w[\w./:-]*$`)
-
-// shellWord returns a client's name for a command that an operator may paste into a shell. A name that needs quotes is left out.
-func shellWord(name string) string {
-	if plainWord.MatchString(name) {
+// nameOrPlaceholder returns a client's name for a command that an operator may paste into a shell. A name that needs quotes is left out.
+func nameOrPlaceholder(name string) string {
+	if value.ShellWord(name) == name {
 		return name
 	}
 	return "CLIENT"

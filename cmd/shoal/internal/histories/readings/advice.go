@@ -2,12 +2,12 @@ package readings
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/message/payload"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -16,9 +16,9 @@ func (v *view) advice(history string, f *fact, d Doubt) string {
 	name, _ := v.entry.split()
 	keys := keysFor(v.index.keys, name)
 	change := func(flag string, paths []string) string {
-		text := "shoal history change " + history + " --for " + inShell(name)
+		text := "shoal history change " + history + " --for " + value.VisibleShellWord(name)
 		for _, p := range paths { // the flag replaces all
-			text += " " + flag + " " + inShell(p)
+			text += " " + flag + " " + value.VisibleShellWord(p)
 		}
 		return text
 	}
@@ -37,7 +37,7 @@ func (v *view) advice(history string, f *fact, d Doubt) string {
 		command := change("--time", withPath(keys.Time, path, f.hasSampleTime))
 		for _, flag := range [][2]string{{" --time-format ", keys.TimeFormat}, {" --time-zone ", keys.TimeZone}} {
 			if flag[1] != "" {
-				command += flag[0] + inShell(flag[1])
+				command += flag[0] + value.VisibleShellWord(flag[1])
 			}
 		}
 		return "an older sample came last; order them with: " + command
@@ -104,14 +104,4 @@ func (v *view) timePath(field string) string {
 		return payload.PathOf(item + "].bt")
 	}
 	return unknownPath
-}
-
-var plainWord = regexp.MustCompile(`^[\w.:/+-]+$`)
-
-// inShell quotes a word. Publishers choose these, and operators paste the command.
-func inShell(word string) string {
-	if plainWord.MatchString(word) {
-		return word
-	}
-	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }

@@ -33,13 +33,13 @@ func (d Doubt) isAboutLast() bool { return d == Devices || d == OutOfOrder || d 
 const farAhead, onTime = time.Minute, 10 * time.Second
 
 // isOutOfOrder reports whether another reading of the field has had a newer time.
-func (v *value) isOutOfOrder() bool {
+func (v *fieldValue) isOutOfOrder() bool {
 	isSetRight := v.flags.has(wasFarAhead) && v.flags.has(isOnTime)
 	return v.flags.has(isBehind) && !isSetRight
 }
 
 // noteOrder takes the place of a reading among the others of its field. It is called before the value is set.
-func (e *entry) noteOrder(v *value, r *payload.Reading, at stamp, isLatest bool) {
+func (e *entry) noteOrder(v *fieldValue, r *payload.Reading, at stamp, isLatest bool) {
 	switch isIdentifier := v.identifies() != 0; {
 	case r.Identifies != 0 && isIdentifier:
 		e.identifiedEnd = min(e.identifiedEnd, at.end)
@@ -52,7 +52,7 @@ func (e *entry) noteOrder(v *value, r *payload.Reading, at stamp, isLatest bool)
 }
 
 // noteTime finds out whether the latest value of a field has its newest time. sentUs is 0 for none.
-func (v *value) noteTime(sentUs, arrivalUs uint64, isLatest bool) {
+func (v *fieldValue) noteTime(sentUs, arrivalUs uint64, isLatest bool) {
 	ms, newestMs, lead := sentUs/1000, v.newestMs.get(), time.Duration(sentUs-arrivalUs)*time.Microsecond
 	if isLatest {
 		v.flags.set(isTimed, ms != 0)
@@ -94,7 +94,7 @@ func (e *entry) raisesNoDoubt(at stamp, g *payload.Glance, mayWatchIDs bool) boo
 }
 
 // applyDoubts marks a number for which the history lacks a key.
-func (v *view) applyDoubts(f *fact, x *value) {
+func (v *view) applyDoubts(f *fact, x *fieldValue) {
 	if math.IsNaN(f.number) || x.identifies() != 0 {
 		return
 	}
@@ -164,9 +164,9 @@ func (v *view) mayReplace(item, f *fact) bool {
 }
 
 // stored returns the value behind a fact, or an empty one if that is not its own.
-func (v *view) stored(f *fact) *value {
+func (v *view) stored(f *fact) *fieldValue {
 	if f.place >= len(v.entry.values) {
-		return new(value)
+		return new(fieldValue)
 	}
 	return &v.entry.values[f.place]
 }

@@ -31,7 +31,7 @@ type entry struct {
 	// shape is that of the last message, or 0: see payload.Reader.Shape.
 	shape   uint64
 	glanced payload.Identifiers // of the last message, if it has a shape
-	values  []value
+	values  []fieldValue
 	extras  *extras // may be nil
 	// textBytes is the size of the texts of its values.
 	textBytes int32
@@ -64,8 +64,8 @@ type rarities struct {
 	timelines *timelines // nil without the key time
 }
 
-// value is the latest one of a field.
-type value struct {
+// fieldValue is the latest one of a field.
+type fieldValue struct {
 	name        *name
 	text        *string // nil for ""
 	number      float64
@@ -93,7 +93,7 @@ const (
 	hasBadTime                       // the key time has found what cannot be read
 )
 
-func (v *value) kind() payload.Kind {
+func (v *fieldValue) kind() payload.Kind {
 	switch {
 	case v.flags.has(isUnreadable):
 		return payload.Unreadable
@@ -103,7 +103,7 @@ func (v *value) kind() payload.Kind {
 	return v.name.marker
 }
 
-func (v *value) identifies() payload.Identifier {
+func (v *fieldValue) identifies() payload.Identifier {
 	switch {
 	case v.flags.has(mayCount):
 		return payload.MayCount
@@ -121,7 +121,7 @@ func (all *flags) set(f flags, is bool) {
 	}
 }
 
-func (v *value) isIdentified() bool { return v.flags.has(cameIdentified) }
+func (v *fieldValue) isIdentified() bool { return v.flags.has(cameIdentified) }
 
 // uint48 fits into what would be padding.
 type uint48 [3]uint16
@@ -133,7 +133,7 @@ func (n *uint48) set(to uint64) {
 	*n = uint48{uint16(to), uint16(to >> 16), uint16(to >> 32)}
 }
 
-func (v *value) textOrEmpty() string {
+func (v *fieldValue) textOrEmpty() string {
 	if v.text == nil {
 		return ""
 	}
@@ -265,7 +265,7 @@ func (e *entry) find(name string, hint int) int {
 		return hint
 	}
 	if len(e.values) <= fewValues {
-		return slices.IndexFunc(e.values, func(v value) bool { return v.name.text == name })
+		return slices.IndexFunc(e.values, func(v fieldValue) bool { return v.name.text == name })
 	}
 	if i, ok := e.extras.places[name]; ok {
 		return i
@@ -346,7 +346,7 @@ func (e *entry) placeOf(all *names, r *payload.Reading, hint int, end uint64) in
 	return e.place(all, text, r.Kind, end)
 }
 
-func (e *entry) set(v *value, r *payload.Reading, at stamp, number float64, text string, isIdentified bool) {
+func (e *entry) set(v *fieldValue, r *payload.Reading, at stamp, number float64, text string, isIdentified bool) {
 	v.end, v.wallUs, v.number = at.end, at.wallUs, number
 	v.flags.set(isUnreadable, r.Kind == payload.Unreadable)
 	v.flags.set(isUntyped, r.Kind == payload.Untyped)
@@ -359,7 +359,7 @@ func (e *entry) set(v *value, r *payload.Reading, at stamp, number float64, text
 	e.setText(v, text)
 }
 
-func (e *entry) setMarker(v *value, r *payload.Reading, at stamp) {
+func (e *entry) setMarker(v *fieldValue, r *payload.Reading, at stamp) {
 	number, text := r.Value()
 	if v.end != 0 && text != v.textOrEmpty() {
 		v.flags.set(hasChanged, true)
@@ -369,7 +369,7 @@ func (e *entry) setMarker(v *value, r *payload.Reading, at stamp) {
 	}
 }
 
-func (e *entry) setText(v *value, text string) {
+func (e *entry) setText(v *fieldValue, text string) {
 	if text == v.textOrEmpty() {
 		return
 	}
@@ -389,7 +389,7 @@ func (e *entry) place(all *names, text string, kind payload.Kind, end uint64) in
 		}
 		slices.Sort(ends)
 		last, count := min(ends[maxValues/8], end-1), 0
-		e.remove(all, func(v *value) bool {
+		e.remove(all, func(v *fieldValue) bool {
 			goes := v.end < last || v.end == last && count < maxValues/8
 			if goes {
 				e.noteLost(v.end)
@@ -403,9 +403,9 @@ func (e *entry) place(all *names, text string, kind payload.Kind, end uint64) in
 		return -1
 	}
 	if n := len(e.values); n == cap(e.values) && n < fewValues { // append would double it
-		e.values = append(make([]value, 0, n+1), e.values...)
+		e.values = append(make([]fieldValue, 0, n+1), e.values...)
 	}
-	e.values = append(e.values, value{name: all.use(text, kind)})
+	e.values = append(e.values, fieldValue{name: all.use(text, kind)})
 	if i := len(e.values) - 1; i == fewValues {
 		e.mapPlaces()
 	} else if i > fewValues {
@@ -428,7 +428,7 @@ func (e *entry) mapPlaces() {
 }
 
 // remove deletes some values.
-func (e *entry) remove(all *names, goes func(*value) bool) {
+func (e *entry) remove(all *names, goes func(*fieldValue) bool) {
 	c, times, kept := e.chart(), e.timelines(), 0
 	for i := range e.values {
 		if v := &e.values[i]; goes(v) {
@@ -453,7 +453,7 @@ func (e *entry) remove(all *names, goes func(*value) bool) {
 // forgetBefore removes what has left the history, which now begins at the offset first. A number stays as a sign that
 // the topic has such a field, or its limit would pass from then on. With the key time a text stays too, for the older samples behind it.
 func (e *entry) forgetBefore(all *names, first uint64) {
-	e.remove(all, func(v *value) bool {
+	e.remove(all, func(v *fieldValue) bool {
 		return v.end <= first && math.IsNaN(v.number) && (e.timelines() == nil || v.kind() != payload.Plain)
 	})
 	if x := e.extras; x != nil {

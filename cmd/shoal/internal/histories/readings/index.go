@@ -366,7 +366,7 @@ func (x *index) add(e *entry, at stamp, readings []payload.Reading, isCut, mayCh
 		if names > 0 && readings[names-1].Sample > 1 { // its samples repeat their names
 			names = min(names, fewValues)
 		}
-		e.values = make([]value, 0, min(names, maxValues))
+		e.values = make([]fieldValue, 0, min(names, maxValues))
 	}
 	if e.watch(at, readings, x.memory.hasRoomForWitnesses()); e.timelines() != nil {
 		e.addSamples(x, at, readings, mayChart)

@@ -189,7 +189,7 @@ func TestQualities(t *testing.T) {
 
 // TestDoubtCostsNothingUntilNeeded: the usual payloads take no memory for it, and are still skipped by their shape.
 func TestDoubtCostsNothingUntilNeeded(t *testing.T) {
-	if e, v, x := unsafe.Sizeof(entry{}), unsafe.Sizeof(value{}), unsafe.Sizeof(extras{}); e > 112 || v > valueBytes || x > extrasBytes {
+	if e, v, x := unsafe.Sizeof(entry{}), unsafe.Sizeof(fieldValue{}), unsafe.Sizeof(extras{}); e > 112 || v > valueBytes || x > extrasBytes {
 		t.Errorf("the sizes are %d, %d and %d", e, v, x)
 	}
 	synctest.Test(t, func(t *testing.T) {

@@ -181,7 +181,7 @@ func (v *view) all() []fact {
 	return v.facts
 }
 
-func factOf(x *value, place int) fact {
+func factOf(x *fieldValue, place int) fact {
 	kind := x.kind()
 	return fact{name: x.name.text, text: x.textOrEmpty(), number: x.number, end: x.end, lastEnd: x.end, wallUs: x.wallUs, kind: kind, isHidden: kind.IsMarker(), place: place,
 		isRepeat: x.flags.has(isRepeat), hasSampleTime: x.flags.has(hasSampleTime), rivals: noExtent}

@@ -82,7 +82,7 @@ func (w *witness) rivals() int {
 
 // mayBeState reports whether the member is vague, and something else names the device.
 func (w *witness) mayBeState(e *entry) bool {
-	return w.rivals() == maxRivals && (e.hasDevice || slices.ContainsFunc(e.values, func(v value) bool {
+	return w.rivals() == maxRivals && (e.hasDevice || slices.ContainsFunc(e.values, func(v fieldValue) bool {
 		return v.identifies() == payload.NamesDevice && !payload.IsVague(v.name.text)
 	}))
 }
@@ -168,7 +168,7 @@ func (e *entry) watch(at stamp, readings []payload.Reading, mayWatchIDs bool) {
 			all[i].see(at, readings, m.varies)
 			continue
 		}
-		var former *value
+		var former *fieldValue
 		if i := e.find(m.first.Name, 0); i >= 0 && e.values[i].identifies() != 0 {
 			former = &e.values[i]
 		}
@@ -180,7 +180,7 @@ func (e *entry) watch(at stamp, readings []payload.Reading, mayWatchIDs bool) {
 }
 
 // addWitness begins with the one value that the member has had. former may be nil.
-func (e *entry) addWitness(r *payload.Reading, former *value) *witness {
+func (e *entry) addWitness(r *payload.Reading, former *fieldValue) *witness {
 	w := &witness{member: strings.Clone(r.Name), kind: r.Identifies, fields: map[string]int{}}
 	if w.kind == payload.MayCount {
 		w.sightings = make([]sighting, 0, maxSightings)

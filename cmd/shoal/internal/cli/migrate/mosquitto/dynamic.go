@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/explain"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
 // convertDynamicSecurity lets a listener with that plugin accept the users of the cluster, which
@@ -16,7 +16,7 @@ func (c *conversion) convertDynamicSecurity(l *listener, item *config.Listener) 
 		return
 	}
 	p := plugins[0]
-	command := "shoal user import " + explain.InShell(p.users)
+	command := "shoal user import " + value.VisibleShellWord(p.users)
 	all := []*security{&c.security, &c.implied.security}
 	for _, other := range c.listeners {
 		all = append(all, &other.security)

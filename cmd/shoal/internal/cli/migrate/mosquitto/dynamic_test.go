@@ -22,7 +22,7 @@ func TestDynamicSecurity(t *testing.T) {
 		if !strings.Contains(blockers, c.blocker) || (c.blocker == "") != (blockers == "") {
 			t.Errorf("%q: blockers %q, want %q", c.text, blockers, c.blocker)
 		}
-		if !strings.Contains(blockers+strings.Join(r.Notes, "\n"), "shoal user import '/d.json'") {
+		if !strings.Contains(blockers+strings.Join(r.Notes, "\n"), "shoal user import /d.json") {
 			t.Errorf("%q: the command is not named:\n%s", c.text, r.YAML)
 		}
 		want := decoded(t, []byte("authentication: [{cluster: {}}]"))["authentication"]
