@@ -2,7 +2,7 @@
 // operators.
 //
 // This package has the signals and the command tree. internal/server is the node. The commands are in
-// internal/command, operate and pubsub. Package cli has the exit codes.
+// the packages below internal/cli, and that package has the exit codes.
 package main
 
 import (
@@ -126,8 +126,8 @@ func awaitSecondSignal(signals <-chan os.Signal, atFirst func()) {
 }
 
 func rootCommand() *cobra.Command {
-	root := cli.Root("A clustered MQTT broker that acknowledges only what a majority has stored", pubsub.Commands(), operate.Commands(), []*cobra.Command{
-		nodecmd.Init(), nodecmd.Serve(), nodecmd.Dev(), nodecmd.Config(), nodecmd.User(), nodecmd.KubernetesSecrets(),
+	root := cli.Root("A clustered MQTT broker that acknowledges only what a majority has stored", pubsub.Commands(), operate.Commands(nodecmd.ClusterCommands()...), []*cobra.Command{
+		nodecmd.Init(), nodecmd.Serve(), nodecmd.Dev(), nodecmd.Config(), nodecmd.User(), nodecmd.FencingAgent(), nodecmd.KubernetesSecrets(),
 		nodecmd.WithUpgradeCheck(versionCommand()), nodecmd.Completion(), nodecmd.ManPages(),
 	})
 	groupCommands(root)

@@ -23,6 +23,7 @@ import (
 	"github.com/shoalmq/shoal/cmd/internal/envtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/clitest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/nodecmd"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/operate"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/pubsub"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/dial"
@@ -72,7 +73,9 @@ func restart(t *testing.T, p *node, flags ...string) *node {
 	return p
 }
 
-func rootCommand() *cobra.Command { return cli.Root("", pubsub.Commands(), operate.Commands()) }
+func rootCommand() *cobra.Command {
+	return cli.Root("", pubsub.Commands(), operate.Commands(nodecmd.ClusterCommands()...))
+}
 
 // shoal runs a command line against a node. 127.0.0.1 is the node's machine.
 func shoal(p *node, args ...string) (string, error) {

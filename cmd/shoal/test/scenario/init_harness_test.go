@@ -138,7 +138,7 @@ func (s *initSite) run(script string, check ...func()) (lastOutput string) {
 
 // shoal runs a command with the variables of the last script.
 func (s *initSite) shoal(args ...string) (string, error) {
-	root := cli.Root("", pubsub.Commands(), operate.Commands(), []*cobra.Command{nodecmd.Init(), nodecmd.User()})
+	root := cli.Root("", pubsub.Commands(), operate.Commands(nodecmd.ClusterCommands()...), []*cobra.Command{nodecmd.Init(), nodecmd.User()})
 	root.SetErr(io.Discard)
 	ctx := dial.With(s.t.Context(), func(ctx context.Context, _, addr string) (net.Conn, error) { return s.Clients.Dial(ctx, addr) })
 	return clitest.Run(ctx, root, strings.NewReader(devicePassword), args...)

@@ -1,6 +1,5 @@
 // Package operate contains the commands for operators: they show a cluster and change it,
-// over the HTTP API of any of its nodes. Two commands only work on files: recover and
-// secrets.
+// over the HTTP API of any of its nodes.
 package operate
 
 import (
@@ -309,8 +308,9 @@ func apiCommand[T any](use, short string, ask func(*apiClient, context.Context) 
 }
 
 // Commands returns the commands of this package.
-func Commands() []*cobra.Command {
-	return []*cobra.Command{clusterCommand(), clientCommand(), sessionCommand(), queueCommand(), subscriptionCommand(), retainedCommand(), banCommand(), ruleCommand(), historyCommand(), readingsCommand(), connectorCommand(), explainCommand(), healthCommand(), topCommand(), traceCommand(), backupCommand(), restoreCommand(), fencingAgentCommand()}
+// ofCluster are further subcommands of shoal cluster.
+func Commands(ofCluster ...*cobra.Command) []*cobra.Command {
+	return []*cobra.Command{clusterCommand(ofCluster...), clientCommand(), sessionCommand(), queueCommand(), subscriptionCommand(), retainedCommand(), banCommand(), ruleCommand(), historyCommand(), readingsCommand(), connectorCommand(), explainCommand(), healthCommand(), topCommand(), traceCommand(), backupCommand(), restoreCommand()}
 }
 
 // downNodes returns the nodes that are not up. The answers of the other nodes lack what only these

@@ -14,15 +14,16 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 )
 
-func clusterCommand() *cobra.Command {
+func clusterCommand(more ...*cobra.Command) *cobra.Command {
 	cmd := &cobra.Command{Use: "cluster", Short: "Inspect a cluster and change its members"}
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
 	cmd.AddCommand(
 		apiCommand("status", "Show the cluster as one node sees it", (*apiClient).status, writeStatus),
 		apiCommand("members", "List the nodes of the cluster and their state", (*apiClient).comparedMembers, writeComparedMembers),
 		shardsCommand(), replicasCommand(),
-		canLoseCommand(), dropsCommand(), drainCommand(), undrainCommand(), removeCommand(), readmitCommand(), rebalanceCommand(), clusterSecretsCommand(), clusterRecoverCommand(),
+		canLoseCommand(), dropsCommand(), drainCommand(), undrainCommand(), removeCommand(), readmitCommand(), rebalanceCommand(),
 	)
+	cmd.AddCommand(more...)
 	return cmd
 }
 

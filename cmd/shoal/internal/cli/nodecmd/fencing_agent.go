@@ -1,4 +1,4 @@
-package operate
+package nodecmd
 
 import (
 	"errors"
@@ -11,7 +11,8 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 )
 
-func fencingAgentCommand() *cobra.Command {
+// FencingAgent returns the command that runs the fencing agent as a process of its own.
+func FencingAgent() *cobra.Command {
 	var socket, format string
 	cmd := &cobra.Command{
 		Use:   "fencing-agent --fencing-socket PATH",

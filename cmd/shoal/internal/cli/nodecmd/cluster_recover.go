@@ -1,4 +1,4 @@
-package operate
+package nodecmd
 
 import (
 	"errors"
@@ -15,6 +15,11 @@ import (
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 )
+
+// ClusterCommands returns the subcommands of shoal cluster that work on files, for operate.Commands.
+func ClusterCommands() []*cobra.Command {
+	return []*cobra.Command{clusterSecretsCommand(), clusterRecoverCommand()}
+}
 
 func clusterRecoverCommand() *cobra.Command {
 	var dir string
