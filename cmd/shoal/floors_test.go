@@ -70,16 +70,13 @@ var floors = []floor{
 	{prefix: "cluster/test/worldtest", tests: []string{"storage"}, never: []string{"broker", "cluster", "cmd"}},
 	{prefix: "cluster", ours: []string{"broker/event", "broker/history", "broker/lockorder", "broker/filewatch", "cluster", "storage", "broker/session", "broker/topic", "proto"}, not: []string{"net/http"}, tests: []string{"broker/listener"}},
 	// The MQTT client also runs inside a node, for bridges: it knows no flags, terminal or configuration.
-	{prefix: "cmd/shoal/internal/mqttclient", ours: []string{"broker/packet", "broker/transport", "cmd/shoal/internal/dial", "cmd/shoal/internal/neterr"}, not: append(commandLine, "os", "log"), tests: []string{"broker"}},
-	{prefix: "cmd/shoal/internal/neterr", not: commandLine},
+	{prefix: "cmd/shoal/internal/mqttclient", ours: []string{"broker/packet", "broker/transport", "cmd/shoal/internal/dial"}, not: append(commandLine, "os", "log"), tests: []string{"broker"}},
 
 	inShoal("system", ""),
 	inShoal("system/agent", "cluster/fencing cluster/task ./system"),
-	inShoal("dial", ""),
+	inShoal("dial", "").without(commandLine...),
 	inShoal("declared", "storage"),
 	inShoal("value", "broker/times broker/filewatch"),
-	inShoal("turns", ""),
-	inShoal("headroom", "./turns"),
 
 	// Connectors and histories both read messages.
 	inShoal("message", "broker/topic proto ./value").without(frontEnds...).neverReaching(shoalDir + "/internal/connector"),
@@ -92,7 +89,7 @@ var floors = []floor{
 	inShoal("connector/postgres", targetParts).without(frontEnds...),
 	inShoal("connector/kafka", targetParts).without(frontEnds...),
 	inShoal("connector/webhook", targetParts).without(commandLine...),
-	inShoal("connector/bridge", "broker cluster/task proto ./connector ./message ./neterr ./value ./mqttclient").without(frontEnds...),
+	inShoal("connector/bridge", "broker cluster/task proto ./connector ./message ./dial ./value ./mqttclient").without(frontEnds...),
 	inShoal("connector/defined", "broker/filewatch cluster proto ./config ./connector").without(frontEnds...).neverReaching(apiAndDrivers...),
 	inShoal("connector/kinds", "./config ./connector").without(frontEnds...),
 
@@ -101,9 +98,8 @@ var floors = []floor{
 
 	// The services of a node do not know how they are asked.
 	service("connector", "./declared ./diagnose/health ./message"),
-	service("guesses", ""),
-	service("users", "./guesses ./api/types"),
-	service("devices", "./turns ./users"),
+	service("users", "./api/types"),
+	service("devices", "./users"),
 	service("topics", "./message"),
 	service("histories", "./declared ./message ./topics"),
 	service("rebalance", ""),
@@ -113,7 +109,7 @@ var floors = []floor{
 	inShoal("api", services).without(commandLine...).neverReaching(drivers...),
 	inShoal("api/console", ""),
 	inShoal("api/types", "broker/acl broker/access broker/filewatch broker/topic cluster/report ./connector/target ./message ./topics").without(frontEnds...),
-	inShoal("api/peerquery", services+" ./api/types ./api/systotals ./api/tickets").without(frontEnds...),
+	inShoal("api/peerquery", services+" ./api/types ./api/tickets").without(frontEnds...),
 	inShoal("server", services+processParts+" ./api").without(commandLine...),
 
 	// The commands. Only nodecmd and main can start a server.
@@ -121,8 +117,8 @@ var floors = []floor{
 	inShoal("cli/plant", "broker/packet broker/transport ./mqttclient"),
 	inShoal("cli/migrate/userfile", "broker ./api/types"),
 	inShoal("cli/migrate/mosquitto", targetParts+" broker/filewatch ./config").neverReaching(nodeAndDrivers...),
-	inShoal("cli/operate", services+processParts+" ./api/types ./neterr").neverReaching(drivers...),
-	inShoal("cli/pubsub", "broker cmd/internal/tally ./cli ./mqttclient ./value ./neterr ./system").neverReaching(nodeAndDrivers...),
+	inShoal("cli/operate", services+processParts+" ./api/types").neverReaching(drivers...),
+	inShoal("cli/pubsub", "broker cmd/internal/tally ./cli ./mqttclient ./value ./dial ./system").neverReaching(nodeAndDrivers...),
 	inShoal("cli/kube", "cluster/report ./api/types ./dial").without(commandLine...),
 	inShoal("cli/nodecmd", services+processParts+" ./server ./api ./mqttclient"),
 
@@ -151,7 +147,7 @@ func (f floor) neverReaching(packages ...string) floor { f.never = packages; ret
 const (
 	shoalDir     = "cmd/shoal"
 	targetParts  = " ./value ./message ./connector/target ./connector/mapping ./connector/credential ./connector/section"
-	services     = " broker cluster storage proto ./connector ./users ./guesses ./turns ./headroom ./topics ./devices ./histories ./message ./diagnose ./rebalance"
+	services     = " broker cluster storage proto ./connector ./users ./topics ./devices ./histories ./message ./diagnose ./rebalance"
 	processParts = " ./dial ./cli ./config ./system ./value"
 )
 

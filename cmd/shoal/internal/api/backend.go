@@ -7,7 +7,6 @@ import (
 
 	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/cluster/report"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api/lastbackup"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/peerquery"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/explain"
@@ -31,7 +30,7 @@ type Backend struct {
 	Logins     Logins
 	Devices    Devices
 	Backups    Backups
-	LastBackup *lastbackup.Record
+	LastBackup *LastBackup
 	// ReadingsView is the setting http-readings-view.
 	ReadingsView string
 	// MemoryLimit is that of the node in bytes, 0 if it is unknown. It bounds the bodies of requests.

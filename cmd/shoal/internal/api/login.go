@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/access"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/guesses"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
 )
 
@@ -77,7 +76,7 @@ func logIn(r *request, b loginRequest) (newLogin, error) {
 		g.logRefusedLogin(r.Request, "banned address", "user", access.LoggedName(b.User))
 		return newLogin{}, &Refusal{http.StatusForbidden, "this address is banned: see shoal ban list"}
 	}
-	if refused, ok := errors.AsType[*guesses.Refused](err); ok {
+	if refused, ok := errors.AsType[*users.TooManyGuesses](err); ok {
 		g.logRefusedLogin(r.Request, "too many logins", "user", access.LoggedName(b.User), "error", err)
 		return newLogin{}, &Refusal{http.StatusTooManyRequests, fmt.Sprintf("too many attempts to log in: try again in %.0f s", math.Ceil(refused.Wait.Seconds()))}
 	}

@@ -9,7 +9,6 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/devices"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/agreement"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/explain"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/histories"
@@ -21,8 +20,6 @@ import (
 // schemaNames has the types whose schemas have another name. Generated clients use these names, so they must stay.
 var schemaNames = map[reflect.Type]string{
 	reflect.TypeFor[acl.Spec]():                         "Rule",
-	reflect.TypeFor[agreement.Group]():                  "DifferenceGroup",
-	reflect.TypeFor[agreement.Skipped]():                "NotCompared",
 	reflect.TypeFor[report.Page[types.TrafficSample]](): "Traffic",
 	reflect.TypeFor[report.Page[histories.Status]]():    "HistoryPage",
 	reflect.TypeFor[report.Page[types.Group]]():         "UserGroupPage",

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/cluster/report"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api/lastbackup"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
@@ -173,7 +172,7 @@ func attachWillingBackend(t *testing.T, s *Server) {
 	s.backend.Devices = noDevices{}
 	s.backend.Queues = emptyQueues{}
 	s.backend.Readings = noReadings{}
-	s.backend.LastBackup = lastbackup.Open(t.TempDir(), slog.New(slog.DiscardHandler))
+	s.backend.LastBackup = OpenLastBackup(t.TempDir(), slog.New(slog.DiscardHandler))
 	s.backend.Histories = willingHistories{}
 	s.backend.Connectors = willingConnectors{}
 	s.backend.Users, s.backend.Logins = willingUsers{}, oneLogin{}

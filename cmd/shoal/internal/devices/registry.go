@@ -20,7 +20,6 @@ import (
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cluster/task"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/turns"
 )
 
 // Config configures a Registry.
@@ -32,7 +31,7 @@ type Config struct {
 	Now      func() time.Time // the wall clock
 	Cluster  Cluster
 	Peers    Peers
-	Place    turns.Place
+	Place    task.Place
 	// ReportActivity is that of broker.Broker.
 	ReportActivity func(within time.Duration)
 	// IsRotating reports whether the CA is being replaced. It may be nil.
@@ -141,7 +140,7 @@ func (r *Registry) hurry() (done func()) {
 func (r *Registry) Start() {
 	r.tasks.Run(func(ctx context.Context) {
 		for failing := false; ; {
-			if task.Pause(ctx, turns.UntilNext(time.Now(), syncInterval, r.config.Place)); ctx.Err() != nil {
+			if task.Pause(ctx, task.UntilTurn(time.Now(), syncInterval, r.config.Place)); ctx.Err() != nil {
 				return
 			}
 			err := r.runRound(ctx)

@@ -28,7 +28,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/transport"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/neterr"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/dial"
 )
 
 // Options say what a Client does. The functions may be nil, except Message if messages come.
@@ -107,7 +107,7 @@ func Open(ctx context.Context, hub *transport.Hub, o Options) (*Client, error) {
 		if failure == nil {
 			return c, nil
 		}
-		if err == nil || !neterr.IsRefused(failure) { // a server that runs has more to say than one that is off
+		if err == nil || !dial.IsRefused(failure) { // a server that runs has more to say than one that is off
 			err = failure
 		}
 		if ctx.Err() != nil || !isTemporary(failure) {

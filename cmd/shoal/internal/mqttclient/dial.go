@@ -19,7 +19,6 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/dial"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/neterr"
 )
 
 // Dialer says how to reach a server.
@@ -66,7 +65,7 @@ func (d *Dialer) Dial(ctx context.Context, server string) (net.Conn, error) {
 		secured := tls.Client(nc, config)
 		if err := secured.HandshakeContext(ctx); err != nil {
 			nc.Close()
-			if errors.Is(err, io.EOF) || neterr.IsReset(err) {
+			if errors.Is(err, io.EOF) || dial.IsReset(err) {
 				err = errors.New("the server has closed the connection; does it speak TLS there?")
 			}
 			return nil, fmt.Errorf("TLS with %s: %w%s", server, err, hintForCertificate(err))

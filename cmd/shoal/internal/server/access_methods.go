@@ -11,7 +11,7 @@ import (
 	"github.com/shoalmq/shoal/broker/auth"
 	"github.com/shoalmq/shoal/broker/filewatch"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/agreement"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
 )
 
@@ -25,7 +25,7 @@ type authMethod struct {
 	// unit is what its files hold, if the opened method is fingerprinted.
 	unit string
 	// report, if not nil, adds settings that should be the same on all nodes.
-	report func(a *config.Authentication, area agreement.Area, prefix string)
+	report func(a *config.Authentication, area health.SettingsArea, prefix string)
 }
 
 // remoteMethod is an opened method that depends on another server.
@@ -79,9 +79,9 @@ var authMethods = map[string]authMethod{
 			return append(certificatePart(l, users.ClusterCertificate, a.Cluster.Certificate, ""), users.Part{Kind: users.ClusterUsers})
 		},
 		users: knowsOtherUsers,
-		report: func(a *config.Authentication, area agreement.Area, prefix string) {
+		report: func(a *config.Authentication, area health.SettingsArea, prefix string) {
 			if field := a.Cluster.Certificate; field != "" {
-				area[prefix+"cluster.certificate"] = agreement.Value{Text: field}
+				area[prefix+"cluster.certificate"] = health.SettingValue{Text: field}
 			}
 		},
 	},
@@ -102,9 +102,9 @@ var authMethods = map[string]authMethod{
 		open:     openCallback,
 		describe: describedAs(users.BackEnd),
 		users:    knowsOtherUsers,
-		report: func(a *config.Authentication, area agreement.Area, prefix string) {
+		report: func(a *config.Authentication, area health.SettingsArea, prefix string) {
 			if a.HTTP.Authorization != nil {
-				area[prefix+"http.authorization"] = agreement.Value{Text: "on"}
+				area[prefix+"http.authorization"] = health.SettingValue{Text: "on"}
 			}
 		},
 	},

@@ -14,7 +14,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/trust"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/agreement"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
 )
 
 // commonKeys should have the same value on all nodes. They are compared as configured, so "auto" agrees
@@ -27,33 +27,33 @@ var commonKeys = []string{
 }
 
 // CommonSettings returns what is in force on this node, and should be the same on all.
-func (s *Server) CommonSettings() agreement.Report {
+func (s *Server) CommonSettings() health.Settings {
 	c, values := s.config, s.reloader.Values()
-	r := agreement.Report{"access": {}, "limits": {}}
+	r := health.Settings{"access": {}, "limits": {}}
 	for _, key := range commonKeys {
-		r[key] = agreement.Area{key: {Text: values[key]}}
+		r[key] = health.SettingsArea{key: {Text: values[key]}}
 	}
 	// Releases with another default have another area for these keys, so that an upgrade causes no difference.
-	r["connects"] = agreement.Area{"session-owner": {Text: values["session-owner"]}, "temporary-refusal": {Text: values["temporary-refusal"]}}
-	r["queue policy"] = agreement.Area{"queue-overflow": {Text: values["queue-overflow"]}}
+	r["connects"] = health.SettingsArea{"session-owner": {Text: values["session-owner"]}, "temporary-refusal": {Text: values["temporary-refusal"]}}
+	r["queue policy"] = health.SettingsArea{"queue-overflow": {Text: values["queue-overflow"]}}
 	if text := values["message-expiry"]; text != "off" { // in an area that all releases report, so that an older node disagrees
-		r["limits"]["message-expiry"] = agreement.Value{Text: text}
+		r["limits"]["message-expiry"] = health.SettingValue{Text: text}
 	}
 	if c.ClientStatusDetails { // likewise
-		r["client-status"]["client-status-details"] = agreement.Value{Text: "true"}
+		r["client-status"]["client-status-details"] = health.SettingValue{Text: "true"}
 	}
 	if c.AllowControlCharacters {
-		r["limits"]["allow-control-characters"] = agreement.Value{Text: "true"}
+		r["limits"]["allow-control-characters"] = health.SettingValue{Text: "true"}
 	}
 	if c.ExpireInFlight {
-		r["limits"]["expire-in-flight"] = agreement.Value{Text: "true"}
+		r["limits"]["expire-in-flight"] = health.SettingValue{Text: "true"}
 	}
 	if r["limits"].SetSection("limits", values["limits"]) != nil {
 		delete(r, "limits")
 	}
-	r["secrets-key-file"] = agreement.Area{}
+	r["secrets-key-file"] = health.SettingsArea{}
 	if id := s.defined.Keys.Load().ID(); id != "" {
-		r["secrets-key-file"]["secrets-key-file"] = agreement.Value{Text: "key " + id}
+		r["secrets-key-file"]["secrets-key-file"] = health.SettingValue{Text: "key " + id}
 	}
 	r["histories"] = historySettings(values["histories"])
 	reportAuthentication(r["access"], "", c.PasswordFile, c.Authentication, s.access.chain)
@@ -65,12 +65,12 @@ func (s *Server) CommonSettings() agreement.Report {
 		r["nodes"] = area
 	}
 	if c.HTTPAddr != "" {
-		r["http"] = agreement.Area{}
+		r["http"] = health.SettingsArea{}
 		if tokens := s.http.tokens.Load(); tokens != nil {
 			r["http"].SetFile("http-token-file", "token", api.FingerprintTokens(*tokens))
 		}
 		if j := c.HTTPJWT; j != nil {
-			r["http"]["http-jwt"] = agreement.Value{Text: fmt.Sprint(j.Issuer, " for ", j.Audience, ", roles ", j.Roles)}
+			r["http"]["http-jwt"] = health.SettingValue{Text: fmt.Sprint(j.Issuer, " for ", j.Audience, ", roles ", j.Roles)}
 		}
 	}
 	return r
@@ -78,7 +78,7 @@ func (s *Server) CommonSettings() agreement.Report {
 
 // nodeSecrets describes the files by which nodes know each other, or returns nil if they cannot be read. A node that has
 // missed a step of their rotation goes on with its open connections, and only the next restart would show it.
-func nodeSecrets(c *config.Config) agreement.Area {
+func nodeSecrets(c *config.Config) health.SettingsArea {
 	files := trustConfig(c, nil)
 	files.Log = slog.New(slog.DiscardHandler)
 	secrets, err := trust.Open(files)
@@ -92,7 +92,7 @@ func nodeSecrets(c *config.Config) agreement.Area {
 	for i, key := range secrets.GossipKeys() {
 		keys = append(keys, fmt.Sprint(i == 0, key)) // the first one encrypts
 	}
-	area := agreement.Area{}
+	area := health.SettingsArea{}
 	area.SetFile("cluster-ca", "CA", access.NewFingerprint(cas))
 	area.SetFile("gossip-key-file", "key", access.NewFingerprint(keys))
 	return area
@@ -100,13 +100,13 @@ func nodeSecrets(c *config.Config) agreement.Area {
 
 // listenerSettings returns what a listener has in place of the node's settings. Its total limits are left out,
 // because they depend on the machine.
-func (s *Server) listenerSettings(l *config.Listener) agreement.Area {
-	area, prefix, own := agreement.Area{}, "listeners."+l.Name+".", s.access.byListener[l.Name]
+func (s *Server) listenerSettings(l *config.Listener) health.SettingsArea {
+	area, prefix, own := health.SettingsArea{}, "listeners."+l.Name+".", s.access.byListener[l.Name]
 	chain, _ := own.authenticator.(auth.Chain)
 	reportAuthentication(area, prefix, l.PasswordFile, l.Authentication, chain)
 	reportRules(area, prefix, l.ACLFile, l.ACLRules, own.authorizer)
 	if *l.AllowAnonymous != s.config.AllowAnonymous {
-		area[prefix+"allow-anonymous"] = agreement.Value{Text: strconv.FormatBool(*l.AllowAnonymous)}
+		area[prefix+"allow-anonymous"] = health.SettingValue{Text: strconv.FormatBool(*l.AllowAnonymous)}
 	}
 	if limits, err := yaml.Marshal(l.Limits.Client); err == nil {
 		_ = area.SetSection(prefix+"limits.client", string(limits)) // Marshal writes valid YAML
@@ -125,7 +125,7 @@ var (
 )
 
 // reportAuthentication reports the kinds of the methods, and their files. chain has the opened methods.
-func reportAuthentication(area agreement.Area, prefix, passwordFile string, methods []config.Authentication, chain auth.Chain) {
+func reportAuthentication(area health.SettingsArea, prefix, passwordFile string, methods []config.Authentication, chain auth.Chain) {
 	if passwordFile != "" {
 		methods = append([]config.Authentication{{PasswordFile: passwordFile}}, methods...)
 	}
@@ -149,11 +149,11 @@ func reportAuthentication(area agreement.Area, prefix, passwordFile string, meth
 		area.SetFile(setting, method.unit, files.Fingerprint())
 	}
 	if len(kinds) > 0 {
-		area[prefix+"authentication"] = agreement.Value{Text: strings.Join(kinds, ",")}
+		area[prefix+"authentication"] = health.SettingValue{Text: strings.Join(kinds, ",")}
 	}
 }
 
-func reportRules(area agreement.Area, prefix, aclFile, aclRules string, rules access.Authorizer) {
+func reportRules(area health.SettingsArea, prefix, aclFile, aclRules string, rules access.Authorizer) {
 	set, ok := rules.(fingerprinted)
 	switch {
 	case ok && aclFile != "":

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/shoalmq/shoal/cluster/task"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/crashes"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/losses"
 )
 
 // This file keeps the record of what a crash would lose up to date.
@@ -13,7 +13,7 @@ import (
 func (s *Server) saveCrashRecord(ctx context.Context) {
 	for {
 		select {
-		case <-task.NextBeat(crashes.Interval):
+		case <-task.NextBeat(losses.CrashInterval):
 			s.crashes.Save()
 		case <-ctx.Done():
 			return
@@ -23,8 +23,8 @@ func (s *Server) saveCrashRecord(ctx context.Context) {
 
 // gatherHealth also remembers what the other nodes have in memory, which they tell with their facts.
 func (s *Server) gatherHealth(ctx context.Context) *health.Facts {
-	f := s.questions.GatherHealth(ctx)
-	states := map[string]crashes.State{}
+	f := s.peers.GatherHealth(ctx)
+	states := map[string]losses.CrashState{}
 	var absent []string
 	for _, n := range f.Nodes {
 		states[n.Node] = n.Unstored

@@ -15,9 +15,7 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/dial"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/headroom"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/system"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/turns"
 )
 
 // Env is what a server uses of its process and machine.
@@ -60,7 +58,7 @@ type Memory struct {
 	// SetLimit gives a limit to the garbage collector.
 	SetLimit func(bytes int64)
 	// Tune, if not nil, adjusts the garbage collector until its context ends.
-	Tune func(context.Context, turns.Place)
+	Tune func(context.Context, task.Place)
 	// Used is broker.Config.MemoryUsed. nil asks the Go runtime.
 	Used func() (bytes, held, cycles uint64)
 }
@@ -75,7 +73,7 @@ func ProcessEnv(log io.Writer) Env {
 		memory.Preset = cmp.Or(debug.SetMemoryLimit(-1), math.MaxInt64) // -1 only reads the limit
 	}
 	if os.Getenv("GOGC") == "" {
-		memory.Tune = headroom.Run
+		memory.Tune = tuneCollector
 	}
 	return Env{
 		Log: log, Memory: memory, Throttling: func() (periods, throttled uint64) { return system.Throttling("/") },

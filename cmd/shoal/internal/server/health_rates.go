@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/shoalmq/shoal/broker"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/delays"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
 )
 
@@ -13,7 +12,7 @@ import (
 func (s *Server) rateLimitedClients() (f health.RateLimited) {
 	add := func(d *broker.Delay, remark string) {
 		if f.Clients.Add(d.Client, 0, d.Since); f.Action == "" {
-			first := delays.Describe(d, s.config.NodeID, s.broker.Limits())
+			first := health.DescribeDelay(d, s.config.NodeID, s.broker.Limits())
 			f.Clients.Example, f.Action = first.Limit+remark, first.Action
 		}
 	}

@@ -9,7 +9,6 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/agreement"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/histories"
 )
@@ -39,13 +38,13 @@ func (s *Server) SetHistories(c *config.Config) error {
 func (s *Server) Histories() *histories.Service { return s.histories }
 
 // historySettings returns the declared histories, given as YAML. Nodes that disagree would undo each other's limits.
-func historySettings(section string) agreement.Area {
+func historySettings(section string) health.SettingsArea {
 	var list []config.History
 	_ = yaml.Unmarshal([]byte(section), &list) // the node has printed it
-	area := agreement.Area{}
+	area := health.SettingsArea{}
 	for _, h := range list {
 		text := fmt.Sprintf("%s, max-age %v, max-bytes %d", strings.Join(slices.Sorted(slices.Values(h.Topics)), " "), time.Duration(h.MaxAge), h.MaxBytes)
-		area["histories."+h.Name] = agreement.Value{Text: strings.TrimSuffix(text+", "+keysOf(&h).Text(), ", ")}
+		area["histories."+h.Name] = health.SettingValue{Text: strings.TrimSuffix(text+", "+keysOf(&h).Text(), ", ")}
 	}
 	return area
 }

@@ -56,7 +56,7 @@ func (s *Server) startLoops() {
 	s.devices.Start()
 	for _, loop := range []func(context.Context){
 		s.watchReady, s.watcher.Run, s.reloadOnHangup, s.watchResources, s.agreement.Run, s.health.Run, s.logAccessGaps,
-		s.questions.RememberTraffic, s.questions.Mover.Run, s.connectors.Run, s.followDefinitions, s.histories.Run, s.nextStart.run, s.saveCrashRecord,
+		s.peers.RememberTraffic, s.peers.Mover.Run, s.connectors.Run, s.followDefinitions, s.histories.Run, s.nextStart.run, s.saveCrashRecord,
 		s.releaseUnreadable,
 	} {
 		s.loops.Run(loop)

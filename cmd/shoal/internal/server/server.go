@@ -17,16 +17,12 @@ import (
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/task"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api/lastbackup"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/peerquery"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api/systotals"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/tickets"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/defined"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/devices"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/agreement"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/crashes"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/losses"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/otlp"
@@ -62,11 +58,11 @@ type Server struct {
 	users      *users.Service
 	sharing    *users.Sharing
 	tickets    tickets.Ring
-	questions  *peerquery.Node
-	agreement  *agreement.Monitor
+	peers      *peerquery.Node
+	agreement  *health.SettingsMonitor
 	health     *health.Monitor
-	lastBackup *lastbackup.Record
-	crashes    *crashes.Record
+	lastBackup *api.LastBackup
+	crashes    *losses.CrashRecord
 	topics     *topics.Tree
 	resources  resources
 	histories  *histories.Service
@@ -179,28 +175,28 @@ func (s *Server) open() (err error) {
 		s.userPayers.forget()
 		rulesReloaded()
 	})
-	s.crashes = crashes.Open(s.config.DataDir, s.config.NodeID, s.broker.Unstored, s.log.With("component", "crashes", "node", s.config.NodeID))
-	s.questions = s.newQuestions()
-	s.agreement = &agreement.Monitor{Compare: s.questions.Compare, Log: s.log.With("component", "config", "node", s.config.NodeID)}
-	s.lastBackup = lastbackup.Open(s.config.DataDir, s.log.With("component", "backup", "node", s.config.NodeID))
+	s.crashes = losses.OpenCrashRecord(s.config.DataDir, s.config.NodeID, s.broker.Unstored, s.log.With("component", "crashes", "node", s.config.NodeID))
+	s.peers = s.newPeerQueries()
+	s.agreement = &health.SettingsMonitor{Compare: s.peers.Compare, Log: s.log.With("component", "config", "node", s.config.NodeID)}
+	s.lastBackup = api.OpenLastBackup(s.config.DataDir, s.log.With("component", "backup", "node", s.config.NodeID))
 	s.health = &health.Monitor{Gather: s.gatherHealth, Checked: func(r health.Report) { s.lastBackup.Note(r.LastBackup) }}
-	s.questions.Health = s.health
+	s.peers.Health = s.health
 	s.api.Registry().MustRegister(s.agreement, s.health, s.histories, s.lastBackup.Metric())
 	s.api.Registry().MustRegister(&shareCollector{sources: []func(addShared){s.node.Reporter.CountShares, s.broker.CountShares}})
-	s.questions.Tap = topics.NewTap(s.config.NodeID, b.Events, topicMemory(memory))
-	s.topics = topics.NewTree(peerquery.Taps{Node: s.questions}, topicMemory(memory))
-	s.questions.Readings = readings.NewIndexes(s.node, s.config.NodeID, 4*topicMemory(memory))
+	s.peers.Tap = topics.NewTap(s.config.NodeID, b.Events, topicMemory(memory))
+	s.topics = topics.NewTree(peerquery.Taps{Node: s.peers}, topicMemory(memory))
+	s.peers.Readings = readings.NewIndexes(s.node, s.config.NodeID, 4*topicMemory(memory))
 	s.isOpen.Store(true)
 	s.api.Attach(api.Backend{
 		Health:       s.readiness,
 		Cluster:      s.node,
-		Nodes:        s.questions,
+		Nodes:        s.peers,
 		Sessions:     apiSessions{s.node},
 		Queues:       s.node.Inventory,
 		Messages:     apiMessages{s.node, b.Events, b.ExpiryLimits, b.AllowControlCharacters},
 		Topics:       s.topics,
 		Histories:    s.histories,
-		Readings:     readings.New(peerquery.HistoryLeaders{Node: s.questions}),
+		Readings:     readings.New(peerquery.HistoryLeaders{Node: s.peers}),
 		Connectors:   s.defined,
 		Users:        warningUsers{usersWithSessions{apiUsers{s.users}, apiSessions{s.node}}, s},
 		Logins:       unbannedLogins{s.users, s.node},
@@ -213,7 +209,7 @@ func (s *Server) open() (err error) {
 	return nil
 }
 
-func (s *Server) newQuestions() *peerquery.Node {
+func (s *Server) newPeerQueries() *peerquery.Node {
 	latencies := prometheus.NewRegistry()
 	latencies.MustRegister(append(s.node.Latencies(), s.broker.Latencies())...)
 	q := &peerquery.Node{
@@ -221,7 +217,7 @@ func (s *Server) newQuestions() *peerquery.Node {
 		Settings: s.reloader.Values, SetLogLevel: s.reloader.OverrideLogLevel, Ready: s.readiness.Ready, Devices: s.devices, HealthFacts: s.healthFacts,
 		Rules: s.access.rules, ListenersHaveRules: s.config.ListenersHaveRules() || s.access.usesClusterUsers(), Connectors: s.connectors, Users: s.users,
 		LoginProofs: s.sharing.Answer, TicketKeys: s.tickets.Keys, CheckStart: s.nextStart.checkNow, CrashRecord: s.crashes,
-		SysTotals: systotals.New(s.config.NodeID, func() map[string]float64 { return s.broker.Figures() }),
+		SysTotals: peerquery.NewSysTotals(s.config.NodeID, func() map[string]float64 { return s.broker.Figures() }),
 	}
 	q.Losses = &losses.Ledger{Read: q.ReadLosses}
 	q.Mover = rebalance.New(rebalance.Config{
@@ -244,5 +240,5 @@ func (s *Server) answer(question string, query []byte) ([]byte, error) {
 	case defined.KeyQuestion:
 		return []byte(s.defined.Keys.Load().ID()), nil
 	}
-	return s.questions.Answer(question, query)
+	return s.peers.Answer(question, query)
 }

@@ -14,7 +14,7 @@ func (s sysSource) Publishes() bool { return s.node.PublishesSystem() }
 func (s sysSource) Survey(ctx context.Context) *sys.Cluster {
 	c := s.figures(ctx)
 	if s.isOpen.Load() {
-		s.questions.CarrySysTotals(ctx, c)
+		s.peers.CarrySysTotals(ctx, c)
 	}
 	return c
 }

@@ -18,7 +18,6 @@ import (
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/auth"
 	"github.com/shoalmq/shoal/cluster/directory"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/guesses"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -135,7 +134,7 @@ func (s *Service) checkPassword(ctx context.Context, c *access.Credentials) (has
 	} else if err == nil && isShort(c.Password) { // a hash does not show the length, so only a login can enforce it
 		why = errShortPassword
 	}
-	if why != nil && !errors.As(err, new(*guesses.Refused)) {
+	if why != nil && !errors.As(err, new(*TooManyGuesses)) {
 		return "", fmt.Errorf("%w: %w", ErrNoLogin, why)
 	}
 	return hash, err

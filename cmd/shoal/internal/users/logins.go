@@ -14,7 +14,6 @@ import (
 	"github.com/shoalmq/shoal/broker/auth"
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/task"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/guesses"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -36,7 +35,7 @@ type Logins struct {
 	// an identifier that is the name of a user is kept for that user.
 	HasSession func(clientID, user string) (bool, error)
 	// Guesses is the one limit of this node. Password files use it too.
-	Guesses *guesses.Limiter
+	Guesses *GuessLimiter
 
 	now        func() time.Time
 	verifier   *auth.Verifier // limited by Guesses
@@ -50,7 +49,7 @@ type Logins struct {
 
 // NewLogins returns Logins that compare end dates with the wall clock now.
 func NewLogins(now func() time.Time) *Logins {
-	r, g := newRemembered(), guesses.New()
+	r, g := newRemembered(), NewGuessLimiter()
 	l := &Logins{Guesses: g, now: now, verifier: auth.NewVerifierWith(r).Limited(g.Count), remembered: r}
 	l.groups.Store(&groupRules{})
 	l.nextEndMs.Store(math.MaxInt64)

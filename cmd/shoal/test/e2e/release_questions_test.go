@@ -17,7 +17,7 @@ import (
 )
 
 // TestReleaseQuestions: a node of a release and one of this build answer all questions of each other
-// (package questions), and go on after the upgrade. An answer that is missing causes no error, so each
+// (package peerquery), and go on after the upgrade. An answer that is missing causes no error, so each
 // check looks for something that only the other node knows.
 //
 //test:long

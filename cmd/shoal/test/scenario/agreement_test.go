@@ -11,7 +11,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/auth"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/agreement"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
 )
 
 func userLine(t *testing.T, user, kind string) string {
@@ -106,7 +106,7 @@ func TestNodesSayWhereTheyDisagree(t *testing.T) {
 		text := members("--output=json")
 		var shown struct {
 			Members []any
-			agreement.Comparison
+			health.Comparison
 		}
 		if err := json.Unmarshal([]byte(text), &shown); err != nil || len(shown.Members) != 3 || len(shown.Differences) != 2 {
 			t.Errorf("as JSON: %v\n%s", err, text)

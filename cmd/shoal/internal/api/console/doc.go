@@ -17,7 +17,7 @@
 // # Security
 //
 // The assets contain nothing secret, so everybody who can reach the HTTP listener may load
-// them. What they show comes from the API, which has its own rules: see package admin. If the
+// them. What they show comes from the API, which has its own rules: see package api. If the
 // API wants a token, the pages ask for one, or for a user and password with which they get one. They keep
 // the first kind in the browser's sessionStorage, the second in its localStorage, and never the password.
 // They send the token in the header Authorization. Other web pages cannot make the browser send that

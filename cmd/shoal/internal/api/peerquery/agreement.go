@@ -6,19 +6,19 @@ import (
 	"sync"
 
 	"github.com/shoalmq/shoal/cluster/report"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/agreement"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
 )
 
-var _ = newReport("/api/v1/differences", func(n *Node, ctx context.Context, _ Params) (agreement.Comparison, error) {
+var _ = newReport("/api/v1/differences", func(n *Node, ctx context.Context, _ Params) (health.Comparison, error) {
 	return n.Compare(ctx), nil
 })
 
-var askCommonSettings = newQuestion("common-settings", func(n *Node, _ none) agreement.Report { return n.CommonSettings() })
+var askCommonSettings = newQuestion("common-settings", func(n *Node, _ none) health.Settings { return n.CommonSettings() })
 
 // Compare compares the users, rules, tokens and limits of the nodes. It asks each node by itself, to say why one has no report.
-func (n *Node) Compare(ctx context.Context) agreement.Comparison {
+func (n *Node) Compare(ctx context.Context) health.Comparison {
 	nodes := n.Cluster.Status().Nodes
-	answers, errs := make([]agreement.Report, len(nodes)), make([]error, len(nodes))
+	answers, errs := make([]health.Settings, len(nodes)), make([]error, len(nodes))
 	var asking sync.WaitGroup
 	for i, x := range nodes {
 		if x.Up {
@@ -26,16 +26,16 @@ func (n *Node) Compare(ctx context.Context) agreement.Comparison {
 		}
 	}
 	asking.Wait()
-	reports, skipped := map[string]agreement.Report{}, []agreement.Skipped{}
+	reports, skipped := map[string]health.Settings{}, []health.NotCompared{}
 	for i, x := range nodes {
 		switch {
 		case errors.Is(errs[i], report.ErrTooOld):
-			skipped = append(skipped, agreement.Skipped{Node: x.Node, Reason: "it runs an older version"})
+			skipped = append(skipped, health.NotCompared{Node: x.Node, Reason: "it runs an older version"})
 		case errs[i] != nil:
-			skipped = append(skipped, agreement.Skipped{Node: x.Node, Reason: "it does not answer"})
+			skipped = append(skipped, health.NotCompared{Node: x.Node, Reason: "it does not answer"})
 		case x.Up:
 			reports[x.Node] = answers[i]
 		}
 	}
-	return agreement.Comparison{Differences: agreement.Compare(reports), NotCompared: skipped}
+	return health.Comparison{Differences: health.CompareSettings(reports), NotCompared: skipped}
 }

@@ -3,17 +3,17 @@ package peerquery
 import (
 	"time"
 
-	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/crashes"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/losses"
 )
 
-var _ = newList(list[none, crashes.Crash]{
+var _ = newList(list[none, losses.Crash]{
 	path: "/api/v1/crashes", question: "crashes",
-	local:  func(n *Node, _ none) []crashes.Crash { return n.CrashRecord.Crashes() },
+	local:  func(n *Node, _ none) []losses.Crash { return n.CrashRecord.Crashes() },
 	finish: (*Node).addSilentNodes,
 })
 
 // addSilentNodes adds the nodes that did not answer, because they may have crashed too.
-func (n *Node) addSilentNodes(list []crashes.Crash, answers byNode[[]crashes.Crash]) []crashes.Crash {
+func (n *Node) addSilentNodes(list []losses.Crash, answers byNode[[]losses.Crash]) []losses.Crash {
 	for _, x := range n.Cluster.Status().Nodes {
 		if _, hasAnswered := answers[x.Node]; hasAnswered {
 			continue
@@ -22,5 +22,5 @@ func (n *Node) addSilentNodes(list []crashes.Crash, answers byNode[[]crashes.Cra
 			list = append(list, c)
 		}
 	}
-	return crashes.Merge(list)
+	return losses.MergeCrashes(list)
 }

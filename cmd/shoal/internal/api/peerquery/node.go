@@ -26,12 +26,9 @@ import (
 	"github.com/shoalmq/shoal/broker/acl"
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/report"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api/systotals"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/tickets"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/devices"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/agreement"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/crashes"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/losses"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/histories/readings"
@@ -52,13 +49,13 @@ type Node struct {
 	// Losses knows when this node has lost messages.
 	Losses *losses.Ledger
 	// CrashRecord knows which processes have ended with messages in memory.
-	CrashRecord *crashes.Record
+	CrashRecord *losses.CrashRecord
 	// SysTotals has the counters below $SYS.
-	SysTotals *systotals.Table
+	SysTotals *SysTotals
 	// Settings returns the effective configuration.
 	Settings func() map[string]string
 	// CommonSettings returns what should be the same on all nodes.
-	CommonSettings func() agreement.Report
+	CommonSettings func() health.Settings
 	// HealthFacts describes this node for the list of problems.
 	HealthFacts func() health.NodeFacts
 	// Health checks the cluster with the facts of all nodes.

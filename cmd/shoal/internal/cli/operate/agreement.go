@@ -8,13 +8,13 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/agreement"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
 )
 
 // comparedMembers is what cluster members prints. Its JSON has the fields of both parts.
 type comparedMembers struct {
 	*report.Overview
-	*agreement.Comparison // nil if the node that was asked cannot compare
+	*health.Comparison // nil if the node that was asked cannot compare
 }
 
 func (a *apiClient) comparedMembers(ctx context.Context) (comparedMembers, error) {
@@ -22,7 +22,7 @@ func (a *apiClient) comparedMembers(ctx context.Context) (comparedMembers, error
 	if err != nil {
 		return comparedMembers{}, err
 	}
-	c := new(agreement.Comparison)
+	c := new(health.Comparison)
 	if a.call(ctx, "compare the nodes", http.MethodGet, "/api/v1/differences", nil, c) != nil {
 		c = nil // older versions lack the request, and the list is useful without it
 	}

@@ -25,7 +25,6 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/dial"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/neterr"
 )
 
 const (
@@ -266,7 +265,7 @@ func explainHTTPError(err error) error {
 		err = of.Err
 	}
 	switch {
-	case errors.Is(err, io.EOF), neterr.IsReset(err):
+	case errors.Is(err, io.EOF), dial.IsReset(err):
 		return errors.New("it has closed the connection; is that its port for MQTT?")
 	case errors.As(err, new(x509.UnknownAuthorityError)):
 		return fmt.Errorf("%w; give the CA of the node with --ca", err)

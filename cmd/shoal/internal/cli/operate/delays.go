@@ -8,14 +8,14 @@ import (
 	"net/url"
 
 	"github.com/shoalmq/shoal/cluster/report"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/delays"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
 )
 
 // delays returns what holds a client back, or all clients for "". It returns none if the cluster is too old to tell.
-func (a *apiClient) delays(ctx context.Context, client string) []delays.Delay {
+func (a *apiClient) delays(ctx context.Context, client string) []health.Delay {
 	query := url.Values{}
 	setParam(query, "client", client)
-	var page report.Page[delays.Delay]
+	var page report.Page[health.Delay]
 	if a.call(ctx, "list delays", http.MethodGet, "/api/v1/delays?"+query.Encode(), nil, &page) != nil {
 		return nil
 	}
@@ -23,8 +23,8 @@ func (a *apiClient) delays(ctx context.Context, client string) []delays.Delay {
 }
 
 // writeHeldBack names the clients that wait most now.
-func writeHeldBack(w io.Writer, list []delays.Delay) {
-	var shown []delays.Delay
+func writeHeldBack(w io.Writer, list []health.Delay) {
+	var shown []health.Delay
 	more := 0
 	for _, d := range list {
 		switch {

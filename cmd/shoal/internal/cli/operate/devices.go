@@ -18,7 +18,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/devices"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/delays"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
 )
 
 const devicesKind = "devices"
@@ -135,14 +135,14 @@ func clientShowCommand() *cobra.Command {
 		}
 		d := struct {
 			*devices.Device
-			Delays []delays.Delay `json:"delays,omitempty"`
+			Delays []health.Delay `json:"delays,omitempty"`
 		}{&page.Items[0], a.delays(cmd.Context(), args[0])}
 		return cmp.Or(output.Write(cmd.OutOrStdout(), d, func(w io.Writer) error { return writeDevice(w, d.Device, d.Delays...) }), incomplete)
 	}
 	return cmd
 }
 
-func writeDevice(out io.Writer, d *devices.Device, heldBack ...delays.Delay) error {
+func writeDevice(out io.Writer, d *devices.Device, heldBack ...health.Delay) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	line := func(name, format string, args ...any) { fmt.Fprintf(w, "%s\t%s\n", name, fmt.Sprintf(format, args...)) }
 	line("client", "%s", orDash(quoteName(d.Client)))

@@ -14,14 +14,13 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/crashes"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/losses"
 )
 
 // dropsAnswer adds to the counted losses those that nothing can count.
 type dropsAnswer struct {
 	report.Page[types.Drop]
-	Crashes []crashes.Crash `json:"crashes,omitempty"`
+	Crashes []losses.Crash `json:"crashes,omitempty"`
 }
 
 func dropsCommand() *cobra.Command {

@@ -21,7 +21,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/delays"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/losses"
 )
 
@@ -77,7 +77,7 @@ type sample struct {
 	overview *report.Overview
 	loads    []types.Load
 	drops    *report.Page[types.Drop] // nil if they are unknown
-	delays   []delays.Delay
+	delays   []health.Delay
 }
 
 // lostText returns how many messages a node has lost in the last hour, or all nodes for "".

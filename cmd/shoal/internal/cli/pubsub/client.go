@@ -19,8 +19,8 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/dial"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/mqttclient"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/neterr"
 )
 
 // answerTimeout limits the wait for each answer. It is longer than a cluster needs to elect new
@@ -161,7 +161,7 @@ func addAdvice(err error) error {
 		return errors.New("interrupted")
 	case errors.As(err, &refusal):
 		advice = adviceFor[refusal.Code]
-	case neterr.IsRefused(err):
+	case dial.IsRefused(err):
 		advice = "no broker listens there: check -h and -p"
 	case errors.As(err, new(x509.UnknownAuthorityError)):
 		advice = "give the CA of the server with --cafile"

@@ -2,7 +2,7 @@
 //
 // It joins two persistent sessions: the connector's in this cluster, and one at the other broker. It has no
 // state of its own that must survive, because Packet Identifiers and the progress of QoS 2 are those of the
-// connector's session. So it uses only the dialer and the handshake of package mqtt, whose Client keeps
+// connector's session. So it uses only the dialer and the handshake of package mqttclient, whose Client keeps
 // these in memory. ../DESIGN.md has the reasons.
 //
 // One goroutine owns a relay and its connection. The socket has a reader and a writer, and the Link's

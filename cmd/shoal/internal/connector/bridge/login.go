@@ -15,8 +15,8 @@ import (
 	"github.com/shoalmq/shoal/cluster/task"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/section"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/dial"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/mqttclient"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/neterr"
 )
 
 // Check implements connector.Kind. It tries each address.
@@ -107,7 +107,7 @@ func codeOf(err error) packet.Code {
 	return packet.CodeSuccess
 }
 
-func isHangUp(err error) bool { return errors.Is(err, io.EOF) || neterr.IsReset(err) }
+func isHangUp(err error) bool { return errors.Is(err, io.EOF) || dial.IsReset(err) }
 
 func highestQoS(list section.Routes) (qos packet.QoS) {
 	for _, r := range list {

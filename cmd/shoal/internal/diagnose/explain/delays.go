@@ -7,13 +7,13 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/delays"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
 )
 
 // This file answers why a client is slow: a limit holds it back, or the publisher of its topic.
 
 // delays returns those of the client, and those of the topic's latest publisher. Nodes know them only for the last minute.
-func (f *facts) delays() (own, ofPublisher []delays.Delay) {
+func (f *facts) delays() (own, ofPublisher []health.Delay) {
 	if !f.At.IsZero() && f.Now.Sub(f.At) > time.Minute {
 		return nil, nil
 	}
@@ -36,7 +36,7 @@ func (f *facts) delaysText() string {
 }
 
 // delayVerdict returns the verdict for the first delay that goes on.
-func delayVerdict(list []delays.Delay, format string) *verdict {
+func delayVerdict(list []health.Delay, format string) *verdict {
 	for _, d := range list {
 		reason := HeldBack
 		switch {
@@ -61,7 +61,7 @@ func checkDelayed(f *facts) *verdict {
 func checkLongDelayed(f *facts) *verdict {
 	const longSeconds = 10
 	own, _ := f.delays()
-	return delayVerdict(slices.DeleteFunc(own, func(d delays.Delay) bool { return d.Seconds < longSeconds }), "%q %s.")
+	return delayVerdict(slices.DeleteFunc(own, func(d health.Delay) bool { return d.Seconds < longSeconds }), "%q %s.")
 }
 
 // checkAcksDelayed applies if messages wait for a client that the node does not read: its acknowledgements are held back too.
@@ -70,14 +70,14 @@ func checkAcksDelayed(f *facts) *verdict {
 		return nil
 	}
 	own, _ := f.delays()
-	own = slices.DeleteFunc(own, func(d delays.Delay) bool { return d.IsRefusal() || d.Cause == string(broker.DelayOutput) })
+	own = slices.DeleteFunc(own, func(d health.Delay) bool { return d.IsRefusal() || d.Cause == string(broker.DelayOutput) })
 	return delayVerdict(own, "Messages wait for %q, and the node reads its acknowledgements late: it %s.")
 }
 
 // checkPublisherDelayed applies if the topic's messages reach the cluster late.
 func checkPublisherDelayed(f *facts) *verdict {
 	_, ofPublisher := f.delays()
-	return delayVerdict(slices.DeleteFunc(slices.Clone(ofPublisher), func(d delays.Delay) bool { return d.IsRefusal() }),
+	return delayVerdict(slices.DeleteFunc(slices.Clone(ofPublisher), func(d health.Delay) bool { return d.IsRefusal() }),
 		"Messages of the topic come late: its publisher %q %s.")
 }
 

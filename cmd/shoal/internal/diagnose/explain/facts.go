@@ -12,7 +12,7 @@ import (
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/devices"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/delays"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
 )
 
 // Facts are what the cluster knows about a client and a topic. What is not known is empty.
@@ -96,7 +96,7 @@ type Node struct {
 	// Held is set if the client's queue waits for an access rule.
 	Held *broker.HeldQueue
 	// Delays hold the client back, and PublisherDelays the client that has last published to the topic at this node.
-	Delays, PublisherDelays []delays.Delay
+	Delays, PublisherDelays []health.Delay
 }
 
 // Ban is a ban that has not ended.

@@ -4,8 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/agreement"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/crashes"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/losses"
 )
 
 // Facts is what is known about a cluster at one time.
@@ -73,7 +72,7 @@ type NodeFacts struct {
 	Groups      GroupFacts  `json:",omitzero"`
 	RateLimited RateLimited `json:",omitzero"`
 	// Unstored is no problem. The other nodes keep it, to tell what a crash of this one has lost.
-	Unstored crashes.State `json:",omitzero"`
+	Unstored losses.CrashState `json:",omitzero"`
 	// KeptOut has the known clients that it refuses, by cause. Their Messages are logins.
 	KeptOut map[string]Clients `json:",omitempty"`
 	// Guessed has the users whose allowance of wrong passwords is used up.
@@ -85,12 +84,12 @@ type NodeFacts struct {
 	Handshakes        Handshakes     `json:",omitzero"`
 	LoginServices     []LoginService `json:",omitempty"`
 	// Connectors are those that it has to run. Definitions has the hashes of those in its configuration.
-	Connectors   []Connector            `json:",omitempty"`
-	Definitions  map[string]uint64      `json:",omitempty"`
-	Histories    []History              `json:",omitempty"`
-	Differences  []agreement.Difference `json:",omitempty"`
-	Certificates []Certificate          `json:",omitempty"`
-	Listeners    []Listener             `json:",omitempty"`
+	Connectors   []Connector       `json:",omitempty"`
+	Definitions  map[string]uint64 `json:",omitempty"`
+	Histories    []History         `json:",omitempty"`
+	Differences  []Difference      `json:",omitempty"`
+	Certificates []Certificate     `json:",omitempty"`
+	Listeners    []Listener        `json:",omitempty"`
 	// Authorities are the CAs that end within a year.
 	Authorities []Certificate `json:",omitempty"`
 	NextStart   StartFailure  `json:",omitzero"`

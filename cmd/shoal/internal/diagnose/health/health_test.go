@@ -10,8 +10,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/agreement"
 )
 
 var noon = time.Date(2026, 1, 2, 12, 0, 0, 0, time.UTC)
@@ -298,7 +296,7 @@ var situations = []struct {
 	{"disk_filling", Warning, "3 hours", func(_ *Facts, a *NodeFacts) { a.Disk.FullIn = 3 * time.Hour }},
 	{"nodes_disagree", Warning, "connector db", func(_ *Facts, a *NodeFacts) { a.Definitions = map[string]uint64{"db": 0} }},
 	{"nodes_disagree", Healthy, "may", func(_ *Facts, a *NodeFacts) {
-		a.Differences = []agreement.Difference{{Groups: []agreement.Group{{Nodes: []string{"a"}}}}}
+		a.Differences = []Difference{{Groups: []DifferenceGroup{{Nodes: []string{"a"}}}}}
 	}},
 	{"clock_wrong", Warning, "node c", func(f *Facts, a *NodeFacts) {
 		a.ClockOffsets = map[string]time.Duration{"c": time.Hour}

@@ -3,6 +3,8 @@
 // Each loss is counted in exactly one Source: a shard, which stores its counters, or the process of a node. A Ledger
 // on each node follows the counters of all sources. When it first sees a source, it asks for its past, so a node that
 // has just started knows as much as the others.
+//
+// What no counter can have, the messages in the memory of a process that has ended, is in a CrashRecord.
 package losses
 
 import (

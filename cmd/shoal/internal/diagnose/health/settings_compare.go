@@ -1,10 +1,4 @@
-// Package agreement finds the settings that should be the same on all nodes, and are not: users, access
-// rules, tokens and limits.
-//
-// Each node describes what is in force in a Report. Compare turns the reports into a Comparison, which
-// is all that operators see. A report has fingerprints, with which one could check guesses of secrets,
-// so it travels only between nodes. A Monitor compares regularly, for the metric and the log.
-package agreement
+package health
 
 import (
 	"cmp"
@@ -13,15 +7,22 @@ import (
 	"strings"
 )
 
+// This file finds the settings that should be the same on all nodes, and are not: users, access
+// rules, tokens and limits.
+//
+// Each node describes what is in force as Settings. CompareSettings turns these reports into a Comparison, which
+// is all that operators see. A report has fingerprints, with which one could check guesses of secrets,
+// so it travels only between nodes. A SettingsMonitor compares regularly, for the metric and the log.
+
 // Comparison is the result of comparing the nodes that are up.
 type Comparison struct {
 	Differences []Difference `json:"differences"`
 	// NotCompared are the nodes that do not answer, or run a version that cannot compare.
-	NotCompared []Skipped `json:"not_compared"`
+	NotCompared []NotCompared `json:"not_compared"`
 }
 
-// Skipped is a node without a report.
-type Skipped struct {
+// NotCompared is a node without a report.
+type NotCompared struct {
 	Node   string `json:"node"`
 	Reason string `json:"reason"`
 }
@@ -33,20 +34,20 @@ type Difference struct {
 	// Certain is false if only the hashes of passwords differ, which may be due to their salts.
 	Certain bool `json:"certain"`
 	// Groups has the nodes that agree with each other, the largest group first.
-	Groups []Group `json:"groups"`
+	Groups []DifferenceGroup `json:"groups"`
 	// Text says the same in words.
 	Text string `json:"text"`
 }
 
-// Group is some nodes with the same value of a setting.
-type Group struct {
+// DifferenceGroup is some nodes with the same value of a setting.
+type DifferenceGroup struct {
 	Nodes []string `json:"nodes"`
 	// Value is the value of a key, or the size of a file, such as "12 users".
 	Value string `json:"value"`
 }
 
-// Compare returns the differences between the reports of nodes, ordered by setting.
-func Compare(reports map[string]Report) []Difference {
+// CompareSettings returns the differences between the reports of nodes, ordered by setting.
+func CompareSettings(reports map[string]Settings) []Difference {
 	type place struct{ area, setting string }
 	places := map[place]bool{}
 	for _, r := range reports {
@@ -58,15 +59,15 @@ func Compare(reports map[string]Report) []Difference {
 	}
 	all := []Difference{}
 	for p := range places {
-		values := map[string]Value{}
+		values := map[string]SettingValue{}
 		for node, r := range reports {
 			if settings, has := r[p.area]; has {
 				values[node] = settings[p.setting]
 			}
 		}
-		d := Difference{Setting: p.setting, Certain: true, Groups: group(values, func(v Value) Value { v.Salted = ""; return v })}
+		d := Difference{Setting: p.setting, Certain: true, Groups: groupByValue(values, func(v SettingValue) SettingValue { v.Salted = ""; return v })}
 		if len(d.Groups) == 1 {
-			d.Certain, d.Groups = false, group(values, func(v Value) Value { return v })
+			d.Certain, d.Groups = false, groupByValue(values, func(v SettingValue) SettingValue { return v })
 		}
 		if len(d.Groups) > 1 {
 			d.Text = d.describe()
@@ -77,18 +78,18 @@ func Compare(reports map[string]Report) []Difference {
 	return all
 }
 
-// group groups the nodes whose values have the same key.
-func group(values map[string]Value, key func(Value) Value) (groups []Group) {
-	index := map[Value]int{}
+// groupByValue groups the nodes whose values have the same key.
+func groupByValue(values map[string]SettingValue, key func(SettingValue) SettingValue) (groups []DifferenceGroup) {
+	index := map[SettingValue]int{}
 	for _, node := range slices.Sorted(maps.Keys(values)) {
 		v := key(values[node])
 		if _, known := index[v]; !known {
 			index[v] = len(groups)
-			groups = append(groups, Group{Value: cmp.Or(v.Text, "not set")})
+			groups = append(groups, DifferenceGroup{Value: cmp.Or(v.Text, "not set")})
 		}
 		groups[index[v]].Nodes = append(groups[index[v]].Nodes, node)
 	}
-	slices.SortStableFunc(groups, func(a, b Group) int { return cmp.Compare(len(b.Nodes), len(a.Nodes)) })
+	slices.SortStableFunc(groups, func(a, b DifferenceGroup) int { return cmp.Compare(len(b.Nodes), len(a.Nodes)) })
 	return groups
 }
 
@@ -99,7 +100,7 @@ func (d *Difference) describe() string {
 		switch {
 		case !d.Certain && i > 0:
 			value = "other hashes"
-		case slices.ContainsFunc(d.Groups[:i], func(earlier Group) bool { return earlier.Value == g.Value }):
+		case slices.ContainsFunc(d.Groups[:i], func(earlier DifferenceGroup) bool { return earlier.Value == g.Value }):
 			value += ", but different,"
 		}
 		parts = append(parts, value+" on "+strings.Join(g.Nodes, ", "))

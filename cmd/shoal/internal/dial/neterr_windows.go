@@ -1,4 +1,4 @@
-package neterr
+package dial
 
 import "golang.org/x/sys/windows"
 

@@ -1,4 +1,4 @@
-package guesses
+package users
 
 import (
 	"errors"
@@ -37,7 +37,7 @@ func logIn(limit auth.GuessLimit, user, host any) error {
 // TestOneAddressLocksNobodyElseOut, however long it goes on.
 func TestOneAddressLocksNobodyElseOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, want := New(), ofAddress.burst
+		l, want := NewGuessLimiter(), ofAddress.burst
 		for round := range 100 {
 			if n := checked(l.Count, 30, func(i int) auth.Guess { return guess("ann", "here", 30*round+i) }); n != want {
 				t.Fatalf("round %d: %d guesses", round, n)
@@ -57,7 +57,7 @@ func TestOneAddressLocksNobodyElseOut(t *testing.T) {
 // TestKnownAddressHasItsOwnAllowance: but only for its own name, and its logins give nobody further guesses.
 func TestKnownAddressHasItsOwnAllowance(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := New()
+		l := NewGuessLimiter()
 		n := checked(l.Count, 100, func(i int) auth.Guess {
 			if err := errors.Join(logIn(l.CountAtAPI, "ann", "office"), logIn(l.Count, "bob", i)); err != nil {
 				t.Fatal(err)
@@ -80,7 +80,7 @@ func TestKnownAddressHasItsOwnAllowance(t *testing.T) {
 // TestFleetIsNotLockedOut: its devices share a name and few addresses, come all at once, and some have former passwords.
 func TestFleetIsNotLockedOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := New()
+		l := NewGuessLimiter()
 		if n := checked(l.Count, 1000, func(i int) auth.Guess { return guess("fleet", i%7, []string{"right", "old", "older"}[i%3]) }); n != 1000 {
 			t.Errorf("%d logins are checked", n)
 		}
@@ -96,7 +96,7 @@ func TestFleetIsNotLockedOut(t *testing.T) {
 // TestInventedNames neither fill the memory, nor lock a user out, nor make the node forget guesses.
 func TestInventedNames(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := New()
+		l := NewGuessLimiter()
 		checked(l.Count, 100, func(i int) auth.Guess { return guess("ann", i, i) })
 		checked(l.CountAtAPI, 2*maxDebts+1, func(i int) auth.Guess { return auth.Guess{User: fmt.Sprint(i), Host: fmt.Sprint(i), IsDecoy: true} })
 		for _, d := range []*debts{l.decoys.names, l.decoys.pairs, l.senders} {
@@ -113,7 +113,7 @@ func TestInventedNames(t *testing.T) {
 // TestLimitsOfTheAPI: an address has one allowance for all names, and a user's logins are limited.
 func TestLimitsOfTheAPI(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := New()
+		l := NewGuessLimiter()
 		n := checked(l.CountAtAPI, 100, func(i int) auth.Guess {
 			_ = logIn(l.CountAtAPI, "own", "here") // refused in the end
 			return guess(i, "here", "summer")
@@ -132,7 +132,7 @@ func TestLimitsOfTheAPI(t *testing.T) {
 // TestOnlyRealNamesAreListedAsUsedUp, and only while the guesses go on.
 func TestOnlyRealNamesAreListedAsUsedUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := New()
+		l := NewGuessLimiter()
 		for user, n := range map[string]int{"ann": ofName.burst, "bob": ofName.burst - 1, "nobody": 100} {
 			checked(l.Count, n, func(i int) auth.Guess {
 				g := guess(user, i, i)
@@ -155,7 +155,7 @@ func TestOnlyRealNamesAreListedAsUsedUp(t *testing.T) {
 func TestRepeatsCountOnce(t *testing.T) {
 	for devices := 1; devices <= ofAddress.burst; devices++ {
 		synctest.Test(t, func(t *testing.T) {
-			l, start := New(), time.Now()
+			l, start := NewGuessLimiter(), time.Now()
 			repeat := func() { checked(l.Count, devices, func(i int) auth.Guess { return guess("fleet", "proxy", i) }) }
 			repeat()
 			for range 1000 {
@@ -176,7 +176,7 @@ func TestRepeatsCountOnce(t *testing.T) {
 // TestGuessesDoNotPushRepeatsOut: a password that comes once is forgotten before those that keep coming.
 func TestGuessesDoNotPushRepeatsOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := New()
+		l := NewGuessLimiter()
 		for round := range 100 {
 			checked(l.Count, 8, func(i int) auth.Guess { return guess("fleet", "proxy", i) })
 			_, err := l.Count(guess("fleet", "proxy", 100+round))
@@ -191,7 +191,7 @@ func TestGuessesDoNotPushRepeatsOut(t *testing.T) {
 // TestLockedOutAddressesAreListed: only for real names, and only while logins are refused.
 func TestLockedOutAddressesAreListed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := New()
+		l := NewGuessLimiter()
 		_ = logIn(l.Count, "ann", "here")
 		for user, n := range map[string]int{"ann": 13, "bob": 11, "carl": 10, "nobody": 100} {
 			checked(l.Count, n, func(i int) auth.Guess {
@@ -201,7 +201,7 @@ func TestLockedOutAddressesAreListed(t *testing.T) {
 			})
 		}
 		now := time.Now()
-		if got, want := l.LockedOut(), []UsedUp{{"ann", "here", true, 3, now, now}, {"bob", "here", false, 1, now, now}}; !slices.Equal(got, want) {
+		if got, want := l.LockedOut(), []UsedUpGuesses{{"ann", "here", true, 3, now, now}, {"bob", "here", false, 1, now, now}}; !slices.Equal(got, want) {
 			t.Errorf("got %+v", got)
 		}
 		time.Sleep(usedUpMemory)

@@ -1,5 +1,4 @@
-// Package delays puts into words why a client is held back. Health, explain, top and client show all use these texts.
-package delays
+package health
 
 import (
 	"fmt"
@@ -10,6 +9,8 @@ import (
 	"github.com/shoalmq/shoal/broker/admission"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
+
+// This file puts into words why a client is held back. Health, explain, top and client show all use these texts.
 
 const (
 	// Gateways is the group with a high rate that shoal init writes.
@@ -56,16 +57,16 @@ func (d *Delay) Text() string {
 	return "is held back by " + d.Limit
 }
 
-// Describe converts a delay at a node that has these limits.
-func Describe(d *broker.Delay, node string, limits *admission.Config) Delay {
-	limit, action := words(d, limits)
+// DescribeDelay converts a delay at a node that has these limits.
+func DescribeDelay(d *broker.Delay, node string, limits *admission.Config) Delay {
+	limit, action := delayWords(d, limits)
 	return Delay{
 		Client: d.Client, User: d.User, Node: node, Cause: string(d.Cause), Limit: limit, Action: action,
 		Seconds: d.Lately.Round(time.Millisecond).Seconds(), AgoSeconds: d.Ago.Round(time.Millisecond).Seconds(),
 	}
 }
 
-func words(d *broker.Delay, limits *admission.Config) (limit, action string) {
+func delayWords(d *broker.Delay, limits *admission.Config) (limit, action string) {
 	const findSlow = "If this lasts, `shoal cluster status` names the slow node or shard."
 	switch d.Cause {
 	case broker.DelayRate:

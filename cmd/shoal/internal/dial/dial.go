@@ -1,4 +1,5 @@
-// Package dial lets a test give the commands another network than the system's, through their context.
+// Package dial opens the connections of commands and bridges, and recognizes their errors. A test can give the
+// commands another network than the system's, through their context.
 package dial
 
 import (

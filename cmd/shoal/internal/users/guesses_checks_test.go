@@ -1,4 +1,4 @@
-package guesses
+package users
 
 import (
 	"context"
@@ -48,19 +48,19 @@ func (s *slowLogins) start(g auth.Guess) {
 // ones are checked than it allows.
 func TestLoginsWaitForChecksInProgress(t *testing.T) {
 	for name, c := range map[string]struct {
-		limit func(*Limiter, auth.Guess) (func(), error)
+		limit func(*GuessLimiter, auth.Guess) (func(), error)
 		burst int
 		guess func(i int, password any) auth.Guess
 	}{
-		"address": {(*Limiter).Count, ofAddress.burst, func(_ int, p any) auth.Guess { return guess("fleet", "proxy", p) }},
-		"name":    {(*Limiter).Count, ofName.burst, func(i int, p any) auth.Guess { return guess("fleet", i, p) }},
-		"API":     {(*Limiter).CountAtAPI, ofAddress.burst, func(i int, p any) auth.Guess { return guess(i, "office", p) }},
+		"address": {(*GuessLimiter).Count, ofAddress.burst, func(_ int, p any) auth.Guess { return guess("fleet", "proxy", p) }},
+		"name":    {(*GuessLimiter).Count, ofName.burst, func(i int, p any) auth.Guess { return guess("fleet", i, p) }},
+		"API":     {(*GuessLimiter).CountAtAPI, ofAddress.burst, func(i int, p any) auth.Guess { return guess(i, "office", p) }},
 	} {
 		for _, wrong := range []int{0, c.burst - 1, c.burst, 100} {
 			for _, order := range []string{"wrong ones before", "wrong ones first", "right ones first"} {
 				t.Run(fmt.Sprint(name, "/", wrong, "/", order), func(t *testing.T) {
 					synctest.Test(t, func(t *testing.T) {
-						l := New()
+						l := NewGuessLimiter()
 						s := slowLogins{limit: func(g auth.Guess) (func(), error) { return c.limit(l, g) }}
 						startRight := func() {
 							for i := range 30 {
@@ -107,7 +107,7 @@ func TestLoginsWaitForChecksInProgress(t *testing.T) {
 // has not failed.
 func TestWaitingTellsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := New()
+		l := NewGuessLimiter()
 		checked(l.Count, ofAddress.burst-1, func(i int) auth.Guess { return guess("ann", "here", i) })
 		slow := guess("ann", "here", "right")
 		slow.Context = t.Context()
@@ -146,7 +146,7 @@ func TestFleetLogsInAtOnceBesideOldPasswords(t *testing.T) {
 	for old, want := range map[int]int32{9: 30, 10: 0} {
 		synctest.Test(t, func(t *testing.T) {
 			held := make(heldMemory)
-			v := auth.NewVerifierWith(held).Limited(New().Count)
+			v := auth.NewVerifierWith(held).Limited(NewGuessLimiter().Count)
 			var logins sync.WaitGroup
 			var accepted atomic.Int32
 			for i := range old + 30 {

@@ -1,4 +1,4 @@
-package guesses
+package users
 
 import (
 	"cmp"
@@ -14,8 +14,8 @@ const (
 	usedUpMemory = time.Minute
 )
 
-// UsedUp is a real user whose password is not checked for one address, or for new addresses.
-type UsedUp struct {
+// UsedUpGuesses is a real user whose password is not checked for one address, or for new addresses.
+type UsedUpGuesses struct {
 	User, Host string
 	// IsKnown says that the user has logged in from Host before.
 	IsKnown     bool
@@ -24,7 +24,7 @@ type UsedUp struct {
 }
 
 // usedUpList has its entries by user and host.
-type usedUpList map[[2]string]UsedUp
+type usedUpList map[[2]string]UsedUpGuesses
 
 func (all usedUpList) add(user, host string, isKnown bool, now time.Time) {
 	x, ok := all[[2]string{user, host}]
@@ -32,29 +32,29 @@ func (all usedUpList) add(user, host string, isKnown bool, now time.Time) {
 		if len(all) >= maxUsedUp {
 			return
 		}
-		x = UsedUp{User: strings.Clone(user), Host: host, Since: now}
+		x = UsedUpGuesses{User: strings.Clone(user), Host: host, Since: now}
 	}
 	x.IsKnown, x.Logins, x.Last = x.IsKnown || isKnown, x.Logins+1, now
 	all[[2]string{x.User, x.Host}] = x
 }
 
 // latest returns the entries of the last minute, sorted. It forgets the others.
-func (all usedUpList) latest() []UsedUp {
-	maps.DeleteFunc(all, func(_ [2]string, x UsedUp) bool { return time.Since(x.Last) >= usedUpMemory })
-	return slices.SortedFunc(maps.Values(all), func(a, b UsedUp) int {
+func (all usedUpList) latest() []UsedUpGuesses {
+	maps.DeleteFunc(all, func(_ [2]string, x UsedUpGuesses) bool { return time.Since(x.Last) >= usedUpMemory })
+	return slices.SortedFunc(maps.Values(all), func(a, b UsedUpGuesses) int {
 		return cmp.Or(strings.Compare(a.User, b.User), strings.Compare(a.Host, b.Host))
 	})
 }
 
 // UsedUp returns the users whose allowance for all new addresses was used up in the last minute.
-func (l *Limiter) UsedUp() []UsedUp {
+func (l *GuessLimiter) UsedUp() []UsedUpGuesses {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.usedUp.latest()
 }
 
 // LockedOut returns the addresses that were refused in the last minute because of their own guesses for a user.
-func (l *Limiter) LockedOut() []UsedUp {
+func (l *GuessLimiter) LockedOut() []UsedUpGuesses {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.lockedOut.latest()

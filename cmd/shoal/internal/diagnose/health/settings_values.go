@@ -1,4 +1,4 @@
-package agreement
+package health
 
 import (
 	"encoding/hex"
@@ -12,31 +12,31 @@ import (
 	"github.com/shoalmq/shoal/broker/access"
 )
 
-// Report has the settings of a node, by area. Only nodes that have an area are compared in it. So a
+// Settings has the settings of a node, by area. Only nodes that have an area are compared in it. So a
 // listener that only some nodes have is no difference, and neither is an area that a later version adds.
-type Report map[string]Area
+type Settings map[string]SettingsArea
 
-// Area has settings by the names that operators see. A setting that it lacks is not set.
-type Area map[string]Value
+// SettingsArea has settings by the names that operators see. A setting that it lacks is not set.
+type SettingsArea map[string]SettingValue
 
-// Value is the value of a setting. Operators see only its Text.
-type Value struct {
+// SettingValue is the value of a setting. Operators see only its Text.
+type SettingValue struct {
 	Text   string `json:"text"`
 	Sum    string `json:"sum,omitempty"`
 	Salted string `json:"salted,omitempty"`
 }
 
 // SetFile sets a setting to the contents of a file. unit names what the file has, such as "user".
-func (a Area) SetFile(setting, unit string, f access.Fingerprint) {
+func (a SettingsArea) SetFile(setting, unit string, f access.Fingerprint) {
 	if f.Count != 1 {
 		unit += "s"
 	}
-	a[setting] = Value{Text: fmt.Sprint(f.Count, " ", unit), Sum: hex.EncodeToString(f.Sum[:]), Salted: hex.EncodeToString(f.Salted[:])}
+	a[setting] = SettingValue{Text: fmt.Sprint(f.Count, " ", unit), Sum: hex.EncodeToString(f.Sum[:]), Salted: hex.EncodeToString(f.Salted[:])}
 }
 
 // SetSection sets a setting for each value in a section of the configuration, with names such as
 // limits.client.publish-rate. Limits of users are one setting, because there may be thousands.
-func (a Area) SetSection(name, text string) error {
+func (a SettingsArea) SetSection(name, text string) error {
 	var section any
 	if err := yaml.Unmarshal([]byte(text), &section); err != nil {
 		return fmt.Errorf("read %s: %w", name, err)
@@ -45,7 +45,7 @@ func (a Area) SetSection(name, text string) error {
 	return nil
 }
 
-func (a Area) setTree(name string, tree any) {
+func (a SettingsArea) setTree(name string, tree any) {
 	switch tree := tree.(type) {
 	case map[string]any:
 		if name == "limits.users" {
@@ -64,8 +64,8 @@ func (a Area) setTree(name string, tree any) {
 		for _, item := range tree {
 			items[fmt.Sprint(item)] = true
 		}
-		a[name] = Value{Text: strings.Join(slices.Sorted(maps.Keys(items)), ",")}
+		a[name] = SettingValue{Text: strings.Join(slices.Sorted(maps.Keys(items)), ",")}
 	default:
-		a[name] = Value{Text: fmt.Sprint(tree)}
+		a[name] = SettingValue{Text: fmt.Sprint(tree)}
 	}
 }

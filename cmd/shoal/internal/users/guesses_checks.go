@@ -1,7 +1,7 @@
-package guesses
+package users
 
-// checks are the guesses of one key whose outcome is not known yet.
-type checks struct {
+// runningChecks are the guesses of one key whose outcome is not known yet.
+type runningChecks struct {
 	count int
 	// oneEnded is closed and replaced whenever one of them ends.
 	oneEnded chan struct{}
@@ -10,7 +10,7 @@ type checks struct {
 func (c charge) beginCheck() {
 	x := c.to.checking[c.key]
 	if x == nil {
-		x = &checks{oneEnded: make(chan struct{})}
+		x = &runningChecks{oneEnded: make(chan struct{})}
 		c.to.checking[c.key] = x
 	}
 	x.count++

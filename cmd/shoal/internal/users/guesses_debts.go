@@ -1,27 +1,27 @@
-package guesses
+package users
 
 import (
 	"slices"
 	"time"
 )
 
-// rate allows burst guesses at once, and then one in each interval.
-type rate struct {
+// guessRate allows burst guesses at once, and then one in each interval.
+type guessRate struct {
 	burst    int
 	interval time.Duration
 }
 
 // debts has what its keys have used of a rate.
 type debts struct {
-	rate  rate
+	rate  guessRate
 	cause error // of a refusal
-	byKey recent[debt]
+	byKey recentTable[debt]
 	// checking has the keys with charges that may still be taken back.
-	checking map[uint64]*checks
+	checking map[uint64]*runningChecks
 }
 
-func newDebts(r rate, size int, cause error) *debts {
-	return &debts{r, cause, recent[debt]{size: size}, map[uint64]*checks{}}
+func newDebts(r guessRate, size int, cause error) *debts {
+	return &debts{r, cause, recentTable[debt]{size: size}, map[uint64]*runningChecks{}}
 }
 
 type debt struct {
@@ -50,7 +50,7 @@ const eachTime = 0
 func chargeAll(now time.Time, charges ...charge) (outcome <-chan struct{}, _ error) {
 	for _, c := range charges {
 		if wait := c.wait(now); wait > 0 {
-			return c.nextOutcome(), &Refused{wait, c.to.cause}
+			return c.nextOutcome(), &TooManyGuesses{wait, c.to.cause}
 		}
 	}
 	for _, c := range charges {

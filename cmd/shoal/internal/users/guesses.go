@@ -1,6 +1,4 @@
-// Package guesses limits the guesses at chosen passwords that one node checks, by user name and across all ways to log in.
-// ../users/DESIGN.md has the reasons.
-package guesses
+package users
 
 import (
 	"context"
@@ -18,14 +16,17 @@ import (
 	"github.com/shoalmq/shoal/broker/auth"
 )
 
+// This file limits the guesses at chosen passwords that one node checks, by user name and across all ways to log in.
+// DESIGN.md has the reasons.
+
 var (
 	// ofAddress is what one address may guess for a name, or at the HTTP API for all names.
-	ofAddress = rate{burst: 10, interval: 30 * time.Second}
+	ofAddress = guessRate{burst: 10, interval: 30 * time.Second}
 	// ofName is what all addresses together may guess that have not logged in with the name. It is the wider one, so one
 	// address cannot lock a user out.
-	ofName = rate{burst: 20, interval: 20 * time.Second}
+	ofName = guessRate{burst: 20, interval: 20 * time.Second}
 	// ofLogins limits a user's right passwords at the HTTP API, because each costs a commit.
-	ofLogins = rate{burst: 60, interval: 10 * time.Second}
+	ofLogins = guessRate{burst: 60, interval: 10 * time.Second}
 )
 
 // A table keeps at least this many of its latest entries, and at most twice as many. A debt takes 100 to 250 bytes, and a
@@ -36,25 +37,25 @@ const (
 	maxKnown      = 1 << 17
 )
 
-// Refused is the error for a login that has to wait.
-type Refused struct {
+// TooManyGuesses is the error for a login that has to wait.
+type TooManyGuesses struct {
 	Wait  time.Duration
 	cause error
 }
 
-func (r *Refused) Error() string {
+func (r *TooManyGuesses) Error() string {
 	return fmt.Sprintf("%v: try again in %.0f s", r.cause, math.Ceil(r.Wait.Seconds()))
 }
 
-func (r *Refused) Unwrap() error { return r.cause }
+func (r *TooManyGuesses) Unwrap() error { return r.cause }
 
 // errOwnGuesses is a failed login, so bans still reach whoever goes on guessing.
 var errOwnGuesses = fmt.Errorf("%w too often from this address", access.ErrBadCredentials)
 
 var errManyLogins = errors.New("the user has logged in too often")
 
-// Limiter has the guesses at one node. Safe for concurrent use.
-type Limiter struct {
+// GuessLimiter has the guesses at one node. Safe for concurrent use.
+type GuessLimiter struct {
 	// HasLoggedIn tells of logins at other nodes, and before a restart. It may be set before the first guess.
 	HasLoggedIn func(client, user, host string) bool
 
@@ -65,7 +66,7 @@ type Limiter struct {
 	real, decoys    byName
 	senders, logins *debts // of the HTTP API: by address, and by name
 	// known has the pairs of name and address from which the right password has come.
-	known recent[struct{}]
+	known recentTable[struct{}]
 	// usedUp has real names, and lockedOut pairs of a real name and an address.
 	usedUp, lockedOut usedUpList
 }
@@ -73,35 +74,35 @@ type Limiter struct {
 // byName has the debts of names, and of pairs of name and address.
 type byName struct{ names, pairs *debts }
 
-// New returns a Limiter that has counted nothing.
-func New() *Limiter {
+// NewGuessLimiter returns one that has counted nothing.
+func NewGuessLimiter() *GuessLimiter {
 	tables := func(size int) byName {
 		return byName{newDebts(ofName, size, access.ErrTooManyGuesses), newDebts(ofAddress, size, errOwnGuesses)}
 	}
-	return &Limiter{
+	return &GuessLimiter{
 		salt: rand.Text(), usedUp: usedUpList{}, lockedOut: usedUpList{},
-		real: tables(maxDebts), decoys: tables(maxDecoyDebts), known: recent[struct{}]{size: maxKnown},
+		real: tables(maxDebts), decoys: tables(maxDecoyDebts), known: recentTable[struct{}]{size: maxKnown},
 		senders: newDebts(ofAddress, maxDecoyDebts, errOwnGuesses), logins: newDebts(ofLogins, maxDebts, errManyLogins),
 	}
 }
 
 // sum has a secret salt, so that nobody can make two guesses look the same.
-func (l *Limiter) sum(name string, more []byte) uint64 {
+func (l *GuessLimiter) sum(name string, more []byte) uint64 {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%s%d:%s%s", l.salt, len(name), name, more))
 	return binary.BigEndian.Uint64(sum[:])
 }
 
 // Count is the auth.GuessLimit of all listeners.
-func (l *Limiter) Count(g auth.Guess) (wasRight func(), _ error) { return l.count(g) }
+func (l *GuessLimiter) Count(g auth.Guess) (wasRight func(), _ error) { return l.count(g) }
 
 // CountAtAPI is Count for the HTTP API. No fleet logs in there, so it also limits all failures of an address together.
-func (l *Limiter) CountAtAPI(g auth.Guess) (wasRight func(), _ error) {
+func (l *GuessLimiter) CountAtAPI(g auth.Guess) (wasRight func(), _ error) {
 	return l.count(g, charge{l.senders, l.sum(g.Host, nil), eachTime})
 }
 
 // count waits while the allowance is used up by guesses that may turn out right. It does so whatever the password is: if one
 // that is being checked could pass, a guesser would learn from having to wait, and leave without being counted.
-func (l *Limiter) count(g auth.Guess, more ...charge) (wasRight func(), _ error) {
+func (l *GuessLimiter) count(g auth.Guess, more ...charge) (wasRight func(), _ error) {
 	name, pair, password := l.sum(g.User, nil), l.sum(g.User, []byte(g.Host)), uint32(l.sum(g.User, g.Password))
 	tables := l.real
 	if g.IsDecoy {
@@ -123,7 +124,7 @@ func (l *Limiter) count(g auth.Guess, more ...charge) (wasRight func(), _ error)
 }
 
 // admit charges a guess, refuses it, or returns the outcome for which it has to wait.
-func (l *Limiter) admit(g auth.Guess, hasLoggedIn bool, toName, toPair charge, more []charge) (wasRight func(), outcome <-chan struct{}, _ error) {
+func (l *GuessLimiter) admit(g auth.Guess, hasLoggedIn bool, toName, toPair charge, more []charge) (wasRight func(), outcome <-chan struct{}, _ error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now, charges := time.Now(), append(slices.Clip(more), toPair)
@@ -156,7 +157,7 @@ func (l *Limiter) admit(g auth.Guess, hasLoggedIn bool, toName, toPair charge, m
 }
 
 // follow marks the charges as open until the check has ended. The caller holds mu.
-func (l *Limiter) follow(g auth.Guess, toName charge, charges []charge) {
+func (l *GuessLimiter) follow(g auth.Guess, toName charge, charges []charge) {
 	for _, c := range charges {
 		c.beginCheck()
 	}
@@ -171,14 +172,14 @@ func (l *Limiter) follow(g auth.Guess, toName charge, charges []charge) {
 }
 
 // noteUsedUp lists a real name that has no allowance left, and no check that may give some back. The caller holds mu.
-func (l *Limiter) noteUsedUp(g auth.Guess, toName charge) {
+func (l *GuessLimiter) noteUsedUp(g auth.Guess, toName charge) {
 	if now := time.Now(); !g.IsDecoy && toName.wait(now) > 0 && toName.nextOutcome() == nil {
 		l.usedUp.add(g.User, "", false, now)
 	}
 }
 
 // CountLogin counts a login to the HTTP API whose password is right.
-func (l *Limiter) CountLogin(user string) error {
+func (l *GuessLimiter) CountLogin(user string) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	_, err := chargeAll(time.Now(), charge{l.logins, l.sum(user, nil), eachTime})

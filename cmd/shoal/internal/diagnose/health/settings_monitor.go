@@ -1,4 +1,4 @@
-package agreement
+package health
 
 import (
 	"context"
@@ -22,23 +22,23 @@ var differsDesc = prometheus.NewDesc("shoal_setting_differs",
 	"1 for each node whose users, rules, tokens or limits differ from those of most nodes. certain is false if only password hashes differ, which may be due to their salts.",
 	[]string{"setting", "node", "certain"}, nil)
 
-// Monitor compares the nodes regularly. It is a prometheus.Collector, and logs the differences that last.
-type Monitor struct {
+// SettingsMonitor compares the nodes regularly. It is a prometheus.Collector, and logs the differences that last.
+type SettingsMonitor struct {
 	Compare func(context.Context) Comparison
 	Log     *slog.Logger
 
 	latest atomic.Pointer[[]Difference]
 }
 
-// lasting is what Run remembers of a difference.
-type lasting struct {
+// lastingDifference is what Run remembers of a difference.
+type lastingDifference struct {
 	since    time.Time
 	isLogged bool
 }
 
 // Run compares until ctx ends.
-func (m *Monitor) Run(ctx context.Context) {
-	known := map[string]lasting{} // by Difference.Text
+func (m *SettingsMonitor) Run(ctx context.Context) {
+	known := map[string]lastingDifference{} // by Difference.Text
 	for {
 		select {
 		case <-ctx.Done():
@@ -52,8 +52,8 @@ func (m *Monitor) Run(ctx context.Context) {
 }
 
 // logLasting logs each difference once, when it has not changed for logAfter. It returns the next value of known.
-func (m *Monitor) logLasting(known map[string]lasting, differences []Difference) map[string]lasting {
-	next := map[string]lasting{}
+func (m *SettingsMonitor) logLasting(known map[string]lastingDifference, differences []Difference) map[string]lastingDifference {
+	next := map[string]lastingDifference{}
 	for _, d := range differences {
 		l, isKnown := known[d.Text]
 		if !isKnown {
@@ -73,7 +73,7 @@ func (m *Monitor) logLasting(known map[string]lasting, differences []Difference)
 }
 
 // Latest returns the differences of the last comparison. The caller must not change them.
-func (m *Monitor) Latest() []Difference {
+func (m *SettingsMonitor) Latest() []Difference {
 	if latest := m.latest.Load(); latest != nil {
 		return *latest
 	}
@@ -81,10 +81,10 @@ func (m *Monitor) Latest() []Difference {
 }
 
 // Describe implements prometheus.Collector.
-func (m *Monitor) Describe(ch chan<- *prometheus.Desc) { ch <- differsDesc }
+func (m *SettingsMonitor) Describe(ch chan<- *prometheus.Desc) { ch <- differsDesc }
 
 // Collect implements prometheus.Collector.
-func (m *Monitor) Collect(ch chan<- prometheus.Metric) {
+func (m *SettingsMonitor) Collect(ch chan<- prometheus.Metric) {
 	for _, d := range m.Latest() {
 		for _, node := range d.outliers() {
 			ch <- prometheus.MustNewConstMetric(differsDesc, prometheus.GaugeValue, 1, d.Setting, node, strconv.FormatBool(d.Certain))

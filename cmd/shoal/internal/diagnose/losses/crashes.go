@@ -1,9 +1,4 @@
-// Package crashes remembers which processes have ended with messages that were only in their memory.
-//
-// No counter can have such a loss, because it ends with the process. So each node keeps a file that says that it runs, and how
-// many messages its clean sessions have. The next process makes a Crash of that. For a node that is down, or has lost its disk,
-// the others report what they have heard last.
-package crashes
+package losses
 
 import (
 	"cmp"
@@ -18,13 +13,19 @@ import (
 	"github.com/shoalmq/shoal/storage/durable"
 )
 
+// This file remembers which processes have ended with messages that were only in their memory.
+//
+// No counter can have such a loss, because it ends with the process. So each node keeps a file that says that it runs, and how
+// many messages its clean sessions have. The next process makes a Crash of that. For a node that is down, or has lost its disk,
+// the others report what they have heard last.
+
 const (
-	// Interval is how often Record.Save is due. The checks of health have the same beat, so one count serves for all.
-	Interval    = 10 * time.Second
-	maxCountAge = time.Second
+	// CrashInterval is how often CrashRecord.Save is due. The checks of health have the same beat, so one count serves for all.
+	CrashInterval = 10 * time.Second
+	maxCountAge   = time.Second
 	// A node keeps its latest maxCrashes for retention.
-	maxCrashes = 5
-	retention  = 7 * 24 * time.Hour
+	maxCrashes     = 5
+	crashRetention = 7 * 24 * time.Hour
 )
 
 // The values of Crash.How.
@@ -46,16 +47,16 @@ type Crash struct {
 	Messages int `json:"messages"`
 }
 
-// State is what a node tells the others.
-type State struct {
+// CrashState is what a node tells the others.
+type CrashState struct {
 	// Created identifies its file, so it changes when the node has lost its disk.
 	Created  time.Time
 	Messages int
 }
 
-// file is the content of the file.
-type file struct {
-	State
+// crashFile is the content of the file.
+type crashFile struct {
+	CrashState
 	// Time is when Messages changed.
 	Time time.Time
 	// How is what the next process is to report, "" for nothing.
@@ -63,8 +64,8 @@ type file struct {
 	Crashes []Crash `json:",omitempty"`
 }
 
-// Record is what one node knows. Safe for concurrent use.
-type Record struct {
+// CrashRecord is what one node knows. Safe for concurrent use.
+type CrashRecord struct {
 	node, path string
 	count      func() int
 	log        *slog.Logger
@@ -76,24 +77,24 @@ type Record struct {
 	hasError bool
 
 	mu        sync.Mutex
-	file      file
+	file      crashFile
 	countedAt time.Time
 	heard     map[string]hearing
 }
 
 type hearing struct {
-	State
+	CrashState
 	at time.Time
 }
 
-// Open reads what the former process has left in a data directory, and notes that this one runs. count returns the messages
+// OpenCrashRecord reads what the former process has left in a data directory, and notes that this one runs. count returns the messages
 // that are only in memory.
-func Open(dataDir, node string, count func() int, log *slog.Logger) *Record {
-	r := &Record{node: node, path: filepath.Join(dataDir, "crashes"), count: count, log: log, heard: map[string]hearing{}}
+func OpenCrashRecord(dataDir, node string, count func() int, log *slog.Logger) *CrashRecord {
+	r := &CrashRecord{node: node, path: filepath.Join(dataDir, "crashes"), count: count, log: log, heard: map[string]hearing{}}
 	text, _ := os.ReadFile(r.path)
 	alivePath := filepath.Join(dataDir, "last-alive")
 	if json.Unmarshal(text, &r.file) != nil {
-		r.file = file{State: State{Created: time.Now().UTC()}}
+		r.file = crashFile{CrashState: CrashState{Created: time.Now().UTC()}}
 	} else if r.file.How != "" {
 		stamp, _ := os.ReadFile(alivePath)
 		alive, _ := time.Parse(time.RFC3339, string(stamp)) // a power cut may have damaged it
@@ -106,23 +107,23 @@ func Open(dataDir, node string, count func() int, log *slog.Logger) *Record {
 }
 
 // add needs mu.
-func (r *Record) add(c Crash) {
+func (r *CrashRecord) add(c Crash) {
 	c.Time = c.Time.UTC().Truncate(time.Second)
 	r.file.Crashes = append(r.file.Crashes[max(len(r.file.Crashes)+1-maxCrashes, 0):], c)
 }
 
 // State counts the messages, unless that has just been done.
-func (r *Record) State() State {
+func (r *CrashRecord) State() CrashState {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if time.Since(r.countedAt) >= maxCountAge {
 		r.recount()
 	}
-	return r.file.State
+	return r.file.CrashState
 }
 
 // recount needs mu.
-func (r *Record) recount() {
+func (r *CrashRecord) recount() {
 	r.countedAt = time.Now()
 	if n := r.count(); n != r.file.Messages {
 		r.file.Messages, r.file.Time = n, r.countedAt
@@ -130,13 +131,13 @@ func (r *Record) recount() {
 }
 
 // Save brings the files up to date.
-func (r *Record) Save() {
+func (r *CrashRecord) Save() {
 	r.State()
 	r.save()
 }
 
 // Stop notes that the process ends in order. Call it before the connections are closed, and after the last Save.
-func (r *Record) Stop() {
+func (r *CrashRecord) Stop() {
 	r.mu.Lock()
 	r.recount()
 	if r.file.How = ""; r.file.Messages > 0 {
@@ -147,7 +148,7 @@ func (r *Record) Stop() {
 	_ = r.alive.Close()
 }
 
-func (r *Record) save() {
+func (r *CrashRecord) save() {
 	r.saving.Lock()
 	defer r.saving.Unlock()
 	r.mu.Lock()
@@ -169,7 +170,7 @@ func (r *Record) save() {
 
 // Hear takes the states of the nodes that have answered, and the names of the other members. If a node has lost its file or was
 // removed, it cannot report its own end, so this one does.
-func (r *Record) Hear(states map[string]State, absent []string) {
+func (r *CrashRecord) Hear(states map[string]CrashState, absent []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for node, last := range r.heard {
@@ -188,14 +189,14 @@ func (r *Record) Hear(states map[string]State, absent []string) {
 }
 
 // Crashes returns those that this node keeps.
-func (r *Record) Crashes() []Crash {
+func (r *CrashRecord) Crashes() []Crash {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(r.file.Crashes), func(c Crash) bool { return time.Since(c.Time) > retention })
+	return slices.DeleteFunc(slices.Clone(r.file.Crashes), func(c Crash) bool { return time.Since(c.Time) > crashRetention })
 }
 
 // OfSilent describes a node that does not answer, and has been down for some time.
-func (r *Record) OfSilent(node string, downFor time.Duration) Crash {
+func (r *CrashRecord) OfSilent(node string, downFor time.Duration) Crash {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	last, known := r.heard[node]
@@ -205,11 +206,11 @@ func (r *Record) OfSilent(node string, downFor time.Duration) Crash {
 	return Crash{Node: node, How: Down, Time: last.at.UTC().Truncate(time.Second), Messages: last.Messages}
 }
 
-// Merge sorts the crashes that several nodes report, the oldest first, and keeps one of those that they have all heard of.
-func Merge(list []Crash) []Crash {
+// MergeCrashes sorts the crashes that several nodes report, the oldest first, and keeps one of those that they have all heard of.
+func MergeCrashes(list []Crash) []Crash {
 	slices.SortFunc(list, func(a, b Crash) int { return cmp.Or(cmp.Compare(a.Node, b.Node), a.Time.Compare(b.Time)) })
 	list = slices.CompactFunc(list, func(a, b Crash) bool {
-		return a.Node == b.Node && a.How == b.How && a.Messages == b.Messages && a.Time.Sub(b.Time).Abs() < Interval/2
+		return a.Node == b.Node && a.How == b.How && a.Messages == b.Messages && a.Time.Sub(b.Time).Abs() < CrashInterval/2
 	})
 	slices.SortStableFunc(list, func(a, b Crash) int { return a.Time.Compare(b.Time) })
 	return list

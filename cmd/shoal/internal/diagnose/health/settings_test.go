@@ -1,4 +1,4 @@
-package agreement
+package health
 
 import (
 	"bytes"
@@ -15,12 +15,12 @@ import (
 )
 
 // reportsOf returns reports of the nodes a, b and so on, with one setting. nil is a node without the area.
-func reportsOf(values ...*Value) map[string]Report {
-	reports := map[string]Report{}
+func reportsOf(values ...*SettingValue) map[string]Settings {
+	reports := map[string]Settings{}
 	for i, v := range values {
-		r := Report{}
+		r := Settings{}
 		if v != nil {
-			if r["area"] = (Area{}); v.Text != "" {
+			if r["area"] = (SettingsArea{}); v.Text != "" {
 				r["area"]["x"] = *v
 			}
 		}
@@ -30,29 +30,29 @@ func reportsOf(values ...*Value) map[string]Report {
 }
 
 var (
-	two      = &Value{"2 users", "names", "hashes"}
-	resalted = &Value{"2 users", "names", "other hashes"}
-	renamed  = &Value{"2 users", "other names", "hashes"}
-	three    = &Value{"3 users", "more names", "more hashes"}
-	unset    = &Value{}
+	two      = &SettingValue{"2 users", "names", "hashes"}
+	resalted = &SettingValue{"2 users", "names", "other hashes"}
+	renamed  = &SettingValue{"2 users", "other names", "hashes"}
+	three    = &SettingValue{"3 users", "more names", "more hashes"}
+	unset    = &SettingValue{}
 )
 
 func TestCompare(t *testing.T) {
 	for _, c := range []struct {
-		values []*Value
+		values []*SettingValue
 		want   string
 	}{
-		{[]*Value{two}, ""},
-		{[]*Value{two, two, two}, ""},
-		{[]*Value{two, nil, two}, ""},
-		{[]*Value{three, two, two}, "x: 2 users on b, c; 3 users on a true [a]"},
-		{[]*Value{two, two, unset}, "x: 2 users on a, b; not set on c true [c]"},
-		{[]*Value{two, nil, renamed}, "x: 2 users on a; 2 users, but different, on c true [a c]"},
-		{[]*Value{two, resalted, three}, "x: 2 users on a, b; 3 users on c true [c]"},
-		{[]*Value{two, resalted, two}, "x: 2 users on a, c; other hashes on b. Either passwords differ, or the nodes' files were hashed separately false [b]"},
+		{[]*SettingValue{two}, ""},
+		{[]*SettingValue{two, two, two}, ""},
+		{[]*SettingValue{two, nil, two}, ""},
+		{[]*SettingValue{three, two, two}, "x: 2 users on b, c; 3 users on a true [a]"},
+		{[]*SettingValue{two, two, unset}, "x: 2 users on a, b; not set on c true [c]"},
+		{[]*SettingValue{two, nil, renamed}, "x: 2 users on a; 2 users, but different, on c true [a c]"},
+		{[]*SettingValue{two, resalted, three}, "x: 2 users on a, b; 3 users on c true [c]"},
+		{[]*SettingValue{two, resalted, two}, "x: 2 users on a, c; other hashes on b. Either passwords differ, or the nodes' files were hashed separately false [b]"},
 	} {
 		got := ""
-		for _, d := range Compare(reportsOf(c.values...)) {
+		for _, d := range CompareSettings(reportsOf(c.values...)) {
 			got += fmt.Sprint(d.Text, " ", d.Certain, " ", d.outliers())
 		}
 		if got != c.want {
@@ -69,12 +69,12 @@ func TestCompareSections(t *testing.T) {
 		strings.Replace(base, "publish-rate: 10", "", 1):       "limits.client.publish-rate: 10 on a; not set on b",
 		strings.Replace(base, "sessions: 1", "sessions: 2", 1): "limits.users: 2 users on a; 2 users, but different, on b",
 	} {
-		a, b := Area{}, Area{}
+		a, b := SettingsArea{}, SettingsArea{}
 		if a.SetSection("limits", base) != nil || b.SetSection("limits", other) != nil {
 			t.Fatalf("cannot read %s", other)
 		}
 		got := ""
-		for _, d := range Compare(map[string]Report{"a": {"limits": a}, "b": {"limits": b}}) {
+		for _, d := range CompareSettings(map[string]Settings{"a": {"limits": a}, "b": {"limits": b}}) {
 			got += d.Text
 		}
 		if got != want {
@@ -83,31 +83,31 @@ func TestCompareSections(t *testing.T) {
 	}
 }
 
-// TestMonitor: the metric follows at once. The log waits for a rollout, and names a lasting difference once.
-func TestMonitor(t *testing.T) {
+// TestSettingsMonitor: the metric follows at once. The log waits for a rollout, and names a lasting difference once.
+func TestSettingsMonitor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex // guards values and log
-		var values []*Value
+		var values []*SettingValue
 		var log bytes.Buffer
-		m := &Monitor{Log: slog.New(slog.NewTextHandler(lockedWriter{&mu, &log}, nil)), Compare: func(context.Context) Comparison {
+		m := &SettingsMonitor{Log: slog.New(slog.NewTextHandler(lockedWriter{&mu, &log}, nil)), Compare: func(context.Context) Comparison {
 			mu.Lock()
 			defer mu.Unlock()
-			return Comparison{Differences: Compare(reportsOf(values...))}
+			return Comparison{Differences: CompareSettings(reportsOf(values...))}
 		}}
 		registry := prometheus.NewPedanticRegistry()
 		registry.MustRegister(m)
 		go m.Run(t.Context())
 		for _, step := range []struct {
-			values   []*Value
+			values   []*SettingValue
 			time     time.Duration
 			metric   string
 			warnings int
 		}{
-			{[]*Value{three, two, two}, 4 * time.Minute, "true a x ", 0},
-			{[]*Value{three, three, two}, 4 * time.Minute, "true c x ", 0},
-			{[]*Value{three, three, three}, time.Minute, "", 0},
-			{[]*Value{two, two, resalted}, time.Hour, "false c x ", 0},
-			{[]*Value{three, three, two}, time.Hour, "true c x ", 1},
+			{[]*SettingValue{three, two, two}, 4 * time.Minute, "true a x ", 0},
+			{[]*SettingValue{three, three, two}, 4 * time.Minute, "true c x ", 0},
+			{[]*SettingValue{three, three, three}, time.Minute, "", 0},
+			{[]*SettingValue{two, two, resalted}, time.Hour, "false c x ", 0},
+			{[]*SettingValue{three, three, two}, time.Hour, "true c x ", 1},
 		} {
 			mu.Lock()
 			values = step.values

@@ -1,4 +1,4 @@
-package headroom
+package server
 
 import (
 	"context"
@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/shoalmq/shoal/cmd/shoal/internal/turns"
+	"github.com/shoalmq/shoal/cluster/task"
 )
 
 const mib = 1 << 20
@@ -34,8 +34,8 @@ func TestPercentFor(t *testing.T) {
 	}
 }
 
-// run starts Run beside a live heap of so many bytes, and returns between two turns.
-func run(t *testing.T, live int) {
+// runTuner starts Run beside a live heap of so many bytes, and returns between two turns.
+func runTuner(t *testing.T, live int) {
 	state := make([]byte, live)
 	debug.SetGCPercent(defaultPercent)
 	runtime.GC()
@@ -45,8 +45,8 @@ func run(t *testing.T, live int) {
 		runtime.KeepAlive(state)
 	})
 	alone := func() (int, int) { return 0, 1 }
-	go Run(ctx, alone)
-	time.Sleep(turns.UntilNext(time.Now(), interval, alone) + interval/2)
+	go tuneCollector(ctx, alone)
+	time.Sleep(task.UntilTurn(time.Now(), collectInterval, alone) + collectInterval/2)
 }
 
 // untilCollected is an amount for allocate. No fixed one will do: a slow collection counts all that is allocated during it as
@@ -62,7 +62,7 @@ func allocate(bytes int) {
 	}
 }
 
-func metric(name string) uint64 {
+func runtimeMetric(name string) uint64 {
 	sample := []metrics.Sample{{Name: name}}
 	metrics.Read(sample)
 	return sample[0].Value.Uint64()
@@ -70,7 +70,7 @@ func metric(name string) uint64 {
 
 func TestCalmNodeCollectsEarly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		run(t, 64*mib)
+		runTuner(t, 64*mib)
 		for _, step := range []struct {
 			name         string
 			bytes, turns int // bytes before each turn
@@ -82,12 +82,12 @@ func TestCalmNodeCollectsEarly(t *testing.T) {
 			{"enough for each turn", 20 * mib, 6, 3},
 			{"so much that the runtime collects", untilCollected, 3, 0},
 		} {
-			before := metric("/gc/cycles/forced:gc-cycles")
+			before := runtimeMetric("/gc/cycles/forced:gc-cycles")
 			for range step.turns {
 				allocate(step.bytes)
-				time.Sleep(interval)
+				time.Sleep(collectInterval)
 			}
-			if got := metric("/gc/cycles/forced:gc-cycles") - before; got != step.want {
+			if got := runtimeMetric("/gc/cycles/forced:gc-cycles") - before; got != step.want {
 				t.Errorf("%s: %d collections, want %d", step.name, got, step.want)
 			}
 		}
@@ -96,12 +96,12 @@ func TestCalmNodeCollectsEarly(t *testing.T) {
 
 func TestSmallHeapFollowsTheLoad(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		run(t, 4*mib)
+		runTuner(t, 4*mib)
 		allocate(512 * mib)
 		runtime.GC() // a collection counts what is allocated during it as alive
 		for _, want := range []uint64{smallHeapPercent, defaultPercent} {
-			time.Sleep(interval)
-			if got := metric("/gc/gogc:percent"); got != want {
+			time.Sleep(collectInterval)
+			if got := runtimeMetric("/gc/gogc:percent"); got != want {
 				t.Errorf("GOGC is %d, want %d", got, want)
 			}
 		}

@@ -1,6 +1,6 @@
 //go:build unix
 
-package neterr
+package dial
 
 import "syscall"
 

@@ -1,8 +1,4 @@
-// Package lastbackup remembers when the cluster's last whole backup was taken.
-//
-// The node to which a backup is confirmed notes its time, and the others learn it from their checks of the cluster's health. Each
-// keeps it in its data directory. So it outlasts restarts and the loss of nodes, and needs no entry in a log.
-package lastbackup
+package api
 
 import (
 	"log/slog"
@@ -17,11 +13,16 @@ import (
 	"github.com/shoalmq/shoal/storage/durable"
 )
 
-// maxAhead is how far a time may lie in the future. A later one is that of a wrong clock, and would hide all true ones.
-const maxAhead = time.Minute
+// This file remembers when the cluster's last whole backup was taken.
+//
+// The node to which a backup is confirmed notes its time, and the others learn it from their checks of the cluster's health. Each
+// keeps it in its data directory. So it outlasts restarts and the loss of nodes, and needs no entry in a log.
 
-// Record is this node's copy of the time. Safe for concurrent use.
-type Record struct {
+// maxBackupAhead is how far a time may lie in the future. A later one is that of a wrong clock, and would hide all true ones.
+const maxBackupAhead = time.Minute
+
+// LastBackup is this node's copy of the time. Safe for concurrent use.
+type LastBackup struct {
 	path string
 	log  *slog.Logger
 
@@ -30,27 +31,27 @@ type Record struct {
 	at     time.Time
 }
 
-// Open reads the time from a data directory. If the file is missing or damaged, the other nodes bring it back.
-func Open(dataDir string, log *slog.Logger) *Record {
-	r := &Record{path: filepath.Join(dataDir, "last-backup"), log: log}
+// OpenLastBackup reads the time from a data directory. If the file is missing or damaged, the other nodes bring it back.
+func OpenLastBackup(dataDir string, log *slog.Logger) *LastBackup {
+	r := &LastBackup{path: filepath.Join(dataDir, "last-backup"), log: log}
 	text, _ := os.ReadFile(r.path)
 	r.at, _ = time.Parse(time.RFC3339, strings.TrimSpace(string(text)))
 	return r
 }
 
 // Time returns the zero time if no backup is known.
-func (r *Record) Time() time.Time {
+func (r *LastBackup) Time() time.Time {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if time.Until(r.at) > maxAhead {
+	if time.Until(r.at) > maxBackupAhead {
 		return time.Time{}
 	}
 	return r.at
 }
 
 // Note records a backup, unless a later one is known.
-func (r *Record) Note(at time.Time) {
-	if at = at.UTC().Truncate(time.Second); !at.After(r.Time()) || time.Until(at) > maxAhead {
+func (r *LastBackup) Note(at time.Time) {
+	if at = at.UTC().Truncate(time.Second); !at.After(r.Time()) || time.Until(at) > maxBackupAhead {
 		return
 	}
 	r.mu.Lock()
@@ -64,7 +65,7 @@ func (r *Record) Note(at time.Time) {
 }
 
 // Metric returns the gauge with the time.
-func (r *Record) Metric() prometheus.Collector {
+func (r *LastBackup) Metric() prometheus.Collector {
 	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "shoal_backup_last_timestamp_seconds", Help: "When the cluster's last whole backup was taken, in seconds since 1970; 0 if none is known.",
 	}, func() float64 { return float64(max(r.Time().Unix(), 0)) })
