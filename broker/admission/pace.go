@@ -5,6 +5,8 @@ import (
 	"math"
 	"sync"
 	"time"
+
+	"github.com/shoalmq/shoal/broker/tokenbucket"
 )
 
 // Pace limits how many connections are accepted per second. Other connections wait in the
@@ -23,17 +25,16 @@ type Pace struct {
 	maxRate float64 // the highest rate per second, 0 for no limit
 
 	mu           sync.Mutex
-	rate         float64   // the present rate
-	tokens       float64   // how many connections may be accepted at once
-	refilled     time.Time // when tokens was last updated
-	starvedSince time.Time // since when connections have had to wait for tokens; zero if they do not
+	bucket       tokenbucket.Bucket // has the present rate, and a token for each connection that may be accepted now
+	refilled     time.Time          // when bucket was last filled
+	starvedSince time.Time          // since when connections have had to wait for tokens; zero if they do not
 	probing      bool
 }
 
 // NewPace returns a Pace for at most rate connections per second; 0 or less for no limit.
 func NewPace(rate float64, now time.Time) *Pace {
 	rate = max(rate, 0)
-	return &Pace{maxRate: rate, rate: rate, tokens: rate, refilled: now}
+	return &Pace{maxRate: rate, bucket: tokenbucket.Bucket{Rate: rate, Tokens: rate}, refilled: now}
 }
 
 // Wait returns true as soon as another connection may be accepted, and false if ctx or done
@@ -64,18 +65,19 @@ func (p *Pace) take(now time.Time) (wait time.Duration) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	burst := max(p.rate*acceptBurstSeconds, 1)
-	p.tokens, p.refilled = min(p.tokens+p.rate*now.Sub(p.refilled).Seconds(), burst), now
-	if p.tokens == burst {
+	burst := max(p.bucket.Rate*acceptBurstSeconds, 1)
+	p.bucket.Fill(now.Sub(p.refilled), burst)
+	p.refilled = now
+	if p.bucket.Tokens == burst {
 		p.starvedSince = time.Time{}
 	}
-	if p.tokens < 1 {
+	if p.bucket.Tokens < 1 {
 		if p.starvedSince.IsZero() {
 			p.starvedSince = now
 		}
-		return max(time.Duration((1-p.tokens)/p.rate*float64(time.Second)), minAcceptPause)
+		return max(p.bucket.Until(1), minAcceptPause)
 	}
-	p.tokens--
+	p.bucket.Tokens--
 	return 0
 }
 
@@ -87,7 +89,7 @@ func (p *Pace) GiveBack() {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.tokens++
+	p.bucket.Tokens++
 }
 
 // Accepted is called after each accept. If it returns true, no Probe is running, and the
@@ -162,12 +164,12 @@ func (p *Pace) adapt(late time.Duration, acksSlow bool, now time.Time) bool {
 	switch least := p.minYieldRate(now); {
 	case late > probeDelayLimit:
 		p.slowDown(minAcceptRate)
-	case late > yieldDelayLimit && acksSlow && p.rate > least:
+	case late > yieldDelayLimit && acksSlow && p.bucket.Rate > least:
 		p.slowDown(least)
 	default:
-		p.rate = min(p.rate+p.maxRate*probeStep, p.maxRate)
+		p.bucket.Rate = min(p.bucket.Rate+p.maxRate*probeStep, p.maxRate)
 	}
-	p.probing = now.Sub(p.refilled) < probeIdleTimeout || p.rate < p.maxRate
+	p.probing = now.Sub(p.refilled) < probeIdleTimeout || p.bucket.Rate < p.maxRate
 	return p.probing
 }
 
@@ -184,13 +186,13 @@ func (p *Pace) minYieldRate(now time.Time) float64 {
 
 // slowDown lowers the rate, but not below least. mu is held.
 func (p *Pace) slowDown(least float64) {
-	p.rate = max(p.rate*probeBackoff, min(p.rate, least))
-	p.tokens = min(p.tokens, 1)
+	p.bucket.Rate = max(p.bucket.Rate*probeBackoff, min(p.bucket.Rate, least))
+	p.bucket.Tokens = min(p.bucket.Tokens, 1)
 }
 
 // Rate returns the present limit of accepted connections per second, 0 for no limit.
 func (p *Pace) Rate() float64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.rate
+	return p.bucket.Rate
 }

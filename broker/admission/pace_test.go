@@ -45,22 +45,22 @@ func TestPaceAdapts(t *testing.T) {
 	for range 5 {
 		p.adapt(100*time.Millisecond, false, now)
 	}
-	if p.rate > 400 {
-		t.Errorf("%v per second after five late probes", p.rate)
+	if p.bucket.Rate > 400 {
+		t.Errorf("%v per second after five late probes", p.bucket.Rate)
 	}
 	for range 50 {
 		p.adapt(time.Second, false, now)
 	}
-	if p.rate != minAcceptRate {
-		t.Errorf("%v per second at least", p.rate)
+	if p.bucket.Rate != minAcceptRate {
+		t.Errorf("%v per second at least", p.bucket.Rate)
 	}
 	for n := 0; p.adapt(0, false, now.Add(time.Hour)); n++ {
 		if n > 1000 {
-			t.Fatalf("%v per second after %d probes in time", p.rate, n)
+			t.Fatalf("%v per second after %d probes in time", p.bucket.Rate, n)
 		}
 	}
-	if p.rate != 2000 {
-		t.Errorf("%v per second when probing ends", p.rate)
+	if p.bucket.Rate != 2000 {
+		t.Errorf("%v per second when probing ends", p.bucket.Rate)
 	}
 }
 
@@ -82,12 +82,12 @@ func TestPaceYieldsToPublishers(t *testing.T) {
 	} {
 		now := time.Unix(1000, 0)
 		p := NewPace(2000, now)
-		p.rate = tc.from
+		p.bucket.Rate = tc.from
 		for range 50 {
 			p.adapt(tc.late, tc.acksSlow, now)
 		}
-		if p.rate < tc.least || p.rate > tc.top {
-			t.Errorf("%+v: %v per second", tc, p.rate)
+		if p.bucket.Rate < tc.least || p.bucket.Rate > tc.top {
+			t.Errorf("%+v: %v per second", tc, p.bucket.Rate)
 		}
 	}
 }

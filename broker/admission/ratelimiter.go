@@ -1,9 +1,10 @@
 package admission
 
 import (
-	"math"
 	"sync"
 	"time"
+
+	"github.com/shoalmq/shoal/broker/tokenbucket"
 )
 
 // rateLimiter enforces a rate of packets and a rate of bytes. Both are token buckets that hold the
@@ -15,14 +16,8 @@ import (
 type rateLimiter struct {
 	shared         bool
 	mu             sync.Mutex
-	packets, bytes bucket
-	refilled       time.Time // when the buckets were last filled
-}
-
-// bucket is one token bucket of a rateLimiter.
-type bucket struct {
-	rate   float64 // per second, 0 for no bound
-	tokens float64 // may be below 0
+	packets, bytes tokenbucket.Bucket // with a Rate of 0 for no bound
+	refilled       time.Time          // when the buckets were last filled
 }
 
 // newRateLimiter returns nil if both rates are 0.
@@ -30,26 +25,31 @@ func newRateLimiter(packets, bytes float64, shared bool) *rateLimiter {
 	if packets == 0 && bytes == 0 {
 		return nil
 	}
-	return &rateLimiter{shared: shared, packets: bucket{packets, packets}, bytes: bucket{bytes, bytes}, refilled: time.Now()}
+	return &rateLimiter{
+		shared: shared, refilled: time.Now(),
+		packets: tokenbucket.Bucket{Rate: packets, Tokens: packets}, bytes: tokenbucket.Bucket{Rate: bytes, Tokens: bytes},
+	}
 }
 
 // hasRates reports whether m, which may be nil, enforces the rates of q.
 func (m *rateLimiter) hasRates(q *Quota) bool {
-	return m != nil && m.packets.rate == q.PublishRate && m.bytes.rate == q.PublishBytesRate
+	return m != nil && m.packets.Rate == q.PublishRate && m.bytes.Rate == q.PublishBytesRate
 }
 
 // isFull reports whether a new limiter would do the same as m, which is shared.
 func (m *rateLimiter) isFull(now time.Time) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	elapsed := now.Sub(m.refilled).Seconds()
-	return m.packets.isFullAfter(elapsed) && m.bytes.isFullAfter(elapsed)
+	for _, b := range []tokenbucket.Bucket{m.packets, m.bytes} {
+		if b.Fill(now.Sub(m.refilled), b.Rate); b.Tokens < b.Rate {
+			return false
+		}
+	}
+	return true
 }
 
-func (b *bucket) isFullAfter(seconds float64) bool { return b.tokens+seconds*b.rate >= b.rate }
-
 // buckets returns copies of both buckets.
-func (m *rateLimiter) buckets() (packets, bytes bucket) {
+func (m *rateLimiter) buckets() (packets, bytes tokenbucket.Bucket) {
 	if m.shared {
 		m.mu.Lock()
 		defer m.mu.Unlock()
@@ -63,24 +63,18 @@ func (m *rateLimiter) take(now time.Time, bytes int) (wait time.Duration) {
 		m.mu.Lock()
 		defer m.mu.Unlock()
 	}
-	elapsed := max(now.Sub(m.refilled).Seconds(), 0)
+	elapsed := max(now.Sub(m.refilled), 0)
 	m.refilled = now
-	return max(m.packets.take(1, elapsed), m.bytes.take(float64(bytes), elapsed))
+	return max(takeTokens(&m.packets, 1, elapsed), takeTokens(&m.bytes, float64(bytes), elapsed))
 }
 
-// take adds the tokens for the time that has passed, in seconds, and removes n. It returns
+// takeTokens adds the tokens for the time that has passed, and removes n. It returns
 // how long it takes until the bucket is no longer below zero.
-func (b *bucket) take(n, elapsed float64) (wait time.Duration) {
-	if b.rate == 0 {
+func takeTokens(b *tokenbucket.Bucket, n float64, elapsed time.Duration) (wait time.Duration) {
+	if b.Rate == 0 {
 		return 0
 	}
-	b.tokens = min(b.tokens+elapsed*b.rate, max(b.rate, 1)) - n
-	return b.wait()
-}
-
-func (b *bucket) wait() time.Duration {
-	if b.tokens >= 0 {
-		return 0
-	}
-	return time.Duration(min(-b.tokens/b.rate*float64(time.Second), math.MaxInt64/2))
+	b.Fill(elapsed, max(b.Rate, 1))
+	b.Tokens -= n
+	return b.Until(0)
 }

@@ -66,11 +66,11 @@ func (b *Bounds) ExceededRate(isRequest bool) (worst Rate) {
 func (b *Bounds) eachPublishRate(visit func(Rate, time.Duration)) {
 	each := func(m *rateLimiter, scope string) {
 		packets, bytes := m.buckets()
-		if packets.rate > 0 {
-			visit(b.rate(KeyPublishRate, scope, packets.rate), packets.wait())
+		if packets.Rate > 0 {
+			visit(b.rate(KeyPublishRate, scope, packets.Rate), packets.Until(0))
 		}
-		if bytes.rate > 0 {
-			visit(b.rate(KeyPublishBytesRate, scope, bytes.rate), bytes.wait())
+		if bytes.Rate > 0 {
+			visit(b.rate(KeyPublishBytesRate, scope, bytes.Rate), bytes.Until(0))
 		}
 	}
 	if b.publishes != nil {

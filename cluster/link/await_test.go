@@ -56,7 +56,7 @@ func TestAskInLists(t *testing.T) {
 			{"a leader of an older version", &shoalpb.AwaitReply{Done: true, Fence: 6}, "[1 c0 1c0 1 c2 1c2]", "[c0 true false true 6 c2 true false true 6]", ""},
 		} {
 			reply, asked, got = step.reply, nil, nil
-			q.limiter.tokens = 0
+			q.limiter.bucket.Tokens = 0
 			list := q.take()
 			if step.name == "a leader of an older version" { // one after the other, so that the order is known
 				q.call(clustertest.Context(t), list[:1])
@@ -67,7 +67,7 @@ func TestAskInLists(t *testing.T) {
 			if fmt.Sprint(asked) != step.asked || fmt.Sprint(got) != step.got {
 				t.Errorf("%s: asked are %v, want %s; told are %v, want %s", step.name, asked, step.asked, got, step.got)
 			}
-			if free := q.limiter.tokens > 0; free != (len(got) > 0) { // a storm of takeovers must not wait for its turn
+			if free := q.limiter.bucket.Tokens > 0; free != (len(got) > 0) { // a storm of takeovers must not wait for its turn
 				t.Errorf("%s: a call with a result does not count: %t", step.name, free)
 			}
 			clients := ""

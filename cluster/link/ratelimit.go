@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/shoalmq/shoal/broker/tokenbucket"
 	"github.com/shoalmq/shoal/cluster/task"
 )
 
@@ -12,17 +13,17 @@ import (
 type rateLimiter struct {
 	// Immutable.
 	burst    float64
-	interval time.Duration // between two tokens
 	refunded task.Signal
 
 	// Guarded by mu.
 	mu      sync.Mutex
-	tokens  float64
-	updated time.Time // when tokens had this value
+	bucket  tokenbucket.Bucket
+	updated time.Time // when bucket was last filled
 }
 
+// newRateLimiter returns a full bucket that gains a token in each interval.
 func newRateLimiter(burst int, interval time.Duration) *rateLimiter {
-	return &rateLimiter{burst: float64(burst), interval: interval, refunded: task.NewSignal(), tokens: float64(burst)}
+	return &rateLimiter{burst: float64(burst), refunded: task.NewSignal(), bucket: tokenbucket.Bucket{Rate: 1 / interval.Seconds(), Tokens: float64(burst)}}
 }
 
 // wait takes a token, and waits for one if necessary. It returns without a token if skip is closed. It
@@ -31,15 +32,15 @@ func (r *rateLimiter) wait(ctx context.Context, skip <-chan struct{}) bool {
 	for ctx.Err() == nil {
 		r.mu.Lock()
 		now := time.Now()
-		r.tokens = min(r.burst, r.tokens+float64(now.Sub(r.updated))/float64(r.interval))
+		r.bucket.Fill(now.Sub(r.updated), r.burst)
 		r.updated = now
-		if r.tokens >= 1 {
-			r.tokens--
+		if r.bucket.Tokens >= 1 {
+			r.bucket.Tokens--
 			r.mu.Unlock()
 			return true
 		}
 		// Rounded up: a wait of 0 would spin until the clock moves.
-		missing := time.NewTimer(time.Duration((1-r.tokens)*float64(r.interval)) + 1)
+		missing := time.NewTimer(r.bucket.Until(1) + 1)
 		r.mu.Unlock()
 		select {
 		case <-missing.C:
@@ -55,7 +56,7 @@ func (r *rateLimiter) wait(ctx context.Context, skip <-chan struct{}) bool {
 // refund gives a token back, and wakes a call of wait.
 func (r *rateLimiter) refund() {
 	r.mu.Lock()
-	r.tokens = min(r.burst, r.tokens+1)
+	r.bucket.Tokens = min(r.burst, r.bucket.Tokens+1)
 	r.mu.Unlock()
 	r.refunded.Set()
 }

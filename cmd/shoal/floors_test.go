@@ -44,6 +44,7 @@ var floors = []floor{
 	{prefix: "broker/session", ours: []string{"broker/packet", "broker/topic", "proto"}, not: []string{"net", "log", "sync"}},
 	{prefix: "storage", ours: []string{"proto"}, not: []string{"net", "google.golang.org/grpc", "github.com/hashicorp/memberlist"}},
 	{prefix: "broker/lockorder", not: []string{"net", "time", "log", "google.golang.org"}},
+	{prefix: "broker/tokenbucket", not: []string{"net", "log", "sync"}},
 	{prefix: "broker/transport", ours: []string{"broker/internal/payloads", "broker/lockorder"}, not: []string{"log", "google.golang.org"}},
 	{prefix: "broker/internal/payloads", not: []string{"net", "time", "log", "google.golang.org"}},
 	{prefix: "broker/internal/memory", ours: []string{"broker/lockorder"}, not: []string{"net", "google.golang.org"}},
@@ -60,7 +61,7 @@ var floors = []floor{
 	{prefix: "broker/event", ours: []string{"broker/topic", "proto"}, not: append([]string{"net/http", "log"}, replicated...)},
 	// access has the contracts between broker and those who decide for it.
 	{prefix: "broker/access", ours: []string{"broker/packet", "proto"}, not: []string{"net/http", "log", "sync"}},
-	{prefix: "broker/admission", ours: []string{"broker/access", "broker/packet", "proto"}, not: append([]string{"net/http"}, replicated...)},
+	{prefix: "broker/admission", ours: []string{"broker/access", "broker/tokenbucket", "broker/packet", "proto"}, not: append([]string{"net/http"}, replicated...)},
 	{prefix: "broker/auth", ours: []string{"broker/access", "broker/internal/textfile", "broker/packet", "broker/topic"}, not: replicated, tests: []string{"broker"}},
 	{prefix: "broker/acl", ours: []string{"broker/access", "broker/internal/textfile", "broker/packet", "broker/topic"}, not: replicated, tests: []string{"broker"}},
 	{prefix: "broker/listener", ours: []string{"broker/access", "broker/internal/textfile", "broker/filewatch"}, not: replicated, tests: []string{"broker"}},
@@ -68,7 +69,7 @@ var floors = []floor{
 	{prefix: "broker", ours: []string{"broker", "proto"}, not: replicated},
 	// The tests of every package of cluster can use the world, because it knows none of them.
 	{prefix: "cluster/test/worldtest", tests: []string{"storage"}, never: []string{"broker", "cluster", "cmd"}},
-	{prefix: "cluster", ours: []string{"broker/event", "broker/history", "broker/lockorder", "broker/filewatch", "cluster", "storage", "broker/session", "broker/topic", "proto"}, not: []string{"net/http"}, tests: []string{"broker/listener"}},
+	{prefix: "cluster", ours: []string{"broker/event", "broker/history", "broker/lockorder", "broker/filewatch", "broker/tokenbucket", "cluster", "storage", "broker/session", "broker/topic", "proto"}, not: []string{"net/http"}, tests: []string{"broker/listener"}},
 	// The MQTT client also runs inside a node, for bridges: it knows no flags, terminal or configuration.
 	{prefix: "cmd/shoal/internal/mqttclient", ours: []string{"broker/packet", "broker/transport", "cmd/shoal/internal/dial"}, not: append(commandLine, "os", "log"), tests: []string{"broker"}},
 
