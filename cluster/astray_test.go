@@ -16,11 +16,11 @@ func newNeighbours(t *testing.T) (ours, theirs *testCluster, astray *atomic.Bool
 	theirs, astray = newCluster(t, 2, 1), &atomic.Bool{}
 	ours = newCluster(t, 2, 1, func(c *Config) {
 		dial := c.Net.Dial
-		c.Net.Dial = func(ctx context.Context, to string, class raftnet.Class, hostport string) (net.Conn, error) {
-			if class == raftnet.Data && to == "n2" && astray.Swap(false) {
+		c.Net.Dial = func(ctx context.Context, to DialTarget) (net.Conn, error) {
+			if to.Class == raftnet.Data && to.Node == "n2" && astray.Swap(false) {
 				return theirs.net.world.Stack(0).Dial(ctx, theirs.node("n2").rpcAddr)
 			}
-			return dial(ctx, to, class, hostport)
+			return dial(ctx, to)
 		}
 	})
 	return ours, theirs, astray

@@ -7,7 +7,6 @@ import (
 
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/internal/messaging/leader"
-	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard"
 	"github.com/shoalmq/shoal/cluster/logformat"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
@@ -17,7 +16,7 @@ import (
 // limited waits until all replicas of a shard have the limits given, where any are.
 func (c *testCluster) limited(id uint32, want shard.Limits) {
 	c.t.Helper()
-	eventually(c.t, "limits of "+raftgroup.Name(id), func() error {
+	eventually(c.t, "limits of "+shoalpb.GroupName(id), func() error {
 		for _, n := range c.up() {
 			var have shard.Limits
 			g := leader.Replica{Replica: n.replicas.Get(id)}

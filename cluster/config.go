@@ -154,7 +154,7 @@ type NetHooks struct {
 	// directory's leader before each step of moving a shard's replica.
 	Step func(ctx context.Context, what string)
 	// Dial replaces the TCP dial.
-	Dial func(ctx context.Context, node string, class raftnet.Class, hostport string) (net.Conn, error)
+	Dial func(context.Context, DialTarget) (net.Conn, error)
 	// Listen, if not nil, replaces listening on TCP.
 	Listen func(hostport string) (net.Listener, error)
 	// Gossip is gossip.Config.Transport.
@@ -242,4 +242,33 @@ func (c *Config) freeBytes() (uint64, error) {
 		return h.Free()
 	}
 	return storage.FreeBytes(c.DataDir)
+}
+
+// NamedDetection returns Config.Detection for a value of the setting failure-detection, and for failure-grace.
+func NamedDetection(name string, grace time.Duration) lease.Detection {
+	d := lease.Detections[name]
+	d.Grace = grace
+	return d
+}
+
+// DialTarget is the connection that NetHooks.Dial has to make.
+type DialTarget struct {
+	Node, Addr string
+	Class      raftnet.Class
+}
+
+// HasSmallPackets reports whether the connection has to get through a link that loses large packets.
+func (d DialTarget) HasSmallPackets() bool { return d.Class == raftnet.Probe }
+
+// applyTo sets the hooks of a pool of connections. h may be nil.
+func (h *NetHooks) applyTo(c *raftnet.PoolConfig) {
+	if h == nil {
+		return
+	}
+	c.Fault = h.Fault
+	if h.Dial != nil {
+		c.Dial = func(ctx context.Context, node string, class raftnet.Class, hostport string) (net.Conn, error) {
+			return h.Dial(ctx, DialTarget{Node: node, Addr: hostport, Class: class})
+		}
+	}
 }

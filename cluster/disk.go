@@ -8,8 +8,8 @@ import (
 	"sync"
 
 	"github.com/shoalmq/shoal/cluster/directory"
-	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
 	"github.com/shoalmq/shoal/cluster/internal/state/feature"
+	shoalpb "github.com/shoalmq/shoal/proto"
 	"github.com/shoalmq/shoal/storage"
 )
 
@@ -106,7 +106,7 @@ func (n *Node) readDisk() (err error) {
 	for _, id := range n.dir.Groups() {
 		marker, has := states[id].Marker()
 		if err := storage.CheckStart(n.logs.Group(id), marker, has); err != nil {
-			return fmt.Errorf("open %s: %w", raftgroup.Name(id), err)
+			return fmt.Errorf("open %s: %w", shoalpb.GroupName(id), err)
 		}
 	}
 	if n.firstBoot, err = n.dir.NextBoot(); err != nil {
@@ -187,7 +187,7 @@ func (n *Node) openState(id uint32) (*storage.StateFile, error) {
 	}
 	state, err := n.dir.OpenState(id)
 	if err != nil {
-		return nil, fmt.Errorf("open state of %s: %w", raftgroup.Name(id), err)
+		return nil, fmt.Errorf("open state of %s: %w", shoalpb.GroupName(id), err)
 	}
 	return state, nil
 }

@@ -101,7 +101,7 @@ func (n *Node) judgeConflicts(ctx context.Context, conflicts []conflict) (odd []
 			return isMember && !slices.Contains(s.Ill(), server)
 		}
 		if !follows(string(n.self)) && slices.ContainsFunc(conflicts, func(c conflict) bool { return c.group == id && follows(c.server) }) {
-			odd = append(odd, raftgroup.Name(id))
+			odd = append(odd, shoalpb.GroupName(id))
 		}
 	}
 	return odd, isNeeded

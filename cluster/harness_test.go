@@ -332,7 +332,7 @@ func (c *testCluster) ready() {
 func (c *testCluster) settled() {
 	c.t.Helper()
 	for id := range uint32(c.parts + 1) {
-		eventually(c.t, raftgroup.Name(id)+" is quiet", func() error { return c.same(id) })
+		eventually(c.t, shoalpb.GroupName(id)+" is quiet", func() error { return c.same(id) })
 	}
 }
 
@@ -359,7 +359,7 @@ func (c *testCluster) same(id uint32) error {
 				st := s.Stats()
 				left = st.OutboxEntries
 				if err := st.Account(); err != nil {
-					c.t.Errorf("%s: %v", raftgroup.Name(id), err)
+					c.t.Errorf("%s: %v", shoalpb.GroupName(id), err)
 				}
 			}
 		})
@@ -371,7 +371,7 @@ func (c *testCluster) same(id uint32) error {
 		case at != index:
 			return fmt.Errorf("applied %d and %d", at, index)
 		case sum != digest:
-			c.t.Fatalf("replicas of %s differ at index %d", raftgroup.Name(id), at)
+			c.t.Fatalf("replicas of %s differ at index %d", shoalpb.GroupName(id), at)
 		}
 	}
 	return nil
@@ -388,7 +388,7 @@ func (n *testNode) has(id uint32) (has bool) {
 // leader is the node that leads a group and serves.
 func (c *testCluster) leader(id uint32) (name string) {
 	c.t.Helper()
-	eventually(c.t, raftgroup.Name(id)+" has a leader", func() error {
+	eventually(c.t, shoalpb.GroupName(id)+" has a leader", func() error {
 		for _, n := range c.up() {
 			if g := n.replicas.Get(id); g != nil && g.Leads() {
 				name = n.config.NodeID
@@ -404,7 +404,7 @@ func (c *testCluster) leader(id uint32) (name string) {
 func (c *testCluster) lead(id uint32, name string) {
 	c.t.Helper()
 	to := c.node(name).self
-	eventually(c.t, name+" leads "+raftgroup.Name(id), func() error {
+	eventually(c.t, name+" leads "+shoalpb.GroupName(id), func() error {
 		if now := c.leader(id); now != name {
 			return errors.Join(fmt.Errorf("%s leads", now), c.node(now).replicas.Get(id).Transfer(to))
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
 	"github.com/shoalmq/shoal/cluster/internal/state/feature"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // Queues and retained messages may be larger than memory. Each node has a memory budget for
@@ -94,10 +95,10 @@ func (n *Node) shardLimits(group, format uint32) shard.Limits {
 		n.config.Tails.copyTo(&l)
 		l.OpenBytes = max(uint64(b.QueueMemory)/2/parts, minOpenBytes)
 		if b.MaxQueued > 0 {
-			l.QueueBytes, l.QueuedCountsTails = shard.NoLimit, !n.config.MaxQueuedOmitsTails
+			l.QueueBytes, l.QueuedCountsTails = shoalpb.NoLimit, !n.config.MaxQueuedOmitsTails
 		}
 		if b.MaxQueued > 0 && n.config.MaxQueuedOmitsTails {
-			l.QueueMessages = shard.NoLimit
+			l.QueueMessages = shoalpb.NoLimit
 		}
 	}
 	l.AutoPolicy = feature.Of(format).Shortages && n.autoPolicy.Load()

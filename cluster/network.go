@@ -21,9 +21,7 @@ import (
 func (n *Node) openPool(codec compat.Codec) {
 	n.book = gossip.NewBook(n.knownAddress)
 	c := raftnet.PoolConfig{Resolve: n.book.Resolve, Heard: n.book.Heard, Credentials: n.trust.Client(), Log: n.log, Cluster: n.lifecycle.clusterID, Codec: sizeCodec{codec, n}}
-	if h := n.config.Net; h != nil {
-		c.Fault, c.Dial = h.Fault, h.Dial
-	}
+	n.config.Net.applyTo(&c)
 	c.Route = func(ctx context.Context, node string, class raftnet.Class, hostport string) (net.Conn, error) {
 		return n.router.Dial(ctx, node, class, hostport)
 	}

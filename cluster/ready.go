@@ -11,10 +11,10 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/backup"
 	"github.com/shoalmq/shoal/cluster/internal/messaging/leader"
-	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
 	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
 	"github.com/shoalmq/shoal/cluster/internal/replication/timekeeper"
 	"github.com/shoalmq/shoal/cluster/task"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // Ready returns nil if clients can be served, and the reason if not.
@@ -80,7 +80,7 @@ func (n *Node) explainNoMajority(why error) error {
 		return why
 	}
 	return fmt.Errorf("no majority: %s needs %d of the nodes %s with their disks, but %s",
-		raftgroup.Name(0), need, strings.Join(voters, ", "), strings.Join(missing, ", "))
+		shoalpb.GroupName(0), need, strings.Join(voters, ", "), strings.Join(missing, ", "))
 }
 
 var errRoutesMissing = errors.New("after a recovery: waiting until the subscriptions of all shards are known")

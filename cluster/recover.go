@@ -188,18 +188,18 @@ func (r *recovery) plan() error {
 		d, known, err := r.newest(group)
 		switch {
 		case err != nil:
-			return fmt.Errorf("%s: %w", raftgroup.Name(group), err)
+			return fmt.Errorf("%s: %w", shoalpb.GroupName(group), err)
 		case group == 0 && !known:
 			return errors.New("there is no copy of the directory: name the disk of another node with --other")
 		case !known:
-			r.out.Lost = append(r.out.Lost, raftgroup.Name(group))
+			r.out.Lost = append(r.out.Lost, shoalpb.GroupName(group))
 			continue
 		case group > 0:
 			r.entry.Kept = append(r.entry.Kept, group)
-			r.out.Kept = append(r.out.Kept, raftgroup.Name(group))
+			r.out.Kept = append(r.out.Kept, shoalpb.GroupName(group))
 		}
 		if newest[group] = d; d != r.stoppedDisk {
-			r.from[group], r.out.Copied[raftgroup.Name(group)] = d, d.dir.Identity().NodeID
+			r.from[group], r.out.Copied[shoalpb.GroupName(group)] = d, d.dir.Identity().NodeID
 		}
 	}
 	return r.planSlots(newest)
@@ -224,7 +224,7 @@ func (r *recovery) run() error {
 			err = r.appendRecovery(group)
 		}
 		if err != nil {
-			return fmt.Errorf("%s: %w", raftgroup.Name(group), err)
+			return fmt.Errorf("%s: %w", shoalpb.GroupName(group), err)
 		}
 	}
 	return r.dir.EndRecovery()
@@ -353,7 +353,7 @@ func (r *recovery) copyState(d stoppedDisk, group uint32) (index uint64, err err
 	}
 	defer target.Close()
 	if u := source.PartUsage(); u.Files > 0 {
-		r.log.Info("copying backlog files", "group", raftgroup.Name(group), "from", d.dir.Identity().NodeID, "files", u.Files, "bytes", u.DiskBytes)
+		r.log.Info("copying backlog files", "group", shoalpb.GroupName(group), "from", d.dir.Identity().NodeID, "files", u.Files, "bytes", u.DiskBytes)
 	}
 	if err := target.CopyPartsFrom(source); err != nil {
 		return 0, err
@@ -379,7 +379,7 @@ func (r *recovery) mendParts(group uint32) error {
 		return err
 	}
 	defer state.Close()
-	parts, log := state.Parts(), r.log.With("group", raftgroup.Name(group))
+	parts, log := state.Parts(), r.log.With("group", shoalpb.GroupName(group))
 	if u := state.PartUsage(); u.Files > 0 && len(r.others) > 0 {
 		log.Info("checking backlog files", "files", u.Files, "bytes", u.DiskBytes)
 		for _, p := range parts.List() {

@@ -51,7 +51,7 @@ func (r *recovery) planSlots(newest map[uint32]stoppedDisk) error {
 		return err
 	}, nil)
 	if err != nil {
-		return fmt.Errorf("%s: %w", raftgroup.Name(0), err)
+		return fmt.Errorf("%s: %w", shoalpb.GroupName(0), err)
 	}
 	if s.directory.Shards() == 0 {
 		return nil
@@ -129,7 +129,7 @@ func (s *slotSearch) scanCopy(d stoppedDisk, group uint32, newest bool) error {
 		return err
 	}, nil)
 	if err != nil {
-		return fmt.Errorf("%s on the disk of node %s: %w", raftgroup.Name(group), d.dir.Identity().NodeID, err)
+		return fmt.Errorf("%s on the disk of node %s: %w", shoalpb.GroupName(group), d.dir.Identity().NodeID, err)
 	}
 	if end := note(); newest {
 		s.ends[group] = end
@@ -176,7 +176,7 @@ func (r *recovery) noteIncomplete(group uint32, slots int) {
 	if r.out.Incomplete == nil {
 		r.out.Incomplete = map[string]int{}
 	}
-	r.out.Incomplete[raftgroup.Name(group)] += slots
+	r.out.Incomplete[shoalpb.GroupName(group)] += slots
 }
 
 // planReturns makes the proposals with which shards get back what they have given away: a Fence that begins a transfer, and
@@ -192,7 +192,7 @@ func (r *recovery) planReturns(s *slotSearch, owners []uint32, returning map[slo
 			continue
 		}
 		if err != nil {
-			return fmt.Errorf("%s on the disk of node %s: %w", raftgroup.Name(h.group), h.disk.dir.Identity().NodeID, err)
+			return fmt.Errorf("%s on the disk of node %s: %w", shoalpb.GroupName(h.group), h.disk.dir.Identity().NodeID, err)
 		}
 		list := r.returns[h.group]
 		if list == nil {

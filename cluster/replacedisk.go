@@ -76,9 +76,7 @@ type replaceClient struct {
 func (n *Node) openReplaceClient(cluster string) (*replaceClient, error) {
 	book := gossip.NewBook(nil)
 	pc := raftnet.PoolConfig{Resolve: book.Resolve, Heard: book.Heard, Credentials: n.trust.Client(), Log: n.log.With("disk", "bad")}
-	if h := n.config.Net; h != nil {
-		pc.Fault, pc.Dial = h.Fault, h.Dial
-	}
+	n.config.Net.applyTo(&pc)
 	pool := raftnet.NewPool(pc)
 	g, err := gossip.Start(n.gossipConfig(gossip.Meta{Node: n.config.NodeID, RPCAddr: n.rpcAddr, Draining: true, Waits: true}))
 	if err != nil {

@@ -43,7 +43,7 @@ func (n *Node) runShards(ctx context.Context) {
 		surplus := n.surplusShards()
 		for _, id := range surplus {
 			if err := n.dropShard(ctx, id); err != nil && ctx.Err() == nil {
-				n.log.Debug("cannot delete a replica yet", "group", raftgroup.Name(id), "err", err)
+				n.log.Debug("cannot delete a replica yet", "group", shoalpb.GroupName(id), "err", err)
 			}
 		}
 		var again <-chan time.Time
@@ -136,7 +136,7 @@ func (n *Node) dropShard(ctx context.Context, id uint32) error {
 	if err := n.dir.RemoveState(id); err != nil {
 		return err
 	}
-	n.log.Info("deleted a replica: the shard has moved to other nodes", "group", raftgroup.Name(id))
+	n.log.Info("deleted a replica: the shard has moved to other nodes", "group", shoalpb.GroupName(id))
 	return nil
 }
 
@@ -147,7 +147,7 @@ func (n *Node) checkNotMember(ctx context.Context, id uint32) error {
 		return err
 	}
 	if _, named := raftgroup.GroupStatusOf(reply).Find(string(n.self)); named {
-		return fmt.Errorf("the configuration of %s names this server", raftgroup.Name(id))
+		return fmt.Errorf("the configuration of %s names this server", shoalpb.GroupName(id))
 	}
 	return nil
 }
@@ -213,7 +213,7 @@ func (n *Node) openReplica(c raftgroup.Config) (err error) {
 	c.Down, c.Throttle, c.Tempo = n.isDown, &n.replicas.Throttle, &n.replicas.Tempo
 	c.DirtyLimit, c.Unsaved = n.dirtyLimit(), n.checkpointDue
 	c.Took = func(d time.Duration) { commits.Observe(d.Seconds()) }
-	c.Log, c.Fatal = n.log.With("group", raftgroup.Name(c.ID)), n.fatal
+	c.Log, c.Fatal = n.log.With("group", shoalpb.GroupName(c.ID)), n.fatal
 	g, err := raftgroup.Open(n.tasks.Context(), c)
 	if err != nil {
 		return err

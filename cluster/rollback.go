@@ -107,7 +107,7 @@ func (n *Node) ledTo(id uint32) (term, commit uint64) {
 func (n *Node) suspectRollback(id uint32, peer string, known uint64) {
 	if n.suspicions.add(id, suspicion{peer, known}) {
 		n.log.Warn("this disk may have been rolled back: this node takes no part in the group until the group's leader has checked the disk",
-			"group", raftgroup.Name(id), "peer", peer, "known", known, "end", n.logEnd(id))
+			"group", shoalpb.GroupName(id), "peer", peer, "known", known, "end", n.logEnd(id))
 	}
 	n.suspicions.added.Set()
 }
@@ -124,14 +124,14 @@ func (n *Node) runRollbackChecks(ctx context.Context) {
 		for id, s := range n.suspicions.all() {
 			switch known, err := n.knownToLeader(ctx, id); {
 			case err != nil:
-				n.log.Debug("could not ask the group's leader to check this disk", "group", raftgroup.Name(id), "err", err)
+				n.log.Debug("could not ask the group's leader to check this disk", "group", shoalpb.GroupName(id), "err", err)
 			case known > n.logEnd(id):
 				_ = n.outdate(fmt.Sprintf("%s (first noticed by %s)", n.describeEnd(id, known), s.peer))
 				return
 			default:
 				n.suspicions.clear(id)
 				n.mux.Trust(id)
-				n.log.Info("the group's leader has checked this disk: nothing is missing", "group", raftgroup.Name(id))
+				n.log.Info("the group's leader has checked this disk: nothing is missing", "group", shoalpb.GroupName(id))
 			}
 		}
 		if len(n.suspicions.all()) > 0 {
@@ -142,7 +142,7 @@ func (n *Node) runRollbackChecks(ctx context.Context) {
 }
 
 func (n *Node) describeEnd(id uint32, known uint64) string {
-	return fmt.Sprintf("disk %s is rolled back: %s ends at %d, and the disk is known to have had %d committed entries", n.disk, raftgroup.Name(id), n.logEnd(id), known)
+	return fmt.Sprintf("disk %s is rolled back: %s ends at %d, and the disk is known to have had %d committed entries", n.disk, shoalpb.GroupName(id), n.logEnd(id), known)
 }
 
 // knownToLeader asks a group's leader for the highest committed index that this disk is known

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/session"
-	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
 	"github.com/shoalmq/shoal/cluster/internal/state/lease"
 	"github.com/shoalmq/shoal/cluster/link"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
@@ -148,7 +147,7 @@ func testScenarioNoSpace(t *testing.T, size int) {
 		c.ready()
 		for id := range uint32(3) {
 			if now := c.leader(id); now != "n1" {
-				t.Errorf("%s is led by %s", raftgroup.Name(id), now)
+				t.Errorf("%s is led by %s", shoalpb.GroupName(id), now)
 			}
 		}
 		select {

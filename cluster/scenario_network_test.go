@@ -48,11 +48,11 @@ func (w *network) plug(c *Config) (unplug func()) {
 	c.GossipAddr, c.RPCAddr = host.Addr(w.port-1), host.Addr(w.port)
 	c.Net = &NetHooks{
 		Fault: w, Listen: stack.Listen, Gossip: stack.Gossip,
-		Dial: func(ctx context.Context, _ string, class raftnet.Class, hostport string) (net.Conn, error) {
-			if class >= raftnet.Probe && !w.relays {
-				return probes.Dial(ctx, hostport)
+		Dial: func(ctx context.Context, to DialTarget) (net.Conn, error) {
+			if to.Class >= raftnet.Probe && !w.relays {
+				return probes.Dial(ctx, to.Addr)
 			}
-			return stack.Dial(ctx, hostport)
+			return stack.Dial(ctx, to.Addr)
 		},
 		Step: func(ctx context.Context, what string) {
 			w.mu.Lock()

@@ -117,7 +117,7 @@ func (c *testCluster) shardFilter(shard uint32, filter string, want bool) {
 			})
 		})
 		if has != want {
-			return fmt.Errorf("%s has filter %s: %v", raftgroup.Name(shard), filter, has)
+			return fmt.Errorf("%s has filter %s: %v", shoalpb.GroupName(shard), filter, has)
 		}
 		return nil
 	})

@@ -47,7 +47,7 @@ func (p *shardProbe) err() error {
 func groupNames(ids []uint32) string {
 	names := make([]string, len(ids))
 	for i, id := range ids {
-		names[i] = raftgroup.Name(id)
+		names[i] = shoalpb.GroupName(id)
 	}
 	return strings.Join(names, ", ")
 }

@@ -156,3 +156,12 @@ func matchesAny(filters []string, name string) bool {
 	}
 	return false
 }
+
+// Record is a stored message as a scan of its history visits it. It is read only, and valid only during the visit.
+type Record struct {
+	Offset, WallUs uint64
+	Topic          string
+	// Publisher and Payload are empty if the record is malformed.
+	Publisher string
+	Payload   []byte
+}

@@ -161,7 +161,7 @@ func (t *Taker) Load(ctx context.Context, group uint32, load []byte) (*shoalpb.L
 			return r, nil
 		}
 		if task.Pause(ctx, 2*peers.RetryDelay); ctx.Err() != nil {
-			return nil, fmt.Errorf("load a part of a backup into %s: %w", raftgroup.Name(group), errors.Join(err, ctx.Err()))
+			return nil, fmt.Errorf("load a part of a backup into %s: %w", shoalpb.GroupName(group), errors.Join(err, ctx.Err()))
 		}
 	}
 }

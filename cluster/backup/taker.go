@@ -16,7 +16,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/shoalmq/shoal/cluster/internal/replication/peers"
-	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 	peerpb "github.com/shoalmq/shoal/proto/peer"
@@ -211,7 +210,7 @@ func forEachGroup(groups []uint32, f func(i int, group uint32) error) error {
 	for i, group := range groups {
 		wg.Go(func() {
 			if err := f(i, group); err != nil {
-				errs[i] = fmt.Errorf("%s: %w", raftgroup.Name(group), err)
+				errs[i] = fmt.Errorf("%s: %w", shoalpb.GroupName(group), err)
 			}
 		})
 	}
@@ -358,7 +357,7 @@ func (c *shardCopy) writeTo(out *Writer, total *shoalpb.BackupCounts) (broken, e
 		}
 	}
 	group := c.first.GetShard().GetShard()
-	broken = fmt.Errorf("%s: the copy of node %s broke off: %w", raftgroup.Name(group), c.first.GetShard().GetNode(), cmp.Or(c.failed, io.ErrUnexpectedEOF))
+	broken = fmt.Errorf("%s: the copy of node %s broke off: %w", shoalpb.GroupName(group), c.first.GetShard().GetNode(), cmp.Or(c.failed, io.ErrUnexpectedEOF))
 	return broken, out.Write(&shoalpb.BackupBlock{ShardEnd: &shoalpb.BackupShardEnd{Shard: group}})
 }
 

@@ -6,7 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/shoalmq/shoal/cluster/internal/messaging/leader"
-	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // collector reads all metrics of a node when Prometheus asks for them.
@@ -56,7 +56,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 			if g := c.n.replicas.Get(s.Group); g != nil {
 				now.leader = g.Leader()
 			}
-			collect(c, ch, prometheus.GaugeValue, streamMetrics, now, raftgroup.Name(s.Group))
+			collect(c, ch, prometheus.GaugeValue, streamMetrics, now, shoalpb.GroupName(s.Group))
 		}
 	}
 	for _, g := range leader.Replicas(c.n.replicas) {

@@ -2,7 +2,6 @@ package report
 
 import (
 	"github.com/shoalmq/shoal/cluster/internal/messaging/leader"
-	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -28,7 +27,7 @@ func (n *Reporter) Drops() (betweenNodes map[string]uint64, shards []ShardDrops)
 // ShardNames returns the names of all shards of the cluster.
 func (n *Reporter) ShardNames() (names []string) {
 	for i := range n.view.Shards() {
-		names = append(names, raftgroup.Name(uint32(i+1)))
+		names = append(names, shoalpb.GroupName(uint32(i+1)))
 	}
 	return names
 }

@@ -12,16 +12,15 @@ import (
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	peerpb "github.com/shoalmq/shoal/proto/peer"
-
-	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
+	"github.com/shoalmq/shoal/broker/session"
 
 	"github.com/shoalmq/shoal/cluster/internal/messaging/leader"
 	"github.com/shoalmq/shoal/cluster/internal/replication/peers"
-	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
-	"github.com/shoalmq/shoal/cluster/internal/state/shard"
+	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
 	"github.com/shoalmq/shoal/cluster/link"
 	"github.com/shoalmq/shoal/cluster/task"
+	peerpb "github.com/shoalmq/shoal/proto/peer"
+
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -144,7 +143,7 @@ func (n *Inventory) Sessions(parent context.Context, q SessionQuery) (Page[Sessi
 		}
 		list := make([]Session, 0, len(r.Sessions))
 		for _, s := range r.Sessions {
-			if q.OfflineFor == 0 || s.Durable && shard.IsClient(s.Client) && s.AwayMs >= uint64(q.OfflineFor.Milliseconds()) {
+			if q.OfflineFor == 0 || s.Durable && session.IsClient(s.Client) && s.AwayMs >= uint64(q.OfflineFor.Milliseconds()) {
 				list = append(list, newSession(s))
 			}
 		}
@@ -230,7 +229,7 @@ func readPage[T any](parent context.Context, cursor string, first, last uint32, 
 		items, place, more, err := read(ctx, group, after, limit-len(page.Items))
 		cancel()
 		if errors.As(err, new(noLeaderError)) && first < last && parent.Err() == nil {
-			page.Missing = append(page.Missing, raftgroup.Name(group))
+			page.Missing = append(page.Missing, shoalpb.GroupName(group))
 			continue
 		}
 		if err != nil {
@@ -267,7 +266,7 @@ func (n *Inventory) readSessions(ctx context.Context, req *shoalpb.SessionsReque
 		return p.Sessions(ctx, req)
 	})
 	if err == nil && !leaderKnowsAllFields(req, r) {
-		return nil, fmt.Errorf("the leader of %s %w", raftgroup.Name(req.Group), ErrTooOld)
+		return nil, fmt.Errorf("the leader of %s %w", shoalpb.GroupName(req.Group), ErrTooOld)
 	}
 	return r, err
 }
@@ -315,7 +314,7 @@ func askLeaderWithRetry[R peers.LeaderReply](ctx context.Context, n *Inventory, 
 		}
 		task.Pause(ctx, 2*peers.RetryDelay)
 		if ctx.Err() != nil {
-			return r, fmt.Errorf("ask the leader of %s: %w", raftgroup.Name(group), noLeaderError{why})
+			return r, fmt.Errorf("ask the leader of %s: %w", shoalpb.GroupName(group), noLeaderError{why})
 		}
 	}
 }

@@ -111,7 +111,7 @@ func queryGroups(parent context.Context, leaders *control.Groups, shards int) []
 		places <- struct{}{}
 		wg.Go(func() {
 			defer func() { <-places }()
-			all[id].name = raftgroup.Name(uint32(id))
+			all[id].name = shoalpb.GroupName(uint32(id))
 			r, err := leaders.AskReconfigure(ctx, uint32(id), shoalpb.ReconfigureRequest_CHANGE_LOOK, "")
 			if all[id].err = err; err == nil {
 				all[id].status = raftgroup.GroupStatusOf(r)

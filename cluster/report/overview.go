@@ -326,7 +326,7 @@ func (n *Reporter) Paths(ctx context.Context, client, topic string) (p Paths) {
 	place := func(s directory.Source) {
 		name := s.Node
 		if name == "" {
-			name = raftgroup.Name(s.Group)
+			name = shoalpb.GroupName(s.Group)
 		}
 		if !slices.Contains(p.Places, name) {
 			p.Places = append(p.Places, name)
@@ -347,7 +347,7 @@ func (n *Reporter) Paths(ctx context.Context, client, topic string) (p Paths) {
 		p.Members[s.Share], p.Takers[s.Share] = n.links.Leads.ShareMembers(s.Share, topic, maxListedMembers)
 	}
 	group := n.view.ShardOf(client)
-	p.Shard = raftgroup.Name(group)
+	p.Shard = shoalpb.GroupName(group)
 	if w, leads := n.links.Leads.Waiting(ctx, group, client, topic); leads {
 		p.Waiting = &w
 	}

@@ -6,7 +6,7 @@ import (
 	"net"
 	"slices"
 
-	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // This file answers "what may fail next?". The overview, the metrics and the list of problems all ask here.
@@ -55,7 +55,7 @@ func quorumsOf(s *Status, silent []string) (up []NodeStatus, all []quorum) {
 		q.spare = len(q.up) - (len(servers)/2 + 1)
 		all = append(all, q)
 	}
-	add(raftgroup.Name(0), s.Voters)
+	add(shoalpb.GroupName(0), s.Voters)
 	for _, p := range s.Placement {
 		add(p.Group, p.Replicas)
 	}

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 func drawStatus(r *rand.Rand) *Status {
@@ -25,14 +25,14 @@ func drawStatus(r *rand.Rand) *Status {
 	}
 	s.Voters = servers()
 	for id := range uint32(1 + r.IntN(3)) {
-		s.Placement = append(s.Placement, PlacementStatus{Group: raftgroup.Name(id + 1), Replicas: servers()})
+		s.Placement = append(s.Placement, PlacementStatus{Group: shoalpb.GroupName(id + 1), Replicas: servers()})
 	}
 	return s
 }
 
 // working returns the groups that have a majority if the nodes fail for which fails is true.
 func working(s *Status, fails func(NodeStatus) bool) (groups []string) {
-	for _, p := range append([]PlacementStatus{{Group: raftgroup.Name(0), Replicas: s.Voters}}, s.Placement...) {
+	for _, p := range append([]PlacementStatus{{Group: shoalpb.GroupName(0), Replicas: s.Voters}}, s.Placement...) {
 		votes := 0
 		for _, x := range s.Nodes {
 			if x.Up && !fails(x) && slices.Contains(p.Replicas, x.Node+"/"+x.Disk) {

@@ -13,6 +13,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
 	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
 	"github.com/shoalmq/shoal/cluster/internal/state/lease"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // Repair is the state of the repair of a down node's replicas.
@@ -51,7 +52,7 @@ func repairOf(d *directory.Machine, x directory.Node, down, after time.Duration)
 			if raftgroup.NodeOf(server) != r.Node {
 				continue
 			}
-			r.Shards = append(r.Shards, raftgroup.Name(id))
+			r.Shards = append(r.Shards, shoalpb.GroupName(id))
 			moving = moving || d.Placed(id).Leaving == server
 			if err := d.CheckRepair(id, server); err != nil {
 				obstacle = err
@@ -89,7 +90,7 @@ func (n *Reporter) directoryVoters() (voters []string) {
 // If no leader reported them, it returns this node's view.
 func leadersRepairs(own Status, statuses map[string]Status) []Repair {
 	for _, s := range statuses {
-		leads := slices.ContainsFunc(s.Groups, func(g GroupStatus) bool { return g.Group == raftgroup.Name(0) && g.State == raft.Leader.String() })
+		leads := slices.ContainsFunc(s.Groups, func(g GroupStatus) bool { return g.Group == shoalpb.GroupName(0) && g.State == raft.Leader.String() })
 		if leads && s.Lease && s.ReplicaCount > 0 {
 			return s.Repairs
 		}
@@ -133,7 +134,7 @@ func surveyOf(shards int, statuses map[string]Status, reserve uint64) control.Su
 		}
 	}
 	for id := range uint32(shards) {
-		name := raftgroup.Name(id + 1)
+		name := shoalpb.GroupName(id + 1)
 		s.Size[id+1], s.Backlog[id+1], s.Damaged[id+1] = sizes[name]+backlogs[name], backlogs[name], damaged[name]
 	}
 	return s

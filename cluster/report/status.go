@@ -12,6 +12,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
 	"github.com/shoalmq/shoal/cluster/internal/state/feature"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/body"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // Status is what one node knows of itself and its cluster.
@@ -205,7 +206,7 @@ func (n *Reporter) readDirectory(s *Status) {
 		}
 		for id := uint32(1); id <= d.Shards(); id++ {
 			p := d.Placed(id)
-			s.Placement = append(s.Placement, PlacementStatus{raftgroup.Name(id), p.Replicas, p.Version, p.Joining, p.Leaving, slots[id]})
+			s.Placement = append(s.Placement, PlacementStatus{shoalpb.GroupName(id), p.Replicas, p.Version, p.Joining, p.Leaving, slots[id]})
 		}
 	})
 }

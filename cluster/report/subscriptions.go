@@ -9,7 +9,6 @@ import (
 	"sync"
 
 	"github.com/shoalmq/shoal/cluster/internal/replication/peers"
-	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
 	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
 	"github.com/shoalmq/shoal/cluster/link"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -215,7 +214,7 @@ func (n *Inventory) Session(parent context.Context, client string) (*SessionDeta
 	}
 	s := r.Sessions[0]
 	d := &SessionDetails{
-		Session: newSession(s), Shard: raftgroup.Name(group), ReceiveMaximum: s.Window, FullInSeconds: s.FullInS,
+		Session: newSession(s), Shard: shoalpb.GroupName(group), ReceiveMaximum: s.Window, FullInSeconds: s.FullInS,
 		MaxQueued: s.Limits.GetMessages(), MaxQueuedBytes: s.Limits.GetBytes(), QueueOverflow: overflowName(s.Limits.GetPolicy()),
 		Filters: []Subscription{},
 	}

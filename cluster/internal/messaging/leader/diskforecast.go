@@ -38,11 +38,11 @@ func (d *diskLevel) isFull(client string) bool {
 }
 
 // limit returns the one that the tails reach first.
-func (d *diskLevel) limit() shard.QueueLimit {
+func (d *diskLevel) limit() shoalpb.Limit {
 	if d.recordRoom() == 0 || capacity.Scale(d.recordRoom(), capacity.Compressed(d.own), d.own.Used) < d.room() && d.own.RecordBytes > 0 {
-		return shard.LimitFiles
+		return shoalpb.LimitFiles
 	}
-	return shard.LimitDisk
+	return shoalpb.LimitDisk
 }
 
 func (d *diskLevel) recordRoom() uint64 {
@@ -59,7 +59,7 @@ func (t *trends) expectShortQueues(f *forecast, growing []shard.QueueLevel, d *c
 		t.heads.restart(d.Heads, now)
 	default:
 		t.heads.add(d.Heads, now)
-		f.expectShared(growing, shard.LimitDisk, t.heads.timeLeft(d.ForHeads))
+		f.expectShared(growing, shoalpb.LimitDisk, t.heads.timeLeft(d.ForHeads))
 	}
 }
 

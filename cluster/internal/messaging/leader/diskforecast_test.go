@@ -34,7 +34,7 @@ func TestDiskTrend(t *testing.T) {
 		limit := 3_600_000 + tc.own(1800) + tc.other(1800)
 		for s := uint64(60); s <= 1800; s += 5 {
 			outlook := &capacity.Outlook{Node: "a", Allowed: limit - tc.other(s), Taken: tc.other(s)}
-			left = trend.next(&diskLevel{share: outlook, own: inFiles(1, tc.own(s)), maxByMemory: shard.NoLimit}, 5)
+			left = trend.next(&diskLevel{share: outlook, own: inFiles(1, tc.own(s)), maxByMemory: shoalpb.NoLimit}, 5)
 		}
 		if left.Hours() < 0.9*tc.hours || left.Hours() > 1.1*tc.hours {
 			t.Errorf("%s: %v, want %v hours", name, left, tc.hours)
@@ -50,11 +50,11 @@ func TestMemoryForecastBesideTails(t *testing.T) {
 		for step := 1; step <= 4; step++ {
 			levels := queueLevels{used: uint64(step * count), left: 100}
 			for i := range count {
-				levels.queues = append(levels.queues, shard.QueueLevel{Client: fmt.Sprint(i), Messages: step, MaxMessages: shard.NoLimit, MaxBytes: shard.NoLimit, Spills: true})
+				levels.queues = append(levels.queues, shard.QueueLevel{Client: fmt.Sprint(i), Messages: step, MaxMessages: shoalpb.NoLimit, MaxBytes: shoalpb.NoLimit, Spills: true})
 			}
 			f = x.next(levels, time.Unix(int64(step), 0))
 		}
-		if (f.first.Limit == shard.LimitTotal) != (count > 1) {
+		if (f.first.Limit == shoalpb.LimitTotal) != (count > 1) {
 			t.Errorf("%d queues: %+v", count, f.first)
 		}
 	}

@@ -9,15 +9,17 @@ import (
 	"strings"
 	"time"
 
+	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/internal/state/capacity"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard"
 	"github.com/shoalmq/shoal/cluster/task"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // forecast is the result of a measurement. first is the limit that is reached next; zero if no queue grows.
 type forecast struct {
 	Outlook
-	first QueueForecast
+	first session.QueueForecast
 	// fullIn has the time left of each queue that fills up, by client, and 0 for those that are full.
 	fullIn map[string]time.Duration
 	// idleFullIn is the same for all idle queues of a kind.
@@ -41,9 +43,9 @@ func (l *Lead) runForecast(ctx context.Context) {
 				warned = now
 				log.Warn("a queue will be full soon", "client", q.Client, "limit", string(q.Limit), "left", q.Left.Round(time.Second), "remedy", remedy(q.Limit))
 			}
-		case q.isOnDisk() && x.disk != nil && x.disk.own.FileBytes > 0 && now.Sub(told) >= backlogLogInterval: // files show the compression
+		case isOnDisk(q) && x.disk != nil && x.disk.own.FileBytes > 0 && now.Sub(told) >= backlogLogInterval: // files show the compression
 			level := slog.LevelInfo
-			if told = now; q.isUrgent() {
+			if told = now; isUrgent(q) {
 				level = slog.LevelWarn
 			}
 			log.Log(ctx, level, "a backlog grows on disk", "client", q.Client, "left", q.Left.Round(time.Minute), "bytes", x.disk.own.FileBytes,
@@ -73,7 +75,7 @@ type queueLevels struct {
 	// queues has only samples of the idle ones. moreFull counts the other idle ones that are full.
 	queues      []shard.QueueLevel
 	moreFull    int
-	standstills []shard.Standstill
+	standstills []session.Standstill
 	used, left  uint64
 	// clusterUsed and clusterLeft are the same for all shards. clusterUsed is 0 if it is not known.
 	// partLeft is what this shard lacks of its equal part of the limit.
@@ -89,7 +91,7 @@ type queueLevels struct {
 	noDisk map[string]bool
 	// blocking has clients whose queues make publishers wait. That begins before a shared limit is reached.
 	blocking  map[string]bool
-	inherited Queues
+	inherited session.QueueForecasts
 	// nowMs is the shard's clock.
 	nowMs uint64
 }
@@ -105,19 +107,19 @@ func (l *Lead) measureQueues(ctx context.Context, t *trends) (x queueLevels) {
 		now := max(l.shard.replica.Clock().Now(), m.Clock())
 		own, memory, x.nowMs = m.QueueUsage(), memoryOf(m), now
 		for client := range m.Inherited() {
-			x.inherited.add(QueueForecast{Client: client})
+			addForecast(&x.inherited, session.QueueForecast{Client: client})
 		}
 		x.countsTails, maxByMemory = m.Limits().QueuedCountsTails, m.DiskUsage().MaxByMemory
 		for _, client := range m.BlockingClients() {
 			x.noDisk[client], x.blocking[client] = !x.countsTails, true
 		}
 		for _, loss := range m.RecentLosses(now) {
-			switch shard.QueueLimit(loss.Cause) {
-			case shard.LimitMessages, shard.LimitBytes:
+			switch shoalpb.Limit(loss.Cause) {
+			case shoalpb.LimitMessages, shoalpb.LimitBytes:
 				x.dropping[loss.Client] = true
-			case shard.LimitTotal:
+			case shoalpb.LimitTotal:
 				x.dropping[loss.Client], x.isAtTotal = true, true
-			case shard.LimitDisk, shard.LimitFiles:
+			case shoalpb.LimitDisk, shoalpb.LimitFiles:
 				x.dropping[loss.Client], x.noDisk[loss.Client] = true, true
 			}
 		}
@@ -134,7 +136,7 @@ func (l *Lead) measureQueues(ctx context.Context, t *trends) (x queueLevels) {
 			x.queues = append(x.queues, q)
 		}
 	}
-	survey := shard.Survey{Level: level, Settled: t.isSettled, Standstill: func(s shard.Standstill) { x.standstills = append(x.standstills, s) }}
+	survey := shard.Survey{Level: level, Settled: t.isSettled, Standstill: func(s session.Standstill) { x.standstills = append(x.standstills, s) }}
 	g := l.shard.replica
 	g.Hold(func(m *Machine) { x.moreFull = m.BeginSurvey(idleSample, level) })
 	for more := true; more; {
@@ -205,14 +207,14 @@ func (t trend) next(value, seconds float64) trend {
 }
 
 // forecast returns the earlier of other and the time in which t uses up room. A single burst does not count as a trend.
-func (t trend) forecast(client string, limit shard.QueueLimit, room float64, other QueueForecast) QueueForecast {
+func (t trend) forecast(client string, limit shoalpb.Limit, room float64, other session.QueueForecast) session.QueueForecast {
 	if t.grown < 2 || room >= t.perSecond*forecastHorizon.Seconds() {
 		return other
 	}
-	return earlier(other, QueueForecast{client, limit, time.Duration(room / t.perSecond * float64(time.Second))})
+	return earlier(other, session.QueueForecast{client, limit, time.Duration(room / t.perSecond * float64(time.Second))})
 }
 
-func earlier(a, b QueueForecast) QueueForecast {
+func earlier(a, b session.QueueForecast) session.QueueForecast {
 	if a.Left == 0 || 0 < b.Left && b.Left < a.Left {
 		return b
 	}
@@ -220,15 +222,15 @@ func earlier(a, b QueueForecast) QueueForecast {
 }
 
 // expect records when a limit will be reached, if q says that it will.
-func (f *forecast) expect(q QueueForecast) {
+func (f *forecast) expect(q session.QueueForecast) {
 	f.noteLeft(q.Client, q.Left)
-	if f.first = earlier(f.first, q); q.isUrgent() || f.stopsPublishers(q) && q.Left > 0 && q.Left < stopHorizon {
-		f.Filling.add(q)
+	if f.first = earlier(f.first, q); isUrgent(q) || f.stopsPublishers(q) && q.Left > 0 && q.Left < stopHorizon {
+		addForecast(&f.Filling, q)
 	}
 }
 
 // expectShared is expect for a limit that queues reach together. It names the longest of those that get so far.
-func (f *forecast) expectShared(queues []shard.QueueLevel, limit shard.QueueLimit, left time.Duration) {
+func (f *forecast) expectShared(queues []shard.QueueLevel, limit shoalpb.Limit, left time.Duration) {
 	var longest shard.QueueLevel
 	for _, q := range queues {
 		if f.noteLeft(q.Client, left) && q.Messages > longest.Messages {
@@ -236,7 +238,7 @@ func (f *forecast) expectShared(queues []shard.QueueLevel, limit shard.QueueLimi
 		}
 	}
 	if longest.Messages > 0 {
-		f.expect(QueueForecast{longest.Client, limit, left})
+		f.expect(session.QueueForecast{longest.Client, limit, left})
 	}
 }
 
@@ -249,15 +251,15 @@ func (f *forecast) noteLeft(client string, left time.Duration) bool {
 	return true
 }
 
-func (f *forecast) noteFull(client string, limit shard.QueueLimit) {
+func (f *forecast) noteFull(client string, limit shoalpb.Limit) {
 	f.fullIn[client] = 0
-	f.Full.add(QueueForecast{Client: client, Limit: limit})
+	addForecast(&f.Full, session.QueueForecast{Client: client, Limit: limit})
 }
 
 func (f *forecast) noteHalfFull(q shard.QueueLevel) {
 	q.MaxMessages, q.MaxBytes = q.MaxMessages/2, q.MaxBytes/2
 	if own := q.OwnLimit(); own != "" {
-		f.HalfFull.add(QueueForecast{Client: q.Client, Limit: own})
+		addForecast(&f.HalfFull, session.QueueForecast{Client: q.Client, Limit: own})
 	}
 }
 
@@ -316,7 +318,7 @@ func (t *trends) next(x queueLevels, now time.Time) *forecast {
 	if x.left == 0 {
 		f.noteMemoryFull(x)
 	}
-	f.expectShared(inMemory, shard.LimitTotal, t.nextOfSums(x, now))
+	f.expectShared(inMemory, shoalpb.LimitTotal, t.nextOfSums(x, now))
 	if left := t.disk.next(x.disk, seconds); left > 0 {
 		f.expectShared(onDisk, x.disk.limit(), left)
 	}
@@ -342,7 +344,7 @@ func (t *trends) nextOfSums(x queueLevels, now time.Time) time.Duration {
 	if t.all.perSecond() == 0 || clusterFull == 0 && x.clusterLeft > 0 || partFull == 0 && x.partLeft > 0 {
 		return left
 	}
-	return earlier(QueueForecast{Left: left}, QueueForecast{Left: max(clusterFull, partFull)}).Left
+	return earlier(session.QueueForecast{Left: left}, session.QueueForecast{Left: max(clusterFull, partFull)}).Left
 }
 
 // addIdle lets the samples stand for all idle queues.
@@ -378,17 +380,17 @@ func (t *trends) nextOfQueue(f *forecast, q shard.QueueLevel, seconds float64) q
 }
 
 // forecast returns when q reaches its own limits.
-func (g queueTrend) forecast(q shard.QueueLevel) QueueForecast {
-	byCount := g.messages.forecast(q.Client, shard.LimitMessages, float64(q.MaxMessages-q.Messages), QueueForecast{})
-	return g.bytes.forecast(q.Client, shard.LimitBytes, float64(q.MaxBytes-q.Bytes), byCount)
+func (g queueTrend) forecast(q shard.QueueLevel) session.QueueForecast {
+	byCount := g.messages.forecast(q.Client, shoalpb.LimitMessages, float64(q.MaxMessages-q.Messages), session.QueueForecast{})
+	return g.bytes.forecast(q.Client, shoalpb.LimitBytes, float64(q.MaxBytes-q.Bytes), byCount)
 }
 
 // noteBlocking counts a queue as full if it makes publishers wait, however short it is. If it is within its own limits, a shared
 // one has stopped it. That for all queues stops none before half is used.
 func (f *forecast) noteBlocking(x queueLevels) {
-	limit := shard.LimitDisk
+	limit := shoalpb.LimitDisk
 	if x.used > x.left {
-		limit = shard.LimitTotal
+		limit = shoalpb.LimitTotal
 	}
 	for _, client := range slices.Sorted(maps.Keys(x.blocking)) {
 		if _, isNoted := f.fullIn[client]; !isNoted {
@@ -407,6 +409,6 @@ func (f *forecast) noteMemoryFull(x queueLevels) {
 		}
 	}
 	if longest.Messages > 0 {
-		f.noteFull(longest.Client, shard.LimitTotal)
+		f.noteFull(longest.Client, shoalpb.LimitTotal)
 	}
 }

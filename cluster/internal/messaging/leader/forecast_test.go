@@ -5,8 +5,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/internal/state/capacity"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // TestForecast measures a queue every ten seconds, beside one that is full. Its messages have 100 bytes.
@@ -16,18 +18,18 @@ func TestForecast(t *testing.T) {
 		name                    string
 		messages, bytes, shared int // the limits
 		lengths                 []int
-		want                    QueueForecast
+		want                    session.QueueForecast
 	}{
-		{"messages", 1000, much, much, []int{100, 200, 300}, QueueForecast{"c", shard.LimitMessages, 70 * time.Second}},
-		{"bytes", 1000, 50_000, much, []int{100, 200, 300}, QueueForecast{"c", shard.LimitBytes, 20 * time.Second}},
-		{"all queues", 1000, much, 410, []int{100, 200, 300}, QueueForecast{"c", shard.LimitTotal, 10 * time.Second}},
-		{"a pause", 1050, much, much, []int{100, 200, 300, 300}, QueueForecast{"c", shard.LimitMessages, 100 * time.Second}},
-		{"an old backlog", 1000, much, 1000, []int{900, 900, 900}, QueueForecast{}},
-		{"one burst", 1000, much, 1000, []int{100, 900, 900}, QueueForecast{}},
-		{"the client reads", 1000, much, 1000, []int{100, 200, 300, 299}, QueueForecast{}},
+		{"messages", 1000, much, much, []int{100, 200, 300}, session.QueueForecast{"c", shoalpb.LimitMessages, 70 * time.Second}},
+		{"bytes", 1000, 50_000, much, []int{100, 200, 300}, session.QueueForecast{"c", shoalpb.LimitBytes, 20 * time.Second}},
+		{"all queues", 1000, much, 410, []int{100, 200, 300}, session.QueueForecast{"c", shoalpb.LimitTotal, 10 * time.Second}},
+		{"a pause", 1050, much, much, []int{100, 200, 300, 300}, session.QueueForecast{"c", shoalpb.LimitMessages, 100 * time.Second}},
+		{"an old backlog", 1000, much, 1000, []int{900, 900, 900}, session.QueueForecast{}},
+		{"one burst", 1000, much, 1000, []int{100, 900, 900}, session.QueueForecast{}},
+		{"the client reads", 1000, much, 1000, []int{100, 200, 300, 299}, session.QueueForecast{}},
 	} {
 		var x trends
-		var got QueueForecast
+		var got session.QueueForecast
 		for i, n := range tc.lengths {
 			full := shard.QueueLevel{Client: "full", Messages: min(8+i, 10), MaxMessages: 10, Bytes: 10, MaxBytes: much}
 			used := n + 10
@@ -51,11 +53,11 @@ func TestCrowdAtTheLimitForAllQueues(t *testing.T) {
 		for i, used := range []uint64{900, 950, 990, 940} { // the last round follows a trim
 			levels := queueLevels{used: used, left: 1000 - used, isAtTotal: isAtTotal && i == 3, room: &capacity.Outlook{Heads: uint64(1000 * i), ForHeads: 1 << 25}}
 			for k := range 20 {
-				levels.queues = append(levels.queues, shard.QueueLevel{Client: fmt.Sprint(k), Messages: 5 + i, MaxMessages: shard.NoLimit, MaxBytes: 1 << 30})
+				levels.queues = append(levels.queues, shard.QueueLevel{Client: fmt.Sprint(k), Messages: 5 + i, MaxMessages: shoalpb.NoLimit, MaxBytes: 1 << 30})
 			}
 			f = x.next(levels, time.Unix(int64(10*i), 0))
 		}
-		if (f.first.Limit == shard.LimitDisk) == isAtTotal || (f.LongestLeft == 0) != isAtTotal {
+		if (f.first.Limit == shoalpb.LimitDisk) == isAtTotal || (f.LongestLeft == 0) != isAtTotal {
 			t.Errorf("at the limit: %t, forecast: %+v", isAtTotal, f)
 		}
 	}
@@ -100,9 +102,9 @@ func TestOutlookIsBounded(t *testing.T) {
 // TestQueueThatBlocksIsFull: although it leaves a part of a shared limit to others, or is too short to be measured.
 func TestQueueThatBlocksIsFull(t *testing.T) {
 	long := shard.QueueLevel{Client: "worker", Messages: 1200, MaxMessages: 1 << 30, Bytes: 1 << 20, MaxBytes: 1 << 30}
-	for limit, x := range map[shard.QueueLimit]queueLevels{
-		shard.LimitTotal: {queues: []shard.QueueLevel{long}, used: 1200, left: 700, countsTails: true},
-		shard.LimitDisk:  {used: 8, left: 100_000},
+	for limit, x := range map[shoalpb.Limit]queueLevels{
+		shoalpb.LimitTotal: {queues: []shard.QueueLevel{long}, used: 1200, left: 700, countsTails: true},
+		shoalpb.LimitDisk:  {used: 8, left: 100_000},
 	} {
 		x.blocking = map[string]bool{"worker": true}
 		if full := new(trends).next(x, time.Now()).Full.Named; len(full) != 1 || full[0].Client != "worker" || full[0].Limit != limit {

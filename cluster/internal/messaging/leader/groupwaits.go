@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -19,7 +20,7 @@ type GroupWait struct {
 	IsSent bool
 }
 
-// GroupWaits returns those of the shards that this node leads, in no order. It looks at a limited number of sessions.
+// GroupWaits returns those of the shards that this node leads, the largest first. It looks at a limited number of sessions.
 func (l *Leads) GroupWaits() (list []GroupWait) {
 	l.mu.RLock()
 	leads := slices.Collect(maps.Values(l.byShard))
@@ -29,6 +30,7 @@ func (l *Leads) GroupWaits() (list []GroupWait) {
 			list = append(list, lead.shard.groupWaits()...)
 		}
 	}
+	slices.SortFunc(list, func(a, b GroupWait) int { return cmp.Or(b.Messages-a.Messages, cmp.Compare(a.Client, b.Client)) })
 	return list
 }
 

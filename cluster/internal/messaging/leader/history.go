@@ -39,7 +39,7 @@ func (l *Leads) AskHistory(ctx context.Context, r *shoalpb.HistoryRequest) (*sho
 			why = err
 		}
 		if task.Pause(ctx, 5*peers.RetryDelay); ctx.Err() != nil {
-			return nil, fmt.Errorf("read a history in %s: %w", raftgroup.Name(r.Group), why)
+			return nil, fmt.Errorf("read a history in %s: %w", shoalpb.GroupName(r.Group), why)
 		}
 	}
 }

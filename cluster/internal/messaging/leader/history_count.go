@@ -14,9 +14,9 @@ import (
 
 // This file counts what a reader leaves unread when it ends.
 
-// CountUnread returns how many messages wait for a reader now. Beyond the first page, it counts those of any topic.
-func (l *Leads) CountUnread(ctx context.Context, r shard.Reader) (uint64, error) {
-	r.Messages, r.Bytes = historyPageMessages, historyPageBytes
+// CountUnread returns how many messages wait for a client's subscription to a history now. Beyond the first page, it counts those of any topic.
+func (l *Leads) CountUnread(ctx context.Context, client string, sub *shoalpb.Subscription, isConnector bool) (uint64, error) {
+	r := shard.Reader{Client: client, Subscription: sub, IsConnector: isConnector, Messages: historyPageMessages, Bytes: historyPageBytes}
 	page, err := l.AskHistory(ctx, pageRequest(r.Client, r))
 	if err != nil || page.Next == nil {
 		return 0, err
@@ -76,7 +76,7 @@ func (h *historyReaders) countLeft(ctx context.Context, r shard.Reader) (uint64,
 		}
 		c.End, c.UntilUs = new(min(*c.End, end)), 0
 	}
-	return h.leads.CountUnread(ctx, r)
+	return h.leads.CountUnread(ctx, r.Client, r.Subscription, r.IsConnector)
 }
 
 // offsetAt returns the end that a history had at a recent time, but at least from. Older records may have later times too, if

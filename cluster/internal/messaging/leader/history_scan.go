@@ -11,26 +11,10 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// HistoryRecord is a stored message that is not decoded yet. It is valid only during its visit.
-type HistoryRecord struct {
-	Offset, WallUs uint64
-	Topic          string
-	data           []byte
-}
-
-// Message returns the publisher and the payload, which the caller may keep. Both are empty for a malformed record.
-func (r HistoryRecord) Message() (publisher string, payload []byte) {
-	record, _, _ := new(spool.Decoder).Decode(r.data)
-	return record.Message.GetPublisher(), record.Message.GetPayload()
-}
-
-// Peek is like Message, but copies nothing. Its results are read only, and valid only during the visit.
-func (r HistoryRecord) Peek() (publisher string, payload []byte) { return spool.PeekContent(r.data) }
-
 // ScanHistory visits the newest records of a history that have offsets from <= n < to, the newest first: those of one
 // file, or of one block in memory. It returns the to of the next call, which is from at the end. It works only at the
-// history's leader. Unlike a page, it costs little for a record that the caller does not decode.
-func (l *Leads) ScanHistory(ctx context.Context, name string, id, from, to uint64, visit func(HistoryRecord)) (rest uint64, err error) {
+// history's leader. Unlike a page, it decodes no properties and copies nothing.
+func (l *Leads) ScanHistory(ctx context.Context, name string, id, from, to uint64, visit func(history.Record)) (rest uint64, err error) {
 	lead := l.serving(l.view.ShardOf(history.Session(name)))
 	if lead == nil {
 		return to, errors.New("this node no longer leads its shard")
@@ -55,7 +39,8 @@ func (l *Leads) ScanHistory(ctx context.Context, name string, id, from, to uint6
 	}
 	for _, e := range slices.Backward(entries) {
 		if from <= e.Offset && e.Offset < to {
-			visit(HistoryRecord{e.Offset, e.WallUs, e.Topic, e.Data})
+			publisher, payload := spool.PeekContent(e.Data)
+			visit(history.Record{Offset: e.Offset, WallUs: e.WallUs, Topic: e.Topic, Publisher: publisher, Payload: payload})
 		}
 	}
 	return max(rest, from), nil

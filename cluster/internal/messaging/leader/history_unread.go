@@ -9,9 +9,11 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/quota"
 	"github.com/shoalmq/shoal/cluster/task"
+
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -32,7 +34,7 @@ const (
 )
 
 // historyDisk begins the name of the limit that the disks set for a history.
-const historyDisk shard.QueueLimit = "the disk space"
+const historyDisk shoalpb.Limit = "the disk space"
 
 // unreadPart is the measurement of one reader.
 type unreadPart struct {
@@ -147,7 +149,7 @@ func (h *historyReaders) advance(parent context.Context, parts unreadParts) map[
 	}
 	urgency := func(p unreadPart) uint64 {
 		if p.unread.Outdated {
-			return shard.NoLimit
+			return shoalpb.NoLimit
 		}
 		return p.unread.Messages
 	}
@@ -221,20 +223,20 @@ func (h *historyReaders) furthestBehind(name string) (one []*shoalpb.HistoryUnre
 }
 
 // forecasts returns when the reader will be overtaken, and the earliest such time that needs action. Either may be zero.
-func (p *unreadPart) forecasts() (first, urgent QueueForecast) {
-	u, client, of := p.unread, p.reader.Client, shard.QueueLimit(" of history "+p.cursor().Name)
+func (p *unreadPart) forecasts() (first, urgent session.QueueForecast) {
+	u, client, of := p.unread, p.reader.Client, shoalpb.Limit(" of history "+p.cursor().Name)
 	limit := "max-bytes" + of
 	if u.ByDisk {
 		limit = historyDisk + of
 	}
-	if first = p.lag.forecast(client, limit, float64(quota.Free(u.MaxBytes, u.KeptBytes)), first); first.isUrgent() || p.reader.Pins && u.ByDisk && first.Left < stopHorizon {
+	if first = p.lag.forecast(client, limit, float64(quota.Free(u.MaxBytes, u.KeptBytes)), first); isUrgent(first) || p.reader.Pins && u.ByDisk && first.Left < stopHorizon {
 		urgent = first
 	}
 	if u.MaxAgeMs == 0 {
 		return first, urgent
 	}
 	// A short max-age is always near, and devices may sleep for a good part of it.
-	byAge := p.age.forecast(client, "max-age"+of, float64(u.AgeLeftMs), QueueForecast{})
+	byAge := p.age.forecast(client, "max-age"+of, float64(u.AgeLeftMs), session.QueueForecast{})
 	if byAge.Left < min(time.Duration(u.MaxAgeMs/4)*time.Millisecond, diskOutlookHorizon) {
 		urgent = earlier(urgent, byAge)
 	}
@@ -246,7 +248,7 @@ func (f *forecast) addUnread(parts unreadParts, queues []shard.QueueLevel) {
 	if len(parts) == 0 {
 		return
 	}
-	lengths, urgents := map[string]int{}, map[string]QueueForecast{}
+	lengths, urgents := map[string]int{}, map[string]session.QueueForecast{}
 	for key, p := range parts {
 		if p.unread.Messages > 0 {
 			first, urgent := p.forecasts()
@@ -263,11 +265,11 @@ func (f *forecast) addUnread(parts unreadParts, queues []shard.QueueLevel) {
 	}
 	for _, client := range slices.Sorted(maps.Keys(lengths)) {
 		if lengths[client] > f.Longest.Messages {
-			f.Longest = shard.QueueLevel{Client: client, Messages: lengths[client], MaxMessages: shard.NoLimit}
+			f.Longest = shard.QueueLevel{Client: client, Messages: lengths[client], MaxMessages: shoalpb.NoLimit}
 		}
 		if q := urgents[client]; q.Left > 0 {
 			f.first = earlier(f.first, q)
-			f.Filling.add(q)
+			addForecast(&f.Filling, q)
 		}
 	}
 	f.LongestLeft = f.fullIn[f.Longest.Client]

@@ -8,6 +8,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/internal/state/loss"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard"
 	"github.com/shoalmq/shoal/cluster/task"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // noteFirstLoss passes the first loss of list to runLossLog, unless another one is waiting. It never blocks.
@@ -79,13 +80,13 @@ func (l *Lead) runHistoryLossLog(ctx context.Context) {
 }
 
 // remedy says what an operator can do about a queue that reaches a limit.
-func remedy(limit shard.QueueLimit) string {
+func remedy(limit shoalpb.Limit) string {
 	switch limit {
-	case shard.LimitDisk:
+	case shoalpb.LimitDisk:
 		return "let the client read, cut its queue (shoal queue cut), enlarge the disks, or raise " + string(limit) + " if it is set"
-	case shard.LimitFiles:
+	case shoalpb.LimitFiles:
 		return "let the client read, cut its queue (shoal queue cut), or raise " + string(limit) + ": it bounds the number of files, so a larger disk does not help"
-	case shard.LimitTotal:
+	case shoalpb.LimitTotal:
 		return "let the client read, delete sessions with long queues (shoal session list), or raise memory-limit or " + string(limit)
 	}
 	return "let the client read, delete its session, or raise " + string(limit)

@@ -112,7 +112,7 @@ func (s *outboxSender) prepareResume(ctx context.Context) {
 		task.Pause(ctx, peers.RetryDelay)
 		return
 	}
-	s.shard.replica.Log().Warn("this shard and another group were restored to different times: messages that were between them may be lost or repeated", "other", raftgroup.Name(s.target.Group))
+	s.shard.replica.Log().Warn("this shard and another group were restored to different times: messages that were between them may be lost or repeated", "other", shoalpb.GroupName(s.target.Group))
 	s.resumes = true
 }
 

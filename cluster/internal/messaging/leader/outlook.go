@@ -5,7 +5,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard"
+
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -23,40 +25,27 @@ type Outlook struct {
 	// LongestLeft is the time until that queue is full, 0 unless it fills up.
 	LongestLeft time.Duration
 	// Full have no room for another message. Filling will have none within an hour, or on disk within a day.
-	Full, Filling Queues
+	Full, Filling session.QueueForecasts
 	// ComingStops has the named ones of Filling that will stop their publishers, by client. They are listed a week ahead.
 	ComingStops map[string]ComingStop
 	// Inherited have drop-oldest in place of auto.
-	Inherited Queues
+	Inherited session.QueueForecasts
 	// HalfFull have used half of a limit of their own, and are not full.
-	HalfFull Queues
+	HalfFull session.QueueForecasts
 	// Stalled stand still although their clients are there. Unread are long, and their clients are away.
-	Stalled, Unread Standstills
+	Stalled, Unread session.Standstills
 	Control         ControlTopics
 }
 
-// Queues names the most urgent of Count queues.
-type Queues struct {
-	Named []QueueForecast
-	Count int
+func isUrgent(q session.QueueForecast) bool {
+	return q.Left > 0 && (q.Left < outlookHorizon || isOnDisk(q) && q.Left < diskOutlookHorizon)
 }
 
-// QueueForecast says which limit a queue reaches first, and when. For the limit of all queues, Client has the longest one.
-type QueueForecast struct {
-	Client string
-	Limit  shard.QueueLimit
-	Left   time.Duration
+func isOnDisk(q session.QueueForecast) bool {
+	return q.Limit == shoalpb.LimitDisk || q.Limit == shoalpb.LimitFiles
 }
 
-func (q QueueForecast) isUrgent() bool {
-	return q.Left > 0 && (q.Left < outlookHorizon || q.isOnDisk() && q.Left < diskOutlookHorizon)
-}
-
-func (q QueueForecast) isOnDisk() bool {
-	return q.Limit == shard.LimitDisk || q.Limit == shard.LimitFiles
-}
-
-func (q *Queues) add(f QueueForecast) {
+func addForecast(q *session.QueueForecasts, f session.QueueForecast) {
 	q.Count++
 	i := len(q.Named)
 	for i > 0 && f.Left < q.Named[i-1].Left {

@@ -10,7 +10,6 @@ import (
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/internal/replication/peers"
-	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
 	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard"
 	"github.com/shoalmq/shoal/cluster/task"
@@ -204,11 +203,11 @@ func (r *Registers) ReadRetained(ctx context.Context, req *shoalpb.RetainedReque
 			return nil, errMoved
 		}
 		if req.Moves != 0 { // for a subscription
-			r.slowReads.check(began, raftgroup.Name(req.Group))
+			r.slowReads.check(began, shoalpb.GroupName(req.Group))
 		}
 		task.Pause(ctx, 2*peers.RetryDelay)
 		if ctx.Err() != nil {
-			return nil, fmt.Errorf("read retained messages of %s: no leader: %w", raftgroup.Name(req.Group), ctx.Err())
+			return nil, fmt.Errorf("read retained messages of %s: no leader: %w", shoalpb.GroupName(req.Group), ctx.Err())
 		}
 	}
 }

@@ -189,7 +189,7 @@ func (r *Registers) askSettle(parent context.Context, node string, req *shoalpb.
 // settleShard asks the leader of a shard, on whichever node it is, until it has answered.
 func (r *Registers) settleShard(ctx context.Context, group uint32, fence uint64) error {
 	req := &shoalpb.SettleRequest{Group: group, Fence: fence}
-	for began := task.BootTime(); ; r.slowReads.check(began, raftgroup.Name(group)) {
+	for began := task.BootTime(); ; r.slowReads.check(began, shoalpb.GroupName(group)) {
 		reply := r.settleLocal(ctx, req)
 		var err error
 		if reply.NotLeader {

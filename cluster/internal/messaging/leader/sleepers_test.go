@@ -154,7 +154,7 @@ func TestSleepersFillLimitTogether(t *testing.T) {
 		x.awaitRounds(1)
 		for g := range groups - 2 {
 			x.appendTo(fmt.Sprint(g), 1)
-			if f := x.awaitRounds(1).Filling; (f.Count == 1 && f.Named[0].Limit == shard.LimitTotal) != (g >= 2) {
+			if f := x.awaitRounds(1).Filling; (f.Count == 1 && f.Named[0].Limit == shoalpb.LimitTotal) != (g >= 2) {
 				t.Errorf("after %d groups: %+v", g+1, f)
 			}
 		}
@@ -165,7 +165,7 @@ func TestSleepersFillLimitTogether(t *testing.T) {
 		x.appendTo(fmt.Sprint(groups-2), 1)
 		x.appendTo(fmt.Sprint(groups-1), 1)
 		x.awaitIdle("meter-1999", 3)
-		if full := x.leads.Outlook(1).Full; full.Count != 1 || full.Named[0].Limit != shard.LimitTotal {
+		if full := x.leads.Outlook(1).Full; full.Count != 1 || full.Named[0].Limit != shoalpb.LimitTotal {
 			t.Errorf("full are %+v", full)
 		}
 	})

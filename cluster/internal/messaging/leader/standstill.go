@@ -5,20 +5,14 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/shoalmq/shoal/cluster/internal/state/shard"
+	"github.com/shoalmq/shoal/broker/session"
 )
 
 // longQueue is the length from which the queue of an absent client is in an Outlook.
 const longQueue = 1000
 
-// Standstills names the worst of Count queues: those whose clients skip a message, and then the longest.
-type Standstills struct {
-	Named []shard.Standstill
-	Count int
-}
-
-func (s *Standstills) add(x shard.Standstill) {
-	i, _ := slices.BinarySearchFunc(s.Named, x, func(a, b shard.Standstill) int {
+func addStandstill(s *session.Standstills, x session.Standstill) {
+	i, _ := slices.BinarySearchFunc(s.Named, x, func(a, b session.Standstill) int {
 		switch {
 		case a.Skips == b.Skips:
 			return cmp.Or(cmp.Compare(b.Unsent, a.Unsent), cmp.Compare(a.Client, b.Client))
@@ -34,7 +28,7 @@ func (s *Standstills) add(x shard.Standstill) {
 }
 
 // rankStandstills finds the worst of all. What a client has not read of histories counts as a part of its queue.
-func rankStandstills(all []shard.Standstill, parts unreadParts) (stalled, unread Standstills) {
+func rankStandstills(all []session.Standstill, parts unreadParts) (stalled, unread session.Standstills) {
 	behind := map[string]uint64{}
 	for key, p := range parts {
 		behind[key.client] += p.unread.Messages
@@ -42,9 +36,9 @@ func rankStandstills(all []shard.Standstill, parts unreadParts) (stalled, unread
 	for _, x := range all {
 		x.Messages, x.Unsent = x.Messages+behind[x.Client], x.Unsent+behind[x.Client]
 		if !x.IsAway {
-			stalled.add(x)
+			addStandstill(&stalled, x)
 		} else if x.Messages >= longQueue {
-			unread.add(x)
+			addStandstill(&unread, x)
 		}
 	}
 	return stalled, unread

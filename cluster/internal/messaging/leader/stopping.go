@@ -6,7 +6,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // This file tells operators which queues stop their publishers, and which will.
@@ -42,10 +44,18 @@ func (l *Leads) Stopping(group uint32) []shard.StoppingQueue {
 	return nil
 }
 
+// AllStopping joins Stopping of all shards that this node leads.
+func (l *Leads) AllStopping() (queues []shard.StoppingQueue) {
+	for group := range uint32(l.view.Shards()) {
+		queues = append(queues, l.Stopping(group+1)...)
+	}
+	return queues
+}
+
 // stopsPublishers reports whether a queue with the policy auto will have no room for a reason that it shares with others.
-func (f *forecast) stopsPublishers(q QueueForecast) bool {
+func (f *forecast) stopsPublishers(q session.QueueForecast) bool {
 	_, isAuto := f.autoAway[q.Client]
-	return isAuto && (q.isOnDisk() || q.Limit == shard.LimitTotal || strings.HasPrefix(string(q.Limit), string(historyDisk)))
+	return isAuto && (isOnDisk(q) || q.Limit == shoalpb.LimitTotal || strings.HasPrefix(string(q.Limit), string(historyDisk)))
 }
 
 // describeStops fills Outlook.ComingStops.
@@ -55,7 +65,7 @@ func (f *forecast) describeStops() {
 			if f.ComingStops == nil {
 				f.ComingStops = map[string]ComingStop{}
 			}
-			f.ComingStops[q.Client] = ComingStop{Away: f.autoAway[q.Client], IsFarAhead: !q.isUrgent()}
+			f.ComingStops[q.Client] = ComingStop{Away: f.autoAway[q.Client], IsFarAhead: !isUrgent(q)}
 		}
 	}
 	f.autoAway = nil

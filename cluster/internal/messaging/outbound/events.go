@@ -9,7 +9,6 @@ import (
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/internal/messaging/drops"
-	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
 	"github.com/shoalmq/shoal/cluster/internal/state/loss"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -29,7 +28,7 @@ func (n *Node) NoteTargets(m *shoalpb.Message, t *directory.Targets) {
 	e := event.Event{Kind: event.Match, Client: m.Publisher, Topic: m.Topic, QoS: uint8(m.Qos), Reason: "nobody subscribes to this topic"}
 	var to []string
 	for _, s := range t.Shards {
-		to = append(to, raftgroup.Name(s.Group))
+		to = append(to, shoalpb.GroupName(s.Group))
 	}
 	for _, x := range t.Nodes {
 		to = append(to, "node "+x.Node)

@@ -10,7 +10,6 @@ import (
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/internal/messaging/leader"
 	"github.com/shoalmq/shoal/cluster/internal/replication/peers"
-	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
 	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
 	"github.com/shoalmq/shoal/cluster/internal/scheduling/beat"
 	"github.com/shoalmq/shoal/cluster/internal/scheduling/streamloop"
@@ -52,7 +51,7 @@ type source struct {
 func newSource(from origin, group uint32, slots *slotTable, onIndex func(group uint32, index uint64), onFenced func()) *source {
 	n := from.node
 	return &source{
-		view: n.View, name: raftgroup.Name(group), log: n.Config.Log,
+		view: n.View, name: shoalpb.GroupName(group), log: n.Config.Log,
 		onIndex: onIndex, onFenced: onFenced, awaitsDisk: n.Config.AwaitsDisk,
 		backlog:  backlog{group: group, slots: slots, cycle: &n.Peers.Cycle, wake: task.NewSignal()},
 		inflight: inflight{node: n.Peers.Node(), boot: from.present.Load(), target: group, view: n.View, next: 1},

@@ -11,7 +11,6 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/internal/replication/peers"
-	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
 	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
 	"github.com/shoalmq/shoal/cluster/internal/state/lease"
 	"github.com/shoalmq/shoal/cluster/task"
@@ -245,7 +244,7 @@ func (n *Controller) checkRemovable(ctx context.Context, g routing.Replica, req 
 	}
 	for _, id := range groupsOn(g, req.Node) {
 		if err := n.Groups.awaitQuorumAfterRemoval(ctx, id, req.Node, up); err != nil {
-			return fmt.Errorf("%s: %w", raftgroup.Name(id), err)
+			return fmt.Errorf("%s: %w", shoalpb.GroupName(id), err)
 		}
 	}
 	return nil
@@ -280,7 +279,7 @@ func (n *Controller) checkQuorumWithout(ctx context.Context, g routing.Replica, 
 	g.Read(func(m *routing.Machine) { shards = m.Shards() })
 	for id := range shards + 1 {
 		if err := n.Groups.awaitQuorumWithout(ctx, id, node); err != nil {
-			return fmt.Errorf("%s: %w", raftgroup.Name(id), err)
+			return fmt.Errorf("%s: %w", shoalpb.GroupName(id), err)
 		}
 	}
 	return nil

@@ -125,7 +125,7 @@ func (r *reconciler) round(ctx context.Context) (busy bool, err error) {
 		}
 		stuck := r.advanceMove(ctx, id, placed[id])
 		if stuck != nil {
-			err = errors.Join(err, fmt.Errorf("%s, %s: %w", raftgroup.Name(id), moveText(placed[id].Joining, placed[id].Leaving), stuck))
+			err = errors.Join(err, fmt.Errorf("%s, %s: %w", shoalpb.GroupName(id), moveText(placed[id].Joining, placed[id].Leaving), stuck))
 		}
 		if errors.Is(stuck, errCatchingUp) && r.hasBacklog(ctx, id) {
 			copies = append(copies, placed[id])
@@ -173,7 +173,7 @@ func (r *reconciler) plan(ctx context.Context, settled []string, moving map[uint
 	for _, move := range planWith(directory.Conditions{}) {
 		if adds(move) && !c.Fits(raftgroup.NodeOf(move.Joining), move.Group) {
 			noRoom = fmt.Errorf("%s, %s: it needs %d MiB of disk space beyond the reserve of min-free-bytes",
-				raftgroup.Name(move.Group), moveText(move.Joining, move.Leaving), r.survey.Size[move.Group]>>20+1)
+				shoalpb.GroupName(move.Group), moveText(move.Joining, move.Leaving), r.survey.Size[move.Group]>>20+1)
 			break
 		}
 	}
@@ -235,7 +235,7 @@ func (r *reconciler) repairDrift(ctx context.Context) (changed bool) {
 	default:
 		return false
 	}
-	r.n.c.Log.Warn("a shard's raft members differed from its placement in the directory", "group", raftgroup.Name(id), "replicas", p.Replicas, "members", s.Members, "err", err)
+	r.n.c.Log.Warn("a shard's raft members differed from its placement in the directory", "group", shoalpb.GroupName(id), "replicas", p.Replicas, "members", s.Members, "err", err)
 	if err == nil {
 		r.lastDriftCheck.at, r.lastDriftCheck.shard = time.Time{}, id-1 // check this shard again at once: there may be more differences
 	}
@@ -262,7 +262,7 @@ func (r *reconciler) beginMove(ctx context.Context, plan []*shoalpb.Place) (begu
 	for _, move := range plan {
 		if move.Joining == "" && move.Leaving == "" {
 			if _, err = r.groupStatus(ctx, move.Group); err != nil {
-				err = fmt.Errorf("change the preferred leader of %s: %w", raftgroup.Name(move.Group), err)
+				err = fmt.Errorf("change the preferred leader of %s: %w", shoalpb.GroupName(move.Group), err)
 				continue
 			}
 		} else {
@@ -274,14 +274,14 @@ func (r *reconciler) beginMove(ctx context.Context, plan []*shoalpb.Place) (begu
 				err = s.QuorumWithout(move.Leaving)
 			}
 			if err != nil {
-				err = fmt.Errorf("%s, %s: %w", raftgroup.Name(move.Group), moveText(move.Joining, move.Leaving), err)
+				err = fmt.Errorf("%s, %s: %w", shoalpb.GroupName(move.Group), moveText(move.Joining, move.Leaving), err)
 				continue
 			}
 			what := "moving a replica"
 			if move.Joining != "" && move.Leaving != "" && r.countUp(move.Leaving) == 0 {
 				what = "repairing a shard: rebuilding a replica whose node is down"
 			}
-			r.n.c.Log.Info(what, "group", raftgroup.Name(move.Group), "joining", move.Joining, "leaving", move.Leaving)
+			r.n.c.Log.Info(what, "group", shoalpb.GroupName(move.Group), "joining", move.Joining, "leaving", move.Leaving)
 			r.surveyed = time.Time{}
 		}
 		return true, r.proposePlacement(ctx, move)
@@ -297,7 +297,7 @@ func (r *reconciler) proposePlacement(ctx context.Context, p *shoalpb.Place) err
 	r.step(ctx, "place")
 	refused, err := r.g.Commit(ctx, &shoalpb.Proposal{Place: p})
 	if refused != "" {
-		r.n.c.Log.Info("a change of a shard's replicas was refused", "group", raftgroup.Name(p.Group), "reason", refused)
+		r.n.c.Log.Info("a change of a shard's replicas was refused", "group", shoalpb.GroupName(p.Group), "reason", refused)
 	}
 	return err
 }
@@ -382,7 +382,7 @@ func (r *reconciler) checkCaughtUp(id uint32, s *raftgroup.GroupStatus, joining 
 func (r *reconciler) endMove(ctx context.Context, id uint32, p directory.Placement, replicas []string, what string) error {
 	err := r.proposePlacement(ctx, &shoalpb.Place{Group: id, Version: p.Version, Replicas: replicas})
 	if err == nil {
-		r.n.c.Log.Info(what, "group", raftgroup.Name(id), "replicas", replicas, "took", time.Since(r.moveStarted[id]).Round(time.Millisecond))
+		r.n.c.Log.Info(what, "group", shoalpb.GroupName(id), "replicas", replicas, "took", time.Since(r.moveStarted[id]).Round(time.Millisecond))
 		delete(r.moveStarted, id)
 	}
 	return err

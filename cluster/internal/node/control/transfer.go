@@ -9,7 +9,6 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/internal/replication/peers"
-	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
 	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -94,7 +93,7 @@ func (x *slotMover) transferNext(ctx context.Context) (done bool, err error) {
 	moved, err := x.transfer(ctx, t)
 	took := time.Since(began)
 	if err == nil {
-		x.c.Log.Info("clients and topics have moved to another shard", "from", raftgroup.Name(t.From), "to", raftgroup.Name(t.To),
+		x.c.Log.Info("clients and topics have moved to another shard", "from", shoalpb.GroupName(t.From), "to", shoalpb.GroupName(t.To),
 			"slots", len(t.Slots), "sessions", moved.Sessions, "retained", moved.Retained, "pause", took.Round(time.Millisecond))
 	}
 	x.adaptMaxSlots(t.Slots, moved.GetSessions()+moved.GetRetained(), err)
@@ -138,7 +137,7 @@ func (x *slotMover) askTailSlots(ctx context.Context) ([]uint32, error) {
 		group := uint32(i + 1)
 		reply, err := x.groups.AskReconfigure(ctx, group, shoalpb.ReconfigureRequest_CHANGE_LOOK, "")
 		if err != nil {
-			return fmt.Errorf("%s: %w", raftgroup.Name(group), err)
+			return fmt.Errorf("%s: %w", shoalpb.GroupName(group), err)
 		}
 		slots[i] = reply.TailSlots
 		return nil
@@ -215,7 +214,7 @@ func (x *slotMover) awaitShardIdle(ctx context.Context, group uint32, fence uint
 			return nil
 		}
 		if task.Pause(ctx, pausePoll); ctx.Err() != nil {
-			return fmt.Errorf("%s still has messages in transit", raftgroup.Name(group))
+			return fmt.Errorf("%s still has messages in transit", shoalpb.GroupName(group))
 		}
 	}
 }

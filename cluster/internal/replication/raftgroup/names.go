@@ -1,19 +1,10 @@
 package raftgroup
 
 import (
-	"fmt"
 	"strings"
 
 	"github.com/hashicorp/raft"
 )
-
-// Name is the display name of a group: "directory" for 0, "shard-N" for the others.
-func Name(id uint32) string {
-	if id == 0 {
-		return "directory"
-	}
-	return fmt.Sprintf("shard-%d", id)
-}
 
 // NodeOf returns the node of a server "node/disk".
 func NodeOf(server string) string {

@@ -16,6 +16,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/internal/network/raftnet"
 	"github.com/shoalmq/shoal/cluster/internal/scheduling/beat"
 	"github.com/shoalmq/shoal/cluster/task"
+	shoalpb "github.com/shoalmq/shoal/proto"
 	"github.com/shoalmq/shoal/storage"
 )
 
@@ -179,7 +180,7 @@ func Open(parent context.Context, c Config) (*Replica, error) {
 func (g *Replica) ID() uint32 { return g.cfg.ID }
 
 // Name is the display name of the group.
-func (g *Replica) Name() string { return Name(g.cfg.ID) }
+func (g *Replica) Name() string { return shoalpb.GroupName(g.cfg.ID) }
 
 // Log is the logger for messages about this replica.
 func (g *Replica) Log() *slog.Logger { return g.cfg.Log }

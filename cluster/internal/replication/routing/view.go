@@ -298,3 +298,15 @@ func (v *View) KnownBoot(server string) (boot uint64) {
 	})
 	return boot
 }
+
+// Nodes returns the members of the cluster, also those that are down.
+func (v *View) Nodes() (nodes []directory.Node) {
+	v.Read(func(d *Machine) { nodes = d.Nodes() })
+	return nodes
+}
+
+// IsAnyProcessInGrace reports whether a fenced process may still come back with its messages.
+func (v *View) IsAnyProcessInGrace() (some bool) {
+	v.Read(func(d *Machine) { some = d.HasGraces() })
+	return some
+}

@@ -1,7 +1,6 @@
 package shard
 
 import (
-	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/backlog"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -150,22 +149,10 @@ type Lost struct {
 	Client, Why string
 	Message     *shoalpb.Message
 	// Limit is the limit that was reached; only in Effects.Lost.
-	Limit QueueLimit
+	Limit shoalpb.Limit
 	// More counts further messages that were lost together with this one.
 	More int
 }
-
-// QueueLimit is one of the limits of a queue, by the name of its configuration key.
-type QueueLimit string
-
-// The limits of a session's own queue, and those of all queues.
-const (
-	LimitMessages = QueueLimit(backlog.LimitMessages)
-	LimitBytes    = QueueLimit(backlog.LimitBytes)
-	LimitTotal    = QueueLimit(backlog.LimitTotal)
-	LimitDisk     = QueueLimit(backlog.LimitDisk)
-	LimitFiles    = QueueLimit(backlog.LimitFiles)
-)
 
 // The reasons in Lost.
 const (

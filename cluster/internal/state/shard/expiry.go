@@ -3,7 +3,9 @@ package shard
 import (
 	"cmp"
 
+	mqtt "github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/ordered"
+
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -73,7 +75,7 @@ func (m *machine) expireSession(s *session) {
 // applyEndOffline ends a session as if it had expired. The condition is checked here, in the order of the log, so a
 // client that connects after an operator has listed it keeps its session.
 func (m *machine) applyEndOffline(c *shoalpb.EndOffline) *shoalpb.Answer {
-	if m.sessions.loading != nil || !IsClient(c.Client) {
+	if m.sessions.loading != nil || !mqtt.IsClient(c.Client) {
 		return refuse(shoalpb.Code_CODE_STALE)
 	}
 	s := m.catchUp(c.Client)

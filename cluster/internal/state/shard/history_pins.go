@@ -199,7 +199,7 @@ func (m *machine) lowestPin(h *history, readers []*shoalpb.HistoryPin, now uint6
 
 // shortageOf returns the shared limit that leaves the unread part of h no room, or "". isOverfull says that it has taken as
 // much beyond that as it can.
-func (m *machine) shortageOf(h *history) (limit backlog.Limit, isOverfull bool) {
+func (m *machine) shortageOf(h *history) (limit shoalpb.Limit, isOverfull bool) {
 	unread := h.unreadBytes()
 	// A history is never short whose readers keep up, or whose own limit makes room for each new part.
 	if unread <= h.spool.OpenBytes() || h.spool.Bytes()+m.partBytesOf(h) > h.state.Definition.MaxBytes {
@@ -207,7 +207,7 @@ func (m *machine) shortageOf(h *history) (limit backlog.Limit, isOverfull bool) 
 	}
 	most := m.queues.SpoolSizes().MaxParts()
 	if all := m.historyParts(); all > most && m.hasManyParts(h) { // what could be evicted has gone
-		return backlog.LimitFiles, all > most+most/8
+		return shoalpb.LimitFiles, all > most+most/8
 	}
 	return m.queues.DiskShortage(h.unreadName(), ownerOf(h.session.client), unread)
 }
@@ -238,7 +238,7 @@ func (m *machine) historyStops(now uint64) (list []*shoalpb.Stop, queues []Stopp
 			list = append(list, &shoalpb.Stop{Client: p.Client, Filters: h.state.Definition.Filters, Limit: string(limit), IsRead: p.AwayMs == 0 && !isOverfull})
 			unread := names.Count(h.state, max(p.Offset, h.spool.Cursor()), h.spool.End())
 			queues = append(queues, StoppingQueue{
-				Client: p.Client, Limit: QueueLimit(limit), Payer: p.Payer, Filters: p.Filters, Messages: int(unread), Bytes: h.unreadBytes(), AwayMs: awayMs(p, now),
+				Client: p.Client, Limit: limit, Payer: p.Payer, Filters: p.Filters, Messages: int(unread), Bytes: h.unreadBytes(), AwayMs: awayMs(p, now),
 			})
 		}
 	}

@@ -51,7 +51,7 @@ func (m *machine) historyPartBytes() uint64 {
 	if r := m.queues.Rooms(); r != nil {
 		return max(r.Capacity/32, backlog.MinPartBytes)
 	}
-	return cmp.Or(m.histories.budget, NoLimit)/8 + backlog.MinPartBytes
+	return cmp.Or(m.histories.budget, shoalpb.NoLimit)/8 + backlog.MinPartBytes
 }
 
 // trimHistories ends each log entry.

@@ -46,7 +46,7 @@ func (m *machine) Unread(cursors []*shoalpb.HistoryCursor, now uint64) (list []*
 	var maxBytes, diskBytes uint64
 	if h := m.findHistory(cursors[0].Name); h != nil { // otherwise no step has a part
 		outline, d = h.spool.Outline(), h.state.Definition
-		maxBytes, diskBytes = cmp.Or(d.MaxBytes, NoLimit), m.historyDiskRoom(h)
+		maxBytes, diskBytes = cmp.Or(d.MaxBytes, shoalpb.NoLimit), m.historyDiskRoom(h)
 	}
 	for _, from := range cursors {
 		if from.Name != cursors[0].Name {
@@ -96,7 +96,7 @@ func (m *machine) historyDiskRoom(h *history) uint64 {
 	}
 	u := m.HistoryUsage()
 	if u.Budget == 0 {
-		return NoLimit
+		return shoalpb.NoLimit
 	}
 	return max(quota.Free(u.Budget, u.Used-h.spool.Bytes()), u.Budget/uint64(len(m.histories.list)))
 }

@@ -3,6 +3,7 @@ package shard
 import (
 	"math"
 
+	mqtt "github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/backlog"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/ordered"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/queue"
@@ -133,7 +134,7 @@ type Survey struct {
 	// Level gets the queues that are full, or have entries that cannot be sent yet.
 	Level func(QueueLevel)
 	// Standstill gets the queues that stand still, and those of absent clients that are long or read histories.
-	Standstill func(Standstill)
+	Standstill func(mqtt.Standstill)
 	// Settled says whether an unchanged queue may become idle, and how often it has grown since it last fell.
 	Settled func(QueueLevel) (growths uint8, ok bool)
 }

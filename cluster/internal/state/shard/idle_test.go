@@ -7,15 +7,17 @@ import (
 	"slices"
 	"testing"
 
+	mqtt "github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/test/heaptest"
+
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // survey does a whole survey in which all queues have settled. between runs after each of its steps.
-func survey(m *Machine, sample int, between func()) (levels []QueueLevel, stills []Standstill) {
+func survey(m *Machine, sample int, between func()) (levels []QueueLevel, stills []mqtt.Standstill) {
 	v := Survey{
 		Level:      func(q QueueLevel) { levels = append(levels, q) },
-		Standstill: func(x Standstill) { stills = append(stills, x) },
+		Standstill: func(x mqtt.Standstill) { stills = append(stills, x) },
 		Settled:    func(q QueueLevel) (uint8, bool) { return uint8(q.Messages / 2), true },
 	}
 	m.BeginSurvey(sample, v.Level)

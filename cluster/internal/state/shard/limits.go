@@ -52,9 +52,6 @@ type Limits struct {
 	AutoPolicy bool
 }
 
-// NoLimit is the highest limit of a queue, which no queue reaches. JSON can hold it.
-const NoLimit = backlog.NoLimit
-
 // FirstLimits are in force in a shard until a leader proposes others. They must never
 // change: a build that wants other limits lets its leaders propose them.
 var FirstLimits = Limits{

@@ -76,7 +76,7 @@ func (m *machine) lose(client string, l backlog.Loss) {
 	}
 	if l.IsOverflow() {
 		if cause = string(l.Limit); m.eff != nil {
-			m.eff.Lost = append(m.eff.Lost, Lost{Client: client, Why: overflowTexts[reason], Message: l.Message, Limit: QueueLimit(l.Limit), More: int(l.Count - 1)})
+			m.eff.Lost = append(m.eff.Lost, Lost{Client: client, Why: overflowTexts[reason], Message: l.Message, Limit: l.Limit, More: int(l.Count - 1)})
 		}
 	}
 	// Nobody has to act if an operator has discarded them, or if their transient sessions have died with a node.

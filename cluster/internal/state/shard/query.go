@@ -231,12 +231,12 @@ type QueueLevel struct {
 }
 
 // OwnLimit returns the limit of its own that leaves a queue no room for another message like its others, or "".
-func (q QueueLevel) OwnLimit() QueueLimit {
+func (q QueueLevel) OwnLimit() shoalpb.Limit {
 	switch {
 	case q.Messages >= q.MaxMessages:
-		return LimitMessages
+		return shoalpb.LimitMessages
 	case q.Bytes+q.Bytes/max(q.Messages, 1) > q.MaxBytes:
-		return LimitBytes
+		return shoalpb.LimitBytes
 	}
 	return ""
 }

@@ -3,6 +3,8 @@ package shard
 import (
 	"math"
 
+	mqtt "github.com/shoalmq/shoal/broker/session"
+
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -10,7 +12,7 @@ import (
 
 // applySetQueueLimits refuses a client that is connected: its connection has the limits of the settings.
 func (m *machine) applySetQueueLimits(c *shoalpb.SetQueueLimits) *shoalpb.Answer {
-	if m.sessions.loading != nil || !IsClient(c.Client) {
+	if m.sessions.loading != nil || !mqtt.IsClient(c.Client) {
 		return refuse(shoalpb.Code_CODE_STALE)
 	}
 	s := m.catchUp(c.Client)

@@ -19,7 +19,7 @@ const (
 type RecentLoss struct {
 	// Client is empty if the messages were in no queue, and for the sum of the clients that are not named.
 	Client string
-	// Cause is a QueueLimit, or else the reason in the metric of dropped messages.
+	// Cause is a shoalpb.Limit, or else the reason in the metric of dropped messages.
 	Cause    string
 	Messages uint64
 	// FirstMs and LastMs are times on the shard's clock.

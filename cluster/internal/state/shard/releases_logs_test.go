@@ -216,7 +216,7 @@ func (x *seededWorld) sendable(c scriptConn) (seqs []uint64) {
 
 func (x *seededWorld) limits() *shoalpb.QueueLimits {
 	return &shoalpb.QueueLimits{
-		Messages: oneOf[uint64](x, 0, 0, 0, 4, 30, backlog.MaxLimit, NoLimit), Bytes: oneOf[uint64](x, 0, 0, 0, 200, backlog.MaxLimit),
+		Messages: oneOf[uint64](x, 0, 0, 0, 4, 30, backlog.MaxLimit, shoalpb.NoLimit), Bytes: oneOf[uint64](x, 0, 0, 0, 200, backlog.MaxLimit),
 		Policy: oneOf[shoalpb.QueuePolicy](x, 0, 0, 1, 2, 3), Reserved: oneOf[uint64](x, 0, 0, 0, 20),
 	}
 }

@@ -5,7 +5,6 @@ import (
 
 	mqtt "github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/backlog"
-	"github.com/shoalmq/shoal/cluster/internal/state/sharemove"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -22,17 +21,12 @@ func reservedFor(client string) backlog.Role {
 	switch {
 	case mqtt.IsConnector(client):
 		return backlog.Connector
-	case strings.HasPrefix(client, sharemove.LeftoverPrefix):
+	case strings.HasPrefix(client, mqtt.LeftoverPrefix):
 		return backlog.Leftover
 	case strings.HasPrefix(client, loadingPrefix):
 		return backlog.Loading
 	}
 	return backlog.Client
-}
-
-// IsClient reports whether a name is that of an MQTT client, and not reserved for a session that Shoal keeps for itself.
-func IsClient(name string) bool {
-	return reservedFor(name) == backlog.Client && !strings.HasPrefix(name, "\x00")
 }
 
 // roleOf returns the role of s. That is not always the one for which its name is reserved: a client of an older format may

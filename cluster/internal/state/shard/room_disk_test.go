@@ -8,7 +8,6 @@ import (
 
 	names "github.com/shoalmq/shoal/broker/history"
 	"github.com/shoalmq/shoal/cluster/internal/state/capacity"
-	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/backlog"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/queue"
 	"github.com/shoalmq/shoal/cluster/logformat"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -244,7 +243,7 @@ func TestMemoryBoundsFiles(t *testing.T) {
 	most := int(f.m.queues.SpoolSizes().MaxParts())
 	f.publish("l", most)
 	f.publish("s", 100)
-	if long := f.queued("long"); long > most-50 || long < most-150 || f.queued("short") != 100 || f.eff.Lost[0].Limit != QueueLimit(backlog.LimitFiles) {
+	if long := f.queued("long"); long > most-50 || long < most-150 || f.queued("short") != 100 || f.eff.Lost[0].Limit != shoalpb.LimitFiles {
 		t.Errorf("%d and %d are queued; %+v", long, f.queued("short"), f.eff.Lost[0])
 	}
 }

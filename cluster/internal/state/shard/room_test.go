@@ -88,7 +88,7 @@ func TestLongestQueuePays(t *testing.T) {
 	if _, r := f.m.sessions.byClient["long"].queue.Next(0, false); string(r.Body.Message.Payload) != "1358" {
 		t.Errorf("the oldest message is %s", r.Body.Message.Payload)
 	}
-	if len(f.eff.Lost) != 296 || slices.ContainsFunc(f.eff.Lost, func(x Lost) bool { return x.Client != "long" || x.Limit != LimitTotal }) {
+	if len(f.eff.Lost) != 296 || slices.ContainsFunc(f.eff.Lost, func(x Lost) bool { return x.Client != "long" || x.Limit != shoalpb.LimitTotal }) {
 		t.Errorf("the leader is told of %d losses, the first %+v", len(f.eff.Lost), f.eff.Lost[0])
 	}
 	f.appendMany("short", 700)
@@ -189,7 +189,7 @@ func TestReclaim(t *testing.T) {
 
 // TestLossNamesItsLimit: the leader learns which limit has cost a message.
 func TestLossNamesItsLimit(t *testing.T) {
-	for want, l := range map[QueueLimit]*shoalpb.QueueLimits{LimitMessages: {Messages: 3}, LimitBytes: {Bytes: 10}, LimitTotal: {}} {
+	for want, l := range map[shoalpb.Limit]*shoalpb.QueueLimits{shoalpb.LimitMessages: {Messages: 3}, shoalpb.LimitBytes: {Bytes: 10}, shoalpb.LimitTotal: {}} {
 		for _, l.Policy = range []shoalpb.QueuePolicy{shoalpb.QueuePolicy_QUEUE_POLICY_DEFAULT, shoalpb.QueuePolicy_QUEUE_POLICY_REJECT} {
 			f := limitedTo(t, 20)
 			f.away(1, "c", "t", l)

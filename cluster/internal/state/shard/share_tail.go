@@ -3,8 +3,10 @@ package shard
 import (
 	"strings"
 
+	mqtt "github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/backlog"
 	"github.com/shoalmq/shoal/cluster/internal/state/sharemove"
+
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -19,7 +21,7 @@ func (m *machine) leaveTail(s *session) {
 	if len(s.queue.TailShares()) == 0 || m.roleOf(s) == backlog.Leftover { // an operator deletes it
 		return
 	}
-	prefix := sharemove.LeftoverPrefix + strings.ToValidUTF8(s.client[:min(len(s.client), sharemove.NameBytes)], "") + "/"
+	prefix := mqtt.LeftoverPrefix + strings.ToValidUTF8(s.client[:min(len(s.client), sharemove.NameBytes)], "") + "/"
 	name := m.nameInSlot(s, prefix, func(name string) bool { return m.sessions.byClient[name] == nil })
 	leftover := m.createReserved(name, m.payerOf(s).User, s.queue.OwnLimits())
 	m.queues.MoveTail(m.handle(s), m.handle(leftover))

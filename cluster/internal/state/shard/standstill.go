@@ -1,6 +1,7 @@
 package shard
 
 import (
+	mqtt "github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/backlog"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/quota"
 )
@@ -70,29 +71,13 @@ func lastAnswered(h backlog.Handle, seqs []uint64) (last uint64) {
 	return last
 }
 
-// Standstill is the queue of a client that does not take its messages.
-type Standstill struct {
-	Client string
-	// IsAway: the client is offline. Otherwise it is connected, or connects again and again.
-	IsAway bool
-	// Skips: it has answered later messages than the oldest.
-	Skips bool
-	// Unsent are those of Messages that cannot be part of a batch for which the client waits.
-	Messages, Unsent uint64
-	// ForMs is how long the oldest message has waited for the client, or how long that is away.
-	ForMs uint64
-	// Topic and AgeMs are those of the oldest message. Topic is empty if the message is not in memory.
-	Topic string
-	AgeMs uint64
-}
-
 // reportsStandstill reports whether the standstill of a session is this shard's to tell, and its client's fault.
-func (m *machine) reportsStandstill(s *session, x Standstill, now uint64) bool {
+func (m *machine) reportsStandstill(s *session, x mqtt.Standstill, now uint64) bool {
 	isResuming := now > m.now.Clock+outageMs || now < m.resumedAt+resumeMs
 	return m.sessions.loading == nil && (x.IsAway || !isResuming) && m.roleOf(s) == backlog.Client && m.Owns(s.client)
 }
 
-func (s *session) standstill(now uint64) (x Standstill, found bool) {
+func (s *session) standstill(now uint64) (x mqtt.Standstill, found bool) {
 	q, seen := &s.queue, s.detachedAt
 	if s.attached() {
 		seen = now

@@ -34,7 +34,7 @@ type Stops struct {
 // StoppingQueue is a queue whose publishers are stopped.
 type StoppingQueue struct {
 	Client string
-	Limit  QueueLimit
+	Limit  shoalpb.Limit
 	// Payer stands for its user. IsOwn says that only that user's publishers are stopped.
 	Payer    uint64
 	IsOwn    bool
@@ -48,14 +48,14 @@ type StoppingQueue struct {
 
 // Size returns what the queue takes of its limit.
 func (q *StoppingQueue) Size() uint64 {
-	if q.Limit == LimitTotal {
+	if q.Limit == shoalpb.LimitTotal {
 		return uint64(q.Messages)
 	}
 	return q.Bytes
 }
 
 // stopOf returns the limit for which the publishers of s are stopped, or "". isOwn says that only those of its own user are.
-func (m *machine) stopOf(s *session) (limit backlog.Limit, isOwn bool) {
+func (m *machine) stopOf(s *session) (limit shoalpb.Limit, isOwn bool) {
 	if s == nil || s.queue.Len() == 0 {
 		return "", false
 	}
@@ -109,7 +109,7 @@ func (m *machine) Stops(hasOtherUsers bool, now uint64) (x Stops) {
 		if x.HasOwn = x.HasOwn || limit != "" && isOwn; limit == "" || isOwn && !hasOtherUsers {
 			continue
 		}
-		q := StoppingQueue{Client: client, Limit: QueueLimit(limit), Payer: m.payerOf(s).User, IsOwn: isOwn, Messages: s.queue.Len()}
+		q := StoppingQueue{Client: client, Limit: limit, Payer: m.payerOf(s).User, IsOwn: isOwn, Messages: s.queue.Len()}
 		q.Bytes, q.AwayMs = uint64(s.queue.Bytes()), m.handle(s).AwayMs(now)
 		for _, sub := range s.subs {
 			if list.fills(sub, isOwn) {

@@ -116,7 +116,7 @@ func newSpillFixture(t testing.TB, limits Limits, budget uint64) *spillFixture {
 }
 
 func (f *spillFixture) enable(limits Limits, budget uint64) {
-	f.propose(limits.Or(Limits{QueueMessages: NoLimit, QueueBytes: NoLimit}).Proposal())
+	f.propose(limits.Or(Limits{QueueMessages: shoalpb.NoLimit, QueueBytes: shoalpb.NoLimit}).Proposal())
 	f.propose(&shoalpb.Proposal{DiskBudget: &shoalpb.DiskBudget{Bytes: budget}})
 }
 

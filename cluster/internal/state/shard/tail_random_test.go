@@ -121,7 +121,7 @@ func (w *world) withTails(l Limits) Limits {
 	l.BlockBytes, l.PartBytes, l.OpenBytes = pick("block", 40, 1), pick("part", 70, 1, 500), pick("open", 0, 100)
 	l.Tails, l.QueuedCountsTails = pick("tails", 0, 1, 2), w.choose(4, "counts tails") == 3
 	if w.choose(3, "short queues") < 2 {
-		l.QueueMessages, l.QueueBytes = NoLimit, NoLimit
+		l.QueueMessages, l.QueueBytes = shoalpb.NoLimit, shoalpb.NoLimit
 	}
 	return l
 }

@@ -123,7 +123,7 @@ func TestPoliciesAtTheDiskBudget(t *testing.T) {
 			rejected += f.publish("t", 300) // in transit, if publishers have to wait
 			kept, told := f.queued("app"), 0
 			for _, l := range f.eff.Lost {
-				told += (1 + l.More) * boolToInt(l.Limit == LimitDisk)
+				told += (1 + l.More) * boolToInt(l.Limit == shoalpb.LimitDisk)
 			}
 			lost, first := f.last-kept, 1
 			if (lost == 0) != (policy == shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK) || told != lost ||

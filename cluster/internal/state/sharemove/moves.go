@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/topic"
+
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 const (
-	// LeftoverPrefix begins the names of the sessions that keep messages until a member has room for them.
-	LeftoverPrefix = "$leftover/"
 	// NameBytes is how much of a member's or a group's name is in that of a leftover session.
 	NameBytes = 128
 )
@@ -34,7 +34,7 @@ func Keeper(p *shoalpb.Pick) string {
 	case p.Home != nil:
 		return p.Home.Client
 	case len(p.Share) <= NameBytes:
-		return LeftoverPrefix + p.Share
+		return session.LeftoverPrefix + p.Share
 	}
-	return fmt.Sprintf("%s%s/%x", LeftoverPrefix, strings.ToValidUTF8(p.Share[:NameBytes], ""), topic.Hash(p.Share))
+	return fmt.Sprintf("%s%s/%x", session.LeftoverPrefix, strings.ToValidUTF8(p.Share[:NameBytes], ""), topic.Hash(p.Share))
 }

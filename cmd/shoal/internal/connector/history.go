@@ -83,7 +83,7 @@ func countUnread(ctx context.Context, node *cluster.Node, i *shoalpb.ConnectorIn
 		if sub.History == nil || sub.History == readersOf(i).rewind {
 			continue
 		}
-		n, err := node.Leads.CountUnread(ctx, cluster.Reader{Subscription: sub, IsConnector: true, Client: i.Session.Client})
+		n, err := node.Leads.CountUnread(ctx, i.Session.Client, sub, true)
 		if err != nil {
 			return 0, fmt.Errorf("count the unread messages of connector %s: %w", nameOf(i), err)
 		}

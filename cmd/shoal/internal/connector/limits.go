@@ -3,14 +3,14 @@ package connector
 import (
 	"time"
 
-	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 const (
 	// DefaultQueuedMessages and DefaultQueuedBytes leave it to the disks how long a target may be away.
-	DefaultQueuedMessages = cluster.NoLimit
-	DefaultQueuedBytes    = cluster.NoLimit
+	DefaultQueuedMessages = shoalpb.NoLimit
+	DefaultQueuedBytes    = shoalpb.NoLimit
 
 	// batchMessages and batchBytes bound one Write. The last message may exceed the bytes.
 	batchMessages = 4096

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/history"
-	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -91,8 +90,7 @@ func (j *job) awaitArrivals(ctx context.Context, name string) {
 func (j *job) isCalm(parent context.Context, name string) bool {
 	ctx, cancel := context.WithTimeout(parent, history.OverlapLag)
 	defer cancel()
-	var mayReturn bool // a fenced process with messages
-	j.node.View.Read(func(d *cluster.Machine) { mayReturn = d.HasGraces() })
+	mayReturn := j.node.View.IsAnyProcessInGrace()
 	if _, err := j.node.FindHistory(ctx, name); err != nil || mayReturn {
 		return false
 	}

@@ -156,7 +156,7 @@ type Status struct {
 func (s *Service) statusOf(i *shoalpb.HistoryInfo) Status {
 	state, d := i.State, i.State.Definition
 	x := Status{
-		Definition: definitionOf(d), Declared: s.declared.has(d.Name), Shard: cluster.Name(i.Group), Node: i.Leader,
+		Definition: definitionOf(d), Declared: s.declared.has(d.Name), Shard: shoalpb.GroupName(i.Group), Node: i.Leader,
 		Messages: i.Messages, Bytes: i.Bytes, DiskBytes: i.FileBytes, Missing: i.Missing,
 		RemovedForAge: state.RemovedForAge, RemovedForSize: state.RemovedForSize, RemovedForDisk: state.RemovedForDisk, DiskFullAt: timeOf(state.DiskFullUs),
 	}

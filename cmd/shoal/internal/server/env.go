@@ -94,7 +94,9 @@ func (e *Env) dial() func(ctx context.Context, network, address string) (net.Con
 	if e.Net == nil || e.Net.Dial == nil {
 		return nil
 	}
-	return func(ctx context.Context, _, address string) (net.Conn, error) { return e.Net.Dial(ctx, "", 0, address) }
+	return func(ctx context.Context, _, address string) (net.Conn, error) {
+		return e.Net.Dial(ctx, cluster.DialTarget{Addr: address})
+	}
 }
 
 // now reads the wall clock.

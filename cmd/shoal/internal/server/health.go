@@ -12,7 +12,7 @@ import (
 	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/broker/filewatch"
 	"github.com/shoalmq/shoal/broker/message"
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/backup"
 	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
@@ -225,7 +225,7 @@ func fileFacts(c *report.PartCondition) (f health.FileFacts) {
 	return f
 }
 
-func queueFacts(queues cluster.Queues) health.Queues {
+func queueFacts(queues session.QueueForecasts) health.Queues {
 	f := health.Queues{Count: queues.Count}
 	for _, q := range queues.Named {
 		f.Named = append(f.Named, health.Queue{Client: health.Clip(q.Client), Limit: string(q.Limit), Left: q.Left})

@@ -2,20 +2,14 @@ package server
 
 import (
 	"cmp"
-	"slices"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
 )
 
 // groupFacts describes the messages of Shared Subscriptions that must wait, or that members have left unanswered.
 func (s *Server) groupFacts(now time.Time) (f health.GroupFacts) {
-	waits := s.node.Leads.GroupWaits()
-	slices.SortFunc(waits, func(a, b cluster.GroupWait) int {
-		return cmp.Or(b.Messages-a.Messages, cmp.Compare(a.Client, b.Client))
-	})
-	for _, w := range waits {
+	for _, w := range s.node.Leads.GroupWaits() {
 		list := &f.Untaken
 		if w.IsSent {
 			list = &f.Sent

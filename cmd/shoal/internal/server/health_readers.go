@@ -3,14 +3,14 @@ package server
 import (
 	"time"
 
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
 )
 
 // This file has the facts about clients that do not take their messages. Shards know those of persistent sessions, and
 // the broker those of clean ones.
 
-func readerFacts(queues cluster.Standstills) health.Readers {
+func readerFacts(queues session.Standstills) health.Readers {
 	f := health.Readers{Count: queues.Count}
 	for _, q := range queues.Named {
 		f.Named = append(f.Named, health.Reader{

@@ -12,7 +12,6 @@ import (
 
 	"github.com/shoalmq/shoal/broker/admission"
 	"github.com/shoalmq/shoal/broker/session"
-	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
@@ -38,7 +37,7 @@ func (a apiSessions) LimitSessions(ctx context.Context, q api.Query, c *shoalpb.
 	var offline []string
 	for _, s := range page.Items {
 		switch {
-		case !s.Durable || !cluster.IsClient(s.Client):
+		case !s.Durable || !session.IsClient(s.Client):
 		case s.Node != "":
 			done.Connected++
 		default:
@@ -67,8 +66,8 @@ func (s *Server) compareWithSettings(lists ...[]health.Queue) {
 	defer cancel()
 	for _, list := range lists {
 		for i := range list {
-			q, isOfBytes := &list[i], list[i].Limit == string(cluster.LimitBytes)
-			if q.Limit != string(cluster.LimitMessages) && !isOfBytes || !cluster.IsClient(q.Client) {
+			q, isOfBytes := &list[i], list[i].Limit == string(shoalpb.LimitBytes)
+			if q.Limit != string(shoalpb.LimitMessages) && !isOfBytes || !session.IsClient(q.Client) {
 				continue
 			}
 			found, err := s.node.Session(ctx, q.Client)

@@ -35,8 +35,6 @@ func (s *Server) brokerConfig(memory int64) broker.Config {
 
 func (s *Server) clusterConfig(memory int64) cluster.Config {
 	c, b := s.config, clusterBudgets(s.config, memory)
-	detection := cluster.Detections[c.FailureDetection]
-	detection.Grace = c.FailureGrace
 	return cluster.Config{
 		NodeID: c.NodeID, DataDir: c.DataDir,
 		GossipAddr: c.GossipAddr, RPCAddr: c.RPCAddr, AdvertiseHost: c.AdvertiseHost, MovedFrom: c.MovedFrom,
@@ -47,7 +45,7 @@ func (s *Server) clusterConfig(memory int64) cluster.Config {
 		AwaitRestore:   c.AwaitRestore,
 		Trust:          trustConfig(c, s.watcher),
 		AdmitsPeer:     s.peerFilter(),
-		Detection:      detection,
+		Detection:      cluster.NamedDetection(c.FailureDetection, c.FailureGrace),
 		SharedStrategy: c.SharedStrategy,
 		LogEngine:      c.LogEngine, CommitInterval: c.CommitInterval,
 		MinFreeBytes: uint64(c.MinFreeBytes), QueueMemory: b.QueueMemory,

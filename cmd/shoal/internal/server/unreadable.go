@@ -4,9 +4,10 @@ import (
 	"context"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/task"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
+
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -32,18 +33,14 @@ func (s *Server) releaseUnreadable(ctx context.Context) {
 }
 
 func (s *Server) findUnreadable(ctx context.Context) (clients []string) {
-	var queues []cluster.StoppingQueue
-	_, shards := s.node.Size()
-	for group := range uint32(shards) {
-		queues = append(queues, s.node.Leads.Stopping(group+1)...)
-	}
+	queues := s.node.Leads.AllStopping()
 	if len(queues) == 0 || len(s.agreement.Latest()) > 0 { // one node's wrong file must cost no message
 		return nil
 	}
 	s.fetchLogins(ctx, queues[0].Client)
 	unreadable := users.NewUnreadable(s.users.Snapshot())
 	for _, q := range queues {
-		if !cluster.IsClient(q.Client) {
+		if !session.IsClient(q.Client) {
 			continue
 		}
 		one := users.Subscriber{Client: q.Client, Filters: q.Filters}

@@ -302,11 +302,11 @@ func TestAllNodesMove(t *testing.T) {
 func replacePods(t *testing.T, nodes int, isOrderly bool) (pods []*servertest.Machine, l *ledger) {
 	var names sync.Map
 	c := servertest.NewCluster(t, servertest.Options{Founders: nodes, Flags: []string{"--shards=1"}, Prepare: func(p *node, _ *config.Config, env *server.Env) {
-		env.Net.Dial = func(ctx context.Context, node string, _ cluster.Class, hostport string) (net.Conn, error) {
-			if now, ok := names.Load(hostport); ok {
-				hostport = now.(string)
+		env.Net.Dial = func(ctx context.Context, to cluster.DialTarget) (net.Conn, error) {
+			if now, ok := names.Load(to.Addr); ok {
+				to.Addr = now.(string)
 			}
-			return p.Stack.Dial(ctx, hostport)
+			return p.Stack.Dial(ctx, to.Addr)
 		}
 	}})
 	l = openLedger(startAll(c)[0])

@@ -8,7 +8,6 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
-	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
 )
 
@@ -51,7 +50,7 @@ func TestChangeOfPathWaitsForNoTimer(t *testing.T) {
 							time.Sleep(5 * time.Millisecond)
 						}
 						each := time.Since(began) / count
-						if len(got) != count || !slices.IsSorted(got) || each > cluster.RetryDelay/2 {
+						if len(got) != count || !slices.IsSorted(got) || each > 10*time.Millisecond { // a node that has to try again pauses for 20 ms
 							t.Errorf("%s, QoS %v, every %dth retained, PUBREL %t: got %v, in %v each", topic, levels, retainEvery, sendsPubrel, got, each)
 						}
 					}

@@ -26,9 +26,9 @@ func TestRemovedNodesLeaveNothing(t *testing.T) {
 		var dialled sync.Map // addresses
 		c := servertest.NewCluster(t, servertest.Options{Founders: 3, Flags: []string{"--shards=1"}, Prepare: func(_ *node, _ *config.Config, env *server.Env) {
 			dial := env.Net.Dial
-			env.Net.Dial = func(ctx context.Context, to string, class cluster.Class, hostport string) (net.Conn, error) {
-				dialled.Store(hostport, true)
-				return dial(ctx, to, class, hostport)
+			env.Net.Dial = func(ctx context.Context, to cluster.DialTarget) (net.Conn, error) {
+				dialled.Store(to.Addr, true)
+				return dial(ctx, to)
 			}
 		}}).Start()
 		visit := func() (begun map[string]string) {

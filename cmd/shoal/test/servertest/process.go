@@ -42,11 +42,11 @@ func (p *Process) env() server.Env {
 		Log: &p.Log, Hangups: p.hangups, FileLimit: func() int { return 1 << 20 }, Tails: m.cluster.Tails,
 		Net: &cluster.NetHooks{
 			Listen: p.Stack.Listen, Gossip: p.Stack.Gossip,
-			Dial: func(ctx context.Context, _ string, class cluster.Class, hostport string) (net.Conn, error) {
-				if class == cluster.Probe {
-					return p.Stack.DialSmall(ctx, hostport)
+			Dial: func(ctx context.Context, to cluster.DialTarget) (net.Conn, error) {
+				if to.HasSmallPackets() {
+					return p.Stack.DialSmall(ctx, to.Addr)
 				}
-				return p.Stack.Dial(ctx, hostport)
+				return p.Stack.Dial(ctx, to.Addr)
 			},
 		},
 		Disk: &cluster.DiskHooks{BeforeSync: disk.BeforeSync, Free: disk.Free},

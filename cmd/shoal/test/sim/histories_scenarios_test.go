@@ -53,7 +53,7 @@ func TestHistoryOutlivesItsLeader(t *testing.T) {
 			s.Violate(inHistory, "", "the history has no files: %v (%v)", info, err)
 			return
 		}
-		leader, _ := s.leaderOf(cluster.Name(info.Group))
+		leader, _ := s.leaderOf(shoalpb.GroupName(info.Group))
 		s.powerOff(leader)
 		time.Sleep(5 * time.Second)
 		if s.start(leader); s.awaitHealed() && !addShards(s.world, s.r, 0) {

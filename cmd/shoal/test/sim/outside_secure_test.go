@@ -20,11 +20,10 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	grpcstatus "google.golang.org/grpc/status"
 
-	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cluster/test/clustertest"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cluster/trust"
 	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
-	shoalpb "github.com/shoalmq/shoal/proto"
 	peerpb "github.com/shoalmq/shoal/proto/peer"
 )
 
@@ -154,7 +153,7 @@ func TestStrangersAreNotAnswered(t *testing.T) {
 func (s site) callAll(who string, creds credentials.TransportCredentials) {
 	s.t.Helper()
 	cc, err := grpc.NewClient("passthrough:"+s.Machine(0).Host.Addr(servertest.RPCPort), grpc.WithContextDialer(s.Clients.Dial),
-		grpc.WithTransportCredentials(creds), grpc.WithDefaultCallOptions(grpc.ForceCodecV2(cluster.Codec)))
+		grpc.WithTransportCredentials(creds))
 	s.must(err)
 	defer cc.Close()
 	peer := peerpb.Peer_ServiceDesc
@@ -171,12 +170,7 @@ func (s site) callAll(who string, creds credentials.TransportCredentials) {
 	defer calls.Wait()
 	for _, m := range methods {
 		calls.Go(func() {
-			call, err := cc.NewStream(ctx, &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, "/"+m)
-			if err == nil {
-				call.SendMsg(&shoalpb.HelloRequest{}) // empty, as any message may be; RecvMsg has its error
-				call.CloseSend()
-				err = call.RecvMsg(new(cluster.Raw))
-			}
+			err := clustertest.CallEmpty(ctx, cc, "/"+m)
 			if grpcstatus.Code(err) != codes.Unavailable { // which gRPC says when there is no connection
 				s.t.Errorf("%s: %s is answered: %v", who, m, err)
 			}

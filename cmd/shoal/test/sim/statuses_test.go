@@ -4,9 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"log/slog"
 	"math/rand/v2"
-	"net"
 	"slices"
 	"sync"
 	"testing"
@@ -15,8 +13,8 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
 	"github.com/shoalmq/shoal/broker/test/skiptest"
-	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/report"
+	"github.com/shoalmq/shoal/cluster/test/clustertest"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
@@ -24,7 +22,6 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/server"
 	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 	shoalpb "github.com/shoalmq/shoal/proto"
-	peerpb "github.com/shoalmq/shoal/proto/peer"
 )
 
 // TestStatusesAlternate: devices reconnect and take their own sessions over at random nodes, and every ten seconds a node
@@ -106,23 +103,13 @@ func crashWithAgent(t *testing.T, c *servertest.Cluster, m *servertest.Machine) 
 	defer stack.Kill()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 	defer cancel()
-	pool := cluster.NewPool(cluster.PoolConfig{
-		Log: slog.New(slog.DiscardHandler), Cluster: func() string { return status.ClusterID },
-		Resolve: func(node string) ([]string, error) {
-			i := slices.IndexFunc(c.Machines(), func(m *servertest.Machine) bool { return m.Name == node })
-			return []string{c.Machine(i).Host.Addr(servertest.RPCPort)}, nil
-		},
-		Dial: func(ctx context.Context, _ string, _ cluster.Class, to string) (net.Conn, error) {
-			return stack.Dial(ctx, to)
-		},
-	})
-	defer pool.Close()
 	isFenced := func(at string) bool {
-		conn, err := pool.Conn(at, cluster.Data)
+		i := slices.IndexFunc(c.Machines(), func(m *servertest.Machine) bool { return m.Name == at })
+		peer, err := clustertest.DialPeer(t, status.ClusterID, at, c.Machine(i).Host.Addr(servertest.RPCPort), stack.Dial)
 		if err != nil {
 			return false
 		}
-		stream, err := peerpb.NewPeerClient(conn).Lease(ctx)
+		stream, err := peer.Lease(ctx)
 		if err != nil || stream.Send(&shoalpb.LeaseRequest{Node: m.Name, Boot: status.Boot, Over: true, Renew: true}) != nil {
 			return false
 		}

@@ -23,11 +23,9 @@ type Taps struct{ Node *Node }
 
 // Nodes returns all members, so that an answer can name those that are down.
 func (t Taps) Nodes() (names []string) {
-	t.Node.Cluster.View.Read(func(d *cluster.Machine) {
-		for _, x := range d.Nodes() {
-			names = append(names, x.Info.Node)
-		}
-	})
+	for _, x := range t.Node.Cluster.View.Nodes() {
+		names = append(names, x.Info.Node)
+	}
 	if !slices.Contains(names, t.Node.ID) { // it has not joined yet
 		names = append(names, t.Node.ID)
 	}
@@ -51,10 +49,7 @@ func (t Taps) Recent(ctx context.Context, node string, q topics.RecentQuery) (to
 
 // askIfUp asks one node. It does not wait for a node that is known to be down.
 func askIfUp[Q, A any](ctx context.Context, q question[Q, A], n *Node, node string, query Q) (answer A, err error) {
-	var isDown bool
-	n.Cluster.View.Read(func(d *cluster.Machine) {
-		isDown = slices.ContainsFunc(d.Nodes(), func(x directory.Node) bool { return x.Info.Node == node && !x.Up })
-	})
+	isDown := slices.ContainsFunc(n.Cluster.View.Nodes(), func(x directory.Node) bool { return x.Info.Node == node && !x.Up })
 	if isDown && node != n.ID {
 		return answer, fmt.Errorf("node %s is down", node)
 	}

@@ -12,9 +12,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/shoalmq/shoal/broker/packet"
-	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 func sessionShowCommand() *cobra.Command {
@@ -65,7 +65,7 @@ func queueSizeText(messages, maxMessages, bytes, maxBytes uint64, readsHistory b
 		return fmt.Sprintf("%d messages, %d bytes, with what is unread in a history", messages, bytes)
 	}
 	limit := func(words string, most uint64) string {
-		if most >= cluster.NoLimit {
+		if most >= shoalpb.NoLimit {
 			return ""
 		}
 		return fmt.Sprint(words, most)

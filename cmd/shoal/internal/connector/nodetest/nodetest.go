@@ -27,8 +27,8 @@ func Open(t *testing.T, stack *worldtest.Stack, answer func() ([]byte, error)) *
 		Disk:   &cluster.DiskHooks{BeforeSync: mount.BeforeSync, Free: mount.Free},
 		Net: &cluster.NetHooks{
 			Listen: stack.Listen, Gossip: stack.Gossip,
-			Dial: func(ctx context.Context, _ string, _ cluster.Class, hostport string) (net.Conn, error) {
-				return stack.Dial(ctx, hostport)
+			Dial: func(ctx context.Context, to cluster.DialTarget) (net.Conn, error) {
+				return stack.Dial(ctx, to.Addr)
 			},
 		},
 	})

@@ -10,9 +10,9 @@ import (
 	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/topic"
-	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // verdict is a cause that was found.
@@ -408,7 +408,7 @@ func checkDroppedUnnamed(f *facts) *verdict {
 func limitText(f *facts, r Reason) string {
 	switch {
 	case f.Session == nil:
-	case (r == DroppedOldest || r == DroppedNew || r == Rejected) && f.Session.MaxQueued > 0 && f.Session.MaxQueued < cluster.NoLimit:
+	case (r == DroppedOldest || r == DroppedNew || r == Rejected) && f.Session.MaxQueued > 0 && f.Session.MaxQueued < shoalpb.NoLimit:
 		return fmt.Sprintf(" (at most %s)", messagesText(f.Session.MaxQueued))
 	case r == TooLarge && f.subscriber != nil && f.subscriber.MaxPacketBytes > 0:
 		return fmt.Sprintf(" (its Maximum Packet Size is %d bytes)", f.subscriber.MaxPacketBytes)

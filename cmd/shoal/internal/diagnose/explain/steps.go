@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/event"
-	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/report"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // step makes a Step. text returns "" if there is nothing to say.
@@ -262,7 +262,7 @@ func (f *facts) queueText() string {
 	}
 	if s := f.Session; s.Durable {
 		size := messagesText(s.Queued)
-		if s.MaxQueued < cluster.NoLimit && s.Queued <= s.MaxQueued { // what waits in a history may exceed it
+		if s.MaxQueued < shoalpb.NoLimit && s.Queued <= s.MaxQueued { // what waits in a history may exceed it
 			size = fmt.Sprintf("%d of at most %d messages", s.Queued, s.MaxQueued)
 		}
 		fmt.Fprintf(&b, " The queue has %s; when it is full, %s.", size, cmp.Or(overflowTexts[s.QueueOverflow], "the policy "+s.QueueOverflow+" applies"))

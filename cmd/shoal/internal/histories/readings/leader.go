@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/shoalmq/shoal/broker/history"
 	"github.com/shoalmq/shoal/cluster"
 )
 
@@ -131,9 +132,8 @@ func (all *Indexes) update(ctx context.Context, u *usedIndex, name string, q *Qu
 	}
 	u.missing = h.Missing
 	scan := func(from, to uint64, visit func(record)) (uint64, error) {
-		return all.node.Leads.ScanHistory(ctx, name, h.State.Id, from, to, func(r cluster.HistoryRecord) {
-			publisher, payload := r.Peek()
-			visit(record{r.Topic, publisher, r.Offset, r.WallUs, payload})
+		return all.node.Leads.ScanHistory(ctx, name, h.State.Id, from, to, func(r history.Record) {
+			visit(record{r.Topic, r.Publisher, r.Offset, r.WallUs, r.Payload})
 		})
 	}
 	if err := u.round(h, pastTime, scan); err != nil {

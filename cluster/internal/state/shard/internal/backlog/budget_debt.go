@@ -4,6 +4,7 @@ import (
 	"iter"
 
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/ordered"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // This file decides which queues drop messages when the limit for all queues is reached.
@@ -123,7 +124,7 @@ func (st *Store) payOne(h Handle) {
 	}
 	if r != nil {
 		st.debt -= min(st.debt, uint64(1+r.Heavy()))
-		st.dropOldest(h, seq, r, LimitTotal)
+		st.dropOldest(h, seq, r, shoalpb.LimitTotal)
 		st.CloseHoles(h)
 		return
 	}

@@ -23,7 +23,7 @@ type Loss struct {
 	Reason loss.Reason
 	Count  uint64
 	// Limit is the limit that was reached, if the queue was full. Message is then the lost one, unless it is not in memory.
-	Limit   Limit
+	Limit   shoalpb.Limit
 	Message *shoalpb.Message
 }
 

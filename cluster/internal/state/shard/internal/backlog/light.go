@@ -4,6 +4,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/internal/state/loss"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/body"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/queue"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // Live messages of QoS 0 bypass the queue, but the pages of a replay do not, nor do messages that a member of a Shared
@@ -107,7 +108,7 @@ func (st *Store) LightRoom(h Handle, messages, bytes int) (int, int) {
 // offerLight is Offer for a light entry. Pages are paced, so only a message that was passed on may be too much.
 func (st *Store) offerLight(h Handle, b **body.Body, e Entry) Placement {
 	if e.From.IsShared() && (!h.Attached || h.qos0Len() >= queue.MaxSendable) {
-		st.lose(h, Loss{Reason: loss.QueueFull, Count: 1, Limit: LimitMessages, Message: e.Message})
+		st.lose(h, Loss{Reason: loss.QueueFull, Count: 1, Limit: shoalpb.LimitMessages, Message: e.Message})
 		return Dropped
 	}
 	e.HeadOnly = e.HeadOnly || e.From.IsShared()

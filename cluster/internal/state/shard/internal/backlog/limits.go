@@ -2,7 +2,6 @@ package backlog
 
 import (
 	"cmp"
-	"math"
 
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -28,23 +27,8 @@ type Limits struct {
 // noLimits are those of a session that has none of its own.
 var noLimits Limits
 
-// Limit is one of the limits of a queue, by the name of its configuration key.
-type Limit string
-
-// The limits of a session's own queue, and those of all queues.
-const (
-	LimitMessages Limit = "max-queued-messages"
-	LimitBytes    Limit = "max-queued-bytes"
-	LimitTotal    Limit = "max-total-queued-messages"
-	LimitDisk     Limit = "max-backlog-bytes"
-	// LimitFiles is the memory for the list of a shard's files: see SpoolSizes.MaxParts.
-	LimitFiles Limit = "memory-limit"
-)
-
 // Constants that are the same in every build. A build that changes one must do so only from a new format of entries on.
 const (
-	// NoLimit is the highest limit of a queue, which no queue reaches. JSON can hold it.
-	NoLimit = min(1<<53-1, math.MaxInt)
 	// MaxLimit is the highest limit of a queue without a tail; it fits a 32-bit int.
 	MaxLimit = 1<<31 - 1
 
@@ -177,7 +161,7 @@ func (q *Queue) OwnLimits() *shoalpb.QueueLimits { return q.own().Row() }
 // capLimit returns a limit of a queue, or the highest one that the format has.
 func (st *Store) capLimit(limit uint64) int {
 	if st.rules.LargeLimits {
-		return int(min(limit, NoLimit))
+		return int(min(limit, shoalpb.NoLimit))
 	}
 	return int(min(limit, MaxLimit))
 }
@@ -186,7 +170,7 @@ func (st *Store) capLimit(limit uint64) int {
 func (st *Store) Limits(h Handle) Limits {
 	l := st.cappedLimits(h)
 	entries, bytes := h.light()
-	l.Messages, l.Bytes = l.Messages+min(entries, NoLimit-l.Messages), l.Bytes+min(bytes, NoLimit-l.Bytes)
+	l.Messages, l.Bytes = l.Messages+min(entries, shoalpb.NoLimit-l.Messages), l.Bytes+min(bytes, shoalpb.NoLimit-l.Bytes)
 	return l
 }
 
@@ -214,7 +198,7 @@ func (st *Store) configuredLimits(h Handle) Limits {
 		l.Messages, l.Bytes = uncapped(l.Messages), uncapped(l.Bytes)
 	}
 	if h.IsAuto() { // only a limit that an operator has set may drop its messages
-		l.Messages, l.Bytes, l.policy = cmp.Or(l.Messages, NoLimit), cmp.Or(l.Bytes, NoLimit), h.policy()
+		l.Messages, l.Bytes, l.policy = cmp.Or(l.Messages, shoalpb.NoLimit), cmp.Or(l.Bytes, shoalpb.NoLimit), h.policy()
 	}
 	l.Messages = cmp.Or(l.Messages, st.capLimit(st.limits.QueueMessages))
 	l.Bytes = cmp.Or(l.Bytes, st.capLimit(st.limits.QueueBytes))
@@ -225,13 +209,13 @@ func (st *Store) configuredLimits(h Handle) Limits {
 // uncapped reads a limit of format 13, which has stored MaxLimit for "none". Only a queue with a tail gets beyond that.
 func uncapped(limit int) int {
 	if limit == MaxLimit {
-		return NoLimit
+		return shoalpb.NoLimit
 	}
 	return limit
 }
 
 // limitReached returns the limit that leaves a queue no room for a message of size bytes.
-func (st *Store) limitReached(h Handle, size int) Limit {
+func (st *Store) limitReached(h Handle, size int) shoalpb.Limit {
 	if h.Blocks() { // it may exceed its own limits
 		return st.sharedLimit(h)
 	}
@@ -239,34 +223,34 @@ func (st *Store) limitReached(h Handle, size int) Limit {
 }
 
 // ownLimitReached is limitReached for a message that must keep to the session's own limits under any policy.
-func (st *Store) ownLimitReached(h Handle, size int) Limit {
+func (st *Store) ownLimitReached(h Handle, size int) shoalpb.Limit {
 	switch l := st.Limits(h); {
 	case h.Len() >= l.Messages:
-		return LimitMessages
+		return shoalpb.LimitMessages
 	case h.Bytes()+size > l.Bytes:
-		return LimitBytes
+		return shoalpb.LimitBytes
 	}
 	return st.sharedLimit(h)
 }
 
 // sharedLimit returns the limit that a queue shares with others.
-func (st *Store) sharedLimit(h Handle) Limit {
+func (st *Store) sharedLimit(h Handle) shoalpb.Limit {
 	if h.tail() != nil && (!st.limits.QueuedCountsTails || st.diskRoom(h) == 0) || st.headLacksDisk(h, 0) {
 		return st.diskLimit(h)
 	}
-	return LimitTotal
+	return shoalpb.LimitTotal
 }
 
 // diskLimit returns the limit that leaves a queue no room on disk.
-func (st *Store) diskLimit(h Handle) Limit {
+func (st *Store) diskLimit(h Handle) shoalpb.Limit {
 	if st.HasQuotas() && h.tail() != nil && st.tails.parts >= st.tails.sizes.MaxParts() {
-		return LimitFiles
+		return shoalpb.LimitFiles
 	}
-	return LimitDisk
+	return shoalpb.LimitDisk
 }
 
 // IsBackedUp reports whether a queue has messages that cannot be sent yet, or no room for one more like them.
 func (st *Store) IsBackedUp(h Handle) bool {
 	n := h.Len()
-	return n > 0 && (h.Unsent() > 0 || st.ownLimitReached(h, h.Bytes()/n) != LimitTotal || h.tail() != nil)
+	return n > 0 && (h.Unsent() > 0 || st.ownLimitReached(h, h.Bytes()/n) != shoalpb.LimitTotal || h.tail() != nil)
 }

@@ -1,6 +1,10 @@
 package backlog
 
-import "math"
+import (
+	"math"
+
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
 
 // This file lets a queue exceed its own limits while the window of its client is still growing. The client's node knows
 // whether it is, and says so with the Open and with an Ack. broker/internal/flowcontrol/DESIGN.md has the reasons.
@@ -53,7 +57,7 @@ func (st *Store) withLoan(h Handle, l Limits) Limits {
 	}
 	most := MaxLimit
 	if h.tail() != nil {
-		most = NoLimit
+		most = shoalpb.NoLimit
 	}
 	bytes := int(min(uint64(loan)*uint64(h.Bytes()/max(h.Len(), 1)), windowBytes))
 	l.Messages += min(loan, max(most-l.Messages, 0))

@@ -71,7 +71,7 @@ func (st *Store) Offer(h Handle, b **body.Body, e Entry) Placement {
 		return st.offerRecord(h, b, e)
 	}
 	if st.headLacksDisk(h, 0) && !st.mayExceedDiskShare(h) {
-		return st.Refuse(h, e.Message, LimitDisk)
+		return st.Refuse(h, e.Message, shoalpb.LimitDisk)
 	}
 	size, heavy, had := e.size(*b), (&queue.Ref{From: e.From}).Heavy(), h.head.Len()
 	credit, owes := st.creditFor(h, heavy)
@@ -91,7 +91,7 @@ func (st *Store) Force(h Handle, b **body.Body, e Entry) Placement {
 }
 
 // Refuse loses a new message for which a queue has no room.
-func (st *Store) Refuse(h Handle, message *shoalpb.Message, limit Limit) Placement {
+func (st *Store) Refuse(h Handle, message *shoalpb.Message, limit shoalpb.Limit) Placement {
 	placement, reason := st.refusal(h.Queue)
 	st.lose(h, Loss{Reason: reason, Count: 1, Limit: limit, Message: message})
 	return placement

@@ -50,7 +50,7 @@ func (st *Store) hasExpired(h Handle, r *queue.Ref) bool {
 }
 
 // dropOldest removes the oldest unsent entry because of a limit.
-func (st *Store) dropOldest(h Handle, seq uint64, r *queue.Ref, limit Limit) {
+func (st *Store) dropOldest(h Handle, seq uint64, r *queue.Ref, limit shoalpb.Limit) {
 	switch {
 	case h.isSpare(r.Flag):
 		st.Withhold(h, seq)

@@ -143,9 +143,9 @@ func (x Tailed) evictable() int {
 }
 
 // Evict removes about so many bytes of the oldest messages that were never sent. It removes at most PageEntries entries.
-func (st *Store) Evict(x Tailed, bytes uint64) { st.evict(x, bytes, LimitDisk) }
+func (st *Store) Evict(x Tailed, bytes uint64) { st.evict(x, bytes, shoalpb.LimitDisk) }
 
-func (st *Store) evict(x Tailed, bytes uint64, limit Limit) {
+func (st *Store) evict(x Tailed, bytes uint64, limit shoalpb.Limit) {
 	h, t := x.Handle, x.tail()
 	if st.IsFrozen() || x.evictable() == 0 {
 		return
@@ -189,7 +189,7 @@ func (st *Store) limitParts(all []Tailed, before uint64) {
 		}
 		had := st.tails.parts
 		if payer.Queue != nil {
-			st.evict(payer, uint64(payer.head.Bytes())+payer.tail().spool.Front().Bytes, LimitFiles)
+			st.evict(payer, uint64(payer.head.Bytes())+payer.tail().spool.Front().Bytes, shoalpb.LimitFiles)
 			st.ChargeTails()
 		}
 		if st.tails.parts == had {
@@ -225,7 +225,7 @@ func (st *Store) payDebtByShares(all iter.Seq[Handle], guaranteed int) {
 func (h Handle) AwayMs(now uint64) uint64 {
 	switch {
 	case h.Role == SetAside, h.Role == Leftover:
-		return NoLimit
+		return shoalpb.NoLimit
 	case h.Attached:
 		return 0
 	}

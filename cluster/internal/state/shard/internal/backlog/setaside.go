@@ -35,13 +35,13 @@ func (h Handle) skipNumbers(offset uint64) {
 
 // SetAsideLimit returns the limit that the rejected messages of a connector have reached, "" for none. removed is
 // rejects.Removed. Without the rule SetAsideLimits, the connector's node checks the limits.
-func (st *Store) SetAsideLimit(connector, rejects Handle, removed int) Limit {
+func (st *Store) SetAsideLimit(connector, rejects Handle, removed int) shoalpb.Limit {
 	switch l := st.configuredLimits(connector); {
 	case !st.rules.SetAsideLimits || rejects.Len() == 0:
 	case rejects.Len()-removed >= l.Messages:
-		return LimitMessages
+		return shoalpb.LimitMessages
 	case rejects.Bytes()-removed*(rejects.Bytes()/rejects.Len()) >= l.Bytes:
-		return LimitBytes
+		return shoalpb.LimitBytes
 	case !st.Fits(rejects, 1, 0) && (rejects.tail() != nil || !st.mayStartTail(rejects)):
 		return st.sharedLimit(rejects)
 	}
@@ -66,7 +66,7 @@ func (st *Store) yieldSetAside(all []Tailed) {
 				st.diskRoom(other.Handle) <= st.tails.sizes.partBytes
 		}
 		for t.len() > 0 && slices.ContainsFunc(all, needsRoom) {
-			st.loseRecords(x.Handle, t.spool.RemoveFront(), loss.DroppedOldest, LimitDisk)
+			st.loseRecords(x.Handle, t.spool.RemoveFront(), loss.DroppedOldest, shoalpb.LimitDisk)
 			st.ChargeTails()
 		}
 	}

@@ -31,17 +31,17 @@ const smallQueueBytes = 16 << 10
 const keepsUpBytes = inTransitBytes / 2
 
 // Shortage returns the shared limit that leaves a queue no room, or "".
-func (st *Store) Shortage(h Handle) Limit { return st.shortage(h, 0) }
+func (st *Store) Shortage(h Handle) shoalpb.Limit { return st.shortage(h, 0) }
 
 // shortage is Shortage for a queue that needs room for more than so many entries.
-func (st *Store) shortage(h Handle, entries int) Limit {
+func (st *Store) shortage(h Handle, entries int) shoalpb.Limit {
 	switch {
 	case !st.mayBeShort(h):
 		return ""
 	case st.mayLackDisk(h) && st.diskRoom(h) <= st.blockingMargin():
 		return st.diskLimit(h)
 	case st.takesMemory(h) && (st.memoryRoom(h) <= entries || h.tail() == nil && h.Bytes() > MaxLimit/4*3):
-		return LimitTotal
+		return shoalpb.LimitTotal
 	}
 	return ""
 }
@@ -62,7 +62,7 @@ func (st *Store) mayLackDisk(h Handle) bool {
 
 // DiskShortage is Shortage for the unread part of a history, which has stored bytes. isOverfull says that it has far exceeded its
 // quota since the last Room, or that nothing is left of the shard's.
-func (st *Store) DiskShortage(name string, owner, stored uint64) (limit Limit, isOverfull bool) {
+func (st *Store) DiskShortage(name string, owner, stored uint64) (limit shoalpb.Limit, isOverfull bool) {
 	r := st.room.limits
 	if r == nil {
 		return "", false
@@ -71,21 +71,21 @@ func (st *Store) DiskShortage(name string, owner, stored uint64) (limit Limit, i
 	if min(quota.Free(most, stored), ofShard) > st.blockingMargin() {
 		return "", false
 	}
-	return LimitDisk, ofShard == 0 || quota.Free(stored, most) >= st.tails.budget/8+inTransitBytes
+	return shoalpb.LimitDisk, ofShard == 0 || quota.Free(stored, most) >= st.tails.budget/8+inTransitBytes
 }
 
 func (st *Store) takesMemory(h Handle) bool { return h.tail() == nil || st.limits.QueuedCountsTails }
 
 // OwnShortage returns the shared limit of which the user of a queue has taken so much that it may send the queue no more, or "".
 // What is left is for the messages of other users.
-func (st *Store) OwnShortage(h Handle) Limit {
+func (st *Store) OwnShortage(h Handle) shoalpb.Limit {
 	if !st.mayBeShort(h) || h.Role != Client || !h.Attached && h.DetachedAt < st.autoSince {
 		return ""
 	}
 	owner := st.payerOf(h.Queue)
 	isOwner := func(o *shoalpb.OwnerBytes) bool { return o.Owner == owner.User } // it has pinned half the disk
 	if st.mayLackDisk(h) && slices.ContainsFunc(st.room.limits.GetOwners(), isOwner) {
-		return LimitDisk
+		return shoalpb.LimitDisk
 	}
 	// The leader raises a budget that can grow before this much of it is used: see IsBudgetLow.
 	times := uint64(4)
@@ -93,7 +93,7 @@ func (st *Store) OwnShortage(h Handle) Limit {
 		times = 2
 	}
 	if st.takesMemory(h) && h.weight() > h.reservedRoom(st.guaranteedRoom()) && owner.Entries()/times > quota.Free(st.queueBudget(), st.quotas.Total().Entries()) {
-		return LimitTotal
+		return shoalpb.LimitTotal
 	}
 	return ""
 }

@@ -80,7 +80,7 @@ func (st *Store) diskBudget() uint64 {
 
 func (x *tailTable) maxByMemory() uint64 {
 	if x.parts == 0 {
-		return NoLimit
+		return shoalpb.NoLimit
 	}
 	return x.total.bytes / x.parts * x.sizes.MaxParts()
 }
@@ -95,7 +95,7 @@ func (st *Store) diskRoom(h Handle) uint64 {
 		own = t.spool.Bytes()
 		all, user = quota.Free(all, t.charged)+own, quota.Free(user, t.charged)+own
 	}
-	return quota.FairRoom(quota.Free(st.diskBudget(), all), user, own, NoLimit)
+	return quota.FairRoom(quota.Free(st.diskBudget(), all), user, own, shoalpb.NoLimit)
 }
 
 // tailRoom is Room for a queue with a tail. It assumes that new messages are like the queued ones.
@@ -128,7 +128,7 @@ func (st *Store) offerRecord(h Handle, b **body.Body, e Entry) Placement {
 		credit, owes = st.creditFor(h, 0)
 	}
 	if !credit && st.memoryRoom(h) <= 0 && !st.mayExceedMemory(h) {
-		return st.Refuse(h, e.Message, LimitTotal)
+		return st.Refuse(h, e.Message, shoalpb.LimitTotal)
 	}
 	full := st.diskRoom(h) == 0
 	if full && !st.mayExceedDiskShare(h) {
@@ -187,19 +187,19 @@ func (st *Store) makeOwnRoom(h Handle, size int) (replaces, ok bool) {
 }
 
 // excess returns how many of the oldest messages and bytes have to go from a queue with a tail, and for which limit.
-func (st *Store) excess(h Handle) (messages, bytes int, limit Limit) {
+func (st *Store) excess(h Handle) (messages, bytes int, limit shoalpb.Limit) {
 	t := h.tail()
 	switch l := st.withLoan(h, st.Limits(h)); {
 	case !h.DropsOldest():
 		return 0, 0, ""
 	case t.overLimit && h.Len() > l.Messages:
-		return h.Len() - l.Messages, 0, LimitMessages
+		return h.Len() - l.Messages, 0, shoalpb.LimitMessages
 	case t.overLimit && h.Bytes() > l.Bytes:
-		return 0, h.Bytes() - l.Bytes, LimitBytes
+		return 0, h.Bytes() - l.Bytes, shoalpb.LimitBytes
 	case !h.evicts():
 		return 0, 0, ""
 	}
-	return t.owed, 0, LimitTotal
+	return t.owed, 0, shoalpb.LimitTotal
 }
 
 // dropExcess drops the oldest entry, or else the oldest part if all of it has to go. It reports whether it did.
@@ -284,7 +284,7 @@ func (st *Store) dropForDisk(h Handle) {
 	dropEntry := func() bool {
 		seq, r := h.head.OldestDroppable()
 		if r != nil {
-			st.dropOldest(h, seq, r, LimitDisk)
+			st.dropOldest(h, seq, r, shoalpb.LimitDisk)
 		}
 		return r != nil
 	}
@@ -306,7 +306,7 @@ func (st *Store) dropForDisk(h Handle) {
 		if st.tails.debt > 0 {
 			for dropEntry() {
 			}
-			st.loseRecords(h, t.spool.RemoveFront(), loss.DroppedOldest, LimitDisk)
+			st.loseRecords(h, t.spool.RemoveFront(), loss.DroppedOldest, shoalpb.LimitDisk)
 		}
 	}
 	st.closeHoles(h)

@@ -140,7 +140,7 @@ func (st *Store) headRefilled(h Handle) {
 }
 
 // loseRecords counts records that have left the spool and will not reach the head. limit is that of Loss.
-func (st *Store) loseRecords(h Handle, gone spool.Part, reason loss.Reason, limit Limit) {
+func (st *Store) loseRecords(h Handle, gone spool.Part, reason loss.Reason, limit shoalpb.Limit) {
 	t := h.tail()
 	st.touch(h)
 	if denied := t.marks.DeniedBytes; denied > 0 { // which of them were denied is not known

@@ -33,7 +33,7 @@ type tailSizes struct {
 // updateTailSizes must follow each change of the ShardLimits or the disk budget. A full budget drops a head and a part at a
 // time, so both are small compared with it.
 func (st *Store) updateTailSizes() {
-	l, budget := &st.limits, cmp.Or(st.tails.budget, NoLimit)
+	l, budget := &st.limits, cmp.Or(st.tails.budget, shoalpb.NoLimit)
 	open := min(cmp.Or(l.OpenBytes, 2*DefaultPartBytes), MaxLimit)
 	part := cmp.Or(l.PartBytes, min(DefaultPartBytes, max(budget/32, MinPartBytes)))
 	st.tails.sizes = tailSizes{
@@ -126,7 +126,7 @@ func (st *Store) mayStartTail(h Handle) bool {
 	most := st.tails.sizes.tails
 	switch {
 	case h.Role.servesConnector():
-		most = NoLimit
+		most = shoalpb.NoLimit
 	case h.reservedRoom(0) > 0:
 		most *= 2
 	case st.HasQuotas() && st.deservesTail(h):
