@@ -17,7 +17,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/internal/network/raftnet"
 	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
-	"github.com/shoalmq/shoal/cluster/internal/scheduling/beat"
+	"github.com/shoalmq/shoal/cluster/internal/scheduling/batching"
 	"github.com/shoalmq/shoal/cluster/internal/state/lease"
 	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cluster/task"
@@ -175,8 +175,8 @@ func (c *Config) check() error {
 		return fmt.Errorf("shards is %d: must be 1 to %d", c.Shards, maxShards)
 	case c.BootstrapExpect < 1:
 		return fmt.Errorf("bootstrap-expect is %d: must be at least 1", c.BootstrapExpect)
-	case c.CommitInterval > 0 && (c.CommitInterval < beat.MinInterval || c.CommitInterval > beat.MaxInterval):
-		return fmt.Errorf("commit-interval is %v: must be %v to %v", c.CommitInterval, beat.MinInterval, beat.MaxInterval)
+	case c.CommitInterval > 0 && (c.CommitInterval < batching.MinInterval || c.CommitInterval > batching.MaxInterval):
+		return fmt.Errorf("commit-interval is %v: must be %v to %v", c.CommitInterval, batching.MinInterval, batching.MaxInterval)
 	}
 	if err := directory.CheckReplicas(c.Replicas); err != nil && c.Replicas != 0 {
 		return fmt.Errorf("replicas: %w", err)

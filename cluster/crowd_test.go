@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/shoalmq/shoal/cluster/internal/scheduling/round"
+	"github.com/shoalmq/shoal/cluster/internal/scheduling/batching"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
 )
 
@@ -28,9 +28,9 @@ func TestCrowdSearchesTogether(t *testing.T) {
 		}
 		for _, name := range []string{"n1", "n2", "n3"} {
 			n := c.at(name)
-			opening := make([]round.Ticket, 8) // the searches wait for these clients
+			opening := make([]batching.Ticket, 8) // the searches wait for these clients
 			for i := range opening {
-				n.Peers.Cycle.Join(&opening[i], round.Open, func(bool) {})
+				n.Peers.Cycle.Join(&opening[i], batching.Open, func(bool) {})
 			}
 			wrong := make(chan error, clients)
 			for i := range clients {

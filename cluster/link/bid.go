@@ -5,7 +5,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/internal/messaging/outbound"
-	"github.com/shoalmq/shoal/cluster/internal/scheduling/round"
+	"github.com/shoalmq/shoal/cluster/internal/scheduling/batching"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -123,7 +123,7 @@ func (o *opening) confirm() {
 	}
 	o.bid.confirmSent = true
 	data := outbound.EncodeCommand(&shoalpb.Command{Confirm: &shoalpb.Confirm{Client: o.link.client, Conn: o.link.conn}})
-	o.send(round.Confirm, &outbound.Command{Keep: true, Data: data, Done: o.confirmAnswered})
+	o.send(batching.Confirm, &outbound.Command{Keep: true, Data: data, Done: o.confirmAnswered})
 }
 
 // confirmAnswered handles the answer to Confirm. If the connection now owns the session, it asks the shard

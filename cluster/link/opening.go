@@ -9,7 +9,7 @@ import (
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/internal/messaging/leader"
 	"github.com/shoalmq/shoal/cluster/internal/messaging/outbound"
-	"github.com/shoalmq/shoal/cluster/internal/scheduling/round"
+	"github.com/shoalmq/shoal/cluster/internal/scheduling/batching"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -112,7 +112,7 @@ func (o *opening) register() {
 
 // send queues a command for the session. A client that has waited for other connections joins no round,
 // because it may have no time left. Called with mu held.
-func (o *opening) send(step round.Step, c *outbound.Command) {
+func (o *opening) send(step batching.Step, c *outbound.Command) {
 	if o.stage.since.IsZero() {
 		o.proc.InRound(o.link.slot, step, c)
 	} else {
@@ -143,7 +143,7 @@ func (o *opening) sendOpen(at openingStep, force bool) {
 		// With the lock held, so that whoever sees the command can cancel it. From now on the source changes
 		// open.
 		c.Data = outbound.EncodeCommand(&shoalpb.Command{Open: o.open})
-		o.send(round.Open, c)
+		o.send(batching.Open, c)
 	}
 	o.mu.Unlock()
 	if finished { // another CONNECT was faster

@@ -3,10 +3,10 @@ package link
 import (
 	"time"
 
-	"github.com/shoalmq/shoal/cluster/internal/scheduling/beat"
+	"github.com/shoalmq/shoal/cluster/internal/scheduling/batching"
 )
 
-// This file measures how much time a client lets pass before it publishes. Package beat decides with that whether the
+// This file measures how much time a client lets pass before it publishes. Package batching decides with that whether the
 // publish may wait for others. All groups count together, because a client may wait for one before it sends to another.
 
 // clockStart is the zero point of publishState.answeredAt.
@@ -23,7 +23,7 @@ func (l *Link) noteAnswer() {
 // have worked on a request, or waited for a response.
 func (l *Link) noteRest(answeredAt time.Duration) {
 	rest := time.Since(clockStart) - answeredAt
-	if rest < beat.MinInterval || l.sink.WasPrompted() {
+	if rest < batching.MinInterval || l.sink.WasPrompted() {
 		rest = 0
 	}
 	l.pub.rest.Store(int64(rest))

@@ -7,7 +7,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/internal/messaging/outbound"
-	"github.com/shoalmq/shoal/cluster/internal/scheduling/round"
+	"github.com/shoalmq/shoal/cluster/internal/scheduling/batching"
 	"github.com/shoalmq/shoal/cluster/task"
 )
 
@@ -26,7 +26,7 @@ type retainedSearches struct {
 type retainedSearch struct {
 	filters []string
 	done    func(found []bool, err error)
-	ticket  round.Ticket
+	ticket  batching.Ticket
 }
 
 // add calls done with an answer for each filter: see leader.Registers.Any.
@@ -35,7 +35,7 @@ func (s *retainedSearches) add(filters []string, done func([]bool, error)) {
 	s.mu.Lock()
 	s.waiting = append(s.waiting, x)
 	s.mu.Unlock()
-	s.node.Peers.Cycle.Join(&x.ticket, round.Search, s.start)
+	s.node.Peers.Cycle.Join(&x.ticket, batching.Search, s.start)
 }
 
 // addPaced is add for a client that has just returned. It waits for others, unless it is the first for a while.

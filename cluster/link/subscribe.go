@@ -9,7 +9,7 @@ import (
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/internal/messaging/outbound"
 	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
-	"github.com/shoalmq/shoal/cluster/internal/scheduling/round"
+	"github.com/shoalmq/shoal/cluster/internal/scheduling/batching"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -59,7 +59,7 @@ func (r *subscribeRequest) send() {
 	c.Pending = r.replays && n.View.Features().AwaitsRoutes
 	c.NoSpace = (n.Config.Space.IsFull(l.shard()) || n.Scarce.Load()) && n.View.Features().RefusesWithoutSpace
 	r.noSpace, r.pending = c.NoSpace, c.Pending
-	l.proc.InRound(l.slot, round.Subscribe, &outbound.Command{
+	l.proc.InRound(l.slot, batching.Subscribe, &outbound.Command{
 		Data: outbound.EncodeCommand(&shoalpb.Command{Subscribe: c}), Owned: true, Done: r.answered,
 	})
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
-	"github.com/shoalmq/shoal/cluster/internal/scheduling/round"
+	"github.com/shoalmq/shoal/cluster/internal/scheduling/batching"
 	"github.com/shoalmq/shoal/cluster/task"
 	"github.com/shoalmq/shoal/cluster/test/clustertest"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
@@ -259,7 +259,7 @@ func TestQuestionsAreShared(t *testing.T) {
 				}
 				callers.Go(func() {
 					time.Sleep(time.Duration(i) * 2 * time.Minute)
-					some, err := q.search(t.Context(), tasks, round.Sender{}, filters, even)
+					some, err := q.search(t.Context(), tasks, batching.Sender{}, filters, even)
 					if (i == 5) != (err != nil) {
 						t.Errorf("%v: %v", filters, err)
 					}
@@ -298,7 +298,7 @@ func TestSearchWaitsForRegulars(t *testing.T) {
 			for i, node := range nodes {
 				callers.Go(func() {
 					time.Sleep(time.Duration(i) * time.Millisecond)
-					if _, err := q.search(t.Context(), tasks, round.Sender{Name: node, Again: true}, []string{node}, search); err != nil {
+					if _, err := q.search(t.Context(), tasks, batching.Sender{Name: node, Again: true}, []string{node}, search); err != nil {
 						t.Error(err)
 					}
 				})

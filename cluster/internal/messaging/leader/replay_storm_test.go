@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster/internal/scheduling/round"
+	"github.com/shoalmq/shoal/cluster/internal/scheduling/batching"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard"
 	"github.com/shoalmq/shoal/cluster/task"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
@@ -19,7 +19,7 @@ func TestStormPausesOnlyKnownRoutes(t *testing.T) {
 		x.showRoutes()
 		conn := x.open("a", &shoalpb.Open{Client: "c", ExpiryS: 60})
 		for !x.Peers.Cycle.IsStorm() {
-			x.Peers.Cycle.Join(new(round.Ticket), round.Open, func(bool) {})
+			x.Peers.Cycle.Join(new(batching.Ticket), batching.Open, func(bool) {})
 		}
 		for _, isKnown := range []bool{false, true} {
 			time.Sleep(task.Beat(stormSearchInterval))

@@ -10,7 +10,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/internal/replication/peers"
 	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
 	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
-	"github.com/shoalmq/shoal/cluster/internal/scheduling/round"
+	"github.com/shoalmq/shoal/cluster/internal/scheduling/batching"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -37,7 +37,7 @@ func (r *Registers) Each(parent context.Context, filters []string) ([]bool, erro
 	ctx, cancel := context.WithTimeout(parent, AwayTimeout)
 	defer cancel()
 	if r.peers.Leader(0) != r.peers.Node() {
-		if some, err := r.remoteSearches.search(ctx, r.tasks, round.Sender{}, filters, r.searchRemote); err == nil {
+		if some, err := r.remoteSearches.search(ctx, r.tasks, batching.Sender{}, filters, r.searchRemote); err == nil {
 			return some, nil
 		}
 	}
@@ -45,8 +45,8 @@ func (r *Registers) Each(parent context.Context, filters []string) ([]bool, erro
 }
 
 // roundSender describes this node to the one that searches.
-func (r *Registers) roundSender() round.Sender {
-	return round.Sender{Name: r.peers.Node(), Again: r.peers.Cycle.IsCrowded()}
+func (r *Registers) roundSender() batching.Sender {
+	return batching.Sender{Name: r.peers.Node(), Again: r.peers.Cycle.IsCrowded()}
 }
 
 // searchRemote asks the node that leads the directory. If it fails, this node has to search.
@@ -85,7 +85,7 @@ func (r *Registers) AcceptSearch(ctx context.Context, req *shoalpb.RetainedReque
 	if r.view.Index() < req.Visible { // without a lease it may lack shards, and processes that publish
 		return &shoalpb.RetainedReply{NotLeader: true}
 	}
-	some, err := r.localSearches.search(ctx, r.tasks, round.Sender{Name: req.Sender, Again: req.Again}, req.Any, r.search)
+	some, err := r.localSearches.search(ctx, r.tasks, batching.Sender{Name: req.Sender, Again: req.Again}, req.Any, r.search)
 	return &shoalpb.RetainedReply{Some: some, NotLeader: err != nil}
 }
 

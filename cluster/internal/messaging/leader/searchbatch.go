@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster/internal/scheduling/round"
+	"github.com/shoalmq/shoal/cluster/internal/scheduling/batching"
 	"github.com/shoalmq/shoal/cluster/task"
 )
 
@@ -16,7 +16,7 @@ type searchBatcher struct {
 
 	mu       sync.Mutex
 	next     *searchBatch // for the next call
-	regulars round.Regulars
+	regulars batching.Regulars
 }
 
 type searchBatch struct {
@@ -26,14 +26,14 @@ type searchBatch struct {
 }
 
 func newSearchBatcher() *searchBatcher {
-	b := &searchBatcher{arrived: task.NewSignal(), regulars: round.Regulars{Patience: searchGatherTimeout}}
+	b := &searchBatcher{arrived: task.NewSignal(), regulars: batching.Regulars{Patience: searchGatherTimeout}}
 	b.together.Pace, b.together.Gather = settleMinInterval, b.gather
 	return b
 }
 
 // search adds filters to the next batch, and returns their part of its result. f searches for a whole batch. The call
 // of f begins after the call of search.
-func (b *searchBatcher) search(ctx context.Context, tasks *task.Set, from round.Sender, filters []string, f func(context.Context, []string) ([]bool, error)) ([]bool, error) {
+func (b *searchBatcher) search(ctx context.Context, tasks *task.Set, from batching.Sender, filters []string, f func(context.Context, []string) ([]bool, error)) ([]bool, error) {
 	b.mu.Lock()
 	if b.next == nil {
 		b.next = new(searchBatch)

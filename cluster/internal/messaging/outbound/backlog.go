@@ -8,8 +8,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/lockorder"
 	"github.com/shoalmq/shoal/broker/session"
-	"github.com/shoalmq/shoal/cluster/internal/scheduling/beat"
-	"github.com/shoalmq/shoal/cluster/internal/scheduling/round"
+	"github.com/shoalmq/shoal/cluster/internal/scheduling/batching"
 	"github.com/shoalmq/shoal/cluster/task"
 )
 
@@ -20,7 +19,7 @@ type backlog struct {
 	// Immutable.
 	group uint32
 	slots *slotTable
-	cycle *round.Cycle
+	cycle *batching.Cycle
 	wake  task.Signal // set when commands wait that are not lazy
 
 	// interval is the time between the group's beats as its leader last said, or 0. The source sets it.
@@ -118,7 +117,7 @@ func (b *backlog) hurry() {
 }
 
 // join makes lazy commands leave when the round of t begins. Outside a crowd, those for a shard are paced.
-func (b *backlog) join(t *round.Ticket, step round.Step) {
+func (b *backlog) join(t *batching.Ticket, step batching.Step) {
 	b.cycle.Join(t, step, func(crowded bool) {
 		b.mu.Lock()
 		b.haste = min(b.haste, Joined)
@@ -179,7 +178,7 @@ func (b *backlog) enqueue(q *CommandQueue, c *Command) {
 		q.listed = true
 		b.queues = append(b.queues, q)
 	}
-	if q.lastQueued == 0 || beat.MayWait(now-q.lastQueued, c.Rest, time.Duration(b.interval.Load())) {
+	if q.lastQueued == 0 || batching.MayWait(now-q.lastQueued, c.Rest, time.Duration(b.interval.Load())) {
 		c.Paced()
 	}
 	if c.paced != q.wasPaced.Load() {

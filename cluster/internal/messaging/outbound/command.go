@@ -34,7 +34,7 @@ type Command struct {
 	Keep bool
 	// Optional: the Message is only for subscriptions with QoS 0, so the leader may find that nobody gets it.
 	Optional bool
-	// paced: it has the Haste Joined, and waits for the group's next beat if that is busy: see package beat.
+	// paced: it has the Haste Joined, and waits for the group's next beat if that is busy: see package batching.
 	paced bool
 	// queue is the one that a publish was added to, nil for other commands.
 	queue *CommandQueue

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/topic"
-	"github.com/shoalmq/shoal/cluster/internal/scheduling/round"
+	"github.com/shoalmq/shoal/cluster/internal/scheduling/batching"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -17,7 +17,7 @@ func TestCommandsLeaveInRounds(t *testing.T) {
 		p := idle(t)
 		answered := 0
 		var last *Command
-		step := func(step round.Step, haste Haste, clients int) {
+		step := func(step batching.Step, haste Haste, clients int) {
 			for range clients {
 				last = &Command{Haste: haste, Done: func(uint64, *shoalpb.Answer, error) { answered++ }}
 				p.InRound(0, step, last)
@@ -39,16 +39,16 @@ func TestCommandsLeaveInRounds(t *testing.T) {
 		}
 		answer := func() { p.Source(1).complete(&shoalpb.BatchAnswer{}) }
 
-		step(round.Subscribe, Now, 1)
+		step(batching.Subscribe, Now, 1)
 		next("a single SUBSCRIBE", 1, 1, true, false)
 		answer()
-		step(round.Open, Joined, 3)
+		step(batching.Open, Joined, 3)
 		next("a few CONNECTs", 1, 3, true, false)
-		step(round.Open, Joined, 5)
+		step(batching.Open, Joined, 5)
 		next("a crowd waits", 1, 0, false, false)
 		answer()
 		next("its turn", 1, 5, true, true)
-		step(round.Confirm, Now, 5)
+		step(batching.Confirm, Now, 5)
 		p.Routes.Add([]topic.Route{{Filter: "a"}}, func(error) {})
 		time.Sleep(time.Millisecond)
 		answer()

@@ -7,7 +7,7 @@ import (
 	"github.com/shoalmq/shoal/broker/lockorder"
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
-	"github.com/shoalmq/shoal/cluster/internal/scheduling/round"
+	"github.com/shoalmq/shoal/cluster/internal/scheduling/batching"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -52,7 +52,7 @@ type routeChanges struct {
 	change   shoalpb.RouteChange // buffer of add
 	commands []Command           // each has up to routesPerCommand changes or about batchBytes; nil after the last answer
 	result   *changeResult
-	ticket   round.Ticket
+	ticket   batching.Ticket
 	answered int    // how many commands are answered
 	last     uint64 // number of the last of them
 	err      error  // an error among the answers
@@ -262,7 +262,7 @@ func (c *routeChanges) send() {
 	}
 	c.owner.source.backlog.enqueueControls(c.commands)
 	if haste == Lazy {
-		c.owner.source.backlog.join(&c.ticket, round.Subscribe)
+		c.owner.source.backlog.join(&c.ticket, batching.Subscribe)
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/internal/messaging/leader"
 	"github.com/shoalmq/shoal/cluster/internal/replication/peers"
 	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
-	"github.com/shoalmq/shoal/cluster/internal/scheduling/beat"
+	"github.com/shoalmq/shoal/cluster/internal/scheduling/batching"
 	"github.com/shoalmq/shoal/cluster/internal/scheduling/streamloop"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -41,7 +41,7 @@ type source struct {
 	// Owned by the goroutine of run.
 	inflight    inflight
 	leader      peers.Search
-	pace        beat.Pace
+	pace        batching.Pace
 	beatTimer   *time.Timer // wakes the source on a beat; nil before the first
 	isFenced    bool
 	lastWarning string        // the reason that warn has logged last
@@ -178,7 +178,7 @@ func (s *source) learnBeats(r *shoalpb.AppendReply) {
 	if isPaced {
 		now := time.Now()
 		at := now.Add(b.built - task.BootTime() + time.Duration(r.BeatAfterUs)*time.Microsecond)
-		s.pace.Answered(beat.Beats{At: at, Interval: interval}, now)
+		s.pace.Answered(batching.Beats{At: at, Interval: interval}, now)
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/internal/replication/peers"
 	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
-	"github.com/shoalmq/shoal/cluster/internal/scheduling/round"
+	"github.com/shoalmq/shoal/cluster/internal/scheduling/batching"
 	"github.com/shoalmq/shoal/cluster/internal/scheduling/streamloop"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -165,8 +165,8 @@ func (p *Streams) ToSession(slot uint16, c *Command) {
 
 // InRound is ToSession for a command that is one step of a connecting client. In a crowd, the command
 // leaves with the next round of that step; otherwise it is paced. c.Done must not be nil.
-func (p *Streams) InRound(slot uint16, step round.Step, c *Command) {
-	var t round.Ticket
+func (p *Streams) InRound(slot uint16, step batching.Step, c *Command) {
+	var t batching.Ticket
 	done := c.Done
 	c.Haste, c.Done = Lazy, func(n uint64, a *shoalpb.Answer, err error) {
 		if began := p.N.Peers.Cycle.Began(&t); began.After(c.Queued) {

@@ -16,7 +16,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/internal/network/raftnet"
 	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
 	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
-	"github.com/shoalmq/shoal/cluster/internal/scheduling/round"
+	"github.com/shoalmq/shoal/cluster/internal/scheduling/batching"
 	"github.com/shoalmq/shoal/cluster/task"
 )
 
@@ -32,7 +32,7 @@ type Peers struct {
 	Members  func() []gossip.Member // returns the members that gossip knows
 	Cluster  func() string          // the cluster's id, "" if the node has none yet
 	// Cycle says when the clients of this node take their steps.
-	Cycle round.Cycle
+	Cycle batching.Cycle
 }
 
 // Node is the name of this node.

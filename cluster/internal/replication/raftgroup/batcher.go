@@ -10,8 +10,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/shoalmq/shoal/broker/lockorder"
-	"github.com/shoalmq/shoal/cluster/internal/scheduling/beat"
-	"github.com/shoalmq/shoal/cluster/internal/scheduling/round"
+	"github.com/shoalmq/shoal/cluster/internal/scheduling/batching"
 	"github.com/shoalmq/shoal/cluster/internal/state/feature"
 	"github.com/shoalmq/shoal/cluster/logformat"
 )
@@ -35,10 +34,10 @@ type proposal struct {
 	err error
 	// joined lets the proposal wait for others until no entry is in flight.
 	joined bool
-	// paced lets package beat decide how long a joined proposal waits.
+	// paced lets package batching decide how long a joined proposal waits.
 	paced bool
 	// from is the sender of a batch, and came its time of arrival.
-	from round.Sender
+	from batching.Sender
 	came time.Time
 	// done is called once, from the batcher's goroutines, in the order of the proposals. It
 	// must not block. An error means that the outcome is unknown.
@@ -68,7 +67,7 @@ type batcher struct {
 	// known is Config.Known, and may be nil.
 	known func() (bool, <-chan struct{})
 	// tempo chooses the interval of group.
-	tempo *beat.Tempo
+	tempo *batching.Tempo
 	group uint32
 	// fastest and answeredAt, the time of the last entry's answers, are changed only by complete.
 	fastest    recentMinimum
@@ -76,8 +75,8 @@ type batcher struct {
 
 	// Owned by run:
 	lastEntryAt time.Time // time of the last entry
-	regulars    round.Regulars
-	schedule    beat.Schedule
+	regulars    batching.Regulars
+	schedule    batching.Schedule
 }
 
 type pendingEntry struct {
@@ -85,7 +84,7 @@ type pendingEntry struct {
 	err       error
 	proposals []*proposal
 	at        time.Time // when the entry was proposed
-	beats     beat.Beats
+	beats     batching.Beats
 	interval  time.Duration // of the group, also if it is not busy
 }
 
@@ -94,7 +93,7 @@ func newBatcher() *batcher {
 		in:    make(chan *proposal, maxQueuedProposals),
 		slots: make(chan struct{}, maxEntriesInFlight),
 		out:   make(chan pendingEntry, maxEntriesInFlight),
-		tempo: new(beat.Tempo),
+		tempo: new(batching.Tempo),
 		wall:  time.Now,
 	}
 	b.answeredAt.Store(new(time.Time))

@@ -12,7 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/shoalmq/shoal/cluster/internal/scheduling/round"
+	"github.com/shoalmq/shoal/cluster/internal/scheduling/batching"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -41,7 +41,7 @@ type batcherRig struct {
 	cancel context.CancelFunc
 	joined bool // what is sent next
 	paced  bool
-	from   round.Sender
+	from   batching.Sender
 
 	mu   sync.Mutex // guards the fields below; the test may read them when the batcher is idle
 	log  []*logged
@@ -301,7 +301,7 @@ func TestJoinedBatchesWaitForRegulars(t *testing.T) {
 		x.regulars.Patience, x.joined = directoryRoundWait, true
 		send := func(nodes ...uint64) {
 			for _, n := range nodes {
-				x.from = round.Sender{Name: fmt.Sprint(n), Again: true}
+				x.from = batching.Sender{Name: fmt.Sprint(n), Again: true}
 				x.send(1, n)
 			}
 		}

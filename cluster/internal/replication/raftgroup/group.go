@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/shoalmq/shoal/cluster/internal/scheduling/beat"
+	"github.com/shoalmq/shoal/cluster/internal/scheduling/batching"
 )
 
 // Group is a Replica whose machine has the type M. The zero value has no replica: see Exists.
@@ -34,7 +34,7 @@ func (g Group[M]) Hold(f func(m M)) {
 type Replicas struct {
 	// Throttle and Tempo are for their Config.
 	Throttle Throttle
-	Tempo    beat.Tempo
+	Tempo    batching.Tempo
 
 	mu   sync.RWMutex
 	byID map[uint32]*Replica

@@ -29,7 +29,7 @@ const (
 	hurryTime = 100 * time.Millisecond
 
 	// shardRoundWait and directoryRoundWait are how long an entry waits for the nodes that have crowds of
-	// clients: see package round. The directory waits longer, because its entries cost most, and
+	// clients: see package batching. The directory waits longer, because its entries cost most, and
 	// because a node with a crowd nearly always has a proposal for the directory, but not for each
 	// shard.
 	shardRoundWait     = 15 * time.Millisecond

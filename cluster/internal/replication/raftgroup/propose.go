@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/shoalmq/shoal/cluster/internal/network/compat"
-	"github.com/shoalmq/shoal/cluster/internal/scheduling/round"
+	"github.com/shoalmq/shoal/cluster/internal/scheduling/batching"
 	"github.com/shoalmq/shoal/cluster/logformat"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -44,7 +44,7 @@ func (g *Replica) ProposeBatch(ctx context.Context, r *shoalpb.AppendRequest, do
 	if g.cfg.BeforeBatch != nil {
 		g.cfg.BeforeBatch(ctx)
 	}
-	from := round.Sender{Name: r.Sender, Again: r.Again}
+	from := batching.Sender{Name: r.Sender, Again: r.Again}
 	return g.batcher.propose(ctx, &proposal{data: r.Batch, batch: true, joined: r.Joined, paced: r.Brief, from: from, came: time.Now(), done: done})
 }
 
@@ -55,7 +55,7 @@ func (g *Replica) skips(ctx context.Context, batch []byte) bool {
 }
 
 // IsHurried reports whether a client has lately sent something that could not wait. Otherwise the leader's own work
-// for clients is paced: see package beat.
+// for clients is paced: see package batching.
 func (g *Replica) IsHurried() bool { return task.BootTime() < time.Duration(g.hurriedUntil.Load()) }
 
 // ProposePaced is like Propose, but p may wait for the next beat unless the group is hurried.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/lockorder"
 	"github.com/shoalmq/shoal/cluster/internal/network/raftnet"
-	"github.com/shoalmq/shoal/cluster/internal/scheduling/beat"
+	"github.com/shoalmq/shoal/cluster/internal/scheduling/batching"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 	"github.com/shoalmq/shoal/storage"
@@ -55,7 +55,7 @@ type Config struct {
 	// Throttle is shared by the replicas of a node. With nil the replica has its own.
 	Throttle *Throttle
 	// Tempo is shared in the same way.
-	Tempo *beat.Tempo
+	Tempo *batching.Tempo
 
 	// Fresh creates the machine from the state that scan reads.
 	Fresh func(scan Scan) (Machine, error)

@@ -1,4 +1,4 @@
-package round
+package batching
 
 import "time"
 

@@ -1,6 +1,4 @@
-//test:package serial
-
-package beat
+package batching
 
 import (
 	"fmt"
