@@ -114,11 +114,6 @@ func (b *Broker) ShareMembers(share, topic string) (clients []string, taker stri
 	return clients, taker
 }
 
-// CountShared is CountShares for callers that do not tell available messages apart.
-func (b *Broker) CountShared(add func(share string, messages int, age time.Duration)) {
-	b.CountShares(func(share string, messages int, age time.Duration, _ bool) { add(share, messages, age) })
-}
-
 // CountShares calls add for the unacknowledged messages of Shared Subscriptions that this node's transient members have, and
 // with 0 messages for each of these subscriptions. add must be quick: a connection waits for it.
 // isAvailable says that another member could get the messages.

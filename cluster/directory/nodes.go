@@ -95,10 +95,6 @@ func (m *machine) Node(name string) (Node, bool) { return m.nodes.member(name) }
 // IsUp reports whether a server's node is up with this disk.
 func (m *machine) IsUp(server string) bool { return m.nodes.isUp(server) }
 
-// IsAbandoned reports whether a server is down and has to give its replicas away: an operator has drained
-// its node or removes it, or the node has another disk.
-func (m *machine) IsAbandoned(server string) bool { return m.nodes.isAbandoned(server) }
-
 // FencesSince returns the fences that a group at this fence number has not applied yet. For each node
 // that changed later, it returns the lowest boot that is not fenced, in the order of the nodes' last
 // changes.

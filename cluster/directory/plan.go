@@ -24,14 +24,9 @@ type Conditions struct {
 	Backlog map[uint32]uint64
 }
 
-// Plan returns what PlanWith returns if no node is away and all have disk space.
-func (m *machine) Plan(settled func(node string) bool) []*shoalpb.Place {
-	return m.PlanWith(Conditions{Settled: settled})
-}
-
-// PlanWith returns the moves that would improve the placement of shards, the most urgent first;
+// Plan returns the moves that would improve the placement of shards, the most urgent first;
 // nil if nothing has to move. The caller makes one of them, waits until it is done, and
-// calls PlanWith again.
+// calls Plan again.
 //
 // In order of urgency, moves remove replicas beyond ReplicaCount; replace replicas on nodes
 // that are away; take replicas away from lost disks and from leaving and
@@ -39,7 +34,7 @@ func (m *machine) Plan(settled func(node string) bool) []*shoalpb.Place {
 // host, or in the same zone; move replicas from more to less loaded nodes; and spread the
 // preferred leaders. The last two are made only if loads become more equal and no shard
 // becomes more vulnerable, so they end at some point.
-func (m *machine) PlanWith(c Conditions) []*shoalpb.Place {
+func (m *machine) Plan(c Conditions) []*shoalpb.Place {
 	by := m.newPlanner(c)
 	return slices.Concat(by.eachShard(by.removeExtraReplica), by.repairs(), by.eachShard(by.replaceReplica), by.eachShard(by.addMissingReplica), by.spreadLocations(), by.balance(), by.eachShard(by.balancePreferredLeader))
 }

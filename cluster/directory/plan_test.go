@@ -6,8 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	shoalpb "github.com/shoalmq/shoal/proto"
 	"pgregory.net/rapid"
+
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // proposer returns a function that applies a proposal, and says why it was refused.
@@ -67,7 +68,7 @@ func TestPlanComesToAnEnd(t *testing.T) {
 func settle(t *rapid.T, m *Machine, propose func(*shoalpb.Proposal) string) {
 	limit := 6*int(m.Shards()) + 6
 	for left := limit; ; left-- {
-		plan := m.Plan(anySettled)
+		plan := m.Plan(Conditions{Settled: anySettled})
 		if len(plan) == 0 {
 			break
 		}

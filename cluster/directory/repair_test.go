@@ -5,8 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	shoalpb "github.com/shoalmq/shoal/proto"
 	"pgregory.net/rapid"
+
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // TestRepairs: node 0 is away, and the shard is on the first nodes. Its replica goes where it does not
@@ -49,11 +50,11 @@ func TestRepairs(t *testing.T) {
 				propose(&shoalpb.Proposal{NodeDown: &shoalpb.NodeDown{Node: name, Boot: 1}})
 			}
 		}
-		if plan := m.PlanWith(Conditions{}); len(plan) > 0 {
+		if plan := m.Plan(Conditions{}); len(plan) > 0 {
 			t.Errorf("%s: %v, although no node is away", tc.name, plan)
 		}
 		to := ""
-		for _, move := range m.PlanWith(Conditions{Away: func(node string) bool { return node == "node-0" }}) {
+		for _, move := range m.Plan(Conditions{Away: func(node string) bool { return node == "node-0" }}) {
 			if move.Leaving == "node-0/disk0" {
 				to = strings.TrimPrefix(nodeOf(move.Joining), "node-")
 			}
@@ -87,7 +88,7 @@ func TestReplicaCount(t *testing.T) {
 		}
 		finish := func() {
 			for range 200 {
-				plan := m.PlanWith(Conditions{Settled: anySettled, Away: func(string) bool { return true }})
+				plan := m.Plan(Conditions{Settled: anySettled, Away: func(string) bool { return true }})
 				if len(plan) == 0 {
 					return
 				}

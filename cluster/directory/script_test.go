@@ -105,7 +105,7 @@ func (s *script) line(line string) string {
 	case "bans":
 		return bansText(s.m)
 	case "move":
-		for _, move := range s.m.Plan(anySettled) {
+		for _, move := range s.m.Plan(Conditions{Settled: anySettled}) {
 			if move.Group == uint32(s.number(w[1])) {
 				return s.propose(&shoalpb.Proposal{Place: move})
 			}
@@ -120,7 +120,7 @@ func (s *script) line(line string) string {
 		return fmt.Sprintf("%d: %s; founded by %s", p.Version, placedText(p.Replicas, p.Joining, p.Leaving), strings.Join(p.Founders, " "))
 	case "plan":
 		var all []string
-		for _, move := range s.m.Plan(func(node string) bool { return slices.Contains(w[1:], node) }) {
+		for _, move := range s.m.Plan(Conditions{Settled: func(node string) bool { return slices.Contains(w[1:], node) }}) {
 			all = append(all, fmt.Sprintf("%d: %s", move.Group, placedText(move.Replicas, move.Joining, move.Leaving)))
 		}
 		return strings.Join(all, "; ")

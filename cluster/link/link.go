@@ -91,9 +91,6 @@ func (l *Link) Client() string { return l.client }
 // Name returns Client and Conn.
 func (l *Link) Name() (client string, conn uint64) { return l.client, l.conn }
 
-// Process is the process that the connection belongs to.
-func (l *Link) Process() *Process { return l.proc }
-
 // IsOpen reports whether the link has not been closed.
 func (l *Link) IsOpen() bool { return !l.isClosed() }
 

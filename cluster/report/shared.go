@@ -7,11 +7,6 @@ import (
 	"github.com/shoalmq/shoal/cluster/internal/state/shard"
 )
 
-// CountShared is CountShares for callers that do not tell available messages apart.
-func (n *Reporter) CountShared(add func(share string, messages int, age time.Duration)) {
-	n.CountShares(func(share string, messages int, age time.Duration, _ bool) { add(share, messages, age) })
-}
-
 // CountShares calls add for the unacknowledged messages of Shared Subscriptions in the shards that this node leads, and with 0
 // messages for each member. share is "" if it is not known. add must be quick: a shard waits for it.
 // isAvailable says that another member could get the messages.

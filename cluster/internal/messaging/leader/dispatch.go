@@ -200,7 +200,7 @@ func (dp *dispatcher) memberOfDue(d shard.Due) *shoalpb.Dispatch {
 	if !here {
 		share.Candidates = slices.DeleteFunc(share.Candidates, func(c directory.ShareCandidate) bool { return c.Group == dp.shard.replica.ID() })
 	}
-	if c, key := dp.shard.view.PickAgainKeyed(share, d.Pick, d.QoS, dp.shard.view.KeyOf(d.Message)); c != nil {
+	if c, key := dp.shard.view.PickAgain(share, d.Pick, d.QoS, dp.shard.view.KeyOf(d.Message)); c != nil {
 		if dp.shard.view.Features().KeyedPicks {
 			p.Key = key
 		}

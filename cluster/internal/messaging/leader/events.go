@@ -1,8 +1,6 @@
 package leader
 
 import (
-	"github.com/prometheus/client_golang/prometheus"
-
 	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/broker/history"
 	"github.com/shoalmq/shoal/cluster/internal/messaging/drops"
@@ -10,12 +8,6 @@ import (
 	"github.com/shoalmq/shoal/cluster/internal/state/shard"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
-
-// Lose counts a message that was lost between nodes, and records it. reason is that of the metric.
-// client is the subscriber, "" if it is not known. m is nil if the message has left memory.
-func Lose(dropped *prometheus.CounterVec, events *event.Recorder, reason, client string, m *shoalpb.Message) {
-	drops.Lose(dropped, events, loss.Reason(reason), client, m)
-}
 
 func (c *Config) drop(reason loss.Reason, client string, m *shoalpb.Message) {
 	drops.Lose(c.Dropped, c.Events, reason, shownName(client), m)

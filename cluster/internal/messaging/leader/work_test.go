@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/shoalmq/shoal/broker/event"
+	"github.com/shoalmq/shoal/cluster/internal/messaging/drops"
 	"github.com/shoalmq/shoal/cluster/internal/replication/peers"
 	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
 	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
@@ -301,7 +302,7 @@ func TestWhatIsLostIsKnown(t *testing.T) {
 			x.send("b", &shoalpb.Command{Append: &shoalpb.Append{Message: &shoalpb.Message{Topic: "t", Publisher: "p", Qos: 1}}})
 		}
 		x.open("a", &shoalpb.Open{Client: "c", CleanStart: true, Payer: 1})
-		Lose(x.leads.config.Dropped, events, "no_lease", "", &shoalpb.Message{Topic: "t", Publisher: "p"})
+		drops.Lose(x.leads.config.Dropped, events, "no_lease", "", &shoalpb.Message{Topic: "t", Publisher: "p"})
 		var got []string
 		for _, e := range events.Recent(event.Filter{}) {
 			if e.Reason == "" {

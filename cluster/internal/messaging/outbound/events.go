@@ -46,9 +46,6 @@ func (n *Node) NoteTargets(m *shoalpb.Message, t *directory.Targets) {
 	}
 }
 
-// Lose counts a lost message and records it as an event. reason is the label of the metric.
-func (n *Node) Lose(reason string, m *shoalpb.Message) { n.lose(loss.Reason(reason), m) }
-
 func (n *Node) lose(reason loss.Reason, m *shoalpb.Message) {
 	drops.Lose(n.Dropped, n.Events, reason, "", m)
 }

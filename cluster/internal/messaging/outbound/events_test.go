@@ -30,7 +30,7 @@ func TestWhereMessagesGo(t *testing.T) {
 			begun = true
 			n.NoteTargets(m, somewhere)
 			n.NoteTargets(m, &directory.Targets{})
-			n.Lose("forward_full", m)
+			n.lose("forward_full", m)
 		}
 		for _, e := range events {
 			got = append(got, fmt.Sprint(e.Kind, " ", e.Topic, e.QoS, " ", e.Target, ": ", e.Reason))

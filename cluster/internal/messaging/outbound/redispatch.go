@@ -139,7 +139,7 @@ func (p *Streams) redispatch(item redispatchItem) bool {
 			s.Candidates = slices.DeleteFunc(s.Candidates, isHere)
 		}
 		if !item.pick.Stored {
-			c, key = n.View.PickAgainKeyed(s, item.pick, uint8(item.m.Qos), n.View.KeyOf(item.m))
+			c, key = n.View.PickAgain(s, item.pick, uint8(item.m.Qos), n.View.KeyOf(item.m))
 			return
 		}
 		takers := s.Takers()

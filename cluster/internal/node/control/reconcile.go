@@ -157,7 +157,7 @@ func (r *reconciler) plan(ctx context.Context, settled []string, moving map[uint
 	}
 	planWith := func(c directory.Conditions) (plan []*shoalpb.Place) {
 		c.Away = func(node string) bool { return away[node] }
-		r.g.Read(func(d *routing.Machine) { plan = d.PlanWith(c) })
+		r.g.Read(func(d *routing.Machine) { plan = d.Plan(c) })
 		return plan
 	}
 	adds := func(move *shoalpb.Place) bool { return move.Joining != "" }

@@ -59,7 +59,7 @@ func TestPickAgain(t *testing.T) {
 		share := directory.ShareTargets{Turns: new(directory.Turns), Candidates: []directory.ShareCandidate{shard(1), shard(2), process}}
 		var got []directory.Source
 		for range 4 {
-			c := v.PickAgain(directory.ShareTargets{Turns: share.Turns, Candidates: slices.Clone(share.Candidates)}, tc.pick, 1)
+			c, _ := v.PickAgain(directory.ShareTargets{Turns: share.Turns, Candidates: slices.Clone(share.Candidates)}, tc.pick, 1, 0)
 			if c != nil && !slices.Contains(got, c.Source) {
 				got = append(got, c.Source)
 			}

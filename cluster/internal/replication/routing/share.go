@@ -78,15 +78,6 @@ func AppendPicks(all []*shoalpb.MessagePick, index int, picks []*shoalpb.Pick) [
 	return all
 }
 
-func QoSOf(t *directory.Targets, group uint32) uint8 {
-	for _, s := range t.Shards {
-		if s.Group == group {
-			return s.QoS
-		}
-	}
-	return 0
-}
-
 // Pick chooses one target of a Shared Subscription for m, nil if there is none. hint selects
 // the member; 0 lets the members take turns.
 func (v *View) Pick(s *directory.ShareTargets, m *shoalpb.Message) (c *directory.ShareCandidate, hint uint64) {
@@ -185,15 +176,9 @@ func (v *View) MayRelieve(s directory.ShareTargets, connected bool) bool {
 
 // PickAgain chooses another target for a message that has been to members already, nil if
 // there is none. It leaves out targets without a member that may receive the message, and
-// prefers targets with members that have not passed it on.
-func (v *View) PickAgain(s directory.ShareTargets, p *shoalpb.Pick, qos uint8) *directory.ShareCandidate {
-	c, _ := v.PickAgainKeyed(s, p, qos, 0)
-	return c
-}
-
-// PickAgainKeyed is PickAgain for a message with a key from KeyOf. hint is the key if the key decided
+// prefers targets with members that have not passed it on. key is from KeyOf. hint is the key if the key decided
 // the choice, else 0.
-func (v *View) PickAgainKeyed(s directory.ShareTargets, p *shoalpb.Pick, qos uint8, key uint64) (c *directory.ShareCandidate, hint uint64) {
+func (v *View) PickAgain(s directory.ShareTargets, p *shoalpb.Pick, qos uint8, key uint64) (c *directory.ShareCandidate, hint uint64) {
 	s.Candidates = slices.DeleteFunc(s.Candidates, func(c directory.ShareCandidate) bool {
 		return slices.ContainsFunc(p.Without, func(t *shoalpb.Target) bool {
 			return c.Source == directory.Source{Group: t.Group, Node: t.Node, Boot: t.Boot}
@@ -219,12 +204,12 @@ func (v *View) PickAgainKeyed(s directory.ShareTargets, p *shoalpb.Pick, qos uin
 	return c, 0
 }
 
-// PickStored is PickAgainKeyed for a stored message. takers are those of directory.ShareTargets.Takers, and lives says
+// PickStored is PickAgain for a stored message. takers are those of directory.ShareTargets.Takers, and lives says
 // whether the group still exists. If waits is set, c is the shard of the message's moves.Keeper. If c is nil, the message is lost:
 // the group has ended, or all takers have refused it.
 func (v *View) PickStored(takers directory.ShareTargets, lives bool, p *shoalpb.Pick, qos uint8, key uint64) (c *directory.ShareCandidate, hint uint64, waits bool) {
 	if !p.Waits {
-		c, hint = v.PickAgainKeyed(takers, p, qos, key)
+		c, hint = v.PickAgain(takers, p, qos, key)
 	}
 	switch {
 	case c != nil && (c.Ready() > 0 || c.Node == "" && p.Home == nil):

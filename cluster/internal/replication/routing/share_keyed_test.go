@@ -37,7 +37,7 @@ func TestKeyedTargets(t *testing.T) {
 			got[c.Group]++
 			for gone := range all.Candidates {
 				p := &shoalpb.Pick{Without: []*shoalpb.Target{{Group: uint32(gone + 1)}}}
-				again, key := v.PickAgainKeyed(directory.ShareTargets{Candidates: slices.Clone(all.Candidates)}, p, 1, v.KeyOf(m))
+				again, key := v.PickAgain(directory.ShareTargets{Candidates: slices.Clone(all.Candidates)}, p, 1, v.KeyOf(m))
 				if key != hint || (again.Group == c.Group) == (c.Group == uint32(gone+1)) {
 					t.Fatalf("%s: without shard %d, key %d goes from %d to %d", strategy, gone+1, i, c.Group, again.Group)
 				}

@@ -277,13 +277,13 @@ func TestPassedOnInAShard(t *testing.T) {
 		client := "c"
 		home := x.View.ShardOf(client)
 		for range 4 {
-			c := x.View.PickAgain(x.View.Members(share), &shoalpb.Pick{Share: share, Passed: []string{client}}, 1)
+			c, _ := x.View.PickAgain(x.View.Members(share), &shoalpb.Pick{Share: share, Passed: []string{client}}, 1, 0)
 			if c == nil || c.Group != 3-home {
 				t.Errorf("the member in shard %d has passed it on, and it goes to %+v", home, c)
 			}
 		}
 		both := &shoalpb.Pick{Share: share, Passed: []string{client}, Without: []*shoalpb.Target{{Group: 3 - home}}}
-		if c := x.View.PickAgain(x.View.Members(share), both, 1); c == nil || c.Group != home {
+		if c, _ := x.View.PickAgain(x.View.Members(share), both, 1, 0); c == nil || c.Group != home {
 			t.Errorf("others may have joined in shard %d, and it goes to %+v", home, c)
 		}
 	})
@@ -301,9 +301,6 @@ func TestTargetPicks(t *testing.T) {
 	}
 	if all := strings.Join(got, " "); all != "10a 10b 0n3c" {
 		t.Errorf("the picks are %s", all)
-	}
-	if routing.QoSOf(targets, 1) != 2 || routing.QoSOf(targets, 3) != 0 {
-		t.Error("the QoS is that of another shard")
 	}
 }
 

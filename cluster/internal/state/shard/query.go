@@ -85,25 +85,6 @@ func (m *machine) QueueEnd(client string) (last uint64, crowded bool) {
 	return s.queue.NextSeq() - 1, !makesRoom && !m.queues.Fits(m.handle(s), s.queue.Len(), s.queue.Bytes())
 }
 
-// ReceivedPending returns whether the QoS 2 exchange of a Packet Identifier is released and
-// still waits for targets, and whether conn owns the session.
-func (m *machine) ReceivedPending(client string, conn uint64, id uint32) (pending, owner bool) {
-	s := m.sessions.owned(client, conn)
-	if s == nil {
-		return false, false
-	}
-	return s.exchange(id, true) != nil, true
-}
-
-// Attached visits the owner of each session that has one, in no order.
-func (m *machine) Attached(yield func(client, node string, boot, conn uint64) bool) {
-	for _, s := range m.sessions.byClient {
-		if s.attached() && !yield(s.client, s.owner.node, s.owner.boot, s.conn) {
-			return
-		}
-	}
-}
-
 // Others returns the other connections that own the session of client, bid for it, or are
 // former owners that have not settled: those before conn, or all if conn is 0. owner
 // reports whether conn owns the session or bids for it, known whether it is any of these.

@@ -159,9 +159,6 @@ type QueueUsage struct {
 	Moving bool
 }
 
-// Excess returns how many entries the shard would drop at most if its budget were lowered to budget.
-func (u QueueUsage) Excess(budget uint64) uint64 { return quota.Free(u.Used, backlog.Usable(budget)) }
-
 // Left returns about how many more entries the queues could get with a budget.
 func (u QueueUsage) Left(budget uint64) uint64 { return quota.Free(backlog.Usable(budget), u.Used) }
 

@@ -42,16 +42,6 @@ func (m *machine) applyRelieve(c *shoalpb.Relieve) {
 	}
 }
 
-// Stranded visits, in no order, detached sessions that may have unsent messages of a Shared
-// Subscription. Connected members could get these messages instead: see Relieve.
-func (m *machine) Stranded(yield func(client, share string) bool) {
-	for b := range m.MemberBacklogs {
-		if !b.Attached && !b.Refused && !yield(b.Client, b.Share) {
-			return
-		}
-	}
-}
-
 // MemberBacklog is a queue that may have unsent messages of a Shared Subscription.
 type MemberBacklog struct {
 	Client, Share string

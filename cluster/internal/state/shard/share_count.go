@@ -1,21 +1,14 @@
 package shard
 
-import "github.com/shoalmq/shoal/cluster/internal/state/shard/internal/backlog"
-
 // This file counts the queued messages of Shared Subscriptions, for metrics.
 
-// sharedScan limits the entries that one call of CountShared reads.
+// sharedScan limits the entries that one call of CountShares reads.
 const sharedScan = 16 * sessionScan
 
-// CountPlace is where CountShared goes on. The zero value is the beginning.
+// CountPlace is where CountShares goes on. The zero value is the beginning.
 type CountPlace struct {
 	client string
 	seq    uint64
-}
-
-// CountShared is CountShares for callers that do not tell available messages apart.
-func (m *machine) CountShared(from CountPlace, now uint64, add backlog.AddShared) (next CountPlace, more bool) {
-	return m.CountShares(from, now, func(share string, messages int, ageMs uint64, _ bool) { add(share, messages, ageMs) })
 }
 
 // CountShares calls add for the unacknowledged messages of Shared Subscriptions, with how many milliseconds they have been in

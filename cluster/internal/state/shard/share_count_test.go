@@ -7,8 +7,8 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// TestCountSharedInSteps: a step may end within a queue, and each message still counts once.
-func TestCountSharedInSteps(t *testing.T) {
+// TestCountSharesInSteps: a step may end within a queue, and each message still counts once.
+func TestCountSharesInSteps(t *testing.T) {
 	const queued = 100
 	f := newFixture(t, New(testConfig()))
 	for i := range sessionScan - 2 {
@@ -25,7 +25,7 @@ func TestCountSharedInSteps(t *testing.T) {
 	oldest := uint64(0)
 	for place, more := (CountPlace{}), true; more; {
 		steps = append(steps, 0)
-		place, more = f.m.CountShared(place, f.m.Clock()+5000, func(share string, messages int, ageMs uint64) {
+		place, more = f.m.CountShares(place, f.m.Clock()+5000, func(share string, messages int, ageMs uint64, _ bool) {
 			if steps[len(steps)-1], oldest = steps[len(steps)-1]+messages, max(oldest, ageMs); share != group {
 				t.Errorf("%d messages of %q", messages, share)
 			}

@@ -53,9 +53,6 @@ func (s *Session) Log() *slog.Logger { return s.job.log }
 // Client returns the session's Client Identifier.
 func (s *Session) Client() string { return clientOf(s.job.Name) }
 
-// IsPaused reports whether an operator has paused the connector. StateChanged signals a change.
-func (s *Session) IsPaused() bool { return s.paused.Load() }
-
 // StateChanged is signalled when the connector is paused or resumed, its files change, or an operator skips a message.
 func (s *Session) StateChanged() <-chan struct{} { return s.stateChanged }
 

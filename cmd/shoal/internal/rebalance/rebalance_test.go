@@ -52,8 +52,8 @@ func TestPlan(t *testing.T) {
 	})
 }
 
-// TestPlanWithoutRestarted: the clients of a process that began later may have been moved already.
-func TestPlanWithoutRestarted(t *testing.T) {
+// TestPlanoutRestarted: the clients of a process that began later may have been moved already.
+func TestPlanoutRestarted(t *testing.T) {
 	t.Parallel()
 	var p progress
 	nodes := []Node{{Name: "a", Boot: 1, Clients: 90, Accepts: true}, {Name: "b", Boot: 1, Clients: 90, Accepts: true}, {Name: "c", Accepts: true}}
