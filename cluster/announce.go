@@ -44,9 +44,7 @@ func (n *Node) announce(ctx context.Context, boot, resumes uint64) (uint64, erro
 			continue
 		}
 		info := n.nodeInfo(boot)
-		if n.view.Features().LeaseDurations {
-			info.LeaseMs, info.DeadAfterMs = n.view.Detection.Recorded()
-		}
+		info.LeaseMs, info.DeadAfterMs = n.view.Detection.Recorded()
 		n.announcedBoot.Store(boot)
 		known := n.view.Changed.Next()
 		if n.isAnnounced(info) {

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/shoalmq/shoal/cluster/internal/network/raftnet"
+	"github.com/shoalmq/shoal/cluster/internal/node/control"
 	"github.com/shoalmq/shoal/cluster/internal/replication/peers"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -168,6 +169,9 @@ func (n *Node) awaitTurn(ctx context.Context, boot uint64) error {
 func (n *Node) takeTurn(ctx context.Context, t turn) error {
 	if t.reply == nil {
 		return nil
+	}
+	if control.IsOfOldCluster(t.reply) {
+		return oldClusterError("the directory's leader")
 	}
 	if a := &n.arrival; t.isElsewhere && !t.waits && !a.hasSameAddr && !a.former.Stopped {
 		if err := n.checkEnds(ctx); err != nil {

@@ -19,7 +19,6 @@ import (
 	"github.com/shoalmq/shoal/cluster/internal/messaging/leader"
 	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard"
-	"github.com/shoalmq/shoal/cluster/logformat"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -28,12 +27,6 @@ import (
 func (c *testCluster) backup(node string, w io.Writer) {
 	c.t.Helper()
 	n := c.node(node)
-	eventually(c.t, "all nodes know backups", func() error {
-		if n.view.Format() < logformat.FormatTaken {
-			return errors.New("not yet")
-		}
-		return nil
-	})
 	if _, err := n.Backups.Take(c.t.Context(), w); err != nil {
 		c.t.Fatal(err)
 	}

@@ -18,16 +18,23 @@ const banCheckInterval = 300 * time.Millisecond
 // bans end. It is used as raftgroup.Config.Lead.
 func (n *Node) leadDirectory(ctx context.Context, replica *raftgroup.Replica, term uint64) (wait func()) {
 	g := routing.Replica{Replica: replica}
+	isOld := hasOldVersion(g)
+	if isOld && !n.awaitUpgradedMajority(ctx, g) {
+		return func() {}
+	}
 	read := func() (s timekeeper.State, next uint64) {
 		g.Read(func(d *routing.Machine) { s.ClockMs, s.Anchor, next = d.Time() })
 		s.Timed, s.Off = next != 0, next == 0
 		return s, next
 	}
-	keeper := &timekeeper.Keeper{Replica: replica, Clocks: n.clocks, Format: n.view.Format, State: func() timekeeper.State {
+	keeper := &timekeeper.Keeper{Replica: replica, Clocks: n.clocks, State: func() timekeeper.State {
 		s, _ := read()
 		return s
 	}}
-	keeper.Begin(ctx)
+	keeper.Begin(ctx) // before any other entry, or the downtime would not count
+	if isOld && !raiseOldVersion(ctx, g) {
+		return func() {}
+	}
 	tasks := task.NewSet(ctx)
 	tasks.Run(keeper.Run)
 	tasks.Run(func(ctx context.Context) {

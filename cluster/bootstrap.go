@@ -67,7 +67,7 @@ func (n *Node) birthConfig() bootstrap.Config {
 	}
 }
 
-// chosenReplicas returns Replicas, or 0 for the default: older builds send 0 for it.
+// chosenReplicas returns Replicas, or 0 for the default, as nodes tell each other and the directory stores it.
 func (c *Config) chosenReplicas() int {
 	if c.Replicas == directory.Replicas {
 		return 0
@@ -152,9 +152,6 @@ func (n *Node) proposeBirth(ctx context.Context, g routing.Replica) {
 		return
 	}
 	b := &shoalpb.Birth{ClusterId: r.ClusterID, Shards: uint32(r.Shards), Version: n.config.supportedVersion(), Replicas: uint32(n.config.chosenReplicas())}
-	if b.Replicas != 0 { // an entry of the first format would lose the field; all founders know it, because they agree on it
-		n.view.RaiseVersion(b.Version)
-	}
 	for _, m := range r.Members {
 		node, disk, _ := strings.Cut(m, "/")
 		b.Members = append(b.Members, &shoalpb.NodeDisk{Node: node, Disk: disk})

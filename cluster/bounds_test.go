@@ -8,7 +8,6 @@ import (
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/internal/messaging/leader"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard"
-	"github.com/shoalmq/shoal/cluster/logformat"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -95,41 +94,5 @@ func TestLargeWill(t *testing.T) {
 		if took := log.Logged() - before; took > 1000 {
 			t.Errorf("the log took %d bytes", took)
 		}
-	})
-}
-
-// TestLimitsInAnUpgrade: while one node of an older build is there, nobody writes what it
-// does not read; when the last has the new one, all limits hold.
-func TestLimitsInAnUpgrade(t *testing.T) {
-	skipIfShort(t)
-	worldtest.Run(t, func(t *testing.T) {
-		version := map[string]uint32{"n1": logformat.FirstFormat, "n2": logformat.FirstFormat, "n3": logformat.FirstFormat}
-		c := newCluster(t, 3, 1, func(c *Config) {
-			c.Version, c.MaxSessions, c.MaxHeldBytes = version[c.NodeID], 10, 5000
-		})
-		request := func() *session.OpenRequest {
-			return &session.OpenRequest{
-				Client: "c", ExpirySeconds: 60, Payer: 7, PayerSessions: 5, OnlyOwn: true, Will: &shoalpb.Will{Message: message("will", 0, "x")},
-			}
-		}
-		c.limited(1, shard.FirstLimits)
-		for _, name := range c.names {
-			for _, n := range c.up() {
-				if o := n.OpenCommand(request()); o.Payer+o.PayerSessions+o.Will.Message.Payer != 0 || o.OnlyOwn {
-					t.Errorf("%s writes a new field in a cluster of version %d: %v", n.config.NodeID, n.view.Format(), o)
-				}
-			}
-			c.node("n1").open(t, "of "+name, false, 60)
-			c.limited(1, shard.FirstLimits)
-			version[name] = 0
-			c.kill(name)
-			c.start(name)
-			c.ready()
-		}
-		c.limited(1, shard.Limits{Sessions: 10, HeldBytes: 5000})
-		if o := c.node("n1").OpenCommand(request()); o.Payer != 7 || o.PayerSessions != 5 || o.Will.Message.Payer != 7 || !o.OnlyOwn {
-			t.Errorf("a new field is missing: %v", o)
-		}
-		c.settled()
 	})
 }

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/shoalmq/shoal/broker/session"
-	"github.com/shoalmq/shoal/cluster/logformat"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -110,12 +109,6 @@ func TestNoTakeoverByAnotherUser(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		c := newCluster(t, 1, 1)
 		n := c.nodes["n1"]
-		eventually(t, "payers are known", func() error {
-			if n.view.Format() < logformat.FormatTaken {
-				return errors.New("not yet")
-			}
-			return nil
-		})
 		for i := range 20 {
 			var said [3]chan error
 			for j, payer := range []uint64{1, 2, 1} {
@@ -149,12 +142,6 @@ func TestOlderOpeningEnds(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		c := newCluster(t, 1, 1)
 		n := c.nodes["n1"]
-		eventually(t, "payers are known", func() error {
-			if n.view.Format() < logformat.FormatTaken {
-				return errors.New("not yet")
-			}
-			return nil
-		})
 		n.openWith(t, session.OpenRequest{Client: "c", Payer: 1, OnlyOwn: true}, nil)
 		asked, answer := make(chan bool), make(chan bool)
 		connect := func(payer uint64, waits func() bool) <-chan error {

@@ -8,7 +8,7 @@ import (
 	"sync"
 
 	"github.com/shoalmq/shoal/cluster/directory"
-	"github.com/shoalmq/shoal/cluster/internal/state/feature"
+	"github.com/shoalmq/shoal/cluster/logformat"
 	shoalpb "github.com/shoalmq/shoal/proto"
 	"github.com/shoalmq/shoal/storage"
 )
@@ -99,7 +99,7 @@ func (n *Node) readDisk() (err error) {
 		}
 	}
 	if n.logs, err = n.dir.OpenLog(storage.LogOptions{
-		Engine: n.logEngine(version), TailBytes: min(logCacheBytes, 1+n.config.QueueMemory/logCachePart), OnCommit: n.recordCommit,
+		Engine: n.logEngine(), TailBytes: min(logCacheBytes, 1+n.config.QueueMemory/logCachePart), OnCommit: n.recordCommit,
 	}); err != nil {
 		return err
 	}
@@ -119,13 +119,15 @@ func (n *Node) readDisk() (err error) {
 	return n.dir.Failed()
 }
 
-// raiseDiskFormat gives the data directory its newest format, once no node can go back to an earlier release.
-func (n *Node) raiseDiskFormat(ctx context.Context) {
+// recordVersion notes each cluster version at which this build serves in the data directory, so that the next start
+// need not look for old nodes. No node can go back before that version, so the directory also gets its newest format.
+func (n *Node) recordVersion(ctx context.Context) {
 	for ctx.Err() == nil {
 		changed := n.view.Changed.Next()
-		if n.view.Features().NewestDiskFormat {
-			_ = n.dir.RaiseFormat() // a failed write ends the node through diskFailed
-			return
+		if version := n.view.Version(); version >= logformat.OldestWritten {
+			if err := n.dir.SetClusterVersion(version); err != nil || version >= n.config.supportedVersion() {
+				return // a failed write ends the node through diskFailed
+			}
 		}
 		select {
 		case <-changed:
@@ -135,26 +137,15 @@ func (n *Node) raiseDiskFormat(ctx context.Context) {
 }
 
 // logEngine returns the engine with which the log is opened. The first release cannot read a log of
-// segments. So a log is not converted until the disk knows that the upgrade from that release is over.
-func (n *Node) logEngine(version uint32) storage.LogEngine {
-	want := storage.LogEngine(n.config.LogEngine)
-	if want != storage.EngineSegments || feature.Of(version).SegmentLogs {
+// segments. So a log is not converted until the disk knows that the upgrade is over.
+func (n *Node) logEngine() storage.LogEngine {
+	const firstReleaseFormat = 1
+	want, id := storage.LogEngine(n.config.LogEngine), n.dir.Identity()
+	if want != storage.EngineSegments || id.Format != firstReleaseFormat || id.Boot == 0 {
 		return want
 	}
-	const firstReleaseFormat = 1
-	if n.logUnconverted = n.dir.Identity().Format == firstReleaseFormat && n.dir.Identity().Boot > 0; n.logUnconverted {
-		n.log.Info("the raft log keeps its format, so that the upgrade can be undone: the first start after all nodes are upgraded converts it")
-	}
+	n.log.Info("the raft log keeps its format, so that the upgrade can be undone: the first start after the upgrade converts it")
 	return ""
-}
-
-// saveVersion writes a checkpoint of the directory if the next start needs its version to convert the log.
-func (n *Node) saveVersion() {
-	if g := n.view.Replica(); n.logUnconverted && g.Exists() {
-		if err := g.Checkpoints.Write(); err != nil {
-			g.Log().Warn("could not write a checkpoint", "err", err)
-		}
-	}
 }
 
 // errHalfRecovered is returned for a disk whose recovery was interrupted.

@@ -6,8 +6,8 @@ import (
 	"github.com/shoalmq/shoal/cluster/internal/messaging/leader"
 	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
 	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
-	"github.com/shoalmq/shoal/cluster/internal/state/feature"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard"
+	"github.com/shoalmq/shoal/cluster/logformat"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -80,28 +80,22 @@ func (n *Node) shardLimits(group, format uint32) shard.Limits {
 		WillBytes:         n.config.MaxWillBytes,
 		SubscriptionBytes: n.config.MaxSubscriptionBytes,
 	}
-	if feature.Of(format).ReplicatedLimits {
-		l.Presence = n.config.Presence
-		l.HeldBytes = perShard(b.MaxHeldBytes, parts)
-		l.Queued = perShard(b.MaxQueued, parts)
+	l.Presence = n.config.Presence
+	l.HeldBytes = perShard(b.MaxHeldBytes, parts)
+	l.Queued = perShard(b.MaxQueued, parts)
+	l.SeparateCopies = !n.config.SingleCopy
+	if b.MaxQueued > 0 { // the limit for all queues protects the memory
+		l.QueueMessages, l.QueueBytes = max(b.MaxQueued, shard.FirstLimits.QueueMessages), longQueueBytes
 	}
-	if feature.Of(format).SharedBudget {
-		l.SeparateCopies = !n.config.SingleCopy
-		if b.MaxQueued > 0 { // the limit for all queues protects the memory
-			l.QueueMessages, l.QueueBytes = max(b.MaxQueued, shard.FirstLimits.QueueMessages), longQueueBytes
-		}
+	n.config.Tails.copyTo(&l)
+	l.OpenBytes = max(uint64(b.QueueMemory)/2/parts, minOpenBytes)
+	if b.MaxQueued > 0 {
+		l.QueueBytes, l.QueuedCountsTails = shoalpb.NoLimit, !n.config.MaxQueuedOmitsTails
 	}
-	if feature.Of(format).Tails {
-		n.config.Tails.copyTo(&l)
-		l.OpenBytes = max(uint64(b.QueueMemory)/2/parts, minOpenBytes)
-		if b.MaxQueued > 0 {
-			l.QueueBytes, l.QueuedCountsTails = shoalpb.NoLimit, !n.config.MaxQueuedOmitsTails
-		}
-		if b.MaxQueued > 0 && n.config.MaxQueuedOmitsTails {
-			l.QueueMessages = shoalpb.NoLimit
-		}
+	if b.MaxQueued > 0 && n.config.MaxQueuedOmitsTails {
+		l.QueueMessages = shoalpb.NoLimit
 	}
-	l.AutoPolicy = feature.Of(format).Shortages && n.autoPolicy.Load()
+	l.AutoPolicy = logformat.FeaturesOf(format).Shortages && n.autoPolicy.Load()
 	return l.Or(shard.FirstLimits)
 }
 

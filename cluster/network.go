@@ -150,12 +150,13 @@ func (n *Node) knownAddress(node string) (addr string, ok bool) {
 
 // meta is what this node tells others about itself by gossip.
 func (n *Node) meta() gossip.Meta {
+	format := int(n.config.supportedVersion())
 	stays := !n.lifecycle.hasSteppedDown() && !n.health.isUnfitToLead()
 	if n.arrival.waits.Load() {
-		return gossip.Meta{Node: n.config.NodeID, Disk: n.disk, ClusterID: n.lifecycle.clusterID(), RPCAddr: n.rpcAddr, Draining: true, Waits: true}
+		return gossip.Meta{Node: n.config.NodeID, Disk: n.disk, ClusterID: n.lifecycle.clusterID(), RPCAddr: n.rpcAddr, Format: format, Draining: true, Waits: true}
 	}
 	return gossip.Meta{
-		Node: n.config.NodeID, Disk: n.disk, ClusterID: n.lifecycle.clusterID(), RPCAddr: n.rpcAddr, Boot: n.boot.Load(),
+		Node: n.config.NodeID, Disk: n.disk, ClusterID: n.lifecycle.clusterID(), RPCAddr: n.rpcAddr, Boot: n.boot.Load(), Format: format,
 		Expect: n.config.BootstrapExpect, Shards: n.config.Shards, Draining: !stays || n.health.slower.Load() || n.health.lacksLease.Load(),
 		Stays: stays, Low: n.health.low.Load(),
 		Stalls: n.health.stalls.Load(), Hangs: n.health.hangs.Load(), Commit: time.Duration(n.health.gossipedCommit.Load()),

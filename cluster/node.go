@@ -61,17 +61,16 @@ type Node struct {
 	recheck atomic.Pointer[func()] // see BeforeResuming
 
 	// The data directory (disk.go).
-	dir            *storage.Dir
-	logs           *storage.Log
-	unusedStates   stateFiles
-	disk           string        // the disk's identity
-	self           raft.ServerID // "node/disk"
-	logUnconverted bool          // the log has an older format than the configuration says: see logEngine
-	diskOpen       atomic.Bool
-	firstBoot      uint64        // boot number of the first process of this run
-	boot           atomic.Uint64 // boot number of the latest process; it is fsynced
-	announcedBoot  atomic.Uint64 // the highest boot number of this disk that other nodes may know
-	arrival        arrival
+	dir           *storage.Dir
+	logs          *storage.Log
+	unusedStates  stateFiles
+	disk          string        // the disk's identity
+	self          raft.ServerID // "node/disk"
+	diskOpen      atomic.Bool
+	firstBoot     uint64        // boot number of the first process of this run
+	boot          atomic.Uint64 // boot number of the latest process; it is fsynced
+	announcedBoot atomic.Uint64 // the highest boot number of this disk that other nodes may know
+	arrival       arrival
 
 	// The network (network.go).
 	trust         *trust.Trust
@@ -177,7 +176,7 @@ func newNode(c Config) *Node {
 	return n
 }
 
-// open first checks what can fail without touching the disk: key files, and addresses in use.
+// open first checks what can fail without touching the disk: key files, addresses in use, and nodes of an old release.
 func (n *Node) open() (err error) {
 	if n.trust, err = trust.Open(n.trustConfig()); err != nil {
 		return err
@@ -195,6 +194,9 @@ func (n *Node) open() (err error) {
 	n.rpcAddr = net.JoinHostPort(n.config.advertisedHost(n.config.RPCAddr), port)
 	if err = n.config.tryListen(n.config.GossipAddr); err != nil {
 		return fmt.Errorf("listen for gossip (gossip-addr): %w", err)
+	}
+	if err = n.refuseOldCluster(); err != nil {
+		return err
 	}
 	if err = n.openDisk(); err != nil {
 		return err

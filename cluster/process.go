@@ -140,7 +140,7 @@ func (n *Node) watchGrace(ctx context.Context) {
 	}
 }
 
-// keepTime returns how long clients stay without a lease. Beside older nodes this one could not come back to them after a fence.
+// keepTime returns how long clients stay without a lease. Without a grace, this node could not come back to them after a fence.
 func (n *Node) keepTime() time.Duration {
 	if !n.view.HasGraces() {
 		return n.view.Detection.CloseAfter

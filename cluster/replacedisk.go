@@ -30,7 +30,7 @@ func (n *Node) replaceDisk(bad *storage.BadDiskError) error {
 			return errors.New("it was not part of a cluster yet: empty the data directory to start again")
 		}
 	}
-	c, err := n.openReplaceClient(cluster)
+	c, err := n.openVisitor(cluster)
 	if err != nil {
 		return err
 	}
@@ -62,20 +62,20 @@ func (e *noJoinError) Error() string {
 	return fmt.Sprintf("this node has no join setting, so with an empty data directory it would create a new cluster instead of joining %s", strings.Join(e.others, ", "))
 }
 
-// replaceClient asks the cluster whether a bad disk may be replaced. A node with such a disk cannot take part
-// in the cluster, so the client has its own gossip and connections.
-type replaceClient struct {
+// visitor talks to the cluster for a node that cannot use its disk, or may not use it yet. Such a node takes no part
+// in the cluster, so the visitor has its own gossip and connections.
+type visitor struct {
 	node    string
 	cluster string // "" if the disk cannot tell any more
 	gossip  *gossip.Gossip
 	pool    *raftnet.Pool
 }
 
-// openReplaceClient joins gossip as a node without disk or cluster, so that nobody relies on it. Others accept its
+// openVisitor joins gossip as a node without disk or cluster, so that nobody relies on it. Others accept its
 // certificate only if they know its host, and the directory may have another by now.
-func (n *Node) openReplaceClient(cluster string) (*replaceClient, error) {
+func (n *Node) openVisitor(cluster string) (*visitor, error) {
 	book := gossip.NewBook(nil)
-	pc := raftnet.PoolConfig{Resolve: book.Resolve, Heard: book.Heard, Credentials: n.trust.Client(), Log: n.log.With("disk", "bad")}
+	pc := raftnet.PoolConfig{Resolve: book.Resolve, Heard: book.Heard, Credentials: n.trust.Client(), Log: n.log}
 	n.config.Net.applyTo(&pc)
 	pool := raftnet.NewPool(pc)
 	g, err := gossip.Start(n.gossipConfig(gossip.Meta{Node: n.config.NodeID, RPCAddr: n.rpcAddr, Draining: true, Waits: true}))
@@ -84,16 +84,16 @@ func (n *Node) openReplaceClient(cluster string) (*replaceClient, error) {
 		return nil, err
 	}
 	book.Use(g)
-	return &replaceClient{node: n.config.NodeID, cluster: cluster, gossip: g, pool: pool}, nil
+	return &visitor{node: n.config.NodeID, cluster: cluster, gossip: g, pool: pool}, nil
 }
 
-func (c *replaceClient) close() {
+func (c *visitor) close() {
 	_ = c.gossip.Close(context.Background())
 	_ = c.pool.Close()
 }
 
 // others are the other nodes of the cluster that gossip sees.
-func (c *replaceClient) others() (nodes []string) {
+func (c *visitor) others() (nodes []string) {
 	for _, m := range c.gossip.Members() {
 		if m.Node != c.node && m.ClusterID != "" && (c.cluster == "" || m.ClusterID == c.cluster) {
 			nodes = append(nodes, m.Node)
@@ -104,7 +104,7 @@ func (c *replaceClient) others() (nodes []string) {
 
 // awaitOthers returns why the disk of a node without a join setting is kept. If the node was the first of a
 // cluster, the others have its address in their join setting, so they contact it.
-func (c *replaceClient) awaitOthers(parent context.Context) error {
+func (c *visitor) awaitOthers(parent context.Context) error {
 	ctx, cancel := context.WithTimeout(parent, othersTimeout)
 	defer cancel()
 	for ctx.Err() == nil {
@@ -118,7 +118,7 @@ func (c *replaceClient) awaitOthers(parent context.Context) error {
 
 // awaitConsent asks every node of the cluster until the directory's leader confirms, for at most
 // replaceTimeout.
-func (c *replaceClient) awaitConsent(parent context.Context) error {
+func (c *visitor) awaitConsent(parent context.Context) error {
 	ctx, cancel := context.WithTimeout(parent, replaceTimeout)
 	defer cancel()
 	why := errUnreached
@@ -142,7 +142,7 @@ func (c *replaceClient) awaitConsent(parent context.Context) error {
 	return why
 }
 
-func (c *replaceClient) askOne(ctx context.Context, node string) (*shoalpb.OperateReply, error) {
+func (c *visitor) askOne(ctx context.Context, node string) (*shoalpb.OperateReply, error) {
 	conn, err := c.pool.Conn(node, raftnet.Data)
 	if err != nil {
 		return nil, err

@@ -23,6 +23,9 @@ import (
 // runShards opens missing replicas and deletes surplus ones. It retries every second until a
 // surplus replica is gone.
 func (n *Node) runShards(ctx context.Context) {
+	if !n.awaitVersion(ctx) {
+		return
+	}
 	tick := time.NewTicker(control.ReconcileEvery)
 	defer tick.Stop()
 	for recorded := 0; ; {

@@ -32,7 +32,7 @@ func (n *Node) run(ctx context.Context) {
 		n.tasks.Run(n.runShards)
 		n.tasks.Run(n.runCheckpoints)
 		n.tasks.Run(n.clearBirthPromise)
-		n.tasks.Run(n.raiseDiskFormat)
+		n.tasks.Run(n.recordVersion)
 		n.tasks.Run(n.recordSite)
 		n.tasks.Run(n.awaitRestore)
 		n.tasks.Run(n.control.CountAbsences)

@@ -60,10 +60,7 @@ func (n *Node) Close(ctx context.Context) error {
 		cancel()
 	}
 	done := make(chan error, 1)
-	go func() {
-		n.saveVersion()
-		done <- n.shut()
-	}()
+	go func() { done <- n.shut() }()
 	select {
 	case err := <-done:
 		return err

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -14,7 +13,6 @@ import (
 	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
 	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard"
-	"github.com/shoalmq/shoal/cluster/logformat"
 	"github.com/shoalmq/shoal/cluster/task"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -483,9 +481,6 @@ func TestBanLastsItsTime(t *testing.T) {
 		ban := func(client string, lasts time.Duration) {
 			eventually(t, "a ban", func() error {
 				n := c.node("n1")
-				if n.view.Format() < logformat.FormatFlow {
-					return errors.New("the cluster's format is still an older one")
-				}
 				now := n.clocks.Wall()
 				return n.SetBan(t.Context(), &shoalpb.SetBan{Ban: &shoalpb.Ban{Client: client, SinceMs: now, UntilMs: now + uint64(lasts.Milliseconds())}})
 			})

@@ -1025,6 +1025,52 @@ func (x *NodeDown) GetKeep() bool {
 	return false
 }
 
+// RaiseVersion, of format 19, raises the cluster version although some nodes have not announced that they serve it.
+// It ends an upgrade for which all nodes were stopped, and of which some may never come back.
+type RaiseVersion struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Version       uint32                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RaiseVersion) Reset() {
+	*x = RaiseVersion{}
+	mi := &file_directory_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RaiseVersion) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RaiseVersion) ProtoMessage() {}
+
+func (x *RaiseVersion) ProtoReflect() protoreflect.Message {
+	mi := &file_directory_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RaiseVersion.ProtoReflect.Descriptor instead.
+func (*RaiseVersion) Descriptor() ([]byte, []int) {
+	return file_directory_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *RaiseVersion) GetVersion() uint32 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
 // Recover, proposed by no one but written offline into the log of every group
 // that a disk has, makes what the disk holds a cluster of its own: the majority
 // is lost for good.
@@ -1051,7 +1097,7 @@ type Recover struct {
 
 func (x *Recover) Reset() {
 	*x = Recover{}
-	mi := &file_directory_proto_msgTypes[13]
+	mi := &file_directory_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1063,7 +1109,7 @@ func (x *Recover) String() string {
 func (*Recover) ProtoMessage() {}
 
 func (x *Recover) ProtoReflect() protoreflect.Message {
-	mi := &file_directory_proto_msgTypes[13]
+	mi := &file_directory_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1076,7 +1122,7 @@ func (x *Recover) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recover.ProtoReflect.Descriptor instead.
 func (*Recover) Descriptor() ([]byte, []int) {
-	return file_directory_proto_rawDescGZIP(), []int{13}
+	return file_directory_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Recover) GetClusterId() string {
@@ -1207,7 +1253,9 @@ const file_directory_proto_rawDesc = "" +
 	"\bNodeDown\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
 	"\x04boot\x18\x02 \x01(\x04R\x04boot\x12\x12\n" +
-	"\x04keep\x18\x03 \x01(\bR\x04keep\"\xca\x01\n" +
+	"\x04keep\x18\x03 \x01(\bR\x04keep\"(\n" +
+	"\fRaiseVersion\x12\x18\n" +
+	"\aversion\x18\x01 \x01(\rR\aversion\"\xca\x01\n" +
 	"\aRecover\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12*\n" +
@@ -1231,23 +1279,24 @@ func file_directory_proto_rawDescGZIP() []byte {
 }
 
 var file_directory_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_directory_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_directory_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_directory_proto_goTypes = []any{
-	(Transfer_Step)(0),  // 0: shoal.v1.Transfer.Step
-	(*Birth)(nil),       // 1: shoal.v1.Birth
-	(*SetReplicas)(nil), // 2: shoal.v1.SetReplicas
-	(*NodeDisk)(nil),    // 3: shoal.v1.NodeDisk
-	(*NodeUp)(nil),      // 4: shoal.v1.NodeUp
-	(*NodeInfo)(nil),    // 5: shoal.v1.NodeInfo
-	(*Place)(nil),       // 6: shoal.v1.Place
-	(*SetNode)(nil),     // 7: shoal.v1.SetNode
-	(*Ban)(nil),         // 8: shoal.v1.Ban
-	(*SetBan)(nil),      // 9: shoal.v1.SetBan
-	(*RemoveNode)(nil),  // 10: shoal.v1.RemoveNode
-	(*AddShards)(nil),   // 11: shoal.v1.AddShards
-	(*Transfer)(nil),    // 12: shoal.v1.Transfer
-	(*NodeDown)(nil),    // 13: shoal.v1.NodeDown
-	(*Recover)(nil),     // 14: shoal.v1.Recover
+	(Transfer_Step)(0),   // 0: shoal.v1.Transfer.Step
+	(*Birth)(nil),        // 1: shoal.v1.Birth
+	(*SetReplicas)(nil),  // 2: shoal.v1.SetReplicas
+	(*NodeDisk)(nil),     // 3: shoal.v1.NodeDisk
+	(*NodeUp)(nil),       // 4: shoal.v1.NodeUp
+	(*NodeInfo)(nil),     // 5: shoal.v1.NodeInfo
+	(*Place)(nil),        // 6: shoal.v1.Place
+	(*SetNode)(nil),      // 7: shoal.v1.SetNode
+	(*Ban)(nil),          // 8: shoal.v1.Ban
+	(*SetBan)(nil),       // 9: shoal.v1.SetBan
+	(*RemoveNode)(nil),   // 10: shoal.v1.RemoveNode
+	(*AddShards)(nil),    // 11: shoal.v1.AddShards
+	(*Transfer)(nil),     // 12: shoal.v1.Transfer
+	(*NodeDown)(nil),     // 13: shoal.v1.NodeDown
+	(*RaiseVersion)(nil), // 14: shoal.v1.RaiseVersion
+	(*Recover)(nil),      // 15: shoal.v1.Recover
 }
 var file_directory_proto_depIdxs = []int32{
 	3, // 0: shoal.v1.Birth.members:type_name -> shoal.v1.NodeDisk
@@ -1273,7 +1322,7 @@ func file_directory_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_directory_proto_rawDesc), len(file_directory_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   14,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

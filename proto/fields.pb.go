@@ -187,6 +187,16 @@ func (m *NodeDown) findUnknown() string {
 	return ""
 }
 
+func (m *RaiseVersion) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "RaiseVersion"
+	}
+	return ""
+}
+
 func (m *Recover) findUnknown() string {
 	if m == nil {
 		return ""
@@ -1174,6 +1184,11 @@ func (m *Proposal) findUnknown() string {
 			return name
 		}
 	}
+	if m.RaiseVersion != nil {
+		if name := m.RaiseVersion.findUnknown(); name != "" {
+			return name
+		}
+	}
 	if m.Recover != nil {
 		if name := m.Recover.findUnknown(); name != "" {
 			return name
@@ -1295,8 +1310,11 @@ func (m *Proposal) PresentFields() (bits uint64) {
 	if m.ChangeUsers != nil {
 		bits |= 1 << 36
 	}
-	if m.Recover != nil {
+	if m.RaiseVersion != nil {
 		bits |= 1 << 37
+	}
+	if m.Recover != nil {
+		bits |= 1 << 38
 	}
 	return bits
 }

@@ -38,6 +38,8 @@ func (m *Transfer) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *NodeDown) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
+func (m *RaiseVersion) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
 func (m *Recover) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *HistoryCursor) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }

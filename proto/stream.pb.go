@@ -493,6 +493,8 @@ type Proposal struct {
 	// From format 13 on.
 	SetReplicas *SetReplicas `protobuf:"bytes,40,opt,name=set_replicas,json=setReplicas,proto3" json:"set_replicas,omitempty"`
 	ChangeUsers *ChangeUsers `protobuf:"bytes,41,opt,name=change_users,json=changeUsers,proto3" json:"change_users,omitempty"`
+	// From format 19 on.
+	RaiseVersion *RaiseVersion `protobuf:"bytes,60,opt,name=raise_version,json=raiseVersion,proto3" json:"raise_version,omitempty"`
 	// Of every group, from an offline recovery:
 	Recover       *Recover `protobuf:"bytes,14,opt,name=recover,proto3" json:"recover,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -784,6 +786,13 @@ func (x *Proposal) GetSetReplicas() *SetReplicas {
 func (x *Proposal) GetChangeUsers() *ChangeUsers {
 	if x != nil {
 		return x.ChangeUsers
+	}
+	return nil
+}
+
+func (x *Proposal) GetRaiseVersion() *RaiseVersion {
+	if x != nil {
+		return x.RaiseVersion
 	}
 	return nil
 }
@@ -7053,7 +7062,7 @@ const file_stream_proto_rawDesc = "" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x19\n" +
 	"\bclock_ms\x18\x02 \x01(\x04R\aclockMs\x120\n" +
 	"\tproposals\x18\x03 \x03(\v2\x12.shoal.v1.ProposalR\tproposals\x12\x17\n" +
-	"\awall_us\x18\x04 \x01(\x06R\x06wallUs\"\xec\r\n" +
+	"\awall_us\x18\x04 \x01(\x06R\x06wallUs\"\xa9\x0e\n" +
 	"\bProposal\x12%\n" +
 	"\x05batch\x18\x01 \x01(\v2\x0f.shoal.v1.BatchR\x05batch\x12%\n" +
 	"\x05fence\x18\x02 \x01(\v2\x0f.shoal.v1.FenceR\x05fence\x12A\n" +
@@ -7095,7 +7104,8 @@ const file_stream_proto_rawDesc = "" +
 	"add_shards\x18\x15 \x01(\v2\x13.shoal.v1.AddShardsR\taddShards\x12.\n" +
 	"\btransfer\x18\x16 \x01(\v2\x12.shoal.v1.TransferR\btransfer\x128\n" +
 	"\fset_replicas\x18( \x01(\v2\x15.shoal.v1.SetReplicasR\vsetReplicas\x128\n" +
-	"\fchange_users\x18) \x01(\v2\x15.shoal.v1.ChangeUsersR\vchangeUsers\x12+\n" +
+	"\fchange_users\x18) \x01(\v2\x15.shoal.v1.ChangeUsersR\vchangeUsers\x12;\n" +
+	"\rraise_version\x18< \x01(\v2\x16.shoal.v1.RaiseVersionR\fraiseVersion\x12+\n" +
 	"\arecover\x18\x0e \x01(\v2\x11.shoal.v1.RecoverR\arecover\"\x8e\x03\n" +
 	"\x05Batch\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
@@ -7796,18 +7806,19 @@ var file_stream_proto_goTypes = []any{
 	(*Transfer)(nil),             // 91: shoal.v1.Transfer
 	(*SetReplicas)(nil),          // 92: shoal.v1.SetReplicas
 	(*ChangeUsers)(nil),          // 93: shoal.v1.ChangeUsers
-	(*Recover)(nil),              // 94: shoal.v1.Recover
-	(*HistoryCommand)(nil),       // 95: shoal.v1.HistoryCommand
-	(*Message)(nil),              // 96: shoal.v1.Message
-	(*Will)(nil),                 // 97: shoal.v1.Will
-	(*Receiver)(nil),             // 98: shoal.v1.Receiver
-	(*ReceiveRule)(nil),          // 99: shoal.v1.ReceiveRule
-	(*Subscription)(nil),         // 100: shoal.v1.Subscription
-	(*ConnectorOverlap)(nil),     // 101: shoal.v1.ConnectorOverlap
-	(*HistoryCursor)(nil),        // 102: shoal.v1.HistoryCursor
-	(*HistoryMark)(nil),          // 103: shoal.v1.HistoryMark
-	(*LoadHistory)(nil),          // 104: shoal.v1.LoadHistory
-	(*Login)(nil),                // 105: shoal.v1.Login
+	(*RaiseVersion)(nil),         // 94: shoal.v1.RaiseVersion
+	(*Recover)(nil),              // 95: shoal.v1.Recover
+	(*HistoryCommand)(nil),       // 96: shoal.v1.HistoryCommand
+	(*Message)(nil),              // 97: shoal.v1.Message
+	(*Will)(nil),                 // 98: shoal.v1.Will
+	(*Receiver)(nil),             // 99: shoal.v1.Receiver
+	(*ReceiveRule)(nil),          // 100: shoal.v1.ReceiveRule
+	(*Subscription)(nil),         // 101: shoal.v1.Subscription
+	(*ConnectorOverlap)(nil),     // 102: shoal.v1.ConnectorOverlap
+	(*HistoryCursor)(nil),        // 103: shoal.v1.HistoryCursor
+	(*HistoryMark)(nil),          // 104: shoal.v1.HistoryMark
+	(*LoadHistory)(nil),          // 105: shoal.v1.LoadHistory
+	(*Login)(nil),                // 106: shoal.v1.Login
 }
 var file_stream_proto_depIdxs = []int32{
 	5,   // 0: shoal.v1.Entry.proposals:type_name -> shoal.v1.Proposal
@@ -7848,111 +7859,112 @@ var file_stream_proto_depIdxs = []int32{
 	91,  // 35: shoal.v1.Proposal.transfer:type_name -> shoal.v1.Transfer
 	92,  // 36: shoal.v1.Proposal.set_replicas:type_name -> shoal.v1.SetReplicas
 	93,  // 37: shoal.v1.Proposal.change_users:type_name -> shoal.v1.ChangeUsers
-	94,  // 38: shoal.v1.Proposal.recover:type_name -> shoal.v1.Recover
-	7,   // 39: shoal.v1.Batch.commands:type_name -> shoal.v1.Command
-	8,   // 40: shoal.v1.Command.append:type_name -> shoal.v1.Append
-	12,  // 41: shoal.v1.Command.open:type_name -> shoal.v1.Open
-	21,  // 42: shoal.v1.Command.close:type_name -> shoal.v1.Close
-	22,  // 43: shoal.v1.Command.drained:type_name -> shoal.v1.Drained
-	23,  // 44: shoal.v1.Command.subscribe:type_name -> shoal.v1.Subscribe
-	24,  // 45: shoal.v1.Command.unsubscribe:type_name -> shoal.v1.Unsubscribe
-	25,  // 46: shoal.v1.Command.received:type_name -> shoal.v1.Received
-	28,  // 47: shoal.v1.Command.released:type_name -> shoal.v1.Released
-	29,  // 48: shoal.v1.Command.release:type_name -> shoal.v1.Release
-	30,  // 49: shoal.v1.Command.ack:type_name -> shoal.v1.Ack
-	36,  // 50: shoal.v1.Command.route:type_name -> shoal.v1.RouteChange
-	11,  // 51: shoal.v1.Command.retain:type_name -> shoal.v1.Retain
-	19,  // 52: shoal.v1.Command.confirm:type_name -> shoal.v1.Confirm
-	33,  // 53: shoal.v1.Command.connector:type_name -> shoal.v1.ConnectorCommand
-	95,  // 54: shoal.v1.Command.history:type_name -> shoal.v1.HistoryCommand
-	18,  // 55: shoal.v1.Command.end_offline:type_name -> shoal.v1.EndOffline
-	14,  // 56: shoal.v1.Command.set_queue_limits:type_name -> shoal.v1.SetQueueLimits
-	13,  // 57: shoal.v1.Command.judge_will:type_name -> shoal.v1.JudgeWill
-	96,  // 58: shoal.v1.Append.message:type_name -> shoal.v1.Message
-	9,   // 59: shoal.v1.Append.picks:type_name -> shoal.v1.Pick
-	27,  // 60: shoal.v1.Pick.without:type_name -> shoal.v1.Target
-	10,  // 61: shoal.v1.Pick.home:type_name -> shoal.v1.Home
-	0,   // 62: shoal.v1.Pick.policy:type_name -> shoal.v1.QueuePolicy
-	96,  // 63: shoal.v1.Retain.message:type_name -> shoal.v1.Message
-	97,  // 64: shoal.v1.Open.will:type_name -> shoal.v1.Will
-	20,  // 65: shoal.v1.Open.limits:type_name -> shoal.v1.QueueLimits
-	81,  // 66: shoal.v1.Open.rules_stamp:type_name -> shoal.v1.RulesStamp
-	0,   // 67: shoal.v1.SetQueueLimits.policy:type_name -> shoal.v1.QueuePolicy
-	16,  // 68: shoal.v1.RulesUpdate.queues:type_name -> shoal.v1.QueueRules
-	98,  // 69: shoal.v1.QueueRules.receiver:type_name -> shoal.v1.Receiver
-	99,  // 70: shoal.v1.QueueRules.rules:type_name -> shoal.v1.ReceiveRule
-	0,   // 71: shoal.v1.QueueLimits.policy:type_name -> shoal.v1.QueuePolicy
-	100, // 72: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
-	96,  // 73: shoal.v1.Received.message:type_name -> shoal.v1.Message
-	27,  // 74: shoal.v1.Received.targets:type_name -> shoal.v1.Target
-	26,  // 75: shoal.v1.Received.picks:type_name -> shoal.v1.TargetPick
-	27,  // 76: shoal.v1.TargetPick.target:type_name -> shoal.v1.Target
-	9,   // 77: shoal.v1.TargetPick.pick:type_name -> shoal.v1.Pick
-	32,  // 78: shoal.v1.ConnectorState.notes:type_name -> shoal.v1.ConnectorNote
-	101, // 79: shoal.v1.ConnectorState.overlap:type_name -> shoal.v1.ConnectorOverlap
-	3,   // 80: shoal.v1.ConnectorCommand.action:type_name -> shoal.v1.ConnectorCommand.Action
-	20,  // 81: shoal.v1.ConnectorCommand.limits:type_name -> shoal.v1.QueueLimits
-	34,  // 82: shoal.v1.ConnectorCommand.entries:type_name -> shoal.v1.ConnectorEntry
-	32,  // 83: shoal.v1.ConnectorCommand.notes:type_name -> shoal.v1.ConnectorNote
-	102, // 84: shoal.v1.ConnectorCommand.history:type_name -> shoal.v1.HistoryCursor
-	103, // 85: shoal.v1.ConnectorCommand.former:type_name -> shoal.v1.HistoryMark
-	96,  // 86: shoal.v1.ConnectorEntry.message:type_name -> shoal.v1.Message
-	96,  // 87: shoal.v1.RejectedMessage.message:type_name -> shoal.v1.Message
-	38,  // 88: shoal.v1.Tick.readings:type_name -> shoal.v1.ClockReading
-	96,  // 89: shoal.v1.Page.messages:type_name -> shoal.v1.Message
-	96,  // 90: shoal.v1.Live.message:type_name -> shoal.v1.Message
-	45,  // 91: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
-	27,  // 92: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
-	26,  // 93: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
-	47,  // 94: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
-	48,  // 95: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
-	49,  // 96: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
-	52,  // 97: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
-	53,  // 98: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
-	54,  // 99: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
-	71,  // 100: shoal.v1.Load.tails:type_name -> shoal.v1.LoadTail
-	104, // 101: shoal.v1.Load.histories:type_name -> shoal.v1.LoadHistory
-	96,  // 102: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
-	97,  // 103: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
-	100, // 104: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
-	20,  // 105: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
-	50,  // 106: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
-	31,  // 107: shoal.v1.LoadSession.connector:type_name -> shoal.v1.ConnectorState
-	51,  // 108: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
-	96,  // 109: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
-	97,  // 110: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
-	96,  // 111: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
-	9,   // 112: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
-	51,  // 113: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
-	47,  // 114: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
-	48,  // 115: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
-	57,  // 116: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
-	56,  // 117: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
-	43,  // 118: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
-	105, // 119: shoal.v1.ArrivalWill.login:type_name -> shoal.v1.Login
-	27,  // 120: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
-	26,  // 121: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
-	96,  // 122: shoal.v1.Dispatch.message:type_name -> shoal.v1.Message
-	63,  // 123: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
-	62,  // 124: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
-	27,  // 125: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
-	27,  // 126: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
-	66,  // 127: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
-	1,   // 128: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
-	66,  // 129: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
-	27,  // 130: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
-	2,   // 131: shoal.v1.Answer.code:type_name -> shoal.v1.Code
-	67,  // 132: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
-	69,  // 133: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
-	70,  // 134: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
-	68,  // 135: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
-	72,  // 136: shoal.v1.LoadTail.records:type_name -> shoal.v1.LoadRecord
-	96,  // 137: shoal.v1.LoadRecord.message:type_name -> shoal.v1.Message
-	138, // [138:138] is the sub-list for method output_type
-	138, // [138:138] is the sub-list for method input_type
-	138, // [138:138] is the sub-list for extension type_name
-	138, // [138:138] is the sub-list for extension extendee
-	0,   // [0:138] is the sub-list for field type_name
+	94,  // 38: shoal.v1.Proposal.raise_version:type_name -> shoal.v1.RaiseVersion
+	95,  // 39: shoal.v1.Proposal.recover:type_name -> shoal.v1.Recover
+	7,   // 40: shoal.v1.Batch.commands:type_name -> shoal.v1.Command
+	8,   // 41: shoal.v1.Command.append:type_name -> shoal.v1.Append
+	12,  // 42: shoal.v1.Command.open:type_name -> shoal.v1.Open
+	21,  // 43: shoal.v1.Command.close:type_name -> shoal.v1.Close
+	22,  // 44: shoal.v1.Command.drained:type_name -> shoal.v1.Drained
+	23,  // 45: shoal.v1.Command.subscribe:type_name -> shoal.v1.Subscribe
+	24,  // 46: shoal.v1.Command.unsubscribe:type_name -> shoal.v1.Unsubscribe
+	25,  // 47: shoal.v1.Command.received:type_name -> shoal.v1.Received
+	28,  // 48: shoal.v1.Command.released:type_name -> shoal.v1.Released
+	29,  // 49: shoal.v1.Command.release:type_name -> shoal.v1.Release
+	30,  // 50: shoal.v1.Command.ack:type_name -> shoal.v1.Ack
+	36,  // 51: shoal.v1.Command.route:type_name -> shoal.v1.RouteChange
+	11,  // 52: shoal.v1.Command.retain:type_name -> shoal.v1.Retain
+	19,  // 53: shoal.v1.Command.confirm:type_name -> shoal.v1.Confirm
+	33,  // 54: shoal.v1.Command.connector:type_name -> shoal.v1.ConnectorCommand
+	96,  // 55: shoal.v1.Command.history:type_name -> shoal.v1.HistoryCommand
+	18,  // 56: shoal.v1.Command.end_offline:type_name -> shoal.v1.EndOffline
+	14,  // 57: shoal.v1.Command.set_queue_limits:type_name -> shoal.v1.SetQueueLimits
+	13,  // 58: shoal.v1.Command.judge_will:type_name -> shoal.v1.JudgeWill
+	97,  // 59: shoal.v1.Append.message:type_name -> shoal.v1.Message
+	9,   // 60: shoal.v1.Append.picks:type_name -> shoal.v1.Pick
+	27,  // 61: shoal.v1.Pick.without:type_name -> shoal.v1.Target
+	10,  // 62: shoal.v1.Pick.home:type_name -> shoal.v1.Home
+	0,   // 63: shoal.v1.Pick.policy:type_name -> shoal.v1.QueuePolicy
+	97,  // 64: shoal.v1.Retain.message:type_name -> shoal.v1.Message
+	98,  // 65: shoal.v1.Open.will:type_name -> shoal.v1.Will
+	20,  // 66: shoal.v1.Open.limits:type_name -> shoal.v1.QueueLimits
+	81,  // 67: shoal.v1.Open.rules_stamp:type_name -> shoal.v1.RulesStamp
+	0,   // 68: shoal.v1.SetQueueLimits.policy:type_name -> shoal.v1.QueuePolicy
+	16,  // 69: shoal.v1.RulesUpdate.queues:type_name -> shoal.v1.QueueRules
+	99,  // 70: shoal.v1.QueueRules.receiver:type_name -> shoal.v1.Receiver
+	100, // 71: shoal.v1.QueueRules.rules:type_name -> shoal.v1.ReceiveRule
+	0,   // 72: shoal.v1.QueueLimits.policy:type_name -> shoal.v1.QueuePolicy
+	101, // 73: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
+	97,  // 74: shoal.v1.Received.message:type_name -> shoal.v1.Message
+	27,  // 75: shoal.v1.Received.targets:type_name -> shoal.v1.Target
+	26,  // 76: shoal.v1.Received.picks:type_name -> shoal.v1.TargetPick
+	27,  // 77: shoal.v1.TargetPick.target:type_name -> shoal.v1.Target
+	9,   // 78: shoal.v1.TargetPick.pick:type_name -> shoal.v1.Pick
+	32,  // 79: shoal.v1.ConnectorState.notes:type_name -> shoal.v1.ConnectorNote
+	102, // 80: shoal.v1.ConnectorState.overlap:type_name -> shoal.v1.ConnectorOverlap
+	3,   // 81: shoal.v1.ConnectorCommand.action:type_name -> shoal.v1.ConnectorCommand.Action
+	20,  // 82: shoal.v1.ConnectorCommand.limits:type_name -> shoal.v1.QueueLimits
+	34,  // 83: shoal.v1.ConnectorCommand.entries:type_name -> shoal.v1.ConnectorEntry
+	32,  // 84: shoal.v1.ConnectorCommand.notes:type_name -> shoal.v1.ConnectorNote
+	103, // 85: shoal.v1.ConnectorCommand.history:type_name -> shoal.v1.HistoryCursor
+	104, // 86: shoal.v1.ConnectorCommand.former:type_name -> shoal.v1.HistoryMark
+	97,  // 87: shoal.v1.ConnectorEntry.message:type_name -> shoal.v1.Message
+	97,  // 88: shoal.v1.RejectedMessage.message:type_name -> shoal.v1.Message
+	38,  // 89: shoal.v1.Tick.readings:type_name -> shoal.v1.ClockReading
+	97,  // 90: shoal.v1.Page.messages:type_name -> shoal.v1.Message
+	97,  // 91: shoal.v1.Live.message:type_name -> shoal.v1.Message
+	45,  // 92: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
+	27,  // 93: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
+	26,  // 94: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
+	47,  // 95: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
+	48,  // 96: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
+	49,  // 97: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
+	52,  // 98: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
+	53,  // 99: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
+	54,  // 100: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
+	71,  // 101: shoal.v1.Load.tails:type_name -> shoal.v1.LoadTail
+	105, // 102: shoal.v1.Load.histories:type_name -> shoal.v1.LoadHistory
+	97,  // 103: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
+	98,  // 104: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
+	101, // 105: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
+	20,  // 106: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
+	50,  // 107: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
+	31,  // 108: shoal.v1.LoadSession.connector:type_name -> shoal.v1.ConnectorState
+	51,  // 109: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
+	97,  // 110: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
+	98,  // 111: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
+	97,  // 112: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
+	9,   // 113: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
+	51,  // 114: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
+	47,  // 115: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
+	48,  // 116: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
+	57,  // 117: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
+	56,  // 118: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
+	43,  // 119: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
+	106, // 120: shoal.v1.ArrivalWill.login:type_name -> shoal.v1.Login
+	27,  // 121: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
+	26,  // 122: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
+	97,  // 123: shoal.v1.Dispatch.message:type_name -> shoal.v1.Message
+	63,  // 124: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
+	62,  // 125: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
+	27,  // 126: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
+	27,  // 127: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
+	66,  // 128: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
+	1,   // 129: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
+	66,  // 130: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
+	27,  // 131: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
+	2,   // 132: shoal.v1.Answer.code:type_name -> shoal.v1.Code
+	67,  // 133: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
+	69,  // 134: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
+	70,  // 135: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
+	68,  // 136: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
+	72,  // 137: shoal.v1.LoadTail.records:type_name -> shoal.v1.LoadRecord
+	97,  // 138: shoal.v1.LoadRecord.message:type_name -> shoal.v1.Message
+	139, // [139:139] is the sub-list for method output_type
+	139, // [139:139] is the sub-list for method input_type
+	139, // [139:139] is the sub-list for extension type_name
+	139, // [139:139] is the sub-list for extension extendee
+	0,   // [0:139] is the sub-list for field type_name
 }
 
 func init() { file_stream_proto_init() }

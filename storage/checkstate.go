@@ -1,8 +1,10 @@
 package storage
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
+	"path/filepath"
 
 	shoalpb "github.com/shoalmq/shoal/proto"
 	"github.com/shoalmq/shoal/storage/durable"
@@ -57,6 +59,24 @@ func checkState(path, disk string, group uint32, bad func(problem string)) (*sho
 		}
 	}
 	return h, c.files
+}
+
+// PeekState returns a function that reads a group's checkpoint like StateFile.Scan, but changes and locks nothing. It is
+// for small rows, and leaves out those that have several parts.
+func PeekState(path string, group uint32) func(bucket string, fn func(k, v []byte) error) error {
+	return func(bucket string, fn func(k, v []byte) error) (err error) {
+		file := durable.FirstProblem{Path: filepath.Join(path, stateName(group))}
+		durable.CheckFile(file.Path, func(in []string, key, value []byte) {
+			if len(in) != 1 || in[0] != "r"+bucket || err != nil {
+				return
+			}
+			payload, ok := durable.OpenRow(durable.Checksum([]byte(in[0])), key, value)
+			if size, n := binary.Uvarint(payload); ok && n > 0 && size == uint64(len(payload)-n) {
+				err = fn(key, payload[n:])
+			}
+		}, file.Report)
+		return cmp.Or(file.Err, err)
+	}
 }
 
 func (c *stateCheck) problem(format string, args ...any) { c.report(fmt.Sprintf(format, args...)) }

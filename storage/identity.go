@@ -41,6 +41,8 @@ type Identity struct {
 	Promise []string `json:"promise"`
 	// Shards is the number of shards of the cluster, 0 before it is created.
 	Shards int `json:"shards"`
+	// ClusterVersion is a version that the cluster has reached, 0 if none is recorded. Releases up to 0.8.0 record none.
+	ClusterVersion uint32 `json:"cluster_version,omitempty"`
 	// Files lists the files that the directory must hold. If one is missing, the disk is bad:
 	// without the file the node would forget votes or entries.
 	Files []string `json:"files"`
@@ -115,6 +117,14 @@ func decodeIdentity(file string, b []byte) (Identity, error) {
 // SetSite durably records Identity.Site.
 func (d *Dir) SetSite(p Site) error {
 	return d.updateIdentity(func(id *Identity) { id.Site = p })
+}
+
+// SetClusterVersion durably raises Identity.ClusterVersion, and does what RaiseFormat does.
+func (d *Dir) SetClusterVersion(version uint32) error {
+	if d.Identity().ClusterVersion >= version {
+		return nil
+	}
+	return d.updateIdentity(func(id *Identity) { id.ClusterVersion, id.Format = version, partsFormat })
 }
 
 // SetOutdated durably records Identity.Outdated.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -27,10 +26,6 @@ const routesWait = 250 * time.Millisecond
 
 // connectorsWait is how long it waits for its connectors to stop, before it has the request repeated.
 const connectorsWait = time.Second
-
-var errTooOld = errors.New("a node runs a version of shoal that does not support backups: upgrade it first")
-
-var errNoConnectors = errors.New("the backup has connectors, and a node runs a version of shoal without them: upgrade all nodes, and run the same command again")
 
 // AcceptLoad loads a part of a backup into a shard that this node leads.
 func (s *Source) AcceptLoad(ctx context.Context, req *shoalpb.LoadRequest) *shoalpb.LoadReply {
@@ -140,13 +135,6 @@ func loadReply(m *shard.Machine, name string, load *shoalpb.Load) *shoalpb.LoadR
 
 // Load passes a part of a backup to the leader of a shard. It tries again until ctx ends.
 func (t *Taker) Load(ctx context.Context, group uint32, load []byte) (*shoalpb.LoadReply, error) {
-	if !t.Peers.View().Features().Backups {
-		return nil, errTooOld
-	}
-	// An older format would leave out the connector's state, and the node that creates it later would delete its queue.
-	if !t.Peers.View().Features().Connectors && hasConnector(load) {
-		return nil, errNoConnectors
-	}
 	req := &shoalpb.LoadRequest{Group: group, Load: load}
 	for {
 		var r *shoalpb.LoadReply
@@ -165,14 +153,6 @@ func (t *Taker) Load(ctx context.Context, group uint32, load []byte) (*shoalpb.L
 		}
 	}
 }
-
-// hasConnector reports whether an encoded part of a backup has the session of a connector.
-func hasConnector(part []byte) bool {
-	load := &shoalpb.Load{}
-	return load.UnmarshalVT(part) == nil && slices.ContainsFunc(load.Sessions, isConnector)
-}
-
-func isConnector(s *shoalpb.LoadSession) bool { return s.Connector != nil }
 
 // Slots returns the shard of each slot (see directory.Slot), for sessions and for retained messages. Both are
 // nil if this node does not know its cluster yet. While slots are moving, Slots waits.

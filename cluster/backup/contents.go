@@ -5,9 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 
-	"github.com/shoalmq/shoal/cluster/internal/state/feature"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -24,10 +22,7 @@ type Contents struct {
 	// WithoutSecrets names the stored connectors whose secrets the backup lacks. In one of release 0.4.0, these are all.
 	WithoutSecrets []string
 
-	users           position // where the users and rules begin; zero if there are none
-	definitionsNeed uint32   // the cluster version that its definitions of connectors need; 0 if it has none
-	roles           bool     // some user has a role
-	certificates    bool     // some user has refused certificates
+	users position // where the users and rules begin; zero if there are none
 }
 
 // Shard is the part of one shard.
@@ -40,35 +35,7 @@ type Shard struct {
 	rows        position // where the records begin
 	tails       position // where those of tails begin; zero if there are none
 	backlog     uint64   // how many these are
-	connectors  bool     // some session is that of a connector
 	inHistories uint64   // how many messages its histories had
-}
-
-// CheckVersion returns an error if a cluster of this version cannot hold the backup. A restore would notice that
-// only after it has begun, and the cluster would then refuse clients and other backups.
-func (c *Contents) CheckVersion(version uint32) error {
-	var has string
-	switch {
-	case !feature.Of(version).Histories && c.Counts.GetHistories() > 0:
-		has = "histories"
-	case !feature.Of(version).Tails && c.Counts.GetBacklog() > 0:
-		has = "queues on disk"
-	case version < c.definitionsNeed:
-		has = "definitions of connectors"
-	case !feature.Of(version).Roles && c.roles:
-		has = "users with roles"
-	case !feature.Of(version).PinnedCertificates && c.certificates:
-		has = "users with refused certificates"
-	case feature.Of(version).Users:
-		return nil
-	case c.users != position{}:
-		has = "users or rules"
-	case slices.ContainsFunc(c.Shards, func(s Shard) bool { return s.connectors }):
-		has = "connectors"
-	default:
-		return nil
-	}
-	return fmt.Errorf("the backup has %s, and a node runs a version of shoal without them. Nothing was restored: upgrade all nodes, or use a backup from before the upgrade", has)
 }
 
 // Read reads a whole backup and checks it.
@@ -97,8 +64,6 @@ func ReadWithProgress(file io.Reader, progress func(done, total uint64)) (*Conte
 		}
 		switch {
 		case b.Users != nil:
-			c.roles = c.roles || slices.ContainsFunc(b.Users.Changes, func(u *shoalpb.UserChange) bool { return u.User.GetRole() != "" })
-			c.certificates = c.certificates || slices.ContainsFunc(b.Users.Changes, func(u *shoalpb.UserChange) bool { return u.User.GetCertificate() != "" })
 			c.users = cmp.Or(c.users, at)
 			c.noteConnectors(b.Users)
 		case b.Shard != nil && c.users != position{}:
@@ -145,7 +110,6 @@ func (r *Reader) skipRecords(s *Shard, progress func()) error {
 		case b.Rows != nil && (s.tails != position{} || len(b.Rows.Tails) > 0):
 			return inconsistent(fmt.Sprintf("the records of shard %d are out of order", s.Begin.Shard))
 		case b.Rows != nil:
-			s.connectors = s.connectors || slices.ContainsFunc(b.Rows.Sessions, isConnector)
 			for _, h := range b.Rows.Histories {
 				s.inHistories += h.State.GetStored() - min(h.State.GetStored(), removedFrom(h.State))
 			}

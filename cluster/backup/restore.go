@@ -52,7 +52,7 @@ type Restore struct {
 	// this machine's, whichever is earlier.
 	Now time.Time
 	// Replaces says that the cluster takes the place of the backup's, so that bridges continue their sessions at other brokers.
-	// A copy for a test must not do that. It needs cluster version 15.
+	// A copy for a test must not do that.
 	Replaces bool
 	// Before is set by Run if an earlier Run has loaded all of this backup. Then Run only lets clients in.
 	Before bool

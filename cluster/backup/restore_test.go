@@ -12,8 +12,6 @@ import (
 
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/directory"
-	"github.com/shoalmq/shoal/cluster/internal/replication/peers"
-	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/statefile/statefiletest"
 	"github.com/shoalmq/shoal/cluster/logformat"
@@ -548,28 +546,6 @@ func TestRestoreLeavesSpace(t *testing.T) {
 		if got := s.lacksSpace(tc.group, tc.load); got != tc.want {
 			t.Errorf("shard %d lacks space for %v: %t", tc.group, tc.load, got)
 		}
-	}
-}
-
-// TestConnectorsNeedTheirFormat: a cluster with older nodes refuses a connector, because it would lose its queue.
-func TestConnectorsNeedTheirFormat(t *testing.T) {
-	t.Parallel()
-	encode := func(s *shoalpb.LoadSession) []byte {
-		part, err := (&shoalpb.Load{Source: 1, Sessions: []*shoalpb.LoadSession{s}}).MarshalVT()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return part
-	}
-	view := &routing.View{}
-	view.RaiseVersion(logformat.FormatTaken)
-	taker := &Taker{Peers: peers.New("a", nil, nil, view, nil, nil)}
-	part := encode(&shoalpb.LoadSession{Client: session.ConnectorPrefix + "c", Connector: &shoalpb.ConnectorState{}})
-	if _, err := taker.Load(t.Context(), 1, part); !errors.Is(err, errNoConnectors) {
-		t.Errorf("load a connector: %v", err)
-	}
-	if hasConnector(encode(&shoalpb.LoadSession{Client: "c"})) {
-		t.Error("the session of a client is taken for a connector")
 	}
 }
 

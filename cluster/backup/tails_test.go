@@ -11,7 +11,6 @@ import (
 	"testing"
 
 	"github.com/shoalmq/shoal/cluster/internal/state/spool"
-	"github.com/shoalmq/shoal/cluster/logformat"
 	shoalpb "github.com/shoalmq/shoal/proto"
 	"github.com/shoalmq/shoal/storage"
 )
@@ -128,13 +127,10 @@ func TestTailsAreRestored(t *testing.T) {
 	}
 }
 
-// TestTailsAreNotLeftOut: neither an older cluster nor a file that lacks a run gives a shorter queue.
+// TestTailsAreNotLeftOut: a file that lacks a run gives no shorter queue.
 func TestTailsAreNotLeftOut(t *testing.T) {
 	file := spilled(t).backup(t)
 	r := newShards(t, 1).restoring(t, file, -1)
-	if r.Contents.CheckVersion(logformat.FormatFlow) == nil || r.Contents.CheckVersion(logformat.FormatLosses) != nil {
-		t.Error("only a cluster with tails can take the backup")
-	}
 	load := r.Load
 	r.Load = func(ctx context.Context, group uint32, l *shoalpb.Load) (*shoalpb.LoadReply, error) {
 		if l != nil {

@@ -60,8 +60,6 @@ func (t *Taker) Take(ctx context.Context, w io.Writer) (*shoalpb.BackupCounts, e
 	switch {
 	case t.Peers.View().Shards() == 0:
 		return nil, errors.New("take a backup: this node does not know its cluster yet")
-	case !t.Peers.View().Features().Backups:
-		return nil, errTooOld
 	case t.AwaitsRestore(): // a nightly backup would take the place of the one that is needed
 		return nil, fmt.Errorf("take a backup: %w", ErrAwaitsRestore)
 	}
@@ -178,15 +176,13 @@ func (t *Taker) tryBegin(ctx context.Context) (copies []*shardCopy, err error) {
 	if t.Peers.View().Shards() > len(groups) { // new shards may have got sessions before the holds began
 		return nil, errors.New("shards were added")
 	}
-	whole := !t.onlyUnread
 	var cursors []*shoalpb.HistoryCursor
 	for _, h := range holds {
-		whole = whole || h.Readers == nil // an older node does not say what its readers need
 		cursors = append(cursors, h.Readers.GetCursors()...)
 	}
 	copies = make([]*shardCopy, len(groups))
 	for i, group := range groups {
-		copies[i] = t.copy(ctx, &shoalpb.CopyRequest{Group: group, Term: holds[i].Term, Histories: whole, Readers: joinReaders(cursors)})
+		copies[i] = t.copy(ctx, &shoalpb.CopyRequest{Group: group, Term: holds[i].Term, Histories: !t.onlyUnread, Readers: joinReaders(cursors)})
 	}
 	err = forEachGroup(groups, func(i int, _ uint32) error { return copies[i].awaitFirstBlock(holding) })
 	for _, h := range holds {

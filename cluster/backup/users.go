@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/cluster/directory"
-	"github.com/shoalmq/shoal/cluster/logformat"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -29,23 +28,21 @@ const (
 	SecretsPrefix    = directory.OldSecretsPrefix
 )
 
-// connectorChange returns the record of a connector in a backup, which the releases of this format can read. A backup is
-// downloaded through the API, so it has secrets only if they are encrypted.
-func connectorChange(format uint32, c *shoalpb.StoredConnector) *shoalpb.UserChange {
-	return directory.ConnectorChanges(format, &shoalpb.StoredConnector{
+// connectorChange returns the record of a connector in a backup. A backup is downloaded through the API, so it has secrets
+// only if they are encrypted.
+func connectorChange(c *shoalpb.StoredConnector) *shoalpb.UserChange {
+	return &shoalpb.UserChange{Connector: &shoalpb.StoredConnector{
 		Name: c.Name, Definition: c.Definition, EncryptedSecrets: c.EncryptedSecrets, SecretsLeftOut: len(c.Secrets) > 0,
-	})[0]
+	}}
 }
 
 // noteConnectors notes the connectors in a part of the backup.
 func (c *Contents) noteConnectors(part *shoalpb.BackupUsers) {
 	for _, change := range part.Changes {
 		if name, is := strings.CutPrefix(change.Group, DefinitionPrefix); is {
-			c.definitionsNeed, c.WithoutSecrets = max(c.definitionsNeed, logformat.FormatLosses), append(c.WithoutSecrets, name)
-		} else if x := change.Connector; x != nil {
-			if c.definitionsNeed = logformat.FormatRoom; x.SecretsLeftOut {
-				c.WithoutSecrets = append(c.WithoutSecrets, x.Name)
-			}
+			c.WithoutSecrets = append(c.WithoutSecrets, name)
+		} else if change.Connector.GetSecretsLeftOut() {
+			c.WithoutSecrets = append(c.WithoutSecrets, change.Connector.Name)
 		}
 	}
 }
@@ -69,9 +66,8 @@ func (t *Taker) writeUsers(ctx context.Context, out *Writer, total *shoalpb.Back
 		}
 		return w.err == nil
 	})
-	format := t.Peers.View().Format()
 	for _, c := range users.Connectors() {
-		w.add(connectorChange(format, c))
+		w.add(connectorChange(c))
 	}
 	users.EachRemoved(func(name string, s directory.StoredUser) bool {
 		w.add(&shoalpb.UserChange{Name: name, User: s.Decode()})

@@ -35,21 +35,6 @@ func (u *Users) Connector(name string) *shoalpb.StoredConnector {
 	return findConnector(u.Connectors(), name)
 }
 
-// ConnectorChanges returns the changes that store c in a cluster of this format. Format 14 has no encrypted secrets.
-func ConnectorChanges(format uint32, c *shoalpb.StoredConnector) []*shoalpb.UserChange {
-	if hasConnectorRecords(format) {
-		return []*shoalpb.UserChange{{Connector: c}}
-	}
-	definition, secrets := &shoalpb.UserChange{Group: OldDefinitionPrefix + c.Name}, &shoalpb.UserChange{Group: OldSecretsPrefix + c.Name}
-	if !isRemoved(c) {
-		definition.Rules, secrets.Rules = &shoalpb.RuleList{Rules: c.Definition}, &shoalpb.RuleList{Rules: c.Secrets}
-		if len(c.Secrets) == 0 {
-			secrets.Rules.Rules = []byte(noOldSecrets)
-		}
-	}
-	return []*shoalpb.UserChange{definition, secrets}
-}
-
 // IsOfConnector reports whether the group is none, but a part of a connector of format 14.
 func (g UserGroup) IsOfConnector() bool {
 	return strings.HasPrefix(g.Name, OldDefinitionPrefix) || strings.HasPrefix(g.Name, OldSecretsPrefix)

@@ -25,7 +25,7 @@ func TestConnectorsMigrate(t *testing.T) {
 	}
 	store := func(format uint32, c *shoalpb.StoredConnector) {
 		revision := m.Users().Revision()
-		apply(&shoalpb.Proposal{ChangeUsers: &shoalpb.ChangeUsers{Id: revision + 1, Base: revision, Changes: ConnectorChanges(format, c)}})
+		apply(&shoalpb.Proposal{ChangeUsers: &shoalpb.ChangeUsers{Id: revision + 1, Base: revision, Changes: connectorChanges(format, c)}})
 	}
 	expect := func(groups int, want ...string) {
 		t.Helper()
@@ -67,4 +67,19 @@ func TestConnectorsMigrate(t *testing.T) {
 	expect(0, "a late plain")
 	store(logformat.FormatRoom, &shoalpb.StoredConnector{Name: "a"})
 	expect(0)
+}
+
+// connectorChanges returns the changes that store c in a cluster of this format. Format 14 has no encrypted secrets.
+func connectorChanges(format uint32, c *shoalpb.StoredConnector) []*shoalpb.UserChange {
+	if hasConnectorRecords(format) {
+		return []*shoalpb.UserChange{{Connector: c}}
+	}
+	definition, secrets := &shoalpb.UserChange{Group: OldDefinitionPrefix + c.Name}, &shoalpb.UserChange{Group: OldSecretsPrefix + c.Name}
+	if !isRemoved(c) {
+		definition.Rules, secrets.Rules = &shoalpb.RuleList{Rules: c.Definition}, &shoalpb.RuleList{Rules: c.Secrets}
+		if len(c.Secrets) == 0 {
+			secrets.Rules.Rules = []byte(noOldSecrets)
+		}
+	}
+	return []*shoalpb.UserChange{definition, secrets}
 }

@@ -4,8 +4,8 @@ import (
 	"github.com/shoalmq/shoal/cluster/logformat"
 )
 
-// rules are the behaviours that some formats lack. During a rolling upgrade, nodes of an older release apply the same
-// log, so an entry must have exactly the effect that it has there. No other code of the directory compares formats.
+// rules are the behaviours that some formats lack. Old logs are still applied, and nodes of the previous release apply the
+// same log, so an entry must have exactly the effect that it has in its release. No other code of the directory compares formats.
 type rules struct {
 	// These follow the cluster's version.
 	RecoveryKeepsAddedShards bool // a recovery adopts the streams of shards that this copy does not know
@@ -23,7 +23,7 @@ func rulesOf(format uint32) rules {
 }
 
 // hasConnectorRecords reports whether a cluster of this version keeps connectors in records of their own. It is none of the
-// rules, because ConnectorChanges needs it without a machine.
+// rules, because the table of users needs it without a machine.
 func hasConnectorRecords(version uint32) bool { return version >= logformat.FormatRoom }
 
 // storesLastEdit reports whether a cluster of this version keeps Users.LastEdit in its state. It is none of the rules, because

@@ -40,6 +40,8 @@ var proposalKinds = stream.NewKinds(
 	newProposalKind("tick", (*shoalpb.Proposal).GetTick, noCheck, (*machine).applyTick),
 	newProposalKind("set_replicas", (*shoalpb.Proposal).GetSetReplicas, noCheck, (*machine).applySetReplicas),
 	newProposalKind("change_users", (*shoalpb.Proposal).GetChangeUsers, noCheck, (*machine).applyChangeUsers),
+	// Since format 19.
+	newProposalKind("raise_version", (*shoalpb.Proposal).GetRaiseVersion, noCheck, (*machine).applyRaiseVersion),
 )
 
 var commandKinds = stream.NewKinds(

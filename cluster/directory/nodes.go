@@ -82,7 +82,7 @@ func (t nodeTable) isAbandoned(server string) bool {
 // ClusterID returns the cluster's id, "" before birth.
 func (m *machine) ClusterID() string { return m.clusterID }
 
-// Version returns the cluster version, which every node can serve. It never falls; a node
+// Version returns the cluster version, which every running node can serve. It never falls; a node
 // that cannot serve it is refused.
 func (m *machine) Version() uint32 { return m.version }
 
@@ -208,9 +208,23 @@ func (m *machine) raiseVersion() {
 		}
 	}
 	if lowest != ^uint32(0) {
-		m.version = max(m.version, lowest)
-		m.users.migrateConnectors(m.version)
+		m.raiseVersionTo(lowest)
 	}
+}
+
+// applyRaiseVersion raises the version without waiting for all nodes. Those that cannot serve it are refused from now on.
+func (m *machine) applyRaiseVersion(r *shoalpb.RaiseVersion, eff *Effects) string {
+	if m.clusterID == "" {
+		return "the cluster has not been created yet"
+	}
+	m.raiseVersionTo(r.Version)
+	eff.Nodes = true
+	return ""
+}
+
+func (m *machine) raiseVersionTo(version uint32) {
+	m.version = max(m.version, version)
+	m.users.migrateConnectors(m.version)
 }
 
 // reduceToOneNode makes server the only node, in a cluster with another id. All processes that the

@@ -147,7 +147,7 @@ func (x *logWriter) proposal() *shoalpb.Proposal {
 		))
 	case 16:
 		if format := logformat.FormatOf(x.m.Version()); format >= logformat.FormatLosses { // a change in the old form may come late
-			return x.changeUsers(ConnectorChanges(oneOf(x, format, format, logformat.FormatLosses), oneOf(x,
+			return x.changeUsers(connectorChanges(oneOf(x, format, format, logformat.FormatLosses), oneOf(x,
 				&shoalpb.StoredConnector{Name: node, Definition: []byte(disk), Secrets: []byte("plain")},
 				&shoalpb.StoredConnector{Name: node, Definition: []byte(disk), EncryptedSecrets: []byte("cipher")},
 				&shoalpb.StoredConnector{Name: node, Definition: []byte(disk), SecretsLeftOut: true},

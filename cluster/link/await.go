@@ -99,14 +99,9 @@ func (q *awaitQueue) call(ctx context.Context, list []*awaitQuestion) {
 		request.List = append(request.List, x.request)
 	}
 	reply, err := q.askLeader(ctx, request)
-	switch {
-	case err != nil:
+	if err != nil {
 		task.Pause(ctx, peers.RetryDelay)
 		q.requeue(list)
-		return
-	case !reply.Listed:
-		q.limiter.refund()
-		q.callEach(ctx, list)
 		return
 	}
 	undecided := q.deliver(list, reply)
@@ -132,23 +127,6 @@ func (q *awaitQueue) deliver(list []*awaitQuestion, reply *shoalpb.AwaitReply) (
 		}
 	}
 	return undecided
-}
-
-// callEach makes one call for each question, because a leader of format 1 knows neither lists nor bids.
-func (q *awaitQueue) callEach(ctx context.Context, list []*awaitQuestion) {
-	var wg sync.WaitGroup
-	for _, x := range list {
-		wg.Go(func() {
-			r, err := q.askLeader(ctx, &shoalpb.AwaitRequest{Group: q.group, Client: x.request.Client, Conn: x.request.Conn})
-			if err != nil {
-				task.Pause(ctx, peers.RetryDelay)
-			}
-			if err != nil || !x.handle(&shoalpb.AwaitAnswer{Done: r.Done, Owner: r.Owner, Former: r.Former, Gone: !r.Owner}, r.Fence) {
-				q.add(x)
-			}
-		})
-	}
-	wg.Wait()
 }
 
 // askLeader sends a request to the shard's leader, which may be this node.

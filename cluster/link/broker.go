@@ -7,8 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/directory"
@@ -51,23 +49,16 @@ func (n *Links) Open(r session.OpenRequest, sink session.Sink, done func(session
 // unavailable returns session.ErrUnavailable with the text of its cause.
 func unavailable(cause error) error { return fmt.Errorf("%w: %v", session.ErrUnavailable, cause) }
 
-// OpenCommand encodes r for the shard. It leaves out what older nodes of the cluster would not understand.
+// OpenCommand encodes r for the shard.
 func (n *Links) OpenCommand(r *session.OpenRequest) *shoalpb.Open {
 	c := &shoalpb.Open{
 		Client: r.Client, CleanStart: r.CleanStart, ExpiryS: r.ExpirySeconds, Window: uint32(r.Window), Will: r.Will, Limits: r.Queue,
 		ShareWindow: uint32(r.ShareWindow), Loan: uint32(r.Loan),
 		User: r.User, Address: r.Address, RulesStamp: r.RulesStamp,
 	}
-	if !n.View.Features().BlockPolicy && r.Queue.GetPolicy() == shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK {
-		c.Limits = proto.CloneOf(r.Queue)
-		c.Limits.Policy = shoalpb.QueuePolicy_QUEUE_POLICY_DROP_NEW
-	}
-	if !n.View.Features().Takeovers {
-		return c
-	}
 	c.Ask, c.Payer, c.HasUser = true, r.Payer, r.HasUser
 	c.OnlyOwn, c.KeepsUsers = r.OnlyOwn && r.IsUser == nil, r.OnlyOwn && r.IsUser != nil
-	c.OwnsClient = r.OwnsClient && n.View.Features().OwnersTakeOver
+	c.OwnsClient = r.OwnsClient
 	if r.PayerSessions > 0 {
 		c.PayerSessions = sessionsPerShard(uint64(r.PayerSessions), n.View.Parts(r.Client))
 	}
@@ -192,7 +183,7 @@ func (n *Links) HasRoomElsewhere(share string) bool {
 // for another member. pick is nil if the message has been to too many members; then it is
 // dropped.
 func (n *Links) Refused(pick *shoalpb.Pick, m *shoalpb.Message) {
-	if pick == nil || !n.View.Features().PassesOnRefused {
+	if pick == nil {
 		lose(n.Node, loss.NoMember, m)
 		return
 	}

@@ -14,16 +14,7 @@ import (
 
 var (
 	errReserved = fmt.Errorf("%w: those that begin with %s are reserved for connectors", session.ErrOtherPayer, session.ConnectorPrefix)
-	errOldNodes = errors.New("some nodes run an older version of shoal, which has no connectors: upgrade all nodes")
 )
-
-// SupportsConnectors returns nil if all nodes of the cluster know connectors, and otherwise the reason.
-func (n *Links) SupportsConnectors() error {
-	if !n.View.Features().Connectors {
-		return errOldNodes
-	}
-	return nil
-}
 
 // ChangeConnector sends a command to the shard of a connector's session, after all that this node has sent there
 // for the session. It returns when the command is committed, and the subscriptions that it has made are visible on
@@ -33,9 +24,6 @@ func (n *Links) ChangeConnector(ctx context.Context, c *shoalpb.ConnectorCommand
 	p := n.proc.Load()
 	if p == nil {
 		return session.ErrUnavailable
-	}
-	if err := n.SupportsConnectors(); err != nil {
-		return err
 	}
 	done, slot := make(chan error, 1), outbound.SlotOf(c.Client)
 	p.Control(slot, &shoalpb.Command{Connector: c}, true, func(_ uint64, a *shoalpb.Answer, err error) {

@@ -7,7 +7,6 @@ import (
 	"github.com/shoalmq/shoal/broker/lockorder"
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/internal/messaging/outbound"
-	"github.com/shoalmq/shoal/cluster/internal/state/loss"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/queue"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -67,13 +66,9 @@ var errMissedValue = errors.New("the client has missed a retained message of QoS
 func (l *Link) MissedValue() { l.disconnect(errMissedValue) }
 
 // AskAbsent calls absent if the shard has no more entries for the connection, so that seq cannot come. The answer may be
-// lost. Before format 18 a leader cannot be asked, and the caller's wait has to be proof enough.
+// lost.
 func (l *Link) AskAbsent(seq uint64, absent func(seq uint64)) {
-	if l.proc.N.View.Features().ReportsAbsent {
-		l.proc.Feed(l.shard()).AskAbsent(l.client, l.conn, seq, absent)
-	} else {
-		absent(seq)
-	}
+	l.proc.Feed(l.shard()).AskAbsent(l.client, l.conn, seq, absent)
 }
 
 // Sent implements session.Link.
@@ -100,26 +95,19 @@ func (l *Link) Expired(seq uint64) {
 // PassOn implements session.Link. Its entries go into the same command as the acks, which then leaves at
 // once, because another member waits for the message.
 func (l *Link) PassOn(d *session.Delivery) {
-	n := l.proc.N
-	switch {
-	case d.Seq == 0:
-		n.ToMember(shard.PassedBy(l.client, shard.PickOf(d.Share)), d.Message)
-	case !n.View.Features().PassesOnRefused:
-		lose(n, loss.NoMember, d.Message)
-		l.Ack(d.Seq)
-	default:
+	if d.Seq == 0 {
+		l.proc.N.ToMember(shard.PassedBy(l.client, shard.PickOf(d.Share)), d.Message)
+	} else {
 		l.addAck(d.Seq, false, func(a *shoalpb.Ack) { a.Passed = append(a.Passed, d.Seq) })
 	}
 }
 
-// SetWindow tells the shard that the connection has another window now. Before format 13 the shard keeps the
-// first one.
+// SetWindow tells the shard that the connection has another window now.
 func (l *Link) SetWindow(window uint16) {
 	l.addAck(l.durable.subscriber.delivered.Load(), false, func(a *shoalpb.Ack) { a.Window, a.WindowIsGuessed = uint32(window), l.guessesWindow })
 }
 
-// SetShareWindow tells the shard how many entries may be unfinished when it releases one of a Shared Subscription. Before
-// format 17 the shard does not learn it.
+// SetShareWindow tells the shard how many entries may be unfinished when it releases one of a Shared Subscription.
 //
 // It goes with the next acks. A larger one does not wait if there are none: the client may wait for a batch, even one whose
 // next message is its first as a member. Nor does a member's smaller one, which has to be there before its next messages.
@@ -134,11 +122,9 @@ func (l *Link) SetShareWindow(window uint16) {
 	}
 }
 
-// SetLoan tells the shard how many messages the queue may take beyond its limits. Before format 18 it takes none.
+// SetLoan tells the shard how many messages the queue may take beyond its limits.
 func (l *Link) SetLoan(messages uint16) {
-	if l.proc.N.View.Features().Loans {
-		l.addAck(l.durable.subscriber.delivered.Load(), false, func(a *shoalpb.Ack) { a.Loan = new(uint32(messages)) })
-	}
+	l.addAck(l.durable.subscriber.delivered.Load(), false, func(a *shoalpb.Ack) { a.Loan = new(uint32(messages)) })
 }
 
 // addAck calls add with the Ack command that waits for a batch, and queues a new one if none does. lazy says
@@ -204,11 +190,11 @@ type pubrecBatch struct {
 	done    []func(error)
 }
 
-// Release implements session.Link. From format 13 on, entries that no batch has taken yet go into one command.
+// Release implements session.Link. Entries that no batch has taken yet go into one command.
 func (l *Link) Release(seq uint64, done func(error)) {
 	s := &l.durable.subscriber
 	s.mu.Lock()
-	if b := s.pubrecs; b != nil && l.proc.N.View.Features().BatchedReleases {
+	if b := s.pubrecs; b != nil {
 		b.command.More, b.done = append(b.command.More, seq), append(b.done, done)
 		s.mu.Unlock()
 		return

@@ -59,14 +59,9 @@ func (l *Link) InspectQueue(parent context.Context, topicsAfter *uint64) (sessio
 // canPassOn returns session.QueueFacts.CanPassOn for the present members.
 func (l *Link) canPassOn(subs []*shoalpb.Subscription) func(string) bool {
 	targets := map[string][]directory.ShareCandidate{}
-	safe := l.proc.N.View.Features().SafeMoves
 	l.proc.N.View.Read(func(d *routing.Machine) {
 		for _, s := range subs {
-			t := d.Share(s.Filter)
-			if safe {
-				t = t.Takers()
-			}
-			if len(t.Candidates) > 0 {
+			if t := d.Share(s.Filter).Takers(); len(t.Candidates) > 0 {
 				targets[s.Filter] = t.Candidates
 			}
 		}
@@ -76,7 +71,7 @@ func (l *Link) canPassOn(subs []*shoalpb.Subscription) func(string) bool {
 		if p == nil {
 			return false
 		}
-		candidates, isMember := targets[p.Share]
+		candidates := targets[p.Share]
 		durable := slices.DeleteFunc(slices.Clone(p.Passed), func(client string) bool { return client == "" })
 		left, triedTransient := -len(durable), len(durable) < len(p.Passed)
 		for _, c := range candidates {
@@ -84,6 +79,6 @@ func (l *Link) canPassOn(subs []*shoalpb.Subscription) func(string) bool {
 				left += int(max(c.Storing(), c.Connected()))
 			}
 		}
-		return left > 0 || !isMember && !safe // with safe moves, the leader moves what a former member has
+		return left > 0 // the leader moves what a former member has
 	}
 }

@@ -120,9 +120,6 @@ func (p *Process) sendDrained(client string, conn uint64) {
 func (l *Link) sendClose() {
 	r := l.closeRequest
 	l.closeRequest = nil
-	if !l.proc.N.View.Features().CloseSaysSent {
-		r.SentHi = nil
-	}
 	c := &outbound.Command{Haste: outbound.Lazy, Data: outbound.EncodeCommand(&shoalpb.Command{Close: &shoalpb.Close{
 		Client: l.client, Conn: l.conn, Drained: l.drained,
 		ExpiryS: r.ExpirySeconds, DiscardWill: r.DiscardWill, SentHi: r.SentHi, Reason: r.Reason,

@@ -15,17 +15,7 @@ var (
 	// ErrNoHistory and ErrHistoryExists are answers to ChangeHistory. So is session.ErrQuota.
 	ErrNoHistory     = errors.New("there is no such history")
 	ErrHistoryExists = errors.New("the history exists")
-
-	errNoHistories = errors.New("some nodes run an older version of shoal, which has no histories: upgrade all nodes")
 )
-
-// SupportsHistories returns nil if all nodes of the cluster know histories, and otherwise the reason.
-func (n *Links) SupportsHistories() error {
-	if !n.View.Features().Histories {
-		return errNoHistories
-	}
-	return nil
-}
 
 // ChangeHistory returns when a command is committed, and every node sends the history its messages. After an error that
 // is not an answer, the command may still take effect.
@@ -33,9 +23,6 @@ func (n *Links) ChangeHistory(ctx context.Context, c *shoalpb.HistoryCommand) er
 	p := n.proc.Load()
 	if p == nil {
 		return session.ErrUnavailable
-	}
-	if err := n.SupportsHistories(); err != nil {
-		return err
 	}
 	done, slot := make(chan error, 1), outbound.SlotOf(history.Session(c.Definition.Name))
 	p.Control(slot, &shoalpb.Command{History: c}, true, func(_ uint64, a *shoalpb.Answer, err error) {
@@ -59,7 +46,7 @@ func (n *Links) ChangeHistory(ctx context.Context, c *shoalpb.HistoryCommand) er
 
 // FindHistory returns a history as its leader knows it, or nil if there is none. It tries until ctx ends.
 func (n *Links) FindHistory(ctx context.Context, name string) (*shoalpb.HistoryInfo, error) {
-	if n.SupportsHistories() != nil || history.CheckName(name) != nil {
+	if history.CheckName(name) != nil {
 		return nil, nil
 	}
 	r, err := n.Leads.AskHistory(ctx, &shoalpb.HistoryRequest{Name: name})

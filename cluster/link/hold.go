@@ -78,9 +78,8 @@ func (l *Link) flushHeld() {
 	}
 	l.pub.flushMu.Lock()
 	defer l.pub.flushMu.Unlock()
-	takesRetained := l.proc.N.View.Features().ReliableRetained
 	l.mu.Lock()
-	pass := l.pub.waiting.TakeBehindWill(takesRetained)
+	pass := l.pub.waiting.TakeBehindWill()
 	for _, p := range l.pub.waiting {
 		if p.heldQoS0 { // as if it came from Follow
 			p.heldQoS0, p.routed = false, func() {}

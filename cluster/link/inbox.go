@@ -14,9 +14,6 @@ import (
 
 // ServeForward serves a stream of forwards from another node.
 func (n *Links) ServeForward(stream grpc.BidiStreamingServer[shoalpb.ForwardRequest, shoalpb.ForwardReply]) error {
-	if relayed, err := n.Relay(stream); relayed {
-		return err
-	}
 	var reader outbound.ForwardReader
 	number := peers.NumberOf(stream.Context())
 	for {

@@ -2,7 +2,6 @@ package link
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -62,18 +61,12 @@ func (n *Links) EndSession(ctx context.Context, client string) (conn uint64, err
 // EndOfflineSession ends the session of a client if that has been offline for so long, and reports whether it has.
 // After an error it may still end.
 func (n *Links) EndOfflineSession(ctx context.Context, client string, offlineFor time.Duration) (ended bool, err error) {
-	if !n.View.Features().EndsOffline {
-		return false, errors.New("some nodes run an older version of shoal, which cannot delete sessions by their time offline: upgrade all nodes")
-	}
 	c := &shoalpb.EndOffline{Client: client, OfflineMs: uint64(max(offlineFor.Milliseconds(), 1))}
 	return n.changeOffline(ctx, client, &shoalpb.Command{EndOffline: c})
 }
 
 // SetQueueLimits changes the limits of a client's queue if it is offline, and reports whether it has.
 func (n *Links) SetQueueLimits(ctx context.Context, c *shoalpb.SetQueueLimits) (changed bool, err error) {
-	if !n.View.Features().OperatorLimits {
-		return false, errors.New("some nodes run an older version of shoal, which cannot change the limits of offline sessions: upgrade all nodes")
-	}
 	return n.changeOffline(ctx, c.Client, &shoalpb.Command{SetQueueLimits: c})
 }
 

@@ -64,10 +64,8 @@ func (t *tracker) isInOutbox(topic string) bool {
 // plan returns the paths of p, and its targets with their picks. ok is false if p has to wait.
 func (l *Link) plan(p *publish, t *directory.Targets, buffer *order.Buffer) (plan order.Plan, picked *directory.Targets, ok bool) {
 	n, tracker := l.proc.N, &l.pub.tracker
-	features := n.View.Features()
 	facts := order.Facts{
 		Node: n.Peers.Node(), Direct: l.direct.Load(), Shortcuts: l.shortcuts.Load(), Disks: n.Config.Space,
-		OrderAcrossQoS: features.OrderAcrossQoS, ReliableRetained: features.ReliableRetained,
 	}
 	plan = tracker.lock().Plan(p.Describe(), t, &facts, buffer)
 	tracker.unlock()

@@ -118,7 +118,7 @@ func (l *Link) Pass(m *shoalpb.Message, later session.Publisher, token session.T
 
 // isInOutbox reports whether a message of a topic would have to wait for a QoS 2 message in the outbox.
 func (l *Link) isInOutbox(topic string) bool {
-	return l.pub.tracker.usedOutbox.Load() && l.pub.tracker.isInOutbox(topic) && l.proc.N.View.Features().OrderAcrossQoS
+	return l.pub.tracker.usedOutbox.Load() && l.pub.tracker.isInOutbox(topic)
 }
 
 // Received implements session.Link.

@@ -14,7 +14,7 @@ func (l *Link) IsPublishing() bool {
 	l.mu.Lock()
 	pub, unsettled := l.pub, l.unsettled
 	l.mu.Unlock()
-	return pub != nil && (unsettled > 0 || pub.tracker.usedOutbox.Load() && pub.tracker.exchanges() > 0) && l.proc.N.View.Features().OrderAcrossQoS
+	return pub != nil && (unsettled > 0 || pub.tracker.usedOutbox.Load() && pub.tracker.exchanges() > 0)
 }
 
 // Bypassed says that the connection has published QoS 0 messages without Follow since its last other message.

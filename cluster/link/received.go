@@ -39,7 +39,7 @@ func (l *Link) routeReceived(p *publish, t *directory.Targets, plan *order.Plan,
 	view, receipts := l.proc.N.View, &l.durable.receipts
 	c := &shoalpb.Received{
 		Client: l.client, Conn: l.conn, Id: uint32(p.id), Hash: leader.MessageHash(p.m), Dup: p.dup, Message: p.m,
-		Targets: targets, Picks: receivedPicks(t, plan), NoSpace: shortage != nil && view.Features().RefusesWithoutSpace,
+		Targets: targets, Picks: receivedPicks(t, plan), NoSpace: shortage != nil,
 	}
 	r := &receivedPublish{fanout: f, publish: p, shortage: shortage}
 	l.pub.tracker.usedOutbox.Store(true)

@@ -23,20 +23,9 @@ func (n *Links) EndConnections(parent context.Context, id routing.Process, list 
 	if err != nil {
 		return err
 	}
-	ask := func(r *shoalpb.TakeoverRequest) (*shoalpb.TakeoverReply, error) {
-		n.Config.TakeoverAsked.Inc()
-		return peer.Takeover(ctx, r)
-	}
-	reply, err := ask(&shoalpb.TakeoverRequest{Client: list[0].Client, Conn: list[0].Conn, Boot: id.Boot, List: list})
-	if err != nil || reply.Listed {
-		return err
-	}
-	for _, c := range list[1:] { // a node of format 1 has read only the first
-		if _, err := ask(&shoalpb.TakeoverRequest{Client: c.Client, Conn: c.Conn, Boot: id.Boot}); err != nil {
-			return err
-		}
-	}
-	return nil
+	n.Config.TakeoverAsked.Inc()
+	_, err = peer.Takeover(ctx, &shoalpb.TakeoverRequest{Boot: id.Boot, List: list})
+	return err
 }
 
 // endLocalConnections closes and drains connections of a process of this node.
@@ -50,12 +39,8 @@ func (n *Links) endLocalConnections(boot uint64, list []*shoalpb.Connection) {
 
 // AcceptTakeover serves EndConnections of another node.
 func (n *Links) AcceptTakeover(r *shoalpb.TakeoverRequest) *shoalpb.TakeoverReply {
-	list := r.List
-	if len(list) == 0 { // the peer has format 1
-		list = []*shoalpb.Connection{{Client: r.Client, Conn: r.Conn}}
-	}
-	n.endLocalConnections(r.Boot, list)
-	return &shoalpb.TakeoverReply{Listed: true}
+	n.endLocalConnections(r.Boot, r.List)
+	return &shoalpb.TakeoverReply{Listed: true} // or a node of 0.8.0 asks again for each connection
 }
 
 // AcceptKick closes a connection of this node for another node.

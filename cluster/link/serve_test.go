@@ -159,16 +159,6 @@ func TestEndConnections(t *testing.T) {
 	})
 }
 
-// TestTakeoverOfOldNode: a node with an older version names one connection, not a list.
-func TestTakeoverOfOldNode(t *testing.T) {
-	x := newRig(t)
-	c, _ := x.linked("c")
-	if r := x.links.AcceptTakeover(&shoalpb.TakeoverRequest{Client: "c", Conn: 1, Boot: 7}); !r.Listed {
-		t.Error("the node does not say that it knows lists")
-	}
-	x.got(c, "asked to end", "superseded")
-}
-
 // TestClients: operators see what only the node of a connection knows. One request does not cost
 // more than a limited number of subscriptions.
 func TestClients(t *testing.T) {

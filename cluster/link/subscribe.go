@@ -56,8 +56,8 @@ func (r *subscribeRequest) send() {
 		s.replay.unanswered++
 		s.mu.Unlock()
 	}
-	c.Pending = r.replays && n.View.Features().AwaitsRoutes
-	c.NoSpace = (n.Config.Space.IsFull(l.shard()) || n.Scarce.Load()) && n.View.Features().RefusesWithoutSpace
+	c.Pending = r.replays
+	c.NoSpace = n.Config.Space.IsFull(l.shard()) || n.Scarce.Load()
 	r.noSpace, r.pending = c.NoSpace, c.Pending
 	l.proc.InRound(l.slot, batching.Subscribe, &outbound.Command{
 		Data: outbound.EncodeCommand(&shoalpb.Command{Subscribe: c}), Owned: true, Done: r.answered,

@@ -16,6 +16,13 @@ const FirstFormat = 1
 
 const newest = FormatShortages
 
+// OldestWritten is the format of the previous release, and so the lowest cluster version at which this build serves.
+// A rolling upgrade starts there. Older data is read, and its version is raised first: see cluster/DESIGN.md.
+const OldestWritten = FormatLoans
+
+// PreviousRelease is the release that has introduced OldestWritten.
+const PreviousRelease = "0.8.0"
+
 // FormatTaken is the format that follows FirstFormat: no release has written 2 to 11. It adds:
 //
 //   - Takeovers: an Open asks the former owner first, and takes effect with a Confirm. A new
@@ -143,16 +150,12 @@ const FormatLoans = 18
 //   - A larger retained message has a reserve, and one that is refused leaves the former in place.
 //   - A session says whether it belongs to a user, and an Open may ask to respect only such owners.
 //   - A Will has what the access rules ask about its client, and the latest answer of the login service.
+//   - The version of a cluster from before OldestWritten rises once a majority of its nodes is upgraded.
 const FormatShortages = 19
 
-// FormatOf returns the format of entries for a cluster version: the newest format that this build
-// writes and that is not above version.
-func FormatOf(version uint32) uint32 {
-	if version < FormatTaken {
-		return FirstFormat
-	}
-	return min(version, LastFormat)
-}
+// FormatOf returns the format of new entries for a cluster version. It is never below OldestWritten: a node
+// writes nothing while the cluster has a lower version, and 0 only means that it has not learnt the version yet.
+func FormatOf(version uint32) uint32 { return min(max(version, OldestWritten), LastFormat) }
 
 // CheckFormat returns an error if this build cannot read entries of a format. It refuses formats 2 to
 // 11: applying them like another format would let replicas diverge unnoticed.
@@ -162,7 +165,7 @@ func CheckFormat(format uint32) error {
 		return fmt.Errorf("entry of format %d, which a newer build has written; this one reads up to %d", format, LastFormat)
 	case format < FirstFormat:
 		return fmt.Errorf("entry of unknown format %d", format)
-	case format != FormatOf(format):
+	case format > FirstFormat && format < FormatTaken:
 		return fmt.Errorf("format %d was written by an unreleased build: upgrade all nodes to release 0.2.0 first", format)
 	}
 	return nil

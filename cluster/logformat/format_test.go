@@ -1,6 +1,7 @@
 package logformat
 
 import (
+	"reflect"
 	"strings"
 	"testing"
 )
@@ -8,9 +9,14 @@ import (
 // TestFormats: whatever version a cluster has, its entries can be read. Formats that no release has
 // written are refused, and never chosen.
 func TestFormats(t *testing.T) {
-	for version, want := range map[uint32]uint32{0: 1, 1: 1, 2: 1, 11: 1, 12: 12, 13: 13, 14: 14, 15: 15, 16: 16, 17: 17, 18: 18, LastFormat + 1: LastFormat} {
+	for version, want := range map[uint32]uint32{0: 18, 1: 18, 17: 18, 18: 18, 19: 19, LastFormat + 1: LastFormat} {
 		if got := FormatOf(version); got != want || CheckFormat(got) != nil {
 			t.Errorf("version %d has format %d (%v), want %d", version, got, CheckFormat(got), want)
+		}
+	}
+	for _, format := range []uint32{1, 12, 13, 14, 15, 16, 17} {
+		if err := CheckFormat(format); err != nil {
+			t.Errorf("released format %d: %v", format, err)
 		}
 	}
 	refusals := map[uint32]string{0: "unknown format", LastFormat + 1: "newer build"}
@@ -20,6 +26,16 @@ func TestFormats(t *testing.T) {
 	for format, want := range refusals {
 		if err := CheckFormat(format); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("format %d: %v, want an error with %q", format, err, want)
+		}
+	}
+}
+
+// TestFeaturesAreNew: a feature that the previous release has needs no gate any more.
+func TestFeaturesAreNew(t *testing.T) {
+	previous, last := reflect.ValueOf(FeaturesOf(OldestWritten)), reflect.ValueOf(FeaturesOf(LastFormat))
+	for i := range last.NumField() {
+		if previous.Field(i).Bool() || !last.Field(i).Bool() {
+			t.Errorf("%s is always on, or never: remove it", last.Type().Field(i).Name)
 		}
 	}
 }

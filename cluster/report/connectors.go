@@ -15,9 +15,6 @@ func (n *Inventory) Connectors(parent context.Context) (all Page[*shoalpb.Connec
 		return all, err
 	}
 	defer cancel()
-	if n.links.SupportsConnectors() != nil {
-		return all, nil
-	}
 	return readAll(ctx, uint32(n.view.Shards()), func(ctx context.Context, group uint32) ([]*shoalpb.ConnectorInfo, error) {
 		r, err := n.readSessions(ctx, &shoalpb.SessionsRequest{Group: group, Connectors: true})
 		return r.GetConnectors(), err
@@ -41,9 +38,6 @@ func (n *Inventory) readConnector(parent context.Context, req *shoalpb.SessionsR
 		return nil, err
 	}
 	defer cancel()
-	if n.links.SupportsConnectors() != nil {
-		return nil, nil
-	}
 	req.Group, req.Connectors = n.view.ShardOf(req.Prefix), true
 	r, err := n.readSessions(ctx, req)
 	if err != nil || len(r.Connectors) == 0 {

@@ -25,9 +25,6 @@ func askAllAboutHistories[T any](parent context.Context, n *Inventory, behindIn 
 		return all, err
 	}
 	defer cancel()
-	if n.links.SupportsHistories() != nil {
-		return all, nil
-	}
 	return readAll(ctx, uint32(n.view.Shards()), func(ctx context.Context, group uint32) ([]T, error) {
 		req := &shoalpb.HistoryRequest{Group: group, BehindIn: behindIn}
 		r, err := askLeaderWithRetry(ctx, n, group, func(ctx context.Context) *shoalpb.HistoryReply {

@@ -274,7 +274,7 @@ func (n *Inventory) readSessions(ctx context.Context, req *shoalpb.SessionsReque
 // leaderKnowsAllFields reports whether the leader knew all fields of a request. An older version would
 // ignore a filter that it does not know, and return sessions that were not asked for.
 func leaderKnowsAllFields(req *shoalpb.SessionsRequest, r *shoalpb.SessionsReply) bool {
-	knows := protoreflect.FieldNumber(cmp.Or(r.Knows, 6))
+	knows := protoreflect.FieldNumber(r.Knows)
 	understood := true
 	req.ProtoReflect().Range(func(f protoreflect.FieldDescriptor, _ protoreflect.Value) bool {
 		understood = f.Number() <= knows

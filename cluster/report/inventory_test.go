@@ -138,8 +138,8 @@ func TestOldLeaders(t *testing.T) {
 		knows   uint32
 		want    bool
 	}{
-		{&shoalpb.SessionsRequest{Group: 3, Prefix: "a", After: "ab", Connected: true, Limit: 9}, 0, true},
-		{&shoalpb.SessionsRequest{Group: 3, Away: true}, 0, false},
+		{&shoalpb.SessionsRequest{Group: 3, Prefix: "a", After: "ab", Connected: true, Limit: 9}, 6, true},
+		{&shoalpb.SessionsRequest{Group: 3, Away: true}, 6, false},
 		{&shoalpb.SessionsRequest{Group: 3, MinQueued: 1}, 9, false},
 		{&shoalpb.SessionsRequest{Group: 3, MinQueued: 1}, 10, true},
 	} {

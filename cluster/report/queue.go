@@ -21,8 +21,6 @@ func (n *Inventory) Queue(parent context.Context, client string, req *shoalpb.Qu
 	switch {
 	case !leader.IsQueueCursor(req.Cursor):
 		return nil, ErrCursor
-	case !n.view.Features().Cuts, req.Action == shoalpb.QueueRequest_ACTION_SKIP_OLDEST && !n.view.Features().GiveUps:
-		return nil, fmt.Errorf("a node %w", ErrTooOld)
 	case req.Action == shoalpb.QueueRequest_ACTION_LOOK || req.DryRun:
 		r, err := n.askQueue(ctx, client, req)
 		return r.GetQueue(), err

@@ -10,7 +10,6 @@ import (
 	"github.com/shoalmq/shoal/cluster/internal/messaging/leader"
 	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
 	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
-	"github.com/shoalmq/shoal/cluster/internal/state/feature"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/body"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -59,9 +58,6 @@ type Status struct {
 	// Only the directory's leader sets it.
 	Waiting string `json:"waiting,omitempty"`
 }
-
-// Features are those of the cluster's version.
-func (s *Status) Features() *feature.Set { return feature.Of(s.Version) }
 
 // Listener is an address at which clients connect to a node.
 type Listener struct {

@@ -16,14 +16,11 @@ func (l *Lead) runBudget(ctx context.Context) {
 		l.shard.replica.Read(func(m *Machine) { own = memoryOf(m) })
 		own.Total = l.shard.config.maxQueued()
 		every := budgetIdleInterval
-		var want *shoalpb.Budget
-		if l.shard.view.Features().SharedBudget {
-			var others capacity.OtherShards
-			if own.Borrows() {
-				every, others = budgetBusyInterval, l.usage.others(ctx, l.shard.replica.ID())
-			}
-			want = planner.Next(own, others)
+		var others capacity.OtherShards
+		if own.Borrows() {
+			every, others = budgetBusyInterval, l.usage.others(ctx, l.shard.replica.ID())
 		}
+		want := planner.Next(own, others)
 		low := l.budgetLow
 		if want == nil && own.IsNearBudget() {
 			low = nil

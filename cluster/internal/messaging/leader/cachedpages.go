@@ -48,9 +48,6 @@ func (c *carriedTopics) claim(topics []string) (release func(), busy <-chan stru
 
 // shorten returns the pages as they should be proposed. The caller must call release when they are committed, or have failed.
 func (rp *replayer) shorten(ctx context.Context, pages ...*shoalpb.Page) (short []*shoalpb.Page, release func()) {
-	if !rp.shard.view.Features().CachedPages {
-		return pages, func() {}
-	}
 	for waits := 0; ; waits++ {
 		short, carried := rp.referAll(pages)
 		if len(carried) == 0 || waits == maxCarriedWaits {

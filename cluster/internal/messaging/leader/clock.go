@@ -16,7 +16,7 @@ import (
 
 // beginClock sets the shard's clock. It has to return before the shard serves any request.
 func (l *Lead) beginClock(ctx context.Context) {
-	k := &timekeeper.Keeper{Replica: l.shard.replica.Replica, Clocks: l.shard.config.Clocks, Format: l.shard.view.Format, State: func() (s timekeeper.State) {
+	k := &timekeeper.Keeper{Replica: l.shard.replica.Replica, Clocks: l.shard.config.Clocks, State: func() (s timekeeper.State) {
 		l.shard.replica.Read(func(m *Machine) {
 			s = timekeeper.State{ClockMs: m.Clock(), Anchor: m.LastAnchor(), Timed: m.Timed()}
 		})

@@ -31,9 +31,6 @@ func (d *diskLevel) room() uint64 {
 func (d *diskLevel) isFull(client string) bool {
 	const fileBytes = 4 << 20
 	left, known := d.share.Left[client]
-	if d.share.Left == nil {
-		left, known = d.room(), true
-	}
 	return known && left <= min(d.share.Allowed/32, fileBytes)
 }
 

@@ -201,9 +201,7 @@ func (dp *dispatcher) memberOfDue(d shard.Due) *shoalpb.Dispatch {
 		share.Candidates = slices.DeleteFunc(share.Candidates, func(c directory.ShareCandidate) bool { return c.Group == dp.shard.replica.ID() })
 	}
 	if c, key := dp.shard.view.PickAgain(share, d.Pick, d.QoS, dp.shard.view.KeyOf(d.Message)); c != nil {
-		if dp.shard.view.Features().KeyedPicks {
-			p.Key = key
-		}
+		p.Key = key
 		p.Targets = []*shoalpb.Target{{Group: c.Group, Node: c.Node, Boot: c.Boot}}
 		p.Qos = dp.shard.view.QoSOfPick(c, d.QoS)
 	}

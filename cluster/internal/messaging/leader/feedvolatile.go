@@ -132,9 +132,6 @@ func (fs *feeds) copyPendingLives() map[string]int {
 // pending is the result of copyPendingLives before the shard was read. A Live that was pending then, or that is among
 // logged, is missing in what was read. It may be applied by now, and a later delivery must not overtake it.
 func (fs *feeds) splitByPath(all []shard.Volatile, pending map[string]int) (direct, logged []shard.Volatile) {
-	if !fs.shard.view.Features().QueuesQoS0 {
-		return all, nil
-	}
 	direct = slices.DeleteFunc(all, func(v shard.Volatile) bool {
 		switch {
 		case v.Connector:

@@ -37,8 +37,6 @@ func (l *Lead) proposeFence(ctx context.Context) error {
 			fence.Slots, fence.Paused, fence.Moves = d.SlotsOf(l.shard.replica.ID()), now.GetNumber(), d.Moves()
 		}
 	})
-	if l.shard.view.Features().FencesSaySent {
-		fence.Sent = l.outboxes.sentToFenced()
-	}
+	fence.Sent = l.outboxes.sentToFenced()
 	return l.shard.commit(ctx, &shoalpb.Proposal{Fence: fence})
 }

@@ -150,7 +150,7 @@ func (l *Lead) measureQueues(ctx context.Context, t *trends) (x queueLevels) {
 	}
 	slices.SortFunc(x.queues, func(a, b shard.QueueLevel) int { return strings.Compare(a.Client, b.Client) }) // among equals, always name the same
 	most := own.Budget
-	if memory.Total = l.shard.config.maxQueued(); len(x.queues) > 0 && memory.Total > 0 && l.shard.view.Features().SharedBudget {
+	if memory.Total = l.shard.config.maxQueued(); len(x.queues) > 0 && memory.Total > 0 {
 		others := l.usage.others(ctx, l.shard.replica.ID())
 		if most = memory.MaxBudget(others); !slices.Contains(others.Used, nil) {
 			all := shard.QueueUsage{Used: own.Used}

@@ -130,7 +130,7 @@ func IsLost(g *raftgroup.Replica, spool, offset uint64) bool {
 // known.
 func (l *Lead) diskRoomOf(i *shoalpb.HistoryInfo) uint64 {
 	disk := l.diskOutlook.Load()
-	if disk == nil || disk.Left == nil {
+	if disk == nil {
 		return 0
 	}
 	left, listed := disk.Left[history.Session(i.State.Definition.Name)]

@@ -141,9 +141,6 @@ const (
 	// refusedLeftoverDelay is the pause after a page of leftover messages that members have refused, and may refuse again.
 	refusedLeftoverDelay = time.Second
 
-	// relieveDelayBeforeFlow replaces relieveDelay before stream.FormatFlow, where no route says that members are behind.
-	relieveDelayBeforeFlow = 400 * time.Millisecond
-
 	// maxActiveReplays bounds the sessions for which a shard's leader asks at the same time whether
 	// there are retained messages, maxReadingReplays those for which it reads pages. Other sessions
 	// follow after them. maxFirstPages is how many new replays of a session, and of all sessions, begin

@@ -36,7 +36,6 @@ type groupOutbox struct {
 	target  *shoalpb.Target
 	answers *outboxAnswers
 	pipe    peers.BatchPipe
-	signs   bool // the first run has told the shard's lineage
 }
 
 func (p *groupOutbox) Send(run outboxRun) error {
@@ -45,12 +44,10 @@ func (p *groupOutbox) Send(run outboxRun) error {
 		First: run.first, Fence: p.shard.fenceNumber(), Answered: p.answers.lastRemoved(), Commands: run.commands,
 	}
 	if run.isFirst {
-		p.signs, b.Resumes = p.shard.view.Features().OutboxLineages, run.resumes
+		b.Resumes = run.resumes
 	}
-	if p.signs {
-		if err := raftgroup.Sign(p.shard.replica.Replica, p.shard.term, b, run.isFirst); err != nil {
-			return err
-		}
+	if err := raftgroup.Sign(p.shard.replica.Replica, p.shard.term, b, run.isFirst); err != nil {
+		return err
 	}
 	data, err := b.MarshalVT()
 	if err != nil {

@@ -68,7 +68,7 @@ func newOutboxSender(from *ledShard, to *shoalpb.Target, backupHolds *atomic.Int
 	s := &outboxSender{shard: from, target: to, wake: task.NewSignal(), backupHolds: backupHolds, leader: peers.NewSearch(from.config.Peers, to.Group)}
 	s.read = s.readOutbox
 	// The directory may lack routes that the shard has sent long ago. Other targets lack nothing until they get an entry.
-	s.mustGreet = to.Node == "" && to.Group == 0 && from.view.Features().OutboxLineages
+	s.mustGreet = to.Node == "" && to.Group == 0
 	return s
 }
 

@@ -56,9 +56,6 @@ func (o *ownership) runEndFormerOwners(ctx context.Context) {
 // await answers when one of the questions is decided, or after TakeoverAsk.
 func (o *ownership) await(ctx context.Context, req *shoalpb.AwaitRequest) *shoalpb.AwaitReply {
 	list := req.List
-	if len(list) == 0 { // the peer has an older build
-		list = []*shoalpb.AwaitQuestion{{Client: req.Client, Conn: req.Conn}}
-	}
 	for _, q := range list {
 		if o.shard.replica.Applied() < max(q.Index, shard.OpenIndex(q.Conn)) { // this node has been deposed, and has not noticed
 			return &shoalpb.AwaitReply{NotLeader: true}
@@ -80,10 +77,6 @@ func (o *ownership) await(ctx context.Context, req *shoalpb.AwaitRequest) *shoal
 		case <-o.shard.tasks.Context().Done():
 			return &shoalpb.AwaitReply{NotLeader: true}
 		}
-	}
-	if len(req.List) == 0 && len(reply.Answers) > 0 {
-		a := reply.Answers[0]
-		reply.Done, reply.Owner, reply.Former = a.Done, !a.Gone, a.Former
 	}
 	return reply
 }

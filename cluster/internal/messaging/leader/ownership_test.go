@@ -78,21 +78,3 @@ func TestOwnersWakeTheRight(t *testing.T) {
 		t.Errorf("%v still wait", o.byClient)
 	}
 }
-
-// TestAwaitOfOldNode: a node of an older version asks about one connection, and gets the answer in other
-// fields.
-func TestAwaitOfOldNode(t *testing.T) {
-	worldtest.Run(t, func(t *testing.T) {
-		x := newRig(t)
-		first := x.open("b", &shoalpb.Open{Client: "c", ExpiryS: 60})
-		r := x.leads.AcceptAwait(t.Context(), &shoalpb.AwaitRequest{Group: 1, Client: "c", Conn: first})
-		if !r.Done || !r.Owner || len(r.Former) > 0 {
-			t.Errorf("the only connection: %v", r)
-		}
-		second := x.open("a", &shoalpb.Open{Client: "c", ExpiryS: 60})
-		r = x.leads.AcceptAwait(t.Context(), &shoalpb.AwaitRequest{Group: 1, Client: "c", Conn: second})
-		if r.Done || !r.Owner || len(r.Former) != 1 || r.Former[0].Conn != first {
-			t.Errorf("the former connection has not drained: %v", r)
-		}
-	})
-}

@@ -23,9 +23,7 @@ func (l *Lead) runPurges(ctx context.Context) {
 	for round := 0; ctx.Err() == nil; round++ {
 		searchesAll := round%crowdedEvery == 0
 		l.rules.follow(ctx, searchesAll)
-		if l.shard.view.Features().PurgesExpired {
-			l.purgeExpired(ctx, searchesAll)
-		}
+		l.purgeExpired(ctx, searchesAll)
 		task.Pause(ctx, purgeInterval)
 	}
 }

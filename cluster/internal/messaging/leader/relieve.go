@@ -9,7 +9,6 @@ import (
 
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/directory"
-	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard"
 	"github.com/shoalmq/shoal/cluster/internal/state/sharemove"
 	"github.com/shoalmq/shoal/cluster/task"
@@ -78,17 +77,13 @@ func (rl *reliever) runRelieve(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		pace := relieveDelayBeforeFlow
-		if rl.shard.view.Features().MembersBehind {
-			pace = relieveDelay
-			rl.reportBehind(ctx, beat)
-		}
+		rl.reportBehind(ctx, beat)
 		more := rl.relieve(ctx)
 		if more {
 			rl.stranded.Set()
 		}
 		if more || !beat {
-			task.Pause(ctx, pace)
+			task.Pause(ctx, relieveDelay)
 		}
 	}
 }
@@ -125,7 +120,7 @@ func (rl *reliever) reportBehind(ctx context.Context, beat bool) {
 	}
 	left := relieveProposals
 	for share, members := range now {
-		if members == rl.behind[share] || members > rl.behind[share] && rl.isAlone(share) {
+		if members == rl.behind[share] {
 			continue
 		}
 		if left--; left < 0 || rl.shard.commit(ctx, &shoalpb.Proposal{Behind: &shoalpb.Behind{Share: share, Members: members}}) != nil {
@@ -135,22 +130,16 @@ func (rl *reliever) reportBehind(ctx context.Context, beat bool) {
 	}
 }
 
-// isAlone reports whether nobody needs to know that the member of a Shared Subscription is behind. With safe moves, that also
-// paces the backlogs of former members.
-func (rl *reliever) isAlone(share string) bool {
-	return !rl.shard.view.Features().SafeMoves && rl.shard.view.Members(share).IsAlone()
-}
-
 // relieve does one round. It reports whether more messages may be left.
 func (rl *reliever) relieve(ctx context.Context) (some bool) {
 	rl.mu.Lock()
 	defer rl.mu.Unlock()
 	var backlogs []shard.MemberBacklog
 	var held []shard.HeldMessages
-	busy, seen, safe, now := false, 0, rl.shard.view.Features().SafeMoves, rl.shard.replica.Clock().Now()
+	busy, seen, now := false, 0, rl.shard.replica.Clock().Now()
 	rl.shard.replica.Read(func(m *Machine) {
 		for b := range m.MemberBacklogs {
-			if !b.Attached || rl.lags[b.Client].isOverdue || b.Left && safe {
+			if !b.Attached || rl.lags[b.Client].isOverdue || b.Left {
 				backlogs = append(backlogs, b)
 			}
 			if seen++; seen == relieveScan {
@@ -205,23 +194,13 @@ func (r *relieveRound) group(share string) *takers {
 	if g != nil {
 		return g
 	}
-	if r.shard.view.Features().SafeMoves {
-		g = r.shard.takersOf(share)
-	} else {
-		g = &takers{ShareTargets: r.shard.view.Members(share)}
-		for i := range g.Candidates { // the directory may not know yet what the shard knows
-			c := &g.Candidates[i]
-			if g.members += c.Members; c.Node == "" && c.Group == r.shard.replica.ID() {
-				c.Behind = max(c.Behind, r.behind[share])
-			}
-		}
-	}
+	g = r.shard.takersOf(share)
 	r.groups[share] = g
 	return g
 }
 
 func (r *relieveRound) add(c *shoalpb.Relieve, g *takers) {
-	if page := g.page(r.shard.view.IsKeyed()); r.shard.view.Features().SafeMoves && page > 0 {
+	if page := g.page(r.shard.view.IsKeyed()); page > 0 {
 		c.Limit = min(c.Limit, uint32(page))
 	}
 	r.list, r.chosen[c.Share] = append(r.list, c), true
@@ -275,13 +254,10 @@ func (r *relieveRound) choose(backlogs []shard.MemberBacklog, all bool) {
 
 // mayMove reports whether other members can take a backlog now.
 func (r *relieveRound) mayMove(b shard.MemberBacklog, g *takers) bool {
-	if !r.shard.view.Features().MembersBehind {
-		return !b.Refused && hasConnectedMembers(r.shard.view, b.Share)
-	}
 	if b.Mixed && g.members > 0 && !slices.ContainsFunc(g.Candidates, isConnected) { // they must not hold up the others
 		return true
 	}
-	return (b.Left || g.members > 1) && r.isReady(g, b.Attached && !(b.Left && r.shard.view.Features().SafeMoves))
+	return (b.Left || g.members > 1) && r.isReady(g, b.Attached && !b.Left)
 }
 
 // isReady is routing.View.MayRelieve.
@@ -332,9 +308,4 @@ func (rl *reliever) isInGrace(b shard.MemberBacklog) bool {
 func haveSameMembers(a, b directory.ShareCandidate) bool {
 	a.Behind = b.Behind
 	return a == b
-}
-
-// hasConnectedMembers reports whether a Shared Subscription has durable members that are connected.
-func hasConnectedMembers(view *routing.View, share string) bool {
-	return slices.ContainsFunc(view.Members(share).Candidates, func(c directory.ShareCandidate) bool { return c.Node == "" && c.Attached > 0 })
 }

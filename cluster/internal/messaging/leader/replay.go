@@ -253,7 +253,7 @@ func (rp *replayer) readPage(ctx context.Context, r shard.Replay) *shoalpb.Page 
 	if r.After == "" && rp.shard.view.Visible.Wait(ctx, routing.Source{Group: rp.shard.replica.ID()}, r.Route) != nil {
 		return nil
 	}
-	if r.Group < shard.OwedTopics && rp.shard.view.Features().ReplaysAllShards { // a replay that went shard by shard starts again
+	if r.Group < shard.OwedTopics { // a replay that went shard by shard starts again
 		return &shoalpb.Page{Client: r.Client, Replay: r.ID, Group: shard.AllRegisters, NextGroup: shard.AllRegisters}
 	}
 	// The session may have messages from shards that know of later fences than this node. The shards that are read must
@@ -268,7 +268,7 @@ func (rp *replayer) readPage(ctx context.Context, r shard.Replay) *shoalpb.Page 
 		rp.shard.replica.Log().Debug("could not read a page of retained messages", "err", err)
 		return nil
 	}
-	if rp.shard.view.Features().ReplaysAllShards && (r.After == "" || r.Live) {
+	if r.After == "" || r.Live {
 		p.ReadIndex = r.Index
 	}
 	p.Messages = limitPage(list, r.Messages, r.Bytes)

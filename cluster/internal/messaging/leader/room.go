@@ -13,20 +13,14 @@ import (
 // runRoom proposes the quotas and evictions that package room plans for the shard's disks.
 func (l *Lead) runRoom(ctx context.Context) {
 	var planner capacity.Planner
-	var planner14 capacity.Planner14
 	for l.shard.config.DiskSpace != nil && ctx.Err() == nil {
-		changed, every, known := l.shard.view.Changed.Next(), budgetIdleInterval, false
-		switch features := l.shard.view.Features(); {
-		case features.Quotas:
-			l.emptyCache(ctx)
-			var again bool
-			if known, again = l.updateRoom(ctx, &planner); again {
-				continue
-			} else if planner.IsTight() {
-				every = budgetBusyInterval
-			}
-		case features.Tails:
-			known = l.updateBudgets14(ctx, &planner14)
+		changed, every := l.shard.view.Changed.Next(), budgetIdleInterval
+		l.emptyCache(ctx)
+		known, again := l.updateRoom(ctx, &planner)
+		if again {
+			continue
+		} else if planner.IsTight() {
+			every = budgetBusyInterval
 		}
 		if known { // the first budget must not wait
 			changed = nil
@@ -62,7 +56,7 @@ func (l *Lead) emptyCache(ctx context.Context) {
 // updateRoom does one round. known is false if no replica's disk is known. again says that the next round must not wait.
 func (l *Lead) updateRoom(ctx context.Context, planner *capacity.Planner) (known, again bool) {
 	poll := roomPoller{ctx, l}
-	plan := planner.Next(poll, l.shard.view.Features().OwnerQuotas)
+	plan := planner.Next(poll)
 	if plan == nil {
 		return false, false
 	}

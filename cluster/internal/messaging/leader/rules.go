@@ -57,11 +57,10 @@ func (r *rulesFollower) version() uint64 {
 }
 
 func (r *rulesFollower) proposals(version uint64) (list []*shoalpb.Proposal) {
-	features := r.shard.view.Features()
 	var have uint64
 	var queues []*shoalpb.QueueRules
 	r.shard.replica.Read(func(m *Machine) {
-		if have = m.RulesVersion(); version != 0 && features.Shortages && r.shard.config.ReceiveRules != nil {
+		if have = m.RulesVersion(); version != 0 && r.shard.view.Features().Shortages && r.shard.config.ReceiveRules != nil {
 			queues = m.OutdatedRules(version)
 		}
 	})
@@ -69,7 +68,7 @@ func (r *rulesFollower) proposals(version uint64) (list []*shoalpb.Proposal) {
 	for page := range slices.Chunk(queues, maxUpdatedQueues) {
 		list = append(list, &shoalpb.Proposal{RulesUpdate: &shoalpb.RulesUpdate{Version: version, Queues: page}})
 	}
-	if list == nil && have != version && features.SparesDenied {
+	if list == nil && have != version {
 		list = append(list, &shoalpb.Proposal{RulesVersion: &shoalpb.RulesStamp{Version: version}})
 	}
 	return list

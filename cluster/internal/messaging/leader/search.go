@@ -59,7 +59,7 @@ func (r *Registers) searchRemote(parent context.Context, filters []string) ([]bo
 	}
 	from := r.roundSender()
 	reply, err := peer.Retained(ctx, &shoalpb.RetainedRequest{Any: filters, Visible: r.view.Lease.Visible(), Sender: from.Name, Again: from.Again})
-	if err == nil && len(reply.Some) != len(filters) { // it could not search, or is of an older build
+	if err == nil && len(reply.Some) != len(filters) { // it could not search
 		err = raftgroup.ErrNotLeader
 	}
 	return reply.GetSome(), err

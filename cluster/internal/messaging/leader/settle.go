@@ -5,9 +5,6 @@ import (
 	"fmt"
 	"sync"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/shoalmq/shoal/cluster/internal/replication/peers"
 	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
 	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
@@ -109,16 +106,6 @@ func (l *Lead) confirmOnce(parent context.Context) error {
 	return l.shard.replica.Confirm(ctx)
 }
 
-// callSettle asks another node. A node of an older build does not know the request; then there
-// is nothing to wait for.
-func callSettle(ctx context.Context, peer peerpb.PeerClient, req *shoalpb.SettleRequest) (*shoalpb.SettleReply, error) {
-	r, err := peer.Settle(ctx, req)
-	if status.Code(err) == codes.Unimplemented {
-		return &shoalpb.SettleReply{}, nil
-	}
-	return r, err
-}
-
 // settle waits until the retained publishes that are now in transit are in their registers, and with all matching
 // subscribers. It waits for all of them if register is 0, and otherwise for those whose topics that shard had when the
 // cluster was created.
@@ -183,7 +170,7 @@ func (r *Registers) askSettle(parent context.Context, node string, req *shoalpb.
 	}
 	ctx, cancel := context.WithTimeout(parent, 2*SettleAsk)
 	defer cancel()
-	return callSettle(ctx, peer, req)
+	return peer.Settle(ctx, req)
 }
 
 // settleShard asks the leader of a shard, on whichever node it is, until it has answered.
@@ -194,7 +181,7 @@ func (r *Registers) settleShard(ctx context.Context, group uint32, fence uint64)
 		var err error
 		if reply.NotLeader {
 			reply, err = peers.AskLeader(ctx, r.peers, group, func(ctx context.Context, p peerpb.PeerClient) (*shoalpb.SettleReply, error) {
-				return callSettle(ctx, p, req)
+				return p.Settle(ctx, req)
 			})
 		}
 		if err == nil && !reply.NotLeader && !reply.Pending {

@@ -4,14 +4,13 @@ import (
 	"context"
 
 	"github.com/shoalmq/shoal/cluster/internal/replication/peers"
-	"github.com/shoalmq/shoal/cluster/internal/state/feature"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard"
+	"github.com/shoalmq/shoal/cluster/logformat"
 	"github.com/shoalmq/shoal/cluster/task"
 )
 
-// runLimits proposes this node's limits if the shard has different ones. It leaves out limits that some nodes do not
-// understand. Only a leader changes the limits. Once all nodes understand all limits, these change only with the shard's
-// slots or with the configuration, so runLimits need not wake for every entry of the directory.
+// runLimits proposes this node's limits if the shard has different ones. Only a leader changes the limits. They change
+// with the shard's slots, with the configuration, and with the cluster version.
 func (l *Lead) runLimits(ctx context.Context) {
 	for ctx.Err() == nil {
 		changed, moved := l.shard.view.Changed.Next(), l.shard.view.Fences.Next()
@@ -23,7 +22,7 @@ func (l *Lead) runLimits(ctx context.Context) {
 		var have shard.Limits
 		l.shard.replica.Read(func(m *Machine) { have = m.Limits() })
 		want := l.shard.config.Limits(l.shard.replica.ID(), format)
-		if feature.Of(format).ReplicatedLimits && have != want {
+		if have != want {
 			if l.shard.commit(ctx, want.Proposal()) != nil {
 				task.Pause(ctx, peers.RetryDelay)
 				continue
@@ -32,7 +31,7 @@ func (l *Lead) runLimits(ctx context.Context) {
 			l.shard.replica.Log().Debug("limits of the shard", "now", want, "before", have)
 			continue
 		}
-		if feature.Of(format).SharedBudget {
+		if format == logformat.LastFormat { // the version cannot rise, so other entries of the directory do not matter
 			changed = moved
 		}
 		select {

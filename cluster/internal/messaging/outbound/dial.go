@@ -62,11 +62,6 @@ func (n *Node) openForward(parent context.Context, to routing.Process) (stream f
 	if err == nil {
 		stream, err = peer.Forward(n.Peers.Numbered(ctx))
 	}
-	if err != nil && ctx.Err() == nil && !n.View.Features().RelaysForwarding {
-		if relayed, failed := n.openRelay(ctx, cancel, to.Node); failed == nil {
-			stream, err = relayed, nil
-		}
-	}
 	if err != nil {
 		cancel()
 		return nil, nil, err

@@ -171,10 +171,6 @@ func (f *feedClient) Detach(l fetcher) {
 // leader has passed m on, or will never get it.
 func (f *feedClient) Volatile(m *shoalpb.Message, picks []*shoalpb.Pick, done func(error)) {
 	v := volatileMessage{m: m, picks: picks, done: done, key: downgradeKey(m)}
-	if done != nil && !f.from.node.View.Features().FeedHeartbeats { // the leader may stay silent: see Owed
-		v.finish(f.from.undeliveredError())
-		v.done = nil
-	}
 	f.mu.Lock()
 	f.positions.queued++
 	v.position = f.positions.queued
@@ -297,7 +293,7 @@ func (f *feedClient) Dial(ctx context.Context) (leader.FeedPipe, error) {
 // received.
 func (f *feedClient) Begin() {
 	f.sent, f.taken, f.first = 0, 0, true
-	f.isGuess = f.leader.IsRemote() && f.from.node.View.Features().FeedsAnswerAtOnce
+	f.isGuess = f.leader.IsRemote()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.fetches = f.fetches[:0]
@@ -380,9 +376,9 @@ func (f *feedClient) Take(w leader.FeedWord) error {
 	return nil
 }
 
-// Owed implements sender.Stream. Leaders of format 1 send nothing while they have no entries.
+// Owed implements sender.Stream. A leader on another node is never silent for long.
 func (f *feedClient) Owed() bool {
-	return f.leader.IsRemote() && f.from.node.View.Features().FeedHeartbeats
+	return f.leader.IsRemote()
 }
 
 // Tick implements sender.Stream.

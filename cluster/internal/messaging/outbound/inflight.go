@@ -72,7 +72,6 @@ func (f *inflight) add(commands []*Command) {
 			c.deductWait(waited)
 		}
 	}
-	b.optional = b.optional && f.view.Features().OptionalBatches
 	head := shoalpb.Batch{
 		Node: f.node, Boot: f.boot, TargetLife: 1, Target: f.target,
 		First: b.first, Fence: f.view.KnownFence(), Answered: f.answered,

@@ -118,9 +118,6 @@ func (n *Node) Replays(subs []*shoalpb.Subscription) []uint32 {
 	for i, s := range subs {
 		if s.RetainHandling < 2 && !isShared(s.Filter) {
 			first[i] = shard.AllRegisters
-			if !n.View.Features().ReplaysAllShards {
-				first[i] = n.RetainedReader.FirstRegisters(s.Filter)
-			}
 		}
 	}
 	return first

@@ -3,7 +3,6 @@ package outbound
 import (
 	"testing"
 
-	"github.com/shoalmq/shoal/cluster/logformat"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -11,7 +10,6 @@ import (
 // proposed keeps its numbers, or the group would take later commands for repeats.
 func TestSkippedBatchFreesItsNumbers(t *testing.T) {
 	s, answered := idleSource(), 0
-	s.view.RaiseVersion(logformat.FormatLightQueues)
 	enqueue := func(optional bool) {
 		s.Enqueue(&CommandQueue{}, &Command{Message: &shoalpb.Message{Topic: "t"}, Optional: optional, Done: func(uint64, *shoalpb.Answer, error) { answered++ }})
 		s.Hurry()

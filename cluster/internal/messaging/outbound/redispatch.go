@@ -154,9 +154,7 @@ func (p *Streams) redispatch(item redispatchItem) bool {
 	if c != nil {
 		item.pick.Qos = n.View.QoSOfPick(c, uint8(item.m.Qos))
 	}
-	if n.View.Features().KeyedPicks {
-		item.pick.Hint, item.pick.Keyed = key, key != 0
-	}
+	item.pick.Hint, item.pick.Keyed = key, key != 0
 	pick := []*shoalpb.Pick{item.pick}
 	switch {
 	case c == nil:

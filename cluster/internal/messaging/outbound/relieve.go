@@ -14,11 +14,10 @@ import (
 // This file balances the transient members of Shared Subscriptions, as a shard's leader does with durable
 // ones. It tells the directory how many members are behind, and passes their backlog to members with room.
 
-// localShares returns the MQTT side. It is nil if there is none, or before format 13, when routes cannot
-// describe members.
+// localShares returns the MQTT side. It is nil if there is none.
 func (n *Node) localShares() Local {
 	local := n.Local.Load()
-	if local == nil || !n.View.Features().MembersBehind {
+	if local == nil {
 		return nil
 	}
 	return *local
@@ -84,14 +83,7 @@ func (p *Streams) relieve(beat bool) (more bool) {
 				c.Behind = count
 			}
 		}
-		isAlone := members.IsAlone()
-		if n.View.Features().SafeMoves {
-			members = members.Takers()
-		}
-		switch {
-		case isAlone && !n.View.Features().SafeMoves: // afterwards it paces the backlogs of former members
-			delete(behind, share)
-		case !isAlone && n.View.MayRelieve(members, true):
+		if !members.IsAlone() && n.View.MayRelieve(members.Takers(), true) {
 			more = busy || local.RelieveShare(share, relieveLimit) > 0 || more
 		}
 	}

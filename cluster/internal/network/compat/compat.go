@@ -30,8 +30,7 @@ func Downgrade(format uint32, m proto.Message, data []byte) ([]byte, error) {
 	if format >= logformat.LastFormat {
 		return data, nil
 	}
-	s := released()
-	return s.downgrade(s.releaseOf(format), m.ProtoReflect().Descriptor(), data)
+	return released().downgrade(format, m.ProtoReflect().Descriptor(), data)
 }
 
 func (s *schema) downgrade(format uint32, m protoreflect.MessageDescriptor, data []byte) ([]byte, error) {

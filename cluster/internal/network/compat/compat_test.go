@@ -29,7 +29,8 @@ func encode(t testing.TB, m proto.Message) []byte {
 
 func batch(c ...*shoalpb.Command) *shoalpb.Batch { return &shoalpb.Batch{Node: "a", Commands: c} }
 
-// TestCodec: what a node sends to nodes of the first format has only what they can put into a log.
+// TestCodec: what a node sends to older nodes has only what they can put into a log. The first format serves as the example,
+// because it lacks something of every kind.
 func TestCodec(t *testing.T) {
 	open := func(o *shoalpb.Open) *shoalpb.AppendRequest {
 		return &shoalpb.AppendRequest{Joined: true, Batch: encode(t, batch(&shoalpb.Command{Open: o}))}

@@ -3,7 +3,6 @@ package compat
 import (
 	_ "embed"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -23,8 +22,6 @@ var released = sync.OnceValue(func() *schema { return parse(releasedText) })
 // It is immutable.
 type schema struct {
 	formats map[name]uint32 // a message or enum itself has no member
-	// releases are the listed formats, ascending.
-	releases []uint32
 	// unreleased is the format of everything else.
 	unreleased uint32
 }
@@ -59,18 +56,9 @@ func parse(text string) *schema {
 				s.formats[n] = uint32(format)
 			}
 		}
-		s.releases, s.unreleased = append(s.releases, uint32(format)), uint32(format)+1
+		s.unreleased = uint32(format) + 1
 	}
-	s.releases = slices.Compact(s.releases)
 	return s
-}
-
-// releaseOf returns the format of the first release that reads entries of a format: no node has one between two releases.
-func (s *schema) releaseOf(format uint32) uint32 {
-	if i, _ := slices.BinarySearch(s.releases, format); i < len(s.releases) {
-		return s.releases[i]
-	}
-	return format
 }
 
 // since returns the first format that has a field or enum value.

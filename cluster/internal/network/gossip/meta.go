@@ -25,22 +25,21 @@ type Meta struct {
 	RPCAddr string
 	// Expect and Shards are the node's settings for creating a cluster.
 	Expect, Shards int
-	// Format is the highest cluster version that the program supports.
+	// Format is the highest cluster version that the program supports. Releases up to 0.8.0 send 0.
 	Format int
 	// Draining means that the node must not get leaderships, and unless Stays is set, no clients either.
 	Draining bool
-	// Stays means that the node takes clients, although it may be Draining. Older builds do not send it.
+	// Stays means that the node takes clients, although it may be Draining.
 	Stays bool
-	// Waits means that the process may be a copy of one that runs, so RPCAddr is not in the address book. Older builds
-	// do not send it.
+	// Waits means that the process may be a copy of one that runs, so RPCAddr is not in the address book.
 	Waits bool
-	// Low means that the node's disk has no space for new messages. Older builds do not send it.
+	// Low means that the node's disk has no space for new messages.
 	Low bool
 	// Stalls means that a write to the node's disk is taking long. Hangs means that it has taken so
-	// long that the node cannot serve. Older builds send neither.
+	// long that the node cannot serve.
 	Stalls, Hangs bool
 	// Commit is how long the node's disk usually takes for a commit, in whole milliseconds. It is 0 if
-	// that is short. Older builds do not send it.
+	// that is short.
 	Commit time.Duration
 }
 
@@ -80,7 +79,7 @@ func flag(b bool) uint64 {
 	return 0
 }
 
-// readFlags reads flags that older builds leave out, and returns the rest of b.
+// readFlags reads flags that the first releases leave out, and returns the rest of b.
 func readFlags(b []byte, flags ...*bool) []byte {
 	for _, f := range flags {
 		v, k := binary.Uvarint(b)

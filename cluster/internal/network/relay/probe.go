@@ -145,20 +145,10 @@ func (r *Router) sendProbe(ctx context.Context, next, to string, passed []string
 	if err != nil {
 		return nil, err
 	}
-	reply, err := peerpb.NewRelayClient(conn).Probe(ctx, &shoalpb.ProbeRequest{To: to, Passed: append(passed, r.c.Node), KnowsNarrow: true})
-	if status.Code(err) != codes.Unimplemented {
-		return reply, err
-	}
-	if next == to { // an older build: that is an answer, too
-		return &shoalpb.ProbeReply{}, nil
-	}
-	return nil, errNoWay // it cannot relay, which the next caller must not take for an answer
+	return peerpb.NewRelayClient(conn).Probe(ctx, &shoalpb.ProbeRequest{To: to, Passed: append(passed, r.c.Node), KnowsNarrow: true})
 }
 
-var (
-	errNoWay  = status.Error(codes.Unavailable, "no route to that node")
-	errNarrow = status.Error(codes.Unavailable, "this link loses large packets")
-)
+var errNoWay = status.Error(codes.Unavailable, "no route to that node")
 
 // server implements the calls of other nodes.
 type server struct {
@@ -190,9 +180,6 @@ func (r *Router) answer(q *shoalpb.ProbeRequest) (*shoalpb.ProbeReply, error) {
 		back = *r.peers[q.Passed[0]]
 	}
 	r.mu.Unlock()
-	if !q.KnowsNarrow && len(q.Passed) == 1 && back.way.narrow && !back.way.isBlocked() {
-		return nil, errNarrow // an older node takes the link for cut then, and finds the relay
-	}
 	stranded := back.way.isBlocked() && r.isStranded()
 	return &shoalpb.ProbeReply{Unreachable: back.way.lost || back.way.isBlocked() && !stranded, Narrow: back.foundNarrow, Stranded: stranded}, nil
 }

@@ -32,9 +32,9 @@ type mesh struct {
 	servers map[string]*grpc.Server
 }
 
-// newMesh starts the nodes of links such as "ab bc". Those in old do not serve Relay, like older builds.
+// newMesh starts the nodes of links such as "ab bc".
 // Connections of class Data to nodes that are not in relays get back what they send.
-func newMesh(t *testing.T, links, relays, old string) *mesh {
+func newMesh(t *testing.T, links, relays string) *mesh {
 	m := &mesh{t: t, addrs: map[string]string{}, routers: map[string]*Router{}, servers: map[string]*grpc.Server{}}
 	stack := worldtest.NewNetwork(1).Stack(1)
 	listen := func() net.Listener {
@@ -75,10 +75,8 @@ func newMesh(t *testing.T, links, relays, old string) *mesh {
 		r := New(Config{Node: node, Pool: pool, Nodes: func() []string { return nodes }, IsUrgent: func(string) bool { return true }, Log: slog.New(slog.DiscardHandler)})
 		s := grpc.NewServer(raftnet.ServerOptions(node, nil, nil)...)
 		m.routers[node], m.servers[node] = r, s
-		if !strings.Contains(old, node) {
-			peerpb.RegisterRelayServer(s, r.Server())
-			running.Go(func() { r.Run(t.Context()) })
-		}
+		peerpb.RegisterRelayServer(s, r.Server())
+		running.Go(func() { r.Run(t.Context()) })
 		go s.Serve(listeners[node])
 		t.Cleanup(func() { s.Stop(); pool.Close() })
 	}
@@ -116,28 +114,20 @@ func (m *mesh) echoes(c net.Conn) {
 	}
 }
 
-// A way may have several hops. The node at its end needs to know nothing of relays.
-func TestTunnelToOlderBuild(t *testing.T) {
+// A way may have several hops.
+func TestTunnelOfSeveralHops(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
-		m := newMesh(t, "ab bc cd", "bc", "d")
+		m := newMesh(t, "ab bc cd", "bc")
 		m.await("a", Cut{To: "c", Via: "b"}, Cut{To: "d", Via: "b"})
 		m.await("b", Cut{To: "d", Via: "c"})
 		m.echoes(m.dial("a", "d"))
 	})
 }
 
-// That an older build answers a probe for another node does not mean that it has passed it on.
-func TestOlderBuildDoesNotRelay(t *testing.T) {
-	worldtest.Run(t, func(t *testing.T) {
-		m := newMesh(t, "ab bc cd", "bc", "c")
-		m.await("a", Cut{To: "c", Via: "b"}, Cut{To: "d"})
-	})
-}
-
 // When a relay ends, its connections end, and another node takes its place.
 func TestRelayEnds(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
-		m := newMesh(t, "ab ac bd cd bc", "bc", "")
+		m := newMesh(t, "ab ac bd cd bc", "bc")
 		var first string
 		for ; first == ""; time.Sleep(10 * time.Millisecond) {
 			first, _ = m.routers["a"].wayTo("d")
@@ -155,7 +145,7 @@ func TestRelayEnds(t *testing.T) {
 // A relay connects to nodes only, and sends nothing back to a node that it has come from.
 func TestRelayRefuses(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
-		m := newMesh(t, "ab bc cd", "bc", "")
+		m := newMesh(t, "ab bc cd", "bc")
 		m.await("a", Cut{To: "c", Via: "b"}, Cut{To: "d", Via: "b"})
 		m.await("b", Cut{To: "d", Via: "c"})
 		a := m.routers["a"]

@@ -5,9 +5,6 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"github.com/shoalmq/shoal/cluster/internal/network/raftnet"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -141,9 +138,7 @@ func (r *Router) sendLarge(ctx context.Context, node string) error {
 		return err
 	}
 	q := &shoalpb.ProbeRequest{To: node, Padding: make([]byte, r.c.Pool.SegmentBytes(node)), KnowsNarrow: true}
-	if _, err = peerpb.NewRelayClient(conn).Probe(ctx, q); status.Code(err) == codes.Unimplemented {
-		return nil // an older build
-	}
+	_, err = peerpb.NewRelayClient(conn).Probe(ctx, q)
 	return err
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"log/slog"
 	"net"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -27,9 +26,8 @@ type trio struct {
 
 func hostOf(node string) worldtest.Host { return worldtest.Host(node[0]-'a') + 1 }
 
-// newTrio starts the nodes. Those in old behave as release 0.5.0 does: they send no large probes, and the new fields
-// of probes are lost on the way from and to them.
-func newTrio(t *testing.T, old ...string) *trio {
+// newTrio starts the nodes.
+func newTrio(t *testing.T) *trio {
 	m, nodes := &trio{net: worldtest.NewNetwork(1), routers: map[string]*Router{}}, []string{"a", "b", "c"}
 	var running sync.WaitGroup
 	t.Cleanup(running.Wait)
@@ -41,10 +39,7 @@ func newTrio(t *testing.T, old ...string) *trio {
 		}
 		pool := raftnet.NewPool(raftnet.PoolConfig{
 			Resolve: func(to string) ([]string, error) { return []string{hostOf(to).Addr(1)}, nil },
-			Dial: func(ctx context.Context, _ string, class raftnet.Class, at string) (net.Conn, error) {
-				if class == raftnet.LargeProbe && slices.Contains(old, node) {
-					return nil, net.ErrClosed
-				}
+			Dial: func(ctx context.Context, _ string, _ raftnet.Class, at string) (net.Conn, error) {
 				return stack.Dial(ctx, at)
 			},
 		})
@@ -56,13 +51,7 @@ func newTrio(t *testing.T, old ...string) *trio {
 				if len(q.Padding) > 0 {
 					m.large.Add(1)
 				}
-				fromOld := len(q.Passed) > 0 && slices.Contains(old, q.Passed[0])
-				q.KnowsNarrow = !fromOld
-				reply, err := handle(ctx, q)
-				if a, _ := reply.(*shoalpb.ProbeReply); a != nil && fromOld {
-					a.Narrow, a.Stranded = false, false
-				}
-				return reply, err
+				return handle(ctx, q)
 			}))...)
 		peerpb.RegisterRelayServer(s, r.Server())
 		m.routers[node] = r
@@ -82,29 +71,14 @@ func (m *trio) narrow(others ...string) {
 	time.Sleep(idleCheckInterval + 15*time.Second)
 }
 
-// Only the node behind narrow links has a majority against it, if it or both other nodes are new.
-func TestNarrowLinksWithOlderNodes(t *testing.T) {
-	for _, old := range [][]string{nil, {"a"}, {"b"}, {"b", "c"}} {
-		worldtest.Run(t, func(t *testing.T) {
-			m := newTrio(t, old...)
-			m.narrow("b", "c")
-			for node, r := range m.routers {
-				if from := r.UnreachableFrom(); (len(from) == 2) != (node == "a") {
-					t.Errorf("older nodes %v: %s is unreachable from %v", old, node, from)
-				}
-			}
-		})
-	}
-}
-
-// An older node at one end of a narrow link uses the relay too.
-func TestOlderNodeLeavesNarrowLink(t *testing.T) {
+// Only the node behind narrow links has a majority against it.
+func TestNarrowLinksBlameOneNode(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
-		m := newTrio(t, "a")
-		m.narrow("b")
-		for node, want := range map[string]Cut{"a": {"b", "c", false}, "b": {"a", "c", true}} {
-			if got := m.routers[node].Cuts(); !slices.Equal(got, []Cut{want}) {
-				t.Errorf("%s reports %v, want %v", node, got, want)
+		m := newTrio(t)
+		m.narrow("b", "c")
+		for node, r := range m.routers {
+			if from := r.UnreachableFrom(); (len(from) == 2) != (node == "a") {
+				t.Errorf("%s is unreachable from %v", node, from)
 			}
 		}
 	})

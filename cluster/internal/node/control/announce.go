@@ -4,10 +4,12 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
+	"github.com/shoalmq/shoal/cluster/logformat"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -31,7 +33,7 @@ func (n *Controller) AcceptAnnounce(ctx context.Context, req *shoalpb.AnnounceRe
 	case unborn:
 		return &shoalpb.AnnounceReply{NotLeader: true} // the leader is about to create the cluster
 	case req.ClusterId != own:
-		return &shoalpb.AnnounceReply{Error: fmt.Sprintf("this node belongs to cluster %s, but the others belong to cluster %s", req.ClusterId, own)}
+		return &shoalpb.AnnounceReply{Error: fmt.Sprintf(otherCluster+" %s, but the others belong to cluster %s", req.ClusterId, own)}
 	case req.Look:
 		return n.answerLook(ctx, info, req)
 	case isUp && known.Disk == info.Disk && known.Boot == info.Boot && known.RpcAddr != info.RpcAddr:
@@ -48,6 +50,15 @@ func (n *Controller) AcceptAnnounce(ctx context.Context, req *shoalpb.AnnounceRe
 		return &shoalpb.AnnounceReply{NotLeader: true}
 	}
 	return &shoalpb.AnnounceReply{Error: refused, Wait: refused != ""} // the next call gets the details of the refusal
+}
+
+// otherCluster begins the refusal of a node of another cluster.
+const otherCluster = "this node belongs to cluster"
+
+// IsOfOldCluster reports whether the leader that has answered a look runs this node's cluster at a version at which this
+// build cannot serve. Its release is an older one then, because this one raises the version before it answers.
+func IsOfOldCluster(look *shoalpb.AnnounceReply) bool {
+	return look.Version < logformat.OldestWritten && !strings.HasPrefix(look.Error, otherCluster)
 }
 
 // lookPatience is how long a look waits for a sign of life. It is shorter than the time for which nodes wait for an answer.
@@ -68,7 +79,7 @@ func (n *Controller) answerLook(parent context.Context, info *shoalpb.NodeInfo, 
 	ctx, cancel := context.WithTimeout(parent, lookPatience)
 	defer cancel()
 	switch former, _ := n.processOf(info.Node); {
-	case req.Machine == "" || !mayLive(): // an older build would not heed the answer
+	case req.Machine == "" || !mayLive():
 	case s.awaitRenewalWhile(ctx, info.Node, mayLive):
 		s.noteDuplicate(info.Node, req.Machine)
 		reply.Wait, reply.Twice, reply.BadDisk = true, true, n.holdsLease(parent, former)

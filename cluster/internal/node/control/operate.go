@@ -60,9 +60,6 @@ func (n *Controller) AddShards(ctx context.Context, shards uint32, force bool) (
 
 // addShards commits the new number of shards. It runs at the directory's leader.
 func (n *Controller) addShards(ctx context.Context, g routing.Replica, shards uint32, force bool) (text string, err error) {
-	if !n.view.Features().AddedShards {
-		return "", errors.New("a node runs a version of shoal that does not support this: upgrade it first")
-	}
 	nodes := 0
 	g.Read(func(d *routing.Machine) { nodes = len(d.Nodes()) })
 	if shards > uint32(max(nodes, directory.Replicas)*maxShardsPerNode) && !force {
@@ -285,16 +282,10 @@ func (n *Controller) checkQuorumWithout(ctx context.Context, g routing.Replica, 
 	return nil
 }
 
-// errNoBans is the reason to refuse a ban while the cluster has nodes that do not know them.
-var errNoBans = errors.New("some nodes run an older version, which does not support cluster-wide bans: upgrade them first")
-
 // SetBan adds a ban for the whole cluster, or lifts it. It returns when a majority of nodes has
 // stored the change and this node's copy of the directory has it. The other nodes apply it
 // within moments.
 func (n *Controller) SetBan(ctx context.Context, s *shoalpb.SetBan) error {
-	if !n.view.Features().Bans {
-		return &directory.Refused{Reason: errNoBans.Error()}
-	}
 	r, err := n.operate(ctx, &shoalpb.OperateRequest{Command: "ban", SetBan: s})
 	if err != nil {
 		return err
@@ -328,8 +319,8 @@ func (n *Controller) hasBanChange(s *shoalpb.SetBan) (yes bool) {
 
 // commitBan stores a change of a ban. It runs at the directory's leader.
 func (n *Controller) commitBan(ctx context.Context, g routing.Replica, s *shoalpb.SetBan) error {
-	if s == nil || s.Ban == nil || !n.view.Features().Bans {
-		return errNoBans
+	if s == nil || s.Ban == nil {
+		return errors.New("the request has no ban")
 	}
 	refused, err := g.Commit(ctx, &shoalpb.Proposal{SetBan: s})
 	if err == nil && refused != "" {

@@ -9,8 +9,6 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-var errNoReplicas = errors.New("a node runs a version of shoal that does not support this: upgrade it first")
-
 // SetReplicas changes how many replicas each shard has. It returns when that is recorded; replicas are
 // added or removed in the background, and text says so.
 func (n *Controller) SetReplicas(ctx context.Context, replicas uint32) (text string, err error) {
@@ -18,8 +16,6 @@ func (n *Controller) SetReplicas(ctx context.Context, replicas uint32) (text str
 	switch {
 	case err != nil:
 		return "", fmt.Errorf("set replicas: %w", err)
-	case r.Error != "" && !n.view.Features().ReplicaCounts: // an older leader calls the command unknown
-		return "", fmt.Errorf("set replicas: %w", errNoReplicas)
 	case r.Error != "":
 		return "", fmt.Errorf("set replicas: %s", r.Error)
 	}
@@ -28,9 +24,6 @@ func (n *Controller) SetReplicas(ctx context.Context, replicas uint32) (text str
 
 // setReplicas commits the new number of replicas. It runs at the directory's leader.
 func (n *Controller) setReplicas(ctx context.Context, g routing.Replica, replicas uint32) (text string, err error) {
-	if !n.view.Features().ReplicaCounts {
-		return "", errNoReplicas
-	}
 	n.operatorMu.Lock()
 	defer n.operatorMu.Unlock()
 	refused, err := g.Commit(ctx, &shoalpb.Proposal{SetReplicas: &shoalpb.SetReplicas{Replicas: replicas}})

@@ -2,7 +2,6 @@ package control
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/shoalmq/shoal/cluster/directory"
@@ -14,9 +13,6 @@ import (
 // the number of nodes. Such a program keeps no state, so the directory records which drains are its own.
 // All three commands may be repeated.
 func (n *Controller) changeRetirement(ctx context.Context, g routing.Replica, req *shoalpb.OperateRequest) (text string, err error) {
-	if !n.view.Features().Readmission {
-		return "", errors.New("a node runs a version of shoal that does not support this: upgrade it first")
-	}
 	n.operatorMu.Lock()
 	defer n.operatorMu.Unlock()
 	var node directory.Node

@@ -80,7 +80,7 @@ func (x *slotMover) transferNext(ctx context.Context) (done bool, err error) {
 	switch {
 	case t.GetStep() == shoalpb.Transfer_STEP_GIVEN_UP:
 		return true, x.end(ctx, t)
-	case t == nil || !x.peers.View().Features().AddedShards:
+	case t == nil:
 		x.oversizedSlots = nil // at most these slots are left to move: try them again
 		return false, nil
 	case hasGraces: // a transfer would end them

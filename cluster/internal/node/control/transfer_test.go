@@ -196,10 +196,10 @@ func TestTransferOfAFormerLeaderIsGivenUp(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		x := newRig(t, false)
 		x.Commit(&shoalpb.Proposal{Birth: &shoalpb.Birth{
-			ClusterId: clustertest.ClusterID, Version: logformat.FormatTaken, Shards: 1, Members: []*shoalpb.NodeDisk{{Node: "a", Disk: clustertest.Disk}},
+			ClusterId: clustertest.ClusterID, Version: logformat.OldestWritten, Shards: 1, Members: []*shoalpb.NodeDisk{{Node: "a", Disk: clustertest.Disk}},
 		}})
 		old := clustertest.Info("a", clustertest.Disk, 1)
-		old.Version = logformat.FormatTaken
+		old.Version = logformat.OldestWritten
 		x.Commit(&shoalpb.Proposal{NodeUp: &shoalpb.NodeUp{Node: old}})
 		x.Commit(&shoalpb.Proposal{AddShards: &shoalpb.AddShards{Shards: 2}})
 		x.Commit(&shoalpb.Proposal{Transfer: &shoalpb.Transfer{Number: 1, From: 1, To: 2, Slots: []uint32{0}}})

@@ -14,8 +14,6 @@ import (
 // usersCommand is the OperateRequest that has a ChangeUsers.
 const usersCommand = "users"
 
-var errNoUsers = &directory.Refused{Reason: "some nodes run an older version, which does not support users and rules in the cluster: upgrade all nodes first"}
-
 // ChangeUsers makes the changes that edit returns for the present users, all or none. If somebody else
 // changes the same users meanwhile, it calls edit again.
 //
@@ -29,9 +27,6 @@ func (n *Controller) ChangeUsers(ctx context.Context, edit func(*directory.Users
 		users, err := n.view.CurrentUsers(ctx)
 		if err != nil {
 			return err
-		}
-		if !n.view.Features().Users {
-			return errNoUsers
 		}
 		changes, refusal := edit(users)
 		r := &shoalpb.OperateReply{Index: n.view.Index()}
@@ -57,8 +52,8 @@ func (n *Controller) ChangeUsers(ctx context.Context, edit func(*directory.Users
 
 // commitUsers runs at the directory's leader. It returns the reason of a refusal, or "".
 func (n *Controller) commitUsers(ctx context.Context, g routing.Replica, c *shoalpb.ChangeUsers) (refused string, err error) {
-	if c == nil || !n.view.Features().Users {
-		return errNoUsers.Reason, nil
+	if c == nil {
+		return "the request has no change", nil
 	}
 	return g.Commit(ctx, &shoalpb.Proposal{ChangeUsers: c})
 }

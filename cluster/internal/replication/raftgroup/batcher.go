@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -11,7 +12,6 @@ import (
 
 	"github.com/shoalmq/shoal/broker/lockorder"
 	"github.com/shoalmq/shoal/cluster/internal/scheduling/batching"
-	"github.com/shoalmq/shoal/cluster/internal/state/feature"
 	"github.com/shoalmq/shoal/cluster/logformat"
 )
 
@@ -32,6 +32,8 @@ type proposal struct {
 	batch bool
 	// err, if not nil, says why the proposal must not go into the log. It is still answered in order.
 	err error
+	// raisesVersion gives the entry the newest format: see Replica.RaiseVersion.
+	raisesVersion bool
 	// joined lets the proposal wait for others until no entry is in flight.
 	joined bool
 	// paced lets package batching decide how long a joined proposal waits.
@@ -58,8 +60,7 @@ type batcher struct {
 	// wall is the wall clock that they carry.
 	wall func() time.Time
 	// format, if not nil, returns the format for new entries.
-	format     func() uint32
-	lastFormat atomic.Uint32
+	format func() uint32
 	// awaitRoom, if not nil, blocks until the group can take another entry.
 	awaitRoom func(context.Context)
 	// onCommit, if not nil, is called with the time that each committed entry took.
@@ -139,11 +140,11 @@ func (b *batcher) run(ctx context.Context, apply func(entry []byte) (future, err
 		interval := b.tempo.Interval(b.group)
 		beats := b.schedule.Close(at, interval)
 		format := b.entryFormat()
-		b.lastFormat.Store(format)
-		entry := appendEntry(format, b.clock(), props)
-		if feature.Of(format).WallTimes {
-			entry = protowire.AppendFixed64(protowire.AppendTag(entry, fieldEntryWall, protowire.Fixed64Type), uint64(b.wall().UnixMicro()))
+		if slices.ContainsFunc(props, func(p *proposal) bool { return p.raisesVersion }) {
+			format = logformat.LastFormat
 		}
+		entry := appendEntry(format, b.clock(), props)
+		entry = protowire.AppendFixed64(protowire.AppendTag(entry, fieldEntryWall, protowire.Fixed64Type), uint64(b.wall().UnixMicro()))
 		f, err := apply(entry)
 		b.out <- pendingEntry{f, err, props, at, beats, interval}
 	}
@@ -159,7 +160,7 @@ func (b *batcher) clock() uint64 {
 // entryFormat is the format of the next entry.
 func (b *batcher) entryFormat() uint32 {
 	if b.format == nil {
-		return logformat.FirstFormat
+		return logformat.OldestWritten
 	}
 	return b.format()
 }

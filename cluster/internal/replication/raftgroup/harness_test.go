@@ -127,13 +127,13 @@ type group struct {
 	down sync.Map
 	// flushTimes has the time.Duration that the log of a node takes for a commit.
 	flushTimes sync.Map
-	// isOld: the group has the first format.
+	// isOld: the group has the format of the previous release.
 	isOld atomic.Bool
 }
 
 func (g *group) format() uint32 {
 	if g.isOld.Load() {
-		return logformat.FirstFormat
+		return logformat.OldestWritten
 	}
 	return logformat.LastFormat
 }

@@ -91,7 +91,7 @@ func newInstance(g *Replica, founders []raft.Server) (i *instance, notify chan b
 	i.transport = c.Mux.GroupWithoutVote(c.ID, i.isBehind)
 	i.transport.SetElection(c.Election)
 	i.transport.SetFlush(c.Logs.AwaitStored)
-	logs := &logStore{GroupLog: c.Logs, format: &g.batcher.lastFormat, fatal: c.Fatal, lineage: g.lineage}
+	logs := &logStore{GroupLog: c.Logs, fatal: c.Fatal, lineage: g.lineage}
 	if i.Raft, err = raft.NewRaft(config, &fsm{replica: g, installs: c.State.Installs()}, logs, logs, c.State.SnapshotStore(), i.transport); err != nil {
 		return nil, nil, err
 	}

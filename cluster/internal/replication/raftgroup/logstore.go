@@ -9,7 +9,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/shoalmq/shoal/cluster/internal/state/feature"
 	"github.com/shoalmq/shoal/storage"
 )
 
@@ -20,8 +19,6 @@ import (
 // until then. A former leader answers nobody before it has stored a new term, which is after its entries.
 type logStore struct {
 	*storage.GroupLog
-	// format is that of the newest entry of this server's batcher.
-	format *atomic.Uint32
 	// fatal stops the node.
 	fatal func(error)
 	// instance is nil while it starts.
@@ -58,10 +55,6 @@ func (s *logStore) SetUint64(key []byte, value uint64) error {
 func (s *logStore) maySendFirst(logs []*raft.Log) bool {
 	i := s.instance.Load()
 	if i == nil || i.State() != raft.Leader {
-		return false
-	}
-	// An older follower would take a leader that has lost such entries for one with a restored disk: see raftnet.Ends.
-	if !feature.Of(s.format.Load()).SendsWhileFlushing {
 		return false
 	}
 	// A new configuration may leave this server as the only voter.

@@ -19,20 +19,17 @@ func TestCommitTakesOneFlush(t *testing.T) {
 	for name, test := range map[string]struct {
 		servers           []string
 		leader, followers time.Duration
-		isOld             bool
 		want              time.Duration
 	}{
-		"equal disks":        {servers: []string{"a", "b", "c"}, leader: fast, followers: fast, want: fast},
-		"a slow leader":      {servers: []string{"a", "b", "c"}, leader: slow, followers: fast, want: slow},
-		"slow followers":     {servers: []string{"a", "b", "c"}, leader: fast, followers: slow, want: slow},
-		"two voters":         {servers: []string{"a", "b"}, leader: slow, followers: fast, want: slow},
-		"one voter":          {servers: []string{"a"}, leader: slow, want: slow},
-		"beside older nodes": {servers: []string{"a", "b", "c"}, leader: fast, followers: fast, isOld: true, want: 2 * fast},
+		"equal disks":    {servers: []string{"a", "b", "c"}, leader: fast, followers: fast, want: fast},
+		"a slow leader":  {servers: []string{"a", "b", "c"}, leader: slow, followers: fast, want: slow},
+		"slow followers": {servers: []string{"a", "b", "c"}, leader: fast, followers: slow, want: slow},
+		"two voters":     {servers: []string{"a", "b"}, leader: slow, followers: fast, want: slow},
+		"one voter":      {servers: []string{"a"}, leader: slow, want: slow},
 	} {
 		t.Run(name, func(t *testing.T) {
 			worldtest.Run(t, func(t *testing.T) {
 				g := newGroup(t, test.servers...)
-				g.isOld.Store(test.isOld)
 				g.commit(0)
 				g.expect(0)
 				leader := g.leader()

@@ -76,6 +76,16 @@ func (g *Replica) Commit(ctx context.Context, p *shoalpb.Proposal) (refused stri
 	return commit(ctx, g.Propose, p)
 }
 
+// RaiseVersion commits the entry that gives the directory the newest cluster version. The entry has the newest
+// format, so an older node that gets it stops and says why.
+func (g *Replica) RaiseVersion(ctx context.Context) error {
+	_, err := commit(ctx, func(ctx context.Context, p *shoalpb.Proposal, done func(Result, error)) bool {
+		data, err := p.MarshalVT()
+		return g.batcher.propose(ctx, &proposal{data: data, err: err, raisesVersion: true, done: done})
+	}, &shoalpb.Proposal{RaiseVersion: &shoalpb.RaiseVersion{Version: logformat.LastFormat}})
+	return err
+}
+
 // Joined proposes like its Replica, but its proposals may wait some milliseconds to share their
 // entry with others.
 type Joined struct{ Replica *Replica }

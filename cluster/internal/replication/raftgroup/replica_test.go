@@ -115,10 +115,10 @@ func TestTooNewProposalIsRefused(t *testing.T) {
 		g.isOld.Store(true)
 		l := g.leader()
 		outcomes := make(chan string, 3)
-		for _, p := range []*shoalpb.Proposal{{Tick: &shoalpb.Tick{}}, {SetBan: &shoalpb.SetBan{}}, {Tick: &shoalpb.Tick{}}} {
+		for _, p := range []*shoalpb.Proposal{{Tick: &shoalpb.Tick{}}, {HistoryPins: &shoalpb.HistoryPins{}}, {Tick: &shoalpb.Tick{}}} {
 			l.Propose(t.Context(), p, func(r Result, err error) { outcomes <- fmt.Sprint(r.Refused, " ", err) })
 		}
-		for _, want := range []string{"1 <nil>", " Proposal.set_ban cannot be used until all nodes are upgraded: the cluster has version 1", "2 <nil>"} {
+		for _, want := range []string{"1 <nil>", " Proposal.history_pins cannot be used until all nodes are upgraded: the cluster has version 18", "2 <nil>"} {
 			if got := <-outcomes; got != want {
 				t.Errorf("outcome %q, want %q", got, want)
 			}

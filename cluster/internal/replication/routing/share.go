@@ -223,7 +223,7 @@ func (v *View) PickStored(takers directory.ShareTargets, lives bool, p *shoalpb.
 // QoSOfPick returns the value of Pick.Qos for a message that was published with qos. It is 0 where the
 // field is not needed: only a process can die with a message, and only QoS 2 makes a difference then.
 func (v *View) QoSOfPick(c *directory.ShareCandidate, qos uint8) uint32 {
-	if qos < 2 || c.Node == "" || !v.Features().PicksHaveQoS {
+	if qos < 2 || c.Node == "" {
 		return 0
 	}
 	return uint32(c.QoS)
@@ -244,11 +244,9 @@ func (v *View) Picked(t *directory.Targets, m *shoalpb.Message) *directory.Targe
 			continue
 		}
 		p := &shoalpb.Pick{Share: s.Share, Hint: hint, Qos: v.QoSOfPick(c, uint8(m.Qos))}
-		if v.Features().KeyedPicks {
-			p.Keyed, p.Loose = v.IsKeyed(), hint != 0 && !v.IsKeyed()
-			if v.strategy == "local" && c.Node == "" {
-				p.Near = topic.Key(v.node)
-			}
+		p.Keyed, p.Loose = v.IsKeyed(), hint != 0 && !v.IsKeyed()
+		if v.strategy == "local" && c.Node == "" {
+			p.Near = topic.Key(v.node)
 		}
 		addPick(t, c, p)
 	}

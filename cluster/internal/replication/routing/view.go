@@ -10,7 +10,6 @@ import (
 	"github.com/shoalmq/shoal/broker/lockorder"
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
-	"github.com/shoalmq/shoal/cluster/internal/state/feature"
 	"github.com/shoalmq/shoal/cluster/internal/state/lease"
 	"github.com/shoalmq/shoal/cluster/logformat"
 	"github.com/shoalmq/shoal/cluster/task"
@@ -187,21 +186,24 @@ func (v *View) MetFence(number uint64) {
 	}
 }
 
-// Format is the newest format of log entries that every node of the cluster can read. If this
-// directory copy is out of date, Format may return an older one.
-func (v *View) Format() uint32 {
+// Version is the cluster version, 0 if this node has not learnt it yet. If this directory copy is out of date, Version may
+// return an older one.
+func (v *View) Version() uint32 {
 	version := v.version.Load()
 	if version == 0 { // nothing has changed since the start
 		v.Read(func(d *Machine) { version = d.Version() })
 	}
-	return logformat.FormatOf(version)
+	return version
 }
 
+// Format is the format of new log entries at Version.
+func (v *View) Format() uint32 { return logformat.FormatOf(v.Version()) }
+
 // Features are those of Format.
-func (v *View) Features() *feature.Set { return feature.Of(v.Format()) }
+func (v *View) Features() logformat.Features { return logformat.FeaturesOf(v.Format()) }
 
 // HasGraces reports whether a fenced process may come back to its clients.
-func (v *View) HasGraces() bool { return v.Detection.Grace > 0 && v.Features().Graces }
+func (v *View) HasGraces() bool { return v.Detection.Grace > 0 }
 
 // RaiseVersion records that the cluster has reached a version. The version never falls, so a caller
 // may raise it before this node's copy has it.

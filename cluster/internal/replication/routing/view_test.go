@@ -248,13 +248,13 @@ func TestFirstRegisters(t *testing.T) {
 func TestFormat(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		x := &rig{Node: clustertest.New(t, "a"), t: t}
-		if f := x.View.Format(); f != logformat.FirstFormat {
+		if f := x.View.Format(); f != logformat.OldestWritten {
 			t.Errorf("without a directory it is %d", f)
 		}
 		x.OpenDirectory(nil, nil)
-		x.Commit(&shoalpb.Proposal{Birth: &shoalpb.Birth{ClusterId: clustertest.ClusterID, Version: 1, Shards: 1, Members: []*shoalpb.NodeDisk{{Node: "a", Disk: "d"}, {Node: "b", Disk: "d"}}}})
+		x.Commit(&shoalpb.Proposal{Birth: &shoalpb.Birth{ClusterId: clustertest.ClusterID, Version: logformat.OldestWritten, Shards: 1, Members: []*shoalpb.NodeDisk{{Node: "a", Disk: "d"}, {Node: "b", Disk: "d"}}}})
 		x.Up("a", "d", 1)
-		if f := x.View.Format(); f != logformat.FirstFormat {
+		if f := x.View.Format(); f != logformat.OldestWritten {
 			t.Errorf("while b may be older it is %d", f)
 		}
 		x.Up("b", "d", 1)

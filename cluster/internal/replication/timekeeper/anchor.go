@@ -91,14 +91,11 @@ func setForwardSince(then, now *reading) int64 {
 
 // fits reports whether a reading is what an anchor predicts for this time of the group's clock. If the
 // cluster cannot store readings yet, only the wall time of the anchor is compared.
-func fits(anchor *shoalpb.Tick, clockMs uint64, r *reading, readings bool) bool {
+func fits(anchor *shoalpb.Tick, clockMs uint64, r *reading) bool {
 	if anchor == nil {
 		return false
 	}
 	passed := between(anchor.ClockMs, clockMs)
-	if !readings {
-		return anchor.WallMs == never || !isOff(between(anchor.WallMs, r.WallMs)-passed)
-	}
 	then := readingOf(anchor, r.Node)
 	switch {
 	case then == nil, then.Machine != r.Machine, then.SetForwardMs != r.SetForwardMs, then.SetBackMs > 0 && passed >= int64(then.SetBackForMs):

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/shoalmq/shoal/cluster/logformat"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -73,19 +72,19 @@ func TestDowntimeByUptime(t *testing.T) {
 func TestAnchorFits(t *testing.T) {
 	anchor := &shoalpb.Tick{WallMs: noon, ClockMs: 50, Readings: []*reading{{Node: "a", Machine: 1, UptimeMs: 7000, WallMs: noon}}}
 	for _, tc := range []struct {
-		name      string
-		now       *reading
-		fits, old bool // old: in a format without readings
+		name string
+		now  *reading
+		fits bool
 	}{
-		{"an hour later", &reading{Node: "a", Machine: 1, UptimeMs: hour + 7300, WallMs: noon + hour - 300}, true, true},
-		{"set forward", &reading{Node: "a", Machine: 1, UptimeMs: hour + 7000, WallMs: noon + hour + 1001}, false, false},
-		{"set back", &reading{Node: "a", Machine: 1, UptimeMs: hour + 7000, WallMs: noon}, false, false},
-		{"the group has lost time", &reading{Node: "a", Machine: 1, UptimeMs: day, WallMs: noon + hour}, false, true},
-		{"the machine has restarted", &reading{Node: "a", Machine: 2, UptimeMs: hour + 7000, WallMs: noon + hour}, false, true},
-		{"another voter", &reading{Node: "b", WallMs: noon + hour}, false, true},
+		{"an hour later", &reading{Node: "a", Machine: 1, UptimeMs: hour + 7300, WallMs: noon + hour - 300}, true},
+		{"set forward", &reading{Node: "a", Machine: 1, UptimeMs: hour + 7000, WallMs: noon + hour + 1001}, false},
+		{"set back", &reading{Node: "a", Machine: 1, UptimeMs: hour + 7000, WallMs: noon}, false},
+		{"the group has lost time", &reading{Node: "a", Machine: 1, UptimeMs: day, WallMs: noon + hour}, false},
+		{"the machine has restarted", &reading{Node: "a", Machine: 2, UptimeMs: hour + 7000, WallMs: noon + hour}, false},
+		{"another voter", &reading{Node: "b", WallMs: noon + hour}, false},
 	} {
-		if now, old := fits(anchor, 50+hour, tc.now, true), fits(anchor, 50+hour, tc.now, false); now != tc.fits || old != tc.old {
-			t.Errorf("%s: fits %t, and %t in an older format", tc.name, now, old)
+		if got := fits(anchor, 50+hour, tc.now); got != tc.fits {
+			t.Errorf("%s: fits %t", tc.name, got)
 		}
 	}
 }
@@ -103,7 +102,7 @@ func TestClockIsSetBack(t *testing.T) {
 		{2*day + hour, 0, 0},
 	} {
 		now := readings(step.clock + step.wrong)
-		if was := int64(anchor.Readings[0].SetBackMs); was != step.want && fits(anchor, uint64(step.clock), now[0], true) {
+		if was := int64(anchor.Readings[0].SetBackMs); was != step.want && fits(anchor, uint64(step.clock), now[0]) {
 			t.Errorf("after %d h the anchor is not replaced", step.clock/hour)
 		}
 		if noteSetBack(anchor, uint64(step.clock), now[0]); int64(now[0].SetBackMs) != step.want {
@@ -117,7 +116,7 @@ func TestClockIsSetBack(t *testing.T) {
 // the one before. All machines restart an hour later.
 func TestLastLeaderReadsOnlyItself(t *testing.T) {
 	const minute, unknown = 60_000, -1
-	k := &Keeper{Format: func() uint32 { return logformat.FormatFlow }}
+	k := &Keeper{}
 	for _, tc := range []struct {
 		name    string
 		clockMs uint64 // the group's

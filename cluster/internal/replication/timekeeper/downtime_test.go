@@ -6,7 +6,6 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/shoalmq/shoal/cluster/logformat"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -73,20 +72,17 @@ func TestWrongClocksCostAnHourAtMost(t *testing.T) {
 	})
 }
 
-// TestAnchorNotesSynchronisation: an anchor from before NTP is replaced, but not again and again in a cluster that
-// cannot store the difference.
+// TestAnchorNotesSynchronisation: an anchor from before NTP is replaced.
 func TestAnchorNotesSynchronisation(t *testing.T) {
 	anchor, now := &shoalpb.Tick{WallMs: noon, Readings: readings(0)}, survey{readings: withNTP(1, readings(0))}
-	for format, want := range map[uint32]bool{logformat.FormatRoom: true, logformat.FormatLastWord: false} {
-		if k := (&Keeper{Format: func() uint32 { return format }}); k.fits(anchor, now) != want {
-			t.Errorf("in format %d the anchor fits: %t", format, !want)
-		}
+	if new(Keeper).fits(anchor, now) {
+		t.Error("the anchor fits")
 	}
 }
 
 // TestLastLeaderKeepsSynchronisation: nodes that stop one after the other can confirm the downtime afterwards.
 func TestLastLeaderKeepsSynchronisation(t *testing.T) {
-	k := &Keeper{Format: func() uint32 { return logformat.FormatLastWord }}
+	k := &Keeper{}
 	last := &shoalpb.Tick{WallMs: noon, Readings: withNTP(3, readings(0, 0, 0))}
 	anchor := k.anchor(last, survey{readings: withNTP(1, readings(0)), voters: 3}).Tick
 	if m := measure(anchor, withNTP(3, readings(day, day, day)), 3); m != (measurement{day, confirmed}) {

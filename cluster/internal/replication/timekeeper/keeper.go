@@ -7,7 +7,6 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/internal/replication/peers"
 	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
-	"github.com/shoalmq/shoal/cluster/internal/state/feature"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -34,9 +33,8 @@ type State struct {
 type Keeper struct {
 	Replica *raftgroup.Replica
 	Clocks  *peers.Clocks
-	// Format returns the cluster's format, State the group's state now.
-	Format func() uint32
-	State  func() State
+	// State returns the group's state now.
+	State func() State
 	// NTPWait is how long Begin may wait for NTP.
 	NTPWait time.Duration
 
@@ -148,13 +146,9 @@ func (k *Keeper) ask(ctx context.Context) survey {
 
 // fits reports whether the anchor predicts a survey.
 func (k *Keeper) fits(anchor *shoalpb.Tick, now survey) bool {
-	has := feature.Of(k.Format())
-	if !has.WallTimes {
-		return fits(anchor, now.clockMs, now.readings[0], false)
-	}
 	return !slices.ContainsFunc(now.readings, func(r *reading) bool {
-		isNewlySynchronised := has.SynchronisedClocks && r.Synchronised && !readingOf(anchor, r.Node).GetSynchronised()
-		return isNewlySynchronised || !fits(anchor, now.clockMs, r, true)
+		isNewlySynchronised := r.Synchronised && !readingOf(anchor, r.Node).GetSynchronised()
+		return isNewlySynchronised || !fits(anchor, now.clockMs, r)
 	})
 }
 
@@ -168,9 +162,6 @@ func (k *Keeper) anchor(last *shoalpb.Tick, now survey) *shoalpb.Proposal {
 		}
 	}
 	wall := agreedWall(now.readings, now.voters, now.took.Milliseconds())
-	if wall != never && !feature.Of(k.Format()).WallTimes { // it belongs to the entry's clock, which is read from now on
-		wall += uint64(now.took.Milliseconds())
-	}
 	readings := now.readings
 	if len(readings) <= now.voters/2 {
 		readings = slices.Concat(readings, predictMissing(last, now.clockMs, readings))

@@ -5,7 +5,6 @@
 //   - [Planner] decides the quotas and evictions of a shard on the disks of its replicas.
 //   - [MemoryPlanner] decides a shard's part of the limit for all queues.
 //   - [Account] has the order of evictions for both.
-//   - format14.go has the planners for a cluster with nodes of release 0.4.0.
 //
 // Shards call [Account.Free], [LimitFor] and the functions of quota.go when they apply an entry. So what these compute, with all
 // of order.go, may change only with a new log format.

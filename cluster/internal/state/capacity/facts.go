@@ -42,8 +42,6 @@ type facts struct {
 	// Own is the shard's report, and Others has those of the other shards on the disks. Both are nil while there is much space.
 	Own    *Report
 	Others map[uint32]Answer
-	// HasOwnerQuotas: all nodes know them.
-	HasOwnerQuotas bool
 }
 
 // spoolSpace is what the tails or the histories of a shard take.

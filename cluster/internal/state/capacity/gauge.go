@@ -93,9 +93,7 @@ func (g *Gauge) Observe(now time.Duration, m Measurement) *shoalpb.DiskSpace {
 	if present := m.capacity(usable); present < capacity/2 || present < capacity/8*7 && present < m.Stored {
 		g.alarmEnds = now + patience
 	}
-	space := &shoalpb.DiskSpace{Room: &capacity, Shards: m.Shards}
-	space.Capacity, space.HistoryCapacity = m.capacities14(lasting)
-	return space
+	return &shoalpb.DiskSpace{Room: &capacity, Shards: m.Shards}
 }
 
 // highest adds a measurement, and returns the highest of the last patience.

@@ -49,8 +49,7 @@ type Outlook struct {
 	Node string
 	// Allowed is what the shard's tails may take, and Taken what all else takes.
 	Allowed, Taken uint64
-	// Left has by how much the largest queues and histories may grow, and Free by how much any may. Left is nil in format 14, where
-	// all tails of a shard are full together.
+	// Left has by how much the largest queues and histories may grow, and Free by how much any may.
 	Left map[string]uint64
 	Free uint64
 	// Heads is what the heads of all shards take, and ForHeads how much more they can surely get.
@@ -60,9 +59,9 @@ type Outlook struct {
 // IsTight reports whether half of some disk was used in the last round. Then rounds should be frequent.
 func (p *Planner) IsTight() bool { return p.isTight }
 
-// Next does a round. It returns nil if no replica's disk is known. hasOwnerQuotas says that all nodes know shoalpb.Room.Owners.
-func (p *Planner) Next(poll Poller, hasOwnerQuotas bool) *Plan {
-	f := facts{Shard: poll.Shard(), HasOwnerQuotas: hasOwnerQuotas}
+// Next does a round. It returns nil if no replica's disk is known.
+func (p *Planner) Next(poll Poller) *Plan {
+	f := facts{Shard: poll.Shard()}
 	f.Disks = poll.Disks(!p.isTight && onDisk(f.Space) < f.Quotas.GetCapacity()/1024)
 	if maps.DeleteFunc(f.Disks, func(_ string, d Disk) bool { return d.Room == nil }); len(f.Disks) == 0 {
 		return nil
@@ -121,9 +120,7 @@ func (f *facts) plan() *Plan {
 		a.Limit, a.Capacity = limit.Bytes, max(f.Disks[node].GetRoom(), limit.Bytes+limit.Bytes/64)
 		a.chosen = f.Disks[node].GetRoom()
 		d.room.Disks, d.room.Capacity = append(d.room.Disks, limit), min(d.room.Capacity, a.Capacity)
-		if f.HasOwnerQuotas {
-			d.limitOwners(a)
-		}
+		d.limitOwners(a)
 		d.evictFor(a)
 		d.limitGrowth(node, a)
 	}
@@ -151,7 +148,7 @@ func (d *draft) evictFor(a *diskAccount) {
 // it stops those of all owners.
 func (d *draft) stopLike(s *Source) {
 	_, hasQuota := d.owners[s.User]
-	if d.HasOwnerQuotas && (hasQuota || !slices.ContainsFunc(d.Own.Usages, func(u Usage) bool { return u.Owners > 0 })) {
+	if hasQuota || !slices.ContainsFunc(d.Own.Usages, func(u Usage) bool { return u.Owners > 0 }) {
 		d.limitOwner(s.User, s.Stored)
 		return
 	}
@@ -173,7 +170,7 @@ func (d *draft) limitGrowth(node string, a *diskAccount) {
 	pinned, all := a.pinned()
 	for _, i := range slices.Backward(d.listed) {
 		s, left := &d.sources[i], a.Left(a.own+i)
-		if d.HasOwnerQuotas && s.Spare == 0 {
+		if s.Spare == 0 {
 			left = min(left, Growth(a.unpinned(all), pinned[s.User], a.Usages[a.own+i].Size))
 		}
 		if other, known := o.Left[s.Client]; !known || left < other {

@@ -68,7 +68,7 @@ func TestReadingEvictsNothing(t *testing.T) {
 func TestQuotaDoesNotFollowExcess(t *testing.T) {
 	for _, stored := range []uint64{1600, 1700, 3000} {
 		f := factsAt(1500, Source{Holding{Client: "app", Records: stored, Stored: stored}, 1})
-		f.Stored, f.HasOwnerQuotas = stored, true
+		f.Stored = stored
 		if want := f.plan().Room; want.Limit != want.Capacity {
 			t.Errorf("with %d bytes: %v", stored, want)
 		}
@@ -88,7 +88,6 @@ func TestStoppedQueuesStopNoOtherOwner(t *testing.T) {
 			sources = append(sources, Source{Holding{Client: fmt.Sprint("device", i), User: i % tc.owners, Records: bytes, Stored: bytes}, 1})
 		}
 		f := factsAt(11_500, sources...)
-		f.HasOwnerQuotas = true
 		want := f.plan().Room
 		if greedy, app := QuotaOf(want, "unlisted", 0, true), QuotaOf(want, "app", 1000, true); greedy > 12_000/tc.queues || (app != noQuota) != tc.stopsAll {
 			t.Errorf("%d owners: their queues may have %d bytes, and the application %d", tc.owners, greedy, app)

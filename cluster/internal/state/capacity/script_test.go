@@ -25,7 +25,6 @@ var update = flag.Bool("update", false, "write the output of the scripts into th
 //	restore app 500                   adds messages from a backup
 //	elect 1, silent 1                 a shard gets a new leader, or has none
 //	stale 3                           leaders get old answers for so many seconds, unless they insist
-//	format 15                         sets the log format of the cluster
 //	run 10 every=5                    lets seconds pass, and shows the state in lines that begin with "=>"
 //
 // In any script, nothing may be evicted below the limit, without new messages or against its policy. The disks must not
@@ -131,8 +130,6 @@ func (w *world) do(c command, out *strings.Builder) {
 	case "silent":
 		s := w.shards[c.arg(1)-1]
 		s.isSilent, s.silentSince = true, w.now
-	case "format":
-		w.hasOldNodes = c.arg(1) < 16
 	case "stale":
 		w.maxAge = time.Duration(c.arg(1)) * time.Second
 	case "run":

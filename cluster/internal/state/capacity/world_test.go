@@ -27,9 +27,8 @@ type world struct {
 	// maxAge is for how long a leader is given the same answers, unless it asks for fresh ones.
 	maxAge time.Duration
 	// lastCause is when a message was last accepted, or a shard was silent and so could not evict.
-	lastCause   time.Duration
-	proposals   int
-	hasOldNodes bool
+	lastCause time.Duration
+	proposals int
 	// tolerated is what a restore or a smaller disk has left beyond the capacity.
 	tolerated uint64
 }
@@ -186,7 +185,7 @@ func (s *modelShard) Others(groups []uint32, isFresh bool) map[uint32]Answer {
 // lead does rounds as package leader does.
 func (s *modelShard) lead() {
 	for rounds := 1; !s.isSilent; rounds++ {
-		plan := s.planner.Next(s, !s.w.hasOldNodes)
+		plan := s.planner.Next(s)
 		if !plan.IsDue {
 			return
 		}

@@ -37,14 +37,14 @@ func (l *Line[W]) TakeNext(behindOwners bool) (w W, ok bool) {
 }
 
 // TakeBehindWill is called when the Will has arrived. It removes the messages of kind BehindWill that may go as direct ones now.
-// The others stay, and the holder has to make them QoS0: those behind a waiting message of their topic, and, if
-// reliableRetained is set, the first retained one and all after it.
-func (l *Line[W]) TakeBehindWill(reliableRetained bool) (direct []W) {
+// The others stay, and the holder has to make them QoS0: those behind a waiting message of their topic, and the first
+// retained one and all after it.
+func (l *Line[W]) TakeBehindWill() (direct []W) {
 	var stay Line[W]
 	hasRetained := false
 	for _, w := range *l {
 		m := w.Describe()
-		hasRetained = hasRetained || m.Kind == BehindWill && m.Retain && reliableRetained
+		hasRetained = hasRetained || m.Kind == BehindWill && m.Retain
 		if m.Kind == BehindWill && !hasRetained && !slices.ContainsFunc(stay, func(w W) bool { return isBehind(m.Topic, w.Describe()) }) {
 			direct = append(direct, w)
 		} else {

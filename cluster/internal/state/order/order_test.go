@@ -45,7 +45,7 @@ func TestRegistersAfterFailure(t *testing.T) {
 func TestPlanAllocatesNothing(t *testing.T) {
 	var u Tracker
 	to := parseTargets("shard-1:1", "shard-2:0", "node-a:1", "node-b:0", "member-3:1")
-	facts := Facts{Node: "a", Direct: 1, OrderAcrossQoS: true, ReliableRetained: true, Disks: new(fullDisks)}
+	facts := Facts{Node: "a", Direct: 1, Disks: new(fullDisks)}
 	allocations := testing.AllocsPerRun(10, func() {
 		var buffer Buffer
 		plan := u.Plan(Message{Topic: "t", Retain: true}, to, &facts, &buffer)

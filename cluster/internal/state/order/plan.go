@@ -99,9 +99,7 @@ type Facts struct {
 	Direct uint32
 	// Shortcuts rises after a Shortcut to another node.
 	Shortcuts uint32
-	// OrderAcrossQoS and ReliableRetained are the features of the cluster with these names. They are only off beside old nodes.
-	OrderAcrossQoS, ReliableRetained bool
-	Disks                            Disks
+	Disks     Disks
 }
 
 // Disks says which shards have no disk space.

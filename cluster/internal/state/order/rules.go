@@ -13,7 +13,7 @@ import (
 func (u *Tracker) Plan(m Message, t *directory.Targets, f *Facts, b *Buffer) Plan {
 	p := Plan{
 		Waits: b.waits[:0], Shards: b.shards[:0], Nodes: b.nodes[:0],
-		topic: hashTopic(m.Topic), id: m.ID, kind: m.Kind, isReliable: m.Retain && f.ReliableRetained,
+		topic: hashTopic(m.Topic), id: m.ID, kind: m.Kind, isReliable: m.Retain,
 	}
 	u.isMixed = u.isMixed || m.Kind == QoS0 || f.Direct > 0
 	for _, to := range t.Shards {
@@ -125,7 +125,7 @@ func (u *Tracker) retainedWaits(waits []Wait, group uint32, f *Facts) []Wait {
 
 // qos0Waits adds the waits of a QoS0.
 func (u *Tracker) qos0Waits(waits []Wait, p *Plan, groups []uint32, f *Facts) []Wait {
-	waits = u.outboxWait(waits, p.topic, f)
+	waits = u.outboxWait(waits, p.topic)
 	for _, group := range groups {
 		switch s := u.shard(group); {
 		case p.isRetainedFor(directory.ShardTarget{Group: group}, f):
@@ -151,9 +151,9 @@ func (u *Tracker) ackedWaits(waits []Wait, p *Plan, groups []uint32, t *director
 	if isDurable {
 		waits = u.forwardWaits(waits, t, f)
 	} else {
-		waits = u.outboxWait(waits, p.topic, f)
+		waits = u.outboxWait(waits, p.topic)
 	}
-	if !f.OrderAcrossQoS || !isDurable && !u.isMixed {
+	if !isDurable && !u.isMixed {
 		return waits
 	}
 	for _, group := range groups {
@@ -201,10 +201,10 @@ func (u *Tracker) forwardWaits(waits []Wait, t *directory.Targets, f *Facts) []W
 }
 
 // outboxWait adds AwaitOutbox for a message that does not take the outbox itself. No other path can follow that one.
-func (u *Tracker) outboxWait(waits []Wait, topic uint64, f *Facts) []Wait {
+func (u *Tracker) outboxWait(waits []Wait, topic uint64) []Wait {
 	switch o := u.outbox; {
 	case o == nil:
-	case o.questions > 0, f.OrderAcrossQoS && o.topics.has(topic): // no Packet Identifier may be used again before its answer
+	case o.questions > 0, o.topics.has(topic): // no Packet Identifier may be used again before its answer
 		return add(waits, AwaitOutbox, 0)
 	default:
 		o.nextQuestion, o.delay, o.rounds = 0, 0, 0

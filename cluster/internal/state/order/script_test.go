@@ -25,7 +25,6 @@ var update = flag.Bool("update", false, "write the output of the scripts into th
 //	pubcomp 1                     the exchange of a QoS 2 message is over
 //	owners, owners will, drained  the connection begins to wait for former owners, perhaps with a Will; they have drained
 //	full shard-1, full            these shards have no disk space
-//	old                           the cluster has nodes without OrderAcrossQoS and ReliableRetained
 //	sleep 10ms                    time passes
 func TestScripts(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
@@ -113,8 +112,6 @@ func (s script) do(verb string, args []string) {
 			s.fullDisks = append(s.fullDisks, uint32(s.number(strings.TrimPrefix(name, "shard-"))))
 		}
 		s.resume()
-	case "old":
-		s.facts.OrderAcrossQoS, s.facts.ReliableRetained = false, false
 	case "sleep":
 		d, err := time.ParseDuration(args[0])
 		if err != nil {

@@ -92,7 +92,7 @@ type element struct {
 
 func newWorld() *world {
 	w := &world{}
-	w.facts = Facts{Node: "a", OrderAcrossQoS: true, ReliableRetained: true, Disks: &w.fullDisks}
+	w.facts = Facts{Node: "a", Disks: &w.fullDisks}
 	return w
 }
 
@@ -141,8 +141,8 @@ func (w *world) deliver(to place, m *message) {
 func (w *world) publish(m *message) {
 	w.published = append(w.published, m)
 	m.ID = uint16(len(w.published))
-	if m.Kind == QoS0 && !(m.Retain && w.facts.ReliableRetained) {
-		w.usesLink = w.usesLink && (w.unsettled > 0 || w.tracker.Exchanges() > 0) && w.facts.OrderAcrossQoS
+	if m.Kind == QoS0 && !m.Retain {
+		w.usesLink = w.usesLink && (w.unsettled > 0 || w.tracker.Exchanges() > 0)
 	} else {
 		if w.usesLink = true; w.wasDirect {
 			w.facts.Direct++
@@ -227,7 +227,7 @@ func (w *world) overtake(m *message) {
 // drain ends the wait for former owners and their Will.
 func (w *world) drain() {
 	w.behindOwners, w.behindWill = false, false
-	for _, m := range w.line.TakeBehindWill(w.facts.ReliableRetained) {
+	for _, m := range w.line.TakeBehindWill() {
 		m.Kind = QoS0
 		w.sendDirect(m)
 		w.facts.Direct++

@@ -12,16 +12,12 @@ import (
 
 // Health describes the connectors that this node has to run, and returns the hashes of the definitions in its file.
 func (m *Manager) Health() (list []health.Connector, definitions map[string]uint64) {
-	unsupported := m.node.SupportsConnectors()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	definitions = map[string]uint64{}
 	for _, d := range m.wanted {
 		if !d.InCluster {
 			definitions[d.Name] = d.Hash
-		}
-		if unsupported != nil { // it has no session, and so no leader
-			list = append(list, health.Connector{Name: d.Name, Failure: unsupported.Error(), StillFor: time.Since(m.created)})
 		}
 	}
 	led := map[string]*shoalpb.ConnectorInfo{}

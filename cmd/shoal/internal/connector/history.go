@@ -43,13 +43,10 @@ func (j *job) locateStart(ctx context.Context, c *shoalpb.HistoryCursor) error {
 		h = &shoalpb.HistoryInfo{NowUs: uint64(time.Now().UnixMicro())}
 	}
 	since, atEnd, err := history.Start(h, j.Start)
-	switch {
-	case !atEnd:
-		c.SinceUs = since
-	case j.node.View.Features().StartsAtOffset:
+	if atEnd {
 		c.Id, c.Offset, c.SinceUs = h.State.GetId(), h.End, 0
-	default: // older shards take only a time, and the earlier one loses less
-		c.SinceUs = min(since, h.State.GetLastWallUs()+1)
+	} else {
+		c.SinceUs = since
 	}
 	return err
 }

@@ -101,10 +101,7 @@ func (j *job) createSession(ctx context.Context) {
 		}
 		attempt, cancel := context.WithTimeout(ctx, createTimeout)
 		j.awaitTopics(attempt)
-		err := j.checkSupported()
-		if err == nil || j.History == "" { // older nodes would subscribe to the topics instead
-			err = j.create(attempt)
-		}
+		err := j.create(attempt)
 		cancel()
 		if j.started.Store(true); err == nil || ctx.Err() != nil {
 			return
@@ -211,19 +208,8 @@ func (j *job) own(parent context.Context) error {
 	return err
 }
 
-// checkSupported returns an error while some nodes are too old for the definition.
-func (j *job) checkSupported() error {
-	if !j.node.View.Features().ConnectorSources && (len(j.Excluded) > 0 || j.History != "" || j.readsSparkplug() || MappingOf(j.Kind).ReadsUser()) {
-		return errors.New("some nodes run an older version of shoal, which has no exclude-topics, history, Sparkplug or field user: upgrade all nodes")
-	}
-	return j.node.SupportsConnectors()
-}
-
 // open takes the session over. lose is called when the session is lost.
 func (j *job) open(ctx context.Context, lose func(error)) (*Session, error) {
-	if err := j.checkSupported(); err != nil {
-		return nil, err
-	}
 	limits, err := j.queueLimits(ctx)
 	if err != nil {
 		return nil, err

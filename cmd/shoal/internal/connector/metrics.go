@@ -63,13 +63,10 @@ func (m *Manager) Describe(ch chan<- *prometheus.Desc) {
 // Collect implements prometheus.Collector.
 func (m *Manager) Collect(ch chan<- prometheus.Metric) {
 	up := map[string]bool{} // of the connectors that this node reports
-	tooOld := m.node.SupportsConnectors() != nil
 	isUp := map[string]bool{}
 	for _, j := range m.currentJobs() {
 		state := j.currentProgress().State
-		if isUp[j.Name] = state == Running || state == Paused; tooOld { // it has no session, and so no leader
-			up[j.Name] = false
-		}
+		isUp[j.Name] = state == Running || state == Paused
 		ch <- prometheus.MustNewConstMetric(descWritten, prometheus.CounterValue, float64(j.written.Load()), j.Name)
 		ch <- prometheus.MustNewConstMetric(descRejected, prometheus.CounterValue, float64(j.rejected.Load()), j.Name)
 		ch <- prometheus.MustNewConstMetric(descFailures, prometheus.CounterValue, float64(j.failures.Load()), j.Name)

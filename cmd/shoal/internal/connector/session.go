@@ -37,13 +37,10 @@ type Session struct {
 	outage  outage
 	// rejectionLogged is when the log last named a rejected message.
 	rejectionLogged time.Time
-	// setAsideRoom is how many bytes may be set aside before the shard has to be asked how many there are.
-	setAsideRoom int64
 
-	paused        atomic.Bool
-	setAsideCount atomic.Uint64
-	dropped       atomic.Uint64 // how many messages the queue has lost
-	stateChanged  task.Signal   // see StateChanged
+	paused       atomic.Bool
+	dropped      atomic.Uint64 // how many messages the queue has lost
+	stateChanged task.Signal   // see StateChanged
 }
 
 // sessionError is a failure of the cluster, not of the other system. The session has to be opened again.
@@ -63,7 +60,6 @@ func (s *Session) begin(cluster string, i *shoalpb.ConnectorInfo) {
 }
 
 func (s *Session) follow(i *shoalpb.ConnectorInfo) {
-	s.setAsideCount.Store(i.SetAside)
 	s.dropped.Store(i.Session.Dropped)
 	if s.paused.Swap(i.State.Paused) != i.State.Paused {
 		s.stateChanged.Set()
@@ -137,7 +133,6 @@ func (s *Session) setAside(ctx context.Context, list []rejection) error {
 	if err := store(ctx, list); err != nil {
 		return err
 	}
-	s.setAsideCount.Add(uint64(len(list)))
 	s.job.rejected.Add(uint64(len(list)))
 	for i := range list {
 		s.endBlame(list[i].Seq, skipSetAside)
@@ -152,9 +147,6 @@ func (s *Session) setAside(ctx context.Context, list []rejection) error {
 
 // storeRejected commits the commands of setAside.
 func (s *Session) storeRejected(ctx context.Context, list []rejection) error {
-	if err := s.checkSetAsideRoom(ctx); err != nil {
-		return err
-	}
 	now := time.Now()
 	for rest := list; len(rest) > 0; {
 		c := &shoalpb.ConnectorCommand{Action: shoalpb.ConnectorCommand_ACTION_SET_ASIDE}
@@ -165,8 +157,7 @@ func (s *Session) storeRejected(ctx context.Context, list []rejection) error {
 				return fmt.Errorf("encode a rejected message: %w", err)
 			}
 			c.Entries = append(c.Entries, &shoalpb.ConnectorEntry{Seq: rest[0].Seq, Message: &shoalpb.Message{Topic: rest[0].Message.Topic, Payload: payload, Qos: 1}})
-			bytes := len(payload) + len(rest[0].Message.Topic)
-			size, s.setAsideRoom = size+bytes, s.setAsideRoom-int64(bytes)
+			size += len(payload) + len(rest[0].Message.Topic)
 		}
 		if err := s.change(ctx, c); err != nil {
 			return setAsideError(err, len(list) > len(c.Entries)+len(rest))

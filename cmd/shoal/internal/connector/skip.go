@@ -79,9 +79,6 @@ func (m *Manager) checkSkip(ctx context.Context, s *Status, id string) error {
 	case s.State == Paused:
 		return Conflict{fmt.Errorf("connector %s is paused: resume it first", s.Name)}
 	case s.BlockedBy == nil && s.State == Retrying:
-		if _, err := m.askToSkip(ctx, s.Node, Skip{}); err != nil { // an older node never names a Blocker
-			return err
-		}
 		return Conflict{fmt.Errorf("no single message is known to block connector %s: %s", s.Name, s.Reason)}
 	case s.BlockedBy == nil:
 		return Conflict{fmt.Errorf("no message blocks connector %s: it is %s", s.Name, s.State)}

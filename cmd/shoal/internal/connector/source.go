@@ -28,7 +28,7 @@ func (d *Definition) hasSource(i *shoalpb.ConnectorInfo) bool {
 	return r.present.GetName() == d.History && slices.Equal(i.State.Excluded, d.Excluded) && (r.present == nil || slices.Equal(r.present.Filters, d.Topics))
 }
 
-// putInForce commits the definition. i is the state before. The former source stays if the new one has to wait for it.
+// putInForce commits the definition. i is the state before.
 func (j *job) putInForce(ctx context.Context, s *Session, i *shoalpb.ConnectorInfo) (err error) {
 	c, was := j.defineCommand(shoalpb.ConnectorCommand_ACTION_DEFINE), readersOf(i).present
 	if was.GetName() != j.History {
@@ -43,14 +43,6 @@ func (j *job) putInForce(ctx context.Context, s *Session, i *shoalpb.ConnectorIn
 	if was != nil && !j.hasSource(i) {
 		if c.Former, err = j.markOf(ctx, was.Name); err != nil {
 			return err
-		}
-		if !j.node.View.Features().ReadsFormerSource { // the shard would forget the unread messages
-			unread, err := countUnread(ctx, j.node, i)
-			if err != nil {
-				return err
-			} else if unread > 0 {
-				c.History, c.Filters, c.Excluded = &shoalpb.HistoryCursor{Name: was.Name}, was.Filters, was.Excluded
-			}
 		}
 	}
 	return s.change(ctx, c)

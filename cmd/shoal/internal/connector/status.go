@@ -161,9 +161,7 @@ func (m *Manager) List(ctx context.Context) (report.Page[Status], error) {
 		byName[nameOf(i)] = i
 	}
 	noSession := "its session is not created yet"
-	if err := m.node.SupportsConnectors(); err != nil {
-		noSession = err.Error()
-	} else if m.node.Backups.AwaitsRestore() {
+	if m.node.Backups.AwaitsRestore() {
 		noSession = "the cluster awaits a restore"
 	} else if len(stored.Missing) > 0 {
 		noSession = "its shard has no leader"

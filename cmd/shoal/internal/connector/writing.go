@@ -357,7 +357,7 @@ func messageOf(e *session.Delivery) target.Message {
 	}
 	out.History, out.Offset = m.History.GetId(), m.History.GetOffset()
 	out.Payload, out.Birth = sparkplug.Unpin(m.Payload)
-	if m.ReceivedUs == 0 { // the shard's leader had not heard yet that the last older node was upgraded
+	if m.ReceivedUs == 0 { // a release before 0.3.0 has queued it
 		out.Received = time.Now().Add(-e.Age).UTC()
 	}
 	if len(m.Properties) > 0 {

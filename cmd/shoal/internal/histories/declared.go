@@ -20,10 +20,9 @@ import (
 
 const (
 	// declareTimeout bounds an attempt to declare all histories, and so how long a node keeps its first clients out.
-	declareTimeout  = 10 * time.Second
-	readyInterval   = 50 * time.Millisecond
-	retryInterval   = time.Second
-	upgradeInterval = 5 * time.Second
+	declareTimeout = 10 * time.Second
+	readyInterval  = 50 * time.Millisecond
+	retryInterval  = time.Second
 
 	// appliedName is the file in the data directory that has the declarations which this node has applied.
 	appliedName = "declared-histories"
@@ -90,29 +89,14 @@ func (s *Service) Starting() error {
 
 // Run puts declared histories in force, until ctx ends.
 func (s *Service) Run(ctx context.Context) {
-	var upgraded <-chan time.Time
 	for {
 		select {
 		case <-s.declared.changed:
-			if s.awaitsUpgrade() {
-				upgraded = time.After(upgradeInterval)
-			}
 			s.declareUntilDone(ctx)
-		case <-upgraded:
-			if upgraded = nil; s.awaitsUpgrade() {
-				upgraded = time.After(upgradeInterval)
-			} else {
-				s.declared.changed.Set()
-			}
 		case <-ctx.Done():
 			return
 		}
 	}
-}
-
-// awaitsUpgrade reports whether older nodes keep declared keys from being in force.
-func (s *Service) awaitsUpgrade() bool {
-	return slices.ContainsFunc(*s.declared.list.Load(), func(d Definition) bool { return s.checkVersion(d.Keys.row()) != nil })
 }
 
 func (s *Service) declareUntilDone(ctx context.Context) {
@@ -138,12 +122,7 @@ func (s *Service) declareAll(parent context.Context) (err error) {
 	cluster := s.node.ClusterID()
 	for _, d := range *s.declared.list.Load() {
 		last, isKnown := s.declared.applied.Last(cluster, d.Name)
-		usable := d
-		if s.checkVersion(d.Keys.row()) != nil {
-			usable.Keys = Keys{}
-			s.log.Warn("the keys device and time of a history take effect when all nodes are upgraded", "history", d.Name)
-		}
-		holds, failure := s.declare(ctx, usable, isKnown && last.differsFrom(&d))
+		holds, failure := s.declare(ctx, d, isKnown && last.differsFrom(&d))
 		if err = errors.Join(err, failure); !holds {
 			continue
 		}

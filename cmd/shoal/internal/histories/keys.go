@@ -2,17 +2,11 @@ package histories
 
 import (
 	"cmp"
-	"errors"
 	"slices"
 	"strings"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/message/payload"
 	shoalpb "github.com/shoalmq/shoal/proto"
-)
-
-var (
-	errOldNodes         = Conflict{errors.New("a history can have the keys device and time once all nodes run 0.7.0 or later: finish the upgrade")}
-	errWithoutTopicKeys = Conflict{errors.New("a history can have keys for a Topic Filter, or a device of several members, once all nodes run 0.8.0 or later: finish the upgrade")}
 )
 
 // Keys say how readings are taken from the messages of a history, old ones too.
@@ -73,18 +67,6 @@ func keysOf(row *shoalpb.HistoryKeys) Keys {
 		k.ForTopics = append(k.ForTopics, TopicKeys{x.Filter, x.Device, x.Time, x.TimeFormat, x.TimeZone})
 	}
 	return k
-}
-
-// checkVersion returns an error if some nodes would not understand keys. row may be nil.
-func (s *Service) checkVersion(row *shoalpb.HistoryKeys) error {
-	hasParts := slices.ContainsFunc(row.GetDevice(), func(path string) bool { return len(payload.Parts(path)) > 1 })
-	switch has := s.node.View.Features(); {
-	case row != nil && !has.HistoryKeys:
-		return errOldNodes
-	case (hasParts || len(row.GetForTopics()) > 0) && !has.TopicKeys:
-		return errWithoutTopicKeys
-	}
-	return nil
 }
 
 // general returns the keys of the whole history. Their filter is "".

@@ -295,12 +295,6 @@ func (s *Service) Remove(ctx context.Context, r Removal) (Status, error) {
 }
 
 func (s *Service) commit(ctx context.Context, action shoalpb.HistoryCommand_Action, d *shoalpb.HistoryDefinition) error {
-	if err := s.node.SupportsHistories(); err != nil && s.node.Ready() == nil {
-		return Conflict{err}
-	}
-	if err := s.checkVersion(d.Keys); err != nil && s.node.Ready() == nil {
-		return err
-	}
 	switch err := s.node.ChangeHistory(ctx, &shoalpb.HistoryCommand{Action: action, Definition: d}); {
 	case errors.Is(err, link.ErrNoHistory):
 		return notFound(d.Name)

@@ -16,7 +16,6 @@ import (
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api/peerquery"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -34,7 +33,7 @@ type apiMessages struct {
 func (a apiMessages) Retained(ctx context.Context, q api.Query) (report.Page[report.Register], error) {
 	unfiltered := "#"
 	if q.All {
-		unfiltered = peerquery.AllTopics(a.node)
+		unfiltered = topic.Everything
 	}
 	page, err := a.node.Registers(ctx, cmp.Or(q.Filter, unfiltered), q.Cursor, q.Limit)
 	page.Items = slices.DeleteFunc(page.Items, func(r report.Register) bool { return r.AgeSeconds < uint64(q.MinAge.Seconds()) })

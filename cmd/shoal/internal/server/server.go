@@ -165,9 +165,6 @@ func (s *Server) open() (err error) {
 		return err
 	}
 	s.users = &users.Service{Logins: s.access.logins, Listeners: s.describeListeners(), FindHistory: s.node.FindHistory, MaxBytes: memory / usersMemoryDivisor}
-	s.users.HasOldNodes = func() bool { return !s.node.View.Features().ChecksUserAgain }
-	s.users.LacksRoles = func() bool { return !s.node.View.Features().Roles }
-	s.users.LacksPins = func() bool { return !s.node.View.Features().PinnedCertificates }
 	s.openSharing()
 	rulesReloaded := s.watchRuleFiles()
 	s.watcher.OnSettled(func() {

@@ -203,12 +203,3 @@ func (s *Service) passOnLogins(old, u *shoalpb.User) {
 	u.ApiLogins = s.validLogins(old)
 	u.ApiLogins = s.validLogins(u)
 }
-
-// checkRolesAreKnown refuses a role that nodes of an older release could not store.
-func (s *Service) checkRolesAreKnown(changes []*shoalpb.UserChange) error {
-	hasRole := func(c *shoalpb.UserChange) bool { return c.User.GetRole() != "" }
-	if slices.ContainsFunc(changes, hasRole) && s.LacksRoles != nil && s.LacksRoles() {
-		return refusal(Conflict, "some nodes run an older version, whose users have no roles: upgrade all nodes first, or use a token of http-token-file")
-	}
-	return nil
-}

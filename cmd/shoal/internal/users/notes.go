@@ -50,22 +50,7 @@ func (s *Service) note(before *directory.Users, names ...string) string {
 	case before != nil:
 		notes = []string{s.defaultNote(before), s.gapsNote(s.gapsAt(before))}
 	}
-	return JoinNotes(append(notes, s.filesNote(names, alsoInFile), s.upgradeNote(names))...)
-}
-
-// upgradeNote says if some nodes do not enforce all settings of these users yet.
-func (s *Service) upgradeNote(names []string) string {
-	if s.HasOldNodes == nil || !s.HasOldNodes() {
-		return ""
-	}
-	all := s.Logins.Cluster.Users()
-	for _, name := range names {
-		if u, err := find(all, "name", name); err == nil && (u.Disabled || u.ExpiresMs != 0 || u.ClientId != "") {
-			return "nodes of version 0.3.0 still admit a disabled or expired name by a file, certificate, token or back end, and reserve no Client Identifier. " +
-				"Finish the upgrade, or refuse the name with shoal ban"
-		}
-	}
-	return ""
+	return JoinNotes(append(notes, s.filesNote(names, alsoInFile))...)
 }
 
 // hashCost is the processor time of the first logins of some users.

@@ -118,16 +118,6 @@ func IsCertificateRefusal(reason string) bool {
 	return strings.Contains(reason, errCertificate.Error())
 }
 
-// checkPinsAreKnown refuses a pin that nodes of an older release would not enforce.
-func (s *Service) checkPinsAreKnown(changes []*shoalpb.UserChange) error {
-	hasPin := func(c *shoalpb.UserChange) bool { return c.User.GetCertificate() != "" || c.User.GetRemoved() }
-	if slices.ContainsFunc(changes, hasPin) && s.LacksPins != nil && s.LacksPins() {
-		return refusal(Conflict, "some nodes run an older version, which accepts all certificates of a user: "+
-			"run shoal user disable NAME now, and repeat this when all nodes are upgraded")
-	}
-	return nil
-}
-
 func (s *Service) acceptsCertificates() bool {
 	return slices.ContainsFunc(s.Listeners, func(l Listener) bool {
 		return slices.ContainsFunc(l.Chain, func(p Part) bool { return p.isByCertificate() })

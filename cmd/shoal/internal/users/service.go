@@ -28,12 +28,6 @@ type Service struct {
 	FindHistory func(ctx context.Context, name string) (*shoalpb.HistoryInfo, error)
 	// MaxBytes is how much memory users and rules may take before new users are refused, 0 for any.
 	MaxBytes int64
-	// HasOldNodes reports whether nodes may run that check a user only at a login by its secrets. nil means never.
-	HasOldNodes func() bool
-	// LacksRoles reports whether nodes may run that cannot store the role of a user. nil means never.
-	LacksRoles func() bool
-	// LacksPins reports whether nodes may run that accept all certificates of a user. nil means never.
-	LacksPins func() bool
 	// SharesProofs: nodes tell each other of right passwords. See Sharing.
 	SharesProofs bool
 
@@ -54,9 +48,6 @@ func (s *Service) read(ctx context.Context) (*directory.Users, error) {
 func (s *Service) change(ctx context.Context, edit func(*directory.Users) ([]*shoalpb.UserChange, error)) error {
 	err := s.Logins.Cluster.ChangeUsers(ctx, func(all *directory.Users) ([]*shoalpb.UserChange, error) {
 		changes, err := edit(all)
-		if err := cmp.Or(s.checkRolesAreKnown(changes), s.checkPinsAreKnown(changes)); err != nil {
-			return nil, err
-		}
 		if s.MaxBytes > 0 && int64(all.Bytes()) >= s.MaxBytes && slices.ContainsFunc(changes, (*shoalpb.UserChange).GetCreate) {
 			return nil, refusal(Conflict, "the %d users take %d MiB, which is all that this node can spare: raise memory-limit on all nodes and restart them, or remove users",
 				all.Count(), all.Bytes()>>20)

@@ -166,7 +166,7 @@ func (s *Sharing) fetchFromAll(ctx context.Context) {
 	s.next, s.announced = next, hashed
 }
 
-// fetch takes a node's new proofs, and advances q. Nodes of earlier releases answer with an error.
+// fetch takes a node's new proofs, and advances q.
 func (s *Sharing) fetch(ctx context.Context, node string, q *ProofsQuery) {
 	for {
 		page, err := s.peers.Proofs(ctx, node, *q)

@@ -14,7 +14,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -23,7 +22,6 @@ import (
 	"github.com/shoalmq/shoal/broker/auth"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
-	"github.com/shoalmq/shoal/cmd/shoal/test/releasetest"
 )
 
 // addUsersListeners gives each node a second listener, for the cluster's users, and returns their addresses.
@@ -151,36 +149,6 @@ func TestUserDisabledWhileNodeIsFrozen(t *testing.T) {
 			t.Errorf("%s accepts the user", addr)
 		}
 	}
-}
-
-// TestReleaseRefusesUsers: no user can be added while a node of a release is in the cluster.
-//
-//test:long
-func TestReleaseRefusesUsers(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	c := newCluster(t, 2, 1)
-	old, now := c.nodes[0], c.nodes[1]
-	for _, n := range c.nodes {
-		n.program = releasetest.All[1].Program(t)
-		n.flags = append(n.flags, "--failure-detection=slow")
-	}
-	c.serve()
-	now.restart(program)
-	c.awaitReady()
-	eventually(t, "the user is refused", func() error {
-		status, answer := now.postUsers("users", types.NewUser{Name: "ann"})
-		if status == http.StatusOK {
-			t.Fatal("the user was added")
-		}
-		if status != http.StatusConflict || !strings.Contains(string(answer), "upgrade all nodes") {
-			return fmt.Errorf("%d: %s", status, answer)
-		}
-		return nil
-	})
-	old.restart(program)
-	c.awaitReady()
-	old.importDevices(1)
 }
 
 // BenchmarkMeasureConnectRateOfUsers compares the connect rate of devices with secrets with that of anonymous ones.

@@ -5,9 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"time"
 
-	"github.com/shoalmq/shoal/cluster/logformat"
 	"github.com/shoalmq/shoal/cmd/shoal/test/releasetest"
 )
 
@@ -15,9 +13,8 @@ import (
 var lastWithoutTails = releasetest.All[2]
 
 // upgradeFullQueue fills the queue of an offline session, upgrades, and lets the queue grow to twice that length.
-// shoal runs a command. upgrade returns how many messages other clients have sent meanwhile: until the last node is
-// upgraded, these take their room from the full queue.
-func upgradeFullQueue(t *testing.T, c *cluster, shoal func(...string) string, upgrade func() (others int)) {
+// shoal runs a command.
+func upgradeFullQueue(t *testing.T, c *cluster, shoal func(...string) string, upgrade func()) {
 	dropped := 0
 	queued := func() int {
 		var list struct {
@@ -35,11 +32,11 @@ func upgradeFullQueue(t *testing.T, c *cluster, shoal func(...string) string, up
 		s.settle()
 	}
 	full := queued()
-	droppedBefore, others := dropped, upgrade()
+	droppedBefore := dropped
+	upgrade()
 	kept := queued()
-	t.Logf("the queue had %d messages, and has %d after the upgrade; %d more count as dropped", full, kept, dropped-droppedBefore)
-	if full-kept != dropped-droppedBefore || full-kept > others {
-		t.Errorf("other clients have sent %d messages", others)
+	if kept != full || dropped != droppedBefore {
+		t.Errorf("the queue had %d messages, and has %d after the upgrade; %d more count as dropped", full, kept, dropped-droppedBefore)
 	}
 	s.sendUpTo(s.sent + full)
 	s.settle()
@@ -52,7 +49,7 @@ func upgradeFullQueue(t *testing.T, c *cluster, shoal func(...string) string, up
 	}
 }
 
-// TestReleaseFullQueue: a queue that a release has filled survives the upgrade, also a step back, and then grows on.
+// TestReleaseFullQueue: a queue that a release has filled survives the upgrade, and then grows on.
 //
 //test:long
 func TestReleaseFullQueue(t *testing.T) {
@@ -62,22 +59,14 @@ func TestReleaseFullQueue(t *testing.T) {
 		n.program = old
 		n.configure("memory-limit: 384MiB")
 	}
-	upgradeFullQueue(t, c.serve(), c.nodes[0].shoal, func() int {
-		for _, step := range []struct {
-			node    int
-			program string
-		}{{2, ""}, {1, ""}, {1, old}, {1, ""}, {0, ""}} {
-			c.nodes[step.node].restart(step.program)
-			c.awaitReady()
-		}
-		c.awaitVersion(logformat.LastFormat)
+	upgradeFullQueue(t, c.serve(), c.nodes[0].shoal, func() {
+		c.upgradeAtOnce()
 		c.awaitPreferredLeaders()
-		return 0
 	})
 	c.awaitEqual()
 }
 
-// TestKubernetesFullQueue is TestReleaseFullQueue with Helm, while other clients are at work.
+// TestKubernetesFullQueue is TestReleaseFullQueue with Helm, by the steps of the manual.
 func TestKubernetesFullQueue(t *testing.T) {
 	k := &kube{t: t, load: os.Getenv("SHOAL_K8S_LOAD")}
 	if k.load == "" {
@@ -88,24 +77,11 @@ func TestKubernetesFullQueue(t *testing.T) {
 	// Without a limit, the length of a full queue would follow the machine's memory.
 	k.install(old, filepath.Join(source, "helm", "shoal"), "resources.limits.memory=384Mi")
 	c := &cluster{t: t, balancers: []string{k.balancer, k.balancer, k.balancer}, access: k.access}
-	upgradeFullQueue(t, c, k.shoal, func() int {
-		l := startLoad(t, c, loadConfig{seed: 1, window: 30, pace: 200 * time.Millisecond})
-		partition := func(from string) {
-			k.kubectl("patch", "statefulset/shoal", "--field-manager=helm", "-p", `{"spec": {"updateStrategy": {"rollingUpdate": {"partition": `+from+`}}}}`)
-		}
-		partition("1")
+	upgradeFullQueue(t, c, k.shoal, func() {
+		k.kubectl("scale", "statefulset/shoal", "--replicas=0")
+		k.kubectl("wait", "--for=delete", "pod/"+pod(0), "pod/"+pod(1), "pod/"+pod(2), "--timeout=5m")
 		k.upgrade("image.tag=next")
-		partition("2")
-		k.kubectl("delete", "pod", pod(1))
-		k.ready()
-		if images := k.kubectl("get", "pods", pod(0), pod(1), pod(2), "-o", "jsonpath={.items[*].spec.containers[0].image}"); images != "shoal:first shoal:first shoal:next" {
-			t.Fatalf("half-way, the pods run %s", images)
-		}
-		partition("0")
 		k.rollout()
 		k.whole()
-		awaitAcked(l, l.ackedNow()+500)
-		t.Log(l.finish())
-		return l.ackedNow()
 	})
 }

@@ -136,30 +136,30 @@ func (f fixture) checkGrace(t *testing.T) {
 	k.checkQueue()
 }
 
-// TestReleaseGrace: the process of a release gets its sessions back from nodes of this build, which were upgraded in its grace.
+// TestReleaseGrace: the process of the latest release gets its sessions back from nodes of this build, which were upgraded in its grace.
 // So does a process of this build from nodes of the release.
 //
 //test:long
 func TestReleaseGrace(t *testing.T) {
 	skipIfShort(t)
-	eachRelease(t, slices.DeleteFunc(slices.Clone(releasetest.All), func(r releasetest.Release) bool { return !hasRoles(r) }), func(t *testing.T, r releasetest.Release) {
-		c := newGraceCluster(t, r.Program(t)).serve()
-		paused, others := c.nodes[2], c.nodes[:2]
-		paused.restart(program)
-		k := keepSession(c.serve(), paused, "new")
-		c.serve()
-		k.checkResumed()
+	t.Parallel()
+	r := releasetest.Latest()
+	c := newGraceCluster(t, r.Program(t)).serve()
+	paused, others := c.nodes[2], c.nodes[:2]
+	paused.restart(program)
+	k := keepSession(c.serve(), paused, "new")
+	c.serve()
+	k.checkResumed()
 
-		paused.restart(r.Program(t))
-		k = keepSession(c.serve(), paused, "old")
-		c.kill(others...)
-		for _, n := range others {
-			n.program = program
-		}
-		c.start()
-		k.expectNoWill()
-		c.serve()
-		k.checkResumed()
-		c.awaitEqual()
-	})
+	paused.restart(r.Program(t))
+	k = keepSession(c.serve(), paused, "old")
+	c.kill(others...)
+	for _, n := range others {
+		n.program = program
+	}
+	c.start()
+	k.expectNoWill()
+	c.serve()
+	k.checkResumed()
+	c.awaitEqual()
 }

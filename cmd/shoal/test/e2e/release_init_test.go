@@ -163,19 +163,19 @@ func (f fixture) checkInit(t *testing.T) {
 	folder.check(folder.add(initHost, program))
 }
 
-// TestReleaseInitAddsNode: this build adds a node to the folder of a release. With the release's CA, keys and token, that
+// TestReleaseInitAddsNode: this build adds a node to the folder of the latest release. With the release's CA, keys and token, that
 // node serves beside the release's.
 //
 //test:long
 func TestReleaseInitAddsNode(t *testing.T) {
 	skipIfShort(t)
-	eachRelease(t, slices.DeleteFunc(slices.Clone(releasetest.All), func(r releasetest.Release) bool { return !hasTails(r) }), func(t *testing.T, r releasetest.Release) {
-		folder := newInitFolder(t)
-		old := folder.store(r)
-		folder.init(program, 2)
-		folder.check(folder.add(initHost+"-2", program, "--join="+old.gossip))
-		old.restart(program)
-		folder.awaitClients(old)
-		folder.publish(old, "upgraded")
-	})
+	t.Parallel()
+	r := releasetest.Latest()
+	folder := newInitFolder(t)
+	old := folder.store(r)
+	folder.init(program, 2)
+	folder.check(folder.add(initHost+"-2", program, "--join="+old.gossip))
+	old.restart(program)
+	folder.awaitClients(old)
+	folder.publish(old, "upgraded")
 }

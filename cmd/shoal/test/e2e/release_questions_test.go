@@ -16,62 +16,42 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/test/releasetest"
 )
 
-// TestReleaseQuestions: a node of a release and one of this build answer all questions of each other
+// TestReleaseQuestions: a node of the latest release and one of this build answer all questions of each other
 // (package peerquery), and go on after the upgrade. An answer that is missing causes no error, so each
 // check looks for something that only the other node knows.
 //
 //test:long
 func TestReleaseQuestions(t *testing.T) {
 	skipIfShort(t)
-	eachRelease(t, releasetest.All[1:], func(t *testing.T, r releasetest.Release) { // the first release has no questions
-		c := newCluster(t, 2, 1)
-		old, now := c.nodes[0], c.nodes[1]
-		for _, n := range c.nodes {
-			n.program = r.Program(t)
-			n.flags = append(n.flags, "--failure-detection=slow", "--config="+writeLimits(t))
-		}
-		c.serve()
-		now.restart(program)
-		c.awaitReady()
-		c.awaitVersion(r.LogEntries)
-		if hasConnectors(r) {
-			askForTopics(t, now, old)
-			askForTopics(t, old, now)
-			expectUpgradeNote(t, now, "early", r.LogEntries < logformat.FormatLosses)
-			for _, n := range c.nodes {
-				if out := n.shoal("cluster", "members"); strings.Contains(out, "compared") || strings.Contains(out, "differ") {
-					t.Errorf("node %s does not find the same settings on both nodes:\n%s", n.name, out)
-				}
-			}
-		} else {
-			now.awaitOutput("members", "the settings of "+old.name+" are not compared: it runs an older version")
-		}
-		old.awaitOutput("members", now.name+" ")
-		if hasTails(r) {
-			askAboutHealthAndDevices(t, now, old)
-			askAboutHealthAndDevices(t, old, now)
-		}
-		if hasRoles(r) {
-			askForReadings(t, c)
-		}
-		askAllQuestions(t, now, old, "1")
-		askAllQuestions(t, old, now, "2")
-		old.restart(program)
-		c.awaitReady()
-		c.awaitVersion(logformat.LastFormat)
-		askAllQuestions(t, now, old, "3")
-		expectUpgradeNote(t, now, "late", false)
-	})
-}
-
-// expectUpgradeNote adds a disabled user. The command must say if older nodes may still admit its name.
-func expectUpgradeNote(t *testing.T, n *node, user string, want bool) {
-	t.Helper()
-	cmd := exec.Command(program, "user", "add", user, "--disabled", "--http-addr="+n.http)
-	cmd.Env = environment()
-	if out, err := cmd.CombinedOutput(); err != nil || strings.Contains(string(out), "Finish the upgrade") != want {
-		t.Errorf("%v; want a note on older nodes: %v\n%s", err, want, out)
+	t.Parallel()
+	r := releasetest.Latest()
+	c := newCluster(t, 2, 1)
+	old, now := c.nodes[0], c.nodes[1]
+	for _, n := range c.nodes {
+		n.program = r.Program(t)
+		n.flags = append(n.flags, "--failure-detection=slow", "--config="+writeLimits(t))
 	}
+	c.serve()
+	now.restart(program)
+	c.awaitReady()
+	c.awaitVersion(r.LogEntries)
+	askForTopics(t, now, old)
+	askForTopics(t, old, now)
+	for _, n := range c.nodes {
+		if out := n.shoal("cluster", "members"); strings.Contains(out, "compared") || strings.Contains(out, "differ") {
+			t.Errorf("node %s does not find the same settings on both nodes:\n%s", n.name, out)
+		}
+	}
+	old.awaitOutput("members", now.name+" ")
+	askAboutHealthAndDevices(t, now, old)
+	askAboutHealthAndDevices(t, old, now)
+	askForReadings(t, c)
+	askAllQuestions(t, now, old, "1")
+	askAllQuestions(t, old, now, "2")
+	old.restart(program)
+	c.awaitReady()
+	c.awaitVersion(logformat.LastFormat)
+	askAllQuestions(t, now, old, "3")
 }
 
 // writeLimits writes a configuration that bans a client at its second connection.

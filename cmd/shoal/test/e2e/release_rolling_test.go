@@ -10,64 +10,29 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/test/releasetest"
 )
 
-// upgradeValues are the values that docs/reference/upgrading.md gives for a release that was installed with its
-// chart's defaults. Other releases need none.
-var upgradeValues = map[string]string{
-	"0.1.0": "{auth: {allowAnonymous: true}, listeners: {mqtt: {enabled: true}}, nodes: {security: accept}}",
-}
-
 // TestReleaseRollingUpgrade: three nodes of the latest release get this build one by one, under load, with
 // what the charts and the images give them. Half-way, one goes back, and at the end too if the formats allow it.
 func TestReleaseRollingUpgrade(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	const values = "shards: 3" // one for each node
-	rollingUpgrade(t, releasetest.Latest(), values, values)
-}
-
-// TestReleaseRollingUpgradeOfOlder: the same for those who skip releases.
-//
-//test:long
-func TestReleaseRollingUpgradeOfOlder(t *testing.T) {
-	skipIfShort(t)
-	eachRelease(t, releasetest.Older(), func(t *testing.T, r releasetest.Release) { rollingUpgrade(t, r, "", upgradeValues[r.Version]) })
-}
-
-// TestReleaseRollingUpgradeWithSecrets: the same with the first chart's values for secrets, which stay as they are.
-//
-//test:long
-func TestReleaseRollingUpgradeWithSecrets(t *testing.T) {
-	skipIfShort(t)
-	t.Parallel()
-	const values = "{allowAnonymous: true, clusterTLS: {existingSecret: certificates}, gossip: {existingSecret: key}}"
-	rollingUpgrade(t, releasetest.All[0], values, values)
-}
-
-func rollingUpgrade(t *testing.T, r releasetest.Release, oldValues, newValues string) {
-	old := podTemplate{source: r.Source(t), program: r.Program(t), values: oldValues}
-	now := podTemplate{source: thisTree, values: newValues}
+	r := releasetest.Latest()
+	old := podTemplate{source: r.Source(t), program: r.Program(t), values: values}
+	now := podTemplate{source: thisTree, values: values}
 	s := newStatefulSet(t)
 	var connectors storedConnectors
 	var roles storedRoles
-	if hasRoles(r) {
-		roles.issue(t, old.program)
-		if hasQueuedQoS0(r) {
-			roles.issuePinned(t, old.program)
-		}
-		roles.writeFiles(t)
-	}
+	roles.issue(t, old.program)
+	roles.issuePinned(t, old.program)
+	roles.writeFiles(t)
 	listeners, certified := map[*node]string{}, map[*node]string{}
-	if hasConnectors(r) {
-		connectors.startTargets(t)
-		for _, n := range s.nodes {
-			listeners[n] = unusedAddr(t)
-			var more []string
-			if hasRoles(r) {
-				certified[n] = unusedAddr(t)
-				more = append(more, roles.listener(certified[n]))
-			}
-			s.config[n] = usersListener(listeners[n], more...) + connectors.config
-		}
+	connectors.startTargets(t)
+	for _, n := range s.nodes {
+		listeners[n] = unusedAddr(t)
+		var more []string
+		certified[n] = unusedAddr(t)
+		more = append(more, roles.listener(certified[n]))
+		s.config[n] = usersListener(listeners[n], more...) + connectors.config
 	}
 	var (
 		spools      storedSpools
@@ -76,37 +41,23 @@ func rollingUpgrade(t *testing.T, r releasetest.Release, oldValues, newValues st
 		shares      storedShares
 		qos0        storedQoS0
 	)
-	if hasTails(r) {
-		definitions.startTarget(t, s.cluster)
-		for _, n := range s.nodes {
-			s.config[n] += spoolsConfig
-		}
+	definitions.startTarget(t, s.cluster)
+	for _, n := range s.nodes {
+		s.config[n] += spoolsConfig
 	}
 	s.install(old)
-	if hasConnectors(r) {
-		connectors.store(s.cluster, func() {})
-	}
-	if hasRoles(r) {
-		roles.store(s.nodes[1], func() {})
-		shares.store(s.cluster, func() {})
-	}
-	if hasTails(r) {
-		spools.store(s.cluster, func() { definitions.store(s.cluster, func() {}) })
-		devices.store(s.cluster, s.nodes[2], func() {})
-	}
-	if hasQueuedQoS0(r) {
-		roles.storePinned(s.nodes[0], func() {})
-		storeReadings(s.cluster, func() {})
-		qos0.store(s.cluster, r, func() {})
-	}
-	if hasLightQueues(r) {
-		storeGateway(s.cluster, func() {})
-		storeBodies(s.cluster, func() {})
-	}
-	if hasLoans(r) {
-		storeChannels(s.cluster, func() {})
-		storeLimited(s.cluster, func() {})
-	}
+	connectors.store(s.cluster, func() {})
+	roles.store(s.nodes[1], func() {})
+	shares.store(s.cluster, func() {})
+	spools.store(s.cluster, func() { definitions.store(s.cluster, func() {}) })
+	devices.store(s.cluster, s.nodes[2], func() {})
+	roles.storePinned(s.nodes[0], func() {})
+	storeReadings(s.cluster, func() {})
+	qos0.store(s.cluster, r, func() {})
+	storeGateway(s.cluster, func() {})
+	storeBodies(s.cluster, func() {})
+	storeChannels(s.cluster, func() {})
+	storeLimited(s.cluster, func() {})
 	clients := chaosConfig(t, 0, 0).load()
 	clients.pace = max(clients.pace, 200*time.Millisecond) // most of the time goes to waiting for nodes
 	l := startLoad(t, s.cluster, clients)
@@ -119,9 +70,6 @@ func rollingUpgrade(t *testing.T, r releasetest.Release, oldValues, newValues st
 		t.Helper()
 		state := &storedState{t: t, c: s.cluster, name: name}
 		state.store(func() {}).offline()
-		if !hasConnectors(r) {
-			return state.check
-		}
 		users := &storedUsers{Name: name}
 		users.store(s.nodes[2], func() {})
 		return func() {
@@ -130,25 +78,15 @@ func rollingUpgrade(t *testing.T, r releasetest.Release, oldValues, newValues st
 			for n, addr := range listeners {
 				users.check(n, addr)
 				connectors.checkWaiting(n)
-				if hasTails(r) {
-					spools.checkWaiting(n)
-					definitions.checkWaiting(n)
-					devices.check(n)
-				}
-				if hasRoles(r) {
-					roles.check(n, certified[n], false)
-					shares.checkWaiting(n)
-				}
-				if hasQueuedQoS0(r) {
-					roles.checkPinned(n, certified[n])
-					checkReadings(n)
-				}
-				if hasLightQueues(r) {
-					checkGateway(n)
-				}
-				if hasLoans(r) {
-					checkChannels(n)
-				}
+				spools.checkWaiting(n)
+				definitions.checkWaiting(n)
+				devices.check(n)
+				roles.check(n, certified[n], false)
+				shares.checkWaiting(n)
+				roles.checkPinned(n, certified[n])
+				checkReadings(n)
+				checkGateway(n)
+				checkChannels(n)
 			}
 		}
 	}
@@ -177,41 +115,27 @@ func rollingUpgrade(t *testing.T, r releasetest.Release, oldValues, newValues st
 	serve()
 	checkTwoNew()
 	checkWentBack := store("went-back")
-	if hasQueuedQoS0(r) { // this node stays, so its client is connected when the cluster version rises
-		qos0.stallAt(s.cluster, 2)
-	}
+	qos0.stallAt(s.cluster, 2) // this node stays, so its client is connected when the cluster version rises
 
 	s.replace(s.nodes[1], now)
 	s.replace(s.nodes[0], now)
 	s.awaitVersion(logformat.LastFormat)
 	s.awaitHosts()
 	serve()
-	if hasQueuedQoS0(r) {
-		qos0.check(s.cluster)
-	}
+	qos0.check(s.cluster)
 	if r.LogEntries == logformat.LastFormat { // the way back is still open
 		s.replace(s.nodes[2], old)
 		serve()
 	}
 	checkBefore()
 	checkWentBack()
-	if hasConnectors(r) {
-		connectors.check(s.cluster, false)
-	}
-	if hasTails(r) {
-		spools.check(s.cluster)
-		definitions.check(s.cluster, false)
-	}
-	if hasRoles(r) {
-		shares.check(s.cluster)
-	}
-	if hasLightQueues(r) {
-		checkBodies(s.cluster)
-	}
+	connectors.check(s.cluster, false)
+	spools.check(s.cluster)
+	definitions.check(s.cluster, false)
+	shares.check(s.cluster)
+	checkBodies(s.cluster)
 	l.finish()
-	if hasLoans(r) { // after finish, which allows no dropped message
-		checkLimited(s.cluster)
-	}
+	checkLimited(s.cluster) // after finish, which allows no dropped message
 	s.awaitEqual()
 
 	if r.LogEntries < logformat.LastFormat { // it is too late to go back, and trying it harms nothing

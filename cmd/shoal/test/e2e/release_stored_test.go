@@ -324,7 +324,7 @@ func TestReleaseFixtures(t *testing.T) {
 	f.check(t, 1)
 }
 
-// TestReleaseFixturesOfOlder: the same for those who skip releases.
+// TestReleaseFixturesOfOlder: the same for the releases before it, whose cluster version has to rise first.
 func TestReleaseFixturesOfOlder(t *testing.T) {
 	skipIfShort(t)
 	eachRelease(t, releasetest.Older(), func(t *testing.T, r releasetest.Release) { fixtureIn("testdata", r).check(t, 1) })

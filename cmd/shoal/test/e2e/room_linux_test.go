@@ -14,7 +14,6 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
-	"github.com/shoalmq/shoal/cluster/logformat"
 	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/histories"
@@ -245,11 +244,7 @@ func upgradeFullBudget(t *testing.T, readings int) {
 			t.Fatalf("%s, they have %v", when, now)
 		}
 	}
-	for _, n := range slices.Backward(c.nodes) {
-		n.restart("")
-		expectAll("after the upgrade of " + n.name)
-	}
-	c.awaitVersion(logformat.LastFormat)
+	c.upgradeAtOnce()
 	time.Sleep(5 * time.Second) // several rounds of each leader
 	expectAll("in the new format")
 	c.kill(c.nodes...)
@@ -304,11 +299,7 @@ func TestReleaseFullBudgetWithEachPolicy(t *testing.T) {
 			if t.Logf("the queues and the history have %v messages", before); before[0]*size < capacity*85/100 {
 				t.Fatal("the budget is not used up")
 			}
-			for _, n := range slices.Backward(c.nodes) {
-				n.restart("")
-				c.awaitReady()
-			}
-			c.awaitVersion(logformat.LastFormat)
+			c.upgradeAtOnce()
 			time.Sleep(3 * time.Second) // several rounds of each leader
 			if now := count(); now != before {
 				t.Fatalf("after the upgrade, they have %v", now)

@@ -24,5 +24,6 @@ var All = []Release{
 // Latest returns the newest release.
 func Latest() Release { return All[len(All)-1] }
 
-// Older returns the releases before the newest. Only long tests build their programs.
+// Older returns the releases before the newest. No rolling upgrade starts from them. Only long tests build their
+// programs, except that of the last.
 func Older() []Release { return All[:len(All)-1] }

@@ -10,12 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster/logformat"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/server"
-	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
 
 const adminToken = "0123456789abcdef"
@@ -219,7 +215,7 @@ func TestFailedLoginsAreLimited(t *testing.T) {
 	})
 }
 
-// TestRolesInBackups: a restore brings roles, and no logins. While nodes of release 0.4.0 may run, nothing gives a role.
+// TestRolesInBackups: a restore brings roles, and no logins.
 func TestRolesInBackups(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "backup")
 	var secret, token string
@@ -239,16 +235,5 @@ func TestRolesInBackups(t *testing.T) {
 		api := describe(t, p)
 		api.as(token).expectRole("")
 		api.logIn(200, "ann", secret, true).expectRole("read")
-	})
-	worldtest.Run(t, func(t *testing.T) {
-		p := servertest.NewCluster(t, servertest.Options{
-			Founders: 1, Flags: []string{"--shards=1"}, Prepare: func(_ *node, _ *config.Config, env *server.Env) { env.Version = logformat.FormatLosses },
-		}).Start().Process(0)
-		expectFailure(t, p, "the backup has users with roles", "restore", file)
-		api := describe(t, p)
-		api.logIn(401, "bob", api.addWithRole("bob", ""), false)
-		api.ask(409, "POST", "/api/v1/users", `{"name": "ann", "role": "read"}`, nil)
-		api.ask(409, "POST", "/api/v1/user/change", `{"name": "bob", "role": "read"}`, nil)
-		api.ask(409, "POST", "/api/v1/users/import", `{"users": [{"name": "ann", "api_role": "read"}]}`, nil)
 	})
 }

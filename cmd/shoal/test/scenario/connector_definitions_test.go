@@ -228,8 +228,7 @@ func TestConnectorInFileAndCluster(t *testing.T) {
 	})
 }
 
-// TestDefinitionsInBackups: a restored connector queues until it gets its secret again, and older nodes refuse both the
-// command and the backup.
+// TestDefinitionsInBackups: a restored connector queues until it gets its secret again.
 func TestDefinitionsInBackups(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		h, file := &hooks{t: t}, filepath.Join(t.TempDir(), "backup")
@@ -243,13 +242,7 @@ func TestDefinitionsInBackups(t *testing.T) {
 		publishOnce(p, "t", "2")
 		expectOutput(t, p, "the secrets of these connectors, which no secrets-key-file encrypts: hook\n", "backup", file)
 
-		version := new(uint32(logformat.FormatFlow))
-		p = startAll(h.cluster(1, version))[0]
-		expectFailure(t, p, "older version of shoal, which reads connectors only from its file: upgrade all nodes", add...)
-		expectFailure(t, p, "the backup has definitions of connectors", "restore", file)
-		*version = 0
-		p = restart(t, p)
-		time.Sleep(15 * time.Second)
+		p = startAll(h.cluster(1, new(uint32)))[0]
 		expectOutput(t, p, "restored", "restore", file)
 		time.Sleep(15 * time.Second)
 		publishOnce(p, "t", "3")

@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster/logformat"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
 )
 
@@ -25,22 +24,18 @@ func encryptedHook(t *testing.T, p *node) []byte {
 	return c.EncryptedSecrets
 }
 
-// TestSecretsAreEncryptedAfterAnUpgrade: that waits for the cluster version, and for the key on all nodes. A new key takes
+// TestSecretsAreEncryptedLater: those that were stored without a key wait for the key on all nodes. A new key takes
 // over in the same way. The connector writes all the time.
-func TestSecretsAreEncryptedAfterAnUpgrade(t *testing.T) {
+func TestSecretsAreEncryptedLater(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
-		h, version, key, backup := &hooks{t: t}, new(uint32(logformat.FormatLosses)), newSecretsKey(), filepath.Join(t.TempDir(), "backup")
+		h, key, backup := &hooks{t: t}, newSecretsKey(), filepath.Join(t.TempDir(), "backup")
 		file := tempFile(t, key)
 		flag := "--secrets-key-file=" + file
-		all := startAll(h.cluster(2, version))
-		a, b := restart(t, all[0], flag), all[1]
+		all := startAll(h.cluster(2, new(uint32)))
+		a, b := all[0], all[1]
 		expectOutput(t, a, "is running", "connector", "add", "hook", "--topic=t", "--http="+firstHook)
 		expectOutput(t, a, "no secrets-key-file encrypts: hook", "backup", backup)
-		if encryptedHook(t, a) != nil || !bytes.Contains(mustRead(backup), []byte("\x01connector/hook")) {
-			t.Fatal("release 0.4.0 could not read the secrets, or the backup")
-		}
 
-		*version = 0
 		a, b = restart(t, a, flag), restart(t, b)
 		if encryptedHook(t, a) != nil {
 			t.Fatal("the secrets are encrypted, although a node has no key")

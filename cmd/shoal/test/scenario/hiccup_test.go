@@ -9,10 +9,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
-	"github.com/shoalmq/shoal/cluster/logformat"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/server"
 	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
 
@@ -136,18 +133,15 @@ func TestHiccupCostsOnlyTime(t *testing.T) {
 //test:race
 func TestGraceEnds(t *testing.T) {
 	for _, test := range []struct {
-		grace   string
-		version uint32
-		after   time.Duration
+		grace string
+		after time.Duration
 	}{
 		{grace: "10s", after: 14 * time.Second},
 		{grace: "0s", after: 1500 * time.Millisecond},
-		{grace: "10s", version: logformat.FormatLosses, after: 1500 * time.Millisecond}, // older nodes would not take it back
 	} {
 		worldtest.Run(t, func(t *testing.T) {
 			c := servertest.NewCluster(t, servertest.Options{
 				Founders: 3, Flags: []string{"--shards=2", "--failure-grace=" + test.grace},
-				Prepare: func(_ *node, _ *config.Config, env *server.Env) { env.Version = test.version },
 			}).Start()
 			device := c.Process(0).Dial(packet.V5)
 			device.Connect(mqtttest.ID("device"), mqtttest.KeepAlive(60))

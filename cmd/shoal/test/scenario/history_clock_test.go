@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/packet"
-	"github.com/shoalmq/shoal/cluster/logformat"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/server"
@@ -22,11 +21,11 @@ type clockedHistory struct {
 	meter   *meter
 }
 
-func runClockedHistory(t *testing.T, nodes int, version uint32, test func(*testing.T, *clockedHistory)) {
+func runClockedHistory(t *testing.T, nodes int, test func(*testing.T, *clockedHistory)) {
 	worldtest.Run(t, func(t *testing.T) {
 		x := &clockedHistory{hooks: &hooks{t: t}}
 		x.cluster = servertest.NewCluster(t, servertest.Options{Founders: nodes, Flags: []string{"--shards=3"}, Prepare: func(_ *node, _ *config.Config, env *server.Env) {
-			env.NewKind, env.Version, env.Clocks.Entries = x.newKind, version, env.Clocks.Wall
+			env.NewKind, env.Clocks.Entries = x.newKind, env.Clocks.Wall
 		}})
 		x.p = startAll(x.cluster)[0]
 		x.meter = newMeter(x.p, "t/a", 8)
@@ -53,24 +52,21 @@ func TestLatestIsAPosition(t *testing.T) {
 	skipIfShort(t)
 	const wrong = 2 * time.Hour
 	for name, test := range map[string]struct {
-		from    string
-		version uint32
+		from string
 		// The history has stored messages before, with the clock at earlier. right is the clock after the start.
 		stored         int
 		earlier, right time.Duration
 	}{
-		"ahead":                   {from: "latest", stored: 10, earlier: -wrong, right: -wrong},
-		"ahead, and empty":        {from: "latest", right: -wrong},
-		"ahead all the time":      {from: "latest", stored: 10, right: -wrong},
-		"behind":                  {from: "latest", stored: 10, earlier: wrong, right: wrong},
-		"now, and ahead":          {from: "now", stored: 10, right: -wrong},
-		"now, and behind":         {from: "now", stored: 10, earlier: wrong, right: wrong},
-		"an age, and ahead":       {from: "-10m", stored: 10, earlier: -wrong, right: -wrong},
-		"ahead, with an old node": {from: "latest", version: logformat.FormatLastWord, stored: 10, earlier: -wrong, right: -wrong},
-		"right, with an old node": {from: "latest", version: logformat.FormatLastWord, stored: 10},
+		"ahead":              {from: "latest", stored: 10, earlier: -wrong, right: -wrong},
+		"ahead, and empty":   {from: "latest", right: -wrong},
+		"ahead all the time": {from: "latest", stored: 10, right: -wrong},
+		"behind":             {from: "latest", stored: 10, earlier: wrong, right: wrong},
+		"now, and ahead":     {from: "now", stored: 10, right: -wrong},
+		"now, and behind":    {from: "now", stored: 10, earlier: wrong, right: wrong},
+		"an age, and ahead":  {from: "-10m", stored: 10, earlier: -wrong, right: -wrong},
 	} {
 		t.Run(name, func(t *testing.T) {
-			runClockedHistory(t, 1, test.version, func(t *testing.T, x *clockedHistory) {
+			runClockedHistory(t, 1, func(t *testing.T, x *clockedHistory) {
 				x.publishAt(test.earlier, test.stored)
 				x.publishAt(0, 0)
 				filter := "$history/h/" + test.from + "/#"
@@ -94,7 +90,7 @@ func TestLatestIsAPosition(t *testing.T) {
 // each change.
 func TestEditStartsAtAPosition(t *testing.T) {
 	skipIfShort(t)
-	runClockedHistory(t, 3, 0, func(t *testing.T, x *clockedHistory) {
+	runClockedHistory(t, 3, func(t *testing.T, x *clockedHistory) {
 		expectOutput(t, x.p, "", "history", "add", "g", "--topic=t/#")
 		x.addArchive()
 		x.publishAt(0, 50)
@@ -120,7 +116,7 @@ func TestUnreadMessagesCountWhateverTheirTimes(t *testing.T) {
 	}
 	for _, later := range []int{0, 5} {
 		t.Run(fmt.Sprint("set back, later=", later), func(t *testing.T) {
-			runClockedHistory(t, 1, 0, func(t *testing.T, x *clockedHistory) {
+			runClockedHistory(t, 1, func(t *testing.T, x *clockedHistory) {
 				leaveSubscribed(x.p, "app", wholeHistory)
 				x.publishAt(0, 50)
 				x.publishAt(2*time.Hour, 20)
@@ -130,7 +126,7 @@ func TestUnreadMessagesCountWhateverTheirTimes(t *testing.T) {
 		})
 	}
 	t.Run("other clocks", func(t *testing.T) {
-		runClockedHistory(t, 3, 0, func(t *testing.T, x *clockedHistory) {
+		runClockedHistory(t, 3, func(t *testing.T, x *clockedHistory) {
 			for i, m := range x.cluster.Machines() {
 				m.Skew.Store(int64(time.Duration(i) * time.Hour))
 				if m.Name == historyStatus(x.p).Node {

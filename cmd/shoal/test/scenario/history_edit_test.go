@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/shoalmq/shoal/cluster/logformat"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
@@ -171,36 +170,6 @@ func TestDeclaredConnectorKeepsItsBacklog(t *testing.T) {
 			t.Errorf("%+v", connectorOf(p, "archive"))
 		}
 		to.expect("1200-1209")
-	})
-}
-
-// TestConnectorKeepsItsHistoryAmongOlderNodes: they would forget the unread messages. So an edit is refused, and a reload waits.
-func TestConnectorKeepsItsHistoryAmongOlderNodes(t *testing.T) {
-	worldtest.Run(t, func(t *testing.T) {
-		h := &hooks{t: t}
-		p := startAll(h.cluster(1, new(uint32(logformat.FormatRoom))))[0]
-		addAwayArchive(t, p, shortQueue)
-		newMeter(p, "t/a", 8).publish(300)
-		for _, change := range []string{"--unset=history", "--topic=t/b"} {
-			expectFailure(t, p, "upgrade all nodes first", "connector", "edit", "archive", change, "--no-check")
-		}
-		expectOutput(t, p, "is running", "connector", "edit", "archive", "--http="+firstHook)
-		h.expectRuns("0-299")
-		expectOutput(t, p, "is running", "connector", "edit", "archive", "--unset=history")
-
-		written := new(numberLog)
-		d := connector.Definition{
-			Name: "declared", Hash: 1, Topics: []string{"t/#"}, History: "h", Queue: &shoalpb.QueueLimits{Messages: 200},
-			KindName: "test", Kind: connector.Writing{Target: awayUntil{written, time.Now().Add(20 * time.Second)}},
-		}
-		p.Connectors().Define([]connector.Definition{d})
-		time.Sleep(5 * time.Second)
-		d.History, d.Hash = "", 2
-		p.Connectors().Define([]connector.Definition{d})
-		time.Sleep(2 * time.Minute)
-		if got := written.take(0); len(got) != 300 || connectorOf(p, "declared").History != "" {
-			t.Errorf("%d messages are written: %+v", len(got), connectorOf(p, "declared"))
-		}
 	})
 }
 

@@ -10,10 +10,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
-	"github.com/shoalmq/shoal/cluster/logformat"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/server"
 	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
 
@@ -276,24 +273,21 @@ func TestCleanSessionStaysIfItHasMissedNothing(t *testing.T) {
 	})
 }
 
-// TestCleanSessionEndsIfNobodyKnows: a process that may have skipped a message for it is gone, or does not count that.
+// TestCleanSessionEndsIfNobodyKnows: a process that may have skipped a message for it is gone.
 //
 //test:race
 func TestCleanSessionEndsIfNobodyKnows(t *testing.T) {
 	for name, test := range map[string]struct {
 		nodes     int
-		version   uint32
 		meanwhile func(*testing.T, *servertest.Cluster)
 	}{
-		"a restart":   {nodes: 5, meanwhile: func(t *testing.T, c *servertest.Cluster) { restart(t, c.Process(4)) }},
-		"silence":     {nodes: 5, meanwhile: func(_ *testing.T, c *servertest.Cluster) { c.Machine(4).PowerOff() }},
-		"an old node": {nodes: 3, version: logformat.FormatRoom, meanwhile: func(*testing.T, *servertest.Cluster) {}},
+		"a restart": {nodes: 5, meanwhile: func(t *testing.T, c *servertest.Cluster) { restart(t, c.Process(4)) }},
+		"silence":   {nodes: 5, meanwhile: func(_ *testing.T, c *servertest.Cluster) { c.Machine(4).PowerOff() }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			worldtest.Run(t, func(t *testing.T) {
 				c := servertest.NewCluster(t, servertest.Options{
 					Founders: test.nodes, Flags: []string{"--shards=1", "--failure-grace=30s", "--replicas=" + fmt.Sprint(test.nodes)},
-					Prepare: func(_ *node, _ *config.Config, env *server.Env) { env.Version = test.version },
 				}).Start()
 				a := &absence{Cluster: c, t: t, away: c.Process(0), other: c.Process(1)}
 				clean, kept, sender := listenTo(a.away, "cmd", 1), listenTo(a.away, "cmd", 1, persistent("kept")...), connectReader(a.away, packet.V5)

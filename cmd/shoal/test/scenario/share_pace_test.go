@@ -4,16 +4,14 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
-	"github.com/shoalmq/shoal/cluster/logformat"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/server"
 	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
 
@@ -201,42 +199,7 @@ func TestKeyedJobsStayWithASlowWorker(t *testing.T) {
 	}
 }
 
-// startInVersion starts a cluster. Each node has the cluster version that *version has at its start.
-func startInVersion(t *testing.T, nodes int, version *uint32, flags ...string) *servertest.Cluster {
-	return servertest.NewCluster(t, servertest.Options{Founders: nodes, Flags: flags, Prepare: func(_ *node, _ *config.Config, env *server.Env) {
-		env.Version = *version
-	}}).Start()
-}
-
-// TestShareWindowBeginsWithTheUpgrade: while a node is older, a member is served as before. Then its connection gets a share window.
-func TestShareWindowBeginsWithTheUpgrade(t *testing.T) {
-	skipIfShort(t)
-	worldtest.Run(t, func(t *testing.T) {
-		version := uint32(logformat.FormatLastWord)
-		c := startInVersion(t, 3, &version, "--shards=2")
-		version = logformat.LastFormat
-		restartMachine(t, c, c.Machine(1))
-		restartMachine(t, c, c.Machine(2))
-		w, k := newWorkforce(t, c, "plant"), workerKind{version: packet.V311, qos: 2, jobTime: time.Second}
-		w.nodes = w.nodes[1:]
-		w.hire("first", k)
-		w.publish(30, k.qos)
-		time.Sleep(time.Minute)
-		restartMachine(t, c, c.Machine(0))
-		w.publish(1, k.qos) // its acknowledgement brings the share window
-		time.Sleep(5 * time.Second)
-		w.publish(200, k.qos)
-		time.Sleep(5 * time.Second)
-		for i := range 7 {
-			w.hire(fmt.Sprint("new", i), k)
-		}
-		if w.finish(5 * time.Minute); len(w.done["first"]) > 31+100 {
-			t.Errorf("the first worker has done %d jobs", len(w.done["first"]))
-		}
-	})
-}
-
-// TestFastMemberKeepsItsThroughput: it works off a backlog about as fast as in a cluster whose format has no share window.
+// TestFastMemberKeepsItsThroughput: it works off a backlog about as fast as a plain subscriber, which has no share window.
 func TestFastMemberKeepsItsThroughput(t *testing.T) {
 	skipIfShort(t)
 	for _, flush := range []time.Duration{15 * time.Millisecond, 150 * time.Millisecond} {
@@ -251,20 +214,24 @@ func TestFastMemberKeepsItsThroughput(t *testing.T) {
 			"batches of 100":    {workerKind{version: packet.V311, qos: 1, batch: 100}, 10_000},
 		} {
 			t.Run(fmt.Sprint(name, ", flush of ", flush), func(t *testing.T) {
-				drain := func(version uint32) (took time.Duration) {
+				drain := func(isMember bool) (took time.Duration) {
 					worldtest.Run(t, func(t *testing.T) {
-						c := startInVersion(t, 1, &version, "--shards=1")
+						c := servertest.Start(t, 1, "--shards=1")
 						w := newWorkforce(t, c, "plant")
-						w.subscribed("worker", w.filter(), tc.workerKind).Disconnect()
+						filter := w.filter()
+						if !isMember {
+							filter = strings.SplitN(filter, "/", 3)[2]
+						}
+						w.subscribed("worker", filter, tc.workerKind).Disconnect()
 						w.publish(tc.jobs, tc.qos)
 						defer c.Machine(0).Disk.Slow(flush)()
 						began := time.Now()
-						w.hire("worker", tc.workerKind)
+						w.work("worker", w.subscribed("worker", filter, tc.workerKind), tc.workerKind)
 						took = time.Since(began) + w.finish(5*time.Minute)
 					})
 					return took
 				}
-				without, with := drain(logformat.FormatLastWord), drain(logformat.LastFormat)
+				without, with := drain(false), drain(true)
 				t.Logf("%d jobs take %v without a share window, and %v with one", tc.jobs, without.Round(time.Millisecond), with.Round(time.Millisecond))
 				// Its share window needs some commits to grow, and how acks fall into commits makes two runs differ by as many.
 				if with > without+without/10+12*flush {

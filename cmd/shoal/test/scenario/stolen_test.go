@@ -19,11 +19,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
-	"github.com/shoalmq/shoal/cluster/logformat"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/server"
-	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
 
 // certifiedDevice has a certificate of the user plc, and resumes its TLS sessions.
@@ -182,16 +178,7 @@ func TestStolenCertificateStaysOut(t *testing.T) {
 			n = k.start(1, certificateConfig(chain))[0]
 			step(out, "restore DIR/removed")
 			step(out, "user add plc", "all certificates with this name are refused")
-
-			old := servertest.NewCluster(t, servertest.Options{
-				Founders: 1, Flags: []string{"--shards=1"}, Prepare: func(_ *node, _ *config.Config, env *server.Env) { env.Version = logformat.FormatRoom },
-			}).Start().Process(0)
-			expectFailure(t, old, "users with refused certificates", "restore", filepath.Join(k.dir, "removed"))
-			api := describe(t, old)
-			api.ask(409, "POST", "/api/v1/users", `{"name": "plc", "certificate": "none"}`, nil)
-			api.ask(200, "POST", "/api/v1/users", `{"name": "plc", "certificate": "any"}`, nil)
-			api.ask(409, "POST", "/api/v1/user/change", `{"name": "plc", "certificate": "none"}`, nil)
-			api.ask(400, "POST", "/api/v1/user/change", `{"name": "plc", "certificate": "plc.crt"}`, nil)
+			describe(t, n.d).ask(400, "POST", "/api/v1/user/change", `{"name": "plc", "certificate": "plc.crt"}`, nil)
 		})
 	}
 }

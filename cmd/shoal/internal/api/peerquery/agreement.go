@@ -2,10 +2,8 @@ package peerquery
 
 import (
 	"context"
-	"errors"
 	"sync"
 
-	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
 )
 
@@ -29,8 +27,6 @@ func (n *Node) Compare(ctx context.Context) health.Comparison {
 	reports, skipped := map[string]health.Settings{}, []health.NotCompared{}
 	for i, x := range nodes {
 		switch {
-		case errors.Is(errs[i], report.ErrTooOld):
-			skipped = append(skipped, health.NotCompared{Node: x.Node, Reason: "it runs an older version"})
 		case errs[i] != nil:
 			skipped = append(skipped, health.NotCompared{Node: x.Node, Reason: "it does not answer"})
 		case x.Up:

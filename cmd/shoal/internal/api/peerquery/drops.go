@@ -2,7 +2,6 @@ package peerquery
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"slices"
 	"time"
@@ -23,8 +22,8 @@ var _ = newReport("/api/v1/drops", func(n *Node, ctx context.Context, _ Params) 
 
 var (
 	askLosses = newQuestion("losses", (*Node).localLosses)
-	// askDrops is all that release 0.3.0 knows. It has no past.
-	askDrops = newQuestion("drops", (*Node).localDrops)
+	// Only nodes of 0.8.0 ask this.
+	_ = newQuestion("drops", (*Node).localDrops)
 )
 
 type lossesQuery struct{ WithPast bool }
@@ -32,13 +31,6 @@ type lossesQuery struct{ WithPast bool }
 // ReadLosses is for losses.Ledger.Read.
 func (n *Node) ReadLosses(ctx context.Context, withPast bool) (sources []losses.Source, missing []string, err error) {
 	sources, err = concat(askLosses.all(ctx, n, lossesQuery{withPast}))
-	if errors.Is(err, report.ErrTooOld) {
-		var list []types.Drop
-		list, err = concat(askDrops.all(ctx, n, none{}))
-		for _, d := range list {
-			sources = losses.AddCounter(sources, losses.Total(d))
-		}
-	}
 	return sources, slices.DeleteFunc(n.Cluster.Reporter.ShardNames(), func(shard string) bool {
 		return slices.ContainsFunc(sources, func(s losses.Source) bool { return s.Where == shard })
 	}), err

@@ -122,6 +122,6 @@ func (n *Node) askAboutPublishers(ctx context.Context, f *explain.Facts) []event
 	if len(q.Clients) == 0 {
 		return nil
 	}
-	list, _ := concat(askConnections.all(ctx, n, q)) // older nodes cannot answer, and the rest is still of use
+	list, _ := concat(askConnections.all(ctx, n, q)) // the other facts are of use without these
 	return list
 }

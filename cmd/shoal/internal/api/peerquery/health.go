@@ -3,7 +3,6 @@ package peerquery
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -40,7 +39,7 @@ func (n *Node) GatherHealth(ctx context.Context) *health.Facts {
 	for i, x := range members {
 		if isDown(x) || errs[i] != nil {
 			f.Absent = append(f.Absent, health.Absent{
-				Node: x.Node, IsDown: isDown(x), IsOld: errors.Is(errs[i], report.ErrTooOld), DownFor: time.Duration(x.DownSeconds) * time.Second,
+				Node: x.Node, IsDown: isDown(x), DownFor: time.Duration(x.DownSeconds) * time.Second,
 			})
 		} else {
 			f.Nodes = append(f.Nodes, &answers[i])

@@ -101,7 +101,7 @@ func (n *Node) startFailure(ctx context.Context, node string) string {
 	if failure, err := askCheckStart.one(ctx, n, node, none{}); err == nil {
 		return failure
 	}
-	// The check takes too long, or the node is of release 0.5.0. Its health has the result of an earlier check.
+	// The check takes too long. The node's health has the result of an earlier check.
 	facts, _ := askHealth.one(ctx, n, node, none{})
 	return facts.NextStart.Error
 }

@@ -48,7 +48,7 @@ func newQuestion[Q, A any](name string, answer func(*Node, Q) A) question[Q, A] 
 
 // Answer answers a question of any node about this one. It is for cluster.Config.Answer.
 func (n *Node) Answer(question string, query []byte) ([]byte, error) {
-	h, known := handlers[currentName(question)]
+	h, known := handlers[question]
 	if !known {
 		return nil, report.ErrUnknownQuestion
 	}
@@ -61,7 +61,7 @@ func (q question[Q, A]) one(ctx context.Context, n *Node, node string, query Q) 
 	if err != nil {
 		return answer, err
 	}
-	if data, err = n.Cluster.Ask(ctx, node, n.wireName(q.name), data); err != nil {
+	if data, err = n.Cluster.Ask(ctx, node, q.name, data); err != nil {
 		return answer, err
 	}
 	return q.decode(node, data)
@@ -73,7 +73,7 @@ func (q question[Q, A]) all(ctx context.Context, n *Node, query Q) (byNode[A], e
 	if err != nil {
 		return nil, err
 	}
-	replies, err := n.Cluster.AskAll(ctx, n.wireName(q.name), data)
+	replies, err := n.Cluster.AskAll(ctx, q.name, data)
 	if err != nil {
 		return nil, err
 	}

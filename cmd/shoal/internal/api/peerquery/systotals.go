@@ -86,7 +86,7 @@ func (t *SysTotals) Merge(copies ...sysFigures) sysFigures {
 }
 
 // Carry replaces the counters of a survey by those that never fall. exchange calls Merge on all nodes, and returns their answers.
-// If it fails, as it does beside a node of an older release, the survey stays as it is.
+// If it fails, the survey stays as it is.
 func (t *SysTotals) Carry(c *sys.Cluster, exchange func(sysFigures) ([]sysFigures, error)) {
 	copies, err := exchange(t.Merge())
 	if err != nil {

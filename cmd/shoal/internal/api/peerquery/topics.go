@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/shoalmq/shoal/broker/topic"
-	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
@@ -58,18 +57,9 @@ func askIfUp[Q, A any](ctx context.Context, q question[Q, A], n *Node, node stri
 
 // Retained implements topics.Cluster.
 func (t Taps) Retained(ctx context.Context, cursor string) (names []string, next string, isComplete bool, err error) {
-	page, err := t.Node.Cluster.Registers(ctx, AllTopics(t.Node.Cluster), cursor, types.MaxLimit)
+	page, err := t.Node.Cluster.Registers(ctx, topic.Everything, cursor, types.MaxLimit)
 	for _, r := range page.Items {
 		names = append(names, r.Topic)
 	}
 	return names, page.Next, len(page.Missing) == 0, err
-}
-
-// AllTopics returns the filter that lists all retained messages. Older nodes cannot list the topics
-// that begin with $ in this way.
-func AllTopics(n *cluster.Node) string {
-	if n.View.Features().EverythingFilter {
-		return topic.Everything
-	}
-	return "#"
 }

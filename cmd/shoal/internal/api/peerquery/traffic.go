@@ -29,9 +29,9 @@ func (n *Node) RememberTraffic(ctx context.Context) {
 	for taken := 0; ; {
 		var counted sync.WaitGroup                             // both wait for a node that does not answer
 		counted.Go(func() { _, _, _ = n.Losses.Refresh(ctx) }) // the next one makes up for a failure
-		readings := n.readTraffic(ctx)
+		readings, _ := askTraffic.all(ctx, n, none{})          // a failure leaves a gap
 		if counted.Wait(); len(readings) > 0 {
-			n.traffic.add(readings, time.Now())
+			n.traffic.add(readings.list(), time.Now())
 			taken++
 		}
 		wait := TrafficInterval
@@ -44,24 +44,6 @@ func (n *Node) RememberTraffic(ctx context.Context) {
 			return
 		}
 	}
-}
-
-// readTraffic reads the counters of all nodes that answer.
-func (n *Node) readTraffic(ctx context.Context) []TrafficReading {
-	readings, err := askTraffic.all(ctx, n, none{})
-	if err == nil {
-		return readings.list()
-	}
-	// An older node tells the same in two answers that cost more.
-	latencies, _ := concat(askLatencies.all(ctx, n, none{}))
-	var list []TrafficReading
-	for _, m := range n.Cluster.Overview(ctx).Members {
-		if m.Figures != nil {
-			own := slices.DeleteFunc(slices.Clone(latencies), func(l types.Latency) bool { return l.Node != m.Node })
-			list = append(list, TrafficReading{Node: m.Node, Figures: m.Figures, Latencies: own})
-		}
-	}
-	return list
 }
 
 func (n *Node) localTraffic(none) TrafficReading {

@@ -2,7 +2,6 @@ package kube
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -17,9 +16,6 @@ const fewestReplicas = 3
 func (r *removal) check(v *view) error {
 	if len(r.surplus(v)) == 0 {
 		return nil
-	}
-	if !v.Features().Readmission {
-		return errors.New("some nodes run an older version: upgrade them first, and lower replicaCount afterwards")
 	}
 	staying := slices.DeleteFunc(slices.Clone(v.Nodes), func(n report.NodeStatus) bool { i := r.ordinal(n.Node); return i < 0 || i >= r.keep })
 	if len(staying) < v.ReplicaCount {

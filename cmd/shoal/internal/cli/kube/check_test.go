@@ -5,7 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/shoalmq/shoal/cluster/logformat"
 	"github.com/shoalmq/shoal/cluster/report"
 )
 
@@ -17,11 +16,10 @@ func TestCheck(t *testing.T) {
 		"shoal-2 lacks disk space": func(_ *view, g []report.GroupStatus) { g[1].BacklogBytes = 6 << 20 },
 		"damaged files of shard-2": func(_ *view, g []report.GroupStatus) { g[1].AwaitedFiles = 1 },
 		"shard-1 has no leader":    func(_ *view, g []report.GroupStatus) { g[0].State = "Candidate" },
-		"older version":            func(v *view, _ []report.GroupStatus) { v.Version = logformat.FormatLastWord },
 		"only 3 of the nodes":      func(v *view, _ []report.GroupStatus) { v.ReplicaCount = 5 },
 		"not ready: low on memory": func(v *view, _ []report.GroupStatus) { v.statuses["shoal-1"] = report.Status{Reason: "low on memory"} },
 	} {
-		v := &view{Status: report.Status{Version: logformat.FormatLightQueues, ReplicaCount: 3}, statuses: map[string]report.Status{}}
+		v := &view{Status: report.Status{ReplicaCount: 3}, statuses: map[string]report.Status{}}
 		var groups []report.GroupStatus
 		for _, shard := range []string{"shard-1", "shard-2"} {
 			groups = append(groups, report.GroupStatus{Group: shard, State: "Leader", FileBytes: 10 << 20})

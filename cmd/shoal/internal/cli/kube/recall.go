@@ -17,7 +17,7 @@ func (c *Cluster) Recall(ctx context.Context, pods, added int) error {
 	err := c.retry(ctx, func() error {
 		refused = nil
 		v, err := c.look(ctx)
-		if err != nil || !v.Features().Readmission {
+		if err != nil {
 			return err
 		}
 		for i := range pods {

@@ -163,6 +163,9 @@ func (u upgrade) awaitRollout(ctx context.Context, k *kubernetes, timeout time.D
 	var danger error
 	for end := time.Now().Add(timeout); ; time.Sleep(time.Second) {
 		r, err := u.read(ctx, k)
+		if r.oldRelease != "" {
+			return u.refuseOldRelease(k.namespace, r)
+		}
 		if err == nil && !slices.Contains(r.ready, false) {
 			_, err = fmt.Fprintf(out, "the upgrade restarts %d pods, and none of them is down\n", len(r.ready))
 			return err
@@ -279,7 +282,10 @@ func (u upgrade) read(ctx context.Context, k *kubernetes) (rollout, error) {
 	if err != nil {
 		return rollout{}, err
 	}
-	return rollout{set: u.set, ready: readyPods(ctx, pods), unfinished: set.Status.CurrentRevision != set.Status.UpdateRevision}, nil
+	return rollout{
+		set: u.set, ready: readyPods(ctx, pods), unfinished: set.Status.CurrentRevision != set.Status.UpdateRevision,
+		oldRelease: oldRelease(ctx, set, pods),
+	}, nil
 }
 
 // readyPods reports which pods are ready. It also asks the nodes themselves, because Kubernetes takes
@@ -303,17 +309,24 @@ func readyPods(ctx context.Context, pods []nodePod) []bool {
 
 // probeReady asks /readyz, which all releases answer without a token.
 func probeReady(ctx context.Context, addr string) bool {
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+"/readyz", nil)
+	_, isOK := probe(ctx, addr, "/readyz")
+	return isOK
+}
+
+// probe returns a page of a node's HTTP listener, and whether the node has answered with success.
+func probe(ctx context.Context, addr, path string) (page []byte, isOK bool) {
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+path, nil)
 	if err != nil {
-		return false
+		return nil, false
 	}
 	direct := http.Client{Timeout: probeTimeout, Transport: &http.Transport{DisableKeepAlives: true}}
 	answer, err := direct.Do(r)
 	if err != nil {
-		return false
+		return nil, false
 	}
 	defer answer.Body.Close()
-	return answer.StatusCode == http.StatusOK
+	page, err = io.ReadAll(answer.Body)
+	return page, err == nil && answer.StatusCode == http.StatusOK
 }
 
 // rollout is the state of a StatefulSet whose pods are to be replaced.
@@ -321,6 +334,7 @@ type rollout struct {
 	set        string
 	ready      []bool // by the number of the pod
 	unfinished bool   // an earlier update has not reached all pods
+	oldRelease string // a release of the pods from which no rolling upgrade starts; "" if there is none
 }
 
 // danger returns an error if Kubernetes would stop a ready node while another one is down. It replaces

@@ -177,13 +177,52 @@ func TestUpgradeStopsNoSecondNode(t *testing.T) {
 // TestUpgradeOfReleaseStopsNoSecondNode: the check needs nothing of the running chart or program.
 func TestUpgradeOfReleaseStopsNoSecondNode(t *testing.T) {
 	t.Parallel()
-	for _, r := range releasetest.All[1:] {
-		dir := filepath.Join(r.Source(t), "helm", "shoal")
-		for pods, refused := range map[string]string{"rrr": "", "nrr": "(shoal-0)"} {
-			running := runningRelease(t, dir, pods, false)
-			_, err := charttest.Upgrade{Running: running, Reuse: dir}.Render(chartDir, "")
-			expectRefusal(t, pods+", helm", err, refused)
-			expectRefusal(t, pods+", job", runUpgradeJob(t, running, ""), refused)
+	dir := filepath.Join(releasetest.Latest().Source(t), "helm", "shoal")
+	for pods, refused := range map[string]string{"rrr": "", "nrr": "(shoal-0)"} {
+		running := runningRelease(t, dir, pods, false)
+		_, err := charttest.Upgrade{Running: running, Reuse: dir}.Render(chartDir, "")
+		expectRefusal(t, pods+", helm", err, refused)
+		expectRefusal(t, pods+", job", runUpgradeJob(t, running, ""), refused)
+	}
+}
+
+// TestUpgradeOfOldReleaseNeedsAllStopped: the job refuses to restart the pods of a release before the latest one by one.
+func TestUpgradeOfOldReleaseNeedsAllStopped(t *testing.T) {
+	t.Parallel()
+	const wayOut = "statefulset/shoal --replicas=0"
+	for _, r := range releasetest.Older() {
+		running := runningRelease(t, filepath.Join(r.Source(t), "helm", "shoal"), "rrr", false)
+		expectRefusal(t, r.Version, runUpgradeJob(t, running, ""), wayOut)
+		running["StatefulSet/shoal"]["spec"].(map[string]any)["replicas"] = 0
+		expectRefusal(t, r.Version+", stopped", runUpgradeJob(t, running, ""), "")
+	}
+}
+
+// TestReleaseOfPods: what the nodes say counts before the version of the chart.
+func TestReleaseOfPods(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ chart, nodes, want string }{
+		{"0.9.0", "0.8.0 v0.7.0", "v0.7.0"},
+		{"0.7.0", "0.8.0-dev+84fd7c3c 0.10.0 v1.0.0", ""},
+		{"0.3.0", "d1e9a1cb d1e9a1cb", "0.3.0"},
+		{"0.8.0", "own own", ""},
+		{"0.7.0", "0.7.0", ""},
+	} {
+		var set statefulSet
+		set.Metadata.Labels = map[string]string{"app.kubernetes.io/version": c.chart}
+		var pods []nodePod
+		for version := range strings.FieldsSeq(c.nodes) {
+			node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+				fmt.Fprintf(w, "shoal_build_info{goversion=\"go1.1\",revision=\"unknown\",version=%q} 1\n", version)
+			}))
+			defer node.Close()
+			var pod nodePod
+			must(json.Unmarshal(fmt.Appendf(nil, `{"status": {"podIP": "127.0.0.1"}, "spec": {"containers": [{"name": "shoal", "ports": [{"name": "http", "containerPort": %d}]}]}}`,
+				node.Listener.Addr().(*net.TCPAddr).Port), &pod))
+			pods = append(pods, pod)
+		}
+		if got := oldRelease(t.Context(), &set, pods); got != c.want {
+			t.Errorf("chart %s with nodes %s: the old release is %q, want %q", c.chart, c.nodes, got, c.want)
 		}
 	}
 }

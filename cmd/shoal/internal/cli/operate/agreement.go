@@ -24,7 +24,7 @@ func (a *apiClient) comparedMembers(ctx context.Context) (comparedMembers, error
 	}
 	c := new(health.Comparison)
 	if a.call(ctx, "compare the nodes", http.MethodGet, "/api/v1/differences", nil, c) != nil {
-		c = nil // older versions lack the request, and the list is useful without it
+		c = nil // the list is useful without it
 	}
 	return comparedMembers{o, c}, nil
 }

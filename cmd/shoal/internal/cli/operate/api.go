@@ -224,7 +224,7 @@ func (a *apiClient) getWithRetries(ctx context.Context, what, path string) (*htt
 	}
 }
 
-// problemDetail returns the message in the body of an error. Older versions send it as plain text.
+// problemDetail returns the message in the body of an error. A proxy may send it as plain text.
 func problemDetail(body []byte) string {
 	var p types.Problem
 	if json.Unmarshal(body, &p) == nil && p.Detail != "" {

@@ -87,7 +87,7 @@ files of long queues.`,
 	return cmd
 }
 
-// confirmBackup tells the cluster that a backup is stored. The backup is good also if that fails, as it does at an older node.
+// confirmBackup tells the cluster that a backup is stored. The backup is good also if that fails.
 func (a *apiClient) confirmBackup(parent context.Context) {
 	ctx, cancel := context.WithTimeout(parent, 10*time.Second)
 	defer cancel()
@@ -140,15 +140,8 @@ What clients notice:
 		if _, _, err := look(cmd.Context()); err != nil {
 			return err
 		}
-		status, err := a.status(cmd.Context())
-		if err != nil {
-			return err
-		}
-		if err := c.CheckVersion(status.Version); err != nil {
-			return err
-		}
 		r := &backup.Restore{File: file, Contents: c, Slots: slots.Slots, Retained: slots.Retained, Look: look, Load: a.loadPart, LoadUsers: a.loadUsers, Progress: func(text string) { fmt.Fprintln(out, "restoring:", text) }}
-		r.Replaces = slots.Awaited && status.Features().BridgesContinue
+		r.Replaces = slots.Awaited
 		r.BacklogProgress = newMeter(out).backlog("restoring")
 		if slots.WallMs != 0 {
 			r.Now = time.UnixMilli(slots.WallMs)

@@ -26,9 +26,8 @@ and have memory and disk space, and no replica is being moved.
 
 With --restart, the answer is also no if the node says that it would not start with its
 files as they are now, or cannot listen at a TCP address that has changed. It does not
-check whether the other nodes would accept it. A node of release 0.5.0 tries no address,
-and needs a minute to notice an edit.
-For a node that is down or older, run "shoal config check" on its machine.
+check whether the other nodes would accept it.
+For a node that is down, run "shoal config check" on its machine.
 
 Exit codes: 0 yes, 3 no, 1 if nobody could answer. So a script can write
 

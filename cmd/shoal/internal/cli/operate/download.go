@@ -12,7 +12,6 @@ import (
 	"strings"
 
 	"github.com/shoalmq/shoal/cluster/backup"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalmq/shoal/storage/durable"
 )
 
@@ -162,11 +161,7 @@ func withoutPath(err error) error {
 func (a *apiClient) download(ctx context.Context, name string, out io.Writer) (*backup.Contents, error) {
 	const path = "/api/v1/backup"
 	with, _ := a.cmd.Flags().GetBool("histories")
-	// Older nodes have another default, and the oldest refuse the parameter.
 	resp, err := a.getWithRetries(ctx, "take a backup", fmt.Sprint(path, "?histories=", with))
-	if cli.ExitCode(err) == cli.ExitUsage {
-		resp, err = a.getWithRetries(ctx, "take a backup", path)
-	}
 	if err != nil {
 		return nil, err
 	}

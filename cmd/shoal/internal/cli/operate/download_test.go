@@ -126,27 +126,6 @@ func TestBackupRetries(t *testing.T) {
 	}
 }
 
-// TestBackupAsksOlderNodesForHistories: their default is to leave them out, and the oldest refuse the parameter.
-func TestBackupAsksOlderNodesForHistories(t *testing.T) {
-	t.Parallel()
-	node, queries := backupServer(t, "one"), make(chan string, 10)
-	h := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Method == http.MethodGet {
-			queries <- r.URL.RawQuery
-		}
-		if r.URL.RawQuery != "" {
-			http.Error(w, "unknown parameter", http.StatusBadRequest)
-			return
-		}
-		http.Redirect(w, r, node, http.StatusFound)
-	}))
-	defer h.Close()
-	_, err := clitest.Run(t.Context(), cli.Root("", Commands()), nil, "backup", "--http-addr="+h.URL, filepath.Join(t.TempDir(), "b"))
-	if first := <-queries; err != nil || first != "histories=true" {
-		t.Errorf("it has asked with %q: %v", first, err)
-	}
-}
-
 // TestBackupOfLostCluster: all disks were lost, and the backup of the new cluster runs before the former
 // one is restored. It must not replace the only backup that there is.
 func TestBackupOfLostCluster(t *testing.T) {

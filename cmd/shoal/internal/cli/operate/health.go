@@ -100,7 +100,7 @@ func problemLine(p *health.Problem) string {
 	return visibleLine(fmt.Sprintf("%-9s %s", strings.ToUpper(string(p.Severity)), p.Summary))
 }
 
-// healthLines returns the worst problems, for top. That is useful without them, for example at an older node.
+// healthLines returns the worst problems, for top. That is useful without them.
 func (a *apiClient) healthLines(ctx context.Context) string {
 	const most, columns = 3, 80
 	r, err := a.health(ctx)

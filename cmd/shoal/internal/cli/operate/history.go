@@ -191,7 +191,7 @@ func historyChangeCommand() *cobra.Command {
 // maxNamedMembers keeps a warning to a few lines.
 const maxNamedMembers = 30
 
-// warnOfMissingPaths only warns, because a device may not have published yet. An older node cannot tell.
+// warnOfMissingPaths only warns, because a device may not have published yet.
 func (a *apiClient) warnOfMissingPaths(cmd *cobra.Command, c histories.Change) {
 	var p histories.Preview
 	if a.call(cmd.Context(), "try the keys", http.MethodPost, "/api/v1/history/preview", c, &p) != nil {

@@ -75,9 +75,6 @@ incomplete list has the code 1.`,
 		if err != nil {
 			return err
 		}
-		if limits, _ := q.limits(); len(limits) > 0 { // parameters has checked them
-			r.countSkipped(limits)
-		}
 		if r.judge(); !q.isCheck() {
 			r.Status, r.Summary = "", ""
 		}
@@ -223,7 +220,6 @@ func (q *readingsQuery) await(ctx context.Context, values url.Values) (*readings
 func (q *readingsQuery) fetch(ctx context.Context, values url.Values, isLast bool) (*readingsReport, error) {
 	r := &readingsReport{Items: []readings.Row{}}
 	for cursor := ""; ; {
-		// Even an empty cursor is sent. A node of 0.5.0, whose values may be old, refuses it.
 		values.Set("cursor", cursor)
 		page, err := q.page(ctx, values)
 		if err != nil {
@@ -241,9 +237,6 @@ func (q *readingsQuery) page(parent context.Context, values url.Values) (*readin
 	ctx, cancel := context.WithTimeout(parent, requestTimeout)
 	defer cancel()
 	resp, err := q.api.send(ctx, "list readings", http.MethodGet, "/api/v1/readings?"+values.Encode(), nil)
-	if err != nil && strings.HasPrefix(err.Error(), "unknown parameter") {
-		return nil, errors.New("list readings: the node is older than this command, and may miss the latest values: upgrade it")
-	}
 	if err != nil {
 		return nil, err
 	}

@@ -82,17 +82,6 @@ func (r *readingsReport) whyEmpty() string {
 	return "no topic matches"
 }
 
-// countSkipped is for nodes up to 0.6.0, which do not count them.
-func (r *readingsReport) countSkipped(limits readings.Limits) {
-	n := 0
-	for _, row := range r.Items {
-		if !slices.ContainsFunc(row.Values, func(v readings.Value) bool { _, has := limits[v.Field]; return has }) {
-			n++
-		}
-	}
-	r.Skipped = max(r.Skipped, n)
-}
-
 // similarNote ends the summary. It is no problem, because a field such as cabinet.temp may need no limit.
 func (r *readingsReport) similarNote() string {
 	if len(r.Similar) == 0 {

@@ -50,10 +50,6 @@ connected: replicas are added or removed one at a time. --watch shows how far it
 
 // writeReplicas prints how many shards have the number of replicas that is set.
 func writeReplicas(out io.Writer, o *report.Overview) error {
-	if o.ReplicaCount == 0 {
-		_, err := fmt.Fprintln(out, "the node runs an older version of shoal, with 3 replicas of each shard")
-		return err
-	}
 	have := 0
 	for _, s := range o.Shards {
 		if len(s.Replicas) == o.ReplicaCount && !isMoving(s) {
@@ -69,7 +65,7 @@ func writeReplicas(out io.Writer, o *report.Overview) error {
 // writeRedundancy prints how many more nodes may fail, what is being repaired, and what moves wait for.
 func writeRedundancy(out io.Writer, o *report.Overview) error {
 	var text strings.Builder
-	if o.ReplicaCount > 0 && len(o.Members) > 0 { // older nodes do not say it
+	if len(o.Members) > 0 {
 		fmt.Fprintf(&text, "\ncan lose: %s\n", canLoseText(o.CanLose))
 	}
 	for _, r := range o.Risks {

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/cluster/directory"
-	"github.com/shoalmq/shoal/cluster/logformat"
 	"github.com/shoalmq/shoal/cluster/task"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -19,9 +18,6 @@ const KeyQuestion = "secrets-key"
 
 // encryptInterval is how often a node looks for secrets that are not under its first key.
 const encryptInterval = 6 * time.Second
-
-// encrypts reports whether the cluster's version has encrypted secrets.
-func (s *Service) encrypts() bool { return s.Node.View.Features().EncryptedSecrets }
 
 // compareKeys returns the nodes that say they have another first key or none, and whether all members have answered.
 func (s *Service) compareKeys(ctx context.Context, k *Keyring) (others []string, isComplete bool) {
@@ -37,7 +33,7 @@ func (s *Service) protect(ctx context.Context, r *record) (*shoalpb.StoredConnec
 	switch {
 	case len(r.secrets) == 0:
 		return c, nil
-	case k == nil || !s.encrypts():
+	case k == nil:
 		c.Secrets = encode(r.secrets)
 		return c, nil
 	case k.Err != nil:
@@ -55,7 +51,7 @@ func (s *Service) protect(ctx context.Context, r *record) (*shoalpb.StoredConnec
 func (s *Service) KeepEncrypted(ctx context.Context) {
 	task.Every(ctx, encryptInterval, func() {
 		k := s.Keys.Load()
-		if k.ID() == "" || !s.encrypts() {
+		if k.ID() == "" {
 			return
 		}
 		for _, c := range s.Node.Users().Connectors() {
@@ -81,7 +77,7 @@ func (s *Service) reencrypt(parent context.Context, k *Keyring, name string) boo
 		if changed == nil { // another node was faster
 			return nil, nil
 		}
-		return directory.ConnectorChanges(logformat.FormatRoom, changed), nil
+		return []*shoalpb.UserChange{{Connector: changed}}, nil
 	})
 	if err == nil && changed != nil {
 		s.Log.Info("the secrets of a connector are now encrypted with the first key of secrets-key-file", "connector", name)

@@ -113,20 +113,12 @@ func (s *Service) change(ctx context.Context, name string, edit func(now *record
 		if len(c.Definition) > 0 && now == nil && len(all.Connectors()) >= maxConnectors {
 			return nil, connector.Conflictf("the cluster defines %d connectors, which is the limit: remove some first", maxConnectors)
 		}
-		return directory.ConnectorChanges(s.Node.View.Format(), c), nil
+		return []*shoalpb.UserChange{{Connector: c}}, nil
 	})
 	if refused, ok := errors.AsType[*directory.Refused](err); ok {
 		return connector.Conflictf("%s", refused.Reason)
 	}
 	return err
-}
-
-// checkFormat needs a node that has had a lease. The format never falls.
-func (s *Service) checkFormat() error {
-	if !s.Node.View.Features().DefinedConnectors {
-		return connector.Conflictf("some nodes run an older version of shoal, which reads connectors only from its file: upgrade all nodes first")
-	}
-	return nil
 }
 
 // Source returns a definition without its files.
@@ -183,9 +175,6 @@ func (s *Service) prepare(d connector.Draft, old *record) (r *record, c Connecto
 
 // store replaces old, which may be nil.
 func (s *Service) store(ctx context.Context, d connector.Draft, old *record) (none connector.Status, err error) {
-	if err := s.checkFormat(); err != nil {
-		return none, err
-	}
 	r, c, err := s.prepare(d, old)
 	if err != nil {
 		return none, err
@@ -224,7 +213,7 @@ func (s *Service) store(ctx context.Context, d connector.Draft, old *record) (no
 	return status, nil
 }
 
-// checkSource refuses an edit of the history or the topics that would lose messages. old may be nil.
+// checkSource refuses a change to a history that does not exist. old may be nil.
 func (s *Service) checkSource(ctx context.Context, c *config.Connector, old *record, noCheck bool) error {
 	if old == nil {
 		return nil
@@ -232,13 +221,6 @@ func (s *Service) checkSource(ctx context.Context, c *config.Connector, old *rec
 	was, _, err := old.keys()
 	if err != nil { // so it does not run
 		return nil
-	}
-	isChanged := was.History != c.History || !slices.Equal(was.Filters(), c.Filters()) || !slices.Equal(was.ExcludeTopics, c.ExcludeTopics)
-	if isChanged && was.History != "" && !s.Node.View.Features().ReadsFormerSource {
-		if status, err := s.Status(ctx, c.Name); err != nil || status.Node == "" || status.HistoryUnread > 0 {
-			return connector.Conflictf("connector %s may not have read all of history %s, and nodes of an older version would drop the rest: "+
-				"wait until it has, or upgrade all nodes first", c.Name, was.History)
-		}
 	}
 	if c.History == "" || c.History == was.History || noCheck {
 		return nil
@@ -322,9 +304,9 @@ func (s *Service) Restore(ctx context.Context, from *shoalpb.StoredConnector) er
 			kept := *r
 			kept.secrets = now.secrets
 			if both, err := s.protect(ctx, &kept); err == nil { // trouble with the key stops no restore
-				return both, s.checkFormat()
+				return both, nil
 			}
 		}
-		return c, s.checkFormat()
+		return c, nil
 	})
 }

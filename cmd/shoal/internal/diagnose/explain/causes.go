@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/shoalmq/shoal/broker/event"
@@ -371,12 +370,7 @@ func isRefusal(e *event.Event) bool {
 }
 
 func refusalCause(e *event.Event) cause {
-	code := packet.Code(e.Code)
-	if i := strings.LastIndex(e.Reason, "(0x"); code == 0 && i >= 0 { // older releases have the code only in the text
-		n, _ := strconv.ParseUint(strings.TrimSuffix(e.Reason[i+3:], ")"), 16, 8) // 0 if it is none
-		code = packet.Code(n)
-	}
-	return cmp.Or(refusalCauses[code], cause{Refused, "Correct what the reason names."})
+	return cmp.Or(refusalCauses[packet.Code(e.Code)], cause{Refused, "Correct what the reason names."})
 }
 
 // checkDropped applies if a message of the topic was dropped, and none was queued after it.

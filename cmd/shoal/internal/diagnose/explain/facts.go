@@ -83,7 +83,7 @@ type Node struct {
 	// StoppedBy is a client whose full queue stops the publishers of the topic.
 	StoppedBy string `json:",omitempty"`
 	// Published has the latest messages of the topic and of those that resemble it. It also has refused
-	// messages of the latter. It is empty for a node of an older release.
+	// messages of the latter.
 	Published event.Published
 	// Declared are the client's subscriptions that match the topic, and the Wills that have the topic.
 	Declared []event.Event

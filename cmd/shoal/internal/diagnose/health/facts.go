@@ -21,9 +21,9 @@ type Facts struct {
 // Absent is a member that has sent no facts.
 type Absent struct {
 	Node string
-	// IsDown: the cluster has declared it dead. IsOld: it runs a version that has no facts.
-	IsDown, IsOld bool
-	DownFor       time.Duration
+	// IsDown: the cluster has declared it dead.
+	IsDown  bool
+	DownFor time.Duration
 }
 
 // NodeFacts is what a node says about itself. It travels between versions, so fields keep their names. Times are on

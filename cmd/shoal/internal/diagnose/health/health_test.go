@@ -39,7 +39,6 @@ var situations = []struct {
 	{"no_majority", Critical, "", func(f *Facts, _ *NodeFacts) { *f = Facts{Time: noon} }},
 	{"shard_without_leader", Critical, "shard-1", func(_ *Facts, a *NodeFacts) { a.Shards = nil }},
 	{"node_lost", Warning, "d does not answer", func(f *Facts, a *NodeFacts) { f.Absent, a.CutLinks = []Absent{{Node: "d"}}, map[string]string{"d": ""} }},
-	{"node_unchecked", Warning, "older", func(f *Facts, _ *NodeFacts) { f.Nodes, f.Absent = f.Nodes[1:], []Absent{{Node: "a", IsOld: true}} }},
 	{"rate_limited", Warning, `client "gateway" for most of the last minute (publish-rate: 5)`, func(f *Facts, _ *NodeFacts) {
 		f.Nodes[1].RateLimited = RateLimited{Clients{Named: []string{"gateway"}, Count: 1, Example: "publish-rate: 5"}, "Raise it."}
 	}},

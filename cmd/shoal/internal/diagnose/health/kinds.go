@@ -26,11 +26,6 @@ var kinds = []struct {
 		see:  []string{"nodes.md"},
 	},
 	{
-		name: "node_unchecked", severity: Warning, find: uncheckedNodes,
-		when: "A node runs a release that is too old to report its problems.",
-		see:  []string{"upgrading.md"},
-	},
-	{
 		name: "node_not_ready", severity: Critical, find: nodesNotReady,
 		when: "A node takes no clients.",
 	},

@@ -11,7 +11,7 @@ func cutLinks(f *Facts) (list []Problem) {
 		for _, n := range f.Nodes {
 			for _, to := range sortedKeys(n.CutLinks) {
 				via := n.CutLinks[to]
-				isLost := via == "" && slices.ContainsFunc(f.Absent, func(a Absent) bool { return a.Node == to && !a.IsOld })
+				isLost := via == "" && slices.ContainsFunc(f.Absent, func(a Absent) bool { return a.Node == to })
 				if narrow == slices.Contains(n.NarrowLinks, to) && (narrow || !isLost) { // a lost node has its own problem
 					list = merge(list, cutLink(n.Node, to, via, narrow))
 				}

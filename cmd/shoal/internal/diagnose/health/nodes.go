@@ -30,8 +30,7 @@ func noMajority(f *Facts) []Problem {
 
 func shardsWithoutLeader(f *Facts) []Problem {
 	_, shards := f.leaders()
-	mayLead := func(a Absent) bool { return a.IsOld }
-	if len(shards) == 0 || !f.hasMajority() || slices.ContainsFunc(f.Absent, mayLead) {
+	if len(shards) == 0 || !f.hasMajority() {
 		return nil
 	}
 	p := Problem{Action: "An election takes seconds. If this lasts, start the nodes that `shoal cluster shards` lists for these shards." + f.scaleAdvice()}
@@ -44,9 +43,6 @@ func shardsWithoutLeader(f *Facts) []Problem {
 
 func lostNodes(f *Facts) (list []Problem) {
 	for _, a := range f.Absent {
-		if a.IsOld {
-			continue
-		}
 		state := "does not answer"
 		if a.IsDown {
 			state = "is down"
@@ -70,23 +66,11 @@ func (f *Facts) scaleAdvice() string {
 	}
 	first, members := f.Nodes[0].Node, len(f.Nodes)+len(f.Absent)
 	set := first[:max(0, strings.LastIndex(first, "-"))]
-	isLast := func(a Absent) bool { return a.Node == fmt.Sprint(set, "-", members-1) && !a.IsOld }
+	isLast := func(a Absent) bool { return a.Node == fmt.Sprint(set, "-", members-1) }
 	if !slices.ContainsFunc(f.Absent, isLast) || slices.ContainsFunc(f.Nodes, func(n *NodeFacts) bool { return n.Node == fmt.Sprint(set, "-", members) }) {
 		return ""
 	}
 	return fmt.Sprintf(" On Kubernetes, if the number of pods was lowered, run `kubectl scale statefulset %s --replicas=%d`, and set replicaCount to %[2]d too.", set, members)
-}
-
-func uncheckedNodes(f *Facts) (list []Problem) {
-	for _, a := range f.Absent {
-		if a.IsOld {
-			list = merge(list, Problem{
-				Affected: []Party{node(a.Node)}, Summary: "Nodes with an older version cannot report their problems, or those of the shards that they lead.",
-				Action: "Finish the upgrade. Until then, use `shoal cluster members` and `shoal cluster drops`.",
-			})
-		}
-	}
-	return list
 }
 
 func copiedNode(n *NodeFacts) *Problem {

@@ -225,19 +225,3 @@ func (l *Ledger) Events(node string) (list []Event) {
 	slices.SortFunc(list, func(a, b Event) int { return a.Time.Compare(b.Time) })
 	return list
 }
-
-// AddCounter adds one counter to a list of sources. It is for nodes that report counters one by one.
-func AddCounter(list []Source, t Total) []Source {
-	if !slices.ContainsFunc(list, func(s Source) bool { return s.Node == t.Node }) { // they leave out what is 0
-		list = append(list, Source{Node: t.Node, Where: "client"}, Source{Node: t.Node, Where: "cluster"})
-	}
-	i := slices.IndexFunc(list, func(s Source) bool { return s.Node == t.Node && s.Where == t.Where })
-	if i < 0 {
-		i, list = len(list), append(list, Source{Node: t.Node, Where: t.Where})
-	}
-	if list[i].Counts == nil {
-		list[i].Counts = map[string]uint64{}
-	}
-	list[i].Counts[t.Reason] = t.Messages
-	return list
-}

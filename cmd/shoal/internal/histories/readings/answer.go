@@ -44,12 +44,8 @@ func (l *List) IsComplete() bool {
 // Answer is the List of one history.
 type Answer struct {
 	List
-	// IsExact is false from a node of 0.5.0, which may have missed the latest value of a field.
-	IsExact bool `json:",omitempty"`
-	// KnowsRows is false from a node up to 0.6.0, which ignores Query.GroupLevel and Query.MaxAge.
-	KnowsRows bool `json:",omitempty"`
-	// KnowsWindow is false from a node up to 0.7.0, which ignores Query.Window.
-	KnowsWindow bool `json:",omitempty"`
+	// These are always true: a node of 0.8.0 distrusts an answer without them.
+	IsExact, KnowsRows, KnowsWindow bool
 }
 
 // Row has the latest readings of a topic.

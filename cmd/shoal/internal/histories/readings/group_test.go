@@ -1,7 +1,6 @@
 package readings
 
 import (
-	"context"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -145,27 +144,6 @@ func TestDeadProbeOutlastsItsMessages(t *testing.T) {
 			t.Errorf("%d bytes are left", h.index.memory.used())
 		}
 	})
-}
-
-// olderCluster has leaders of 0.6.0.
-type olderCluster struct{ testCluster }
-
-func (c olderCluster) Ask(ctx context.Context, node string, p Part) (Answer, error) {
-	p.GroupLevel, p.MaxAge, p.Exclude = 0, 0, nil
-	a, err := c.testCluster.Ask(ctx, node, p)
-	a.KnowsRows = false
-	return a, err
-}
-
-func TestOlderLeaderIgnoresNoOption(t *testing.T) {
-	s := New(olderCluster{testCluster{historyOf("h", "#", "p/a/temp 60", "p/a/status on")}})
-	for _, q := range []Query{{Limit: 9, GroupLevel: 2}, {Limit: 9, MaxAge: time.Minute}} {
-		if l, _ := s.List(t.Context(), q); len(l.Items) > 0 || !strings.Contains(fmt.Sprint(l.Problems), "upgrade it") {
-			t.Errorf("%+v gives %+v", q, l)
-		}
-	}
-	l, _ := s.List(t.Context(), Query{Limit: 9, Exclude: []string{"+/+/status"}})
-	expect(t, l, "p/a/temp =60 +0")
 }
 
 // plainRow is what a fold over all messages knows of a row.

@@ -235,25 +235,6 @@ func (c *movingCluster) Ask(ctx context.Context, node string, p Part) (Answer, e
 
 func (m *memory) used() int64 { return m.values.Load() + m.charts.Load() + m.windows.Load() }
 
-// oldLeader answers like a node of 0.5.0.
-type oldLeader struct{ testCluster }
-
-func (c oldLeader) Ask(ctx context.Context, node string, p Part) (Answer, error) {
-	a, err := c.testCluster.Ask(ctx, node, p)
-	return Answer{List: a.List}, err
-}
-
-// TestOldLeaderIsNotBelieved: a node of 0.5.0 knows only the last message of a topic for sure.
-func TestOldLeaderIsNotBelieved(t *testing.T) {
-	h := newHistory("h", "#")
-	h.add("a", `{"temp":60}`, 0)
-	h.add("a", `{"rpm":1}`, 0)
-	l, err := New(oldLeader{testCluster{h}}).List(t.Context(), Query{Limit: 1, Limits: upTo80("temp")})
-	if expect(t, l, "a rpm=1 temp=(still reading)? +0"); err != nil || l.IsComplete() {
-		t.Errorf("%+v, %v", l, err)
-	}
-}
-
 // TestPagesMissNoRow: also if the rows of one history are too large for one answer.
 func TestPagesMissNoRow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -160,36 +160,10 @@ func (s *Service) listSplitRows(ctx context.Context, l *List, q *Query, parts []
 
 func (s *Service) ask(ctx context.Context, node string, p Part) Answer {
 	a, err := s.cluster.Ask(ctx, node, p)
-	switch {
-	case err != nil:
+	if err != nil {
 		a.Problems = []string{problem(p.History, fmt.Errorf("its leader, node %s, does not answer", node))}
-	case p.needsRows() && !a.KnowsRows:
-		a = Answer{}
-		a.Problems = []string{problem(p.History, fmt.Errorf("node %s leads it with an older version, which has no grouping and no maximum age; upgrade it", node))}
-	case !a.IsExact:
-		a.Problems = append(a.Problems, problem(p.History, fmt.Errorf("node %s leads it with an older version, which may miss the latest values; upgrade it", node)))
-		if p.After != "" { // it knows no cursor
-			a.More = 0
-		}
-		a.Items = slices.DeleteFunc(a.Items, func(r Row) bool { return compareTopics(r.Topic, p.After) <= 0 })
-		for i := range a.Items {
-			a.Items[i].doubtOlderValues(&p.Query)
-		}
-	case p.hasWindow() && !a.KnowsWindow:
-		a.Problems = append(a.Problems, problem(p.History, fmt.Errorf("node %s leads it with an older version, which has no window; upgrade it", node)))
 	}
 	return a
-}
-
-// doubtOlderValues keeps only the values of the last message. A node of 0.5.0 has these right.
-func (r *Row) doubtOlderValues(q *Query) {
-	for i, v := range r.Values {
-		_, hasLimits := q.Limits[v.Field]
-		if v.AgeSeconds != nil {
-			r.Values[i] = Value{Field: v.Field, Text: StillReading.text(), Unknown: StillReading}
-		}
-		r.Values[i].Unchecked = hasLimits && r.Values[i].Number == nil
-	}
 }
 
 // merge joins the answers of histories.

@@ -2,7 +2,6 @@ package readings
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -220,9 +219,6 @@ func TestWindowSaysWhatItLacks(t *testing.T) {
 		}
 		h.first = 0
 		h.add("t", `{"temp":95}`, 0)
-		if l, err := New(leaderWithoutWindow{testCluster{h}}).List(t.Context(), q); err != nil || l.Outside != 1 || !strings.Contains(fmt.Sprint(l.Problems), "has no window") {
-			t.Errorf("an older leader: %q, %v", l.Problems, err)
-		}
 		q.Follow = true
 		list(t, q, h)
 		alarm := h.index.windowFor(&q)
@@ -234,16 +230,6 @@ func TestWindowSaysWhatItLacks(t *testing.T) {
 			t.Errorf("%d windows are open, and pages may have displaced that of an alarm", len(h.index.windows))
 		}
 	})
-}
-
-// leaderWithoutWindow answers like a node of 0.7.0.
-type leaderWithoutWindow struct{ testCluster }
-
-func (c leaderWithoutWindow) Ask(ctx context.Context, node string, p Part) (Answer, error) {
-	p.Window = 0
-	a, err := c.testCluster.Ask(ctx, node, p)
-	a.KnowsWindow = false
-	return a, err
 }
 
 // drawnTopic is shared by some devices, whose members have names that Shoal may or may not know.

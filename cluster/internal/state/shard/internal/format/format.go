@@ -1,6 +1,6 @@
 // Package format says what a shard does in each format of log entries.
 //
-// During a rolling upgrade, nodes of an older release apply the same log. So an entry must have exactly the effect that
+// Old logs are still applied, and nodes of the previous release apply the same log. So an entry must have exactly the effect that
 // it has in the release that introduced its format. Each difference is a field of Rules, and no other code of the shard
 // compares formats. TestEveryRuleMatters of package shard fails for a rule on which no recorded log depends.
 package format

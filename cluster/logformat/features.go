@@ -1,0 +1,16 @@
+package logformat
+
+// Features says which of the newest features a cluster has. It gets one when all its nodes understand it.
+// What OldestWritten has needs no field here, because no node serves at a lower version.
+type Features struct {
+	Shortages   bool // queues have the policy auto, and leaders stop the publishers of those that have no room
+	JudgesWills bool // a connection may tell its shard what the login service says about its Will
+}
+
+// FeaturesOf returns the features of a format.
+func FeaturesOf(format uint32) Features {
+	return Features{
+		Shortages:   format >= FormatShortages,
+		JudgesWills: format >= FormatShortages,
+	}
+}
