@@ -8,7 +8,7 @@ import (
 	"unicode/utf8"
 )
 
-var plainShellWord = regexp.MustCompile(`^[\w./][\w./:,-]*$`)
+var plainShellWord = regexp.MustCompile(`^[\w./][\w./:,+-]*$`)
 
 // ShellWord quotes a text, if need be, so that any POSIX shell reads it as one word.
 func ShellWord(s string) string {

@@ -24,7 +24,7 @@ type envFile struct{ variable, name string }
 func (f envFile) line() string { return "export " + f.variable + `="$shoal_dir/` + f.name + `"` }
 
 // writtenWord matches what value.ShellWord returns.
-const writtenWord = `('(?:[^']|'\\'')*'|[\w./:,-]+)`
+const writtenWord = `('(?:[^']|'\\'')*'|[\w./:,+-]+)`
 
 var folderLine = regexp.MustCompile(`(?m)^shoal_dir=` + writtenWord + `$`)
 

@@ -11,7 +11,7 @@ limits:
 # Notes. What is different from Mosquitto:
 # * dynamic.conf:2: plugin: its users, groups and roles become those of the cluster. Nobody can log
 #   in until you have started the node and run: shoal user import
-#   '/var/lib/mosquitto/dynamic-security.json'
+#   /var/lib/mosquitto/dynamic-security.json
 # * dynamic.conf: max-packet-bytes is the default of Mosquitto 2.1. Earlier versions accept packets
 #   of any size: raise it if clients send larger ones
 # * dynamic.conf: without max_queued_messages Mosquitto keeps 1,000 messages for an absent client,
