@@ -38,7 +38,7 @@ func TestWheel(t *testing.T) {
 				for _, c := range w.Advance(now) {
 					when, known := at[c]
 					if !known {
-						t.Fatal("an wheeled that is not scheduled")
+						t.Fatal("an item that is not scheduled")
 					}
 					if delete(at, c); when.After(now) {
 						at[c] = when

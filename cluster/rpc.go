@@ -9,9 +9,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	shoalpb "github.com/shoalmq/shoal/proto"
-
 	"github.com/shoalmq/shoal/cluster/report"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // peerServer implements the RPCs that other nodes call.

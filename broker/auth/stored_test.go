@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -34,7 +35,7 @@ func storedHashes() []struct{ text, kind string } {
 }
 
 func TestStoredHashes(t *testing.T) {
-	v := NewVerifier()
+	v := NewVerifier(&ownMemory{known: map[[32]byte]struct{}{}})
 	secret, generated := NewSecret()
 	for _, h := range storedHashes() {
 		both := []string{generated, h.text}
@@ -73,7 +74,7 @@ func TestCheckHash(t *testing.T) {
 
 // TestSecretsNeedNoTurn: a generated secret is checked while slow hashes take all processors.
 func TestSecretsNeedNoTurn(t *testing.T) {
-	v := NewVerifier()
+	v := NewVerifier(&ownMemory{known: map[[32]byte]struct{}{}})
 	for v.queue.free > 0 {
 		<-v.queue.enqueue("192.0.2.1")
 	}
@@ -133,7 +134,7 @@ func abandoned(user, password string) *access.Credentials {
 // TestNoHashForClientThatGaveUp: but a guess at a remembered password is still a failed login, and the right one never is.
 func TestNoHashForClientThatGaveUp(t *testing.T) {
 	memory, first, second := mapMemory{}, storedHashes()[5].text, PBKDF2Hash("sha256", 1, []byte("salt"), make([]byte, 32))
-	v := NewVerifierWith(memory)
+	v := NewVerifier(memory)
 	expect := func(c *access.Credentials, want error, hashes ...string) {
 		t.Helper()
 		if _, err := v.Match(t.Context(), c, hashes); !errors.Is(err, want) {
@@ -178,4 +179,27 @@ func BenchmarkHashTime(b *testing.B) {
 			b.ReportMetric(float64(HashTime(text)), "estimated-ns/op")
 		})
 	}
+}
+
+// ownMemory is the Memory of a Verifier that shares nothing.
+type ownMemory struct {
+	secret [32]byte
+
+	mu    sync.Mutex
+	known map[[32]byte]struct{}
+}
+
+func (m *ownMemory) Recall(c *access.Credentials, hash string) (isRight, isKnown bool) {
+	sum := loginDigest(&m.secret, c, hash)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	_, ok := m.known[sum]
+	return ok, ok
+}
+
+func (m *ownMemory) Remember(c *access.Credentials, hash string) {
+	sum := loginDigest(&m.secret, c, hash)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.known[sum] = struct{}{}
 }

@@ -3,13 +3,11 @@ package auth
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"runtime"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/shoalmq/shoal/broker/access"
 )
@@ -30,15 +28,8 @@ type Memory interface {
 	Remember(c *access.Credentials, hash string)
 }
 
-// NewVerifier returns a Verifier that remembers nothing yet.
-func NewVerifier() *Verifier {
-	m := &ownMemory{known: make(map[[32]byte]struct{})}
-	rand.Read(m.secret[:])
-	return NewVerifierWith(m)
-}
-
-// NewVerifierWith returns a Verifier that keeps right passwords in m.
-func NewVerifierWith(m Memory) *Verifier {
+// NewVerifier returns a Verifier that keeps right passwords in m.
+func NewVerifier(m Memory) *Verifier {
 	return &Verifier{queue: newFairQueue(max(1, runtime.GOMAXPROCS(0)-1)), memory: m}
 }
 
@@ -164,29 +155,3 @@ func hasGivenUp(c *access.Credentials) bool { return c.GaveUp != nil && c.GaveUp
 // errGaveUp is no failed login, so it is only for users of whom no password is remembered. A remembered one is accepted
 // at once: somebody could guess it without being counted, by leaving whenever no answer comes.
 var errGaveUp = errors.New("check password: the client has given up while its login waited")
-
-// ownMemory is the Memory of a Verifier that shares nothing.
-type ownMemory struct {
-	secret [32]byte
-
-	mu    sync.Mutex
-	known map[[32]byte]struct{}
-}
-
-func (m *ownMemory) Recall(c *access.Credentials, hash string) (isRight, isKnown bool) {
-	sum := loginDigest(&m.secret, c, hash)
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	_, ok := m.known[sum]
-	return ok, ok
-}
-
-func (m *ownMemory) Remember(c *access.Credentials, hash string) {
-	sum := loginDigest(&m.secret, c, hash)
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if len(m.known) >= maxKnownPasswords {
-		clear(m.known)
-	}
-	m.known[sum] = struct{}{}
-}

@@ -13,15 +13,13 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/shoalmq/shoal/broker/session"
-
 	"github.com/shoalmq/shoal/cluster/internal/messaging/leader"
 	"github.com/shoalmq/shoal/cluster/internal/replication/peers"
 	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
 	"github.com/shoalmq/shoal/cluster/link"
 	"github.com/shoalmq/shoal/cluster/task"
-	peerpb "github.com/shoalmq/shoal/proto/peer"
-
 	shoalpb "github.com/shoalmq/shoal/proto"
+	peerpb "github.com/shoalmq/shoal/proto/peer"
 )
 
 // Operators can list sessions and retained messages of the whole cluster on any node. This

@@ -13,7 +13,6 @@ import (
 	"github.com/shoalmq/shoal/cluster/internal/state/shard"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/quota"
 	"github.com/shoalmq/shoal/cluster/task"
-
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 

@@ -7,7 +7,6 @@ import (
 
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard"
-
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 

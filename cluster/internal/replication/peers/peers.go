@@ -7,8 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	peerpb "github.com/shoalmq/shoal/proto/peer"
-
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -18,6 +16,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
 	"github.com/shoalmq/shoal/cluster/internal/scheduling/batching"
 	"github.com/shoalmq/shoal/cluster/task"
+	peerpb "github.com/shoalmq/shoal/proto/peer"
 )
 
 // Peers calls the other nodes and knows, or guesses, which of them leads a group. Safe for

@@ -5,7 +5,6 @@ import (
 
 	mqtt "github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/ordered"
-
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 

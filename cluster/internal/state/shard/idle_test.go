@@ -9,7 +9,6 @@ import (
 
 	mqtt "github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/test/heaptest"
-
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 

@@ -4,7 +4,6 @@ import (
 	"math"
 
 	mqtt "github.com/shoalmq/shoal/broker/session"
-
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 

@@ -5,7 +5,6 @@ import (
 
 	mqtt "github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/topic"
-
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 

@@ -6,7 +6,6 @@ import (
 	mqtt "github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/backlog"
 	"github.com/shoalmq/shoal/cluster/internal/state/sharemove"
-
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 

@@ -8,7 +8,6 @@ import (
 
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/topic"
-
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 

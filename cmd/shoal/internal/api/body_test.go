@@ -11,9 +11,8 @@ import (
 	"testing"
 	"testing/iotest"
 
-	shoalpb "github.com/shoalmq/shoal/proto"
-
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 func requestWith(body io.Reader) *request {

@@ -6,9 +6,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	shoalpb "github.com/shoalmq/shoal/proto"
-
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 func limitSessions(r *request, b types.SessionLimit) (types.SessionsLimited, error) {

@@ -7,7 +7,6 @@ import (
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/task"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
-
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 

@@ -75,6 +75,8 @@ func (l *Logins) IsSharedBy(clientID, user string) bool {
 	return all.OtherOwnerOf(clientID, user) != "" && all.Find(user).Decode().GetClientId() == clientID
 }
 
+var _ access.Gate = (*nameGate)(nil)
+
 // nameGate is the access.Gate of a client that has not logged in with a secret of the cluster.
 type nameGate struct {
 	logins      *Logins

@@ -146,7 +146,7 @@ func TestFleetLogsInAtOnceBesideOldPasswords(t *testing.T) {
 	for old, want := range map[int]int32{9: 30, 10: 0} {
 		synctest.Test(t, func(t *testing.T) {
 			held := make(heldMemory)
-			v := auth.NewVerifierWith(held).Limited(NewGuessLimiter().Count)
+			v := auth.NewVerifier(held).Limited(NewGuessLimiter().Count)
 			var logins sync.WaitGroup
 			var accepted atomic.Int32
 			for i := range old + 30 {

@@ -50,7 +50,7 @@ type Logins struct {
 // NewLogins returns Logins that compare end dates with the wall clock now.
 func NewLogins(now func() time.Time) *Logins {
 	r, g := newRemembered(), NewGuessLimiter()
-	l := &Logins{Guesses: g, now: now, verifier: auth.NewVerifierWith(r).Limited(g.Count), remembered: r}
+	l := &Logins{Guesses: g, now: now, verifier: auth.NewVerifier(r).Limited(g.Count), remembered: r}
 	l.groups.Store(&groupRules{})
 	l.nextEndMs.Store(math.MaxInt64)
 	return l

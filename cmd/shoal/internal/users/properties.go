@@ -5,9 +5,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	shoalpb "github.com/shoalmq/shoal/proto"
-
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // copyProperty has the function that copies each property of a user.

@@ -11,8 +11,8 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 )
 
-// envCall is a call such as os.Getenv("NAME") or env("NAME").
-var envCall = regexp.MustCompile(`[eE]nv\("([A-Z][A-Z0-9_]*)"\)`)
+// envCall is a call such as os.Getenv("NAME") or oneOfEnv("NAME", …).
+var envCall = regexp.MustCompile(`[eE]nv\("([A-Z][A-Z0-9_]*)"[,)]`)
 
 // environment returns the variables that set a key, and those that the program in the tree at root
 // reads by name.

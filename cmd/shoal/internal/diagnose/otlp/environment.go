@@ -83,7 +83,7 @@ func (e environment) settings(configured *url.URL) *settings {
 	}
 	s.headers = e.headers()
 	name, _ := exporterVariable("COMPRESSION")
-	s.gzip = e.oneOf(name, "gzip", "none") == "gzip"
+	s.gzip = e.oneOfEnv(name, "gzip", "none") == "gzip"
 	name, _ = exporterVariable("TIMEOUT")
 	s.timeout = e.duration(name, 0, defaultTimeout)
 	s.batches = sdktrace.BatchSpanProcessorOptions{
@@ -99,7 +99,7 @@ func (e environment) settings(configured *url.URL) *settings {
 // wantsTraces reports whether the variables name an endpoint or ask for the exporter, and do not
 // turn traces off.
 func (e environment) wantsTraces() bool {
-	if e.oneOf("OTEL_SDK_DISABLED", "true", "false") == "true" {
+	if e.oneOfEnv("OTEL_SDK_DISABLED", "true", "false") == "true" {
 		return false
 	}
 	exporters := envList("OTEL_TRACES_EXPORTER")
@@ -115,7 +115,7 @@ func (e environment) wantsTraces() bool {
 
 func (e environment) wantsGRPC() bool {
 	name, _ := exporterVariable("PROTOCOL")
-	return e.oneOf(name, "http/protobuf", "grpc") == "grpc"
+	return e.oneOfEnv(name, "http/protobuf", "grpc") == "grpc"
 }
 
 // endpoint returns the collector's URL, nil if the variable has none.
@@ -128,7 +128,7 @@ func (e environment) endpoint(grpc bool) *url.URL {
 		value = "http://localhost:" + httpPort
 	case grpc && !strings.Contains(value, "://"):
 		scheme := "https://"
-		if insecure, _ := exporterVariable("INSECURE"); e.oneOf(insecure, "true", "false") == "true" {
+		if insecure, _ := exporterVariable("INSECURE"); e.oneOfEnv(insecure, "true", "false") == "true" {
 			scheme = "http://"
 		}
 		value = scheme + value
@@ -215,7 +215,7 @@ func (e environment) headers() map[string]string {
 
 // sampler returns the sampler of OTEL_TRACES_SAMPLER, nil if there is none that can be used.
 func (e environment) sampler() sdktrace.Sampler {
-	kind := e.oneOf("OTEL_TRACES_SAMPLER", "always_on", "always_off", "traceidratio", "parentbased_always_on", "parentbased_always_off", "parentbased_traceidratio")
+	kind := e.oneOfEnv("OTEL_TRACES_SAMPLER", "always_on", "always_off", "traceidratio", "parentbased_always_on", "parentbased_always_off", "parentbased_traceidratio")
 	kind, followsParent := strings.CutPrefix(kind, "parentbased_")
 	var root sdktrace.Sampler
 	switch kind {
@@ -260,8 +260,8 @@ func (e environment) warnOfUnsupported() {
 	}
 }
 
-// oneOf returns the value of a variable in lower case if it is one of these words, else "".
-func (e environment) oneOf(name string, words ...string) string {
+// oneOfEnv returns the value of a variable in lower case if it is one of these words, else "".
+func (e environment) oneOfEnv(name string, words ...string) string {
 	value := strings.ToLower(getenv(name))
 	if value == "" || slices.Contains(words, value) {
 		return value

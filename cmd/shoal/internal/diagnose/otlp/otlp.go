@@ -49,7 +49,7 @@ type Config struct {
 	Log         *slog.Logger
 }
 
-// Tracer is a event.Tracer. Close ends it.
+// Tracer is an event.Tracer. Close ends it.
 type Tracer struct {
 	provider   *sdktrace.TracerProvider
 	tracer     trace.Tracer

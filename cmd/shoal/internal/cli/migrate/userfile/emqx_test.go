@@ -25,7 +25,7 @@ func wantLogin(t *testing.T, u User, password string) {
 	}
 	for _, given := range []string{password, "other"} {
 		c := &access.Credentials{Username: u.Name, HasUsername: true, Password: []byte(given), HasPassword: true, Peer: &access.Peer{}}
-		if _, err := auth.NewVerifier().Match(t.Context(), c, u.Hashes); (err == nil) != (given == password) {
+		if _, err := auth.NewVerifier(noMemory{}).Match(t.Context(), c, u.Hashes); (err == nil) != (given == password) {
 			t.Errorf("%+v with the password %q: %v", u, given, err)
 		}
 	}
@@ -116,3 +116,9 @@ func TestEMQXBackup(t *testing.T) {
 		}
 	}
 }
+
+// noMemory makes a Verifier hash each password.
+type noMemory struct{}
+
+func (noMemory) Recall(*access.Credentials, string) (isRight, isKnown bool) { return false, false }
+func (noMemory) Remember(*access.Credentials, string)                       {}
