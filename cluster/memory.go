@@ -64,9 +64,6 @@ func evict(g leader.Replica, bytes int) {
 	}
 }
 
-// longQueueBytes limits the queue of a session without limits of its own, until all nodes know tails.
-const longQueueBytes = math.MaxInt32
-
 // shardLimits returns a shard's part of the configured limits. It leaves out limits that nodes
 // cannot read in entries of this format.
 func (n *Node) shardLimits(group, format uint32) shard.Limits {
@@ -79,21 +76,18 @@ func (n *Node) shardLimits(group, format uint32) shard.Limits {
 		Sessions:          perShard(b.MaxSessions, parts),
 		WillBytes:         n.config.MaxWillBytes,
 		SubscriptionBytes: n.config.MaxSubscriptionBytes,
-	}
-	l.Presence = n.config.Presence
-	l.HeldBytes = perShard(b.MaxHeldBytes, parts)
-	l.Queued = perShard(b.MaxQueued, parts)
-	l.SeparateCopies = !n.config.SingleCopy
-	if b.MaxQueued > 0 { // the limit for all queues protects the memory
-		l.QueueMessages, l.QueueBytes = max(b.MaxQueued, shard.FirstLimits.QueueMessages), longQueueBytes
+		Presence:          n.config.Presence,
+		HeldBytes:         perShard(b.MaxHeldBytes, parts),
+		Queued:            perShard(b.MaxQueued, parts),
+		SeparateCopies:    !n.config.SingleCopy,
+		OpenBytes:         max(uint64(b.QueueMemory)/2/parts, minOpenBytes),
 	}
 	n.config.Tails.copyTo(&l)
-	l.OpenBytes = max(uint64(b.QueueMemory)/2/parts, minOpenBytes)
-	if b.MaxQueued > 0 {
-		l.QueueBytes, l.QueuedCountsTails = shoalpb.NoLimit, !n.config.MaxQueuedOmitsTails
-	}
-	if b.MaxQueued > 0 && n.config.MaxQueuedOmitsTails {
-		l.QueueMessages = shoalpb.NoLimit
+	if b.MaxQueued > 0 { // the limit for all queues protects the memory
+		l.QueueMessages, l.QueueBytes, l.QueuedCountsTails = shoalpb.NoLimit, shoalpb.NoLimit, !n.config.MaxQueuedOmitsTails
+		if l.QueuedCountsTails {
+			l.QueueMessages = max(b.MaxQueued, shard.FirstLimits.QueueMessages)
+		}
 	}
 	l.AutoPolicy = logformat.FeaturesOf(format).Shortages && n.autoPolicy.Load()
 	return l.Or(shard.FirstLimits)

@@ -82,7 +82,10 @@ func seededLog(t *testing.T, seed uint64, newest uint32) recordtest.Log {
 	for len(l.Entries) < 80 {
 		p := x.proposal()
 		index := x.m.Applied() + 1
-		e := &shoalpb.Entry{Format: logformat.FormatOf(max(x.m.Version(), birth.Version)), ClockMs: 10 * index, Proposals: []*shoalpb.Proposal{p}}
+		e := &shoalpb.Entry{Format: max(x.m.Version(), birth.Version), ClockMs: 10 * index, Proposals: []*shoalpb.Proposal{p}}
+		if p.RaiseVersion != nil {
+			e.Format = newest
+		}
 		data, err := compat.Downgrade(e.Format, e, encode(e))
 		if err != nil || proto.Unmarshal(data, e) != nil || Check(e) != nil {
 			continue
@@ -146,13 +149,17 @@ func (x *logWriter) proposal() *shoalpb.Proposal {
 			&shoalpb.UserChange{Group: "g", Rules: &shoalpb.RuleList{Rules: []byte("[{}]"), Count: 1, Allows: true}},
 		))
 	case 16:
-		if format := logformat.FormatOf(x.m.Version()); format >= logformat.FormatLosses { // a change in the old form may come late
+		if format := x.m.Version(); format >= logformat.FormatLosses { // a change in the old form may come late
 			return x.changeUsers(connectorChanges(oneOf(x, format, format, logformat.FormatLosses), oneOf(x,
 				&shoalpb.StoredConnector{Name: node, Definition: []byte(disk), Secrets: []byte("plain")},
 				&shoalpb.StoredConnector{Name: node, Definition: []byte(disk), EncryptedSecrets: []byte("cipher")},
 				&shoalpb.StoredConnector{Name: node, Definition: []byte(disk), SecretsLeftOut: true},
 				&shoalpb.StoredConnector{Name: node},
 			))...)
+		}
+	case 17:
+		if x.m.Version() < logformat.OldestWritten && x.IntN(4) == 0 {
+			return &shoalpb.Proposal{RaiseVersion: &shoalpb.RaiseVersion{Version: x.newest}}
 		}
 	case 12:
 		if x.m.Version() >= logformat.FormatFlow { // shards have had Ticks before

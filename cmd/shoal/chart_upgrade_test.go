@@ -1,11 +1,6 @@
 package main
 
 import (
-	"crypto/ed25519"
-	"crypto/x509"
-	"encoding/base64"
-	"encoding/pem"
-	"math/big"
 	"strings"
 	"testing"
 
@@ -40,74 +35,41 @@ func expectSteps(t *testing.T, u charttest.Upgrade, values string, steps ...stri
 	}
 }
 
-// TestChartUpgradesFirstRelease: an upgrade from chart 0.1 keeps nodes and clients connected, or is
-// refused with what to set.
+// TestChartUpgradesFirstRelease: an upgrade from chart 0.1 needs all nodes stopped, and locks no client out. Otherwise it is
+// refused with what to do.
 func TestChartUpgradesFirstRelease(t *testing.T) {
 	t.Parallel()
 	dir := chartOf(t, releasetest.All[0])
 	const (
-		secured = "{allowAnonymous: true, clusterTLS: {existingSecret: certs}, gossip: {existingSecret: key}}"
-		ownPort = "{allowAnonymous: true, replicaCount: 1, extraArgs: ['--ws-addr=:9001']"
+		open    = "{auth: {allowAnonymous: true}, listeners: {mqtt: {enabled: true}}"
+		ownPort = "{replicaCount: 1, extraArgs: ['--ws-addr=:9001']"
+		stop    = "statefulset/shoal --replicas=0"
 	)
 	for _, c := range []struct {
 		was, now string
-		reuse    bool
 		stopped  bool // by kubectl scale
 		steps    []string
 	}{
-		{was: "{}", now: "{}", steps: []string{"auth.allowAnonymous=true", "listeners.mqtt.enabled=true", "nodes.security=accept, or nodes.insecure=true"}},
-		{was: "{}", now: "{auth: {allowAnonymous: true}, listeners: {mqtt: {enabled: true}}, nodes: {security: accept}}"},
-		{was: "{}", now: "{allowAnonymous: true, nodes: {security: accept}}"},
-		{was: "{}", now: "{allowAnonymous: true, nodes: {insecure: true}}"},
-		{was: "{}", now: "{allowAnonymous: true, nodes: {security: speak}}", steps: []string{"nodes.security=accept"}},
-		{was: "{}", now: "{}", reuse: true, steps: []string{"nodes.security=accept"}},
-		{was: "{}", now: "nodes: {security: accept}", reuse: true},
-		{was: "{}", now: "{nodes: {security: accept}, image: {tag: old}}", reuse: true, steps: []string{"set image.tag"}},
-		{was: "{}", now: "{nodes: {security: accept}, image: {tag: old, pullPolicy: Always}}", reuse: true},
-		{was: "replicaCount: 1", now: "replicaCount: 1", reuse: true},
-		{was: "replicaCount: 1", now: "replicaCount: 3", reuse: true, steps: []string{"nodes.security=accept"}},
-		{was: "listeners: {ws: {enabled: true}}", now: "{allowAnonymous: true, nodes: {insecure: true}}", steps: []string{"listeners.ws.enabled=true"}},
-		{was: ownPort + "}", now: ownPort + "}", steps: []string{"networkPolicy.enabled=false"}},
-		{was: ownPort + "}", now: ownPort + ", networkPolicy: {enabled: false}}"},
-		{was: ownPort + ", networkPolicy: {enabled: true}}", now: ownPort + "}"},
-		{was: secured, now: secured},
-		{was: secured, now: secured, reuse: true},
-		{was: secured, now: "{allowAnonymous: true, nodes: {existingSecret: certs, gossipSecret: key, wildcards: true}}"},
-		{was: secured, now: "allowAnonymous: true", steps: []string{"nodes.existingSecret=certs", "nodes.gossipSecret=key", "nodes.wildcards=true"}},
-		{was: secured, now: secured[:len(secured)-1] + ", nodes: {security: accept}}", steps: []string{"nodes.security=require"}},
-		{was: "clusterTLS: {existingSecret: certs}", now: "clusterTLS: {existingSecret: certs}", reuse: true, steps: []string{"statefulset/shoal --replicas=0"}},
-		{was: "gossip: {existingSecret: key}", now: "gossip: {existingSecret: key}", reuse: true, steps: []string{"statefulset/shoal --replicas=0"}},
-		{was: "gossip: {existingSecret: key}", now: "gossip: {existingSecret: key}", reuse: true, stopped: true},
+		{was: "{}", now: "{}", steps: []string{"auth.allowAnonymous=true", "listeners.mqtt.enabled=true", stop}},
+		{was: "{}", now: open + "}", steps: []string{stop}},
+		{was: "{}", now: open + "}", stopped: true},
+		{was: "{}", now: open + ", image: {tag: old}}", stopped: true, steps: []string{"set image.tag"}},
+		{was: "{}", now: open + ", image: {tag: old, pullPolicy: Always}}", stopped: true},
+		{was: "replicaCount: 1", now: open + ", replicaCount: 1}"},
+		{was: "replicaCount: 1", now: open + ", replicaCount: 3}", steps: []string{stop}},
+		{was: "listeners: {ws: {enabled: true}}", now: open + "}", stopped: true, steps: []string{"listeners.ws.enabled=true"}},
+		{was: ownPort + "}", now: open + ", " + ownPort[1:] + "}", steps: []string{"networkPolicy.enabled=false"}},
+		{was: ownPort + "}", now: open + ", " + ownPort[1:] + ", networkPolicy: {enabled: false}}"},
+		{was: ownPort + ", networkPolicy: {enabled: true}}", now: open + ", " + ownPort[1:] + "}"},
+		{was: "gossip: {existingSecret: key}", now: open + "}", steps: []string{stop}},
+		{was: "gossip: {existingSecret: key}", now: open + "}", stopped: true},
 	} {
 		u := charttest.Upgrade{Running: installed(dir, c.was)}
-		if c.reuse {
-			u.Reuse = dir
-		}
 		if c.stopped {
 			u.Running["StatefulSet/shoal"]["spec"].(map[string]any)["replicas"] = 0.0
 		}
 		expectSteps(t, u, c.now, c.steps...)
 	}
-
-	for _, usages := range [][]x509.ExtKeyUsage{nil, {x509.ExtKeyUsageServerAuth}, {x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}} {
-		u := charttest.Upgrade{Running: installed(dir, secured)}
-		u.Running["Secret/certs"] = map[string]any{"data": map[string]any{"tls.crt": encodedCertificate(usages)}}
-		if len(usages) == 2 {
-			expectSteps(t, u, secured)
-		} else {
-			expectSteps(t, u, secured, "serverAuth and clientAuth")
-		}
-	}
-}
-
-// encodedCertificate returns a certificate as a Secret has it.
-func encodedCertificate(usages []x509.ExtKeyUsage) string {
-	public, private, err := ed25519.GenerateKey(nil)
-	must(err)
-	c := &x509.Certificate{SerialNumber: big.NewInt(1), DNSNames: []string{"*.shoal-headless.default.svc"}, ExtKeyUsage: usages}
-	der, err := x509.CreateCertificate(nil, c, c, public, private)
-	must(err)
-	return base64.StdEncoding.EncodeToString(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
 }
 
 // TestChartUpgradesOneStageOfSecurity: nodes that are two stages apart cannot connect, also if an

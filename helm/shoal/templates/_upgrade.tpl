@@ -10,12 +10,11 @@ by one. Where no cluster is asked, such as by helm template, it sees no pods and
 {{- end }}
 {{- range $pod.containers }}
 {{- if eq .name "shoal" }}
-{{- $running := dict "top" $ "image" .image "args" .args "ports" .ports "flags" dict "secrets" dict }}
+{{- $running := dict "top" $ "image" .image "args" .args "ports" .ports "flags" dict }}
 {{- range .args }}
 {{- $parts := regexSplit "=" . 2 }}
 {{- $_ := set $running.flags (first $parts | trimPrefix "--") (last $parts) }}
 {{- end }}
-{{- range $pod.volumes }}{{ if .secret }}{{ $_ := set $running.secrets .name .secret.secretName }}{{ end }}{{ end }}
 {{- /* Only chart 0.1 passes no --drain-delay. */}}
 {{- $first := not (hasKey $running.flags "drain-delay") }}
 {{- $steps := "" }}
@@ -23,8 +22,8 @@ by one. Where no cluster is asked, such as by helm template, it sees no pods and
 {{- $pods := int $set.spec.replicas }}
 {{- /* A node that stays alone, and nodes that are stopped, have no peer of the older kind. */}}
 {{- if and $pods (gt (max $pods (include "shoal.nodes" $)) 1) }}
-{{- if and $first (or (hasKey $running.flags "cluster-cert") (hasKey $running.flags "gossip-key-file")) }}
-{{- $steps = print $steps (include "shoal.stepsForSecrets" $running) }}
+{{- if $first }}
+{{- $steps = print $steps (include "shoal.stepToStop" $running) }}
 {{- else }}
 {{- $steps = print $steps (include "shoal.stepsForStage" $running) }}
 {{- end }}
@@ -39,7 +38,7 @@ by one. Where no cluster is asked, such as by helm template, it sees no pods and
 {{- end }}
 
 {{/* The templates below write one line for each step that the user has to take. They get "top", and
-of the running pod its "image", "args", "ports", "flags" by name, and "secrets" by volume. */}}
+of the running pod its "image", "args", "ports", and "flags" by name. */}}
 
 {{/* Chart 0.1 had no secure defaults, so its clients rely on what today's values leave closed. */}}
 {{- define "shoal.stepsForClients" -}}
@@ -76,39 +75,10 @@ of the running pod its "image", "args", "ports", "flags" by name, and "secrets" 
 {{- end }}
 {{- end }}
 
-{{/* Nodes of chart 0.1 that have secrets accept only peers with the same secrets. */}}
-{{- define "shoal.stepsForSecrets" -}}
+{{/* Nodes of chart 0.1 cannot run beside new ones. The job refuses the other old releases, which only their programs reveal. */}}
+{{- define "shoal.stepToStop" -}}
 {{- $top := .top }}
-{{- $nodes := $top.Values.nodes }}
-{{- if not (and (hasKey .flags "cluster-cert") (hasKey .flags "gossip-key-file")) }}
-* The nodes have only one of clusterTLS and gossip. New nodes need both, and cannot run beside these. Stop all nodes, which keeps their volumes, and then upgrade, with --force-conflicts for Helm 4: kubectl scale -n {{ $top.Release.Namespace }} statefulset/{{ include "shoal.fullname" $top }} --replicas=0 && kubectl wait -n {{ $top.Release.Namespace }} --for=delete pod -l app.kubernetes.io/name={{ get (include "shoal.selector" $top | fromYaml) "app.kubernetes.io/name" }},app.kubernetes.io/instance={{ $top.Release.Name }} --timeout=5m
-{{- else }}
-{{- if or $nodes.insecure (eq $nodes.security "accept") }}
-* The nodes accept only connections with TLS. Set nodes.insecure=false,nodes.security=require.
-{{- end }}
-{{- with get .secrets "cluster-tls" }}
-{{- if ne . $nodes.existingSecret }}
-* The nodes would not trust the certificate of a restarted node. Set nodes.existingSecret={{ . }}.
-{{- end }}
-{{- end }}
-{{- with get .secrets "gossip-key" }}
-{{- if ne . (include "shoal.gossipSecret" $top) }}
-* The nodes could not read the gossip of a restarted node. Set nodes.gossipSecret={{ . }}.
-{{- end }}
-{{- end }}
-{{- if not $top.Former.saidWildcards }}
-* Set nodes.wildcards=true if the nodes' certificate has a wildcard name, or to false if it names each node.
-{{- end }}
-{{- end }}
-{{- with $secret := get .secrets "cluster-tls" }}
-{{- with dig "data" "tls.crt" "" (lookup "v1" "Secret" $top.Release.Namespace $secret | default dict) }}
-{{- $leaf := regexFind "BEGIN CERTIFICATE-----[^-]+" (b64dec .) | trimPrefix "BEGIN CERTIFICATE-----" | nospace | b64dec }}
-{{- /* The DER encodings of the object identifiers of the two usages. */}}
-{{- if not (and (contains (b64dec "BggrBgEFBQcDAQ==") $leaf) (contains (b64dec "BggrBgEFBQcDAg==") $leaf)) }}
-* New nodes refuse the certificate in the secret {{ $secret }}. Issue it again, by the same CA, with the extended key usages serverAuth and clientAuth.
-{{- end }}
-{{- end }}
-{{- end }}
+* New nodes cannot run beside these. Stop all nodes, which keeps their volumes, and then upgrade, with --force-conflicts for Helm 4: kubectl scale -n {{ $top.Release.Namespace }} statefulset/{{ include "shoal.fullname" $top }} --replicas=0 && kubectl wait -n {{ $top.Release.Namespace }} --for=delete pod -l app.kubernetes.io/name={{ get (include "shoal.selector" $top | fromYaml) "app.kubernetes.io/name" }},app.kubernetes.io/instance={{ $top.Release.Name }} --timeout=5m
 {{- end }}
 
 {{/* The program of chart 0.1 does not know the flags that this chart passes. */}}
