@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"unicode"
+	"unicode/utf8"
 
 	"github.com/shoalmq/shoal/broker/internal/textfile"
 	"github.com/shoalmq/shoal/broker/topic"
@@ -51,6 +52,9 @@ type mosquittoFile struct {
 func (p *mosquittoFile) parseLine(where, text string) error {
 	if text == "" || text[0] == '#' {
 		return nil
+	}
+	if _, rest, has := strings.Cut(text, "#"); has && strings.ContainsRune(rest, utf8.RuneError) { // no comment ends a line here
+		return textfile.ErrNotUTF8
 	}
 	word, rest := cutWord(text)
 	switch strings.ToLower(word) {

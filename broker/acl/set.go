@@ -31,7 +31,7 @@ func NewSet(path string, parse func(string, []byte) (*Rules, error), log *slog.L
 // Load reads the file. After an error the old rules stay in use. New rules apply to connected
 // clients from their next packet on.
 func (s *Set) Load() error {
-	data, err := textfile.Read(s.path)
+	data, err := textfile.ReadCommented(s.path, textfile.MaxBytes)
 	if err != nil {
 		return fmt.Errorf("read rules: %w", err)
 	}

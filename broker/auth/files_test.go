@@ -78,7 +78,7 @@ func TestEditingLosesNothing(t *testing.T) {
 	hash := "$6$AAAA$" + strings.Repeat("A", 86) + "=="
 	fill := strings.NewReplacer("H", hash).Replace
 	for before, after := range map[string]string{
-		"# caf\xe9\r\nj\xf6rg:H\r\nbob:H\r\n":       "# caf\xe9\r\nj\xf6rg:H\r\ncy:H\r\n",
+		"# caf\xe9\r\njörg:H\r\nbob:H\r\n":          "# caf\xe9\r\njörg:H\r\ncy:H\r\n",
 		"\ufeff# \xcf\xf0\xe8\n\nbob:H\n\tann : H ": "\ufeff# \xcf\xf0\xe8\n\n\tann : H \ncy:H\n",
 		"ann:H\rbob:H\rno colon\r":                  "ann:H\rno colon\rcy:H\r",
 		"bob:H\nann:H\r\nbob:H\n\x1a":               "ann:H\r\ncy:H\n",

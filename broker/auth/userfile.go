@@ -15,8 +15,8 @@ import (
 	"github.com/shoalmq/shoal/broker/internal/textfile"
 )
 
-// UserFile is a password file for editing. Lines that are not edited keep their bytes, whatever
-// their encoding is; only UTF-16 and UTF-32 become UTF-8. It is not safe for concurrent use.
+// UserFile is a password file for editing. Lines that are not edited keep their bytes, also comments
+// that are not UTF-8; only UTF-16 and UTF-32 become UTF-8. It is not safe for concurrent use.
 type UserFile struct {
 	path  string
 	lines []userLine

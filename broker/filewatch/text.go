@@ -23,6 +23,14 @@ func ReadTextAtMost(path string, limit int64) ([]byte, error) {
 // DecodeText is ReadText for the contents of a file.
 func DecodeText(data []byte) ([]byte, error) { return textfile.Decode(data) }
 
+// ReadCommented is ReadTextAtMost for formats in which a comment may end a line, as in YAML.
+func ReadCommented(path string, limit int64) ([]byte, error) {
+	return textfile.ReadCommented(path, limit)
+}
+
+// DecodeCommented is ReadCommented for the contents of a file.
+func DecodeCommented(data []byte) ([]byte, error) { return textfile.DecodeCommented(data) }
+
 // ReadPEM is ReadText for certificates, keys and CRLs. It converts DER to PEM.
 func ReadPEM(path string) ([]byte, error) { return textfile.ReadPEM(path) }
 
@@ -33,10 +41,6 @@ func ReadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
 
 // ReadBytes returns a file that may be binary, and has at most limit bytes.
 func ReadBytes(path string, limit int64) ([]byte, error) { return textfile.ReadBytes(path, limit) }
-
-// GuessedLine returns the first line of a file's contents that is not UTF-8 outside a comment, or 0.
-// ReadText reads such lines as Windows-1252.
-func GuessedLine(data []byte) int { return textfile.GuessedLine(data) }
 
 // Lookalike names the first character that only looks like a space, a quote or a hyphen, or
 // cannot be seen. The result is empty if there is none.

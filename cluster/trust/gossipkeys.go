@@ -28,7 +28,7 @@ func readKeys(path string) ([][]byte, error) {
 		return [][]byte{data}, nil
 	}
 	const want = "keys of 16, 24 or 32 bytes, in hexadecimal or base64, one in each line"
-	text, err := filewatch.DecodeText(data)
+	text, err := filewatch.DecodeCommented(data)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w; want %s", path, err, want)
 	}

@@ -93,8 +93,8 @@ These forms apply to the flags of all commands, to variables, to the file, and t
 
 ## Text files
 
-Files may be UTF-8, UTF-16 or UTF-32, with or without a byte order mark. Lines may end with LF, CRLF or CR. The node
-reads bytes that are not UTF-8 as Windows-1252, and warns if they are outside a comment. Certificates, keys and CRLs
+Save files as UTF-8. UTF-16 and UTF-32 work too, if they begin with a byte order mark. Any other encoding gives an error
+with the file and the line, except in comments. Lines may end with LF, CRLF or CR. Certificates, keys and CRLs
 may be PEM or DER. YAML must be indented with spaces.
 
 ## Changing a value

@@ -7,35 +7,44 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"golang.org/x/text/encoding/charmap"
+	"golang.org/x/text/encoding"
+	textunicode "golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/encoding/unicode/utf32"
 )
 
 const (
 	byteOrderMark = "\ufeff"
-	// misreadMark is a byte order mark that an editor has read as Windows-1252, and saved as UTF-8.
-	misreadMark = "\u00ef\u00bb\u00bf"
 	// ctrlZ is what the command copy of Windows appends to files that it joins.
 	ctrlZ = "\x1a"
 )
 
+// ErrNotUTF8 is the error for a line in another encoding. Nothing tells which one, and a wrong guess would change names and topics.
+var ErrNotUTF8 = errors.New(`is not UTF-8: save the file as UTF-8 (in Excel as "CSV UTF-8"), or convert it with iconv -f ITS_ENCODING -t UTF-8`)
+
 // Decode returns the contents of a text file as UTF-8:
 //
-//   - UTF-16 and UTF-32 are converted, with or without a byte order mark.
+//   - The file is UTF-8, or what its byte order mark says. Other bytes are an error, except in a line that begins with #.
 //   - Byte order marks are removed, also those that joining files has left in the middle, and so is
 //     a Ctrl-Z at the end.
 //   - CRLF and CR become LF.
-//   - Bytes that are not UTF-8 are read as Windows-1252, which includes Latin-1. GuessedLine tells
-//     whether that matters.
 //   - No-break spaces at the beginning of a line, which web pages use to indent, become spaces.
 //
 // Documents of word processors, archives and other binary data are refused. Errors do not quote
 // the file, which may have secrets. Decode does not change data.
-func Decode(data []byte) ([]byte, error) {
-	if e, isWide := detectWide(data); isWide {
-		var err error
-		if data, err = e.decode(data); err != nil {
+func Decode(data []byte) ([]byte, error) { return decode(data, unlessComment) }
+
+// DecodeCommented is Decode for formats in which a comment may also end a line, as in YAML. Other bytes
+// after " #" become U+FFFD, which the parser must refuse if they turn out to be no comment.
+func DecodeCommented(data []byte) ([]byte, error) { return decode(data, beforeComment) }
+
+// decode calls content for the part of a line that is no comment.
+func decode(data []byte, content func(line []byte) []byte) (out []byte, err error) {
+	isDamaged := func(text []byte) bool { return !utf8.Valid(text) }
+	if e := markedEncoding(data); e != nil {
+		if data, err = e.NewDecoder().Bytes(bytes.TrimSuffix(data, []byte(ctrlZ)[:len(data)%2])); err != nil {
 			return nil, err
 		}
+		isDamaged = func(text []byte) bool { return bytes.ContainsRune(text, utf8.RuneError) } // the decoder's mark
 	}
 	if err := checkFormat(data); err != nil {
 		return nil, err
@@ -43,7 +52,7 @@ func Decode(data []byte) ([]byte, error) {
 	if before, found := bytes.CutSuffix(bytes.TrimRight(data, "\r\n"), []byte(ctrlZ)); found {
 		data = bytes.TrimRight(before, ctrlZ)
 	}
-	out := make([]byte, 0, len(data))
+	out = make([]byte, 0, len(data))
 	n := 0
 	for line := range bytes.Lines(withLF(data)) {
 		n++
@@ -51,25 +60,24 @@ func Decode(data []byte) ([]byte, error) {
 		if err := checkControls(line); err != nil {
 			return nil, fmt.Errorf("line %d: %w", n, err)
 		}
+		if isDamaged(content(line)) {
+			return nil, fmt.Errorf("line %d: %w", n, ErrNotUTF8)
+		}
 		out = append(out, line...)
 	}
-	return out, nil
+	return bytes.ToValidUTF8(out, []byte(string(utf8.RuneError))), nil
 }
 
-// GuessedLine returns the number of the first line that has bytes that are not UTF-8 outside a
-// comment, or 0. Decode reads them as Windows-1252, which is wrong for Cyrillic, for example.
-func GuessedLine(data []byte) int {
-	if _, isWide := detectWide(data); isWide {
-		return 0
+// markedEncoding returns the encoding that a byte order mark names, nil for UTF-8.
+func markedEncoding(data []byte) encoding.Encoding {
+	has := func(mark string) bool { return bytes.HasPrefix(data, []byte(mark)) }
+	switch {
+	case has("\xff\xfe\x00\x00"), has("\x00\x00\xfe\xff"):
+		return utf32.UTF32(utf32.BigEndian, utf32.ExpectBOM)
+	case has("\xff\xfe"), has("\xfe\xff"):
+		return textunicode.UTF16(textunicode.BigEndian, textunicode.ExpectBOM)
 	}
-	n := 0
-	for line := range bytes.Lines(withLF(data)) {
-		n++
-		if !utf8.Valid(beforeComment(line)) {
-			return n
-		}
-	}
-	return 0
+	return nil
 }
 
 // withLF ends all lines with LF. CR CR LF, the result of converting a file twice, is one end.
@@ -87,25 +95,22 @@ func cleanLine(line []byte) []byte {
 	if !bytes.ContainsFunc(line, func(r rune) bool { return r >= utf8.RuneSelf }) {
 		return line
 	}
-	line = bytes.TrimPrefix(bytes.ReplaceAll(line, []byte(byteOrderMark), nil), []byte(misreadMark))
-	out := make([]byte, 0, len(line))
-	isIndent := true
-	for len(line) > 0 {
-		r, size := utf8.DecodeRune(line)
-		if r == utf8.RuneError && size == 1 {
-			r = charmap.Windows1252.DecodeByte(line[0])
-		}
-		if isIndent = isIndent && (r == '\t' || unicode.Is(unicode.Zs, r)); isIndent && r != '\t' {
-			r = ' '
-		}
-		out, line = utf8.AppendRune(out, r), line[size:]
+	line = bytes.ReplaceAll(line, []byte(byteOrderMark), nil)
+	text := bytes.TrimLeftFunc(line, func(r rune) bool { return r == '\t' || unicode.Is(unicode.Zs, r) })
+	indent := bytes.Map(func(r rune) rune { return min(r, ' ') }, line[:len(line)-len(text)]) // tabs stay
+	return append(indent, text...)
+}
+
+// unlessComment returns nothing of a line that begins with #.
+func unlessComment(line []byte) []byte {
+	if bytes.HasPrefix(bytes.TrimLeft(line, " \t"), []byte("#")) {
+		return nil
 	}
-	return out
+	return line
 }
 
 // beforeComment cuts a line at a # that begins it or follows a blank.
 func beforeComment(line []byte) []byte {
-	line = bytes.TrimPrefix(line, []byte(byteOrderMark))
 	for i, b := range line {
 		if b == '#' && (i == 0 || line[i-1] == ' ' || line[i-1] == '\t') {
 			return line[:i]
@@ -114,7 +119,7 @@ func beforeComment(line []byte) []byte {
 	return line
 }
 
-var errZeroByte = errors.New("has a zero byte: the file is binary or damaged, or a part of it is UTF-16, as after >> in PowerShell; save it as plain text in UTF-8")
+var errZeroByte = errors.New("has a zero byte: the file is binary or damaged, or it has UTF-16 without a byte order mark, as after >> in PowerShell; save it as plain text in UTF-8")
 
 func checkControls(line []byte) error {
 	if bytes.IndexByte(line, 0) >= 0 {
@@ -130,8 +135,7 @@ func checkControls(line []byte) error {
 
 // isBinary reports whether the beginning of a file shows that Decode will refuse it.
 func isBinary(head []byte) bool {
-	_, isWide := detectWide(head)
-	return !isWide && bytes.IndexByte(head, 0) >= 0
+	return markedEncoding(head) == nil && bytes.IndexByte(head, 0) >= 0
 }
 
 // wrongFormats are file types that people save or download by mistake, identified by their first bytes.

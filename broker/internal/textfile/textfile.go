@@ -15,22 +15,29 @@ import (
 )
 
 const (
-	// maxBytes is enough for the passwords of several million users.
-	maxBytes = 1 << 30
+	// MaxBytes is enough for the passwords of several million users.
+	MaxBytes = 1 << 30
 	// headBytes is how much of a file is read to see whether it is text at all.
 	headBytes = 4096
 )
 
 // Read returns the text of a file, as Decode does. Its errors name the file.
-func Read(path string) ([]byte, error) { return ReadAtMost(path, maxBytes) }
+func Read(path string) ([]byte, error) { return ReadAtMost(path, MaxBytes) }
 
 // ReadAtMost is Read for a kind of file that is never larger than limit bytes.
-func ReadAtMost(path string, limit int64) ([]byte, error) {
+func ReadAtMost(path string, limit int64) ([]byte, error) { return readText(path, limit, Decode) }
+
+// ReadCommented is ReadAtMost with DecodeCommented.
+func ReadCommented(path string, limit int64) ([]byte, error) {
+	return readText(path, limit, DecodeCommented)
+}
+
+func readText(path string, limit int64, decode func([]byte) ([]byte, error)) ([]byte, error) {
 	data, err := read(path, limit, true)
 	if err != nil {
 		return nil, err
 	}
-	text, err := Decode(data)
+	text, err := decode(data)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}

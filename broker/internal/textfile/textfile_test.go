@@ -27,8 +27,7 @@ var (
 	utf16LE   = unicode.UTF16(unicode.LittleEndian, unicode.UseBOM)
 	encodings = []encoding.Encoding{
 		unicode.UTF8, unicode.UTF8BOM, utf16LE,
-		unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM), unicode.UTF16(unicode.BigEndian, unicode.UseBOM), unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM),
-		utf32.UTF32(utf32.LittleEndian, utf32.UseBOM), utf32.UTF32(utf32.LittleEndian, utf32.IgnoreBOM), utf32.UTF32(utf32.BigEndian, utf32.UseBOM), utf32.UTF32(utf32.BigEndian, utf32.IgnoreBOM),
+		unicode.UTF16(unicode.BigEndian, unicode.UseBOM), utf32.UTF32(utf32.LittleEndian, utf32.UseBOM), utf32.UTF32(utf32.BigEndian, utf32.UseBOM),
 	}
 )
 
@@ -69,11 +68,9 @@ func TestDecode(t *testing.T) {
 		"":                        "",
 		"a":                       "a",
 		"\xff\xfe":                "",
-		"# Gr\xfc\xdfe \x80\nü\n": "# Grüße €\nü\n",
+		"# Gr\xfc\xdfe \x80\nü\n": "# Gr\ufffde \ufffd\nü\n",
 		"a: 1 # \x1b[0m\n":        "a: 1 # \x1b[0m\n",
 		"\u00a0\u00a0a:\u00a0b\n": "  a:\u00a0b\n",
-		"\xa0\xa0a\n":             "  a\n",
-		misreadMark + "a\n":       "a\n",
 		"a\n" + ctrlZ + "\r\n":    "a\n",
 		encode(utf16LE, "温度传感器:x\n张三\n"): "温度传感器:x\n张三\n",
 	} {
@@ -89,10 +86,11 @@ func TestErrorsNameFileLineAndCause(t *testing.T) {
 		"PK\x03\x04\x00\x00":                            "ZIP",
 		"\n<!DOCTYPE html>":                             "web page",
 		"a\nb\n" + encode(utf16LE, "c\n"):               "line 3: has a zero byte",
-		encode(utf16LE, "a\r\n") + "topic deny x\r\n":   "line 2: the file begins as UTF-16",
-		encode(utf16LE, "a\n# b") + "topic deny xy\n":   "line 2: the file begins as UTF-16",
-		encode(utf16LE, "a\nb")[:7]:                     "line 2: the file begins as UTF-16",
-		encode(utf16LE, "a") + "\x00\xd8b\x00":          "line 1: the file begins as UTF-16",
+		encode(utf16LE, "a\n")[2:]:                      "line 1: has a zero byte",
+		encode(utf16LE, "a\nb")[:7]:                     "line 2: is not UTF-8",
+		encode(utf16LE, "a") + "\x00\xd8b\x00":          "line 1: is not UTF-8",
+		"# \xfc\ruser wa\xb3\xeasa\n":                   "line 2: is not UTF-8: save the file as UTF-8",
+		"ann,Line #3 of M\xfcller\n":                    "line 1: is not UTF-8",
 		"a\r\n" + ctrlZ + "b\r\n":                       "line 2: has the control character Ctrl-Z",
 		strings.Repeat("a\n", headBytes) + "\x00\x00\n": "line 4097: has a zero byte",
 		strings.Repeat("\x00", 2*headBytes):             "line 1: has a zero byte",
@@ -113,10 +111,15 @@ func TestErrorsNameFileLineAndCause(t *testing.T) {
 	}
 }
 
-func TestGuessedLine(t *testing.T) {
-	for in, want := range map[string]int{"ü\n": 0, "# \xfc\na: b # \xfc\n": 0, "# \xfc\ra/#\xfc": 2, encode(utf16LE, "ü"): 0} {
-		if got := GuessedLine([]byte(in)); got != want {
-			t.Errorf("%q: line %d, want %d", in, got, want)
+// TestOtherBytesOnlyInComments: only the parser knows whether a # begins a comment.
+func TestOtherBytesOnlyInComments(t *testing.T) {
+	for in, isGood := range map[string]bool{"# \xfc\na: b # \xfc\n": true, "a: b/#\xfc": false, "a: 'b # \xfc'": false, "a: |\n  b\n  # \xfc\n": false} {
+		text, err := DecodeCommented([]byte(in))
+		if err == nil {
+			_, err = ParseYAML(text)
+		}
+		if isGood != (err == nil) || !isGood && !errors.Is(err, ErrNotUTF8) {
+			t.Errorf("%q: %v", in, err)
 		}
 	}
 }
@@ -160,7 +163,7 @@ func TestCertificatesKeysAndCRLs(t *testing.T) {
 	for key, want := range map[string]string{
 		asPEM("ENCRYPTED PRIVATE KEY", []byte{1}): "the key is encrypted",
 		"\x30\x05\x02\x01\x03\x30\x00":            "PKCS #12",
-		key + encode(utf16LE, cert):               "a part of it is UTF-16",
+		key + encode(utf16LE, cert):               "has UTF-16 without a byte order mark",
 	} {
 		if _, err := ReadKeyPair(write(t, cert), write(t, key)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v; want %q", err, want)

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"io"
 	"regexp"
+	"strings"
+	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
 )
@@ -78,6 +80,9 @@ func withHint(err error, text []byte) error {
 var lookalikeSyntax = regexp.MustCompile(`^[‘’‚“”„]|^[–—][\s\pZ]|(^-|:)[\x{a0}\x{2000}-\x{200a}\x{202f}]|[\x{a0}\x{202f}]#`)
 
 func checkLookalikes(n *yaml.Node) error {
+	if _, rest, has := strings.Cut(n.Value, "#"); has && strings.ContainsRune(rest, utf8.RuneError) { // see DecodeCommented
+		return fmt.Errorf("line %d: %w", n.Line, ErrNotUTF8)
+	}
 	if n.Kind == yaml.ScalarNode && n.Style == 0 {
 		if found := lookalikeSyntax.FindString(n.Value); found != "" {
 			return fmt.Errorf("line %d: has %s, which YAML takes for text; type it again, or put the value in plain quotes", n.Line, Lookalike(found))

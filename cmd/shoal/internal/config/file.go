@@ -24,7 +24,7 @@ type fileContents struct {
 
 // readFile reads a YAML mapping. Its values are scalars, lists of scalars, or sections.
 func readFile(path string) (*fileContents, error) {
-	text, err := filewatch.ReadTextAtMost(path, maxFileBytes)
+	text, err := filewatch.ReadCommented(path, maxFileBytes)
 	if err != nil {
 		return nil, fmt.Errorf("read configuration: %w", err)
 	}

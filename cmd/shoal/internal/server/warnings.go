@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"os"
 	"slices"
 	"time"
 
@@ -20,7 +19,7 @@ import (
 
 // warningChecks find what is valid in a configuration and its files, but probably a mistake. They skip
 // unreadable files, because the code that opens those reports the error.
-var warningChecks = []func(*config.Config) []string{(*config.Config).Warnings, encodingWarnings, userAndRuleWarnings, certificateWarnings, crlWarnings, watchWarnings}
+var warningChecks = []func(*config.Config) []string{(*config.Config).Warnings, userAndRuleWarnings, certificateWarnings, crlWarnings, watchWarnings}
 
 // maxWarnings keeps a generated file with one mistake in each line from filling the log.
 const maxWarnings = 50
@@ -55,31 +54,6 @@ func passwordFiles(c *config.Config, l *config.Listener) (files []string, hasNoO
 		}
 	}
 	return files, hasNoOthers
-}
-
-// maxTextBytes limits the files that are read once more for warnings.
-const maxTextBytes = 64 << 20
-
-func encodingWarnings(c *config.Config) (all []string) {
-	paths := []string{c.File(), c.ACLFile, c.ACLRules, c.HTTPTokenFile}
-	for i := range c.AllListeners {
-		l := &c.AllListeners[i]
-		files, _ := passwordFiles(c, l)
-		paths = append(append(paths, l.ACLFile, l.ACLRules), files...)
-	}
-	slices.Sort(paths)
-	for _, path := range slices.Compact(paths) {
-		if !isRegular(path) { // a pipe can be read only once
-			continue
-		}
-		data, _ := filewatch.ReadBytes(path, maxTextBytes)
-		if line := filewatch.GuessedLine(data); line > 0 {
-			if _, err := filewatch.DecodeText(data); err == nil {
-				all = append(all, fmt.Sprintf("%s:%d: is not UTF-8, and is read as Windows-1252; save the file as UTF-8", path, line))
-			}
-		}
-	}
-	return all
 }
 
 // userLists has the users of each password file that was read; nil if it could not be read.
@@ -220,9 +194,4 @@ func crlWarnings(c *config.Config) (all []string) {
 		}
 	}
 	return all
-}
-
-func isRegular(path string) bool {
-	info, err := os.Stat(path)
-	return err == nil && info.Mode().IsRegular()
 }

@@ -105,7 +105,7 @@ func TestConfigCheck(t *testing.T) {
 		},
 		{args: "--password-file={passwords} --acl-file={doubtful}", warnings: []string{"doubtful:2: topic \"plant/*\"", `doubtful:1: user "bob" is in no password file`, "doubtful:3: topic \"${username}/#\""}},
 		{args: "{limits} --password-file={passwords}", warnings: []string{`limits: users: "bob" is in no password file`}},
-		{args: "--acl-file={latin1}", warnings: []string{"latin1:1: is not UTF-8"}},
+		{args: "--acl-file={latin1}", errors: []string{"latin1: line 1: is not UTF-8"}},
 		{args: "--password-file={empty}", warnings: []string{"empty: has no users"}},
 		{args: "{jwt}", warnings: []string{"set audience and issuer"}},
 		{args: tls + "--tls-cert={expired} --tls-key={expiredkey}", warnings: []string{"a certificate has expired"}},

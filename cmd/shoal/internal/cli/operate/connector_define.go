@@ -189,11 +189,11 @@ func (f *draftFlags) draft(name string, keys *yaml.Node) (d connector.Draft, err
 func (f *draftFlags) readFile(name string) (_ *yaml.Node, err error) {
 	var text []byte
 	if f.file != "-" {
-		text, err = filewatch.ReadTextAtMost(f.file, maxDefinitionBytes)
+		text, err = filewatch.ReadCommented(f.file, maxDefinitionBytes)
 	} else if text, err = io.ReadAll(io.LimitReader(f.cmd.InOrStdin(), maxDefinitionBytes+1)); len(text) > maxDefinitionBytes {
 		err = errors.New("want at most 1 MiB")
 	} else if err == nil {
-		text, err = filewatch.DecodeText(text)
+		text, err = filewatch.DecodeCommented(text)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("--file: %w", err)

@@ -223,12 +223,9 @@ for standard input. To empty a list, give a file with "rules: []".`,
 			return err
 		}
 		change := types.RulesChange{User: owner.user, Group: owner.group, Revision: *revision}
-		text, err := filewatch.DecodeText(data)
+		text, err := filewatch.DecodeCommented(data)
 		if err == nil && len(bytes.TrimSpace(text)) == 0 { // as after a failed command in a pipe
 			err = errors.New(`is empty; write "rules: []" to remove all rules`)
-		}
-		if line := filewatch.GuessedLine(data); err == nil && line > 0 {
-			err = fmt.Errorf("line %d is not UTF-8, so its rule may name other topics than you mean: save the file as UTF-8", line)
 		}
 		if err == nil {
 			_, _, err = acl.ParseSpecs(text)

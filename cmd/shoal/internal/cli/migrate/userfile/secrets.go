@@ -1,9 +1,11 @@
 package userfile
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/shoalmq/shoal/broker/filewatch"
@@ -32,7 +34,8 @@ func ReadSecrets(data []byte) (secrets map[string]string, complete int, err erro
 	if complete = len(data); strings.HasPrefix(SecretsHeader, string(data)) {
 		return map[string]string{}, 0, nil
 	}
-	text, err := filewatch.DecodeText(data)
+	last := 1 + bytes.LastIndexAny(data, "\r\n")
+	text, err := filewatch.DecodeText(slices.Concat(data[:last], bytes.ToValidUTF8(data[last:], []byte("?")))) // a cut may split a letter
 	if err != nil || !strings.HasPrefix(string(data), strings.TrimSpace(SecretsHeader)) {
 		return nil, 0, errors.New("it exists, and is not a file of generated secrets as an import has written it")
 	}
@@ -44,7 +47,7 @@ func ReadSecrets(data []byte) (secrets map[string]string, complete int, err erro
 		case len(r.cells) == 2 && generatedSecret.MatchString(r.cells[1].text):
 			secrets[unguard(r.cells[0].text)] = r.cells[1].text
 		case r.line == lastLine:
-			complete = 1 + strings.LastIndexAny(string(data), "\r\n")
+			complete = last
 		default:
 			return nil, 0, fmt.Errorf("line %d: want a user and a generated secret", r.line)
 		}

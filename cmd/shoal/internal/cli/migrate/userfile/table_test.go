@@ -42,9 +42,12 @@ func TestTablesAsSpreadsheetsSaveThem(t *testing.T) {
 	const plain = "user,password,groups,expires,disabled\nJürgen,\"a\"\"b,c\",\"x,y\",2030-01-31,no\n007,,,2030-02-01,yes\n"
 	const want = "Jürgen|a\"b,c|x+y|2030-02-01T00:00:00Z|false\n007|||2030-02-02T00:00:00Z|true"
 	latin, _ := charmap.Windows1252.NewEncoder().String(plain)
+	if _, err := Read([]byte(latin), Options{}); err == nil || !strings.Contains(err.Error(), "line 2: is not UTF-8") {
+		t.Errorf("Windows-1252: %v", err)
+	}
 	wide, _ := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String("User Name\tPassword\tGroup\tEnd date\tBlocked\r\nJürgen\ta\"b,c\tx;y\t1/31/2030\tFALSE\r\n007\t\t\t2/1/2030\tTRUE\r\n")
 	for name, text := range map[string]string{
-		"plain": plain, "Windows-1252": latin, "Unicode text": wide,
+		"plain": plain, "Unicode text": wide,
 		"mark and CRLF":  "\ufeff" + strings.ReplaceAll(plain, "\n", "\r\n"),
 		"titles":         "User\nFleet, plant 7: all devices\n\n,,,\n" + plain + ",,,,\n\n# end\n",
 		"German":         "sep=;\n;Geräte;;;;;\n;BENUTZER;Kennwort;;Gruppen;Gültig bis;Aktiv\n;Jürgen;\"a\"\"b,c\";;x, y;31.01.2030;WAHR\n;;;;;;\n;'007;;;;01.02.30;FALSCH",

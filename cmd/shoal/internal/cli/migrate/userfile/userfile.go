@@ -13,8 +13,6 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
-	"strings"
-	"unicode"
 
 	"github.com/shoalmq/shoal/broker/auth"
 	"github.com/shoalmq/shoal/broker/filewatch"
@@ -99,9 +97,6 @@ func Read(data []byte, o Options) (*File, error) {
 	if len(c.Users)+len(c.Lists)+len(c.Refused) == 0 {
 		return nil, fmt.Errorf("has no users (read as %s)", c.Format)
 	}
-	if c.guessedLine > 0 && c.hasForeignLettersInRules() {
-		return nil, fmt.Errorf("line %d is not UTF-8, so the file's rules may name other topics than you mean: save it as UTF-8", c.guessedLine)
-	}
 	slices.SortStableFunc(c.Refused, func(a, b Remark) int { return a.Line - b.Line })
 	return &c.File, nil
 }
@@ -111,15 +106,7 @@ type collector struct {
 	File
 	lines          map[string]int // the line of each user
 	hasNotedDigest bool
-	guessedLine    int   // the first that is not UTF-8, or 0
 	err            error // a limit is exceeded, or an option is missing: readers stop
-}
-
-func (f *File) hasForeignLettersInRules() bool {
-	has := func(rules []types.Rule) bool {
-		return len(rules) > 0 && strings.ContainsFunc(asJSON(rules), func(r rune) bool { return r > unicode.MaxASCII })
-	}
-	return slices.ContainsFunc(f.Lists, func(l RuleList) bool { return has(l.Rules) }) || slices.ContainsFunc(f.Users, func(u User) bool { return has(u.Rules) })
 }
 
 // beginsAsJSON also matches after comments, so that the error names them.
@@ -138,9 +125,6 @@ func (c *collector) read(data []byte, o Options) error {
 	text, err := filewatch.DecodeText(data)
 	if err != nil {
 		return err
-	}
-	if c.guessedLine = filewatch.GuessedLine(data); c.guessedLine > 0 {
-		c.note(c.guessedLine, "", "the file is not UTF-8, and is read as Windows-1252. If it has letters of other than Western European languages, save it as UTF-8")
 	}
 	switch {
 	case len(bytes.TrimSpace(text)) == 0:
