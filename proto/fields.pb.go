@@ -1721,6 +1721,21 @@ func (m *Subscribe) findUnknown() string {
 	return ""
 }
 
+func (m *WaitingCopy) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "WaitingCopy"
+	}
+	if m.Message != nil {
+		if name := m.Message.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
 func (m *Unsubscribe) findUnknown() string {
 	if m == nil {
 		return ""
@@ -2156,6 +2171,11 @@ func (m *LoadSession) findUnknown() string {
 	}
 	if m.Connector != nil {
 		if name := m.Connector.findUnknown(); name != "" {
+			return name
+		}
+	}
+	for _, x := range m.Waiting {
+		if name := x.findUnknown(); name != "" {
 			return name
 		}
 	}
@@ -3535,6 +3555,26 @@ func (m *SessionRow) findUnknown() string {
 	}
 	if m.LaterLimits != nil {
 		if name := m.LaterLimits.findUnknown(); name != "" {
+			return name
+		}
+	}
+	for _, x := range m.Snapshots {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *SnapshotRow) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "SnapshotRow"
+	}
+	for _, x := range m.Waiting {
+		if name := x.findUnknown(); name != "" {
 			return name
 		}
 	}

@@ -180,6 +180,8 @@ func (m *Drained) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *Subscribe) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
+func (m *WaitingCopy) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
 func (m *Unsubscribe) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *Received) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
@@ -705,6 +707,8 @@ func (m *CachedRow) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) 
 func (m *DueRow) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *SessionRow) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *SnapshotRow) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *BidRow) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 

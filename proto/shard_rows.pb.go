@@ -1245,9 +1245,13 @@ type SessionRow struct {
 	// later_limits, of format 18, is present while limits are those of an operator, and replaces them.
 	LaterLimits *QueueLimits `protobuf:"bytes,50,opt,name=later_limits,json=laterLimits,proto3" json:"later_limits,omitempty"`
 	// has_user, of format 19: an Open has said that payer is the hash of a user.
-	HasUser       bool `protobuf:"varint,51,opt,name=has_user,json=hasUser,proto3" json:"has_user,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	HasUser bool `protobuf:"varint,51,opt,name=has_user,json=hasUser,proto3" json:"has_user,omitempty"`
+	// snapshots, of format 19, are the SUBSCRIBEs whose retained messages come first, oldest first.
+	Snapshots []*SnapshotRow `protobuf:"bytes,53,rep,name=snapshots,proto3" json:"snapshots,omitempty"`
+	// snapshots_moved_ms is the shard's clock when one of them last made progress.
+	SnapshotsMovedMs uint64 `protobuf:"varint,54,opt,name=snapshots_moved_ms,json=snapshotsMovedMs,proto3" json:"snapshots_moved_ms,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *SessionRow) Reset() {
@@ -1560,6 +1564,100 @@ func (x *SessionRow) GetHasUser() bool {
 	return false
 }
 
+func (x *SessionRow) GetSnapshots() []*SnapshotRow {
+	if x != nil {
+		return x.Snapshots
+	}
+	return nil
+}
+
+func (x *SessionRow) GetSnapshotsMovedMs() uint64 {
+	if x != nil {
+		return x.SnapshotsMovedMs
+	}
+	return 0
+}
+
+// SnapshotRow is a SUBSCRIBE whose retained messages come before the live ones.
+type SnapshotRow struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// filters are those of its new subscriptions.
+	Filters []string `protobuf:"bytes,1,rep,name=filters,proto3" json:"filters,omitempty"`
+	// first_replay and last_replay enclose the numbers of its replays.
+	FirstReplay uint64 `protobuf:"varint,2,opt,name=first_replay,json=firstReplay,proto3" json:"first_replay,omitempty"`
+	LastReplay  uint64 `protobuf:"varint,3,opt,name=last_replay,json=lastReplay,proto3" json:"last_replay,omitempty"`
+	// pages_end is the number of the queue entry behind its latest page.
+	PagesEnd      uint64         `protobuf:"varint,4,opt,name=pages_end,json=pagesEnd,proto3" json:"pages_end,omitempty"`
+	Waiting       []*WaitingCopy `protobuf:"bytes,5,rep,name=waiting,proto3" json:"waiting,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SnapshotRow) Reset() {
+	*x = SnapshotRow{}
+	mi := &file_shard_rows_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SnapshotRow) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SnapshotRow) ProtoMessage() {}
+
+func (x *SnapshotRow) ProtoReflect() protoreflect.Message {
+	mi := &file_shard_rows_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SnapshotRow.ProtoReflect.Descriptor instead.
+func (*SnapshotRow) Descriptor() ([]byte, []int) {
+	return file_shard_rows_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *SnapshotRow) GetFilters() []string {
+	if x != nil {
+		return x.Filters
+	}
+	return nil
+}
+
+func (x *SnapshotRow) GetFirstReplay() uint64 {
+	if x != nil {
+		return x.FirstReplay
+	}
+	return 0
+}
+
+func (x *SnapshotRow) GetLastReplay() uint64 {
+	if x != nil {
+		return x.LastReplay
+	}
+	return 0
+}
+
+func (x *SnapshotRow) GetPagesEnd() uint64 {
+	if x != nil {
+		return x.PagesEnd
+	}
+	return 0
+}
+
+func (x *SnapshotRow) GetWaiting() []*WaitingCopy {
+	if x != nil {
+		return x.Waiting
+	}
+	return nil
+}
+
 // BidRow is an Open that changes the session when it is confirmed.
 type BidRow struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1575,7 +1673,7 @@ type BidRow struct {
 
 func (x *BidRow) Reset() {
 	*x = BidRow{}
-	mi := &file_shard_rows_proto_msgTypes[11]
+	mi := &file_shard_rows_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1587,7 +1685,7 @@ func (x *BidRow) String() string {
 func (*BidRow) ProtoMessage() {}
 
 func (x *BidRow) ProtoReflect() protoreflect.Message {
-	mi := &file_shard_rows_proto_msgTypes[11]
+	mi := &file_shard_rows_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1600,7 +1698,7 @@ func (x *BidRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BidRow.ProtoReflect.Descriptor instead.
 func (*BidRow) Descriptor() ([]byte, []int) {
-	return file_shard_rows_proto_rawDescGZIP(), []int{11}
+	return file_shard_rows_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *BidRow) GetNode() string {
@@ -1650,7 +1748,7 @@ type WillRow struct {
 
 func (x *WillRow) Reset() {
 	*x = WillRow{}
-	mi := &file_shard_rows_proto_msgTypes[12]
+	mi := &file_shard_rows_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1662,7 +1760,7 @@ func (x *WillRow) String() string {
 func (*WillRow) ProtoMessage() {}
 
 func (x *WillRow) ProtoReflect() protoreflect.Message {
-	mi := &file_shard_rows_proto_msgTypes[12]
+	mi := &file_shard_rows_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1675,7 +1773,7 @@ func (x *WillRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WillRow.ProtoReflect.Descriptor instead.
 func (*WillRow) Descriptor() ([]byte, []int) {
-	return file_shard_rows_proto_rawDescGZIP(), []int{12}
+	return file_shard_rows_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *WillRow) GetConn() uint64 {
@@ -1707,7 +1805,7 @@ type QueueRow struct {
 
 func (x *QueueRow) Reset() {
 	*x = QueueRow{}
-	mi := &file_shard_rows_proto_msgTypes[13]
+	mi := &file_shard_rows_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1719,7 +1817,7 @@ func (x *QueueRow) String() string {
 func (*QueueRow) ProtoMessage() {}
 
 func (x *QueueRow) ProtoReflect() protoreflect.Message {
-	mi := &file_shard_rows_proto_msgTypes[13]
+	mi := &file_shard_rows_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1732,7 +1830,7 @@ func (x *QueueRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueRow.ProtoReflect.Descriptor instead.
 func (*QueueRow) Descriptor() ([]byte, []int) {
-	return file_shard_rows_proto_rawDescGZIP(), []int{13}
+	return file_shard_rows_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *QueueRow) GetFirst() uint64 {
@@ -1787,7 +1885,7 @@ type ReplayRow struct {
 
 func (x *ReplayRow) Reset() {
 	*x = ReplayRow{}
-	mi := &file_shard_rows_proto_msgTypes[14]
+	mi := &file_shard_rows_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1799,7 +1897,7 @@ func (x *ReplayRow) String() string {
 func (*ReplayRow) ProtoMessage() {}
 
 func (x *ReplayRow) ProtoReflect() protoreflect.Message {
-	mi := &file_shard_rows_proto_msgTypes[14]
+	mi := &file_shard_rows_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1812,7 +1910,7 @@ func (x *ReplayRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplayRow.ProtoReflect.Descriptor instead.
 func (*ReplayRow) Descriptor() ([]byte, []int) {
-	return file_shard_rows_proto_rawDescGZIP(), []int{14}
+	return file_shard_rows_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ReplayRow) GetId() uint64 {
@@ -1925,7 +2023,7 @@ type LiveRow struct {
 
 func (x *LiveRow) Reset() {
 	*x = LiveRow{}
-	mi := &file_shard_rows_proto_msgTypes[15]
+	mi := &file_shard_rows_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1937,7 +2035,7 @@ func (x *LiveRow) String() string {
 func (*LiveRow) ProtoMessage() {}
 
 func (x *LiveRow) ProtoReflect() protoreflect.Message {
-	mi := &file_shard_rows_proto_msgTypes[15]
+	mi := &file_shard_rows_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1950,7 +2048,7 @@ func (x *LiveRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LiveRow.ProtoReflect.Descriptor instead.
 func (*LiveRow) Descriptor() ([]byte, []int) {
-	return file_shard_rows_proto_rawDescGZIP(), []int{15}
+	return file_shard_rows_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *LiveRow) GetTopic() string {
@@ -2033,7 +2131,7 @@ type ReceivedRow struct {
 
 func (x *ReceivedRow) Reset() {
 	*x = ReceivedRow{}
-	mi := &file_shard_rows_proto_msgTypes[16]
+	mi := &file_shard_rows_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2045,7 +2143,7 @@ func (x *ReceivedRow) String() string {
 func (*ReceivedRow) ProtoMessage() {}
 
 func (x *ReceivedRow) ProtoReflect() protoreflect.Message {
-	mi := &file_shard_rows_proto_msgTypes[16]
+	mi := &file_shard_rows_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2058,7 +2156,7 @@ func (x *ReceivedRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReceivedRow.ProtoReflect.Descriptor instead.
 func (*ReceivedRow) Descriptor() ([]byte, []int) {
-	return file_shard_rows_proto_rawDescGZIP(), []int{16}
+	return file_shard_rows_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ReceivedRow) GetId() uint32 {
@@ -2127,7 +2225,7 @@ type PendingRow struct {
 
 func (x *PendingRow) Reset() {
 	*x = PendingRow{}
-	mi := &file_shard_rows_proto_msgTypes[17]
+	mi := &file_shard_rows_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2139,7 +2237,7 @@ func (x *PendingRow) String() string {
 func (*PendingRow) ProtoMessage() {}
 
 func (x *PendingRow) ProtoReflect() protoreflect.Message {
-	mi := &file_shard_rows_proto_msgTypes[17]
+	mi := &file_shard_rows_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2152,7 +2250,7 @@ func (x *PendingRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PendingRow.ProtoReflect.Descriptor instead.
 func (*PendingRow) Descriptor() ([]byte, []int) {
-	return file_shard_rows_proto_rawDescGZIP(), []int{17}
+	return file_shard_rows_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *PendingRow) GetTarget() *Target {
@@ -2186,7 +2284,7 @@ type TailRow struct {
 
 func (x *TailRow) Reset() {
 	*x = TailRow{}
-	mi := &file_shard_rows_proto_msgTypes[18]
+	mi := &file_shard_rows_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2198,7 +2296,7 @@ func (x *TailRow) String() string {
 func (*TailRow) ProtoMessage() {}
 
 func (x *TailRow) ProtoReflect() protoreflect.Message {
-	mi := &file_shard_rows_proto_msgTypes[18]
+	mi := &file_shard_rows_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2211,7 +2309,7 @@ func (x *TailRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TailRow.ProtoReflect.Descriptor instead.
 func (*TailRow) Descriptor() ([]byte, []int) {
-	return file_shard_rows_proto_rawDescGZIP(), []int{18}
+	return file_shard_rows_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *TailRow) GetSpool() uint64 {
@@ -2265,7 +2363,7 @@ type TailMarks struct {
 
 func (x *TailMarks) Reset() {
 	*x = TailMarks{}
-	mi := &file_shard_rows_proto_msgTypes[19]
+	mi := &file_shard_rows_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2277,7 +2375,7 @@ func (x *TailMarks) String() string {
 func (*TailMarks) ProtoMessage() {}
 
 func (x *TailMarks) ProtoReflect() protoreflect.Message {
-	mi := &file_shard_rows_proto_msgTypes[19]
+	mi := &file_shard_rows_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2290,7 +2388,7 @@ func (x *TailMarks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TailMarks.ProtoReflect.Descriptor instead.
 func (*TailMarks) Descriptor() ([]byte, []int) {
-	return file_shard_rows_proto_rawDescGZIP(), []int{19}
+	return file_shard_rows_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *TailMarks) GetQos0End() uint64 {
@@ -2338,7 +2436,7 @@ type ShareMark struct {
 
 func (x *ShareMark) Reset() {
 	*x = ShareMark{}
-	mi := &file_shard_rows_proto_msgTypes[20]
+	mi := &file_shard_rows_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2350,7 +2448,7 @@ func (x *ShareMark) String() string {
 func (*ShareMark) ProtoMessage() {}
 
 func (x *ShareMark) ProtoReflect() protoreflect.Message {
-	mi := &file_shard_rows_proto_msgTypes[20]
+	mi := &file_shard_rows_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2363,7 +2461,7 @@ func (x *ShareMark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareMark.ProtoReflect.Descriptor instead.
 func (*ShareMark) Descriptor() ([]byte, []int) {
-	return file_shard_rows_proto_rawDescGZIP(), []int{20}
+	return file_shard_rows_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ShareMark) GetShare() string {
@@ -2391,7 +2489,7 @@ type RemovedRecords struct {
 
 func (x *RemovedRecords) Reset() {
 	*x = RemovedRecords{}
-	mi := &file_shard_rows_proto_msgTypes[21]
+	mi := &file_shard_rows_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2403,7 +2501,7 @@ func (x *RemovedRecords) String() string {
 func (*RemovedRecords) ProtoMessage() {}
 
 func (x *RemovedRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_shard_rows_proto_msgTypes[21]
+	mi := &file_shard_rows_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2416,7 +2514,7 @@ func (x *RemovedRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemovedRecords.ProtoReflect.Descriptor instead.
 func (*RemovedRecords) Descriptor() ([]byte, []int) {
-	return file_shard_rows_proto_rawDescGZIP(), []int{21}
+	return file_shard_rows_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RemovedRecords) GetFirst() uint64 {
@@ -2449,7 +2547,7 @@ type SpoolRow struct {
 
 func (x *SpoolRow) Reset() {
 	*x = SpoolRow{}
-	mi := &file_shard_rows_proto_msgTypes[22]
+	mi := &file_shard_rows_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2461,7 +2559,7 @@ func (x *SpoolRow) String() string {
 func (*SpoolRow) ProtoMessage() {}
 
 func (x *SpoolRow) ProtoReflect() protoreflect.Message {
-	mi := &file_shard_rows_proto_msgTypes[22]
+	mi := &file_shard_rows_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2474,7 +2572,7 @@ func (x *SpoolRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpoolRow.ProtoReflect.Descriptor instead.
 func (*SpoolRow) Descriptor() ([]byte, []int) {
-	return file_shard_rows_proto_rawDescGZIP(), []int{22}
+	return file_shard_rows_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *SpoolRow) GetCursor() uint64 {
@@ -2535,7 +2633,7 @@ type PartRow struct {
 
 func (x *PartRow) Reset() {
 	*x = PartRow{}
-	mi := &file_shard_rows_proto_msgTypes[23]
+	mi := &file_shard_rows_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2547,7 +2645,7 @@ func (x *PartRow) String() string {
 func (*PartRow) ProtoMessage() {}
 
 func (x *PartRow) ProtoReflect() protoreflect.Message {
-	mi := &file_shard_rows_proto_msgTypes[23]
+	mi := &file_shard_rows_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2560,7 +2658,7 @@ func (x *PartRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartRow.ProtoReflect.Descriptor instead.
 func (*PartRow) Descriptor() ([]byte, []int) {
-	return file_shard_rows_proto_rawDescGZIP(), []int{23}
+	return file_shard_rows_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *PartRow) GetSpool() uint64 {
@@ -2756,8 +2854,7 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\x04conn\x18\x03 \x01(\x04R\x04conn\x12\"\n" +
 	"\x04pick\x18\x04 \x01(\v2\x0e.shoal.v1.PickR\x04pick\x12%\n" +
 	"\x05login\x18\x05 \x01(\v2\x0f.shoal.v1.LoginR\x05login\x12\x10\n" +
-	"\x03seq\x18\x06 \x01(\x04R\x03seq\"\xeb\n" +
-	"\n" +
+	"\x03seq\x18\x06 \x01(\x04R\x03seq\"\xce\v\n" +
 	"\n" +
 	"SessionRow\x12\x18\n" +
 	"\adurable\x18\x01 \x01(\bR\adurable\x12\x12\n" +
@@ -2806,7 +2903,16 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\vrules_stamp\x181 \x01(\v2\x14.shoal.v1.RulesStampR\n" +
 	"rulesStamp\x128\n" +
 	"\flater_limits\x182 \x01(\v2\x15.shoal.v1.QueueLimitsR\vlaterLimits\x12\x19\n" +
-	"\bhas_user\x183 \x01(\bR\ahasUser\"\x82\x01\n" +
+	"\bhas_user\x183 \x01(\bR\ahasUser\x123\n" +
+	"\tsnapshots\x185 \x03(\v2\x15.shoal.v1.SnapshotRowR\tsnapshots\x12,\n" +
+	"\x12snapshots_moved_ms\x186 \x01(\x04R\x10snapshotsMovedMs\"\xb9\x01\n" +
+	"\vSnapshotRow\x12\x18\n" +
+	"\afilters\x18\x01 \x03(\tR\afilters\x12!\n" +
+	"\ffirst_replay\x18\x02 \x01(\x04R\vfirstReplay\x12\x1f\n" +
+	"\vlast_replay\x18\x03 \x01(\x04R\n" +
+	"lastReplay\x12\x1b\n" +
+	"\tpages_end\x18\x04 \x01(\x04R\bpagesEnd\x12/\n" +
+	"\awaiting\x18\x05 \x03(\v2\x15.shoal.v1.WaitingCopyR\awaiting\"\x82\x01\n" +
 	"\x06BidRow\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
 	"\x04boot\x18\x02 \x01(\x04R\x04boot\x12\x12\n" +
@@ -2912,7 +3018,7 @@ func file_shard_rows_proto_rawDescGZIP() []byte {
 	return file_shard_rows_proto_rawDescData
 }
 
-var file_shard_rows_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
+var file_shard_rows_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
 var file_shard_rows_proto_goTypes = []any{
 	(*ShardMeta)(nil),       // 0: shoal.v1.ShardMeta
 	(*LossRow)(nil),         // 1: shoal.v1.LossRow
@@ -2925,86 +3031,90 @@ var file_shard_rows_proto_goTypes = []any{
 	(*CachedRow)(nil),       // 8: shoal.v1.CachedRow
 	(*DueRow)(nil),          // 9: shoal.v1.DueRow
 	(*SessionRow)(nil),      // 10: shoal.v1.SessionRow
-	(*BidRow)(nil),          // 11: shoal.v1.BidRow
-	(*WillRow)(nil),         // 12: shoal.v1.WillRow
-	(*QueueRow)(nil),        // 13: shoal.v1.QueueRow
-	(*ReplayRow)(nil),       // 14: shoal.v1.ReplayRow
-	(*LiveRow)(nil),         // 15: shoal.v1.LiveRow
-	(*ReceivedRow)(nil),     // 16: shoal.v1.ReceivedRow
-	(*PendingRow)(nil),      // 17: shoal.v1.PendingRow
-	(*TailRow)(nil),         // 18: shoal.v1.TailRow
-	(*TailMarks)(nil),       // 19: shoal.v1.TailMarks
-	(*ShareMark)(nil),       // 20: shoal.v1.ShareMark
-	(*RemovedRecords)(nil),  // 21: shoal.v1.RemovedRecords
-	(*SpoolRow)(nil),        // 22: shoal.v1.SpoolRow
-	(*PartRow)(nil),         // 23: shoal.v1.PartRow
-	(*ClockReading)(nil),    // 24: shoal.v1.ClockReading
-	(*ShardLimits)(nil),     // 25: shoal.v1.ShardLimits
-	(*ClientStatus)(nil),    // 26: shoal.v1.ClientStatus
-	(*Room)(nil),            // 27: shoal.v1.Room
-	(*HistoryState)(nil),    // 28: shoal.v1.HistoryState
-	(*AbandonedReader)(nil), // 29: shoal.v1.AbandonedReader
-	(*HistoryPin)(nil),      // 30: shoal.v1.HistoryPin
-	(*Target)(nil),          // 31: shoal.v1.Target
-	(*Message)(nil),         // 32: shoal.v1.Message
-	(*RouteChange)(nil),     // 33: shoal.v1.RouteChange
-	(*Pick)(nil),            // 34: shoal.v1.Pick
-	(*Login)(nil),           // 35: shoal.v1.Login
-	(*Owner)(nil),           // 36: shoal.v1.Owner
-	(*Will)(nil),            // 37: shoal.v1.Will
-	(*Subscription)(nil),    // 38: shoal.v1.Subscription
-	(*QueueLimits)(nil),     // 39: shoal.v1.QueueLimits
-	(*ConnectorState)(nil),  // 40: shoal.v1.ConnectorState
-	(*ReceiveRule)(nil),     // 41: shoal.v1.ReceiveRule
-	(*RulesStamp)(nil),      // 42: shoal.v1.RulesStamp
-	(*Open)(nil),            // 43: shoal.v1.Open
+	(*SnapshotRow)(nil),     // 11: shoal.v1.SnapshotRow
+	(*BidRow)(nil),          // 12: shoal.v1.BidRow
+	(*WillRow)(nil),         // 13: shoal.v1.WillRow
+	(*QueueRow)(nil),        // 14: shoal.v1.QueueRow
+	(*ReplayRow)(nil),       // 15: shoal.v1.ReplayRow
+	(*LiveRow)(nil),         // 16: shoal.v1.LiveRow
+	(*ReceivedRow)(nil),     // 17: shoal.v1.ReceivedRow
+	(*PendingRow)(nil),      // 18: shoal.v1.PendingRow
+	(*TailRow)(nil),         // 19: shoal.v1.TailRow
+	(*TailMarks)(nil),       // 20: shoal.v1.TailMarks
+	(*ShareMark)(nil),       // 21: shoal.v1.ShareMark
+	(*RemovedRecords)(nil),  // 22: shoal.v1.RemovedRecords
+	(*SpoolRow)(nil),        // 23: shoal.v1.SpoolRow
+	(*PartRow)(nil),         // 24: shoal.v1.PartRow
+	(*ClockReading)(nil),    // 25: shoal.v1.ClockReading
+	(*ShardLimits)(nil),     // 26: shoal.v1.ShardLimits
+	(*ClientStatus)(nil),    // 27: shoal.v1.ClientStatus
+	(*Room)(nil),            // 28: shoal.v1.Room
+	(*HistoryState)(nil),    // 29: shoal.v1.HistoryState
+	(*AbandonedReader)(nil), // 30: shoal.v1.AbandonedReader
+	(*HistoryPin)(nil),      // 31: shoal.v1.HistoryPin
+	(*Target)(nil),          // 32: shoal.v1.Target
+	(*Message)(nil),         // 33: shoal.v1.Message
+	(*RouteChange)(nil),     // 34: shoal.v1.RouteChange
+	(*Pick)(nil),            // 35: shoal.v1.Pick
+	(*Login)(nil),           // 36: shoal.v1.Login
+	(*Owner)(nil),           // 37: shoal.v1.Owner
+	(*Will)(nil),            // 38: shoal.v1.Will
+	(*Subscription)(nil),    // 39: shoal.v1.Subscription
+	(*QueueLimits)(nil),     // 40: shoal.v1.QueueLimits
+	(*ConnectorState)(nil),  // 41: shoal.v1.ConnectorState
+	(*ReceiveRule)(nil),     // 42: shoal.v1.ReceiveRule
+	(*RulesStamp)(nil),      // 43: shoal.v1.RulesStamp
+	(*WaitingCopy)(nil),     // 44: shoal.v1.WaitingCopy
+	(*Open)(nil),            // 45: shoal.v1.Open
 }
 var file_shard_rows_proto_depIdxs = []int32{
 	2,  // 0: shoal.v1.ShardMeta.outboxes:type_name -> shoal.v1.OutboxMeta
 	3,  // 1: shoal.v1.ShardMeta.counters:type_name -> shoal.v1.ShardCounters
-	24, // 2: shoal.v1.ShardMeta.readings:type_name -> shoal.v1.ClockReading
-	25, // 3: shoal.v1.ShardMeta.limits:type_name -> shoal.v1.ShardLimits
-	26, // 4: shoal.v1.ShardMeta.statuses:type_name -> shoal.v1.ClientStatus
+	25, // 2: shoal.v1.ShardMeta.readings:type_name -> shoal.v1.ClockReading
+	26, // 3: shoal.v1.ShardMeta.limits:type_name -> shoal.v1.ShardLimits
+	27, // 4: shoal.v1.ShardMeta.statuses:type_name -> shoal.v1.ClientStatus
 	1,  // 5: shoal.v1.ShardMeta.losses:type_name -> shoal.v1.LossRow
-	27, // 6: shoal.v1.ShardMeta.room:type_name -> shoal.v1.Room
-	28, // 7: shoal.v1.ShardMeta.removed_histories:type_name -> shoal.v1.HistoryState
-	29, // 8: shoal.v1.ShardMeta.abandoned:type_name -> shoal.v1.AbandonedReader
-	30, // 9: shoal.v1.ShardMeta.history_pins:type_name -> shoal.v1.HistoryPin
-	31, // 10: shoal.v1.OutboxMeta.target:type_name -> shoal.v1.Target
-	32, // 11: shoal.v1.BodyRow.message:type_name -> shoal.v1.Message
-	33, // 12: shoal.v1.OutboxRow.route:type_name -> shoal.v1.RouteChange
-	34, // 13: shoal.v1.OutboxRow.picks:type_name -> shoal.v1.Pick
-	34, // 14: shoal.v1.DueRow.pick:type_name -> shoal.v1.Pick
-	35, // 15: shoal.v1.DueRow.login:type_name -> shoal.v1.Login
-	36, // 16: shoal.v1.SessionRow.former:type_name -> shoal.v1.Owner
-	37, // 17: shoal.v1.SessionRow.will:type_name -> shoal.v1.Will
-	38, // 18: shoal.v1.SessionRow.subscriptions:type_name -> shoal.v1.Subscription
-	16, // 19: shoal.v1.SessionRow.received:type_name -> shoal.v1.ReceivedRow
-	39, // 20: shoal.v1.SessionRow.limits:type_name -> shoal.v1.QueueLimits
-	14, // 21: shoal.v1.SessionRow.replays:type_name -> shoal.v1.ReplayRow
-	11, // 22: shoal.v1.SessionRow.bid:type_name -> shoal.v1.BidRow
-	12, // 23: shoal.v1.SessionRow.wills:type_name -> shoal.v1.WillRow
-	40, // 24: shoal.v1.SessionRow.connector:type_name -> shoal.v1.ConnectorState
-	18, // 25: shoal.v1.SessionRow.tail:type_name -> shoal.v1.TailRow
-	28, // 26: shoal.v1.SessionRow.history:type_name -> shoal.v1.HistoryState
-	41, // 27: shoal.v1.SessionRow.receive_rules:type_name -> shoal.v1.ReceiveRule
-	42, // 28: shoal.v1.SessionRow.rules_stamp:type_name -> shoal.v1.RulesStamp
-	39, // 29: shoal.v1.SessionRow.later_limits:type_name -> shoal.v1.QueueLimits
-	43, // 30: shoal.v1.BidRow.open:type_name -> shoal.v1.Open
-	17, // 31: shoal.v1.WillRow.pending:type_name -> shoal.v1.PendingRow
-	38, // 32: shoal.v1.ReplayRow.subscription:type_name -> shoal.v1.Subscription
-	15, // 33: shoal.v1.ReplayRow.seen:type_name -> shoal.v1.LiveRow
-	17, // 34: shoal.v1.ReceivedRow.pending:type_name -> shoal.v1.PendingRow
-	17, // 35: shoal.v1.ReceivedRow.retained:type_name -> shoal.v1.PendingRow
-	31, // 36: shoal.v1.PendingRow.target:type_name -> shoal.v1.Target
-	19, // 37: shoal.v1.TailRow.marks:type_name -> shoal.v1.TailMarks
-	20, // 38: shoal.v1.TailMarks.shares:type_name -> shoal.v1.ShareMark
-	21, // 39: shoal.v1.TailMarks.removed:type_name -> shoal.v1.RemovedRecords
-	40, // [40:40] is the sub-list for method output_type
-	40, // [40:40] is the sub-list for method input_type
-	40, // [40:40] is the sub-list for extension type_name
-	40, // [40:40] is the sub-list for extension extendee
-	0,  // [0:40] is the sub-list for field type_name
+	28, // 6: shoal.v1.ShardMeta.room:type_name -> shoal.v1.Room
+	29, // 7: shoal.v1.ShardMeta.removed_histories:type_name -> shoal.v1.HistoryState
+	30, // 8: shoal.v1.ShardMeta.abandoned:type_name -> shoal.v1.AbandonedReader
+	31, // 9: shoal.v1.ShardMeta.history_pins:type_name -> shoal.v1.HistoryPin
+	32, // 10: shoal.v1.OutboxMeta.target:type_name -> shoal.v1.Target
+	33, // 11: shoal.v1.BodyRow.message:type_name -> shoal.v1.Message
+	34, // 12: shoal.v1.OutboxRow.route:type_name -> shoal.v1.RouteChange
+	35, // 13: shoal.v1.OutboxRow.picks:type_name -> shoal.v1.Pick
+	35, // 14: shoal.v1.DueRow.pick:type_name -> shoal.v1.Pick
+	36, // 15: shoal.v1.DueRow.login:type_name -> shoal.v1.Login
+	37, // 16: shoal.v1.SessionRow.former:type_name -> shoal.v1.Owner
+	38, // 17: shoal.v1.SessionRow.will:type_name -> shoal.v1.Will
+	39, // 18: shoal.v1.SessionRow.subscriptions:type_name -> shoal.v1.Subscription
+	17, // 19: shoal.v1.SessionRow.received:type_name -> shoal.v1.ReceivedRow
+	40, // 20: shoal.v1.SessionRow.limits:type_name -> shoal.v1.QueueLimits
+	15, // 21: shoal.v1.SessionRow.replays:type_name -> shoal.v1.ReplayRow
+	12, // 22: shoal.v1.SessionRow.bid:type_name -> shoal.v1.BidRow
+	13, // 23: shoal.v1.SessionRow.wills:type_name -> shoal.v1.WillRow
+	41, // 24: shoal.v1.SessionRow.connector:type_name -> shoal.v1.ConnectorState
+	19, // 25: shoal.v1.SessionRow.tail:type_name -> shoal.v1.TailRow
+	29, // 26: shoal.v1.SessionRow.history:type_name -> shoal.v1.HistoryState
+	42, // 27: shoal.v1.SessionRow.receive_rules:type_name -> shoal.v1.ReceiveRule
+	43, // 28: shoal.v1.SessionRow.rules_stamp:type_name -> shoal.v1.RulesStamp
+	40, // 29: shoal.v1.SessionRow.later_limits:type_name -> shoal.v1.QueueLimits
+	11, // 30: shoal.v1.SessionRow.snapshots:type_name -> shoal.v1.SnapshotRow
+	44, // 31: shoal.v1.SnapshotRow.waiting:type_name -> shoal.v1.WaitingCopy
+	45, // 32: shoal.v1.BidRow.open:type_name -> shoal.v1.Open
+	18, // 33: shoal.v1.WillRow.pending:type_name -> shoal.v1.PendingRow
+	39, // 34: shoal.v1.ReplayRow.subscription:type_name -> shoal.v1.Subscription
+	16, // 35: shoal.v1.ReplayRow.seen:type_name -> shoal.v1.LiveRow
+	18, // 36: shoal.v1.ReceivedRow.pending:type_name -> shoal.v1.PendingRow
+	18, // 37: shoal.v1.ReceivedRow.retained:type_name -> shoal.v1.PendingRow
+	32, // 38: shoal.v1.PendingRow.target:type_name -> shoal.v1.Target
+	20, // 39: shoal.v1.TailRow.marks:type_name -> shoal.v1.TailMarks
+	21, // 40: shoal.v1.TailMarks.shares:type_name -> shoal.v1.ShareMark
+	22, // 41: shoal.v1.TailMarks.removed:type_name -> shoal.v1.RemovedRecords
+	42, // [42:42] is the sub-list for method output_type
+	42, // [42:42] is the sub-list for method input_type
+	42, // [42:42] is the sub-list for extension type_name
+	42, // [42:42] is the sub-list for extension extendee
+	0,  // [0:42] is the sub-list for field type_name
 }
 
 func init() { file_shard_rows_proto_init() }
@@ -3022,7 +3132,7 @@ func file_shard_rows_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_shard_rows_proto_rawDesc), len(file_shard_rows_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   24,
+			NumMessages:   25,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -361,7 +361,7 @@ func (x ConnectorCommand_Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ConnectorCommand_Action.Descriptor instead.
 func (ConnectorCommand_Action) EnumDescriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{29, 0}
+	return file_stream_proto_rawDescGZIP(), []int{30, 0}
 }
 
 // Entry is the data of one raft log entry of any group. Entries of an unknown
@@ -2451,7 +2451,9 @@ type Subscribe struct {
 	// is applied, or a Subscribe with activate. SUBACK must follow that command.
 	Pending bool `protobuf:"varint,6,opt,name=pending,proto3" json:"pending,omitempty"`
 	// activate, of format 16, ends that for all subscriptions of the session. It adds none.
-	Activate      bool `protobuf:"varint,7,opt,name=activate,proto3" json:"activate,omitempty"`
+	Activate bool `protobuf:"varint,7,opt,name=activate,proto3" json:"activate,omitempty"`
+	// retained_first, of format 19: live messages that only the new subscriptions bring wait for the retained ones.
+	RetainedFirst bool `protobuf:"varint,8,opt,name=retained_first,json=retainedFirst,proto3" json:"retained_first,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2535,6 +2537,93 @@ func (x *Subscribe) GetActivate() bool {
 	return false
 }
 
+func (x *Subscribe) GetRetainedFirst() bool {
+	if x != nil {
+		return x.RetainedFirst
+	}
+	return false
+}
+
+// WaitingCopy is a live message that waits for the retained messages of a SUBSCRIBE. It is of format 19.
+type WaitingCopy struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Message *Message               `protobuf:"bytes,1,opt,name=message,proto3" json:"message,omitempty"`
+	// qos and retain are what the client gets.
+	Qos    uint32 `protobuf:"varint,2,opt,name=qos,proto3" json:"qos,omitempty"`
+	Retain bool   `protobuf:"varint,3,opt,name=retain,proto3" json:"retain,omitempty"`
+	// identifiers are the Subscription Identifiers.
+	Identifiers []uint32 `protobuf:"varint,4,rep,packed,name=identifiers,proto3" json:"identifiers,omitempty"`
+	// at_ms is the shard's clock when the wait began; 0 in backups.
+	AtMs          uint64 `protobuf:"varint,5,opt,name=at_ms,json=atMs,proto3" json:"at_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WaitingCopy) Reset() {
+	*x = WaitingCopy{}
+	mi := &file_stream_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WaitingCopy) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WaitingCopy) ProtoMessage() {}
+
+func (x *WaitingCopy) ProtoReflect() protoreflect.Message {
+	mi := &file_stream_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WaitingCopy.ProtoReflect.Descriptor instead.
+func (*WaitingCopy) Descriptor() ([]byte, []int) {
+	return file_stream_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *WaitingCopy) GetMessage() *Message {
+	if x != nil {
+		return x.Message
+	}
+	return nil
+}
+
+func (x *WaitingCopy) GetQos() uint32 {
+	if x != nil {
+		return x.Qos
+	}
+	return 0
+}
+
+func (x *WaitingCopy) GetRetain() bool {
+	if x != nil {
+		return x.Retain
+	}
+	return false
+}
+
+func (x *WaitingCopy) GetIdentifiers() []uint32 {
+	if x != nil {
+		return x.Identifiers
+	}
+	return nil
+}
+
+func (x *WaitingCopy) GetAtMs() uint64 {
+	if x != nil {
+		return x.AtMs
+	}
+	return 0
+}
+
 type Unsubscribe struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Client        string                 `protobuf:"bytes,1,opt,name=client,proto3" json:"client,omitempty"`
@@ -2546,7 +2635,7 @@ type Unsubscribe struct {
 
 func (x *Unsubscribe) Reset() {
 	*x = Unsubscribe{}
-	mi := &file_stream_proto_msgTypes[20]
+	mi := &file_stream_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2558,7 +2647,7 @@ func (x *Unsubscribe) String() string {
 func (*Unsubscribe) ProtoMessage() {}
 
 func (x *Unsubscribe) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[20]
+	mi := &file_stream_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2571,7 +2660,7 @@ func (x *Unsubscribe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Unsubscribe.ProtoReflect.Descriptor instead.
 func (*Unsubscribe) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{20}
+	return file_stream_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Unsubscribe) GetClient() string {
@@ -2622,7 +2711,7 @@ type Received struct {
 
 func (x *Received) Reset() {
 	*x = Received{}
-	mi := &file_stream_proto_msgTypes[21]
+	mi := &file_stream_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2634,7 +2723,7 @@ func (x *Received) String() string {
 func (*Received) ProtoMessage() {}
 
 func (x *Received) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[21]
+	mi := &file_stream_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2647,7 +2736,7 @@ func (x *Received) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Received.ProtoReflect.Descriptor instead.
 func (*Received) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{21}
+	return file_stream_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Received) GetClient() string {
@@ -2730,7 +2819,7 @@ type TargetPick struct {
 
 func (x *TargetPick) Reset() {
 	*x = TargetPick{}
-	mi := &file_stream_proto_msgTypes[22]
+	mi := &file_stream_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2742,7 +2831,7 @@ func (x *TargetPick) String() string {
 func (*TargetPick) ProtoMessage() {}
 
 func (x *TargetPick) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[22]
+	mi := &file_stream_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2755,7 +2844,7 @@ func (x *TargetPick) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TargetPick.ProtoReflect.Descriptor instead.
 func (*TargetPick) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{22}
+	return file_stream_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *TargetPick) GetTarget() *Target {
@@ -2784,7 +2873,7 @@ type Target struct {
 
 func (x *Target) Reset() {
 	*x = Target{}
-	mi := &file_stream_proto_msgTypes[23]
+	mi := &file_stream_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2796,7 +2885,7 @@ func (x *Target) String() string {
 func (*Target) ProtoMessage() {}
 
 func (x *Target) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[23]
+	mi := &file_stream_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2809,7 +2898,7 @@ func (x *Target) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Target.ProtoReflect.Descriptor instead.
 func (*Target) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{23}
+	return file_stream_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Target) GetGroup() uint32 {
@@ -2847,7 +2936,7 @@ type Released struct {
 
 func (x *Released) Reset() {
 	*x = Released{}
-	mi := &file_stream_proto_msgTypes[24]
+	mi := &file_stream_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2859,7 +2948,7 @@ func (x *Released) String() string {
 func (*Released) ProtoMessage() {}
 
 func (x *Released) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[24]
+	mi := &file_stream_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2872,7 +2961,7 @@ func (x *Released) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Released.ProtoReflect.Descriptor instead.
 func (*Released) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{24}
+	return file_stream_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Released) GetClient() string {
@@ -2917,7 +3006,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_stream_proto_msgTypes[25]
+	mi := &file_stream_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2929,7 +3018,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[25]
+	mi := &file_stream_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2942,7 +3031,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{25}
+	return file_stream_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Release) GetClient() string {
@@ -3006,7 +3095,7 @@ type Ack struct {
 
 func (x *Ack) Reset() {
 	*x = Ack{}
-	mi := &file_stream_proto_msgTypes[26]
+	mi := &file_stream_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3018,7 +3107,7 @@ func (x *Ack) String() string {
 func (*Ack) ProtoMessage() {}
 
 func (x *Ack) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[26]
+	mi := &file_stream_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3031,7 +3120,7 @@ func (x *Ack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ack.ProtoReflect.Descriptor instead.
 func (*Ack) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{26}
+	return file_stream_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Ack) GetClient() string {
@@ -3158,7 +3247,7 @@ type ConnectorState struct {
 
 func (x *ConnectorState) Reset() {
 	*x = ConnectorState{}
-	mi := &file_stream_proto_msgTypes[27]
+	mi := &file_stream_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3170,7 +3259,7 @@ func (x *ConnectorState) String() string {
 func (*ConnectorState) ProtoMessage() {}
 
 func (x *ConnectorState) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[27]
+	mi := &file_stream_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3183,7 +3272,7 @@ func (x *ConnectorState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectorState.ProtoReflect.Descriptor instead.
 func (*ConnectorState) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{27}
+	return file_stream_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ConnectorState) GetIncarnation() uint64 {
@@ -3289,7 +3378,7 @@ type ConnectorNote struct {
 
 func (x *ConnectorNote) Reset() {
 	*x = ConnectorNote{}
-	mi := &file_stream_proto_msgTypes[28]
+	mi := &file_stream_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3301,7 +3390,7 @@ func (x *ConnectorNote) String() string {
 func (*ConnectorNote) ProtoMessage() {}
 
 func (x *ConnectorNote) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[28]
+	mi := &file_stream_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3314,7 +3403,7 @@ func (x *ConnectorNote) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectorNote.ProtoReflect.Descriptor instead.
 func (*ConnectorNote) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{28}
+	return file_stream_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ConnectorNote) GetKey() string {
@@ -3366,7 +3455,7 @@ type ConnectorCommand struct {
 
 func (x *ConnectorCommand) Reset() {
 	*x = ConnectorCommand{}
-	mi := &file_stream_proto_msgTypes[29]
+	mi := &file_stream_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3378,7 +3467,7 @@ func (x *ConnectorCommand) String() string {
 func (*ConnectorCommand) ProtoMessage() {}
 
 func (x *ConnectorCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[29]
+	mi := &file_stream_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3391,7 +3480,7 @@ func (x *ConnectorCommand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectorCommand.ProtoReflect.Descriptor instead.
 func (*ConnectorCommand) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{29}
+	return file_stream_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ConnectorCommand) GetClient() string {
@@ -3531,7 +3620,7 @@ type ConnectorEntry struct {
 
 func (x *ConnectorEntry) Reset() {
 	*x = ConnectorEntry{}
-	mi := &file_stream_proto_msgTypes[30]
+	mi := &file_stream_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3543,7 +3632,7 @@ func (x *ConnectorEntry) String() string {
 func (*ConnectorEntry) ProtoMessage() {}
 
 func (x *ConnectorEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[30]
+	mi := &file_stream_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3556,7 +3645,7 @@ func (x *ConnectorEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectorEntry.ProtoReflect.Descriptor instead.
 func (*ConnectorEntry) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{30}
+	return file_stream_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ConnectorEntry) GetSeq() uint64 {
@@ -3586,7 +3675,7 @@ type RejectedMessage struct {
 
 func (x *RejectedMessage) Reset() {
 	*x = RejectedMessage{}
-	mi := &file_stream_proto_msgTypes[31]
+	mi := &file_stream_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3598,7 +3687,7 @@ func (x *RejectedMessage) String() string {
 func (*RejectedMessage) ProtoMessage() {}
 
 func (x *RejectedMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[31]
+	mi := &file_stream_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3611,7 +3700,7 @@ func (x *RejectedMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectedMessage.ProtoReflect.Descriptor instead.
 func (*RejectedMessage) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{31}
+	return file_stream_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *RejectedMessage) GetMessage() *Message {
@@ -3659,7 +3748,7 @@ type RouteChange struct {
 
 func (x *RouteChange) Reset() {
 	*x = RouteChange{}
-	mi := &file_stream_proto_msgTypes[32]
+	mi := &file_stream_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3671,7 +3760,7 @@ func (x *RouteChange) String() string {
 func (*RouteChange) ProtoMessage() {}
 
 func (x *RouteChange) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[32]
+	mi := &file_stream_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3684,7 +3773,7 @@ func (x *RouteChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteChange.ProtoReflect.Descriptor instead.
 func (*RouteChange) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{32}
+	return file_stream_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *RouteChange) GetFilter() string {
@@ -3763,7 +3852,7 @@ type Tick struct {
 
 func (x *Tick) Reset() {
 	*x = Tick{}
-	mi := &file_stream_proto_msgTypes[33]
+	mi := &file_stream_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3775,7 +3864,7 @@ func (x *Tick) String() string {
 func (*Tick) ProtoMessage() {}
 
 func (x *Tick) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[33]
+	mi := &file_stream_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3788,7 +3877,7 @@ func (x *Tick) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tick.ProtoReflect.Descriptor instead.
 func (*Tick) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{33}
+	return file_stream_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Tick) GetWallMs() uint64 {
@@ -3837,7 +3926,7 @@ type ClockReading struct {
 
 func (x *ClockReading) Reset() {
 	*x = ClockReading{}
-	mi := &file_stream_proto_msgTypes[34]
+	mi := &file_stream_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3849,7 +3938,7 @@ func (x *ClockReading) String() string {
 func (*ClockReading) ProtoMessage() {}
 
 func (x *ClockReading) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[34]
+	mi := &file_stream_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3862,7 +3951,7 @@ func (x *ClockReading) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClockReading.ProtoReflect.Descriptor instead.
 func (*ClockReading) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{34}
+	return file_stream_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ClockReading) GetNode() string {
@@ -3957,7 +4046,7 @@ type Page struct {
 
 func (x *Page) Reset() {
 	*x = Page{}
-	mi := &file_stream_proto_msgTypes[35]
+	mi := &file_stream_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3969,7 +4058,7 @@ func (x *Page) String() string {
 func (*Page) ProtoMessage() {}
 
 func (x *Page) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[35]
+	mi := &file_stream_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3982,7 +4071,7 @@ func (x *Page) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Page.ProtoReflect.Descriptor instead.
 func (*Page) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{35}
+	return file_stream_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Page) GetClient() string {
@@ -4076,7 +4165,7 @@ type Live struct {
 
 func (x *Live) Reset() {
 	*x = Live{}
-	mi := &file_stream_proto_msgTypes[36]
+	mi := &file_stream_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4088,7 +4177,7 @@ func (x *Live) String() string {
 func (*Live) ProtoMessage() {}
 
 func (x *Live) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[36]
+	mi := &file_stream_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4101,7 +4190,7 @@ func (x *Live) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Live.ProtoReflect.Descriptor instead.
 func (*Live) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{36}
+	return file_stream_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Live) GetClient() string {
@@ -4170,7 +4259,7 @@ type ShardLimits struct {
 
 func (x *ShardLimits) Reset() {
 	*x = ShardLimits{}
-	mi := &file_stream_proto_msgTypes[37]
+	mi := &file_stream_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4182,7 +4271,7 @@ func (x *ShardLimits) String() string {
 func (*ShardLimits) ProtoMessage() {}
 
 func (x *ShardLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[37]
+	mi := &file_stream_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4195,7 +4284,7 @@ func (x *ShardLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardLimits.ProtoReflect.Descriptor instead.
 func (*ShardLimits) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{37}
+	return file_stream_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ShardLimits) GetQueueMessages() uint64 {
@@ -4353,7 +4442,7 @@ type Budget struct {
 
 func (x *Budget) Reset() {
 	*x = Budget{}
-	mi := &file_stream_proto_msgTypes[38]
+	mi := &file_stream_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4365,7 +4454,7 @@ func (x *Budget) String() string {
 func (*Budget) ProtoMessage() {}
 
 func (x *Budget) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[38]
+	mi := &file_stream_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4378,7 +4467,7 @@ func (x *Budget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Budget.ProtoReflect.Descriptor instead.
 func (*Budget) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{38}
+	return file_stream_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Budget) GetQueued() uint64 {
@@ -4415,7 +4504,7 @@ type ClientStatus struct {
 
 func (x *ClientStatus) Reset() {
 	*x = ClientStatus{}
-	mi := &file_stream_proto_msgTypes[39]
+	mi := &file_stream_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4427,7 +4516,7 @@ func (x *ClientStatus) String() string {
 func (*ClientStatus) ProtoMessage() {}
 
 func (x *ClientStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[39]
+	mi := &file_stream_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4440,7 +4529,7 @@ func (x *ClientStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientStatus.ProtoReflect.Descriptor instead.
 func (*ClientStatus) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{39}
+	return file_stream_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ClientStatus) GetClient() string {
@@ -4513,7 +4602,7 @@ type Announce struct {
 
 func (x *Announce) Reset() {
 	*x = Announce{}
-	mi := &file_stream_proto_msgTypes[40]
+	mi := &file_stream_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4525,7 +4614,7 @@ func (x *Announce) String() string {
 func (*Announce) ProtoMessage() {}
 
 func (x *Announce) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[40]
+	mi := &file_stream_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4538,7 +4627,7 @@ func (x *Announce) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Announce.ProtoReflect.Descriptor instead.
 func (*Announce) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{40}
+	return file_stream_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Announce) GetFirst() uint64 {
@@ -4574,7 +4663,7 @@ type AnnounceRun struct {
 
 func (x *AnnounceRun) Reset() {
 	*x = AnnounceRun{}
-	mi := &file_stream_proto_msgTypes[41]
+	mi := &file_stream_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4586,7 +4675,7 @@ func (x *AnnounceRun) String() string {
 func (*AnnounceRun) ProtoMessage() {}
 
 func (x *AnnounceRun) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[41]
+	mi := &file_stream_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4599,7 +4688,7 @@ func (x *AnnounceRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceRun.ProtoReflect.Descriptor instead.
 func (*AnnounceRun) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{41}
+	return file_stream_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *AnnounceRun) GetCount() uint32 {
@@ -4658,7 +4747,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_stream_proto_msgTypes[42]
+	mi := &file_stream_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4670,7 +4759,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[42]
+	mi := &file_stream_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4683,7 +4772,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{42}
+	return file_stream_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Load) GetBackup() string {
@@ -4781,7 +4870,7 @@ type LoadMessage struct {
 
 func (x *LoadMessage) Reset() {
 	*x = LoadMessage{}
-	mi := &file_stream_proto_msgTypes[43]
+	mi := &file_stream_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4793,7 +4882,7 @@ func (x *LoadMessage) String() string {
 func (*LoadMessage) ProtoMessage() {}
 
 func (x *LoadMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[43]
+	mi := &file_stream_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4806,7 +4895,7 @@ func (x *LoadMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadMessage.ProtoReflect.Descriptor instead.
 func (*LoadMessage) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{43}
+	return file_stream_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *LoadMessage) GetNumber() uint64 {
@@ -4835,7 +4924,7 @@ type LoadQueue struct {
 
 func (x *LoadQueue) Reset() {
 	*x = LoadQueue{}
-	mi := &file_stream_proto_msgTypes[44]
+	mi := &file_stream_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4847,7 +4936,7 @@ func (x *LoadQueue) String() string {
 func (*LoadQueue) ProtoMessage() {}
 
 func (x *LoadQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[44]
+	mi := &file_stream_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4860,7 +4949,7 @@ func (x *LoadQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadQueue.ProtoReflect.Descriptor instead.
 func (*LoadQueue) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{44}
+	return file_stream_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *LoadQueue) GetClient() string {
@@ -4902,14 +4991,16 @@ type LoadSession struct {
 	// connector, of format 13, is as in SessionRow.
 	Connector *ConnectorState `protobuf:"bytes,11,opt,name=connector,proto3" json:"connector,omitempty"`
 	// has_user, of format 19, is as in SessionRow.
-	HasUser       bool `protobuf:"varint,12,opt,name=has_user,json=hasUser,proto3" json:"has_user,omitempty"`
+	HasUser bool `protobuf:"varint,12,opt,name=has_user,json=hasUser,proto3" json:"has_user,omitempty"`
+	// waiting, of format 19, follow the messages of the queue when the restore ends.
+	Waiting       []*WaitingCopy `protobuf:"bytes,13,rep,name=waiting,proto3" json:"waiting,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LoadSession) Reset() {
 	*x = LoadSession{}
-	mi := &file_stream_proto_msgTypes[45]
+	mi := &file_stream_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4921,7 +5012,7 @@ func (x *LoadSession) String() string {
 func (*LoadSession) ProtoMessage() {}
 
 func (x *LoadSession) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[45]
+	mi := &file_stream_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4934,7 +5025,7 @@ func (x *LoadSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadSession.ProtoReflect.Descriptor instead.
 func (*LoadSession) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{45}
+	return file_stream_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *LoadSession) GetClient() string {
@@ -5021,6 +5112,13 @@ func (x *LoadSession) GetHasUser() bool {
 	return false
 }
 
+func (x *LoadSession) GetWaiting() []*WaitingCopy {
+	if x != nil {
+		return x.Waiting
+	}
+	return nil
+}
+
 // LoadReceived is a QoS 2 message of the session's client that has got PUBREC and not
 // PUBREL.
 type LoadReceived struct {
@@ -5036,7 +5134,7 @@ type LoadReceived struct {
 
 func (x *LoadReceived) Reset() {
 	*x = LoadReceived{}
-	mi := &file_stream_proto_msgTypes[46]
+	mi := &file_stream_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5048,7 +5146,7 @@ func (x *LoadReceived) String() string {
 func (*LoadReceived) ProtoMessage() {}
 
 func (x *LoadReceived) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[46]
+	mi := &file_stream_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5061,7 +5159,7 @@ func (x *LoadReceived) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadReceived.ProtoReflect.Descriptor instead.
 func (*LoadReceived) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{46}
+	return file_stream_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *LoadReceived) GetId() uint32 {
@@ -5103,7 +5201,7 @@ type LoadSent struct {
 
 func (x *LoadSent) Reset() {
 	*x = LoadSent{}
-	mi := &file_stream_proto_msgTypes[47]
+	mi := &file_stream_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5115,7 +5213,7 @@ func (x *LoadSent) String() string {
 func (*LoadSent) ProtoMessage() {}
 
 func (x *LoadSent) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[47]
+	mi := &file_stream_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5128,7 +5226,7 @@ func (x *LoadSent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadSent.ProtoReflect.Descriptor instead.
 func (*LoadSent) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{47}
+	return file_stream_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *LoadSent) GetGroup() uint32 {
@@ -5157,7 +5255,7 @@ type LoadRetained struct {
 
 func (x *LoadRetained) Reset() {
 	*x = LoadRetained{}
-	mi := &file_stream_proto_msgTypes[48]
+	mi := &file_stream_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5169,7 +5267,7 @@ func (x *LoadRetained) String() string {
 func (*LoadRetained) ProtoMessage() {}
 
 func (x *LoadRetained) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[48]
+	mi := &file_stream_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5182,7 +5280,7 @@ func (x *LoadRetained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadRetained.ProtoReflect.Descriptor instead.
 func (*LoadRetained) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{48}
+	return file_stream_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *LoadRetained) GetMessage() *Message {
@@ -5218,7 +5316,7 @@ type LoadWake struct {
 
 func (x *LoadWake) Reset() {
 	*x = LoadWake{}
-	mi := &file_stream_proto_msgTypes[49]
+	mi := &file_stream_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5230,7 +5328,7 @@ func (x *LoadWake) String() string {
 func (*LoadWake) ProtoMessage() {}
 
 func (x *LoadWake) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[49]
+	mi := &file_stream_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5243,7 +5341,7 @@ func (x *LoadWake) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadWake.ProtoReflect.Descriptor instead.
 func (*LoadWake) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{49}
+	return file_stream_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *LoadWake) GetClient() string {
@@ -5276,7 +5374,7 @@ type LoadDue struct {
 
 func (x *LoadDue) Reset() {
 	*x = LoadDue{}
-	mi := &file_stream_proto_msgTypes[50]
+	mi := &file_stream_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5288,7 +5386,7 @@ func (x *LoadDue) String() string {
 func (*LoadDue) ProtoMessage() {}
 
 func (x *LoadDue) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[50]
+	mi := &file_stream_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5301,7 +5399,7 @@ func (x *LoadDue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadDue.ProtoReflect.Descriptor instead.
 func (*LoadDue) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{50}
+	return file_stream_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *LoadDue) GetNumber() uint64 {
@@ -5360,7 +5458,7 @@ type Arrival struct {
 
 func (x *Arrival) Reset() {
 	*x = Arrival{}
-	mi := &file_stream_proto_msgTypes[51]
+	mi := &file_stream_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5372,7 +5470,7 @@ func (x *Arrival) String() string {
 func (*Arrival) ProtoMessage() {}
 
 func (x *Arrival) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[51]
+	mi := &file_stream_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5385,7 +5483,7 @@ func (x *Arrival) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Arrival.ProtoReflect.Descriptor instead.
 func (*Arrival) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{51}
+	return file_stream_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Arrival) GetTransfer() uint64 {
@@ -5471,7 +5569,7 @@ type ArrivalRetained struct {
 
 func (x *ArrivalRetained) Reset() {
 	*x = ArrivalRetained{}
-	mi := &file_stream_proto_msgTypes[52]
+	mi := &file_stream_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5483,7 +5581,7 @@ func (x *ArrivalRetained) String() string {
 func (*ArrivalRetained) ProtoMessage() {}
 
 func (x *ArrivalRetained) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[52]
+	mi := &file_stream_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5496,7 +5594,7 @@ func (x *ArrivalRetained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArrivalRetained.ProtoReflect.Descriptor instead.
 func (*ArrivalRetained) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{52}
+	return file_stream_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ArrivalRetained) GetMessage() uint64 {
@@ -5534,7 +5632,7 @@ type ArrivalWill struct {
 
 func (x *ArrivalWill) Reset() {
 	*x = ArrivalWill{}
-	mi := &file_stream_proto_msgTypes[53]
+	mi := &file_stream_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5546,7 +5644,7 @@ func (x *ArrivalWill) String() string {
 func (*ArrivalWill) ProtoMessage() {}
 
 func (x *ArrivalWill) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[53]
+	mi := &file_stream_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5559,7 +5657,7 @@ func (x *ArrivalWill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArrivalWill.ProtoReflect.Descriptor instead.
 func (*ArrivalWill) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{53}
+	return file_stream_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ArrivalWill) GetClient() string {
@@ -5614,7 +5712,7 @@ type Dispatch struct {
 
 func (x *Dispatch) Reset() {
 	*x = Dispatch{}
-	mi := &file_stream_proto_msgTypes[54]
+	mi := &file_stream_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5626,7 +5724,7 @@ func (x *Dispatch) String() string {
 func (*Dispatch) ProtoMessage() {}
 
 func (x *Dispatch) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[54]
+	mi := &file_stream_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5639,7 +5737,7 @@ func (x *Dispatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dispatch.ProtoReflect.Descriptor instead.
 func (*Dispatch) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{54}
+	return file_stream_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Dispatch) GetDue() uint64 {
@@ -5720,7 +5818,7 @@ type Relieve struct {
 
 func (x *Relieve) Reset() {
 	*x = Relieve{}
-	mi := &file_stream_proto_msgTypes[55]
+	mi := &file_stream_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5732,7 +5830,7 @@ func (x *Relieve) String() string {
 func (*Relieve) ProtoMessage() {}
 
 func (x *Relieve) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[55]
+	mi := &file_stream_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5745,7 +5843,7 @@ func (x *Relieve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Relieve.ProtoReflect.Descriptor instead.
 func (*Relieve) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{55}
+	return file_stream_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Relieve) GetClient() string {
@@ -5802,7 +5900,7 @@ type Behind struct {
 
 func (x *Behind) Reset() {
 	*x = Behind{}
-	mi := &file_stream_proto_msgTypes[56]
+	mi := &file_stream_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5814,7 +5912,7 @@ func (x *Behind) String() string {
 func (*Behind) ProtoMessage() {}
 
 func (x *Behind) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[56]
+	mi := &file_stream_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5827,7 +5925,7 @@ func (x *Behind) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Behind.ProtoReflect.Descriptor instead.
 func (*Behind) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{56}
+	return file_stream_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Behind) GetShare() string {
@@ -5865,7 +5963,7 @@ type Fence struct {
 
 func (x *Fence) Reset() {
 	*x = Fence{}
-	mi := &file_stream_proto_msgTypes[57]
+	mi := &file_stream_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5877,7 +5975,7 @@ func (x *Fence) String() string {
 func (*Fence) ProtoMessage() {}
 
 func (x *Fence) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[57]
+	mi := &file_stream_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5890,7 +5988,7 @@ func (x *Fence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fence.ProtoReflect.Descriptor instead.
 func (*Fence) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{57}
+	return file_stream_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Fence) GetNumber() uint64 {
@@ -5946,7 +6044,7 @@ type OutboxSent struct {
 
 func (x *OutboxSent) Reset() {
 	*x = OutboxSent{}
-	mi := &file_stream_proto_msgTypes[58]
+	mi := &file_stream_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5958,7 +6056,7 @@ func (x *OutboxSent) String() string {
 func (*OutboxSent) ProtoMessage() {}
 
 func (x *OutboxSent) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[58]
+	mi := &file_stream_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5971,7 +6069,7 @@ func (x *OutboxSent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutboxSent.ProtoReflect.Descriptor instead.
 func (*OutboxSent) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{58}
+	return file_stream_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *OutboxSent) GetTarget() *Target {
@@ -6005,7 +6103,7 @@ type NodeBoot struct {
 
 func (x *NodeBoot) Reset() {
 	*x = NodeBoot{}
-	mi := &file_stream_proto_msgTypes[59]
+	mi := &file_stream_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6017,7 +6115,7 @@ func (x *NodeBoot) String() string {
 func (*NodeBoot) ProtoMessage() {}
 
 func (x *NodeBoot) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[59]
+	mi := &file_stream_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6030,7 +6128,7 @@ func (x *NodeBoot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeBoot.ProtoReflect.Descriptor instead.
 func (*NodeBoot) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{59}
+	return file_stream_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *NodeBoot) GetNode() string {
@@ -6077,7 +6175,7 @@ type OutboxAnswered struct {
 
 func (x *OutboxAnswered) Reset() {
 	*x = OutboxAnswered{}
-	mi := &file_stream_proto_msgTypes[60]
+	mi := &file_stream_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6089,7 +6187,7 @@ func (x *OutboxAnswered) String() string {
 func (*OutboxAnswered) ProtoMessage() {}
 
 func (x *OutboxAnswered) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[60]
+	mi := &file_stream_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6102,7 +6200,7 @@ func (x *OutboxAnswered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutboxAnswered.ProtoReflect.Descriptor instead.
 func (*OutboxAnswered) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{60}
+	return file_stream_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *OutboxAnswered) GetTarget() *Target {
@@ -6154,7 +6252,7 @@ type BatchAnswer struct {
 
 func (x *BatchAnswer) Reset() {
 	*x = BatchAnswer{}
-	mi := &file_stream_proto_msgTypes[61]
+	mi := &file_stream_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6166,7 +6264,7 @@ func (x *BatchAnswer) String() string {
 func (*BatchAnswer) ProtoMessage() {}
 
 func (x *BatchAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[61]
+	mi := &file_stream_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6179,7 +6277,7 @@ func (x *BatchAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchAnswer.ProtoReflect.Descriptor instead.
 func (*BatchAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{61}
+	return file_stream_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *BatchAnswer) GetRefusal() Refusal {
@@ -6237,7 +6335,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_stream_proto_msgTypes[62]
+	mi := &file_stream_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6249,7 +6347,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[62]
+	mi := &file_stream_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6262,7 +6360,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{62}
+	return file_stream_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Answer) GetN() uint64 {
@@ -6328,7 +6426,7 @@ type OpenAnswer struct {
 
 func (x *OpenAnswer) Reset() {
 	*x = OpenAnswer{}
-	mi := &file_stream_proto_msgTypes[63]
+	mi := &file_stream_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6340,7 +6438,7 @@ func (x *OpenAnswer) String() string {
 func (*OpenAnswer) ProtoMessage() {}
 
 func (x *OpenAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[63]
+	mi := &file_stream_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6353,7 +6451,7 @@ func (x *OpenAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenAnswer.ProtoReflect.Descriptor instead.
 func (*OpenAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{63}
+	return file_stream_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *OpenAnswer) GetPresent() bool {
@@ -6446,7 +6544,7 @@ type Owner struct {
 
 func (x *Owner) Reset() {
 	*x = Owner{}
-	mi := &file_stream_proto_msgTypes[64]
+	mi := &file_stream_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6458,7 +6556,7 @@ func (x *Owner) String() string {
 func (*Owner) ProtoMessage() {}
 
 func (x *Owner) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[64]
+	mi := &file_stream_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6471,7 +6569,7 @@ func (x *Owner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Owner.ProtoReflect.Descriptor instead.
 func (*Owner) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{64}
+	return file_stream_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Owner) GetNode() string {
@@ -6508,7 +6606,7 @@ type SubscribeAnswer struct {
 
 func (x *SubscribeAnswer) Reset() {
 	*x = SubscribeAnswer{}
-	mi := &file_stream_proto_msgTypes[65]
+	mi := &file_stream_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6520,7 +6618,7 @@ func (x *SubscribeAnswer) String() string {
 func (*SubscribeAnswer) ProtoMessage() {}
 
 func (x *SubscribeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[65]
+	mi := &file_stream_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6533,7 +6631,7 @@ func (x *SubscribeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscribeAnswer.ProtoReflect.Descriptor instead.
 func (*SubscribeAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{65}
+	return file_stream_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *SubscribeAnswer) GetRoute() uint64 {
@@ -6561,7 +6659,7 @@ type UnsubscribeAnswer struct {
 
 func (x *UnsubscribeAnswer) Reset() {
 	*x = UnsubscribeAnswer{}
-	mi := &file_stream_proto_msgTypes[66]
+	mi := &file_stream_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6573,7 +6671,7 @@ func (x *UnsubscribeAnswer) String() string {
 func (*UnsubscribeAnswer) ProtoMessage() {}
 
 func (x *UnsubscribeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[66]
+	mi := &file_stream_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6586,7 +6684,7 @@ func (x *UnsubscribeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsubscribeAnswer.ProtoReflect.Descriptor instead.
 func (*UnsubscribeAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{66}
+	return file_stream_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *UnsubscribeAnswer) GetExisted() []bool {
@@ -6611,7 +6709,7 @@ type LoadTail struct {
 
 func (x *LoadTail) Reset() {
 	*x = LoadTail{}
-	mi := &file_stream_proto_msgTypes[67]
+	mi := &file_stream_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6623,7 +6721,7 @@ func (x *LoadTail) String() string {
 func (*LoadTail) ProtoMessage() {}
 
 func (x *LoadTail) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[67]
+	mi := &file_stream_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6636,7 +6734,7 @@ func (x *LoadTail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadTail.ProtoReflect.Descriptor instead.
 func (*LoadTail) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{67}
+	return file_stream_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *LoadTail) GetClient() string {
@@ -6685,7 +6783,7 @@ type LoadRecord struct {
 
 func (x *LoadRecord) Reset() {
 	*x = LoadRecord{}
-	mi := &file_stream_proto_msgTypes[68]
+	mi := &file_stream_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6697,7 +6795,7 @@ func (x *LoadRecord) String() string {
 func (*LoadRecord) ProtoMessage() {}
 
 func (x *LoadRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[68]
+	mi := &file_stream_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6710,7 +6808,7 @@ func (x *LoadRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadRecord.ProtoReflect.Descriptor instead.
 func (*LoadRecord) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{68}
+	return file_stream_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *LoadRecord) GetMessage() *Message {
@@ -6768,7 +6866,7 @@ type DiskBudget struct {
 
 func (x *DiskBudget) Reset() {
 	*x = DiskBudget{}
-	mi := &file_stream_proto_msgTypes[69]
+	mi := &file_stream_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6780,7 +6878,7 @@ func (x *DiskBudget) String() string {
 func (*DiskBudget) ProtoMessage() {}
 
 func (x *DiskBudget) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[69]
+	mi := &file_stream_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6793,7 +6891,7 @@ func (x *DiskBudget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskBudget.ProtoReflect.Descriptor instead.
 func (*DiskBudget) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{69}
+	return file_stream_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *DiskBudget) GetBytes() uint64 {
@@ -6824,7 +6922,7 @@ type Refill struct {
 
 func (x *Refill) Reset() {
 	*x = Refill{}
-	mi := &file_stream_proto_msgTypes[70]
+	mi := &file_stream_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6836,7 +6934,7 @@ func (x *Refill) String() string {
 func (*Refill) ProtoMessage() {}
 
 func (x *Refill) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[70]
+	mi := &file_stream_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6849,7 +6947,7 @@ func (x *Refill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refill.ProtoReflect.Descriptor instead.
 func (*Refill) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{70}
+	return file_stream_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Refill) GetSpool() uint64 {
@@ -6884,7 +6982,7 @@ type Cut struct {
 
 func (x *Cut) Reset() {
 	*x = Cut{}
-	mi := &file_stream_proto_msgTypes[71]
+	mi := &file_stream_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6896,7 +6994,7 @@ func (x *Cut) String() string {
 func (*Cut) ProtoMessage() {}
 
 func (x *Cut) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[71]
+	mi := &file_stream_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6909,7 +7007,7 @@ func (x *Cut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cut.ProtoReflect.Descriptor instead.
 func (*Cut) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{71}
+	return file_stream_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Cut) GetClient() string {
@@ -6942,7 +7040,7 @@ type GiveUp struct {
 
 func (x *GiveUp) Reset() {
 	*x = GiveUp{}
-	mi := &file_stream_proto_msgTypes[72]
+	mi := &file_stream_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6954,7 +7052,7 @@ func (x *GiveUp) String() string {
 func (*GiveUp) ProtoMessage() {}
 
 func (x *GiveUp) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[72]
+	mi := &file_stream_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6967,7 +7065,7 @@ func (x *GiveUp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveUp.ProtoReflect.Descriptor instead.
 func (*GiveUp) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{72}
+	return file_stream_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *GiveUp) GetClient() string {
@@ -7010,7 +7108,7 @@ type Skip struct {
 
 func (x *Skip) Reset() {
 	*x = Skip{}
-	mi := &file_stream_proto_msgTypes[73]
+	mi := &file_stream_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7022,7 +7120,7 @@ func (x *Skip) String() string {
 func (*Skip) ProtoMessage() {}
 
 func (x *Skip) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[73]
+	mi := &file_stream_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7035,7 +7133,7 @@ func (x *Skip) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Skip.ProtoReflect.Descriptor instead.
 func (*Skip) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{73}
+	return file_stream_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Skip) GetSpool() uint64 {
@@ -7260,7 +7358,7 @@ const file_stream_proto_rawDesc = "" +
 	"\b_sent_hi\"5\n" +
 	"\aDrained\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
-	"\x04conn\x18\x02 \x01(\x04R\x04conn\"\xde\x01\n" +
+	"\x04conn\x18\x02 \x01(\x04R\x04conn\"\x85\x02\n" +
 	"\tSubscribe\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04conn\x18\x02 \x01(\x04R\x04conn\x12<\n" +
@@ -7268,7 +7366,14 @@ const file_stream_proto_rawDesc = "" +
 	"\x06replay\x18\x04 \x03(\rR\x06replay\x12\x19\n" +
 	"\bno_space\x18\x05 \x01(\bR\anoSpace\x12\x18\n" +
 	"\apending\x18\x06 \x01(\bR\apending\x12\x1a\n" +
-	"\bactivate\x18\a \x01(\bR\bactivate\"S\n" +
+	"\bactivate\x18\a \x01(\bR\bactivate\x12%\n" +
+	"\x0eretained_first\x18\b \x01(\bR\rretainedFirst\"\x9b\x01\n" +
+	"\vWaitingCopy\x12+\n" +
+	"\amessage\x18\x01 \x01(\v2\x11.shoal.v1.MessageR\amessage\x12\x10\n" +
+	"\x03qos\x18\x02 \x01(\rR\x03qos\x12\x16\n" +
+	"\x06retain\x18\x03 \x01(\bR\x06retain\x12 \n" +
+	"\videntifiers\x18\x04 \x03(\rR\videntifiers\x12\x13\n" +
+	"\x05at_ms\x18\x05 \x01(\x04R\x04atMs\"S\n" +
 	"\vUnsubscribe\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04conn\x18\x02 \x01(\x04R\x04conn\x12\x18\n" +
@@ -7500,7 +7605,7 @@ const file_stream_proto_rawDesc = "" +
 	"\tLoadQueue\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\fR\x05queue\x12\x16\n" +
-	"\x06shares\x18\x03 \x03(\tR\x06shares\"\xbc\x03\n" +
+	"\x06shares\x18\x03 \x03(\tR\x06shares\"\xed\x03\n" +
 	"\vLoadSession\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x14\n" +
 	"\x05payer\x18\x02 \x01(\x06R\x05payer\x12\x19\n" +
@@ -7514,7 +7619,8 @@ const file_stream_proto_rawDesc = "" +
 	"\breceived\x18\n" +
 	" \x03(\v2\x16.shoal.v1.LoadReceivedR\breceived\x126\n" +
 	"\tconnector\x18\v \x01(\v2\x18.shoal.v1.ConnectorStateR\tconnector\x12\x19\n" +
-	"\bhas_user\x18\f \x01(\bR\ahasUser\"t\n" +
+	"\bhas_user\x18\f \x01(\bR\ahasUser\x12/\n" +
+	"\awaiting\x18\r \x03(\v2\x15.shoal.v1.WaitingCopyR\awaiting\"t\n" +
 	"\fLoadReceived\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x12\n" +
 	"\x04hash\x18\x02 \x01(\x04R\x04hash\x12\x18\n" +
@@ -7710,7 +7816,7 @@ func file_stream_proto_rawDescGZIP() []byte {
 }
 
 var file_stream_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_stream_proto_msgTypes = make([]protoimpl.MessageInfo, 74)
+var file_stream_proto_msgTypes = make([]protoimpl.MessageInfo, 75)
 var file_stream_proto_goTypes = []any{
 	(QueuePolicy)(0),             // 0: shoal.v1.QueuePolicy
 	(Refusal)(0),                 // 1: shoal.v1.Refusal
@@ -7736,235 +7842,238 @@ var file_stream_proto_goTypes = []any{
 	(*Close)(nil),                // 21: shoal.v1.Close
 	(*Drained)(nil),              // 22: shoal.v1.Drained
 	(*Subscribe)(nil),            // 23: shoal.v1.Subscribe
-	(*Unsubscribe)(nil),          // 24: shoal.v1.Unsubscribe
-	(*Received)(nil),             // 25: shoal.v1.Received
-	(*TargetPick)(nil),           // 26: shoal.v1.TargetPick
-	(*Target)(nil),               // 27: shoal.v1.Target
-	(*Released)(nil),             // 28: shoal.v1.Released
-	(*Release)(nil),              // 29: shoal.v1.Release
-	(*Ack)(nil),                  // 30: shoal.v1.Ack
-	(*ConnectorState)(nil),       // 31: shoal.v1.ConnectorState
-	(*ConnectorNote)(nil),        // 32: shoal.v1.ConnectorNote
-	(*ConnectorCommand)(nil),     // 33: shoal.v1.ConnectorCommand
-	(*ConnectorEntry)(nil),       // 34: shoal.v1.ConnectorEntry
-	(*RejectedMessage)(nil),      // 35: shoal.v1.RejectedMessage
-	(*RouteChange)(nil),          // 36: shoal.v1.RouteChange
-	(*Tick)(nil),                 // 37: shoal.v1.Tick
-	(*ClockReading)(nil),         // 38: shoal.v1.ClockReading
-	(*Page)(nil),                 // 39: shoal.v1.Page
-	(*Live)(nil),                 // 40: shoal.v1.Live
-	(*ShardLimits)(nil),          // 41: shoal.v1.ShardLimits
-	(*Budget)(nil),               // 42: shoal.v1.Budget
-	(*ClientStatus)(nil),         // 43: shoal.v1.ClientStatus
-	(*Announce)(nil),             // 44: shoal.v1.Announce
-	(*AnnounceRun)(nil),          // 45: shoal.v1.AnnounceRun
-	(*Load)(nil),                 // 46: shoal.v1.Load
-	(*LoadMessage)(nil),          // 47: shoal.v1.LoadMessage
-	(*LoadQueue)(nil),            // 48: shoal.v1.LoadQueue
-	(*LoadSession)(nil),          // 49: shoal.v1.LoadSession
-	(*LoadReceived)(nil),         // 50: shoal.v1.LoadReceived
-	(*LoadSent)(nil),             // 51: shoal.v1.LoadSent
-	(*LoadRetained)(nil),         // 52: shoal.v1.LoadRetained
-	(*LoadWake)(nil),             // 53: shoal.v1.LoadWake
-	(*LoadDue)(nil),              // 54: shoal.v1.LoadDue
-	(*Arrival)(nil),              // 55: shoal.v1.Arrival
-	(*ArrivalRetained)(nil),      // 56: shoal.v1.ArrivalRetained
-	(*ArrivalWill)(nil),          // 57: shoal.v1.ArrivalWill
-	(*Dispatch)(nil),             // 58: shoal.v1.Dispatch
-	(*Relieve)(nil),              // 59: shoal.v1.Relieve
-	(*Behind)(nil),               // 60: shoal.v1.Behind
-	(*Fence)(nil),                // 61: shoal.v1.Fence
-	(*OutboxSent)(nil),           // 62: shoal.v1.OutboxSent
-	(*NodeBoot)(nil),             // 63: shoal.v1.NodeBoot
-	(*OutboxAnswered)(nil),       // 64: shoal.v1.OutboxAnswered
-	(*BatchAnswer)(nil),          // 65: shoal.v1.BatchAnswer
-	(*Answer)(nil),               // 66: shoal.v1.Answer
-	(*OpenAnswer)(nil),           // 67: shoal.v1.OpenAnswer
-	(*Owner)(nil),                // 68: shoal.v1.Owner
-	(*SubscribeAnswer)(nil),      // 69: shoal.v1.SubscribeAnswer
-	(*UnsubscribeAnswer)(nil),    // 70: shoal.v1.UnsubscribeAnswer
-	(*LoadTail)(nil),             // 71: shoal.v1.LoadTail
-	(*LoadRecord)(nil),           // 72: shoal.v1.LoadRecord
-	(*DiskBudget)(nil),           // 73: shoal.v1.DiskBudget
-	(*Refill)(nil),               // 74: shoal.v1.Refill
-	(*Cut)(nil),                  // 75: shoal.v1.Cut
-	(*GiveUp)(nil),               // 76: shoal.v1.GiveUp
-	(*Skip)(nil),                 // 77: shoal.v1.Skip
-	(*HistoryBudget)(nil),        // 78: shoal.v1.HistoryBudget
-	(*HistoryPage)(nil),          // 79: shoal.v1.HistoryPage
-	(*Room)(nil),                 // 80: shoal.v1.Room
-	(*RulesStamp)(nil),           // 81: shoal.v1.RulesStamp
-	(*HistoryPins)(nil),          // 82: shoal.v1.HistoryPins
-	(*Birth)(nil),                // 83: shoal.v1.Birth
-	(*NodeUp)(nil),               // 84: shoal.v1.NodeUp
-	(*NodeDown)(nil),             // 85: shoal.v1.NodeDown
-	(*Place)(nil),                // 86: shoal.v1.Place
-	(*SetNode)(nil),              // 87: shoal.v1.SetNode
-	(*RemoveNode)(nil),           // 88: shoal.v1.RemoveNode
-	(*SetBan)(nil),               // 89: shoal.v1.SetBan
-	(*AddShards)(nil),            // 90: shoal.v1.AddShards
-	(*Transfer)(nil),             // 91: shoal.v1.Transfer
-	(*SetReplicas)(nil),          // 92: shoal.v1.SetReplicas
-	(*ChangeUsers)(nil),          // 93: shoal.v1.ChangeUsers
-	(*RaiseVersion)(nil),         // 94: shoal.v1.RaiseVersion
-	(*Recover)(nil),              // 95: shoal.v1.Recover
-	(*HistoryCommand)(nil),       // 96: shoal.v1.HistoryCommand
-	(*Message)(nil),              // 97: shoal.v1.Message
-	(*Will)(nil),                 // 98: shoal.v1.Will
-	(*Receiver)(nil),             // 99: shoal.v1.Receiver
-	(*ReceiveRule)(nil),          // 100: shoal.v1.ReceiveRule
-	(*Subscription)(nil),         // 101: shoal.v1.Subscription
-	(*ConnectorOverlap)(nil),     // 102: shoal.v1.ConnectorOverlap
-	(*HistoryCursor)(nil),        // 103: shoal.v1.HistoryCursor
-	(*HistoryMark)(nil),          // 104: shoal.v1.HistoryMark
-	(*LoadHistory)(nil),          // 105: shoal.v1.LoadHistory
-	(*Login)(nil),                // 106: shoal.v1.Login
+	(*WaitingCopy)(nil),          // 24: shoal.v1.WaitingCopy
+	(*Unsubscribe)(nil),          // 25: shoal.v1.Unsubscribe
+	(*Received)(nil),             // 26: shoal.v1.Received
+	(*TargetPick)(nil),           // 27: shoal.v1.TargetPick
+	(*Target)(nil),               // 28: shoal.v1.Target
+	(*Released)(nil),             // 29: shoal.v1.Released
+	(*Release)(nil),              // 30: shoal.v1.Release
+	(*Ack)(nil),                  // 31: shoal.v1.Ack
+	(*ConnectorState)(nil),       // 32: shoal.v1.ConnectorState
+	(*ConnectorNote)(nil),        // 33: shoal.v1.ConnectorNote
+	(*ConnectorCommand)(nil),     // 34: shoal.v1.ConnectorCommand
+	(*ConnectorEntry)(nil),       // 35: shoal.v1.ConnectorEntry
+	(*RejectedMessage)(nil),      // 36: shoal.v1.RejectedMessage
+	(*RouteChange)(nil),          // 37: shoal.v1.RouteChange
+	(*Tick)(nil),                 // 38: shoal.v1.Tick
+	(*ClockReading)(nil),         // 39: shoal.v1.ClockReading
+	(*Page)(nil),                 // 40: shoal.v1.Page
+	(*Live)(nil),                 // 41: shoal.v1.Live
+	(*ShardLimits)(nil),          // 42: shoal.v1.ShardLimits
+	(*Budget)(nil),               // 43: shoal.v1.Budget
+	(*ClientStatus)(nil),         // 44: shoal.v1.ClientStatus
+	(*Announce)(nil),             // 45: shoal.v1.Announce
+	(*AnnounceRun)(nil),          // 46: shoal.v1.AnnounceRun
+	(*Load)(nil),                 // 47: shoal.v1.Load
+	(*LoadMessage)(nil),          // 48: shoal.v1.LoadMessage
+	(*LoadQueue)(nil),            // 49: shoal.v1.LoadQueue
+	(*LoadSession)(nil),          // 50: shoal.v1.LoadSession
+	(*LoadReceived)(nil),         // 51: shoal.v1.LoadReceived
+	(*LoadSent)(nil),             // 52: shoal.v1.LoadSent
+	(*LoadRetained)(nil),         // 53: shoal.v1.LoadRetained
+	(*LoadWake)(nil),             // 54: shoal.v1.LoadWake
+	(*LoadDue)(nil),              // 55: shoal.v1.LoadDue
+	(*Arrival)(nil),              // 56: shoal.v1.Arrival
+	(*ArrivalRetained)(nil),      // 57: shoal.v1.ArrivalRetained
+	(*ArrivalWill)(nil),          // 58: shoal.v1.ArrivalWill
+	(*Dispatch)(nil),             // 59: shoal.v1.Dispatch
+	(*Relieve)(nil),              // 60: shoal.v1.Relieve
+	(*Behind)(nil),               // 61: shoal.v1.Behind
+	(*Fence)(nil),                // 62: shoal.v1.Fence
+	(*OutboxSent)(nil),           // 63: shoal.v1.OutboxSent
+	(*NodeBoot)(nil),             // 64: shoal.v1.NodeBoot
+	(*OutboxAnswered)(nil),       // 65: shoal.v1.OutboxAnswered
+	(*BatchAnswer)(nil),          // 66: shoal.v1.BatchAnswer
+	(*Answer)(nil),               // 67: shoal.v1.Answer
+	(*OpenAnswer)(nil),           // 68: shoal.v1.OpenAnswer
+	(*Owner)(nil),                // 69: shoal.v1.Owner
+	(*SubscribeAnswer)(nil),      // 70: shoal.v1.SubscribeAnswer
+	(*UnsubscribeAnswer)(nil),    // 71: shoal.v1.UnsubscribeAnswer
+	(*LoadTail)(nil),             // 72: shoal.v1.LoadTail
+	(*LoadRecord)(nil),           // 73: shoal.v1.LoadRecord
+	(*DiskBudget)(nil),           // 74: shoal.v1.DiskBudget
+	(*Refill)(nil),               // 75: shoal.v1.Refill
+	(*Cut)(nil),                  // 76: shoal.v1.Cut
+	(*GiveUp)(nil),               // 77: shoal.v1.GiveUp
+	(*Skip)(nil),                 // 78: shoal.v1.Skip
+	(*HistoryBudget)(nil),        // 79: shoal.v1.HistoryBudget
+	(*HistoryPage)(nil),          // 80: shoal.v1.HistoryPage
+	(*Room)(nil),                 // 81: shoal.v1.Room
+	(*RulesStamp)(nil),           // 82: shoal.v1.RulesStamp
+	(*HistoryPins)(nil),          // 83: shoal.v1.HistoryPins
+	(*Birth)(nil),                // 84: shoal.v1.Birth
+	(*NodeUp)(nil),               // 85: shoal.v1.NodeUp
+	(*NodeDown)(nil),             // 86: shoal.v1.NodeDown
+	(*Place)(nil),                // 87: shoal.v1.Place
+	(*SetNode)(nil),              // 88: shoal.v1.SetNode
+	(*RemoveNode)(nil),           // 89: shoal.v1.RemoveNode
+	(*SetBan)(nil),               // 90: shoal.v1.SetBan
+	(*AddShards)(nil),            // 91: shoal.v1.AddShards
+	(*Transfer)(nil),             // 92: shoal.v1.Transfer
+	(*SetReplicas)(nil),          // 93: shoal.v1.SetReplicas
+	(*ChangeUsers)(nil),          // 94: shoal.v1.ChangeUsers
+	(*RaiseVersion)(nil),         // 95: shoal.v1.RaiseVersion
+	(*Recover)(nil),              // 96: shoal.v1.Recover
+	(*HistoryCommand)(nil),       // 97: shoal.v1.HistoryCommand
+	(*Message)(nil),              // 98: shoal.v1.Message
+	(*Will)(nil),                 // 99: shoal.v1.Will
+	(*Receiver)(nil),             // 100: shoal.v1.Receiver
+	(*ReceiveRule)(nil),          // 101: shoal.v1.ReceiveRule
+	(*Subscription)(nil),         // 102: shoal.v1.Subscription
+	(*ConnectorOverlap)(nil),     // 103: shoal.v1.ConnectorOverlap
+	(*HistoryCursor)(nil),        // 104: shoal.v1.HistoryCursor
+	(*HistoryMark)(nil),          // 105: shoal.v1.HistoryMark
+	(*LoadHistory)(nil),          // 106: shoal.v1.LoadHistory
+	(*Login)(nil),                // 107: shoal.v1.Login
 }
 var file_stream_proto_depIdxs = []int32{
 	5,   // 0: shoal.v1.Entry.proposals:type_name -> shoal.v1.Proposal
 	6,   // 1: shoal.v1.Proposal.batch:type_name -> shoal.v1.Batch
-	61,  // 2: shoal.v1.Proposal.fence:type_name -> shoal.v1.Fence
-	64,  // 3: shoal.v1.Proposal.outbox_answered:type_name -> shoal.v1.OutboxAnswered
-	37,  // 4: shoal.v1.Proposal.tick:type_name -> shoal.v1.Tick
-	39,  // 5: shoal.v1.Proposal.page:type_name -> shoal.v1.Page
-	58,  // 6: shoal.v1.Proposal.dispatch:type_name -> shoal.v1.Dispatch
-	59,  // 7: shoal.v1.Proposal.relieve:type_name -> shoal.v1.Relieve
-	40,  // 8: shoal.v1.Proposal.live:type_name -> shoal.v1.Live
-	41,  // 9: shoal.v1.Proposal.limits:type_name -> shoal.v1.ShardLimits
-	44,  // 10: shoal.v1.Proposal.announce:type_name -> shoal.v1.Announce
-	46,  // 11: shoal.v1.Proposal.load:type_name -> shoal.v1.Load
-	55,  // 12: shoal.v1.Proposal.arrival:type_name -> shoal.v1.Arrival
-	60,  // 13: shoal.v1.Proposal.behind:type_name -> shoal.v1.Behind
-	42,  // 14: shoal.v1.Proposal.budget:type_name -> shoal.v1.Budget
-	73,  // 15: shoal.v1.Proposal.disk_budget:type_name -> shoal.v1.DiskBudget
-	74,  // 16: shoal.v1.Proposal.refill:type_name -> shoal.v1.Refill
-	75,  // 17: shoal.v1.Proposal.cut:type_name -> shoal.v1.Cut
-	77,  // 18: shoal.v1.Proposal.skip:type_name -> shoal.v1.Skip
-	78,  // 19: shoal.v1.Proposal.history_budget:type_name -> shoal.v1.HistoryBudget
-	79,  // 20: shoal.v1.Proposal.history_page:type_name -> shoal.v1.HistoryPage
-	80,  // 21: shoal.v1.Proposal.room:type_name -> shoal.v1.Room
-	76,  // 22: shoal.v1.Proposal.give_up:type_name -> shoal.v1.GiveUp
+	62,  // 2: shoal.v1.Proposal.fence:type_name -> shoal.v1.Fence
+	65,  // 3: shoal.v1.Proposal.outbox_answered:type_name -> shoal.v1.OutboxAnswered
+	38,  // 4: shoal.v1.Proposal.tick:type_name -> shoal.v1.Tick
+	40,  // 5: shoal.v1.Proposal.page:type_name -> shoal.v1.Page
+	59,  // 6: shoal.v1.Proposal.dispatch:type_name -> shoal.v1.Dispatch
+	60,  // 7: shoal.v1.Proposal.relieve:type_name -> shoal.v1.Relieve
+	41,  // 8: shoal.v1.Proposal.live:type_name -> shoal.v1.Live
+	42,  // 9: shoal.v1.Proposal.limits:type_name -> shoal.v1.ShardLimits
+	45,  // 10: shoal.v1.Proposal.announce:type_name -> shoal.v1.Announce
+	47,  // 11: shoal.v1.Proposal.load:type_name -> shoal.v1.Load
+	56,  // 12: shoal.v1.Proposal.arrival:type_name -> shoal.v1.Arrival
+	61,  // 13: shoal.v1.Proposal.behind:type_name -> shoal.v1.Behind
+	43,  // 14: shoal.v1.Proposal.budget:type_name -> shoal.v1.Budget
+	74,  // 15: shoal.v1.Proposal.disk_budget:type_name -> shoal.v1.DiskBudget
+	75,  // 16: shoal.v1.Proposal.refill:type_name -> shoal.v1.Refill
+	76,  // 17: shoal.v1.Proposal.cut:type_name -> shoal.v1.Cut
+	78,  // 18: shoal.v1.Proposal.skip:type_name -> shoal.v1.Skip
+	79,  // 19: shoal.v1.Proposal.history_budget:type_name -> shoal.v1.HistoryBudget
+	80,  // 20: shoal.v1.Proposal.history_page:type_name -> shoal.v1.HistoryPage
+	81,  // 21: shoal.v1.Proposal.room:type_name -> shoal.v1.Room
+	77,  // 22: shoal.v1.Proposal.give_up:type_name -> shoal.v1.GiveUp
 	17,  // 23: shoal.v1.Proposal.purge:type_name -> shoal.v1.Purge
-	81,  // 24: shoal.v1.Proposal.rules_version:type_name -> shoal.v1.RulesStamp
-	82,  // 25: shoal.v1.Proposal.history_pins:type_name -> shoal.v1.HistoryPins
+	82,  // 24: shoal.v1.Proposal.rules_version:type_name -> shoal.v1.RulesStamp
+	83,  // 25: shoal.v1.Proposal.history_pins:type_name -> shoal.v1.HistoryPins
 	15,  // 26: shoal.v1.Proposal.rules_update:type_name -> shoal.v1.RulesUpdate
-	83,  // 27: shoal.v1.Proposal.birth:type_name -> shoal.v1.Birth
-	84,  // 28: shoal.v1.Proposal.node_up:type_name -> shoal.v1.NodeUp
-	85,  // 29: shoal.v1.Proposal.node_down:type_name -> shoal.v1.NodeDown
-	86,  // 30: shoal.v1.Proposal.place:type_name -> shoal.v1.Place
-	87,  // 31: shoal.v1.Proposal.set_node:type_name -> shoal.v1.SetNode
-	88,  // 32: shoal.v1.Proposal.remove_node:type_name -> shoal.v1.RemoveNode
-	89,  // 33: shoal.v1.Proposal.set_ban:type_name -> shoal.v1.SetBan
-	90,  // 34: shoal.v1.Proposal.add_shards:type_name -> shoal.v1.AddShards
-	91,  // 35: shoal.v1.Proposal.transfer:type_name -> shoal.v1.Transfer
-	92,  // 36: shoal.v1.Proposal.set_replicas:type_name -> shoal.v1.SetReplicas
-	93,  // 37: shoal.v1.Proposal.change_users:type_name -> shoal.v1.ChangeUsers
-	94,  // 38: shoal.v1.Proposal.raise_version:type_name -> shoal.v1.RaiseVersion
-	95,  // 39: shoal.v1.Proposal.recover:type_name -> shoal.v1.Recover
+	84,  // 27: shoal.v1.Proposal.birth:type_name -> shoal.v1.Birth
+	85,  // 28: shoal.v1.Proposal.node_up:type_name -> shoal.v1.NodeUp
+	86,  // 29: shoal.v1.Proposal.node_down:type_name -> shoal.v1.NodeDown
+	87,  // 30: shoal.v1.Proposal.place:type_name -> shoal.v1.Place
+	88,  // 31: shoal.v1.Proposal.set_node:type_name -> shoal.v1.SetNode
+	89,  // 32: shoal.v1.Proposal.remove_node:type_name -> shoal.v1.RemoveNode
+	90,  // 33: shoal.v1.Proposal.set_ban:type_name -> shoal.v1.SetBan
+	91,  // 34: shoal.v1.Proposal.add_shards:type_name -> shoal.v1.AddShards
+	92,  // 35: shoal.v1.Proposal.transfer:type_name -> shoal.v1.Transfer
+	93,  // 36: shoal.v1.Proposal.set_replicas:type_name -> shoal.v1.SetReplicas
+	94,  // 37: shoal.v1.Proposal.change_users:type_name -> shoal.v1.ChangeUsers
+	95,  // 38: shoal.v1.Proposal.raise_version:type_name -> shoal.v1.RaiseVersion
+	96,  // 39: shoal.v1.Proposal.recover:type_name -> shoal.v1.Recover
 	7,   // 40: shoal.v1.Batch.commands:type_name -> shoal.v1.Command
 	8,   // 41: shoal.v1.Command.append:type_name -> shoal.v1.Append
 	12,  // 42: shoal.v1.Command.open:type_name -> shoal.v1.Open
 	21,  // 43: shoal.v1.Command.close:type_name -> shoal.v1.Close
 	22,  // 44: shoal.v1.Command.drained:type_name -> shoal.v1.Drained
 	23,  // 45: shoal.v1.Command.subscribe:type_name -> shoal.v1.Subscribe
-	24,  // 46: shoal.v1.Command.unsubscribe:type_name -> shoal.v1.Unsubscribe
-	25,  // 47: shoal.v1.Command.received:type_name -> shoal.v1.Received
-	28,  // 48: shoal.v1.Command.released:type_name -> shoal.v1.Released
-	29,  // 49: shoal.v1.Command.release:type_name -> shoal.v1.Release
-	30,  // 50: shoal.v1.Command.ack:type_name -> shoal.v1.Ack
-	36,  // 51: shoal.v1.Command.route:type_name -> shoal.v1.RouteChange
+	25,  // 46: shoal.v1.Command.unsubscribe:type_name -> shoal.v1.Unsubscribe
+	26,  // 47: shoal.v1.Command.received:type_name -> shoal.v1.Received
+	29,  // 48: shoal.v1.Command.released:type_name -> shoal.v1.Released
+	30,  // 49: shoal.v1.Command.release:type_name -> shoal.v1.Release
+	31,  // 50: shoal.v1.Command.ack:type_name -> shoal.v1.Ack
+	37,  // 51: shoal.v1.Command.route:type_name -> shoal.v1.RouteChange
 	11,  // 52: shoal.v1.Command.retain:type_name -> shoal.v1.Retain
 	19,  // 53: shoal.v1.Command.confirm:type_name -> shoal.v1.Confirm
-	33,  // 54: shoal.v1.Command.connector:type_name -> shoal.v1.ConnectorCommand
-	96,  // 55: shoal.v1.Command.history:type_name -> shoal.v1.HistoryCommand
+	34,  // 54: shoal.v1.Command.connector:type_name -> shoal.v1.ConnectorCommand
+	97,  // 55: shoal.v1.Command.history:type_name -> shoal.v1.HistoryCommand
 	18,  // 56: shoal.v1.Command.end_offline:type_name -> shoal.v1.EndOffline
 	14,  // 57: shoal.v1.Command.set_queue_limits:type_name -> shoal.v1.SetQueueLimits
 	13,  // 58: shoal.v1.Command.judge_will:type_name -> shoal.v1.JudgeWill
-	97,  // 59: shoal.v1.Append.message:type_name -> shoal.v1.Message
+	98,  // 59: shoal.v1.Append.message:type_name -> shoal.v1.Message
 	9,   // 60: shoal.v1.Append.picks:type_name -> shoal.v1.Pick
-	27,  // 61: shoal.v1.Pick.without:type_name -> shoal.v1.Target
+	28,  // 61: shoal.v1.Pick.without:type_name -> shoal.v1.Target
 	10,  // 62: shoal.v1.Pick.home:type_name -> shoal.v1.Home
 	0,   // 63: shoal.v1.Pick.policy:type_name -> shoal.v1.QueuePolicy
-	97,  // 64: shoal.v1.Retain.message:type_name -> shoal.v1.Message
-	98,  // 65: shoal.v1.Open.will:type_name -> shoal.v1.Will
+	98,  // 64: shoal.v1.Retain.message:type_name -> shoal.v1.Message
+	99,  // 65: shoal.v1.Open.will:type_name -> shoal.v1.Will
 	20,  // 66: shoal.v1.Open.limits:type_name -> shoal.v1.QueueLimits
-	81,  // 67: shoal.v1.Open.rules_stamp:type_name -> shoal.v1.RulesStamp
+	82,  // 67: shoal.v1.Open.rules_stamp:type_name -> shoal.v1.RulesStamp
 	0,   // 68: shoal.v1.SetQueueLimits.policy:type_name -> shoal.v1.QueuePolicy
 	16,  // 69: shoal.v1.RulesUpdate.queues:type_name -> shoal.v1.QueueRules
-	99,  // 70: shoal.v1.QueueRules.receiver:type_name -> shoal.v1.Receiver
-	100, // 71: shoal.v1.QueueRules.rules:type_name -> shoal.v1.ReceiveRule
+	100, // 70: shoal.v1.QueueRules.receiver:type_name -> shoal.v1.Receiver
+	101, // 71: shoal.v1.QueueRules.rules:type_name -> shoal.v1.ReceiveRule
 	0,   // 72: shoal.v1.QueueLimits.policy:type_name -> shoal.v1.QueuePolicy
-	101, // 73: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
-	97,  // 74: shoal.v1.Received.message:type_name -> shoal.v1.Message
-	27,  // 75: shoal.v1.Received.targets:type_name -> shoal.v1.Target
-	26,  // 76: shoal.v1.Received.picks:type_name -> shoal.v1.TargetPick
-	27,  // 77: shoal.v1.TargetPick.target:type_name -> shoal.v1.Target
-	9,   // 78: shoal.v1.TargetPick.pick:type_name -> shoal.v1.Pick
-	32,  // 79: shoal.v1.ConnectorState.notes:type_name -> shoal.v1.ConnectorNote
-	102, // 80: shoal.v1.ConnectorState.overlap:type_name -> shoal.v1.ConnectorOverlap
-	3,   // 81: shoal.v1.ConnectorCommand.action:type_name -> shoal.v1.ConnectorCommand.Action
-	20,  // 82: shoal.v1.ConnectorCommand.limits:type_name -> shoal.v1.QueueLimits
-	34,  // 83: shoal.v1.ConnectorCommand.entries:type_name -> shoal.v1.ConnectorEntry
-	32,  // 84: shoal.v1.ConnectorCommand.notes:type_name -> shoal.v1.ConnectorNote
-	103, // 85: shoal.v1.ConnectorCommand.history:type_name -> shoal.v1.HistoryCursor
-	104, // 86: shoal.v1.ConnectorCommand.former:type_name -> shoal.v1.HistoryMark
-	97,  // 87: shoal.v1.ConnectorEntry.message:type_name -> shoal.v1.Message
-	97,  // 88: shoal.v1.RejectedMessage.message:type_name -> shoal.v1.Message
-	38,  // 89: shoal.v1.Tick.readings:type_name -> shoal.v1.ClockReading
-	97,  // 90: shoal.v1.Page.messages:type_name -> shoal.v1.Message
-	97,  // 91: shoal.v1.Live.message:type_name -> shoal.v1.Message
-	45,  // 92: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
-	27,  // 93: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
-	26,  // 94: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
-	47,  // 95: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
-	48,  // 96: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
-	49,  // 97: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
-	52,  // 98: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
-	53,  // 99: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
-	54,  // 100: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
-	71,  // 101: shoal.v1.Load.tails:type_name -> shoal.v1.LoadTail
-	105, // 102: shoal.v1.Load.histories:type_name -> shoal.v1.LoadHistory
-	97,  // 103: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
-	98,  // 104: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
-	101, // 105: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
-	20,  // 106: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
-	50,  // 107: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
-	31,  // 108: shoal.v1.LoadSession.connector:type_name -> shoal.v1.ConnectorState
-	51,  // 109: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
-	97,  // 110: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
-	98,  // 111: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
-	97,  // 112: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
-	9,   // 113: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
-	51,  // 114: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
-	47,  // 115: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
-	48,  // 116: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
-	57,  // 117: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
-	56,  // 118: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
-	43,  // 119: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
-	106, // 120: shoal.v1.ArrivalWill.login:type_name -> shoal.v1.Login
-	27,  // 121: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
-	26,  // 122: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
-	97,  // 123: shoal.v1.Dispatch.message:type_name -> shoal.v1.Message
-	63,  // 124: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
-	62,  // 125: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
-	27,  // 126: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
-	27,  // 127: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
-	66,  // 128: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
-	1,   // 129: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
-	66,  // 130: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
-	27,  // 131: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
-	2,   // 132: shoal.v1.Answer.code:type_name -> shoal.v1.Code
-	67,  // 133: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
-	69,  // 134: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
-	70,  // 135: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
-	68,  // 136: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
-	72,  // 137: shoal.v1.LoadTail.records:type_name -> shoal.v1.LoadRecord
-	97,  // 138: shoal.v1.LoadRecord.message:type_name -> shoal.v1.Message
-	139, // [139:139] is the sub-list for method output_type
-	139, // [139:139] is the sub-list for method input_type
-	139, // [139:139] is the sub-list for extension type_name
-	139, // [139:139] is the sub-list for extension extendee
-	0,   // [0:139] is the sub-list for field type_name
+	102, // 73: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
+	98,  // 74: shoal.v1.WaitingCopy.message:type_name -> shoal.v1.Message
+	98,  // 75: shoal.v1.Received.message:type_name -> shoal.v1.Message
+	28,  // 76: shoal.v1.Received.targets:type_name -> shoal.v1.Target
+	27,  // 77: shoal.v1.Received.picks:type_name -> shoal.v1.TargetPick
+	28,  // 78: shoal.v1.TargetPick.target:type_name -> shoal.v1.Target
+	9,   // 79: shoal.v1.TargetPick.pick:type_name -> shoal.v1.Pick
+	33,  // 80: shoal.v1.ConnectorState.notes:type_name -> shoal.v1.ConnectorNote
+	103, // 81: shoal.v1.ConnectorState.overlap:type_name -> shoal.v1.ConnectorOverlap
+	3,   // 82: shoal.v1.ConnectorCommand.action:type_name -> shoal.v1.ConnectorCommand.Action
+	20,  // 83: shoal.v1.ConnectorCommand.limits:type_name -> shoal.v1.QueueLimits
+	35,  // 84: shoal.v1.ConnectorCommand.entries:type_name -> shoal.v1.ConnectorEntry
+	33,  // 85: shoal.v1.ConnectorCommand.notes:type_name -> shoal.v1.ConnectorNote
+	104, // 86: shoal.v1.ConnectorCommand.history:type_name -> shoal.v1.HistoryCursor
+	105, // 87: shoal.v1.ConnectorCommand.former:type_name -> shoal.v1.HistoryMark
+	98,  // 88: shoal.v1.ConnectorEntry.message:type_name -> shoal.v1.Message
+	98,  // 89: shoal.v1.RejectedMessage.message:type_name -> shoal.v1.Message
+	39,  // 90: shoal.v1.Tick.readings:type_name -> shoal.v1.ClockReading
+	98,  // 91: shoal.v1.Page.messages:type_name -> shoal.v1.Message
+	98,  // 92: shoal.v1.Live.message:type_name -> shoal.v1.Message
+	46,  // 93: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
+	28,  // 94: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
+	27,  // 95: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
+	48,  // 96: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
+	49,  // 97: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
+	50,  // 98: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
+	53,  // 99: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
+	54,  // 100: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
+	55,  // 101: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
+	72,  // 102: shoal.v1.Load.tails:type_name -> shoal.v1.LoadTail
+	106, // 103: shoal.v1.Load.histories:type_name -> shoal.v1.LoadHistory
+	98,  // 104: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
+	99,  // 105: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
+	102, // 106: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
+	20,  // 107: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
+	51,  // 108: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
+	32,  // 109: shoal.v1.LoadSession.connector:type_name -> shoal.v1.ConnectorState
+	24,  // 110: shoal.v1.LoadSession.waiting:type_name -> shoal.v1.WaitingCopy
+	52,  // 111: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
+	98,  // 112: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
+	99,  // 113: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
+	98,  // 114: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
+	9,   // 115: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
+	52,  // 116: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
+	48,  // 117: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
+	49,  // 118: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
+	58,  // 119: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
+	57,  // 120: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
+	44,  // 121: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
+	107, // 122: shoal.v1.ArrivalWill.login:type_name -> shoal.v1.Login
+	28,  // 123: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
+	27,  // 124: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
+	98,  // 125: shoal.v1.Dispatch.message:type_name -> shoal.v1.Message
+	64,  // 126: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
+	63,  // 127: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
+	28,  // 128: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
+	28,  // 129: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
+	67,  // 130: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
+	1,   // 131: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
+	67,  // 132: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
+	28,  // 133: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
+	2,   // 134: shoal.v1.Answer.code:type_name -> shoal.v1.Code
+	68,  // 135: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
+	70,  // 136: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
+	71,  // 137: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
+	69,  // 138: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
+	73,  // 139: shoal.v1.LoadTail.records:type_name -> shoal.v1.LoadRecord
+	98,  // 140: shoal.v1.LoadRecord.message:type_name -> shoal.v1.Message
+	141, // [141:141] is the sub-list for method output_type
+	141, // [141:141] is the sub-list for method input_type
+	141, // [141:141] is the sub-list for extension type_name
+	141, // [141:141] is the sub-list for extension extendee
+	0,   // [0:141] is the sub-list for field type_name
 }
 
 func init() { file_stream_proto_init() }
@@ -7979,14 +8088,14 @@ func file_stream_proto_init() {
 	file_users_proto_init()
 	file_stream_proto_msgTypes[10].OneofWrappers = []any{}
 	file_stream_proto_msgTypes[17].OneofWrappers = []any{}
-	file_stream_proto_msgTypes[26].OneofWrappers = []any{}
+	file_stream_proto_msgTypes[27].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_stream_proto_rawDesc), len(file_stream_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   74,
+			NumMessages:   75,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

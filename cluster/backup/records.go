@@ -367,6 +367,15 @@ func (x *recorder) session(k, v []byte) error {
 	for _, r := range row.Replays {
 		s.Replays = append(s.Replays, r.Subscription.GetFilter())
 	}
+	for _, snapshot := range row.Snapshots {
+		for _, c := range snapshot.Waiting {
+			if c.Qos > 0 {
+				c.Message.PublishedUs = 0
+				c.Message, c.AtMs = shard.Remaining(c.Message, c.AtMs, x.clock), 0
+				s.Waiting = append(s.Waiting, c)
+			}
+		}
+	}
 	if row.Tail != nil {
 		x.tails = append(x.tails, sessionTail{client, row.Tail})
 	}

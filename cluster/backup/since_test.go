@@ -3,6 +3,7 @@ package backup
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"testing"
 
@@ -175,5 +176,21 @@ func TestReplayWaitsForRestore(t *testing.T) {
 	}
 	if err := to.restore(t, file, -1); err != nil || replays() != 1 {
 		t.Errorf("%d replays go on after the restore: %v", replays(), err)
+	}
+}
+
+// TestWaitingMessagesAreRestored: they were acknowledged, although they are in no queue yet.
+func TestWaitingMessagesAreRestored(t *testing.T) {
+	t.Parallel()
+	from := newShards(t, 1)
+	conn, _ := from.open("c", 3600, nil)
+	from.subscribe("c", conn, "old")
+	from[0].do(&shoalpb.Command{Subscribe: &shoalpb.Subscribe{
+		Client: "c", Conn: conn, Subscriptions: []*shoalpb.Subscription{{Filter: "new", Qos: 1}}, Replay: []uint32{shard.AllRegisters}, RetainedFirst: true,
+	}})
+	from.publish("new", "waits", 1)
+	from.publish("old", "queued", 1)
+	if got := restoredOne(t, from).owed("c"); !regexp.MustCompile(`:queued/.*:waits/`).MatchString(got) {
+		t.Errorf("after the restore: %s", got)
 	}
 }

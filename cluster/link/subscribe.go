@@ -56,7 +56,7 @@ func (r *subscribeRequest) send() {
 		s.replay.unanswered++
 		s.mu.Unlock()
 	}
-	c.Pending = r.replays
+	c.Pending, c.RetainedFirst = r.replays, r.replays
 	c.NoSpace = n.Config.Space.IsFull(l.shard()) || n.Scarce.Load()
 	r.noSpace, r.pending = c.NoSpace, c.Pending
 	l.proc.InRound(l.slot, batching.Subscribe, &outbound.Command{

@@ -224,9 +224,11 @@ func (fs *feeds) fanOutFrom(next int, messages []*shoalpb.Message, of *routing.P
 	var missed []miss
 	pending := fs.copyPendingLives() // before the shard is read: see splitByPath
 	fs.shard.replica.Read(func(m *Machine) {
+		owesWaited := m.owesWaited.Load()
 		for size := 0; next < len(messages) && size < portionBytes; next++ {
 			msg := messages[next]
 			for _, p := range m.MatchVolatile(msg, of.At(next), func(v shard.Volatile) bool {
+				v.Joins = v.Joins || owesWaited && v.Share == ""
 				all, size = append(all, v), size+volatileBytes(&v)
 				return true
 			}) {

@@ -40,7 +40,8 @@ type Machine struct {
 	// loaded counts messages read back from the state file.
 	loaded *atomic.Uint64
 	// owesVolatiles: applied entries have QoS 0 deliveries that Publish has not given to the feeds yet.
-	owesVolatiles atomic.Bool
+	// owesWaited: some of them have waited for retained messages: see shard.Effects.Waited.
+	owesVolatiles, owesWaited atomic.Bool
 }
 
 func (m *Machine) Apply(index, term uint64, e *shoalpb.Entry) ([]raftgroup.Result, error) {
@@ -55,6 +56,7 @@ func (m *Machine) Apply(index, term uint64, e *shoalpb.Entry) ([]raftgroup.Resul
 	rs, err := m.Machine.Apply(index, e, eff)
 	if !follows && len(eff.Volatile) > 0 {
 		m.owesVolatiles.Store(true)
+		m.owesWaited.Store(eff.Waited)
 	}
 	if !follows && len(eff.Stored) > 0 {
 		lead.recordAppends(eff.Stored) // at once, so that a trace shows an append before its delivery
@@ -111,6 +113,7 @@ func (m *Machine) Publish() {
 		l.handleEffects(&m.effects)
 	}
 	m.owesVolatiles.Store(false)
+	m.owesWaited.Store(false)
 	m.effects.Reset()
 }
 

@@ -40,9 +40,10 @@ func (rp *replayer) runReplays(ctx context.Context) {
 		if later {
 			time.AfterFunc(replayRetryDelay, rp.replayMoved.Set)
 		}
+		areFew := len(active)+len(list) <= fewReplays && !rp.shard.config.Peers.Cycle.IsCrowded()
 		for _, r := range list {
 			if rp.shard.tasks.Run(func(ctx context.Context) {
-				rp.replay(ctx, r.Client)
+				rp.replay(ctx, r.Client, areFew)
 				ended <- r.Client
 			}) {
 				active[r.Client] = true
@@ -83,9 +84,14 @@ func (rp *replayer) runnableReplays(active map[string]bool) (list []shard.Replay
 	return list, later
 }
 
-// replay continues the replays of a session.
-func (rp *replayer) replay(ctx context.Context, client string) {
-	matching := rp.finishEmpty(ctx, client)
+// replay continues the replays of a session. areFew says that few other sessions have any.
+func (rp *replayer) replay(ctx context.Context, client string, areFew bool) {
+	var matching []shard.Replay
+	rp.shard.replica.Read(func(m *Machine) { matching = m.NewReplays(client, maxFirstPages) })
+	// A search that nobody shares would only add one more wait for all nodes to those of the first page.
+	if len(matching) > 1 || len(matching) == 1 && !areFew {
+		matching = rp.finishEmpty(ctx, matching)
+	}
 	select {
 	case rp.readSlots <- struct{}{}:
 		defer func() { <-rp.readSlots }()
@@ -98,15 +104,10 @@ func (rp *replayer) replay(ctx context.Context, client string) {
 	rp.commitNextPages(ctx, client)
 }
 
-// finishEmpty ends those replays of a session that have not begun and match no retained message, and returns the
+// finishEmpty takes replays of a session that have not begun. It ends those that match no retained message, and returns the
 // others. One search serves all of them, and other sessions that ask at the same time: in a storm of new subscriptions,
 // each must not wait for a page of its own.
-func (rp *replayer) finishEmpty(ctx context.Context, client string) (matching []shard.Replay) {
-	var list []shard.Replay
-	rp.shard.replica.Read(func(m *Machine) { list = m.NewReplays(client, maxFirstPages) })
-	if len(list) == 0 {
-		return nil
-	}
+func (rp *replayer) finishEmpty(ctx context.Context, list []shard.Replay) (matching []shard.Replay) {
 	route, filters := uint64(0), make([]string, len(list))
 	for i, r := range list {
 		route, filters[i] = max(route, r.Route), r.Filter

@@ -3,6 +3,8 @@ package shard
 import (
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/body"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/due"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/backlog"
@@ -110,6 +112,9 @@ func (m *machine) applyLoad(c *shoalpb.Load) {
 	}
 	if c.End && row.queue.Len() == 0 {
 		m.removeSession(row)
+		for s := range m.snapshots.waiting {
+			m.noteSnapshotsMoved(s, false)
+		}
 		if m.eff != nil {
 			m.eff.ReplayMoved, m.eff.DeadlineMoved = true, true
 		}
@@ -204,6 +209,13 @@ func (m *machine) loadSession(c *shoalpb.LoadSession) {
 		if i, ok := s.subs.find(filter); ok {
 			m.beginReplay(s, s.subs[i], 0, true, AllRegisters)
 		}
+	}
+	if len(c.Waiting) > 0 { // they must follow the tail, which comes later
+		x := proto.CloneOf(&shoalpb.SnapshotRow{Waiting: c.Waiting})
+		for _, w := range x.Waiting {
+			w.AtMs = m.now.Clock
+		}
+		m.restoreSnapshots(s, []*shoalpb.SnapshotRow{x}, 0)
 	}
 	m.scheduleDeadline(s)
 }

@@ -32,7 +32,7 @@ func (m *machine) applyTick(t *shoalpb.Tick) {
 
 // Timed reports whether anything in the state depends on the time.
 func (m *machine) Timed() bool {
-	return m.deadlines.Len() > 0 || m.bodies.Count() > 0 || m.spools.Len() > 0
+	return m.deadlines.Len() > 0 || m.bodies.Count() > 0 || m.spools.Len() > 0 || len(m.snapshots.waiting) > 0
 }
 
 // NextDeadline returns the next time, on the shard's clock, at which the state changes only
@@ -50,9 +50,12 @@ func (m *machine) NextDeadline() (clockMs uint64, ok bool) {
 	if m.deadlines.Len() > 0 {
 		clockMs = min(clockMs, m.deadlines.First().at)
 	}
-	for _, h := range m.histories.list {
-		if m.sessions.loading == nil {
+	if m.sessions.loading == nil {
+		for _, h := range m.histories.list {
 			clockMs = min(clockMs, h.nextExpiry())
+		}
+		if len(m.snapshots.waiting) > 0 {
+			clockMs = min(clockMs, m.snapshots.checkMs)
 		}
 	}
 	return clockMs, clockMs != body.Never

@@ -211,7 +211,7 @@ func (m *machine) handleDeadTarget(node string, b **body.Body, message *shoalpb.
 func (m *machine) deliverCopy(b **body.Body, message *shoalpb.Message, f *match) (rejected bool) {
 	expired := *b != nil && (*b).IsExpired(m.now.Clock) || *b == nil && message.ExpiryMs != nil && *message.ExpiryMs == 0
 	switch {
-	case m.leaveToReplays(f, message):
+	case !f.hasWaited && (m.leaveToReplays(f, message) || !expired && m.awaitSnapshot(f, message)):
 		return false
 	case expired && f.session.connector() == nil: // see backlog.Connector
 		if f.qos > 0 {

@@ -97,7 +97,7 @@ func (m *machine) mustTakeLog(s *session, message *shoalpb.Message) bool {
 	case topic.IsSystem(message.Topic): // with QoS 0 these are never retained in a shard
 		return false
 	case m.rules.LightQoS0:
-		return message.Retain || s.hasReplays() && m.mustQueueQoS0(s, message.Topic)
+		return message.Retain || s.hasReplays() && m.mustQueueQoS0(s, message.Topic) || s.mayAwaitSnapshot(message.Topic)
 	}
 	return m.mustQueueQoS0(s, message.Topic) || m.queuesRetained(s, message)
 }

@@ -12,6 +12,8 @@ type Effects struct {
 	Ready []ReadyRef
 	// Volatile are QoS 0 deliveries of messages that were published with a higher QoS.
 	Volatile []Volatile
+	// Waited: some of them have waited for retained messages. Later ones that bypass the log must not overtake them.
+	Waited bool
 	// VolatileLost are QoS 0 deliveries that were lost because the message was evicted from memory.
 	// Before format 13 this happens when a message of a Shared Subscription is redispatched to a member
 	// with QoS 0. Why is empty.
@@ -164,7 +166,7 @@ const (
 // Reset empties e for reuse.
 func (e *Effects) Reset() {
 	e.Ready = truncate(e.Ready)
-	e.Volatile = truncate(e.Volatile)
+	e.Volatile, e.Waited = truncate(e.Volatile), false
 	e.VolatileLost, e.Detached = truncate(e.VolatileLost), truncate(e.Detached)
 	e.Completed = truncate(e.Completed)
 	e.Recorded = truncate(e.Recorded)

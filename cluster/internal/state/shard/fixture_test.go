@@ -20,8 +20,8 @@ type fixture struct {
 	index uint64
 	n     uint64
 	// format of the entries, the newest if 0.
-	format uint32
-	wallUs uint64
+	format          uint32
+	wallUs, clockMs uint64
 }
 
 func newFixture(t testing.TB, m *Machine) *fixture {
@@ -31,7 +31,7 @@ func newFixture(t testing.TB, m *Machine) *fixture {
 func (f *fixture) propose(p *shoalpb.Proposal) Result {
 	f.t.Helper()
 	f.index++
-	e := &shoalpb.Entry{Format: cmp.Or(f.format, logformat.LastFormat), WallUs: f.wallUs, Proposals: []*shoalpb.Proposal{p}}
+	e := &shoalpb.Entry{Format: cmp.Or(f.format, logformat.LastFormat), WallUs: f.wallUs, ClockMs: f.clockMs, Proposals: []*shoalpb.Proposal{p}}
 	results, err := f.m.Apply(f.index, e, f.eff)
 	if err != nil {
 		f.t.Fatal(err)

@@ -105,6 +105,7 @@ func (m *machine) detach(s *session, reason string) {
 		s.conn = 0
 	}
 	m.endQoS0(s)
+	m.detachSnapshots(s)
 	m.queues.Detach(m.handle(s))
 	for _, r := range s.replays() {
 		r.established = r.established || m.rules.LiveStaysLive
@@ -136,6 +137,7 @@ func (m *machine) resetSession(s *session) {
 	m.setDurable(s, false)
 	m.setWill(s, nil)
 	m.unsubscribeAll(s)
+	m.discardSnapshots(s)
 	m.discardQueue(s)
 	s.expiry = 0
 	s.detachedAt, s.stillSince, s.marks = 0, 0, s.marks&^(skips|guessedWindow)

@@ -226,6 +226,15 @@ const (
 	firstReplayFill = 512
 	maxReplayFill   = 4096
 
+	// maxReplayStallMs is how long live messages wait for a snapshot that makes no progress.
+	maxReplayStallMs = 2000
+	// The sessions of a shard that have snapshots share maxWaitingBytes for such messages. It is less than a leader
+	// keeps of QoS 0 for one node, because they are released together. Each counts waitingOverheadBytes more than its content.
+	maxWaitingBytes      = 6 << 20
+	waitingOverheadBytes = 192
+	// maxSnapshots bounds the work for a session that sends many SUBSCRIBEs at once. Further ones join the last.
+	maxSnapshots = 64
+
 	// The replayCache takes messages from minCachedBytes on: smaller ones cost about as much as their page. It has at most
 	// maxCachedBodies and maxCachedBytes, or one larger message, and keeps each for cachedIdleMs after its last page.
 	minCachedBytes  = 1 << 10

@@ -135,6 +135,7 @@ type machine struct {
 	// subscriptionCount counts all subscriptions, sharedCount the shared ones, and replaying the
 	// sessions with replays.
 	subscriptionCount, sharedCount, replaying int
+	snapshots                                 snapshotTable
 	// storedWillBytes is the size of the Wills that are stored with sessions.
 	storedWillBytes int
 
@@ -236,6 +237,7 @@ func New(c Config) *Machine {
 		withFormer:      map[*session]struct{}{},
 		longFilterBytes: map[*session]uint64{},
 		patterns:        topic.Patterns[*session]{},
+		snapshots:       newSnapshotTable(),
 
 		hints:        newHints(),
 		index:        newQueueIndex(),
@@ -275,16 +277,20 @@ func (m *machine) Apply(index uint64, e *shoalpb.Entry, eff *Effects) ([]Result,
 		m.sweep()
 		m.expireSessions()
 		m.expireRetained()
+		m.endStalledSnapshots()
 	}
+	m.releaseSnapshots()
 	results := make([]Result, len(e.Proposals))
 	for i, p := range e.Proposals {
 		results[i] = proposalKinds.Apply(p)(m, p)
 		m.settle()
+		m.releaseSnapshots()
 	}
 	m.payDebt()
 	m.cache.trim(m.cfg.cache, m.now.Clock)
 	m.trimHistories()
 	m.settleTails()
+	m.releaseSnapshots()
 	m.trimRecent()
 	m.recordLosses()
 	m.updateHints()
@@ -328,6 +334,7 @@ func (m *machine) applyBatch(b *shoalpb.Batch) Result {
 		m.current.position = n - b.First
 		a := commandKinds.Apply(c).do(m, c)
 		m.settle()
+		m.releaseSnapshots()
 		return a
 	})
 	a.Full = m.outboxes.Full()

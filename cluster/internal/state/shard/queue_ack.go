@@ -17,8 +17,10 @@ func (m *machine) applyAck(s *session, c *shoalpb.Ack) *shoalpb.Answer {
 	h, had := m.handle(s), s.queue.Len()
 	answered := lastAnswered(h, c.Seqs)
 	m.discardEntries(h, c.Refused, loss.ClientRefused)
+	hasValue := false
 	for _, seq := range c.Seqs {
-		if h.FindSent(seq) != nil {
+		if r := h.FindSent(seq); r != nil {
+			hasValue = hasValue || r.Flag&queue.Value != 0
 			m.queues.Finish(h, seq, backlog.Acked)
 			s.noteWritten(seq)
 		}
@@ -43,6 +45,7 @@ func (m *machine) applyAck(s *session, c *shoalpb.Ack) *shoalpb.Answer {
 		}
 	}
 	acked += m.discardEntries(h, c.TooLarge, loss.TooLarge)
+	m.noteSnapshotsMoved(s, hasValue)
 	s.noteAnswered(answered, c.WindowIsGuessed)
 	if c.Window != 0 {
 		m.queues.SetWindow(h, c.Window)

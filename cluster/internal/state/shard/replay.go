@@ -127,7 +127,7 @@ func (m *machine) endReplays(s *session, gone func(*subscription) bool) {
 		m.quotas.CountNoted(m.payerOf(s), -r.live.Bytes())
 		return true
 	})
-	if len(s.extra.replays) == 0 {
+	if m.noteSnapshotsMoved(s, false); len(s.extra.replays) == 0 {
 		s.extra.replays = nil
 		m.replaying--
 		m.notifyReplayed(s)
@@ -231,6 +231,7 @@ func (m *machine) enqueuePage(s *session, r *replay, c *shoalpb.Page, taken []pa
 		}
 	}
 	m.cacheQueued(s, taken)
+	m.notePage(s, r, len(taken) == 0)
 	if len(taken) > 0 || force {
 		s.beginTurn()
 	}
@@ -277,6 +278,8 @@ func (m *machine) selectFromPage(s *session, r *replay, c *shoalpb.Page) (taken 
 		}
 		t := r.live.Find(message.Topic)
 		switch {
+		case t == nil && c.ReadIndex == 0 && s.waitsOn(message.Topic): // the message may be newer than one that waits
+			return taken, i
 		case t == nil:
 			taken = append(taken, pageMessage{message: message, retain: true})
 		case t.IsFrom(message.Publisher), t.IsMissed(c.ReadIndex) && r.group == AllRegisters:
@@ -364,7 +367,7 @@ func (m *machine) replayState(s *session, r *replay) Replay {
 	return Replay{
 		Client: s.client, ID: r.id, Filter: r.sub.filter.name, Group: group, After: r.after,
 		Messages: max(room, 0), Bytes: bytes, Force: force,
-		Route: r.sub.filter.route, Index: m.applied, Live: r.live.Len() > 0,
+		Route: r.sub.filter.route, Index: m.applied, Live: r.live.Len() > 0 || s.hasWaiting(),
 	}
 }
 
@@ -431,6 +434,8 @@ func (m *machine) replayRoom(s *session) (messages, bytes int, force bool) {
 	if r.awaitsTail() {
 		return 0, 0, false
 	}
+	waiting, waitingBytes := s.waitingFor()
+	l.Messages, l.Bytes = max(l.Messages-waiting, 1), max(l.Bytes-waitingBytes, 1) // they keep their room
 	most := min(r.fillLimit, l.Messages)
 	messages, bytes = most-queued, max(l.Bytes-size, boolToInt(queued == 0))
 	if m.rules.ProtectedValues && m.handle(s).DropsOldest() { // leave half of the queue to new messages, which cannot push these out

@@ -71,9 +71,10 @@ type extra struct {
 	bid         *bid        // an Open that waits for its Confirm; nil for none
 	exchanges   []*exchange // in order of arrival
 	replays     []*replay
-	dropped     uint64 // messages of this incarnation that were dropped at a limit or by the access rules
-	restoredSeq uint64 // see noteRestored and applyGiveUp
-	values      uint64 // the retained messages that the owner was sent with QoS 0
+	snapshots   *snapshots // nil for none
+	dropped     uint64     // messages of this incarnation that were dropped at a limit or by the access rules
+	restoredSeq uint64     // see noteRestored and applyGiveUp
+	values      uint64     // the retained messages that the owner was sent with QoS 0
 
 	connector *shoalpb.ConnectorState // nil for a client's session
 	history   *history                // nil unless it is that of a history

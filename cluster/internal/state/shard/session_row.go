@@ -64,6 +64,7 @@ func (x *extra) record(row *shoalpb.SessionRow) {
 	for _, r := range x.replays {
 		row.Replays = append(row.Replays, r.row())
 	}
+	x.snapshots.record(row)
 }
 
 // sessionRow restores a session.
@@ -132,6 +133,7 @@ func (r *restorer) extra(s *session, row *shoalpb.SessionRow) error {
 	if err := m.restoreReplays(s, row.Replays); err != nil {
 		return err
 	}
+	m.restoreSnapshots(s, row.Snapshots, row.SnapshotsMovedMs)
 	s.dropEmptyExtra()
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/backlog"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -40,6 +41,8 @@ func (m *machine) applySubscribe(s *session, c *shoalpb.Subscribe) *shoalpb.Answ
 		m.touch(s)
 		m.endReplays(s, func(sub *subscription) bool { return restarted[sub.filter.name] })
 	}
+	var added []string
+	firstReplay, isSnapshot := m.nextReplay+1, false
 	for i, want := range c.Subscriptions {
 		if isReader(want) {
 			a.Existed[i] = m.setReader(s, want)
@@ -51,11 +54,17 @@ func (m *machine) applySubscribe(s *session, c *shoalpb.Subscribe) *shoalpb.Answ
 		if isShared(want.Filter) { // all of its topics are allowed, and it gets no retained messages (MQTT 5 §4.8.2)
 			continue
 		}
+		if c.RetainedFirst && !a.Existed[i] {
+			added = append(added, sub.filter.name)
+		}
 		if m.queues.Subscribed(m.handle(s), want); i < len(c.Replay) {
 			if r := m.beginReplay(s, sub, want.RetainHandling, existed, c.Replay[i]); r != nil {
-				r.pending = c.Pending && !a.Existed[i]
+				r.pending, isSnapshot = c.Pending && !a.Existed[i], isSnapshot || !a.Existed[i]
 			}
 		}
+	}
+	if isSnapshot && c.RetainedFirst && m.roleOf(s) == backlog.Client {
+		m.beginSnapshot(s, added, firstReplay)
 	}
 	return &shoalpb.Answer{Subscribe: a}
 }

@@ -92,6 +92,7 @@ func (m *machine) removeTransferred(s *session) {
 		delete(m.withFormer, s)
 	}
 	m.unsubscribeAll(s)
+	m.discardSnapshots(s)
 	m.deleteRecords(s.history())
 	m.queues.Transfer(m.handle(s))
 	m.setWill(s, nil)

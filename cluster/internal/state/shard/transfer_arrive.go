@@ -82,6 +82,12 @@ func (a *arrival) useBody(number uint64) *body.Body {
 	return b
 }
 
+// localTime returns the time on this shard's clock for one on the other shard's.
+func (a *arrival) localTime(ms uint64) uint64 {
+	ago := a.sourceClock - min(ms, a.sourceClock)
+	return a.m.now.Clock - min(ago, a.m.now.Clock)
+}
+
 // findOrCreate returns the row of a client.
 func (a *arrival) findOrCreate(client string) *session {
 	s := a.m.sessions.byClient[client]
@@ -109,8 +115,7 @@ func (a *arrival) addSession(row *shoalpb.SessionRow) {
 	m.setDurable(s, row.Durable)
 	m.queues.Continue(m.handle(s), row)
 	s.expiry, s.announced, s.hasUser = row.ExpiryS, row.Announced, row.HasUser
-	away := a.sourceClock - min(row.DetachedMs, a.sourceClock)
-	s.detachedAt = m.now.Clock - min(away, m.now.Clock)
+	s.detachedAt = a.localTime(row.DetachedMs)
 	if s.conn = row.Conn; s.conn != 0 {
 		s.owner = a.restorer.noteConn(s, row.Node, row.Boot, row.Conn)
 		m.processes.countOwned(s.owner, 1)
@@ -122,6 +127,13 @@ func (a *arrival) addSession(row *shoalpb.SessionRow) {
 	}
 	for _, r := range row.Replays {
 		m.nextReplay = max(m.nextReplay, r.Id)
+	}
+	row.SnapshotsMovedMs = a.localTime(row.SnapshotsMovedMs)
+	for _, x := range row.Snapshots {
+		m.nextReplay = max(m.nextReplay, x.LastReplay)
+		for _, c := range x.Waiting {
+			c.AtMs = a.localTime(c.AtMs)
+		}
 	}
 	_ = a.restorer.extra(s, row) // Check has found nothing that could be an error here
 	if s.hasReplays() {

@@ -13,7 +13,7 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
 
-// TestRetainedComeFirst: on three nodes, a clean session has all retained messages before the first live one, and before
+// TestRetainedComeFirst: on three nodes, a clean or persistent session has all retained messages before the first live one, and before
 // a marker of its own. Of 1,000 live messages a second it loses none, and an older subscription does not wait.
 func TestRetainedComeFirst(t *testing.T) {
 	for _, topics := range []int{30, 2000, 100_000} {
@@ -31,25 +31,33 @@ func TestRetainedComeFirst(t *testing.T) {
 						mqtttest.Expect[*packet.Ack](writer)
 					}
 				}
-				for _, qos := range []packet.QoS{packet.QoS0, packet.QoS1} {
-					readSnapshot(t, c, topics, qos)
+				for _, persistent := range []bool{false, true} {
+					for _, qos := range []packet.QoS{packet.QoS0, packet.QoS1} {
+						readSnapshot(t, c, topics, persistent, qos, packet.QoS0)
+					}
+					readSnapshot(t, c, topics, persistent, packet.QoS1, packet.QoS1)
 				}
 			})
 		})
 	}
 }
 
-func readSnapshot(t *testing.T, c *servertest.Cluster, topics int, qos packet.QoS) {
+func readSnapshot(t *testing.T, c *servertest.Cluster, topics int, persistent bool, qos, liveQoS packet.QoS) {
+	name := fmt.Sprintf("persistent %v, QoS %d, live QoS %d", persistent, qos, liveQoS)
 	sensor, reader := c.Process(1).Dial(packet.V5), c.Process(2).Dial(packet.V5)
 	sensor.Connect()
-	reader.Connect()
+	if persistent {
+		reader.Connect(mqtttest.Expiry(1))
+	} else {
+		reader.Connect()
+	}
 	reader.AutoAck = true
 	stop, last := make(chan struct{}), make(chan int, 1)
 	var sent atomic.Int64
 	go func() {
 		for i := 1; ; i++ {
 			// The retained message of its topic is older, so it belongs to the snapshot.
-			_ = sensor.Send(&packet.Publish{Topic: []byte("state/29"), Payload: []byte(strconv.Itoa(i))})
+			_ = sensor.Send(&packet.Publish{Topic: []byte("state/29"), Payload: []byte(strconv.Itoa(i)), QoS: liveQoS, PacketID: uint16(i%60_000+1) * uint16(liveQoS)})
 			sent.Store(int64(i))
 			select {
 			case <-stop:
@@ -75,13 +83,13 @@ func readSnapshot(t *testing.T, c *servertest.Cluster, topics int, qos packet.Qo
 				retained++
 			case retained < topics:
 				close(stop)
-				t.Fatalf("QoS %d: a live message of %s comes after %d of %d retained ones", qos, p.Topic, retained, topics)
+				t.Fatalf("%s: a live message of %s comes after %d of %d retained ones", name, p.Topic, retained, topics)
 			case string(p.Topic) == "marker":
 				time.Sleep(10 * time.Millisecond)
 				close(stop)
 				end = <-last
 			case live > 0 && n != live+1, live == 0 && n > atSuback+1:
-				t.Errorf("QoS %d: live message %d follows %d", qos, n, live)
+				t.Errorf("%s: live message %d follows %d", name, n, live)
 				fallthrough
 			default:
 				live = n

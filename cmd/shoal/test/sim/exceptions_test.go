@@ -23,7 +23,6 @@ var (
 	qos2IsTakenOnce     = servertest.NewException("The client discards a repeat of QoS 2, so it may end with an earlier message of QoS 1.")
 	twoWriters          = servertest.NewException("If two publishers write one topic at once, the last message that a subscriber sees may not be the retained one.")
 	onlyFirstValue      = servertest.NewException("A full queue keeps the one retained message of each topic that a SUBSCRIBE brings. It drops later values of QoS 1 or 2 like any other message.")
-	liveAmongRetained   = servertest.NewException("Live messages may come between the retained ones.")
 	stalledReplay       = servertest.NewException("no retained message has come for 2 s")
 	abandonedConnect    = servertest.NewException("A client that abandons a CONNECT and at once tries another node may need one more attempt.")
 	deletionTakesOver   = servertest.NewException("So may one that connects while an operator deletes its session.")

@@ -22,8 +22,6 @@ type conn struct {
 	doomed bool
 	// mayBeBlocked: it publishes for a queue that may be full, with queue-overflow: block.
 	mayBeBlocked bool
-	// isCleanVisit: a probe has connected with a clean session.
-	isCleanVisit bool
 }
 
 // dial returns a connection on which nothing is sent yet, or nil.

@@ -68,7 +68,6 @@ func (p *probe) visit(at *process, name string) *conn {
 	hello := &packet.Connect{Version: packet.V5, ClientID: name, CleanStart: true, HasSessionExpiry: true, SessionExpiry: pick[uint32](p.rand, 0, 5)}
 	c := p.connect(p.ctx, at, mqttPort, hello, time.Minute)
 	if c != nil {
-		c.isCleanVisit = hello.SessionExpiry == 0
 	}
 	return c
 }
@@ -129,7 +128,7 @@ func (p *probe) replay(at *process) {
 func (c *conn) expectRetained(ctx context.Context, l *servertest.Ledger, promise string, least map[string]int) bool {
 	lacking, asked := maps.Clone(least), time.Now()
 	see := func(p *packet.Publish) {
-		if !p.Retain && len(lacking) > 0 && !liveAmongRetained.If(!c.isCleanVisit) && !stalledReplay.If(time.Since(asked) >= 2*time.Second) {
+		if !p.Retain && len(lacking) > 0 && !stalledReplay.If(time.Since(asked) >= 2*time.Second) {
 			c.w.ViolateAt(promise, time.Now(), []string{c.Client}, "%s gets a live message of %s before the retained ones %v", c.Client, p.Topic, lacking)
 		}
 		switch m := l.Find(c.Client, p); {

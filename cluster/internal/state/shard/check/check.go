@@ -169,6 +169,11 @@ func checkArrivingSession(data []byte) error {
 			return fmt.Errorf("replay of filter %q has no subscription or no position: %w", r.Subscription.GetFilter(), ErrValue)
 		}
 	}
+	for _, x := range row.Snapshots {
+		if err := checkWaiting(x.Waiting); err != nil {
+			return err
+		}
+	}
 	if len(row.Queue) > 0 || row.QueueRows > 0 || len(row.Wills) > 0 || row.Conn != 0 && row.Node == "" {
 		return fmt.Errorf("session of client %q has a queue, pending Wills or an owner without a node: %w", row.Client, ErrValue)
 	}
@@ -186,7 +191,20 @@ func checkLoadSession(s *shoalpb.LoadSession) error {
 			return err
 		}
 	}
-	return errors.Join(checkClient(s.Client), checkNumber(s.NextSeq), checkNumber(s.SentHi), checkLimits(s.Limits), Subscribe(&shoalpb.Subscribe{Subscriptions: s.Subscriptions}))
+	return errors.Join(checkClient(s.Client), checkNumber(s.NextSeq), checkNumber(s.SentHi), checkLimits(s.Limits), checkWaiting(s.Waiting),
+		Subscribe(&shoalpb.Subscribe{Subscriptions: s.Subscriptions}))
+}
+
+func checkWaiting(list []*shoalpb.WaitingCopy) error {
+	for _, c := range list {
+		if c.Qos > 2 {
+			return fmt.Errorf("QoS %d: %w", c.Qos, ErrValue)
+		}
+		if err := checkMessage(c.Message); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // maxNumber is more than a shard can ever count. Above it, the next numbers would begin at 0 again.
