@@ -109,19 +109,20 @@ var floors = []floor{
 
 	inShoal("api", services).without(commandLine...).neverReaching(drivers...),
 	inShoal("api/console", ""),
-	inShoal("api/types", "broker/acl broker/access broker/filewatch broker/topic cluster/report ./connector/target ./message ./topics").without(frontEnds...),
+	inShoal("api/types", "broker/acl broker/access broker/filewatch broker/topic ./connector/target ./message ./topics").without(frontEnds...).neverReaching(nodeAndDrivers...),
 	inShoal("api/peerquery", services+" ./api/types ./api/tickets").without(frontEnds...),
 	inShoal("server", services+processParts+" ./api").without(commandLine...),
 
 	// The commands. Only nodecmd and main can start a server.
 	inShoal("cli", "broker/filewatch ./config ./value").neverReaching(nodeAndDrivers...),
 	inShoal("cli/plant", "broker/packet broker/transport ./mqttclient"),
-	inShoal("cli/migrate/userfile", "broker ./api/types"),
+	inShoal("cli/migrate/userfile", "broker ./api/types").neverReaching(nodeAndDrivers...),
 	inShoal("cli/migrate/mosquitto", targetParts+" broker/filewatch ./config").neverReaching(nodeAndDrivers...),
-	inShoal("cli/operate", services+processParts+" ./api/types").neverReaching(drivers...),
+	inShoal("cli/operate", features+processParts+" broker cluster/backup cluster/report cluster/task storage/durable proto ./api/types").neverReaching(apiAndDrivers...),
 	inShoal("cli/pubsub", "broker cmd/internal/tally ./cli ./mqttclient ./value ./dial ./system").neverReaching(nodeAndDrivers...),
-	inShoal("cli/kube", "cluster/report ./api/types ./dial").without(commandLine...),
-	inShoal("cli/nodecmd", services+processParts+" ./server ./api ./mqttclient"),
+	// kube decodes the Status of cluster/report. It must not reach the node, which is what imports cluster/backup.
+	inShoal("cli/kube", "broker/auth cluster/logformat cluster/report cluster/trust ./api/types ./config ./dial").neverReaching(append([]string{"cluster/backup"}, drivers...)...),
+	inShoal("cli/nodecmd", services+processParts+" ./server ./api/types ./mqttclient"),
 
 	{prefix: "cmd/shoal/test", ours: everything},
 	{prefix: shoalDir, ours: inShoal("", "./cli ./config ./system").ours, tests: everything},
@@ -148,7 +149,8 @@ func (f floor) neverReaching(packages ...string) floor { f.never = packages; ret
 const (
 	shoalDir     = "cmd/shoal"
 	targetParts  = " ./value ./message ./connector/target ./connector/mapping ./connector/credential ./connector/section"
-	services     = " broker cluster storage proto ./connector ./users ./topics ./devices ./histories ./message ./diagnose ./rebalance"
+	features     = " ./connector ./users ./topics ./devices ./histories ./message ./diagnose ./rebalance"
+	services     = " broker cluster storage proto" + features
 	processParts = " ./dial ./cli ./config ./system ./value"
 )
 
@@ -157,7 +159,8 @@ var (
 	frontEnds      = append([]string{"net/http"}, commandLine...)
 	drivers        = []string{"github.com/jackc", "github.com/twmb"}
 	nodeAndDrivers = append([]string{"cluster"}, drivers...)
-	apiAndDrivers  = append([]string{"cmd/shoal/internal/api/peerquery"}, drivers...)
+	// The HTTP server imports peerquery. Services and commands may use api/types.
+	apiAndDrivers = append([]string{"cmd/shoal/internal/api/peerquery"}, drivers...)
 )
 
 // replicated are the libraries of the replicated side, and that for traces.

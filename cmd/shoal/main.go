@@ -18,6 +18,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/kube"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/nodecmd"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/operate"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/pubsub"
@@ -127,8 +128,8 @@ func awaitSecondSignal(signals <-chan os.Signal, atFirst func()) {
 
 func rootCommand() *cobra.Command {
 	root := cli.Root("A clustered MQTT broker that acknowledges only what a majority has stored", pubsub.Commands(), operate.Commands(nodecmd.ClusterCommands()...), []*cobra.Command{
-		nodecmd.Init(), nodecmd.Serve(), nodecmd.Dev(), nodecmd.Config(), nodecmd.User(), nodecmd.FencingAgent(), nodecmd.KubernetesSecrets(),
-		nodecmd.WithUpgradeCheck(versionCommand()), nodecmd.Completion(), nodecmd.ManPages(),
+		nodecmd.Init(), nodecmd.Serve(), nodecmd.Dev(), nodecmd.Config(), nodecmd.User(), nodecmd.FencingAgent(), kube.SecretsCommand(),
+		kube.WithUpgradeCheck(versionCommand(), nodecmd.ConfigErrors), nodecmd.Completion(), nodecmd.ManPages(),
 	})
 	groupCommands(root)
 	return root

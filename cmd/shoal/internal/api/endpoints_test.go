@@ -69,7 +69,7 @@ func (x *recorder) node() fakeNode {
 			if topic == "none" {
 				return nil, x.fails
 			}
-			return &types.RetainedMessage{Register: report.Register{Topic: topic}, Payload: "on"}, x.fails
+			return &types.RetainedMessage{Topic: topic, Payload: "on"}, x.fails
 		},
 		Trace: func(_ context.Context, _ event.Filter, _ time.Duration, pass func([]event.Event) error) error {
 			return pass([]event.Event{{Kind: event.Connect}})

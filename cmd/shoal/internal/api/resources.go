@@ -10,6 +10,12 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/message/payload"
 )
 
+// NodeListener is a listener, and the node that has it.
+type NodeListener struct {
+	Node string `json:"node"`
+	report.Listener
+}
+
 func nodes(r *request) (report.Page[report.Member], error) {
 	return report.Page[report.Member]{Items: r.backend.Cluster.Overview(r.Context()).Members}, nil
 }
@@ -19,14 +25,14 @@ func shards(r *request) (report.Page[report.Shard], error) {
 }
 
 // listeners lists the listeners of all nodes that answer.
-func listeners(r *request) (report.Page[types.NodeListener], error) {
-	list := []types.NodeListener{}
+func listeners(r *request) (report.Page[NodeListener], error) {
+	list := []NodeListener{}
 	for _, m := range r.backend.Cluster.Overview(r.Context()).Members {
 		for _, l := range m.Listeners {
-			list = append(list, types.NodeListener{Node: m.Node, Listener: l})
+			list = append(list, NodeListener{Node: m.Node, Listener: l})
 		}
 	}
-	return report.Page[types.NodeListener]{Items: list}, nil
+	return report.Page[NodeListener]{Items: list}, nil
 }
 
 func clients(r *request) (report.Page[report.Session], error) {

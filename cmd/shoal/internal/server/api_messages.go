@@ -65,7 +65,11 @@ func (a apiMessages) RetainedMessage(ctx context.Context, topic string) (*types.
 			return nil, p.err
 		}
 		if len(p.messages) > 0 {
-			m := &types.RetainedMessage{Register: registers.Items[0], Publisher: p.messages[0].Publisher, Properties: topics.ParseProperties(p.messages[0].Properties)}
+			r := &registers.Items[0]
+			m := &types.RetainedMessage{
+				Topic: r.Topic, Bytes: r.Bytes, QoS: r.QoS, AgeSeconds: r.AgeSeconds, ExpiresSeconds: r.ExpiresSeconds,
+				Publisher: p.messages[0].Publisher, Properties: topics.ParseProperties(p.messages[0].Properties),
+			}
 			if payload := p.messages[0].Payload; utf8.Valid(payload) {
 				m.Payload = string(payload)
 			} else {

@@ -1,7 +1,6 @@
 package types
 
 import (
-	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/message/payload"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
 )
@@ -29,8 +28,17 @@ type Published struct {
 }
 
 // RetainedMessage is a retained message with its payload.
+//
+// It begins with the fields of report.Register, which a list has. This package does not import the cluster for them.
 type RetainedMessage struct {
-	report.Register
+	Topic string `json:"topic"`
+	// Bytes is what the message takes: topic, payload and properties.
+	Bytes uint64 `json:"bytes"`
+	QoS   uint32 `json:"qos"`
+	// AgeSeconds is how long ago the message was retained.
+	AgeSeconds uint64 `json:"age_seconds"`
+	// ExpiresSeconds is what is left of the Message Expiry Interval.
+	ExpiresSeconds *uint64 `json:"expires_seconds,omitempty"`
 	// Publisher is the client that has published it. It is missing if the message was published over HTTP.
 	Publisher string `json:"publisher,omitempty"`
 	// Payload is the payload, if it is text.

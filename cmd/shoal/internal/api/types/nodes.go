@@ -1,9 +1,5 @@
 package types
 
-import (
-	"github.com/shoalmq/shoal/cluster/report"
-)
-
 // LogLevel is the body of a request to change what nodes log, until they read their
 // configuration again.
 type LogLevel struct {
@@ -45,12 +41,6 @@ const (
 type Operated struct {
 	// Text describes what happens next.
 	Text string `json:"text"`
-}
-
-// NodeListener is a listener, and the node that has it.
-type NodeListener struct {
-	Node string `json:"node"`
-	report.Listener
 }
 
 // Configuration is the effective configuration of a node. Secrets are in files, of which it has only the names.

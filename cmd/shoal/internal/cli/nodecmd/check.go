@@ -81,6 +81,11 @@ func runChecks(c *config.Config, loadErr error, checks []server.Check) *findings
 	return f
 }
 
+// ConfigErrors is a kube.ConfigCheck: it checks a configuration and its files, and connects to nothing.
+func ConfigErrors(c *config.Config, loadErr error) []string {
+	return runChecks(c, loadErr, server.FileChecks).Errors
+}
+
 // addError adds each line of the errors. It skips an error about a file that cannot be opened if an
 // earlier error has reported the same.
 func (f *findings) addError(err error) {

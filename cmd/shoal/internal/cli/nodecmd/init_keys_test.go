@@ -8,8 +8,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/shoalmq/shoal/cluster/trust"
 )
 
 func leafOf(path ...string) *x509.Certificate {
@@ -22,11 +20,8 @@ func leafOf(path ...string) *x509.Certificate {
 func TestAddressesAreNamesToo(t *testing.T) {
 	dir := t.TempDir()
 	runInit(t, dir, "192.0.2.1 --alias 2001:db8::1,mq.example.org")
-	must(certify(dir, trust.Wanted{Name: "chart", Hosts: []string{"192.0.2.1", "2001:DB8::1", "mq.example.org"}}, trust.Certify))
-	for _, c := range []*x509.Certificate{leafOf(dir, "192.0.2.1", "node"), leafOf(dir, "chart")} {
-		if !slices.Equal(c.DNSNames, []string{"mq.example.org", "192.0.2.1", "2001:db8::1"}) || len(c.IPAddresses) != 2 {
-			t.Errorf("names %q, addresses %v", c.DNSNames, c.IPAddresses)
-		}
+	if c := leafOf(dir, "192.0.2.1", "node"); !slices.Equal(c.DNSNames, []string{"mq.example.org", "192.0.2.1", "2001:db8::1"}) || len(c.IPAddresses) != 2 {
+		t.Errorf("names %q, addresses %v", c.DNSNames, c.IPAddresses)
 	}
 }
 

@@ -1,4 +1,4 @@
-package nodecmd
+package kube
 
 import (
 	"fmt"
@@ -11,12 +11,15 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/server"
 )
+
+// ConfigCheck returns the errors that shoal config check finds, given the results of loading a configuration.
+// The check needs the server, which this package does not import.
+type ConfigCheck func(c *config.Config, loadErr error) []string
 
 // checkNodeFiles does what config check does, with the arguments and variables of a node. A running node ignores
 // a file with a mistake, but would not start again with it. The configuration is nil if its file is not in this pod.
-func checkNodeFiles(args, environ []string, out io.Writer) (_ *config.Config, faults []string) {
+func checkNodeFiles(check ConfigCheck, args, environ []string, out io.Writer) (_ *config.Config, faults []string) {
 	flags := pflag.NewFlagSet("serve", pflag.ContinueOnError)
 	flags.SetOutput(io.Discard)
 	config.AddFlags(flags)
@@ -24,7 +27,7 @@ func checkNodeFiles(args, environ []string, out io.Writer) (_ *config.Config, fa
 		return nil, []string{err.Error()}
 	}
 	c, err := config.LoadPartly(flags, slices.DeleteFunc(environ, func(v string) bool { return strings.HasPrefix(v, "SHOAL_UPGRADE_") }))
-	for _, text := range runChecks(c, err, server.FileChecks).Errors {
+	for _, text := range check(c, err) {
 		if m := missingFile.FindStringSubmatch(text); m != nil && mayComeLater(m[1]) {
 			fmt.Fprintln(out, "not checked, because this job does not have it:", m[1])
 		} else {

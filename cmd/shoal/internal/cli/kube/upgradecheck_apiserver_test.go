@@ -1,4 +1,4 @@
-package nodecmd
+package kube
 
 import (
 	"bytes"
@@ -24,6 +24,7 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/trust"
 	"github.com/shoalmq/shoal/cmd/internal/envtest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/nodecmd"
 	"github.com/shoalmq/shoal/cmd/shoal/test/charttest"
 	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
@@ -156,18 +157,15 @@ func (a *apiServer) job(values, addr string) (said string, err error) {
 	a.t.Setenv("KUBERNETES_SERVICE_HOST", host)
 	a.t.Setenv("KUBERNETES_SERVICE_PORT", port)
 	var out strings.Builder
-	err = u.run(a.t.Context(), writerFunc(func(p []byte) (int, error) {
+	u.checkConfig = nodecmd.ConfigErrors
+	err = u.run(a.t.Context(), writerFunc(func(text string) {
 		if a.onOutput != nil {
-			a.onOutput(string(p))
+			a.onOutput(text)
 		}
-		return out.Write(p)
+		out.WriteString(text)
 	}))
 	return fmt.Sprint(out.String(), err), err
 }
-
-type writerFunc func([]byte) (int, error)
-
-func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 
 // expect runs the job, which must say want, and returns all that it says.
 func (a *apiServer) expect(passes bool, want, values string) string {
@@ -296,3 +294,7 @@ func checkAutoscalingTurnedOn(a *apiServer, flags []string) {
 		expectPods("5")
 	}
 }
+
+type writerFunc func(string)
+
+func (f writerFunc) Write(b []byte) (int, error) { f(string(b)); return len(b), nil }

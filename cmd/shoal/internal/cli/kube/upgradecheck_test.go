@@ -1,4 +1,4 @@
-package nodecmd
+package kube
 
 import (
 	"encoding/json"
@@ -18,7 +18,6 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/kube"
 	"github.com/shoalmq/shoal/cmd/shoal/test/charttest"
 	"github.com/shoalmq/shoal/cmd/shoal/test/releasetest"
 )
@@ -274,7 +273,7 @@ func TestJobWithoutRightsIsAbandoned(t *testing.T) {
 	for code, want := range map[int]bool{http.StatusUnauthorized: true, http.StatusForbidden: true, http.StatusServiceUnavailable: false} {
 		api := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(code) }))
 		defer api.Close()
-		if _, err := (upgrade{set: "shoal"}).podAddrs(&kubernetes{base: api.URL, client: api.Client()}, 1)(t.Context()); err == nil || errors.Is(err, kube.ErrAbandoned) != want {
+		if _, err := (upgrade{set: "shoal"}).podAddrs(&kubernetes{base: api.URL, client: api.Client()}, 1)(t.Context()); err == nil || errors.Is(err, ErrAbandoned) != want {
 			t.Errorf("%d: %v", code, err)
 		}
 	}

@@ -1,4 +1,4 @@
-package nodecmd
+package kube
 
 import (
 	"context"
@@ -24,10 +24,10 @@ const certificateLifetime = 3 * 365 * 24 * time.Hour
 // secretsRetryTime is how long one run waits for the API server. The job has no deadline: Kubernetes starts it again.
 const secretsRetryTime = 2 * time.Minute
 
-// KubernetesSecrets is run by the chart's job before an install and an upgrade. It
+// SecretsCommand is run by the chart's job before an install and an upgrade. It
 // creates what is missing, and renews old certificates. A chart template would create new
 // secrets each time it is rendered.
-func KubernetesSecrets() *cobra.Command {
+func SecretsCommand() *cobra.Command {
 	var nodes, clients trust.Wanted
 	var nodesSecret, clientsSecret, usersSecret, user string
 	cmd := &cobra.Command{
@@ -71,7 +71,13 @@ func KubernetesSecrets() *cobra.Command {
 
 // nodeSecrets also adds the key for the secrets of connectors to a secret of release 0.4.0.
 func nodeSecrets(dir string, w trust.Wanted) error {
-	return errors.Join(certify(dir, w, trust.Create), clusterDir(dir).writeSecretsKey())
+	key := filepath.Join(dir, "secrets.key")
+	if _, err := os.Stat(key); err != nil {
+		if err := os.WriteFile(key, []byte(rand.Text()+rand.Text()+"\n"), 0o600); err != nil {
+			return err
+		}
+	}
+	return certify(dir, w, trust.Create)
 }
 
 // certify calls create to make a certificate, unless there is one that covers the hosts and is valid for

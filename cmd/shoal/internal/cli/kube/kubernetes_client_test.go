@@ -1,4 +1,4 @@
-package nodecmd
+package kube
 
 import (
 	"crypto/tls"
@@ -58,5 +58,11 @@ func TestJobRetriesWhatCanPass(t *testing.T) {
 				t.Errorf("%+v: %d, %v after %v", c, code, err, time.Since(begin))
 			}
 		})
+	}
+}
+
+func must(err error) {
+	if err != nil {
+		panic(err)
 	}
 }

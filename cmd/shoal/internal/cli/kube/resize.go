@@ -1,7 +1,3 @@
-// Package kube lowers and raises the number of nodes for the Helm chart's job. It asks the nodes over
-// HTTP, and knows nothing of Kubernetes but the names of its pods.
-//
-// It keeps no state: each step follows from what the cluster says. So a job may be killed, repeated, or run beside another.
 package kube
 
 import (
@@ -24,6 +20,10 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/dial"
 )
+
+// This file lowers and raises the number of nodes. It asks them over HTTP, and knows nothing of Kubernetes but the
+// names of its pods. It keeps no state: each step follows from what the cluster says. So a job may be killed, repeated,
+// or run beside another.
 
 const (
 	pollInterval = 2 * time.Second

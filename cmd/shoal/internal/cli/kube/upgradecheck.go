@@ -1,4 +1,4 @@
-package nodecmd
+package kube
 
 import (
 	"cmp"
@@ -18,7 +18,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/kube"
 )
 
 const (
@@ -39,12 +38,13 @@ const (
 
 // WithUpgradeCheck makes the version command check an upgrade if the chart's job asks for it. The job
 // has no command of its own, because it also has to pass with the image of a release that lacks one.
-func WithUpgradeCheck(version *cobra.Command) *cobra.Command {
+func WithUpgradeCheck(version *cobra.Command, check ConfigCheck) *cobra.Command {
 	// A flag and no variable, so that a release that cannot remove nodes fails.
 	removes := version.Flags().Bool("remove-surplus-nodes", false, "for the job of the Helm chart")
 	version.Flags().Lookup("remove-surplus-nodes").Hidden = true
 	version.PostRunE = func(cmd *cobra.Command, _ []string) error {
 		u := upgradeFromEnv(os.Getenv)
+		u.checkConfig = check
 		if u.removes = *removes; u.set == "" && u.unchecked == "" {
 			return nil
 		}
@@ -68,6 +68,8 @@ type upgrade struct {
 	checksum string // checksum of the pods' template
 	image    string
 	args     []string // of shoal serve
+
+	checkConfig ConfigCheck // for args
 
 	secrets      map[string]string // the names of the node's secrets, by the folder of their files
 	ignoreSecret string            // the value upgradeCheck.ignoreSecret
@@ -107,7 +109,7 @@ func (u upgrade) run(ctx context.Context, out io.Writer) error {
 	deadline := time.Now().Add(u.jobTimeout - jobMargin)
 	var faulty []string
 	if len(u.args) > 0 {
-		c, faults := checkNodeFiles(u.args, os.Environ(), out)
+		c, faults := checkNodeFiles(u.checkConfig, u.args, os.Environ(), out)
 		if faulty, faults = u.splitFaults(faults, out); len(faults) > 0 {
 			return fmt.Errorf("a node would not start with these values: %s. Nothing was changed. %s", strings.Join(faults, "\n"), skipCheckHint)
 		}
@@ -139,7 +141,7 @@ func (u upgrade) await(ctx context.Context, k *kubernetes, timeout time.Duration
 		return nil
 	}
 	from, to := set.Spec.Replicas, u.podsAfter(set)
-	nodes := &kube.Cluster{Set: u.name(), Addrs: u.podAddrs(k, from), Token: u.token, Patience: timeout, Out: out}
+	nodes := &Cluster{Set: u.name(), Addrs: u.podAddrs(k, from), Token: u.token, Patience: timeout, Out: out}
 	if most := max(to, u.maxReplicas); u.token != "" && from > 0 {
 		if u.removes {
 			err = nodes.Recall(ctx, most, from)

@@ -1,4 +1,4 @@
-package nodecmd
+package kube
 
 import (
 	"context"
@@ -7,8 +7,6 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-
-	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/kube"
 )
 
 // podsAfter returns how many pods the StatefulSet has after the upgrade.
@@ -100,7 +98,7 @@ func (u upgrade) podAddrs(k *kubernetes, count int) func(context.Context) (map[s
 	return func(ctx context.Context) (map[string]string, error) {
 		pods, code, err := u.readPods(ctx, k, count)
 		if code == http.StatusUnauthorized || code == http.StatusForbidden {
-			return nil, fmt.Errorf("%w: %w", kube.ErrAbandoned, err)
+			return nil, fmt.Errorf("%w: %w", ErrAbandoned, err)
 		}
 		addrs := map[string]string{}
 		for i := range pods {
@@ -113,7 +111,7 @@ func (u upgrade) podAddrs(k *kubernetes, count int) func(context.Context) (map[s
 }
 
 // lower returns nil when the surplus pods may stop, because none of them is a member.
-func (u upgrade) lower(ctx context.Context, k *kubernetes, nodes *kube.Cluster, set *statefulSet) error {
+func (u upgrade) lower(ctx context.Context, k *kubernetes, nodes *Cluster, set *statefulSet) error {
 	from, to := set.Spec.Replicas, u.podsAfter(set)
 	pods, _, err := u.readPods(ctx, k, from)
 	if err != nil {

@@ -1,7 +1,8 @@
-package nodecmd
+package kube
 
 import (
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"net/http"
 	"net/http/httptest"
@@ -9,6 +10,7 @@ import (
 	"path"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"sync"
 	"testing"
 
@@ -99,5 +101,16 @@ func TestKubernetesSecrets(t *testing.T) {
 	k.token = "wrong"
 	if _, err := k.ensure(context.Background(), "nodes", hosts("a-0")); err == nil {
 		t.Error("a refusal of the API server is no error")
+	}
+}
+
+// Some TLS libraries look for an address only among the DNS names.
+func TestAddressesAreNamesToo(t *testing.T) {
+	dir := t.TempDir()
+	must(certify(dir, trust.Wanted{Name: "tls", Hosts: []string{"192.0.2.1", "2001:DB8::1", "mq.example.org"}}, trust.Certify))
+	pair, err := tls.LoadX509KeyPair(filepath.Join(dir, "tls.crt"), filepath.Join(dir, "tls.key"))
+	must(err)
+	if c := pair.Leaf; !slices.Equal(c.DNSNames, []string{"mq.example.org", "192.0.2.1", "2001:db8::1"}) || len(c.IPAddresses) != 2 {
+		t.Errorf("names %q, addresses %v", c.DNSNames, c.IPAddresses)
 	}
 }
