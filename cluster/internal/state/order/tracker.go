@@ -12,25 +12,46 @@ import (
 // Tracker knows which messages a connection has under way to subscribers, and on which paths. The zero value is empty, and
 // has no memory of its own. Its holder must serialise all calls.
 type Tracker struct {
-	shards []shard // in the order of their groups
-	outbox *outbox // nil until the first DurableQoS2
-	// forwards rises with each message that may have entered a stream to another node.
+	// shards has what is under way to each shard that the connection has used.
+	//
+	// Invariant: it is sorted by group, and has each group once.
+	shards []shard
+	// outbox has the QoS 2 messages of a durable session that some target may still lack. It is nil until the first one.
+	//
+	// Invariant: each such message is also in the list Outbox of every shard to which it takes that path.
+	outbox *outbox
+	// forwards counts the messages that may have entered a stream to another node.
+	//
+	// Invariant: while it, Facts.Direct and Facts.Shortcuts stay the same, the connection has put nothing into such a
+	// stream. So a position that was noted in the stream still lies behind all of its messages.
 	forwards uint32
-	// isMixed: the connection has had a QoS 0 message, or a retained one that has left a feed. Until then it needs no AwaitFeed.
+	// isMixed says that the connection has had a QoS 0 message, or a retained one that took a log in place of a feed.
+	//
+	// Invariant: while it is false, no feed has QoS 0 of the connection, and no plan has AwaitFeed. It is never reset.
 	isMixed bool
 }
 
 // shard is what a connection has under way to one shard.
 type shard struct {
-	// lists has the unanswered messages by their Path, up to FeedLater. A feed gives no answer for each message.
+	// lists has the topics of the unanswered messages, indexed by their Path: Log, Follow, Outbox and FeedLater. There is
+	// no list for Feed, because a feed does not answer each message.
+	//
+	// Invariant: each message is in one list from Start until Arrived or Completed.
 	lists []topics
-	// feedPosition is a place in the feed behind the connection's messages, or 0 if the leader has passed them on. It holds
-	// for the QoS 0 messages if feedEpoch is Facts.Direct + 1, and for the others unless feedHasAcked is set.
+	// feedPosition is the place in the feed that AwaitFeed waits for. It is 0 once the leader has passed that place.
+	//
+	// Invariant: if feedEpoch is Facts.Direct + 1, all QoS 0 messages of the connection lie before that place. If
+	// feedHasAcked is false, so do its messages of QoS 1 and 2. Otherwise a wait must first take a new place.
 	feedPosition uint64
-	feedEpoch    uint32
-	group        uint32
+	// feedEpoch is Facts.Direct + 1 at the time when feedPosition was taken. A planned QoS 0 message on Feed sets it to 0.
+	feedEpoch uint32
+	group     uint32
+	// feedHasAcked says that a message of QoS 1 or 2 may have taken the feed since feedPosition was taken.
 	feedHasAcked bool
-	// hasRetained: a retained message has taken the log in place of the feed, and Log and Outbox have not been empty since.
+	// hasRetained says that a retained message has taken the log in place of the feed.
+	//
+	// Invariant: it stays set while Log or Outbox has a message. Meanwhile no message of QoS 1 or 2 takes the feed, where it
+	// would overtake the retained one.
 	hasRetained bool
 }
 
