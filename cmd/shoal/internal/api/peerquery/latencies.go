@@ -17,7 +17,7 @@ var latencyMetrics = map[string]string{
 	"shoal_disk_commit_seconds": "disk",
 }
 
-var askLatencies = newList(list[none, types.Latency]{path: "/api/v1/latencies", question: "latencies", local: (*Node).localLatencies})
+var _ = newList(list[none, types.Latency]{path: "/api/v1/latencies", question: "latencies", local: (*Node).localLatencies})
 
 // localLatencies reads this node's metrics, so that the API and Prometheus agree.
 func (n *Node) localLatencies(none) []types.Latency {
