@@ -20,13 +20,13 @@ import (
 	"github.com/shoalmq/shoal/storage"
 )
 
-// birthDisk gives package birth access to the data directory.
+// birthDisk gives package bootstrap access to the data directory.
 type birthDisk struct{ *storage.Dir }
 
 func (d birthDisk) Promise() []string { return d.Identity().Promise }
 func (d birthDisk) ClusterID() string { return d.Identity().ClusterID }
 
-// birthPeers gives package birth the other nodes that gossip knows.
+// birthPeers gives package bootstrap the other nodes that gossip knows.
 type birthPeers struct {
 	book  *gossip.Book
 	peers *peers.Peers
@@ -117,7 +117,7 @@ func (n *Node) joinOrCreateCluster(ctx context.Context) (founders []string, err 
 	return nil, nil
 }
 
-// clearBirthPromise deletes this founder's promise (see package birth) once every founder has
+// clearBirthPromise deletes this founder's promise (see package bootstrap) once every founder has
 // announced itself, has been replaced by another disk, or has been removed.
 func (n *Node) clearBirthPromise(ctx context.Context) {
 	promise := n.dir.Identity().Promise

@@ -38,10 +38,10 @@ type leaseStream struct {
 	duplicateLogged time.Time
 }
 
-// Wait implements sender.Stream.
+// Wait implements streamloop.Stream.
 func (s *leaseStream) Wait(ctx context.Context) bool { return ctx.Err() == nil }
 
-// Dial implements sender.Stream.
+// Dial implements streamloop.Stream.
 func (s *leaseStream) Dial(ctx context.Context) (control.LeasePipe, error) {
 	g := s.n.replicas.Get(0)
 	if g == nil {
@@ -56,16 +56,16 @@ func (s *leaseStream) Dial(ctx context.Context) (control.LeasePipe, error) {
 	})
 }
 
-// Begin implements sender.Stream.
+// Begin implements streamloop.Stream.
 func (s *leaseStream) Begin() { s.requestDue, s.renew, s.replyDue = true, true, false }
 
-// Wake implements sender.Stream.
+// Wake implements streamloop.Stream.
 func (s *leaseStream) Wake() <-chan struct{} { return s.lease.Applied }
 
-// Tick implements sender.Stream.
+// Tick implements streamloop.Stream.
 func (s *leaseStream) Tick() { s.requestDue, s.renew = true, true }
 
-// Next implements sender.Stream. A node that is silent still reports, but asks for no lease.
+// Next implements streamloop.Stream. A node that is silent still reports, but asks for no lease.
 func (s *leaseStream) Next() (*shoalpb.LeaseRequest, bool) {
 	if s.lease.IsDue() {
 		s.requestDue, s.renew = true, s.renew || !s.lease.IsValid()
@@ -91,10 +91,10 @@ func (s *leaseStream) Next() (*shoalpb.LeaseRequest, bool) {
 	return r, true
 }
 
-// Owed implements sender.Stream: only renewals are answered.
+// Owed implements streamloop.Stream: only renewals are answered.
 func (s *leaseStream) Owed() bool { return s.replyDue }
 
-// Take implements sender.Stream.
+// Take implements streamloop.Stream.
 func (s *leaseStream) Take(r *shoalpb.LeaseReply) error {
 	s.replyDue = false
 	switch {
@@ -127,7 +127,7 @@ func (s *leaseStream) Take(r *shoalpb.LeaseReply) error {
 	return nil
 }
 
-// Left implements sender.Stream.
+// Left implements streamloop.Stream.
 func (s *leaseStream) Left(err error) time.Duration {
 	s.leader.Left(err)
 	s.lease.Fail(leaseFailureReason(err))

@@ -35,7 +35,7 @@ func (n *Node) diskSpace() *shoalpb.DiskSpace {
 	return n.health.gauge.observe(x)
 }
 
-// diskGauge gives a room.Gauge a clock. Safe for concurrent use.
+// diskGauge gives a capacity.Gauge a clock. Safe for concurrent use.
 type diskGauge struct {
 	mu    sync.Mutex
 	gauge capacity.Gauge

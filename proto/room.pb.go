@@ -485,7 +485,7 @@ func (x *HoldingsReply) GetEpoch() uint64 {
 	return 0
 }
 
-// Holding has the fields of room.Usage, in bytes on disk.
+// Holding has the fields of capacity.Usage, in bytes on disk.
 type Holding struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	User          uint64                 `protobuf:"fixed64,1,opt,name=user,proto3" json:"user,omitempty"`

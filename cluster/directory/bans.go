@@ -34,7 +34,7 @@ func (l *BanList) Find(b *shoalpb.Ban) *shoalpb.Ban {
 
 // bans owns the bans that operators have set; the nodes apply them to their clients. The directory
 // removes a ban when its time has passed, by a clock like that of a shard. A ban from before
-// stream.FormatFlow has no EndsMs: each node decides by its wall clock when it ends.
+// logformat.FormatFlow has no EndsMs: each node decides by its wall clock when it ends.
 type bans struct {
 	list *BanList // nil before the first ban
 	// clock is the highest time of the entries, and anchor the last Tick with a wall time. Both are

@@ -8,7 +8,7 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// runBudget proposes the shard's part of the limit for all queues, as package room plans it. Apply cannot look at other shards.
+// runBudget proposes the shard's part of the limit for all queues, as package capacity plans it. Apply cannot look at other shards.
 func (l *Lead) runBudget(ctx context.Context) {
 	var planner capacity.MemoryPlanner
 	for ctx.Err() == nil {

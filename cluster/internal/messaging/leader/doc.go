@@ -23,7 +23,7 @@
 //
 // The Lead itself does what needs several parts, or no state of its own. It answers reads (inventory.go,
 // retained.go, settle.go, history_page.go), copies the directory's fences into the shard, keeps the shard's clock and
-// limits, proposes the quotas and evictions of package room, and warns of queues that fill up.
+// limits, proposes the quotas and evictions of package capacity, and warns of queues that fill up.
 //
 // A lead has no state that its successor would miss: everything that matters is in the shard's
 // state. For a moment there may be two leads of one shard. Proposals of the deposed one fail, nodes

@@ -29,7 +29,7 @@ func (l *Leads) OpenFeed(ctx context.Context, group uint32) (FeedPipe, error) {
 	return f, nil
 }
 
-// Send implements sender.Pipe.
+// Send implements streamloop.Pipe.
 func (f *localFeed) Send(r *shoalpb.FeedRequest) error {
 	if !f.feeds.handleRequest(f.feed, r) {
 		f.feeds.shard.dropForLeaderChange("", r.Volatiles...)
@@ -37,7 +37,7 @@ func (f *localFeed) Send(r *shoalpb.FeedRequest) error {
 	return nil
 }
 
-// Recv implements sender.Pipe. It fails when the lead has ended.
+// Recv implements streamloop.Pipe. It fails when the lead has ended.
 func (f *localFeed) Recv() (FeedWord, error) {
 	if f.feeds.awaitPending(f.ctx, f.feed, nil) || f.feeds.closeFeed(f.feed) {
 		return FeedWord{feedPage: f.feeds.nextPage(f.feed), Term: f.feeds.shard.term}, nil
@@ -45,7 +45,7 @@ func (f *localFeed) Recv() (FeedWord, error) {
 	return FeedWord{}, raftgroup.ErrNotLeader
 }
 
-// Close implements sender.Pipe.
+// Close implements streamloop.Pipe.
 func (f *localFeed) Close() { f.feeds.remove(f.feed) }
 
 // ServeFeed serves a feed to another node.

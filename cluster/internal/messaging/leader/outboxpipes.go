@@ -92,7 +92,7 @@ type forwardProgress struct {
 	refusedFrom atomic.Uint64 // if not 0, the process is ending, and accepts nothing from this number on
 }
 
-// Send implements sender.Pipe. It records the run before it checks whether the process is fenced.
+// Send implements streamloop.Pipe. It records the run before it checks whether the process is fenced.
 // outboxes.sentToFenced does the same in reverse order, so it knows of everything that is sent.
 func (p *nodeOutbox) Send(run outboxRun) error {
 	p.forwarded.lastSent.Store(max(p.forwarded.lastSent.Load(), run.first+uint64(len(run.commands))-1))

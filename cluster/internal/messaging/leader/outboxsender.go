@@ -81,7 +81,7 @@ func (s *outboxSender) run(ctx context.Context) {
 	streamloop.Run(ctx, s, o)
 }
 
-// Wait implements sender.Stream.
+// Wait implements streamloop.Stream.
 func (s *outboxSender) Wait(ctx context.Context) bool {
 	for ctx.Err() == nil {
 		fences := s.shard.view.Fences.Next()
@@ -133,7 +133,7 @@ func (s *outboxSender) readOutbox(after uint64, bytes int) (first uint64, comman
 	return first, commands, missing
 }
 
-// Dial implements sender.Stream.
+// Dial implements streamloop.Stream.
 func (s *outboxSender) Dial(ctx context.Context) (outboxPipe, error) {
 	if s.target.Node == "" {
 		p, err := peers.DialGroup(ctx, &s.leader)
@@ -143,13 +143,13 @@ func (s *outboxSender) Dial(ctx context.Context) (outboxPipe, error) {
 	return &nodeOutbox{shard: s.shard, target: s.target, forwarded: &s.forwarded, pipe: p}, err
 }
 
-// Begin implements sender.Stream.
+// Begin implements streamloop.Stream.
 func (s *outboxSender) Begin() { s.lastSent, s.unanswered, s.accepted = 0, nil, false }
 
-// Wake implements sender.Stream.
+// Wake implements streamloop.Stream.
 func (s *outboxSender) Wake() <-chan struct{} { return s.wake }
 
-// Next implements sender.Stream. It returns runs, with up to BatchesInFlight unanswered. The
+// Next implements streamloop.Stream. It returns runs, with up to BatchesInFlight unanswered. The
 // first run on a stream goes alone until it is accepted. A recovered target adopts the first
 // number that it accepts (stream.In.Adopt). So it must not accept the second run after it has
 // refused the first, for a fence that it learns of in between.
@@ -175,7 +175,7 @@ func (s *outboxSender) Next() (run outboxRun, some bool) {
 	return outboxRun{first, commands, !s.accepted, s.resumes}, true
 }
 
-// Take implements sender.Stream.
+// Take implements streamloop.Stream.
 func (s *outboxSender) Take(r outboxReply) error {
 	s.diverged = s.diverged || r.refusal == shoalpb.Refusal_REFUSAL_DIVERGED
 	if r.refusal != shoalpb.Refusal_REFUSAL_NONE || len(s.unanswered) == 0 {
@@ -189,13 +189,13 @@ func (s *outboxSender) Take(r outboxReply) error {
 	return nil
 }
 
-// Owed implements sender.Stream.
+// Owed implements streamloop.Stream.
 func (s *outboxSender) Owed() bool { return len(s.unanswered) > 0 }
 
-// Tick implements sender.Stream.
+// Tick implements streamloop.Stream.
 func (s *outboxSender) Tick() {}
 
-// Left implements sender.Stream.
+// Left implements streamloop.Stream.
 func (s *outboxSender) Left(err error) time.Duration {
 	s.leader.Left(err)
 	return 0

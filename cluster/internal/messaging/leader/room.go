@@ -10,7 +10,7 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// runRoom proposes the quotas and evictions that package room plans for the shard's disks.
+// runRoom proposes the quotas and evictions that package capacity plans for the shard's disks.
 func (l *Lead) runRoom(ctx context.Context) {
 	var planner capacity.Planner
 	for l.shard.config.DiskSpace != nil && ctx.Err() == nil {
@@ -69,7 +69,7 @@ func (l *Lead) updateRoom(ctx context.Context, planner *capacity.Planner) (known
 	return true, plan.HasFreed(poll.Shard())
 }
 
-// roomPoller is the room.Poller of one round.
+// roomPoller is the capacity.Poller of one round.
 type roomPoller struct {
 	ctx  context.Context
 	lead *Lead

@@ -26,8 +26,8 @@
 //
 // # Locks and goroutines
 //
-// Each source, forwarder and feed has one goroutine, in which sender.Run calls the methods of
-// sender.Stream; a feed sends its requests on a second one. Other goroutines only add to a stream's
+// Each source, forwarder and feed has one goroutine, in which streamloop.Run calls the methods of
+// streamloop.Stream; a feed sends its requests on a second one. Other goroutines only add to a stream's
 // queues, under the stream's lock. That lock is not held while anything is sent or answered. Each type
 // groups its fields by owner.
 package outbound

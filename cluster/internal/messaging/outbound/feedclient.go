@@ -254,7 +254,7 @@ func (f *feedClient) finish() {
 	}
 }
 
-// Wait implements sender.Stream. It waits until there is something to fetch or to send. While the leader
+// Wait implements streamloop.Stream. It waits until there is something to fetch or to send. While the leader
 // counts as unreachable it does not wait, so that the feed notices when a leader is back.
 func (f *feedClient) Wait(ctx context.Context) bool {
 	for ctx.Err() == nil {
@@ -276,7 +276,7 @@ func (f *feedClient) Wait(ctx context.Context) bool {
 	return false
 }
 
-// Dial implements sender.Stream.
+// Dial implements streamloop.Stream.
 func (f *feedClient) Dial(ctx context.Context) (leader.FeedPipe, error) {
 	n := f.from.node
 	if g := n.Replicas.Get(f.group); g != nil && g.Leads() {
@@ -289,7 +289,7 @@ func (f *feedClient) Dial(ctx context.Context) (leader.FeedPipe, error) {
 	return &remoteFeed{pipe}, err
 }
 
-// Begin implements sender.Stream. It asks for every session again, after the last entry
+// Begin implements streamloop.Stream. It asks for every session again, after the last entry
 // received.
 func (f *feedClient) Begin() {
 	f.sent, f.taken, f.first = 0, 0, true
@@ -302,10 +302,10 @@ func (f *feedClient) Begin() {
 	}
 }
 
-// Wake implements sender.Stream.
+// Wake implements streamloop.Stream.
 func (f *feedClient) Wake() <-chan struct{} { return f.wake }
 
-// Next implements sender.Stream. The first request on a stream may be empty; it names the
+// Next implements streamloop.Stream. The first request on a stream may be empty; it names the
 // group and this process. A later empty one asks the leader how many messages it has taken.
 func (f *feedClient) Next() (*shoalpb.FeedRequest, bool) {
 	f.handOver()
@@ -344,7 +344,7 @@ func (f *feedClient) Next() (*shoalpb.FeedRequest, bool) {
 	return req, true
 }
 
-// Take implements sender.Stream.
+// Take implements streamloop.Stream.
 func (f *feedClient) Take(w leader.FeedWord) error {
 	f.taken = w.Taken
 	f.confirm(w.Taken)
@@ -376,15 +376,15 @@ func (f *feedClient) Take(w leader.FeedWord) error {
 	return nil
 }
 
-// Owed implements sender.Stream. A leader on another node is never silent for long.
+// Owed implements streamloop.Stream. A leader on another node is never silent for long.
 func (f *feedClient) Owed() bool {
 	return f.leader.IsRemote()
 }
 
-// Tick implements sender.Stream.
+// Tick implements streamloop.Stream.
 func (f *feedClient) Tick() {}
 
-// Left implements sender.Stream. A leader on this node counts the messages that it loses
+// Left implements streamloop.Stream. A leader on this node counts the messages that it loses
 // itself.
 func (f *feedClient) Left(err error) time.Duration {
 	if f.leader.IsRemote() && f.sent > f.taken {

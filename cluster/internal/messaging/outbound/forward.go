@@ -263,12 +263,12 @@ func (f *forwarder) notePassed() {
 	}
 }
 
-// Wait implements sender.Stream.
+// Wait implements streamloop.Stream.
 func (f *forwarder) Wait(ctx context.Context) bool {
 	return ctx.Err() == nil && !f.from.node.View.IsFenced(f.to)
 }
 
-// Dial implements sender.Stream. The stream breaks when the process is fenced.
+// Dial implements streamloop.Stream. The stream breaks when the process is fenced.
 func (f *forwarder) Dial(parent context.Context) (streamloop.Pipe[*raftnet.Raw, *shoalpb.ForwardReply], error) {
 	stream, cancel, err := f.from.node.openForward(parent, f.to)
 	if err != nil {
@@ -282,13 +282,13 @@ type encodedPipe struct {
 	remote *peers.RemotePipe[shoalpb.ForwardRequest, shoalpb.ForwardReply]
 }
 
-// Send implements sender.Pipe.
+// Send implements streamloop.Pipe.
 func (p encodedPipe) Send(r *raftnet.Raw) error { return p.remote.SendMsg(r) }
 
-// Recv implements sender.Pipe.
+// Recv implements streamloop.Pipe.
 func (p encodedPipe) Recv() (*shoalpb.ForwardReply, error) { return p.remote.Recv() }
 
-// Close implements sender.Pipe.
+// Close implements streamloop.Pipe.
 func (p encodedPipe) Close() { p.remote.Close() }
 
 // finish ends all messages that are left, and refuses further ones.
@@ -343,7 +343,7 @@ func (f *forwarder) abandon(message *shoalpb.Message, m forwardedMessage, unsent
 	}
 }
 
-// Begin implements sender.Stream. Volatile messages are not sent again; some may have arrived.
+// Begin implements streamloop.Stream. Volatile messages are not sent again; some may have arrived.
 func (f *forwarder) Begin() {
 	f.mu.Lock()
 	f.reachability.reached()
@@ -360,10 +360,10 @@ func (f *forwarder) dropSentVolatiles() {
 	}
 }
 
-// Wake implements sender.Stream.
+// Wake implements streamloop.Stream.
 func (f *forwarder) Wake() <-chan struct{} { return f.wake }
 
-// Take implements sender.Stream. r answers the oldest request. Requests with only volatile messages are
+// Take implements streamloop.Stream. r answers the oldest request. Requests with only volatile messages are
 // answered too.
 func (f *forwarder) Take(r *shoalpb.ForwardReply) error {
 	if r.Ends {
@@ -414,7 +414,7 @@ func (f *forwarder) answer(messages []forwardedMessage) {
 	}
 }
 
-// Next implements sender.Stream. It returns batches, with up to BatchesInFlight unanswered.
+// Next implements streamloop.Stream. It returns batches, with up to BatchesInFlight unanswered.
 func (f *forwarder) Next() (*raftnet.Raw, bool) {
 	if f.sent == peers.BatchesInFlight {
 		return nil, false
@@ -466,13 +466,13 @@ func (f *forwarder) take() bool {
 	return true
 }
 
-// Owed implements sender.Stream.
+// Owed implements streamloop.Stream.
 func (f *forwarder) Owed() bool { return f.sent > 0 }
 
-// Tick implements sender.Stream.
+// Tick implements streamloop.Stream.
 func (f *forwarder) Tick() {}
 
-// Left implements sender.Stream. If the target has been unreachable for long, it drops the volatile
+// Left implements streamloop.Stream. If the target has been unreachable for long, it drops the volatile
 // messages that publishers wait for, with the others of their batches.
 func (f *forwarder) Left(error) time.Duration {
 	var late []*forwardBatch

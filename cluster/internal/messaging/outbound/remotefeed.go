@@ -15,13 +15,13 @@ type remoteFeed struct {
 	remote *peers.RemotePipe[shoalpb.FeedRequest, shoalpb.FeedReply]
 }
 
-// Send implements sender.Pipe.
+// Send implements streamloop.Pipe.
 func (r *remoteFeed) Send(req *shoalpb.FeedRequest) error { return r.remote.Send(req) }
 
-// Close implements sender.Pipe.
+// Close implements streamloop.Pipe.
 func (r *remoteFeed) Close() { r.remote.Close() }
 
-// Recv implements sender.Pipe.
+// Recv implements streamloop.Pipe.
 func (r *remoteFeed) Recv() (leader.FeedWord, error) {
 	m, err := r.remote.Recv()
 	if err != nil {

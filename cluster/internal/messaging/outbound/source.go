@@ -81,7 +81,7 @@ func (s *source) run(ctx context.Context) {
 	streamloop.Run(ctx, s, o)
 }
 
-// Wait implements sender.Stream. If the process is fenced, it blocks until ctx ends.
+// Wait implements streamloop.Stream. If the process is fenced, it blocks until ctx ends.
 func (s *source) Wait(ctx context.Context) bool {
 	if s.isFenced {
 		<-ctx.Done()
@@ -89,12 +89,12 @@ func (s *source) Wait(ctx context.Context) bool {
 	return ctx.Err() == nil && (len(s.inflight.list) > 0 || s.backlog.wait(ctx))
 }
 
-// Dial implements sender.Stream.
+// Dial implements streamloop.Stream.
 func (s *source) Dial(ctx context.Context) (peers.BatchPipe, error) {
 	return peers.DialGroup(ctx, &s.leader)
 }
 
-// Begin implements sender.Stream. All unanswered batches are sent again; the target knows
+// Begin implements streamloop.Stream. All unanswered batches are sent again; the target knows
 // which of them it has.
 func (s *source) Begin() {
 	if s.inflight.sent = 0; s.inflight.isUndecided() {
@@ -102,16 +102,16 @@ func (s *source) Begin() {
 	}
 }
 
-// Wake implements sender.Stream.
+// Wake implements streamloop.Stream.
 func (s *source) Wake() <-chan struct{} { return s.backlog.wake }
 
-// Owed implements sender.Stream.
+// Owed implements streamloop.Stream.
 func (s *source) Owed() bool { return s.inflight.sent > 0 }
 
-// Tick implements sender.Stream.
+// Tick implements streamloop.Stream.
 func (s *source) Tick() { s.expire() }
 
-// Left implements sender.Stream. It records the failure if commands are waiting.
+// Left implements streamloop.Stream. It records the failure if commands are waiting.
 func (s *source) Left(err error) time.Duration {
 	s.leader.Left(err)
 	if len(s.inflight.list) > 0 || s.backlog.size() > 0 {
@@ -125,7 +125,7 @@ func (s *source) Left(err error) time.Duration {
 	return s.retryDelay
 }
 
-// Next implements sender.Stream. It returns batches, with up to BatchesInFlight unanswered.
+// Next implements streamloop.Stream. It returns batches, with up to BatchesInFlight unanswered.
 func (s *source) Next() (*shoalpb.AppendRequest, bool) {
 	f := &s.inflight
 	if f.sent == peers.BatchesInFlight || f.isUndecided() {
@@ -182,7 +182,7 @@ func (s *source) learnBeats(r *shoalpb.AppendReply) {
 	}
 }
 
-// Take implements sender.Stream. r answers the oldest batch that was sent.
+// Take implements streamloop.Stream. r answers the oldest batch that was sent.
 func (s *source) Take(r *shoalpb.AppendReply) error {
 	a := r.Answer
 	switch {

@@ -24,7 +24,7 @@ func (l *localLease) Send(r *shoalpb.LeaseRequest) error {
 	return nil
 }
 
-// Close implements sender.Pipe.
+// Close implements streamloop.Pipe.
 func (l *localLease) Close() {
 	if s := l.n.leases.Load(); s != nil {
 		s.removeStream(l.stream)

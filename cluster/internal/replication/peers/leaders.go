@@ -201,7 +201,7 @@ func NewRemotePipe[Req, Rep any](stream grpc.BidiStreamingClient[Req, Rep], canc
 	return &RemotePipe[Req, Rep]{stream, cancel}
 }
 
-// Close implements sender.Pipe.
+// Close implements streamloop.Pipe.
 func (p *RemotePipe[Req, Rep]) Close() { p.cancel() }
 
 // ToGroup are the options for streams to the leaders of groups.

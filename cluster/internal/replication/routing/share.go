@@ -205,7 +205,7 @@ func (v *View) PickAgain(s directory.ShareTargets, p *shoalpb.Pick, qos uint8, k
 }
 
 // PickStored is PickAgain for a stored message. takers are those of directory.ShareTargets.Takers, and lives says
-// whether the group still exists. If waits is set, c is the shard of the message's moves.Keeper. If c is nil, the message is lost:
+// whether the group still exists. If waits is set, c is the shard of the message's sharemove.Keeper. If c is nil, the message is lost:
 // the group has ended, or all takers have refused it.
 func (v *View) PickStored(takers directory.ShareTargets, lives bool, p *shoalpb.Pick, qos uint8, key uint64) (c *directory.ShareCandidate, hint uint64, waits bool) {
 	if !p.Waits {

@@ -86,7 +86,7 @@
 // If a process has no Patience in the directory, its lease counts as the longest one, that of
 // Slow. So much is counted by builds that do not know Patience, too. A holder may use its lease
 // for a shorter time than the leader counts, but never for longer. A process announces its
-// Patience only if all nodes can read it (stream.FormatTaken).
+// Patience only if all nodes can read it (logformat.FormatTaken).
 //
 // Renew, CloseAfter, Election and Grace concern nobody but the node itself. They only decide whether
 // there are false alarms.

@@ -53,9 +53,9 @@ func (m *machine) setSource(s *session, c *shoalpb.ConnectorCommand) {
 	var want *shoalpb.HistoryCursor
 	if c.History != nil {
 		want = &shoalpb.HistoryCursor{Name: c.History.Name, Filters: c.Filters, Excluded: c.Excluded, SinceUs: c.History.SinceUs}
-		want.Id, want.Offset = c.History.Id, c.History.Offset // neither occurs before stream.FormatLightQueues
+		want.Id, want.Offset = c.History.Id, c.History.Offset // neither occurs before logformat.FormatLightQueues
 	}
-	if c.Former != nil || s.holdsTail() { // neither occurs before stream.FormatLastWord
+	if c.Former != nil || s.holdsTail() { // neither occurs before logformat.FormatLastWord
 		want = m.keepUnread(s, c, want)
 	} else if r := s.presentReader(); r != nil && r.History.Name != want.GetName() {
 		m.removeReaders(s)

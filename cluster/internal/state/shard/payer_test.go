@@ -266,7 +266,7 @@ func TestNodesSayNoBounds(t *testing.T) {
 	}
 }
 
-// TestQueuesAreSharedOut: before stream.FormatFlow, a queue that may not get longer loses its oldest message for
+// TestQueuesAreSharedOut: before logformat.FormatFlow, a queue that may not get longer loses its oldest message for
 // each that comes. Others of its user, and those of others, have room, and a client that
 // is connected gets its messages whatever waits for those who are away.
 func TestQueuesAreSharedOut(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// lastWordScenes use what stream.FormatLastWord adds, apart from QoS 0.
+// lastWordScenes use what logformat.FormatLastWord adds, apart from QoS 0.
 var lastWordScenes = []scene{
 	{"a connector leaves its history", func(x stage) {
 		if x.format < logformat.FormatLastWord {

@@ -9,7 +9,7 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// lightScenes are the scenes for what stream.FormatLightQueues has added. Those of QoS 0 are in releases_qos0_test.go.
+// lightScenes are the scenes for what logformat.FormatLightQueues has added. Those of QoS 0 are in releases_qos0_test.go.
 var lightScenes = []scene{
 	{"pages share large bodies", func(x stage) {
 		for i := range 3 {

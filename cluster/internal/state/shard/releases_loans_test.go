@@ -7,7 +7,7 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// loanScenes are the scenes for what stream.FormatLoans has added, and for what the next format changes.
+// loanScenes are the scenes for what logformat.FormatLoans has added, and for what the next format changes.
 var loanScenes = []scene{
 	{"a queue borrows beyond its limit", func(x stage) {
 		conn := x.join(&shoalpb.Open{Client: "a", Window: 2, Loan: 4, Limits: &shoalpb.QueueLimits{Messages: 5}}, "t")

@@ -5,7 +5,7 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// roomSteps use what stream.FormatRoom adds. A log concentrates on one of the lists.
+// roomSteps use what logformat.FormatRoom adds. A log concentrates on one of the lists.
 var roomSteps = [][]func(*seededWorld){
 	{(*seededWorld).changeGrace, (*seededWorld).openAtProcess, (*seededWorld).openAtProcess, (*seededWorld).subscribe},
 	{(*seededWorld).changeRoom, (*seededWorld).changeRoom, (*seededWorld).subscribeWithRules, (*seededWorld).giveUp, (*seededWorld).publish},

@@ -24,7 +24,7 @@ func (f *fixture) leaveBacklog() {
 	f.pick(&shoalpb.Pick{Share: group})
 }
 
-// TestPassedFromDisk: until stream.FormatRoom, a member with QoS 0 gets a message that has left memory.
+// TestPassedFromDisk: until logformat.FormatRoom, a member with QoS 0 gets a message that has left memory.
 func TestPassedFromDisk(t *testing.T) {
 	f := newFixture(t, New(testConfig()))
 	f.format = logformat.FormatLosses

@@ -35,14 +35,14 @@ func (m *machine) memberTakesMoved(s *session, size int) bool {
 	return !m.queueLoad(s, size).full && !m.memberLoad(s).HalfFull
 }
 
-// seekKeeper makes a message due for the shard of its moves.Keeper.
+// seekKeeper makes a message due for the shard of its sharemove.Keeper.
 func (m *machine) seekKeeper(b **body.Body, message *shoalpb.Message, p *shoalpb.Pick) {
 	p = sharemove.Again(p)
 	p.Waits = true
 	m.addDue(&due.Message{Body: m.useBody(b, message), Pick: p})
 }
 
-// keep gives the message of a pick that waits to its moves.Keeper.
+// keep gives the message of a pick that waits to its sharemove.Keeper.
 func (m *machine) keep(b **body.Body, message *shoalpb.Message, p *shoalpb.Pick) {
 	qos, _, size := messageInfo(*b, message)
 	name, home := sharemove.Keeper(p), p.Home

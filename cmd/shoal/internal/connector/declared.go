@@ -10,7 +10,7 @@ import (
 )
 
 // A connector runs with the file of whichever node leads its shard. Lower limits would delete what it has queued, so only a
-// decision lowers them: see package applied.
+// decision lowers them: see package declared.
 
 // appliedName is the file in the data directory that has the declaredLimits of each connector.
 const appliedName = "declared-connectors"

@@ -7,7 +7,7 @@ import (
 )
 
 // This file handles the topics whose latest message the session's queue has lost, from
-// stream.FormatFlow on. A page that was read before that message lacks it. The replay still moves past
+// logformat.FormatFlow on. A page that was read before that message lacks it. The replay still moves past
 // such a topic, because otherwise a topic that changes all the time would hold up the others. The
 // replay then owes the topic, and comes back to it later.
 

@@ -11,7 +11,7 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// This file carries out what package room decides, from a shard's first shoalpb.Room on.
+// This file carries out what package capacity decides, from a shard's first shoalpb.Room on.
 //
 // The disks are shared with other shards, so only the leader can tell who pays for them. A queue that drops its oldest
 // messages accepts every new one, and loses what the leader proposes. Any other queue stops where the leader has said.
@@ -198,7 +198,7 @@ func (st *Store) limitParts(all []Tailed, before uint64) {
 	}
 }
 
-// payDebtByShares is PayDebt in the order of package room. Each queue keeps guaranteed entries.
+// payDebtByShares is PayDebt in the order of package capacity. Each queue keeps guaranteed entries.
 func (st *Store) payDebtByShares(all iter.Seq[Handle], guaranteed int) {
 	var queues []Handle
 	for h := range all {
