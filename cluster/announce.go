@@ -102,7 +102,7 @@ func (n *Node) nodeInfo(boot uint64) *shoalpb.NodeInfo {
 }
 
 // completeRecord announces a process again when an upgrade is over, if its record lacks fields that
-// older nodes would not have understood, such as its host. It returns when the record is complete.
+// older nodes would not have understood. It returns when the record is complete.
 func (n *Node) completeRecord(ctx context.Context, boot uint64) {
 	for ; ctx.Err() == nil; task.Pause(ctx, announceMaxDelay) {
 		var recorded *shoalpb.NodeInfo

@@ -136,7 +136,7 @@ type Config struct {
 	Log     *slog.Logger
 	Metrics prometheus.Registerer
 	// Version, if not 0, is the cluster version that the node claims to support. Tests use it
-	// to imitate nodes of older builds.
+	// to imitate nodes of the previous release.
 	Version uint32
 	// Net, if not nil, lets tests cut, slow down and hold the traffic between nodes.
 	Net *NetHooks

@@ -413,3 +413,23 @@ func TestLargeCheckpoint(t *testing.T) {
 		must(t, d.Close())
 	}
 }
+
+// TestPeekState: the small rows of a checkpoint can be read without opening the directory.
+func TestPeekState(t *testing.T) {
+	path := t.TempDir()
+	d := openDir(t, path)
+	s, err := d.OpenState(0)
+	must(t, err)
+	must(t, s.Checkpoint(markerAt(10), func(r Rows) error {
+		return errors.Join(r.Put("a", []byte("small"), []byte("1")), r.Put("a", []byte("large"), make([]byte, 2*rowBytes)), r.Put("b", []byte("other"), []byte("2")))
+	}))
+	must(t, d.Close())
+	got := ""
+	collect := func(k, v []byte) error { got += string(k) + "=" + string(v); return nil }
+	if err := PeekState(path, 0)("a", collect); err != nil || got != "small=1" {
+		t.Errorf("read %.20q, %v", got, err)
+	}
+	if PeekState(path, 1)("a", collect) == nil {
+		t.Error("a missing file is no error")
+	}
+}

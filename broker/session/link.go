@@ -147,8 +147,7 @@ type Opened struct {
 	// client may wait for a PUBREL of any Packet Identifier, and would take a new message for a repeat. So from this seq on,
 	// the first PUBLISH of each QoS 2 message follows a PUBREL with its identifier.
 	RestoredSeq uint64
-	// Payer is the value to set in retained messages of this connection: that of the request,
-	// or 0 while some nodes run an older version that does not know it.
+	// Payer is the value to set in retained messages of this connection: that of the request.
 	Payer uint64
 	// BehindWill: the Will of an earlier connection of the client is still on its way. Call Link.Hold for
 	// each message of QoS 0, until it returns false.

@@ -163,7 +163,7 @@ func (r *Registers) askOnce(ctx context.Context, filters []string) ([]bool, erro
 	some := make([]bool, len(filters))
 	for group, list := range of {
 		for k, i := range list {
-			known := len(answers[group]) == len(list) // an older build does not answer
+			known := len(answers[group]) == len(list) // without an answer, there may be some
 			some[i] = some[i] || !known || answers[group][k]
 		}
 	}

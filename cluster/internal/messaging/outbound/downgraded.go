@@ -100,3 +100,5 @@ func (f *feedClient) HasEarlier(m *shoalpb.Message) bool {
 	}
 	return earlier
 }
+
+var topicSeed = maphash.MakeSeed()

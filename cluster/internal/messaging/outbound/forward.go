@@ -2,7 +2,6 @@ package outbound
 
 import (
 	"context"
-	"hash/maphash"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -99,9 +98,6 @@ type forwardBatch struct {
 	volatiles     []byte        // as fields of a ForwardRequest
 	volatileDone  []func(error) // the done functions of those that have one
 	order         []uint32      // see ForwardRequest
-	// downgraded has hashes of the topics of those that were published with QoS 1 or 2. Release 0.3.0 delivers
-	// numbered messages first, so later numbered messages of these topics go into the next batch.
-	downgraded map[uint64]struct{}
 
 	// resent: the batch was sent on a stream that has broken, so gRPC may still read its memory.
 	resent bool
@@ -142,7 +138,7 @@ func (f *forwarder) enqueue(m *shoalpb.Message, x forwardedMessage) {
 		f.abandon(m, x, true)
 		return
 	}
-	b := f.openBatch(m.Topic)
+	b := f.openBatch()
 	if len(x.picks) > 0 {
 		b.encoded = appendFields(b.encoded, &shoalpb.ForwardRequest{Picks: routing.AppendPicks(nil, len(b.messages), x.picks)})
 	}
@@ -163,13 +159,7 @@ func (f *forwarder) Volatile(m *shoalpb.Message, picks []*shoalpb.Pick, done fun
 	unreachable := f.closed || done != nil && f.reachability.isUnreachable()
 	fits := !unreachable && f.volatileBytes < leader.VolatileBytes
 	if fits {
-		b := f.openBatch("")
-		if m.Qos > 0 {
-			if b.downgraded == nil {
-				b.downgraded = make(map[uint64]struct{})
-			}
-			b.downgraded[maphash.String(topicSeed, m.Topic)] = struct{}{}
-		}
+		b := f.openBatch()
 		f.volatileBytes -= len(b.volatiles)
 		if len(picks) > 0 {
 			b.volatiles = appendFields(b.volatiles, &shoalpb.ForwardRequest{VolatilePicks: routing.AppendPicks(nil, b.volatileCount, picks)})
@@ -201,30 +191,17 @@ func (f *forwarder) Volatile(m *shoalpb.Message, picks []*shoalpb.Pick, done fun
 func (f *forwarder) Slow(s *shoalpb.Slowdown) {
 	f.mu.Lock()
 	if !f.closed && len(f.waiting) == 0 {
-		f.openBatch("") // an empty batch carries it
+		f.openBatch() // an empty batch carries it
 	}
 	f.slowdowns = append(slices.DeleteFunc(f.slowdowns, func(old *shoalpb.Slowdown) bool { return old.Group == s.Group }), s)
 	f.mu.Unlock()
 	f.wake.Set()
 }
 
-var topicSeed = maphash.MakeSeed()
-
-// overtakes reports whether the target would deliver a numbered message of a topic before an earlier
-// volatile one in b.
-func (b *forwardBatch) overtakes(name string) bool {
-	if len(b.downgraded) == 0 || name == "" {
-		return false
-	}
-	_, earlier := b.downgraded[maphash.String(topicSeed, name)]
-	return earlier
-}
-
-// openBatch returns the batch that takes the next message. numberedTopic is the topic of a numbered
-// message, or "" for a volatile one. Called with mu held.
-func (f *forwarder) openBatch(numberedTopic string) *forwardBatch {
+// openBatch returns the batch that takes the next message. Called with mu held.
+func (f *forwarder) openBatch() *forwardBatch {
 	if n := len(f.waiting); n > 0 {
-		if b := f.waiting[n-1]; !b.overtakes(numberedTopic) && len(b.messages) < forwardBatchMessages && len(b.encoded)+len(b.volatiles) < batchBytes {
+		if b := f.waiting[n-1]; len(b.messages) < forwardBatchMessages && len(b.encoded)+len(b.volatiles) < batchBytes {
 			return b
 		}
 	}
@@ -385,7 +362,6 @@ func (f *forwarder) Take(r *shoalpb.ForwardReply) error {
 		clear(b.messages)
 		b.messages, b.encoded, b.volatileCount, b.volatiles = b.messages[:0], b.encoded[:0], 0, b.volatiles[:0]
 		b.order = b.order[:0]
-		clear(b.downgraded)
 		f.mu.Lock()
 		if len(f.spare) <= peers.BatchesInFlight { // more were needed only for a moment
 			f.spare = append(f.spare, b)

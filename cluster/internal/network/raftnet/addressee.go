@@ -19,7 +19,7 @@ import (
 // tried. Only Hello may go to a node of any cluster: its answer names the node's cluster.
 
 // targetNodeKey is the metadata key for the name of the intended node, and targetClusterKey the key for
-// its cluster. Older nodes send neither, and a node that has no cluster yet sends only the name.
+// its cluster. A node that has no cluster yet sends only the name.
 const (
 	targetNodeKey    = "shoal-node-bin"
 	targetClusterKey = "shoal-cluster-bin"

@@ -100,7 +100,7 @@ func (e *elections) leaderAndVoters(group uint32) (leader string, voters []strin
 }
 
 // leaderQueryIndex, as the log index of a pre-vote request, asks whether the receiver hears from a
-// leader; it asks for no vote. Older builds refuse the pre-vote if they hear from one.
+// leader; it asks for no vote.
 const leaderQueryIndex = math.MaxUint64
 
 func (t *Transport) leaderQuery() *raft.RequestPreVoteRequest {

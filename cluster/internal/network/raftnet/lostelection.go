@@ -13,7 +13,7 @@ import (
 // once. The voter's log is longer, so the turn is passed on a few times at most.
 
 // passTurnIndex, as the log index of a pre-vote request, says that the sender has lost the election
-// of the request's term. Older builds take it for a pre-vote, which changes nothing.
+// of the request's term.
 const passTurnIndex = leaderQueryIndex - 1
 
 // tally counts the votes that this server did not get as a candidate.

@@ -12,8 +12,7 @@ import (
 	"github.com/shoalmq/shoal/storage"
 )
 
-// partsMethod carries one PartsRequest and its reply. Nodes of release 0.3.0 lack it, and are never asked:
-// no state has parts while one of them is a member.
+// partsMethod carries one PartsRequest and its reply.
 var partsMethod = grpc.StreamDesc{StreamName: "Parts", ClientStreams: true, ServerStreams: true}
 
 // PartsOp says what a replica is to do with some parts. The numbers are part of the wire format.

@@ -133,7 +133,7 @@ func (r *Router) probe(parent context.Context, p *peer, first string, timeout ti
 		p.relayedTrip.add(now, now-sent)
 	}
 	p.toldNarrow = reply.Narrow
-	// An older node does not notice a narrow link, so this node complains in its place.
+	// If only this node has noticed that the link is narrow, it complains in the place of the other.
 	p.complaint.record(task.BootTime(), reply.Unreachable || p.way.isBlocked() && !reply.Stranded)
 	return true
 }

@@ -21,7 +21,7 @@ func (p *Peers) Numbered(ctx context.Context) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, numberKey, strconv.FormatUint(p.streams.Add(1), 10))
 }
 
-// StreamNumber is the number of a stream from another node; 0 for local streams, and those of older builds.
+// StreamNumber is the number of a stream from another node; 0 for local streams.
 type StreamNumber uint64
 
 // NumberOf returns the number of the stream with this context.

@@ -110,13 +110,12 @@ func (t *Table) Keep(now time.Duration, nodes []string) {
 type Report struct {
 	Node string
 	Boot uint64
-	// Copy is the number of the copy: Holder.Copy. It is 0 from old builds, which do not
-	// number their copies.
+	// Copy is the number of the copy: Holder.Copy.
 	Copy uint64
 	// Applied is the index that this copy has applied.
 	Applied uint64
 	// Settled is an index, at most Applied. Every retained message that the process has matched
-	// without some entry up to this index has reached its targets. It is 0 from old builds.
+	// without some entry up to this index has reached its targets.
 	Settled uint64
 }
 

@@ -43,7 +43,7 @@ type Env struct {
 	Connectors []connector.Definition
 	// NewKind replaces kinds.New, unless it is nil.
 	NewKind func(*config.Connector) (key string, kind connector.Kind, err error)
-	// Version lets a test play an older node: see cluster.Config.
+	// Version lets a test play a node of the previous release: see cluster.Config.
 	Version uint32
 	// Tails lets tests make short queues continue on disk.
 	Tails cluster.TailSizes

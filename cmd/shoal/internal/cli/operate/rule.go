@@ -302,7 +302,7 @@ func accessText(a *types.AccessAnswer) string {
 	if a.Rule != nil {
 		text += "\n" + a.Rule.String()
 	}
-	if a.Listeners == nil { // from an older node
+	if a.Listeners == nil {
 		return text
 	}
 	each, differ := "\n", false

@@ -40,7 +40,7 @@ func newSubscribed(f *facts) subscribed {
 		if !f.Session.Durable {
 			s.after = c.Since
 		}
-		if !c.SubscribedBy.IsZero() { // older releases do not say it
+		if !c.SubscribedBy.IsZero() {
 			s.by = c.SubscribedBy
 		}
 	case f.isOffline():

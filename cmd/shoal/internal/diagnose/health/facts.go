@@ -140,8 +140,7 @@ type Loss struct {
 	Client, Cause     string
 	Messages          uint64
 	FirstAgo, LastAgo time.Duration
-	// PerMinute is the most that Client has lately lost in a minute, without what an operator has deleted. Release 0.4.0
-	// does not send it.
+	// PerMinute is the most that Client has lately lost in a minute, without what an operator has deleted.
 	PerMinute uint64 `json:",omitempty"`
 }
 
@@ -209,7 +208,7 @@ type Certificate struct {
 }
 
 // WouldNotStart begins the effect of can-lose that has a StartFailure. "can-lose --restart" knows the effect by these
-// words, also in the answers of release 0.5.0, so they must not change.
+// words, also in the answers of the previous release, so they must not change.
 const WouldNotStart = "but it would not start again: "
 
 // StartFailure says why a node would not start with its files as they are now.

@@ -23,7 +23,7 @@ type History struct {
 	// DiskFullAt is when it last lost messages because the disks were needed.
 	DiskFullAt time.Time `json:",omitzero"`
 	Missing    uint64    `json:",omitempty"`
-	// Keeps is in force, and Declared came last from a node's configuration. Release 0.4.0 sends neither.
+	// Keeps is in force, and Declared came last from a node's configuration.
 	Keeps    Retention `json:",omitzero"`
 	Declared Retention `json:",omitzero"`
 	// SizeFullAt is when max-bytes last removed messages. NewestRemoved is the time of the newest one that has left.
