@@ -53,15 +53,13 @@ func TestAskInLists(t *testing.T) {
 			{"one is decided, one is not; the third is unknown", &shoalpb.AwaitReply{Listed: true, Fence: 5, Answers: []*shoalpb.AwaitAnswer{
 				{Place: 1, Done: true, Owner: true}, {Place: 2, Owner: true}, {Place: 3, Done: true},
 			}}, "[1 c0 c1 c2]", "[c1 true true false 5 c2 false true false 5]", "c0 c2"},
-			{"a leader of an older version", &shoalpb.AwaitReply{Done: true, Fence: 6}, "[1 c0 1c0 1 c2 1c2]", "[c0 true false true 6 c2 true false true 6]", ""},
+			{"the others are decided", &shoalpb.AwaitReply{Listed: true, Fence: 6, Answers: []*shoalpb.AwaitAnswer{
+				{Place: 0, Done: true, Gone: true}, {Place: 1, Done: true, Gone: true},
+			}}, "[1 c0 c2]", "[c0 true false true 6 c2 true false true 6]", ""},
 		} {
 			reply, asked, got = step.reply, nil, nil
 			q.limiter.bucket.Tokens = 0
 			list := q.take()
-			if step.name == "a leader of an older version" { // one after the other, so that the order is known
-				q.call(clustertest.Context(t), list[:1])
-				list = list[1:]
-			}
 			q.call(clustertest.Context(t), list)
 			left := q.take()
 			if fmt.Sprint(asked) != step.asked || fmt.Sprint(got) != step.got {

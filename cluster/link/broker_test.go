@@ -62,30 +62,18 @@ func TestOpenIsRefusedAtOnce(t *testing.T) {
 	}
 }
 
-// TestOpenCommand: the shard learns of the user only when all nodes can read that.
+// TestOpenCommand: the shard learns of the user.
 func TestOpenCommand(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
-		request := func() *session.OpenRequest {
-			return &session.OpenRequest{
-				Client: "c", CleanStart: true, ExpirySeconds: 60, Window: 9, Payer: 7, PayerSessions: 1000, OnlyOwn: true,
-				Will: &shoalpb.Will{Message: &shoalpb.Message{Topic: "w"}},
-			}
+		c := newWired(t).links.OpenCommand(&session.OpenRequest{
+			Client: "c", CleanStart: true, ExpirySeconds: 60, Window: 9, Payer: 7, PayerSessions: 1000, OnlyOwn: true,
+			Will: &shoalpb.Will{Message: &shoalpb.Message{Topic: "w"}},
+		})
+		if c.Client != "c" || !c.CleanStart || c.ExpiryS != 60 || c.Window != 9 {
+			t.Errorf("the shard gets %v", c)
 		}
-		for _, tc := range []struct {
-			name string
-			x    *rig
-			want string
-		}{
-			{"old", newRig(t), "false 0 0 false 0"},
-			{"new", newWired(t), fmt.Sprint("true 7 ", sessionsPerShard(1000, 2), " true 7")},
-		} {
-			c := tc.x.links.OpenCommand(request())
-			if c.Client != "c" || !c.CleanStart || c.ExpiryS != 60 || c.Window != 9 {
-				t.Errorf("%s: %v", tc.name, c)
-			}
-			if got := fmt.Sprint(c.Ask, c.Payer, c.PayerSessions, c.OnlyOwn, c.Will.Message.Payer); got != tc.want {
-				t.Errorf("%s: the shard gets %s, want %s", tc.name, got, tc.want)
-			}
+		if got, want := fmt.Sprint(c.Ask, c.Payer, c.PayerSessions, c.OnlyOwn, c.Will.Message.Payer), fmt.Sprint("true 7 ", sessionsPerShard(1000, 2), " true 7"); got != want {
+			t.Errorf("the shard gets %s, want %s", got, want)
 		}
 	})
 }
@@ -157,11 +145,11 @@ func TestRoutesOfClients(t *testing.T) {
 }
 
 // TestMessageForAnotherMember: a message that a member may not receive goes to another one, unless
-// too many have passed it on, or a node does not know yet that this is possible.
+// too many have passed it on.
 func TestMessageForAnotherMember(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		pick := &shoalpb.Pick{Share: "$share/g/t", Only: true}
-		old, x := newRig(t), newWired(t)
+		x := newWired(t)
 		for _, tc := range []struct {
 			name    string
 			x       *rig
@@ -169,7 +157,6 @@ func TestMessageForAnotherMember(t *testing.T) {
 			dropped int
 			settled bool
 		}{
-			{"an old node", old, pick, 1, true},
 			{"too many", x, nil, 1, true},
 			{"another member", x, pick, 1, false},
 		} {

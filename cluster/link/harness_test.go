@@ -89,12 +89,8 @@ func (x *rig) dropped(reason string) int {
 
 // newWired returns boot 1 of node a, which has a lease and a copy of the directory: two shards,
 // and the nodes b and c. The test begins as shard 1.
-func newWired(t *testing.T) *rig { return newWiredAt(t, 0) }
-
-// newWiredAt is newWired with a cluster version.
-func newWiredAt(t *testing.T, version uint32) *rig {
+func newWired(t *testing.T) *rig {
 	node := clustertest.New(t, "a")
-	node.Version = version
 	node.OpenDirectory(nil, nil)
 	node.Create(2, "a", "b", "c")
 	node.HoldLease()

@@ -454,13 +454,13 @@ func TestPathsToARegister(t *testing.T) {
 		l.Publish(retained("t", "1"), func(err error) { c.note("1 ", err) })
 		l.Received(5, false, second, func(err error) { c.note("2 ", err) })
 		l.Publish(retained("t", "3"), func(err error) { c.note("3 ", err) })
-		for i, want := range []string{"retain t1", "received 5", "retain t3"} {
-			x.expect("one after the other", want)
+		for _, step := range [][2]string{{"retain t1", "1 <nil>"}, {"received 5", "2 <nil>"}, {"released 5", ""}, {"retain t3", "3 <nil>"}} {
+			x.expect("one after the other", step[0]) // the third asks whether the outbox is through
 			time.Sleep(time.Second)
 			synctest.Wait()
 			x.expect("not answered", "")
 			x.answer()
-			x.got(c, "answered", fmt.Sprint(i+1, " <nil>"))
+			x.got(c, "answered", step[1])
 			time.Sleep(time.Second)
 			synctest.Wait()
 		}

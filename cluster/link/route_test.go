@@ -10,8 +10,6 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/session"
-	"github.com/shoalmq/shoal/cluster/internal/messaging/leader"
-	"github.com/shoalmq/shoal/cluster/logformat"
 	"github.com/shoalmq/shoal/cluster/test/clustertest"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -95,7 +93,7 @@ func TestNothingOvertakesWhatWasLost(t *testing.T) {
 // TestAnswerEndsTheWait: a message that waits for an earlier one of its topic leaves with that one's answer. No time passes.
 func TestAnswerEndsTheWait(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
-		x := newWiredAt(t, logformat.FormatShortages)
+		x := newWired(t)
 		x.Tasks.Run(x.resumer.run)
 		x.route(&shoalpb.Target{Group: 1}, "t", 2)
 		_, l := x.linked("c")
@@ -210,52 +208,6 @@ func TestRetainedBehindFormerOwners(t *testing.T) {
 			})
 		})
 	}
-}
-
-// TestRetainedReachesAll: beside older nodes too, the publisher of a retained message waits for QoS 0 subscribers. Otherwise a client that
-// subscribes later could get this message after it was replaced, and take it for the retained one.
-func TestRetainedReachesAll(t *testing.T) {
-	worldtest.Run(t, func(t *testing.T) {
-		for _, received := range []bool{false, true} {
-			x := newWiredAt(t, logformat.FormatRoom)
-			b := x.member()
-			name := "t"
-			for x.node.View.RegisterOf(name) != x.group {
-				name += "t"
-			}
-			x.route(&shoalpb.Target{Group: 3 - x.group}, name, 0)
-			x.route(&shoalpb.Target{Node: "b", Boot: 1}, name, 0)
-			c, l := x.linked("c")
-			m, done := &shoalpb.Message{Topic: name, Payload: []byte("1"), Qos: 2, Retain: true}, func(err error) { c.note("published ", err) }
-			if received {
-				l.Received(5, false, m, done)
-			} else {
-				l.Publish(m, done)
-			}
-			if len(x.commands()) != 1 {
-				t.Fatal("the register gets nothing")
-			}
-			x.answer()
-			feed := x.Feed(3 - x.group)
-			feed.Begin()
-			if r, some := feed.Next(); !some || len(r.Volatiles) != 1 {
-				t.Fatalf("the shard gets %v", r)
-			}
-			x.got(c, "a shard has not answered", "")
-			w := leader.FeedWord{}
-			w.Taken = 1
-			if err := feed.Take(w); err != nil {
-				t.Fatal(err)
-			}
-			if !received { // otherwise the publisher's shard sends it to node b
-				x.got(c, "node b has not answered", "")
-				if got := b.forwarded(); got != "("+name+")" {
-					t.Errorf("node b gets %s", got)
-				}
-			}
-			clustertest.Eventually(t, "the publisher gets an answer", func() bool { return c.take() == "published <nil>" })
-		}
-	})
 }
 
 // TestPublishToAMember: a shard with members of a Shared Subscription is told for which subscription it was picked. One

@@ -119,31 +119,22 @@ func TestKick(t *testing.T) {
 	})
 }
 
-// TestEndConnections: a process gets the whole list in one call, or one call for each connection
-// if it has an older version. This node needs no call, and a former process has nothing to end.
+// TestEndConnections: a process gets the whole list in one call.
+// This node needs no call, and a former process has nothing to end.
 func TestEndConnections(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		x := newWired(t)
 		b := x.member()
 		list := []*shoalpb.Connection{{Client: "c", Conn: 1}, {Client: "d", Conn: 2}}
-		for _, listed := range []bool{true, false} {
-			var got []string
-			b.takeover = func(r *shoalpb.TakeoverRequest) *shoalpb.TakeoverReply {
-				got = append(got, fmt.Sprint(r.Client, r.Conn, " of boot ", r.Boot, ", ", len(r.List)))
-				return &shoalpb.TakeoverReply{Listed: listed}
-			}
-			if err := x.links.EndConnections(clustertest.Context(t), routing.Process{Node: "b", Boot: 4}, list); err != nil {
-				t.Fatal(err)
-			}
-			want := []string{"c1 of boot 4, 2", "d2 of boot 4, 0"}
-			if listed {
-				want = want[:1]
-			}
-			if !slices.Equal(got, want) {
-				t.Errorf("listed %t: asked are %q, want %q", listed, got, want)
-			}
+		var got []string
+		b.takeover = func(r *shoalpb.TakeoverRequest) *shoalpb.TakeoverReply {
+			got = append(got, fmt.Sprint(len(r.List), " of boot ", r.Boot))
+			return &shoalpb.TakeoverReply{Listed: true}
 		}
-		if n := clustertest.Counted(t, x.N.Config.TakeoverAsked, ""); n != 3 {
+		if err := x.links.EndConnections(clustertest.Context(t), routing.Process{Node: "b", Boot: 4}, list); err != nil || !slices.Equal(got, []string{"2 of boot 4"}) {
+			t.Errorf("asked are %q, %v", got, err)
+		}
+		if n := clustertest.Counted(t, x.N.Config.TakeoverAsked, ""); n != 1 {
 			t.Errorf("%d calls are counted", n)
 		}
 		if err := x.links.EndConnections(t.Context(), routing.Process{Node: "c", Boot: 1}, list); err == nil {

@@ -196,7 +196,6 @@ func TestPassOn(t *testing.T) {
 			dropped int
 		}{
 			{"an entry", newWired(t), 4, "ack [] [] [4]", "", 0},
-			{"an entry, and the cluster has older nodes", newRig(t), 4, "ack [4] [] []", "", 1},
 			{"QoS 0", newRig(t), 0, "", "$share/g/t [c]", 0},
 		} {
 			_, l := tc.x.linked("c")
@@ -251,6 +250,10 @@ func TestNoticeBeforeAnswer(t *testing.T) {
 		}
 		l.Replayed()
 		x.answer(&shoalpb.Answer{Subscribe: &shoalpb.SubscribeAnswer{Existed: []bool{false}}})
+		if list := x.commands(); len(list) != 1 || !list[0].Subscribe.GetActivate() {
+			t.Fatalf("the shard gets %v, want the activation", list)
+		}
+		x.answer()
 		x.got(c, "after an early notice", "")
 		l.Replayed()
 		x.got(c, "after the replay", "[false] <nil>")

@@ -52,8 +52,6 @@ type Node struct {
 	View     *routing.View
 	Peers    *peers.Peers
 	Log      *slog.Logger
-	// Version, if not 0, is what the nodes serve. Set it before Create.
-	Version uint32
 
 	t    testing.TB
 	name string
@@ -161,7 +159,7 @@ func (n *Node) Commit(p *shoalpb.Proposal) {
 // of each is up.
 func (n *Node) Create(shards uint32, nodes ...string) {
 	n.t.Helper()
-	b := &shoalpb.Birth{ClusterId: ClusterID, Version: cmp.Or(n.Version, logformat.LastFormat), Shards: shards}
+	b := &shoalpb.Birth{ClusterId: ClusterID, Version: logformat.LastFormat, Shards: shards}
 	for _, node := range nodes {
 		b.Members = append(b.Members, &shoalpb.NodeDisk{Node: node, Disk: Disk})
 	}
@@ -182,7 +180,6 @@ func Info(node, disk string, boot uint64) *shoalpb.NodeInfo {
 func (n *Node) Up(node, disk string, boot uint64) {
 	n.t.Helper()
 	info := Info(node, disk, boot)
-	info.Version = cmp.Or(n.Version, info.Version)
 	n.Commit(&shoalpb.Proposal{NodeUp: &shoalpb.NodeUp{Node: info}})
 }
 

@@ -125,13 +125,20 @@ func newRig(t *testing.T, change ...func(*rig, *Config)) *rig {
 	x.leads = NewLeads(c)
 	x.OpenDirectory(nil, x.leads.Fenced)
 	x.Create(max(x.shards, 1), "a", "b")
-	x.Answer("b", peerpb.UnimplementedPeerServer{})
+	x.Answer("b", settledPeer{})
 	x.HoldLease()
 	clock := raftgroup.NewClock(x.boot)
 	x.g = Replica{Replica: x.Open(raftgroup.Config{
 		ID: 1, Clock: clock, Fresh: x.leads.Machine(shard.Config{Group: 1, Life: 1}, clock), Lead: x.leads.Run,
 	})}
 	return x
+}
+
+// settledPeer is a node that has no retained messages under way.
+type settledPeer struct{ peerpb.UnimplementedPeerServer }
+
+func (settledPeer) Settle(context.Context, *shoalpb.SettleRequest) (*shoalpb.SettleReply, error) {
+	return &shoalpb.SettleReply{}, nil
 }
 
 // later sets the clocks ahead by d, and returns by how much they are now.

@@ -325,8 +325,10 @@ func TestForwardsStayInOrder(t *testing.T) {
 	x := newForwardRig(t)
 	x.Volatile(qos1("m"), nil, nil)
 	x.enqueue(qos1("m"))
-	x.expect(1, "", "m") // the target delivers numbered messages of a request first
-	x.expect(1, "m", "")
+	x.expect(1, "m", "m")
+	if order := x.reader.Request.Order; !slices.Equal(order, []uint32{0, 1}) {
+		t.Errorf("the order is %v, want the volatile message before the first numbered one", order)
+	}
 }
 
 // TestForwardsOfDifferentTopics: a process has subscribers with QoS 0 of one topic, and others with QoS 1 of another one.

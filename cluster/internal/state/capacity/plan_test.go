@@ -26,17 +26,17 @@ func TestQuotaFollowsRecords(t *testing.T) {
 	for _, tc := range []struct {
 		name                 string
 		used, files, records uint64
-		wantFree             uint64
+		wantFree, wantLimit  uint64 // the limit of one queue is three quarters of the capacity, plus what compression has saved
 	}{
-		{"empty", 0, 0, 0, limit},
-		{"just read", 0, 1400, 1400, limit},
-		{"half read", 700, 1400, 1400, limit - 700},
-		{"compressed", 1000, 100, 1000, limit - 100},
-		{"new records", 1500, 100, 1000, limit - 600},
+		{"empty", 0, 0, 0, limit, 1200},
+		{"just read", 0, 1400, 1400, limit, 1200},
+		{"half read", 700, 1400, 1400, limit - 700, 1200},
+		{"compressed", 1000, 100, 1000, limit - 100, 2100},
+		{"new records", 1500, 100, 1000, limit - 600, 2100},
 	} {
 		f := facts{Disks: oneDisk(capacity)}
 		f.Space, f.Stored = &shoalpb.ShardSpace{Group: 1, Used: tc.used, FileBytes: tc.files, RecordBytes: tc.records}, tc.used
-		if want := f.plan().Room; want.Full-tc.used != tc.wantFree || want.Limit < want.Full {
+		if want := f.plan().Room; want.Full-tc.used != tc.wantFree || want.Limit != tc.wantLimit {
 			t.Errorf("%s: %v, want %d bytes more than %d", tc.name, want, tc.wantFree, tc.used)
 		}
 	}
