@@ -10,6 +10,7 @@ import (
 
 // Cluster is all that the broker needs of the replicated side, which stores durable sessions and retained messages, and
 // carries messages between nodes. The broker itself has only the connections of this node and their transient sessions.
+// A durable session is a persistent one, which a replicated shard stores. A transient session ends with its connection.
 //
 // cluster.Node implements it, and brokertest.Cluster does so in memory. Neither package broker nor package cluster
 // imports the other: cmd/shoal joins them with Broker.Attach. Calls in the other direction go through Local.
@@ -30,9 +31,10 @@ type Cluster interface {
 type Availability interface {
 	// Ready returns nil if this node can accept new clients now, and otherwise the reason.
 	Ready() error
-	// Serves reports whether the packets of connected clients may be handled now. It is false while the node has no lease,
-	// for example during a network partition. The packets then wait, because the node may have missed a change of
-	// routes or access rules. It reads a clock, so ask once for a batch of packets.
+	// Serves reports whether the packets of connected clients may be handled now. It is false while the cluster has not
+	// recently confirmed that this node is up to date (it has no lease), for example during a network partition. The packets
+	// then wait, because the node may have missed a change of routes or access rules. It reads a clock, so ask once for
+	// a batch of packets.
 	Serves() bool
 	// IsAway reports whether Open cannot succeed for a client at the moment, because the client's shard has
 	// no leader that answers. With "" it reports whether that holds for any client.
@@ -83,8 +85,8 @@ type RetainedStore interface {
 	//
 	// When done is called, Local.Deliver has already been called here for every message in
 	// the page, and for the earlier messages of these topics, if the message matched this
-	// node. Messages that were matched before the first page was requested are in the registers
-	// that are read.
+	// node. A retained message that was matched before the first page was requested is stored
+	// before the pages are read.
 	Retained(filter string, from session.RetainedCursor, done func(page []*shoalpb.Message, next session.RetainedCursor, err error))
 	// FirstRetained reads the first page of each filter in one request, for a client with many subscriptions. If the pages
 	// are large, done gets only those of the first filters, but at least one.

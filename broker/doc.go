@@ -1,6 +1,10 @@
-// Package broker is the MQTT side of one node. It handles CONNECT, PUBLISH and SUBSCRIBE, and
-// delivers messages to the clients of this node. State that must survive the node is behind the
-// interface Cluster.
+// Package broker is the MQTT server of one node. It accepts connections, handles their packets, and delivers messages
+// to the clients of this node. What must survive the node, such as persistent sessions and retained messages, is behind
+// the interface Cluster. Package server of cmd/shoal creates the Broker, and attaches a cluster.Node to it.
+//
+// The code has its own names for the two kinds of session. A durable session is a persistent one: it outlives its
+// connection, and the cluster stores it. A transient session is a clean one: it ends with its connection, and is only
+// in this node's memory.
 //
 // # Two types
 //
@@ -51,12 +55,11 @@
 // A connection has one lock, that of its transport.Conn. So an acknowledgement, the state that it
 // changes, and its place in the output change in one step. Only conn.unlock releases the lock.
 //
-// No two connections are ever locked together, nor a connection and subscriptions.Index. A holder
-// of either lock may take the locks of the wheel, of Broker, and those inside transport and
-// memory. A holder of one of these takes no other lock. No lock is held while reading, writing, or
-// calling the Cluster, a Link or an Authenticator. So done functions and methods of session.Sink
-// may be called from any goroutine, even before the call that they answer has returned. Package
-// lockorder has the order of all locks, and tests with the race detector check it.
+// No two connections are ever locked together, nor a connection and subscriptions.Index. A holder of either lock may
+// take the locks of the timer wheel, of Broker, and those inside transport and memory. A holder of one of these takes
+// no other lock. No lock is held while reading, writing, or calling the Cluster, a Link or an Authenticator. So done
+// functions and methods of session.Sink may be called from any goroutine, even before the call that they answer has
+// returned. Package lockorder has the order of all locks, and tests with the race detector check it.
 //
 // # Goroutines
 //

@@ -30,7 +30,8 @@ type EnhancedAuthenticator interface {
 	Begin(ctx context.Context, c *Credentials) (Exchange, error)
 }
 
-// Exchange is one run of a method. Its steps are called one after the other.
+// Exchange is one client's challenge and response with a method of enhanced authentication, such as SCRAM. The broker calls
+// Step for each packet of the client, one call after the other.
 type Exchange interface {
 	// Step gets the Authentication Data of CONNECT or AUTH, nil for none, and returns the
 	// server's data. If it returns an Identity, the exchange has succeeded, and reply is sent

@@ -38,9 +38,9 @@ type Permissions interface {
 	// client subscribed.
 	Receive(topic string) bool
 
-	// ReceiveRules says in advance which messages Receive will refuse. If there is no room, a persistent session loses
-	// those first. It returns nil if the client may receive all topics of a filter. Otherwise it returns rules for all topics, of
-	// which the first that matches decides. They may allow more than Receive does, but not less.
+	// ReceiveRules says in advance which messages Receive will refuse, so that a full queue can drop those first, also while
+	// its client is offline. It returns nil if the client may receive all topics of a filter. Otherwise it returns rules for
+	// all topics, of which the first that matches decides. They may allow more than Receive does, but not less.
 	ReceiveRules(filter string) []ReceiveRule
 
 	// ExplainReceive and ExplainSubscribe name the rule that decides Receive and Subscribe. They are for operators, and

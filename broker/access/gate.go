@@ -3,7 +3,8 @@ package access
 import shoalpb "github.com/shoalmq/shoal/proto"
 
 // Gate is a Proof whose withdrawal must take effect at once, also on a node that may not have heard
-// of it yet. While the Gate of an Identity is closed, the client gets no CONNACK and no message, and
+// of it yet. For example, a node that is cut off from the cluster cannot know whether a user was disabled, so it closes
+// the Gates of all users. While the Gate of an Identity is closed, the client gets no CONNACK and no message, and
 // its PUBLISH, SUBSCRIBE and UNSUBSCRIBE packets wait. It is disconnected only if Check fails.
 type Gate interface {
 	Proof
@@ -15,7 +16,8 @@ type Gate interface {
 	Login() *shoalpb.Login
 }
 
-// Guard has the last word about the names of a client, whichever listener and Authenticator have accepted it. It is
+// Guard checks the user name and Client Identifier of a client after authentication, whichever listener and Authenticator
+// have accepted it. For example, it refuses a Client Identifier that is reserved for another user. It is
 // safe for concurrent use, and does not block for a client without a user name.
 type Guard interface {
 	// Admit returns ErrNotAuthorized or ErrClientIDReserved, possibly wrapped, if the client may not connect. who is

@@ -8,7 +8,8 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 )
 
-// TopicService is a server outside the cluster that decides about topics. It is safe for concurrent use.
+// TopicService is an external authorization service, such as an HTTP back end, that decides which topics a client may use.
+// Unlike Permissions it may be slow, so the broker caches its answers. It is safe for concurrent use.
 type TopicService interface {
 	// AskTopic may block until ctx ends. An error is a failure of the service, and no denial. No packet waits for the
 	// answer to a refresh, so other questions go first.

@@ -1,6 +1,6 @@
-// Package acl decides what clients may do, by the rules in a file: Mosquitto's acl_file
-// (mosquitto.go), or Shoal's own format in YAML (yaml.go). Both become one list of rules. The
-// first rule that applies decides.
+// Package acl decides to which topics a client may publish and subscribe, by the rules of an access control list. The
+// rules come from a file: Mosquitto's acl_file (mosquitto.go), or Shoal's own format in YAML (yaml.go). Both become one
+// list, in which the first rule that applies decides.
 //
 // Set is the access.Authorizer. It holds the present rules, which Load can replace at any
 // time. Each connected client has Permissions (permissions.go). They hold the rules for this

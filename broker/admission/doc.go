@@ -1,5 +1,5 @@
-// Package admission decides which connections a node accepts and which clients it serves, and
-// enforces the limits of clients.
+// Package admission has the rate limits, quotas and bans with which the broker protects a node. It decides which
+// connections are accepted and which clients are served, and limits what a client may then do.
 //
 // A connection passes its parts in this order:
 //
@@ -25,6 +25,5 @@
 // devices share one address. Bans by operators are in the cluster's directory, because there are
 // few and every node needs them for each CONNECT.
 //
-// A new limit on clients needs a field in Limits, a row in the table of limits.go, and a call
-// of Control.Refuse where it applies.
+// docs/contributing.md says how to add a limit.
 package admission

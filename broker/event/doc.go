@@ -1,5 +1,6 @@
-// Package event records what happens to the clients and the messages of a node: who connects,
-// what is published, and what became of each copy of a message.
+// Package event records what happens to the clients and the messages of a node: who connects, what is published, and
+// what became of each copy of a message. The broker and the cluster write the events. The commands shoal trace and
+// shoal explain show them to operators.
 //
 // A node has one Recorder. The places where something happens are event points; they call
 // Recorder.Note. Events are used in these ways:
@@ -13,9 +14,9 @@
 //   - New subscriptions and Wills are kept apart from those: see Recorder.Declared.
 //   - So are connections that fail before CONNECT: see Recorder.Handshakes.
 //
-// Messages are too many for that. Recorder.NotePublished keeps only the latest of each topic,
-// without its payload, for up to 16,384 topics. It knows from when on it has forgotten nothing, so
-// Recorder.Published can also say that a topic had no message.
+// There are too many messages to keep an event for each. Recorder.NotePublished keeps only the latest of each topic,
+// without its payload, for up to 16,384 topics. It knows from when on it has forgotten nothing, so Recorder.Published
+// can also say that a topic had no message.
 //
 // Events have no payloads. Whoever needs the published messages themselves sets an Observer.
 //

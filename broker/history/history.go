@@ -1,5 +1,8 @@
-// Package history has the names by which clients, shards and operators refer to a history: the stored messages of some
-// topics. It is pure, and for Shoal's own packages.
+// Package history has the names and limits of histories, on which the broker, the shards and the API must agree. A
+// history keeps the past messages of some topics, so that they can be read again. For example, a subscription to
+// "$history/devices/-1h/devices/#" replays the last hour of the history "devices".
+//
+// The package parses such filters, and checks the definitions of histories. It stores nothing, and reads no clock.
 package history
 
 import (

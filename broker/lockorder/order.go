@@ -1,7 +1,8 @@
-// Package lockorder has the order in which a goroutine may take locks, and checks it.
+// Package lockorder prevents deadlocks. It lists the order in which a goroutine may take the locks of the broker and
+// the cluster, and checks that order in tests.
 //
-// A type that has a lock of the list order declares it as Mutex or RWMutex with its own type as
-// the parameter:
+// A type whose lock is in that list (the variable order) declares it as Mutex or RWMutex with its own type as the
+// parameter:
 //
 //	type inbox struct {
 //		mu lockorder.Mutex[inbox]

@@ -1,4 +1,6 @@
-// Package message converts PUBLISH packets to messages, and messages to PUBLISH packets.
+// Package message converts between PUBLISH packets and shoalpb.Message, the form in which Shoal routes and stores a
+// message, whichever version of MQTT brought it. The broker and bridges use it. Fanout encodes a QoS 0 message once for
+// many subscribers.
 package message
 
 import (

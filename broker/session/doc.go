@@ -1,6 +1,6 @@
-// Package session is the protocol state of one session, as its connection needs it (MQTT 5
-// §4.3, §4.4, §4.6, §4.9), and the contract between the connection and the replicated side
-// (link.go).
+// Package session has the state of a session's QoS 1 and 2 exchanges, as its connection needs it (MQTT 5 §4.3, §4.4,
+// §4.6, §4.9). It also declares Link and Sink (link.go), through which a connection in package broker and its stored
+// session in package cluster call each other. Both import this package, and neither imports the other.
 //
 // Outbound is the state of messages to the client: the queue, the window of the client's
 // Receive Maximum, the exchanges of QoS 1 and 2, DUP, and resending on a new connection.

@@ -321,7 +321,7 @@ type Sink interface {
 	// Superseded says that another connection owns the session now: send DISCONNECT 0x8E and
 	// close. The connection then calls Link.Close.
 	Superseded()
-	// Lost says that the node was without its lease for too long, or was fenced: close the
+	// Lost says that the node was cut off from the cluster for too long, or was declared dead: close the
 	// connection (0x88) without waiting for anything. With ErrKicked an operator has ended
 	// the connection (0x98), and packets that the client has sent still take effect.
 	Lost(err error)

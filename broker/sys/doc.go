@@ -1,13 +1,13 @@
-// Package sys makes the topics below $SYS, through which monitoring programs read the figures of
-// a broker. $SYS/broker/… has Mosquitto's names with the figures of the whole cluster, and
-// $SYS/brokers/{node}/… has the same names for each node. docs/reference/monitoring.md#the-topics-below-sys lists them.
+// Package sys publishes the topics below $SYS, through which monitoring programs read a broker's statistics.
+// $SYS/broker/… has Mosquitto's names with the figures of the whole cluster, and $SYS/brokers/{node}/… has the same
+// names for each node. docs/reference/monitoring.md#the-topics-below-sys lists them.
 //
 // # Why these messages are not retained messages
 //
-// To a subscriber they look like retained messages: it gets the present values when it
-// subscribes, and then what changes. But the values change all the time and are worth nothing
-// after a crash. In registers, each of some hundred topics would cost a commit on three disks
-// every ten seconds. So nothing here is stored, neither in a raft log nor on a disk:
+// To a subscriber they look like retained messages: it gets the present values when it subscribes, and then what
+// changes. But the values change all the time and are worth nothing after a crash. As a retained message, each of some
+// hundred topics would cost a commit on three disks every ten seconds. So nothing here is stored, neither in a raft log
+// nor on a disk:
 //
 //   - Present values. The node of the subscriber asks all nodes for their figures, and sends the
 //     values with RETAIN 1 right after SUBACK. Nothing comes between the two, so UNSUBSCRIBE and
@@ -24,11 +24,10 @@
 //
 // # How nodes know each other's figures
 //
-// They ask when they need them, with the call that shows operators the state of all nodes
-// (cluster.Node.Overview). It asks all nodes at the same time and waits for two seconds at most.
-// With nine nodes that is eight small calls in ten seconds, and none at all while nobody
-// subscribes to $SYS. Gossip would carry the figures all the time, to every node, and has room for
-// 512 bytes of each. A call of its own would tell the same again.
+// They ask when they need them, with the call that shows operators the state of all nodes (cluster.Node.Overview). It
+// asks all nodes at the same time and waits for two seconds at most. With nine nodes that is eight small calls in ten
+// seconds, and none at all while nobody subscribes to $SYS. Gossip would carry the figures all the time, to every node,
+// and has room for 512 bytes of each. A separate call would only duplicate Overview.
 //
 // # What it costs while nobody subscribes
 //

@@ -1,5 +1,6 @@
-// Package times reads the times that people type: in flags, in the configuration, in the API and in subscriptions to a
-// history. It also reads each form that Shoal prints. It asks no clock. docs/configuration.md lists the forms.
+// Package times parses durations and points in time as people type them, such as "1d12h", "2 hours ago" or
+// "2026-12-24". Flags, the configuration, the API and subscriptions to a history all use it. It also parses each form
+// that Shoal prints. The caller passes the present time. docs/configuration.md lists the forms.
 package times
 
 import (

@@ -1,5 +1,6 @@
-// Package tokenbucket has the arithmetic of a token bucket. Its user owns the lock, and remembers when it last filled
-// the bucket. So two buckets of a connection share both, and take 16 bytes each.
+// Package tokenbucket has the arithmetic of a token bucket, for rate limits such as a client's messages per second. A
+// Bucket has no lock and no clock: its caller owns the lock, and remembers when it last filled the bucket. So the two
+// buckets of a connection share both, and take 16 bytes each.
 //
 // golang.org/x/time/rate does not fit: it refuses a request that is larger than the burst, where a large
 // packet has to pass and leave a debt, and it cannot take back a token that was used.

@@ -1,5 +1,6 @@
-// Package transport carries the bytes of connections, in and out. It knows nothing of MQTT:
-// its User decides where a packet ends, what it means, and what to answer.
+// Package transport reads and writes the sockets of clients, so that an idle connection costs no goroutine and no
+// buffer. The broker and package mqttclient use it. It knows nothing of MQTT: the User of a Conn decides where a packet
+// ends, what it means, and what to answer.
 //
 // # Reading
 //

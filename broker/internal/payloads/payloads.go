@@ -1,7 +1,8 @@
-// Package payloads keeps each large payload once, however many connections of a node wait to send it.
+// Package payloads deduplicates large payloads in memory. If a thousand slow clients of a node wait for the same
+// firmware image, their queues share one copy.
 //
-// A Table finds payloads by their content. So it does not matter how a message has come: a shard on another node, or
-// a state file, yields a copy for each session. Each queue or output that keeps large payloads has a Holder.
+// A Table finds payloads by their content. Comparing pointers would not do, because a message that comes from another
+// node or from a disk is a new copy for each session. Each queue or output that keeps large payloads has a Holder.
 //
 // The counts of references only decide what the Table finds and reports. The garbage collector frees the memory, so a
 // payload stays valid after its release.

@@ -1,5 +1,6 @@
-// Package permits keeps what an access.TopicService has answered about the topics of one connection, and says what to ask
-// next. It sends no request and reads no clock.
+// Package permits caches, for one connection, the answers of an external authorization service (access.TopicService),
+// such as "this client may publish to a/b". It also tells the broker which question to ask next. It sends no request
+// and reads no clock.
 //
 // An answer is in use if a subscription, a second message or the Will relies on it. Such an answer is renewed in the background when
 // it expires, so a steady client never waits. Any other is renewed by the next packet that needs it, which waits for that.

@@ -1,6 +1,5 @@
-// Package brokertest has a replicated side in memory, for tests of package broker. Cluster
-// implements broker.Cluster and session.Link with maps and one lock. Tests can make calls
-// fail or answer late.
+// Package brokertest has a fake cluster in memory, so that tests of package broker need no raft, disk or second node.
+// Cluster implements broker.Cluster and session.Link with maps and one lock. Tests can make calls fail or answer late.
 //
 // It calls done functions and Sinks without holding its lock. It does not publish Wills or
 // let sessions expire: it only records the calls.

@@ -1,11 +1,12 @@
-// Package heaptest takes heap figures in a child process, where no other test allocates or frees memory:
+// Package heaptest measures the heap for a test. It runs the test again in a child process, where no other test
+// allocates or frees memory:
 //
 //	if heaptest.RanInChild(t) {
 //		return
 //	}
 //	before := heaptest.Live()
 //
-// The package is outside internal only because tests on all floors need it. It is no part of Shoal's API.
+// Tests of broker, cluster and cmd use it.
 package heaptest
 
 import (

@@ -1,4 +1,4 @@
-// Package logtest keeps what is logged or printed, for tests of all packages.
+// Package logtest has a Buffer that collects the output of a logger or a command, so that a test can search it.
 package logtest
 
 import (
