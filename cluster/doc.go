@@ -1,19 +1,21 @@
-// Package cluster is the replicated side of a node: it keeps what must survive the loss of a
-// node, and talks to the other nodes.
+// Package cluster is the replicated side of a node. It keeps what must survive the loss of a node in raft groups, and
+// talks to the other nodes. Node implements broker.Cluster for the MQTT side, and answers the HTTP API's questions
+// about the cluster.
+//
+// There are two kinds of raft group. The directory lists the nodes and users, and says where subscribers are; every
+// node has a copy. Each shard keeps a part of the persistent sessions, their queues and the retained messages.
 //
 // # What it owns
 //
-// Node runs a node from Open to Close: it opens the data directory and the network, creates or
-// joins the cluster, opens its replicas of raft groups, and then runs one process after
-// another. A process is one boot of this node as the other nodes see it. When the cluster has
-// declared a process dead, the process is fenced: its leases, connections and numbered streams
-// end, and the next process takes the next boot number. The operating system's process
-// continues.
+// Node runs a node from Open to Close: it opens the data directory and the network, creates or joins the cluster, opens
+// its replicas of raft groups, and then runs one process after another. A process is one run of this node as the other
+// nodes see it, and its number is called its boot. When a process has not renewed its lease in time, the cluster
+// declares it dead, or fences it: nothing with that boot is accepted any more. If the node is in fact alive, it goes on
+// with the next boot, and the operating system's process continues.
 //
-// The packages below do the work (docs/architecture.md has the map): raftgroup replicates
-// state, routing finds out where messages go, link serves client connections, leader and
-// control do the work of leaders, report shows the state to operators. DESIGN.md has the rules
-// that span these packages.
+// The packages below do the work: raftgroup replicates state, routing finds out where messages go, link serves client
+// connections, leader and control do the work of leaders, report shows the state to operators. docs/architecture.md has
+// the map and a glossary, and DESIGN.md the rules that span these packages.
 //
 // Node's methods lie in several files, by subject:
 //
@@ -32,10 +34,9 @@
 //
 // # Locks
 //
-// A lock guards memory; none is held during a write to a connection, an RPC, a proposal or a
-// done function. The one exception is a run of messages from another process:
-// routing.View.Passing and link.inbox.mu are held while the front end's Deliver, which never
-// waits, takes them. This keeps the deliveries of a stream in order.
+// A lock guards memory; none is held during a write to a connection, an RPC, a proposal or a done function. The one
+// exception is a run of messages from another process: routing.View.Passing and link.inbox.mu are held while the
+// broker's Deliver, which never waits, takes them. This keeps the deliveries of a stream in order.
 //
 // Some mutexes guard no memory, but let only one goroutine at a time do a piece of work. They are
 // held until that is done, and taken before any lock that guards memory: Controller.operatorMu of package

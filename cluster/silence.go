@@ -97,7 +97,9 @@ func (h *health) silenceReason() error {
 	return nil
 }
 
-// mute makes this node silent, so that others take over its leaderships, or ends that.
+// mute(true) stops this node from sending and answering raft messages, and asks other replicas to take over the groups
+// that it leads. A node does that when its disk hangs or others cannot reach it: as a leader it could commit
+// nothing, but its heartbeats would prevent an election. mute(false) lets the node take part again.
 func (n *Node) mute(on bool) {
 	n.mux.Mute(on)
 	for _, g := range n.replicas.All() {

@@ -1,4 +1,5 @@
-// Package backup takes backups of a running cluster, and loads them into another one.
+// Package backup takes a backup of a running cluster into one file, and loads such a file into another cluster. The
+// commands shoal backup and shoal restore reach it through the HTTP API.
 //
 // # The file
 //
@@ -19,17 +20,17 @@
 // then what came of it before does not count. After the shards come any number of
 // BackupUsers. The last block is a BackupEnd. A file without it is incomplete.
 //
-// A shard's records come in an order in which they can be loaded one by one: retained messages,
-// due messages, the messages in queues, the heads of the queues, the sessions, and the tails.
+// A shard's records come in an order in which they can be loaded one by one: retained messages, messages that are yet
+// to be routed (such as Wills), the messages in queues, the heads of the queues, the sessions, and the tails. The head
+// of a long queue has its oldest messages, and the tail is the rest, which is in files.
 //
 // # Taking a backup
 //
-// The node that is asked (Taker) first asks the leaders of all shards to hold their outboxes:
-// see leader.Leads.Hold. Then each leader writes a checkpoint and copies its state file, at
-// about the same time (Source). So every message that was acknowledged before is in the copy of
-// a shard that has it in a queue, or in that of a shard that was sending it to a queue. After
-// that the leaders send their copies, one after the other and as slowly as the receiver reads.
-// They hold no lock meanwhile, and need not lead any more. If a copy breaks off, all shards begin
+// The node that is asked (Taker) first asks the leaders of all shards to pause what they send to other shards: see
+// leader.Leads.Hold. Then each leader writes a checkpoint and copies its state file, at about the same time (Source).
+// So every message that was acknowledged before is in the copy of a shard that has it in a queue, or in that of a shard
+// that was sending it to a queue. After that the leaders send their copies, one after the other and as slowly as the
+// receiver reads. They hold no lock meanwhile, and need not lead any more. If a copy breaks off, all shards begin
 // again, because messages of Shared Subscriptions move from shard to shard.
 //
 // With its hold, each leader says how far the readers of histories in its shard are. So the shard of a

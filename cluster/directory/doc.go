@@ -1,9 +1,12 @@
-// Package directory is the replicated directory: what every node has to know about the
-// cluster. It owns the cluster's id and version, the nodes and which of their processes are
-// alive, where the replicas of each shard are, which shard a Client Identifier or a Topic
-// Name belongs to, the bans that operators have set, the users with their groups and access
-// rules (Users), and the routes: for each Topic Filter,
-// the shards with durable subscribers and the processes with transient ones.
+// Package directory is the state machine of the directory, the raft group of which every node has a copy. Package
+// raftgroup applies the log to it, and package routing reads it. It has what every node must know:
+//
+//   - the cluster's id and version, and its nodes;
+//   - which run of each node is alive. A run is called a process, and its number a boot. A process that was
+//     declared dead is fenced;
+//   - where the replicas of each shard are, and which shard a Client Identifier or a Topic Name belongs to;
+//   - the bans that operators have set, and the users with their groups and access rules (Users);
+//   - the routes: for each Topic Filter, the shards with durable subscribers and the processes with transient ones.
 //
 // Machine is that state. It is pure: a function of the entries applied, without a clock of its own,
 // randomness, goroutine or lock. After the same index it is the same on every replica;

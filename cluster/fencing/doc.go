@@ -1,4 +1,5 @@
-// Package fencing tells the cluster at once that the process of a node was killed.
+// Package fencing speeds up a failover: it tells the cluster at once that the process of a node was killed. The cluster
+// then fences that process, which means that it accepts nothing more from it, and serves its clients elsewhere.
 //
 // # Why
 //
@@ -12,8 +13,9 @@
 // directory's leader, which fences the process: the same that a node asks for when it stops in
 // order.
 //
-// A node names only a boot that the directory has accepted from its own process. A copy of a node has the
-// original's name and may have its boot, so the end of a refused copy must not be reported.
+// A boot is the number of one run of a node. A node tells its Agent only a boot that the directory has accepted from
+// its own process. A copy of a node has the original's name and may have its boot, so the end of a refused copy must
+// not be reported.
 //
 // An agent is a child of the node (cmd/shoal/internal/system/agent), or connects to a path, as a container's sidecar does.
 //

@@ -1,12 +1,14 @@
-// Package link connects client connections with their sessions and with the rest of the
-// cluster. DESIGN.md explains its protocols, and that of package order the paths of a message.
+// Package link is where the broker's calls enter the cluster. Each client connection gets a Link, which implements
+// session.Link. It opens the client's session in its shard, takes the session over from an earlier connection, routes
+// what the client publishes, and brings the client its queued messages. So the broker never needs to know which node
+// leads a shard. DESIGN.md explains the protocols, and that of package order the paths of a message.
 //
 // # What it owns
 //
-// The MQTT side calls Links. Its present Process has a Link for each connection, an opening for each
-// CONNECT that is not answered yet, and the streams of package outbound. When the process is fenced,
-// they rest until it claims its sessions back. If that is refused they end, and the streams of the next process begin
-// at number 1.
+// A node has one Links. Its Process stands for the present run of the node. It has a Link for each connection, an
+// opening for each CONNECT that is not answered yet, and the streams of package outbound. If the cluster declares the
+// process dead (fences it), for example during a network partition, all these pause until the process claims its
+// sessions back. If the claim is refused they end, and the streams of the next process begin at number 1.
 //
 // # Files
 //
@@ -20,11 +22,11 @@
 // A message from the client passes these files of Link:
 //
 //	publish.go    accepts it, and queues it while it cannot be routed; hold.go does so after a takeover
-//	rest.go       measures whether its client is in a hurry
+//	rest.go       measures whether its client waits for answers, or can wait for a batch
 //	route.go      finds its targets and puts it into their streams; qos0.go does so for QoS 0
 //	order.go      gets its paths from package order, and checks the waits that this names
 //	stops.go      keeps it away from full queues, and refused.go repeats it where a shard had no room
-//	retain.go     sends a retained one to its register
+//	retain.go     sends a retained one to the shard that stores it
 //	fanout.go     collects the answers of its targets
 //	received.go   sends QoS 2 of a durable session through the outbox of the session's shard; receipts.go
 //	              waits for PUBREC, and releases.go for PUBCOMP

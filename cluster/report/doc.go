@@ -1,7 +1,8 @@
-// Package report shows operators and programs the state of this node and the cluster, and
-// carries out operators' commands for sessions and retained messages.
+// Package report gathers what operators see of the cluster: the status of this node, the overview of all nodes, the
+// lists of sessions, subscriptions and retained messages, and the metrics. It also carries out operators' commands for
+// sessions and retained messages, such as deleting one. The HTTP API serves its types as JSON.
 //
-// Nothing here changes how the cluster works. Nothing here needs the MQTT side, so it answers
-// even while that refuses every client. The tables in figures.go have the metrics that are
-// read on each request; metrics.go has the counters and histograms.
+// The cluster's own work does not depend on this package. The package does not need the broker, so it answers even
+// while that refuses every client. The tables in figures.go have the metrics that are read on each request; metrics.go
+// has the counters and histograms.
 package report

@@ -1,6 +1,5 @@
-// Package trust decides which peers are accepted as nodes. A node can read and change
-// everything, so two secrets protect the ports between nodes. The configuration must have
-// both or none:
+// Package trust authenticates nodes to each other, and creates the certificates and keys for that. A node can read and
+// change everything, so two secrets protect the ports between nodes. The configuration must have both or none:
 //
 //   - a certificate for connections (mutual TLS 1.3), signed by the cluster's own CA. It
 //     must be valid for servers and for clients, and must name exactly the host by which

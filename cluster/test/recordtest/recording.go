@@ -1,4 +1,5 @@
-// Package recordtest compares a state machine with those of the releases.
+// Package recordtest checks that today's state machines compute exactly what those of the releases did. Otherwise the
+// replicas of a group would diverge during an upgrade.
 //
 // A recording has logs, and for each entry checksums of the state, the answers and the effects that a release has
 // computed. The release's own code makes them, once: see Record. Tests apply the same logs to today's code.

@@ -1,4 +1,7 @@
-// Package drops counts the messages that are lost between nodes.
+// Package drops counts the messages that are lost on their way between nodes, for example a QoS 0 message whose
+// connection to another node broke. Packages link, outbound and leader report such losses here, with a reason of
+// package loss. Lose also records an event, which shoal trace and shoal explain can show. Shards count the losses of
+// their queues themselves.
 package drops
 
 import (

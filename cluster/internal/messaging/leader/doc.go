@@ -1,4 +1,6 @@
-// Package leader does what a node has to do while it leads a shard, besides committing.
+// Package leader does the work of a shard's leader that the state machine (package shard) cannot do, because it needs a
+// clock or the network. For example, it sends queued messages to the nodes where their subscribers are connected, and
+// publishes Wills that are due.
 //
 // DESIGN.md says why the package is as it is.
 //
@@ -21,15 +23,16 @@
 //   - reliever moves the backlog of a member of a Shared Subscription to other members.
 //   - ownership tells new connections when the former owners of their sessions have ended.
 //
-// The Lead itself does what needs several parts, or no state of its own. It answers reads (inventory.go,
-// retained.go, settle.go, history_page.go), copies the directory's fences into the shard, keeps the shard's clock and
-// limits, proposes the quotas and evictions of package capacity, and warns of queues that fill up.
+// The Lead itself does what needs several parts, or no state of its own. It answers reads (inventory.go, retained.go,
+// settle.go, history_page.go), tells the shard which processes the directory has declared dead (fences), keeps the
+// shard's clock and limits, proposes the quotas and evictions of package capacity, and warns of queues that fill up.
 //
-// A lead has no state that its successor would miss: everything that matters is in the shard's
-// state. For a moment there may be two leads of one shard. Proposals of the deposed one fail, nodes
-// check the term of its feeds, and it confirms its leadership before it answers a read.
+// A lead has no state that its successor would miss: everything that matters is in the shard's state. For a moment
+// there may be two leads of one shard. Proposals of the deposed one fail, nodes check the term of the queue entries
+// that it sends them, and it confirms its leadership before it answers a read.
 //
-// Registers reads the retained messages of all shards from their leaders.
+// Registers works on any node. It reads the retained messages of all shards from their leaders; a register holds the
+// retained message of one topic.
 //
 // # Locks
 //

@@ -1,5 +1,9 @@
-// Package outbound has the streams of a process: everything that it sends to groups and other
-// processes, and what they send back to its connections.
+// Package outbound carries a node's commands to the leaders of raft groups, and its messages to other nodes. It repeats
+// them until they are answered, also across a change of leader. It also fetches the queued messages of the persistent
+// sessions whose clients are connected here; such a stream is called a feed. Package link is its caller.
+//
+// A process is one run of a node. It is fenced when the cluster has declared it dead, and may come back if it was only
+// cut off.
 //
 // # What it owns
 //

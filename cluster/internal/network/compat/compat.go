@@ -1,4 +1,5 @@
-// Package compat keeps what is new away from nodes that do not know it yet.
+// Package compat makes rolling upgrades safe. While nodes of the previous release are in the cluster, it removes the
+// protobuf fields that they do not know from what this node sends, and refuses the commands that they do not know.
 //
 // A node that finds an unknown field in a log stops, or ignores it and so gets another state than
 // the other replicas. Everything that can end up in a log therefore passes Downgrade on its way

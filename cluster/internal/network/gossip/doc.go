@@ -1,5 +1,6 @@
-// Package gossip finds the other nodes, with their addresses, disks and boots. It consists
-// of memberlist and an address book.
+// Package gossip discovers the other nodes. It wraps hashicorp/memberlist, and keeps an address book. Each node
+// announces its addresses, the id of its data directory (its disk), and the number of its present run (its boot).
+// Package cluster starts it, and connections between nodes look up their addresses here.
 //
 // Correctness does not depend on gossip. It may show nodes that are gone, miss living
 // nodes, and show a node twice. Leases decide which nodes are down, and raft configurations

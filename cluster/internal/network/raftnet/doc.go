@@ -1,5 +1,6 @@
-// Package raftnet carries the messages of hashicorp/raft between nodes. Each group has a
-// raft.Transport. All of them use gRPC streams to one port, with mutual TLS.
+// Package raftnet is the network transport of hashicorp/raft. Each raft group of a node has a raft.Transport, and all
+// of them share gRPC connections to one port of each other node, with mutual TLS. Package raftgroup uses the
+// transports, and the other calls between nodes use the same Pool of connections.
 //
 // # What it owns
 //
@@ -14,15 +15,14 @@
 //     streams (requests to peers), receiver (requests of peers), role (follower, candidate or
 //     leader) and confirmations (what the answers of peers prove).
 //
-// # Who is spoken to
+// # Addresses
 //
-// A server's ID and its address are both "node/disk". The node part is looked up at each
-// dial. There may be several addresses; some are only hints, and some may belong to another
-// node by now. So each call names its intended node. Another node refuses the call, and the
-// next address is tried. The receiver checks the disk part: the first frame of every stream
-// names cluster, target, sender and group, and a node with another disk or of another
-// cluster refuses the stream. So a wiped disk is never taken for the server that once voted
-// under the same node name.
+// A raft server's ID and its address are both "node/disk", where disk is the id of the node's data directory. The node
+// part is looked up at each dial. There may be several addresses; some are only hints, and some may belong to another
+// node by now. So each call names its intended node. Another node refuses the call, and the next address is tried. The
+// receiver checks the disk part: the first frame of every stream names cluster, target, sender and group, and a node
+// with another disk or of another cluster refuses the stream. So a wiped disk is never taken for the server that once
+// voted under the same node name.
 //
 // Disks that were restored from copies are refused too: see Boots, Ends and lineages.go.
 //

@@ -1,15 +1,14 @@
-// Package relay keeps two nodes connected while the link between them is cut, as long as there is a
-// way through other nodes. So the rest of the program sees whole partitions only, which leases
-// and raft handle. DESIGN.md has the reasons.
+// Package relay works around partial network partitions. If nodes A and B cannot reach each other but both reach C, it
+// tunnels their connections through C. So the rest of the program sees only complete partitions, which leases and raft
+// handle. DESIGN.md has the reasons.
 //
 // # What it owns
 //
-// A Router knows the way to each other node: direct, or through a neighbour, which is a node that
-// it reaches directly. It probes the direct link all the time, on a connection that is never
-// relayed. While that does not answer, it asks its neighbours to pass a probe on. They do so along
-// their own ways, so a way may have several hops. A probe or tunnel names the nodes that it has
-// passed, and never returns to one of them. A link that loses only large packets is narrow, and is
-// bypassed in the same way.
+// A Router knows the way, or network path, to each other node: direct, or through a neighbour, which is a node that it
+// reaches directly. It probes the direct link all the time, on a connection that is never relayed. While that does not
+// answer, it asks its neighbours to pass a probe on. They do so along their own ways, so a way may have several hops. A
+// probe or tunnel names the nodes that it has passed, and never returns to one of them. A link that loses only large
+// packets is narrow, and is bypassed in the same way.
 //
 // A relayed connection is a stream of bytes below TLS and gRPC. The nodes at its ends check each
 // other's certificates as on a direct one. When a way changes, the connections on the former way

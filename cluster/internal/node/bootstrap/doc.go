@@ -1,5 +1,8 @@
-// Package bootstrap lets empty nodes create exactly one cluster together, or wait until there
-// is one to join.
+// Package bootstrap lets empty nodes create exactly one cluster together, or wait until there is one to join. For
+// example, three new nodes with --bootstrap-expect=3 find each other by gossip, and agree on a cluster id and on raft's
+// first configuration. Package cluster runs it at the start of a node.
+//
+// A disk is a node's data directory, which has a random id. A node whose directory was wiped has a new disk.
 //
 // # The rule
 //

@@ -1,4 +1,6 @@
-// Package raftgroup runs this node's replicas of raft groups: the directory and the shards.
+// Package raftgroup runs this node's replicas of raft groups: the directory and the shards. It joins hashicorp/raft
+// with a state machine (package directory or shard), the files of package storage and the transport of package raftnet.
+// Other packages propose changes and read the state through it.
 //
 // # What it owns
 //
@@ -23,8 +25,8 @@
 //
 // # Goroutines
 //
-// All belong to the replica's task.Set, and Close waits for them: two of the batcher, one that
-// watches the leadership of the present raft instance, one that waits for its first election,
-// one that repairs part files, one that scrubs them, one for each request about them, and those
-// of a lead.
+// All belong to the replica's task.Set, and Close waits for them: two of the batcher, one that watches the leadership
+// of the present raft instance, one that waits for its first election, one that repairs the files of long queues and
+// histories (parts), one that scrubs them, one for each request about them, and those that run only while this node
+// leads the group.
 package raftgroup

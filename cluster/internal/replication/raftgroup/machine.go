@@ -63,7 +63,8 @@ type Result struct {
 	Skipped, Congested bool
 }
 
-// Skipper is a Machine that can tell that a batch need not be committed.
+// Skipper is a Machine that can tell that a batch would change nothing, which saves the commit. An example is a message
+// whose only subscribers have QoS 0 and are offline.
 type Skipper interface {
 	// Skips reports whether an encoded Batch would have no effect now. It takes the lock itself.
 	Skips(ctx context.Context, batch []byte) bool

@@ -1,5 +1,9 @@
-// Package routing is this node's view of the directory, the replicated list of nodes, shards
-// and routes.
+// Package routing tells a node where a message has to go: to which shards, for persistent sessions, and to which nodes,
+// for clean sessions. It looks that up in this node's copy of the directory, the replicated list of nodes, shards and
+// routes. A route says that a shard or a node has subscribers for a Topic Filter.
+//
+// A copy can be trusted while its node holds a lease, because SUBACK waits until every node with a lease has the new
+// route. Package lease has the proof.
 //
 // DESIGN.md says why the package is as it is.
 //

@@ -1,4 +1,6 @@
-// Package timekeeper carries the clock of a group over the time during which the group has no leader.
+// Package timekeeper finds out how long a raft group was without a leader, and advances the group's clock by that time.
+// For example, if all nodes were off for two hours, a session that had one hour left must expire. But a machine that
+// starts with a wrong date must not make all sessions expire.
 //
 // A group's clock counts the time that passes, on the boot-time clock of its leader (raftgroup.Clock).
 // Nobody can set that clock, so wall clocks do not matter while nodes run. After all nodes were down, the

@@ -10,10 +10,10 @@
 // Rounds are for clients that connect at the same time (round_*.go). A client that connects and subscribes takes three
 // steps: a log entry of its shard, one of the directory, and a search for retained messages.
 //
-// A Cycle belongs to a node. It says when the waiting clients of this node take a step: in a crowd,
-// one kind of step after the other. Regulars belong to whoever serves all nodes, such as the leader
-// of a group. They say for which nodes it is worth waiting. All nodes get their answers at the same
-// time, so they begin the next step together.
+// A Cycle belongs to a node, and says when its waiting clients take a step. If many connect at once (a crowd), they
+// take each step together, which is a round. Regulars belong to whoever serves all nodes, such as the leader of a
+// group. They say which nodes are likely to send again soon, so that it is worth waiting for them. All nodes get their
+// answers at the same time, so they begin the next step together.
 //
 // While a node or shard hangs, steps do not take turns, so it delays the clients of others only at first. Without a
 // crowd, no step waits.

@@ -1,7 +1,7 @@
-// Package streamloop has the loop that all streams between nodes use. It dials the present
-// target, sends requests, and takes the replies in order. If a target has to answer but
-// stays silent, the loop leaves it and dials again (../DESIGN.md: nobody waits for a silent
-// leader). Each stream itself decides what to send, to keep and to send again.
+// Package streamloop has the reconnect loop that all streams between nodes share, such as a node's commands to a
+// shard's leader, or the renewals of its lease. Run dials the present target, sends requests, and takes the replies in
+// order. If the connection breaks, or the target owes an answer and stays silent, Run dials again. The caller's Stream
+// decides what to send, to keep and to send again. cluster/DESIGN.md has the reasons.
 package streamloop
 
 import (

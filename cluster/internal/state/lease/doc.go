@@ -1,12 +1,16 @@
-// Package lease implements the leases of nodes and the visible index: they guarantee that
-// every node sees a subscription once any node has acknowledged it, and they tell a dead
-// node from a slow one. Table runs on the directory's leader, Holder on every node, the
-// leader's node included.
+// Package lease has the rules of leases. A lease is a node's permission to serve clients for a short time. The
+// directory's leader grants it, and the node renews it all the time. A node whose lease has run out acknowledges
+// nothing, so the cluster can go on without knowing whether that node is dead or only slow.
 //
-// Both are pure: time is an argument, a duration since an origin that each node chooses for
-// itself, on a clock that also advances while the machine is suspended (CLOCK_BOOTTIME).
-// Clocks of different nodes are never compared; they only have to run at the same speed,
-// within 5 %. Neither type is safe for concurrent use.
+// Leases also guarantee that every node sees a subscription once any node has acknowledged it. SUBACK waits for the
+// visible index: the last entry of the directory that every node with a lease has applied.
+//
+// A lease belongs to a process, which is one run of a node, numbered by its boot. Table runs on the directory's leader
+// (package control), and Holder on every node (package routing), the leader's node included.
+//
+// Both types are pure: time is an argument, a duration since an origin that each node chooses for itself, on a clock
+// that also advances while the machine is suspended (CLOCK_BOOTTIME). Clocks of different nodes are never compared;
+// they only have to run at the same speed, within 5 %. Neither type is safe for concurrent use.
 //
 // # Rules
 //

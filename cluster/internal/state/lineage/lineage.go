@@ -1,4 +1,6 @@
-// Package lineage tells whether the logs of two replicas can belong to one history of a raft group.
+// Package lineage detects that two replicas of a raft group have diverged, which can happen after disks were restored
+// from copies. Packages raftnet and raftgroup use it to keep such a replica out of its group. A history here is one
+// sequence of log entries.
 //
 // Raft assumes that an index and a term name one entry for ever. That ends when a quorum is restored from older copies of
 // its disks: it uses the same indexes and terms again. A replica from a later copy then has entries that the group does not.

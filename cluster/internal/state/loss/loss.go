@@ -1,4 +1,6 @@
-// Package loss names the reasons for which the cluster loses messages.
+// Package loss lists the reasons for which the cluster drops a message, such as "queue_full" or "expired". Shards and
+// nodes count their losses by these reasons, and operators see them as labels of metrics. The broker's own reasons are
+// in package delivery.
 package loss
 
 // Reason is why a message was lost. Its text is a label of metrics and is stored in shards, so it never changes.

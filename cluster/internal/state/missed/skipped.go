@@ -1,4 +1,6 @@
-// Package missed remembers what was left out while a process was fenced, until that process comes back and asks. It is pure.
+// Package missed has a bounded set of the topics or filters on which a node has missed messages. When the cluster has
+// declared a node dead, shards and other nodes stop sending to it, and note here what they leave out. If the node was
+// only cut off and comes back, it asks for these sets to learn which of its clients are affected. The package is pure.
 package missed
 
 import (

@@ -1,6 +1,10 @@
-// Package shard is the replicated state of one shard: the registry of sessions and, for
-// durable ones, everything that must survive. Subscriptions, queues, QoS 2 exchanges, and
-// the outboxes with commands for other shards, processes and the directory.
+// Package shard is the state machine of a shard. A shard is a raft group that stores a part of the cluster's sessions,
+// retained messages and histories. For each of its Client Identifiers it knows which connection owns the session. For a
+// durable (persistent) session it also has all that must survive: subscriptions, the queue and QoS 2 exchanges. Its
+// outboxes hold the commands that it has yet to send to other shards, nodes and the directory.
+//
+// Package raftgroup applies the log to it, and package leader acts on the results. README.md says how to change it, and
+// DESIGN.md has the reasons.
 //
 // Machine is pure. Apply is a function of the state, one log entry and its index: it reads
 // no clock, uses no random numbers, never depends on the order of a map, and does no I/O.
@@ -35,20 +39,18 @@
 //
 // # Sessions
 //
-// A row exists for each Client Identifier that has an owner (an open connection), a durable
-// session, or former owners. The number of a connection is the place of its Open in the
-// log, so it is unique. A command from a connection that is not the owner has come late: it
-// changes nothing, and its answer is "not the owner". A connection that lost the session
-// stays in the row as a former owner until its node reports that none of its commands is
-// still in transit (Drained), or its process is fenced.
+// A row exists for each Client Identifier that has an owner (an open connection), a durable session, or former owners.
+// The number of a connection is the place of its Open in the log, so it is unique. A command from a connection that is
+// not the owner has come late: it changes nothing, and its answer is "not the owner". A connection that lost the
+// session stays in the row as a former owner until its node reports that none of its commands is still in transit
+// (Drained), or the cluster has declared that run of the node dead (its process is fenced).
 //
 // # Queues
 //
-// A matched message is stored once, as a body, with one reference for each copy (match.go).
-// References are numbered by seq from 1 in each incarnation of a session. The Packet
-// Identifier is a function of seq, so an entry may be sent only while no unfinished entry
-// has the same identifier. Only apply raises the highest seq that may have been sent, and
-// it never falls. A long queue keeps only its head like this, and the rest in a tail.
+// A matched message is stored once, as a body, with one reference for each copy (match.go). References are numbered by
+// seq from 1 in each incarnation of a session. The Packet Identifier is a function of seq, so an entry may be sent only
+// while no unfinished entry has the same identifier. Only apply raises the highest seq that may have been sent, and it
+// never falls. A long queue keeps only its oldest messages like this (its head), and the rest in files (its tail).
 //
 // Only package backlog changes a queue. It reports what it has done, and settle carries that out
 // after each command. lose counts every lost message, and updateHints ends every entry.

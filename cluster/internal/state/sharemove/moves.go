@@ -1,5 +1,7 @@
-// Package sharemove has what shards and nodes must agree on when a message of a Shared Subscription changes its queue.
-// cluster/internal/replication/routing/DESIGN.md has the rules.
+// Package sharemove has the rules for moving a message of a Shared Subscription to another member of its group, for
+// example because the first member is gone. Above all it says in which session the message waits if no member has room
+// (Keeper). Shards and nodes must come to the same result, so both call this package.
+// cluster/internal/replication/routing/DESIGN.md has the reasons.
 package sharemove
 
 import (

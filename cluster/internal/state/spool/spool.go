@@ -1,4 +1,6 @@
-// Package spool keeps long sequences of messages for a shard, with little memory and without I/O.
+// Package spool is an append-only log of messages inside a shard, for more messages than fit into memory. It keeps
+// histories, and the tails of long queues. The package does no I/O itself: it hands finished blocks to package storage,
+// which writes them to files called parts.
 //
 // A Spool numbers its records by offset, from 0. It grows at the end and is trimmed at its cursor. The newest records
 // are the open part, whose blocks are in memory and in rows of the state file. Sealing it adds a row to the manifest,

@@ -1,8 +1,9 @@
-// Package stops finds the full queue for which a new message has to wait, or to be refused.
+// Package stops carries backpressure from full queues to publishers. A stop is a notice that a queue has no room, with
+// the topics that fill it. The leader of each shard sends its stops to all nodes.
 //
-// The leader of each shard tells all nodes which of its queues have no room. A node asks before it sends a message anywhere, so
-// nobody gets one that is refused. Stops are hints: they are in no log, and a queue takes whatever passes them.
-// cluster/internal/state/shard/DESIGN.md has the reasons.
+// Package link looks a new message up here before it sends it anywhere, and delays or refuses the message if a stop
+// matches. So no subscriber gets a message whose publisher was refused. Stops are hints: they are in no log, and a
+// queue takes whatever passes them. cluster/internal/state/shard/DESIGN.md has the reasons.
 package stops
 
 import (

@@ -1,10 +1,11 @@
-// Package stream implements numbered streams. They carry commands from one part of Shoal to
-// another, so that each command is carried out exactly once and in order.
+// Package stream makes a raft group apply each command exactly once and in order, although senders repeat commands
+// after a timeout or a change of leader. A sender numbers its commands, and the group remembers the last number that it
+// has applied. The state machines of packages shard and directory both use it.
 //
-// A stream has one source (a node's process, or the outbox of a shard) and one
-// target. Its commands are numbered densely from 1. In is the target's side: it
-// is part of a group's replicated state, so it is pure: no clock, no goroutine,
-// no lock; its owner calls it from apply, one call at a time.
+// A stream has one source and one target. The source is the outbox of a shard, or a process: one run of a node,
+// numbered by its boot. A boot is fenced when the cluster has declared it dead. Commands are numbered from 1 without
+// gaps. In is the target's side: it is part of a group's replicated state, so it is pure: no clock, no goroutine, no
+// lock; its owner calls it from apply, one call at a time.
 //
 // Invariants of In:
 //

@@ -1,5 +1,6 @@
-// Package body keeps the messages that a shard has stored. Each is stored once, as a
-// Body, however many queues, outboxes and registers refer to it.
+// Package body keeps the messages that a shard has stored. Each is stored once, as a Body, however many queues,
+// outboxes and retained topics refer to it. So a message for a thousand sessions costs one payload and a thousand
+// references.
 //
 // A Body counts its references: Store.Use adds one, Store.Drop removes one, and a Body
 // without references is removed. A message that is in the state file may leave memory.

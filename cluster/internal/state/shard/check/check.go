@@ -1,6 +1,6 @@
-// Package check checks whether a shard of this build understands a proposal. Each kind of
-// Proposal and Command has a function here with its name. The functions do not change their
-// arguments.
+// Package check validates the commands and proposals of a shard's log. A leader checks them before it proposes them,
+// because a committed entry that a replica cannot apply would stop its node. kinds.go of package shard names the
+// function for each kind. The functions do not change their arguments.
 package check
 
 import (

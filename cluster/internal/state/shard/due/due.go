@@ -1,6 +1,6 @@
-// Package due keeps messages that have to be matched and distributed now: due Wills, and
-// messages of Shared Subscriptions whose member is gone. A shard does not know the routes,
-// so its leader matches such a message and proposes a Dispatch.
+// Package due is a shard's list of the messages that it has to publish itself: Wills whose time has come, and messages
+// of Shared Subscriptions whose member is gone. A shard does not know who subscribes in the rest of the cluster. So its
+// leader looks that up for each such message, and proposes a Dispatch with the targets.
 package due
 
 import (

@@ -1,5 +1,6 @@
-// Package live tracks the topics on which a session got new messages while a replay is
-// running. A page of the replay may contain an older message of such a topic, which is then left out.
+// Package live keeps an old retained message from following a newer message of its topic. A shard sends retained
+// messages to a new subscription page by page, which is called a replay. Meanwhile the session also gets live messages.
+// Topics records their topics, so that later pages can leave out what is out of date.
 package live
 
 import (

@@ -1,4 +1,5 @@
-// Package ordered has ordered collections that the standard library lacks.
+// Package ordered has two generic collections for a shard's state. Heap is a min-heap whose elements can be removed,
+// for deadlines. List keeps elements sorted by name, so that millions of them can be read in pages.
 package ordered
 
 import (

@@ -1,9 +1,10 @@
-// Package outbox keeps the commands that a shard sends to others until they have answered.
+// Package outbox keeps the commands that a shard has to send, until their targets have answered. For example, a shard
+// that has accepted a QoS 2 message must pass it on to the shards of its subscribers. The outboxes are replicated, so a
+// new leader continues where the former one stopped. Package leader does the sending.
 //
-// Each target has an Outbox. Targets are the directory, which gets route changes, other
-// shards, and nodes' processes with transient subscribers. Entries are numbered from 1
-// without gaps, so a target recognises a repeated one. The outbox for a group exists for
-// ever, the one for a node's process until the process is fenced.
+// Each target has an Outbox. Targets are the directory, which gets route changes, other shards, and nodes with
+// transient subscribers. Entries are numbered from 1 without gaps, so a target recognises a repeated one. The outbox
+// for a group exists for ever. The one for a node ends when the cluster declares that run of the node dead.
 package outbox
 
 import (

@@ -1,6 +1,6 @@
-// Package presence keeps the changes of clients' statuses that subscribers have not been told yet:
-// which clients have connected, and which have gone. A shard does not know the routes. So its
-// leader finds out who subscribes to the statuses, and proposes an Announce for the oldest changes.
+// Package presence is a shard's list of the clients that have connected or disconnected, until these events are
+// published to the subscribers of clients' statuses. A shard does not know who subscribes in the rest of the cluster.
+// So its leader looks that up, and proposes an Announce for the oldest events. DESIGN.md has the reasons.
 package presence
 
 import (

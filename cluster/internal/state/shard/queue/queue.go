@@ -1,4 +1,5 @@
-// Package queue has the queue of a session: its unfinished deliveries.
+// Package queue is the data structure of a persistent session's queue: references to the messages that its client has
+// not acknowledged yet. Package backlog decides what enters and leaves it.
 //
 // Entries have ascending numbers (seq) from 1 in each incarnation of a session. The
 // Packet Identifier is a function of seq, so an entry may be sent only while no unfinished

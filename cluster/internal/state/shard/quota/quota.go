@@ -1,5 +1,5 @@
-// Package quota divides a shard's limits among its payers, whose sessions and messages it
-// stores.
+// Package quota divides a shard's limits fairly, so that one user cannot fill the shard for all others. It counts
+// sessions and messages by payer, which is whoever they are charged to.
 //
 // A payer is a user, or the address of anonymous clients, and below it each client that has
 // retained messages. Nodes identify users and addresses by a hash; 0 is the payer for

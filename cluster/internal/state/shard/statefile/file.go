@@ -1,5 +1,6 @@
-// Package statefile is a shard's side of its state file: it knows which rows have changed
-// since the last checkpoint, and writes them.
+// Package statefile writes a shard's incremental checkpoints. It tracks which rows of the shard's state file have
+// changed since the last checkpoint, and encodes them while the shard goes on applying entries. Package storage has the
+// file itself.
 //
 // The state file lags behind memory. File.Freeze quickly fixes the state at one index: it
 // takes the list of changed rows and starts a new generation. Checkpoint.Write encodes the

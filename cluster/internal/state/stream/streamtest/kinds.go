@@ -1,5 +1,5 @@
-// Package streamtest has what the tests of the replicated state machines share: it checks that a
-// machine knows each kind of command, and takes no two for one.
+// Package streamtest has two checks that the tests of packages shard and directory share: a state machine has a handler
+// for each kind of command, and refuses a command that is of two kinds at once.
 package streamtest
 
 import (
