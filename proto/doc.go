@@ -1,6 +1,5 @@
-// Package shoalpb holds the wire and disk formats of Shoal: what nodes send each other, what
-// groups commit to their logs, and what state files and backups keep. "make proto" generates
-// the Go code from the .proto files.
+// Package shoalpb has the protobuf messages of Shoal: what nodes send each other, what groups commit to their logs, and
+// what state files and backups keep. "make proto" generates the Go code from the .proto files.
 //
 // Every message has the VT methods of vtprotobuf. They are generated for what is stored and
 // for the calls that MQTT clients wait for; control calls are encoded by reflection.

@@ -1,10 +1,12 @@
-// Package storage owns everything in a node's data directory:
+// Package storage keeps a node's raft logs and state on its disk. For each raft group it gives package raftgroup a
+// GroupLog, which is raft's log store and stable store, and a StateFile, into which the state machine writes its
+// checkpoints. It owns these files of the data directory:
 //
 //	lock               flock'd while a process uses the directory; holds its pid
-//	identity           node, disk, boot, promise, cluster: see Identity
+//	identity           which node and cluster this directory belongs to: see Identity
 //	log.db or log.seg  the raft log and stable values of all groups: see Log and LogEngine
 //	state-<group>.db   one group's state as of its last checkpoint: see StateFile
-//	parts-<group>/     the immutable files of that state's spools: see SpoolRows and Parts
+//	parts-<group>/     the immutable files of that state's long queues and histories: see SpoolRows and Parts
 //	tainted            says why the disk must not be used any more
 //	aside-<time>/      the files of a bad disk, never read again: see MoveAside
 //

@@ -18,18 +18,20 @@ import (
 // checkpoint.
 type snapshotStore struct{ s *StateFile }
 
-// CheckpointSink is implemented by the sinks that Create returns, besides
-// raft.SnapshotSink.
+// CheckpointSink lets a state machine answer raft's request for a snapshot with a checkpoint, which writes only the rows
+// that have changed. The sinks that Create returns implement it besides raft.SnapshotSink.
 type CheckpointSink interface {
 	// Checkpoint does what StateFile.Checkpoint does, with the marker that was given to
 	// Create. After it Close has nothing left to do.
 	Checkpoint(write func(Rows) error) error
 }
 
-// Snapshot is implemented by the readers that Open returns.
+// Snapshot is a group's state as a leader sends it to a replica that is too far behind. The readers that Open returns
+// implement it.
 type Snapshot interface {
 	io.ReadCloser
-	// Parts returns the parts that the receiver needs first. Their files stay until Close.
+	// Parts returns the files of long queues and histories to which the state refers. The receiver needs them before the
+	// state. They are not removed until Close.
 	Parts() []Part
 }
 

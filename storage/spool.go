@@ -24,7 +24,9 @@ type Block struct {
 	Data     []byte
 }
 
-// SpoolRows is implemented by the Rows of every checkpoint. A range includes from, but not to.
+// SpoolRows lets a checkpoint move messages into files. A spool is the numbered sequence of messages of a long queue or a
+// history, and a part is an immutable file with a range of them. A range includes from, but not to.
+// The Rows of every checkpoint implement SpoolRows.
 type SpoolRows interface {
 	// PutBlock adds the next block of a part, which this checkpoint must seal. data must be equal on all
 	// replicas, and must not change until then.

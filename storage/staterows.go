@@ -11,7 +11,8 @@ import (
 	"github.com/shoalmq/shoal/storage/durable"
 )
 
-// Rows writes the rows of a checkpoint. It is valid only during the call of the function that
+// Rows is how a state machine saves itself: during a checkpoint, it puts and deletes the keys that have changed, and
+// all changes become durable together. Rows is valid only during the call of the function that
 // gets it, and only one goroutine may use it.
 type Rows interface {
 	// Put sets the value of a key of 1 byte to 16 KiB. It creates the bucket if necessary,

@@ -1,4 +1,5 @@
-// Package storagetest helps tests that use data directories.
+// Package storagetest helps tests that use data directories. It puts them into memory, reports their flushes, and
+// computes what a power cut may leave of a file.
 package storagetest
 
 import "os"

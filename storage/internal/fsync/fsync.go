@@ -1,5 +1,5 @@
-// Package fsync is the one way in which storage flushes files and directories, so that the disk of a
-// test sees every flush. At a power cut that disk loses what was flushed in any other way.
+// Package fsync is the only place where storage flushes files and directories. Tests hook into it, so that their
+// simulated disk knows which data survives a power cut. Data that is flushed in any other way is lost there.
 package fsync
 
 import (

@@ -1,4 +1,5 @@
-// Package partfile is the format of a part: an immutable file with consecutive blocks of a spool.
+// Package partfile encodes and checks the files in which long queues and histories keep their messages. Such a file is
+// called a part. It is immutable, and has consecutive blocks of one sequence of messages (a spool).
 //
 //	header  "SHOALPRT", version (4 bytes), number of blocks (4), spool (8), first offset (8)
 //	index   for each block: end offset (8), size and CRC32C of its data (4, 4) and of its stored form (4, 4)
