@@ -1,8 +1,8 @@
 // Command shoal is a clustered MQTT broker. It also has small MQTT clients and commands for
 // operators.
 //
-// This package has the signals and the command tree. internal/server is the node. The commands are in
-// the packages below internal/cli, and that package has the exit codes.
+// This package only handles signals and assembles the command tree. The commands are in the packages below
+// internal/cli, and internal/server is the node that "shoal serve" runs. docs/architecture.md has the map of the code.
 package main
 
 import (

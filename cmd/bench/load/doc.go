@@ -1,8 +1,8 @@
 //go:build linux
 
-// Package load is MQTT clients for measurements. They share the machine with the brokers that
-// they measure, so they do as little as possible: one goroutine has all connections in an epoll
-// set, packets are encoded once, and one write carries all that a read allows.
+// Package load has the MQTT load generators of cmd/bench. They share the machine with the brokers that they measure, so
+// they do as little as possible: one goroutine has all connections in an epoll set, packets are encoded once, and one
+// write carries all that a read allows.
 //
 // Each kind of load (such as Flow, Devices or Requests) is a struct whose Run connects the clients to a
 // Target, loads it, disconnects them and returns Figures. Clients speak MQTT 3.1.1, which all

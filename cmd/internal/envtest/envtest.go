@@ -1,4 +1,5 @@
-// Package envtest makes tests independent of the shell that runs them.
+// Package envtest clears Shoal's environment variables in tests, so that a setting in the developer's shell does not
+// change their results. A TestMain calls Clear, and tests read their own variables with Switch.
 package envtest
 
 import (

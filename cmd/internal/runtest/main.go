@@ -1,6 +1,6 @@
-// Runtest runs the tests of one size for the Makefile. It reads the marks that tests and
-// packages carry, calls go test, and ends with the dearest jobs and the tests that failed or were skipped.
-// docs/contributing.md#testing describes the sizes and the marks. It also runs measurements by name.
+// Runtest runs the tests of one size for the Makefile. It reads the marks that tests and packages carry, calls go test,
+// and ends with the slowest jobs and the tests that failed or were skipped. docs/contributing.md#testing describes the
+// sizes and the marks. It also runs measurements by name.
 //
 //	go run ./cmd/internal/runtest [-list] short|full|long|race|chaos [packages]
 //	go run ./cmd/internal/runtest [-list] full/part [packages]

@@ -13,8 +13,9 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// Backend is the node behind a Server, with one interface for each area of the API. Every field is required,
-// and all methods must be safe for concurrent use.
+// Backend is all that the HTTP handlers need of the node, with one interface for each area of the API. Package server fills
+// it with the real parts, and the tests of this package with fakes. Every field is required, and all methods must be safe
+// for concurrent use.
 type Backend struct {
 	Health     Health
 	Cluster    Cluster
@@ -37,13 +38,13 @@ type Backend struct {
 	MemoryLimit int64
 }
 
-// Health answers the probes. Its methods return nil if all is well, else the reason.
+// Health answers the probes /readyz and /livez. Its methods return nil if all is well, else the reason.
 type Health interface {
 	Ready() error
 	Live() error
 }
 
-// Cluster describes the cluster, and changes its members, shards and replicas: a *cluster.Node.
+// Cluster describes the cluster, and changes its members, shards and replicas. A *cluster.Node implements it.
 type Cluster interface {
 	// Status and Digests describe this node, Overview the whole cluster.
 	Status() report.Status
@@ -62,7 +63,8 @@ type Cluster interface {
 	SetReplicas(ctx context.Context, replicas uint32) (text string, err error)
 }
 
-// Nodes inspects and steers the processes of the nodes: a *peerquery.Node.
+// Nodes reads and changes what each running node has for itself, such as its configuration and log level. A
+// *peerquery.Node implements it by asking the nodes.
 type Nodes interface {
 	// Report answers a request for one of peerquery.Reports.
 	Report(context.Context, *peerquery.Report, peerquery.Params) (any, error)

@@ -1,4 +1,5 @@
-// Package api is the HTTP surface of a node: health, metrics and status.
+// Package api is the HTTP server of a node: health probes, metrics, the JSON API and the web console. Package server
+// starts it, and the commands of package operate are its clients. docs/contributing.md says how to add a route.
 //
 // The server starts before the node is open, so that probes get an answer while a large data
 // directory is read. It uses the node only through the interfaces of Backend. It serves:
@@ -16,17 +17,15 @@
 // the format of RFC 9457. The API also works while the node refuses MQTT clients, for example
 // because memory is short.
 //
-// The first four paths and the pages contain no secrets, and answer anybody who can reach the
-// listener; only /metrics can be configured to require a token. If there are tokens, the API
-// answers only requests that contain one (Authorization: Bearer), also over loopback, because
-// requests from a sidecar or a forwarded port arrive over loopback too. The token has a Role,
-// which says what its owner may do. If there is no token, the API answers only requests that
-// arrive over loopback and have a loopback address in the Host header, whatever address the
-// listener has. The Host header matters because a web page can point a name of its own to
-// 127.0.0.1; the browser then sends that name. A request with the header of a proxy does not count
-// as one over loopback, and a node with logins also asks which account has sent it: see accounts.go.
-// In both cases, a user of the cluster who has a role can log in, and gets a token
-// that works at every node: see login.go. A proxy may also add the token of a company login: see jwt.go.
+// The first four paths and the pages contain no secrets, and answer anybody who can reach the listener; only /metrics
+// can be configured to require a token. If there are tokens, the API answers only requests that contain one
+// (Authorization: Bearer), also over loopback, because requests from a sidecar or a forwarded port arrive over loopback
+// too. The token has a Role, which says what its owner may do. If there is no token, the API answers only requests that
+// arrive over loopback and have a loopback address in the Host header, whatever address the listener has. The Host
+// header matters because a web page can point a name of its own to 127.0.0.1; the browser then sends that name. A
+// request with the header of a proxy does not count as one over loopback, and a node with logins also asks which
+// account has sent it: see accounts.go. In both cases, a user of the cluster who has a role can log in, and gets a
+// token that works at every node: see login.go. A proxy may also add the token of a company login: see jwt.go.
 //
 // Every trace and every request that changes something is logged, with its sender, the name of its token and
 // its result, also in the audit log if there is one. Requests without a right token are logged

@@ -1,5 +1,7 @@
-// Package connector runs the connectors of a node: clients inside the cluster that write the messages of
-// their durable sessions to other systems. DESIGN.md has the reasons, and docs/connectors.md what users see.
+// Package connector runs the connectors of a node. A connector exports messages to another system, such as PostgreSQL,
+// Kafka, an HTTP server or another MQTT broker. It is a subscriber inside the cluster, with a persistent session, so
+// messages wait in its queue while that system is away. DESIGN.md has the reasons, and docs/connectors.md what users
+// see.
 //
 // A [Manager] has a job for each [Definition] in the node's configuration. The job waits until this node
 // leads the shard of the connector's session, opens that [Session], and passes it to the connector's

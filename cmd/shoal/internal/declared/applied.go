@@ -1,5 +1,9 @@
-// Package declared remembers which declarations of its configuration a node has applied to its cluster. One that differs from
-// the last is a decision of the operator. Any other may be out of date, and must delete nothing.
+// Package declared remembers, in a file of the data directory, which settings of connectors and histories this node
+// last applied to the cluster. That tells an edited configuration from an outdated one.
+//
+// For example, a node starts with a lower limit for a connector's queue than the cluster has. If the limit differs from
+// the one that the node last applied, the operator has changed it, and it takes effect. Otherwise the node's file may
+// be out of date, so it must not cause messages to be deleted.
 package declared
 
 import (

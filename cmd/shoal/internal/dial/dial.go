@@ -1,5 +1,6 @@
-// Package dial opens the connections of commands and bridges, and recognizes their errors. A test can give the
-// commands another network than the system's, through their context.
+// Package dial opens the outgoing TCP and HTTP connections of commands and bridges, and recognizes errors such as
+// "connection refused" on every system. A test can put a simulated network into the context (With), which these
+// connections then use.
 package dial
 
 import (

@@ -1,5 +1,9 @@
-// Package histories is what operators do with histories: define them, query them, and watch them. The shards own all
-// state. cluster/internal/state/spool/DESIGN.md has the design, and docs/reference/history.md the promises.
+// Package histories defines, queries and monitors histories for the HTTP API, and applies those of the node's
+// configuration. A history keeps the past messages of some topics, up to a size or an age, so that they can be read
+// again.
+//
+// The messages and the definitions are in the shards, not here. cluster/internal/state/spool/DESIGN.md has the design,
+// and docs/reference/history.md the promises.
 package histories
 
 import (

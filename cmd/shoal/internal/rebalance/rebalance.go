@@ -1,10 +1,10 @@
 // Package rebalance moves clients from nodes with many connections to nodes with few.
 //
-// Clients stay connected to one node for weeks, so a node that comes later would have none. A move
-// disconnects clients of the other nodes, and they connect again: at the address that MQTT 5
-// clients are told, or wherever a load balancer sends them. Nobody knows in advance where that is.
-// So a move has rounds. In each, one node asks all how many clients they have, and those with more
-// than their share let some go. The move ends when no node has more.
+// Clients stay connected to one node for weeks, so a node that comes later would have none. A rebalancing, called a
+// move, disconnects clients of the other nodes, and they connect again: at the address that MQTT 5 clients are told, or
+// wherever a load balancer sends them. Nobody knows in advance where that is. So a move has rounds. In each, one node
+// asks all how many clients they have, and those with more than their share let some go. The move ends when no node has
+// more.
 //
 // If a load balancer chooses at random, a part of the clients comes back to the nodes with too
 // many, and nearly all clients have to connect again until the numbers are even. If it chooses the

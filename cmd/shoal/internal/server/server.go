@@ -1,6 +1,9 @@
-// Package server is one node of Shoal. It opens package cluster (the replicated side) and package broker
-// (the MQTT side), gives each a reference to the other, adds the HTTP API, users and connectors, and closes
-// them in order. The program and all tests run this one server, and differ only in its Env.
+// Package server assembles one node of Shoal from its parts. It opens package cluster (the replicated side) and package
+// broker (the MQTT side), gives each a reference to the other, and adds the HTTP API, users and connectors. It
+// translates the configuration for them, reloads it, and closes them in order.
+//
+// "shoal serve" and the tests of whole nodes run this same Server. They differ only in its Env: the network, disk,
+// clocks and memory.
 package server
 
 import (

@@ -1,8 +1,8 @@
-// Package value reads the values that people write in flags, environment variables and the
-// configuration file: numbers, sizes, times, yes and no, and words. So a text has the same meaning
-// everywhere. It also writes sizes, and words for a shell. docs/configuration.md lists the forms.
+// Package value parses the values that people write in flags, environment variables and the configuration file:
+// numbers, sizes such as "64KiB", durations, yes and no, and words. So a string has the same meaning everywhere. It
+// also formats sizes, and quotes words for a shell. docs/configuration.md lists the forms.
 //
-// A text that could mean two things is refused. Callers add what they want with Want.
+// A string that could mean two things is refused. With Want, a caller adds to the error what it expected.
 package value
 
 import (

@@ -1,5 +1,5 @@
-// Package releasetest gives tests the released versions of Shoal, from the history of this
-// repository.
+// Package releasetest builds earlier releases of Shoal from the git history of this repository, for the tests of
+// upgrades. releases.go lists them.
 package releasetest
 
 // Release is a commit that users may run.

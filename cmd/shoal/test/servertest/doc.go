@@ -1,4 +1,5 @@
-// Package servertest runs real servers for tests, in virtual time and on the hardware of package worldtest:
+// Package servertest runs real servers for tests, in virtual time and on the simulated network and disks of package
+// worldtest:
 //
 //	worldtest.Run(t, func(t *testing.T) {
 //		c := servertest.Start(t, 3, "--shards=2")

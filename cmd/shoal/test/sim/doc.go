@@ -1,6 +1,6 @@
-// Package sim is the simulator: it runs whole nodes and their clients in one process and in
-// virtual time, does to them what a seed chooses, and checks what Shoal promises. The package has
-// only tests. docs/contributing.md#testing says how to run them.
+// Package sim is the simulator, a randomized test of whole clusters. It runs nodes and their clients in one process and
+// in virtual time, injects the faults that a seed chooses, and checks what Shoal promises. The package has only tests.
+// docs/contributing.md#testing says how to run them.
 //
 // The servers, the clients and the checker of messages are those of package servertest.
 //

@@ -1,5 +1,6 @@
-// Package peerquery asks the nodes what only their processes know, such as their configuration, bans
-// and load, and answers for this node.
+// Package peerquery lets the node that serves an API request ask the other nodes for what is not replicated, such as
+// their configuration, their automatic bans and their load. It has both sides: the code that asks, and the code that
+// answers for this node.
 //
 // A question is declared once, beside the method that answers it:
 //

@@ -1,3 +1,4 @@
-// Package kube has the commands that the jobs of the Helm chart run. One creates the chart's secrets. The other
-// checks an upgrade before it changes the StatefulSet, and removes nodes from the cluster before their pods go.
+// Package kube has the commands that the jobs of the Helm chart run in Kubernetes. One creates the chart's secrets. The
+// other checks an upgrade before the StatefulSet changes. If the upgrade lowers the number of pods, it can first remove
+// their nodes from the cluster.
 package kube

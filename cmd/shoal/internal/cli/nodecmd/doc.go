@@ -1,4 +1,4 @@
-// Package nodecmd has the commands that work on this machine: they run nodes, read and write their files,
-// or serve the packages. Package operate has those that ask a node over HTTP, and package
-// pubsub those that speak MQTT.
+// Package nodecmd has the commands that work on this machine, such as serve, dev, init and config check. They run
+// nodes, or read and write their files. Some serve installation, such as the one that writes the manual pages. Package
+// operate has the commands that ask a node over HTTP, and package pubsub those that speak MQTT.
 package nodecmd

@@ -1,5 +1,6 @@
-// Package operate contains the commands for operators: they show a cluster and change it,
-// over the HTTP API of any of its nodes.
+// Package operate has the commands for operators, such as cluster status, health, backup and connector. They inspect
+// and change a running cluster over the HTTP API of any of its nodes, so they work from any machine. They share the
+// types of package api/types with the server, and do not import the server itself.
 package operate
 
 import (

@@ -1,5 +1,7 @@
-// Package defined keeps the definitions of connectors in the cluster: it checks, stores and loads them. A definition has
-// the keys of the configuration file, and the contents of the files that they name. ../DESIGN.md has the reasons.
+// Package defined manages the connectors that operators define through the API or a command, and not in a configuration
+// file. It checks their definitions, stores them in the cluster, and loads them on each node. A definition has the same
+// settings as in the file, and the contents of the files that they name. Secrets among these are encrypted if the nodes
+// have a Keyring. ../DESIGN.md has the reasons.
 package defined
 
 import (

@@ -1,4 +1,5 @@
-// Package kinds gives a configured connector its driver.
+// Package kinds creates the driver that a connector's configuration asks for: postgres, kafka, webhook or bridge. It is
+// the one place that imports all drivers, so that packages connector and config need none of their client libraries.
 package kinds
 
 import (

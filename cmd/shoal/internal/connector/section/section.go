@@ -1,5 +1,6 @@
-// Package section has the keys of connectors' targets, and checks them. It imports no driver, so that reading a
-// configuration needs none. The keys of http are in package webhook, which needs only the standard library's client.
+// Package section declares and validates the settings of connectors' targets: the sections postgres, kafka and mqtt of
+// a connector's configuration. They are apart from their drivers, so that a command can read a configuration without
+// importing a database client. The section http is in package webhook, which needs only the standard library's client.
 package section
 
 import (

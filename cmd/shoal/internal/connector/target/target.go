@@ -1,4 +1,5 @@
-// Package target is the contract between a connector and the system to which it writes.
+// Package target declares the interfaces that a connector's driver implements to write to another system. Packages
+// postgres, kafka and webhook implement them, and package connector calls them.
 //
 // A connector reads its queue in batches, and acknowledges a batch after [Writer.Write] has
 // returned nil. If its node dies in between, the next node writes those messages again. A target

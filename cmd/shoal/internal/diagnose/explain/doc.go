@@ -1,5 +1,5 @@
-// Package explain says in words why a client got no message of a topic, or why it should have got
-// one.
+// Package explain is the logic of shoal explain. It says in words why a client got no message of a topic, or why it
+// should have got one.
 //
 // It is pure: Explain turns Facts, which the program has collected from all nodes, into an
 // Explanation. An Explanation has a text for each step of a message's way, from the session to the

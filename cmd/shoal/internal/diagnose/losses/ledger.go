@@ -1,10 +1,12 @@
-// Package losses is the one account of lost messages: the list of drops, the traffic and top all read it.
+// Package losses adds up the lost messages of the whole cluster. The list of drops, the traffic figures and shoal top
+// all read it, so they agree.
 //
-// Each loss is counted in exactly one Source: a shard, which stores its counters, or the process of a node. A Ledger
-// on each node follows the counters of all sources. When it first sees a source, it asks for its past, so a node that
-// has just started knows as much as the others.
+// Each loss is counted in exactly one Source: a shard, which stores its counters, or a running node. A Ledger on each
+// node follows the counters of all sources. When it first sees a source, it asks for its past, so a node that has just
+// started knows as much as the others.
 //
-// What no counter can have, the messages in the memory of a process that has ended, is in a CrashRecord.
+// A node that crashes cannot count the messages that were only in its memory. A CrashRecord therefore saves their
+// number while the node runs, and reports it after the crash.
 package losses
 
 import (

@@ -1,11 +1,13 @@
-// Package readings has the latest values of all topics in the histories, for the console, the command line and Prometheus.
+// Package readings finds the latest sensor values in the histories, for the console, the command line and Prometheus. A
+// reading is one field of a topic's payloads, such as "temp" in {"temp": 21.5}. Package payload extracts them.
 //
 // The leader of a history keeps an index of it in memory: for each topic the last value of each field, and samples for a
 // small chart. The index is no part of the replicated state. A new leader builds its own.
 //
 // # Invariants
 //
-// A number in an answer is what a fold over the whole history would give. Otherwise the answer says why it has none.
+// A number in an answer is what reading the whole history from its start (a fold) would give. Otherwise the answer says
+// why it has none.
 //
 //   - Records are read from the newest to the oldest, and none is skipped unless its shape shows that it adds nothing.
 //     So all from index.frontier on are known,

@@ -1,8 +1,9 @@
-// Package payload turns a message into readings, for the page of readings, statistics, charts and exports.
+// Package payload extracts named values, called readings, from a message. For example, {"motor": {"rpm": 900}} has the
+// reading motor.rpm. The page of readings, statistics, charts and exports all use it.
 //
-// It forgives what is clear and guesses nothing: one bad field does not hide the others, and an ambiguous text is no
-// number. Connectors store for good, so they have a strict reader. Both have their paths, decimal commas and Sparkplug
-// from the packages below connector.
+// It tolerates malformed payloads, but guesses nothing: one bad field does not hide the others, and an ambiguous text
+// is no number. What connectors write is permanent, so they have a strict reader, package mapping. Both build on
+// packages field and sparkplug.
 //
 // # Names
 //

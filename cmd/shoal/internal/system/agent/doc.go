@@ -1,4 +1,5 @@
-// Package agent runs a fencing agent as a child process of a node. Package fencing says what an agent is for.
+// Package agent runs a fencing agent as a child process of a node. The agent notices at once when the node's process
+// dies, and tells the cluster, which then need not wait for a timeout. Package fencing has the protocol.
 //
 // The node and its agent share a socket pair. The agent takes the end of that connection for the node's death, so
 // the node closes its own end only after the agent has ended. No other process inherits that end.
