@@ -19,10 +19,50 @@ func quotedIn(text string) (spans []string) {
 	return spans
 }
 
+// foldersOfMap returns the paths of the folders in the page's tree. A line begins with folders, which end in a slash, and
+// each level is indented by two more spaces.
+func foldersOfMap(t *testing.T) (folders []string) {
+	t.Helper()
+	_, section, _ := strings.Cut(string(read(t, architecturePage)), "\n## The map\n")
+	section, _, _ = strings.Cut(section, "\n#")
+	parents := []string{""} // by level
+	for _, m := range regexp.MustCompile(`(?m)^    ((?:  )*)(\S+/(?: \S+/)*)`).FindAllStringSubmatch(section, -1) {
+		level := len(m[1]) / 2
+		if level >= len(parents) {
+			t.Fatalf("docs/architecture.md: %s is indented too far", m[2])
+		}
+		for _, name := range strings.Fields(m[2]) {
+			folder := path.Join(parents[level], name)
+			folders = append(folders, folder)
+			parents = append(parents[:level+1], folder)
+		}
+	}
+	return folders
+}
+
+// TestArchitecturePageHasTree: each folder of the map exists, and the map has all that lie directly below the main folders.
+func TestArchitecturePageHasTree(t *testing.T) {
+	t.Parallel()
+	folders := foldersOfMap(t)
+	for _, folder := range folders {
+		if info, err := os.Stat("../../" + folder); err != nil || !info.IsDir() {
+			t.Errorf("docs/architecture.md: there is no folder %s", folder)
+		}
+	}
+	for _, p := range listPackages(t) {
+		for _, parent := range []string{"broker/", "cluster/", "cmd/shoal/internal/", "cmd/shoal/test/"} {
+			below, isBelow := strings.CutPrefix(p.ImportPath, module+parent)
+			if name, _, _ := strings.Cut(below, "/"); isBelow && !slices.Contains(folders, parent+name) {
+				t.Errorf("docs/architecture.md: the map lacks %s", parent+name)
+			}
+		}
+	}
+}
+
 // TestArchitecturePageHasGroups: the page has the groups of cluster that TestImportFloors enforces.
 func TestArchitecturePageHasGroups(t *testing.T) {
 	t.Parallel()
-	rows := regexp.MustCompile(`(?m)^\| \*\*(\w+)\*\* \|[^|]*\|(.*)\|$`).FindAllStringSubmatch(string(read(t, architecturePage)), -1)
+	rows := regexp.MustCompile(`(?m)^\| \*\*(\w+)\*\* \|(.*)\|$`).FindAllStringSubmatch(string(read(t, architecturePage)), -1)
 	if len(rows) != len(clusterGroups) {
 		t.Fatalf("the page has %d groups, floors_test.go has %d", len(rows), len(clusterGroups))
 	}
