@@ -1,5 +1,5 @@
-// Package filewatch detects when files change, such as certificates and password files, and loads
-// them again while the process runs.
+// Package filewatch detects when files change, such as certificates and password files, and loads them again while the
+// process runs. It also gives the packages outside broker the readers of package textfile, such as ReadText.
 //
 // It checks the files every few seconds and does not use notifications of the kernel. Volumes
 // in Kubernetes change by replacing symbolic links, editors rename files, and network file

@@ -87,10 +87,8 @@
 // entry that earlier leaders have committed. So each leader knows the Patience of every process
 // that may have a lease.
 //
-// If a process has no Patience in the directory, its lease counts as the longest one, that of
-// Slow. So much is counted by builds that do not know Patience, too. A holder may use its lease
-// for a shorter time than the leader counts, but never for longer. A process announces its
-// Patience only if all nodes can read it (logformat.FormatTaken).
+// If a process has no Patience in the directory, as in the data of early releases, its lease counts as the longest one,
+// that of Slow. A holder may use its lease for a shorter time than the leader counts, but never for longer.
 //
 // Renew, CloseAfter, Election and Grace concern nobody but the node itself. They only decide whether
 // there are false alarms.
