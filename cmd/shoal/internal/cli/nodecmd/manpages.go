@@ -44,6 +44,9 @@ func manName(cmd *cobra.Command) string { return strings.ReplaceAll(cmd.CommandP
 
 // manPage returns the help of a command with the macros of man(7). It has no date, so that a release
 // can be built again with the same result.
+//
+// cobra/doc is not used because it does not escape - and '. groff 1.23 shows them as typographic
+// signs, so that 29 of 30 lines of examples could not be pasted into a shell.
 func manPage(cmd *cobra.Command) string {
 	cmd.InitDefaultHelpFlag()
 	var page strings.Builder

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ncruces/go-strftime"
+
 	"github.com/shoalmq/shoal/broker/packet"
 )
 
@@ -202,30 +204,8 @@ func (m *receivedMessage) appendUserProperties(b []byte) []byte {
 // escapes are the characters after a backslash.
 var escapes = map[byte]string{'\\': `\`, '0': "\x00", 'a': "\a", 'e': "\x1b", 'n': "\n", 'r': "\r", 't': "\t", 'v': "\v"}
 
-// timeLayouts are letters of strftime as layouts of package time. timeFormatters has the others.
-var timeLayouts = map[byte]string{
-	'a': "Mon", 'A': "Monday", 'b': "Jan", 'B': "January", 'c': "Mon Jan _2 15:04:05 2006", 'd': "02", 'D': "01/02/06", 'e': "_2",
-	'F': "2006-01-02", 'h': "Jan", 'H': "15", 'I': "03", 'j': "002", 'm': "01", 'M': "04", 'p': "PM", 'P': "pm", 'r': "03:04:05 PM",
-	'R': "15:04", 'S': "05", 'T': "15:04:05", 'x': "01/02/06", 'X': "15:04:05", 'y': "06", 'Y': "2006", 'z': "-0700", 'Z': "MST",
-}
-
-var timeFormatters = map[byte]func(t time.Time) string{
-	'@': func(time.Time) string { return "@" },
-	'C': func(t time.Time) string { return fmt.Sprintf("%02d", t.Year()/100) },
-	'g': func(t time.Time) string { year, _ := t.ISOWeek(); return fmt.Sprintf("%02d", year%100) },
-	'G': func(t time.Time) string { year, _ := t.ISOWeek(); return strconv.Itoa(year) },
-	'k': func(t time.Time) string { return fmt.Sprintf("%2d", t.Hour()) },
-	'l': func(t time.Time) string { return fmt.Sprintf("%2d", (t.Hour()+11)%12+1) },
-	'n': func(time.Time) string { return "\n" },
-	'N': func(t time.Time) string { return fmt.Sprintf("%09d", t.Nanosecond()) },
-	's': func(t time.Time) string { return strconv.FormatInt(t.Unix(), 10) },
-	't': func(time.Time) string { return "\t" },
-	'u': func(t time.Time) string { return strconv.Itoa((int(t.Weekday())+6)%7 + 1) },
-	'U': func(t time.Time) string { return fmt.Sprintf("%02d", (t.YearDay()+6-int(t.Weekday()))/7) },
-	'V': func(t time.Time) string { _, week := t.ISOWeek(); return fmt.Sprintf("%02d", week) },
-	'w': func(t time.Time) string { return strconv.Itoa(int(t.Weekday())) },
-	'W': func(t time.Time) string { return fmt.Sprintf("%02d", (t.YearDay()+6-(int(t.Weekday())+6)%7)/7) },
-}
+// timeLetters are the letters of C's strftime, and N for nanoseconds. The library would print an unknown one as it is.
+const timeLetters = "aAbBcCdDeFgGhHIjklmMnNpPrRsStTuUVwWxXyYzZ"
 
 // parsePart returns the part for a letter after %, @ or \.
 func parsePart(kind, letter byte, f fieldSpec) (func(b []byte, m *receivedMessage) []byte, error) {
@@ -236,11 +216,12 @@ func parsePart(kind, letter byte, f fieldSpec) (func(b []byte, m *receivedMessag
 		}
 		return nil, errors.New("is not a message field: the letters are ACDEFIJPRSUXjlmpqrtx, and %% is a percent sign")
 	case '@':
-		if layout := timeLayouts[letter]; layout != "" {
-			return func(b []byte, m *receivedMessage) []byte { return m.at.AppendFormat(b, layout) }, nil
+		if letter == '@' {
+			return func(b []byte, _ *receivedMessage) []byte { return append(b, '@') }, nil
 		}
-		if moment := timeFormatters[letter]; moment != nil {
-			return func(b []byte, m *receivedMessage) []byte { return append(b, moment(m.at)...) }, nil
+		if strings.IndexByte(timeLetters, letter) >= 0 {
+			directive := "%" + string(letter)
+			return func(b []byte, m *receivedMessage) []byte { return strftime.AppendFormat(b, directive, m.at) }, nil
 		}
 		return nil, errors.New("is not a time field: the letters are those of strftime, and @@ is an at sign")
 	}

@@ -22,7 +22,8 @@ var directives = map[byte]directive{
 }
 
 // timeFormat is a format of strftime. It has a pattern of its own, because a layout of package time cannot have
-// arbitrary text between its parts.
+// arbitrary text between its parts. Libraries misread what devices send: itchyny/timefmt-go takes 31.02. for 3 March,
+// and ncruces/go-strftime refuses "pm" and the offset +05:30. Both refuse nanoseconds for %f, and GMT for %z.
 type timeFormat struct {
 	pattern *regexp.Regexp
 	// letters has the directive of each group in pattern, and layout their layouts with | between them.

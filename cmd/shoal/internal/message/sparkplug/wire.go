@@ -7,7 +7,9 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// The numbers of fields in sparkplug_b.proto.
+// The numbers of fields in sparkplug_b.proto. Payloads are read without generated code, because that builds the whole
+// message before any limit can be checked: 38 KiB of compressed, empty metrics made it allocate 677 MiB.
+// It also needs seven times the allocations for a payload of 100 metrics.
 const (
 	payloadTimestamp, payloadMetrics, payloadSeq, payloadUUID, payloadBody = 1, 2, 3, 4, 5
 
