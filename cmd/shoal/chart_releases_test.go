@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"fmt"
@@ -241,7 +242,7 @@ func labelledAlerts(object map[string]any) (alerts []string) {
 // lostFlags lists the flags that have changed.
 func lostFlags(was, now map[string]string) (lost []string) {
 	if _, isLater := was["drain-delay"]; !isLater {
-		// Chart 0.1 had other defaults and paths for these: TestChartFormerNames has them.
+		// Chart 0.1 had other defaults and paths for these: TestChartOldNames has them.
 		for _, name := range strings.Fields("allow-anonymous mqtt-addr bootstrap-expect cluster-ca cluster-cert cluster-key gossip-key-file http-token-file") {
 			delete(was, name)
 		}
@@ -254,7 +255,7 @@ func lostFlags(was, now map[string]string) (lost []string) {
 	return lost
 }
 
-// TestChartKeepsValuesOfReleases: the files of values of each release mean what they meant.
+// TestChartKeepsValuesOfReleases: the files of values of each release mean what they meant, once their old names are replaced.
 func TestChartKeepsValuesOfReleases(t *testing.T) {
 	checkValuesOfReleases(t, func(map[string]any) []string { return nil })
 }
@@ -271,7 +272,7 @@ func TestChartKeepsSingleValuesOfReleases(t *testing.T) {
 func checkValuesOfReleases(t *testing.T, split func(map[string]any) []string) {
 	t.Parallel()
 	// Alone, these had no effect, or leave no listener open by default. Today's chart says what they lack.
-	incomplete := regexp.MustCompile(`"externalTrafficPolicy": "Local"|"loadBalancerSourceRanges": \["|"clientCert": "request"|"mqtts": {"enabled": false}`)
+	incomplete := regexp.MustCompile(`"service": {"nodePort": \d|"externalTrafficPolicy": "Local"|"loadBalancerSourceRanges": \["|"clientCert": "request"|"mqtts": {"enabled": false}`)
 	for _, r := range releasetest.All {
 		// The default image and the names of jobs follow the chart's version, so both get today's.
 		dir := t.TempDir()
@@ -279,13 +280,16 @@ func checkValuesOfReleases(t *testing.T, split func(map[string]any) []string) {
 		must(os.WriteFile(filepath.Join(dir, "Chart.yaml"), read(t, chartDir+"/Chart.yaml"), 0o600))
 		for _, file := range []string{"values.yaml", "ci/all-values.yaml"} {
 			whole := read(t, filepath.Join(dir, file))
+			if r.Version == "0.1.0" { // it took source ranges for any type of service, which Kubernetes refuses
+				whole = bytes.Replace(whole, []byte("type: NodePort"), []byte("type: LoadBalancer"), 1)
+			}
 			for _, values := range append(split(charttest.Values(whole)), string(whole)) {
 				was, err := charttest.Render(dir, values)
 				if err != nil && values != string(whole) {
 					continue // the release refused it alone
 				}
 				must(err)
-				now, err := renderChart(values)
+				now, err := renderChart(inYAML(withNewNames(charttest.Values([]byte(values)))))
 				if err != nil {
 					if values == string(whole) || !incomplete.MatchString(values) {
 						t.Errorf("%s %s: %.80s: %v", r.Version, file, values, err)
@@ -314,6 +318,7 @@ func TestChartReusesValues(t *testing.T) {
 		} {
 			values := charttest.Values([]byte(given))
 			values["resources"] = map[string]any{"requests": map[string]any{"cpu": 1, "memory": "1Gi"}} // the default has changed
+			values = merged(values, renames(defaults))
 			reused, err := charttest.Upgrade{Reuse: dir}.Render(chartDir, inYAML(values))
 			if err != nil {
 				t.Errorf("%s with %s: %v", r.Version, given, err)
@@ -348,9 +353,9 @@ func merged(below, above map[string]any) map[string]any {
 	return all
 }
 
-// TestChartTemplatesReadTranslatedValues: Helm promises no order of templates, so each has to
-// translate the values itself.
-func TestChartTemplatesReadTranslatedValues(t *testing.T) {
+// TestChartTemplatesCompleteValues: Helm promises no order of templates, so each has to
+// add the defaults itself.
+func TestChartTemplatesCompleteValues(t *testing.T) {
 	t.Parallel()
 	files, _ := filepath.Glob(chartDir + "/templates/[^_]*.*")
 	tests, _ := filepath.Glob(chartDir + "/templates/tests/*")
@@ -364,125 +369,144 @@ func TestChartTemplatesReadTranslatedValues(t *testing.T) {
 	}
 }
 
-// TestChartFormerNames: a name of chart 0.1 does what it did, and the notes give today's name.
-func TestChartFormerNames(t *testing.T) {
-	t.Parallel()
-	const secrets = podPath + ".volumes.nodes.projected.sources"
-	for _, c := range []struct {
-		values string
-		flags  map[string]string // "" if the flag is absent
-		has    map[string]string // patterns, by object and path
-		notes  string
-	}{
-		{
-			values: "allowAnonymous: true", notes: "allowAnonymous is now auth.allowAnonymous",
-			flags: map[string]string{"allow-anonymous": "true", "mqtt-addr": "0.0.0.0:1883", "mqtts-addr": "", "cluster-security": "require"},
-		},
-		{
-			values: "allowAnonymous: false",
-			flags:  map[string]string{"allow-anonymous": "", "mqtt-addr": "0.0.0.0:1883", "password-file": "/etc/shoal/users/passwords"},
-		},
-		{ // the chart's flag would replace the user's users
-			values: "{allowAnonymous: false, extraEnv: [{name: SHOAL_PASSWORD_FILE, value: /x/passwords}]}",
-			flags:  map[string]string{"allow-anonymous": "false", "password-file": ""},
-		},
-		{
-			values: "{allowAnonymous: true, listeners: {mqtt: {enabled: false}, mqtts: {enabled: true}}}",
-			flags:  map[string]string{"mqtt-addr": "off", "mqtts-addr": "0.0.0.0:8883"},
-		},
-		{
-			values: "{allowAnonymous: true, tls: {existingSecret: t}}",
-			has:    map[string]string{"StatefulSet/shoal " + podPath + ".volumes.clients.secret.items": "<nil>"},
-		},
-		{
-			values: "service: {type: NodePort, port: 8883, nodePort: 31883}", notes: "service.nodePort is now listeners.mqtt.nodePort",
-			flags: map[string]string{"allow-anonymous": ""},
-			has:   map[string]string{"Service/shoal spec.ports": `^\[map\[name:mqtt nodePort:31883 port:8883 targetPort:mqtt\]\]$`},
-		},
-		{
-			values: "{clusterTLS: {existingSecret: certs}, gossip: {existingSecret: key}}", notes: "gossip.existingSecret is now nodes.gossipSecret",
-			flags: map[string]string{"cluster-wildcards": "true", "cluster-security": "require", "allow-anonymous": "", "mqtt-addr": "off"},
-			has: map[string]string{
-				"StatefulSet/shoal " + secrets:                                "tls.key.* name:certs.*gossip.key.* name:key",
-				"StatefulSet/shoal " + nodePath + ".volumeMounts.cluster-tls": "/etc/shoal/tls",
-			},
-		},
-		{
-			values: "clusterTLS: {existingSecret: certs}",
-			has:    map[string]string{"StatefulSet/shoal " + secrets: "name:certs.*gossip.key.* name:shoal-nodes", "Role/shoal-secrets rules": "shoal-nodes"},
-		},
-		{
-			values: "gossip: {existingSecret: key}", flags: map[string]string{"cluster-wildcards": ""},
-			has: map[string]string{"StatefulSet/shoal " + secrets: "name:shoal-nodes.*gossip.key.* name:key"},
-		},
-		{ // no secrets does not mean open ports any more
-			values: "{clusterTLS: {existingSecret: ''}, gossip: {existingSecret: ''}}",
-			flags:  map[string]string{"insecure-cluster": "", "cluster-security": "require"},
-		},
-		{
-			values: "{allowAnonymous: true, bootstrapExpect: 1, podDisruptionBudget: {maxUnavailable: 2}, tls: {clientCert: require}}",
-			flags:  map[string]string{"bootstrap-expect": "1"},
-		},
-		{
-			values: "startupFailureThreshold: 100", notes: "startupFailureThreshold is now startupSeconds: 500",
-			has: map[string]string{"StatefulSet/shoal " + nodePath + ".startupProbe": "failureThreshold:500 .*periodSeconds:1 "},
-		},
-		{
-			values: "{startupFailureThreshold: 100, startupSeconds: 100}",
-			has:    map[string]string{"StatefulSet/shoal " + nodePath + ".startupProbe": "failureThreshold:100 "},
-		},
-		{ // Kubernetes refuses a request above its limit
-			values: "resources: {limits: {cpu: 0.2, memory: 1G}}",
-			has:    map[string]string{"StatefulSet/shoal " + nodePath + ".resources.requests": `^map\[memory:512Mi\]$`},
-		},
-		{
-			values: "resources: {limits: {cpu: 1, memory: 256Mi}}",
-			has:    map[string]string{"StatefulSet/shoal " + nodePath + ".resources.requests": `^map\[cpu:250m\]$`},
-		},
-	} {
-		files, err := renderChart(c.values)
-		if err != nil {
-			t.Errorf("values %s: %v", c.values, err)
+// oldNames is the change log's table: the replacement of each name of chart 0.1, and the values that it implied.
+var oldNames = []struct {
+	old, now string
+	implied  map[string]bool
+}{
+	{"allowAnonymous", "auth.allowAnonymous", plainListener},
+	{"service.port", "listeners.mqtt.port", plainListener},
+	{"service.nodePort", "listeners.mqtt.nodePort", plainListener},
+	{"clusterTLS.existingSecret", "nodes.existingSecret", map[string]bool{"nodes.wildcards": true}},
+	{"gossip.existingSecret", "nodes.gossipSecret", nil},
+	{"startupFailureThreshold", "startupSeconds", nil},
+}
+
+var plainListener = map[string]bool{"listeners.mqtt.enabled": true, "listeners.mqtts.enabled": false}
+
+// setting returns the values that --set path=value gives.
+func setting(path string, value any) map[string]any {
+	name, rest, isNested := strings.Cut(path, ".")
+	if isNested {
+		value = setting(rest, value)
+	}
+	return map[string]any{name: value}
+}
+
+// renames returns what the table tells the owner of these values to set. That empties the old names.
+func renames(values map[string]any) map[string]any {
+	all := map[string]any{}
+	for _, name := range oldNames {
+		value := valueAt(values, name.old)
+		if value == nil || value == "" {
 			continue
 		}
-		all := documents(files)
-		flags := flagsOf(all["StatefulSet/shoal"])
-		for name, want := range c.flags {
-			if flags[name] != want {
-				t.Errorf("values %s: --%s is %q, want %q", c.values, name, flags[name], want)
+		if name.now == "startupSeconds" {
+			value = 5 * value.(float64)
+		}
+		all = merged(merged(all, setting(name.old, "")), setting(name.now, value))
+		for path, implied := range name.implied {
+			if valueAt(values, path) == nil {
+				all = merged(all, setting(path, implied))
 			}
 		}
-		for where, want := range c.has {
-			object, path, _ := strings.Cut(where, " ")
-			if got := fmt.Sprint(valueAt(all[object], path)); !regexp.MustCompile(want).MatchString(got) {
-				t.Errorf("values %s: %s is %s, want %s", c.values, where, got, want)
+	}
+	return all
+}
+
+func withNewNames(values map[string]any) map[string]any { return merged(values, renames(values)) }
+
+// TestChartOldNames: a name of chart 0.1 is refused with its replacement. Whoever follows the change log then gets
+// the nodes and the service that 0.8.0 made of the old name.
+func TestChartOldNames(t *testing.T) {
+	t.Parallel()
+	const certificates = "clusterTLS: {existingSecret: certs}"
+	_, keepKeys, _ := strings.Cut(string(read(t, "../../CHANGELOG.md")), "    ```yaml\n    nodes: {gossipSecret: shoal-nodes}")
+	keepKeys, _, _ = strings.Cut("    nodes: {gossipSecret: shoal-nodes}"+keepKeys, "    ```")
+	last := chartOf(t, releasetest.All[slices.IndexFunc(releasetest.All, func(r releasetest.Release) bool { return r.Version == "0.8.0" })])
+	for _, c := range []struct{ values, furtherSteps string }{
+		{values: "allowAnonymous: true"},
+		{values: "allowAnonymous: false"},
+		{values: "{allowAnonymous: true, listeners: {mqtt: {enabled: false}, mqtts: {enabled: true}}}"},
+		{values: "service: {type: NodePort, port: 8883, nodePort: 31883}"},
+		{values: "{" + certificates + ", gossip: {existingSecret: key}}"},
+		{values: "gossip: {existingSecret: key}"},
+		{values: "startupFailureThreshold: 100"},
+		{certificates, keepKeys},
+		{"{allowAnonymous: false, extraEnv: [{name: SHOAL_PASSWORD_FILE, value: /x/passwords}]}", "{auth: {user: ''}, extraArgs: [--allow-anonymous=false]}"},
+	} {
+		values := charttest.Values([]byte(c.values))
+		_, refusal := renderChart(c.values)
+		for _, name := range oldNames {
+			for _, want := range []string{"* " + name.old + " is now " + name.now, "--set " + name.old + "="} {
+				if isSet := valueAt(values, name.old) != nil; strings.Contains(fmt.Sprint(refusal), want) != isSet {
+					t.Errorf("%s: %v\nwant %q in it: %t", c.values, refusal, want, isSet)
+				}
 			}
 		}
-		if !strings.Contains(files["NOTES.txt"], c.notes) {
-			t.Errorf("values %s: the notes lack %q:\n%s", c.values, c.notes, files["NOTES.txt"])
+		files, err := charttest.Render(last, c.values)
+		must(err)
+		was := documents(files)
+		if files, err = renderChart(inYAML(merged(withNewNames(values), charttest.Values([]byte(c.furtherSteps))))); err != nil {
+			t.Errorf("%s with the new names: %v", c.values, err)
+			continue
+		}
+		now := documents(files)
+		if a, b := settingsOf(was["StatefulSet/shoal"]), settingsOf(now["StatefulSet/shoal"]); !maps.Equal(a, b) {
+			t.Errorf("%s with the new names: the nodes have\n%v\nwant\n%v", c.values, b, a)
+		}
+		if a, b := was["Service/shoal"]["spec"], now["Service/shoal"]["spec"]; !reflect.DeepEqual(a, b) {
+			t.Errorf("%s with the new names: the service has\n%v\nwant\n%v", c.values, b, a)
 		}
 	}
 }
 
-// TestChartRefusesContradictingNames: neither a former name nor today's wins silently.
-func TestChartRefusesContradictingNames(t *testing.T) {
+// settingsOf returns a node's time to start, and its flags but those that turn a listener off. In place of the path
+// of a mounted file, it has the secret and the key.
+func settingsOf(set map[string]any) map[string]string {
+	files := map[string]string{}
+	for _, mount := range valueAt(set, nodePath+".volumeMounts").([]any) {
+		volume := valueAt(set, fmt.Sprint(podPath, ".volumes.", valueAt(mount, "name")))
+		sources, _ := valueAt(volume, "projected.sources").([]any)
+		for _, source := range append(sources, volume) {
+			items, _ := valueAt(source, "secret.items").([]any)
+			for _, item := range items {
+				secret := cmp.Or(valueAt(source, "secret.name"), valueAt(source, "secret.secretName"))
+				files[fmt.Sprint(valueAt(mount, "mountPath"), "/", valueAt(item, "path"))] = fmt.Sprint(secret, ":", valueAt(item, "key"))
+			}
+		}
+	}
+	settings := map[string]string{"time to start": fmt.Sprint(startupSeconds(set))}
+	for name, value := range flagsOf(set) {
+		if value != "off" {
+			settings[name] = cmp.Or(files[value], value)
+		}
+	}
+	return settings
+}
+
+// TestChartIgnoresEmptyOldNames: the values.yaml of releases has them, and --reuse-values can only empty a value.
+func TestChartIgnoresEmptyOldNames(t *testing.T) {
 	t.Parallel()
-	for values, want := range map[string]string{
-		"{allowAnonymous: true, auth: {allowAnonymous: false}}":                  "allowAnonymous is true, and auth.allowAnonymous is false",
-		"{allowAnonymous: false, auth: {allowAnonymous: true}}":                  "allowAnonymous is false, and auth.allowAnonymous is true",
-		"{allowAnonymous: true, auth: {existingSecret: people}}":                 "--set allowAnonymous=null",
-		"{clusterTLS: {existingSecret: a}, nodes: {existingSecret: b}}":          `clusterTLS.existingSecret is "a", and nodes.existingSecret is "b"`,
-		"{gossip: {existingSecret: a}, nodes: {gossipSecret: b}}":                `gossip.existingSecret is "a", and nodes.gossipSecret is "b"`,
-		"{gossip: {existingSecret: a}, nodes: {insecure: true}}":                 "gossip.existingSecret names one",
-		"{service: {port: 1}, listeners: {mqtt: {port: 2}}}":                     "service.port is 1, and listeners.mqtt.port is 2",
-		"{service: {nodePort: 1}, listeners: {mqtt: {nodePort: 2}}}":             "service.nodePort is 1, and listeners.mqtt.nodePort is 2",
-		"{service: {port: 1883}, listeners: {mqtt: {enabled: false}}}":           "listeners.mqtt.enabled is false",
-		"{startupFailureThreshold: 10, startupSeconds: 1800}":                    "startupFailureThreshold is 10, and startupSeconds is 1800",
-		"clusterTLS: {existingSecret: shoal-nodes}":                              "would write into your secret shoal-nodes",
-		"{clusterTLS: {existingSecret: shoal-tls}, gossip: {existingSecret: g}}": "would write into your secret shoal-tls",
-	} {
-		if _, err := renderChart(values); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("values %s: %v; want an error with %s", values, err, want)
+	want, err := renderChart("")
+	must(err)
+	for _, name := range oldNames {
+		for _, empty := range []any{nil, ""} {
+			if got, err := renderChart(inYAML(setting(name.old, empty))); err != nil || !maps.Equal(got, want) {
+				t.Errorf("%s is %#v, and the objects differ from the default ones: %v", name.old, empty, err)
+			}
+		}
+	}
+}
+
+// TestChartFitsRequestsToLimits: Kubernetes refuses a request above its limit.
+func TestChartFitsRequestsToLimits(t *testing.T) {
+	t.Parallel()
+	for limits, want := range map[string]string{"{cpu: 0.2, memory: 1G}": "map[memory:512Mi]", "{cpu: 1, memory: 256Mi}": "map[cpu:250m]"} {
+		files, err := renderChart("resources: {limits: " + limits + "}")
+		must(err)
+		if got := fmt.Sprint(valueAt(documents(files)["StatefulSet/shoal"], nodePath+".resources.requests")); got != want {
+			t.Errorf("limits %s: the requests are %s, want %s", limits, got, want)
 		}
 	}
 }

@@ -98,14 +98,16 @@ func TestChartUpgradesOneStageOfSecurity(t *testing.T) {
 	expectSteps(t, u, stages[1])
 }
 
-// TestChartUpgradesLaterReleases: their values need no step.
+// TestChartUpgradesLaterReleases: their values need no step but the replacement of old names.
 func TestChartUpgradesLaterReleases(t *testing.T) {
 	t.Parallel()
 	for _, r := range releasetest.All[1:] {
 		dir := chartOf(t, r)
+		defaults := charttest.Values(read(t, dir+"/values.yaml"))
 		for _, values := range []string{"{}", "nodes: {insecure: true}", string(read(t, dir+"/ci/all-values.yaml"))} {
-			expectSteps(t, charttest.Upgrade{Running: installed(dir, values)}, values)
-			expectSteps(t, charttest.Upgrade{Running: installed(dir, values), Reuse: dir}, values)
+			running, renamed := installed(dir, values), withNewNames(charttest.Values([]byte(values)))
+			expectSteps(t, charttest.Upgrade{Running: running}, inYAML(renamed))
+			expectSteps(t, charttest.Upgrade{Running: running, Reuse: dir}, inYAML(merged(renames(defaults), renamed)))
 		}
 	}
 }

@@ -1,7 +1,7 @@
 # helm install shoal helm/shoal needs no other values. For a user for each device, as after
 # shoal init, add -f helm/shoal/fleet.yaml. helm/shoal/README.md tells more about
 # users, certificates and upgrades. Some defaults are null, with their meaning
-# beside them, so that the chart can tell what you have set.
+# beside them.
 
 # Nodes of the cluster: 3 survive the loss of one; 5 of two, one after the other, or with
 # shardReplicas: 5 at once. Raising it adds nodes, which get replicas by themselves.
@@ -233,8 +233,6 @@ lifecycle: {}
 
 # How many seconds a node may take to open its data directory.
 startupSeconds: null  # 1800
-# The same in periods of 5 s; startupSeconds replaces it.
-startupFailureThreshold: null
 
 # With OnDelete, an upgrade restarts no pod: each gets the change when you delete it.
 updateStrategy:

@@ -147,7 +147,7 @@ ports:
 
 {{/* Secrets that a job makes have a name only while they are wanted and not given. */}}
 {{- define "shoal.madeNodes" -}}
-{{- if or .Former.makeGossip (not (or .Values.nodes.existingSecret .Values.nodes.insecure)) }}{{ include "shoal.fullname" . }}-nodes{{ end }}
+{{- if not (or .Values.nodes.existingSecret .Values.nodes.insecure) }}{{ include "shoal.fullname" . }}-nodes{{ end }}
 {{- end }}
 
 {{- define "shoal.madeTLS" -}}
@@ -155,7 +155,7 @@ ports:
 {{- end }}
 
 {{- define "shoal.madeUsers" -}}
-{{- if and .Values.auth.user (not .Values.auth.existingSecret) (not .Values.auth.allowAnonymous) (not .Former.ownUsers) }}{{ include "shoal.fullname" . }}-users{{ end }}
+{{- if and .Values.auth.user (not .Values.auth.existingSecret) (not .Values.auth.allowAnonymous) }}{{ include "shoal.fullname" . }}-users{{ end }}
 {{- end }}
 
 {{- define "shoal.nodesSecret" -}}
@@ -163,7 +163,7 @@ ports:
 {{- end }}
 
 {{- define "shoal.gossipSecret" -}}
-{{ .Values.nodes.gossipSecret | default (include "shoal.madeNodes" .) | default .Values.nodes.existingSecret }}
+{{ .Values.nodes.gossipSecret | default (include "shoal.nodesSecret" .) }}
 {{- end }}
 
 {{/* The job makes the key for the secrets of connectors. Images before 0.5.0 refuse its flag. */}}
@@ -177,6 +177,14 @@ ports:
 
 {{- define "shoal.usersSecret" -}}
 {{ .Values.auth.existingSecret | default (include "shoal.madeUsers" .) }}
+{{- end }}
+
+{{/* Whether extraArgs or extraEnv of the release "top" set one of these "keys" of the configuration. */}}
+{{- define "shoal.setsKey" -}}
+{{- range $key := .keys }}
+{{- range $.top.Values.extraArgs }}{{ if eq (splitList "=" . | first) (print "--" $key) }}true{{ end }}{{ end }}
+{{- range $.top.Values.extraEnv }}{{ if eq (toString .name) (print "SHOAL_" (upper $key | replace "-" "_")) }}true{{ end }}{{ end }}
+{{- end }}
 {{- end }}
 
 {{/* What is wrong with the values taken together; the schema looks at each. */}}
@@ -227,7 +235,6 @@ ports:
 {{- include "shoal.checkConnectors" . }}
 {{- include "shoal.checkNodes" . }}
 {{- include "shoal.checkService" . }}
-{{- include "shoal.checkFormerSecrets" . }}
 {{- include "shoal.checkUpgrade" . }}
 {{- include "shoal.checkRollout" . }}
 {{- end }}
@@ -237,7 +244,8 @@ ports:
 {{- if not (include "shoal.ports" . | fromYaml).ports }}
 {{- fail "nobody could connect: enable one of listeners" }}
 {{- end }}
-{{- if not (or .Values.auth.allowAnonymous .Former.ownUsers (include "shoal.usersSecret" .) .Values.configFile.authentication (get .Values.configFile "password-file") (get .Values.configFile "allow-anonymous")) }}
+{{- $ownUsers := include "shoal.setsKey" (dict "top" . "keys" (list "password-file" "config")) }}
+{{- if not (or .Values.auth.allowAnonymous $ownUsers (include "shoal.usersSecret" .) .Values.configFile.authentication (get .Values.configFile "password-file") (get .Values.configFile "allow-anonymous")) }}
 {{- if ne .Values.tls.clientCert "require" }}
 {{- fail "nobody could connect: set auth.user, auth.existingSecret, configFile.authentication, tls.clientCert=require or auth.allowAnonymous" }}
 {{- end }}
@@ -251,7 +259,7 @@ ports:
 {{- define "shoal.checkNodes" -}}
 {{- $nodes := int (include "shoal.nodes" .) }}
 {{- $founders := int (include "shoal.founders" .) }}
-{{- if and .Release.IsInstall (not .Former.used) (or (gt $founders $nodes) (le (mul 2 $founders) $nodes)) }}
+{{- if and .Release.IsInstall (or (gt $founders $nodes) (le (mul 2 $founders) $nodes)) }}
 {{- fail (printf "bootstrapExpect is %d, and the cluster begins with %d nodes: it must be more than half of them, or two clusters could form, and not more than all. Set bootstrapExpect=%d. Argo CD and helm template need that for a running cluster too" $founders $nodes (add1 (div $nodes 2))) }}
 {{- end }}
 {{- $most := int (include "shoal.mostNodes" .) }}
@@ -274,7 +282,7 @@ ports:
 {{- with .Values.podDisruptionBudget }}
 {{- if .enabled }}
 {{- if kindIs "invalid" .minAvailable }}
-{{- if and (gt (int .maxUnavailable) (int $spare)) (not $.Former.used) }}
+{{- if gt (int .maxUnavailable) (int $spare) }}
 {{- fail (printf "podDisruptionBudget.maxUnavailable is %d: of %d nodes %d can be spared" (int .maxUnavailable) $nodes $spare) }}
 {{- end }}
 {{- else if lt (int .minAvailable) (int (sub $nodes $spare)) }}
@@ -293,14 +301,14 @@ ports:
 {{- fail (printf "listeners: %s and %s have the same port %v of the service" (get $seen (toString .port)) .name .port) }}
 {{- end }}
 {{- $_ := set $seen (toString .port) .name }}
-{{- if and .nodePort (eq $.Values.service.type "ClusterIP") (not $.Former.used) }}
+{{- if and .nodePort (eq $.Values.service.type "ClusterIP") }}
 {{- fail (printf "the nodePort of %s wants service.type NodePort or LoadBalancer" .name) }}
 {{- end }}
 {{- end }}
-{{- if and .Values.service.externalTrafficPolicy (eq .Values.service.type "ClusterIP") (not .Former.used) }}
+{{- if and .Values.service.externalTrafficPolicy (eq .Values.service.type "ClusterIP") }}
 {{- fail "service.externalTrafficPolicy wants service.type NodePort or LoadBalancer" }}
 {{- end }}
-{{- if and .Values.service.loadBalancerSourceRanges (ne .Values.service.type "LoadBalancer") (not .Former.used) }}
+{{- if and .Values.service.loadBalancerSourceRanges (ne .Values.service.type "LoadBalancer") }}
 {{- fail "service.loadBalancerSourceRanges wants service.type LoadBalancer" }}
 {{- end }}
 {{- $web := include "shoal.webSocket" . }}

@@ -1,18 +1,19 @@
-{{/* Replaces .Values by a complete copy in today's names. Every template begins with it. */}}
+{{/* Replaces .Values by a copy with all defaults. Every template begins with it. */}}
 {{- define "shoal.values" -}}
-{{- if not (hasKey . "Former") }}
+{{- if not (hasKey . "HasDefaults") }}
+{{- include "shoal.refuseOldNames" .Values }}
 {{- $values := dict }}
 {{- range $key, $value := .Values }}
 {{- if not (kindIs "invalid" $value) }}{{ $_ := set $values $key (deepCopy $value) }}{{ end }}
 {{- end }}
 {{- $_ := set . "Values" $values }}
+{{- $_ = set . "HasDefaults" true }}
 {{- /* Where the chart's own defaults are present, a key missing below them was removed on purpose. */}}
 {{- $reused := not (and $values.autoscaling $values.ingress $values.gateway) }}
 {{- $added := include "shoal.addedValues" . | fromYaml }}
 {{- include "shoal.fill" (dict "to" $values "from" $added "deep" $reused) }}
 {{- /* With --reuse-values, a group that the installed chart lacks has only what the user has set. */}}
 {{- range list "scaleDown" "jobs" }}{{ include "shoal.fill" (dict "to" (get $values .) "from" (get $added .)) }}{{ end }}
-{{- include "shoal.formerValues" . }}
 {{- include "shoal.fill" (dict "to" $values.auth "from" (dict "allowAnonymous" false)) }}
 {{- include "shoal.fill" (dict "to" $values.nodes "from" (dict "wildcards" false)) }}
 {{- include "shoal.fill" (dict "to" $values.listeners.mqtt "from" (dict "enabled" false)) }}
@@ -22,6 +23,29 @@
 {{- with $values.httpAPI.jwt }}{{ $_ := set $values.configFile "http-jwt" . }}{{ end }}
 {{- include "shoal.fitRequests" ($values.resources | default dict) }}
 {{- include "shoal.fitIDs" . }}
+{{- end }}
+{{- end }}
+
+{{/* Refuses the names of chart 0.1. The schema lets them pass, because its errors cannot name their replacements.
+An empty one counts as removed: with --reuse-values, null would bring back the value of the installed release. */}}
+{{- define "shoal.refuseOldNames" -}}
+{{- $plain := "Also set listeners.mqtt.enabled=true and listeners.mqtts.enabled=false, unless you have set them" }}
+{{- $steps := "" }}
+{{- $flags := list }}
+{{- range list
+  (list "allowAnonymous" .allowAnonymous (print "auth.allowAnonymous. " $plain))
+  (list "service.port" (.service | default dict).port (print "listeners.mqtt.port. " $plain))
+  (list "service.nodePort" (.service | default dict).nodePort (print "listeners.mqtt.nodePort. " $plain))
+  (list "clusterTLS.existingSecret" (.clusterTLS | default dict).existingSecret "nodes.existingSecret. Also set nodes.wildcards=true. Without a gossip secret of your own, take the change log's steps to keep the keys that the chart has made")
+  (list "gossip.existingSecret" (.gossip | default dict).existingSecret "nodes.gossipSecret")
+  (list "startupFailureThreshold" .startupFailureThreshold "startupSeconds, with five times the number") }}
+{{- if not (has (toJson (index . 1)) (list "null" `""`)) }}
+{{- $steps = printf "%s\n* %s is now %s." $steps (first .) (last .) }}
+{{- $flags = append $flags (printf "--set %s=" (first .)) }}
+{{- end }}
+{{- end }}
+{{- if $steps }}
+{{- fail (printf "these values have names that the chart no longer reads:%s\nSet the new names and remove the old ones. With --reuse-values, empty the old ones: %s\nCHANGELOG.md has the whole table, under 0.9.0." $steps (join " " $flags)) }}
 {{- end }}
 {{- end }}
 

@@ -72,10 +72,7 @@ spec:
             - --node-id=$(POD_NAME)
             - --data-dir=/data
             {{- range $name, $listener := .Values.listeners }}
-            {{- /* Chart 0.1 left the other listeners to extraEnv and to a file of the user's. */}}
-            {{- if or $listener.enabled (eq $name "mqtt") (not $.Former.used) }}
             - --{{ $name }}-addr={{ if $listener.enabled }}0.0.0.0:{{ include "shoal.listenerPort" $name }}{{ else }}off{{ end }}
-            {{- end }}
             {{- end }}
             {{- if include "shoal.tlsSecret" . }}
             - --tls-cert=/etc/shoal/clients/tls.crt
@@ -87,8 +84,6 @@ spec:
             {{- end }}
             {{- if .Values.auth.allowAnonymous }}
             - --allow-anonymous=true
-            {{- else if .Former.ownUsers }}
-            - --allow-anonymous=false
             {{- else if include "shoal.usersSecret" . }}
             {{- /* Users whom the chain names are asked in their place there. */}}
             {{- if not (contains "/etc/shoal/users/passwords" (toJson .Values.configFile.authentication)) }}
@@ -244,13 +239,6 @@ spec:
             {{- if .Values.httpAPI.existingSecret }}
             - {name: http-token, mountPath: /etc/shoal/http, readOnly: true}
             {{- end }}
-            {{- /* extraArgs may name files where chart 0.1 had them. */}}
-            {{- if (.Values.clusterTLS | default dict).existingSecret }}
-            - {name: cluster-tls, mountPath: /etc/shoal/tls, readOnly: true}
-            {{- end }}
-            {{- if (.Values.gossip | default dict).existingSecret }}
-            - {name: gossip-key, mountPath: /etc/shoal/gossip, readOnly: true}
-            {{- end }}
             {{- with .Values.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -316,7 +304,7 @@ spec:
                   name: {{ include "shoal.gossipSecret" . | quote }}
                   items: [{key: gossip.key, path: gossip.key}]
               - secret:
-                  name: {{ include "shoal.madeNodes" . | default (include "shoal.nodesSecret" .) | quote }}
+                  name: {{ include "shoal.nodesSecret" . | quote }}
                   items: [{key: secrets.key, path: secrets.key}]
                   optional: true
         {{- end }}
@@ -336,15 +324,12 @@ spec:
           secret:
             secretName: {{ include "shoal.tlsSecret" . | quote }}
             defaultMode: 0440
-            {{- /* Chart 0.1 mounted all keys, such as a revocation list for extraArgs. */}}
-            {{- if not (and $.Former.used $.Values.tls.existingSecret) }}
             items:
               - {key: tls.crt, path: tls.crt}
               - {key: tls.key, path: tls.key}
               {{- if ne $.Values.tls.clientCert "none" }}
               - {key: ca.crt, path: ca.crt}
               {{- end }}
-            {{- end }}
         {{- end }}
         {{- with include "shoal.usersSecret" . }}
         - name: users
@@ -368,14 +353,6 @@ spec:
         {{- end }}
         {{- with .Values.httpAPI.existingSecret }}
         - name: http-token
-          secret: {secretName: {{ . | quote }}, defaultMode: 0440}
-        {{- end }}
-        {{- with (.Values.clusterTLS | default dict).existingSecret }}
-        - name: cluster-tls
-          secret: {secretName: {{ . | quote }}, defaultMode: 0440}
-        {{- end }}
-        {{- with (.Values.gossip | default dict).existingSecret }}
-        - name: gossip-key
           secret: {secretName: {{ . | quote }}, defaultMode: 0440}
         {{- end }}
         {{- with .Values.extraVolumes }}
