@@ -58,16 +58,13 @@ func TestManual(t *testing.T) {
 		t.Errorf("no page belongs to %s", unused)
 	}
 	t.Run("path", followPath)
+	t.Run("guide", followGuide)
 }
 
 // followPath is a newcomer who goes from the README to an alarm, in one shell and on one cluster.
 func followPath(t *testing.T) {
 	t.Parallel()
-	read := func(path string) string {
-		text, err := os.ReadFile(path)
-		must(t, err)
-		return string(text)
-	}
+	read := func(path string) string { return readPage(t, path) }
 	commands := func(page string) (texts []string) {
 		all, err := commandsOfPage(page)
 		must(t, err)
@@ -87,6 +84,69 @@ func followPath(t *testing.T) {
 	sections := strings.Split(readme+tutorial+read("../../../../docs/production.md")+read("../../../../docs/alarms.md"), "\n## ")
 	sections = slices.DeleteFunc(sections, func(s string) bool { return strings.Contains(s, "skip it on the tutorial's cluster") })
 	must(t, followPage(t, strings.Join(sections, "\n## "), read("testdata/manual/path.sh")+read("testdata/manual/pages/alarms.sh")))
+}
+
+func readPage(t *testing.T, path string) string {
+	text, err := os.ReadFile(path)
+	must(t, err)
+	return string(text)
+}
+
+// guidePages returns the names of the guide's pages, in the order of the manual's contents.
+func guidePages(t *testing.T) (names []string) {
+	contents, _, _ := strings.Cut(readPage(t, "../../../../docs/README.md"), "\n## Reference\n")
+	for _, link := range regexp.MustCompile(`\]\(([\w-]+)\.md\)`).FindAllStringSubmatch(contents, -1) {
+		names = append(names, link[1])
+	}
+	if len(names) < 20 {
+		t.Fatalf("found only these pages of the guide: %s", names)
+	}
+	return names
+}
+
+// otherClusters are the pages of the guide that set up a cluster of their own, or replace the nodes of one.
+var otherClusters = []string{"install", "kubernetes", "kubernetes-operations", "migration", "emqx", "backup", "upgrading", "nodes", "recovery"}
+
+// followGuide is a reader who works through the guide in its order, in one shell and on one cluster of three machines.
+// Of the tutorial, whose own cluster is on one machine, that reader takes the users and the connector.
+func followGuide(t *testing.T) {
+	t.Parallel()
+	var text string
+	for _, name := range guidePages(t) {
+		page := readPage(t, "../../../../docs/"+name+".md")
+		if name == "quickstart" {
+			sections := slices.DeleteFunc(strings.Split(page, "\n## "), func(s string) bool { return !addsName.MatchString(s) })
+			page = "`" + sourceEnv + "`\n## " + strings.Join(sections, "\n## ")
+		}
+		if !slices.Contains(otherClusters, name) {
+			text += page + "\n"
+		}
+	}
+	must(t, followPage(t, text, readPage(t, "testdata/manual/guide.sh")))
+}
+
+// addsName matches a command that adds something with a name. Its groups are the variable that gets the secret, if any, and what is added.
+var addsName = regexp.MustCompile(`(?:(\w+)=\$\()?shoal ((?:user|connector|history) add \S+?)[ )\n]`)
+
+// TestGuideAddsEachNameOnce: adding a name again fails. A variable is the only copy of a user's secret, so no later page may assign to it.
+func TestGuideAddsEachNameOnce(t *testing.T) {
+	t.Parallel()
+	firstPage := map[string]string{}
+	for _, name := range guidePages(t) {
+		all, err := commandsOfPage(readPage(t, "../../../../docs/"+name+".md"))
+		must(t, err)
+		for _, c := range slices.DeleteFunc(all, func(c typedCommand) bool { return c.needs() != "" }) {
+			for _, m := range addsName.FindAllStringSubmatch(c.text+"\n", -1) {
+				for _, taken := range m[1:] {
+					if first := firstPage[taken]; first != "" && taken != "" {
+						t.Errorf("%s.md has %q, as %s.md has: use another name", name, taken, first)
+					} else {
+						firstPage[taken] = name
+					}
+				}
+			}
+		}
+	}
 }
 
 // TestWrongManualFails plants the mistakes that TestManual is there to find.

@@ -92,6 +92,13 @@ keep_publishing() {
 	while echo "$2"; do sleep 0.5; done | as feeder pub -t "$1" -l &
 }
 
+# start_sensor connects the tutorial's device, which then sends a reading each second.
+start_sensor() {
+	while echo 21.5; do sleep 1; done | shoal pub -u sensor-1 -P "${secret:?}" -i sensor-1 -c -q 1 -t devices/sensor-1/temp -l &>/tmp/sensor &
+	echo $! >/tmp/sensor.pid
+	await says '^sensor-1 ' shoal client list
+}
+
 sql() { psql postgres://shoal:secret@db.example.org/plant -Atc "$1"; }
 
 start_postgres() {
@@ -119,6 +126,15 @@ start_webhook() {
 	for host; do scp /tmp/web.crt "root@$host:/etc/ssl/certs/ca-certificates.crt"; done
 	env -C /tmp /opt/e2e manual-webhook 10.0.0.100:443 >>/tmp/posts &
 	await listens example.org 443
+}
+
+# company_signs is a company's CA, with a root and an intermediate. It signs company.csr twice, and the second certificate is the renewal.
+company_signs() {
+	new=(openssl req -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -addext 'basicConstraints=critical,CA:true')
+	sign=(openssl x509 -req -copy_extensions copy -days 90)
+	"${new[@]}" -x509 -days 3650 -subj '/CN=Company root' -keyout /tmp/root.key -out root.crt
+	"${new[@]}" -subj '/CN=Company servers' -keyout /tmp/intermediate.key | "${sign[@]}" -days 3650 -CA root.crt -CAkey /tmp/root.key -out intermediate.crt
+	for file in server.crt /tmp/renewed.crt; do "${sign[@]}" -in company.csr -CA intermediate.crt -CAkey /tmp/intermediate.key -out $file; done
 }
 
 # configure YAML gives all nodes these keys, and restarts them.

@@ -8,4 +8,4 @@ configure "$(fenced '- http:')"
 #: after shoal pub
 says '"password":"its-password"' cat /tmp/posts
 echo 403 >/tmp/status
-says '0x8[67]' shoal pub -u sensor-5 -P wrong -q 1 -t devices/sensor-5/temp -m 21.5
+says '0x8[67]' shoal pub -u sensor-13 -P wrong -q 1 -t devices/sensor-13/temp -m 21.5

@@ -1,12 +1,7 @@
 # shellcheck shell=bash
 
 #: after openssl req
-# The company's CA has a root and an intermediate. It signs the request twice, and the second certificate is the renewal.
-new=(openssl req -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -addext 'basicConstraints=critical,CA:true')
-sign=(openssl x509 -req -copy_extensions copy -days 90)
-"${new[@]}" -x509 -days 3650 -subj '/CN=Company root' -keyout /tmp/root.key -out root.crt
-"${new[@]}" -subj '/CN=Company servers' -keyout /tmp/intermediate.key | "${sign[@]}" -days 3650 -CA root.crt -CAkey /tmp/root.key -out intermediate.crt
-for file in server.crt /tmp/renewed.crt; do "${sign[@]}" -in company.csr -CA intermediate.crt -CAkey /tmp/intermediate.key -out $file; done
+company_signs
 
 #: before sed -i.old
 # For Let's Encrypt, the commands must pass over a name that a node's certificate does not have yet.

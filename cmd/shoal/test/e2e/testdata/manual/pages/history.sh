@@ -16,4 +16,4 @@ printed 'devices/sensor-1/temp .* 21\.5$'
 printed 'commands/#'
 publish commands/sensor-1/reset now
 # shellcheck disable=SC2016 # it is a topic
-await says '^now$' shoal sub -u analyst -P "${secret:?}" -q 1 -t '$history/commands/earliest/commands/#' -C 1 -W 5
+await says '^now$' shoal sub -u analyst -P "${analyst:?}" -q 1 -t '$history/commands/earliest/commands/#' -C 1 -W 5

@@ -8,7 +8,7 @@ await mosquitto_pub -q 1 -t a -m 1
 
 #: after shoal rule add --user bridge
 install -m 644 shoal-cluster/ca.crt /etc/mosquitto/shoal-ca.crt
-start_mosquitto $'allow_anonymous true\npid_file /tmp/mosquitto.pid\n'"$(fenced 'connection shoal' | sed "s/SECRET/${secret:?}/")"
+start_mosquitto $'allow_anonymous true\npid_file /tmp/mosquitto.pid\n'"$(fenced 'connection shoal' | sed "s/SECRET/${bridge:?}/")"
 mosquitto_pub -h old.example.com -q 1 -r -t 'line 7/state' -m on
 await says 'line 7/state' shoal retained list
 publish orders/1 go -r

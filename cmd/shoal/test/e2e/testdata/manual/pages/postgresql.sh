@@ -1,11 +1,11 @@
 # shellcheck shell=bash
 
-#: before shoal connector add archive
+#: before shoal connector add messages
 start_postgres
 
-#: after shoal connector add archive
+#: after shoal connector add messages
 publish devices/sensor-1/temp 21.5
-await says 21.5 sql 'SELECT payload_json FROM archive'
+await says 21.5 sql 'SELECT payload_json FROM messages'
 
 #: after SELECT time
 printed 'devices/sensor-1/temp +\| 21.5'

@@ -13,7 +13,7 @@ printed 'sensor-8/temp +- +21.5'
 shoal user add app --group applications >/tmp/app.secret
 says 21.5 as app sub -t "\$history/plant/earliest/#" -C 1
 
-#: before psql
+#: before shoal connector edit
 # The tutorial's connector.
 start_postgres
 shoal connector add archive --topic 'devices/#' --postgres postgres://shoal:secret@db.example.org/plant
@@ -24,7 +24,9 @@ await says 22.4 sql 'SELECT payload_text FROM archive'
 #: after psql
 # Grafana replaces its macro by a condition on the time.
 query=$(fenced timeFilter | sed 's/[$]__timeFilter(time)/time <= now()/')
-says 'sensor-1/temp\|22.4' psql postgres://grafana:choose-one@db.example.org/plant -Atc "$query"
+for row in 'sensor-1/temp\|22.4' 'plant/line-1/sensor-8/temp\|21.9'; do
+	await says "$row" psql postgres://grafana:choose-one@db.example.org/plant -Atc "$query"
+done
 
 #: after -p 1883
 says 'plc-1/temp +48' shoal history read devices
