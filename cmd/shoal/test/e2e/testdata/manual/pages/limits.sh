@@ -8,4 +8,4 @@ await printed 21.5
 await shoal session limit worker --max-queued-messages 400000 # refused until the node has closed its connection
 
 #: after session limit worker
-shoal session show worker | grep -q 'of at most 500000 messages'
+says 'of at most 500000 messages' shoal session show worker
