@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -199,44 +198,37 @@ func TestKeyedJobsStayWithASlowWorker(t *testing.T) {
 	}
 }
 
-// TestFastMemberKeepsItsThroughput: it works off a backlog about as fast as a plain subscriber, which has no share window.
+// TestFastMemberKeepsItsThroughput: it works off a backlog about as fast as it would without a share window.
 func TestFastMemberKeepsItsThroughput(t *testing.T) {
 	skipIfShort(t)
-	for _, flush := range []time.Duration{15 * time.Millisecond, 150 * time.Millisecond} {
+	for i, flush := range []time.Duration{15 * time.Millisecond, 150 * time.Millisecond} {
 		for name, tc := range map[string]struct {
 			workerKind
 			jobs int
+			// withoutMs is the virtual time that it took with each flush at cluster version 16, which has no share window.
+			withoutMs [2]time.Duration
 		}{
-			"at once":           {workerKind{version: packet.V311, qos: 1}, 20_000},
-			"QoS 2":             {workerKind{version: packet.V311, qos: 2}, 10_000},
-			"50 a second":       {workerKind{version: packet.V311, qos: 1, jobTime: 20 * time.Millisecond}, 1000},
-			"one job at a time": {workerKind{version: packet.V5, qos: 1, receiveMaximum: 1}, 10_000},
-			"batches of 100":    {workerKind{version: packet.V311, qos: 1, batch: 100}, 10_000},
+			"at once":           {workerKind{version: packet.V311, qos: 1}, 20_000, [2]time.Duration{408, 2881}},
+			"QoS 2":             {workerKind{version: packet.V311, qos: 2}, 10_000, [2]time.Duration{546, 4703}},
+			"50 a second":       {workerKind{version: packet.V311, qos: 1, jobTime: 20 * time.Millisecond}, 1000, [2]time.Duration{20_085, 20_759}},
+			"one job at a time": {workerKind{version: packet.V5, qos: 1, receiveMaximum: 1}, 10_000, [2]time.Duration{11_324, 12_680}},
+			"batches of 100":    {workerKind{version: packet.V311, qos: 1, batch: 100}, 10_000, [2]time.Duration{4784, 6940}},
 		} {
 			t.Run(fmt.Sprint(name, ", flush of ", flush), func(t *testing.T) {
-				drain := func(isMember bool) (took time.Duration) {
-					worldtest.Run(t, func(t *testing.T) {
-						c := servertest.Start(t, 1, "--shards=1")
-						w := newWorkforce(t, c, "plant")
-						filter := w.filter()
-						if !isMember {
-							filter = strings.SplitN(filter, "/", 3)[2]
-						}
-						w.subscribed("worker", filter, tc.workerKind).Disconnect()
-						w.publish(tc.jobs, tc.qos)
-						defer c.Machine(0).Disk.Slow(flush)()
-						began := time.Now()
-						w.work("worker", w.subscribed("worker", filter, tc.workerKind), tc.workerKind)
-						took = time.Since(began) + w.finish(5*time.Minute)
-					})
-					return took
-				}
-				without, with := drain(false), drain(true)
-				t.Logf("%d jobs take %v without a share window, and %v with one", tc.jobs, without.Round(time.Millisecond), with.Round(time.Millisecond))
-				// Its share window needs some commits to grow, and how acks fall into commits makes two runs differ by as many.
-				if with > without+without/10+12*flush {
-					t.Error("the member is slower")
-				}
+				worldtest.Run(t, func(t *testing.T) {
+					c := servertest.Start(t, 1, "--shards=1")
+					w := newWorkforce(t, c, "plant")
+					w.subscribed("worker", w.filter(), tc.workerKind).Disconnect()
+					w.publish(tc.jobs, tc.qos)
+					defer c.Machine(0).Disk.Slow(flush)()
+					began := time.Now()
+					w.hire("worker", tc.workerKind)
+					with, without := time.Since(began)+w.finish(5*time.Minute), tc.withoutMs[i]*time.Millisecond
+					// Its share window needs some commits to grow, and how acks fall into commits makes two runs differ by as many.
+					if with > without+without/10+12*flush {
+						t.Errorf("%d jobs take %v, and %v without a share window", tc.jobs, with.Round(time.Millisecond), without)
+					}
+				})
 			})
 		}
 	}

@@ -111,11 +111,15 @@ a     up           yes           2      2         20 GiB     v1     1        3  
 b     down         no            0      0         -          -      0        0     d2    -       -     -
 c     up, drained  no: no lease  0      0         300 MiB    -      0        0           -       -     -
 
+can lose: no node: the next failure may stop the cluster or a shard
+
 waiting: b is down
 `,
 		"shards": `SHARD    LEADER  SLOTS  SESSIONS  QUEUED  RETAINED  OUTBOX  REPLICAS
 shard-1  a       512    3         4       5         6       a, b (unknown), c (joining, 5000 behind)
 shard-2  -       0      0         0       0         0       
+
+can lose: no node: the next failure may stop the cluster or a shard
 
 waiting: b is down
 `,

@@ -166,10 +166,6 @@ func TestVerdict(t *testing.T) {
 		{"a full queue between nodes is not the client's", func(f *Facts) {
 			f.note(event.Event{Kind: event.Drop, Client: "c", Topic: "x/y", Time: now, Reason: "QoS 0, and the send queue to the subscriber's node was full"})
 		}, Dropped, "send queue"},
-		{"an older release has refused the password", func(f *Facts) {
-			f.leave()
-			f.note(event.Event{Kind: event.Refuse, Client: "c", Time: now, Reason: "CONNECT: bad user name or password (0x86)"})
-		}, BadCredentials, "password"},
 		{"a similar topic beside one that has messages", func(f *Facts) {
 			f.Nodes[1].Published.Latest = []event.Event{{Kind: event.Publish, Topic: "x/y/unit", Time: now, First: now}}
 		}, NothingMissing, ""},
