@@ -2375,7 +2375,9 @@ type SettleRequest struct {
 	Fence uint64 `protobuf:"varint,5,opt,name=fence,proto3" json:"fence,omitempty"`
 	// all: the leader answers when all outboxes are empty, and dead processes have left
 	// nothing.
-	All           bool `protobuf:"varint,6,opt,name=all,proto3" json:"all,omitempty"`
+	All bool `protobuf:"varint,6,opt,name=all,proto3" json:"all,omitempty"`
+	// patience_ms, of format 19, is how long the node may wait before it answers with pending, if that is more than a second.
+	PatienceMs    uint32 `protobuf:"varint,7,opt,name=patience_ms,json=patienceMs,proto3" json:"patience_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2450,6 +2452,13 @@ func (x *SettleRequest) GetAll() bool {
 		return x.All
 	}
 	return false
+}
+
+func (x *SettleRequest) GetPatienceMs() uint32 {
+	if x != nil {
+		return x.PatienceMs
+	}
+	return 0
 }
 
 type SettleReply struct {
@@ -6574,14 +6583,16 @@ const file_peer_proto_rawDesc = "" +
 	"\x04some\x18\x06 \x03(\bR\x04some\x12\x18\n" +
 	"\asettled\x18\a \x01(\bR\asettled\x12\x12\n" +
 	"\x04term\x18\b \x01(\x04R\x04term\x12\x16\n" +
-	"\x06passed\x18\t \x01(\x04R\x06passed\"\x91\x01\n" +
+	"\x06passed\x18\t \x01(\x04R\x06passed\"\xb2\x01\n" +
 	"\rSettleRequest\x12\x1a\n" +
 	"\bregister\x18\x01 \x01(\rR\bregister\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x12\n" +
 	"\x04boot\x18\x03 \x01(\x04R\x04boot\x12\x14\n" +
 	"\x05group\x18\x04 \x01(\rR\x05group\x12\x14\n" +
 	"\x05fence\x18\x05 \x01(\x04R\x05fence\x12\x10\n" +
-	"\x03all\x18\x06 \x01(\bR\x03all\"t\n" +
+	"\x03all\x18\x06 \x01(\bR\x03all\x12\x1f\n" +
+	"\vpatience_ms\x18\a \x01(\rR\n" +
+	"patienceMs\"t\n" +
 	"\vSettleReply\x12\x1d\n" +
 	"\n" +
 	"not_leader\x18\x01 \x01(\bR\tnotLeader\x12\x16\n" +

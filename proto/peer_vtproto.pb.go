@@ -1855,6 +1855,11 @@ func (m *SettleRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.PatienceMs != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.PatienceMs))
+		i--
+		dAtA[i] = 0x38
+	}
 	if m.All {
 		i--
 		if m.All {
@@ -3178,6 +3183,9 @@ func (m *SettleRequest) SizeVT() (n int) {
 	}
 	if m.All {
 		n += 2
+	}
+	if m.PatienceMs != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.PatienceMs))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -8294,6 +8302,25 @@ func (m *SettleRequest) UnmarshalVT(dAtA []byte) error {
 				}
 			}
 			m.All = bool(v != 0)
+		case 7:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field PatienceMs", wireType)
+			}
+			m.PatienceMs = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.PatienceMs |= uint32(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

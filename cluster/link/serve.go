@@ -101,9 +101,9 @@ func (n *Links) Sink(client string) session.Sink {
 }
 
 // AcceptSettle waits for the retained publishes that a process or shard of this node has under way. It
-// answers within about leader.SettleAsk. Other nodes and this node call it.
+// answers within about leader.PatienceOf(r). Other nodes and this node call it.
 func (n *Links) AcceptSettle(parent context.Context, r *shoalpb.SettleRequest) *shoalpb.SettleReply {
-	ctx, cancel := context.WithTimeout(parent, leader.SettleAsk)
+	ctx, cancel := context.WithTimeout(parent, leader.PatienceOf(r))
 	defer cancel()
 	if r.Group != 0 {
 		return n.Leads.AcceptSettle(ctx, r)

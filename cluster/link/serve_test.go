@@ -216,6 +216,7 @@ func TestSettle(t *testing.T) {
 			after   time.Duration
 		}{
 			{"a message is on its way", &shoalpb.SettleRequest{Node: "a", Boot: 7, Register: 2}, "pending:true", leader.SettleAsk},
+			{"the caller is patient", &shoalpb.SettleRequest{Node: "a", Boot: 7, Register: 2, PatienceMs: 3000}, "pending:true", 3 * time.Second},
 			{"to another register", &shoalpb.SettleRequest{Node: "a", Boot: 7, Register: 1}, "", 0},
 			{"a former process", &shoalpb.SettleRequest{Node: "a", Boot: 6, Register: 2}, "other:true", 0},
 			{"another node", &shoalpb.SettleRequest{Node: "b", Boot: 7, Register: 2}, "other:true", 0},

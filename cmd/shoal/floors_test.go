@@ -381,7 +381,7 @@ var pureBroker = []string{
 // pureLibraries are what pure packages may import from other modules, with the packages below them.
 // sync is for pools and caches, which do not change a result.
 var pureLibraries = []string{
-	"bytes", "cmp", "container", "crypto/sha256", "encoding", "errors", "fmt", "hash", "iter", "maps", "math", "reflect",
+	"bytes", "cmp", "container", "context", "crypto/sha256", "encoding", "errors", "fmt", "hash", "iter", "maps", "math", "reflect",
 	"regexp", "slices", "sort", "strconv", "strings", "sync", "time", "unicode", "unique", "unsafe",
 	"google.golang.org/protobuf", "github.com/planetscale/vtprotobuf", "github.com/google/btree",
 }
@@ -409,6 +409,8 @@ func isImpureName(library, name string) bool {
 		return !slices.Contains([]string{"Duration", "Nanosecond", "Microsecond", "Millisecond", "Second", "Minute", "Hour"}, name)
 	case "fmt":
 		return strings.HasPrefix(name, "Print") || strings.HasPrefix(name, "Scan")
+	case "context":
+		return name != "Context"
 	case "iter":
 		return strings.HasPrefix(name, "Pull")
 	case "sync":

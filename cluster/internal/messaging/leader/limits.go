@@ -146,8 +146,6 @@ const (
 	// follow after them. maxFirstPages is how many new replays of a session, and of all sessions, begin
 	// together, firstReplayStep how many do in the first step.
 	maxActiveReplays = 1024
-	// Up to fewReplays at a time gain nothing from sharing a search for retained messages.
-	fewReplays = 4
 
 	maxReadingReplays = 16
 

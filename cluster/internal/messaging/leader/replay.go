@@ -40,10 +40,9 @@ func (rp *replayer) runReplays(ctx context.Context) {
 		if later {
 			time.AfterFunc(replayRetryDelay, rp.replayMoved.Set)
 		}
-		areFew := len(active)+len(list) <= fewReplays && !rp.shard.config.Peers.Cycle.IsCrowded()
 		for _, r := range list {
 			if rp.shard.tasks.Run(func(ctx context.Context) {
-				rp.replay(ctx, r.Client, areFew)
+				rp.replay(ctx, r.Client)
 				ended <- r.Client
 			}) {
 				active[r.Client] = true
@@ -84,14 +83,9 @@ func (rp *replayer) runnableReplays(active map[string]bool) (list []shard.Replay
 	return list, later
 }
 
-// replay continues the replays of a session. areFew says that few other sessions have any.
-func (rp *replayer) replay(ctx context.Context, client string, areFew bool) {
-	var matching []shard.Replay
-	rp.shard.replica.Read(func(m *Machine) { matching = m.NewReplays(client, maxFirstPages) })
-	// A search that nobody shares would only add one more wait for all nodes to those of the first page.
-	if len(matching) > 1 || len(matching) == 1 && !areFew {
-		matching = rp.finishEmpty(ctx, matching)
-	}
+// replay continues the replays of a session.
+func (rp *replayer) replay(ctx context.Context, client string) {
+	matching := rp.finishEmpty(ctx, client)
 	select {
 	case rp.readSlots <- struct{}{}:
 		defer func() { <-rp.readSlots }()
@@ -104,10 +98,15 @@ func (rp *replayer) replay(ctx context.Context, client string, areFew bool) {
 	rp.commitNextPages(ctx, client)
 }
 
-// finishEmpty takes replays of a session that have not begun. It ends those that match no retained message, and returns the
+// finishEmpty ends those replays of a session that have not begun and match no retained message, and returns the
 // others. One search serves all of them, and other sessions that ask at the same time: in a storm of new subscriptions,
 // each must not wait for a page of its own.
-func (rp *replayer) finishEmpty(ctx context.Context, list []shard.Replay) (matching []shard.Replay) {
+func (rp *replayer) finishEmpty(ctx context.Context, client string) (matching []shard.Replay) {
+	var list []shard.Replay
+	rp.shard.replica.Read(func(m *Machine) { list = m.NewReplays(client, maxFirstPages) })
+	if len(list) == 0 {
+		return nil
+	}
 	route, filters := uint64(0), make([]string, len(list))
 	for i, r := range list {
 		route, filters[i] = max(route, r.Route), r.Filter

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/shoalmq/shoal/cluster/internal/replication/peers"
 	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
@@ -155,6 +156,7 @@ func (r *Registers) settleProcess(parent context.Context, p routing.Process, reg
 		if err == nil && !reply.Other && !reply.Pending {
 			return nil
 		}
+		askLonger(req, reply)
 		task.Pause(ctx, peers.RetryDelay)
 	}
 	return parent.Err()
@@ -168,7 +170,7 @@ func (r *Registers) askSettle(parent context.Context, node string, req *shoalpb.
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(parent, 2*SettleAsk)
+	ctx, cancel := context.WithTimeout(parent, PatienceOf(req)+SettleAsk)
 	defer cancel()
 	return peer.Settle(ctx, req)
 }
@@ -179,7 +181,9 @@ func (r *Registers) settleShard(ctx context.Context, group uint32, fence uint64)
 	for began := task.BootTime(); ; r.slowReads.check(began, shoalpb.GroupName(group)) {
 		reply := r.settleLocal(ctx, req)
 		var err error
-		if reply.NotLeader {
+		if reply.NotLeader && req.PatienceMs > 0 { // AskLeader would give up too early
+			reply, err = r.askSettle(ctx, r.peers.Leader(group), req)
+		} else if reply.NotLeader {
 			reply, err = peers.AskLeader(ctx, r.peers, group, func(ctx context.Context, p peerpb.PeerClient) (*shoalpb.SettleReply, error) {
 				return p.Settle(ctx, req)
 			})
@@ -187,8 +191,23 @@ func (r *Registers) settleShard(ctx context.Context, group uint32, fence uint64)
 		if err == nil && !reply.NotLeader && !reply.Pending {
 			return nil
 		}
+		askLonger(req, reply)
 		if task.Pause(ctx, peers.RetryDelay); ctx.Err() != nil {
 			return ctx.Err()
 		}
+	}
+}
+
+// PatienceOf returns how long a node may wait before it answers a request with Pending.
+func PatienceOf(req *shoalpb.SettleRequest) time.Duration {
+	return min(max(time.Duration(req.PatienceMs)*time.Millisecond, SettleAsk), AwayTimeout)
+}
+
+// askLonger doubles the patience of a request that was answered with Pending, and resets it after a failure. Each request waits for
+// the publishes that are under way when it arrives. So if they never stop, and each takes longer than the patience, no request would succeed.
+func askLonger(req *shoalpb.SettleRequest, reply *shoalpb.SettleReply) {
+	longer := 2 * PatienceOf(req)
+	if req.PatienceMs = 0; reply.GetPending() && !reply.NotLeader {
+		req.PatienceMs = uint32(longer.Milliseconds())
 	}
 }

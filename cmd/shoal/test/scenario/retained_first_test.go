@@ -97,3 +97,32 @@ func readSnapshot(t *testing.T, c *servertest.Cluster, topics int, persistent bo
 		}
 	}
 }
+
+// TestRetainedBesideSlowPublishes: a replay waits for the retained publishes that are under way, but not for later ones. Here
+// each takes more than a second, and they never stop.
+func TestRetainedBesideSlowPublishes(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		c := servertest.Start(t, 3, "--shards=1")
+		writer, reader := c.Process(0).Dial(packet.V5), c.Process(1).Dial(packet.V5)
+		writer.Connect()
+		reader.Connect()
+		publish := func(topic string) *packet.Publish {
+			return &packet.Publish{Topic: []byte(topic), Payload: []byte("x"), QoS: packet.QoS1, Retain: true, PacketID: writer.NextID()}
+		}
+		writer.Write(publish("setting"))
+		mqtttest.Expect[*packet.Ack](writer)
+		for _, m := range c.Machines() {
+			defer m.Disk.Slow(1200 * time.Millisecond)()
+		}
+		var stop atomic.Bool
+		defer stop.Store(true)
+		go func() {
+			for !stop.Load() && writer.Send(publish("busy")) == nil {
+				time.Sleep(100 * time.Millisecond)
+			}
+		}()
+		time.Sleep(2 * time.Second)
+		reader.Subscribe("setting/#", packet.QoS0)
+		reader.ExpectPublish("setting", "x")
+	})
+}
