@@ -60,6 +60,8 @@ type publish struct {
 	heldQoS0 bool
 	// registerOnly: it is a retained QoS 0 message from Retain, which goes only to its topic's register.
 	registerOnly bool
+	// wasUnderway: ensureUnderway has been called for it.
+	wasUnderway bool
 	// endUnderway removes a retained message from outbound.Streams.Underway. It may be called more than
 	// once.
 	endUnderway func()
@@ -130,20 +132,33 @@ func (l *Link) Received(id uint16, dup bool, m *shoalpb.Message, done func(error
 func (l *Link) Retain(m *shoalpb.Message, done func()) {
 	l.mu.Lock()
 	full := l.blocked && len(l.pub.waiting) >= maxQueuedRetains
+	// As long as the copy for subscribers waits behind this one, a new subscription will get that copy, and need not wait.
+	keepsLead := l.blocked && !l.behindOwners && !l.pub.awaitsSpace
 	l.mu.Unlock()
 	if full {
 		l.countDrop(loss.RetainFull)
 		done()
 		return
 	}
-	endUnderway := l.beginUnderway(m.Topic)
-	l.submit(&publish{m: m, registerOnly: true, endUnderway: endUnderway, done: func(err error) {
+	p := &publish{m: m, registerOnly: true, endUnderway: func() {}}
+	p.done = func(err error) {
 		if err != nil { // the process has ended without sending the message
 			l.countDrop(loss.RetainLost)
 		}
-		endUnderway()
+		p.endUnderway()
 		done()
-	}})
+	}
+	if !keepsLead {
+		l.ensureUnderway(p)
+	}
+	l.submit(p)
+}
+
+// ensureUnderway calls beginUnderway for a publish with registerOnly, once.
+func (l *Link) ensureUnderway(p *publish) {
+	if !p.wasUnderway {
+		p.wasUnderway, p.endUnderway = true, l.beginUnderway(p.m.Topic)
+	}
 }
 
 // beginUnderway makes new subscriptions wait for a retained message of a topic, until end is called.

@@ -293,7 +293,7 @@ func TestRetainedAfterClose(t *testing.T) {
 }
 
 // TestRetainedWithChangingQoS: retained messages of one topic with QoS 0 and 2 take different ways, and wait for each
-// other. New subscriptions of all clients wait for them, so this must not take long.
+// other. That must not take long. New subscriptions wait only for those that have begun, not for the connection's whole backlog.
 func TestRetainedWithChangingQoS(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newRig(t)
@@ -310,16 +310,18 @@ func TestRetainedWithChangingQoS(t *testing.T) {
 		ready := make(chan error, 1)
 		go func() { ready <- x.Underway.Wait(t.Context(), 0) }()
 		synctest.Wait()
-		began, last := time.Now(), ""
-		for len(ready) == 0 {
+		began, last, awaited := time.Now(), "", 0
+		for over.Load() < 2*each && time.Since(began) < time.Second {
 			if list := x.commands(); len(list) > 0 {
-				last = describe(list[len(list)-1])
+				if last = describe(list[len(list)-1]); len(ready) == 0 {
+					awaited++
+				}
 				x.answer()
 			}
 			time.Sleep(time.Millisecond)
 		}
-		if took := time.Since(began); took > 50*time.Millisecond {
-			t.Errorf("new subscriptions wait for %v", took)
+		if took := time.Since(began); took > 50*time.Millisecond || awaited == 0 || awaited > 2 {
+			t.Errorf("it takes %v, and new subscriptions wait for %d rounds", took, awaited)
 		}
 		if want := fmt.Sprint("retain t", 2*each-1); last != want || over.Load() != 2*each {
 			t.Errorf("the last command is %q, want %q; %d messages are over", last, want, over.Load())

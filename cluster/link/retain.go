@@ -191,7 +191,7 @@ func (r *registerWrites) finish(x *queuedRetain, topic string) {
 // path is in use, or the cluster pauses.
 func (l *Link) routeRegisterOnly(p *publish) bool {
 	n, registers := l.proc.N, &l.pub.registers
-	if n.View.Lease.IsPaused() {
+	if l.ensureUnderway(p); n.View.Lease.IsPaused() {
 		return false
 	}
 	if !n.MayRetain(p.m) {
