@@ -22,8 +22,9 @@ import (
 type leadershipState struct {
 	settled control.Settled
 	behind  int // seconds for which this node has lacked a lease, or fences that others have
-	// leftDirectory is when transferDirectory last succeeded. If all links are slow, it must not repeat at once.
-	leftDirectory time.Time
+	// leftDirectory has the last two times at which transferDirectory succeeded, the older one first. It may repeat at once,
+	// because a successor that has just started can hand the directory back. If all links are slow, it must not go on.
+	leftDirectory [2]time.Time
 }
 
 // runLeaderships checks this node's leaderships until ctx ends.
@@ -72,7 +73,7 @@ func (n *Node) checkLeaderships(ctx context.Context, s *leadershipState) {
 		n.transferAllTo(n.steadyNodes())
 	case n.health.isUnfitToLead():
 		n.transferAllTo(n.settledNodes(s))
-	case n.control.GrantsTooLate() && time.Since(s.leftDirectory) > leadershipCooldown:
+	case n.control.GrantsTooLate() && time.Since(s.leftDirectory[0]) > leadershipCooldown:
 		n.transferDirectory(s)
 	case s.behind == 0 && n.isDrainedOrLeaving():
 		n.transferAllTo(n.steadyNodes())
@@ -92,7 +93,7 @@ func (n *Node) transferDirectory(s *leadershipState) {
 		g.Log().Debug("could not transfer the leadership", "err", err)
 		return
 	}
-	s.leftDirectory = time.Now()
+	s.leftDirectory = [2]time.Time{s.leftDirectory[1], time.Now()}
 	g.Log().Warn("other nodes answer this node too slowly for their leases, so another node leads the directory now. " +
 		"Check this node's network. If all nodes log this, choose a slower failure-detection")
 }
