@@ -293,7 +293,7 @@ func TestRetainedAfterClose(t *testing.T) {
 }
 
 // TestRetainedWithChangingQoS: retained messages of one topic with QoS 0 and 2 take different ways, and wait for each
-// other. That must not take long. New subscriptions wait only for those that have begun, not for the connection's whole backlog.
+// other. New subscriptions of all clients wait for them, so this must not take long.
 func TestRetainedWithChangingQoS(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newRig(t)
@@ -310,22 +310,56 @@ func TestRetainedWithChangingQoS(t *testing.T) {
 		ready := make(chan error, 1)
 		go func() { ready <- x.Underway.Wait(t.Context(), 0) }()
 		synctest.Wait()
-		began, last, awaited := time.Now(), "", 0
-		for over.Load() < 2*each && time.Since(began) < time.Second {
+		began, last := time.Now(), ""
+		for len(ready) == 0 {
 			if list := x.commands(); len(list) > 0 {
-				if last = describe(list[len(list)-1]); len(ready) == 0 {
-					awaited++
-				}
+				last = describe(list[len(list)-1])
 				x.answer()
 			}
 			time.Sleep(time.Millisecond)
 		}
-		if took := time.Since(began); took > 50*time.Millisecond || awaited == 0 || awaited > 2 {
-			t.Errorf("it takes %v, and new subscriptions wait for %d rounds", took, awaited)
+		if took := time.Since(began); took > 50*time.Millisecond {
+			t.Errorf("new subscriptions wait for %v", took)
 		}
 		if want := fmt.Sprint("retain t", 2*each-1); last != want || over.Load() != 2*each {
 			t.Errorf("the last command is %q, want %q; %d messages are over", last, want, over.Load())
 		}
+	})
+}
+
+// TestBacklogDelaysNoSubscription: new subscriptions wait for a retained message of QoS 0 only when it has left the line.
+func TestBacklogDelaysNoSubscription(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := newRig(t)
+		x.Tasks.Run(x.resumer.run)
+		_, l := x.connected("c")
+		wait := func() chan error {
+			over := make(chan error, 1)
+			go func() { over <- x.Underway.Wait(t.Context(), 0) }()
+			synctest.Wait()
+			return over
+		}
+		l.Retain(&shoalpb.Message{Topic: "t", Payload: []byte("1"), Retain: true}, func() {})
+		m := retained("t", "2")
+		m.Qos = 2
+		l.Received(5, false, m, func(error) {})
+		l.Retain(&shoalpb.Message{Topic: "t", Payload: []byte("3"), Retain: true}, func() {})
+		early := wait()
+		x.expect("the others are in the line", "retain t1")
+		x.answer()
+		if synctest.Wait(); len(early) == 0 {
+			t.Error("a subscription waits for what was in the line")
+		}
+		x.expect("the second", "received 5")
+		x.answer()
+		synctest.Wait()
+		x.expect("the third", "retain t3")
+		late := wait()
+		if len(late) > 0 {
+			t.Error("a subscription does not wait for what is under way")
+		}
+		x.answer()
+		<-late
 	})
 }
 
