@@ -293,7 +293,7 @@ func TestRetainedAfterClose(t *testing.T) {
 }
 
 // TestRetainedWithChangingQoS: retained messages of one topic with QoS 0 and 2 take different ways, and wait for each
-// other. New subscriptions of all clients wait for them, so this must not take long.
+// other. That must not take long.
 func TestRetainedWithChangingQoS(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newRig(t)
@@ -307,11 +307,9 @@ func TestRetainedWithChangingQoS(t *testing.T) {
 			l.Received(i+1, false, m, func(error) { over.Add(1) })
 			l.Retain(&shoalpb.Message{Topic: "t", Payload: fmt.Append(nil, 2*i+1), Retain: true}, func() { over.Add(1) })
 		}
-		ready := make(chan error, 1)
-		go func() { ready <- x.Underway.Wait(t.Context(), 0) }()
 		synctest.Wait()
 		began, last := time.Now(), ""
-		for len(ready) == 0 {
+		for over.Load() < 2*each && time.Since(began) < time.Second {
 			if list := x.commands(); len(list) > 0 {
 				last = describe(list[len(list)-1])
 				x.answer()
@@ -319,7 +317,7 @@ func TestRetainedWithChangingQoS(t *testing.T) {
 			time.Sleep(time.Millisecond)
 		}
 		if took := time.Since(began); took > 50*time.Millisecond {
-			t.Errorf("new subscriptions wait for %v", took)
+			t.Errorf("they take %v", took)
 		}
 		if want := fmt.Sprint("retain t", 2*each-1); last != want || over.Load() != 2*each {
 			t.Errorf("the last command is %q, want %q; %d messages are over", last, want, over.Load())
