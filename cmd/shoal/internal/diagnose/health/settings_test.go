@@ -84,6 +84,8 @@ func TestCompareSections(t *testing.T) {
 }
 
 // TestSettingsMonitor: the metric follows at once. The log waits for a rollout, and names a lasting difference once.
+//
+//test:race
 func TestSettingsMonitor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex // guards values and log
