@@ -8,7 +8,7 @@ const output = "src/model.ts";
 
 // Without descriptions, a new wording in Go needs no new build of the console.
 const withoutDescription = (key, value) => (key === "description" && typeof value === "string" ? undefined : value);
-const { paths, components } = JSON.parse(readFileSync("../../admin/openapi.json", "utf8"), withoutDescription);
+const { paths, components } = JSON.parse(readFileSync("../../openapi.json", "utf8"), withoutDescription);
 for (const [title, schema] of Object.entries(components.schemas)) schema.title = title;
 
 const object = (entries) => ({ type: "object", properties: Object.fromEntries(entries), required: entries.map(([name]) => name) });

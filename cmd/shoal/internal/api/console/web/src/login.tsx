@@ -1,7 +1,7 @@
 // Logging in and out.
 import type { ComponentChildren, VNode } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
-import { authorization, forgetToken, get, hasToken, logoutPath, post, Problem, setLogin, setToken } from "./api.js";
+import { authorization, forgetToken, get, hasToken, logoutPath, post, type Problem, setLogin, setToken } from "./api.js";
 import { shown } from "./decode.ts";
 import { Check, Input, messageOf, Values } from "./form.tsx";
 import type { Caller } from "./model.ts";
@@ -30,13 +30,10 @@ export function useCompanyLogin(caller: Caller | undefined, error: Problem | und
   return leaves.current;
 }
 
-// getCaller asks who the user is. A node of an older release does not say, and refuses what the role may not do.
+// getCaller asks who the user is.
 export const getCaller = (signal: AbortSignal): Promise<Caller> => get("login", {}, signal).then((caller: Caller) => {
   sessionStorage.removeItem(renewedKey);
   return caller;
-}, (error: unknown) => {
-  if (error instanceof Problem && error.status === 404) return { name: "", role: "admin" };
-  throw error;
 });
 
 // isLogin reports whether the token in use is that of a user.
@@ -66,8 +63,7 @@ export function Login({ refusal, again }: { refusal: Problem; again: () => void 
       try {
         setLogin((await post("login", { user: v.text("user").trim(), password: v.text("password"), stay: v.text("stay") !== "" })).token);
       } catch (error) {
-        const isOld = error instanceof Problem && error.status === 404;
-        return setState({ error: isOld ? "This node runs an older version, which takes only tokens" : `Not logged in: ${messageOf(error)}` });
+        return setState({ error: `Not logged in: ${messageOf(error)}` });
       }
     }
     again();

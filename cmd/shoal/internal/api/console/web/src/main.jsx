@@ -78,7 +78,7 @@ function App() {
   return <Session key={logins} again={() => setLogins(logins + 1)} />;
 }
 
-// Behind a load balancer, a node of 0.6.0 may answer, which has no such route.
+// The console also opens if the view cannot be read.
 const getView = (signal) => get("readings/view", {}, signal).catch(() => undefined);
 
 function Session({ again }) {
