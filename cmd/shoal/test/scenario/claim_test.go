@@ -1,6 +1,7 @@
 package scenario_test
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -34,9 +35,12 @@ func (a *absence) leave(underWay func()) {
 		underWay()
 	}
 	time.Sleep(5 * time.Second)
-	if a.isUp() {
-		a.t.Fatal("the node is not fenced")
-	}
+	servertest.Eventually(a.t, "the node is fenced", func() error { // a split vote adds an election
+		if a.isUp() {
+			return errors.New("it counts as up")
+		}
+		return nil
+	})
 }
 
 func (a *absence) isUp() bool { return a.other.Node().Status().Nodes[0].Up }
