@@ -173,7 +173,7 @@ var lastingProblems = map[string]func(*world) bool{
 
 // passingProblems are all other kinds. They end with the faults and the load, or no run has their cause.
 var passingProblems = strings.Fields(`
-	no_majority shard_without_leader node_lost node_unchecked node_not_ready restore_pending host_at_risk zone_at_risk
+	no_majority shard_without_leader node_lost node_not_ready restore_pending host_at_risk zone_at_risk
 	node_copied node_diverged node_drained link_cut leader_slow node_throttled nodes_disagree clock_wrong start_would_fail
 	messages_lost messages_missing messages_dropped publishes_denied publishes_refused rate_limited client_id_conflict connections_closed
 	control_characters
