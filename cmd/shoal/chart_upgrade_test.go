@@ -43,11 +43,11 @@ func TestChartUpgradesFirstRelease(t *testing.T) {
 	const (
 		open    = "{auth: {allowAnonymous: true}, listeners: {mqtt: {enabled: true}}"
 		ownPort = "{replicaCount: 1, extraArgs: ['--ws-addr=:9001']"
-		stop    = "statefulset/shoal --replicas=0"
+		stop    = "New nodes cannot run beside these"
 	)
 	for _, c := range []struct {
 		was, now string
-		stopped  bool // by kubectl scale
+		stopped  bool
 		steps    []string
 	}{
 		{was: "{}", now: "{}", steps: []string{"auth.allowAnonymous=true", "listeners.mqtt.enabled=true", stop}},

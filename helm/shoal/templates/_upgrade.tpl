@@ -78,7 +78,7 @@ of the running pod its "image", "args", "ports", and "flags" by name. */}}
 {{/* Nodes of chart 0.1 cannot run beside new ones. The job refuses the other old releases, which only their programs reveal. */}}
 {{- define "shoal.stepToStop" -}}
 {{- $top := .top }}
-* New nodes cannot run beside these. Stop all nodes, which keeps their volumes, and then upgrade, with --force-conflicts for Helm 4: kubectl scale -n {{ $top.Release.Namespace }} statefulset/{{ include "shoal.fullname" $top }} --replicas=0 && kubectl wait -n {{ $top.Release.Namespace }} --for=delete pod -l app.kubernetes.io/name={{ get (include "shoal.selector" $top | fromYaml) "app.kubernetes.io/name" }},app.kubernetes.io/instance={{ $top.Release.Name }} --timeout=5m
+* New nodes cannot run beside these. Stop all nodes, which keeps their volumes, and then upgrade: kubectl delete -n {{ $top.Release.Namespace }} statefulset/{{ include "shoal.fullname" $top }} --cascade=orphan && kubectl delete -n {{ $top.Release.Namespace }} pod -l app.kubernetes.io/name={{ get (include "shoal.selector" $top | fromYaml) "app.kubernetes.io/name" }},app.kubernetes.io/instance={{ $top.Release.Name }} --timeout=5m
 {{- end }}
 
 {{/* The program of chart 0.1 does not know the flags that this chart passes. */}}

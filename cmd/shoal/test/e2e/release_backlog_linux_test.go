@@ -78,8 +78,8 @@ func TestKubernetesFullQueue(t *testing.T) {
 	k.install(old, filepath.Join(source, "helm", "shoal"), "resources.limits.memory=384Mi")
 	c := &cluster{t: t, balancers: []string{k.balancer, k.balancer, k.balancer}, access: k.access}
 	upgradeFullQueue(t, c, k.shoal, func() {
-		k.kubectl("scale", "statefulset/shoal", "--replicas=0")
-		k.kubectl("wait", "--for=delete", "pod/"+pod(0), "pod/"+pod(1), "pod/"+pod(2), "--timeout=5m")
+		k.kubectl("delete", "statefulset/shoal", "--cascade=orphan")
+		k.kubectl("delete", "pod", "-l", "app.kubernetes.io/name=shoal")
 		k.upgrade("image.tag=next")
 		k.rollout()
 		k.whole()

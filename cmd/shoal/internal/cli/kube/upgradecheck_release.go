@@ -55,6 +55,6 @@ func releaseNumber(version string) []int {
 // refuseOldRelease returns the refusal of a rolling upgrade from r.oldRelease, with the ways out.
 func (u upgrade) refuseOldRelease(namespace string, r rollout) error {
 	return fmt.Errorf("the pods run release %s, and a rolling upgrade has to start from %[2]s. Nothing was changed. Upgrade to %[2]s first. "+
-		"Or stop all nodes with `kubectl scale -n %s statefulset/%s --replicas=0`, which keeps their volumes, wait until their pods are gone, "+
+		"Or stop all nodes with `kubectl delete -n %s statefulset/%s --cascade=orphan`, which keeps their volumes, then delete their pods, "+
 		"and upgrade again: see docs/kubernetes-operations.md. %s", r.oldRelease, logformat.PreviousRelease, namespace, u.set, skipCheckHint)
 }

@@ -188,7 +188,7 @@ func TestUpgradeOfReleaseStopsNoSecondNode(t *testing.T) {
 // TestUpgradeOfOldReleaseNeedsAllStopped: the job refuses to restart the pods of a release before the latest one by one.
 func TestUpgradeOfOldReleaseNeedsAllStopped(t *testing.T) {
 	t.Parallel()
-	const wayOut = "statefulset/shoal --replicas=0"
+	const wayOut = "statefulset/shoal --cascade=orphan"
 	for _, r := range releasetest.Older() {
 		running := runningRelease(t, filepath.Join(r.Source(t), "helm", "shoal"), "rrr", false)
 		expectRefusal(t, r.Version, runUpgradeJob(t, running, ""), wayOut)
