@@ -2,8 +2,9 @@
 // such as "this client may publish to a/b". It also tells the broker which question to ask next. It sends no request
 // and reads no clock.
 //
-// An answer is in use if a subscription, a second message or the Will relies on it. Such an answer is renewed in the background when
-// it expires, so a steady client never waits. Any other is renewed by the next packet that needs it, which waits for that.
+// An answer is in use if a subscription or the Will relies on it, or if more than one message has needed it.
+// Such an answer is renewed in the background when it expires, so a steady client never waits.
+// Any other is renewed by the next packet that needs it, which waits for that.
 package permits
 
 import (

@@ -3,6 +3,6 @@
 // changes them for the API. GuessLimiter limits attempts to guess passwords. DESIGN.md says why a change is in force on
 // all nodes when it returns.
 //
-// Both read an immutable directory.Users, so a login or a message takes no lock of the cluster. The only
-// goroutine is that of Logins.Watch.
+// Both read an immutable directory.Users, so a login or a message takes no lock of the cluster. The server
+// runs Logins.Watch and Sharing.Run in goroutines.
 package users

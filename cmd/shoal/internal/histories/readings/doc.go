@@ -16,8 +16,8 @@
 //     fields, and losses for topics. Otherwise an older record would bring an old value back.
 //   - An entry has what each name had last, in whatever order the records came. All that depends on other records is
 //     decided for each answer, by a view: an alias of Sparkplug B, a position, a null in place of an object.
-//   - With the key time, the fold goes by the times of samples: see timeline.go. With the key device, see device.go. Other
-//     keys make a new index.
+//   - A history may have keys, which name the fields of a payload that hold its time and its device. With a time, samples are
+//     ordered by it: see timeline.go. With a device, see device.go. A change of the keys makes a new index.
 //   - Where a key seems to be missing, a number stays and gets a Doubt. That takes memory only once an identifier has changed.
 //   - A window has the extremes of every sample that has arrived in it, or says that it has a gap: see window.go.
 //
