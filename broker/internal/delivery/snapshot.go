@@ -128,12 +128,12 @@ func (t *Turn) awaitSnapshot(f *message.Fanout, d session.Delivery, live *Live, 
 }
 
 // hasRoomToWait reports whether d and all that waits already could be offered at once without a loss. If not, it ends all
-// snapshots, so that d is next.
+// snapshots, so that d is next. Only half of the queue's room may wait: the rest is for what comes while the client catches up.
 func (t *Turn) hasRoomToWait(d *session.Delivery) bool {
 	rs := t.s.replays
 	all := &rs.snapshots
 	size := session.ContentBytes(d) + messageOverheadBytes
-	if !t.mayWait(all.bytes+size) || d.QoS > 0 && !t.queueWouldTake(all.acked+1, all.bytes+size) {
+	if !t.mayWait(all.bytes+size) || d.QoS > 0 && !t.queueWouldTake(2*(all.acked+1), 2*(all.bytes+size)) {
 		t.endSnapshots(rs, true)
 		return false
 	}

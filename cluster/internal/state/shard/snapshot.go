@@ -173,11 +173,12 @@ func (m *machine) awaitSnapshot(f *match, message *shoalpb.Message) bool {
 }
 
 // hasRoomToWait reports whether c may wait besides all that waits for s already. It must not depend on what other sessions
-// have got of the same message, because replicas visit them in different orders.
+// have got of the same message, because replicas visit them in different orders. Only half of the queue's room may wait: the
+// rest is for what comes while the client catches up.
 func (m *machine) hasRoomToWait(s *session, c *waitingCopy) bool {
 	all, size := s.snapshots(), body.ContentBytes(c.message)
 	return all.bytes+c.bytes() <= maxWaitingBytes/m.snapshots.count &&
-		(c.qos == 0 || m.queues.FitsOwnLimits(m.handle(s), all.queued+1, all.queuedBytes+size))
+		(c.qos == 0 || m.queues.FitsOwnLimits(m.handle(s), 2*(all.queued+1), 2*(all.queuedBytes+size)))
 }
 
 func (c *waitingCopy) bytes() int {
