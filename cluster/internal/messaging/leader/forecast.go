@@ -211,7 +211,7 @@ func (t trend) forecast(client string, limit shoalpb.Limit, room float64, other 
 	if t.grown < 2 || room >= t.perSecond*forecastHorizon.Seconds() {
 		return other
 	}
-	return earlier(other, session.QueueForecast{client, limit, time.Duration(room / t.perSecond * float64(time.Second))})
+	return earlier(other, session.QueueForecast{Client: client, Limit: limit, Left: time.Duration(room / t.perSecond * float64(time.Second))})
 }
 
 func earlier(a, b session.QueueForecast) session.QueueForecast {
@@ -238,7 +238,7 @@ func (f *forecast) expectShared(queues []shard.QueueLevel, limit shoalpb.Limit, 
 		}
 	}
 	if longest.Messages > 0 {
-		f.expect(session.QueueForecast{longest.Client, limit, left})
+		f.expect(session.QueueForecast{Client: longest.Client, Limit: limit, Left: left})
 	}
 }
 

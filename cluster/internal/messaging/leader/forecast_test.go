@@ -20,10 +20,10 @@ func TestForecast(t *testing.T) {
 		lengths                 []int
 		want                    session.QueueForecast
 	}{
-		{"messages", 1000, much, much, []int{100, 200, 300}, session.QueueForecast{"c", shoalpb.LimitMessages, 70 * time.Second}},
-		{"bytes", 1000, 50_000, much, []int{100, 200, 300}, session.QueueForecast{"c", shoalpb.LimitBytes, 20 * time.Second}},
-		{"all queues", 1000, much, 410, []int{100, 200, 300}, session.QueueForecast{"c", shoalpb.LimitTotal, 10 * time.Second}},
-		{"a pause", 1050, much, much, []int{100, 200, 300, 300}, session.QueueForecast{"c", shoalpb.LimitMessages, 100 * time.Second}},
+		{"messages", 1000, much, much, []int{100, 200, 300}, session.QueueForecast{Client: "c", Limit: shoalpb.LimitMessages, Left: 70 * time.Second}},
+		{"bytes", 1000, 50_000, much, []int{100, 200, 300}, session.QueueForecast{Client: "c", Limit: shoalpb.LimitBytes, Left: 20 * time.Second}},
+		{"all queues", 1000, much, 410, []int{100, 200, 300}, session.QueueForecast{Client: "c", Limit: shoalpb.LimitTotal, Left: 10 * time.Second}},
+		{"a pause", 1050, much, much, []int{100, 200, 300, 300}, session.QueueForecast{Client: "c", Limit: shoalpb.LimitMessages, Left: 100 * time.Second}},
 		{"an old backlog", 1000, much, 1000, []int{900, 900, 900}, session.QueueForecast{}},
 		{"one burst", 1000, much, 1000, []int{100, 900, 900}, session.QueueForecast{}},
 		{"the client reads", 1000, much, 1000, []int{100, 200, 300, 299}, session.QueueForecast{}},

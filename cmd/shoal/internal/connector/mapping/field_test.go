@@ -21,16 +21,16 @@ func TestRead(t *testing.T) {
 		UserProperties: []target.Property{{Name: "a.b", Value: "1"}, {Name: "c", Value: ""}, {Name: "a.b", Value: "2"}},
 	})
 	for name, want := range map[string]field.Value{
-		"id": {field.String, "ff-7"}, "received": {field.String, "1970-01-01T00:00:01.000005Z"}, "client": {field.String, "c"},
-		"qos": {field.Number, "2"}, "retain": {field.Bool, "false"}, "content-type": {}, "correlation-data": {},
-		"topic.1": {field.String, "plant"}, "topic.2": {field.String, ""}, "topic.4": {field.String, "data"}, "topic.5": {},
-		"topic.-1": {field.String, "data"}, "topic.-4": {field.String, "plant"}, "topic.-5": {},
-		"json.motor.rpm": {field.Number, "12345678901234567890.50"}, "json.motor": {field.Object, `{"rpm": 12345678901234567890.50}`},
-		"json.list.1": {field.String, "a\nä"}, "json.list.2": {}, `json.a\.b`: {field.Bool, "true"}, "json.no": {}, "json.motor.rpm.x": {},
-		"json.m*": {field.Number, "1"}, "json.mo*": {}, "json.#": {field.Number, "2"}, "json.list.#": {}, "json.@this": {field.Number, "3"},
-		`json.x\[0\]`: {field.Number, "4"}, "json.größe": {field.Number, "5"},
-		"property.a.b": {field.String, "1"}, "property.c": {field.String, ""}, "property.d": {},
-		"properties": {field.Object, `{"a.b":["1","2"],"c":""}`},
+		"id": {Kind: field.String, Text: "ff-7"}, "received": {Kind: field.String, Text: "1970-01-01T00:00:01.000005Z"}, "client": {Kind: field.String, Text: "c"},
+		"qos": {Kind: field.Number, Text: "2"}, "retain": {Kind: field.Bool, Text: "false"}, "content-type": {}, "correlation-data": {},
+		"topic.1": {Kind: field.String, Text: "plant"}, "topic.2": {Kind: field.String, Text: ""}, "topic.4": {Kind: field.String, Text: "data"}, "topic.5": {},
+		"topic.-1": {Kind: field.String, Text: "data"}, "topic.-4": {Kind: field.String, Text: "plant"}, "topic.-5": {},
+		"json.motor.rpm": {Kind: field.Number, Text: "12345678901234567890.50"}, "json.motor": {Kind: field.Object, Text: `{"rpm": 12345678901234567890.50}`},
+		"json.list.1": {Kind: field.String, Text: "a\nä"}, "json.list.2": {}, `json.a\.b`: {Kind: field.Bool, Text: "true"}, "json.no": {}, "json.motor.rpm.x": {},
+		"json.m*": {Kind: field.Number, Text: "1"}, "json.mo*": {}, "json.#": {Kind: field.Number, Text: "2"}, "json.list.#": {}, "json.@this": {Kind: field.Number, Text: "3"},
+		`json.x\[0\]`: {Kind: field.Number, Text: "4"}, "json.größe": {Kind: field.Number, Text: "5"},
+		"property.a.b": {Kind: field.String, Text: "1"}, "property.c": {Kind: field.String, Text: ""}, "property.d": {},
+		"properties": {Kind: field.Object, Text: `{"a.b":["1","2"],"c":""}`},
 	} {
 		if got, err := r.Read(MustParse(name)); got != want || err != nil {
 			t.Errorf("%s: %v, %v; want %v", name, got, err, want)
