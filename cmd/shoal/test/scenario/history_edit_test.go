@@ -1,8 +1,6 @@
 package scenario_test
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"path/filepath"
 	"strings"
@@ -11,7 +9,6 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
 	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -171,19 +168,6 @@ func TestDeclaredConnectorKeepsItsBacklog(t *testing.T) {
 		}
 		to.expect("1200-1209")
 	})
-}
-
-// awayUntil is a target that cannot be opened before a time.
-type awayUntil struct {
-	*numberLog
-	back time.Time
-}
-
-func (a awayUntil) Open(ctx context.Context, s target.Source) (target.Writer, error) {
-	if time.Now().Before(a.back) {
-		return nil, errors.New("the target is away")
-	}
-	return a.numberLog.Open(ctx, s)
 }
 
 // TestEditToAMissingHistoryIsRefused: the connector would give up its subscriptions, and get nothing in their place.
