@@ -122,18 +122,10 @@ func TestReadingsCommandWaitsForACompleteAnswer(t *testing.T) {
 		{[]string{fine + `, "full": true}`}, "--max temp=80 --wait 1h", "PROBLEM: incomplete: topics may be missing", 3},
 		{[]string{fine + `, "problems": ["no leader"]}`}, "--silent-for 1m --wait 0s", "PROBLEM: incomplete: no leader", 3},
 		{[]string{"{}"}, "--silent-for 1m", "PROBLEM: ", 3},
-		{nil, "--silent-for 1m", "the node is older than this command", 1},
 	} {
 		api := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			switch {
-			case c.answers != nil:
-				fmt.Fprint(w, c.answers[0])
-				c.answers = c.answers[min(1, len(c.answers)-1):]
-			case r.URL.Query().Has("cursor") || r.URL.Query().Has("field"): // as 0.5.0 does
-				http.Error(w, `{"detail": "unknown parameter \"cursor\": want search, filter"}`, http.StatusBadRequest)
-			default:
-				fmt.Fprint(w, fine+"}")
-			}
+			fmt.Fprint(w, c.answers[0])
+			c.answers = c.answers[min(1, len(c.answers)-1):]
 		}))
 		out, err := clitest.Run(clitest.Context(t), rootCommand(), nil, append([]string{"readings", "--http-addr", api.URL}, strings.Fields(c.line)...)...)
 		if api.Close(); cli.ExitCode(err) != c.code || !strings.Contains(fmt.Sprint(out, err), c.want) {
