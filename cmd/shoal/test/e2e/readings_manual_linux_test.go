@@ -55,7 +55,7 @@ func TestSeeThePlant(t *testing.T) {
 		t.Fatalf("%v\n%s", err, read("log"))
 	}
 	out := read("out")
-	if !regexp.MustCompile(`devices/sensor-6/temp +\S+T(06|14|22):00:00-0[56]:00 +\d+ +\d+ +[\d.]+ +85\n`).MatchString(out) {
+	if !regexp.MustCompile(`devices/sensor-6/temp +\S+T(06|14|22):00:00-0[56]:00 +\d+ +\d+ +[\d.]+ +75\n`).MatchString(out) {
 		t.Errorf("the statistics lack a shift of Chicago:\n%s", out)
 	}
 	before, _, _ := strings.Cut(out, "TOPIC ")
@@ -72,7 +72,7 @@ func TestSeeThePlant(t *testing.T) {
 	p.click("Log in")
 	p.shows(".counts", "3 topics")
 	p.click("Columns and limits…")
-	p.enter("Upper limit of value", "80")
+	p.enter("Upper limit of value", "70")
 	p.click("Apply")
 	p.shows("tbody tr.alarm", "devices/sensor-6/temp")
 	p.click("Wall view")
@@ -83,7 +83,7 @@ func TestSeeThePlant(t *testing.T) {
 	}
 	p.visit("#/devices/sensor-6")
 	p.shows(".page", "Hall 7, bay 6")
-	p.shows(".some-readings", "85")
+	p.shows(".some-readings", "75")
 	p.click("Overview")
 	p.shows(".tiles", "0 of 3 online")
 	p.checkFaults()
