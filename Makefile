@@ -8,7 +8,7 @@
 GO          ?= go
 STATICCHECK  = honnef.co/go/tools/cmd/staticcheck@v0.8.2
 GOVULNCHECK  = golang.org/x/vuln/cmd/govulncheck@v1.11.0
-HELM         = helm.sh/helm/v3/cmd/helm@v3.22.1 helm.sh/helm/v4/cmd/helm@v4.3.2
+HELM         = helm.sh/helm/v3/cmd/helm@v3.22.2 helm.sh/helm/v4/cmd/helm@v4.3.3
 WEB          = cmd/shoal/internal/api/console/web
 FUZZTIME    ?= 20s
 SIM         ?= -time=5m

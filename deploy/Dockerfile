@@ -4,7 +4,7 @@
 # docs/reference/install.md runs a node. Without --allow-anonymous it wants to know who may connect. Say that
 # and all else in a file of your own, mounted in place of /etc/shoal/shoal.yaml.
 # Go compiles for other processors itself, so an image for several needs no emulator.
-FROM --platform=$BUILDPLATFORM golang:1.26 AS build
+FROM --platform=$BUILDPLATFORM golang:1.27 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download

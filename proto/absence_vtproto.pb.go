@@ -299,6 +299,14 @@ func (m *AbsenceNames) SizeVT() (n int) {
 }
 
 func (m *AbsenceRequest) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *AbsenceRequest) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -458,6 +466,14 @@ func (m *AbsenceRequest) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *AbsenceReply) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *AbsenceReply) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -590,7 +606,7 @@ func (m *AbsenceReply) UnmarshalVT(dAtA []byte) error {
 			if m.Skipped == nil {
 				m.Skipped = &AbsenceNames{}
 			}
-			if err := m.Skipped.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Skipped.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -626,7 +642,7 @@ func (m *AbsenceReply) UnmarshalVT(dAtA []byte) error {
 			if m.Read == nil {
 				m.Read = &AbsenceNames{}
 			}
-			if err := m.Read.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Read.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -653,6 +669,14 @@ func (m *AbsenceReply) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *AbsenceNames) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *AbsenceNames) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {

@@ -703,6 +703,14 @@ func (m *BackupCounts) SizeVT() (n int) {
 }
 
 func (m *BackupBlock) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *BackupBlock) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -763,7 +771,7 @@ func (m *BackupBlock) UnmarshalVT(dAtA []byte) error {
 			if m.Head == nil {
 				m.Head = &BackupHead{}
 			}
-			if err := m.Head.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Head.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -799,7 +807,7 @@ func (m *BackupBlock) UnmarshalVT(dAtA []byte) error {
 			if m.Shard == nil {
 				m.Shard = &BackupShard{}
 			}
-			if err := m.Shard.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Shard.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -871,7 +879,7 @@ func (m *BackupBlock) UnmarshalVT(dAtA []byte) error {
 			if m.ShardEnd == nil {
 				m.ShardEnd = &BackupShardEnd{}
 			}
-			if err := m.ShardEnd.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.ShardEnd.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -907,7 +915,7 @@ func (m *BackupBlock) UnmarshalVT(dAtA []byte) error {
 			if m.End == nil {
 				m.End = &BackupEnd{}
 			}
-			if err := m.End.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.End.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -979,7 +987,7 @@ func (m *BackupBlock) UnmarshalVT(dAtA []byte) error {
 			if m.Tail == nil {
 				m.Tail = &BackupTail{}
 			}
-			if err := m.Tail.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Tail.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -1006,6 +1014,14 @@ func (m *BackupBlock) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *BackupTail) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *BackupTail) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -1110,6 +1126,14 @@ func (m *BackupTail) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *BackupHead) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *BackupHead) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -1333,6 +1357,14 @@ func (m *BackupHead) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *BackupShard) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *BackupShard) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -1511,6 +1543,14 @@ func (m *BackupShard) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *BackupShardEnd) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *BackupShardEnd) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -1590,7 +1630,7 @@ func (m *BackupShardEnd) UnmarshalVT(dAtA []byte) error {
 			if m.Counts == nil {
 				m.Counts = &BackupCounts{}
 			}
-			if err := m.Counts.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Counts.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -1651,6 +1691,14 @@ func (m *BackupShardEnd) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *BackupEnd) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *BackupEnd) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -1711,7 +1759,7 @@ func (m *BackupEnd) UnmarshalVT(dAtA []byte) error {
 			if m.Counts == nil {
 				m.Counts = &BackupCounts{}
 			}
-			if err := m.Counts.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Counts.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -1738,6 +1786,14 @@ func (m *BackupEnd) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *BackupCounts) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *BackupCounts) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {

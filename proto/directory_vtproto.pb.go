@@ -1379,6 +1379,14 @@ func (m *Recover) SizeVT() (n int) {
 }
 
 func (m *Birth) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Birth) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -1488,7 +1496,7 @@ func (m *Birth) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Members = append(m.Members, &NodeDisk{})
-			if err := m.Members[len(m.Members)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Members[len(m.Members)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -1553,6 +1561,14 @@ func (m *Birth) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *SetReplicas) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *SetReplicas) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -1623,6 +1639,14 @@ func (m *SetReplicas) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *NodeDisk) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *NodeDisk) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -1738,6 +1762,14 @@ func (m *NodeDisk) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *NodeUp) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *NodeUp) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -1798,7 +1830,7 @@ func (m *NodeUp) UnmarshalVT(dAtA []byte) error {
 			if m.Node == nil {
 				m.Node = &NodeInfo{}
 			}
-			if err := m.Node.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Node.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -1844,6 +1876,14 @@ func (m *NodeUp) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *NodeInfo) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *NodeInfo) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -2227,6 +2267,14 @@ func (m *NodeInfo) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Place) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Place) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -2412,6 +2460,14 @@ func (m *Place) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *SetNode) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *SetNode) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -2575,6 +2631,14 @@ func (m *SetNode) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Ban) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Ban) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -2843,6 +2907,14 @@ func (m *Ban) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *SetBan) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *SetBan) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -2903,7 +2975,7 @@ func (m *SetBan) UnmarshalVT(dAtA []byte) error {
 			if m.Ban == nil {
 				m.Ban = &Ban{}
 			}
-			if err := m.Ban.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Ban.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -2950,6 +3022,14 @@ func (m *SetBan) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *RemoveNode) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *RemoveNode) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -3065,6 +3145,14 @@ func (m *RemoveNode) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *AddShards) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *AddShards) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -3135,6 +3223,14 @@ func (m *AddShards) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Transfer) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Transfer) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -3358,6 +3454,14 @@ func (m *Transfer) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *NodeDown) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *NodeDown) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -3480,6 +3584,14 @@ func (m *NodeDown) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *RaiseVersion) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *RaiseVersion) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -3550,6 +3662,14 @@ func (m *RaiseVersion) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Recover) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Recover) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -3642,7 +3762,7 @@ func (m *Recover) UnmarshalVT(dAtA []byte) error {
 			if m.Server == nil {
 				m.Server = &NodeDisk{}
 			}
-			if err := m.Server.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Server.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex

@@ -2245,6 +2245,14 @@ func (m *HistorySource) SizeVT() (n int) {
 }
 
 func (m *HistoryDefinition) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *HistoryDefinition) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -2407,7 +2415,7 @@ func (m *HistoryDefinition) UnmarshalVT(dAtA []byte) error {
 			if m.Keys == nil {
 				m.Keys = &HistoryKeys{}
 			}
-			if err := m.Keys.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Keys.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -2434,6 +2442,14 @@ func (m *HistoryDefinition) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *HistoryKeys) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *HistoryKeys) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -2620,7 +2636,7 @@ func (m *HistoryKeys) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.ForTopics = append(m.ForTopics, &TopicKeys{})
-			if err := m.ForTopics[len(m.ForTopics)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.ForTopics[len(m.ForTopics)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -2647,6 +2663,14 @@ func (m *HistoryKeys) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *TopicKeys) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *TopicKeys) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -2858,6 +2882,14 @@ func (m *TopicKeys) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *HistoryState) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *HistoryState) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -2918,7 +2950,7 @@ func (m *HistoryState) UnmarshalVT(dAtA []byte) error {
 			if m.Definition == nil {
 				m.Definition = &HistoryDefinition{}
 			}
-			if err := m.Definition.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Definition.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -2983,7 +3015,7 @@ func (m *HistoryState) UnmarshalVT(dAtA []byte) error {
 			if m.Declared == nil {
 				m.Declared = &HistoryDefinition{}
 			}
-			if err := m.Declared.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Declared.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -3161,7 +3193,7 @@ func (m *HistoryState) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Gaps = append(m.Gaps, &HistoryGap{})
-			if err := m.Gaps[len(m.Gaps)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Gaps[len(m.Gaps)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -3188,6 +3220,14 @@ func (m *HistoryState) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *HistoryGap) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *HistoryGap) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -3277,6 +3317,14 @@ func (m *HistoryGap) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *HistoryCommand) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *HistoryCommand) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -3356,7 +3404,7 @@ func (m *HistoryCommand) UnmarshalVT(dAtA []byte) error {
 			if m.Definition == nil {
 				m.Definition = &HistoryDefinition{}
 			}
-			if err := m.Definition.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Definition.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -3383,6 +3431,14 @@ func (m *HistoryCommand) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *HistoryBudget) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *HistoryBudget) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -3453,6 +3509,14 @@ func (m *HistoryBudget) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *HistoryPins) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *HistoryPins) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -3511,7 +3575,7 @@ func (m *HistoryPins) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Pins = append(m.Pins, &HistoryPin{})
-			if err := m.Pins[len(m.Pins)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Pins[len(m.Pins)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -3538,6 +3602,14 @@ func (m *HistoryPins) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *HistoryPin) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *HistoryPin) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -3772,6 +3844,14 @@ func (m *HistoryPin) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *HistoryPage) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *HistoryPage) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -4033,6 +4113,14 @@ func (m *HistoryPage) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *AbandonedReader) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *AbandonedReader) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -4192,6 +4280,14 @@ func (m *AbandonedReader) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *HistoryMark) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *HistoryMark) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -4301,6 +4397,14 @@ func (m *HistoryMark) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *ConnectorOverlap) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *ConnectorOverlap) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -4361,7 +4465,7 @@ func (m *ConnectorOverlap) UnmarshalVT(dAtA []byte) error {
 			if m.Begin == nil {
 				m.Begin = &HistoryMark{}
 			}
-			if err := m.Begin.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Begin.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -4459,6 +4563,14 @@ func (m *ConnectorOverlap) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *LoadHistory) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *LoadHistory) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -4519,7 +4631,7 @@ func (m *LoadHistory) UnmarshalVT(dAtA []byte) error {
 			if m.State == nil {
 				m.State = &HistoryState{}
 			}
-			if err := m.State.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.State.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -4566,6 +4678,14 @@ func (m *LoadHistory) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *HistoryRequest) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *HistoryRequest) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -4920,6 +5040,14 @@ func (m *HistoryRequest) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *HistoryReply) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *HistoryReply) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -5030,7 +5158,7 @@ func (m *HistoryReply) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Histories = append(m.Histories, &HistoryInfo{})
-			if err := m.Histories[len(m.Histories)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Histories[len(m.Histories)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -5186,7 +5314,7 @@ func (m *HistoryReply) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Unread = append(m.Unread, &HistoryUnread{})
-			if err := m.Unread[len(m.Unread)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Unread[len(m.Unread)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -5220,7 +5348,7 @@ func (m *HistoryReply) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Pins = append(m.Pins, &HistoryPin{})
-			if err := m.Pins[len(m.Pins)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Pins[len(m.Pins)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -5247,6 +5375,14 @@ func (m *HistoryReply) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *HistoryUnread) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *HistoryUnread) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -5522,6 +5658,14 @@ func (m *HistoryUnread) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *HistoryReaders) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *HistoryReaders) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -5607,6 +5751,14 @@ func (m *HistoryReaders) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *HistoryInfo) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *HistoryInfo) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -5667,7 +5819,7 @@ func (m *HistoryInfo) UnmarshalVT(dAtA []byte) error {
 			if m.State == nil {
 				m.State = &HistoryState{}
 			}
-			if err := m.State.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.State.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -5888,7 +6040,7 @@ func (m *HistoryInfo) UnmarshalVT(dAtA []byte) error {
 			if m.Outlook == nil {
 				m.Outlook = &HistoryOutlook{}
 			}
-			if err := m.Outlook.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Outlook.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -5915,6 +6067,14 @@ func (m *HistoryInfo) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *HistoryOutlook) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *HistoryOutlook) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -6032,7 +6192,7 @@ func (m *HistoryOutlook) UnmarshalVT(dAtA []byte) error {
 			if m.Client == nil {
 				m.Client = &HistorySource{}
 			}
-			if err := m.Client.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Client.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -6068,7 +6228,7 @@ func (m *HistoryOutlook) UnmarshalVT(dAtA []byte) error {
 			if m.Topic == nil {
 				m.Topic = &HistorySource{}
 			}
-			if err := m.Topic.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Topic.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -6105,6 +6265,14 @@ func (m *HistoryOutlook) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *HistorySource) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *HistorySource) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {

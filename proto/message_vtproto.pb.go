@@ -1156,6 +1156,14 @@ func (m *Receiver) SizeVT() (n int) {
 }
 
 func (m *Message) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Message) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -1469,7 +1477,7 @@ func (m *Message) UnmarshalVT(dAtA []byte) error {
 			if m.History == nil {
 				m.History = &HistoryOrigin{}
 			}
-			if err := m.History.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.History.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -1496,6 +1504,14 @@ func (m *Message) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *HistoryOrigin) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *HistoryOrigin) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -1660,6 +1676,14 @@ func (m *HistoryOrigin) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *HistoryCursor) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *HistoryCursor) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -1927,6 +1951,14 @@ func (m *HistoryCursor) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Subscription) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Subscription) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -2116,7 +2148,7 @@ func (m *Subscription) UnmarshalVT(dAtA []byte) error {
 			if m.History == nil {
 				m.History = &HistoryCursor{}
 			}
-			if err := m.History.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.History.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -2150,7 +2182,7 @@ func (m *Subscription) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.ReceiveRules = append(m.ReceiveRules, &ReceiveRule{})
-			if err := m.ReceiveRules[len(m.ReceiveRules)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.ReceiveRules[len(m.ReceiveRules)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -2186,7 +2218,7 @@ func (m *Subscription) UnmarshalVT(dAtA []byte) error {
 			if m.RulesStamp == nil {
 				m.RulesStamp = &RulesStamp{}
 			}
-			if err := m.RulesStamp.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.RulesStamp.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -2213,6 +2245,14 @@ func (m *Subscription) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *ReceiveRule) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *ReceiveRule) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -2316,6 +2356,14 @@ func (m *ReceiveRule) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Will) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Will) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -2376,7 +2424,7 @@ func (m *Will) UnmarshalVT(dAtA []byte) error {
 			if m.Message == nil {
 				m.Message = &Message{}
 			}
-			if err := m.Message.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Message.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -2431,7 +2479,7 @@ func (m *Will) UnmarshalVT(dAtA []byte) error {
 			if m.Login == nil {
 				m.Login = &Login{}
 			}
-			if err := m.Login.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Login.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -2458,6 +2506,14 @@ func (m *Will) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Login) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Login) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -2592,7 +2648,7 @@ func (m *Login) UnmarshalVT(dAtA []byte) error {
 			if m.Subject == nil {
 				m.Subject = &Subject{}
 			}
-			if err := m.Subject.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Subject.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -2658,6 +2714,14 @@ func (m *Login) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Subject) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Subject) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -2942,6 +3006,14 @@ func (m *Subject) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *RulesStamp) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *RulesStamp) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -3062,7 +3134,7 @@ func (m *RulesStamp) UnmarshalVT(dAtA []byte) error {
 			if m.Receiver == nil {
 				m.Receiver = &Receiver{}
 			}
-			if err := m.Receiver.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Receiver.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -3089,6 +3161,14 @@ func (m *RulesStamp) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Receiver) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Receiver) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -3149,7 +3229,7 @@ func (m *Receiver) UnmarshalVT(dAtA []byte) error {
 			if m.Subject == nil {
 				m.Subject = &Subject{}
 			}
-			if err := m.Subject.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Subject.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex

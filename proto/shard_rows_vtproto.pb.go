@@ -3367,6 +3367,14 @@ func (m *PartRow) SizeVT() (n int) {
 }
 
 func (m *ShardMeta) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *ShardMeta) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -3554,7 +3562,7 @@ func (m *ShardMeta) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Outboxes = append(m.Outboxes, &OutboxMeta{})
-			if err := m.Outboxes[len(m.Outboxes)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Outboxes[len(m.Outboxes)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -3590,7 +3598,7 @@ func (m *ShardMeta) UnmarshalVT(dAtA []byte) error {
 			if m.Counters == nil {
 				m.Counters = &ShardCounters{}
 			}
-			if err := m.Counters.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Counters.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -3950,7 +3958,7 @@ func (m *ShardMeta) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Losses = append(m.Losses, &LossRow{})
-			if err := m.Losses[len(m.Losses)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Losses[len(m.Losses)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -4275,6 +4283,14 @@ func (m *ShardMeta) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *LossRow) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *LossRow) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -4396,6 +4412,14 @@ func (m *LossRow) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *OutboxMeta) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *OutboxMeta) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -4540,6 +4564,14 @@ func (m *OutboxMeta) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *ShardCounters) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *ShardCounters) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -5009,6 +5041,14 @@ func (m *ShardCounters) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *BodyRow) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *BodyRow) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -5115,6 +5155,14 @@ func (m *BodyRow) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *FilterRow) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *FilterRow) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -5255,6 +5303,14 @@ func (m *FilterRow) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *OutboxRow) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *OutboxRow) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -5415,6 +5471,14 @@ func (m *OutboxRow) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *RetainedRow) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *RetainedRow) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -5537,6 +5601,14 @@ func (m *RetainedRow) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *CachedRow) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *CachedRow) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -5636,6 +5708,14 @@ func (m *CachedRow) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *DueRow) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *DueRow) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -5848,6 +5928,14 @@ func (m *DueRow) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *SessionRow) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *SessionRow) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -6267,7 +6355,7 @@ func (m *SessionRow) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Received = append(m.Received, &ReceivedRow{})
-			if err := m.Received[len(m.Received)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Received[len(m.Received)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -6369,7 +6457,7 @@ func (m *SessionRow) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Replays = append(m.Replays, &ReplayRow{})
-			if err := m.Replays[len(m.Replays)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Replays[len(m.Replays)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -6475,7 +6563,7 @@ func (m *SessionRow) UnmarshalVT(dAtA []byte) error {
 			if m.Bid == nil {
 				m.Bid = &BidRow{}
 			}
-			if err := m.Bid.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Bid.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -6509,7 +6597,7 @@ func (m *SessionRow) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Wills = append(m.Wills, &WillRow{})
-			if err := m.Wills[len(m.Wills)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Wills[len(m.Wills)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -6668,7 +6756,7 @@ func (m *SessionRow) UnmarshalVT(dAtA []byte) error {
 			if m.Tail == nil {
 				m.Tail = &TailRow{}
 			}
-			if err := m.Tail.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Tail.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -6941,7 +7029,7 @@ func (m *SessionRow) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Snapshots = append(m.Snapshots, &SnapshotRow{})
-			if err := m.Snapshots[len(m.Snapshots)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Snapshots[len(m.Snapshots)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -6987,6 +7075,14 @@ func (m *SessionRow) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *SnapshotRow) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *SnapshotRow) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -7161,6 +7257,14 @@ func (m *SnapshotRow) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *BidRow) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *BidRow) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -7338,6 +7442,14 @@ func (m *BidRow) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *WillRow) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *WillRow) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -7415,7 +7527,7 @@ func (m *WillRow) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Pending = append(m.Pending, &PendingRow{})
-			if err := m.Pending[len(m.Pending)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Pending[len(m.Pending)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -7442,6 +7554,14 @@ func (m *WillRow) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *QueueRow) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *QueueRow) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -7578,6 +7698,14 @@ func (m *QueueRow) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *ReplayRow) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *ReplayRow) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -7806,7 +7934,7 @@ func (m *ReplayRow) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Seen = append(m.Seen, &LiveRow{})
-			if err := m.Seen[len(m.Seen)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Seen[len(m.Seen)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -7963,6 +8091,14 @@ func (m *ReplayRow) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *LiveRow) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *LiveRow) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -8196,6 +8332,14 @@ func (m *LiveRow) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *ReceivedRow) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *ReceivedRow) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -8331,7 +8475,7 @@ func (m *ReceivedRow) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Pending = append(m.Pending, &PendingRow{})
-			if err := m.Pending[len(m.Pending)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Pending[len(m.Pending)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -8367,7 +8511,7 @@ func (m *ReceivedRow) UnmarshalVT(dAtA []byte) error {
 			if m.Retained == nil {
 				m.Retained = &PendingRow{}
 			}
-			if err := m.Retained.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Retained.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -8434,6 +8578,14 @@ func (m *ReceivedRow) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *PendingRow) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *PendingRow) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -8540,6 +8692,14 @@ func (m *PendingRow) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *TailRow) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *TailRow) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -8677,7 +8837,7 @@ func (m *TailRow) UnmarshalVT(dAtA []byte) error {
 			if m.Marks == nil {
 				m.Marks = &TailMarks{}
 			}
-			if err := m.Marks.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Marks.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -8704,6 +8864,14 @@ func (m *TailRow) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *TailMarks) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *TailMarks) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -8800,7 +8968,7 @@ func (m *TailMarks) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Shares = append(m.Shares, &ShareMark{})
-			if err := m.Shares[len(m.Shares)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Shares[len(m.Shares)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -8834,7 +9002,7 @@ func (m *TailMarks) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Removed = append(m.Removed, &RemovedRecords{})
-			if err := m.Removed[len(m.Removed)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Removed[len(m.Removed)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -8880,6 +9048,14 @@ func (m *TailMarks) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *ShareMark) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *ShareMark) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -8982,6 +9158,14 @@ func (m *ShareMark) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *RemovedRecords) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *RemovedRecords) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -9086,6 +9270,14 @@ func (m *RemovedRecords) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *SpoolRow) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *SpoolRow) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -9233,6 +9425,14 @@ func (m *SpoolRow) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *PartRow) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *PartRow) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {

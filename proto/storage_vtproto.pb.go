@@ -433,6 +433,14 @@ func (m *StateMarker) SizeVT() (n int) {
 }
 
 func (m *LogHead) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *LogHead) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -573,6 +581,14 @@ func (m *LogHead) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *GroupHead) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *GroupHead) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -707,7 +723,7 @@ func (m *GroupHead) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Stable = append(m.Stable, &StableValue{})
-			if err := m.Stable[len(m.Stable)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Stable[len(m.Stable)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -734,6 +750,14 @@ func (m *GroupHead) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *StableValue) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *StableValue) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -853,6 +877,14 @@ func (m *StableValue) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *StateHead) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *StateHead) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -1021,7 +1053,7 @@ func (m *StateHead) UnmarshalVT(dAtA []byte) error {
 			if m.Marker == nil {
 				m.Marker = &StateMarker{}
 			}
-			if err := m.Marker.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Marker.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -1048,6 +1080,14 @@ func (m *StateHead) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *StateMarker) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *StateMarker) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {

@@ -8814,6 +8814,14 @@ func (m *Skip) SizeVT() (n int) {
 }
 
 func (m *Entry) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Entry) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -8910,7 +8918,7 @@ func (m *Entry) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Proposals = append(m.Proposals, &Proposal{})
-			if err := m.Proposals[len(m.Proposals)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Proposals[len(m.Proposals)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -8947,6 +8955,14 @@ func (m *Entry) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Proposal) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Proposal) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -9007,7 +9023,7 @@ func (m *Proposal) UnmarshalVT(dAtA []byte) error {
 			if m.Batch == nil {
 				m.Batch = &Batch{}
 			}
-			if err := m.Batch.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Batch.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -9043,7 +9059,7 @@ func (m *Proposal) UnmarshalVT(dAtA []byte) error {
 			if m.Fence == nil {
 				m.Fence = &Fence{}
 			}
-			if err := m.Fence.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Fence.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -9079,7 +9095,7 @@ func (m *Proposal) UnmarshalVT(dAtA []byte) error {
 			if m.OutboxAnswered == nil {
 				m.OutboxAnswered = &OutboxAnswered{}
 			}
-			if err := m.OutboxAnswered.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.OutboxAnswered.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -9115,7 +9131,7 @@ func (m *Proposal) UnmarshalVT(dAtA []byte) error {
 			if m.Tick == nil {
 				m.Tick = &Tick{}
 			}
-			if err := m.Tick.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Tick.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -9151,7 +9167,7 @@ func (m *Proposal) UnmarshalVT(dAtA []byte) error {
 			if m.Page == nil {
 				m.Page = &Page{}
 			}
-			if err := m.Page.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Page.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -9187,7 +9203,7 @@ func (m *Proposal) UnmarshalVT(dAtA []byte) error {
 			if m.Dispatch == nil {
 				m.Dispatch = &Dispatch{}
 			}
-			if err := m.Dispatch.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Dispatch.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -9223,7 +9239,7 @@ func (m *Proposal) UnmarshalVT(dAtA []byte) error {
 			if m.Relieve == nil {
 				m.Relieve = &Relieve{}
 			}
-			if err := m.Relieve.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Relieve.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -9511,7 +9527,7 @@ func (m *Proposal) UnmarshalVT(dAtA []byte) error {
 			if m.Live == nil {
 				m.Live = &Live{}
 			}
-			if err := m.Live.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Live.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -9547,7 +9563,7 @@ func (m *Proposal) UnmarshalVT(dAtA []byte) error {
 			if m.Limits == nil {
 				m.Limits = &ShardLimits{}
 			}
-			if err := m.Limits.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Limits.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -9583,7 +9599,7 @@ func (m *Proposal) UnmarshalVT(dAtA []byte) error {
 			if m.Announce == nil {
 				m.Announce = &Announce{}
 			}
-			if err := m.Announce.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Announce.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -9655,7 +9671,7 @@ func (m *Proposal) UnmarshalVT(dAtA []byte) error {
 			if m.Load == nil {
 				m.Load = &Load{}
 			}
-			if err := m.Load.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Load.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -9691,7 +9707,7 @@ func (m *Proposal) UnmarshalVT(dAtA []byte) error {
 			if m.Arrival == nil {
 				m.Arrival = &Arrival{}
 			}
-			if err := m.Arrival.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Arrival.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -9799,7 +9815,7 @@ func (m *Proposal) UnmarshalVT(dAtA []byte) error {
 			if m.Budget == nil {
 				m.Budget = &Budget{}
 			}
-			if err := m.Budget.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Budget.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -9835,7 +9851,7 @@ func (m *Proposal) UnmarshalVT(dAtA []byte) error {
 			if m.DiskBudget == nil {
 				m.DiskBudget = &DiskBudget{}
 			}
-			if err := m.DiskBudget.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.DiskBudget.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -9871,7 +9887,7 @@ func (m *Proposal) UnmarshalVT(dAtA []byte) error {
 			if m.Refill == nil {
 				m.Refill = &Refill{}
 			}
-			if err := m.Refill.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Refill.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -9907,7 +9923,7 @@ func (m *Proposal) UnmarshalVT(dAtA []byte) error {
 			if m.Cut == nil {
 				m.Cut = &Cut{}
 			}
-			if err := m.Cut.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Cut.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -9943,7 +9959,7 @@ func (m *Proposal) UnmarshalVT(dAtA []byte) error {
 			if m.Skip == nil {
 				m.Skip = &Skip{}
 			}
-			if err := m.Skip.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Skip.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -10051,7 +10067,7 @@ func (m *Proposal) UnmarshalVT(dAtA []byte) error {
 			if m.Behind == nil {
 				m.Behind = &Behind{}
 			}
-			if err := m.Behind.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Behind.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -10123,7 +10139,7 @@ func (m *Proposal) UnmarshalVT(dAtA []byte) error {
 			if m.GiveUp == nil {
 				m.GiveUp = &GiveUp{}
 			}
-			if err := m.GiveUp.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.GiveUp.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -10159,7 +10175,7 @@ func (m *Proposal) UnmarshalVT(dAtA []byte) error {
 			if m.Purge == nil {
 				m.Purge = &Purge{}
 			}
-			if err := m.Purge.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Purge.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -10339,7 +10355,7 @@ func (m *Proposal) UnmarshalVT(dAtA []byte) error {
 			if m.RulesUpdate == nil {
 				m.RulesUpdate = &RulesUpdate{}
 			}
-			if err := m.RulesUpdate.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.RulesUpdate.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -10402,6 +10418,14 @@ func (m *Proposal) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Batch) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Batch) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -10644,7 +10668,7 @@ func (m *Batch) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Commands = append(m.Commands, &Command{})
-			if err := m.Commands[len(m.Commands)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Commands[len(m.Commands)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -10763,6 +10787,14 @@ func (m *Batch) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Command) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Command) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -10823,7 +10855,7 @@ func (m *Command) UnmarshalVT(dAtA []byte) error {
 			if m.Append == nil {
 				m.Append = &Append{}
 			}
-			if err := m.Append.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Append.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -10859,7 +10891,7 @@ func (m *Command) UnmarshalVT(dAtA []byte) error {
 			if m.Open == nil {
 				m.Open = &Open{}
 			}
-			if err := m.Open.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Open.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -10895,7 +10927,7 @@ func (m *Command) UnmarshalVT(dAtA []byte) error {
 			if m.Close == nil {
 				m.Close = &Close{}
 			}
-			if err := m.Close.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Close.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -10931,7 +10963,7 @@ func (m *Command) UnmarshalVT(dAtA []byte) error {
 			if m.Drained == nil {
 				m.Drained = &Drained{}
 			}
-			if err := m.Drained.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Drained.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -10967,7 +10999,7 @@ func (m *Command) UnmarshalVT(dAtA []byte) error {
 			if m.Subscribe == nil {
 				m.Subscribe = &Subscribe{}
 			}
-			if err := m.Subscribe.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Subscribe.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -11003,7 +11035,7 @@ func (m *Command) UnmarshalVT(dAtA []byte) error {
 			if m.Unsubscribe == nil {
 				m.Unsubscribe = &Unsubscribe{}
 			}
-			if err := m.Unsubscribe.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Unsubscribe.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -11039,7 +11071,7 @@ func (m *Command) UnmarshalVT(dAtA []byte) error {
 			if m.Received == nil {
 				m.Received = &Received{}
 			}
-			if err := m.Received.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Received.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -11075,7 +11107,7 @@ func (m *Command) UnmarshalVT(dAtA []byte) error {
 			if m.Released == nil {
 				m.Released = &Released{}
 			}
-			if err := m.Released.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Released.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -11111,7 +11143,7 @@ func (m *Command) UnmarshalVT(dAtA []byte) error {
 			if m.Release == nil {
 				m.Release = &Release{}
 			}
-			if err := m.Release.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Release.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -11147,7 +11179,7 @@ func (m *Command) UnmarshalVT(dAtA []byte) error {
 			if m.Ack == nil {
 				m.Ack = &Ack{}
 			}
-			if err := m.Ack.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Ack.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -11183,7 +11215,7 @@ func (m *Command) UnmarshalVT(dAtA []byte) error {
 			if m.Route == nil {
 				m.Route = &RouteChange{}
 			}
-			if err := m.Route.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Route.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -11219,7 +11251,7 @@ func (m *Command) UnmarshalVT(dAtA []byte) error {
 			if m.Retain == nil {
 				m.Retain = &Retain{}
 			}
-			if err := m.Retain.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Retain.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -11255,7 +11287,7 @@ func (m *Command) UnmarshalVT(dAtA []byte) error {
 			if m.Confirm == nil {
 				m.Confirm = &Confirm{}
 			}
-			if err := m.Confirm.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Confirm.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -11291,7 +11323,7 @@ func (m *Command) UnmarshalVT(dAtA []byte) error {
 			if m.Connector == nil {
 				m.Connector = &ConnectorCommand{}
 			}
-			if err := m.Connector.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Connector.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -11363,7 +11395,7 @@ func (m *Command) UnmarshalVT(dAtA []byte) error {
 			if m.EndOffline == nil {
 				m.EndOffline = &EndOffline{}
 			}
-			if err := m.EndOffline.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.EndOffline.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -11399,7 +11431,7 @@ func (m *Command) UnmarshalVT(dAtA []byte) error {
 			if m.SetQueueLimits == nil {
 				m.SetQueueLimits = &SetQueueLimits{}
 			}
-			if err := m.SetQueueLimits.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.SetQueueLimits.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -11435,7 +11467,7 @@ func (m *Command) UnmarshalVT(dAtA []byte) error {
 			if m.JudgeWill == nil {
 				m.JudgeWill = &JudgeWill{}
 			}
-			if err := m.JudgeWill.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.JudgeWill.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -11462,6 +11494,14 @@ func (m *Command) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Append) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Append) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -11556,7 +11596,7 @@ func (m *Append) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Picks = append(m.Picks, &Pick{})
-			if err := m.Picks[len(m.Picks)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Picks[len(m.Picks)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -11603,6 +11643,14 @@ func (m *Append) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Pick) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Pick) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -11764,7 +11812,7 @@ func (m *Pick) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Without = append(m.Without, &Target{})
-			if err := m.Without[len(m.Without)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Without[len(m.Without)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -11929,7 +11977,7 @@ func (m *Pick) UnmarshalVT(dAtA []byte) error {
 			if m.Home == nil {
 				m.Home = &Home{}
 			}
-			if err := m.Home.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Home.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -11985,6 +12033,14 @@ func (m *Pick) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Home) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Home) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -12222,6 +12278,14 @@ func (m *Home) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Retain) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Retain) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -12309,6 +12373,14 @@ func (m *Retain) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Open) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Open) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -12495,7 +12567,7 @@ func (m *Open) UnmarshalVT(dAtA []byte) error {
 			if m.Limits == nil {
 				m.Limits = &QueueLimits{}
 			}
-			if err := m.Limits.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Limits.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -12838,6 +12910,14 @@ func (m *Open) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *JudgeWill) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *JudgeWill) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -12960,6 +13040,14 @@ func (m *JudgeWill) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *SetQueueLimits) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *SetQueueLimits) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -13103,6 +13191,14 @@ func (m *SetQueueLimits) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *RulesUpdate) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *RulesUpdate) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -13171,7 +13267,7 @@ func (m *RulesUpdate) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Queues = append(m.Queues, &QueueRules{})
-			if err := m.Queues[len(m.Queues)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Queues[len(m.Queues)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -13198,6 +13294,14 @@ func (m *RulesUpdate) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *QueueRules) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *QueueRules) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -13361,6 +13465,14 @@ func (m *QueueRules) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Purge) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Purge) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -13444,6 +13556,14 @@ func (m *Purge) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *EndOffline) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *EndOffline) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -13546,6 +13666,14 @@ func (m *EndOffline) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Confirm) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Confirm) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -13648,6 +13776,14 @@ func (m *Confirm) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *QueueLimits) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *QueueLimits) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -13794,6 +13930,14 @@ func (m *QueueLimits) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Close) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Close) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -14048,6 +14192,14 @@ func (m *Close) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Drained) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Drained) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -14150,6 +14302,14 @@ func (m *Drained) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Subscribe) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Subscribe) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -14442,6 +14602,14 @@ func (m *Subscribe) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *WaitingCopy) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *WaitingCopy) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -14663,6 +14831,14 @@ func (m *WaitingCopy) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Unsubscribe) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Unsubscribe) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -14797,6 +14973,14 @@ func (m *Unsubscribe) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Received) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Received) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -15000,7 +15184,7 @@ func (m *Received) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Targets = append(m.Targets, &Target{})
-			if err := m.Targets[len(m.Targets)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Targets[len(m.Targets)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -15034,7 +15218,7 @@ func (m *Received) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Picks = append(m.Picks, &TargetPick{})
-			if err := m.Picks[len(m.Picks)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Picks[len(m.Picks)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -15100,6 +15284,14 @@ func (m *Received) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *TargetPick) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *TargetPick) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -15160,7 +15352,7 @@ func (m *TargetPick) UnmarshalVT(dAtA []byte) error {
 			if m.Target == nil {
 				m.Target = &Target{}
 			}
-			if err := m.Target.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Target.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -15196,7 +15388,7 @@ func (m *TargetPick) UnmarshalVT(dAtA []byte) error {
 			if m.Pick == nil {
 				m.Pick = &Pick{}
 			}
-			if err := m.Pick.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Pick.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -15223,6 +15415,14 @@ func (m *TargetPick) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Target) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Target) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -15344,6 +15544,14 @@ func (m *Target) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Released) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Released) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -15485,6 +15693,14 @@ func (m *Released) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Release) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Release) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -15682,6 +15898,14 @@ func (m *Release) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Ack) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Ack) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -16318,6 +16542,14 @@ func (m *Ack) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *ConnectorState) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *ConnectorState) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -16560,7 +16792,7 @@ func (m *ConnectorState) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Notes = append(m.Notes, &ConnectorNote{})
-			if err := m.Notes[len(m.Notes)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Notes[len(m.Notes)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -16687,6 +16919,14 @@ func (m *ConnectorState) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *ConnectorNote) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *ConnectorNote) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -16804,6 +17044,14 @@ func (m *ConnectorNote) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *ConnectorCommand) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *ConnectorCommand) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -16986,7 +17234,7 @@ func (m *ConnectorCommand) UnmarshalVT(dAtA []byte) error {
 			if m.Limits == nil {
 				m.Limits = &QueueLimits{}
 			}
-			if err := m.Limits.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Limits.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -17081,7 +17329,7 @@ func (m *ConnectorCommand) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Entries = append(m.Entries, &ConnectorEntry{})
-			if err := m.Entries[len(m.Entries)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Entries[len(m.Entries)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -17154,7 +17402,7 @@ func (m *ConnectorCommand) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Notes = append(m.Notes, &ConnectorNote{})
-			if err := m.Notes[len(m.Notes)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Notes[len(m.Notes)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -17305,6 +17553,14 @@ func (m *ConnectorCommand) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *ConnectorEntry) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *ConnectorEntry) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -17411,6 +17667,14 @@ func (m *ConnectorEntry) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *RejectedMessage) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *RejectedMessage) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -17540,6 +17804,14 @@ func (m *RejectedMessage) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *RouteChange) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *RouteChange) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -17772,6 +18044,14 @@ func (m *RouteChange) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Tick) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Tick) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -17868,7 +18148,7 @@ func (m *Tick) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Readings = append(m.Readings, &ClockReading{})
-			if err := m.Readings[len(m.Readings)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Readings[len(m.Readings)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -17895,6 +18175,14 @@ func (m *Tick) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *ClockReading) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *ClockReading) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -18103,6 +18391,14 @@ func (m *ClockReading) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Page) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Page) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -18488,6 +18784,14 @@ func (m *Page) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Live) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Live) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -18626,6 +18930,14 @@ func (m *Live) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *ShardLimits) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *ShardLimits) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -19061,6 +19373,14 @@ func (m *ShardLimits) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Budget) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Budget) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -19150,6 +19470,14 @@ func (m *Budget) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *ClientStatus) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *ClientStatus) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -19419,6 +19747,14 @@ func (m *ClientStatus) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Announce) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Announce) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -19496,7 +19832,7 @@ func (m *Announce) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Runs = append(m.Runs, &AnnounceRun{})
-			if err := m.Runs[len(m.Runs)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Runs[len(m.Runs)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -19543,6 +19879,14 @@ func (m *Announce) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *AnnounceRun) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *AnnounceRun) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -19620,7 +19964,7 @@ func (m *AnnounceRun) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Targets = append(m.Targets, &Target{})
-			if err := m.Targets[len(m.Targets)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Targets[len(m.Targets)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -19654,7 +19998,7 @@ func (m *AnnounceRun) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Picks = append(m.Picks, &TargetPick{})
-			if err := m.Picks[len(m.Picks)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Picks[len(m.Picks)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -19681,6 +20025,14 @@ func (m *AnnounceRun) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Load) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Load) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -19790,7 +20142,7 @@ func (m *Load) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Messages = append(m.Messages, &LoadMessage{})
-			if err := m.Messages[len(m.Messages)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Messages[len(m.Messages)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -19824,7 +20176,7 @@ func (m *Load) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Queues = append(m.Queues, &LoadQueue{})
-			if err := m.Queues[len(m.Queues)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Queues[len(m.Queues)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -19858,7 +20210,7 @@ func (m *Load) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Sessions = append(m.Sessions, &LoadSession{})
-			if err := m.Sessions[len(m.Sessions)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Sessions[len(m.Sessions)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -19892,7 +20244,7 @@ func (m *Load) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Retained = append(m.Retained, &LoadRetained{})
-			if err := m.Retained[len(m.Retained)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Retained[len(m.Retained)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -19926,7 +20278,7 @@ func (m *Load) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Wakes = append(m.Wakes, &LoadWake{})
-			if err := m.Wakes[len(m.Wakes)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Wakes[len(m.Wakes)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -19960,7 +20312,7 @@ func (m *Load) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Due = append(m.Due, &LoadDue{})
-			if err := m.Due[len(m.Due)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Due[len(m.Due)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -20034,7 +20386,7 @@ func (m *Load) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Tails = append(m.Tails, &LoadTail{})
-			if err := m.Tails[len(m.Tails)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Tails[len(m.Tails)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -20095,6 +20447,14 @@ func (m *Load) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *LoadMessage) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *LoadMessage) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -20201,6 +20561,14 @@ func (m *LoadMessage) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *LoadQueue) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *LoadQueue) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -20350,6 +20718,14 @@ func (m *LoadQueue) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *LoadSession) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *LoadSession) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -20611,7 +20987,7 @@ func (m *LoadSession) UnmarshalVT(dAtA []byte) error {
 			if m.Limits == nil {
 				m.Limits = &QueueLimits{}
 			}
-			if err := m.Limits.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Limits.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -20645,7 +21021,7 @@ func (m *LoadSession) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Received = append(m.Received, &LoadReceived{})
-			if err := m.Received[len(m.Received)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Received[len(m.Received)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -20681,7 +21057,7 @@ func (m *LoadSession) UnmarshalVT(dAtA []byte) error {
 			if m.Connector == nil {
 				m.Connector = &ConnectorState{}
 			}
-			if err := m.Connector.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Connector.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -20735,7 +21111,7 @@ func (m *LoadSession) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Waiting = append(m.Waiting, &WaitingCopy{})
-			if err := m.Waiting[len(m.Waiting)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Waiting[len(m.Waiting)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -20762,6 +21138,14 @@ func (m *LoadSession) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *LoadReceived) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *LoadReceived) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -20878,7 +21262,7 @@ func (m *LoadReceived) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Sent = append(m.Sent, &LoadSent{})
-			if err := m.Sent[len(m.Sent)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Sent[len(m.Sent)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -20905,6 +21289,14 @@ func (m *LoadReceived) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *LoadSent) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *LoadSent) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -20994,6 +21386,14 @@ func (m *LoadSent) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *LoadRetained) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *LoadRetained) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -21101,6 +21501,14 @@ func (m *LoadRetained) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *LoadWake) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *LoadWake) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -21220,6 +21628,14 @@ func (m *LoadWake) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *LoadDue) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *LoadDue) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -21335,7 +21751,7 @@ func (m *LoadDue) UnmarshalVT(dAtA []byte) error {
 			if m.Pick == nil {
 				m.Pick = &Pick{}
 			}
-			if err := m.Pick.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Pick.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -21371,7 +21787,7 @@ func (m *LoadDue) UnmarshalVT(dAtA []byte) error {
 			if m.Sent == nil {
 				m.Sent = &LoadSent{}
 			}
-			if err := m.Sent.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Sent.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -21398,6 +21814,14 @@ func (m *LoadDue) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Arrival) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Arrival) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -21513,7 +21937,7 @@ func (m *Arrival) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Messages = append(m.Messages, &LoadMessage{})
-			if err := m.Messages[len(m.Messages)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Messages[len(m.Messages)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -21547,7 +21971,7 @@ func (m *Arrival) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Queues = append(m.Queues, &LoadQueue{})
-			if err := m.Queues[len(m.Queues)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Queues[len(m.Queues)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -21613,7 +22037,7 @@ func (m *Arrival) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Wills = append(m.Wills, &ArrivalWill{})
-			if err := m.Wills[len(m.Wills)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Wills[len(m.Wills)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -21647,7 +22071,7 @@ func (m *Arrival) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Retained = append(m.Retained, &ArrivalRetained{})
-			if err := m.Retained[len(m.Retained)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Retained[len(m.Retained)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -21681,7 +22105,7 @@ func (m *Arrival) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Statuses = append(m.Statuses, &ClientStatus{})
-			if err := m.Statuses[len(m.Statuses)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Statuses[len(m.Statuses)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -21784,6 +22208,14 @@ func (m *Arrival) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *ArrivalRetained) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *ArrivalRetained) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -21874,6 +22306,14 @@ func (m *ArrivalRetained) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *ArrivalWill) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *ArrivalWill) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -22031,6 +22471,14 @@ func (m *ArrivalWill) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Dispatch) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Dispatch) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -22108,7 +22556,7 @@ func (m *Dispatch) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Targets = append(m.Targets, &Target{})
-			if err := m.Targets[len(m.Targets)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Targets[len(m.Targets)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -22142,7 +22590,7 @@ func (m *Dispatch) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Picks = append(m.Picks, &TargetPick{})
-			if err := m.Picks[len(m.Picks)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Picks[len(m.Picks)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -22282,6 +22730,14 @@ func (m *Dispatch) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Relieve) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Relieve) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -22476,6 +22932,14 @@ func (m *Relieve) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Behind) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Behind) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -22578,6 +23042,14 @@ func (m *Behind) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Fence) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Fence) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -22655,7 +23127,7 @@ func (m *Fence) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Nodes = append(m.Nodes, &NodeBoot{})
-			if err := m.Nodes[len(m.Nodes)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Nodes[len(m.Nodes)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -22761,7 +23233,7 @@ func (m *Fence) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Sent = append(m.Sent, &OutboxSent{})
-			if err := m.Sent[len(m.Sent)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Sent[len(m.Sent)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -22788,6 +23260,14 @@ func (m *Fence) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *OutboxSent) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *OutboxSent) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -22848,7 +23328,7 @@ func (m *OutboxSent) UnmarshalVT(dAtA []byte) error {
 			if m.Target == nil {
 				m.Target = &Target{}
 			}
-			if err := m.Target.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Target.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -22894,6 +23374,14 @@ func (m *OutboxSent) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *NodeBoot) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *NodeBoot) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -23035,6 +23523,14 @@ func (m *NodeBoot) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *OutboxAnswered) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *OutboxAnswered) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -23095,7 +23591,7 @@ func (m *OutboxAnswered) UnmarshalVT(dAtA []byte) error {
 			if m.Target == nil {
 				m.Target = &Target{}
 			}
-			if err := m.Target.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Target.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -23148,7 +23644,7 @@ func (m *OutboxAnswered) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Refused = append(m.Refused, &Answer{})
-			if err := m.Refused[len(m.Refused)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Refused[len(m.Refused)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -23195,6 +23691,14 @@ func (m *OutboxAnswered) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *BatchAnswer) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *BatchAnswer) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -23310,7 +23814,7 @@ func (m *BatchAnswer) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Answers = append(m.Answers, &Answer{})
-			if err := m.Answers[len(m.Answers)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Answers[len(m.Answers)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -23344,7 +23848,7 @@ func (m *BatchAnswer) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Full = append(m.Full, &Target{})
-			if err := m.Full[len(m.Full)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Full[len(m.Full)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -23390,6 +23894,14 @@ func (m *BatchAnswer) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Answer) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Answer) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -23488,7 +24000,7 @@ func (m *Answer) UnmarshalVT(dAtA []byte) error {
 			if m.Open == nil {
 				m.Open = &OpenAnswer{}
 			}
-			if err := m.Open.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Open.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -23524,7 +24036,7 @@ func (m *Answer) UnmarshalVT(dAtA []byte) error {
 			if m.Subscribe == nil {
 				m.Subscribe = &SubscribeAnswer{}
 			}
-			if err := m.Subscribe.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Subscribe.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -23560,7 +24072,7 @@ func (m *Answer) UnmarshalVT(dAtA []byte) error {
 			if m.Unsubscribe == nil {
 				m.Unsubscribe = &UnsubscribeAnswer{}
 			}
-			if err := m.Unsubscribe.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Unsubscribe.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -23587,6 +24099,14 @@ func (m *Answer) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *OpenAnswer) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *OpenAnswer) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -23703,7 +24223,7 @@ func (m *OpenAnswer) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Former = append(m.Former, &Owner{})
-			if err := m.Former[len(m.Former)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Former[len(m.Former)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -23890,6 +24410,14 @@ func (m *OpenAnswer) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Owner) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Owner) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -24011,6 +24539,14 @@ func (m *Owner) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *SubscribeAnswer) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *SubscribeAnswer) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -24151,6 +24687,14 @@ func (m *SubscribeAnswer) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *UnsubscribeAnswer) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *UnsubscribeAnswer) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -24272,6 +24816,14 @@ func (m *UnsubscribeAnswer) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *LoadTail) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *LoadTail) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -24381,7 +24933,7 @@ func (m *LoadTail) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Records = append(m.Records, &LoadRecord{})
-			if err := m.Records[len(m.Records)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Records[len(m.Records)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -24427,6 +24979,14 @@ func (m *LoadTail) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *LoadRecord) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *LoadRecord) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -24670,6 +25230,14 @@ func (m *LoadRecord) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *DiskBudget) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *DiskBudget) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -24759,6 +25327,14 @@ func (m *DiskBudget) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Refill) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Refill) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -24882,6 +25458,14 @@ func (m *Refill) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Cut) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Cut) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -24984,6 +25568,14 @@ func (m *Cut) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *GiveUp) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *GiveUp) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -25125,6 +25717,14 @@ func (m *GiveUp) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *Skip) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *Skip) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {

@@ -1119,6 +1119,14 @@ func (m *BackupUsers) SizeVT() (n int) {
 }
 
 func (m *User) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *User) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -1177,7 +1185,7 @@ func (m *User) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Secrets = append(m.Secrets, &UserSecret{})
-			if err := m.Secrets[len(m.Secrets)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Secrets[len(m.Secrets)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -1328,7 +1336,7 @@ func (m *User) UnmarshalVT(dAtA []byte) error {
 			if m.Rules == nil {
 				m.Rules = &RuleList{}
 			}
-			if err := m.Rules.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Rules.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -1491,7 +1499,7 @@ func (m *User) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.ApiLogins = append(m.ApiLogins, &APILogin{})
-			if err := m.ApiLogins[len(m.ApiLogins)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.ApiLogins[len(m.ApiLogins)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -1570,6 +1578,14 @@ func (m *User) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *APILogin) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *APILogin) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -1684,6 +1700,14 @@ func (m *APILogin) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *UserSecret) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *UserSecret) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -1805,6 +1829,14 @@ func (m *UserSecret) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *RuleList) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *RuleList) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -1961,6 +1993,14 @@ func (m *RuleList) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *StoredConnector) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *StoredConnector) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -2166,6 +2206,14 @@ func (m *StoredConnector) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *ConnectorRow) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *ConnectorRow) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -2245,7 +2293,7 @@ func (m *ConnectorRow) UnmarshalVT(dAtA []byte) error {
 			if m.Connector == nil {
 				m.Connector = &StoredConnector{}
 			}
-			if err := m.Connector.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Connector.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -2272,6 +2320,14 @@ func (m *ConnectorRow) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *UserChange) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *UserChange) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -2364,7 +2420,7 @@ func (m *UserChange) UnmarshalVT(dAtA []byte) error {
 			if m.User == nil {
 				m.User = &User{}
 			}
-			if err := m.User.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.User.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -2452,7 +2508,7 @@ func (m *UserChange) UnmarshalVT(dAtA []byte) error {
 			if m.Rules == nil {
 				m.Rules = &RuleList{}
 			}
-			if err := m.Rules.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Rules.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -2488,7 +2544,7 @@ func (m *UserChange) UnmarshalVT(dAtA []byte) error {
 			if m.Connector == nil {
 				m.Connector = &StoredConnector{}
 			}
-			if err := m.Connector.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Connector.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -2515,6 +2571,14 @@ func (m *UserChange) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *ChangeUsers) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *ChangeUsers) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -2602,7 +2666,7 @@ func (m *ChangeUsers) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Changes = append(m.Changes, &UserChange{})
-			if err := m.Changes[len(m.Changes)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Changes[len(m.Changes)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -2629,6 +2693,14 @@ func (m *ChangeUsers) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *UsersRow) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *UsersRow) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -2808,6 +2880,14 @@ func (m *UsersRow) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *UserRow) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *UserRow) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -2906,7 +2986,7 @@ func (m *UserRow) UnmarshalVT(dAtA []byte) error {
 			if m.User == nil {
 				m.User = &User{}
 			}
-			if err := m.User.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.User.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -2933,6 +3013,14 @@ func (m *UserRow) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *RulesRow) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *RulesRow) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -3012,7 +3100,7 @@ func (m *RulesRow) UnmarshalVT(dAtA []byte) error {
 			if m.Rules == nil {
 				m.Rules = &RuleList{}
 			}
-			if err := m.Rules.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Rules.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -3039,6 +3127,14 @@ func (m *RulesRow) UnmarshalVT(dAtA []byte) error {
 	return nil
 }
 func (m *BackupUsers) UnmarshalVT(dAtA []byte) error {
+	return m.unmarshalVTDepth(dAtA, protohelpers.DefaultRecursionLimit)
+}
+
+func (m *BackupUsers) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
+	dEpTh--
+	if dEpTh < 0 {
+		return protohelpers.ErrRecursionDepth
+	}
 	l := len(dAtA)
 	iNdEx := 0
 	for iNdEx < l {
@@ -3097,7 +3193,7 @@ func (m *BackupUsers) UnmarshalVT(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Changes = append(m.Changes, &UserChange{})
-			if err := m.Changes[len(m.Changes)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.Changes[len(m.Changes)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex

@@ -21,7 +21,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 300
     container:
-      image: golang:1.26
+      image: golang:1.27
       options: --privileged --init --shm-size=4g
     steps:
       - uses: actions/checkout@v5

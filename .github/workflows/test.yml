@@ -25,7 +25,7 @@ jobs:
       - uses: actions/setup-go@v6
         id: go
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           check-latest: true
           cache: false # it would share one cache with the other jobs
       - uses: actions/cache@v5
@@ -53,7 +53,7 @@ jobs:
     timeout-minutes: 90
     # Root on Debian, where .ci/setup installs the tools. Tests mount disks and make networks.
     container:
-      image: golang:1.26
+      image: golang:1.27
       options: --privileged --init --shm-size=4g
     env:
       GOCACHE: /cache/go-build
@@ -89,7 +89,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           check-latest: true
       - run: make portable
       - run: sudo env "PATH=$PATH" make install-check
@@ -103,7 +103,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           check-latest: true
       - run: make portable
 
@@ -116,7 +116,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           check-latest: true
       - run: go build -o bin/shoal.exe ./cmd/shoal
       - run: go test -short ./broker/packet ./broker/topic ./cmd/shoal/internal/cli ./cmd/shoal/internal/mqttclient

@@ -80,7 +80,7 @@ func (fake) Drifted(int) {}
 var _ interface{ Drifted(int) } = fake{}`
 	dir := t.TempDir()
 	if err := os.CopyFS(dir, fstest.MapFS{
-		"go.mod": {Data: []byte("module m\ngo 1.26\n")}, "a/a.go": {Data: []byte(caller)},
+		"go.mod": {Data: []byte("module m\ngo 1.27\n")}, "a/a.go": {Data: []byte(caller)},
 		"b/b.go": {Data: []byte(callee)}, "btest/b.go": {Data: []byte(helper)},
 	}); err != nil {
 		t.Fatal(err)

@@ -12,7 +12,7 @@ import (
 func inModule(t *testing.T, files map[string]string) {
 	t.Helper()
 	t.Chdir(t.TempDir())
-	files["go.mod"] = "module m\n\ngo 1.26\n"
+	files["go.mod"] = "module m\n\ngo 1.27\n"
 	for name, text := range files {
 		if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
 			t.Fatal(err)
