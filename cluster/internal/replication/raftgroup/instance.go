@@ -92,7 +92,7 @@ func newInstance(g *Replica, founders []raft.Server) (i *instance, notify chan b
 	i.transport.SetElection(c.Election)
 	i.transport.SetFlush(c.Logs.AwaitStored)
 	logs := &logStore{GroupLog: c.Logs, fatal: c.Fatal, lineage: g.lineage}
-	if i.Raft, err = raft.NewRaft(config, &fsm{replica: g, installs: c.State.Installs()}, logs, logs, c.State.SnapshotStore(), i.transport); err != nil {
+	if i.Raft, err = newRaft(config, &fsm{replica: g, installs: c.State.Installs()}, logs, c.State.SnapshotStore(), i.transport); err != nil {
 		return nil, nil, err
 	}
 	logs.instance.Store(i)

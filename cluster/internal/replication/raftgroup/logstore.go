@@ -44,11 +44,32 @@ func (s *logStore) StoreLogs(logs []*raft.Log) error {
 // node's stop short. So its goroutine ends here, as in fsm.stop.
 func (s *logStore) SetUint64(key []byte, value uint64) error {
 	err := s.GroupLog.SetUint64(key, value)
-	if err != nil && bytes.Equal(key, KeyCurrentTerm) && s.instance.Load() != nil {
-		s.fatal(fmt.Errorf("store the term: %w", err))
-		runtime.Goexit()
+	if err == nil || !bytes.Equal(key, KeyCurrentTerm) {
+		return err
 	}
+	if err = fmt.Errorf("store the term: %w", err); s.instance.Load() == nil {
+		panic(termError{err})
+	}
+	s.fatal(err)
+	runtime.Goexit()
 	return err
+}
+
+// termError is the panic with which SetUint64 leaves raft.NewRaft, which stores the term before it starts any goroutine.
+type termError struct{ error }
+
+// newRaft is raft.NewRaft, but returns an error if the term cannot be stored.
+func newRaft(c *raft.Config, f raft.FSM, logs *logStore, snapshots raft.SnapshotStore, t raft.Transport) (r *raft.Raft, err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			cause, is := p.(termError)
+			if !is {
+				panic(p)
+			}
+			err = cause.error
+		}
+	}()
+	return raft.NewRaft(c, f, logs, logs, snapshots, t)
 }
 
 // maySendFirst runs in raft's main loop, so neither the role nor the voters change meanwhile.

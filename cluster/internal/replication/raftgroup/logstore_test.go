@@ -2,14 +2,18 @@ package raftgroup
 
 import (
 	"errors"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
+	"github.com/shoalmq/shoal/storage"
 	"github.com/shoalmq/shoal/storage/storagetest"
 )
 
@@ -97,4 +101,22 @@ func TestTermThatCannotBeStoredStopsTheNode(t *testing.T) {
 		must(t, c.Close())
 		_ = c.logs.Close() // it reports the failure again
 	})
+}
+
+// TestTermThatCannotBeStoredFailsTheStart: raft stores its term when it opens, and would panic.
+func TestTermThatCannotBeStoredFailsTheStart(t *testing.T) {
+	path := t.TempDir()
+	dir, err := storage.Open(path, storage.Options{NodeID: "a", Logger: slog.New(slog.DiscardHandler)})
+	must(t, err)
+	defer dir.Close()
+	log, err := dir.OpenLog(storage.LogOptions{})
+	must(t, err)
+	defer log.Close()
+	defer storagetest.WatchFlushes(path, func(string, *os.File) func() { return nil })()
+	config := raft.DefaultConfig()
+	config.LocalID = "a"
+	_, transport := raft.NewInmemTransport("a")
+	if _, err := newRaft(config, &raft.MockFSM{}, &logStore{GroupLog: log.Group(1)}, raft.NewInmemSnapshotStore(), transport); !errors.Is(err, syscall.EIO) {
+		t.Errorf("the start ends with %v", err)
+	}
 }
