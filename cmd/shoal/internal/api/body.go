@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net/http"
+	"reflect"
 
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -56,11 +58,45 @@ func (r *request) decodeBody(into any, maxBytes int64) error {
 	case errors.As(err, new(*http.MaxBytesError)):
 		return tooLarge("body: more than %d bytes%s", maxBytes, remedy)
 	case err != nil:
-		return &Refusal{http.StatusBadRequest, fmt.Sprintf("body: %.500s", err)}
+		return &Refusal{http.StatusBadRequest, fmt.Sprintf("body: %.500s", describeJSONError(err))}
 	case d.More(): // further objects would be ignored silently
 		return &Refusal{http.StatusBadRequest, "body: want one JSON object, and nothing after it"}
 	}
 	return nil
+}
+
+// describeJSONError names the field and what it takes, where the decoder would name Go types.
+func describeJSONError(err error) string {
+	wrong, is := errors.AsType[*json.UnmarshalTypeError](err)
+	if !is {
+		return err.Error()
+	}
+	text := fmt.Sprintf("want %s, not a JSON %s", describeJSONType(wrong.Type), wrong.Value)
+	if wrong.Err != nil {
+		text = wrong.Err.Error()
+	}
+	if wrong.Field == "" {
+		return text
+	}
+	return wrong.Field + ": " + text
+}
+
+func describeJSONType(t reflect.Type) string {
+	switch v := reflect.Zero(t); {
+	case v.CanUint():
+		return fmt.Sprint("a whole number from 0 to ", uint64(math.MaxUint64)>>(64-t.Bits()))
+	case v.CanInt():
+		return "a whole number"
+	case v.CanFloat():
+		return "a number"
+	case t.Kind() == reflect.Bool:
+		return "true or false"
+	case t.Kind() == reflect.String, t == reflect.TypeFor[[]byte]():
+		return "a string"
+	case t.Kind() == reflect.Slice:
+		return "an array"
+	}
+	return "an object"
 }
 
 // entryCounter passes JSON on, and fails once it has too many entries. The decoder checks the syntax.
