@@ -54,7 +54,7 @@ export function Charts({ topic, messages, current, histories, now: clock, params
   const figures = useNumericFields(topic, messages, keeping(all, topic).length > 0);
 
   // The first message with a number decides what is shown until the user chooses.
-  const first = useRef<{ field: string; age: number }>();
+  const first = useRef<{ field: string; age: number }>(undefined);
   const field = first.current ? undefined : measured(figures)[0];
   if (current && field !== undefined && (histories.data ?? histories.error)) first.current = { field, age: clock - current.time };
   const fields = (chartsOf(params, topic.startsWith("spBv1.0/")) ?? (first.current ? [first.current.field] : [])).slice(0, maxCharts);
@@ -127,7 +127,7 @@ interface StoredProps extends Pick<Props, "topic" | "now" | "params" | "set"> {
 export function StoredChart({ topic, device, field, unit, bounds, lastAt, now: clock, params, set, title }: StoredProps): VNode {
   const histories = useHistories();
   const [isAsking, setAsking] = useState(false);
-  const last = useRef<number>(); // the row may leave the screen
+  const last = useRef<number>(undefined); // the row may leave the screen
   last.current = lastAt ?? last.current;
   const history = keeping(histories.data?.items ?? [], topic)[0];
   const now = Math.max(clock, history ? newestOf(history) : 0);

@@ -31,7 +31,7 @@ interface Props {
 // Preview belongs into a form. It waits for a message until the form closes, and writes nothing.
 export function Preview({ filters, test }: Props): VNode {
   const [state, setState] = useState<{ waiting?: string[]; tested?: Tested; error?: string }>({});
-  const running = useRef<AbortController>();
+  const running = useRef<AbortController>(undefined);
   const result = useRef<HTMLDivElement>(null);
   useEffect(() => () => running.current?.abort(), []);
   useEffect(() => void (running.current && result.current?.scrollIntoView({ block: "nearest" })), [state]);

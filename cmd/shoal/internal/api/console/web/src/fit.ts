@@ -41,7 +41,7 @@ function measure(box: HTMLElement, table: HTMLTableElement, { form, scale }: Lay
 
 // useFit lays out the table in box after each render. On a wall the box has a fixed height: rows beyond it are hidden, and
 // the layout gets denser if that shows the first `urgent` rows. A change of `columns` starts from the best layout.
-export function useFit(box: RefObject<HTMLElement>, isWall: boolean, urgent: number, columns: string): Fit {
+export function useFit(box: RefObject<HTMLElement | null>, isWall: boolean, urgent: number, columns: string): Fit {
   const [shown, setShown] = useState(0);
   const [isBrief, setBrief] = useState(false);
   const [, setResizes] = useState(0);

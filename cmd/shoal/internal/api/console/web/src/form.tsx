@@ -92,7 +92,7 @@ export function Input({ label, wide, ...props }: { label: string; wide?: boolean
   return <Field label={label} class={wide ? "wide" : ""}><input spellcheck={false} autocapitalize="off" autocomplete="off" {...props} /></Field>;
 }
 
-export const Check = ({ label, ...props }: { label: string } & InputHTMLAttributes<HTMLInputElement>): VNode => (
+export const Check = ({ label, ...props }: { label: string } & Omit<InputHTMLAttributes<HTMLInputElement>, "type" | "role">): VNode => (
   <label class="check"><input type="checkbox" {...props} />{label}</label>
 );
 

@@ -2,7 +2,9 @@
 
 export interface Api {
   get: {
-    "openapi.json": {};
+    "openapi.json": {
+      [k: string]: unknown;
+    };
     login: Caller;
     status: Status;
     digest: GroupDigest[];
@@ -117,7 +119,9 @@ export interface Api {
     login: Login;
     logout: Caller;
     "cluster/{operation}": Operated;
-    "backup/confirm": {};
+    "backup/confirm": {
+      [k: string]: never;
+    };
     restore: Restored;
     histories: History;
     "history/change": History;
@@ -591,7 +595,6 @@ export interface DevicePage {
   next?: string;
   note?: string;
   count?: DeviceCount;
-  minItems?: 0;
 }
 export interface Device {
   client: string;
@@ -657,7 +660,6 @@ export interface Traffic {
   items: TrafficSample[];
   missing?: string[];
   next?: string;
-  minItems?: 0;
 }
 export interface TrafficSample {
   time: string;
@@ -685,7 +687,6 @@ export interface TopicList {
   sampling: number;
   full?: boolean;
   silent?: SilentNode[];
-  minItems?: 0;
 }
 export interface TopicRow {
   name: string;
@@ -700,7 +701,6 @@ export interface TopicRow {
 export interface MessageReadings {
   items?: MessageReading[];
   cut?: boolean;
-  minItems?: 0;
 }
 export interface MessageReading {
   field: string;
@@ -727,7 +727,6 @@ export interface TopicMessages {
   next: string;
   skipped?: boolean;
   silent?: SilentNode[];
-  minItems?: 0;
 }
 export interface TopicMessage {
   time: string;
@@ -741,8 +740,6 @@ export interface TopicMessage {
   readings?: MessageReadings;
   truncated?: boolean;
   properties?: MessageProperties;
-  required?: [];
-  additionalProperties?: never;
 }
 export interface MessageProperties {
   payload_format?: number;
@@ -760,7 +757,6 @@ export interface HistoryPage {
   items: History[];
   missing?: string[];
   next?: string;
-  minItems?: 0;
 }
 export interface History {
   name: string;
@@ -807,7 +803,6 @@ export interface HistoryMessages {
   items: HistoryMessage[];
   next?: string;
   missed?: number;
-  minItems?: 0;
 }
 export interface HistoryMessage {
   offset: number;
@@ -820,8 +815,6 @@ export interface HistoryMessage {
   payload_base64?: string;
   properties?: MessageProperties;
   readings?: MessageReadings;
-  required?: [];
-  additionalProperties?: never;
 }
 export interface HistoryStats {
   items: HistoryInterval[];
@@ -829,7 +822,6 @@ export interface HistoryStats {
   too_late?: number;
   next?: string;
   missed?: number;
-  minItems?: 0;
 }
 export interface HistoryInterval {
   topic: string;
@@ -858,7 +850,6 @@ export interface ReadingList {
   full?: boolean;
   full_at?: string;
   problems?: string[];
-  minItems?: 0;
 }
 export interface ReadingRow {
   topic: string;
@@ -924,7 +915,6 @@ export interface QueuePage {
   items: QueuedMessage[];
   missing_messages?: QueueRange[];
   next?: string;
-  minItems?: 0;
 }
 export interface QueuedMessage {
   queued_at: string;
@@ -940,8 +930,6 @@ export interface QueuedMessage {
   payload_base64?: string;
   truncated?: boolean;
   properties?: MessageProperties;
-  required?: [];
-  additionalProperties?: never;
 }
 export interface QueueRange {
   messages: number;
@@ -960,8 +948,6 @@ export interface RetainedMessage {
   sparkplug?: string;
   readings?: MessageReadings;
   properties?: MessageProperties;
-  required?: [];
-  additionalProperties?: never;
 }
 export interface Loss {
   node: string;
@@ -1092,7 +1078,6 @@ export interface UserPage {
   next?: string;
   total: number;
   note?: string;
-  minItems?: 0;
 }
 export interface User {
   name: string;
@@ -1118,7 +1103,6 @@ export interface UserGroupPage {
   items: UserGroup[];
   missing?: string[];
   next?: string;
-  minItems?: 0;
 }
 export interface UserGroup {
   name: string;
@@ -1259,7 +1243,6 @@ export interface SessionsLimited {
   connected: number;
   missing?: string[];
   next?: string;
-  minItems?: 0;
 }
 export interface QueueRemoval {
   messages: number;
@@ -1271,7 +1254,6 @@ export interface QueueRemoval {
 }
 export interface RetainedPreviews {
   items: RetainedPreview[];
-  minItems?: 0;
 }
 export interface RetainedPreview {
   topic: string;
@@ -1381,8 +1363,6 @@ export interface ConnectorSample {
   files?: {
     [k: string]: string;
   };
-  required?: [];
-  additionalProperties?: never;
 }
 export interface Deleted {
   items: string[];
@@ -1391,7 +1371,6 @@ export interface Deleted {
   note?: string;
   sessions?: string[];
   session_count?: number;
-  minItems?: 0;
 }
 export interface Event {
   time: string;
@@ -1470,7 +1449,9 @@ export interface LoginRequest {
   password: string;
   stay?: boolean;
 }
-export interface LogoutRequest {}
+export interface LogoutRequest {
+  [k: string]: never;
+}
 export interface NewBan {
   client?: string;
   user?: string;
@@ -1524,6 +1505,9 @@ export interface Publish {
   topic: string;
   payload?: string;
   payload_base64?: string;
+  /**
+   * @default 1
+   */
   qos?: 0 | 1 | 2;
   retain?: boolean;
 }

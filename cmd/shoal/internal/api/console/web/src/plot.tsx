@@ -40,7 +40,7 @@ export const moment = (time: number): string => new Date(time).toLocaleString("e
 // Plot draws each line as its means, in a band from its minima to its maxima.
 export function Plot({ title, lines, bounds, from, to, zoom }: Props): VNode {
   const box = useRef<HTMLDivElement>(null);
-  const plot = useRef<uPlot>();
+  const plot = useRef<uPlot>(undefined);
   const [pointed, setPointed] = useState<number>(); // the time under the pointer
   const data = useMemo(() => columns(lines), [lines]);
   const latest = useRef({ lines, from, to, zoom });

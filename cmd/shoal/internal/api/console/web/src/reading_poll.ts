@@ -9,7 +9,7 @@ import { may } from "./role.ts";
 // useReadings asks only if there is a query, and the role may read. data is null otherwise.
 export function useReadings(query: Params | undefined, every: number): Poll<ReadingList | null> {
   const key = JSON.stringify(query);
-  const hadRows = useRef<string>(); // the key of the last answer, if that had rows
+  const hadRows = useRef<string>(undefined); // the key of the last answer, if that had rows
   return usePoll(async (signal) => {
     if (!query || !may("read")) return null;
     const list = await get("readings", query, signal);

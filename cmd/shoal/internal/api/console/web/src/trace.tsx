@@ -66,7 +66,7 @@ async function followFor(seconds: number, query: URLSearchParams, signal: AbortS
 // Trace shows what happens to a client, a topic or an address, as shoal trace does.
 export function Trace({ route }: { route: Route }): VNode {
   const [log, setLog] = useState<Log>();
-  const stop = useRef<AbortController>();
+  const stop = useRef<AbortController>(undefined);
   useLayoutEffect(() => () => stop.current?.abort(), []);
 
   const run = async (v: Values): Promise<void> => {
