@@ -116,7 +116,7 @@ func (l tlsLibrary) check(t *testing.T) {
 		t.Fatalf("%v: apt-get install lib%s-dev, or choose other programs with INTEROP", err, l.name)
 	}
 	built := filepath.Join(t.TempDir(), "device")
-	command(t, "", "cc", append([]string{"-o", built, interopSource(t, "devices/main.c"), interopSource(t, "devices/"+l.name+".c")}, l.link...)...)
+	command(t, "", "cc", append([]string{"-std=gnu23", "-o", built, interopSource(t, "devices/main.c"), interopSource(t, "devices/"+l.name+".c")}, l.link...)...)
 	newDevice := func(n initialized, user string) smallDevice {
 		return smallDevice{program: built, suites: "all", clock: "set", user: user, password: n.shoal("user", "add", user, "--group=devices")}
 	}

@@ -114,7 +114,7 @@ func installLibmosquitto(t *testing.T) launcher {
 	if _, err := os.Stat("/usr/include/mosquitto.h"); err != nil {
 		t.Fatalf("%v: apt-get install libmosquitto-dev, or choose other programs with INTEROP", err)
 	}
-	dir := installCached(t, interopSource(t, "libmosquitto"), []string{"reconnect.c"}, []string{"cc", "-o", "reconnect", "reconnect.c", "-lmosquitto", "-lpthread"})
+	dir := installCached(t, interopSource(t, "libmosquitto"), []string{"reconnect.c"}, []string{"cc", "-std=gnu23", "-o", "reconnect", "reconnect.c", "-lmosquitto", "-lpthread"})
 	return launcher{args: []string{filepath.Join(dir, "reconnect")}}
 }
 

@@ -19,9 +19,9 @@ type compiled struct {
 }
 
 var (
-	pahoC = compiled{header: "MQTTClient.h", command: []string{"cc", "-D_GNU_SOURCE", "testdata/client.c",
+	pahoC = compiled{header: "MQTTClient.h", command: []string{"cc", "-std=gnu23", "-D_GNU_SOURCE", "testdata/client.c",
 		"-lpaho-mqtt3cs", "-lpthread"}}
-	pahoCpp = compiled{header: "mqtt/async_client.h", command: []string{"c++", "-std=c++17", "testdata/client.cpp",
+	pahoCpp = compiled{header: "mqtt/async_client.h", command: []string{"c++", "-std=c++23", "testdata/client.cpp",
 		"-lpaho-mqttpp3", "-lpaho-mqtt3as", "-lpthread"}}
 )
 

@@ -64,7 +64,7 @@ func openPython(t *testing.T, version string) library {
 func needNode(t *testing.T) {
 	t.Helper()
 	if _, err := exec.LookPath("node"); err != nil {
-		unavailable(t, "no node: apt-get install nodejs npm")
+		unavailable(t, "no node: install Node.js 26")
 	}
 	if _, err := os.Stat("node/node_modules/mqtt"); err != nil {
 		unavailable(t, "no mqtt.js: cd cmd/shoal/test/e2e/node && npm ci")
