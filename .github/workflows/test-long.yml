@@ -29,6 +29,9 @@ jobs:
           fetch-depth: 0 # tests build earlier releases
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/setup-node@v7
+        with:
+          node-version: "26"
       - run: make ${{ matrix.make }}
       - uses: actions/upload-artifact@v6
         if: failure()

@@ -37,5 +37,8 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+      - uses: actions/setup-node@v7
+        with:
+          node-version: "26"
       - run: npm audit --package-lock-only
         working-directory: cmd/shoal/internal/api/console/web
