@@ -18,6 +18,8 @@ import (
 type feeds struct {
 	shard *ledShard
 
+	// isOwner reports whether a connection still has its session. It must not be called with mu held.
+	isOwner func(client string, conn uint64) bool
 	// overdueTransfer is the last transfer whose end the shard did not learn of in time: see awaitTransferEnd.
 	overdueTransfer atomic.Uint64
 	// wasCongested is the result of isCongested after the last entry with QoS 0 deliveries.
@@ -36,7 +38,11 @@ type feeds struct {
 }
 
 func newFeeds(s *ledShard) *feeds {
-	return &feeds{shard: s, nodes: make(map[*nodeFeed]struct{}), pendingLives: make(map[string]int)}
+	isOwner := func(client string, conn uint64) (is bool) {
+		s.replica.Read(func(m *Machine) { _, is, _ = m.Others(client, conn) })
+		return is
+	}
+	return &feeds{shard: s, isOwner: isOwner, nodes: make(map[*nodeFeed]struct{}), pendingLives: make(map[string]int)}
 }
 
 // replaceStream makes feed the only one of a node. A node abandons a stream that is stuck, and opens another one. Messages

@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/shoalmq/shoal/broker/event"
+	"github.com/shoalmq/shoal/cluster/internal/state/loss"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard"
 	"github.com/shoalmq/shoal/cluster/task"
 	"github.com/shoalmq/shoal/cluster/test/clustertest"
@@ -21,6 +22,7 @@ import (
 func newTestFeeds(t *testing.T) (*feeds, func() int) {
 	dropped := prometheus.NewCounterVec(prometheus.CounterOpts{Name: "dropped"}, []string{"reason"})
 	l := newFeeds(&ledShard{config: &Config{Dropped: dropped, Events: event.New("a")}, tasks: task.NewSet(t.Context())})
+	l.isOwner = func(client string, _ uint64) bool { return client != "gone" }
 	t.Cleanup(l.close)
 	return l, func() int {
 		lost, recorded := clustertest.Counted(t, dropped, "leader_moved"), 0
@@ -101,6 +103,18 @@ func TestWhatNobodyAsksForIsCounted(t *testing.T) {
 	l.deliver([]shard.Volatile{volatile("c", "4")}) // comes too late
 	if lost() != 4 {
 		t.Errorf("%d lost, want 4", lost())
+	}
+}
+
+// TestDeliveryToEndedConnectionBlamesNoLeader: operators would look for an election that never happened.
+func TestDeliveryToEndedConnectionBlamesNoLeader(t *testing.T) {
+	l, _ := newTestFeeds(t)
+	l.deliver([]shard.Volatile{volatile("gone", "1")})
+	l.held[0].until = l.held[0].until.Add(-volatileHoldTime)
+	l.expireHeld()
+	count := func(r loss.Reason) int { return clustertest.Counted(t, l.shard.config.Dropped, string(r)) }
+	if count(loss.LeaderMoved) != 0 || count(loss.Detached) != 1 {
+		t.Errorf("%d for the leader, %d for the connection", count(loss.LeaderMoved), count(loss.Detached))
 	}
 }
 

@@ -79,18 +79,26 @@ func (fs *feeds) hold(v shard.Volatile) {
 
 // expireHeld drops the deliveries that no node has fetched in time.
 func (fs *feeds) expireHeld() {
-	fs.mu.Lock()
-	defer fs.mu.Unlock()
+	var expired []shard.Volatile
 	now := time.Now()
+	fs.mu.Lock()
 	fs.removeHeld(func(h *heldVolatile) bool {
-		if now.Before(h.until) {
-			return false
+		isOver := !now.Before(h.until)
+		if isOver {
+			expired = append(expired, h.delivery)
 		}
-		fs.shard.dropForLeaderChange(h.delivery.Client, h.delivery.Message)
-		return true
+		return isOver
 	})
 	if len(fs.held) > 0 {
 		time.AfterFunc(time.Until(fs.held[0].until), fs.expireHeld)
+	}
+	fs.mu.Unlock()
+	for _, v := range expired {
+		if fs.isOwner(v.Client, v.Conn) {
+			fs.shard.dropForLeaderChange(v.Client, v.Message)
+		} else { // its node stops fetching before the shard hears that the connection has ended
+			fs.shard.config.drop(loss.Detached, v.Client, v.Message)
+		}
 	}
 }
 
