@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"slices"
 	"sync"
 	"time"
@@ -193,6 +194,23 @@ func (s *Server) connectorsStarting() error {
 	}
 	s.readDefinitions(all)
 	return s.connectors.Starting()
+}
+
+// CheckTargetFiles is the part of CheckTargets that contacts no host: it reads the text files of connectors. A file that is
+// missing is no error here, because a connector waits for it.
+func CheckTargetFiles(c *config.Config, _ *slog.Logger, _ *filewatch.Watcher) error {
+	var errs []error
+	for i := range c.Connectors {
+		for _, key := range config.FileKeys(&c.Connectors[i]) {
+			if info, err := os.Stat(*key.Path); key.IsPEM() || err != nil || !info.Mode().IsRegular() {
+				continue
+			}
+			if _, err := filewatch.ReadText(*key.Path); err != nil {
+				errs = append(errs, fmt.Errorf("connector %s: %s: %w", c.Connectors[i].Name, key.Name, err))
+			}
+		}
+	}
+	return errors.Join(errs...)
 }
 
 // CheckTargets connects to the targets of all connectors at once. Unlike other checks, it contacts other hosts.

@@ -46,7 +46,9 @@ a rule that matches nothing; serve logs the same ones when it starts.`,
 		}
 		c, err := config.LoadPartly(cmd.Flags(), os.Environ())
 		checks := slices.Concat(server.FileChecks, server.DiskChecks)
-		if !*offline {
+		if *offline {
+			checks = append(checks, server.CheckTargetFiles)
+		} else {
 			checks = append(checks, server.CheckTargets)
 		}
 		found := runChecks(c, err, checks)

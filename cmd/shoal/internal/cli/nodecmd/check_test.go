@@ -36,6 +36,7 @@ func checkScene(t *testing.T) (dir string, run func(line string) (code int, outp
 		"jwt":   "authentication: {jwt: {algorithms: RS256, jwks-url: 'http://127.0.0.1:1/keys'}}\n",
 		"jwks":  "authentication: {jwt: {algorithms: RS256, jwks-file: " + dir + "/garbage, audience: a, issuer: i}}\n",
 		"own":   "listeners: {name: own, addr: '127.0.0.1:1', acl-rules: " + dir + "/garbage}\n",
+		"hook":  "connectors: {name: h, topics: t, http: {url: 'http://127.0.0.1:1/', headers-file: " + dir + "/latin1}}\n",
 		"wrong": "shards: many\nlog-levle: info\n", "limits": "limits: {users: {ann: {}, bob: {}}}\n",
 	} {
 		path := filepath.Join(dir, name)
@@ -106,6 +107,7 @@ func TestConfigCheck(t *testing.T) {
 		{args: "--password-file={passwords} --acl-file={doubtful}", warnings: []string{"doubtful:2: topic \"plant/*\"", `doubtful:1: user "bob" is in no password file`, "doubtful:3: topic \"${username}/#\""}},
 		{args: "{limits} --password-file={passwords}", warnings: []string{`limits: users: "bob" is in no password file`}},
 		{args: "--acl-file={latin1}", errors: []string{"latin1: line 1: is not UTF-8"}},
+		{args: "{hook} --offline", errors: []string{"connector h: headers-file: latin1: line 1: is not UTF-8"}},
 		{args: "--password-file={empty}", warnings: []string{"empty: has no users"}},
 		{args: "{jwt}", warnings: []string{"set audience and issuer"}},
 		{args: tls + "--tls-cert={expired} --tls-key={expiredkey}", warnings: []string{"a certificate has expired"}},
