@@ -9,6 +9,8 @@ import (
 	"net/http"
 	"reflect"
 
+	"golang.org/x/text/encoding"
+	"golang.org/x/text/transform"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
@@ -50,7 +52,8 @@ func (r *request) decodeBody(into any, maxBytes int64) error {
 	if fitting := max(r.memoryLimit()/bodyMemoryDivisor, types.MaxImportBytes); fitting < maxBytes {
 		maxBytes, remedy = fitting, "; a node with a higher memory-limit takes more"
 	}
-	d := json.NewDecoder(&entryCounter{from: http.MaxBytesReader(nil, r.Body, maxBytes)})
+	// The decoder would replace bytes that are not UTF-8, and so change topics and names.
+	d := json.NewDecoder(&entryCounter{from: transform.NewReader(http.MaxBytesReader(nil, r.Body, maxBytes), encoding.UTF8Validator)})
 	d.DisallowUnknownFields()
 	switch err := d.Decode(into); { // it builds nothing before it has read the whole value
 	case errors.As(err, new(*Refusal)):
@@ -67,8 +70,16 @@ func (r *request) decodeBody(into any, maxBytes int64) error {
 
 // describeJSONError names the field and what it takes, where the decoder would name Go types.
 func describeJSONError(err error) string {
+	if syntax, is := errors.AsType[*json.SyntaxError](err); is {
+		return fmt.Sprintf("byte %d: %v", syntax.Offset, err)
+	}
 	wrong, is := errors.AsType[*json.UnmarshalTypeError](err)
-	if !is {
+	switch {
+	case errors.Is(err, encoding.ErrInvalidUTF8):
+		return "is not UTF-8, as JSON has to be"
+	case errors.Is(err, io.EOF):
+		return "is empty; want a JSON object"
+	case !is:
 		return err.Error()
 	}
 	text := fmt.Sprintf("want %s, not a JSON %s", describeJSONType(wrong.Type), wrong.Value)
