@@ -31,6 +31,7 @@ const oldDataInterval = 50 * time.Millisecond
 // oldClusterError is the reason for which a node does not start beside nodes of an old release.
 func oldClusterError(who string) error {
 	return fmt.Errorf("%s runs an older release, and the cluster is not fully upgraded to %[2]s, where a rolling upgrade has to start. "+
+		"A member that is down counts with its last release until it is removed. "+
 		"Start this node with its former binary again, which loses nothing. Then either upgrade all nodes to %[2]s first, "+
 		"or stop all nodes, and start them all with this binary: see docs/upgrading.md", who, logformat.PreviousRelease)
 }
