@@ -23,7 +23,7 @@
 //     and never if it is Ordered.
 //   - A retained message never follows a newer message of its topic.
 //   - A transient session gets the retained messages of a SUBSCRIBE before the live ones of its new subscriptions, unless the
-//     replay stalls or too many wait. For a durable session, its shard sees to that.
+//     replay stalls, or these would overflow or expire. For a durable session, its shard sees to that.
 //   - A large payload that waits, in a queue, a page or the output, is the one in Wire.Payloads.
 //   - Replays have at most one Read under way.
 //   - Whatever waits for a time has asked for Tick in Ready.Wake.

@@ -182,7 +182,9 @@ func (t *Turn) start(d *session.Delivery) bool {
 // enqueue queues a delivery, which must own its message, or drops it and returns false.
 func (t *Turn) enqueue(d *session.Delivery) bool {
 	if q := t.ensureQueue(); q.session.Queued() == 0 {
-		q.lastProgress = t.env.Now
+		if q.lastProgress = t.env.Now; q.delayed != nil {
+			q.delayed.catchesUp = false
+		}
 	}
 	if t.updateLoan(); !t.makeRoom(d) {
 		t.lose(d.Message, QueueFull)

@@ -21,6 +21,9 @@ type delayedQoS0 struct {
 	overtaken uint64
 	// wasGated: the wait has met a closed gate, or entries that wait for SUBACK, so the client gets its time anew.
 	wasGated bool
+	// catchesUp: the queue has not been empty since a snapshot ended. That backlog is no sign of a slow client, so the
+	// wait counts from the client's last acknowledgement.
+	catchesUp bool
 	// postponed is nil while it would be empty.
 	postponed *postponedQoS0
 	// absentTo, if not 0, is an entry for which nothing waits, because it has not come. The next entry clears it.
@@ -33,6 +36,13 @@ func (q *queue) ensureDelayed() *delayedQoS0 {
 		q.delayed = new(delayedQoS0)
 	}
 	return q.delayed
+}
+
+// letCatchUp follows the end of a snapshot.
+func (t *Turn) letCatchUp() {
+	if t.s.Queued() > 0 {
+		t.s.queue.ensureDelayed().catchesUp = true
+	}
 }
 
 // hasSent reports whether no entry up to seq is still to be sent.
@@ -108,7 +118,11 @@ func (t *Turn) checkDelayed() {
 	if delayed.checkAt = 0; len(delayed.list) == 0 {
 		return
 	}
-	left := delayed.list[0].Age + maxQoS0Delay - t.env.Now
+	since := delayed.list[0].Age
+	if delayed.catchesUp {
+		since = max(since, t.s.queue.lastProgress)
+	}
+	left := since + maxQoS0Delay - t.env.Now
 	if isHeld := t.env.Serving && t.isGated() || t.s.queue.early != nil; isHeld || delayed.wasGated {
 		delayed.wasGated, left = isHeld, maxQoS0Delay
 	}

@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"math"
 	"slices"
 	"time"
 
@@ -11,7 +12,7 @@ import (
 
 // This file lets the retained messages of a SUBSCRIBE come before the live messages that its new subscriptions bring, because
 // tools take the first live message for the end of the retained ones. A live message that replaces a retained one counts as
-// retained. If the replays stall, or too much waits, live messages pass.
+// retained. If the replays stall, or what waits would overflow or expire, live messages pass.
 
 // Snapshot is one SUBSCRIBE of a transient session, until its replays have passed all topics.
 type Snapshot struct {
@@ -36,7 +37,12 @@ type snapshots struct {
 	bytes, acked int
 	// progressAt is when a replay has last moved, or the wait has begun. checkAt is when checkSnapshots is due, 0 for never.
 	progressAt, checkAt time.Duration
+	// dueAt is when a message that waits will have spent half of its lifetime.
+	dueAt time.Duration
 }
+
+// endAt returns when live messages have to pass.
+func (all *snapshots) endAt() time.Duration { return min(all.progressAt+maxReplayStall, all.dueAt) }
 
 type newFilter struct {
 	filter string
@@ -144,8 +150,14 @@ func (t *Turn) hasRoomToWait(d *session.Delivery) bool {
 func (t *Turn) keepWaiting(s *Snapshot, d session.Delivery) {
 	rs := t.s.replays
 	all := &rs.snapshots
-	if all.checkAt == 0 {
-		all.progressAt, all.checkAt = t.env.Now, t.wakeAfter(maxReplayStall)
+	if all.bytes == 0 {
+		all.progressAt, all.dueAt = t.env.Now, math.MaxInt64
+	}
+	if d.Message.ExpiryMs != nil { // the other half is for the time in which the client catches up
+		all.dueAt = min(all.dueAt, t.env.Now+remainingExpiry(&d)/2)
+	}
+	if all.checkAt == 0 || all.endAt() < all.checkAt {
+		all.checkAt = t.wakeAfter(all.endAt() - t.env.Now)
 	}
 	d.Age, d.Message = t.env.Now-d.Age, rs.keep(t.env.Payloads, d.Message)
 	s.waiting = append(s.waiting, d)
@@ -190,6 +202,7 @@ func (t *Turn) endSnapshots(rs *replayState, evenOpen bool) {
 			}
 		}
 		t.offerWaiting(rs, s)
+		t.letCatchUp()
 		s.filters = nil
 		return true
 	})
@@ -219,13 +232,13 @@ func (t *Turn) offerWaiting(rs *replayState, s *Snapshot) {
 	s.waiting = nil
 }
 
-// checkSnapshots lets live messages pass if the replays have stalled.
+// checkSnapshots lets live messages pass if the replays have stalled, or a message is due.
 func (t *Turn) checkSnapshots(rs *replayState) {
 	all := &rs.snapshots
 	if all.checkAt = 0; all.bytes == 0 {
 		return
 	}
-	if left := all.progressAt + maxReplayStall - t.env.Now; left > 0 {
+	if left := all.endAt() - t.env.Now; left > 0 {
 		all.checkAt = t.wakeAfter(left)
 		return
 	}

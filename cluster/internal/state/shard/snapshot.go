@@ -38,17 +38,22 @@ type snapshots struct {
 	list []*snapshot
 	// movedMs is when a page was last queued or acknowledged, or the wait began.
 	movedMs uint64
+	// dueMs is when one of the messages that wait will have spent half of its lifetime.
+	dueMs uint64
 	// byTopic says where messages of a topic wait. All later ones must wait there too.
 	byTopic map[string]*snapshot
 	// messages and bytes count what waits, and queued and queuedBytes the part with QoS 1 and 2.
 	messages, bytes, queued, queuedBytes int
 }
 
+// endMs returns when the messages that wait have to pass.
+func (all *snapshots) endMs() uint64 { return min(all.movedMs+maxReplayStallMs, all.dueMs) }
+
 // snapshotTable finds the sessions whose waiting messages may be due.
 type snapshotTable struct {
 	// count is the number of sessions with snapshots.
 	count int
-	// waiting has the sessions with waiting messages. None of them stalls before checkMs.
+	// waiting has the sessions with waiting messages. None of these has to pass before checkMs.
 	waiting map[*session]struct{}
 	checkMs uint64
 	// moved has the sessions that releaseSnapshots has to look at.
@@ -188,15 +193,24 @@ func (c *waitingCopy) bytes() int {
 func (m *machine) keepWaiting(s *session, x *snapshot, c waitingCopy) {
 	all := s.snapshots()
 	if all.messages == 0 {
-		all.byTopic, m.snapshots.waiting[s] = map[string]*snapshot{}, struct{}{}
-		if at := all.movedMs + maxReplayStallMs; at < m.snapshots.checkMs {
-			if m.snapshots.checkMs = at; m.eff != nil {
-				m.eff.DeadlineMoved = true
-			}
+		all.byTopic, all.dueMs, m.snapshots.waiting[s] = map[string]*snapshot{}, body.Never, struct{}{}
+	}
+	x.waiting = append(x.waiting, c)
+	all.index(x, &c)
+	all.count(&c, 1)
+	if at := all.endMs(); at < m.snapshots.checkMs {
+		if m.snapshots.checkMs = at; m.eff != nil {
+			m.eff.DeadlineMoved = true
 		}
 	}
-	x.waiting, all.byTopic[c.message.Topic] = append(x.waiting, c), x
-	all.count(&c, 1)
+}
+
+// index records that c waits for x. Only half of its lifetime may pass so: the rest is for the time in which the client catches up.
+func (all *snapshots) index(x *snapshot, c *waitingCopy) {
+	all.byTopic[c.message.Topic] = x
+	if lifetime := c.message.ExpiryMs; lifetime != nil {
+		all.dueMs = min(all.dueMs, c.atMs+*lifetime/2)
+	}
 }
 
 func (all *snapshots) count(c *waitingCopy, sign int) {
@@ -262,7 +276,8 @@ func (m *machine) endSnapshots(s *session) {
 	}
 }
 
-// endStalledSnapshots ends the snapshots that have made no progress for maxReplayStallMs while messages wait for them.
+// endStalledSnapshots ends the snapshots that have made no progress for maxReplayStallMs while messages wait for them, and
+// those whose messages are due.
 func (m *machine) endStalledSnapshots() {
 	t := &m.snapshots
 	if m.now.Clock < t.checkMs || m.sessions.loading != nil {
@@ -270,7 +285,7 @@ func (m *machine) endStalledSnapshots() {
 	}
 	t.checkMs = body.Never
 	for s := range t.waiting {
-		if at := s.snapshots().movedMs + maxReplayStallMs; at <= m.now.Clock {
+		if at := s.snapshots().endMs(); at <= m.now.Clock {
 			m.endSnapshots(s)
 		} else {
 			t.checkMs = min(t.checkMs, at)
@@ -326,9 +341,10 @@ func (m *machine) release(s *session) {
 func (m *machine) indexWaiting(s *session) {
 	all := s.snapshots()
 	clear(all.byTopic)
+	all.dueMs = body.Never
 	for _, x := range all.list {
 		for i := range x.waiting {
-			all.byTopic[x.waiting[i].message.Topic] = x
+			all.index(x, &x.waiting[i])
 		}
 	}
 	if all.messages == 0 {

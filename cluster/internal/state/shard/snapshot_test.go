@@ -105,6 +105,14 @@ func TestWaitingMessagesPass(t *testing.T) {
 			f.tick(maxReplayStallMs)
 			return ""
 		},
+		"half of a lifetime": func(f *valueFixture) string {
+			f.do(&shoalpb.Command{Append: &shoalpb.Append{Message: &shoalpb.Message{Topic: "b", Payload: []byte("b2"), Qos: 1, ExpiryMs: new(uint64(1000))}}})
+			f.restore()
+			f.tick(499)
+			f.expect("")
+			f.tick(1)
+			return " b2"
+		},
 		"next connection": func(f *valueFixture) string {
 			f.do(&shoalpb.Command{Close: &shoalpb.Close{Client: "s", Conn: f.conn, Drained: true}})
 			f.conn = f.open("s")
