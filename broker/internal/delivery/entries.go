@@ -83,7 +83,9 @@ func (t *Turn) addEntry(d *session.Delivery) {
 		q.session.Deliver(*d)
 	case d.Seq > q.session.LastSeq(): // otherwise a new leader has sent it again
 		q.session.Deliver(t.toQueued(d))
-		q.setDeadline(d.Seq, d, t.env.Now)
+		if q.setDeadline(d.Seq, d, t.env.Now); d.Retain {
+			q.letCatchUp(t.env.Now)
+		}
 	}
 }
 

@@ -182,9 +182,7 @@ func (t *Turn) start(d *session.Delivery) bool {
 // enqueue queues a delivery, which must own its message, or drops it and returns false.
 func (t *Turn) enqueue(d *session.Delivery) bool {
 	if q := t.ensureQueue(); q.session.Queued() == 0 {
-		if q.lastProgress = t.env.Now; q.delayed != nil {
-			q.delayed.catchesUp = false
-		}
+		q.lastProgress = t.env.Now
 	}
 	if t.updateLoan(); !t.makeRoom(d) {
 		t.lose(d.Message, QueueFull)

@@ -17,13 +17,12 @@ type delayedQoS0 struct {
 	list    []session.Delivery // Age is when the wait began
 	bytes   int
 	checkAt time.Duration // when checkDelayed is due, 0 for never
+	// catchUpUntil is the earliest end of a wait: see letCatchUp.
+	catchUpUntil time.Duration
 	// overtaken is the last entry that a delivery has not waited for. Until that is sent, the client may be behind.
 	overtaken uint64
 	// wasGated: the wait has met a closed gate, or entries that wait for SUBACK, so the client gets its time anew.
 	wasGated bool
-	// catchesUp: the queue has not been empty since a snapshot ended. That backlog is no sign of a slow client, so the
-	// wait counts from the client's last acknowledgement.
-	catchesUp bool
 	// postponed is nil while it would be empty.
 	postponed *postponedQoS0
 	// absentTo, if not 0, is an entry for which nothing waits, because it has not come. The next entry clears it.
@@ -38,10 +37,11 @@ func (q *queue) ensureDelayed() *delayedQoS0 {
 	return q.delayed
 }
 
-// letCatchUp follows the end of a snapshot.
-func (t *Turn) letCatchUp() {
-	if t.s.Queued() > 0 {
-		t.s.queue.ensureDelayed().catchesUp = true
+// letCatchUp follows retained messages for a new subscription. They and what has waited for them are a backlog that does not
+// show a slow client, so QoS 0 keeps its place for as long as the client goes on working it off. q may be nil.
+func (q *queue) letCatchUp(now time.Duration) {
+	if q != nil && (q.delayed != nil || q.session.Queued()+q.session.InFlight() > int(q.window.Size())) {
+		q.ensureDelayed().catchUpUntil = now + maxQoS0Delay
 	}
 }
 
@@ -118,11 +118,7 @@ func (t *Turn) checkDelayed() {
 	if delayed.checkAt = 0; len(delayed.list) == 0 {
 		return
 	}
-	since := delayed.list[0].Age
-	if delayed.catchesUp {
-		since = max(since, t.s.queue.lastProgress)
-	}
-	left := since + maxQoS0Delay - t.env.Now
+	left := max(delayed.list[0].Age+maxQoS0Delay, delayed.catchUpUntil) - t.env.Now
 	if isHeld := t.env.Serving && t.isGated() || t.s.queue.early != nil; isHeld || delayed.wasGated {
 		delayed.wasGated, left = isHeld, maxQoS0Delay
 	}

@@ -202,7 +202,7 @@ func (t *Turn) endSnapshots(rs *replayState, evenOpen bool) {
 			}
 		}
 		t.offerWaiting(rs, s)
-		t.letCatchUp()
+		t.s.queue.letCatchUp(t.env.Now)
 		s.filters = nil
 		return true
 	})

@@ -31,6 +31,8 @@ func (t *Turn) adaptWindow(inFlight int) {
 	q.window.Acknowledged(inFlight-q.session.InFlight(), inFlight, t.env.Now)
 	if q.session.Queued() == 0 {
 		q.window.CaughtUp()
+	} else if q.delayed != nil && t.env.Now < q.delayed.catchUpUntil {
+		q.letCatchUp(t.env.Now)
 	}
 }
 
