@@ -62,6 +62,8 @@ type archive struct {
 	mu      sync.Mutex
 	isAway  bool
 	written map[string]time.Time // by payload, the last time
+	// wroteAt is the latest of these times.
+	wroteAt time.Time
 	sent    []*packet.Publish
 	// narrowed is when the operator first asked to take sideTopic away.
 	narrowed time.Time
@@ -115,7 +117,7 @@ func (t archiveTarget) Write(ctx context.Context, batch []target.Message) (err e
 			return
 		}
 		for _, m := range batch {
-			t.a.written[string(m.Payload)] = time.Now()
+			t.a.written[string(m.Payload)], t.a.wroteAt = time.Now(), time.Now()
 		}
 	})
 	return err
@@ -214,6 +216,11 @@ func (w *world) settleArchive() {
 		if err == nil && (s.State != connector.Running || s.Queued > 0) {
 			err = fmt.Errorf("the connector is %s (%s), with %d queued messages", s.State, s.Reason, s.Queued)
 		}
+		a.with(func() { // a new leader counts the unread messages of a history only after some seconds
+			if err == nil && time.Since(a.wroteAt) < time.Second {
+				err = errors.New("the connector is still writing")
+			}
+		})
 		return errors.Join(meterErr, err)
 	})
 	if err != nil {
