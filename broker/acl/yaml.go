@@ -159,9 +159,6 @@ func (f *fileRule) compile() (*rule, error) {
 
 // decodeStrict is node.Decode, but refuses unknown keys: a node has no option KnownFields.
 func decodeStrict(node *yaml.Node, out *fileRule) error {
-	if node.Kind == yaml.AliasNode {
-		node = node.Alias
-	}
 	if node.Kind != yaml.MappingNode {
 		return errors.New("want keys and values")
 	}
@@ -192,19 +189,12 @@ func decodeStrict(node *yaml.Node, out *fileRule) error {
 const maxKeys = 256
 
 func hasTooManyKeys(node *yaml.Node) bool {
-	if node.Kind == yaml.AliasNode {
-		node = node.Alias
-	}
 	return node.Kind == yaml.MappingNode && len(node.Content) > 2*maxKeys || slices.ContainsFunc(node.Content, hasTooManyKeys)
 }
 
 // hasEmptyValue reports whether a value is empty or contains an empty value. Such a value is refused:
 // if a list that restricts a rule has lost its entries, the rule would apply to more clients.
-// textfile.ParseYAML has refused aliases that contain themselves.
 func hasEmptyValue(node *yaml.Node) bool {
-	if node.Kind == yaml.AliasNode {
-		node = node.Alias
-	}
 	return node.Tag == "!!null" || slices.ContainsFunc(node.Content, hasEmptyValue)
 }
 

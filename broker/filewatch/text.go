@@ -46,8 +46,12 @@ func ReadBytes(path string, limit int64) ([]byte, error) { return textfile.ReadB
 // cannot be seen. The result is empty if there is none.
 func Lookalike(text string) string { return textfile.Lookalike(text) }
 
-// ParseYAML returns the root of the one document in text, or nil if it has none.
+// ParseYAML returns the root of the one document in text, or nil if it has none. The result has no aliases, no merge
+// keys (<<), and no keys at the top that begin with "x-". The aliases of an anchor share its node.
 func ParseYAML(text []byte) (*yaml.Node, error) { return textfile.ParseYAML(text) }
+
+// ParseYAMLValue is ParseYAML for the value of one key, in which "x-" has no meaning.
+func ParseYAMLValue(text []byte) (*yaml.Node, error) { return textfile.ParseYAMLValue(text) }
 
 // ParseBool reads true, yes, on or 1, and their opposites, in any case.
 func ParseBool(text string) (value, ok bool) { return textfile.ParseBool(text) }

@@ -97,6 +97,17 @@ Save files as UTF-8. UTF-16 and UTF-32 work too, if they begin with a byte order
 with the file and the line, except in comments. Lines may end with LF, CRLF or CR. Certificates, keys and CRLs
 may be PEM or DER. YAML must be indented with spaces.
 
+Anchors, aliases and the merge key '<<' work in all YAML files. Shoal ignores the keys at the top of a file that begin
+with 'x-', so they can hold anchors. Aliases may stand for 250,000 values, and one more for each byte of the file.
+
+'''yaml
+x-sensors: &sensors {publish-rate: 10, max-packet-bytes: 4KiB}
+limits:
+  groups:
+    devices: {client: *sensors}
+    cameras: {client: {<<: *sensors, max-packet-bytes: 1MiB}}
+'''
+
 ## Changing a value
 
 The column *change* says when a node applies a new value:

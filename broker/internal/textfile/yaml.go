@@ -15,7 +15,17 @@ import (
 
 // ParseYAML returns the root of the one document in text, or nil if it has none. Its errors name
 // what the parser does not: tabs, and characters that only look like YAML's spaces and quotes.
+//
+// The result has no aliases, no merge keys (<<), and no keys at the top that begin with "x-". The aliases of an anchor share
+// its node.
 func ParseYAML(text []byte) (*yaml.Node, error) {
+	root, err := ParseYAMLValue(text)
+	dropAnchorKeys(root)
+	return root, err
+}
+
+// ParseYAMLValue is ParseYAML for the value of one key, in which "x-" has no meaning.
+func ParseYAMLValue(text []byte) (*yaml.Node, error) {
 	var root *yaml.Node
 	for dec := yaml.NewDecoder(bytes.NewReader(text)); ; {
 		var doc yaml.Node
@@ -31,6 +41,9 @@ func ParseYAML(text []byte) (*yaml.Node, error) {
 		}
 		root = doc.Content[0]
 		if err := cmp.Or(checkLookalikes(root), checkExpansion(root, len(text))); err != nil {
+			return nil, err
+		}
+		if err := resolveAnchors(root); err != nil {
 			return nil, err
 		}
 	}

@@ -77,7 +77,7 @@ func FindConnector(origin, name string, text []byte) (*yaml.Node, error) {
 		if i < 0 {
 			return nil, fmt.Errorf("%s: has no connector %s", origin, value.Quoted(name))
 		}
-		root = resolveAlias(items[i])
+		root = items[i]
 	}
 	if root.Kind != yaml.MappingNode {
 		return nil, fmt.Errorf("%s:%d: want lines of the form \"key: value\"", origin, root.Line)

@@ -56,12 +56,12 @@ func readMapping(path string, root *yaml.Node) (*fileContents, error) {
 			continue
 		}
 		if sectionByName(name) != nil {
-			in.sections[name] = resolveAlias(node)
+			in.sections[name] = node
 			continue
 		}
 		value, err := scalar(node)
 		if name == messageExpiryKey {
-			err = cmp.Or(checkExpiryNode(resolveAlias(node)), err)
+			err = cmp.Or(checkExpiryNode(node), err)
 		}
 		if err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", where, err))
@@ -81,8 +81,6 @@ func (in *fileContents) has(name string) bool {
 // scalar returns a value as text. The items of a list are joined by commas.
 func scalar(n *yaml.Node) (string, error) {
 	switch n.Kind {
-	case yaml.AliasNode:
-		return scalar(n.Alias)
 	case yaml.ScalarNode:
 		if n.Tag == "!!null" {
 			return "", errors.New("has no value; leave the line out for the default")

@@ -20,6 +20,7 @@ func TestFiles(t *testing.T) {
 		{name: "quoted numbers", text: "shards: '7'\nconnect-rate: \"5\"\n", want: map[string]string{"shards": "7", "connect-rate": "5"}},
 		{name: "JSON", text: `{"shards": 7, "join": ["b", "c"]}`, want: map[string]string{"shards": "7", "join": "b,c"}},
 		{name: "a list in one line", text: "join: b,c\n", want: map[string]string{"join": "b,c"}},
+		{name: "a place for anchors, and a merge", text: "x-site: &site {host: a, zone: b}\n<<: *site\nzone: c\n", want: map[string]string{"host": "a", "zone": "c"}},
 		{name: "an anchor", text: "host: &h a\nzone: *h\n", want: map[string]string{"host": "a", "zone": "a"}},
 		{name: "a section with nothing", text: "limits:\nshards: 7\n", want: map[string]string{"shards": "7"}},
 		{name: "limits that are shared", text: "limits:\n  users:\n    ann: {client: &c {on-excess: disconnect}}\n    bob: {client: *c}\n", want: map[string]string{"shards": "6"}},

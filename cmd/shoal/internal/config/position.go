@@ -51,27 +51,19 @@ func (p position) item(i int, name string) position {
 		return at
 	}
 	if items := asList(p.node).Content; i < len(items) {
-		at.node = resolveAlias(items[i])
+		at.node = items[i]
 	}
 	return at
 }
 
 func mappingValue(n *yaml.Node, name string) *yaml.Node {
-	if n = resolveAlias(n); n == nil || n.Kind != yaml.MappingNode {
+	if n == nil || n.Kind != yaml.MappingNode {
 		return nil
 	}
 	for i := 0; i < len(n.Content); i += 2 {
 		if n.Content[i].Value == name {
-			return resolveAlias(n.Content[i+1])
+			return n.Content[i+1]
 		}
 	}
 	return nil
-}
-
-// resolveAlias returns the node that an alias refers to.
-func resolveAlias(n *yaml.Node) *yaml.Node {
-	if n != nil && n.Kind == yaml.AliasNode {
-		return n.Alias
-	}
-	return n
 }

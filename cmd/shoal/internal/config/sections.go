@@ -180,7 +180,7 @@ func (p position) readMapping(t reflect.Type) (*yaml.Node, error) {
 	section, _, _ := strings.Cut(p.name, ":")
 	for i := 0; i < len(p.node.Content); i += 2 {
 		key := p.node.Content[i]
-		at := position{p.file, resolveAlias(p.node.Content[i+1]), p.name + ": " + key.Value}
+		at := position{p.file, p.node.Content[i+1], p.name + ": " + key.Value}
 		of, known := fields[key.Value]
 		if t.Kind() == reflect.Map {
 			of, known = t.Elem(), true

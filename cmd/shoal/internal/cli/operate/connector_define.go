@@ -232,7 +232,7 @@ func (f *draftFlags) apply(keys *yaml.Node, d *connector.Draft) error {
 		value := textNode(text)
 		if strings.HasPrefix(text, "[") || strings.HasPrefix(text, "{") {
 			var err error
-			if value, err = filewatch.ParseYAML([]byte(text)); err != nil {
+			if value, err = filewatch.ParseYAMLValue([]byte(text)); err != nil {
 				return fmt.Errorf("--set %s: %w", key, err)
 			}
 		}
@@ -302,7 +302,7 @@ func findKey(n *yaml.Node, path ...string) *yaml.Node {
 		if i < 0 {
 			return nil
 		}
-		n = cmp.Or(n.Content[i+1].Alias, n.Content[i+1])
+		n = n.Content[i+1]
 	}
 	return n
 }
