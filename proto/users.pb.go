@@ -54,9 +54,14 @@ type User struct {
 	// certificate does, and empty if all do. It and removed are of format 16.
 	Certificate string `protobuf:"bytes,14,opt,name=certificate,proto3" json:"certificate,omitempty"`
 	// removed: this is no user, but what stays of a removed one, so that its certificates or its name stay refused.
-	Removed       bool `protobuf:"varint,15,opt,name=removed,proto3" json:"removed,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Removed bool `protobuf:"varint,15,opt,name=removed,proto3" json:"removed,omitempty"`
+	// managed_by is the name of the apply that manages the user, empty if none does. It and the next two are of format 19.
+	ManagedBy string `protobuf:"bytes,16,opt,name=managed_by,json=managedBy,proto3" json:"managed_by,omitempty"`
+	// disabled_by_apply and pinned_by_apply: an apply has set disabled or certificate, and no operator since. So an apply may lift it.
+	DisabledByApply bool `protobuf:"varint,17,opt,name=disabled_by_apply,json=disabledByApply,proto3" json:"disabled_by_apply,omitempty"`
+	PinnedByApply   bool `protobuf:"varint,18,opt,name=pinned_by_apply,json=pinnedByApply,proto3" json:"pinned_by_apply,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *User) Reset() {
@@ -190,6 +195,27 @@ func (x *User) GetCertificate() string {
 func (x *User) GetRemoved() bool {
 	if x != nil {
 		return x.Removed
+	}
+	return false
+}
+
+func (x *User) GetManagedBy() string {
+	if x != nil {
+		return x.ManagedBy
+	}
+	return ""
+}
+
+func (x *User) GetDisabledByApply() bool {
+	if x != nil {
+		return x.DisabledByApply
+	}
+	return false
+}
+
+func (x *User) GetPinnedByApply() bool {
+	if x != nil {
+		return x.PinnedByApply
 	}
 	return false
 }
@@ -329,7 +355,9 @@ type RuleList struct {
 	// allows: one of the rules allows a topic.
 	Allows bool `protobuf:"varint,3,opt,name=allows,proto3" json:"allows,omitempty"`
 	// by_default is "allow", "deny" or empty. Only the list for everybody has it.
-	ByDefault     string `protobuf:"bytes,4,opt,name=by_default,json=byDefault,proto3" json:"by_default,omitempty"`
+	ByDefault string `protobuf:"bytes,4,opt,name=by_default,json=byDefault,proto3" json:"by_default,omitempty"`
+	// managed_by, of format 19, is the name of the apply that manages the group, or the list for everybody.
+	ManagedBy     string `protobuf:"bytes,5,opt,name=managed_by,json=managedBy,proto3" json:"managed_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -388,6 +416,13 @@ func (x *RuleList) GetAllows() bool {
 func (x *RuleList) GetByDefault() string {
 	if x != nil {
 		return x.ByDefault
+	}
+	return ""
+}
+
+func (x *RuleList) GetManagedBy() string {
+	if x != nil {
+		return x.ManagedBy
 	}
 	return ""
 }
@@ -922,7 +957,7 @@ var File_users_proto protoreflect.FileDescriptor
 
 const file_users_proto_rawDesc = "" +
 	"\n" +
-	"\vusers.proto\x12\bshoal.v1\"\xe1\x03\n" +
+	"\vusers.proto\x12\bshoal.v1\"\xd4\x04\n" +
 	"\x04User\x12.\n" +
 	"\asecrets\x18\x01 \x03(\v2\x14.shoal.v1.UserSecretR\asecrets\x12\x1f\n" +
 	"\vlast_secret\x18\x02 \x01(\rR\n" +
@@ -943,7 +978,11 @@ const file_users_proto_rawDesc = "" +
 	"\n" +
 	"api_logins\x18\r \x03(\v2\x12.shoal.v1.APILoginR\tapiLogins\x12 \n" +
 	"\vcertificate\x18\x0e \x01(\tR\vcertificate\x12\x18\n" +
-	"\aremoved\x18\x0f \x01(\bR\aremoved\"^\n" +
+	"\aremoved\x18\x0f \x01(\bR\aremoved\x12\x1d\n" +
+	"\n" +
+	"managed_by\x18\x10 \x01(\tR\tmanagedBy\x12*\n" +
+	"\x11disabled_by_apply\x18\x11 \x01(\bR\x0fdisabledByApply\x12&\n" +
+	"\x0fpinned_by_apply\x18\x12 \x01(\bR\rpinnedByApply\"^\n" +
 	"\bAPILogin\x12\x1b\n" +
 	"\ttoken_sum\x18\x01 \x01(\fR\btokenSum\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\x06R\x06secret\x12\x1d\n" +
@@ -954,13 +993,15 @@ const file_users_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x12\n" +
 	"\x04hash\x18\x02 \x01(\tR\x04hash\x12\x1d\n" +
 	"\n" +
-	"created_ms\x18\x03 \x01(\x03R\tcreatedMs\"m\n" +
+	"created_ms\x18\x03 \x01(\x03R\tcreatedMs\"\x8c\x01\n" +
 	"\bRuleList\x12\x14\n" +
 	"\x05rules\x18\x01 \x01(\fR\x05rules\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\rR\x05count\x12\x16\n" +
 	"\x06allows\x18\x03 \x01(\bR\x06allows\x12\x1d\n" +
 	"\n" +
-	"by_default\x18\x04 \x01(\tR\tbyDefault\"\xb6\x01\n" +
+	"by_default\x18\x04 \x01(\tR\tbyDefault\x12\x1d\n" +
+	"\n" +
+	"managed_by\x18\x05 \x01(\tR\tmanagedBy\"\xb6\x01\n" +
 	"\x0fStoredConnector\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
 	"\n" +

@@ -5,6 +5,7 @@ package logformat
 type Features struct {
 	Shortages   bool // queues have the policy auto, and leaders stop the publishers of those that have no room
 	JudgesWills bool // a connection may tell its shard what the login service says about its Will
+	Applies     bool // users, groups, histories and connectors say which apply manages them
 }
 
 // FeaturesOf returns the features of a format.
@@ -12,5 +13,6 @@ func FeaturesOf(format uint32) Features {
 	return Features{
 		Shortages:   format >= FormatShortages,
 		JudgesWills: format >= FormatShortages,
+		Applies:     format >= FormatShortages,
 	}
 }

@@ -151,6 +151,7 @@ const FormatLoans = 18
 //   - A session says whether it belongs to a user, and an Open may ask to respect only such owners.
 //   - A Will has what the access rules ask about its client, and the latest answer of the login service.
 //   - The version of a cluster from before OldestWritten rises once a majority of its nodes is upgraded.
+//   - Users, groups, histories and connectors say which apply manages them.
 const FormatShortages = 19
 
 // FormatOf returns the format of new entries for a cluster version. It is never below OldestWritten: a node

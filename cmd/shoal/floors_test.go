@@ -77,6 +77,7 @@ var floors = []floor{
 	inShoal("system/agent", "cluster/fencing cluster/task ./system"),
 	inShoal("dial", "").without(commandLine...),
 	inShoal("declared", "storage"),
+	inShoal("plan", "./api/types").without(frontEnds...).neverReaching(nodeAndDrivers...),
 	inShoal("value", "broker/times broker/filewatch"),
 
 	// Connectors and histories both read messages.
@@ -99,7 +100,7 @@ var floors = []floor{
 
 	// The services of a node do not know how they are asked.
 	service("connector", "./declared ./diagnose/health ./message"),
-	service("users", "./api/types"),
+	service("users", "./api/types ./plan"),
 	service("devices", "./users"),
 	service("topics", "./message"),
 	service("histories", "./declared ./message ./topics"),
@@ -107,17 +108,18 @@ var floors = []floor{
 	service("diagnose", "./connector ./devices"),
 	inShoal("diagnose/otlp", "broker/packet broker/event broker/filewatch"),
 
-	inShoal("api", services).without(commandLine...).neverReaching(drivers...),
+	inShoal("api", services+" ./plan").without(commandLine...).neverReaching(drivers...),
 	inShoal("api/console", ""),
 	inShoal("api/types", "broker/acl broker/access broker/filewatch broker/topic ./connector/target ./message ./topics").without(frontEnds...).neverReaching(nodeAndDrivers...),
 	inShoal("api/peerquery", services+" ./api/types ./api/tickets").without(frontEnds...),
-	inShoal("server", services+processParts+" ./api").without(commandLine...),
+	inShoal("server", services+processParts+" ./api ./plan").without(commandLine...),
 
 	// The commands. Only nodecmd and main can start a server.
 	inShoal("cli", "broker/filewatch ./config ./value").neverReaching(nodeAndDrivers...),
 	inShoal("cli/plant", "broker/packet broker/transport ./mqttclient"),
 	inShoal("cli/migrate/userfile", "broker ./api/types").neverReaching(nodeAndDrivers...),
 	inShoal("cli/migrate/mosquitto", targetParts+" broker/filewatch ./config").neverReaching(nodeAndDrivers...),
+	inShoal("cli/definitions", "broker ./api/types ./config ./plan ./value").neverReaching(nodeAndDrivers...),
 	inShoal("cli/operate", features+processParts+" broker cluster/backup cluster/report cluster/task storage/durable proto ./api/types").neverReaching(apiAndDrivers...),
 	inShoal("cli/pubsub", "broker cmd/internal/tally ./cli ./mqttclient ./value ./dial ./system").neverReaching(nodeAndDrivers...),
 	// kube decodes the Status of cluster/report. It must not reach the node, which is what imports cluster/backup.

@@ -50,6 +50,11 @@ func sectionByName(name string) *section {
 	return nil
 }
 
+// Decode decodes a part of another file as a section is decoded. Its errors begin with the file, the line and name.
+func Decode(file, name string, part *yaml.Node, into any) error {
+	return position{file, part, name}.decode(into)
+}
+
 // decode decodes a section into a pointer. It accepts only keys that the types define. Every
 // error names the line.
 func (p position) decode(into any) error {

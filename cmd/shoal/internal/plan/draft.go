@@ -1,0 +1,121 @@
+package plan
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
+)
+
+// Kind is one or several kinds of things that definitions have.
+type Kind interface {
+	// Plan checks its part of the definitions, calls Draft.Compare for each thing that they or the cluster have, and adds the
+	// steps that make the changes. It changes nothing. An error means that the cluster cannot answer.
+	Plan(ctx context.Context, d *Draft) error
+	// Export adds the things for whose manager selects returns true, in the order of their names, and without secrets.
+	Export(ctx context.Context, into *types.Definitions, selects func(managedBy string) bool) error
+}
+
+// Stage orders the steps of all kinds. What keeps messages comes before the rights to publish them, and goes after those.
+type Stage int
+
+// The stages, in their order.
+const (
+	StoreHistories Stage = iota
+	StoreConnectors
+	ChangeAccess
+	DeleteConnectors
+	DeleteHistories
+)
+
+// step makes some changes.
+type step struct {
+	stage   Stage
+	changes []*types.Change
+	do      func(context.Context) error
+}
+
+// Draft is a plan while the kinds make it. It is not safe for concurrent use.
+type Draft struct {
+	// Apply is the request, and read-only. Its definitions have a name.
+	*types.Apply
+
+	changes         []*types.Change
+	steps           []step
+	unchanged       int
+	mistakes, notes []types.Remark
+	defined         map[[2]string]bool
+}
+
+// Name returns the name of the apply, which a kind stores with each thing that it creates or changes.
+func (d *Draft) Name() string { return d.Definitions.Name }
+
+// Mistake says what is wrong with a thing, or with kind and name "" with the whole. Nothing will be changed.
+func (d *Draft) Mistake(kind, name, format string, args ...any) {
+	d.mistakes = append(d.mistakes, types.Remark{Kind: kind, Name: name, Text: fmt.Sprintf(format, args...)})
+}
+
+// Note is like Mistake, for something that the operator should know. It ignores an empty text.
+func (d *Draft) Note(kind, name, text string) {
+	if text != "" {
+		d.notes = append(d.notes, types.Remark{Kind: kind, Name: name, Text: text})
+	}
+}
+
+// Define is called first for each thing of the definitions. It returns false, after a Mistake, if they have the thing twice.
+func (d *Draft) Define(kind, name string) bool {
+	if d.IsDefined(kind, name) {
+		d.Mistake(kind, name, "is defined twice")
+		return false
+	}
+	d.defined[[2]string{kind, name}] = true
+	return true
+}
+
+// IsDefined reports whether Define has had a thing.
+func (d *Draft) IsDefined(kind, name string) bool { return d.defined[[2]string{kind, name}] }
+
+// managerField shows that a thing gets this apply as its manager.
+const managerField = "managed-by"
+
+// Compare decides what happens to a thing. have is nil if the cluster lacks it, and want if the definitions do. It returns the
+// change that the kind must make in a Step, nil for none. The kind may add to it that it deletes messages.
+func (d *Draft) Compare(kind, name string, have, want *Thing) *types.Change {
+	c := types.Change{Kind: kind, Name: name}
+	switch isOurs := have != nil && have.ManagedBy == d.Name(); {
+	case want == nil && !isOurs:
+		return nil
+	case want == nil && !d.Prune:
+		c.Action = types.ActionLeftover
+	case want == nil:
+		c.Action, c.Fields = types.ActionDelete, Diff(have, nil)
+	case have == nil:
+		c.Action, c.Fields = types.ActionCreate, Diff(nil, want)
+	case !isOurs && have.ManagedBy != "" && !d.TakeOver:
+		d.Mistake(kind, name, "is managed by the apply %q, and this one is %q: take it out here, or move it with --take-over", have.ManagedBy, d.Name())
+		return nil
+	default:
+		c.Action, c.Fields = types.ActionChange, Diff(have, want)
+		if c.Fields == nil && isOurs {
+			d.unchanged++
+			return nil
+		} else if c.Fields == nil {
+			c.Action = types.ActionAdopt
+		}
+		if !isOurs {
+			c.Fields = append(c.Fields, types.FieldChange{Name: managerField, Old: have.ManagedBy, New: d.Name()})
+		}
+	}
+	c.ID = ID(kind, name, c.Action, have)
+	kept := new(c)
+	if d.changes = append(d.changes, kept); c.Action == types.ActionLeftover {
+		return nil
+	}
+	return kept
+}
+
+// Step adds a function that makes changes. It must call CheckUnchanged for each at the moment at which it writes. Within a
+// stage, steps run in the order in which they were added. The first error ends the apply.
+func (d *Draft) Step(stage Stage, do func(context.Context) error, changes ...*types.Change) {
+	d.steps = append(d.steps, step{stage, changes, do})
+}

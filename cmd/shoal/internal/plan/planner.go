@@ -1,0 +1,153 @@
+package plan
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
+)
+
+// Planner plans, applies and exports definitions. It is safe for concurrent use.
+type Planner struct {
+	Kinds []Kind
+	// IsUpgraded reports whether all nodes can store which apply manages a thing.
+	IsUpgraded func() bool
+}
+
+type (
+	// Invalid is the error of an apply whose plan has mistakes.
+	Invalid struct{ error }
+	// Conflict is the error of an apply that does not fit the cluster's state.
+	Conflict struct{ error }
+)
+
+// Conflictf returns a Conflict.
+func Conflictf(format string, args ...any) error { return Conflict{fmt.Errorf(format, args...)} }
+
+func changedMeanwhile(c *types.Change) error {
+	return Conflictf("somebody has changed %s %q since the plan was made: look at a new plan, and apply again", c.Kind, c.Name)
+}
+
+var namePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
+
+// CheckName checks the name of an apply.
+func CheckName(name string) error {
+	if !namePattern.MatchString(name) {
+		return fmt.Errorf("name: %.80q: want 1 to 63 letters, digits, '.', '_' or '-', with a letter or digit first", name)
+	}
+	return nil
+}
+
+func (p *Planner) draft(ctx context.Context, a types.Apply) (*Draft, error) {
+	if !p.IsUpgraded() {
+		return nil, Conflictf("some nodes run an older version of shoal, which cannot store what an apply manages: upgrade all nodes first")
+	}
+	a.Definitions.Name = cmp.Or(a.Definitions.Name, types.DefaultApplyName)
+	if err := CheckName(a.Definitions.Name); err != nil {
+		return nil, Invalid{err}
+	}
+	d := &Draft{Apply: &a, defined: make(map[[2]string]bool, len(a.Definitions.Users))}
+	for _, k := range p.Kinds {
+		if err := k.Plan(ctx, d); err != nil {
+			return nil, err
+		}
+	}
+	return d, nil
+}
+
+// plan returns the draft with some of its changes.
+func (d *Draft) plan(changes []*types.Change) types.Plan {
+	p := types.Plan{Name: d.Name(), Changes: make([]types.Change, len(changes)), Unchanged: d.unchanged, Mistakes: d.mistakes, Notes: d.notes}
+	for i, c := range changes {
+		p.Changes[i] = *c
+	}
+	return p
+}
+
+// Plan returns what Apply would do.
+func (p *Planner) Plan(ctx context.Context, a types.Apply) (types.Plan, error) {
+	d, err := p.draft(ctx, a)
+	if err != nil {
+		return types.Plan{}, err
+	}
+	return d.plan(d.changes), nil
+}
+
+// Apply makes a plan and carries it out. Beside an error, it returns the changes that it has made. Those of the step that has
+// failed may take effect too.
+func (p *Planner) Apply(ctx context.Context, a types.Apply) (types.Plan, error) {
+	d, err := p.draft(ctx, a)
+	if err == nil {
+		err = d.refusal()
+	}
+	if err != nil {
+		return types.Plan{}, err
+	}
+	slices.SortStableFunc(d.steps, func(a, b step) int { return cmp.Compare(a.stage, b.stage) })
+	var done []*types.Change
+	for _, s := range d.steps {
+		if err := s.do(ctx); err != nil {
+			return d.plan(done), fmt.Errorf("stopped after %d changes: %w", len(done), err)
+		}
+		done = append(done, s.changes...)
+	}
+	return d.plan(d.changes), nil
+}
+
+// maxNamedMistakes bounds the text of an error. A plan has all mistakes.
+const maxNamedMistakes = 10
+
+// refusal says why the draft may not be carried out.
+func (d *Draft) refusal() error {
+	if len(d.mistakes) > 0 {
+		var texts []string
+		for _, m := range d.mistakes[:min(len(d.mistakes), maxNamedMistakes)] {
+			texts = append(texts, m.String())
+		}
+		return Invalid{fmt.Errorf("nothing was changed, because the plan has mistakes (%d): %s", len(d.mistakes), strings.Join(texts, "; "))}
+	}
+	planned := make(map[string]bool, len(d.Planned))
+	for _, id := range d.Planned {
+		planned[id] = true
+	}
+	for _, c := range d.changes {
+		switch {
+		case c.Action == types.ActionLeftover:
+		case d.Planned != nil && !planned[c.ID]:
+			return changedMeanwhile(c)
+		case c.DeletesMessages && !d.Force:
+			return Conflictf("nothing was changed, because the plan would delete messages of %s %q: allow that with --force", c.Kind, c.Name)
+		}
+	}
+	return nil
+}
+
+// Export returns the definitions of what an apply manages, or for "" of all things. They have the name of that apply, or of
+// the only one that manages anything.
+func (p *Planner) Export(ctx context.Context, name string) (types.Definitions, error) {
+	var all types.Definitions
+	managers := map[string]bool{}
+	selects := func(managedBy string) bool {
+		if managedBy != "" {
+			managers[managedBy] = true
+		}
+		return name == "" || managedBy == name
+	}
+	for _, k := range p.Kinds {
+		if err := k.Export(ctx, &all, selects); err != nil {
+			return types.Definitions{}, err
+		}
+	}
+	if all.Name = name; name == "" && len(managers) == 1 {
+		for all.Name = range managers {
+		}
+	}
+	if all.Name == types.DefaultApplyName {
+		all.Name = ""
+	}
+	return all, nil
+}

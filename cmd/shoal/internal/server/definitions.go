@@ -1,0 +1,11 @@
+package server
+
+import "github.com/shoalmq/shoal/cmd/shoal/internal/plan"
+
+// planner returns what applies and exports definitions. A plan lists its changes in the order of the kinds.
+func (s *Server) planner() *plan.Planner {
+	return &plan.Planner{
+		Kinds:      []plan.Kind{},
+		IsUpgraded: func() bool { return s.node.View.Features().Applies },
+	}
+}
