@@ -31,6 +31,9 @@ const (
 	bodyMemoryDivisor = 8
 	// recordMemory is the share of the memory limit for each record in a part of a backup.
 	recordMemory = 1 << 10
+	// definitionMemory is that for each record of definitions, which is compared and shown as a change.
+	definitionMemory     = 4 << 10
+	entriesPerDefinition = 16
 	// assumedMemory stands for an unknown memory limit.
 	assumedMemory = 4 << 30
 )
@@ -46,14 +49,28 @@ func (r *request) memoryLimit() int64 {
 	return r.backend.MemoryLimit
 }
 
+// entryLimits bound the entries of one list, those of a whole body, and its objects.
+type entryLimits struct {
+	list, entries, records int
+	remedy                 string
+}
+
+var usualEntries = entryLimits{maxListEntries, maxBodyEntries, maxBodyRecords, "; send fewer at a time"}
+
+const moreWithMemory = "; a node with a higher memory-limit takes more"
+
 // decodeBody reads one JSON object of at most maxBytes.
 func (r *request) decodeBody(into any, maxBytes int64) error {
+	return r.decodeBodyWithin(into, maxBytes, usualEntries)
+}
+
+func (r *request) decodeBodyWithin(into any, maxBytes int64, limits entryLimits) error {
 	remedy := ""
 	if fitting := max(r.memoryLimit()/bodyMemoryDivisor, types.MaxImportBytes); fitting < maxBytes {
-		maxBytes, remedy = fitting, "; a node with a higher memory-limit takes more"
+		maxBytes, remedy = fitting, moreWithMemory
 	}
 	// The decoder would replace bytes that are not UTF-8, and so change topics and names.
-	d := json.NewDecoder(&entryCounter{from: transform.NewReader(http.MaxBytesReader(nil, r.Body, maxBytes), encoding.UTF8Validator)})
+	d := json.NewDecoder(&entryCounter{from: transform.NewReader(http.MaxBytesReader(nil, r.Body, maxBytes), encoding.UTF8Validator), limits: limits})
 	d.DisallowUnknownFields()
 	switch err := d.Decode(into); { // it builds nothing before it has read the whole value
 	case errors.As(err, new(*Refusal)):
@@ -112,7 +129,8 @@ func describeJSONType(t reflect.Type) string {
 
 // entryCounter passes JSON on, and fails once it has too many entries. The decoder checks the syntax.
 type entryCounter struct {
-	from io.Reader
+	from   io.Reader
+	limits entryLimits
 	// open has the commas so far of each list and object that has not ended.
 	open              []int
 	entries, records  int
@@ -155,12 +173,12 @@ func (c *entryCounter) count(char byte) error {
 		c.open = c.open[:last]
 	case char == ',':
 		c.entries++
-		if c.open[last]++; c.open[last] >= maxListEntries {
-			return tooLarge("body: a list or object has more than %d entries; send fewer at a time", maxListEntries)
+		if c.open[last]++; c.open[last] >= c.limits.list {
+			return tooLarge("body: a list or object has more than %d entries%s", c.limits.list, c.limits.remedy)
 		}
 	}
-	if c.records > maxBodyRecords || c.entries > maxBodyEntries {
-		return tooLarge("body: more than %d objects or %d values; send fewer at a time", maxBodyRecords, maxBodyEntries)
+	if c.records > c.limits.records || c.entries > c.limits.entries {
+		return tooLarge("body: more than %d objects or %d values%s", c.limits.records, c.limits.entries, c.limits.remedy)
 	}
 	return nil
 }

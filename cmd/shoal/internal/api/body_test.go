@@ -59,9 +59,9 @@ func TestRestoreMustFitIntoMemory(t *testing.T) {
 func FuzzEntryCounter(f *testing.F) {
 	f.Add(`{"a":[null,"\"],\\`)
 	f.Fuzz(func(t *testing.T, text string) {
-		io.Copy(io.Discard, &entryCounter{from: strings.NewReader(text)})
+		io.Copy(io.Discard, &entryCounter{from: strings.NewReader(text), limits: usualEntries})
 		data, _ := json.Marshal([]any{text, map[string]string{text: text}})
-		c := &entryCounter{from: iotest.OneByteReader(bytes.NewReader(data))}
+		c := &entryCounter{from: iotest.OneByteReader(bytes.NewReader(data)), limits: usualEntries}
 		if _, err := io.Copy(io.Discard, c); err != nil || c.entries != 1 || c.records != 1 || len(c.open) != 0 {
 			t.Errorf("%s: %+v, %v", data, c, err)
 		}

@@ -188,7 +188,7 @@ func validRequest(e *endpoint) (path, body string) {
 	case e.path == "/api/v1/connector/rewind":
 		body = `{"name": "a", "since": "2026-12-24T06:00:00Z"}`
 	case e.path == "/api/v1/backup":
-	case e.path == "/api/v1/backup/confirm", e.path == loginPath, e.path == "/api/v1/logout":
+	case e.path == "/api/v1/backup/confirm", e.path == loginPath, e.path == "/api/v1/logout", strings.HasPrefix(e.path, "/api/v1/definitions/"):
 		body = `{}`
 	case e.path == "/api/v1/sessions/limit":
 		body = `{"client": "a", "max_queued_messages": 1}`

@@ -62,10 +62,15 @@ var userEndpoints = []endpoint{
 // withUsers calls a method of the backend's Users.
 func withUsers[B, T any](r *request, method func(Users, context.Context, B) (T, error), argument B) (answer T, err error) {
 	answer, err = method(r.backend.Users, r.Context(), argument)
+	return answer, asUsersRefusal(err)
+}
+
+// asUsersRefusal converts a refusal of package users, and returns any other error as it is.
+func asUsersRefusal(err error) error {
 	if refused, ok := errors.AsType[*users.Refusal](err); ok {
-		err = &Refusal{refusalStatus[refused.Cause], refused.Reason}
+		return &Refusal{refusalStatus[refused.Cause], err.Error()}
 	}
-	return answer, err
+	return err
 }
 
 var refusalStatus = map[users.Cause]int{

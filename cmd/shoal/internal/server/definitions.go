@@ -1,11 +1,16 @@
 package server
 
-import "github.com/shoalmq/shoal/cmd/shoal/internal/plan"
+import (
+	"github.com/shoalmq/shoal/cmd/shoal/internal/plan"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
+)
 
 // planner returns what applies and exports definitions. A plan lists its changes in the order of the kinds.
 func (s *Server) planner() *plan.Planner {
 	return &plan.Planner{
-		Kinds:      []plan.Kind{},
+		Kinds: []plan.Kind{
+			users.Definitions{Service: s.users},
+		},
 		IsUpgraded: func() bool { return s.node.View.Features().Applies },
 	}
 }

@@ -1,7 +1,6 @@
 package users
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -15,6 +14,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/backup"
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/plan"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -138,13 +138,16 @@ func (s *Service) importPart(ctx context.Context, in *types.Import, part []impor
 			name := x.record.Name
 			old := all.Find(name).Decode()
 			u := withPin(all, name, applyRecord(x.record, old, x.user), importedPin)
+			if x.result.Fields = nil; old != nil {
+				x.result.Fields = plan.Diff(importedThing(old), importedThing(u))
+			}
 			switch {
 			case len(x.record.AddGroups) > 0 && checkUser(name, u) != nil:
 				*x.result = types.ImportResult{Status: types.ImportRefused, Reason: checkUser(name, u).Error()}
 				continue
 			case old == nil:
 				x.result.Status = types.ImportCreated
-			case isSameUser(old, u):
+			case x.result.Fields == nil:
 				x.result.Status = types.ImportUnchanged
 				continue
 			case !in.Updates():
@@ -161,13 +164,6 @@ func (s *Service) importPart(ctx context.Context, in *types.Import, part []impor
 	})
 }
 
-// isSameUser compares what an operator can set.
-func isSameUser(a, b *shoalpb.User) bool {
-	return a.Description == b.Description && slices.Equal(a.Groups, b.Groups) && a.ClientId == b.ClientId && a.ExpiresMs == b.ExpiresMs &&
-		a.Disabled == b.Disabled && a.Role == b.Role && a.Certificate == b.Certificate &&
-		slices.Equal(hashesOf(a), hashesOf(b)) && bytes.Equal(a.Rules.GetRules(), b.Rules.GetRules())
-}
-
 // Restore stores a part of a backup.
 func (s *Service) Restore(ctx context.Context, part *shoalpb.BackupUsers) error {
 	for _, c := range part.Changes {
@@ -179,7 +175,11 @@ func (s *Service) Restore(ctx context.Context, part *shoalpb.BackupUsers) error 
 		for _, c := range part.Changes {
 			switch old := all.Find(c.Name).Decode(); {
 			case c.User.GetRemoved() && old == nil:
-				c = &shoalpb.UserChange{Name: c.Name, User: remainderOf(c.User, c.User.Disabled), Create: true}
+				rest := remainderOf(c.User, c.User.Disabled)
+				if rest != nil && all.FindOrRemoved(c.Name) == "" {
+					rest.DisabledByApply, rest.PinnedByApply = c.User.DisabledByApply, c.User.PinnedByApply
+				}
+				c = &shoalpb.UserChange{Name: c.Name, User: rest, Create: true}
 			case c.User.GetRemoved(): // the name was added again before the restore
 				u := proto.CloneOf(old)
 				u.Certificate = cmp.Or(old.Certificate, c.User.Certificate)

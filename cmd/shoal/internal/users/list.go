@@ -90,7 +90,7 @@ func (s *Service) Groups(ctx context.Context, q Query) (p report.Page[types.Grou
 			p.Next = g.Name
 			return false
 		case checkName("group", g.Name) == nil: // not the list for everybody, nor the definition of a connector
-			p.Items = append(p.Items, types.Group{Name: g.Name, Members: g.Members, RuleCount: int(g.Rules.GetCount())})
+			p.Items = append(p.Items, types.Group{Name: g.Name, Members: g.Members, RuleCount: int(g.Rules.GetCount()), ManagedBy: g.Rules.GetManagedBy()})
 		}
 		return true
 	})

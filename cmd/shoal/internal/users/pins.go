@@ -80,7 +80,7 @@ func keptPinsNote(names []string) string {
 func withPin(all *directory.Users, name string, u *shoalpb.User, next func(present, asked string) string) *shoalpb.User {
 	if pin := next(all.FindOrRemoved(name).Decode().GetCertificate(), u.Certificate); pin != u.Certificate {
 		u = proto.CloneOf(u)
-		u.Certificate = pin
+		u.Certificate, u.PinnedByApply = pin, u.PinnedByApply && all.Find(name) != "" // a removed user's pin is not a backup's
 	}
 	return u
 }

@@ -26,16 +26,21 @@ func hasAllowRule(all *directory.Users) bool {
 // withClosedMark adds the mark to changes if the cluster is closed before or after them. It looks at the state before too,
 // because older releases have closed clusters without the mark.
 func withClosedMark(all *directory.Users, changes []*shoalpb.UserChange) []*shoalpb.UserChange {
-	if len(changes) == 0 || hasClosedMark(all) {
+	if len(changes) == 0 || hasClosedMark(all) || slices.ContainsFunc(changes, func(c *shoalpb.UserChange) bool { return c.Group == closedMark }) {
 		return changes
 	}
 	closes := func(c *shoalpb.UserChange) bool {
 		return c.Rules.GetAllows() || c.User.GetRules().GetAllows() || c.Rules.GetByDefault() == "deny"
 	}
 	if all.AllowsTopics() || defaultOf(all) == "deny" || slices.ContainsFunc(changes, closes) {
-		return append(changes, &shoalpb.UserChange{Group: closedMark, Rules: &shoalpb.RuleList{Allows: true}})
+		return append(changes, closing())
 	}
 	return changes
+}
+
+// closing returns the change that stores the mark.
+func closing() *shoalpb.UserChange {
+	return &shoalpb.UserChange{Group: closedMark, Rules: &shoalpb.RuleList{Allows: true}}
 }
 
 // remainderOf returns what stays of a removed user, nil for nothing.

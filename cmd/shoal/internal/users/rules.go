@@ -10,12 +10,11 @@ import (
 	"slices"
 	"strings"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/acl"
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/plan"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -41,7 +40,7 @@ func (o owner) stored(all *directory.Users) (*shoalpb.RuleList, *shoalpb.User, e
 // describe returns a list for the API. Its revision is a hash, so it depends on nothing but the list.
 func (o owner) describe(list *shoalpb.RuleList) (l types.RuleList, err error) {
 	sum := sha256.Sum256(append([]byte(list.GetByDefault()), list.GetRules()...))
-	l = types.RuleList{User: o.user, Group: o.group, Default: list.GetByDefault(), Revision: hex.EncodeToString(sum[:8])}
+	l = types.RuleList{User: o.user, Group: o.group, Default: list.GetByDefault(), Revision: hex.EncodeToString(sum[:8]), ManagedBy: list.GetManagedBy()}
 	l.Rules, err = decodeRules(list)
 	return l, err
 }
@@ -58,7 +57,7 @@ func (s *Service) Rules(ctx context.Context, q Query) (types.RuleList, error) {
 		return types.RuleList{}, err
 	}
 	l, err := o.describe(list)
-	l.Files = s.ruleFiles(o, user)
+	l.Files, l.ManagedBy = s.ruleFiles(o, user), cmp.Or(l.ManagedBy, user.GetManagedBy())
 	l.Note = JoinNotes(s.doubtsNote(l.Rules), s.rulesNote(nil), s.filesNote([]string{o.user}, alsoInFile))
 	return l, err
 }
@@ -137,10 +136,10 @@ func (s *Service) editRules(ctx context.Context, o owner, revision string, f fun
 		if list, err = encodeRules(l.Rules, l.Default); err == nil {
 			err = s.checkNewRules(list, old)
 		}
-		switch {
+		switch list = managedList(list, old.GetManagedBy()); {
 		case err != nil:
 			return nil, invalid(err)
-		case proto.Equal(list, old):
+		case plan.Diff(listThing(old), listThing(list)) == nil:
 			return nil, nil
 		case user != nil:
 			user.Rules = list

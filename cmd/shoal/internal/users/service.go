@@ -67,6 +67,10 @@ func (s *Service) store(all *directory.Users, name string, old, u *shoalpb.User)
 	if u.Epoch = old.GetEpoch(); old == nil || u.Disabled && !old.Disabled || u.Ended && !old.Ended {
 		u.Epoch = all.Revision() + 1
 	}
+	if old != nil { // a lock that is set or changed here is an operator's
+		u.DisabledByApply = u.DisabledByApply && old.DisabledByApply && u.Disabled
+		u.PinnedByApply = u.PinnedByApply && old.PinnedByApply && u.Certificate == old.Certificate
+	}
 	s.passOnLogins(old, u)
 	return &shoalpb.UserChange{Name: name, User: u, Create: old == nil}
 }
@@ -179,6 +183,8 @@ func (s *Service) Change(ctx context.Context, c types.UserChange) (types.UserRes
 	before := s.Logins.Cluster.Users()
 	r, err := s.edit(ctx, c.Name, func(u *shoalpb.User) error {
 		changed, u.Certificate = u, nextPin(u.Certificate, pin)
+		// An operator who repeats a lock makes it their own, so that no apply lifts it.
+		u.PinnedByApply, u.DisabledByApply = u.PinnedByApply && pin == "", u.DisabledByApply && c.Disabled == nil
 		if c.Description != nil {
 			u.Description = *c.Description
 		}

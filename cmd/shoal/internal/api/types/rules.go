@@ -20,6 +20,8 @@ type RuleList struct {
 	Default string `json:"default,omitempty" jsonschema:"enum=allow,enum=deny"`
 	// It changes with the list.
 	Revision string `json:"revision"`
+	// ManagedBy is the name of the apply that manages it. The next one undoes a change by hand.
+	ManagedBy string `json:"managed_by,omitempty"`
 	// Files are the rule files of the node that answers, which apply after the cluster's rules. Only a GET has them.
 	Files []RuleFile `json:"files,omitempty"`
 	// Note is something that the operator should know.

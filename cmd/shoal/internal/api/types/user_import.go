@@ -188,6 +188,8 @@ type ImportResult struct {
 	Status string `json:"status" jsonschema:"enum=created,enum=unchanged,enum=replaced,enum=exists,enum=refused"`
 	// Reason says why the user is refused.
 	Reason string `json:"reason,omitempty"`
+	// Fields are the properties in which a user that exists differs.
+	Fields []FieldChange `json:"fields,omitempty"`
 }
 
 // The values of ImportResult.Status.

@@ -22,6 +22,8 @@ type User struct {
 	Role string `json:"role,omitempty" jsonschema:"enum=view,enum=read,enum=operate,enum=admin"`
 	// Certificate is the SHA-256 fingerprint of the only certificate that stands for the user, or none. It is missing if all do.
 	Certificate string `json:"certificate,omitempty"`
+	// ManagedBy is the name of the apply that manages it. The next one undoes a change by hand.
+	ManagedBy string `json:"managed_by,omitempty"`
 	// Note is something that the operator should know.
 	//
 	// Only Show sets it.
@@ -52,6 +54,8 @@ type Group struct {
 	Name      string `json:"name"`
 	Members   int    `json:"members"`
 	RuleCount int    `json:"rule_count"`
+	// ManagedBy is the name of the apply that manages it. The next one undoes a change by hand.
+	ManagedBy string `json:"managed_by,omitempty"`
 }
 
 // UserResult is the answer to a change of a user.

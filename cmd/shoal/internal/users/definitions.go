@@ -1,0 +1,312 @@
+package users
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/shoalmq/shoal/cluster/directory"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/plan"
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
+
+// Definitions is the plan.Kind of users, groups and the rules for everybody.
+type Definitions struct {
+	Service *Service
+	// Alongside, which may be nil, plans other records of the directory. They change at the same moment as the lists of rules.
+	Alongside func(d *plan.Draft, all *directory.Users) []Edit
+}
+
+// Edit is a planned change of one record.
+type Edit struct {
+	// Change is nil for a record that the plan does not show.
+	Change *types.Change
+	// Make checks that the record is as it was planned, and returns what replaces it. It may be called several times.
+	Make func(all *directory.Users) (*shoalpb.UserChange, error)
+}
+
+// planner makes the plan for one state of the users.
+type planner struct {
+	*Service
+	*plan.Draft
+	all *directory.Users
+
+	lists []Edit
+	users []userEdit
+	// newRights has the groups whose rules change, and "" if the rules for everybody or the default do.
+	newRights map[string]bool
+	// allowing is how many lists will allow a topic, and byDefault the default that will be stored.
+	allowing  int
+	byDefault string
+}
+
+// Plan implements plan.Kind.
+func (k Definitions) Plan(ctx context.Context, d *plan.Draft) error {
+	all, err := k.Service.read(ctx)
+	if err != nil {
+		return err
+	}
+	p := &planner{Service: k.Service, Draft: d, all: all, newRights: map[string]bool{}, allowing: all.AllowingLists(), byDefault: defaultOf(all)}
+	if hasClosedMark(all) {
+		p.allowing--
+	}
+	p.planLists()
+	p.planUsers()
+	p.planDefault()
+	if k.Alongside != nil {
+		p.lists = append(p.lists, k.Alongside(d, all)...)
+	}
+	p.addSteps()
+	return nil
+}
+
+// listNames returns the kind and the name of a list in a plan. group is "" for everybody.
+func listNames(group string) (kind, name string) {
+	if group == "" {
+		return types.KindRules, types.Everybody
+	}
+	return types.KindGroup, group
+}
+
+// eachList calls f with the stored lists of everybody and of all groups, but not with hidden ones.
+func eachList(all *directory.Users, f func(group string, l *shoalpb.RuleList)) {
+	all.EachGroup("", func(g directory.UserGroup) bool {
+		if g.Rules != nil && (g.Name == "" || checkName("group", g.Name) == nil) {
+			f(g.Name, g.Rules)
+		}
+		return true
+	})
+}
+
+func (p *planner) planLists() {
+	switch e := p.Definitions.Everybody; {
+	case e == nil:
+	case !slices.Contains([]string{"", "allow", "deny"}, e.Default):
+		p.Mistake(types.KindRules, types.Everybody, "default: want allow or deny")
+	default:
+		p.defineList("", e.Rules, e.Default)
+	}
+	for _, g := range p.Definitions.Groups {
+		if err := checkName("name", g.Name); err != nil {
+			p.Mistake(types.KindGroup, g.Name, "%v", err)
+		} else {
+			p.defineList(g.Name, g.Rules, "")
+		}
+	}
+	eachList(p.all, func(group string, _ *shoalpb.RuleList) {
+		if !p.IsDefined(listNames(group)) {
+			p.compareList(group, nil)
+		}
+	})
+}
+
+func (p *planner) defineList(group string, rules []types.Rule, byDefault string) {
+	kind, name := listNames(group)
+	if !p.Define(kind, name) {
+		return
+	}
+	list, err := encodeRules(rules, byDefault)
+	if err == nil {
+		err = p.checkNewRules(list, p.all.Group(group).Rules)
+	}
+	if err != nil {
+		p.Mistake(kind, name, "%v", err)
+	} else if p.compareList(group, managedList(list, p.Name())) {
+		p.Note(kind, name, p.doubtsNote(rules))
+	}
+}
+
+// compareList reports whether the list changes. want is nil if the definitions lack it.
+func (p *planner) compareList(group string, want *shoalpb.RuleList) bool {
+	kind, name := listNames(group)
+	old := p.all.Group(group).Rules
+	c := p.Compare(kind, name, listThing(old), listThing(want))
+	if c == nil {
+		return false
+	}
+	p.newRights[group] = plan.Diff(listThing(old), listThing(want)) != nil
+	p.countAllowing(old, want)
+	if group == "" {
+		p.byDefault = want.GetByDefault()
+	}
+	p.lists = append(p.lists, Edit{c, func(all *directory.Users) (*shoalpb.UserChange, error) {
+		return &shoalpb.UserChange{Group: group, Rules: want}, plan.CheckUnchanged(c, listThing(all.Group(group).Rules))
+	}})
+	return true
+}
+
+func (p *planner) countAllowing(old, next *shoalpb.RuleList) {
+	if old.GetAllows() {
+		p.allowing--
+	}
+	if next.GetAllows() {
+		p.allowing++
+	}
+}
+
+func (p *planner) planUsers() {
+	nowMs := p.nowMs()
+	for i := range p.Definitions.Users {
+		if u := &p.Definitions.Users[i]; p.Define(types.KindUser, u.Name) {
+			p.defineUser(u, nowMs)
+		}
+	}
+	p.all.Each("", func(name string, stored directory.StoredUser) bool {
+		if !p.IsDefined(types.KindUser, name) {
+			old := stored.Decode()
+			if c := p.Compare(types.KindUser, name, userThing(old), nil); c != nil {
+				p.addUser(c, old, nil, func(all *directory.Users, old *shoalpb.User) *shoalpb.UserChange {
+					return &shoalpb.UserChange{Name: name, User: p.prunedRemainder(all, name, old)}
+				})
+			}
+		}
+		return true
+	})
+}
+
+func (p *planner) defineUser(d *types.UserDefinition, nowMs int64) {
+	name, r := d.Name, types.UserRecord{
+		Name: d.Name, Description: d.Description, Groups: d.Groups, ClientID: d.ClientID, Expires: d.Expires, Disabled: d.Disabled,
+		Role: d.Role, Certificate: d.Certificate, Rules: d.Rules,
+	}
+	if d.Hash != "" {
+		r.Hashes = []string{d.Hash}
+	}
+	old := p.all.Find(name).Decode()
+	given, err := fromRecord(&r, nowMs)
+	if err == nil {
+		err = p.checkNewRules(given.Rules, old.GetRules())
+	}
+	if err != nil {
+		p.Mistake(types.KindUser, name, "%v", err)
+		return
+	}
+	given.Certificate, given.ManagedBy = nextPin("", given.Certificate), p.Name()
+	want := definedUser(cmp.Or(old, p.all.FindOrRemoved(name).Decode()), given)
+	p.noteKept(name, old, given, want)
+	c := p.Compare(types.KindUser, name, userThing(old), userThing(want))
+	if c == nil {
+		return
+	}
+	p.addUser(c, old, want, func(all *directory.Users, old *shoalpb.User) *shoalpb.UserChange {
+		u := definedUser(all.FindOrRemoved(name).Decode(), given)
+		disabledByApply, pinnedByApply := u.DisabledByApply, u.PinnedByApply
+		change := p.store(all, name, old, u) // takes each new lock for an operator's
+		u.DisabledByApply, u.PinnedByApply = disabledByApply, pinnedByApply
+		return change
+	})
+}
+
+// addUser notes the change of a user. want is nil for a removal.
+func (p *planner) addUser(c *types.Change, old, want *shoalpb.User, replace func(all *directory.Users, old *shoalpb.User) *shoalpb.UserChange) {
+	p.countAllowing(old.GetRules(), want.GetRules())
+	p.users = append(p.users, userEdit{old: old, want: want, Edit: Edit{c, func(all *directory.Users) (*shoalpb.UserChange, error) {
+		now := all.Find(c.Name).Decode()
+		if err := plan.CheckUnchanged(c, userThing(now)); err != nil {
+			return nil, err
+		}
+		return replace(all, now), nil
+	}}})
+}
+
+func isDisabledByOperator(u *shoalpb.User) bool { return u.GetDisabled() && !u.DisabledByApply }
+func isPinnedByOperator(u *shoalpb.User) bool   { return u.GetCertificate() != "" && !u.PinnedByApply }
+
+// definedUser returns what a definition makes of a user, of what stays of a removed one, or of nil. The secrets and an operator's
+// locks stay.
+func definedUser(present, given *shoalpb.User) *shoalpb.User {
+	u := proto.CloneOf(given)
+	if present != nil && !present.Removed {
+		u.Secrets, u.LastSecret, u.CreatedMs = present.Secrets, present.LastSecret, present.CreatedMs
+	}
+	u.DisabledByApply, u.PinnedByApply = given.Disabled, given.Certificate != ""
+	if isDisabledByOperator(present) {
+		u.Disabled, u.DisabledByApply = true, false
+	}
+	if isPinnedByOperator(present) {
+		u.Certificate, u.PinnedByApply = importedPin(present.Certificate, given.Certificate), false
+	}
+	return u
+}
+
+// prunedRemainder returns what stays of a pruned user, nil for nothing. An operator's locks outlast it, so that a later
+// definition of the name does not lift them.
+func (s *Service) prunedRemainder(all *directory.Users, name string, u *shoalpb.User) *shoalpb.User {
+	rest := remainderOf(u, isDisabledByOperator(u) || s.keepsLoginOut(all, name, u))
+	if rest != nil {
+		rest.DisabledByApply, rest.PinnedByApply = rest.Disabled && !isDisabledByOperator(u), u.PinnedByApply
+	}
+	return rest
+}
+
+// noteKept says where a user will not be as its definition says.
+func (p *planner) noteKept(name string, old, given, want *shoalpb.User) {
+	if want.Disabled != given.Disabled {
+		p.Note(types.KindUser, name, "stays disabled, because an operator has locked it. shoal user enable lifts that")
+	}
+	if want.Certificate != given.Certificate {
+		p.Note(types.KindUser, name, "keeps the restriction on its certificates that an operator has set. shoal user set --certificate changes it")
+	}
+	if old != nil && len(given.Secrets) > 0 && !slices.Contains(hashesOf(old), given.Secrets[0].Hash) {
+		p.Note(types.KindUser, name, "exists and keeps its secrets, so the one that was generated for it does not work")
+	}
+}
+
+// planDefault minds the default that holds without an explicit one: see withClosedMark.
+func (p *planner) planDefault() {
+	closes := !p.all.AllowsTopics() && p.allowing > 0
+	if closes { // the rule that closes the cluster may belong to a user that comes later
+		p.newRights[""] = true
+		p.lists = append(p.lists, Edit{Make: func(*directory.Users) (*shoalpb.UserChange, error) { return closing(), nil }})
+	}
+	switch listeners := p.listenersWithoutFile(); {
+	case len(p.lists)+len(p.users) == 0:
+	case !p.isUsed():
+		p.Note("", "", p.note(nil))
+	case p.byDefault != "" || listeners == "":
+	case closes:
+		p.Note("", "", fmt.Sprintf("these are the first rules that allow topics, so the clients of listener %s are denied what no rule allows. To avoid that, add default: allow", listeners))
+	case p.allowing == 0 && p.all.AllowsTopics():
+		p.Note("", "", fmt.Sprintf("no rule allows a topic any more, and the cluster stays closed: the clients of listener %s can neither publish nor subscribe. To open it, add default: allow", listeners))
+	}
+}
+
+// Export implements plan.Kind.
+func (k Definitions) Export(ctx context.Context, into *types.Definitions, selects func(managedBy string) bool) error {
+	all, err := k.Service.read(ctx)
+	if err != nil {
+		return err
+	}
+	rulesOf := func(l *shoalpb.RuleList) []types.Rule {
+		rules, failure := decodeRules(l)
+		err = cmp.Or(err, failure)
+		return rules
+	}
+	eachList(all, func(group string, l *shoalpb.RuleList) {
+		switch {
+		case !selects(l.ManagedBy):
+		case group == "":
+			into.Everybody = &types.EverybodyDefinition{Rules: rulesOf(l), Default: l.ByDefault}
+		default:
+			into.Groups = append(into.Groups, types.GroupDefinition{Name: group, Rules: rulesOf(l)})
+		}
+	})
+	if k.Service.closedNote() != "" && selects(all.Group("").Rules.GetManagedBy()) { // otherwise the copy would be open
+		into.Everybody = cmp.Or(into.Everybody, &types.EverybodyDefinition{})
+		into.Everybody.Default = "deny"
+	}
+	each(all, Query{}, func(name string, u *shoalpb.User) bool {
+		if selects(u.ManagedBy) {
+			into.Users = append(into.Users, types.UserDefinition{
+				Name: name, Description: u.Description, Groups: u.Groups, ClientID: u.ClientId, Expires: fromMs(u.ExpiresMs), Disabled: u.Disabled,
+				Role: u.Role, Certificate: u.Certificate, Rules: rulesOf(u.Rules),
+			})
+		}
+		return true
+	})
+	return err
+}
