@@ -444,6 +444,11 @@ func (m *HistoryCommand) findUnknown() string {
 			return name
 		}
 	}
+	if m.Expected != nil {
+		if name := m.Expected.findUnknown(); name != "" {
+			return name
+		}
+	}
 	return ""
 }
 

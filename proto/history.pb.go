@@ -91,7 +91,9 @@ type HistoryDefinition struct {
 	MaxAgeMs uint64 `protobuf:"varint,3,opt,name=max_age_ms,json=maxAgeMs,proto3" json:"max_age_ms,omitempty"`
 	MaxBytes uint64 `protobuf:"varint,4,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`
 	// keys, of format 17, is absent if it would be empty.
-	Keys          *HistoryKeys `protobuf:"bytes,5,opt,name=keys,proto3" json:"keys,omitempty"`
+	Keys *HistoryKeys `protobuf:"bytes,5,opt,name=keys,proto3" json:"keys,omitempty"`
+	// managed_by, of format 19, is the name of the apply that manages the history. A node's declaration has none.
+	ManagedBy     string `protobuf:"bytes,6,opt,name=managed_by,json=managedBy,proto3" json:"managed_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -159,6 +161,13 @@ func (x *HistoryDefinition) GetKeys() *HistoryKeys {
 		return x.Keys
 	}
 	return nil
+}
+
+func (x *HistoryDefinition) GetManagedBy() string {
+	if x != nil {
+		return x.ManagedBy
+	}
+	return ""
 }
 
 // HistoryKeys say how readings are taken from a history's messages. Shards only store them.
@@ -529,9 +538,11 @@ func (x *HistoryGap) GetTo() uint64 {
 
 // HistoryCommand adds, changes or removes the history that definition names.
 type HistoryCommand struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Action        HistoryCommand_Action  `protobuf:"varint,1,opt,name=action,proto3,enum=shoal.v1.HistoryCommand_Action" json:"action,omitempty"`
-	Definition    *HistoryDefinition     `protobuf:"bytes,2,opt,name=definition,proto3" json:"definition,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Action     HistoryCommand_Action  `protobuf:"varint,1,opt,name=action,proto3,enum=shoal.v1.HistoryCommand_Action" json:"action,omitempty"`
+	Definition *HistoryDefinition     `protobuf:"bytes,2,opt,name=definition,proto3" json:"definition,omitempty"`
+	// expected is of format 19. If it is set, and the history has another definition, the answer is CODE_NOT_OWNER.
+	Expected      *HistoryDefinition `protobuf:"bytes,3,opt,name=expected,proto3" json:"expected,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -576,6 +587,13 @@ func (x *HistoryCommand) GetAction() HistoryCommand_Action {
 func (x *HistoryCommand) GetDefinition() *HistoryDefinition {
 	if x != nil {
 		return x.Definition
+	}
+	return nil
+}
+
+func (x *HistoryCommand) GetExpected() *HistoryDefinition {
+	if x != nil {
+		return x.Expected
 	}
 	return nil
 }
@@ -1855,14 +1873,16 @@ var File_history_proto protoreflect.FileDescriptor
 
 const file_history_proto_rawDesc = "" +
 	"\n" +
-	"\rhistory.proto\x12\bshoal.v1\x1a\rmessage.proto\"\xa7\x01\n" +
+	"\rhistory.proto\x12\bshoal.v1\x1a\rmessage.proto\"\xc6\x01\n" +
 	"\x11HistoryDefinition\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\afilters\x18\x02 \x03(\tR\afilters\x12\x1c\n" +
 	"\n" +
 	"max_age_ms\x18\x03 \x01(\x04R\bmaxAgeMs\x12\x1b\n" +
 	"\tmax_bytes\x18\x04 \x01(\x04R\bmaxBytes\x12)\n" +
-	"\x04keys\x18\x05 \x01(\v2\x15.shoal.v1.HistoryKeysR\x04keys\"\xab\x01\n" +
+	"\x04keys\x18\x05 \x01(\v2\x15.shoal.v1.HistoryKeysR\x04keys\x12\x1d\n" +
+	"\n" +
+	"managed_by\x18\x06 \x01(\tR\tmanagedBy\"\xab\x01\n" +
 	"\vHistoryKeys\x12\x16\n" +
 	"\x06device\x18\x01 \x03(\tR\x06device\x12\x12\n" +
 	"\x04time\x18\x02 \x03(\tR\x04time\x12\x1f\n" +
@@ -1902,12 +1922,13 @@ const file_history_proto_rawDesc = "" +
 	"\n" +
 	"HistoryGap\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\x04R\x04from\x12\x0e\n" +
-	"\x02to\x18\x02 \x01(\x04R\x02to\"\xeb\x01\n" +
+	"\x02to\x18\x02 \x01(\x04R\x02to\"\xa4\x02\n" +
 	"\x0eHistoryCommand\x127\n" +
 	"\x06action\x18\x01 \x01(\x0e2\x1f.shoal.v1.HistoryCommand.ActionR\x06action\x12;\n" +
 	"\n" +
 	"definition\x18\x02 \x01(\v2\x1b.shoal.v1.HistoryDefinitionR\n" +
-	"definition\"c\n" +
+	"definition\x127\n" +
+	"\bexpected\x18\x03 \x01(\v2\x1b.shoal.v1.HistoryDefinitionR\bexpected\"c\n" +
 	"\x06Action\x12\x0f\n" +
 	"\vACTION_NONE\x10\x00\x12\x0e\n" +
 	"\n" +
@@ -2076,30 +2097,31 @@ var file_history_proto_depIdxs = []int32{
 	5,  // 4: shoal.v1.HistoryState.gaps:type_name -> shoal.v1.HistoryGap
 	0,  // 5: shoal.v1.HistoryCommand.action:type_name -> shoal.v1.HistoryCommand.Action
 	1,  // 6: shoal.v1.HistoryCommand.definition:type_name -> shoal.v1.HistoryDefinition
-	9,  // 7: shoal.v1.HistoryPins.pins:type_name -> shoal.v1.HistoryPin
-	22, // 8: shoal.v1.HistoryPage.from:type_name -> shoal.v1.HistoryCursor
-	22, // 9: shoal.v1.HistoryPage.next:type_name -> shoal.v1.HistoryCursor
-	23, // 10: shoal.v1.HistoryPage.messages:type_name -> shoal.v1.Message
-	24, // 11: shoal.v1.AbandonedReader.subscription:type_name -> shoal.v1.Subscription
-	12, // 12: shoal.v1.ConnectorOverlap.begin:type_name -> shoal.v1.HistoryMark
-	4,  // 13: shoal.v1.LoadHistory.state:type_name -> shoal.v1.HistoryState
-	22, // 14: shoal.v1.HistoryRequest.cursor:type_name -> shoal.v1.HistoryCursor
-	22, // 15: shoal.v1.HistoryRequest.unread_of:type_name -> shoal.v1.HistoryCursor
-	19, // 16: shoal.v1.HistoryReply.histories:type_name -> shoal.v1.HistoryInfo
-	23, // 17: shoal.v1.HistoryReply.messages:type_name -> shoal.v1.Message
-	22, // 18: shoal.v1.HistoryReply.next:type_name -> shoal.v1.HistoryCursor
-	17, // 19: shoal.v1.HistoryReply.unread:type_name -> shoal.v1.HistoryUnread
-	9,  // 20: shoal.v1.HistoryReply.pins:type_name -> shoal.v1.HistoryPin
-	22, // 21: shoal.v1.HistoryReaders.cursors:type_name -> shoal.v1.HistoryCursor
-	4,  // 22: shoal.v1.HistoryInfo.state:type_name -> shoal.v1.HistoryState
-	20, // 23: shoal.v1.HistoryInfo.outlook:type_name -> shoal.v1.HistoryOutlook
-	21, // 24: shoal.v1.HistoryOutlook.client:type_name -> shoal.v1.HistorySource
-	21, // 25: shoal.v1.HistoryOutlook.topic:type_name -> shoal.v1.HistorySource
-	26, // [26:26] is the sub-list for method output_type
-	26, // [26:26] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	1,  // 7: shoal.v1.HistoryCommand.expected:type_name -> shoal.v1.HistoryDefinition
+	9,  // 8: shoal.v1.HistoryPins.pins:type_name -> shoal.v1.HistoryPin
+	22, // 9: shoal.v1.HistoryPage.from:type_name -> shoal.v1.HistoryCursor
+	22, // 10: shoal.v1.HistoryPage.next:type_name -> shoal.v1.HistoryCursor
+	23, // 11: shoal.v1.HistoryPage.messages:type_name -> shoal.v1.Message
+	24, // 12: shoal.v1.AbandonedReader.subscription:type_name -> shoal.v1.Subscription
+	12, // 13: shoal.v1.ConnectorOverlap.begin:type_name -> shoal.v1.HistoryMark
+	4,  // 14: shoal.v1.LoadHistory.state:type_name -> shoal.v1.HistoryState
+	22, // 15: shoal.v1.HistoryRequest.cursor:type_name -> shoal.v1.HistoryCursor
+	22, // 16: shoal.v1.HistoryRequest.unread_of:type_name -> shoal.v1.HistoryCursor
+	19, // 17: shoal.v1.HistoryReply.histories:type_name -> shoal.v1.HistoryInfo
+	23, // 18: shoal.v1.HistoryReply.messages:type_name -> shoal.v1.Message
+	22, // 19: shoal.v1.HistoryReply.next:type_name -> shoal.v1.HistoryCursor
+	17, // 20: shoal.v1.HistoryReply.unread:type_name -> shoal.v1.HistoryUnread
+	9,  // 21: shoal.v1.HistoryReply.pins:type_name -> shoal.v1.HistoryPin
+	22, // 22: shoal.v1.HistoryReaders.cursors:type_name -> shoal.v1.HistoryCursor
+	4,  // 23: shoal.v1.HistoryInfo.state:type_name -> shoal.v1.HistoryState
+	20, // 24: shoal.v1.HistoryInfo.outlook:type_name -> shoal.v1.HistoryOutlook
+	21, // 25: shoal.v1.HistoryOutlook.client:type_name -> shoal.v1.HistorySource
+	21, // 26: shoal.v1.HistoryOutlook.topic:type_name -> shoal.v1.HistorySource
+	27, // [27:27] is the sub-list for method output_type
+	27, // [27:27] is the sub-list for method input_type
+	27, // [27:27] is the sub-list for extension type_name
+	27, // [27:27] is the sub-list for extension extendee
+	0,  // [0:27] is the sub-list for field type_name
 }
 
 func init() { file_history_proto_init() }

@@ -438,8 +438,11 @@ type StoredConnector struct {
 	EncryptedSecrets []byte `protobuf:"bytes,4,opt,name=encrypted_secrets,json=encryptedSecrets,proto3" json:"encrypted_secrets,omitempty"`
 	// secrets_left_out, in a backup: the connector has secrets, and they are not encrypted.
 	SecretsLeftOut bool `protobuf:"varint,5,opt,name=secrets_left_out,json=secretsLeftOut,proto3" json:"secrets_left_out,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// managed_by, of format 19, is the name of the apply that manages the connector. Without a definition, the connector is
+	// removed, but its queue may still exist.
+	ManagedBy     string `protobuf:"bytes,6,opt,name=managed_by,json=managedBy,proto3" json:"managed_by,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StoredConnector) Reset() {
@@ -505,6 +508,13 @@ func (x *StoredConnector) GetSecretsLeftOut() bool {
 		return x.SecretsLeftOut
 	}
 	return false
+}
+
+func (x *StoredConnector) GetManagedBy() string {
+	if x != nil {
+		return x.ManagedBy
+	}
+	return ""
 }
 
 // ConnectorRow is one stored connector.
@@ -1001,7 +1011,7 @@ const file_users_proto_rawDesc = "" +
 	"\n" +
 	"by_default\x18\x04 \x01(\tR\tbyDefault\x12\x1d\n" +
 	"\n" +
-	"managed_by\x18\x05 \x01(\tR\tmanagedBy\"\xb6\x01\n" +
+	"managed_by\x18\x05 \x01(\tR\tmanagedBy\"\xd5\x01\n" +
 	"\x0fStoredConnector\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
 	"\n" +
@@ -1009,7 +1019,9 @@ const file_users_proto_rawDesc = "" +
 	"definition\x12\x18\n" +
 	"\asecrets\x18\x03 \x01(\fR\asecrets\x12+\n" +
 	"\x11encrypted_secrets\x18\x04 \x01(\fR\x10encryptedSecrets\x12(\n" +
-	"\x10secrets_left_out\x18\x05 \x01(\bR\x0esecretsLeftOut\"_\n" +
+	"\x10secrets_left_out\x18\x05 \x01(\bR\x0esecretsLeftOut\x12\x1d\n" +
+	"\n" +
+	"managed_by\x18\x06 \x01(\tR\tmanagedBy\"_\n" +
 	"\fConnectorRow\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x127\n" +
 	"\tconnector\x18\x02 \x01(\v2\x19.shoal.v1.StoredConnectorR\tconnector\"\xd5\x01\n" +

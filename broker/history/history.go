@@ -22,6 +22,8 @@ const (
 	MaxNameBytes   = 64
 	MaxFilters     = 100
 	MaxFilterBytes = 1024
+	// MaxPerShard bounds the histories of a shard, because every log entry looks at each. Shards apply it, so it must never change.
+	MaxPerShard = 32
 	// MaxSubscriptions is how many subscriptions to histories a session may have. Each reads for itself.
 	MaxSubscriptions = 16
 

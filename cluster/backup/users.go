@@ -32,7 +32,7 @@ const (
 // only if they are encrypted.
 func connectorChange(c *shoalpb.StoredConnector) *shoalpb.UserChange {
 	return &shoalpb.UserChange{Connector: &shoalpb.StoredConnector{
-		Name: c.Name, Definition: c.Definition, EncryptedSecrets: c.EncryptedSecrets, SecretsLeftOut: len(c.Secrets) > 0,
+		Name: c.Name, Definition: c.Definition, EncryptedSecrets: c.EncryptedSecrets, SecretsLeftOut: len(c.Secrets) > 0, ManagedBy: c.ManagedBy,
 	}}
 }
 
@@ -67,7 +67,9 @@ func (t *Taker) writeUsers(ctx context.Context, out *Writer, total *shoalpb.Back
 		return w.err == nil
 	})
 	for _, c := range users.Connectors() {
-		w.add(connectorChange(c))
+		if len(c.Definition) > 0 {
+			w.add(connectorChange(c))
+		}
 	}
 	users.EachRemoved(func(name string, s directory.StoredUser) bool {
 		w.add(&shoalpb.UserChange{Name: name, User: s.Decode()})

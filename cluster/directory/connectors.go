@@ -21,7 +21,8 @@ const (
 // noOldSecrets is what format 14 stores for a connector without secrets. After a restore it is "null".
 const noOldSecrets = "{}"
 
-// Connectors returns the stored connectors by name, whatever the format. They are read only.
+// Connectors returns the stored connectors by name, whatever the format. They are read only. One without a definition is being
+// removed.
 func (u *Users) Connectors() []*shoalpb.StoredConnector {
 	list := *u.connectors
 	for _, g := range u.oldConnectorGroups() {
@@ -64,7 +65,7 @@ func fromOldGroup(list []*shoalpb.StoredConnector, group string, rules *shoalpb.
 }
 
 func isRemoved(c *shoalpb.StoredConnector) bool {
-	return len(c.Definition)+len(c.Secrets)+len(c.EncryptedSecrets) == 0
+	return len(c.Definition)+len(c.Secrets)+len(c.EncryptedSecrets)+len(c.ManagedBy) == 0
 }
 
 func compareConnector(c *shoalpb.StoredConnector, name string) int {

@@ -12,9 +12,10 @@ import (
 )
 
 var (
-	// ErrNoHistory and ErrHistoryExists are answers to ChangeHistory. So is session.ErrQuota.
-	ErrNoHistory     = errors.New("there is no such history")
-	ErrHistoryExists = errors.New("the history exists")
+	// ErrNoHistory, ErrHistoryExists and ErrHistoryChanged are answers to ChangeHistory. So is session.ErrQuota.
+	ErrNoHistory      = errors.New("there is no such history")
+	ErrHistoryExists  = errors.New("the history exists")
+	ErrHistoryChanged = errors.New("the history is not as expected")
 )
 
 // ChangeHistory returns when a command is committed, and every node sends the history its messages. After an error that
@@ -35,6 +36,8 @@ func (n *Links) ChangeHistory(ctx context.Context, c *shoalpb.HistoryCommand) er
 			done <- ErrHistoryExists
 		case a.GetCode() == shoalpb.Code_CODE_UNKNOWN_ID:
 			done <- ErrNoHistory
+		case a.GetCode() == shoalpb.Code_CODE_NOT_OWNER:
+			done <- ErrHistoryChanged
 		case a.GetSubscribe() != nil:
 			n.View.Visible.Await(routing.Source{Group: p.ShardOf(slot)}, a.Subscribe.Route, func(err error) { done <- err })
 		default:

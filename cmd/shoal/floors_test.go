@@ -92,25 +92,26 @@ var floors = []floor{
 	inShoal("connector/kafka", targetParts).without(frontEnds...),
 	inShoal("connector/webhook", targetParts).without(commandLine...),
 	inShoal("connector/bridge", "broker cluster/task proto ./connector ./message ./dial ./value ./mqttclient").without(frontEnds...),
-	inShoal("connector/defined", "broker/filewatch cluster proto ./config ./connector").without(frontEnds...).neverReaching(apiAndDrivers...),
+	inShoal("connector/defined", "broker/filewatch cluster proto ./api/types ./config ./connector ./plan").without(frontEnds...).neverReaching(apiAndDrivers...),
 	inShoal("connector/kinds", "./config ./connector").without(frontEnds...),
 
 	// Reading a configuration needs neither a node nor a driver.
-	inShoal("config", targetParts+" ./connector/webhook broker/history broker/topic broker/filewatch storage").neverReaching(nodeAndDrivers...),
+	inShoal("config", targetParts+" ./connector/webhook ./histories/definition broker/history broker/topic broker/filewatch storage").neverReaching(nodeAndDrivers...),
 
 	// The services of a node do not know how they are asked.
 	service("connector", "./declared ./diagnose/health ./message"),
 	service("users", "./api/types ./plan"),
 	service("devices", "./users"),
 	service("topics", "./message"),
-	service("histories", "./declared ./message ./topics"),
+	service("histories", "./api/types ./declared ./message ./plan ./topics"),
+	inShoal("histories/definition", "broker/history proto ./message").without(frontEnds...).neverReaching(nodeAndDrivers...),
 	service("rebalance", ""),
 	service("diagnose", "./connector ./devices"),
 	inShoal("diagnose/otlp", "broker/packet broker/event broker/filewatch"),
 
 	inShoal("api", services+" ./plan").without(commandLine...).neverReaching(drivers...),
 	inShoal("api/console", ""),
-	inShoal("api/types", "broker/acl broker/access broker/filewatch broker/topic ./connector/target ./message ./topics").without(frontEnds...).neverReaching(nodeAndDrivers...),
+	inShoal("api/types", "broker/acl broker/access broker/filewatch broker/topic ./connector/target ./histories/definition ./message ./topics").without(frontEnds...).neverReaching(nodeAndDrivers...),
 	inShoal("api/peerquery", services+" ./api/types ./api/tickets").without(frontEnds...),
 	inShoal("server", services+processParts+" ./api ./plan").without(commandLine...),
 
@@ -119,7 +120,7 @@ var floors = []floor{
 	inShoal("cli/plant", "broker/packet broker/transport ./mqttclient"),
 	inShoal("cli/migrate/userfile", "broker ./api/types").neverReaching(nodeAndDrivers...),
 	inShoal("cli/migrate/mosquitto", targetParts+" broker/filewatch ./config").neverReaching(nodeAndDrivers...),
-	inShoal("cli/definitions", "broker ./api/types ./config ./plan ./value").neverReaching(nodeAndDrivers...),
+	inShoal("cli/definitions", "broker ./api/types ./config ./connector/target ./plan ./value").neverReaching(nodeAndDrivers...),
 	inShoal("cli/operate", features+processParts+" broker cluster/backup cluster/report cluster/task storage/durable proto ./api/types").neverReaching(apiAndDrivers...),
 	inShoal("cli/pubsub", "broker cmd/internal/tally ./cli ./mqttclient ./value ./dial ./system").neverReaching(nodeAndDrivers...),
 	// kube decodes the Status of cluster/report. It must not reach the node, which is what imports cluster/backup.

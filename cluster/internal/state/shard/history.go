@@ -22,9 +22,6 @@ import (
 // history_reader.go has the subscriptions
 // that read one, which may be in any shard.
 
-// maxHistories bounds the histories of a shard, because every log entry looks at each.
-const maxHistories = 32
-
 // maxHistoryGaps bounds HistoryState.Gaps. Each restore or recovery adds one.
 const maxHistoryGaps = 32
 
@@ -80,7 +77,9 @@ func (m *machine) applyHistory(c *shoalpb.HistoryCommand) *shoalpb.Answer {
 		return refuse(shoalpb.Code_CODE_KNOWN)
 	case h == nil && !adds && !declares:
 		return refuse(shoalpb.Code_CODE_UNKNOWN_ID)
-	case h == nil && len(m.histories.list) >= maxHistories:
+	case h != nil && c.Expected != nil && !proto.Equal(h.state.Definition, c.Expected):
+		return notOwner()
+	case h == nil && len(m.histories.list) >= names.MaxPerShard:
 		return refuse(shoalpb.Code_CODE_QUOTA)
 	case h == nil:
 		h = m.createHistory(&shoalpb.HistoryState{Definition: c.Definition})

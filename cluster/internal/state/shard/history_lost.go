@@ -17,7 +17,7 @@ import (
 
 // These bound the traces of a shard. Beyond them, losses are not counted.
 const (
-	maxRemovedHistories = 2 * maxHistories
+	maxRemovedHistories = 2 * names.MaxPerShard
 	maxAbandoned        = 1 << 16
 )
 

@@ -182,8 +182,8 @@ func TestHistoryCommands(t *testing.T) {
 			t.Fatalf("step %d: %v, and it stores %q", i, code, stores)
 		}
 	}
-	for n := 2; n <= maxHistories+1; n++ {
-		if code := f.do(historyCommand(add, definition(fmt.Sprint("h", n), 0, 1, "a"))).GetCode(); (code == shoalpb.Code_CODE_QUOTA) != (n > maxHistories) {
+	for n := 2; n <= names.MaxPerShard+1; n++ {
+		if code := f.do(historyCommand(add, definition(fmt.Sprint("h", n), 0, 1, "a"))).GetCode(); (code == shoalpb.Code_CODE_QUOTA) != (n > names.MaxPerShard) {
 			t.Fatalf("history %d: %v", n, code)
 		}
 	}
@@ -235,4 +235,27 @@ func TestOffsetsDoNotRepeatAfterRecovery(t *testing.T) {
 	f.publish("t", 10)
 	f.restart()
 	f.expectRun(f.replay(c), 21, 30)
+}
+
+// TestHistoryCommandMayExpectADefinition: of two operators who have read the same definition, only the first changes it.
+func TestHistoryCommandMayExpectADefinition(t *testing.T) {
+	read, changed := definition("h", 0, 1<<20, "a"), definition("h", 0, 1<<20, "a")
+	changed.ManagedBy = "plant"
+	f := newHistoryFixture(t, read)
+	expecting := func(expected *shoalpb.HistoryDefinition, action shoalpb.HistoryCommand_Action, d *shoalpb.HistoryDefinition) shoalpb.Code {
+		c := historyCommand(action, d)
+		c.History.Expected = expected
+		return f.do(c).GetCode()
+	}
+	if code := expecting(read, shoalpb.HistoryCommand_ACTION_CHANGE, changed); code != shoalpb.Code_CODE_DONE {
+		t.Fatal("the first change:", code)
+	}
+	for _, action := range []shoalpb.HistoryCommand_Action{shoalpb.HistoryCommand_ACTION_CHANGE, shoalpb.HistoryCommand_ACTION_REMOVE} {
+		if code := expecting(read, action, read); code != shoalpb.Code_CODE_NOT_OWNER || !proto.Equal(f.info("h").State.Definition, changed) {
+			t.Fatal(action, code)
+		}
+	}
+	if code := expecting(changed, shoalpb.HistoryCommand_ACTION_REMOVE, read); code != shoalpb.Code_CODE_DONE || len(f.m.Histories("h")) > 0 {
+		t.Fatal("the removal:", code)
+	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/explain"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/histories"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/histories/definition"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/histories/readings"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/message/payload"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
@@ -45,7 +46,7 @@ var schemaNames = map[reflect.Type]string{
 	reflect.TypeFor[histories.Member]():                 "HistoryMember",
 	reflect.TypeFor[histories.Preview]():                "HistoryPreview",
 	reflect.TypeFor[histories.PreviewRow]():             "HistoryPreviewRow",
-	reflect.TypeFor[histories.TopicKeys]():              "HistoryTopicKeys",
+	reflect.TypeFor[definition.TopicKeys]():             "HistoryTopicKeys",
 	reflect.TypeFor[histories.Removal]():                "HistoryRemoval",
 	reflect.TypeFor[histories.Source]():                 "HistorySource",
 	reflect.TypeFor[histories.Stats]():                  "HistoryStats",

@@ -2,7 +2,9 @@ package config
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -19,6 +21,16 @@ import (
 // StoredFile is the value of a key whose file the cluster has.
 const StoredFile = "(stored)"
 
+// A key that names a file may instead have variablePrefix and the name of an environment variable. With orStored after that,
+// the variable need not be set.
+const (
+	variablePrefix = "env:"
+	orStored       = " or " + StoredFile
+)
+
+// maxSecretBytes is more than the cluster stores. A larger file was probably named by mistake.
+const maxSecretBytes = 1 << 20
+
 // FileKey is a key of a connector's target that names a file.
 type FileKey struct {
 	Name string
@@ -30,6 +42,51 @@ func (k FileKey) IsSecret() bool { return k.Name != "ca" && k.Name != "cert" }
 
 // IsPEM reports whether the file has certificates or their key.
 func (k FileKey) IsPEM() bool { return !k.IsSecret() || k.Name == "key" }
+
+// Load moves the contents that the key names into files, and sets the key to StoredFile. It adds nothing if the key is not
+// set, or leaves the contents to the cluster. A relative path leads from dir.
+func (k FileKey) Load(files map[string]string, dir string, getenv func(string) (string, bool)) (err error) {
+	var text []byte
+	switch variable, isVariable := strings.CutPrefix(*k.Path, variablePrefix); {
+	case *k.Path == "" || *k.Path == StoredFile:
+		return nil
+	case isVariable:
+		text, err = readVariable(variable, getenv)
+	case k.IsPEM():
+		text, err = filewatch.ReadPEM(below(dir, *k.Path))
+	default:
+		text, err = filewatch.ReadTextAtMost(below(dir, *k.Path), maxSecretBytes)
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", k.Name, err)
+	}
+	if text != nil || !strings.HasPrefix(*k.Path, variablePrefix) {
+		files[k.Name] = string(text)
+	}
+	*k.Path = StoredFile
+	return nil
+}
+
+var variableName = regexp.MustCompile(`^[A-Za-z_]\w*$`)
+
+// readVariable returns nil if the cluster's contents are to stay. An empty variable counts as unset, because that is what CI
+// systems make of a secret that they lack.
+func readVariable(reference string, getenv func(string) (string, bool)) ([]byte, error) {
+	name, isOptional := strings.CutSuffix(reference, orStored)
+	if !variableName.MatchString(name) {
+		return nil, errors.New("want the name of a variable after " + variablePrefix + ", such as " + variablePrefix + "DB_PASSWORD")
+	}
+	switch contents, _ := getenv(name); {
+	case contents != "":
+		return filewatch.DecodeText([]byte(contents))
+	case isOptional:
+		return nil, nil
+	}
+	return nil, fmt.Errorf("the variable %s is not set, or empty", name)
+}
+
+// UseVariable makes a key that is set name a variable, and keep the cluster's contents without it.
+func (k FileKey) UseVariable(name string) { *k.Path = variablePrefix + name + orStored }
 
 // FileKeys returns all those of the target of c, set or not.
 func FileKeys(c *Connector) []FileKey {

@@ -9,6 +9,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/shoalmq/shoal/broker/history"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/histories/definition"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/message/payload"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
@@ -33,6 +34,31 @@ type TopicKeys struct {
 	Time       []string `yaml:"time,omitempty" doc:"as for the history"`
 	TimeFormat string   `yaml:"time-format,omitempty" doc:"form of the times that this filter names"`
 	TimeZone   string   `yaml:"time-zone,omitempty" doc:"zone of the times that this filter names"`
+}
+
+// Definition returns h in the form of the API.
+func (h *History) Definition() definition.History {
+	d := definition.History{Name: h.Name, Topics: h.Topics, MaxAgeSeconds: uint64(time.Duration(h.MaxAge).Seconds()), MaxBytes: uint64(h.MaxBytes)}
+	d.Keys = definition.Keys{Device: h.Device, Time: h.Time, TimeFormat: h.TimeFormat, TimeZone: h.TimeZone}
+	for _, x := range h.ForTopics {
+		d.ForTopics = append(d.ForTopics, definition.TopicKeys(x))
+	}
+	return d
+}
+
+// HistoryOf is the reverse of Definition. It leaves out a size that is the default.
+func HistoryOf(d definition.History) History {
+	h := History{
+		Name: d.Name, Topics: d.Topics, MaxAge: Duration(time.Duration(d.MaxAgeSeconds) * time.Second),
+		Device: d.Device, Time: d.Time, TimeFormat: d.TimeFormat, TimeZone: d.TimeZone,
+	}
+	if d.MaxBytes != d.DefaultBytes() {
+		h.MaxBytes = SizeOrUnlimited(d.MaxBytes)
+	}
+	for _, x := range d.ForTopics {
+		h.ForTopics = append(h.ForTopics, TopicKeys(x))
+	}
+	return h
 }
 
 func (h *History) checkKeys() error {
@@ -79,14 +105,32 @@ func (c *draft) checkHistories() error {
 			errs = append(errs, at.errorf("another history has this name"))
 		}
 		seen[h.Name] = true
-		if err := h.checkKeys(); err != nil {
-			key, reason, _ := strings.Cut(err.Error(), ": ")
-			errs = append(errs, at.key(key).errorf("%s", reason))
-		}
-		errs = append(errs, at.key("topics").wrap(history.CheckFilters(h.Topics)),
-			at.key("max-age").wrap(history.CheckMaxAge(time.Duration(h.MaxAge).Seconds())), at.key("max-bytes").wrap(history.CheckMaxBytes(uint64(h.MaxBytes))))
+		errs = append(errs, h.check(at))
 	}
 	return errors.Join(errs...)
+}
+
+// check checks all keys but the name.
+func (h *History) check(at position) error {
+	var wrongKey error
+	if err := h.checkKeys(); err != nil {
+		key, reason, _ := strings.Cut(err.Error(), ": ")
+		wrongKey = at.key(key).errorf("%s", reason)
+	}
+	return errors.Join(wrongKey, at.key("topics").wrap(history.CheckFilters(h.Topics)),
+		at.key("max-age").wrap(history.CheckMaxAge(time.Duration(h.MaxAge).Seconds())), at.key("max-bytes").wrap(history.CheckMaxBytes(uint64(h.MaxBytes))))
+}
+
+// ReadHistory decodes and checks the keys of a history in another file.
+func ReadHistory(file string, keys *yaml.Node) (*History, error) {
+	h, at := &History{}, position{file, keys, "history " + itemName(keys, 0)}
+	if err := at.decode(h); err != nil {
+		return nil, err
+	}
+	if err := history.CheckName(h.Name); err != nil {
+		return nil, position{file, keys, "history"}.key("name").errorf("%s: %w", value.Quoted(h.Name), err)
+	}
+	return h, h.check(at)
 }
 
 // wrap adds the place to err, which may be nil.

@@ -1,6 +1,7 @@
 package connector
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -43,13 +44,17 @@ func ClashRemedy(name string) string {
 	return "take it out of the files, or delete the cluster's definition with: shoal connector remove " + name
 }
 
-// InFilesOf returns the nodes that answer and have a connector in their files.
-func (m *Manager) InFilesOf(ctx context.Context, name string) []string {
-	reports := m.askNodes(ctx)
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(reports)), func(node string) bool {
-		r, has := reports[node].Defined[name]
-		return !has || r.InCluster
-	})
+// InFiles returns, by the name of a connector, the nodes that answer and have it in their files.
+func (m *Manager) InFiles(ctx context.Context) map[string][]string {
+	reports, nodes := m.askNodes(ctx), map[string][]string{}
+	for _, node := range slices.Sorted(maps.Keys(reports)) {
+		for name, r := range reports[node].Defined {
+			if !r.InCluster {
+				nodes[name] = append(nodes[name], node)
+			}
+		}
+	}
+	return nodes
 }
 
 // AwaitDefinition waits some seconds until the nodes have a definition, and one of them has put it in force.
@@ -68,4 +73,16 @@ func (m *Manager) End(ctx context.Context, s *Status) error {
 	})
 	_ = m.Recount(ctx, s) // the shard counts the messages anyway
 	return m.change(ctx, s.Name, &shoalpb.ConnectorCommand{Action: shoalpb.ConnectorCommand_ACTION_REMOVE})
+}
+
+// CountBeyond returns how many queued messages of a connector do not fit within limits, of which 0 is none. It takes them
+// for equally large.
+func (m *Manager) CountBeyond(ctx context.Context, name string, maxMessages, maxBytes uint64) (uint64, error) {
+	i, err := m.node.Inventory.Connector(ctx, clientOf(name), 0, 0)
+	queued, bytes := i.GetSession().GetQueued(), i.GetSession().GetQueuedBytes()
+	kept := min(queued, cmp.Or(maxMessages, queued))
+	if isLower(maxBytes, bytes) {
+		kept = min(kept, uint64(float64(queued)*float64(maxBytes)/float64(bytes)))
+	}
+	return queued - kept, err
 }

@@ -81,6 +81,8 @@ type Status struct {
 	MissingOn []string `json:"missing_on,omitempty"`
 	// InCluster: the cluster has its definition.
 	InCluster bool `json:"in_cluster,omitempty"`
+	// ManagedBy is the name of the apply that manages it, if one does.
+	ManagedBy string `json:"managed_by,omitempty"`
 	// ClashesOn: nodes whose files define it too. They use their files.
 	ClashesOn []string `json:"clashes_on,omitempty"`
 }
@@ -168,6 +170,7 @@ func (m *Manager) List(ctx context.Context) (report.Page[Status], error) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		s := statusOf(name, byName[name], reports, silent, noSession)
+		s.ManagedBy = m.node.Users().Connector(name).GetManagedBy()
 		if i := byName[name]; i != nil {
 			m.addHistory(ctx, &s, i)
 		}

@@ -1,9 +1,10 @@
 package histories
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -15,6 +16,8 @@ import (
 	"github.com/shoalmq/shoal/broker/history"
 	"github.com/shoalmq/shoal/cluster/task"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/declared"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/histories/definition"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/plan"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -48,9 +51,15 @@ type note struct {
 // differsFrom reports whether the operator has changed the declaration to d.
 func (n *note) differsFrom(d *Definition) bool {
 	if !n.AsWritten {
-		d = d.withFormerDefault()
+		d = withFormerDefault(*d)
 	}
-	return n.MaxBytes != d.MaxBytes || !proto.Equal(n.row(), d.row())
+	return n.MaxBytes != d.MaxBytes || !proto.Equal(n.Row(), d.Row())
+}
+
+// withFormerDefault returns d as releases before 0.9.0 have stored it: without a size, it had DefaultBytes.
+func withFormerDefault(d Definition) *Definition {
+	d.MaxBytes = cmp.Or(d.MaxBytes, history.DefaultBytes)
+	return &d
 }
 
 func (d *declarations) has(name string) bool {
@@ -74,9 +83,32 @@ func (s *Service) Declared() (list []Definition) {
 			}
 			d.MaxBytes = size.(uint64)
 		}
-		list = append(list, definitionOf(d.row()))
+		list = append(list, definition.Of(d.Row()))
 	}
 	return list
+}
+
+// DeclaredQuestion is what nodes ask each other about their configurations: see AnswerDeclared.
+const DeclaredQuestion = "declared-histories"
+
+// AnswerDeclared returns the names of the histories in the node's configuration, with spaces between them.
+func (s *Service) AnswerDeclared() (names []byte) {
+	for _, d := range *s.declared.list.Load() {
+		names = append(append(names, d.Name...), ' ')
+	}
+	return names
+}
+
+// declarers returns, by the name of a history, the nodes that answer and have it in their configurations.
+func (s *Service) declarers(ctx context.Context) map[string][]string {
+	answers, _ := s.node.AskAll(ctx, DeclaredQuestion, nil)
+	nodes := map[string][]string{}
+	for _, node := range slices.Sorted(maps.Keys(answers)) {
+		for name := range strings.FieldsSeq(string(answers[node])) {
+			nodes[name] = append(nodes[name], node)
+		}
+	}
+	return nodes
 }
 
 // Starting returns an error while a ready node should keep its first clients out, because a history may miss their messages.
@@ -141,8 +173,8 @@ func (s *Service) declare(ctx context.Context, written Definition, isDecision bo
 	if err != nil {
 		return false, err
 	}
-	d := written.row()
-	if former := written.withFormerDefault().row(); !isDecision && proto.Equal(h.GetState().GetDeclared(), former) {
+	d := written.Row()
+	if former := withFormerDefault(written).Row(); !isDecision && proto.Equal(h.GetState().GetDeclared(), former) {
 		d = former
 	}
 	s.declared.sizes.Store(d.Name, d.MaxBytes)
@@ -153,16 +185,16 @@ func (s *Service) declare(ctx context.Context, written Definition, isDecision bo
 	}
 	holds = want == d
 	if holds || !proto.Equal(want, now) {
-		if err := s.commit(ctx, shoalpb.HistoryCommand_ACTION_DECLARE, want); err != nil {
+		if err := s.commit(ctx, &shoalpb.HistoryCommand{Action: shoalpb.HistoryCommand_ACTION_DECLARE, Definition: want}); err != nil {
 			return false, err
 		}
 	}
-	if isNews && !proto.Equal(want, now) {
-		s.log.Info("this node's configuration has changed a history", "history", d.Name, "from", describe(now), "to", describe(want))
+	if changes := plan.Diff(thingOf(now), thingOf(want)); isNews && changes != nil {
+		s.log.Info("this node's configuration has changed a history", "history", d.Name, "changes", plan.Text(changes))
 	}
 	if !holds {
-		s.log.Warn("a history keeps more than this node's configuration says, and is not narrowed", "history", d.Name, "in_force", describe(want),
-			"declared", describe(d), "remedy", "correct the configuration, or narrow the history with: shoal history change "+d.Name)
+		s.log.Warn("a history keeps more than this node's configuration says, and is not narrowed", "history", d.Name,
+			"not_changed", plan.Text(plan.Diff(thingOf(want), thingOf(d))), "remedy", "correct the configuration, or narrow the history with: shoal history change "+d.Name)
 	}
 	return holds, nil
 }
@@ -177,9 +209,4 @@ func withoutNarrowing(now, d *shoalpb.HistoryDefinition) *shoalpb.HistoryDefinit
 		return d
 	}
 	return both
-}
-
-func describe(d *shoalpb.HistoryDefinition) string {
-	text := fmt.Sprintf("%s, max-age %v, max-bytes %d", strings.Join(d.Filters, " "), time.Duration(d.MaxAgeMs)*time.Millisecond, d.MaxBytes)
-	return strings.TrimSuffix(text+", "+keysOf(d.Keys).Text(), ", ")
 }

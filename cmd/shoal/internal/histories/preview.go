@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/history"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/histories/definition"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/message/payload"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/message/sparkplug"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -79,12 +80,12 @@ func (s *Service) Preview(ctx context.Context, c Change) (Preview, error) {
 			return Preview{}, Invalid{fmt.Errorf("for: %w", history.CheckFilters(filters))}
 		}
 	}
-	changed := keysOf(i.State.Definition.Keys).changedBy(&c)
-	keys, err := changed.parse()
+	changed := c.keysAfter(definition.Of(i.State.Definition).Keys)
+	keys, err := changed.Parse()
 	if err != nil {
 		return Preview{}, Invalid{err}
 	}
-	p := newPreviewer(keys, changed.own(c.For))
+	p := newPreviewer(keys, changed.Own(c.For))
 	for to, span := i.End, uint64(firstSpan); to > i.First && span <= maxSpan && p.Messages < enoughMessages && hasTimeLeft(ctx); span *= spanFactor {
 		from := to - min(span, to-i.First)
 		cursor := &shoalpb.HistoryCursor{Name: c.Name, Filters: filters, Id: i.State.Id, Offset: from, End: new(to)}
@@ -115,7 +116,7 @@ type previewRow struct {
 	offset uint64 // of its last message
 }
 
-func newPreviewer(keys *payload.Keys, own TopicKeys) *previewer {
+func newPreviewer(keys *payload.Keys, own definition.TopicKeys) *previewer {
 	p := &previewer{reader: payload.Reader{Keys: keys}, missing: map[string]string{}, values: map[string]map[string]bool{}, rows: map[string]*previewRow{}}
 	paths := slices.Clone(own.Time)
 	for _, device := range own.Device {

@@ -18,13 +18,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/shoalmq/shoal/broker/history"
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/link"
 	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cluster/task"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/declared"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/histories/definition"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -39,6 +39,10 @@ type (
 
 func notFound(name string) error {
 	return NotFound{fmt.Errorf(`there is no history %q: "shoal history list" has their names`, name)}
+}
+
+func shardIsFull(name string) error {
+	return Conflict{fmt.Errorf("the shard for the name %s has as many histories as it can: choose another name, or remove one", name)}
 }
 
 // Service is the part of one node. It is safe for concurrent use.
@@ -63,67 +67,16 @@ func New(node *cluster.Node, log *slog.Logger, dataDir string, definitions []Def
 }
 
 // Definition says what a history keeps.
-type Definition struct {
-	Name string `json:"name"`
-	// Topics: Topic Filters.
-	Topics []string `json:"topics"`
-	// MaxAgeSeconds: absent or 0 for no limit.
-	MaxAgeSeconds uint64 `json:"max_age_seconds,omitempty"`
-	// MaxBytes is the limit for its messages before compression. 2^50 (1125899906842624) stands for no limit. Absent or 0 for no limit if it has a max_age_seconds, otherwise for 1 GiB.
-	MaxBytes uint64 `json:"max_bytes,omitempty"`
-	Keys
-}
-
-func (d *Definition) check() error {
-	if err := history.CheckName(d.Name); err != nil {
-		return Invalid{fmt.Errorf("name %.100q: %w", d.Name, err)}
-	}
-	if err := history.CheckFilters(d.Topics); err != nil {
-		return Invalid{fmt.Errorf("topics: %w", err)}
-	}
-	if err := history.CheckMaxAge(float64(d.MaxAgeSeconds)); err != nil {
-		return Invalid{fmt.Errorf("max_age_seconds: %w", err)}
-	}
-	if err := history.CheckMaxBytes(d.MaxBytes); err != nil {
-		return Invalid{fmt.Errorf("max_bytes: %w", err)}
-	}
-	if _, err := d.parse(); err != nil {
-		return Invalid{err}
-	}
-	return nil
-}
-
-func (d *Definition) maxBytes() uint64 {
-	if d.MaxAgeSeconds != 0 {
-		return cmp.Or(d.MaxBytes, history.UnlimitedBytes)
-	}
-	return cmp.Or(d.MaxBytes, history.DefaultBytes)
-}
-
-// withFormerDefault returns d as releases before 0.9.0 have stored it: without a size, it had DefaultBytes.
-func (d Definition) withFormerDefault() *Definition {
-	d.MaxBytes = cmp.Or(d.MaxBytes, history.DefaultBytes)
-	return &d
-}
-
-func (d *Definition) row() *shoalpb.HistoryDefinition {
-	return &shoalpb.HistoryDefinition{
-		Name: d.Name, Filters: slices.Compact(slices.Sorted(slices.Values(d.Topics))), MaxAgeMs: 1000 * d.MaxAgeSeconds, MaxBytes: d.maxBytes(),
-		Keys: d.Keys.row(),
-	}
-}
-
-// definitionOf returns the zero value for nil.
-func definitionOf(d *shoalpb.HistoryDefinition) Definition {
-	return Definition{d.GetName(), d.GetFilters(), d.GetMaxAgeMs() / 1000, d.GetMaxBytes(), keysOf(d.GetKeys())}
-}
+type Definition = definition.History
 
 // Status describes a history.
 type Status struct {
 	Definition
 	// Declared: the configuration of the node that answers has it.
-	Declared bool   `json:"declared,omitempty"`
-	Shard    string `json:"shard"`
+	Declared bool `json:"declared,omitempty"`
+	// ManagedBy is the name of the apply that manages it, if one does.
+	ManagedBy string `json:"managed_by,omitempty"`
+	Shard     string `json:"shard"`
 	// Node is the leader of the shard.
 	Node     string `json:"node"`
 	Messages uint64 `json:"messages"`
@@ -160,7 +113,8 @@ type Status struct {
 func (s *Service) statusOf(i *shoalpb.HistoryInfo) Status {
 	state, d := i.State, i.State.Definition
 	x := Status{
-		Definition: definitionOf(d), Declared: s.declared.has(d.Name), Shard: shoalpb.GroupName(i.Group), Node: i.Leader,
+		Definition: definition.Of(d), Declared: s.declared.has(d.Name), ManagedBy: d.ManagedBy,
+		Shard: shoalpb.GroupName(i.Group), Node: i.Leader,
 		Messages: i.Messages, Bytes: i.Bytes, DiskBytes: i.FileBytes, Missing: i.Missing,
 		RemovedForAge: state.RemovedForAge, RemovedForSize: state.RemovedForSize, RemovedForDisk: state.RemovedForDisk, DiskFullAt: timeOf(state.DiskFullUs),
 	}
@@ -204,25 +158,40 @@ type Condition struct {
 // Led returns the histories of the shards that this node leads. It asks no other node.
 func (s *Service) Led() (list []Condition) {
 	for _, i := range s.node.Leads.LedHistories() {
-		c := Condition{Status: s.statusOf(i), LastDeclared: definitionOf(i.State.Declared)}
+		c := Condition{Status: s.statusOf(i), LastDeclared: definition.Of(i.State.Declared)}
 		c.SizeFullAt, c.NewestRemoved = timeOf(i.Outlook.GetSizeFullUs()), timeOf(i.State.RemovedWallUs)
 		list = append(list, c)
 	}
 	return list
 }
 
+// find returns a history that must exist.
+func (s *Service) find(ctx context.Context, name string) (*shoalpb.HistoryInfo, error) {
+	i, err := s.node.FindHistory(ctx, name)
+	if err == nil && i == nil {
+		err = notFound(name)
+	}
+	return i, err
+}
+
 // Status returns one history.
 func (s *Service) Status(ctx context.Context, name string) (Status, error) {
-	i, err := s.node.FindHistory(ctx, name)
-	if err != nil || i == nil {
-		return Status{}, cmp.Or(err, notFound(name))
+	i, err := s.find(ctx, name)
+	if err != nil {
+		return Status{}, err
 	}
 	return s.statusOf(i), nil
 }
 
 // Add returns when the history gets the messages of all nodes.
 func (s *Service) Add(ctx context.Context, d Definition) (Status, error) {
-	return s.define(ctx, shoalpb.HistoryCommand_ACTION_ADD, d)
+	if err := d.Check(); err != nil {
+		return Status{}, Invalid{err}
+	}
+	if err := s.replace(ctx, nil, d.Row()); err != nil {
+		return Status{}, err
+	}
+	return s.Status(ctx, d.Name)
 }
 
 // Change has the parts of a history's definition that are to change.
@@ -246,35 +215,52 @@ type Change struct {
 	Force bool `json:"force,omitempty"`
 }
 
-// Change changes the topics, limits or keys of a history.
-func (s *Service) Change(ctx context.Context, c Change) (Status, error) {
-	was, err := s.Status(ctx, c.Name)
-	if err != nil {
-		return was, err
+// keysAfter returns k with the change. It takes the format and the zone out with the time, and a filter with its last key.
+func (c *Change) keysAfter(k definition.Keys) definition.Keys {
+	x := k.Own(c.For)
+	if c.Time != nil && len(*c.Time) == 0 {
+		x.TimeFormat, x.TimeZone = "", ""
 	}
-	d := Definition{c.Name, was.Topics, *cmp.Or(c.MaxAgeSeconds, &was.MaxAgeSeconds), *cmp.Or(c.MaxBytes, &was.MaxBytes), was.changedBy(&c)}
+	x = definition.TopicKeys{
+		Filter: c.For, Device: *cmp.Or(c.Device, &x.Device), Time: *cmp.Or(c.Time, &x.Time),
+		TimeFormat: *cmp.Or(c.TimeFormat, &x.TimeFormat), TimeZone: *cmp.Or(c.TimeZone, &x.TimeZone),
+	}
+	if c.For == "" {
+		return definition.Keys{Device: x.Device, Time: x.Time, TimeFormat: x.TimeFormat, TimeZone: x.TimeZone, ForTopics: k.ForTopics}
+	}
+	k.ForTopics = slices.DeleteFunc(slices.Clone(k.ForTopics), func(other definition.TopicKeys) bool { return other.Filter == c.For })
+	if len(x.Device)+len(x.Time) > 0 || x.TimeFormat+x.TimeZone != "" {
+		k.ForTopics = append(k.ForTopics, x)
+	}
+	return k
+}
+
+// Change changes the topics, limits or keys of a history. An apply that manages it goes on doing so.
+func (s *Service) Change(ctx context.Context, c Change) (Status, error) {
+	i, err := s.find(ctx, c.Name)
+	if err != nil {
+		return Status{}, err
+	}
+	was := s.statusOf(i)
+	d := was.Definition
+	d.MaxAgeSeconds, d.MaxBytes, d.Keys = *cmp.Or(c.MaxAgeSeconds, &d.MaxAgeSeconds), *cmp.Or(c.MaxBytes, &d.MaxBytes), c.keysAfter(d.Keys)
 	if c.Topics != nil {
 		d.Topics = c.Topics
 	}
-	if err := d.check(); err != nil {
+	if err := d.Check(); err != nil {
+		return was, Invalid{err}
+	}
+	want := d.Row()
+	want.ManagedBy = was.ManagedBy
+	if !c.Force {
+		if err := s.checkLossless(ctx, i, want); err != nil {
+			return was, err
+		}
+	}
+	if err := s.replace(ctx, i, want); err != nil {
 		return was, err
 	}
-	isShorter := d.MaxAgeSeconds != 0 && (was.MaxAgeSeconds == 0 || d.MaxAgeSeconds < was.MaxAgeSeconds)
-	if !c.Force && was.Messages > 0 && (d.row().MaxBytes < min(was.Bytes, was.MaxBytes) || isShorter && time.Since(was.Oldest).Seconds() > float64(d.MaxAgeSeconds)) {
-		return was, Conflict{fmt.Errorf("these limits delete the oldest messages of history %s, which has %d bytes since %s: confirm that with --force%s",
-			c.Name, was.Bytes, was.Oldest.Format(time.RFC3339), s.loserText(ctx, c.Name, d.row()))}
-	}
-	return s.define(ctx, shoalpb.HistoryCommand_ACTION_CHANGE, d)
-}
-
-func (s *Service) define(ctx context.Context, action shoalpb.HistoryCommand_Action, d Definition) (Status, error) {
-	if err := d.check(); err != nil {
-		return Status{}, err
-	}
-	if err := s.commit(ctx, action, d.row()); err != nil {
-		return Status{}, err
-	}
-	return s.Status(ctx, d.Name)
+	return s.Status(ctx, c.Name)
 }
 
 // Removal is a request to remove a history.
@@ -286,26 +272,44 @@ type Removal struct {
 
 // Remove deletes a history with its messages, and returns what it had.
 func (s *Service) Remove(ctx context.Context, r Removal) (Status, error) {
-	was, err := s.Status(ctx, r.Name)
-	switch {
-	case err != nil:
-		return was, err
-	case was.Declared:
-		return was, Conflict{fmt.Errorf("history %s is in the configuration, and would come back: first take it out there on all nodes, and send them SIGHUP", r.Name)}
-	case was.Messages > 0 && !r.Force:
-		return was, Conflict{fmt.Errorf("history %s has %d messages: delete them with --force%s", r.Name, was.Messages, s.loserText(ctx, r.Name, nil))}
+	i, err := s.find(ctx, r.Name)
+	if err != nil {
+		return Status{}, err
 	}
-	return was, s.commit(ctx, shoalpb.HistoryCommand_ACTION_REMOVE, &shoalpb.HistoryDefinition{Name: r.Name})
+	was := s.statusOf(i)
+	if was.Declared {
+		return was, Conflict{fmt.Errorf("history %s is in the configuration, and would come back: first take it out there on all nodes, and send them SIGHUP", r.Name)}
+	}
+	if !r.Force {
+		if err := s.checkLossless(ctx, i, nil); err != nil {
+			return was, err
+		}
+	}
+	return was, s.replace(ctx, i, nil)
 }
 
-func (s *Service) commit(ctx context.Context, action shoalpb.HistoryCommand_Action, d *shoalpb.HistoryDefinition) error {
-	switch err := s.node.ChangeHistory(ctx, &shoalpb.HistoryCommand{Action: action, Definition: d}); {
+// replace adds a history if was is nil, removes it if want is nil, and otherwise changes it. It returns a Conflict if the
+// history is no longer as in was.
+func (s *Service) replace(ctx context.Context, was *shoalpb.HistoryInfo, want *shoalpb.HistoryDefinition) error {
+	c := &shoalpb.HistoryCommand{Action: shoalpb.HistoryCommand_ACTION_CHANGE, Definition: want, Expected: was.GetState().GetDefinition()}
+	if was == nil {
+		c.Action = shoalpb.HistoryCommand_ACTION_ADD
+	} else if want == nil {
+		c.Action, c.Definition = shoalpb.HistoryCommand_ACTION_REMOVE, &shoalpb.HistoryDefinition{Name: c.Expected.Name}
+	}
+	return s.commit(ctx, c)
+}
+
+func (s *Service) commit(ctx context.Context, c *shoalpb.HistoryCommand) error {
+	switch d, err := c.Definition, s.node.ChangeHistory(ctx, c); {
+	case errors.Is(err, link.ErrHistoryChanged):
+		return Conflict{fmt.Errorf("somebody else has changed history %s meanwhile: look at it, and try again", d.Name)}
 	case errors.Is(err, link.ErrNoHistory):
 		return notFound(d.Name)
 	case errors.Is(err, link.ErrHistoryExists):
 		return Conflict{fmt.Errorf(`history %s exists: "shoal history change" sets its topics and limits`, d.Name)}
 	case errors.Is(err, session.ErrQuota):
-		return Conflict{fmt.Errorf("the shard for the name %s has as many histories as it can: choose another name, or remove one", d.Name)}
+		return shardIsFull(d.Name)
 	default:
 		return err
 	}

@@ -114,6 +114,16 @@ func (d *Draft) Compare(kind, name string, have, want *Thing) *types.Change {
 	return kept
 }
 
+// Deleted returns the names of the things of a kind that the plan deletes so far.
+func (d *Draft) Deleted(kind string) (names []string) {
+	for _, c := range d.changes {
+		if c.Kind == kind && c.Action == types.ActionDelete {
+			names = append(names, c.Name)
+		}
+	}
+	return names
+}
+
 // Step adds a function that makes changes. It must call CheckUnchanged for each at the moment at which it writes. Within a
 // stage, steps run in the order in which they were added. The first error ends the apply.
 func (d *Draft) Step(stage Stage, do func(context.Context) error, changes ...*types.Change) {

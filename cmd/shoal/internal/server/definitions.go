@@ -10,6 +10,8 @@ func (s *Server) planner() *plan.Planner {
 	return &plan.Planner{
 		Kinds: []plan.Kind{
 			users.Definitions{Service: s.users},
+			s.histories,
+			s.defined, // after the histories that connectors read
 		},
 		IsUpgraded: func() bool { return s.node.View.Features().Applies },
 	}

@@ -1,9 +1,6 @@
 package server
 
 import (
-	"fmt"
-	"slices"
-	"strings"
 	"time"
 
 	"go.yaml.in/yaml/v3"
@@ -15,17 +12,9 @@ import (
 
 func declaredHistories(c *config.Config) (list []histories.Definition) {
 	for _, h := range c.Histories {
-		list = append(list, histories.Definition{Name: h.Name, Topics: h.Topics, MaxAgeSeconds: uint64(time.Duration(h.MaxAge).Seconds()), MaxBytes: uint64(h.MaxBytes), Keys: keysOf(&h)})
+		list = append(list, h.Definition())
 	}
 	return list
-}
-
-func keysOf(h *config.History) histories.Keys {
-	k := histories.Keys{Device: h.Device, Time: h.Time, TimeFormat: h.TimeFormat, TimeZone: h.TimeZone}
-	for _, x := range h.ForTopics {
-		k.ForTopics = append(k.ForTopics, histories.TopicKeys(x))
-	}
-	return k
 }
 
 // SetHistories applies the section histories at a reload.
@@ -43,8 +32,7 @@ func historySettings(section string) health.SettingsArea {
 	_ = yaml.Unmarshal([]byte(section), &list) // the node has printed it
 	area := health.SettingsArea{}
 	for _, h := range list {
-		text := fmt.Sprintf("%s, max-age %v, max-bytes %d", strings.Join(slices.Sorted(slices.Values(h.Topics)), " "), time.Duration(h.MaxAge), h.MaxBytes)
-		area["histories."+h.Name] = health.SettingValue{Text: strings.TrimSuffix(text+", "+keysOf(&h).Text(), ", ")}
+		area["histories."+h.Name] = health.SettingValue{Text: histories.Describe(h.Definition())}
 	}
 	return area
 }

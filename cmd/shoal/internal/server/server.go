@@ -238,6 +238,8 @@ func (s *Server) answer(question string, query []byte) ([]byte, error) {
 		return s.connectors.Answer()
 	case connector.SkipQuestion:
 		return s.connectors.AnswerSkip(query)
+	case histories.DeclaredQuestion:
+		return s.histories.AnswerDeclared(), nil
 	case defined.KeyQuestion:
 		return []byte(s.defined.Keys.Load().ID()), nil
 	}

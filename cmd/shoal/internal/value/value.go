@@ -183,3 +183,12 @@ func SizeText(n int64) string {
 
 // Duration reads a length of time: 90s, 1.5h, 1d12h, 2 weeks, 1y.
 func Duration(text string) (time.Duration, error) { return times.Duration(Trim(text)) }
+
+// DurationText returns a short text that Duration reads back exactly, such as 7d or 1h30m.
+func DurationText(d time.Duration) string {
+	const day = 24 * time.Hour
+	if d != 0 && d%day == 0 {
+		return fmt.Sprintf("%dd", d/day)
+	}
+	return strings.Replace(strings.Replace(d.String(), "m0s", "m", 1), "h0m", "h", 1)
+}

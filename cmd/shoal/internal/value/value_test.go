@@ -100,3 +100,11 @@ func TestVisibleShellWord(t *testing.T) {
 		}
 	}
 }
+
+func TestDurationTextIsShortAndExact(t *testing.T) {
+	for _, text := range []string{"0s", "500ms", "10s", "10m", "1m30s", "1h", "10h30m", "1h30s", "36h", "7d"} {
+		if d, err := Duration(text); err != nil || DurationText(d) != text {
+			t.Errorf("%s: got %s, %v", text, DurationText(d), err)
+		}
+	}
+}

@@ -73,7 +73,7 @@ func TestOnlyADecisionNarrowsAHistory(t *testing.T) {
 		added.Flags = []string{declaring(t, "topics: [t/#], max-age: 1h, max-bytes: 30GiB")}
 		c.Start()
 		expectKept(t, p, "[t/#] 8760h 20480MiB")
-		expectListed(t, p, "history_differs", health.Warning, "node n4: its max-age is 365d, not 1h0m0s; its max-bytes is 20GiB, not 30GiB")
+		expectListed(t, p, "history_differs", health.Warning, "node n4: its max-age is 365d, not 1h; its max-bytes is 20GiB, not 30GiB")
 		// It has applied nothing yet, so half a correction is no decision.
 		redeclare(added.Process(), "topics: [t/#], max-age: 365d, max-bytes: 1MiB")
 		expectKept(t, p, "[t/#] 8760h 20480MiB")

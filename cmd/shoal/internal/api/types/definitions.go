@@ -1,6 +1,10 @@
 package types
 
-import "time"
+import (
+	"time"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/histories/definition"
+)
 
 // Definitions say which users, groups, rules, histories and connectors a cluster is to have.
 type Definitions struct {
@@ -10,7 +14,7 @@ type Definitions struct {
 	Groups []GroupDefinition `json:"groups,omitempty"`
 	// Everybody: if it is missing, these definitions do not manage the rules for everybody and the default.
 	Everybody  *EverybodyDefinition  `json:"everybody,omitempty"`
-	Histories  []HistoryDefinition   `json:"histories,omitempty"`
+	Histories  []definition.History  `json:"histories,omitempty"`
 	Connectors []ConnectorDefinition `json:"connectors,omitempty"`
 }
 
@@ -51,12 +55,13 @@ type EverybodyDefinition struct {
 	Default string `json:"default,omitempty" jsonschema:"enum=allow,enum=deny"`
 }
 
-// HistoryDefinition is a history in Definitions.
-type HistoryDefinition struct {
-	Name string `json:"name"`
-}
-
 // ConnectorDefinition is a connector in Definitions.
+//
+// Files has secrets: never log it.
 type ConnectorDefinition struct {
 	Name string `json:"name"`
+	// YAML is its keys as in the configuration file, in YAML or JSON. A key that names a file has the value (stored).
+	YAML string `json:"yaml"`
+	// Files are the contents of those files by their keys, as in ConnectorDraft. For one that is missing, the cluster keeps what it has.
+	Files map[string]string `json:"files,omitempty"`
 }

@@ -6,6 +6,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 )
 
 // section is a key at the top of a file.
@@ -20,4 +21,7 @@ type section struct {
 }
 
 // sections is in the order of an export. They are read in this order too, each from all files before the next.
-var sections = []section{}
+var sections = []section{
+	{"histories", "histories, as in shoal.yaml", reflect.TypeFor[[]config.History](), readHistories, writeHistories},
+	{"connectors", "connectors, as in shoal.yaml; a key that names a file also takes env:NAME, (stored), or env:NAME or (stored)", reflect.TypeFor[[]config.Connector](), readConnectors, writeConnectors},
+}

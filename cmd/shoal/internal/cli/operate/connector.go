@@ -52,10 +52,11 @@ func (a *apiClient) connectors(ctx context.Context) (page report.Page[connector.
 
 func writeConnectors(out io.Writer, page report.Page[connector.Status]) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "NAME\tKIND\tSTATE\tNODE\tQUEUED\tOLDEST\tFULL IN\tDROPPED\tSET ASIDE")
+	fmt.Fprintln(w, "NAME\tKIND\tSTATE\tNODE\tQUEUED\tOLDEST\tFULL IN\tDROPPED\tSET ASIDE\tMANAGED BY")
 	var notes []string
 	for _, s := range page.Items {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%s\t%s\t%d\t%d\n", s.Name, orDash(s.Kind), s.State, orDash(s.Node), s.Queued, oldestText(&s), timeUntilFullText(&s), s.Dropped, s.SetAside)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%s\t%s\t%d\t%d\t%s\n", s.Name, orDash(s.Kind), s.State, orDash(s.Node), s.Queued, oldestText(&s), timeUntilFullText(&s),
+			s.Dropped, s.SetAside, orDash(quoteName(s.ManagedBy)))
 		for _, note := range []string{s.Reason, skipAdvice(&s), s.Alarm, differenceText(&s)} {
 			if note != "" {
 				notes = append(notes, s.Name+": "+oneLine(note))
@@ -131,6 +132,7 @@ func writeConnector(out io.Writer, s *connector.Status) error {
 	if s.InCluster {
 		row("defined", "in the cluster: shoal connector definition "+s.Name)
 	}
+	row("managed by", managerText(s.ManagedBy))
 	row("state", s.State)
 	row("reason", s.Reason)
 	row("node", s.Node)

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
+	"os"
 	"slices"
 	"strings"
 
@@ -144,6 +145,9 @@ func (a *apiClient) define(what, path string, d connector.Draft, done string) er
 		text += ": " + s.Reason
 	}
 	text = oneLine(text)
+	if s.ManagedBy != "" {
+		text += "\nit is managed by " + managerText(s.ManagedBy)
+	}
 	for _, n := range s.Notices {
 		text += "\n" + oneLine(n.Text)
 	}
@@ -168,19 +172,9 @@ func (f *draftFlags) draft(name string, keys *yaml.Node) (d connector.Draft, err
 		return d, err
 	}
 	for _, k := range config.FileKeys(c) {
-		if *k.Path == "" || *k.Path == config.StoredFile {
-			continue
+		if err := k.Load(d.Files, "", os.LookupEnv); err != nil {
+			return d, fmt.Errorf("connector %s: %w; this command reads the file on this machine", name, err)
 		}
-		var text []byte
-		if k.IsPEM() {
-			text, err = filewatch.ReadPEM(*k.Path)
-		} else {
-			text, err = filewatch.ReadTextAtMost(*k.Path, maxDefinitionBytes)
-		}
-		if err != nil {
-			return d, fmt.Errorf("connector %s: %s: %w; this command reads the file on this machine", name, k.Name, err)
-		}
-		d.Files[k.Name], *k.Path = string(text), config.StoredFile
 	}
 	d.YAML = config.FormatConnector(c)
 	return d, nil

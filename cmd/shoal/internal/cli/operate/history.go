@@ -179,6 +179,8 @@ func historyChangeCommand() *cobra.Command {
 		text := keepsText(&s)
 		if s.Declared {
 			text += "\nthis holds until its definition in the configuration changes"
+		} else if s.ManagedBy != "" {
+			text += "\nit is managed by " + managerText(s.ManagedBy)
 		}
 		if _, err = fmt.Fprintln(cmd.OutOrStdout(), text); len(*cmp.Or(c.Device, new([]string)))+len(*cmp.Or(c.Time, new([]string))) > 0 {
 			a.warnOfMissingPaths(cmd, c)
@@ -238,10 +240,10 @@ func (a *apiClient) histories(ctx context.Context) (page report.Page[histories.S
 
 func writeHistories(out io.Writer, page report.Page[histories.Status]) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "NAME\tMESSAGES\tSIZE\tOLDEST\tLIMITS\tTOPICS\tREACH\tEXPECTED")
+	fmt.Fprintln(w, "NAME\tMESSAGES\tSIZE\tOLDEST\tLIMITS\tTOPICS\tREACH\tEXPECTED\tMANAGED BY")
 	for _, s := range page.Items {
-		fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\n", s.Name, s.Messages, sizeText(float64(s.Bytes)), localTimeText(s.Oldest), historyLimitsText(&s),
-			oneLine(strings.Join(s.Topics, ", ")), reachText(s.ReachSeconds), expectedReachText(&s))
+		fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", s.Name, s.Messages, sizeText(float64(s.Bytes)), localTimeText(s.Oldest), historyLimitsText(&s),
+			oneLine(strings.Join(s.Topics, ", ")), reachText(s.ReachSeconds), expectedReachText(&s), orDash(quoteName(s.ManagedBy)))
 	}
 	return errors.Join(w.Flush(), missingShardsError(page.Missing))
 }
@@ -279,6 +281,9 @@ func writeHistory(out io.Writer, s *histories.Status) error {
 	}
 	if s.Declared {
 		fmt.Fprintln(w, "declared\tin the configuration")
+	}
+	if s.ManagedBy != "" {
+		fmt.Fprintf(w, "managed by\t%s\n", managerText(s.ManagedBy))
 	}
 	fmt.Fprintf(w, "shard\t%s, led by %s\nmessages\t%d\nsize\t%s\n", s.Shard, s.Node, s.Messages, sizeText(float64(s.Bytes)))
 	if s.DiskBytes > 0 {

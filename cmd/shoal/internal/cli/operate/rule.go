@@ -96,6 +96,9 @@ func printRules(cmd *cobra.Command, output *cli.Output, list *types.RuleList) er
 	return output.Write(cmd.OutOrStdout(), list, func(w io.Writer) error {
 		var b strings.Builder
 		fmt.Fprintf(&b, "# %s\n", ruleOwner{list.User, list.Group})
+		if list.ManagedBy != "" {
+			fmt.Fprintf(&b, "# managed by %s\n", managerText(list.ManagedBy))
+		}
 		if list.Default != "" {
 			fmt.Fprintf(&b, "default: %s\n", list.Default)
 		}

@@ -280,11 +280,19 @@ func userListCommand() *cobra.Command {
 }
 
 func writeUsers(w io.Writer, list []types.User) {
-	fmt.Fprintln(w, "USER\tSTATE\tGROUPS\tCLIENT ID\tEXPIRES\tSECRETS\tRULES\tDESCRIPTION\tROLE")
+	fmt.Fprintln(w, "USER\tSTATE\tGROUPS\tCLIENT ID\tEXPIRES\tSECRETS\tRULES\tDESCRIPTION\tROLE\tMANAGED BY")
 	for _, u := range list {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%d\t%d\t%s\t%s\n", quoteName(u.Name), userState(&u), namesText(u.Groups), orDash(quoteName(u.ClientID)),
-			orDash(endText(u.Expires)), len(u.Secrets), u.RuleCount, orDash(quoteName(u.Description)), orDash(quoteName(u.Role)))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%d\t%d\t%s\t%s\t%s\n", quoteName(u.Name), userState(&u), namesText(u.Groups), orDash(quoteName(u.ClientID)),
+			orDash(endText(u.Expires)), len(u.Secrets), u.RuleCount, orDash(quoteName(u.Description)), orDash(quoteName(u.Role)), orDash(quoteName(u.ManagedBy)))
 	}
+}
+
+// managerText says which apply manages a thing. It is "" if none does.
+func managerText(name string) string {
+	if name == "" {
+		return ""
+	}
+	return "the apply " + quoteName(name) + ", whose next run undoes changes by hand"
 }
 
 func userState(u *types.User) string {
@@ -326,6 +334,9 @@ func userShowCommand() *cobra.Command {
 			if u.Certificate != "" {
 				text += fmt.Sprintf("certificate  %s\n", quoteName(u.Certificate))
 			}
+			if u.ManagedBy != "" {
+				text += fmt.Sprintf("managed by   %s\n", managerText(u.ManagedBy))
+			}
 			for _, s := range u.Secrets {
 				text += fmt.Sprintf("secret %-5d %s, since %s\n", s.ID, s.Kind, endText(s.Created))
 			}
@@ -341,9 +352,9 @@ func userGroupsCommand() *cobra.Command {
 		kind: "groups", short: "List the groups that have members or rules",
 		flags: []selector{{"prefix", "prefix", "list only names that begin with this"}},
 		write: func(w io.Writer, list []types.Group) {
-			fmt.Fprintln(w, "GROUP\tMEMBERS\tRULES")
+			fmt.Fprintln(w, "GROUP\tMEMBERS\tRULES\tMANAGED BY")
 			for _, g := range list {
-				fmt.Fprintf(w, "%s\t%d\t%d\n", quoteName(g.Name), g.Members, g.RuleCount)
+				fmt.Fprintf(w, "%s\t%d\t%d\t%s\n", quoteName(g.Name), g.Members, g.RuleCount, orDash(quoteName(g.ManagedBy)))
 			}
 		},
 	}.command()

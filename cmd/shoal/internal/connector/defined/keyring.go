@@ -92,7 +92,9 @@ func boundTo(c *shoalpb.StoredConnector) []byte {
 func (k *Keyring) encrypt(c *shoalpb.StoredConnector, secrets []byte) *shoalpb.StoredConnector {
 	padded := slices.Concat(secrets, bytes.Repeat([]byte(" "), padBytes-len(secrets)%padBytes))
 	first := k.keys[0]
-	return &shoalpb.StoredConnector{Name: c.Name, Definition: c.Definition, EncryptedSecrets: first.aead.Seal(slices.Clone(first.id), nil, padded, boundTo(c))}
+	return &shoalpb.StoredConnector{
+		Name: c.Name, Definition: c.Definition, ManagedBy: c.ManagedBy, EncryptedSecrets: first.aead.Seal(slices.Clone(first.id), nil, padded, boundTo(c)),
+	}
 }
 
 // secretsOf returns the secrets of c, whether they are encrypted or not.

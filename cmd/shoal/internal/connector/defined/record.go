@@ -31,7 +31,7 @@ const (
 
 // record is a stored definition. Its JSON is part of the log since format 14, and of backups.
 type record struct {
-	name string
+	name, managedBy string
 	// YAML has config.StoredFile in place of each path.
 	YAML string `json:"yaml"`
 	// Revision is random, and new with each edit. A hash of the secrets would let its readers test guesses.
@@ -43,12 +43,13 @@ type record struct {
 	locked error
 }
 
-// decode returns nil for nil. What cannot be decoded or decrypted is left empty, so that it can still be replaced.
+// decode returns nil if c is nil or being removed. What cannot be decoded or decrypted is left empty, so that it can still
+// be replaced.
 func decode(c *shoalpb.StoredConnector, k *Keyring) *record {
-	if c == nil {
+	if len(c.GetDefinition()) == 0 {
 		return nil
 	}
-	r := &record{name: c.Name}
+	r := &record{name: c.Name, managedBy: c.ManagedBy}
 	_ = json.Unmarshal(c.Definition, r)
 	secrets, err := k.secretsOf(c)
 	if err != nil {
@@ -139,8 +140,9 @@ func (r *record) destination() string {
 	return string(encode(append(parts, r.Certificates["ca"], r.Certificates["cert"] != "")))
 }
 
-// newRecord checks a draft, and completes it with the files of old, which may be nil. It does not connect.
-func newRecord(d connector.Draft, old *record) (*record, error) {
+// newRecord checks a draft, and completes it with the files of old, which may be nil. It does not connect. With
+// isSameURL, the draft's url-file is known to be the stored one.
+func newRecord(d connector.Draft, old *record, isSameURL bool) (*record, error) {
 	text, size := d.YAML, len(d.YAML)
 	if text == "" && old != nil {
 		text = old.YAML
@@ -184,8 +186,7 @@ func newRecord(d connector.Draft, old *record) (*record, error) {
 		r.files(k)[k.Name], *k.Path = contents, config.StoredFile
 	}
 	r.YAML = config.FormatConnector(c)
-	// A URL that is given always counts as new. Comparing it with the stored one would confirm a guess.
-	if _, hasNewURL := d.Files["url-file"]; len(keptSecrets) > 0 && (hasNewURL || r.destination() != old.destination()) {
+	if _, hasURL := d.Files["url-file"]; len(keptSecrets) > 0 && (hasURL && !isSameURL || r.destination() != old.destination()) {
 		return nil, fmt.Errorf("connector %s: its target or its login changes, and secrets go only where they were given for: give %s again, or take that out",
 			d.Name, strings.Join(keptSecrets, " and "))
 	}

@@ -20,7 +20,7 @@ func prepare(keys string, given files, old *record) (*record, error) {
 	if !strings.HasPrefix(keys, "mqtt") {
 		keys = "topics: t\n" + keys
 	}
-	r, _, err := service.prepare(connector.Draft{Name: "c", YAML: keys, Files: given}, old)
+	r, _, err := service.prepare(connector.Draft{Name: "c", YAML: keys, Files: given}, old, false)
 	return r, err
 }
 

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"reflect"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -14,9 +13,11 @@ import (
 
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/directory"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/plan"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -26,6 +27,8 @@ const (
 	// checkTimeout leaves a request the time to store the definition, and to wait for its start.
 	checkTimeout = 8 * time.Second
 )
+
+var errTooMany = connector.Conflictf("the cluster defines %d connectors, which is the limit: remove some first", maxConnectors)
 
 // Service is a Manager whose connectors can also be defined in the cluster. It is safe for concurrent use.
 type Service struct {
@@ -67,6 +70,9 @@ func (s *Service) load(r *record) (c Connector, err error) {
 func (s *Service) Load(all *directory.Users, known []Connector) (list []Connector) {
 	for _, stored := range all.Connectors() {
 		name, r := stored.Name, decode(stored, s.Keys.Load())
+		if r == nil {
+			continue
+		}
 		if i := slices.IndexFunc(known, func(c Connector) bool { return c.Name == name && c.Hash == r.hash() }); i >= 0 {
 			list = append(list, known[i])
 		} else if c, err := s.load(r); err == nil {
@@ -79,13 +85,22 @@ func (s *Service) Load(all *directory.Users, known []Connector) (list []Connecto
 	return list
 }
 
-// current returns the definition with every change that has returned, nil if there is none.
-func (s *Service) current(ctx context.Context, name string) (*record, error) {
+// all returns the definitions with every change that has returned.
+func (s *Service) all(ctx context.Context) (*directory.Users, error) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	all, err := s.Node.CurrentUsers(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("read the definitions of connectors: %w", err)
+	}
+	return all, nil
+}
+
+// current returns one of all, nil if there is none.
+func (s *Service) current(ctx context.Context, name string) (*record, error) {
+	all, err := s.all(ctx)
+	if err != nil {
+		return nil, err
 	}
 	return decode(all.Connector(name), s.Keys.Load()), nil
 }
@@ -96,22 +111,23 @@ func (s *Service) existing(ctx context.Context, name string) (*record, error) {
 	if r != nil || err != nil {
 		return r, err
 	}
-	if nodes := s.InFilesOf(ctx, name); len(nodes) > 0 {
+	if nodes := s.InFiles(ctx)[name]; len(nodes) > 0 {
 		return nil, connector.Conflictf("connector %s is defined in the configuration files of %s, not in the cluster: edit it there", name, strings.Join(nodes, ", "))
 	}
 	return nil, connector.NotFoundf("the cluster has no definition of connector %q: see shoal connector list", name)
 }
 
-// change commits what edit returns for the present definition, which may be nil. A result with only the name deletes it.
-func (s *Service) change(ctx context.Context, name string, edit func(now *record) (*shoalpb.StoredConnector, error)) error {
+// change commits what edit returns for the present record, which may be nil. A result with only the name deletes it, and nil
+// changes nothing.
+func (s *Service) change(ctx context.Context, name string, edit func(now *shoalpb.StoredConnector) (*shoalpb.StoredConnector, error)) error {
 	err := s.Node.ChangeUsers(ctx, func(all *directory.Users) ([]*shoalpb.UserChange, error) {
-		now := decode(all.Connector(name), s.Keys.Load())
+		now := all.Connector(name)
 		c, err := edit(now)
-		if err != nil {
+		if c == nil || err != nil {
 			return nil, err
 		}
 		if len(c.Definition) > 0 && now == nil && len(all.Connectors()) >= maxConnectors {
-			return nil, connector.Conflictf("the cluster defines %d connectors, which is the limit: remove some first", maxConnectors)
+			return nil, errTooMany
 		}
 		return []*shoalpb.UserChange{{Connector: c}}, nil
 	})
@@ -159,9 +175,9 @@ func errChanged(name string) error {
 	return connector.Conflictf("somebody else has changed connector %s meanwhile: look at its definition, and try again", name)
 }
 
-// prepare checks all that needs no connection.
-func (s *Service) prepare(d connector.Draft, old *record) (r *record, c Connector, err error) {
-	if r, err = newRecord(d, old); err == nil {
+// prepare checks all that needs neither a connection nor the cluster. isSameURL is that of newRecord.
+func (s *Service) prepare(d connector.Draft, old *record, isSameURL bool) (r *record, c Connector, err error) {
+	if r, err = newRecord(d, old, isSameURL); err == nil {
 		c, err = s.load(r)
 	}
 	if err != nil {
@@ -175,11 +191,11 @@ func (s *Service) prepare(d connector.Draft, old *record) (r *record, c Connecto
 
 // store replaces old, which may be nil.
 func (s *Service) store(ctx context.Context, d connector.Draft, old *record) (none connector.Status, err error) {
-	r, c, err := s.prepare(d, old)
+	r, c, err := s.prepare(d, old, false)
 	if err != nil {
 		return none, err
 	}
-	if nodes := s.InFilesOf(ctx, d.Name); len(nodes) > 0 {
+	if nodes := s.InFiles(ctx)[d.Name]; len(nodes) > 0 {
 		return none, connector.Conflictf("the configuration files of %s have a connector %s: take it out there and send SIGHUP first, which keeps its queue, or choose another name",
 			strings.Join(nodes, ", "), d.Name)
 	}
@@ -189,16 +205,17 @@ func (s *Service) store(ctx context.Context, d connector.Draft, old *record) (no
 	if err := s.checkSource(ctx, c.Keys, old, d.NoCheck); err != nil {
 		return none, err
 	}
-	if !d.NoCheck && (len(d.Files) > 0 || !hasSameTarget(c.Keys, old)) {
-		limited, cancel := context.WithTimeout(ctx, checkTimeout)
-		defer cancel()
-		if err := c.Kind.Check(limited); err != nil { // without target.FullText: a server may quote a secret in any form
-			return none, connector.Conflictf("connector %s: %s: %v. Nothing was changed: correct that, or skip this check with --no-check", d.Name, c.KindName, err)
+	if !d.NoCheck && (len(d.Files) > 0 || changesTarget(c.KindName, plan.Diff(thingOf(old), thingOf(r)))) {
+		if err := checkTarget(ctx, c); err != nil {
+			return none, connector.Conflictf("connector %s: %v. Nothing was changed: correct that, or skip this check with --no-check", d.Name, err)
 		}
 	}
-	err = s.change(ctx, d.Name, func(now *record) (*shoalpb.StoredConnector, error) {
+	err = s.change(ctx, d.Name, func(stored *shoalpb.StoredConnector) (*shoalpb.StoredConnector, error) {
+		now := decode(stored, s.Keys.Load())
 		if (now == nil) != (old == nil) || now != nil && now.Revision != old.Revision {
 			return nil, errChanged(d.Name)
+		} else if now != nil {
+			r.managedBy = now.managedBy
 		}
 		return s.protect(ctx, r)
 	})
@@ -233,13 +250,19 @@ func (s *Service) checkSource(ctx context.Context, c *config.Connector, old *rec
 	return err
 }
 
-// hasSameTarget reports whether only keys such as topics change. They can then be edited while the target is away.
-func hasSameTarget(c *config.Connector, old *record) bool {
-	if old == nil {
-		return false
+// changesTarget reports whether more than keys such as topics change. Those can be edited while the target is away.
+func changesTarget(kind string, changes []types.FieldChange) bool {
+	return slices.ContainsFunc(changes, func(c types.FieldChange) bool { return strings.HasPrefix(c.Name, kind+".") })
+}
+
+// checkTarget connects to the target. Its error begins with the target's key.
+func checkTarget(ctx context.Context, c Connector) error {
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	if err := c.Kind.Check(ctx); err != nil { // without target.FullText: a server may quote a secret in any form
+		return fmt.Errorf("%s: %v", c.KindName, err)
 	}
-	was, _, err := old.keys()
-	return err == nil && reflect.DeepEqual([]any{c.Postgres, c.Kafka, c.HTTP, c.MQTT}, []any{was.Postgres, was.Kafka, was.HTTP, was.MQTT})
+	return nil
 }
 
 // Preview is Definition.Test for a draft. It gets the stored files that an edit would get.
@@ -248,49 +271,17 @@ func (s *Service) Preview(ctx context.Context, d connector.Draft, m *target.Mess
 	if err != nil {
 		return connector.Tested{}, err
 	}
-	_, c, err := s.prepare(d, old)
+	_, c, err := s.prepare(d, old, false)
 	if err != nil {
 		return connector.Tested{}, err
 	}
 	return c.Test(ctx, m)
 }
 
-// Remove is Manager.Remove, and also removes a connector that is defined in the cluster. If a file defines it too, the
-// queue stays.
-func (s *Service) Remove(ctx context.Context, name string, force bool) (connector.Status, error) {
-	old, err := s.current(ctx, name)
-	if err != nil {
-		return connector.Status{}, err
-	} else if old == nil {
-		return s.Manager.Remove(ctx, name, force)
-	}
-	status, err := s.Status(ctx, name)
-	if errors.As(err, new(connector.NotFound)) { // no node can run it
-		status, err = connector.Status{Name: name, State: connector.Waiting}, nil
-	}
-	endsQueue := len(status.ClashesOn) == 0
-	switch {
-	case err != nil:
-		return status, err
-	case endsQueue && !force && (status.Node == "" || s.Recount(ctx, &status) != nil):
-		return status, connector.Conflictf("it is not known whether connector %s has messages: try again later, or delete them with --force", name)
-	case endsQueue && status.Queued+status.SetAside > 0 && !force:
-		return status, connector.Conflictf("connector %s has %d queued messages and %d that are set aside: wait until they are written, or delete them with --force", name, status.Queued, status.SetAside)
-	}
-	remove := func(*record) (*shoalpb.StoredConnector, error) { return &shoalpb.StoredConnector{Name: name}, nil }
-	if err := s.change(ctx, name, remove); err != nil || !endsQueue {
-		return status, err
-	}
-	if err := s.End(ctx, &status); err != nil && !errors.As(err, new(connector.NotFound)) {
-		return status, fmt.Errorf("the definition is removed, but maybe not the queue; repeat this: %w", err)
-	}
-	return status, nil
-}
-
 // Restore stores a connector of a backup. It needs no key: secrets that this node cannot decrypt are kept for when the key
 // is back. In their place, or if the backup has none, it keeps those that the cluster has for the same target.
 func (s *Service) Restore(ctx context.Context, from *shoalpb.StoredConnector) error {
-	c := &shoalpb.StoredConnector{Name: from.Name, Definition: from.Definition, EncryptedSecrets: from.EncryptedSecrets}
+	c := &shoalpb.StoredConnector{Name: from.Name, Definition: from.Definition, EncryptedSecrets: from.EncryptedSecrets, ManagedBy: from.ManagedBy}
 	r := decode(c, s.Keys.Load())
 	err := json.Unmarshal(c.Definition, new(record))
 	if err == nil {
@@ -299,8 +290,8 @@ func (s *Service) Restore(ctx context.Context, from *shoalpb.StoredConnector) er
 	if err != nil {
 		return connector.Invalidf("the backup's definition of connector %.63q: %w", c.Name, err)
 	}
-	return s.change(ctx, c.Name, func(now *record) (*shoalpb.StoredConnector, error) {
-		if len(r.secrets) == 0 && now != nil && len(now.secrets) > 0 && r.destination() == now.destination() {
+	return s.change(ctx, c.Name, func(stored *shoalpb.StoredConnector) (*shoalpb.StoredConnector, error) {
+		if now := decode(stored, s.Keys.Load()); len(r.secrets) == 0 && now != nil && len(now.secrets) > 0 && r.destination() == now.destination() {
 			kept := *r
 			kept.secrets = now.secrets
 			if both, err := s.protect(ctx, &kept); err == nil { // trouble with the key stops no restore

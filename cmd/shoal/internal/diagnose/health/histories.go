@@ -74,14 +74,10 @@ func (r Retention) differences(declared Retention) (list []string) {
 
 // maxAgeText and maxBytesText are exact, so that an operator can copy them into the configuration.
 func maxAgeText(d time.Duration) string {
-	const day = 24 * time.Hour
-	switch {
-	case d == 0:
+	if d == 0 {
 		return "0 (no limit)"
-	case d%day == 0:
-		return fmt.Sprintf("%dd", d/day)
 	}
-	return d.String()
+	return value.DurationText(d)
 }
 
 func maxBytesText(n uint64) string {

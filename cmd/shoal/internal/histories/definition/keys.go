@@ -1,4 +1,4 @@
-package histories
+package definition
 
 import (
 	"cmp"
@@ -35,7 +35,8 @@ type TopicKeys struct {
 	TimeZone   string `json:"time_zone,omitempty"`
 }
 
-func (k Keys) parse() (*payload.Keys, error) { return payload.ParseKeys(k.message()) }
+// Parse checks the keys, and returns what reads payloads with them.
+func (k Keys) Parse() (*payload.Keys, error) { return payload.ParseKeys(k.message()) }
 
 func (k Keys) message() *shoalpb.HistoryKeys {
 	row := &shoalpb.HistoryKeys{Device: k.Device, Time: k.Time, TimeFormat: k.TimeFormat, TimeZone: k.TimeZone}
@@ -72,8 +73,8 @@ func keysOf(row *shoalpb.HistoryKeys) Keys {
 // general returns the keys of the whole history. Their filter is "".
 func (k Keys) general() TopicKeys { return TopicKeys{"", k.Device, k.Time, k.TimeFormat, k.TimeZone} }
 
-// own returns the keys that are set for exactly this filter, or with "" those of the whole history.
-func (k Keys) own(filter string) TopicKeys {
+// Own returns the keys that are set for exactly this filter, or with "" those of the whole history.
+func (k Keys) Own(filter string) TopicKeys {
 	if filter == "" {
 		return k.general()
 	}
@@ -102,21 +103,4 @@ func (k TopicKeys) text() string {
 		}
 	}
 	return strings.Join(parts, ", ")
-}
-
-// changedBy takes the format and the zone out with the time, and a filter with its last key.
-func (k Keys) changedBy(c *Change) Keys {
-	x := k.own(c.For)
-	if c.Time != nil && len(*c.Time) == 0 {
-		x.TimeFormat, x.TimeZone = "", ""
-	}
-	x = TopicKeys{c.For, *cmp.Or(c.Device, &x.Device), *cmp.Or(c.Time, &x.Time), *cmp.Or(c.TimeFormat, &x.TimeFormat), *cmp.Or(c.TimeZone, &x.TimeZone)}
-	if c.For == "" {
-		return Keys{x.Device, x.Time, x.TimeFormat, x.TimeZone, k.ForTopics}
-	}
-	k.ForTopics = slices.DeleteFunc(slices.Clone(k.ForTopics), func(other TopicKeys) bool { return other.Filter == c.For })
-	if len(x.Device)+len(x.Time) > 0 || x.TimeFormat+x.TimeZone != "" {
-		k.ForTopics = append(k.ForTopics, x)
-	}
-	return k
 }
