@@ -86,6 +86,15 @@ func ParseSpecs(data []byte) (specs []Spec, byDefault string, err error) {
 	return specs, byDefault, nil
 }
 
+// ParseSpec reads one rule of what ParseYAML reads.
+func ParseSpec(node *yaml.Node) (Spec, error) {
+	r, err := parseRule(node)
+	if err != nil {
+		return Spec{}, err
+	}
+	return *r.spec, nil
+}
+
 // Compile returns a list of rules for a Source. name, such as "group plant", appears in decisions and the log.
 func Compile(name string, specs []Spec) (*Rules, error) {
 	out := &Rules{}

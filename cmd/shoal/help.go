@@ -17,7 +17,7 @@ var commandGroups = []struct {
 	{"Keep and forward messages", []string{"connector", "history", "retained"}},
 	{"Manage clients", []string{"client", "queue", "session", "subscription"}},
 	{"Watch and troubleshoot", []string{"explain", "health", "readings", "top", "trace"}},
-	{"Maintain a cluster", []string{"backup", "cluster", "restore"}},
+	{"Maintain a cluster", []string{"apply", "backup", "cluster", "export", "restore"}},
 	{"About this program", []string{"completion", "help", "version"}},
 }
 

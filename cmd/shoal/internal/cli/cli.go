@@ -17,7 +17,7 @@ import (
 const (
 	ExitFailed  = 1
 	ExitUsage   = 2
-	ExitNo      = 3  // the answer is no: health, readings, cluster can-lose, rule check, config from-mosquitto --strict
+	ExitNo      = 3  // the answer is no: health, readings, cluster can-lose, rule check, apply --dry-run, config from-mosquitto --strict
 	ExitTimeout = 27 // the same as mosquitto_sub
 )
 

@@ -207,6 +207,11 @@ func unknownSectionKeyError(where, section, name string, known []string) error {
 	return unknownKeyError(where, name, plain+" belongs "+strings.Join(places, ", or "))
 }
 
+// UnknownKey returns the error for a key of another file, which names the nearest known one.
+func UnknownKey(where, name string, known []string) error {
+	return unknownKeyError(where, name, fmt.Sprintf("the nearest known one is %q", Nearest(normalizeKey(name[:min(len(name), 100)]), known)))
+}
+
 // keyShape matches words as people write keys.
 var keyShape = regexp.MustCompile(`^[A-Z_-]{1,24}$|^([A-Z]?[a-z]+|[ ._<-]|[^\x00-\x7f])*$`)
 

@@ -13,6 +13,7 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/devices"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/plan"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
 )
 
@@ -74,6 +75,21 @@ func (u warningUsers) Import(ctx context.Context, in types.Import) (types.Import
 	r, err := u.Users.Import(ctx, in)
 	r.Note = users.JoinNotes(r.Note, u.server.warnOfCutOffs(ctx, before, ""))
 	return r, err
+}
+
+// warningDefinitions is warningUsers for applies.
+type warningDefinitions struct {
+	*plan.Planner
+	server *Server
+}
+
+func (d warningDefinitions) Apply(ctx context.Context, in types.Apply) (types.Plan, error) {
+	before := d.server.users.Snapshot()
+	p, err := d.Planner.Apply(ctx, in)
+	if note := d.server.warnOfCutOffs(ctx, before, ""); note != "" {
+		p.Notes = append(p.Notes, types.Remark{Text: note})
+	}
+	return p, err
 }
 
 // watchRuleFiles returns the function to call after files were loaded again. Its calls must not overlap.

@@ -199,7 +199,7 @@ func (s *Server) open() (err error) {
 		Readings:     readings.New(peerquery.HistoryLeaders{Node: s.peers}),
 		Connectors:   s.defined,
 		Users:        warningUsers{usersWithSessions{apiUsers{s.users}, apiSessions{s.node}}, s},
-		Definitions:  s.planner(),
+		Definitions:  warningDefinitions{s.planner(), s},
 		Logins:       unbannedLogins{s.users, s.node},
 		Devices:      s.devices,
 		Backups:      s.node.Backups,

@@ -1,7 +1,6 @@
 package users
 
 import (
-	"encoding/json"
 	"fmt"
 	"strings"
 	"time"
@@ -17,11 +16,7 @@ func userThing(u *shoalpb.User) *plan.Thing {
 	if u == nil {
 		return nil
 	}
-	var groups, expires, disabled, revision string
-	if len(u.Groups) > 0 {
-		text, _ := json.Marshal(u.Groups) // a name may contain a comma
-		groups = string(text)
-	}
+	var expires, disabled, revision string
 	if u.ExpiresMs != 0 {
 		expires = fromMs(u.ExpiresMs).Format(time.RFC3339Nano)
 	}
@@ -32,7 +27,7 @@ func userThing(u *shoalpb.User) *plan.Thing {
 		revision = fmt.Sprint(u.DisabledByApply, u.PinnedByApply)
 	}
 	return &plan.Thing{ManagedBy: u.ManagedBy, Revision: revision, Fields: []plan.Field{
-		{Name: "description", Value: u.Description}, {Name: "groups", Value: groups}, {Name: "client-id", Value: u.ClientId},
+		{Name: "description", Value: u.Description}, {Name: "groups", Value: plan.List(u.Groups)}, {Name: "client-id", Value: u.ClientId},
 		{Name: "expires", Value: expires}, {Name: "disabled", Value: disabled}, {Name: "role", Value: u.Role},
 		{Name: "certificate", Value: u.Certificate}, {Name: "rules", Value: string(u.Rules.GetRules())},
 	}}

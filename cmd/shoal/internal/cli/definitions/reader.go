@@ -13,6 +13,9 @@ import (
 type Set struct {
 	types.Definitions
 	places map[thing]place
+	// withoutSecret has the users of tables that are to get none.
+	withoutSecret map[string]bool
+	notes         []Remark
 }
 
 type thing struct{ kind, name string }

@@ -14,7 +14,7 @@ type section struct {
 	key, doc string
 	// shape is the type of the value. Its tags yaml and doc make the schema for editors.
 	shape reflect.Type
-	// read adds the value, which is not null, to the definitions.
+	// read adds the value to the definitions. An empty list or mapping counts as missing, but an empty text is for read to refuse.
 	read func(r *reader, value *yaml.Node)
 	// write returns the value for an export, which yaml.Marshal takes. nil leaves the key out.
 	write func(*types.Definitions) (any, error)
@@ -22,6 +22,11 @@ type section struct {
 
 // sections is in the order of an export. They are read in this order too, each from all files before the next.
 var sections = []section{
+	{"name", "the name of the apply, by which --prune knows its things; default if missing", reflect.TypeFor[string](), (*reader).readName, writeName},
+	{"users", "the users of the cluster, without secrets", reflect.TypeFor[[]userShape](), (*reader).readUsers, writeUsers},
+	{"groups", "the groups that have rules", reflect.TypeFor[[]groupShape](), (*reader).readGroups, writeGroups},
+	{"rules", "the access rules for everybody", reflect.TypeFor[[]types.Rule](), (*reader).readEverybody, writeEverybody},
+	{"default", "allow or deny: what holds if no rule applies", reflect.TypeFor[string](), (*reader).readDefault, writeDefault},
 	{"histories", "histories, as in shoal.yaml", reflect.TypeFor[[]config.History](), readHistories, writeHistories},
 	{"connectors", "connectors, as in shoal.yaml; a key that names a file also takes env:NAME, (stored), or env:NAME or (stored)", reflect.TypeFor[[]config.Connector](), readConnectors, writeConnectors},
 }

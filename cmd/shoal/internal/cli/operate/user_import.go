@@ -14,6 +14,7 @@ import (
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/definitions"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/migrate/userfile"
 )
 
@@ -195,8 +196,16 @@ type importReport struct {
 	RuleLists   int               `json:"rule_lists"`
 	SecretsFile string            `json:"secrets_file,omitempty"`
 	Columns     []userfile.Column `json:"columns,omitempty"`
+	Changes     []importChange    `json:"changes,omitempty"`
 	Refused     []userfile.Remark `json:"refused,omitempty"`
 	Notes       []userfile.Remark `json:"notes,omitempty"`
+}
+
+// importChange says what is replaced in a user.
+type importChange struct {
+	Line   int                 `json:"line"`
+	User   string              `json:"user"`
+	Fields []types.FieldChange `json:"fields"`
 }
 
 func (r *importReport) write(w io.Writer) error {
@@ -207,6 +216,9 @@ func (r *importReport) write(w io.Writer) error {
 	}
 	if len(columns) > 0 {
 		fmt.Fprintf(&b, "%s: columns: %s\n", quoteName(r.File), strings.Join(columns, ", "))
+	}
+	for _, c := range r.Changes {
+		r.writeRemarks(&b, "change", []userfile.Remark{{Line: c.Line, User: c.User, Text: definitions.DescribeFields(types.ActionChange, c.Fields)}})
 	}
 	r.writeRemarks(&b, "note", r.Notes)
 	r.writeRemarks(&b, "refused", r.Refused)

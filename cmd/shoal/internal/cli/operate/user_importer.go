@@ -169,8 +169,7 @@ func (im *importer) checkSecretsFile(ctx context.Context, users []userfile.User)
 			return err
 		}
 		if i := slices.IndexFunc(answer.Results, func(r types.ImportResult) bool { return r.Status == types.ImportCreated }); i >= 0 {
-			return fmt.Errorf("nothing is imported: %s has a secret for %q, who is not in this cluster. It is left over from an import into another cluster, or the user was removed. "+
-				"For new secrets, move that file away, or name another with --secrets", im.secrets.path, batch[i].Name)
+			return fmt.Errorf("nothing is imported: %w", im.secrets.leftOverError(batch[i].Name))
 		}
 	}
 	return nil
@@ -235,6 +234,9 @@ func (im *importer) count(u *userfile.User, result types.ImportResult) {
 		im.report.Created++
 	case types.ImportReplaced:
 		im.report.Replaced++
+		if result.Fields != nil { // a node of 0.8.0 does not say
+			im.report.Changes = append(im.report.Changes, importChange{u.Line, u.Name, result.Fields})
+		}
 	case types.ImportUnchanged:
 		im.report.Unchanged++
 	case types.ImportExists:

@@ -94,6 +94,12 @@ func (s *secretsFile) isLeftOver(user string) bool {
 	return has && !s.pending.Hashes[auth.SecretHash(secret)]
 }
 
+// leftOverError refuses to add a user for whom isLeftOver holds.
+func (s *secretsFile) leftOverError(user string) error {
+	return fmt.Errorf("%s has a secret for %q, who is not in this cluster. It is left over from an import into another cluster, or the user was removed. "+
+		"For new secrets, move that file away, or name another with --secrets", s.path, user)
+}
+
 // provide gives each new user the hash of a pending secret. It returns when all are on disk.
 func (s *secretsFile) provide(users []*userfile.User) error {
 	var lines []byte

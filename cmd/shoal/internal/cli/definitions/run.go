@@ -1,0 +1,99 @@
+package definitions
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
+)
+
+// Secrets keeps the secrets of new users.
+type Secrets interface {
+	// Provide returns the hash of a secret for each user, when all are saved. It is called before the cluster learns of them.
+	Provide(names []string) (hashes []string, err error)
+	// Confirm is told all users of the definitions once the cluster has them.
+	Confirm(names []string) error
+}
+
+// Run is one run of shoal apply.
+type Run struct {
+	Set *Set
+	// Post sends a request to the API, and decodes the answer.
+	Post    func(ctx context.Context, path string, body, answer any) error
+	Secrets Secrets // not used by a dry run
+
+	Prune, Force, TakeOver, NoCheck, DryRun bool
+}
+
+// Do makes a plan, and carries it out unless that is a dry run. The report is worth printing beside an error if it has a name.
+func (r *Run) Do(ctx context.Context) (Report, error) {
+	request := types.Apply{Definitions: r.Set.Definitions, Prune: r.Prune, Force: r.Force, TakeOver: r.TakeOver, NoCheck: r.NoCheck}
+	var planned types.Plan
+	if err := r.Post(ctx, "/api/v1/definitions/plan", &request, &planned); err != nil {
+		return Report{}, err
+	}
+	report := r.report(&planned)
+	switch {
+	case len(planned.Mistakes) > 0:
+		return report, cli.Usage(errors.New("nothing was changed: correct the mistakes first"))
+	case r.DryRun:
+		return report, nil
+	case !r.Force && slices.ContainsFunc(planned.Changes, func(c types.Change) bool { return c.DeletesMessages }):
+		return report, errors.New("nothing was changed, because the plan would delete messages: allow that with --force")
+	}
+	if err := r.addHashes(&request, planned.Changes); err != nil {
+		return report, fmt.Errorf("nothing was changed: %w", err)
+	}
+	request.Planned = make([]string, len(planned.Changes))
+	for i, c := range planned.Changes {
+		request.Planned[i] = c.ID
+	}
+	var done types.Plan
+	if err := r.Post(ctx, "/api/v1/definitions/apply", &request, &done); err != nil {
+		return report, fmt.Errorf("%w. A part of the plan may be carried out; the same command completes it", err)
+	}
+	report = r.report(&done)
+	report.Applied = true
+	names := make([]string, len(r.Set.Users))
+	for i := range names {
+		names[i] = r.Set.Users[i].Name
+	}
+	return report, r.Secrets.Confirm(names)
+}
+
+// addHashes gives the users that the plan creates their secrets.
+func (r *Run) addHashes(request *types.Apply, changes []types.Change) error {
+	var names []string
+	for _, c := range changes {
+		if c.Kind == types.KindUser && c.Action == types.ActionCreate && !r.Set.withoutSecret[c.Name] {
+			names = append(names, c.Name)
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	hashes, err := r.Secrets.Provide(names)
+	if err != nil {
+		return err
+	}
+	byName := make(map[string]string, len(names))
+	for i, name := range names {
+		byName[name] = hashes[i]
+	}
+	users := slices.Clone(request.Definitions.Users)
+	for i := range users {
+		users[i].Hash = byName[users[i].Name]
+	}
+	request.Definitions.Users = users
+	return nil
+}
+
+func (r *Run) report(p *types.Plan) Report {
+	return Report{
+		Name: p.Name, DryRun: r.DryRun, Changes: p.Changes, Unchanged: p.Unchanged,
+		Mistakes: r.Set.locate(p.Mistakes), Notes: slices.Concat(r.Set.notes, r.Set.locate(p.Notes)),
+	}
+}

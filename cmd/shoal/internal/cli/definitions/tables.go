@@ -1,0 +1,114 @@
+package definitions
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/shoalmq/shoal/broker/filewatch"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/migrate/userfile"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
+)
+
+var tableKeys = []string{"table", "groups", "columns", "date-order"}
+
+// readTable reads an entry of users that names a table.
+func (r *reader) readTable(item *yaml.Node) {
+	const what = "users: "
+	var path string
+	var groups []string
+	var options userfile.Options
+	before := len(r.errs)
+	r.eachKey(item, what, tableKeys, func(key string, v *yaml.Node) {
+		switch key {
+		case "table":
+			path, _ = r.text(what, key, v)
+		case "groups":
+			groups = r.groupNames(what, v)
+		case "columns":
+			options.Columns = r.columns(v)
+		case "date-order":
+			options.DateOrder = userfile.DateOrder(strings.ToLower(v.Value))
+			if options.DateOrder != userfile.DayFirst && options.DateOrder != userfile.MonthFirst {
+				r.fail(v, "%sdate-order: want dmy or mdy", what)
+			}
+		}
+	})
+	if len(r.errs) > before {
+		return
+	}
+	path = r.resolve(strings.ReplaceAll(path, `\`, "/")) // a repository is checked out on Windows and Linux
+	data, err := filewatch.ReadBytes(path, MaxFileBytes)
+	if err != nil {
+		r.fail(item, "%stable: %v", what, err)
+		return
+	}
+	switch table, err := userfile.Read(data, options); {
+	case err != nil:
+		r.check(fmt.Errorf("%s: %s", path, inFileTerms(err.Error())))
+	case table.Format != "CSV":
+		r.fail(item, "%stable: %s is no table in CSV, but %s: add its users with shoal user import, and then run shoal export", what, path, table.Format)
+	default:
+		r.addRows(path, table, groups)
+	}
+}
+
+func (r *reader) columns(v *yaml.Node) map[string]string {
+	var given map[string]string
+	r.check(config.Decode(r.path, "users: columns", v, &given))
+	columns, titles := map[string]string{}, map[string]bool{}
+	for field, title := range given {
+		if field = strings.ReplaceAll(strings.ToLower(field), "-", "_"); title == "" || titles[title] || !slices.Contains(userfile.Fields(), field) {
+			r.fail(v, "users: columns: want a different title for each of the fields %s", strings.Join(userfile.Fields(), ", "))
+			return nil
+		}
+		columns[field], titles[title] = title, true
+	}
+	return columns
+}
+
+func (r *reader) addRows(path string, table *userfile.File, groups []string) {
+	remark := func(m userfile.Remark) Remark {
+		out := Remark{File: path, Line: m.Line, Remark: types.Remark{Text: inFileTerms(m.Text)}}
+		if m.User != "" {
+			out.Kind, out.Name = types.KindUser, m.User
+		}
+		return out
+	}
+	for _, m := range table.Refused {
+		r.check(fmt.Errorf("%s", remark(m)))
+	}
+	for _, m := range table.Notes {
+		if m.User == "" { // the plan shows what a row gives its user
+			r.notes = append(r.notes, remark(m))
+		}
+	}
+	for i := range table.Users {
+		u := &table.Users[i]
+		if u.Password != "" || len(u.Hashes) > 0 {
+			r.check(fmt.Errorf("%s:%d: has a password or a hash, and definitions have no secrets: add these users with shoal user import, and then take the column out", path, u.Line))
+			return
+		}
+		if r.defineAt(thing{types.KindUser, u.Name}, place{path: path, line: u.Line}) {
+			r.Users = append(r.Users, types.UserDefinition{
+				Name: u.Name, Description: u.Description, Groups: slices.Concat(groups, u.Groups), ClientID: u.ClientID, Expires: u.Expires,
+				Disabled: u.Disabled, Role: u.Role, Certificate: u.Certificate, Rules: u.Rules,
+			})
+		}
+		if !u.NeedsSecret {
+			r.withoutSecret[u.Name] = true
+		}
+	}
+}
+
+var columnFlag = regexp.MustCompile(`(import with )?--column (\w+)=TITLE`)
+
+// inFileTerms replaces the flags of shoal user import in an error by the keys of a table.
+func inFileTerms(text string) string {
+	text = columnFlag.ReplaceAllString(text, "the key columns: {$2: TITLE}")
+	return strings.NewReplacer("--column", "the key columns", "import with --date-order", "give the key date-order:").Replace(text)
+}
