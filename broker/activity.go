@@ -109,7 +109,7 @@ func (c *conn) reportLogin(q *connectRequest) {
 	l := Login{
 		Client: a.clientID, User: usernameOr(q.identity, ""), Listener: c.listener.name, Address: event.AddressOf(c.remotePeer().Remote).Addr(),
 		Assigned: q.assigned && c.listener.clientIDs != UsernameAsClientID && (q.identity == nil || q.identity.ClientID == ""),
-		Version:  c.format.version, Durable: a.durable, KeepAlive: a.bounds.KeepAlive(requestedKeepAlive(q.packet), c.format.version),
+		Version:  c.format.version, Durable: a.durable, KeepAlive: a.bounds.Load().KeepAlive(requestedKeepAlive(q.packet), c.format.version),
 	}
 	if w := q.packet.Will; w != nil {
 		l.WillTopic = w.Topic

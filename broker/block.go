@@ -14,7 +14,7 @@ import (
 
 // blocksPublishers reports whether publishers have to wait when the client's queue is full.
 func (a *connectResult) blocksPublishers() bool {
-	return a.bounds.Queue.GetPolicy() == shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK
+	return a.bounds.Load().Queue.GetPolicy() == shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK
 }
 
 // mayBeBlocked reports whether isBlocked has to look at a PUBLISH. It needs no lock.

@@ -58,10 +58,11 @@ type Broker struct {
 	stalled     stalledReaders
 	refusals    recentRefusals
 
-	attached          atomic.Bool    // Attach has set cluster
-	namesUsers        atomic.Bool    // see SetNamesUsers
-	burstLimit        atomic.Int64   // see burstBytes
-	burstStallTimeout atomic.Int64   // the constant of that name, unless a test changes it
+	attached          atomic.Bool  // Attach has set cluster
+	namesUsers        atomic.Bool  // see SetNamesUsers
+	burstLimit        atomic.Int64 // see burstBytes
+	burstStallTimeout atomic.Int64 // the constant of that name, unless a test changes it
+	storedLimits      limitsRenewal
 	tasks             sync.WaitGroup // the broker's own goroutines
 	active            sync.WaitGroup // connections, and calls of Serve
 

@@ -174,10 +174,10 @@ func (f *wireFormat) tooLarge(size int) bool {
 type connectResult struct {
 	clientID      string
 	link          session.Link
-	bounds        *admission.Bounds
-	payer         uint64 // pays for the messages that the client retains; see session.Opened
-	keepAliveMs   uint32 // including keepAliveFactor; 0 for none
-	expirySeconds uint32 // the Session Expiry Interval that was granted
+	bounds        atomic.Pointer[admission.Bounds] // replaced under the lock: see stored_limits.go
+	payer         uint64                           // pays for the messages that the client retains; see session.Opened
+	keepAliveMs   uint32                           // including keepAliveFactor; 0 for none
+	expirySeconds uint32                           // the Session Expiry Interval that was granted
 	// initialWindow is the window that any client can get, and maxWindow the limit. windowRequested says
 	// that the client has named a Receive Maximum.
 	initialWindow, maxWindow uint16

@@ -264,6 +264,9 @@ func (c *conn) admit(q *connectRequest) (err error) {
 	if err := c.broker.cluster.Ready(); err != nil {
 		return &packet.Error{Code: packet.CodeServerUnavailable, Packet: packet.TypeConnect, Reason: err.Error()}
 	}
+	if usernameOr(q.identity, "") != "" { // a new max-connections must count those that exist
+		c.broker.FollowStoredLimits()
+	}
 	if q.bounds, err = c.broker.admission.AdmitClient(c.listener.limits, q.packet.ClientID, q.identity, c.remotePeer(), !c.broker.cluster.IsAway(q.packet.ClientID)); err != nil {
 		return temporaryError{err} // other connections end, and so does a ban for flapping
 	}

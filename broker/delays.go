@@ -101,7 +101,7 @@ func (c *conn) presentDelay() DelayCause {
 	case isPending && c.service != nil && c.service.next.verdict.Waits() && !c.blockedByQueue && c.subscribing+c.unsubscribing+c.following == 0 && paused&handlingPauses == 0:
 		return DelayBackEnd
 	case paused&pausePublish != 0, isPending && len(c.pending.packets) > 0 && c.isExcess(&c.pending.packets[0]),
-		c.format.version == packet.V5 && c.incoming != nil && c.incoming.session.Unfinished() >= int(c.accepted.bounds.ReceiveMaximum):
+		c.format.version == packet.V5 && c.incoming != nil && c.incoming.session.Unfinished() >= int(c.accepted.bounds.Load().ReceiveMaximum):
 		return DelayUnacked
 	case paused&pauseRequests != 0:
 		return DelayRequests

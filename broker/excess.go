@@ -31,7 +31,7 @@ func (c *conn) isExcess(p *pendingPacket) bool {
 
 // isReceiveMaximumReached reports whether further messages of an MQTT 5 client have to wait. c.incoming is not nil. Locked.
 func (c *conn) isReceiveMaximumReached() bool {
-	limits := c.accepted.bounds.Limits
+	limits := c.accepted.bounds.Load().Limits
 	return limits.ExcessWaits && c.incoming.session.Unfinished() >= int(limits.ReceiveMaximum)
 }
 

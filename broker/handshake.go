@@ -123,7 +123,7 @@ func (c *conn) maxPacketBytes() int {
 	if c.phase.Load() < phaseServing || c.accepted == nil { // or the connection ended before CONNACK
 		return min(c.listener.limits.Bounds().MaxPacketBytes, c.broker.admission.Config().MaxConnectBytes)
 	}
-	return c.accepted.bounds.MaxPacketBytes
+	return c.accepted.bounds.Load().MaxPacketBytes
 }
 
 // accountHalfOpen records the memory that the connection holds before its CONNACK: the CONNECT, and

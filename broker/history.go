@@ -89,7 +89,7 @@ func (c *conn) openHistory(p *packet.Subscribe, s *packet.Subscription, h *shoal
 		return nil, c.denySubscription(s, packet.CodeNotAuthorized, event.DeniedHistory)
 	case err != nil || topic.ValidateFilter(s.Filter) != nil:
 		return nil, c.denySubscription(s, packet.CodeTopicFilterInvalid, event.DeniedHistoryFilter)
-	case c.accepted.bounds.IsTooLong(s.Filter):
+	case c.accepted.bounds.Load().IsTooLong(s.Filter):
 		c.broker.admission.Count(admission.LimitTopic)
 		return nil, c.denySubscription(s, packet.CodeTopicFilterInvalid, event.DeniedFilterLength)
 	case len(cursor.Filters) > 0 && !maySubscribe(permissions, cursor.Filters[0], s.QoS, false):
@@ -110,7 +110,7 @@ type historyReader struct {
 // addHistoryReader adds a subscription of a transient session. One that it replaces gives it its place.
 func (c *conn) addHistoryReader(sub *shoalpb.Subscription, code *packet.Code) (existed bool) {
 	existed = c.unsubscribeOrdinary(sub.Filter)
-	limit := min(history.MaxSubscriptions, c.accepted.bounds.TransientSubscriptions()-c.broker.subs.Len(c))
+	limit := min(history.MaxSubscriptions, c.accepted.bounds.Load().TransientSubscriptions()-c.broker.subs.Len(c))
 	c.io.Lock()
 	defer c.unlock()
 	if c.phase.Load() != phaseServing {
@@ -145,7 +145,7 @@ func (c *conn) countHistoryReader(delta int) {
 func (c *conn) ordinaryLimit() int {
 	c.io.Lock()
 	defer c.unlock()
-	return c.accepted.bounds.TransientSubscriptions() - len(c.historyReaders())
+	return c.accepted.bounds.Load().TransientSubscriptions() - len(c.historyReaders())
 }
 
 // unsubscribeOrdinary removes a subscription from before its history existed.

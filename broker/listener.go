@@ -268,7 +268,7 @@ func (b *Broker) reserveConn() bool {
 // removeConn removes a connection from all counts and from the list of clients.
 func (b *Broker) removeConn(c *conn) {
 	if a := c.accepted; a != nil {
-		b.admission.Leave(c.listener.limits, a.bounds, a.clientID)
+		b.admission.Leave(c.listener.limits, a.bounds.Load(), a.clientID)
 	}
 	b.mu.Lock()
 	if c.index > 0 {

@@ -72,12 +72,12 @@ func (c *conn) negotiate(q *connectRequest) *connectResult {
 	a := &c.acceptedStorage
 	*a = connectResult{
 		clientID:      p.ClientID,
-		bounds:        q.bounds,
 		keepAliveMs:   uint32(keepAliveFactor * float64(limits.KeepAlive(requestedKeepAlive(p), p.Version).Milliseconds())),
 		expirySeconds: limits.SessionExpiry(requestedExpiry(p)),
 		initialWindow: max(limits.MaxInFlight, minWindow),
 		bridge:        p.Bridge,
 	}
+	a.bounds.Store(q.bounds)
 	if a.maxWindow, a.windowRequested = a.initialWindow, p.ReceiveMaximum != 0; limits.WindowGrows {
 		a.maxWindow = math.MaxUint16
 	}
@@ -107,6 +107,7 @@ func (c *conn) newOpenRequest(q *connectRequest, a *connectResult) session.OpenR
 		Queue:         q.bounds.Queue,
 		Waits:         c.awaitsConnack, // may be kept, so it must not refer to q
 		Payer:         admission.Payer(q.identity, c.remotePeer()),
+		PayerSessions: q.bounds.MaxSessions(),
 		HasUser:       usernameOr(q.identity, "") != "",
 		OnlyOwn:       c.broker.config.OwnSessions,
 		IsUser:        c.broker.config.IsUser,
@@ -118,9 +119,6 @@ func (c *conn) newOpenRequest(q *connectRequest, a *connectResult) session.OpenR
 	}
 	if q.permissions != nil && a.expirySeconds > 0 {
 		_, r.RulesStamp = c.receiveRules(q.identity, q.permissions, "#")
-	}
-	if u := c.broker.admission.Config().OfUser(q.identity); u != nil {
-		r.PayerSessions = u.MaxSessions
 	}
 	if c.broker.config.StatusDetails {
 		if r.User = statusText(usernameOr(q.identity, "")); event.AddressOf(c.remotePeer().Remote).IsValid() {
@@ -215,6 +213,9 @@ func (c *conn) openDone(q *connectRequest, a *connectResult, l session.Link, o s
 		c.broker.log.Debug("client connected", "client", a.clientID, "version", c.format.version, "durable", o.Durable, "present", o.Present)
 		c.closeIfBanned() // the ban may have come after admit
 		c.closeIfRevoked()
+		if c.broker.admission.StoredRevision() != 0 { // so may a change of its limits
+			c.renewLimits()
+		}
 		if o.Durable {
 			l.Fetch()
 		}

@@ -17,5 +17,5 @@ func (b *Broker) Preview(at *Listener, c *access.Client) (clientID string, limit
 	if _, err := b.askGuard(clientID, c.Identity, nil); err != nil {
 		return "", nil, err
 	}
-	return clientID, b.admission.LimitsOf(&at.Limits, c.Identity.Username), b.admission.CheckUnbanned(clientID, c.Identity, c.Peer)
+	return clientID, b.admission.LimitsOf(&at.Limits, c.Identity), b.admission.CheckUnbanned(clientID, c.Identity, c.Peer)
 }

@@ -47,6 +47,7 @@ func (c *conn) handlePublish(s *scratch, h packet.Header, body []byte) error {
 	if err := p.CheckClient(); err != nil {
 		return c.recordBadPublish(h, body, err)
 	}
+	c.followStoredLimits()
 	name, err := c.topicName(p)
 	if err != nil {
 		return c.recordBadPublish(h, body, err)
@@ -131,7 +132,7 @@ func (b *Broker) topicAliasMaximum(l *admission.Limits) int {
 
 // topicName returns the Topic Name of a PUBLISH, also if the packet has only a Topic Alias.
 func (c *conn) topicName(p *packet.Publish) (string, error) {
-	if p.HasAlias && int(p.TopicAlias) > c.broker.topicAliasMaximum(c.accepted.bounds.Limits) { // [MQTT-3.3.2-9]
+	if p.HasAlias && int(p.TopicAlias) > c.broker.topicAliasMaximum(c.accepted.bounds.Load().Limits) { // [MQTT-3.3.2-9]
 		return "", &packet.Error{Code: packet.CodeTopicAliasInvalid, Packet: packet.TypePublish, Reason: "topic alias is above the maximum"}
 	}
 	if c.topicNames == nil {
@@ -150,12 +151,12 @@ func (c *conn) topicName(p *packet.Publish) (string, error) {
 		if err := topic.ValidateName(name); err != nil { // [MQTT-3.3.2-2]
 			return "", &packet.Error{Code: packet.CodeTopicNameInvalid, Packet: packet.TypePublish, Reason: err.Error()}
 		}
-		if c.accepted.bounds.IsTooLong(name) {
-			return "", c.broker.admission.Refuse(admission.LimitTopic, packet.TypePublish)
-		}
 		if len(name) <= maxLastNameBytes {
 			c.topicNames.last = name
 		}
+	}
+	if c.accepted.bounds.Load().IsTooLong(name) { // also the last one, because the limits may have changed
+		return "", c.broker.admission.Refuse(admission.LimitTopic, packet.TypePublish)
 	}
 	if p.HasAlias {
 		if err := c.setAlias(p.TopicAlias, name); err != nil {
@@ -190,7 +191,7 @@ func (c *conn) checkPublish(p *packet.Publish, name string, answer access.TopicA
 	if IsReserved(name) {
 		return c.recordDenial(p, name, packet.CodeTopicNameInvalid, event.DeniedReserved)
 	}
-	if c.accepted.bounds.IsTooLarge(p.Payload) {
+	if c.accepted.bounds.Load().IsTooLarge(p.Payload) {
 		return c.recordDenial(p, name, packet.CodeQuotaExceeded, event.DeniedPayload) // a PUBACK cannot have 0x95
 	}
 	if permissions := c.permissions.Load(); permissions != nil && !(*permissions).Publish(name, p.QoS, p.Retain) {
@@ -409,5 +410,5 @@ func (c *conn) hasTooManyUnanswered() bool {
 	case c.awaitsRoom && in.pubrecs.Len() == 0 && c.broker.hasBurstMemory(): // its PINGREQ and its acknowledgements are behind them
 		return in.memoryBytes() > config.MaxUnfinishedBytes
 	}
-	return c.format.version != packet.V5 && in.unanswered() >= int(c.accepted.bounds.ReceiveMaximum)
+	return c.format.version != packet.V5 && in.unanswered() >= int(c.accepted.bounds.Load().ReceiveMaximum)
 }

@@ -28,8 +28,8 @@ func (c *conn) ensureIncoming() *incoming {
 	if c.incoming != nil {
 		return c.incoming
 	}
-	limit := c.accepted.bounds.ReceiveMaximum
-	if c.format.version != packet.V5 || c.accepted.bounds.ExcessWaits {
+	limit := c.accepted.bounds.Load().ReceiveMaximum
+	if c.format.version != packet.V5 || c.accepted.bounds.Load().ExcessWaits {
 		limit = 65535 // these clients are paused, or their packets wait: see excess.go
 	}
 	c.incoming = &incoming{session: session.NewInbound(limit)}

@@ -10,12 +10,13 @@ import (
 // limitPublishRate counts a PUBLISH against the client's rates before it is handled. It returns
 // an error if the connection must end because a rate is exceeded.
 func (c *conn) limitPublishRate(bytes int) error {
-	return c.pauseForRate(c.accepted.bounds.Publish(bytes), admission.LimitPublishRate, packet.TypePublish)
+	return c.pauseForRate(c.accepted.bounds.Load().Publish(bytes), admission.LimitPublishRate, packet.TypePublish)
 }
 
 // limitRequestRate is limitPublishRate for SUBSCRIBE, UNSUBSCRIBE and PINGREQ.
 func (c *conn) limitRequestRate(t packet.Type) error {
-	return c.pauseForRate(c.accepted.bounds.Request(), admission.LimitRequestRate, t)
+	c.followStoredLimits()
+	return c.pauseForRate(c.accepted.bounds.Load().Request(), admission.LimitRequestRate, t)
 }
 
 // pauseForRate stops reading from the client for a while, or returns the error that ends its
@@ -24,7 +25,7 @@ func (c *conn) pauseForRate(wait time.Duration, hit admission.Limit, t packet.Ty
 	if wait <= 0 {
 		return nil
 	}
-	if c.accepted.bounds.Disconnect {
+	if c.accepted.bounds.Load().Disconnect {
 		return c.broker.admission.Refuse(hit, t)
 	}
 	c.broker.admission.Count(hit)
@@ -34,7 +35,7 @@ func (c *conn) pauseForRate(wait time.Duration, hit admission.Limit, t packet.Ty
 		return nil
 	}
 	c.io.Pause(pauseRate)
-	c.beginDelay(Delay{Cause: DelayRate, Rate: c.accepted.bounds.ExceededRate(hit == admission.LimitRequestRate)}, wait)
+	c.beginDelay(Delay{Cause: DelayRate, Rate: c.accepted.bounds.Load().ExceededRate(hit == admission.LimitRequestRate)}, wait)
 	c.io.Hold()
 	c.ensureCold().rateTimer = time.AfterFunc(wait, c.endRatePause)
 	return nil

@@ -268,7 +268,7 @@ func (c *conn) handleDisconnect(p *packet.Disconnect) error {
 		if p.SessionExpiry != 0 && c.accepted.expirySeconds == 0 { // MQTT 5 §3.14.2.2.2
 			return &packet.Error{Code: packet.CodeProtocolError, Packet: packet.TypeDisconnect, Reason: "session expiry was 0 in CONNECT"}
 		}
-		expiry := c.accepted.bounds.SessionExpiry(p.SessionExpiry)
+		expiry := c.accepted.bounds.Load().SessionExpiry(p.SessionExpiry)
 		e.request.ExpirySeconds = &expiry
 	}
 	c.closeOnDisconnect(e)

@@ -21,7 +21,7 @@ type shareMember = subscriptions.Member[*conn]
 // passOn gives a delivery of a transient member to another one.
 func (c *conn) passOn(d *session.Delivery) {
 	if d.QoS > 0 {
-		p := &shoalpb.Pick{Share: d.Share, Stored: true, Returnable: d.FromShard, Owner: c.accepted.payer, Policy: c.accepted.bounds.Queue.GetPolicy()}
+		p := &shoalpb.Pick{Share: d.Share, Stored: true, Returnable: d.FromShard, Owner: c.accepted.payer, Policy: c.accepted.bounds.Load().Queue.GetPolicy()}
 		c.broker.cluster.RedispatchStored(p, d.Message, false)
 		return
 	}

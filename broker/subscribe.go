@@ -403,7 +403,7 @@ func (c *conn) checkSubscription(s packet.Subscription) (packet.Code, error) {
 		return c.denySubscription(&s, packet.CodeTopicFilterInvalid, event.DeniedFilter), nil
 	case shared && s.NoLocal: // [MQTT-3.8.3-4]
 		return 0, &packet.Error{Code: packet.CodeProtocolError, Packet: packet.TypeSubscribe, Reason: "no local on a shared subscription"}
-	case c.accepted.bounds.IsTooLong(filter), shared && len(s.Filter) > maxSharedBytes:
+	case c.accepted.bounds.Load().IsTooLong(filter), shared && len(s.Filter) > maxSharedBytes:
 		c.broker.admission.Count(admission.LimitTopic)
 		return c.denySubscription(&s, packet.CodeTopicFilterInvalid, event.DeniedFilterLength), nil
 	case c.serviceDenial(&s) != "":
@@ -418,7 +418,7 @@ func (c *conn) checkSubscription(s packet.Subscription) (packet.Code, error) {
 // queue is full. Such a client must not queue messages that it may not receive: it could
 // disconnect, and stop the publishers of topics that it has no right to.
 func (a *connectResult) mayStallPublishers() bool {
-	return a.durable && a.bounds.Queue.GetPolicy() == shoalpb.QueuePolicy_QUEUE_POLICY_REJECT || a.blocksPublishers()
+	return a.durable && a.bounds.Load().Queue.GetPolicy() == shoalpb.QueuePolicy_QUEUE_POLICY_REJECT || a.blocksPublishers()
 }
 
 // maySubscribe asks whether a client may subscribe to a Topic Filter. filter has no $share prefix.

@@ -275,7 +275,7 @@ func (c *conn) publishQuestion(p *pendingPacket, isNext bool) (q access.TopicQue
 	if name == "" && isNext && c.topicNames != nil {
 		name = c.topicNames.aliases.Name(publish.TopicAlias)
 	}
-	ok = topic.ValidateName(name) == nil && !IsReserved(name) && !c.accepted.bounds.IsTooLong(name)
+	ok = topic.ValidateName(name) == nil && !IsReserved(name) && !c.accepted.bounds.Load().IsTooLong(name)
 	return access.TopicQuestion{Topic: name, QoS: publish.QoS, Retain: publish.Retain}, ok
 }
 
@@ -286,7 +286,7 @@ func (c *conn) subscribeQuestions(p *pendingPacket) (questions []access.TopicQue
 		return nil
 	}
 	for _, sub := range decoded.(*packet.Subscribe).Subscriptions {
-		if _, filter, _, err := topic.ParseShare(sub.Filter); err == nil && !c.accepted.bounds.IsTooLong(filter) {
+		if _, filter, _, err := topic.ParseShare(sub.Filter); err == nil && !c.accepted.bounds.Load().IsTooLong(filter) {
 			questions = append(questions, permits.Questions(sub.Filter, sub.QoS)...)
 		}
 	}

@@ -49,7 +49,7 @@ func (c *conn) deliveryPermissions() delivery.Permissions {
 }
 
 func (a *connectResult) describe(c *delivery.Client) {
-	limits := a.bounds.Limits
+	limits := a.bounds.Load().Limits
 	c.ID, c.Durable, c.ConnectedAt, c.SentHi, c.RestoredSeq = a.clientID, a.durable, a.connectedAt, a.sentHi, a.restoredSeq
 	c.MaxQueuedMessages, c.MaxQueuedBytes, c.Policy = limits.MaxQueuedMessages, limits.MaxQueuedBytes, limits.Queue.GetPolicy()
 	c.MessagesUnset, c.BytesUnset = limits.MessagesUnset, limits.BytesUnset

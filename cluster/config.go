@@ -127,6 +127,8 @@ type Config struct {
 	RulesVersion func() uint64
 	// ReceiveRules returns what the present rules let a client receive, nil for everything. It may be nil.
 	ReceiveRules func(client string, r *shoalpb.Receiver) (rules []*shoalpb.ReceiveRule, isKnown bool)
+	// StoredLimits returns what the limits in a state of the users mean for queues. It may be nil.
+	StoredLimits func(*directory.Users) shoalpb.StoredQueueLimits
 	// AdmitsPeer, if not nil, is asked about each connection to RPCAddr before anything is read from it.
 	AdmitsPeer func(net.Conn) bool
 	// DeniesWill reports whether the access rules forbid a Will now. It must not block, and may be nil.

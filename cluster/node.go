@@ -232,7 +232,8 @@ func (n *Node) openServices() (err error) {
 	}, &n.replicas, leader.Config{
 		Peers: others, Clocks: n.clocks, Limits: n.shardLimits, LimitsChanged: n.budgetsChanged, DiskSpace: n.diskSpace, LacksSpace: n.lacksSpace,
 		MaxQueued: func() uint64 { return n.budgets.Load().MaxQueued }, RulesVersion: n.config.RulesVersion, ReceiveRules: n.config.ReceiveRules, IsRevoked: n.isRevoked,
-		Dropped: n.metrics.Dropped, Events: n.config.Events, Step: n.config.step, Fatal: n.fatal,
+		StoredLimits: n.config.StoredLimits,
+		Dropped:      n.metrics.Dropped, Events: n.config.Events, Step: n.config.step, Fatal: n.fatal,
 		StatusDetails: n.config.StatusDetails,
 	})
 	n.control = control.New(control.Config{

@@ -887,6 +887,31 @@ func (m *ConnectorRow) findUnknown() string {
 	return ""
 }
 
+func (m *StoredLimits) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "StoredLimits"
+	}
+	return ""
+}
+
+func (m *LimitsRow) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "LimitsRow"
+	}
+	if m.Limits != nil {
+		if name := m.Limits.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
 func (m *UserChange) findUnknown() string {
 	if m == nil {
 		return ""
@@ -906,6 +931,11 @@ func (m *UserChange) findUnknown() string {
 	}
 	if m.Connector != nil {
 		if name := m.Connector.findUnknown(); name != "" {
+			return name
+		}
+	}
+	if m.Limits != nil {
+		if name := m.Limits.findUnknown(); name != "" {
 			return name
 		}
 	}
@@ -1134,6 +1164,11 @@ func (m *Proposal) findUnknown() string {
 			return name
 		}
 	}
+	if m.LimitsUpdate != nil {
+		if name := m.LimitsUpdate.findUnknown(); name != "" {
+			return name
+		}
+	}
 	if m.Birth != nil {
 		if name := m.Birth.findUnknown(); name != "" {
 			return name
@@ -1282,44 +1317,47 @@ func (m *Proposal) PresentFields() (bits uint64) {
 	if m.RulesUpdate != nil {
 		bits |= 1 << 25
 	}
-	if m.Birth != nil {
+	if m.LimitsUpdate != nil {
 		bits |= 1 << 26
 	}
-	if m.NodeUp != nil {
+	if m.Birth != nil {
 		bits |= 1 << 27
 	}
-	if m.NodeDown != nil {
+	if m.NodeUp != nil {
 		bits |= 1 << 28
 	}
-	if m.Place != nil {
+	if m.NodeDown != nil {
 		bits |= 1 << 29
 	}
-	if m.SetNode != nil {
+	if m.Place != nil {
 		bits |= 1 << 30
 	}
-	if m.RemoveNode != nil {
+	if m.SetNode != nil {
 		bits |= 1 << 31
 	}
-	if m.SetBan != nil {
+	if m.RemoveNode != nil {
 		bits |= 1 << 32
 	}
-	if m.AddShards != nil {
+	if m.SetBan != nil {
 		bits |= 1 << 33
 	}
-	if m.Transfer != nil {
+	if m.AddShards != nil {
 		bits |= 1 << 34
 	}
-	if m.SetReplicas != nil {
+	if m.Transfer != nil {
 		bits |= 1 << 35
 	}
-	if m.ChangeUsers != nil {
+	if m.SetReplicas != nil {
 		bits |= 1 << 36
 	}
-	if m.RaiseVersion != nil {
+	if m.ChangeUsers != nil {
 		bits |= 1 << 37
 	}
-	if m.Recover != nil {
+	if m.RaiseVersion != nil {
 		bits |= 1 << 38
+	}
+	if m.Recover != nil {
+		bits |= 1 << 39
 	}
 	return bits
 }
@@ -1651,6 +1689,36 @@ func (m *QueueRules) findUnknown() string {
 	return ""
 }
 
+func (m *LimitsUpdate) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "LimitsUpdate"
+	}
+	for _, x := range m.Queues {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *QueueUpdate) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "QueueUpdate"
+	}
+	if m.Stored != nil {
+		if name := m.Stored.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
 func (m *Purge) findUnknown() string {
 	if m == nil {
 		return ""
@@ -1687,6 +1755,21 @@ func (m *QueueLimits) findUnknown() string {
 	}
 	if len(m.unknownFields) > 0 {
 		return "QueueLimits"
+	}
+	if m.Configured != nil {
+		if name := m.Configured.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *ConfiguredLimits) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "ConfiguredLimits"
 	}
 	return ""
 }

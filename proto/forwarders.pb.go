@@ -128,6 +128,10 @@ func (m *StoredConnector) UnmarshalVTUnsafe(b []byte) error { return m.Unmarshal
 
 func (m *ConnectorRow) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
+func (m *StoredLimits) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *LimitsRow) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
 func (m *UserChange) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *ChangeUsers) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
@@ -166,6 +170,10 @@ func (m *RulesUpdate) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b
 
 func (m *QueueRules) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
+func (m *LimitsUpdate) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *QueueUpdate) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
 func (m *Purge) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *EndOffline) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
@@ -173,6 +181,8 @@ func (m *EndOffline) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b)
 func (m *Confirm) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *QueueLimits) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *ConfiguredLimits) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *Close) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 

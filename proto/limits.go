@@ -1,6 +1,9 @@
 package shoalpb
 
-import "math"
+import (
+	"cmp"
+	"math"
+)
 
 // NoLimit is the highest value in QueueLimits, which no queue reaches. JSON can hold it. Shards apply it, so it must never change.
 const NoLimit = min(1<<53-1, math.MaxInt)
@@ -17,3 +20,27 @@ const (
 	// LimitFiles is the memory for the list of a shard's files: see backlog.SpoolSizes.MaxParts.
 	LimitFiles Limit = "memory-limit"
 )
+
+// WithStored returns the limits of a session with those that the cluster now stores for its user, in place of any former ones.
+// Where stored has a value, it overrides the configured one. l, stored and the result may be nil. Shards apply it, so it must
+// never change.
+func (l *QueueLimits) WithStored(stored *QueueLimits, loginGroup string) *QueueLimits {
+	if c := l.GetConfigured(); c != nil {
+		l = &QueueLimits{Messages: c.Messages, Bytes: c.Bytes, Policy: c.Policy, Subscriptions: c.Subscriptions, Reserved: c.Reserved}
+	}
+	if stored == nil && loginGroup == "" {
+		return l
+	}
+	c := &ConfiguredLimits{
+		Messages: l.GetMessages(), Bytes: l.GetBytes(), Policy: l.GetPolicy(), Subscriptions: l.GetSubscriptions(), Reserved: l.GetReserved(),
+		LoginGroup: loginGroup,
+	}
+	return &QueueLimits{
+		Messages: cmp.Or(stored.GetMessages(), c.Messages), Bytes: cmp.Or(stored.GetBytes(), c.Bytes), Policy: cmp.Or(stored.GetPolicy(), c.Policy),
+		Subscriptions: cmp.Or(stored.GetSubscriptions(), c.Subscriptions), Reserved: cmp.Or(stored.GetReserved(), c.Reserved), Configured: c,
+	}
+}
+
+// StoredQueueLimits returns the last two fields of a QueueUpdate for the sessions of a payer. loginGroup is the one that
+// a session has so far. The limits are read only.
+type StoredQueueLimits func(payer uint64, loginGroup string) (stored *QueueLimits, newLoginGroup string)

@@ -3168,7 +3168,9 @@ type SessionsRequest struct {
 	// queue, of format 14, is about the queue of the session in prefix, and asks for SessionsReply.queue alone.
 	Queue *QueueRequest `protobuf:"bytes,17,opt,name=queue,proto3" json:"queue,omitempty"`
 	// notes, of format 14, asks for ConnectorState.notes of the connector in prefix.
-	Notes         bool `protobuf:"varint,18,opt,name=notes,proto3" json:"notes,omitempty"`
+	Notes bool `protobuf:"varint,18,opt,name=notes,proto3" json:"notes,omitempty"`
+	// user_limits, of format 19, asks for SessionInfo.user_limits.
+	UserLimits    bool `protobuf:"varint,19,opt,name=user_limits,json=userLimits,proto3" json:"user_limits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3325,6 +3327,13 @@ func (x *SessionsRequest) GetQueue() *QueueRequest {
 func (x *SessionsRequest) GetNotes() bool {
 	if x != nil {
 		return x.Notes
+	}
+	return false
+}
+
+func (x *SessionsRequest) GetUserLimits() bool {
+	if x != nil {
+		return x.UserLimits
 	}
 	return false
 }
@@ -3676,14 +3685,16 @@ type SessionInfo struct {
 	Limits *QueueLimits `protobuf:"bytes,14,opt,name=limits,proto3" json:"limits,omitempty"`
 	// list are the subscriptions that were asked for, ascending by filter.
 	List []*Subscription `protobuf:"bytes,15,rep,name=list,proto3" json:"list,omitempty"`
-	// payer, of format 14, is as in Open. It is set unless the request is exact.
+	// payer, of format 14, is as in Open. Before format 19, it is not set if the request is exact.
 	Payer uint64 `protobuf:"fixed64,16,opt,name=payer,proto3" json:"payer,omitempty"`
 	// tail_messages, of format 14, counts those of queued that are in the queue's tail.
 	TailMessages uint64 `protobuf:"varint,17,opt,name=tail_messages,json=tailMessages,proto3" json:"tail_messages,omitempty"`
 	// full_in_s is the time until the queue reaches a limit: 0 if it has, and absent if it does not grow.
 	FullInS *uint64 `protobuf:"varint,30,opt,name=full_in_s,json=fullInS,proto3,oneof" json:"full_in_s,omitempty"`
 	// unread is what waits for it in histories, beside queued. Only messages, bytes and age_ms are set.
-	Unread        *HistoryUnread `protobuf:"bytes,31,opt,name=unread,proto3" json:"unread,omitempty"`
+	Unread *HistoryUnread `protobuf:"bytes,31,opt,name=unread,proto3" json:"unread,omitempty"`
+	// user_limits, of format 19, are the session's own limits, if a change of its user's limits takes effect on its queue at once.
+	UserLimits    *QueueLimits `protobuf:"bytes,32,opt,name=user_limits,json=userLimits,proto3" json:"user_limits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3847,6 +3858,13 @@ func (x *SessionInfo) GetFullInS() uint64 {
 func (x *SessionInfo) GetUnread() *HistoryUnread {
 	if x != nil {
 		return x.Unread
+	}
+	return nil
+}
+
+func (x *SessionInfo) GetUserLimits() *QueueLimits {
+	if x != nil {
+		return x.UserLimits
 	}
 	return nil
 }
@@ -6656,7 +6674,7 @@ const file_peer_proto_rawDesc = "" +
 	"\x06leader\x18\x02 \x01(\tR\x06leader\x12\x14\n" +
 	"\x05error\x18\x03 \x01(\tR\x05error\x12\x12\n" +
 	"\x04text\x18\x04 \x01(\tR\x04text\x12\x14\n" +
-	"\x05index\x18\x05 \x01(\x04R\x05index\"\x9c\x04\n" +
+	"\x05index\x18\x05 \x01(\x04R\x05index\"\xbd\x04\n" +
 	"\x0fSessionsRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x16\n" +
 	"\x06prefix\x18\x02 \x01(\tR\x06prefix\x12\x14\n" +
@@ -6679,7 +6697,9 @@ const file_peer_proto_rawDesc = "" +
 	"\x0fset_aside_after\x18\x0f \x01(\x04R\rsetAsideAfter\x12&\n" +
 	"\ftopics_after\x18\x10 \x01(\x04H\x00R\vtopicsAfter\x88\x01\x01\x12,\n" +
 	"\x05queue\x18\x11 \x01(\v2\x16.shoal.v1.QueueRequestR\x05queue\x12\x14\n" +
-	"\x05notes\x18\x12 \x01(\bR\x05notesB\x0f\n" +
+	"\x05notes\x18\x12 \x01(\bR\x05notes\x12\x1f\n" +
+	"\vuser_limits\x18\x13 \x01(\bR\n" +
+	"userLimitsB\x0f\n" +
 	"\r_topics_after\"\x8d\x03\n" +
 	"\rSessionsReply\x12\x1d\n" +
 	"\n" +
@@ -6712,7 +6732,7 @@ const file_peer_proto_rawDesc = "" +
 	"\aentries\x18\x06 \x03(\v2\x18.shoal.v1.ConnectorEntryR\aentries\x12\x16\n" +
 	"\x06leader\x18\a \x01(\tR\x06leader\x12*\n" +
 	"\x11set_aside_dropped\x18\b \x01(\x04R\x0fsetAsideDropped\x12\x1b\n" +
-	"\tfirst_seq\x18\t \x01(\x04R\bfirstSeq\"\xd5\x04\n" +
+	"\tfirst_seq\x18\t \x01(\x04R\bfirstSeq\"\x8d\x05\n" +
 	"\vSessionInfo\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x12\n" +
@@ -6733,7 +6753,9 @@ const file_peer_proto_rawDesc = "" +
 	"\x05payer\x18\x10 \x01(\x06R\x05payer\x12#\n" +
 	"\rtail_messages\x18\x11 \x01(\x04R\ftailMessages\x12\x1f\n" +
 	"\tfull_in_s\x18\x1e \x01(\x04H\x00R\afullInS\x88\x01\x01\x12/\n" +
-	"\x06unread\x18\x1f \x01(\v2\x17.shoal.v1.HistoryUnreadR\x06unreadB\f\n" +
+	"\x06unread\x18\x1f \x01(\v2\x17.shoal.v1.HistoryUnreadR\x06unread\x126\n" +
+	"\vuser_limits\x18  \x01(\v2\x15.shoal.v1.QueueLimitsR\n" +
+	"userLimitsB\f\n" +
 	"\n" +
 	"_full_in_s\"f\n" +
 	"\x0eClientsRequest\x12\x12\n" +
@@ -7088,34 +7110,35 @@ var file_peer_proto_depIdxs = []int32{
 	82, // 32: shoal.v1.SessionInfo.limits:type_name -> shoal.v1.QueueLimits
 	83, // 33: shoal.v1.SessionInfo.list:type_name -> shoal.v1.Subscription
 	84, // 34: shoal.v1.SessionInfo.unread:type_name -> shoal.v1.HistoryUnread
-	49, // 35: shoal.v1.ClientsRequest.list:type_name -> shoal.v1.Connection
-	40, // 36: shoal.v1.ClientsReply.clients:type_name -> shoal.v1.ClientInfo
-	83, // 37: shoal.v1.ClientInfo.subscriptions:type_name -> shoal.v1.Subscription
-	45, // 38: shoal.v1.RegistersReply.registers:type_name -> shoal.v1.RegisterInfo
-	49, // 39: shoal.v1.TakeoverRequest.list:type_name -> shoal.v1.Connection
-	52, // 40: shoal.v1.AwaitRequest.list:type_name -> shoal.v1.AwaitQuestion
-	85, // 41: shoal.v1.AwaitReply.former:type_name -> shoal.v1.Owner
-	54, // 42: shoal.v1.AwaitReply.answers:type_name -> shoal.v1.AwaitAnswer
-	85, // 43: shoal.v1.AwaitAnswer.former:type_name -> shoal.v1.Owner
-	57, // 44: shoal.v1.HelloRequest.promise:type_name -> shoal.v1.Promise
-	57, // 45: shoal.v1.HelloReply.promise:type_name -> shoal.v1.Promise
-	69, // 46: shoal.v1.HelloReply.space:type_name -> shoal.v1.DiskSpace
-	86, // 47: shoal.v1.HoldReply.readers:type_name -> shoal.v1.HistoryReaders
-	86, // 48: shoal.v1.CopyRequest.readers:type_name -> shoal.v1.HistoryReaders
-	1,  // 49: shoal.v1.QueueRequest.action:type_name -> shoal.v1.QueueRequest.Action
-	87, // 50: shoal.v1.QueueRequest.oldest:type_name -> shoal.v1.GiveUp
-	67, // 51: shoal.v1.QueueReply.messages:type_name -> shoal.v1.QueuedMessage
-	68, // 52: shoal.v1.QueueReply.removed:type_name -> shoal.v1.QueueRange
-	68, // 53: shoal.v1.QueueReply.missing:type_name -> shoal.v1.QueueRange
-	87, // 54: shoal.v1.QueueReply.oldest:type_name -> shoal.v1.GiveUp
-	73, // 55: shoal.v1.QueuedMessage.message:type_name -> shoal.v1.Message
-	70, // 56: shoal.v1.DiskSpace.shards:type_name -> shoal.v1.ShardSpace
-	71, // 57: shoal.v1.ShardSpace.histories:type_name -> shoal.v1.HistorySpace
-	58, // [58:58] is the sub-list for method output_type
-	58, // [58:58] is the sub-list for method input_type
-	58, // [58:58] is the sub-list for extension type_name
-	58, // [58:58] is the sub-list for extension extendee
-	0,  // [0:58] is the sub-list for field type_name
+	82, // 35: shoal.v1.SessionInfo.user_limits:type_name -> shoal.v1.QueueLimits
+	49, // 36: shoal.v1.ClientsRequest.list:type_name -> shoal.v1.Connection
+	40, // 37: shoal.v1.ClientsReply.clients:type_name -> shoal.v1.ClientInfo
+	83, // 38: shoal.v1.ClientInfo.subscriptions:type_name -> shoal.v1.Subscription
+	45, // 39: shoal.v1.RegistersReply.registers:type_name -> shoal.v1.RegisterInfo
+	49, // 40: shoal.v1.TakeoverRequest.list:type_name -> shoal.v1.Connection
+	52, // 41: shoal.v1.AwaitRequest.list:type_name -> shoal.v1.AwaitQuestion
+	85, // 42: shoal.v1.AwaitReply.former:type_name -> shoal.v1.Owner
+	54, // 43: shoal.v1.AwaitReply.answers:type_name -> shoal.v1.AwaitAnswer
+	85, // 44: shoal.v1.AwaitAnswer.former:type_name -> shoal.v1.Owner
+	57, // 45: shoal.v1.HelloRequest.promise:type_name -> shoal.v1.Promise
+	57, // 46: shoal.v1.HelloReply.promise:type_name -> shoal.v1.Promise
+	69, // 47: shoal.v1.HelloReply.space:type_name -> shoal.v1.DiskSpace
+	86, // 48: shoal.v1.HoldReply.readers:type_name -> shoal.v1.HistoryReaders
+	86, // 49: shoal.v1.CopyRequest.readers:type_name -> shoal.v1.HistoryReaders
+	1,  // 50: shoal.v1.QueueRequest.action:type_name -> shoal.v1.QueueRequest.Action
+	87, // 51: shoal.v1.QueueRequest.oldest:type_name -> shoal.v1.GiveUp
+	67, // 52: shoal.v1.QueueReply.messages:type_name -> shoal.v1.QueuedMessage
+	68, // 53: shoal.v1.QueueReply.removed:type_name -> shoal.v1.QueueRange
+	68, // 54: shoal.v1.QueueReply.missing:type_name -> shoal.v1.QueueRange
+	87, // 55: shoal.v1.QueueReply.oldest:type_name -> shoal.v1.GiveUp
+	73, // 56: shoal.v1.QueuedMessage.message:type_name -> shoal.v1.Message
+	70, // 57: shoal.v1.DiskSpace.shards:type_name -> shoal.v1.ShardSpace
+	71, // 58: shoal.v1.ShardSpace.histories:type_name -> shoal.v1.HistorySpace
+	59, // [59:59] is the sub-list for method output_type
+	59, // [59:59] is the sub-list for method input_type
+	59, // [59:59] is the sub-list for extension type_name
+	59, // [59:59] is the sub-list for extension extendee
+	0,  // [0:59] is the sub-list for field type_name
 }
 
 func init() { file_peer_proto_init() }

@@ -361,7 +361,7 @@ func (x ConnectorCommand_Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ConnectorCommand_Action.Descriptor instead.
 func (ConnectorCommand_Action) EnumDescriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{30, 0}
+	return file_stream_proto_rawDescGZIP(), []int{33, 0}
 }
 
 // Entry is the data of one raft log entry of any group. Entries of an unknown
@@ -476,8 +476,9 @@ type Proposal struct {
 	Purge        *Purge      `protobuf:"bytes,35,opt,name=purge,proto3" json:"purge,omitempty"`
 	RulesVersion *RulesStamp `protobuf:"bytes,36,opt,name=rules_version,json=rulesVersion,proto3" json:"rules_version,omitempty"`
 	// From format 19 on.
-	HistoryPins *HistoryPins `protobuf:"bytes,45,opt,name=history_pins,json=historyPins,proto3" json:"history_pins,omitempty"`
-	RulesUpdate *RulesUpdate `protobuf:"bytes,46,opt,name=rules_update,json=rulesUpdate,proto3" json:"rules_update,omitempty"`
+	HistoryPins  *HistoryPins  `protobuf:"bytes,45,opt,name=history_pins,json=historyPins,proto3" json:"history_pins,omitempty"`
+	RulesUpdate  *RulesUpdate  `protobuf:"bytes,46,opt,name=rules_update,json=rulesUpdate,proto3" json:"rules_update,omitempty"`
+	LimitsUpdate *LimitsUpdate `protobuf:"bytes,47,opt,name=limits_update,json=limitsUpdate,proto3" json:"limits_update,omitempty"`
 	// Of the directory:
 	Birth      *Birth      `protobuf:"bytes,8,opt,name=birth,proto3" json:"birth,omitempty"`
 	NodeUp     *NodeUp     `protobuf:"bytes,9,opt,name=node_up,json=nodeUp,proto3" json:"node_up,omitempty"`
@@ -709,6 +710,13 @@ func (x *Proposal) GetHistoryPins() *HistoryPins {
 func (x *Proposal) GetRulesUpdate() *RulesUpdate {
 	if x != nil {
 		return x.RulesUpdate
+	}
+	return nil
+}
+
+func (x *Proposal) GetLimitsUpdate() *LimitsUpdate {
+	if x != nil {
+		return x.LimitsUpdate
 	}
 	return nil
 }
@@ -2028,6 +2036,122 @@ func (x *QueueRules) GetRules() []*ReceiveRule {
 	return nil
 }
 
+// LimitsUpdate, of format 19, gives some queues the limits that the cluster now stores for their users.
+type LimitsUpdate struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Queues        []*QueueUpdate         `protobuf:"bytes,1,rep,name=queues,proto3" json:"queues,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LimitsUpdate) Reset() {
+	*x = LimitsUpdate{}
+	mi := &file_stream_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LimitsUpdate) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LimitsUpdate) ProtoMessage() {}
+
+func (x *LimitsUpdate) ProtoReflect() protoreflect.Message {
+	mi := &file_stream_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LimitsUpdate.ProtoReflect.Descriptor instead.
+func (*LimitsUpdate) Descriptor() ([]byte, []int) {
+	return file_stream_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *LimitsUpdate) GetQueues() []*QueueUpdate {
+	if x != nil {
+		return x.Queues
+	}
+	return nil
+}
+
+// QueueUpdate has no effect if the session has another payer by now.
+type QueueUpdate struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Client string                 `protobuf:"bytes,1,opt,name=client,proto3" json:"client,omitempty"`
+	Payer  uint64                 `protobuf:"fixed64,2,opt,name=payer,proto3" json:"payer,omitempty"`
+	// stored replaces what the session had of stored limits. It is absent if none apply.
+	Stored *QueueLimits `protobuf:"bytes,3,opt,name=stored,proto3" json:"stored,omitempty"`
+	// login_group is as in ConfiguredLimits.
+	LoginGroup    string `protobuf:"bytes,4,opt,name=login_group,json=loginGroup,proto3" json:"login_group,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QueueUpdate) Reset() {
+	*x = QueueUpdate{}
+	mi := &file_stream_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QueueUpdate) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QueueUpdate) ProtoMessage() {}
+
+func (x *QueueUpdate) ProtoReflect() protoreflect.Message {
+	mi := &file_stream_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QueueUpdate.ProtoReflect.Descriptor instead.
+func (*QueueUpdate) Descriptor() ([]byte, []int) {
+	return file_stream_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *QueueUpdate) GetClient() string {
+	if x != nil {
+		return x.Client
+	}
+	return ""
+}
+
+func (x *QueueUpdate) GetPayer() uint64 {
+	if x != nil {
+		return x.Payer
+	}
+	return 0
+}
+
+func (x *QueueUpdate) GetStored() *QueueLimits {
+	if x != nil {
+		return x.Stored
+	}
+	return nil
+}
+
+func (x *QueueUpdate) GetLoginGroup() string {
+	if x != nil {
+		return x.LoginGroup
+	}
+	return ""
+}
+
 // Purge, of format 18, removes the expired messages of some queues.
 type Purge struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2038,7 +2162,7 @@ type Purge struct {
 
 func (x *Purge) Reset() {
 	*x = Purge{}
-	mi := &file_stream_proto_msgTypes[13]
+	mi := &file_stream_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2050,7 +2174,7 @@ func (x *Purge) String() string {
 func (*Purge) ProtoMessage() {}
 
 func (x *Purge) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[13]
+	mi := &file_stream_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2063,7 +2187,7 @@ func (x *Purge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Purge.ProtoReflect.Descriptor instead.
 func (*Purge) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{13}
+	return file_stream_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Purge) GetClients() []string {
@@ -2085,7 +2209,7 @@ type EndOffline struct {
 
 func (x *EndOffline) Reset() {
 	*x = EndOffline{}
-	mi := &file_stream_proto_msgTypes[14]
+	mi := &file_stream_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2097,7 +2221,7 @@ func (x *EndOffline) String() string {
 func (*EndOffline) ProtoMessage() {}
 
 func (x *EndOffline) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[14]
+	mi := &file_stream_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2110,7 +2234,7 @@ func (x *EndOffline) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndOffline.ProtoReflect.Descriptor instead.
 func (*EndOffline) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{14}
+	return file_stream_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *EndOffline) GetClient() string {
@@ -2139,7 +2263,7 @@ type Confirm struct {
 
 func (x *Confirm) Reset() {
 	*x = Confirm{}
-	mi := &file_stream_proto_msgTypes[15]
+	mi := &file_stream_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2151,7 +2275,7 @@ func (x *Confirm) String() string {
 func (*Confirm) ProtoMessage() {}
 
 func (x *Confirm) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[15]
+	mi := &file_stream_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2164,7 +2288,7 @@ func (x *Confirm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Confirm.ProtoReflect.Descriptor instead.
 func (*Confirm) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{15}
+	return file_stream_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Confirm) GetClient() string {
@@ -2192,14 +2316,16 @@ type QueueLimits struct {
 	Subscriptions uint64 `protobuf:"varint,4,opt,name=subscriptions,proto3" json:"subscriptions,omitempty"`
 	// reserved, of format 13, is how many entries the queue may have whatever other queues
 	// have, if that is more than every queue may.
-	Reserved      uint64 `protobuf:"varint,5,opt,name=reserved,proto3" json:"reserved,omitempty"`
+	Reserved uint64 `protobuf:"varint,5,opt,name=reserved,proto3" json:"reserved,omitempty"`
+	// configured, of format 19, is present if limits that the cluster stores have a say in the other fields.
+	Configured    *ConfiguredLimits `protobuf:"bytes,6,opt,name=configured,proto3" json:"configured,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *QueueLimits) Reset() {
 	*x = QueueLimits{}
-	mi := &file_stream_proto_msgTypes[16]
+	mi := &file_stream_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2211,7 +2337,7 @@ func (x *QueueLimits) String() string {
 func (*QueueLimits) ProtoMessage() {}
 
 func (x *QueueLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[16]
+	mi := &file_stream_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2224,7 +2350,7 @@ func (x *QueueLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueLimits.ProtoReflect.Descriptor instead.
 func (*QueueLimits) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{16}
+	return file_stream_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *QueueLimits) GetMessages() uint64 {
@@ -2262,6 +2388,100 @@ func (x *QueueLimits) GetReserved() uint64 {
 	return 0
 }
 
+func (x *QueueLimits) GetConfigured() *ConfiguredLimits {
+	if x != nil {
+		return x.Configured
+	}
+	return nil
+}
+
+// ConfiguredLimits are the QueueLimits that the configuration of a client's node gives. A session keeps them, because its
+// shard knows neither its listener nor that configuration when the stored limits change.
+type ConfiguredLimits struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Messages      uint64                 `protobuf:"varint,1,opt,name=messages,proto3" json:"messages,omitempty"`
+	Bytes         uint64                 `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	Policy        QueuePolicy            `protobuf:"varint,3,opt,name=policy,proto3,enum=shoal.v1.QueuePolicy" json:"policy,omitempty"`
+	Subscriptions uint64                 `protobuf:"varint,4,opt,name=subscriptions,proto3" json:"subscriptions,omitempty"`
+	Reserved      uint64                 `protobuf:"varint,5,opt,name=reserved,proto3" json:"reserved,omitempty"`
+	// login_group is the group with stored limits that the client's login has named, if it is no user of the cluster.
+	LoginGroup    string `protobuf:"bytes,6,opt,name=login_group,json=loginGroup,proto3" json:"login_group,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConfiguredLimits) Reset() {
+	*x = ConfiguredLimits{}
+	mi := &file_stream_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConfiguredLimits) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConfiguredLimits) ProtoMessage() {}
+
+func (x *ConfiguredLimits) ProtoReflect() protoreflect.Message {
+	mi := &file_stream_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConfiguredLimits.ProtoReflect.Descriptor instead.
+func (*ConfiguredLimits) Descriptor() ([]byte, []int) {
+	return file_stream_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *ConfiguredLimits) GetMessages() uint64 {
+	if x != nil {
+		return x.Messages
+	}
+	return 0
+}
+
+func (x *ConfiguredLimits) GetBytes() uint64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *ConfiguredLimits) GetPolicy() QueuePolicy {
+	if x != nil {
+		return x.Policy
+	}
+	return QueuePolicy_QUEUE_POLICY_DEFAULT
+}
+
+func (x *ConfiguredLimits) GetSubscriptions() uint64 {
+	if x != nil {
+		return x.Subscriptions
+	}
+	return 0
+}
+
+func (x *ConfiguredLimits) GetReserved() uint64 {
+	if x != nil {
+		return x.Reserved
+	}
+	return 0
+}
+
+func (x *ConfiguredLimits) GetLoginGroup() string {
+	if x != nil {
+		return x.LoginGroup
+	}
+	return ""
+}
+
 // Close ends the connection conn of client.
 type Close struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -2291,7 +2511,7 @@ type Close struct {
 
 func (x *Close) Reset() {
 	*x = Close{}
-	mi := &file_stream_proto_msgTypes[17]
+	mi := &file_stream_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2303,7 +2523,7 @@ func (x *Close) String() string {
 func (*Close) ProtoMessage() {}
 
 func (x *Close) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[17]
+	mi := &file_stream_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2316,7 +2536,7 @@ func (x *Close) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Close.ProtoReflect.Descriptor instead.
 func (*Close) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{17}
+	return file_stream_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Close) GetClient() string {
@@ -2394,7 +2614,7 @@ type Drained struct {
 
 func (x *Drained) Reset() {
 	*x = Drained{}
-	mi := &file_stream_proto_msgTypes[18]
+	mi := &file_stream_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2406,7 +2626,7 @@ func (x *Drained) String() string {
 func (*Drained) ProtoMessage() {}
 
 func (x *Drained) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[18]
+	mi := &file_stream_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2419,7 +2639,7 @@ func (x *Drained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drained.ProtoReflect.Descriptor instead.
 func (*Drained) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{18}
+	return file_stream_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Drained) GetClient() string {
@@ -2460,7 +2680,7 @@ type Subscribe struct {
 
 func (x *Subscribe) Reset() {
 	*x = Subscribe{}
-	mi := &file_stream_proto_msgTypes[19]
+	mi := &file_stream_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2472,7 +2692,7 @@ func (x *Subscribe) String() string {
 func (*Subscribe) ProtoMessage() {}
 
 func (x *Subscribe) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[19]
+	mi := &file_stream_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2485,7 +2705,7 @@ func (x *Subscribe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Subscribe.ProtoReflect.Descriptor instead.
 func (*Subscribe) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{19}
+	return file_stream_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Subscribe) GetClient() string {
@@ -2561,7 +2781,7 @@ type WaitingCopy struct {
 
 func (x *WaitingCopy) Reset() {
 	*x = WaitingCopy{}
-	mi := &file_stream_proto_msgTypes[20]
+	mi := &file_stream_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2573,7 +2793,7 @@ func (x *WaitingCopy) String() string {
 func (*WaitingCopy) ProtoMessage() {}
 
 func (x *WaitingCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[20]
+	mi := &file_stream_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2586,7 +2806,7 @@ func (x *WaitingCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitingCopy.ProtoReflect.Descriptor instead.
 func (*WaitingCopy) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{20}
+	return file_stream_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *WaitingCopy) GetMessage() *Message {
@@ -2635,7 +2855,7 @@ type Unsubscribe struct {
 
 func (x *Unsubscribe) Reset() {
 	*x = Unsubscribe{}
-	mi := &file_stream_proto_msgTypes[21]
+	mi := &file_stream_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2647,7 +2867,7 @@ func (x *Unsubscribe) String() string {
 func (*Unsubscribe) ProtoMessage() {}
 
 func (x *Unsubscribe) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[21]
+	mi := &file_stream_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2660,7 +2880,7 @@ func (x *Unsubscribe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Unsubscribe.ProtoReflect.Descriptor instead.
 func (*Unsubscribe) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{21}
+	return file_stream_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Unsubscribe) GetClient() string {
@@ -2711,7 +2931,7 @@ type Received struct {
 
 func (x *Received) Reset() {
 	*x = Received{}
-	mi := &file_stream_proto_msgTypes[22]
+	mi := &file_stream_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2723,7 +2943,7 @@ func (x *Received) String() string {
 func (*Received) ProtoMessage() {}
 
 func (x *Received) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[22]
+	mi := &file_stream_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2736,7 +2956,7 @@ func (x *Received) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Received.ProtoReflect.Descriptor instead.
 func (*Received) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{22}
+	return file_stream_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Received) GetClient() string {
@@ -2819,7 +3039,7 @@ type TargetPick struct {
 
 func (x *TargetPick) Reset() {
 	*x = TargetPick{}
-	mi := &file_stream_proto_msgTypes[23]
+	mi := &file_stream_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2831,7 +3051,7 @@ func (x *TargetPick) String() string {
 func (*TargetPick) ProtoMessage() {}
 
 func (x *TargetPick) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[23]
+	mi := &file_stream_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2844,7 +3064,7 @@ func (x *TargetPick) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TargetPick.ProtoReflect.Descriptor instead.
 func (*TargetPick) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{23}
+	return file_stream_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *TargetPick) GetTarget() *Target {
@@ -2873,7 +3093,7 @@ type Target struct {
 
 func (x *Target) Reset() {
 	*x = Target{}
-	mi := &file_stream_proto_msgTypes[24]
+	mi := &file_stream_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2885,7 +3105,7 @@ func (x *Target) String() string {
 func (*Target) ProtoMessage() {}
 
 func (x *Target) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[24]
+	mi := &file_stream_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2898,7 +3118,7 @@ func (x *Target) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Target.ProtoReflect.Descriptor instead.
 func (*Target) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{24}
+	return file_stream_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Target) GetGroup() uint32 {
@@ -2936,7 +3156,7 @@ type Released struct {
 
 func (x *Released) Reset() {
 	*x = Released{}
-	mi := &file_stream_proto_msgTypes[25]
+	mi := &file_stream_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2948,7 +3168,7 @@ func (x *Released) String() string {
 func (*Released) ProtoMessage() {}
 
 func (x *Released) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[25]
+	mi := &file_stream_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2961,7 +3181,7 @@ func (x *Released) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Released.ProtoReflect.Descriptor instead.
 func (*Released) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{25}
+	return file_stream_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Released) GetClient() string {
@@ -3006,7 +3226,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_stream_proto_msgTypes[26]
+	mi := &file_stream_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3018,7 +3238,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[26]
+	mi := &file_stream_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3031,7 +3251,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{26}
+	return file_stream_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Release) GetClient() string {
@@ -3095,7 +3315,7 @@ type Ack struct {
 
 func (x *Ack) Reset() {
 	*x = Ack{}
-	mi := &file_stream_proto_msgTypes[27]
+	mi := &file_stream_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3107,7 +3327,7 @@ func (x *Ack) String() string {
 func (*Ack) ProtoMessage() {}
 
 func (x *Ack) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[27]
+	mi := &file_stream_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3120,7 +3340,7 @@ func (x *Ack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ack.ProtoReflect.Descriptor instead.
 func (*Ack) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{27}
+	return file_stream_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Ack) GetClient() string {
@@ -3247,7 +3467,7 @@ type ConnectorState struct {
 
 func (x *ConnectorState) Reset() {
 	*x = ConnectorState{}
-	mi := &file_stream_proto_msgTypes[28]
+	mi := &file_stream_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3259,7 +3479,7 @@ func (x *ConnectorState) String() string {
 func (*ConnectorState) ProtoMessage() {}
 
 func (x *ConnectorState) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[28]
+	mi := &file_stream_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3272,7 +3492,7 @@ func (x *ConnectorState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectorState.ProtoReflect.Descriptor instead.
 func (*ConnectorState) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{28}
+	return file_stream_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ConnectorState) GetIncarnation() uint64 {
@@ -3378,7 +3598,7 @@ type ConnectorNote struct {
 
 func (x *ConnectorNote) Reset() {
 	*x = ConnectorNote{}
-	mi := &file_stream_proto_msgTypes[29]
+	mi := &file_stream_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3390,7 +3610,7 @@ func (x *ConnectorNote) String() string {
 func (*ConnectorNote) ProtoMessage() {}
 
 func (x *ConnectorNote) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[29]
+	mi := &file_stream_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3403,7 +3623,7 @@ func (x *ConnectorNote) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectorNote.ProtoReflect.Descriptor instead.
 func (*ConnectorNote) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{29}
+	return file_stream_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ConnectorNote) GetKey() string {
@@ -3455,7 +3675,7 @@ type ConnectorCommand struct {
 
 func (x *ConnectorCommand) Reset() {
 	*x = ConnectorCommand{}
-	mi := &file_stream_proto_msgTypes[30]
+	mi := &file_stream_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3467,7 +3687,7 @@ func (x *ConnectorCommand) String() string {
 func (*ConnectorCommand) ProtoMessage() {}
 
 func (x *ConnectorCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[30]
+	mi := &file_stream_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3480,7 +3700,7 @@ func (x *ConnectorCommand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectorCommand.ProtoReflect.Descriptor instead.
 func (*ConnectorCommand) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{30}
+	return file_stream_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ConnectorCommand) GetClient() string {
@@ -3620,7 +3840,7 @@ type ConnectorEntry struct {
 
 func (x *ConnectorEntry) Reset() {
 	*x = ConnectorEntry{}
-	mi := &file_stream_proto_msgTypes[31]
+	mi := &file_stream_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3632,7 +3852,7 @@ func (x *ConnectorEntry) String() string {
 func (*ConnectorEntry) ProtoMessage() {}
 
 func (x *ConnectorEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[31]
+	mi := &file_stream_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3645,7 +3865,7 @@ func (x *ConnectorEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectorEntry.ProtoReflect.Descriptor instead.
 func (*ConnectorEntry) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{31}
+	return file_stream_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ConnectorEntry) GetSeq() uint64 {
@@ -3675,7 +3895,7 @@ type RejectedMessage struct {
 
 func (x *RejectedMessage) Reset() {
 	*x = RejectedMessage{}
-	mi := &file_stream_proto_msgTypes[32]
+	mi := &file_stream_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3687,7 +3907,7 @@ func (x *RejectedMessage) String() string {
 func (*RejectedMessage) ProtoMessage() {}
 
 func (x *RejectedMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[32]
+	mi := &file_stream_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3700,7 +3920,7 @@ func (x *RejectedMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectedMessage.ProtoReflect.Descriptor instead.
 func (*RejectedMessage) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{32}
+	return file_stream_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *RejectedMessage) GetMessage() *Message {
@@ -3748,7 +3968,7 @@ type RouteChange struct {
 
 func (x *RouteChange) Reset() {
 	*x = RouteChange{}
-	mi := &file_stream_proto_msgTypes[33]
+	mi := &file_stream_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3760,7 +3980,7 @@ func (x *RouteChange) String() string {
 func (*RouteChange) ProtoMessage() {}
 
 func (x *RouteChange) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[33]
+	mi := &file_stream_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3773,7 +3993,7 @@ func (x *RouteChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteChange.ProtoReflect.Descriptor instead.
 func (*RouteChange) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{33}
+	return file_stream_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *RouteChange) GetFilter() string {
@@ -3852,7 +4072,7 @@ type Tick struct {
 
 func (x *Tick) Reset() {
 	*x = Tick{}
-	mi := &file_stream_proto_msgTypes[34]
+	mi := &file_stream_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3864,7 +4084,7 @@ func (x *Tick) String() string {
 func (*Tick) ProtoMessage() {}
 
 func (x *Tick) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[34]
+	mi := &file_stream_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3877,7 +4097,7 @@ func (x *Tick) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tick.ProtoReflect.Descriptor instead.
 func (*Tick) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{34}
+	return file_stream_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Tick) GetWallMs() uint64 {
@@ -3926,7 +4146,7 @@ type ClockReading struct {
 
 func (x *ClockReading) Reset() {
 	*x = ClockReading{}
-	mi := &file_stream_proto_msgTypes[35]
+	mi := &file_stream_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3938,7 +4158,7 @@ func (x *ClockReading) String() string {
 func (*ClockReading) ProtoMessage() {}
 
 func (x *ClockReading) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[35]
+	mi := &file_stream_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3951,7 +4171,7 @@ func (x *ClockReading) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClockReading.ProtoReflect.Descriptor instead.
 func (*ClockReading) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{35}
+	return file_stream_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ClockReading) GetNode() string {
@@ -4046,7 +4266,7 @@ type Page struct {
 
 func (x *Page) Reset() {
 	*x = Page{}
-	mi := &file_stream_proto_msgTypes[36]
+	mi := &file_stream_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4058,7 +4278,7 @@ func (x *Page) String() string {
 func (*Page) ProtoMessage() {}
 
 func (x *Page) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[36]
+	mi := &file_stream_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4071,7 +4291,7 @@ func (x *Page) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Page.ProtoReflect.Descriptor instead.
 func (*Page) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{36}
+	return file_stream_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Page) GetClient() string {
@@ -4165,7 +4385,7 @@ type Live struct {
 
 func (x *Live) Reset() {
 	*x = Live{}
-	mi := &file_stream_proto_msgTypes[37]
+	mi := &file_stream_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4177,7 +4397,7 @@ func (x *Live) String() string {
 func (*Live) ProtoMessage() {}
 
 func (x *Live) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[37]
+	mi := &file_stream_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4190,7 +4410,7 @@ func (x *Live) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Live.ProtoReflect.Descriptor instead.
 func (*Live) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{37}
+	return file_stream_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Live) GetClient() string {
@@ -4259,7 +4479,7 @@ type ShardLimits struct {
 
 func (x *ShardLimits) Reset() {
 	*x = ShardLimits{}
-	mi := &file_stream_proto_msgTypes[38]
+	mi := &file_stream_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4271,7 +4491,7 @@ func (x *ShardLimits) String() string {
 func (*ShardLimits) ProtoMessage() {}
 
 func (x *ShardLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[38]
+	mi := &file_stream_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4284,7 +4504,7 @@ func (x *ShardLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardLimits.ProtoReflect.Descriptor instead.
 func (*ShardLimits) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{38}
+	return file_stream_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ShardLimits) GetQueueMessages() uint64 {
@@ -4442,7 +4662,7 @@ type Budget struct {
 
 func (x *Budget) Reset() {
 	*x = Budget{}
-	mi := &file_stream_proto_msgTypes[39]
+	mi := &file_stream_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4454,7 +4674,7 @@ func (x *Budget) String() string {
 func (*Budget) ProtoMessage() {}
 
 func (x *Budget) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[39]
+	mi := &file_stream_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4467,7 +4687,7 @@ func (x *Budget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Budget.ProtoReflect.Descriptor instead.
 func (*Budget) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{39}
+	return file_stream_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Budget) GetQueued() uint64 {
@@ -4504,7 +4724,7 @@ type ClientStatus struct {
 
 func (x *ClientStatus) Reset() {
 	*x = ClientStatus{}
-	mi := &file_stream_proto_msgTypes[40]
+	mi := &file_stream_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4516,7 +4736,7 @@ func (x *ClientStatus) String() string {
 func (*ClientStatus) ProtoMessage() {}
 
 func (x *ClientStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[40]
+	mi := &file_stream_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4529,7 +4749,7 @@ func (x *ClientStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientStatus.ProtoReflect.Descriptor instead.
 func (*ClientStatus) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{40}
+	return file_stream_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ClientStatus) GetClient() string {
@@ -4602,7 +4822,7 @@ type Announce struct {
 
 func (x *Announce) Reset() {
 	*x = Announce{}
-	mi := &file_stream_proto_msgTypes[41]
+	mi := &file_stream_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4614,7 +4834,7 @@ func (x *Announce) String() string {
 func (*Announce) ProtoMessage() {}
 
 func (x *Announce) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[41]
+	mi := &file_stream_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4627,7 +4847,7 @@ func (x *Announce) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Announce.ProtoReflect.Descriptor instead.
 func (*Announce) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{41}
+	return file_stream_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Announce) GetFirst() uint64 {
@@ -4663,7 +4883,7 @@ type AnnounceRun struct {
 
 func (x *AnnounceRun) Reset() {
 	*x = AnnounceRun{}
-	mi := &file_stream_proto_msgTypes[42]
+	mi := &file_stream_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4675,7 +4895,7 @@ func (x *AnnounceRun) String() string {
 func (*AnnounceRun) ProtoMessage() {}
 
 func (x *AnnounceRun) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[42]
+	mi := &file_stream_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4688,7 +4908,7 @@ func (x *AnnounceRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceRun.ProtoReflect.Descriptor instead.
 func (*AnnounceRun) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{42}
+	return file_stream_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *AnnounceRun) GetCount() uint32 {
@@ -4747,7 +4967,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_stream_proto_msgTypes[43]
+	mi := &file_stream_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4759,7 +4979,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[43]
+	mi := &file_stream_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4772,7 +4992,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{43}
+	return file_stream_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Load) GetBackup() string {
@@ -4870,7 +5090,7 @@ type LoadMessage struct {
 
 func (x *LoadMessage) Reset() {
 	*x = LoadMessage{}
-	mi := &file_stream_proto_msgTypes[44]
+	mi := &file_stream_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4882,7 +5102,7 @@ func (x *LoadMessage) String() string {
 func (*LoadMessage) ProtoMessage() {}
 
 func (x *LoadMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[44]
+	mi := &file_stream_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4895,7 +5115,7 @@ func (x *LoadMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadMessage.ProtoReflect.Descriptor instead.
 func (*LoadMessage) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{44}
+	return file_stream_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *LoadMessage) GetNumber() uint64 {
@@ -4924,7 +5144,7 @@ type LoadQueue struct {
 
 func (x *LoadQueue) Reset() {
 	*x = LoadQueue{}
-	mi := &file_stream_proto_msgTypes[45]
+	mi := &file_stream_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4936,7 +5156,7 @@ func (x *LoadQueue) String() string {
 func (*LoadQueue) ProtoMessage() {}
 
 func (x *LoadQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[45]
+	mi := &file_stream_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4949,7 +5169,7 @@ func (x *LoadQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadQueue.ProtoReflect.Descriptor instead.
 func (*LoadQueue) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{45}
+	return file_stream_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *LoadQueue) GetClient() string {
@@ -5000,7 +5220,7 @@ type LoadSession struct {
 
 func (x *LoadSession) Reset() {
 	*x = LoadSession{}
-	mi := &file_stream_proto_msgTypes[46]
+	mi := &file_stream_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5012,7 +5232,7 @@ func (x *LoadSession) String() string {
 func (*LoadSession) ProtoMessage() {}
 
 func (x *LoadSession) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[46]
+	mi := &file_stream_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5025,7 +5245,7 @@ func (x *LoadSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadSession.ProtoReflect.Descriptor instead.
 func (*LoadSession) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{46}
+	return file_stream_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *LoadSession) GetClient() string {
@@ -5134,7 +5354,7 @@ type LoadReceived struct {
 
 func (x *LoadReceived) Reset() {
 	*x = LoadReceived{}
-	mi := &file_stream_proto_msgTypes[47]
+	mi := &file_stream_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5146,7 +5366,7 @@ func (x *LoadReceived) String() string {
 func (*LoadReceived) ProtoMessage() {}
 
 func (x *LoadReceived) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[47]
+	mi := &file_stream_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5159,7 +5379,7 @@ func (x *LoadReceived) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadReceived.ProtoReflect.Descriptor instead.
 func (*LoadReceived) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{47}
+	return file_stream_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *LoadReceived) GetId() uint32 {
@@ -5201,7 +5421,7 @@ type LoadSent struct {
 
 func (x *LoadSent) Reset() {
 	*x = LoadSent{}
-	mi := &file_stream_proto_msgTypes[48]
+	mi := &file_stream_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5213,7 +5433,7 @@ func (x *LoadSent) String() string {
 func (*LoadSent) ProtoMessage() {}
 
 func (x *LoadSent) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[48]
+	mi := &file_stream_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5226,7 +5446,7 @@ func (x *LoadSent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadSent.ProtoReflect.Descriptor instead.
 func (*LoadSent) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{48}
+	return file_stream_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *LoadSent) GetGroup() uint32 {
@@ -5255,7 +5475,7 @@ type LoadRetained struct {
 
 func (x *LoadRetained) Reset() {
 	*x = LoadRetained{}
-	mi := &file_stream_proto_msgTypes[49]
+	mi := &file_stream_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5267,7 +5487,7 @@ func (x *LoadRetained) String() string {
 func (*LoadRetained) ProtoMessage() {}
 
 func (x *LoadRetained) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[49]
+	mi := &file_stream_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5280,7 +5500,7 @@ func (x *LoadRetained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadRetained.ProtoReflect.Descriptor instead.
 func (*LoadRetained) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{49}
+	return file_stream_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *LoadRetained) GetMessage() *Message {
@@ -5316,7 +5536,7 @@ type LoadWake struct {
 
 func (x *LoadWake) Reset() {
 	*x = LoadWake{}
-	mi := &file_stream_proto_msgTypes[50]
+	mi := &file_stream_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5328,7 +5548,7 @@ func (x *LoadWake) String() string {
 func (*LoadWake) ProtoMessage() {}
 
 func (x *LoadWake) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[50]
+	mi := &file_stream_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5341,7 +5561,7 @@ func (x *LoadWake) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadWake.ProtoReflect.Descriptor instead.
 func (*LoadWake) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{50}
+	return file_stream_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *LoadWake) GetClient() string {
@@ -5374,7 +5594,7 @@ type LoadDue struct {
 
 func (x *LoadDue) Reset() {
 	*x = LoadDue{}
-	mi := &file_stream_proto_msgTypes[51]
+	mi := &file_stream_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5386,7 +5606,7 @@ func (x *LoadDue) String() string {
 func (*LoadDue) ProtoMessage() {}
 
 func (x *LoadDue) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[51]
+	mi := &file_stream_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5399,7 +5619,7 @@ func (x *LoadDue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadDue.ProtoReflect.Descriptor instead.
 func (*LoadDue) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{51}
+	return file_stream_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *LoadDue) GetNumber() uint64 {
@@ -5458,7 +5678,7 @@ type Arrival struct {
 
 func (x *Arrival) Reset() {
 	*x = Arrival{}
-	mi := &file_stream_proto_msgTypes[52]
+	mi := &file_stream_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5470,7 +5690,7 @@ func (x *Arrival) String() string {
 func (*Arrival) ProtoMessage() {}
 
 func (x *Arrival) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[52]
+	mi := &file_stream_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5483,7 +5703,7 @@ func (x *Arrival) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Arrival.ProtoReflect.Descriptor instead.
 func (*Arrival) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{52}
+	return file_stream_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Arrival) GetTransfer() uint64 {
@@ -5569,7 +5789,7 @@ type ArrivalRetained struct {
 
 func (x *ArrivalRetained) Reset() {
 	*x = ArrivalRetained{}
-	mi := &file_stream_proto_msgTypes[53]
+	mi := &file_stream_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5581,7 +5801,7 @@ func (x *ArrivalRetained) String() string {
 func (*ArrivalRetained) ProtoMessage() {}
 
 func (x *ArrivalRetained) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[53]
+	mi := &file_stream_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5594,7 +5814,7 @@ func (x *ArrivalRetained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArrivalRetained.ProtoReflect.Descriptor instead.
 func (*ArrivalRetained) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{53}
+	return file_stream_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ArrivalRetained) GetMessage() uint64 {
@@ -5632,7 +5852,7 @@ type ArrivalWill struct {
 
 func (x *ArrivalWill) Reset() {
 	*x = ArrivalWill{}
-	mi := &file_stream_proto_msgTypes[54]
+	mi := &file_stream_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5644,7 +5864,7 @@ func (x *ArrivalWill) String() string {
 func (*ArrivalWill) ProtoMessage() {}
 
 func (x *ArrivalWill) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[54]
+	mi := &file_stream_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5657,7 +5877,7 @@ func (x *ArrivalWill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArrivalWill.ProtoReflect.Descriptor instead.
 func (*ArrivalWill) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{54}
+	return file_stream_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ArrivalWill) GetClient() string {
@@ -5712,7 +5932,7 @@ type Dispatch struct {
 
 func (x *Dispatch) Reset() {
 	*x = Dispatch{}
-	mi := &file_stream_proto_msgTypes[55]
+	mi := &file_stream_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5724,7 +5944,7 @@ func (x *Dispatch) String() string {
 func (*Dispatch) ProtoMessage() {}
 
 func (x *Dispatch) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[55]
+	mi := &file_stream_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5737,7 +5957,7 @@ func (x *Dispatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dispatch.ProtoReflect.Descriptor instead.
 func (*Dispatch) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{55}
+	return file_stream_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Dispatch) GetDue() uint64 {
@@ -5818,7 +6038,7 @@ type Relieve struct {
 
 func (x *Relieve) Reset() {
 	*x = Relieve{}
-	mi := &file_stream_proto_msgTypes[56]
+	mi := &file_stream_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5830,7 +6050,7 @@ func (x *Relieve) String() string {
 func (*Relieve) ProtoMessage() {}
 
 func (x *Relieve) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[56]
+	mi := &file_stream_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5843,7 +6063,7 @@ func (x *Relieve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Relieve.ProtoReflect.Descriptor instead.
 func (*Relieve) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{56}
+	return file_stream_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Relieve) GetClient() string {
@@ -5900,7 +6120,7 @@ type Behind struct {
 
 func (x *Behind) Reset() {
 	*x = Behind{}
-	mi := &file_stream_proto_msgTypes[57]
+	mi := &file_stream_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5912,7 +6132,7 @@ func (x *Behind) String() string {
 func (*Behind) ProtoMessage() {}
 
 func (x *Behind) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[57]
+	mi := &file_stream_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5925,7 +6145,7 @@ func (x *Behind) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Behind.ProtoReflect.Descriptor instead.
 func (*Behind) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{57}
+	return file_stream_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Behind) GetShare() string {
@@ -5963,7 +6183,7 @@ type Fence struct {
 
 func (x *Fence) Reset() {
 	*x = Fence{}
-	mi := &file_stream_proto_msgTypes[58]
+	mi := &file_stream_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5975,7 +6195,7 @@ func (x *Fence) String() string {
 func (*Fence) ProtoMessage() {}
 
 func (x *Fence) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[58]
+	mi := &file_stream_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5988,7 +6208,7 @@ func (x *Fence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fence.ProtoReflect.Descriptor instead.
 func (*Fence) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{58}
+	return file_stream_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Fence) GetNumber() uint64 {
@@ -6044,7 +6264,7 @@ type OutboxSent struct {
 
 func (x *OutboxSent) Reset() {
 	*x = OutboxSent{}
-	mi := &file_stream_proto_msgTypes[59]
+	mi := &file_stream_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6056,7 +6276,7 @@ func (x *OutboxSent) String() string {
 func (*OutboxSent) ProtoMessage() {}
 
 func (x *OutboxSent) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[59]
+	mi := &file_stream_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6069,7 +6289,7 @@ func (x *OutboxSent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutboxSent.ProtoReflect.Descriptor instead.
 func (*OutboxSent) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{59}
+	return file_stream_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *OutboxSent) GetTarget() *Target {
@@ -6103,7 +6323,7 @@ type NodeBoot struct {
 
 func (x *NodeBoot) Reset() {
 	*x = NodeBoot{}
-	mi := &file_stream_proto_msgTypes[60]
+	mi := &file_stream_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6115,7 +6335,7 @@ func (x *NodeBoot) String() string {
 func (*NodeBoot) ProtoMessage() {}
 
 func (x *NodeBoot) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[60]
+	mi := &file_stream_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6128,7 +6348,7 @@ func (x *NodeBoot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeBoot.ProtoReflect.Descriptor instead.
 func (*NodeBoot) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{60}
+	return file_stream_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *NodeBoot) GetNode() string {
@@ -6175,7 +6395,7 @@ type OutboxAnswered struct {
 
 func (x *OutboxAnswered) Reset() {
 	*x = OutboxAnswered{}
-	mi := &file_stream_proto_msgTypes[61]
+	mi := &file_stream_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6187,7 +6407,7 @@ func (x *OutboxAnswered) String() string {
 func (*OutboxAnswered) ProtoMessage() {}
 
 func (x *OutboxAnswered) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[61]
+	mi := &file_stream_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6200,7 +6420,7 @@ func (x *OutboxAnswered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutboxAnswered.ProtoReflect.Descriptor instead.
 func (*OutboxAnswered) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{61}
+	return file_stream_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *OutboxAnswered) GetTarget() *Target {
@@ -6252,7 +6472,7 @@ type BatchAnswer struct {
 
 func (x *BatchAnswer) Reset() {
 	*x = BatchAnswer{}
-	mi := &file_stream_proto_msgTypes[62]
+	mi := &file_stream_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6264,7 +6484,7 @@ func (x *BatchAnswer) String() string {
 func (*BatchAnswer) ProtoMessage() {}
 
 func (x *BatchAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[62]
+	mi := &file_stream_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6277,7 +6497,7 @@ func (x *BatchAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchAnswer.ProtoReflect.Descriptor instead.
 func (*BatchAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{62}
+	return file_stream_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *BatchAnswer) GetRefusal() Refusal {
@@ -6335,7 +6555,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_stream_proto_msgTypes[63]
+	mi := &file_stream_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6347,7 +6567,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[63]
+	mi := &file_stream_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6360,7 +6580,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{63}
+	return file_stream_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Answer) GetN() uint64 {
@@ -6426,7 +6646,7 @@ type OpenAnswer struct {
 
 func (x *OpenAnswer) Reset() {
 	*x = OpenAnswer{}
-	mi := &file_stream_proto_msgTypes[64]
+	mi := &file_stream_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6438,7 +6658,7 @@ func (x *OpenAnswer) String() string {
 func (*OpenAnswer) ProtoMessage() {}
 
 func (x *OpenAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[64]
+	mi := &file_stream_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6451,7 +6671,7 @@ func (x *OpenAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenAnswer.ProtoReflect.Descriptor instead.
 func (*OpenAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{64}
+	return file_stream_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *OpenAnswer) GetPresent() bool {
@@ -6544,7 +6764,7 @@ type Owner struct {
 
 func (x *Owner) Reset() {
 	*x = Owner{}
-	mi := &file_stream_proto_msgTypes[65]
+	mi := &file_stream_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6556,7 +6776,7 @@ func (x *Owner) String() string {
 func (*Owner) ProtoMessage() {}
 
 func (x *Owner) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[65]
+	mi := &file_stream_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6569,7 +6789,7 @@ func (x *Owner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Owner.ProtoReflect.Descriptor instead.
 func (*Owner) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{65}
+	return file_stream_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Owner) GetNode() string {
@@ -6606,7 +6826,7 @@ type SubscribeAnswer struct {
 
 func (x *SubscribeAnswer) Reset() {
 	*x = SubscribeAnswer{}
-	mi := &file_stream_proto_msgTypes[66]
+	mi := &file_stream_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6618,7 +6838,7 @@ func (x *SubscribeAnswer) String() string {
 func (*SubscribeAnswer) ProtoMessage() {}
 
 func (x *SubscribeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[66]
+	mi := &file_stream_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6631,7 +6851,7 @@ func (x *SubscribeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscribeAnswer.ProtoReflect.Descriptor instead.
 func (*SubscribeAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{66}
+	return file_stream_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *SubscribeAnswer) GetRoute() uint64 {
@@ -6659,7 +6879,7 @@ type UnsubscribeAnswer struct {
 
 func (x *UnsubscribeAnswer) Reset() {
 	*x = UnsubscribeAnswer{}
-	mi := &file_stream_proto_msgTypes[67]
+	mi := &file_stream_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6671,7 +6891,7 @@ func (x *UnsubscribeAnswer) String() string {
 func (*UnsubscribeAnswer) ProtoMessage() {}
 
 func (x *UnsubscribeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[67]
+	mi := &file_stream_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6684,7 +6904,7 @@ func (x *UnsubscribeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsubscribeAnswer.ProtoReflect.Descriptor instead.
 func (*UnsubscribeAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{67}
+	return file_stream_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *UnsubscribeAnswer) GetExisted() []bool {
@@ -6709,7 +6929,7 @@ type LoadTail struct {
 
 func (x *LoadTail) Reset() {
 	*x = LoadTail{}
-	mi := &file_stream_proto_msgTypes[68]
+	mi := &file_stream_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6721,7 +6941,7 @@ func (x *LoadTail) String() string {
 func (*LoadTail) ProtoMessage() {}
 
 func (x *LoadTail) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[68]
+	mi := &file_stream_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6734,7 +6954,7 @@ func (x *LoadTail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadTail.ProtoReflect.Descriptor instead.
 func (*LoadTail) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{68}
+	return file_stream_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *LoadTail) GetClient() string {
@@ -6783,7 +7003,7 @@ type LoadRecord struct {
 
 func (x *LoadRecord) Reset() {
 	*x = LoadRecord{}
-	mi := &file_stream_proto_msgTypes[69]
+	mi := &file_stream_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6795,7 +7015,7 @@ func (x *LoadRecord) String() string {
 func (*LoadRecord) ProtoMessage() {}
 
 func (x *LoadRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[69]
+	mi := &file_stream_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6808,7 +7028,7 @@ func (x *LoadRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadRecord.ProtoReflect.Descriptor instead.
 func (*LoadRecord) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{69}
+	return file_stream_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *LoadRecord) GetMessage() *Message {
@@ -6866,7 +7086,7 @@ type DiskBudget struct {
 
 func (x *DiskBudget) Reset() {
 	*x = DiskBudget{}
-	mi := &file_stream_proto_msgTypes[70]
+	mi := &file_stream_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6878,7 +7098,7 @@ func (x *DiskBudget) String() string {
 func (*DiskBudget) ProtoMessage() {}
 
 func (x *DiskBudget) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[70]
+	mi := &file_stream_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6891,7 +7111,7 @@ func (x *DiskBudget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskBudget.ProtoReflect.Descriptor instead.
 func (*DiskBudget) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{70}
+	return file_stream_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *DiskBudget) GetBytes() uint64 {
@@ -6922,7 +7142,7 @@ type Refill struct {
 
 func (x *Refill) Reset() {
 	*x = Refill{}
-	mi := &file_stream_proto_msgTypes[71]
+	mi := &file_stream_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6934,7 +7154,7 @@ func (x *Refill) String() string {
 func (*Refill) ProtoMessage() {}
 
 func (x *Refill) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[71]
+	mi := &file_stream_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6947,7 +7167,7 @@ func (x *Refill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refill.ProtoReflect.Descriptor instead.
 func (*Refill) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{71}
+	return file_stream_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Refill) GetSpool() uint64 {
@@ -6982,7 +7202,7 @@ type Cut struct {
 
 func (x *Cut) Reset() {
 	*x = Cut{}
-	mi := &file_stream_proto_msgTypes[72]
+	mi := &file_stream_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6994,7 +7214,7 @@ func (x *Cut) String() string {
 func (*Cut) ProtoMessage() {}
 
 func (x *Cut) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[72]
+	mi := &file_stream_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7007,7 +7227,7 @@ func (x *Cut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cut.ProtoReflect.Descriptor instead.
 func (*Cut) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{72}
+	return file_stream_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Cut) GetClient() string {
@@ -7040,7 +7260,7 @@ type GiveUp struct {
 
 func (x *GiveUp) Reset() {
 	*x = GiveUp{}
-	mi := &file_stream_proto_msgTypes[73]
+	mi := &file_stream_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7052,7 +7272,7 @@ func (x *GiveUp) String() string {
 func (*GiveUp) ProtoMessage() {}
 
 func (x *GiveUp) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[73]
+	mi := &file_stream_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7065,7 +7285,7 @@ func (x *GiveUp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveUp.ProtoReflect.Descriptor instead.
 func (*GiveUp) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{73}
+	return file_stream_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *GiveUp) GetClient() string {
@@ -7108,7 +7328,7 @@ type Skip struct {
 
 func (x *Skip) Reset() {
 	*x = Skip{}
-	mi := &file_stream_proto_msgTypes[74]
+	mi := &file_stream_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7120,7 +7340,7 @@ func (x *Skip) String() string {
 func (*Skip) ProtoMessage() {}
 
 func (x *Skip) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[74]
+	mi := &file_stream_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7133,7 +7353,7 @@ func (x *Skip) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Skip.ProtoReflect.Descriptor instead.
 func (*Skip) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{74}
+	return file_stream_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Skip) GetSpool() uint64 {
@@ -7160,7 +7380,7 @@ const file_stream_proto_rawDesc = "" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x19\n" +
 	"\bclock_ms\x18\x02 \x01(\x04R\aclockMs\x120\n" +
 	"\tproposals\x18\x03 \x03(\v2\x12.shoal.v1.ProposalR\tproposals\x12\x17\n" +
-	"\awall_us\x18\x04 \x01(\x06R\x06wallUs\"\xa9\x0e\n" +
+	"\awall_us\x18\x04 \x01(\x06R\x06wallUs\"\xe6\x0e\n" +
 	"\bProposal\x12%\n" +
 	"\x05batch\x18\x01 \x01(\v2\x0f.shoal.v1.BatchR\x05batch\x12%\n" +
 	"\x05fence\x18\x02 \x01(\v2\x0f.shoal.v1.FenceR\x05fence\x12A\n" +
@@ -7188,7 +7408,8 @@ const file_stream_proto_rawDesc = "" +
 	"\x05purge\x18# \x01(\v2\x0f.shoal.v1.PurgeR\x05purge\x129\n" +
 	"\rrules_version\x18$ \x01(\v2\x14.shoal.v1.RulesStampR\frulesVersion\x128\n" +
 	"\fhistory_pins\x18- \x01(\v2\x15.shoal.v1.HistoryPinsR\vhistoryPins\x128\n" +
-	"\frules_update\x18. \x01(\v2\x15.shoal.v1.RulesUpdateR\vrulesUpdate\x12%\n" +
+	"\frules_update\x18. \x01(\v2\x15.shoal.v1.RulesUpdateR\vrulesUpdate\x12;\n" +
+	"\rlimits_update\x18/ \x01(\v2\x16.shoal.v1.LimitsUpdateR\flimitsUpdate\x12%\n" +
 	"\x05birth\x18\b \x01(\v2\x0f.shoal.v1.BirthR\x05birth\x12)\n" +
 	"\anode_up\x18\t \x01(\v2\x10.shoal.v1.NodeUpR\x06nodeUp\x12/\n" +
 	"\tnode_down\x18\n" +
@@ -7326,7 +7547,15 @@ const file_stream_proto_rawDesc = "" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12.\n" +
 	"\breceiver\x18\x02 \x01(\v2\x12.shoal.v1.ReceiverR\breceiver\x12\x12\n" +
 	"\x04hash\x18\x03 \x01(\x06R\x04hash\x12+\n" +
-	"\x05rules\x18\x04 \x03(\v2\x15.shoal.v1.ReceiveRuleR\x05rules\"!\n" +
+	"\x05rules\x18\x04 \x03(\v2\x15.shoal.v1.ReceiveRuleR\x05rules\"=\n" +
+	"\fLimitsUpdate\x12-\n" +
+	"\x06queues\x18\x01 \x03(\v2\x15.shoal.v1.QueueUpdateR\x06queues\"\x8b\x01\n" +
+	"\vQueueUpdate\x12\x16\n" +
+	"\x06client\x18\x01 \x01(\tR\x06client\x12\x14\n" +
+	"\x05payer\x18\x02 \x01(\x06R\x05payer\x12-\n" +
+	"\x06stored\x18\x03 \x01(\v2\x15.shoal.v1.QueueLimitsR\x06stored\x12\x1f\n" +
+	"\vlogin_group\x18\x04 \x01(\tR\n" +
+	"loginGroup\"!\n" +
 	"\x05Purge\x12\x18\n" +
 	"\aclients\x18\x01 \x03(\tR\aclients\"C\n" +
 	"\n" +
@@ -7336,13 +7565,24 @@ const file_stream_proto_rawDesc = "" +
 	"offline_ms\x18\x02 \x01(\x04R\tofflineMs\"5\n" +
 	"\aConfirm\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
-	"\x04conn\x18\x02 \x01(\x04R\x04conn\"\xb0\x01\n" +
+	"\x04conn\x18\x02 \x01(\x04R\x04conn\"\xec\x01\n" +
 	"\vQueueLimits\x12\x1a\n" +
 	"\bmessages\x18\x01 \x01(\x04R\bmessages\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12-\n" +
 	"\x06policy\x18\x03 \x01(\x0e2\x15.shoal.v1.QueuePolicyR\x06policy\x12$\n" +
 	"\rsubscriptions\x18\x04 \x01(\x04R\rsubscriptions\x12\x1a\n" +
-	"\breserved\x18\x05 \x01(\x04R\breserved\"\x91\x02\n" +
+	"\breserved\x18\x05 \x01(\x04R\breserved\x12:\n" +
+	"\n" +
+	"configured\x18\x06 \x01(\v2\x1a.shoal.v1.ConfiguredLimitsR\n" +
+	"configured\"\xd6\x01\n" +
+	"\x10ConfiguredLimits\x12\x1a\n" +
+	"\bmessages\x18\x01 \x01(\x04R\bmessages\x12\x14\n" +
+	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12-\n" +
+	"\x06policy\x18\x03 \x01(\x0e2\x15.shoal.v1.QueuePolicyR\x06policy\x12$\n" +
+	"\rsubscriptions\x18\x04 \x01(\x04R\rsubscriptions\x12\x1a\n" +
+	"\breserved\x18\x05 \x01(\x04R\breserved\x12\x1f\n" +
+	"\vlogin_group\x18\x06 \x01(\tR\n" +
+	"loginGroup\"\x91\x02\n" +
 	"\x05Close\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04conn\x18\x02 \x01(\x04R\x04conn\x12\x18\n" +
@@ -7816,7 +8056,7 @@ func file_stream_proto_rawDescGZIP() []byte {
 }
 
 var file_stream_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_stream_proto_msgTypes = make([]protoimpl.MessageInfo, 75)
+var file_stream_proto_msgTypes = make([]protoimpl.MessageInfo, 78)
 var file_stream_proto_goTypes = []any{
 	(QueuePolicy)(0),             // 0: shoal.v1.QueuePolicy
 	(Refusal)(0),                 // 1: shoal.v1.Refusal
@@ -7835,245 +8075,253 @@ var file_stream_proto_goTypes = []any{
 	(*SetQueueLimits)(nil),       // 14: shoal.v1.SetQueueLimits
 	(*RulesUpdate)(nil),          // 15: shoal.v1.RulesUpdate
 	(*QueueRules)(nil),           // 16: shoal.v1.QueueRules
-	(*Purge)(nil),                // 17: shoal.v1.Purge
-	(*EndOffline)(nil),           // 18: shoal.v1.EndOffline
-	(*Confirm)(nil),              // 19: shoal.v1.Confirm
-	(*QueueLimits)(nil),          // 20: shoal.v1.QueueLimits
-	(*Close)(nil),                // 21: shoal.v1.Close
-	(*Drained)(nil),              // 22: shoal.v1.Drained
-	(*Subscribe)(nil),            // 23: shoal.v1.Subscribe
-	(*WaitingCopy)(nil),          // 24: shoal.v1.WaitingCopy
-	(*Unsubscribe)(nil),          // 25: shoal.v1.Unsubscribe
-	(*Received)(nil),             // 26: shoal.v1.Received
-	(*TargetPick)(nil),           // 27: shoal.v1.TargetPick
-	(*Target)(nil),               // 28: shoal.v1.Target
-	(*Released)(nil),             // 29: shoal.v1.Released
-	(*Release)(nil),              // 30: shoal.v1.Release
-	(*Ack)(nil),                  // 31: shoal.v1.Ack
-	(*ConnectorState)(nil),       // 32: shoal.v1.ConnectorState
-	(*ConnectorNote)(nil),        // 33: shoal.v1.ConnectorNote
-	(*ConnectorCommand)(nil),     // 34: shoal.v1.ConnectorCommand
-	(*ConnectorEntry)(nil),       // 35: shoal.v1.ConnectorEntry
-	(*RejectedMessage)(nil),      // 36: shoal.v1.RejectedMessage
-	(*RouteChange)(nil),          // 37: shoal.v1.RouteChange
-	(*Tick)(nil),                 // 38: shoal.v1.Tick
-	(*ClockReading)(nil),         // 39: shoal.v1.ClockReading
-	(*Page)(nil),                 // 40: shoal.v1.Page
-	(*Live)(nil),                 // 41: shoal.v1.Live
-	(*ShardLimits)(nil),          // 42: shoal.v1.ShardLimits
-	(*Budget)(nil),               // 43: shoal.v1.Budget
-	(*ClientStatus)(nil),         // 44: shoal.v1.ClientStatus
-	(*Announce)(nil),             // 45: shoal.v1.Announce
-	(*AnnounceRun)(nil),          // 46: shoal.v1.AnnounceRun
-	(*Load)(nil),                 // 47: shoal.v1.Load
-	(*LoadMessage)(nil),          // 48: shoal.v1.LoadMessage
-	(*LoadQueue)(nil),            // 49: shoal.v1.LoadQueue
-	(*LoadSession)(nil),          // 50: shoal.v1.LoadSession
-	(*LoadReceived)(nil),         // 51: shoal.v1.LoadReceived
-	(*LoadSent)(nil),             // 52: shoal.v1.LoadSent
-	(*LoadRetained)(nil),         // 53: shoal.v1.LoadRetained
-	(*LoadWake)(nil),             // 54: shoal.v1.LoadWake
-	(*LoadDue)(nil),              // 55: shoal.v1.LoadDue
-	(*Arrival)(nil),              // 56: shoal.v1.Arrival
-	(*ArrivalRetained)(nil),      // 57: shoal.v1.ArrivalRetained
-	(*ArrivalWill)(nil),          // 58: shoal.v1.ArrivalWill
-	(*Dispatch)(nil),             // 59: shoal.v1.Dispatch
-	(*Relieve)(nil),              // 60: shoal.v1.Relieve
-	(*Behind)(nil),               // 61: shoal.v1.Behind
-	(*Fence)(nil),                // 62: shoal.v1.Fence
-	(*OutboxSent)(nil),           // 63: shoal.v1.OutboxSent
-	(*NodeBoot)(nil),             // 64: shoal.v1.NodeBoot
-	(*OutboxAnswered)(nil),       // 65: shoal.v1.OutboxAnswered
-	(*BatchAnswer)(nil),          // 66: shoal.v1.BatchAnswer
-	(*Answer)(nil),               // 67: shoal.v1.Answer
-	(*OpenAnswer)(nil),           // 68: shoal.v1.OpenAnswer
-	(*Owner)(nil),                // 69: shoal.v1.Owner
-	(*SubscribeAnswer)(nil),      // 70: shoal.v1.SubscribeAnswer
-	(*UnsubscribeAnswer)(nil),    // 71: shoal.v1.UnsubscribeAnswer
-	(*LoadTail)(nil),             // 72: shoal.v1.LoadTail
-	(*LoadRecord)(nil),           // 73: shoal.v1.LoadRecord
-	(*DiskBudget)(nil),           // 74: shoal.v1.DiskBudget
-	(*Refill)(nil),               // 75: shoal.v1.Refill
-	(*Cut)(nil),                  // 76: shoal.v1.Cut
-	(*GiveUp)(nil),               // 77: shoal.v1.GiveUp
-	(*Skip)(nil),                 // 78: shoal.v1.Skip
-	(*HistoryBudget)(nil),        // 79: shoal.v1.HistoryBudget
-	(*HistoryPage)(nil),          // 80: shoal.v1.HistoryPage
-	(*Room)(nil),                 // 81: shoal.v1.Room
-	(*RulesStamp)(nil),           // 82: shoal.v1.RulesStamp
-	(*HistoryPins)(nil),          // 83: shoal.v1.HistoryPins
-	(*Birth)(nil),                // 84: shoal.v1.Birth
-	(*NodeUp)(nil),               // 85: shoal.v1.NodeUp
-	(*NodeDown)(nil),             // 86: shoal.v1.NodeDown
-	(*Place)(nil),                // 87: shoal.v1.Place
-	(*SetNode)(nil),              // 88: shoal.v1.SetNode
-	(*RemoveNode)(nil),           // 89: shoal.v1.RemoveNode
-	(*SetBan)(nil),               // 90: shoal.v1.SetBan
-	(*AddShards)(nil),            // 91: shoal.v1.AddShards
-	(*Transfer)(nil),             // 92: shoal.v1.Transfer
-	(*SetReplicas)(nil),          // 93: shoal.v1.SetReplicas
-	(*ChangeUsers)(nil),          // 94: shoal.v1.ChangeUsers
-	(*RaiseVersion)(nil),         // 95: shoal.v1.RaiseVersion
-	(*Recover)(nil),              // 96: shoal.v1.Recover
-	(*HistoryCommand)(nil),       // 97: shoal.v1.HistoryCommand
-	(*Message)(nil),              // 98: shoal.v1.Message
-	(*Will)(nil),                 // 99: shoal.v1.Will
-	(*Receiver)(nil),             // 100: shoal.v1.Receiver
-	(*ReceiveRule)(nil),          // 101: shoal.v1.ReceiveRule
-	(*Subscription)(nil),         // 102: shoal.v1.Subscription
-	(*ConnectorOverlap)(nil),     // 103: shoal.v1.ConnectorOverlap
-	(*HistoryCursor)(nil),        // 104: shoal.v1.HistoryCursor
-	(*HistoryMark)(nil),          // 105: shoal.v1.HistoryMark
-	(*LoadHistory)(nil),          // 106: shoal.v1.LoadHistory
-	(*Login)(nil),                // 107: shoal.v1.Login
+	(*LimitsUpdate)(nil),         // 17: shoal.v1.LimitsUpdate
+	(*QueueUpdate)(nil),          // 18: shoal.v1.QueueUpdate
+	(*Purge)(nil),                // 19: shoal.v1.Purge
+	(*EndOffline)(nil),           // 20: shoal.v1.EndOffline
+	(*Confirm)(nil),              // 21: shoal.v1.Confirm
+	(*QueueLimits)(nil),          // 22: shoal.v1.QueueLimits
+	(*ConfiguredLimits)(nil),     // 23: shoal.v1.ConfiguredLimits
+	(*Close)(nil),                // 24: shoal.v1.Close
+	(*Drained)(nil),              // 25: shoal.v1.Drained
+	(*Subscribe)(nil),            // 26: shoal.v1.Subscribe
+	(*WaitingCopy)(nil),          // 27: shoal.v1.WaitingCopy
+	(*Unsubscribe)(nil),          // 28: shoal.v1.Unsubscribe
+	(*Received)(nil),             // 29: shoal.v1.Received
+	(*TargetPick)(nil),           // 30: shoal.v1.TargetPick
+	(*Target)(nil),               // 31: shoal.v1.Target
+	(*Released)(nil),             // 32: shoal.v1.Released
+	(*Release)(nil),              // 33: shoal.v1.Release
+	(*Ack)(nil),                  // 34: shoal.v1.Ack
+	(*ConnectorState)(nil),       // 35: shoal.v1.ConnectorState
+	(*ConnectorNote)(nil),        // 36: shoal.v1.ConnectorNote
+	(*ConnectorCommand)(nil),     // 37: shoal.v1.ConnectorCommand
+	(*ConnectorEntry)(nil),       // 38: shoal.v1.ConnectorEntry
+	(*RejectedMessage)(nil),      // 39: shoal.v1.RejectedMessage
+	(*RouteChange)(nil),          // 40: shoal.v1.RouteChange
+	(*Tick)(nil),                 // 41: shoal.v1.Tick
+	(*ClockReading)(nil),         // 42: shoal.v1.ClockReading
+	(*Page)(nil),                 // 43: shoal.v1.Page
+	(*Live)(nil),                 // 44: shoal.v1.Live
+	(*ShardLimits)(nil),          // 45: shoal.v1.ShardLimits
+	(*Budget)(nil),               // 46: shoal.v1.Budget
+	(*ClientStatus)(nil),         // 47: shoal.v1.ClientStatus
+	(*Announce)(nil),             // 48: shoal.v1.Announce
+	(*AnnounceRun)(nil),          // 49: shoal.v1.AnnounceRun
+	(*Load)(nil),                 // 50: shoal.v1.Load
+	(*LoadMessage)(nil),          // 51: shoal.v1.LoadMessage
+	(*LoadQueue)(nil),            // 52: shoal.v1.LoadQueue
+	(*LoadSession)(nil),          // 53: shoal.v1.LoadSession
+	(*LoadReceived)(nil),         // 54: shoal.v1.LoadReceived
+	(*LoadSent)(nil),             // 55: shoal.v1.LoadSent
+	(*LoadRetained)(nil),         // 56: shoal.v1.LoadRetained
+	(*LoadWake)(nil),             // 57: shoal.v1.LoadWake
+	(*LoadDue)(nil),              // 58: shoal.v1.LoadDue
+	(*Arrival)(nil),              // 59: shoal.v1.Arrival
+	(*ArrivalRetained)(nil),      // 60: shoal.v1.ArrivalRetained
+	(*ArrivalWill)(nil),          // 61: shoal.v1.ArrivalWill
+	(*Dispatch)(nil),             // 62: shoal.v1.Dispatch
+	(*Relieve)(nil),              // 63: shoal.v1.Relieve
+	(*Behind)(nil),               // 64: shoal.v1.Behind
+	(*Fence)(nil),                // 65: shoal.v1.Fence
+	(*OutboxSent)(nil),           // 66: shoal.v1.OutboxSent
+	(*NodeBoot)(nil),             // 67: shoal.v1.NodeBoot
+	(*OutboxAnswered)(nil),       // 68: shoal.v1.OutboxAnswered
+	(*BatchAnswer)(nil),          // 69: shoal.v1.BatchAnswer
+	(*Answer)(nil),               // 70: shoal.v1.Answer
+	(*OpenAnswer)(nil),           // 71: shoal.v1.OpenAnswer
+	(*Owner)(nil),                // 72: shoal.v1.Owner
+	(*SubscribeAnswer)(nil),      // 73: shoal.v1.SubscribeAnswer
+	(*UnsubscribeAnswer)(nil),    // 74: shoal.v1.UnsubscribeAnswer
+	(*LoadTail)(nil),             // 75: shoal.v1.LoadTail
+	(*LoadRecord)(nil),           // 76: shoal.v1.LoadRecord
+	(*DiskBudget)(nil),           // 77: shoal.v1.DiskBudget
+	(*Refill)(nil),               // 78: shoal.v1.Refill
+	(*Cut)(nil),                  // 79: shoal.v1.Cut
+	(*GiveUp)(nil),               // 80: shoal.v1.GiveUp
+	(*Skip)(nil),                 // 81: shoal.v1.Skip
+	(*HistoryBudget)(nil),        // 82: shoal.v1.HistoryBudget
+	(*HistoryPage)(nil),          // 83: shoal.v1.HistoryPage
+	(*Room)(nil),                 // 84: shoal.v1.Room
+	(*RulesStamp)(nil),           // 85: shoal.v1.RulesStamp
+	(*HistoryPins)(nil),          // 86: shoal.v1.HistoryPins
+	(*Birth)(nil),                // 87: shoal.v1.Birth
+	(*NodeUp)(nil),               // 88: shoal.v1.NodeUp
+	(*NodeDown)(nil),             // 89: shoal.v1.NodeDown
+	(*Place)(nil),                // 90: shoal.v1.Place
+	(*SetNode)(nil),              // 91: shoal.v1.SetNode
+	(*RemoveNode)(nil),           // 92: shoal.v1.RemoveNode
+	(*SetBan)(nil),               // 93: shoal.v1.SetBan
+	(*AddShards)(nil),            // 94: shoal.v1.AddShards
+	(*Transfer)(nil),             // 95: shoal.v1.Transfer
+	(*SetReplicas)(nil),          // 96: shoal.v1.SetReplicas
+	(*ChangeUsers)(nil),          // 97: shoal.v1.ChangeUsers
+	(*RaiseVersion)(nil),         // 98: shoal.v1.RaiseVersion
+	(*Recover)(nil),              // 99: shoal.v1.Recover
+	(*HistoryCommand)(nil),       // 100: shoal.v1.HistoryCommand
+	(*Message)(nil),              // 101: shoal.v1.Message
+	(*Will)(nil),                 // 102: shoal.v1.Will
+	(*Receiver)(nil),             // 103: shoal.v1.Receiver
+	(*ReceiveRule)(nil),          // 104: shoal.v1.ReceiveRule
+	(*Subscription)(nil),         // 105: shoal.v1.Subscription
+	(*ConnectorOverlap)(nil),     // 106: shoal.v1.ConnectorOverlap
+	(*HistoryCursor)(nil),        // 107: shoal.v1.HistoryCursor
+	(*HistoryMark)(nil),          // 108: shoal.v1.HistoryMark
+	(*LoadHistory)(nil),          // 109: shoal.v1.LoadHistory
+	(*Login)(nil),                // 110: shoal.v1.Login
 }
 var file_stream_proto_depIdxs = []int32{
 	5,   // 0: shoal.v1.Entry.proposals:type_name -> shoal.v1.Proposal
 	6,   // 1: shoal.v1.Proposal.batch:type_name -> shoal.v1.Batch
-	62,  // 2: shoal.v1.Proposal.fence:type_name -> shoal.v1.Fence
-	65,  // 3: shoal.v1.Proposal.outbox_answered:type_name -> shoal.v1.OutboxAnswered
-	38,  // 4: shoal.v1.Proposal.tick:type_name -> shoal.v1.Tick
-	40,  // 5: shoal.v1.Proposal.page:type_name -> shoal.v1.Page
-	59,  // 6: shoal.v1.Proposal.dispatch:type_name -> shoal.v1.Dispatch
-	60,  // 7: shoal.v1.Proposal.relieve:type_name -> shoal.v1.Relieve
-	41,  // 8: shoal.v1.Proposal.live:type_name -> shoal.v1.Live
-	42,  // 9: shoal.v1.Proposal.limits:type_name -> shoal.v1.ShardLimits
-	45,  // 10: shoal.v1.Proposal.announce:type_name -> shoal.v1.Announce
-	47,  // 11: shoal.v1.Proposal.load:type_name -> shoal.v1.Load
-	56,  // 12: shoal.v1.Proposal.arrival:type_name -> shoal.v1.Arrival
-	61,  // 13: shoal.v1.Proposal.behind:type_name -> shoal.v1.Behind
-	43,  // 14: shoal.v1.Proposal.budget:type_name -> shoal.v1.Budget
-	74,  // 15: shoal.v1.Proposal.disk_budget:type_name -> shoal.v1.DiskBudget
-	75,  // 16: shoal.v1.Proposal.refill:type_name -> shoal.v1.Refill
-	76,  // 17: shoal.v1.Proposal.cut:type_name -> shoal.v1.Cut
-	78,  // 18: shoal.v1.Proposal.skip:type_name -> shoal.v1.Skip
-	79,  // 19: shoal.v1.Proposal.history_budget:type_name -> shoal.v1.HistoryBudget
-	80,  // 20: shoal.v1.Proposal.history_page:type_name -> shoal.v1.HistoryPage
-	81,  // 21: shoal.v1.Proposal.room:type_name -> shoal.v1.Room
-	77,  // 22: shoal.v1.Proposal.give_up:type_name -> shoal.v1.GiveUp
-	17,  // 23: shoal.v1.Proposal.purge:type_name -> shoal.v1.Purge
-	82,  // 24: shoal.v1.Proposal.rules_version:type_name -> shoal.v1.RulesStamp
-	83,  // 25: shoal.v1.Proposal.history_pins:type_name -> shoal.v1.HistoryPins
+	65,  // 2: shoal.v1.Proposal.fence:type_name -> shoal.v1.Fence
+	68,  // 3: shoal.v1.Proposal.outbox_answered:type_name -> shoal.v1.OutboxAnswered
+	41,  // 4: shoal.v1.Proposal.tick:type_name -> shoal.v1.Tick
+	43,  // 5: shoal.v1.Proposal.page:type_name -> shoal.v1.Page
+	62,  // 6: shoal.v1.Proposal.dispatch:type_name -> shoal.v1.Dispatch
+	63,  // 7: shoal.v1.Proposal.relieve:type_name -> shoal.v1.Relieve
+	44,  // 8: shoal.v1.Proposal.live:type_name -> shoal.v1.Live
+	45,  // 9: shoal.v1.Proposal.limits:type_name -> shoal.v1.ShardLimits
+	48,  // 10: shoal.v1.Proposal.announce:type_name -> shoal.v1.Announce
+	50,  // 11: shoal.v1.Proposal.load:type_name -> shoal.v1.Load
+	59,  // 12: shoal.v1.Proposal.arrival:type_name -> shoal.v1.Arrival
+	64,  // 13: shoal.v1.Proposal.behind:type_name -> shoal.v1.Behind
+	46,  // 14: shoal.v1.Proposal.budget:type_name -> shoal.v1.Budget
+	77,  // 15: shoal.v1.Proposal.disk_budget:type_name -> shoal.v1.DiskBudget
+	78,  // 16: shoal.v1.Proposal.refill:type_name -> shoal.v1.Refill
+	79,  // 17: shoal.v1.Proposal.cut:type_name -> shoal.v1.Cut
+	81,  // 18: shoal.v1.Proposal.skip:type_name -> shoal.v1.Skip
+	82,  // 19: shoal.v1.Proposal.history_budget:type_name -> shoal.v1.HistoryBudget
+	83,  // 20: shoal.v1.Proposal.history_page:type_name -> shoal.v1.HistoryPage
+	84,  // 21: shoal.v1.Proposal.room:type_name -> shoal.v1.Room
+	80,  // 22: shoal.v1.Proposal.give_up:type_name -> shoal.v1.GiveUp
+	19,  // 23: shoal.v1.Proposal.purge:type_name -> shoal.v1.Purge
+	85,  // 24: shoal.v1.Proposal.rules_version:type_name -> shoal.v1.RulesStamp
+	86,  // 25: shoal.v1.Proposal.history_pins:type_name -> shoal.v1.HistoryPins
 	15,  // 26: shoal.v1.Proposal.rules_update:type_name -> shoal.v1.RulesUpdate
-	84,  // 27: shoal.v1.Proposal.birth:type_name -> shoal.v1.Birth
-	85,  // 28: shoal.v1.Proposal.node_up:type_name -> shoal.v1.NodeUp
-	86,  // 29: shoal.v1.Proposal.node_down:type_name -> shoal.v1.NodeDown
-	87,  // 30: shoal.v1.Proposal.place:type_name -> shoal.v1.Place
-	88,  // 31: shoal.v1.Proposal.set_node:type_name -> shoal.v1.SetNode
-	89,  // 32: shoal.v1.Proposal.remove_node:type_name -> shoal.v1.RemoveNode
-	90,  // 33: shoal.v1.Proposal.set_ban:type_name -> shoal.v1.SetBan
-	91,  // 34: shoal.v1.Proposal.add_shards:type_name -> shoal.v1.AddShards
-	92,  // 35: shoal.v1.Proposal.transfer:type_name -> shoal.v1.Transfer
-	93,  // 36: shoal.v1.Proposal.set_replicas:type_name -> shoal.v1.SetReplicas
-	94,  // 37: shoal.v1.Proposal.change_users:type_name -> shoal.v1.ChangeUsers
-	95,  // 38: shoal.v1.Proposal.raise_version:type_name -> shoal.v1.RaiseVersion
-	96,  // 39: shoal.v1.Proposal.recover:type_name -> shoal.v1.Recover
-	7,   // 40: shoal.v1.Batch.commands:type_name -> shoal.v1.Command
-	8,   // 41: shoal.v1.Command.append:type_name -> shoal.v1.Append
-	12,  // 42: shoal.v1.Command.open:type_name -> shoal.v1.Open
-	21,  // 43: shoal.v1.Command.close:type_name -> shoal.v1.Close
-	22,  // 44: shoal.v1.Command.drained:type_name -> shoal.v1.Drained
-	23,  // 45: shoal.v1.Command.subscribe:type_name -> shoal.v1.Subscribe
-	25,  // 46: shoal.v1.Command.unsubscribe:type_name -> shoal.v1.Unsubscribe
-	26,  // 47: shoal.v1.Command.received:type_name -> shoal.v1.Received
-	29,  // 48: shoal.v1.Command.released:type_name -> shoal.v1.Released
-	30,  // 49: shoal.v1.Command.release:type_name -> shoal.v1.Release
-	31,  // 50: shoal.v1.Command.ack:type_name -> shoal.v1.Ack
-	37,  // 51: shoal.v1.Command.route:type_name -> shoal.v1.RouteChange
-	11,  // 52: shoal.v1.Command.retain:type_name -> shoal.v1.Retain
-	19,  // 53: shoal.v1.Command.confirm:type_name -> shoal.v1.Confirm
-	34,  // 54: shoal.v1.Command.connector:type_name -> shoal.v1.ConnectorCommand
-	97,  // 55: shoal.v1.Command.history:type_name -> shoal.v1.HistoryCommand
-	18,  // 56: shoal.v1.Command.end_offline:type_name -> shoal.v1.EndOffline
-	14,  // 57: shoal.v1.Command.set_queue_limits:type_name -> shoal.v1.SetQueueLimits
-	13,  // 58: shoal.v1.Command.judge_will:type_name -> shoal.v1.JudgeWill
-	98,  // 59: shoal.v1.Append.message:type_name -> shoal.v1.Message
-	9,   // 60: shoal.v1.Append.picks:type_name -> shoal.v1.Pick
-	28,  // 61: shoal.v1.Pick.without:type_name -> shoal.v1.Target
-	10,  // 62: shoal.v1.Pick.home:type_name -> shoal.v1.Home
-	0,   // 63: shoal.v1.Pick.policy:type_name -> shoal.v1.QueuePolicy
-	98,  // 64: shoal.v1.Retain.message:type_name -> shoal.v1.Message
-	99,  // 65: shoal.v1.Open.will:type_name -> shoal.v1.Will
-	20,  // 66: shoal.v1.Open.limits:type_name -> shoal.v1.QueueLimits
-	82,  // 67: shoal.v1.Open.rules_stamp:type_name -> shoal.v1.RulesStamp
-	0,   // 68: shoal.v1.SetQueueLimits.policy:type_name -> shoal.v1.QueuePolicy
-	16,  // 69: shoal.v1.RulesUpdate.queues:type_name -> shoal.v1.QueueRules
-	100, // 70: shoal.v1.QueueRules.receiver:type_name -> shoal.v1.Receiver
-	101, // 71: shoal.v1.QueueRules.rules:type_name -> shoal.v1.ReceiveRule
-	0,   // 72: shoal.v1.QueueLimits.policy:type_name -> shoal.v1.QueuePolicy
-	102, // 73: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
-	98,  // 74: shoal.v1.WaitingCopy.message:type_name -> shoal.v1.Message
-	98,  // 75: shoal.v1.Received.message:type_name -> shoal.v1.Message
-	28,  // 76: shoal.v1.Received.targets:type_name -> shoal.v1.Target
-	27,  // 77: shoal.v1.Received.picks:type_name -> shoal.v1.TargetPick
-	28,  // 78: shoal.v1.TargetPick.target:type_name -> shoal.v1.Target
-	9,   // 79: shoal.v1.TargetPick.pick:type_name -> shoal.v1.Pick
-	33,  // 80: shoal.v1.ConnectorState.notes:type_name -> shoal.v1.ConnectorNote
-	103, // 81: shoal.v1.ConnectorState.overlap:type_name -> shoal.v1.ConnectorOverlap
-	3,   // 82: shoal.v1.ConnectorCommand.action:type_name -> shoal.v1.ConnectorCommand.Action
-	20,  // 83: shoal.v1.ConnectorCommand.limits:type_name -> shoal.v1.QueueLimits
-	35,  // 84: shoal.v1.ConnectorCommand.entries:type_name -> shoal.v1.ConnectorEntry
-	33,  // 85: shoal.v1.ConnectorCommand.notes:type_name -> shoal.v1.ConnectorNote
-	104, // 86: shoal.v1.ConnectorCommand.history:type_name -> shoal.v1.HistoryCursor
-	105, // 87: shoal.v1.ConnectorCommand.former:type_name -> shoal.v1.HistoryMark
-	98,  // 88: shoal.v1.ConnectorEntry.message:type_name -> shoal.v1.Message
-	98,  // 89: shoal.v1.RejectedMessage.message:type_name -> shoal.v1.Message
-	39,  // 90: shoal.v1.Tick.readings:type_name -> shoal.v1.ClockReading
-	98,  // 91: shoal.v1.Page.messages:type_name -> shoal.v1.Message
-	98,  // 92: shoal.v1.Live.message:type_name -> shoal.v1.Message
-	46,  // 93: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
-	28,  // 94: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
-	27,  // 95: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
-	48,  // 96: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
-	49,  // 97: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
-	50,  // 98: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
-	53,  // 99: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
-	54,  // 100: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
-	55,  // 101: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
-	72,  // 102: shoal.v1.Load.tails:type_name -> shoal.v1.LoadTail
-	106, // 103: shoal.v1.Load.histories:type_name -> shoal.v1.LoadHistory
-	98,  // 104: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
-	99,  // 105: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
-	102, // 106: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
-	20,  // 107: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
-	51,  // 108: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
-	32,  // 109: shoal.v1.LoadSession.connector:type_name -> shoal.v1.ConnectorState
-	24,  // 110: shoal.v1.LoadSession.waiting:type_name -> shoal.v1.WaitingCopy
-	52,  // 111: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
-	98,  // 112: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
-	99,  // 113: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
-	98,  // 114: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
-	9,   // 115: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
-	52,  // 116: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
-	48,  // 117: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
-	49,  // 118: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
-	58,  // 119: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
-	57,  // 120: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
-	44,  // 121: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
-	107, // 122: shoal.v1.ArrivalWill.login:type_name -> shoal.v1.Login
-	28,  // 123: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
-	27,  // 124: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
-	98,  // 125: shoal.v1.Dispatch.message:type_name -> shoal.v1.Message
-	64,  // 126: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
-	63,  // 127: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
-	28,  // 128: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
-	28,  // 129: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
-	67,  // 130: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
-	1,   // 131: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
-	67,  // 132: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
-	28,  // 133: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
-	2,   // 134: shoal.v1.Answer.code:type_name -> shoal.v1.Code
-	68,  // 135: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
-	70,  // 136: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
-	71,  // 137: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
-	69,  // 138: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
-	73,  // 139: shoal.v1.LoadTail.records:type_name -> shoal.v1.LoadRecord
-	98,  // 140: shoal.v1.LoadRecord.message:type_name -> shoal.v1.Message
-	141, // [141:141] is the sub-list for method output_type
-	141, // [141:141] is the sub-list for method input_type
-	141, // [141:141] is the sub-list for extension type_name
-	141, // [141:141] is the sub-list for extension extendee
-	0,   // [0:141] is the sub-list for field type_name
+	17,  // 27: shoal.v1.Proposal.limits_update:type_name -> shoal.v1.LimitsUpdate
+	87,  // 28: shoal.v1.Proposal.birth:type_name -> shoal.v1.Birth
+	88,  // 29: shoal.v1.Proposal.node_up:type_name -> shoal.v1.NodeUp
+	89,  // 30: shoal.v1.Proposal.node_down:type_name -> shoal.v1.NodeDown
+	90,  // 31: shoal.v1.Proposal.place:type_name -> shoal.v1.Place
+	91,  // 32: shoal.v1.Proposal.set_node:type_name -> shoal.v1.SetNode
+	92,  // 33: shoal.v1.Proposal.remove_node:type_name -> shoal.v1.RemoveNode
+	93,  // 34: shoal.v1.Proposal.set_ban:type_name -> shoal.v1.SetBan
+	94,  // 35: shoal.v1.Proposal.add_shards:type_name -> shoal.v1.AddShards
+	95,  // 36: shoal.v1.Proposal.transfer:type_name -> shoal.v1.Transfer
+	96,  // 37: shoal.v1.Proposal.set_replicas:type_name -> shoal.v1.SetReplicas
+	97,  // 38: shoal.v1.Proposal.change_users:type_name -> shoal.v1.ChangeUsers
+	98,  // 39: shoal.v1.Proposal.raise_version:type_name -> shoal.v1.RaiseVersion
+	99,  // 40: shoal.v1.Proposal.recover:type_name -> shoal.v1.Recover
+	7,   // 41: shoal.v1.Batch.commands:type_name -> shoal.v1.Command
+	8,   // 42: shoal.v1.Command.append:type_name -> shoal.v1.Append
+	12,  // 43: shoal.v1.Command.open:type_name -> shoal.v1.Open
+	24,  // 44: shoal.v1.Command.close:type_name -> shoal.v1.Close
+	25,  // 45: shoal.v1.Command.drained:type_name -> shoal.v1.Drained
+	26,  // 46: shoal.v1.Command.subscribe:type_name -> shoal.v1.Subscribe
+	28,  // 47: shoal.v1.Command.unsubscribe:type_name -> shoal.v1.Unsubscribe
+	29,  // 48: shoal.v1.Command.received:type_name -> shoal.v1.Received
+	32,  // 49: shoal.v1.Command.released:type_name -> shoal.v1.Released
+	33,  // 50: shoal.v1.Command.release:type_name -> shoal.v1.Release
+	34,  // 51: shoal.v1.Command.ack:type_name -> shoal.v1.Ack
+	40,  // 52: shoal.v1.Command.route:type_name -> shoal.v1.RouteChange
+	11,  // 53: shoal.v1.Command.retain:type_name -> shoal.v1.Retain
+	21,  // 54: shoal.v1.Command.confirm:type_name -> shoal.v1.Confirm
+	37,  // 55: shoal.v1.Command.connector:type_name -> shoal.v1.ConnectorCommand
+	100, // 56: shoal.v1.Command.history:type_name -> shoal.v1.HistoryCommand
+	20,  // 57: shoal.v1.Command.end_offline:type_name -> shoal.v1.EndOffline
+	14,  // 58: shoal.v1.Command.set_queue_limits:type_name -> shoal.v1.SetQueueLimits
+	13,  // 59: shoal.v1.Command.judge_will:type_name -> shoal.v1.JudgeWill
+	101, // 60: shoal.v1.Append.message:type_name -> shoal.v1.Message
+	9,   // 61: shoal.v1.Append.picks:type_name -> shoal.v1.Pick
+	31,  // 62: shoal.v1.Pick.without:type_name -> shoal.v1.Target
+	10,  // 63: shoal.v1.Pick.home:type_name -> shoal.v1.Home
+	0,   // 64: shoal.v1.Pick.policy:type_name -> shoal.v1.QueuePolicy
+	101, // 65: shoal.v1.Retain.message:type_name -> shoal.v1.Message
+	102, // 66: shoal.v1.Open.will:type_name -> shoal.v1.Will
+	22,  // 67: shoal.v1.Open.limits:type_name -> shoal.v1.QueueLimits
+	85,  // 68: shoal.v1.Open.rules_stamp:type_name -> shoal.v1.RulesStamp
+	0,   // 69: shoal.v1.SetQueueLimits.policy:type_name -> shoal.v1.QueuePolicy
+	16,  // 70: shoal.v1.RulesUpdate.queues:type_name -> shoal.v1.QueueRules
+	103, // 71: shoal.v1.QueueRules.receiver:type_name -> shoal.v1.Receiver
+	104, // 72: shoal.v1.QueueRules.rules:type_name -> shoal.v1.ReceiveRule
+	18,  // 73: shoal.v1.LimitsUpdate.queues:type_name -> shoal.v1.QueueUpdate
+	22,  // 74: shoal.v1.QueueUpdate.stored:type_name -> shoal.v1.QueueLimits
+	0,   // 75: shoal.v1.QueueLimits.policy:type_name -> shoal.v1.QueuePolicy
+	23,  // 76: shoal.v1.QueueLimits.configured:type_name -> shoal.v1.ConfiguredLimits
+	0,   // 77: shoal.v1.ConfiguredLimits.policy:type_name -> shoal.v1.QueuePolicy
+	105, // 78: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
+	101, // 79: shoal.v1.WaitingCopy.message:type_name -> shoal.v1.Message
+	101, // 80: shoal.v1.Received.message:type_name -> shoal.v1.Message
+	31,  // 81: shoal.v1.Received.targets:type_name -> shoal.v1.Target
+	30,  // 82: shoal.v1.Received.picks:type_name -> shoal.v1.TargetPick
+	31,  // 83: shoal.v1.TargetPick.target:type_name -> shoal.v1.Target
+	9,   // 84: shoal.v1.TargetPick.pick:type_name -> shoal.v1.Pick
+	36,  // 85: shoal.v1.ConnectorState.notes:type_name -> shoal.v1.ConnectorNote
+	106, // 86: shoal.v1.ConnectorState.overlap:type_name -> shoal.v1.ConnectorOverlap
+	3,   // 87: shoal.v1.ConnectorCommand.action:type_name -> shoal.v1.ConnectorCommand.Action
+	22,  // 88: shoal.v1.ConnectorCommand.limits:type_name -> shoal.v1.QueueLimits
+	38,  // 89: shoal.v1.ConnectorCommand.entries:type_name -> shoal.v1.ConnectorEntry
+	36,  // 90: shoal.v1.ConnectorCommand.notes:type_name -> shoal.v1.ConnectorNote
+	107, // 91: shoal.v1.ConnectorCommand.history:type_name -> shoal.v1.HistoryCursor
+	108, // 92: shoal.v1.ConnectorCommand.former:type_name -> shoal.v1.HistoryMark
+	101, // 93: shoal.v1.ConnectorEntry.message:type_name -> shoal.v1.Message
+	101, // 94: shoal.v1.RejectedMessage.message:type_name -> shoal.v1.Message
+	42,  // 95: shoal.v1.Tick.readings:type_name -> shoal.v1.ClockReading
+	101, // 96: shoal.v1.Page.messages:type_name -> shoal.v1.Message
+	101, // 97: shoal.v1.Live.message:type_name -> shoal.v1.Message
+	49,  // 98: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
+	31,  // 99: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
+	30,  // 100: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
+	51,  // 101: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
+	52,  // 102: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
+	53,  // 103: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
+	56,  // 104: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
+	57,  // 105: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
+	58,  // 106: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
+	75,  // 107: shoal.v1.Load.tails:type_name -> shoal.v1.LoadTail
+	109, // 108: shoal.v1.Load.histories:type_name -> shoal.v1.LoadHistory
+	101, // 109: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
+	102, // 110: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
+	105, // 111: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
+	22,  // 112: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
+	54,  // 113: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
+	35,  // 114: shoal.v1.LoadSession.connector:type_name -> shoal.v1.ConnectorState
+	27,  // 115: shoal.v1.LoadSession.waiting:type_name -> shoal.v1.WaitingCopy
+	55,  // 116: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
+	101, // 117: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
+	102, // 118: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
+	101, // 119: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
+	9,   // 120: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
+	55,  // 121: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
+	51,  // 122: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
+	52,  // 123: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
+	61,  // 124: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
+	60,  // 125: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
+	47,  // 126: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
+	110, // 127: shoal.v1.ArrivalWill.login:type_name -> shoal.v1.Login
+	31,  // 128: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
+	30,  // 129: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
+	101, // 130: shoal.v1.Dispatch.message:type_name -> shoal.v1.Message
+	67,  // 131: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
+	66,  // 132: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
+	31,  // 133: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
+	31,  // 134: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
+	70,  // 135: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
+	1,   // 136: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
+	70,  // 137: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
+	31,  // 138: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
+	2,   // 139: shoal.v1.Answer.code:type_name -> shoal.v1.Code
+	71,  // 140: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
+	73,  // 141: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
+	74,  // 142: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
+	72,  // 143: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
+	76,  // 144: shoal.v1.LoadTail.records:type_name -> shoal.v1.LoadRecord
+	101, // 145: shoal.v1.LoadRecord.message:type_name -> shoal.v1.Message
+	146, // [146:146] is the sub-list for method output_type
+	146, // [146:146] is the sub-list for method input_type
+	146, // [146:146] is the sub-list for extension type_name
+	146, // [146:146] is the sub-list for extension extendee
+	0,   // [0:146] is the sub-list for field type_name
 }
 
 func init() { file_stream_proto_init() }
@@ -8087,15 +8335,15 @@ func file_stream_proto_init() {
 	file_room_proto_init()
 	file_users_proto_init()
 	file_stream_proto_msgTypes[10].OneofWrappers = []any{}
-	file_stream_proto_msgTypes[17].OneofWrappers = []any{}
-	file_stream_proto_msgTypes[27].OneofWrappers = []any{}
+	file_stream_proto_msgTypes[20].OneofWrappers = []any{}
+	file_stream_proto_msgTypes[30].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_stream_proto_rawDesc), len(file_stream_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   75,
+			NumMessages:   78,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

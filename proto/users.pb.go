@@ -570,7 +570,132 @@ func (x *ConnectorRow) GetConnector() *StoredConnector {
 	return nil
 }
 
-// UserChange stores or removes a user. If name is empty, it replaces a connector or the rules of a group.
+// StoredLimits, of format 19, are the limits of a user, or of each user in a group. The directory reads only the names.
+type StoredLimits struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Exactly one of user and group is set. The user need not be one of the cluster.
+	User  string `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
+	Group string `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
+	// definition is YAML, with the keys of an entry below limits.users in a node's configuration. Without it, the limits do not exist.
+	Definition string `protobuf:"bytes,3,opt,name=definition,proto3" json:"definition,omitempty"`
+	// managed_by is the name of the apply that manages them.
+	ManagedBy     string `protobuf:"bytes,4,opt,name=managed_by,json=managedBy,proto3" json:"managed_by,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StoredLimits) Reset() {
+	*x = StoredLimits{}
+	mi := &file_users_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StoredLimits) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StoredLimits) ProtoMessage() {}
+
+func (x *StoredLimits) ProtoReflect() protoreflect.Message {
+	mi := &file_users_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StoredLimits.ProtoReflect.Descriptor instead.
+func (*StoredLimits) Descriptor() ([]byte, []int) {
+	return file_users_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *StoredLimits) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *StoredLimits) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *StoredLimits) GetDefinition() string {
+	if x != nil {
+		return x.Definition
+	}
+	return ""
+}
+
+func (x *StoredLimits) GetManagedBy() string {
+	if x != nil {
+		return x.ManagedBy
+	}
+	return ""
+}
+
+// LimitsRow has the limits of one user or group.
+type LimitsRow struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Format        uint32                 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"`
+	Limits        *StoredLimits          `protobuf:"bytes,2,opt,name=limits,proto3" json:"limits,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LimitsRow) Reset() {
+	*x = LimitsRow{}
+	mi := &file_users_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LimitsRow) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LimitsRow) ProtoMessage() {}
+
+func (x *LimitsRow) ProtoReflect() protoreflect.Message {
+	mi := &file_users_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LimitsRow.ProtoReflect.Descriptor instead.
+func (*LimitsRow) Descriptor() ([]byte, []int) {
+	return file_users_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *LimitsRow) GetFormat() uint32 {
+	if x != nil {
+		return x.Format
+	}
+	return 0
+}
+
+func (x *LimitsRow) GetLimits() *StoredLimits {
+	if x != nil {
+		return x.Limits
+	}
+	return nil
+}
+
+// UserChange stores or removes a user. If name is empty, it replaces a connector, limits, or the rules of a group.
 type UserChange struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -582,14 +707,16 @@ type UserChange struct {
 	Group string    `protobuf:"bytes,4,opt,name=group,proto3" json:"group,omitempty"`
 	Rules *RuleList `protobuf:"bytes,5,opt,name=rules,proto3" json:"rules,omitempty"`
 	// connector, of format 15, takes the place of group and rules.
-	Connector     *StoredConnector `protobuf:"bytes,6,opt,name=connector,proto3" json:"connector,omitempty"`
+	Connector *StoredConnector `protobuf:"bytes,6,opt,name=connector,proto3" json:"connector,omitempty"`
+	// limits, of format 19, does so too.
+	Limits        *StoredLimits `protobuf:"bytes,8,opt,name=limits,proto3" json:"limits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UserChange) Reset() {
 	*x = UserChange{}
-	mi := &file_users_proto_msgTypes[6]
+	mi := &file_users_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -601,7 +728,7 @@ func (x *UserChange) String() string {
 func (*UserChange) ProtoMessage() {}
 
 func (x *UserChange) ProtoReflect() protoreflect.Message {
-	mi := &file_users_proto_msgTypes[6]
+	mi := &file_users_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -614,7 +741,7 @@ func (x *UserChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserChange.ProtoReflect.Descriptor instead.
 func (*UserChange) Descriptor() ([]byte, []int) {
-	return file_users_proto_rawDescGZIP(), []int{6}
+	return file_users_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *UserChange) GetName() string {
@@ -659,6 +786,13 @@ func (x *UserChange) GetConnector() *StoredConnector {
 	return nil
 }
 
+func (x *UserChange) GetLimits() *StoredLimits {
+	if x != nil {
+		return x.Limits
+	}
+	return nil
+}
+
 // ChangeUsers makes all its changes or none. It is refused if something that it replaces has
 // changed since the revision base.
 type ChangeUsers struct {
@@ -673,7 +807,7 @@ type ChangeUsers struct {
 
 func (x *ChangeUsers) Reset() {
 	*x = ChangeUsers{}
-	mi := &file_users_proto_msgTypes[7]
+	mi := &file_users_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -685,7 +819,7 @@ func (x *ChangeUsers) String() string {
 func (*ChangeUsers) ProtoMessage() {}
 
 func (x *ChangeUsers) ProtoReflect() protoreflect.Message {
-	mi := &file_users_proto_msgTypes[7]
+	mi := &file_users_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -698,7 +832,7 @@ func (x *ChangeUsers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeUsers.ProtoReflect.Descriptor instead.
 func (*ChangeUsers) Descriptor() ([]byte, []int) {
-	return file_users_proto_rawDescGZIP(), []int{7}
+	return file_users_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ChangeUsers) GetId() uint64 {
@@ -728,7 +862,7 @@ type UsersRow struct {
 	Format uint32                 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"`
 	// revision counts the ChangeUsers that took effect.
 	Revision uint64 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
-	// rules_revision is that of the last change of a connector, or of rules for a group or everybody.
+	// rules_revision is that of the last change of a connector, of limits, or of rules for a group or everybody.
 	RulesRevision uint64 `protobuf:"varint,3,opt,name=rules_revision,json=rulesRevision,proto3" json:"rules_revision,omitempty"`
 	// recent has the ids of the last ChangeUsers, the newest last.
 	Recent []uint64 `protobuf:"fixed64,4,rep,packed,name=recent,proto3" json:"recent,omitempty"`
@@ -740,7 +874,7 @@ type UsersRow struct {
 
 func (x *UsersRow) Reset() {
 	*x = UsersRow{}
-	mi := &file_users_proto_msgTypes[8]
+	mi := &file_users_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -752,7 +886,7 @@ func (x *UsersRow) String() string {
 func (*UsersRow) ProtoMessage() {}
 
 func (x *UsersRow) ProtoReflect() protoreflect.Message {
-	mi := &file_users_proto_msgTypes[8]
+	mi := &file_users_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -765,7 +899,7 @@ func (x *UsersRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsersRow.ProtoReflect.Descriptor instead.
 func (*UsersRow) Descriptor() ([]byte, []int) {
-	return file_users_proto_rawDescGZIP(), []int{8}
+	return file_users_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *UsersRow) GetFormat() uint32 {
@@ -816,7 +950,7 @@ type UserRow struct {
 
 func (x *UserRow) Reset() {
 	*x = UserRow{}
-	mi := &file_users_proto_msgTypes[9]
+	mi := &file_users_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -828,7 +962,7 @@ func (x *UserRow) String() string {
 func (*UserRow) ProtoMessage() {}
 
 func (x *UserRow) ProtoReflect() protoreflect.Message {
-	mi := &file_users_proto_msgTypes[9]
+	mi := &file_users_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -841,7 +975,7 @@ func (x *UserRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserRow.ProtoReflect.Descriptor instead.
 func (*UserRow) Descriptor() ([]byte, []int) {
-	return file_users_proto_rawDescGZIP(), []int{9}
+	return file_users_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *UserRow) GetFormat() uint32 {
@@ -876,7 +1010,7 @@ type RulesRow struct {
 
 func (x *RulesRow) Reset() {
 	*x = RulesRow{}
-	mi := &file_users_proto_msgTypes[10]
+	mi := &file_users_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -888,7 +1022,7 @@ func (x *RulesRow) String() string {
 func (*RulesRow) ProtoMessage() {}
 
 func (x *RulesRow) ProtoReflect() protoreflect.Message {
-	mi := &file_users_proto_msgTypes[10]
+	mi := &file_users_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -901,7 +1035,7 @@ func (x *RulesRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RulesRow.ProtoReflect.Descriptor instead.
 func (*RulesRow) Descriptor() ([]byte, []int) {
-	return file_users_proto_rawDescGZIP(), []int{10}
+	return file_users_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RulesRow) GetFormat() uint32 {
@@ -928,7 +1062,7 @@ type BackupUsers struct {
 
 func (x *BackupUsers) Reset() {
 	*x = BackupUsers{}
-	mi := &file_users_proto_msgTypes[11]
+	mi := &file_users_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -940,7 +1074,7 @@ func (x *BackupUsers) String() string {
 func (*BackupUsers) ProtoMessage() {}
 
 func (x *BackupUsers) ProtoReflect() protoreflect.Message {
-	mi := &file_users_proto_msgTypes[11]
+	mi := &file_users_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -953,7 +1087,7 @@ func (x *BackupUsers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupUsers.ProtoReflect.Descriptor instead.
 func (*BackupUsers) Descriptor() ([]byte, []int) {
-	return file_users_proto_rawDescGZIP(), []int{11}
+	return file_users_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *BackupUsers) GetChanges() []*UserChange {
@@ -1024,7 +1158,18 @@ const file_users_proto_rawDesc = "" +
 	"managed_by\x18\x06 \x01(\tR\tmanagedBy\"_\n" +
 	"\fConnectorRow\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x127\n" +
-	"\tconnector\x18\x02 \x01(\v2\x19.shoal.v1.StoredConnectorR\tconnector\"\xd5\x01\n" +
+	"\tconnector\x18\x02 \x01(\v2\x19.shoal.v1.StoredConnectorR\tconnector\"w\n" +
+	"\fStoredLimits\x12\x12\n" +
+	"\x04user\x18\x01 \x01(\tR\x04user\x12\x14\n" +
+	"\x05group\x18\x02 \x01(\tR\x05group\x12\x1e\n" +
+	"\n" +
+	"definition\x18\x03 \x01(\tR\n" +
+	"definition\x12\x1d\n" +
+	"\n" +
+	"managed_by\x18\x04 \x01(\tR\tmanagedBy\"S\n" +
+	"\tLimitsRow\x12\x16\n" +
+	"\x06format\x18\x01 \x01(\rR\x06format\x12.\n" +
+	"\x06limits\x18\x02 \x01(\v2\x16.shoal.v1.StoredLimitsR\x06limits\"\x85\x02\n" +
 	"\n" +
 	"UserChange\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\"\n" +
@@ -1032,7 +1177,8 @@ const file_users_proto_rawDesc = "" +
 	"\x06create\x18\x03 \x01(\bR\x06create\x12\x14\n" +
 	"\x05group\x18\x04 \x01(\tR\x05group\x12(\n" +
 	"\x05rules\x18\x05 \x01(\v2\x12.shoal.v1.RuleListR\x05rules\x127\n" +
-	"\tconnector\x18\x06 \x01(\v2\x19.shoal.v1.StoredConnectorR\tconnector\"a\n" +
+	"\tconnector\x18\x06 \x01(\v2\x19.shoal.v1.StoredConnectorR\tconnector\x12.\n" +
+	"\x06limits\x18\b \x01(\v2\x16.shoal.v1.StoredLimitsR\x06limits\"a\n" +
 	"\vChangeUsers\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x12\n" +
 	"\x04base\x18\x02 \x01(\x04R\x04base\x12.\n" +
@@ -1065,7 +1211,7 @@ func file_users_proto_rawDescGZIP() []byte {
 	return file_users_proto_rawDescData
 }
 
-var file_users_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_users_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_users_proto_goTypes = []any{
 	(*User)(nil),            // 0: shoal.v1.User
 	(*APILogin)(nil),        // 1: shoal.v1.APILogin
@@ -1073,30 +1219,34 @@ var file_users_proto_goTypes = []any{
 	(*RuleList)(nil),        // 3: shoal.v1.RuleList
 	(*StoredConnector)(nil), // 4: shoal.v1.StoredConnector
 	(*ConnectorRow)(nil),    // 5: shoal.v1.ConnectorRow
-	(*UserChange)(nil),      // 6: shoal.v1.UserChange
-	(*ChangeUsers)(nil),     // 7: shoal.v1.ChangeUsers
-	(*UsersRow)(nil),        // 8: shoal.v1.UsersRow
-	(*UserRow)(nil),         // 9: shoal.v1.UserRow
-	(*RulesRow)(nil),        // 10: shoal.v1.RulesRow
-	(*BackupUsers)(nil),     // 11: shoal.v1.BackupUsers
+	(*StoredLimits)(nil),    // 6: shoal.v1.StoredLimits
+	(*LimitsRow)(nil),       // 7: shoal.v1.LimitsRow
+	(*UserChange)(nil),      // 8: shoal.v1.UserChange
+	(*ChangeUsers)(nil),     // 9: shoal.v1.ChangeUsers
+	(*UsersRow)(nil),        // 10: shoal.v1.UsersRow
+	(*UserRow)(nil),         // 11: shoal.v1.UserRow
+	(*RulesRow)(nil),        // 12: shoal.v1.RulesRow
+	(*BackupUsers)(nil),     // 13: shoal.v1.BackupUsers
 }
 var file_users_proto_depIdxs = []int32{
 	2,  // 0: shoal.v1.User.secrets:type_name -> shoal.v1.UserSecret
 	3,  // 1: shoal.v1.User.rules:type_name -> shoal.v1.RuleList
 	1,  // 2: shoal.v1.User.api_logins:type_name -> shoal.v1.APILogin
 	4,  // 3: shoal.v1.ConnectorRow.connector:type_name -> shoal.v1.StoredConnector
-	0,  // 4: shoal.v1.UserChange.user:type_name -> shoal.v1.User
-	3,  // 5: shoal.v1.UserChange.rules:type_name -> shoal.v1.RuleList
-	4,  // 6: shoal.v1.UserChange.connector:type_name -> shoal.v1.StoredConnector
-	6,  // 7: shoal.v1.ChangeUsers.changes:type_name -> shoal.v1.UserChange
-	0,  // 8: shoal.v1.UserRow.user:type_name -> shoal.v1.User
-	3,  // 9: shoal.v1.RulesRow.rules:type_name -> shoal.v1.RuleList
-	6,  // 10: shoal.v1.BackupUsers.changes:type_name -> shoal.v1.UserChange
-	11, // [11:11] is the sub-list for method output_type
-	11, // [11:11] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	6,  // 4: shoal.v1.LimitsRow.limits:type_name -> shoal.v1.StoredLimits
+	0,  // 5: shoal.v1.UserChange.user:type_name -> shoal.v1.User
+	3,  // 6: shoal.v1.UserChange.rules:type_name -> shoal.v1.RuleList
+	4,  // 7: shoal.v1.UserChange.connector:type_name -> shoal.v1.StoredConnector
+	6,  // 8: shoal.v1.UserChange.limits:type_name -> shoal.v1.StoredLimits
+	8,  // 9: shoal.v1.ChangeUsers.changes:type_name -> shoal.v1.UserChange
+	0,  // 10: shoal.v1.UserRow.user:type_name -> shoal.v1.User
+	3,  // 11: shoal.v1.RulesRow.rules:type_name -> shoal.v1.RuleList
+	8,  // 12: shoal.v1.BackupUsers.changes:type_name -> shoal.v1.UserChange
+	13, // [13:13] is the sub-list for method output_type
+	13, // [13:13] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_users_proto_init() }
@@ -1110,7 +1260,7 @@ func file_users_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_users_proto_rawDesc), len(file_users_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   12,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -12,9 +12,18 @@ type Bounds struct {
 	// the goroutine that reads the connection uses them.
 	publishes, requests *rateLimiter
 	user                *user // nil for a user without own limits
-	// ofUser are the limits of that user, which it has from group unless that is empty.
+	// ofUser are the limits of that user. It has the configured ones from group, unless that is empty.
 	ofUser *UserLimits
 	group  string
+	stored *Stored // nil for none
+}
+
+// MaxSessions returns UserLimits.MaxSessions, 0 for a client without such limits.
+func (b *Bounds) MaxSessions() int {
+	if b.ofUser == nil {
+		return 0
+	}
+	return b.ofUser.MaxSessions
 }
 
 // forConnection returns the Bounds for a new connection.

@@ -16,6 +16,8 @@ type Config struct {
 	Users  map[string]*UserLimits
 	// Groups has limits for each member of a group, by the group's name: see OfUser.
 	Groups map[string]*UserLimits
+	// Store has further limits of users, and may be nil. SetLimits does not replace it.
+	Store Store
 	// Addresses bans addresses that connect too often, and FailedLogins bans those from which
 	// too many logins fail: their connections are closed when they are accepted. Flapping
 	// bans clients that reconnect too often (0x8A). A client is identified by its Client
@@ -67,7 +69,7 @@ func (c Config) WithDefaults() Config {
 	return c
 }
 
-// OfUser returns the limits of a user: its own, or else those of the first of its groups that has some. It returns nil
+// OfUser returns the configured limits of a user: its own, or else those of the first of its groups that has some. It returns nil
 // if there are none, and for an anonymous client, whose who may be nil.
 func (c *Config) OfUser(who *access.Identity) *UserLimits {
 	if who == nil || who.Username == "" {

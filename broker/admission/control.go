@@ -39,7 +39,7 @@ func New(c *Config, log *slog.Logger) *Control {
 	a := &Control{
 		Pace: NewPace(float64(c.ConnectRate), time.Now()), log: log,
 		addresses: NewBans(c.Addresses), logins: NewBans(c.FailedLogins), flapping: NewBans(c.Flapping),
-		users: users{config: c, byName: make(map[string]*user)},
+		users: users{store: c.Store, config: c, byName: make(map[string]*user)},
 	}
 	a.config.Store(c)
 	return a

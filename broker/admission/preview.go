@@ -17,11 +17,7 @@ func (a *Control) CheckUnbanned(client string, who *access.Identity, from *acces
 }
 
 // LimitsOf returns the limits that AdmitClient would give a client of a user.
-func (a *Control) LimitsOf(l *ListenerLimits, user string) *Limits {
+func (a *Control) LimitsOf(l *ListenerLimits, who *access.Identity) *Limits {
 	c := a.Config()
-	limits := c.NewListener(l).Bounds().Limits
-	if own := c.Users[user]; own != nil && user != "" {
-		return new(limits.overriddenBy(&own.Each))
-	}
-	return limits
+	return c.NewListener(l).Bounds().forUser(c.OfUser(who), a.users.storedOf(who))
 }

@@ -31,6 +31,8 @@ type Rate struct {
 	// OfUser: the limits of the client's user set it. These are the limits of Group, unless that is empty.
 	OfUser bool
 	Group  string
+	// IsStored: the cluster stores these limits.
+	IsStored bool
 }
 
 // String returns the form that ParseRate reads, such as "publish-rate 1000 user".
@@ -86,15 +88,26 @@ func (b *Bounds) eachPublishRate(visit func(Rate, time.Duration)) {
 }
 
 func (b *Bounds) rate(key, scope string, perSecond float64) Rate {
-	r := Rate{Key: key, Scope: scope, PerSecond: perSecond, OfUser: scope == PerUser}
-	if u := b.ofUser; u != nil && scope == PerClient {
-		r.OfUser = key == KeyPublishRate && u.Each.PublishRate > 0 || key == KeyPublishBytesRate && u.Each.PublishBytesRate > 0 ||
-			key == KeyRequestRate && u.Each.RequestRate > 0
-	}
-	if r.OfUser {
+	r := Rate{Key: key, Scope: scope, PerSecond: perSecond, OfUser: b.ofUser.sets(key, scope), IsStored: b.stored.limits().sets(key, scope)}
+	switch {
+	case r.IsStored:
+		r.Group = b.stored.Group
+	case r.OfUser:
 		r.Group = b.group
 	}
 	return r
+}
+
+// sets reports whether l, which may be nil, has a rate.
+func (l *UserLimits) sets(key, scope string) bool {
+	switch {
+	case l == nil || scope == PerListener:
+		return false
+	case scope == PerUser:
+		return key == KeyPublishRate && l.PublishRate > 0 || key == KeyPublishBytesRate && l.PublishBytesRate > 0
+	}
+	return key == KeyPublishRate && l.Each.PublishRate > 0 || key == KeyPublishBytesRate && l.Each.PublishBytesRate > 0 ||
+		key == KeyRequestRate && l.Each.RequestRate > 0
 }
 
 // groupOf returns the group from which ofUser takes the limits of a user, "" if it has its own.

@@ -24,6 +24,8 @@ type UserLimits struct {
 // rates. mu guards all fields and what they refer to, except the limits themselves, which do not
 // change.
 type users struct {
+	store Store // may be nil; does not change
+
 	mu     sync.Mutex
 	config *Config
 	byName map[string]*user
@@ -35,9 +37,11 @@ type users struct {
 // after these have ended, so that nobody can avoid the rate by connecting again.
 type user struct {
 	name string
-	// groups are those of its latest connection. limits is nil if it has lost them.
-	groups []string
-	limits *UserLimits
+	// groups are those of its latest connection, and so is stored. limits has it and configured together, and
+	// is nil if the user has lost its limits.
+	groups             []string
+	stored             *Stored
+	configured, limits *UserLimits
 	// clients counts the connections by Client Identifier: a client that takes over its
 	// own session does not count twice.
 	clients map[string]int
@@ -49,10 +53,14 @@ type user struct {
 // enter counts a connection of an authenticated client, and returns its Bounds. It returns
 // nil if the user has too many connections.
 func (u *users) enter(who *access.Identity, client string, l *Listener) *Bounds {
+	return u.enterWith(who, u.storedOf(who), client, l, true)
+}
+
+func (u *users) enterWith(who *access.Identity, stored *Stored, client string, l *Listener, mayRefuse bool) *Bounds {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	bounds, limits := l.Bounds(), u.config.OfUser(who)
-	if limits == nil {
+	bounds, configured := l.Bounds(), u.config.OfUser(who)
+	if configured == nil && stored == nil {
 		return bounds.forConnection()
 	}
 	entry := u.byName[who.Username]
@@ -61,17 +69,18 @@ func (u *users) enter(who *access.Identity, client string, l *Listener) *Bounds 
 		entry = &user{name: who.Username, clients: make(map[string]int), bounds: make(map[*Listener]*Bounds)}
 		u.byName[who.Username] = entry
 	}
-	if entry.groups = who.Groups; entry.limits != limits {
-		entry.setLimits(limits)
+	if entry.groups = who.Groups; entry.configured != configured || !entry.stored.equal(stored) {
+		entry.stored = stored
+		entry.setLimits(configured)
 	}
-	if n := limits.MaxConnections; n > 0 && len(entry.clients) >= n && entry.clients[client] == 0 {
+	if n := entry.limits.MaxConnections; mayRefuse && n > 0 && len(entry.clients) >= n && entry.clients[client] == 0 {
 		return nil
 	}
 	entry.clients[client]++
 	b := entry.bounds[l]
 	if b == nil {
-		b = &Bounds{Limits: bounds.overriddenBy(&limits.Each).withQueueLimits(), shared: bounds.shared, user: entry}
-		b.ofUser, b.group = limits, u.config.groupOf(who.Username, who.Groups)
+		b = &Bounds{Limits: bounds.forUser(configured, stored), shared: bounds.shared, user: entry, stored: stored}
+		b.ofUser, b.group = entry.limits, u.config.groupOf(who.Username, who.Groups)
 		if entry.limiter != nil {
 			b.shared = append(b.shared[:len(b.shared):len(b.shared)], entry.limiter)
 		}
@@ -103,11 +112,12 @@ func (u *users) setLimits(c *Config) {
 	}
 }
 
-// setLimits takes nil for none. If the rates stay the same, so does the rate limiter: otherwise the user's former
+// setLimits takes nil if the Config has none. If the rates stay the same, so does the rate limiter: otherwise the user's former
 // connections and the next ones would each have the whole rate.
-func (x *user) setLimits(l *UserLimits) {
+func (x *user) setLimits(configured *UserLimits) {
 	clear(x.bounds)
-	if x.limits = l; l == nil {
+	l := configured.overriddenBy(x.stored.limits())
+	if x.configured, x.limits = configured, l; l == nil {
 		x.limiter = nil
 	} else if !x.limiter.hasRates(&l.Quota) {
 		x.limiter = l.newRateLimiter()

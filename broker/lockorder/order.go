@@ -18,6 +18,9 @@ package lockorder
 // same type. Locks that are not in the list guard memory only: who holds one takes no other. Package
 // cluster names the exceptions.
 var order = []string{
+	// New limits are given to one connection after the other.
+	"broker.limitsRenewal",
+
 	// While a run of messages from another process is delivered, the front end takes its own
 	// locks, and passes on what it may not deliver.
 	"routing.View",

@@ -47,7 +47,7 @@ func (c *Contents) noteConnectors(part *shoalpb.BackupUsers) {
 	}
 }
 
-// writeUsers writes all rules, connectors and users, and adds them to total. The rules come first, so that no
+// writeUsers writes all rules, limits, connectors and users, and adds them to total. Rules and limits come first, so that no
 // restored user is without them.
 func (t *Taker) writeUsers(ctx context.Context, out *Writer, total *shoalpb.BackupCounts) error {
 	ctx, cancel := context.WithTimeout(ctx, usersTimeout)
@@ -64,6 +64,10 @@ func (t *Taker) writeUsers(ctx context.Context, out *Writer, total *shoalpb.Back
 			total.Rules += uint64(g.Rules.Count)
 			w.add(&shoalpb.UserChange{Group: g.Name, Rules: g.Rules})
 		}
+		return w.err == nil
+	})
+	users.EachLimits(func(l *shoalpb.StoredLimits) bool {
+		w.add(&shoalpb.UserChange{Limits: l})
 		return w.err == nil
 	})
 	for _, c := range users.Connectors() {

@@ -33,6 +33,8 @@ const (
 	bucketUserState = "user-state" // one row: UsersRow
 	// This is empty before format 15.
 	bucketConnectors = "connectors" // rulesKeyPrefix and the name: ConnectorRow
+	// This is empty before format 19.
+	bucketLimits = "limits" // limitsKey: LimitsRow
 )
 
 // rowFormat is the version of all rows.

@@ -101,6 +101,7 @@ func (m *machine) Restore(scan func(bucket string, fn func(k, v []byte) error) e
 		{bucketUsers, m.users.loadUser},
 		{bucketRules, m.users.loadRules},
 		{bucketConnectors, m.users.loadConnector},
+		{bucketLimits, m.users.loadLimits},
 		{bucketUserState, m.users.loadState},
 		{bucketRoutes, func(k, v []byte) error { return m.routes.load(k, v, known, m.isFenced) }},
 	} {

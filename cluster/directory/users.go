@@ -13,11 +13,11 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// Users has the users, groups, access rules and connectors at one revision. It does not change, so it can be
+// Users has the users, groups, access rules, limits and connectors at one revision. It does not change, so it can be
 // read without a lock for any length of time. It shares its memory with the other revisions: a
 // change copies only one path of a tree.
 type Users struct {
-	revision, lastEdit, rulesRevision uint64
+	revision, lastEdit, rulesRevision, limitsRevision uint64
 
 	// users has for each user the name, a zero byte and the UserRow. One string takes a third of the
 	// memory of a decoded user, and the garbage collector need not look into it.
@@ -30,7 +30,8 @@ type Users struct {
 	// case that both are the same.
 	clients *btree.BTreeG[string]
 	// ends has the enabled users that have an end date, the earliest first. It lacks those that have ended whatever a clock says.
-	ends *btree.BTreeG[UserEnd]
+	ends   *btree.BTreeG[UserEnd]
+	limits *btree.BTreeG[limitsItem]
 	// connectors is ordered by name. A change replaces it. The pointer keeps Users comparable.
 	connectors *[]*shoalpb.StoredConnector
 
@@ -81,7 +82,7 @@ func (u *Users) Revision() uint64 { return u.revision }
 // LastEdit rises with each change that may concern a connected client. Most new users do not.
 func (u *Users) LastEdit() uint64 { return u.lastEdit }
 
-// RulesRevision rises when a connector, the rules of a group or those for everybody change.
+// RulesRevision rises when a connector, limits, the rules of a group or those for everybody change.
 func (u *Users) RulesRevision() uint64 { return u.rulesRevision }
 
 // Count returns the number of users.
@@ -207,6 +208,7 @@ func newUsers() Users {
 			return a.ExpiresMs < b.ExpiresMs || a.ExpiresMs == b.ExpiresMs && a.Name < b.Name
 		}),
 		groups:     btree.NewG(userTreeDegree, func(a, b UserGroup) bool { return a.Name < b.Name }),
+		limits:     btree.NewG(userTreeDegree, func(a, b limitsItem) bool { return a.key < b.key }),
 		connectors: new([]*shoalpb.StoredConnector),
 	}
 }
@@ -215,7 +217,7 @@ func newUsers() Users {
 func (u *Users) snapshot() *Users {
 	c := *u
 	c.users, c.groups, c.clients, c.ends = u.users.Clone(), u.groups.Clone(), u.clients.Clone(), u.ends.Clone()
-	c.removed = u.removed.Clone()
+	c.removed, c.limits = u.removed.Clone(), u.limits.Clone()
 	return &c
 }
 

@@ -24,7 +24,7 @@ type userTable struct {
 	current *Users   // a snapshot of working after the last change
 	recent  []uint64 // see shoalpb.UsersRow
 	// These name the rows that have changed since the last checkpoint.
-	dirtyUsers, dirtyRules, dirtyConnectors nameList
+	dirtyUsers, dirtyRules, dirtyConnectors, dirtyLimits nameList
 }
 
 func newUserTable() *userTable {
@@ -55,7 +55,9 @@ func (m *machine) applyChangeUsers(c *shoalpb.ChangeUsers, _ *Effects) string {
 	t.recent = append(t.recent[max(0, len(t.recent)+1-maxRecentUserChanges):], c.Id)
 	allowed := u.AllowsTopics()
 	for _, change := range c.Changes {
-		if !t.changeConnector(change, m.version) {
+		if change.Limits != nil {
+			t.changeLimits(change.Limits)
+		} else if !t.changeConnector(change, m.version) {
 			t.change(change)
 		}
 	}
@@ -78,6 +80,9 @@ func (t *userTable) refuse(c *shoalpb.ChangeUsers) string {
 	for _, change := range c.Changes {
 		if len(change.Name)+len(change.Group)+len(change.Connector.GetName()) > maxKeyBytes || strings.Contains(change.Name, "\x00") || names[change.Name] || change.Create && change.User == nil {
 			return fmt.Sprintf("invalid change of user %.100q", change.Name)
+		}
+		if l := change.Limits; l != nil && (change.Name != "" || !isValidLimits(l)) {
+			return fmt.Sprintf("invalid change of the limits of %.100q", l.User+l.Group)
 		}
 		if change.Name == "" {
 			if u.rulesRevision > c.Base {
@@ -106,6 +111,7 @@ func (t *userTable) change(c *shoalpb.UserChange) {
 		return
 	}
 	if old := u.FindOrRemoved(c.Name); old != "" {
+		u.noteGroups(old, c.User)
 		u.remove(c.Name, old)
 		u.lastEdit = u.revision
 	}
@@ -148,7 +154,7 @@ func rulesRow(g UserGroup) row {
 	return r
 }
 
-// eachRow calls add with the rows of all users, rules and connectors.
+// eachRow calls add with the rows of all users, rules, limits and connectors.
 func (t *userTable) eachRow(add func(row)) {
 	addUser := func(name string, s StoredUser) bool {
 		add(userRow(name, s))
@@ -163,6 +169,10 @@ func (t *userTable) eachRow(add func(row)) {
 	for _, c := range *t.current.connectors {
 		add(t.current.connectorRow(c.Name))
 	}
+	t.current.limits.Ascend(func(item limitsItem) bool {
+		add(t.current.limitsRow(item.key))
+		return true
+	})
 }
 
 func (t *userTable) loadUser(k, v []byte) error {
@@ -186,7 +196,7 @@ func (t *userTable) loadRules(k, v []byte) error {
 	return nil
 }
 
-// loadState is called after loadUser, loadRules and loadConnector.
+// loadState is called after the other rows of the table are loaded.
 func (t *userTable) loadState(_, v []byte) error {
 	var r shoalpb.UsersRow
 	if err := decode(v, &r); err != nil {
@@ -195,20 +205,23 @@ func (t *userTable) loadState(_, v []byte) error {
 	u := &t.working
 	u.revision, u.lastEdit, u.rulesRevision = r.Revision, cmp.Or(r.LastEdit, r.Revision), r.RulesRevision
 	t.storesLastEdit = r.LastEdit != 0
+	if u.HasLimits() {
+		u.limitsRevision = u.revision
+	}
 	t.recent, t.current = r.Recent, u.snapshot()
 	return nil
 }
 
-// usersCheckpoint is the part of a Checkpoint that has the changed users, rules and connectors.
+// usersCheckpoint is the part of a Checkpoint that has the changed users, rules, limits and connectors.
 type usersCheckpoint struct {
-	table                    *userTable
-	frozen                   *Users
-	users, rules, connectors nameList
+	table                            *userTable
+	frozen                           *Users
+	users, rules, connectors, limits nameList
 }
 
 func (t *userTable) freeze() usersCheckpoint {
-	c := usersCheckpoint{t, t.current, t.dirtyUsers, t.dirtyRules, t.dirtyConnectors}
-	t.dirtyUsers, t.dirtyRules, t.dirtyConnectors = nil, nil, nil
+	c := usersCheckpoint{t, t.current, t.dirtyUsers, t.dirtyRules, t.dirtyConnectors, t.dirtyLimits}
+	t.dirtyUsers, t.dirtyRules, t.dirtyConnectors, t.dirtyLimits = nil, nil, nil, nil
 	return c
 }
 
@@ -229,6 +242,11 @@ func (c *usersCheckpoint) write(rows Rows) error {
 			return err
 		}
 	}
+	for _, key := range c.limits.sorted() {
+		if err := put(rows, c.frozen.limitsRow(key)); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 
@@ -237,4 +255,5 @@ func (c *usersCheckpoint) retry() {
 	c.table.dirtyUsers = slices.Concat(c.users, c.table.dirtyUsers)
 	c.table.dirtyRules = slices.Concat(c.rules, c.table.dirtyRules)
 	c.table.dirtyConnectors = slices.Concat(c.connectors, c.table.dirtyConnectors)
+	c.table.dirtyLimits = slices.Concat(c.limits, c.table.dirtyLimits)
 }

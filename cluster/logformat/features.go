@@ -5,7 +5,7 @@ package logformat
 type Features struct {
 	Shortages   bool // queues have the policy auto, and leaders stop the publishers of those that have no room
 	JudgesWills bool // a connection may tell its shard what the login service says about its Will
-	Applies     bool // users, groups, histories and connectors say which apply manages them
+	Applies     bool // users, groups, histories and connectors say which apply manages them, and the directory keeps limits
 }
 
 // FeaturesOf returns the features of a format.

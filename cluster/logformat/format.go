@@ -150,6 +150,7 @@ const FormatLoans = 18
 //   - A larger retained message has a reserve, and one that is refused leaves the former in place.
 //   - A session says whether it belongs to a user, and an Open may ask to respect only such owners.
 //   - A Will has what the access rules ask about its client, and the latest answer of the login service.
+//   - The directory keeps the limits of users and groups, and leaders give each change of them to the queues.
 //   - The version of a cluster from before OldestWritten rises once a majority of its nodes is upgraded.
 //   - Users, groups, histories and connectors say which apply manages them.
 const FormatShortages = 19

@@ -101,6 +101,7 @@ var floors = []floor{
 	// The services of a node do not know how they are asked.
 	service("connector", "./declared ./diagnose/health ./message"),
 	service("users", "./api/types ./plan"),
+	service("limits", "./api/types ./config ./plan ./users"),
 	service("devices", "./users"),
 	service("topics", "./message"),
 	service("histories", "./api/types ./declared ./message ./plan ./topics"),
@@ -124,7 +125,7 @@ var floors = []floor{
 	inShoal("cli/operate", features+processParts+" broker cluster/backup cluster/report cluster/task storage/durable proto ./api/types ./plan").neverReaching(apiAndDrivers...),
 	inShoal("cli/pubsub", "broker cmd/internal/tally ./cli ./mqttclient ./value ./dial ./system").neverReaching(nodeAndDrivers...),
 	// kube decodes the Status of cluster/report. It must not reach the node, which is what imports cluster/backup.
-	inShoal("cli/kube", "broker/auth cluster/logformat cluster/report cluster/trust ./api/types ./config ./dial").neverReaching(append([]string{"cluster/backup"}, drivers...)...),
+	inShoal("cli/kube", "broker/auth cluster/logformat cluster/report cluster/trust ./api/types ./cli ./config ./dial").neverReaching(append([]string{"cluster/backup"}, drivers...)...),
 	inShoal("cli/nodecmd", services+processParts+" ./server ./api/types ./mqttclient"),
 
 	{prefix: "cmd/shoal/test", ours: everything},
@@ -152,7 +153,7 @@ func (f floor) neverReaching(packages ...string) floor { f.never = packages; ret
 const (
 	shoalDir     = "cmd/shoal"
 	targetParts  = " ./value ./message ./connector/target ./connector/mapping ./connector/credential ./connector/section"
-	features     = " ./connector ./users ./topics ./devices ./histories ./message ./diagnose ./rebalance"
+	features     = " ./connector ./users ./limits ./topics ./devices ./histories ./message ./diagnose ./rebalance"
 	services     = " broker cluster storage proto" + features
 	processParts = " ./dial ./cli ./config ./system ./value"
 )

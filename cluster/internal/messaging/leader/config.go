@@ -6,6 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/shoalmq/shoal/broker/event"
+	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/internal/replication/peers"
 	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard"
@@ -41,6 +42,8 @@ type Config struct {
 	RulesVersion func() uint64
 	// ReceiveRules is that of cluster.Config.
 	ReceiveRules func(client string, r *shoalpb.Receiver) (rules []*shoalpb.ReceiveRule, isKnown bool)
+	// StoredLimits is that of cluster.Config.
+	StoredLimits func(*directory.Users) shoalpb.StoredQueueLimits
 	// IsRevoked reports whether the client has lost its right to a Will. It does not block.
 	IsRevoked func(*shoalpb.Login, *shoalpb.Message) bool
 	// IsFull reports whether a shard has no disk space for messages; nil if all have.

@@ -35,6 +35,7 @@ type Lead struct {
 	ownership  *ownership
 	reporter   *reporter
 	rules      *rulesFollower
+	userLimits *limitsFollower
 
 	// Each of these wakes one of the Lead's own goroutines.
 	fenceGrew     task.Signal     // runFences
@@ -74,6 +75,7 @@ func newLead(ctx context.Context, leads *Leads, g Replica, term uint64) *Lead {
 		refiller:   newRefiller(s),
 		reporter:   &reporter{shard: s},
 		rules:      &rulesFollower{shard: s},
+		userLimits: &limitsFollower{shard: s},
 		readers:    newHistoryReaders(s, leads),
 		ownership:  &ownership{shard: s, waiters: newOwnerWaiters()},
 

@@ -107,6 +107,7 @@ func (l *Leads) AcceptSessions(ctx context.Context, r *shoalpb.SessionsRequest) 
 	} else if lead != nil && r.Queue != nil {
 		return lead.answerQueue(ctx, r)
 	} else if lead != nil && (r.Exact || r.Limit > 0) {
+		lead.userLimits.follow(ctx, false) // so the answer has every change that has returned
 		reply := lead.readSessions(ctx, r)
 		lead.shard.replica.Read(func(m *Machine) {
 			for _, i := range reply.Sessions {

@@ -18,11 +18,12 @@ const (
 )
 
 // runPurges keeps messages that no client will get from taking the room of others. It removes expired ones where room is short,
-// and renews the receive rules, by which the shard knows the denied ones.
+// and renews the receive rules, by which the shard knows the denied ones. It renews the limits of users with them.
 func (l *Lead) runPurges(ctx context.Context) {
 	for round := 0; ctx.Err() == nil; round++ {
 		searchesAll := round%crowdedEvery == 0
 		l.rules.follow(ctx, searchesAll)
+		l.userLimits.follow(ctx, searchesAll)
 		l.purgeExpired(ctx, searchesAll)
 		task.Pause(ctx, purgeInterval)
 	}

@@ -9,7 +9,7 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// maxUpdatedQueues bounds a RulesUpdate.
+// maxUpdatedQueues bounds a RulesUpdate and a LimitsUpdate.
 const maxUpdatedQueues = 512
 
 // rulesFollower puts each change of the access rules into the shard's log, ahead of the messages that come after it.
@@ -20,11 +20,12 @@ type rulesFollower struct {
 	committed atomic.Uint64
 }
 
-// FollowRules must precede each batch for a shard. A change of users or rules returns when all nodes know it, so the shard
-// judges no later message by the former rules.
+// FollowRules must precede each batch for a shard. A change of users, rules or limits returns when all nodes know it, so the
+// shard judges no later message by the former ones.
 func (l *Leads) FollowRules(ctx context.Context, group uint32) {
 	if lead := l.get(group); lead != nil {
 		lead.rules.follow(ctx, false)
+		lead.userLimits.follow(ctx, false)
 	}
 }
 

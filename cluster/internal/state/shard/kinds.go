@@ -47,6 +47,7 @@ var proposalKinds = stream.NewKinds(
 	newProposalKind("give_up", (*shoalpb.Proposal).GetGiveUp, check.Known, (*machine).applyGiveUp),
 	newProposalKind("purge", (*shoalpb.Proposal).GetPurge, check.Known, (*machine).applyPurge),
 	newProposalKind("rules_version", (*shoalpb.Proposal).GetRulesVersion, check.RulesStamp, (*machine).applyRulesVersion),
+	newProposalKind("limits_update", (*shoalpb.Proposal).GetLimitsUpdate, check.LimitsUpdate, (*machine).applyLimitsUpdate),
 	newProposalKind("rules_update", (*shoalpb.Proposal).GetRulesUpdate, check.RulesUpdate, (*machine).applyRulesUpdate),
 	newProposalKind("skip", (*shoalpb.Proposal).GetSkip, check.Known, (*machine).applySkip),
 	newProposalKind("history_budget", (*shoalpb.Proposal).GetHistoryBudget, check.Known, (*machine).applyHistoryBudget),

@@ -148,7 +148,7 @@ func (m *machine) Session(q *shoalpb.SessionsRequest, now uint64) *shoalpb.Sessi
 	}
 	i := s.info(now)
 	limits, _ := m.queues.ShownLimits(m.handle(s))
-	i.Limits = limits.Row()
+	i.Limits, i.Payer = limits.Row(), m.payerOf(s).User
 	if q.Subscriptions {
 		i.List = s.subscriptionsWith(q.Filter)
 	}
@@ -189,6 +189,9 @@ func (m *machine) Sessions(q *shoalpb.SessionsRequest, now uint64, yield func(*s
 		}
 		i := s.info(now)
 		i.List, i.Payer = list, m.payerOf(s).User
+		if q.UserLimits && s.followsUserLimits() {
+			i.UserLimits = s.queue.UserLimits()
+		}
 		return yield(i)
 	})
 	return place, more

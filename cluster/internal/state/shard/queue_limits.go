@@ -7,7 +7,7 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// This file lets an operator change the limits of a queue, and the leader free what no client will get.
+// This file lets an operator or the limits of a user change those of a queue, and the leader free what no client will get.
 
 // applySetQueueLimits refuses a client that is connected: its connection has the limits of the settings.
 func (m *machine) applySetQueueLimits(c *shoalpb.SetQueueLimits) *shoalpb.Answer {
@@ -24,6 +24,34 @@ func (m *machine) applySetQueueLimits(c *shoalpb.SetQueueLimits) *shoalpb.Answer
 	m.touch(s)
 	m.queues.SetOperatorLimits(m.handle(s), c)
 	return nil
+}
+
+func (m *machine) applyLimitsUpdate(c *shoalpb.LimitsUpdate) {
+	for _, u := range c.Queues {
+		if s := m.sessions.byClient[u.Client]; s != nil && s.followsUserLimits() && m.payerOf(s).User == u.Payer {
+			m.touch(s)
+			m.queues.UpdateLimits(m.handle(s), u)
+			m.settle()
+		}
+	}
+	m.noteRoomMoved() // stops depend on the policies
+}
+
+// followsUserLimits leaves out the sessions of connectors and histories, and the queues that a node keeps in memory.
+func (s *session) followsUserLimits() bool { return s.durable && mqtt.IsClient(s.client) }
+
+// OutdatedLimits returns the queues that lack the limits which the cluster stores for their users, or have former ones.
+func (m *machine) OutdatedLimits(of shoalpb.StoredQueueLimits) (list []*shoalpb.QueueUpdate) {
+	search := m.queues.NewLimitsSearch(of)
+	for client, s := range m.sessions.byClient {
+		if !s.followsUserLimits() {
+			continue
+		}
+		if u := search.Update(&s.queue, m.payerOf(s).User); u != nil {
+			u.Client, list = client, append(list, u)
+		}
+	}
+	return list
 }
 
 func (m *machine) applyPurge(c *shoalpb.Purge) {

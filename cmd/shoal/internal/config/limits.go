@@ -154,11 +154,15 @@ func (l *Limits) check(at position) error {
 func checkUserLimits(byName map[string]UserLimits, at position) error {
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
-		u, at := byName[name], at.key(name)
-		errs = append(errs, u.Client.check(at.key("client")), u.Quota.check(at), checkNotNegative(at, "max-sessions", u.MaxSessions))
+		u := byName[name]
+		errs = append(errs, u.check(at.key(name)))
 		byName[name] = u
 	}
 	return errors.Join(errs...)
+}
+
+func (u *UserLimits) check(at position) error {
+	return errors.Join(u.Client.check(at.key("client")), u.Quota.check(at), checkNotNegative(at, "max-sessions", u.MaxSessions))
 }
 
 func (b *AddressBan) check(at position) error {

@@ -18,6 +18,7 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/defined"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/kinds"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/limits"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -145,7 +146,7 @@ func connectorDefinitions(s *defined.Service, c *config.Config, inCluster []defi
 func queueOf(x *config.Connector, c *config.Config) *shoalpb.QueueLimits {
 	return &shoalpb.QueueLimits{
 		Messages: cmp.Or(uint64(x.MaxQueuedMessages), connector.DefaultQueuedMessages), Bytes: cmp.Or(uint64(x.MaxQueuedBytes), connector.DefaultQueuedBytes),
-		Policy: cmp.Or(queuePolicies[x.QueueOverflow], nodePolicy(c)), Reserved: uint64(cmp.Or(x.MaxQueuedMessages, defaultReservedMessages)),
+		Policy: cmp.Or(limits.QueuePolicies[x.QueueOverflow], nodePolicy(c)), Reserved: uint64(cmp.Or(x.MaxQueuedMessages, defaultReservedMessages)),
 	}
 }
 

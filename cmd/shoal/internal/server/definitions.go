@@ -1,15 +1,15 @@
 package server
 
 import (
+	"github.com/shoalmq/shoal/cmd/shoal/internal/limits"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/plan"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
 )
 
 // planner returns what applies and exports definitions. A plan lists its changes in the order of the kinds.
 func (s *Server) planner() *plan.Planner {
 	return &plan.Planner{
 		Kinds: []plan.Kind{
-			users.Definitions{Service: s.users},
+			limits.Definitions{Users: s.users, Queues: s.node.Inventory.LimitedQueues},
 			s.histories,
 			s.defined, // after the histories that connectors read
 		},

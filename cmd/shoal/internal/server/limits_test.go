@@ -5,9 +5,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"reflect"
 	"testing"
-	"time"
 
 	"github.com/spf13/pflag"
 
@@ -16,6 +14,7 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/defined"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/kinds"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/limits"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -38,20 +37,6 @@ func TestQueueLimits(t *testing.T) {
 	}
 	if l := queueLimits(loadConfig(t, "--queue-overflow=drop-new")); l.Policy != shoalpb.QueuePolicy_QUEUE_POLICY_DROP_NEW {
 		t.Errorf("limits %v", l)
-	}
-}
-
-// TestClientLimits: each limit reaches the broker, or clientLimits panics.
-func TestClientLimits(t *testing.T) {
-	got := clientLimits(&config.ClientLimits{
-		PublishBytesRate: 5, OnExcess: "disconnect", MaxKeepAlive: config.Duration(time.Minute), MaxTopicLevels: 3, MaxQueuedBytes: 7,
-	}, nil)
-	want := admission.Limits{
-		PublishBytesRate: 5, Disconnect: true, MaxKeepAlive: time.Minute, MaxTopicLevels: 3, MaxQueuedBytes: 7,
-		Queue: &shoalpb.QueueLimits{Bytes: 7},
-	}
-	if !reflect.DeepEqual(got, want) {
-		t.Errorf("%+v, want %+v", got, want)
 	}
 }
 
@@ -89,14 +74,14 @@ func TestQueueLimitsOfUsers(t *testing.T) {
 		}
 		c := loadConfig(t, "--config="+file)
 		configured := admissionConfig(c)
-		limits := configured.WithDefaults()
-		a := admission.New(&limits, slog.New(slog.DiscardHandler))
-		l := limits.NewListener(&admission.ListenerLimits{})
+		all := configured.WithDefaults()
+		a := admission.New(&all, slog.New(slog.DiscardHandler))
+		l := all.NewListener(&admission.ListenerLimits{})
 		got, err := a.AdmitClient(l, "c", &access.Identity{Username: "ann"}, &access.Peer{Remote: new(net.TCPAddr)}, true)
 		if err != nil {
 			t.Fatal(err)
 		}
-		each := limits.NewListener(&admission.ListenerLimits{Each: clientLimits(&config.ClientLimits{MaxQueuedBytes: 1 << 20}, nil)})
+		each := all.NewListener(&admission.ListenerLimits{Each: limits.OfClient(&config.ClientLimits{MaxQueuedBytes: 1 << 20}, nil)})
 		return map[string]*shoalpb.QueueLimits{"user": got.Queue, "listener": each.Bounds().Queue}
 	}
 	for text, want := range map[string]*shoalpb.QueueLimits{
@@ -130,8 +115,8 @@ connectors:
 	}
 	c := loadConfig(t, "--config="+file)
 	configured := admissionConfig(c)
-	limits := configured.WithDefaults()
-	a, l := admission.New(&limits, slog.New(slog.DiscardHandler)), limits.NewListener(&admission.ListenerLimits{})
+	all := configured.WithDefaults()
+	a, l := admission.New(&all, slog.New(slog.DiscardHandler)), all.NewListener(&admission.ListenerLimits{})
 	for who, want := range map[*access.Identity]shoalpb.QueuePolicy{
 		{Username: "ann", Groups: []string{"sensors"}}: shoalpb.QueuePolicy_QUEUE_POLICY_AUTO,
 		{Username: "bob", Groups: []string{"sensors"}}: shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST,

@@ -15,6 +15,7 @@ import (
 	"github.com/shoalmq/shoal/broker/listener"
 	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/limits"
 )
 
 // listeners are the listeners for clients, in the order of the configuration. Their addresses
@@ -74,7 +75,7 @@ func (s *Server) brokerListener(c *config.Listener) *broker.Listener {
 	l := &broker.Listener{
 		Name: c.Name, AllowAnonymous: c.AllowAnonymous, ClientIDs: clientIDs[c.ClientID],
 		Limits: admission.ListenerLimits{
-			Quota: quota(&c.Limits.Quota), ConnectRate: c.Limits.ConnectRate, Each: clientLimits(&c.Limits.Client, nil),
+			Quota: limits.OfQuota(&c.Limits.Quota), ConnectRate: c.Limits.ConnectRate, Each: limits.OfClient(&c.Limits.Client, nil),
 		},
 	}
 	s.access.applyTo(l)

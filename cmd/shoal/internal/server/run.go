@@ -57,7 +57,7 @@ func (s *Server) startLoops() {
 	for _, loop := range []func(context.Context){
 		s.watchReady, s.watcher.Run, s.reloadOnHangup, s.watchResources, s.agreement.Run, s.health.Run, s.logAccessGaps,
 		s.peers.RememberTraffic, s.peers.Mover.Run, s.connectors.Run, s.followDefinitions, s.histories.Run, s.nextStart.run, s.saveCrashRecord,
-		s.releaseUnreadable,
+		s.releaseUnreadable, s.followStoredLimits,
 	} {
 		s.loops.Run(loop)
 	}

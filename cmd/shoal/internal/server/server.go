@@ -31,6 +31,7 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/otlp"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/histories"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/histories/readings"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/limits"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/rebalance"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
@@ -76,6 +77,7 @@ type Server struct {
 	expiryLimits broker.ExpiryLimits
 	// limitsConfig is the configuration whose limits new connections get.
 	limitsConfig atomic.Pointer[config.Config]
+	storedLimits limits.Store
 
 	userPayers   userPayers
 	isOpen       atomic.Bool // all parts above are set
@@ -140,12 +142,13 @@ func (s *Server) open() (err error) {
 	}
 	c := s.clusterConfig(memory)
 	c.Events, c.RulesVersion, c.DeniesWill = b.Events, b.RulesVersion, s.access.deniesWill
-	c.ReceiveRules = s.receiveRules
+	c.ReceiveRules, c.StoredLimits = s.receiveRules, s.storedLimits.QueueLimits
 	if s.node, err = cluster.Open(c); err != nil {
 		return err
 	}
 	s.openLocalToken()
 	s.access.logins.Cluster = s.node
+	s.storedLimits.Users, b.Store = s.node.Users, &s.storedLimits
 	s.applySessionOwner(&b)
 	if s.config.AdvertiseMQTT != "" {
 		b.Elsewhere = s.node.Elsewhere
@@ -198,7 +201,7 @@ func (s *Server) open() (err error) {
 		Histories:    s.histories,
 		Readings:     readings.New(peerquery.HistoryLeaders{Node: s.peers}),
 		Connectors:   s.defined,
-		Users:        warningUsers{usersWithSessions{apiUsers{s.users}, apiSessions{s.node}}, s},
+		Users:        warningUsers{usersWithSessions{usersWithLimits{apiUsers{s.users}, s}, apiSessions{s.node}}, s},
 		Definitions:  warningDefinitions{s.planner(), s},
 		Logins:       unbannedLogins{s.users, s.node},
 		Devices:      s.devices,

@@ -74,11 +74,12 @@ func (s *Server) compareWithSettings(lists ...[]health.Queue) {
 			if err != nil || found == nil || found.Node != "" {
 				continue
 			}
-			has, given := found.MaxQueued, leastQueueLimit(s.limitsConfig.Load(), found.Payer(), isOfBytes)
+			stored, _ := s.storedLimits.QueueLimits(s.node.Users())(found.Payer(), "")
+			has, isStored := found.MaxQueued, stored.GetMessages() > 0
 			if isOfBytes {
-				has = found.MaxQueuedBytes
+				has, isStored = found.MaxQueuedBytes, stored.GetBytes() > 0
 			}
-			if has < cmp.Or(given, math.MaxInt32) {
+			if given := leastQueueLimit(s.limitsConfig.Load(), found.Payer(), isOfBytes); !isStored && has < cmp.Or(given, math.MaxInt32) {
 				q.Has, q.Settings = has, given
 			}
 		}

@@ -17,8 +17,15 @@ import (
 // Definitions is the plan.Kind of users, groups and the rules for everybody.
 type Definitions struct {
 	Service *Service
-	// Alongside, which may be nil, plans other records of the directory. They change at the same moment as the lists of rules.
-	Alongside func(d *plan.Draft, all *directory.Users) []Edit
+	// PlanLimits, which may be nil, plans the stored limits. They change at the same moment as the lists of rules.
+	PlanLimits func(ctx context.Context, d *plan.Draft, all *directory.Users, users []PlannedUser) ([]Edit, error)
+}
+
+// PlannedUser is a user that a plan changes.
+type PlannedUser struct {
+	Change *types.Change
+	// Want is read only, and nil for a removal.
+	Want *shoalpb.User
 }
 
 // Edit is a planned change of one record.
@@ -37,8 +44,10 @@ type planner struct {
 
 	lists []Edit
 	users []userEdit
-	// newRights has the groups whose rules change, and "" if the rules for everybody or the default do.
+	// newRights has the groups whose rules or limits change, and "" if the rules for everybody or the default do.
 	newRights map[string]bool
+	// newLimits has the users whose own limits change.
+	newLimits map[string]bool
 	// allowing is how many lists will allow a topic, and byDefault the default that will be stored.
 	allowing  int
 	byDefault string
@@ -57,11 +66,31 @@ func (k Definitions) Plan(ctx context.Context, d *plan.Draft) error {
 	p.planLists()
 	p.planUsers()
 	p.planDefault()
-	if k.Alongside != nil {
-		p.lists = append(p.lists, k.Alongside(d, all)...)
+	if k.PlanLimits != nil {
+		planned := make([]PlannedUser, len(p.users))
+		for i, e := range p.users {
+			planned[i] = PlannedUser{e.Change, e.want}
+		}
+		edits, err := k.PlanLimits(ctx, d, all, planned)
+		if err != nil {
+			return err
+		}
+		p.addLimits(edits)
 	}
 	p.addSteps()
 	return nil
+}
+
+// addLimits counts limits as rights, because a queue that briefly had a lower limit than before and after could lose messages.
+func (p *planner) addLimits(edits []Edit) {
+	p.lists, p.newLimits = append(p.lists, edits...), map[string]bool{}
+	for _, e := range edits {
+		if e.Change.Kind == types.KindGroupLimits {
+			p.newRights[e.Change.Name] = true
+		} else {
+			p.newLimits[e.Change.Name] = true
+		}
+	}
 }
 
 // listNames returns the kind and the name of a list in a plan. group is "" for everybody.

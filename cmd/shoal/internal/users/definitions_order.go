@@ -76,7 +76,7 @@ func (p *planner) order() (before, together, after []userEdit) {
 	passed := p.passedClientIDs()
 	for _, e := range p.users {
 		switch name := e.Change.Name; {
-		case passed[e.old.GetClientId()] || passed[e.want.GetClientId()]:
+		case passed[e.old.GetClientId()] || passed[e.want.GetClientId()] || p.newLimits[name] && e.old != nil:
 			together = append(together, e)
 		case e.keepsRights() || !p.feelsLists(name, e.old) && e.want != nil:
 			after = append(after, e)
@@ -117,7 +117,7 @@ func (p *planner) checkSizes(together []userEdit) {
 		size += change.SizeVT()
 	}
 	if size > maxTogetherBytes {
-		p.Mistake("", "", "the lists of rules and %d users would have to change at one moment, which is %d KiB; at most %d can. Apply the changes of lists and those of users in separate runs",
+		p.Mistake("", "", "the lists of rules, the limits and %d users would have to change at one moment, which is %d KiB; at most %d can. Apply the changes of lists and those of users in separate runs",
 			len(together), size>>10, maxTogetherBytes>>10)
 	}
 	needed, creates := p.all.Bytes(), false

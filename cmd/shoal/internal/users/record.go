@@ -42,6 +42,9 @@ func checkText(field, text string) error {
 	return nil
 }
 
+// CheckName checks the name of a user or a group. Its error begins with the field.
+func CheckName(field, name string) error { return checkName(field, name) }
+
 func checkName(field, name string) error {
 	if err := checkText(field, name); err != nil {
 		return err

@@ -367,6 +367,15 @@ func RulesUpdate(c *shoalpb.RulesUpdate) error {
 	return err
 }
 
+// LimitsUpdate returns an error if a shoalpb.LimitsUpdate is invalid.
+func LimitsUpdate(c *shoalpb.LimitsUpdate) error {
+	err := Known(c)
+	for _, q := range c.Queues {
+		err = errors.Join(err, Known(q), checkLimits(q.Stored))
+	}
+	return err
+}
+
 // SetQueueLimits returns an error if a shoalpb.SetQueueLimits is invalid.
 func SetQueueLimits(c *shoalpb.SetQueueLimits) error {
 	if err := Known(c); err != nil {
@@ -395,6 +404,8 @@ func checkLimits(l *shoalpb.QueueLimits) error {
 		return nil
 	case shoalpb.QueuePolicy_name[int32(l.Policy)] == "":
 		return fmt.Errorf("queue policy %d: %w", l.Policy, ErrValue)
+	case l.Configured != nil:
+		return errors.Join(Known(l), Known(l.Configured), checkLimits(l.WithStored(nil, "")))
 	}
 	return Known(l)
 }

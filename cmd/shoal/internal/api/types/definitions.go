@@ -6,7 +6,7 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/histories/definition"
 )
 
-// Definitions say which users, groups, rules, histories and connectors a cluster is to have.
+// Definitions say which users, groups, rules, limits, histories and connectors a cluster is to have.
 type Definitions struct {
 	// Name is that of the apply, which manages the things that it defines. It is "default" if missing.
 	Name   string            `json:"name,omitempty"`
@@ -14,6 +14,7 @@ type Definitions struct {
 	Groups []GroupDefinition `json:"groups,omitempty"`
 	// Everybody: if it is missing, these definitions do not manage the rules for everybody and the default.
 	Everybody  *EverybodyDefinition  `json:"everybody,omitempty"`
+	Limits     []LimitsDefinition    `json:"limits,omitempty"`
 	Histories  []definition.History  `json:"histories,omitempty"`
 	Connectors []ConnectorDefinition `json:"connectors,omitempty"`
 }

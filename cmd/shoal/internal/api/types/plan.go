@@ -32,11 +32,13 @@ type Plan struct {
 
 // The kinds of things that definitions have.
 const (
-	KindUser      = "user"
-	KindGroup     = "group"
-	KindRules     = "rules" // has one thing, Everybody
-	KindHistory   = "history"
-	KindConnector = "connector"
+	KindUser        = "user"
+	KindGroup       = "group"
+	KindRules       = "rules" // has one thing, Everybody
+	KindUserLimits  = "user-limits"
+	KindGroupLimits = "group-limits"
+	KindHistory     = "history"
+	KindConnector   = "connector"
 )
 
 // Everybody is the name of the rules for everybody in a Change.
@@ -44,7 +46,7 @@ const Everybody = "everybody"
 
 // Change is what happens to one thing.
 type Change struct {
-	Kind string `json:"kind" jsonschema:"enum=user,enum=group,enum=rules,enum=history,enum=connector"`
+	Kind string `json:"kind" jsonschema:"enum=user,enum=group,enum=rules,enum=user-limits,enum=group-limits,enum=history,enum=connector"`
 	Name string `json:"name"`
 	// adopt means that the thing is as defined, and only gets the name of this apply. leftover means that prune would delete it.
 	Action string        `json:"action" jsonschema:"enum=create,enum=change,enum=adopt,enum=delete,enum=leftover"`

@@ -24,6 +24,8 @@ type User struct {
 	Certificate string `json:"certificate,omitempty"`
 	// ManagedBy is the name of the apply that manages it. The next one undoes a change by hand.
 	ManagedBy string `json:"managed_by,omitempty"`
+	// Limits are those of the user or its group. Only the answer about a single user has them.
+	Limits []UserLimit `json:"limits,omitempty"`
 	// Note is something that the operator should know.
 	//
 	// Only Show sets it.

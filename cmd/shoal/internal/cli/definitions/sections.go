@@ -27,6 +27,7 @@ var sections = []section{
 	{"groups", "the groups that have rules", reflect.TypeFor[[]groupShape](), (*reader).readGroups, writeGroups},
 	{"rules", "the access rules for everybody", reflect.TypeFor[[]types.Rule](), (*reader).readEverybody, writeEverybody},
 	{"default", "allow or deny: what holds if no rule applies", reflect.TypeFor[string](), (*reader).readDefault, writeDefault},
+	{"limits", "limits of users and groups; each key overrides the same one in shoal.yaml", reflect.TypeFor[storedLimits[config.UserLimits]](), readLimits, writeLimits},
 	{"histories", "histories, as in shoal.yaml", reflect.TypeFor[[]config.History](), readHistories, writeHistories},
 	{"connectors", "connectors, as in shoal.yaml; a key that names a file also takes env:NAME, (stored), or env:NAME or (stored)", reflect.TypeFor[[]config.Connector](), readConnectors, writeConnectors},
 }

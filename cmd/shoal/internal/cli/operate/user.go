@@ -316,7 +316,7 @@ func namesText(groups []string) string {
 }
 
 func userShowCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "show USER", Short: "Show a user, and the kinds of its secrets", Args: cobra.ExactArgs(1)}
+	cmd := &cobra.Command{Use: "show USER", Short: "Show a user, the kinds of its secrets, and its limits", Args: cobra.ExactArgs(1)}
 	a, output := apiFlags(cmd), cli.OutputFlag(cmd, "text")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		u, err := a.user(cmd.Context(), args[0])
@@ -340,11 +340,26 @@ func userShowCommand() *cobra.Command {
 			for _, s := range u.Secrets {
 				text += fmt.Sprintf("secret %-5d %s, since %s\n", s.ID, s.Kind, endText(s.Created))
 			}
+			for _, l := range u.Limits {
+				text += fmt.Sprintf("limit        %s: %s (%s)\n", l.Key, l.Value, limitSource(&l))
+			}
 			_, err := io.WriteString(w, text)
 			return err
 		})
 	}
 	return cmd
+}
+
+// limitSource says whose limit it is, and where to change it.
+func limitSource(l *types.UserLimit) string {
+	whose := "its own"
+	if l.Group != "" {
+		whose = "of group " + quoteName(l.Group)
+	}
+	if l.Source == types.LimitOfFile {
+		return whose + ", in the node's configuration"
+	}
+	return whose + ", stored by apply " + quoteName(l.ManagedBy)
 }
 
 func userGroupsCommand() *cobra.Command {

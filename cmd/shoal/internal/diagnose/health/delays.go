@@ -133,6 +133,9 @@ func rateAction(d *broker.Delay, limits *admission.Config) string {
 	if r.OfUser && r.Scope == admission.PerClient {
 		section += ".client"
 	}
+	if r.IsStored {
+		return fmt.Sprintf("Let it send less, or raise %s under %s in the cluster's definitions, and run `shoal apply`.", r.Key, section)
+	}
 	raise := fmt.Sprintf("raise %s under %s on all nodes, and reload them.", r.Key, section)
 	if r.Group != "" && r.Scope == admission.PerUser && allowsMore(limits.Groups[Gateways], r) && r.Group != Gateways {
 		return fmt.Sprintf("Let it send less, or move its user to the group %s, which may send more: `shoal user set USER --add-group %[1]s --remove-group %s`. Or %s",

@@ -2,6 +2,7 @@ package backlog
 
 import (
 	"cmp"
+	"unique"
 
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -22,6 +23,8 @@ type Limits struct {
 	// reserved is the guaranteed room of the queue, if it is larger than the common one.
 	reserved int
 	policy   shoalpb.QueuePolicy
+	// configured is zero unless stored limits apply: see limits_stored.go.
+	configured unique.Handle[configured]
 }
 
 // noLimits are those of a session that has none of its own.
@@ -99,7 +102,7 @@ const (
 	readerBytes    = 1 << 20
 
 	// maxInternedLimits is how many different Limits are kept for sessions to share. They come from the configuration
-	// of nodes, which hardly differs.
+	// of nodes and from the limits of groups, which hardly differ.
 	maxInternedLimits = 64
 )
 
@@ -134,6 +137,7 @@ func (st *Store) limitsOf(l *shoalpb.QueueLimits) Limits {
 	return Limits{
 		Messages: st.capLimit(l.GetMessages()), Bytes: st.capLimit(l.GetBytes()), policy: l.GetPolicy(),
 		Subscriptions: int(min(l.GetSubscriptions(), MaxLimit)), reserved: int(min(l.GetReserved(), MaxLimit)),
+		configured: configuredOf(l.GetConfigured()),
 	}
 }
 
@@ -152,6 +156,7 @@ func (l Limits) Row() *shoalpb.QueueLimits {
 	}
 	return &shoalpb.QueueLimits{
 		Messages: uint64(l.Messages), Bytes: uint64(l.Bytes), Policy: l.policy, Subscriptions: uint64(l.Subscriptions), Reserved: uint64(l.reserved),
+		Configured: l.configuredRow(),
 	}
 }
 
