@@ -39,7 +39,7 @@ func jobPods(all map[string]map[string]any) map[string]any {
 // is placed as the nodes are, unless the values say otherwise.
 func TestJobsSuitAManagedNamespace(t *testing.T) {
 	t.Parallel()
-	const nodes = withBackups + "nodeSelector: {pool: nodes}\ntolerations: [{key: nodes}]\n"
+	const nodes = withBackups + "definitions: {name: a}\nnodeSelector: {pool: nodes}\ntolerations: [{key: nodes}]\n"
 	for values, want := range map[string][]string{
 		nodes: {`"limits":{"cpu":"500m","memory":"512Mi"}`, `"sidecar.istio.io/inject":"false"`, `"linkerd.io/inject":"disabled"`, `"pool":"nodes"`, `"key":"nodes"`, `"runAsNonRoot":true`, `"drop":["ALL"]`},
 		nodes + `jobs: {resources: {limits: {cpu: 2}}, podLabels: {team: a, sidecar.istio.io/inject: "true"}, podAnnotations: {b: c}, nodeSelector: {pool: jobs},
@@ -49,7 +49,7 @@ func TestJobsSuitAManagedNamespace(t *testing.T) {
 	} {
 		all := chartObjects(t, values)
 		pods := jobPods(all)
-		if len(pods) != 5 {
+		if len(pods) != 6 {
 			t.Errorf("%d jobs", len(pods))
 		}
 		for name, pod := range pods {
@@ -334,12 +334,16 @@ func TestHelmTestCanConnect(t *testing.T) {
 
 // TestJobsTryAgain: a network plugin may refuse the first connections of each new pod, so a new pod is no second try.
 func TestJobsTryAgain(t *testing.T) {
-	all := chartObjects(t, withBackups+"upgradeCheck: {timeoutSeconds: 77}")
+	all := chartObjects(t, withBackups+"upgradeCheck: {timeoutSeconds: 77}\ndefinitions: {name: a}\napply: {timeoutSeconds: 88}")
 	for name, pod := range jobPods(all) {
 		switch {
 		case strings.Contains(name, "-upgrade-check"):
 			if got := valueAt(pod, "spec.containers.check.env.SHOAL_UPGRADE_TIMEOUT_SECONDS.value"); got != "77" || valueAt(all[name], "spec.activeDeadlineSeconds") != 77.0 {
 				t.Errorf("%s is told the deadline %v", name, got)
+			}
+		case strings.Contains(name, "-apply"):
+			if args := fmt.Sprint(valueAt(pod, "spec.containers.apply.args")); !strings.Contains(args, "--timeout=88s") || valueAt(all[name], "spec.activeDeadlineSeconds") != 88.0 {
+				t.Errorf("%s has the arguments %s", name, args)
 			}
 		case strings.Contains(name, "-backup"):
 			if valueAt(pod, "spec.containers.backup.env.SHOAL_API_RETRY_FOR.value") == nil {

@@ -128,7 +128,7 @@ func awaitSecondSignal(signals <-chan os.Signal, atFirst func()) {
 
 func rootCommand() *cobra.Command {
 	root := cli.Root("A clustered MQTT broker that acknowledges only what a majority has stored", pubsub.Commands(), operate.Commands(nodecmd.ClusterCommands()...), []*cobra.Command{
-		nodecmd.Init(), nodecmd.Serve(), nodecmd.Dev(), nodecmd.Config(), nodecmd.User(), nodecmd.FencingAgent(), kube.SecretsCommand(),
+		nodecmd.Init(), nodecmd.Serve(), nodecmd.Dev(), nodecmd.Config(), nodecmd.User(), nodecmd.FencingAgent(), kube.SecretsCommand(), kube.ApplyCommand(),
 		kube.WithUpgradeCheck(versionCommand(), nodecmd.ConfigErrors), nodecmd.Completion(), nodecmd.ManPages(),
 	})
 	groupCommands(root)

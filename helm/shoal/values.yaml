@@ -136,6 +136,25 @@ histories: []
 #  - {name: plant, topics: ["plant/#"], max-age: 7d}
 #  - {name: gateways, topics: ["gateways/#"], device: [deviceId], time: [ts]}
 
+# Users, rules, limits, histories and connectors, as docs/reference/definitions.md writes them: the keys
+# themselves, or a file, with --set-file definitions=plant.yaml. A job applies them after each install,
+# upgrade and rollback, which restarts no node. It needs httpAPI.existingSecret, whose token must have
+# the role admin. The secrets of new users go to the secret <release>-new-users.
+definitions: null
+
+# How that job runs shoal apply.
+apply:
+  # Further files by name, such as a table of devices. Those that end in .yaml are applied too.
+  files: {}
+  # Variables for the secrets of connectors, which the definitions name as env:ARCHIVE_URL.
+  env: []
+  #  - {name: ARCHIVE_URL, valueFrom: {secretKeyRef: {name: postgres-app, key: uri}}}
+  prune: false  # delete what the definitions had, and no longer have
+  force: false  # also make changes that delete messages; set it for one upgrade only
+  takeOver: false  # also manage what an apply of another name manages
+  noCheck: false  # do not connect to the targets of new or changed connectors first
+  timeoutSeconds: 600  # how long it waits for the nodes; helm has its own --timeout
+
 # Further flags of shoal serve, such as ["--name=value"].
 extraArgs: []
 
@@ -249,7 +268,7 @@ upgradeCheck:
   # Lets the upgrade that fixes a faulty secret pass: the hash that the job's refusal has.
   ignoreSecret: ""
 
-# For the pods of all jobs: upgrade check, secrets, backups and helm test.
+# For the pods of all jobs: upgrade check, secrets, definitions, backups and helm test.
 jobs:
   resources:
     requests: {cpu: 50m, memory: 64Mi}

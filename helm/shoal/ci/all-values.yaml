@@ -42,6 +42,8 @@ networkPolicy: {enabled: true, meshPorts: [15008], egress: [{to: [{podSelector: 
 connectors: [{name: history, topics: ["plant/#"], max-queued-messages: 5000000, postgres: {url-file: /etc/shoal/connectors/postgres-app/uri, table: readings}}]
 connectorSecrets: [postgres-app]
 histories: [{name: plant, topics: ["plant/#"], max-age: 7d, max-bytes: 5GiB}]
+definitions: {name: plant, histories: [{name: lines, topics: ["lines/#"]}], limits: {users: {app: {client: {max-queued-messages: 5000000}}}}}
+apply: {files: {more.yaml: "name: plant"}, env: [{name: ARCHIVE_URL, valueFrom: {secretKeyRef: {name: postgres-app, key: uri}}}], prune: true, force: true, takeOver: true, noCheck: true, timeoutSeconds: 900}
 initContainers: [{name: first, image: busybox}]
 sidecars: [{name: second, image: busybox}]
 extraEnvFrom: [{secretRef: {name: more}}]

@@ -233,6 +233,7 @@ ports:
 {{- end }}
 {{- include "shoal.checkClients" . }}
 {{- include "shoal.checkConnectors" . }}
+{{- include "shoal.checkDefinitions" . }}
 {{- include "shoal.checkNodes" . }}
 {{- include "shoal.checkService" . }}
 {{- include "shoal.checkUpgrade" . }}

@@ -13,7 +13,7 @@
 {{- $added := include "shoal.addedValues" . | fromYaml }}
 {{- include "shoal.fill" (dict "to" $values "from" $added "deep" $reused) }}
 {{- /* With --reuse-values, a group that the installed chart lacks has only what the user has set. */}}
-{{- range list "scaleDown" "jobs" }}{{ include "shoal.fill" (dict "to" (get $values .) "from" (get $added .)) }}{{ end }}
+{{- range list "scaleDown" "jobs" "apply" }}{{ include "shoal.fill" (dict "to" (get $values .) "from" (get $added .)) }}{{ end }}
 {{- include "shoal.fill" (dict "to" $values.auth "from" (dict "allowAnonymous" false)) }}
 {{- include "shoal.fill" (dict "to" $values.nodes "from" (dict "wildcards" false)) }}
 {{- include "shoal.fill" (dict "to" $values.listeners.mqtt "from" (dict "enabled" false)) }}
@@ -65,6 +65,7 @@ configFile: {}
 connectors: []
 connectorSecrets: []
 histories: []
+apply: {files: {}, env: [], prune: false, force: false, takeOver: false, noCheck: false, timeoutSeconds: 600}
 service: {nodePorts: {}, spec: {}}
 ingress: {enabled: false, className: "", annotations: {}, hosts: [], tls: [], anyPath: false}
 gateway: {parentRefs: [], hostnames: [], anyPath: false}

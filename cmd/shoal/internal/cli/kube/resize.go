@@ -85,7 +85,10 @@ func (c *Cluster) retry(ctx context.Context, try func() error) error {
 }
 
 // refusal is an answer that will be the same the next time.
-type refusal struct{ error }
+type refusal struct {
+	error
+	status int
+}
 
 var direct = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 
@@ -111,7 +114,7 @@ func (c *Cluster) call(parent context.Context, timeout time.Duration, method, ad
 	var p types.Problem
 	_ = json.Unmarshal(text, &p) // then the status is all that is known
 	if err = errors.New(cmp.Or(p.Detail, answer.Status)); answer.StatusCode < http.StatusInternalServerError {
-		err = refusal{err}
+		err = refusal{err, answer.StatusCode}
 	}
 	return nil, err
 }

@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"crypto/tls"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"net/http/httputil"
@@ -149,13 +151,7 @@ func (a *apiServer) job(values, addr string) (said string, err error) {
 			}
 		}
 	}
-	defer func(former string) { serviceAccount = former }(serviceAccount)
-	serviceAccount = a.dir + "/"
-	must(os.WriteFile(serviceAccount+"token", []byte(a.run("", "kubectl", "create", "token", "shoal-upgrade-check")), 0o600))
-	must(os.WriteFile(serviceAccount+"namespace", []byte("default"), 0o600))
-	host, port, _ := net.SplitHostPort(addr)
-	a.t.Setenv("KUBERNETES_SERVICE_HOST", host)
-	a.t.Setenv("KUBERNETES_SERVICE_PORT", port)
+	defer a.beInPod("shoal-upgrade-check", addr)()
 	var out strings.Builder
 	u.checkConfig = nodecmd.ConfigErrors
 	err = u.run(a.t.Context(), writerFunc(func(text string) {
@@ -165,6 +161,18 @@ func (a *apiServer) job(values, addr string) (said string, err error) {
 		out.WriteString(text)
 	}))
 	return fmt.Sprint(out.String(), err), err
+}
+
+// beInPod gives this process the token of a service account, and the address of the server, until leave is called.
+func (a *apiServer) beInPod(account, addr string) (leave func()) {
+	former := serviceAccount
+	serviceAccount = a.dir + "/"
+	must(os.WriteFile(serviceAccount+"token", []byte(a.run("", "kubectl", "create", "token", account)), 0o600))
+	must(os.WriteFile(serviceAccount+"namespace", []byte("default"), 0o600))
+	host, port, _ := net.SplitHostPort(addr)
+	a.t.Setenv("KUBERNETES_SERVICE_HOST", host)
+	a.t.Setenv("KUBERNETES_SERVICE_PORT", port)
+	return func() { serviceAccount = former }
 }
 
 // expect runs the job, which must say want, and returns all that it says.
@@ -190,6 +198,7 @@ func TestJobWithAPIServer(t *testing.T) {
 	}
 	for name, check := range map[string]func(*apiServer){
 		"late network":      checkLateNetwork,
+		"new users":         checkNewUsers,
 		"own secret":        checkOwnSecret,
 		"server-side apply": func(a *apiServer) { checkAutoscalingTurnedOn(a, serverSide) },
 		"client-side apply": func(a *apiServer) { checkAutoscalingTurnedOn(a, []string{"--field-manager=argocd-controller"}) },
@@ -223,6 +232,28 @@ func checkLateNetwork(a *apiServer) {
 	}
 	if said, err := a.job("image: {tag: next}", late.Addr); err != nil || !strings.Contains(said, "restarts 3 pods") {
 		a.t.Errorf("the job says:\n%s", said)
+	}
+}
+
+// checkNewUsers: Kubernetes takes the objects of the job for definitions, whose rights reach its own secret and no other.
+func checkNewUsers(a *apiServer) {
+	a.run(render("httpAPI: {existingSecret: api}\ndefinitions: {name: plant}")["definitions.yaml"], "kubectl", append([]string{"apply", "-f", "-"}, serverSide...)...)
+	a.run("", "kubectl", "create", "secret", "generic", "api")
+	defer a.beInPod("shoal-apply", a.addr)()
+	k, err := inCluster(time.Now().Add(10*time.Second), io.Discard)
+	must(err)
+	secrets := &userSecrets{ctx: a.t.Context(), kubernetes: k, name: "shoal-new-users"}
+	first, err := secrets.Provide([]string{"ann"})
+	must(err)
+	again, err := secrets.Provide([]string{"ann", "bob"})
+	if err = errors.Join(err, secrets.Confirm(nil)); err != nil || again[0] != first[0] {
+		a.t.Errorf("%q, and then %q: %v", first, again, err)
+	}
+	if keys := a.run("", "kubectl", "get", "secret", "shoal-new-users", "-o=go-template={{range $key, $_ := .data}}{{$key}} {{end}}"); keys != secretsKey {
+		a.t.Errorf("the secret has %s", keys)
+	}
+	if code, _ := k.call(a.t.Context(), http.MethodGet, k.path("secrets", "api"), nil, nil); code != http.StatusForbidden {
+		a.t.Errorf("a request for another secret gets %d", code)
 	}
 }
 
