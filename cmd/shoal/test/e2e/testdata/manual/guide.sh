@@ -97,6 +97,14 @@ await printed SYS/broker/version
 #: before can-lose --restart 10.0.0.2
 await shoal cluster can-lose 10.0.0.2
 
+#: before # the plan
+for file in common staging; do fenced "# $file.yaml" >$file.yaml; done
+
+#: refused # the plan
+
+#: refused # fails, and names the change
+printed 'change user test-press'
+
 #: refused # the same for the oldest message
 
 #: interrupt shoal trace
