@@ -20,6 +20,7 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/devices"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/histories/readings"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/message/sparkplug"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/plan"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -176,6 +177,7 @@ func attachWillingBackend(t *testing.T, s *Server) {
 	s.backend.Histories = willingHistories{}
 	s.backend.Connectors = willingConnectors{}
 	s.backend.Users, s.backend.Logins = willingUsers{}, oneLogin{}
+	s.backend.Definitions = &plan.Planner{IsUpgraded: func() bool { return true }}
 }
 
 func validRequest(e *endpoint) (path, body string) {

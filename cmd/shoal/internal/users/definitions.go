@@ -66,6 +66,7 @@ func (k Definitions) Plan(ctx context.Context, d *plan.Draft) error {
 	p.planLists()
 	p.planUsers()
 	p.planDefault()
+	p.noteAbandoned()
 	if k.PlanLimits != nil {
 		planned := make([]PlannedUser, len(p.users))
 		for i, e := range p.users {
@@ -282,6 +283,26 @@ func (p *planner) noteKept(name string, old, given, want *shoalpb.User) {
 	}
 	if old != nil && len(given.Secrets) > 0 && !slices.Contains(hashesOf(old), given.Secrets[0].Hash) {
 		p.Note(types.KindUser, name, "exists and keeps its secrets, so the one that was generated for it does not work")
+	}
+}
+
+// noteAbandoned warns of pruned groups that keep members, such as devices that were added by hand.
+func (p *planner) noteAbandoned() {
+	joined := map[string]int{}
+	for _, e := range p.users {
+		for _, g := range e.old.GetGroups() {
+			joined[g]--
+		}
+		for _, g := range e.want.GetGroups() {
+			joined[g]++
+		}
+	}
+	for _, e := range p.lists {
+		if c := e.Change; c != nil && c.Kind == types.KindGroup && c.Action == types.ActionDelete && p.newRights[c.Name] {
+			if left := p.all.Group(c.Name).Members + joined[c.Name]; left > 0 {
+				p.Note(c.Kind, c.Name, fmt.Sprintf("its members that stay lose its rules: %d", left))
+			}
+		}
 	}
 }
 

@@ -183,6 +183,7 @@ func TestAnswersAreAsDescribed(t *testing.T) {
 		client.ask(200, "POST", "/api/v1/retained/previews", `{"topics": ["site/1", "site/2"]}`, nil)
 		client.askHistories()
 		client.askDefinitions()
+		client.askApply()
 		client.askConnectors(a, b, c)
 		var loss report.Loss
 		eventually(t, "node a may stop", func() bool {

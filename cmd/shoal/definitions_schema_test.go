@@ -1,0 +1,11 @@
+package main
+
+import (
+	"testing"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/definitions"
+)
+
+func TestDefinitionsSchemaPage(t *testing.T) {
+	checkGeneratedPage(t, "definitions.schema.json", string(definitions.Schema()))
+}

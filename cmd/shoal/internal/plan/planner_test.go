@@ -1,0 +1,132 @@
+package plan
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
+)
+
+// shelf is a Kind of users that have only a description. Deleting one deletes a message.
+type shelf map[string]*Thing
+
+func described(text, manager string) *Thing {
+	return &Thing{Fields: []Field{{Name: "description", Value: text}}, ManagedBy: manager}
+}
+
+func (s shelf) Plan(_ context.Context, d *Draft) error {
+	compare := func(name string, want *Thing) {
+		if c := d.Compare(types.KindUser, name, s[name], want); c != nil {
+			c.DeletesMessages = want == nil
+			d.Step(ChangeAccess, func(context.Context) error {
+				if s[name] = want; want == nil {
+					delete(s, name)
+				}
+				return nil
+			}, c)
+		}
+	}
+	for _, u := range d.Definitions.Users {
+		if d.Define(types.KindUser, u.Name) {
+			compare(u.Name, described(u.Description, d.Name()))
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(s)) {
+		if !d.IsDefined(types.KindUser, name) {
+			compare(name, nil)
+		}
+	}
+	return nil
+}
+
+func (s shelf) Export(_ context.Context, into *types.Definitions, selects func(string) bool) error {
+	for _, name := range slices.Sorted(maps.Keys(s)) {
+		if selects(s[name].ManagedBy) {
+			into.Users = append(into.Users, types.UserDefinition{Name: name})
+		}
+	}
+	return nil
+}
+
+func plannerOf(s shelf) *Planner {
+	return &Planner{Kinds: []Kind{s}, IsUpgraded: func() bool { return true }}
+}
+
+func TestWhatHappensToAThing(t *testing.T) {
+	named := []types.UserDefinition{{Name: "u", Description: "a"}}
+	for _, x := range []struct {
+		have    *Thing
+		defined []types.UserDefinition
+		request types.Apply
+		want    string
+	}{
+		{nil, named, types.Apply{}, "create"},
+		{described("a", "ours"), named, types.Apply{}, ""},
+		{described("b", "ours"), named, types.Apply{}, "change"},
+		{described("a", ""), named, types.Apply{}, "adopt"},
+		{described("b", ""), named, types.Apply{}, "change"},
+		{described("a", "theirs"), named, types.Apply{Force: true}, `is managed by the apply "theirs"`},
+		{described("a", "theirs"), named, types.Apply{TakeOver: true}, "adopt"},
+		{described("a", "ours"), nil, types.Apply{}, "leftover"},
+		{described("a", "ours"), nil, types.Apply{Prune: true}, "--force"},
+		{described("a", "ours"), nil, types.Apply{Prune: true, Force: true}, "delete"},
+		{described("a", ""), nil, types.Apply{Prune: true, Force: true}, ""},
+		{described("a", "theirs"), nil, types.Apply{Prune: true, Force: true, TakeOver: true}, ""},
+		{nil, append(named, named...), types.Apply{}, "is defined twice"},
+		{nil, named, types.Apply{Planned: []string{}}, "since the plan was made"},
+	} {
+		s := shelf{}
+		if x.have != nil {
+			s["u"] = x.have
+		}
+		x.request.Definitions = types.Definitions{Name: "ours", Users: x.defined}
+		p, err := plannerOf(s).Apply(t.Context(), x.request)
+		got, isWritten := "", s["u"] != x.have
+		if err != nil {
+			got = err.Error()
+		} else if len(p.Changes) > 0 {
+			got = p.Changes[0].Action
+		}
+		if !strings.Contains(got, x.want) || x.want == "" && got != "" || isWritten != slices.Contains([]string{"create", "change", "adopt", "delete"}, x.want) {
+			t.Errorf("%+v with %+v: %q, written %t; want %q", x.have, x.request, got, isWritten, x.want)
+		}
+	}
+}
+
+func TestSecretsAreComparedButNotShown(t *testing.T) {
+	with := func(secret string) *Thing {
+		return &Thing{Fields: []Field{{Name: "url", Value: secret, IsSecret: true}}}
+	}
+	if got := fmt.Sprint(Diff(with("a"), with("b")), Diff(with("a"), with("a")), Diff(with("a"), nil)); got != "[{url (secret) (secret)}] [] [{url (secret) }]" {
+		t.Error(got)
+	}
+	if ID("k", "n", "change", with("a")) != ID("k", "n", "change", with("b")) {
+		t.Error("an id would confirm a guess")
+	}
+}
+
+func TestNameOfAnExport(t *testing.T) {
+	for _, x := range []struct{ managers, asked, want string }{
+		{"a,", "", "a 2"}, {"a,b", "", " 2"}, {"a,b", "b", "b 1"}, {"default,", "", " 2"},
+	} {
+		s := shelf{}
+		for i, manager := range strings.Split(x.managers, ",") {
+			s[fmt.Sprint(i)] = described("", manager)
+		}
+		if d, _ := plannerOf(s).Export(t.Context(), x.asked); fmt.Sprint(d.Name, " ", len(d.Users)) != x.want {
+			t.Errorf("%+v: %+v", x, d)
+		}
+	}
+}
+
+func TestNoApplyDuringAnUpgrade(t *testing.T) {
+	p := &Planner{IsUpgraded: func() bool { return false }}
+	if _, err := p.Plan(t.Context(), types.Apply{}); !errors.As(err, new(Conflict)) {
+		t.Error(err)
+	}
+}
