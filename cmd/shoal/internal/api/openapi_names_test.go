@@ -21,6 +21,10 @@ import (
 // schemaNames has the types whose schemas have another name. Generated clients use these names, so they must stay.
 var schemaNames = map[reflect.Type]string{
 	reflect.TypeFor[acl.Spec]():                         "Rule",
+	reflect.TypeFor[types.ConnectorDefinition]():        "DefinedConnector",
+	reflect.TypeFor[types.Apply]():                      "ApplyRequest",
+	reflect.TypeFor[types.Change]():                     "PlanChange",
+	reflect.TypeFor[types.Remark]():                     "PlanRemark",
 	reflect.TypeFor[report.Page[types.TrafficSample]](): "Traffic",
 	reflect.TypeFor[report.Page[histories.Status]]():    "HistoryPage",
 	reflect.TypeFor[report.Page[types.Group]]():         "UserGroupPage",
