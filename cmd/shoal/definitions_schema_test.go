@@ -7,5 +7,5 @@ import (
 )
 
 func TestDefinitionsSchemaPage(t *testing.T) {
-	checkGeneratedPage(t, "definitions.schema.json", string(definitions.Schema()))
+	checkGeneratedPage(t, "docs/definitions.schema.json", string(definitions.Schema()))
 }

@@ -170,8 +170,11 @@ func allRights(all *directory.Users) map[string]string {
 // TestApplyGoesFromOldRightsToNew: after each entry, everybody has the rights of before or of after, also if the apply is cut
 // short. The result is that of the second definitions alone, as the plan has said, and a further run writes nothing.
 func TestApplyGoesFromOldRightsToNew(t *testing.T) {
-	paged := 0
-	for seed := range uint64(24) {
+	seeds, paged := uint64(24), uint64(0)
+	if testing.Short() {
+		seeds = 4
+	}
+	for seed := range seeds {
 		r := rand.New(rand.NewPCG(seed, 128))
 		a := randomDefinitions(r, types.Definitions{})
 		b := randomDefinitions(r, a)
@@ -230,7 +233,7 @@ func TestApplyGoesFromOldRightsToNew(t *testing.T) {
 			t.Errorf("seed %d: a second run makes %d changes", seed, len(again.Changes))
 		}
 	}
-	if paged < 10 {
+	if paged < seeds/2 {
 		t.Errorf("only %d applies have taken several entries", paged)
 	}
 }

@@ -127,7 +127,7 @@ func TestApplyFromGit(t *testing.T) {
 		}
 		c.apply(p, 3, second, "--dry-run")
 		expectLines(t, c.apply(p, 0, second, "--prune"), "delete user b: groups devices\n", "1 deleted, 2 unchanged")
-		b.ExpectDisconnect(packet.CodeNotAuthorized)
+		b.ExpectDisconnect(packet.CodeAdministrativeAction)
 		if !isPublished(a, "plant/a", false) || !isPublished(n.login(packet.CodeSuccess, "by-hand", byHand, "h"), "news", false) {
 			t.Error("the others have lost their rights")
 		}

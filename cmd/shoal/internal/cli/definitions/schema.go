@@ -62,7 +62,7 @@ func schemaOf(t reflect.Type, shared schema) schema {
 	keys := schema{"<<": true}
 	addKeys(keys, t, shared)
 	object := schema{"type": "object", "properties": keys, "additionalProperties": false}
-	if t.Name() == "" {
+	if t.Name() == "" || strings.Contains(t.Name(), "[") { // the name of a generic type is no key
 		return object
 	}
 	shared[t.String()] = object
