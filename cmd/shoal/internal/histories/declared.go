@@ -17,7 +17,6 @@ import (
 	"github.com/shoalmq/shoal/cluster/task"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/declared"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/histories/definition"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/plan"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -189,12 +188,12 @@ func (s *Service) declare(ctx context.Context, written Definition, isDecision bo
 			return false, err
 		}
 	}
-	if changes := plan.Diff(thingOf(now), thingOf(want)); isNews && changes != nil {
-		s.log.Info("this node's configuration has changed a history", "history", d.Name, "changes", plan.Text(changes))
+	if changes := differences(now, want); isNews && changes != "" {
+		s.log.Info("this node's configuration has changed a history", "history", d.Name, "changes", changes)
 	}
 	if !holds {
 		s.log.Warn("a history keeps more than this node's configuration says, and is not narrowed", "history", d.Name,
-			"not_changed", plan.Text(plan.Diff(thingOf(want), thingOf(d))), "remedy", "correct the configuration, or narrow the history with: shoal history change "+d.Name)
+			"not_changed", differences(want, d), "remedy", "correct the configuration, or narrow the history with: shoal history change "+d.Name)
 	}
 	return holds, nil
 }

@@ -59,13 +59,15 @@ func textOf(n *yaml.Node) string {
 	return strings.TrimSpace(string(text))
 }
 
-// Text returns changes in one line, such as "topics a/#, max-age 1h -> 2h".
-func Text(changes []types.FieldChange) string {
+// Texts returns a text for each field, such as "max-age 1h -> 2h". A thing that is created or deleted has only one value.
+func Texts(action string, changes []types.FieldChange) []string {
 	texts := make([]string, len(changes))
-	for i, c := range changes {
-		if texts[i] = c.Name + " " + c.New; c.Old != "" {
-			texts[i] = c.Name + " " + c.Old + " -> " + cmp.Or(c.New, "(none)")
+	for i, f := range changes {
+		if action == types.ActionCreate || action == types.ActionDelete {
+			texts[i] = f.Name + " " + f.Old + f.New
+		} else {
+			texts[i] = f.Name + " " + cmp.Or(f.Old, "(none)") + " -> " + cmp.Or(f.New, "(none)")
 		}
 	}
-	return strings.Join(texts, ", ")
+	return texts
 }

@@ -1,6 +1,11 @@
 package plan
 
-import "testing"
+import (
+	"strings"
+	"testing"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
+)
 
 func TestEveryDifferenceOfKeysIsAChange(t *testing.T) {
 	type route struct{ From, To string }
@@ -18,11 +23,11 @@ func TestEveryDifferenceOfKeysIsAChange(t *testing.T) {
 	}{
 		{keys{Topics: []string{"a", "b"}}, keys{Topics: []string{"a", "b"}}, ""},
 		{keys{Topics: []string{"a", "b"}}, keys{Topics: []string{"a, b"}}, `topics a, b -> "a, b"`},
-		{keys{Topics: []string{"a"}}, keys{Target: &target{}}, "target {}, topics a -> (none)"},
-		{keys{}, keys{Target: &target{Columns: map[string]string{"x": "", "z": "1"}}}, `target.columns.x "", target.columns.z 1`},
-		{keys{}, keys{Target: &target{Routes: []route{{"a", "b"}}}}, "target.routes [{from: a, to: b}]"},
+		{keys{Topics: []string{"a"}}, keys{Target: &target{}}, "target (none) -> {}; topics a -> (none)"},
+		{keys{}, keys{Target: &target{Columns: map[string]string{"x": "", "z": "1"}}}, `target.columns.x (none) -> ""; target.columns.z (none) -> 1`},
+		{keys{}, keys{Target: &target{Routes: []route{{"a", "b"}}}}, "target.routes (none) -> [{from: a, to: b}]"},
 	} {
-		if got := Text(Diff(&Thing{Fields: FieldsOf(tc.have)}, &Thing{Fields: FieldsOf(tc.want)})); got != tc.changes {
+		if got := strings.Join(Texts(types.ActionChange, Diff(&Thing{Fields: FieldsOf(tc.have)}, &Thing{Fields: FieldsOf(tc.want)})), "; "); got != tc.changes {
 			t.Errorf("got %s, want %s", got, tc.changes)
 		}
 	}

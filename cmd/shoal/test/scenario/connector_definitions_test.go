@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -39,6 +40,9 @@ type hooks struct {
 	t   *testing.T
 	mu  sync.Mutex
 	got []string // "host user payload"
+	// opened counts the connections. Each takes closeTime to end.
+	opened    atomic.Int32
+	closeTime time.Duration
 }
 
 // hook has the fields and the check of files of the real driver.
@@ -62,9 +66,10 @@ func (h *hooks) newKind(c *config.Connector) (string, connector.Kind, error) {
 
 func (h *hook) Mapping() *mapping.Mapping { return h.mapping }
 func (h *hook) Position() (uint64, bool)  { return 0, false }
-func (h *hook) Close()                    {}
+func (h *hook) Close()                    { time.Sleep(h.all.closeTime) }
 
 func (h *hook) Open(ctx context.Context, _ target.Source) (target.Writer, error) {
+	h.all.opened.Add(1)
 	return h, h.Check(ctx)
 }
 

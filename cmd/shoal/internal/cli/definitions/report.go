@@ -16,6 +16,7 @@ import (
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/plan"
 )
 
 // Report is the result of a Run.
@@ -138,18 +139,13 @@ func describeChange(c *types.Change) string {
 
 // DescribeFields returns the old and new values of a thing in one line.
 func DescribeFields(action string, fields []types.FieldChange) string {
-	texts := make([]string, len(fields))
+	fields = slices.Clone(fields)
 	for i, f := range fields {
 		if f.Name == "rules" {
-			f = differingRules(f)
-		}
-		if action == types.ActionCreate || action == types.ActionDelete {
-			texts[i] = f.Name + " " + f.Old + f.New
-		} else {
-			texts[i] = f.Name + " " + cmp.Or(f.Old, "(none)") + " -> " + cmp.Or(f.New, "(none)")
+			fields[i] = differingRules(f)
 		}
 	}
-	return strings.Join(texts, "; ")
+	return strings.Join(plan.Texts(action, fields), "; ")
 }
 
 // differingRules leaves out the rules with which two lists begin and end alike, and writes the others as in a file.

@@ -6,6 +6,7 @@ import { Preview } from "./connector_preview.tsx";
 import { Check, FormDialog, Input, messageOf, type Values } from "./form.tsx";
 import { href } from "./hooks.js";
 import type { ConnectorDefinition, ConnectorDraft } from "./model.ts";
+import { FromFile, type Origin } from "./origin.tsx";
 import { Field, Notice } from "./parts.jsx";
 
 const fileKeys = ["url-file", "password-file", "secret-file", "headers-file", "ca", "cert", "key"];
@@ -111,7 +112,7 @@ export function AddConnector({ close }: { close: () => void }): VNode {
   );
 }
 
-export function EditConnector({ name, topics = [], close }: { name: string; topics?: string[]; close: () => void }): VNode {
+export function EditConnector({ name, origin, topics = [], close }: { name: string; origin: Origin; topics?: string[]; close: () => void }): VNode {
   const [stored, setStored] = useState<{ data?: ConnectorDefinition; error?: string }>({});
   // It is read once, so that the revision stays that of the text in the form.
   useEffect(() => void get("connector/definition", { name }).then((data) => setStored({ data }), (e) => setStored({ error: messageOf(e) })), [name]);
@@ -122,19 +123,21 @@ export function EditConnector({ name, topics = [], close }: { name: string; topi
   return (
     <FormDialog title={`Edit ${name}`} action="Save" submit={edit} close={close}>
       <input type="hidden" name="name" value={name} />
+      <FromFile of={origin} />
       {stored.error && <Notice tone="bad">{stored.error}.</Notice>}
       {stored.data && <><Keys of={stored.data} /><Last filters={() => topics} /></>}
     </FormDialog>
   );
 }
 
-export function RemoveConnector({ name, clashes, close }: { name: string; clashes: boolean; close: () => void }): VNode {
+export function RemoveConnector({ name, origin, clashes, close }: { name: string; origin: Origin; clashes: boolean; close: () => void }): VNode {
   const remove = async (v: Values): Promise<undefined> => {
     await post("connector/remove", { name, force: v.text("force") !== "" });
     location.hash = href("connectors");
   };
   return (
     <FormDialog title={`Remove ${name}?`} action="Remove" danger submit={remove} close={close}>
+      {!clashes && <FromFile of={origin} />}
       <p>{clashes ? "Only the cluster's definition is deleted. The connector goes on with that in the files." : "Its definition, secrets and queue are deleted. Nothing changes in its target."}</p>
       {!clashes && <Check label="Delete its queued and rejected messages" name="force" />}
     </FormDialog>

@@ -3,11 +3,15 @@ import { get, post } from "./api.js";
 import { AddConnector, EditConnector, RemoveConnector } from "./connector_form.tsx";
 import { bytes, clock, count, leaderless, list, plural, seconds, visible } from "./format.js";
 import { href, useList, usePoll } from "./hooks.js";
+import { FileBadge, FromFile } from "./origin.tsx";
 import { Badge, Confirm, More, Notice, Page, Scroll, Stale, Tile } from "./parts.jsx";
 import { Queue } from "./queued.tsx";
 import { ofLimit } from "./queue.ts";
 import { may } from "./role.ts";
 import { Th, useSort } from "./table.tsx";
+
+// A connector without a kind has no definition at all.
+const originOf = (c) => ({ managed_by: c?.managed_by, declared: Boolean(c?.clashes_on || (c?.kind && !c.in_cluster)) });
 
 const columns = { name: (c) => c.name, kind: (c) => c.kind, state: (c) => c.state, node: (c) => c.node, queued: (c) => c.queued, setAside: (c) => c.set_aside };
 
@@ -55,7 +59,7 @@ export function Connectors() {
           </thead>
           <tbody>{table.items.map((c) => (
             <tr key={c.name}>
-              <th scope="row" class="id"><a href={href("connectors", c.name)}>{c.name}</a></th>
+              <th scope="row" class="id"><a href={href("connectors", c.name)}>{c.name}</a><FileBadge of={originOf(c)} /></th>
               <td class="optional">{c.kind}</td>
               <td><State of={c} />{c.rewinding && <Badge>rewinding</Badge>}</td>
               <td class="optional">{c.node}</td>
@@ -91,6 +95,7 @@ export function Connector({ route: { item: name } }) {
       <Stale {...poll} />
       {c && (
         <>
+          <FromFile of={originOf(c)} />
           <Problems of={c} />
           <dl class="tiles">
             <Tile label="State" value={c.state} tone={tones[c.state]} note={c.node && `on node ${c.node}`} />
@@ -106,8 +111,8 @@ export function Connector({ route: { item: name } }) {
           {may("read") && <Queue key={name} of={{ connector: name }} />}
         </>
       )}
-      {asked === "edit" && <EditConnector name={name} topics={c?.topics} close={close} />}
-      {asked === "remove" && <RemoveConnector name={name} clashes={Boolean(c?.clashes_on)} close={close} />}
+      {asked === "edit" && <EditConnector name={name} origin={originOf(c)} topics={c?.topics} close={close} />}
+      {asked === "remove" && <RemoveConnector name={name} origin={originOf(c)} clashes={Boolean(c?.clashes_on)} close={close} />}
       {(asked === "pause" || asked === "resume") && (
         <Confirm title={`${asked === "pause" ? "Pause" : "Resume"} ${name}?`} action={asked === "pause" ? "Pause" : "Resume"} run={steer} close={close}>
           <p>{asked === "pause" ? "It queues its messages until it is resumed." : "It writes its queued messages."}</p>

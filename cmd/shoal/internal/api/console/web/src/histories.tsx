@@ -8,6 +8,7 @@ import { type Health, ProblemsOf } from "./health.tsx";
 import { KeysDialog, keysText } from "./history_keys.tsx";
 import { href, type Route, usePoll } from "./hooks.js";
 import type { History } from "./model.ts";
+import { FileBadge, FromFile } from "./origin.tsx";
 import { Confirm, Field, Notice, Page, Scroll, Stale, Tile } from "./parts.jsx";
 import { useHistories } from "./past.ts";
 import { amountText, parseAmount, timeUnits, typedTimeUnits, type Units } from "./range.ts";
@@ -58,7 +59,7 @@ export function Histories(): VNode {
           </thead>
           <tbody>{table.items.map((h) => (
             <tr key={h.name}>
-              <th scope="row" class="id"><a href={href("histories", h.name)}>{h.name}</a></th>
+              <th scope="row" class="id"><a href={href("histories", h.name)}>{h.name}</a><FileBadge of={h} /></th>
               <td><Filters topics={h.topics.slice(0, listedFilters)} />{h.topics.length > listedFilters && ` and ${h.topics.length - listedFilters} more`}</td>
               <td class="number">{count(h.messages)}</td>
               <td class="number">{bytes(h.bytes)}<span class="optional muted"> {ofMaxSize(h)}</span></td>
@@ -91,7 +92,7 @@ export function HistoryPage({ route: { item: name = "" }, health }: { route: Rou
     </>}>
       {isGone ? <Notice>There is no such history.</Notice> : <Stale error={poll.error} at={poll.at} />}
       {h && <>
-        {h.declared && <Notice tone="plain">The configuration declares this history. Change it there, and take it out there before you remove it.</Notice>}
+        <FromFile of={h} />
         <ProblemsOf health={health} kind="history" name={name} />
         <dl class="tiles">
           <Tile label="Messages" value={count(h.messages)} note={h.missing ? <span class="bad">{count(h.missing)} unreadable</span> : undefined} />
@@ -120,6 +121,7 @@ export function HistoryPage({ route: { item: name = "" }, health }: { route: Rou
       </>}
       {asked?.action === "change" && (
         <FormDialog title={`Change ${name}`} action="Save" submit={(v) => changeHistory(name, v)} close={close}>
+          <FromFile of={asked.of} />
           <Definition of={asked.of} />
           <Check label={forceLabel} name="force" />
         </FormDialog>
@@ -127,6 +129,7 @@ export function HistoryPage({ route: { item: name = "" }, health }: { route: Rou
       {asked?.action === "keys" && <KeysDialog history={name} filter="" close={close} />}
       {asked?.action === "remove" && (
         <Confirm title={`Remove ${name}?`} action="Remove" danger close={close} run={async () => void await post("history/remove", { name, force: true })}>
+          <FromFile of={asked.of} />
           <p>This deletes its {plural(asked.of.messages, "message")} on all nodes. Clients and connectors that read it get nothing more.</p>
         </Confirm>
       )}

@@ -8,6 +8,7 @@ import { FormDialog, Input, messageOf } from "./form.tsx";
 import { count, plural } from "./format.js";
 import { usePoll } from "./hooks.js";
 import type { History, HistoryMember, HistoryPreview, HistoryTopicKeys } from "./model.ts";
+import { FromFile } from "./origin.tsx";
 import { Notice } from "./parts.jsx";
 import { moment } from "./plot.tsx";
 
@@ -52,7 +53,7 @@ export function KeysDialog({ close, ...initial }: { history: string; filter: str
     <FormDialog title={`Device and time in history ${name}`} action="Save" submit={save} close={close}>
       <Input onKeyDown={previewOnEnter} label="For the topics of this Topic Filter" placeholder="all topics of the history" defaultValue={initial.filter} wide
         onChange={(e) => { setFilter(e.currentTarget.value); setPicked({}); }} />
-      {history.data?.declared && <Notice tone="plain">The configuration declares this history. What you save holds until its definition there changes.</Notice>}
+      <FromFile of={history.data} />
       {last?.messages === 0 && <Notice>No recent message matches. The device and the time do not apply to Sparkplug B.</Notice>}
       {last?.payload !== undefined && <>
         <p class="hint">The last payload, on <bdi class="id">{shown(last.topic ?? "")}</bdi>:</p>

@@ -7,6 +7,7 @@ import { change, Check, Choice, FormDialog, Input, messageOf, type Values } from
 import { count } from "./format.js";
 import { href, type Route, usePoll } from "./hooks.js";
 import type { Rule, RuleFile, RuleList, UserGroup } from "./model.ts";
+import { FileBadge, FromFile } from "./origin.tsx";
 import { Badge, Confirm, Field, More, Notice, Page, Scroll, Stale } from "./parts.jsx";
 import { may } from "./role.ts";
 import { type Columns, Th, useTable } from "./table.tsx";
@@ -36,7 +37,7 @@ export function Rules(): VNode {
           <thead><tr><Th table={groups} by="name">Group</Th><Th table={groups} by="members" class="number">Members</Th><Th table={groups} by="rules" class="number">Own rules</Th></tr></thead>
           <tbody>{groups.items.map((g) => (
             <tr key={g.name}>
-              <th scope="row" class="id"><a href={href("rules", g.name)}>{shown(g.name, 256)}</a></th>
+              <th scope="row" class="id"><a href={href("rules", g.name)}>{shown(g.name, 256)}</a><FileBadge of={g} /></th>
               <td class="number">{count(g.members)}</td><td class="number">{count(g.rule_count)}</td>
             </tr>
           ))}</tbody>
@@ -83,6 +84,7 @@ export function RuleTable({ title, owner, said }: { title: string; owner: Owner;
         </div>}
       </header>
       <Stale error={error} at={at} />
+      {!owner.user && <FromFile of={list} />}
       {move.failure && <Notice tone="bad">{move.failure}.</Notice>}
       {notes(move.result?.revision === list?.revision ? move.result?.note : list?.note, said)}
       {list?.rules.length === 0 && <p class="muted">None.</p>}
@@ -157,6 +159,7 @@ function RuleDialog({ question: q, owner, close }: { question: Question; owner: 
     case "add":
       return (
         <FormDialog title="Add a rule" action="Add" close={close} submit={(v) => save("rules/add", { rule: ruleOf(v), position: v.text("place") === "first" ? 1 : undefined })}>
+          <FromFile of={q.list} />
           <Choice label="Effect" name="effect" options={[["allow", "Allow"], ["deny", "Deny"]]} />
           <Choice label="Place" name="place" options={[["last", "After the others"], ["first", "Before the others"]]} />
           <fieldset class="choices">
@@ -172,12 +175,14 @@ function RuleDialog({ question: q, owner, close }: { question: Question; owner: 
     case "text":
       return (
         <FormDialog title="Edit the rules" action="Save" close={close} submit={(v) => save("rules", v.text("yaml").trim() ? { yaml: v.text("yaml") } : { rules: [] })}>
+          <FromFile of={q.list} />
           <Field label="Rules, as in a rule file" class="wide"><textarea name="yaml" rows={14} spellcheck={false} defaultValue={toYAML(q.list)} /></Field>
         </FormDialog>
       );
     case "default":
       return (
         <FormDialog title="If no rule applies" action="Save" close={close} submit={(v) => save("rules", { default: v.text("default") })}>
+          <FromFile of={q.list} />
           <Choice label="Default" name="default" initial={q.list.default} options={[["auto", "Automatic"], ["allow", "Allow"], ["deny", "Deny"]]} />
           <p class="hint">Automatic means: {automatic}. Allow and Deny replace the rule file's default.</p>
         </FormDialog>
@@ -185,6 +190,7 @@ function RuleDialog({ question: q, owner, close }: { question: Question; owner: 
     case "remove":
       return (
         <Confirm title={`Remove rule ${q.position}?`} action="Remove" danger close={close} run={() => save("rules/remove", { position: q.position })}>
+          <FromFile of={q.list} />
           <p>This also applies to clients that are connected now.</p>
         </Confirm>
       );

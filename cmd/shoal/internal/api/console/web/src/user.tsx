@@ -7,6 +7,7 @@ import { DeviceLink, DeviceState, useDevices } from "./device.tsx";
 import { change, Check, FormDialog, outcome, type Values } from "./form.tsx";
 import { href, type Route, usePoll } from "./hooks.js";
 import type { User as Account } from "./model.ts";
+import { FromFile } from "./origin.tsx";
 import { Confirm, Notice, Page, Scroll, Stale } from "./parts.jsx";
 import { may } from "./role.ts";
 import { RuleTable } from "./rules.tsx";
@@ -32,6 +33,7 @@ export function User({ route: { item: name = "" } }: { route: Route }): VNode {
     <Page title={shown(name, 256)} intro={<a href={href("users")}>All users</a>} actions={actions}>
       {gone ? <Notice>There is no such user{data && " any more"}.</Notice> : <Stale error={error} at={at} />}
       {user && <>
+        <FromFile of={user} />
         {notes(user.note)}
         <dl class="facts">
           <dt>State</dt><dd><State user={user} /></dd>
@@ -70,7 +72,7 @@ function Dialog({ question, user, close }: { question: Question; user: Account; 
   const toggle = user.disabled ? "Enable" : "Disable";
   switch (question) {
     case "edit":
-      return <FormDialog title="Edit this user" action="Save" submit={edit} close={close}><UserFields user={user} /></FormDialog>;
+      return <FormDialog title="Edit this user" action="Save" submit={edit} close={close}><FromFile of={user} /><UserFields user={user} /></FormDialog>;
     case "secret":
       return (
         <FormDialog title="Give this user a new secret" action="Set the secret" submit={newSecret} close={close}>
@@ -82,12 +84,15 @@ function Dialog({ question, user, close }: { question: Question; user: Account; 
     case "switch":
       return (
         <Confirm title={`${toggle} this user?`} action={toggle} close={close} run={() => change("user/change", { name, disabled: !user.disabled })}>
+          {/* An apply never lifts an operator's lock. */}
+          {user.disabled && <FromFile of={user} />}
           <p>{user.disabled ? "It can log in again with its secrets." : "All nodes disconnect its clients and refuse it. Its secrets, rules and sessions stay."}</p>
         </Confirm>
       );
     case "remove":
       return (
         <FormDialog title="Remove this user?" action="Remove" danger close={close} submit={removeUser}>
+          <FromFile of={user} />
           <p>Its secrets and rules are deleted for good, and clients that logged in with them are disconnected. To refuse the name at password files and certificates too, disable the user instead.</p>
           {notes(user.note)}
           {/* The box gets the focus, where a second Enter would remove the user. */}

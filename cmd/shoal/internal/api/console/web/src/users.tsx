@@ -6,6 +6,7 @@ import { Choice, FormDialog, Input, type Values } from "./form.tsx";
 import { count } from "./format.js";
 import { href, type Route, useFilters } from "./hooks.js";
 import type { User, UserResult } from "./model.ts";
+import { FileBadge } from "./origin.tsx";
 import { Badge, Field, More, Notice, Page, Scroll, Search, Text } from "./parts.jsx";
 import { may, roles } from "./role.ts";
 import { type Columns, Count, Th, useTable } from "./table.tsx";
@@ -48,7 +49,7 @@ export function Users({ route }: { route: Route }): VNode {
           <tbody>{table.items.map((u) => (
             <tr key={u.name}>
               <th scope="row"><a class="id" href={href("users", u.name)}>{shown(u.name, 256)}</a>{u.description && <div class="muted description">{shown(u.description, 80)}</div>}</th>
-              <td><State user={u} />{u.role && <> <Badge>role {u.role}</Badge></>}</td>
+              <td><State user={u} />{u.role && <> <Badge>role {u.role}</Badge></>}<FileBadge of={u} /></td>
               <td><Groups user={u} /></td>
               <td class="optional">{u.client_id ? <span class="id">{shown(u.client_id)}</span> : <span class="muted">any</span>}</td>
               <td class="number optional">{count(u.rule_count)}</td>
