@@ -293,6 +293,8 @@ const (
 	ConnectorCommand_ACTION_REWIND ConnectorCommand_Action = 15
 	// From the owner, of format 16. The history that subscriptions have replaced is read up to former.
 	ConnectorCommand_ACTION_END_OVERLAP ConnectorCommand_Action = 16
+	// From the owner, of format 19. It sets limits.reserved, and leaves the other limits.
+	ConnectorCommand_ACTION_RESERVE ConnectorCommand_Action = 17
 )
 
 // Enum value maps for ConnectorCommand_Action.
@@ -315,6 +317,7 @@ var (
 		14: "ACTION_NOTE",
 		15: "ACTION_REWIND",
 		16: "ACTION_END_OVERLAP",
+		17: "ACTION_RESERVE",
 	}
 	ConnectorCommand_Action_value = map[string]int32{
 		"ACTION_NONE":        0,
@@ -334,6 +337,7 @@ var (
 		"ACTION_NOTE":        14,
 		"ACTION_REWIND":      15,
 		"ACTION_END_OVERLAP": 16,
+		"ACTION_RESERVE":     17,
 	}
 )
 
@@ -7682,7 +7686,7 @@ const file_stream_proto_rawDesc = "" +
 	"\aoverlap\x18\r \x01(\v2\x1a.shoal.v1.ConnectorOverlapR\aoverlap\"7\n" +
 	"\rConnectorNote\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value\"\xd3\a\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value\"\xe7\a\n" +
 	"\x10ConnectorCommand\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x129\n" +
 	"\x06action\x18\x02 \x01(\x0e2!.shoal.v1.ConnectorCommand.ActionR\x06action\x12\x12\n" +
@@ -7705,7 +7709,7 @@ const file_stream_proto_rawDesc = "" +
 	"\n" +
 	"keep_notes\x18\x10 \x01(\bR\tkeepNotes\x121\n" +
 	"\ahistory\x18\x11 \x01(\v2\x17.shoal.v1.HistoryCursorR\ahistory\x12-\n" +
-	"\x06former\x18\x12 \x01(\v2\x15.shoal.v1.HistoryMarkR\x06former\"\xd4\x02\n" +
+	"\x06former\x18\x12 \x01(\v2\x15.shoal.v1.HistoryMarkR\x06former\"\xe8\x02\n" +
 	"\x06Action\x12\x0f\n" +
 	"\vACTION_NONE\x10\x00\x12\x11\n" +
 	"\rACTION_CREATE\x10\x01\x12\x10\n" +
@@ -7724,7 +7728,8 @@ const file_stream_proto_rawDesc = "" +
 	"\fACTION_CLAIM\x10\f\x12\x0f\n" +
 	"\vACTION_NOTE\x10\x0e\x12\x11\n" +
 	"\rACTION_REWIND\x10\x0f\x12\x16\n" +
-	"\x12ACTION_END_OVERLAP\x10\x10\"O\n" +
+	"\x12ACTION_END_OVERLAP\x10\x10\x12\x12\n" +
+	"\x0eACTION_RESERVE\x10\x11\"O\n" +
 	"\x0eConnectorEntry\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12+\n" +
 	"\amessage\x18\x02 \x01(\v2\x11.shoal.v1.MessageR\amessage\"k\n" +

@@ -5,6 +5,7 @@ package logformat
 type Features struct {
 	Shortages   bool // queues have the policy auto, and leaders stop the publishers of those that have no room
 	JudgesWills bool // a connection may tell its shard what the login service says about its Will
+	Reserves    bool // a connector may change the reserve of its queue while it runs
 	Applies     bool // users, groups, histories and connectors say which apply manages them, and the directory keeps limits
 }
 
@@ -13,6 +14,7 @@ func FeaturesOf(format uint32) Features {
 	return Features{
 		Shortages:   format >= FormatShortages,
 		JudgesWills: format >= FormatShortages,
+		Reserves:    format >= FormatShortages,
 		Applies:     format >= FormatShortages,
 	}
 }

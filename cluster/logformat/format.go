@@ -153,6 +153,7 @@ const FormatLoans = 18
 //   - The directory keeps the limits of users and groups, and leaders give each change of them to the queues.
 //   - The version of a cluster from before OldestWritten rises once a majority of its nodes is upgraded.
 //   - Users, groups, histories and connectors say which apply manages them.
+//   - A connector may change the reserve of its queue while it runs.
 const FormatShortages = 19
 
 // FormatOf returns the format of new entries for a cluster version. It is never below OldestWritten: a node

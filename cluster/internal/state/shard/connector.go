@@ -131,6 +131,9 @@ func (m *machine) applyConnector(c *shoalpb.ConnectorCommand) *shoalpb.Answer {
 		return routeAnswer(s)
 	case shoalpb.ConnectorCommand_ACTION_END_OVERLAP:
 		m.endOverlap(s, c.Former)
+	case shoalpb.ConnectorCommand_ACTION_RESERVE:
+		m.queues.SetReserved(m.handle(s), c.Limits.GetReserved())
+		m.noteRoomMoved()
 	case shoalpb.ConnectorCommand_ACTION_RENEW:
 		state.Incarnation, state.Written = c.Incarnation, 0
 	case shoalpb.ConnectorCommand_ACTION_ALARM:

@@ -78,7 +78,11 @@ func readVariable(reference string, getenv func(string) (string, bool)) ([]byte,
 	}
 	switch contents, _ := getenv(name); {
 	case contents != "":
-		return filewatch.DecodeText([]byte(contents))
+		text, err := filewatch.DecodeText([]byte(contents))
+		if err != nil {
+			return nil, fmt.Errorf("the variable %s: %w", name, err)
+		}
+		return text, nil
 	case isOptional:
 		return nil, nil
 	}

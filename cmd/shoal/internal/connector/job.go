@@ -32,6 +32,9 @@ type job struct {
 	log           *slog.Logger
 	tasks         *task.Set
 	applied       *declared.File[declaredLimits]
+	// reserve replaces Queue.Reserved.
+	reserve        atomic.Uint64
+	reserveChanged task.Signal
 	// started is set when the first attempt to create the session is over.
 	started atomic.Bool
 	// written, rejected and failures count what has happened on this node.
@@ -80,8 +83,9 @@ const notStarted = "it is starting, or moving to another node"
 func (m *Manager) startJob(ctx context.Context, d Definition) *job {
 	j := &job{
 		Definition: d, node: m.node, expiry: m.Expiry, allowsControl: m.AllowControlCharacters, log: m.log.With("connector", d.Name), applied: m.applied, tasks: task.NewSet(ctx),
-		progress: progress{State: Waiting, Reason: notStarted},
+		progress: progress{State: Waiting, Reason: notStarted}, reserveChanged: task.NewSignal(),
 	}
+	j.reserve.Store(d.Queue.GetReserved())
 	j.watchFiles()
 	j.tasks.Run(j.createSession)
 	j.tasks.Run(func(ctx context.Context) { m.node.RunJob(ctx, clientOf(d.Name), j.run) })
@@ -188,6 +192,7 @@ func (j *job) own(parent context.Context) error {
 	if s.begin(j.node.Status().ClusterID, i); !j.hasSource(i) {
 		j.tasks.Run(func(context.Context) { j.awaitSource(ctx, s, lose) })
 	}
+	j.tasks.Run(func(context.Context) { lose(j.followReserve(ctx, s)) })
 	if err := j.requireHistory(ctx, lose); err != nil {
 		return err
 	}
@@ -214,9 +219,9 @@ func (j *job) open(ctx context.Context, lose func(error)) (*Session, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Session{job: j, inbox: newInbox(lose), stateChanged: task.NewSignal()}
+	s := &Session{job: j, inbox: newInbox(lose), stateChanged: task.NewSignal(), firstReserve: j.reserve.Load()}
 	request := session.OpenRequest{
-		Client: clientOf(j.Name), Connector: true, ExpirySeconds: math.MaxUint32, Window: window, Queue: limits, Payer: payer,
+		Client: clientOf(j.Name), Connector: true, ExpirySeconds: math.MaxUint32, Window: window, Queue: withReserve(limits, s.firstReserve), Payer: payer,
 	}
 	open := func() error {
 		done := make(chan error, 1)

@@ -11,8 +11,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/task"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/declared"
@@ -83,7 +81,8 @@ func (m *Manager) definitions() []Definition {
 func (m *Manager) reconcile(ctx context.Context, wanted []Definition) {
 	next := map[string]*job{}
 	for _, d := range wanted {
-		if j := m.jobs[d.Name]; j != nil && j.Hash == d.Hash && proto.Equal(j.Queue, d.Queue) {
+		if j := m.jobs[d.Name]; j != nil && j.fits(d) {
+			j.setReserve(d.Queue.GetReserved())
 			next[d.Name] = j
 		}
 	}

@@ -28,6 +28,8 @@ type Session struct {
 	conn  uint64
 	inbox *inbox
 	blame blame
+	// firstReserve is the reserve of the queue with which it was opened.
+	firstReserve uint64
 	// files is the fingerprint of the files with which it has connected.
 	files uint64
 	// written is the highest entry that the other system has confirmed, to this owner or an earlier one.

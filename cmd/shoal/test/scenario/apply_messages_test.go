@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/definitions"
@@ -302,5 +303,31 @@ func TestHistoriesAndConnectorsTravel(t *testing.T) {
 		expectOutput(t, p, "restored", "restore", backup)
 		time.Sleep(15 * time.Second)
 		expectOutput(t, p, "change connector a.b: http.url-file (missing) -> (secret)\ndefault: 0 created, 2 changed, 0 deleted, 1 unchanged\n", "apply", file)
+	})
+}
+
+// TestNewConnectorLeavesTheOthersConnected: on a small node they give up a part of their reserves, and get it back.
+func TestNewConnectorLeavesTheOthersConnected(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		h := &hooks{t: t}
+		c := h.cluster(1, new(uint32))
+		c.Machine(0).MemoryBytes.Store(512 << 20)
+		p := startAll(c)[0]
+		reserve := func() uint64 {
+			time.Sleep(time.Second)
+			i, err := p.Node().Inventory.Connector(p.Context(), session.ConnectorPrefix+"hook", 0, 0)
+			must(err)
+			return i.Session.Limits.Reserved
+		}
+		t.Setenv("HOOK_URL", firstHook)
+		file, other := hookFile(t, "topics: t"), tempFile(t, "connectors: [{name: other, topics: u, http: {url-file: 'env:HOOK_URL'}}]")
+		expectOutput(t, p, "1 created", "apply", file)
+		whole := reserve()
+		expectOutput(t, p, "1 created", "apply", file, other)
+		half := reserve()
+		expectOutput(t, p, "1 deleted", "apply", file, "--prune")
+		if again := reserve(); half != whole/2 || again != whole || h.opened.Load() != 2 {
+			t.Errorf("the reserves are %d, %d and %d, after %d connections", whole, half, again, h.opened.Load())
+		}
 	})
 }

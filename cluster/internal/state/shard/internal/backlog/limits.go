@@ -118,6 +118,13 @@ func (st *Store) SetLimits(h Handle, l *shoalpb.QueueLimits) {
 	h.set(st.intern(l), h.tail())
 }
 
+// SetReserved changes only the guaranteed room of a queue.
+func (st *Store) SetReserved(h Handle, messages uint64) {
+	l := *h.own()
+	l.reserved = int(min(messages, MaxLimit))
+	st.SetLimits(h, l.Row())
+}
+
 // intern returns the limits that a session asks for, shared with other sessions if possible.
 func (st *Store) intern(l *shoalpb.QueueLimits) *Limits {
 	want := st.limitsOf(l)
