@@ -171,11 +171,15 @@ func randomPlant(r *rand.Rand) string {
 	})
 	some("groups:", 3, func(i int) string { return fmt.Sprintf("- {name: g%d, rules: %s}", i, one("[]", rules())) })
 	some("limits:\n  groups:", 3, func(i int) string { return fmt.Sprintf("    g%d: {client: {max-subscriptions: %d}}", i, 1+r.IntN(3)) })
+	sources := []string{""}
 	some("histories:", 3, func(i int) string {
-		return fmt.Sprintf("- {name: h%d, topics: [t/%d], max-age: %dh}", i, r.IntN(3), 1+r.IntN(2))
+		sources = append(sources, fmt.Sprint(", history: h", i))
+		return fmt.Sprintf("- {name: h%d, topics: %s%s%s}", i, one("[t/#]", "[t/#, u]", "[u, t/#]"), one("", ", max-age: 1h", ", max-age: 7d, max-bytes: 1GiB"),
+			one("", ", device: id", ", for-topics: [{filter: t/1, time: ts}]"))
 	})
 	some("connectors:", 3, func(i int) string {
-		return fmt.Sprintf("- {name: c%d, topics: [t/%d], http: {url-file: hook}}", i, r.IntN(3))
+		return fmt.Sprintf("- {name: c%d, topics: %s%s%s, http: {url-file: hook%s}}", i, one("[t/0]", "[t/1, t/2]", "[t/2, t/1]"), one(sources...),
+			one("", ", max-queued-messages: 100"), one("", ", batch: 10", ", fields: {by: user}"))
 	})
 	return b.String()
 }
