@@ -3,14 +3,13 @@ package config
 import (
 	"testing"
 
-	"go.yaml.in/yaml/v3"
+	"github.com/shoalmq/shoal/broker/filewatch"
 )
 
 // TestPlace: errors name the line of the key, or, where the key is not there, that of the
 // mapping in which it would be.
 func TestPlace(t *testing.T) {
-	var doc yaml.Node
-	if err := yaml.Unmarshal([]byte(`# 1
+	doc, err := filewatch.ParseYAML([]byte(`# 1
 client:
   publish-rate: 3
 users:
@@ -21,10 +20,11 @@ list:
 - name: x
 - name: y
   addr: z
-`), &doc); err != nil {
+`))
+	if err != nil {
 		t.Fatal(err)
 	}
-	root := position{"c.yaml", doc.Content[0], "limits"}
+	root := position{"c.yaml", doc, "limits"}
 	for _, tc := range []struct {
 		at   position
 		want string
