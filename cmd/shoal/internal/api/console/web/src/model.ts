@@ -102,6 +102,7 @@ export interface Api {
     user: User;
     groups: UserGroupPage;
     rules: RuleList;
+    definitions: Definitions;
     connectors: {
       items: Connector[];
       missing?: string[];
@@ -142,6 +143,8 @@ export interface Api {
     rules: RuleList;
     "rules/add": RuleList;
     "rules/remove": RuleList;
+    "definitions/plan": Plan;
+    "definitions/apply": Plan;
     "rules/check": AccessAnswer;
     connectors: Connector;
     "connector/edit": Connector;
@@ -158,6 +161,7 @@ export interface Api {
   schemas: {
     AccessAnswer: AccessAnswer;
     AccessQuestion: AccessQuestion;
+    ApplyRequest: ApplyRequest;
     Ban: Ban;
     Blocker: Blocker;
     Bucket: Bucket;
@@ -177,6 +181,8 @@ export interface Api {
     CopyProgress: CopyProgress;
     Crash: Crash;
     CutLink: CutLink;
+    DefinedConnector: DefinedConnector;
+    Definitions: Definitions;
     Delay: Delay;
     Deleted: Deleted;
     Device: Device;
@@ -187,8 +193,11 @@ export interface Api {
     Drop: Drop;
     Ended: Ended;
     Event: Event;
+    EverybodyDefinition: EverybodyDefinition;
     Explanation: Explanation;
     Fate: Fate;
+    FieldChange: FieldChange;
+    GroupDefinition: GroupDefinition;
     GroupDigest: GroupDigest;
     GroupStatus: GroupStatus;
     Health: Health;
@@ -215,6 +224,7 @@ export interface Api {
     ImportResult: ImportResult;
     Imported: Imported;
     Latency: Latency;
+    LimitsDefinition: LimitsDefinition;
     Listener: Listener;
     ListenerAnswer: ListenerAnswer;
     Load: Load;
@@ -240,6 +250,9 @@ export interface Api {
     Overview: Overview;
     Percentiles: Percentiles;
     PlacementStatus: PlacementStatus;
+    Plan: Plan;
+    PlanChange: PlanChange;
+    PlanRemark: PlanRemark;
     PreviewRequest: PreviewRequest;
     Problem: Problem;
     Publish: Publish;
@@ -298,8 +311,10 @@ export interface Api {
     TrafficSample: TrafficSample;
     User: User;
     UserChange: UserChange;
+    UserDefinition: UserDefinition;
     UserGroup: UserGroup;
     UserGroupPage: UserGroupPage;
+    UserLimit: UserLimit;
     UserPage: UserPage;
     UserProperty: UserProperty;
     UserRecord: UserRecord;
@@ -769,6 +784,7 @@ export interface History {
   time_zone?: string;
   for_topics?: HistoryTopicKeys[];
   declared?: boolean;
+  managed_by?: string;
   shard: string;
   node: string;
   messages: number;
@@ -1092,12 +1108,21 @@ export interface User {
   rule_count: number;
   role?: "view" | "read" | "operate" | "admin";
   certificate?: string;
+  managed_by?: string;
+  limits?: UserLimit[];
   note?: string;
 }
 export interface Secret {
   id: number;
   kind: string;
   created: string;
+}
+export interface UserLimit {
+  key: string;
+  value: string;
+  source: "cluster" | "file";
+  group?: string;
+  managed_by?: string;
 }
 export interface UserGroupPage {
   items: UserGroup[];
@@ -1108,6 +1133,7 @@ export interface UserGroup {
   name: string;
   members: number;
   rule_count: number;
+  managed_by?: string;
 }
 export interface RuleList {
   user?: string;
@@ -1115,6 +1141,7 @@ export interface RuleList {
   rules: Rule[];
   default?: "allow" | "deny";
   revision: string;
+  managed_by?: string;
   files?: RuleFile[];
   note?: string;
 }
@@ -1141,6 +1168,58 @@ export interface RuleFile {
   rules: Rule[];
   more?: number;
   default: "allow" | "deny";
+}
+export interface Definitions {
+  name?: string;
+  users?: UserDefinition[];
+  groups?: GroupDefinition[];
+  everybody?: EverybodyDefinition;
+  limits?: LimitsDefinition[];
+  histories?: HistoryDefinition[];
+  connectors?: DefinedConnector[];
+}
+export interface UserDefinition {
+  name: string;
+  description?: string;
+  groups?: string[];
+  client_id?: string;
+  expires?: string;
+  disabled?: boolean;
+  role?: "view" | "read" | "operate" | "admin";
+  certificate?: string;
+  rules?: Rule[];
+  hash?: string;
+}
+export interface GroupDefinition {
+  name: string;
+  rules?: Rule[];
+}
+export interface EverybodyDefinition {
+  rules?: Rule[];
+  default?: "allow" | "deny";
+}
+export interface LimitsDefinition {
+  user?: string;
+  group?: string;
+  yaml: string;
+}
+export interface HistoryDefinition {
+  name: string;
+  topics: string[];
+  max_age_seconds?: number;
+  max_bytes?: number;
+  device?: string[];
+  time?: string[];
+  time_format?: string;
+  time_zone?: string;
+  for_topics?: HistoryTopicKeys[];
+}
+export interface DefinedConnector {
+  name: string;
+  yaml: string;
+  files?: {
+    [k: string]: string;
+  };
 }
 export interface Connector {
   name: string;
@@ -1170,6 +1249,7 @@ export interface Connector {
   differs_on?: string[];
   missing_on?: string[];
   in_cluster?: boolean;
+  managed_by?: string;
   clashes_on?: string[];
 }
 export interface Blocker {
@@ -1275,6 +1355,33 @@ export interface Imported {
 export interface ImportResult {
   status: "created" | "unchanged" | "replaced" | "exists" | "refused";
   reason?: string;
+  fields?: FieldChange[];
+}
+export interface FieldChange {
+  name: string;
+  old?: string;
+  new?: string;
+}
+export interface Plan {
+  name: string;
+  changes: PlanChange[];
+  unchanged: number;
+  mistakes?: PlanRemark[];
+  notes?: PlanRemark[];
+}
+export interface PlanChange {
+  kind: "user" | "group" | "rules" | "user-limits" | "group-limits" | "history" | "connector";
+  name: string;
+  action: "create" | "change" | "adopt" | "delete" | "leftover";
+  fields?: FieldChange[];
+  deletes_messages?: boolean;
+  messages?: number;
+  id: string;
+}
+export interface PlanRemark {
+  kind?: string;
+  name?: string;
+  text: string;
 }
 export interface AccessAnswer {
   allowed: boolean;
@@ -1326,6 +1433,14 @@ export interface AccessQuestion {
   retain?: boolean;
   address?: string;
   listener?: string;
+}
+export interface ApplyRequest {
+  definitions: Definitions;
+  prune?: boolean;
+  force?: boolean;
+  take_over?: boolean;
+  no_check?: boolean;
+  planned?: string[];
 }
 export interface ConnectorDraft {
   name: string;
@@ -1403,17 +1518,6 @@ export interface HistoryChange {
   time_format?: string;
   time_zone?: string;
   force?: boolean;
-}
-export interface HistoryDefinition {
-  name: string;
-  topics: string[];
-  max_age_seconds?: number;
-  max_bytes?: number;
-  device?: string[];
-  time?: string[];
-  time_format?: string;
-  time_zone?: string;
-  for_topics?: HistoryTopicKeys[];
 }
 export interface HistoryRemoval {
   name: string;
