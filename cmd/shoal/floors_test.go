@@ -121,7 +121,7 @@ var floors = []floor{
 	inShoal("cli/plant", "broker/packet broker/transport ./mqttclient"),
 	inShoal("cli/migrate/userfile", "broker ./api/types").neverReaching(nodeAndDrivers...),
 	inShoal("cli/migrate/mosquitto", targetParts+" broker/filewatch ./config").neverReaching(nodeAndDrivers...),
-	inShoal("cli/definitions", "broker ./api/types ./config ./connector/target ./plan ./value").neverReaching(nodeAndDrivers...),
+	inShoal("cli/definitions", "broker ./cli ./api/types ./config ./connector/target ./plan ./value").neverReaching(nodeAndDrivers...),
 	inShoal("cli/operate", features+processParts+" broker cluster/backup cluster/report cluster/task storage/durable proto ./api/types ./plan").neverReaching(apiAndDrivers...),
 	inShoal("cli/pubsub", "broker cmd/internal/tally ./cli ./mqttclient ./value ./dial ./system").neverReaching(nodeAndDrivers...),
 	// kube decodes the Status of cluster/report. It must not reach the node, which is what imports cluster/backup.

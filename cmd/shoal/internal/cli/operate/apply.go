@@ -54,7 +54,7 @@ Exit codes: 2 if the files have mistakes, 3 if --dry-run finds a difference.`,
 	flags.BoolVar(&run.TakeOver, "take-over", false, "also manage the things of the files that an apply of another name manages")
 	flags.BoolVar(&run.NoCheck, "no-check", false, "do not connect to the targets of new and changed connectors first")
 	name := flags.String("name", "", "the name of the apply, in place of the files' key name (default: default)")
-	secretsPath := flags.String("secrets", "", "the file for generated secrets, which only you can read (default: NAME.CLUSTER.secrets.csv beside NAME.yaml)")
+	secretsPath := flags.String("secrets", "", "the file for generated secrets (default: NAME.CLUSTER.secrets.csv beside NAME.yaml)")
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		if *secretsPath == "-" {
 			return cli.Usage(errors.New("--secrets -: want a file, because each secret must be on disk before its user is added"))
