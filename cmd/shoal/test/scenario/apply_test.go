@@ -170,7 +170,12 @@ func randomPlant(r *rand.Rand) string {
 		return fmt.Sprintf("- {name: u%d, groups: [g%d]%s}", i, r.IntN(3), one("", "", "", ", disabled: true", ", certificate: none", ", role: view", ", expires: 2099-01-01", ", rules: "+rules()))
 	})
 	some("groups:", 3, func(i int) string { return fmt.Sprintf("- {name: g%d, rules: %s}", i, one("[]", rules())) })
-	some("limits:\n  groups:", 3, func(i int) string { return fmt.Sprintf("    g%d: {client: {max-subscriptions: %d}}", i, 1+r.IntN(3)) })
+	limits := func() string {
+		return one("{}", "{publish-rate: 0.5}", "{max-sessions: 3, publish-bytes-rate: 1.5KiB}", "{client: {max-subscriptions: 2, max-session-expiry: 90d}}",
+			"{client: {max-queued-messages: 5000000, queue-overflow: Drop_Oldest}}")
+	}
+	some("limits:\n  groups:", 3, func(i int) string { return fmt.Sprintf("    g%d: %s", i, limits()) })
+	some("  users:", 30, func(i int) string { return fmt.Sprintf("    u%d: %s", 100*i, limits()) }) // the last ones are no users of the cluster
 	sources := []string{""}
 	some("histories:", 3, func(i int) string {
 		sources = append(sources, fmt.Sprint(", history: h", i))
