@@ -217,7 +217,7 @@ func TestMistakesInStoredLimits(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		c := startLimited(t, 1, "")
 		for text, want := range map[string]string{
-			"limits:\n  users:\n    ann:\n      publish-rte: 1":                 "plant.yaml:5: limits: users: ann",
+			"limits:\n  users:\n    ann:\n      publish-rte: 1":                 `plant.yaml:5: unknown key "publish-rte"`,
 			"limits:\n  groups:\n    a:\n      client: {queue-overflow: never}": "plant.yaml:5: limits: groups: a: client: queue-overflow",
 			"limits:\n  client: {publish-rate: 1}":                              "plant.yaml:3: limits: \"client\": a cluster stores only",
 			"limits:\n  users:\n    ' ann': {max-sessions: 1}":                  "plant.yaml:4:",
