@@ -94,7 +94,7 @@ func TestChartRefusesDefinitions(t *testing.T) {
 		someDefinitions + "httpAPI: {existingSecret: api}":                          "no listener would ask for them",
 		"definitions: \"name: a\\r\\nrules: []\"\nhttpAPI: {existingSecret: api}":   "no listener would ask for them",
 		forDefinitions + someDefinitions + "apply: {files: {definitions.yaml: ''}}": "choose another",
-		forDefinitions + someDefinitions + "apply: {files: {../a.csv: ''}}":         "files",
+		forDefinitions + someDefinitions + "apply: {files: {../a.csv: ''}}":         "../a.csv",
 		forDefinitions + someDefinitions + "apply: {prune: 'no'}":                   "prune",
 		forDefinitions + "definitions: [users]":                                     "definitions",
 	} {
