@@ -16,6 +16,7 @@ func TestConsoleSaysWhatComesFromAFile(t *testing.T) {
 users: [{name: press, groups: [presses], rules: [{allow: [subscribe], topics: [press/#]}]}]
 groups: [{name: presses, rules: [{allow: [publish], topics: [plant/#]}]}]
 rules: [{allow: [subscribe], topics: [news]}]
+limits: {groups: {presses: {publish-rate: 200}}}
 histories: [{name: week, topics: [plant/#], max-age: 7d}]
 connectors: [{name: hook, topics: [plant/#], http: {url: "http://`+n.http+`/none"}}]
 `))
@@ -49,6 +50,11 @@ connectors: [{name: hook, topics: [plant/#], http: {url: "http://`+n.http+`/none
 		}
 	}
 
+	p.visit("#/users/press")
+	for _, text := range []string{"publish-rate", "200", "group presses", "the apply plant"} {
+		p.shows("main", text)
+	}
+	p.look("user with limits")
 	p.visit("#/histories")
 	p.shows("main", "file: configuration")
 	p.visit("#/users/by-hand")

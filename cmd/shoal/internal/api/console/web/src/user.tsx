@@ -6,7 +6,7 @@ import { shown } from "./decode.ts";
 import { DeviceLink, DeviceState, useDevices } from "./device.tsx";
 import { change, Check, FormDialog, outcome, type Values } from "./form.tsx";
 import { href, type Route, usePoll } from "./hooks.js";
-import type { User as Account } from "./model.ts";
+import type { User as Account, UserLimit } from "./model.ts";
 import { FromFile } from "./origin.tsx";
 import { Confirm, Notice, Page, Scroll, Stale } from "./parts.jsx";
 import { may } from "./role.ts";
@@ -46,6 +46,7 @@ export function User({ route: { item: name = "" } }: { route: Route }): VNode {
         </dl>
         <div class="columns"><UserDevices name={name} /><Secrets user={user} changed={reload} /></div>
         <RuleTable title="Rules of this user" owner={{ user: name }} said={user.note} />
+        {user.limits && <Limits limits={user.limits} />}
         <AccessCheck user={name} />
       </>}
       {asked && <Dialog {...asked} close={() => { setAsked(undefined); reload(); }} />}
@@ -120,6 +121,26 @@ function UserDevices({ name }: { name: string }): VNode {
         </li>
       ))}</ul>
       {devices && devices.length > maxDevices && <p><a href={href("devices", undefined, { user: name })}>All its devices</a></p>}
+    </section>
+  );
+}
+
+function Limits({ limits }: { limits: UserLimit[] }): VNode {
+  return (
+    <section>
+      <h2>Limits</h2>
+      <Scroll label="Limits">
+        <table>
+          <thead><tr><th scope="col">Limit</th><th scope="col">Value</th><th scope="col">Applies to</th><th scope="col">Set by</th></tr></thead>
+          <tbody>{limits.map((l) => (
+            <tr key={l.key}>
+              <th scope="row">{l.key}</th><td>{l.value}</td>
+              <td>{l.group ? <>group <span class="id">{shown(l.group, 256)}</span></> : "this user"}</td>
+              <td>{l.source === "file" ? "the configuration of this node" : <>the apply <span class="id">{shown(l.managed_by ?? "")}</span></>}</td>
+            </tr>
+          ))}</tbody>
+        </table>
+      </Scroll>
     </section>
   );
 }
