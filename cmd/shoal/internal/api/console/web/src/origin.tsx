@@ -17,7 +17,7 @@ export function FromFile({ of }: { of?: Origin }): VNode | null {
   if (!of?.managed_by) return null;
   return (
     <Notice tone="plain">
-      This comes from a file of <code>shoal apply</code> with the name <span class="id">{shown(of.managed_by)}</span>. Change or remove it there, or the next apply undoes that.
+      This comes from a file of <code>shoal apply</code> with the name <span class="id">{shown(of.managed_by)}</span>. Change or remove it there. The next apply undoes what you do here.
     </Notice>
   );
 }
