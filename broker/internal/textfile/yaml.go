@@ -96,7 +96,7 @@ func checkLookalikes(n *yaml.Node) error {
 	if _, rest, has := strings.Cut(n.Value, "#"); has && strings.ContainsRune(rest, utf8.RuneError) { // see DecodeCommented
 		return fmt.Errorf("line %d: %w", n.Line, ErrNotUTF8)
 	}
-	if n.Kind == yaml.ScalarNode && n.Style == 0 {
+	if n.Kind == yaml.ScalarNode && n.Style == 0 && utf8.RuneCountInString(n.Value) < len(n.Value) { // ASCII needs no search
 		if found := lookalikeSyntax.FindString(n.Value); found != "" {
 			return fmt.Errorf("line %d: has %s, which YAML takes for text; type it again, or put the value in plain quotes", n.Line, Lookalike(found))
 		}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -180,8 +181,14 @@ func (p *planner) countAllowing(old, next *shoalpb.RuleList) {
 
 func (p *planner) planUsers() {
 	nowMs := p.nowMs()
-	for i := range p.Definitions.Users {
-		if u := &p.Definitions.Users[i]; p.Define(types.KindUser, u.Name) {
+	// In the order of the names, lookups stay in the processor's cache, and an entry changes few pages of the nodes' files.
+	defined := make([]*types.UserDefinition, len(p.Definitions.Users))
+	for i := range defined {
+		defined[i] = &p.Definitions.Users[i]
+	}
+	slices.SortFunc(defined, func(a, b *types.UserDefinition) int { return strings.Compare(a.Name, b.Name) })
+	for _, u := range defined {
+		if p.Define(types.KindUser, u.Name) {
 			p.defineUser(u, nowMs)
 		}
 	}
@@ -206,7 +213,11 @@ func (p *planner) defineUser(d *types.UserDefinition, nowMs int64) {
 	if d.Hash != "" {
 		r.Hashes = []string{d.Hash}
 	}
-	old := p.all.Find(name).Decode()
+	present := p.all.FindOrRemoved(name).Decode()
+	old := present
+	if present.GetRemoved() {
+		old = nil
+	}
 	given, err := fromRecord(&r, nowMs)
 	if err == nil {
 		err = p.checkNewRules(given.Rules, old.GetRules())
@@ -216,7 +227,7 @@ func (p *planner) defineUser(d *types.UserDefinition, nowMs int64) {
 		return
 	}
 	given.Certificate, given.ManagedBy = nextPin("", given.Certificate), p.Name()
-	want := definedUser(cmp.Or(old, p.all.FindOrRemoved(name).Decode()), given)
+	want := definedUser(present, given)
 	p.noteKept(name, old, given, want)
 	c := p.Compare(types.KindUser, name, userThing(old), userThing(want))
 	if c == nil {

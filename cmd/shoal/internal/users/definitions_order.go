@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
@@ -68,8 +67,6 @@ func (p *planner) passedClientIDs() map[string]bool {
 
 // order divides the users into those that change before the lists, with them, and after them.
 func (p *planner) order() (before, together, after []userEdit) {
-	// In the order of the names, an entry changes few pages of the nodes' files.
-	slices.SortFunc(p.users, func(a, b userEdit) int { return strings.Compare(a.Change.Name, b.Change.Name) })
 	if len(firstPage(p.users)) == len(p.users) {
 		return nil, p.users, nil
 	}

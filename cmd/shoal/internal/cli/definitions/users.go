@@ -2,6 +2,7 @@ package definitions
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -92,10 +93,16 @@ func (r *reader) readUserKey(u *types.UserDefinition, what, key string, v *yaml.
 }
 
 func (r *reader) groupNames(what string, v *yaml.Node) (names []string) {
-	if v.Tag == "!!null" {
+	isNoName := func(n *yaml.Node) bool { return n.Kind != yaml.ScalarNode || n.Tag == "!!null" }
+	switch {
+	case v.Tag == "!!null":
 		r.text(what, "groups", v)
-	} else {
+	case v.Kind != yaml.SequenceNode || slices.ContainsFunc(v.Content, isNoName):
 		r.check(config.Decode(r.path, what+"groups", v, &names))
+	default: // the form of an export, for which Decode is too slow
+		for _, n := range v.Content {
+			names = append(names, n.Value)
+		}
 	}
 	return names
 }
