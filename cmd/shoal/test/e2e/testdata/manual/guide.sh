@@ -109,6 +109,9 @@ printed 'change user test-press'
 
 #: interrupt shoal trace
 shoal ban remove --client sensor-1
+for host in 10.0.0.{1,2,3}; do # the end of a ban reaches each node within a second
+	SHOAL_BROKER=mqtts://$host:8883 await shoal pub -u sensor-1 -P "${secret:?}" -i sensor-1 -q 1 -t devices/sensor-1/count -m 1
+done
 start_sensor
 await printed 'publish .* devices/sensor-1/temp'
 
