@@ -76,6 +76,24 @@ func TestLowerStoredLimitStopsGrowth(t *testing.T) {
 	}
 }
 
+// TestLowerStoredLimitWhileDropsWait: a long queue drops its oldest messages only when they are read from its files. A new
+// limit in between does not make it drop more.
+func TestLowerStoredLimitWhileDropsWait(t *testing.T) {
+	f := newSpillFixture(t, tinyTails, 1<<30)
+	f.away("a", "x", 7, &shoalpb.QueueLimits{Messages: 300})
+	f.publish("x", 300)
+	for f.queued("a") == 300 && f.last < 1000 {
+		f.do(f.next("x"))
+	}
+	if f.queued("a") == 300 {
+		t.Fatal("no drop has to wait")
+	}
+	f.storeLimits(&shoalpb.QueueLimits{Messages: 10})
+	if f.refill(); f.queued("a") < 300 {
+		t.Errorf("%d messages are left", f.queued("a"))
+	}
+}
+
 // TestStoredLimitsWaitForThoseOfAnOperator, who has set them to save the messages of this one queue.
 func TestStoredLimitsWaitForThoseOfAnOperator(t *testing.T) {
 	f := newSpillFixture(t, Limits{}, 1<<30)

@@ -11,10 +11,12 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
+	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // limitedCluster has the users ann, who is in the group apps, and eve, who publishes. Only a password file has bob.
@@ -112,6 +114,22 @@ func TestStoredLimitsHoldForOfflineSessions(t *testing.T) {
 		c.nodes[1].post("user/change", `{"name": "ann", "groups": ["more"]}`)
 		c.publish(3)
 		c.expectQueue("ann", 28, 40)
+	})
+}
+
+// TestStoredLimitsComeBeforeTheNextMessage changes them without the API, whose look at the sessions would update these too.
+func TestStoredLimitsComeBeforeTheNextMessage(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		c := startLimited(t, 1, "max-queued-messages: 1")
+		c.leave("ann")
+		writer := c.client(packet.CodeSuccess, "eve", "eve")
+		for limit := 1; limit <= 5; limit++ {
+			must(c.nodes[0].d.Node().ChangeUsers(t.Context(), func(*directory.Users) ([]*shoalpb.UserChange, error) {
+				return []*shoalpb.UserChange{{Limits: &shoalpb.StoredLimits{Group: "apps", Definition: fmt.Sprintf("client: {max-queued-messages: %d}", limit)}}}, nil
+			}))
+			writer.Publish("t", "1", packet.QoS1)
+		}
+		c.expectQueue("ann", 5, 5)
 	})
 }
 
