@@ -25,7 +25,7 @@ type userEdit struct {
 }
 
 func (e *userEdit) bytes() int {
-	return len(e.Change.Name) + e.want.SizeVT() + 80*len(e.old.GetSecrets())
+	return len(e.Change.Name) + e.want.SizeVT()
 }
 
 // keepsRights reports whether the user has the same rights before and after its own change.
