@@ -318,13 +318,13 @@ func TestLogin(t *testing.T) {
 	}
 	withPassword := func(password string) string { return strings.Replace(url, tt.Password, password, 1) }
 	for wrong, want := range map[string]string{
-		withPassword(tt.Password + "x"):           "password authentication failed",
-		withPassword("a@" + tt.Password):          "%40",
-		withPassword("1/" + tt.Password):          "%2F",
-		withPassword(tt.Password + "%zz"):         "%25",
-		tt.Password:                               "want postgres://",
-		url + "x":                                 "sslmode is invalid",
-		strings.Replace(url, "/test", "/none", 1): "does not exist",
+		withPassword(tt.Password + "x"):                               "password authentication failed",
+		withPassword("a@" + tt.Password):                              "%40",
+		withPassword("1/" + tt.Password):                              "%2F",
+		withPassword(tt.Password + "%zz"):                             "%25",
+		tt.Password:                                                   "want postgres://",
+		url + "x":                                                     "sslmode is invalid",
+		strings.Replace(url, "/test", "/none", 1):                     "does not exist",
 		strings.Replace(url, shared.server.Addr, tt.UnusedAddr(t), 1): "refused",
 	} {
 		tt.WantError(t, newTarget(t, wrong, Config{}).Check(t.Context()), want)
