@@ -277,7 +277,7 @@ func definedUser(present, given *shoalpb.User) *shoalpb.User {
 // prunedRemainder returns what stays of a pruned user, nil for nothing. An operator's locks outlast it, so that a later
 // definition of the name does not lift them.
 func (s *Service) prunedRemainder(all *directory.Users, name string, u *shoalpb.User) *shoalpb.User {
-	rest := remainderOf(u, isDisabledByOperator(u) || s.keepsLoginOut(all, name, u))
+	rest := s.removedRemainder(all, name, u)
 	if rest != nil {
 		rest.DisabledByApply, rest.PinnedByApply = rest.Disabled && !isDisabledByOperator(u), u.PinnedByApply
 	}
@@ -328,6 +328,8 @@ func (p *planner) planDefault() {
 	case len(p.lists)+len(p.users) == 0:
 	case !p.isUsed():
 		p.Note("", "", p.note(nil))
+	case p.byDefault == "allow" && defaultOf(p.all) != "allow":
+		p.Note(types.KindRules, types.Everybody, "default: allow lets every client use each topic that no rule denies. It also replaces the default of the listeners' rule files")
 	case p.byDefault != "" || listeners == "":
 	case closes:
 		p.Note("", "", fmt.Sprintf("these are the first rules that allow topics, so the clients of listener %s are denied what no rule allows. To avoid that, add default: allow", listeners))

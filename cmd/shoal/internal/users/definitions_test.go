@@ -265,6 +265,11 @@ func TestApplyLiftsOnlyItsOwnLocks(t *testing.T) {
 			c.applyUsers(locked)
 			c.must(c.service.Remove(t.Context(), Query{Name: "u"}))
 		}, false, noCertificate},
+		"by hand, and removed by hand": {func(c *appliedCluster) {
+			c.applyUsers(free)
+			byHand(c)
+			c.must(c.service.Remove(t.Context(), Query{Name: "u"}))
+		}, true, noCertificate},
 		"by an import": {func(c *appliedCluster) {
 			c.applyUsers(types.UserDefinition{Name: "u", Certificate: pin})
 			c.must(c.service.Import(t.Context(), types.Import{Update: true, Users: []types.UserRecord{{Name: "u", Disabled: true, Certificate: noCertificate}}}))

@@ -54,6 +54,11 @@ func remainderOf(u *shoalpb.User, locksName bool) *shoalpb.User {
 	return nil
 }
 
+// removedRemainder is remainderOf for an operator's removal. The next apply adds a managed user again, and must find its lock.
+func (s *Service) removedRemainder(all *directory.Users, name string, u *shoalpb.User) *shoalpb.User {
+	return remainderOf(u, u.ManagedBy != "" && isDisabledByOperator(u) || s.keepsLoginOut(all, name, u))
+}
+
 // keepsLoginOut reports whether another authenticator would admit a user's name if the user were gone, and cannot now: the
 // user is locked, or the cluster is asked first.
 func (s *Service) keepsLoginOut(all *directory.Users, name string, u *shoalpb.User) bool {

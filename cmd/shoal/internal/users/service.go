@@ -265,7 +265,7 @@ func (s *Service) Remove(ctx context.Context, q Query) (Deleted, error) {
 	err := s.change(ctx, func(all *directory.Users) (changes []*shoalpb.UserChange, err error) {
 		before, d = all, Deleted{Items: []string{}}
 		remove := func(name string, u *shoalpb.User) {
-			d.Items, changes = append(d.Items, name), append(changes, &shoalpb.UserChange{Name: name, User: remainderOf(u, s.keepsLoginOut(all, name, u))})
+			d.Items, changes = append(d.Items, name), append(changes, &shoalpb.UserChange{Name: name, User: s.removedRemainder(all, name, u)})
 		}
 		if q.Name == "" {
 			d.Next = page(all, q, remove)

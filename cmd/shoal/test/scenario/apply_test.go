@@ -142,6 +142,8 @@ func TestApplyFromGit(t *testing.T) {
 
 		expectLines(t, c.apply(p, 3, "name: plant", "--dry-run", "--prune"), `note: group "devices": its members that stay lose its rules: 1`, "the cluster stays closed")
 
+		expectLines(t, c.apply(p, 3, "default: allow", "--dry-run"), "default: allow lets every client")
+
 		log := string(mustRead(audit))
 		expectLines(t, log, `"apply":"plant","action":"change","kind":"user","thing":"a","fields":["description:  -> pump"]`, `"action":"delete","kind":"user","thing":"b"`, `"prune":true`)
 		if strings.Contains(log+exportOf(p), secrets["a"]) || strings.Contains(log+exportOf(p), auth.SecretHash(secrets["a"])) {
