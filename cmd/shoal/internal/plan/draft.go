@@ -92,6 +92,10 @@ func (d *Draft) Compare(kind, name string, have, want *Thing) *types.Change {
 	case have == nil:
 		c.Action, c.Fields = types.ActionCreate, Diff(nil, want)
 	case !isOurs && have.ManagedBy != "" && !d.TakeOver:
+		if d.Name() == types.DefaultApplyName && Diff(have, want) == nil { // as in the export of a shared cluster
+			d.unchanged++
+			return nil
+		}
 		d.Mistake(kind, name, "is managed by the apply %q, and this one is %q: take it out here, or move it with --take-over", have.ManagedBy, d.Name())
 		return nil
 	default:

@@ -126,15 +126,13 @@ func (d *Draft) refusal() error {
 	return nil
 }
 
-// Export returns the definitions of what an apply manages, or for "" of all things. They have the name of that apply, or of
-// the only one that manages anything.
+// Export returns the definitions of what an apply manages, or for "" of all things. They have the name of the apply that
+// manages them all, if there is one. With things that were added by hand, that name would let its next run prune them.
 func (p *Planner) Export(ctx context.Context, name string) (types.Definitions, error) {
 	var all types.Definitions
 	managers := map[string]bool{}
 	selects := func(managedBy string) bool {
-		if managedBy != "" {
-			managers[managedBy] = true
-		}
+		managers[managedBy] = true
 		return name == "" || managedBy == name
 	}
 	for _, k := range p.Kinds {

@@ -112,7 +112,7 @@ func TestSecretsAreComparedButNotShown(t *testing.T) {
 
 func TestNameOfAnExport(t *testing.T) {
 	for _, x := range []struct{ managers, asked, want string }{
-		{"a,", "", "a 2"}, {"a,b", "", " 2"}, {"a,b", "b", "b 1"}, {"default,", "", " 2"},
+		{"a,a", "", "a 2"}, {"a,", "", " 2"}, {"a,b", "", " 2"}, {"a,b", "b", "b 1"}, {"default,", "", " 2"},
 	} {
 		s := shelf{}
 		for i, manager := range strings.Split(x.managers, ",") {

@@ -138,7 +138,8 @@ func TestApplyFromGit(t *testing.T) {
 
 		n.says("rule add --group devices allow publish extra")
 		expectLines(t, c.apply(p, 3, second, "--dry-run"), "rules at 3 {allow: [publish], topics: [extra]} -> (none)")
-		expectLines(t, c.apply(p, 0, exportOf(p), "--dry-run", "--take-over"), "adopt user by-hand: managed-by (none) -> default\n")
+		expectLines(t, c.apply(p, 0, exportOf(p), "--dry-run"), "adopt user by-hand: managed-by (none) -> default\n", ", 1 to adopt")
+		expectLines(t, c.apply(p, 2, "users: [{name: x, role: view}]"), `is managed by the apply "lab"`)
 
 		expectLines(t, c.apply(p, 3, "name: plant", "--dry-run", "--prune"), `note: group "devices": its members that stay lose its rules: 1`, "the cluster stays closed")
 
