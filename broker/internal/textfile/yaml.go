@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"io"
 	"regexp"
+	"slices"
+	"sort"
 	"strings"
 	"unicode/utf8"
 
@@ -85,7 +87,30 @@ func withHint(err error, text []byte) error {
 			return fmt.Errorf("%w; line %d has %s", err, n, what)
 		}
 	}
-	return err
+	return withMisplacedLine(err, text)
+}
+
+// misplaced matches the errors for a line with a wrong indentation. They name the line at which its list or mapping begins.
+var misplaced = regexp.MustCompile(`^yaml: (?:line \d+: )?(did not find expected (?:key|'-' indicator))$`)
+
+// maxSearchedBytes bounds the texts that withMisplacedLine parses, some twenty times.
+const maxSearchedBytes = 1 << 20
+
+// withMisplacedLine gives such an error its own line: the last one of the shortest beginning of text that fails alike.
+func withMisplacedLine(err error, text []byte) error {
+	found := misplaced.FindStringSubmatch(err.Error())
+	if found == nil || len(text) > maxSearchedBytes {
+		return err
+	}
+	lines := slices.Collect(bytes.Lines(text))
+	n := sort.Search(len(lines), func(n int) bool {
+		failure := yaml.Unmarshal(slices.Concat(lines[:n+1]...), new(yaml.Node))
+		return failure != nil && failure.Error() == err.Error()
+	})
+	if n == len(lines) { // it is in a later document
+		return err
+	}
+	return fmt.Errorf("yaml: line %d: %s", n+1, found[1])
 }
 
 // lookalikeSyntax matches values that YAML reads as text, but that people read as quotes, a key, a

@@ -7,6 +7,7 @@ import (
 
 func TestYAMLErrorsNameTheCause(t *testing.T) {
 	for text, want := range map[string]string{
+		"a:\n  - b: 1\n  - b: 2\n   c: 3\n  - b: 4\n": "line 4: did not find",
 		"a:\n\tb: c\n":                  "line 2: is indented with a tab",
 		"a: b\n\t# c\n\t\nd: e\n":       "line 2: is indented with a tab",
 		"```yaml\na: b\n```\n":          "line 1: is a code fence",
