@@ -293,7 +293,7 @@ func (p *planner) noteKept(name string, old, given, want *shoalpb.User) {
 		p.Note(types.KindUser, name, "keeps the restriction on its certificates that an operator has set. shoal user set --certificate changes it")
 	}
 	if old != nil && len(given.Secrets) > 0 && !slices.Contains(hashesOf(old), given.Secrets[0].Hash) {
-		p.Note(types.KindUser, name, "exists and keeps its secrets, so the one that was generated for it does not work")
+		p.Note(types.KindUser, name, types.NoteOtherSecret)
 	}
 }
 

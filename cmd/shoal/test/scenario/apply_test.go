@@ -131,7 +131,6 @@ func TestApplyFromGit(t *testing.T) {
 		if !isPublished(a, "plant/a", false) || !isPublished(n.login(packet.CodeSuccess, "by-hand", byHand, "h"), "news", false) {
 			t.Error("the others have lost their rights")
 		}
-		expectLines(t, c.apply(p, 1, first), `has a secret for "b", who is not in this cluster`)
 		if want := "name: lab\nusers:\n  - name: x\n"; exportOf(p, "--name=lab") != want {
 			t.Errorf("the other team has\n%s", exportOf(p, "--name=lab"))
 		}
@@ -149,6 +148,40 @@ func TestApplyFromGit(t *testing.T) {
 		expectLines(t, log, `"apply":"plant","action":"change","kind":"user","thing":"a","fields":["description:  -> pump"]`, `"action":"delete","kind":"user","thing":"b"`, `"prune":true`)
 		if strings.Contains(log+exportOf(p), secrets["a"]) || strings.Contains(log+exportOf(p), auth.SecretHash(secrets["a"])) {
 			t.Error("the audit log or the export has a secret")
+		}
+	})
+}
+
+// TestApplySavesOnlySecretsThatWork: a user that returns gets a new one. That of a run whose user somebody else has created goes.
+func TestApplySavesOnlySecretsThatWork(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		c := newCheckout(t)
+		p := c.start(&hooks{t: t}, 1)[0]
+		n, path := &usersNode{t, p, describe(t, p)}, c.path("secrets.csv")
+		saved := func() map[string]string {
+			secrets, _, err := userfile.ReadSecrets(mustRead(path))
+			must(err)
+			return secrets
+		}
+		const users = "users: [{name: a}, {name: b}]"
+		c.apply(p, 0, users, "--secrets="+path)
+		first := saved()
+		n.says("user remove b")
+		expectLines(t, c.apply(p, 0, users, "--secrets="+path), "have moved to secrets.csv.old: 1")
+		n.login(packet.CodeSuccess, "b", saved()["b"], "b")
+		if now := saved(); now["a"] != first["a"] || now["b"] == first["b"] || !strings.Contains(string(mustRead(path+".old")), first["b"]) {
+			t.Errorf("%v has become %v", first, now)
+		}
+
+		// A run was cut short after it had saved two secrets. It had created b, and a colleague c.
+		second := saved()
+		secret, hash := auth.NewSecret()
+		c.write("secrets.csv", string(mustRead(path))+string(userfile.SecretLine("c", secret)))
+		c.write("secrets.csv.pending", fmt.Sprintf(`{"cluster_id": %q, "hashes": {%q: true, %q: true}}`, p.Node().Status().ClusterID, hash, auth.SecretHash(second["b"])))
+		n.post("users", `{"name": "c"}`)
+		expectLines(t, c.apply(p, 0, "users: [{name: a}, {name: b}, {name: c}]", "--secrets="+path), `user "c": exists and keeps its secrets`)
+		if now := saved(); !reflect.DeepEqual(now, second) {
+			t.Errorf("%v has become %v", second, now)
 		}
 	})
 }

@@ -89,3 +89,6 @@ func (r Remark) String() string {
 	}
 	return fmt.Sprintf("%s %.256q: %s", r.Kind, r.Name, r.Text)
 }
+
+// NoteOtherSecret is the text of the note about a user whose definition has a hash that the user lacks.
+const NoteOtherSecret = "exists and keeps its secrets, so the one that was generated for it does not work"

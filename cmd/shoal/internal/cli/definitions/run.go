@@ -12,10 +12,13 @@ import (
 
 // Secrets keeps the secrets of new users.
 type Secrets interface {
-	// Provide returns the hash of a secret for each user, when all are saved. It is called before the cluster learns of them.
-	Provide(names []string) (hashes []string, err error)
-	// Confirm is told all users of the definitions once the cluster has them.
-	Confirm(names []string) error
+	// Provide saves a pending secret for each user that has none. It is called before the cluster learns of them.
+	Provide(names []string) error
+	// Pending returns the hashes, by user, of the secrets that were provided and are not confirmed.
+	Pending() (map[string]string, error)
+	// Confirm is told all users of the definitions once the cluster has them. Those in useless have another secret than the
+	// pending one, because somebody else has created them.
+	Confirm(names, useless []string) error
 }
 
 // Run is one run of shoal apply.
@@ -61,10 +64,16 @@ func (r *Run) Do(ctx context.Context) (Report, error) {
 	for i := range names {
 		names[i] = r.Set.Users[i].Name
 	}
-	return report, r.Secrets.Confirm(names)
+	var useless []string
+	for _, n := range done.Notes {
+		if n.Text == types.NoteOtherSecret {
+			useless = append(useless, n.Name)
+		}
+	}
+	return report, r.Secrets.Confirm(names, useless)
 }
 
-// addHashes gives the users that the plan creates their secrets.
+// addHashes gives the users that the plan creates their secrets. It adds those of an unfinished run, so that the node checks them.
 func (r *Run) addHashes(request *types.Apply, changes []types.Change) error {
 	var names []string
 	for _, c := range changes {
@@ -72,16 +81,14 @@ func (r *Run) addHashes(request *types.Apply, changes []types.Change) error {
 			names = append(names, c.Name)
 		}
 	}
-	if len(names) == 0 {
-		return nil
+	if len(names) > 0 {
+		if err := r.Secrets.Provide(names); err != nil {
+			return err
+		}
 	}
-	hashes, err := r.Secrets.Provide(names)
-	if err != nil {
+	byName, err := r.Secrets.Pending()
+	if err != nil || len(byName) == 0 {
 		return err
-	}
-	byName := make(map[string]string, len(names))
-	for i, name := range names {
-		byName[name] = hashes[i]
 	}
 	users := slices.Clone(request.Definitions.Users)
 	for i := range users {

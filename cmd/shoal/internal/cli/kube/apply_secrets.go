@@ -30,43 +30,60 @@ type userSecrets struct {
 	isUsed bool
 }
 
-func (u *userSecrets) Provide(names []string) (hashes []string, err error) {
-	err = u.change(func(data map[string][]byte) (bool, error) {
-		byUser, _, err := userfile.ReadSecrets(data[secretsKey])
-		if err != nil {
-			return false, fmt.Errorf("%s: %w", secretsKey, err)
-		}
-		pending := map[string]bool{}
-		for hash := range strings.FieldsSeq(string(data[pendingKey])) {
-			pending[hash] = true
-		}
-		hashes = make([]string, len(names))
-		for i, name := range names {
-			if hashes[i] = auth.SecretHash(byUser[name]); !pending[hashes[i]] {
-				byUser[name], hashes[i] = auth.NewSecret()
-				pending[hashes[i]] = true
+func (u *userSecrets) Provide(names []string) error {
+	return u.change(func(byUser map[string]string, pending map[string]bool) bool {
+		for _, name := range names {
+			if !pending[auth.SecretHash(byUser[name])] {
+				secret, hash := auth.NewSecret()
+				byUser[name], pending[hash] = secret, true
 			}
 		}
-		data[secretsKey], data[pendingKey] = []byte(userfile.SecretsHeader), []byte(strings.Join(slices.Sorted(maps.Keys(pending)), "\n"))
-		for _, name := range slices.Sorted(maps.Keys(byUser)) {
-			data[secretsKey] = append(data[secretsKey], userfile.SecretLine(name, byUser[name])...)
-		}
-		return true, nil
+		return true
+	})
+}
+
+func (u *userSecrets) Pending() (hashes map[string]string, err error) {
+	err = u.change(func(byUser map[string]string, pending map[string]bool) bool {
+		hashes = userfile.PendingHashes(byUser, pending)
+		return false
 	})
 	return hashes, err
 }
 
 // Confirm also ends the pending secrets of users that the definitions no longer have.
-func (u *userSecrets) Confirm([]string) error {
-	return u.change(func(data map[string][]byte) (bool, error) {
-		_, hasPending := data[pendingKey]
-		delete(data, pendingKey)
-		return hasPending, nil
+func (u *userSecrets) Confirm(_, useless []string) error {
+	return u.change(func(byUser map[string]string, pending map[string]bool) bool {
+		for _, name := range useless {
+			delete(byUser, name)
+		}
+		hasPending := len(pending) > 0
+		clear(pending)
+		return hasPending
 	})
 }
 
+// editSecrets lets edit change the secrets by user, and the hashes of the pending ones.
+func editSecrets(data map[string][]byte, edit secretsEdit) (isChanged bool, _ error) {
+	byUser, _, err := userfile.ReadSecrets(data[secretsKey])
+	if err != nil {
+		return false, fmt.Errorf("%s: %w", secretsKey, err)
+	}
+	pending := map[string]bool{}
+	for hash := range strings.FieldsSeq(string(data[pendingKey])) {
+		pending[hash] = true
+	}
+	isChanged = edit(byUser, pending)
+	data[secretsKey], data[pendingKey] = userfile.SecretsTable(byUser), []byte(strings.Join(slices.Sorted(maps.Keys(pending)), "\n"))
+	if len(pending) == 0 {
+		delete(data, pendingKey)
+	}
+	return isChanged, nil
+}
+
+type secretsEdit func(byUser map[string]string, pending map[string]bool) (isChanged bool)
+
 // change stores the secret if edit says that it has changed the data. It begins again if somebody else has written meanwhile.
-func (u *userSecrets) change(edit func(data map[string][]byte) (isChanged bool, _ error)) (err error) {
+func (u *userSecrets) change(edit secretsEdit) (err error) {
 	k := u.kubernetes
 	for code := http.StatusConflict; code == http.StatusConflict && u.ctx.Err() == nil; {
 		s := &secret{APIVersion: "v1", Kind: "Secret", Metadata: map[string]any{"name": u.name}, Type: "Opaque", Data: map[string][]byte{}}
@@ -77,7 +94,7 @@ func (u *userSecrets) change(edit func(data map[string][]byte) (isChanged bool, 
 			break
 		}
 		var isChanged bool
-		if isChanged, err = edit(s.Data); err != nil || !isChanged {
+		if isChanged, err = editSecrets(s.Data, edit); err != nil || !isChanged {
 			break
 		}
 		code, err = k.call(u.ctx, method, path, s, nil)

@@ -243,10 +243,11 @@ func checkNewUsers(a *apiServer) {
 	k, err := inCluster(time.Now().Add(10*time.Second), io.Discard)
 	must(err)
 	secrets := &userSecrets{ctx: a.t.Context(), kubernetes: k, name: "shoal-new-users"}
-	first, err := secrets.Provide([]string{"ann"})
-	must(err)
-	again, err := secrets.Provide([]string{"ann", "bob"})
-	if err = errors.Join(err, secrets.Confirm(nil)); err != nil || again[0] != first[0] {
+	must(secrets.Provide([]string{"ann"}))
+	first, err := secrets.Pending()
+	must(errors.Join(err, secrets.Provide([]string{"ann", "bob"})))
+	again, err := secrets.Pending()
+	if err = errors.Join(err, secrets.Confirm(nil, nil)); err != nil || len(again) != 2 || again["ann"] != first["ann"] {
 		a.t.Errorf("%q, and then %q: %v", first, again, err)
 	}
 	if keys := a.run("", "kubectl", "get", "secret", "shoal-new-users", "-o=go-template={{range $key, $_ := .data}}{{$key}} {{end}}"); keys != secretsKey {

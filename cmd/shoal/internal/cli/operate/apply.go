@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -56,8 +57,8 @@ Exit codes: 2 if the files have mistakes, 3 if --dry-run finds a difference.`,
 	name := flags.String("name", "", "the name of the apply, in place of the files' key name (default: default)")
 	secretsPath := flags.String("secrets", "", "the file for generated secrets (default: NAME.CLUSTER.secrets.csv beside NAME.yaml)")
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
-		if *secretsPath == "-" {
-			return cli.Usage(errors.New("--secrets -: want a file, because each secret must be on disk before its user is added"))
+		if *secretsPath == "-" || *secretsPath == "" && flags.Changed("secrets") {
+			return cli.Usage(errors.New("--secrets: want a file, because each secret must be on disk before its user is added"))
 		}
 		if err := checkApplyName(cmd, *name); err != nil {
 			return err
@@ -82,6 +83,10 @@ Exit codes: 2 if the files have mistakes, 3 if --dry-run finds a difference.`,
 		}
 		if secrets.file != nil && secrets.file.isUsed {
 			report.SecretsFile = secrets.file.path
+		}
+		if f := secrets.file; f != nil && f.retired > 0 {
+			text := fmt.Sprintf("secrets of %s that do not work in this cluster have moved to %s: %d", f.path, f.retiredPath(), f.retired)
+			report.Notes = append(report.Notes, definitions.Remark{Remark: types.Remark{Text: text}})
 		}
 		if err := errors.Join(failure, output.Write(cmd.OutOrStdout(), report, report.Write)); err != nil || !run.DryRun || !report.Differs() {
 			return err
@@ -141,28 +146,29 @@ func namedUsers(names []string) []*userfile.User {
 	return users
 }
 
-func (s *applySecrets) Provide(names []string) (hashes []string, err error) {
+func (s *applySecrets) Provide(names []string) error {
 	if s.file == nil {
-		return nil, cli.Usage(errors.New("some users are new: name a file for their secrets with --secrets"))
+		return cli.Usage(errors.New("some users are new: name a file for their secrets with --secrets"))
 	}
-	for _, name := range names {
-		if s.file.isLeftOver(name) {
-			return nil, s.file.leftOverError(name)
-		}
+	if err := s.file.retire(slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !s.file.isLeftOver(name) })); err != nil {
+		return err
 	}
-	users := namedUsers(names)
-	if err := s.file.provide(users); err != nil {
-		return nil, err
-	}
-	for _, u := range users {
-		hashes = append(hashes, u.Hashes[0])
-	}
-	return hashes, nil
+	return s.file.provide(namedUsers(names))
 }
 
-func (s *applySecrets) Confirm(names []string) error {
+func (s *applySecrets) Pending() (map[string]string, error) {
+	if s.file == nil || len(s.file.pending.Hashes) == 0 {
+		return nil, nil
+	}
+	return userfile.PendingHashes(s.file.byUser, s.file.pending.Hashes), nil
+}
+
+func (s *applySecrets) Confirm(names, useless []string) error {
 	if s.file == nil || len(s.file.pending.Hashes) == 0 {
 		return nil
+	}
+	if err := s.file.retire(useless); err != nil {
+		return err
 	}
 	return s.file.confirm(namedUsers(names))
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/migrate/userfile"
 )
 
-// secretsFile has the secrets that imports have generated. Lines are only appended. The file is
+// secretsFile has the secrets that imports have generated. An import only appends lines. The file is
 // created with its first secret, and locked against other imports.
 //
 // A secret is pending from before it is written until the cluster has confirmed its user. Only then may a later run use it, and
@@ -25,7 +25,9 @@ type secretsFile struct {
 	pending pendingSecrets
 	// isUsed is true if the file has secrets of this import.
 	isUsed bool
-	file   *os.File // nil until it exists
+	// retired counts the secrets that retire has moved.
+	retired int
+	file    *os.File // nil until it exists
 	// size is where the next line goes; a line that a crash has cut short lies beyond it.
 	size int64
 	// prefix must be written before the next line: the header, or a missing end of a line.
@@ -117,6 +119,52 @@ func (s *secretsFile) provide(users []*userfile.User) error {
 	err := s.append(lines)
 	s.isUsed = s.isUsed || err == nil && len(users) > 0
 	return err
+}
+
+func (s *secretsFile) retiredPath() string { return s.path + ".old" }
+
+// retire moves the secrets of users to the end of a file beside this one. They may still be the only copy for another cluster.
+func (s *secretsFile) retire(users []string) error {
+	if len(users) == 0 {
+		return nil
+	}
+	var lines []byte
+	pendingBefore := len(s.pending.Hashes)
+	for _, user := range users {
+		lines = append(lines, userfile.SecretLine(user, s.byUser[user])...)
+		delete(s.pending.Hashes, auth.SecretHash(s.byUser[user]))
+		delete(s.byUser, user)
+	}
+	old, err := os.OpenFile(s.retiredPath(), os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
+	if err == nil {
+		_, err = old.Write(lines)
+		err = errors.Join(err, old.Sync(), old.Close())
+	}
+	if err == nil {
+		err = s.rewrite()
+	}
+	if err == nil && len(s.pending.Hashes) < pendingBefore {
+		err = s.writePending()
+	}
+	if err != nil {
+		return s.explain(err)
+	}
+	s.retired += len(users)
+	return nil
+}
+
+// rewrite replaces the file with byUser, and locks the new one.
+func (s *secretsFile) rewrite() error {
+	s.close() // not all systems replace an open file
+	err := writePrivateFile(s.path, func(w io.Writer) error {
+		_, err := w.Write(userfile.SecretsTable(s.byUser))
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	s.size, s.prefix = 0, userfile.SecretsHeader
+	return s.read()
 }
 
 // confirm is told the users that the cluster has answered for. Their secrets are no longer pending.

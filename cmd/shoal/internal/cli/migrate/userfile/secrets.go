@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/shoalmq/shoal/broker/auth"
 	"github.com/shoalmq/shoal/broker/filewatch"
 )
 
@@ -53,4 +55,24 @@ func ReadSecrets(data []byte) (secrets map[string]string, complete int, err erro
 		}
 	}
 	return secrets, complete, nil
+}
+
+// SecretsTable returns a whole file of secrets.
+func SecretsTable(byUser map[string]string) []byte {
+	table := []byte(SecretsHeader)
+	for _, name := range slices.Sorted(maps.Keys(byUser)) {
+		table = append(table, SecretLine(name, byUser[name])...)
+	}
+	return table
+}
+
+// PendingHashes returns the hashes, by user, of the secrets whose hashes are in pending.
+func PendingHashes(byUser map[string]string, pending map[string]bool) map[string]string {
+	hashes := map[string]string{}
+	for name, secret := range byUser {
+		if hash := auth.SecretHash(secret); pending[hash] {
+			hashes[name] = hash
+		}
+	}
+	return hashes
 }
