@@ -41,6 +41,24 @@ func (l *QueueLimits) WithStored(stored *QueueLimits, loginGroup string) *QueueL
 	}
 }
 
+// KeepsOldest reports whether a full queue with this policy keeps the messages that it has.
+func (p QueuePolicy) KeepsOldest() bool {
+	return p == QueuePolicy_QUEUE_POLICY_BLOCK || p == QueuePolicy_QUEUE_POLICY_REJECT || p == QueuePolicy_QUEUE_POLICY_DROP_NEW
+}
+
+// PushesOut reports whether a new message would push an old one out of a queue of this size, and how many of its messages
+// are above the limits then. It takes all messages for equally large, and a limit of 0 for none. l may be nil.
+func (l *QueueLimits) PushesOut(messages, bytes uint64) (pushes bool, above uint64) {
+	if messages == 0 || l.GetPolicy().KeepsOldest() {
+		return false, 0
+	}
+	fitting := cmp.Or(l.GetMessages(), NoLimit)
+	if l.GetBytes() > 0 {
+		fitting = min(fitting, l.Bytes/max(bytes/messages, 1))
+	}
+	return messages >= fitting, messages - min(messages, fitting)
+}
+
 // StoredQueueLimits returns the last two fields of a QueueUpdate for the sessions of a payer. loginGroup is the one that
 // a session has so far. The limits are read only.
 type StoredQueueLimits func(payer uint64, loginGroup string) (stored *QueueLimits, newLoginGroup string)

@@ -1,7 +1,6 @@
 package connector
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -75,14 +74,14 @@ func (m *Manager) End(ctx context.Context, s *Status) error {
 	return m.change(ctx, s.Name, &shoalpb.ConnectorCommand{Action: shoalpb.ConnectorCommand_ACTION_REMOVE})
 }
 
-// CountBeyond returns how many queued messages of a connector do not fit within limits, of which 0 is none. It takes them
-// for equally large.
-func (m *Manager) CountBeyond(ctx context.Context, name string, maxMessages, maxBytes uint64) (uint64, error) {
+// BeginsToPushOut reports whether other limits would make new messages push old ones out of a connector's queue, which its
+// present limits do not. above is how many messages would be beyond them.
+func (m *Manager) BeginsToPushOut(ctx context.Context, name string, limits *shoalpb.QueueLimits) (begins bool, above uint64, err error) {
 	i, err := m.node.Inventory.Connector(ctx, clientOf(name), 0, 0)
-	queued, bytes := i.GetSession().GetQueued(), i.GetSession().GetQueuedBytes()
-	kept := min(queued, cmp.Or(maxMessages, queued))
-	if isLower(maxBytes, bytes) {
-		kept = min(kept, uint64(float64(queued)*float64(maxBytes)/float64(bytes)))
+	s := i.GetSession()
+	if does, _ := s.GetLimits().PushesOut(s.GetQueued(), s.GetQueuedBytes()); does || err != nil {
+		return false, 0, err
 	}
-	return queued - kept, err
+	begins, above = limits.PushesOut(s.GetQueued(), s.GetQueuedBytes())
+	return begins, above, nil
 }

@@ -132,7 +132,7 @@ func (p *planner) noteUnused() {
 	}
 }
 
-// countLosses marks the changes that leave a queue with more messages than it may have. New messages would push those out.
+// countLosses marks the changes that make a queue full, so that new messages would push out its old ones.
 func (p *planner) countLosses(ctx context.Context, queues Queues, planned []users.PlannedUser) error {
 	records, ofUsers := slices.Clone(p.records), make(map[string]*types.Change, len(planned))
 	for _, u := range planned {

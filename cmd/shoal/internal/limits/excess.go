@@ -17,8 +17,8 @@ type Queues func(ctx context.Context, cursor string, limit int) (report.Page[rep
 // queuesPage is how many queues one question asks for.
 const queuesPage = 1000
 
-// eachExcess calls visit for each queue that some changes of users and limits would put above its limits, or further above
-// them, and says by how many messages. It asks no shard unless a limit of a queue may fall.
+// eachExcess calls visit for each queue that some changes of users and limits would make push out old messages, and says how
+// many are above its limits. It asks no shard unless a limit of a queue may fall.
 func eachExcess(ctx context.Context, queues Queues, all *directory.Users, changes []*shoalpb.UserChange, visit func(before, after source, messages uint64)) error {
 	if !slices.ContainsFunc(changes, func(c *shoalpb.UserChange) bool { return mayChangeLimits(all, c) }) {
 		return nil
@@ -35,8 +35,9 @@ func eachExcess(ctx context.Context, queues Queues, all *directory.Users, change
 		for i := range page.Items {
 			q := &page.Items[i]
 			group := q.Limits.GetConfigured().GetLoginGroup()
-			if was, will := excess(q, q.Limits), excess(q, q.Limits.WithStored(after.limits(q.Payer, group))); will > was {
-				visit(before.source(q.Payer, group), after.source(q.Payer, group), will-was)
+			did, _ := q.Limits.PushesOut(q.Messages, q.Bytes)
+			if will, above := q.Limits.WithStored(after.limits(q.Payer, group)).PushesOut(q.Messages, q.Bytes); will && !did {
+				visit(before.source(q.Payer, group), after.source(q.Payer, group), above)
 			}
 		}
 		cursor, more = page.Next, page.Next != ""
@@ -66,21 +67,5 @@ func anyMayFall[K comparable](before, after map[K]source) bool {
 func mayFall(before, after *shoalpb.QueueLimits) bool {
 	falls := func(from, to uint64) bool { return from != to && (from == 0 || to < from) }
 	return falls(before.GetMessages(), after.GetMessages()) || falls(before.GetBytes(), after.GetBytes()) ||
-		before.GetPolicy() != after.GetPolicy() && after.GetPolicy() != shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK
-}
-
-// excess returns how many of a queue's messages are above limits at which messages get lost. For bytes, it counts messages
-// of the average size.
-func excess(q *report.LimitedQueue, l *shoalpb.QueueLimits) (messages uint64) {
-	if l.GetPolicy() == shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK {
-		return 0
-	}
-	if most := l.GetMessages(); most > 0 && q.Messages > most {
-		messages = q.Messages - most
-	}
-	if most := l.GetBytes(); most > 0 && q.Bytes > most {
-		average := max(q.Bytes/max(q.Messages, 1), 1)
-		messages = max(messages, min((q.Bytes-most+average-1)/average, q.Messages))
-	}
-	return messages
+		before.GetPolicy() != after.GetPolicy() && !after.GetPolicy().KeepsOldest()
 }

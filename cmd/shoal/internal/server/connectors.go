@@ -49,6 +49,7 @@ func (s *Server) openConnectors(memory int64) error {
 	s.sources.memory, s.connectors = memory, connector.New(s.node, log, s.config.DataDir, nil)
 	s.connectors.Expiry, s.connectors.AllowControlCharacters = &s.expiryLimits, s.config.AllowControlCharacters
 	s.defined = &defined.Service{Manager: s.connectors, Node: s.node, Log: log, NewKind: kinds.New, MaxRowsBytes: rowsMemory(memory)}
+	s.defined.QueueOf = func(x *config.Connector) *shoalpb.QueueLimits { return queueOf(x, s.limitsConfig.Load()) }
 	if s.env.NewKind != nil {
 		s.defined.NewKind = s.env.NewKind
 	}

@@ -108,8 +108,12 @@ func TestApplyDeletesQueuedMessagesOnlyWithForce(t *testing.T) {
 		t.Setenv("HOOK_URL", awayHook)
 		expectOutput(t, p, "1 created", "apply", hookFile(t, "topics: t"), "--no-check")
 		newMeter(p, "t", 10).publish(30)
-		expectFailure(t, p, "(deletes 20 messages; needs --force)", "apply", hookFile(t, "topics: t, max-queued-messages: 10"))
-		expectOutput(t, p, "1 changed", "apply", hookFile(t, "topics: t, max-queued-messages: 10, queue-overflow: block"))
+		expectFailure(t, p, "(20 messages above the limit: each new one pushes out an old one; needs --force)", "apply", hookFile(t, "topics: t, max-queued-messages: 10"))
+		expectOutput(t, p, "1 changed", "apply", hookFile(t, "topics: t, max-queued-messages: 30, queue-overflow: block"))
+		full := hookFile(t, "topics: t, max-queued-messages: 30")
+		expectFailure(t, p, "(a queue is at the limit: each new message pushes out an old one; needs --force)", "apply", full)
+		expectOutput(t, p, "pushes out an old one)\n", "apply", full, "--force")
+		expectOutput(t, p, "1 changed", "apply", hookFile(t, "topics: t, max-queued-messages: 10")) // it is full already
 		expectOutput(t, p, "1 left over", "apply", emptyPlant(t))
 		expectFailure(t, p, "(deletes 30 messages; needs --force)", "apply", emptyPlant(t), "--prune")
 		if s := connectorOf(p, "hook"); s.Queued != 30 {

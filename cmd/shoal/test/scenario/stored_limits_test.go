@@ -95,18 +95,24 @@ func TestStoredLimitsHoldForOfflineSessions(t *testing.T) {
 			"limits: {groups: {apps: {client: {max-queued-messages: 30}}, others: {publish-rate: 5}}" + bob:                             "group-limits others 15",
 			"limits: {groups: {apps: {client: {max-queued-messages: 30}}}, users: {ann: {}, bob: {client: {max-queued-messages: 12}}}}": "user-limits ann 15",
 			"limits: {groups: {apps: {client: {max-queued-messages: 30}}}" + bob + "\nusers: [{name: ann, groups: [others]}]":           "user ann 15",
-			"limits: {groups: {apps: {client: {max-queued-messages: 30}}}}":                                                             "user-limits bob 2",
-			"limits: {groups: {apps: {client: {max-queued-messages: 25}}}" + bob:                                                        "",
+			"limits: {groups: {apps: {client: {max-queued-messages: 30}}}}":                                                             "", // bob's is full already
+			"limits: {groups: {apps: {client: {max-queued-messages: 25}}}" + bob:                                                        "group-limits apps 0",
+			"limits: {groups: {apps: {client: {max-queued-messages: 26}}}" + bob:                                                        "",
+			"limits: {groups: {apps: {client: {max-queued-messages: 5, queue-overflow: reject}}}" + bob:                                 "",
+			"limits: {groups: {apps: {client: {max-queued-messages: 5, queue-overflow: drop-new}}}" + bob:                               "",
 			"limits: {groups: {apps: {client: {max-queued-messages: 5, queue-overflow: block}}}" + bob:                                  "",
 		} {
 			if got := c.losses(text); got != want {
 				t.Errorf("%s\nwould delete %q, want %q", text, got, want)
 			}
 		}
-		c.nodes[0].refuses("", "apply --prune "+c.file("limits: {}"), "--force")
+		c.nodes[0].refuses("", "apply --prune "+c.file("limits: {}"), "(15 messages above the limit: each new one pushes out an old one; needs --force)")
 		c.expectQueue("ann", 25, 30)
 
-		c.store("{}", "--force")
+		c.store("{groups: {apps: {client: {max-queued-messages: 25, queue-overflow: block}}}" + bob)
+		c.nodes[0].refuses("", "apply "+c.file("limits: {groups: {apps: {client: {max-queued-messages: 25}}}"+bob), "(a queue is at the limit: each new message")
+
+		c.nodes[0].says("apply --prune --force "+c.file("limits: {}"), "(15 messages above the limit: each new one pushes out an old one)")
 		c.expectQueue("ann", 25, 10)
 		c.publish(3)
 		c.expectQueue("ann", 25, 10)

@@ -85,7 +85,7 @@ func (r *Report) Write(w io.Writer) error {
 	for i := range r.Changes {
 		counts[r.Changes[i].Action]++
 		if len(r.Mistakes) == 0 { // otherwise the plan is incomplete
-			line(describeChange(&r.Changes[i]))
+			line(r.describeChange(&r.Changes[i]))
 		}
 	}
 	for _, m := range r.Notes {
@@ -123,18 +123,36 @@ func (r *Report) writeSummary(w io.Writer, counts map[string]int) {
 	}
 }
 
-func describeChange(c *types.Change) string {
+func (r *Report) describeChange(c *types.Change) string {
 	text := c.Action + " " + c.Kind + " " + c.Name
 	if len(c.Fields) > 0 {
 		text += ": " + DescribeFields(c.Action, c.Fields)
 	}
 	switch {
-	case c.DeletesMessages && c.Messages > 0:
-		text += fmt.Sprintf(" (deletes %d messages; needs --force)", c.Messages)
-	case c.DeletesMessages:
-		text += " (may delete messages; needs --force)"
+	case !c.DeletesMessages:
+		return text
+	case r.Applied:
+		return text + " (" + describeLoss(c) + ")"
 	}
-	return text
+	return text + " (" + describeLoss(c) + "; needs --force)"
+}
+
+// describeLoss says what a change does to messages. New limits of a queue delete nothing by themselves.
+func describeLoss(c *types.Change) string {
+	isOfQueue := c.Kind != types.KindHistory && (c.Kind != types.KindConnector || c.Action != types.ActionDelete)
+	count := fmt.Sprintf("%d messages", c.Messages)
+	if c.Messages == 1 {
+		count = "1 message"
+	}
+	switch {
+	case isOfQueue && c.Messages > 0:
+		return count + " above the limit: each new one pushes out an old one"
+	case isOfQueue:
+		return "a queue is at the limit: each new message pushes out an old one"
+	case c.Messages > 0:
+		return "deletes " + count
+	}
+	return "may delete messages"
 }
 
 // DescribeFields returns the old and new values of a thing in one line.

@@ -155,17 +155,16 @@ func (s *Service) planDefined(ctx context.Context, d *plan.Draft, x types.Connec
 	if _, err := s.protect(ctx, r); err != nil {
 		return c, false, err
 	}
-	change.Messages, err = s.countPushedOut(ctx, change, c.Keys)
-	change.DeletesMessages = change.Messages > 0
+	change.DeletesMessages, change.Messages, err = s.fillsQueue(ctx, change, c.Keys)
 	return c, changesTarget(c.KindName, change.Fields), err
 }
 
 // carryOut stores r, whose connector is c. An adoption leaves the definition as it is, so that the connector goes on.
 func (s *Service) carryOut(ctx context.Context, change *types.Change, r *record, c Connector, force bool) error {
-	if n, err := s.countPushedOut(ctx, change, c.Keys); err != nil {
+	if fills, _, err := s.fillsQueue(ctx, change, c.Keys); err != nil {
 		return err
-	} else if n > 0 && !force { // they have come since the plan
-		return connector.Conflictf("the new limits of connector %s would delete %d of its queued messages: wait until they are written, or allow that with --force", r.name, n)
+	} else if fills && !force { // its messages have come since the plan
+		return connector.Conflictf("with its new limits, the queue of connector %s would be full, and each new message would push out an old one: wait until they are written, or allow that with --force", r.name)
 	}
 	isAdoption := change.Action == types.ActionAdopt
 	err := s.change(ctx, r.name, func(now *shoalpb.StoredConnector) (*shoalpb.StoredConnector, error) {
@@ -184,17 +183,16 @@ func (s *Service) carryOut(ctx context.Context, change *types.Change, r *record,
 	return err
 }
 
-// countPushedOut returns how many queued messages lie beyond the limits that a change gives to a connector. A new
-// connector may find an orphaned queue.
-func (s *Service) countPushedOut(ctx context.Context, change *types.Change, c *config.Connector) (uint64, error) {
+// fillsQueue is BeginsToPushOut for the limits that a change gives to a connector. A new connector may find an orphaned queue.
+func (s *Service) fillsQueue(ctx context.Context, change *types.Change, c *config.Connector) (fills bool, above uint64, err error) {
 	isOfQueue := func(f types.FieldChange) bool {
 		return strings.HasPrefix(f.Name, "max-queued-") || f.Name == "queue-overflow"
 	}
-	keepsOldest := slices.Contains([]string{"drop-new", "reject", "block"}, c.QueueOverflow)
-	if keepsOldest || c.History != "" || !slices.ContainsFunc(change.Fields, isOfQueue) {
-		return 0, nil
+	limits := s.QueueOf(c)
+	if limits.Policy.KeepsOldest() || c.History != "" || !slices.ContainsFunc(change.Fields, isOfQueue) {
+		return false, 0, nil
 	}
-	return s.CountBeyond(ctx, c.Name, uint64(c.MaxQueuedMessages), uint64(c.MaxQueuedBytes))
+	return s.BeginsToPushOut(ctx, c.Name, limits)
 }
 
 // checkHistory refuses a connector whose history, if it has one, will not exist.

@@ -37,6 +37,8 @@ type Service struct {
 	Log  *slog.Logger
 	// NewKind is kinds.New.
 	NewKind func(*config.Connector) (key string, kind connector.Kind, err error)
+	// QueueOf returns the limits that this node gives to the queue of a connector.
+	QueueOf func(*config.Connector) *shoalpb.QueueLimits
 	// MaxRowsBytes is that of each Definition.
 	MaxRowsBytes int
 	// Keys are those in force. After a change, call Load again.
