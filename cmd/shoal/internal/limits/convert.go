@@ -32,13 +32,19 @@ func OfClient(l *config.ClientLimits, queue *shoalpb.QueueLimits) admission.Limi
 			limit.Set(from.Field(i).Convert(limit.Type()))
 		}
 	}
-	if l.MaxQueuedMessages > 0 || l.MaxQueuedBytes > 0 || l.QueueOverflow != "" {
-		out.Queue = &shoalpb.QueueLimits{
-			Messages: cmp.Or(uint64(l.MaxQueuedMessages), queue.GetMessages()), Bytes: cmp.Or(uint64(l.MaxQueuedBytes), queue.GetBytes()),
-			Policy: cmp.Or(QueuePolicies[l.QueueOverflow], queue.GetPolicy()),
-		}
-	}
+	out.Queue = queueOf(l, queue)
 	return out
+}
+
+// queueOf returns nil if l says nothing of queues. Otherwise what it does not set comes from base, which may be nil.
+func queueOf(l *config.ClientLimits, base *shoalpb.QueueLimits) *shoalpb.QueueLimits {
+	if l.MaxQueuedMessages <= 0 && l.MaxQueuedBytes <= 0 && l.QueueOverflow == "" {
+		return nil
+	}
+	return &shoalpb.QueueLimits{
+		Messages: cmp.Or(uint64(l.MaxQueuedMessages), base.GetMessages()), Bytes: cmp.Or(uint64(l.MaxQueuedBytes), base.GetBytes()),
+		Policy: cmp.Or(QueuePolicies[l.QueueOverflow], base.GetPolicy()),
+	}
 }
 
 // OfQuota converts a quota.

@@ -18,6 +18,8 @@ import (
 type Definitions struct {
 	Users  *users.Service
 	Queues Queues
+	// Config returns the configuration whose limits this node gives to new connections.
+	Config func() *config.Config
 }
 
 // Plan implements plan.Kind.
@@ -61,11 +63,8 @@ func (k Definitions) plan(ctx context.Context, d *plan.Draft, all *directory.Use
 		}
 		return true
 	})
-	if !all.HasLimits() && len(p.edits) == 0 {
-		return nil, nil
-	}
 	p.noteUnused()
-	err := p.countLosses(ctx, k.Queues, planned)
+	err := p.countLosses(ctx, k, planned)
 	switch {
 	case err != nil && !d.Force:
 		return nil, fmt.Errorf("compare the queues with their new limits, which --force would leave out: %w", err)
@@ -132,16 +131,35 @@ func (p *planner) noteUnused() {
 	}
 }
 
+// noteLate has one note for all such users, because a fleet may move.
+func (p *planner) noteLate(names []string) {
+	if len(names) == 0 {
+		return
+	}
+	whose := "its sessions"
+	if len(names) > 1 {
+		whose = fmt.Sprintf("its sessions, and those of %d more of these users,", len(names)-1)
+	}
+	p.Note(types.KindUser, names[0], "its new groups have other limits for queues in the nodes' configuration; "+whose+
+		" get them only at their next connect. Limits in these files would hold at once")
+}
+
 // countLosses marks the changes that make a queue full, so that new messages would push out its old ones.
-func (p *planner) countLosses(ctx context.Context, queues Queues, planned []users.PlannedUser) error {
+func (p *planner) countLosses(ctx context.Context, k Definitions, planned []users.PlannedUser) error {
 	records, ofUsers := slices.Clone(p.records), make(map[string]*types.Change, len(planned))
 	for _, u := range planned {
 		records, ofUsers[u.Change.Name] = append(records, &shoalpb.UserChange{Name: u.Change.Name, User: u.Want}), u.Change
 	}
-	return eachExcess(ctx, queues, p.all, records, func(before, after source, messages uint64) {
-		user := cmp.Or(after.user, before.user)
+	queues := compareQueues(p.all, k.Config(), records)
+	if queues == nil {
+		return nil
+	}
+	p.noteLate(queues.late())
+	return queues.eachExcess(ctx, k.Queues, func(e excess) {
+		before, after := e.before, e.after
+		user := cmp.Or(after.user, before.user, e.moved)
 		c := p.changes[owner{user: user}]
-		if before.group != after.group {
+		if before.group != after.group || e.moved != "" {
 			c = cmp.Or(c, ofUsers[user])
 		}
 		switch c = cmp.Or(c, p.changes[owner{group: after.group}], p.changes[owner{group: before.group}]); {
@@ -151,6 +169,6 @@ func (p *planner) countLosses(ctx context.Context, queues Queues, planned []user
 		default: // it is about to get limits that are stored already
 			return
 		}
-		c.DeletesMessages, c.Messages = true, c.Messages+messages
+		c.DeletesMessages, c.Messages = true, c.Messages+e.messages
 	})
 }

@@ -22,10 +22,8 @@ func Describe(all *directory.Users, file *config.Limits, name string, groups []s
 	if l := ofUser(all.Limits, name, groups); l != nil {
 		add(decode(l.Definition), types.UserLimit{Source: types.LimitOfCluster, Group: l.Group, ManagedBy: l.ManagedBy})
 	}
-	if l, has := file.Users[name]; has {
-		add(&l, types.UserLimit{Source: types.LimitOfFile})
-	} else if i := slices.IndexFunc(groups, func(g string) bool { _, has := file.Groups[g]; return has }); i >= 0 {
-		add(new(file.Groups[groups[i]]), types.UserLimit{Source: types.LimitOfFile, Group: groups[i]})
+	if l, group := entryOf(file, name, groups); l != nil {
+		add(l, types.UserLimit{Source: types.LimitOfFile, Group: group})
 	}
 	return list
 }

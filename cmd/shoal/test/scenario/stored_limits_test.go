@@ -123,6 +123,36 @@ func TestStoredLimitsHoldForOfflineSessions(t *testing.T) {
 	})
 }
 
+// TestApplyCountsTheConfiguredLimitsOfGroups: a queue gets them at its next connect, and would then push out messages.
+func TestApplyCountsTheConfiguredLimitsOfGroups(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		c := startLimited(t, 1, `max-queued-messages: 12
+limits:
+  groups:
+    apps: {client: {max-queued-messages: 50}}
+    larger: {client: {max-queued-messages: 60}}
+    small: {client: {max-queued-messages: 5}}
+    waits: {client: {max-queued-messages: 5, queue-overflow: block}}`)
+		c.leave("ann")
+		c.publish(20)
+		const stored, note = "\nlimits: {users: {ann: {client: {max-queued-messages: 30}}}}", "only at their next connect"
+		in := func(group string) string { return "users: [{name: ann, groups: [" + group + "]}]" }
+		for text, want := range map[string]string{in("small"): "user ann 15", in(""): "user ann 8", in("larger"): "", in("waits"): "", in("small") + stored: ""} {
+			if got := c.losses(text); got != want {
+				t.Errorf("%s\nwould delete %q, want %q", text, got, want)
+			}
+		}
+		c.nodes[0].refuses("", "apply "+c.file(in("small")), "needs --force")
+		c.nodes[0].says("apply "+c.file(in("larger")), note)
+		c.expectQueue("ann", 20, 50)
+
+		c.nodes[0].says("apply "+c.file(in("small")+stored), "!"+note)
+		if got := c.losses(in("small")); got != "user-limits ann 15" { // although the session still has the 50 of apps
+			t.Errorf("without its stored limit, it would delete %q", got)
+		}
+	})
+}
+
 // TestStoredLimitsComeBeforeTheNextMessage changes them without the API, whose look at the sessions would update these too.
 func TestStoredLimitsComeBeforeTheNextMessage(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
