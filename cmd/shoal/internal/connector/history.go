@@ -127,25 +127,30 @@ func (j *job) requireHistory(ctx context.Context, lose func(error)) error {
 	return nil
 }
 
-// compareTopics sets the notices about those of the connector's topics that its history does not keep.
-func (j *job) compareTopics(kept []string) {
+// NoticesOfHistory returns the notices about those of a connector's topics that its history, which keeps kept, does not keep.
+func NoticesOfHistory(topics []string, name string, kept []string) (list []target.Notice) {
 	var never, partly []string
-	for _, filter := range history.Uncovered(j.Topics, kept) {
+	for _, filter := range history.Uncovered(topics, kept) {
 		if slices.ContainsFunc(kept, func(k string) bool { return topic.Intersects(k, filter) }) {
 			partly = append(partly, filter)
 		} else {
 			never = append(never, filter)
 		}
 	}
-	var list []target.Notice
 	if len(never) > 0 {
 		list = append(list, target.Notice{Level: target.Problem, Text: fmt.Sprintf(
-			"it gets no new message of %s, which history %s does not keep; correct its topics, or add them to the history", shorten(strings.Join(never, ", ")), j.History)})
+			"it gets no new message of %s, which history %s does not keep; correct its topics, or add them to the history", shorten(strings.Join(never, ", ")), name)})
 	}
 	if len(partly) > 0 {
 		list = append(list, target.Notice{Level: target.Warning, Text: fmt.Sprintf(
-			"it gets only those topics of %s that history %s keeps", shorten(strings.Join(partly, ", ")), j.History)})
+			"it gets only those topics of %s that history %s keeps", shorten(strings.Join(partly, ", ")), name)})
 	}
+	return list
+}
+
+// compareTopics sets the connector's NoticesOfHistory.
+func (j *job) compareTopics(kept []string) {
+	list := NoticesOfHistory(j.Topics, j.History, kept)
 	j.mu.Lock()
 	before := j.historyNotices
 	j.historyNotices = list

@@ -176,7 +176,8 @@ func TestPlanCountsWhatAHistoryLoses(t *testing.T) {
 	})
 }
 
-// TestHistoryOutlastsItsConnectors: it is made before them, and is not deleted while one reads it.
+// TestHistoryOutlastsItsConnectors: it is made before them, and is not deleted while one reads it. The plan names those
+// whose topics it would not keep.
 func TestHistoryOutlastsItsConnectors(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		h := &hooks{t: t}
@@ -194,6 +195,18 @@ func TestHistoryOutlastsItsConnectors(t *testing.T) {
 		expectFailure(t, p, "there is no history h", "apply", reader, "--prune", "--force")
 		expectOutput(t, p, "is running", "connector", "add", "by-hand", "--topic=t", "--set=history=h", "--http="+secondHook)
 		h.expect("second 1")
+		for _, name := range []string{"hook", "by-hand"} {
+			note := fmt.Sprintf("note: connector %q: it gets no new message of t, which history h does not keep", name)
+			if out, _ := shoal(p, "apply", reader, historyFile(t, "topics: u"), "--dry-run"); strings.Count(out, note) != 1 {
+				t.Errorf("want %q once in:\n%s", note, out)
+			}
+		}
+		if out, _ := shoal(p, "apply", hookFile(t, "topics: '#', history: h"), "--dry-run"); !strings.Contains(out, "it gets only those topics of # that history h keeps") {
+			t.Errorf("no note for a history outside the files:\n%s", out)
+		}
+		if out, _ := shoal(p, "apply", reader, kept); strings.Contains(out, "note:") {
+			t.Errorf("a note, although the history keeps all topics:\n%s", out)
+		}
 		expectFailure(t, p, "would be deleted, but connector by-hand reads it", "apply", emptyPlant(t), "--prune", "--force")
 		expectOutput(t, p, "is removed", "connector", "remove", "by-hand")
 		expectOutput(t, p, "2 deleted", "apply", emptyPlant(t), "--prune", "--force")

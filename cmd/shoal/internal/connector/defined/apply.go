@@ -15,6 +15,7 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/plan"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -138,7 +139,7 @@ func (s *Service) planDefined(ctx context.Context, d *plan.Draft, x types.Connec
 	isSameURL := old != nil && subtle.ConstantTimeCompare([]byte(old.secrets["url-file"]), []byte(x.Files["url-file"])) == 1
 	r, c, err := s.prepare(connector.Draft{Name: x.Name, YAML: x.YAML, Files: x.Files}, old, isSameURL)
 	if err == nil {
-		err = s.checkHistory(ctx, d, c.History)
+		err = s.checkHistory(ctx, d, &c.Definition)
 	}
 	if err != nil {
 		return c, false, err
@@ -195,16 +196,39 @@ func (s *Service) fillsQueue(ctx context.Context, change *types.Change, c *confi
 	return s.BeginsToPushOut(ctx, c.Name, limits)
 }
 
-// checkHistory refuses a connector whose history, if it has one, will not exist.
-func (s *Service) checkHistory(ctx context.Context, d *plan.Draft, name string) error {
-	if name == "" || d.IsDefined(types.KindHistory, name) {
+// checkHistory refuses a connector whose history, if it has one, will not exist. It notes the topics that this will not keep.
+func (s *Service) checkHistory(ctx context.Context, d *plan.Draft, c *connector.Definition) error {
+	if c.History == "" {
 		return nil
 	}
-	h, err := s.Node.FindHistory(ctx, name)
-	if err == nil && (h == nil || slices.Contains(d.Deleted(types.KindHistory), name)) {
-		return connector.Invalidf("history: after this apply there is no history %s, so the connector would get no messages: correct the name, or define the history", name)
+	kept, isDefined := definedTopics(d, c.History)
+	if !isDefined {
+		h, err := s.Node.FindHistory(ctx, c.History)
+		if err != nil {
+			return err
+		} else if h == nil || slices.Contains(d.Deleted(types.KindHistory), c.History) {
+			return connector.Invalidf("history: after this apply there is no history %s, so the connector would get no messages: correct the name, or define the history", c.History)
+		}
+		kept = h.State.Definition.Filters
 	}
-	return err
+	noteUnkept(d, c.Name, connector.NoticesOfHistory(c.Topics, c.History, kept))
+	return nil
+}
+
+// definedTopics returns the topics that the definitions give to a history.
+func definedTopics(d *plan.Draft, history string) (topics []string, isDefined bool) {
+	for _, h := range d.Definitions.Histories {
+		if h.Name == history {
+			return h.Row().Filters, true
+		}
+	}
+	return nil, false
+}
+
+func noteUnkept(d *plan.Draft, name string, notices []target.Notice) {
+	for _, n := range notices {
+		d.Note(types.KindConnector, name, n.Text)
+	}
 }
 
 // checkTargets connects to all targets at once.
@@ -241,10 +265,11 @@ func (s *Service) planUndefined(ctx context.Context, d *plan.Draft, stored *shoa
 	return err
 }
 
-// checkReaders refuses to delete a history that a connector outside the definitions goes on reading.
+// checkReaders refuses to delete a history that a connector outside the definitions goes on reading. It notes the topics of
+// such a connector that a history of the definitions will not keep.
 func (s *Service) checkReaders(ctx context.Context, d *plan.Draft) error {
 	histories, connectors := d.Deleted(types.KindHistory), d.Deleted(types.KindConnector)
-	if histories == nil {
+	if len(histories)+len(d.Definitions.Histories) == 0 {
 		return nil
 	}
 	page, err := s.List(ctx)
@@ -252,7 +277,12 @@ func (s *Service) checkReaders(ctx context.Context, d *plan.Draft) error {
 		err = fmt.Errorf("read the connectors: %s has no leader", strings.Join(page.Missing, ", "))
 	}
 	for _, c := range page.Items {
-		if slices.Contains(histories, c.History) && !d.IsDefined(types.KindConnector, c.Name) && !slices.Contains(connectors, c.Name) {
+		if d.IsDefined(types.KindConnector, c.Name) || slices.Contains(connectors, c.Name) || c.History == "" {
+			continue
+		}
+		if kept, isDefined := definedTopics(d, c.History); isDefined {
+			noteUnkept(d, c.Name, connector.NoticesOfHistory(c.Topics, c.History, kept))
+		} else if slices.Contains(histories, c.History) {
 			d.Mistake(types.KindHistory, c.History, "would be deleted, but connector %s reads it: keep it in the definitions, or remove that connector first", c.Name)
 		}
 	}
