@@ -271,11 +271,15 @@ func TestMistakesInStoredLimits(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		c := startLimited(t, 1, "")
 		for text, want := range map[string]string{
-			"limits:\n  users:\n    ann:\n      publish-rte: 1":                 `plant.yaml:5: unknown key "publish-rte"`,
-			"limits:\n  groups:\n    a:\n      client: {queue-overflow: never}": "plant.yaml:5: limits: groups: a: client: queue-overflow",
-			"limits:\n  client: {publish-rate: 1}":                              "plant.yaml:3: limits: \"client\": a cluster stores only",
-			"limits:\n  users:\n    ' ann': {max-sessions: 1}":                  "plant.yaml:4:",
-			"limits:\n  users: [ann]":                                           "plant.yaml:3: limits: users: want",
+			"limits:\n  users:\n    ann:\n      publish-rte: 1":                    `plant.yaml:5: unknown key "publish-rte"`,
+			"limits:\n  groups:\n    a:\n      client: {queue-overflow: never}":    "plant.yaml:5: limits: groups: a: client: queue-overflow",
+			"limits:\n  client: {publish-rate: 1}":                                 "plant.yaml:3: limits: \"client\": a cluster stores only",
+			"limits:\n  users:\n    ' ann': {max-sessions: 1}":                     "plant.yaml:4:",
+			"limits:\n  users:\n    ann:\n      publish-rate: 0":                   "plant.yaml:5: limits: users: ann: publish-rate: 0 would neither forbid",
+			"limits:\n  users:\n    ann:\n      client: {max-payload-bytes: 0}":    "plant.yaml:5: limits: users: ann: client: max-payload-bytes: 0 would",
+			"limits:\n  users:\n    ann:\n      client: {no-topic-aliases: false}": "no-topic-aliases: false would not override",
+			"limits:\n  users:\n    ann:\n      max-sessions:":                     "plant.yaml:5: limits: users: ann: max-sessions:",
+			"limits:\n  users: [ann]":                                              "plant.yaml:3: limits: users: want",
 		} {
 			c.nodes[0].refuses("", "apply "+c.file(text), want)
 		}
@@ -286,5 +290,6 @@ func TestMistakesInStoredLimits(t *testing.T) {
 			t.Errorf("%+v", p)
 		}
 		c.nodes[0].says("export", "!limits")
+		c.nodes[0].says("apply "+c.file("x-a: &a {max-sessions: 1}\nlimits: {users: {ann: {<<: *a, client: {}}}}"), "max-sessions 1")
 	})
 }
