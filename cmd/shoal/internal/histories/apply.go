@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/shoalmq/shoal/broker/history"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/histories/definition"
@@ -19,7 +21,7 @@ import (
 )
 
 // This file makes histories a plan.Kind. One that a node's configuration declares belongs to that file, so an apply neither
-// changes, deletes nor exports it.
+// changes, deletes nor exports it. It only releases it.
 
 // thingOf returns nil for nil.
 func thingOf(row *shoalpb.HistoryDefinition) *plan.Thing {
@@ -117,7 +119,11 @@ func (s *Service) Plan(ctx context.Context, d *plan.Draft) error {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		if !d.IsDefined(types.KindHistory, name) && declarers[name] == nil {
+		switch {
+		case d.IsDefined(types.KindHistory, name):
+		case declarers[name] != nil:
+			s.planRelease(d, all[name])
+		default:
 			if err := s.planOne(ctx, d, name, all[name], nil); err != nil {
 				return err
 			}
@@ -134,16 +140,33 @@ func (s *Service) planOne(ctx context.Context, d *plan.Draft, name string, have 
 	} else if want == nil {
 		stage = plan.DeleteHistories
 	}
+	step(d, stage, c, func(ctx context.Context) error { return s.carryOut(ctx, c, want, d.Force) })
+	c.Messages, err = s.countLost(ctx, have, want)
+	c.DeletesMessages = c.Messages > 0
+	return err
+}
+
+// step adds a step, and converts its refusals.
+func step(d *plan.Draft, stage plan.Stage, c *types.Change, do func(context.Context) error) {
 	d.Step(stage, func(ctx context.Context) error {
-		err := s.carryOut(ctx, c, want, d.Force)
+		err := do(ctx)
 		if errors.As(err, new(Conflict)) || errors.As(err, new(NotFound)) {
 			return plan.Conflictf("%v", err)
 		}
 		return err
 	}, c)
-	c.Messages, err = s.countLost(ctx, have, want)
-	c.DeletesMessages = c.Messages > 0
-	return err
+}
+
+// planRelease takes the name of this apply off a history that has moved to a node's configuration, in place of pruning it.
+func (s *Service) planRelease(d *plan.Draft, have *shoalpb.HistoryInfo) {
+	row := have.State.Definition
+	if !d.Prune || row.ManagedBy != d.Name() {
+		return
+	}
+	managed, want := storedThing(have), proto.CloneOf(row)
+	managed.Fields, want.ManagedBy = append(managed.Fields, plan.Field{Name: "managed-by", Value: row.ManagedBy}), ""
+	c := d.Compare(types.KindHistory, row.Name, managed, thingOf(want))
+	step(d, plan.DeleteHistories, c, func(ctx context.Context) error { return s.replace(ctx, have, want) }) // which fails unless it is still row
 }
 
 func (s *Service) carryOut(ctx context.Context, c *types.Change, want *shoalpb.HistoryDefinition, force bool) error {

@@ -276,7 +276,7 @@ func TestConfigurationWinsOverAnApply(t *testing.T) {
 		if exported, err := shoal(p, "export"); err != nil || strings.Contains(exported, "topics") {
 			t.Errorf("%v\n%s", err, exported)
 		}
-		expectOutput(t, p, "1 deleted", "apply", emptyPlant(t), "--prune") // only the cluster's definition of the connector
+		expectOutput(t, p, "so it stays with its messages\nplant: 0 created, 0 changed, 1 deleted", "apply", emptyPlant(t), "--prune")
 
 		reload("{}")
 		expectOutput(t, p, "1 created, 0 changed, 0 deleted, 0 unchanged, 1 adopted", files...)
@@ -284,6 +284,13 @@ func TestConfigurationWinsOverAnApply(t *testing.T) {
 		if h.expect("first 1"); historyStatus(p).Messages != 1 {
 			t.Errorf("%+v", historyStatus(p))
 		}
+
+		reload("histories: [{name: h, topics: t}]") // the shard knows this declaration, so it changes nothing
+		expectOutput(t, p, "change history h: managed-by plant -> (none)\n", "apply", files[2], "--prune")
+		if s := historyStatus(p); s.ManagedBy != "" || s.Messages != 1 {
+			t.Errorf("%+v", s)
+		}
+		expectOutput(t, p, "0 changed, 0 deleted, 1 unchanged", "apply", files[2], "--prune")
 	})
 }
 

@@ -261,6 +261,8 @@ func (s *Service) planUndefined(ctx context.Context, d *plan.Draft, stored *shoa
 	r, err := s.planRemoval(ctx, stored.Name)
 	if change.DeletesMessages = r.needsForce(); change.DeletesMessages {
 		change.Messages = r.Queued + r.SetAside
+	} else if !r.endsQueue {
+		d.Note(types.KindConnector, stored.Name, "only its definition in the cluster goes: a node's configuration has it too, so it stays with its messages")
 	}
 	return err
 }
