@@ -86,6 +86,19 @@ func TestAppliedConnectorIsDisturbedOnlyByAChange(t *testing.T) {
 	})
 }
 
+// TestApplyNamesTheSourceOfEachSecret that is wrong or missing.
+func TestApplyNamesTheSourceOfEachSecret(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		p := startAll((&hooks{t: t}).cluster(1, new(uint32)))[0]
+		t.Setenv("HOOK_URL", "htp://x")
+		expectFailure(t, p, "url-file: env:HOOK_URL: want https://", "apply", hookFile(t, "topics: t"))
+		file := tempFile(t, "connectors: [{name: hook, topics: t, http: {url-file: 'env:NO_URL or (stored)', secret-file: 'env:NO_SECRET or (stored)'}}]")
+		for _, want := range []string{`"hook": url-file: env:NO_URL or`, `"hook": secret-file: env:NO_SECRET or`} {
+			expectFailure(t, p, want, "apply", file)
+		}
+	})
+}
+
 // TestIDOfAChangeTellsNothingOfASecret: it is the same whatever is guessed.
 func TestIDOfAChangeTellsNothingOfASecret(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
@@ -315,7 +328,7 @@ func TestHistoriesAndConnectorsTravel(t *testing.T) {
 		expectOutput(t, p, "", "backup", backup)
 
 		p = start()
-		expectFailure(t, p, "url-file: the cluster does not have this file", "apply", file)
+		expectFailure(t, p, "url-file: env:CONNECTOR_A_B_URL or (stored): the variable is not set, and the cluster does not have this file", "apply", file)
 		t.Setenv("CONNECTOR_A_B_URL", firstHook)
 		t.Setenv("CONNECTOR_A_B_URL_2", firstHook)
 		expectOutput(t, p, "3 created", "apply", file)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/plan"
 )
 
@@ -67,9 +68,37 @@ func (s *Set) locate(remarks []types.Remark) (located []Remark) {
 				at.line = node.Line
 			}
 		}
+		if m.Kind == types.KindConnector && at.node != nil {
+			m.Text = nameSources(m.Text, at.node)
+		}
 		located = append(located, Remark{at.path, at.line, m})
 	}
 	return located
+}
+
+// aboutFile matches the node's texts about a connector's file. The node does not know where the contents came from.
+var aboutFile = regexp.MustCompile(`^(?:[a-z]+: )?([a-z-]+): (the stored [a-z-]+|the cluster does not have this file)`)
+
+// nameSources puts the variable or the path that a connector's keys have for a file into a text about that file.
+func nameSources(text string, keys *yaml.Node) string {
+	found := aboutFile.FindStringSubmatch(text)
+	if found == nil {
+		return text
+	}
+	for _, target := range keys.Content {
+		if target.Kind != yaml.MappingNode {
+			continue
+		}
+		source := valueAt(target, found[1])
+		if source == nil || source.Value == config.StoredFile {
+			continue
+		}
+		if strings.HasPrefix(found[2], "the stored") {
+			return strings.Replace(text, found[2], source.Value, 1)
+		}
+		return strings.Replace(text, found[2], source.Value+": the variable is not set, and "+found[2], 1)
+	}
+	return text
 }
 
 // Differs reports whether the cluster differs from the definitions, or did before they were applied.

@@ -96,7 +96,9 @@ func (s *Service) Plan(ctx context.Context, d *plan.Draft) error {
 		} else if stored == nil && count > maxConnectors {
 			d.Mistake(types.KindConnector, x.Name, "%v", errTooMany)
 		} else if c, isNewTarget, err := s.planDefined(ctx, d, x, stored); isRefusal(err) {
-			d.Mistake(types.KindConnector, x.Name, "%s", strings.TrimPrefix(err.Error(), "connector "+x.Name+": "))
+			for text := range strings.SplitSeq(err.Error(), "\n") {
+				d.Mistake(types.KindConnector, x.Name, "%s", strings.TrimPrefix(text, "connector "+x.Name+": "))
+			}
 		} else if err != nil {
 			return err
 		} else if isNewTarget && !d.NoCheck {

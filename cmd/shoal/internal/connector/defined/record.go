@@ -159,6 +159,7 @@ func newRecord(d connector.Draft, old *record, isSameURL bool) (*record, error) 
 	}
 	r := &record{name: d.Name, Revision: rand.Text(), Certificates: map[string]string{}, secrets: map[string]string{}}
 	var keptSecrets []string
+	var errs []error
 	for _, k := range config.FileKeys(c) {
 		contents, has := d.Files[k.Name]
 		switch {
@@ -181,9 +182,12 @@ func newRecord(d connector.Draft, old *record, isSameURL bool) (*record, error) 
 			}
 		}
 		if err != nil {
-			return nil, fmt.Errorf("connector %s: %s: %w", d.Name, k.Name, err)
+			errs = append(errs, fmt.Errorf("connector %s: %s: %w", d.Name, k.Name, err))
 		}
 		r.files(k)[k.Name], *k.Path = contents, config.StoredFile
+	}
+	if errs != nil {
+		return nil, errors.Join(errs...)
 	}
 	r.YAML = config.FormatConnector(c)
 	if _, hasURL := d.Files["url-file"]; len(keptSecrets) > 0 && (hasURL && !isSameURL || r.destination() != old.destination()) {
