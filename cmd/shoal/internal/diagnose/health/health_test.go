@@ -263,6 +263,9 @@ var situations = []struct {
 	{"messages_lost", Healthy, "Expiry", func(_ *Facts, a *NodeFacts) {
 		a.Shards[0].Losses = []Loss{{Client: "app", Cause: "expired", Messages: 1e6, PerMinute: 1e6}}
 	}},
+	{"messages_lost", Healthy, "7 messages lost for connector k: the connector or the session was deleted", func(_ *Facts, a *NodeFacts) {
+		a.Shards[0].Losses = []Loss{{Client: "$connector/k/set-aside-1794", Cause: "session_ended", Messages: 7, PerMinute: 7}}
+	}},
 	{"messages_lost", Warning, `6000 messages lost for client "clean" and 1 more: the client answered`, func(f *Facts, a *NodeFacts) {
 		a.Shards[0].Losses = []Loss{{Client: "app", Cause: RefusedByClient, Messages: 5000, PerMinute: 10}}
 		f.Nodes[1].Rejections = []Loss{{Client: "clean", Cause: RefusedByClient, Messages: 1000, PerMinute: 1000}}

@@ -125,6 +125,9 @@ func lossProblem(cause string, byPlace map[Party]replicaLosses) Problem {
 	if cause == "session_ended" && len(named) > 0 && strings.HasPrefix(named[0].Client, "$leftover/") {
 		why, p.Action = "their Shared Subscription had no members any more, or the session was deleted", lossCauses["no_member"].action
 	}
+	if cause == "session_ended" && len(named) > 0 && owner(named[0].Client).Kind == "connector" {
+		why = "the connector or the session was deleted"
+	}
 	if isLimit(cause) {
 		why, p.Action = "the queue was full ("+cause+")", queueAction(p.Affected[0], cause)
 	}

@@ -26,6 +26,7 @@ func node(name string) Party { return Party{"node", name} }
 // owner returns the client or connector that has a session.
 func owner(client string) Party {
 	if name, ok := strings.CutPrefix(client, session.ConnectorPrefix); ok {
+		name, _, _ = strings.Cut(name, "/") // the session of its dead letters has a suffix
 		return Party{"connector", name}
 	}
 	return Party{"client", client}
