@@ -105,7 +105,7 @@ var mistakes = []mistake{
 	{"pub -t a -m on -p {mqtts} --cafile {cert} --cert {cert} --key {otherkey}", 1, "--cert and --key: |{otherkey}|the key belongs to another certificate"},
 	{"pub -t a -m on -p {mqtt} -u ann -P wrong", 1, "refused with|check -u and -P"},
 	{"client list --http-addr 127.0.0.1:{free}", 1, "nothing listens at 127.0.0.1:{free}|--http-addr"},
-	{"client list --http-addr 127.0.0.1:{mqtt}", 1, "is that its port for MQTT?"},
+	{"client list --http-addr 127.0.0.1:{mqtt}", 1, "has it stopped, or is that its port for MQTT?"},
 	{"client list --http-addr 18083", 2, `--http-addr "18083": want host:port`},
 	{"client list --http-addr https://127.0.0.1:{http}", 1, "it speaks HTTP without TLS"},
 	{"client list --http-addr 127.0.0.1:{https} --http-token-file {view}", 1, "127.0.0.1:{https} requires TLS: write https:// in --http-addr"},

@@ -267,7 +267,7 @@ func explainHTTPError(err error) error {
 	}
 	switch {
 	case errors.Is(err, io.EOF), dial.IsReset(err):
-		return errors.New("it has closed the connection; is that its port for MQTT?")
+		return errors.New("it has closed the connection; has it stopped, or is that its port for MQTT?")
 	case errors.As(err, new(x509.UnknownAuthorityError)):
 		return fmt.Errorf("%w; give the CA of the node with --ca", err)
 	}
