@@ -171,6 +171,7 @@ func TestPlanCountsWhatAHistoryLoses(t *testing.T) {
 		if c := planned(t, p, historyFile(t, "topics: t, max-age: 5m, max-bytes: 3MiB")); !c.DeletesMessages || c.Messages < 25 || c.Messages > 75 {
 			t.Errorf("%+v, want about 50 messages", c)
 		}
+		expectFailure(t, p, "messages by a rough estimate; needs --force)", "apply", historyFile(t, "topics: t, max-age: 5m, max-bytes: 3MiB"))
 
 		smaller := historyFile(t, "topics: t, max-age: 1h, max-bytes: 1MiB")
 		c := planned(t, p, smaller)

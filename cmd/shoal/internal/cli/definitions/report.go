@@ -178,6 +178,8 @@ func describeLoss(c *types.Change) string {
 		return count + " above the limit: each new one pushes out an old one"
 	case isOfQueue:
 		return "a queue is at the limit: each new message pushes out an old one"
+	case c.Action == types.ActionChange && slices.ContainsFunc(c.Fields, func(f types.FieldChange) bool { return f.Name == "max-age" }):
+		return "deletes " + count + " by a rough estimate"
 	case c.Messages > 0:
 		return "deletes " + count
 	}
