@@ -31,6 +31,8 @@ type Report struct {
 	Mistakes    []Remark       `json:"mistakes,omitempty"`
 	Notes       []Remark       `json:"notes,omitempty"`
 	SecretsFile string         `json:"secrets_file,omitempty"`
+
+	isForced bool
 }
 
 // Remark is a mistake or a note with its place, if it has one.
@@ -160,7 +162,7 @@ func (r *Report) describeChange(c *types.Change) string {
 	switch {
 	case !c.DeletesMessages:
 		return text
-	case r.Applied:
+	case r.Applied || r.isForced:
 		return text + " (" + describeLoss(c) + ")"
 	}
 	return text + " (" + describeLoss(c) + "; needs --force)"

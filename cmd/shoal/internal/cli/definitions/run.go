@@ -100,7 +100,7 @@ func (r *Run) addHashes(request *types.Apply, changes []types.Change) error {
 
 func (r *Run) report(p *types.Plan) Report {
 	return Report{
-		Name: p.Name, DryRun: r.DryRun, Changes: p.Changes, Unchanged: p.Unchanged,
+		Name: p.Name, DryRun: r.DryRun, isForced: r.Force, Changes: p.Changes, Unchanged: p.Unchanged,
 		Mistakes: r.Set.locate(p.Mistakes), Notes: slices.Concat(r.Set.notes, r.Set.locate(p.Notes)),
 	}
 }
