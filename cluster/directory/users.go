@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/google/btree"
 
@@ -197,6 +198,21 @@ func (u *Users) EachGroup(from string, f func(UserGroup) bool) {
 	u.groups.AscendGreaterOrEqual(UserGroup{Name: from}, f)
 }
 
+// previewMu guards the snapshots that Preview copies: a tree may be read meanwhile, but not cloned twice.
+var previewMu sync.Mutex
+
+// Preview returns what some changes of users and rules would make of u.
+func (u *Users) Preview(changes []*shoalpb.UserChange) *Users {
+	previewMu.Lock()
+	after := u.snapshot()
+	previewMu.Unlock()
+	after.revision++
+	for _, c := range changes {
+		after.change(c)
+	}
+	return after
+}
+
 // The functions below change the Users that belongs to a userTable. Nobody else sees that one.
 
 func newUsers() Users {
@@ -219,6 +235,23 @@ func (u *Users) snapshot() *Users {
 	c.users, c.groups, c.clients, c.ends = u.users.Clone(), u.groups.Clone(), u.clients.Clone(), u.ends.Clone()
 	c.removed, c.limits = u.removed.Clone(), u.limits.Clone()
 	return &c
+}
+
+// change replaces a user or a list of rules.
+func (u *Users) change(c *shoalpb.UserChange) {
+	if c.Name == "" {
+		u.setRules(c.Group, c.Rules)
+		u.lastEdit, u.rulesRevision = u.revision, u.revision
+		return
+	}
+	if old := u.FindOrRemoved(c.Name); old != "" {
+		u.noteGroups(old, c.User)
+		u.remove(c.Name, old)
+		u.lastEdit = u.revision
+	}
+	if c.User != nil {
+		u.add(c.Name, encode(&shoalpb.UserRow{Format: rowFormat, Revision: u.revision, User: c.User}), c.User)
+	}
 }
 
 // add adds a user that does not exist. row is its encoded UserRow.

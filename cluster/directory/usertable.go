@@ -103,22 +103,11 @@ func (t *userTable) refuse(c *shoalpb.ChangeUsers) string {
 }
 
 func (t *userTable) change(c *shoalpb.UserChange) {
-	u := &t.working
-	if c.Name == "" {
-		u.setRules(c.Group, c.Rules)
-		u.lastEdit, u.rulesRevision = u.revision, u.revision
+	if t.working.change(c); c.Name == "" {
 		t.dirtyRules.add(c.Group)
-		return
+	} else {
+		t.dirtyUsers.add(c.Name)
 	}
-	if old := u.FindOrRemoved(c.Name); old != "" {
-		u.noteGroups(old, c.User)
-		u.remove(c.Name, old)
-		u.lastEdit = u.revision
-	}
-	if c.User != nil {
-		u.add(c.Name, encode(&shoalpb.UserRow{Format: rowFormat, Revision: u.revision, User: c.User}), c.User)
-	}
-	t.dirtyUsers.add(c.Name)
 }
 
 // rows returns the row with the state as a whole. There is none before the first change, because

@@ -16,15 +16,16 @@ import (
 
 // Definitions is the plan.Kind of users, groups and rules, with their limits.
 type Definitions struct {
-	Users  *users.Service
-	Queues Queues
+	Users   *users.Service
+	Queues  Queues
+	CutOffs users.CutOffsFunc
 	// Config returns the configuration whose limits this node gives to new connections.
 	Config func() *config.Config
 }
 
 // Plan implements plan.Kind.
 func (k Definitions) Plan(ctx context.Context, d *plan.Draft) error {
-	return users.Definitions{Service: k.Users, PlanLimits: k.plan}.Plan(ctx, d)
+	return users.Definitions{Service: k.Users, PlanLimits: k.plan, CutOffs: k.CutOffs}.Plan(ctx, d)
 }
 
 // Export implements plan.Kind.

@@ -39,6 +39,8 @@ type step struct {
 type Draft struct {
 	// Apply is the request, and read-only. Its definitions have a name.
 	*types.Apply
+	// IsPreview: no step will run.
+	IsPreview bool
 
 	changes         []*types.Change
 	steps           []step

@@ -42,7 +42,7 @@ func CheckName(name string) error {
 	return nil
 }
 
-func (p *Planner) draft(ctx context.Context, a types.Apply) (*Draft, error) {
+func (p *Planner) draft(ctx context.Context, a types.Apply, isPreview bool) (*Draft, error) {
 	if !p.IsUpgraded() {
 		return nil, Conflictf("some nodes run an older version of shoal, which cannot store what an apply manages: upgrade all nodes first")
 	}
@@ -50,7 +50,7 @@ func (p *Planner) draft(ctx context.Context, a types.Apply) (*Draft, error) {
 	if err := CheckName(a.Definitions.Name); err != nil {
 		return nil, Invalid{err}
 	}
-	d := &Draft{Apply: &a, defined: make(map[[2]string]bool, len(a.Definitions.Users))}
+	d := &Draft{Apply: &a, IsPreview: isPreview, defined: make(map[[2]string]bool, len(a.Definitions.Users))}
 	for _, k := range p.Kinds {
 		if err := k.Plan(ctx, d); err != nil {
 			return nil, err
@@ -70,7 +70,7 @@ func (d *Draft) plan(changes []*types.Change) types.Plan {
 
 // Plan returns what Apply would do.
 func (p *Planner) Plan(ctx context.Context, a types.Apply) (types.Plan, error) {
-	d, err := p.draft(ctx, a)
+	d, err := p.draft(ctx, a, true)
 	if err != nil {
 		return types.Plan{}, err
 	}
@@ -80,7 +80,7 @@ func (p *Planner) Plan(ctx context.Context, a types.Apply) (types.Plan, error) {
 // Apply makes a plan and carries it out. Beside an error, it returns the changes that it has made. Those of the step that has
 // failed may take effect too.
 func (p *Planner) Apply(ctx context.Context, a types.Apply) (types.Plan, error) {
-	d, err := p.draft(ctx, a)
+	d, err := p.draft(ctx, a, false)
 	if err == nil {
 		err = d.refusal()
 	}

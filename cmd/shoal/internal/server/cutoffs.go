@@ -105,7 +105,7 @@ func (s *Server) watchRuleFiles() func() {
 
 // warnOfCutOffs logs and returns a note on the sessions that may read less than before. If only one user was changed,
 // user names it.
-func (s *Server) warnOfCutOffs(parent context.Context, before users.Snapshot, user string) string {
+func (s *Server) warnOfCutOffs(ctx context.Context, before users.Snapshot, user string) string {
 	found := users.CutOffs{Before: before, After: s.users.Snapshot()}
 	payer := uint64(0)
 	switch {
@@ -115,17 +115,28 @@ func (s *Server) warnOfCutOffs(parent context.Context, before users.Snapshot, us
 	case user != "":
 		payer = admission.UserPayer(user)
 	}
-	ctx, cancel := context.WithTimeout(parent, cutOffTimeout)
-	defer cancel()
-	err := s.eachSubscriber(ctx, payer, found.Check)
-	note := found.Note()
-	if err != nil {
-		note = users.JoinNotes(note, "not all persistent sessions could be checked against the new rules: "+err.Error())
-	}
+	note := s.findCutOffs(ctx, &found, payer)
 	for line := range strings.Lines(note) {
 		s.log.Warn("access rules have changed", "component", "access", "node", s.config.NodeID, "effect", strings.TrimSpace(line))
 	}
 	return note
+}
+
+// previewCutOffs is a users.CutOffsFunc.
+func (s *Server) previewCutOffs(ctx context.Context, before, after *directory.Users) string {
+	found := users.CutOffs{Before: s.users.Snapshot(), After: s.users.Snapshot()}
+	found.Before.Users, found.After.Users = before, after
+	return s.findCutOffs(ctx, &found, 0)
+}
+
+// findCutOffs checks the sessions of one payer, or all for 0, and returns the note.
+func (s *Server) findCutOffs(parent context.Context, found *users.CutOffs, payer uint64) string {
+	ctx, cancel := context.WithTimeout(parent, cutOffTimeout)
+	defer cancel()
+	if err := s.eachSubscriber(ctx, payer, found.Check); err != nil {
+		return users.JoinNotes(found.Note(), "not all persistent sessions could be checked against the new rules: "+err.Error())
+	}
+	return found.Note()
 }
 
 // eachSubscriber visits the persistent sessions of clients that have subscriptions: those of one payer, or all for 0.

@@ -9,7 +9,7 @@ import (
 func (s *Server) planner() *plan.Planner {
 	return &plan.Planner{
 		Kinds: []plan.Kind{
-			limits.Definitions{Users: s.users, Queues: s.node.Inventory.LimitedQueues, Config: s.limitsConfig.Load},
+			limits.Definitions{Users: s.users, Queues: s.node.Inventory.LimitedQueues, CutOffs: s.previewCutOffs, Config: s.limitsConfig.Load},
 			s.histories,
 			s.defined, // after the histories that connectors read
 		},

@@ -20,7 +20,12 @@ type Definitions struct {
 	Service *Service
 	// PlanLimits, which may be nil, plans the stored limits. They change at the same moment as the lists of rules.
 	PlanLimits func(ctx context.Context, d *plan.Draft, all *directory.Users, users []PlannedUser) ([]Edit, error)
+	// CutOffs, which may be nil, returns a note on the sessions that may read less after a change than before.
+	CutOffs CutOffsFunc
 }
+
+// CutOffsFunc is the type of Definitions.CutOffs.
+type CutOffsFunc func(ctx context.Context, before, after *directory.Users) string
 
 // PlannedUser is a user that a plan changes.
 type PlannedUser struct {
@@ -68,6 +73,9 @@ func (k Definitions) Plan(ctx context.Context, d *plan.Draft) error {
 	p.planUsers()
 	p.planDefault()
 	p.noteAbandoned()
+	if d.IsPreview && k.CutOffs != nil {
+		p.noteCutOffs(ctx, k.CutOffs)
+	}
 	if k.PlanLimits != nil {
 		planned := make([]PlannedUser, len(p.users))
 		for i, e := range p.users {
@@ -315,6 +323,31 @@ func (p *planner) noteAbandoned() {
 			}
 		}
 	}
+}
+
+// noteCutOffs warns of queues whose messages the new rules deny, while there is still time to empty them.
+func (p *planner) noteCutOffs(ctx context.Context, find CutOffsFunc) {
+	var changes []*shoalpb.UserChange
+	for _, e := range p.lists {
+		if e.Change == nil || e.Change.Action != types.ActionAdopt {
+			change, _ := e.Make(p.all) // cannot fail for the state that was planned
+			changes = append(changes, change)
+		}
+	}
+	for _, e := range p.users {
+		if e.old != nil && !e.keepsRights() {
+			changes = append(changes, &shoalpb.UserChange{Name: e.Change.Name, User: e.want})
+		}
+	}
+	if changes == nil {
+		return
+	}
+	for _, e := range p.users { // a name may have sessions before it is a user
+		if e.old == nil {
+			changes = append(changes, &shoalpb.UserChange{Name: e.Change.Name, User: e.want})
+		}
+	}
+	p.Note("", "", find(ctx, p.all, p.all.Preview(changes)))
 }
 
 // planDefault minds the default that holds without an explicit one: see withClosedMark.

@@ -186,6 +186,24 @@ func TestApplySavesOnlySecretsThatWork(t *testing.T) {
 	})
 }
 
+// TestPlanNamesSessionsThatRulesCutOff: a dry run does, and takes no right away.
+func TestPlanNamesSessionsThatRulesCutOff(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		c := startLimited(t, 1, "")
+		p, files := c.nodes[0].d, newCheckout(t)
+		c.leave("ann")
+		c.publish(3)
+		const open = "default: allow\n"
+		for _, denial := range []string{"groups: [{name: apps, rules: [{deny: subscribe, topics: t}]}]", "users: [{name: ann, rules: [{deny: subscribe, topics: t}]}]"} {
+			expectLines(t, files.apply(p, 3, open+denial, "--dry-run"), `cuts off 1 persistent session: "ann" (user "ann", subscription "t", 3 queued)`)
+		}
+		if out := files.apply(p, 3, open+"groups: [{name: apps, rules: [{deny: subscribe, topics: other}]}]", "--dry-run"); strings.Contains(out, "cuts off") {
+			t.Error(out)
+		}
+		c.client(packet.CodeSuccess, "ann", "ann", persistent("ann")...).ExpectPublish("t", "1")
+	})
+}
+
 // randomPlant returns a file with some of each kind of thing. Its users take several entries of the log.
 func randomPlant(r *rand.Rand) string {
 	var b strings.Builder
