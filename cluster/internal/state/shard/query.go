@@ -148,7 +148,9 @@ func (m *machine) Session(q *shoalpb.SessionsRequest, now uint64) *shoalpb.Sessi
 	}
 	i := s.info(now)
 	limits, _ := m.queues.ShownLimits(m.handle(s))
-	i.Limits, i.Payer = limits.Row(), m.payerOf(s).User
+	if i.Limits = limits.Row(); s.connector() == nil { // a connector has no user
+		i.Payer = m.payerOf(s).User
+	}
 	if q.Subscriptions {
 		i.List = s.subscriptionsWith(q.Filter)
 	}
