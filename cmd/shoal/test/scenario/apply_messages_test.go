@@ -369,3 +369,26 @@ func TestNewConnectorLeavesTheOthersConnected(t *testing.T) {
 		}
 	})
 }
+
+// TestPlanSaysWhatABridgeLoses: the other broker is away, so its queue stays.
+func TestPlanSaysWhatABridgeLoses(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		p, c := startNode(t), newCheckout(t)
+		bridge := func(name, id, out string) string {
+			return "- {name: " + name + ", mqtt: {url: 'mqtt://127.77.0.250', client-id: " + id + ", in: [{topic: i}], out: [" + out + "]}}\n"
+		}
+		plan := func(code int, bridges string) string {
+			return c.apply(p, code, "connectors:\n"+bridges, "--no-check", "--prune", "--dry-run")
+		}
+		c.apply(p, 0, "connectors:\n"+bridge("b", "site", "{topic: o}"), "--no-check")
+		publishOnce(p, "o", "1")
+		if out := plan(3, bridge("b", "site", "{topic: o}, {topic: p, max-age: 1s}")); strings.Contains(out, "note") || strings.Contains(out, "--force") {
+			t.Error(out)
+		}
+		expectLines(t, plan(3, bridge("b", "site", "{topic: o, max-age: 1s}")), "(may delete messages; needs --force)", "that are queued: 1.")
+		expectLines(t, plan(3, bridge("b", "site", "{topic: p}")), "become dead letters")
+		expectLines(t, plan(3, bridge("b", "other", "{topic: o}")), "gives up its session")
+		expectLines(t, plan(3, bridge("renamed", "other", "{topic: o}")), `"b": gives up its session`)
+		expectLines(t, plan(2, bridge("b", "site", "{topic: o}")+bridge("copy", "site", "{topic: p}")), "connector b has it at the same broker")
+	})
+}

@@ -82,7 +82,7 @@ func (s *Service) Plan(ctx context.Context, d *plan.Draft) error {
 		inFiles = s.InFiles(ctx)
 	}
 	var newTargets []Connector
-	count := len(all.Connectors())
+	count, sessions := len(all.Connectors()), remoteSessions{}
 	for _, x := range d.Definitions.Connectors {
 		if !d.Define(types.KindConnector, x.Name) {
 			continue
@@ -101,7 +101,7 @@ func (s *Service) Plan(ctx context.Context, d *plan.Draft) error {
 			}
 		} else if err != nil {
 			return err
-		} else if isNewTarget && !d.NoCheck {
+		} else if sessions.check(d, x.Name, c.Keys.MQTT); isNewTarget && !d.NoCheck {
 			newTargets = append(newTargets, c)
 		}
 	}
@@ -158,7 +158,10 @@ func (s *Service) planDefined(ctx context.Context, d *plan.Draft, x types.Connec
 	if _, err := s.protect(ctx, r); err != nil {
 		return c, false, err
 	}
-	change.DeletesMessages, change.Messages, err = s.fillsQueue(ctx, change, c.Keys)
+	noteRemoteQueue(d, x.Name, bridgeOf(old), c.Keys.MQTT)
+	if change.DeletesMessages, change.Messages, err = s.fillsQueue(ctx, change, c.Keys); err == nil {
+		err = s.checkOutRules(ctx, d, change, bridgeOf(old), c.Keys.MQTT)
+	}
 	return c, changesTarget(c.KindName, change.Fields), err
 }
 
@@ -261,6 +264,9 @@ func (s *Service) planUndefined(ctx context.Context, d *plan.Draft, stored *shoa
 		return err
 	})
 	r, err := s.planRemoval(ctx, stored.Name)
+	if r.endsQueue {
+		noteRemoteQueue(d, stored.Name, bridgeOf(decode(stored, s.Keys.Load())), nil)
+	}
 	if change.DeletesMessages = r.needsForce(); change.DeletesMessages {
 		change.Messages = r.Queued + r.SetAside
 	} else if !r.endsQueue {
