@@ -112,7 +112,7 @@ func (d *Draft) Compare(kind, name string, have, want *Thing) *types.Change {
 			c.Fields = append(c.Fields, types.FieldChange{Name: managerField, Old: have.ManagedBy, New: d.Name()})
 		}
 	}
-	c.ID = ID(kind, name, c.Action, have)
+	c.ID = ID(&c, have)
 	kept := new(c)
 	if d.changes = append(d.changes, kept); c.Action == types.ActionLeftover {
 		return nil

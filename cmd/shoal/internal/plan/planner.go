@@ -3,7 +3,9 @@ package plan
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -45,6 +47,9 @@ func CheckName(name string) error {
 func (p *Planner) draft(ctx context.Context, a types.Apply, isPreview bool) (*Draft, error) {
 	if !p.IsUpgraded() {
 		return nil, Conflictf("some nodes run an older version of shoal, which cannot store what an apply manages: upgrade all nodes first")
+	}
+	if a.Prune && reflect.ValueOf(a.Definitions).IsZero() { // a script's variable may have been empty
+		return nil, Invalid{errors.New("definitions: is missing; to prune all that an apply manages, give its name")}
 	}
 	a.Definitions.Name = cmp.Or(a.Definitions.Name, types.DefaultApplyName)
 	if err := CheckName(a.Definitions.Name); err != nil {

@@ -105,8 +105,25 @@ func TestSecretsAreComparedButNotShown(t *testing.T) {
 	if got := fmt.Sprint(Diff(with("a"), with("b")), Diff(with("a"), with("a")), Diff(with("a"), nil)); got != "[{url (secret) (secret)}] [] [{url (secret) }]" {
 		t.Error(got)
 	}
-	if ID("k", "n", "change", with("a")) != ID("k", "n", "change", with("b")) {
+	if ID(&types.Change{}, with("a")) != ID(&types.Change{}, with("b")) {
 		t.Error("an id would confirm a guess")
+	}
+}
+
+func TestOnlyTheReviewedValuesAreApplied(t *testing.T) {
+	p, user := plannerOf(shelf{}), func(text string) types.Definitions {
+		return types.Definitions{Users: []types.UserDefinition{{Name: "u", Description: text}}}
+	}
+	reviewed, _ := p.Plan(t.Context(), types.Apply{Definitions: user("a")})
+	if _, err := p.Apply(t.Context(), types.Apply{Definitions: user("b"), Planned: []string{reviewed.Changes[0].ID}}); err == nil {
+		t.Error("other values are applied")
+	}
+}
+
+func TestNoPruningWithoutDefinitions(t *testing.T) {
+	s := shelf{"u": described("a", types.DefaultApplyName)}
+	if _, err := plannerOf(s).Apply(t.Context(), types.Apply{Prune: true, Force: true}); err == nil || s["u"] == nil {
+		t.Error("all is deleted")
 	}
 }
 

@@ -65,15 +65,19 @@ func Diff(have, want *Thing) (changes []types.FieldChange) {
 	return changes
 }
 
-// ID returns the Change.ID of an action on a stored thing, which may be nil.
-func ID(kind, name, action string, have *Thing) string {
+// ID returns the Change.ID of a change of a stored thing, which may be nil.
+func ID(c *types.Change, have *Thing) string {
 	var text []byte
 	add := func(parts ...string) {
 		for _, part := range parts {
 			text = append(append(strconv.AppendInt(text, int64(len(part)), 10), ':'), part...)
 		}
 	}
-	if add(kind, name, action); have != nil {
+	add(c.Kind, c.Name, c.Action)
+	for _, f := range c.Fields {
+		add(f.Name, f.New)
+	}
+	if add(""); have != nil {
 		add(have.ManagedBy, have.Revision)
 	}
 	for _, f := range have.fields() {
@@ -87,7 +91,7 @@ func ID(kind, name, action string, have *Thing) string {
 
 // CheckUnchanged returns a Conflict unless a thing is still as it was when a change was planned. now may be nil.
 func CheckUnchanged(c *types.Change, now *Thing) error {
-	if ID(c.Kind, c.Name, c.Action, now) != c.ID {
+	if ID(c, now) != c.ID {
 		return changedMeanwhile(c)
 	}
 	return nil

@@ -1,6 +1,7 @@
 package definitions
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,6 +35,7 @@ type Run struct {
 // Do makes a plan, and carries it out unless that is a dry run. The report is worth printing beside an error if it has a name.
 func (r *Run) Do(ctx context.Context) (Report, error) {
 	request := types.Apply{Definitions: r.Set.Definitions, Prune: r.Prune, Force: r.Force, TakeOver: r.TakeOver, NoCheck: r.NoCheck}
+	request.Definitions.Name = cmp.Or(r.Set.Name, types.DefaultApplyName)
 	var planned types.Plan
 	if err := r.Post(ctx, "/api/v1/definitions/plan", &request, &planned); err != nil {
 		return Report{}, err
