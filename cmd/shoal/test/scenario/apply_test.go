@@ -3,6 +3,7 @@ package scenario_test
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -166,6 +167,7 @@ func TestApplySavesOnlySecretsThatWork(t *testing.T) {
 		const users = "users: [{name: a}, {name: b}]"
 		c.apply(p, 0, users, "--secrets="+path)
 		first := saved()
+		must(errors.Join(os.Rename(path, path+".vault"), os.Symlink(path+".vault", path)))
 		n.says("user remove b")
 		expectLines(t, c.apply(p, 0, users, "--secrets="+path), "have moved to secrets.csv.old: 1")
 		n.login(packet.CodeSuccess, "b", saved()["b"], "b")

@@ -156,7 +156,11 @@ func (s *secretsFile) retire(users []string) error {
 // rewrite replaces the file with byUser, and locks the new one.
 func (s *secretsFile) rewrite() error {
 	s.close() // not all systems replace an open file
-	err := writePrivateFile(s.path, func(w io.Writer) error {
+	path, err := filepath.EvalSymlinks(s.path)
+	if err != nil {
+		return err
+	}
+	err = writePrivateFile(path, func(w io.Writer) error {
 		_, err := w.Write(userfile.SecretsTable(s.byUser))
 		return err
 	})
