@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
-
+	targetkeys "github.com/shoalmq/shoal/cmd/shoal/internal/connector/section"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/plan"
 )
 
