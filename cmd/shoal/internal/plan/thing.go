@@ -75,7 +75,9 @@ func ID(c *types.Change, have *Thing) string {
 	}
 	add(c.Kind, c.Name, c.Action)
 	for _, f := range c.Fields {
-		add(f.Name, f.New)
+		if f.New != hidden { // or the id would tell whether a secret differs
+			add(f.Name, f.New)
+		}
 	}
 	if add(""); have != nil {
 		add(have.ManagedBy, have.Revision)

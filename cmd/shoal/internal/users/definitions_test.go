@@ -65,7 +65,7 @@ func (c *appliedCluster) apply(d types.Definitions) types.Plan {
 
 func (c *appliedCluster) applyUsers(users ...types.UserDefinition) types.Plan {
 	c.t.Helper()
-	return c.apply(types.Definitions{Users: users})
+	return c.apply(types.Definitions{Name: types.DefaultApplyName, Users: users})
 }
 
 func (c *appliedCluster) export() types.Definitions {
