@@ -139,6 +139,8 @@ func (s *Service) planOne(ctx context.Context, d *plan.Draft, name string, have 
 		return nil
 	} else if want == nil {
 		stage = plan.DeleteHistories
+	} else if have != nil {
+		stage = d.StageOfTopics(stage, c, have.State.Definition.Filters, want.Filters)
 	}
 	step(d, stage, c, func(ctx context.Context) error { return s.carryOut(ctx, c, want, d.Force) })
 	c.Messages, err = s.countLost(ctx, have, want)

@@ -3,6 +3,7 @@ package plan
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 )
@@ -23,10 +24,29 @@ type Stage int
 const (
 	StoreHistories Stage = iota
 	StoreConnectors
+	exchangeTopics
+	giveUpTopics
 	ChangeAccess
 	DeleteConnectors
 	DeleteHistories
 )
+
+// StageOfTopics returns the stage in which a history or connector goes from some Topic Filters to others. That is later than usual if it
+// gives one up, because another thing of the plan may take it over, and must have it first.
+func (d *Draft) StageOfTopics(usual Stage, c *types.Change, was, next []string) Stage {
+	lacks := func(in, of []string) bool {
+		return slices.ContainsFunc(of, func(filter string) bool { return !slices.Contains(in, filter) })
+	}
+	switch {
+	case !lacks(next, was):
+		return usual
+	case !lacks(was, next):
+		return giveUpTopics
+	case slices.ContainsFunc(d.steps, func(s step) bool { return s.stage == exchangeTopics }):
+		d.Note(c.Kind, c.Name, "gets and gives up topics, as does another change of this plan. If topics go from one to the other, add them in one run and take them away in the next, or messages in between are not kept")
+	}
+	return exchangeTopics
+}
 
 // step makes some changes.
 type step struct {

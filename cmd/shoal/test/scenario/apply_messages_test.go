@@ -392,3 +392,30 @@ func TestPlanSaysWhatABridgeLoses(t *testing.T) {
 		expectLines(t, plan(2, bridge("b", "site", "{topic: o}")+bridge("copy", "site", "{topic: p}")), "connector b has it at the same broker")
 	})
 }
+
+// TestTopicMovesWithoutAGap: what takes a topic over changes first, wherever it is in the file.
+func TestTopicMovesWithoutAGap(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		p, c := startNode(t), newCheckout(t)
+		c.apply(p, 0, "histories: [{name: from, topics: [a, b]}, {name: to, topics: [c]}]")
+		m, isDone := newMeter(p, "b", 10), make(chan struct{})
+		go func() {
+			defer close(isDone)
+			for range 400 {
+				m.publish(1)
+				time.Sleep(time.Millisecond)
+			}
+		}()
+		c.apply(p, 0, "histories: [{name: from, topics: [a]}, {name: to, topics: [b, c]}]")
+		<-isDone
+		var kept uint64
+		for _, name := range []string{"from", "to"} {
+			h, err := p.Node().FindHistory(t.Context(), name)
+			must(err)
+			kept += h.End - h.First
+		}
+		if kept < 400 {
+			t.Errorf("%d of 400 messages are kept", kept)
+		}
+	})
+}

@@ -151,7 +151,7 @@ func (s *Service) planDefined(ctx context.Context, d *plan.Draft, x types.Connec
 	if change == nil {
 		return c, false, nil
 	}
-	step(d, plan.StoreConnectors, change, func(ctx context.Context) error { return s.carryOut(ctx, change, r, c, d.Force) })
+	step(d, stageOf(d, change, old, c.Keys), change, func(ctx context.Context) error { return s.carryOut(ctx, change, r, c, d.Force) })
 	if change.Action == types.ActionAdopt {
 		return c, false, nil
 	}
@@ -163,6 +163,25 @@ func (s *Service) planDefined(ctx context.Context, d *plan.Draft, x types.Connec
 		err = s.checkOutRules(ctx, d, change, bridgeOf(old), c.Keys.MQTT)
 	}
 	return c, changesTarget(c.KindName, change.Fields), err
+}
+
+// stageOf returns when the connector old, which may be nil, gets the keys next.
+func stageOf(d *plan.Draft, change *types.Change, old *record, next *config.Connector) plan.Stage {
+	if old == nil {
+		return plan.StoreConnectors
+	}
+	was, err := old.definitionKeys()
+	if err != nil {
+		return plan.StoreConnectors
+	}
+	// What one leaves out counts as a topic of the other.
+	topics := func(c, other *config.Connector) []string {
+		if c.MQTT != nil {
+			return slices.Concat(c.MQTT.Filters(), other.ExcludeTopics)
+		}
+		return slices.Concat(c.Topics, other.ExcludeTopics)
+	}
+	return d.StageOfTopics(plan.StoreConnectors, change, topics(was, next), topics(next, was))
 }
 
 // carryOut stores r, whose connector is c. An adoption leaves the definition as it is, so that the connector goes on.
