@@ -18,6 +18,8 @@ type Planner struct {
 	Kinds []Kind
 	// IsUpgraded reports whether all nodes can store which apply manages a thing.
 	IsUpgraded func() bool
+	// AwaitsRestore, which may be nil, reports whether a backup is about to replace what the cluster has.
+	AwaitsRestore func() bool
 }
 
 type (
@@ -47,6 +49,9 @@ func CheckName(name string) error {
 func (p *Planner) draft(ctx context.Context, a types.Apply, isPreview bool) (*Draft, error) {
 	if !p.IsUpgraded() {
 		return nil, Conflictf("some nodes run an older version of shoal, which cannot store what an apply manages: upgrade all nodes first")
+	}
+	if p.AwaitsRestore != nil && p.AwaitsRestore() {
+		return nil, Conflictf("the cluster awaits a restore, which brings its users and their secrets back: restore the backup first")
 	}
 	if a.Prune && reflect.ValueOf(a.Definitions).IsZero() { // a script's variable may have been empty
 		return nil, Invalid{errors.New("definitions: is missing; to prune all that an apply manages, give its name")}

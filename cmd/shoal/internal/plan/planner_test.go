@@ -127,6 +127,14 @@ func TestNoPruningWithoutDefinitions(t *testing.T) {
 	}
 }
 
+func TestNoApplyBeforeARestore(t *testing.T) {
+	p := plannerOf(shelf{})
+	p.AwaitsRestore = func() bool { return true }
+	if _, err := p.Plan(t.Context(), types.Apply{}); err == nil || !strings.Contains(err.Error(), "awaits a restore") {
+		t.Error(err)
+	}
+}
+
 func TestNameOfAnExport(t *testing.T) {
 	for _, x := range []struct{ managers, asked, want string }{
 		{"a,a", "", "a 2"}, {"a,", "", " 2"}, {"a,b", "", " 2"}, {"a,b", "b", "b 1"}, {"default,", "", " 2"},

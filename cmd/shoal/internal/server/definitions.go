@@ -13,6 +13,7 @@ func (s *Server) planner() *plan.Planner {
 			s.histories,
 			s.defined, // after the histories that connectors read
 		},
-		IsUpgraded: func() bool { return s.node.View.Features().Applies },
+		AwaitsRestore: func() bool { return s.node.Backups.AwaitsRestore() },
+		IsUpgraded:    func() bool { return s.node.View.Features().Applies },
 	}
 }
