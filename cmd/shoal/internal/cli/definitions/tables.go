@@ -21,7 +21,7 @@ func (r *reader) readTable(item *yaml.Node) {
 	const what = "users: "
 	var path string
 	var groups []string
-	var options userfile.Options
+	options := userfile.Options{IsReadAgain: true}
 	before := len(r.errs)
 	r.eachKey(item, what, tableKeys, func(key string, v *yaml.Node) {
 		switch key {

@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -45,6 +47,9 @@ func readTable(c *collector, text string, o Options) error {
 	}
 	if t.arePasswordsHashed(text) {
 		t.header.columns[hashField], t.header.columns[passwordField] = h.columns[passwordField], 0
+	}
+	if o.IsReadAgain && t.header.columns[clientField] > 0 && meaningOf(t.cell(t.header.row, clientField), t.meanings).rank == vagueRank {
+		return fmt.Errorf("the column %q may have Client Identifiers or customers: import with --column client_id=TITLE for the former, or give it another title", t.header.title(clientField))
 	}
 	if t.isClientACustomer(text) {
 		t.header.columns[clientField] = 0
@@ -262,10 +267,25 @@ func (t *table) readField(u *User, r row, f field) (err error) {
 		u.Role = strings.ToLower(text)
 	case rulesField:
 		if text != "" {
-			err = decodeStrictly([]byte(text), &u.Rules)
+			err = cmp.Or(decodeStrictly([]byte(text), &u.Rules), checkNoEmptyLists(text))
 		}
 	}
 	return err
+}
+
+// checkNoEmptyLists refuses rules with a condition such as "clients": []. It would be left out on its way to the node, and the rule
+// would hold for all.
+func checkNoEmptyLists(text string) error {
+	var rules []map[string]any
+	_ = json.Unmarshal([]byte(text), &rules) // decodeStrictly reports that
+	for _, rule := range rules {
+		for _, key := range slices.Sorted(maps.Keys(rule)) {
+			if v := reflect.ValueOf(rule[key]); (v.Kind() == reflect.Slice || v.Kind() == reflect.Map) && v.Len() == 0 {
+				return fmt.Errorf("%s: is empty; leave the key out for all", key)
+			}
+		}
+	}
+	return nil
 }
 
 var oneLine = strings.NewReplacer("\n", " ", "\t", " ")

@@ -86,6 +86,8 @@ type Options struct {
 	DateOrder DateOrder
 	// EMQXHash is how EMQX has hashed the passwords.
 	EMQXHash EMQXHash
+	// IsReadAgain: later versions of the table will be read too, so the meaning of a column must not depend on its rows.
+	IsReadAgain bool
 }
 
 // Read reads a file of any known kind. It recognises the kind by the contents.
