@@ -51,11 +51,6 @@ func thingOf(row *shoalpb.HistoryDefinition) *plan.Thing {
 	return t
 }
 
-// Describe returns a text that is the same for definitions that mean the same.
-func Describe(d Definition) string {
-	return strings.Join(plan.Texts(types.ActionCreate, plan.Diff(nil, thingOf(d.Row()))), ", ")
-}
-
 // differences describes how two definitions differ. It is "" if they do not.
 func differences(from, to *shoalpb.HistoryDefinition) string {
 	return strings.Join(plan.Texts(types.ActionChange, plan.Diff(thingOf(from), thingOf(to))), "; ")

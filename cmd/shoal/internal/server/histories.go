@@ -1,6 +1,9 @@
 package server
 
 import (
+	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"go.yaml.in/yaml/v3"
@@ -32,7 +35,9 @@ func historySettings(section string) health.SettingsArea {
 	_ = yaml.Unmarshal([]byte(section), &list) // the node has printed it
 	area := health.SettingsArea{}
 	for _, h := range list {
-		area["histories."+h.Name] = health.SettingValue{Text: histories.Describe(h.Definition())}
+		// Nodes compare this text, also with those of the previous release.
+		text := fmt.Sprintf("%s, max-age %v, max-bytes %d", strings.Join(slices.Sorted(slices.Values(h.Topics)), " "), time.Duration(h.MaxAge), h.MaxBytes)
+		area["histories."+h.Name] = health.SettingValue{Text: strings.TrimSuffix(text+", "+h.Definition().Keys.Text(), ", ")}
 	}
 	return area
 }

@@ -462,7 +462,7 @@ func TestNodesDisagreeOnAHistory(t *testing.T) {
 		for i, age := range []string{"1d", "24h", "1h"} {
 			c.Machine(i).Flags = []string{"--config=" + tempFile(t, "histories: [{name: h, topics: [t/#], max-age: "+age+"}]")}
 		}
-		expectOutput(t, c.Start().Process(0), "histories.h: topics t/#, max-age 1d, max-bytes unlimited on a, b; topics t/#, max-age 1h", "cluster", "members")
+		expectOutput(t, c.Start().Process(0), "histories.h: t/#, max-age 24h0m0s, max-bytes 0 on a, b; t/#, max-age 1h0m0s", "cluster", "members")
 	})
 }
 
