@@ -110,7 +110,10 @@ type historyReader struct {
 // addHistoryReader adds a subscription of a transient session. One that it replaces gives it its place.
 func (c *conn) addHistoryReader(sub *shoalpb.Subscription, code *packet.Code) (existed bool) {
 	existed = c.unsubscribeOrdinary(sub.Filter)
-	limit := min(history.MaxSubscriptions, c.accepted.bounds.Load().TransientSubscriptions()-c.broker.subs.Len(c))
+	limit := history.MaxSubscriptions
+	if !existed {
+		limit = min(limit, c.accepted.bounds.Load().TransientSubscriptions()-c.broker.subs.Len(c))
+	}
 	c.io.Lock()
 	defer c.unlock()
 	if c.phase.Load() != phaseServing {

@@ -167,12 +167,15 @@ func (c *conn) subscribeTransient(s *subscribeRequest) {
 			s.noteReplaced(i, c.addHistoryReader(proto.CloneOf(&p), &s.codes[at]))
 			continue
 		}
+		limit := c.ordinaryLimit()
 		if namesHistory(p.Filter) { // its history may have gone
 			c.io.Lock()
-			c.removeHistoryReader(p.Filter)
+			if c.removeHistoryReader(p.Filter) { // it takes that place
+				limit = math.MaxInt
+			}
 			c.unlock()
 		}
-		s.noteReplaced(i, c.addSubscription(s, &p, &s.codes[at], &r))
+		s.noteReplaced(i, c.addSubscription(s, &p, limit, &s.codes[at], &r))
 	}
 	c.requestRoutes(s, &r)
 	c.matchAtOnce(s.replays)
@@ -231,7 +234,7 @@ func (c *conn) requestRoutes(s *subscribeRequest, r *routeBatch) {
 
 // addSubscription adds one subscription, and its route to r. It reports whether the subscription has
 // replaced another.
-func (c *conn) addSubscription(s *subscribeRequest, p *shoalpb.Subscription, code *packet.Code, r *routeBatch) (existed bool) {
+func (c *conn) addSubscription(s *subscribeRequest, p *shoalpb.Subscription, limit int, code *packet.Code, r *routeBatch) (existed bool) {
 	replays := p.RetainHandling != 2 && !subscriptions.IsShared(p.Filter) // MQTT 5 §3.3.1.3, §4.8.2
 	var replay *delivery.Replay
 	if replays {
@@ -244,7 +247,6 @@ func (c *conn) addSubscription(s *subscribeRequest, p *shoalpb.Subscription, cod
 		replay = c.turn().AnnounceReplay(p.Filter, p.NoLocal, established, since, subscriptions.Bytes(p.Filter))
 		c.unlock()
 	}
-	limit := c.ordinaryLimit()
 	if c.broker.memory.IsShort(memory.RefuseConnects) {
 		limit = 0
 	}

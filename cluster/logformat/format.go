@@ -152,6 +152,7 @@ const FormatLoans = 18
 //   - A Will has what the access rules ask about its client, and the latest answer of the login service.
 //   - The directory keeps the limits of users and groups, and leaders give each change of them to the queues.
 //   - The version of a cluster from before OldestWritten rises once a majority of its nodes is upgraded.
+//   - A session with more subscriptions than its limit may replace them.
 //   - Users, groups, histories and connectors say which apply manages them.
 //   - A connector may change the reserve of its queue while it runs.
 const FormatShortages = 19

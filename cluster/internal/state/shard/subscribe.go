@@ -27,7 +27,8 @@ func (m *machine) applySubscribe(s *session, c *shoalpb.Subscribe) *shoalpb.Answ
 	if slices.ContainsFunc(routed, isReader) {
 		routed = slices.DeleteFunc(slices.Clone(routed), isReader)
 	}
-	if s.subs.countWith(routed) > limit || !m.longFiltersFit(s, routed) || !m.patternsFit(s, routed) ||
+	// readersFit counts both sorts, and lets a session that is above the limit replace what it has.
+	if !m.rules.ReplacesAboveLimit && s.subs.countWith(routed) > limit || !m.longFiltersFit(s, routed) || !m.patternsFit(s, routed) ||
 		!m.mayHoldBytes(m.payerOf(s).User, m.newSubscriptionBytes(s, routed)+m.newReaderBytes(s, c.Subscriptions)) ||
 		!m.readersFit(s, c.Subscriptions, limit) || slices.ContainsFunc(c.Subscriptions, isInvalidSubscription) {
 		return refuse(shoalpb.Code_CODE_QUOTA)

@@ -30,6 +30,7 @@ type Rules struct {
 	HeldBytesLimit      bool // subscriptions and Wills are limited by their memory
 	SessionQuotas       bool // the limit of sessions is divided among payers
 	PayersNeedQuota     bool // a payer without quota is not charged for a session that it takes over
+	ReplacesAboveLimit  bool // a session with more subscriptions than its limit may replace them
 	PatternLimit        bool // the patterns of a session's filters are limited
 	RetainedQuotas      bool // retained messages have payers, and long topics cost more
 	ExchangeQuotas      bool // unfinished QoS 2 messages are divided among payers
@@ -213,6 +214,7 @@ func RulesOf(format uint32) Rules {
 
 		BorrowedRoomStays:    format >= logformat.FormatShortages,
 		RetainedValuesStay:   format >= logformat.FormatShortages,
+		ReplacesAboveLimit:   format >= logformat.FormatShortages,
 		RefusesWholeMessages: format >= logformat.FormatShortages,
 	}
 }
