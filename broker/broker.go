@@ -122,15 +122,18 @@ func (b *Broker) Attach(c Cluster) {
 }
 
 // SetLimits replaces the limits of clients and users, and the rules for bans. Of c only these have
-// an effect. Connections keep the limits with which they began.
+// an effect. Connections get the new rates, and keep their other limits.
 func (b *Broker) SetLimits(c admission.Config) {
 	b.mu.Lock()
-	defer b.mu.Unlock()
 	b.admission.SetLimits(c.WithDefaults())
 	for l := range b.listeners {
 		l.limits.SetClient(&b.admission.Config().Client)
 	}
 	b.admission.RenewUsers()
+	b.mu.Unlock()
+	for _, c := range b.connections() {
+		c.renewLimits()
+	}
 }
 
 func (b *Broker) isClosing() bool {

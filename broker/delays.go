@@ -160,6 +160,13 @@ func delayKeyOf(client string, cause DelayCause) delayKey {
 	return delayKey{client: maphash.String(delaySeed, client), cause: cause}
 }
 
+// userRateKey is the key for the rate limits that the clients of c's user share.
+func userRateKey(c *conn) delayKey {
+	key := delayKeyOf(usernameOr(c.identity, ""), DelayRate)
+	key.ofUser = true
+	return key
+}
+
 type delayRecord struct {
 	delay Delay
 	// waiter is the connection that has paused last, until it goes on. That is at until, or earlier.
@@ -192,9 +199,7 @@ func (t *delayTable) begin(c *conn, d Delay, now, most time.Duration) Delay {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if d.Cause == DelayRate && d.Rate.Scope == admission.PerUser {
-		key := delayKeyOf(usernameOr(c.identity, ""), d.Cause)
-		key.ofUser = true
-		r := t.note(key, d, now)
+		r := t.note(userRateKey(c), d, now)
 		r.until = max(r.until, now+most) // the user's debt outlasts the connection
 	}
 	r := t.note(delayKeyOf(c.accepted.clientID, d.Cause), d, now)
@@ -244,6 +249,17 @@ func (t *delayTable) end(c *conn, cause DelayCause, now time.Duration) {
 	defer t.mu.Unlock()
 	if r := t.records[key]; r != nil && r.waiter == c {
 		r.waiter, r.until = nil, min(r.until, now)
+	}
+}
+
+// shortenRate notes that new rate limits hold back the client and its user no longer than until.
+func (t *delayTable) shortenRate(c *conn, until time.Duration) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, key := range []delayKey{delayKeyOf(c.accepted.clientID, DelayRate), userRateKey(c)} {
+		if r := t.records[key]; r != nil {
+			r.until = min(r.until, until)
+		}
 	}
 }
 

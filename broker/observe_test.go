@@ -176,14 +176,14 @@ func TestLoggedEndsAreFew(t *testing.T) {
 	}, func(config *broker.Config) { config.Log = slog.New(slog.NewTextHandler(log, nil)) })
 }
 
-// TestSetLimits: new limits hold for new connections, and those that are open keep theirs.
+// TestSetLimits: new limits hold for new connections, and those that are open keep theirs, but count.
 func TestSetLimits(t *testing.T) {
 	t.Parallel()
 	n := start(t, func(c *broker.Config) { c.Authenticator = anyone{} })
 	before := n.connect(packet.V5, "before", as("ann"))
 	n.broker.SetLimits(admission.Config{
 		Client: admission.Limits{MaxPacketBytes: 100},
-		Users:  map[string]*admission.UserLimits{"ann": {Quota: admission.Quota{MaxConnections: 1}, Each: admission.Limits{MaxPacketBytes: 300}}},
+		Users:  map[string]*admission.UserLimits{"ann": {Quota: admission.Quota{MaxConnections: 2}, Each: admission.Limits{MaxPacketBytes: 300}}},
 	})
 	large := func(bytes int) *packet.Publish {
 		return &packet.Publish{Topic: []byte("a"), Payload: make([]byte, bytes)}
@@ -196,8 +196,8 @@ func TestSetLimits(t *testing.T) {
 		after.Write(large(c.fits))
 		after.ExpectNothing()
 		if c.user == "ann" {
-			if ack := n.dial(packet.V5).TryConnect(mqtttest.ID("second"), as("ann")); ack.Code != packet.CodeQuotaExceeded {
-				t.Errorf("the second connection of a user: %v", ack.Code)
+			if ack := n.dial(packet.V5).TryConnect(mqtttest.ID("third"), as("ann")); ack.Code != packet.CodeQuotaExceeded {
+				t.Errorf("the third connection of a user: %v", ack.Code)
 			}
 		}
 		after.Write(large(c.not))

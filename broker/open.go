@@ -213,9 +213,7 @@ func (c *conn) openDone(q *connectRequest, a *connectResult, l session.Link, o s
 		c.broker.log.Debug("client connected", "client", a.clientID, "version", c.format.version, "durable", o.Durable, "present", o.Present)
 		c.closeIfBanned() // the ban may have come after admit
 		c.closeIfRevoked()
-		if c.broker.admission.StoredRevision() != 0 { // so may a change of its limits
-			c.renewLimits()
-		}
+		c.renewLimits() // so may a change of its limits
 		if o.Durable {
 			l.Fetch()
 		}

@@ -10,22 +10,24 @@ import (
 // limitPublishRate counts a PUBLISH against the client's rates before it is handled. It returns
 // an error if the connection must end because a rate is exceeded.
 func (c *conn) limitPublishRate(bytes int) error {
-	return c.pauseForRate(c.accepted.bounds.Load().Publish(bytes), admission.LimitPublishRate, packet.TypePublish)
+	b := c.accepted.bounds.Load()
+	return c.pauseForRate(b, b.Publish(bytes), admission.LimitPublishRate, packet.TypePublish)
 }
 
 // limitRequestRate is limitPublishRate for SUBSCRIBE, UNSUBSCRIBE and PINGREQ.
 func (c *conn) limitRequestRate(t packet.Type) error {
 	c.followStoredLimits()
-	return c.pauseForRate(c.accepted.bounds.Load().Request(), admission.LimitRequestRate, t)
+	b := c.accepted.bounds.Load()
+	return c.pauseForRate(b, b.Request(), admission.LimitRequestRate, t)
 }
 
-// pauseForRate stops reading from the client for a while, or returns the error that ends its
+// pauseForRate stops reading from the client for as long as b has asked, or returns the error that ends its
 // connection.
-func (c *conn) pauseForRate(wait time.Duration, hit admission.Limit, t packet.Type) error {
+func (c *conn) pauseForRate(b *admission.Bounds, wait time.Duration, hit admission.Limit, t packet.Type) error {
 	if wait <= 0 {
 		return nil
 	}
-	if c.accepted.bounds.Load().Disconnect {
+	if b.Disconnect {
 		return c.broker.admission.Refuse(hit, t)
 	}
 	c.broker.admission.Count(hit)
@@ -35,10 +37,22 @@ func (c *conn) pauseForRate(wait time.Duration, hit admission.Limit, t packet.Ty
 		return nil
 	}
 	c.io.Pause(pauseRate)
-	c.beginDelay(Delay{Cause: DelayRate, Rate: c.accepted.bounds.Load().ExceededRate(hit == admission.LimitRequestRate)}, wait)
+	c.beginDelay(Delay{Cause: DelayRate, Rate: b.ExceededRate(hit == admission.LimitRequestRate)}, wait)
 	c.io.Hold()
 	c.ensureCold().rateTimer = time.AfterFunc(wait, c.endRatePause)
+	if renewed := c.accepted.bounds.Load(); renewed != b {
+		c.renewRatePause(renewed)
+	}
 	return nil
+}
+
+// renewRatePause computes the pause of pauseForRate anew, if there is one, for the connection's new limits. Locked.
+func (c *conn) renewRatePause(b *admission.Bounds) {
+	if p := c.cold; p != nil && p.rateTimer != nil && p.rateTimer.Stop() {
+		wait := b.Wait()
+		c.broker.delays.shortenRate(c, c.broker.metrics.clock()+wait)
+		p.rateTimer.Reset(wait)
+	}
 }
 
 // endRatePause ends the pause of pauseForRate.

@@ -52,5 +52,7 @@ func (c *conn) renewLimits() {
 	a := c.accepted
 	queue := admission.Backlog{IsDurable: a.durable, Messages: c.sender.Queued()}
 	queue.Bytes, _ = c.sender.Bytes()
-	a.bounds.Store(c.broker.admission.Renew(a.bounds.Load(), c.listener.limits, a.clientID, c.identity, queue))
+	if b := c.broker.admission.Renew(a.bounds.Load(), c.listener.limits, a.clientID, c.identity, queue); a.bounds.Swap(b) != b {
+		c.renewRatePause(b)
+	}
 }

@@ -8,14 +8,16 @@ import "time"
 type Bounds struct {
 	*Limits
 	shared []*rateLimiter // for publishes, shared with other connections
-	// publishes and requests are the rate limiters of this connection alone, nil for no limit. Only
-	// the goroutine that reads the connection uses them.
+	// publishes and requests are the rate limiters of this connection alone, nil for no limit.
 	publishes, requests *rateLimiter
 	user                *user // nil for a user without own limits
 	// ofUser are the limits of that user. It has the configured ones from group, unless that is empty.
 	ofUser *UserLimits
 	group  string
 	stored *Stored // nil for none
+	// ofAll and configured are the parts of the Config that the rates come from. A reload replaces them.
+	ofAll      *Limits
+	configured *UserLimits
 }
 
 // MaxSessions returns UserLimits.MaxSessions, 0 for a client without such limits.
@@ -32,8 +34,8 @@ func (b *Bounds) forConnection() *Bounds {
 		return b
 	}
 	own := *b
-	own.publishes = newRateLimiter(b.PublishRate, b.PublishBytesRate, false)
-	own.requests = newRateLimiter(b.RequestRate, 0, false)
+	own.publishes = newRateLimiter(b.PublishRate, b.PublishBytesRate)
+	own.requests = newRateLimiter(b.RequestRate, 0)
 	return &own
 }
 
@@ -60,4 +62,14 @@ func (b *Bounds) Request() (wait time.Duration) {
 		return 0
 	}
 	return b.requests.take(time.Now(), 0)
+}
+
+// Wait returns for how long the broker must still not read from the client to enforce all its rates.
+func (b *Bounds) Wait() time.Duration {
+	now := time.Now()
+	wait := max(b.publishes.wait(now), b.requests.wait(now))
+	for _, m := range b.shared {
+		wait = max(wait, m.wait(now))
+	}
+	return wait
 }

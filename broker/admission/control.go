@@ -50,8 +50,8 @@ func (a *Control) Config() *Config { return a.config.Load() }
 
 // SetLimits replaces the limits of clients and users, and the rules for bans. c must have its
 // defaults; of its other fields only the timeouts have an effect. Connections keep the limits with
-// which they began, except PacketTimeout and StallTimeout. The caller then calls
-// Listener.SetClient for each listener, and RenewUsers.
+// which they began, except PacketTimeout, StallTimeout and the rates. The caller then calls
+// Listener.SetClient for each listener, RenewUsers, and Renew for each connection.
 func (a *Control) SetLimits(c Config) {
 	a.config.Store(&c)
 	a.addresses.SetRule(c.Addresses)

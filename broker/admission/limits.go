@@ -83,7 +83,7 @@ type Quota struct {
 
 // newRateLimiter returns a rate limiter for the publishes of all these clients together, nil for no limit.
 func (q *Quota) newRateLimiter() *rateLimiter {
-	return newRateLimiter(q.PublishRate, q.PublishBytesRate, true)
+	return newRateLimiter(q.PublishRate, q.PublishBytesRate)
 }
 
 // defaults apply if nothing is configured. A value that is zero here means no limit.

@@ -56,7 +56,7 @@ func (l *Listener) Bounds() *Bounds { return l.bounds.Load() }
 
 // SetClient replaces the limits of every client (Config.Client) for the next connections.
 func (l *Listener) SetClient(client *Limits) {
-	l.bounds.Store(&Bounds{Limits: client.overriddenBy(&l.each).withQueueLimits(), shared: l.Bounds().shared})
+	l.bounds.Store(&Bounds{Limits: client.overriddenBy(&l.each).withQueueLimits(), shared: l.Bounds().shared, ofAll: client})
 }
 
 // enter counts a connection of a client. It returns false if the listener has as many clients

@@ -11,58 +11,83 @@ import (
 // tokens of one second. A packet always passes, even if that leaves a bucket below zero. The
 // client then has to wait until the bucket is back at zero.
 //
-// A rateLimiter that is not shared belongs to the goroutine that reads its connection. A shared
-// one is safe for concurrent use, and mu guards its state.
+// It is safe for concurrent use. Its rates do not change, and mu guards the rest.
 type rateLimiter struct {
-	shared         bool
 	mu             sync.Mutex
 	packets, bytes tokenbucket.Bucket // with a Rate of 0 for no bound
 	refilled       time.Time          // when the buckets were last filled
 }
 
 // newRateLimiter returns nil if both rates are 0.
-func newRateLimiter(packets, bytes float64, shared bool) *rateLimiter {
+func newRateLimiter(packets, bytes float64) *rateLimiter {
 	if packets == 0 && bytes == 0 {
 		return nil
 	}
 	return &rateLimiter{
-		shared: shared, refilled: time.Now(),
-		packets: tokenbucket.Bucket{Rate: packets, Tokens: packets}, bytes: tokenbucket.Bucket{Rate: bytes, Tokens: bytes},
+		refilled: time.Now(),
+		packets:  tokenbucket.Bucket{Rate: packets, Tokens: packets}, bytes: tokenbucket.Bucket{Rate: bytes, Tokens: bytes},
 	}
 }
 
-// hasRates reports whether m, which may be nil, enforces the rates of q.
-func (m *rateLimiter) hasRates(q *Quota) bool {
-	return m != nil && m.packets.Rate == q.PublishRate && m.bytes.Rate == q.PublishBytesRate
+// withRates returns m, which may be nil, if it has these rates. Otherwise it returns a limiter that has them and the debts of m.
+// A higher rate pays a debt sooner. A lower one takes no longer, because the debt was made under the former rate.
+func (m *rateLimiter) withRates(packets, bytes float64) *rateLimiter {
+	next := newRateLimiter(packets, bytes)
+	if m == nil || next == nil {
+		return next
+	}
+	formerPackets, formerBytes := m.bucketsAt(next.refilled)
+	if formerPackets.Rate == packets && formerBytes.Rate == bytes {
+		return m
+	}
+	inheritDebt(&next.packets, formerPackets)
+	inheritDebt(&next.bytes, formerBytes)
+	return next
 }
 
-// isFull reports whether a new limiter would do the same as m, which is shared.
-func (m *rateLimiter) isFull(now time.Time) bool {
+func inheritDebt(b *tokenbucket.Bucket, former tokenbucket.Bucket) {
+	if former.Tokens < 0 {
+		b.Tokens = former.Tokens * min(b.Rate/former.Rate, 1)
+	}
+}
+
+// wait returns how long it takes until m, which may be nil, has no debt.
+func (m *rateLimiter) wait(now time.Time) time.Duration {
+	if m == nil {
+		return 0
+	}
+	packets, bytes := m.bucketsAt(now)
+	return max(packets.Until(0), bytes.Until(0))
+}
+
+// bucketsAt is buckets with the tokens that they have gained by now.
+func (m *rateLimiter) bucketsAt(now time.Time) (packets, bytes tokenbucket.Bucket) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, b := range []tokenbucket.Bucket{m.packets, m.bytes} {
-		if b.Fill(now.Sub(m.refilled), b.Rate); b.Tokens < b.Rate {
-			return false
-		}
-	}
-	return true
+	packets, bytes = m.packets, m.bytes
+	elapsed := max(now.Sub(m.refilled), 0)
+	packets.Fill(elapsed, packets.Rate)
+	bytes.Fill(elapsed, bytes.Rate)
+	return packets, bytes
+}
+
+// isFull reports whether a new limiter would do the same as m.
+func (m *rateLimiter) isFull(now time.Time) bool {
+	packets, bytes := m.bucketsAt(now)
+	return packets.Tokens >= packets.Rate && bytes.Tokens >= bytes.Rate
 }
 
 // buckets returns copies of both buckets.
 func (m *rateLimiter) buckets() (packets, bytes tokenbucket.Bucket) {
-	if m.shared {
-		m.mu.Lock()
-		defer m.mu.Unlock()
-	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	return m.packets, m.bytes
 }
 
 // take counts one packet of this size and returns how long to wait before the next.
 func (m *rateLimiter) take(now time.Time, bytes int) (wait time.Duration) {
-	if m.shared {
-		m.mu.Lock()
-		defer m.mu.Unlock()
-	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	elapsed := max(now.Sub(m.refilled), 0)
 	m.refilled = now
 	return max(takeTokens(&m.packets, 1, elapsed), takeTokens(&m.bytes, float64(bytes), elapsed))

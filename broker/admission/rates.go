@@ -44,7 +44,7 @@ func ParseRate(text string) (r Rate, ok bool) {
 	return r, err == nil && r.PerSecond > 0
 }
 
-// PublishRates returns the limits of the connection's publishes. Like Publish, only the goroutine that reads may call it.
+// PublishRates returns the limits of the connection's publishes.
 func (b *Bounds) PublishRates() (list []Rate) {
 	b.eachPublishRate(func(r Rate, _ time.Duration) { list = append(list, r) })
 	return list

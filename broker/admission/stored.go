@@ -8,7 +8,7 @@ import (
 )
 
 // This file applies the limits that the cluster stores for users. Where they have a value, it overrides that of the Config.
-// Unlike a change of the Config, a change of them also reaches the clients that are connected.
+// A change of them also reaches the clients that are connected. Of a change of the Config, only the rates do.
 
 // Store has these limits. It is safe for concurrent use, and does not block.
 type Store interface {
@@ -100,20 +100,32 @@ type Backlog struct {
 	Messages, Bytes int
 }
 
-// Renew returns the Bounds of a connection with the limits that the cluster stores now, which take the place of b in Leave.
-// It refuses nobody.
+// Renew returns the Bounds of a connection with the limits that the cluster stores now, and the present rates. They take the
+// place of b in Leave. It refuses nobody.
 //
 // The limits that CONNACK has announced stay. So do those of a transient session's queue if the new ones would drop its
 // messages, because the operator was not told of these.
 func (a *Control) Renew(b *Bounds, l *Listener, client string, who *access.Identity, q Backlog) *Bounds {
 	stored := a.users.storedOf(who)
-	if stored.equal(b.stored) {
+	isSameStored := stored.equal(b.stored)
+	if isSameStored && b.ofAll == l.Bounds().ofAll && b.configured == a.Config().OfUser(who) {
 		return b
 	}
 	renewed := *a.users.enterWith(who, stored, client, l, false)
 	a.users.leave(b, client)
 
 	limits := *renewed.Limits
+	renewed.publishes = b.publishes.withRates(limits.PublishRate, limits.PublishBytesRate)
+	renewed.requests = b.requests.withRates(limits.RequestRate, 0)
+	if isSameStored {
+		kept := *b.Limits
+		kept.PublishRate, kept.PublishBytesRate, kept.RequestRate = limits.PublishRate, limits.PublishBytesRate, limits.RequestRate
+		kept.Disconnect, kept.Pause = limits.Disconnect, limits.Pause
+		if renewed.Limits = b.Limits; kept != *b.Limits { // many connections share the former ones
+			renewed.Limits = new(kept)
+		}
+		return &renewed
+	}
 	renewed.Limits = &limits
 	limits.MaxPacketBytes, limits.NoTopicAliases = b.MaxPacketBytes, b.NoTopicAliases
 	limits.MaxKeepAlive, limits.MaxSessionExpiry = b.MaxKeepAlive, b.MaxSessionExpiry

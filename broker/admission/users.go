@@ -79,7 +79,7 @@ func (u *users) enterWith(who *access.Identity, stored *Stored, client string, l
 	entry.clients[client]++
 	b := entry.bounds[l]
 	if b == nil {
-		b = &Bounds{Limits: bounds.forUser(configured, stored), shared: bounds.shared, user: entry, stored: stored}
+		b = &Bounds{Limits: bounds.forUser(configured, stored), shared: bounds.shared, user: entry, stored: stored, ofAll: bounds.ofAll, configured: configured}
 		b.ofUser, b.group = entry.limits, u.config.groupOf(who.Username, who.Groups)
 		if entry.limiter != nil {
 			b.shared = append(b.shared[:len(b.shared):len(b.shared)], entry.limiter)
@@ -119,8 +119,8 @@ func (x *user) setLimits(configured *UserLimits) {
 	l := configured.overriddenBy(x.stored.limits())
 	if x.configured, x.limits = configured, l; l == nil {
 		x.limiter = nil
-	} else if !x.limiter.hasRates(&l.Quota) {
-		x.limiter = l.newRateLimiter()
+	} else {
+		x.limiter = x.limiter.withRates(l.PublishRate, l.PublishBytesRate)
 	}
 }
 

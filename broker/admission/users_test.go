@@ -134,14 +134,14 @@ func TestRateAfterReload(t *testing.T) {
 			t.Errorf("the eleventh waits %s", got)
 		}
 		reload(config(100, 2))
-		if got := enter("3").Publish(1); got != 0 {
+		if got := enter("3").Publish(1); got != 20*time.Millisecond { // the debt of the eleventh stays
 			t.Errorf("with a new rate the first waits %s", got)
 		}
 	})
 }
 
 func TestBytesRate(t *testing.T) {
-	m := newRateLimiter(0, 100, false)
+	m := newRateLimiter(0, 100)
 	now := m.refilled
 	for _, step := range []struct {
 		after time.Duration
@@ -156,7 +156,7 @@ func TestBytesRate(t *testing.T) {
 			t.Errorf("%+v: %s", step, got)
 		}
 	}
-	if newRateLimiter(0, 0, true) != nil {
+	if newRateLimiter(0, 0) != nil {
 		t.Error("a meter without a rate")
 	}
 }

@@ -12,7 +12,7 @@ import (
 // not call the Reloader.
 type Running interface {
 	SetLogLevel(slog.Level)
-	// SetLimits applies the limits of clients and their queues to new connections, and those of expiry to new messages.
+	// SetLimits applies the limits of clients and their queues to new connections, rates to all, and those of expiry to new messages.
 	SetLimits(*Config) error
 	// SetConnectors starts, changes and stops connectors.
 	SetConnectors(*Config) error

@@ -89,6 +89,6 @@ func (s *Server) SetLimits(c *config.Config) error {
 	s.node.SetAutoPolicy(hasAutoPolicy(c))
 	s.expiryLimits.Set(c.MessageExpiry)
 	s.limitsConfig.Store(c)
-	s.log.Info("limits changed: they apply to new connections")
+	s.log.Info("limits changed: they apply to new connections, and rates to all")
 	return s.SetConnectors(c) // they inherit queue-overflow
 }
