@@ -43,6 +43,8 @@ type job struct {
 	received, stale, uncertain atomic.Uint64
 	// stepped is when a target.Stepper last delivered a part of a batch; nil for never.
 	stepped atomic.Pointer[time.Time]
+	// predecessorStopped is nil for never: see Session.PredecessorStopped.
+	predecessorStopped atomic.Pointer[time.Time]
 
 	watcher *filewatch.Watcher
 	// files is the fingerprint of Files. filesMu is held while they are read, and is taken before mu.

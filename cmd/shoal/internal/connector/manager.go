@@ -86,15 +86,21 @@ func (m *Manager) reconcile(ctx context.Context, wanted []Definition) {
 			next[d.Name] = j
 		}
 	}
+	var stopped []*job
 	for name, j := range m.jobs {
 		if next[name] == nil {
+			m.handOver(ctx, j, wanted)
 			j.tasks.Wait()
+			stopped = append(stopped, j)
 		}
 	}
 	for _, d := range wanted {
 		if next[d.Name] == nil {
 			next[d.Name] = m.startJob(ctx, d)
 		}
+	}
+	for _, j := range stopped {
+		notePredecessor(j, next)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()

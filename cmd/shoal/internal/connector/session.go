@@ -41,8 +41,9 @@ type Session struct {
 	rejectionLogged time.Time
 
 	paused       atomic.Bool
-	dropped      atomic.Uint64 // how many messages the queue has lost
-	stateChanged task.Signal   // see StateChanged
+	dropped      atomic.Uint64                // how many messages the queue has lost
+	stateChanged task.Signal                  // see StateChanged
+	handedOver   atomic.Pointer[[]StateTopic] // see IsHandedOver
 }
 
 // sessionError is a failure of the cluster, not of the other system. The session has to be opened again.

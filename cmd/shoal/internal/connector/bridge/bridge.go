@@ -25,7 +25,6 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/section"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/mqttclient"
-	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // Config is the section mqtt of a connector.
@@ -118,6 +117,8 @@ type relay struct {
 	// missed counts the connections in a row that have ended without the answer to a request.
 	missed map[request]int
 	warned map[string]time.Time
+	// connectedSaidAt is when it last published 1 to its state topics.
+	connectedSaidAt time.Time
 }
 
 // connect serves one connection, and at once another if a witness is to be sent. It returns nil unless they fail.
@@ -181,24 +182,6 @@ func (r *relay) resumeSession(ctx context.Context, to *section.Server, connect *
 		r.subscribedAt = nil
 	}
 	return nc, ack, err
-}
-
-// publishState publishes to the state topic of this cluster, if there is one.
-func (r *relay) publishState(isConnected bool) {
-	if r.config.StateTopic == "" {
-		return
-	}
-	m := &shoalpb.Message{Topic: r.config.StateTopic, Payload: []byte("0"), Qos: 1, Retain: true, Publisher: r.session.Client(), Payer: r.session.Opened.Payer}
-	if isConnected {
-		m.Payload = []byte("1")
-	}
-	r.session.LimitExpiry(m)
-	r.session.Link.Publish(m, r.mailbox.expect(func(err error) error {
-		if err != nil {
-			r.warn("a bridge cannot publish its state", "err", err)
-		}
-		return nil
-	}))
 }
 
 func (r *relay) warn(text string, args ...any) { r.log(slog.LevelWarn, text, args...) }

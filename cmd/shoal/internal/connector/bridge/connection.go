@@ -179,6 +179,7 @@ func (c *connection) exchange(ctx context.Context, firstIsBack <-chan struct{}) 
 			err = c.ping()
 		case <-check.C:
 			c.retryRefused()
+			c.repeatState()
 			err = c.checkDeadlines()
 		case <-c.refreshTimer():
 			c.continueRefresh()
@@ -267,11 +268,4 @@ func (c *connection) handle(ctx context.Context, p packet.Packet) error {
 		return fmt.Errorf("%s has sent a packet that a broker must not send: %T", c.server.Addr, p)
 	}
 	return nil
-}
-
-// publishRemoteState uses QoS 0, because all Packet Identifiers belong to the queue.
-func (c *connection) publishRemoteState(state string) {
-	if name := c.config.RemoteStateTopic; name != "" {
-		c.send(&packet.Publish{Topic: []byte(name), Payload: []byte(state), Retain: c.mayRetain})
-	}
 }
