@@ -28,7 +28,9 @@ func readLimits(r *reader, section *yaml.Node) {
 			for j := 0; j < len(byName.Content); j += 2 {
 				readLimitsOf(r, key.Value, byName.Content[j], byName.Content[j+1])
 			}
-		case byName.Tag != "!!null":
+		case byName.Tag == "!!null":
+			r.failEmpty(byName, "limits: ", key.Value, "{}")
+		default:
 			r.fail(byName, `limits: %s: want lines of the form "NAME: {publish-rate: 100}"`, key.Value)
 		}
 	}

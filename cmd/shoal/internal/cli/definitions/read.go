@@ -103,8 +103,14 @@ func parseYAML(text []byte) (*yaml.Node, error) {
 func (r *reader) read(files []file) (*Set, error) {
 	for _, s := range sections {
 		for _, f := range files {
-			if value := f.values[s.key]; value != nil && (value.Tag != "!!null" || s.shape.Kind() == reflect.String) {
-				r.path = f.path
+			r.path = f.path
+			switch value := f.values[s.key]; {
+			case value == nil:
+			case value.Tag == "!!null" && s.shape.Kind() == reflect.Slice:
+				r.failEmpty(value, "", s.key, "[]")
+			case value.Tag == "!!null" && s.shape.Kind() == reflect.Struct:
+				r.failEmpty(value, "", s.key, "{}")
+			default:
 				s.read(r, value)
 			}
 		}
@@ -116,6 +122,12 @@ func (r *reader) read(files []file) (*Set, error) {
 		return nil, errors.Join(r.errs...)
 	}
 	return &r.Set, nil
+}
+
+// failEmpty refuses a list or mapping without a value: a variable of a template may have been empty, and --prune would delete
+// all that it had.
+func (r *reader) failEmpty(value *yaml.Node, what, key, none string) {
+	r.fail(value, "%s%s: is empty; if you want none, write %[2]s: %s", what, key, none)
 }
 
 // secretKeys are where people would write a secret.

@@ -2,6 +2,7 @@ package definitions
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -108,6 +109,29 @@ rules: []
 		}
 	}
 	if t.Failed() || strings.Contains(err.Error(), "hunter2") {
+		t.Error(err)
+	}
+}
+
+// TestKeyWithoutValueIsAMistake: that is what a template with an empty variable leaves.
+func TestKeyWithoutValueIsAMistake(t *testing.T) {
+	advice := map[string]string{"name": "leave the line out", "default": "want allow or deny", "limits": "write limits: {}"}
+	for _, s := range sections {
+		for _, value := range []string{"", " ~", " *none", "\n  # none\n"} {
+			_, err := readTexts(t, "a.yaml", "x-none: &none\n"+s.key+":"+value+"\nx-last: 1\n")
+			place := "a.yaml:2: "
+			if value == " *none" {
+				place = "a.yaml:"
+			}
+			if text := fmt.Sprint(err); !strings.Contains(text, place) || !strings.Contains(text, cmp.Or(advice[s.key], "write "+s.key+": []")) {
+				t.Errorf("%s:%s: %v", s.key, value, err)
+			}
+		}
+	}
+	if _, err := readTexts(t, "a.yaml", "limits:\n  groups:\n"); !strings.Contains(fmt.Sprint(err), "a.yaml:2: limits: groups: is empty; if you want none, write groups: {}") {
+		t.Error(err)
+	}
+	if _, err := readTexts(t, "a.yaml", "{users: [], groups: [], rules: [], limits: {users: {}}, histories: [], connectors: []}"); err != nil {
 		t.Error(err)
 	}
 }

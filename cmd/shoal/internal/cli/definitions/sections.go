@@ -14,7 +14,7 @@ type section struct {
 	key, doc string
 	// shape is the type of the value. Its tags yaml and doc make the schema for editors.
 	shape reflect.Type
-	// read adds the value to the definitions. An empty list or mapping counts as missing, but an empty text is for read to refuse.
+	// read adds the value to the definitions. It gets no list or mapping without a value, but must refuse an empty text.
 	read func(r *reader, value *yaml.Node)
 	// write returns the value for an export, which yaml.Marshal takes. nil leaves the key out.
 	write func(*types.Definitions) (any, error)
