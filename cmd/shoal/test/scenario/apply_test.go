@@ -73,6 +73,7 @@ func (c checkout) changes(p *node, text string, flags ...string) []types.Change 
 // secrets returns those in the only file of secrets.
 func (c checkout) secrets() map[string]string {
 	paths, _ := filepath.Glob(c.path("plant.*.secrets.csv*"))
+	paths = slices.DeleteFunc(paths, func(path string) bool { return strings.HasSuffix(path, ".old") })
 	if len(paths) != 1 {
 		c.t.Fatalf("the files of secrets are %q", paths)
 	}
@@ -184,6 +185,36 @@ func TestApplySavesOnlySecretsThatWork(t *testing.T) {
 		expectLines(t, c.apply(p, 0, "users: [{name: a}, {name: b}, {name: c}]", "--secrets="+path), `user "c": exists and keeps its secrets`)
 		if now := saved(); !reflect.DeepEqual(now, second) {
 			t.Errorf("%v has become %v", second, now)
+		}
+	})
+}
+
+// TestPendingSecretIsNotGivenOutAgain: its user may have had it, and been removed for that very reason.
+func TestPendingSecretIsNotGivenOutAgain(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		c := newCheckout(t)
+		p := c.start(&hooks{t: t}, 1)[0]
+		n, path := &usersNode{t, p, describe(t, p)}, c.path("plant.test.secrets.csv")
+		apply := func() string { return c.apply(p, 0, "users: [{name: a}]", "--secrets="+path) }
+		leavePending := func(secret string) {
+			must(os.WriteFile(path, userfile.SecretsTable(map[string]string{"a": secret}), 0o600))
+			must(os.WriteFile(path+".pending", fmt.Appendf(nil, `{"cluster_id": %q, "hashes": {%q: true}}`, p.Node().Status().ClusterID, auth.SecretHash(secret)), 0o600))
+		}
+		apply()
+		first := c.secrets()["a"]
+		leavePending(first)
+		n.says("user remove a")
+		apply()
+		second := c.secrets()["a"]
+		n.login(packet.CodeBadUserNameOrPassword, "a", first, "a")
+		n.login(packet.CodeSuccess, "a", second, "a")
+
+		// The request of a killed run has created the user after the next run had replaced its secret.
+		must(os.WriteFile(path+".old", []byte(userfile.SecretLine("a", first)+userfile.SecretLine("a", second)), 0o600))
+		third, _ := auth.NewSecret()
+		leavePending(third)
+		if out := apply(); c.secrets()["a"] != second || strings.Contains(out, types.NoteOtherSecret) {
+			t.Errorf("the file lacks the secret that works:\n%s", out)
 		}
 	})
 }

@@ -5,21 +5,26 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
+	"github.com/shoalmq/shoal/broker/auth"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 )
 
 // Secrets keeps the secrets of new users.
 type Secrets interface {
-	// Provide saves a pending secret for each user that has none. It is called before the cluster learns of them.
+	// Provide saves a new pending secret for each user, before the cluster learns of them. It replaces one that is pending
+	// already: the run that saved it may have created the user, who was then removed.
 	Provide(names []string) error
 	// Pending returns the hashes, by user, of the secrets that were provided and are not confirmed.
 	Pending() (map[string]string, error)
-	// Confirm is told all users of the definitions once the cluster has them. Those in useless have another secret than the
-	// pending one, because somebody else has created them.
-	Confirm(names, useless []string) error
+	// Replaced returns, by user, the secret that Provide has replaced last.
+	Replaced() (map[string]string, error)
+	// Confirm is told all users of the definitions once the cluster has them. Those in others have another secret than the
+	// pending one. It is their value there, or unknown if that is empty.
+	Confirm(names []string, others map[string]string) error
 }
 
 // Run is one run of shoal apply.
@@ -66,20 +71,65 @@ func (r *Run) Do(ctx context.Context) (Report, error) {
 	for i := range names {
 		names[i] = r.Set.Users[i].Name
 	}
-	var useless []string
-	for _, n := range done.Notes {
+	others, err := r.findOtherSecrets(ctx, request, &done)
+	if err != nil {
+		return report, fmt.Errorf("check the secrets of an unfinished run: %w; the same command completes that", err)
+	}
+	report.Notes = slices.DeleteFunc(report.Notes, func(n Remark) bool { return n.Text == types.NoteOtherSecret && others[n.Name] != "" })
+	return report, r.Secrets.Confirm(names, others)
+}
+
+// withOtherSecret returns the users that lack the hash of their definition.
+func withOtherSecret(p *types.Plan) map[string]string {
+	users := map[string]string{}
+	for _, n := range p.Notes {
 		if n.Text == types.NoteOtherSecret {
-			useless = append(useless, n.Name)
+			users[n.Name] = ""
 		}
 	}
-	return report, r.Secrets.Confirm(names, useless)
+	return users
+}
+
+// findOtherSecrets returns the argument others of Secrets.Confirm. The request of a killed run may create a user after the next
+// run has replaced its secret, so it asks the cluster whether these users have the replaced ones.
+func (r *Run) findOtherSecrets(ctx context.Context, request types.Apply, done *types.Plan) (map[string]string, error) {
+	others := withOtherSecret(done)
+	if len(others) == 0 {
+		return nil, nil
+	}
+	replaced, err := r.Secrets.Replaced()
+	if err != nil {
+		return nil, err
+	}
+	users := slices.Clone(request.Definitions.Users)
+	for i := range users {
+		name := users[i].Name
+		if _, isOther := others[name]; isOther && replaced[name] != "" {
+			others[name], users[i].Hash = replaced[name], auth.SecretHash(replaced[name])
+		}
+	}
+	request.Definitions.Users, request.Planned, request.NoCheck = users, nil, true
+	var again types.Plan
+	if err := r.Post(ctx, "/api/v1/definitions/plan", &request, &again); err != nil {
+		return nil, err
+	}
+	isCreated := func(c types.Change) bool { return c.Kind == types.KindUser && c.Action == types.ActionCreate }
+	if len(again.Mistakes) > 0 || slices.ContainsFunc(again.Changes, isCreated) { // a missing note would prove nothing
+		return nil, errors.New("somebody has changed the cluster meanwhile")
+	}
+	maps.Copy(others, withOtherSecret(&again))
+	return others, nil
 }
 
 // addHashes gives the users that the plan creates their secrets. It adds those of an unfinished run, so that the node checks them.
 func (r *Run) addHashes(request *types.Apply, changes []types.Change) error {
-	var names []string
+	var names, withoutSecret []string
 	for _, c := range changes {
-		if c.Kind == types.KindUser && c.Action == types.ActionCreate && !r.Set.withoutSecret[c.Name] {
+		switch {
+		case c.Kind != types.KindUser || c.Action != types.ActionCreate:
+		case r.Set.withoutSecret[c.Name]:
+			withoutSecret = append(withoutSecret, c.Name)
+		default:
 			names = append(names, c.Name)
 		}
 	}
@@ -91,6 +141,9 @@ func (r *Run) addHashes(request *types.Apply, changes []types.Change) error {
 	byName, err := r.Secrets.Pending()
 	if err != nil || len(byName) == 0 {
 		return err
+	}
+	for _, name := range withoutSecret {
+		delete(byName, name)
 	}
 	users := slices.Clone(request.Definitions.Users)
 	for i := range users {

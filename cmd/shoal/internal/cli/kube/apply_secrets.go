@@ -14,14 +14,14 @@ import (
 )
 
 // The keys of the secret. secretsKey has the table that an import writes. pendingKey has a line with the hash of each
-// secret whose user the cluster has not confirmed yet.
+// secret whose user the cluster has not confirmed yet. replacedKey has a table with the pending secrets that a later run has replaced.
 const (
-	secretsKey = "secrets.csv"
-	pendingKey = "pending"
+	secretsKey  = "secrets.csv"
+	pendingKey  = "pending"
+	replacedKey = "replaced"
 )
 
-// userSecrets implements definitions.Secrets with a secret of Kubernetes. Only a pending secret is used again, because the
-// request of a killed job may still create its user. A user that was deleted and returns gets a new one.
+// userSecrets implements definitions.Secrets with a secret of Kubernetes.
 type userSecrets struct {
 	ctx        context.Context // that of the job
 	kubernetes *kubernetes
@@ -31,56 +31,80 @@ type userSecrets struct {
 }
 
 func (u *userSecrets) Provide(names []string) error {
-	return u.change(func(byUser map[string]string, pending map[string]bool) bool {
+	return u.change(func(s *savedSecrets) bool {
 		for _, name := range names {
-			if !pending[auth.SecretHash(byUser[name])] {
-				secret, hash := auth.NewSecret()
-				byUser[name], pending[hash] = secret, true
+			if hash := auth.SecretHash(s.byUser[name]); s.pending[hash] {
+				s.replaced[name] = s.byUser[name]
+				delete(s.pending, hash)
 			}
+			secret, hash := auth.NewSecret()
+			s.byUser[name], s.pending[hash] = secret, true
 		}
 		return true
 	})
 }
 
 func (u *userSecrets) Pending() (hashes map[string]string, err error) {
-	err = u.change(func(byUser map[string]string, pending map[string]bool) bool {
-		hashes = userfile.PendingHashes(byUser, pending)
+	err = u.change(func(s *savedSecrets) bool {
+		hashes = userfile.PendingHashes(s.byUser, s.pending)
 		return false
 	})
 	return hashes, err
 }
 
+func (u *userSecrets) Replaced() (byUser map[string]string, err error) {
+	err = u.change(func(s *savedSecrets) bool {
+		byUser = s.replaced
+		return false
+	})
+	return byUser, err
+}
+
 // Confirm also ends the pending secrets of users that the definitions no longer have.
-func (u *userSecrets) Confirm(_, useless []string) error {
-	return u.change(func(byUser map[string]string, pending map[string]bool) bool {
-		for _, name := range useless {
-			delete(byUser, name)
+func (u *userSecrets) Confirm(_ []string, others map[string]string) error {
+	return u.change(func(s *savedSecrets) bool {
+		for name, secret := range others {
+			if s.byUser[name] = secret; secret == "" {
+				delete(s.byUser, name)
+			}
 		}
-		hasPending := len(pending) > 0
-		clear(pending)
+		hasPending := len(s.pending) > 0
+		s.pending, s.replaced = nil, nil
 		return hasPending
 	})
 }
 
-// editSecrets lets edit change the secrets by user, and the hashes of the pending ones.
-func editSecrets(data map[string][]byte, edit secretsEdit) (isChanged bool, _ error) {
-	byUser, _, err := userfile.ReadSecrets(data[secretsKey])
-	if err != nil {
+// savedSecrets is the data of the secret.
+type savedSecrets struct {
+	byUser, replaced map[string]string
+	pending          map[string]bool
+}
+
+// editSecrets lets edit change the data.
+func editSecrets(data map[string][]byte, edit secretsEdit) (isChanged bool, err error) {
+	s := &savedSecrets{pending: map[string]bool{}}
+	if s.byUser, _, err = userfile.ReadSecrets(data[secretsKey]); err != nil {
 		return false, fmt.Errorf("%s: %w", secretsKey, err)
 	}
-	pending := map[string]bool{}
-	for hash := range strings.FieldsSeq(string(data[pendingKey])) {
-		pending[hash] = true
+	if s.replaced, _, err = userfile.ReadSecrets(data[replacedKey]); err != nil {
+		return false, fmt.Errorf("%s: %w", replacedKey, err)
 	}
-	isChanged = edit(byUser, pending)
-	data[secretsKey], data[pendingKey] = userfile.SecretsTable(byUser), []byte(strings.Join(slices.Sorted(maps.Keys(pending)), "\n"))
-	if len(pending) == 0 {
+	for hash := range strings.FieldsSeq(string(data[pendingKey])) {
+		s.pending[hash] = true
+	}
+	isChanged = edit(s)
+	data[secretsKey], data[replacedKey] = userfile.SecretsTable(s.byUser), userfile.SecretsTable(s.replaced)
+	data[pendingKey] = []byte(strings.Join(slices.Sorted(maps.Keys(s.pending)), "\n"))
+	if len(s.pending) == 0 {
 		delete(data, pendingKey)
+	}
+	if len(s.replaced) == 0 {
+		delete(data, replacedKey)
 	}
 	return isChanged, nil
 }
 
-type secretsEdit func(byUser map[string]string, pending map[string]bool) (isChanged bool)
+type secretsEdit func(*savedSecrets) (isChanged bool)
 
 // change stores the secret if edit says that it has changed the data. It begins again if somebody else has written meanwhile.
 func (u *userSecrets) change(edit secretsEdit) (err error) {

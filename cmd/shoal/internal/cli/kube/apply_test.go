@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -13,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/shoalmq/shoal/broker/auth"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
@@ -125,7 +127,7 @@ func TestApplyJobKeepsSecrets(t *testing.T) {
 	})
 }
 
-// TestApplyJobIsInterrupted: a user has the secret that was saved first, whether the job or its node ends after that.
+// TestApplyJobIsInterrupted: a user has the secret that is saved, whether the job or its node ends after that.
 func TestApplyJobIsInterrupted(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		r := newRelease(t)
@@ -140,8 +142,28 @@ func TestApplyJobIsInterrupted(t *testing.T) {
 			return nil
 		}
 		r.expect(true, "users: [{name: ann}]", "waiting for the nodes")
-		if r.logIn("ann") != saved || r.api.secrets["new"].Data[pendingKey] != nil {
-			t.Errorf("the secret has changed, or is still pending")
+		if r.logIn("ann") == saved || len(r.api.secrets["new"].Data) != 1 {
+			t.Errorf("the secret of the killed job is used again, or one is still pending")
+		}
+	})
+}
+
+// TestApplyJobFindsReplacedSecret: the request of a killed job has created ann after the next job had replaced her secret.
+func TestApplyJobFindsReplacedSecret(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		r := newRelease(t)
+		r.Start().AwaitLeaders()
+		r.expect(true, "users: [{name: ann}]", "create user ann")
+		first, data := r.logIn("ann"), r.api.secrets["new"].Data
+		data[pendingKey] = []byte(auth.SecretHash(first))
+		k := &kubernetes{base: "https://kubernetes", namespace: "default", token: "token", client: &http.Client{Transport: r}, out: io.Discard}
+		must((&userSecrets{ctx: t.Context(), kubernetes: k, name: "new"}).Provide([]string{"ann"}))
+		if r.secrets()["ann"] == first {
+			t.Fatal("a pending secret is given out again")
+		}
+		r.expect(true, "users: [{name: ann}]", "1 unchanged")
+		if r.logIn("ann") != first || len(r.api.secrets["new"].Data) != 1 {
+			t.Error("the secret that works is not saved, or another one stays")
 		}
 	})
 }

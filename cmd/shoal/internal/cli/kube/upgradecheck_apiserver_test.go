@@ -247,7 +247,7 @@ func checkNewUsers(a *apiServer) {
 	first, err := secrets.Pending()
 	must(errors.Join(err, secrets.Provide([]string{"ann", "bob"})))
 	again, err := secrets.Pending()
-	if err = errors.Join(err, secrets.Confirm(nil, nil)); err != nil || len(again) != 2 || again["ann"] != first["ann"] {
+	if err = errors.Join(err, secrets.Confirm(nil, nil)); err != nil || len(again) != 2 || again["ann"] == first["ann"] {
 		a.t.Errorf("%q, and then %q: %v", first, again, err)
 	}
 	if keys := a.run("", "kubectl", "get", "secret", "shoal-new-users", "-o=go-template={{range $key, $_ := .data}}{{$key}} {{end}}"); keys != secretsKey {

@@ -9,7 +9,6 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -150,7 +149,13 @@ func (s *applySecrets) Provide(names []string) error {
 	if s.file == nil {
 		return cli.Usage(errors.New("some users are new: name a file for their secrets with --secrets"))
 	}
-	if err := s.file.retire(slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !s.file.isLeftOver(name) })); err != nil {
+	former := map[string]string{}
+	for _, name := range names {
+		if s.file.byUser[name] != "" {
+			former[name] = ""
+		}
+	}
+	if err := s.file.retire(former); err != nil {
 		return err
 	}
 	return s.file.provide(namedUsers(names))
@@ -163,11 +168,13 @@ func (s *applySecrets) Pending() (map[string]string, error) {
 	return userfile.PendingHashes(s.file.byUser, s.file.pending.Hashes), nil
 }
 
-func (s *applySecrets) Confirm(names, useless []string) error {
+func (s *applySecrets) Replaced() (map[string]string, error) { return s.file.readRetired() }
+
+func (s *applySecrets) Confirm(names []string, others map[string]string) error {
 	if s.file == nil || len(s.file.pending.Hashes) == 0 {
 		return nil
 	}
-	if err := s.file.retire(useless); err != nil {
+	if err := s.file.retire(others); err != nil {
 		return err
 	}
 	return s.file.confirm(namedUsers(names))

@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/shoalmq/shoal/broker/auth"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/migrate/userfile"
@@ -16,7 +18,7 @@ import (
 // secretsFile has the secrets that imports have generated. An import only appends lines. The file is
 // created with its first secret, and locked against other imports.
 //
-// A secret is pending from before it is written until the cluster has confirmed its user. Only then may a later run use it, and
+// A secret is pending from before it is written until the cluster has confirmed its user. Only then may a later import use it, and
 // only for the same cluster. Scripts read the file, so a second one beside it lists the pending secrets.
 type secretsFile struct {
 	path string
@@ -124,16 +126,21 @@ func (s *secretsFile) provide(users []*userfile.User) error {
 func (s *secretsFile) retiredPath() string { return s.path + ".old" }
 
 // retire moves the secrets of users to the end of a file beside this one. They may still be the only copy for another cluster.
-func (s *secretsFile) retire(users []string) error {
+// A user's value takes the place of its secret, unless it is empty.
+func (s *secretsFile) retire(users map[string]string) error {
 	if len(users) == 0 {
 		return nil
 	}
 	var lines []byte
 	pendingBefore := len(s.pending.Hashes)
-	for _, user := range users {
+	for _, user := range slices.Sorted(maps.Keys(users)) {
 		lines = append(lines, userfile.SecretLine(user, s.byUser[user])...)
 		delete(s.pending.Hashes, auth.SecretHash(s.byUser[user]))
-		delete(s.byUser, user)
+		if s.byUser[user] = users[user]; users[user] == "" {
+			delete(s.byUser, user)
+		} else {
+			s.isUsed = true
+		}
 	}
 	old, err := os.OpenFile(s.retiredPath(), os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
 	if err == nil {
@@ -151,6 +158,21 @@ func (s *secretsFile) retire(users []string) error {
 	}
 	s.retired += len(users)
 	return nil
+}
+
+// readRetired returns the last secret of each user that retire has moved.
+func (s *secretsFile) readRetired() (map[string]string, error) {
+	data, err := os.ReadFile(s.retiredPath())
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	byUser, _, err := userfile.ReadSecrets(append([]byte(userfile.SecretsHeader), data...))
+	if err != nil {
+		return nil, fmt.Errorf("%s is damaged: move it away", s.retiredPath())
+	}
+	return byUser, nil
 }
 
 // rewrite replaces the file with byUser, and locks the new one.
