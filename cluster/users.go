@@ -34,6 +34,9 @@ func (n *Node) ChangeUsers(ctx context.Context, edit func(*directory.Users) ([]*
 		if !n.view.Features().Applies && slices.ContainsFunc(changes, func(c *shoalpb.UserChange) bool { return c.Limits != nil }) {
 			return nil, &directory.Refused{Reason: "the cluster can store limits only when all its nodes are upgraded"}
 		}
+		if !n.view.Features().Tenants && slices.ContainsFunc(changes, func(c *shoalpb.UserChange) bool { return c.Tenant != nil || c.User.GetTenant() != "" }) {
+			return nil, &directory.Refused{Reason: "the cluster can have tenants only when all its nodes are upgraded"}
+		}
 		return changes, err
 	})
 }

@@ -912,6 +912,46 @@ func (m *LimitsRow) findUnknown() string {
 	return ""
 }
 
+func (m *StoredTenant) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "StoredTenant"
+	}
+	if m.Limits != nil {
+		if name := m.Limits.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *TenantLimits) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "TenantLimits"
+	}
+	return ""
+}
+
+func (m *TenantRow) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "TenantRow"
+	}
+	if m.Tenant != nil {
+		if name := m.Tenant.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
 func (m *UserChange) findUnknown() string {
 	if m == nil {
 		return ""
@@ -936,6 +976,11 @@ func (m *UserChange) findUnknown() string {
 	}
 	if m.Limits != nil {
 		if name := m.Limits.findUnknown(); name != "" {
+			return name
+		}
+	}
+	if m.Tenant != nil {
+		if name := m.Tenant.findUnknown(); name != "" {
 			return name
 		}
 	}

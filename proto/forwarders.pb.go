@@ -132,6 +132,12 @@ func (m *StoredLimits) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(
 
 func (m *LimitsRow) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
+func (m *StoredTenant) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *TenantLimits) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *TenantRow) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
 func (m *UserChange) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *ChangeUsers) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }

@@ -625,9 +625,12 @@ type Login struct {
 	// denied, of format 19: the latest answer of the client's login service forbids the Will.
 	Denied bool `protobuf:"varint,5,opt,name=denied,proto3" json:"denied,omitempty"`
 	// last_edit, of format 19, is that of the cluster's users and rules at the login.
-	LastEdit      uint64 `protobuf:"varint,6,opt,name=last_edit,json=lastEdit,proto3" json:"last_edit,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	LastEdit uint64 `protobuf:"varint,6,opt,name=last_edit,json=lastEdit,proto3" json:"last_edit,omitempty"`
+	// tenant and tenant_created_us, of format 19, are those of the client's topic.Namespace.
+	Tenant          string `protobuf:"bytes,7,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	TenantCreatedUs uint64 `protobuf:"fixed64,8,opt,name=tenant_created_us,json=tenantCreatedUs,proto3" json:"tenant_created_us,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Login) Reset() {
@@ -698,6 +701,20 @@ func (x *Login) GetDenied() bool {
 func (x *Login) GetLastEdit() uint64 {
 	if x != nil {
 		return x.LastEdit
+	}
+	return 0
+}
+
+func (x *Login) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *Login) GetTenantCreatedUs() uint64 {
+	if x != nil {
+		return x.TenantCreatedUs
 	}
 	return 0
 }
@@ -1014,14 +1031,16 @@ const file_message_proto_rawDesc = "" +
 	"\x04Will\x12+\n" +
 	"\amessage\x18\x01 \x01(\v2\x11.shoal.v1.MessageR\amessage\x12\x17\n" +
 	"\adelay_s\x18\x02 \x01(\rR\x06delayS\x12%\n" +
-	"\x05login\x18\x03 \x01(\v2\x0f.shoal.v1.LoginR\x05login\"\xb7\x01\n" +
+	"\x05login\x18\x03 \x01(\v2\x0f.shoal.v1.LoginR\x05login\"\xfb\x01\n" +
 	"\x05Login\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\x06R\x06secret\x12 \n" +
 	"\vcertificate\x18\x03 \x01(\tR\vcertificate\x12+\n" +
 	"\asubject\x18\x04 \x01(\v2\x11.shoal.v1.SubjectR\asubject\x12\x16\n" +
 	"\x06denied\x18\x05 \x01(\bR\x06denied\x12\x1b\n" +
-	"\tlast_edit\x18\x06 \x01(\x04R\blastEdit\"\xe3\x01\n" +
+	"\tlast_edit\x18\x06 \x01(\x04R\blastEdit\x12\x16\n" +
+	"\x06tenant\x18\a \x01(\tR\x06tenant\x12*\n" +
+	"\x11tenant_created_us\x18\b \x01(\x06R\x0ftenantCreatedUs\"\xe3\x01\n" +
 	"\aSubject\x12\x1a\n" +
 	"\blistener\x18\x01 \x01(\tR\blistener\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x16\n" +

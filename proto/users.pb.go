@@ -60,8 +60,10 @@ type User struct {
 	// disabled_by_apply and pinned_by_apply: an apply has set disabled or certificate, and no operator since. So an apply may lift it.
 	DisabledByApply bool `protobuf:"varint,17,opt,name=disabled_by_apply,json=disabledByApply,proto3" json:"disabled_by_apply,omitempty"`
 	PinnedByApply   bool `protobuf:"varint,18,opt,name=pinned_by_apply,json=pinnedByApply,proto3" json:"pinned_by_apply,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// tenant, of format 19, is the name of the user's tenant, empty for a user of the operator. A change of it begins an epoch.
+	Tenant        string `protobuf:"bytes,19,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *User) Reset() {
@@ -218,6 +220,13 @@ func (x *User) GetPinnedByApply() bool {
 		return x.PinnedByApply
 	}
 	return false
+}
+
+func (x *User) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
 }
 
 // APILogin is a login of a user to the HTTP API.
@@ -695,7 +704,270 @@ func (x *LimitsRow) GetLimits() *StoredLimits {
 	return nil
 }
 
-// UserChange stores or removes a user. If name is empty, it replaces a connector, limits, or the rules of a group.
+// StoredTenant, of format 19, is a customer whose clients see a broker of their own.
+type StoredTenant struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// mountpoint is the prefix of its topics, and never changes. Without it, the tenant does not exist.
+	Mountpoint string `protobuf:"bytes,2,opt,name=mountpoint,proto3" json:"mountpoint,omitempty"`
+	// created_us is as in topic.Namespace.
+	CreatedUs uint64 `protobuf:"fixed64,3,opt,name=created_us,json=createdUs,proto3" json:"created_us,omitempty"`
+	Disabled  bool   `protobuf:"varint,4,opt,name=disabled,proto3" json:"disabled,omitempty"`
+	// removing: what it has is being deleted. Its clients are kept out, and its name and mountpoint stay taken.
+	Removing bool `protobuf:"varint,5,opt,name=removing,proto3" json:"removing,omitempty"`
+	// epoch changes when the tenant is disabled. A connection belongs to one epoch, so it ends even if that is undone at once.
+	Epoch       uint64        `protobuf:"varint,6,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Limits      *TenantLimits `protobuf:"bytes,7,opt,name=limits,proto3" json:"limits,omitempty"`
+	Description string        `protobuf:"bytes,8,opt,name=description,proto3" json:"description,omitempty"`
+	// managed_by and disabled_by_apply are as in User.
+	ManagedBy       string `protobuf:"bytes,9,opt,name=managed_by,json=managedBy,proto3" json:"managed_by,omitempty"`
+	DisabledByApply bool   `protobuf:"varint,10,opt,name=disabled_by_apply,json=disabledByApply,proto3" json:"disabled_by_apply,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *StoredTenant) Reset() {
+	*x = StoredTenant{}
+	mi := &file_users_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StoredTenant) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StoredTenant) ProtoMessage() {}
+
+func (x *StoredTenant) ProtoReflect() protoreflect.Message {
+	mi := &file_users_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StoredTenant.ProtoReflect.Descriptor instead.
+func (*StoredTenant) Descriptor() ([]byte, []int) {
+	return file_users_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *StoredTenant) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *StoredTenant) GetMountpoint() string {
+	if x != nil {
+		return x.Mountpoint
+	}
+	return ""
+}
+
+func (x *StoredTenant) GetCreatedUs() uint64 {
+	if x != nil {
+		return x.CreatedUs
+	}
+	return 0
+}
+
+func (x *StoredTenant) GetDisabled() bool {
+	if x != nil {
+		return x.Disabled
+	}
+	return false
+}
+
+func (x *StoredTenant) GetRemoving() bool {
+	if x != nil {
+		return x.Removing
+	}
+	return false
+}
+
+func (x *StoredTenant) GetEpoch() uint64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *StoredTenant) GetLimits() *TenantLimits {
+	if x != nil {
+		return x.Limits
+	}
+	return nil
+}
+
+func (x *StoredTenant) GetDescription() string {
+	if x != nil {
+		return x.Description
+	}
+	return ""
+}
+
+func (x *StoredTenant) GetManagedBy() string {
+	if x != nil {
+		return x.ManagedBy
+	}
+	return ""
+}
+
+func (x *StoredTenant) GetDisabledByApply() bool {
+	if x != nil {
+		return x.DisabledByApply
+	}
+	return false
+}
+
+// TenantLimits are totals for a tenant in the whole cluster. 0 is no limit.
+type TenantLimits struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	MaxConnections uint64                 `protobuf:"varint,1,opt,name=max_connections,json=maxConnections,proto3" json:"max_connections,omitempty"`
+	// publish_rate and publish_bytes_rate are for a second.
+	PublishRate      float64 `protobuf:"fixed64,2,opt,name=publish_rate,json=publishRate,proto3" json:"publish_rate,omitempty"`
+	PublishBytesRate float64 `protobuf:"fixed64,3,opt,name=publish_bytes_rate,json=publishBytesRate,proto3" json:"publish_bytes_rate,omitempty"`
+	// max_sessions counts durable sessions.
+	MaxSessions         uint64 `protobuf:"varint,4,opt,name=max_sessions,json=maxSessions,proto3" json:"max_sessions,omitempty"`
+	MaxRetainedMessages uint64 `protobuf:"varint,5,opt,name=max_retained_messages,json=maxRetainedMessages,proto3" json:"max_retained_messages,omitempty"`
+	// max_backlog_bytes bounds the queues of its durable sessions together.
+	MaxBacklogBytes uint64 `protobuf:"varint,6,opt,name=max_backlog_bytes,json=maxBacklogBytes,proto3" json:"max_backlog_bytes,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *TenantLimits) Reset() {
+	*x = TenantLimits{}
+	mi := &file_users_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TenantLimits) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TenantLimits) ProtoMessage() {}
+
+func (x *TenantLimits) ProtoReflect() protoreflect.Message {
+	mi := &file_users_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TenantLimits.ProtoReflect.Descriptor instead.
+func (*TenantLimits) Descriptor() ([]byte, []int) {
+	return file_users_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *TenantLimits) GetMaxConnections() uint64 {
+	if x != nil {
+		return x.MaxConnections
+	}
+	return 0
+}
+
+func (x *TenantLimits) GetPublishRate() float64 {
+	if x != nil {
+		return x.PublishRate
+	}
+	return 0
+}
+
+func (x *TenantLimits) GetPublishBytesRate() float64 {
+	if x != nil {
+		return x.PublishBytesRate
+	}
+	return 0
+}
+
+func (x *TenantLimits) GetMaxSessions() uint64 {
+	if x != nil {
+		return x.MaxSessions
+	}
+	return 0
+}
+
+func (x *TenantLimits) GetMaxRetainedMessages() uint64 {
+	if x != nil {
+		return x.MaxRetainedMessages
+	}
+	return 0
+}
+
+func (x *TenantLimits) GetMaxBacklogBytes() uint64 {
+	if x != nil {
+		return x.MaxBacklogBytes
+	}
+	return 0
+}
+
+// TenantRow is one tenant.
+type TenantRow struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Format        uint32                 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"`
+	Tenant        *StoredTenant          `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TenantRow) Reset() {
+	*x = TenantRow{}
+	mi := &file_users_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TenantRow) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TenantRow) ProtoMessage() {}
+
+func (x *TenantRow) ProtoReflect() protoreflect.Message {
+	mi := &file_users_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TenantRow.ProtoReflect.Descriptor instead.
+func (*TenantRow) Descriptor() ([]byte, []int) {
+	return file_users_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *TenantRow) GetFormat() uint32 {
+	if x != nil {
+		return x.Format
+	}
+	return 0
+}
+
+func (x *TenantRow) GetTenant() *StoredTenant {
+	if x != nil {
+		return x.Tenant
+	}
+	return nil
+}
+
+// UserChange stores or removes a user. If name is empty, it replaces a connector, limits, a tenant, or the rules of a group.
 type UserChange struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -708,15 +980,16 @@ type UserChange struct {
 	Rules *RuleList `protobuf:"bytes,5,opt,name=rules,proto3" json:"rules,omitempty"`
 	// connector, of format 15, takes the place of group and rules.
 	Connector *StoredConnector `protobuf:"bytes,6,opt,name=connector,proto3" json:"connector,omitempty"`
-	// limits, of format 19, does so too.
+	// limits and tenant, of format 19, do so too.
 	Limits        *StoredLimits `protobuf:"bytes,8,opt,name=limits,proto3" json:"limits,omitempty"`
+	Tenant        *StoredTenant `protobuf:"bytes,9,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UserChange) Reset() {
 	*x = UserChange{}
-	mi := &file_users_proto_msgTypes[8]
+	mi := &file_users_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -728,7 +1001,7 @@ func (x *UserChange) String() string {
 func (*UserChange) ProtoMessage() {}
 
 func (x *UserChange) ProtoReflect() protoreflect.Message {
-	mi := &file_users_proto_msgTypes[8]
+	mi := &file_users_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -741,7 +1014,7 @@ func (x *UserChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserChange.ProtoReflect.Descriptor instead.
 func (*UserChange) Descriptor() ([]byte, []int) {
-	return file_users_proto_rawDescGZIP(), []int{8}
+	return file_users_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *UserChange) GetName() string {
@@ -793,6 +1066,13 @@ func (x *UserChange) GetLimits() *StoredLimits {
 	return nil
 }
 
+func (x *UserChange) GetTenant() *StoredTenant {
+	if x != nil {
+		return x.Tenant
+	}
+	return nil
+}
+
 // ChangeUsers makes all its changes or none. It is refused if something that it replaces has
 // changed since the revision base.
 type ChangeUsers struct {
@@ -807,7 +1087,7 @@ type ChangeUsers struct {
 
 func (x *ChangeUsers) Reset() {
 	*x = ChangeUsers{}
-	mi := &file_users_proto_msgTypes[9]
+	mi := &file_users_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -819,7 +1099,7 @@ func (x *ChangeUsers) String() string {
 func (*ChangeUsers) ProtoMessage() {}
 
 func (x *ChangeUsers) ProtoReflect() protoreflect.Message {
-	mi := &file_users_proto_msgTypes[9]
+	mi := &file_users_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -832,7 +1112,7 @@ func (x *ChangeUsers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeUsers.ProtoReflect.Descriptor instead.
 func (*ChangeUsers) Descriptor() ([]byte, []int) {
-	return file_users_proto_rawDescGZIP(), []int{9}
+	return file_users_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ChangeUsers) GetId() uint64 {
@@ -862,7 +1142,7 @@ type UsersRow struct {
 	Format uint32                 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"`
 	// revision counts the ChangeUsers that took effect.
 	Revision uint64 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
-	// rules_revision is that of the last change of a connector, of limits, or of rules for a group or everybody.
+	// rules_revision is that of the last change of a connector, limits, a tenant, or the rules for a group or everybody.
 	RulesRevision uint64 `protobuf:"varint,3,opt,name=rules_revision,json=rulesRevision,proto3" json:"rules_revision,omitempty"`
 	// recent has the ids of the last ChangeUsers, the newest last.
 	Recent []uint64 `protobuf:"fixed64,4,rep,packed,name=recent,proto3" json:"recent,omitempty"`
@@ -874,7 +1154,7 @@ type UsersRow struct {
 
 func (x *UsersRow) Reset() {
 	*x = UsersRow{}
-	mi := &file_users_proto_msgTypes[10]
+	mi := &file_users_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -886,7 +1166,7 @@ func (x *UsersRow) String() string {
 func (*UsersRow) ProtoMessage() {}
 
 func (x *UsersRow) ProtoReflect() protoreflect.Message {
-	mi := &file_users_proto_msgTypes[10]
+	mi := &file_users_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -899,7 +1179,7 @@ func (x *UsersRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsersRow.ProtoReflect.Descriptor instead.
 func (*UsersRow) Descriptor() ([]byte, []int) {
-	return file_users_proto_rawDescGZIP(), []int{10}
+	return file_users_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *UsersRow) GetFormat() uint32 {
@@ -950,7 +1230,7 @@ type UserRow struct {
 
 func (x *UserRow) Reset() {
 	*x = UserRow{}
-	mi := &file_users_proto_msgTypes[11]
+	mi := &file_users_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -962,7 +1242,7 @@ func (x *UserRow) String() string {
 func (*UserRow) ProtoMessage() {}
 
 func (x *UserRow) ProtoReflect() protoreflect.Message {
-	mi := &file_users_proto_msgTypes[11]
+	mi := &file_users_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -975,7 +1255,7 @@ func (x *UserRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UserRow.ProtoReflect.Descriptor instead.
 func (*UserRow) Descriptor() ([]byte, []int) {
-	return file_users_proto_rawDescGZIP(), []int{11}
+	return file_users_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *UserRow) GetFormat() uint32 {
@@ -1010,7 +1290,7 @@ type RulesRow struct {
 
 func (x *RulesRow) Reset() {
 	*x = RulesRow{}
-	mi := &file_users_proto_msgTypes[12]
+	mi := &file_users_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1022,7 +1302,7 @@ func (x *RulesRow) String() string {
 func (*RulesRow) ProtoMessage() {}
 
 func (x *RulesRow) ProtoReflect() protoreflect.Message {
-	mi := &file_users_proto_msgTypes[12]
+	mi := &file_users_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1035,7 +1315,7 @@ func (x *RulesRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RulesRow.ProtoReflect.Descriptor instead.
 func (*RulesRow) Descriptor() ([]byte, []int) {
-	return file_users_proto_rawDescGZIP(), []int{12}
+	return file_users_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RulesRow) GetFormat() uint32 {
@@ -1062,7 +1342,7 @@ type BackupUsers struct {
 
 func (x *BackupUsers) Reset() {
 	*x = BackupUsers{}
-	mi := &file_users_proto_msgTypes[13]
+	mi := &file_users_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1074,7 +1354,7 @@ func (x *BackupUsers) String() string {
 func (*BackupUsers) ProtoMessage() {}
 
 func (x *BackupUsers) ProtoReflect() protoreflect.Message {
-	mi := &file_users_proto_msgTypes[13]
+	mi := &file_users_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1087,7 +1367,7 @@ func (x *BackupUsers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupUsers.ProtoReflect.Descriptor instead.
 func (*BackupUsers) Descriptor() ([]byte, []int) {
-	return file_users_proto_rawDescGZIP(), []int{13}
+	return file_users_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *BackupUsers) GetChanges() []*UserChange {
@@ -1101,7 +1381,7 @@ var File_users_proto protoreflect.FileDescriptor
 
 const file_users_proto_rawDesc = "" +
 	"\n" +
-	"\vusers.proto\x12\bshoal.v1\"\xd4\x04\n" +
+	"\vusers.proto\x12\bshoal.v1\"\xec\x04\n" +
 	"\x04User\x12.\n" +
 	"\asecrets\x18\x01 \x03(\v2\x14.shoal.v1.UserSecretR\asecrets\x12\x1f\n" +
 	"\vlast_secret\x18\x02 \x01(\rR\n" +
@@ -1126,7 +1406,8 @@ const file_users_proto_rawDesc = "" +
 	"\n" +
 	"managed_by\x18\x10 \x01(\tR\tmanagedBy\x12*\n" +
 	"\x11disabled_by_apply\x18\x11 \x01(\bR\x0fdisabledByApply\x12&\n" +
-	"\x0fpinned_by_apply\x18\x12 \x01(\bR\rpinnedByApply\"^\n" +
+	"\x0fpinned_by_apply\x18\x12 \x01(\bR\rpinnedByApply\x12\x16\n" +
+	"\x06tenant\x18\x13 \x01(\tR\x06tenant\"^\n" +
 	"\bAPILogin\x12\x1b\n" +
 	"\ttoken_sum\x18\x01 \x01(\fR\btokenSum\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\x06R\x06secret\x12\x1d\n" +
@@ -1169,7 +1450,33 @@ const file_users_proto_rawDesc = "" +
 	"managed_by\x18\x04 \x01(\tR\tmanagedBy\"S\n" +
 	"\tLimitsRow\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12.\n" +
-	"\x06limits\x18\x02 \x01(\v2\x16.shoal.v1.StoredLimitsR\x06limits\"\x85\x02\n" +
+	"\x06limits\x18\x02 \x01(\v2\x16.shoal.v1.StoredLimitsR\x06limits\"\xcc\x02\n" +
+	"\fStoredTenant\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
+	"\n" +
+	"mountpoint\x18\x02 \x01(\tR\n" +
+	"mountpoint\x12\x1d\n" +
+	"\n" +
+	"created_us\x18\x03 \x01(\x06R\tcreatedUs\x12\x1a\n" +
+	"\bdisabled\x18\x04 \x01(\bR\bdisabled\x12\x1a\n" +
+	"\bremoving\x18\x05 \x01(\bR\bremoving\x12\x14\n" +
+	"\x05epoch\x18\x06 \x01(\x04R\x05epoch\x12.\n" +
+	"\x06limits\x18\a \x01(\v2\x16.shoal.v1.TenantLimitsR\x06limits\x12 \n" +
+	"\vdescription\x18\b \x01(\tR\vdescription\x12\x1d\n" +
+	"\n" +
+	"managed_by\x18\t \x01(\tR\tmanagedBy\x12*\n" +
+	"\x11disabled_by_apply\x18\n" +
+	" \x01(\bR\x0fdisabledByApply\"\x8b\x02\n" +
+	"\fTenantLimits\x12'\n" +
+	"\x0fmax_connections\x18\x01 \x01(\x04R\x0emaxConnections\x12!\n" +
+	"\fpublish_rate\x18\x02 \x01(\x01R\vpublishRate\x12,\n" +
+	"\x12publish_bytes_rate\x18\x03 \x01(\x01R\x10publishBytesRate\x12!\n" +
+	"\fmax_sessions\x18\x04 \x01(\x04R\vmaxSessions\x122\n" +
+	"\x15max_retained_messages\x18\x05 \x01(\x04R\x13maxRetainedMessages\x12*\n" +
+	"\x11max_backlog_bytes\x18\x06 \x01(\x04R\x0fmaxBacklogBytes\"S\n" +
+	"\tTenantRow\x12\x16\n" +
+	"\x06format\x18\x01 \x01(\rR\x06format\x12.\n" +
+	"\x06tenant\x18\x02 \x01(\v2\x16.shoal.v1.StoredTenantR\x06tenant\"\xb5\x02\n" +
 	"\n" +
 	"UserChange\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\"\n" +
@@ -1178,7 +1485,8 @@ const file_users_proto_rawDesc = "" +
 	"\x05group\x18\x04 \x01(\tR\x05group\x12(\n" +
 	"\x05rules\x18\x05 \x01(\v2\x12.shoal.v1.RuleListR\x05rules\x127\n" +
 	"\tconnector\x18\x06 \x01(\v2\x19.shoal.v1.StoredConnectorR\tconnector\x12.\n" +
-	"\x06limits\x18\b \x01(\v2\x16.shoal.v1.StoredLimitsR\x06limits\"a\n" +
+	"\x06limits\x18\b \x01(\v2\x16.shoal.v1.StoredLimitsR\x06limits\x12.\n" +
+	"\x06tenant\x18\t \x01(\v2\x16.shoal.v1.StoredTenantR\x06tenant\"a\n" +
 	"\vChangeUsers\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x12\n" +
 	"\x04base\x18\x02 \x01(\x04R\x04base\x12.\n" +
@@ -1211,7 +1519,7 @@ func file_users_proto_rawDescGZIP() []byte {
 	return file_users_proto_rawDescData
 }
 
-var file_users_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_users_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_users_proto_goTypes = []any{
 	(*User)(nil),            // 0: shoal.v1.User
 	(*APILogin)(nil),        // 1: shoal.v1.APILogin
@@ -1221,12 +1529,15 @@ var file_users_proto_goTypes = []any{
 	(*ConnectorRow)(nil),    // 5: shoal.v1.ConnectorRow
 	(*StoredLimits)(nil),    // 6: shoal.v1.StoredLimits
 	(*LimitsRow)(nil),       // 7: shoal.v1.LimitsRow
-	(*UserChange)(nil),      // 8: shoal.v1.UserChange
-	(*ChangeUsers)(nil),     // 9: shoal.v1.ChangeUsers
-	(*UsersRow)(nil),        // 10: shoal.v1.UsersRow
-	(*UserRow)(nil),         // 11: shoal.v1.UserRow
-	(*RulesRow)(nil),        // 12: shoal.v1.RulesRow
-	(*BackupUsers)(nil),     // 13: shoal.v1.BackupUsers
+	(*StoredTenant)(nil),    // 8: shoal.v1.StoredTenant
+	(*TenantLimits)(nil),    // 9: shoal.v1.TenantLimits
+	(*TenantRow)(nil),       // 10: shoal.v1.TenantRow
+	(*UserChange)(nil),      // 11: shoal.v1.UserChange
+	(*ChangeUsers)(nil),     // 12: shoal.v1.ChangeUsers
+	(*UsersRow)(nil),        // 13: shoal.v1.UsersRow
+	(*UserRow)(nil),         // 14: shoal.v1.UserRow
+	(*RulesRow)(nil),        // 15: shoal.v1.RulesRow
+	(*BackupUsers)(nil),     // 16: shoal.v1.BackupUsers
 }
 var file_users_proto_depIdxs = []int32{
 	2,  // 0: shoal.v1.User.secrets:type_name -> shoal.v1.UserSecret
@@ -1234,19 +1545,22 @@ var file_users_proto_depIdxs = []int32{
 	1,  // 2: shoal.v1.User.api_logins:type_name -> shoal.v1.APILogin
 	4,  // 3: shoal.v1.ConnectorRow.connector:type_name -> shoal.v1.StoredConnector
 	6,  // 4: shoal.v1.LimitsRow.limits:type_name -> shoal.v1.StoredLimits
-	0,  // 5: shoal.v1.UserChange.user:type_name -> shoal.v1.User
-	3,  // 6: shoal.v1.UserChange.rules:type_name -> shoal.v1.RuleList
-	4,  // 7: shoal.v1.UserChange.connector:type_name -> shoal.v1.StoredConnector
-	6,  // 8: shoal.v1.UserChange.limits:type_name -> shoal.v1.StoredLimits
-	8,  // 9: shoal.v1.ChangeUsers.changes:type_name -> shoal.v1.UserChange
-	0,  // 10: shoal.v1.UserRow.user:type_name -> shoal.v1.User
-	3,  // 11: shoal.v1.RulesRow.rules:type_name -> shoal.v1.RuleList
-	8,  // 12: shoal.v1.BackupUsers.changes:type_name -> shoal.v1.UserChange
-	13, // [13:13] is the sub-list for method output_type
-	13, // [13:13] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	9,  // 5: shoal.v1.StoredTenant.limits:type_name -> shoal.v1.TenantLimits
+	8,  // 6: shoal.v1.TenantRow.tenant:type_name -> shoal.v1.StoredTenant
+	0,  // 7: shoal.v1.UserChange.user:type_name -> shoal.v1.User
+	3,  // 8: shoal.v1.UserChange.rules:type_name -> shoal.v1.RuleList
+	4,  // 9: shoal.v1.UserChange.connector:type_name -> shoal.v1.StoredConnector
+	6,  // 10: shoal.v1.UserChange.limits:type_name -> shoal.v1.StoredLimits
+	8,  // 11: shoal.v1.UserChange.tenant:type_name -> shoal.v1.StoredTenant
+	11, // 12: shoal.v1.ChangeUsers.changes:type_name -> shoal.v1.UserChange
+	0,  // 13: shoal.v1.UserRow.user:type_name -> shoal.v1.User
+	3,  // 14: shoal.v1.RulesRow.rules:type_name -> shoal.v1.RuleList
+	11, // 15: shoal.v1.BackupUsers.changes:type_name -> shoal.v1.UserChange
+	16, // [16:16] is the sub-list for method output_type
+	16, // [16:16] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_users_proto_init() }
@@ -1260,7 +1574,7 @@ func file_users_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_users_proto_rawDesc), len(file_users_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   14,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

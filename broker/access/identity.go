@@ -1,6 +1,10 @@
 package access
 
-import "time"
+import (
+	"time"
+
+	"github.com/shoalmq/shoal/broker/topic"
+)
 
 // MaxNameBytes is the maximum length of a Client Identifier, and of each other text in an Identity.
 // The standard requires 23 bytes for Client Identifiers. Every replica of the session's shard stores
@@ -17,6 +21,11 @@ type Identity struct {
 	// allow a client only the identifier that it has proved.
 	ClientID string
 	Groups   []string
+	// Tenant, if not empty, is the tenant that the proof names, such as a claim of a token.
+	Tenant string
+	// Namespace is that of the client's tenant, and nil for a client of the operator. The broker sets it from what
+	// Tenants returns, and no Authenticator does.
+	Namespace *topic.Namespace
 	// Claims are further facts by name, such as the claims of a token.
 	Claims map[string]string
 	// Expires is when the proof expires. The connection ends then (0x87 for MQTT 5).

@@ -37,8 +37,9 @@ func matchLevels(filter, name string) bool {
 const bridgeState = "$SYS/broker/connection/+/state"
 
 // IsSystem reports whether only the server may publish to a Topic Name: to $SYS, and to
-// everything below it except what bridges publish (MQTT 5 §4.7.2).
+// everything below it except what bridges publish (MQTT 5 §4.7.2). Each tenant has a $SYS of its own.
 func IsSystem(name string) bool {
+	_, name = SplitTenant(name)
 	return name == "$SYS" || strings.HasPrefix(name, "$SYS/") && !MatchOne(bridgeState, name)
 }
 

@@ -16,7 +16,11 @@ var (
 )
 
 // OfStatus returns the topic of a client's status.
-func OfStatus(client string) string { return clientsLevel + escape.Replace(client) + statusLevel }
+// That of a tenant's client is in the tenant's own $SYS: see Namespace.
+func OfStatus(client string) string {
+	tenant, own := SplitTenant(client)
+	return JoinTenant(tenant, clientsLevel+escape.Replace(own)+statusLevel)
+}
 
 // KeyOf returns the key that selects the shard for a topic's retained message. It is the Topic Name, or
 // the Client Identifier for a client's status. So the shard that has the session retains its status too.
@@ -29,10 +33,11 @@ func KeyOf(name string) string {
 
 // ClientOf returns the client of a status topic; ok is false for all other topics.
 func ClientOf(name string) (client string, ok bool) {
+	tenant, name := SplitTenant(name)
 	rest, ok := strings.CutPrefix(name, clientsLevel)
 	if !ok {
 		return "", false
 	}
 	client, ok = strings.CutSuffix(rest, statusLevel)
-	return unescape.Replace(client), ok
+	return JoinTenant(tenant, unescape.Replace(client)), ok
 }

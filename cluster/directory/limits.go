@@ -37,6 +37,9 @@ const (
 	// maxUsers limits the users. Every node has all of them in memory, and reads them when it starts.
 	maxUsers = 5_000_000
 
+	// MaxTenants limits the tenants. Nodes keep counts for each, and tell each other of them.
+	MaxTenants = 100_000
+
 	// maxRecentUserChanges is how many changes of users are remembered, so that a repeated one is
 	// recognized. It takes about a second to make as many.
 	maxRecentUserChanges = 1024

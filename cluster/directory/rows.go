@@ -33,8 +33,9 @@ const (
 	bucketUserState = "user-state" // one row: UsersRow
 	// This is empty before format 15.
 	bucketConnectors = "connectors" // rulesKeyPrefix and the name: ConnectorRow
-	// This is empty before format 19.
-	bucketLimits = "limits" // limitsKey: LimitsRow
+	// These are empty before format 19.
+	bucketLimits  = "limits"  // limitsKey: LimitsRow
+	bucketTenants = "tenants" // name: TenantRow
 )
 
 // rowFormat is the version of all rows.

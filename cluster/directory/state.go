@@ -102,6 +102,7 @@ func (m *machine) Restore(scan func(bucket string, fn func(k, v []byte) error) e
 		{bucketRules, m.users.loadRules},
 		{bucketConnectors, m.users.loadConnector},
 		{bucketLimits, m.users.loadLimits},
+		{bucketTenants, m.users.loadTenant},
 		{bucketUserState, m.users.loadState},
 		{bucketRoutes, func(k, v []byte) error { return m.routes.load(k, v, known, m.isFenced) }},
 	} {

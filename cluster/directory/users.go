@@ -11,14 +11,15 @@ import (
 
 	"github.com/google/btree"
 
+	"github.com/shoalmq/shoal/broker/topic"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// Users has the users, groups, access rules, limits and connectors at one revision. It does not change, so it can be
+// Users has the users, groups, access rules, limits, tenants and connectors at one revision. It does not change, so it can be
 // read without a lock for any length of time. It shares its memory with the other revisions: a
 // change copies only one path of a tree.
 type Users struct {
-	revision, lastEdit, rulesRevision, limitsRevision uint64
+	revision, lastEdit, rulesRevision, limitsRevision, tenantsRevision uint64
 
 	// users has for each user the name, a zero byte and the UserRow. One string takes a third of the
 	// memory of a decoded user, and the garbage collector need not look into it.
@@ -27,12 +28,14 @@ type Users struct {
 	removed *btree.BTreeG[string]
 	// groups has those with members or rules. The rules for everybody are the group without a name.
 	groups *btree.BTreeG[UserGroup]
-	// clients has a Client Identifier, a zero byte and the name for each user that has one. It leaves out the usual
-	// case that both are the same.
+	// clients has the result of ClientOfUser, a zero byte and the name for each user that has a Client Identifier. It leaves
+	// out the usual case that this is the name.
 	clients *btree.BTreeG[string]
 	// ends has the enabled users that have an end date, the earliest first. It lacks those that have ended whatever a clock says.
 	ends   *btree.BTreeG[UserEnd]
 	limits *btree.BTreeG[limitsItem]
+	// tenants and mountpoints have all tenants, by name and by mountpoint.
+	tenants, mountpoints *btree.BTreeG[tenantItem]
 	// connectors is ordered by name. A change replaces it. The pointer keeps Users comparable.
 	connectors *[]*shoalpb.StoredConnector
 
@@ -83,7 +86,7 @@ func (u *Users) Revision() uint64 { return u.revision }
 // LastEdit rises with each change that may concern a connected client. Most new users do not.
 func (u *Users) LastEdit() uint64 { return u.lastEdit }
 
-// RulesRevision rises when a connector, limits, the rules of a group or those for everybody change.
+// RulesRevision rises when a connector, limits, a tenant, the rules of a group or those for everybody change.
 func (u *Users) RulesRevision() uint64 { return u.rulesRevision }
 
 // Count returns the number of users.
@@ -141,13 +144,21 @@ func (u *Users) EachEnd(fromMs, beforeMs int64, f func(UserEnd)) {
 	})
 }
 
-// OwnerOf returns one of the users that have a Client Identifier, "" if none has it.
+// ClientOfUser returns the cluster's name for the Client Identifier of a user, "" if it has none. user may be nil.
+func ClientOfUser(user *shoalpb.User) string {
+	if user.GetClientId() == "" {
+		return ""
+	}
+	return topic.JoinTenant(user.Tenant, user.ClientId)
+}
+
+// OwnerOf returns one of the users that have a Client Identifier of the cluster, "" if none has it.
 func (u *Users) OwnerOf(client string) (name string) { return u.OtherOwnerOf(client, "") }
 
 // OtherOwnerOf is like OwnerOf, but leaves out one user.
 func (u *Users) OtherOwnerOf(client, except string) (name string) {
-	if client != except && u.Find(client).Decode().GetClientId() == client {
-		return client
+	if _, own := topic.SplitTenant(client); own != except && ClientOfUser(u.Find(own).Decode()) == client {
+		return own
 	}
 	u.clients.AscendGreaterOrEqual(client, func(item string) bool {
 		id, user, _ := strings.Cut(item, "\x00")
@@ -162,6 +173,12 @@ func (u *Users) OtherOwnerOf(client, except string) (name string) {
 // IsRevoked reports whether the users no longer accept a login. nowMs is the wall time.
 func (u *Users) IsRevoked(l *shoalpb.Login, nowMs int64) bool {
 	user := u.FindOrRemoved(l.User).Decode()
+	if t := u.Tenant(l.Tenant); l.Tenant != "" && (t.IsLocked() || t.Stored.CreatedUs != l.TenantCreatedUs) {
+		return true
+	}
+	if tenant := user.GetTenant(); tenant != "" && tenant != l.Tenant {
+		return true
+	}
 	if end := user.GetExpiresMs(); user.GetDisabled() || user.GetEnded() || end != 0 && nowMs >= end {
 		return true
 	}
@@ -223,9 +240,11 @@ func newUsers() Users {
 		ends: btree.NewG(userTreeDegree, func(a, b UserEnd) bool {
 			return a.ExpiresMs < b.ExpiresMs || a.ExpiresMs == b.ExpiresMs && a.Name < b.Name
 		}),
-		groups:     btree.NewG(userTreeDegree, func(a, b UserGroup) bool { return a.Name < b.Name }),
-		limits:     btree.NewG(userTreeDegree, func(a, b limitsItem) bool { return a.key < b.key }),
-		connectors: new([]*shoalpb.StoredConnector),
+		groups:      btree.NewG(userTreeDegree, func(a, b UserGroup) bool { return a.Name < b.Name }),
+		limits:      btree.NewG(userTreeDegree, func(a, b limitsItem) bool { return a.key < b.key }),
+		tenants:     btree.NewG(userTreeDegree, lessTenantItem),
+		mountpoints: btree.NewG(userTreeDegree, lessTenantItem),
+		connectors:  new([]*shoalpb.StoredConnector),
 	}
 }
 
@@ -233,12 +252,16 @@ func newUsers() Users {
 func (u *Users) snapshot() *Users {
 	c := *u
 	c.users, c.groups, c.clients, c.ends = u.users.Clone(), u.groups.Clone(), u.clients.Clone(), u.ends.Clone()
-	c.removed, c.limits = u.removed.Clone(), u.limits.Clone()
+	c.removed, c.limits, c.tenants, c.mountpoints = u.removed.Clone(), u.limits.Clone(), u.tenants.Clone(), u.mountpoints.Clone()
 	return &c
 }
 
-// change replaces a user or a list of rules.
+// change replaces a user, a tenant or a list of rules.
 func (u *Users) change(c *shoalpb.UserChange) {
+	if c.Tenant != nil {
+		u.changeTenant(c.Tenant)
+		return
+	}
 	if c.Name == "" {
 		u.setRules(c.Group, c.Rules)
 		u.lastEdit, u.rulesRevision = u.revision, u.revision
@@ -293,7 +316,7 @@ func (u *Users) remove(name string, s StoredUser) {
 // clientItem returns a user's item of Users.clients, "" if it needs none.
 func clientItem(name string, user *shoalpb.User) string {
 	if id := user.GetClientId(); id != "" && id != name {
-		return id + "\x00" + name
+		return ClientOfUser(user) + "\x00" + name
 	}
 	return ""
 }

@@ -24,7 +24,7 @@ type userTable struct {
 	current *Users   // a snapshot of working after the last change
 	recent  []uint64 // see shoalpb.UsersRow
 	// These name the rows that have changed since the last checkpoint.
-	dirtyUsers, dirtyRules, dirtyConnectors, dirtyLimits nameList
+	dirtyUsers, dirtyRules, dirtyConnectors, dirtyLimits, dirtyTenants nameList
 }
 
 func newUserTable() *userTable {
@@ -57,6 +57,9 @@ func (m *machine) applyChangeUsers(c *shoalpb.ChangeUsers, _ *Effects) string {
 	for _, change := range c.Changes {
 		if change.Limits != nil {
 			t.changeLimits(change.Limits)
+		} else if change.Tenant != nil {
+			u.changeTenant(change.Tenant)
+			t.dirtyTenants.add(change.Tenant.Name)
 		} else if !t.changeConnector(change, m.version) {
 			t.change(change)
 		}
@@ -90,7 +93,12 @@ func (t *userTable) refuse(c *shoalpb.ChangeUsers) string {
 			}
 			continue
 		}
-		if old := u.FindOrRemoved(change.Name).row(); change.Create != (old == nil || old.User.GetRemoved()) || old.GetRevision() > c.Base {
+		old := u.FindOrRemoved(change.Name).row()
+		if change.Create != (old == nil || old.User.GetRemoved()) || old.GetRevision() > c.Base {
+			return UsersChanged
+		}
+		// Its tenant may have gone since the base, and a later one of that name would get the user.
+		if tenant := change.User.GetTenant(); tenant != "" && (change.Create || tenant != old.User.Tenant) && u.rulesRevision > c.Base {
 			return UsersChanged
 		}
 		names[change.Name] = true
@@ -99,7 +107,7 @@ func (t *userTable) refuse(c *shoalpb.ChangeUsers) string {
 	if created > 0 && u.Count()+created > maxUsers {
 		return fmt.Sprintf("the limit of %d users is reached: remove some first", maxUsers)
 	}
-	return ""
+	return u.refuseTenants(c.Changes)
 }
 
 func (t *userTable) change(c *shoalpb.UserChange) {
@@ -143,7 +151,7 @@ func rulesRow(g UserGroup) row {
 	return r
 }
 
-// eachRow calls add with the rows of all users, rules, limits and connectors.
+// eachRow calls add with the rows of all users, rules, limits, tenants and connectors.
 func (t *userTable) eachRow(add func(row)) {
 	addUser := func(name string, s StoredUser) bool {
 		add(userRow(name, s))
@@ -160,6 +168,10 @@ func (t *userTable) eachRow(add func(row)) {
 	}
 	t.current.limits.Ascend(func(item limitsItem) bool {
 		add(t.current.limitsRow(item.key))
+		return true
+	})
+	t.current.EachTenant("", func(tenant *Tenant) bool {
+		add(t.current.tenantRow(tenant.Stored.Name))
 		return true
 	})
 }
@@ -197,20 +209,21 @@ func (t *userTable) loadState(_, v []byte) error {
 	if u.HasLimits() {
 		u.limitsRevision = u.revision
 	}
+	u.tenantsRevision = u.revision
 	t.recent, t.current = r.Recent, u.snapshot()
 	return nil
 }
 
-// usersCheckpoint is the part of a Checkpoint that has the changed users, rules, limits and connectors.
+// usersCheckpoint is the part of a Checkpoint that has the changed users, rules, limits, tenants and connectors.
 type usersCheckpoint struct {
-	table                            *userTable
-	frozen                           *Users
-	users, rules, connectors, limits nameList
+	table                                     *userTable
+	frozen                                    *Users
+	users, rules, connectors, limits, tenants nameList
 }
 
 func (t *userTable) freeze() usersCheckpoint {
-	c := usersCheckpoint{t, t.current, t.dirtyUsers, t.dirtyRules, t.dirtyConnectors, t.dirtyLimits}
-	t.dirtyUsers, t.dirtyRules, t.dirtyConnectors, t.dirtyLimits = nil, nil, nil, nil
+	c := usersCheckpoint{t, t.current, t.dirtyUsers, t.dirtyRules, t.dirtyConnectors, t.dirtyLimits, t.dirtyTenants}
+	t.dirtyUsers, t.dirtyRules, t.dirtyConnectors, t.dirtyLimits, t.dirtyTenants = nil, nil, nil, nil, nil
 	return c
 }
 
@@ -236,6 +249,11 @@ func (c *usersCheckpoint) write(rows Rows) error {
 			return err
 		}
 	}
+	for _, name := range c.tenants.sorted() {
+		if err := put(rows, c.frozen.tenantRow(name)); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 
@@ -245,4 +263,5 @@ func (c *usersCheckpoint) retry() {
 	c.table.dirtyRules = slices.Concat(c.rules, c.table.dirtyRules)
 	c.table.dirtyConnectors = slices.Concat(c.connectors, c.table.dirtyConnectors)
 	c.table.dirtyLimits = slices.Concat(c.limits, c.table.dirtyLimits)
+	c.table.dirtyTenants = slices.Concat(c.tenants, c.table.dirtyTenants)
 }

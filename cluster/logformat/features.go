@@ -7,6 +7,7 @@ type Features struct {
 	JudgesWills bool // a connection may tell its shard what the login service says about its Will
 	Reserves    bool // a connector may change the reserve of its queue while it runs
 	Applies     bool // users, groups, histories and connectors say which apply manages them, and the directory keeps limits
+	Tenants     bool // the directory keeps tenants
 }
 
 // FeaturesOf returns the features of a format.
@@ -15,6 +16,7 @@ func FeaturesOf(format uint32) Features {
 		Shortages:   format >= FormatShortages,
 		JudgesWills: format >= FormatShortages,
 		Reserves:    format >= FormatShortages,
+		Tenants:     format >= FormatShortages,
 		Applies:     format >= FormatShortages,
 	}
 }

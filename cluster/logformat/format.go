@@ -155,6 +155,7 @@ const FormatLoans = 18
 //   - A session with more subscriptions than its limit may replace them.
 //   - Users, groups, histories and connectors say which apply manages them.
 //   - A connector may change the reserve of its queue while it runs.
+//   - The directory keeps tenants, and a user or a Will may belong to one.
 const FormatShortages = 19
 
 // FormatOf returns the format of new entries for a cluster version. It is never below OldestWritten: a node

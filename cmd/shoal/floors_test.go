@@ -60,7 +60,7 @@ var floors = []floor{
 	{prefix: "broker/filewatch", ours: []string{"broker/internal/textfile"}},
 	{prefix: "broker/event", ours: []string{"broker/topic", "proto"}, not: append([]string{"net/http", "log"}, replicated...)},
 	// access has the contracts between broker and those who decide for it.
-	{prefix: "broker/access", ours: []string{"broker/packet", "proto"}, not: []string{"net/http", "log", "sync"}},
+	{prefix: "broker/access", ours: []string{"broker/packet", "broker/topic", "proto"}, not: []string{"net/http", "log", "sync"}},
 	{prefix: "broker/admission", ours: []string{"broker/access", "broker/tokenbucket", "broker/packet", "proto"}, not: append([]string{"net/http"}, replicated...)},
 	{prefix: "broker/auth", ours: []string{"broker/access", "broker/internal/textfile", "broker/packet", "broker/topic"}, not: replicated, tests: []string{"broker"}},
 	{prefix: "broker/acl", ours: []string{"broker/access", "broker/internal/textfile", "broker/packet", "broker/topic"}, not: replicated, tests: []string{"broker"}},

@@ -139,7 +139,8 @@ func Message(s *shoalpb.ClientStatus) *shoalpb.Message {
 
 // AddDetails adds the client to the result of Message, and what is known of its user, its address and the reason.
 func AddDetails(m *shoalpb.Message, s *shoalpb.ClientStatus) {
-	for _, p := range [...][2]string{{"client", s.Client}, {"user", s.User}, {"address", s.Address}, {"reason", s.Reason}} {
+	_, client := topic.SplitTenant(s.Client) // the topic names the tenant
+	for _, p := range [...][2]string{{"client", client}, {"user", s.User}, {"address", s.Address}, {"reason", s.Reason}} {
 		if p[1] != "" {
 			m.Properties = appendProperty(m.Properties, p[0], p[1])
 		}
