@@ -47,6 +47,8 @@ type Config struct {
 	Authorizer access.Authorizer
 	// Guard, if not nil, is asked about the clients of all listeners.
 	Guard access.Guard
+	// Tenants is nil if there can be none.
+	Tenants access.Tenants
 	// DisconnectDenied ends the connection of a client that publishes without permission
 	// (0x87). Otherwise only the message is dropped, and an MQTT 5 publisher of QoS 1 or
 	// 2 gets the Reason Code.

@@ -12,6 +12,7 @@ import (
 	"github.com/shoalmq/shoal/broker/internal/subscriptions"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/broker/transport"
 )
 
@@ -172,7 +173,8 @@ func (f *wireFormat) tooLarge(size int) bool {
 // connectResult is the result of CONNECT. It is immutable after CONNACK, except behindWill
 // and lastPath.
 type connectResult struct {
-	clientID      string
+	clientID      string           // the cluster's name for it
+	namespace     *topic.Namespace // nil unless the client is a tenant's: see tenant.go
 	link          session.Link
 	bounds        atomic.Pointer[admission.Bounds] // replaced under the lock: see stored_limits.go
 	payer         uint64                           // pays for the messages that the client retains; see session.Opened

@@ -18,6 +18,7 @@ import (
 )
 
 var (
+	errLongClientID  = &packet.Error{Code: packet.CodeClientIdentifierNotValid, Packet: packet.TypeConnect, Reason: "client identifier is too long"}
 	errShortOfMemory = &packet.Error{Code: packet.CodeServerBusy, Packet: packet.TypeConnect, Reason: "the server is short of memory"}
 	errLargeWill     = &packet.Error{Code: packet.CodeQuotaExceeded, Packet: packet.TypeConnect, Reason: "the server is short of memory, and this Will is large"}
 )
@@ -84,7 +85,7 @@ func (c *conn) beginConnect(q *connectRequest) error {
 	switch policy := &c.listener.policy; {
 	case q.packet.HasAuthMethod:
 		return c.beginEnhancedAuth(q)
-	case !policy.AsksNobody() || c.listener.clientIDs == UsernameAsClientID:
+	case !policy.AsksNobody() || c.listener.clientIDs == UsernameAsClientID || c.listener.tenant != "":
 		c.startAuthentication(q)
 		return nil
 	case !policy.AllowAnonymous:
@@ -102,7 +103,7 @@ func (c *conn) checkConnect(q *connectRequest) error {
 	}
 	switch {
 	case len(p.ClientID) > access.MaxNameBytes: // [MQTT-3.1.3-8]
-		return refuse(packet.CodeClientIdentifierNotValid, "client identifier is too long")
+		return errLongClientID
 	case p.ClientID == "" && (c.listener.clientIDs == RequiredClientID || p.Version == packet.V31 || p.Version == packet.V311 && !p.CleanStart):
 		return refuse(packet.CodeClientIdentifierNotValid, "client identifier is empty")
 	}
@@ -123,7 +124,7 @@ func (c *conn) checkConnect(q *connectRequest) error {
 	if p.Will != nil && len(will.Topic)+len(will.Payload)+len(will.Forward) > largeWillBytes && c.broker.memory.IsScarce() {
 		return temporaryError{errLargeWill}
 	}
-	return c.broker.admission.AdmitUnbanned(p.ClientID, nil, c.remotePeer)
+	return c.broker.admission.AdmitUnbanned(c.broker.earlyClientID(p.ClientID), nil, c.remotePeer)
 }
 
 // startAuthentication authenticates and authorizes the client, and then requests its session. That
@@ -146,11 +147,12 @@ func (c *conn) startAuthentication(q *connectRequest) {
 
 // recordRefusal records that the client was refused.
 func (c *conn) recordRefusal(q *connectRequest, err error) {
+	client := c.unprovenClientID(q)
 	if observer := c.broker.config.Clients; observer != nil {
-		observer.Refused(q.packet.ClientID, usernameOr(q.identity, q.packet.Username), err.Error())
+		observer.Refused(client, usernameOr(q.identity, q.packet.Username), err.Error())
 	}
-	c.reportRefusedUser(q, err)
-	e := event.Event{Kind: event.Refuse, Client: q.packet.ClientID, Code: uint8(refusalCode(err)), Reason: err.Error()}
+	c.reportRefusedUser(q, client, err)
+	e := event.Event{Kind: event.Refuse, Client: client, Code: uint8(refusalCode(err)), Reason: err.Error()}
 	c.broker.recordClientEvent(e, q.identity, c.remotePeer())
 }
 
@@ -231,11 +233,14 @@ func (c *conn) authorizeConnect(ctx context.Context, q *connectRequest, identity
 		return c.authError(err)
 	}
 	p.ClientID = id
-	permissions, err := c.askAuthorizer(p.ClientID, identity)
+	if err := c.mountConnect(q); err != nil {
+		return err
+	}
+	permissions, err := c.askAuthorizer(id, q.identity)
 	if err != nil {
 		return c.authError(err)
 	}
-	q.permissions = c.useTopicService(q, permissions)
+	q.permissions = mountPermissions(c.useTopicService(q, id, permissions), access.NamespaceOf(q.identity))
 	if err := c.authorizeWill(q); err != nil {
 		return c.authError(err)
 	}
@@ -249,6 +254,9 @@ func (c *conn) authorizeConnect(ctx context.Context, q *connectRequest, identity
 // that cannot be served at the moment does not count towards a ban, because the client has to try
 // again.
 func (c *conn) admit(q *connectRequest) (err error) {
+	if err := checkOwnClientID(q.packet.ClientID, q.identity); err != nil {
+		return err
+	}
 	if q.identity, err = c.broker.askGuard(q.packet.ClientID, q.identity, c.peer); err != nil {
 		return c.authError(err)
 	}
@@ -295,7 +303,7 @@ func (c *conn) authError(err error) error {
 	return e
 }
 
-// askAuthorizer asks the Authorizer what the client may do; nil allows everything.
+// askAuthorizer asks the Authorizer what the client may do, in its own names; nil allows everything.
 func (c *conn) askAuthorizer(id string, identity *access.Identity) (*access.Permissions, error) {
 	permissions, err := c.listener.policy.Permissions(&access.Client{ID: id, Identity: identity, Peer: c.remotePeer()})
 	if err != nil || permissions == nil {

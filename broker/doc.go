@@ -12,7 +12,7 @@
 // connection of one client. Each is one type, whose methods lie in one file for each job:
 //
 //	accepting   listener.go, descriptors.go
-//	connecting  handshake.go, connect.go, enhanced_auth.go, open.go, resume.go, will.go
+//	connecting  handshake.go, connect.go, enhanced_auth.go, open.go, resume.go, will.go, tenant.go
 //	reading     receive.go, order.go, pending.go, ratelimit.go, topic_service.go
 //	publishing  publish.go, publish_ack.go
 //	subscribing subscribe.go, replay.go (retained messages), share*.go (Shared Subscriptions), history.go

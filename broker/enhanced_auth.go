@@ -104,9 +104,10 @@ func (c *conn) handleAuth(p *packet.Auth) error {
 // beginReauth begins a re-authentication. Locked.
 func (c *conn) beginReauth(a *enhancedAuth) *authExchange {
 	now := time.Now()
+	id, _ := c.accepted.namespace.UnmountClient(c.accepted.clientID)
 	a.exchange = &authExchange{
 		credentials: &access.Credentials{
-			ClientID: c.accepted.clientID, Version: c.format.version, Method: a.method, Peer: c.remotePeer(),
+			ClientID: id, Version: c.format.version, Method: a.method, Peer: c.remotePeer(),
 			HasUsername: true, Username: c.identity.Username, Proved: c.identity,
 		},
 		deadline: now.Add(c.broker.admission.Config().ConnectTimeout),
@@ -204,11 +205,12 @@ func (c *conn) finishAuth(ctx context.Context, a *enhancedAuth, x *authExchange,
 // finishReauth applies the result of a re-authentication. It must be for the same user, so only the
 // expiry of the identity and the permissions can change.
 func (c *conn) finishReauth(a *enhancedAuth, reply []byte, identity *access.Identity) error {
-	id := c.accepted.clientID
-	if identity.Username != c.identity.Username || identity.ClientID != "" && identity.ClientID != id {
+	ns := c.accepted.namespace
+	id, _ := ns.UnmountClient(c.accepted.clientID)
+	if identity.Username != c.identity.Username || identity.Tenant != c.identity.Tenant || identity.ClientID != "" && identity.ClientID != id {
 		return c.authError(fmt.Errorf("%w: re-authentication as another user or client", access.ErrNotAuthorized))
 	}
-	identity = withGate(identity, c.identity.Gate) // the names are the same
+	identity = withGate(withNamespace(identity, ns), c.identity.Gate) // the names are the same
 	if access.CheckProofs(identity, nil) != nil && c.closeIfRevoked() {
 		return nil
 	}
@@ -226,7 +228,7 @@ func (c *conn) finishReauth(a *enhancedAuth, reply []byte, identity *access.Iden
 		return nil
 	}
 	a.exchange, c.identity, c.cold.deadline = nil, identity, 0
-	c.permissions.Store(c.service.restrict(permissions))
+	c.permissions.Store(mountPermissions(c.service.restrict(permissions), ns))
 	c.appendPacket(packet.TypeAuth, func(dst []byte) []byte { return append(dst, auth...) })
 	c.broker.wheel.Schedule(c, time.Now().Add(wheelInterval)) // for the new Expires
 	return nil

@@ -81,7 +81,7 @@ func (c *conn) recordBadPublish(h packet.Header, body []byte, err error) error {
 	}
 	if len(body) >= 2 {
 		if end := 2 + int(binary.BigEndian.Uint16(body)); end <= len(body) {
-			e.Topic = string(body[2:end])
+			e.Topic = c.accepted.namespace.Mount(string(body[2:end]))
 		}
 	}
 	c.recordOwnEvent(e)
@@ -106,7 +106,7 @@ func (c *conn) recordSubscription(s *packet.Subscription, code packet.Code, repl
 	case replaces:
 		e.Reason = event.Resubscribed
 	default:
-		if !readsHistory && namesHistory(s.Filter) {
+		if !readsHistory && c.namesHistory(s.Filter) {
 			e.Reason = event.NoSuchHistory
 		}
 		c.subscribedBy = uint32(c.broker.metrics.clock()/time.Second) + 1

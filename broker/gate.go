@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"errors"
 	"sync"
 	"sync/atomic"
@@ -41,12 +42,16 @@ func gateOf(who *access.Identity) access.Gate {
 	return g
 }
 
-// askGuard returns the identity with the Gate that Config.Guard gives it. It returns who beside an error.
+// askGuard returns the identity with the Gate that Config.Guard and its tenant give it. It returns who beside an error.
 func (b *Broker) askGuard(clientID string, who *access.Identity, from *access.Peer) (*access.Identity, error) {
-	if b.config.Guard == nil {
-		return who, nil
+	var g access.Gate
+	var err error
+	if b.config.Guard != nil {
+		g, err = b.config.Guard.Admit(clientID, who, from)
 	}
-	g, err := b.config.Guard.Admit(clientID, who, from)
+	if ns := access.NamespaceOf(who); ns != nil && err == nil {
+		g, err = b.config.Tenants.AdmitToTenant(ns, cmp.Or(g, gateOf(who)))
+	}
 	if err != nil {
 		return who, err
 	}

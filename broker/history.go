@@ -36,7 +36,7 @@ func (c *conn) mayNameHistory(h packet.Header, body []byte) bool {
 	return h.Type == packet.TypeSubscribe && history.MayOccurIn(body)
 }
 
-// findHistories returns the histories that the filters of p name, by name. It blocks if they name any.
+// findHistories returns the histories that the filters of p name, by name. It blocks if they name any. p has the client's own names.
 func (c *conn) findHistories(p *packet.Subscribe) (found map[string]*shoalpb.HistoryInfo, err error) {
 	if !slices.ContainsFunc(p.Subscriptions, func(s packet.Subscription) bool { return historyIn(s.Filter) != "" }) {
 		return nil, nil
@@ -54,6 +54,9 @@ func (c *conn) findHistories(p *packet.Subscribe) (found map[string]*shoalpb.His
 		if found[name], err = c.broker.cluster.FindHistory(ctx, name); err != nil {
 			return nil, &packet.Error{Code: packet.CodeServerUnavailable, Packet: packet.TypeSubscribe, Reason: err.Error()}
 		}
+		if h := found[name]; h != nil && !isHistoryOf(h, c.accepted.namespace) {
+			found[name] = nil
+		}
 	}
 	return found, nil
 }
@@ -69,8 +72,8 @@ func historyIn(filter string) string {
 	return ""
 }
 
-func namesHistory(filter string) bool {
-	_, ok := history.NameIn(filter)
+func (c *conn) namesHistory(filter string) bool {
+	_, ok := history.NameIn(c.own(filter))
 	return ok
 }
 
@@ -80,7 +83,10 @@ func (c *conn) openHistory(p *packet.Subscribe, s *packet.Subscription, h *shoal
 	if i := slices.IndexFunc(p.UserProperties, func(u packet.UserProperty) bool { return u.Key == history.StreamOffset }); i >= 0 {
 		offset = p.UserProperties[i].Value
 	}
-	cursor, err := history.Open(h, s.Filter, offset)
+	cursor, err := history.Open(h, c.own(s.Filter), offset)
+	if err == nil {
+		err = mountCursor(cursor, c.accepted.namespace)
+	}
 	permissions := c.permissions.Load()
 	switch denial := c.serviceDenial(s); {
 	case denial != "":
@@ -89,7 +95,7 @@ func (c *conn) openHistory(p *packet.Subscribe, s *packet.Subscription, h *shoal
 		return nil, c.denySubscription(s, packet.CodeNotAuthorized, event.DeniedHistory)
 	case err != nil || topic.ValidateFilter(s.Filter) != nil:
 		return nil, c.denySubscription(s, packet.CodeTopicFilterInvalid, event.DeniedHistoryFilter)
-	case c.accepted.bounds.Load().IsTooLong(s.Filter):
+	case c.accepted.bounds.Load().IsTooLong(c.own(s.Filter)):
 		c.broker.admission.Count(admission.LimitTopic)
 		return nil, c.denySubscription(s, packet.CodeTopicFilterInvalid, event.DeniedFilterLength)
 	case len(cursor.Filters) > 0 && !maySubscribe(permissions, cursor.Filters[0], s.QoS, false):

@@ -19,12 +19,12 @@ func isAboutClient(code packet.Code) bool {
 	return false
 }
 
-func (c *conn) reportRefusedUser(q *connectRequest, err error) {
+func (c *conn) reportRefusedUser(q *connectRequest, client string, err error) {
 	observer := c.broker.config.Clients
 	user, code := usernameOr(q.identity, ""), refusalCode(err)
 	isKnown := user != "" || errors.Is(err, session.ErrOtherPayer)
 	if observer != nil && isKnown && isAboutClient(code) && !message.IsControlReason(err.Error()) {
-		observer.RefusedUser(q.packet.ClientID, user, code, err.Error())
+		observer.RefusedUser(client, user, code, err.Error())
 	}
 }
 

@@ -30,6 +30,8 @@ type Listener struct {
 	Authorizer    access.Authorizer
 	// ClientIDs says where the Client Identifiers of its clients come from.
 	ClientIDs ClientIDs
+	// Tenant, if not empty, is the tenant of all its clients.
+	Tenant string
 	// Unannounced: clients of this listener are not told Config.Elsewhere, because that
 	// is the address of another kind of listener.
 	Unannounced bool
@@ -68,6 +70,7 @@ func (ids ClientIDs) choose(sent string, who *access.Identity) (string, error) {
 type listener struct {
 	acceptor    net.Listener
 	name        string
+	tenant      string
 	unannounced bool
 	clientIDs   ClientIDs
 	policy      admission.Policy
@@ -79,7 +82,7 @@ type listener struct {
 func (b *Broker) newListener(l *Listener) *listener {
 	c := &b.config
 	full := &listener{
-		acceptor: l.Listener, name: l.Name, unannounced: l.Unannounced, clientIDs: l.ClientIDs,
+		acceptor: l.Listener, name: l.Name, tenant: l.Tenant, unannounced: l.Unannounced, clientIDs: l.ClientIDs,
 		policy: admission.Policy{AllowAnonymous: c.AllowAnonymous, Authenticator: l.Authenticator, Enhanced: l.Enhanced, Authorizer: l.Authorizer},
 		limits: b.admission.Config().NewListener(&l.Limits),
 	}

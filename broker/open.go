@@ -27,7 +27,7 @@ const neverExpires = math.MaxUint32
 // openSession requests the session from the Cluster. Nothing is read from the client until the
 // Cluster has answered.
 func (c *conn) openSession(q *connectRequest) error {
-	if w := q.packet.Will; w != nil && q.bounds.IsTooLong(w.Topic) {
+	if w := q.packet.Will; w != nil && q.bounds.IsTooLong(ownFilter(access.NamespaceOf(q.identity), w.Topic)) {
 		return c.broker.admission.Refuse(admission.LimitTopic, packet.TypeConnect)
 	}
 	a := c.negotiate(q)
@@ -72,6 +72,7 @@ func (c *conn) negotiate(q *connectRequest) *connectResult {
 	a := &c.acceptedStorage
 	*a = connectResult{
 		clientID:      p.ClientID,
+		namespace:     access.NamespaceOf(q.identity),
 		keepAliveMs:   uint32(keepAliveFactor * float64(limits.KeepAlive(requestedKeepAlive(p), p.Version).Milliseconds())),
 		expirySeconds: limits.SessionExpiry(requestedExpiry(p)),
 		initialWindow: max(limits.MaxInFlight, minWindow),
@@ -286,7 +287,7 @@ func (c *conn) newConnack(q *connectRequest, a *connectResult, o session.Opened)
 		TopicAliasMaximum: uint16(c.broker.topicAliasMaximum(limits)),
 	}
 	if q.assigned { // [MQTT-3.2.2-16]
-		p.AssignedClientID = a.clientID
+		p.AssignedClientID, _ = a.namespace.UnmountClient(a.clientID)
 	}
 	if connect.HasAuthMethod { // [MQTT-4.12.0-5]
 		p.AuthMethod, p.AuthData = connect.AuthMethod, connect.AuthData

@@ -19,12 +19,14 @@ import (
 // record it, and hands its message to the Cluster (Cluster.PublishQoS0, Link.Publish or
 // Link.Received). publish_ack.go handles the answers.
 
-// topicNames are the Topic Names that a client has used. aliases has those of its Topic Aliases.
+// topicNames are the Topic Names that a client has used, as the cluster names them. aliases has those of its Topic Aliases.
 // last saves an allocation if the next message has the same name; the ledger does not count it, so
 // it is limited to maxLastNameBytes.
 type topicNames struct {
-	last    string
-	aliases delivery.TakenAliases
+	last string
+	// mountBytes is the length of what the client's tenant has put before last.
+	mountBytes uint16
+	aliases    delivery.TakenAliases
 	// hasNew: one of them was in a PUBLISH without DUP. Libraries repeat their messages without the application.
 	hasNew bool
 }
@@ -52,7 +54,12 @@ func (c *conn) handlePublish(s *scratch, h packet.Header, body []byte) error {
 	if err != nil {
 		return c.recordBadPublish(h, body, err)
 	}
-	if err := c.limitPublishRate(len(name) + len(p.Payload)); err != nil {
+	if ns := c.accepted.namespace; ns != nil {
+		if p.Forward, err = message.MountProperties(p.Forward, ns); err != nil {
+			return c.recordBadPublish(h, body, &packet.Error{Code: packet.CodeTopicNameInvalid, Packet: packet.TypePublish, Reason: err.Error()})
+		}
+	}
+	if err := c.limitPublishRate(len(c.own(name)) + len(p.Payload)); err != nil {
 		return c.recordBadPublish(h, body, err)
 	}
 	if !c.topicNames.hasNew && !p.Dup {
@@ -130,7 +137,7 @@ func (b *Broker) topicAliasMaximum(l *admission.Limits) int {
 	return b.config.TopicAliasMaximum
 }
 
-// topicName returns the Topic Name of a PUBLISH, also if the packet has only a Topic Alias.
+// topicName returns the cluster's name for the Topic Name of a PUBLISH, also if the packet has only a Topic Alias.
 func (c *conn) topicName(p *packet.Publish) (string, error) {
 	if p.HasAlias && int(p.TopicAlias) > c.broker.topicAliasMaximum(c.accepted.bounds.Load().Limits) { // [MQTT-3.3.2-9]
 		return "", &packet.Error{Code: packet.CodeTopicAliasInvalid, Packet: packet.TypePublish, Reason: "topic alias is above the maximum"}
@@ -146,16 +153,16 @@ func (c *conn) topicName(p *packet.Publish) (string, error) {
 		return name, nil
 	}
 	name := c.topicNames.last
-	if string(p.Topic) != name {
-		name = string(p.Topic)
+	if string(p.Topic) != name[c.topicNames.mountBytes:] {
+		name = c.accepted.namespace.Mount(string(p.Topic))
 		if err := topic.ValidateName(name); err != nil { // [MQTT-3.3.2-2]
 			return "", &packet.Error{Code: packet.CodeTopicNameInvalid, Packet: packet.TypePublish, Reason: err.Error()}
 		}
 		if len(name) <= maxLastNameBytes {
-			c.topicNames.last = name
+			c.topicNames.last, c.topicNames.mountBytes = name, uint16(len(name)-len(p.Topic))
 		}
 	}
-	if c.accepted.bounds.Load().IsTooLong(name) { // also the last one, because the limits may have changed
+	if c.accepted.bounds.Load().IsTooLong(name[len(name)-len(p.Topic):]) { // also the last one, because the limits may have changed
 		return "", c.broker.admission.Refuse(admission.LimitTopic, packet.TypePublish)
 	}
 	if p.HasAlias {
@@ -178,9 +185,13 @@ func (c *conn) setAlias(alias uint16, name string) error {
 }
 
 // IsReserved reports whether a Topic Name is reserved for the server, or looks like the filter
-// of a Shared Subscription.
+// of a Shared Subscription, also within a tenant.
 func IsReserved(name string) bool {
-	return name[0] == '$' && (topic.IsSystem(name) || strings.HasPrefix(name, "$share/"))
+	if name[0] != '$' {
+		return false
+	}
+	_, own := topic.SplitTenant(name)
+	return topic.IsSystem(name) || strings.HasPrefix(own, "$share/")
 }
 
 // reasonReservedTopic is the reason that a client gets for 0x90.

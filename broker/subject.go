@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/access"
+	"github.com/shoalmq/shoal/broker/topic"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -43,7 +44,8 @@ func subjectOf(who *access.Identity, from *access.Peer) *shoalpb.Subject {
 	return s
 }
 
-// ClientOf returns the client whose Will has this subject, for a question to the access rules.
+// ClientOf returns the client whose Will has this subject, for a question to the access rules. They ask about a tenant's client
+// by its own Client Identifier.
 func ClientOf(s *shoalpb.Subject, clientID string) *access.Client {
 	who := &access.Identity{Username: s.User, Groups: s.Groups, Superuser: s.Superuser, Claims: map[string]string{}}
 	for pair := range slices.Chunk(s.Claims, 2) {
@@ -53,5 +55,6 @@ func ClientOf(s *shoalpb.Subject, clientID string) *access.Client {
 	if len(s.Address) > 0 {
 		from.Remote = &net.TCPAddr{IP: s.Address}
 	}
-	return &access.Client{ID: clientID, Identity: who, Peer: from}
+	_, own := topic.SplitTenant(clientID)
+	return &access.Client{ID: own, Identity: who, Peer: from}
 }

@@ -32,6 +32,9 @@ func (c *conn) handleSubscribe(p *packet.Subscribe, answers *permits.Request) er
 	if err != nil {
 		return err
 	}
+	for i := range p.Subscriptions {
+		p.Subscriptions[i].Filter = c.accepted.namespace.MountFilter(p.Subscriptions[i].Filter)
+	}
 	count := len(p.Subscriptions)
 	s := &subscribeRequest{
 		id: p.PacketID, identifier: p.SubscriptionID, requested: p.Subscriptions, permits: answers,
@@ -88,7 +91,7 @@ func (c *conn) checkRequested(s *subscribeRequest, p *packet.Subscribe, i int, h
 	if len(histories) == 0 {
 		return c.checkSubscription(*sub)
 	}
-	h := histories[historyIn(sub.Filter)]
+	h := histories[historyIn(c.own(sub.Filter))]
 	if h == nil || subscriptions.IsShared(sub.Filter) {
 		if code, err = c.checkSubscription(*sub); h != nil && err == nil && !code.Failed() {
 			code = c.denySubscription(sub, packet.CodeSharedSubscriptionsNotSupported, event.DeniedHistoryShare)
@@ -168,7 +171,7 @@ func (c *conn) subscribeTransient(s *subscribeRequest) {
 			continue
 		}
 		limit := c.ordinaryLimit()
-		if namesHistory(p.Filter) { // its history may have gone
+		if c.namesHistory(p.Filter) { // its history may have gone
 			c.io.Lock()
 			if c.removeHistoryReader(p.Filter) { // it takes that place
 				limit = math.MaxInt
@@ -405,7 +408,7 @@ func (c *conn) checkSubscription(s packet.Subscription) (packet.Code, error) {
 		return c.denySubscription(&s, packet.CodeTopicFilterInvalid, event.DeniedFilter), nil
 	case shared && s.NoLocal: // [MQTT-3.8.3-4]
 		return 0, &packet.Error{Code: packet.CodeProtocolError, Packet: packet.TypeSubscribe, Reason: "no local on a shared subscription"}
-	case c.accepted.bounds.Load().IsTooLong(filter), shared && len(s.Filter) > maxSharedBytes:
+	case c.accepted.bounds.Load().IsTooLong(c.own(filter)), shared && len(s.Filter) > maxSharedBytes:
 		c.broker.admission.Count(admission.LimitTopic)
 		return c.denySubscription(&s, packet.CodeTopicFilterInvalid, event.DeniedFilterLength), nil
 	case c.serviceDenial(&s) != "":
@@ -438,6 +441,7 @@ func (c *conn) handleUnsubscribe(p *packet.Unsubscribe) error {
 	codes := make([]packet.Code, len(p.Filters))
 	var valid []string
 	for i, filter := range p.Filters {
+		filter = c.accepted.namespace.MountFilter(filter)
 		if err := c.checkFilterSyntax(packet.TypeUnsubscribe, filter); err != nil {
 			return err
 		}

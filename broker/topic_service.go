@@ -55,13 +55,14 @@ type nextPacket struct {
 	request *permits.Request // for SUBSCRIBE
 }
 
-// useTopicService makes the connection ask the service of its client, and returns the permissions that result.
-func (c *conn) useTopicService(q *connectRequest, rules *access.Permissions) *access.Permissions {
+// useTopicService makes the connection ask the service of its client, and returns the permissions that result. The service
+// and its cache have the client's own names, such as ownID.
+func (c *conn) useTopicService(q *connectRequest, ownID string, rules *access.Permissions) *access.Permissions {
 	if q.identity == nil || q.identity.Topics == nil {
 		return rules
 	}
 	s := &topicService{
-		TopicService: q.identity.Topics, client: &access.Client{ID: q.packet.ClientID, Identity: q.identity, Peer: c.remotePeer()},
+		TopicService: q.identity.Topics, client: &access.Client{ID: ownID, Identity: q.identity, Peer: c.remotePeer()},
 		cache: permits.New(q.identity.Topics.TopicTimes()), answered: make(chan struct{}, 1),
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background()) // a node that stops still serves its last clients
@@ -162,13 +163,13 @@ func (c *conn) askAboutStored(ctx context.Context, q *connectRequest, before *pe
 	if s == nil || q.packet.CleanStart {
 		return nil
 	}
-	stored, err := c.broker.cluster.StoredSubscriptions(ctx, s.client.ID)
+	stored, err := c.broker.cluster.StoredSubscriptions(ctx, q.packet.ClientID)
 	if err != nil {
 		return &packet.Error{Code: packet.CodeServerUnavailable, Packet: packet.TypeConnect, Reason: err.Error()}
 	}
-	r := new(permits.Request)
+	r, ns := new(permits.Request), q.identity.Namespace
 	for _, sub := range stored {
-		r.Questions = append(r.Questions, permits.Questions(sub.Filter, packet.QoS(sub.Qos))...)
+		r.Questions = append(r.Questions, permits.Questions(ownFilter(ns, sub.Filter), packet.QoS(sub.Qos))...)
 	}
 	if before != nil {
 		r.Omit(before)
@@ -181,7 +182,7 @@ func (c *conn) askAboutStored(ctx context.Context, q *connectRequest, before *pe
 		return nil
 	}
 	for _, sub := range stored {
-		s.cache.Subscribed(sub.Filter, packet.QoS(sub.Qos))
+		s.cache.Subscribed(ownFilter(ns, sub.Filter), packet.QoS(sub.Qos))
 	}
 	s.cache.Release(r)
 	return nil
@@ -273,7 +274,7 @@ func (c *conn) publishQuestion(p *pendingPacket, isNext bool) (q access.TopicQue
 	}
 	name := string(publish.Topic)
 	if name == "" && isNext && c.topicNames != nil {
-		name = c.topicNames.aliases.Name(publish.TopicAlias)
+		name = c.own(c.topicNames.aliases.Name(publish.TopicAlias))
 	}
 	ok = topic.ValidateName(name) == nil && !IsReserved(name) && !c.accepted.bounds.Load().IsTooLong(name)
 	return access.TopicQuestion{Topic: name, QoS: publish.QoS, Retain: publish.Retain}, ok
@@ -316,7 +317,7 @@ func (c *conn) serviceDenial(s *packet.Subscription) string {
 	if c.service == nil {
 		return ""
 	}
-	if answer := c.service.cache.Allows(s.Filter, s.QoS); answer != "" && answer != access.TopicAllowed {
+	if answer := c.service.cache.Allows(c.own(s.Filter), s.QoS); answer != "" && answer != access.TopicAllowed {
 		return event.DeniedSubscribe + event.ByBackEnd + string(answer)
 	}
 	return ""
@@ -329,7 +330,7 @@ func (c *conn) noteSubscribed(r *subscribeRequest) {
 	}
 	for _, i := range r.granted {
 		if !r.codes[i].Failed() {
-			c.service.cache.Subscribed(r.requested[i].Filter, r.requested[i].QoS)
+			c.service.cache.Subscribed(c.own(r.requested[i].Filter), r.requested[i].QoS)
 		}
 	}
 	c.service.cache.Release(r.permits)
@@ -338,7 +339,7 @@ func (c *conn) noteSubscribed(r *subscribeRequest) {
 
 func (c *conn) noteUnsubscribed(filter string) {
 	if c.service != nil {
-		c.service.cache.Unsubscribed(filter)
+		c.service.cache.Unsubscribed(c.own(filter))
 	}
 }
 

@@ -36,6 +36,7 @@ func (c *conn) describeWire(w *delivery.Wire) {
 		return
 	}
 	w.Permissions, w.Version, w.MaxPacketBytes = c.deliveryPermissions(), c.format.version, c.format.maxPacket
+	w.Namespace = c.accepted.namespace
 	w.Serving, w.Gated = c.phase.Load() == phaseServing, c.gate != nil && !c.gate.proof.IsOpen()
 	w.ShortOfMemory, w.Watched = b.memory.IsShort(memory.DropQoS0), b.hasEventWatchers()
 }

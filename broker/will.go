@@ -21,7 +21,7 @@ func (c *conn) authorizeWill(q *connectRequest) error {
 		return nil
 	}
 	if c.service != nil {
-		question := access.TopicQuestion{Topic: w.Topic, QoS: w.QoS, Retain: w.Retain}
+		question := access.TopicQuestion{Topic: ownFilter(q.identity.Namespace, w.Topic), QoS: w.QoS, Retain: w.Retain}
 		answer, err := c.awaitVerdict(func(now time.Duration) permits.Verdict { return c.service.cache.Decide(question, now) })
 		if err != nil && !errors.Is(err, access.ErrUnknownTopic) {
 			return err

@@ -4,6 +4,7 @@ import (
 	"sync"
 
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/topic"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -14,6 +15,8 @@ type Fanout struct {
 	publish packet.Publish
 	// encodings has the encodings, by RETAIN and by whether the version is 5; empty until needed.
 	encodings [2][2][]byte
+	// namespace is that of the encodings. Subscribers of a tenant and of the operator seldom alternate.
+	namespace *topic.Namespace
 	scratch   []byte
 	kept      *shoalpb.Message // what Keep returns, nil before
 }
@@ -33,6 +36,10 @@ func NewFanout(m *shoalpb.Message) *Fanout {
 // Reset prepares the Fanout for another message.
 func (f *Fanout) Reset(m *shoalpb.Message) {
 	f.Message, f.kept = m, nil
+	f.forgetEncodings()
+}
+
+func (f *Fanout) forgetEncodings() {
 	for i := range f.encodings {
 		for j := range f.encodings[i] {
 			f.encodings[i][j] = f.encodings[i][j][:0]
@@ -51,7 +58,7 @@ func (f *Fanout) Keep() *shoalpb.Message {
 
 // Free returns the Fanout to the pool.
 func (f *Fanout) Free() {
-	f.Message, f.kept, f.publish = nil, nil, packet.Publish{}
+	f.Message, f.kept, f.namespace, f.publish = nil, nil, nil, packet.Publish{}
 	for i := range f.encodings {
 		for j := range f.encodings[i] {
 			if cap(f.encodings[i][j]) > maxPooledBytes {
@@ -62,9 +69,13 @@ func (f *Fanout) Free() {
 	pool.Put(f)
 }
 
-// Encode returns the encoded PUBLISH of QoS 0, valid until the next call. It is empty if the
+// Encode returns the encoded PUBLISH of QoS 0 with the names of ns, valid until the next call. It is empty if the
 // message cannot be encoded.
-func (f *Fanout) Encode(v packet.Version, retain bool, ids []uint32) []byte {
+func (f *Fanout) Encode(v packet.Version, retain bool, ids []uint32, ns *topic.Namespace) []byte {
+	if ns != f.namespace {
+		f.namespace = ns
+		f.forgetEncodings()
+	}
 	if v == packet.V5 && len(ids) > 0 {
 		f.scratch = f.write(f.scratch[:0], v, retain, ids)
 		return f.scratch
@@ -78,7 +89,7 @@ func (f *Fanout) Encode(v packet.Version, retain bool, ids []uint32) []byte {
 
 func (f *Fanout) write(dst []byte, v packet.Version, retain bool, ids []uint32) []byte {
 	f.publish = packet.Publish{Retain: retain, SubscriptionIDs: ids}
-	FillPublish(&f.publish, f.Message)
+	FillOwnPublish(&f.publish, f.Message, f.namespace)
 	return f.publish.Append(dst, v)
 }
 

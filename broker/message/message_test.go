@@ -67,7 +67,7 @@ func TestFromPublisherToSubscriber(t *testing.T) {
 		}
 		f := NewFanout(m)
 		defer f.Free()
-		got := decode(t, f.Encode(to, retain, nil), to)
+		got := decode(t, f.Encode(to, retain, nil, nil), to)
 		if !bytes.Equal(got.Topic, sent.Topic) || !bytes.Equal(got.Payload, sent.Payload) || got.QoS != 0 || got.Retain != retain {
 			t.Fatalf("%+v became %+v", sent, got)
 		}
@@ -99,7 +99,7 @@ func TestFanout(t *testing.T) {
 						if v != packet.V5 {
 							want.SubscriptionIDs = nil
 						}
-						if got := f.Encode(v, retain, ids); !bytes.Equal(got, want.Append(nil, v)) {
+						if got := f.Encode(v, retain, ids, nil); !bytes.Equal(got, want.Append(nil, v)) {
 							t.Fatalf("%.9q for %v, %t, %v: %.40x", payload, v, retain, ids, got)
 						}
 					}
@@ -110,7 +110,7 @@ func TestFanout(t *testing.T) {
 	}
 	f := NewFanout(&shoalpb.Message{Topic: strings.Repeat("t", packet.MaxStringBytes+1)})
 	defer f.Free()
-	if got := f.Encode(packet.V311, false, nil); len(got) != 0 {
+	if got := f.Encode(packet.V311, false, nil, nil); len(got) != 0 {
 		t.Errorf("a topic that is too long was written in %d bytes", len(got))
 	}
 }

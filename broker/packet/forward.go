@@ -95,6 +95,31 @@ func FindUserProperty(block []byte, name string) []byte {
 	return nil
 }
 
+// ResponseTopic returns the Response Topic of a Forward block, nil if there is none. It aliases the block.
+func ResponseTopic(block []byte) []byte {
+	if len(block) == 0 {
+		return nil
+	}
+	return findResponseTopic(block).data
+}
+
+// WithResponseTopic returns a copy of a Forward block with another Response Topic. The block must have one.
+func WithResponseTopic(block []byte, name string) []byte {
+	old := findResponseTopic(block)
+	out := append(make([]byte, 0, len(block)+len(name)), block[:old.start]...)
+	return append(appendTextProperty(out, propResponseTopic, name), block[old.stop:]...)
+}
+
+func findResponseTopic(block []byte) properties {
+	r := reader{rest: block, packet: TypePublish, ps: properties{in: TypePublish, block: block}}
+	for r.next() {
+		if r.ps.id == propResponseTopic {
+			return r.ps
+		}
+	}
+	return properties{}
+}
+
 // EachText calls f with each string in a Forward block and the name of its property, until f returns false.
 func EachText(block []byte, f func(property string, text []byte) bool) {
 	r := reader{rest: block, packet: TypePublish, ps: properties{in: TypePublish, block: block}}

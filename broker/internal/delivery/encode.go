@@ -5,9 +5,13 @@ import (
 	"github.com/shoalmq/shoal/broker/message"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/session"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // This file puts packets into the output.
+
+// fill puts a message into a PUBLISH, with the names that the client knows.
+func (w *Wire) fill(p *packet.Publish, m *shoalpb.Message) { message.FillOwnPublish(p, m, w.Namespace) }
 
 // appendPublish puts a PUBLISH into the output, unless it is too large for the client ([MQTT-3.1.2-24]).
 func (s *Sender) appendPublish(w *Wire, p *packet.Publish) bool {
@@ -39,7 +43,7 @@ func (s *Sender) fits(w *Wire, d *session.Delivery) bool {
 		return true
 	}
 	p := packet.Publish{QoS: packet.QoS(d.QoS), SubscriptionIDs: d.Identifiers}
-	message.FillPublish(&p, d.Message)
+	w.fill(&p, d.Message)
 	if !w.isTooLarge(p.Size(w.Version)) {
 		return true
 	}
@@ -59,7 +63,7 @@ func (s *Sender) appendQoS0(w *Wire, f *message.Fanout, retain bool, ids []uint3
 		return Expired
 	case s.aliases != nil || payloads.IsLarge(m.Payload): // aliases differ, and an encoded packet would be copied
 		p := packet.Publish{Retain: retain, SubscriptionIDs: ids}
-		message.FillPublish(&p, m)
+		w.fill(&p, m)
 		size := p.Size(w.Version)
 		if s.aliases == nil && w.isTooLarge(size) {
 			return TooLarge
@@ -70,7 +74,7 @@ func (s *Sender) appendQoS0(w *Wire, f *message.Fanout, retain bool, ids []uint3
 		}
 		return reason
 	}
-	encoded := f.Encode(w.Version, retain, ids)
+	encoded := f.Encode(w.Version, retain, ids, w.Namespace)
 	if w.isTooLarge(len(encoded)) {
 		return TooLarge
 	}
@@ -114,7 +118,7 @@ func (t *Turn) writePublish(p *packet.Publish) bool {
 // caller has checked the permissions and the room.
 func (t *Turn) writeRequestedQoS0(d *session.Delivery) {
 	p := packet.Publish{Retain: d.Retain, SubscriptionIDs: d.Identifiers}
-	message.FillPublish(&p, d.Message)
+	t.env.fill(&p, d.Message)
 	if p.HasExpiry {
 		left := remainingExpiry(d)
 		if left <= 0 { // [MQTT-3.3.2-5]

@@ -6,6 +6,7 @@ import (
 	"github.com/shoalmq/shoal/broker/history"
 	"github.com/shoalmq/shoal/broker/internal/payloads"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/topic"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -30,7 +31,8 @@ type Permissions interface {
 type Wire struct {
 	Out            Output
 	Payloads       *payloads.Table
-	Permissions    Permissions // nil allows everything
+	Permissions    Permissions      // nil allows everything
+	Namespace      *topic.Namespace // nil unless the client is a tenant's
 	MaxOutputBytes int
 	MaxPacketBytes uint32 // the client's Maximum Packet Size, 0 for none
 	Version        packet.Version

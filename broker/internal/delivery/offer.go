@@ -36,7 +36,7 @@ func (s *Sender) TrySend(w *Wire, d *session.Delivery) (sent bool) {
 		return false
 	}
 	p := packet.Publish{QoS: packet.QoS(d.QoS), Retain: d.Retain, PacketID: send.ID, SubscriptionIDs: d.Identifiers}
-	message.FillPublish(&p, d.Message)
+	w.fill(&p, d.Message)
 	return s.appendPublish(w, &p)
 }
 

@@ -193,7 +193,7 @@ func (t *Turn) noteSent(s *session.Send, waited time.Duration, isNew bool) {
 func (t *Turn) sendPublish(s *session.Send, allowed bool) bool {
 	q, durable := t.s.queue, t.env.Client.Durable
 	p := packet.Publish{Dup: s.Dup, QoS: packet.QoS(s.QoS), Retain: s.Retain, PacketID: s.ID, SubscriptionIDs: s.Identifiers}
-	message.FillPublish(&p, s.Message)
+	t.env.fill(&p, s.Message)
 	if at, ok := q.deadlines[s.Seq]; ok {
 		if s.Share == "" || durable { // otherwise the next member needs the deadline
 			delete(q.deadlines, s.Seq)

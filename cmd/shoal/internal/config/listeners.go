@@ -42,6 +42,8 @@ type Listener struct {
 	ACLRules       string           `yaml:"acl-rules,omitempty" doc:"access rules of this listener in YAML, instead of the node's rules"`
 	// ClientID is any, required, username, or empty for any.
 	ClientID string `yaml:"client-id,omitempty" doc:"Client Identifiers: any (the default), required (refuse empty ones), or username (replace them by the authenticated user name)"`
+	// Tenant is empty for a listener that serves the operator and all tenants.
+	Tenant string `yaml:"tenant,omitempty" doc:"the tenant of all its clients; if missing, each client's user or login names its tenant"`
 	// Limits are the limits of the listener as a whole and of each client there.
 	Limits ListenerLimits `yaml:"limits,omitempty" doc:"limits of the listener"`
 

@@ -73,7 +73,7 @@ func (s *Server) openListeners(ctx context.Context) error {
 // brokerListener returns the settings of a listener, without its socket.
 func (s *Server) brokerListener(c *config.Listener) *broker.Listener {
 	l := &broker.Listener{
-		Name: c.Name, AllowAnonymous: c.AllowAnonymous, ClientIDs: clientIDs[c.ClientID],
+		Name: c.Name, AllowAnonymous: c.AllowAnonymous, ClientIDs: clientIDs[c.ClientID], Tenant: c.Tenant,
 		Limits: admission.ListenerLimits{
 			Quota: limits.OfQuota(&c.Limits.Quota), ConnectRate: c.Limits.ConnectRate, Each: limits.OfClient(&c.Limits.Client, nil),
 		},

@@ -61,8 +61,8 @@ func (s *Server) startLoops() {
 	} {
 		s.loops.Run(loop)
 	}
+	s.loops.Run(func(ctx context.Context) { s.access.logins.Watch(ctx, s.broker.CheckProofs) }) // also without users, for tenants
 	if s.access.usesClusterUsers() {
-		s.loops.Run(func(ctx context.Context) { s.access.logins.Watch(ctx, s.broker.CheckProofs) })
 		s.loops.Run(s.sharing.Run)
 	}
 	if s.config.SecretsKeyFile != "" {

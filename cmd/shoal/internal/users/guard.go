@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/shoalmq/shoal/broker/access"
+	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/directory"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -25,10 +26,10 @@ func (l *Logins) Admit(clientID string, who *access.Identity, from *access.Peer)
 	if _, isGated := who.Proof.(*proof); isGated || who.Username == "" {
 		return nil, nil
 	}
-	g := l.newNameGate(who.Username)
+	g := l.newNameGate(who.Username, who.Namespace.Name())
 	g.certificate = shownCertificate(from, who.Username, who.By == "certificate")
 	if who.MethodUser != "" && who.MethodUser != who.Username {
-		g.method = l.newNameGate(who.MethodUser)
+		g.method = l.newNameGate(who.MethodUser, who.Namespace.Name())
 	}
 	if err := g.Check(); err != nil {
 		return nil, fmt.Errorf("%w: %w", access.ErrNotAuthorized, err)
@@ -39,15 +40,16 @@ func (l *Logins) Admit(clientID string, who *access.Identity, from *access.Peer)
 // checkClientID returns access.ErrClientIDReserved if the identifier belongs to another user.
 func (l *Logins) checkClientID(all *directory.Users, clientID, user string) error {
 	if owner := all.OwnerOf(clientID); owner != "" {
-		if owner != user && all.Find(user).Decode().GetClientId() != clientID {
+		if owner != user && directory.ClientOfUser(all.Find(user).Decode()) != clientID {
 			return access.ErrClientIDReserved
 		}
 		return nil
 	}
-	if l.HasSession == nil || clientID == user {
+	tenant, own := topic.SplitTenant(clientID)
+	if l.HasSession == nil || own == user {
 		return nil
 	}
-	if named := all.Find(clientID).Decode(); named == nil || named.ClientId != "" {
+	if named := all.Find(own).Decode(); named == nil || named.ClientId != "" || named.Tenant != tenant {
 		return nil
 	}
 	if user != "" { // a session that is older than the user stays its owner's, or nobody could read its queue
@@ -65,14 +67,14 @@ func (l *Logins) IsReservedFor(clientID, user string) bool {
 	if u == nil {
 		return false
 	}
-	isByName := l.HasSession != nil && u.ClientId == "" && clientID == user
-	return (isByName || u.ClientId == clientID) && all.OtherOwnerOf(clientID, user) == ""
+	isByName := l.HasSession != nil && u.ClientId == "" && clientID == topic.JoinTenant(u.Tenant, user)
+	return (isByName || directory.ClientOfUser(u) == clientID) && all.OtherOwnerOf(clientID, user) == ""
 }
 
 // IsSharedBy is part of access.Guard.
 func (l *Logins) IsSharedBy(clientID, user string) bool {
 	all := l.Cluster.Users()
-	return all.OtherOwnerOf(clientID, user) != "" && all.Find(user).Decode().GetClientId() == clientID
+	return all.OtherOwnerOf(clientID, user) != "" && directory.ClientOfUser(all.Find(user).Decode()) == clientID
 }
 
 var _ access.Gate = (*nameGate)(nil)
@@ -81,6 +83,7 @@ var _ access.Gate = (*nameGate)(nil)
 type nameGate struct {
 	logins      *Logins
 	name        string
+	tenant      string    // of the client
 	certificate string    // see shownCertificate
 	lastEdit    uint64    // of the users, from before the rules were asked about the client
 	method      *nameGate // for Identity.MethodUser; nil for none
@@ -95,8 +98,8 @@ type nameState struct {
 	err      error
 }
 
-func (l *Logins) newNameGate(name string) *nameGate {
-	g := &nameGate{logins: l, name: name, lastEdit: l.Cluster.Users().LastEdit()}
+func (l *Logins) newNameGate(name, tenant string) *nameGate {
+	g := &nameGate{logins: l, name: name, tenant: tenant, lastEdit: l.Cluster.Users().LastEdit()}
 	g.last.Store(&nameState{})
 	return g
 }
@@ -110,7 +113,7 @@ func (g *nameGate) stateAt(all *directory.Users) *nameState {
 		}
 		user := all.FindOrRemoved(g.name).Decode()
 		s := &nameState{revision: all.Revision(), epoch: user.GetEpoch(), endMs: user.GetExpiresMs()}
-		s.err = cmp.Or(whyNameLocked(user), whyCertificateRefused(user, g.certificate))
+		s.err = cmp.Or(whyNameLocked(user), whyCertificateRefused(user, g.certificate), whyOtherTenant(user, g.tenant))
 		if s.err == nil && s.epoch != 0 && was.epoch != 0 && was.epoch != s.epoch {
 			s.err = errRevoked
 		}

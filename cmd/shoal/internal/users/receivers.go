@@ -23,11 +23,12 @@ func (s *Service) ReceiveRules(client string, r *shoalpb.Receiver) (rules []*sho
 		c.Identity.Proof = assumedProof{rightsOf(r.Subject.User, user)}
 	}
 	permissions, err := s.rulesAt(all, &s.Listeners[i]).Permissions(c)
-	if err != nil {
+	ns, exists := all.NamespaceOfClient(client)
+	if err != nil || !exists {
 		return nothing, true
 	}
 	if permissions != nil {
-		rules = broker.EncodeReceiveRules(permissions.ReceiveRules("#"))
+		rules = broker.EncodeReceiveRules(broker.MountPermissions(permissions, ns).ReceiveRules("#"))
 	}
 	return rules, true
 }

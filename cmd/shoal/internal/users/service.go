@@ -64,7 +64,7 @@ func (s *Service) change(ctx context.Context, edit func(*directory.Users) ([]*sh
 // that end connections and logins.
 func (s *Service) store(all *directory.Users, name string, old, u *shoalpb.User) *shoalpb.UserChange {
 	u.Ended = old.GetEnded() && old.ExpiresMs == u.ExpiresMs || s.Logins.hasPassed(u.ExpiresMs)
-	if u.Epoch = old.GetEpoch(); old == nil || u.Disabled && !old.Disabled || u.Ended && !old.Ended {
+	if u.Epoch = old.GetEpoch(); old == nil || u.Disabled && !old.Disabled || u.Ended && !old.Ended || u.Tenant != old.Tenant {
 		u.Epoch = all.Revision() + 1
 	}
 	if old != nil { // a lock that is set or changed here is an operator's

@@ -29,6 +29,8 @@ func (l *Logins) DeniesWill(listeners []Listener, filesRead time.Time, all *dire
 	if hasNewFiles && listeners[i].lacksUser(all, login.Subject.User) {
 		return true
 	}
+	ns, _ := all.NamespaceOfClient(will.Publisher) // directory.Users.IsRevoked knows of a tenant that is gone
+	name, _ := ns.Unmount(will.Topic)
 	c, rules := broker.ClientOf(login.Subject, will.Publisher), listeners[i].Rules
 	if listeners[i].UsesCluster {
 		rules = rules.With(fixedSource{l, all})
@@ -36,7 +38,7 @@ func (l *Logins) DeniesWill(listeners []Listener, filesRead time.Time, all *dire
 	if user := all.Find(login.User).Decode(); user != nil && login.Secret != 0 {
 		c.Identity.Proof = assumedProof{rightsOf(login.User, user)}
 	}
-	return !rules.Ask(c, acl.Question{Publish: will.Topic, QoS: packet.QoS(will.Qos), Retain: will.Retain}).Decision.Allowed
+	return !rules.Ask(c, acl.Question{Publish: name, QoS: packet.QoS(will.Qos), Retain: will.Retain}).Decision.Allowed
 }
 
 // lacksUser reports whether no part of the chain can admit a name. Only files and the cluster can say so.

@@ -19,7 +19,7 @@ var undrawnKeys = map[string]string{
 	"it changes how nodes trust each other, not what they deliver": "insecure-cluster cluster-* gossip-key-file secrets-key-file",
 	"it changes only what operators see":                           "http-* log-* sys-interval client-status-details tracing-* watch-config",
 	"it decides who may connect or publish; the part users changes that while messages flow": "allow-anonymous allow-control-characters password-file acl-* authentication* denied-publish denied-will " +
-		"session-owner listeners.allow-anonymous listeners.password-file listeners.authentication listeners.acl-* listeners.client-id",
+		"session-owner listeners.allow-anonymous listeners.password-file listeners.authentication listeners.acl-* listeners.client-id listeners.tenant",
 	"it changes only how a refused client is told":                                   "temporary-refusal",
 	"it only sets a property of messages that publishers can set themselves":         "message-expiry",
 	"it repeats less than MQTT demands, which the clients of the simulator check":    "expire-in-flight",
