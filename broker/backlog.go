@@ -39,7 +39,9 @@ func findStarved(tracked map[*conn]*backlogTracker, now time.Duration) (starved 
 			continue
 		}
 		if !c.accepted.durable {
-			s.Filters = c.transientFilters(b, now)
+			if s.Filters = c.transientFilters(b, now); s.Blocks {
+				s.Rules = c.blockingRules(s.Filters)
+			}
 		}
 		starved = append(starved, *s)
 	}

@@ -12,9 +12,18 @@ import (
 // publisher's connection while a subscriber's queue is full. The publisher's acknowledgements and
 // PINGREQs overtake them.
 
-// blocksPublishers reports whether publishers have to wait when the client's queue is full.
-func (a *connectResult) blocksPublishers() bool {
-	return a.bounds.Load().Queue.GetPolicy() == shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK
+// blockingRules returns shoalpb.Starved.Rules for a transient session with these filters.
+func (c *conn) blockingRules(filters []string) []*shoalpb.ReceiveRule {
+	permissions := c.permissions.Load()
+	if permissions == nil {
+		return nil
+	}
+	for _, filter := range filters {
+		if list := (*permissions).ReceiveRules(filter); list != nil {
+			return EncodeReceiveRules(list)
+		}
+	}
+	return nil
 }
 
 // mayBeBlocked reports whether isBlocked has to look at a PUBLISH. It needs no lock.

@@ -16,7 +16,9 @@ func (c *conn) addReceiveRules(sub *shoalpb.Subscription) {
 	c.unlock()
 	if sub.History == nil {
 		if !subscriptions.IsShared(sub.Filter) {
-			sub.ReceiveRules, sub.RulesStamp = c.receiveRules(who, permissions, sub.Filter)
+			if rules, stamp := c.receiveRules(who, permissions, sub.Filter); rules != nil {
+				sub.ReceiveRules, sub.RulesStamp = rules, stamp
+			}
 		}
 		return
 	}
@@ -29,7 +31,7 @@ func (c *conn) addReceiveRules(sub *shoalpb.Subscription) {
 	}
 }
 
-// receiveRules returns nothing if the permissions are nil, or allow all topics of a filter.
+// receiveRules returns nothing if the permissions are nil, and only the stamp if they allow all topics of a filter.
 func (c *conn) receiveRules(who *access.Identity, permissions *access.Permissions, filter string) ([]*shoalpb.ReceiveRule, *shoalpb.RulesStamp) {
 	if permissions == nil {
 		return nil, nil
@@ -39,10 +41,7 @@ func (c *conn) receiveRules(who *access.Identity, permissions *access.Permission
 		version = c.broker.config.RulesVersion() // first, so that newer rules get a version that no longer holds
 	}
 	list := (*permissions).ReceiveRules(filter)
-	if list == nil {
-		return nil, nil
-	}
-	receiver := &shoalpb.Receiver{Subject: subjectOf(who, c.remotePeer()), IsGranted: list[0].IsGranted}
+	receiver := &shoalpb.Receiver{Subject: subjectOf(who, c.remotePeer()), IsGranted: list != nil && list[0].IsGranted}
 	if g := gateOf(who); g != nil {
 		receiver.IsClusterUser = g.Login().GetSecret() != 0
 	}

@@ -413,17 +413,10 @@ func (c *conn) checkSubscription(s packet.Subscription) (packet.Code, error) {
 		return c.denySubscription(&s, packet.CodeTopicFilterInvalid, event.DeniedFilterLength), nil
 	case c.serviceDenial(&s) != "":
 		return c.denySubscription(&s, packet.CodeNotAuthorized, c.serviceDenial(&s)), nil
-	case !maySubscribe(c.permissions.Load(), filter, s.QoS, shared || s.QoS > 0 && c.accepted.mayStallPublishers()):
+	case !maySubscribe(c.permissions.Load(), filter, s.QoS, shared):
 		return c.denySubscription(&s, packet.CodeNotAuthorized, event.DeniedSubscribe), nil
 	}
 	return packet.Code(s.QoS), nil
-}
-
-// mayStallPublishers reports whether publishers are refused, or have to wait, when the client's
-// queue is full. Such a client must not queue messages that it may not receive: it could
-// disconnect, and stop the publishers of topics that it has no right to.
-func (a *connectResult) mayStallPublishers() bool {
-	return a.durable && a.bounds.Load().Queue.GetPolicy() == shoalpb.QueuePolicy_QUEUE_POLICY_REJECT || a.blocksPublishers()
 }
 
 // maySubscribe asks whether a client may subscribe to a Topic Filter. filter has no $share prefix.

@@ -242,8 +242,13 @@ func (c *conn) callCluster(r *delivery.Ready) {
 // get it.
 func (c *conn) reportFinished(f delivery.Finished) {
 	switch link := c.accepted.link; {
+	case f.PassOn != nil && c.accepted.durable && f.IsDenied:
+		link.PassOn(f.PassOn, func() bool {
+			p := c.permissions.Load()
+			return p == nil || (*p).Receive(f.PassOn.Message.Topic)
+		})
 	case f.PassOn != nil && c.accepted.durable:
-		link.PassOn(f.PassOn)
+		link.PassOn(f.PassOn, nil)
 	case f.PassOn != nil:
 		c.passOn(f.PassOn)
 	case f.Lost == delivery.Expired:

@@ -125,8 +125,10 @@ type Config struct {
 	Build string
 	// RulesVersion returns a number that changes with the access rules, and is the same on nodes with the same rules. It may be nil.
 	RulesVersion func() uint64
-	// ReceiveRules returns what the present rules let a client receive, nil for everything. It may be nil.
-	ReceiveRules func(client string, r *shoalpb.Receiver) (rules []*shoalpb.ReceiveRule, isKnown bool)
+	// RuleFilesVersion is RulesVersion without the users and rules of the cluster. ReceiveRights needs it.
+	RuleFilesVersion func() uint64
+	// ReceiveRights lets queues follow the access rules. It may be nil.
+	ReceiveRights shoalpb.ReceiveRightsFunc
 	// StoredLimits returns what the limits in a state of the users mean for queues. It may be nil.
 	StoredLimits func(*directory.Users) shoalpb.StoredQueueLimits
 	// AdmitsPeer, if not nil, is asked about each connection to RPCAddr before anything is read from it.

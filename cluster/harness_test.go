@@ -537,7 +537,7 @@ func (c *client) Deliver(entries []session.Delivery) {
 			c.take(e)
 			continue
 		case c.in.barred.Load() && !e.Released && e.Share != "":
-			l.PassOn(&e)
+			l.PassOn(&e, nil)
 			continue
 		case e.Released:
 			l.Ack(e.Seq)

@@ -231,7 +231,8 @@ func (n *Node) openServices() (err error) {
 		OpensRefused: n.metrics.OpensRefused, TakeoverAsked: n.metrics.TakeoverAsked,
 	}, &n.replicas, leader.Config{
 		Peers: others, Clocks: n.clocks, Limits: n.shardLimits, LimitsChanged: n.budgetsChanged, DiskSpace: n.diskSpace, LacksSpace: n.lacksSpace,
-		MaxQueued: func() uint64 { return n.budgets.Load().MaxQueued }, RulesVersion: n.config.RulesVersion, ReceiveRules: n.config.ReceiveRules, IsRevoked: n.isRevoked,
+		MaxQueued: func() uint64 { return n.budgets.Load().MaxQueued }, RulesVersion: n.config.RulesVersion, IsRevoked: n.isRevoked,
+		RuleFilesVersion: n.config.RuleFilesVersion, ReceiveRights: n.config.ReceiveRights,
 		StoredLimits: n.config.StoredLimits,
 		Dropped:      n.metrics.Dropped, Events: n.config.Events, Step: n.config.step, Fatal: n.fatal,
 		StatusDetails: n.config.StatusDetails,

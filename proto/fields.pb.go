@@ -339,6 +339,11 @@ func (m *RulesStamp) findUnknown() string {
 			return name
 		}
 	}
+	for _, x := range m.LaterRules {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
 	return ""
 }
 
@@ -3250,6 +3255,11 @@ func (m *Starved) findUnknown() string {
 	}
 	if len(m.unknownFields) > 0 {
 		return "Starved"
+	}
+	for _, x := range m.Rules {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
 	}
 	return ""
 }

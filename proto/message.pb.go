@@ -836,7 +836,10 @@ type RulesStamp struct {
 	// has_old_marks, only in a SessionRow: the queue may have entries that only earlier rules have denied.
 	HasOldMarks bool `protobuf:"varint,4,opt,name=has_old_marks,json=hasOldMarks,proto3" json:"has_old_marks,omitempty"`
 	// receiver, of format 19, lets the leader find the client's rules after a change.
-	Receiver      *Receiver `protobuf:"bytes,5,opt,name=receiver,proto3" json:"receiver,omitempty"`
+	Receiver *Receiver `protobuf:"bytes,5,opt,name=receiver,proto3" json:"receiver,omitempty"`
+	// later_rules, of format 19 and only in a SessionRow, are the present rules of a client that may read none of its
+	// subscriptions. Its queue takes them when it subscribes to something that it may read.
+	LaterRules    []*ReceiveRule `protobuf:"bytes,6,rep,name=later_rules,json=laterRules,proto3" json:"later_rules,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -902,6 +905,13 @@ func (x *RulesStamp) GetHasOldMarks() bool {
 func (x *RulesStamp) GetReceiver() *Receiver {
 	if x != nil {
 		return x.Receiver
+	}
+	return nil
+}
+
+func (x *RulesStamp) GetLaterRules() []*ReceiveRule {
+	if x != nil {
+		return x.LaterRules
 	}
 	return nil
 }
@@ -1051,14 +1061,16 @@ const file_message_proto_rawDesc = "" +
 	"\vcommon_name\x18\a \x01(\tR\n" +
 	"commonName\x12\x1f\n" +
 	"\vadmitted_ms\x18\b \x01(\x03R\n" +
-	"admittedMs\"\xa4\x01\n" +
+	"admittedMs\"\xdc\x01\n" +
 	"\n" +
 	"RulesStamp\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x06R\aversion\x12\x12\n" +
 	"\x04hash\x18\x02 \x01(\x06R\x04hash\x12\x14\n" +
 	"\x05holds\x18\x03 \x01(\bR\x05holds\x12\"\n" +
 	"\rhas_old_marks\x18\x04 \x01(\bR\vhasOldMarks\x12.\n" +
-	"\breceiver\x18\x05 \x01(\v2\x12.shoal.v1.ReceiverR\breceiver\"~\n" +
+	"\breceiver\x18\x05 \x01(\v2\x12.shoal.v1.ReceiverR\breceiver\x126\n" +
+	"\vlater_rules\x18\x06 \x03(\v2\x15.shoal.v1.ReceiveRuleR\n" +
+	"laterRules\"~\n" +
 	"\bReceiver\x12+\n" +
 	"\asubject\x18\x01 \x01(\v2\x11.shoal.v1.SubjectR\asubject\x12&\n" +
 	"\x0fis_cluster_user\x18\x02 \x01(\bR\risClusterUser\x12\x1d\n" +
@@ -1091,20 +1103,21 @@ var file_message_proto_goTypes = []any{
 	(*Receiver)(nil),      // 9: shoal.v1.Receiver
 }
 var file_message_proto_depIdxs = []int32{
-	1, // 0: shoal.v1.Message.history:type_name -> shoal.v1.HistoryOrigin
-	2, // 1: shoal.v1.Subscription.history:type_name -> shoal.v1.HistoryCursor
-	4, // 2: shoal.v1.Subscription.receive_rules:type_name -> shoal.v1.ReceiveRule
-	8, // 3: shoal.v1.Subscription.rules_stamp:type_name -> shoal.v1.RulesStamp
-	0, // 4: shoal.v1.Will.message:type_name -> shoal.v1.Message
-	6, // 5: shoal.v1.Will.login:type_name -> shoal.v1.Login
-	7, // 6: shoal.v1.Login.subject:type_name -> shoal.v1.Subject
-	9, // 7: shoal.v1.RulesStamp.receiver:type_name -> shoal.v1.Receiver
-	7, // 8: shoal.v1.Receiver.subject:type_name -> shoal.v1.Subject
-	9, // [9:9] is the sub-list for method output_type
-	9, // [9:9] is the sub-list for method input_type
-	9, // [9:9] is the sub-list for extension type_name
-	9, // [9:9] is the sub-list for extension extendee
-	0, // [0:9] is the sub-list for field type_name
+	1,  // 0: shoal.v1.Message.history:type_name -> shoal.v1.HistoryOrigin
+	2,  // 1: shoal.v1.Subscription.history:type_name -> shoal.v1.HistoryCursor
+	4,  // 2: shoal.v1.Subscription.receive_rules:type_name -> shoal.v1.ReceiveRule
+	8,  // 3: shoal.v1.Subscription.rules_stamp:type_name -> shoal.v1.RulesStamp
+	0,  // 4: shoal.v1.Will.message:type_name -> shoal.v1.Message
+	6,  // 5: shoal.v1.Will.login:type_name -> shoal.v1.Login
+	7,  // 6: shoal.v1.Login.subject:type_name -> shoal.v1.Subject
+	9,  // 7: shoal.v1.RulesStamp.receiver:type_name -> shoal.v1.Receiver
+	4,  // 8: shoal.v1.RulesStamp.later_rules:type_name -> shoal.v1.ReceiveRule
+	7,  // 9: shoal.v1.Receiver.subject:type_name -> shoal.v1.Subject
+	10, // [10:10] is the sub-list for method output_type
+	10, // [10:10] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_message_proto_init() }

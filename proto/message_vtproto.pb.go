@@ -731,6 +731,18 @@ func (m *RulesStamp) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if len(m.LaterRules) > 0 {
+		for iNdEx := len(m.LaterRules) - 1; iNdEx >= 0; iNdEx-- {
+			size, err := m.LaterRules[iNdEx].MarshalToSizedBufferVT(dAtA[:i])
+			if err != nil {
+				return 0, err
+			}
+			i -= size
+			i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
+			i--
+			dAtA[i] = 0x32
+		}
+	}
 	if m.Receiver != nil {
 		size, err := m.Receiver.MarshalToSizedBufferVT(dAtA[:i])
 		if err != nil {
@@ -1150,6 +1162,12 @@ func (m *RulesStamp) SizeVT() (n int) {
 	if m.Receiver != nil {
 		l = m.Receiver.SizeVT()
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if len(m.LaterRules) > 0 {
+		for _, e := range m.LaterRules {
+			l = e.SizeVT()
+			n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+		}
 	}
 	n += len(m.unknownFields)
 	return n
@@ -3197,6 +3215,40 @@ func (m *RulesStamp) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
 				m.Receiver = &Receiver{}
 			}
 			if err := m.Receiver.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
+				return err
+			}
+			iNdEx = postIndex
+		case 6:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field LaterRules", wireType)
+			}
+			var msglen int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				msglen |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			if msglen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + msglen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.LaterRules = append(m.LaterRules, &ReceiveRule{})
+			if err := m.LaterRules[len(m.LaterRules)-1].unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
 				return err
 			}
 			iNdEx = postIndex

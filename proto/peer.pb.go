@@ -1481,7 +1481,9 @@ type Starved struct {
 	// payer, if not 0: only the publishers of this payer are slowed.
 	Payer uint64 `protobuf:"fixed64,3,opt,name=payer,proto3" json:"payer,omitempty"`
 	// blocks: its queue is full, and has QUEUE_POLICY_BLOCK.
-	Blocks        bool `protobuf:"varint,4,opt,name=blocks,proto3" json:"blocks,omitempty"`
+	Blocks bool `protobuf:"varint,4,opt,name=blocks,proto3" json:"blocks,omitempty"`
+	// rules are those of Stop, for a queue that blocks. They do not hold for the filters of Shared Subscriptions.
+	Rules         []*ReceiveRule `protobuf:"bytes,5,rep,name=rules,proto3" json:"rules,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1542,6 +1544,13 @@ func (x *Starved) GetBlocks() bool {
 		return x.Blocks
 	}
 	return false
+}
+
+func (x *Starved) GetRules() []*ReceiveRule {
+	if x != nil {
+		return x.Rules
+	}
+	return nil
 }
 
 type ForwardReply struct {
@@ -6516,12 +6525,13 @@ const file_peer_proto_rawDesc = "" +
 	"\bno_local\x18\x04 \x01(\bR\anoLocal\x12\x14\n" +
 	"\x05payer\x18\x05 \x01(\x06R\x05payer\x12\x17\n" +
 	"\ais_read\x18\x06 \x01(\bR\x06isRead\x12\x14\n" +
-	"\x05limit\x18\a \x01(\tR\x05limit\"i\n" +
+	"\x05limit\x18\a \x01(\tR\x05limit\"\x96\x01\n" +
 	"\aStarved\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x18\n" +
 	"\afilters\x18\x02 \x03(\tR\afilters\x12\x14\n" +
 	"\x05payer\x18\x03 \x01(\x06R\x05payer\x12\x16\n" +
-	"\x06blocks\x18\x04 \x01(\bR\x06blocks\"c\n" +
+	"\x06blocks\x18\x04 \x01(\bR\x06blocks\x12+\n" +
+	"\x05rules\x18\x05 \x03(\v2\x15.shoal.v1.ReceiveRuleR\x05rules\"c\n" +
 	"\fForwardReply\x12+\n" +
 	"\arefusal\x18\x01 \x01(\x0e2\x11.shoal.v1.RefusalR\arefusal\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\x04R\x04last\x12\x12\n" +
@@ -7093,52 +7103,53 @@ var file_peer_proto_depIdxs = []int32{
 	15, // 15: shoal.v1.Slowdown.subscribers:type_name -> shoal.v1.Starved
 	14, // 16: shoal.v1.Slowdown.stops:type_name -> shoal.v1.Stop
 	75, // 17: shoal.v1.Stop.rules:type_name -> shoal.v1.ReceiveRule
-	76, // 18: shoal.v1.ForwardReply.refusal:type_name -> shoal.v1.Refusal
-	73, // 19: shoal.v1.RetainedReply.messages:type_name -> shoal.v1.Message
-	77, // 20: shoal.v1.TransferRequest.transfer:type_name -> shoal.v1.Transfer
-	0,  // 21: shoal.v1.ReconfigureRequest.change:type_name -> shoal.v1.ReconfigureRequest.Change
-	78, // 22: shoal.v1.OperateRequest.set_ban:type_name -> shoal.v1.SetBan
-	79, // 23: shoal.v1.OperateRequest.users:type_name -> shoal.v1.ChangeUsers
-	65, // 24: shoal.v1.SessionsRequest.queue:type_name -> shoal.v1.QueueRequest
-	37, // 25: shoal.v1.SessionsReply.sessions:type_name -> shoal.v1.SessionInfo
-	36, // 26: shoal.v1.SessionsReply.connectors:type_name -> shoal.v1.ConnectorInfo
-	35, // 27: shoal.v1.SessionsReply.topics:type_name -> shoal.v1.QueueTopics
-	66, // 28: shoal.v1.SessionsReply.queue:type_name -> shoal.v1.QueueReply
-	37, // 29: shoal.v1.ConnectorInfo.session:type_name -> shoal.v1.SessionInfo
-	80, // 30: shoal.v1.ConnectorInfo.state:type_name -> shoal.v1.ConnectorState
-	81, // 31: shoal.v1.ConnectorInfo.entries:type_name -> shoal.v1.ConnectorEntry
-	82, // 32: shoal.v1.SessionInfo.limits:type_name -> shoal.v1.QueueLimits
-	83, // 33: shoal.v1.SessionInfo.list:type_name -> shoal.v1.Subscription
-	84, // 34: shoal.v1.SessionInfo.unread:type_name -> shoal.v1.HistoryUnread
-	82, // 35: shoal.v1.SessionInfo.user_limits:type_name -> shoal.v1.QueueLimits
-	49, // 36: shoal.v1.ClientsRequest.list:type_name -> shoal.v1.Connection
-	40, // 37: shoal.v1.ClientsReply.clients:type_name -> shoal.v1.ClientInfo
-	83, // 38: shoal.v1.ClientInfo.subscriptions:type_name -> shoal.v1.Subscription
-	45, // 39: shoal.v1.RegistersReply.registers:type_name -> shoal.v1.RegisterInfo
-	49, // 40: shoal.v1.TakeoverRequest.list:type_name -> shoal.v1.Connection
-	52, // 41: shoal.v1.AwaitRequest.list:type_name -> shoal.v1.AwaitQuestion
-	85, // 42: shoal.v1.AwaitReply.former:type_name -> shoal.v1.Owner
-	54, // 43: shoal.v1.AwaitReply.answers:type_name -> shoal.v1.AwaitAnswer
-	85, // 44: shoal.v1.AwaitAnswer.former:type_name -> shoal.v1.Owner
-	57, // 45: shoal.v1.HelloRequest.promise:type_name -> shoal.v1.Promise
-	57, // 46: shoal.v1.HelloReply.promise:type_name -> shoal.v1.Promise
-	69, // 47: shoal.v1.HelloReply.space:type_name -> shoal.v1.DiskSpace
-	86, // 48: shoal.v1.HoldReply.readers:type_name -> shoal.v1.HistoryReaders
-	86, // 49: shoal.v1.CopyRequest.readers:type_name -> shoal.v1.HistoryReaders
-	1,  // 50: shoal.v1.QueueRequest.action:type_name -> shoal.v1.QueueRequest.Action
-	87, // 51: shoal.v1.QueueRequest.oldest:type_name -> shoal.v1.GiveUp
-	67, // 52: shoal.v1.QueueReply.messages:type_name -> shoal.v1.QueuedMessage
-	68, // 53: shoal.v1.QueueReply.removed:type_name -> shoal.v1.QueueRange
-	68, // 54: shoal.v1.QueueReply.missing:type_name -> shoal.v1.QueueRange
-	87, // 55: shoal.v1.QueueReply.oldest:type_name -> shoal.v1.GiveUp
-	73, // 56: shoal.v1.QueuedMessage.message:type_name -> shoal.v1.Message
-	70, // 57: shoal.v1.DiskSpace.shards:type_name -> shoal.v1.ShardSpace
-	71, // 58: shoal.v1.ShardSpace.histories:type_name -> shoal.v1.HistorySpace
-	59, // [59:59] is the sub-list for method output_type
-	59, // [59:59] is the sub-list for method input_type
-	59, // [59:59] is the sub-list for extension type_name
-	59, // [59:59] is the sub-list for extension extendee
-	0,  // [0:59] is the sub-list for field type_name
+	75, // 18: shoal.v1.Starved.rules:type_name -> shoal.v1.ReceiveRule
+	76, // 19: shoal.v1.ForwardReply.refusal:type_name -> shoal.v1.Refusal
+	73, // 20: shoal.v1.RetainedReply.messages:type_name -> shoal.v1.Message
+	77, // 21: shoal.v1.TransferRequest.transfer:type_name -> shoal.v1.Transfer
+	0,  // 22: shoal.v1.ReconfigureRequest.change:type_name -> shoal.v1.ReconfigureRequest.Change
+	78, // 23: shoal.v1.OperateRequest.set_ban:type_name -> shoal.v1.SetBan
+	79, // 24: shoal.v1.OperateRequest.users:type_name -> shoal.v1.ChangeUsers
+	65, // 25: shoal.v1.SessionsRequest.queue:type_name -> shoal.v1.QueueRequest
+	37, // 26: shoal.v1.SessionsReply.sessions:type_name -> shoal.v1.SessionInfo
+	36, // 27: shoal.v1.SessionsReply.connectors:type_name -> shoal.v1.ConnectorInfo
+	35, // 28: shoal.v1.SessionsReply.topics:type_name -> shoal.v1.QueueTopics
+	66, // 29: shoal.v1.SessionsReply.queue:type_name -> shoal.v1.QueueReply
+	37, // 30: shoal.v1.ConnectorInfo.session:type_name -> shoal.v1.SessionInfo
+	80, // 31: shoal.v1.ConnectorInfo.state:type_name -> shoal.v1.ConnectorState
+	81, // 32: shoal.v1.ConnectorInfo.entries:type_name -> shoal.v1.ConnectorEntry
+	82, // 33: shoal.v1.SessionInfo.limits:type_name -> shoal.v1.QueueLimits
+	83, // 34: shoal.v1.SessionInfo.list:type_name -> shoal.v1.Subscription
+	84, // 35: shoal.v1.SessionInfo.unread:type_name -> shoal.v1.HistoryUnread
+	82, // 36: shoal.v1.SessionInfo.user_limits:type_name -> shoal.v1.QueueLimits
+	49, // 37: shoal.v1.ClientsRequest.list:type_name -> shoal.v1.Connection
+	40, // 38: shoal.v1.ClientsReply.clients:type_name -> shoal.v1.ClientInfo
+	83, // 39: shoal.v1.ClientInfo.subscriptions:type_name -> shoal.v1.Subscription
+	45, // 40: shoal.v1.RegistersReply.registers:type_name -> shoal.v1.RegisterInfo
+	49, // 41: shoal.v1.TakeoverRequest.list:type_name -> shoal.v1.Connection
+	52, // 42: shoal.v1.AwaitRequest.list:type_name -> shoal.v1.AwaitQuestion
+	85, // 43: shoal.v1.AwaitReply.former:type_name -> shoal.v1.Owner
+	54, // 44: shoal.v1.AwaitReply.answers:type_name -> shoal.v1.AwaitAnswer
+	85, // 45: shoal.v1.AwaitAnswer.former:type_name -> shoal.v1.Owner
+	57, // 46: shoal.v1.HelloRequest.promise:type_name -> shoal.v1.Promise
+	57, // 47: shoal.v1.HelloReply.promise:type_name -> shoal.v1.Promise
+	69, // 48: shoal.v1.HelloReply.space:type_name -> shoal.v1.DiskSpace
+	86, // 49: shoal.v1.HoldReply.readers:type_name -> shoal.v1.HistoryReaders
+	86, // 50: shoal.v1.CopyRequest.readers:type_name -> shoal.v1.HistoryReaders
+	1,  // 51: shoal.v1.QueueRequest.action:type_name -> shoal.v1.QueueRequest.Action
+	87, // 52: shoal.v1.QueueRequest.oldest:type_name -> shoal.v1.GiveUp
+	67, // 53: shoal.v1.QueueReply.messages:type_name -> shoal.v1.QueuedMessage
+	68, // 54: shoal.v1.QueueReply.removed:type_name -> shoal.v1.QueueRange
+	68, // 55: shoal.v1.QueueReply.missing:type_name -> shoal.v1.QueueRange
+	87, // 56: shoal.v1.QueueReply.oldest:type_name -> shoal.v1.GiveUp
+	73, // 57: shoal.v1.QueuedMessage.message:type_name -> shoal.v1.Message
+	70, // 58: shoal.v1.DiskSpace.shards:type_name -> shoal.v1.ShardSpace
+	71, // 59: shoal.v1.ShardSpace.histories:type_name -> shoal.v1.HistorySpace
+	60, // [60:60] is the sub-list for method output_type
+	60, // [60:60] is the sub-list for method input_type
+	60, // [60:60] is the sub-list for extension type_name
+	60, // [60:60] is the sub-list for extension extendee
+	0,  // [0:60] is the sub-list for field type_name
 }
 
 func init() { file_peer_proto_init() }

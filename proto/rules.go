@@ -13,3 +13,16 @@ func HashReceiveRules(rules []*ReceiveRule) uint64 {
 	}
 	return hash.Sum64() | 1
 }
+
+// ReceiveRights is what the present access rules let the client of a queue receive.
+type ReceiveRights struct {
+	// Rules is nil if they allow everything.
+	Rules []*ReceiveRule
+	// DeniesSome: a subscription that is not shared matches a topic that they deny.
+	DeniesSome bool
+	// AllowsSome: a subscription with QoS 1 or 2 matches a topic that they allow.
+	AllowsSome bool
+}
+
+// ReceiveRightsFunc finds the ReceiveRights of a client with some subscriptions, if this node can know them.
+type ReceiveRightsFunc func(client string, r *Receiver, subs []*Subscription) (_ ReceiveRights, isKnown bool)

@@ -1276,8 +1276,10 @@ type Pick struct {
 	Home *Home `protobuf:"bytes,13,opt,name=home,proto3" json:"home,omitempty"`
 	// owner and policy, of format 16, are those of the queue that has given the stored message
 	// away. The leftover session of its group takes them over.
-	Owner         uint64      `protobuf:"fixed64,14,opt,name=owner,proto3" json:"owner,omitempty"`
-	Policy        QueuePolicy `protobuf:"varint,15,opt,name=policy,proto3,enum=shoal.v1.QueuePolicy" json:"policy,omitempty"`
+	Owner  uint64      `protobuf:"fixed64,14,opt,name=owner,proto3" json:"owner,omitempty"`
+	Policy QueuePolicy `protobuf:"varint,15,opt,name=policy,proto3,enum=shoal.v1.QueuePolicy" json:"policy,omitempty"`
+	// rules_edit, of format 19, is the edit of the cluster's users and rules under which passed and without were noted.
+	RulesEdit     uint64 `protobuf:"varint,16,opt,name=rules_edit,json=rulesEdit,proto3" json:"rules_edit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1415,6 +1417,13 @@ func (x *Pick) GetPolicy() QueuePolicy {
 		return x.Policy
 	}
 	return QueuePolicy_QUEUE_POLICY_DEFAULT
+}
+
+func (x *Pick) GetRulesEdit() uint64 {
+	if x != nil {
+		return x.RulesEdit
+	}
+	return 0
 }
 
 // Home is a durable session that takes a message back if no other member can take it.
@@ -1975,9 +1984,13 @@ type QueueRules struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Client   string                 `protobuf:"bytes,1,opt,name=client,proto3" json:"client,omitempty"`
 	Receiver *Receiver              `protobuf:"bytes,2,opt,name=receiver,proto3" json:"receiver,omitempty"`
-	// hash is RulesStamp.hash of the present rules. rules is left out if the queue has this hash.
-	Hash          uint64         `protobuf:"fixed64,3,opt,name=hash,proto3" json:"hash,omitempty"`
-	Rules         []*ReceiveRule `protobuf:"bytes,4,rep,name=rules,proto3" json:"rules,omitempty"`
+	// hash is RulesStamp.hash of the present rules. rules is left out if the queue has this hash, and neither flag is set.
+	Hash  uint64         `protobuf:"fixed64,3,opt,name=hash,proto3" json:"hash,omitempty"`
+	Rules []*ReceiveRule `protobuf:"bytes,4,rep,name=rules,proto3" json:"rules,omitempty"`
+	// replaces: the rights of the client have changed, and rules are all that it has now. Otherwise they only add to the queue's.
+	Replaces bool `protobuf:"varint,5,opt,name=replaces,proto3" json:"replaces,omitempty"`
+	// is_cut_off: the rights of the client have changed, and it may read none of its subscriptions.
+	IsCutOff      bool `protobuf:"varint,6,opt,name=is_cut_off,json=isCutOff,proto3" json:"is_cut_off,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2038,6 +2051,20 @@ func (x *QueueRules) GetRules() []*ReceiveRule {
 		return x.Rules
 	}
 	return nil
+}
+
+func (x *QueueRules) GetReplaces() bool {
+	if x != nil {
+		return x.Replaces
+	}
+	return false
+}
+
+func (x *QueueRules) GetIsCutOff() bool {
+	if x != nil {
+		return x.IsCutOff
+	}
+	return false
 }
 
 // LimitsUpdate, of format 19, gives some queues the limits that the cluster now stores for their users.
@@ -3312,7 +3339,9 @@ type Ack struct {
 	// share_window, of format 17, replaces that of the connection's Open; 0 changes nothing.
 	ShareWindow uint32 `protobuf:"varint,11,opt,name=share_window,json=shareWindow,proto3" json:"share_window,omitempty"`
 	// loan, of format 18, replaces that of the connection's Open.
-	Loan          *uint32 `protobuf:"varint,12,opt,name=loan,proto3,oneof" json:"loan,omitempty"`
+	Loan *uint32 `protobuf:"varint,12,opt,name=loan,proto3,oneof" json:"loan,omitempty"`
+	// passed_edits, of format 19, is empty or has Pick.rules_edit for each of passed.
+	PassedEdits   []uint64 `protobuf:"varint,13,rep,packed,name=passed_edits,json=passedEdits,proto3" json:"passed_edits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3429,6 +3458,13 @@ func (x *Ack) GetLoan() uint32 {
 		return *x.Loan
 	}
 	return 0
+}
+
+func (x *Ack) GetPassedEdits() []uint64 {
+	if x != nil {
+		return x.PassedEdits
+	}
+	return nil
 }
 
 // ConnectorState, of format 13, is what the session of a connector has besides its queue
@@ -7475,7 +7511,7 @@ const file_stream_proto_rawDesc = "" +
 	"\amessage\x18\x01 \x01(\v2\x11.shoal.v1.MessageR\amessage\x12$\n" +
 	"\x05picks\x18\x02 \x03(\v2\x0e.shoal.v1.PickR\x05picks\x12\x1d\n" +
 	"\n" +
-	"has_credit\x18\x03 \x01(\bR\thasCredit\"\x91\x03\n" +
+	"has_credit\x18\x03 \x01(\bR\thasCredit\"\xb0\x03\n" +
 	"\x04Pick\x12\x14\n" +
 	"\x05share\x18\x01 \x01(\tR\x05share\x12\x12\n" +
 	"\x04hint\x18\x02 \x01(\x04R\x04hint\x12\x12\n" +
@@ -7494,7 +7530,9 @@ const file_stream_proto_rawDesc = "" +
 	"\x05waits\x18\f \x01(\bR\x05waits\x12\"\n" +
 	"\x04home\x18\r \x01(\v2\x0e.shoal.v1.HomeR\x04home\x12\x14\n" +
 	"\x05owner\x18\x0e \x01(\x06R\x05owner\x12-\n" +
-	"\x06policy\x18\x0f \x01(\x0e2\x15.shoal.v1.QueuePolicyR\x06policy\"\x96\x01\n" +
+	"\x06policy\x18\x0f \x01(\x0e2\x15.shoal.v1.QueuePolicyR\x06policy\x12\x1d\n" +
+	"\n" +
+	"rules_edit\x18\x10 \x01(\x04R\trulesEdit\"\x96\x01\n" +
 	"\x04Home\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04conn\x18\x02 \x01(\x04R\x04conn\x12\x10\n" +
@@ -7545,13 +7583,16 @@ const file_stream_proto_rawDesc = "" +
 	"\a_policy\"U\n" +
 	"\vRulesUpdate\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x06R\aversion\x12,\n" +
-	"\x06queues\x18\x02 \x03(\v2\x14.shoal.v1.QueueRulesR\x06queues\"\x95\x01\n" +
+	"\x06queues\x18\x02 \x03(\v2\x14.shoal.v1.QueueRulesR\x06queues\"\xcf\x01\n" +
 	"\n" +
 	"QueueRules\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12.\n" +
 	"\breceiver\x18\x02 \x01(\v2\x12.shoal.v1.ReceiverR\breceiver\x12\x12\n" +
 	"\x04hash\x18\x03 \x01(\x06R\x04hash\x12+\n" +
-	"\x05rules\x18\x04 \x03(\v2\x15.shoal.v1.ReceiveRuleR\x05rules\"=\n" +
+	"\x05rules\x18\x04 \x03(\v2\x15.shoal.v1.ReceiveRuleR\x05rules\x12\x1a\n" +
+	"\breplaces\x18\x05 \x01(\bR\breplaces\x12\x1c\n" +
+	"\n" +
+	"is_cut_off\x18\x06 \x01(\bR\bisCutOff\"=\n" +
 	"\fLimitsUpdate\x12-\n" +
 	"\x06queues\x18\x01 \x03(\v2\x15.shoal.v1.QueueUpdateR\x06queues\"\x8b\x01\n" +
 	"\vQueueUpdate\x12\x16\n" +
@@ -7651,7 +7692,7 @@ const file_stream_proto_rawDesc = "" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04conn\x18\x02 \x01(\x04R\x04conn\x12\x10\n" +
 	"\x03seq\x18\x03 \x01(\x04R\x03seq\x12\x12\n" +
-	"\x04more\x18\x04 \x03(\x04R\x04more\"\xcf\x02\n" +
+	"\x04more\x18\x04 \x03(\x04R\x04more\"\xf2\x02\n" +
 	"\x03Ack\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04conn\x18\x02 \x01(\x04R\x04conn\x12\x12\n" +
@@ -7665,7 +7706,8 @@ const file_stream_proto_rawDesc = "" +
 	"\x11window_is_guessed\x18\n" +
 	" \x01(\bR\x0fwindowIsGuessed\x12!\n" +
 	"\fshare_window\x18\v \x01(\rR\vshareWindow\x12\x17\n" +
-	"\x04loan\x18\f \x01(\rH\x00R\x04loan\x88\x01\x01B\a\n" +
+	"\x04loan\x18\f \x01(\rH\x00R\x04loan\x88\x01\x01\x12!\n" +
+	"\fpassed_edits\x18\r \x03(\x04R\vpassedEditsB\a\n" +
 	"\x05_loan\"\xcd\x03\n" +
 	"\x0eConnectorState\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\x06R\vincarnation\x12\x1e\n" +

@@ -99,7 +99,7 @@ type OpenRequest struct {
 	ShareWindow uint16
 	// Loan is how many messages the queue may take beyond its limits, until the connection ends the loan.
 	Loan uint16
-	// RulesStamp tells whether what the session knows of the access rules still holds. It is nil if they deny the client nothing.
+	// RulesStamp tells whether what the session knows of the access rules still holds. It is nil if there are none.
 	RulesStamp *shoalpb.RulesStamp
 	// GuessesWindow: the client has named no Receive Maximum, so a larger window is not its wish.
 	GuessesWindow bool
@@ -260,7 +260,8 @@ type QueueLink interface {
 	TooLarge(seq uint64)
 	// PassOn gives a delivery of a Shared Subscription to another member, because this client
 	// does not take it. If the delivery is an entry of the queue, PassOn finishes it.
-	PassOn(d *Delivery)
+	// If the access rules have denied it, hasGainedRight asks them again. Otherwise it is nil.
+	PassOn(d *Delivery, hasGainedRight func() bool)
 
 	// SetWindow, SetShareWindow and SetLoan change the values of OpenRequest that have these names. The connection
 	// adapts them to the pace of its client.

@@ -20,6 +20,8 @@ import (
 // change copies only one path of a tree.
 type Users struct {
 	revision, lastEdit, rulesRevision, limitsRevision, tenantsRevision uint64
+	// storesLastEdit: a change has come since the cluster has format 18.
+	storesLastEdit bool
 
 	// users has for each user the name, a zero byte and the UserRow. One string takes a third of the
 	// memory of a decoded user, and the garbage collector need not look into it.
@@ -85,6 +87,14 @@ func (u *Users) Revision() uint64 { return u.revision }
 
 // LastEdit rises with each change that may concern a connected client. Most new users do not.
 func (u *Users) LastEdit() uint64 { return u.lastEdit }
+
+// AgreedLastEdit is LastEdit, or 0 while other replicas may have another number for the same state.
+func (u *Users) AgreedLastEdit() uint64 {
+	if !u.storesLastEdit {
+		return 0
+	}
+	return u.lastEdit
+}
 
 // RulesRevision rises when a connector, limits, a tenant, the rules of a group or those for everybody change.
 func (u *Users) RulesRevision() uint64 { return u.rulesRevision }

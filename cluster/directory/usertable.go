@@ -17,9 +17,6 @@ const UsersChanged = "the users have changed meanwhile"
 // userTable owns the users and their rules. It knows nothing of hashes or of the language of rules:
 // whoever proposes a change has checked them.
 type userTable struct {
-	// storesLastEdit: a change has come since the cluster has format 18.
-	storesLastEdit bool
-
 	working Users
 	current *Users   // a snapshot of working after the last change
 	recent  []uint64 // see shoalpb.UsersRow
@@ -65,8 +62,8 @@ func (m *machine) applyChangeUsers(c *shoalpb.ChangeUsers, _ *Effects) string {
 		}
 	}
 	// Until it is stored, replicas that have loaded their state may differ in lastEdit.
-	if stores := storesLastEdit(m.version); allowed != u.AllowsTopics() || stores && !t.storesLastEdit {
-		u.lastEdit, t.storesLastEdit = u.revision, stores
+	if stores := storesLastEdit(m.version); allowed != u.AllowsTopics() || stores && !u.storesLastEdit {
+		u.lastEdit, u.storesLastEdit = u.revision, stores
 	}
 	t.current = u.snapshot()
 	return ""
@@ -126,7 +123,7 @@ func (t *userTable) rows() []row {
 		return nil
 	}
 	r := &shoalpb.UsersRow{Format: rowFormat, Revision: u.revision, RulesRevision: u.rulesRevision, Recent: t.recent}
-	if t.storesLastEdit {
+	if u.storesLastEdit {
 		r.LastEdit = u.lastEdit
 	}
 	return []row{{bucketUserState, onlyKey, encode(r)}}
@@ -205,7 +202,7 @@ func (t *userTable) loadState(_, v []byte) error {
 	}
 	u := &t.working
 	u.revision, u.lastEdit, u.rulesRevision = r.Revision, cmp.Or(r.LastEdit, r.Revision), r.RulesRevision
-	t.storesLastEdit = r.LastEdit != 0
+	u.storesLastEdit = r.LastEdit != 0
 	if u.HasLimits() {
 		u.limitsRevision = u.revision
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/internal/messaging/outbound"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/queue"
+	"github.com/shoalmq/shoal/cluster/internal/state/sharemove"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -94,12 +95,21 @@ func (l *Link) Expired(seq uint64) {
 
 // PassOn implements session.Link. Its entries go into the same command as the acks, which then leaves at
 // once, because another member waits for the message.
-func (l *Link) PassOn(d *session.Delivery) {
-	if d.Seq == 0 {
-		l.proc.N.ToMember(shard.PassedBy(l.client, shard.PickOf(d.Share)), d.Message)
-	} else {
-		l.addAck(d.Seq, false, func(a *shoalpb.Ack) { a.Passed = append(a.Passed, d.Seq) })
+func (l *Link) PassOn(d *session.Delivery, hasGainedRight func() bool) {
+	edit := l.proc.N.RulesEdit()
+	if edit > 0 && hasGainedRight != nil && hasGainedRight() { // earlier rules have refused it
+		edit--
 	}
+	if d.Seq == 0 {
+		l.proc.N.ToMember(l.passedBy(d.Share, edit), d.Message)
+	} else {
+		l.addAck(d.Seq, false, func(a *shoalpb.Ack) { a.Passed, a.PassedEdits = append(a.Passed, d.Seq), append(a.PassedEdits, edit) })
+	}
+}
+
+// passedBy is shard.PassedBy for the Share of a delivery that this client refuses under an edit of the rules.
+func (l *Link) passedBy(share string, edit uint64) *shoalpb.Pick {
+	return shard.PassedBy(l.client, sharemove.Under(edit, shard.PickOf(share)))
 }
 
 // SetWindow tells the shard that the connection has another window now.

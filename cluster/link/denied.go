@@ -9,7 +9,6 @@ import (
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/internal/replication/peers"
 	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
-	"github.com/shoalmq/shoal/cluster/internal/state/shard"
 	shoalpb "github.com/shoalmq/shoal/proto"
 	peerpb "github.com/shoalmq/shoal/proto/peer"
 )
@@ -67,7 +66,7 @@ func (l *Link) canPassOn(subs []*shoalpb.Subscription) func(string) bool {
 		}
 	})
 	return func(share string) bool {
-		p := shard.PassedBy(l.client, shard.PickOf(share))
+		p := l.passedBy(share, l.proc.N.RulesEdit())
 		if p == nil {
 			return false
 		}

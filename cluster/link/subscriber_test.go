@@ -48,7 +48,7 @@ func TestAcksWait(t *testing.T) {
 		}{
 			{"few messages", func(l *Link) { l.Ack(1); l.Expired(2) }, ""},
 			{"a command that leaves at once", func(l *Link) { l.Ack(1); l.Release(2, nil) }, "ack [1] [] [], release 2"},
-			{"another member waits", func(l *Link) { l.Ack(1); l.PassOn(&session.Delivery{Seq: 2}) }, "ack [1] [] [2]"},
+			{"another member waits", func(l *Link) { l.Ack(1); l.PassOn(&session.Delivery{Seq: 2}, nil) }, "ack [1] [] [2]"},
 			{"half of what may be sent", func(l *Link) { l.Ack(1); deliver(l, 3, 33); l.Ack(2) }, "ack [1 2] [] []"},
 			{"less than half", func(l *Link) { l.Ack(1); deliver(l, 3, 32); l.Ack(2) }, ""},
 			{"a share window goes with the acks", func(l *Link) { l.Ack(1); l.SetShareWindow(4); deliver(l, 3, 9); l.Ack(2) }, ""},
@@ -201,7 +201,7 @@ func TestPassOn(t *testing.T) {
 			_, l := tc.x.linked("c")
 			passed := ""
 			tc.x.N.ToMember = func(p *shoalpb.Pick, _ *shoalpb.Message) { passed += fmt.Sprint(p.Share, " ", p.Passed) }
-			l.PassOn(&session.Delivery{Seq: tc.seq, Share: "$share/g/t", Message: &shoalpb.Message{Topic: "t"}})
+			l.PassOn(&session.Delivery{Seq: tc.seq, Share: "$share/g/t", Message: &shoalpb.Message{Topic: "t"}}, nil)
 			tc.x.expect(tc.name, tc.sent)
 			if n := tc.x.dropped("no_member"); passed != tc.passed || n != tc.dropped {
 				t.Errorf("%s: passed on is %q, want %q; %d are dropped, want %d", tc.name, passed, tc.passed, n, tc.dropped)

@@ -154,6 +154,7 @@ const FormatLoans = 18
 //   - The version of a cluster from before OldestWritten rises once a majority of its nodes is upgraded.
 //   - A session with more subscriptions than its limit may replace them.
 //   - Users, groups, histories and connectors say which apply manages them.
+//   - Leaders give each change of the access rules to the queues, and a member's refusal counts only under the same rules.
 //   - A connector may change the reserve of its queue while it runs.
 //   - The directory keeps tenants, and a user or a Will may belong to one.
 const FormatShortages = 19

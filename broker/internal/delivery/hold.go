@@ -117,7 +117,7 @@ func (t *Turn) holdQueue() {
 		return
 	}
 	first := q.session.FirstQueued()
-	t.returnEntries(func(d *session.Delivery) bool {
+	t.returnEntries(true, func(d *session.Delivery) bool {
 		begun := d.QoS == 2 && d.Seq <= t.env.Client.SentHi // [MQTT-4.8.2-4]
 		return d.Share != "" && !begun && q.hold.canPassOn(d.Share) && !t.env.mayReceive(d.Message)
 	})

@@ -159,7 +159,7 @@ func (t *Turn) flushDelayed(all bool) {
 func (t *Turn) finishQoS0(d *session.Delivery, reason Reason) {
 	switch {
 	case reason.IsRefusal() && d.Share != "":
-		t.passOn(*d)
+		t.passOn(*d, reason == NotAuthorized)
 	case reason != NotDropped:
 		if reason == OutputFull || reason == NoMemory {
 			t.recordLost(d)

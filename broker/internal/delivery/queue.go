@@ -295,5 +295,5 @@ func (t *Turn) refuse(s *session.Send, reason Reason) {
 	}
 	q.session.Discard(s.Seq)
 	delete(q.deadlines, s.Seq)
-	t.passOn(d)
+	t.passOn(d, reason == NotAuthorized)
 }

@@ -117,6 +117,8 @@ type Finished struct {
 	Lost Reason
 	// PassOn is the delivery for another member. If it is set, the other fields are not.
 	PassOn *session.Delivery
+	// IsDenied: it is passed on because the access rules deny it.
+	IsDenied bool
 }
 
 // Prefetched says how many messages the first page of a replay has. Waiter is the argument of Prefetch.

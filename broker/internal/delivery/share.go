@@ -108,10 +108,10 @@ func (t *Turn) CountShared(add func(share string, messages int, age time.Duratio
 	}
 }
 
-// passOn gives a delivery to another member, and counts that.
-func (t *Turn) passOn(d session.Delivery) {
+// passOn gives a delivery to another member, and counts that. isDenied is that of Finished.
+func (t *Turn) passOn(d session.Delivery, isDenied bool) {
 	t.count(PassedOn)
-	t.ready.Finished = append(t.ready.Finished, Finished{PassOn: &d})
+	t.ready.Finished = append(t.ready.Finished, Finished{PassOn: &d, IsDenied: isDenied})
 }
 
 // passOnUnfinished gives other members the unfinished messages of a transient session that ends. It returns how many of
@@ -157,7 +157,7 @@ func (t *Turn) withdraw(wanted func(*session.Delivery) bool) {
 		t.ready.Counts.Queued--
 		if m, ok := t.unexpiredMessage(&d); ok {
 			d.Message = m
-			t.passOn(d)
+			t.passOn(d, false)
 		} else {
 			t.count(Expired)
 		}
@@ -166,11 +166,11 @@ func (t *Turn) withdraw(wanted func(*session.Delivery) bool) {
 }
 
 // returnEntries gives the unsent entries of a durable session that wanted selects back to its shard, for other members.
-func (t *Turn) returnEntries(wanted func(*session.Delivery) bool) {
+func (t *Turn) returnEntries(isDenied bool, wanted func(*session.Delivery) bool) {
 	for _, d := range t.s.queue.session.Withdraw(wanted) {
 		delete(t.s.queue.deadlines, d.Seq)
 		t.ready.Counts.Matched++
-		t.passOn(d)
+		t.passOn(d, isDenied)
 	}
 }
 
@@ -187,7 +187,7 @@ func (t *Turn) JoinShare(share string) {
 func (t *Turn) LeaveShare(share string) {
 	if t.env.Client.Durable {
 		if t.env.Serving && t.s.queue != nil {
-			t.returnEntries(func(d *session.Delivery) bool { return d.Seq > t.env.Client.SentHi && d.Share == share })
+			t.returnEntries(false, func(d *session.Delivery) bool { return d.Seq > t.env.Client.SentHi && d.Share == share })
 		}
 		return
 	}

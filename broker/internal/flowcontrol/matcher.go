@@ -21,9 +21,13 @@ func NewMatcher(all []*shoalpb.Slowdown) *Matcher {
 				filters, m.blocking[s.Client] = &m.full, true
 			}
 			for _, f := range s.Filters {
-				if f = withoutShare(f); topic.ValidateFilter(f) == nil {
-					list := filters.Grow(f)
-					*list = append(*list, s)
+				plain, one := withoutShare(f), s
+				if plain != f && len(s.Rules) > 0 { // a member's queue takes also what it may not receive
+					one = &shoalpb.Starved{Client: s.Client, Payer: s.Payer}
+				}
+				if topic.ValidateFilter(plain) == nil {
+					list := filters.Grow(plain)
+					*list = append(*list, one)
 				}
 			}
 		}
@@ -60,11 +64,20 @@ func (m *Matcher) IsBlocking(client string) bool { return m != nil && m.blocking
 func find(filters *topic.Trie[[]*shoalpb.Starved], name string, payer uint64) (client string) {
 	filters.Match(name, func(list []*shoalpb.Starved) bool {
 		for _, s := range list {
-			if s.Payer == 0 || s.Payer == payer {
+			if (s.Payer == 0 || s.Payer == payer) && allows(s.Rules, name) {
 				client = s.Client
 			}
 		}
 		return client == ""
 	})
 	return client
+}
+
+func allows(rules []*shoalpb.ReceiveRule, name string) bool {
+	for _, r := range rules {
+		if r.Filter == "" || topic.MatchOne(r.Filter, name) {
+			return r.Allow
+		}
+	}
+	return true
 }

@@ -31,6 +31,8 @@ type Subscriber struct {
 	Filters []string
 	// Blocks says that the subscriber is not starved, but its queue is full and its policy makes publishers wait.
 	Blocks bool
+	// Rules are those of shoalpb.Starved.
+	Rules []*shoalpb.ReceiveRule
 }
 
 // Cover returns a short list of Topic Filters that matches every topic that filters match. filters may
@@ -85,13 +87,13 @@ func SlowdownFor(starved []Subscriber, now time.Duration) *shoalpb.Slowdown {
 	}
 	out, size, seen := &shoalpb.Slowdown{}, 0, map[named]bool{}
 	for _, s := range starved {
-		one := &shoalpb.Starved{Client: s.Client, Blocks: s.Blocks}
+		one := &shoalpb.Starved{Client: s.Client, Blocks: s.Blocks, Rules: s.Rules}
 		if !s.Blocks && countByPayer[s.Payer] > maxStarvedPerUser && now/turnLength%2 == 1 {
 			one.Payer = s.Payer
 		}
 		for _, f := range s.Filters {
 			if n := (named{f, one.Payer, one.Blocks}); !seen[n] {
-				seen[n] = true
+				seen[n] = len(s.Rules) == 0
 				one.Filters = append(one.Filters, f)
 			}
 		}

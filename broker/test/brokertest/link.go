@@ -208,7 +208,7 @@ func (l *link) InspectQueue(_ context.Context, topicsAfter *uint64) (session.Que
 }
 
 // PassOn is part of session.Link.
-func (l *link) PassOn(d *session.Delivery) {
+func (l *link) PassOn(d *session.Delivery, _ func() bool) {
 	l.cluster.mu.Lock()
 	l.cluster.passedOn = append(l.cluster.passedOn, *d)
 	l.cluster.mu.Unlock()

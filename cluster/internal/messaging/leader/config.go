@@ -40,8 +40,9 @@ type Config struct {
 	Slow func(*shoalpb.Slowdown)
 	// RulesVersion returns shoalpb.RulesStamp.Version of this node; nil if it has no access rules.
 	RulesVersion func() uint64
-	// ReceiveRules is that of cluster.Config.
-	ReceiveRules func(client string, r *shoalpb.Receiver) (rules []*shoalpb.ReceiveRule, isKnown bool)
+	// RuleFilesVersion and ReceiveRights are those of cluster.Config.
+	RuleFilesVersion func() uint64
+	ReceiveRights    shoalpb.ReceiveRightsFunc
 	// StoredLimits is that of cluster.Config.
 	StoredLimits func(*directory.Users) shoalpb.StoredQueueLimits
 	// IsRevoked reports whether the client has lost its right to a Will. It does not block.

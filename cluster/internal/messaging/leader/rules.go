@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/shoalmq/shoal/cluster/directory"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -18,6 +20,8 @@ type rulesFollower struct {
 	mu    sync.Mutex // held during an update, for which batches wait
 	// committed is the version of the last complete update.
 	committed atomic.Uint64
+	// sources are those of that update. mu guards them.
+	sources ruleSources
 }
 
 // FollowRules must precede each batch for a shard. A change of users, rules or limits returns when all nodes know it, so the
@@ -38,15 +42,20 @@ func (r *rulesFollower) follow(ctx context.Context, searchesAll bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	version := r.version() // first, so that newer rules get a version that no longer holds
-	_, isCertain := r.shard.view.CertainUsers()
+	users, isCertain := r.shard.view.CertainUsers()
 	if !isCertain || !searchesAll && version == r.committed.Load() { // a node that catches up would propose an old version
 		return
 	}
-	for _, p := range r.proposals(version) {
+	now := ruleSources{users: users}
+	if r.shard.config.RuleFilesVersion != nil {
+		now.files = r.shard.config.RuleFilesVersion()
+	}
+	for _, p := range r.proposals(version, now) {
 		if r.shard.commit(ctx, p) != nil { // the next call repeats it
 			return
 		}
 	}
+	r.sources = now
 	r.committed.Store(version)
 }
 
@@ -57,15 +66,24 @@ func (r *rulesFollower) version() uint64 {
 	return r.shard.config.RulesVersion()
 }
 
-func (r *rulesFollower) proposals(version uint64) (list []*shoalpb.Proposal) {
+// proposals brings the shard to a version of the rules, which is that of now or an older one.
+func (r *rulesFollower) proposals(version uint64, now ruleSources) (list []*shoalpb.Proposal) {
 	var have uint64
-	var queues []*shoalpb.QueueRules
+	var outdated []shard.OutdatedQueue
 	r.shard.replica.Read(func(m *Machine) {
-		if have = m.RulesVersion(); version != 0 && r.shard.view.Features().Shortages && r.shard.config.ReceiveRules != nil {
-			queues = m.OutdatedRules(version)
+		if have = m.RulesVersion(); version != 0 && r.shard.view.Features().Shortages && r.shard.config.ReceiveRights != nil {
+			if r.sources.users == nil && have == version { // a former leader has done it
+				r.sources = now
+			}
+			outdated = m.OutdatedRules(version, now.changesSince(r.sources))
 		}
 	})
-	queues = slices.DeleteFunc(queues, func(q *shoalpb.QueueRules) bool { return !r.renew(q) })
+	var queues []*shoalpb.QueueRules
+	for _, q := range outdated {
+		if u := r.update(q, version); u != nil {
+			queues = append(queues, u)
+		}
+	}
 	for page := range slices.Chunk(queues, maxUpdatedQueues) {
 		list = append(list, &shoalpb.Proposal{RulesUpdate: &shoalpb.RulesUpdate{Version: version, Queues: page}})
 	}
@@ -75,14 +93,53 @@ func (r *rulesFollower) proposals(version uint64) (list []*shoalpb.Proposal) {
 	return list
 }
 
-// renew gives q the present rules of its client, and reports whether this node knows them.
-func (r *rulesFollower) renew(q *shoalpb.QueueRules) bool {
+// update returns nil if this node cannot know the client's rights, or if the queue needs nothing.
+func (r *rulesFollower) update(q shard.OutdatedQueue, version uint64) *shoalpb.QueueRules {
+	u := &shoalpb.QueueRules{Client: q.Client, Receiver: q.Receiver, Hash: q.Hash}
 	if q.Receiver.IsGranted {
-		return true
+		return u
 	}
-	rules, isKnown := r.shard.config.ReceiveRules(q.Client, q.Receiver)
-	if hash := shoalpb.HashReceiveRules(rules); hash != q.Hash {
-		q.Hash, q.Rules = hash, rules
+	rights, isKnown := r.shard.config.ReceiveRights(q.Client, q.Receiver, q.Subscriptions)
+	if !isKnown {
+		return nil
 	}
-	return isKnown
+	u.Hash = shoalpb.HashReceiveRules(rights.Rules)
+	switch {
+	case !q.MayHaveChanged:
+		if u.Hash != q.Hash {
+			u.Rules = rights.Rules
+		}
+	case !rights.DeniesSome:
+		u.Replaces = len(q.Rules) > 0 || q.IsCutOff
+	case rights.AllowsSome:
+		if u.Replaces = u.Hash != q.Hash || u.Hash != shoalpb.HashReceiveRules(q.Rules); u.Replaces {
+			u.Rules = rights.Rules
+		}
+	case u.Hash != q.Hash || !q.IsCutOff:
+		u.IsCutOff, u.Rules = true, rights.Rules
+	}
+	if u.Replaces || u.Rules != nil || len(q.Rules) > 0 && (q.Version != version || u.Hash != q.Hash) {
+		return u
+	}
+	return nil
+}
+
+// ruleSources is what decides about the rights of all clients.
+type ruleSources struct {
+	files uint64 // Config.RuleFilesVersion
+	users *directory.Users
+}
+
+// changesSince returns whether a client may have had other rights at an earlier time. Most edits concern a few users, and must not
+// make publishers wait until the rules of a whole fleet are compiled.
+func (now ruleSources) changesSince(old ruleSources) func(*shoalpb.Receiver) bool {
+	concernsAll := old.users == nil || old.files != now.files
+	concernsSome := !concernsAll && old.users.LastEdit() != now.users.LastEdit()
+	if concernsSome {
+		concernsAll = old.users.RulesRevision() != now.users.RulesRevision() || old.users.AllowsTopics() != now.users.AllowsTopics()
+	}
+	return func(r *shoalpb.Receiver) bool {
+		user := r.Subject.GetUser()
+		return !r.IsGranted && (concernsAll || concernsSome && r.IsClusterUser && old.users.Find(user) != now.users.Find(user))
+	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
 	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard"
+	"github.com/shoalmq/shoal/cluster/internal/state/sharemove"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -43,8 +44,9 @@ type Node struct {
 // Deliver passes m to this node's transient subscribers.
 func (n *Node) Deliver(m *shoalpb.Message, picks []*shoalpb.Pick) {
 	if local := n.Local.Load(); local != nil {
+		users := n.View.Users()
 		if refused := (*local).Deliver(m, picks); refused != nil {
-			n.passToOtherMembers(refused, m)
+			n.passToOtherMembers(refused, m, users.LastEdit())
 		}
 	}
 }
@@ -100,15 +102,29 @@ type space interface {
 }
 
 // passToOtherMembers looks for other members of Shared Subscriptions, because no transient member on this
-// node may receive m. m may be valid only during the call.
-func (n *Node) passToOtherMembers(picks []*shoalpb.Pick, m *shoalpb.Message) {
+// node may receive m. m may be valid only during the call. askedAt is the last edit of the rules before the members were asked.
+func (n *Node) passToOtherMembers(picks []*shoalpb.Pick, m *shoalpb.Message, askedAt uint64) {
 	here := &shoalpb.Target{Node: n.Peers.Node(), Boot: n.Boot.Load()}
 	if m.Qos == 0 {
 		m = shoalpb.Clone(m)
 	}
+	edit := n.RulesEdit()
 	for _, pick := range picks {
-		n.ToMember(shard.Without(here, pick), m)
+		if pick = sharemove.Under(edit, pick); edit == 0 || edit == askedAt {
+			pick = shard.Without(here, pick)
+		} else { // it is not known which rules have refused it
+			pick = sharemove.Again(pick)
+		}
+		n.ToMember(pick, m)
 	}
+}
+
+// RulesEdit returns shoalpb.Pick.RulesEdit for a refusal by the present rules. It is 0 while some nodes would not pass it on.
+func (n *Node) RulesEdit() uint64 {
+	if !n.View.Features().Shortages {
+		return 0
+	}
+	return n.View.Users().AgreedLastEdit()
 }
 
 // Replays returns for each subscription where its replay of retained messages begins (see

@@ -167,7 +167,7 @@ func (m *machine) deliverPick(b **body.Body, message *shoalpb.Message, p *shoalp
 	}
 	isMoved := m.rules.MovesDropNothing && p.Stored
 	if m.rules.MarksTransientPasses && len(p.Without) > 0 && len(p.Passed) == 0 { // the entry keeps only Passed
-		p = &shoalpb.Pick{Share: p.Share, Only: p.Only, Passed: []string{someTransient}}
+		p = &shoalpb.Pick{Share: p.Share, Only: p.Only, Passed: []string{someTransient}, RulesEdit: p.RulesEdit}
 	}
 	if m.eff != nil && message != nil {
 		m.filters.noteTaker(p.Share, message.Topic, sub)

@@ -17,6 +17,9 @@ func TestPickText(t *testing.T) {
 		if got := PickOf(queue.PickText(p)); !proto.Equal(got, p) {
 			t.Errorf("%v came back as %v", p, got)
 		}
+		if p.RulesEdit = 17; len(p.Passed) > 0 && !proto.Equal(PickOf(queue.PickText(p)), p) {
+			t.Errorf("%v came back as %v", p, PickOf(queue.PickText(p)))
+		}
 	}
 }
 

@@ -32,10 +32,14 @@ func (m *machine) applyAck(s *session, c *shoalpb.Ack) *shoalpb.Answer {
 		}
 	}
 	hasReturned := false
-	for _, seq := range c.Passed {
+	for i, seq := range c.Passed {
+		var edit uint64
+		if i < len(c.PassedEdits) {
+			edit = c.PassedEdits[i]
+		}
 		if r := h.FindSent(seq); r != nil {
 			hasReturned = hasReturned || h.HasLeft(r.From)
-			m.finishForbidden(s, seq, r)
+			m.finishForbidden(s, seq, r, edit)
 		}
 	}
 	for _, seq := range c.Denied {

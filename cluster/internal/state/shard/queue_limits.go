@@ -4,6 +4,7 @@ import (
 	"math"
 
 	mqtt "github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/backlog"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -76,11 +77,30 @@ func (m *machine) applyRulesUpdate(c *shoalpb.RulesUpdate) {
 	m.noteRoomMoved() // stops have the rules
 }
 
-// OutdatedRules returns the queues whose receive rules lack a version and can be renewed, without the rules.
-func (m *machine) OutdatedRules(version uint64) (list []*shoalpb.QueueRules) {
+// OutdatedQueue is a queue whose receive rules the leader has to check.
+type OutdatedQueue struct {
+	Client string
+	backlog.KnownRules
+	// MayHaveChanged is the answer about its receiver. Subscriptions, with their filters and QoS, are set only then.
+	MayHaveChanged bool
+	Subscriptions  []*shoalpb.Subscription
+}
+
+// OutdatedRules returns the queues whose receive rules lack a version, and those whose clients' rights may have changed. It leaves
+// out those that cannot be renewed.
+func (m *machine) OutdatedRules(version uint64, mayHaveChanged func(*shoalpb.Receiver) bool) (list []OutdatedQueue) {
 	for client, s := range m.sessions.byClient {
-		if receiver, hash := s.queue.OutdatedRules(version); receiver != nil {
-			list = append(list, &shoalpb.QueueRules{Client: client, Receiver: receiver, Hash: hash})
+		q := OutdatedQueue{Client: client, KnownRules: s.queue.KnownRules()}
+		if q.Receiver == nil {
+			continue
+		}
+		if q.MayHaveChanged = mayHaveChanged(q.Receiver); q.MayHaveChanged {
+			for _, sub := range s.subs {
+				q.Subscriptions = append(q.Subscriptions, &shoalpb.Subscription{Filter: sub.filter.name, Qos: uint32(sub.options.qos())})
+			}
+		}
+		if q.MayHaveChanged || len(q.Rules) > 0 && q.Version != version {
+			list = append(list, q)
 		}
 	}
 	return list

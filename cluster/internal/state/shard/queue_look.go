@@ -96,10 +96,10 @@ func (m *machine) Blocking() (list []*shoalpb.Starved) {
 		if s == nil || !m.queues.IsBlocking(m.handle(s)) {
 			continue
 		}
-		one := &shoalpb.Starved{Client: client, Blocks: true}
+		one := &shoalpb.Starved{Client: client, Blocks: true, Rules: m.fillingRules(s)}
 		for _, name := range m.fillingFilters(s) {
 			if !named[name] {
-				named[name], one.Filters = true, append(one.Filters, name)
+				named[name], one.Filters = len(one.Rules) == 0, append(one.Filters, name)
 			}
 		}
 		if len(one.Filters) > 0 || s.attached() { // a connected client may be a publisher, too

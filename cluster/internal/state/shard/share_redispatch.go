@@ -121,8 +121,8 @@ func (m *machine) redispatchSent(s *session, share string, limit int) {
 
 // finishForbidden finishes an entry that the access rules forbid its client to receive, or whose Shared Subscription
 // the client has left. An entry of a Shared Subscription goes to another member, unless it has QoS 2 and a former
-// connection may have sent it ([MQTT-4.8.2-4]).
-func (m *machine) finishForbidden(s *session, seq uint64, r *queue.Ref) {
+// connection may have sent it ([MQTT-4.8.2-4]). edit is that of sharemove.Under.
+func (m *machine) finishForbidden(s *session, seq uint64, r *queue.Ref, edit uint64) {
 	h := m.handle(s)
 	begun := r.Flag.QoS() == 2 && (seq <= s.queue.OpenSentHi() || r.Flag&queue.Released != 0)
 	if !r.From.IsShared() || begun || r.Body.IsExpired(m.now.Clock) {
@@ -135,7 +135,7 @@ func (m *machine) finishForbidden(s *session, seq uint64, r *queue.Ref) {
 	}
 	b, p := r.Body, m.pickOfEntry(s, r)
 	if !m.rules.LeaversMayReturn || !h.HasLeft(r.From) {
-		p = queue.PassedBy(s.client, p)
+		p = queue.PassedBy(s.client, sharemove.Under(edit, p))
 	} else if p.Stored && !r.From.WasPassed() { // it may be forbidden, so it comes back only once
 		p.Home = homeOf(s, r)
 		p.Home.Passed = true

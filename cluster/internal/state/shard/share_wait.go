@@ -63,7 +63,7 @@ func (m *machine) keep(b **body.Body, message *shoalpb.Message, p *shoalpb.Pick)
 		m.queues.RaisePolicy(m.handle(s), p.Policy)
 	}
 	if len(p.Passed) == 0 && (len(p.Without) > 0 || home.GetPassed()) {
-		p = &shoalpb.Pick{Share: p.Share, Passed: []string{someTransient}}
+		p = &shoalpb.Pick{Share: p.Share, Passed: []string{someTransient}, RulesEdit: p.RulesEdit}
 	}
 	found := match{session: s, from: &queue.Origin{IDs: home.GetIdentifiers(), Share: queue.PickText(p)}, qos: qos, retain: home.GetRetain()}
 	found.isMoved = m.rules.MovesDropNothing

@@ -61,10 +61,11 @@ func TestUnsureQueueDropsNothingAsDenied(t *testing.T) {
 	}
 
 	f = f.restored(memRows{})
-	update := f.m.OutdatedRules(9)
+	outdated := func() []OutdatedQueue { return f.m.OutdatedRules(9, func(*shoalpb.Receiver) bool { return false }) }
+	before, update := outdated(), []*shoalpb.QueueRules{{Client: "a", Receiver: stamp.Receiver, Hash: stamp.Hash}}
 	f.propose(&shoalpb.Proposal{RulesUpdate: &shoalpb.RulesUpdate{Version: 9, Queues: update}})
-	if len(update) != 1 || f.m.OutdatedRules(9) != nil {
-		t.Errorf("%v were outdated, and %v still are", update, f.m.OutdatedRules(9))
+	if len(before) != 1 || outdated() != nil {
+		t.Errorf("%v were outdated, and %v still are", before, outdated())
 	}
 }
 

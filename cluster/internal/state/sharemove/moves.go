@@ -22,7 +22,18 @@ const (
 func Again(p *shoalpb.Pick) *shoalpb.Pick {
 	return &shoalpb.Pick{
 		Share: p.Share, Only: true, Passed: p.Passed, Without: p.Without, Stored: p.Stored, Home: p.Home, Owner: p.Owner, Policy: p.Policy,
+		RulesEdit: p.RulesEdit,
 	}
+}
+
+// Under returns the pick to which a refusal under this edit of the cluster's rules is added. It forgets the refusals under another
+// edit, because those members may have the right now. All nodes soon have the same edit, so the search for a member still ends.
+func Under(edit uint64, p *shoalpb.Pick) *shoalpb.Pick {
+	if p.RulesEdit != edit {
+		p = Again(p)
+		p.Passed, p.Without, p.RulesEdit = nil, nil, edit
+	}
+	return p
 }
 
 // WasRefused reports whether some members may not receive the message of a pick.

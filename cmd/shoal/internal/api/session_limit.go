@@ -23,7 +23,7 @@ func limitSessions(r *request, b types.SessionLimit) (types.SessionsLimited, err
 	case !utf8.ValidString(b.Client):
 		refusal = fmt.Sprintf("the name %q is not UTF-8", b.Client)
 	case b.QueueOverflow != "" && b.QueueOverflow != "auto" && b.QueueOverflow != "drop-oldest" && b.QueueOverflow != "drop-new":
-		// With the others, a client needs the right to all that its filters match, which only SUBSCRIBE checks.
+		// The command makes room. The others would stop publishers.
 		refusal = fmt.Sprintf("queue_overflow %q: want auto, drop-oldest or drop-new", b.QueueOverflow)
 	case c.Messages == nil && c.Bytes == nil && c.Policy == nil:
 		refusal = "want max_queued_messages, max_queued_bytes or queue_overflow"

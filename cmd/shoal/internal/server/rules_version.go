@@ -8,9 +8,15 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// rulesVersion is cluster.Config.RulesVersion. It covers the rule files of the node and its listeners, and the users of the
-// cluster with their rules. It is 0 if there are no rules.
-func (s *Server) rulesVersion() uint64 {
+// rulesVersion is cluster.Config.RulesVersion. It covers the rule files, and the users of the cluster with their rules. It is 0 if
+// there are no rules.
+func (s *Server) rulesVersion() uint64 { return s.hashRules(true) }
+
+// ruleFilesVersion is cluster.Config.RuleFilesVersion.
+func (s *Server) ruleFilesVersion() uint64 { return s.hashRules(false) }
+
+// hashRules covers the rule files of the node and its listeners.
+func (s *Server) hashRules(withUsers bool) uint64 {
 	if !s.isOpen.Load() {
 		return 0
 	}
@@ -30,14 +36,16 @@ func (s *Server) rulesVersion() uint64 {
 	if !hasRules {
 		return 0
 	}
-	hash.Write(binary.BigEndian.AppendUint64(nil, s.node.Users().LastEdit()))
+	if withUsers {
+		hash.Write(binary.BigEndian.AppendUint64(nil, s.node.Users().LastEdit()))
+	}
 	return hash.Sum64() | 1
 }
 
-// receiveRules is cluster.Config.ReceiveRules.
-func (s *Server) receiveRules(client string, r *shoalpb.Receiver) (rules []*shoalpb.ReceiveRule, isKnown bool) {
+// receiveRights is cluster.Config.ReceiveRights.
+func (s *Server) receiveRights(client string, r *shoalpb.Receiver, subs []*shoalpb.Subscription) (_ shoalpb.ReceiveRights, isKnown bool) {
 	if !s.isOpen.Load() {
-		return nil, false
+		return shoalpb.ReceiveRights{}, false
 	}
-	return s.users.ReceiveRules(client, r)
+	return s.users.ReceiveRights(client, r, subs)
 }

@@ -142,7 +142,7 @@ func (s *Server) open() (err error) {
 	}
 	c := s.clusterConfig(memory)
 	c.Events, c.RulesVersion, c.DeniesWill = b.Events, b.RulesVersion, s.access.deniesWill
-	c.ReceiveRules, c.StoredLimits = s.receiveRules, s.storedLimits.QueueLimits
+	c.RuleFilesVersion, c.ReceiveRights, c.StoredLimits = s.ruleFilesVersion, s.receiveRights, s.storedLimits.QueueLimits
 	if s.node, err = cluster.Open(c); err != nil {
 		return err
 	}

@@ -4,16 +4,18 @@ import (
 	"slices"
 
 	"github.com/shoalmq/shoal/broker"
+	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/topic"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// ReceiveRules is cluster.Config.ReceiveRules. This node cannot know the rules of a listener that it lacks.
-func (s *Service) ReceiveRules(client string, r *shoalpb.Receiver) (rules []*shoalpb.ReceiveRule, isKnown bool) {
+// ReceiveRights is cluster.Config.ReceiveRights. This node cannot know the rules of a listener that it lacks.
+func (s *Service) ReceiveRights(client string, r *shoalpb.Receiver, subs []*shoalpb.Subscription) (rights shoalpb.ReceiveRights, isKnown bool) {
 	i := slices.IndexFunc(s.Listeners, func(at Listener) bool { return at.Name == r.Subject.Listener })
 	if i < 0 {
-		return nil, false
+		return rights, false
 	}
-	nothing := []*shoalpb.ReceiveRule{{}}
+	nothing := shoalpb.ReceiveRights{Rules: []*shoalpb.ReceiveRule{{}}, DeniesSome: len(subs) > 0}
 	all, c := s.Logins.Cluster.Users(), broker.ClientOf(r.Subject, client)
 	if r.IsClusterUser {
 		user := all.Find(r.Subject.User).Decode()
@@ -27,8 +29,18 @@ func (s *Service) ReceiveRules(client string, r *shoalpb.Receiver) (rules []*sho
 	if err != nil || !exists {
 		return nothing, true
 	}
-	if permissions != nil {
-		rules = broker.EncodeReceiveRules(broker.MountPermissions(permissions, ns).ReceiveRules("#"))
+	if permissions = broker.MountPermissions(permissions, ns); permissions == nil {
+		return rights, true
 	}
-	return rules, true
+	list := permissions.ReceiveRules("#")
+	for _, sub := range subs {
+		_, filter, isShared, _ := topic.ParseShare(sub.Filter) // it was valid at SUBSCRIBE
+		own := permissions.ReceiveRules(filter)
+		if own != nil && !isShared {
+			list, rights.DeniesSome = own, true // "#" leaves out the topics that begin with $
+		}
+		rights.AllowsSome = rights.AllowsSome || sub.Qos > 0 && (own == nil || permissions.Subscribe(filter, packet.QoS(sub.Qos), false))
+	}
+	rights.Rules = broker.EncodeReceiveRules(list)
+	return rights, true
 }

@@ -152,9 +152,6 @@ func TestDeniedMessagesCostNoAllowedOne(t *testing.T) {
 				skipIfShort(t)
 			}
 			forEachPolicy(t, func(t *testing.T, policy string) {
-				if !strings.Contains(policy, "drop") { // the other policies refuse such a subscription
-					return
-				}
 				p, _ := startTrackers(t, tc.clients, tc.limit, policy)
 				phone := connectReader(p, packet.V5, mqtttest.ID("phone"))
 				for _, part := range []int{(tc.allowed + 1) / 2, tc.allowed / 2} {

@@ -76,12 +76,13 @@ func TestNewRuleHoldsForLongQueue(t *testing.T) {
 		w := startWideFilter(t, "")
 		w.publish("plant/a", long)
 		time.Sleep(2 * time.Second)
+		w.load(t, "other") // what comes while the client may read nothing is kept
+		w.publish("plant/a", 100)
+		w.load(t, "plant/a")
 		w.nodes[2].says("rule add --user ann allow subscribe plant/b")
 		w.publish("plant/b", 200)
-		w.load(t, "plant/c") // what the rules deny for a while is kept
-		w.publish("plant/c", 100)
-		w.publish("plant/a", 100)
 		w.load(t, "plant/a, plant/c")
+		w.publish("plant/c", 100)
 		w.expect(t, map[string]int{"plant/a": long + 100, "plant/b": 200, "plant/c": 100})
 	})
 }

@@ -342,7 +342,11 @@ func RulesStamp(s *shoalpb.RulesStamp) error {
 	if s == nil {
 		return nil
 	}
-	return errors.Join(Known(s), checkReceiver(s.Receiver))
+	err := errors.Join(Known(s), checkReceiver(s.Receiver))
+	for _, r := range s.LaterRules {
+		err = errors.Join(err, Known(r))
+	}
+	return err
 }
 
 func checkReceiver(r *shoalpb.Receiver) error {

@@ -3,6 +3,7 @@ package queue
 import (
 	"encoding/binary"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/body"
@@ -162,9 +163,12 @@ func (o *Origin) WasPassed() bool { return o != nil && strings.Contains(o.Share,
 // Queues, rows and feeds keep the Pick of an entry as a text: the Shared Subscription, then
 // each member that passed the entry on, with a U+0000 before it, which no MQTT string
 // contains. The targets are not kept: a target without a member is found again at the next
-// step.
+// step. If the Pick has a RulesEdit, three U+0000 and that number follow.
 
-const passedSeparator = "\x00"
+const (
+	passedSeparator = "\x00"
+	editSeparator   = "\x00\x00\x00" // a member may be "", but never two in a row
+)
 
 const (
 	// MaxPassed is how many members may pass on a message of a Shared Subscription before
@@ -182,7 +186,11 @@ func PickText(p *shoalpb.Pick) string {
 	if len(p.Passed) == 0 {
 		return p.Share
 	}
-	return p.Share + passedSeparator + strings.Join(p.Passed, passedSeparator)
+	text := p.Share + passedSeparator + strings.Join(p.Passed, passedSeparator)
+	if p.RulesEdit != 0 {
+		text += editSeparator + strconv.FormatUint(p.RulesEdit, 10)
+	}
+	return text
 }
 
 // PickOf returns the pick for a text. It selects a single member.
@@ -190,7 +198,9 @@ func PickOf(text string) *shoalpb.Pick {
 	share, passed, some := strings.Cut(text, passedSeparator)
 	p := &shoalpb.Pick{Share: share, Only: true}
 	if some {
+		passed, edit, _ := strings.CutLast(passed, editSeparator)
 		p.Passed = strings.Split(passed, passedSeparator)
+		p.RulesEdit, _ = strconv.ParseUint(edit, 10, 64) // 0 if there is none
 	}
 	return p
 }

@@ -21,7 +21,7 @@ type Queue struct {
 type more struct {
 	limits *Limits // never nil
 	tail   *tail   // nil if all messages are in the head
-	denial *denial // nil if the client was never known to be denied anything
+	denial *denial // nil if no access rules are known to apply to the client
 	// laterLimits is nil unless limits are those of an operator: see limits_operator.go.
 	laterLimits *Limits
 	expiry      expiryBound

@@ -18,6 +18,8 @@ import (
 // denial is what a queue knows of its client's access rules.
 type denial struct {
 	rules []*shoalpb.ReceiveRule // immutable
+	// laterRules are those of shoalpb.RulesStamp. They are immutable.
+	laterRules []*shoalpb.ReceiveRule
 	// version and hash are those of shoalpb.RulesStamp. Both are 0 for rules from before format 18.
 	version, hash uint64
 	// receiver is nil if the leader cannot find the client's rules. It is immutable.
@@ -71,8 +73,11 @@ func (q *Queue) setReceiveRules(rules []*shoalpb.ReceiveRule) {
 
 // Subscribed tells a queue what its client may receive of a subscription that is not shared.
 func (st *Store) Subscribed(h Handle, sub *shoalpb.Subscription) {
-	rules := sub.ReceiveRules
-	if known := h.ReceiveRules(); len(rules) == 0 && len(known) > 0 { // all of it is allowed, whatever was before
+	rules, known := sub.ReceiveRules, h.ReceiveRules()
+	if d := h.denial(); d != nil && d.laterRules != nil {
+		known = d.laterRules
+	}
+	if len(rules) == 0 && len(known) > 0 { // all of it is allowed, whatever was before
 		rules = slices.DeleteFunc(slices.Clone(known), func(r *shoalpb.ReceiveRule) bool { return r.Filter == sub.Filter })
 		rules = slices.Insert(rules, 0, &shoalpb.ReceiveRule{Filter: sub.Filter, Allow: true})
 	} else if len(rules) == 0 {
@@ -85,6 +90,7 @@ func (st *Store) Subscribed(h Handle, sub *shoalpb.Subscription) {
 		return
 	}
 	st.touch(h)
+	h.setLaterRules(nil)
 	if h.setReceiveRules(rules); sub.RulesStamp != nil {
 		old := h.stamp()
 		st.setStamp(h, sub.RulesStamp.Version, sub.RulesStamp.Hash, old.GetHasOldMarks() || old.GetHash() != sub.RulesStamp.Hash && h.mayHaveMarks())

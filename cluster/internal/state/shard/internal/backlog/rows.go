@@ -59,6 +59,7 @@ func (st *Store) Restore(h Handle, segments *queue.Restorer, key string, row *sh
 	h.setLoan(row.Loan, row.LoanEnded)
 	h.restoreStamp(row.RulesStamp)
 	h.setReceiver(row.RulesStamp.GetReceiver())
+	h.setLaterRules(row.RulesStamp.GetLaterRules())
 	st.restoreLaterLimits(h, row.LaterLimits)
 	st.Charge(h, 1)
 	st.listUnknown(h)
@@ -111,6 +112,7 @@ func (st *Store) Continue(h Handle, row *shoalpb.SessionRow) {
 	if s := row.RulesStamp; s != nil {
 		st.setStamp(h, s.Version, s.Hash, s.HasOldMarks)
 		h.setReceiver(s.Receiver)
+		h.setLaterRules(s.LaterRules)
 	}
 	st.restoreLaterLimits(h, row.LaterLimits)
 	h.head.Continue(row.NextSeq, row.SentHi, row.UnseenSeq)

@@ -8,15 +8,30 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// This file lets a queue's receive rules follow the access rules. Between two subscriptions they only widen: a message
-// is marked if it was denied all the time. So a rule that is removed by mistake costs no message.
+// This file lets a queue's receive rules follow the access rules. When the rights of its client change, the queue gets the new ones.
+// In two cases its rules only widen, so that it marks no message that the client could still want:
+//
+//   - The client may read none of its subscriptions. Probably a rule is missing, and the queue has no allowed messages to protect.
+//   - The client has brought other rights than the leader finds. Its node may have a newer rule file.
 
-// OutdatedRules returns the client's receiver and the hash of its rules, unless these have this version or cannot be renewed.
-func (q *Queue) OutdatedRules(version uint64) (_ *shoalpb.Receiver, hash uint64) {
-	if d := q.denial(); d != nil && len(d.rules) > 0 && d.version != version {
-		return d.receiver, d.hash
+// KnownRules is what a queue knows of the rights of its client.
+type KnownRules struct {
+	// Receiver is nil if the leader cannot find the rights.
+	Receiver *shoalpb.Receiver
+	// Version and Hash are those of shoalpb.RulesStamp.
+	Version, Hash uint64
+	// Rules mark new messages. They are immutable.
+	Rules []*shoalpb.ReceiveRule
+	// IsCutOff is that of the last shoalpb.QueueRules, unless the client has subscribed since.
+	IsCutOff bool
+}
+
+// KnownRules returns the zero value if the queue knows nothing.
+func (q *Queue) KnownRules() KnownRules {
+	if d := q.denial(); d != nil {
+		return KnownRules{d.receiver, d.version, d.hash, d.rules, d.laterRules != nil}
 	}
-	return nil, 0
+	return KnownRules{}
 }
 
 // UpdateRules must follow SetRulesVersion.
@@ -25,10 +40,28 @@ func (st *Store) UpdateRules(h Handle, u *shoalpb.QueueRules) {
 	if d == nil || d.receiver == nil || u.Hash == 0 || !proto.Equal(d.receiver, u.Receiver) {
 		return
 	}
-	if st.touch(h); u.Hash != d.hash {
-		h.setReceiveRules(widen(d.rules, u.Rules))
+	st.touch(h)
+	rules, later := d.rules, d.laterRules
+	switch {
+	case u.Replaces:
+		rules, later = u.Rules, nil
+	case u.IsCutOff:
+		rules, later = widen(d.rules, u.Rules), u.Rules
+	case u.Hash != d.hash:
+		rules, later = widen(d.rules, u.Rules), nil
 	}
+	h.setReceiveRules(rules)
+	h.setLaterRules(later)
 	st.setStamp(h, st.rulesVersion, u.Hash, d.hasOldMarks)
+}
+
+// setLaterRules must follow setStamp or restoreStamp.
+func (q *Queue) setLaterRules(rules []*shoalpb.ReceiveRule) {
+	if d := q.denial(); d != nil && d.hash != 0 {
+		if d.laterRules = rules; len(rules) == 0 {
+			d.laterRules = nil
+		}
+	}
 }
 
 // widen returns rules that allow at least what either list allows.

@@ -57,7 +57,9 @@ func (q *Queue) countSpare() {
 // stamp returns nil if the queue has none.
 func (q *Queue) stamp() *shoalpb.RulesStamp {
 	if d := q.denial(); d != nil && d.hash != 0 {
-		return &shoalpb.RulesStamp{Version: d.version, Hash: d.hash, Holds: d.holds, HasOldMarks: d.hasOldMarks, Receiver: d.receiver}
+		return &shoalpb.RulesStamp{
+			Version: d.version, Hash: d.hash, Holds: d.holds, HasOldMarks: d.hasOldMarks, Receiver: d.receiver, LaterRules: d.laterRules,
+		}
 	}
 	return nil
 }
@@ -101,6 +103,9 @@ func (st *Store) checkStamp(h Handle, s *shoalpb.RulesStamp) {
 	receiver := s.GetReceiver()
 	switch d := h.denial(); {
 	case d == nil:
+		if receiver != nil && !receiver.IsGranted && s.Hash != 0 { // a later rule may take some of its topics away
+			st.setStamp(h, s.Version, s.Hash, h.mayHaveMarks())
+		}
 	case d.hash == 0: // the rules are from before format 18
 		if s != nil && s.Hash == shoalpb.HashReceiveRules(d.rules) {
 			st.setStamp(h, s.Version, s.Hash, h.mayHaveMarks())
