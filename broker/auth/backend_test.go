@@ -285,6 +285,9 @@ func keySet(t testing.TB, keys ...jose.JSONWebKey) string {
 // TestRemoteKeys: an issuer that is up, rotates, is ill and comes back.
 func TestRemoteKeys(t *testing.T) {
 	issuer := newBackend(t)
+	// net/http repeats a request on each kept connection that is cut, and how many it keeps is a race: a connection returns
+	// to the pool in the background. Without any, a fetch is one request.
+	issuer.Config.SetKeepAlivesEnabled(false)
 	now := &clock{at: today}
 	rsaKey, ecKey := issuerKeys()[jose.RS256], issuerKeys()[jose.ES256]
 	one := jose.JSONWebKey{Key: rsaKey.Public(), KeyID: "1", Use: "sig", Algorithm: "RS256"}
@@ -317,8 +320,7 @@ func TestRemoteKeys(t *testing.T) {
 		case err != nil && who != nil:
 			t.Errorf("%s: both %+v and %v", what, who, err)
 		}
-		// net/http asks again when a connection that it kept is cut.
-		if got := issuer.asked.Load() - before; got < requests || got > 2*requests {
+		if got := issuer.asked.Load() - before; got != requests {
 			t.Errorf("%s: %d requests", what, got)
 		}
 	}
