@@ -3,6 +3,7 @@ package shoalpb
 import (
 	"bytes"
 	"fmt"
+	"math"
 	"slices"
 
 	"google.golang.org/protobuf/encoding/protowire"
@@ -28,6 +29,7 @@ var wireTypes = map[protoreflect.Kind]protowire.Type{
 	protoreflect.Uint64Kind:  protowire.VarintType,
 	protoreflect.Int64Kind:   protowire.VarintType,
 	protoreflect.Fixed64Kind: protowire.Fixed64Type,
+	protoreflect.DoubleKind:  protowire.Fixed64Type,
 	protoreflect.StringKind:  protowire.BytesType,
 	protoreflect.BytesKind:   protowire.BytesType,
 	protoreflect.MessageKind: protowire.BytesType,
@@ -82,6 +84,8 @@ func appendValue(b []byte, f protoreflect.FieldDescriptor, v protoreflect.Value)
 		return protowire.AppendVarint(b, uint64(v.Int())), nil
 	case protoreflect.Fixed64Kind:
 		return protowire.AppendFixed64(b, v.Uint()), nil
+	case protoreflect.DoubleKind:
+		return protowire.AppendFixed64(b, math.Float64bits(v.Float())), nil
 	case protoreflect.StringKind:
 		return protowire.AppendString(b, v.String()), nil
 	case protoreflect.BytesKind:
@@ -153,6 +157,8 @@ func consumeValue(r protoreflect.Message, f protoreflect.FieldDescriptor, data [
 		v = protoreflect.ValueOfUint64(number)
 	case protoreflect.Int64Kind:
 		v = protoreflect.ValueOfInt64(int64(number))
+	case protoreflect.DoubleKind:
+		v = protoreflect.ValueOfFloat64(math.Float64frombits(number))
 	case protoreflect.StringKind:
 		v = protoreflect.ValueOfString(string(content))
 	case protoreflect.BytesKind:

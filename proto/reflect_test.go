@@ -42,6 +42,8 @@ func fill(m protoreflect.Message, text string, depth int) {
 				return protoreflect.ValueOf(int32(-1 - i))
 			case int64:
 				return protoreflect.ValueOf(int64(-1 - i))
+			case float64:
+				return protoreflect.ValueOf(0.5 + float64(i))
 			case string:
 				return protoreflect.ValueOf(text)
 			case []byte:
