@@ -19,7 +19,9 @@ import (
 
 const (
 	// TenantPrefix, a tenant's name and a slash begin its Client Identifiers and its topics with $.
-	TenantPrefix = "$tenant/"
+	TenantPrefix = TenantLevel + separator
+	// TenantLevel is the first level of these topics.
+	TenantLevel = "$tenant"
 
 	// MaxTenantBytes bounds the name of a tenant.
 	MaxTenantBytes = 64

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/outbox"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/presence"
@@ -152,7 +153,7 @@ func (x *recorder) retained(_, v []byte) error {
 	if err != nil {
 		return err
 	}
-	if strings.HasPrefix(m.Topic, "$SYS/") {
+	if _, own := topic.SplitTenant(m.Topic); strings.HasPrefix(own, "$SYS/") {
 		return nil // these topics describe the old cluster
 	}
 	x.counts.Retained++

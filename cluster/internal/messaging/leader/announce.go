@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync/atomic"
 
+	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/presence"
 	"github.com/shoalmq/shoal/cluster/task"
@@ -74,7 +75,7 @@ func (a *announcer) announce(ctx context.Context) (more bool) {
 // round, so that subscribers do not get too many messages at once.
 func (a *announcer) findTargets(list []*shoalpb.ClientStatus) (runs []*shoalpb.AnnounceRun, left int) {
 	subscribed := false
-	a.shard.view.Read(func(d *routing.Machine) { subscribed = d.HasRoutes("$SYS") })
+	a.shard.view.Read(func(d *routing.Machine) { subscribed = d.HasRoutes("$SYS") || d.HasRoutes(topic.TenantLevel) })
 	if !subscribed {
 		return []*shoalpb.AnnounceRun{{Count: uint32(len(list))}}, 0
 	}

@@ -48,7 +48,6 @@ func openAccessControl(c *config.Config, log *slog.Logger, w *filewatch.Watcher,
 	if ac.usesClusterUsers() { // all listeners share user names and sessions
 		b.Guard = ac.logins
 	}
-	b.Tenants = ac.logins
 	return ac, nil
 }
 

@@ -147,7 +147,7 @@ func (s *Server) open() (err error) {
 		return err
 	}
 	s.openLocalToken()
-	s.access.logins.Cluster = s.node
+	s.access.logins.Cluster, b.Tenants = s.node, s.access.logins
 	s.storedLimits.Users, b.Store = s.node.Users, &s.storedLimits
 	s.applySessionOwner(&b)
 	if s.config.AdvertiseMQTT != "" {
