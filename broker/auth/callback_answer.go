@@ -121,6 +121,9 @@ func parseAnswer(data []byte) (*answer, error) {
 	return a, nil
 }
 
+// tenantAttribute is the attribute of a client with which EMQX names its namespace.
+const tenantAttribute = "tns"
+
 // identity returns the Identity for an answer that allows the client.
 func (b *Callback) identity(a *answer, c *access.Credentials) (who *access.Identity, err error) {
 	who = &access.Identity{By: "http", Username: c.Username, ClientID: cmp.Or(a.ClientID, a.ClientIDOverride), Groups: a.Groups}
@@ -133,6 +136,12 @@ func (b *Callback) identity(a *answer, c *access.Credentials) (who *access.Ident
 	if len(a.Attributes) > 0 {
 		if who.Claims, err = textClaims(a.Attributes); err != nil {
 			return nil, fmt.Errorf("http: client_attrs of the response: want %d at most", maxClaims)
+		}
+	}
+	if tenant, has := a.Attributes[tenantAttribute]; has { // an empty one must not make the client the operator's
+		var ok bool
+		if who.Tenant, ok = asString(tenant); !ok || who.Tenant == "" {
+			return nil, fmt.Errorf("%w: client_attrs.%s of the response names no tenant", access.ErrNotAuthorized, tenantAttribute)
 		}
 	}
 	if a.ExpireAt != nil {

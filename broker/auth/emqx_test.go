@@ -226,3 +226,16 @@ func TestCopiedRequests(t *testing.T) {
 		t.Errorf("a question without its topic: %v", err)
 	}
 }
+
+func TestAnswerNamesTenant(t *testing.T) {
+	for attributes, want := range map[string]string{`{"tns":"acme"}`: "acme", `{"tns":17}`: "17", `{"tenant":"acme"}`: ""} {
+		if who, err := answered(t, sayJSON(`{"result":"allow","is_superuser":true,"client_attrs":`+attributes+`}`)); err != nil || who.Tenant != want {
+			t.Errorf("%s: %+v, %v; want the tenant %q", attributes, who, err, want)
+		}
+	}
+	for _, tenant := range []string{`""`, `null`, `["acme"]`} {
+		if who, err := answered(t, sayJSON(`{"result":"allow","client_attrs":{"tns":`+tenant+`}}`)); err == nil {
+			t.Errorf("tns %s admits %+v", tenant, who)
+		}
+	}
+}

@@ -39,6 +39,8 @@ type JWTConfig struct {
 	// ClientIDClaim, if not empty, is the claim with the Client Identifier. It applies if the
 	// client sent none in CONNECT. A CONNECT with a different one is refused.
 	ClientIDClaim string
+	// TenantClaim, if not empty, is the claim with the client's tenant. A token without it is refused.
+	TenantClaim string
 	// GroupsClaim is the claim with a list of groups, or with one group.
 	GroupsClaim string
 	// ACLClaim, if not empty, is the claim with the client's permissions (grants.go). A token
@@ -201,7 +203,7 @@ func (j *JWT) identityFromClaims(c *access.Credentials, claims map[string]any, r
 	return who, nil
 }
 
-// copyNames copies user name, Client Identifier and groups from the claims.
+// copyNames copies user name, Client Identifier, tenant and groups from the claims.
 func (j *JWT) copyNames(c *access.Credentials, who *access.Identity, claims map[string]any) error {
 	var ok bool
 	if who.Username, ok = asString(claim(claims, j.config.UsernameClaim)); !ok || who.Username == "" {
@@ -214,6 +216,11 @@ func (j *JWT) copyNames(c *access.Credentials, who *access.Identity, claims map[
 		}
 		if !c.Assigned && c.ClientID != who.ClientID {
 			return fmt.Errorf("%w: the token is for another client identifier", access.ErrNotAuthorized)
+		}
+	}
+	if j.config.TenantClaim != "" {
+		if who.Tenant, ok = asString(claim(claims, j.config.TenantClaim)); !ok || who.Tenant == "" {
+			return fmt.Errorf("%w: the token has no tenant (claim %s)", access.ErrNotAuthorized, j.config.TenantClaim)
 		}
 	}
 	if j.config.GroupsClaim != "" {

@@ -150,6 +150,7 @@ type JWT struct {
 	Required        map[string]string `yaml:"required,omitempty" doc:"other claims that the token must have, with their values"`
 	UsernameClaim   string            `yaml:"username-claim,omitempty" doc:"claim with the user name; sub if missing"`
 	ClientIDClaim   string            `yaml:"client-id-claim,omitempty" doc:"claim with the Client Identifier"`
+	TenantClaim     string            `yaml:"tenant-claim,omitempty" doc:"claim with the client's tenant; a token without it is refused"`
 	GroupsClaim     string            `yaml:"groups-claim,omitempty" doc:"claim with the groups of the user, for access rules"`
 	PermissionClaim string            `yaml:"acl-claim,omitempty" doc:"claim with the client's permissions"`
 	InsecureHTTP    bool              `yaml:"insecure-http,omitempty" doc:"allow http:// beyond loopback for jwks-url; whoever can change that traffic can log in as any client"`

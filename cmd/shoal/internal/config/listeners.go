@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/shoalmq/shoal/broker/topic"
 )
 
 // Listener is an address at which clients connect.
@@ -248,6 +250,9 @@ func (l *Listener) complete() error {
 	}
 	if err := l.checkIPVersion(); err != nil {
 		return l.where.key("ip-version").errorf("%d: %w", l.IPVersion, err)
+	}
+	if err := topic.CheckTenant(l.Tenant); l.Tenant != "" && err != nil {
+		return l.where.key("tenant").errorf("%.80q: %w", l.Tenant, err)
 	}
 	setDefault(&l.Protocol, "mqtt")
 	if err := normalizeChoice(&l.Protocol, "mqtt", "ws"); err != nil {

@@ -170,7 +170,7 @@ func openJWT(t *config.JWT, log *slog.Logger, w *filewatch.Watcher, env *Env) (*
 			Remote: auth.RemoteConfig{Client: httpClient(&t.Client, t.InsecureHTTP, env), Refresh: time.Duration(t.Refresh), MaxAge: time.Duration(t.MaxAge)},
 		},
 		Issuer: t.Issuer, Audience: t.Audience, Leeway: cmp.Or(time.Duration(t.Leeway), tokenLeeway), AllowEndless: t.AllowEndless, Required: t.Required,
-		UsernameClaim: t.UsernameClaim, ClientIDClaim: t.ClientIDClaim, GroupsClaim: t.GroupsClaim, ACLClaim: t.PermissionClaim,
+		UsernameClaim: t.UsernameClaim, ClientIDClaim: t.ClientIDClaim, TenantClaim: t.TenantClaim, GroupsClaim: t.GroupsClaim, ACLClaim: t.PermissionClaim,
 	})
 	if err != nil || len(j.Files()) == 0 {
 		return j, err
