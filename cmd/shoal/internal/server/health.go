@@ -279,9 +279,13 @@ func (s *Server) listenerFacts() (list []health.Listener) {
 	c := s.config
 	hasLogins := c.Authenticates() || slices.ContainsFunc(c.AllListeners, func(l config.Listener) bool { return l.Authenticates() })
 	gaps, restricts := s.users.Gaps(), s.users.Restricts()
+	all, isCertain := s.node.CertainUsers()
 	for i, l := range s.access.listeners {
 		hasRules := l.RuleFile != "" || l.UsesCluster && restricts
 		list = append(list, health.Listener{Name: l.Name, IsOpen: c.AllListeners[i].IsOpen(), BypassesLogins: hasLogins && !hasRules})
+		if tenant := c.AllListeners[i].Tenant; isCertain && all.Tenant(tenant) == nil {
+			list[i].MissingTenant = tenant
+		}
 		for _, g := range gaps {
 			if g.Listener == l.Name {
 				list[i].Gaps = append(list[i].Gaps, health.Gap{Summary: g.Summary, Action: g.Action})

@@ -226,6 +226,8 @@ type Listener struct {
 	BypassesLogins bool `json:",omitempty"`
 	// Gaps are the access rules that do not hold there, although an operator would expect it.
 	Gaps []Gap `json:",omitempty"`
+	// MissingTenant is its tenant, if the cluster does not have that.
+	MissingTenant string `json:",omitempty"`
 }
 
 // Gap says in words which rules do not hold, and what to do.

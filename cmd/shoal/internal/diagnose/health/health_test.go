@@ -308,6 +308,7 @@ var situations = []struct {
 	{"start_would_fail", Warning, "node a would not start again: no key", func(_ *Facts, a *NodeFacts) { a.NextStart = StartFailure{"no key", noon} }},
 	{"ca_expiring", Healthy, "90 days", func(_ *Facts, a *NodeFacts) { a.Authorities = []Certificate{{"ca.crt", noon, noon.AddDate(0, 0, 90)}} }},
 	{"certificate_expiring", Warning, "3 days", func(_ *Facts, a *NodeFacts) { a.Certificates = []Certificate{{"a.crt", noon, noon.AddDate(0, 0, 3)}} }},
+	{"tenant_missing", Warning, "acme", func(_ *Facts, a *NodeFacts) { a.Listeners = []Listener{{Name: "plant", MissingTenant: "acme"}} }},
 	{"rules_bypassed", Warning, "why", func(_ *Facts, a *NodeFacts) { a.Listeners = []Listener{{Gaps: []Gap{{"why", "how"}}}} }},
 	{"listener_open", Healthy, "plant", func(_ *Facts, a *NodeFacts) { a.Listeners = []Listener{{Name: "plant", IsOpen: true}} }},
 }

@@ -335,6 +335,11 @@ var kinds = []struct {
 		see:  []string{"acl.md"},
 	},
 	{
+		name: "tenant_missing", severity: Warning, find: missingTenants,
+		when: "A listener names a tenant that does not exist, so it refuses all clients.",
+		see:  []string{"tenants.md"},
+	},
+	{
 		name: "listener_open", severity: Notice, find: openListeners,
 		when: "Other hosts can connect without credentials. It is a warning if no ACL rule limits them, so that they may do all that " +
 			"users with credentials may.",

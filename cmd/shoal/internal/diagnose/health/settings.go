@@ -108,6 +108,21 @@ func bypassedRules(f *Facts) (list []Problem) {
 	return list
 }
 
+func missingTenants(f *Facts) (list []Problem) {
+	for _, n := range f.Nodes {
+		for _, l := range n.Listeners {
+			if l.MissingTenant != "" {
+				list = merge(list, Problem{
+					subject: l.Name + " " + l.MissingTenant, Affected: []Party{{"listener", l.Name}, node(n.Node)},
+					Summary: fmt.Sprintf("Listener %s refuses all clients, because its tenant %s does not exist.", l.Name, l.MissingTenant),
+					Action:  fmt.Sprintf("Run shoal tenant add %s, or correct the listener's tenant.", l.MissingTenant),
+				})
+			}
+		}
+	}
+	return list
+}
+
 // openListeners finds listeners that admit anybody. A node opens one only if its operator has said so, so that alone needs
 // no action. It does if it makes the logins pointless.
 func openListeners(f *Facts) (list []Problem) {
