@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/shoalmq/shoal/cluster/directory"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -39,6 +40,16 @@ func (n *Node) ChangeUsers(ctx context.Context, edit func(*directory.Users) ([]*
 		}
 		return changes, err
 	})
+}
+
+// ClockLag returns how far this node's wall clock is behind the one that is furthest ahead.
+func (n *Node) ClockLag() (lag time.Duration) {
+	if offsets := n.clocks.Offsets.Load(); offsets != nil {
+		for _, ahead := range *offsets {
+			lag = max(lag, ahead)
+		}
+	}
+	return lag
 }
 
 // isRevoked reports whether a client has lost the right to its Will.

@@ -25,6 +25,9 @@ type Contents struct {
 	users position // where the users and rules begin; zero if there are none
 }
 
+// HasTenants reports whether the backup has tenants.
+func (c *Contents) HasTenants() bool { return c.Head.Format >= formatTenants }
+
 // Shard is the part of one shard.
 type Shard struct {
 	Begin *shoalpb.BackupShard

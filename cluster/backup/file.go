@@ -15,9 +15,11 @@ import (
 
 const (
 	// Format is the version of a file without tails, which older builds can read too. formatTails is that of a
-	// file with them or with definitions of connectors, and the newest that this build reads.
-	Format      = 1
-	formatTails = 2
+	// file with them or with definitions of connectors. formatTenants is that of a file with tenants, whose users an older build
+	// would make the operator's. It is the newest that this build reads.
+	Format        = 1
+	formatTails   = 2
+	formatTenants = 3
 
 	// magic shows at once if a transfer in text mode has changed the file.
 	magic = "shoal backup\r\n"
@@ -170,7 +172,7 @@ func (r *Reader) Next() (*shoalpb.BackupBlock, error) {
 	if decoded != nil {
 		return nil, fmt.Errorf("%w (block at byte %d: %w)", ErrDamaged, begin, decoded)
 	}
-	if b.Head != nil && b.Head.Format > formatTails || stream.CheckKnown(b) != nil {
+	if b.Head != nil && b.Head.Format > formatTenants || stream.CheckKnown(b) != nil {
 		return nil, ErrNewer
 	}
 	return b, nil

@@ -95,7 +95,7 @@ func TestOddBackups(t *testing.T) {
 		blocks []*shoalpb.BackupBlock
 		want   error
 	}{
-		"of a newer format":   {[]*shoalpb.BackupBlock{head(formatTails + 1), end}, ErrNewer},
+		"of a newer format":   {[]*shoalpb.BackupBlock{head(formatTenants + 1), end}, ErrNewer},
 		"without a head":      {[]*shoalpb.BackupBlock{end}, errInconsistent},
 		"without shards":      {[]*shoalpb.BackupBlock{head(Format), end}, errInconsistent},
 		"without a beginning": {[]*shoalpb.BackupBlock{head(Format), {Rows: &shoalpb.Load{}}, end}, errInconsistent},

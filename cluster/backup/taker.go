@@ -81,6 +81,7 @@ func (t *Taker) TakeWithoutHistories(ctx context.Context, w io.Writer) (*shoalpb
 // one shard to another one since the copies were made, and would be in neither.
 func (t *Taker) take(ctx context.Context, head *shoalpb.BackupHead, w io.Writer) (*shoalpb.BackupCounts, error) {
 	var out *Writer
+	first := t.Peers.View().Users()
 	for try := 1; ; try++ {
 		copies, err := t.begin(ctx)
 		if err != nil {
@@ -102,6 +103,9 @@ func (t *Taker) take(ctx context.Context, head *shoalpb.BackupHead, w io.Writer)
 					head.Format = formatTails
 				}
 			}
+			if first.CountTenants() > 0 {
+				head.Format = formatTenants
+			}
 			if out, err = NewWriter(w); err == nil {
 				err = out.Write(&shoalpb.BackupBlock{Head: head})
 			}
@@ -121,7 +125,7 @@ func (t *Taker) take(ctx context.Context, head *shoalpb.BackupHead, w io.Writer)
 		case err != nil:
 			return nil, err
 		case broken == nil:
-			if err := t.writeUsers(ctx, out, total); err != nil {
+			if err := t.writeUsers(ctx, out, first, total); err != nil {
 				return nil, err
 			}
 			return total, out.Write(&shoalpb.BackupBlock{End: &shoalpb.BackupEnd{Counts: total}})

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"strings"
 	"time"
@@ -47,9 +48,9 @@ func (c *Contents) noteConnectors(part *shoalpb.BackupUsers) {
 	}
 }
 
-// writeUsers writes all rules, limits, connectors and users, and adds them to total. Rules and limits come first, so that no
-// restored user is without them.
-func (t *Taker) writeUsers(ctx context.Context, out *Writer, total *shoalpb.BackupCounts) error {
+// writeUsers writes all tenants, rules, limits, connectors and users, and adds them to total. The users come last, so that no
+// restored one is without the rest. first is the state from before the shards were copied.
+func (t *Taker) writeUsers(ctx context.Context, out *Writer, first *directory.Users, total *shoalpb.BackupCounts) error {
 	ctx, cancel := context.WithTimeout(ctx, usersTimeout)
 	defer cancel()
 	users, err := t.Peers.View().CurrentUsers(ctx)
@@ -59,6 +60,14 @@ func (t *Taker) writeUsers(ctx context.Context, out *Writer, total *shoalpb.Back
 		}
 	}
 	w := &usersWriter{out: out}
+	users.EachTenant("", func(tenant *directory.Tenant) bool {
+		// The head would have the wrong format, or the shards the sessions of an earlier tenant of this name.
+		if was := first.Tenant(tenant.Stored.Name); first.CountTenants() == 0 || was != nil && *was.Namespace != *tenant.Namespace {
+			w.err = fmt.Errorf("tenant %q was added during the backup: start it again", tenant.Stored.Name)
+		}
+		w.add(&shoalpb.UserChange{Tenant: tenant.Stored})
+		return w.err == nil
+	})
 	users.EachGroup("", func(g directory.UserGroup) bool {
 		if g.Rules != nil && !g.IsOfConnector() {
 			total.Rules += uint64(g.Rules.Count)

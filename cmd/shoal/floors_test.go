@@ -102,6 +102,7 @@ var floors = []floor{
 	service("connector", "./declared ./diagnose/health ./message"),
 	service("users", "./api/types ./plan"),
 	service("limits", "./api/types ./config ./plan ./users"),
+	service("tenants", "./api/types ./plan ./users"),
 	service("devices", "./users"),
 	service("topics", "./message"),
 	service("histories", "./api/types ./declared ./message ./plan ./topics"),
@@ -112,7 +113,7 @@ var floors = []floor{
 
 	inShoal("api", services+" ./plan").without(commandLine...).neverReaching(drivers...),
 	inShoal("api/console", ""),
-	inShoal("api/types", "broker/acl broker/access broker/filewatch broker/topic ./connector/target ./histories/definition ./message ./topics").without(frontEnds...).neverReaching(nodeAndDrivers...),
+	inShoal("api/types", "broker/acl broker/access broker/filewatch broker/topic ./connector/target ./histories/definition ./message ./topics ./value").without(frontEnds...).neverReaching(nodeAndDrivers...),
 	inShoal("api/peerquery", services+" ./api/types ./api/tickets").without(frontEnds...),
 	inShoal("server", services+processParts+" ./api ./plan").without(commandLine...),
 
@@ -120,7 +121,7 @@ var floors = []floor{
 	inShoal("cli", "broker/filewatch ./config ./value").neverReaching(nodeAndDrivers...),
 	inShoal("cli/plant", "broker/packet broker/transport ./mqttclient"),
 	inShoal("cli/migrate/userfile", "broker ./api/types").neverReaching(nodeAndDrivers...),
-	inShoal("cli/migrate/mosquitto", targetParts+" broker/filewatch ./config").neverReaching(nodeAndDrivers...),
+	inShoal("cli/migrate/mosquitto", targetParts+" broker/filewatch broker/topic ./config").neverReaching(nodeAndDrivers...),
 	inShoal("cli/definitions", "broker ./cli ./api/types ./config ./connector/target ./plan ./value").neverReaching(nodeAndDrivers...),
 	inShoal("cli/operate", features+processParts+" broker cluster/backup cluster/report cluster/task storage/durable proto ./api/types ./plan").neverReaching(apiAndDrivers...),
 	inShoal("cli/pubsub", "broker cmd/internal/tally ./cli ./mqttclient ./value ./dial ./system").neverReaching(nodeAndDrivers...),
@@ -153,7 +154,7 @@ func (f floor) neverReaching(packages ...string) floor { f.never = packages; ret
 const (
 	shoalDir     = "cmd/shoal"
 	targetParts  = " ./value ./message ./connector/target ./connector/mapping ./connector/credential ./connector/section"
-	features     = " ./connector ./users ./limits ./topics ./devices ./histories ./message ./diagnose ./rebalance"
+	features     = " ./connector ./users ./limits ./tenants ./topics ./devices ./histories ./message ./diagnose ./rebalance"
 	services     = " broker cluster storage proto" + features
 	processParts = " ./dial ./cli ./config ./system ./value"
 )

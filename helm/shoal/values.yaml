@@ -136,7 +136,7 @@ histories: []
 #  - {name: plant, topics: ["plant/#"], max-age: 7d}
 #  - {name: gateways, topics: ["gateways/#"], device: [deviceId], time: [ts]}
 
-# Users, rules, limits, histories and connectors, as docs/reference/definitions.md writes them: the keys
+# Tenants, users, rules, limits, histories and connectors, as in docs/reference/definitions.md: the keys
 # themselves, or a file, with --set-file definitions=plant.yaml. A job applies them after each install,
 # upgrade and rollback, which restarts no node. It needs httpAPI.existingSecret, whose token must have
 # the role admin. The secrets of new users go to the secret <release>-new-users.

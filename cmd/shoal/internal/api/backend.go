@@ -28,6 +28,7 @@ type Backend struct {
 	Readings    Readings
 	Connectors  Connectors
 	Users       Users
+	Tenants     Tenants
 	Definitions Definitions
 	Logins      Logins
 	Devices     Devices

@@ -56,6 +56,8 @@ type Query struct {
 	Name string
 	// Group is a group of users. Search is a part of a user's name, description or Client Identifier, or of a topic.
 	Group, Search string
+	// Tenant is the name of a tenant.
+	Tenant string
 	// Cursor is the one that the previous page returned, "" for the first page.
 	Cursor string
 	Limit  int
@@ -107,6 +109,7 @@ var parameters = map[string]func(q *Query, v string) error{
 	"connector":     stringParam(func(q *Query) *string { return &q.Name }),
 	"user":          stringParam(func(q *Query) *string { return &q.User }),
 	"group":         stringParam(func(q *Query) *string { return &q.Group }),
+	"tenant":        stringParam(func(q *Query) *string { return &q.Tenant }),
 	"search":        stringParam(func(q *Query) *string { return &q.Search }),
 	"field":         stringParam(func(q *Query) *string { return &q.Field }),
 	"device":        stringParam(func(q *Query) *string { return &q.device }),

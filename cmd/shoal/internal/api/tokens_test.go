@@ -185,7 +185,7 @@ func validRequest(e *endpoint) (path, body string) {
 	switch {
 	case e.path == "/api/v1/publish":
 		body = `{"topic": "a"}`
-	case strings.HasPrefix(e.path, "/api/v1/histor") && e.body != nil:
+	case (strings.HasPrefix(e.path, "/api/v1/histor") || strings.HasPrefix(e.path, "/api/v1/tenant")) && e.body != nil:
 		body = `{"name": "a"}`
 	case e.path == "/api/v1/connector/rewind":
 		body = `{"name": "a", "since": "2026-12-24T06:00:00Z"}`

@@ -42,7 +42,7 @@ type Users interface {
 
 // userEndpoints are the endpoints for users, groups and rules.
 var userEndpoints = []endpoint{
-	get("/api/v1/users", readUsers(Users.List), paged("prefix", "search", "group")...),
+	get("/api/v1/users", readUsers(Users.List), paged("prefix", "search", "group", "tenant")...),
 	post("/api/v1/users", changeUsers(Users.Add, auditedNewUser)),
 	{method: http.MethodDelete, path: "/api/v1/users", role: Admin, params: paged("name", "prefix", "delete_sessions"), answer: reflect.TypeFor[types.Deleted](), serve: removeUsers},
 	get("/api/v1/user", readUsers(Users.Show), "name"),
@@ -50,7 +50,7 @@ var userEndpoints = []endpoint{
 	post("/api/v1/user/secret", changeUsers(Users.AddSecret, auditedNewSecret)),
 	post("/api/v1/user/secret/remove", changeUsers(Users.RemoveSecret, auditedSecretRemoval)),
 	postWithLimit("/api/v1/users/import", types.MaxImportBytes, changeUsers(Users.Import, auditedImport)).withLargeBody(),
-	download("/api/v1/users/export", "users.jsonl", exportUsers, "prefix", "group"),
+	download("/api/v1/users/export", "users.jsonl", exportUsers, "prefix", "group", "tenant"),
 	get("/api/v1/groups", readUsers(Users.Groups), paged("prefix")...),
 	get("/api/v1/rules", readRules, "user", "group"),
 	post("/api/v1/rules", changeUsers(Users.SetRules, auditedRulesChange)),
@@ -112,7 +112,7 @@ func removeUsers(r *request) (any, error) {
 func exportUsers(r *request, w io.Writer) error {
 	q := r.query
 	count, err := withUsers(r, func(u Users, ctx context.Context, w io.Writer) (int, error) { return u.Export(ctx, q, w) }, w)
-	r.logChange(err, "prefix", access.Logged(q.Prefix), "group", access.Logged(q.Group), "exported", count)
+	r.logChange(err, "prefix", access.Logged(q.Prefix), "group", access.Logged(q.Group), "of_tenant", access.Logged(q.Tenant), "exported", count)
 	return err
 }
 
@@ -146,6 +146,9 @@ func auditedUser(u *types.User, name string) []any {
 	args = append(args, "groups", u.Groups, "client", u.ClientID, "disabled", u.Disabled, "secret_ids", secrets)
 	if u.Role != "" {
 		args = append(args, "user_role", u.Role)
+	}
+	if u.Tenant != "" {
+		args = append(args, "of_tenant", u.Tenant)
 	}
 	if u.Certificate != "" {
 		args = append(args, "certificate", u.Certificate)

@@ -26,9 +26,11 @@ const (
 	StoreConnectors
 	exchangeTopics
 	giveUpTopics
+	StoreTenants
 	ChangeAccess
 	DeleteConnectors
 	DeleteHistories
+	DeleteTenants
 )
 
 // StageOfTopics returns the stage in which a history or connector goes from some Topic Filters to others. That is later than usual if it

@@ -129,6 +129,8 @@ func (d *Draft) refusal() error {
 		case c.Action == types.ActionLeftover:
 		case d.Planned != nil && !planned[c.ID]:
 			return changedMeanwhile(c)
+		case c.DeletesMessages && !d.Force && c.Kind == types.KindTenant:
+			return Conflictf("nothing was changed, because the plan would delete all that tenant %q has: allow that with --force", c.Name)
 		case c.DeletesMessages && !d.Force:
 			return Conflictf("nothing was changed, because the plan would delete messages of %s %q: allow that with --force", c.Kind, c.Name)
 		}

@@ -14,7 +14,7 @@ import (
 type apiUsers struct{ *users.Service }
 
 func usersQuery(q api.Query) users.Query {
-	return users.Query{Name: q.Name, Prefix: q.Prefix, User: q.User, Group: q.Group, Search: q.Search, Cursor: q.Cursor, Limit: q.Limit}
+	return users.Query{Name: q.Name, Prefix: q.Prefix, User: q.User, Group: q.Group, Tenant: q.Tenant, Search: q.Search, Cursor: q.Cursor, Limit: q.Limit}
 }
 
 func (u apiUsers) List(ctx context.Context, q api.Query) (types.UserPage, error) {

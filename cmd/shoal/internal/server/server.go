@@ -202,6 +202,7 @@ func (s *Server) open() (err error) {
 		Readings:     readings.New(peerquery.HistoryLeaders{Node: s.peers}),
 		Connectors:   s.defined,
 		Users:        warningUsers{usersWithSessions{usersWithLimits{apiUsers{s.users}, s}, apiSessions{s.node}}, s},
+		Tenants:      s.tenantService(),
 		Definitions:  warningDefinitions{s.planner(), s},
 		Logins:       unbannedLogins{s.users, s.node},
 		Devices:      s.devices,

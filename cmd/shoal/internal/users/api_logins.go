@@ -200,6 +200,8 @@ func (s *Service) validLogins(u *shoalpb.User) (valid []*shoalpb.APILogin) {
 // passOnLogins gives u the logins of old that are valid before and after the change. So a login that has ended never
 // returns, and none comes from a backup.
 func (s *Service) passOnLogins(old, u *shoalpb.User) {
-	u.ApiLogins = s.validLogins(old)
+	if u.ApiLogins = nil; old.GetTenant() == u.Tenant {
+		u.ApiLogins = s.validLogins(old)
+	}
 	u.ApiLogins = s.validLogins(u)
 }

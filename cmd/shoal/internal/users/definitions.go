@@ -50,6 +50,8 @@ type planner struct {
 
 	lists []Edit
 	users []userEdit
+	// prunedTenants are those that the plan removes.
+	prunedTenants []string
 	// newRights has the groups whose rules or limits change, and "" if the rules for everybody or the default do.
 	newRights map[string]bool
 	// newLimits has the users whose own limits change.
@@ -69,6 +71,7 @@ func (k Definitions) Plan(ctx context.Context, d *plan.Draft) error {
 	if hasClosedMark(all) {
 		p.allowing--
 	}
+	p.prunedTenants = d.Deleted(types.KindTenant)
 	p.planLists()
 	p.planUsers()
 	p.planDefault()
@@ -216,7 +219,7 @@ func (p *planner) planUsers() {
 func (p *planner) defineUser(d *types.UserDefinition, nowMs int64) {
 	name, r := d.Name, types.UserRecord{
 		Name: d.Name, Description: d.Description, Groups: d.Groups, ClientID: d.ClientID, Expires: d.Expires, Disabled: d.Disabled,
-		Role: d.Role, Certificate: d.Certificate, Rules: d.Rules,
+		Role: d.Role, Certificate: d.Certificate, Rules: d.Rules, Tenant: d.Tenant,
 	}
 	if d.Hash != "" {
 		r.Hashes = []string{d.Hash}
@@ -228,7 +231,7 @@ func (p *planner) defineUser(d *types.UserDefinition, nowMs int64) {
 	}
 	given, err := fromRecord(&r, nowMs)
 	if err == nil {
-		err = p.checkNewRules(given.Rules, old.GetRules())
+		err = cmp.Or(p.checkNewRules(given.Rules, old.GetRules()), p.checkPlannedTenant(given))
 	}
 	if err != nil {
 		p.Mistake(types.KindUser, name, "%v", err)
@@ -396,10 +399,10 @@ func (k Definitions) Export(ctx context.Context, into *types.Definitions, select
 		into.Everybody.Default = "deny"
 	}
 	each(all, Query{}, func(name string, u *shoalpb.User) bool {
-		if selects(u.ManagedBy) {
+		if t := all.Tenant(u.Tenant); (t == nil || !t.Stored.Removing) && selects(u.ManagedBy) {
 			into.Users = append(into.Users, types.UserDefinition{
 				Name: name, Description: u.Description, Groups: u.Groups, ClientID: u.ClientId, Expires: fromMs(u.ExpiresMs), Disabled: u.Disabled,
-				Role: u.Role, Certificate: u.Certificate, Rules: rulesOf(u.Rules),
+				Role: u.Role, Certificate: u.Certificate, Rules: rulesOf(u.Rules), Tenant: u.Tenant,
 			})
 		}
 		return true

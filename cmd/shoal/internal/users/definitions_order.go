@@ -32,7 +32,7 @@ func (e *userEdit) bytes() int {
 func (e *userEdit) keepsRights() bool {
 	a, b := e.old, e.want
 	return a != nil && b != nil && slices.Equal(a.Groups, b.Groups) && bytes.Equal(a.Rules.GetRules(), b.Rules.GetRules()) &&
-		a.ClientId == b.ClientId && a.ExpiresMs == b.ExpiresMs && a.Disabled == b.Disabled && a.Certificate == b.Certificate
+		a.ClientId == b.ClientId && a.ExpiresMs == b.ExpiresMs && a.Disabled == b.Disabled && a.Certificate == b.Certificate && a.Tenant == b.Tenant
 }
 
 // feelsLists reports whether the change of the lists alters the rights of a name while it has the record u, which may be nil.
@@ -154,6 +154,11 @@ func (p *planner) addStep(edits []Edit, users []userEdit) {
 				var err error
 				if changes[i], err = e.Make(all); err != nil {
 					return nil, err
+				}
+				if u := changes[i].User; u.GetTenant() != "" { // somebody may have removed the tenant since the plan
+					if err := checkJoin(all, all.Find(changes[i].Name).Decode(), u); err != nil {
+						return nil, err
+					}
 				}
 			}
 			return changes, nil

@@ -141,9 +141,13 @@ func (s *Service) importPart(ctx context.Context, in *types.Import, part []impor
 			if x.result.Fields = nil; old != nil {
 				x.result.Fields = plan.Diff(importedThing(old), importedThing(u))
 			}
+			err := cmp.Or(checkJoin(all, old, u), checkTenantRole(u))
+			if err == nil && len(x.record.AddGroups) > 0 {
+				err = checkUser(name, u)
+			}
 			switch {
-			case len(x.record.AddGroups) > 0 && checkUser(name, u) != nil:
-				*x.result = types.ImportResult{Status: types.ImportRefused, Reason: checkUser(name, u).Error()}
+			case err != nil:
+				*x.result = types.ImportResult{Status: types.ImportRefused, Reason: err.Error()}
 				continue
 			case old == nil:
 				x.result.Status = types.ImportCreated
@@ -189,14 +193,14 @@ func (s *Service) Restore(ctx context.Context, part *shoalpb.BackupUsers) error 
 			}
 			changes = append(changes, c)
 		}
-		return changes, nil
+		return changes, checkRestoredTenants(all, changes)
 	})
 }
 
 func checkRestored(c *shoalpb.UserChange) error {
 	list := c.Rules
 	switch {
-	case c.Name == "" && c.User != nil, c.Name != "" && c.User == nil:
+	case c.Name == "" && c.User != nil, c.Name != "" && c.User == nil, c.Tenant != nil && c.Tenant.Mountpoint == "":
 		return errors.New("the record is incomplete")
 	case strings.HasPrefix(c.Group, backup.SecretsPrefix):
 		return errors.New("no backup has unencrypted secrets of connectors")

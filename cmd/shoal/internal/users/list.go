@@ -15,7 +15,7 @@ import (
 )
 
 // each calls f with the users that a Query selects, until f returns false. A cursor is the first name of a page.
-// Only a search or a group makes it read users that it does not pass on.
+// Only a search, a group or a tenant makes it read users that it does not pass on.
 func each(all *directory.Users, q Query, f func(name string, u *shoalpb.User) bool) {
 	search := strings.ToLower(q.Search)
 	has := func(text string) bool { return strings.Contains(strings.ToLower(text), search) }
@@ -23,10 +23,13 @@ func each(all *directory.Users, q Query, f func(name string, u *shoalpb.User) bo
 		if !strings.HasPrefix(name, q.Prefix) {
 			return false
 		}
-		if !stored.MayBeIn(q.Group) {
+		if !stored.MayBeIn(q.Group) || !stored.MayBeIn(q.Tenant) {
 			return true
 		}
 		u := stored.Decode()
+		if q.Tenant != "" && u.Tenant != q.Tenant {
+			return true
+		}
 		if q.Group != "" && !slices.Contains(u.Groups, q.Group) || search != "" && !has(name) && !has(u.Description) && !has(u.ClientId) {
 			return true
 		}

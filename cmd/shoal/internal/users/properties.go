@@ -19,6 +19,7 @@ var copyProperty = map[types.Properties]func(to, from *shoalpb.User){
 	types.PropertySecrets:     copySecrets,
 	types.PropertyRules:       func(to, from *shoalpb.User) { to.Rules = from.Rules },
 	types.PropertyRole:        func(to, from *shoalpb.User) { to.Role = from.Role },
+	types.PropertyTenant:      func(to, from *shoalpb.User) { to.Tenant = from.Tenant },
 }
 
 // copySecrets keeps the ids of the secrets that stay. A file that has only the older of two secrets ends no rotation.

@@ -42,6 +42,9 @@ func checkText(field, text string) error {
 	return nil
 }
 
+// CheckText checks a description. Its error begins with the field.
+func CheckText(field, text string) error { return checkText(field, text) }
+
 // CheckName checks the name of a user or a group. Its error begins with the field.
 func CheckName(field, name string) error { return checkName(field, name) }
 
@@ -60,7 +63,7 @@ func checkName(field, name string) error {
 
 // checkUser checks all of a user but its rules.
 func checkUser(name string, u *shoalpb.User) error {
-	errs := []error{checkName("name", name), checkText("description", u.Description)}
+	errs := []error{checkName("name", name), checkText("description", u.Description), checkTenantRole(u)}
 	if u.ClientId != "" {
 		errs = append(errs, checkName("client_id", u.ClientId))
 	}
@@ -145,6 +148,7 @@ func encodeRules(specs []acl.Spec, byDefault string) (*shoalpb.RuleList, error) 
 func fromRecord(r *types.UserRecord, nowMs int64) (u *shoalpb.User, err error) {
 	u = &shoalpb.User{
 		Description: r.Description, Groups: distinct(r.Groups), ClientId: r.ClientID, ExpiresMs: toMs(r.Expires), Disabled: r.Disabled, CreatedMs: nowMs, Role: r.Role,
+		Tenant: r.Tenant,
 	}
 	if !r.Created.IsZero() {
 		u.CreatedMs = toMs(r.Created)
@@ -170,7 +174,7 @@ func addSecret(u *shoalpb.User, hash string, nowMs int64) {
 func toRecord(name string, u *shoalpb.User) (r types.UserRecord, err error) {
 	r = types.UserRecord{
 		Name: name, Description: u.Description, Groups: u.Groups, ClientID: u.ClientId, Expires: fromMs(u.ExpiresMs), Disabled: u.Disabled,
-		Created: fromMs(u.CreatedMs), Hashes: hashesOf(u), Role: u.Role, Certificate: u.Certificate,
+		Created: fromMs(u.CreatedMs), Hashes: hashesOf(u), Role: u.Role, Certificate: u.Certificate, Tenant: u.Tenant,
 	}
 	r.Rules, err = decodeRules(u.Rules)
 	return r, err
@@ -181,7 +185,7 @@ func (s *Service) describe(name string, u *shoalpb.User) types.User {
 	out := types.User{
 		Name: name, Description: u.Description, Groups: u.Groups, ClientID: u.ClientId, Expires: fromMs(u.ExpiresMs), Expired: u.Ended || s.Logins.hasPassed(u.ExpiresMs),
 		Disabled: u.Disabled, Created: fromMs(u.CreatedMs), Secrets: []types.Secret{}, RuleCount: int(u.Rules.GetCount()), Role: u.Role,
-		Certificate: u.Certificate, ManagedBy: u.ManagedBy,
+		Certificate: u.Certificate, ManagedBy: u.ManagedBy, Tenant: u.Tenant,
 	}
 	for _, secret := range u.Secrets {
 		out.Secrets = append(out.Secrets, types.Secret{ID: secret.Id, Kind: auth.StoredKind(secret.Hash), Created: fromMs(secret.CreatedMs)})

@@ -60,9 +60,9 @@ func (s *Service) removedRemainder(all *directory.Users, name string, u *shoalpb
 }
 
 // keepsLoginOut reports whether another authenticator would admit a user's name if the user were gone, and cannot now: the
-// user is locked, or the cluster is asked first.
+// user is locked, the cluster is asked first, or the user confines the name to a tenant.
 func (s *Service) keepsLoginOut(all *directory.Users, name string, u *shoalpb.User) bool {
-	isLocked := whyNameLocked(u) != nil || s.Logins.hasPassed(u.ExpiresMs)
+	isLocked := u.Tenant != "" || whyNameLocked(u) != nil || s.Logins.hasPassed(u.ExpiresMs)
 	for i := range s.Listeners {
 		l := &s.Listeners[i]
 		now := l.partsFor(all, name)

@@ -6,6 +6,8 @@ type Query struct {
 	Name, Prefix string
 	// User owns a list of rules. So does Group, which also selects its members.
 	User, Group string
+	// Tenant selects the users of a tenant.
+	Tenant string
 	// Search is a part of a user's name, description or Client Identifier.
 	Search string
 	// Cursor is the Next of the previous page, "" for the first.

@@ -102,6 +102,9 @@ func (s *Service) edit(ctx context.Context, name string, f func(*shoalpb.User) e
 		if err := checkUser(name, u); err != nil {
 			return nil, invalid(err)
 		}
+		if err := checkJoin(all, old, u); err != nil {
+			return nil, err
+		}
 		if change := s.store(all, name, old, u); !proto.Equal(old, u) {
 			return []*shoalpb.UserChange{change}, nil
 		}
@@ -143,7 +146,7 @@ func (s *Service) Add(ctx context.Context, n types.NewUser) (types.UserResult, e
 	}
 	asked, err := fromRecord(&types.UserRecord{
 		Name: n.Name, Description: n.Description, Groups: n.Groups, ClientID: n.ClientID, Expires: n.Expires, Disabled: n.Disabled, Hashes: []string{hash}, Rules: n.Rules,
-		Role: n.Role, Certificate: n.Certificate,
+		Role: n.Role, Certificate: n.Certificate, Tenant: n.Tenant,
 	}, s.nowMs())
 	if err == nil {
 		err = cmp.Or(s.checkNewRules(asked.Rules, nil), CheckRolePassword(n.Role, n.Password))
@@ -158,7 +161,7 @@ func (s *Service) Add(ctx context.Context, n types.NewUser) (types.UserResult, e
 			return nil, refusal(Conflict, "user %q exists already", n.Name)
 		}
 		u = withPin(all, n.Name, asked, nextPin)
-		return []*shoalpb.UserChange{s.store(all, n.Name, nil, u)}, nil
+		return []*shoalpb.UserChange{s.store(all, n.Name, nil, u)}, checkJoin(all, nil, u)
 	})
 	if err != nil {
 		return types.UserResult{}, err
@@ -193,6 +196,9 @@ func (s *Service) Change(ctx context.Context, c types.UserChange) (types.UserRes
 		}
 		if c.Role != nil {
 			u.Role = *c.Role
+		}
+		if c.Tenant != nil {
+			u.Tenant = *c.Tenant
 		}
 		if c.ClientID != nil {
 			u.ClientId = *c.ClientID

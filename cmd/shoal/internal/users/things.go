@@ -27,7 +27,7 @@ func userThing(u *shoalpb.User) *plan.Thing {
 		revision = fmt.Sprint(u.DisabledByApply, u.PinnedByApply)
 	}
 	return &plan.Thing{ManagedBy: u.ManagedBy, Revision: revision, Fields: []plan.Field{
-		{Name: "description", Value: u.Description}, {Name: "groups", Value: plan.List(u.Groups)}, {Name: "client-id", Value: u.ClientId},
+		{Name: "tenant", Value: u.Tenant}, {Name: "description", Value: u.Description}, {Name: "groups", Value: plan.List(u.Groups)}, {Name: "client-id", Value: u.ClientId},
 		{Name: "expires", Value: expires}, {Name: "disabled", Value: disabled}, {Name: "role", Value: u.Role},
 		{Name: "certificate", Value: u.Certificate}, {Name: "rules", Value: string(u.Rules.GetRules())},
 	}}

@@ -178,6 +178,7 @@ func TestAnswersAreAsDescribed(t *testing.T) {
 		client.askOwn(b)
 		client.askBans(a)
 		client.askUsers(a)
+		client.askTenants()
 		client.askDevices(a)
 		client.askLogins()
 		client.ask(200, "POST", "/api/v1/retained/previews", `{"topics": ["site/1", "site/2"]}`, nil)

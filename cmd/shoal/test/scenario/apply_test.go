@@ -253,8 +253,13 @@ func randomPlant(r *rand.Rand) string {
 		return fmt.Sprintf("[{%s: [%s], topics: [t/%d]}]", one("allow", "deny"), one("publish", "subscribe"), r.IntN(3))
 	}
 	b.WriteString("name: plant\ndefault: " + one("allow", "deny") + one("\n", "\nrules: "+rules()+"\n"))
+	tenants := []string{"", ""}
+	some("tenants:", 4, func(i int) string {
+		tenants = append(tenants, fmt.Sprint(", tenant: t", i))
+		return fmt.Sprintf("- {name: t%d%s}", i, one("", ", disabled: true", ", description: Acme", ", max-connections: 1e3, publish-rate: 0.5", ", max-backlog-bytes: 1.5GiB"))
+	})
 	some("users:", 2400, func(i int) string {
-		return fmt.Sprintf("- {name: u%d, groups: [g%d]%s}", i, r.IntN(3), one("", "", "", ", disabled: true", ", certificate: none", ", role: view", ", expires: 2099-01-01", ", rules: "+rules()))
+		return fmt.Sprintf("- {name: u%d, groups: [g%d]%s%s}", i, r.IntN(3), one(tenants...), one("", "", "", ", disabled: true", ", certificate: none", ", role: view", ", expires: 2099-01-01", ", rules: "+rules()))
 	})
 	some("groups:", 3, func(i int) string { return fmt.Sprintf("- {name: g%d, rules: %s}", i, one("[]", rules())) })
 	limits := func() string {

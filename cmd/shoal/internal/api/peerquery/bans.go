@@ -122,6 +122,27 @@ func (n *Node) bans(ctx context.Context, query Params) (page report.Page[types.B
 	return page, err
 }
 
+// LiftBansOfPrefix ends the bans of the Client Identifiers that begin with a prefix.
+func (n *Node) LiftBansOfPrefix(ctx context.Context, prefix string) error {
+	for query := (Params{Limit: types.MaxLimit}); ; {
+		page, err := n.bans(ctx, query)
+		if err != nil {
+			return err
+		}
+		for _, b := range page.Items {
+			if !strings.HasPrefix(b.Client, prefix) {
+				continue
+			}
+			if _, err := n.LiftBans(ctx, Params{Client: b.Client}); err != nil && !errors.Is(err, ErrNoBan) {
+				return err
+			}
+		}
+		if query.Cursor = page.Next; query.Cursor == "" {
+			return nil
+		}
+	}
+}
+
 // ErrNoBan is returned by LiftBans if nothing is selected.
 var ErrNoBan = errors.New("there is no such ban")
 

@@ -6,12 +6,13 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/histories/definition"
 )
 
-// Definitions say which users, groups, rules, limits, histories and connectors a cluster is to have.
+// Definitions say which tenants, users, groups, rules, limits, histories and connectors a cluster is to have.
 type Definitions struct {
 	// Name is that of the apply, which manages the things that it defines. It is "default" if missing.
-	Name   string            `json:"name,omitempty"`
-	Users  []UserDefinition  `json:"users,omitempty"`
-	Groups []GroupDefinition `json:"groups,omitempty"`
+	Name    string             `json:"name,omitempty"`
+	Tenants []TenantDefinition `json:"tenants,omitempty"`
+	Users   []UserDefinition   `json:"users,omitempty"`
+	Groups  []GroupDefinition  `json:"groups,omitempty"`
 	// Everybody: if it is missing, these definitions do not manage the rules for everybody and the default.
 	Everybody  *EverybodyDefinition  `json:"everybody,omitempty"`
 	Limits     []LimitsDefinition    `json:"limits,omitempty"`
@@ -39,6 +40,8 @@ type UserDefinition struct {
 	// restriction changes only to none.
 	Certificate string `json:"certificate,omitempty"`
 	Rules       []Rule `json:"rules,omitempty"`
+	// Tenant is missing for a user of the operator.
+	Tenant string `json:"tenant,omitempty"`
 	// Hash is that of the secret of a new user, who otherwise has none. A user that exists keeps its secrets.
 	Hash string `json:"hash,omitempty"`
 }

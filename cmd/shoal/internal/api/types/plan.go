@@ -32,6 +32,7 @@ type Plan struct {
 
 // The kinds of things that definitions have.
 const (
+	KindTenant      = "tenant"
 	KindUser        = "user"
 	KindGroup       = "group"
 	KindRules       = "rules" // has one thing, Everybody
@@ -46,7 +47,7 @@ const Everybody = "everybody"
 
 // Change is what happens to one thing.
 type Change struct {
-	Kind string `json:"kind" jsonschema:"enum=user,enum=group,enum=rules,enum=user-limits,enum=group-limits,enum=history,enum=connector"`
+	Kind string `json:"kind" jsonschema:"enum=user,enum=group,enum=rules,enum=user-limits,enum=group-limits,enum=history,enum=connector,enum=tenant"`
 	Name string `json:"name"`
 	// adopt means that the thing is as defined, and only gets the name of this apply. leftover means that prune would delete it.
 	Action string        `json:"action" jsonschema:"enum=create,enum=change,enum=adopt,enum=delete,enum=leftover"`

@@ -12,7 +12,7 @@ func (in *Import) Updates() bool { return in.Update || in.Replace }
 
 // Properties is a set of the properties of a user. It tells an empty property of an imported record, which clears
 // the user's, from a missing one, which leaves it.
-type Properties uint8
+type Properties uint16
 
 // The properties that an import can set or clear. A certificate has its own rule.
 const (
@@ -24,6 +24,7 @@ const (
 	PropertySecrets
 	PropertyRules
 	PropertyRole
+	PropertyTenant
 )
 
 var properties = []struct {
@@ -40,6 +41,7 @@ var properties = []struct {
 	{PropertySecrets, "hashes", "[]", func(r *UserRecord) bool { return len(r.Hashes) > 0 || r.Password != "" }},
 	{PropertyRules, "rules", "[]", func(r *UserRecord) bool { return len(r.Rules) > 0 }},
 	{PropertyRole, "api_role", `""`, func(r *UserRecord) bool { return r.Role != "" }},
+	{PropertyTenant, "tenant", `""`, func(r *UserRecord) bool { return r.Tenant != "" }},
 }
 
 // Has reports whether the record sets or clears a property. If not, an existing user keeps its value.
@@ -63,6 +65,7 @@ type statedKeys struct {
 	Hashes      *ignored
 	Rules       *ignored
 	Role        *ignored `json:"api_role"`
+	Tenant      *ignored
 }
 
 type ignored struct{}
@@ -70,7 +73,7 @@ type ignored struct{}
 func (*ignored) UnmarshalJSON([]byte) error { return nil }
 
 func (k *statedKeys) properties() (stated Properties) {
-	for i, isThere := range []bool{k.Description != nil, k.Groups != nil, k.ClientID != nil, k.Expires != nil, k.Disabled != nil, k.Hashes != nil, k.Rules != nil, k.Role != nil} {
+	for i, isThere := range []bool{k.Description != nil, k.Groups != nil, k.ClientID != nil, k.Expires != nil, k.Disabled != nil, k.Hashes != nil, k.Rules != nil, k.Role != nil, k.Tenant != nil} {
 		if isThere {
 			stated |= properties[i].is
 		}
@@ -149,6 +152,8 @@ type UserRecord struct {
 	// Certificate is the SHA-256 fingerprint of the only certificate that stands for the user, none or any. A restriction
 	// that exists changes only to none.
 	Certificate string `json:"certificate,omitempty"`
+	// Tenant is missing for a user of the operator.
+	Tenant string `json:"tenant,omitempty"`
 	// AddGroups: only in an import. The user joins these groups, before its others.
 	AddGroups []string `json:"add_groups,omitempty"`
 	// Stated are properties that the record has even if they are empty.

@@ -22,6 +22,8 @@ type User struct {
 	Role string `json:"role,omitempty" jsonschema:"enum=view,enum=read,enum=operate,enum=admin"`
 	// Certificate is the SHA-256 fingerprint of the only certificate that stands for the user, or none. It is missing if all do.
 	Certificate string `json:"certificate,omitempty"`
+	// Tenant is missing for a user of the operator.
+	Tenant string `json:"tenant,omitempty"`
 	// ManagedBy is the name of the apply that manages it. The next one undoes a change by hand.
 	ManagedBy string `json:"managed_by,omitempty"`
 	// Limits are those of the user or its group. Only the answer about a single user has them.
@@ -88,6 +90,8 @@ type NewUser struct {
 	Rules    []Rule    `json:"rules,omitempty"`
 	// Role lets the user log in to the console and the API.
 	Role string `json:"role,omitempty" jsonschema:"enum=view,enum=read,enum=operate,enum=admin"`
+	// Tenant is missing for a user of the operator.
+	Tenant string `json:"tenant,omitempty"`
 	// Certificate is the SHA-256 fingerprint of the only certificate that stands for the user, none or any. The default is
 	// none if a removed user of this name had refused certificates, and otherwise any.
 	Certificate string `json:"certificate,omitempty"`
@@ -107,6 +111,8 @@ type UserChange struct {
 	Disabled *bool   `json:"disabled,omitempty"`
 	// Role is view, read, operate or admin, or empty for none.
 	Role *string `json:"role,omitempty"`
+	// Tenant is empty for the operator. A change of it ends the user's connections and logins.
+	Tenant *string `json:"tenant,omitempty"`
 	// Certificate is the SHA-256 fingerprint of the only certificate that stands for the user, none or any. An empty text
 	// changes nothing.
 	Certificate string `json:"certificate,omitempty"`

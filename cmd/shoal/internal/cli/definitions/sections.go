@@ -23,6 +23,7 @@ type section struct {
 // sections is in the order of an export. They are read in this order too, each from all files before the next.
 var sections = []section{
 	{"name", "the name of the apply, by which --prune knows its things; default if missing", reflect.TypeFor[string](), (*reader).readName, writeName},
+	{"tenants", "the tenants, whose clients see a broker of their own", reflect.SliceOf(reflect.StructOf(tenantFields())), (*reader).readTenants, writeTenants},
 	{"users", "the users of the cluster, without secrets", reflect.TypeFor[[]userShape](), (*reader).readUsers, writeUsers},
 	{"groups", "the groups that have rules", reflect.TypeFor[[]groupShape](), (*reader).readGroups, writeGroups},
 	{"rules", "the access rules for everybody", reflect.TypeFor[[]types.Rule](), (*reader).readEverybody, writeEverybody},

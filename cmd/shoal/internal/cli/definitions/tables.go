@@ -1,6 +1,7 @@
 package definitions
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -14,12 +15,12 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 )
 
-var tableKeys = []string{"table", "groups", "columns", "date-order"}
+var tableKeys = []string{"table", "tenant", "groups", "columns", "date-order"}
 
 // readTable reads an entry of users that names a table.
 func (r *reader) readTable(item *yaml.Node) {
 	const what = "users: "
-	var path string
+	var path, tenant string
 	var groups []string
 	options := userfile.Options{IsReadAgain: true}
 	before := len(r.errs)
@@ -27,6 +28,8 @@ func (r *reader) readTable(item *yaml.Node) {
 		switch key {
 		case "table":
 			path, _ = r.text(what, key, v)
+		case "tenant":
+			tenant, _ = r.text(what, key, v)
 		case "groups":
 			groups = r.groupNames(what, v)
 		case "columns":
@@ -53,7 +56,7 @@ func (r *reader) readTable(item *yaml.Node) {
 	case table.Format != "CSV":
 		r.fail(item, "%stable: %s is no table in CSV, but %s: add its users with shoal user import, and then run shoal export", what, path, table.Format)
 	default:
-		r.addRows(path, table, groups)
+		r.addRows(path, table, tenant, groups)
 	}
 }
 
@@ -71,7 +74,7 @@ func (r *reader) columns(v *yaml.Node) map[string]string {
 	return columns
 }
 
-func (r *reader) addRows(path string, table *userfile.File, groups []string) {
+func (r *reader) addRows(path string, table *userfile.File, tenant string, groups []string) {
 	remark := func(m userfile.Remark) Remark {
 		out := Remark{File: path, Line: m.Line, Remark: types.Remark{Text: inFileTerms(m.Text)}}
 		if m.User != "" {
@@ -93,10 +96,13 @@ func (r *reader) addRows(path string, table *userfile.File, groups []string) {
 			r.check(fmt.Errorf("%s:%d: has a password or a hash, and definitions have no secrets: add these users with shoal user import, and then take the column out", path, u.Line))
 			return
 		}
+		if tenant != "" && u.Tenant != "" && u.Tenant != tenant {
+			r.check(fmt.Errorf("%s:%d: has the tenant %.80q, but the table is that of %.80q", path, u.Line, u.Tenant, tenant))
+		}
 		if r.defineAt(thing{types.KindUser, u.Name}, place{path: path, line: u.Line}) {
 			r.Users = append(r.Users, types.UserDefinition{
 				Name: u.Name, Description: u.Description, Groups: slices.Concat(groups, u.Groups), ClientID: u.ClientID, Expires: u.Expires,
-				Disabled: u.Disabled, Role: u.Role, Certificate: u.Certificate, Rules: u.Rules,
+				Disabled: u.Disabled, Role: u.Role, Certificate: u.Certificate, Rules: u.Rules, Tenant: cmp.Or(tenant, u.Tenant),
 			})
 		}
 		if !u.NeedsSecret {

@@ -17,6 +17,7 @@ import (
 // userShape has the keys of an entry of users, which is one user or a table.
 type userShape struct {
 	Name        string       `yaml:"name" doc:"the user name"`
+	Tenant      string       `yaml:"tenant" doc:"the user's tenant; with table, that of all its users. If missing, the user is the operator's"`
 	Description string       `yaml:"description" doc:"a text for people"`
 	Groups      []string     `yaml:"groups" doc:"the user's groups, whose rules apply in this order; with table, groups of all its users before their own"`
 	ClientID    string       `yaml:"client-id" doc:"the only Client Identifier that the user may have"`
@@ -31,7 +32,7 @@ type userShape struct {
 	DateOrder string            `yaml:"date-order" doc:"with table: dmy or mdy, if the table does not show how to read 01/02/2030"`
 }
 
-var userKeys = []string{"name", "description", "groups", "client-id", "expires", "disabled", "role", "certificate", "rules"}
+var userKeys = []string{"name", "tenant", "description", "groups", "client-id", "expires", "disabled", "role", "certificate", "rules"}
 
 func (r *reader) readUsers(list *yaml.Node) {
 	for _, item := range r.items("users", list) {
@@ -74,6 +75,8 @@ func (r *reader) readUserKey(u *types.UserDefinition, what, key string, v *yaml.
 	switch key {
 	case "description":
 		u.Description = strings.TrimSuffix(text, "\n") // a folded block ends with one
+	case "tenant":
+		u.Tenant = text
 	case "client-id":
 		u.ClientID = text
 	case "expires":
@@ -112,6 +115,7 @@ func writeUsers(d *types.Definitions) (any, error) {
 	for i := range d.Users {
 		u, m := &d.Users[i], newMapping()
 		m.text("name", u.Name)
+		m.text("tenant", u.Tenant)
 		m.text("description", u.Description)
 		m.texts("groups", u.Groups)
 		m.text("client-id", u.ClientID)

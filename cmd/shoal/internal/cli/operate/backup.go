@@ -140,6 +140,11 @@ What clients notice:
 		if _, _, err := look(cmd.Context()); err != nil {
 			return err
 		}
+		if c.HasTenants() { // an older node would take their users for the operator's
+			if err := a.call(cmd.Context(), "restore tenants", http.MethodGet, "/api/v1/tenants?limit=1", nil, new(struct{})); err != nil {
+				return err
+			}
+		}
 		r := &backup.Restore{File: file, Contents: c, Slots: slots.Slots, Retained: slots.Retained, Look: look, Load: a.loadPart, LoadUsers: a.loadUsers, Progress: func(text string) { fmt.Fprintln(out, "restoring:", text) }}
 		r.Replaces = slots.Awaited
 		r.BacklogProgress = newMeter(out).backlog("restoring")

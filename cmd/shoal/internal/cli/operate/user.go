@@ -70,8 +70,8 @@ func (a *apiClient) changeUser(output *cli.Output, path string, change any, done
 
 // userFlags are the properties of a user that add and set share.
 type userFlags struct {
-	description, clientID, expires, role string
-	groups                               []string
+	description, clientID, expires, role, tenant string
+	groups                                       []string
 }
 
 func addUserFlags(cmd *cobra.Command) *userFlags {
@@ -81,6 +81,7 @@ func addUserFlags(cmd *cobra.Command) *userFlags {
 	cmd.Flags().StringVar(&f.clientID, "client-id", "", "the only Client Identifier that the user may have; users without it cannot use it")
 	cmd.Flags().StringVar(&f.expires, "expires", "", "the last day such as 2030-01-31, or a time, both in UTC; a duration such as 90d; or never")
 	cmd.Flags().StringVar(&f.role, "role", "", "let the user log in to the console as view, read, operate or admin")
+	cmd.Flags().StringVar(&f.tenant, "tenant", "", "the user's tenant; a change ends its connections and logins")
 	cmd.Flags().String("certificate", "", "refuse all certificates of the user but this one: its file or SHA-256 fingerprint; or none, or any")
 	return f
 }
@@ -121,7 +122,7 @@ was stolen, name the new one with --certificate.`,
 	a, output, flags, password := apiFlags(cmd), cli.OutputFlag(cmd, "text"), addUserFlags(cmd), addPasswordFlags(cmd)
 	disabled := cmd.Flags().Bool("disabled", false, "refuse the user until shoal user enable")
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
-		u := types.NewUser{Name: args[0], Description: flags.description, Groups: flags.groups, ClientID: flags.clientID, Disabled: *disabled, Role: flags.role}
+		u := types.NewUser{Name: args[0], Description: flags.description, Groups: flags.groups, ClientID: flags.clientID, Disabled: *disabled, Role: flags.role, Tenant: flags.tenant}
 		if u.Expires, err = flags.end(); err != nil {
 			return err
 		}
@@ -139,7 +140,7 @@ was stolen, name the new one with --certificate.`,
 func userSetCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "set USER", Short: "Change a user's groups, role, expiry, certificate or other properties", Args: cobra.ExactArgs(1),
-		Long: `Change a user's groups, role, expiry, certificate, Client Identifier or description.
+		Long: `Change a user's groups, role, tenant, expiry, certificate, Client Identifier or description.
 What no flag names stays as it is. An empty value clears a property, as in --role "".
 
 --certificate keeps a stolen device out, while its replacement has the same name. It
@@ -164,6 +165,9 @@ works: replace it with "shoal user passwd".
 		}
 		if isGiven("role") {
 			change.Role = &flags.role
+		}
+		if isGiven("tenant") {
+			change.Tenant = &flags.tenant
 		}
 		if isGiven("client-id") {
 			change.ClientID = &flags.clientID
@@ -192,7 +196,7 @@ works: replace it with "shoal user passwd".
 			change.Groups = &groups
 		}
 		if change == (types.UserChange{Name: args[0]}) {
-			return cli.Usage(errors.New("nothing to change: want --group, --add-group, --remove-group, --role, --expires, --certificate, --client-id or --description"))
+			return cli.Usage(errors.New("nothing to change: want --group, --add-group, --remove-group, --role, --tenant, --expires, --certificate, --client-id or --description"))
 		}
 		return a.changeUser(output, "/api/v1/user/change", change, "is changed")
 	}
@@ -275,15 +279,16 @@ func userListCommand() *cobra.Command {
 			{"prefix", "prefix", "list only names that begin with this"},
 			{"search", "search", "list only users with this in the name, description or Client Identifier"},
 			{"group", "group", "list only members of this group"},
+			{"tenant", "tenant", "list only users of this tenant"},
 		},
 	}.command()
 }
 
 func writeUsers(w io.Writer, list []types.User) {
-	fmt.Fprintln(w, "USER\tSTATE\tGROUPS\tCLIENT ID\tEXPIRES\tSECRETS\tRULES\tDESCRIPTION\tROLE\tMANAGED BY")
+	fmt.Fprintln(w, "USER\tSTATE\tGROUPS\tCLIENT ID\tEXPIRES\tSECRETS\tRULES\tDESCRIPTION\tROLE\tMANAGED BY\tTENANT")
 	for _, u := range list {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%d\t%d\t%s\t%s\t%s\n", quoteName(u.Name), userState(&u), namesText(u.Groups), orDash(quoteName(u.ClientID)),
-			orDash(endText(u.Expires)), len(u.Secrets), u.RuleCount, orDash(quoteName(u.Description)), orDash(quoteName(u.Role)), orDash(quoteName(u.ManagedBy)))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%d\t%d\t%s\t%s\t%s\t%s\n", quoteName(u.Name), userState(&u), namesText(u.Groups), orDash(quoteName(u.ClientID)),
+			orDash(endText(u.Expires)), len(u.Secrets), u.RuleCount, orDash(quoteName(u.Description)), orDash(quoteName(u.Role)), orDash(quoteName(u.ManagedBy)), orDash(quoteName(u.Tenant)))
 	}
 }
 
@@ -328,6 +333,9 @@ func userShowCommand() *cobra.Command {
 			text := fmt.Sprintf("user         %s\nstate        %s\ndescription  %s\ngroups       %s\nclient id    %s\nexpires      %s\ncreated      %s\nown rules    %d\n",
 				quoteName(u.Name), userState(&u), orDash(quoteName(u.Description)), namesText(u.Groups), orDash(quoteName(u.ClientID)),
 				orDash(endText(u.Expires)), orDash(endText(u.Created)), u.RuleCount)
+			if u.Tenant != "" {
+				text += fmt.Sprintf("tenant       %s\n", quoteName(u.Tenant))
+			}
 			if u.Role != "" {
 				text += fmt.Sprintf("role         %s\n", quoteName(u.Role))
 			}

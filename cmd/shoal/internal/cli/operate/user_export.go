@@ -36,11 +36,13 @@ import removes it.`,
 	format := cmd.Flags().String("format", "", "json or csv (default: csv if FILE ends with .csv, else json)")
 	prefix := cmd.Flags().String("prefix", "", "export only names that begin with this")
 	group := cmd.Flags().String("group", "", "export only members of this group")
+	tenant := cmd.Flags().String("tenant", "", "export only users of this tenant")
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		path := strings.Join(args, "")
 		e := exporter{api: a, query: url.Values{}, progress: newProgress(cmd, 0), isCSV: strings.EqualFold(filepath.Ext(path), ".csv")}
 		setParam(e.query, "prefix", *prefix)
 		setParam(e.query, "group", *group)
+		setParam(e.query, "tenant", *tenant)
 		switch *format = strings.ToLower(*format); {
 		case *format == "csv" || *format == "json":
 			e.isCSV = *format == "csv"

@@ -28,6 +28,7 @@ const (
 	rulesField
 	roleField
 	certificateField
+	tenantField
 	superuserField
 	fieldCount
 )
@@ -51,6 +52,7 @@ var titles = [fieldCount]struct{ name, clear, vague string }{
 	rulesField:       {"rules", "rules", ""},
 	roleField:        {"api_role", "apirole", ""},
 	certificateField: {"only_certificate", "onlycertificate", ""},
+	tenantField:      {"tenant", "tenant", ""},
 	superuserField:   {"is_superuser", "issuperuser superuser", ""},
 }
 

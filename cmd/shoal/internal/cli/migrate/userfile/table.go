@@ -185,6 +185,7 @@ var (
 var statedBy = [fieldCount]types.Properties{
 	descriptionField: types.PropertyDescription, groupsField: types.PropertyGroups, clientField: types.PropertyClientID, expiresField: types.PropertyExpires,
 	disabledField: types.PropertyDisabled, enabledField: types.PropertyDisabled, rulesField: types.PropertyRules, roleField: types.PropertyRole,
+	tenantField: types.PropertyTenant,
 }
 
 func (t *table) readUser(u *User, r row) error {
@@ -233,6 +234,8 @@ func (t *table) readField(u *User, r row, f field) (err error) {
 		u.Name, err = parseName(text)
 	case clientField:
 		u.ClientID, err = parseName(text)
+	case tenantField:
+		u.Tenant, err = parseName(text)
 	case passwordField:
 		u.Password, err = parsePassword(t.cell(r, f), t.isPadded)
 	case hashField, secondHashField:

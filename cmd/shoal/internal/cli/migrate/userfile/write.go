@@ -14,7 +14,7 @@ import (
 )
 
 // CSVHeader begins an export in CSV. Without the byte order mark, Excel does not read UTF-8.
-const CSVHeader = "\ufeffuser,description,groups,client_id,expires,disabled,created,hash,second_hash,rules,api_role,only_certificate\r\n"
+const CSVHeader = "\ufeffuser,description,groups,client_id,expires,disabled,created,hash,second_hash,rules,api_role,only_certificate,tenant\r\n"
 
 // WriteCSV writes a user as a row below CSVHeader. Read returns the same user, and a spreadsheet
 // takes each name and description for text.
@@ -31,7 +31,7 @@ func WriteCSV(w io.Writer, u *types.UserRecord) error {
 	}
 	cells := []string{
 		guard(u.Name), guard(u.Description), guard(groups), guard(u.ClientID), timeText(u.Expires), strconv.FormatBool(u.Disabled), timeText(u.Created), hashes[0], hashes[1], rules, u.Role,
-		u.Certificate,
+		u.Certificate, guard(u.Tenant),
 	}
 	for i, text := range cells {
 		if strings.ContainsFunc(text, func(r rune) bool { return unicode.IsControl(r) || r == '\ufeff' }) {

@@ -24,6 +24,7 @@ import { Retained } from "./retained.jsx";
 import { may, setRole } from "./role.ts";
 import { GroupRules, Rules } from "./rules.tsx";
 import { Subscriptions } from "./subscriptions.jsx";
+import { TenantPage, Tenants } from "./tenants.tsx";
 import { Topics } from "./topics.tsx";
 import { Trace } from "./trace.tsx";
 import { Traffic } from "./traffic.jsx";
@@ -58,6 +59,7 @@ const views = {
   Access: {
     users: ["Users", Users, User],
     rules: ["Rules", Rules, GroupRules],
+    tenants: ["Tenants", Tenants, TenantPage],
     bans: ["Bans", Bans],
   },
   Troubleshoot: {

@@ -100,6 +100,12 @@ export interface Api {
     };
     users: UserPage;
     user: User;
+    tenants: {
+      items: Tenant[];
+      missing?: string[];
+      next?: string;
+    };
+    tenant: Tenant;
     groups: UserGroupPage;
     rules: RuleList;
     definitions: Definitions;
@@ -140,6 +146,9 @@ export interface Api {
     "user/secret": UserResult;
     "user/secret/remove": UserResult;
     "users/import": Imported;
+    tenants: Tenant;
+    "tenant/change": Tenant;
+    "tenant/remove": TenantRemoved;
     rules: RuleList;
     "rules/add": RuleList;
     "rules/remove": RuleList;
@@ -241,6 +250,7 @@ export interface Api {
     NewBan: NewBan;
     NewRule: NewRule;
     NewSecret: NewSecret;
+    NewTenant: NewTenant;
     NewUser: NewUser;
     NodeListener: NodeListener;
     NodeStatus: NodeStatus;
@@ -301,6 +311,13 @@ export interface Api {
     Status: Status;
     Step: Step;
     Subscription: Subscription;
+    Tenant: Tenant;
+    TenantChange: TenantChange;
+    TenantContents: TenantContents;
+    TenantDefinition: TenantDefinition;
+    TenantLimits: TenantLimits;
+    TenantRemoval: TenantRemoval;
+    TenantRemoved: TenantRemoved;
     Tested: Tested;
     TopicCounts: TopicCounts;
     TopicList: TopicList;
@@ -1108,6 +1125,7 @@ export interface User {
   rule_count: number;
   role?: "view" | "read" | "operate" | "admin";
   certificate?: string;
+  tenant?: string;
   managed_by?: string;
   limits?: UserLimit[];
   note?: string;
@@ -1123,6 +1141,24 @@ export interface UserLimit {
   source: "cluster" | "file";
   group?: string;
   managed_by?: string;
+}
+export interface Tenant {
+  name: string;
+  mountpoint: string;
+  description?: string;
+  created: string;
+  disabled?: boolean;
+  removing?: boolean;
+  limits: TenantLimits;
+  managed_by?: string;
+}
+export interface TenantLimits {
+  max_connections?: number;
+  publish_rate?: number;
+  publish_bytes_rate?: number;
+  max_sessions?: number;
+  max_retained_messages?: number;
+  max_backlog_bytes?: number;
 }
 export interface UserGroupPage {
   items: UserGroup[];
@@ -1171,12 +1207,20 @@ export interface RuleFile {
 }
 export interface Definitions {
   name?: string;
+  tenants?: TenantDefinition[];
   users?: UserDefinition[];
   groups?: GroupDefinition[];
   everybody?: EverybodyDefinition;
   limits?: LimitsDefinition[];
   histories?: HistoryDefinition[];
   connectors?: DefinedConnector[];
+}
+export interface TenantDefinition {
+  name: string;
+  mountpoint?: string;
+  description?: string;
+  disabled?: boolean;
+  limits?: TenantLimits;
 }
 export interface UserDefinition {
   name: string;
@@ -1188,6 +1232,7 @@ export interface UserDefinition {
   role?: "view" | "read" | "operate" | "admin";
   certificate?: string;
   rules?: Rule[];
+  tenant?: string;
   hash?: string;
 }
 export interface GroupDefinition {
@@ -1362,6 +1407,18 @@ export interface FieldChange {
   old?: string;
   new?: string;
 }
+export interface TenantRemoved {
+  contents: TenantContents;
+  done: boolean;
+}
+export interface TenantContents {
+  users: number;
+  connections: number;
+  sessions: number;
+  queued_messages: number;
+  retained_messages: number;
+  at_least?: boolean;
+}
 export interface Plan {
   name: string;
   changes: PlanChange[];
@@ -1370,7 +1427,7 @@ export interface Plan {
   notes?: PlanRemark[];
 }
 export interface PlanChange {
-  kind: "user" | "group" | "rules" | "user-limits" | "group-limits" | "history" | "connector";
+  kind: "user" | "group" | "rules" | "user-limits" | "group-limits" | "history" | "connector" | "tenant";
   name: string;
   action: "create" | "change" | "adopt" | "delete" | "leftover";
   fields?: FieldChange[];
@@ -1542,6 +1599,7 @@ export interface UserRecord {
   rules?: Rule[];
   api_role?: "view" | "read" | "operate" | "admin";
   certificate?: string;
+  tenant?: string;
   add_groups?: string[];
 }
 export interface LogLevel {
@@ -1576,6 +1634,14 @@ export interface NewSecret {
   hash?: string;
   keep?: boolean;
 }
+export interface NewTenant {
+  name: string;
+  mountpoint?: string;
+  description?: string;
+  disabled?: boolean;
+  limits?: TenantLimits;
+  force?: boolean;
+}
 export interface NewUser {
   name: string;
   password?: string;
@@ -1587,6 +1653,7 @@ export interface NewUser {
   disabled?: boolean;
   rules?: Rule[];
   role?: "view" | "read" | "operate" | "admin";
+  tenant?: string;
   certificate?: string;
 }
 export interface Operation {
@@ -1671,6 +1738,17 @@ export interface Skip {
   name: string;
   id?: string;
 }
+export interface TenantChange {
+  name: string;
+  description?: string;
+  disabled?: boolean;
+  limits?: TenantLimits;
+}
+export interface TenantRemoval {
+  name: string;
+  force?: boolean;
+  dry_run?: boolean;
+}
 export interface UserChange {
   name: string;
   description?: string;
@@ -1679,5 +1757,6 @@ export interface UserChange {
   expires?: string;
   disabled?: boolean;
   role?: string;
+  tenant?: string;
   certificate?: string;
 }

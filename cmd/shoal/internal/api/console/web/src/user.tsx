@@ -38,6 +38,7 @@ export function User({ route: { item: name = "" } }: { route: Route }): VNode {
         <dl class="facts">
           <dt>State</dt><dd><State user={user} /></dd>
           {user.description && <><dt>Description</dt><dd>{shown(user.description, 256)}</dd></>}
+          {user.tenant && <><dt>Tenant</dt><dd><a class="id" href={href("tenants", user.tenant)}>{shown(user.tenant)}</a></dd></>}
           <dt>Groups</dt><dd>{user.groups?.length ? <Groups user={user} /> : "none"}</dd>
           {user.role && <><dt>Role in the console</dt><dd>{user.role}</dd></>}
           <dt>Client Identifier</dt><dd>{user.client_id ? <span class="id">{shown(user.client_id, 256)}</span> : "any"}</dd>
@@ -62,6 +63,7 @@ function Dialog({ question, user, close }: { question: Question; user: Account; 
     return change("user/change", {
       name, ...texts,
       role: v.text("role") === (user.role ?? "") ? undefined : v.text("role"),
+      tenant: v.text("tenant") === (user.tenant ?? "") ? undefined : v.text("tenant"),
       groups: v.text("groups") === (user.groups ?? []).join(", ") ? undefined : groups,
       expires: v.text("expires") === localTime(user.expires) ? undefined : expiresOf(v),
     });

@@ -26,7 +26,7 @@ const columns: Columns<User> = {
 
 export function Users({ route }: { route: Route }): VNode {
   const { filters, type } = useFilters(route);
-  const table = useTable("users", { search: filters.search, group: filters.group }, columns);
+  const table = useTable("users", { search: filters.search, group: filters.group, tenant: filters.tenant }, columns);
   const [adding, setAdding] = useState(false);
   return (
     <Page title="Users" intro="Who may log in. Give each device a user of its own, so that you can revoke it alone."
@@ -35,6 +35,7 @@ export function Users({ route }: { route: Route }): VNode {
       <form class="filters" role="search" onSubmit={(e) => e.preventDefault()}>
         <Field label="Name, description or Client Identifier" class="wide"><Search value={filters.search} onInput={(e) => type({ search: e.currentTarget.value })} /></Field>
         <Field label="Group"><Text value={filters.group} onInput={(e) => type({ group: e.currentTarget.value })} /></Field>
+        <Field label="Of tenant"><Text value={filters.tenant} onInput={(e) => type({ tenant: e.currentTarget.value })} /></Field>
       </form>
       <Count table={table} one="user" />
       {table.items.length > 0 && <Scroll label="Users">
@@ -49,7 +50,7 @@ export function Users({ route }: { route: Route }): VNode {
           <tbody>{table.items.map((u) => (
             <tr key={u.name}>
               <th scope="row"><a class="id" href={href("users", u.name)}>{shown(u.name, 256)}</a>{u.description && <div class="muted description">{shown(u.description, 80)}</div>}</th>
-              <td><State user={u} />{u.role && <> <Badge>role {u.role}</Badge></>}<FileBadge of={u} /></td>
+              <td><State user={u} />{u.role && <> <Badge>role {u.role}</Badge></>}{u.tenant && <> <Badge>tenant {shown(u.tenant)}</Badge></>}<FileBadge of={u} /></td>
               <td><Groups user={u} /></td>
               <td class="optional">{u.client_id ? <span class="id">{shown(u.client_id)}</span> : <span class="muted">any</span>}</td>
               <td class="number optional">{count(u.rule_count)}</td>
@@ -58,7 +59,7 @@ export function Users({ route }: { route: Route }): VNode {
           ))}</tbody>
         </table>
       </Scroll>}
-      <More list={table} none={filters.search || filters.group ? "No user matches." : "The cluster has no users. Those of password files are not listed here."} />
+      <More list={table} none={filters.search || filters.group || filters.tenant ? "No user matches." : "The cluster has no users. Those of password files are not listed here."} />
       {adding && (
         <FormDialog title="Add a user" action="Add" submit={addUser} close={() => { setAdding(false); table.reload(); }}>
           <Input label="Name" name="name" required wide />
@@ -72,7 +73,7 @@ export function Users({ route }: { route: Route }): VNode {
 
 async function addUser(v: Values): Promise<VNode> {
   const result = await post("users", {
-    name: v.text("name").trim(), password: v.optional("password"), ...userFields(v), role: v.optional("role"), expires: expiresOf(v) || undefined,
+    name: v.text("name").trim(), password: v.optional("password"), ...userFields(v), role: v.optional("role"), tenant: v.optional("tenant"), expires: expiresOf(v) || undefined,
   });
   return <><Credentials result={result} /><p><a href={href("users", result.user.name)}>Show this user</a>{!result.user.role && <>, or <a href={href("topics")}>wait for its first message</a></>}.</p></>;
 }
@@ -93,6 +94,7 @@ export const UserFields = ({ user }: { user?: User }): VNode => (
     <Input label="Groups, with commas between them" name="groups" defaultValue={user?.groups?.join(", ")} wide />
     <Input label="Fixed Client Identifier" name="client" defaultValue={user?.client_id} placeholder="any" />
     <Input label="Valid until" name="expires" type="datetime-local" defaultValue={localTime(user?.expires)} />
+    <Input label="Tenant" name="tenant" defaultValue={user?.tenant} placeholder="none" />
     <Choice label="Role in the console" name="role" initial={user?.role} options={[["", "none: cannot log in"], ...roles.map(([name, text]): [string, string] => [name, `${name}: ${text}`])]} />
   </>
 );
