@@ -28,6 +28,7 @@ func (c *conversion) convertListeners(all []*listener) {
 		}
 		c.convertSecurity(l, item)
 	}
+	convertMountPoints(all, items)
 	c.checkReachable(all, items)
 	c.checkRetainSource(items)
 	c.noteWideFilters(items)

@@ -31,6 +31,7 @@ type listener struct {
 	nameFromCN       bool
 	nameFromDN       bool
 
+	mount          *setting // the line mount_point; nil for none
 	usernameAsID   bool
 	maxConnections int // 0 for no limit
 	noTopicAliases bool

@@ -103,7 +103,12 @@ func TestBlockers(t *testing.T) {
 		{"per_listener_settings true\n" + open + "listener 2\nallow_anonymous true\nplugin /l/a.so", ":6: plugin: ", "1"},
 		{"per_listener_settings true\nglobal_plugin /l/a.so\n" + open, ":2: global_plugin: ", ""},
 		{"plugin /l/a.so", ":1: plugin: ", ""},
-		{two + "connection a\naddress b\ntopic # both\nmount_point a/", ":7: mount_point: ", "1"},
+		{two + "connection a\naddress b\ntopic # both\nmount_point a/", ":7: mount_point: ", "1 2"},
+		{two + "mount_point a", "no final slash", "1"},
+		{two + "mount_point $a/", "cannot be the mountpoint", "1"},
+		{two + "mount_point a/\nlistener 3\nmount_point a/b/", "cannot overlap", "1"},
+		{two + "mount_point a/\npassword_file /p\nacl_file /r", "do not begin with a/", "1"},
+		{two + "mount_point a/b/\nlistener 3\nmount_point a/b/", ":4,6: mount_point: its clients are refused until you run: shoal tenant add a-b --mountpoint a/b/", "1 2 3"},
 		{two + "psk_hint a\nuse_identity_as_username true", ":4: psk_hint: ", "1"},
 		{two + "bind_interface eth0", ":4: bind_interface: ", "1"},
 		{two + "max_qos 1", ":4: max_qos: ", "1"},
@@ -257,4 +262,12 @@ func FuzzConvert(f *testing.F) {
 			t.Fatalf("%v\n%s", err, r.YAML)
 		}
 	})
+}
+
+func TestEachMountPointIsOneTenant(t *testing.T) {
+	r := convert(t, "allow_anonymous true\nlistener 1\nmount_point a/b/\nlistener 2\nmount_point a-b/\nlistener 3\nmount_point a/b/")
+	want := "listeners: [{name: mqtt-1, addr: ':1', tenant: a-b}, {name: mqtt-2, addr: ':2', tenant: a-b-2}, {name: mqtt-3, addr: ':3', tenant: a-b}]"
+	if !reflect.DeepEqual(decoded(t, r.YAML)["listeners"], decoded(t, []byte(want))["listeners"]) {
+		t.Errorf("want %s in\n%s", want, r.YAML)
+	}
 }

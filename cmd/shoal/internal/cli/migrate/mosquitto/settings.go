@@ -35,7 +35,7 @@ var settings = map[string]apply{
 	"socket_domain":                 ofListener(socketDomain),
 	"websockets_origin":             ofListener(origin),
 	"max_connections":               ofListener(maxConnections),
-	"mount_point":                   listenerUnless("", closing, "the listener is closed, because Shoal has no mount points, and its clients could access all topics. Let them use the whole topics, and write access rules"),
+	"mount_point":                   ofListener(mountPoint),
 	"max_qos":                       ofListener(maxQoS),
 	"maximum_qos":                   ofListener(maxQoS),
 	"max_topic_alias":               ofListener(maxTopicAlias),

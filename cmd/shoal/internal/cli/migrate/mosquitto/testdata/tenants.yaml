@@ -1,10 +1,10 @@
 # Converted from tenants.conf by shoal config from-mosquitto.
 
 # BLOCKERS. Resolve these before clients move:
-# * tenants.conf:4: mount_point: the listener is closed, because Shoal has no mount points, and its
-#   clients could access all topics. Let them use the whole topics, and write access rules
 # * tenants.conf:8: psk_hint: the listener is closed, because Shoal has no pre-shared keys. Give the
 #   clients certificates or passwords (docs/security.md)
+# * tenants.conf:4: mount_point: its clients are refused until you run: shoal tenant add tenant-a
+#   --mountpoint tenant-a/
 
 mqtt-addr: "off"
 allow-anonymous: false
@@ -13,6 +13,10 @@ limits:
   client:
     max-packet-bytes: "2000000"
 listeners:
+  - name: mqtt-1883
+    addr: :1883
+    password-file: /etc/mosquitto/a
+    tenant: tenant-a
   - name: mqtt-1885
     addr: :1885
     password-file: /etc/mosquitto/a
@@ -23,9 +27,6 @@ listeners:
     acl-file: /etc/mosquitto/acl-b
 
 # CLOSED. Resolve the blockers above, and only then remove "# " from the lines of a listener:
-#   - name: mqtt-1883
-#     addr: :1883
-#     password-file: /etc/mosquitto/a
 #   - name: mqtt-8884
 #     addr: :8884
 #     authentication:
@@ -33,6 +34,8 @@ listeners:
 #           username: cn
 
 # Notes. What is different from Mosquitto:
+# * tenants.conf:4: mount_point: a tenant also has Client Identifiers, Share Names and topics with $
+#   of its own (docs/tenants.md)
 # * tenants.conf:9: psk_file: left out: it counts only at listeners with psk_hint
 # * tenants.conf: a persistent session that subscribes to more than it may read costs CPU time for
 #   each denied message. If there are thousands, narrow their filters (docs/acl.md)
