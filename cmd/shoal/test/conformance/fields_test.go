@@ -74,7 +74,7 @@ func TestFields(t *testing.T) {
 		}},
 		{"130 strings of no and of 65,535 bytes [MQTT-4.7.3-3]", every, func(s *scene) {
 			pub, sub := s.pair()
-			name := (s.topic("") + strings.Repeat("n", 65535))[:65535]
+			name := (s.topic("") + strings.Repeat("n", 65535))[:s.mostTopicBytes()]
 			sub.Subscribe(name, 2)
 			for qos := packet.QoS0; qos <= packet.QoS2; qos++ {
 				pub.Publish(name, "x", qos)
@@ -86,7 +86,7 @@ func TestFields(t *testing.T) {
 			s.accepted(0xC2, text(s.id("c")), text(longText), text(longText))
 			if s.v == packet.V5 {
 				unaltered(s, packet.MessageProperties{
-					HasContentType: true, ContentType: longText, ResponseTopic: strings.Repeat("r", 65535), CorrelationData: []byte(longText),
+					HasContentType: true, ContentType: longText, ResponseTopic: strings.Repeat("r", s.mostTopicBytes()), CorrelationData: []byte(longText),
 					UserProperties: []packet.UserProperty{{Key: longText, Value: longText}, {Key: "", Value: ""}},
 				})
 			}

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cmd/internal/envtest"
 	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
@@ -22,6 +23,9 @@ const (
 	patience = 10 * time.Second
 	shards   = 4
 )
+
+// tenant is that of overTenantListener.
+var tenant = &topic.Namespace{Tenant: "acme", Mountpoint: "acme/"}
 
 func TestMain(m *testing.M) {
 	envtest.ClearButSwitches()
@@ -64,7 +68,8 @@ func onCluster(t *testing.T, f func(*testing.T, *site), flags ...string) {
 		s.addRule(t, "default: allow\nrules:\n- allow: [connect]")
 		o := servertest.Options{
 			Founders: 3, Flags: slices.Concat(s.keys.listenerFlags(), []string{fmt.Sprint("--shards=", shards), "--acl-rules=" + s.rules}, flags),
-			Config: "{max-will-bytes: off, limits: {max-connect-bytes: 1MiB}}", // all strings of a CONNECT may have 65,535 bytes
+			// All strings of a CONNECT may have 65,535 bytes.
+			Config: fmt.Sprintf("{max-will-bytes: off, limits: {max-connect-bytes: 1MiB}, listeners: [{name: own, addr: ':%d', tenant: %s}]}", ports[overTenantListener], tenant.Tenant),
 		}
 		if os.Getenv("SHOAL_CHAOS") == "long" {
 			o.Founders = 5

@@ -179,7 +179,7 @@ func TestMQTT31(t *testing.T) {
 				}
 				c.ExpectClosed()
 			}
-			for _, length := range []int{23, 24, 1024} {
+			for _, length := range []int{23, 24, s.mostIDBytes()} {
 				s.dial(s.here).Connect(mqtttest.ID(s.long("", length)))
 			}
 		}},
@@ -317,13 +317,13 @@ func longest(s *scene) {
 	const most = 65535
 	pub := s.connect(s.here, "p")
 	sub := s.dial(s.there)
-	will := packet.Will{Topic: s.long("w", most), Payload: []byte(strings.Repeat("\xFF", most)), QoS: 1}
-	options := append(s.class(), mqtttest.ID(s.long("id", 1024)), func(p *packet.Connect) {
+	will := packet.Will{Topic: s.long("w", s.mostTopicBytes()), Payload: []byte(strings.Repeat("\xFF", most)), QoS: 1}
+	options := append(s.class(), mqtttest.ID(s.long("id", s.mostIDBytes())), func(p *packet.Connect) {
 		p.HasUsername, p.Username, p.HasPassword, p.Password = true, strings.Repeat("ü", most/2), true, will.Payload
 		p.Will = &will
 	})
 	sub.Connect(options...)
-	names := []string{s.long("a", most), s.long("ü/"+strings.Repeat("x/", 100), most)}
+	names := []string{s.long("a", s.mostTopicBytes()), s.long("ü/"+strings.Repeat("x/", 100), s.mostTopicBytes())}
 	for i, name := range names {
 		sub.Subscribe(name, 2)
 		pub.Publish(name, fmt.Sprint(i), packet.QoS(i))

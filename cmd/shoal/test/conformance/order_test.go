@@ -181,7 +181,7 @@ func TestOrder(t *testing.T) {
 				}
 				// Without a SUBACK, a new connection may take the session before the first node has read anything.
 				s.eventually(func() bool {
-					session, err := s.here.Node().Session(s.Context(), s.id(id))
+					session, err := s.here.Node().Session(s.Context(), s.namespace().MountClient(s.id(id)))
 					return err == nil && session != nil && len(session.Filters) == 1
 				})
 				c = s.resume(s.other, id)

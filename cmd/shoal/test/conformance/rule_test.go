@@ -67,19 +67,22 @@ func check(t *testing.T, rules []rule) {
 	for _, r := range rules {
 		newest := packet.V31
 		for _, v := range []packet.Version{packet.V31, packet.V311, packet.V5} {
-			add(r, v, false, overTCP)
-			add(r, v, true, overTCP)
+			for _, via := range []transport{overTCP, overTenantListener} {
+				add(r, v, false, via)
+				add(r, v, true, via)
+			}
 			if r.in.has(v, false) || r.in.has(v, true) {
 				newest = v
 			}
 		}
 		if number, _, _ := strings.Cut(r.name, " "); slices.Contains(crossSection, t.Name()+"/"+number) {
-			for via := overTLS; via < transports; via++ {
+			for via := overTLS; via <= overWebSocketTLS; via++ {
 				add(r, newest, r.in&transient == 0, via)
 			}
 		}
 	}
 	onCluster(t, func(t *testing.T, at *site) {
+		at.cluster.AddTenants(tenant.Tenant)
 		var running sync.WaitGroup
 		for _, run := range runs {
 			running.Go(func() { run(t, at) })

@@ -6,8 +6,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
+	"github.com/shoalmq/shoal/broker/topic"
 )
 
 // scene is one run of one rule: a protocol version, a class of sessions, two
@@ -39,6 +41,18 @@ func (s *scene) topic(levels ...string) string {
 }
 
 func (s *scene) id(name string) string { return s.name + "-" + name }
+
+// namespace is nil unless the scene's clients are a tenant's.
+func (s *scene) namespace() *topic.Namespace {
+	if s.via == overTenantListener {
+		return tenant
+	}
+	return nil
+}
+
+// mostTopicBytes and mostIDBytes are the longest names. They include what a tenant puts before them.
+func (s *scene) mostTopicBytes() int { return topic.MaxBytes + 1 - len(s.namespace().Mount("x")) }
+func (s *scene) mostIDBytes() int    { return access.MaxNameBytes - len(s.namespace().MountClient("")) }
 
 func (s *scene) dial(n *node) *mqtttest.Client {
 	s.Helper()

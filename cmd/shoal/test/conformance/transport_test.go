@@ -24,11 +24,13 @@ const (
 	overTLS
 	overWebSocket
 	overWebSocketTLS
+	// overTenantListener is TCP to a listener whose clients are those of a tenant.
+	overTenantListener
 	transports
 )
 
 func (o transport) String() string {
-	return [transports]string{"TCP", "TLS", "WebSocket", "WebSocket and TLS"}[o]
+	return [transports]string{"TCP", "TLS", "WebSocket", "WebSocket and TLS", "a tenant's listener"}[o]
 }
 
 // crossSection are the rules that hold over every transport: each packet type,
@@ -42,7 +44,7 @@ var crossSection = []string{
 	"TestProperties/157", "TestProperties/159",
 }
 
-var ports = [transports]uint16{servertest.MQTTPort, 8883, 8083, 8084}
+var ports = [transports]uint16{servertest.MQTTPort, 8883, 8083, 8084, 1884}
 
 // keys are the directory with the nodes' certificate, and what clients need to trust it.
 type keys struct {
