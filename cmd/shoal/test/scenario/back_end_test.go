@@ -104,7 +104,12 @@ func serveOn(t *testing.T, c *servertest.Cluster, h http.Handler) *worldtest.Sta
 func (b *backEnd) start(t *testing.T) { b.stack = serveOn(t, b.c, b) }
 
 func startWithBackEnd(t *testing.T, nodes int, flags ...string) (*backEnd, []*node) {
-	config := fmt.Sprintf(`
+	return startWithBackEndAnd(t, nodes, "", flags...)
+}
+
+// startWithBackEndAnd takes further lines of the configuration.
+func startWithBackEndAnd(t *testing.T, nodes int, more string, flags ...string) (*backEnd, []*node) {
+	config := more + fmt.Sprintf(`
 authentication:
 - http:
     url: http://%[1]s/login
