@@ -171,6 +171,7 @@ func attachWillingBackend(t *testing.T, s *Server) {
 	s.attachFake(n)
 	s.backend.Topics = noTopics{}
 	s.backend.Devices = noDevices{}
+	s.backend.Tenants = willingTenants{}
 	s.backend.Queues = emptyQueues{}
 	s.backend.Readings = noReadings{}
 	s.backend.LastBackup = OpenLastBackup(t.TempDir(), slog.New(slog.DiscardHandler))

@@ -94,6 +94,7 @@ var sectionCases = map[string][]sectionCase{
 	"listeners: x": {
 		{key: "name", value: "x", bad: "a b", want: `"a b": want 1 to 64 letters, digits, '.', '_' or '-'`},
 		{key: "addr", value: "unix:/run/s", bad: "'unix:'", want: `"unix:": want a path of 1 to 107 bytes`},
+		{key: "tenant", value: "acme", bad: "acme/", want: `"acme/": want 1 to 64 letters, digits, dots, hyphens or underscores`},
 		{key: "ip-version", value: "4", bad: "6", want: "6: 127.0.0.1:1 is not an address of this IP version"},
 		{key: "password-file", value: "plain", bad: "absent", want: wantFile},
 		{key: "authentication", value: "[{password-file: plain}]", bad: "[]", want: "is empty; leave the line out if it is not wanted"},
@@ -154,6 +155,7 @@ var sectionCases = map[string][]sectionCase{
 		{key: "required", value: "{plant: north}", bad: "north", want: `want lines of the form "key: value"`},
 		{key: "username-claim", value: "sub", bad: "[]", want: "want a plain value"},
 		{key: "client-id-claim", value: "device", bad: "[]", want: "want a plain value"},
+		{key: "tenant-claim", value: "device", bad: "[]", want: "want a plain value"},
 		{key: "groups-claim", value: "groups", bad: "[]", want: "want a plain value"},
 		{key: "acl-claim", value: "acl", bad: "[]", want: "want a plain value"},
 	}, httpClientCases...),

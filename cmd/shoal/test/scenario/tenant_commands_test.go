@@ -1,6 +1,8 @@
 package scenario_test
 
 import (
+	"bytes"
+	"context"
 	"encoding/json"
 	"fmt"
 	"path/filepath"
@@ -10,8 +12,11 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
+	"github.com/shoalmq/shoal/cluster/backup"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/tenants"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
 	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
 
@@ -159,6 +164,51 @@ func TestRemovedTenantLeavesNothing(t *testing.T) {
 	})
 }
 
+// slowDeletions lets the deletion of a session take all the time of a request.
+type slowDeletions struct{ tenants.Cluster }
+
+func (c slowDeletions) DeleteSession(ctx context.Context, client string) (bool, error) {
+	time.Sleep(time.Minute)
+	return c.Cluster.DeleteSession(ctx, client)
+}
+
+func TestUnfinishedRemovalOfTenant(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		n := startUsersNode(t, t.TempDir(), "")
+		n.says("tenant add acme")
+		n.addToTenant("plc", "acme")(packet.CodeSuccess, "a", mqtttest.Expiry(3600)).Disconnect()
+		n.retain("acme/state")
+		slow := &tenants.Service{Cluster: slowDeletions{n.d.Node()}, Users: &users.Service{Logins: &users.Logins{Cluster: n.d.Node()}}}
+		want := types.TenantRemoved{Contents: types.TenantContents{Users: 1, Sessions: 1}}
+		if got, err := slow.Remove(t.Context(), types.TenantRemoval{Name: "acme", Force: true}); err != nil || got != want {
+			t.Fatalf("the first request: %+v, %v", got, err)
+		}
+		n.says("tenant list", "removing")
+		for _, line := range []string{"tenant add acme", "tenant enable acme", "user add late --tenant acme"} {
+			n.refuses("", line, "is being removed")
+		}
+		n.says("tenant remove acme", "is removed, with 1 retained message")
+	})
+}
+
+func TestLaterTenantReadsNoEarlierHistory(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		n := startUsersNode(t, t.TempDir(), "")
+		n.says("history add all --topic acme/#")
+		var c *mqtttest.Client
+		for _, payload := range []string{"earlier", "later"} {
+			if c != nil {
+				n.says("tenant remove acme --force")
+			}
+			n.says("tenant add acme")
+			c = n.addToTenant("plc", "acme")(packet.CodeSuccess, "a")
+			c.Publish("state", payload, packet.QoS1)
+		}
+		c.Subscribe("$history/all/-1h/state", packet.QoS0)
+		c.ExpectPublish("$history/all/-1h/state", "later")
+	})
+}
+
 // TestRemovalOfTenantGrantsNoRight: the password file has ann too, and would admit her as a client of the operator.
 func TestRemovalOfTenantGrantsNoRight(t *testing.T) {
 	for _, removal := range []string{"user remove ann", "tenant remove acme --force"} {
@@ -205,23 +255,23 @@ func TestApplyTenants(t *testing.T) {
 		c := newCheckout(t)
 		n := startUsersNode(t, t.TempDir(), "")
 		c.write("fleet.csv", "user\nplc\n")
-		const tenants, table = "tenants:\n  - name: acme\n    mountpoint: customers/acme/\n    max-backlog-bytes: 1GiB\n", "users: [{table: fleet.csv, tenant: acme}]\n"
+		const defined, table = "tenants:\n  - name: acme\n    mountpoint: customers/acme/\n    max-backlog-bytes: 1GiB\n", "users: [{table: fleet.csv, tenant: acme}]\n"
 		expectLines(t, c.apply(n.d, 2, table), `there is no tenant "acme"`)
-		expectLines(t, c.apply(n.d, 2, tenants+"  - name: customers\n"), `plant.yaml:3: tenant "acme": mountpoint: "customers/acme/" overlaps`)
+		expectLines(t, c.apply(n.d, 2, defined+"  - name: customers\n"), `plant.yaml:3: tenant "acme": mountpoint: "customers/acme/" overlaps`)
 		n.retain("customers/acme/old")
-		expectLines(t, c.apply(n.d, 2, tenants+table), "1 retained message already")
-		expectLines(t, c.apply(n.d, 0, tenants+table, "--force"), "create tenant acme: mountpoint customers/acme/; max-backlog-bytes 1GiB\n", "create user plc: tenant acme\n")
-		if got := exportOf(n.d); got != tenants+"users:\n  - name: plc\n    tenant: acme\n" {
+		expectLines(t, c.apply(n.d, 2, defined+table), "1 retained message already")
+		expectLines(t, c.apply(n.d, 0, defined+table, "--force"), "create tenant acme: mountpoint customers/acme/; max-backlog-bytes 1GiB\n", "create user plc: tenant acme\n")
+		if got := exportOf(n.d); got != defined+"users:\n  - name: plc\n    tenant: acme\n" {
 			t.Errorf("the export is\n%s", got)
 		}
-		expectLines(t, c.apply(n.d, 3, tenants+"users: [{table: fleet.csv}]", "--dry-run"), "change user plc: tenant acme -> (none)")
+		expectLines(t, c.apply(n.d, 3, defined+"users: [{table: fleet.csv}]", "--dry-run"), "change user plc: tenant acme -> (none)")
 		expectLines(t, c.apply(n.d, 2, "tenants: [{name: acme}]"), "cannot change")
 		expectLines(t, c.apply(n.d, 2, table, "--prune"), `--prune would remove "acme"`)
 
-		c.apply(n.d, 0, tenants+"    disabled: true\n"+table)
-		expectLines(t, c.apply(n.d, 0, tenants+table), "disabled true -> (none)")
+		c.apply(n.d, 0, defined+"    disabled: true\n"+table)
+		expectLines(t, c.apply(n.d, 0, defined+table), "disabled true -> (none)")
 		n.says("tenant disable acme")
-		expectLines(t, c.apply(n.d, 0, tenants+table), "stays disabled")
+		expectLines(t, c.apply(n.d, 0, defined+table), "stays disabled")
 		n.says("tenant list", "disabled")
 
 		n.says("user add by-hand --tenant acme")
@@ -247,6 +297,9 @@ func TestBackupHasTenants(t *testing.T) {
 		from.retain("customers/acme/state")
 		file := filepath.Join(t.TempDir(), "backup")
 		from.says("backup " + file)
+		if c, err := backup.Read(bytes.NewReader(mustRead(file))); err != nil || c.Head.Format <= 2 {
+			t.Fatalf("%+v, %v; release 0.8.0 reads formats up to 2, and would give the users to the operator", c, err)
+		}
 		time.Sleep(time.Minute)
 		to.says("restore " + file)
 		was, is := from.d.Node().Users().Tenant("acme"), to.d.Node().Users().Tenant("acme")
