@@ -68,6 +68,8 @@ type Session struct {
 
 	boot, conn uint64 // identify the present connection; without one, conn identifies the last connection
 	payer      uint64
+	// unread and unreadBytes are the parts of Queued and QueuedBytes that lie in histories.
+	unread, unreadBytes uint64
 }
 
 // Payer stands for the session's user, as in SessionQuery. It is 0 while a node runs a version that does not report it.
@@ -174,7 +176,7 @@ func newSession(s *shoalpb.SessionInfo) Session {
 		Client: s.Client, Node: s.Node, Durable: s.Durable, ExpirySeconds: s.ExpiryS, AwaySeconds: s.AwayMs / 1000,
 		Subscriptions: s.Subscriptions, InFlight: s.InFlight, Dropped: s.Dropped,
 		Queued: s.Queued + s.Unread.GetMessages(), QueuedBytes: s.QueuedBytes + s.Unread.GetBytes(),
-		boot: s.Boot, conn: s.Conn, payer: s.Payer,
+		boot: s.Boot, conn: s.Conn, payer: s.Payer, unread: s.Unread.GetMessages(), unreadBytes: s.Unread.GetBytes(),
 	}
 }
 

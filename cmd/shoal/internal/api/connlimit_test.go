@@ -20,7 +20,7 @@ import (
 func TestViewersFillNoLog(t *testing.T) {
 	var log, audit bytes.Buffer
 	s := New(Config{
-		Tokens: func() []Token { return []Token{{"grafana", View, looks}} },
+		Tokens: func() []Token { return []Token{{Name: "grafana", Role: View, secret: looks}} },
 		Log:    slog.New(slog.NewTextHandler(&log, nil)), Audit: slog.New(slog.NewJSONHandler(&audit, nil)),
 	})
 	s.attachFake(fakeNode{Status: func() report.Status { return report.Status{} }})
@@ -43,7 +43,7 @@ func TestViewersFillNoLog(t *testing.T) {
 // number is limited, and connections with a token stay open.
 func TestManyConnectionsOfStrangers(t *testing.T) {
 	const many = 1500
-	s := New(Config{Log: slog.New(slog.DiscardHandler), Tokens: func() []Token { return []Token{{"grafana", View, looks}} }})
+	s := New(Config{Log: slog.New(slog.DiscardHandler), Tokens: func() []Token { return []Token{{Name: "grafana", Role: View, secret: looks}} }})
 	s.attachFake(fakeNode{Live: func() error { return nil }, Status: func() report.Status { return report.Status{} }})
 	s.http.ReadHeaderTimeout, s.http.ReadTimeout, s.http.IdleTimeout = time.Hour, time.Hour, time.Hour // nothing else may close them
 	addr := strings.TrimPrefix(start(t, s), "http://")

@@ -40,6 +40,9 @@ type endpoint struct {
 	hasLargeBody bool
 	// repeated are the parameters that may be given several times.
 	repeated []string
+	// admitsTenants means that the users of tenants may use the endpoint. isMounted means that it works with the names of
+	// a tenant, if the login or the parameter tenant has one. See tenant.go.
+	admitsTenants, isMounted bool
 }
 
 // request is a request while it is being answered.
@@ -49,16 +52,21 @@ type request struct {
 	backend *Backend
 	query   Query
 	guard   *guard
+	// tenant is the one whose names the request and its backend have, "" for those of the cluster.
+	tenant string
 }
 
 // logChange logs a request that was to change something, and its result.
 func (r *request) logChange(err error, args ...any) {
+	if r.tenant != "" {
+		args = append([]any{"in_tenant", r.tenant}, args...)
+	}
 	r.guard.logChange(r.Request, r.token, err, args...)
 }
 
 // endpoints is the whole API.
 var endpoints = slices.Concat(reportEndpoints(), loginEndpoints, userEndpoints, tenantEndpoints, historyEndpoints, definitionEndpoints, []endpoint{
-	get("/api/v1/openapi.json", openAPIDocument),
+	get("/api/v1/openapi.json", openAPIDocument).forAllLogins(),
 	get("/api/v1/status", func(r *request) (report.Status, error) { return r.backend.Cluster.Status(), nil }),
 	get("/api/v1/digest", func(r *request) ([]report.GroupDigest, error) { return r.backend.Cluster.Digests(), nil }).withRole(Operate),
 	get("/api/v1/cluster", func(r *request) (report.Overview, error) { return r.backend.Cluster.Overview(r.Context()), nil }),
@@ -68,27 +76,27 @@ var endpoints = slices.Concat(reportEndpoints(), loginEndpoints, userEndpoints, 
 	get("/api/v1/listeners", listeners),
 	get("/api/v1/can-lose", canLose, "node"),
 	get("/api/v1/config", configuration, "node"),
-	get("/api/v1/clients", clients, paged("client", "prefix", "user", "node", "backlog_gt")...),
-	deleteEndpoint("/api/v1/clients", func(b *Backend) deleter { return b.Sessions.Kick }, paged("client", "prefix")...).withRole(Operate),
-	get("/api/v1/devices", listDevices, paged("client", "prefix", "user", "node", "connected", "silent_for", "denied", "count")...),
-	deleteEndpoint("/api/v1/devices", forgetDevices, paged("client", "prefix", "user")...).withRole(Operate),
-	get("/api/v1/sessions", sessions, paged("client", "prefix", "user", "node", "backlog_gt", "connected", "offline_for")...),
-	deleteEndpoint("/api/v1/sessions", func(b *Backend) deleter { return b.Sessions.DeleteSessions }, paged("client", "prefix", "user", "offline_for")...),
-	get("/api/v1/session", session, "client"),
-	get("/api/v1/queue", showQueue, paged("client", "connector", "filter", "newer_than", "payload_bytes")...).withRole(Read),
-	post("/api/v1/sessions/limit", limitSessions),
-	post("/api/v1/queue/cut", cutQueue),
-	post("/api/v1/queue/skip", skipMissing),
-	post("/api/v1/queue/skip-oldest", skipOldest),
-	get("/api/v1/explain", explanation, "client", "topic", "at"),
-	get("/api/v1/subscriptions", subscriptions, paged("client", "prefix", "filter_prefix")...),
-	readingMetricsEndpoint,
-	get("/api/v1/topics", listTopics, "branch", "filter", "search", "sort", "limit", "readings"),
-	get("/api/v1/topic/messages", topicMessages, "topic", "cursor", "readings").withRole(Read),
+	get("/api/v1/clients", clients, paged("client", "prefix", "user", "node", "backlog_gt")...).forTenants(),
+	deleteEndpoint("/api/v1/clients", func(b *Backend) deleter { return b.Sessions.Kick }, paged("client", "prefix")...).withRole(Operate).withTenant(),
+	get("/api/v1/devices", listDevices, paged("client", "prefix", "user", "node", "connected", "silent_for", "denied", "count")...).forTenants(),
+	deleteEndpoint("/api/v1/devices", forgetDevices, paged("client", "prefix", "user")...).withRole(Operate).withTenant(),
+	get("/api/v1/sessions", sessions, paged("client", "prefix", "user", "node", "backlog_gt", "connected", "offline_for")...).forTenants(),
+	deleteEndpoint("/api/v1/sessions", func(b *Backend) deleter { return b.Sessions.DeleteSessions }, paged("client", "prefix", "user", "offline_for")...).withTenant(),
+	get("/api/v1/session", session, "client").forTenants(),
+	get("/api/v1/queue", showQueue, paged("client", "connector", "filter", "newer_than", "payload_bytes")...).withRole(Read).forTenants(),
+	post("/api/v1/sessions/limit", limitSessions).withTenant(),
+	post("/api/v1/queue/cut", cutQueue).withTenant(),
+	post("/api/v1/queue/skip", skipMissing).withTenant(),
+	post("/api/v1/queue/skip-oldest", skipOldest).withTenant(),
+	get("/api/v1/explain", explanation, "client", "topic", "at").forTenants(),
+	get("/api/v1/subscriptions", subscriptions, paged("client", "prefix", "filter_prefix")...).forTenants(),
+	readingMetricsEndpoint.forTenants(),
+	get("/api/v1/topics", listTopics, "branch", "filter", "search", "sort", "limit", "readings").forTenants(),
+	get("/api/v1/topic/messages", topicMessages, "topic", "cursor", "readings").withRole(Read).forTenants(),
 	post("/api/v1/log-level", setLogLevel).withRole(Operate),
-	stream("/api/v1/trace", trace, "client", "topic", "address", "for").withRole(Operate),
-	post("/api/v1/bans", addBan).withRole(Operate),
-	deleteEndpoint("/api/v1/bans", liftBans, "address", "client", "user").withRole(Operate),
+	stream("/api/v1/trace", trace, "client", "topic", "address", "for").withRole(Operate).withTenant(),
+	post("/api/v1/bans", addBan).withRole(Operate).withTenant(),
+	deleteEndpoint("/api/v1/bans", liftBans, "address", "client", "user").withRole(Operate).withTenant(),
 	get("/api/v1/connectors", listConnectors),
 	post("/api/v1/connectors", defineConnector(Connectors.Add)),
 	get("/api/v1/connector", showConnector, "name"),
@@ -103,7 +111,7 @@ var endpoints = slices.Concat(reportEndpoints(), loginEndpoints, userEndpoints, 
 	get("/api/v1/connector/set-aside", listSetAside, paged("name")...).withRole(Read),
 	post("/api/v1/connector/retry", handleSetAside(Connectors.Retry)).withRole(Operate),
 	post("/api/v1/connector/discard", handleSetAside(Connectors.Discard)),
-	post("/api/v1/publish", publish).withRole(Operate),
+	post("/api/v1/publish", publish).withRole(Operate).withTenant(),
 	download("/api/v1/profile/cpu", "cpu.pprof", cpuProfile, "for"),
 	download("/api/v1/profile/heap", "heap.pprof", runtimeProfile("heap")),
 	download("/api/v1/profile/goroutines", "goroutines.pprof", runtimeProfile("goroutine")),
@@ -111,10 +119,10 @@ var endpoints = slices.Concat(reportEndpoints(), loginEndpoints, userEndpoints, 
 	post("/api/v1/backup/confirm", confirmBackup),
 	get("/api/v1/restore", slots).withRole(Admin),
 	postLarge("/api/v1/restore", restore),
-	get("/api/v1/retained", retained, paged("filter", "all", "older_than")...),
-	get("/api/v1/retained/message", retainedMessage, "topic", "readings").withRole(Read),
-	post("/api/v1/retained/previews", retainedPreviews).withRole(Read),
-	deleteEndpoint("/api/v1/retained", func(b *Backend) deleter { return b.Messages.ClearRetained }, paged("filter")...).withRole(Operate),
+	get("/api/v1/retained", retained, paged("filter", "all", "older_than")...).forTenants(),
+	get("/api/v1/retained/message", retainedMessage, "topic", "readings").withRole(Read).forTenants(),
+	post("/api/v1/retained/previews", retainedPreviews).withRole(Read).forTenants(),
+	deleteEndpoint("/api/v1/retained", func(b *Backend) deleter { return b.Messages.ClearRetained }, paged("filter")...).withRole(Operate).withTenant(),
 })
 
 // withRole returns the endpoint with another role.
@@ -234,7 +242,11 @@ func (s *Server) handler(e *endpoint) func(http.ResponseWriter, *http.Request, T
 		defer cancel()
 		defer context.AfterFunc(s.closing, cancel)() // the node closes before the server, and then cannot answer
 		r = r.WithContext(ctx)
-		req := &request{r, by, backend, q, s.guard}
+		req := &request{Request: r, token: by, backend: backend, query: q, guard: s.guard}
+		if err := req.enterTenant(e); err != nil {
+			writeError(w, by, err)
+			return
+		}
 		if e.download != nil {
 			sendFile(w, req, e.fileName, e.download)
 			return
@@ -253,19 +265,28 @@ func (s *Server) handler(e *endpoint) func(http.ResponseWriter, *http.Request, T
 		defer end()
 		req.Request = r.WithContext(limited)
 		answer, err := e.serve(req)
-		switch refusal := refusalOf(err); {
-		case err == nil && e.isStream:
+		switch {
+		case err != nil:
+			writeError(w, by, err)
+		case e.isStream:
 			sendStream(s.closing, s.guard, e.role, w, r, answer.(eventStream))
-		case err == nil:
-			writeJSON(w, answer)
-		case refusal != nil:
-			if refusal.Status == http.StatusUnauthorized {
-				w.Header().Set("WWW-Authenticate", "Bearer")
-			}
-			writeProblem(w, refusal.Reason, refusal.Status)
 		default:
-			writeProblem(w, withoutRPC(err.Error()), http.StatusServiceUnavailable)
+			writeJSON(w, answer)
 		}
+	}
+}
+
+func writeError(w http.ResponseWriter, to Token, err error) {
+	switch refusal := refusalOf(err); {
+	case refusal != nil:
+		if refusal.Status == http.StatusUnauthorized {
+			w.Header().Set("WWW-Authenticate", "Bearer")
+		}
+		writeProblem(w, refusal.Reason, refusal.Status)
+	case to.namespace != nil:
+		writeProblem(w, errUnavailable.Error(), http.StatusServiceUnavailable)
+	default:
+		writeProblem(w, withoutRPC(err.Error()), http.StatusServiceUnavailable)
 	}
 }
 
@@ -273,7 +294,7 @@ func (s *Server) handler(e *endpoint) func(http.ResponseWriter, *http.Request, T
 func (s *Server) handleAPI(mux *http.ServeMux) {
 	methods := map[string][]string{}
 	for _, e := range endpoints {
-		mux.HandleFunc(e.method+" "+e.path, s.guard.requireRole(e.role, s.handler(&e)))
+		mux.HandleFunc(e.method+" "+e.path, s.guard.requireRole(e.role, e.admitsTenants, s.handler(&e)))
 		methods[e.path] = append(methods[e.path], e.method)
 	}
 	for path, known := range methods {

@@ -148,8 +148,8 @@ func TestProblems(t *testing.T) {
 		code         int
 		detail       string
 	}{
-		{"GET", "clients?clint=a", nil, 400, `unknown parameter "clint": want client, prefix, user, node, backlog_gt, cursor, limit`},
-		{"GET", "retained?prefix=a", nil, 400, `unknown parameter "prefix": want filter, all, older_than, cursor, limit`},
+		{"GET", "clients?clint=a", nil, 400, `unknown parameter "clint": want client, prefix, user, node, backlog_gt, cursor, limit, tenant`},
+		{"GET", "retained?prefix=a", nil, 400, `unknown parameter "prefix": want filter, all, older_than, cursor, limit, tenant`},
 		{"GET", "nodes?limit=1", nil, 400, `unknown parameter "limit": want none`},
 		{"GET", "clients?client=a&client=b", nil, 400, `parameter "client" is given 2 times`},
 		{"GET", "clients?client=a&prefix=b", nil, 400, `prefix "b": cannot be combined with client`},
@@ -175,7 +175,7 @@ func TestProblems(t *testing.T) {
 		{"DELETE", "sessions?user=ann&offline_for=0s", nil, 400, `offline_for "0s": want a time of a second or more, such as 720h`},
 		{"DELETE", "retained", nil, 400, "nothing selected to delete: want filter"},
 		{"DELETE", "bans", nil, 400, "nothing selected to delete: want address or client or user"},
-		{"DELETE", "bans?client=a&limit=1", nil, 400, `unknown parameter "limit": want address, client, user`},
+		{"DELETE", "bans?client=a&limit=1", nil, 400, `unknown parameter "limit": want address, client, user, tenant`},
 		{"GET", "bans?address=a", nil, 400, `address "a": want an IP address such as 192.0.2.7, or a range such as 192.0.2.0/24`},
 		{"GET", "can-lose", nil, 400, "a parameter is missing: want node"},
 		{"DELETE", "sessions?client=a", &Refusal{404, "no such session"}, 404, "no such session"},

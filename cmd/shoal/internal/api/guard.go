@@ -35,8 +35,9 @@ type guard struct {
 	reads        readSeries
 }
 
-// requireRole returns a handler that calls next if the request's token has at least the role needs.
-func (g *guard) requireRole(needs Role, next func(w http.ResponseWriter, r *http.Request, by Token)) http.HandlerFunc {
+// requireRole returns a handler that calls next if the request's token has at least the role needs. It refuses
+// the users of tenants, unless admitsTenants.
+func (g *guard) requireRole(needs Role, admitsTenants bool, next func(w http.ResponseWriter, r *http.Request, by Token)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if needs == anybody {
 			next(w, r, Token{})
@@ -55,7 +56,11 @@ func (g *guard) requireRole(needs Role, next func(w http.ResponseWriter, r *http
 			return
 		}
 		g.conns.markAuthenticated(r)
-		if err := by.checkRole(needs); err != nil {
+		err := by.checkRole(needs)
+		if by.namespace != nil && !admitsTenants {
+			err = errOperatorOnly
+		}
+		if err != nil {
 			if needs != View {
 				if others, ok := g.denials.mayLog(time.Now()); ok {
 					var more []any

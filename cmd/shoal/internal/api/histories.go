@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/access"
+	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/histories"
 )
@@ -17,6 +18,8 @@ import (
 type Histories interface {
 	List(context.Context) (report.Page[histories.Status], error)
 	Status(ctx context.Context, name string) (histories.Status, error)
+	ListInTenant(context.Context, *topic.Namespace) (report.Page[histories.Status], error)
+	StatusInTenant(ctx context.Context, name string, ns *topic.Namespace) (histories.Status, error)
 	Add(context.Context, histories.Definition) (histories.Status, error)
 	Change(context.Context, histories.Change) (histories.Status, error)
 	Preview(context.Context, histories.Change) (histories.Preview, error)
@@ -26,17 +29,17 @@ type Histories interface {
 }
 
 var historyEndpoints = []endpoint{
-	get("/api/v1/histories", listHistories),
+	get("/api/v1/histories", listHistories).forTenants(),
 	post("/api/v1/histories", addHistory),
-	get("/api/v1/history", showHistory, "name"),
+	get("/api/v1/history", showHistory, "name").forTenants(),
 	post("/api/v1/history/change", changeHistory),
 	post("/api/v1/history/preview", previewHistory),
 	post("/api/v1/history/remove", removeHistory),
-	get("/api/v1/history/messages", readHistory, paged("name", "filter", "since", "until", "readings")...).withRole(Read).withMany("filter"),
-	get("/api/v1/history/stats", historyStats, "name", "filter", "since", "until", "field", "device", "interval", "cursor").withRole(Read).withMany("filter"),
+	get("/api/v1/history/messages", readHistory, paged("name", "filter", "since", "until", "readings")...).withRole(Read).withMany("filter").forTenants(),
+	get("/api/v1/history/stats", historyStats, "name", "filter", "since", "until", "field", "device", "interval", "cursor").withRole(Read).withMany("filter").forTenants(),
 	get("/api/v1/readings", listReadings, paged("search", "filter", "client", "field", "silent_for", "limits", "only", "order", "problems_first", "monitor", "group_level", "exclude", "max_age", "window")...).
-		withRole(Read).withMany("field", "exclude"),
-	get("/api/v1/readings/view", func(r *request) (readingsView, error) { return readingsView{r.backend.ReadingsView}, nil }),
+		withRole(Read).withMany("field", "exclude").forTenants(),
+	get("/api/v1/readings/view", func(r *request) (readingsView, error) { return readingsView{r.backend.ReadingsView}, nil }).forTenants(),
 }
 
 // withHistory calls f for the history with a name, and converts its errors.

@@ -10,7 +10,7 @@ import (
 )
 
 // willingHistories accepts each request of TestRoles.
-type willingHistories struct{}
+type willingHistories struct{ Histories }
 
 func (willingHistories) List(context.Context) (p report.Page[histories.Status], err error) { return }
 func (willingHistories) Status(context.Context, string) (s histories.Status, err error)    { return }

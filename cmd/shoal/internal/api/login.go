@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/access"
+	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
 )
 
@@ -19,6 +20,7 @@ type Logins interface {
 	LogIn(ctx context.Context, c *access.Credentials, stay bool) (users.APILogin, error)
 	Identify(ctx context.Context, token string) (users.APILogin, error)
 	LogOut(ctx context.Context, token string) error
+	NamespaceOfTenant(ctx context.Context, name string) (*topic.Namespace, error)
 }
 
 const (
@@ -27,9 +29,9 @@ const (
 )
 
 var loginEndpoints = []endpoint{
-	get(loginPath, func(r *request) (caller, error) { return callerOf(r.token), nil }),
+	get(loginPath, func(r *request) (caller, error) { return callerOf(r.token), nil }).forAllLogins(),
 	postWithLimit(loginPath, maxLoginBytes, logIn).withRole(anybody),
-	postWithLimit("/api/v1/logout", maxLoginBytes, logOut).withRole(View),
+	postWithLimit("/api/v1/logout", maxLoginBytes, logOut).withRole(View).forAllLogins(),
 }
 
 // caller is the sender of a request.
@@ -41,9 +43,13 @@ type caller struct {
 	IsUser bool `json:"is_user,omitempty"`
 	// IsJWT: the request had the token of a company login (http-jwt).
 	IsJWT bool `json:"is_jwt,omitempty"`
+	// Tenant is that of the user, who sees nothing else.
+	Tenant string `json:"tenant,omitempty"`
 }
 
-func callerOf(t Token) caller { return caller{t.Name, t.Role.String(), t.isUser(), t.isJWT()} }
+func callerOf(t Token) caller {
+	return caller{t.Name, t.Role.String(), t.isUser(), t.isJWT(), t.namespace.Name()}
+}
 
 // loginRequest has the credentials of a user of the cluster.
 type loginRequest struct {
@@ -89,7 +95,7 @@ func logIn(r *request, b loginRequest) (newLogin, error) {
 	}
 	r.token = tokenOf(login)
 	r.logChange(nil, "stay", b.Stay)
-	return newLogin{login.Token, login.Role, login.Expires}, nil
+	return newLogin{login.Token, r.token.Role.String(), login.Expires}, nil
 }
 
 // logRefusedLogin logs a refused login, also in the audit log. Anybody can cause such lines, so they are limited.
@@ -118,10 +124,13 @@ func logOut(r *request, _ logoutRequest) (caller, error) {
 	return callerOf(r.token), err
 }
 
-// tokenOf gives a role that this version does not know no rights.
+// tokenOf gives a role that this version does not know no rights. A tenant's user has at most Read.
 func tokenOf(l users.APILogin) Token {
 	role, _ := parseRole(l.Role)
-	return Token{Name: l.User, Role: role, secret: l.Token}
+	if l.Namespace != nil && role.includes(Read) {
+		role = Read
+	}
+	return Token{Name: l.User, Role: role, secret: l.Token, namespace: l.Namespace}
 }
 
 // identifyUser is identify for the token of a login. A node that cannot tell answers 503, so that the console keeps the token.

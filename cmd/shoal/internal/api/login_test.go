@@ -15,7 +15,7 @@ import (
 const loginToken = "shoal-login.ZXZl.secret"
 
 // oneLogin admits everybody as a user with the role read.
-type oneLogin struct{}
+type oneLogin struct{ Logins }
 
 func (l oneLogin) LogIn(ctx context.Context, _ *access.Credentials, _ bool) (users.APILogin, error) {
 	return l.Identify(ctx, loginToken)

@@ -19,9 +19,13 @@ import (
 // reportEndpoints returns an endpoint for each report that package peerquery declares.
 func reportEndpoints() (list []endpoint) {
 	for _, x := range peerquery.Reports {
-		list = append(list, endpoint{method: http.MethodGet, path: x.Path, role: View, params: x.Params, answer: x.Answer, serve: func(r *request) (any, error) {
+		e := endpoint{method: http.MethodGet, path: x.Path, role: View, params: x.Params, answer: x.Answer, serve: func(r *request) (any, error) {
 			return r.backend.Nodes.Report(r.Context(), x, r.query.params())
-		}})
+		}}
+		if x.Path == "/api/v1/delays" || x.Path == "/api/v1/ended" {
+			e = e.withTenant()
+		}
+		list = append(list, e)
 	}
 	return list
 }

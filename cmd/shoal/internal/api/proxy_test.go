@@ -21,7 +21,7 @@ import (
 func TestForwardedRequests(t *testing.T) {
 	const client = "192.0.2.1"
 	proxies := access.Proxies{netip.MustParsePrefix("127.0.0.1/32")}
-	tokens := func() []Token { return []Token{{"ann", Admin, "secret"}} }
+	tokens := func() []Token { return []Token{{Name: "ann", Role: Admin, secret: "secret"}} }
 	for name, c := range map[string]struct {
 		config Config
 		header []string

@@ -58,6 +58,8 @@ type Query struct {
 	Group, Search string
 	// Tenant is the name of a tenant.
 	Tenant string
+	// Namespace, unless it is nil, leaves out the retained messages that have no name in it. Filter has the cluster's names.
+	Namespace *topic.Namespace
 	// Cursor is the one that the previous page returned, "" for the first page.
 	Cursor string
 	Limit  int
@@ -109,8 +111,8 @@ var parameters = map[string]func(q *Query, v string) error{
 	"connector":     stringParam(func(q *Query) *string { return &q.Name }),
 	"user":          stringParam(func(q *Query) *string { return &q.User }),
 	"group":         stringParam(func(q *Query) *string { return &q.Group }),
-	"tenant":        stringParam(func(q *Query) *string { return &q.Tenant }),
 	"search":        stringParam(func(q *Query) *string { return &q.Search }),
+	"tenant":        stringParam(func(q *Query) *string { return &q.Tenant }),
 	"field":         stringParam(func(q *Query) *string { return &q.Field }),
 	"device":        stringParam(func(q *Query) *string { return &q.device }),
 	"since":         timeParam(func(q *Query) *time.Time { return &q.Since }),
@@ -282,6 +284,8 @@ func (e *endpoint) parseQuery(raw string) (Query, error) {
 			continue
 		case len(values[name]) > 1:
 			return q, fmt.Errorf("parameter %q is given %d times", name, len(values[name]))
+		case v == "" && name == "tenant" && e.method != http.MethodGet: // an unset variable must not select what is the operator's
+			return q, errors.New("tenant is empty: give a value, or leave the parameter out")
 		case v == "":
 			continue
 		}

@@ -30,7 +30,7 @@ func (f readingsFunc) List(ctx context.Context, q readings.Query) (readings.List
 
 func scrapedServer(audit io.Writer, f readingsFunc) *Server {
 	s := New(Config{
-		Tokens: func() []Token { return []Token{{"prometheus", Read, reads}} },
+		Tokens: func() []Token { return []Token{{Name: "prometheus", Role: Read, secret: reads}} },
 		Log:    slog.New(slog.DiscardHandler), Audit: slog.New(slog.NewJSONHandler(audit, nil)),
 	})
 	s.Attach(Backend{Readings: f})

@@ -33,7 +33,7 @@ func (r *request) logPagedRead(err error, what ...any) {
 
 func (r *request) continuesSeries(err error, what []any) bool {
 	host, _, _ := net.SplitHostPort(r.guard.sender(r.Request)) // a Unix socket has none
-	line := fmt.Appendf(nil, "%q %t %t %q %q %t %q", r.token.Name, r.token.isUser(), r.token.isJWT(), host, r.URL.Path, err == nil, what)
+	line := fmt.Appendf(nil, "%q %q %t %t %q %q %t %q", r.tenant, r.token.Name, r.token.isUser(), r.token.isJWT(), host, r.URL.Path, err == nil, what)
 	return r.guard.reads.note(sha256.Sum256(line), time.Now())
 }
 

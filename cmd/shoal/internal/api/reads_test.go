@@ -70,7 +70,7 @@ func TestEveryReadOfPayloadsIsAudited(t *testing.T) {
 	}
 	var audit bytes.Buffer
 	s := New(Config{
-		Tokens: func() []Token { return []Token{{"ann", Admin, rules}} }, Log: slog.New(slog.DiscardHandler), Audit: slog.New(slog.NewJSONHandler(&audit, nil)),
+		Tokens: func() []Token { return []Token{{Name: "ann", Role: Admin, secret: rules}} }, Log: slog.New(slog.DiscardHandler), Audit: slog.New(slog.NewJSONHandler(&audit, nil)),
 	})
 	attachWillingBackend(t, s)
 	s.backend.Topics, s.backend.Readings = oneTopic{}, oneReading{}
@@ -114,7 +114,7 @@ func TestSeriesOfReads(t *testing.T) {
 		{"192.0.2.1:1", loginToken, nil, true},
 	} {
 		lines.Reset()
-		r := &request{Request: httptest.NewRequest(http.MethodGet, "/", nil), token: Token{"ann", Read, tc.secret}, guard: g}
+		r := &request{Request: httptest.NewRequest(http.MethodGet, "/", nil), token: Token{Name: "ann", Role: Read, secret: tc.secret}, guard: g}
 		r.RemoteAddr = tc.from
 		if r.logRead(tc.err, "topic", "a"); tc.logged != (lines.Len() > 0) {
 			t.Errorf("%+v: the log has %q", tc, lines.String())

@@ -26,6 +26,7 @@
 // request with the header of a proxy does not count as one over loopback, and a node with logins also asks which
 // account has sent it: see accounts.go. In both cases, a user of the cluster who has a role can log in, and gets a
 // token that works at every node: see login.go. A proxy may also add the token of a company login: see jwt.go.
+// The user of a tenant may use only the endpoints that are made for tenants: see tenant.go.
 //
 // Every trace and every request that changes something is logged, with its sender, the name of its token and
 // its result, also in the audit log if there is one. Requests without a right token are logged
@@ -103,7 +104,7 @@ func New(c Config) *Server {
 	metrics := promhttp.HandlerFor(s.registry, promhttp.HandlerOpts{}).ServeHTTP
 	if c.ProtectMetrics {
 		serve := metrics
-		metrics = g.requireRole(View, func(w http.ResponseWriter, r *http.Request, _ Token) { serve(w, r) })
+		metrics = g.requireRole(View, false, func(w http.ResponseWriter, r *http.Request, _ Token) { serve(w, r) })
 	}
 	mux.HandleFunc("GET /metrics", metrics)
 	s.handleAPI(mux)

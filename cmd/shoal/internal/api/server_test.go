@@ -155,7 +155,7 @@ func TestToken(t *testing.T) {
 	open := fakeNode{Status: func() report.Status { return report.Status{} }, Live: func() error { return nil }}
 	var log bytes.Buffer
 	closed, asked := New(Config{Log: slog.New(slog.DiscardHandler)}), New(Config{
-		Tokens: func() []Token { return []Token{{"token", Admin, token}} }, ProtectMetrics: true, Log: slog.New(slog.NewTextHandler(&log, nil)),
+		Tokens: func() []Token { return []Token{{Name: "token", Role: Admin, secret: token}} }, ProtectMetrics: true, Log: slog.New(slog.NewTextHandler(&log, nil)),
 	})
 	closed.attachFake(open)
 	asked.attachFake(open)

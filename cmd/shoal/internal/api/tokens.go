@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/shoalmq/shoal/broker/access"
+	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
 )
@@ -16,6 +17,8 @@ type Token struct {
 	Name   string
 	Role   Role
 	secret string
+	// namespace is that of a tenant's user, who sees nothing else. It is nil for the operator.
+	namespace *topic.Namespace
 }
 
 // isUser reports whether the token is that of a login.

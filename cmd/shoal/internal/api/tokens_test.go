@@ -221,7 +221,7 @@ func validRequest(e *endpoint) (path, body string) {
 		body = `{"shard": 1}`
 	case e.path == "/api/v1/profile/cpu":
 		path += "?for=1s"
-	case len(e.params) > 0:
+	case len(e.params) > 0 && e.params[0] != "tenant":
 		path += "?" + e.params[0] + "=a"
 	}
 	return path, body
@@ -230,7 +230,7 @@ func validRequest(e *endpoint) (path, body string) {
 // TestRoles: each operation is open to those who have its role or a higher one, and to nobody
 // else. The log and the audit log name them, whatever the result.
 func TestRoles(t *testing.T) {
-	tokens := []Token{{"grafana", View, looks}, {"ann", Operate, operates}, {"token", Admin, rules}, {"wall", Read, reads}, {"eve", Read, loginToken}}
+	tokens := []Token{{Name: "grafana", Role: View, secret: looks}, {Name: "ann", Role: Operate, secret: operates}, {Name: "token", Role: Admin, secret: rules}, {Name: "wall", Role: Read, secret: reads}, {Name: "eve", Role: Read, secret: loginToken}}
 	var log, audit bytes.Buffer
 	s := New(Config{
 		Tokens: func() []Token { return tokens[:4] },

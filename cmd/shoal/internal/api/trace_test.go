@@ -51,13 +51,13 @@ func TestTrace(t *testing.T) {
 
 // TestTraceEndsWithItsToken: a trace ends, with the reason, when its token is revoked or loses its role.
 func TestTraceEndsWithItsToken(t *testing.T) {
-	for reason, later := range map[string][]Token{"wrong token": {}, "ann has the role view": {{"ann", View, "secret"}}} {
+	for reason, later := range map[string][]Token{"wrong token": {}, "ann has the role view": {{Name: "ann", Role: View, secret: "secret"}}} {
 		var revoked atomic.Bool
 		s := New(Config{Log: slog.New(slog.DiscardHandler), Tokens: func() []Token {
 			if revoked.Load() {
 				return later
 			}
-			return []Token{{"ann", Admin, "secret"}}
+			return []Token{{Name: "ann", Role: Admin, secret: "secret"}}
 		}})
 		s.attachFake(fakeNode{Trace: func(_ context.Context, _ event.Filter, _ time.Duration, pass func([]event.Event) error) error {
 			if err := pass([]event.Event{{Kind: event.Watching}}); err != nil {

@@ -56,7 +56,7 @@ var userEndpoints = []endpoint{
 	post("/api/v1/rules", changeUsers(Users.SetRules, auditedRulesChange)),
 	post("/api/v1/rules/add", changeUsers(Users.AddRule, auditedNewRule)),
 	post("/api/v1/rules/remove", changeUsers(Users.RemoveRule, auditedRuleRemoval)),
-	post("/api/v1/rules/check", checkAccess).withRole(View),
+	post("/api/v1/rules/check", checkAccess).withRole(View).withTenant(),
 }
 
 // withUsers calls a method of the backend's Users.

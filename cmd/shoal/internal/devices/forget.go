@@ -23,7 +23,7 @@ func (r *Registry) Forget(ctx context.Context, q Query) (Page, error) {
 	}
 	if len(s.rows) == 0 {
 		if q.Prefix == "" && q.Cursor == "" && len(s.failed) == 0 {
-			return Page{}, r.whyNotFound(q)
+			return Page{}, r.whyNotFound(s.query)
 		}
 		return s.page(), nil
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/access"
+	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/report"
 )
@@ -30,6 +31,8 @@ type Query struct {
 	Limit                      int
 	// Count asks for Page.Count in place of items.
 	Count bool
+	// Namespace, unless it is nil, selects the clients and users of a tenant. The query and the page have its names.
+	Namespace *topic.Namespace
 }
 
 // Page is a page of devices.
@@ -66,7 +69,8 @@ func (q *Query) matches(w *row, now int64) bool {
 		q.Node != "" && q.Node != cmp.Or(w.connectedTo, c.node),
 		q.Connected && !isConnected,
 		q.Offline && isConnected,
-		q.Denied && !w.record.isBeingDenied():
+		q.Denied && !w.record.isBeingDenied(),
+		q.predatesTenant(w):
 		return false
 	}
 	return float64(age(w.silentSince(), now)) >= q.SilentFor.Seconds()
@@ -105,6 +109,9 @@ func (s *selection) page() Page {
 	for i := range s.rows {
 		p.Items[i] = s.rows[i].device(s.now)
 	}
+	if ns := s.query.Namespace; ns != nil {
+		return p.inTenant(ns, s.notes)
+	}
 	var reasons []string
 	for _, node := range p.Missing {
 		reasons = append(reasons, s.failed[node].Error())
@@ -130,8 +137,8 @@ func (r *Registry) List(ctx context.Context, q Query) (Page, error) {
 		r.count.keep(p, s.count.Devices)
 	}
 	for i, d := range p.Items {
-		if u := users.Find(d.User); u != "" {
-			p.Items[i].Description = u.Decode().Description
+		if u := users.Find(d.User).Decode(); u != nil && (q.Namespace == nil || u.Tenant == q.Namespace.Tenant) {
+			p.Items[i].Description = u.Description
 		}
 	}
 	return p, nil
@@ -143,6 +150,9 @@ func (r *Registry) find(ctx context.Context, q Query) (*selection, error) {
 		return nil, report.ErrCursor
 	}
 	defer r.hurry()()
+	if q = q.mounted(); kind == clientKind {
+		from = q.Namespace.MountClient(from)
+	}
 	s := &selection{query: q}
 	if q.Cursor == "" { // the pages that follow are at most syncInterval old
 		if s.failed = r.refresh(ctx); len(s.failed) == 0 && !r.addSessions(ctx) {
@@ -214,8 +224,9 @@ func (r *Registry) HasLoggedIn(client, user, host string) bool {
 // Description returns that of the user as which a client last logged in, or "". It asks no other node, so it may learn of a
 // login elsewhere only with the next fetch.
 func (r *Registry) Description(client string) string {
-	if u := r.config.Cluster.Users().Find(r.recordOf(clientKind + client).connection.user); u != "" {
-		return u.Decode().Description
+	tenant, _ := topic.SplitTenant(client) // a token may admit a tenant's client with the name of the operator's user
+	if u := r.config.Cluster.Users().Find(r.recordOf(clientKind + client).connection.user).Decode(); u != nil && u.Tenant == tenant {
+		return u.Description
 	}
 	return ""
 }
@@ -242,7 +253,10 @@ func (r *Registry) addUsers(s *selection, from string) {
 		return
 	}
 	clientSeen := map[string]int64{} // by user
-	r.eachClient("", func(w row) bool {
+	r.eachClient(q.Namespace.MountClient(""), func(w row) bool {
+		if _, ok := q.Namespace.UnmountClient(w.key[1:]); !ok {
+			return false
+		}
 		user := w.record.connection.user
 		if clientSeen[user] = max(clientSeen[user], w.record.seen); w.connectedTo != "" {
 			clientSeen[user] = math.MaxInt64
@@ -260,8 +274,11 @@ func (r *Registry) addUsers(s *selection, from string) {
 			}
 		}
 		u := stored.Decode()
-		client, created := cmp.Or(u.ClientId, name), u.CreatedMs/1000
+		client, created := topic.JoinTenant(u.Tenant, cmp.Or(u.ClientId, name)), u.CreatedMs/1000
 		if u.Disabled || u.Ended || u.ExpiresMs > 0 && u.ExpiresMs/1000 <= s.now || !q.matchesName(client) {
+			return true
+		}
+		if q.Namespace != nil && u.Tenant != q.Namespace.Tenant {
 			return true
 		}
 		if u.Role != "" && r.recordOf(userKind+name).seen == 0 { // a person who uses the console is no missing device

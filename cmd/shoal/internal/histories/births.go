@@ -36,7 +36,7 @@ type births struct {
 
 type groupKey struct {
 	history       string
-	id            uint64
+	id, sinceUs   uint64
 	prefix, group string
 }
 
@@ -54,15 +54,15 @@ func newBirths(ask func(context.Context, *shoalpb.HistoryRequest) (*shoalpb.Hist
 	return &births{ask: ask, turn: make(chan struct{}, 1)}
 }
 
-// at returns the birth that is in force for a message on t, or nil. c names the history.
-func (b *births) at(ctx context.Context, c *shoalpb.HistoryCursor, t sparkplug.Topic, offset uint64) (*payload.Birth, error) {
+// at returns the birth that is in force for a message on t, or nil. c names the history. Births before sinceUs do not count.
+func (b *births) at(ctx context.Context, c *shoalpb.HistoryCursor, t sparkplug.Topic, offset, sinceUs uint64) (*payload.Birth, error) {
 	select {
 	case b.turn <- struct{}{}:
 		defer func() { <-b.turn }()
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	key := groupKey{c.Name, c.Id, t.Prefix, t.Group}
+	key := groupKey{c.Name, c.Id, sinceUs, t.Prefix, t.Group}
 	g := b.use(key)
 	for i, kind := range eventTypes {
 		for g.ends[i] <= offset {
@@ -95,7 +95,7 @@ func (b *births) use(key groupKey) *group {
 			b.groups, b.bytes = map[groupKey]*group{}, 0
 		}
 		g = &group{byTopic: map[string][]payload.Event{}}
-		b.groups[groupKey{key.history, key.id, strings.Clone(key.prefix), strings.Clone(key.group)}] = g
+		b.groups[groupKey{key.history, key.id, key.sinceUs, strings.Clone(key.prefix), strings.Clone(key.group)}] = g
 		b.bytes += 8*eventBytes + len(key.prefix) + len(key.group)
 	}
 	return g
@@ -118,7 +118,7 @@ func (g *group) read(ctx context.Context, b *births, key groupKey, kind int, off
 	}
 	filter := key.prefix + "spBv1.0/" + key.group + "/" + eventTypes[kind] + "/#"
 	reply, err := b.ask(ctx, &shoalpb.HistoryRequest{Name: key.history, Limit: stepMessages, Bytes: stepBytes, Cursor: &shoalpb.HistoryCursor{
-		Name: key.history, Id: key.id, Filters: []string{filter}, Offset: g.ends[kind], End: new(uint64(math.MaxUint64)),
+		Name: key.history, Id: key.id, Filters: []string{filter}, Offset: g.ends[kind], SinceUs: key.sinceUs, End: new(uint64(math.MaxUint64)),
 	}})
 	if err != nil || reply.Next.GetId() != key.id {
 		return cmp.Or(err, notFound(key.history))

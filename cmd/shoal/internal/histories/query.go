@@ -11,6 +11,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/shoalmq/shoal/broker/history"
+	"github.com/shoalmq/shoal/broker/topic"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/histories/definition"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/message/payload"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/message/sparkplug"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
@@ -37,6 +39,8 @@ type Query struct {
 	WithReadings bool
 	// Device selects the readings of one device for statistics, unless it is "".
 	Device string
+	// Namespace, unless it is nil, selects the messages of a tenant. The query and the answer have its names.
+	Namespace *topic.Namespace
 }
 
 // Progress says how an answer goes on.
@@ -44,7 +48,7 @@ type Progress struct {
 	// Next is the cursor of the next page.
 	Next string `json:"next,omitempty"`
 	// Missed: messages of any topic that this page has skipped: they were removed after the first page, or no replica can read
-	// them.
+	// them. For a tenant it is at most 1.
 	Missed uint64 `json:"missed,omitempty"`
 }
 
@@ -61,7 +65,7 @@ func (s *Service) open(ctx context.Context, q *Query) (*shoalpb.HistoryCursor, *
 		return nil, nil, Invalid{fmt.Errorf("until %s: want a time after %s", q.Until.Format(time.RFC3339), q.Since.Format(time.RFC3339))}
 	}
 	i, err := s.node.FindHistory(ctx, q.Name)
-	if err != nil || i == nil {
+	if err != nil || i == nil || definition.InTenant(i, q.Namespace) == nil {
 		return nil, nil, cmp.Or(err, notFound(q.Name))
 	}
 	keys, err := payload.ParseKeys(i.State.Definition.Keys)
@@ -78,7 +82,7 @@ func (s *Service) open(ctx context.Context, q *Query) (*shoalpb.HistoryCursor, *
 			return nil, nil, errCursor
 		}
 	}
-	return &shoalpb.HistoryCursor{Name: q.Name, Filters: q.Filters, Id: c.Id, Offset: c.Offset, End: c.End, SinceUs: c.SinceUs, UntilUs: c.UntilUs}, keys, nil
+	return &shoalpb.HistoryCursor{Name: q.Name, Filters: q.mount(q.Filters), Id: c.Id, Offset: c.Offset, End: c.End, SinceUs: max(c.SinceUs, q.firstUs()), UntilUs: c.UntilUs}, keys, nil
 }
 
 func cursorText(c *shoalpb.HistoryCursor, offset uint64) string {
@@ -159,7 +163,7 @@ func (s *Service) Messages(ctx context.Context, q Query, limit int) (page Messag
 	reader := payload.Reader{Keys: keys}
 	var failure error
 	bytes := 0
-	page.Progress, err = s.scan(ctx, c, limit, func(m *shoalpb.Message) bool {
+	page.Progress, err = s.scanInTenant(ctx, &q, c, limit, func(m *shoalpb.Message) bool {
 		if bytes += m.SizeVT(); bytes > maxPageBytes && len(page.Items) > 0 {
 			return false
 		}
@@ -167,6 +171,9 @@ func (s *Service) Messages(ctx context.Context, q Query, limit int) (page Messag
 			Offset: m.History.Offset, Time: timeOf(m.ReceivedUs), Topic: m.Topic, Publisher: m.Publisher, QoS: m.Qos, Retain: m.Retain,
 			Properties: topics.ParseProperties(m.Properties),
 		}
+		x.Topic, _ = q.Namespace.Unmount(m.Topic)
+		x.Publisher, _ = q.Namespace.UnmountClient(m.Publisher)
+		x.Properties.Unmount(q.Namespace)
 		if m.ExpiryMs != nil {
 			x.Properties.ExpirySeconds = new(uint32(*m.ExpiryMs / 1000))
 		}
@@ -178,7 +185,7 @@ func (s *Service) Messages(ctx context.Context, q Query, limit int) (page Messag
 		if q.WithReadings {
 			var birth *payload.Birth
 			if t, ok := sparkplug.ParseTopic(m.Topic); ok && t.IsData() {
-				if birth, failure = s.births.at(ctx, c, t, m.History.Offset); failure != nil {
+				if birth, failure = s.births.at(ctx, c, t, m.History.Offset, q.firstUs()); failure != nil {
 					return false
 				}
 			}

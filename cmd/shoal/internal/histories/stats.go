@@ -94,25 +94,26 @@ func (s *Service) Stats(ctx context.Context, q Query, name string, every time.Du
 	if err != nil {
 		return page, err
 	}
-	asked := &shoalpb.HistoryCursor{Filters: q.Filters}
-	c.Filters = withBirths(q.Filters)
+	asked := &shoalpb.HistoryCursor{Filters: c.Filters}
+	c.Filters = q.mount(withBirths(q.Filters))
 	sum := summer{name: name, device: q.Device, stepUs: uint64(every.Microseconds()), page: &page, all: Intervals{}, untilUs: math.MaxUint64}
 	if keys.HasTime() {
 		sum.selectByTime(c, q.Cursor == "")
 	}
 	reader := payload.Reader{Keys: keys}
 	var failure error
-	page.Progress, err = s.scan(ctx, c, math.MaxInt, func(m *shoalpb.Message) bool {
+	page.Progress, err = s.scanInTenant(ctx, &q, c, math.MaxInt, func(m *shoalpb.Message) bool {
 		topic := m.Topic
 		var birth *payload.Birth
 		if t, ok := sparkplug.ParseTopic(m.Topic); ok && t.IsData() {
-			if birth, failure = s.births.at(ctx, c, t, m.History.Offset); failure != nil {
+			if birth, failure = s.births.at(ctx, c, t, m.History.Offset, q.firstUs()); failure != nil {
 				return false
 			}
 		} else if ok && t.IsBirth() && history.Selects(asked, payload.DataTopic(t)) {
 			topic = payload.DataTopic(t)
 		}
 		reader.ArrivalUs = m.ReceivedUs
+		topic, _ = q.Namespace.Unmount(topic)
 		return sum.add(topic, m.ReceivedUs, reader.Find(m.Topic, m.Payload, &field, birth))
 	})
 	page.Items = sum.all.Sorted()

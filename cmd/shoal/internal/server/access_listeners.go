@@ -51,7 +51,7 @@ func (ac *accessControl) openListenerAccess(c *config.Config) error {
 		}
 		ac.listeners = append(ac.listeners, users.Listener{
 			Name: l.Name, Chain: authentication.describeChain(&l), AllowAnonymous: l.AllowAnonymous != nil && *l.AllowAnonymous, UsesCluster: usesCluster,
-			Rules: rules, RuleFile: cmp.Or(l.ACLRules, l.ACLFile, c.ACLRules, c.ACLFile),
+			Tenant: l.Tenant, Rules: rules, RuleFile: cmp.Or(l.ACLRules, l.ACLFile, c.ACLRules, c.ACLFile),
 		})
 		if l.Authenticates() || l.HasRules() {
 			ac.byListener[l.Name] = listenerAccess{b.Authenticator, b.Enhanced, rules}

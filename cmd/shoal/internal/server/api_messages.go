@@ -36,7 +36,10 @@ func (a apiMessages) Retained(ctx context.Context, q api.Query) (report.Page[rep
 		unfiltered = topic.Everything
 	}
 	page, err := a.node.Registers(ctx, cmp.Or(q.Filter, unfiltered), q.Cursor, q.Limit)
-	page.Items = slices.DeleteFunc(page.Items, func(r report.Register) bool { return r.AgeSeconds < uint64(q.MinAge.Seconds()) })
+	page.Items = slices.DeleteFunc(page.Items, func(r report.Register) bool {
+		_, hasName := q.Namespace.Unmount(r.Topic)
+		return !hasName || r.AgeSeconds < uint64(q.MinAge.Seconds())
+	})
 	return page, err
 }
 

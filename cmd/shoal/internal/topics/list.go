@@ -2,6 +2,7 @@ package topics
 
 import (
 	"cmp"
+	"iter"
 	"math"
 	"slices"
 	"strings"
@@ -23,6 +24,8 @@ type Query struct {
 	Limit int
 	// Previews asks for the beginnings of payloads.
 	Previews bool
+	// Namespace, unless it is nil, selects the topics of a tenant. The query and the rows have its names.
+	Namespace *topic.Namespace
 }
 
 // Row is a topic, or a branch with several. A level with only one topic below it is listed as that topic. A topic with others
@@ -100,17 +103,10 @@ func (x *index) list(q *Query) List {
 	defer x.mu.Unlock()
 	l := List{Since: x.since.Round(0), Sampling: x.sampling, Full: x.full, Silent: x.silent}
 	best := bestRows{limit: q.Limit, compare: Orders[cmp.Or(q.Sort, "name")], rows: []Row{}}
-	first, _ := slices.BinarySearchFunc(x.sorted, &topicState{name: q.Branch}, compareTopics)
-	if q.Branch == "" {
-		first = 0
-	}
 	search, isFlat := strings.ToLower(q.Search), q.Filter != "" || q.Search != ""
 	var row Row
 	var branch string // of row, "" if no other topic can join it
-	for _, t := range x.sorted[first:] {
-		if !strings.HasPrefix(t.name, q.Branch) {
-			break
-		}
+	for t := range x.belowInTenant(q.Branch, q.Namespace) {
 		if q.Filter != "" && !topic.MatchOne(q.Filter, t.name) || search != "" && !strings.Contains(strings.ToLower(t.name), search) {
 			continue
 		}
@@ -132,6 +128,46 @@ func (x *index) list(q *Query) List {
 	l.Total.round()
 	l.Items, l.More = best.rows, best.offered-len(best.rows)
 	return l
+}
+
+// below yields the topics of a branch, in order.
+func (x *index) below(branch string) iter.Seq[*topicState] {
+	return func(yield func(*topicState) bool) {
+		first, _ := slices.BinarySearchFunc(x.sorted, &topicState{name: branch}, compareTopics)
+		if branch == "" {
+			first = 0
+		}
+		for _, t := range x.sorted[first:] {
+			if !strings.HasPrefix(t.name, branch) || !yield(t) {
+				return
+			}
+		}
+	}
+}
+
+// belowInTenant is below with the names of a tenant, if ns is not nil. Each topic is valid only until the next one.
+func (x *index) belowInTenant(branch string, ns *topic.Namespace) iter.Seq[*topicState] {
+	if ns == nil {
+		return x.below(branch)
+	}
+	branches := []string{ns.Mount(branch)}
+	if branch == "" {
+		branches = []string{topic.JoinTenant(ns.Tenant, ""), ns.Mountpoint}
+	}
+	return func(yield func(*topicState) bool) {
+		var own topicState
+		for _, b := range branches {
+			for t := range x.below(b) {
+				if own = *t; t.lastAt < int64(ns.CreatedUs/1000) { // the messages are from before the tenant
+					own = topicState{retainedIn: t.retainedIn}
+				}
+				name, ok := ns.Unmount(t.name)
+				if own.name = name; ok && (own.messages > 0 || own.retainedIn != 0) && !yield(&own) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // bestRows keeps the first rows in an order, in memory that depends only on limit.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/message"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/message/payload"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -64,6 +65,13 @@ func ParseProperties(block []byte) Properties {
 		p.User = append(p.User, UserProperty{u.Key, u.Value})
 	}
 	return p
+}
+
+// Unmount gives the Response Topic the name that a tenant's subscribers get.
+func (p *Properties) Unmount(ns *topic.Namespace) {
+	if own, ok := ns.Unmount(p.ResponseTopic); ok {
+		p.ResponseTopic = own
+	}
 }
 
 // record is a message in a Tap, in a form that can be overwritten without allocating.

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/shoalmq/shoal/broker/topic"
 )
 
 // Cluster is how a Tree reaches the taps of all nodes, and the retained messages.
@@ -80,7 +82,7 @@ func (t *Tree) List(ctx context.Context, q Query) (List, error) {
 	}
 	l := r.index.list(&q)
 	if q.Previews {
-		t.addPreviews(ctx, &l)
+		t.addPreviews(ctx, &l, q.Namespace)
 	}
 	return l, nil
 }
@@ -181,7 +183,7 @@ func (t *Tree) scanRetained(ctx context.Context, x *index) {
 }
 
 // addPreviews asks for each topic the node that got its last message.
-func (t *Tree) addPreviews(ctx context.Context, l *List) {
+func (t *Tree) addPreviews(ctx context.Context, l *List, ns *topic.Namespace) {
 	rows := map[string][]*Row{}
 	var nodes []string
 	for i := range l.Items {
@@ -197,7 +199,7 @@ func (t *Tree) addPreviews(ctx context.Context, l *List) {
 	askEach(nodes, func(_ int, node string) error {
 		var names []string
 		for _, r := range rows[node] {
-			names = append(names, r.Name)
+			names = append(names, ns.Mount(r.Name))
 		}
 		previews, err := t.cluster.Previews(ctx, node, names)
 		for i, p := range previews[:min(len(previews), len(names))] {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/auth"
+	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/directory"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -65,14 +66,21 @@ type APILogin struct {
 	User, Role, Token string
 	// Expires is zero for a login without an end.
 	Expires time.Time
+	// Namespace is that of the user's tenant, nil for a user of the operator.
+	Namespace *topic.Namespace
 }
 
 // IsLoginToken reports whether a text has the form of the token of an APILogin.
 func IsLoginToken(text string) bool { return strings.HasPrefix(text, tokenPrefix) }
 
-func parseToken(token string) (name string, sum []byte) {
+// parseToken returns the user of a token, and the sum by which its login is stored. The sum includes the user's tenant with its
+// epoch, so the login does not return when the tenant is enabled or added again.
+func parseToken(all *directory.Users, token string) (name string, sum []byte) {
 	encoded, _, _ := strings.Cut(strings.TrimPrefix(token, tokenPrefix), ".")
 	decoded, _ := base64.RawURLEncoding.DecodeString(encoded) // a damaged token has the sum of no login
+	if t := all.Tenant(all.Find(string(decoded)).Decode().GetTenant()); t != nil {
+		token = fmt.Sprintf("\n%s %d %d %s", t.Stored.Name, t.Stored.CreatedUs, t.Stored.Epoch, token) // no header has a line break
+	}
 	hash := sha256.Sum256([]byte(token))
 	return string(decoded), hash[:]
 }
@@ -86,6 +94,8 @@ func (s *Service) whyNoAPI(u *shoalpb.User) error {
 		return errNoRole
 	case s.Logins.hasPassed(u.ExpiresMs):
 		return errExpired
+	case u.Tenant != "" && s.Logins.Cluster.Users().Tenant(u.Tenant).IsLocked():
+		return errors.New("the user's tenant is disabled or removed")
 	}
 	return whyNameLocked(u)
 }
@@ -100,7 +110,7 @@ func (s *Service) LogIn(ctx context.Context, c *access.Credentials, stay bool) (
 		return APILogin{}, err
 	}
 	token := tokenPrefix + base64.RawURLEncoding.EncodeToString([]byte(c.Username)) + "." + rand.Text()
-	_, sum := parseToken(token)
+	_, sum := parseToken(s.Logins.Cluster.Users(), token)
 	login := &shoalpb.APILogin{TokenSum: sum, Secret: directory.SecretSum(hash)}
 	if !stay {
 		login.ExpiresMs = s.nowMs() + apiLoginTime.Milliseconds()
@@ -146,19 +156,37 @@ func (s *Service) Identify(ctx context.Context, token string) (APILogin, error) 
 	if err != nil {
 		return APILogin{}, err
 	}
-	name, sum := parseToken(token)
+	name, sum := parseToken(all, token)
 	u := all.Find(name).Decode()
+	login := APILogin{User: name, Role: u.GetRole(), Token: token}
+	if u.GetTenant() != "" {
+		t := all.Tenant(u.Tenant)
+		if t.IsLocked() {
+			return APILogin{}, ErrNoLogin
+		}
+		login.Namespace = t.Namespace
+	}
 	for _, l := range s.validLogins(u) {
 		if bytes.Equal(l.TokenSum, sum) {
-			return APILogin{User: name, Role: u.Role, Token: token, Expires: fromMs(l.ExpiresMs)}, nil
+			login.Expires = fromMs(l.ExpiresMs)
+			return login, nil
 		}
 	}
 	return APILogin{}, ErrNoLogin
 }
 
+// NamespaceOfTenant returns nil if there is no tenant of this name.
+func (s *Service) NamespaceOfTenant(ctx context.Context, name string) (*topic.Namespace, error) {
+	all, err := s.read(ctx)
+	if err != nil || all.Tenant(name) == nil {
+		return nil, err
+	}
+	return all.Tenant(name).Namespace, nil
+}
+
 // LogOut ends the login of a token at all nodes.
 func (s *Service) LogOut(ctx context.Context, token string) error {
-	name, sum := parseToken(token)
+	name, sum := parseToken(s.Logins.Cluster.Users(), token)
 	return s.editLogins(ctx, name, func(list []*shoalpb.APILogin) []*shoalpb.APILogin {
 		return slices.DeleteFunc(list, func(l *shoalpb.APILogin) bool { return bytes.Equal(l.TokenSum, sum) })
 	})

@@ -28,6 +28,8 @@ type login struct {
 	evidence evidence
 	client   *access.Client // nil if err says why it cannot connect
 	err      error
+	// namespace is that of the client's tenant, nil for none.
+	namespace *topic.Namespace
 }
 
 type evidence int
@@ -71,6 +73,9 @@ func (s *Service) logins(all *directory.Users, in *types.AccessQuestion) (list [
 				l.evidence = mayHaveName
 			}
 			l.client, l.err = p.client(in.User, all.FindOrRemoved(in.User).Decode(), cmp.Or(in.Client, user.GetClientId(), in.User), access.Peer{Listener: at.Name, Remote: remote})
+			if l.err == nil {
+				l.namespace, l.err = tenantOf(all, &l, in.Tenant)
+			}
 			list = append(list, l)
 		}
 	}
@@ -78,6 +83,23 @@ func (s *Service) logins(all *directory.Users, in *types.AccessQuestion) (list [
 		return nil, fmt.Errorf("listener: this node has none with the name %q; want %s", access.Logged(in.Listener), s.listenerNames(func(*Listener) bool { return true }))
 	}
 	return list, nil
+}
+
+// tenantOf returns the Namespace that a login leads to. If wanted is not "", it must be that of this tenant.
+func tenantOf(all *directory.Users, l *login, wanted string) (*topic.Namespace, error) {
+	who := l.client.Identity
+	if l.part.admitsAnyName() && l.part.Kind != Certificate { // a token or the login service may name the tenant
+		who.Tenant = wanted
+	}
+	name := cmp.Or(l.at.Tenant, who.Tenant, all.Find(who.Username).Decode().GetTenant())
+	switch t := all.Tenant(name); {
+	case wanted != "" && name != wanted:
+		return nil, fmt.Errorf("this login does not lead to tenant %q", wanted)
+	case t == nil: // Preview refuses one that does not exist, but a plan may be about to add it
+		return nil, nil
+	default:
+		return t.Namespace, nil
+	}
 }
 
 func whyNotAdmitted(name string, isInCluster bool) error {
@@ -160,13 +182,16 @@ func (s *Service) answer(all *directory.Users, l *login, q acl.Question, replaye
 	if err == nil {
 		l.client.ID, limits, err = l.at.Preview(l.client)
 	}
+	if err == nil && l.namespace != nil && all.Tenant(l.namespace.Tenant).IsLocked() {
+		err = errTenantDisabled
+	}
 	if errors.Is(err, access.ErrClientIDReserved) {
 		err = fmt.Errorf("%w; shoal user list --search finds that user", err)
 	}
 	switch {
 	case err != nil:
 		return types.ListenerAnswer{Reason: "The client cannot connect: " + strings.TrimPrefix(err.Error(), access.ErrNotAuthorized.Error()+": ") + "."}
-	case q.Publish != "" && broker.IsReserved(q.Publish):
+	case q.Publish != "" && broker.IsReserved(l.namespace.Mount(q.Publish)):
 		return types.ListenerAnswer{Reason: "Only the server publishes to topics below $SYS and $share."}
 	case limits.IsTooLong(q.Publish + q.Subscribe):
 		return types.ListenerAnswer{Reason: "The topic has more bytes or levels than the client's limits allow."}
@@ -175,7 +200,7 @@ func (s *Service) answer(all *directory.Users, l *login, q acl.Question, replaye
 		a := s.rulesAt(all, l.at).Ask(l.client, q)
 		return types.ListenerAnswer{Allowed: a.Decision.Allowed, By: a.Decision.By, Rule: a.Rule, Reason: explain(all, l.at, q, a) + explainLogin(all, l)}
 	}
-	if replayed != nil {
+	if replayed != nil && keepsTopicOf(replayed, l.namespace) {
 		return answerReplay(replayed, q, ask)
 	}
 	return ask(q)

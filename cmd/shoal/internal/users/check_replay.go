@@ -3,6 +3,7 @@ package users
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/shoalmq/shoal/broker/acl"
 	"github.com/shoalmq/shoal/broker/history"
@@ -20,6 +21,13 @@ func (s *Service) replayedHistory(ctx context.Context, q acl.Question) (*shoalpb
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	return s.FindHistory(ctx, name)
+}
+
+// keepsTopicOf reports whether a history exists for the clients of a tenant, or of the operator if ns is nil.
+func keepsTopicOf(h *shoalpb.HistoryInfo, ns *topic.Namespace) bool {
+	return ns == nil || slices.ContainsFunc(h.State.Definition.Filters, func(kept string) bool {
+		return slices.ContainsFunc(ns.Filters(), func(own string) bool { return topic.Intersects(kept, own) })
+	})
 }
 
 // answerReplay decides about a subscription to h as the broker does: the client needs the history and the original topics.

@@ -52,6 +52,19 @@ type Subscriber struct {
 	Filters                         []string
 }
 
+// inOwnNames returns the question about the session's client, and its filters in the same order, with the names that rules get. ok
+// is false if its tenant is gone.
+func (s *Subscriber) inOwnNames(all *directory.Users) (q types.AccessQuestion, filters []string, ok bool) {
+	ns, ok := all.NamespaceOfClient(s.Client)
+	q = types.AccessQuestion{User: s.User, Address: s.Address, Listener: s.Listener, Tenant: ns.Name()}
+	q.Client, _ = ns.UnmountClient(s.Client)
+	for _, filter := range s.Filters {
+		own, hasName := ns.UnmountFilter(filter)
+		filters, ok = append(filters, own), ok && hasName
+	}
+	return q, filters, ok
+}
+
 // CutOffs collects the sessions that may read less after a change than before.
 type CutOffs struct {
 	Before, After Snapshot
@@ -64,7 +77,10 @@ func (c *CutOffs) Check(s Subscriber) {
 	if c.Before.HasCommonRulesOf(c.After) && c.Before.Users.Find(s.User) == c.After.Users.Find(s.User) {
 		return
 	}
-	q := types.AccessQuestion{User: s.User, Client: s.Client, Address: s.Address, Listener: s.Listener}
+	q, filters, ok := s.inOwnNames(c.Before.Users)
+	if !ok {
+		return
+	}
 	before := c.Before.service.Permissions(c.Before.Users, q)
 	if len(before) == 0 { // only another node may have its listener, or the address is that of a Unix socket
 		q.Address, q.Listener = "", ""
@@ -79,7 +95,7 @@ func (c *CutOffs) Check(s Subscriber) {
 	after := c.After.service.Permissions(c.After.Users, q)
 	var lost []string
 	readsSome := false
-	for _, whole := range s.Filters {
+	for n, whole := range filters {
 		_, filter, _, _ := topic.ParseShare(whole) // SUBSCRIBE has checked it
 		filter, gate := throughHistory(filter)
 		loses := len(after) < len(before)
@@ -89,7 +105,7 @@ func (c *CutOffs) Check(s Subscriber) {
 			readsSome = readsSome || p == nil || p.Subscribe(filter, packet.QoS1, false) && (gate == "" || p.Receive(gate))
 		}
 		if loses {
-			lost = append(lost, whole)
+			lost = append(lost, s.Filters[n])
 		}
 	}
 	switch s.Filters = lost; {

@@ -24,6 +24,8 @@ type Listener struct {
 	RuleFile string
 	// Preview is broker.Broker.Preview for this listener.
 	Preview func(*access.Client) (clientID string, _ *admission.Limits, _ error)
+	// Tenant is that of all its clients, or "".
+	Tenant string
 }
 
 // Part is a part of a chain of authentication that can name a client's user.

@@ -9,7 +9,6 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/directory"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 )
 
 // Unreadable finds the persistent sessions that nobody can empty: their user is gone, or may read none of their subscriptions.
@@ -55,9 +54,13 @@ func (u *Unreadable) Why(s Subscriber, payer uint64) string {
 	if s.User != "" && !slices.ContainsFunc(listeners, func(l Listener) bool { return len(l.partsFor(u.Users, s.User)) > 0 }) {
 		return isGone
 	}
-	rights := u.service.Permissions(u.Users, types.AccessQuestion{User: s.User, Client: s.Client, Address: s.Address, Listener: s.Listener})
+	q, filters, ok := s.inOwnNames(u.Users)
+	if !ok {
+		return ""
+	}
+	rights := u.service.Permissions(u.Users, q)
 	readsSome := func(p access.Permissions) bool {
-		return p == nil || slices.ContainsFunc(s.Filters, func(whole string) bool {
+		return p == nil || slices.ContainsFunc(filters, func(whole string) bool {
 			_, filter, _, _ := topic.ParseShare(whole) // SUBSCRIBE has checked it
 			filter, _ = throughHistory(filter)
 			return p.Subscribe(filter, packet.QoS1, false)

@@ -14,6 +14,8 @@ import (
 	"github.com/shoalmq/shoal/broker/admission"
 	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/broker/topic"
+	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/explain"
@@ -31,9 +33,16 @@ type Subject struct {
 	Client, Topic string
 	// At is the time in question, zero for now.
 	At time.Time
+	// Namespace, unless it is nil, is that of a tenant. Client, Topic and the explanation have its names, and nothing of others.
+	Namespace *topic.Namespace
 }
 
-type explainQuery struct{ Client, Topic string }
+// explainQuery has the cluster's names.
+type explainQuery struct {
+	Client, Topic string
+	// Namespace, unless it is nil, limits the search for similar names and refused clients to a tenant.
+	Namespace *topic.Namespace `json:",omitempty"`
+}
 
 // noName stands for a missing client or topic in an explainQuery. MQTT allows it in neither, while ""
 // would select all events.
@@ -103,8 +112,13 @@ func (n *Node) localBansOf(client string, events []event.Event) (bans []explain.
 func (n *Node) Explain(parent context.Context, q Subject) (*explain.Explanation, error) {
 	ctx, cancel := context.WithTimeout(parent, explainTimeout)
 	defer cancel()
+	if q.Topic = q.Namespace.Mount(q.Topic); q.Client != "" {
+		q.Client = q.Namespace.MountClient(q.Client)
+	}
 	f, err := n.collectFacts(ctx, q)
-	if err == nil && q.Client != "" && n.isNameOfConnector(ctx, f) {
+	if err == nil && q.Namespace != nil {
+		f = f.InTenant(q.Namespace)
+	} else if err == nil && q.Client != "" && n.isNameOfConnector(ctx, f) {
 		q.Client = session.ConnectorPrefix + q.Client
 		f, err = n.collectFacts(ctx, q)
 	}
@@ -114,6 +128,7 @@ func (n *Node) Explain(parent context.Context, q Subject) (*explain.Explanation,
 	return explain.Explain(f), nil
 }
 
+// collectFacts takes the cluster's names.
 func (n *Node) collectFacts(ctx context.Context, q Subject) (*explain.Facts, error) {
 	f := &explain.Facts{Client: q.Client, Topic: q.Topic, Now: time.Now(), At: q.At}
 	var o report.Overview
@@ -122,7 +137,7 @@ func (n *Node) collectFacts(ctx context.Context, q Subject) (*explain.Facts, err
 	wg.Go(func() { o = n.Cluster.Overview(ctx) })
 	wg.Go(func() {
 		if q.Client == "" {
-			f.Subscriptions = n.someSubscriptions(ctx)
+			f.Subscriptions = n.someSubscriptions(ctx, q.Namespace)
 			return
 		}
 		var unread error
@@ -130,7 +145,7 @@ func (n *Node) collectFacts(ctx context.Context, q Subject) (*explain.Facts, err
 			f.Unreadable = unread.Error()
 		}
 	})
-	wg.Go(func() { f.Device, f.Named = n.devicesOf(ctx, q.Client, q.Topic) })
+	wg.Go(func() { f.Device, f.Named = n.devicesOf(ctx, q) })
 	wg.Go(func() {
 		if q.Topic == "" {
 			return
@@ -141,7 +156,7 @@ func (n *Node) collectFacts(ctx context.Context, q Subject) (*explain.Facts, err
 	})
 	wg.Go(func() {
 		var facts byNode[explain.Node]
-		facts, err = askDeliveryFacts.all(ctx, n, explainQuery{cmp.Or(q.Client, noName), cmp.Or(q.Topic, noName)})
+		facts, err = askDeliveryFacts.all(ctx, n, explainQuery{cmp.Or(q.Client, noName), cmp.Or(q.Topic, noName), q.Namespace})
 		f.Nodes = facts.list()
 		f.Publishers = n.askAboutPublishers(ctx, f)
 	})
@@ -154,7 +169,7 @@ func (n *Node) collectFacts(ctx context.Context, q Subject) (*explain.Facts, err
 	}
 	addShardAndSilentNodes(f, &o)
 	if f.Connector == nil { // rules and bans do not apply to connectors
-		f.Rules = n.rulesOf(f)
+		f.Rules = n.rulesOf(f, n.Cluster.Users())
 		n.addRulesOfDevice(ctx, f)
 		f.Bans = n.operatorBansOf(f)
 	}
@@ -162,10 +177,10 @@ func (n *Node) collectFacts(ctx context.Context, q Subject) (*explain.Facts, err
 	return f, nil
 }
 
-// someSubscriptions returns the first subscriptions of the cluster. Routes do not name their subscribers.
-func (n *Node) someSubscriptions(ctx context.Context) (list []report.Subscription) {
+// someSubscriptions returns the first subscriptions of the cluster, or of a tenant. Routes do not name their subscribers.
+func (n *Node) someSubscriptions(ctx context.Context, ns *topic.Namespace) (list []report.Subscription) {
 	const pages = 5
-	q := report.SubscriptionQuery{Limit: types.MaxLimit}
+	q := report.SubscriptionQuery{Prefix: ns.MountClient(""), Limit: types.MaxLimit}
 	for range pages {
 		page, err := n.Cluster.Subscriptions(ctx, q)
 		if list, q.Cursor = append(list, page.Items...), page.Next; err != nil || q.Cursor == "" {
@@ -218,15 +233,30 @@ func (n *Node) operatorBansOf(f *explain.Facts) (bans []explain.Ban) {
 	return bans
 }
 
+// tenantFinder is a *directory.Users.
+type tenantFinder interface {
+	NamespaceOfClient(client string) (*topic.Namespace, bool)
+	TenantOfTopic(name string) *directory.Tenant
+}
+
 // rulesOf returns the access rules for the client. If it is connected, they come from the answer of
 // its node. Otherwise this node evaluates its own rules for the client's last user.
-func (n *Node) rulesOf(f *explain.Facts) (r explain.Rules) {
+func (n *Node) rulesOf(f *explain.Facts, users tenantFinder) (r explain.Rules) {
 	if f.Topic == "" {
 		return r
 	}
 	set := n.Rules
+	ns, hasTenant := users.NamespaceOfClient(f.Client)
+	if !hasTenant {
+		return r
+	}
 	if set != nil && !n.ListenersHaveRules {
 		p := set.Publishers(f.Topic)
+		if t := users.TenantOfTopic(f.Topic); t != nil && !p.Allowed {
+			if own, ok := t.Namespace.Unmount(f.Topic); ok {
+				p = set.Publishers(own)
+			}
+		}
 		r.Publish = &p
 	}
 	var last event.Event
@@ -249,10 +279,11 @@ func (n *Node) rulesOf(f *explain.Facts) (r explain.Rules) {
 		return r
 	}
 	r.User = last.User
+	own, _ := ns.UnmountClient(f.Client)
 	may, err := set.Permissions(&access.Client{
-		ID: f.Client, Identity: &access.Identity{Username: last.User}, Peer: &access.Peer{Remote: net.TCPAddrFromAddrPort(last.Address)},
+		ID: own, Identity: &access.Identity{Username: last.User}, Peer: &access.Peer{Remote: net.TCPAddrFromAddrPort(last.Address)},
 	})
-	if may != nil && err == nil {
+	if may = broker.MountPermissions(may, ns); may != nil && err == nil {
 		d := may.ExplainReceive(f.Topic)
 		r.Receive = &d
 	}

@@ -2,6 +2,7 @@ package peerquery
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 
@@ -17,11 +18,14 @@ import (
 const maxNamedLevels = 8
 
 // devicesOf returns the device of a client, and the others that a level of a topic names: by their client, or
-// by a user that has no other client.
-func (n *Node) devicesOf(ctx context.Context, client, topic string) (own *devices.Device, named []devices.Device) {
-	queries := []devices.Query{{Client: client}}
+// by a user that has no other client. They have the names of the subject's tenant, if it has one.
+func (n *Node) devicesOf(ctx context.Context, q Subject) (own *devices.Device, named []devices.Device) {
+	ns := q.Namespace
+	client, _ := ns.UnmountClient(q.Client)
+	topic, _ := ns.Unmount(q.Topic)
+	queries := []devices.Query{{Client: client, Namespace: ns}}
 	for _, level := range strings.SplitN(topic, "/", maxNamedLevels) {
-		queries = append(queries, devices.Query{Client: level}, devices.Query{User: level})
+		queries = append(queries, devices.Query{Client: level, Namespace: ns}, devices.Query{User: level, Namespace: ns})
 	}
 	found := n.Devices.Lookup(ctx, queries)
 	for _, d := range found[1:] {
@@ -33,6 +37,20 @@ func (n *Node) devicesOf(ctx context.Context, client, topic string) (own *device
 	return found[0], named
 }
 
+// checkAccess is CheckAccess for a question with the cluster's names.
+func (n *Node) checkAccess(ctx context.Context, q types.AccessQuestion) (types.AccessAnswer, error) {
+	ns, ok := n.Cluster.Users().NamespaceOfClient(q.Client)
+	if ok && q.Topic != "" {
+		q.Topic, ok = ns.UnmountFilter(q.Topic)
+	}
+	if !ok {
+		return types.AccessAnswer{}, errors.New("the topic has no name in the client's tenant")
+	}
+	q.Tenant = ns.Name()
+	q.Client, _ = ns.UnmountClient(q.Client)
+	return n.Users.CheckAccess(ctx, q)
+}
+
 // addRulesOfDevice adds what rule check says about a client that is not connected, if it logs in as it last did.
 func (n *Node) addRulesOfDevice(ctx context.Context, f *explain.Facts) {
 	d := f.Device
@@ -40,7 +58,7 @@ func (n *Node) addRulesOfDevice(ctx context.Context, f *explain.Facts) {
 		return
 	}
 	q := types.AccessQuestion{User: d.User, Client: f.Client, Listener: d.Listener, Address: d.Address, Action: "connect"}
-	a, err := n.Users.CheckAccess(ctx, q)
+	a, err := n.checkAccess(ctx, q)
 	if err != nil || a.Listeners == nil {
 		return
 	}
@@ -58,7 +76,7 @@ func (n *Node) addRulesOfDevice(ctx context.Context, f *explain.Facts) {
 		return
 	}
 	q.Action, q.Topic = "subscribe", f.Topic
-	if a, err = n.Users.CheckAccess(ctx, q); err == nil {
+	if a, err = n.checkAccess(ctx, q); err == nil {
 		f.Rules.Known, f.Rules.User, f.Rules.Receive = true, d.User, &access.Decision{Allowed: a.Allowed, By: a.By}
 	}
 }

@@ -20,7 +20,11 @@ const maxSuspects = 8
 func (n *Node) addPublishers(a *explain.Node, q explainQuery) {
 	events := n.Broker.Events()
 	ranks := map[string]int{q.Topic: -1}
-	likeTopic, likeClient := explain.Resemblance(q.Topic), explain.Resemblance(q.Client)
+	likeTopic, likeClient := resemblance(q.Topic, q.Namespace.Unmount), resemblance(q.Client, q.Namespace.UnmountClient)
+	isOwn := func(client string) bool {
+		_, ok := q.Namespace.UnmountClient(client)
+		return ok
+	}
 	resembles := func(other string) bool {
 		rank, ok := likeTopic(other)
 		if ok {
@@ -31,7 +35,7 @@ func (n *Node) addPublishers(a *explain.Node, q explainQuery) {
 	a.Published = events.Published(q.Topic, resembles)
 	for _, e := range events.Recent(event.Filter{}) {
 		switch {
-		case e.Client == q.Client:
+		case e.Client == q.Client || !isOwn(e.Client):
 		case e.Kind == event.Refuse:
 			a.Refused = append(a.Refused, e)
 		case explain.IsDeniedMessage(&e) && resembles(e.Topic):
@@ -44,6 +48,9 @@ func (n *Node) addPublishers(a *explain.Node, q explainQuery) {
 	a.Refused = first(a.Refused, func(a, b event.Event) int { return explain.CompareSuspects(q.Topic, &a, &b) })
 	var wills []event.Event
 	for _, e := range events.Declared(event.Filter{Topic: q.Topic}) {
+		if !isOwn(e.Client) {
+			continue
+		}
 		if e.Kind == event.Will {
 			wills = append(wills, e)
 		} else if e.Client == q.Client {
@@ -53,6 +60,20 @@ func (n *Node) addPublishers(a *explain.Node, q explainQuery) {
 		}
 	}
 	a.Declared = append(a.Declared, first(wills, latestFirst)...)
+}
+
+// resemblance is explain.Resemblance for the names that unmount returns. Other names resemble nothing.
+func resemblance(name string, unmount func(string) (string, bool)) func(other string) (rank int, ok bool) {
+	if own, ok := unmount(name); ok { // noName has none
+		name = own
+	}
+	like := explain.Resemblance(name)
+	return func(other string) (int, bool) {
+		if own, ok := unmount(other); ok {
+			return like(own)
+		}
+		return 0, false
+	}
 }
 
 func latestFirst(a, b event.Event) int { return b.Time.Compare(a.Time) }
@@ -80,7 +101,7 @@ func (n *Node) denialsOf(ctx context.Context, f *explain.Facts) (list []explain.
 		if e.Address.IsValid() {
 			q.Address = e.Address.Addr().String()
 		}
-		if a, err := n.Users.CheckAccess(ctx, q); err == nil && !a.Allowed && a.By != "" {
+		if a, err := n.checkAccess(ctx, q); err == nil && !a.Allowed && a.By != "" {
 			list = append(list, explain.Denial{Client: e.Client, Topic: e.Topic, By: a.By})
 		}
 	}

@@ -8,6 +8,8 @@ import (
 
 	"github.com/shoalmq/shoal/broker/acl"
 	"github.com/shoalmq/shoal/broker/event"
+	"github.com/shoalmq/shoal/broker/topic"
+	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/explain"
 )
 
@@ -32,9 +34,14 @@ func TestRulesOfAwayClient(t *testing.T) {
 		}
 		gone := event.Event{Kind: event.Disconnect, Client: "c", User: "ann"}
 		gone.Time = gone.Time.Add(1)
-		r := (&Node{Rules: set}).rulesOf(&explain.Facts{Client: "c", Topic: "a/b", Nodes: []explain.Node{{Events: []event.Event{gone}}}})
+		r := (&Node{Rules: set}).rulesOf(&explain.Facts{Client: "c", Topic: "a/b", Nodes: []explain.Node{{Events: []event.Event{gone}}}}, noTenants{})
 		if r.Known != known || known != (r.Receive != nil) {
 			t.Errorf("%s: known %t, receive %+v", rules, r.Known, r.Receive)
 		}
 	}
 }
+
+type noTenants struct{}
+
+func (noTenants) NamespaceOfClient(string) (*topic.Namespace, bool) { return nil, true }
+func (noTenants) TenantOfTopic(string) *directory.Tenant            { return nil }

@@ -90,6 +90,8 @@ type AccessQuestion struct {
 	Address string `json:"address,omitempty"`
 	// Listener: by default, the first one with the cluster's users.
 	Listener string `json:"listener,omitempty"`
+	// Tenant, unless it is "", is the one to which the client must belong. Topic and Client are always the client's own names.
+	Tenant string `json:"-"`
 }
 
 // AccessAnswer is the answer to an AccessQuestion.

@@ -150,6 +150,9 @@ func (a *apiClient) send(ctx context.Context, what, method, path string, body an
 		}
 		in = bytes.NewReader(b)
 	}
+	if path, err = a.inTenant(path); err != nil {
+		return nil, err
+	}
 	r, err := http.NewRequestWithContext(ctx, method, base+path, in)
 	if err != nil {
 		return nil, a.addrError()
@@ -310,7 +313,7 @@ func apiCommand[T any](use, short string, ask func(*apiClient, context.Context) 
 // Commands returns the commands of this package.
 // ofCluster are further subcommands of shoal cluster.
 func Commands(ofCluster ...*cobra.Command) []*cobra.Command {
-	return []*cobra.Command{clusterCommand(ofCluster...), clientCommand(), sessionCommand(), queueCommand(), subscriptionCommand(), retainedCommand(), banCommand(), ruleCommand(), tenantCommand(), historyCommand(), readingsCommand(), connectorCommand(), explainCommand(), healthCommand(), topCommand(), traceCommand(), backupCommand(), restoreCommand(), applyCommand(), exportCommand()}
+	return withTenantFlag([]*cobra.Command{clusterCommand(ofCluster...), clientCommand(), sessionCommand(), queueCommand(), subscriptionCommand(), retainedCommand(), banCommand(), ruleCommand(), tenantCommand(), historyCommand(), readingsCommand(), connectorCommand(), explainCommand(), healthCommand(), topCommand(), traceCommand(), backupCommand(), restoreCommand(), applyCommand(), exportCommand()})
 }
 
 // downNodes returns the nodes that are not up. The answers of the other nodes lack what only these

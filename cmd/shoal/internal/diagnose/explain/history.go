@@ -6,6 +6,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/broker/history"
+	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
@@ -19,14 +20,20 @@ func selects(s *report.Subscription, name string) bool {
 }
 
 func namesHistory(filter string) bool {
-	_, ok := history.NameIn(filter)
+	_, ok := historyIn(filter)
 	return ok
+}
+
+// historyIn is history.NameIn, also for the cluster's name of a tenant's filter.
+func historyIn(filter string) (name string, ok bool) {
+	_, own := topic.SplitTenant(filter)
+	return history.NameIn(own)
 }
 
 // checkUnknownHistory applies if the client has subscribed to a history that did not exist then.
 func checkUnknownHistory(f *facts) *verdict {
 	for _, s := range f.Session.Filters {
-		if name, ok := history.NameIn(s.Filter); ok && s.History == "" {
+		if name, ok := historyIn(s.Filter); ok && s.History == "" {
 			return &verdict{NoHistory, fmt.Sprintf("There was no history %q when %q subscribed to %q, so that is an ordinary filter.", name, f.Client, s.Filter),
 				"Correct the name (`shoal history list`), or add the history. Then the client has to subscribe again."}
 		}
@@ -44,7 +51,7 @@ func checkHistoryReader(f *facts) *verdict {
 	}
 	s := &f.matching[0]
 	text := fmt.Sprintf("%q reads %q from history %s, in the order of arrival. It gets no expired message.", f.Client, f.Topic, s.History)
-	if strings.HasPrefix(s.Filter, history.Topic(s.History)+"/") {
+	if _, own := topic.SplitTenant(s.Filter); strings.HasPrefix(own, history.Topic(s.History)+"/") {
 		text += " The topics of its messages begin as its subscription does."
 	}
 	if f.isOffline() {

@@ -29,6 +29,8 @@
 //
 // A request selects and sorts at the leader, so only the rows of one screen leave it.
 //
+// A tenant has indexes of its own: see tenant.go.
+//
 // # Locks
 //
 // index.turn is held while files are read. Who holds one may only try to take another. The mutexes are never held during

@@ -242,8 +242,9 @@ func step(o *offsets, scan scanner, visit func(record)) error {
 			isLate = time.Since(began) > roundTime
 		}
 		if !isLate {
-			o.to, o.wallUs, count = r.offset, r.wallUs, count+1
-			visit(r)
+			if o.to, o.wallUs, count = r.offset, r.wallUs, count+1; r.topic != "" { // see scanner.inTenant
+				visit(r)
+			}
 		}
 	})
 	if err == nil && !isLate {

@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/history"
+	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/histories/definition"
 )
 
 const (
@@ -34,7 +36,8 @@ type Indexes struct {
 
 type usedIndex struct {
 	*index
-	idle *time.Timer
+	namespace *topic.Namespace // of the tenant whose messages it has, nil for all
+	idle      *time.Timer
 	// index.turn guards these. followUntil is zero unless a timer will call follow.
 	followUntil time.Time
 	missing     uint64 // see shoalpb.HistoryInfo
@@ -45,14 +48,17 @@ func NewIndexes(node *cluster.Node, name string, bytes int64) *Indexes {
 	return &Indexes{node: node, name: name, memory: memory{limit: bytes}, byName: map[string]*usedIndex{}}
 }
 
-func (all *Indexes) use(name string) *usedIndex {
+func (all *Indexes) use(name string, ns *topic.Namespace) *usedIndex {
+	if ns != nil {
+		name = fmt.Sprintf("%s %s %d", name, ns.Tenant, ns.CreatedUs)
+	}
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	if u := all.byName[name]; u != nil && u.idle.Stop() {
 		u.idle.Reset(idleTime)
 		return u
 	}
-	u := &usedIndex{index: newIndex(&all.memory)}
+	u := &usedIndex{index: newIndex(&all.memory), namespace: ns}
 	u.idle = time.AfterFunc(idleTime, func() {
 		all.mu.Lock()
 		if all.byName[name] == u {
@@ -72,7 +78,7 @@ func (all *Indexes) use(name string) *usedIndex {
 func (all *Indexes) List(p Part) Answer {
 	ctx, cancel := context.WithTimeout(context.Background(), answerTime)
 	defer cancel()
-	u := all.use(p.History)
+	u := all.use(p.History, p.Namespace)
 	select {
 	case u.turn <- struct{}{}:
 		defer func() { <-u.turn }()
@@ -86,7 +92,9 @@ func (all *Indexes) List(p Part) Answer {
 	} else if err == nil && !a.SearchingBefore.IsZero() {
 		all.followFor(u, p.History, 2*followPause)
 	}
-	if err == nil && u.missing > 0 {
+	if err == nil && u.missing > 0 && p.Namespace != nil {
+		err = errors.New("no replica can read some of its messages, which may have later values")
+	} else if err == nil && u.missing > 0 {
 		err = fmt.Errorf("no replica can read %d of its messages, which may have later values", u.missing)
 	}
 	if err != nil {
@@ -120,7 +128,7 @@ func (all *Indexes) follow(u *usedIndex, name string) {
 // update gets nil unless a query waits for it.
 func (all *Indexes) update(ctx context.Context, u *usedIndex, name string, q *Query, pastTime time.Duration) error {
 	h, err := all.node.FindHistory(ctx, name)
-	switch {
+	switch h = definition.InTenant(h, u.namespace); {
 	case err != nil:
 		return err
 	case h == nil:
@@ -135,6 +143,9 @@ func (all *Indexes) update(ctx context.Context, u *usedIndex, name string, q *Qu
 		return all.node.Leads.ScanHistory(ctx, name, h.State.Id, from, to, func(r history.Record) {
 			visit(record{r.Topic, r.Publisher, r.Offset, r.WallUs, r.Payload})
 		})
+	}
+	if u.namespace != nil {
+		scan = scanner(scan).inTenant(u.namespace)
 	}
 	if err := u.round(h, pastTime, scan); err != nil {
 		return err

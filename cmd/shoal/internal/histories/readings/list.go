@@ -424,7 +424,9 @@ func (l *lister) value(f *fact, isShown bool) Value {
 		}
 	}
 	if v.Doubt = f.doubtWithin(l.Limits[f.name]); v.Doubt != "" && isShown {
-		v.Advice = l.view.advice(l.History, f, v.Doubt)
+		if v.Advice = l.view.advice(l.History, f, v.Doubt); l.Namespace != nil {
+			v.Advice = withoutCommand(v.Advice)
+		}
 	}
 	if f.hasRivals() && f.unknown == "" {
 		v.Rivals = &Rivals{f.rivals.low, f.rivals.high}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/message/payload"
 )
 
@@ -36,6 +37,8 @@ type Query struct {
 	NoTrends bool
 	// Follow: the caller asks seldom and cannot wait, so the leaders go on reading between its requests.
 	Follow bool
+	// Namespace, unless it is nil, selects the topics of a tenant. The query and the answer have its names.
+	Namespace *topic.Namespace `json:",omitempty"`
 }
 
 // MaxFields bounds Query.Fields, and the fields with limits.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/report"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/histories/definition"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -94,6 +95,9 @@ func (s *Service) list(ctx context.Context, q Query) (List, error) {
 	var kept []string // by the histories so far
 	areRowsSplit := false
 	for _, h := range all {
+		if h = definition.InTenant(h, q.Namespace); h == nil {
+			continue
+		}
 		d := h.State.Definition
 		if q.Filter != "" && !slices.ContainsFunc(d.Filters, func(f string) bool { return topic.Intersects(f, q.Filter) }) {
 			continue

@@ -6,6 +6,7 @@ import { count, seconds } from "./format.js";
 import { href, type Poll, usePoll } from "./hooks.js";
 import type { Connection, Device, DevicePage } from "./model.ts";
 import { Badge, Notice } from "./parts.jsx";
+import { ownTenant } from "./role.ts";
 import { Ago } from "./text.tsx";
 
 // useDevices reads on until it has enough devices, because a page may be empty before the end.
@@ -20,7 +21,8 @@ export const useDevices = (query: { client?: string; user?: string }, enough: nu
 
 // A user that has never connected may have no Client Identifier.
 export const DeviceLink = ({ device: { client, user = "" } }: { device: Device }): VNode => (
-  <a class="id" href={client ? href("devices", client) : href("users", user)}>{shown(client || user, 256)}</a>
+  !client && ownTenant() ? <span class="id">{shown(user, 256)}</span>
+    : <a class="id" href={client ? href("devices", client) : href("users", user)}>{shown(client || user, 256)}</a>
 );
 
 export const DeviceState = ({ device: d, silent }: { device: Device; silent?: boolean }): VNode => (

@@ -7,6 +7,7 @@ import { shown } from "./decode.ts";
 import { clock, count, plural, seconds } from "./format.js";
 import { href, usePoll } from "./hooks.js";
 import type { Health as HealthReport, HealthParty, HealthProblem } from "./model.ts";
+import { ownTenant } from "./role.ts";
 import { Badge, Notice, type Tone } from "./parts.jsx";
 import { date, Prose } from "./text.tsx";
 
@@ -22,8 +23,9 @@ const askEvery = 3000;
 // A frozen node causes no error for long, and a hidden tab does not ask. So an answer also ends by its age.
 const validFor = 10_000;
 
+// useHealth has no report for the user of a tenant.
 export function useHealth(): Health {
-  const { data, error, at } = usePoll((signal) => get("health", {}, signal), askEvery, []);
+  const { data, error, at } = usePoll(async (signal) => (ownTenant() ? undefined : get("health", {}, signal)), askEvery, []);
   const [expired, setExpired] = useState<number>();
   useLayoutEffect(() => {
     if (at === undefined) return;

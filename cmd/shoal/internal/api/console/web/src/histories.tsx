@@ -23,7 +23,7 @@ const columns: Columns<History> = {
   expected: (h) => h.expected_reach_seconds,
 };
 
-const maxAge = (h: History): string => (h.max_age_seconds ? seconds(h.max_age_seconds) : "no limit");
+export const maxAge = (h: History): string => (h.max_age_seconds ? seconds(h.max_age_seconds) : "no limit");
 /** The max_bytes of a history without a limit for its size. */
 const unlimited = 2 ** 50;
 const ofMaxSize = (h: History): string => (h.max_bytes === unlimited ? "" : `of ${bytes(h.max_bytes ?? 0)}`);
@@ -31,7 +31,7 @@ const limitNames = { max_age: "its maximum age", max_bytes: "its maximum size", 
 const reach = (n?: number): string => (n ? seconds(n) : "–");
 const dateOf = (time?: string): string => (time ? date(time) : "–");
 
-const Filters = ({ topics }: { topics: string[] }): VNode => (
+export const Filters = ({ topics }: { topics: string[] }): VNode => (
   <>{topics.map((f, i) => <>{i > 0 && ", "}<a class="id" href={href("topics", undefined, /[+#]/.test(f) ? { filter: f } : { topic: f })}>{shown(f)}</a></>)}</>
 );
 

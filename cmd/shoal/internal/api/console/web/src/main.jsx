@@ -21,9 +21,10 @@ import { lastView, noteView, setDefaultView } from "./reading_view.ts";
 import { Readings } from "./readings.tsx";
 import { Page } from "./parts.jsx";
 import { Retained } from "./retained.jsx";
-import { may, setRole } from "./role.ts";
+import { may, ownTenant, setCaller } from "./role.ts";
 import { GroupRules, Rules } from "./rules.tsx";
 import { Subscriptions } from "./subscriptions.jsx";
+import { TenantHistories, TenantOverview } from "./own_tenant.tsx";
 import { TenantPage, Tenants } from "./tenants.tsx";
 import { Topics } from "./topics.tsx";
 import { Trace } from "./trace.tsx";
@@ -68,7 +69,16 @@ const views = {
     ended: ["Ended connections", Ended],
   },
 };
-const viewsByName = new Map(Object.values(views).flatMap(Object.entries)).set("live", views.Messages.topics);
+
+// tenantViews are all that the user of a tenant gets.
+const tenantViews = {
+  Status: { overview: ["Overview", TenantOverview], readings: views.Status.readings },
+  Clients: views.Clients,
+  Messages: { topics: views.Messages.topics, retained: views.Messages.retained, histories: ["Histories", TenantHistories, TenantHistories] },
+  Troubleshoot: { explain: views.Troubleshoot.explain },
+};
+const ownViews = () => (ownTenant() ? tenantViews : views);
+const findView = (name) => new Map(Object.values(ownViews()).flatMap(Object.entries)).get(name === "live" ? "topics" : name);
 
 // rolesOfViews has the views that are of no use without a role.
 const rolesOfViews = new Map([["readings", "read"], ["trace", "operate"]]);
@@ -83,8 +93,13 @@ function App() {
 // The console also opens if the view cannot be read.
 const getView = (signal) => get("readings/view", {}, signal).catch(() => undefined);
 
+async function getSession(signal) {
+  const caller = await getCaller(signal);
+  return caller.tenant ? [caller] : [caller, ...await Promise.all([get("status", {}, signal), getView(signal)])];
+}
+
 function Session({ again }) {
-  const { data, error } = usePoll(async (signal) => [await getCaller(signal), ...await Promise.all([get("status", {}, signal), getView(signal)])], 10_000, []);
+  const { data, error } = usePoll(getSession, 10_000, []);
   const refusal = useRef(); // it holds while the node does not answer
   if (!error || error.status === 401 || error.status === 403) refusal.current = error;
   if (useCompanyLogin(data?.[0], error)) return <Outside><h1>Shoal</h1><p role="status">Your company login has ended. Going to a new one…</p></Outside>;
@@ -100,25 +115,25 @@ function Session({ again }) {
   }
   const [caller, status, view] = data;
   if (view) setDefaultView(view.link);
-  setRole(caller.role);
-  return <Console key={caller.role} caller={caller} status={status} again={again} />;
+  setCaller(caller);
+  return <Console key={`${caller.role}/${caller.tenant}`} caller={caller} status={status} again={again} />;
 }
 
 function Console({ caller, status, again }) {
   const route = useRoute();
   const health = useHealth();
   noteView(route);
-  const [, List, Item] = viewsByName.get(route.view) ?? [];
+  const [, List, Item] = findView(route.view) ?? [];
   const View = isOffered(route.view) ? (route.item === undefined ? List : Item) ?? Missing : Forbidden;
   return (
     <>
       <a class="skip" href="#main" onClick={(e) => (e.preventDefault(), document.querySelector("h1").focus())}>Skip to the content</a>
       <header class="top">
         <a class="brand" href={href("overview")}><img src="icon.svg" alt="" width="28" height="28" />Shoal</a>
-        <HealthBadge health={health} />
-        <Menu groups={views} isOffered={isOffered} route={route} params={{ readings: lastView() }}>
+        {caller.tenant ? <span class="health">{caller.tenant}</span> : <HealthBadge health={health} />}
+        <Menu groups={ownViews()} isOffered={isOffered} route={route} params={{ readings: lastView() }}>
           <div class="foot">
-            <p>Node <b>{status.node}</b>, {status.build}</p>
+            {status && <p>Node <b>{status.node}</b>, {status.build}</p>}
             {(hasToken() || caller.is_jwt) && caller.name && <p><b>{visible(caller.name)}</b>, role {caller.role}</p>}
             <Theme />
             <LogOut again={again} />

@@ -3,11 +3,20 @@ import { get } from "./api.js";
 import { type Poll, usePoll } from "./hooks.js";
 import type { Overview } from "./model.ts";
 import { Field } from "./parts.jsx";
+import { ownTenant } from "./role.ts";
 
 export const useCluster = (every = 3000): Poll<Overview> => usePoll((signal) => get("cluster", {}, signal), every, []);
 
-// NodeFilter also offers the node that a link names, so that no filter is in force unseen.
-export function NodeFilter({ value = "", choose }: { value?: string; choose: (node: string) => void }): VNode {
+interface Props {
+  value?: string;
+  choose: (node: string) => void;
+}
+
+// NodeFilter is only for the operator.
+export const NodeFilter = (props: Props): VNode | null => (ownTenant() ? null : <NodeChoice {...props} />);
+
+// NodeChoice also offers the node that a link names, so that no filter is in force unseen.
+function NodeChoice({ value = "", choose }: Props): VNode {
   const members = useCluster(30_000).data?.members ?? [];
   return (
     <Field label="Node">

@@ -4,7 +4,7 @@ import { bytes, seconds, visible } from "./format.js";
 import { href, usePoll } from "./hooks.js";
 import { Confirm, Notice, Page, Stale } from "./parts.jsx";
 import { PropertyFacts, RetainedPayload } from "./payload.tsx";
-import { may } from "./role.ts";
+import { may, unnamedPublisher } from "./role.ts";
 
 // Message shows the retained message of one topic.
 export function Message({ route }) {
@@ -22,7 +22,7 @@ export function Message({ route }) {
       {m && !gone && <>
         <RetainedPayload message={m} />
         <dl class="facts">
-          <dt>Published by</dt><dd class="id">{m.publisher ? <a href={href("clients", m.publisher)}>{visible(m.publisher)}</a> : "the HTTP API"}</dd>
+          <dt>Published by</dt><dd class="id">{m.publisher ? <a href={href("clients", m.publisher)}>{visible(m.publisher)}</a> : unnamedPublisher()}</dd>
           <dt>Age</dt><dd>{seconds(m.age_seconds)}</dd>
           <dt>Expires</dt><dd>{expires(m)}</dd>
           <dt>Size</dt><dd>{bytes(m.bytes)}, with topic and properties</dd>

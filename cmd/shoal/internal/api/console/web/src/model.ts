@@ -345,6 +345,7 @@ export interface Caller {
   role: "view" | "read" | "operate" | "admin";
   is_user?: boolean;
   is_jwt?: boolean;
+  tenant?: string;
 }
 export interface Status {
   node: string;

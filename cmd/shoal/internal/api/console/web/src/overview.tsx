@@ -40,7 +40,7 @@ export function Overview({ health }: { health: Health }): VNode {
 }
 
 // Online counts what the page of devices lists.
-function Online(): VNode {
+export function Online(): VNode {
   const { data, error } = usePoll((signal) => get("devices", { count: true }, signal), 5000, []);
   const n = error ? undefined : data?.count;
   return (

@@ -7,6 +7,7 @@ import { fromHistory, type Message } from "./messages.ts";
 import type { History, HistoryMessage, HistoryMessages, HistoryPage } from "./model.ts";
 import { birthTopic, type Point, pointsOf } from "./points.ts";
 import { intervalOf, iso, type Range } from "./range.ts";
+import { ownTenant } from "./role.ts";
 
 // useHistories lists the histories. Those of a shard that has no leader stay in the list.
 export function useHistories(): Poll<HistoryPage> {
@@ -30,6 +31,9 @@ const maxFilterBytes = 1024; // of a query
 
 export const oldestOf = (h: History): number => (h.oldest ? Date.parse(h.oldest) : Number.MAX_SAFE_INTEGER);
 export const newestOf = (h: History): number => (h.newest ? Date.parse(h.newest) : 0);
+
+// A tenant gets the present time as the newest, and messages of the last seconds may not be stored yet.
+const settledUntil = (h: History): number => newestOf(h) - (ownTenant() ? 5000 : 0);
 
 // keeping returns the histories that have a topic. The first is the preferred one, or else reaches back furthest.
 export function keeping(histories: History[], topic: string, preferred?: string): History[] {
@@ -185,7 +189,7 @@ export function usePast(topics: { topic: string; history: History }[], field: st
   const { error } = usePoll(async (signal) => {
     for (const reader of readers) {
       const history = latest.current.topics.find((t) => t.history.name === reader.history)?.history;
-      if (history) await reader.update(latest.current.from, range.end ?? Infinity, newestOf(history), signal, () => setPages((n) => n + 1));
+      if (history) await reader.update(latest.current.from, range.end ?? Infinity, settledUntil(history), signal, () => setPages((n) => n + 1));
     }
   }, interval < 60_000 ? 1000 : 5000, [readers]);
   return {

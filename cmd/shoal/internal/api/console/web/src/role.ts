@@ -8,9 +8,15 @@ export const roles: [Role, string][] = [["view", "sees no payloads"], ["read", "
 
 const rankOf = (role: Role): number => roles.findIndex(([name]) => name === role);
 
-let rank = 0;
+let caller: Pick<Caller, "role" | "tenant"> = { role: "view" };
 
-// setRole is called each time before the pages are drawn.
-export const setRole = (role: Role): void => void (rank = rankOf(role));
+// setCaller is called each time before the pages are drawn.
+export const setCaller = (who: Caller): void => void (caller = who);
 
-export const may = (role: Role): boolean => rank >= rankOf(role);
+// ownTenant returns the tenant of the user, who sees nothing else. It is undefined for the operator.
+export const ownTenant = (): string | undefined => caller.tenant;
+
+// unnamedPublisher stands for the publisher of a message that names none.
+export const unnamedPublisher = (): string => (ownTenant() ? "the operator" : "the HTTP API");
+
+export const may = (role: Role): boolean => rankOf(caller.role) >= rankOf(role);

@@ -10,7 +10,7 @@ import { Badge, Notice, Stale } from "./parts.jsx";
 import { keeping, useHistories, useLastMessage } from "./past.ts";
 import { Changes, Payload, PropertyFacts } from "./payload.tsx";
 import { moment } from "./plot.tsx";
-import { may } from "./role.ts";
+import { may, unnamedPublisher } from "./role.ts";
 
 export const Silent = ({ nodes = [] }: { nodes?: SilentNode[] }): VNode => (
   <>{nodes.map((n) => <Notice key={n.node}>Messages that are published at node {n.node} are missing: {n.reason}.</Notice>)}</>
@@ -78,7 +78,7 @@ export function Topic({ topic, now, params, set, publish }: Props): VNode {
 const Facts = ({ message: m }: { message: Message }): VNode => (
   <dl class="facts">
     <dt>Published</dt><dd>{moment(m.time)}{m.node && ` at node ${m.node}`}</dd>
-    <dt>Publisher</dt><dd>{m.publisher ? <a class="id" href={href("clients", m.publisher)}>{shown(m.publisher)}</a> : m.truncated ? "unknown" : "the HTTP API"}</dd>
+    <dt>Publisher</dt><dd>{m.publisher ? <a class="id" href={href("clients", m.publisher)}>{shown(m.publisher)}</a> : m.truncated ? "unknown" : unnamedPublisher()}</dd>
     <dt>QoS</dt><dd>{m.qos} {m.retain && <Badge>retained</Badge>}</dd>
     <dt>Size</dt><dd>{bytes(m.size)}</dd>
     <PropertyFacts properties={m.properties} />
