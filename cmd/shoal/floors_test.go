@@ -106,7 +106,7 @@ var floors = []floor{
 	service("devices", "./users"),
 	service("topics", "./message"),
 	service("histories", "./api/types ./declared ./message ./plan ./topics"),
-	inShoal("histories/definition", "broker/history proto ./message").without(frontEnds...).neverReaching(nodeAndDrivers...),
+	inShoal("histories/definition", "broker/history broker/topic proto ./message").without(frontEnds...).neverReaching(nodeAndDrivers...),
 	service("rebalance", ""),
 	service("diagnose", "./connector ./devices"),
 	inShoal("diagnose/otlp", "broker/packet broker/event broker/filewatch"),

@@ -22,8 +22,9 @@ func TestConsoleOfATenant(t *testing.T) {
 	n.shoal("tenant", "add", "acme", tokens)
 	n.shoal("user", "add", "press", "--tenant=acme", tokens)
 	var wall struct{ Secret string }
-	if err := json.Unmarshal([]byte(n.shoal("user", "add", "wall", "--tenant=acme", "--role=read", "--output=json", tokens)), &wall); err != nil {
-		t.Fatal(err)
+	added := n.shoal("user", "add", "wall", "--tenant=acme", "--role=read", "--output=json", tokens)
+	if err := json.NewDecoder(strings.NewReader(added[strings.Index(added, "{\n"):])).Decode(&wall); err != nil || wall.Secret == "" { // notes surround it
+		t.Fatal(added, err)
 	}
 	for user, topic := range map[string]string{"press": "hall/oven", "service": "office/printer"} {
 		client := mqtttest.DialTest(t, n.mqtt, packet.V5)
