@@ -25,7 +25,7 @@ func TestConsoleLogin(t *testing.T) {
 	mqtttest.Expect[*packet.Ack](press)
 	n.shoal("ban", "add", "--client=stranger", tokens)
 	n.shoal("user", "add", "boss", "--role=admin", tokens)
-	if list := n.shoal("user", "list", tokens); !strings.HasSuffix(strings.Join(strings.Fields(list), " "), "admin -") {
+	if list := n.shoal("user", "list", tokens); !strings.HasSuffix(strings.Join(strings.Fields(list), " "), "admin - -") {
 		t.Errorf("the list of users lacks the role:\n%s", list)
 	}
 
