@@ -87,6 +87,7 @@ func (c *conn) trySendQoS0(f *message.Fanout, retain bool, ids []uint32) bool {
 		return false
 	}
 	c.countDelivered(0, 1)
+	c.countForTenant(1, len(f.Message.Payload))
 	if w.Watched || c.broker.config.Tracer != nil {
 		c.observe([]delivery.Note{{Kind: delivery.NoteSent, Message: f.Message}})
 	}
@@ -114,6 +115,7 @@ func (c *conn) trySend(d *session.Delivery) bool {
 		return false
 	}
 	c.countDelivered(d.QoS, 1)
+	c.countForTenant(1, len(d.Message.Payload))
 	if !d.Retain {
 		c.broker.metrics.observeDelivery(d.Message, d.QoS, 0)
 	}

@@ -110,6 +110,7 @@ func (c *conn) newOpenRequest(q *connectRequest, a *connectResult) session.OpenR
 		Payer:         admission.Payer(q.identity, c.remotePeer()),
 		PayerSessions: q.bounds.MaxSessions(),
 		HasUser:       usernameOr(q.identity, "") != "",
+		OnlyTakeover:  q.bounds.IsBeyondTenant(),
 		OnlyOwn:       c.broker.config.OwnSessions,
 		IsUser:        c.broker.config.IsUser,
 	}
@@ -188,6 +189,9 @@ func (c *conn) openDone(q *connectRequest, a *connectResult, l session.Link, o s
 		c.undoAdmit(q)
 		c.closeWithoutConnack(err.Error())
 	case err != nil:
+		if errors.Is(err, session.ErrQuota) && q.bounds.IsBeyondTenant() {
+			err = temporaryError{c.broker.admission.Refuse(admission.LimitTenantConnections, packet.TypeConnect)}
+		}
 		c.undoAdmit(q)
 		c.recordRefusal(q, err)
 		c.logRefusal(q, err)
@@ -226,6 +230,7 @@ func (c *conn) openDone(q *connectRequest, a *connectResult, l session.Link, o s
 // connection has ended.
 func (c *conn) startServing(q *connectRequest, a *connectResult, l session.Link, o session.Opened) bool {
 	a.link, a.payer = l, o.Payer
+	q.bounds.TakeOver(a.clientID)
 	a.durable, a.resumed, a.sentHi, a.connectedAt = o.Durable, o.Present && o.Durable, o.SentHi, c.broker.metrics.clock()
 	a.behindWill, a.restoredSeq = o.BehindWill, o.RestoredSeq
 	c.io.Lock()
@@ -268,6 +273,9 @@ func (c *conn) startServing(q *connectRequest, a *connectResult, l session.Link,
 }
 
 func connackCode(err error) packet.Code {
+	if e, ok := errors.AsType[*packet.Error](err); ok {
+		return e.Code
+	}
 	if errors.Is(err, session.ErrOtherPayer) {
 		return packet.CodeClientIdentifierNotValid
 	}

@@ -59,7 +59,7 @@ func (c *conn) handlePublish(s *scratch, h packet.Header, body []byte) error {
 			return c.recordBadPublish(h, body, &packet.Error{Code: packet.CodeTopicNameInvalid, Packet: packet.TypePublish, Reason: err.Error()})
 		}
 	}
-	if err := c.limitPublishRate(len(c.own(name)) + len(p.Payload)); err != nil {
+	if err := c.limitPublishRate(len(c.own(name)), len(p.Payload)); err != nil {
 		return c.recordBadPublish(h, body, err)
 	}
 	if !c.topicNames.hasNew && !p.Dup {

@@ -9,9 +9,15 @@ import (
 
 // limitPublishRate counts a PUBLISH against the client's rates before it is handled. It returns
 // an error if the connection must end because a rate is exceeded.
-func (c *conn) limitPublishRate(bytes int) error {
+func (c *conn) limitPublishRate(topicBytes, payloadBytes int) error {
 	b := c.accepted.bounds.Load()
-	return c.pauseForRate(b, b.Publish(bytes), admission.LimitPublishRate, packet.TypePublish)
+	wait, hit := b.Publish(topicBytes+payloadBytes), admission.LimitPublishRate
+	if t := b.Tenant(); t != nil {
+		if total := t.Publish(payloadBytes, topicBytes+payloadBytes); total > wait && (wait <= 0 || !b.Disconnect) {
+			wait, hit = total, admission.LimitTenantRate
+		}
+	}
+	return c.pauseForRate(b, wait, hit, packet.TypePublish)
 }
 
 // limitRequestRate is limitPublishRate for SUBSCRIBE, UNSUBSCRIBE and PINGREQ.
@@ -27,7 +33,7 @@ func (c *conn) pauseForRate(b *admission.Bounds, wait time.Duration, hit admissi
 	if wait <= 0 {
 		return nil
 	}
-	if b.Disconnect {
+	if b.Disconnect && hit != admission.LimitTenantRate { // other clients may have used that up
 		return c.broker.admission.Refuse(hit, t)
 	}
 	c.broker.admission.Count(hit)
@@ -52,6 +58,17 @@ func (c *conn) renewRatePause(b *admission.Bounds) {
 		wait := b.Wait()
 		c.broker.delays.shortenRate(c, c.broker.metrics.clock()+wait)
 		p.rateTimer.Reset(wait)
+	}
+}
+
+// RenewTenantWaits lets the clients of tenants wait only as long as their present rates demand.
+func (b *Broker) RenewTenantWaits() {
+	for _, c := range b.connections() {
+		c.io.Lock()
+		if c.phase.Load() == phaseServing && c.accepted.namespace != nil {
+			c.renewRatePause(c.accepted.bounds.Load())
+		}
+		c.unlock()
 	}
 }
 

@@ -91,6 +91,9 @@ func (c *conn) count(n *delivery.Counts) {
 			c.countDelivered(uint8(qos), packets)
 		}
 	}
+	if packets := n.Delivered[0] + n.Delivered[1] + n.Delivered[2]; packets > 0 {
+		c.countForTenant(packets, n.PayloadBytes)
+	}
 	if n.Redelivered > 0 {
 		m.redelivered.Add(uint64(n.Redelivered))
 	}
@@ -118,6 +121,16 @@ func (c *conn) countDelivered(qos uint8, packets int) {
 	c.broker.metrics.delivered[qos].Add(uint64(packets))
 	c.activity.delivered += uint32(packets)
 	c.wasPrompted = true
+}
+
+// countForTenant adds such packets to the usage of the client's tenant.
+func (c *conn) countForTenant(packets, payloadBytes int) {
+	if c.accepted.namespace == nil {
+		return
+	}
+	if t := c.accepted.bounds.Load().Tenant(); t != nil {
+		t.CountSent(packets, payloadBytes)
+	}
 }
 
 // WasPrompted implements session.Sink.

@@ -1751,6 +1751,21 @@ func (m *LimitsUpdate) findUnknown() string {
 			return name
 		}
 	}
+	for _, x := range m.Tenants {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *TenantQuota) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "TenantQuota"
+	}
 	return ""
 }
 
@@ -3497,6 +3512,11 @@ func (m *ShardMeta) findUnknown() string {
 		}
 	}
 	for _, x := range m.HistoryPins {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	for _, x := range m.TenantQuotas {
 		if name := x.findUnknown(); name != "" {
 			return name
 		}

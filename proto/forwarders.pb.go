@@ -178,6 +178,8 @@ func (m *QueueRules) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b)
 
 func (m *LimitsUpdate) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
+func (m *TenantQuota) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
 func (m *QueueUpdate) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *Purge) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }

@@ -17,6 +17,8 @@ const (
 	LimitBytes    Limit = "max-queued-bytes"
 	LimitTotal    Limit = "max-total-queued-messages"
 	LimitDisk     Limit = "max-backlog-bytes"
+	// LimitTenant is the total for the queues of a tenant.
+	LimitTenant Limit = "max-backlog-bytes of the tenant"
 	// LimitFiles is the memory for the list of a shard's files: see backlog.SpoolSizes.MaxParts.
 	LimitFiles Limit = "memory-limit"
 )

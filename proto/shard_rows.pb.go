@@ -93,7 +93,9 @@ type ShardMeta struct {
 	// refuses_until_ms, of format 19: until then the shard answers CODE_NO_ROOM, even if it has a little room again.
 	RefusesUntilMs uint64 `protobuf:"varint,75,opt,name=refuses_until_ms,json=refusesUntilMs,proto3" json:"refuses_until_ms,omitempty"`
 	// history_pins, of format 19, are ascending by name.
-	HistoryPins   []*HistoryPin `protobuf:"bytes,80,rep,name=history_pins,json=historyPins,proto3" json:"history_pins,omitempty"`
+	HistoryPins []*HistoryPin `protobuf:"bytes,80,rep,name=history_pins,json=historyPins,proto3" json:"history_pins,omitempty"`
+	// tenant_quotas, of format 19, are ascending by name.
+	TenantQuotas  []*TenantQuota `protobuf:"bytes,90,rep,name=tenant_quotas,json=tenantQuotas,proto3" json:"tenant_quotas,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -369,6 +371,13 @@ func (x *ShardMeta) GetRefusesUntilMs() uint64 {
 func (x *ShardMeta) GetHistoryPins() []*HistoryPin {
 	if x != nil {
 		return x.HistoryPins
+	}
+	return nil
+}
+
+func (x *ShardMeta) GetTenantQuotas() []*TenantQuota {
+	if x != nil {
+		return x.TenantQuotas
 	}
 	return nil
 }
@@ -2750,7 +2759,8 @@ var File_shard_rows_proto protoreflect.FileDescriptor
 const file_shard_rows_proto_rawDesc = "" +
 	"\n" +
 	"\x10shard_rows.proto\x12\bshoal.v1\x1a\rhistory.proto\x1a\rmessage.proto\x1a\n" +
-	"room.proto\x1a\fstream.proto\"\xdc\t\n" +
+	"room.proto\x1a\fstream.proto\"\x98\n" +
+	"\n" +
 	"\tShardMeta\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\rR\x05group\x12\x18\n" +
@@ -2790,7 +2800,8 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\rrules_version\x18I \x01(\x06R\frulesVersion\x12\"\n" +
 	"\rauto_since_ms\x18J \x01(\x04R\vautoSinceMs\x12(\n" +
 	"\x10refuses_until_ms\x18K \x01(\x04R\x0erefusesUntilMs\x127\n" +
-	"\fhistory_pins\x18P \x03(\v2\x14.shoal.v1.HistoryPinR\vhistoryPins\"V\n" +
+	"\fhistory_pins\x18P \x03(\v2\x14.shoal.v1.HistoryPinR\vhistoryPins\x12:\n" +
+	"\rtenant_quotas\x18Z \x03(\v2\x15.shoal.v1.TenantQuotaR\ftenantQuotas\"V\n" +
 	"\aLossRow\x12\x17\n" +
 	"\awall_ms\x18\x01 \x01(\x04R\x06wallMs\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x1a\n" +
@@ -3052,20 +3063,21 @@ var file_shard_rows_proto_goTypes = []any{
 	(*HistoryState)(nil),    // 29: shoal.v1.HistoryState
 	(*AbandonedReader)(nil), // 30: shoal.v1.AbandonedReader
 	(*HistoryPin)(nil),      // 31: shoal.v1.HistoryPin
-	(*Target)(nil),          // 32: shoal.v1.Target
-	(*Message)(nil),         // 33: shoal.v1.Message
-	(*RouteChange)(nil),     // 34: shoal.v1.RouteChange
-	(*Pick)(nil),            // 35: shoal.v1.Pick
-	(*Login)(nil),           // 36: shoal.v1.Login
-	(*Owner)(nil),           // 37: shoal.v1.Owner
-	(*Will)(nil),            // 38: shoal.v1.Will
-	(*Subscription)(nil),    // 39: shoal.v1.Subscription
-	(*QueueLimits)(nil),     // 40: shoal.v1.QueueLimits
-	(*ConnectorState)(nil),  // 41: shoal.v1.ConnectorState
-	(*ReceiveRule)(nil),     // 42: shoal.v1.ReceiveRule
-	(*RulesStamp)(nil),      // 43: shoal.v1.RulesStamp
-	(*WaitingCopy)(nil),     // 44: shoal.v1.WaitingCopy
-	(*Open)(nil),            // 45: shoal.v1.Open
+	(*TenantQuota)(nil),     // 32: shoal.v1.TenantQuota
+	(*Target)(nil),          // 33: shoal.v1.Target
+	(*Message)(nil),         // 34: shoal.v1.Message
+	(*RouteChange)(nil),     // 35: shoal.v1.RouteChange
+	(*Pick)(nil),            // 36: shoal.v1.Pick
+	(*Login)(nil),           // 37: shoal.v1.Login
+	(*Owner)(nil),           // 38: shoal.v1.Owner
+	(*Will)(nil),            // 39: shoal.v1.Will
+	(*Subscription)(nil),    // 40: shoal.v1.Subscription
+	(*QueueLimits)(nil),     // 41: shoal.v1.QueueLimits
+	(*ConnectorState)(nil),  // 42: shoal.v1.ConnectorState
+	(*ReceiveRule)(nil),     // 43: shoal.v1.ReceiveRule
+	(*RulesStamp)(nil),      // 44: shoal.v1.RulesStamp
+	(*WaitingCopy)(nil),     // 45: shoal.v1.WaitingCopy
+	(*Open)(nil),            // 46: shoal.v1.Open
 }
 var file_shard_rows_proto_depIdxs = []int32{
 	2,  // 0: shoal.v1.ShardMeta.outboxes:type_name -> shoal.v1.OutboxMeta
@@ -3078,43 +3090,44 @@ var file_shard_rows_proto_depIdxs = []int32{
 	29, // 7: shoal.v1.ShardMeta.removed_histories:type_name -> shoal.v1.HistoryState
 	30, // 8: shoal.v1.ShardMeta.abandoned:type_name -> shoal.v1.AbandonedReader
 	31, // 9: shoal.v1.ShardMeta.history_pins:type_name -> shoal.v1.HistoryPin
-	32, // 10: shoal.v1.OutboxMeta.target:type_name -> shoal.v1.Target
-	33, // 11: shoal.v1.BodyRow.message:type_name -> shoal.v1.Message
-	34, // 12: shoal.v1.OutboxRow.route:type_name -> shoal.v1.RouteChange
-	35, // 13: shoal.v1.OutboxRow.picks:type_name -> shoal.v1.Pick
-	35, // 14: shoal.v1.DueRow.pick:type_name -> shoal.v1.Pick
-	36, // 15: shoal.v1.DueRow.login:type_name -> shoal.v1.Login
-	37, // 16: shoal.v1.SessionRow.former:type_name -> shoal.v1.Owner
-	38, // 17: shoal.v1.SessionRow.will:type_name -> shoal.v1.Will
-	39, // 18: shoal.v1.SessionRow.subscriptions:type_name -> shoal.v1.Subscription
-	17, // 19: shoal.v1.SessionRow.received:type_name -> shoal.v1.ReceivedRow
-	40, // 20: shoal.v1.SessionRow.limits:type_name -> shoal.v1.QueueLimits
-	15, // 21: shoal.v1.SessionRow.replays:type_name -> shoal.v1.ReplayRow
-	12, // 22: shoal.v1.SessionRow.bid:type_name -> shoal.v1.BidRow
-	13, // 23: shoal.v1.SessionRow.wills:type_name -> shoal.v1.WillRow
-	41, // 24: shoal.v1.SessionRow.connector:type_name -> shoal.v1.ConnectorState
-	19, // 25: shoal.v1.SessionRow.tail:type_name -> shoal.v1.TailRow
-	29, // 26: shoal.v1.SessionRow.history:type_name -> shoal.v1.HistoryState
-	42, // 27: shoal.v1.SessionRow.receive_rules:type_name -> shoal.v1.ReceiveRule
-	43, // 28: shoal.v1.SessionRow.rules_stamp:type_name -> shoal.v1.RulesStamp
-	40, // 29: shoal.v1.SessionRow.later_limits:type_name -> shoal.v1.QueueLimits
-	11, // 30: shoal.v1.SessionRow.snapshots:type_name -> shoal.v1.SnapshotRow
-	44, // 31: shoal.v1.SnapshotRow.waiting:type_name -> shoal.v1.WaitingCopy
-	45, // 32: shoal.v1.BidRow.open:type_name -> shoal.v1.Open
-	18, // 33: shoal.v1.WillRow.pending:type_name -> shoal.v1.PendingRow
-	39, // 34: shoal.v1.ReplayRow.subscription:type_name -> shoal.v1.Subscription
-	16, // 35: shoal.v1.ReplayRow.seen:type_name -> shoal.v1.LiveRow
-	18, // 36: shoal.v1.ReceivedRow.pending:type_name -> shoal.v1.PendingRow
-	18, // 37: shoal.v1.ReceivedRow.retained:type_name -> shoal.v1.PendingRow
-	32, // 38: shoal.v1.PendingRow.target:type_name -> shoal.v1.Target
-	20, // 39: shoal.v1.TailRow.marks:type_name -> shoal.v1.TailMarks
-	21, // 40: shoal.v1.TailMarks.shares:type_name -> shoal.v1.ShareMark
-	22, // 41: shoal.v1.TailMarks.removed:type_name -> shoal.v1.RemovedRecords
-	42, // [42:42] is the sub-list for method output_type
-	42, // [42:42] is the sub-list for method input_type
-	42, // [42:42] is the sub-list for extension type_name
-	42, // [42:42] is the sub-list for extension extendee
-	0,  // [0:42] is the sub-list for field type_name
+	32, // 10: shoal.v1.ShardMeta.tenant_quotas:type_name -> shoal.v1.TenantQuota
+	33, // 11: shoal.v1.OutboxMeta.target:type_name -> shoal.v1.Target
+	34, // 12: shoal.v1.BodyRow.message:type_name -> shoal.v1.Message
+	35, // 13: shoal.v1.OutboxRow.route:type_name -> shoal.v1.RouteChange
+	36, // 14: shoal.v1.OutboxRow.picks:type_name -> shoal.v1.Pick
+	36, // 15: shoal.v1.DueRow.pick:type_name -> shoal.v1.Pick
+	37, // 16: shoal.v1.DueRow.login:type_name -> shoal.v1.Login
+	38, // 17: shoal.v1.SessionRow.former:type_name -> shoal.v1.Owner
+	39, // 18: shoal.v1.SessionRow.will:type_name -> shoal.v1.Will
+	40, // 19: shoal.v1.SessionRow.subscriptions:type_name -> shoal.v1.Subscription
+	17, // 20: shoal.v1.SessionRow.received:type_name -> shoal.v1.ReceivedRow
+	41, // 21: shoal.v1.SessionRow.limits:type_name -> shoal.v1.QueueLimits
+	15, // 22: shoal.v1.SessionRow.replays:type_name -> shoal.v1.ReplayRow
+	12, // 23: shoal.v1.SessionRow.bid:type_name -> shoal.v1.BidRow
+	13, // 24: shoal.v1.SessionRow.wills:type_name -> shoal.v1.WillRow
+	42, // 25: shoal.v1.SessionRow.connector:type_name -> shoal.v1.ConnectorState
+	19, // 26: shoal.v1.SessionRow.tail:type_name -> shoal.v1.TailRow
+	29, // 27: shoal.v1.SessionRow.history:type_name -> shoal.v1.HistoryState
+	43, // 28: shoal.v1.SessionRow.receive_rules:type_name -> shoal.v1.ReceiveRule
+	44, // 29: shoal.v1.SessionRow.rules_stamp:type_name -> shoal.v1.RulesStamp
+	41, // 30: shoal.v1.SessionRow.later_limits:type_name -> shoal.v1.QueueLimits
+	11, // 31: shoal.v1.SessionRow.snapshots:type_name -> shoal.v1.SnapshotRow
+	45, // 32: shoal.v1.SnapshotRow.waiting:type_name -> shoal.v1.WaitingCopy
+	46, // 33: shoal.v1.BidRow.open:type_name -> shoal.v1.Open
+	18, // 34: shoal.v1.WillRow.pending:type_name -> shoal.v1.PendingRow
+	40, // 35: shoal.v1.ReplayRow.subscription:type_name -> shoal.v1.Subscription
+	16, // 36: shoal.v1.ReplayRow.seen:type_name -> shoal.v1.LiveRow
+	18, // 37: shoal.v1.ReceivedRow.pending:type_name -> shoal.v1.PendingRow
+	18, // 38: shoal.v1.ReceivedRow.retained:type_name -> shoal.v1.PendingRow
+	33, // 39: shoal.v1.PendingRow.target:type_name -> shoal.v1.Target
+	20, // 40: shoal.v1.TailRow.marks:type_name -> shoal.v1.TailMarks
+	21, // 41: shoal.v1.TailMarks.shares:type_name -> shoal.v1.ShareMark
+	22, // 42: shoal.v1.TailMarks.removed:type_name -> shoal.v1.RemovedRecords
+	43, // [43:43] is the sub-list for method output_type
+	43, // [43:43] is the sub-list for method input_type
+	43, // [43:43] is the sub-list for extension type_name
+	43, // [43:43] is the sub-list for extension extendee
+	0,  // [0:43] is the sub-list for field type_name
 }
 
 func init() { file_shard_rows_proto_init() }

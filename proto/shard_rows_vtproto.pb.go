@@ -49,6 +49,20 @@ func (m *ShardMeta) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if len(m.TenantQuotas) > 0 {
+		for iNdEx := len(m.TenantQuotas) - 1; iNdEx >= 0; iNdEx-- {
+			size, err := m.TenantQuotas[iNdEx].MarshalToSizedBufferVT(dAtA[:i])
+			if err != nil {
+				return 0, err
+			}
+			i -= size
+			i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
+			i--
+			dAtA[i] = 0x5
+			i--
+			dAtA[i] = 0xd2
+		}
+	}
 	if len(m.HistoryPins) > 0 {
 		for iNdEx := len(m.HistoryPins) - 1; iNdEx >= 0; iNdEx-- {
 			size, err := m.HistoryPins[iNdEx].MarshalToSizedBufferVT(dAtA[:i])
@@ -2520,6 +2534,12 @@ func (m *ShardMeta) SizeVT() (n int) {
 			n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
 		}
 	}
+	if len(m.TenantQuotas) > 0 {
+		for _, e := range m.TenantQuotas {
+			l = e.SizeVT()
+			n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
+		}
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -4257,6 +4277,40 @@ func (m *ShardMeta) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
 			}
 			m.HistoryPins = append(m.HistoryPins, &HistoryPin{})
 			if err := m.HistoryPins[len(m.HistoryPins)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
+		case 90:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field TenantQuotas", wireType)
+			}
+			var msglen int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				msglen |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			if msglen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + msglen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.TenantQuotas = append(m.TenantQuotas, &TenantQuota{})
+			if err := m.TenantQuotas[len(m.TenantQuotas)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
 			iNdEx = postIndex

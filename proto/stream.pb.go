@@ -365,7 +365,7 @@ func (x ConnectorCommand_Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ConnectorCommand_Action.Descriptor instead.
 func (ConnectorCommand_Action) EnumDescriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{33, 0}
+	return file_stream_proto_rawDescGZIP(), []int{34, 0}
 }
 
 // Entry is the data of one raft log entry of any group. Entries of an unknown
@@ -1613,8 +1613,11 @@ type Open struct {
 	// anonymous_payer.
 	KeepsUsers     bool   `protobuf:"varint,20,opt,name=keeps_users,json=keepsUsers,proto3" json:"keeps_users,omitempty"`
 	AnonymousPayer uint64 `protobuf:"fixed64,21,opt,name=anonymous_payer,json=anonymousPayer,proto3" json:"anonymous_payer,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// only_takeover, of format 19: the client's tenant has as many connections as it may. The answer is CODE_QUOTA unless
+	// the session has a connection, which this one replaces.
+	OnlyTakeover  bool `protobuf:"varint,30,opt,name=only_takeover,json=onlyTakeover,proto3" json:"only_takeover,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Open) Reset() {
@@ -1792,6 +1795,13 @@ func (x *Open) GetAnonymousPayer() uint64 {
 		return x.AnonymousPayer
 	}
 	return 0
+}
+
+func (x *Open) GetOnlyTakeover() bool {
+	if x != nil {
+		return x.OnlyTakeover
+	}
+	return false
 }
 
 // JudgeWill, of format 19, sets Login.denied in the Will of the connection conn.
@@ -2069,8 +2079,10 @@ func (x *QueueRules) GetIsCutOff() bool {
 
 // LimitsUpdate, of format 19, gives some queues the limits that the cluster now stores for their users.
 type LimitsUpdate struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Queues        []*QueueUpdate         `protobuf:"bytes,1,rep,name=queues,proto3" json:"queues,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Queues []*QueueUpdate         `protobuf:"bytes,1,rep,name=queues,proto3" json:"queues,omitempty"`
+	// Each of tenants replaces the quota of its tenant.
+	Tenants       []*TenantQuota `protobuf:"bytes,2,rep,name=tenants,proto3" json:"tenants,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2112,6 +2124,84 @@ func (x *LimitsUpdate) GetQueues() []*QueueUpdate {
 	return nil
 }
 
+func (x *LimitsUpdate) GetTenants() []*TenantQuota {
+	if x != nil {
+		return x.Tenants
+	}
+	return nil
+}
+
+// TenantQuota, of format 19, is what the totals of a tenant leave for one shard. If it has only the name, nothing is limited.
+type TenantQuota struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Tenant string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	// sessions and retained are how many durable sessions and retained messages the tenant may have there.
+	Sessions *uint64 `protobuf:"varint,2,opt,name=sessions,proto3,oneof" json:"sessions,omitempty"`
+	Retained *uint64 `protobuf:"varint,3,opt,name=retained,proto3,oneof" json:"retained,omitempty"`
+	// is_backlog_full: its queues have reached their total, so they stop its publishers.
+	IsBacklogFull bool `protobuf:"varint,4,opt,name=is_backlog_full,json=isBacklogFull,proto3" json:"is_backlog_full,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TenantQuota) Reset() {
+	*x = TenantQuota{}
+	mi := &file_stream_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TenantQuota) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TenantQuota) ProtoMessage() {}
+
+func (x *TenantQuota) ProtoReflect() protoreflect.Message {
+	mi := &file_stream_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TenantQuota.ProtoReflect.Descriptor instead.
+func (*TenantQuota) Descriptor() ([]byte, []int) {
+	return file_stream_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *TenantQuota) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *TenantQuota) GetSessions() uint64 {
+	if x != nil && x.Sessions != nil {
+		return *x.Sessions
+	}
+	return 0
+}
+
+func (x *TenantQuota) GetRetained() uint64 {
+	if x != nil && x.Retained != nil {
+		return *x.Retained
+	}
+	return 0
+}
+
+func (x *TenantQuota) GetIsBacklogFull() bool {
+	if x != nil {
+		return x.IsBacklogFull
+	}
+	return false
+}
+
 // QueueUpdate has no effect if the session has another payer by now.
 type QueueUpdate struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -2127,7 +2217,7 @@ type QueueUpdate struct {
 
 func (x *QueueUpdate) Reset() {
 	*x = QueueUpdate{}
-	mi := &file_stream_proto_msgTypes[14]
+	mi := &file_stream_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2139,7 +2229,7 @@ func (x *QueueUpdate) String() string {
 func (*QueueUpdate) ProtoMessage() {}
 
 func (x *QueueUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[14]
+	mi := &file_stream_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2152,7 +2242,7 @@ func (x *QueueUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueUpdate.ProtoReflect.Descriptor instead.
 func (*QueueUpdate) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{14}
+	return file_stream_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *QueueUpdate) GetClient() string {
@@ -2193,7 +2283,7 @@ type Purge struct {
 
 func (x *Purge) Reset() {
 	*x = Purge{}
-	mi := &file_stream_proto_msgTypes[15]
+	mi := &file_stream_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2205,7 +2295,7 @@ func (x *Purge) String() string {
 func (*Purge) ProtoMessage() {}
 
 func (x *Purge) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[15]
+	mi := &file_stream_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2218,7 +2308,7 @@ func (x *Purge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Purge.ProtoReflect.Descriptor instead.
 func (*Purge) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{15}
+	return file_stream_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Purge) GetClients() []string {
@@ -2240,7 +2330,7 @@ type EndOffline struct {
 
 func (x *EndOffline) Reset() {
 	*x = EndOffline{}
-	mi := &file_stream_proto_msgTypes[16]
+	mi := &file_stream_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2252,7 +2342,7 @@ func (x *EndOffline) String() string {
 func (*EndOffline) ProtoMessage() {}
 
 func (x *EndOffline) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[16]
+	mi := &file_stream_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2265,7 +2355,7 @@ func (x *EndOffline) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndOffline.ProtoReflect.Descriptor instead.
 func (*EndOffline) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{16}
+	return file_stream_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *EndOffline) GetClient() string {
@@ -2294,7 +2384,7 @@ type Confirm struct {
 
 func (x *Confirm) Reset() {
 	*x = Confirm{}
-	mi := &file_stream_proto_msgTypes[17]
+	mi := &file_stream_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2306,7 +2396,7 @@ func (x *Confirm) String() string {
 func (*Confirm) ProtoMessage() {}
 
 func (x *Confirm) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[17]
+	mi := &file_stream_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2319,7 +2409,7 @@ func (x *Confirm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Confirm.ProtoReflect.Descriptor instead.
 func (*Confirm) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{17}
+	return file_stream_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Confirm) GetClient() string {
@@ -2356,7 +2446,7 @@ type QueueLimits struct {
 
 func (x *QueueLimits) Reset() {
 	*x = QueueLimits{}
-	mi := &file_stream_proto_msgTypes[18]
+	mi := &file_stream_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2368,7 +2458,7 @@ func (x *QueueLimits) String() string {
 func (*QueueLimits) ProtoMessage() {}
 
 func (x *QueueLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[18]
+	mi := &file_stream_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2381,7 +2471,7 @@ func (x *QueueLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueLimits.ProtoReflect.Descriptor instead.
 func (*QueueLimits) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{18}
+	return file_stream_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *QueueLimits) GetMessages() uint64 {
@@ -2443,7 +2533,7 @@ type ConfiguredLimits struct {
 
 func (x *ConfiguredLimits) Reset() {
 	*x = ConfiguredLimits{}
-	mi := &file_stream_proto_msgTypes[19]
+	mi := &file_stream_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2455,7 +2545,7 @@ func (x *ConfiguredLimits) String() string {
 func (*ConfiguredLimits) ProtoMessage() {}
 
 func (x *ConfiguredLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[19]
+	mi := &file_stream_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2468,7 +2558,7 @@ func (x *ConfiguredLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfiguredLimits.ProtoReflect.Descriptor instead.
 func (*ConfiguredLimits) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{19}
+	return file_stream_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ConfiguredLimits) GetMessages() uint64 {
@@ -2542,7 +2632,7 @@ type Close struct {
 
 func (x *Close) Reset() {
 	*x = Close{}
-	mi := &file_stream_proto_msgTypes[20]
+	mi := &file_stream_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2554,7 +2644,7 @@ func (x *Close) String() string {
 func (*Close) ProtoMessage() {}
 
 func (x *Close) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[20]
+	mi := &file_stream_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2567,7 +2657,7 @@ func (x *Close) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Close.ProtoReflect.Descriptor instead.
 func (*Close) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{20}
+	return file_stream_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Close) GetClient() string {
@@ -2645,7 +2735,7 @@ type Drained struct {
 
 func (x *Drained) Reset() {
 	*x = Drained{}
-	mi := &file_stream_proto_msgTypes[21]
+	mi := &file_stream_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2657,7 +2747,7 @@ func (x *Drained) String() string {
 func (*Drained) ProtoMessage() {}
 
 func (x *Drained) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[21]
+	mi := &file_stream_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2670,7 +2760,7 @@ func (x *Drained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drained.ProtoReflect.Descriptor instead.
 func (*Drained) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{21}
+	return file_stream_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Drained) GetClient() string {
@@ -2711,7 +2801,7 @@ type Subscribe struct {
 
 func (x *Subscribe) Reset() {
 	*x = Subscribe{}
-	mi := &file_stream_proto_msgTypes[22]
+	mi := &file_stream_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2723,7 +2813,7 @@ func (x *Subscribe) String() string {
 func (*Subscribe) ProtoMessage() {}
 
 func (x *Subscribe) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[22]
+	mi := &file_stream_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2736,7 +2826,7 @@ func (x *Subscribe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Subscribe.ProtoReflect.Descriptor instead.
 func (*Subscribe) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{22}
+	return file_stream_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Subscribe) GetClient() string {
@@ -2812,7 +2902,7 @@ type WaitingCopy struct {
 
 func (x *WaitingCopy) Reset() {
 	*x = WaitingCopy{}
-	mi := &file_stream_proto_msgTypes[23]
+	mi := &file_stream_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2824,7 +2914,7 @@ func (x *WaitingCopy) String() string {
 func (*WaitingCopy) ProtoMessage() {}
 
 func (x *WaitingCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[23]
+	mi := &file_stream_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2837,7 +2927,7 @@ func (x *WaitingCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitingCopy.ProtoReflect.Descriptor instead.
 func (*WaitingCopy) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{23}
+	return file_stream_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *WaitingCopy) GetMessage() *Message {
@@ -2886,7 +2976,7 @@ type Unsubscribe struct {
 
 func (x *Unsubscribe) Reset() {
 	*x = Unsubscribe{}
-	mi := &file_stream_proto_msgTypes[24]
+	mi := &file_stream_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2898,7 +2988,7 @@ func (x *Unsubscribe) String() string {
 func (*Unsubscribe) ProtoMessage() {}
 
 func (x *Unsubscribe) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[24]
+	mi := &file_stream_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2911,7 +3001,7 @@ func (x *Unsubscribe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Unsubscribe.ProtoReflect.Descriptor instead.
 func (*Unsubscribe) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{24}
+	return file_stream_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Unsubscribe) GetClient() string {
@@ -2962,7 +3052,7 @@ type Received struct {
 
 func (x *Received) Reset() {
 	*x = Received{}
-	mi := &file_stream_proto_msgTypes[25]
+	mi := &file_stream_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2974,7 +3064,7 @@ func (x *Received) String() string {
 func (*Received) ProtoMessage() {}
 
 func (x *Received) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[25]
+	mi := &file_stream_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2987,7 +3077,7 @@ func (x *Received) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Received.ProtoReflect.Descriptor instead.
 func (*Received) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{25}
+	return file_stream_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Received) GetClient() string {
@@ -3070,7 +3160,7 @@ type TargetPick struct {
 
 func (x *TargetPick) Reset() {
 	*x = TargetPick{}
-	mi := &file_stream_proto_msgTypes[26]
+	mi := &file_stream_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3082,7 +3172,7 @@ func (x *TargetPick) String() string {
 func (*TargetPick) ProtoMessage() {}
 
 func (x *TargetPick) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[26]
+	mi := &file_stream_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3095,7 +3185,7 @@ func (x *TargetPick) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TargetPick.ProtoReflect.Descriptor instead.
 func (*TargetPick) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{26}
+	return file_stream_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *TargetPick) GetTarget() *Target {
@@ -3124,7 +3214,7 @@ type Target struct {
 
 func (x *Target) Reset() {
 	*x = Target{}
-	mi := &file_stream_proto_msgTypes[27]
+	mi := &file_stream_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3136,7 +3226,7 @@ func (x *Target) String() string {
 func (*Target) ProtoMessage() {}
 
 func (x *Target) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[27]
+	mi := &file_stream_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3149,7 +3239,7 @@ func (x *Target) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Target.ProtoReflect.Descriptor instead.
 func (*Target) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{27}
+	return file_stream_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Target) GetGroup() uint32 {
@@ -3187,7 +3277,7 @@ type Released struct {
 
 func (x *Released) Reset() {
 	*x = Released{}
-	mi := &file_stream_proto_msgTypes[28]
+	mi := &file_stream_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3199,7 +3289,7 @@ func (x *Released) String() string {
 func (*Released) ProtoMessage() {}
 
 func (x *Released) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[28]
+	mi := &file_stream_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3212,7 +3302,7 @@ func (x *Released) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Released.ProtoReflect.Descriptor instead.
 func (*Released) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{28}
+	return file_stream_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Released) GetClient() string {
@@ -3257,7 +3347,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_stream_proto_msgTypes[29]
+	mi := &file_stream_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3269,7 +3359,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[29]
+	mi := &file_stream_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3282,7 +3372,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{29}
+	return file_stream_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Release) GetClient() string {
@@ -3348,7 +3438,7 @@ type Ack struct {
 
 func (x *Ack) Reset() {
 	*x = Ack{}
-	mi := &file_stream_proto_msgTypes[30]
+	mi := &file_stream_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3360,7 +3450,7 @@ func (x *Ack) String() string {
 func (*Ack) ProtoMessage() {}
 
 func (x *Ack) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[30]
+	mi := &file_stream_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3373,7 +3463,7 @@ func (x *Ack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ack.ProtoReflect.Descriptor instead.
 func (*Ack) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{30}
+	return file_stream_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Ack) GetClient() string {
@@ -3507,7 +3597,7 @@ type ConnectorState struct {
 
 func (x *ConnectorState) Reset() {
 	*x = ConnectorState{}
-	mi := &file_stream_proto_msgTypes[31]
+	mi := &file_stream_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3519,7 +3609,7 @@ func (x *ConnectorState) String() string {
 func (*ConnectorState) ProtoMessage() {}
 
 func (x *ConnectorState) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[31]
+	mi := &file_stream_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3532,7 +3622,7 @@ func (x *ConnectorState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectorState.ProtoReflect.Descriptor instead.
 func (*ConnectorState) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{31}
+	return file_stream_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ConnectorState) GetIncarnation() uint64 {
@@ -3638,7 +3728,7 @@ type ConnectorNote struct {
 
 func (x *ConnectorNote) Reset() {
 	*x = ConnectorNote{}
-	mi := &file_stream_proto_msgTypes[32]
+	mi := &file_stream_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3650,7 +3740,7 @@ func (x *ConnectorNote) String() string {
 func (*ConnectorNote) ProtoMessage() {}
 
 func (x *ConnectorNote) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[32]
+	mi := &file_stream_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3663,7 +3753,7 @@ func (x *ConnectorNote) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectorNote.ProtoReflect.Descriptor instead.
 func (*ConnectorNote) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{32}
+	return file_stream_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ConnectorNote) GetKey() string {
@@ -3715,7 +3805,7 @@ type ConnectorCommand struct {
 
 func (x *ConnectorCommand) Reset() {
 	*x = ConnectorCommand{}
-	mi := &file_stream_proto_msgTypes[33]
+	mi := &file_stream_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3727,7 +3817,7 @@ func (x *ConnectorCommand) String() string {
 func (*ConnectorCommand) ProtoMessage() {}
 
 func (x *ConnectorCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[33]
+	mi := &file_stream_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3740,7 +3830,7 @@ func (x *ConnectorCommand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectorCommand.ProtoReflect.Descriptor instead.
 func (*ConnectorCommand) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{33}
+	return file_stream_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ConnectorCommand) GetClient() string {
@@ -3880,7 +3970,7 @@ type ConnectorEntry struct {
 
 func (x *ConnectorEntry) Reset() {
 	*x = ConnectorEntry{}
-	mi := &file_stream_proto_msgTypes[34]
+	mi := &file_stream_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3892,7 +3982,7 @@ func (x *ConnectorEntry) String() string {
 func (*ConnectorEntry) ProtoMessage() {}
 
 func (x *ConnectorEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[34]
+	mi := &file_stream_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3905,7 +3995,7 @@ func (x *ConnectorEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectorEntry.ProtoReflect.Descriptor instead.
 func (*ConnectorEntry) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{34}
+	return file_stream_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ConnectorEntry) GetSeq() uint64 {
@@ -3935,7 +4025,7 @@ type RejectedMessage struct {
 
 func (x *RejectedMessage) Reset() {
 	*x = RejectedMessage{}
-	mi := &file_stream_proto_msgTypes[35]
+	mi := &file_stream_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3947,7 +4037,7 @@ func (x *RejectedMessage) String() string {
 func (*RejectedMessage) ProtoMessage() {}
 
 func (x *RejectedMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[35]
+	mi := &file_stream_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3960,7 +4050,7 @@ func (x *RejectedMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectedMessage.ProtoReflect.Descriptor instead.
 func (*RejectedMessage) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{35}
+	return file_stream_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *RejectedMessage) GetMessage() *Message {
@@ -4008,7 +4098,7 @@ type RouteChange struct {
 
 func (x *RouteChange) Reset() {
 	*x = RouteChange{}
-	mi := &file_stream_proto_msgTypes[36]
+	mi := &file_stream_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4020,7 +4110,7 @@ func (x *RouteChange) String() string {
 func (*RouteChange) ProtoMessage() {}
 
 func (x *RouteChange) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[36]
+	mi := &file_stream_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4033,7 +4123,7 @@ func (x *RouteChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteChange.ProtoReflect.Descriptor instead.
 func (*RouteChange) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{36}
+	return file_stream_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *RouteChange) GetFilter() string {
@@ -4112,7 +4202,7 @@ type Tick struct {
 
 func (x *Tick) Reset() {
 	*x = Tick{}
-	mi := &file_stream_proto_msgTypes[37]
+	mi := &file_stream_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4124,7 +4214,7 @@ func (x *Tick) String() string {
 func (*Tick) ProtoMessage() {}
 
 func (x *Tick) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[37]
+	mi := &file_stream_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4137,7 +4227,7 @@ func (x *Tick) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tick.ProtoReflect.Descriptor instead.
 func (*Tick) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{37}
+	return file_stream_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Tick) GetWallMs() uint64 {
@@ -4186,7 +4276,7 @@ type ClockReading struct {
 
 func (x *ClockReading) Reset() {
 	*x = ClockReading{}
-	mi := &file_stream_proto_msgTypes[38]
+	mi := &file_stream_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4198,7 +4288,7 @@ func (x *ClockReading) String() string {
 func (*ClockReading) ProtoMessage() {}
 
 func (x *ClockReading) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[38]
+	mi := &file_stream_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4211,7 +4301,7 @@ func (x *ClockReading) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClockReading.ProtoReflect.Descriptor instead.
 func (*ClockReading) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{38}
+	return file_stream_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ClockReading) GetNode() string {
@@ -4306,7 +4396,7 @@ type Page struct {
 
 func (x *Page) Reset() {
 	*x = Page{}
-	mi := &file_stream_proto_msgTypes[39]
+	mi := &file_stream_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4318,7 +4408,7 @@ func (x *Page) String() string {
 func (*Page) ProtoMessage() {}
 
 func (x *Page) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[39]
+	mi := &file_stream_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4331,7 +4421,7 @@ func (x *Page) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Page.ProtoReflect.Descriptor instead.
 func (*Page) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{39}
+	return file_stream_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Page) GetClient() string {
@@ -4425,7 +4515,7 @@ type Live struct {
 
 func (x *Live) Reset() {
 	*x = Live{}
-	mi := &file_stream_proto_msgTypes[40]
+	mi := &file_stream_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4437,7 +4527,7 @@ func (x *Live) String() string {
 func (*Live) ProtoMessage() {}
 
 func (x *Live) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[40]
+	mi := &file_stream_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4450,7 +4540,7 @@ func (x *Live) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Live.ProtoReflect.Descriptor instead.
 func (*Live) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{40}
+	return file_stream_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Live) GetClient() string {
@@ -4519,7 +4609,7 @@ type ShardLimits struct {
 
 func (x *ShardLimits) Reset() {
 	*x = ShardLimits{}
-	mi := &file_stream_proto_msgTypes[41]
+	mi := &file_stream_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4531,7 +4621,7 @@ func (x *ShardLimits) String() string {
 func (*ShardLimits) ProtoMessage() {}
 
 func (x *ShardLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[41]
+	mi := &file_stream_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4544,7 +4634,7 @@ func (x *ShardLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardLimits.ProtoReflect.Descriptor instead.
 func (*ShardLimits) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{41}
+	return file_stream_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ShardLimits) GetQueueMessages() uint64 {
@@ -4702,7 +4792,7 @@ type Budget struct {
 
 func (x *Budget) Reset() {
 	*x = Budget{}
-	mi := &file_stream_proto_msgTypes[42]
+	mi := &file_stream_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4714,7 +4804,7 @@ func (x *Budget) String() string {
 func (*Budget) ProtoMessage() {}
 
 func (x *Budget) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[42]
+	mi := &file_stream_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4727,7 +4817,7 @@ func (x *Budget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Budget.ProtoReflect.Descriptor instead.
 func (*Budget) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{42}
+	return file_stream_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Budget) GetQueued() uint64 {
@@ -4764,7 +4854,7 @@ type ClientStatus struct {
 
 func (x *ClientStatus) Reset() {
 	*x = ClientStatus{}
-	mi := &file_stream_proto_msgTypes[43]
+	mi := &file_stream_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4776,7 +4866,7 @@ func (x *ClientStatus) String() string {
 func (*ClientStatus) ProtoMessage() {}
 
 func (x *ClientStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[43]
+	mi := &file_stream_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4789,7 +4879,7 @@ func (x *ClientStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientStatus.ProtoReflect.Descriptor instead.
 func (*ClientStatus) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{43}
+	return file_stream_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ClientStatus) GetClient() string {
@@ -4862,7 +4952,7 @@ type Announce struct {
 
 func (x *Announce) Reset() {
 	*x = Announce{}
-	mi := &file_stream_proto_msgTypes[44]
+	mi := &file_stream_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4874,7 +4964,7 @@ func (x *Announce) String() string {
 func (*Announce) ProtoMessage() {}
 
 func (x *Announce) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[44]
+	mi := &file_stream_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4887,7 +4977,7 @@ func (x *Announce) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Announce.ProtoReflect.Descriptor instead.
 func (*Announce) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{44}
+	return file_stream_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Announce) GetFirst() uint64 {
@@ -4923,7 +5013,7 @@ type AnnounceRun struct {
 
 func (x *AnnounceRun) Reset() {
 	*x = AnnounceRun{}
-	mi := &file_stream_proto_msgTypes[45]
+	mi := &file_stream_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4935,7 +5025,7 @@ func (x *AnnounceRun) String() string {
 func (*AnnounceRun) ProtoMessage() {}
 
 func (x *AnnounceRun) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[45]
+	mi := &file_stream_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4948,7 +5038,7 @@ func (x *AnnounceRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceRun.ProtoReflect.Descriptor instead.
 func (*AnnounceRun) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{45}
+	return file_stream_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *AnnounceRun) GetCount() uint32 {
@@ -5007,7 +5097,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_stream_proto_msgTypes[46]
+	mi := &file_stream_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5019,7 +5109,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[46]
+	mi := &file_stream_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5032,7 +5122,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{46}
+	return file_stream_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Load) GetBackup() string {
@@ -5130,7 +5220,7 @@ type LoadMessage struct {
 
 func (x *LoadMessage) Reset() {
 	*x = LoadMessage{}
-	mi := &file_stream_proto_msgTypes[47]
+	mi := &file_stream_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5142,7 +5232,7 @@ func (x *LoadMessage) String() string {
 func (*LoadMessage) ProtoMessage() {}
 
 func (x *LoadMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[47]
+	mi := &file_stream_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5155,7 +5245,7 @@ func (x *LoadMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadMessage.ProtoReflect.Descriptor instead.
 func (*LoadMessage) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{47}
+	return file_stream_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *LoadMessage) GetNumber() uint64 {
@@ -5184,7 +5274,7 @@ type LoadQueue struct {
 
 func (x *LoadQueue) Reset() {
 	*x = LoadQueue{}
-	mi := &file_stream_proto_msgTypes[48]
+	mi := &file_stream_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5196,7 +5286,7 @@ func (x *LoadQueue) String() string {
 func (*LoadQueue) ProtoMessage() {}
 
 func (x *LoadQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[48]
+	mi := &file_stream_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5209,7 +5299,7 @@ func (x *LoadQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadQueue.ProtoReflect.Descriptor instead.
 func (*LoadQueue) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{48}
+	return file_stream_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *LoadQueue) GetClient() string {
@@ -5260,7 +5350,7 @@ type LoadSession struct {
 
 func (x *LoadSession) Reset() {
 	*x = LoadSession{}
-	mi := &file_stream_proto_msgTypes[49]
+	mi := &file_stream_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5272,7 +5362,7 @@ func (x *LoadSession) String() string {
 func (*LoadSession) ProtoMessage() {}
 
 func (x *LoadSession) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[49]
+	mi := &file_stream_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5285,7 +5375,7 @@ func (x *LoadSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadSession.ProtoReflect.Descriptor instead.
 func (*LoadSession) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{49}
+	return file_stream_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *LoadSession) GetClient() string {
@@ -5394,7 +5484,7 @@ type LoadReceived struct {
 
 func (x *LoadReceived) Reset() {
 	*x = LoadReceived{}
-	mi := &file_stream_proto_msgTypes[50]
+	mi := &file_stream_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5406,7 +5496,7 @@ func (x *LoadReceived) String() string {
 func (*LoadReceived) ProtoMessage() {}
 
 func (x *LoadReceived) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[50]
+	mi := &file_stream_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5419,7 +5509,7 @@ func (x *LoadReceived) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadReceived.ProtoReflect.Descriptor instead.
 func (*LoadReceived) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{50}
+	return file_stream_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *LoadReceived) GetId() uint32 {
@@ -5461,7 +5551,7 @@ type LoadSent struct {
 
 func (x *LoadSent) Reset() {
 	*x = LoadSent{}
-	mi := &file_stream_proto_msgTypes[51]
+	mi := &file_stream_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5473,7 +5563,7 @@ func (x *LoadSent) String() string {
 func (*LoadSent) ProtoMessage() {}
 
 func (x *LoadSent) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[51]
+	mi := &file_stream_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5486,7 +5576,7 @@ func (x *LoadSent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadSent.ProtoReflect.Descriptor instead.
 func (*LoadSent) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{51}
+	return file_stream_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *LoadSent) GetGroup() uint32 {
@@ -5515,7 +5605,7 @@ type LoadRetained struct {
 
 func (x *LoadRetained) Reset() {
 	*x = LoadRetained{}
-	mi := &file_stream_proto_msgTypes[52]
+	mi := &file_stream_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5527,7 +5617,7 @@ func (x *LoadRetained) String() string {
 func (*LoadRetained) ProtoMessage() {}
 
 func (x *LoadRetained) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[52]
+	mi := &file_stream_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5540,7 +5630,7 @@ func (x *LoadRetained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadRetained.ProtoReflect.Descriptor instead.
 func (*LoadRetained) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{52}
+	return file_stream_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *LoadRetained) GetMessage() *Message {
@@ -5576,7 +5666,7 @@ type LoadWake struct {
 
 func (x *LoadWake) Reset() {
 	*x = LoadWake{}
-	mi := &file_stream_proto_msgTypes[53]
+	mi := &file_stream_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5588,7 +5678,7 @@ func (x *LoadWake) String() string {
 func (*LoadWake) ProtoMessage() {}
 
 func (x *LoadWake) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[53]
+	mi := &file_stream_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5601,7 +5691,7 @@ func (x *LoadWake) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadWake.ProtoReflect.Descriptor instead.
 func (*LoadWake) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{53}
+	return file_stream_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *LoadWake) GetClient() string {
@@ -5634,7 +5724,7 @@ type LoadDue struct {
 
 func (x *LoadDue) Reset() {
 	*x = LoadDue{}
-	mi := &file_stream_proto_msgTypes[54]
+	mi := &file_stream_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5646,7 +5736,7 @@ func (x *LoadDue) String() string {
 func (*LoadDue) ProtoMessage() {}
 
 func (x *LoadDue) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[54]
+	mi := &file_stream_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5659,7 +5749,7 @@ func (x *LoadDue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadDue.ProtoReflect.Descriptor instead.
 func (*LoadDue) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{54}
+	return file_stream_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *LoadDue) GetNumber() uint64 {
@@ -5718,7 +5808,7 @@ type Arrival struct {
 
 func (x *Arrival) Reset() {
 	*x = Arrival{}
-	mi := &file_stream_proto_msgTypes[55]
+	mi := &file_stream_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5730,7 +5820,7 @@ func (x *Arrival) String() string {
 func (*Arrival) ProtoMessage() {}
 
 func (x *Arrival) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[55]
+	mi := &file_stream_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5743,7 +5833,7 @@ func (x *Arrival) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Arrival.ProtoReflect.Descriptor instead.
 func (*Arrival) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{55}
+	return file_stream_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Arrival) GetTransfer() uint64 {
@@ -5829,7 +5919,7 @@ type ArrivalRetained struct {
 
 func (x *ArrivalRetained) Reset() {
 	*x = ArrivalRetained{}
-	mi := &file_stream_proto_msgTypes[56]
+	mi := &file_stream_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5841,7 +5931,7 @@ func (x *ArrivalRetained) String() string {
 func (*ArrivalRetained) ProtoMessage() {}
 
 func (x *ArrivalRetained) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[56]
+	mi := &file_stream_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5854,7 +5944,7 @@ func (x *ArrivalRetained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArrivalRetained.ProtoReflect.Descriptor instead.
 func (*ArrivalRetained) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{56}
+	return file_stream_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ArrivalRetained) GetMessage() uint64 {
@@ -5892,7 +5982,7 @@ type ArrivalWill struct {
 
 func (x *ArrivalWill) Reset() {
 	*x = ArrivalWill{}
-	mi := &file_stream_proto_msgTypes[57]
+	mi := &file_stream_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5904,7 +5994,7 @@ func (x *ArrivalWill) String() string {
 func (*ArrivalWill) ProtoMessage() {}
 
 func (x *ArrivalWill) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[57]
+	mi := &file_stream_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5917,7 +6007,7 @@ func (x *ArrivalWill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArrivalWill.ProtoReflect.Descriptor instead.
 func (*ArrivalWill) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{57}
+	return file_stream_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ArrivalWill) GetClient() string {
@@ -5972,7 +6062,7 @@ type Dispatch struct {
 
 func (x *Dispatch) Reset() {
 	*x = Dispatch{}
-	mi := &file_stream_proto_msgTypes[58]
+	mi := &file_stream_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5984,7 +6074,7 @@ func (x *Dispatch) String() string {
 func (*Dispatch) ProtoMessage() {}
 
 func (x *Dispatch) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[58]
+	mi := &file_stream_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5997,7 +6087,7 @@ func (x *Dispatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dispatch.ProtoReflect.Descriptor instead.
 func (*Dispatch) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{58}
+	return file_stream_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Dispatch) GetDue() uint64 {
@@ -6078,7 +6168,7 @@ type Relieve struct {
 
 func (x *Relieve) Reset() {
 	*x = Relieve{}
-	mi := &file_stream_proto_msgTypes[59]
+	mi := &file_stream_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6090,7 +6180,7 @@ func (x *Relieve) String() string {
 func (*Relieve) ProtoMessage() {}
 
 func (x *Relieve) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[59]
+	mi := &file_stream_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6103,7 +6193,7 @@ func (x *Relieve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Relieve.ProtoReflect.Descriptor instead.
 func (*Relieve) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{59}
+	return file_stream_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Relieve) GetClient() string {
@@ -6160,7 +6250,7 @@ type Behind struct {
 
 func (x *Behind) Reset() {
 	*x = Behind{}
-	mi := &file_stream_proto_msgTypes[60]
+	mi := &file_stream_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6172,7 +6262,7 @@ func (x *Behind) String() string {
 func (*Behind) ProtoMessage() {}
 
 func (x *Behind) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[60]
+	mi := &file_stream_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6185,7 +6275,7 @@ func (x *Behind) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Behind.ProtoReflect.Descriptor instead.
 func (*Behind) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{60}
+	return file_stream_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Behind) GetShare() string {
@@ -6223,7 +6313,7 @@ type Fence struct {
 
 func (x *Fence) Reset() {
 	*x = Fence{}
-	mi := &file_stream_proto_msgTypes[61]
+	mi := &file_stream_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6235,7 +6325,7 @@ func (x *Fence) String() string {
 func (*Fence) ProtoMessage() {}
 
 func (x *Fence) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[61]
+	mi := &file_stream_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6248,7 +6338,7 @@ func (x *Fence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fence.ProtoReflect.Descriptor instead.
 func (*Fence) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{61}
+	return file_stream_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Fence) GetNumber() uint64 {
@@ -6304,7 +6394,7 @@ type OutboxSent struct {
 
 func (x *OutboxSent) Reset() {
 	*x = OutboxSent{}
-	mi := &file_stream_proto_msgTypes[62]
+	mi := &file_stream_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6316,7 +6406,7 @@ func (x *OutboxSent) String() string {
 func (*OutboxSent) ProtoMessage() {}
 
 func (x *OutboxSent) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[62]
+	mi := &file_stream_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6329,7 +6419,7 @@ func (x *OutboxSent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutboxSent.ProtoReflect.Descriptor instead.
 func (*OutboxSent) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{62}
+	return file_stream_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *OutboxSent) GetTarget() *Target {
@@ -6363,7 +6453,7 @@ type NodeBoot struct {
 
 func (x *NodeBoot) Reset() {
 	*x = NodeBoot{}
-	mi := &file_stream_proto_msgTypes[63]
+	mi := &file_stream_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6375,7 +6465,7 @@ func (x *NodeBoot) String() string {
 func (*NodeBoot) ProtoMessage() {}
 
 func (x *NodeBoot) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[63]
+	mi := &file_stream_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6388,7 +6478,7 @@ func (x *NodeBoot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeBoot.ProtoReflect.Descriptor instead.
 func (*NodeBoot) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{63}
+	return file_stream_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *NodeBoot) GetNode() string {
@@ -6435,7 +6525,7 @@ type OutboxAnswered struct {
 
 func (x *OutboxAnswered) Reset() {
 	*x = OutboxAnswered{}
-	mi := &file_stream_proto_msgTypes[64]
+	mi := &file_stream_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6447,7 +6537,7 @@ func (x *OutboxAnswered) String() string {
 func (*OutboxAnswered) ProtoMessage() {}
 
 func (x *OutboxAnswered) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[64]
+	mi := &file_stream_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6460,7 +6550,7 @@ func (x *OutboxAnswered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutboxAnswered.ProtoReflect.Descriptor instead.
 func (*OutboxAnswered) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{64}
+	return file_stream_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *OutboxAnswered) GetTarget() *Target {
@@ -6512,7 +6602,7 @@ type BatchAnswer struct {
 
 func (x *BatchAnswer) Reset() {
 	*x = BatchAnswer{}
-	mi := &file_stream_proto_msgTypes[65]
+	mi := &file_stream_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6524,7 +6614,7 @@ func (x *BatchAnswer) String() string {
 func (*BatchAnswer) ProtoMessage() {}
 
 func (x *BatchAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[65]
+	mi := &file_stream_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6537,7 +6627,7 @@ func (x *BatchAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchAnswer.ProtoReflect.Descriptor instead.
 func (*BatchAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{65}
+	return file_stream_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *BatchAnswer) GetRefusal() Refusal {
@@ -6595,7 +6685,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_stream_proto_msgTypes[66]
+	mi := &file_stream_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6607,7 +6697,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[66]
+	mi := &file_stream_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6620,7 +6710,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{66}
+	return file_stream_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *Answer) GetN() uint64 {
@@ -6686,7 +6776,7 @@ type OpenAnswer struct {
 
 func (x *OpenAnswer) Reset() {
 	*x = OpenAnswer{}
-	mi := &file_stream_proto_msgTypes[67]
+	mi := &file_stream_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6698,7 +6788,7 @@ func (x *OpenAnswer) String() string {
 func (*OpenAnswer) ProtoMessage() {}
 
 func (x *OpenAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[67]
+	mi := &file_stream_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6711,7 +6801,7 @@ func (x *OpenAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenAnswer.ProtoReflect.Descriptor instead.
 func (*OpenAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{67}
+	return file_stream_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *OpenAnswer) GetPresent() bool {
@@ -6804,7 +6894,7 @@ type Owner struct {
 
 func (x *Owner) Reset() {
 	*x = Owner{}
-	mi := &file_stream_proto_msgTypes[68]
+	mi := &file_stream_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6816,7 +6906,7 @@ func (x *Owner) String() string {
 func (*Owner) ProtoMessage() {}
 
 func (x *Owner) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[68]
+	mi := &file_stream_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6829,7 +6919,7 @@ func (x *Owner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Owner.ProtoReflect.Descriptor instead.
 func (*Owner) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{68}
+	return file_stream_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Owner) GetNode() string {
@@ -6866,7 +6956,7 @@ type SubscribeAnswer struct {
 
 func (x *SubscribeAnswer) Reset() {
 	*x = SubscribeAnswer{}
-	mi := &file_stream_proto_msgTypes[69]
+	mi := &file_stream_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6878,7 +6968,7 @@ func (x *SubscribeAnswer) String() string {
 func (*SubscribeAnswer) ProtoMessage() {}
 
 func (x *SubscribeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[69]
+	mi := &file_stream_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6891,7 +6981,7 @@ func (x *SubscribeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscribeAnswer.ProtoReflect.Descriptor instead.
 func (*SubscribeAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{69}
+	return file_stream_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *SubscribeAnswer) GetRoute() uint64 {
@@ -6919,7 +7009,7 @@ type UnsubscribeAnswer struct {
 
 func (x *UnsubscribeAnswer) Reset() {
 	*x = UnsubscribeAnswer{}
-	mi := &file_stream_proto_msgTypes[70]
+	mi := &file_stream_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6931,7 +7021,7 @@ func (x *UnsubscribeAnswer) String() string {
 func (*UnsubscribeAnswer) ProtoMessage() {}
 
 func (x *UnsubscribeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[70]
+	mi := &file_stream_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6944,7 +7034,7 @@ func (x *UnsubscribeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsubscribeAnswer.ProtoReflect.Descriptor instead.
 func (*UnsubscribeAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{70}
+	return file_stream_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *UnsubscribeAnswer) GetExisted() []bool {
@@ -6969,7 +7059,7 @@ type LoadTail struct {
 
 func (x *LoadTail) Reset() {
 	*x = LoadTail{}
-	mi := &file_stream_proto_msgTypes[71]
+	mi := &file_stream_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6981,7 +7071,7 @@ func (x *LoadTail) String() string {
 func (*LoadTail) ProtoMessage() {}
 
 func (x *LoadTail) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[71]
+	mi := &file_stream_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6994,7 +7084,7 @@ func (x *LoadTail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadTail.ProtoReflect.Descriptor instead.
 func (*LoadTail) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{71}
+	return file_stream_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *LoadTail) GetClient() string {
@@ -7043,7 +7133,7 @@ type LoadRecord struct {
 
 func (x *LoadRecord) Reset() {
 	*x = LoadRecord{}
-	mi := &file_stream_proto_msgTypes[72]
+	mi := &file_stream_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7055,7 +7145,7 @@ func (x *LoadRecord) String() string {
 func (*LoadRecord) ProtoMessage() {}
 
 func (x *LoadRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[72]
+	mi := &file_stream_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7068,7 +7158,7 @@ func (x *LoadRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadRecord.ProtoReflect.Descriptor instead.
 func (*LoadRecord) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{72}
+	return file_stream_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *LoadRecord) GetMessage() *Message {
@@ -7126,7 +7216,7 @@ type DiskBudget struct {
 
 func (x *DiskBudget) Reset() {
 	*x = DiskBudget{}
-	mi := &file_stream_proto_msgTypes[73]
+	mi := &file_stream_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7138,7 +7228,7 @@ func (x *DiskBudget) String() string {
 func (*DiskBudget) ProtoMessage() {}
 
 func (x *DiskBudget) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[73]
+	mi := &file_stream_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7151,7 +7241,7 @@ func (x *DiskBudget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskBudget.ProtoReflect.Descriptor instead.
 func (*DiskBudget) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{73}
+	return file_stream_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *DiskBudget) GetBytes() uint64 {
@@ -7182,7 +7272,7 @@ type Refill struct {
 
 func (x *Refill) Reset() {
 	*x = Refill{}
-	mi := &file_stream_proto_msgTypes[74]
+	mi := &file_stream_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7194,7 +7284,7 @@ func (x *Refill) String() string {
 func (*Refill) ProtoMessage() {}
 
 func (x *Refill) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[74]
+	mi := &file_stream_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7207,7 +7297,7 @@ func (x *Refill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refill.ProtoReflect.Descriptor instead.
 func (*Refill) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{74}
+	return file_stream_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Refill) GetSpool() uint64 {
@@ -7242,7 +7332,7 @@ type Cut struct {
 
 func (x *Cut) Reset() {
 	*x = Cut{}
-	mi := &file_stream_proto_msgTypes[75]
+	mi := &file_stream_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7254,7 +7344,7 @@ func (x *Cut) String() string {
 func (*Cut) ProtoMessage() {}
 
 func (x *Cut) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[75]
+	mi := &file_stream_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7267,7 +7357,7 @@ func (x *Cut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cut.ProtoReflect.Descriptor instead.
 func (*Cut) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{75}
+	return file_stream_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *Cut) GetClient() string {
@@ -7300,7 +7390,7 @@ type GiveUp struct {
 
 func (x *GiveUp) Reset() {
 	*x = GiveUp{}
-	mi := &file_stream_proto_msgTypes[76]
+	mi := &file_stream_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7312,7 +7402,7 @@ func (x *GiveUp) String() string {
 func (*GiveUp) ProtoMessage() {}
 
 func (x *GiveUp) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[76]
+	mi := &file_stream_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7325,7 +7415,7 @@ func (x *GiveUp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveUp.ProtoReflect.Descriptor instead.
 func (*GiveUp) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{76}
+	return file_stream_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *GiveUp) GetClient() string {
@@ -7368,7 +7458,7 @@ type Skip struct {
 
 func (x *Skip) Reset() {
 	*x = Skip{}
-	mi := &file_stream_proto_msgTypes[77]
+	mi := &file_stream_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7380,7 +7470,7 @@ func (x *Skip) String() string {
 func (*Skip) ProtoMessage() {}
 
 func (x *Skip) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[77]
+	mi := &file_stream_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7393,7 +7483,7 @@ func (x *Skip) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Skip.ProtoReflect.Descriptor instead.
 func (*Skip) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{77}
+	return file_stream_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Skip) GetSpool() uint64 {
@@ -7541,7 +7631,7 @@ const file_stream_proto_rawDesc = "" +
 	"\videntifiers\x18\x05 \x03(\rR\videntifiers\x12\x16\n" +
 	"\x06passed\x18\x06 \x01(\bR\x06passed\"5\n" +
 	"\x06Retain\x12+\n" +
-	"\amessage\x18\x01 \x01(\v2\x11.shoal.v1.MessageR\amessage\"\xfb\x04\n" +
+	"\amessage\x18\x01 \x01(\v2\x11.shoal.v1.MessageR\amessage\"\xa0\x05\n" +
 	"\x04Open\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x1f\n" +
 	"\vclean_start\x18\x02 \x01(\bR\n" +
@@ -7568,7 +7658,8 @@ const file_stream_proto_rawDesc = "" +
 	"\bhas_user\x18\x13 \x01(\bR\ahasUser\x12\x1f\n" +
 	"\vkeeps_users\x18\x14 \x01(\bR\n" +
 	"keepsUsers\x12'\n" +
-	"\x0fanonymous_payer\x18\x15 \x01(\x06R\x0eanonymousPayer\"O\n" +
+	"\x0fanonymous_payer\x18\x15 \x01(\x06R\x0eanonymousPayer\x12#\n" +
+	"\ronly_takeover\x18\x1e \x01(\bR\fonlyTakeover\"O\n" +
 	"\tJudgeWill\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04conn\x18\x02 \x01(\x04R\x04conn\x12\x16\n" +
@@ -7592,9 +7683,17 @@ const file_stream_proto_rawDesc = "" +
 	"\x05rules\x18\x04 \x03(\v2\x15.shoal.v1.ReceiveRuleR\x05rules\x12\x1a\n" +
 	"\breplaces\x18\x05 \x01(\bR\breplaces\x12\x1c\n" +
 	"\n" +
-	"is_cut_off\x18\x06 \x01(\bR\bisCutOff\"=\n" +
+	"is_cut_off\x18\x06 \x01(\bR\bisCutOff\"n\n" +
 	"\fLimitsUpdate\x12-\n" +
-	"\x06queues\x18\x01 \x03(\v2\x15.shoal.v1.QueueUpdateR\x06queues\"\x8b\x01\n" +
+	"\x06queues\x18\x01 \x03(\v2\x15.shoal.v1.QueueUpdateR\x06queues\x12/\n" +
+	"\atenants\x18\x02 \x03(\v2\x15.shoal.v1.TenantQuotaR\atenants\"\xa9\x01\n" +
+	"\vTenantQuota\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x1f\n" +
+	"\bsessions\x18\x02 \x01(\x04H\x00R\bsessions\x88\x01\x01\x12\x1f\n" +
+	"\bretained\x18\x03 \x01(\x04H\x01R\bretained\x88\x01\x01\x12&\n" +
+	"\x0fis_backlog_full\x18\x04 \x01(\bR\risBacklogFullB\v\n" +
+	"\t_sessionsB\v\n" +
+	"\t_retained\"\x8b\x01\n" +
 	"\vQueueUpdate\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x14\n" +
 	"\x05payer\x18\x02 \x01(\x06R\x05payer\x12-\n" +
@@ -8103,7 +8202,7 @@ func file_stream_proto_rawDescGZIP() []byte {
 }
 
 var file_stream_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_stream_proto_msgTypes = make([]protoimpl.MessageInfo, 78)
+var file_stream_proto_msgTypes = make([]protoimpl.MessageInfo, 79)
 var file_stream_proto_goTypes = []any{
 	(QueuePolicy)(0),             // 0: shoal.v1.QueuePolicy
 	(Refusal)(0),                 // 1: shoal.v1.Refusal
@@ -8123,252 +8222,254 @@ var file_stream_proto_goTypes = []any{
 	(*RulesUpdate)(nil),          // 15: shoal.v1.RulesUpdate
 	(*QueueRules)(nil),           // 16: shoal.v1.QueueRules
 	(*LimitsUpdate)(nil),         // 17: shoal.v1.LimitsUpdate
-	(*QueueUpdate)(nil),          // 18: shoal.v1.QueueUpdate
-	(*Purge)(nil),                // 19: shoal.v1.Purge
-	(*EndOffline)(nil),           // 20: shoal.v1.EndOffline
-	(*Confirm)(nil),              // 21: shoal.v1.Confirm
-	(*QueueLimits)(nil),          // 22: shoal.v1.QueueLimits
-	(*ConfiguredLimits)(nil),     // 23: shoal.v1.ConfiguredLimits
-	(*Close)(nil),                // 24: shoal.v1.Close
-	(*Drained)(nil),              // 25: shoal.v1.Drained
-	(*Subscribe)(nil),            // 26: shoal.v1.Subscribe
-	(*WaitingCopy)(nil),          // 27: shoal.v1.WaitingCopy
-	(*Unsubscribe)(nil),          // 28: shoal.v1.Unsubscribe
-	(*Received)(nil),             // 29: shoal.v1.Received
-	(*TargetPick)(nil),           // 30: shoal.v1.TargetPick
-	(*Target)(nil),               // 31: shoal.v1.Target
-	(*Released)(nil),             // 32: shoal.v1.Released
-	(*Release)(nil),              // 33: shoal.v1.Release
-	(*Ack)(nil),                  // 34: shoal.v1.Ack
-	(*ConnectorState)(nil),       // 35: shoal.v1.ConnectorState
-	(*ConnectorNote)(nil),        // 36: shoal.v1.ConnectorNote
-	(*ConnectorCommand)(nil),     // 37: shoal.v1.ConnectorCommand
-	(*ConnectorEntry)(nil),       // 38: shoal.v1.ConnectorEntry
-	(*RejectedMessage)(nil),      // 39: shoal.v1.RejectedMessage
-	(*RouteChange)(nil),          // 40: shoal.v1.RouteChange
-	(*Tick)(nil),                 // 41: shoal.v1.Tick
-	(*ClockReading)(nil),         // 42: shoal.v1.ClockReading
-	(*Page)(nil),                 // 43: shoal.v1.Page
-	(*Live)(nil),                 // 44: shoal.v1.Live
-	(*ShardLimits)(nil),          // 45: shoal.v1.ShardLimits
-	(*Budget)(nil),               // 46: shoal.v1.Budget
-	(*ClientStatus)(nil),         // 47: shoal.v1.ClientStatus
-	(*Announce)(nil),             // 48: shoal.v1.Announce
-	(*AnnounceRun)(nil),          // 49: shoal.v1.AnnounceRun
-	(*Load)(nil),                 // 50: shoal.v1.Load
-	(*LoadMessage)(nil),          // 51: shoal.v1.LoadMessage
-	(*LoadQueue)(nil),            // 52: shoal.v1.LoadQueue
-	(*LoadSession)(nil),          // 53: shoal.v1.LoadSession
-	(*LoadReceived)(nil),         // 54: shoal.v1.LoadReceived
-	(*LoadSent)(nil),             // 55: shoal.v1.LoadSent
-	(*LoadRetained)(nil),         // 56: shoal.v1.LoadRetained
-	(*LoadWake)(nil),             // 57: shoal.v1.LoadWake
-	(*LoadDue)(nil),              // 58: shoal.v1.LoadDue
-	(*Arrival)(nil),              // 59: shoal.v1.Arrival
-	(*ArrivalRetained)(nil),      // 60: shoal.v1.ArrivalRetained
-	(*ArrivalWill)(nil),          // 61: shoal.v1.ArrivalWill
-	(*Dispatch)(nil),             // 62: shoal.v1.Dispatch
-	(*Relieve)(nil),              // 63: shoal.v1.Relieve
-	(*Behind)(nil),               // 64: shoal.v1.Behind
-	(*Fence)(nil),                // 65: shoal.v1.Fence
-	(*OutboxSent)(nil),           // 66: shoal.v1.OutboxSent
-	(*NodeBoot)(nil),             // 67: shoal.v1.NodeBoot
-	(*OutboxAnswered)(nil),       // 68: shoal.v1.OutboxAnswered
-	(*BatchAnswer)(nil),          // 69: shoal.v1.BatchAnswer
-	(*Answer)(nil),               // 70: shoal.v1.Answer
-	(*OpenAnswer)(nil),           // 71: shoal.v1.OpenAnswer
-	(*Owner)(nil),                // 72: shoal.v1.Owner
-	(*SubscribeAnswer)(nil),      // 73: shoal.v1.SubscribeAnswer
-	(*UnsubscribeAnswer)(nil),    // 74: shoal.v1.UnsubscribeAnswer
-	(*LoadTail)(nil),             // 75: shoal.v1.LoadTail
-	(*LoadRecord)(nil),           // 76: shoal.v1.LoadRecord
-	(*DiskBudget)(nil),           // 77: shoal.v1.DiskBudget
-	(*Refill)(nil),               // 78: shoal.v1.Refill
-	(*Cut)(nil),                  // 79: shoal.v1.Cut
-	(*GiveUp)(nil),               // 80: shoal.v1.GiveUp
-	(*Skip)(nil),                 // 81: shoal.v1.Skip
-	(*HistoryBudget)(nil),        // 82: shoal.v1.HistoryBudget
-	(*HistoryPage)(nil),          // 83: shoal.v1.HistoryPage
-	(*Room)(nil),                 // 84: shoal.v1.Room
-	(*RulesStamp)(nil),           // 85: shoal.v1.RulesStamp
-	(*HistoryPins)(nil),          // 86: shoal.v1.HistoryPins
-	(*Birth)(nil),                // 87: shoal.v1.Birth
-	(*NodeUp)(nil),               // 88: shoal.v1.NodeUp
-	(*NodeDown)(nil),             // 89: shoal.v1.NodeDown
-	(*Place)(nil),                // 90: shoal.v1.Place
-	(*SetNode)(nil),              // 91: shoal.v1.SetNode
-	(*RemoveNode)(nil),           // 92: shoal.v1.RemoveNode
-	(*SetBan)(nil),               // 93: shoal.v1.SetBan
-	(*AddShards)(nil),            // 94: shoal.v1.AddShards
-	(*Transfer)(nil),             // 95: shoal.v1.Transfer
-	(*SetReplicas)(nil),          // 96: shoal.v1.SetReplicas
-	(*ChangeUsers)(nil),          // 97: shoal.v1.ChangeUsers
-	(*RaiseVersion)(nil),         // 98: shoal.v1.RaiseVersion
-	(*Recover)(nil),              // 99: shoal.v1.Recover
-	(*HistoryCommand)(nil),       // 100: shoal.v1.HistoryCommand
-	(*Message)(nil),              // 101: shoal.v1.Message
-	(*Will)(nil),                 // 102: shoal.v1.Will
-	(*Receiver)(nil),             // 103: shoal.v1.Receiver
-	(*ReceiveRule)(nil),          // 104: shoal.v1.ReceiveRule
-	(*Subscription)(nil),         // 105: shoal.v1.Subscription
-	(*ConnectorOverlap)(nil),     // 106: shoal.v1.ConnectorOverlap
-	(*HistoryCursor)(nil),        // 107: shoal.v1.HistoryCursor
-	(*HistoryMark)(nil),          // 108: shoal.v1.HistoryMark
-	(*LoadHistory)(nil),          // 109: shoal.v1.LoadHistory
-	(*Login)(nil),                // 110: shoal.v1.Login
+	(*TenantQuota)(nil),          // 18: shoal.v1.TenantQuota
+	(*QueueUpdate)(nil),          // 19: shoal.v1.QueueUpdate
+	(*Purge)(nil),                // 20: shoal.v1.Purge
+	(*EndOffline)(nil),           // 21: shoal.v1.EndOffline
+	(*Confirm)(nil),              // 22: shoal.v1.Confirm
+	(*QueueLimits)(nil),          // 23: shoal.v1.QueueLimits
+	(*ConfiguredLimits)(nil),     // 24: shoal.v1.ConfiguredLimits
+	(*Close)(nil),                // 25: shoal.v1.Close
+	(*Drained)(nil),              // 26: shoal.v1.Drained
+	(*Subscribe)(nil),            // 27: shoal.v1.Subscribe
+	(*WaitingCopy)(nil),          // 28: shoal.v1.WaitingCopy
+	(*Unsubscribe)(nil),          // 29: shoal.v1.Unsubscribe
+	(*Received)(nil),             // 30: shoal.v1.Received
+	(*TargetPick)(nil),           // 31: shoal.v1.TargetPick
+	(*Target)(nil),               // 32: shoal.v1.Target
+	(*Released)(nil),             // 33: shoal.v1.Released
+	(*Release)(nil),              // 34: shoal.v1.Release
+	(*Ack)(nil),                  // 35: shoal.v1.Ack
+	(*ConnectorState)(nil),       // 36: shoal.v1.ConnectorState
+	(*ConnectorNote)(nil),        // 37: shoal.v1.ConnectorNote
+	(*ConnectorCommand)(nil),     // 38: shoal.v1.ConnectorCommand
+	(*ConnectorEntry)(nil),       // 39: shoal.v1.ConnectorEntry
+	(*RejectedMessage)(nil),      // 40: shoal.v1.RejectedMessage
+	(*RouteChange)(nil),          // 41: shoal.v1.RouteChange
+	(*Tick)(nil),                 // 42: shoal.v1.Tick
+	(*ClockReading)(nil),         // 43: shoal.v1.ClockReading
+	(*Page)(nil),                 // 44: shoal.v1.Page
+	(*Live)(nil),                 // 45: shoal.v1.Live
+	(*ShardLimits)(nil),          // 46: shoal.v1.ShardLimits
+	(*Budget)(nil),               // 47: shoal.v1.Budget
+	(*ClientStatus)(nil),         // 48: shoal.v1.ClientStatus
+	(*Announce)(nil),             // 49: shoal.v1.Announce
+	(*AnnounceRun)(nil),          // 50: shoal.v1.AnnounceRun
+	(*Load)(nil),                 // 51: shoal.v1.Load
+	(*LoadMessage)(nil),          // 52: shoal.v1.LoadMessage
+	(*LoadQueue)(nil),            // 53: shoal.v1.LoadQueue
+	(*LoadSession)(nil),          // 54: shoal.v1.LoadSession
+	(*LoadReceived)(nil),         // 55: shoal.v1.LoadReceived
+	(*LoadSent)(nil),             // 56: shoal.v1.LoadSent
+	(*LoadRetained)(nil),         // 57: shoal.v1.LoadRetained
+	(*LoadWake)(nil),             // 58: shoal.v1.LoadWake
+	(*LoadDue)(nil),              // 59: shoal.v1.LoadDue
+	(*Arrival)(nil),              // 60: shoal.v1.Arrival
+	(*ArrivalRetained)(nil),      // 61: shoal.v1.ArrivalRetained
+	(*ArrivalWill)(nil),          // 62: shoal.v1.ArrivalWill
+	(*Dispatch)(nil),             // 63: shoal.v1.Dispatch
+	(*Relieve)(nil),              // 64: shoal.v1.Relieve
+	(*Behind)(nil),               // 65: shoal.v1.Behind
+	(*Fence)(nil),                // 66: shoal.v1.Fence
+	(*OutboxSent)(nil),           // 67: shoal.v1.OutboxSent
+	(*NodeBoot)(nil),             // 68: shoal.v1.NodeBoot
+	(*OutboxAnswered)(nil),       // 69: shoal.v1.OutboxAnswered
+	(*BatchAnswer)(nil),          // 70: shoal.v1.BatchAnswer
+	(*Answer)(nil),               // 71: shoal.v1.Answer
+	(*OpenAnswer)(nil),           // 72: shoal.v1.OpenAnswer
+	(*Owner)(nil),                // 73: shoal.v1.Owner
+	(*SubscribeAnswer)(nil),      // 74: shoal.v1.SubscribeAnswer
+	(*UnsubscribeAnswer)(nil),    // 75: shoal.v1.UnsubscribeAnswer
+	(*LoadTail)(nil),             // 76: shoal.v1.LoadTail
+	(*LoadRecord)(nil),           // 77: shoal.v1.LoadRecord
+	(*DiskBudget)(nil),           // 78: shoal.v1.DiskBudget
+	(*Refill)(nil),               // 79: shoal.v1.Refill
+	(*Cut)(nil),                  // 80: shoal.v1.Cut
+	(*GiveUp)(nil),               // 81: shoal.v1.GiveUp
+	(*Skip)(nil),                 // 82: shoal.v1.Skip
+	(*HistoryBudget)(nil),        // 83: shoal.v1.HistoryBudget
+	(*HistoryPage)(nil),          // 84: shoal.v1.HistoryPage
+	(*Room)(nil),                 // 85: shoal.v1.Room
+	(*RulesStamp)(nil),           // 86: shoal.v1.RulesStamp
+	(*HistoryPins)(nil),          // 87: shoal.v1.HistoryPins
+	(*Birth)(nil),                // 88: shoal.v1.Birth
+	(*NodeUp)(nil),               // 89: shoal.v1.NodeUp
+	(*NodeDown)(nil),             // 90: shoal.v1.NodeDown
+	(*Place)(nil),                // 91: shoal.v1.Place
+	(*SetNode)(nil),              // 92: shoal.v1.SetNode
+	(*RemoveNode)(nil),           // 93: shoal.v1.RemoveNode
+	(*SetBan)(nil),               // 94: shoal.v1.SetBan
+	(*AddShards)(nil),            // 95: shoal.v1.AddShards
+	(*Transfer)(nil),             // 96: shoal.v1.Transfer
+	(*SetReplicas)(nil),          // 97: shoal.v1.SetReplicas
+	(*ChangeUsers)(nil),          // 98: shoal.v1.ChangeUsers
+	(*RaiseVersion)(nil),         // 99: shoal.v1.RaiseVersion
+	(*Recover)(nil),              // 100: shoal.v1.Recover
+	(*HistoryCommand)(nil),       // 101: shoal.v1.HistoryCommand
+	(*Message)(nil),              // 102: shoal.v1.Message
+	(*Will)(nil),                 // 103: shoal.v1.Will
+	(*Receiver)(nil),             // 104: shoal.v1.Receiver
+	(*ReceiveRule)(nil),          // 105: shoal.v1.ReceiveRule
+	(*Subscription)(nil),         // 106: shoal.v1.Subscription
+	(*ConnectorOverlap)(nil),     // 107: shoal.v1.ConnectorOverlap
+	(*HistoryCursor)(nil),        // 108: shoal.v1.HistoryCursor
+	(*HistoryMark)(nil),          // 109: shoal.v1.HistoryMark
+	(*LoadHistory)(nil),          // 110: shoal.v1.LoadHistory
+	(*Login)(nil),                // 111: shoal.v1.Login
 }
 var file_stream_proto_depIdxs = []int32{
 	5,   // 0: shoal.v1.Entry.proposals:type_name -> shoal.v1.Proposal
 	6,   // 1: shoal.v1.Proposal.batch:type_name -> shoal.v1.Batch
-	65,  // 2: shoal.v1.Proposal.fence:type_name -> shoal.v1.Fence
-	68,  // 3: shoal.v1.Proposal.outbox_answered:type_name -> shoal.v1.OutboxAnswered
-	41,  // 4: shoal.v1.Proposal.tick:type_name -> shoal.v1.Tick
-	43,  // 5: shoal.v1.Proposal.page:type_name -> shoal.v1.Page
-	62,  // 6: shoal.v1.Proposal.dispatch:type_name -> shoal.v1.Dispatch
-	63,  // 7: shoal.v1.Proposal.relieve:type_name -> shoal.v1.Relieve
-	44,  // 8: shoal.v1.Proposal.live:type_name -> shoal.v1.Live
-	45,  // 9: shoal.v1.Proposal.limits:type_name -> shoal.v1.ShardLimits
-	48,  // 10: shoal.v1.Proposal.announce:type_name -> shoal.v1.Announce
-	50,  // 11: shoal.v1.Proposal.load:type_name -> shoal.v1.Load
-	59,  // 12: shoal.v1.Proposal.arrival:type_name -> shoal.v1.Arrival
-	64,  // 13: shoal.v1.Proposal.behind:type_name -> shoal.v1.Behind
-	46,  // 14: shoal.v1.Proposal.budget:type_name -> shoal.v1.Budget
-	77,  // 15: shoal.v1.Proposal.disk_budget:type_name -> shoal.v1.DiskBudget
-	78,  // 16: shoal.v1.Proposal.refill:type_name -> shoal.v1.Refill
-	79,  // 17: shoal.v1.Proposal.cut:type_name -> shoal.v1.Cut
-	81,  // 18: shoal.v1.Proposal.skip:type_name -> shoal.v1.Skip
-	82,  // 19: shoal.v1.Proposal.history_budget:type_name -> shoal.v1.HistoryBudget
-	83,  // 20: shoal.v1.Proposal.history_page:type_name -> shoal.v1.HistoryPage
-	84,  // 21: shoal.v1.Proposal.room:type_name -> shoal.v1.Room
-	80,  // 22: shoal.v1.Proposal.give_up:type_name -> shoal.v1.GiveUp
-	19,  // 23: shoal.v1.Proposal.purge:type_name -> shoal.v1.Purge
-	85,  // 24: shoal.v1.Proposal.rules_version:type_name -> shoal.v1.RulesStamp
-	86,  // 25: shoal.v1.Proposal.history_pins:type_name -> shoal.v1.HistoryPins
+	66,  // 2: shoal.v1.Proposal.fence:type_name -> shoal.v1.Fence
+	69,  // 3: shoal.v1.Proposal.outbox_answered:type_name -> shoal.v1.OutboxAnswered
+	42,  // 4: shoal.v1.Proposal.tick:type_name -> shoal.v1.Tick
+	44,  // 5: shoal.v1.Proposal.page:type_name -> shoal.v1.Page
+	63,  // 6: shoal.v1.Proposal.dispatch:type_name -> shoal.v1.Dispatch
+	64,  // 7: shoal.v1.Proposal.relieve:type_name -> shoal.v1.Relieve
+	45,  // 8: shoal.v1.Proposal.live:type_name -> shoal.v1.Live
+	46,  // 9: shoal.v1.Proposal.limits:type_name -> shoal.v1.ShardLimits
+	49,  // 10: shoal.v1.Proposal.announce:type_name -> shoal.v1.Announce
+	51,  // 11: shoal.v1.Proposal.load:type_name -> shoal.v1.Load
+	60,  // 12: shoal.v1.Proposal.arrival:type_name -> shoal.v1.Arrival
+	65,  // 13: shoal.v1.Proposal.behind:type_name -> shoal.v1.Behind
+	47,  // 14: shoal.v1.Proposal.budget:type_name -> shoal.v1.Budget
+	78,  // 15: shoal.v1.Proposal.disk_budget:type_name -> shoal.v1.DiskBudget
+	79,  // 16: shoal.v1.Proposal.refill:type_name -> shoal.v1.Refill
+	80,  // 17: shoal.v1.Proposal.cut:type_name -> shoal.v1.Cut
+	82,  // 18: shoal.v1.Proposal.skip:type_name -> shoal.v1.Skip
+	83,  // 19: shoal.v1.Proposal.history_budget:type_name -> shoal.v1.HistoryBudget
+	84,  // 20: shoal.v1.Proposal.history_page:type_name -> shoal.v1.HistoryPage
+	85,  // 21: shoal.v1.Proposal.room:type_name -> shoal.v1.Room
+	81,  // 22: shoal.v1.Proposal.give_up:type_name -> shoal.v1.GiveUp
+	20,  // 23: shoal.v1.Proposal.purge:type_name -> shoal.v1.Purge
+	86,  // 24: shoal.v1.Proposal.rules_version:type_name -> shoal.v1.RulesStamp
+	87,  // 25: shoal.v1.Proposal.history_pins:type_name -> shoal.v1.HistoryPins
 	15,  // 26: shoal.v1.Proposal.rules_update:type_name -> shoal.v1.RulesUpdate
 	17,  // 27: shoal.v1.Proposal.limits_update:type_name -> shoal.v1.LimitsUpdate
-	87,  // 28: shoal.v1.Proposal.birth:type_name -> shoal.v1.Birth
-	88,  // 29: shoal.v1.Proposal.node_up:type_name -> shoal.v1.NodeUp
-	89,  // 30: shoal.v1.Proposal.node_down:type_name -> shoal.v1.NodeDown
-	90,  // 31: shoal.v1.Proposal.place:type_name -> shoal.v1.Place
-	91,  // 32: shoal.v1.Proposal.set_node:type_name -> shoal.v1.SetNode
-	92,  // 33: shoal.v1.Proposal.remove_node:type_name -> shoal.v1.RemoveNode
-	93,  // 34: shoal.v1.Proposal.set_ban:type_name -> shoal.v1.SetBan
-	94,  // 35: shoal.v1.Proposal.add_shards:type_name -> shoal.v1.AddShards
-	95,  // 36: shoal.v1.Proposal.transfer:type_name -> shoal.v1.Transfer
-	96,  // 37: shoal.v1.Proposal.set_replicas:type_name -> shoal.v1.SetReplicas
-	97,  // 38: shoal.v1.Proposal.change_users:type_name -> shoal.v1.ChangeUsers
-	98,  // 39: shoal.v1.Proposal.raise_version:type_name -> shoal.v1.RaiseVersion
-	99,  // 40: shoal.v1.Proposal.recover:type_name -> shoal.v1.Recover
+	88,  // 28: shoal.v1.Proposal.birth:type_name -> shoal.v1.Birth
+	89,  // 29: shoal.v1.Proposal.node_up:type_name -> shoal.v1.NodeUp
+	90,  // 30: shoal.v1.Proposal.node_down:type_name -> shoal.v1.NodeDown
+	91,  // 31: shoal.v1.Proposal.place:type_name -> shoal.v1.Place
+	92,  // 32: shoal.v1.Proposal.set_node:type_name -> shoal.v1.SetNode
+	93,  // 33: shoal.v1.Proposal.remove_node:type_name -> shoal.v1.RemoveNode
+	94,  // 34: shoal.v1.Proposal.set_ban:type_name -> shoal.v1.SetBan
+	95,  // 35: shoal.v1.Proposal.add_shards:type_name -> shoal.v1.AddShards
+	96,  // 36: shoal.v1.Proposal.transfer:type_name -> shoal.v1.Transfer
+	97,  // 37: shoal.v1.Proposal.set_replicas:type_name -> shoal.v1.SetReplicas
+	98,  // 38: shoal.v1.Proposal.change_users:type_name -> shoal.v1.ChangeUsers
+	99,  // 39: shoal.v1.Proposal.raise_version:type_name -> shoal.v1.RaiseVersion
+	100, // 40: shoal.v1.Proposal.recover:type_name -> shoal.v1.Recover
 	7,   // 41: shoal.v1.Batch.commands:type_name -> shoal.v1.Command
 	8,   // 42: shoal.v1.Command.append:type_name -> shoal.v1.Append
 	12,  // 43: shoal.v1.Command.open:type_name -> shoal.v1.Open
-	24,  // 44: shoal.v1.Command.close:type_name -> shoal.v1.Close
-	25,  // 45: shoal.v1.Command.drained:type_name -> shoal.v1.Drained
-	26,  // 46: shoal.v1.Command.subscribe:type_name -> shoal.v1.Subscribe
-	28,  // 47: shoal.v1.Command.unsubscribe:type_name -> shoal.v1.Unsubscribe
-	29,  // 48: shoal.v1.Command.received:type_name -> shoal.v1.Received
-	32,  // 49: shoal.v1.Command.released:type_name -> shoal.v1.Released
-	33,  // 50: shoal.v1.Command.release:type_name -> shoal.v1.Release
-	34,  // 51: shoal.v1.Command.ack:type_name -> shoal.v1.Ack
-	40,  // 52: shoal.v1.Command.route:type_name -> shoal.v1.RouteChange
+	25,  // 44: shoal.v1.Command.close:type_name -> shoal.v1.Close
+	26,  // 45: shoal.v1.Command.drained:type_name -> shoal.v1.Drained
+	27,  // 46: shoal.v1.Command.subscribe:type_name -> shoal.v1.Subscribe
+	29,  // 47: shoal.v1.Command.unsubscribe:type_name -> shoal.v1.Unsubscribe
+	30,  // 48: shoal.v1.Command.received:type_name -> shoal.v1.Received
+	33,  // 49: shoal.v1.Command.released:type_name -> shoal.v1.Released
+	34,  // 50: shoal.v1.Command.release:type_name -> shoal.v1.Release
+	35,  // 51: shoal.v1.Command.ack:type_name -> shoal.v1.Ack
+	41,  // 52: shoal.v1.Command.route:type_name -> shoal.v1.RouteChange
 	11,  // 53: shoal.v1.Command.retain:type_name -> shoal.v1.Retain
-	21,  // 54: shoal.v1.Command.confirm:type_name -> shoal.v1.Confirm
-	37,  // 55: shoal.v1.Command.connector:type_name -> shoal.v1.ConnectorCommand
-	100, // 56: shoal.v1.Command.history:type_name -> shoal.v1.HistoryCommand
-	20,  // 57: shoal.v1.Command.end_offline:type_name -> shoal.v1.EndOffline
+	22,  // 54: shoal.v1.Command.confirm:type_name -> shoal.v1.Confirm
+	38,  // 55: shoal.v1.Command.connector:type_name -> shoal.v1.ConnectorCommand
+	101, // 56: shoal.v1.Command.history:type_name -> shoal.v1.HistoryCommand
+	21,  // 57: shoal.v1.Command.end_offline:type_name -> shoal.v1.EndOffline
 	14,  // 58: shoal.v1.Command.set_queue_limits:type_name -> shoal.v1.SetQueueLimits
 	13,  // 59: shoal.v1.Command.judge_will:type_name -> shoal.v1.JudgeWill
-	101, // 60: shoal.v1.Append.message:type_name -> shoal.v1.Message
+	102, // 60: shoal.v1.Append.message:type_name -> shoal.v1.Message
 	9,   // 61: shoal.v1.Append.picks:type_name -> shoal.v1.Pick
-	31,  // 62: shoal.v1.Pick.without:type_name -> shoal.v1.Target
+	32,  // 62: shoal.v1.Pick.without:type_name -> shoal.v1.Target
 	10,  // 63: shoal.v1.Pick.home:type_name -> shoal.v1.Home
 	0,   // 64: shoal.v1.Pick.policy:type_name -> shoal.v1.QueuePolicy
-	101, // 65: shoal.v1.Retain.message:type_name -> shoal.v1.Message
-	102, // 66: shoal.v1.Open.will:type_name -> shoal.v1.Will
-	22,  // 67: shoal.v1.Open.limits:type_name -> shoal.v1.QueueLimits
-	85,  // 68: shoal.v1.Open.rules_stamp:type_name -> shoal.v1.RulesStamp
+	102, // 65: shoal.v1.Retain.message:type_name -> shoal.v1.Message
+	103, // 66: shoal.v1.Open.will:type_name -> shoal.v1.Will
+	23,  // 67: shoal.v1.Open.limits:type_name -> shoal.v1.QueueLimits
+	86,  // 68: shoal.v1.Open.rules_stamp:type_name -> shoal.v1.RulesStamp
 	0,   // 69: shoal.v1.SetQueueLimits.policy:type_name -> shoal.v1.QueuePolicy
 	16,  // 70: shoal.v1.RulesUpdate.queues:type_name -> shoal.v1.QueueRules
-	103, // 71: shoal.v1.QueueRules.receiver:type_name -> shoal.v1.Receiver
-	104, // 72: shoal.v1.QueueRules.rules:type_name -> shoal.v1.ReceiveRule
-	18,  // 73: shoal.v1.LimitsUpdate.queues:type_name -> shoal.v1.QueueUpdate
-	22,  // 74: shoal.v1.QueueUpdate.stored:type_name -> shoal.v1.QueueLimits
-	0,   // 75: shoal.v1.QueueLimits.policy:type_name -> shoal.v1.QueuePolicy
-	23,  // 76: shoal.v1.QueueLimits.configured:type_name -> shoal.v1.ConfiguredLimits
-	0,   // 77: shoal.v1.ConfiguredLimits.policy:type_name -> shoal.v1.QueuePolicy
-	105, // 78: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
-	101, // 79: shoal.v1.WaitingCopy.message:type_name -> shoal.v1.Message
-	101, // 80: shoal.v1.Received.message:type_name -> shoal.v1.Message
-	31,  // 81: shoal.v1.Received.targets:type_name -> shoal.v1.Target
-	30,  // 82: shoal.v1.Received.picks:type_name -> shoal.v1.TargetPick
-	31,  // 83: shoal.v1.TargetPick.target:type_name -> shoal.v1.Target
-	9,   // 84: shoal.v1.TargetPick.pick:type_name -> shoal.v1.Pick
-	36,  // 85: shoal.v1.ConnectorState.notes:type_name -> shoal.v1.ConnectorNote
-	106, // 86: shoal.v1.ConnectorState.overlap:type_name -> shoal.v1.ConnectorOverlap
-	3,   // 87: shoal.v1.ConnectorCommand.action:type_name -> shoal.v1.ConnectorCommand.Action
-	22,  // 88: shoal.v1.ConnectorCommand.limits:type_name -> shoal.v1.QueueLimits
-	38,  // 89: shoal.v1.ConnectorCommand.entries:type_name -> shoal.v1.ConnectorEntry
-	36,  // 90: shoal.v1.ConnectorCommand.notes:type_name -> shoal.v1.ConnectorNote
-	107, // 91: shoal.v1.ConnectorCommand.history:type_name -> shoal.v1.HistoryCursor
-	108, // 92: shoal.v1.ConnectorCommand.former:type_name -> shoal.v1.HistoryMark
-	101, // 93: shoal.v1.ConnectorEntry.message:type_name -> shoal.v1.Message
-	101, // 94: shoal.v1.RejectedMessage.message:type_name -> shoal.v1.Message
-	42,  // 95: shoal.v1.Tick.readings:type_name -> shoal.v1.ClockReading
-	101, // 96: shoal.v1.Page.messages:type_name -> shoal.v1.Message
-	101, // 97: shoal.v1.Live.message:type_name -> shoal.v1.Message
-	49,  // 98: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
-	31,  // 99: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
-	30,  // 100: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
-	51,  // 101: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
-	52,  // 102: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
-	53,  // 103: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
-	56,  // 104: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
-	57,  // 105: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
-	58,  // 106: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
-	75,  // 107: shoal.v1.Load.tails:type_name -> shoal.v1.LoadTail
-	109, // 108: shoal.v1.Load.histories:type_name -> shoal.v1.LoadHistory
-	101, // 109: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
-	102, // 110: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
-	105, // 111: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
-	22,  // 112: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
-	54,  // 113: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
-	35,  // 114: shoal.v1.LoadSession.connector:type_name -> shoal.v1.ConnectorState
-	27,  // 115: shoal.v1.LoadSession.waiting:type_name -> shoal.v1.WaitingCopy
-	55,  // 116: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
-	101, // 117: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
-	102, // 118: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
-	101, // 119: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
-	9,   // 120: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
-	55,  // 121: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
-	51,  // 122: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
-	52,  // 123: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
-	61,  // 124: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
-	60,  // 125: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
-	47,  // 126: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
-	110, // 127: shoal.v1.ArrivalWill.login:type_name -> shoal.v1.Login
-	31,  // 128: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
-	30,  // 129: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
-	101, // 130: shoal.v1.Dispatch.message:type_name -> shoal.v1.Message
-	67,  // 131: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
-	66,  // 132: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
-	31,  // 133: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
-	31,  // 134: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
-	70,  // 135: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
-	1,   // 136: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
-	70,  // 137: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
-	31,  // 138: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
-	2,   // 139: shoal.v1.Answer.code:type_name -> shoal.v1.Code
-	71,  // 140: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
-	73,  // 141: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
-	74,  // 142: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
-	72,  // 143: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
-	76,  // 144: shoal.v1.LoadTail.records:type_name -> shoal.v1.LoadRecord
-	101, // 145: shoal.v1.LoadRecord.message:type_name -> shoal.v1.Message
-	146, // [146:146] is the sub-list for method output_type
-	146, // [146:146] is the sub-list for method input_type
-	146, // [146:146] is the sub-list for extension type_name
-	146, // [146:146] is the sub-list for extension extendee
-	0,   // [0:146] is the sub-list for field type_name
+	104, // 71: shoal.v1.QueueRules.receiver:type_name -> shoal.v1.Receiver
+	105, // 72: shoal.v1.QueueRules.rules:type_name -> shoal.v1.ReceiveRule
+	19,  // 73: shoal.v1.LimitsUpdate.queues:type_name -> shoal.v1.QueueUpdate
+	18,  // 74: shoal.v1.LimitsUpdate.tenants:type_name -> shoal.v1.TenantQuota
+	23,  // 75: shoal.v1.QueueUpdate.stored:type_name -> shoal.v1.QueueLimits
+	0,   // 76: shoal.v1.QueueLimits.policy:type_name -> shoal.v1.QueuePolicy
+	24,  // 77: shoal.v1.QueueLimits.configured:type_name -> shoal.v1.ConfiguredLimits
+	0,   // 78: shoal.v1.ConfiguredLimits.policy:type_name -> shoal.v1.QueuePolicy
+	106, // 79: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
+	102, // 80: shoal.v1.WaitingCopy.message:type_name -> shoal.v1.Message
+	102, // 81: shoal.v1.Received.message:type_name -> shoal.v1.Message
+	32,  // 82: shoal.v1.Received.targets:type_name -> shoal.v1.Target
+	31,  // 83: shoal.v1.Received.picks:type_name -> shoal.v1.TargetPick
+	32,  // 84: shoal.v1.TargetPick.target:type_name -> shoal.v1.Target
+	9,   // 85: shoal.v1.TargetPick.pick:type_name -> shoal.v1.Pick
+	37,  // 86: shoal.v1.ConnectorState.notes:type_name -> shoal.v1.ConnectorNote
+	107, // 87: shoal.v1.ConnectorState.overlap:type_name -> shoal.v1.ConnectorOverlap
+	3,   // 88: shoal.v1.ConnectorCommand.action:type_name -> shoal.v1.ConnectorCommand.Action
+	23,  // 89: shoal.v1.ConnectorCommand.limits:type_name -> shoal.v1.QueueLimits
+	39,  // 90: shoal.v1.ConnectorCommand.entries:type_name -> shoal.v1.ConnectorEntry
+	37,  // 91: shoal.v1.ConnectorCommand.notes:type_name -> shoal.v1.ConnectorNote
+	108, // 92: shoal.v1.ConnectorCommand.history:type_name -> shoal.v1.HistoryCursor
+	109, // 93: shoal.v1.ConnectorCommand.former:type_name -> shoal.v1.HistoryMark
+	102, // 94: shoal.v1.ConnectorEntry.message:type_name -> shoal.v1.Message
+	102, // 95: shoal.v1.RejectedMessage.message:type_name -> shoal.v1.Message
+	43,  // 96: shoal.v1.Tick.readings:type_name -> shoal.v1.ClockReading
+	102, // 97: shoal.v1.Page.messages:type_name -> shoal.v1.Message
+	102, // 98: shoal.v1.Live.message:type_name -> shoal.v1.Message
+	50,  // 99: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
+	32,  // 100: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
+	31,  // 101: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
+	52,  // 102: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
+	53,  // 103: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
+	54,  // 104: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
+	57,  // 105: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
+	58,  // 106: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
+	59,  // 107: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
+	76,  // 108: shoal.v1.Load.tails:type_name -> shoal.v1.LoadTail
+	110, // 109: shoal.v1.Load.histories:type_name -> shoal.v1.LoadHistory
+	102, // 110: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
+	103, // 111: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
+	106, // 112: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
+	23,  // 113: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
+	55,  // 114: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
+	36,  // 115: shoal.v1.LoadSession.connector:type_name -> shoal.v1.ConnectorState
+	28,  // 116: shoal.v1.LoadSession.waiting:type_name -> shoal.v1.WaitingCopy
+	56,  // 117: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
+	102, // 118: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
+	103, // 119: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
+	102, // 120: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
+	9,   // 121: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
+	56,  // 122: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
+	52,  // 123: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
+	53,  // 124: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
+	62,  // 125: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
+	61,  // 126: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
+	48,  // 127: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
+	111, // 128: shoal.v1.ArrivalWill.login:type_name -> shoal.v1.Login
+	32,  // 129: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
+	31,  // 130: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
+	102, // 131: shoal.v1.Dispatch.message:type_name -> shoal.v1.Message
+	68,  // 132: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
+	67,  // 133: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
+	32,  // 134: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
+	32,  // 135: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
+	71,  // 136: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
+	1,   // 137: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
+	71,  // 138: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
+	32,  // 139: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
+	2,   // 140: shoal.v1.Answer.code:type_name -> shoal.v1.Code
+	72,  // 141: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
+	74,  // 142: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
+	75,  // 143: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
+	73,  // 144: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
+	77,  // 145: shoal.v1.LoadTail.records:type_name -> shoal.v1.LoadRecord
+	102, // 146: shoal.v1.LoadRecord.message:type_name -> shoal.v1.Message
+	147, // [147:147] is the sub-list for method output_type
+	147, // [147:147] is the sub-list for method input_type
+	147, // [147:147] is the sub-list for extension type_name
+	147, // [147:147] is the sub-list for extension extendee
+	0,   // [0:147] is the sub-list for field type_name
 }
 
 func init() { file_stream_proto_init() }
@@ -8382,15 +8483,16 @@ func file_stream_proto_init() {
 	file_room_proto_init()
 	file_users_proto_init()
 	file_stream_proto_msgTypes[10].OneofWrappers = []any{}
-	file_stream_proto_msgTypes[20].OneofWrappers = []any{}
-	file_stream_proto_msgTypes[30].OneofWrappers = []any{}
+	file_stream_proto_msgTypes[14].OneofWrappers = []any{}
+	file_stream_proto_msgTypes[21].OneofWrappers = []any{}
+	file_stream_proto_msgTypes[31].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_stream_proto_rawDesc), len(file_stream_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   78,
+			NumMessages:   79,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -4,7 +4,7 @@ import "time"
 
 // Bounds are the limits and rates of one connection, and the user for whom it counts. Its
 // fields do not change. Connections of one listener, or of one user on it, share their
-// Bounds, unless each connection has its own rates.
+// Bounds, unless each connection has its own rates or is a tenant's.
 type Bounds struct {
 	*Limits
 	shared []*rateLimiter // for publishes, shared with other connections
@@ -18,6 +18,7 @@ type Bounds struct {
 	// ofAll and configured are the parts of the Config that the rates come from. A reload replaces them.
 	ofAll      *Limits
 	configured *UserLimits
+	place      *tenantPlace // nil outside a tenant
 }
 
 // MaxSessions returns UserLimits.MaxSessions, 0 for a client without such limits.
@@ -67,7 +68,7 @@ func (b *Bounds) Request() (wait time.Duration) {
 // Wait returns for how long the broker must still not read from the client to enforce all its rates.
 func (b *Bounds) Wait() time.Duration {
 	now := time.Now()
-	wait := max(b.publishes.wait(now), b.requests.wait(now))
+	wait := max(b.publishes.wait(now), b.requests.wait(now), b.tenantLimiter().wait(now))
 	for _, m := range b.shared {
 		wait = max(wait, m.wait(now))
 	}

@@ -18,6 +18,8 @@ type Config struct {
 	Groups map[string]*UserLimits
 	// Store has further limits of users, and may be nil. SetLimits does not replace it.
 	Store Store
+	// Totals has the totals of tenants, and may be nil. SetLimits does not replace it either.
+	Totals Tenants
 	// Addresses bans addresses that connect too often, and FailedLogins bans those from which
 	// too many logins fail: their connections are closed when they are accepted. Flapping
 	// bans clients that reconnect too often (0x8A). A client is identified by its Client

@@ -24,6 +24,7 @@ type Control struct {
 	// These ban clients that connect too often, or whose logins fail too often.
 	addresses, logins, flapping *Bans
 	users                       users
+	tenants                     Tenants // may be nil
 	files                       fileCounter
 	operator                    atomic.Pointer[operatorBans] // nil if there are none
 
@@ -37,7 +38,7 @@ type Control struct {
 // New returns the Control of a node. c must have its defaults.
 func New(c *Config, log *slog.Logger) *Control {
 	a := &Control{
-		Pace: NewPace(float64(c.ConnectRate), time.Now()), log: log,
+		Pace: NewPace(float64(c.ConnectRate), time.Now()), log: log, tenants: c.Totals,
 		addresses: NewBans(c.Addresses), logins: NewBans(c.FailedLogins), flapping: NewBans(c.Flapping),
 		users: users{store: c.Store, config: c, byName: make(map[string]*user)},
 	}
@@ -149,6 +150,9 @@ func (a *Control) AdmitClient(l *Listener, client string, who *access.Identity, 
 		l.leave(client)
 		return nil, a.Refuse(LimitUserConnections, packet.TypeConnect)
 	}
+	if ns := access.NamespaceOf(who); ns != nil && a.tenants != nil {
+		b = b.inTenant(a.tenants.Account(ns), client)
+	}
 	return b, nil
 }
 
@@ -157,4 +161,7 @@ func (a *Control) Leave(l *Listener, b *Bounds, client string) {
 	a.files.clients.Add(-1)
 	l.leave(client)
 	a.users.leave(b, client)
+	if b.place != nil {
+		b.place.leave(client)
+	}
 }

@@ -12,6 +12,7 @@
 //	Bans        clients that reconnect too often
 //	Listener    how many clients one listener serves
 //	Users       how many connections a user has
+//	Tenant      how many connections a tenant has in the cluster, and its rates
 //	Bounds      limits and rates while the client is served
 //
 // Control combines them for a broker and counts what they refuse. Each part can be used

@@ -134,6 +134,8 @@ const (
 	LimitTopicAliases
 	LimitOperatorBan
 	LimitOpenFiles
+	LimitTenantConnections
+	LimitTenantRate
 	numLimits
 )
 
@@ -161,6 +163,8 @@ var limitTable = [numLimits]struct {
 	LimitTopicAliases:        {"topic_aliases", packet.CodeQuotaExceeded, "the connection's topic aliases exceed their total size limit"},
 	LimitOperatorBan:         {"operator_ban", packet.CodeBanned, "banned by an operator"},
 	LimitOpenFiles:           {"open_files", packet.CodeServerBusy, "the server's limit of open files is reached"},
+	LimitTenantConnections:   {"tenant_connections", packet.CodeQuotaExceeded, "the tenant has as many connections as it may"},
+	LimitTenantRate:          {name: "tenant_publish_rate"},
 }
 
 // LimitNames returns the names of all limits, in the order of Limit.

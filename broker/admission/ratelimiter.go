@@ -86,11 +86,15 @@ func (m *rateLimiter) buckets() (packets, bytes tokenbucket.Bucket) {
 
 // take counts one packet of this size and returns how long to wait before the next.
 func (m *rateLimiter) take(now time.Time, bytes int) (wait time.Duration) {
+	return m.takeMany(now, 1, float64(bytes))
+}
+
+func (m *rateLimiter) takeMany(now time.Time, packets, bytes float64) (wait time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	elapsed := max(now.Sub(m.refilled), 0)
 	m.refilled = now
-	return max(takeTokens(&m.packets, 1, elapsed), takeTokens(&m.bytes, float64(bytes), elapsed))
+	return max(takeTokens(&m.packets, packets, elapsed), takeTokens(&m.bytes, bytes, elapsed))
 }
 
 // takeTokens adds the tokens for the time that has passed, and removes n. It returns

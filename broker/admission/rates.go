@@ -21,6 +21,7 @@ const (
 	PerClient   = "client"
 	PerUser     = "user"
 	PerListener = "listener"
+	PerTenant   = "tenant"
 )
 
 // Rate describes one rate limit of a connection.
@@ -78,6 +79,9 @@ func (b *Bounds) eachPublishRate(visit func(Rate, time.Duration)) {
 	if b.publishes != nil {
 		each(b.publishes, PerClient)
 	}
+	if m := b.tenantLimiter(); m != nil {
+		each(m, PerTenant)
+	}
 	for i, m := range b.shared {
 		if u := b.ofUser; u != nil && u.PublishRate+u.PublishBytesRate > 0 && i == len(b.shared)-1 {
 			each(m, PerUser)
@@ -101,7 +105,7 @@ func (b *Bounds) rate(key, scope string, perSecond float64) Rate {
 // sets reports whether l, which may be nil, has a rate.
 func (l *UserLimits) sets(key, scope string) bool {
 	switch {
-	case l == nil || scope == PerListener:
+	case l == nil || scope == PerListener || scope == PerTenant:
 		return false
 	case scope == PerUser:
 		return key == KeyPublishRate && l.PublishRate > 0 || key == KeyPublishBytesRate && l.PublishBytesRate > 0

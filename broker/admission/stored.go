@@ -113,6 +113,7 @@ func (a *Control) Renew(b *Bounds, l *Listener, client string, who *access.Ident
 	}
 	renewed := *a.users.enterWith(who, stored, client, l, false)
 	a.users.leave(b, client)
+	renewed.place = b.place
 
 	limits := *renewed.Limits
 	renewed.publishes = b.publishes.withRates(limits.PublishRate, limits.PublishBytesRate)

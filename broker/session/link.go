@@ -111,6 +111,8 @@ type OpenRequest struct {
 	// sessions the user may have in the cluster; 0 means no separate limit.
 	Payer         uint64
 	PayerSessions int
+	// OnlyTakeover refuses with ErrQuota unless the client replaces a connection.
+	OnlyTakeover bool
 	// HasUser says that Payer stands for a user, and not for the address of an anonymous client.
 	HasUser bool
 	// OnlyOwn refuses to open a session that belongs to another Payer: ErrOtherPayer.
@@ -147,7 +149,7 @@ type Opened struct {
 	// client may wait for a PUBREL of any Packet Identifier, and would take a new message for a repeat. So from this seq on,
 	// the first PUBLISH of each QoS 2 message follows a PUBREL with its identifier.
 	RestoredSeq uint64
-	// Payer is the value to set in retained messages of this connection: that of the request.
+	// Payer is the value to set in retained messages of this connection: that of the request, or its tenant.
 	Payer uint64
 	// BehindWill: the Will of an earlier connection of the client is still on its way. Call Link.Hold for
 	// each message of QoS 0, until it returns false.

@@ -108,7 +108,7 @@ func (o *opening) accept() bool {
 	o.mu.Unlock()
 	o.timer.Stop()
 	l.opening.Store(nil)
-	o.done(l, session.Opened{Present: a.Present, Durable: a.Durable, SentHi: a.SentHi, RestoredSeq: a.RestoredSeq, Payer: o.open.Payer, BehindWill: will, BehindOwner: unanswered}, nil)
+	o.done(l, session.Opened{Present: a.Present, Durable: a.Durable, SentHi: a.SentHi, RestoredSeq: a.RestoredSeq, Payer: l.payer, BehindWill: will, BehindOwner: unanswered}, nil)
 	return true
 }
 

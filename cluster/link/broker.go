@@ -33,7 +33,7 @@ func (n *Links) Open(r session.OpenRequest, sink session.Sink, done func(session
 		done(nil, session.Opened{}, fmt.Errorf("%w: the Will has %d bytes, and max-will-bytes is %d", session.ErrQuota, len(w.Message.Payload), limit))
 		return
 	}
-	l := &Link{proc: p, client: r.Client, slot: outbound.SlotOf(r.Client), ackWindow: lazyAckWindow(&r), guessesWindow: r.GuessesWindow, sink: sink, holder: r.Holder, payer: r.Payer}
+	l := &Link{proc: p, client: r.Client, slot: outbound.SlotOf(r.Client), ackWindow: lazyAckWindow(&r), guessesWindow: r.GuessesWindow, sink: sink, holder: r.Holder, payer: topic.PayerOf(r.Client, r.Payer)}
 	admission := p.groups.Of(l.shard()).admission
 	began := time.Now()
 	if !admission.enter(began) {
@@ -58,12 +58,12 @@ func (n *Links) OpenCommand(r *session.OpenRequest) *shoalpb.Open {
 	}
 	c.Ask, c.Payer, c.HasUser = true, r.Payer, r.HasUser
 	c.OnlyOwn, c.KeepsUsers = r.OnlyOwn && r.IsUser == nil, r.OnlyOwn && r.IsUser != nil
-	c.OwnsClient = r.OwnsClient
+	c.OwnsClient, c.OnlyTakeover = r.OwnsClient, r.OnlyTakeover
 	if r.PayerSessions > 0 {
 		c.PayerSessions = sessionsPerShard(uint64(r.PayerSessions), n.View.Parts(r.Client))
 	}
 	if r.Will != nil {
-		r.Will.Message.Payer = r.Payer
+		r.Will.Message.Payer = topic.PayerOf(r.Client, r.Payer)
 	}
 	return c
 }

@@ -21,7 +21,7 @@ type Link struct {
 	conn   uint64
 	sink   session.Sink
 	holder session.Holder // nil if the client can be told that there is no room
-	payer  uint64         // 0 for an operator
+	payer  uint64         // as in session.Opened; 0 for an operator
 	// durable is nil for a transient session. Its parts have their own locks.
 	durable *durableState
 	slot    uint16 // the slot to which client hashes

@@ -204,6 +204,9 @@ func (o *opening) openAnswered(n uint64, a *shoalpb.Answer, err error) {
 	case a.GetCode() == shoalpb.Code_CODE_STALE:
 		o.resend()
 	case a.GetCode() == shoalpb.Code_CODE_ATTACHED:
+		o.mu.Lock()
+		o.open.OnlyTakeover = false // it is one, but the next Open finds the other connection closed
+		o.mu.Unlock()
 		o.requestTakeover(a.Open.GetFormer())
 	case a.GetOpen().GetUnprovenPayer() != 0:
 		o.resendIfAnonymous(a.Open.UnprovenPayer)

@@ -157,6 +157,7 @@ const FormatLoans = 18
 //   - Leaders give each change of the access rules to the queues, and a member's refusal counts only under the same rules.
 //   - A connector may change the reserve of its queue while it runs.
 //   - The directory keeps tenants, and a user or a Will may belong to one.
+//   - A tenant is charged for what its users have, and a shard keeps the quotas that its totals leave.
 const FormatShortages = 19
 
 // FormatOf returns the format of new entries for a cluster version. It is never below OldestWritten: a node

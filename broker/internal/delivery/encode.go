@@ -94,6 +94,7 @@ func (t *Turn) writeQoS0(f *message.Fanout, retain bool, ids []uint32) Reason {
 		t.ready.Gated = true
 	case NotDropped:
 		t.ready.Counts.Delivered[0]++
+		t.ready.Counts.PayloadBytes += len(f.Message.Payload)
 		t.noteSentQoS0(f.Message)
 		if t.env.Traced || t.env.Watched {
 			t.note(Note{Kind: NoteSent, Message: f.Message})
@@ -110,6 +111,7 @@ func (t *Turn) writePublish(p *packet.Publish) bool {
 	sent := t.s.appendPublish(&t.env.Wire, p)
 	if sent {
 		t.ready.Counts.Delivered[p.QoS]++
+		t.ready.Counts.PayloadBytes += len(p.Payload)
 	}
 	return sent
 }

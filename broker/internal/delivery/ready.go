@@ -61,7 +61,9 @@ type Counts struct {
 	// Delivered counts PUBLISH packets by QoS, and Redelivered those of them with DUP.
 	Delivered   [3]int
 	Redelivered int
-	Pubrels     int
+	// PayloadBytes is the size of their payloads.
+	PayloadBytes int
+	Pubrels      int
 	// Matched counts the copies that the holder could not count when it offered them.
 	Matched int
 	// Queued is the change in the length of a transient session's queue, and AliasBytes that in Sender.AliasBytes.

@@ -48,11 +48,13 @@ type Lead struct {
 
 	historyGrew *task.Broadcast // wakes the requests that wait at the end of a history
 
-	forecast      atomic.Pointer[forecast]         // written by runForecast; nil before its first measurement
-	diskOutlook   atomic.Pointer[capacity.Outlook] // written by runRoom; nil while it is unknown
-	stopping      atomic.Pointer[stoppingQueues]   // written by runBlocking; nil before the first stop
-	controlTopics atomic.Pointer[ControlTopics]    // written by runControlTopics; nil before its first search
-	confirms      *task.Together                   // lets concurrent reads share one confirmation of the leadership
+	forecast    atomic.Pointer[forecast]         // written by runForecast; nil before its first measurement
+	diskOutlook atomic.Pointer[capacity.Outlook] // written by runRoom; nil while it is unknown
+	stopping    atomic.Pointer[stoppingQueues]   // written by runBlocking; nil before the first stop
+	// proposedQuotas counts the proposals of SetTenantQuotas that have no outcome yet.
+	proposedQuotas atomic.Int32
+	controlTopics  atomic.Pointer[ControlTopics] // written by runControlTopics; nil before its first search
+	confirms       *task.Together                // lets concurrent reads share one confirmation of the leadership
 }
 
 func newLead(ctx context.Context, leads *Leads, g Replica, term uint64) *Lead {

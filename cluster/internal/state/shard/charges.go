@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/body"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/quota"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -9,8 +10,22 @@ import (
 // This file charges the memory of sessions, subscriptions and Wills to users, and checks their quotas.
 // Package quota keeps the sums.
 
-// payerOf returns the user that a session's memory is charged to.
+// payerOf returns the user or the tenant that a session's memory is charged to.
 func (m *machine) payerOf(s *session) *quota.Payer { return m.quotas.At(s.queue.Payer()) }
+
+// holderOf returns the user that owns a session. Outside a tenant that is its payer.
+func (m *machine) holderOf(s *session) *quota.Payer { return m.quotas.Holder(s.queue.Payer()) }
+
+// userHashOf returns the hash of that user, as in shoalpb.Open.Payer.
+func (m *machine) userHashOf(s *session) uint64 { return m.quotas.UserOf(s.queue.Payer()) }
+
+// holderKey returns the key of a user as the holder of a client's session.
+func (m *machine) holderKey(client string, user uint64) quota.Key {
+	if payer := topic.PayerOf(client, user); m.rules.Tenants && payer != user && user != 0 {
+		return quota.Key{User: payer, Member: user}
+	}
+	return quota.Key{User: user}
+}
 
 // mayHoldBytes reports whether a user may use more bytes for subscriptions and Wills.
 func (m *machine) mayHoldBytes(user uint64, more int) bool {
@@ -26,15 +41,24 @@ func (m *machine) filterSurcharge(filter string) int {
 
 // mayHaveSession reports whether the user of an Open may have another durable session.
 func (m *machine) mayHaveSession(open *shoalpb.Open) bool {
-	total, user := m.quotas.Total(), m.quotas.Of(quota.Key{User: open.Payer})
+	key := m.holderKey(open.Client, open.Payer)
+	total, user := m.quotas.Total(), m.quotas.Of(quota.Key{User: key.User})
 	if !m.rules.SessionQuotas {
 		return quota.Free(m.limits.Sessions, uint64(total.Sessions)) > 0
 	}
-	if open.PayerSessions != 0 && uint64(user.Sessions) >= open.PayerSessions {
+	if m.isUserFull(open) {
+		return false
+	}
+	if q := m.tenantQuotaOf(open.Client); q != nil && q.Sessions != nil && uint64(user.Sessions) >= *q.Sessions {
 		return false
 	}
 	free := quota.Free(m.limits.Sessions, uint64(total.Sessions)+uint64(total.Names))
 	return quota.Left(free, uint64(user.Sessions)+uint64(user.Names)) > 0
+}
+
+// isUserFull reports whether the user of an Open has as many durable sessions as its own limit allows.
+func (m *machine) isUserFull(open *shoalpb.Open) bool {
+	return open.PayerSessions != 0 && uint64(m.quotas.Of(m.holderKey(open.Client, open.Payer)).Sessions) >= open.PayerSessions
 }
 
 // longClientCharge returns how many extra sessions a long Client Identifier counts as.
@@ -43,7 +67,7 @@ func longClientCharge(client string) int { return len(client) / longClient }
 // setDurable makes a session durable or transient.
 func (m *machine) setDurable(s *session, durable bool) {
 	delta := boolToInt(durable) - boolToInt(s.durable)
-	m.quotas.CountSessions(m.payerOf(s), delta, delta*longClientCharge(s.client))
+	m.quotas.CountSessions(m.holderOf(s), delta, delta*longClientCharge(s.client))
 	s.durable = durable
 }
 
@@ -51,8 +75,14 @@ func (m *machine) setDurable(s *session, durable bool) {
 // another user's session and its own user has no quota left: then the previous user stays charged.
 // Otherwise two users could take over each other's sessions until they have used up the whole limit.
 func (m *machine) payerFor(s *session, c *shoalpb.Open) uint64 {
-	previous := m.payerOf(s).User
+	previous := m.userHashOf(s)
 	if !m.rules.PayersNeedQuota || previous == 0 || previous == c.Payer || !s.durable || c.OnlyOwn || c.CleanStart && c.ExpiryS == 0 {
+		return c.Payer
+	}
+	if m.holderOf(s).Member != 0 { // the tenant stays charged
+		if m.isUserFull(c) {
+			return previous
+		}
 		return c.Payer
 	}
 	p := m.quotas.Use(quota.Key{User: c.Payer})
@@ -65,12 +95,14 @@ func (m *machine) payerFor(s *session, c *shoalpb.Open) uint64 {
 
 // setPayer moves all charges of a session to a user.
 func (m *machine) setPayer(s *session, user uint64) {
-	previous := m.payerOf(s)
-	if previous.User == user {
-		return
+	if m.userHashOf(s) != user {
+		s.hasUser = false
+		m.moveCharges(s, m.holderKey(s.client, user))
 	}
-	s.hasUser = false
-	p := m.quotas.Use(quota.Key{User: user})
+}
+
+func (m *machine) moveCharges(s *session, to quota.Key) {
+	previous, p := m.holderOf(s), m.quotas.Use(to)
 	m.queues.SetPayer(m.handle(s), p)
 	held := len(s.subs)*subscriptionBytes + m.readerBytes(s.readers()...) + willBytes(s.will())
 	shared, exchanges, noted := 0, 0, 0
@@ -86,8 +118,10 @@ func (m *machine) setPayer(s *session, user uint64) {
 			held += filterBytes(sub.filter.name)
 		}
 	}
-	quota.Move(previous, p, quota.Counts{
-		Sessions: uint32(boolToInt(s.durable)), Names: uint32(boolToInt(s.durable) * longClientCharge(s.client)),
+	sessions, names := boolToInt(s.durable), boolToInt(s.durable)*longClientCharge(s.client)
+	m.quotas.CountSessions(previous, -sessions, -names)
+	m.quotas.CountSessions(p, sessions, names)
+	quota.Move(previous.Charged(), p.Charged(), quota.Counts{
 		Held: uint64(held), Shared: uint64(shared), Noted: uint64(noted), Exchanges: uint32(exchanges),
 	})
 	m.quotas.Leave(previous)

@@ -78,6 +78,7 @@ func (m *machine) metaRow() []byte {
 		RemovedHistories: m.histories.removed,
 		Abandoned:        m.histories.abandoned,
 		HistoryPins:      m.pinRows(),
+		TenantQuotas:     m.tenantQuotaRows(),
 	}
 	m.queues.RecordBudgets(row)
 	return statefile.Encode(row)

@@ -19,6 +19,8 @@ type hints struct {
 	blocking map[string]struct{}
 	// stopping is the same for stops. inherited has the clients whose queues have QUEUE_POLICY_INHERITED.
 	stopping, inherited map[string]struct{}
+	// tenantQueues has the sessions of tenants whose queues are not empty.
+	tenantQueues map[*session]struct{}
 	// shareBacklogs has the sessions that may have unsent entries of Shared Subscriptions.
 	shareBacklogs map[*session]backlogShares
 	// shareEntries has the sessions for which that value is not empty.
@@ -40,7 +42,7 @@ type backlogShares map[string]bool
 func newHints() hints {
 	return hints{
 		replayReady: map[*session]struct{}{}, blocking: map[string]struct{}{}, stopping: map[string]struct{}{}, inherited: map[string]struct{}{},
-		shareBacklogs: map[*session]backlogShares{}, shareEntries: map[*session]shareEntries{},
+		shareBacklogs: map[*session]backlogShares{}, shareEntries: map[*session]shareEntries{}, tenantQueues: map[*session]struct{}{},
 	}
 }
 
@@ -75,6 +77,7 @@ func (m *machine) updateHintsOf(x backlog.Touched) {
 	m.updateReplayReady(s)
 	m.updateBlocking(s)
 	m.updateStopping(s)
+	m.updateTenantQueues(s)
 	if x.Renewed {
 		delete(m.hints.shareBacklogs, s)
 	}

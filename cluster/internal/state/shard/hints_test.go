@@ -23,7 +23,7 @@ type hinted struct {
 
 func noteHints(m *Machine) hinted {
 	h := hinted{
-		hints{maps.Clone(m.hints.replayReady), maps.Clone(m.hints.blocking), nil, nil, maps.Clone(m.hints.shareBacklogs), nil},
+		hints{maps.Clone(m.hints.replayReady), maps.Clone(m.hints.blocking), nil, nil, nil, maps.Clone(m.hints.shareBacklogs), nil},
 		map[*session]uint64{}, map[*session]int{}, map[string]bool{},
 	}
 	for _, s := range m.sessions.byClient {

@@ -119,7 +119,7 @@ func (m *machine) ReaderPins(now uint64) (list []*shoalpb.HistoryPin) {
 	}
 	for _, p := range list {
 		s := m.sessions.byClient[p.Client]
-		if p.AwayMs, p.Payer = m.handle(s).AwayMs(now), m.payerOf(s).User; len(s.subs) == 0 {
+		if p.AwayMs, p.Payer = m.handle(s).AwayMs(now), m.userHashOf(s); len(s.subs) == 0 {
 			for _, sub := range s.readers() {
 				p.Filters = append(p.Filters, sub.Filter)
 			}

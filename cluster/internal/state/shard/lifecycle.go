@@ -3,7 +3,6 @@ package shard
 import (
 	"strings"
 
-	"github.com/shoalmq/shoal/cluster/internal/state/shard/quota"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -12,7 +11,7 @@ import (
 // createSession makes a session for a Client Identifier that has no row yet.
 func (m *machine) createSession(client string, payer uint64) *session {
 	s := &session{client: strings.Clone(client), reservedFor: reservedFor(client)}
-	m.queues.Add(m.handle(s), m.quotas.Use(quota.Key{User: payer}))
+	m.queues.Add(m.handle(s), m.quotas.Use(m.holderKey(client, payer)))
 	m.sessions.add(s)
 	return s
 }
@@ -22,7 +21,8 @@ func (m *machine) removeSession(s *session) {
 	m.file.Forget(s)
 	m.recent.remove(s)
 	m.queues.Remove(m.handle(s))
-	m.quotas.Leave(m.payerOf(s))
+	m.quotas.Leave(m.holderOf(s))
+	delete(m.hints.tenantQueues, s)
 	m.sessions.remove(s)
 }
 

@@ -119,6 +119,8 @@ type machine struct {
 	spools   *spool.Set
 
 	histories historyTable
+	// tenantQuotas are by topic.TenantPayer, and immutable.
+	tenantQuotas map[uint64]*shoalpb.TenantQuota
 
 	// Indexes and sums, derived from the above. Restore rebuilds them.
 
@@ -323,6 +325,7 @@ func (m *machine) setFormat(number uint32) {
 	charge(-1)
 	m.format, m.rules = number, m.cfg.rulesOf(number)
 	charge(1)
+	m.chargeTenants()
 	m.pool.HasRows = m.rules.QueueSegments
 	m.updateAllHints()
 }

@@ -183,13 +183,14 @@ func (m *model) mayRetain(msg *shoalpb.Message, bytes uint64, another bool) bool
 func checkPayers(t *rapid.T, m *Machine) {
 	want, users := quota.NewBook(), map[uint64]*quota.Payer{}
 	for _, s := range m.sessions.byClient {
-		p := want.Use(m.payerOf(s).Key)
+		holder := want.Use(m.holderOf(s).Key)
+		p := holder.Charged()
 		users[p.User] = p
 		want.Hold(p, willBytes(s.will())+len(s.subs)*subscriptionBytes+m.readerBytes(s.readers()...))
 		for _, sub := range s.subs {
 			p.Shared += uint64(m.filterSurcharge(sub.filter.name))
 		}
-		want.CountSessions(p, boolToInt(s.durable), boolToInt(s.durable)*longClientCharge(s.client))
+		want.CountSessions(holder, boolToInt(s.durable), boolToInt(s.durable)*longClientCharge(s.client))
 		heavy := 0
 		for seq, r := s.queue.Next(0, false); r != nil; seq, r = s.queue.Next(seq+1, false) {
 			heavy += r.Heavy()

@@ -76,7 +76,7 @@ func (m *machine) refuseOtherUser(s *session, c *shoalpb.Open) *shoalpb.Answer {
 	if s == nil || !c.OnlyOwn && !c.KeepsUsers {
 		return nil
 	}
-	payer, isHeld := m.payerOf(s).User, s.durable || !c.OwnsClient && (s.owner != nil || s.pendingBid() != nil)
+	payer, isHeld := m.userHashOf(s), s.durable || !c.OwnsClient && (s.owner != nil || s.pendingBid() != nil)
 	switch {
 	case payer == 0 || payer == c.Payer || !isHeld:
 	case c.OnlyOwn || s.hasUser:
@@ -91,13 +91,16 @@ func (m *machine) refuseOtherUser(s *session, c *shoalpb.Open) *shoalpb.Answer {
 // session can always be opened, and a Will that is not larger than the session's present
 // one is always allowed.
 func (m *machine) mayOpen(s *session, c *shoalpb.Open) bool {
+	if c.OnlyTakeover && (s == nil || s.owner == nil) {
+		return false
+	}
 	if c.Will != nil {
 		more, payer := willBytes(c.Will), c.Payer
 		if s != nil {
 			more -= willBytes(s.will())
 			payer = m.payerFor(s, c)
 		}
-		if uint64(body.ContentBytes(c.Will.Message)) > m.limits.WillBytes || !m.mayHoldBytes(payer, more) {
+		if uint64(body.ContentBytes(c.Will.Message)) > m.limits.WillBytes || !m.mayHoldBytes(m.holderKey(c.Client, payer).User, more) {
 			return false
 		}
 	}

@@ -123,7 +123,7 @@ func (m *machine) matchesRequest(q *shoalpb.SessionsRequest, s *session) bool {
 	connected := s.seemsConnected()
 	return (s.durable || connected) && (connected || !q.Connected) && (!connected || !q.Away) &&
 		(q.Node == "" || connected && s.owner.node == q.Node) &&
-		(q.Payer == 0 || m.payerOf(s).User == q.Payer) &&
+		(q.Payer == 0 || m.userHashOf(s) == q.Payer) &&
 		(uint64(s.queue.Len()) >= q.MinQueued || len(s.readers()) > 0)
 }
 
@@ -149,7 +149,7 @@ func (m *machine) Session(q *shoalpb.SessionsRequest, now uint64) *shoalpb.Sessi
 	i := s.info(now)
 	limits, _ := m.queues.ShownLimits(m.handle(s))
 	if i.Limits = limits.Row(); s.connector() == nil { // a connector has no user
-		i.Payer = m.payerOf(s).User
+		i.Payer = m.userHashOf(s)
 	}
 	if q.Subscriptions {
 		i.List = s.subscriptionsWith(q.Filter)
@@ -190,7 +190,7 @@ func (m *machine) Sessions(q *shoalpb.SessionsRequest, now uint64, yield func(*s
 			}
 		}
 		i := s.info(now)
-		i.List, i.Payer = list, m.payerOf(s).User
+		i.List, i.Payer = list, m.userHashOf(s)
 		if q.UserLimits && s.followsUserLimits() {
 			i.UserLimits = s.queue.UserLimits()
 		}

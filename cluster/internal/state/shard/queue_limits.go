@@ -29,11 +29,14 @@ func (m *machine) applySetQueueLimits(c *shoalpb.SetQueueLimits) *shoalpb.Answer
 
 func (m *machine) applyLimitsUpdate(c *shoalpb.LimitsUpdate) {
 	for _, u := range c.Queues {
-		if s := m.sessions.byClient[u.Client]; s != nil && s.followsUserLimits() && m.payerOf(s).User == u.Payer {
+		if s := m.sessions.byClient[u.Client]; s != nil && s.followsUserLimits() && m.userHashOf(s) == u.Payer {
 			m.touch(s)
 			m.queues.UpdateLimits(m.handle(s), u)
 			m.settle()
 		}
+	}
+	for _, q := range c.Tenants {
+		m.applyTenantQuota(q)
 	}
 	m.noteRoomMoved() // stops depend on the policies
 }
@@ -48,7 +51,7 @@ func (m *machine) OutdatedLimits(of shoalpb.StoredQueueLimits) (list []*shoalpb.
 		if !s.followsUserLimits() {
 			continue
 		}
-		if u := search.Update(&s.queue, m.payerOf(s).User); u != nil {
+		if u := search.Update(&s.queue, m.userHashOf(s)); u != nil {
 			u.Client, list = client, append(list, u)
 		}
 	}

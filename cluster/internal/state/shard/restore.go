@@ -54,6 +54,9 @@ func (r *restorer) metaRow(_, v []byte) error {
 	m.spools.SetLastID(row.LastSpool)
 	m.histories.budget, m.histories.removed, m.histories.abandoned = row.HistoryBudget, row.RemovedHistories, row.Abandoned
 	r.historyPins = row.HistoryPins
+	for _, q := range row.TenantQuotas {
+		m.storeTenantQuota(q)
+	}
 	r.bodies.SetLastSeq(row.BodySeq)
 	if row.Limits != nil {
 		m.applyLimits(row.Limits)

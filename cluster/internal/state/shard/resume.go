@@ -16,7 +16,7 @@ const maxFingerprints = 32
 // resumesUnchanged reports whether c resumes s as it is. If its client then gets no CONNACK, a Close with Unused leaves s as
 // it was. QoS 2 exchanges need a bid, because the new connection may have to wait for them.
 func (m *machine) resumesUnchanged(s *session, c *shoalpb.Open) bool {
-	return m.rules.ResumesAtOnce && s.resumedBy(c, m.now.Clock) && c.ExpiryS == s.expiry && c.Payer == m.payerOf(s).User &&
+	return m.rules.ResumesAtOnce && s.resumedBy(c, m.now.Clock) && c.ExpiryS == s.expiry && c.Payer == m.userHashOf(s) &&
 		m.queues.HasLimits(m.handle(s), c.Limits) && (s.extra == nil || len(s.extra.exchanges) == 0)
 }
 

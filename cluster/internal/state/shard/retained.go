@@ -5,6 +5,7 @@ import (
 	"math"
 	"strings"
 
+	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/body"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/quota"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/statefile"
@@ -60,6 +61,9 @@ func (m *machine) retainedFits(old *register, message *shoalpb.Message) bool {
 	if old != nil {
 		d.oldSize = uint64(old.body.Size)
 	}
+	if old == nil && m.isTenantRetainedFull(d.payer.User) {
+		return false
+	}
 	fits := m.hasRetainedPlace(d) && m.hasRetainedBytes(d)
 	if !fits {
 		m.retained.refused = retainedRefusal{d, m.now.Clock}
@@ -104,6 +108,10 @@ func (m *machine) retainedPayer(message *shoalpb.Message) quota.Key {
 	}
 	h := fnv.New64a()
 	h.Write([]byte(message.Publisher))
+	if m.rules.Tenants && message.Publisher == "" { // so that one tenant's statuses leave room for those of others
+		tenant, _ := topic.SplitTenant(message.Topic)
+		h.Write([]byte(tenant))
+	}
 	return quota.Key{User: message.Payer, Client: h.Sum64() | 1}
 }
 

@@ -35,7 +35,7 @@ type Stops struct {
 type StoppingQueue struct {
 	Client string
 	Limit  shoalpb.Limit
-	// Payer stands for its user. IsOwn says that only that user's publishers are stopped.
+	// Payer stands for its user. IsOwn says that only the publishers of that user, or of its tenant, are stopped.
 	Payer    uint64
 	IsOwn    bool
 	Messages int
@@ -60,11 +60,19 @@ func (m *machine) stopOf(s *session) (limit shoalpb.Limit, isOwn bool) {
 		return "", false
 	}
 	h := m.handle(s)
-	if !h.IsAuto() || h.Role != backlog.Client && h.Role != backlog.Connector { // the others have no publishers
+	if h.Role != backlog.Client && h.Role != backlog.Connector { // the others have no publishers
 		return "", false
 	}
-	if limit = m.queues.Shortage(h); limit != "" {
-		return limit, false
+	if h.IsAuto() {
+		if limit = m.queues.Shortage(h); limit != "" {
+			return limit, false
+		}
+	}
+	switch {
+	case len(m.tenantQuotas) > 0 && m.tenantQuotas[m.payerOf(s).User].GetIsBacklogFull() && !h.KeepsUp():
+		return shoalpb.LimitTenant, true
+	case !h.IsAuto():
+		return "", false
 	}
 	return m.queues.OwnShortage(h), true
 }
@@ -103,13 +111,18 @@ func (m *machine) Stops(hasOtherUsers bool, now uint64) (x Stops) {
 	list := stopList{m: m, named: map[namedFilter]bool{}, shares: map[string]bool{}}
 	list.stops, x.Queues = m.historyStops(now)
 	isOverfull := m.queues.IsOverfull()
+	var ofTenants []*session
 	for _, client := range slices.Sorted(maps.Keys(m.hints.stopping)) {
 		s := m.sessions.byClient[client]
 		limit, isOwn := m.stopOf(s)
+		if limit == shoalpb.LimitTenant {
+			ofTenants = append(ofTenants, s)
+			continue
+		}
 		if x.HasOwn = x.HasOwn || limit != "" && isOwn; limit == "" || isOwn && !hasOtherUsers {
 			continue
 		}
-		q := StoppingQueue{Client: client, Limit: limit, Payer: m.payerOf(s).User, IsOwn: isOwn, Messages: s.queue.Len()}
+		q := StoppingQueue{Client: client, Limit: limit, Payer: m.userHashOf(s), IsOwn: isOwn, Messages: s.queue.Len()}
 		q.Bytes, q.AwayMs = uint64(s.queue.Bytes()), m.handle(s).AwayMs(now)
 		for _, sub := range s.subs {
 			if list.fills(sub, isOwn) {
@@ -130,6 +143,7 @@ func (m *machine) Stops(hasOtherUsers bool, now uint64) (x Stops) {
 		}
 		list.add(s, stop)
 	}
+	list.addTenants(ofTenants) // last, because they must not take the place of the others
 	x.List = list.stops
 	return x
 }

@@ -78,11 +78,12 @@ type Config struct {
 
 // Server serves the HTTP surface of one node.
 type Server struct {
-	registry *prometheus.Registry
-	http     http.Server
-	guard    *guard
-	closing  context.Context // ends when Close is called
-	scrapes  chan struct{}   // has an element for each scrape of readings that is in memory
+	registry  *prometheus.Registry
+	ofTenants *prometheus.Registry // see TenantRegistry
+	http      http.Server
+	guard     *guard
+	closing   context.Context // ends when Close is called
+	scrapes   chan struct{}   // has an element for each scrape of readings that is in memory
 
 	mu      sync.Mutex
 	backend *Backend // nil until Attach
@@ -94,7 +95,7 @@ type Server struct {
 func New(c Config) *Server {
 	g := &guard{log: c.Log, audit: c.Audit, tokens: c.Tokens, jwt: c.JWT, accounts: c.Accounts, allowProxied: c.AllowProxied, proxies: c.Proxies}
 	closing, end := context.WithCancel(context.Background())
-	s := &Server{closing: closing, registry: prometheus.NewRegistry(), guard: g, scrapes: make(chan struct{}, maxScrapes), phase: "opening the data directory"}
+	s := &Server{closing: closing, registry: prometheus.NewRegistry(), ofTenants: prometheus.NewRegistry(), guard: g, scrapes: make(chan struct{}, maxScrapes), phase: "opening the data directory"}
 	g.backend = s.current
 	s.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	mux := http.NewServeMux()

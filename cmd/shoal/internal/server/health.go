@@ -64,6 +64,7 @@ func (s *Server) healthFacts() health.NodeFacts {
 	f.AllowsControl = s.config.AllowControlCharacters
 	f.RateLimited, f.Unstored = s.rateLimitedClients(), s.crashes.State()
 	s.addKeptOut(&f)
+	f.Tenants = s.limitedTenants()
 	f.Handshakes = s.handshakeFacts(f.Time)
 	f.Groups, f.LoginServices = s.groupFacts(f.Time), s.failingLoginServices()
 	for _, h := range c.Hiccups {
@@ -198,6 +199,9 @@ func (s *Server) crowdedFacts(c report.ShardCondition) (list []health.Crowded) {
 	for _, l := range c.Crowded {
 		f := health.Crowded{Limit: l.Key, Bound: l.Bound, Used: l.Used, Has: l.Has, Room: l.Room}
 		if f.HasCulprit() {
+			f.Tenant = s.usage.TenantOfPayer(l.User)
+		}
+		if f.HasCulprit() && f.Tenant == "" {
 			payer := s.devices.FindPayer(l.User)
 			f.User, f.Address = health.Clip(payer.User), payer.Address
 		}

@@ -62,6 +62,7 @@ func (s *Server) startLoops() {
 		s.loops.Run(loop)
 	}
 	s.loops.Run(func(ctx context.Context) { s.access.logins.Watch(ctx, s.broker.CheckProofs) }) // also without users, for tenants
+	s.loops.Run(func(ctx context.Context) { s.usage.Run(ctx, s.broker.RenewTenantWaits) })
 	if s.access.usesClusterUsers() {
 		s.loops.Run(s.sharing.Run)
 	}
@@ -208,6 +209,9 @@ func (s *Server) close() error {
 		step(s.broker.Close)
 	}
 	s.listeners.close()
+	if s.usage != nil {
+		s.usage.Save()
+	}
 	if s.devices != nil {
 		step(s.devices.Close)
 	}

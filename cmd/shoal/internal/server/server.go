@@ -33,6 +33,7 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/histories/readings"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/limits"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/rebalance"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/tenants/usage"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
 )
@@ -54,6 +55,7 @@ type Server struct {
 	node       *cluster.Node
 	access     *accessControl
 	devices    *devices.Registry
+	usage      *usage.Meter
 	broker     *broker.Broker
 	watcher    *filewatch.Watcher // reads all files again when they change
 	nextStart  *nextStart
@@ -149,6 +151,8 @@ func (s *Server) open() (err error) {
 	s.openLocalToken()
 	s.access.logins.Cluster, b.Tenants = s.node, s.access.logins
 	s.storedLimits.Users, b.Store = s.node.Users, &s.storedLimits
+	s.usage = usage.Open(s.config.NodeID, s.node, s.config.DataDir, s.log.With("component", "tenants", "node", s.config.NodeID))
+	b.Totals = s.usage
 	s.applySessionOwner(&b)
 	if s.config.AdvertiseMQTT != "" {
 		b.Elsewhere = s.node.Elsewhere
@@ -184,7 +188,8 @@ func (s *Server) open() (err error) {
 	s.lastBackup = api.OpenLastBackup(s.config.DataDir, s.log.With("component", "backup", "node", s.config.NodeID))
 	s.health = &health.Monitor{Gather: s.gatherHealth, Checked: func(r health.Report) { s.lastBackup.Note(r.LastBackup) }}
 	s.peers.Health = s.health
-	s.api.Registry().MustRegister(s.agreement, s.health, s.histories, s.lastBackup.Metric())
+	s.api.Registry().MustRegister(s.agreement, s.health, s.histories, s.lastBackup.Metric(), s.usage.Sums())
+	s.api.TenantRegistry().MustRegister(s.usage.Each())
 	s.api.Registry().MustRegister(&shareCollector{sources: []func(addShared){s.node.Reporter.CountShares, s.broker.CountShares}})
 	s.peers.Tap = topics.NewTap(s.config.NodeID, b.Events, topicMemory(memory))
 	s.topics = topics.NewTree(peerquery.Taps{Node: s.peers}, topicMemory(memory))
@@ -244,6 +249,8 @@ func (s *Server) answer(question string, query []byte) ([]byte, error) {
 		return s.connectors.AnswerSkip(query)
 	case histories.DeclaredQuestion:
 		return s.histories.AnswerDeclared(), nil
+	case usage.Question:
+		return s.usage.Answer(query)
 	case defined.KeyQuestion:
 		return []byte(s.defined.Keys.Load().ID()), nil
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/tenants/usage"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -32,6 +33,7 @@ type Cluster interface {
 type Service struct {
 	Cluster Cluster
 	Users   *users.Service
+	Usage   *usage.Meter
 	// ForgetClients deletes the device records and the bans of the Client Identifiers that begin with a prefix.
 	ForgetClients func(ctx context.Context, prefix string) error
 }
@@ -84,6 +86,7 @@ func (s *Service) List(ctx context.Context, prefix, cursor string, limit int) (r
 	if err != nil {
 		return page, err
 	}
+	var listed []*shoalpb.StoredTenant
 	all.EachTenant(max(prefix, cursor), func(t *directory.Tenant) bool {
 		switch {
 		case !strings.HasPrefix(t.Stored.Name, prefix):
@@ -92,9 +95,12 @@ func (s *Service) List(ctx context.Context, prefix, cursor string, limit int) (r
 			page.Next = t.Stored.Name
 			return false
 		}
-		page.Items = append(page.Items, describe(t.Stored))
+		page.Items, listed = append(page.Items, describe(t.Stored)), append(listed, t.Stored)
 		return true
 	})
+	for i, u := range s.Usage.OfEach(listed...) {
+		page.Items[i].Usage = &u
+	}
 	return page, nil
 }
 
@@ -108,7 +114,9 @@ func (s *Service) Show(ctx context.Context, name string) (types.Tenant, error) {
 	if err != nil {
 		return types.Tenant{}, err
 	}
-	return describe(t), nil
+	shown := describe(t)
+	shown.Usage = new(s.Usage.Of(t))
+	return shown, nil
 }
 
 // Add adds a tenant.

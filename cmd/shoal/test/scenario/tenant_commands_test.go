@@ -26,6 +26,7 @@ func (d *described) askTenants() {
 	d.ask(200, "POST", "/api/v1/tenant/change", `{"name": "acme", "disabled": true}`, nil)
 	d.ask(400, "POST", "/api/v1/tenant/change", `{"name": "acme", "limits": {"publish_rate": -1}}`, nil)
 	d.ask(200, "GET", "/api/v1/tenants", "", nil)
+	d.ask(200, "GET", "/api/v1/metrics/tenants", "", nil)
 	d.ask(200, "GET", "/api/v1/tenant?name=acme", "", nil)
 	d.ask(200, "POST", "/api/v1/tenant/remove", `{"name": "acme"}`, nil)
 	d.ask(404, "GET", "/api/v1/tenant?name=acme", "", nil)

@@ -177,7 +177,7 @@ var passingProblems = strings.Fields(`
 	node_copied node_diverged node_drained link_cut leader_slow node_throttled nodes_disagree clock_wrong start_would_fail
 	messages_lost messages_missing messages_dropped publishes_denied publishes_refused rate_limited client_id_conflict connections_closed
 	control_characters
-	limit_reached limit_filling connector_stalled connector_rejects connector_degraded connector_alarm
+	limit_reached limit_filling tenant_at_limit connector_stalled connector_rejects connector_degraded connector_alarm
 	queue_held queue_stalled queue_full queue_filling queue_unread queue_inherited publishers_stopped group_waiting group_circling
 	history_shortened history_filling history_differs history_damaged
 	disk_full disk_hangs disk_filling disk_shrunk files_damaged replica_copying

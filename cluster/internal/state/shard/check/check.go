@@ -377,6 +377,9 @@ func LimitsUpdate(c *shoalpb.LimitsUpdate) error {
 	for _, q := range c.Queues {
 		err = errors.Join(err, Known(q), checkLimits(q.Stored))
 	}
+	for _, q := range c.Tenants {
+		err = errors.Join(err, Known(q))
+	}
 	return err
 }
 

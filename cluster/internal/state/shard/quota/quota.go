@@ -3,7 +3,8 @@
 //
 // A payer is a user, or the address of anonymous clients, and below it each client that has
 // retained messages. Nodes identify users and addresses by a hash; 0 is the payer for
-// everything that was stored in format 1.
+// everything that was stored in format 1. A tenant stands in the place of a user, and its own
+// users are its members: they own sessions, and the tenant is charged for these.
 //
 // A payer may use up to a multiple of what is still free of a limit (Left). So the number
 // of payers need not be known, and a payer that uses little always finds room. Payers are
@@ -11,6 +12,7 @@
 package quota
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 )
@@ -24,8 +26,8 @@ const shareFactor = 4
 // own, so less has to stay free.
 const budgetShareFactor = 16
 
-// Key identifies a payer. Client is 0 for a user.
-type Key struct{ User, Client uint64 }
+// Key identifies a payer. Client is 0 for a user. Member, if not 0, is a user of the tenant User.
+type Key struct{ User, Client, Member uint64 }
 
 // Payer has the counts of one user, or of one client of a user.
 type Payer struct {
@@ -33,7 +35,7 @@ type Payer struct {
 	// ID is the index of a user in the Book's list, from 1.
 	ID     uint32
 	uses   uint32
-	parent *Payer // the user of a client; nil for a user
+	parent *Payer // the user of a client, or the tenant of a member; nil for a user
 	Counts
 	// Retained counts retained messages, RetainedBytes is their size. A user's counts include those of its
 	// clients. Long is how many extra messages are charged for long topics.
@@ -88,9 +90,11 @@ func (b *Book) Use(k Key) *Payer {
 	if p == nil {
 		p = &Payer{Key: k}
 		b.payers[k] = p
-		switch last := len(b.freeIDs) - 1; {
-		case k.Client != 0:
+		if k.Client|k.Member != 0 {
 			p.parent = b.Use(Key{User: k.User})
+		}
+		switch last := len(b.freeIDs) - 1; {
+		case k.Client != 0: // has no sessions, so it needs no ID
 		case last >= 0:
 			p.ID, b.freeIDs = b.freeIDs[last], b.freeIDs[:last]
 			b.users[p.ID] = p
@@ -111,22 +115,34 @@ func (b *Book) Leave(p *Payer) {
 	delete(b.payers, p.Key)
 	if p.parent != nil {
 		b.Leave(p.parent)
-		return
 	}
-	b.users[p.ID] = nil
-	b.freeIDs = append(b.freeIDs, p.ID)
+	if p.ID != 0 {
+		b.users[p.ID] = nil
+		b.freeIDs = append(b.freeIDs, p.ID)
+	}
 }
 
-// At returns the user with an ID, nil for 0.
-func (b *Book) At(id uint32) *Payer { return b.users[id] }
+// Holder returns the user or the member with an ID, nil for 0. Of a member's Counts, only Sessions is kept.
+func (b *Book) Holder(id uint32) *Payer { return b.users[id] }
 
-// UserOf returns the hash of the user with an ID.
-func (b *Book) UserOf(id uint32) uint64 { return b.users[id].User }
+// At returns who is charged for the Holder of an ID.
+func (b *Book) At(id uint32) *Payer { return b.users[id].Charged() }
 
-// Users visits the hashes of all users.
+// Charged returns the tenant of a member, and otherwise p, which may be nil.
+func (p *Payer) Charged() *Payer {
+	if p != nil && p.Member != 0 {
+		return p.parent
+	}
+	return p
+}
+
+// UserOf returns the hash of the user with an ID, also if that is a member.
+func (b *Book) UserOf(id uint32) uint64 { return cmp.Or(b.users[id].Member, b.users[id].User) }
+
+// Users visits the hashes of all users and tenants, without members.
 func (b *Book) Users(yield func(uint64) bool) {
 	for _, p := range b.users {
-		if p != nil && !yield(p.User) {
+		if p != nil && p.Member == 0 && !yield(p.User) {
 			return
 		}
 	}
@@ -152,8 +168,12 @@ func (b *Book) Hold(p *Payer, more int) {
 // HoldCommon adds bytes, which may be negative, that no single payer is charged for.
 func (b *Book) HoldCommon(more int) { b.total.Held += uint64(more) }
 
-// CountSessions adds more to the durable sessions of p, and names to Counts.Names. Both may be negative.
+// CountSessions adds more to the durable sessions of a Holder, and names to Counts.Names. Both may be negative.
 func (b *Book) CountSessions(p *Payer, more, names int) {
+	if p.Member != 0 {
+		p.Sessions += uint32(more)
+		p = p.parent
+	}
 	p.Sessions += uint32(more)
 	b.total.Sessions += uint32(more)
 	p.Names += uint32(names)
@@ -308,7 +328,7 @@ func (b *Book) Crowded(bound, used uint64, has func(*Payer) uint64) (l Level, is
 	}
 	l = Level{Bound: bound, Used: used}
 	for _, p := range b.users {
-		if p != nil && has(p) > l.Has {
+		if p != nil && p.Member == 0 && has(p) > l.Has {
 			l.User, l.Has = p.User, has(p)
 		}
 	}

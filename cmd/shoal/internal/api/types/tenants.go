@@ -19,6 +19,8 @@ type Tenant struct {
 	Limits   TenantLimits `json:"limits"`
 	// ManagedBy is the name of the apply that manages it. The next one undoes a change by hand.
 	ManagedBy string `json:"managed_by,omitempty"`
+	// Usage is left out of the answer to a change.
+	Usage *TenantUsage `json:"usage,omitempty"`
 }
 
 // NewTenant is a request to add a tenant.

@@ -1,11 +1,13 @@
 package operate
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"net/url"
+	"strings"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
@@ -159,9 +161,33 @@ func tenantListCommand() *cobra.Command {
 }
 
 func writeTenants(w io.Writer, list []types.Tenant) {
-	fmt.Fprintln(w, "TENANT\tSTATE\tMOUNTPOINT\tDESCRIPTION\tMANAGED BY")
+	fmt.Fprintln(w, "TENANT\tSTATE\tMOUNTPOINT\tCONNECTIONS\tSESSIONS\tRETAINED\tQUEUED\tRECEIVED\tSENT\tAT LIMIT\tDESCRIPTION\tMANAGED BY")
+	u := new(types.TenantUsage)
 	for _, t := range list {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", quoteName(t.Name), tenantState(&t), quoteName(t.Mountpoint), orDash(quoteName(t.Description)), orDash(quoteName(t.ManagedBy)))
+		u = cmp.Or(t.Usage, new(types.TenantUsage))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%d\t%d\t%d\t%d\t%d\t%s\t%s\t%s\n", quoteName(t.Name), tenantState(&t), quoteName(t.Mountpoint),
+			u.Connections, u.Sessions, u.RetainedMessages, u.QueuedMessages, u.ReceivedMessages, u.SentMessages, orDash(strings.Join(u.AtLimit, ",")),
+			orDash(quoteName(t.Description)), orDash(quoteName(t.ManagedBy)))
+	}
+	writeMissingUsage(w, u)
+}
+
+func writeTenantUsage(w io.Writer, u *types.TenantUsage) {
+	fmt.Fprintf(w, "\nconnections\t%d\npersistent sessions\t%d\n", u.Connections, u.Sessions)
+	line := func(name string, messages, bytes uint64) {
+		fmt.Fprintf(w, "%s\t%d messages, %d bytes\n", name, messages, bytes)
+	}
+	line("retained", u.RetainedMessages, u.RetainedBytes)
+	line("queued", u.QueuedMessages, u.QueuedBytes)
+	line("received", u.ReceivedMessages, u.ReceivedBytes)
+	line("sent", u.SentMessages, u.SentBytes)
+	fmt.Fprintf(w, "at limit\t%s\n", orDash(strings.Join(u.AtLimit, ", ")))
+	writeMissingUsage(w, u)
+}
+
+func writeMissingUsage(w io.Writer, u *types.TenantUsage) {
+	if len(u.Missing) > 0 {
+		fmt.Fprintf(w, "The usage may be out of date: there is no word from %s.\n", strings.Join(u.Missing, ", "))
 	}
 }
 
@@ -176,7 +202,7 @@ func tenantState(t *types.Tenant) string {
 }
 
 func tenantShowCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "show NAME", Short: "Show a tenant and its limits", Args: cobra.ExactArgs(1)}
+	cmd := &cobra.Command{Use: "show NAME", Short: "Show a tenant, its limits and its usage", Args: cobra.ExactArgs(1)}
 	a, output := apiFlags(cmd), cli.OutputFlag(cmd, "text")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		var t types.Tenant
@@ -192,6 +218,9 @@ func tenantShowCommand() *cobra.Command {
 			}
 			for _, k := range types.TenantLimitKeys {
 				fmt.Fprintf(w, "%s\t%s\n", k.Key, orDash(k.Text(&t.Limits)))
+			}
+			if t.Usage != nil {
+				writeTenantUsage(w, t.Usage)
 			}
 			return w.Flush()
 		})

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"strings"
+
+	"github.com/shoalmq/shoal/broker/topic"
 )
 
 // Crowded describes a shard's part of a limit for sessions or retained messages, which is reached or soon will be.
@@ -15,6 +17,8 @@ type Crowded struct {
 	Has, Room uint64
 	// User is its name. Anonymous clients have an Address instead. Both are empty if they are not known.
 	User, Address string `json:",omitempty"`
+	// Tenant takes their place if the payer is one.
+	Tenant string `json:",omitempty"`
 }
 
 // HasCulprit reports whether one user holds so much that it is worth naming.
@@ -53,6 +57,9 @@ func crowdedLimits(isReached bool) func(*Facts) []Problem {
 func (c *Crowded) problem(shard string) Problem {
 	p, who, selector := Problem{subject: c.Limit}, "One user or address", ""
 	switch {
+	case c.Tenant != "":
+		who, selector = fmt.Sprintf("Tenant %q", c.Tenant), " --prefix '"+topic.JoinTenant(c.Tenant, "")+"'"
+		p.hits(Party{"tenant", c.Tenant})
 	case c.HasCulprit() && c.User != "":
 		who, selector = fmt.Sprintf("User %q", c.User), " --user NAME"
 		p.hits(Party{"user", c.User})

@@ -112,6 +112,8 @@ func rateText(d *broker.Delay) string {
 	switch d.Rate.Scope {
 	case admission.PerUser:
 		return fmt.Sprintf("%s for all clients of user %q on a node", text, d.User)
+	case admission.PerTenant:
+		return text + " for all clients of its tenant"
 	case admission.PerListener:
 		return fmt.Sprintf("%s for all clients of listener %s", text, d.Listener)
 	}
@@ -123,6 +125,8 @@ func rateAction(d *broker.Delay, limits *admission.Config) string {
 	r := d.Rate
 	section := fmt.Sprintf("limits.client, or the limits of listener %s,", d.Listener)
 	switch {
+	case r.Scope == admission.PerTenant:
+		return fmt.Sprintf("Let the tenant's clients send less, or raise its %s.", r.Key)
 	case r.Scope == admission.PerListener:
 		return fmt.Sprintf("Let the clients send less, or raise %s in the limits of listener %s, and restart one node at a time.", r.Key, d.Listener)
 	case r.Group != "":

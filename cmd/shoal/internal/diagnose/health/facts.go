@@ -67,10 +67,11 @@ type NodeFacts struct {
 	// Stalled has its clean sessions that stand still.
 	Stalled Readers `json:",omitzero"`
 	// Denied has the clients whose publishes are denied, Held those that may read nothing of their queues.
-	Denied      Clients     `json:",omitzero"`
-	Held        Clients     `json:",omitzero"`
-	Groups      GroupFacts  `json:",omitzero"`
-	RateLimited RateLimited `json:",omitzero"`
+	Denied      Clients        `json:",omitzero"`
+	Held        Clients        `json:",omitzero"`
+	Groups      GroupFacts     `json:",omitzero"`
+	RateLimited RateLimited    `json:",omitzero"`
+	Tenants     LimitedTenants `json:",omitzero"`
 	// Unstored is no problem. The other nodes keep it, to tell what a crash of this one has lost.
 	Unstored losses.CrashState `json:",omitzero"`
 	// KeptOut has the known clients that it refuses, by cause. Their Messages are logins.

@@ -182,6 +182,12 @@ var situations = []struct {
 	{"limit_reached", Critical, "The address 10.0.0.7", func(_ *Facts, a *NodeFacts) {
 		a.Shards[0].Crowded = []Crowded{{Limit: "max-retained-bytes", Bound: 100, Used: 80, Has: 80, Address: "10.0.0.7"}}
 	}},
+	{"limit_reached", Critical, `Tenant "acme" holds`, func(_ *Facts, a *NodeFacts) {
+		a.Shards[0].Crowded = []Crowded{{Limit: "max-sessions", Bound: 100, Used: 80, Has: 80, Tenant: "acme"}}
+	}},
+	{"tenant_at_limit", Healthy, `Tenant "acme" has reached its max-connections`, func(_ *Facts, a *NodeFacts) {
+		a.Tenants = LimitedTenants{[]LimitedTenant{{"acme", []string{"max-connections"}}}, 1}
+	}},
 	{"connector_degraded", Warning, "one replica", func(_ *Facts, a *NodeFacts) {
 		a.Connectors = []Connector{{Name: "archive", Problems: []string{"one replica"}}}
 	}},

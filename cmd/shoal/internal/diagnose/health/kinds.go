@@ -177,6 +177,11 @@ var kinds = []struct {
 		see: []string{"reference/limits.md#persistent-sessions"},
 	},
 	{
+		name: "tenant_at_limit", severity: Notice, find: limitedTenants,
+		when: "A tenant has reached one of its totals. Its own clients wait or are refused, and nobody else's.",
+		see:  []string{"reference/tenants.md#totals-and-usage"},
+	},
+	{
 		name: "connector_stalled", severity: Warning, find: stalledConnectors,
 		when: "A connector is paused, or has made no progress for 10 s. If its full queue loses messages, it is critical, and they " +
 			"are reported here and not under `messages_lost`. A paused connector with an empty queue is a notice.",

@@ -78,7 +78,7 @@ type Problem struct {
 
 // Party is somebody whom a problem hits.
 type Party struct {
-	// client, user, address, topic, connector, history, node, listener, shard, or cluster with an empty name.
+	// client, user, tenant, address, topic, connector, history, node, listener, shard, or cluster with an empty name.
 	Kind string `json:"kind"`
 	Name string `json:"name"`
 }

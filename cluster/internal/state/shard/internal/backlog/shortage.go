@@ -46,9 +46,14 @@ func (st *Store) shortage(h Handle, entries int) shoalpb.Limit {
 	return ""
 }
 
+// KeepsUp reports whether a queue has only messages in flight, and not too many.
+func (h Handle) KeepsUp() bool {
+	return h.Unsent()+h.TailLen() <= h.lightLen() && h.Bytes() <= keepsUpBytes
+}
+
 // mayBeShort is false for a queue whose client keeps up, and for one whose own limit makes room for each new message.
 func (st *Store) mayBeShort(h Handle) bool {
-	if !st.keepsAll(h) || h.Unsent()+h.TailLen() <= h.lightLen() && h.Bytes() <= keepsUpBytes {
+	if !st.keepsAll(h) || h.KeepsUp() {
 		return false
 	}
 	return h.Blocks() || st.FitsOwnLimits(h, 1, h.Bytes()/h.Len())

@@ -92,7 +92,7 @@ func (st *Store) count(h Handle, delta int) {
 // SetPayer charges a queue to another user.
 func (st *Store) SetPayer(h Handle, to *quota.Payer) {
 	st.Touch(h.Queue, h.Row)
-	quota.Move(st.payerOf(h.Queue), to, quota.Counts{Queued: uint32(h.head.Len() - h.lightLen() + h.tail().inQuota()), Heavy: uint32(h.head.Heavy())})
+	quota.Move(st.payerOf(h.Queue), to.Charged(), quota.Counts{Queued: uint32(h.head.Len() - h.lightLen() + h.tail().inQuota()), Heavy: uint32(h.head.Heavy())})
 	h.payer = to.ID
 }
 

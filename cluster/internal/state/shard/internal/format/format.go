@@ -52,6 +52,7 @@ type Rules struct {
 	OwnersLeaveMemory    bool // a user whose queues never evict gets less of a limit for all queues that counts tails
 	BlockTakesInTransit  bool // a queue that blocks exceeds that limit for messages in transit, and rejects what it cannot take
 	RefusesWholeMessages bool // that queue rejects nothing: an overfull shard refuses a node's message for all its queues
+	Tenants              bool // a tenant is charged for the sessions of its users, and its statuses have a share of their own
 	Loans                bool // a queue may borrow beyond its own limits, and above them drops no more than a new message needs
 	BorrowedRoomStays    bool // after the loan, a queue that drops new messages takes one for each that leaves it
 	ExpiredMakeRoom      bool // a full queue loses all its expired entries, and one of QoS 1 may expire although it was sent
@@ -215,6 +216,7 @@ func RulesOf(format uint32) Rules {
 		BorrowedRoomStays:    format >= logformat.FormatShortages,
 		RetainedValuesStay:   format >= logformat.FormatShortages,
 		ReplacesAboveLimit:   format >= logformat.FormatShortages,
+		Tenants:              format >= logformat.FormatShortages,
 		RefusesWholeMessages: format >= logformat.FormatShortages,
 	}
 }

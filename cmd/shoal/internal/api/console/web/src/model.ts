@@ -318,6 +318,7 @@ export interface Api {
     TenantLimits: TenantLimits;
     TenantRemoval: TenantRemoval;
     TenantRemoved: TenantRemoved;
+    TenantUsage: TenantUsage;
     Tested: Tested;
     TopicCounts: TopicCounts;
     TopicList: TopicList;
@@ -1152,6 +1153,7 @@ export interface Tenant {
   removing?: boolean;
   limits: TenantLimits;
   managed_by?: string;
+  usage?: TenantUsage;
 }
 export interface TenantLimits {
   max_connections?: number;
@@ -1160,6 +1162,20 @@ export interface TenantLimits {
   max_sessions?: number;
   max_retained_messages?: number;
   max_backlog_bytes?: number;
+}
+export interface TenantUsage {
+  connections: number;
+  sessions: number;
+  retained_messages: number;
+  retained_bytes: number;
+  queued_messages: number;
+  queued_bytes: number;
+  received_messages: number;
+  received_bytes: number;
+  sent_messages: number;
+  sent_bytes: number;
+  at_limit?: string[];
+  missing?: string[];
 }
 export interface UserGroupPage {
   items: UserGroup[];

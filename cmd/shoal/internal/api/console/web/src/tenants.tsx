@@ -6,7 +6,7 @@ import { shown } from "./decode.ts";
 import { Check, FormDialog, Input, messageOf, type Values } from "./form.tsx";
 import { bytes, count, plural } from "./format.js";
 import { href, type Route, usePoll } from "./hooks.js";
-import type { Tenant, TenantContents, TenantLimits } from "./model.ts";
+import type { Tenant, TenantContents, TenantLimits, TenantUsage } from "./model.ts";
 import { FileBadge, FromFile } from "./origin.tsx";
 import { Badge, Confirm, More, Notice, Page, Scroll, Stale } from "./parts.jsx";
 import { may } from "./role.ts";
@@ -17,15 +17,16 @@ interface Limit {
   key: keyof TenantLimits;
   label: string;
   format: (n: number) => string;
+  used?: "connections" | "sessions" | "retained_messages" | "queued_bytes";
 }
 
 const limits: Limit[] = [
-  { key: "max_connections", label: "Connections", format: count },
+  { key: "max_connections", label: "Connections", format: count, used: "connections" },
   { key: "publish_rate", label: "Messages per second", format: String },
   { key: "publish_bytes_rate", label: "Bytes per second", format: bytes },
-  { key: "max_sessions", label: "Persistent sessions", format: count },
-  { key: "max_retained_messages", label: "Retained messages", format: count },
-  { key: "max_backlog_bytes", label: "Bytes in queues", format: bytes },
+  { key: "max_sessions", label: "Persistent sessions", format: count, used: "sessions" },
+  { key: "max_retained_messages", label: "Retained messages", format: count, used: "retained_messages" },
+  { key: "max_backlog_bytes", label: "Bytes in queues", format: bytes, used: "queued_bytes" },
 ];
 
 function limitText({ key, format }: Limit, t: Tenant): string {
@@ -33,11 +34,20 @@ function limitText({ key, format }: Limit, t: Tenant): string {
   return limit ? format(limit) : "no limit";
 }
 
+const usedText = ({ used, format }: Limit, t: Tenant): string => (used && t.usage ? format(t.usage[used]) : "");
+
 const stateOf = (t: Tenant): string => (t.removing ? "removing" : t.disabled ? "disabled" : "active");
 
 const State = ({ tenant }: { tenant: Tenant }): VNode => <Badge tone={stateOf(tenant) === "active" ? "good" : "warn"}>{stateOf(tenant)}</Badge>;
 
-const columns: Columns<Tenant> = { name: (t) => t.name, state: stateOf, mountpoint: (t) => t.mountpoint };
+const connections = (t: Tenant): number => t.usage?.connections ?? 0;
+const received = (t: Tenant): number => t.usage?.received_messages ?? 0;
+
+const columns: Columns<Tenant> = { name: (t) => t.name, state: stateOf, mountpoint: (t) => t.mountpoint, connections, received };
+
+const MissingUsage = ({ usage }: { usage?: TenantUsage }): VNode | null => (
+  usage?.missing ? <Notice>The usage may be out of date: there is no word from {usage.missing.join(", ")}.</Notice> : null
+);
 
 export function Tenants(): VNode {
   const table = useTable("tenants", {}, columns);
@@ -46,18 +56,22 @@ export function Tenants(): VNode {
     <Page title="Tenants" intro="A tenant's clients see a broker of their own. You see their topics below its mountpoint."
       actions={<><button onClick={table.reload}>Refresh</button>{may("admin") && <button class="primary" onClick={() => setAdding(true)}>Add tenant…</button>}</>}>
       <Count table={table} one="tenant" />
+      <MissingUsage usage={table.items[0]?.usage} />
       {table.items.length > 0 && <Scroll label="Tenants">
         <table>
           <thead>
             <tr>
               <Th table={table} by="name">Name</Th><Th table={table} by="state">State</Th><Th table={table} by="mountpoint" class="optional">Mountpoint</Th>
+              <Th table={table} by="connections" class="number">Connections</Th><Th table={table} by="received" class="number optional">Messages received</Th>
             </tr>
           </thead>
           <tbody>{table.items.map((t) => (
             <tr key={t.name}>
               <th scope="row"><a class="id" href={href("tenants", t.name)}>{shown(t.name)}</a>{t.description && <div class="muted description">{shown(t.description, 80)}</div>}</th>
-              <td><State tenant={t} /><FileBadge of={t} /></td>
+              <td><State tenant={t} />{t.usage?.at_limit && <> <Badge tone="warn">at a limit</Badge></>}<FileBadge of={t} /></td>
               <td class="optional id">{shown(t.mountpoint, 256)}</td>
+              <td class="number">{count(connections(t))}</td>
+              <td class="number optional">{count(received(t))}</td>
             </tr>
           ))}</tbody>
         </table>
@@ -122,6 +136,7 @@ export function TenantPage({ route: { item: name = "" } }: { route: Route }): VN
           <dt>Created</dt><dd>{date(tenant.created)}</dd>
         </dl>
         <Totals tenant={tenant} />
+        {tenant.usage && <Messages usage={tenant.usage} />}
       </>}
       {asked && <Dialog {...asked} close={() => { setAsked(undefined); reload(); }} />}
     </Page>
@@ -131,14 +146,31 @@ export function TenantPage({ route: { item: name = "" } }: { route: Route }): VN
 const Totals = ({ tenant }: { tenant: Tenant }): VNode => (
   <section>
     <h2>Totals in the whole cluster</h2>
+    <MissingUsage usage={tenant.usage} />
+    {tenant.usage?.at_limit && <Notice>It has reached its {tenant.usage.at_limit.join(" and ")}, so its clients wait or are refused.</Notice>}
     <Scroll label="Totals">
       <table>
-        <thead><tr><th scope="col">Total</th><th scope="col" class="number">Limit</th></tr></thead>
-        <tbody>{limits.map((l) => <tr key={l.key}><th scope="row">{l.label}</th><td class="number">{limitText(l, tenant)}</td></tr>)}</tbody>
+        <thead><tr><th scope="col">Total</th><th scope="col" class="number">Used</th><th scope="col" class="number">Limit</th></tr></thead>
+        <tbody>{limits.map((l) => <tr key={l.key}><th scope="row">{l.label}</th><td class="number">{usedText(l, tenant)}</td><td class="number">{limitText(l, tenant)}</td></tr>)}</tbody>
       </table>
     </Scroll>
   </section>
 );
+
+function Messages({ usage: u }: { usage: TenantUsage }): VNode {
+  const amount = (messages: number, size: number): string => `${plural(messages, "message")}, ${bytes(size)}`;
+  return (
+    <section>
+      <h2>Messages</h2>
+      <dl class="facts">
+        <dt>Received</dt><dd>{amount(u.received_messages, u.received_bytes)}</dd>
+        <dt>Sent</dt><dd>{amount(u.sent_messages, u.sent_bytes)}</dd>
+        <dt>Queued</dt><dd>{amount(u.queued_messages, u.queued_bytes)}</dd>
+        <dt>Retained</dt><dd>{amount(u.retained_messages, u.retained_bytes)}</dd>
+      </dl>
+    </section>
+  );
+}
 
 function Dialog({ question, tenant, close }: { question: Question; tenant: Tenant; close: () => void }): VNode {
   const change = async (fields: object): Promise<undefined> => void await post("tenant/change", { name: tenant.name, ...fields });
