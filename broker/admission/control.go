@@ -150,8 +150,8 @@ func (a *Control) AdmitClient(l *Listener, client string, who *access.Identity, 
 		l.leave(client)
 		return nil, a.Refuse(LimitUserConnections, packet.TypeConnect)
 	}
-	if ns := access.NamespaceOf(who); ns != nil && a.tenants != nil {
-		b = b.inTenant(a.tenants.Account(ns), client)
+	if access.NamespaceOf(who) != nil && a.tenants != nil {
+		b = b.inTenant(a.tenants.Account(who), client)
 	}
 	return b, nil
 }

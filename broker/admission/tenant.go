@@ -5,12 +5,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/shoalmq/shoal/broker/topic"
+	"github.com/shoalmq/shoal/broker/access"
 )
 
-// Tenants finds the Tenant of a client. It is safe for concurrent use, and does not block.
+// Tenants finds the Tenant of a client that has a Namespace. It is safe for concurrent use, and does not block.
 type Tenants interface {
-	Account(*topic.Namespace) *Tenant
+	Account(*access.Identity) *Tenant
 }
 
 // Tenant counts what a tenant's clients do on this node, and enforces its totals for connections and rates. Its holder

@@ -14,5 +14,6 @@ var tenantMetricsEndpoint = endpoint{method: http.MethodGet, path: "/api/v1/metr
 func (s *Server) TenantRegistry() *prometheus.Registry { return s.ofTenants }
 
 func (s *Server) sendTenantMetrics(w http.ResponseWriter, r *request) {
+	r.logRead(nil)
 	promhttp.HandlerFor(s.ofTenants, promhttp.HandlerOpts{}).ServeHTTP(w, r.Request)
 }

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/admission"
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster"
@@ -100,7 +101,9 @@ func Open(node string, c Cluster, dataDir string, log *slog.Logger) *Meter {
 }
 
 // Account is admission.Tenants.
-func (m *Meter) Account(ns *topic.Namespace) *admission.Tenant { return &m.account(ns).Tenant }
+func (m *Meter) Account(who *access.Identity) *admission.Tenant {
+	return &m.account(who.Namespace).Tenant
+}
 
 func (m *Meter) account(ns *topic.Namespace) *account {
 	k := keyOf(ns.Tenant, ns.CreatedUs)
