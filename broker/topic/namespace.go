@@ -22,6 +22,8 @@ const (
 	TenantPrefix = TenantLevel + separator
 	// TenantLevel is the first level of these topics.
 	TenantLevel = "$tenant"
+	// shareSeparator follows the tenant's name in a Share Name.
+	shareSeparator = ":"
 
 	// MaxTenantBytes bounds the name of a tenant.
 	MaxTenantBytes = 64
@@ -145,7 +147,7 @@ func (n *Namespace) MountFilter(own string) string {
 	case err != nil:
 		return own
 	case shared:
-		return sharePrefix + n.Tenant + ":" + share + separator + n.Mount(filter)
+		return sharePrefix + n.Tenant + shareSeparator + share + separator + n.Mount(filter)
 	}
 	return n.Mount(own)
 }
@@ -156,12 +158,20 @@ func (n *Namespace) UnmountFilter(filter string) (own string, ok bool) {
 	if n == nil || !shared {
 		return n.Unmount(filter)
 	}
-	rest, isOwnShare := strings.CutPrefix(rest, n.Tenant+":")
+	rest, isOwnShare := strings.CutPrefix(rest, n.Tenant+shareSeparator)
 	share, filter, _ := strings.Cut(rest, separator)
 	if own, ok = n.Unmount(filter); !ok || !isOwnShare {
 		return "", false
 	}
 	return sharePrefix + share + separator + own, true
+}
+
+// TenantOfShare returns the tenant whose Share Name this is if that tenant exists, and "" for a name that no tenant can have.
+func TenantOfShare(name string) string {
+	if tenant, _, ok := strings.Cut(name, shareSeparator); ok {
+		return tenant
+	}
+	return ""
 }
 
 // Filters returns two Topic Filters that together match all topics of a tenant, and none of another. n is not nil.

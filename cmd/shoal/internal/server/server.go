@@ -190,7 +190,7 @@ func (s *Server) open() (err error) {
 	s.peers.Health = s.health
 	s.api.Registry().MustRegister(s.agreement, s.health, s.histories, s.lastBackup.Metric(), s.usage.Sums())
 	s.api.TenantRegistry().MustRegister(s.usage.Each())
-	s.api.Registry().MustRegister(&shareCollector{sources: []func(addShared){s.node.Reporter.CountShares, s.broker.CountShares}})
+	s.api.Registry().MustRegister(&shareCollector{sources: []func(addShared){s.node.Reporter.CountShares, s.broker.CountShares}, isSecret: s.isSecretShare})
 	s.peers.Tap = topics.NewTap(s.config.NodeID, b.Events, topicMemory(memory))
 	s.topics = topics.NewTree(peerquery.Taps{Node: s.peers}, topicMemory(memory))
 	s.peers.Readings = readings.NewIndexes(s.node, s.config.NodeID, 4*topicMemory(memory))

@@ -10,6 +10,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
 )
 
@@ -51,10 +52,17 @@ func (b shareBacklog) plus(other shareBacklog) shareBacklog {
 // shareCollector exports what its sources count. mu guards the fields below it.
 type shareCollector struct {
 	sources []func(addShared)
+	// isSecret reports whether a Share Name must count as one of the others.
+	isSecret func(name string) bool
 
 	mu        sync.Mutex
 	countedAt time.Time
 	byName    map[string]shareBacklog
+}
+
+// isSecretShare is shareCollector.isSecret. Tenants reach the HTTP port for their console, so an open /metrics names nothing of theirs.
+func (s *Server) isSecretShare(name string) bool {
+	return !s.config.HTTPProtectMetrics && s.node.Users().Tenant(topic.TenantOfShare(name)) != nil
 }
 
 // Describe implements prometheus.Collector.
@@ -85,7 +93,9 @@ func (c *shareCollector) count() map[string]shareBacklog {
 	for _, source := range c.sources {
 		source(func(share string, messages int, age time.Duration, isAvailable bool) {
 			name, _, _ := strings.Cut(strings.TrimPrefix(share, "$share/"), "/")
-			name = cmp.Or(health.Clip(name), otherShares)
+			if name = health.Clip(name); name == "" || c.isSecret(name) {
+				name = otherShares
+			}
 			b := shareBacklog{messages: messages, oldest: age}
 			if isAvailable {
 				b.available, b.oldestAvailable = messages, age

@@ -199,3 +199,22 @@ func TestTenantReplaysOnlyItsOwnPast(t *testing.T) {
 		}
 	})
 }
+
+// TestOpenMetricsNameNoTenant: tenants can read them.
+func TestOpenMetricsNameNoTenant(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		c := servertest.NewCluster(t, servertest.Options{Founders: 1, Config: "listeners: [{name: customers, addr: ':1884', tenant: acme}]"}).Start()
+		c.AddTenants("acme")
+		worker := connectAt(c.Process(0), acmePort, persistent("worker")...)
+		worker.Subscribe("$share/billing/jobs", 1)
+		worker.Publish("jobs", "", 1)
+		connectAt(c.Process(0), servertest.MQTTPort).Subscribe("$share/ours:1/jobs", 1)
+		queued, _ := shareBacklogs(c)
+		if _, has := queued["ours:1"]; !has {
+			t.Errorf("the operator's Share Name is missing in %v", queued)
+		}
+		if _, text := c.Process(0).Get("/metrics"); strings.Contains(text, "acme") || strings.Contains(text, "billing") {
+			t.Errorf("the metrics name the tenant; the Share Names are %v", queued)
+		}
+	})
+}
