@@ -345,7 +345,16 @@ func TestCommandsInATenant(t *testing.T) {
 		token := "--http-token-file=" + tempFile(t, adminToken)
 		n.operator.ask(200, "POST", "/api/v1/publish?tenant=acme", `{"topic": "note", "payload": "from the API", "retain": true}`, nil)
 		n.operator.ask(400, "DELETE", "/api/v1/sessions?client=app&tenant=", "", nil)
+		for client, filter := range map[string]string{"reader": "$history/all/latest/ovens/#", "astray": "$history/beta-log/latest/#"} {
+			c := n.connect(0, "mine-user", client, mqtttest.Expiry(3600))
+			c.Subscribe(filter, 1)
+			c.Disconnect()
+		}
 		for _, step := range [][2]string{
+			{"explain --client reader --topic ovens/1 --tenant acme", `"reader" reads "ovens/1" from history all`},
+			{"explain --client $tenant/acme/reader --topic acme/ovens/1", "begin as its subscription does"},
+			{"explain --client astray --topic ovens/1 --tenant acme", `no history "beta-log"`},
+			{"explain --client $tenant/acme/astray --topic acme/ovens/1", `no history "beta-log"`},
 			{"retained show acme/note", "from the API"},
 			{"client list --tenant acme", "mine-user"},
 			{"client show plc --tenant acme", "secret/mine"},
@@ -359,7 +368,7 @@ func TestCommandsInATenant(t *testing.T) {
 			{"explain --client $tenant/acme/app --topic acme/secret/x", `may not receive "acme/secret/x"`},
 			{"explain --client $tenant/acme/app --topic acme/ovens/1", `may receive "acme/ovens/1"`},
 			{"rule check mine-user subscribe ovens/1 --tenant acme", "llowed"},
-			{"rule check mine-user subscribe $history/beta-log/first/#", "llowed by"},
+			{"rule check mine-user subscribe $history/beta-log/latest/#", "llowed by"},
 			{"trace --client plc --for 1s --tenant acme", ""},
 			{"session limit app --max-queued-messages 77 --tenant acme", "1 "},
 			{"session show $tenant/acme/app", "77"},
