@@ -46,7 +46,7 @@ func TestPauseFollowsNewRate(t *testing.T) {
 	const first = 1.0 / 64 // the first message leaves a debt for 63 s
 	for way, set := range ways {
 		for scope, limits := range scopes {
-			for rate, want := range map[float64]time.Duration{0: 0, 8 * first: 5 * time.Second, first: 40 * time.Second, first / 2: 40 * time.Second} {
+			for rate, want := range map[float64]time.Duration{0: 0, 8 * first: 4125 * time.Millisecond, first: 40 * time.Second, first / 2: 40 * time.Second} {
 				store := new(limitsStore)
 				inFakeTime(t, func(t *testing.T, n *node) {
 					set(n, store, limits(first))
@@ -74,4 +74,24 @@ func TestPauseFollowsNewRate(t *testing.T) {
 			}
 		}
 	}
+}
+
+// TestRaisedRateDisconnectsNobody: a debt under the former rate is no excess of a much higher one.
+func TestRaisedRateDisconnectsNobody(t *testing.T) {
+	inFakeTime(t, func(t *testing.T, n *node) {
+		n.broker.SetLimits(admission.Config{Client: admission.Limits{PublishRate: 1}})
+		c := n.connect(packet.V5, "c")
+		var burst []packet.Packet
+		for id := range uint16(6) {
+			burst = append(burst, &packet.Publish{Topic: []byte("a"), QoS: packet.QoS1, PacketID: id + 1})
+		}
+		go c.Write(burst...)
+		time.Sleep(time.Millisecond)
+		n.broker.SetLimits(admission.Config{Client: admission.Limits{PublishRate: 5000, Disconnect: true}})
+		for range 6 {
+			if p, isAck := c.Next().(*packet.Ack); !isAck || p.Code.Failed() {
+				t.Fatal("a message is not acknowledged")
+			}
+		}
+	})
 }

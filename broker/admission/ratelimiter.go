@@ -30,7 +30,8 @@ func newRateLimiter(packets, bytes float64) *rateLimiter {
 }
 
 // withRates returns m, which may be nil, if it has these rates. Otherwise it returns a limiter that has them and the debts of m.
-// A higher rate pays a debt sooner. A lower one takes no longer, because the debt was made under the former rate.
+// A higher rate pays a debt at once, as far as its bucket is larger, and the rest sooner. A lower one takes no longer, because the
+// debt was made under the former rate.
 func (m *rateLimiter) withRates(packets, bytes float64) *rateLimiter {
 	next := newRateLimiter(packets, bytes)
 	if m == nil || next == nil {
@@ -47,7 +48,7 @@ func (m *rateLimiter) withRates(packets, bytes float64) *rateLimiter {
 
 func inheritDebt(b *tokenbucket.Bucket, former tokenbucket.Bucket) {
 	if former.Tokens < 0 {
-		b.Tokens = former.Tokens * min(b.Rate/former.Rate, 1)
+		b.Tokens = former.Tokens * min(b.Rate/former.Rate, 1) + max(b.Rate-former.Rate, 0)
 	}
 }
 

@@ -134,8 +134,12 @@ func TestRateAfterReload(t *testing.T) {
 			t.Errorf("the eleventh waits %s", got)
 		}
 		reload(config(100, 2))
-		if got := enter("3").Publish(1); got != 20*time.Millisecond { // the debt of the eleventh stays
-			t.Errorf("with a new rate the first waits %s", got)
+		three := enter("3")
+		for range 89 { // the eleven of this second still count
+			three.Publish(1)
+		}
+		if got := three.Publish(1); got != 10*time.Millisecond {
+			t.Errorf("with a new rate the 101st waits %s", got)
 		}
 	})
 }
