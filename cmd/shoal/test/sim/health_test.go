@@ -176,7 +176,7 @@ var passingProblems = strings.Fields(`
 	no_majority shard_without_leader node_lost node_not_ready restore_pending host_at_risk zone_at_risk
 	node_copied node_diverged node_drained link_cut leader_slow node_throttled nodes_disagree clock_wrong start_would_fail
 	messages_lost messages_missing messages_dropped publishes_denied publishes_refused rate_limited client_id_conflict connections_closed
-	control_characters
+	control_characters tenant_missing
 	limit_reached limit_filling tenant_at_limit connector_stalled connector_rejects connector_degraded connector_alarm
 	queue_held queue_stalled queue_full queue_filling queue_unread queue_inherited publishers_stopped group_waiting group_circling
 	history_shortened history_filling history_differs history_damaged
