@@ -31,7 +31,7 @@ func queueAction(who Party, limit string) string {
 	case who.Kind == "connector":
 		return fmt.Sprintf("Find out why the connector falls behind (`shoal connector show %s`), or raise its %s.", who.Name, limit)
 	}
-	return "Let the client connect and read, delete its session (`shoal session delete`), or raise " + limit + ". An offline session gets a new limit from `shoal apply` if the cluster stores its limits, and otherwise from `shoal session limit`."
+	return "Let the client connect and read, delete its session (`shoal session delete`), or raise " + limit + ". An offline session gets a new limit from `shoal session limit`. If that has not been used for it, `shoal apply` can change its stored limits too."
 }
 
 // lowLimitAction is for a session that has kept the limit of its last connect.
