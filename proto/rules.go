@@ -18,7 +18,7 @@ func HashReceiveRules(rules []*ReceiveRule) uint64 {
 type ReceiveRights struct {
 	// Rules is nil if they allow everything.
 	Rules []*ReceiveRule
-	// DeniesSome: a subscription that is not shared matches a topic that they deny.
+	// DeniesSome: a subscription matches a topic that they deny.
 	DeniesSome bool
 	// AllowsSome: a subscription with QoS 1 or 2 matches a topic that they allow.
 	AllowsSome bool

@@ -1,9 +1,11 @@
 package directory
 
 import (
+	"slices"
 	"sync/atomic"
 
 	"github.com/shoalmq/shoal/broker/topic"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // ShareTargets is a Shared Subscription that matches a Topic Name, and the shards and
@@ -23,6 +25,9 @@ type ShareCandidate struct {
 	Source
 	// QoS is the highest one that a member was granted.
 	QoS uint8
+	// IsBarred: the access rules deny the Shared Subscription to all members of a shard that could take a message. If they deny it
+	// only to some, these count in Members alone.
+	IsBarred bool
 	// Members is the number of members. Attached is how many members of a shard are
 	// connected; members of a process always are, so it is not used there.
 	Members, Attached uint32
@@ -33,6 +38,19 @@ type ShareCandidate struct {
 	Seats topic.Seats
 	// AtMostOnce is how many connected members have QoS 0. They are never behind.
 	AtMostOnce uint32
+}
+
+// CandidateOf returns the candidate for the route of a shard. If the shard is barred, the route has added Attached+1 to Behind.
+func CandidateOf(source Source, r *shoalpb.RouteChange) ShareCandidate {
+	return memberCount{uint8(r.Qos), r.Members, r.Attached, r.Behind, topic.Seats(r.Seats), r.AtMostOnce}.candidate(source)
+}
+
+func (n memberCount) candidate(source Source) ShareCandidate {
+	c := ShareCandidate{Source: source, QoS: n.qos, Members: n.members, Attached: n.attached, Behind: n.behind, Seats: n.seats, AtMostOnce: n.atMostOnce}
+	if c.IsBarred = c.Node == "" && c.Behind > c.Attached; c.IsBarred {
+		c.Behind -= c.Attached + 1
+	}
+	return c
 }
 
 // Connected returns the number of connected members.
@@ -80,11 +98,26 @@ func (s *ShareTargets) precedence(qos uint8) (of int, ok bool) {
 	return 0, false
 }
 
+// Preferred returns s without the barred candidates, unless no other can take a message of a QoS. Each pick begins with it.
+func (s *ShareTargets) Preferred(qos uint8) *ShareTargets {
+	isBarred := func(c ShareCandidate) bool { return c.IsBarred }
+	if !slices.ContainsFunc(s.Candidates, isBarred) {
+		return s
+	}
+	others := *s
+	others.Candidates = slices.DeleteFunc(slices.Clone(s.Candidates), isBarred)
+	if _, ok := others.precedence(qos); !ok {
+		return s
+	}
+	return &others
+}
+
 // Pick chooses the candidate for a message that is published with a QoS. The same number
 // gives the same candidate as long as the members stay the same. The result is nil if
 // nobody can take the message. Each member of the best precedence has the same chance.
 // member, below Members, is the index of the chosen one among the candidate's members.
 func (s *ShareTargets) Pick(qos uint8, number uint64) (c *ShareCandidate, member uint64) {
+	s = s.Preferred(qos)
 	of, ok := s.precedence(qos)
 	if !ok {
 		return nil, 0
@@ -95,6 +128,7 @@ func (s *ShareTargets) Pick(qos uint8, number uint64) (c *ShareCandidate, member
 // PickNext chooses like Pick, but in turns: of as many messages as there are members, each
 // member gets one.
 func (s *ShareTargets) PickNext(qos uint8) (c *ShareCandidate, member uint64) {
+	s = s.Preferred(qos)
 	of, ok := s.precedence(qos)
 	if !ok {
 		return nil, 0
@@ -105,6 +139,7 @@ func (s *ShareTargets) PickNext(qos uint8) (c *ShareCandidate, member uint64) {
 // PickKeyed chooses the candidate of the member with the highest topic.Affinity to hash, nil if nobody can take the
 // message. Connected members come first, whether they are behind or not.
 func (s *ShareTargets) PickKeyed(qos uint8, hash uint64) *ShareCandidate {
+	s = s.Preferred(qos)
 	c := s.highestAffinity(hash, (*ShareCandidate).Connected)
 	if c == nil && qos > 0 {
 		c = s.highestAffinity(hash, (*ShareCandidate).Storing)

@@ -147,7 +147,7 @@ func (sh *share) remove(source Source) {
 func (r *routes) candidates(sh *share) (candidates []ShareCandidate) {
 	for _, t := range sh.targets {
 		if source, isAway := r.presentSource(t.Source); isAlive(r.sources.alive, t.target) && !isAway {
-			candidates = append(candidates, ShareCandidate{source, t.qos, t.members, t.attached, t.behind, t.seats, t.atMostOnce})
+			candidates = append(candidates, t.candidate(source))
 		}
 	}
 	return candidates

@@ -155,6 +155,7 @@ const FormatLoans = 18
 //   - A session with more subscriptions than its limit may replace them.
 //   - Users, groups, histories and connectors say which apply manages them.
 //   - Leaders give each change of the access rules to the queues, and a member's refusal counts only under the same rules.
+//   - A member that may read nothing of its Shared Subscription comes last, and routes say so.
 //   - A connector may change the reserve of its queue while it runs.
 //   - The directory keeps tenants, and a user or a Will may belong to one.
 //   - A tenant is charged for what its users have, and a shard keeps the quotas that its totals leave.

@@ -106,6 +106,7 @@ func (l *Lead) start() {
 	for _, run := range []func(context.Context){
 		l.runFences, l.outboxes.runOutbox, l.runClock, l.dispatcher.runDispatch, l.reliever.runRelieve,
 		l.ownership.runEndFormerOwners, l.replayer.runReplays, l.announcer.runAnnounce, l.runBlocking, l.runLimits, l.runPurges,
+		l.rules.runFollow,
 		l.runBudget, l.runRoom, l.runPins, l.refiller.runRefills, l.runForecast, l.runLossLog, l.runHistoryLossLog, l.runMissingLog, l.readers.run,
 		l.runControlTopics,
 	} {

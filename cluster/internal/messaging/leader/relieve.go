@@ -139,7 +139,7 @@ func (rl *reliever) relieve(ctx context.Context) (some bool) {
 	busy, seen, now := false, 0, rl.shard.replica.Clock().Now()
 	rl.shard.replica.Read(func(m *Machine) {
 		for b := range m.MemberBacklogs {
-			if !b.Attached || rl.lags[b.Client].isOverdue || b.Left {
+			if !b.Attached || rl.lags[b.Client].isOverdue || b.Left || b.Barred {
 				backlogs = append(backlogs, b)
 			}
 			if seen++; seen == relieveScan {
@@ -254,6 +254,10 @@ func (r *relieveRound) choose(backlogs []shard.MemberBacklog, all bool) {
 
 // mayMove reports whether other members can take a backlog now.
 func (r *relieveRound) mayMove(b shard.MemberBacklog, g *takers) bool {
+	if b.Barred { // any other queue is a better place
+		r.isHanding = r.isHanding || g.isHanding
+		return slices.ContainsFunc(g.Candidates, func(c directory.ShareCandidate) bool { return !c.IsBarred && c.Ready()+c.Storing() > 0 })
+	}
 	if b.Mixed && g.members > 0 && !slices.ContainsFunc(g.Candidates, isConnected) { // they must not hold up the others
 		return true
 	}

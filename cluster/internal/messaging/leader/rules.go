@@ -33,6 +33,20 @@ func (l *Leads) FollowRules(ctx context.Context, group uint32) {
 	}
 }
 
+// runFollow gives barred members their rights back at once. Their shard may get no batch, because its routes keep messages away.
+func (r *rulesFollower) runFollow(ctx context.Context) {
+	for ctx.Err() == nil {
+		changed, hasBarred := r.shard.view.UsersChanged.Next(), false
+		if r.shard.replica.Read(func(m *Machine) { hasBarred = m.HasBarred() }); hasBarred {
+			r.follow(ctx, false)
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+	}
+}
+
 // follow updates the shard if the rules have changed. With searchesAll, it also finds the queues whose clients have come with
 // other rights, or during a change.
 func (r *rulesFollower) follow(ctx context.Context, searchesAll bool) {

@@ -3,7 +3,6 @@ package leader
 import (
 	"slices"
 
-	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/directory"
 )
 
@@ -28,9 +27,7 @@ func (s *ledShard) takersOf(share string) *takers {
 	t := &takers{room: map[directory.Source]int{}}
 	s.replica.Read(func(m *Machine) {
 		if r := m.ShareRoute(share); r != nil {
-			all.Candidates = append(all.Candidates, directory.ShareCandidate{
-				Source: own, QoS: uint8(r.Qos), Members: r.Members, Attached: r.Attached, Behind: r.Behind, Seats: topic.Seats(r.Seats), AtMostOnce: r.AtMostOnce,
-			})
+			all.Candidates = append(all.Candidates, directory.CandidateOf(own, r))
 		}
 		t.ShareTargets = all.Takers()
 		for _, c := range t.Candidates {

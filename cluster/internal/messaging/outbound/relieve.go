@@ -41,7 +41,7 @@ func (p *Streams) MemberCrowded() { p.relieveNow.Set() }
 func (p *Streams) HasRoomElsewhere(share string) bool {
 	n := p.N
 	return n.localShares() != nil && slices.ContainsFunc(n.View.Members(share).Candidates, func(c directory.ShareCandidate) bool {
-		return c.Node != n.Peers.Node() && c.Ready()+c.Storing() > 0
+		return c.Node != n.Peers.Node() && !c.IsBarred && c.Ready()+c.Storing() > 0
 	})
 }
 

@@ -126,7 +126,7 @@ func (v *View) KeyOf(m *shoalpb.Message) uint64 {
 // pickLocal takes turns among the clients of this node, or among all members if none of these is ready.
 func (v *View) pickLocal(s *directory.ShareTargets, qos uint8) (c *directory.ShareCandidate, member uint64) {
 	near := directory.ShareTargets{Turns: s.Turns}
-	for _, c := range s.Candidates {
+	for _, c := range s.Preferred(qos).Candidates {
 		if here := min(v.localMembers(&c), c.Ready()); here > 0 {
 			c.Members, c.Attached, c.Behind = here, here, 0
 			near.Candidates = append(near.Candidates, c)
@@ -167,8 +167,7 @@ func (v *View) localMembers(c *directory.ShareCandidate) (count uint32) {
 // only while no member is behind, because keyed messages cannot avoid a member that is behind.
 func (v *View) MayRelieve(s directory.ShareTargets, connected bool) bool {
 	ready, behind := false, false
-	for i := range s.Candidates {
-		c := &s.Candidates[i]
+	for _, c := range s.Preferred(1).Candidates {
 		ready, behind = ready || c.Ready() > 0, behind || c.Behind > 0
 	}
 	return ready && !(v.IsKeyed() && (connected || behind))
@@ -247,6 +246,9 @@ func (v *View) Picked(t *directory.Targets, m *shoalpb.Message) *directory.Targe
 		p.Keyed, p.Loose = v.IsKeyed(), hint != 0 && !v.IsKeyed()
 		if v.strategy == "local" && c.Node == "" {
 			p.Near = topic.Key(v.node)
+		}
+		if c.IsBarred && min(uint8(m.Qos), c.QoS) > 0 {
+			sharemove.MarkLastResort(p)
 		}
 		addPick(t, c, p)
 	}

@@ -3,6 +3,8 @@ package shard
 import (
 	"slices"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/internal/state/loss"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/body"
@@ -152,9 +154,18 @@ func (m *machine) deliverPick(b **body.Body, message *shoalpb.Message, p *shoalp
 		return false
 	}
 	qos, retain, size := messageInfo(*b, message)
+	isLastResort := m.rules.BarsMembers && !p.Only && sharemove.IsLastResort(p)
+	if isLastResort {
+		p = proto.CloneOf(p)
+		p.Passed = nil
+	}
 	sub := m.takeTurn(p, qos, size)
 	if sub == nil {
 		m.handleNoMember(b, message, p, qos)
+		return false
+	}
+	if sub.isBarred && !p.Only && !isLastResort && min(qos, sub.options.qos()) > 0 {
+		m.passFromBarred(b, message, sub)
 		return false
 	}
 	if p.Stored && !m.memberTakesMoved(sub.session, size) {

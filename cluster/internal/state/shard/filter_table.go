@@ -16,6 +16,9 @@ type filterTable struct {
 	// changedShares are the Shared Subscriptions whose connected members have changed in this
 	// entry. One entry may change many members, so their routes are sent once, at its end.
 	changedShares []*share
+	// barred has the sessions that are barred from a Shared Subscription. changedBars is changedShares for that.
+	barred      map[*session]struct{}
+	changedBars []*share
 	// sweeping is set while a fence is swept. Detached members then stay in share.attached until
 	// endSweep.
 	sweeping bool
@@ -95,6 +98,9 @@ func (t *filterTable) removeMember(sub *subscription) {
 	sh := t.shares[sub.filter.name]
 	if sh == nil {
 		return
+	}
+	if sub.isBarred {
+		sh.barred--
 	}
 	if sh.takers != nil {
 		sh.takers.Forget(sub.session.client)

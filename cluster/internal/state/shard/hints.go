@@ -74,6 +74,7 @@ func (m *machine) updateHintsOf(x backlog.Touched) {
 		m.queues.Pack(&s.queue)
 		s.dropEmptyExtra()
 	}
+	m.updateBarred(s) // no hint: it follows from the session alone
 	m.updateReplayReady(s)
 	m.updateBlocking(s)
 	m.updateStopping(s)

@@ -297,6 +297,7 @@ func (m *machine) Apply(index uint64, e *shoalpb.Entry, eff *Effects) ([]Result,
 	m.recordLosses()
 	m.updateHints()
 	m.sendChangedShares()
+	m.sendChangedBars()
 	m.eff, m.current, m.sweepLeft = nil, batchPosition{}, 0
 	return results, nil
 }

@@ -133,7 +133,7 @@ func (m *machine) BlockingClients() (clients []string) {
 // of its oldest message and of its tail.
 func (m *machine) fillingFilters(s *session) (names []string) {
 	for _, sub := range s.subs {
-		if sub.options.qos() > 0 {
+		if sub.options.qos() > 0 && !m.yields(sub) {
 			names = append(names, sub.filter.name)
 		}
 	}

@@ -247,6 +247,7 @@ func (m *machine) finishFilterRestore() (err error) {
 			err = fmt.Errorf("filter %q has no subscribers: %w", f.name, statefile.ErrCorrupt)
 		}
 		if sh := m.filters.shares[f.name]; sh != nil {
+			sh.findEntitled()
 			sh.sent = sh.count()
 		}
 		m.chargeFilter(f, false, nil)

@@ -21,6 +21,10 @@ type share struct {
 	// storing are the members whose sessions store messages while they are away: those with QoS 1 or 2.
 	// They are also ascending by client.
 	storing []*subscription
+	// barred counts the barred members. entitled has the lists of the others. It is nil unless both kinds are there, and one
+	// of the others can take a message.
+	barred   int
+	entitled *share
 	// turn is the index at which the choice of the next member begins.
 	turn uint64
 	// behind is how many connected members have no room for more, as the leader has said last.
@@ -44,8 +48,13 @@ type memberCount struct {
 }
 
 func (sh *share) count() memberCount {
-	attached := len(sh.attached) - sh.detached
-	return memberCount{sh.qos(), len(sh.subs), attached, min(sh.behind, uint32(attached)), sh.atMostOnce(attached), sh.seats(attached)}
+	of := sh.preferred()
+	attached := len(of.attached) - of.detached
+	behind := min(sh.behind, uint32(attached))
+	if sh.barred > 0 && sh.entitled == nil { // see directory.CandidateOf
+		behind += uint32(attached) + 1
+	}
+	return memberCount{of.qos(), len(sh.subs), attached, behind, of.atMostOnce(attached), of.seats(attached)}
 }
 
 // atMostOnce counts the connected members with QoS 0.
@@ -111,6 +120,7 @@ func (m *machine) sendChangedShares() {
 // sendShareRoute sends the present member counts to the directory if they have changed. It removes a
 // Shared Subscription without members.
 func (m *machine) sendShareRoute(sh *share) {
+	sh.findEntitled()
 	now := sh.count()
 	if !m.rules.Seats { // routes have no seats, so new seats are no reason to send one
 		sh.sent.seats = now.seats

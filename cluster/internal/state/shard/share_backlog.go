@@ -52,6 +52,8 @@ type MemberBacklog struct {
 	Waiting, Queued int
 	// Left: the session is no member any more.
 	Left bool
+	// Barred: its access rules deny all of these messages.
+	Barred bool
 	// Leftover: it only keeps the messages of a member that left at the time Since. Mixed says that
 	// those of other Shared Subscriptions wait behind these.
 	Leftover, Mixed bool
@@ -78,7 +80,9 @@ func (m *machine) backlogsOf(s *session, shares backlogShares, yield func(Member
 	}
 	stops := func(share string, refused bool) bool {
 		_, isMember := s.subs.find(share)
-		return !yield(MemberBacklog{Client: s.client, Share: share, Attached: s.attached(), Refused: refused, Waiting: s.queue.Unsent(), Left: !isMember})
+		return !yield(MemberBacklog{
+			Client: s.client, Share: share, Attached: s.attached(), Refused: refused, Waiting: s.queue.Unsent(), Left: !isMember, Barred: s.isBarredFrom(share),
+		})
 	}
 	for share, fresh := range shares {
 		if stops(share, !fresh) {
@@ -130,7 +134,7 @@ func (m *machine) MemberLoads(yield func(client string, load mqtt.MemberLoad, sh
 		}
 		yield(s.client, m.memberLoad(s), func(yield func(string) bool) {
 			for _, sub := range s.subs.shared() {
-				if sub.options.qos() > 0 && !yield(sub.filter.name) {
+				if sub.options.qos() > 0 && !m.yields(sub) && !yield(sub.filter.name) {
 					return
 				}
 			}

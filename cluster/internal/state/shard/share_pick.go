@@ -17,20 +17,30 @@ type choice struct {
 
 // chooseMember returns the member that gets a message of the given size, published with qos. Connected members come
 // first, unless their queues are full. Members that have passed the message on are left out, and for a stored message
-// those with QoS 0.
+// those with QoS 0. Barred members come last.
 func (m *machine) chooseMember(sh *share, p *shoalpb.Pick, qos uint8, size int) choice {
 	if sh == nil {
 		return choice{}
 	}
-	c := m.chooseAmong(sh, sh.attached, p, size, func(sub *subscription) bool {
+	if sh.entitled != nil {
+		if c := m.chooseOf(sh, sh.entitled, p, qos, size); c.sub != nil {
+			return c
+		}
+	}
+	return m.chooseOf(sh, sh, p, qos, size)
+}
+
+// chooseOf is chooseMember for the lists in members.
+func (m *machine) chooseOf(sh, members *share, p *shoalpb.Pick, qos uint8, size int) choice {
+	c := m.chooseAmong(sh, members.attached, p, size, func(sub *subscription) bool {
 		return sub.session.attached() && (!p.Stored || sub.options.qos() > 0)
 	})
 	if qos == 0 || c.sub != nil && (!m.rules.AvoidsFullMembers || isPinned(p) || !m.isMemberFull(c.sub, size)) {
 		return c
 	}
-	among := sh.storing
+	among := members.storing
 	if !m.rules.OnlyStoringMembers {
-		among = sh.subs
+		among = members.subs
 	}
 	other := m.chooseAmong(sh, among, p, size, func(sub *subscription) bool { return min(qos, sub.options.qos()) > 0 })
 	if c.sub == nil || other.sub != nil && !m.isMemberFull(other.sub, size) {

@@ -56,7 +56,9 @@ func (m *machine) redispatchEntry(s *session, seq uint64, r *queue.Ref) bool {
 		return false
 	}
 	b, p := r.Body, m.pickOfEntry(s, r)
-	if p.Stored && s.durable && m.roleOf(s) != backlog.Leftover { // a session that ends is not durable any more
+	if s.isBarredFrom(p.Share) { // without a home, offline members take it too. Those who refused it may have the right now
+		p.Passed, p.RulesEdit = nil, 0
+	} else if p.Stored && s.durable && m.roleOf(s) != backlog.Leftover { // a session that ends is not durable any more
 		p.Home = homeOf(s, r)
 	}
 	m.addDue(&due.Message{Body: m.useBody(&b, nil), Pick: p})

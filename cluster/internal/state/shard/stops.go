@@ -208,7 +208,7 @@ func (l *stopList) isShareStopped(name string, isOwn bool) bool {
 	}
 	isStopped, known := l.shares[key]
 	if !known {
-		isStopped = !slices.ContainsFunc(l.m.filters.shares[name].storing, func(sub *subscription) bool {
+		isStopped = !slices.ContainsFunc(l.m.filters.shares[name].preferred().storing, func(sub *subscription) bool {
 			limit, onlyOwn := l.m.stopOf(sub.session)
 			return limit == "" || onlyOwn && !isOwn
 		})

@@ -17,6 +17,8 @@ type subscription struct {
 	from    *queue.Origin // Subscription Identifier and Shared Subscription, or nil
 	place   uint32        // index in filter.subs, unless the filter is shared
 	options options
+	// isBarred is derived: see share_barred.go.
+	isBarred bool
 }
 
 // options are the Subscription Options in the bits of MQTT 5 §3.8.3.1.

@@ -36,6 +36,12 @@ func Under(edit uint64, p *shoalpb.Pick) *shoalpb.Pick {
 	return p
 }
 
+// MarkLastResort notes in the pick of a new message that only barred members are left for it.
+func MarkLastResort(p *shoalpb.Pick) { p.Passed = []string{""} }
+
+// IsLastResort reports whether the pick of a new message has that mark.
+func IsLastResort(p *shoalpb.Pick) bool { return len(p.Passed) == 1 && p.Passed[0] == "" }
+
 // WasRefused reports whether some members may not receive the message of a pick.
 func WasRefused(p *shoalpb.Pick) bool { return len(p.Passed)+len(p.Without) > 0 }
 

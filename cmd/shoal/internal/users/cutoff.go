@@ -69,7 +69,7 @@ func (s *Subscriber) inOwnNames(all *directory.Users) (q types.AccessQuestion, f
 type CutOffs struct {
 	Before, After Snapshot
 
-	wholly, partly, unknown sessionList
+	wholly, partly, members, unknown sessionList
 }
 
 // Check adds a session if the change cuts it off.
@@ -93,10 +93,10 @@ func (c *CutOffs) Check(s Subscriber) {
 		return
 	}
 	after := c.After.service.Permissions(c.After.Users, q)
-	var lost []string
+	var lost, lostShares []string
 	readsSome := false
 	for n, whole := range filters {
-		_, filter, _, _ := topic.ParseShare(whole) // SUBSCRIBE has checked it
+		_, filter, isShared, _ := topic.ParseShare(whole) // SUBSCRIBE has checked it
 		filter, gate := throughHistory(filter)
 		loses := len(after) < len(before)
 		for i, p := range after {
@@ -104,9 +104,14 @@ func (c *CutOffs) Check(s Subscriber) {
 			loses = loses || acl.Withdraws(was, p, filter) || gate != "" && acl.Withdraws(was, p, gate)
 			readsSome = readsSome || p == nil || p.Subscribe(filter, packet.QoS1, false) && (gate == "" || p.Receive(gate))
 		}
-		if loses {
+		if loses && isShared {
+			lostShares = append(lostShares, s.Filters[n])
+		} else if loses {
 			lost = append(lost, s.Filters[n])
 		}
+	}
+	if s.Filters = lostShares; lostShares != nil {
+		c.members.add(s)
 	}
 	switch s.Filters = lost; {
 	case lost == nil:
@@ -136,6 +141,7 @@ func (c *CutOffs) Note() string {
 	return JoinNotes(
 		c.wholly.text("this change cuts off %s: %s. Messages wait, within the limits of the queue, until a rule allows the client to subscribe to them"),
 		c.partly.text("this change partly cuts off %s: %s. Denied messages are discarded once the client gets another message of its queue"),
+		c.members.text("this change cuts off %s from a Shared Subscription, or a part of it: %s. Denied messages go to the members that may read them, and stay only if there is none"),
 		c.unknown.text("this change may cut off %s whose user is unknown: %s"),
 	)
 }

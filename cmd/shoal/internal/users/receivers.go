@@ -34,9 +34,9 @@ func (s *Service) ReceiveRights(client string, r *shoalpb.Receiver, subs []*shoa
 	}
 	list := permissions.ReceiveRules("#")
 	for _, sub := range subs {
-		_, filter, isShared, _ := topic.ParseShare(sub.Filter) // it was valid at SUBSCRIBE
+		_, filter, _, _ := topic.ParseShare(sub.Filter) // it was valid at SUBSCRIBE
 		own := permissions.ReceiveRules(filter)
-		if own != nil && !isShared {
+		if own != nil {
 			list, rights.DeniesSome = own, true // "#" leaves out the topics that begin with $
 		}
 		rights.AllowsSome = rights.AllowsSome || sub.Qos > 0 && (own == nil || permissions.Subscribe(filter, packet.QoS(sub.Qos), false))

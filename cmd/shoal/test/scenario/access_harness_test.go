@@ -82,9 +82,9 @@ func newCredentials(t *testing.T) *credentials {
 }
 
 // start starts nodes with a configuration.
-func (k *credentials) start(nodes int, config string) (list []*usersNode) {
+func (k *credentials) start(nodes int, config string, flags ...string) (list []*usersNode) {
 	servertest.WriteFiles(k.t, k.dir, map[string]string{"shoal.yaml": config})
-	for _, d := range startAll(newCluster(k.t, nodes, "--config="+filepath.Join(k.dir, "shoal.yaml"))) {
+	for _, d := range startAll(newCluster(k.t, nodes, append(flags, "--config="+filepath.Join(k.dir, "shoal.yaml"))...)) {
 		list = append(list, &usersNode{k.t, d, describe(k.t, d)})
 	}
 	return list

@@ -22,8 +22,8 @@ type changingRights struct {
 	writer *mqtttest.Client
 }
 
-func startChangingRights(t *testing.T, config string) *changingRights {
-	c := &changingRights{limitedCluster: startLimited(t, 3, config), limits: "max-queued-messages: 50"}
+func startChangingRights(t *testing.T, config string, flags ...string) *changingRights {
+	c := &changingRights{limitedCluster: startLimited(t, 3, config, flags...), limits: "max-queued-messages: 50"}
 	c.add(c.nodes[0], "cat", `"groups": ["cats"]`)
 	c.writer = c.at(0, "eve")
 	return c

@@ -402,7 +402,7 @@ func TestGroupProblemsAreNamed(t *testing.T) {
 			c.Close()
 			time.Sleep(11 * time.Second)
 		}
-		expect(true, "group_waiting", `take 9 messages that ended sessions have left, for example in "$share/store/ended/+/data"`)
+		expect(true, "group_waiting", `take 9 messages that other members have left or may not read, for example in "$share/store/ended/+/data"`)
 		expect(true, "group_waiting", `hold 7 messages of QoS 2, which no other member may get: client "exact-first"`)
 		expect(true, "group_circling", `"poisoned/1/data" keeps moving`)
 

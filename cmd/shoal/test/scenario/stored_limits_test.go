@@ -25,9 +25,9 @@ type limitedCluster struct {
 	nodes []*usersNode
 }
 
-func startLimited(t *testing.T, nodes int, config string) *limitedCluster {
+func startLimited(t *testing.T, nodes int, config string, flags ...string) *limitedCluster {
 	c := &limitedCluster{credentials: newCredentials(t)}
-	c.nodes = c.start(nodes, "authentication: [{cluster: {}}, "+chainParts["password file"]+"]\n"+config)
+	c.nodes = c.start(nodes, "authentication: [{cluster: {}}, "+chainParts["password file"]+"]\n"+config, flags...)
 	c.add(c.nodes[0], "ann", `"groups": ["others", "apps"]`)
 	c.add(c.nodes[0], "eve")
 	return c

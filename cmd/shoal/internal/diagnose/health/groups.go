@@ -44,7 +44,7 @@ func (g *GroupFacts) AddUnanswered(u Unanswered) {
 func waitingGroups(f *Facts) (list []Problem) {
 	if p, all := clientProblem(f, func(n *NodeFacts) Clients { return n.Groups.Untaken }); all.Count > 0 {
 		p.subject = "untaken"
-		p.Summary = fmt.Sprintf("No member with QoS 1 or 2 is connected to take %s that ended sessions have left, for example in %q.", count(all.Messages, "message"), all.Example)
+		p.Summary = fmt.Sprintf("No member with QoS 1 or 2 is connected to take %s that other members have left or may not read, for example in %q.", count(all.Messages, "message"), all.Example)
 		p.Action = "Subscribe to the group with QoS 1 or 2, or delete the leftover session (`shoal session delete`)."
 		list = append(list, p)
 	}

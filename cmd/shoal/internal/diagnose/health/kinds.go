@@ -242,7 +242,7 @@ var kinds = []struct {
 	{
 		name: "group_waiting", severity: Notice, find: waitingGroups,
 		when: "Messages of a Shared Subscription wait for a member to connect. No member with QoS 1 or 2 is connected to take what an " +
-			"ended session left 10 s ago. Or a member that has been offline for 30 s was sent the messages with QoS 2.",
+			"ended session, or a member without the right to it, left 10 s ago. Or a member that has been offline for 30 s was sent the messages with QoS 2.",
 		see: []string{"reference/guarantees.md#shared-subscriptions"},
 	},
 	{

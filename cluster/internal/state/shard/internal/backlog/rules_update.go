@@ -34,6 +34,19 @@ func (q *Queue) KnownRules() KnownRules {
 	return KnownRules{}
 }
 
+// PresentRules returns the last rules that the queue was given, also if it marks by wider ones. It returns nil if the leader cannot
+// renew them, or if the client has connected with others since.
+func (q *Queue) PresentRules() []*shoalpb.ReceiveRule {
+	d := q.denial()
+	switch {
+	case d == nil || d.receiver == nil || d.version == 0:
+		return nil
+	case d.laterRules != nil:
+		return d.laterRules
+	}
+	return d.rules
+}
+
 // UpdateRules must follow SetRulesVersion.
 func (st *Store) UpdateRules(h Handle, u *shoalpb.QueueRules) {
 	d := h.denial()
