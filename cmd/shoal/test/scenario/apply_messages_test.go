@@ -382,7 +382,7 @@ func TestPlanSaysWhatABridgeLoses(t *testing.T) {
 		}
 		c.apply(p, 0, "connectors:\n"+bridge("b", "site", "{topic: o}"), "--no-check")
 		publishOnce(p, "o", "1")
-		if out := plan(3, bridge("b", "site", "{topic: o}, {topic: p, max-age: 1s}")); strings.Contains(out, "note") || strings.Contains(out, "--force") {
+		if out := plan(3, bridge("b", "site", "{topic: o}, {topic: p}")); strings.Contains(out, "note") || strings.Contains(out, "--force") {
 			t.Error(out)
 		}
 		expectLines(t, plan(3, bridge("b", "site", "{topic: o, max-age: 1s}")), "(may delete messages; needs --force)", "that are queued: 1.")
@@ -390,6 +390,30 @@ func TestPlanSaysWhatABridgeLoses(t *testing.T) {
 		expectLines(t, plan(3, bridge("b", "other", "{topic: o}")), "gives up its session")
 		expectLines(t, plan(3, bridge("renamed", "other", "{topic: o}")), `"b": gives up its session`)
 		expectLines(t, plan(2, bridge("b", "site", "{topic: o}")+bridge("copy", "site", "{topic: p}")), "connector b has it at the same broker")
+	})
+}
+
+// TestQueueFallsUnderADroppingRuleOnlyWithForce: also if that rule itself does not change, or the queue was a webhook's.
+func TestQueueFallsUnderADroppingRuleOnlyWithForce(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		p, c := startNode(t), newCheckout(t)
+		const keep, drop, webhook = "{topic: a/alarms/#}", "{topic: a/#, while-offline: drop}", "topics: [a/#], http: {url: 'http://127.0.0.1:1'}"
+		bridge := func(out string) string { return "mqtt: {url: 'mqtt://127.77.0.250', out: [" + out + "]}" }
+		apply := func(code int, keys string, flags ...string) string {
+			return c.apply(p, code, "connectors: [{name: b, "+keys+"}]", append(flags, "--no-check")...)
+		}
+		apply(0, bridge(drop))
+		apply(0, bridge(drop+", {topic: b, max-age: 1s}")) // nothing is queued
+		apply(0, bridge(keep+","+drop))
+		expectOutput(t, p, "", "connector", "pause", "b")
+		publishOnce(p, "a/alarms/x", "1")
+		for _, out := range []string{drop, drop + "," + keep, "{topic: a/alarms/y}," + drop} {
+			expectLines(t, apply(1, bridge(out)), "(may delete messages; needs --force)")
+		}
+		expectLines(t, apply(0, webhook), "the new target also gets the messages that are queued: 1.")
+		expectLines(t, apply(1, bridge(drop)), "(may delete messages; needs --force)", "that are queued: 1.")
+		expectLines(t, apply(3, bridge("{topic: other}"), "--dry-run"), "become dead letters")
+		apply(0, bridge(drop), "--force")
 	})
 }
 

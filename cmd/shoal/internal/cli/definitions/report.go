@@ -178,7 +178,7 @@ func describeLoss(c *types.Change) string {
 	switch {
 	case c.Kind == types.KindTenant:
 		return "deletes its users, sessions and messages"
-	case c.Messages == 0 && slices.ContainsFunc(c.Fields, func(f types.FieldChange) bool { return f.Name == "mqtt.out" && f.Old != "" }):
+	case c.Messages == 0 && slices.ContainsFunc(c.Fields, func(f types.FieldChange) bool { return f.Name == "mqtt.out" && f.New != "" }):
 	case isOfQueue && c.Messages > 0:
 		return count + " above the limit: each new one pushes out an old one"
 	case isOfQueue:

@@ -151,7 +151,7 @@ func (s *Service) planDefined(ctx context.Context, d *plan.Draft, x types.Connec
 	if change == nil {
 		return c, false, nil
 	}
-	step(d, stageOf(d, change, old, c.Keys), change, func(ctx context.Context) error { return s.carryOut(ctx, change, r, c, d.Force) })
+	step(d, stageOf(d, change, old, c.Keys), change, func(ctx context.Context) error { return s.carryOut(ctx, change, old, r, c, d.Force) })
 	if change.Action == types.ActionAdopt {
 		return c, false, nil
 	}
@@ -159,9 +159,13 @@ func (s *Service) planDefined(ctx context.Context, d *plan.Draft, x types.Connec
 		return c, false, err
 	}
 	noteRemoteQueue(d, x.Name, bridgeOf(old), c.Keys.MQTT)
-	if change.DeletesMessages, change.Messages, err = s.fillsQueue(ctx, change, c.Keys); err == nil {
-		err = s.checkOutRules(ctx, d, change, bridgeOf(old), c.Keys.MQTT)
+	note, drops, err := s.redirectsQueue(ctx, old, c)
+	if err != nil {
+		return c, false, err
 	}
+	d.Note(change.Kind, change.Name, note)
+	fills, above, err := s.fillsQueue(ctx, change, c.Keys)
+	change.DeletesMessages, change.Messages = drops || fills, above
 	return c, changesTarget(c.KindName, change.Fields), err
 }
 
@@ -184,12 +188,17 @@ func stageOf(d *plan.Draft, change *types.Change, old *record, next *config.Conn
 	return d.StageOfTopics(plan.StoreConnectors, change, topics(was, next), topics(next, was))
 }
 
-// carryOut stores r, whose connector is c. An adoption leaves the definition as it is, so that the connector goes on.
-func (s *Service) carryOut(ctx context.Context, change *types.Change, r *record, c Connector, force bool) error {
+// carryOut replaces old with r, whose connector is c. An adoption leaves the definition as it is, so that the connector goes on.
+func (s *Service) carryOut(ctx context.Context, change *types.Change, old, r *record, c Connector, force bool) error {
 	if fills, _, err := s.fillsQueue(ctx, change, c.Keys); err != nil {
 		return err
 	} else if fills && !force { // its messages have come since the plan
 		return connector.Conflictf("with its new limits, the queue of connector %s would be full, and each new message would push out an old one: wait until they are written, or allow that with --force", r.name)
+	}
+	if _, drops, err := s.redirectsQueue(ctx, old, c); err != nil {
+		return err
+	} else if drops && !force {
+		return connector.Conflictf("the new rules of connector %s may drop messages that are queued: wait until they are sent, or allow that with --force", r.name)
 	}
 	isAdoption := change.Action == types.ActionAdopt
 	err := s.change(ctx, r.name, func(now *shoalpb.StoredConnector) (*shoalpb.StoredConnector, error) {

@@ -3,7 +3,6 @@ package defined
 import (
 	"context"
 	"fmt"
-	"reflect"
 	"slices"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
@@ -32,22 +31,45 @@ func noteRemoteQueue(d *plan.Draft, name string, was, next *targetkeys.MQTT) {
 	}
 }
 
-// checkOutRules warns if queued messages will meet other rules than those for which they were queued. Both bridges may be nil.
-func (s *Service) checkOutRules(ctx context.Context, d *plan.Draft, change *types.Change, was, next *targetkeys.MQTT) error {
-	if was == nil || next == nil || len(next.Out) >= len(was.Out) && reflect.DeepEqual(next.Out[:len(was.Out)], was.Out) {
+// outRoutes returns none for nil, or for a bridge that is not valid.
+func outRoutes(b *targetkeys.MQTT) targetkeys.Routes {
+	if b == nil {
 		return nil
 	}
-	status, err := s.planRemoval(ctx, change.Name) // for its fresh count
-	if err != nil || status.Queued == 0 {
-		return err
+	parsed, err := b.Parse()
+	if err != nil {
+		return nil
 	}
-	d.Note(change.Kind, change.Name, fmt.Sprintf("the new rules of out also decide about the messages that are queued: %d. Those that no rule fits become dead letters", status.Queued))
-	dropsMore := func(r targetkeys.Rule) bool {
-		isOld := slices.ContainsFunc(was.Out, func(old targetkeys.Rule) bool { return reflect.DeepEqual(old, r) })
-		return !isOld && (r.MaxAge != "" || r.WhileOffline != "" && r.WhileOffline != "queue")
+	return parsed.Out
+}
+
+// redirectsQueue returns a note if queued messages will meet other rules, or another kind of target, than those for which they
+// were queued. drops says that the new rules may drop some. old may be nil, because a new connector may find an orphaned queue.
+func (s *Service) redirectsQueue(ctx context.Context, old *record, next Connector) (note string, drops bool, err error) {
+	was, out := outRoutes(bridgeOf(old)), outRoutes(next.Keys.MQTT)
+	drops = out.DropsMoreThan(was)
+	isOtherKind := old != nil && kindOf(old) != next.KindName
+	onlyAdds := len(out) >= len(was) && slices.Equal(out[:len(was)], was)
+	if !drops && !isOtherKind && onlyAdds {
+		return "", false, nil
 	}
-	change.DeletesMessages = change.DeletesMessages || slices.ContainsFunc(next.Out, dropsMore)
-	return nil
+	status, err := s.planRemoval(ctx, next.Name) // for its fresh count
+	switch {
+	case err != nil || status.Queued == 0:
+	case next.Bridge:
+		note = fmt.Sprintf("the new rules of out also decide about the messages that are queued: %d. Those that no rule fits become dead letters", status.Queued)
+	default:
+		note = fmt.Sprintf("the new target also gets the messages that are queued: %d. Those that it cannot take become dead letters", status.Queued)
+	}
+	return note, drops && (status.Queued > 0 || !status.isCounted), err
+}
+
+// kindOf returns the key of the target of r, or "" if this node cannot read it.
+func kindOf(r *record) (key string) {
+	if c, err := r.definitionKeys(); err == nil {
+		key, _, _ = c.Kind()
+	}
+	return key
 }
 
 // remoteSessions has the names of bridges by their broker and Client Identifier.

@@ -25,6 +25,23 @@ type Route struct {
 // OtherFilter returns the Topic Filter on the side that messages go to.
 func (r *Route) OtherFilter() string { return r.to + r.Filter[len(r.from):] }
 
+// fits reports whether r can translate a topic. The filter a/# also matches the topic a, which lacks the prefix a/.
+func (r *Route) fits(name string) bool {
+	return strings.HasPrefix(name, r.from) && topic.MatchOne(r.Filter, name)
+}
+
+// covers reports whether r fits each topic that other fits.
+func (r *Route) covers(other *Route) bool {
+	parent := strings.TrimSuffix(r.Filter, "/#")
+	return topic.Covers(r.Filter, other.Filter) && (r.fits(parent) || !other.fits(parent))
+}
+
+// dropsMoreThan reports whether r drops a message that other would send.
+func (r *Route) dropsMoreThan(other *Route) bool {
+	rank := func(r *Route) int { return slices.Index([]string{OfflineDropQoS0, OfflineDrop}, r.WhileOffline) }
+	return rank(r) > rank(other) || r.MaxAge > 0 && (other.MaxAge == 0 || r.MaxAge < other.MaxAge)
+}
+
 // Routes are the rules of one direction.
 type Routes []Route
 
@@ -85,9 +102,8 @@ func (r *Rule) check(isOut bool) error {
 func (list Routes) Translate(name string) (string, *Route, error) {
 	for i := range list {
 		r := &list[i]
-		// The filter a/# also matches the topic a, which lacks the prefix a/.
-		if rest, ok := strings.CutPrefix(name, r.from); ok && topic.MatchOne(r.Filter, name) {
-			other := r.to + rest
+		if r.fits(name) {
+			other := r.to + name[len(r.from):]
 			if err := topic.ValidateName(other); err != nil {
 				return "", nil, fmt.Errorf("its topic is not valid on the other side: %w", err)
 			}
@@ -100,6 +116,26 @@ func (list Routes) Translate(name string) (string, *Route, error) {
 // Match reports whether a route's Topic Filter matches a topic.
 func (list Routes) Match(name string) bool {
 	return slices.ContainsFunc(list, func(r Route) bool { return topic.MatchOne(r.Filter, name) })
+}
+
+// DropsMoreThan reports whether some topic has a stricter while-offline or max-age in list than in was. A topic that was lacks
+// counts too, because a queue outlasts the rules that have filled it. For rules that overlap in part, it may say so without need.
+func (list Routes) DropsMoreThan(was Routes) bool {
+	for i, r := range list {
+		isHidden := func(x *Route) bool {
+			return slices.ContainsFunc(list[:i], func(earlier Route) bool { return earlier.covers(x) })
+		}
+		if !r.dropsMoreThan(&Route{}) || isHidden(&r) {
+			continue
+		}
+		last := slices.IndexFunc(was, func(old Route) bool { return old.covers(&r) }) // no later one had a topic of r
+		if last < 0 || slices.ContainsFunc(was[:last+1], func(old Route) bool {
+			return r.dropsMoreThan(&old) && topic.Intersects(r.Filter, old.Filter) && !isHidden(&old)
+		}) {
+			return true
+		}
+	}
+	return false
 }
 
 // IsReserved reports whether only the server may publish to a topic.
