@@ -76,6 +76,7 @@ func (k Definitions) Plan(ctx context.Context, d *plan.Draft) error {
 	p.planUsers()
 	p.planDefault()
 	p.noteAbandoned()
+	p.noteOtherLogins()
 	if d.IsPreview && k.CutOffs != nil {
 		p.noteCutOffs(ctx, k.CutOffs)
 	}
@@ -306,6 +307,20 @@ func (p *planner) noteKept(name string, old, given, want *shoalpb.User) {
 	if old != nil && len(given.Secrets) > 0 && !slices.Contains(hashesOf(old), given.Secrets[0].Hash) {
 		p.Note(types.KindUser, name, types.NoteOtherSecret)
 	}
+}
+
+// noteOtherLogins says what new and pruned users mean for other logins with their names, as user add and user remove do.
+func (p *planner) noteOtherLogins() {
+	var created, pruned []string
+	for _, e := range p.users {
+		if e.old == nil {
+			created = append(created, e.Change.Name)
+		} else if e.want == nil {
+			pruned = append(pruned, e.Change.Name)
+		}
+	}
+	staysLocked := func(name string) bool { return p.prunedRemainder(p.all, name, p.all.Find(name).Decode()).GetDisabled() }
+	p.Note("", "", JoinNotes(p.plannedFilesNote(created, alsoInFile), p.removedNamesNote(pruned, staysLocked, p.plannedFilesNote)))
 }
 
 // noteAbandoned warns of pruned groups that keep members, such as devices that were added by hand.

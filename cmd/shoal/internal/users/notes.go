@@ -89,10 +89,24 @@ func (s *Service) rulesNote(before *directory.Users) string {
 // removalNote is note for users that were removed.
 func (s *Service) removalNote(before *directory.Users, names []string) string {
 	now := s.Logins.Cluster.Users()
-	free := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return now.FindOrRemoved(name).Decode().GetDisabled() })
-	notes := []string{s.note(before), s.filesNote(free, stillInFile), s.removedPinsNote(before, names)}
-	if len(free) < len(names) {
-		notes = append(notes, "a removed name stays refused, because a password file, certificate, token or back end would admit it otherwise. shoal user add NAME ends that")
+	staysLocked := func(name string) bool { return now.FindOrRemoved(name).Decode().GetDisabled() }
+	return JoinNotes(s.note(before), s.removedNamesNote(names, staysLocked, s.filesNote), s.removedPinsNote(before, names))
+}
+
+// removedNamesNote says which names still have a login after their users are removed, and which are locked.
+func (s *Service) removedNamesNote(names []string, staysLocked func(name string) bool, filesNote func(names []string, format string) string) string {
+	var free, locked []string
+	for _, name := range names {
+		if staysLocked(name) {
+			locked = append(locked, name)
+		} else {
+			free = append(free, name)
+		}
+	}
+	notes := []string{filesNote(free, stillInFile)}
+	if len(locked) > 0 {
+		notes = append(notes, "a removed name stays refused, because a password file, certificate, token or back end would admit it otherwise. shoal user add NAME ends that",
+			filesNote(locked, lockedInFile))
 	}
 	for _, l := range s.Listeners {
 		for _, p := range l.Chain {
@@ -145,21 +159,41 @@ func (s *Service) defaultNote(before *directory.Users) string {
 // The formats of filesNote take the file and the users.
 const (
 	alsoInFile = "the password file %[1]s also has %[2]s. Where that file comes first, a login by it ignores the secrets, groups and rules of the cluster's user, and outlasts its removal. " +
-		"To end that, run shoal user remove --file %[1]s NAME on each node"
-	stillInFile = "the password file %[1]s still admits %[2]s: run shoal user remove --file %[1]s NAME on each node"
+		"To end that, run shoal user remove --file %[1]s NAME on each node. Where the cluster comes first, the file's password no longer works, even if the user is removed again"
+	lockedInFile = "to let %[2]s log in by the password file %[1]s again, take the line out of the file on each node, run shoal user add NAME and shoal user remove NAME, and put the line back"
+	stillInFile  = "the password file %[1]s still admits %[2]s: run shoal user remove --file %[1]s NAME on each node"
 )
 
 // filesNote names the password files that have any of the names. For many names the text is always the same, so
 // that a command with many requests can print it once.
-func (s *Service) filesNote(names []string, format string) (note string) {
-	who := "some or all of these users"
-	if len(names) == 1 {
-		who = fmt.Sprintf("user %q", names[0])
-	}
+func (s *Service) filesNote(names []string, format string) string {
+	return s.describeFiles(names, format, func(found []string) string {
+		if len(names) > 1 {
+			return "some or all of these users"
+		}
+		return fmt.Sprintf("user %q", found[0])
+	})
+}
+
+// plannedFilesNote is filesNote for a plan, which has all users at once, and so can name one and count the others.
+func (s *Service) plannedFilesNote(names []string, format string) string {
+	return s.describeFiles(names, format, func(found []string) string {
+		if len(found) > 1 {
+			return fmt.Sprintf("user %q and %d more", found[0], len(found)-1)
+		}
+		return fmt.Sprintf("user %q", found[0])
+	})
+}
+
+// describeFiles has a line for each password file that has some of the names. who gets those.
+func (s *Service) describeFiles(names []string, format string, who func(found []string) string) (note string) {
 	for _, l := range s.Listeners {
 		for _, p := range l.Chain {
-			if p.File != "" && slices.ContainsFunc(names, p.Has) {
-				note = JoinNotes(note, fmt.Sprintf(format, p.File, who))
+			if p.File == "" {
+				continue
+			}
+			if found := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !p.Has(name) }); len(found) > 0 {
+				note = JoinNotes(note, fmt.Sprintf(format, p.File, who(found)))
 			}
 		}
 	}

@@ -219,6 +219,29 @@ func TestPendingSecretIsNotGivenOutAgain(t *testing.T) {
 	})
 }
 
+// TestPlanNamesLoginsOfAPasswordFile that a user replaces, and the way back works.
+func TestPlanNamesLoginsOfAPasswordFile(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		k, c := newCredentials(t), newCheckout(t)
+		n := k.start(1, "authentication: [{cluster: {}}, {password-file: DIR/passwords}]")[0]
+		expectLines(t, c.apply(n.d, 3, "users: [{name: ann}, {name: bob}, {name: eve}]", "--dry-run"), `also has user "ann" and 1 more.`)
+		expectLines(t, c.apply(n.d, 0, "users: [{name: ann}, {name: eve}]"), `also has user "ann".`, "the file's password no longer works")
+		expectLines(t, c.apply(n.d, 0, "users: []", "--prune"), "stays refused", `to let user "ann" log in by the password file`)
+		k.expect(packet.CodeNotAuthorized, n, mainEntrance, "password file", "ann", "ann")
+
+		writeFile := func(names ...string) {
+			servertest.WriteFiles(t, k.dir, map[string]string{"passwords": servertest.UsersFile(names...)})
+			n.d.Reload()
+			time.Sleep(15 * time.Second)
+		}
+		writeFile("bob")
+		n.says("user add ann")
+		n.says("user remove ann", "!note")
+		writeFile("ann", "bob")
+		k.expect(packet.CodeSuccess, n, mainEntrance, "password file", "ann", "ann")
+	})
+}
+
 // TestPlanNamesSessionsThatRulesCutOff: a dry run does, and takes no right away.
 func TestPlanNamesSessionsThatRulesCutOff(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {

@@ -241,9 +241,10 @@ func userRemoveCommand() *cobra.Command {
 		Long: `Remove a user with its rules, and end its connections. The command names its persistent
 sessions, which stay unless you give --delete-sessions.
 
-A password file, certificate or token with the same name still admits the client.
-"shoal user disable" refuses the name, however it logs in. That outlasts the removal,
-until you add the name again.
+A removal lets nobody in. A password file, certificate or token that admits the name now
+goes on doing so. One that the user has kept out stays out until you add the name again:
+that holds for a password file behind "cluster", and for all after "shoal user disable".
+The command says which is the case.
 
 The user's certificates work again when you add the name again. To keep a stolen one out
 for good, first run "shoal user set USER --certificate none". That outlasts the removal.`,
