@@ -92,7 +92,7 @@ var floors = []floor{
 	inShoal("connector/kafka", targetParts).without(frontEnds...),
 	inShoal("connector/webhook", targetParts).without(commandLine...),
 	inShoal("connector/bridge", "broker cluster/task proto ./connector ./message ./dial ./value ./mqttclient").without(frontEnds...),
-	inShoal("connector/defined", "broker/filewatch cluster proto ./api/types ./config ./connector ./plan").without(frontEnds...).neverReaching(apiAndDrivers...),
+	inShoal("connector/defined", "broker/filewatch broker/history cluster proto ./api/types ./config ./connector ./plan").without(frontEnds...).neverReaching(apiAndDrivers...),
 	inShoal("connector/kinds", "./config ./connector").without(frontEnds...),
 
 	// Reading a configuration needs neither a node nor a driver.

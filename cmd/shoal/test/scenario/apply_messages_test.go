@@ -227,6 +227,32 @@ func TestHistoryOutlastsItsConnectors(t *testing.T) {
 	})
 }
 
+// TestChangeToAHistoryWarnsOfRepeats: in a plan, and after an edit.
+func TestChangeToAHistoryWarnsOfRepeats(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		h := &hooks{t: t}
+		p := startAll(h.cluster(1, new(uint32)))[0]
+		t.Setenv("HOOK_URL", firstHook)
+		const note = "messages of history h from earliest on, also those that it has written already"
+		kept := historyFile(t, "topics: t")
+		expectNote := func(want bool, keys string) {
+			t.Helper()
+			if out, _ := shoal(p, "apply", kept, hookFile(t, keys), "--dry-run"); !strings.Contains(out, "change connector") || strings.Contains(out, "written already") != want {
+				t.Errorf("%s:\n%s", keys, out)
+			}
+		}
+		expectOutput(t, p, "2 created", "apply", kept, hookFile(t, "topics: t"))
+		expectNote(false, "topics: t, history: h") // it is empty
+		publishOnce(p, "t", "1")
+		h.expect("first 1")
+		expectNote(true, "topics: t, history: h")
+		expectNote(true, "topics: t, history: h, start: -1h")
+		expectNote(false, "topics: t, history: h, start: latest")
+		expectOutput(t, p, note, "connector", "edit", "hook", "--set=history=h")
+		expectNote(false, "topics: t, history: h, max-attempts: 3")
+	})
+}
+
 // TestChangeByHandSinceThePlanIsAConflict: it is not overwritten. Nor is what another apply manages.
 func TestChangeByHandSinceThePlanIsAConflict(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {

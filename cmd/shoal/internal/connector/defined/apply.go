@@ -164,6 +164,7 @@ func (s *Service) planDefined(ctx context.Context, d *plan.Draft, x types.Connec
 		return c, false, err
 	}
 	d.Note(change.Kind, change.Name, note)
+	d.Note(change.Kind, change.Name, s.repeatsNote(ctx, old, c.Keys))
 	fills, above, err := s.fillsQueue(ctx, change, c.Keys)
 	change.DeletesMessages, change.Messages = drops || fills, above
 	return c, changesTarget(c.KindName, change.Fields), err

@@ -1,6 +1,7 @@
 package defined
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -11,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/shoalmq/shoal/broker/history"
 	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/directory"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
@@ -229,6 +231,9 @@ func (s *Service) store(ctx context.Context, d connector.Draft, old *record) (no
 	if err != nil {
 		return none, fmt.Errorf("the definition is stored, but the state of the connector is unknown: %v", err)
 	}
+	if text := s.repeatsNote(ctx, old, c.Keys); text != "" {
+		status.Notices = append(slices.Clip(status.Notices), target.Notice{Level: target.Note, Text: text})
+	}
 	return status, nil
 }
 
@@ -250,6 +255,25 @@ func (s *Service) checkSource(ctx context.Context, c *config.Connector, old *rec
 			"correct the name, or add it with shoal history add", c.History, c.Name)
 	}
 	return err
+}
+
+// repeatsNote warns if a connector changes to a history from which it would write old messages. old may be nil.
+func (s *Service) repeatsNote(ctx context.Context, old *record, next *config.Connector) string {
+	if old == nil || next.History == "" {
+		return ""
+	}
+	if was, err := old.definitionKeys(); err != nil || was.History == next.History {
+		return ""
+	}
+	start := cmp.Or(next.Start, "earliest")
+	if h, err := s.Node.FindHistory(ctx, next.History); err == nil { // without an answer, it may have messages
+		if h == nil || h.First == h.End {
+			return ""
+		} else if _, atEnd, _ := history.Start(h, start); atEnd {
+			return ""
+		}
+	}
+	return fmt.Sprintf("it writes the messages of history %s from %s on, also those that it has written already. A change with start: latest avoids that", next.History, start)
 }
 
 // changesTarget reports whether more than keys such as topics change. Those can be edited while the target is away.
