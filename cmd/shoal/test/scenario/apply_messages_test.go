@@ -416,6 +416,10 @@ func TestPlanSaysWhatABridgeLoses(t *testing.T) {
 		expectLines(t, plan(3, bridge("b", "other", "{topic: o}")), "gives up its session")
 		expectLines(t, plan(3, bridge("renamed", "other", "{topic: o}")), `"b": gives up its session`)
 		expectLines(t, plan(2, bridge("b", "site", "{topic: o}")+bridge("copy", "site", "{topic: p}")), "connector b has it at the same broker")
+		expectLines(t, plan(2, bridge("renamed", "site", "{topic: o}")), "To replace b, keep its name", "only if another bridge gets its client-id")
+		expectLines(t, plan(2, bridge("heir", "site", "{topic: p}")+bridge("b", "other", "{topic: o}")), "To replace b")
+		withPort := strings.Replace(bridge("copy", "site", "{topic: p}"), ".250", ".250:1883", 1)
+		expectLines(t, c.apply(p, 2, "name: lab\nconnectors:\n"+withPort, "--no-check"), "connector b has it at the same broker")
 	})
 }
 

@@ -82,7 +82,7 @@ func (s *Service) Plan(ctx context.Context, d *plan.Draft) error {
 		inFiles = s.InFiles(ctx)
 	}
 	var newTargets []Connector
-	count, sessions := len(all.Connectors()), remoteSessions{}
+	count, sessions := len(all.Connectors()), s.remoteSessions(all.Connectors())
 	for _, x := range d.Definitions.Connectors {
 		if !d.Define(types.KindConnector, x.Name) {
 			continue

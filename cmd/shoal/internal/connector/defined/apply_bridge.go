@@ -4,10 +4,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	targetkeys "github.com/shoalmq/shoal/cmd/shoal/internal/connector/section"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/plan"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // This file says what a plan does to the messages that wait for a bridge, here and at the other broker.
@@ -26,7 +28,11 @@ func bridgeOf(r *record) *targetkeys.MQTT {
 
 // noteRemoteQueue warns if nobody will fetch what the other broker keeps for the bridge was. Both may be nil.
 func noteRemoteQueue(d *plan.Draft, name string, was, next *targetkeys.MQTT) {
-	if was != nil && len(was.In) > 0 && !was.CleanSession && (next == nil || next.CleanSession || next.URL != was.URL || next.ClientID != was.ClientID) {
+	switch {
+	case was == nil || len(was.In) == 0 || was.CleanSession:
+	case next == nil && was.ClientID != "":
+		d.Note(types.KindConnector, name, "gives up its session at the other broker, so messages that wait for it there arrive only if another bridge gets its client-id")
+	case next == nil || next.CleanSession || next.URL != was.URL || next.ClientID != was.ClientID:
 		d.Note(types.KindConnector, name, "gives up its session at the other broker, so messages that wait for it there will not arrive")
 	}
 }
@@ -72,17 +78,49 @@ func kindOf(r *record) (key string) {
 	return key
 }
 
-// remoteSessions has the names of bridges by their broker and Client Identifier.
-type remoteSessions map[[2]string]string
+// remoteSession is a session at another broker.
+type remoteSession struct{ server, clientID string }
 
-// check refuses a second bridge with the same session, which would take the messages of the first. b may be nil.
-func (all remoteSessions) check(d *plan.Draft, name string, b *targetkeys.MQTT) {
+// sessionOf returns false for nil, and for a bridge whose Client Identifier is made of its name.
+func sessionOf(b *targetkeys.MQTT) (_ remoteSession, ok bool) {
 	if b == nil || b.ClientID == "" {
+		return remoteSession{}, false
+	}
+	parsed, err := b.Parse()
+	if err != nil {
+		return remoteSession{}, false
+	}
+	return remoteSession{parsed.Servers[0].Addr + strings.TrimSuffix(parsed.Servers[0].Path, "/"), b.ClientID}, true
+}
+
+// remoteSessions has the names of bridges by their sessions: as the cluster has them, and as the definitions do.
+type remoteSessions struct {
+	stored  map[remoteSession][]string
+	defined map[remoteSession]string
+}
+
+func (s *Service) remoteSessions(all []*shoalpb.StoredConnector) remoteSessions {
+	found := remoteSessions{map[remoteSession][]string{}, map[remoteSession]string{}}
+	for _, c := range all {
+		if session, ok := sessionOf(bridgeOf(decode(c, s.Keys.Load()))); ok {
+			found.stored[session] = append(found.stored[session], c.Name)
+		}
+	}
+	return found
+}
+
+// check refuses a second bridge with the same session, which would take the messages of the first. That holds also if the plan
+// deletes or changes the first, because both would run for a moment. b may be nil.
+func (all remoteSessions) check(d *plan.Draft, name string, b *targetkeys.MQTT) {
+	session, ok := sessionOf(b)
+	if !ok {
 		return
 	}
-	key := [2]string{b.URL, b.ClientID}
-	if first, isTaken := all[key]; isTaken {
-		d.Mistake(types.KindConnector, name, "mqtt: client-id: connector %s has it at the same broker, so they would take over each other's session: choose another", first)
+	const taken = "mqtt: client-id: connector %s has it at the same broker, so they would take over each other's session: choose another"
+	if first, isTaken := all.defined[session]; isTaken {
+		d.Mistake(types.KindConnector, name, taken, first)
+	} else if owners := all.stored[session]; len(owners) > 0 && !slices.Contains(owners, name) {
+		d.Mistake(types.KindConnector, name, taken+". To replace %[1]s, keep its name, or remove it in one run and add this one in the next", owners[0])
 	}
-	all[key] = name
+	all.defined[session] = name
 }
