@@ -46,10 +46,12 @@ func thing(t *shoalpb.StoredTenant) *plan.Thing {
 	return out
 }
 
+func isDisabledByOperator(t *shoalpb.StoredTenant) bool { return t.GetDisabled() && !t.DisabledByApply }
+
 // defined returns what a definition makes of a tenant, which may be nil. An operator's lock stays.
 func defined(old, given *shoalpb.StoredTenant) *shoalpb.StoredTenant {
 	t := proto.CloneOf(given)
-	if t.DisabledByApply = t.Disabled; old.GetDisabled() && !old.DisabledByApply {
+	if t.DisabledByApply = t.Disabled; isDisabledByOperator(old) {
 		t.Disabled, t.DisabledByApply = true, false
 	}
 	return t
@@ -172,6 +174,14 @@ func (k Definitions) prune(ctx context.Context, d *plan.Draft, all *directory.Us
 	if !contents.IsEmpty() {
 		c.DeletesMessages, c.Messages = true, contents.QueuedMessages+contents.RetainedMessages
 		d.Note(c.Kind, c.Name, fmt.Sprintf("its removal deletes %v", contents))
+	}
+	const liftsLock = "an operator has disabled it, and after its removal an apply could add it again without that lock"
+	switch {
+	case !isDisabledByOperator(t) || t.Removing:
+	case d.Force || c.DeletesMessages: // which needs --force too
+		d.Note(c.Kind, c.Name, liftsLock)
+	default:
+		d.Mistake(c.Kind, c.Name, liftsLock+": keep it in the definitions, or allow that with --force")
 	}
 	d.Step(plan.DeleteTenants, func(ctx context.Context) error {
 		err := k.markRemoving(ctx, t, func(now *shoalpb.StoredTenant) error { return plan.CheckUnchanged(c, thing(now)) })

@@ -287,6 +287,17 @@ func TestApplyTenants(t *testing.T) {
 	})
 }
 
+func TestDisabledTenantIsPrunedOnlyWithForce(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		c, n := newCheckout(t), startUsersNode(t, t.TempDir(), "")
+		c.apply(n.d, 0, "tenants: [{name: acme}, {name: idle, disabled: true}]")
+		n.says("tenant disable acme")
+		expectLines(t, c.apply(n.d, 2, "users: []", "--prune"), `tenant "acme": an operator has disabled it`)
+		expectLines(t, c.apply(n.d, 0, "tenants: [{name: acme}]", "--prune"), "stays disabled", "1 deleted")
+		expectLines(t, c.apply(n.d, 0, "users: []", "--prune", "--force"), "without that lock", "1 deleted")
+	})
+}
+
 func TestBackupHasTenants(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		from, to := startUsersNode(t, t.TempDir(), ""), startUsersNode(t, t.TempDir(), "")
