@@ -22,6 +22,9 @@ func readConnectors(r *reader, list *yaml.Node) {
 			r.fail(name, "connector: name: %s: %v", value.Quoted(name.Value), err)
 			continue
 		}
+		if !r.hasValues("connector "+name.Value, item) {
+			continue
+		}
 		c, err := config.ReadConnector(r.path, name.Value, item, nil)
 		if !r.check(err) || !r.define(types.KindConnector, c.Name, item) {
 			continue

@@ -12,6 +12,9 @@ import (
 
 func readHistories(r *reader, list *yaml.Node) {
 	for _, item := range r.items("histories", list) {
+		if !r.hasValues("histories", item) {
+			continue
+		}
 		if h, err := config.ReadHistory(r.path, item); r.check(err) && r.define(types.KindHistory, h.Name, item) {
 			r.Histories = append(r.Histories, h.Definition())
 		}

@@ -42,7 +42,11 @@ func readLimitsOf(r *reader, below string, name, keys *yaml.Node) {
 	if below == "groups" {
 		d = types.LimitsDefinition{Group: name.Value}
 	}
-	l, err := config.ReadUserLimits(r.path, "limits: "+below+": "+name.Value, keys)
+	what := "limits: " + below + ": " + name.Value
+	if !r.hasValues(what, keys) {
+		return
+	}
+	l, err := config.ReadUserLimits(r.path, what, keys)
 	if kind, _ := d.Names(); r.check(err) && r.define(kind, name.Value, name) {
 		d.YAML = l.Text()
 		r.Limits = append(r.Limits, d)

@@ -166,6 +166,25 @@ func (r *reader) text(what, key string, value *yaml.Node) (text string, ok bool)
 	return "", false
 }
 
+// hasValues is the check of text for all values below a node, which the readers of shoal.yaml would take as missing keys.
+// what ends with the node's key.
+func (r *reader) hasValues(what string, n *yaml.Node) bool {
+	ok := true
+	switch n.Kind {
+	case yaml.ScalarNode:
+		_, ok = r.text(what, "", n)
+	case yaml.SequenceNode:
+		for _, item := range n.Content {
+			ok = r.hasValues(what, item) && ok
+		}
+	case yaml.MappingNode:
+		for entry := range slices.Chunk(n.Content, 2) {
+			ok = r.hasValues(what+": "+entry[0].Value, entry[1]) && ok
+		}
+	}
+	return ok
+}
+
 func (r *reader) readName(value *yaml.Node) {
 	name, ok := r.text("", "name", value)
 	switch err := plan.CheckName(name); {

@@ -136,6 +136,22 @@ func TestKeyWithoutValueIsAMistake(t *testing.T) {
 	}
 }
 
+func TestEmptyValueWithinAThingIsAMistake(t *testing.T) {
+	for want, text := range map[string]string{
+		"histories: max-age":              "histories: [{name: h, topics: [t], max-age: %s}]",
+		"histories: device":               "histories: [{name: h, topics: [t], device: [id, %s]}]",
+		"connector c: http: headers-file": "connectors: [{name: c, topics: [t], http: {url: 'http://h', headers-file: %s}}]",
+		"connector c: mqtt: out: max-age": "connectors: [{name: c, mqtt: {url: 'mqtt://h', out: [{topic: t, max-age: %s}]}}]",
+		"limits: users: u: publish-rate":  "limits: {users: {u: {publish-rate: %s}}}",
+	} {
+		for _, value := range []string{"~", "''", "*none"} {
+			if _, err := readYAML(fmt.Appendf(nil, "x-none: &none\n"+text, value)); !strings.Contains(fmt.Sprint(err), want+": is empty") {
+				t.Errorf("%s: %s: %v", want, value, err)
+			}
+		}
+	}
+}
+
 func TestRemarksOfTheNodeGetTheirPlaces(t *testing.T) {
 	s, err := Read([]string{"testdata/plant.yaml"}, emptyEnvironment)
 	if err != nil {
