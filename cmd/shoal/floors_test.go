@@ -77,7 +77,7 @@ var floors = []floor{
 	inShoal("system/agent", "cluster/fencing cluster/task ./system"),
 	inShoal("dial", "").without(commandLine...),
 	inShoal("declared", "storage"),
-	inShoal("plan", "./api/types").without(frontEnds...).neverReaching(nodeAndDrivers...),
+	inShoal("plan", "broker/topic ./api/types").without(frontEnds...).neverReaching(nodeAndDrivers...),
 	inShoal("value", "broker/times broker/filewatch"),
 
 	// Connectors and histories both read messages.

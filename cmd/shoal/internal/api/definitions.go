@@ -40,21 +40,25 @@ func postDefinitions(path string, answer func(*request, types.Apply) (types.Plan
 				return nil, err
 			}
 			p, err := answer(r, body)
-			switch {
-			case errors.As(err, new(plan.Invalid)):
-				err = &Refusal{http.StatusBadRequest, err.Error()}
-			case errors.As(err, new(plan.Conflict)):
-				err = &Refusal{http.StatusConflict, err.Error()}
-			}
-			return p, asUsersRefusal(err)
+			return p, asPlanRefusal(err)
 		},
 	}
+}
+
+func asPlanRefusal(err error) error {
+	switch {
+	case errors.As(err, new(plan.Invalid)):
+		return &Refusal{http.StatusBadRequest, err.Error()}
+	case errors.As(err, new(plan.Conflict)):
+		return &Refusal{http.StatusConflict, err.Error()}
+	}
+	return asUsersRefusal(err)
 }
 
 func exportDefinitions(r *request) (types.Definitions, error) {
 	d, err := r.backend.Definitions.Export(r.Context(), r.query.Name)
 	r.logChange(err, "apply", access.Logged(r.query.Name), "exported_users", len(d.Users), "exported_connectors", len(d.Connectors))
-	return d, err
+	return d, asPlanRefusal(err)
 }
 
 func planDefinitions(r *request, a types.Apply) (types.Plan, error) {

@@ -135,7 +135,7 @@ func (s *Service) planOne(ctx context.Context, d *plan.Draft, name string, have 
 	} else if want == nil {
 		stage = plan.DeleteHistories
 	} else if have != nil {
-		stage = d.StageOfTopics(stage, c, have.State.Definition.Filters, want.Filters)
+		stage = d.StageOfTopics(stage, c, plan.Topics{Filters: have.State.Definition.Filters}, plan.Topics{Filters: want.Filters})
 	}
 	step(d, stage, c, func(ctx context.Context) error { return s.carryOut(ctx, c, want, d.Force) })
 	c.Messages, err = s.countLost(ctx, have, want)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 )
 
@@ -33,16 +34,26 @@ const (
 	DeleteTenants
 )
 
-// StageOfTopics returns the stage in which a history or connector goes from some Topic Filters to others. That is later than usual if it
-// gives one up, because another thing of the plan may take it over, and must have it first.
-func (d *Draft) StageOfTopics(usual Stage, c *types.Change, was, next []string) Stage {
+// Topics are those of a history or connector, as valid Topic Filters.
+type Topics struct{ Filters, Excluded []string }
+
+// exceed reports whether t may have a topic that other lacks.
+func (t Topics) exceed(other Topics) bool {
 	lacks := func(in, of []string) bool {
-		return slices.ContainsFunc(of, func(filter string) bool { return !slices.Contains(in, filter) })
+		return slices.ContainsFunc(of, func(filter string) bool {
+			return !slices.ContainsFunc(in, func(wider string) bool { return topic.Covers(wider, filter) })
+		})
 	}
+	return lacks(other.Filters, t.Filters) || lacks(t.Excluded, other.Excluded)
+}
+
+// StageOfTopics returns the stage in which a history or connector goes from some topics to others. That is later than usual if it
+// gives one up, because another thing of the plan may take it over, and must have it first.
+func (d *Draft) StageOfTopics(usual Stage, c *types.Change, was, next Topics) Stage {
 	switch {
-	case !lacks(next, was):
+	case !was.exceed(next):
 		return usual
-	case !lacks(was, next):
+	case !next.exceed(was):
 		return giveUpTopics
 	case slices.ContainsFunc(d.steps, func(s step) bool { return s.stage == exchangeTopics }):
 		d.Note(c.Kind, c.Name, "gets and gives up topics, as does another change of this plan. If topics go from one to the other, add them in one run and take them away in the next, or messages in between are not kept")

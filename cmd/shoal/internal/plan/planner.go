@@ -46,12 +46,19 @@ func CheckName(name string) error {
 	return nil
 }
 
+func (p *Planner) checkRestored() error {
+	if p.AwaitsRestore != nil && p.AwaitsRestore() {
+		return Conflictf("the cluster awaits a restore, which brings its users and their secrets back: restore the backup first")
+	}
+	return nil
+}
+
 func (p *Planner) draft(ctx context.Context, a types.Apply, isPreview bool) (*Draft, error) {
 	if !p.IsUpgraded() {
 		return nil, Conflictf("some nodes run an older version of shoal, which cannot store what an apply manages: upgrade all nodes first")
 	}
-	if p.AwaitsRestore != nil && p.AwaitsRestore() {
-		return nil, Conflictf("the cluster awaits a restore, which brings its users and their secrets back: restore the backup first")
+	if err := p.checkRestored(); err != nil {
+		return nil, err
 	}
 	if a.Prune && reflect.ValueOf(a.Definitions).IsZero() { // a script's variable may have been empty
 		return nil, Invalid{errors.New("definitions: is missing; to prune all that an apply manages, give its name")}
@@ -118,7 +125,7 @@ func (d *Draft) refusal() error {
 		for _, m := range d.mistakes[:min(len(d.mistakes), maxNamedMistakes)] {
 			texts = append(texts, m.String())
 		}
-		return Invalid{fmt.Errorf("nothing was changed, because the plan has mistakes (%d): %s", len(d.mistakes), strings.Join(texts, "; "))}
+		return Invalid{fmt.Errorf(types.NothingChanged+"the plan has mistakes (%d): %s", len(d.mistakes), strings.Join(texts, "; "))}
 	}
 	planned := make(map[string]bool, len(d.Planned))
 	for _, id := range d.Planned {
@@ -128,11 +135,11 @@ func (d *Draft) refusal() error {
 		switch {
 		case c.Action == types.ActionLeftover:
 		case d.Planned != nil && !planned[c.ID]:
-			return changedMeanwhile(c)
+			return Conflictf(types.NothingChanged+"%v", changedMeanwhile(c))
 		case c.DeletesMessages && !d.Force && c.Kind == types.KindTenant:
-			return Conflictf("nothing was changed, because the plan would delete all that tenant %q has: allow that with --force", c.Name)
+			return Conflictf(types.NothingChanged+"the plan would delete all that tenant %q has: allow that with --force", c.Name)
 		case c.DeletesMessages && !d.Force:
-			return Conflictf("nothing was changed, because the plan would delete messages of %s %q: allow that with --force", c.Kind, c.Name)
+			return Conflictf(types.NothingChanged+"the plan would delete messages of %s %q: allow that with --force", c.Kind, c.Name)
 		}
 	}
 	return nil
@@ -141,6 +148,9 @@ func (d *Draft) refusal() error {
 // Export returns the definitions of what an apply manages, or for "" of all things. They have the name of the apply that
 // manages them all, if there is one. With things that were added by hand, that name would let its next run prune them.
 func (p *Planner) Export(ctx context.Context, name string) (types.Definitions, error) {
+	if err := p.checkRestored(); err != nil { // an empty export, applied later, would prune everything
+		return types.Definitions{}, err
+	}
 	var all types.Definitions
 	managers := map[string]bool{}
 	selects := func(managedBy string) bool {

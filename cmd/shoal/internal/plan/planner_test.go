@@ -133,6 +133,27 @@ func TestNoApplyBeforeARestore(t *testing.T) {
 	if _, err := p.Plan(t.Context(), types.Apply{}); err == nil || !strings.Contains(err.Error(), "awaits a restore") {
 		t.Error(err)
 	}
+	if _, err := p.Export(t.Context(), ""); !errors.As(err, new(Conflict)) {
+		t.Errorf("export: %v", err)
+	}
+}
+
+func TestStageOfTopics(t *testing.T) {
+	topics := func(text string) Topics {
+		filters, excluded, _ := strings.Cut(text, " but ")
+		return Topics{strings.Fields(filters), strings.Fields(excluded)}
+	}
+	for _, x := range []struct {
+		was, next string
+		want      Stage
+	}{
+		{"r/+", "r/#", StoreConnectors}, {"r/#", "r/+", giveUpTopics}, {"r/a", "r/b", exchangeTopics},
+		{"r/#", "r/# but r/a", giveUpTopics}, {"r/# but r/+", "r/# but r/a", StoreConnectors}, {"r/# but r/a", "r/# but r/b", exchangeTopics},
+	} {
+		if got := new(Draft).StageOfTopics(StoreConnectors, &types.Change{}, topics(x.was), topics(x.next)); got != x.want {
+			t.Errorf("from %s to %s: stage %d, want %d", x.was, x.next, got, x.want)
+		}
+	}
 }
 
 func TestNameOfAnExport(t *testing.T) {

@@ -93,3 +93,6 @@ func (r Remark) String() string {
 
 // NoteOtherSecret is the text of the note about a user whose definition has a hash that the user lacks.
 const NoteOtherSecret = "exists and keeps its secrets, so the one that was generated for it does not work"
+
+// NothingChanged begins the error of an apply that was refused before its first change.
+const NothingChanged = "nothing was changed, because "

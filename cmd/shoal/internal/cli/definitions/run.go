@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/shoalmq/shoal/broker/auth"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
@@ -63,6 +64,9 @@ func (r *Run) Do(ctx context.Context) (Report, error) {
 	}
 	var done types.Plan
 	if err := r.Post(ctx, "/api/v1/definitions/apply", &request, &done); err != nil {
+		if strings.Contains(err.Error(), types.NothingChanged) {
+			return report, err
+		}
 		return report, fmt.Errorf("%w. A part of the plan may be carried out; the same command completes it", err)
 	}
 	report = r.report(&done)

@@ -179,14 +179,10 @@ func stageOf(d *plan.Draft, change *types.Change, old *record, next *config.Conn
 	if err != nil {
 		return plan.StoreConnectors
 	}
-	// What one leaves out counts as a topic of the other.
-	topics := func(c, other *config.Connector) []string {
-		if c.MQTT != nil {
-			return slices.Concat(c.MQTT.Filters(), other.ExcludeTopics)
-		}
-		return slices.Concat(c.Topics, other.ExcludeTopics)
+	topics := func(c *config.Connector) plan.Topics {
+		return plan.Topics{Filters: c.Filters(), Excluded: c.ExcludeTopics}
 	}
-	return d.StageOfTopics(plan.StoreConnectors, change, topics(was, next), topics(next, was))
+	return d.StageOfTopics(plan.StoreConnectors, change, topics(was), topics(next))
 }
 
 // carryOut replaces old with r, whose connector is c. An adoption leaves the definition as it is, so that the connector goes on.
